@@ -365,7 +365,7 @@ func start(t testing.TB, service *fakeService, change ...func(*Config)) *front {
 		t.Fatal(err)
 	}
 	f := &front{t: t, service: service, addr: l.Addr().String(), log: new(bytes.Buffer)}
-	cfg := Config{Service: service, Pool: testPool(t), Listener: l,
+	cfg := Config{Service: service, Grants: fakeGrants{}, Pool: testPool(t), Listener: l,
 		ExchangeCode: func(context.Context, RequestID, []byte, string) (string, error) { return "renderer", nil },
 		Logger:       slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
 	for _, c := range change {
@@ -535,6 +535,14 @@ func startTLS(t testing.TB, service *fakeService, change ...func(*Config)) *fron
 	f := start(t, service, append(change, func(c *Config) { c.TLS = server })...)
 	f.client = client
 	return f
+}
+
+// fakeGrants only mints. Package node tests the calls that carry a grant.
+type fakeGrants struct{ Grants }
+
+func (fakeGrants) MintGrant(context.Context, *Request, *GrantRequest) (Granted, error) {
+	id, err := cloakroom.ParsePseudonym([]byte(testID))
+	return Granted{Grant: []byte("grant"), Expires: time.Unix(1_800_000_000, 0), ID: id}, err
 }
 
 // resolveBody is a resolve of the ids.
