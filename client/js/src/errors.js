@@ -38,12 +38,15 @@ function problem(response, body) {
   const status = response.statusCode ?? 0;
   const code = /\/problems\/([a-z-]+)$/.exec(body?.type)?.[1];
   if (!code) return badAnswer(status);
-  return new CloakroomError(code, body.detail ? `${body.title}: ${body.detail}` : body.title, {
+  /** @type {api.Fault[]} */
+  const faults = body.faults ?? [];
+  const reasons = faults.slice(0, 3).map(({ field, reason }) => (field ? `${field} ${reason}` : reason));
+  return new CloakroomError(code, [body.title, body.detail, reasons.join("; ")].filter(Boolean).join(": "), {
     status,
     outcomeUnknown: status >= 500 && status !== 503,
     retryAfter: retryAfter(response),
     instance: body.instance,
-    faults: body.faults ?? [],
+    faults,
   });
 }
 

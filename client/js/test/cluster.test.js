@@ -26,6 +26,8 @@ test("a person is stored, changed, tied to a login and erased", async (t) => {
   const { index } = await client.update(id, { display_name: "Zoë 李", email: null }, { version });
   await assert.rejects(client.update(id, { display_name: "Late" }, { version }), { status: 412 });
   await assert.rejects(client.deposit({ birth_date: "soon" }), ({ faults }) => faults[0].field === "birth_date");
+  await assert.rejects(client.deposit({ birth_date: "soon" }), /schema: birth_date is not a date/);
+  await assert.rejects(client.mintDeposit(["displayname"], { origin: "https://shop.example" }), /schema: displayname /);
   await until(async () => (await client.name(id, { form: "masked", after: index })) === "Z***");
 
   assert.equal(await client.lookUp(source), undefined);

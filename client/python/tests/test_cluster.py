@@ -30,6 +30,7 @@ class RealNodes(Case):
         changed = client.update(ada.id, {"display_name": "Zoë 李", "email": None}, version=ada.version)
         self.assertEqual(self.failure(client.update, ada.id, {"display_name": "Late"}, version=ada.version).status, 412)
         self.assertEqual(self.failure(client.deposit, {"birth_date": "soon"}).faults[0]["field"], "birth_date")
+        self.assertIn("schema: birth_date is not a date", str(self.failure(client.deposit, {"birth_date": "soon"})))
         until(lambda: client.name(ada.id, form="masked", after=changed.index) == "Z***")
 
         self.assertIsNone(client.look_up(source))

@@ -47,14 +47,16 @@ def problem(status: int, retry_after: float, body: Mapping[str, Any]) -> Cloakro
     code = re.search(r"/problems/([a-z-]+)$", str(body.get("type")))
     if not code:
         return bad_answer(status)
+    faults: Sequence[Mapping[str, str]] = body.get("faults") or ()
+    reasons = "; ".join(f"{fault.get('field', '')} {fault.get('reason')}".strip() for fault in faults[:3])
     return CloakroomError(
         code[1],
-        ": ".join(str(body[part]) for part in ("title", "detail") if body.get(part)),
+        ": ".join(str(part) for part in (body.get("title"), body.get("detail"), reasons) if part),
         status,
         outcome_unknown=status >= 500 and status != 503,
         retry_after=retry_after,
         instance=body.get("instance"),
-        faults=body.get("faults", ()),
+        faults=faults,
     )
 
 
