@@ -72,15 +72,20 @@ test("a visitor searches, sorts, signs up, erases, and kills the page's own node
   await until(() => names(page), ["Grace Hopper", ondrej, chloe, hakan, iryna, ondrej, khaled]);
 
   const rows = await page.locator("#database").textContent();
+  await page.setViewportSize({ width: 320, height: 568 });
   await page.getByLabel("Erase the customer of order 1042").click();
   await page.getByText("verified").waitFor();
   const left = ["Grace Hopper", chloe, hakan, iryna, khaled];
   await until(() => names(page), left);
   assert.equal(await page.locator("#database").textContent(), rows);
+  await until(() => page.evaluate("document.activeElement.id"), "receipt");
+  const { y } = await page.locator("#staff tr", { hasText: "1042" }).boundingBox();
+  assert.ok(y >= 0 && y < 568, "the erased row has left the screen");
   assert.deepEqual(page.logged, []);
 
   await page.getByLabel("Kill node 1").click();
   await page.getByLabel("Restart node 1").waitFor();
+  await page.getByText("needs a majority").waitFor();
   assert.deepEqual(await names(page), left);
   await page.getByText("Receipt as JSON").click();
   await checkLooks(page);

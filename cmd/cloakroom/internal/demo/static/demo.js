@@ -80,7 +80,8 @@ const actions = {
   "/demo/erase": async (post) => {
     await attempt("erase-error", post);
     await loadOrders();
-    byId("receipt").focus();
+    // The visitor should see the name go, so the page scrolls only to an error.
+    byId("receipt").focus({ preventScroll: !byId("erase-error").textContent });
   },
   "/demo/nodes": (post) =>
     attempt("nodes-error", async () => {
