@@ -17,6 +17,34 @@ INSERT INTO users (name, email) VALUES
   ('Ada Lovelace', 'ada@people.example'), ('<b>Zoë</b> Müllerbach', NULL), ('Grace Hopper', 'grace@people.example');
 INSERT INTO orders (user_id, total) SELECT id, 9.99 FROM users ORDER BY id;`
 
+// quickStartEntries is the number of commands in the first section of browser.md.
+const quickStartEntries = 2
+
+func TestClientsShowANameOnOneMachine(t *testing.T) {
+	if os.Getenv("CLIENTS") == "" {
+		t.Skip("make clients runs it")
+	}
+	t.Parallel()
+	addrs, err := ports.Free(5)
+	must(t, err)
+	api, listener, server := addrs[0], addrs[3], addrs[4] // up also takes the two ports after the API's
+	r := &guideReader{
+		folder: filepath.Join(os.Getenv("CLIENTS"), "test/running-hello"),
+		env:    []string{"PATH=" + filepath.Dir(program(t, "")) + ":" + os.Getenv("PATH"), "SHOP_ADDR=" + server},
+		local:  strings.NewReplacer("up hello-data", "up hello-data --listen "+api, "127.0.0.1:8200", api, "127.0.0.1:8443", listener, "127.0.0.1:3000", server),
+	}
+	t.Cleanup(func() { os.RemoveAll(r.folder) })
+	must(t, os.CopyFS(r.folder, os.DirFS("../../client/js/test/shop")))
+	_, commands := r.saveFiles(t, "browser.md")
+	for _, entry := range commands[:quickStartEntries] {
+		command, output, _ := strings.Cut(strings.TrimSpace(entry), "\n")
+		start(t, r.command("sh", "-c", "exec "+command)).AwaitLine(t, output, patience)
+	}
+	if out, trouble, code := run(t.Context(), r.command("node", "visit-hello.js")); code != 0 {
+		t.Fatal(out, trouble)
+	}
+}
+
 // The test moves a shop as move-in.md says, and then enters browser.md as written. Only addresses and the
 // certificate's paths differ. client/js/test/shop has the rest of the shop, and its visitors.
 func TestClientsKeepNamesFromAShopsServer(t *testing.T) {
@@ -55,7 +83,7 @@ func TestClientsKeepNamesFromAShopsServer(t *testing.T) {
 		}
 		r.enter(t, entry)
 	}
-	for _, entry := range commands {
+	for _, entry := range commands[quickStartEntries:] {
 		r.enter(t, entry)
 	}
 	nginx := r.startNginx(t, files["proxy.conf"])
