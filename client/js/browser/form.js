@@ -1,35 +1,15 @@
 /** @import { ErrorDetail } from "./types.js" */
+import { Field } from "./field.js";
 import { Grant } from "./grant.js";
-import { Base, now, pseudonymOf, report, warn } from "./page.js";
+import { advise, describeFault } from "./messages.js";
+import { Base, now, pseudonymOf, report, settings, warn } from "./page.js";
 import { attach, detach, refresh } from "./reader.js";
 
 const TIMEOUT = 8000;
 const DOUBLE_CLICK = 1000;
-const MARKUP = "cloak-field needs a text input in a form in cloak-form";
 
-/** One input with `cloak-field`. It is a view of that field if the form has `prefill`. */
-class Field {
-  id = "";
-  /** The stored value, as far as the form knows it. */
-  stored = "";
-  /** Whether a write has carried the input's value. */
-  sent = false;
-
-  /** @param {HTMLInputElement} element */
-  constructor(element) {
-    this.element = element;
-    this.field = element.getAttribute("cloak-field") ?? "";
-  }
-
-  /** Leaves alone what the user has typed. @param {string} text */
-  show(text) {
-    if (this.element.value !== this.stored) return;
-    if (text !== this.stored) this.element.value = text;
-    // An input may refuse or trim a value, and that must not count as an edit.
-    this.stored = this.element.value;
-    this.sent = false;
-  }
-}
+/** @param {Element} input */
+const badMarkup = (input) => `cloak-field="${input.getAttribute("cloak-field")}" needs a text input in a form`;
 
 /** `<cloak-form>` stores the inputs that have `cloak-field`, and then submits the form with the pseudonym. */
 export class CloakForm extends Base {
@@ -48,7 +28,7 @@ export class CloakForm extends Base {
   constructor() {
     super();
     this.#message.part = "message";
-    this.#message.setAttribute("role", "alert");
+    this.#message.role = "alert";
     this.attachShadow({ mode: "open" }).append(document.createElement("slot"), this.#message);
     new MutationObserver(() => this.#scan()).observe(this, {
       subtree: true,
@@ -75,11 +55,13 @@ export class CloakForm extends Base {
   connectedCallback() {
     // This listener runs before those of any framework.
     addEventListener("submit", this.#onSubmit, true);
+    addEventListener("pagehide", this.#onPageHide);
     this.#scan();
   }
 
   disconnectedCallback() {
     removeEventListener("submit", this.#onSubmit, true);
+    removeEventListener("pagehide", this.#onPageHide);
     this.#scan();
   }
 
@@ -100,6 +82,20 @@ export class CloakForm extends Base {
     this.#fields.delete(field.element);
   };
 
+  /** Empties the inputs that may hold a stored value, so that the back button cannot show it. */
+  #onPageHide = () => {
+    for (const [input, field] of this.#fields) {
+      if (!field.sent && !field.stored) continue;
+      input.value = field.stored = "";
+      field.show("");
+    }
+    this.#written = "";
+  };
+
+  #inputs() {
+    return /** @type {HTMLInputElement[]} */ ([...this.querySelectorAll("[cloak-field]")]);
+  }
+
   /** Brings the fields up to date with the inputs. */
   #scan() {
     for (const [input, field] of this.#fields) {
@@ -108,11 +104,11 @@ export class CloakForm extends Base {
       }
     }
     if (!this.isConnected) return;
-    for (const input of /** @type {NodeListOf<HTMLInputElement>} */ (this.querySelectorAll("[cloak-field]"))) {
+    for (const input of this.#inputs()) {
       if (input.name) warn("an input with cloak-field must have no name");
       input.removeAttribute("name");
-      if (!this.contains(input.form) || /checkbox|radio|file/.test(input.type)) {
-        warn(MARKUP);
+      if (!this.contains(input.form) || /checkbox|radio|file|multiple/.test(input.type)) {
+        warn(badMarkup(input));
       } else if (!this.#fields.has(input)) {
         const field = new Field(input);
         this.#fields.set(input, field);
@@ -127,6 +123,12 @@ export class CloakForm extends Base {
     event.preventDefault();
     event.stopImmediatePropagation();
     if (this.#busy || now() < this.#quietUntil) return;
+    // Spaces alone must not satisfy `required`.
+    for (const [input, field] of this.#fields) {
+      if (field.value || !input.value) continue;
+      input.value = "";
+      if (!input.reportValidity()) return;
+    }
     this.#busy = true;
     // A form ignores requestSubmit until this event is over.
     setTimeout(() => this.#submit(form, /** @type {HTMLButtonElement | null} */ (event.submitter)));
@@ -144,10 +146,8 @@ export class CloakForm extends Base {
     this.#message.textContent = "";
     form.ariaBusy = "true";
     // An input that the form cannot store must not be lost in silence.
-    const error =
-      this.querySelectorAll("[cloak-field]").length > this.#fields.size
-        ? { code: "markup", message: MARKUP }
-        : await this.#store(form, grant, id);
+    const unusable = this.#inputs().find((input) => !this.#fields.has(input));
+    const error = unusable ? { code: "markup", message: badMarkup(unusable) } : await this.#store(form, grant, id);
     form.ariaBusy = null;
     this.#busy = false;
     if (error) return this.#fail(error);
@@ -175,8 +175,8 @@ export class CloakForm extends Base {
     const changed = [];
     for (const [input, field] of this.#fields) {
       if (input.form !== form || input.matches(":disabled")) continue;
-      if (!field.sent && input.value === field.stored) continue;
-      fields[field.field] = input.value || null;
+      if (!field.sent && field.value === field.stored) continue;
+      fields[field.field] = field.value || null;
       field.sent = true;
       changed.push(field);
     }
@@ -184,9 +184,14 @@ export class CloakForm extends Base {
     if (!changed.length || values === this.#written) return;
 
     const { error } = await grant.send(this, TIMEOUT, () => ["PATCH", `subjects/${id()}`, { fields }]);
+    if (error?.code === "denied") error.message += `; it has the fields ${Object.keys(fields)}`;
     if (error) return error;
     this.#written = values;
-    for (const field of changed) if (field.id) field.stored = fields[field.field] ?? "";
+    for (const field of changed) {
+      const value = fields[field.field] ?? "";
+      if (field.id) field.stored = value;
+      field.keepFromHistory(value);
+    }
     refresh();
   }
 
@@ -198,12 +203,11 @@ export class CloakForm extends Base {
     for (const [input, { field }] of this.#fields) {
       const fault = error.faults?.find((fault) => fault.field === field);
       if (!fault) continue;
-      input.setCustomValidity(fault.reason);
+      input.setCustomValidity(settings.message?.(error.code, fault) || describeFault(fault.reason));
       first ??= input;
     }
     first?.reportValidity();
-    let advice = /denied|expired|renewal|erased|rate/.test(error.code) ? "reload the page" : "try again later";
-    if (first) advice = "correct the marked fields";
-    this.#message.textContent = `Your details could not be saved. Please ${advice}.`;
+    const advice = first ? "Please correct the marked fields" : advise(error.code);
+    this.#message.textContent = settings.message?.(error.code) || `Your details could not be saved. ${advice}.`;
   }
 }

@@ -32,7 +32,7 @@ export class Grant {
     const token = scope.getAttribute("cloak-grant");
     const expires = this.renewed ? this.renewed.expires : scope.getAttribute("cloak-expires");
     const nodes = words(closest(scope, "[cloak-nodes]")?.getAttribute("cloak-nodes") ?? settings.nodes?.toString());
-    if (!nodes) return { error: { code: "no-nodes", message: "set cloak-nodes, or call configure({nodes})" } };
+    if (!nodes) return { error: { code: "no-nodes", message: "set cloak-nodes" } };
     const attempt = () => tryNodes(nodes, this.renewed?.grant ?? token, timeout, ...request());
 
     const early = +new Date(expires ?? NaN) - Date.now() < RENEW_EARLY;
@@ -72,7 +72,10 @@ async function tryNodes(nodes, token, timeout, method, path, body) {
   // A browser hides the reason from scripts when an answer lacks CORS headers.
   /** @type {Answer} */
   let answer = {
-    error: { code: "unreachable", message: `no node answers, or the grant is not valid for ${location.origin}` },
+    error: {
+      code: "unreachable",
+      message: `no node answers at ${nodes}, or the grant is not valid for ${location.origin}`,
+    },
   };
   for (const node of new Set(nodes.includes(preferred) ? [preferred, ...nodes] : nodes)) {
     const final = await within(timeout, async (signal) => {

@@ -46,7 +46,7 @@ export function pseudonymOf(element) {
 
 /** @param {string | null | undefined} list */
 export function words(list) {
-  return list?.match(/[^\s,]+/g) ?? undefined;
+  return list?.match(/[^\s,]+/g);
 }
 
 /**
@@ -62,9 +62,10 @@ export function emit(element, type, detail) {
 /**
  * Logs a message once for each page. A message must hold no value and no grant.
  * @param {string} message
+ * @param {Element[]} element The console links to it, and shows its attributes.
  */
-export function warn(message) {
-  if (!warned.has(message)) console.warn(`Cloakroom: ${message}`);
+export function warn(message, ...element) {
+  if (!warned.has(message)) console.warn(`Cloakroom: ${message}`, ...element);
   warned.add(message);
 }
 
@@ -75,6 +76,6 @@ export function warn(message) {
  */
 export function report(element, error) {
   const unhandled = emit(element, "cloak-error", error);
-  if (unhandled) warn(error.message);
+  if (unhandled) warn(error.faults ? `${error.message} ${JSON.stringify(error.faults)}` : error.message);
   return unhandled;
 }

@@ -66,10 +66,11 @@ class Reader {
     const listed = words(scope.getAttribute("cloak-ids")?.toLowerCase());
     // The grant needs all of its ids, and the parser may have more to come.
     if (!listed && document.readyState === "loading") return;
-    const wanted = all.map((view) => view.id);
-    const ids = distinct(listed ?? this.#accepted.ids ?? wanted.filter((id) => id.length === 36));
+    const ids = distinct(listed ?? this.#accepted.ids ?? all.map((view) => view.id).filter((id) => id.length === 36));
     const fields = distinct([...this.#accepted.fields, ...all.map((view) => view.field)]);
-    if (distinct([...ids, ...wanted]).length > ids.length) warn("a pseudonym is not among the ids of its grant");
+    const granted = new Set(ids);
+    const stray = all.find((view) => !granted.has(view.id));
+    if (stray) warn("a pseudonym is not among the ids of its grant", stray.element);
     const query = `${ids} ${fields}`;
     if (!ids.length || (query === this.#lastQuery && now() < this.due)) return;
     this.#lastQuery = query;
@@ -95,7 +96,7 @@ class Reader {
     this.#busy = false;
     schedule();
     if (sentIn !== generation) return;
-    if (answer.error) return this.#fail(scope, answer.error, answer.retryAfter);
+    if (answer.error) return this.#fail(scope, fields, answer.error, answer.retryAfter);
 
     const unavailable = new Set(answer.unavailable);
     for (const id of this.people.keys()) if (!unavailable.has(id)) this.people.delete(id);
@@ -113,16 +114,17 @@ class Reader {
 
   /**
    * @param {Element} scope
+   * @param {string[]} fields
    * @param {import("./types.js").ErrorDetail} error
    * @param {number} [retryAfter]
    */
-  #fail(scope, error, retryAfter) {
+  #fail(scope, fields, error, retryAfter) {
     const backoff = Math.min(TICK * 2 ** this.failures++, MAX_BACKOFF);
     if (/denied|malformed|expired/.test(error.code)) {
       // The same request would fail again.
       this.due = Infinity;
       if (error.code !== "expired")
-        error.message += "; the page must have exactly the grant's ids, and only its fields";
+        error.message += `; the page must have exactly the grant's ids, and only its fields; it has the fields ${fields}`;
     } else {
       this.due = now() + backoff;
       this.#notBefore = now() + (retryAfter || 0);

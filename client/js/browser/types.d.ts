@@ -14,6 +14,8 @@ export interface Options {
   nodes?: string | readonly string[];
   /** Returns a new grant for the element that has `cloak-grant`. The attribute `cloak-renew` takes precedence. */
   renew?: (element: Element, signal: AbortSignal) => Renewed | Promise<Renewed>;
+  /** Returns a form's sentence for an input's fault, or without a fault for its alert. Undefined keeps the English one. */
+  message?: (code: string, fault?: { field?: string; reason: string }) => string | undefined;
 }
 
 /** Changes the given settings for the whole page. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { until } from "./rig.js";
+import { openPage, startBrowser, until } from "./rig.js";
 import { accessibilityTree, fakeNode, name, startShop, strictPolicy, under } from "./shop.js";
 
 const { cluster, node, script, add, erase, visit } = await startShop();
@@ -95,9 +95,11 @@ test("faults appear at their inputs until the user corrects them", async () => {
   await refused({ display_name: "Eve", email: "no address", phone: "12" }, /correct the marked fields/);
   assert.match((await invalid()).join(), /^textbox: email.*textbox: phone[^,]*$/);
   assert.equal(await page.evaluate("document.activeElement.id"), "email");
-  assert.match(await page.evaluate("phone.validationMessage"), /E\.164/);
+  assert.match(await page.evaluate("phone.validationMessage"), /^Please begin with \+/);
+  assert.match(page.logged.join(), /"email".*not an e-mail address.*"phone".*not an E\.164/);
   await refused({ email: "taken@example.org", phone: "" }, /correct the marked fields/);
   await until(async () => (await invalid()).length, 1);
+  await until(() => page.evaluate("email.validationMessage"), "This is already in use.");
   assert.doesNotMatch(page.logged.join(), /Eve|taken@|no address|ckg1/);
   assert.deepEqual([saved(), await stored(minted.id)], [[], undefined]);
   await save({ email: "free@example.org" });
@@ -204,13 +206,69 @@ test("nothing is submitted for an erased person or with an input that cannot be 
   const { page, open, mint, saved, refused, warnings } = await visitForm();
   const id = await add("Ada");
   const minted = await mint([id], write);
-  await open(form(minted, "", `${inputs}<input type="checkbox" cloak-field="phone">`));
-  await refused({ display_name: "Eve" }, /could not be saved/);
-  assert.match(warnings().join(), /needs a text input/);
+  for (const [input, warning] of [
+    ['type="radio" cloak-field="phone"', /"phone" needs a text input/],
+    ['type="checkbox" checked cloak-field="phone"', /"phone" needs a text input/],
+    ['value="x" cloak-field="emial"', /emial/],
+  ]) {
+    page.logged.length = 0;
+    await open(form(minted, "", `${inputs}<input ${input}>`));
+    await refused({ display_name: "Eve" }, /could not be saved. Please contact us/);
+    assert.match(warnings().join(), warning);
+  }
   await erase(id);
+  await open(form(minted));
+  await refused({ display_name: "Eve" }, /This profile is erased.$/);
   const own = `<script>addEventListener("cloak-error", (e) => { e.preventDefault(); code = e.detail.code })</script>`;
   await open(form(minted), own + script);
   await refused({ display_name: "Eve" }, /^$/);
   await until(() => page.evaluate("globalThis.code"), "erased");
   assert.deepEqual([saved(), await page.getByRole("alert").textContent()], [[], ""]);
 });
+
+test("values are trimmed, and phone numbers lose their separators", async () => {
+  const { page, open, mint, fill, save, sent } = await visitForm();
+  const minted = await mint(undefined, write);
+  await open(form(minted, "", inputs.replace("<input", "<input required").replace('id="phone"', '$& type="tel"')));
+  await fill({ display_name: "   ", email: "spaces@example.org" });
+  await page.click("button");
+  assert.deepEqual([await page.evaluate("display_name.validity.valueMissing"), sent], [true, []]);
+  for (const phone of ["+49 30 1234567", "+49 (0)30 123-4567", "\u202a(+49) 30/123.45\u201167\u202c"]) {
+    await save({ display_name: " Ada ", email: "", phone });
+    assert.deepEqual(await stored(minted.id), { display_name: "Ada", phone: "+49301234567" });
+  }
+});
+
+test("a page replaces the sentences", async () => {
+  const { page, open, mint, refused } = await visitForm();
+  await open(form(await mint(undefined, write)));
+  await page.evaluate(() => Cloakroom.configure({ message: (_, fault) => (fault ? "Mit Vorwahl." : "Bitte prüfen.") }));
+  await refused({ phone: "12" }, /^Bitte prüfen.$/);
+  assert.equal(await page.evaluate("phone.validationMessage"), "Mit Vorwahl.");
+});
+
+for (const cached of [true, false]) {
+  test(`the back button shows no stored value, ${cached ? "with" : "without"} the back/forward cache`, async (t) => {
+    const shop = await visitForm();
+    const page = cached ? shop.page : await openPage(t, await startBrowser(t));
+    const minted = await shop.mint(undefined, write);
+    const mark = '<script>addEventListener("pageshow", (event) => globalThis.cached = event.persisted)</script>';
+    await shop.open(form(minted, "", inputs.replace("<input", '<input autocomplete="name"')), mark + script);
+    shop.app.routes["/save"] = "Welcome";
+    await page.goto(`${shop.app.origin}/?again`);
+    // Playwright's locators do not work in a page from that cache.
+    const signUp = async () => {
+      await page.evaluate("display_name.focus()");
+      await page.keyboard.type("Ada\n");
+    };
+    await signUp();
+    await page.waitForURL("**/save");
+    await erase(minted.id);
+    await page.evaluate("history.back()");
+    await until(() => page.evaluate("globalThis.cached"), cached);
+    assert.deepEqual(await page.evaluate("[display_name.value, display_name.autocomplete]"), ["", "name"]);
+    await signUp();
+    await until(() => page.evaluate('/erased/.test(document.querySelector("cloak-form").shadowRoot.textContent)'));
+    assert.equal(shop.saved().length, 1);
+  });
+}

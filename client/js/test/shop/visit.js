@@ -66,7 +66,7 @@ test("a visitor signs up and changes their profile, under renewed grants", async
   const page = await visit(t, "/sign-up");
   await expireGrants(page);
   await submit(page, { Name: "Hedy Kiesler", "E-mail": "ada@people.example", Password: "frequency-hopping" });
-  await page.getByText("not saved").waitFor();
+  await page.getByText("could not be saved").waitFor();
   await submit(page, { "E-mail": "hedy@people.example" });
   await page.waitForURL(`${SHOP}/profile`);
   await until(() => profile(page), ["Hedy Kiesler", "hedy@people.example"]);
