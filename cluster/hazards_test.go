@@ -131,7 +131,7 @@ func (h hazards) rewireLeases(rl *readLeases) {
 // credulous takes every leader at its word, and so never needs a round.
 type credulous struct{ quorum }
 
-func (credulous) assured(*member, uint64, vote) bool { return true }
+func (credulous) hasMajority(*member, uint64, vote) bool { return true }
 
 // faultyBarrier waits for too few holders, or asks the wrong ones.
 type faultyBarrier struct {
@@ -164,7 +164,7 @@ func (f faultyBarrier) holders(ctx context.Context, m *member, term, at uint64) 
 	return ask, rest, err
 }
 
-func (f faultyBarrier) reached(ctx context.Context, g *group, who *lease.Standing, at uint64) bool {
+func (f faultyBarrier) pollHolder(ctx context.Context, g *group, who *lease.Standing, at uint64) bool {
 	if !f.byNode {
 		return f.leaseKind.pollHolder(ctx, g, who, at)
 	}

@@ -38,7 +38,7 @@ func TestClientsShowANameOnOneMachine(t *testing.T) {
 	_, commands := r.saveFiles(t, "browser.md")
 	for _, entry := range commands[:quickStartEntries] {
 		command, output, _ := strings.Cut(strings.TrimSpace(entry), "\n")
-		start(t, r.command("sh", "-c", "exec "+command)).AwaitLine(t, output, patience)
+		start(t, r.command("sh", "-c", "exec "+command)).AwaitLine(t, output, defaultTimeout)
 	}
 	if out, trouble, code := run(t.Context(), r.command("node", "visit-hello.js")); code != 0 {
 		t.Fatal(out, trouble)
