@@ -16,7 +16,7 @@ if (globalThis.customElements && !customElements.get("cloak-name")) {
   customElements.define("cloak-name", CloakName);
   customElements.define("cloak-form", CloakForm);
   // This event comes after the deferred scripts, and usually before the browser lays out the page.
-  addEventListener("DOMContentLoaded", tick);
-  addEventListener("visibilitychange", tick);
+  document.addEventListener("DOMContentLoaded", tick);
+  document.addEventListener("visibilitychange", tick);
   addEventListener("pagehide", forget);
 }
