@@ -3,6 +3,7 @@
 import subprocess
 import sys
 import textwrap
+import threading
 import unittest
 
 from fakes import DEBIAN_PYTHON, ID, Case, answer, debian_has, everyone_is_ada, silent, until
@@ -69,6 +70,28 @@ class Forks(Program):
             """
             self.assertEqual(self.run_program([node], MAKE, fork, program), ["Ada", "Ada"])
             self.assertEqual([request.port == node.requests[0].port for request in node.requests], [True, False, True])
+
+    def test_a_fork_waits_while_the_cache_connects(self):
+        asked = threading.Event()
+
+        def serve(handler):
+            if handler.path == "/v1/events":
+                asked.set()
+                silent(handler)
+            else:
+                asked.wait(30)
+                everyone_is_ada(handler)
+
+        program = """
+            import time
+            client = Cloakroom(sys.argv[1], "secret", cache=CacheOptions(silence=600), **options)
+            client.name(ID)
+            begun = time.monotonic()
+            if not os.fork():
+                os._exit(0)
+            print(time.monotonic() - begun > 1)
+        """
+        self.assertEqual(self.run_program([self.fake(serve)], MAKE, program), ["True"])
 
     def test_a_child_does_not_serve_an_erased_person_and_the_parent_hears_of_it(self):
         for fork in FORKS:

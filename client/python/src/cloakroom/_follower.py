@@ -4,13 +4,14 @@ import itertools
 import os
 import random
 import threading
+from contextlib import ExitStack
 
 from ._abort import Abort
 from ._cache import Cache
 from ._call import Call, read_answer
 from ._errors import CloakroomError, OnError, is_outage
 from ._node import Node
-from ._process import start_thread
+from ._process import ForkLock, start_thread
 from ._stream import now, read_events
 
 _FIRST_PAUSE = 0.1
@@ -28,6 +29,7 @@ class Follower:
         self._pause = _FIRST_PAUSE
         self._pid = os.getpid()
         self._started = threading.Lock()
+        self._connecting = ForkLock()
 
     def start(self) -> None:
         """Start the thread unless it runs. Without it the cache serves nothing."""
@@ -59,7 +61,9 @@ class Follower:
     def _follow(self, node: Node) -> None:
         call = Call("GET", "/v1/events", {"Accept": "text/event-stream", "Last-Event-ID": self._cursor})
         begun, silence = now(), self._cache.options.silence
-        with node.open(call, self._abort, silence, silence) as response:
+        with ExitStack() as stack:
+            with self._connecting.lock:
+                response = stack.enter_context(node.open(call, self._abort, silence, silence))
             if response.status != 200:
                 read_answer(response, call)  # raises the problem
             if now().monotonic - begun.monotonic > silence / 2:

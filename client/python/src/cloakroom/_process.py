@@ -7,6 +7,7 @@ classes such as `threading.Thread` when it needs them, and never imports them by
 import os
 import sys
 import threading
+import time
 import weakref
 from collections.abc import Callable
 from typing import Any, Generic, TypeVar
@@ -40,14 +41,45 @@ class PerProcess(Generic[_T]):
 _instances: weakref.WeakSet[PerProcess[Any]] = weakref.WeakSet()
 
 
+class ForkLock:
+    """A fork waits, for at most two seconds, while a thread holds this lock.
+
+    OpenSSL takes locks of the whole process while it sets up a connection. A child that inherits one hangs.
+    """
+
+    def __init__(self) -> None:
+        self.lock = threading.Lock()
+        self.pid = os.getpid()
+        _fork_locks[id(self)] = self
+
+
+_fork_locks: weakref.WeakValueDictionary[int, ForkLock] = weakref.WeakValueDictionary()
+_held: dict[int, list[ForkLock]] = {}  # by the thread that forks
+
+
+def _before_fork() -> None:
+    deadline = time.monotonic() + 2
+    held = _held[threading.get_ident()] = []
+    for ref in _fork_locks.valuerefs():  # a copy, because other threads may add one
+        one = ref()
+        if one and one.pid == os.getpid() and one.lock.acquire(timeout=max(deadline - time.monotonic(), 0)):
+            held.append(one)
+
+
+def _release_fork_locks() -> None:
+    for one in _held.pop(threading.get_ident(), ()):
+        one.lock.release()
+
+
 def _after_fork() -> None:
     """Let go of the parent's values early. This also covers a child with its parent's id, in a new namespace."""
+    _release_fork_locks()
     for instance in _instances:
         instance.forget()
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork)
+    os.register_at_fork(before=_before_fork, after_in_parent=_release_fork_locks, after_in_child=_after_fork)
 
 
 def start_thread(name: str, run: Callable[[], object]) -> bool:
