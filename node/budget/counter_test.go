@@ -39,7 +39,8 @@ func TestALargeBudgetCostsTheDirectoryANumber(t *testing.T) {
 			w.pass(70 * time.Second)
 			w.wantUsed(people, 0)
 		}
-		if size, _ := w.walk.Machine.Snapshot().WriteTo(io.Discard); size > 20_000 {
+		var size int64
+		if w.locked(func() { size, _ = w.walk.Machine.Snapshot().WriteTo(io.Discard) }); size > 20_000 {
 			t.Errorf("the directory has %d bytes", size)
 		}
 		w.pass(58 * time.Minute)
