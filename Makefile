@@ -77,7 +77,7 @@ packages: dist released-deb ## test what dist builds and the rest of deploy (nee
 	shellcheck deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm deploy/pack/testdata/*.sh
 	$(PACKAGED) -C deploy/pack test -count=1 -vet=off ./...
 	$(PACKAGED) test -count=1 -vet=off ./deploy/...
-	$(PACKAGED) test -count=1 -vet=off -timeout 15m -v -run '^TestPackaged' ./internal/hosts
+	$(PACKAGED) test -count=1 -vet=off -timeout 15m -v -run '^TestPackaged' ./internal/test/hosts
 
 # A cluster on other API ports may run beside the usual one, so it takes free ports for browsers.
 BROWSER_PORT = $(if $(findstring --listen,$(ARGS)),0,8700)
@@ -92,7 +92,7 @@ cluster: build ## start three nodes as processes in a temporary folder, ports fr
 # Many wait for a while, so half as many again run at a time as there are processors.
 # Vet is for lint.
 AT_ONCE = $(shell expr $$(getconf _NPROCESSORS_ONLN) \* 3 / 2)
-TESTS = -p $(AT_ONCE) -vet=off -timeout 15m ./node ./cluster ./internal/hosts ./cmd/cloakroom ./...
+TESTS = -p $(AT_ONCE) -vet=off -timeout 15m ./node ./cluster ./internal/test/hosts ./cmd/cloakroom ./...
 
 # Some kernels give all processes of a user one allowance of secret pages, so what needs
 # them runs alone.
@@ -109,12 +109,12 @@ elements: ## generate the script that the node serves from client/js/browser (ne
 	script=$$(.ci/clients/elements) && printf '%s\n' "$$script" > internal/elements/cloakroom.js
 
 root: ## run the tests that only root can run: dumps of a node, network namespaces, full disks
-	ROOT_ONLY=1 $(GO) test -p 1 -count=1 -vet=off -timeout 15m ./internal/dumptest ./internal/hosts
+	ROOT_ONLY=1 $(GO) test -p 1 -count=1 -vet=off -timeout 15m ./internal/test/dumptest ./internal/test/hosts
 	$(GO) test -p 1 -count=1 -vet=off -run 'InADump|AESKeyFind|EveryPage|TestSudo' ./cmd/cloakroom ./securemem/... ./node/record ./snapshot
 
 .PHONY: advice
 advice: ## follow the advice of health and of a node's exit messages with real nodes; two of the tests need root
-	ADVICE=1 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 -run '^TestAdvice' ./internal/hosts
+	ADVICE=1 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 -run '^TestAdvice' ./internal/test/hosts
 
 .PHONY: generated
 generated: build ## generate Go and TypeScript clients from docs/openapi.yaml and call a node with them (needs Node.js)
@@ -122,13 +122,13 @@ generated: build ## generate Go and TypeScript clients from docs/openapi.yaml an
 
 # BASE is a commit; without one it is the last that this branch shares with main.
 check: ## lint and test what differs from BASE, and what imports that, without the long tests
-	@set -e; lists=$$($(GO) run ./internal/changed $(BASE)); \
+	@set -e; lists=$$($(GO) run ./internal/tools/changed $(BASE)); \
 	changed=$$(echo "$$lists" | sed -n 1p) reached=$$(echo "$$lists" | sed -n 2p); \
 	if [ -z "$$reached" ]; then echo 'check: nothing differs that a test looks at'; \
 	else set -x; $(GO) vet $$reached; $(call tool,staticcheck) $$changed; $(GO) test -p $(AT_ONCE) -vet=off -short $$reached; fi
 	$(GO) vet -tags dumptest $(HOOKED)
 	$(GO) vet -tags noerasure ./securemem
-	$(GO) test -vet=off ./internal/lint
+	$(GO) test -vet=off ./internal/tools/lint
 
 steady: ## run every test RUNS=20 times in random order, half of them beside a load; SEED=… repeats an order, LOAD=1 loads every run
 	@TEST='$(GO) test -p $(AT_ONCE)' LOAD='$(LOAD)' .ci/steady $(RUNS) $(SEED)
@@ -138,7 +138,7 @@ race: ## run every test under the race detector (needs a C compiler)
 
 chaos: ## simulate the cluster under SEEDS=1000 schedules of faults, FROM=1 on, then trouble real processes (needs root); TIME=30m at most, each
 	SIM_SEEDS=$(SEEDS) SIM_FROM=$(FROM) SIM_BUDGET=$(TIME) $(GO) test -run '^TestSimulation(WithDisks)?$$' -count 1 -timeout 0 ./cluster
-	CHAOS_TIME=$(TIME) $(GO) test -run '^TestChaos$$' -count 1 -timeout 0 -v ./internal/hosts
+	CHAOS_TIME=$(TIME) $(GO) test -run '^TestChaos$$' -count 1 -timeout 0 -v ./internal/test/hosts
 
 histories: ## check MANY=500 histories of clients of four real nodes that die and come back
 	HISTORIES=$(MANY) $(GO) test -run '^TestHistories$$' -count 1 -timeout 0 -v ./node
@@ -164,7 +164,7 @@ lint: ## vet and staticcheck, in both build modes where they differ, a build for
 	staticcheck=$(call tool,staticcheck) && cd deploy/pack && "$$staticcheck" ./...
 	GOEXPERIMENT= $(GO) vet ./securemem
 	GOARCH=arm64 $(GO) build -o /dev/null ./cmd/cloakroom
-	$(GO) test ./internal/lint
+	$(GO) test ./internal/tools/lint
 	@$(MAKE) --no-print-directory vuln
 
 vuln: ## look for known vulnerabilities; skipped where the database cannot be reached

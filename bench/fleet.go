@@ -15,7 +15,7 @@ import (
 
 	"cloakroom/bench/load"
 	"cloakroom/bench/server"
-	"cloakroom/internal/ports"
+	"cloakroom/internal/test/ports"
 )
 
 // fleet is a cluster of processes, each with its own configuration file and folder. It is set up

@@ -18,7 +18,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/bench/server"
-	"cloakroom/internal/ports"
+	"cloakroom/internal/test/ports"
 )
 
 // FindPostgres returns the folder with PostgreSQL's initdb and postgres, or "".

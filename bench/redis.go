@@ -11,7 +11,7 @@ import (
 	"cloakroom/bench/load"
 	"cloakroom/bench/server"
 	"cloakroom/internal/people"
-	"cloakroom/internal/ports"
+	"cloakroom/internal/test/ports"
 )
 
 // redisProtocol speaks RESP 2. Keys are the text form of the id, as a program

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/internal/hosts"
+	"cloakroom/internal/test/hosts"
 )
 
 // tiny returns a configuration small enough for a test.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/simnet"
+	"cloakroom/internal/test/simnet"
 )
 
 // backUp copies the disks of running nodes, once they have counted all that happened before.

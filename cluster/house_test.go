@@ -17,7 +17,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/peer"
 	"cloakroom/cluster/peer/peertest"
-	"cloakroom/internal/simnet"
+	"cloakroom/internal/test/simnet"
 	"cloakroom/securemem"
 )
 

@@ -15,7 +15,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
-	"cloakroom/internal/simnet"
+	"cloakroom/internal/test/simnet"
 	"cloakroom/securemem"
 )
 

@@ -10,7 +10,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/wire"
-	"cloakroom/internal/simnet"
+	"cloakroom/internal/test/simnet"
 )
 
 // fiveHosts is five nodes on hosts of their own, with one subject in each shard.

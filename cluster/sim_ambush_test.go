@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"cloakroom/internal/simnet"
+	"cloakroom/internal/test/simnet"
 )
 
 // drawScene makes a fault of a scene: play begins it and returns what ends it.

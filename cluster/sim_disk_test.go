@@ -12,7 +12,7 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
-	"cloakroom/internal/simnet"
+	"cloakroom/internal/test/simnet"
 )
 
 const simDiskSeeds = 40

@@ -8,7 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/simnet"
+	"cloakroom/internal/test/simnet"
 )
 
 // simFault is something that happens to a world at a moment of its run, and

@@ -10,7 +10,7 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/peer"
-	"cloakroom/internal/simnet"
+	"cloakroom/internal/test/simnet"
 )
 
 // simDeadAfter is after how many seconds of silence a node counts as dead: some

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"cloakroom/internal/history"
+	"cloakroom/internal/test/history"
 )
 
 // told returns the operations as package history takes them: an erasure counts

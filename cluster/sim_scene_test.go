@@ -8,7 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/simnet"
+	"cloakroom/internal/test/simnet"
 )
 
 // simScene is one shard at a moment when it has a leader, and who is who there.

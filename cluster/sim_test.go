@@ -19,7 +19,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/simnet"
+	"cloakroom/internal/test/simnet"
 	"cloakroom/securemem"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/simnet"
+	"cloakroom/internal/test/simnet"
 	"cloakroom/securemem"
 )
 

@@ -16,7 +16,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/peer/peertest"
 	"cloakroom/cluster/state"
-	"cloakroom/internal/simnet"
+	"cloakroom/internal/test/simnet"
 	"cloakroom/securemem"
 )
 

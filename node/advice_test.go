@@ -13,7 +13,7 @@ import (
 	"cloakroom/node/audit"
 )
 
-// These tests follow the advice that needs a wrong clock or a failing file. internal/hosts
+// These tests follow the advice that needs a wrong clock or a failing file. internal/test/hosts
 // follows the rest with real processes.
 
 // advises reports whether the node's log or `health` at that node would give that advice now.

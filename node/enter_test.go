@@ -15,7 +15,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/disk"
-	"cloakroom/internal/ports"
+	"cloakroom/internal/test/ports"
 	"cloakroom/node"
 	"cloakroom/node/entry"
 	"cloakroom/node/folder"

@@ -12,7 +12,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
-	"cloakroom/internal/described"
+	"cloakroom/internal/test/described"
 	"cloakroom/node"
 	"cloakroom/node/audit"
 	"cloakroom/node/internal/gate"

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/internal/history"
+	"cloakroom/internal/test/history"
 	"cloakroom/node"
 )
 

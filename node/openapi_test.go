@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/internal/described"
+	"cloakroom/internal/test/described"
 )
 
 // TestDocumentsAreAsDescribed holds what this room writes itself to the

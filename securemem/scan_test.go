@@ -17,7 +17,7 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/internal/dumptest"
+	"cloakroom/internal/test/dumptest"
 )
 
 // TestNoKeyOnTheHeap loads keys and then looks for them and their schedules

@@ -16,7 +16,7 @@ import (
 	"filippo.io/age"
 
 	"cloakroom"
-	"cloakroom/internal/dumptest"
+	"cloakroom/internal/test/dumptest"
 	"cloakroom/securemem"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/demo"
-	"cloakroom/internal/dumptest"
+	"cloakroom/internal/test/dumptest"
 )
 
 // demoShop runs the demo alone in a process, on descriptor 3: demoshop API TOKEN BROWSER-URL.

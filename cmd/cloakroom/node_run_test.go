@@ -17,7 +17,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/ports"
+	"cloakroom/internal/test/ports"
 	"cloakroom/node"
 	"cloakroom/node/folder"
 	"cloakroom/securemem"

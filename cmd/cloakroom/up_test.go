@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"cloakroom/internal/ports"
+	"cloakroom/internal/test/ports"
 )
 
 const shopSchema = `fields:

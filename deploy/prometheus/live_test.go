@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/internal/hosts"
+	"cloakroom/internal/test/hosts"
 )
 
 const patience = 2 * time.Minute

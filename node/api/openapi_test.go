@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/internal/described"
 	"cloakroom/internal/problem"
+	"cloakroom/internal/test/described"
 )
 
 func loadAPI(t *testing.T) *described.Document { return described.Load(t, "../../docs/openapi.yaml") }

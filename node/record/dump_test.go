@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"cloakroom"
-	"cloakroom/internal/dumptest"
+	"cloakroom/internal/test/dumptest"
 	"cloakroom/securemem"
 	"cloakroom/securemem/securememtest"
 )

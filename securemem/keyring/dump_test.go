@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"cloakroom/internal/collector"
-	"cloakroom/internal/dumptest"
+	"cloakroom/internal/test/dumptest"
 	"cloakroom/securemem"
 	"cloakroom/securemem/hybrid"
 	"cloakroom/securemem/recovery"

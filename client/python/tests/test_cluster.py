@@ -1,4 +1,4 @@
-"""Runs against real nodes, which TestClients in internal/hosts starts. The last test kills the first node."""
+"""Runs against real nodes, which TestClients in internal/test/hosts starts. The last test kills the first node."""
 
 import os
 import signal

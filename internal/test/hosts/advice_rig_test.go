@@ -1,0 +1,196 @@
+//go:build linux
+
+package hosts
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// The functions whose names begin with "follow" get a piece of advice from the program, do what
+// it says, and check that it has helped. internal/tools/lint wants each piece quoted in such a call.
+
+// slowFleet is newFleet for the tests of `make advice`, which would double the time of the others.
+func slowFleet(t *testing.T) *Fleet {
+	t.Helper()
+	needsAdvice(t)
+	return fleetAsRoot(t, nil)
+}
+
+func needsAdvice(t *testing.T) {
+	t.Helper()
+	if os.Getenv("ADVICE") == "" {
+		t.Skip("slow: `make advice` runs it")
+	}
+}
+
+// finding is a problem or a warning of `health`.
+type finding struct{ Code, Node, Text, Action string }
+
+func (n *Node) findings() (all []finding, printed string) {
+	out, trouble, _ := n.As("operator", "health", "--json")
+	if strings.Contains(trouble, "--fingerprint") { // no cluster has certified its key yet
+		out, trouble, _ = n.As("operator", "health", "--json", "--node")
+	}
+	var report struct{ Problems, Warnings []finding }
+	if json.Unmarshal([]byte(out), &report) != nil {
+		return nil, out + trouble
+	}
+	return append(append([]finding{}, report.Problems...), report.Warnings...), out
+}
+
+// followStanding waits until `health` at n gives that advice, and hands it to remedy. The
+// finding may stay, so remedy must check the result.
+func (n *Node) followStanding(advice string, remedy func(action string)) (found finding) {
+	n.fleet.t.Helper()
+	Await(n.fleet.t, defaultTimeout, func() error {
+		all, printed := n.findings()
+		i := slices.IndexFunc(all, func(f finding) bool { return strings.Contains(f.Action, advice) })
+		if i < 0 {
+			return fmt.Errorf("health at %s does not say %q:\n%s", n.Name, advice, printed)
+		}
+		found = all[i]
+		return nil
+	})
+	remedy(found.Action)
+	return found
+}
+
+// follow is followStanding for a finding that must be gone afterwards.
+func (n *Node) follow(advice string, remedy func(action string)) {
+	n.fleet.t.Helper()
+	found := n.followStanding(advice, remedy)
+	Await(n.fleet.t, 2*defaultTimeout, func() error {
+		all, printed := n.findings()
+		if all == nil || slices.ContainsFunc(all, func(f finding) bool { return f.Code == found.Code && f.Node == found.Node }) {
+			return fmt.Errorf("%q has not helped:\n%s", found.Action, printed)
+		}
+		return nil
+	})
+}
+
+// followToStop does what `nodes safe-to-stop` advises, after which that node must be safe to stop.
+func (n *Node) followToStop(name, advice string, remedy func()) {
+	n.fleet.t.Helper()
+	n.says(advice, "nodes", "safe-to-stop", name)
+	remedy()
+	n.says("is safe to stop", "nodes", "safe-to-stop", name)
+}
+
+// followExit waits until the node's process has failed with that advice. After remedy, which
+// starts the node again, it must become ready.
+func (n *Node) followExit(advice string, remedy func()) {
+	t, p := n.fleet.t, n.Process()
+	t.Helper()
+	if code := p.AwaitEnd(t, defaultTimeout); code == 0 || !strings.Contains(p.Log(), advice) {
+		t.Fatalf("%s ended with %d, and does not say %q:\n%s", n.Name, code, advice, p.Log())
+	}
+	remedy()
+	n.Process().AwaitLine(t, ready, defaultTimeout)
+}
+
+// never fails the test if `health` or `status` says one of the texts now.
+func (n *Node) never(texts ...string) {
+	n.fleet.t.Helper()
+	_, printed := n.findings()
+	printed += n.Do("operator", "status")
+	for _, text := range texts {
+		if strings.Contains(printed, text) {
+			n.fleet.t.Errorf("%s says %q:\n%s", n.Name, text, printed)
+		}
+	}
+}
+
+// well waits until `health` at n exits with 0.
+func (n *Node) well() {
+	n.fleet.t.Helper()
+	n.says("the cluster is well", "health")
+}
+
+// enter runs the last command that a piece of advice quotes, with more arguments. It repeats the
+// command while that is refused, since a person types more slowly than a dead node falls silent.
+func (n *Node) enter(action string, more ...string) {
+	n.fleet.t.Helper()
+	quoted := regexp.MustCompile("`cloakroom ([^`]+)`").FindAllStringSubmatch(action, -1)
+	if quoted == nil {
+		n.fleet.t.Fatalf("no command in %q", action)
+	}
+	args := append(strings.Fields(quoted[len(quoted)-1][1]), more...)
+	Await(n.fleet.t, defaultTimeout, func() error {
+		if out, trouble, code := n.As("operator", args...); code != 0 {
+			return fmt.Errorf("%v: exit code %d\n%s%s", args, code, out, trouble)
+		}
+		return nil
+	})
+}
+
+// recover carries out a recovery at n, in a cluster that has one share.
+func (n *Node) recover(args ...string) (printed string) {
+	f := n.fleet
+	f.t.Helper()
+	f.write("share", f.Shares[0])
+	return f.Do(append([]string{"recover", "--yes", "--share-file", f.token("share"), "--addr", n.Place.Address(Operator)}, args...)...)
+}
+
+// startWith is Start with more flags.
+func (n *Node) startWith(flags ...string) *Process {
+	n.fleet.t.Helper()
+	return n.start(n.Place.Command(n.fleet.t.Context(), n.fleet.Program, append([]string{"node", "run", "--config", n.Config()}, flags...)...))
+}
+
+func (n *Node) stop() {
+	n.fleet.t.Helper()
+	must(n.fleet.t, n.Process().Stop(defaultTimeout))
+}
+
+// backUp copies the folder of a stopped node, and returns the copy.
+func (n *Node) backUp() string {
+	n.fleet.t.Helper()
+	backup := n.Data() + ".backup"
+	must(n.fleet.t, os.RemoveAll(backup))
+	must(n.fleet.t, exec.Command("cp", "-a", n.Data(), backup).Run())
+	return backup
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// people deposits some people, and returns a function that checks that a node serves them all.
+func (f *Fleet) people(at *Node, count int) (served func(*Node)) {
+	f.t.Helper()
+	token := f.Principal(at, "worker", workerGrant...)
+	path := func(i int) string { return fmt.Sprintf("/v1/subjects/00000000-0000-4000-8000-%012d", i) }
+	for i := range count {
+		if a := at.insist(f.operators, token, "PUT", path(i), `{"fields":{"display_name":"Ada Lovelace"}}`); a.code != 200 && a.code != 201 {
+			f.t.Fatal(a)
+		}
+	}
+	return func(n *Node) {
+		f.t.Helper()
+		for i := range count {
+			if a := n.insist(f.operators, token, "GET", path(i), ""); a.code != 200 {
+				f.t.Fatal(a)
+			}
+		}
+	}
+}
+
+// grow founds a cluster of those nodes, and waits until it is well.
+func (f *Fleet) grow(shards int, names ...string) *Node {
+	f.t.Helper()
+	f.Shards = shards
+	first := f.Found(names[0])
+	f.Join(first, names[1:]...)
+	first.well()
+	return first
+}

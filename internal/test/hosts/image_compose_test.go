@@ -1,0 +1,111 @@
+//go:build linux
+
+package hosts
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/goccy/go-yaml"
+)
+
+// composeProject does with compose.yaml what Docker Compose would.
+type composeProject struct {
+	*engine
+	services map[string]struct {
+		Command, Tmpfs, Volumes []string
+		Environment             map[string]string
+		User                    string
+		ReadOnly                bool   `yaml:"read_only"`
+		MemLimit                string `yaml:"mem_limit"`
+		Healthcheck             struct{ Test []string }
+	}
+}
+
+func (p *composeProject) up(name string) {
+	s := p.services[name]
+	w := workload{args: s.Command, readOnly: s.ReadOnly, memory: p.gibibytes(s.MemLimit, "g"), dnsNames: []string{name}}
+	_, err := fmt.Sscanf(s.User, "%d:%d", &w.uid, &w.gid)
+	p.must(err)
+	for key, value := range s.Environment {
+		w.env = append(w.env, key+"="+value)
+	}
+	for _, tmpfs := range s.Tmpfs {
+		to, options, _ := strings.Cut(tmpfs, ":")
+		w.mounts = append(w.mounts, ociMount{to, "tmpfs", "tmpfs", strings.Split(options, ",")})
+	}
+	for _, volume := range s.Volumes {
+		parts := strings.Split(volume, ":")
+		from := p.path(parts[0])
+		if strings.HasPrefix(volume, "./") {
+			p.write(from, p.read("../../../deploy/compose/"+parts[0]), 0o644)
+		} else if _, err := os.Stat(from); err != nil {
+			p.tool("cp", "-a", p.path("rootfs", parts[1]), from) // a new volume is a copy of the image's folder
+		}
+		w.mounts = append(w.mounts, bindMount(from, parts[1], strings.Contains(volume, ":ro")))
+	}
+	p.launch(name, w)
+}
+
+func (p *composeProject) upAll() {
+	for name := range p.services {
+		p.up(name)
+	}
+}
+
+// awaitHealth waits until the health check of every container says that.
+func (p *composeProject) awaitHealth(want string) {
+	for name, s := range p.services {
+		Await(p.t, defaultTimeout, func() error {
+			out, trouble, code := run(p.t.Context(), p.runc(append([]string{"exec", name}, s.Healthcheck.Test[1:]...)...))
+			if !strings.Contains(out, want) || (code == 0) != (want == "is well") {
+				return fmt.Errorf("%s: exit code %d, %s%s, want %q", name, code, out, trouble, want)
+			}
+			return nil
+		})
+	}
+}
+
+func TestPackagedComposeFollowsItsPage(t *testing.T) {
+	t.Parallel()
+	p := &composeProject{engine: newEngine(t)}
+	var file map[string]any // resolves the anchors
+	p.must(yaml.Unmarshal([]byte(p.read("../../../deploy/compose/compose.yaml")), &file))
+	services, err := yaml.Marshal(file["services"])
+	p.must(err)
+	p.must(yaml.Unmarshal(services, &p.services))
+	p.must(os.Mkdir(p.path("home"), 0o700))
+	r := newPageReader(p.engine, map[string]func(){
+		"docker load -i cloakroom_VERSION_oci.tar":     func() {},
+		"docker compose up -d":                         p.upAll,
+		"docker compose rm --stop --force cloakroom-0": func() { p.stop("cloakroom-0") },
+		"docker volume rm cloakroom_data-0":            func() { p.must(os.RemoveAll(p.path("data-0"))) },
+		"docker compose up -d cloakroom-0":             func() { p.up("cloakroom-0") },
+	})
+	for name := range p.services {
+		r.platform["docker compose up -d --force-recreate "+name] = func() { p.stop(name); p.up(name) }
+	}
+
+	r.follow("containers", "Start the containers")
+	p.awaitHealth("node join")
+	r.reachFirstResolve()
+	p.awaitHealth("is well")
+	r.follow("containers", "Update")
+	if len(p.started) != 6 {
+		t.Fatalf("got %d starts after the update, want 6", len(p.started))
+	}
+
+	p.cutPower()
+	p.upAll()
+	p.awaitHealth("sealed")
+	r.follow("containers", "After a power cut")
+	r.resolveEverywhere("localhost")
+
+	r.follow("containers", "Replace a volume")
+	r.follow("containers", "Join a node again")
+	r.resolveEverywhere("cloakroom")
+	r.followed["containers#One container"] = true // by a test of its own
+	r.finish("containers")
+}

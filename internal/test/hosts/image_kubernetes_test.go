@@ -1,0 +1,258 @@
+//go:build linux
+
+package hosts
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/goccy/go-yaml"
+)
+
+type httpProbe struct {
+	HTTPGet struct{ Scheme, Port, Path string }
+}
+
+type podContainer struct {
+	Args []string
+	Env  []struct {
+		Name      string
+		ValueFrom struct{ FieldRef struct{ FieldPath string } }
+	}
+	Ports []struct {
+		Name          string
+		ContainerPort int
+	}
+	VolumeMounts []struct {
+		Name, MountPath string
+		ReadOnly        bool
+	}
+	Resources                     struct{ Limits struct{ Memory string } }
+	SecurityContext               struct{ ReadOnlyRootFilesystem bool }
+	LivenessProbe, ReadinessProbe httpProbe
+}
+
+type podVolume struct {
+	Name      string
+	ConfigMap *struct{ Name string }
+	EmptyDir  *struct{}
+	Secret    *struct {
+		SecretName  string
+		DefaultMode os.FileMode
+	}
+}
+
+type podSpec struct {
+	SecurityContext struct{ RunAsUser, RunAsGroup, FSGroup int }
+	Containers      []podContainer
+	Volumes         []podVolume
+}
+
+// kubelet does with deploy/kubernetes what Kubernetes would.
+type kubelet struct {
+	*engine
+	namespace, service string
+	names              []string // of the pods
+	pod                podSpec
+	config             map[string]string
+}
+
+func newKubelet(t *testing.T) *kubelet {
+	k := &kubelet{engine: newEngine(t)}
+	k.must(os.CopyFS(k.path("home/deploy/kubernetes"), os.DirFS("../../../deploy/kubernetes")))
+	var set struct {
+		Metadata struct{ Name, Namespace string }
+		Spec     struct {
+			ServiceName string
+			Replicas    int
+			Template    struct{ Spec podSpec }
+		}
+	}
+	k.decode("statefulset.yaml", &set)
+	k.decode("config.yaml", &struct{ Data any }{&k.config})
+	k.namespace, k.service, k.pod = set.Metadata.Namespace, set.Spec.ServiceName, set.Spec.Template.Spec
+	for i := range set.Spec.Replicas {
+		k.names = append(k.names, fmt.Sprint(set.Metadata.Name, "-", i))
+	}
+	return k
+}
+
+func (k *kubelet) decode(file string, into any) {
+	text, err := yaml.YAMLToJSON([]byte(k.read("../../../deploy/kubernetes/" + file)))
+	k.must(err)
+	k.must(json.Unmarshal(text, into))
+}
+
+func (k *kubelet) create(name string) *instance {
+	c, user := k.pod.Containers[0], k.pod.SecurityContext
+	w := workload{
+		args: c.Args, uid: user.RunAsUser, gid: user.RunAsGroup, readOnly: c.SecurityContext.ReadOnlyRootFilesystem,
+		memory: k.gibibytes(c.Resources.Limits.Memory, "Gi"), dnsNames: []string{name + "." + k.service + "." + k.namespace + ".svc"},
+	}
+	fields := map[string]string{"metadata.name": name, "metadata.namespace": k.namespace}
+	for _, v := range c.Env {
+		w.env = append(w.env, v.Name+"="+fields[v.ValueFrom.FieldRef.FieldPath])
+	}
+	for _, m := range c.VolumeMounts {
+		w.mounts = append(w.mounts, bindMount(k.volume(name, m.Name), m.MountPath, m.ReadOnly))
+	}
+	return k.launch(name, w)
+}
+
+// volume prepares a volume that belongs to root. It applies fsGroup at every mount,
+// as storage drivers may that ignore fsGroupChangePolicy.
+func (k *kubelet) volume(pod, name string) string {
+	dir, access := k.path(name, pod), "g+rwX"
+	switch at := slices.IndexFunc(k.pod.Volumes, func(v podVolume) bool { return v.Name == name }); {
+	case at < 0: // a claim
+		k.must(os.MkdirAll(dir+"/lost+found", 0o755))
+	case k.pod.Volumes[at].EmptyDir != nil:
+		k.must(os.RemoveAll(dir))
+		k.tool("install", "-d", "-m", "1777", dir)
+	case k.pod.Volumes[at].ConfigMap != nil:
+		access = "g+rX"
+		k.project(dir, k.config, 0o644)
+	default:
+		secret, files := k.pod.Volumes[at].Secret, map[string]string{}
+		keys, err := os.ReadDir(k.path("home", secret.SecretName))
+		k.must(err)
+		for _, key := range keys {
+			files[key.Name()] = k.read(k.path("home", secret.SecretName, key.Name()))
+		}
+		access = "g+rX"
+		k.project(dir, files, secret.DefaultMode)
+	}
+	k.tool("chgrp", "-R", fmt.Sprint(k.pod.SecurityContext.FSGroup), dir)
+	k.tool("chmod", "-R", access, dir)
+	k.tool("find", dir, "-type", "d", "-exec", "chmod", "g+s", "{}", "+")
+	return dir
+}
+
+// project writes a ConfigMap or a Secret, whose files are links.
+func (k *kubelet) project(dir string, files map[string]string, mode os.FileMode) {
+	k.must(os.RemoveAll(dir))
+	for name, text := range files {
+		k.write(dir+"/..data/"+name, text, mode)
+		k.must(os.Symlink("..data/"+name, dir+"/"+name))
+	}
+}
+
+func (k *kubelet) createAll() {
+	for _, name := range k.names {
+		k.create(name)
+	}
+}
+
+// await waits until the pods are alive, and their readiness probe has that status.
+func (k *kubelet) await(readiness int, pods ...string) {
+	for _, name := range pods {
+		k.probe(name, k.pod.Containers[0].LivenessProbe, http.StatusOK)
+		k.probe(name, k.pod.Containers[0].ReadinessProbe, readiness)
+	}
+}
+
+func (k *kubelet) probe(pod string, p httpProbe, want int) {
+	ports := map[string]int{}
+	for _, port := range k.pod.Containers[0].Ports {
+		ports[port.Name] = port.ContainerPort
+	}
+	req, err := http.NewRequest("GET", fmt.Sprintf("%s://%s:%d%s", p.HTTPGet.Scheme, k.running[pod].host.IP, ports[p.HTTPGet.Port], p.HTTPGet.Path), nil)
+	k.must(err)
+	Await(k.t, defaultTimeout, func() error {
+		if got, text := k.send(req, &tls.Config{InsecureSkipVerify: true}); got != want { // a kubelet verifies nothing
+			return fmt.Errorf("%s at %s: got %d %s, want %d", req.URL, pod, got, text, want)
+		}
+		return nil
+	})
+}
+
+// roll replaces each pod as soon as the one before is ready, without any pause.
+func (k *kubelet) roll() {
+	for i, name := range slices.Backward(k.names) {
+		k.stop(name)
+		k.await(http.StatusOK, slices.Concat(k.names[:i], k.names[i+1:])...)
+		k.create(name)
+		k.await(http.StatusOK, name)
+	}
+}
+
+// mountShares applies patches/shares.yaml to the pods that start from now on.
+func (k *kubelet) mountShares() {
+	var patch struct {
+		Spec struct{ Template struct{ Spec podSpec } }
+	}
+	k.decode("patches/shares.yaml", &patch)
+	more, c := patch.Spec.Template.Spec, &k.pod.Containers[0]
+	if args := more.Containers[0].Args; !slices.Equal(args[:len(c.Args)], c.Args) {
+		k.t.Errorf("the patch turns %q into %q", c.Args, args)
+	}
+	c.Args, c.VolumeMounts = more.Containers[0].Args, append(c.VolumeMounts, more.Containers[0].VolumeMounts...)
+	k.pod.Volumes = append(k.pod.Volumes, more.Volumes...)
+}
+
+func TestPackagedKubernetesFollowsItsPage(t *testing.T) {
+	t.Parallel()
+	k := newKubelet(t)
+	const kubectl = "kubectl -n cloakroom "
+	r := newPageReader(k.engine, map[string]func(){
+		"skopeo copy --all oci-archive:cloakroom_VERSION_oci.tar docker://REGISTRY/cloakroom:VERSION": func() {},
+
+		"kubectl patch --local -f deploy/kubernetes/statefulset.yaml --patch-file deploy/kubernetes/patches/shares.yaml -o yaml": k.mountShares,
+
+		"kubectl apply -f deploy/kubernetes":                 k.createAll,
+		kubectl + "rollout restart statefulset/cloakroom":    k.roll,
+		kubectl + "rollout status statefulset/cloakroom":     func() { k.await(http.StatusOK, k.names...) },
+		kubectl + "delete pvc data-cloakroom-0 --wait=false": func() {}, // it goes with its pod
+		kubectl + "delete pod cloakroom-0": func() {
+			k.stop("cloakroom-0")
+			k.must(os.RemoveAll(k.path("data", "cloakroom-0")))
+			k.create("cloakroom-0")
+		},
+	})
+
+	r.follow("kubernetes", "Start the pods")
+	k.await(http.StatusServiceUnavailable, k.names...)
+	r.reachFirstResolve()
+	r.follow("kubernetes", "Update")
+
+	k.cutPower()
+	k.createAll()
+	k.await(http.StatusServiceUnavailable, k.names...)
+	r.follow("containers", "After a power cut")
+	k.await(http.StatusOK, k.names...)
+	r.resolveEverywhere("cloakroom.cloakroom.svc")
+
+	// A power cut takes the place of a second rolling update.
+	r.platform["kubectl apply -f deploy/kubernetes"] = func() { k.cutPower(); k.createAll() }
+	r.follow("kubernetes", "Unseal without people")
+	k.await(http.StatusOK, k.names...)
+
+	r.follow("kubernetes", "Replace a volume")
+	k.await(http.StatusServiceUnavailable, "cloakroom-0")
+	r.follow("containers", "Join a node again")
+	k.await(http.StatusOK, k.names...)
+	r.resolveEverywhere("cloakroom.cloakroom.svc.cluster.local")
+	r.finish("kubernetes")
+}
+
+func TestPackagedPodWithLittleLockableMemory(t *testing.T) {
+	t.Parallel()
+	k := newKubelet(t)
+	k.lockable, k.names = 64<<10, k.names[:1]
+	pod := k.create("cloakroom-0")
+	if code := pod.AwaitEnd(t, defaultTimeout); code == 0 || !pod.printed("RLIMIT_MEMLOCK") || !pod.printed("memory.lock") {
+		t.Fatalf("exit code %d, and no advice", code)
+	}
+	k.config["node.yaml"] = strings.Replace(k.config["node.yaml"], "lock: auto", "lock: off", 1)
+	k.createAll()
+	r := newPageReader(k.engine, nil)
+	r.functions = `ck() { inside "cloakroom-$1" cloakroom "${@:2}"; };`
+	r.follow("containers", "Found the cluster")
+	k.await(http.StatusOK, k.names...)
+}

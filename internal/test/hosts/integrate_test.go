@@ -1,0 +1,172 @@
+//go:build linux
+
+package hosts
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"cloakroom/internal/test/ports"
+)
+
+// The guides are entered as written. Only the ports and the token differ.
+func TestTheGuidesForGoAndHTTP(t *testing.T) {
+	if os.Getenv("ROOT_ONLY") != "" {
+		t.Skip("it does not take root")
+	}
+	t.Parallel()
+	for page, tools := range map[string][]string{
+		"integrate-go.md": {"bash"}, "integrate-http.md": {"bash", "curl", "jq"}, "search.md": {"bash", "curl", "jq"},
+	} {
+		t.Run(page, func(t *testing.T) {
+			for _, tool := range tools {
+				if _, err := exec.LookPath(tool); err != nil {
+					t.Skip(err)
+				}
+			}
+			r := newGuideReader(t)
+			blocks := r.blocks(t, page)
+			r.save(t, "main.go", blocks["go"])
+			r.save(t, "users.csv", blocks["csv"])
+			for _, entry := range strings.Split("\n"+blocks["console"], "\n$ ")[1:] {
+				if !strings.Contains(entry, r.proxy) {
+					r.enter(t, entry)
+					continue
+				}
+				t.Run("proxy", func(t *testing.T) {
+					r.startProxy(t)
+					r.enter(t, entry)
+				})
+			}
+		})
+	}
+}
+
+// guideReader has a development cluster, and a folder next to the checkout.
+type guideReader struct {
+	folder, proxy string
+	env           []string
+	local         *strings.Replacer
+}
+
+func newGuideReader(t *testing.T) *guideReader {
+	const token = "the-token-of-the-guides"
+	cloakroom, top := program(t, ""), t.TempDir()
+	addrs, err := ports.Free(4)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &guideReader{
+		folder: filepath.Join(top, "shop"), proxy: addrs[3],
+		env: []string{"PATH=" + filepath.Dir(cloakroom) + ":" + os.Getenv("PATH"), "CLOAKROOM_CONTROL=control", "TMPDIR=" + top, "GOPROXY=off", "GOWORK=off", "no_proxy=*"},
+		local: strings.NewReplacer("TOKEN=…", "TOKEN="+token,
+			"127.0.0.1:8200", addrs[0], "127.0.0.1:8201", addrs[1], "127.0.0.1:8202", addrs[2], "127.0.0.1:8280", addrs[3]),
+	}
+	checkout, err := filepath.Abs("../../..")
+	if err = errors.Join(err, os.Mkdir(r.folder, 0o700), os.Symlink(checkout, filepath.Join(top, "cloakroom"))); err != nil {
+		t.Fatal(err)
+	}
+	r.save(t, "state", "")
+	dev := r.command(cloakroom, "dev", "--nodes", "3", "--listen", addrs[0], "--token", token, "--memory-lock", "off", "--memory-limit", "64MiB")
+	start(t, dev).AwaitLine(t, "ready http", defaultTimeout)
+	return r
+}
+
+func (r *guideReader) command(name string, args ...string) *exec.Cmd {
+	cmd := exec.Command(name, args...)
+	cmd.Dir, cmd.Env = r.folder, append(os.Environ(), r.env...)
+	return cmd
+}
+
+func (r *guideReader) save(t *testing.T, name, text string) {
+	if err := os.WriteFile(filepath.Join(r.folder, name), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// blocks returns the code blocks of a page, joined by language.
+func (r *guideReader) blocks(t *testing.T, page string) map[string]string {
+	text, err := os.ReadFile("../../../docs/" + page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocks := map[string]string{}
+	for _, block := range fenced.FindAllStringSubmatch(r.local.Replace(string(text)), -1) {
+		if !slices.Contains([]string{"go", "console", "nginx", "csv"}, block[1]) {
+			t.Fatalf("%s: nothing runs a block of %q", page, block[1])
+		}
+		blocks[block[1]] += block[2]
+	}
+	return blocks
+}
+
+// saveFiles saves each code block of a page in the file that the comment in its first line names. It
+// returns those files, and the entries of the console blocks.
+func (r *guideReader) saveFiles(t *testing.T, page string) (files map[string]string, entries []string) {
+	text, err := os.ReadFile("../../../docs/" + page)
+	must(t, err)
+	files, console := map[string]string{}, "\n"
+	for _, block := range fenced.FindAllStringSubmatch(r.local.Replace(string(text)), -1) {
+		if block[1] == "console" {
+			console += block[2]
+		} else {
+			files[strings.Fields(block[2])[1]] += block[2]
+		}
+	}
+	for name, text := range files {
+		r.save(t, name, text)
+	}
+	return files, strings.Split(console, "\n$ ")[1:]
+}
+
+// splitEntry returns a command with its indented lines, and a pattern for the other
+// lines. They are its output, where … stands for any text.
+func splitEntry(entry string) (command, output string) {
+	command = regexp.MustCompile(`^.*(\n .*)*`).FindString(entry)
+	return command, strings.ReplaceAll(regexp.QuoteMeta(strings.TrimSpace(entry[len(command):])), "…", ".*")
+}
+
+func (r *guideReader) enter(t *testing.T, entry string) {
+	command, output := splitEntry(entry)
+	r.await(t, command, regexp.MustCompile("^"+output+"$"))
+}
+
+// await repeats a command until its output matches, because on a stalled machine a page
+// rightly shows labels.
+func (r *guideReader) await(t *testing.T, command string, want *regexp.Regexp) {
+	script := ". ./state\n{ " + command + "\n} || exit\n{ declare -p TOKEN NODES ADA GRACE IDS ${!CLOAKROOM_*}; declare -f; set +o; } > state 2> /dev/null"
+	Await(t, defaultTimeout, func() error {
+		stdout, stderr, code := run(t.Context(), r.command("bash", "-c", script))
+		if code != 0 || !want.MatchString(strings.TrimSpace(stdout)) {
+			return fmt.Errorf("$ %s\ngot exit code %d and\n%s%s", command, code, stdout, stderr)
+		}
+		return nil
+	})
+}
+
+// startProxy runs nginx as integrate.md configures it.
+func (r *guideReader) startProxy(t *testing.T) {
+	if _, err := exec.LookPath("nginx"); err != nil {
+		t.Skip(err)
+	}
+	r.startNginx(t, r.blocks(t, "integrate.md")["nginx"])
+}
+
+// startNginx runs nginx with these lines in its http block, and its files in the folder.
+func (r *guideReader) startNginx(t *testing.T, http string) *Process {
+	config := "daemon off; master_process off; pid nginx.pid; error_log stderr warn; events {}\nhttp { access_log off;\n"
+	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
+		config += kind + "_temp_path temp;\n"
+	}
+	r.save(t, "nginx.conf", config+http+"}\n")
+	p := start(t, r.command("nginx", "-p", r.folder, "-c", "nginx.conf"))
+	t.Cleanup(func() { t.Log(p.Log()) })
+	return p
+}

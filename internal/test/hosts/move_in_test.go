@@ -1,0 +1,126 @@
+//go:build linux
+
+package hosts
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"cloakroom/internal/test/ports"
+)
+
+// shopRows fills the tables of the guide with 20,000 customers, as databases really have them.
+const shopRows = `
+INSERT INTO users (name, email, password_hash, newsletter)
+  SELECT 'Kundin Nr' || n, 'kundin' || n || '@shop.example', 'hash', true FROM generate_series(1, 19996) n;
+INSERT INTO users (name, email) VALUES ('Zoë "Z" Müllerbach, Jr.', 'Zoe@shop.example'), ('émile Mullerbach', NULL), (NULL, 'x@shop.example'), ('=1+1', '');
+INSERT INTO orders (user_id, total) SELECT id, 9.99 FROM users ORDER BY id;`
+
+// shopUse calls the functions of the guide as the shop's routes would.
+const shopUse = `
+import assert from "node:assert/strict";
+import { cloakroom } from "./connect.js";
+import { sendNewsletter } from "./newsletter.js";
+import * as shop from "./people.js";
+
+const zoe = await shop.userByEmail(cloakroom, "zoe@shop.example"), staff = cloakroom.as("staff-7");
+const names = (orders) => orders.map((order) => order.name);
+assert.equal(zoe.id, "19997");
+assert.equal(await shop.userByEmail(cloakroom, "nobody@shop.example"), undefined);
+assert.equal(await shop.signUp(cloakroom, { name: "Other", email: "ZOE@shop.example", passwordHash: "h" }), undefined);
+assert.ok(await shop.signUp(cloakroom, { name: null, email: "new@shop.example", passwordHash: "h" }));
+await assert.rejects(cloakroom.update(zoe.pseudonym, { email: "x@shop.example" }), { code: "value-taken" });
+await assert.rejects(cloakroom.update(zoe.pseudonym, { email: "no address" }), { code: "schema" });
+assert.deepEqual(names((await shop.ordersByName(staff, "mullerb")).orders), ["émile Mullerbach", 'Zoë "Z" Müllerbach, Jr.']);
+assert.deepEqual(await shop.ordersByName(staff, "nobody"), { orders: [], more: false });
+assert.ok((await shop.ordersByName(staff, "kundin")).more);
+await shop.deleteAccount(staff, zoe);
+await shop.deleteAccount(cloakroom, await shop.userByEmail(cloakroom, "kundin2@shop.example"));
+assert.match(names(await shop.newestOrders(staff)).slice(0, 5).join("|"), /^=1\+1\|Customer ....\|émile Mullerbach\|Customer ....\|Kundin Nr19996$/);
+let sent = 0;
+await sendNewsletter(() => sent++);
+assert.equal(sent, 19995);
+assert.ok(await shop.userByEmail(cloakroom, "kundin3@shop.example"));
+console.log(zoe.pseudonym);`
+
+// The guide is entered as written. Only the ports differ.
+func TestClientsMoveAShop(t *testing.T) {
+	if os.Getenv("CLIENTS") == "" {
+		t.Skip("make clients runs it")
+	}
+	t.Parallel()
+	addrs, err := ports.Free(4)
+	must(t, err)
+	cloakroom := program(t, "")
+	r := &guideReader{folder: filepath.Join(os.Getenv("CLIENTS"), "../shop"), env: append(startPostgres(t, addrs[3]),
+		"PATH="+filepath.Dir(cloakroom)+":"+os.Getenv("PATH"), "CLOAKROOM_ADDR="+addrs[0], "CLOAKROOM_OPERATOR_ADDR="+addrs[1], "npm_config_offline=true")}
+	must(t, os.Mkdir(r.folder, 0o700))
+	t.Cleanup(func() { os.RemoveAll(r.folder) })
+	r.local = strings.NewReplacer("127.0.0.1:8200", addrs[0])
+	_, entries := r.saveFiles(t, "move-in.md")
+	for name, text := range map[string]string{"state": "", "package.json": `{"type":"module"}`, "rows.sql": shopRows, "use.js": shopUse} {
+		r.save(t, name, text)
+	}
+	r.enter(t, "psql -q -v ON_ERROR_STOP=1 -f before.sql -f rows.sql")
+	for _, entry := range entries {
+		command, output := splitEntry(entry)
+		if strings.HasPrefix(command, "cloakroom up") {
+			start(t, r.command("bash", "-c", "exec "+command+" --listen "+addrs[0])).AwaitLine(t, "ready http", defaultTimeout)
+		} else {
+			r.await(t, command, regexp.MustCompile("^"+output+"$"))
+		}
+	}
+	zoe, trouble, code := run(t.Context(), r.command("node", "use.js"))
+	if code != 0 {
+		t.Fatal(trouble)
+	}
+	r.enter(t, "cloakroom audit query --token-file cloakroom-data/auditor.token --actor staff-7 --subject "+strings.TrimSpace(zoe)+" | grep -c staff-7\n4")
+	r.enter(t, `psql -qc CHECKPOINT && ! grep -rl shop.example $(psql -Atc "SELECT current_setting('data_directory') || '/' || pg_relation_filepath('users')") cloakroom-data`)
+	r.enter(t, "! pg_dump | grep -i -e shop.example -e llerbach")
+}
+
+// startPostgres starts an empty PostgreSQL, and returns the environment that reaches it.
+func startPostgres(t *testing.T, addr string) []string {
+	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb") // Debian keeps it off the PATH
+	if initdb, err := exec.LookPath("initdb"); err == nil {
+		found = append(found, initdb)
+	}
+	if found == nil {
+		t.Fatal("this test needs PostgreSQL's initdb")
+	}
+	dir, err := os.MkdirTemp("", "postgres")
+	must(t, err)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	command := func(name string, args ...string) *exec.Cmd {
+		cmd := exec.Command(filepath.Join(filepath.Dir(found[len(found)-1]), name), append(args, "-D", dir)...)
+		if cmd.Dir = dir; os.Getuid() == 0 { // PostgreSQL refuses to run as root
+			const nobody = 65534
+			must(t, os.Chown(dir, nobody, nobody))
+			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+		}
+		return cmd
+	}
+	initdb := command("initdb", "-U", "shop", "--auth=trust", "--no-sync", "--encoding=UTF8", "--locale=C")
+	if _, err := user.LookupId(strconv.Itoa(os.Getuid())); err != nil { // initdb needs a user name, and CI's user has none
+		passwd := filepath.Join(t.TempDir(), "passwd")
+		must(t, os.WriteFile(passwd, fmt.Appendf(nil, "shop:x:%d:%d::/:/bin/false\n", os.Getuid(), os.Getgid()), 0o600))
+		initdb.Env = append(os.Environ(), "LD_PRELOAD=libnss_wrapper.so", "NSS_WRAPPER_PASSWD="+passwd, "NSS_WRAPPER_GROUP=/etc/group")
+	}
+	if out, err := initdb.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	host, port, _ := net.SplitHostPort(addr)
+	server := start(t, command("postgres", "-h", host, "-p", port, "-k", "", "--fsync=off"))
+	t.Cleanup(func() { _ = server.Stop(defaultTimeout) }) // a kill would leave its shared memory behind
+	server.AwaitLine(t, "ready to accept connections", defaultTimeout)
+	return strings.Fields(fmt.Sprintf("PGHOST=%s PGPORT=%s PGUSER=shop PGDATABASE=postgres PGCLIENTENCODING=UTF8", host, port))
+}

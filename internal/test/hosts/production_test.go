@@ -1,0 +1,293 @@
+//go:build linux
+
+package hosts
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+)
+
+// Every block of docs/production.md runs as it is written, with the package, systemd, ssh and Prometheus.
+// The test itself does what the prose asks for: it copies files and fills in the words in capitals.
+func TestPackagedProduction(t *testing.T) {
+	if os.Getenv("DIST") == "" || os.Geteuid() != 0 {
+		t.Skip("`make packages` runs this as root")
+	}
+	page, debian := ReadRunbook(t, "../../../docs/production.md"), Debian(t)
+	finished := 0
+	stories := []struct {
+		name string
+		tell func(*site)
+	}{{"eight commands", eightCommands}, {"ordinary days", ordinaryDays}, {"upgrade", upgradeByPackage}}
+	for _, story := range stories {
+		t.Run(story.name, func(t *testing.T) {
+			s := newSite(t, page, debian)
+			defer s.showJournals()
+			story.tell(s)
+			finished++
+		})
+	}
+	if left := page.Untaken(); finished == len(stories) && len(left) > 0 {
+		t.Errorf("no test runs a block under %q", left)
+	}
+}
+
+const printedHash = `(sha256:[\w+/=-]+)`
+
+func eightCommands(s *site) {
+	s.follow("Install", 1)
+	s.follow("Install", 2)
+	guide, commands := ReadRunbook(s.t, "../../../docs/three-machines.md"), 0
+	enter := func(n int) string {
+		b := guide.Take(s.t, "With the Debian package", n)
+		commands += strings.Count(b.Script, "\n") * len(actorsOf(b))
+		return s.enter(b)
+	}
+	enter(1)
+	s.bringJoinTokens()
+	enter(2)
+	s.find(enter(3), "Ada Lovelace")
+	if commands != 8 {
+		s.t.Errorf("the guide has %d commands, want 8", commands)
+	}
+	const well = "cloakroom health --wait=1m --token-file init/operator.token"
+	s.do("n1", "systemctl reload cloakroom")
+	s.do("n1", well)
+
+	// The usual hardening lacks memfd_secret, and kills a process that calls it.
+	s.do("n2", `rm /etc/cloakroom/join.token
+		sed -i 's/ memfd_secret$//; /^SystemCallErrorNumber/d' "$(systemctl show -P FragmentPath cloakroom)"
+		systemctl daemon-reload; systemctl restart cloakroom`)
+	s.do("n1", well)
+	s.find(s.do("n2", "journalctl -u cloakroom -p warning"), "SystemCallFilter")
+}
+
+func (s *site) bringJoinTokens() {
+	for i, name := range siteNodes[1:] {
+		s.send("n1", fmt.Sprint("join.token.", i+1), name)
+		s.do(name, "install -o cloakroom -m 600 join.token.* /etc/cloakroom/join.token")
+	}
+}
+
+func ordinaryDays(s *site) {
+	s.firstStart()
+	s.connectServices()
+	s.connectPrometheus()
+	s.follow("CloakroomCanaryRead", 1) // after a node's death, a suspension would wait for its lease
+
+	load := s.work()
+	s.restartWithoutWarnings()
+	s.finish(load)
+	s.follow("Back up", 1)
+
+	s.answerAlerts()
+	report(s.t, "wrong after the alerts", load.Verify())
+
+	for _, n := range []string{"1", "2"} {
+		s.do("custodian-"+n, "age -d -i key.txt ROLE.share.age | ssh n1.example.org sudo install -m 600 /dev/stdin /run/share-"+n)
+	}
+	s.follow("Start without people", 1)
+	s.powerCut()
+	s.do("operator", "cloakroom health --wait=2m")
+	s.find(s.do("operator", "cloakroom status"), "open itself")
+	report(s.t, "wrong after the night", load.Verify())
+
+	s.restoreBackup()
+	last := load.nodes()[2:]
+	load.nodes = func() []*Node { return last }
+	report(s.t, "wrong in the backup", load.Verify())
+}
+
+// restartWithoutWarnings allows a second round, because nodes rightly warn when the machine stalls.
+func (s *site) restartWithoutWarnings() {
+	for round := 1; ; round++ {
+		before := s.follow("Alerts", 1)
+		s.find(before, "waits to be admitted") // so the journal does show warnings
+		s.follow("Rolling restart", 1)
+		after := s.follow("Alerts", 1)
+		if after == before {
+			return
+		}
+		s.t.Logf("a rolling restart has added warnings:\n%s", after)
+		if round == 2 || os.Getenv("STRICT") != "" {
+			s.t.FailNow()
+		}
+	}
+}
+
+func (s *site) restoreBackup() {
+	for _, server := range s.nodes() {
+		server.CutPower()
+	}
+	s.installAnew("n3")
+	s.send("operator", "n3-backup.tar", "n3")
+	s.follow("Recover", 1)
+	s.blanks["TICKET"] = s.find(s.follow("Recover", 2), `--confirm (\S+)`)
+	s.follow("Recover", 3)
+	s.follow("Recover", 4)
+}
+
+// installAnew boots a server that is off from a fresh disk, and installs the package.
+func (s *site) installAnew(name string) {
+	s.servers[name].ReplaceDisk()
+	Boot(s.servers[name])
+	s.provide(s.servers[name])
+	s.do(name, s.page.Take(s.t, "Install", 1).Script+s.page.Take(s.t, "Install", 2).Script)
+}
+
+func (s *site) firstStart() {
+	s.follow("Install", 1)
+	s.follow("Install", 2)
+	s.follow("Collect the public keys", 1)
+	for _, role := range siteRoles {
+		s.send(role, "*.pub", "n1")
+	}
+	s.blanks["FINGERPRINT"] = s.find(s.follow("Found the cluster", 1), "fingerprint "+printedHash)
+	for _, role := range siteRoles {
+		s.send("n1", "init/"+role+".*", role)
+	}
+	s.await("n1", "cloakroom health --node") // people are slower than this
+	s.follow("Sign in", 1)
+	s.noteFingerprints(s.follow("Join the other nodes", 1), "n2", "n3")
+	s.follow("Join the other nodes", 2)
+	s.follow("Join the other nodes", 3)
+}
+
+// noteFingerprints reads the output of status for nodes that join.
+func (s *site) noteFingerprints(out string, names ...string) {
+	for _, name := range names {
+		s.blanks["FINGERPRINT-OF-"+strings.ToUpper(name)] = s.find(out, `(?ms)^node\s+`+name+`\b.*?`+printedHash)
+		s.await("operator", "cloakroom nodes list | grep '^"+name+" '")
+	}
+}
+
+func (s *site) connectServices() {
+	s.blanks["TOKEN-HASH"] = s.find(s.follow("Connect a service", 1), printedHash)
+	s.blanks["REQUEST-HASH"] = s.find(s.follow("Connect a service", 2), printedHash)
+	s.follow("Connect a service", 3)
+	s.send("operator", "cloakroom-ca.pem", "owner")
+	s.awaitToken("owner", "app.token")
+	s.find(s.follow("Connect a service", 4), "Ada Lovelace")
+
+	token := s.find(s.do("operator", "cloakroom principals token worker.token"), printedHash)
+	request := s.find(s.do("access-1", "cloakroom principals create worker --budget none "+strings.Join(workerGrant, " ")+" --token-hash "+token), printedHash)
+	s.do("access-2", "cloakroom principals approve worker "+request)
+	s.awaitToken("operator", "worker.token")
+}
+
+// awaitToken waits until each node has heard of a new token.
+func (s *site) awaitToken(person, file string) {
+	for _, name := range siteNodes {
+		s.await(person, `echo '{"display_name":"Ada"}' | cloakroom deposit --purpose display --cacert cloakroom-ca.pem --token-file `+file+" --addr https://"+name+".example.org:8200")
+	}
+}
+
+func (s *site) connectPrometheus() {
+	s.follow("Connect Prometheus", 1)
+	s.send("access-1", "prometheus.token", "monitor")
+	s.send("operator", "cloakroom-ca.pem", "monitor")
+	s.follow("Connect Prometheus", 2)
+	s.do("monitor", `sed -i -E 's/(interval|timeout): .*/\1: 2s/' /etc/prometheus/*.yml; systemctl restart prometheus`)
+	s.awaitQuery(`sum(up{job="cloakroom"}) == 3`)
+}
+
+func (s *site) awaitQuery(query string) {
+	s.t.Helper()
+	s.await("monitor", "promtool query instant http://localhost:9090 '"+query+"' | grep '=>'")
+}
+
+// answer waits until the condition of an alert holds, applies the remedy, and waits until the alert is gone.
+func (s *site) answer(alert string, remedy func()) {
+	s.t.Helper()
+	series := `ALERTS{alertname="` + alert + `"}`
+	s.awaitQuery(series)
+	stdout, stderr, code := s.try("operator", "cloakroom health")
+	s.t.Logf("%s: health says\n%s%s", alert, stdout, stderr)
+	if code != 3 {
+		s.t.Errorf("during %s, health exits with %d, want 3", alert, code)
+	}
+	remedy()
+	s.do("operator", "cloakroom health --wait=2m")
+	s.awaitQuery("absent(" + series + ")")
+}
+
+func (s *site) answerAlerts() {
+	s.do("n3", "systemctl stop cloakroom")
+	s.answer("CloakroomNodeDown", func() { s.follow("CloakroomNodeDown", 1) })
+
+	s.powerCut()
+	s.answer("CloakroomSealed", func() {
+		s.do("n1", "systemctl is-active cloakroom")
+		s.await("n1", "systemctl show -P StatusText cloakroom | grep -i sealed")
+		s.follow("CloakroomSealed", 1)
+	})
+
+	s.servers["n3"].CutPower()
+	s.answer("CloakroomToleratesNoLoss", s.replaceMachine)
+
+	for _, alert := range []string{"CloakroomCertificateEnds", "CloakroomDiskLow", "CloakroomAuditLogFails"} {
+		s.follow(alert, 1)
+	}
+}
+
+// replaceMachine puts a fresh server in the place of n3.
+func (s *site) replaceMachine() {
+	s.await("operator", s.page.Take(s.t, "CloakroomToleratesNoLoss", 1).Script) // the alert would fire only minutes later
+	s.installAnew("n3")
+	join := s.page.Take(s.t, "Join the other nodes", 1)
+	join.Script = strings.Replace(join.Script, "n2 n3", "n3", 1)
+	s.noteFingerprints(s.enter(join), "n3")
+	s.answer("CloakroomWaitsForAdmission", func() { s.follow("CloakroomWaitsForAdmission", 1) })
+	s.do("operator", "cloakroom nodes wiped n3")
+}
+
+func upgradeByPackage(s *site) {
+	s.startFirstRelease()
+	load := s.work()
+	const processes = "for n in n1 n2 n3; do ssh -q $n.example.org systemctl show -P MainPID cloakroom; done"
+	before := s.do("operator", processes)
+	s.follow("Upgrade", 1)
+	if s.do("operator", processes) != before {
+		s.t.Error("the new package has restarted a node")
+	}
+	s.follow("Rolling restart", 1)
+	s.follow("After the first release", 1)
+	s.await("operator", "cloakroom settings show | grep 'there is no way back from logs on disk'")
+	s.do("operator", "cloakroom health --wait=2m")
+	s.finish(load)
+
+	s.powerCut()
+	s.await("n1", "cloakroom unseal <init/share-1")
+	s.do("operator", "cloakroom health --wait=2m")
+	report(s.t, "wrong after a power cut", load.Verify())
+}
+
+// startFirstRelease brings up three nodes from a package of the first release.
+func (s *site) startFirstRelease() {
+	old := os.Getenv("RELEASED_DEB")
+	if old == "" {
+		s.t.Skip("the source of the first release is not here")
+	}
+	for _, server := range s.nodes() {
+		server.Receive(old, "old.deb")
+		server.Do("dpkg -i old.deb")
+	}
+	s.follow("Install", 2)
+	// That program's init must run as the service's user, and its founder does not start if the unit names a join token.
+	s.blanks["FINGERPRINT"] = s.find(s.do("n1", `sudo -u cloakroom cloakroom node init --config /etc/cloakroom/node.yaml --single-person --print-secrets --out /tmp/init
+		mv /tmp/init .
+		sed -i 's/ --join-token-file .*//' "$(systemctl show -P FragmentPath cloakroom)"
+		systemctl enable --now cloakroom`), "fingerprint "+printedHash)
+	s.do("n1", "cloakroom join-token create --fingerprint FINGERPRINT --token-file init/operator.token --count 2 --out join.token")
+	s.bringJoinTokens()
+	s.do("n2", "systemctl enable --now cloakroom")
+	s.do("n3", "systemctl enable --now cloakroom")
+	s.do("n1", "cloakroom principals create worker --token-file init/access.token --out worker.token "+strings.Join(workerGrant, " "))
+	s.send("n1", "worker.token", "operator")
+	s.send("n1", "init/operator.token", "operator")
+	s.do("operator", `export CLOAKROOM_TOKEN_FILE=~/operator.token CLOAKROOM_OPERATOR_ADDR=n1.example.org:8201
+		cloakroom nodes ca --fingerprint FINGERPRINT >cloakroom-ca.pem; cloakroom health --wait=2m`)
+	s.awaitToken("operator", "worker.token")
+}

@@ -1,0 +1,165 @@
+//go:build linux
+
+package hosts
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// recoveryPage is docs/recovery.md, whose commands are entered for n1 as they stand there.
+type recoveryPage struct {
+	*Fleet
+	text   string
+	ticket string
+	token  string // of a caller
+}
+
+// follow enters the commands under a heading, and returns what they printed.
+func (p *recoveryPage) follow(heading string) (printed string) {
+	p.t.Helper()
+	before, section, _ := strings.Cut(p.text, "\n## "+heading+"\n")
+	section, after, _ := strings.Cut(section, "\n## ")
+	p.text = before + "\n## " + after
+	for _, block := range fenced.FindAllStringSubmatch(section, -1) {
+		for line := range strings.Lines(block[2]) {
+			printed += p.enter(line)
+		}
+	}
+	return printed
+}
+
+func (p *recoveryPage) enter(line string) (printed string) {
+	p.t.Helper()
+	n := p.Node("n1")
+	if strings.Contains(line, " node run ") {
+		n.start(n.shell("exec "+line)).AwaitLine(p.t, "stage=sealed", defaultTimeout)
+		return ""
+	}
+	line = strings.NewReplacer("/backup/", p.Dir+"/backup-", "TICKET", p.ticket).Replace(line)
+	Await(p.t, 2*time.Minute, func() error {
+		cmd := prepare(n.shell(line), p.Dir)
+		cmd.Env = append(cmd.Env, "CLOAKROOM_OPERATOR_ADDR="+n.Place.Address(Operator), "CLOAKROOM_TOKEN_FILE="+p.Fleet.token("operator"))
+		stdout, stderr, code := run(p.t.Context(), cmd)
+		printed = stdout + stderr
+		// A person is slower than a dead node falls silent, and a busy machine may lose a leader.
+		if code == 3 || code == 1 && !strings.Contains(line, " recover ") {
+			return fmt.Errorf("%s%s", line, printed)
+		}
+		p.must([]string{line}, stdout, stderr, code)
+		return nil
+	})
+	p.t.Logf("$ %s%s", line, printed)
+	if ticket := regexp.MustCompile(`--confirm (\w+)`).FindStringSubmatch(printed); ticket != nil {
+		p.ticket = ticket[1]
+	}
+	return printed
+}
+
+// wants asks n1 about the subject of that number until it gets one of the codes.
+func (p *recoveryPage) wants(method string, subject int, codes string) {
+	p.t.Helper()
+	body := ""
+	if method == "PUT" {
+		body = `{"fields":{"display_name":"Ada Lovelace"}}`
+	}
+	Await(p.t, time.Minute, func() error {
+		a := p.Node("n1").ask(p.operators, p.token, method, fmt.Sprintf("/v1/subjects/00000000-0000-4000-8000-%012d", subject), body)
+		switch {
+		case a.err == nil && strings.Contains(codes, fmt.Sprint(a.code)):
+			return nil
+		case a.err == nil && a.code < 500:
+			p.t.Fatalf("%s of subject %d: got %d, want %s", method, subject, a.code, codes)
+		}
+		return fmt.Errorf("%s of subject %d: %v", method, subject, a)
+	})
+}
+
+// lose kills nodes, and takes that part of their folders away.
+func (p *recoveryPage) lose(part string, names ...string) {
+	for _, name := range names {
+		p.Node(name).Process().Kill()
+		if err := os.RemoveAll(filepath.Join(p.Node(name).Data(), part)); err != nil {
+			p.t.Fatal(err)
+		}
+	}
+}
+
+func TestThePageOnRecovery(t *testing.T) {
+	t.Parallel()
+	const kept, erased, late = 1, 2, 3
+	f, n1 := three(t, nil)
+	text, err := os.ReadFile("../../../docs/recovery.md")
+	if err == nil {
+		err = os.WriteFile(filepath.Join(f.Dir, "share"), []byte(f.Shares[0]+"\r\n"), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &recoveryPage{Fleet: f, text: string(text), token: f.Principal(n1, "worker", workerGrant...)}
+	says := func(printed, want string) {
+		t.Helper()
+		if !strings.Contains(printed, want) {
+			t.Fatalf("want %q in:\n%s", want, printed)
+		}
+	}
+	limited := &recoveryPage{Fleet: f, token: f.Principal(n1, "limited", append([]string{"--budget", "9/24h"}, workerGrant...)...)}
+	p.wants("PUT", kept, "200 201")
+	p.wants("PUT", erased, "200 201")
+	p.awaitCopy(2)
+	p.follow("When the erased leave the disks")
+	if err := n1.Process().Stop(defaultTimeout); err != nil {
+		t.Fatal(err)
+	}
+	p.follow("Make a backup")
+	n1.Run("")
+	f.AwaitSettled(3, time.Minute)
+	p.lose("", "n3")
+	says(p.follow("One machine is gone"), "wipe it")
+	p.wants("DELETE", erased, "200") // of two nodes both have what is acknowledged
+	p.wants("PUT", late, "200 201")
+	f.Join(n1, "n3")
+	f.AwaitSettled(3, time.Minute)
+
+	p.lose("", "n2", "n3")
+	begun := time.Now()
+	says(p.follow("Two of three machines are gone"), "only cut off")
+	p.wants("GET", late, "200")
+	t.Logf("from the loss to the first answer: %v", time.Since(begun))
+	says(p.enter("cloakroom status"), "n2, n3: keep each")
+	limited.wants("GET", late, "429")
+	f.Node("n1").Do("access", "principals", "budget", "limited", "--unblock")
+	limited.wants("GET", late, "200")
+
+	p.lose("shards", "n1")
+	p.enter("cloakroom node run --config n1.yaml")
+	says(p.follow("A shard has stopped"), "in the backup")
+	p.wants("GET", kept, "200")
+	p.wants("PUT", erased, "409")
+	p.wants("GET", late, "503")
+	p.follow("Accept a loss")
+	p.wants("GET", late, "404")
+
+	p.lose("", "n1")
+	says(p.follow("All machines are gone"), "Later erasures and revocations may be missing")
+	p.wants("GET", kept, "200")
+	if strings.Contains(p.text, "```") {
+		t.Error("the page has commands that were not entered")
+	}
+}
+
+// awaitCopy waits until n1 itself has that many subjects.
+func (p *recoveryPage) awaitCopy(subjects int) {
+	Await(p.t, time.Minute, func() error {
+		var status struct{ Subjects int }
+		if err := p.Node("n1").getJSON("/v1/sys/status", &status); err != nil || status.Subjects != subjects {
+			return fmt.Errorf("%d subjects, %v", status.Subjects, err)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,155 @@
+//go:build linux
+
+package hosts
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// The loop in docs/operations.md restarts all nodes under load, with another build. No
+// request fails, no node warns, and nothing is lost.
+//
+// A stall of the machine rightly causes failures and warnings. So a round counts only if the
+// test saw none, and it takes three bad rounds to fail, because the test cannot see every stall.
+// STRICT=1 excuses nothing.
+func TestRollingUpgrade(t *testing.T) {
+	t.Parallel() // most of the time it waits
+	next := program(t, "v0.0.0-next")
+	f, n1 := three(t, nil)
+	load := f.Work(f.Principal(n1, "worker", workerGrant...), 4, 40*time.Millisecond, f.Serving)
+	load.awaitRequests(t, 30)
+	at := load.fine(t, "at rest", Tally{})
+	f.Program = next
+	stalled, read := watchStalls(t), map[*Process]int{}
+	for round := 1; ; round++ {
+		before := len(at.Failed)
+		processes := f.roll(t, n1, func(name string) { at = load.fine(t, name+" is restarted", at) })
+		faults := append(newWarnings(processes, read), at.Failed[before:]...)
+		if len(faults) == 0 {
+			break
+		}
+		t.Logf("round %d, stalled %v:\n%s", round, stalled.Load(), strings.Join(faults, "\n"))
+		if os.Getenv("STRICT") != "" || round == 3 && !stalled.Load() {
+			t.Fatalf("%d warnings and failed requests, want none", len(faults))
+		}
+		if stalled.Load() {
+			break
+		}
+	}
+	if out := n1.Do("operator", "status"); !strings.Contains(out, "v0.0.0-next") {
+		t.Errorf("not the new version:\n%s", out)
+	}
+	tally := load.Stop()
+	report(t, "wrong", append(tally.Wrong, load.Verify()...))
+
+	f.Node("n3").Process().Kill()
+	n1.unwell(t, "node-down") // although it has heard n3 a moment ago
+}
+
+// unwell fails the test unless `health` at that node reports the problem at the first try.
+func (n *Node) unwell(t *testing.T, problem string) {
+	t.Helper()
+	if out, trouble, code := n.As("operator", "health", "--json"); code != 3 || !strings.Contains(out, `"code": "`+problem+`"`) {
+		t.Errorf("health at %s: exit code %d, want 3 and %s\n%s%s", n.Name, code, problem, out, trouble)
+	}
+}
+
+// rollingScript returns the loop as the page prints it.
+func rollingScript(t *testing.T) string {
+	t.Helper()
+	page, err := os.ReadFile("../../../docs/operations.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, block := range fenced.FindAllStringSubmatch(string(page), -1) {
+		if strings.Contains(block[2], "for node in") {
+			return block[2]
+		}
+	}
+	t.Fatal("the page has no loop")
+	return ""
+}
+
+// roll runs that loop against one node, calls done after each restart, and returns the old
+// and the new processes. Its ssh asks the test, which does not wait until a node is ready.
+func (f *Fleet) roll(t *testing.T, at *Node, done func(name string)) (processes []*Process) {
+	t.Helper()
+	cmd := prepare(at.shell("exec 2>&1; ssh() { echo \"restart $1\"; read -r _; }\n"+rollingScript(t)), f.Dir)
+	cmd.Env = append(cmd.Env, "CLOAKROOM_OPERATOR_ADDR="+at.Place.Address(Operator), "CLOAKROOM_TOKEN_FILE="+f.token("operator"))
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	var n *Node
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		t.Log(lines.Text())
+		if name, restart := strings.CutPrefix(lines.Text(), "restart "); restart {
+			n = f.Node(name)
+			old := n.Process()
+			if err := old.Stop(90 * time.Second); err != nil {
+				t.Fatalf("stop %s: %v\n%s", name, err, old.Log())
+			}
+			processes = append(processes, old, n.Start(""))
+			fmt.Fprintln(in)
+		} else if n != nil && lines.Text() == "the cluster is well" {
+			done(n.Name)
+		}
+	}
+	if err := cmd.Wait(); err != nil || len(processes) != 2*3 {
+		t.Fatalf("the loop ended after %d restarts: %v", len(processes)/2, err)
+	}
+	return processes
+}
+
+// newWarnings returns the warnings and errors beyond what was read of each log. The one
+// about memory.lock is true: the tests set it.
+func newWarnings(processes []*Process, read map[*Process]int) (lines []string) {
+	for _, p := range processes {
+		log := p.Log()
+		for line := range strings.Lines(log[read[p]:]) {
+			if (strings.Contains(line, "level=WARN") || strings.Contains(line, "level=ERROR")) && !strings.Contains(line, "memory.lock is off") {
+				lines = append(lines, strings.TrimSpace(line))
+			}
+		}
+		read[p] = len(log)
+	}
+	return lines
+}
+
+// watchStalls notes if processor or disk keep the test waiting for half an election timeout.
+func watchStalls(t *testing.T) *atomic.Bool {
+	t.Helper()
+	file, err := os.OpenFile(filepath.Join(t.TempDir(), "pulse"), os.O_CREATE|os.O_WRONLY|os.O_SYNC, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const step = 50 * time.Millisecond
+	var stalled atomic.Bool
+	var watching sync.WaitGroup
+	watching.Go(func() { // ends with the test
+		defer file.Close()
+		for tick, last := time.Tick(step), time.Now(); t.Context().Err() == nil; last = time.Now() {
+			<-tick
+			if _, err := file.Write([]byte{0}); err != nil || time.Since(last) > step+250*time.Millisecond {
+				stalled.Store(true)
+			}
+		}
+	})
+	t.Cleanup(watching.Wait)
+	return &stalled
+}

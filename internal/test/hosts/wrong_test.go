@@ -1,0 +1,164 @@
+//go:build linux
+
+package hosts
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// What an operator can get wrong with a cluster that works is refused at the
+// command line, which says what to do instead. Afterwards it is as it was, and what
+// joins and leaves in order leaves nothing behind.
+func TestMistakesAreMetWithAdvice(t *testing.T) {
+	t.Parallel() // most of the time it waits
+	f, n1 := three(t, nil)
+	mistakes(t, f, n1)
+	joinsAndLeaves(t, f, n1)
+}
+
+func mistakes(t *testing.T, f *Fleet, n1 *Node) {
+	says := func(code int, want, role string, args ...string) {
+		t.Helper()
+		if out, trouble, got := n1.As(role, args...); got != code || !strings.Contains(out+trouble, want) {
+			t.Errorf("%s as %s: exit code %d, want %d and %q:\n%s%s", strings.Join(args, " "), role, got, code, want, out, trouble)
+		}
+	}
+	says(3, "Add a node and drain again", "operator", "nodes", "drain", "n3")
+	says(0, "draining, nowhere to go", "operator", "nodes", "list")
+	says(1, "drain it first", "operator", "nodes", "remove", "n3")
+	says(0, "like the others again", "operator", "nodes", "drain", "n3", "--cancel")
+	says(1, "the action operate", "access", "nodes", "drain", "n3")
+	id := "00000000-0000-4000-8000-000000000000"
+	if _, trouble, code := f.Try("get", id, "--addr", n1.URL(), "--token-file", f.token("operator")); code != 1 || !strings.Contains(trouble, "the action read") {
+		t.Errorf("an operator reads: %d %s", code, trouble)
+	}
+
+	const anew = "cloakroom join-token create"
+	refused := func(n *Node, token, want string) {
+		t.Helper()
+		p := n.Start(token)
+		if code := p.AwaitEnd(t, defaultTimeout); code != 1 || !strings.Contains(p.Log(), want) || !strings.Contains(p.Log(), anew) {
+			t.Errorf("%s: exit code %d, want 1, %q and %q:\n%s", n.Name, code, want, anew, p.Log())
+		}
+	}
+	token, n4 := f.JoinToken(n1, "n4"), f.Node("n4")
+	n4.Run(token)
+	refused(f.Node("n5"), token, "was used for n4 before")
+	n4.Process().Kill()
+	says(0, "n4 is removed", "operator", "nodes", "remove", "n4", "--dead")
+	refused(n4, "", "removed from the cluster")
+}
+
+// Two of the three nodes that decide about the cluster die together. Subjects that
+// the others hold are served until the lease of the directory is over; then
+// nobody can say who may still read, and all is refused until one comes back.
+func TestADirectoryWithoutAMajority(t *testing.T) {
+	t.Parallel() // most of the time it waits
+	f, n1 := three(t, nil)
+	f.Join(n1, "n4")
+	Await(t, time.Minute, func() error { return n1.Balanced("n1", "n2", "n3", "n4") })
+	token := f.Principal(n1, "worker", workerGrant...)
+	sight, err := n1.Sight()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var dead []*Node
+	for _, m := range sight.Directory.Members {
+		if m.State == "voter" && len(dead) < 2 {
+			dead = append(dead, f.Node(m.Node))
+		}
+	}
+	for _, n := range dead {
+		n.Process().Kill()
+	}
+	at := f.Serving()[0]
+	client := f.Client()
+	defer client.CloseIdleConnections()
+	served := f.served(at, token)
+	if len(served) == 0 {
+		t.Fatalf("%s serves nobody any more", at.Name)
+	}
+	get := func() answer { return at.ask(client, token, "GET", "/v1/subjects/"+served[0], "") }
+	stale := func(a answer) error {
+		if a.code == 503 && strings.Contains(string(a.body), "/problems/directory-stale") {
+			return nil
+		}
+		return fmt.Errorf("the lease is over: %v", a)
+	}
+	t.Logf("%d subjects are served, for another %v", len(served), Await(t, time.Minute, func() error { return stale(get()) }))
+	if err := stale(at.ask(client, token, "PUT", "/v1/subjects/"+served[0], `{"fields":{"display_name":"late"}}`)); err != nil {
+		t.Error(err)
+	}
+	if out := at.Do("operator", "status"); !strings.Contains(out, "has no majority") {
+		t.Errorf("status:\n%s", out)
+	}
+	dead[0].Start("")
+	Await(t, time.Minute, func() error {
+		if a := get(); a.code != 200 || !strings.Contains(string(a.body), "early") {
+			return fmt.Errorf("one is back: %v", a)
+		}
+		return nil
+	})
+}
+
+// served writes many new subjects at one node, and returns those that it took and
+// read back immediately.
+func (f *Fleet) served(at *Node, token string) (ids []string) {
+	client := f.Client()
+	defer client.CloseIdleConnections()
+	rng := rand.New(rand.NewPCG(rand.Uint64(), 1))
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	for range 48 {
+		id := newID(rng)
+		all.Go(func() { // ends with its requests
+			if at.ask(client, token, "PUT", "/v1/subjects/"+id, `{"fields":{"display_name":"early"}}`).code == 201 &&
+				at.ask(client, token, "GET", "/v1/subjects/"+id, "").code == 200 {
+				mu.Lock()
+				defer mu.Unlock()
+				ids = append(ids, id)
+			}
+		})
+	}
+	all.Wait()
+	return ids
+}
+
+// `make cluster` starts three nodes that work, and leaves nothing behind.
+func TestMakeCluster(t *testing.T) {
+	t.Parallel() // most of the time it waits
+	needsLock(t)
+	land, folder := NewLand(t), t.TempDir()
+	host := land.Host("desk") // where all ports are free
+	script, err := filepath.Abs("../../../docs/cluster.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	home := t.TempDir()
+	p := start(t, prepare(host.Command(t.Context(), "env", "TMPDIR="+folder, script, program(t, ""), "8200"), home))
+	t.Cleanup(func() { p.Stop(defaultTimeout) }) //nolint:errcheck // it has ended, unless the test failed
+	p.AwaitLine(t, "Ctrl-C here ends them all", defaultTimeout)
+	left := func() []string {
+		list, err := filepath.Glob(filepath.Join(folder, "*"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return list
+	}
+	const orders = `. "$0"/env && cloakroom status && cloakroom resolve --field display_name \
+		--addr http://127.0.0.1:8220 --token-file app.token \
+		"$(echo '{"display_name":"Ada Lovelace"}' | cloakroom deposit --addr http://127.0.0.1:8200 --token-file app.token)"`
+	out, trouble, code := run(t.Context(), prepare(host.Command(t.Context(), "sh", "-c", orders, left()[0]), home))
+	if code != 0 || !strings.Contains(out, "Ada Lovelace") {
+		t.Errorf("exit code %d: %s%s", code, out, trouble)
+	}
+	if err := p.Stop(defaultTimeout); err != nil || len(left()) > 0 {
+		t.Errorf("stopped: %v, left %v\n%s", err, left(), p.Log())
+	}
+}

@@ -1,0 +1,264 @@
+package lint
+
+import (
+	"fmt"
+	"go/ast"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const module = "cloakroom"
+
+// plan lists the packages, and which packages each may import. Imports go one way. "" is the
+// root package. A name that ends in "/*" stands for every package below it.
+//
+// A package of test helpers called <package>test may import its package and whatever that may
+// import. Test files may import anything, because they combine packages on purpose.
+var plan = map[string][]string{
+	"":                  {},
+	"securemem":         {""},
+	"securemem/hybrid":  {"securemem", "internal/collector"},
+	"securemem/keyring": {"", "securemem", "securemem/hybrid", "securemem/recovery", "internal/collector"},
+	"snapshot":          {"", "securemem"},
+	"cluster/bell":      {},
+	"cluster/disk":      {},
+	"cluster/wal":       {"", "cluster/disk"},
+	"cluster/command":   {""},
+	"cluster/state":     {"", "cluster/command", "internal/prefetch", "securemem"},
+	"cluster/directory": {"", "cluster/command"},
+	"cluster/placement": {"", "cluster/directory"},
+	"cluster/replica":   {"", "cluster/bell", "cluster/command", "snapshot"},
+	"cluster/wire":      {"", "cluster/command"},
+	"cluster/confirm":   {""},
+	"cluster/cert":      {""},
+	"cluster/lease":     {},
+	"cluster/peer":      {"", "cluster/cert", "internal/tlsrecord"},
+	"cluster/gossip":    {},
+	"cluster":           {"", "cluster/*", "snapshot"},
+	"node/policy":       {""},
+	"node/budget":       {"", "cluster/directory", "internal/hashmap"},
+	"node/audit":        {"", "internal/hashmap"},
+	"node/audittrail":   {"", "cluster", "cluster/command", "cluster/directory", "internal/problem", "internal/sysapi", "node/approval", "node/audit", "node/record", "securemem", "securemem/keyring"},
+	"node/events":       {""},
+	"node/record":       {"", "securemem", "securemem/keyring", "internal/jsonscan"},
+	"node/api":          {"", "securemem", "internal/bearer", "internal/httpspec", "internal/idtext", "internal/jsonscan", "internal/problem", "internal/tlsrecord"},
+	"node/stage":        {""},
+	"node/metrics":      {"cluster", "node/api", "node/audit", "node/budget", "node/stage", "securemem"},
+	"node/approval":     {"", "cluster/directory"},
+	"node/subjects":     {"", "node/internal/*", "internal/sysapi", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
+	"node/entry":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/audit", "node/folder", "internal/sysapi", "node/stage", "securemem", "securemem/*"},
+	"node/admin":        {"", "node/internal/gate", "node/policy", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/entry", "node/folder", "node/metrics", "node/operator", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"}, // not node/record: it opens no value
+	"node/folder":       {"", "cluster/disk", "cluster/wal"},
+	"node/operator":     {"", "node/internal/gate", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
+	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/elements", "internal/problem", "internal/sysapi", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
+	"client":            {"", "internal/httpspec", "internal/problem", "internal/sysapi"},
+	"bench":             {"", "client", "internal/*", "bench/*"},
+	"bench/load":        {},
+	"bench/server":      {},
+	"bench/cmd":         {"bench"},
+	"bench/bareraft":    {},
+	"bench/replicas":    {"", "cluster", "cluster/*", "node/record", "securemem", "securemem/keyring"}, // three nodes without their API servers
+	"cmd/cloakroom":     {"", "node", "node/audit", "client", "bench", "internal/elements", "internal/people", "internal/sysapi", "internal/problem", "cmd/cloakroom/*"},
+
+	"node/internal/fold":   {},
+	"node/internal/search": {"", "cluster/command", "node/internal/fold", "node/record", "securemem"},
+	"node/internal/unique": {"", "cluster/command"},
+	"node/internal/gate":   {"", "cluster/directory", "internal/problem", "node/audit", "node/audittrail", "node/budget", "node/policy", "node/record"},
+
+	"cmd/cloakroom/nodefile": {"", "cmd/cloakroom/charset"},
+	"securemem/recovery":     {"", "securemem", "securemem/hybrid", "internal/collector"},
+
+	"cmd/cloakroom/charset":  {},
+	"cmd/cloakroom/systemd":  {},
+	"cmd/cloakroom/health":   {"internal/sysapi"},
+	"cmd/cloakroom/values":   {},
+	"cmd/cloakroom/rows":     {"", "cmd/cloakroom/charset", "cmd/cloakroom/internal/xlsx"},
+	"cmd/cloakroom/importer": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/values", "cmd/cloakroom/internal/wholefile", "internal/jsonscan"},
+	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset"},
+
+	"cmd/cloakroom/internal/standalone": {"node", "securemem", "cmd/cloakroom/internal/wholefile"},
+	"cmd/cloakroom/internal/demo":       {"", "client"}, // an example, so only public packages
+	"cmd/cloakroom/internal/wholefile":  {},
+	"cmd/cloakroom/internal/xlsx":       {},
+
+	"cmd/cloakroom/internal/schemafile": {"", "client", "cmd/cloakroom/charset"},
+
+	"deploy/pack": {}, // a module of its own
+
+	"internal/actions":        {},
+	"internal/bearer":         {"securemem"},
+	"internal/dates":          {},
+	"internal/test/described": {},
+	"internal/duration":       {},
+	"internal/elements":       {},
+	"internal/test/history":   {},
+	"internal/test/hosts":     {"", "internal/test/history", "internal/people", "internal/test/ports"}, // it knows nodes from outside only
+	"internal/people":         {""},
+	"internal/tools/changed":  {},
+	"internal/collector":      {},
+	"internal/test/ports":     {},
+	"internal/prefetch":       {},
+	"internal/problem":        {""},
+	"internal/httpspec":       {},
+	"internal/idtext":         {""},
+	"internal/jsonscan":       {""},
+	"internal/sysapi":         {},
+	"internal/tools/lint":     {},
+	"internal/osfile":         {},
+	"internal/test/simnet":    {},
+	"internal/tlsrecord":      {},
+	"internal/tools/surface":  {},
+	"internal/hashmap":        {"internal/prefetch"},
+	"internal/wait":           {},
+	"internal/test/dumptest":  {"", "client", "internal/people"},
+}
+
+// forAll are the packages that every other package may import.
+var forAll = []string{"internal/actions", "internal/dates", "internal/duration", "internal/osfile", "internal/wait"}
+
+func floorPlan(t *Tree, report func(string, int, string)) {
+	for _, f := range t.goFiles(false) {
+		allowed, known := allowedImports(f.Room)
+		if !known {
+			report(f.Path, 0, "the room "+strconv.Quote(f.Room)+" is not on the floor plan")
+			continue
+		}
+		for _, spec := range f.AST.Imports {
+			pkg, ours := packageOf(importPath(spec))
+			if ours && !covers(forAll, pkg) && !covers(allowed, pkg) {
+				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Room, pkg))
+			}
+		}
+	}
+}
+
+// allowedImports returns the packages that pkg may import, and whether the plan covers pkg.
+func allowedImports(pkg string) ([]string, bool) {
+	if allowed, known := plan[pkg]; known {
+		return allowed, true
+	}
+	base, helper := helped(pkg)
+	allowed, known := plan[base]
+	return append(slices.Clone(allowed), base), known && helper
+}
+
+// helped returns the package that a package of test helpers belongs to: cluster/state
+// for cluster/state/statetest.
+func helped(pkg string) (base string, helper bool) {
+	base = path.Dir(pkg)
+	return base, pkg == base+"/"+path.Base(base)+"test"
+}
+
+func covers(allowed []string, pkg string) bool {
+	return slices.ContainsFunc(allowed, func(pattern string) bool {
+		prefix, wild := strings.CutSuffix(pattern, "*")
+		return pattern == pkg || wild && strings.HasPrefix(pkg, prefix)
+	})
+}
+
+// packageOf returns the folder of an import path, and whether the path belongs to this module.
+func packageOf(imported string) (string, bool) {
+	if imported == module {
+		return "", true
+	}
+	return strings.CutPrefix(imported, module+"/")
+}
+
+func importPath(spec *ast.ImportSpec) string {
+	imported, _ := strconv.Unquote(spec.Path.Value) // the parser has validated it
+	return imported
+}
+
+// owners says which packages may import each external module. "test" stands for the test files
+// of any package. No package may import a module that is not listed.
+var owners = map[string][]string{
+	"filippo.io/age":                           {"snapshot", "securemem/hybrid", "securemem/keyring", "securemem/recovery", "test"},
+	"filippo.io/edwards25519":                  {"securemem/keyring"},
+	"github.com/HdrHistogram/hdrhistogram-go":  {"bench", "bench/load"},
+	"github.com/anishathalye/porcupine":        {"internal/test/history"},
+	"github.com/awnumar/memguard":              {"securemem"}, // one failed mlock purges every secret of the process
+	"github.com/brianvoe/gofakeit/v7":          {"internal/people", "bench"},
+	"github.com/cloudflare/circl":              {"securemem/recovery"},
+	"github.com/dgraph-io/ristretto/v2":        {"node/subjects"},
+	"github.com/getkin/kin-openapi":            {"internal/test/described", "internal/tools/surface"},
+	"github.com/go-json-experiment/json":       {"node/subjects", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
+	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile", "cmd/cloakroom/internal/schemafile", "test"},
+	"github.com/hashicorp/go-hclog":            {"cluster/replica", "bench/bareraft"},
+	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // gossip gives only hints, and no other package may rely on it
+	"github.com/jackc/pgx/v5":                  {"bench"},
+	"github.com/KimMachineGun/automemlimit":    {"node"},
+	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal", "bench/bareraft"}, // only these two know how replicas agree and what they store; bareraft is the baseline
+	"github.com/nyaruka/phonenumbers":          {"cmd/cloakroom/values"},
+	"github.com/prometheus/client_golang":      {"node/metrics", "cmd/cloakroom"},
+	"github.com/rogpeppe/go-internal":          {"test"},
+	"github.com/santhosh-tekuri/jsonschema/v6": {"client", "cmd/cloakroom", "test"},
+	"github.com/spf13/cobra":                   {"cmd/cloakroom"},
+	"github.com/spf13/pflag":                   {"cmd/cloakroom"},
+	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom", "bench"},
+	"github.com/xuri/excelize/v2":              {"test"},
+	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/rows", "cmd/cloakroom/values", "node/internal/fold", "bench"},
+	"go.uber.org/goleak":                       {"test"},
+	"golang.org/x/crypto":                      {"securemem", "node/record", "securemem/keyring"},
+	"golang.org/x/mod":                         {"deploy/pack", "test"},
+	"golang.org/x/sys":                         {"securemem", "cluster/disk", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/wholefile", "node", "node/api", "bench/load", "internal/test/dumptest", "internal/test/hosts", "internal/idtext", "internal/osfile", "test"},
+	"golang.org/x/time":                        {"node/api", "node"},
+	"pgregory.net/rapid":                       {"test"},
+
+	"github.com/BurntSushi/toml":             {"deploy/pack"},
+	"github.com/CycloneDX/cyclonedx-go":      {"deploy/pack"},
+	"github.com/distribution/reference":      {"deploy/pack"},
+	"github.com/google/go-containerregistry": {"deploy/pack"},
+	"github.com/google/licensecheck":         {"deploy/pack"},
+	"github.com/google/uuid":                 {"deploy/pack"},
+	"github.com/goreleaser/nfpm/v2":          {"deploy/pack"},
+}
+
+func moduleOwner(t *Tree, report func(string, int, string)) {
+	for _, f := range t.goFiles(true) {
+		for _, spec := range f.AST.Imports {
+			imported := importPath(spec)
+			if !external(imported) {
+				continue
+			}
+			allowed := owners[ownedModule(imported)]
+			if !slices.Contains(allowed, f.Room) && !(f.Test && slices.Contains(allowed, "test")) {
+				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Room, imported))
+			}
+		}
+	}
+}
+
+// external reports whether the first element of an import path is a host name.
+func external(imported string) bool {
+	first, _, _ := strings.Cut(imported, "/")
+	return strings.Contains(first, ".")
+}
+
+func ownedModule(imported string) string {
+	for owned := range owners {
+		if imported == owned || strings.HasPrefix(imported, owned+"/") {
+			return owned
+		}
+	}
+	return ""
+}
+
+// packageOwners says which packages may import certain packages of the standard library.
+// Tests are exempt, because some inspect freed memory.
+var packageOwners = map[string][]string{
+	"unsafe": {"securemem", "securemem/keyring", "internal/prefetch"}, // where state is moved into guarded memory, and to pass an address as a hint
+	"C":      {},
+}
+
+func packageOwner(t *Tree, report func(string, int, string)) {
+	for _, f := range t.goFiles(false) {
+		for _, spec := range f.AST.Imports {
+			allowed, owned := packageOwners[importPath(spec)]
+			if owned && !slices.Contains(allowed, f.Room) {
+				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Room, importPath(spec)))
+			}
+		}
+	}
+}
