@@ -4,7 +4,7 @@ info:
   version: "1"
   summary: Deposit personal data, get a pseudonym; resolve pseudonyms to values.
   description: |
-    The API is JSON over HTTP/1.1. http-api.md has examples, and glossary.md explains the words.
+    The API is JSON over HTTP/1.1. use/http-api.md has examples, and start/concepts.md explains the words.
 
     Values travel only in bodies, never in a URL. A body must be UTF-8, with no duplicate or unknown member and
     nothing after the JSON text. It may nest 32 levels deep, with up to 128 members in an object. If a body arrives
@@ -888,7 +888,7 @@ paths:
 
         A page of that origin sends the grant as its bearer token to the browser listener of any node. That listener has
         `POST /v1/resolve`, which must name exactly the grant's ids, and `PATCH /v1/subjects/{id}` with `{"fields":{…}}`.
-        For a new person `PUT` works too, and a repeat replaces the form. docs/http-api.md has its rules.
+        For a new person `PUT` works too, and a repeat replaces the form. docs/use/http-api.md has its rules.
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
@@ -924,7 +924,7 @@ paths:
       tags: [search]
       summary: "Find people by a value"
       description: |
-        Needs level 2, and the action `search` with the plain form. search.md has the matching rules. A search never
+        Needs level 2, and the action `search` with the plain form. use/search.md has the matching rules. A search never
         returns a person who is erased, expired, restricted or in another domain. Each hit counts against the budget,
         and an answer without a hit counts as one person.
 

@@ -402,7 +402,7 @@ func TestEveryDeclaredMetricIsExposed(t *testing.T) {
 			return strings.Contains(page, "\n"+line)
 		})
 	}
-	reference, err := os.ReadFile("../docs/metrics.md") // generated from the catalogue
+	reference, err := os.ReadFile("../docs/reference/metrics.md") // generated from the catalogue
 	names := regexp.MustCompile(`cloakroom_\w+`).FindAllString(string(reference), -1)
 	if err != nil || len(names) == 0 {
 		t.Fatalf("no metrics in the reference: %v", err)

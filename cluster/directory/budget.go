@@ -31,7 +31,7 @@ type Budget struct {
 }
 
 // DefaultBudgets returns the budgets of a new grant that reads values and specifies no budget.
-// docs/budgets.md explains the numbers.
+// docs/govern/budgets.md explains the numbers.
 func DefaultBudgets() []Budget { return []Budget{{People: 20_000, Seconds: 3600, Default: true}} }
 
 // Window returns the length of the budget's window.

@@ -141,7 +141,7 @@ var hints = []struct {
 	{importer.ErrRejected, "Correct the rows and import the file again; with --key, rows that are already imported are skipped. --skip-bad-values imports a person without their bad values."},
 	{importer.ErrUntied, "The import stored or skipped these rows, and only their sources are not tied. Correct the sources, and remove erased people from the file; with --key, the same command then ties the others."},
 	{importer.ErrLost, "Nothing was imported. Check that --addr is the right cluster. After a loss, add --restore to put the people back under their pseudonyms. If they have expired, add --trust-map."},
-	{importer.ErrOlderNode, "Name an updated node with --addr, or update that one first (docs/upgrade.md)."},
+	{importer.ErrOlderNode, "Name an updated node with --addr, or update that one first (docs/operate/upgrade.md)."},
 	{importer.ErrResaved, "Nothing was imported, because people would get a second pseudonym. Use the original files. If the similar keys really are different people, add --trust-map."},
 	{importer.ErrStrict, "Correct the row and import the file again, or leave --strict out to import the good rows."},
 	{cloakroom.ErrUnauthenticated, "Name the file with your token: --token-file FILE or CLOAKROOM_TOKEN_FILE."},
@@ -183,7 +183,7 @@ var hints = []struct {
 func (a *app) hintOf(err error, code int) string {
 	var file nodefile.Faults
 	if errors.As(err, &file) {
-		return "docs/configuration.md describes every key; `cloakroom node check-config` checks a file and changes nothing."
+		return "docs/reference/configuration.md describes every key; `cloakroom node check-config` checks a file and changes nothing."
 	}
 	var start *startError
 	if errors.As(err, &start) {
@@ -201,7 +201,7 @@ func (a *app) hintOf(err error, code int) string {
 	}
 	var older *olderNodeError
 	if errors.As(err, &older) {
-		return "Nothing was done. Update that node first (docs/upgrade.md), or ask one that is updated: there, `cloakroom nodes list` shows each node's version."
+		return "Nothing was done. Update that node first (docs/operate/upgrade.md), or ask one that is updated: there, `cloakroom nodes list` shows each node's version."
 	}
 	var plain *noTLSError
 	if errors.As(err, &plain) {

@@ -25,7 +25,7 @@ func (e *startError) Error() string { return e.err.Error() }
 // The hint warns against restoring node.json alone. With an older node.json, the node would conclude
 // that its logs belong to a copy of itself, and discard them.
 const damagedFileHint = "Copy node.key or node.crt from a backup of this node, but never node.json alone. " +
-	"Otherwise move the folder away and keep it. Then join with a new token or, if this is the only node, start from a whole backup: see docs/recovery.md."
+	"Otherwise move the folder away and keep it. Then join with a new token or, if this is the only node, start from a whole backup: see docs/operate/recovery.md."
 
 // hint returns advice on what to do next.
 func (e *startError) hint() string {

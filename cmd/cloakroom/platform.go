@@ -9,7 +9,7 @@ func checkPlatform(system, command string) error {
 	case system == "linux":
 	case command == "cloakroom up", command == "cloakroom node init", command == "cloakroom node join", command == "cloakroom node run",
 		command == "cloakroom dev" && system == "windows":
-		return fmt.Errorf("`%s` needs Linux: run it in the container image, as docs/containers.md shows, and use this program to call it", command)
+		return fmt.Errorf("`%s` needs Linux: run it in the container image, as docs/operate/containers.md shows, and use this program to call it", command)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ start it again with its data. It stays in the foreground, as 'node run' does.
   node.yaml       the configuration; data/ is the node's own folder
 
 Anybody who can read the folder can read all data, until you move the share away.
-docs/one-node.md shows that, a backup, and how to grow to three nodes.`,
+docs/start/one-node.md shows that, a backup, and how to grow to three nodes.`,
 		Args: wantArgs(1, "want the folder for the node's data, such as ./cloakroom-data"),
 		RunE: func(c *cobra.Command, args []string) error { return a.notifyFailure(a.runUp(c.Context(), args[0], f)) },
 	}

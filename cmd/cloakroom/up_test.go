@@ -246,7 +246,7 @@ func TestUpRunsWithItsShareElsewhere(t *testing.T) {
 	u.resolves(id, "")
 }
 
-// The steps are those of docs/one-node.md. Other loopback addresses stand for the machines.
+// The steps are those of docs/start/one-node.md. Other loopback addresses stand for the machines.
 func TestUpGrowsToThreeNodes(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t)

@@ -1,4 +1,4 @@
-# Three nodes on one machine. docs/containers.md explains the first start.
+# Three nodes on one machine. docs/operate/containers.md explains the first start.
 
 name: cloakroom
 

@@ -1,4 +1,4 @@
-# The configuration of all three nodes. docs/configuration.md lists every key.
+# The configuration of all three nodes. docs/reference/configuration.md lists every key.
 
 node:
   name: !env "${NODE_NAME}"

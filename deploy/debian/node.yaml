@@ -2,8 +2,8 @@
 #
 #   cloakroom node check-config --config /etc/cloakroom/node.yaml
 #
-# In /usr/share/doc/cloakroom/docs, production.md explains the first start and
-# configuration.md lists every key.
+# In /usr/share/doc/cloakroom/docs, operate/production.md explains the first start and
+# reference/configuration.md lists every key.
 
 node:
   name: "" # such as n1; unique in the cluster, and permanent

@@ -1,4 +1,4 @@
-# The configuration of all pods. docs/configuration.md lists every key.
+# The configuration of all pods. docs/reference/configuration.md lists every key.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains the first start.
+# docs/operate/kubernetes.md explains the first start.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

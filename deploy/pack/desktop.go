@@ -10,7 +10,7 @@ var allDesktops = []string{"darwin/amd64", "darwin/arm64", "windows/amd64"}
 
 const untestedNotice = `This program was built for this system, but the project has never run it here.
 
-It is the command line, for calling a cluster. A node needs Linux: docs/containers.md
+It is the command line, for calling a cluster. A node needs Linux: docs/operate/containers.md
 starts one in a container.
 `
 

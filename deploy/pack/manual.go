@@ -27,7 +27,7 @@ const (
 
 var (
 	// firstPages are packed with every file that they link to, directly or not.
-	firstPages = []string{"README.md", "SECURITY.md", "CHANGELOG.md", "LICENSE", "docs/*.md", "docs/*.yaml", "deploy/README.md", unitPath, configPath}
+	firstPages = []string{"README.md", "SECURITY.md", "CHANGELOG.md", "LICENSE", "docs/*.md", "docs/*/*.md", "docs/*.yaml", "deploy/README.md", unitPath, configPath}
 
 	exampleFolders = []string{"compose", "grafana", "kubernetes", "prometheus"}
 

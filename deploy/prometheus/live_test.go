@@ -68,7 +68,7 @@ func watch(t *testing.T) *watched {
 	adapt := strings.NewReplacer(here...).Replace
 	w.start("prometheus", "--web.listen-address", w.prometheus, "--storage.tsdb.path", filepath.Join(f.Dir, "tsdb"),
 		"--config.file", write(t, f.Dir, "prometheus.yml", adapt(read(t, "prometheus.yml"))))
-	backend := regexp.MustCompile("backend cloakroom\n[^`]*").FindString(read(t, "../../docs/monitoring.md"))
+	backend := regexp.MustCompile("backend cloakroom\n[^`]*").FindString(read(t, "../../docs/operate/monitoring.md"))
 	w.start("haproxy", "-db", "-n", "64", "-f",
 		write(t, f.Dir, "haproxy.cfg", adapt(backend)+"frontend stats\n mode http\n stats uri /\n bind "+w.haproxy+"\n"))
 	f.Join(n1, "n2", "n3")

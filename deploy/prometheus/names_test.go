@@ -109,7 +109,7 @@ func offered(t *testing.T) offer {
 	for _, name := range standardName.FindAllString(o.page, -1) {
 		o.labels[name] = nil
 	}
-	for _, row := range referenceRow.FindAllStringSubmatch(read(t, "../../docs/metrics.md"), -1) {
+	for _, row := range referenceRow.FindAllStringSubmatch(read(t, "../../docs/reference/metrics.md"), -1) {
 		if name, labels := row[1], word.FindAllString(row[3], -1); row[2] == "histogram" {
 			o.labels[name+"_sum"], o.labels[name+"_count"], o.labels[name+"_bucket"] = labels, labels, append(labels, "le")
 		} else {
@@ -171,7 +171,7 @@ func TestWrongNamesAreFound(t *testing.T) {
 }
 
 func TestEveryAlertIsComplete(t *testing.T) {
-	tests, page := read(t, ruleTestsFile), read(t, "../../docs/production.md")
+	tests, page := read(t, ruleTestsFile), read(t, "../../docs/operate/production.md")
 	for _, r := range rules(t) {
 		if !strings.Contains(page, "\n### "+r.Alert+"\n") {
 			t.Errorf("production.md does not say what to do about %s", r.Alert)
@@ -179,7 +179,7 @@ func TestEveryAlertIsComplete(t *testing.T) {
 		if !slices.Contains([]string{"warning", "critical"}, r.Labels["severity"]) || r.Annotations["summary"] == "" {
 			t.Errorf("%s lacks a severity or a summary", r.Alert)
 		}
-		if got, want := r.Annotations["runbook"], "docs/production.md#"+strings.ToLower(r.Alert); got != want {
+		if got, want := r.Annotations["runbook"], "docs/operate/production.md#"+strings.ToLower(r.Alert); got != want {
 			t.Errorf("got the runbook %q, want %q", got, want)
 		}
 		if !strings.Contains(tests, `alertname="`+r.Alert+`"`) {

@@ -33,5 +33,5 @@ func (d *Desk) oldFolders() *sysapi.Warning {
 		}
 	}
 	return &sysapi.Warning{Kind: sysapi.WarnOldFolders, Text: text, Action: fmt.Sprintf(
-		"put the current folders back if you have them; otherwise stop all nodes but %[1]s, keep every folder, and run `cloakroom recover%[2]s` with the shares at %[1]s (docs/recovery.md)", old.Witness, gone)}
+		"put the current folders back if you have them; otherwise stop all nodes but %[1]s, keep every folder, and run `cloakroom recover%[2]s` with the shares at %[1]s (docs/operate/recovery.md)", old.Witness, gone)}
 }

@@ -24,7 +24,7 @@ var (
 		"Requests answered."}
 )
 
-// topic is one section of docs/metrics.md.
+// topic is one section of docs/reference/metrics.md.
 type topic struct {
 	title   string
 	metrics []metric

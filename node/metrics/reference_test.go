@@ -10,14 +10,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-var update = flag.Bool("update", false, "write docs/metrics.md")
+var update = flag.Bool("update", false, "write docs/reference/metrics.md")
 
 const introduction = "# Metrics\n\n" +
 	"`GET /metrics` answers in the text format of Prometheus, on the API port and on the operator port. The caller needs\n" +
 	"a grant with the action `metrics`. On an operator port that is a unix socket, it needs no token. Each node reports\n" +
 	"its own view, so scrape all of them. No label holds a value, a pseudonym or a token.\n\n" +
 	"A node that cannot check the token still answers 200, with only the [state of the node](#state-of-the-node).\n" +
-	"The full page also has the standard `process_*` and `go_*` metrics. [Monitoring](monitoring.md) covers Prometheus,\n" +
+	"The full page also has the standard `process_*` and `go_*` metrics. [Monitoring](../operate/monitoring.md) covers Prometheus,\n" +
 	"alerts, the dashboard and health checks.\n\n" +
 	"`go test ./node/metrics -update` generates this page from `node/metrics/catalogue.go`.\n"
 
@@ -35,13 +35,13 @@ func reference() string {
 }
 
 func TestTheReferenceMatchesTheCatalogue(t *testing.T) {
-	const path = "../../docs/metrics.md"
+	const path = "../../docs/reference/metrics.md"
 	if *update {
 		if err := os.WriteFile(path, []byte(reference()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if page, err := os.ReadFile(path); err != nil || string(page) != reference() {
-		t.Errorf("docs/metrics.md is out of date (%v): run go test ./node/metrics -update", err)
+		t.Errorf("docs/reference/metrics.md is out of date (%v): run go test ./node/metrics -update", err)
 	}
 }

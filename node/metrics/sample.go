@@ -3,7 +3,7 @@
 // The node passes [New] a function that returns a [Sample] of its counters, which the [Page] calls at each
 // scrape. The API server calls [Page.Observe] for each request.
 //
-// catalogue.go declares each metric once, and docs/metrics.md is generated from it. Labels hold only names
+// catalogue.go declares each metric once, and docs/reference/metrics.md is generated from it. Labels hold only names
 // from this program, the schema and the directory.
 package metrics
 

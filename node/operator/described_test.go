@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// TestEveryCallIsDescribed holds docs/operator.md to the table of calls: which
+// TestEveryCallIsDescribed holds docs/reference/operator-api.md to the table of calls: which
 // there are, and what each needs.
 func TestEveryCallIsDescribed(t *testing.T) {
-	text, err := os.ReadFile("../../docs/operator.md")
+	text, err := os.ReadFile("../../docs/reference/operator-api.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -48,7 +48,7 @@ func LossAdvice(losses []sysapi.Loss) string {
 	if anyStopped(losses) {
 		return "see to the stopped shards first" // accept-loss would give them up too
 	}
-	return "restore what you can (docs/recovery.md), then run `cloakroom shards accept-loss`"
+	return "restore what you can (docs/operate/recovery.md), then run `cloakroom shards accept-loss`"
 }
 
 // WhyKeepOldDisks describes the needed data that a removed node's disk may still hold. It returns ""

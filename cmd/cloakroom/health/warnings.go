@@ -16,7 +16,7 @@ func (c *Cluster) addWarnings(r *Report) {
 		r.warn("no-redundancy", "", "the cluster is too small to lose a node", "join nodes until there are three")
 	}
 	if c.Recovery == "none" && c.Stage != "" {
-		r.warn("memory-only", "", "recovery.mode is none, so a stop of all nodes loses every subject", "if you did not choose that, see docs/upgrade.md")
+		r.warn("memory-only", "", "recovery.mode is none, so a stop of all nodes loses every subject", "if you did not choose that, see docs/operate/upgrade.md")
 	}
 	if c.ClockSkew {
 		r.warn("clock", "", "the clocks disagree, so nothing expires", "synchronize them")

@@ -2,7 +2,7 @@
 //
 // [Read] returns a [File] with the defaults filled in, or [Faults] with all errors of the file and
 // their lines. [File.Compare] lists the changes for a reload. One table in setting.go has every key
-// with its default, description and parser. [Reference] generates docs/configuration.md from it.
+// with its default, description and parser. [Reference] generates docs/reference/configuration.md from it.
 //
 // A configuration file never holds tokens, shares or keys. The package only parses and checks
 // values; the caller applies them. A File must not be changed while another goroutine reads it.

@@ -14,7 +14,7 @@ import (
 	"cloakroom/cmd/cloakroom/nodefile"
 )
 
-var update = flag.Bool("update", false, "write docs/configuration.md")
+var update = flag.Bool("update", false, "write docs/reference/configuration.md")
 
 const least = `
 node: { name: n1, data: data }
@@ -221,9 +221,9 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// TestReference holds docs/configuration.md to the code.
+// TestReference holds docs/reference/configuration.md to the code.
 func TestReference(t *testing.T) {
-	const path = "../../../docs/configuration.md"
+	const path = "../../../docs/reference/configuration.md"
 	want := nodefile.Reference()
 	if *update {
 		if err := os.WriteFile(path, want, 0o644); err != nil {
@@ -235,7 +235,7 @@ func TestReference(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got, want) {
-		t.Error("docs/configuration.md is not what the code says: go test ./cmd/cloakroom/nodefile -update")
+		t.Error("docs/reference/configuration.md is not what the code says: go test ./cmd/cloakroom/nodefile -update")
 	}
 }
 

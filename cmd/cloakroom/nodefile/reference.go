@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Reference returns the content of docs/configuration.md, which describes every key.
+// Reference returns the content of docs/reference/configuration.md, which describes every key.
 func Reference() []byte {
 	var b strings.Builder
 	b.WriteString(referenceHead)

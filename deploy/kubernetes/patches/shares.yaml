@@ -1,4 +1,4 @@
-# A patch for the StatefulSet, with which pods unseal themselves. Read docs/kubernetes.md first.
+# A patch for the StatefulSet, with which pods unseal themselves. Read docs/operate/kubernetes.md first.
 spec:
   template:
     spec:

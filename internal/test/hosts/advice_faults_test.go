@@ -37,7 +37,7 @@ func TestAdviceAfterARecoveryOfFiveNodes(t *testing.T) {
 				}
 			})
 		})
-		n1.follow("restore what you can (docs/recovery.md)", func(action string) { n1.enter(action, "--yes") })
+		n1.follow("restore what you can (docs/operate/recovery.md)", func(action string) { n1.enter(action, "--yes") })
 		served(n1)
 	})
 
@@ -80,7 +80,7 @@ func TestAdviceWhenTwoOfFiveNodesDie(t *testing.T) {
 		spare.follow("start it; if it is gone for good", func(action string) { spare.enter(action) })
 	}
 	spare.followToStop(last.Name, " has lost its majority for good. Run `cloakroom recover` first.", func() { spare.recover() })
-	spare.follow("restore what you can (docs/recovery.md)", func(action string) { spare.enter(action, "--yes") })
+	spare.follow("restore what you can (docs/operate/recovery.md)", func(action string) { spare.enter(action, "--yes") })
 	spare.well()
 	served(spare)
 }

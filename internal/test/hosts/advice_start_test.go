@@ -78,7 +78,7 @@ func TestAdviceForOneNode(t *testing.T) {
 	f.Mode = "none"
 	n1 := f.grow(1, "n1")
 	served := f.people(n1, 3)
-	n1.follow("if you did not choose that, see docs/upgrade.md", func(string) {
+	n1.follow("if you did not choose that, see docs/operate/upgrade.md", func(string) {
 		n1.Do("operator", "settings", "set", "recovery.mode", "continuous")
 		n1.says("there is no way back from logs on disk", "settings", "show")
 		f.Mode = "continuous"
@@ -212,7 +212,7 @@ func TestAdviceForTheOnlyNodeWithADamagedDirectory(t *testing.T) {
 	n1 := f.grow(1, "n1")
 	served := f.people(n1, 3)
 	acceptLoss := func() {
-		n1.follow("restore what you can (docs/recovery.md)", func(action string) { n1.enter(action, "--yes") })
+		n1.follow("restore what you can (docs/operate/recovery.md)", func(action string) { n1.enter(action, "--yes") })
 		served(n1)
 	}
 	n1.stop()

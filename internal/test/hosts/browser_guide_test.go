@@ -35,7 +35,7 @@ func TestClientsShowANameOnOneMachine(t *testing.T) {
 	}
 	t.Cleanup(func() { os.RemoveAll(r.folder) })
 	must(t, os.CopyFS(r.folder, os.DirFS("../../../client/js/test/shop")))
-	_, commands := r.saveFiles(t, "browser.md")
+	_, commands := r.saveFiles(t, "use/browser.md")
 	for _, entry := range commands[:quickStartEntries] {
 		command, output, _ := strings.Cut(strings.TrimSpace(entry), "\n")
 		start(t, r.command("sh", "-c", "exec "+command)).AwaitLine(t, output, defaultTimeout)
@@ -64,8 +64,8 @@ func TestClientsKeepNamesFromAShopsServer(t *testing.T) {
 	r.local = strings.NewReplacer("127.0.0.1:8200", api, "cloakroom-data/", f.Dir+"/", "listen 443", "listen "+proxy,
 		"n1.example.org:8443", listeners[0], "n2.example.org:8443", listeners[1], "n3.example.org:8443", listeners[2],
 		"/etc/ssl/names", r.folder, "/etc/ssl/certs/ca-certificates.crt", r.folder+"/fullchain.pem")
-	_, move := r.saveFiles(t, "move-in.md")
-	files, commands := r.saveFiles(t, "browser.md")
+	_, move := r.saveFiles(t, "start/move-in.md")
+	files, commands := r.saveFiles(t, "use/browser.md")
 	r.save(t, "state", "")
 	r.save(t, "rows.sql", browserShopRows)
 	r.enter(t, "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=shop -addext subjectAltName=DNS:shop.example,DNS:names.shop.example -keyout privkey.pem -out fullchain.pem")

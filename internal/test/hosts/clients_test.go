@@ -181,7 +181,7 @@ func (a *clientApp) command(args []string) *exec.Cmd {
 
 // examples returns the code of the language's page by heading. Each begins with the page's first block.
 func (l clientLanguage) examples(t *testing.T) map[string]string {
-	page, err := os.ReadFile("../../../docs/integrate-" + l.name + ".md")
+	page, err := os.ReadFile("../../../docs/use/" + l.name + ".md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -46,7 +46,7 @@ var (
 	}
 )
 
-// pageReader enters the commands of docs/containers.md and docs/kubernetes.md.
+// pageReader enters the commands of docs/operate/containers.md and docs/operate/kubernetes.md.
 type pageReader struct {
 	*engine
 	platform  map[string]func() // by command line
@@ -69,7 +69,7 @@ func (e *engine) read(path string) string {
 // commands returns the commands of a page by heading.
 func (r *pageReader) commands(page string) map[string][]string {
 	all := map[string][]string{}
-	for section := range strings.SplitSeq(r.read("../../../docs/"+page+".md"), "\n## ") {
+	for section := range strings.SplitSeq(r.read("../../../docs/operate/"+page+".md"), "\n## ") {
 		heading, _, _ := strings.Cut(section, "\n")
 		for _, block := range fenced.FindAllStringSubmatch(section, -1) {
 			all[heading] = append(all[heading], shellCommand.FindAllString(block[2], -1)...)

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// dockerRun does what a `docker run` line of docs/containers.md asks, and waits for the node.
+// dockerRun does what a `docker run` line of docs/operate/containers.md asks, and waits for the node.
 func (e *engine) dockerRun(line string) *instance {
 	options, args, _ := strings.Cut(line, " cloakroom:VERSION ")
 	if !strings.Contains(options, " -p 127.0.0.1:8200:8200") {

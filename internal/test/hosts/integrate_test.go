@@ -23,9 +23,9 @@ func TestTheGuidesForGoAndHTTP(t *testing.T) {
 	}
 	t.Parallel()
 	for page, tools := range map[string][]string{
-		"integrate-go.md": {"bash"}, "integrate-http.md": {"bash", "curl", "jq"}, "search.md": {"bash", "curl", "jq"},
+		"use/go.md": {"bash"}, "use/http.md": {"bash", "curl", "jq"}, "use/search.md": {"bash", "curl", "jq"},
 	} {
-		t.Run(page, func(t *testing.T) {
+		t.Run(filepath.Base(page), func(t *testing.T) {
 			for _, tool := range tools {
 				if _, err := exec.LookPath(tool); err != nil {
 					t.Skip(err)
@@ -156,7 +156,7 @@ func (r *guideReader) startProxy(t *testing.T) {
 	if _, err := exec.LookPath("nginx"); err != nil {
 		t.Skip(err)
 	}
-	r.startNginx(t, r.blocks(t, "integrate.md")["nginx"])
+	r.startNginx(t, r.blocks(t, "use/integrate.md")["nginx"])
 }
 
 // startNginx runs nginx with these lines in its http block, and its files in the folder.

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// machine is a [Host] with the minimal configuration of docs/three-machines.md.
+// machine is a [Host] with the minimal configuration of docs/operate/three-machines.md.
 // The API and the operator port listen on loopback, so their callers run on
 // that machine.
 type machine struct{ *Host }

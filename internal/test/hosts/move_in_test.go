@@ -66,7 +66,7 @@ func TestClientsMoveAShop(t *testing.T) {
 	must(t, os.Mkdir(r.folder, 0o700))
 	t.Cleanup(func() { os.RemoveAll(r.folder) })
 	r.local = strings.NewReplacer("127.0.0.1:8200", addrs[0])
-	_, entries := r.saveFiles(t, "move-in.md")
+	_, entries := r.saveFiles(t, "start/move-in.md")
 	for name, text := range map[string]string{"state": "", "package.json": `{"type":"module"}`, "rows.sql": shopRows, "use.js": shopUse} {
 		r.save(t, name, text)
 	}

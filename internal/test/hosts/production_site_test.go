@@ -18,7 +18,7 @@ var (
 	siteRoles = []string{"operator", "custodian-1", "custodian-2", "custodian-3", "access-1", "access-2", "auditor"}
 )
 
-// site is what a reader of docs/production.md has: three fresh servers, and a fourth called
+// site is what a reader of docs/operate/production.md has: three fresh servers, and a fourth called
 // monitor. Each person has a home on that one.
 type site struct {
 	t       *testing.T

@@ -9,13 +9,13 @@ import (
 	"testing"
 )
 
-// Every block of docs/production.md runs as it is written, with the package, systemd, ssh and Prometheus.
+// Every block of docs/operate/production.md runs as it is written, with the package, systemd, ssh and Prometheus.
 // The test itself does what the prose asks for: it copies files and fills in the words in capitals.
 func TestPackagedProduction(t *testing.T) {
 	if os.Getenv("DIST") == "" || os.Geteuid() != 0 {
 		t.Skip("`make packages` runs this as root")
 	}
-	page, debian := ReadRunbook(t, "../../../docs/production.md"), Debian(t)
+	page, debian := ReadRunbook(t, "../../../docs/operate/production.md"), Debian(t)
 	finished := 0
 	stories := []struct {
 		name string
@@ -39,7 +39,7 @@ const printedHash = `(sha256:[\w+/=-]+)`
 func eightCommands(s *site) {
 	s.follow("Install", 1)
 	s.follow("Install", 2)
-	guide, commands := ReadRunbook(s.t, "../../../docs/three-machines.md"), 0
+	guide, commands := ReadRunbook(s.t, "../../../docs/operate/three-machines.md"), 0
 	enter := func(n int) string {
 		b := guide.Take(s.t, "With the Debian package", n)
 		commands += strings.Count(b.Script, "\n") * len(actorsOf(b))

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// recoveryPage is docs/recovery.md, whose commands are entered for n1 as they stand there.
+// recoveryPage is docs/operate/recovery.md, whose commands are entered for n1 as they stand there.
 type recoveryPage struct {
 	*Fleet
 	text   string
@@ -94,7 +94,7 @@ func TestThePageOnRecovery(t *testing.T) {
 	t.Parallel()
 	const kept, erased, late = 1, 2, 3
 	f, n1 := three(t, nil)
-	text, err := os.ReadFile("../../../docs/recovery.md")
+	text, err := os.ReadFile("../../../docs/operate/recovery.md")
 	if err == nil {
 		err = os.WriteFile(filepath.Join(f.Dir, "share"), []byte(f.Shares[0]+"\r\n"), 0o600)
 	}

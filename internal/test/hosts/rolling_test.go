@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// The loop in docs/operations.md restarts all nodes under load, with another build. No
+// The loop in docs/operate/routine.md restarts all nodes under load, with another build. No
 // request fails, no node warns, and nothing is lost.
 //
 // A stall of the machine rightly causes failures and warnings. So a round counts only if the
@@ -65,7 +65,7 @@ func (n *Node) unwell(t *testing.T, problem string) {
 // rollingScript returns the loop as the page prints it.
 func rollingScript(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/operations.md")
+	page, err := os.ReadFile("../../../docs/operate/routine.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // A cluster of each release is updated node by node under load, its level is raised, and its
-// logs come onto the disks: what docs/upgrade.md says. Old and new nodes serve side by side,
+// logs come onto the disks: what docs/operate/upgrade.md says. Old and new nodes serve side by side,
 // and until the level is raised the old program can be put back. Nobody is lost on the way,
 // nor by a power cut after it.
 func TestUpgradeFromTheFirstRelease(t *testing.T) {

@@ -56,7 +56,7 @@ func TestTheGuideToThreeMachines(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	needsLock(t)
 	land := NewLand(t)
-	g := ReadGuide(t, "../../../docs/three-machines.md", "../../../docs/operations.md")
+	g := ReadGuide(t, "../../../docs/operate/three-machines.md", "../../../docs/operate/routine.md")
 	f := NewVillage(t, program(t, ""), land, g)
 	begun := time.Now()
 	if out := f.Follow(g); !strings.Contains(out, "Ada Lovelace") {

@@ -1,4 +1,4 @@
-// The login that docs/browser.md expects the shop to have.
+// The login that docs/use/browser.md expects the shop to have.
 import { createHash } from "node:crypto";
 
 const allow = (may) => (req, res, next) => (may(req.session.user) ? next() : res.sendStatus(403));

@@ -1,4 +1,4 @@
-// Serves the routes of docs/browser.md. The file "received" gets every byte from browsers, PostgreSQL and Cloakroom.
+// Serves the routes of docs/use/browser.md. The file "received" gets every byte from browsers, PostgreSQL and Cloakroom.
 import { appendFileSync, readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { Socket } from "node:net";

@@ -1,4 +1,4 @@
-// Visits the quick start of docs/browser.md, which internal/test/hosts has started from the page's blocks.
+// Visits the quick start of docs/use/browser.md, which internal/test/hosts has started from the page's blocks.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { openPage, shown, startBrowser, until } from "../browser/rig.js";

@@ -1,4 +1,4 @@
-// Visits the shop of docs/browser.md, which internal/test/hosts has set up from the page's blocks.
+// Visits the shop of docs/use/browser.md, which internal/test/hosts has set up from the page's blocks.
 import assert from "node:assert/strict";
 import { createHash, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";

@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-const configTemplate = `# This node was founded by "cloakroom up". docs/configuration.md describes every key.
+const configTemplate = `# This node was founded by "cloakroom up". docs/reference/configuration.md describes every key.
 node:     { name: n1, data: %s }
 api:      { listen: %q%s }
 operator: { listen: "127.0.0.1:%d" }
