@@ -26,9 +26,9 @@ type leaseKind interface {
 	position(m *member) uint64
 	// holders returns the lease holders that may still answer from a state older than at, as far
 	// as the leader m knows. Other holders, which cannot be polled, may exist until the uptime rest.
-	holders(ctx context.Context, m *member, term, at uint64) (ask []lease.Standing, rest time.Duration, err error)
+	holders(ctx context.Context, m *member, term, at uint64) (ask []lease.Grant, rest time.Duration, err error)
 	// pollHolder reports whether a holder confirms, before ctx ends, that it has applied at.
-	pollHolder(ctx context.Context, g *group, who *lease.Standing, at uint64) bool
+	pollHolder(ctx context.Context, g *group, who *lease.Grant, at uint64) bool
 	// settleCall returns the RPC that asks another node to run the barrier.
 	settleCall(g *group, at uint64) (wire.Method, []byte)
 }
@@ -104,12 +104,12 @@ func (b *barrier) runAsLeader(ctx context.Context, g *group, at uint64) error {
 }
 
 // awaitHolder waits until one holder has applied at, or its lease has expired.
-func (b *barrier) awaitHolder(ctx context.Context, g *group, m *member, who *lease.Standing, at uint64) error {
+func (b *barrier) awaitHolder(ctx context.Context, g *group, m *member, who *lease.Grant, at uint64) error {
 	l := b.waits.join(who)
 	defer b.waits.leave(l)
 	for {
 		wake := l.polled.Wait()
-		left := who.Over - b.uptime()
+		left := who.Expires - b.uptime()
 		if left <= 0 {
 			return nil
 		}
@@ -161,7 +161,7 @@ type holderWait struct {
 }
 
 // join registers a barrier as waiting for a holder. The caller must call leave.
-func (ws *holderWaits) join(who *lease.Standing) *holderWait {
+func (ws *holderWaits) join(who *lease.Grant) *holderWait {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ws.all == nil {

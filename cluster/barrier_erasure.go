@@ -64,16 +64,16 @@ func (rl *readLeases) serveSettle(ctx context.Context, body []byte) ([]byte, err
 
 func (*readLeases) position(m *member) uint64 { return m.replica.AppliedIndex() }
 
-func (rl *readLeases) holders(_ context.Context, m *member, term, at uint64) ([]lease.Standing, time.Duration, error) {
+func (rl *readLeases) holders(_ context.Context, m *member, term, at uint64) ([]lease.Grant, time.Duration, error) {
 	now := rl.uptime()
-	waitUntil := m.table.Young(term, now, rl.leaseLength())
+	waitUntil := m.table.PriorLeaseExpiry(term, now, rl.leaseLength())
 	all := m.table.Before(at, now, nil)
 	poll := all[:0]
 	for _, who := range all {
 		switch {
 		case who.Replica == m.self.ID: // the leader applied at before it read its table
 		case who.Node == rl.cfg.Node: // an earlier replica of this node
-			waitUntil = max(waitUntil, who.Over)
+			waitUntil = max(waitUntil, who.Expires)
 		default:
 			poll = append(poll, who)
 		}
@@ -81,7 +81,7 @@ func (rl *readLeases) holders(_ context.Context, m *member, term, at uint64) ([]
 	return poll, waitUntil, nil
 }
 
-func (rl *readLeases) pollHolder(ctx context.Context, g *group, who *lease.Standing, at uint64) bool {
+func (rl *readLeases) pollHolder(ctx context.Context, g *group, who *lease.Grant, at uint64) bool {
 	request := wire.AwaitRequest{Group: uint32(g.id), Generation: g.generation.Load(), Index: at, Replica: who.Replica}
 	var reply wire.AwaitReply
 	return rl.net.invoke(ctx, who.Node, wire.Await, request.Append(nil), &reply) == nil && reply.Code == wire.OK

@@ -43,12 +43,12 @@ func (vl *viewLeases) serveViewSettle(ctx context.Context, body []byte) ([]byte,
 
 func (*viewLeases) position(m *member) uint64 { return m.dirState.Load().Epoch }
 
-func (vl *viewLeases) holders(ctx context.Context, m *member, term, epoch uint64) ([]lease.Standing, time.Duration, error) {
+func (vl *viewLeases) holders(ctx context.Context, m *member, term, epoch uint64) ([]lease.Grant, time.Duration, error) {
 	if err := vl.awaitEpoch(ctx, epoch); err != nil { // a view is published just after it is applied
 		return nil, 0, err
 	}
 	now := vl.uptime()
-	poll, waitUntil := vl.inheritedLeases(m.table.Young(term, now, vl.viewLength()), now)
+	poll, waitUntil := vl.inheritedLeases(m.table.PriorLeaseExpiry(term, now, vl.viewLength()), now)
 	return m.table.Before(epoch, now, poll), waitUntil, nil
 }
 
@@ -56,24 +56,24 @@ func (vl *viewLeases) holders(ctx context.Context, m *member, term, epoch uint64
 // table, and expire by priorExpiry. Only registered incarnations get leases. Those that are still
 // registered are returned, to be polled. One that has ended got no lease after this node saw it
 // end, so the leases of all ended incarnations expire by waitUntil.
-func (vl *viewLeases) inheritedLeases(priorExpiry, now time.Duration) (lives []lease.Standing, waitUntil time.Duration) {
+func (vl *viewLeases) inheritedLeases(priorExpiry, now time.Duration) (lives []lease.Grant, waitUntil time.Duration) {
 	if priorExpiry <= now {
 		return nil, 0
 	}
 	nodes := vl.Directory().Nodes // read before lastEnd, so that one of the two covers an incarnation that ends now
 	for i := range nodes {
-		if n := &nodes[i]; n.Seated() {
-			lives = append(lives, lease.Standing{Replica: n.Life, Node: n.Name, Over: priorExpiry})
+		if n := &nodes[i]; n.Active() {
+			lives = append(lives, lease.Grant{Replica: n.Incarnation, Node: n.Name, Expires: priorExpiry})
 		}
 	}
 	return lives, min(priorExpiry, vl.views.lastEnd()+vl.viewLength())
 }
 
-func (vl *viewLeases) pollHolder(ctx context.Context, _ *group, who *lease.Standing, epoch uint64) bool {
+func (vl *viewLeases) pollHolder(ctx context.Context, _ *group, who *lease.Grant, epoch uint64) bool {
 	if who.Replica == vl.life {
 		return vl.awaitEpoch(ctx, epoch) == nil
 	}
-	request := wire.ViewAwaitRequest{Epoch: epoch, Life: who.Replica}
+	request := wire.ViewAwaitRequest{Epoch: epoch, Incarnation: who.Replica}
 	var reply wire.AwaitReply
 	return vl.net.invoke(ctx, who.Node, wire.ViewAwait, request.Append(nil), &reply) == nil && reply.Code == wire.OK
 }
@@ -91,7 +91,7 @@ func (vl *viewLeases) serveViewAwait(ctx context.Context, body []byte) ([]byte, 
 	ctx, cancel := withReplyMargin(ctx)
 	defer cancel()
 	reply := wire.AwaitReply{Code: wire.Unavailable}
-	if request.Life == vl.life && vl.awaitEpoch(ctx, request.Epoch) == nil {
+	if request.Incarnation == vl.life && vl.awaitEpoch(ctx, request.Epoch) == nil {
 		reply.Code = wire.OK
 	}
 	return reply.Append(nil), nil

@@ -22,13 +22,13 @@
 // after an erasure the caller must call [Cluster.Settle] before it acknowledges, and
 // [Cluster.RecordErasure] to enter the erasure in the ledger.
 //
-// [Cluster.Shown] returns the node's immutable view of the directory, and [Cluster.Stale] reports
+// [Cluster.LeasedView] returns the node's immutable view of the directory, and [Cluster.Stale] reports
 // whether that view's lease has expired. [Cluster.ProposeDirectory] changes the directory. After
 // a change that revokes rights, the caller must call [Cluster.SettleView].
 //
 // # Terms
 //
-// An incarnation is one run of a node's process; identifiers call it a life ([Cluster.Life]).
+// An incarnation is one run of a node's process; identifiers call it a life ([Cluster.Incarnation]).
 // A tick is one second, counted and not read from a clock. A parked replica has taken itself out
 // of service after a local fault. DESIGN.md describes the components and their locks.
 //
@@ -216,14 +216,14 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return callGate(ctx, c.cfg.Network.Gate.Keys, from, body)
 	case wire.Renew:
 		return callGate(ctx, c.cfg.Network.Gate.Renew, from, body)
-	case wire.Meet:
-		return callGate(ctx, c.cfg.Network.Gate.Meet, from, body)
-	case wire.Beckon:
-		return callGate(ctx, c.cfg.Network.Gate.Beckon, from, body)
+	case wire.ExchangeAddresses:
+		return callGate(ctx, c.cfg.Network.Gate.ExchangeAddresses, from, body)
+	case wire.OfferKeys:
+		return callGate(ctx, c.cfg.Network.Gate.OfferKeys, from, body)
 	case wire.Retire:
 		return nil, c.serveRetire(ctx)
 	case wire.ViewLease:
-		return c.serveViewLease(ctx, from.Node, from.Life, body)
+		return c.serveViewLease(ctx, from.Node, from.Incarnation, body)
 	case wire.ViewAwait:
 		return c.serveViewAwait(ctx, body)
 	case wire.ViewSettle:
@@ -234,14 +234,14 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return c.serveState(body)
 	case wire.Ready:
 		return c.serveReady(body)
-	case wire.Farewell:
+	case wire.Shutdown:
 		return c.serveFarewell(from, body)
 	case wire.Copy:
 		return c.serveCopy(body)
 	case wire.Compare:
 		return c.serveCompare(from, body)
 	case wire.Ping:
-		return (&wire.PingReply{Node: c.cfg.Node, Life: c.life}).Append(nil), nil
+		return (&wire.PingReply{Node: c.cfg.Node, Incarnation: c.life}).Append(nil), nil
 	default:
 		return nil, fmt.Errorf("%s: %w", m, cloakroom.ErrMalformed)
 	}
@@ -343,5 +343,5 @@ const portDrainTimeout = time.Second
 func (c *Cluster) drainPort() {
 	ctx, cancel := context.WithTimeout(context.Background(), portDrainTimeout)
 	defer cancel()
-	c.net.Farewell(ctx)
+	c.net.GoAway(ctx)
 }

@@ -29,14 +29,14 @@ func (c *Cluster) lagReason(ctx context.Context, view *directory.View, g directo
 	voters, living := 0, 0
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
-		if r.Node == c.cfg.Node && view.Lives(r) {
+		if r.Node == c.cfg.Node && view.LogSurvives(r) {
 			own = r
 		}
 		if r.State == directory.Preparing {
 			continue
 		}
 		voters++
-		if n, _ := view.Node(r.Node); view.Lives(r) {
+		if n, _ := view.Node(r.Node); view.LogSurvives(r) {
 			living++
 			if c.isAlive(&n) {
 				heard = append(heard, r)

@@ -46,10 +46,10 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 	switch {
 	case !ok:
 		return fmt.Errorf("remove %s: no such node: %w", node, cloakroom.ErrNotFound)
-	case dead && info.Seated() && (node == c.cfg.Node || c.answers(ctx, &info)):
+	case dead && info.Active() && (node == c.cfg.Node || c.answers(ctx, &info)):
 		return fmt.Errorf("remove %s: %w", node, cloakroom.Because(cloakroom.ErrConflict,
 			"it lives at "+info.Address+": stop it first, or drain it and remove it without dead"))
-	case !dead && !c.alone() && info.Seated() && info.Emptying() && c.Directory().Holds(node) == 0:
+	case !dead && !c.alone() && info.Active() && info.Emptying() && c.Directory().Holds(node) == 0:
 		if err := c.askToRetire(ctx, node); err != nil {
 			return fmt.Errorf("remove %s: %w", node, err)
 		}
@@ -114,7 +114,7 @@ func (c *Cluster) canMoveLead(view *directory.View, g directory.GroupID, node st
 	group, _ := view.Group(g)
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
-		if n, ok := view.Node(r.Node); ok && r.Node != node && r.State == directory.Voter && view.Lives(r) &&
+		if n, ok := view.Node(r.Node); ok && r.Node != node && r.State == directory.Voter && view.LogSurvives(r) &&
 			n.State == directory.Member && c.isAlive(&n) {
 			return true
 		}
@@ -142,7 +142,7 @@ func (c *Cluster) stuckGroups(view *directory.View, node string) (groups []strin
 			held[r.Node] = held[r.Node] || r.State != directory.Leaving
 		}
 		for i := range view.Nodes {
-			if n := &view.Nodes[i]; n.Seated() && !n.Emptying() && !held[n.Name] && c.isAlive(n) {
+			if n := &view.Nodes[i]; n.Active() && !n.Emptying() && !held[n.Name] && c.isAlive(n) {
 				candidates++
 			}
 		}
@@ -159,7 +159,7 @@ func (c *Cluster) stuckGroups(view *directory.View, node string) (groups []strin
 func (c *Cluster) SafeToStop(node string) (safe bool, reasons []string) {
 	view := c.Directory()
 	info, ok := view.Node(node)
-	if !ok || !info.Seated() {
+	if !ok || !info.Active() {
 		return ok, nil // the node runs no replicas
 	}
 	if c.alone() {
@@ -208,7 +208,7 @@ func (c *Cluster) behindReason(ctx context.Context, view *directory.View, g dire
 			continue
 		}
 		voters++
-		here = here || r.Node == node && view.Lives(r)
+		here = here || r.Node == node && view.LogSurvives(r)
 		if p, err := c.progressOf(ctx, g, r); err == nil {
 			known = max(known, p.Commit)
 		}
@@ -235,9 +235,9 @@ func (c *Cluster) behindReason(ctx context.Context, view *directory.View, g dire
 	return "the replica on " + late + " has not kept up or is out of service: if that lasts, `cloakroom health` says what to do"
 }
 
-// Mending reports whether a group is being repaired: it has too few live voters, and an
+// Repairing reports whether a group is being repaired: it has too few live voters, and an
 // available node has no vote in it yet. Groups that have lost their majority do not count.
-func (c *Cluster) Mending() bool {
+func (c *Cluster) Repairing() bool {
 	view := c.Directory()
 	for g := range view.Groups() {
 		group, _ := view.Group(g)
@@ -249,7 +249,7 @@ func (c *Cluster) Mending() bool {
 				continue
 			}
 			voters++
-			if view.Lives(r) && c.isAlive(&n) {
+			if view.LogSurvives(r) && c.isAlive(&n) {
 				votes[r.Node] = true
 			}
 		}
@@ -257,7 +257,7 @@ func (c *Cluster) Mending() bool {
 			continue
 		}
 		for i := range view.Nodes {
-			if n := &view.Nodes[i]; n.Seated() && !n.Emptying() && !votes[n.Name] && c.isAlive(n) {
+			if n := &view.Nodes[i]; n.Active() && !n.Emptying() && !votes[n.Name] && c.isAlive(n) {
 				return true
 			}
 		}
@@ -278,9 +278,9 @@ func (c *Cluster) stopBlocker(view *directory.View, g directory.GroupID, node st
 				coming++
 			}
 			continue
-		case r.Node == node && view.Lives(r):
+		case r.Node == node && view.LogSurvives(r):
 			here = true
-		case r.State == directory.Voter && view.Lives(r) && c.isAlive(&n):
+		case r.State == directory.Voter && view.LogSurvives(r) && c.isAlive(&n):
 			others++
 		}
 		voters++ // a leaving voter counts until it is dropped

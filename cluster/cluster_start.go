@@ -183,7 +183,7 @@ func (c *Cluster) startShard(ctx context.Context, s *shard, self replica.Identit
 		return err
 	}
 	if term, ok := m.replica.Lead(); ok {
-		m.table.Found(term) // the only voter: there was no earlier leader
+		m.table.Bootstrap(term) // the only voter: there was no earlier leader
 	}
 	return c.setTime(ctx, s, c.cfg.Clock.Now())
 }
@@ -227,7 +227,7 @@ const shardProbeTimeout = 4 * time.Second
 // waitsForOperator reports whether a shard on disk has lost too many logs to elect a leader.
 // A shard in memory may still restart empty by itself.
 func (c *Cluster) waitsForOperator(view *directory.View, s *shard) bool {
-	return view.Keeps(s.id) && c.cannotElect(view, &view.Shards[s.shard])
+	return view.StoresOnDisk(s.id) && c.cannotElect(view, &view.Shards[s.shard])
 }
 
 // awaitShards returns when every shard either has a leader that answers, or has lost too many
@@ -262,7 +262,7 @@ func (c *Cluster) liveVoterNodes(g directory.GroupID) (nodes []string) {
 	group, _ := view.Group(g)
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
-		if n, _ := view.Node(r.Node); r.State == directory.Voter && view.Lives(r) && c.isAlive(&n) {
+		if n, _ := view.Node(r.Node); r.State == directory.Voter && view.LogSurvives(r) && c.isAlive(&n) {
 			nodes = append(nodes, r.Node)
 		}
 	}

@@ -8,10 +8,10 @@ import (
 type Status struct {
 	// Ready means that this node's replicas vote where they should, and that every group has a
 	// known leader.
-	Ready     bool
-	Node      string
-	Life      string
-	Directory GroupStatus
+	Ready       bool
+	Node        string
+	Incarnation string
+	Directory   GroupStatus
 	// View describes this node's view lease, and the view leases that it has granted.
 	View     LeaseStatus
 	Shards   []ShardStatus // empty until Start has returned
@@ -36,7 +36,7 @@ type ShardStatus struct {
 
 // Status returns the state of every group.
 func (c *Cluster) Status() Status {
-	s := Status{Node: c.cfg.Node, Life: c.life, ClockSkew: c.skewed.Load(), View: c.viewStatus()}
+	s := Status{Node: c.cfg.Node, Incarnation: c.life, ClockSkew: c.skewed.Load(), View: c.viewStatus()}
 	var ready bool
 	led := c.Leaders()
 	if m := c.dir.member.Load(); m != nil {

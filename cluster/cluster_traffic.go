@@ -17,8 +17,8 @@ type Traffic struct {
 	LeaseFailures uint64
 	// ViewFailures counts this node's failed requests for a view lease.
 	ViewFailures uint64
-	// Spoken is the number of other nodes that are alive according to gossip.
-	Spoken int
+	// GossipAlive is the number of other nodes that are alive according to gossip.
+	GossipAlive int
 	// GossipDropped counts the gossip packets that could not be delivered.
 	GossipDropped uint64
 }
@@ -44,7 +44,7 @@ func (c *Cluster) Traffic() Traffic {
 	}
 	if c.net.gossip != nil {
 		spoken := c.net.gossip.Stats()
-		t.Spoken, t.GossipDropped = spoken.Alive, spoken.Dropped
+		t.GossipAlive, t.GossipDropped = spoken.Alive, spoken.Dropped
 	}
 	t.Clocks = c.Clocks()
 	return t

@@ -71,11 +71,11 @@ func (n *Network) nodeInfo(node directory.NodeInfo, addr string) (directory.Node
 // Gate holds the handlers for callers that are not members, or whose current incarnation is not
 // registered yet. A call to a nil handler is refused.
 type Gate struct {
-	// Welcome answers a caller that has no certificate yet; see [peer.Config].
-	Welcome func(ctx context.Context, from Stranger, request []byte) (reply []byte)
-	// Keys, Renew, Meet and Beckon answer the RPCs of these names. The caller has a certificate
+	// HandleAnonymous answers a caller that has no certificate yet; see [peer.Config].
+	HandleAnonymous func(ctx context.Context, from AnonymousCaller, request []byte) (reply []byte)
+	// Keys, Renew, ExchangeAddresses and OfferKeys answer the RPCs of these names. The caller has a certificate
 	// of the cluster, and the TLS key that is registered for its node.
-	Keys, Renew, Meet, Beckon func(ctx context.Context, from Peer, request []byte) (reply []byte, err error)
+	Keys, Renew, ExchangeAddresses, OfferKeys func(ctx context.Context, from Peer, request []byte) (reply []byte, err error)
 	// Pin returns the remembered digest of a node's TLS key. It is used only while this node
 	// has no copy of the directory.
 	Pin func(node string) (key [32]byte, ok bool)
@@ -90,16 +90,16 @@ type Gate struct {
 // Peer is the node at the other end of a connection.
 type Peer = peer.Peer
 
-// Stranger is an unauthenticated caller: it has no certificate.
-type Stranger = peer.Stranger
+// AnonymousCaller is an unauthenticated caller: it has no certificate.
+type AnonymousCaller = peer.AnonymousCaller
 
 // Origin returns a key that is the same for all connections from one host.
 func Origin(addr net.Addr) string { return peer.Origin(addr) }
 
-// Knock is a request to a cluster from a caller without a certificate.
-type Knock = peer.Knock
+// AnonymousClient is a request to a cluster from a caller without a certificate.
+type AnonymousClient = peer.AnonymousClient
 
-// ErrPin means that the node that answered a [Knock] belongs to another cluster.
+// ErrPin means that the node that answered a [AnonymousClient] belongs to another cluster.
 var ErrPin = peer.ErrPin
 
 // ErrRefused means that something answered at an address, and the handshake failed.

@@ -75,7 +75,7 @@ func (dc *dirClient) NextSealingNumber(ctx context.Context) (cloakroom.SealingNu
 // KeepAuditHead stores the head of this node's audit log in the directory: the sequence number
 // of the latest entry, and the hash over all entries.
 func (dc *dirClient) KeepAuditHead(ctx context.Context, seq uint64, hash [32]byte) error {
-	head := directory.AuditHead{Node: dc.cfg.Node, Life: dc.life, Seq: seq, Hash: hash, At: dc.cfg.Clock.Now().UnixMilli()}
+	head := directory.AuditHead{Node: dc.cfg.Node, Incarnation: dc.life, Seq: seq, Hash: hash, At: dc.cfg.Clock.Now().UnixMilli()}
 	if err := dc.Order(ctx, &directory.Command{PutAuditHead: &directory.PutAuditHead{Head: head}}); err != nil {
 		return fmt.Errorf("keep audit head: %w", err)
 	}

@@ -94,7 +94,7 @@ func TestAFullDiskIsNamedElsewhere(t *testing.T) {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 		states := h.node(other).States(t.Context())
-		if len(states) != 3 || states[leads].Room != 100<<20 || states[leads].Level != directory.Level {
+		if len(states) != 3 || states[leads].FreeDisk != 100<<20 || states[leads].Level != directory.Level {
 			t.Errorf("the nodes say %+v", states)
 		}
 	})

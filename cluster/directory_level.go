@@ -64,7 +64,7 @@ func (dc *dirClient) RaiseLevel(ctx context.Context, level uint32) error {
 			return err
 		}
 	}
-	if err := dc.Order(ctx, &directory.Command{RaiseLevel: &directory.RaiseLevel{Level: level, Lives: view.LivesSeated()}}); err != nil {
+	if err := dc.Order(ctx, &directory.Command{RaiseLevel: &directory.RaiseLevel{Level: level, Incarnations: view.ActiveIncarnations()}}); err != nil {
 		return fmt.Errorf("raise level: %w", err)
 	}
 	dc.cfg.Logger.Warn("the cluster goes by the rules of a higher level: older programs are refused from now on", "level", level)
@@ -85,7 +85,7 @@ func (dc *dirClient) askLevels(ctx context.Context, view *directory.View, level,
 			if err := dc.prepareLevel(prepare); err != nil {
 				reasons[i] = err.Error()
 			}
-		case n.Seated():
+		case n.Active():
 			asked.Go(func() { // ends with ctx
 				reasons[i] = dc.askLevel(ctx, n.Name, level, prepare)
 			})

@@ -62,7 +62,7 @@ func (pr *proposer) apply(c *change) error {
 	if m.replica.Full() && !isUrgent(c.data) {
 		return errDiskFull
 	}
-	if err := m.replica.AwaitRoom(context.Background()); err != nil {
+	if err := m.replica.AwaitSpace(context.Background()); err != nil {
 		return redirectIfDeposed(m, err)
 	}
 	sealed, err := pr.seal(nil, c.data)
@@ -78,7 +78,7 @@ func (pr *proposer) apply(c *change) error {
 	}
 	c.result = answer.(directory.Result)
 	if len(pr.changes) == 0 {
-		m.replica.Nudge() // the other nodes' views wait for this commit
+		m.replica.ProposeNoop() // the other nodes' views wait for this commit
 	}
 	return nil
 }

@@ -123,7 +123,7 @@ func (dm *diskManager) removeUnlistedLogs() (done bool, err error) {
 			continue
 		}
 		dir := filepath.Join(d.Shards, name)
-		id, unknown := wal.Whose(d.FS, dir)
+		id, unknown := wal.ReadIdentity(d.FS, dir)
 		if slices.ContainsFunc(view.Shards, func(s directory.ShardInfo) bool {
 			return (unknown != nil || id.Group == directory.ShardGroup(s.ID).String()) && dm.needsCopy(&s, name)
 		}) {

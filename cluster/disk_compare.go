@@ -68,14 +68,14 @@ func (cp *comparer) allVerdicts() map[string]verdict {
 // verdictOn returns the verdict on one incarnation of a node.
 func (cp *comparer) verdictOn(who peer.Peer) (v verdict, known bool) {
 	v = cp.allVerdicts()[who.Node]
-	return v, v.life == who.Life
+	return v, v.life == who.Incarnation
 }
 
 // checkPeer returns errNotCompared unless who may change this node's log of the directory: its
 // incarnation is the registered one, or a comparison has cleared it.
 func (cp *comparer) checkPeer(who peer.Peer) error {
 	view := cp.latestView()
-	if info, _ := view.Node(who.Node); cp.cfg.Disk == nil || view.Epoch == 0 || info.Life == who.Life {
+	if info, _ := view.Node(who.Node); cp.cfg.Disk == nil || view.Epoch == 0 || info.Incarnation == who.Incarnation {
 		return nil
 	}
 	if v, known := cp.verdictOn(who); known && !v.refused {
@@ -97,7 +97,7 @@ func (cp *comparer) callSoon(node, addr string) {
 func (cp *comparer) NoteOldFolder(who Peer) {
 	cp.mu.Lock()
 	defer cp.mu.Unlock()
-	cp.sealed[who.Node] = verdict{life: who.Life, old: true, refused: true}
+	cp.sealed[who.Node] = verdict{life: who.Incarnation, old: true, refused: true}
 }
 
 // compareLoop runs a round once a second and on request, until the cluster closes.
@@ -117,7 +117,7 @@ func (cp *comparer) targets(addrs []string) []string {
 	if cp.serving() {
 		nodes := cp.Directory().Nodes
 		addrs = slices.DeleteFunc(addrs, func(addr string) bool {
-			return !slices.ContainsFunc(nodes, func(n directory.NodeInfo) bool { return n.Seated() && n.Address == addr && !cp.tracker.isAlive(&n) })
+			return !slices.ContainsFunc(nodes, func(n directory.NodeInfo) bool { return n.Active() && n.Address == addr && !cp.tracker.isAlive(&n) })
 		})
 	}
 	cp.mu.Lock()
@@ -131,7 +131,7 @@ func (cp *comparer) targets(addrs []string) []string {
 // serving reports whether this node is a member of a directory that has a leader.
 func (cp *comparer) serving() bool {
 	_, led := cp.dir.leader()
-	shown := cp.Shown()
+	shown := cp.LeasedView()
 	return led && cp.isRegisteredIn(shown.View) && shown.Until() > cp.uptime()
 }
 
@@ -155,11 +155,11 @@ func (cp *comparer) round(addrs []string) {
 	all := cp.carriedVerdicts()
 	for _, r := range replies {
 		old := r.Old || r.Stopped != nil && r.Stopped.Node == r.who.Node
-		all[r.who.Node] = verdict{life: r.who.Life, old: old, refused: old || r.Stopped != nil, empty: r.Address != "" && r.Epoch == 0}
+		all[r.who.Node] = verdict{life: r.who.Incarnation, old: old, refused: old || r.Stopped != nil, empty: r.Address != "" && r.Epoch == 0}
 	}
 	for _, r := range replies {
 		v := all[r.who.Node]
-		v.refused = v.refused || slices.ContainsFunc(r.Registered, func(s wire.Start) bool { return all[s.Node].old && all[s.Node].life == s.Life })
+		v.refused = v.refused || slices.ContainsFunc(r.Registered, func(s wire.Start) bool { return all[s.Node].old && all[s.Node].life == s.Incarnation })
 		all[r.who.Node] = v
 	}
 	cp.verdicts.Store(&all)
@@ -221,10 +221,10 @@ func (cp *comparer) checkOwnFolder(r *comparison, sent *wire.Rollback) {
 			if h.Stopped != nil {
 				return &wire.Rollback{Witness: r.who.Node, Start: h.Stopped.Start}
 			}
-			return &wire.Rollback{Witness: r.who.Node, Start: wire.Start{Node: cp.cfg.Node, Life: cp.life, Boot: h.boot()}}
+			return &wire.Rollback{Witness: r.who.Node, Start: wire.Start{Node: cp.cfg.Node, Incarnation: cp.life, Boot: h.boot()}}
 		})
 	}
-	if r.Serving && (shown || sent != nil && (r.who.Node == sent.Witness || own.Life == "")) {
+	if r.Serving && (shown || sent != nil && (r.who.Node == sent.Witness || own.Incarnation == "")) {
 		cp.rejoinAbove.Store(max(own.Boot, cp.history.Load().boot()))
 		cp.roundDone.Ring()
 	}
@@ -233,7 +233,7 @@ func (cp *comparer) checkOwnFolder(r *comparison, sent *wire.Rollback) {
 // stopIfFollowing stops this node if its directory has registered an incarnation that runs on an
 // old copy. An incarnation that has discarded its copy has a higher boot number.
 func (cp *comparer) stopIfFollowing(rollback *wire.Rollback) {
-	if info, _ := cp.latestView().Node(rollback.Node); info.Life == rollback.Life && info.Boot <= rollback.Boot && !cp.rolledBack() {
+	if info, _ := cp.latestView().Node(rollback.Node); info.Incarnation == rollback.Incarnation && info.Boot <= rollback.Boot && !cp.rolledBack() {
 		cp.stop(func(h *folderHistory) *wire.Rollback { return cmp.Or(h.Stopped, rollback) })
 	}
 }
@@ -255,8 +255,8 @@ func (cp *comparer) describe() wire.Comparison {
 	view := cp.latestView()
 	m := wire.Comparison{Address: cp.net.Addr(), Epoch: view.Epoch, Serving: cp.serving(), Stopped: cp.history.Load().Stopped}
 	for i := range view.Nodes {
-		if n := &view.Nodes[i]; n.Seated() {
-			m.Registered = append(m.Registered, wire.Start{Node: n.Name, Life: n.Life, Boot: n.Boot})
+		if n := &view.Nodes[i]; n.Active() {
+			m.Registered = append(m.Registered, wire.Start{Node: n.Name, Incarnation: n.Incarnation, Boot: n.Boot})
 		}
 	}
 	return m

@@ -30,7 +30,7 @@ func (cp *comparer) OldFolders() *OldFolders {
 	verdicts := cp.allVerdicts()
 	for node, v := range verdicts {
 		out[node] = out[node] || v.refused || v.empty
-		if info, _ := cp.latestView().Node(node); v.old && info.Seated() { // otherwise a recovery has removed the node
+		if info, _ := cp.latestView().Node(node); v.old && info.Active() { // otherwise a recovery has removed the node
 			old[node] = true
 		}
 	}

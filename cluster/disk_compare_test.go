@@ -44,7 +44,7 @@ func (w *wreck) wantsStopped(old []string, nodes ...string) {
 	stopped := func() (bool, string) {
 		for _, name := range nodes {
 			n := w.node(name)
-			if found := n.OldFolders(); found == nil || found.Majority || !slices.Equal(found.Nodes, old) || slices.Contains(old, found.Witness) || !n.Stale(n.Shown(), 0) {
+			if found := n.OldFolders(); found == nil || found.Majority || !slices.Equal(found.Nodes, old) || slices.Contains(old, found.Witness) || !n.Stale(n.LeasedView(), 0) {
 				return false, fmt.Sprintf("%s reports %+v", name, found)
 			}
 		}
@@ -192,7 +192,7 @@ func TestOldFoldersStayStoppedWithoutTheWitness(t *testing.T) {
 		w.await("n1 gives way", func() (bool, string) { return w.node("n1").Superseded(), "it has not" })
 		passes(10 * time.Second)
 		w.wants("n2", map[uint64]string{1000: "only on the old copies"})
-		if n2 := w.node("n2"); n2.Stale(n2.Shown(), 0) {
+		if n2 := w.node("n2"); n2.Stale(n2.LeasedView(), 0) {
 			t.Errorf("the recovered node has stopped: %+v", n2.OldFolders())
 		}
 	})
@@ -294,7 +294,7 @@ func TestOldLogsOfTheDirectoryAloneElectNobody(t *testing.T) {
 		}
 		w.wantsStopped(twoOld, "n1")
 		for _, name := range twoOld {
-			if n := w.node(name); !n.Stale(n.Shown(), 0) {
+			if n := w.node(name); !n.Stale(n.LeasedView(), 0) {
 				t.Errorf("%s serves", name)
 			}
 		}

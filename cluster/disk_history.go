@@ -23,8 +23,8 @@ type folderHistory struct {
 	Format int `json:"format"`
 	// Since is the directory's epoch at which the history begins. A directory at that epoch or an
 	// earlier one may know another folder of this node.
-	Since uint64       `json:"since"`
-	Lives []folderLife `json:"lives"` // the oldest first
+	Since        uint64       `json:"since"`
+	Incarnations []folderLife `json:"lives"` // the oldest first
 	// Directory is the position of the directory's log when the boot number was last raised.
 	Directory logPosition `json:"directory,omitzero"`
 	// Stopped is the rollback for which this node has stopped serving.
@@ -33,9 +33,9 @@ type folderHistory struct {
 
 // folderLife is one incarnation that ran on the folder, and the range of boot numbers that it used.
 type folderLife struct {
-	Life  string `json:"life"`
-	First uint64 `json:"first"`
-	Last  uint64 `json:"last"`
+	Incarnation string `json:"life"`
+	First       uint64 `json:"first"`
+	Last        uint64 `json:"last"`
 }
 
 type logPosition struct {
@@ -57,30 +57,30 @@ const (
 // learns it. A lower number that no recorded incarnation used proves nothing: an earlier release,
 // which keeps no history, may have run.
 func (h *folderHistory) lacks(registered wire.Start, epoch uint64) bool {
-	if epoch <= h.Since || len(h.Lives) == 0 {
+	if epoch <= h.Since || len(h.Incarnations) == 0 {
 		return false
 	}
-	return registered.Boot > h.boot() || slices.ContainsFunc(h.Lives, func(l folderLife) bool {
-		return l.First <= registered.Boot && registered.Boot <= l.Last && l.Life != registered.Life
+	return registered.Boot > h.boot() || slices.ContainsFunc(h.Incarnations, func(l folderLife) bool {
+		return l.First <= registered.Boot && registered.Boot <= l.Last && l.Incarnation != registered.Incarnation
 	})
 }
 
 // boot returns the highest boot number that the current incarnation has used.
-func (h *folderHistory) boot() uint64 { return h.Lives[len(h.Lives)-1].Last }
+func (h *folderHistory) boot() uint64 { return h.Incarnations[len(h.Incarnations)-1].Last }
 
 // begin adds an incarnation. In a folder that was pieced together from backups, boot may be below
 // recorded numbers; those incarnations are dropped.
 func (h *folderHistory) begin(life string, boot uint64) {
-	h.Lives = slices.DeleteFunc(h.Lives, func(l folderLife) bool { return l.Last >= boot })
-	h.Lives = append(h.Lives[max(len(h.Lives)+1-maxLives, 0):], folderLife{Life: life, First: boot, Last: boot})
+	h.Incarnations = slices.DeleteFunc(h.Incarnations, func(l folderLife) bool { return l.Last >= boot })
+	h.Incarnations = append(h.Incarnations[max(len(h.Incarnations)+1-maxLives, 0):], folderLife{Incarnation: life, First: boot, Last: boot})
 }
 
 // minPosition returns the position that the log of a directory replica must have reached.
-func (h *folderHistory) minPosition(replica string) wal.Reach {
+func (h *folderHistory) minPosition(replica string) wal.Position {
 	if h.Directory.Replica != replica {
-		return wal.Reach{}
+		return wal.Position{}
 	}
-	return wal.Reach{Term: h.Directory.Term, Index: h.Directory.Index}
+	return wal.Position{Term: h.Directory.Term, Index: h.Directory.Index}
 }
 
 func (h *folderHistory) encode() []byte {
@@ -132,7 +132,7 @@ func (lo *local) changeHistory(change func(*folderHistory)) error {
 	lo.historyLock <- struct{}{} // not a mutex, because it is held during disk I/O
 	defer func() { <-lo.historyLock }()
 	h := *lo.history.Load()
-	h.Lives = slices.Clone(h.Lives)
+	h.Incarnations = slices.Clone(h.Incarnations)
 	change(&h)
 	lo.history.Store(&h)
 	lo.views.suspend(h.Stopped != nil)

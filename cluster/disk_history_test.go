@@ -11,9 +11,9 @@ import (
 
 func sampleHistory() *folderHistory {
 	return &folderHistory{Format: 1, Since: 9,
-		Lives:     []folderLife{{"a", 1, 20_001}, {"c", 30_003, 40_003}},
-		Directory: logPosition{Replica: "r-1", Term: 3, Index: 70},
-		Stopped:   &wire.Rollback{Witness: "n1", Start: wire.Start{Node: "n2", Life: "c", Boot: 40_003}}}
+		Incarnations: []folderLife{{"a", 1, 20_001}, {"c", 30_003, 40_003}},
+		Directory:    logPosition{Replica: "r-1", Term: 3, Index: 70},
+		Stopped:      &wire.Rollback{Witness: "n1", Start: wire.Start{Node: "n2", Incarnation: "c", Boot: 40_003}}}
 }
 
 func TestWhatAHistoryLacks(t *testing.T) {
@@ -30,7 +30,7 @@ func TestWhatAHistoryLacks(t *testing.T) {
 		"a number that another life used":   {"a", 30_003, 10, true},
 		"a folder from before this history": {"z", 50_003, 9, false},
 	} {
-		if got := sampleHistory().lacks(wire.Start{Life: test.life, Boot: test.boot}, test.epoch); got != test.want {
+		if got := sampleHistory().lacks(wire.Start{Incarnation: test.life, Boot: test.boot}, test.epoch); got != test.want {
 			t.Errorf("%s: got %v, want %v", what, got, test.want)
 		}
 	}
@@ -41,8 +41,8 @@ func TestAHistoryKeepsItsLastStarts(t *testing.T) {
 	for boot := range uint64(2 * maxLives) {
 		h.begin("life", 50_000+boot)
 	}
-	if len(h.Lives) != maxLives || h.Lives[0].First != 50_000+maxLives {
-		t.Errorf("got %d lives from %d on", len(h.Lives), h.Lives[0].First)
+	if len(h.Incarnations) != maxLives || h.Incarnations[0].First != 50_000+maxLives {
+		t.Errorf("got %d lives from %d on", len(h.Incarnations), h.Incarnations[0].First)
 	}
 }
 
@@ -70,7 +70,7 @@ func FuzzHistory(f *testing.F) {
 			return
 		}
 		h.begin("life", 7)
-		if h.lacks(wire.Start{Life: "life", Boot: 7}, notJoined) {
+		if h.lacks(wire.Start{Incarnation: "life", Boot: 7}, notJoined) {
 			t.Errorf("%+v lacks its present life", h)
 		}
 	})

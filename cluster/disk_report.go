@@ -57,7 +57,7 @@ func (w *diskReporter) reportPositions(ctx context.Context) error {
 		return nil
 	}
 	noted := dir.dirState.Holdings()
-	cmd := directory.NotePositions{Node: ja.cfg.Node, Life: ja.life, At: ja.cfg.Clock.Now().UnixMilli(),
+	cmd := directory.NotePositions{Node: ja.cfg.Node, Incarnation: ja.life, At: ja.cfg.Clock.Now().UnixMilli(),
 		Positions: make(map[string]directory.Position), Gone: ja.removedReplicas(dir.dirState)}
 	for _, s := range *shards {
 		m := s.member.Load()
@@ -128,7 +128,7 @@ func (dm *diskManager) raiseBoot(ctx context.Context, m *member) error {
 		return err
 	}
 	err := dm.changeHistory(func(h *folderHistory) {
-		h.Lives[len(h.Lives)-1].Last = max(h.boot(), boot)
+		h.Incarnations[len(h.Incarnations)-1].Last = max(h.boot(), boot)
 		if len(activeNodesExcept(dm.Directory(), nil)) > 1 { // a single node may start from any backup
 			h.Directory = logPosition{Replica: m.self.ID, Term: m.replica.Term(), Index: m.replica.AppliedIndex()}
 		}
@@ -137,5 +137,5 @@ func (dm *diskManager) raiseBoot(ctx context.Context, m *member) error {
 		return err
 	}
 	dm.net.SetBoot(boot)
-	return dm.dirClient.orderWithTimeout(ctx, &directory.Command{CountOn: &directory.CountOn{Node: dm.cfg.Node, Life: dm.life, Boot: boot}})
+	return dm.dirClient.orderWithTimeout(ctx, &directory.Command{RaiseBoot: &directory.RaiseBoot{Node: dm.cfg.Node, Incarnation: dm.life, Boot: boot}})
 }

@@ -299,7 +299,7 @@ func TestAMissedPingCostsNoName(t *testing.T) {
 				deaf.Carrier, cfg.Network.Carrier = cfg.Network.Carrier, deaf
 			}
 		})
-		life := h.node("n2").Life()
+		life := h.node("n2").Incarnation()
 		addr := h.node("n2").net.Addr()
 		deaf.to.Store(&addr)
 		memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 32 << 20})
@@ -320,7 +320,7 @@ func TestAMissedPingCostsNoName(t *testing.T) {
 		if deaf.to.Load() != nil {
 			t.Error("no ping was missed")
 		}
-		if info, _ := h.node("n1").Directory().Node("n2"); info.Life != life {
+		if info, _ := h.node("n1").Directory().Node("n2"); info.Incarnation != life {
 			t.Error("n2 lost its name")
 		}
 	})

@@ -50,7 +50,7 @@ func TestTheDirectoryOfFiveNodesSurvivesAnyTwo(t *testing.T) {
 			return s.Directory.Tolerates == 1, describe(&s)
 		})
 		passes(time.Minute)
-		if n5.Stale(n5.Shown(), 0) {
+		if n5.Stale(n5.LeasedView(), 0) {
 			t.Error("the view has lost its lease")
 		}
 	})

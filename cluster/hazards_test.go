@@ -70,7 +70,7 @@ func slowStores(before func(group string)) func(*Cluster) {
 
 func (h hazards) rewireKeeper(kp *reconciler) {
 	if h.oneMoreWaits {
-		kp.votePolicy = func(view *directory.View, sight placement.Sight, g directory.GroupID) (int, voteRank) {
+		kp.votePolicy = func(view *directory.View, sight placement.Health, g directory.GroupID) (int, voteRank) {
 			_, fits := placement.Votes(view, sight, g)
 			return view.Wanted(), fits
 		}
@@ -81,7 +81,7 @@ func (h hazards) rewireKeeper(kp *reconciler) {
 		}
 	}
 	if h.leadsStay {
-		kp.nextLead = func(*directory.View, placement.Sight, map[directory.GroupID]string, map[directory.GroupID]bool) (placement.Transfer, bool) {
+		kp.nextLead = func(*directory.View, placement.Health, map[directory.GroupID]string, map[directory.GroupID]bool) (placement.Transfer, bool) {
 			return placement.Transfer{}, false
 		}
 	}
@@ -111,7 +111,7 @@ func (h hazards) rewireLeases(rl *readLeases) {
 			defer cancel()
 			g, _, _ := rl.Directory().Replica(m.self.ID)
 			rl.quorum.confirm(ctx, []confirm.Want{{Group: uint32(g), Term: term}}, make([]bool, 1))
-			return m.table.Enter(term, id, node, rl.uptime(), rl.leaseLength(), func() uint64 { return index })
+			return m.table.Record(term, id, node, rl.uptime(), rl.leaseLength(), func() uint64 { return index })
 		}
 	case h.leaseNoRound:
 		rl.quorum = credulous{}
@@ -147,32 +147,32 @@ func (f faultyBarrier) into(b *barrier) {
 	}
 }
 
-func (f faultyBarrier) holders(ctx context.Context, m *member, term, at uint64) ([]lease.Standing, time.Duration, error) {
+func (f faultyBarrier) holders(ctx context.Context, m *member, term, at uint64) ([]lease.Grant, time.Duration, error) {
 	ask, rest, err := f.leaseKind.holders(ctx, m, term, at)
 	switch {
 	case f.none:
 		return nil, 0, nil
 	case f.young:
 		own := m.table.Before(at, f.uptime(), nil)
-		ask, rest = slices.DeleteFunc(own, func(who lease.Standing) bool { return who.Node == f.cfg.Node }), 0
+		ask, rest = slices.DeleteFunc(own, func(who lease.Grant) bool { return who.Node == f.cfg.Node }), 0
 	case f.onlyMembers, f.onlyVoters:
 		_, members, _ := m.replica.Members()
-		ask = slices.DeleteFunc(ask, func(who lease.Standing) bool {
+		ask = slices.DeleteFunc(ask, func(who lease.Grant) bool {
 			return !slices.ContainsFunc(members, func(o replica.Member) bool { return o.ID == who.Replica && (o.Voter || !f.onlyVoters) })
 		})
 	}
 	return ask, rest, err
 }
 
-func (f faultyBarrier) pollHolder(ctx context.Context, g *group, who *lease.Standing, at uint64) bool {
+func (f faultyBarrier) pollHolder(ctx context.Context, g *group, who *lease.Grant, at uint64) bool {
 	if !f.byNode {
 		return f.leaseKind.pollHolder(ctx, g, who, at)
 	}
 	node, _ := f.Directory().Node(who.Node)
 	info, _ := f.Directory().Group(g.id)
-	successor := lease.Standing{Replica: node.Life, Node: who.Node}
+	successor := lease.Grant{Replica: node.Incarnation, Node: who.Node}
 	for _, r := range info.Replicas {
-		if g.id != directory.DirectoryGroup && r.Life == node.Life {
+		if g.id != directory.DirectoryGroup && r.Incarnation == node.Incarnation {
 			successor.Replica = r.ID
 		}
 	}

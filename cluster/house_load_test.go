@@ -208,7 +208,7 @@ func (h *house) silence(of string) time.Duration {
 	for _, name := range h.names() {
 		n := h.node(name)
 		info, _ := n.Directory().Node(of)
-		silent, _ := n.SilentFor(of, info.Life)
+		silent, _ := n.SilentFor(of, info.Incarnation)
 		longest = max(longest, silent)
 	}
 	return longest

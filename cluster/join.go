@@ -60,7 +60,7 @@ func (j *joiner) peerAddrs() []string {
 	}
 	view := j.latestView()
 	for i := range view.Nodes {
-		if n := &view.Nodes[i]; n.Seated() && n.Name != j.cfg.Node {
+		if n := &view.Nodes[i]; n.Active() && n.Name != j.cfg.Node {
 			add(cmp.Or(j.net.movedAddr(n.Name), n.Address))
 		}
 	}
@@ -114,7 +114,7 @@ func (j *joiner) requestJoinAt(ctx context.Context, addr string, self replica.Id
 	if err != nil {
 		return fmt.Errorf("join at %s: %w", addr, err)
 	}
-	if who.Life == j.life {
+	if who.Incarnation == j.life {
 		return fmt.Errorf("join at %s: it leads to this node itself: %w", addr, cloakroom.ErrUnavailable)
 	}
 	if err := j.comparer.checkPeer(who); err != nil {
@@ -147,7 +147,7 @@ func (j *joiner) requestJoinAt(ctx context.Context, addr string, self replica.Id
 
 // joinRequest describes this node and its directory replica, self.
 func (j *joiner) joinRequest(self replica.Identity) wire.JoinRequest {
-	return wire.JoinRequest{Node: j.cfg.Node, Life: j.life, Address: j.net.Addr(), Zone: j.cfg.Network.Zone,
+	return wire.JoinRequest{Node: j.cfg.Node, Incarnation: j.life, Address: j.net.Addr(), Zone: j.cfg.Network.Zone,
 		API: j.cfg.Network.API, Boot: j.boot(), Replica: wire.Identity{ID: self.ID, Address: self.Addr}, Kept: j.wasListed(self.ID)}
 }
 

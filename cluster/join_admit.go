@@ -19,7 +19,7 @@ type admitter struct {
 	comparer  *comparer
 	router    *router
 	dirClient *dirClient
-	stale     func(*Shown, time.Duration) bool
+	stale     func(*LeasedView, time.Duration) bool
 
 	lostVoters lostVoters
 }
@@ -34,7 +34,7 @@ func (ad *admitter) serveJoin(ctx context.Context, from peer.Peer, body []byte) 
 	defer cancel()
 	reply := wire.JoinReply{Generation: ad.dir.generation.Load()}
 	err := ad.admitNode(ctx, from, &req)
-	if isFinalRefusal(err) && ad.stale(ad.Shown(), 0) {
+	if isFinalRefusal(err) && ad.stale(ad.LeasedView(), 0) {
 		// A refusal that rests on a stale view must not be final.
 		err = fmt.Errorf("as far as this node has heard, %v: %w", err, cloakroom.ErrUnavailable)
 	}
@@ -51,7 +51,7 @@ func (ad *admitter) serveJoin(ctx context.Context, from peer.Peer, body []byte) 
 // admitNode checks a join request, and registers the node and its directory replica. It is idempotent.
 func (ad *admitter) admitNode(ctx context.Context, from peer.Peer, req *wire.JoinRequest) error {
 	switch {
-	case from.Node != req.Node || from.Life != req.Life:
+	case from.Node != req.Node || from.Incarnation != req.Incarnation:
 		return fmt.Errorf("the request names another node than the certificate: %w", cloakroom.ErrMalformed)
 	case req.Node == ad.cfg.Node:
 		return fmt.Errorf("%s lives here: %w", req.Node, cloakroom.ErrConflict)
@@ -76,7 +76,7 @@ func (ad *admitter) register(ctx context.Context, req *wire.JoinRequest, key dir
 	if err := ad.dirClient.retryOnConflict(ctx, func() (*directory.Command, error) { return ad.nextNodeCommand(ctx, req, key) }); err != nil {
 		return fmt.Errorf("register node: %w", err)
 	}
-	ad.tracker.recordJoin(req.Node, req.Life)
+	ad.tracker.recordJoin(req.Node, req.Incarnation)
 	if err := ad.checkReplicaNotDropped(ctx, req); err != nil {
 		return fmt.Errorf("register directory replica: %w", err)
 	}
@@ -90,7 +90,7 @@ func (ad *admitter) register(ctx context.Context, req *wire.JoinRequest, key dir
 // The registered incarnation keeps the node's name as long as it answers.
 func (ad *admitter) nextNodeCommand(ctx context.Context, req *wire.JoinRequest, key directory.Digest) (*directory.Command, error) {
 	info, ok := ad.Directory().Node(req.Node)
-	if ok && info.Life == req.Life {
+	if ok && info.Incarnation == req.Incarnation {
 		return nil, nil
 	}
 	switch {
@@ -102,15 +102,15 @@ func (ad *admitter) nextNodeCommand(ctx context.Context, req *wire.JoinRequest, 
 		return nil, fmt.Errorf("start %d, and start %d is registered: %w", req.Boot, info.Boot, errRolledBack)
 	case info.State == directory.Pending:
 		return nil, fmt.Errorf("%s is pending, it must be admitted first: %w", req.Node, cloakroom.ErrDenied)
-	case info.Seated() && req.Node != ad.cfg.Node && ad.router.answers(ctx, &info):
+	case info.Active() && req.Node != ad.cfg.Node && ad.router.answers(ctx, &info):
 		return nil, fmt.Errorf("a node called %s lives at %s: %w", info.Name, info.Address, cloakroom.ErrConflict)
 	}
 	level := ad.Directory().Settings.Level
 	if err := ad.dirClient.checkJoinerLevel(ctx, req.Node, req.Address, level); err != nil {
 		return nil, err
 	}
-	return &directory.Command{PutNode: &directory.PutNode{Replaces: info.LastLife(), Level: level,
-		Node: directory.NodeInfo{Name: req.Node, Life: req.Life, Address: req.Address, Zone: req.Zone,
+	return &directory.Command{PutNode: &directory.PutNode{Replaces: info.LastIncarnation(), Level: level,
+		Node: directory.NodeInfo{Name: req.Node, Incarnation: req.Incarnation, Address: req.Address, Zone: req.Zone,
 			API: req.API, Key: key, Boot: req.Boot}}}, nil
 }
 
@@ -148,15 +148,15 @@ func (ad *admitter) nextReplicaCommand(req *wire.JoinRequest) (*directory.Comman
 	}
 	return &directory.Command{AddReplica: &directory.AddReplica{Group: directory.DirectoryGroup, Seen: view.Epoch,
 		Replica: directory.ReplicaInfo{ID: req.Replica.ID, Address: req.Replica.Address,
-			Node: req.Node, Life: req.Life, State: directory.Preparing}}}, nil
+			Node: req.Node, Incarnation: req.Incarnation, State: directory.Preparing}}}, nil
 }
 
 // directoryVoters returns the view's epoch and the directory's live voters, for a voterList.
 func directoryVoters(view *directory.View) (epoch uint64, members []wire.Member) {
 	for i := range view.Directory.Replicas {
 		r := &view.Directory.Replicas[i]
-		if n, ok := view.Node(r.Node); ok && view.Lives(r) && n.Seated() && r.State == directory.Voter && len(members) < wire.MaxMembers {
-			members = append(members, wire.Member{ID: r.ID, Address: r.Address, Node: n.Name, Life: n.Life, NodeAddress: n.Address})
+		if n, ok := view.Node(r.Node); ok && view.LogSurvives(r) && n.Active() && r.State == directory.Voter && len(members) < wire.MaxMembers {
+			members = append(members, wire.Member{ID: r.ID, Address: r.Address, Node: n.Name, Incarnation: n.Incarnation, NodeAddress: n.Address})
 		}
 	}
 	return view.Epoch, members

@@ -39,7 +39,7 @@ func (j *joiner) startDirectory() (m *member, kept bool, err error) {
 	j.noteInHistory(func(h *folderHistory) {
 		if !kept {
 			h.Since = notJoined
-		} else if len(h.Lives) == 0 {
+		} else if len(h.Incarnations) == 0 {
 			h.Since = j.latestView().Epoch
 		}
 		h.begin(j.life, j.boot())
@@ -66,11 +66,11 @@ func (j *joiner) foundOrJoin(ctx context.Context, m *member, kept bool) error {
 func (j *joiner) bootstrap(ctx context.Context, m *member) error {
 	founded := func(self replica.Identity) directory.GroupInfo {
 		return directory.GroupInfo{Generation: j.cfg.Generation, Replicas: []directory.ReplicaInfo{
-			{ID: self.ID, Address: self.Addr, Node: j.cfg.Node, Life: j.life, State: directory.Voter}}}
+			{ID: self.ID, Address: self.Addr, Node: j.cfg.Node, Incarnation: j.life, State: directory.Voter}}}
 	}
 	durable := founded(m.self)
 	durable.Replicas[0].Durable = j.cfg.Disk != nil
-	kept := j.cfg.Disk != nil && (&directory.View{Settings: j.cfg.Settings}).Keeps(directory.ShardGroup(0))
+	kept := j.cfg.Disk != nil && (&directory.View{Settings: j.cfg.Settings}).StoresOnDisk(directory.ShardGroup(0))
 	shards := make([]directory.ShardInfo, j.cfg.Shards)
 	for i := range shards {
 		self, err := newIdentity(j.cfg.Rand)
@@ -80,7 +80,7 @@ func (j *joiner) bootstrap(ctx context.Context, m *member) error {
 		shards[i] = directory.ShardInfo{ID: cloakroom.ShardID(i), GroupInfo: founded(self)}
 		shards[i].Replicas[0].Durable = kept
 	}
-	node := directory.NodeInfo{Name: j.cfg.Node, Life: j.life}
+	node := directory.NodeInfo{Name: j.cfg.Node, Incarnation: j.life}
 	if !j.alone() {
 		var err error
 		if node, err = j.cfg.Network.nodeInfo(node, j.net.Addr()); err != nil {
@@ -91,7 +91,7 @@ func (j *joiner) bootstrap(ctx context.Context, m *member) error {
 		return err
 	}
 	if term, ok := m.replica.Lead(); ok {
-		m.table.Found(term) // the only voter: there was no earlier leader
+		m.table.Bootstrap(term) // the only voter: there was no earlier leader
 	}
 	return j.dirClient.Order(ctx, &directory.Command{Init: &directory.Init{
 		ClusterID: j.cfg.ClusterID, Settings: j.cfg.Settings,

@@ -33,7 +33,7 @@ func TestARunningCopyIsRefused(t *testing.T) {
 			n.memory.Close()
 			t.Fatal("a copy came in beside the node")
 		}
-		if info, _ := n2.Directory().Node("n2"); info.Life != n2.life || n2.dir.member.Load().self != self {
+		if info, _ := n2.Directory().Node("n2"); info.Incarnation != n2.life || n2.dir.member.Load().self != self {
 			t.Errorf("the copy took the place: %+v", info)
 		}
 		n2.named(t, "research")

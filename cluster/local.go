@@ -74,8 +74,8 @@ func (lo *local) isFounder() bool {
 	return lo.alone() || len(lo.cfg.Network.Seeds) == 0
 }
 
-// Life returns the ID of this incarnation, which is new at every start of the node.
-func (lo *local) Life() string { return lo.life }
+// Incarnation returns the ID of this incarnation, which is new at every start of the node.
+func (lo *local) Incarnation() string { return lo.life }
 
 // boot returns the boot number of this start, or 0 if the node has no folder.
 func (lo *local) boot() uint64 { return lo.bootNumber.Load() }
@@ -98,12 +98,12 @@ func (lo *local) freeDisk() uint64 {
 // Directory returns the newest view of the directory. It is immutable.
 func (lo *local) Directory() *directory.View { return lo.views.current.Load().View }
 
-// Shown returns the newest view of the directory with its lease. The pointer stays the same until
+// LeasedView returns the newest view of the directory with its lease. The pointer stays the same until
 // a newer view is published.
-func (lo *local) Shown() *Shown { return lo.views.current.Load() }
+func (lo *local) LeasedView() *LeasedView { return lo.views.current.Load() }
 
-// News returns a channel that is closed when a newer view is published.
-func (lo *local) News() <-chan struct{} { return lo.views.changed.Wait() }
+// ViewChanged returns a channel that is closed when a newer view is published.
+func (lo *local) ViewChanged() <-chan struct{} { return lo.views.changed.Wait() }
 
 // latestView returns this node's view or, if that is newer, the directory as replayed from the log
 // on disk, which may include uncommitted entries.
@@ -118,7 +118,7 @@ func (lo *local) latestView() *directory.View {
 // isRegisteredIn reports whether v lists this incarnation of the node.
 func (lo *local) isRegisteredIn(v *directory.View) bool {
 	n, ok := v.Node(lo.cfg.Node)
-	return ok && n.Life == lo.life
+	return ok && n.Incarnation == lo.life
 }
 
 // publish makes view this node's current view, if it is newer.

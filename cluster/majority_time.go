@@ -39,11 +39,11 @@ func (mo *monitor) majorityTime() (at, latest time.Time) {
 	view := mo.Directory()
 	var others []time.Time
 	for _, r := range mo.rounds.Clocks() {
-		if n, _ := view.Node(r.Node); n.Seated() && r.Node != mo.cfg.Node && r.Age >= 0 && r.Age < maxClockAge {
+		if n, _ := view.Node(r.Node); n.Active() && r.Node != mo.cfg.Node && r.Age >= 0 && r.Age < maxClockAge {
 			others = append(others, own.Add(r.Offset).Round(0))
 		}
 	}
-	median, agreed := confirm.Median(own, others, len(view.LivesSeated()))
+	median, agreed := confirm.Median(own, others, len(view.ActiveIncarnations()))
 	switch {
 	case !agreed:
 		return own, slices.MaxFunc(append(others, own), time.Time.Compare)

@@ -44,7 +44,7 @@ func (mo *monitor) pollPeers(ctx context.Context) {
 	}
 	deciding, _ := mo.dir.lead()
 	for _, info := range mo.Directory().Nodes {
-		if info.Name != mo.cfg.Node && info.Seated() && info.Address != "" && (deciding != nil || !allKnown || !mo.tracker.heardSince(info.Name, tick)) {
+		if info.Name != mo.cfg.Node && info.Active() && info.Address != "" && (deciding != nil || !allKnown || !mo.tracker.heardSince(info.Name, tick)) {
 			others.Go(func() { mo.ping(ctx, info.Name) }) // ends with ctx or its timeout
 		}
 	}
@@ -58,7 +58,7 @@ func (mo *monitor) ping(ctx context.Context, node string) {
 	defer cancel()
 	sent := mo.cfg.Clock.Now()
 	if answer, err := mo.askToConfirm(ctx, node, nil); err == nil {
-		mo.rounds.Told(node, sent, &answer)
+		mo.rounds.RecordClock(node, sent, &answer)
 	}
 }
 
@@ -143,9 +143,9 @@ func (mo *monitor) replicaInTerm(number uint32, replica []byte, term uint64) boo
 	return m != nil && m.self.ID == string(replica) && m.inService() && m.replica.Term() <= term
 }
 
-// Speaks reports whether the registered incarnation of a node answers as a member. It uses the
+// Responds reports whether the registered incarnation of a node answers as a member. It uses the
 // existing connection, so it works even if the node's address now leads to another node.
-func (mo *monitor) Speaks(ctx context.Context, node string) bool {
+func (mo *monitor) Responds(ctx context.Context, node string) bool {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	_, err := mo.askToConfirm(ctx, node, nil)
@@ -160,7 +160,7 @@ func (mo *monitor) serveConfirm(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	free, limit := mo.cfg.RecordMemory()
-	reply := wire.ConfirmReply{Yes: make([]bool, 0, questions.Len()), Free: max(free, 0), Limit: max(limit, 0), Crowded: mo.diskNearlyFull() && mo.Directory().Settings.Level > 0}
+	reply := wire.ConfirmReply{Yes: make([]bool, 0, questions.Len()), Free: max(free, 0), Limit: max(limit, 0), DiskFull: mo.diskNearlyFull() && mo.Directory().Settings.Level > 0}
 	for q, more := questions.Next(); more; q, more = questions.Next() {
 		reply.Yes = append(reply.Yes, mo.replicaInTerm(q.Group, q.Replica, q.Term))
 	}

@@ -29,7 +29,7 @@ func (mo *monitor) Checkups(ctx context.Context) map[string]*Checkup {
 	var mu sync.Mutex
 	var asked sync.WaitGroup
 	for i := range view.Nodes {
-		if n := &view.Nodes[i]; n.Seated() {
+		if n := &view.Nodes[i]; n.Active() {
 			asked.Go(func() { // ends within stateTimeout
 				if reply, ok := mo.askReady(ctx, n.Name); ok {
 					mu.Lock()
@@ -62,7 +62,7 @@ func (mo *monitor) askReady(ctx context.Context, node string) (reply wire.ReadyR
 	}
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
-	if mo.alone() || !mo.Speaks(ctx, node) {
+	if mo.alone() || !mo.Responds(ctx, node) {
 		return reply, false
 	}
 	err := mo.net.invoke(ctx, node, wire.Ready, new(wire.Empty).Append(nil), &reply)
@@ -83,7 +83,7 @@ func (mo *monitor) localReady() (reply wire.ReadyReply) {
 	}
 	nodes := mo.Directory().Nodes
 	for i := range nodes {
-		if n := &nodes[i]; n.Seated() && !mo.tracker.isAlive(n) {
+		if n := &nodes[i]; n.Active() && !mo.tracker.isAlive(n) {
 			reply.Unheard = append(reply.Unheard, n.Name)
 		}
 	}
@@ -101,7 +101,7 @@ func (mo *monitor) lateVoters(ctx context.Context, view *directory.View, g direc
 	found := map[*directory.ReplicaInfo]replica.Progress{}
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
-		if r.State != directory.Voter || !view.Lives(r) || answering[r.Node] == nil {
+		if r.State != directory.Voter || !view.LogSurvives(r) || answering[r.Node] == nil {
 			continue
 		}
 		p, err := mo.router.progressOf(ctx, g, r)

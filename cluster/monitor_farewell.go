@@ -28,7 +28,7 @@ func (mo *monitor) sayFarewell() {
 	for _, n := range mo.Directory().Nodes {
 		if n.Name != mo.cfg.Node && mo.tracker.Alive(n.Name) {
 			told.Go(func() { // ends with ctx
-				mo.net.invoke(ctx, n.Name, wire.Farewell, new(wire.Empty).Append(nil), new(wire.Empty)) //nolint:errcheck // that node then only warns sooner
+				mo.net.invoke(ctx, n.Name, wire.Shutdown, new(wire.Empty).Append(nil), new(wire.Empty)) //nolint:errcheck // that node then only warns sooner
 			})
 		}
 	}
@@ -39,7 +39,7 @@ func (mo *monitor) serveFarewell(from Peer, body []byte) ([]byte, error) {
 	if err := new(wire.Empty).Decode(body); err != nil {
 		return nil, err
 	}
-	mo.farewells.Store(from.Node, farewell{from.Life, mo.tickCount.Load()})
+	mo.farewells.Store(from.Node, farewell{from.Incarnation, mo.tickCount.Load()})
 	mo.cfg.Logger.Info("a node stops in order", "node", from.Node)
 	return new(wire.Empty).Append(nil), nil
 }
@@ -52,6 +52,6 @@ func (mo *monitor) ExpectedBack(node string) bool {
 	info, _ := view.Node(node)
 	stored, _ := mo.farewells.Load(node)
 	last, said := stored.(farewell)
-	return said && last.life == info.LastLife() &&
+	return said && last.life == info.LastIncarnation() &&
 		time.Duration(mo.tickCount.Load()-last.tick)*tickInterval < min(rebootGrace, view.Settings.Handover()/2)
 }

@@ -36,10 +36,10 @@ type GroupStatus struct {
 
 // MemberStatus is one replica of a group.
 type MemberStatus struct {
-	Node  string
-	Life  string                 // the node's incarnation when it got the replica
-	State directory.ReplicaState // according to the directory
-	Alive bool                   // its node was heard recently
+	Node        string
+	Incarnation string                 // the node's incarnation when it got the replica
+	State       directory.ReplicaState // according to the directory
+	Alive       bool                   // its node was heard recently
 }
 
 // groupStatus returns the state of a group, and whether the group has a known leader and the local
@@ -52,8 +52,8 @@ func (mo *monitor) groupStatus(g *group, led map[directory.GroupID]string) (s Gr
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
 		node, _ := view.Node(r.Node)
-		alive := view.Lives(r) && mo.tracker.isAlive(&node) && !(r.Node == mo.cfg.Node && g.logLost.Load())
-		s.Members = append(s.Members, MemberStatus{Node: r.Node, Life: r.Life, State: r.State, Alive: alive})
+		alive := view.LogSurvives(r) && mo.tracker.isAlive(&node) && !(r.Node == mo.cfg.Node && g.logLost.Load())
+		s.Members = append(s.Members, MemberStatus{Node: r.Node, Incarnation: r.Incarnation, State: r.State, Alive: alive})
 		if r.Node == mo.cfg.Node && r.State != directory.Leaving {
 			here = true
 		}

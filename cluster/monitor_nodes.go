@@ -15,9 +15,9 @@ import (
 
 // State is a node's report about itself.
 type State struct {
-	Version string // of its program
-	Level   uint32 // the highest cluster level that its program knows
-	Room    uint64 // free bytes in its folder; math.MaxUint64 if unknown
+	Version  string // of its program
+	Level    uint32 // the highest cluster level that its program knows
+	FreeDisk uint64 // free bytes in its folder; math.MaxUint64 if unknown
 	// Memory is the record memory that deposits may still use on the node, and Limit is its total
 	// record memory, in bytes. Both are 0 if unknown.
 	Memory, Limit int64
@@ -52,7 +52,7 @@ func (mo *monitor) States(ctx context.Context) map[string]State {
 	var mu sync.Mutex
 	var asked sync.WaitGroup
 	for i := range nodes {
-		if !nodes[i].Seated() {
+		if !nodes[i].Active() {
 			continue
 		}
 		asked.Go(func() { // ends with ctx
@@ -74,7 +74,7 @@ func (mo *monitor) Ability(ctx context.Context, node string) (refusal string, fr
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
 	if s, ok := mo.state(ctx, node); ok {
-		return ready.Refusal, s.Room
+		return ready.Refusal, s.FreeDisk
 	}
 	return ready.Refusal, math.MaxUint64
 }
@@ -83,7 +83,7 @@ func (mo *monitor) Ability(ctx context.Context, node string) (refusal string, fr
 func (mo *monitor) state(ctx context.Context, node string) (s State, ok bool) {
 	if node == mo.cfg.Node {
 		free, limit := mo.cfg.RecordMemory()
-		return State{Version: mo.cfg.Version, Level: directory.Level, Room: mo.freeDisk(), Memory: max(free-mo.tracker.reserve(limit), 0), Limit: limit,
+		return State{Version: mo.cfg.Version, Level: directory.Level, FreeDisk: mo.freeDisk(), Memory: max(free-mo.tracker.reserve(limit), 0), Limit: limit,
 			Warnings: mo.warnings()}, true
 	}
 	if mo.alone() {
@@ -93,12 +93,12 @@ func (mo *monitor) state(ctx context.Context, node string) (s State, ok bool) {
 	err := mo.net.invoke(ctx, node, wire.State, (&wire.StateRequest{}).Append(nil), &reply)
 	if errors.Is(err, cloakroom.ErrMalformed) || errors.Is(err, cloakroom.ErrDenied) { // an earlier release
 		level, unknown := decodeLevelReply(mo.net.Call(ctx, node, uint8(wire.Level), (&wire.LevelRequest{}).Append(nil)))
-		reply, err = wire.StateReply{Level: level.Level, Version: level.Version, Room: math.MaxUint64}, unknown
+		reply, err = wire.StateReply{Level: level.Level, Version: level.Version, FreeDisk: math.MaxUint64}, unknown
 	}
 	if err != nil {
 		return s, false
 	}
-	s = State{Version: reply.Version, Level: reply.Level, Room: reply.Room, Warnings: reply.Warnings}
+	s = State{Version: reply.Version, Level: reply.Level, FreeDisk: reply.FreeDisk, Warnings: reply.Warnings}
 	s.Memory, s.Limit = mo.tracker.memoryOf(node)
 	return s, true
 }
@@ -109,7 +109,7 @@ func (mo *monitor) serveState(body []byte) ([]byte, error) {
 	if err := req.Decode(body); err != nil {
 		return nil, err
 	}
-	return (&wire.StateReply{Level: directory.Level, Room: mo.freeDisk(), Version: mo.cfg.Version, Warnings: mo.warnings()}).Append(nil), nil
+	return (&wire.StateReply{Level: directory.Level, FreeDisk: mo.freeDisk(), Version: mo.cfg.Version, Warnings: mo.warnings()}).Append(nil), nil
 }
 
 // checkLeaderDisk is called after the directory's leader, node, has refused a change. It returns
@@ -117,8 +117,8 @@ func (mo *monitor) serveState(body []byte) ([]byte, error) {
 func (mo *monitor) checkLeaderDisk(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
-	if s, ok := mo.state(ctx, node); ok && s.Room < wal.DefaultFloor {
-		return diskFullError(node, s.Room)
+	if s, ok := mo.state(ctx, node); ok && s.FreeDisk < wal.DefaultFloor {
+		return diskFullError(node, s.FreeDisk)
 	}
 	return nil
 }

@@ -31,13 +31,13 @@ type network struct {
 func (n *network) open(handle func(context.Context, Peer, uint8, []byte) ([]byte, error)) (err error) {
 	conf := n.cfg.Network
 	at := peer.Config{
-		Cluster: [16]byte(n.cfg.ClusterID), Node: n.cfg.Node, Life: n.life, Boot: n.boot(),
+		Cluster: [16]byte(n.cfg.ClusterID), Node: n.cfg.Node, Incarnation: n.life, Boot: n.boot(),
 		Certificate: conf.Certificate, Roots: conf.Roots,
 		Listen: conf.Listen, Advertise: conf.Advertise, Carrier: conf.Carrier,
 		Now: n.cfg.Clock.Now, Logger: n.cfg.Logger,
 		Resolve: n.resolve, Admit: n.admit, Handle: handle,
 		Prove: conf.Gate.Prove, Guests: guestMethods(), Newcomers: newcomerMethods(), LateMethods: guestMethods(),
-		Pin: n.pin, Welcome: conf.Gate.Welcome, Lineage: n.lineage, Superseded: n.supersede,
+		Pin: n.pin, HandleAnonymous: conf.Gate.HandleAnonymous, Lineage: n.lineage, Superseded: n.supersede,
 	}
 	if conf.Gossip {
 		if err := n.newGossip(&at); err != nil {
@@ -51,14 +51,14 @@ func (n *network) open(handle func(context.Context, Peer, uint8, []byte) ([]byte
 // guestMethods returns the RPCs that are open to a caller that has only a certificate, even an
 // expired one.
 func guestMethods() []uint8 {
-	return []uint8{uint8(wire.Ping), uint8(wire.Keys), uint8(wire.Renew), uint8(wire.Beckon)}
+	return []uint8{uint8(wire.Ping), uint8(wire.Keys), uint8(wire.Renew), uint8(wire.OfferKeys)}
 }
 
 // newcomerMethods returns the RPCs that are open to a node that has the keys, but whose incarnation
 // is not registered. A node without the keys is never registered. Otherwise a node that was refused
 // the keys could be heard, restart, and ask for them as a member that has just restarted.
 func newcomerMethods() []uint8 {
-	return []uint8{uint8(wire.Join), uint8(wire.Ping), uint8(wire.Level), uint8(wire.Meet), uint8(wire.Compare)}
+	return []uint8{uint8(wire.Join), uint8(wire.Ping), uint8(wire.Level), uint8(wire.ExchangeAddresses), uint8(wire.Compare)}
 }
 
 // voterList lists the directory's voters as another node reported them. It stands in for the view
@@ -93,10 +93,10 @@ var errUnknownNode = fmt.Errorf("not a node of this cluster: %w", cloakroom.ErrD
 // resolve returns the address and the registered incarnation of a node.
 func (n *network) resolve(node string) (addr, life string, ok bool) {
 	if m, found := n.findNewerVoter(n.Directory(), node); found {
-		return m.NodeAddress, m.Life, true
+		return m.NodeAddress, m.Incarnation, true
 	}
 	info, found := n.latestView().Node(node)
-	return info.Address, info.Life, found && info.Seated()
+	return info.Address, info.Incarnation, found && info.Active()
 }
 
 // admit returns an error unless life is the registered incarnation of node.
@@ -114,7 +114,7 @@ var errUnlisted = fmt.Errorf("not a replica of the group on that node: %w", cloa
 // it in that group on the caller's node, either on disk or for the node's current incarnation.
 func (n *network) admitReplica(g directory.GroupID, from peer.Peer, id string) error {
 	node := from.Node
-	if err := n.admit(node, from.Life); err != nil {
+	if err := n.admit(node, from.Incarnation); err != nil {
 		if g != directory.DirectoryGroup {
 			return err
 		}
@@ -125,7 +125,7 @@ func (n *network) admitReplica(g directory.GroupID, from peer.Peer, id string) e
 		return nil
 	}
 	_, life, _ := n.resolve(node)
-	if group, r, ok := n.latestView().Replica(id); ok && group == g && r.Node == node && (r.Durable || r.Life == life) {
+	if group, r, ok := n.latestView().Replica(id); ok && group == g && r.Node == node && (r.Durable || r.Incarnation == life) {
 		return nil
 	}
 	return errUnlisted
@@ -147,7 +147,7 @@ func (n *network) locate(g directory.GroupID, addr string) (node, at, id string,
 		if g == directory.DirectoryGroup {
 			at = cmp.Or(n.movedAddr(r.Node), at)
 		}
-		return r.Node, at, r.ID, known && group == g && (r.Durable || life == r.Life)
+		return r.Node, at, r.ID, known && group == g && (r.Durable || life == r.Incarnation)
 	}
 	return "", "", "", false
 }
@@ -169,9 +169,9 @@ func (n *network) movedAddr(node string) string {
 func (n *network) stream(g *group, self replica.Identity) (*peer.Stream, error) {
 	return n.Stream(peer.StreamConfig{
 		Group: uint32(g.id), Generation: g.generation.Load(), Replica: self.ID, Address: self.Addr,
-		Locate: func(addr string) (node, at, id string, ok bool) { return n.locate(g.id, addr) },
-		Admit:  func(from peer.Peer, id string) error { return n.admitReplica(g.id, from, id) },
-		Meet:   n.checkDialed,
+		Locate:      func(addr string) (node, at, id string, ok bool) { return n.locate(g.id, addr) },
+		Admit:       func(from peer.Peer, id string) error { return n.admitReplica(g.id, from, id) },
+		CheckDialed: n.checkDialed,
 	})
 }
 
@@ -224,7 +224,7 @@ func (n *network) admitReturning(from peer.Peer, id string) error {
 // can raise its number too.
 func (n *network) checkBoot(info *directory.NodeInfo, who peer.Peer) error {
 	switch {
-	case info.Boot == 0 || who.Life == info.Life:
+	case info.Boot == 0 || who.Incarnation == info.Incarnation:
 		return nil
 	case who.Boot <= info.Boot:
 		return peer.ErrBoot

@@ -62,10 +62,10 @@ func TestOnlyANodeWithTheKeysIsRegistered(t *testing.T) {
 		if one.Boot != 1 || two.Boot != 1 || one.Key == two.Key || one.Key == [32]byte{} || two.Key == [32]byte{} {
 			t.Errorf("registered %+v and %+v", one, two)
 		}
-		if silent, heard := h.nodes["n1"].SilentFor("n2", two.Life); !heard || silent > time.Minute {
+		if silent, heard := h.nodes["n1"].SilentFor("n2", two.Incarnation); !heard || silent > time.Minute {
 			t.Error("n2 was not heard for", silent, heard)
 		}
-		if _, heard := h.nodes["n1"].SilentFor("n2", one.Life); heard {
+		if _, heard := h.nodes["n1"].SilentFor("n2", one.Incarnation); heard {
 			t.Error("a life of another node was heard")
 		}
 	})
@@ -78,17 +78,17 @@ func TestALifeThatWasNeverHeardDidNotEndLately(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newHouse(t, 1, 1, nil)
 		n1 := h.node("n1")
-		gone := directory.NodeInfo{Name: "n2", Life: strings.Repeat("2", 32), Address: "127.0.0.1:1"}
+		gone := directory.NodeInfo{Name: "n2", Incarnation: strings.Repeat("2", 32), Address: "127.0.0.1:1"}
 		result, err := n1.ProposeDirectory(t.Context(), &directory.Command{PutNode: &directory.PutNode{Node: gone}})
 		if err = errors.Join(err, result.Err()); err != nil {
 			t.Fatal(err)
 		}
 		n1.liveness(n1.Directory(), 0, n1.net.deadAfterTicks) // as it plans
-		if silent, heard := n1.SilentFor(gone.Name, gone.Life); heard {
+		if silent, heard := n1.SilentFor(gone.Name, gone.Incarnation); heard {
 			t.Errorf("heard, and silent for %v", silent)
 		}
-		n1.recordJoin(gone.Name, gone.Life)
-		if silent, heard := n1.SilentFor(gone.Name, gone.Life); !heard || silent > time.Minute {
+		n1.recordJoin(gone.Name, gone.Incarnation)
+		if silent, heard := n1.SilentFor(gone.Name, gone.Incarnation); !heard || silent > time.Minute {
 			t.Error("one that has just proven itself was not heard:", silent, heard)
 		}
 	})
@@ -133,10 +133,10 @@ func TestAGateThatIsNotThere(t *testing.T) {
 				t.Errorf("%s as a guest: %v", method, err)
 			}
 		}
-		if _, _, err := (Knock{Addr: n2.Addr(), Pin: peer.KeyOf(h.ca.Root), Now: time.Now}).Ask(ctx, nil); err == nil {
+		if _, _, err := (AnonymousClient{Addr: n2.Addr(), Pin: peer.KeyOf(h.ca.Root), Now: time.Now}).Ask(ctx, nil); err == nil {
 			t.Error("a stranger was answered")
 		}
-		if who, err := n1.Reach(ctx, n2.Addr()); err != nil || who.Node != "n2" || who.Life != n2.Life() {
+		if who, err := n1.Reach(ctx, n2.Addr()); err != nil || who.Node != "n2" || who.Incarnation != n2.Incarnation() {
 			t.Errorf("reached %+v, %v", who, err)
 		}
 	})

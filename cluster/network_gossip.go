@@ -16,7 +16,7 @@ import (
 // newGossip creates n's gossip, and configures the port to pass gossip connections to it.
 func (n *network) newGossip(conf *peer.Config) error {
 	g, err := gossip.New(gossip.Config{
-		Self: gossip.Member{Node: n.cfg.Node, Life: n.life}, Cluster: [16]byte(n.cfg.ClusterID),
+		Self: gossip.Member{Node: n.cfg.Node, Incarnation: n.life}, Cluster: [16]byte(n.cfg.ClusterID),
 		Members: n.gossipMembers, Now: n.cfg.Clock.Now, Logger: n.cfg.Logger,
 		Heard: n.tracker.recordGossip,
 		Dial: func(ctx context.Context, node string) (net.Conn, error) {
@@ -28,7 +28,7 @@ func (n *network) newGossip(conf *peer.Config) error {
 	}
 	n.gossip = g
 	conf.Gossip = func(conn net.Conn, from peer.Peer) {
-		g.Serve(conn, gossip.Member{Node: from.Node, Life: from.Life})
+		g.Serve(conn, gossip.Member{Node: from.Node, Incarnation: from.Incarnation})
 	}
 	return nil
 }
@@ -38,8 +38,8 @@ func (n *network) gossipMembers() []gossip.Member {
 	nodes := n.Directory().Nodes
 	members := make([]gossip.Member, 0, len(nodes))
 	for i := range nodes {
-		if nodes[i].Seated() {
-			members = append(members, gossip.Member{Node: nodes[i].Name, Life: nodes[i].Life})
+		if nodes[i].Active() {
+			members = append(members, gossip.Member{Node: nodes[i].Name, Incarnation: nodes[i].Incarnation})
 		}
 	}
 	return members
@@ -48,7 +48,7 @@ func (n *network) gossipMembers() []gossip.Member {
 // aliveByGossip reports whether, according to gossip, any node hears the registered incarnation
 // of a node.
 func (n *network) aliveByGossip(info *directory.NodeInfo) bool {
-	return n.gossip != nil && n.gossip.Alive(gossip.Member{Node: info.Name, Life: info.Life})
+	return n.gossip != nil && n.gossip.Alive(gossip.Member{Node: info.Name, Incarnation: info.Incarnation})
 }
 
 // gossipGraceFactor multiplies the timeout for a silent node that others still hear, since this
@@ -82,7 +82,7 @@ func (n *network) runGossip() {
 				n.cfg.Logger.Debug("the others were not told that this node is gone", "error", err)
 			}
 		}
-		g.Look()
+		g.Refresh()
 		select {
 		case <-changed:
 		case <-n.ctx.Done():

@@ -17,7 +17,7 @@ func TestNodesSpeakOfEachOther(t *testing.T) {
 		hears := func(node string, want int) {
 			t.Helper()
 			h.await(fmt.Sprintf("%s hears of %d others", node, want), func() (bool, string) {
-				got := h.node(node).Traffic().Spoken
+				got := h.node(node).Traffic().GossipAlive
 				return got == want, fmt.Sprint(got)
 			})
 		}
@@ -30,7 +30,7 @@ func TestNodesSpeakOfEachOther(t *testing.T) {
 			t.Error("n2 is not spoken of")
 		}
 		other := b
-		if other.Life = a.life; a.net.aliveByGossip(&other) {
+		if other.Incarnation = a.life; a.net.aliveByGossip(&other) {
 			t.Error("another life of n2 is spoken of")
 		}
 		if got, less := a.net.deadAfterTicks(&b, 10), a.net.deadAfterTicks(&other, 10); got != 10*gossipGraceFactor || less != 10 {
@@ -55,7 +55,7 @@ func TestAnswersInTheGossipAreHeard(t *testing.T) {
 		silent := func() {
 			a.tracker.mu.Lock()
 			defer a.tracker.mu.Unlock()
-			a.tracker.nodes["n2"] = &peerState{life: b.Life, lastHeard: a.tickCount.Load() + 100}
+			a.tracker.nodes["n2"] = &peerState{life: b.Incarnation, lastHeard: a.tickCount.Load() + 100}
 		}
 		heard := func() bool {
 			a.tracker.mu.Lock()
@@ -63,12 +63,12 @@ func TestAnswersInTheGossipAreHeard(t *testing.T) {
 			return a.tracker.nodes["n2"].lastHeard <= a.tickCount.Load()
 		}
 		silent() // as if heard in a hundred ticks: nobody asks until then
-		a.recordGossip(gossip.Member{Node: "n2", Life: a.life})
-		a.recordGossip(gossip.Member{Node: "nobody", Life: b.Life})
+		a.recordGossip(gossip.Member{Node: "n2", Incarnation: a.life})
+		a.recordGossip(gossip.Member{Node: "nobody", Incarnation: b.Incarnation})
 		if heard() {
 			t.Error("another life was heard")
 		}
-		a.recordGossip(gossip.Member{Node: "n2", Life: b.Life})
+		a.recordGossip(gossip.Member{Node: "n2", Incarnation: b.Incarnation})
 		if !heard() {
 			t.Error("the registered life was not heard")
 		}

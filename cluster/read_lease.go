@@ -223,7 +223,7 @@ func (g *leaseGrants) add(p *wire.LeasePart, answer *wire.LeaseAnswer) {
 // recordLease records a lease in the table of the leader m, and returns the lease's index. Both
 // happen in one atomic step, so that no barrier can run in between.
 func (rl *readLeases) recordLease(m *member, term uint64, replica, node string) uint64 {
-	return m.table.Enter(term, replica, node, rl.uptime(), rl.leaseLength(), m.grantIndex)
+	return m.table.Record(term, replica, node, rl.uptime(), rl.leaseLength(), m.grantIndex)
 }
 
 // LeaseStatus describes the lease of a local replica, and the leases that it has granted.

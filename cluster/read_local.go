@@ -99,8 +99,8 @@ func (c *Cluster) serveSearch(ctx context.Context, request []byte) ([]byte, erro
 	return c.cfg.Search(ctx, request)
 }
 
-// HasRoom reports whether that much more record memory can be used without touching the reserve.
-func (w *writer) HasRoom(bytes int) bool {
+// HasFreeMemory reports whether that much more record memory can be used without touching the reserve.
+func (w *writer) HasFreeMemory(bytes int) bool {
 	free, limit := w.cfg.RecordMemory()
 	return limit == 0 || free-w.claimed.Load()-int64(bytes) >= w.tracker.reserve(limit)
 }

@@ -22,9 +22,9 @@ type reconciler struct {
 	leaderChanged func() // called when the leader of a shard with a local replica changes
 
 	// These pure functions decide, and the reconciler carries out their steps.
-	votePolicy func(*directory.View, placement.Sight, directory.GroupID) (int, voteRank)
+	votePolicy func(*directory.View, placement.Health, directory.GroupID) (int, voteRank)
 	nextMoves  func(*directory.GroupInfo, []replica.Member, bool, int, voteRank) []move
-	nextLead   func(*directory.View, placement.Sight, map[directory.GroupID]string, map[directory.GroupID]bool) (placement.Transfer, bool)
+	nextLead   func(*directory.View, placement.Health, map[directory.GroupID]string, map[directory.GroupID]bool) (placement.Transfer, bool)
 
 	// Only the directory's reconcileLoop uses these; see reconcilePlacement.
 	missing      placement.Step // the step that would add a missing directory replica, if any

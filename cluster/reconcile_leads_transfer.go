@@ -82,7 +82,7 @@ func (rec *reconciler) transferees(m *member, given map[string]int) (all []trans
 	for _, other := range members {
 		_, r, known := view.Replica(other.ID)
 		node, ok := view.Node(r.Node)
-		if !other.Voter || other.ID == m.self.ID || !known || !ok || r.State == directory.Leaving || !view.Lives(&r) || !rec.tracker.isAlive(&node) {
+		if !other.Voter || other.ID == m.self.ID || !known || !ok || r.State == directory.Leaving || !view.LogSurvives(&r) || !rec.tracker.isAlive(&node) {
 			continue
 		}
 		all = append(all, transferee{other.Identity, r.Node})

@@ -119,9 +119,9 @@ func (rec *reconciler) reconcileMembers(ctx context.Context, g *group) time.Dura
 
 // livenessForVotes returns the liveness of the nodes, for choosing the directory's voters. For a
 // shard it returns an empty result.
-func (rec *reconciler) livenessForVotes(view *directory.View, g *group) placement.Sight {
+func (rec *reconciler) livenessForVotes(view *directory.View, g *group) placement.Health {
 	if _, term := rec.dir.lead(); g.id != directory.DirectoryGroup || term != rec.ledTerm {
-		return placement.Sight{} // a shard, or a new leader that has no observations yet
+		return placement.Health{} // a shard, or a new leader that has no observations yet
 	}
 	return rec.tracker.liveness(view, rec.ledSince, rec.net.deadAfterTicks)
 }

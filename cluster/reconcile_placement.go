@@ -57,13 +57,13 @@ func (rec *reconciler) applyPlacement(ctx context.Context, step placement.Step) 
 	}
 	return rec.dirClient.orderWithTimeout(ctx, &directory.Command{AddReplica: &directory.AddReplica{Group: step.Group, Seen: step.Seen,
 		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr,
-			Node: step.Node, Life: step.Life, State: directory.Preparing}}})
+			Node: step.Node, Incarnation: step.Incarnation, State: directory.Preparing}}})
 }
 
 // overdue reports whether a node has lacked a directory replica for joinerGraceTicks. Only
 // reconcilePlacement calls it.
 func (rec *reconciler) overdue(step placement.Step, tick int64) bool {
-	if rec.missing.Node != step.Node || rec.missing.Life != step.Life {
+	if rec.missing.Node != step.Node || rec.missing.Incarnation != step.Incarnation {
 		rec.missing, rec.missingSince = step, tick
 	}
 	return tick-rec.missingSince >= joinerGraceTicks

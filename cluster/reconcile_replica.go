@@ -329,8 +329,8 @@ func (gr *groupReconciler) startFromDisk(ctx context.Context, r *directory.Repli
 	if d == nil {
 		return onNextEvent // the node is no longer configured with a folder
 	}
-	_, _, err := wal.Look(d.FS, d.folderOf(gr.g.id, r.ID))
-	fresh := errors.Is(err, wal.ErrNone) && r.Life == gr.life && r.ID != gr.seeding.seededID
+	_, _, err := wal.Inspect(d.FS, d.folderOf(gr.g.id, r.ID))
+	fresh := errors.Is(err, wal.ErrNone) && r.Incarnation == gr.life && r.ID != gr.seeding.seededID
 	if err == nil || fresh {
 		if err = gr.startAndSet(replica.Identity{ID: r.ID, Addr: r.Address}); err == nil {
 			return immediately

@@ -139,7 +139,7 @@ func (gr *groupReconciler) installSeed(self replica.Identity, durable bool, inde
 	}
 	conf := gr.replicas.replicaConfig(g, self, &sealedMachine{Machine: p})
 	conf.Store, conf.Seed = store, index
-	if err := errors.Join(replica.Sow(conf), store.Close()); err != nil {
+	if err := errors.Join(replica.WriteSeed(conf), store.Close()); err != nil {
 		return err
 	}
 	gr.seeding.closeCopy()
@@ -149,7 +149,7 @@ func (gr *groupReconciler) installSeed(self replica.Identity, durable bool, inde
 
 // reportSeeded tells the directory that the first state exists.
 func (gr *groupReconciler) reportSeeded(ctx context.Context, id string) time.Duration {
-	if err := gr.dirClient.orderWithTimeout(ctx, &directory.Command{Seeded: &directory.Seeded{Group: gr.g.id, ID: id, Life: gr.life}}); err != nil {
+	if err := gr.dirClient.orderWithTimeout(ctx, &directory.Command{Seeded: &directory.Seeded{Group: gr.g.id, ID: id, Incarnation: gr.life}}); err != nil {
 		gr.logFailure(gr.g, "the first state of a shard is not registered", err)
 		return onNextEvent
 	}

@@ -20,11 +20,11 @@ import (
 func (gr *groupReconciler) migrateToDisk(ctx context.Context, view *directory.View, m *member) time.Duration {
 	g := gr.g
 	_, r, ok := view.Replica(m.self.ID)
-	if g.id == directory.DirectoryGroup || gr.cfg.Disk == nil || !view.Keeps(g.id) || !ok || r.Durable || r.Kept || r.Life != gr.life || r.State == directory.Leaving {
+	if g.id == directory.DirectoryGroup || gr.cfg.Disk == nil || !view.StoresOnDisk(g.id) || !ok || r.Durable || r.Kept || r.Incarnation != gr.life || r.State == directory.Leaving {
 		return onNextEvent
 	}
 	if m.store != nil {
-		err := gr.dirClient.orderWithTimeout(ctx, &directory.Command{KeepReplica: &directory.KeepReplica{Group: g.id, ID: m.self.ID, Life: gr.life}})
+		err := gr.dirClient.orderWithTimeout(ctx, &directory.Command{KeepReplica: &directory.KeepReplica{Group: g.id, ID: m.self.ID, Incarnation: gr.life}})
 		if err != nil {
 			gr.logFailure(g, "log on disk not registered", err)
 			return onNextEvent
@@ -98,7 +98,7 @@ func (gr *groupReconciler) writeToDisk(ctx context.Context) time.Duration {
 		store, err = gr.replicas.openStore(g, m.self)
 	}
 	if err == nil {
-		err = errors.Join(m.replica.Settle(store), store.Close())
+		err = errors.Join(m.replica.Persist(store), store.Close())
 	}
 	switch {
 	case errors.Is(err, replica.ErrParked):

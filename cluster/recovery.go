@@ -108,7 +108,7 @@ func votesOf(view *directory.View, s *directory.ShardInfo) (all int, living []di
 		if r.State == directory.Preparing {
 			continue
 		}
-		if all++; view.Lives(&r) {
+		if all++; view.LogSurvives(&r) {
 			living = append(living, r)
 		}
 	}
@@ -118,7 +118,7 @@ func votesOf(view *directory.View, s *directory.ShardInfo) (all int, living []di
 // activeNodesExcept returns the names of the active nodes that are not in except.
 func activeNodesExcept(view *directory.View, except []string) (nodes []string) {
 	for i := range view.Nodes {
-		if n := &view.Nodes[i]; n.Seated() && !slices.Contains(except, n.Name) {
+		if n := &view.Nodes[i]; n.Active() && !slices.Contains(except, n.Name) {
 			nodes = append(nodes, n.Name)
 		}
 	}
@@ -134,7 +134,7 @@ func (rc *recoverer) reviveCommand(view *directory.View, f *Finding, loss *direc
 	node, _ := view.Node(f.Node)
 	return &directory.Command{ReviveGroup: &directory.ReviveGroup{
 		Group: directory.ShardGroup(f.Shard), Seen: view.Epoch, Generation: max(view.Shards[f.Shard].Generation, f.Copy.Generation) + 1,
-		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: node.Name, Life: node.Life, State: directory.Voter},
+		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: node.Name, Incarnation: node.Incarnation, State: directory.Voter},
 		Seed:    directory.Seed{Copy: f.Copy.Replica, Backup: f.Backup}, Loss: loss}}, nil
 }
 

@@ -14,9 +14,9 @@ import (
 type Loss struct {
 	Shard cloakroom.ShardID
 	directory.Loss
-	// Stands means that the shard has lost its majority for good and cannot answer. Otherwise it
+	// Stopped means that the shard has lost its majority for good and cannot answer. Otherwise it
 	// works, but reports no subject as missing until the loss is accepted.
-	Stands bool
+	Stopped bool
 }
 
 // Losses lists the shards that wait for an operator, as far as this node can tell without
@@ -26,7 +26,7 @@ func (rc *recoverer) Losses() (losses []Loss) {
 	for i := range view.Shards {
 		switch s := &view.Shards[i]; {
 		case rc.cannotElect(view, s) && dir != nil:
-			losses = append(losses, Loss{Shard: s.ID, Loss: directory.Loss{Had: subjectsBeforeLoss(dir.dirState, s)}, Stands: true})
+			losses = append(losses, Loss{Shard: s.ID, Loss: directory.Loss{Had: subjectsBeforeLoss(dir.dirState, s)}, Stopped: true})
 		case s.Loss != nil:
 			losses = append(losses, Loss{Shard: s.ID, Loss: *s.Loss})
 		}
@@ -78,7 +78,7 @@ func (rc *recoverer) AcceptLoss(ctx context.Context, shards []cloakroom.ShardID,
 // checkNoCopyLeft returns an error if a stopped shard must not restart empty, for example because
 // a copy of it exists.
 func (rc *recoverer) checkNoCopyLeft(ctx context.Context, view *directory.View, l Loss) error {
-	if !l.Stands {
+	if !l.Stopped {
 		return nil
 	}
 	if view.Settings.Level == 0 {
@@ -96,7 +96,7 @@ func (rc *recoverer) checkNoCopyLeft(ctx context.Context, view *directory.View, 
 	}
 	if left := rc.views.lastEnd() + rc.viewLength() - rc.uptime(); left > 0 && slices.ContainsFunc(view.Shards[l.Shard].Replicas, func(r directory.ReplicaInfo) bool {
 		n, _ := view.Node(r.Node)
-		return !n.Seated() && n.Removed != view.Lineage.Epoch // a recovery has already waited out the leases of the nodes that it removed
+		return !n.Active() && n.Removed != view.Lineage.Epoch // a recovery has already waited out the leases of the nodes that it removed
 	}) {
 		return cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("a node that was removed may still answer for shard %d, for %.0f s more", l.Shard, left.Seconds()+1))
 	}
@@ -105,7 +105,7 @@ func (rc *recoverer) checkNoCopyLeft(ctx context.Context, view *directory.View, 
 
 func (rc *recoverer) accept(ctx context.Context, view *directory.View, l Loss) error {
 	generation := view.Shards[l.Shard].Generation
-	if l.Stands {
+	if l.Stopped {
 		if err := rc.revive(ctx, view, &Finding{Shard: l.Shard, Node: rc.cfg.Node}, &l.Loss); err != nil {
 			return err
 		}

@@ -130,7 +130,7 @@ func (rc *recoverer) checkGone(ctx context.Context, p *Plan) error {
 	var asked sync.WaitGroup
 	for i := range p.view.Nodes {
 		n := &p.view.Nodes[i]
-		if n.Name == rc.cfg.Node || !n.Seated() {
+		if n.Name == rc.cfg.Node || !n.Active() {
 			continue
 		}
 		asked.Go(func() { // ends with its pings
@@ -169,7 +169,7 @@ func (rc *recoverer) isReachable(ctx context.Context, n *directory.NodeInfo) boo
 			return true
 		}
 	}
-	return rc.monitor.Speaks(ctx, n.Name)
+	return rc.monitor.Responds(ctx, n.Name)
 }
 
 // same reports whether p still matches said, the plan that was shown to the operator.

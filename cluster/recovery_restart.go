@@ -48,14 +48,14 @@ func (rc *recoverer) restartLostShards(ctx context.Context) time.Duration {
 // the lost group g. It can until its view lease expires. m is the directory's leader.
 func (rc *recoverer) mayServe(m *member, term uint64, view *directory.View, g directory.GroupID) bool {
 	now := rc.uptime()
-	priorLeases := m.table.Young(term, now, rc.viewLength()) > now
+	priorLeases := m.table.PriorLeaseExpiry(term, now, rc.viewLength()) > now
 	leased := m.table.Before(math.MaxUint64, now, nil)
 	info, _ := view.Group(g)
 	return slices.ContainsFunc(info.Replicas, func(r directory.ReplicaInfo) bool {
-		if n, ok := view.Node(r.Node); ok && n.Seated() {
+		if n, ok := view.Node(r.Node); ok && n.Active() {
 			return false // the node has restarted, so the replica's incarnation has ended
 		}
-		return priorLeases || slices.ContainsFunc(leased, func(s lease.Standing) bool { return s.Replica == r.Life })
+		return priorLeases || slices.ContainsFunc(leased, func(s lease.Grant) bool { return s.Replica == r.Incarnation })
 	})
 }
 
@@ -90,7 +90,7 @@ func (rc *recoverer) restartShardOn(ctx context.Context, m *member, view *direct
 func (rc *recoverer) mayVote(ctx context.Context, view *directory.View, g directory.GroupID) bool {
 	info, _ := view.Group(g)
 	return slices.ContainsFunc(info.Replicas, func(r directory.ReplicaInfo) bool {
-		if r.State != directory.Preparing || !view.Lives(&r) {
+		if r.State != directory.Preparing || !view.LogSurvives(&r) {
 			return false
 		}
 		req := wire.ProgressRequest{Group: uint32(g), Replica: r.ID}
@@ -113,14 +113,14 @@ func (rc *recoverer) leastLoaded(view *directory.View) (best *directory.NodeInfo
 	for g := range view.Groups() {
 		info, _ := view.Group(g)
 		for i := range info.Replicas {
-			if r := &info.Replicas[i]; r.State != directory.Leaving && view.Lives(r) {
+			if r := &info.Replicas[i]; r.State != directory.Leaving && view.LogSurvives(r) {
 				load[r.Node]++
 			}
 		}
 	}
 	for i := range view.Nodes {
 		n := &view.Nodes[i]
-		if n.Seated() && !n.Emptying() && rc.tracker.isAlive(n) && (best == nil || load[n.Name] < load[best.Name]) {
+		if n.Active() && !n.Emptying() && rc.tracker.isAlive(n) && (best == nil || load[n.Name] < load[best.Name]) {
 			best = n
 		}
 	}
@@ -152,7 +152,7 @@ func (rc *recoverer) recoverStuckRemovals(ctx context.Context, view *directory.V
 		}
 		var nodes []string
 		for _, r := range s.Replicas {
-			if view.Lives(&r) && !slices.Contains(nodes, r.Node) {
+			if view.LogSurvives(&r) && !slices.Contains(nodes, r.Node) {
 				nodes = append(nodes, r.Node)
 			}
 		}

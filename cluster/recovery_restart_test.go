@@ -42,7 +42,7 @@ func TestAShardBeginsAnewWhenARemovedNodeCanServeItNoMore(t *testing.T) {
 		view.Nodes = slices.Clone(view.Nodes)
 		for i := range view.Nodes {
 			if view.Nodes[i].Name == "n3" {
-				view.Nodes[i].State, view.Nodes[i].Life = directory.Pending, ""
+				view.Nodes[i].State, view.Nodes[i].Incarnation = directory.Pending, ""
 			}
 		}
 		if !served() {

@@ -25,11 +25,11 @@ func (rc *recoverer) LeasesLeft(p *Plan) (left time.Duration) {
 		holds := slices.ContainsFunc(p.Shards, func(f Finding) bool {
 			return slices.ContainsFunc(p.view.Shards[f.Shard].Replicas, func(r directory.ReplicaInfo) bool { return r.Node == n.Name })
 		})
-		if !slices.Contains(p.order.Gone, n.Name) && (n.Seated() || !holds) {
+		if !slices.Contains(p.order.Gone, n.Name) && (n.Active() || !holds) {
 			continue
 		}
 		silent := rc.uptime() - rc.opened
-		if since, heard := rc.tracker.SilentFor(n.Name, n.LastLife()); heard {
+		if since, heard := rc.tracker.SilentFor(n.Name, n.LastIncarnation()); heard {
 			silent = since - 2*tickInterval
 		}
 		left = max(left, length-silent)
@@ -107,7 +107,7 @@ func (rc *recoverer) recoverDirectory(p *Plan) error {
 	}
 	conf := rc.replicas.replicaConfig(g, self, &directoryMachine{Machine: p.dirState})
 	conf.Store, conf.Seed = store, index
-	if err := errors.Join(replica.Sow(conf), store.Close()); err != nil {
+	if err := errors.Join(replica.WriteSeed(conf), store.Close()); err != nil {
 		return errors.Join(err, wal.Remove(d.FS, logs.Dir))
 	}
 	rc.stopMember(g)
@@ -129,15 +129,15 @@ func (rc *recoverer) recoverDirectory(p *Plan) error {
 // the shards are revived. It returns the log index of the resulting state.
 func (rc *recoverer) removeOtherNodes(p *Plan, self replica.Identity) (index uint64, err error) {
 	s := directory.Survivor{At: rc.cfg.Clock.Now().UnixMilli(), Seen: rc.latestView().Epoch,
-		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: rc.cfg.Node, Life: rc.life, State: directory.Voter, Durable: true}}
+		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: rc.cfg.Node, Incarnation: rc.life, State: directory.Voter, Durable: true}}
 	if _, err := io.ReadFull(rc.cfg.Rand, s.ID[:]); err != nil {
 		return 0, fmt.Errorf("draw recovery id: %w", err)
 	}
-	if s.Node, err = rc.cfg.Network.nodeInfo(directory.NodeInfo{Name: rc.cfg.Node, Life: rc.life}, rc.net.Addr()); err != nil {
+	if s.Node, err = rc.cfg.Network.nodeInfo(directory.NodeInfo{Name: rc.cfg.Node, Incarnation: rc.life}, rc.net.Addr()); err != nil {
 		return 0, err
 	}
 	s.Node.Boot = rc.boot()
-	if err := p.dirState.GoOnAlone(&s); err != nil {
+	if err := p.dirState.RecoverAlone(&s); err != nil {
 		return 0, err
 	}
 	index = p.index + 1
@@ -181,9 +181,9 @@ func (rc *recoverer) announceRecoveryLoop() {
 	for wait.For(rc.ctx, announceInterval) == nil {
 		view := rc.Directory()
 		for _, address := range view.Lineage.Left {
-			taken := slices.ContainsFunc(view.Nodes, func(n directory.NodeInfo) bool { return n.Seated() && n.Address == address })
+			taken := slices.ContainsFunc(view.Nodes, func(n directory.NodeInfo) bool { return n.Active() && n.Address == address })
 			if !taken && rc.cfg.Clock.Now().Sub(time.UnixMilli(view.Lineage.At)) < announcePeriod {
-				rc.net.Herald(rc.ctx, address)
+				rc.net.AnnounceLineage(rc.ctx, address)
 			}
 		}
 	}

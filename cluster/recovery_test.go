@@ -37,7 +37,7 @@ func TestOneSurvivorIsEnough(t *testing.T) {
 		w.check("n1")
 		w.join("n1", "n2", "n3")
 		w.awaitTolerance(1)
-		if losses := w.acceptLoss("n2"); len(losses) != 1 || losses[0].Stands || len(w.node("n2").Losses()) > 0 {
+		if losses := w.acceptLoss("n2"); len(losses) != 1 || losses[0].Stopped || len(w.node("n2").Losses()) > 0 {
 			t.Errorf("accepted %+v, left %+v", losses, w.node("n2").Losses())
 		}
 		w.kill("n1")
@@ -49,7 +49,7 @@ func TestOneSurvivorIsEnough(t *testing.T) {
 func TestAShardGoesOnFromItsLastCopy(t *testing.T) {
 	inEachMode(t, func(t *testing.T, w *wreck) {
 		w.twoLoseTheShard("n2", "n3")
-		if losses := w.node("n2").Losses(); len(losses) != 1 || !losses[0].Stands || losses[0].Had != 9 {
+		if losses := w.node("n2").Losses(); len(losses) != 1 || !losses[0].Stopped || losses[0].Had != 9 {
 			t.Errorf("losses: %+v", losses)
 		}
 		if _, err := w.node("n2").AcceptLoss(t.Context(), nil, true); !errors.Is(err, cloakroom.ErrState) || !strings.Contains(err.Error(), "n1 has a copy") {
@@ -77,7 +77,7 @@ func TestOnlyAShardInMemoryBeginsAnewByItself(t *testing.T) {
 		passes(time.Minute)
 		n := w.node("n2")
 		onDisk := n.Directory().Settings.RecoveryMode == directory.Continuous
-		if want := (Loss{Loss: directory.Loss{Had: 9}, Stands: onDisk}); !slices.Equal(n.Losses(), []Loss{want}) || n.Answers() == onDisk {
+		if want := (Loss{Loss: directory.Loss{Had: 9}, Stopped: onDisk}); !slices.Equal(n.Losses(), []Loss{want}) || n.Answers() == onDisk {
 			t.Fatalf("losses: got %+v, want %+v; it answers: %v", n.Losses(), want, n.Answers())
 		}
 		w.acceptLoss("n2")

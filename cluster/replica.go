@@ -39,7 +39,7 @@ func (rs *replicas) startMember(g *group, self replica.Identity, found bool) (*m
 		return nil, fmt.Errorf("make state of %s: %w", g.id, err)
 	}
 	conf := rs.replicaConfig(g, self, machine)
-	conf.Found = found
+	conf.Bootstrap = found
 	if err := rs.launch(g, m, conf); err != nil {
 		return nil, errors.Join(err, m.release())
 	}
@@ -69,7 +69,7 @@ func (rs *replicas) replicaConfig(g *group, self replica.Identity, machine repli
 		Group: g.id.String(), Generation: g.generation.Load(), Identity: self, Machine: machine,
 		MapLog: rs.cfg.MapLog, UnmapLog: rs.cfg.UnmapLog, LogBudget: rs.cfg.LogBudget, Logger: rs.cfg.Logger,
 		SealSnapshot: rs.cfg.SealSnapshot, OpenSnapshot: rs.cfg.OpenSnapshot, SnapshotSize: rs.cfg.SnapshotSize,
-		SnapshotTurn: rs.snapshotSlot,
+		SnapshotSlots: rs.snapshotSlot,
 	}
 	if shard, ok := machine.(*sealedMachine); ok {
 		if state, ok := shard.Machine.(interface{ Size() int64 }); ok {
@@ -77,7 +77,7 @@ func (rs *replicas) replicaConfig(g *group, self replica.Identity, machine repli
 		}
 	}
 	if g.id == directory.DirectoryGroup {
-		conf.LogBudget, conf.SnapshotTurn = rs.cfg.DirectoryLogBudget, nil
+		conf.LogBudget, conf.SnapshotSlots = rs.cfg.DirectoryLogBudget, nil
 	}
 	return conf
 }
@@ -96,7 +96,7 @@ func (rs *replicas) launch(g *group, m *member, conf replica.Config) (err error)
 	// memory, and an empty one with the ID of a log on disk would pass for that copy in a recovery.
 	_, info, listed := rs.Directory().Replica(m.self.ID)
 	ofShard := g.id != directory.DirectoryGroup
-	if ofShard && !listed && !conf.Found {
+	if ofShard && !listed && !conf.Bootstrap {
 		return fmt.Errorf("start replica of %s: %w", g.id, errReplicaLeft)
 	}
 	if rs.cfg.Disk != nil && (!ofShard || listed && info.Durable || rs.isMigrated(m.self.ID)) {
@@ -205,7 +205,7 @@ func (rs *replicas) wanted(view *directory.View, g *group, m *member) (want *dir
 // hasLog reports whether this node can have the log of its replica r: r belongs to this incarnation,
 // or is a shard replica on disk. The directory's log was already looked for at the start.
 func (rs *replicas) hasLog(g directory.GroupID, r *directory.ReplicaInfo) bool {
-	return r.Life == rs.life || r.Durable && g != directory.DirectoryGroup
+	return r.Incarnation == rs.life || r.Durable && g != directory.DirectoryGroup
 }
 
 // leavingOnDisk returns a leaving shard replica whose log is on this node's disk, or nil. Such a
@@ -217,7 +217,7 @@ func (rs *replicas) leavingOnDisk(view *directory.View, g *group) *directory.Rep
 		if r.Node != rs.cfg.Node || r.State != directory.Leaving || !r.Durable || rs.cfg.Disk == nil || g.id == directory.DirectoryGroup || rs.isUsed(r.ID) {
 			continue
 		}
-		if _, _, err := wal.Look(rs.cfg.Disk.FS, rs.cfg.Disk.folderOf(g.id, r.ID)); err == nil {
+		if _, _, err := wal.Inspect(rs.cfg.Disk.FS, rs.cfg.Disk.folderOf(g.id, r.ID)); err == nil {
 			return r
 		}
 	}

@@ -63,7 +63,7 @@ func copyOf(m *member) *shardCopy {
 
 // readCopy reads the folder of a replica of g to its last entry.
 func (rs *replicas) readCopy(g directory.GroupID, dir string) (*shardCopy, error) {
-	id, err := wal.Whose(rs.cfg.Disk.FS, dir)
+	id, err := wal.ReadIdentity(rs.cfg.Disk.FS, dir)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
@@ -96,7 +96,7 @@ func (rs *replicas) newestCopyIn(dir string, g directory.GroupID, except string,
 	var reasons []string
 	for _, entry := range entries {
 		folder := filepath.Join(dir, entry.Name())
-		id, err := wal.Whose(rs.cfg.Disk.FS, folder)
+		id, err := wal.ReadIdentity(rs.cfg.Disk.FS, folder)
 		if !entry.IsDir() || entry.Name() == except || errors.Is(err, wal.ErrNone) || err == nil && id.Group != g.String() {
 			continue
 		}

@@ -63,7 +63,7 @@ func (rs *replicas) eraseSubject(p *shardCopy, e *directory.Erasure, declared []
 	if err != nil {
 		return err
 	}
-	return p.Bury(subject, mark, fields)
+	return p.PutTombstone(subject, mark, fields)
 }
 
 func (rs *replicas) eraseFields(p *shardCopy, e *directory.Erasure) error {

@@ -39,7 +39,7 @@ func (rs *replicas) openStore(g *group, self replica.Identity) (*wal.Store, erro
 
 // openOrCreate opens the log in conf.Dir, or creates one if there is none.
 func openOrCreate(conf wal.Config) (*wal.Store, error) {
-	switch _, _, err := wal.Look(conf.FS, conf.Dir); {
+	switch _, _, err := wal.Inspect(conf.FS, conf.Dir); {
 	case err == nil:
 		return wal.Open(conf)
 	case errors.Is(err, wal.ErrNone):
@@ -127,7 +127,7 @@ func (rs *replicas) stampShards() error {
 	}
 	for _, name := range names {
 		dir := filepath.Join(d.Shards, name)
-		id, boot, err := wal.Look(d.FS, dir)
+		id, boot, err := wal.Inspect(d.FS, dir)
 		switch {
 		case err == nil && boot < d.Seen:
 			err = wal.Retire(d.FS, dir, fmt.Errorf("%s was last used at boot %d, the node's folder at boot %d: it is an old copy", id.ID, boot, d.Seen))
@@ -143,11 +143,11 @@ func (rs *replicas) stampShards() error {
 
 // reportedPosition returns the position that a shard replica's log must have reached. The directory
 // accepts positions only from the registered incarnation, so it has all earlier reports by now.
-func (rs *replicas) reportedPosition(replica string) wal.Reach {
+func (rs *replicas) reportedPosition(replica string) wal.Position {
 	m := rs.dir.member.Load()
 	if m == nil {
-		return wal.Reach{}
+		return wal.Position{}
 	}
 	noted := m.dirState.Holdings()[replica]
-	return wal.Reach{Term: noted.Term, Index: noted.Index}
+	return wal.Position{Term: noted.Term, Index: noted.Index}
 }

@@ -52,7 +52,7 @@ func (rs *replicas) findDirectoryLog() (self replica.Identity, found bool, err e
 		if strings.Contains(entry.Name(), wal.AsideMark) {
 			continue
 		}
-		id, boot, err := wal.Look(d.FS, filepath.Join(d.Dir, entry.Name()))
+		id, boot, err := wal.Inspect(d.FS, filepath.Join(d.Dir, entry.Name()))
 		switch {
 		case errors.Is(err, wal.ErrNone):
 			err = wal.Remove(d.FS, filepath.Join(d.Dir, entry.Name()))
@@ -84,7 +84,7 @@ func (rs *replicas) openDirectoryStore(conf wal.Config) (*wal.Store, error) {
 	past := &directoryReplay{groups: rs.groups, machine: directory.New()}
 	conf.Check, conf.CheckSnapshot, conf.Seen = past.entry, past.snapshot, rs.cfg.Disk.Seen
 	conf.Reached = rs.history.Load().minPosition(conf.Identity.ID)
-	if _, _, err := wal.Look(conf.FS, conf.Dir); errors.Is(err, wal.ErrNone) {
+	if _, _, err := wal.Inspect(conf.FS, conf.Dir); errors.Is(err, wal.ErrNone) {
 		level := rs.latestView().Settings.Level
 		if rs.isFounder() {
 			level = rs.cfg.Settings.Level

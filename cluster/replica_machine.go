@@ -79,7 +79,7 @@ type seedableMachine interface {
 	io.Closer
 	Stats() state.Stats
 	Subject(cloakroom.Token) (command.SubjectRecord, bool)
-	Bury(subject cloakroom.Token, mark command.SubjectRecord, fields []cloakroom.Token) error
+	PutTombstone(subject cloakroom.Token, mark command.SubjectRecord, fields []cloakroom.Token) error
 	DropFields(subject cloakroom.Token, fields []cloakroom.Token) error
 	Hold(subject cloakroom.Token) error
 	Rebase(index uint64, schema uint32, now uint64)

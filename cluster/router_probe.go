@@ -71,7 +71,7 @@ func (rt *router) Reach(ctx context.Context, addr string) (Peer, error) {
 	if err := reply.Decode(body); err != nil {
 		return who, err
 	}
-	if reply.Node != who.Node || reply.Life != who.Life {
+	if reply.Node != who.Node || reply.Incarnation != who.Incarnation {
 		return who, fmt.Errorf("%s does not know who it is: %w", addr, cloakroom.ErrMalformed)
 	}
 	return who, nil
@@ -102,7 +102,7 @@ func (rt *router) answersOnce(ctx context.Context, info *directory.NodeInfo) (al
 	if err != nil || reply.Decode(body) != nil || reply.Node != info.Name {
 		return false, false
 	}
-	return reply.Life == info.Life, true
+	return reply.Incarnation == info.Incarnation, true
 }
 
 // maxLag is how many entries a replica may be behind when it gets its vote.

@@ -31,7 +31,7 @@ func (rt *router) chooseSources(since int64) {
 		info, _ := view.Group(s.id)
 		for i := range info.Replicas {
 			r := &info.Replicas[i]
-			if n := slices.Index(nodes, r.Node); n >= 0 && r.State == directory.Voter && view.Lives(r) {
+			if n := slices.Index(nodes, r.Node); n >= 0 && r.State == directory.Voter && view.LogSurvives(r) {
 				holds[n] |= 1 << at
 			}
 		}

@@ -129,7 +129,7 @@ func (s *script) sees(n *resident, fact string, args []string) error {
 		return expect(!there, r)
 	case "registered": // NODE, with its life and the boot number of its folder [boot=N]
 		info, _ := view.Node(args[0])
-		return expect(info.Life == s.h.node(args[0]).life && info.Boot == s.cellar.boots[args[0]] &&
+		return expect(info.Incarnation == s.h.node(args[0]).life && info.Boot == s.cellar.boots[args[0]] &&
 			(len(args) == 1 || int(info.Boot) == s.number(args[1])), info)
 	case "directory-replicas": // N
 		return expect(len(view.Directory.Replicas) == s.number(args[0]), view.Directory.Replicas)

@@ -248,7 +248,7 @@ func (s *simScene) learner(n *simNode, limit time.Duration) bool {
 	view := c.Directory()
 	node, _ := view.Node(n.name)
 	result, err := c.ProposeDirectory(ctx, &directory.Command{AddReplica: &directory.AddReplica{Group: group, Seen: view.Epoch,
-		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: n.name, Life: node.Life, State: directory.Preparing}}})
+		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: n.name, Incarnation: node.Incarnation, State: directory.Preparing}}})
 	if err != nil || result.Err() != nil {
 		return false
 	}

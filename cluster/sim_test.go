@@ -352,7 +352,7 @@ func (w *simWorld) standing() string {
 			fmt.Fprintf(&text, "\n    %v: %s, leader %q, term %d, applied %d, tolerates %d, parked %q",
 				directory.GroupID(i), g.Role, g.Leader, g.Term, g.Applied, g.Tolerates, g.Parked)
 			for _, r := range info.Replicas {
-				fmt.Fprintf(&text, ", %.6s %s %.6s %s", r.ID, r.Node, r.Life, r.State)
+				fmt.Fprintf(&text, ", %.6s %s %.6s %s", r.ID, r.Node, r.Incarnation, r.State)
 			}
 		}
 	}

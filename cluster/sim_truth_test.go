@@ -205,7 +205,7 @@ func (t *simTruth) lookAtView(l *simLife, view *directory.View) {
 	for g := range view.Groups() {
 		info, _ := view.Group(g)
 		for _, r := range info.Replicas {
-			card := simCard{g, r.Address, r.Node, r.Life}
+			card := simCard{g, r.Address, r.Node, r.Incarnation}
 			if before, there := t.cards[r.ID]; there && before != card {
 				t.breach("replica %s was %v and is %v", r.ID, before, card)
 			}

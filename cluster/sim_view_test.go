@@ -31,7 +31,7 @@ func (v *viewWorld) gaze(l *simLife, stop <-chan struct{}) {
 	for {
 		if c := l.cluster.Load(); c != nil && !l.dead.Load() {
 			floor := v.settled.Load()
-			shown := c.Shown()
+			shown := c.LeasedView()
 			switch stale := c.Stale(shown, 0); {
 			case shown.Epoch >= floor:
 			case stale:
@@ -225,7 +225,7 @@ func (v *viewWorld) play(scenes []viewScene) {
 // current reports whether every node may go by its view.
 func (v *viewWorld) current() bool {
 	for _, n := range v.nodes {
-		if c := n.serves(); c == nil || c.Stale(c.Shown(), 0) {
+		if c := n.serves(); c == nil || c.Stale(c.LeasedView(), 0) {
 			return false
 		}
 	}

@@ -59,7 +59,7 @@ func (tr *tracker) recordReply(node string, asked usage, questions []confirm.Que
 	if said == nil {
 		return
 	}
-	if v.diskFull = said.Crowded; said.Limit > 0 {
+	if v.diskFull = said.DiskFull; said.Limit > 0 {
 		v.free, v.limit, v.usageAtPoll = said.Free, said.Limit, asked
 	}
 	for i := range min(len(questions), len(said.Yes)) {
@@ -69,7 +69,7 @@ func (tr *tracker) recordReply(node string, asked usage, questions []confirm.Que
 
 // recordGossip records that m has answered a gossip ping, if m is the registered incarnation.
 func (tr *tracker) recordGossip(m gossip.Member) {
-	if info, ok := tr.Directory().Node(m.Node); ok && info.Life == m.Life {
+	if info, ok := tr.Directory().Node(m.Node); ok && info.Incarnation == m.Incarnation {
 		tr.recordReply(m.Node, usage{}, nil, nil)
 	}
 }
@@ -79,15 +79,15 @@ func (tr *tracker) recordJoin(node, life string) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	tick := tr.tickCount.Load()
-	tr.stateLocked(&directory.NodeInfo{Name: node, Life: life}, tick).lastHeard = tick
+	tr.stateLocked(&directory.NodeInfo{Name: node, Incarnation: life}, tick).lastHeard = tick
 }
 
 // stateLocked returns the record of a node's registered incarnation, and creates it if necessary.
 // The caller holds mu.
 func (tr *tracker) stateLocked(info *directory.NodeInfo, tick int64) *peerState {
 	v := tr.nodes[info.Name]
-	if v == nil || v.life != info.Life {
-		v = &peerState{life: info.Life, firstSeen: tick, lastHeard: neverHeard}
+	if v == nil || v.life != info.Incarnation {
+		v = &peerState{life: info.Incarnation, firstSeen: tick, lastHeard: neverHeard}
 		tr.nodes[info.Name] = v
 	}
 	return v
@@ -99,7 +99,7 @@ func (tr *tracker) becameLeader(view *directory.View, tick int64) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for i := range view.Nodes {
-		if n := &view.Nodes[i]; n.Seated() {
+		if n := &view.Nodes[i]; n.Active() {
 			tr.stateLocked(n, tick).predatesLead = true
 		}
 	}
@@ -108,18 +108,18 @@ func (tr *tracker) becameLeader(view *directory.View, tick int64) {
 // isAlive reports whether the registered incarnation of a node was heard recently.
 func (tr *tracker) isAlive(info *directory.NodeInfo) bool {
 	if info.Name == tr.cfg.Node {
-		return info.Life == tr.life
+		return info.Incarnation == tr.life
 	}
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	v := tr.nodes[info.Name]
-	return v != nil && v.life == info.Life && v.answered && tr.tickCount.Load()-v.lastHeard <= aliveTicks
+	return v != nil && v.life == info.Incarnation && v.answered && tr.tickCount.Load()-v.lastHeard <= aliveTicks
 }
 
 // Alive reports whether this node has recently heard the registered incarnation of a node.
 func (tr *tracker) Alive(node string) bool {
 	info, ok := tr.Directory().Node(node)
-	return ok && info.Seated() && tr.isAlive(&info)
+	return ok && info.Active() && tr.isAlive(&info)
 }
 
 // heardSince reports whether a node has answered since a tick.
@@ -170,7 +170,7 @@ func (tr *tracker) addLeaders(view *directory.View, known map[directory.GroupID]
 	for i := range view.Nodes {
 		n := &view.Nodes[i]
 		v := tr.nodes[n.Name]
-		if v == nil || v.life != n.Life || !v.answered || tr.tickCount.Load()-v.lastHeard > aliveTicks {
+		if v == nil || v.life != n.Incarnation || !v.answered || tr.tickCount.Load()-v.lastHeard > aliveTicks {
 			continue
 		}
 		for _, g := range v.leads {
@@ -184,23 +184,23 @@ func (tr *tracker) addLeaders(view *directory.View, known map[directory.GroupID]
 // liveness classifies the nodes for placement. A node is dead once it has been silent for
 // Settings.DeadAfter, counted from the tick since at the earliest: a new leader of the directory may
 // not have polled it before. deadAfter extends the limit for a node that others still hear.
-func (tr *tracker) liveness(view *directory.View, since int64, deadAfter func(*directory.NodeInfo, int64) int64) placement.Sight {
-	s := placement.Sight{Alive: make(map[string]bool), Dead: make(map[string]bool), Crowded: make(map[string]bool)}
+func (tr *tracker) liveness(view *directory.View, since int64, deadAfter func(*directory.NodeInfo, int64) int64) placement.Health {
+	s := placement.Health{Alive: make(map[string]bool), Dead: make(map[string]bool), DiskFull: make(map[string]bool)}
 	limit, now := int64(view.Settings.DeadAfter()/tickInterval), tr.tickCount.Load()
 	own := tr.diskNearlyFull() && view.Settings.Level > 0 // at cluster level 0 the other nodes do not report a full disk
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for i := range view.Nodes {
 		n := &view.Nodes[i]
-		if !n.Seated() {
+		if !n.Active() {
 			continue
 		}
 		if n.Name == tr.cfg.Node {
-			s.Alive[n.Name], s.Crowded[n.Name] = true, own
+			s.Alive[n.Name], s.DiskFull[n.Name] = true, own
 			continue
 		}
 		v := tr.stateLocked(n, now)
-		s.Crowded[n.Name] = v.diskFull
+		s.DiskFull[n.Name] = v.diskFull
 		s.Alive[n.Name] = v.answered && now-v.lastHeard <= aliveTicks || !v.answered && !v.predatesLead && now-v.firstSeen <= aliveTicks // or it has just registered
 		s.Dead[n.Name] = now-max(v.lastHeard, v.firstSeen, since) >= deadAfter(n, limit)
 	}

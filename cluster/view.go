@@ -14,10 +14,10 @@ import (
 	"cloakroom/cluster/lease"
 )
 
-// Shown is a view of the directory together with its lease. The view is immutable. Until grows as
+// LeasedView is a view of the directory together with its lease. The view is immutable. Until grows as
 // the lease is renewed, but stops growing once a newer view is published: a request is bound to the
 // lease of the view that authorized it.
-type Shown struct {
+type LeasedView struct {
 	*directory.View
 	until lease.Holder
 }
@@ -25,7 +25,7 @@ type Shown struct {
 // Until returns the [Config.Uptime] at which the view's lease expires. After that, a newer view may
 // have been acknowledged elsewhere, and this one must not authorize requests. On a node without a
 // network the lease never expires.
-func (s *Shown) Until() time.Duration { return s.until.Until() }
+func (s *LeasedView) Until() time.Duration { return s.until.Until() }
 
 // forever is the end of the view lease on a node without a network.
 const forever = time.Duration(math.MaxInt64)
@@ -33,7 +33,7 @@ const forever = time.Duration(math.MaxInt64)
 // views holds the newest view of the directory that this node has seen. A new directory replica passes
 // through older views while it catches up; those are not published.
 type views struct {
-	current atomic.Pointer[Shown] // never nil
+	current atomic.Pointer[LeasedView] // never nil
 	changed bell.Bell
 
 	mu sync.Mutex // serializes changes, since two local directory replicas may overlap
@@ -47,7 +47,7 @@ type views struct {
 // newViews returns views that hold an empty view, whose lease ends at until: forever, or 0.
 func newViews(until time.Duration) *views {
 	v := &views{ended: -forever / 2} // long ago
-	none := &Shown{View: directory.New().Load()}
+	none := &LeasedView{View: directory.New().Load()}
 	none.until.Extend(until)
 	v.current.Store(none)
 	return v
@@ -61,7 +61,7 @@ func (v *views) publish(view *directory.View, now time.Duration) {
 		if view.Epoch > old.Epoch+1 || endsIncarnation(old.View, view) {
 			v.ended = now
 		}
-		shown := &Shown{View: view}
+		shown := &LeasedView{View: view}
 		shown.until.Extend(old.Until()) // a lease on a view also covers all newer views
 		v.current.Store(shown)
 		v.changed.Ring()
@@ -72,7 +72,7 @@ func (v *views) publish(view *directory.View, now time.Duration) {
 func endsIncarnation(old, next *directory.View) bool {
 	return slices.ContainsFunc(old.Nodes, func(was directory.NodeInfo) bool {
 		now, _ := next.Node(was.Name)
-		return was.Seated() && (!now.Seated() || now.Life != was.Life)
+		return was.Active() && (!now.Active() || now.Incarnation != was.Incarnation)
 	})
 }
 
@@ -112,7 +112,7 @@ func (v *views) suspend(on bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if on && !v.suspended {
-		v.current.Store(&Shown{View: v.current.Load().View})
+		v.current.Store(&LeasedView{View: v.current.Load().View})
 		v.changed.Ring()
 	}
 	v.suspended = on
@@ -122,5 +122,5 @@ func (v *views) suspend(on bool) {
 func (v *views) reset() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.current.Store(&Shown{View: directory.New().Load()})
+	v.current.Store(&LeasedView{View: directory.New().Load()})
 }

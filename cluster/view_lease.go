@@ -42,7 +42,7 @@ const (
 // Stale reports whether the lease of s has expired, so that s must not authorize a request.
 // checkedAt is a reading of [Config.Uptime] from after the request arrived, as [Cluster.ReadParts]
 // returns it. If it is 0, Stale reads the clock itself.
-func (vl *viewLeases) Stale(s *Shown, checkedAt time.Duration) bool {
+func (vl *viewLeases) Stale(s *LeasedView, checkedAt time.Duration) bool {
 	until := s.Until()
 	if until == forever {
 		return false
@@ -152,11 +152,11 @@ func (vl *viewLeases) grantView(ctx context.Context, node, life string, request 
 	if p := m.replica.Progress(); p.Applied < p.Commit { // others may have seen an incarnation end; see inheritedLeases
 		return wire.ViewLeaseReply{Code: wire.Unavailable}
 	}
-	if info, ok := m.dirState.Load().Node(node); !ok || info.Life != life || !info.Joined() {
+	if info, ok := m.dirState.Load().Node(node); !ok || info.Incarnation != life || !info.Joined() {
 		return wire.ViewLeaseReply{Code: wire.Unavailable}
 	}
 	reply := wire.ViewLeaseReply{Code: wire.OK, Length: vl.viewLength()}
-	reply.Epoch = m.table.Enter(term, life, node, vl.uptime(), reply.Length, func() uint64 { return m.dirState.Load().Epoch })
+	reply.Epoch = m.table.Record(term, life, node, vl.uptime(), reply.Length, func() uint64 { return m.dirState.Load().Epoch })
 	if vl.quorum.hasMajority(m, term, vote{request.Replica, request.Term}) {
 		return reply
 	}
@@ -175,7 +175,7 @@ func (vl *viewLeases) viewStatus() (l LeaseStatus) {
 		return LeaseStatus{Valid: lease.Usable(vl.viewLength())}
 	}
 	now := vl.uptime()
-	l.Valid = max(vl.Shown().Until()-now, 0)
+	l.Valid = max(vl.LeasedView().Until()-now, 0)
 	if m, _ := vl.dir.lead(); m != nil {
 		l.Granted = m.table.Len(now)
 	}
@@ -184,7 +184,7 @@ func (vl *viewLeases) viewStatus() (l LeaseStatus) {
 
 // awaitViewLease waits until this node's view has a lease.
 func (vl *viewLeases) awaitViewLease(ctx context.Context) error {
-	for !vl.alone() && vl.Shown().Until() <= vl.uptime() {
+	for !vl.alone() && vl.LeasedView().Until() <= vl.uptime() {
 		if err := vl.sleep(ctx, nil, viewLeasePollInterval); err != nil {
 			return fmt.Errorf("wait for a lease of the directory: %w", err)
 		}

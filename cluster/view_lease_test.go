@@ -14,7 +14,7 @@ func TestADirectoryWithoutAQuorumIsGoneByForALease(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newHouse(t, 3, 2, func(_ string, cfg *Config) { cfg.Settings.LeaseMillis = 1000 })
 		usable := 9 * time.Second // of ten leases
-		fresh := func(name string) bool { n := h.node(name); return !n.Stale(n.Shown(), 0) }
+		fresh := func(name string) bool { n := h.node(name); return !n.Stale(n.LeasedView(), 0) }
 		for _, name := range h.names() {
 			if !fresh(name) || h.node(name).Status().View.Valid > usable {
 				t.Fatalf("%s: %+v", name, h.node(name).Status().View)

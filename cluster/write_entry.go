@@ -68,7 +68,7 @@ func (b *batcher) run() {
 			b.failQueued(errNotLeader)
 			continue
 		}
-		if err := m.replica.AwaitRoom(context.Background()); err != nil {
+		if err := m.replica.AwaitSpace(context.Background()); err != nil {
 			b.failQueued(redirectIfDeposed(m, err))
 			continue
 		}

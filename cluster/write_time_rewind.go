@@ -79,7 +79,7 @@ func (w *writer) rewindTime(s *shard, m *member, at, moment time.Time, voters in
 // lack the RPC wire.Ready, which identifies them.
 func (w *writer) proposeRewind(b *batcher, at time.Time, ahead time.Duration) {
 	for _, n := range w.Directory().Nodes {
-		if !n.Seated() || n.Name == w.cfg.Node || w.alone() {
+		if !n.Active() || n.Name == w.cfg.Node || w.alone() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(w.ctx, stateTimeout)

@@ -137,7 +137,7 @@ func TestTwoCustodiansAdmitOneStart(t *testing.T) {
 	admit("custodian-1")
 	await(t, "its life to be registered", func() bool {
 		info, _ := e.first.node.ViewNow().Node("n2")
-		return info.Life != ""
+		return info.Incarnation != ""
 	})
 	admit("custodian-2")
 	if info, _ := e.first.node.ViewNow().Node("n2"); info.Admitted != 0 {
@@ -160,7 +160,7 @@ func TestAnUnusedAdmissionEnds(t *testing.T) {
 	c = e.restart(c, nil)
 	await(t, "the node to wait for a custodian again", func() bool {
 		info, _ := e.first.node.ViewNow().Node("n2")
-		if info.Life != "" {
+		if info.Incarnation != "" {
 			t.Fatal("the node got the keys")
 		}
 		return e.first.node.Door().Waits(&info)

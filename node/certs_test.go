@@ -217,7 +217,7 @@ func TestAJoinerGetsNobodysNames(t *testing.T) {
 				t.Fatal(err)
 			}
 			req := wire.EnterRequest{Ticket: token.Ticket, Node: "n9", Address: victim + ":9999", API: victim + ":8200", Certificate: csr}
-			body, root, err := cluster.Knock{Addr: token.Addresses[0], Pin: token.Pin, Now: time.Now, Sign: token.Sign}.Ask(t.Context(), req.Append(nil))
+			body, root, err := cluster.AnonymousClient{Addr: token.Addresses[0], Pin: token.Pin, Now: time.Now, Sign: token.Sign}.Ask(t.Context(), req.Append(nil))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -207,7 +207,7 @@ func (n *Node) EraseInShard(ctx context.Context, id string) error {
 		return token
 	}
 	schema := n.cluster.Directory().Schema
-	erase := command.Command{Kind: command.Erase, Flags: command.KeepKin, SchemaEpoch: schema.Epoch,
+	erase := command.Command{Kind: command.Erase, Flags: command.LinkTombstones, SchemaEpoch: schema.Epoch,
 		Subject: tokenOf(cloakroom.SubjectField), Version: cloakroom.Version{1}}
 	for _, f := range schema.Fields {
 		erase.Fields = append(erase.Fields, command.Field{Token: tokenOf(f.Number)})

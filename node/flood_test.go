@@ -24,7 +24,7 @@ func TestStrangersDoNotFillTheLogs(t *testing.T) {
 	}
 	for range 20 {
 		e.first.call("GET", "/v1/schema", "", "Authorization", "Bearer nobody").want(t, 401, "unauthenticated")
-		if _, _, err := (cluster.Knock{Addr: token.Addresses[0], Pin: token.Pin, Now: time.Now}).Ask(t.Context(), []byte("garbage")); err != nil {
+		if _, _, err := (cluster.AnonymousClient{Addr: token.Addresses[0], Pin: token.Pin, Now: time.Now}).Ask(t.Context(), []byte("garbage")); err != nil {
 			t.Fatal(err)
 		}
 	}

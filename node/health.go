@@ -38,7 +38,7 @@ type Voter struct{ Node, Life string }
 func (n *Node) Health() Health {
 	all, view := n.cluster.Status(), n.cluster.Directory()
 	want := view.Wanted()
-	h := Health{Ready: n.ready.Load() && all.Ready, Life: all.Life}
+	h := Health{Ready: n.ready.Load() && all.Ready, Life: all.Incarnation}
 	h.Groups = append(h.Groups, groupHealth("directory", &all.Directory, directoryVoters(view, &all.Directory)))
 	for i := range all.Shards {
 		h.Groups = append(h.Groups, groupHealth(fmt.Sprintf("shard %d", i), &all.Shards[i].GroupStatus, want))
@@ -67,7 +67,7 @@ func groupHealth(name string, s *cluster.GroupStatus, want int) GroupHealth {
 			leaving++
 		case directory.Voter:
 			voters++
-			g.Voters = append(g.Voters, Voter{m.Node, m.Life})
+			g.Voters = append(g.Voters, Voter{m.Node, m.Incarnation})
 		}
 	}
 	g.Quorum = (voters+leaving)/2 + 1 // a leaving voter counts until it is gone
@@ -89,7 +89,7 @@ func (n *Node) checkReady() error {
 	if n.audit.Denies() {
 		return cloakroom.ErrAuditUnavailable
 	}
-	if n.cluster.Stale(n.cluster.Shown(), 0) {
+	if n.cluster.Stale(n.cluster.LeasedView(), 0) {
 		return cloakroom.ErrDirectoryStale
 	}
 	if !n.cluster.Answers() {

@@ -100,7 +100,7 @@ func (n *Node) Able() error { return n.checkReady() }
 func (n *Node) Name() string { return n.cfg.Name }
 
 // Life returns the id of this incarnation: 32 hexadecimal digits, new at every start.
-func (n *Node) Life() string { return n.cluster.Life() }
+func (n *Node) Life() string { return n.cluster.Incarnation() }
 
 // ClusterAddr returns the address at which other nodes reach this one, or "" without a cluster port.
 func (n *Node) ClusterAddr() string {

@@ -96,7 +96,7 @@ func latestBoot(f *folder.Folder) (latest uint64) {
 			if strings.Contains(entry.Name(), wal.AsideMark) {
 				continue
 			}
-			if _, boot, err := wal.Look(f.FS(), filepath.Join(dir, entry.Name())); err == nil {
+			if _, boot, err := wal.Inspect(f.FS(), filepath.Join(dir, entry.Name())); err == nil {
 				latest = max(latest, boot)
 			}
 		}

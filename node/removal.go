@@ -49,7 +49,7 @@ func (n *Node) watchMembership(ctx context.Context) {
 				return
 			}
 			retired = true
-		case <-n.cluster.News():
+		case <-n.cluster.ViewChanged():
 		case <-look.C:
 		case <-ctx.Done():
 			return

@@ -30,7 +30,7 @@ import (
 
 // thief opens a port with the TLS key and the certificate of a copied folder.
 // It says that it is that life of the node, and has no keys but made-up ones.
-func thief(t *testing.T, of *node.Node, name, folder, life string, welcome func(context.Context, peer.Stranger, []byte) []byte) *peer.Port {
+func thief(t *testing.T, of *node.Node, name, folder, life string, welcome func(context.Context, peer.AnonymousCaller, []byte) []byte) *peer.Port {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(filepath.Join(folder, "node.crt"), filepath.Join(folder, "node.key"))
 	if err != nil {
@@ -44,11 +44,11 @@ func thief(t *testing.T, of *node.Node, name, folder, life string, welcome func(
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(root)
 	port, err := peer.Open(peer.Config{
-		Cluster: of.ViewNow().ClusterID, Node: name, Life: life, Certificate: pair, Roots: roots, Listen: "127.0.0.1:0", Now: time.Now,
+		Cluster: of.ViewNow().ClusterID, Node: name, Incarnation: life, Certificate: pair, Roots: roots, Listen: "127.0.0.1:0", Now: time.Now,
 		Resolve: func(string) (string, string, bool) { return of.ClusterAddr(), of.Life(), true },
 		Admit:   func(string, string) error { return nil },
 		Handle:  func(context.Context, peer.Peer, uint8, []byte) ([]byte, error) { return nil, nil },
-		Prove:   peertest.Keys("made up").Prove, Welcome: welcome,
+		Prove:   peertest.Keys("made up").Prove, HandleAnonymous: welcome,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -73,11 +73,11 @@ func TestACopiedFolderIsNotTheNode(t *testing.T) {
 	defer cancel()
 	_, who, err := thief(t, n, "n1", cfg.Folder, "00000000000000000000000000000001", nil).
 		CallAt(ctx, n.ClusterAddr(), uint8(wire.Ping), (&wire.PingRequest{}).Append(nil))
-	if err != nil || who.Life != n.Life() {
+	if err != nil || who.Incarnation != n.Life() {
 		t.Fatalf("the node does not say who it is: %+v, %v", who, err)
 	}
 
-	port := thief(t, n, "n1", cfg.Folder, who.Life, nil)
+	port := thief(t, n, "n1", cfg.Folder, who.Incarnation, nil)
 	data, err := (&directory.Command{PutDomain: &directory.PutDomain{Name: "thieves"}}).Append(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -89,13 +89,13 @@ func TestACopiedFolderIsNotTheNode(t *testing.T) {
 	if _, err := port.DialGossip(ctx, "n1"); !errors.Is(err, peer.ErrRefused) {
 		t.Error("gossips:", err)
 	}
-	join := wire.JoinRequest{Node: "n1", Life: who.Life, Address: port.Addr(), Boot: 99}
+	join := wire.JoinRequest{Node: "n1", Incarnation: who.Incarnation, Address: port.Addr(), Boot: 99}
 	if _, _, err := port.CallNew(ctx, n.ClusterAddr(), uint8(wire.Join), join.Append(nil)); !errors.Is(err, peer.ErrRefused) {
 		t.Error("asked to be registered:", err)
 	}
 	for method := range wire.Method(64) {
 		_, _, err := port.CallAt(ctx, n.ClusterAddr(), uint8(method), change)
-		open := method == wire.Ping || method == wire.Keys || method == wire.Renew || method == wire.Beckon
+		open := method == wire.Ping || method == wire.Keys || method == wire.Renew || method == wire.OfferKeys
 		if errors.Is(err, cloakroom.ErrDenied) == open {
 			t.Errorf("%s as a guest: %v", method, err)
 		}
@@ -193,7 +193,7 @@ func TestAStolenKeyCollectsNoTokens(t *testing.T) {
 	c := e.start(e.newcomerConfig("n2", e.token()))
 	c.in()
 	shown := make(chan []byte, 1)
-	port := thief(t, c.node, "n2", c.cfg.Folder, c.node.Life(), func(_ context.Context, _ peer.Stranger, request []byte) []byte {
+	port := thief(t, c.node, "n2", c.cfg.Folder, c.node.Life(), func(_ context.Context, _ peer.AnonymousCaller, request []byte) []byte {
 		select {
 		case shown <- bytes.Clone(request):
 		default:
@@ -217,7 +217,7 @@ func TestAStolenKeyCollectsNoTokens(t *testing.T) {
 	case <-time.After(60 * time.Second):
 		t.Fatal("nobody came to the thief")
 	}
-	body, _, err := peer.Knock{Addr: cluster, Pin: token.Pin, Now: time.Now}.Ask(t.Context(), request)
+	body, _, err := peer.AnonymousClient{Addr: cluster, Pin: token.Pin, Now: time.Now}.Ask(t.Context(), request)
 	if err != nil {
 		t.Fatal(err)
 	}

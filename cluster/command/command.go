@@ -100,10 +100,10 @@ const (
 	// LaterExpiry makes a put or bind keep the subject's expiry if that is later than the command's.
 	// A write of only some fields must not shorten the retention of the others.
 	LaterExpiry Flags = 1 << 6
-	// KeepKin makes the tombstones of an erase refer to each other: the subject's lists the aliases,
+	// LinkTombstones makes the tombstones of an erase refer to each other: the subject's lists the aliases,
 	// and each alias's lists the subject. A repeated erase by any pseudonym then finds all of them
 	// for the ledger. Level 1.
-	KeepKin Flags = 1 << 7
+	LinkTombstones Flags = 1 << 7
 )
 
 // NewVersion, as the Value of an [Expire] of fields, gives the subject the command's

@@ -45,7 +45,7 @@ const (
 	hasKeyTag   Flags = 1 << 2
 	hasExpiry   Flags = 1 << 3
 	hasValue    Flags = 1 << 4
-	callerFlags       = CreateOnly | HasExpected | ReplaceOnly | LaterExpiry | KeepKin
+	callerFlags       = CreateOnly | HasExpected | ReplaceOnly | LaterExpiry | LinkTombstones
 )
 
 // wireFlags returns the caller's flags, plus a flag for each optional part that is present.
@@ -177,7 +177,7 @@ func Decode(b []byte, c *Command) error {
 	if flags&hasValue != 0 {
 		c.Value = r.uint64()
 	}
-	if r.short || kind < Put || kind > Rewind || flags&KeepKin != 0 && kind != Erase || c.wireFlags() != flags {
+	if r.short || kind < Put || kind > Rewind || flags&LinkTombstones != 0 && kind != Erase || c.wireFlags() != flags {
 		return cloakroom.ErrMalformed
 	}
 	if err := c.decodeFields(&r); err != nil {

@@ -12,7 +12,7 @@ import (
 //
 // The record of an alias has only Alias, Domain and Sealed. Version, expiry and fields belong to the
 // subject, whose encrypted pseudonym is in Sealed. A record with Erased set is a tombstone; its Links
-// name the other tombstones of the same erasure ([KeepKin]).
+// name the other tombstones of the same erasure ([LinkTombstones]).
 type SubjectRecord struct {
 	Version cloakroom.Version
 	Domain  cloakroom.Domain

@@ -40,7 +40,7 @@ func (r *reading) offsetAt(now time.Time) (offset, age time.Duration) {
 
 // Clocks returns the latest reading of every node that has ever answered, sorted by name. Readings come
 // with the answers of rounds. For fresh ones, call Confirm first, or ask the nodes directly and pass
-// their answers to [Rounds.Told].
+// their answers to [Rounds.RecordClock].
 func (r *Rounds) Clocks() []Reading {
 	now := r.cfg.Now()
 	r.mu.Lock()
@@ -61,8 +61,8 @@ func (r *Rounds) Clocks() []Reading {
 	return all
 }
 
-// Told records the clock of an answer that was requested outside a round, at the time sent.
-func (r *Rounds) Told(node string, sent time.Time, answer *Answer) {
+// RecordClock records the clock of an answer that was requested outside a round, at the time sent.
+func (r *Rounds) RecordClock(node string, sent time.Time, answer *Answer) {
 	got := r.cfg.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -60,16 +60,16 @@ func (v *View) ApprovalHash(a *Approval) Digest {
 // and is valid at ask.At. It returns nil if there is none.
 func (v *View) ApprovalLike(ask *Approval) *Approval {
 	for _, a := range v.Approvals {
-		if a.Kind == ask.Kind && a.Content == ask.Content && a.By == ask.By && v.Stands(a, ask.At) {
+		if a.Kind == ask.Kind && a.Content == ask.Content && a.By == ask.By && v.ApprovalValid(a, ask.At) {
 			return a
 		}
 	}
 	return nil
 }
 
-// Stands reports whether a is valid at the given time, in Unix seconds. An approval becomes
+// ApprovalValid reports whether a is valid at the given time, in Unix seconds. An approval becomes
 // invalid when it expires, or when its requester or approver is revoked, suspended or expired.
-func (v *View) Stands(a *Approval, at int64) bool {
+func (v *View) ApprovalValid(a *Approval, at int64) bool {
 	return at < a.Expires && v.mayCall(a.By, at) && (a.ApprovedBy == "" || v.mayCall(a.ApprovedBy, at))
 }
 
@@ -90,7 +90,7 @@ func askApproval(next *View, ask *Approval) Result {
 	case next.ApprovalLike(ask) != nil:
 		return already()
 	}
-	next.dropApprovals(func(a *Approval) bool { return !next.Stands(a, ask.At) })
+	next.dropApprovals(func(a *Approval) bool { return !next.ApprovalValid(a, ask.At) })
 	own := 0
 	for _, a := range next.Approvals {
 		if a.By == ask.By {
@@ -106,7 +106,7 @@ func askApproval(next *View, ask *Approval) Result {
 
 func decideApproval(next *View, cmd *DecideApproval) Result {
 	at := slices.IndexFunc(next.Approvals, func(a *Approval) bool { return next.ApprovalHash(a) == cmd.Hash })
-	if at < 0 || !cmd.Reject && !next.Stands(next.Approvals[at], cmd.At) {
+	if at < 0 || !cmd.Reject && !next.ApprovalValid(next.Approvals[at], cmd.At) {
 		return notFound("nothing with that hash waits; 'cloakroom approvals list' shows what does")
 	}
 	a := *next.Approvals[at]

@@ -8,7 +8,7 @@ import (
 // raised is two at level 1.
 func raised(t testing.TB) *feeder {
 	l := two(t)
-	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: l.Load().LivesSeated()}})
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: l.Load().ActiveIncarnations()}})
 	return l
 }
 

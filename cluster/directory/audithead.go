@@ -12,11 +12,11 @@ const MaxAuditHeads = 512
 // AuditHead identifies the latest entry of a node's audit log in one incarnation. An auditor who has
 // the head can detect whether any entry up to it was changed, removed or inserted. It is not secret.
 type AuditHead struct {
-	Node string `json:"node"`
-	Life string `json:"life"`
-	Seq  uint64 `json:"seq"`   // number of the latest entry, from 1
-	Hash Digest `json:"hash"`  // covers that entry and all earlier ones
-	At   int64  `json:"at_ms"` // by the node's clock, unix milliseconds
+	Node        string `json:"node"`
+	Incarnation string `json:"life"`
+	Seq         uint64 `json:"seq"`   // number of the latest entry, from 1
+	Hash        Digest `json:"hash"`  // covers that entry and all earlier ones
+	At          int64  `json:"at_ms"` // by the node's clock, unix milliseconds
 }
 
 // PutAuditHead stores the audit head of a node's current incarnation, replacing that incarnation's
@@ -44,7 +44,7 @@ func (m *Machine) putAuditHead(head AuditHead) Result {
 	if fault := head.fault(); fault != "" {
 		return refuse(Invalid, fault)
 	}
-	if node, there := v.Node(head.Node); !there || node.Life != head.Life {
+	if node, there := v.Node(head.Node); !there || node.Incarnation != head.Incarnation {
 		return refuse(Conflict, "audit head: it is not of the node's present life")
 	}
 	heads := m.AuditHeads()
@@ -64,12 +64,12 @@ func (m *Machine) putAuditHead(head AuditHead) Result {
 }
 
 func (h *AuditHead) sameLife(other AuditHead) bool {
-	return h.Node == other.Node && h.Life == other.Life
+	return h.Node == other.Node && h.Incarnation == other.Incarnation
 }
 
 func (h *AuditHead) fault() string {
 	switch {
-	case !cloakroom.ValidName(h.Node) || !validLife(h.Life):
+	case !cloakroom.ValidName(h.Node) || !validLife(h.Incarnation):
 		return "audit head: it names no node and life"
 	case h.Seq == 0 || h.Hash == Digest{}:
 		return "audit head: a log without entries has none"

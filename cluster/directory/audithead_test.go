@@ -8,7 +8,7 @@ import (
 )
 
 func headOf(node string, start int, seq uint64) AuditHead {
-	return AuditHead{Node: node, Life: life(node, start), Seq: seq, Hash: Digest{byte(seq), 1}, At: 1_800_000_000_000}
+	return AuditHead{Node: node, Incarnation: life(node, start), Seq: seq, Hash: Digest{byte(seq), 1}, At: 1_800_000_000_000}
 }
 
 func putHead(h AuditHead) *Command { return &Command{PutAuditHead: &PutAuditHead{Head: h}} }
@@ -56,7 +56,7 @@ func TestTheOldestAuditHeadGoesFirst(t *testing.T) {
 	full := make([]AuditHead, MaxAuditHeads)
 	for i := range full {
 		full[i] = headOf("n2", 1, uint64(i+1))
-		full[i].Life = fmt.Sprintf("%032x", i+1)
+		full[i].Incarnation = fmt.Sprintf("%032x", i+1)
 	}
 	l.heads.Store(&full)
 	l.do(putHead(headOf("n1", 1, 7)))

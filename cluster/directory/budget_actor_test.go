@@ -13,7 +13,7 @@ func TestActorsHaveTheirOwnBudgetsUpToALimit(t *testing.T) {
 	ward := budgeted("ward", Resolve)
 	ward.PutPrincipal.Grant.RequireActor, ward.PutPrincipal.Grant.ActorBudgets = true, []Budget{{People: 2, Seconds: 3600}}
 	l.want(Invalid, ward) // level 1
-	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Lives: l.Load().LivesSeated()}})
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Incarnations: l.Load().ActiveIncarnations()}})
 	l.want(Done, ward)
 	claim := func(actor string, uptime time.Duration, people ...uint64) Allowance {
 		t.Helper()

@@ -29,7 +29,7 @@ func budgeted(name string, action Action, budgets ...Budget) *Command {
 func withBudgets(t *testing.T, chosen ...Budget) *feeder {
 	l := newFeeder(t)
 	l.want(Invalid, budgeted("chosen", Resolve, chosen...)) // level 0
-	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: l.Load().LivesSeated()}})
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: l.Load().ActiveIncarnations()}})
 	l.want(Done, budgeted("chosen", Resolve, chosen...))
 	l.want(Done, budgeted("default", Resolve, DefaultBudgets()...))
 	l.want(Done, budgeted("x", Access))
@@ -52,7 +52,7 @@ func TestARecoveryCountsChosenBudgetsAsSpent(t *testing.T) {
 		l.claims(true, "chosen", 0, 1)
 		l.claims(true, "default", 0, 2, 1)
 		n := l.Load().Nodes[0]
-		if err := l.GoOnAlone(&Survivor{Node: n, Replica: ReplicaInfo{ID: "r", Address: "a", Node: n.Name, Life: n.Life, State: Voter}, ID: ID{9}}); err != nil {
+		if err := l.RecoverAlone(&Survivor{Node: n, Replica: ReplicaInfo{ID: "r", Address: "a", Node: n.Name, Incarnation: n.Incarnation, State: Voter}, ID: ID{9}}); err != nil {
 			t.Fatal(err)
 		}
 		if err := l.Restore(bytes.NewReader(image(t, l.Machine))); err != nil {
@@ -108,7 +108,7 @@ func TestPeopleBeyondTheMemoryAreStillCounted(t *testing.T) {
 
 func atLevel2(t *testing.T, chosen ...Budget) *feeder {
 	l := withBudgets(t, chosen...)
-	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Lives: l.Load().LivesSeated()}})
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Incarnations: l.Load().ActiveIncarnations()}})
 	return l
 }
 

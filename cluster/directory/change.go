@@ -79,8 +79,8 @@ func changeMembership(next *View, cmd *Command) Result {
 	switch {
 	case cmd.PutNode != nil:
 		return putNode(next, cmd.PutNode)
-	case cmd.CountOn != nil:
-		return countOn(next, cmd.CountOn)
+	case cmd.RaiseBoot != nil:
+		return countOn(next, cmd.RaiseBoot)
 	case cmd.AdmitNode != nil:
 		return admitNode(next, cmd.AdmitNode)
 	case cmd.DrainNode != nil:
@@ -129,7 +129,7 @@ func initialise(next *View, cmd *Init) Result {
 		return invalid(fault)
 	}
 	for i := range cmd.Nodes {
-		if cmd.Nodes[i].State != Member || cmd.Nodes[i].Life == "" {
+		if cmd.Nodes[i].State != Member || cmd.Nodes[i].Incarnation == "" {
 			return invalid("a new cluster has members only")
 		}
 	}
@@ -154,7 +154,7 @@ func (v *View) foundingFault() string {
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
 		for i := range group.Replicas {
-			if r := &group.Replicas[i]; !v.Lives(r) || r.State == Leaving {
+			if r := &group.Replicas[i]; !v.LogSurvives(r) || r.State == Leaving {
 				return g.String() + ": a new cluster has replicas of living nodes only, none of them leaving"
 			}
 		}

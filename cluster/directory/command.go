@@ -66,7 +66,7 @@ type Command struct {
 
 	RaiseLevel    *RaiseLevel    `json:"raise_level,omitempty"`
 	KeepReplica   *KeepReplica   `json:"keep_replica,omitempty"`
-	CountOn       *CountOn       `json:"count_on,omitempty"`
+	RaiseBoot     *RaiseBoot     `json:"count_on,omitempty"`
 	NotePositions *NotePositions `json:"note_positions,omitempty"`
 	NoteWiped     *NoteWiped     `json:"note_wiped,omitempty"`
 	ReviveGroup   *ReviveGroup   `json:"revive_group,omitempty"`
@@ -185,7 +185,7 @@ func (c *Command) members() int {
 		c.RotateToken != nil, c.EndOldTokens != nil, c.ExchangeCode != nil,
 		c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,
 		c.DropReplica != nil, c.RefoundGroup != nil, c.SetKeyring != nil, c.SetRecovery != nil, c.NextSealing != nil,
-		c.RecordErasures != nil, c.PutAuditHead != nil, c.RaiseLevel != nil, c.KeepReplica != nil, c.CountOn != nil,
+		c.RecordErasures != nil, c.PutAuditHead != nil, c.RaiseLevel != nil, c.KeepReplica != nil, c.RaiseBoot != nil,
 		c.NotePositions != nil, c.NoteWiped != nil, c.ReviveGroup != nil, c.Seeded != nil, c.AcceptLoss != nil} {
 		if set {
 			n++

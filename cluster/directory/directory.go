@@ -13,13 +13,12 @@
 // [Machine.Erasures], [Machine.Spending], [Machine.Holdings] and [Machine.AuditHeads].
 //
 // The machine is deterministic: it has no clock, randomness or goroutine. Only one goroutine at a time
-// may call Apply, ApplyKnown, Applied, Snapshot, Restore or GoOnAlone. The methods that read the view
+// may call Apply, ApplyKnown, Applied, Snapshot, Restore or RecoverAlone. The methods that read the view
 // and the state outside it are safe for concurrent use.
 //
 // The package never sees a value, a key or a bearer token. It stores only the HMAC of a token.
 //
-// In this package, a field named Life holds the ID of an incarnation (one run of a node's process),
-// and "level" means the cluster level (see [Level]).
+// An incarnation is one run of a node's process, and "level" means the cluster level (see [Level]).
 package directory
 
 import (
@@ -75,7 +74,7 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	if err := Decode(data, &cmd); err != nil {
 		return Result{Code: Malformed, Epoch: m.Load().Epoch, Detail: err.Error()}
 	}
-	if cmd.Claim == nil && cmd.CountOn == nil && cmd.NotePositions == nil && cmd.PutAuditHead == nil {
+	if cmd.Claim == nil && cmd.RaiseBoot == nil && cmd.NotePositions == nil && cmd.PutAuditHead == nil {
 		m.decisions.Add(1)
 	}
 	if v := m.Load(); v.Epoch > 0 && v.allows(&cmd) {

@@ -28,7 +28,7 @@ func initCommand(shards int) *Command {
 // founded is a group with a voter on n1 called by number.
 func founded(number string) GroupInfo {
 	return GroupInfo{Generation: 1, Replicas: []ReplicaInfo{
-		{ID: "r" + number, Address: "a" + number, Node: "n1", Life: life("n1", 1), State: Voter}}}
+		{ID: "r" + number, Address: "a" + number, Node: "n1", Incarnation: life("n1", 1), State: Voter}}}
 }
 
 // life is the nth life of a node.
@@ -38,7 +38,7 @@ func life(name string, n int) string {
 }
 
 func node(name string, n int) NodeInfo {
-	return NodeInfo{Name: name, Life: life(name, n), Address: name + ".test:7100"}
+	return NodeInfo{Name: name, Incarnation: life(name, n), Address: name + ".test:7100"}
 }
 
 // feeder feeds a machine and remembers what it was fed.
@@ -382,14 +382,16 @@ func TestInitComesFirstAndOnce(t *testing.T) {
 		"no directory":   func(i *Init) { i.Directory = GroupInfo{} },
 		"nodes unsorted": func(i *Init) { i.Nodes = []NodeInfo{node("n2", 1), node("n1", 1)} },
 		"node twice":     func(i *Init) { i.Nodes = append(i.Nodes, i.Nodes[0]) },
-		"life twice":     func(i *Init) { i.Nodes = append(i.Nodes, NodeInfo{Name: "n2", Life: life("n1", 1), Address: "b:1"}) },
-		"unreachable":    func(i *Init) { i.Nodes = []NodeInfo{{Name: "n1", Life: life("n1", 1)}, node("n2", 1)} },
-		"unknown node":   func(i *Init) { i.Shards[1].Replicas[0].Node = "n2" },
-		"other life":     func(i *Init) { i.Shards[1].Replicas[0].Life = life("n1", 2) },
-		"no voter":       func(i *Init) { i.Shards[1].Replicas[0].State = Preparing },
-		"leaving":        func(i *Init) { i.Shards[1].Replicas[0].State = Leaving },
-		"no state":       func(i *Init) { i.Shards[1].Replicas[0].State = "" },
-		"changed":        func(i *Init) { i.Shards[1].Changed = 1 },
+		"life twice": func(i *Init) {
+			i.Nodes = append(i.Nodes, NodeInfo{Name: "n2", Incarnation: life("n1", 1), Address: "b:1"})
+		},
+		"unreachable":  func(i *Init) { i.Nodes = []NodeInfo{{Name: "n1", Incarnation: life("n1", 1)}, node("n2", 1)} },
+		"unknown node": func(i *Init) { i.Shards[1].Replicas[0].Node = "n2" },
+		"other life":   func(i *Init) { i.Shards[1].Replicas[0].Incarnation = life("n1", 2) },
+		"no voter":     func(i *Init) { i.Shards[1].Replicas[0].State = Preparing },
+		"leaving":      func(i *Init) { i.Shards[1].Replicas[0].State = Leaving },
+		"no state":     func(i *Init) { i.Shards[1].Replicas[0].State = "" },
+		"changed":      func(i *Init) { i.Shards[1].Changed = 1 },
 	} {
 		cmd := initCommand(4)
 		change(cmd.Init)
@@ -433,7 +435,7 @@ func TestSettingsAndSlotsChange(t *testing.T) {
 
 // preparing is a replica to be made in the nth life of a node.
 func preparing(identity, on string, n int) ReplicaInfo {
-	return ReplicaInfo{ID: "r-" + identity, Address: "at-" + identity, Node: on, Life: life(on, n), State: Preparing}
+	return ReplicaInfo{ID: "r-" + identity, Address: "at-" + identity, Node: on, Incarnation: life(on, n), State: Preparing}
 }
 
 // history is a run of commands, good and bad, that touches all there is.

@@ -15,7 +15,7 @@ func TestALinkSharesFlagsAndEndsWithThem(t *testing.T) {
 	place := &Command{SetFlags: &SetFlags{Place: []Flag{hold, link(alias), link(other)}}}
 	l := newFeeder(t)
 	raise := func(level uint32) {
-		l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: level, Lives: l.Load().LivesSeated()}})
+		l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: level, Incarnations: l.Load().ActiveIncarnations()}})
 	}
 	raise(1)
 	l.want(Invalid, place)

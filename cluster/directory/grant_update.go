@@ -74,7 +74,7 @@ func (p Principal) withGrant(g Grant) *Principal {
 
 // UpdateNeedsSecond reports whether a second person must approve that p gets the grant g.
 func (v *View) UpdateNeedsSecond(p *Principal, g *Grant) bool {
-	return !v.Settings.SinglePerson && (g.loosens(&p.Grant) || g.Widens(&p.Grant) && v.TakesTwo(p.withGrant(*g)))
+	return !v.Settings.SinglePerson && (g.loosens(&p.Grant) || g.Widens(&p.Grant) && v.RegrantNeedsSecond(p.withGrant(*g)))
 }
 
 // CheckUpdate returns the result that cmd would have once it is approved.

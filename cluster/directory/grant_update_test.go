@@ -42,7 +42,7 @@ func TestTheDirectoryRefusesAnUpdateThatItCannotTrust(t *testing.T) {
 		return &Command{UpdateGrant: &UpdateGrant{Name: name, Was: was, Grant: g, By: "x"}}
 	}
 	l.want(Invalid, update("chosen", Events)) // level 1
-	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Lives: l.Load().LivesSeated()}})
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Incarnations: l.Load().ActiveIncarnations()}})
 	l.want(Denied, update("chosen", Resolve, Read))
 	l.want(Invalid, update("chosen", Access))
 	l.want(Invalid, update("x", Resolve))
@@ -56,7 +56,7 @@ func TestTheDirectoryRefusesAnUpdateThatItCannotTrust(t *testing.T) {
 // Without access.strict, one person can grant erase. Turning the setting on must catch that.
 func TestAGrantThatOnePersonWidenedCountsAsMadeAlone(t *testing.T) {
 	l := withBudgets(t, DefaultBudgets()...)
-	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Lives: l.Load().LivesSeated()}})
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Incarnations: l.Load().ActiveIncarnations()}})
 	g := l.Load().PrincipalNamed("chosen").Grant
 	was := g.Hash()
 	g.Actions = []Action{Erase}

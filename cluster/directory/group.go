@@ -69,12 +69,12 @@ const (
 // ReplicaInfo describes one replica of a group. ID and Address identify the replica's log: if the log
 // is lost, neither is used again.
 type ReplicaInfo struct {
-	ID      string       `json:"id"`      // Raft server ID
-	Address string       `json:"address"` // virtual address, unique per replica
-	Node    string       `json:"node"`
-	Life    string       `json:"life"` // the node's incarnation in which the replica was created
-	State   ReplicaState `json:"state"`
-	// Durable means that the log is on the node's disk and survives a restart. See [View.Keeps].
+	ID          string       `json:"id"`      // Raft server ID
+	Address     string       `json:"address"` // virtual address, unique per replica
+	Node        string       `json:"node"`
+	Incarnation string       `json:"life"` // the node's incarnation in which the replica was created
+	State       ReplicaState `json:"state"`
+	// Durable means that the log is on the node's disk and survives a restart. See [View.StoresOnDisk].
 	Durable bool `json:"durable,omitempty"`
 	// Kept means that the log was moved to the node's disk in this incarnation. The replica becomes
 	// Durable once the logs of all voters have been moved.
@@ -220,7 +220,7 @@ func (v *View) groupFault(id GroupID, g *GroupInfo) string {
 			return "two replicas on one node"
 		}
 		held[r.Node] = true
-		if !v.Lives(r) && (r.State != Voter || n > 1) {
+		if !v.LogSurvives(r) && (r.State != Voter || n > 1) {
 			return "a replica of a life that is over"
 		}
 	}
@@ -232,7 +232,7 @@ func (r *ReplicaInfo) fault() string {
 	switch {
 	case !cloakroom.ValidName(r.ID) || !cloakroom.ValidName(r.Address):
 		return "malformed identity of a replica"
-	case !cloakroom.ValidName(r.Node) || !validLife(r.Life):
+	case !cloakroom.ValidName(r.Node) || !validLife(r.Incarnation):
 		return "malformed node or life of a replica"
 	case r.State != Preparing && r.State != Voter && r.State != Leaving:
 		return "unknown state of a replica"

@@ -100,7 +100,7 @@ func useJoinToken(next *View, cmd *UseJoinToken) Result {
 	case next.Nodes[0].Address == "":
 		return conflict("the first node has no address, so nobody can join it")
 	}
-	n.State, n.Last = Pending, old.LastLife()
+	n.State, n.Last = Pending, old.LastIncarnation()
 	if next.Settings.SinglePerson {
 		n.State, n.Admitted = Member, cmd.At
 	}
@@ -112,7 +112,7 @@ func useJoinToken(next *View, cmd *UseJoinToken) Result {
 
 // joinFault returns what is wrong with n as the argument of a [UseJoinToken], or "".
 func (n *NodeInfo) joinFault() string {
-	if n.State != Member || n.LeadersOnly || n.Admitted != 0 || n.Last != "" || n.Removed != 0 || n.Life != "" || n.Boot != 0 {
+	if n.State != Member || n.LeadersOnly || n.Admitted != 0 || n.Last != "" || n.Removed != 0 || n.Incarnation != "" || n.Boot != 0 {
 		return "node: its state is not for it to say"
 	}
 	if n.Address == "" || n.Key == (Digest{}) {

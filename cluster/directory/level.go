@@ -25,18 +25,18 @@ const Continuous = "continuous"
 // RaiseLevel switches the cluster to a higher level, from this command on. It cannot be undone.
 type RaiseLevel struct {
 	Level uint32 `json:"level"`
-	// Lives lists, sorted, the incarnations that confirmed that they support the level.
-	// The command is refused unless they equal [View.LivesSeated].
-	Lives []string `json:"lives"`
+	// Incarnations lists, sorted, the incarnations that confirmed that they support the level.
+	// The command is refused unless they equal [View.ActiveIncarnations].
+	Incarnations []string `json:"lives"`
 }
 
 // KeepReplica records that the log of a shard's replica is now on its node's disk. The replicas become
 // durable together, when the last voter is recorded. Otherwise a minority could survive a power cut,
 // and the shard could neither continue nor be founded again.
 type KeepReplica struct {
-	Group GroupID `json:"group"`
-	ID    string  `json:"id"`
-	Life  string  `json:"life"` // the node's incarnation that moved the log to disk
+	Group       GroupID `json:"group"`
+	ID          string  `json:"id"`
+	Incarnation string  `json:"life"` // the node's incarnation that moved the log to disk
 }
 
 // ErrUnknownCommand means that a newer program wrote a command.
@@ -83,28 +83,28 @@ func raiseLevel(next *View, cmd *RaiseLevel) Result {
 		return conflict("the level never goes back")
 	case cmd.Level > Level:
 		return invalid("this program does not know the level")
-	case !slices.Equal(cmd.Lives, next.LivesSeated()):
+	case !slices.Equal(cmd.Incarnations, next.ActiveIncarnations()):
 		return conflict("another node has come since the nodes were asked")
 	}
 	next.Settings.Level = cmd.Level
 	return Result{}
 }
 
-// LivesSeated returns the sorted incarnation IDs of all nodes that are [NodeInfo.Seated].
-func (v *View) LivesSeated() []string {
+// ActiveIncarnations returns the sorted incarnation IDs of all nodes that are [NodeInfo.Active].
+func (v *View) ActiveIncarnations() []string {
 	lives := []string{}
 	for i := range v.Nodes {
-		if n := &v.Nodes[i]; n.Seated() {
-			lives = append(lives, n.Life)
+		if n := &v.Nodes[i]; n.Active() {
+			lives = append(lives, n.Incarnation)
 		}
 	}
 	slices.Sort(lives)
 	return lives
 }
 
-// Keeps reports whether the replicas of group g keep their logs on disk, on nodes that have a
+// StoresOnDisk reports whether the replicas of group g keep their logs on disk, on nodes that have a
 // data folder.
-func (v *View) Keeps(g GroupID) bool {
+func (v *View) StoresOnDisk(g GroupID) bool {
 	return g == DirectoryGroup || v.Settings.Level >= 1 && v.Settings.RecoveryMode == Continuous
 }
 
@@ -112,7 +112,7 @@ func (v *View) Keeps(g GroupID) bool {
 // a shard's are if all its voters are.
 func (v *View) durable(g GroupID) bool {
 	group, _ := v.Group(g)
-	return g == DirectoryGroup || v.Keeps(g) && !slices.ContainsFunc(group.Replicas, func(r ReplicaInfo) bool { return r.State == Voter && !r.Durable })
+	return g == DirectoryGroup || v.StoresOnDisk(g) && !slices.ContainsFunc(group.Replicas, func(r ReplicaInfo) bool { return r.State == Voter && !r.Durable })
 }
 
 func keepReplica(next *View, cmd *KeepReplica) Result {
@@ -125,9 +125,9 @@ func keepReplica(next *View, cmd *KeepReplica) Result {
 	switch {
 	case r.Durable, r.Kept:
 		return already()
-	case !next.Keeps(cmd.Group) || n.Boot == 0:
+	case !next.StoresOnDisk(cmd.Group) || n.Boot == 0:
 		return conflict("the logs of " + cmd.Group.String() + " are in memory")
-	case cmd.Life != r.Life || cmd.Life != n.Life:
+	case cmd.Incarnation != r.Incarnation || cmd.Incarnation != n.Incarnation:
 		return conflict("another life of the node is registered")
 	}
 	replicas := slices.Clone(group.Replicas)

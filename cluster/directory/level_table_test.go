@@ -77,7 +77,7 @@ func TestUnknownCommandsStopAReplicaFromLevel2On(t *testing.T) {
 	} {
 		l := newFeeder(t)
 		for level := range uint32(Level + 1) {
-			l.do(&Command{RaiseLevel: &RaiseLevel{Level: level, Lives: l.Load().LivesSeated()}})
+			l.do(&Command{RaiseLevel: &RaiseLevel{Level: level, Incarnations: l.Load().ActiveIncarnations()}})
 			l.index++
 			_, err := l.ApplyKnown(l.index, []byte(text))
 			if want := unknown && level >= 2; (err != nil) != want {

@@ -77,22 +77,22 @@ func TestTheLevelIsRaisedOnce(t *testing.T) {
 	apply(initCommand(2), Done)
 	r := m.Load().Shards[0].Replicas[0]
 	n, _ := m.Load().Node(r.Node)
-	keep := &Command{KeepReplica: &KeepReplica{Group: 1, ID: r.ID, Life: n.Life}}
+	keep := &Command{KeepReplica: &KeepReplica{Group: 1, ID: r.ID, Incarnation: n.Incarnation}}
 	apply(keep, Invalid)
-	lives := m.Load().LivesSeated()
-	apply(&Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: lives[1:]}}, Conflict)
-	apply(&Command{RaiseLevel: &RaiseLevel{Level: Level + 1, Lives: lives}}, Invalid)
-	apply(&Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: lives}}, Done)
-	apply(&Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: lives}}, Already)
-	apply(&Command{RaiseLevel: &RaiseLevel{Level: 0, Lives: lives}}, Conflict)
+	lives := m.Load().ActiveIncarnations()
+	apply(&Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: lives[1:]}}, Conflict)
+	apply(&Command{RaiseLevel: &RaiseLevel{Level: Level + 1, Incarnations: lives}}, Invalid)
+	apply(&Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: lives}}, Done)
+	apply(&Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: lives}}, Already)
+	apply(&Command{RaiseLevel: &RaiseLevel{Level: 0, Incarnations: lives}}, Conflict)
 	apply(keep, Conflict) // the mode says that logs are in memory
 	settings := m.Load().Settings
 	settings.RecoveryMode = Continuous
 	apply(&Command{SetSettings: &settings}, Done)
 	if n.Boot == 0 {
-		apply(keep, Conflict)                                                                                                                            // a node without a folder
-		apply(&Command{PutNode: &PutNode{Node: NodeInfo{Name: n.Name, Life: life(n.Name, 9), Address: n.Address, Boot: 1}, Replaces: n.Life}}, Conflict) // asked before the level was raised
-		apply(&Command{PutNode: &PutNode{Node: NodeInfo{Name: n.Name, Life: life(n.Name, 9), Address: n.Address, Boot: 1}, Replaces: n.Life, Level: 1}}, Done)
+		apply(keep, Conflict)                                                                                                                                          // a node without a folder
+		apply(&Command{PutNode: &PutNode{Node: NodeInfo{Name: n.Name, Incarnation: life(n.Name, 9), Address: n.Address, Boot: 1}, Replaces: n.Incarnation}}, Conflict) // asked before the level was raised
+		apply(&Command{PutNode: &PutNode{Node: NodeInfo{Name: n.Name, Incarnation: life(n.Name, 9), Address: n.Address, Boot: 1}, Replaces: n.Incarnation, Level: 1}}, Done)
 	}
 	settings.RecoveryMode = "none"
 	apply(&Command{SetSettings: &settings}, Invalid)
@@ -104,13 +104,15 @@ func TestTheLevelIsRaisedOnce(t *testing.T) {
 func TestANodeCountsOn(t *testing.T) {
 	l := newFeeder(t)
 	n := l.Load().Nodes[0]
-	count := func(boot uint64) *Command { return &Command{CountOn: &CountOn{Node: n.Name, Life: n.Life, Boot: boot}} }
+	count := func(boot uint64) *Command {
+		return &Command{RaiseBoot: &RaiseBoot{Node: n.Name, Incarnation: n.Incarnation, Boot: boot}}
+	}
 	l.want(Invalid, count(5))
-	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: l.Load().LivesSeated()}})
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: l.Load().ActiveIncarnations()}})
 	l.want(Conflict, count(5)) // it has no folder
 	start := func(serial byte, boot uint64) *Command {
-		return &Command{PutNode: &PutNode{Replaces: n.Life, Level: 1,
-			Node: NodeInfo{Name: n.Name, Life: life(n.Name, int(serial)), Address: n.Address, Boot: boot}}}
+		return &Command{PutNode: &PutNode{Replaces: n.Incarnation, Level: 1,
+			Node: NodeInfo{Name: n.Name, Incarnation: life(n.Name, int(serial)), Address: n.Address, Boot: boot}}}
 	}
 	l.want(Done, start(9, 3))
 	l.want(Conflict, count(5)) // its life is over

@@ -43,10 +43,10 @@ const (
 	sealingGap = 1 << 16
 )
 
-// GoOnAlone recovers the directory from this machine's state, by removing every node except the
+// RecoverAlone recovers the directory from this machine's state, by removing every node except the
 // survivor. It is not a command: the machine must not belong to a Raft group, and the resulting state
 // starts a new log.
-func (m *Machine) GoOnAlone(s *Survivor) error {
+func (m *Machine) RecoverAlone(s *Survivor) error {
 	next := *m.Load()
 	if next.Epoch == 0 {
 		return errors.New("recover directory: the copy is empty")
@@ -59,11 +59,11 @@ func (m *Machine) GoOnAlone(s *Survivor) error {
 	next.JoinTokens, next.Requests = nil, nil // lost commands may have used or withdrawn them
 	own := s.Node
 	for _, n := range slices.Clone(next.Nodes) {
-		if n.Seated() && n.Address != own.Address && !slices.Contains(next.Lineage.Left, n.Address) {
+		if n.Active() && n.Address != own.Address && !slices.Contains(next.Lineage.Left, n.Address) {
 			next.Lineage.Left = append(next.Lineage.Left, n.Address)
 		}
 		switch {
-		case n.Name == own.Name && n.Life == own.Life:
+		case n.Name == own.Name && n.Incarnation == own.Incarnation:
 			own.Boot, own.Starts = n.Boot, n.Starts
 		case n.Name == own.Name:
 			own.Starts = n.Started() + 1

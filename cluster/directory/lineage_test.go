@@ -10,14 +10,14 @@ import (
 // A directory that went on alone has all that format 2 adds.
 func TestTheSnapshotOfLevelOne(t *testing.T) {
 	l := newFeeder(t)
-	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: l.Load().LivesSeated()}})
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: l.Load().ActiveIncarnations()}})
 	row := Erasure{Subject: cloakroom.Token{1}, Generation: 1, Index: 9, At: 1000, Version: cloakroom.Version{7: 3}, Domain: 2}
 	l.entered(Done, row)
 	n := l.Load().Nodes[0]
 	voter := func(id string) ReplicaInfo {
-		return ReplicaInfo{ID: id, Address: "at-" + id, Node: n.Name, Life: n.Life, State: Voter}
+		return ReplicaInfo{ID: id, Address: "at-" + id, Node: n.Name, Incarnation: n.Incarnation, State: Voter}
 	}
-	if err := l.GoOnAlone(&Survivor{Node: n, Replica: voter("r-alone"), ID: ID{9}, At: 2000}); err != nil {
+	if err := l.RecoverAlone(&Survivor{Node: n, Replica: voter("r-alone"), ID: ID{9}, At: 2000}); err != nil {
 		t.Fatal(err)
 	}
 	l.want(Done, &Command{ReviveGroup: &ReviveGroup{Group: 1, Seen: l.Load().Epoch, Generation: 2, Replica: voter("r-new"),

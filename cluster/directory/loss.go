@@ -33,9 +33,9 @@ type ReviveGroup struct {
 
 // Seeded records that the voter of a new generation has built its state. Older copies may be deleted.
 type Seeded struct {
-	Group GroupID `json:"group"`
-	ID    string  `json:"id"`
-	Life  string  `json:"life"` // the node's incarnation that built the state
+	Group       GroupID `json:"group"`
+	ID          string  `json:"id"`
+	Incarnation string  `json:"life"` // the node's incarnation that built the state
 }
 
 // AcceptLoss clears a shard's [Loss], so that the shard reports unknown pseudonyms as missing again.
@@ -67,12 +67,12 @@ func reviveGroup(next *View, cmd *ReviveGroup) Result {
 		return already()
 	case taken || addressTaken:
 		return conflict("the identity is taken")
-	case n.Life != r.Life || !n.Seated():
+	case n.Incarnation != r.Incarnation || !n.Active():
 		return conflict("another life of the node is registered")
 	case cmd.Seen < group.Changed || cmd.Generation <= group.Generation:
 		return conflict(fmt.Sprintf("%s changed at epoch %d", cmd.Group, group.Changed))
 	}
-	r.Durable, r.Kept = n.Boot > 0 && next.Keeps(cmd.Group), false
+	r.Durable, r.Kept = n.Boot > 0 && next.StoresOnDisk(cmd.Group), false
 	next.setReplicas(cmd.Group, []ReplicaInfo{r})
 	s := &next.Shards[cmd.Group-1]
 	s.Generation, s.Seed = cmd.Generation, &cmd.Seed
@@ -90,7 +90,7 @@ func seeded(next *View, cmd *Seeded) Result {
 	if next.Shards[cmd.Group-1].Seed == nil {
 		return already()
 	}
-	if n, _ := next.Node(group.Replicas[at].Node); n.Life != cmd.Life {
+	if n, _ := next.Node(group.Replicas[at].Node); n.Incarnation != cmd.Incarnation {
 		return conflict("another life of the node is registered")
 	}
 	next.setReplicas(cmd.Group, group.Replicas) // sets Changed, so commands based on older views are refused

@@ -55,26 +55,26 @@ type RemoveNode struct {
 // Joined reports whether the node takes part: it is a member or draining.
 func (n *NodeInfo) Joined() bool { return n.State == Member || n.State == Draining }
 
-// Seated reports whether the node may host replicas: it has joined and has registered an incarnation.
-func (n *NodeInfo) Seated() bool { return n.Joined() && n.Life != "" }
+// Active reports whether the node may host replicas: it has joined and has registered an incarnation.
+func (n *NodeInfo) Active() bool { return n.Joined() && n.Incarnation != "" }
 
 // Emptying reports whether the node's replicas must move to other nodes.
 func (n *NodeInfo) Emptying() bool { return n.State == Draining && !n.LeadersOnly }
 
-// LastLife returns the node's latest incarnation, which its next [PutNode] must replace.
-func (n *NodeInfo) LastLife() string {
-	if n.Life == "" {
+// LastIncarnation returns the node's latest incarnation, which its next [PutNode] must replace.
+func (n *NodeInfo) LastIncarnation() string {
+	if n.Incarnation == "" {
 		return n.Last
 	}
-	return n.Life
+	return n.Incarnation
 }
 
 // Wanted returns how many voters each group needs: [Settings.Replication], but at most the number of
-// nodes that are [NodeInfo.Seated]. Placement may give the directory more.
+// nodes that are [NodeInfo.Active]. Placement may give the directory more.
 func (v *View) Wanted() int {
 	seated := 0
 	for i := range v.Nodes {
-		if v.Nodes[i].Seated() {
+		if v.Nodes[i].Active() {
 			seated++
 		}
 	}
@@ -115,7 +115,7 @@ func (v *View) Holds(node string) int {
 		group, _ := v.Group(g)
 		for i := range group.Replicas {
 			r := &group.Replicas[i]
-			if r.Node == node && (r.Durable || v.Lives(r)) && (g != DirectoryGroup || r.State != Preparing) {
+			if r.Node == node && (r.Durable || v.LogSurvives(r)) && (g != DirectoryGroup || r.State != Preparing) {
 				count++
 			}
 		}
@@ -189,7 +189,7 @@ func removeNode(next *View, cmd *RemoveNode) Result {
 
 // tombstone returns the record that remains of n when it is removed in the given epoch.
 func (n *NodeInfo) tombstone(epoch uint64) NodeInfo {
-	return NodeInfo{Name: n.Name, Address: n.Address, Zone: n.Zone, API: n.API, Key: n.Key, State: Removed, Last: n.LastLife(), Removed: epoch}
+	return NodeInfo{Name: n.Name, Address: n.Address, Zone: n.Zone, API: n.API, Key: n.Key, State: Removed, Last: n.LastIncarnation(), Removed: epoch}
 }
 
 // hasOtherJoined reports whether any node other than the named one has joined.
@@ -241,9 +241,9 @@ func (n *NodeInfo) stateFault() string {
 		return "node: unknown state " + strconv.Quote(string(n.State))
 	case n.LeadersOnly && n.State != Draining:
 		return "node: only a draining one can be so for its leads only"
-	case n.Life != "" && !n.Joined():
+	case n.Incarnation != "" && !n.Joined():
 		return "node: one that takes no part has no life"
-	case n.Life == "" && n.Joined() && n.Key == Digest{}:
+	case n.Incarnation == "" && n.Joined() && n.Key == Digest{}:
 		return "node: the life must be 32 lower-case hex digits"
 	case n.Admitted < 0 || n.Admitted > 0 && n.Key == Digest{}:
 		return "node: malformed admission"

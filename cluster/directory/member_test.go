@@ -38,7 +38,7 @@ func TestAJoinTokenRegistersOneNodeOnce(t *testing.T) {
 	l.want(Already, use(1, "n2")) // the answer was lost
 	l.want(Already, token(1))
 	l.want(Used, use(1, "n3"))
-	if n := l.node("n2"); n.State != Pending || n.Joined() || n.Life != "" {
+	if n := l.node("n2"); n.State != Pending || n.Joined() || n.Incarnation != "" {
 		t.Fatalf("got %+v, want it pending", n)
 	}
 	l.want(Conflict, join("n2", 1)) // not before it is admitted
@@ -70,7 +70,7 @@ func TestJoinTokensAreRefused(t *testing.T) {
 		"key of another":   {Conflict, func(u *UseJoinToken) { u.Node.Key = Digest{'3'} }},
 		"no key":           {Invalid, func(u *UseJoinToken) { u.Node.Key = Digest{} }},
 		"no address":       {Invalid, func(u *UseJoinToken) { u.Node.Address = "" }},
-		"a life":           {Invalid, func(u *UseJoinToken) { u.Node.Life = life("n2", 1) }},
+		"a life":           {Invalid, func(u *UseJoinToken) { u.Node.Incarnation = life("n2", 1) }},
 		"a boot":           {Invalid, func(u *UseJoinToken) { u.Node.Boot = 1 }},
 		"a state":          {Invalid, func(u *UseJoinToken) { u.Node.State = Draining }},
 		"an admission":     {Invalid, func(u *UseJoinToken) { u.Node.Admitted = 1 }},
@@ -206,7 +206,7 @@ func TestOnlyAnEmptyNodeIsRemovedUnlessItIsDead(t *testing.T) {
 	l.want(Done, removal("n2", false)) // its view of the directory goes with it
 	l.want(Already, removal("n2", false))
 	l.wantStates(0, "r0 voter, r-d leaving")
-	if n := l.node("n2"); n.Life != "" || n.Last != life("n2", 1) || n.Removed != l.Load().Epoch {
+	if n := l.node("n2"); n.Incarnation != "" || n.Last != life("n2", 1) || n.Removed != l.Load().Epoch {
 		t.Fatalf("got %+v", n)
 	}
 	l.want(Conflict, join("n2", 2))
@@ -240,7 +240,7 @@ func TestARemovedNodeComesBackByANewToken(t *testing.T) {
 	next := join("n2", 2)
 	l.want(Done, next)
 	l.want(Conflict, late)
-	if n := l.node("n2"); n.Last != "" || n.Life != life("n2", 2) {
+	if n := l.node("n2"); n.Last != "" || n.Incarnation != life("n2", 2) {
 		t.Errorf("got %+v", n)
 	}
 }

@@ -100,7 +100,7 @@ func TestNewLifeMakesOldReplicasLeave(t *testing.T) {
 	l.wantStates(0, "r0 leaving, r-two voter, r-three voter")
 	l.wantStates(1, "r1 leaving, r-two1 voter, r-three1 preparing")
 	l.wantStates(2, "r2 voter, r-two2 preparing, r-three2 preparing")
-	if _, r, _ := l.Load().Replica("r2"); l.Load().Lives(&r) {
+	if _, r, _ := l.Load().Replica("r2"); l.Load().LogSurvives(&r) {
 		t.Error("a replica of a life that is over is said to live")
 	}
 	// The group's leader had promoted one before it died, and says so late.
@@ -136,7 +136,7 @@ func TestTwoNodesWithOneName(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, join("n2", 1))
 	first, second := join("n2", 2), join("n2", 2)
-	second.PutNode.Node.Life = life("n2", 99)
+	second.PutNode.Node.Incarnation = life("n2", 99)
 	l.want(Done, first)
 	l.want(Already, first) // the answer was lost on the way
 	l.want(Conflict, second)
@@ -145,7 +145,7 @@ func TestTwoNodesWithOneName(t *testing.T) {
 	late.PutNode.Replaces = life("n2", 2)
 	l.want(Done, l.add(1, preparing("x", "n2", 2)))
 	l.want(Done, join("n2", 3))
-	late.PutNode.Node.Life, late.PutNode.Replaces = life("n2", 2), life("n2", 3)
+	late.PutNode.Node.Incarnation, late.PutNode.Replaces = life("n2", 2), life("n2", 3)
 	l.want(Conflict, late) // its replica is there still
 	if n, ok := l.Load().Node("n2"); !ok || n != node("n2", 3) {
 		t.Errorf("n2: got %+v, %v", n, ok)
@@ -159,9 +159,9 @@ func TestNodesAreRefused(t *testing.T) {
 	}{
 		"no name":          {Invalid, func(p *PutNode) { p.Node.Name = "" }},
 		"bad name":         {Invalid, func(p *PutNode) { p.Node.Name = "Node 2" }},
-		"no life":          {Invalid, func(p *PutNode) { p.Node.Life = "" }},
-		"upper case life":  {Invalid, func(p *PutNode) { p.Node.Life = strings.Repeat("A", 32) }},
-		"long life":        {Invalid, func(p *PutNode) { p.Node.Life += "00" }},
+		"no life":          {Invalid, func(p *PutNode) { p.Node.Incarnation = "" }},
+		"upper case life":  {Invalid, func(p *PutNode) { p.Node.Incarnation = strings.Repeat("A", 32) }},
+		"long life":        {Invalid, func(p *PutNode) { p.Node.Incarnation += "00" }},
 		"no address":       {Invalid, func(p *PutNode) { p.Node.Address = "" }},
 		"no port":          {Invalid, func(p *PutNode) { p.Node.Address = "n2.test" }},
 		"port 0":           {Invalid, func(p *PutNode) { p.Node.Address = "n2.test:0" }},
@@ -175,7 +175,7 @@ func TestNodesAreRefused(t *testing.T) {
 		"empty brackets":   {Invalid, func(p *PutNode) { p.Node.Address = "[]:7100" }},
 		"long address":     {Invalid, func(p *PutNode) { p.Node.Address = strings.Repeat("a", 257) + ":7100" }},
 		"bad zone":         {Invalid, func(p *PutNode) { p.Node.Zone = "Zone A" }},
-		"another's life":   {Conflict, func(p *PutNode) { p.Node.Life = life("n1", 1) }},
+		"another's life":   {Conflict, func(p *PutNode) { p.Node.Incarnation = life("n1", 1) }},
 		"replaces nothing": {Conflict, func(p *PutNode) { p.Replaces = life("n2", 7) }},
 		"moved in a life":  {Conflict, func(p *PutNode) { p.Node, p.Replaces = node("n1", 1), life("n1", 1); p.Node.Address = "b:1" }},
 		"IPv4":             {Done, func(p *PutNode) { p.Node.Address = "127.0.0.1:65535" }},
@@ -208,13 +208,13 @@ func TestReplicasAreRefused(t *testing.T) {
 	}{
 		"no id":             {Invalid, func(a *AddReplica) { a.Replica.ID = "" }},
 		"bad address":       {Invalid, func(a *AddReplica) { a.Replica.Address = "10.0.0.1:7" }},
-		"no life":           {Invalid, func(a *AddReplica) { a.Replica.Life = "" }},
+		"no life":           {Invalid, func(a *AddReplica) { a.Replica.Incarnation = "" }},
 		"no node":           {Invalid, func(a *AddReplica) { a.Replica.Node = "" }},
 		"a voter directly":  {Invalid, func(a *AddReplica) { a.Replica.State = Voter }},
 		"no such group":     {NotFound, func(a *AddReplica) { a.Group = 5 }},
 		"largest group":     {NotFound, func(a *AddReplica) { a.Group = 1<<32 - 1 }},
 		"unknown node":      {NotFound, func(a *AddReplica) { a.Replica.Node = "n9" }},
-		"another life":      {Conflict, func(a *AddReplica) { a.Replica.Life = life("n2", 2) }},
+		"another life":      {Conflict, func(a *AddReplica) { a.Replica.Incarnation = life("n2", 2) }},
 		"id taken":          {Conflict, func(a *AddReplica) { a.Replica.ID = "r3" }},
 		"address taken":     {Conflict, func(a *AddReplica) { a.Replica.Address = "a3" }},
 		"second on a node":  {Conflict, func(a *AddReplica) { a.Replica = preparing("x", "n1", 1) }},
@@ -291,7 +291,7 @@ func TestReplicasAreFoundWithoutAllocating(t *testing.T) {
 		_, at, there := v.ReplicaAt("a2")
 		n, known := v.Node(r.Node)
 		group, found := v.Group(2)
-		if !ok || !there || !known || !found || at != r || n.Name != "n1" || group.Generation != 1 || !v.Lives(&r) {
+		if !ok || !there || !known || !found || at != r || n.Name != "n1" || group.Generation != 1 || !v.LogSurvives(&r) {
 			t.Fatal("not found")
 		}
 	})

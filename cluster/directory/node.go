@@ -15,10 +15,10 @@ const MaxNodes = 64
 // NodeInfo describes one node: the details that it registered, and its membership state.
 type NodeInfo struct {
 	Name string `json:"name"` // same syntax as a principal's name
-	// Life is the ID of the node's incarnation: 32 lower-case hex digits, drawn at random at every start.
-	// State that the node keeps only in memory ends with the incarnation. Life is empty before a joining
+	// Incarnation is the ID of the node's incarnation: 32 lower-case hex digits, drawn at random at every start.
+	// State that the node keeps only in memory ends with the incarnation. Incarnation is empty before a joining
 	// node has the keys, and after a node was removed.
-	Life string `json:"life,omitempty"`
+	Incarnation string `json:"life,omitempty"`
 	// Address is host:port of the node's cluster port. It may be empty only in a cluster of one node.
 	Address string `json:"address"`
 	Zone    string `json:"zone,omitempty"` // failure domain: nodes of one zone may fail together
@@ -27,7 +27,7 @@ type NodeInfo struct {
 	// authenticates the node, as in a cluster that runs in one process.
 	Key Digest `json:"key,omitzero"`
 	// Boot is the highest registered boot number of the node's data folder, or 0 if it has no folder.
-	// It grows at each start, and from level 1 on also while the node runs; see [CountOn].
+	// It grows at each start, and from level 1 on also while the node runs; see [RaiseBoot].
 	Boot uint64 `json:"boot,omitempty"`
 	// Starts is how often the node has started from its folder; 0 means the same as Boot.
 	Starts uint64 `json:"starts,omitempty"`
@@ -46,7 +46,7 @@ type NodeInfo struct {
 // fields that the cluster decides, such as State and Admitted.
 type PutNode struct {
 	Node NodeInfo `json:"node"`
-	// Replaces is the node's [NodeInfo.LastLife], or "" if it never had an incarnation. Of two starts that
+	// Replaces is the node's [NodeInfo.LastIncarnation], or "" if it never had an incarnation. Of two starts that
 	// replace the same incarnation, only one succeeds.
 	Replaces string `json:"replaces,omitempty"`
 	// Level is the newest level that the node's program supports, if the node was asked.
@@ -68,11 +68,11 @@ func (v *View) nodeAt(name string) (int, bool) {
 	})
 }
 
-// Lives reports whether the log of r can still exist: r's node has joined, and the log is durable or
+// LogSurvives reports whether the log of r can still exist: r's node has joined, and the log is durable or
 // belongs to the node's current incarnation.
-func (v *View) Lives(r *ReplicaInfo) bool {
+func (v *View) LogSurvives(r *ReplicaInfo) bool {
 	at, there := v.nodeAt(r.Node)
-	return there && (r.Durable || v.Nodes[at].Life == r.Life) && v.Nodes[at].Joined()
+	return there && (r.Durable || v.Nodes[at].Incarnation == r.Incarnation) && v.Nodes[at].Joined()
 }
 
 func putNode(next *View, cmd *PutNode) Result {
@@ -97,9 +97,9 @@ func putNode(next *View, cmd *PutNode) Result {
 		return conflict("another key is registered for the node")
 	case cmd.Level < next.Settings.Level:
 		return conflict(fmt.Sprintf("the cluster is at level %d, and the node was not asked whether it knows it", next.Settings.Level))
-	case cmd.Replaces != old.LastLife():
+	case cmd.Replaces != old.LastIncarnation():
 		return conflict("another life of the node is registered than the one to replace")
-	case next.knowsLife(n.Life):
+	case next.knowsLife(n.Incarnation):
 		return conflict("that life was registered before")
 	case n.Boot <= old.Boot && old.Boot > 0:
 		return conflict("the boot number is not above the registered one: the folder was copied or rolled back")
@@ -121,7 +121,7 @@ func (old *NodeInfo) mergeRegistration(n NodeInfo) NodeInfo {
 	}
 	n.Starts = old.Starts
 	switch {
-	case n.Life == old.Life:
+	case n.Incarnation == old.Incarnation:
 		n.Admitted = old.Admitted // the admission is meant for the next incarnation
 	case n.Starts > 0:
 		n.Starts++
@@ -137,21 +137,21 @@ func (n *NodeInfo) Started() uint64 {
 	return n.Boot
 }
 
-// CountOn raises the boot number of a running node. The node writes the number to its disk first.
+// RaiseBoot raises the boot number of a running node. The node writes the number to its disk first.
 // A disk that is restored from a copy therefore has a lower number than the directory, even if the node
 // has not restarted since the copy was made.
-type CountOn struct {
-	Node string `json:"node"`
-	Life string `json:"life"`
-	Boot uint64 `json:"boot"`
+type RaiseBoot struct {
+	Node        string `json:"node"`
+	Incarnation string `json:"life"`
+	Boot        uint64 `json:"boot"`
 }
 
-func countOn(next *View, cmd *CountOn) Result {
+func countOn(next *View, cmd *RaiseBoot) Result {
 	n, there := next.Node(cmd.Node)
 	switch {
 	case !there:
 		return notFound("no such node")
-	case n.Life != cmd.Life || !n.Seated():
+	case n.Incarnation != cmd.Incarnation || !n.Active():
 		return conflict("another life of the node is registered")
 	case n.Boot == 0:
 		return conflict("the node has no folder")
@@ -178,12 +178,12 @@ func (v *View) setNode(n NodeInfo) {
 
 // knowsLife reports whether any node or replica refers to the incarnation.
 func (v *View) knowsLife(life string) bool {
-	if slices.ContainsFunc(v.Nodes, func(n NodeInfo) bool { return n.Life == life || n.Last == life }) {
+	if slices.ContainsFunc(v.Nodes, func(n NodeInfo) bool { return n.Incarnation == life || n.Last == life }) {
 		return true
 	}
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
-		if slices.ContainsFunc(group.Replicas, func(r ReplicaInfo) bool { return r.Life == life }) {
+		if slices.ContainsFunc(group.Replicas, func(r ReplicaInfo) bool { return r.Incarnation == life }) {
 			return true
 		}
 	}
@@ -195,7 +195,7 @@ func (n *NodeInfo) fault() string {
 	switch {
 	case !cloakroom.ValidName(n.Name):
 		return "node: the name must be lower-case letters, digits, '_', '-' and '.', a letter first"
-	case n.Life != "" && !validLife(n.Life), n.Last != "" && !validLife(n.Last):
+	case n.Incarnation != "" && !validLife(n.Incarnation), n.Last != "" && !validLife(n.Last):
 		return "node: the life must be 32 lower-case hex digits"
 	case n.Address != "" && !ValidAddress(n.Address):
 		return "node: the address must be host:port"
@@ -213,7 +213,7 @@ func (n *NodeInfo) registrationFault() string {
 	switch {
 	case fault != "":
 		return fault
-	case n.Life == "":
+	case n.Incarnation == "":
 		return "node: the life must be 32 lower-case hex digits"
 	case n.Address == "":
 		return "node: the address is missing"
@@ -237,12 +237,12 @@ func nodesFault(nodes []NodeInfo) string {
 		switch {
 		case i > 0 && nodes[i-1].Name >= n.Name:
 			return "nodes: names must ascend"
-		case n.Life != "" && lives[n.Life], n.Last != "" && lives[n.Last]:
+		case n.Incarnation != "" && lives[n.Incarnation], n.Last != "" && lives[n.Last]:
 			return "nodes: two have one life"
 		case n.Address == "" && len(nodes) > 1:
 			return "nodes: only a node that is alone may have no address"
 		}
-		lives[n.Life], lives[n.Last] = true, true
+		lives[n.Incarnation], lives[n.Last] = true, true
 		if n.State != Removed {
 			joined++
 		}

@@ -36,11 +36,11 @@ type Holding struct {
 // NotePositions records the positions of a node's replicas. It publishes no view and does not raise
 // the epoch.
 type NotePositions struct {
-	Node      string              `json:"node"`
-	Life      string              `json:"life"`
-	Positions map[string]Position `json:"positions"`       // by Raft server ID
-	Gone      []string            `json:"gone,omitempty"`  // replicas that have left and whose files are deleted
-	At        int64               `json:"at_ms,omitempty"` // by the node's clock
+	Node        string              `json:"node"`
+	Incarnation string              `json:"life"`
+	Positions   map[string]Position `json:"positions"`       // by Raft server ID
+	Gone        []string            `json:"gone,omitempty"`  // replicas that have left and whose files are deleted
+	At          int64               `json:"at_ms,omitempty"` // by the node's clock
 }
 
 // NoteWiped records an operator's confirmation that the disk of a removed node was wiped.
@@ -96,7 +96,7 @@ func (m *Machine) syncHoldings(v *View) {
 		s := &v.Shards[i]
 		for _, r := range s.Replicas {
 			h := before[r.ID]
-			h.Node, h.Shard, h.Generation, h.OnDisk = r.Node, s.ID, s.Generation, v.Keeps(ShardGroup(s.ID))
+			h.Node, h.Shard, h.Generation, h.OnDisk = r.Node, s.ID, s.Generation, v.StoresOnDisk(ShardGroup(s.ID))
 			next[r.ID] = h
 		}
 	}
@@ -111,7 +111,7 @@ func (m *Machine) syncHoldings(v *View) {
 
 // notePositions stores the reported positions. It ignores replicas of other nodes.
 func (m *Machine) notePositions(v *View, cmd *NotePositions) Result {
-	if node, there := v.Node(cmd.Node); !there || !node.Seated() || node.Life != cmd.Life {
+	if node, there := v.Node(cmd.Node); !there || !node.Active() || node.Incarnation != cmd.Incarnation {
 		return conflict("positions: they are not of the node's present life")
 	}
 	next := maps.Clone(m.Holdings())
@@ -153,7 +153,7 @@ func (m *Machine) noteWiped(v *View, cmd *NoteWiped) Result {
 		}
 		delete(next, id)
 	}
-	if n, _ := v.Node(cmd.Node); n.Seated() && len(next) == len(m.Holdings()) {
+	if n, _ := v.Node(cmd.Node); n.Active() && len(next) == len(m.Holdings()) {
 		return conflict("the node is of the cluster, and tells of its files itself")
 	}
 	return m.setHoldings(next)

@@ -10,18 +10,18 @@ func TestPositionsOnlyGrow(t *testing.T) {
 	r := l.Load().Shards[0].Replicas[0]
 	note := func(want Code, life, id string, at Position) {
 		t.Helper()
-		if got := l.do(&Command{NotePositions: &NotePositions{Node: r.Node, Life: life, Positions: map[string]Position{id: at}}}); got.Code != want {
+		if got := l.do(&Command{NotePositions: &NotePositions{Node: r.Node, Incarnation: life, Positions: map[string]Position{id: at}}}); got.Code != want {
 			t.Errorf("got %+v, want code %d", got, want)
 		}
 	}
-	note(Invalid, r.Life, r.ID, Position{Term: 2, Index: 10}) // level 0
-	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: l.Load().LivesSeated()}})
+	note(Invalid, r.Incarnation, r.ID, Position{Term: 2, Index: 10}) // level 0
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: l.Load().ActiveIncarnations()}})
 	epoch, decisions := l.Load().Epoch, l.Decisions()
 	note(Conflict, life(r.Node, 9), r.ID, Position{Term: 9, Index: 99})
-	note(Already, r.Life, "r-unknown", Position{Term: 9, Index: 99})
-	note(Done, r.Life, r.ID, Position{Term: 2, Index: 10})
-	note(Already, r.Life, r.ID, Position{Term: 1, Index: 9})
-	note(Done, r.Life, r.ID, Position{Term: 3, Index: 0}) // it has started, and applied nothing yet
+	note(Already, r.Incarnation, "r-unknown", Position{Term: 9, Index: 99})
+	note(Done, r.Incarnation, r.ID, Position{Term: 2, Index: 10})
+	note(Already, r.Incarnation, r.ID, Position{Term: 1, Index: 9})
+	note(Done, r.Incarnation, r.ID, Position{Term: 3, Index: 0}) // it has started, and applied nothing yet
 	if l.Load().Epoch != epoch || l.Decisions() != decisions {
 		t.Error("positions count as decisions")
 	}

@@ -48,12 +48,12 @@ func residents(t *rapid.T, v *directory.View) {
 	for _, n := range v.Nodes {
 		names = append(names, n.Name)
 		if n.State == directory.Removed || n.State == directory.Pending {
-			if n.Life != "" {
+			if n.Incarnation != "" {
 				t.Fatalf("lives without taking part: %+v", n)
 			}
 			lives[n.Name] = "none of " + n.Name
 		} else {
-			lives[n.Name] = cmp.Or(n.Life, "none of "+n.Name)
+			lives[n.Name] = cmp.Or(n.Incarnation, "none of "+n.Name)
 		}
 		if got, ok := v.Node(n.Name); !ok || got != n {
 			t.Fatalf("node %s: found %+v, %v", n.Name, got, ok)
@@ -98,7 +98,7 @@ func residents(t *rapid.T, v *directory.View) {
 				if strings.HasPrefix(lives[r.Node], "none of ") && !joined(v, r.Node) {
 					strays = append(strays, r)
 				}
-			} else if lives[r.Node] != r.Life {
+			} else if lives[r.Node] != r.Incarnation {
 				strays = append(strays, r)
 			}
 		}
@@ -131,12 +131,12 @@ func refounded(t *rapid.T, from, to *directory.View, g directory.GroupID, gone m
 	group, _ := from.Group(g)
 	next, _ := to.Group(g)
 	for _, was := range group.Replicas {
-		if n, _ := from.Node(was.Node); was.State != directory.Preparing && n.Life == was.Life {
+		if n, _ := from.Node(was.Node); was.State != directory.Preparing && n.Incarnation == was.Incarnation {
 			t.Fatalf("%s began anew, and %+v lived", g, was)
 		}
 		gone[was.ID] = true
 	}
-	if r := next.Replicas[0]; len(next.Replicas) != 1 || next.Generation != group.Generation+1 || r.State != directory.Voter || !to.Lives(&r) {
+	if r := next.Replicas[0]; len(next.Replicas) != 1 || next.Generation != group.Generation+1 || r.State != directory.Voter || !to.LogSurvives(&r) {
 		t.Fatalf("%s began anew as %+v", g, next)
 	}
 }
@@ -176,12 +176,12 @@ func onwards(t *rapid.T, from, to *directory.View, gone map[string]bool) {
 	for _, was := range from.Nodes {
 		is, ok := to.Node(was.Name)
 		switch {
-		case !ok, is.Life == was.Life && was.Life != "" && (is.Address != was.Address || is.Boot != was.Boot || is.Key != was.Key),
+		case !ok, is.Incarnation == was.Incarnation && was.Incarnation != "" && (is.Address != was.Address || is.Boot != was.Boot || is.Key != was.Key),
 			was.State == directory.Removed && is.State != directory.Removed && is.State != directory.Pending && !to.Settings.SinglePerson,
-			was.Life != "" && is.Life == "" && is.State != directory.Removed:
+			was.Incarnation != "" && is.Incarnation == "" && is.State != directory.Removed:
 			t.Fatalf("node %+v became %+v, %v", was, is, ok)
-		case is.Life != was.Life && was.Life != "":
-			gone[was.Life] = true
+		case is.Incarnation != was.Incarnation && was.Incarnation != "":
+			gone[was.Incarnation] = true
 		}
 	}
 	for _, was := range from.JoinTokens {
@@ -190,7 +190,7 @@ func onwards(t *rapid.T, from, to *directory.View, gone map[string]bool) {
 		}
 	}
 	for _, n := range to.Nodes {
-		if n.Life != "" && gone[n.Life] {
+		if n.Incarnation != "" && gone[n.Incarnation] {
 			t.Fatalf("lives again: %+v", n)
 		}
 	}
@@ -348,7 +348,7 @@ func TestRandomHistoriesReachEveryCorner(t *testing.T) {
 		for g := range w.View().Groups() {
 			group, _ := w.View().Group(g)
 			for _, r := range group.Replicas {
-				reached[fmt.Sprint(r.State, w.View().Lives(&r))]++
+				reached[fmt.Sprint(r.State, w.View().LogSurvives(&r))]++
 			}
 			if len(group.Replicas) == directory.MaxReplicas {
 				reached["full"]++

@@ -61,7 +61,7 @@ func addReplica(next *View, cmd *AddReplica) Result {
 		return notFound("no such node")
 	}
 	switch {
-	case n.Life != r.Life || !next.Lives(&r):
+	case n.Incarnation != r.Incarnation || !next.LogSurvives(&r):
 		return conflict("another life of the node is registered")
 	case cmd.Seen < group.Changed:
 		return conflict(fmt.Sprintf("%s changed at epoch %d", cmd.Group, group.Changed))
@@ -105,7 +105,7 @@ func refoundGroup(next *View, cmd *RefoundGroup) Result {
 	}
 	n, _ := next.Node(r.Node)
 	switch {
-	case n.Life != r.Life || !n.Seated():
+	case n.Incarnation != r.Incarnation || !n.Active():
 		return conflict("another life of the node is registered")
 	case cmd.Seen < group.Changed:
 		return conflict(fmt.Sprintf("%s changed at epoch %d", cmd.Group, group.Changed))
@@ -122,7 +122,7 @@ func refoundGroup(next *View, cmd *RefoundGroup) Result {
 func (v *View) Lost(g GroupID) bool {
 	group, there := v.Group(g)
 	return there && !slices.ContainsFunc(group.Replicas, func(r ReplicaInfo) bool {
-		return r.State != Preparing && v.Lives(&r)
+		return r.State != Preparing && v.LogSurvives(&r)
 	})
 }
 
@@ -196,7 +196,7 @@ func (v *View) retire(replicas []ReplicaInfo) bool {
 	changed, left := false, voters(replicas)
 	for i := range replicas {
 		r := &replicas[i]
-		if r.State == Leaving || v.Lives(r) {
+		if r.State == Leaving || v.LogSurvives(r) {
 			continue
 		}
 		if r.State == Voter {

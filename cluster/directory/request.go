@@ -229,7 +229,7 @@ func suspendPrincipal(next *View, cmd *SuspendPrincipal) Result {
 		return already()
 	case cmd.Suspended && next.isLastAccessor(next.Principals[at]):
 		return conflict("it is the last one with the action access: nobody could resume it")
-	case !cmd.Suspended && next.Settings.Strict && next.TakesTwo(next.Principals[at]) && !next.consumeApproval(KindResume, PrincipalContent(cmd.Name)):
+	case !cmd.Suspended && next.Settings.Strict && next.RegrantNeedsSecond(next.Principals[at]) && !next.consumeApproval(KindResume, PrincipalContent(cmd.Name)):
 		return denied("resuming this principal needs a second person: repeat the command")
 	}
 	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindResume && a.Content == PrincipalContent(cmd.Name) })

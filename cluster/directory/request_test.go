@@ -110,14 +110,14 @@ func TestWhoNeedsASecondOne(t *testing.T) {
 		l := two(t)
 		if a == Rights {
 			l.want(Invalid, ask(request("new", "access-1", a)))
-			l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: l.Load().LivesSeated()}})
+			l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: l.Load().ActiveIncarnations()}})
 		}
 		if a == Search || a == "delegate" {
 			for level := range uint32(2) {
 				if got := request("new", "access-1", a).fault(l.Load()); got != "unknown action" {
 					t.Errorf("%s at level %d: %q, want what an older node says", a, level, got)
 				}
-				l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: level + 1, Lives: l.Load().LivesSeated()}})
+				l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: level + 1, Incarnations: l.Load().ActiveIncarnations()}})
 			}
 		}
 		l.want(Done, ask(request("new", "access-1", a)))

@@ -48,9 +48,9 @@ func (r *RotateToken) Content() Digest {
 	return sha256.Sum256(fmt.Appendf(nil, "%s %x %d %d %s", r.Name, r.Credential[:], r.OverlapSec, r.WrapSec, r.By))
 }
 
-// TokenTakesTwo reports whether a new token for p needs a second person: the grant
+// TokenNeedsSecond reports whether a new token for p needs a second person: the grant
 // needed one when it was made, or would need one now.
-func (v *View) TokenTakesTwo(p *Principal) bool { return p.Seconded || v.TakesTwo(p) }
+func (v *View) TokenNeedsSecond(p *Principal) bool { return p.Seconded || v.RegrantNeedsSecond(p) }
 
 // CheckRotation returns the result that cmd would have once it is approved.
 func (v *View) CheckRotation(cmd *RotateToken) Result {
@@ -83,7 +83,7 @@ func rotateToken(next *View, cmd *RotateToken) Result {
 		return result
 	}
 	p := *next.PrincipalNamed(cmd.Name)
-	if next.TokenTakesTwo(&p) && !next.consumeApproval(KindToken, cmd.Content()) {
+	if next.TokenNeedsSecond(&p) && !next.consumeApproval(KindToken, cmd.Content()) {
 		return denied("a new token for this grant needs a second person")
 	}
 	// An approval to confirm or resume the principal was meant for the holder of the old token.

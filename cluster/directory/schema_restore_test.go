@@ -21,7 +21,7 @@ func atLevel(t *testing.T, level uint32, strict bool) *feeder {
 	l := raised(t)
 	l.want(Done, &Command{SetSchema: &SetSchema{ExpectedEpoch: l.Load().Schema.Epoch, Fields: []Field{{Name: "note", Type: Text}}}})
 	if level == 2 {
-		l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Lives: l.Load().LivesSeated()}})
+		l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Incarnations: l.Load().ActiveIncarnations()}})
 	}
 	if strict {
 		l.want(Done, l.strict(true))

@@ -35,9 +35,9 @@ func (v *View) MadeAlone(p *Principal) bool {
 	return !v.Settings.SinglePerson && p.Request != (Digest{}) && !p.Seconded && !actions.Any(p.Grant.Actions, actions.NeedsSecond)
 }
 
-// TakesTwo reports whether granting the rights of p again, as a resume or a new token does, needs a
+// RegrantNeedsSecond reports whether granting the rights of p again, as a resume or a new token does, needs a
 // second person.
-func (v *View) TakesTwo(p *Principal) bool {
+func (v *View) RegrantNeedsSecond(p *Principal) bool {
 	return v.NeedsSecond(&p.Grant) || v.Settings.Strict && !v.Settings.SinglePerson && p.Grant.has(Deposit) && !v.MadeAlone(p)
 }
 

@@ -24,7 +24,7 @@ func BenchmarkIdle(b *testing.B) {
 	resolve := func(node string) (addr, life string, ok bool) {
 		for _, m := range members {
 			if m.Node == node {
-				return addrs[node], m.Life, true
+				return addrs[node], m.Incarnation, true
 			}
 		}
 		return "", "", false
@@ -37,11 +37,11 @@ func BenchmarkIdle(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		port, err = peer.Open(peer.Config{Cluster: testCluster, Node: m.Node, Life: m.Life,
+		port, err = peer.Open(peer.Config{Cluster: testCluster, Node: m.Node, Incarnation: m.Incarnation,
 			Certificate: ca.Node(m.Node), Roots: ca.Roots(), Listen: "127.0.0.1:0", Now: time.Now,
 			Resolve: resolve, Admit: func(string, string) error { return nil }, Prove: peertest.Keys("").Prove,
 			Handle: func(context.Context, peer.Peer, uint8, []byte) ([]byte, error) { return nil, nil },
-			Gossip: func(conn net.Conn, from peer.Peer) { g.Serve(conn, Member{from.Node, from.Life}) }})
+			Gossip: func(conn net.Conn, from peer.Peer) { g.Serve(conn, Member{from.Node, from.Incarnation}) }})
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -13,8 +13,8 @@ import (
 // nor call memberlist. It only wakes the goroutine refreshLoop; wake-ups that pile up are merged into one.
 type eventDelegate Gossip
 
-func (e *eventDelegate) NotifyJoin(*memberlist.Node)   { (*Gossip)(e).Look() }
-func (e *eventDelegate) NotifyLeave(*memberlist.Node)  { (*Gossip)(e).Look() }
+func (e *eventDelegate) NotifyJoin(*memberlist.Node)   { (*Gossip)(e).Refresh() }
+func (e *eventDelegate) NotifyLeave(*memberlist.Node)  { (*Gossip)(e).Refresh() }
 func (e *eventDelegate) NotifyUpdate(*memberlist.Node) {}
 
 // aliveDelegate is memberlist's AliveDelegate. It rejects members that the directory does not register,

@@ -3,7 +3,7 @@
 // decides nothing. Only the directory says which nodes are members.
 //
 // Create a [Gossip] with [New], pass incoming connections to [Gossip.Serve], and call [Gossip.Start].
-// [Gossip.Alive] then reports on other members. Call [Gossip.Look] when the directory changes, and
+// [Gossip.Alive] then reports on other members. Call [Gossip.Refresh] when the directory changes, and
 // [Gossip.Close] at the end.
 //
 // A member's name in the gossip is its node and incarnation (one run of its process). Its address is
@@ -29,10 +29,10 @@ import (
 )
 
 // Member is one incarnation of a node.
-type Member struct{ Node, Life string }
+type Member struct{ Node, Incarnation string }
 
 // name returns the member's name in memberlist.
-func (m Member) name() string { return m.Node + ":" + m.Life }
+func (m Member) name() string { return m.Node + ":" + m.Incarnation }
 
 // parseName is the inverse of [Member.name].
 func parseName(name string) (Member, bool) {
@@ -44,7 +44,7 @@ func parseName(name string) (Member, bool) {
 
 // Config configures a Gossip. All fields except Logger, Heard and Probe are required.
 type Config struct {
-	Self    Member // Life: 32 hex digits
+	Self    Member // Incarnation: 32 hex digits
 	Cluster [16]byte
 
 	// Members returns the registered nodes and their incarnations; it may include this node.
@@ -164,8 +164,8 @@ func (g *Gossip) Alive(m Member) bool {
 	return there
 }
 
-// Look triggers a refresh of the members, without waiting for it. Call it when the directory has changed.
-func (g *Gossip) Look() {
+// Refresh triggers a refresh of the members, without waiting for it. Call it when the directory has changed.
+func (g *Gossip) Refresh() {
 	select {
 	case g.wake <- struct{}{}:
 	default: // a refresh is already pending

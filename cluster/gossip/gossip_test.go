@@ -176,7 +176,7 @@ func (m *member) accept() {
 					break
 				}
 			}
-			m.Serve(conn, Member{string(node), m.self.Life})
+			m.Serve(conn, Member{string(node), m.self.Incarnation})
 		})
 	}
 }
@@ -224,7 +224,7 @@ func TestMembersHearOfEachOther(t *testing.T) {
 		within(t, 10*time.Second, "everybody has answered everybody", func() bool {
 			return r.answers("a", "b") > 0 && r.answers("a", "c") > 0 && r.answers("b", "a") > 0 && r.answers("c", "b") > 0
 		})
-		if a.Alive(a.self) || a.Alive(Member{"b", a.self.Life}) {
+		if a.Alive(a.self) || a.Alive(Member{"b", a.self.Incarnation}) {
 			t.Error("alive is who was never spoken of")
 		}
 
@@ -236,7 +236,7 @@ func TestMembersHearOfEachOther(t *testing.T) {
 		}
 
 		again := r.start("b")
-		a.Look()
+		a.Refresh()
 		within(t, 15*time.Second, "b is back as another life", func() bool {
 			return a.Alive(again.self) && c.Alive(again.self) && again.Alive(a.self) && again.Alive(c.self)
 		})

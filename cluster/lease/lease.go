@@ -5,7 +5,7 @@
 // The leader calls [Table.Enter] for each lease that it grants. The replica applies its log up to the
 // returned index and calls [Holder.Extend]. A read calls [Holder.Until], copies its records, and then
 // checks the clock. Before the leader acknowledges an erasure, it waits for the replicas that
-// [Table.Before] returns, and until the time that [Table.Young] returns.
+// [Table.Before] returns, and until the time that [Table.PriorLeaseExpiry] returns.
 //
 // All times are the uptime of one node's machine, which is never set back. The package reads no clock
 // and sends nothing. Its types are safe for concurrent use.

@@ -31,20 +31,20 @@ func TestHolderGoesForwardOnly(t *testing.T) {
 
 func TestBefore(t *testing.T) {
 	var table Table
-	if got := table.Enter(4, "a", "n1", time.Second, length, at(10)); got != 10 {
+	if got := table.Record(4, "a", "n1", time.Second, length, at(10)); got != 10 {
 		t.Fatalf("granted at index %d, want 10", got)
 	}
-	table.Enter(4, "b", "n2", time.Second, length, at(10))
-	table.Enter(4, "b", "n2", 2*time.Second, length, at(20)) // does not take back what b had
+	table.Record(4, "b", "n2", time.Second, length, at(10))
+	table.Record(4, "b", "n2", 2*time.Second, length, at(20)) // does not take back what b had
 	for _, c := range []struct {
 		index uint64
 		now   time.Duration
-		want  []Standing
+		want  []Grant
 	}{
 		{10, 2 * time.Second, nil},
-		{11, 2 * time.Second, []Standing{{"a", "n1", 4 * time.Second}, {"b", "n2", 4 * time.Second}}},
-		{21, 2 * time.Second, []Standing{{"a", "n1", 4 * time.Second}, {"b", "n2", 5 * time.Second}}},
-		{21, 4 * time.Second, []Standing{{"b", "n2", 5 * time.Second}}},
+		{11, 2 * time.Second, []Grant{{"a", "n1", 4 * time.Second}, {"b", "n2", 4 * time.Second}}},
+		{21, 2 * time.Second, []Grant{{"a", "n1", 4 * time.Second}, {"b", "n2", 5 * time.Second}}},
+		{21, 4 * time.Second, []Grant{{"b", "n2", 5 * time.Second}}},
 		{21, 5 * time.Second, nil},
 	} {
 		if got := table.Before(c.index, c.now, nil); !reflect.DeepEqual(got, c.want) {
@@ -59,24 +59,24 @@ func TestBefore(t *testing.T) {
 
 func TestYoung(t *testing.T) {
 	var table Table
-	table.Found(2)
-	if got := table.Young(2, time.Second, length); got > time.Second {
+	table.Bootstrap(2)
+	if got := table.PriorLeaseExpiry(2, time.Second, length); got > time.Second {
 		t.Errorf("nobody led before: waits until %v", got)
 	}
-	if got := table.Young(3, 5*time.Second, length); got != 8*time.Second {
+	if got := table.PriorLeaseExpiry(3, 5*time.Second, length); got != 8*time.Second {
 		t.Errorf("a second term: got %v, want 8s", got)
 	}
 	table.Lead(3, 6*time.Second) // known already
-	if got := table.Young(3, 7*time.Second, length); got != 8*time.Second {
+	if got := table.PriorLeaseExpiry(3, 7*time.Second, length); got != 8*time.Second {
 		t.Errorf("asked again: got %v, want 8s", got)
 	}
-	table.Found(4) // led before, so not the first
-	if got := table.Young(4, 9*time.Second, length); got != 12*time.Second {
+	table.Bootstrap(4) // led before, so not the first
+	if got := table.PriorLeaseExpiry(4, 9*time.Second, length); got != 12*time.Second {
 		t.Errorf("got %v, want 12s", got)
 	}
 	var other Table
-	other.Enter(7, "a", "n1", 2*time.Second, length, at(1))
-	if got := other.Young(7, 3*time.Second, length); got != 5*time.Second {
+	other.Record(7, "a", "n1", 2*time.Second, length, at(1))
+	if got := other.PriorLeaseExpiry(7, 3*time.Second, length); got != 5*time.Second {
 		t.Errorf("a leader that granted first: got %v, want 5s", got)
 	}
 }
@@ -98,12 +98,12 @@ func TestTableAgainstAList(t *testing.T) {
 			now += time.Duration(rnd.Int64N(int64(800 * time.Millisecond)))
 			applied += rnd.Uint64N(3)
 			id := fmt.Sprint(rnd.IntN(4))
-			table.Enter(1, id, "n", now, length, at(applied))
+			table.Record(1, id, "n", now, length, at(applied))
 			all[id] = append(all[id], entry{applied, now + length})
 			index := applied + 3 - min(applied, rnd.Uint64N(6))
 			got := map[string]time.Duration{}
 			for _, s := range table.Before(index, now, nil) {
-				got[s.Replica] = s.Over
+				got[s.Replica] = s.Expires
 			}
 			for id, entries := range all {
 				need := time.Duration(0)
@@ -133,11 +133,11 @@ func TestTableAgainstAList(t *testing.T) {
 func TestAskingWithoutEnd(t *testing.T) {
 	var table Table
 	for i := range 100 {
-		table.Enter(1, "a", "n", time.Duration(i)*20*time.Millisecond, length, at(uint64(i)))
+		table.Record(1, "a", "n", time.Duration(i)*20*time.Millisecond, length, at(uint64(i)))
 	}
 	now := 100 * 20 * time.Millisecond
 	for i := range 300 {
-		table.Enter(1, "a", "n", now+time.Duration(i)*20*time.Millisecond, length, at(uint64(100+i)))
+		table.Record(1, "a", "n", now+time.Duration(i)*20*time.Millisecond, length, at(uint64(100+i)))
 	}
 	if got := table.Before(100, now+2*length, nil); len(got) > 0 {
 		t.Errorf("still stands: %v", got)

@@ -30,7 +30,7 @@ func newWorld(seed uint64, without rule) *world {
 	for w.made[0].led == 0 {
 		w.elect(w.made[0])
 	}
-	w.made[0].table.Found(uint64(w.made[0].led))
+	w.made[0].table.Bootstrap(uint64(w.made[0].led))
 	return w
 }
 

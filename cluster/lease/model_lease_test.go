@@ -82,7 +82,7 @@ func (w *world) grants(l, r *replica, then func(index int)) {
 		name = fmt.Sprint("n", r.node.number)
 	}
 	enter := func(index int) int {
-		return int(l.table.Enter(uint64(l.led), name, fmt.Sprint(r.node.number), w.clock(l.node), length, func() uint64 {
+		return int(l.table.Record(uint64(l.led), name, fmt.Sprint(r.node.number), w.clock(l.node), length, func() uint64 {
 			return uint64(max(index, 0))
 		}))
 	}

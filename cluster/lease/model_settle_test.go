@@ -63,7 +63,7 @@ func (w *world) settle(l *replica, index int, then func()) {
 		return
 	}
 	now, done := w.clock(l.node), false
-	young := l.table.Young(uint64(l.led), now, length)
+	young := l.table.PriorLeaseExpiry(uint64(l.led), now, length)
 	if w.without == youngLeader {
 		young = 0
 	}
@@ -82,17 +82,17 @@ func (w *world) settle(l *replica, index int, then func()) {
 		at(young)
 	}
 	for _, s := range w.standing(l, index, now) {
-		at(s.Over)
+		at(s.Expires)
 		w.await(l, s, index, look)
 	}
 	look()
 }
 
 // standing returns who may answer from before an index.
-func (w *world) standing(l *replica, index int, now time.Duration) []lease.Standing {
+func (w *world) standing(l *replica, index int, now time.Duration) []lease.Grant {
 	all := l.table.Before(uint64(index), now, nil)
 	config, _ := l.config()
-	return slices.DeleteFunc(all, func(s lease.Standing) bool {
+	return slices.DeleteFunc(all, func(s lease.Grant) bool {
 		r := w.named(s)
 		switch w.without {
 		case onlyMembers:
@@ -105,7 +105,7 @@ func (w *world) standing(l *replica, index int, now time.Duration) []lease.Stand
 }
 
 // named returns the replica that stands in a table.
-func (w *world) named(s lease.Standing) *replica {
+func (w *world) named(s lease.Grant) *replica {
 	for _, r := range w.made {
 		if r.id() == s.Replica {
 			return r
@@ -115,7 +115,7 @@ func (w *world) named(s lease.Standing) *replica {
 }
 
 // await asks one replica to say when it has applied an index.
-func (w *world) await(l *replica, s lease.Standing, index int, then func()) {
+func (w *world) await(l *replica, s lease.Grant, index int, then func()) {
 	heard := func() {
 		l.table.Applied(s.Replica, uint64(index))
 		then()

@@ -46,8 +46,8 @@ func (t *Table) lead(term uint64, now time.Duration) {
 	}
 }
 
-// Found records that this replica leads in term, and that it is the group's first leader.
-func (t *Table) Found(term uint64) {
+// Bootstrap records that this replica leads in term, and that it is the group's first leader.
+func (t *Table) Bootstrap(term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.term == 0 {
@@ -55,10 +55,10 @@ func (t *Table) Found(term uint64) {
 	}
 }
 
-// Young returns the time until which leases of earlier leaders may still be in use. The table does not
+// PriorLeaseExpiry returns the time until which leases of earlier leaders may still be in use. The table does not
 // know those leases. The time is in the past once this replica has led for one lease length, or if it
 // is the group's first leader.
-func (t *Table) Young(term uint64, now, length time.Duration) time.Duration {
+func (t *Table) PriorLeaseExpiry(term uint64, now, length time.Duration) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lead(term, now)
@@ -68,10 +68,10 @@ func (t *Table) Young(term uint64, now, length time.Duration) time.Duration {
 	return t.since + length
 }
 
-// Enter records a lease of that length for a replica on a node. It calls index under the table's lock
+// Record records a lease of that length for a replica on a node. It calls index under the table's lock
 // and returns the result, which is the index of the lease. So a call of [Table.Before] either sees the
 // lease, or ran earlier, with an applied index that the lease includes.
-func (t *Table) Enter(term uint64, id, node string, now, length time.Duration, index func() uint64) uint64 {
+func (t *Table) Record(term uint64, id, node string, now, length time.Duration, index func() uint64) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lead(term, now)
@@ -120,15 +120,15 @@ func (t *Table) Applied(id string, index uint64) {
 	}
 }
 
-// Standing is a replica whose lease lets it answer reads from a state before some index.
-type Standing struct {
+// Grant is a replica whose lease lets it answer reads from a state before some index.
+type Grant struct {
 	Replica, Node string
-	Over          time.Duration // when that lease expires, at the latest
+	Expires       time.Duration // when that lease expires, at the latest
 }
 
 // Before appends to dst the replicas that may, at the time now, answer reads from a state before index.
 // The leader must already have applied index, so that all later leases include it.
-func (t *Table) Before(index uint64, now time.Duration, dst []Standing) []Standing {
+func (t *Table) Before(index uint64, now time.Duration, dst []Grant) []Grant {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range t.replicas {
@@ -143,7 +143,7 @@ func (t *Table) Before(index uint64, now time.Duration, dst []Standing) []Standi
 			}
 		}
 		if expiry > now {
-			dst = append(dst, Standing{r.id, r.node, expiry})
+			dst = append(dst, Grant{r.id, r.node, expiry})
 		}
 	}
 	return dst

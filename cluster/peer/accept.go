@@ -129,7 +129,7 @@ func (p *Port) checkHello(l *link, h *hello) refusal {
 	case h.wantLife != p.life && h.wantLife != life{}:
 		return refusedLife
 	}
-	peer.Life, peer.Boot = h.life.String(), h.boot
+	peer.Incarnation, peer.Boot = h.life.String(), h.boot
 	if !p.cfg.pinned(peer.Node, peer.Key) || h.kind == expiredGuest && !p.cfg.pinnedStrictly(peer.Node, peer.Key) {
 		return refusedKey
 	}
@@ -160,7 +160,7 @@ func (p *Port) checkMember(peer Peer, h *hello) refusal {
 		p.mu.Unlock()
 	}
 	if s == nil || s.cfg.Admit == nil {
-		if p.cfg.Admit(peer.Node, peer.Life) != nil {
+		if p.cfg.Admit(peer.Node, peer.Incarnation) != nil {
 			return refusedMember
 		}
 	}
@@ -186,7 +186,7 @@ func matchReplica(s *Stream, peer Peer, h *hello) refusal {
 	return admitted
 }
 
-// ErrBoot is returned by [StreamConfig.Admit] and Meet if the other node's boot number was used before,
+// ErrBoot is returned by [StreamConfig.Admit] and CheckDialed if the other node's boot number was used before,
 // which means that its data folder was copied or rolled back.
 var ErrBoot = errors.New("a start that was counted before: the folder was copied or rolled back")
 

@@ -28,7 +28,7 @@ func TestCallsTellWhoAsks(t *testing.T) {
 		a := r.start("a")
 		b := r.start("b", handledBy(func(ctx context.Context, from Peer, method uint8, body []byte) ([]byte, error) {
 			at, ok := ctx.Deadline()
-			return fmt.Appendf(nil, "%s %s %v %d %s %v", from.Node, from.Life[28:], from.Admitted, method, body, ok && time.Until(at) <= 1500*time.Millisecond), nil
+			return fmt.Appendf(nil, "%s %s %v %d %s %v", from.Node, from.Incarnation[28:], from.Admitted, method, body, ok && time.Until(at) <= 1500*time.Millisecond), nil
 		}), func(cfg *Config) { cfg.Guests = []uint8{7} })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -48,7 +48,7 @@ func TestCallsTellWhoAsks(t *testing.T) {
 		if who.Key == [32]byte{} || who.Bound == [32]byte{} {
 			t.Error("nothing is known of the other end's key, or of the connection")
 		}
-		if who.Key, who.Bound = [32]byte{}, [32]byte{}; who != (Peer{Node: "b", Life: fmt.Sprintf("%032x", 2)}) {
+		if who.Key, who.Bound = [32]byte{}, [32]byte{}; who != (Peer{Node: "b", Incarnation: fmt.Sprintf("%032x", 2)}) {
 			t.Errorf("answered by %+v", who)
 		}
 		if _, _, err = guest.CallAt(ctx, b.Addr(), 1, nil); !errors.Is(err, cloakroom.ErrDenied) {
@@ -188,7 +188,7 @@ func TestDiallingIsPaced(t *testing.T) {
 		r := newRig(t, counting)
 		a := r.start("a")
 		b := r.config("b")
-		r.register("b", "b:1", b.Life)
+		r.register("b", "b:1", b.Incarnation)
 		for range 1000 {
 			if _, err := a.Call(t.Context(), "b", 1, nil); !errors.Is(err, ErrUnreachable) {
 				t.Fatal(err)

@@ -52,7 +52,7 @@ func TestCloseEndsEverything(t *testing.T) {
 				<-ctx.Done()
 				return nil, cloakroom.ErrUnavailable
 			}))
-			r.register("silent", "silent:1", b.cfg.Life)
+			r.register("silent", "silent:1", b.cfg.Incarnation)
 			if _, err := r.carrier.Listen("silent:1"); err != nil {
 				t.Fatal(err)
 			}

@@ -14,34 +14,34 @@ import (
 	"cloakroom/cluster/cert"
 )
 
-// Peer identifies the other end of a connection. Node is proven by its certificate. Life is the
+// Peer identifies the other end of a connection. Node is proven by its certificate. Incarnation is the
 // incarnation that the node claims. Admitted means that the node has proven that it has the cluster's
 // keys, and that Config.Admit accepted its name and incarnation.
 type Peer struct {
-	Node, Life string
-	Admitted   bool
-	Waiting    bool   // its certificate is that of a node awaiting admission, which cannot be called
-	Boot       uint64 // the boot number that it claims; 0: it has no data folder
+	Node, Incarnation string
+	Admitted          bool
+	Waiting           bool   // its certificate is that of a node awaiting admission, which cannot be called
+	Boot              uint64 // the boot number that it claims; 0: it has no data folder
 	// Key is the digest of its TLS key; see [KeyOf].
 	Key [32]byte
 	// Bound is a TLS exporter value: both ends of this connection have it, and no other connection does.
 	Bound [32]byte
 }
 
-// Stranger identifies an unauthenticated caller: one that has no certificate.
-type Stranger struct {
+// AnonymousCaller identifies an unauthenticated caller: one that has no certificate.
+type AnonymousCaller struct {
 	Addr  string
 	Bound [32]byte // see [Peer.Bound]
 }
 
 // Config configures a [Port].
 type Config struct {
-	Cluster [16]byte
-	Node    string // as in the certificate
-	Life    string // this incarnation's ID: 32 hex digits, new at every start
-	Boot    uint64 // boot number of the node's data folder; 0: it has none
+	Cluster     [16]byte
+	Node        string // as in the certificate
+	Incarnation string // this incarnation's ID: 32 hex digits, new at every start
+	Boot        uint64 // boot number of the node's data folder; 0: it has none
 
-	// Certificate is this node's certificate, signed by the cluster's CA. If Welcome is set, the chain
+	// Certificate is this node's certificate, signed by the cluster's CA. If HandleAnonymous is set, the chain
 	// must end with the root. Roots holds the cluster's CA. Port.Trust replaces both.
 	Certificate tls.Certificate
 	Roots       *x509.CertPool
@@ -88,10 +88,10 @@ type Config struct {
 	// LateMethods lists the methods open to a guest whose certificate has expired, provided that it has
 	// the key that Pin returns.
 	LateMethods []uint8
-	// Welcome answers an unauthenticated caller, so it must expect hostile input. Request and reply are at
-	// most MaxKnock bytes, and at most maxUnauthenticated calls run at a time. ctx ends with the
+	// HandleAnonymous answers an unauthenticated caller, so it must expect hostile input. Request and reply are at
+	// most MaxAnonymousMessage bytes, and at most maxUnauthenticated calls run at a time. ctx ends with the
 	// connection, or after a timeout. nil: unauthenticated callers are refused.
-	Welcome func(ctx context.Context, from Stranger, request []byte) (reply []byte)
+	HandleAnonymous func(ctx context.Context, from AnonymousCaller, request []byte) (reply []byte)
 
 	// Handshake bounds dialling, TLS and our own handshake together; default 2 s.
 	Handshake time.Duration
@@ -127,7 +127,7 @@ func (c *Config) check() error {
 	if c.Stall == 0 {
 		c.Stall = defaultStall
 	}
-	faults := []error{cert.CheckNode(c.Node), checkLife(c.Life)}
+	faults := []error{cert.CheckNode(c.Node), checkLife(c.Incarnation)}
 	for _, field := range [...]struct {
 		missing bool
 		fault   string
@@ -181,9 +181,9 @@ type StreamConfig struct {
 	// It replaces Config.Admit, because the dialler's incarnation may not be registered yet.
 	// nil: accept every replica of a node that Config.Admit accepts.
 	Admit func(from Peer, replica string) error
-	// Meet is called after a dial with the node that answered. If it returns an error, the connection is
+	// CheckDialed is called after a dial with the node that answered. If it returns an error, the connection is
 	// cut. nil: accept every node.
-	Meet func(at Peer) error
+	CheckDialed func(at Peer) error
 }
 
 // virtual is the address of a replica.

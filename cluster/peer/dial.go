@@ -99,7 +99,7 @@ func (p *Port) dialHandshake(ctx context.Context, l *link, h hello) error {
 	defer p.mu.Unlock()
 	l.kind, l.endpoint, l.source = h.kind, h.want, h.source
 	peer.Boot = a.boot
-	peer.Life, peer.Admitted = a.life.String(), h.kind.member()
+	peer.Incarnation, peer.Admitted = a.life.String(), h.kind.member()
 	l.peer = peer
 	return nil
 }

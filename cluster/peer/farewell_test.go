@@ -39,7 +39,7 @@ func TestAnOrderlyEndLeavesNoCallInDoubt(t *testing.T) {
 		}
 		<-busy
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		b.Farewell(ctx)
+		b.GoAway(ctx)
 		if ctx.Err() != nil {
 			t.Error("it took a minute")
 		}

@@ -37,7 +37,7 @@ func TestGossipReachesTheNodeAndLifeThatWasMeant(t *testing.T) {
 	if _, err := io.ReadFull(in.conn, got); err != nil || string(got) != "rumour" {
 		t.Errorf("got %q, %v", got, err)
 	}
-	if _, life, _ := r.resolve("a"); in.from != (Peer{Node: "a", Life: life, Admitted: true, Key: in.from.Key, Bound: in.from.Bound}) {
+	if _, life, _ := r.resolve("a"); in.from != (Peer{Node: "a", Incarnation: life, Admitted: true, Key: in.from.Key, Bound: in.from.Bound}) {
 		t.Errorf("from %+v", in.from)
 	}
 	if out.RemoteAddr().String() != "b" || in.conn.RemoteAddr().String() != "a" {

@@ -180,8 +180,8 @@ func TestManyStrangersKeepNobodyOut(t *testing.T) {
 func TestWrongCallersAreRefused(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		cfg := r.config("a")
-		me, _ := parseLife(cfg.Life)
-		r.register("a", "a:1", cfg.Life)
+		me, _ := parseLife(cfg.Incarnation)
+		r.register("a", "a:1", cfg.Incarnation)
 		b := r.start("b")
 		right := hello{kind: calls, cluster: testCluster, life: me, node: "a", wantNode: "b"}
 		other := r.ca.Issue(cert.Request{Node: "a", Cluster: [16]byte{9}, NotBefore: cfg.Certificate.Leaf.NotBefore, NotAfter: cfg.Certificate.Leaf.NotAfter})
@@ -283,8 +283,8 @@ func TestWrongPeersAreRefused(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		cfg := r.config("b")
-		you, _ := parseLife(cfg.Life)
-		r.register("b", "b:1", cfg.Life)
+		you, _ := parseLife(cfg.Incarnation)
+		r.register("b", "b:1", cfg.Incarnation)
 		mine := r.ca.Node("b")
 		right := answer{life: you, node: "b"}
 		now := time.Now()

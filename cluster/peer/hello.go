@@ -144,7 +144,7 @@ type hello struct {
 	lineage Lineage
 	proof   [proofBytes]byte // guests: zeros
 
-	anyKey bool // not sent: see [Port.Herald]
+	anyKey bool // not sent: see [Port.AnnounceLineage]
 }
 
 type answer struct {

@@ -33,8 +33,8 @@ const (
 	// the bytes of each call.
 	maxGuestCalls = 4
 	maxGuestBody  = 64 << 10
-	// MaxKnock is the largest request of an unauthenticated caller, and the largest reply, in bytes.
-	MaxKnock = 16 << 10
+	// MaxAnonymousMessage is the largest request of an unauthenticated caller, and the largest reply, in bytes.
+	MaxAnonymousMessage = 16 << 10
 	// welcomeTimeout bounds the handling of an unauthenticated request.
 	welcomeTimeout = 20 * time.Second
 	// maxPerNode is the most call connections accepted from one node; beyond it the oldest is cut.

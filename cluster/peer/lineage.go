@@ -48,9 +48,9 @@ func (p *Port) compareLineage(k kind, node string, said Lineage) refusal {
 	return refusedLineage
 }
 
-// Herald completes a handshake with the node at addr and hangs up, so that the node learns this node's
+// AnnounceLineage completes a handshake with the node at addr and hangs up, so that the node learns this node's
 // lineage. The node's TLS key need not be the registered one, because a new node may have taken its name.
-func (p *Port) Herald(ctx context.Context, addr string) {
+func (p *Port) AnnounceLineage(ctx context.Context, addr string) {
 	if l, err := p.dial(ctx, addr, hello{kind: newcomer, anyKey: true}); err == nil {
 		l.cut(errFinished)
 	}

@@ -165,7 +165,7 @@ func (l *link) reviewReplica(peer Peer) error {
 		if why := sourceRefusal(s.cfg.Admit(peer, source)); why != admitted {
 			return why
 		}
-	case p.cfg.Admit(peer.Node, peer.Life) != nil:
+	case p.cfg.Admit(peer.Node, peer.Incarnation) != nil:
 		return refusedMember
 	}
 	return nil
@@ -185,11 +185,11 @@ func (l *link) review() error {
 	case l.accepted && kind == raft:
 		return l.reviewReplica(peer)
 	case l.accepted:
-		if p.cfg.Admit(peer.Node, peer.Life) != nil {
+		if p.cfg.Admit(peer.Node, peer.Incarnation) != nil {
 			return refusedMember
 		}
 	case kind == calls || kind == gossip:
-		if _, life, ok := p.cfg.Resolve(peer.Node); !ok || life != peer.Life {
+		if _, life, ok := p.cfg.Resolve(peer.Node); !ok || life != peer.Incarnation {
 			return refusedMember
 		}
 	}

@@ -31,7 +31,7 @@ func (r *rig) rawFrom(host, addr string) net.Conn {
 // Sixteen connections of one host were all there is for those who join.
 func TestOneHostKeepsNobodyFromJoining(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
-		r.start("b", r.welcoming(func(ctx context.Context, _ Stranger, question []byte) []byte {
+		r.start("b", r.welcoming(func(ctx context.Context, _ AnonymousCaller, question []byte) []byte {
 			if string(question) == "slow" {
 				<-ctx.Done()
 			}
@@ -67,7 +67,7 @@ func TestOneHostKeepsNobodyFromJoining(t *testing.T) {
 // A stranger that has its answer and does not hang up blocks nobody.
 func TestALingeringStrangerIsInNobodysWay(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
-		r.start("b", r.welcoming(func(context.Context, Stranger, []byte) []byte { return []byte("in") }))
+		r.start("b", r.welcoming(func(context.Context, AnonymousCaller, []byte) []byte { return []byte("in") }))
 		for i := range maxUnauthenticated {
 			conf := &tls.Config{RootCAs: r.ca.Roots(), ServerName: cert.ServerName, NextProtos: []string{joinProtocol}}
 			conn := tls.Client(r.rawFrom(fmt.Sprint("h", i), "b:1"), conf)

@@ -4,13 +4,13 @@
 //
 // [Open] starts a [Port]. [Port.Call] sends a request to another node, whose [Config.Handle] answers it.
 // [Port.Stream] provides the connections of one raft replica, and [Port.DialGossip] those for gossip.
-// Call [Port.Review] whenever the membership changes. To shut down, call [Port.Farewell] and then
+// Call [Port.Review] whenever the membership changes. To shut down, call [Port.GoAway] and then
 // [Port.Close], which closes every connection.
 //
-// There are four kinds of caller. A member has the cluster's keys and a registered incarnation (Life),
+// There are four kinds of caller. A member has the cluster's keys and a registered incarnation (Incarnation),
 // and may use everything. A newcomer has the keys, but need not be registered ([Port.CallNew]). A guest
 // has only a certificate ([Port.CallAt], [Port.CallLate]). An unauthenticated caller has no certificate,
-// and may send one request ([Knock]).
+// and may send one request ([AnonymousClient]).
 //
 // The port does not interpret the bytes that it carries. A silent, slow or hostile peer cannot delay
 // the traffic of another. All types are safe for concurrent use.
@@ -54,7 +54,7 @@ type Port struct {
 
 	mu           sync.Mutex // guards what follows
 	closed       bool
-	shuttingDown bool // see Farewell
+	shuttingDown bool // see GoAway
 	links        map[*link]struct{}
 	nonMembers   []*link                 // accepted links that have not proven the keys; oldest first
 	routes       map[string]*route       // by node
@@ -85,7 +85,7 @@ func Open(cfg Config) (*Port, error) {
 		links: map[*link]struct{}{}, routes: map[string]*route{}, streams: map[string]*Stream{},
 		dialLimiters: map[string]*dialLimiter{},
 	}
-	p.life, _ = parseLife(cfg.Life) // cfg.check has validated it
+	p.life, _ = parseLife(cfg.Incarnation) // cfg.check has validated it
 	p.boot.Store(cfg.Boot)
 	p.tlsCredentials.Store(cfg.newTLSCredentials(cfg.Certificate, cfg.Roots))
 	p.server = p.listenerConfig()

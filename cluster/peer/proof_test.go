@@ -104,7 +104,7 @@ func TestAStolenKeyIsNoMember(t *testing.T) {
 		}
 		for name, prove := range map[string]func([]byte) ([32]byte, bool){"sealed": sealed, "other-keys": peertest.Keys("made up").Prove} {
 			cfg := r.config("a")
-			cfg.Life, cfg.Listen, cfg.Certificate, cfg.Prove = registered, name+":1", stolen, prove
+			cfg.Incarnation, cfg.Listen, cfg.Certificate, cfg.Prove = registered, name+":1", stolen, prove
 			thief, err := Open(cfg)
 			if err != nil {
 				t.Fatal(err)

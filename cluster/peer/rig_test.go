@@ -51,7 +51,7 @@ func (r *rig) config(node string) Config {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	cfg := Config{
-		Cluster: testCluster, Node: node, Life: r.newLife(),
+		Cluster: testCluster, Node: node, Incarnation: r.newLife(),
 		Certificate: r.ca.Node(node), Roots: r.ca.Roots(),
 		Listen: "127.0.0.1:0", Carrier: r.carrier, Now: time.Now,
 		Logger:  slog.New(slog.NewTextHandler(r.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
@@ -78,7 +78,7 @@ func (r *rig) start(node string, change ...func(*Config)) *Port {
 		r.t.Fatal(err)
 	}
 	r.t.Cleanup(p.Close)
-	r.register(node, p.Addr(), cfg.Life)
+	r.register(node, p.Addr(), cfg.Incarnation)
 	return p
 }
 

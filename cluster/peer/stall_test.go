@@ -88,8 +88,8 @@ func TestASilentPeerIsCutOff(t *testing.T) {
 		a := r.start("a")
 		r.start("b")
 		cfg := r.config("s")
-		r.register("s", "s:1", cfg.Life)
-		you, _ := parseLife(cfg.Life)
+		r.register("s", "s:1", cfg.Incarnation)
+		you, _ := parseLife(cfg.Incarnation)
 		stop := r.impostor("s:1", r.ca.Node("s"), r.says(answer{life: you, node: "s"}))
 		defer stop()
 		from := time.Now()
@@ -213,7 +213,7 @@ func TestACallerThatNeverReadsIsCutOff(t *testing.T) {
 			}
 			defer handling.Add(-1)
 			after(time.Millisecond)
-			if from.Life != life {
+			if from.Incarnation != life {
 				return body, nil
 			}
 			return make([]byte, 32<<10), nil
@@ -364,8 +364,8 @@ func TestAPeerThatOwesTooMuchIsCutOff(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		cfg := r.config("s")
-		you, _ := parseLife(cfg.Life)
-		r.register("s", "s:1", cfg.Life)
+		you, _ := parseLife(cfg.Incarnation)
+		r.register("s", "s:1", cfg.Incarnation)
 		stop := r.misbehaving("s:1", "s", you, func(f frame, conn io.Writer) {
 			if f.kind == ping {
 				conn.Write((&frame{kind: pong}).append(nil, nil))
@@ -478,8 +478,8 @@ func TestUnaskedAnswersEndTheConnection(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		cfg := r.config("s")
-		you, _ := parseLife(cfg.Life)
-		r.register("s", "s:1", cfg.Life)
+		you, _ := parseLife(cfg.Incarnation)
+		r.register("s", "s:1", cfg.Incarnation)
 		for name, reply := range map[string]func(frame, io.Writer){
 			"another id": func(f frame, w io.Writer) { w.Write((&frame{id: f.id + 1, kind: reply}).append(nil, nil)) },
 			"a request":  func(f frame, w io.Writer) { w.Write(f.append(nil, nil)) },

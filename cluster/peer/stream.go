@@ -128,8 +128,8 @@ func (s *Stream) Dial(virtualAddr string, timeout time.Duration) (net.Conn, erro
 	if err != nil {
 		return nil, fmt.Errorf("dial replica at %s: %w", virtualAddr, err)
 	}
-	if s.cfg.Meet != nil {
-		if err := s.cfg.Meet(l.peer); err != nil {
+	if s.cfg.CheckDialed != nil {
+		if err := s.cfg.CheckDialed(l.peer); err != nil {
 			l.cut(sourceRefusal(err))
 			return nil, fmt.Errorf("dial replica at %s: %w", virtualAddr, sourceRefusal(err))
 		}

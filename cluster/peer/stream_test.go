@@ -133,7 +133,7 @@ func TestStreamsToTheWrongReplicaAreRefused(t *testing.T) {
 			{right, "picky", refusedSource},
 			{with("known", func(*StreamConfig) {}), "picky", nil},
 			{with("old", func(*StreamConfig) {}), "picky", refusedBoot},
-			{with("wary", func(c *StreamConfig) { c.Meet = func(Peer) error { return ErrBoot } }), "right", refusedBoot},
+			{with("wary", func(c *StreamConfig) { c.CheckDialed = func(Peer) error { return ErrBoot } }), "right", refusedBoot},
 			{right, "nobody there", ErrUnreachable},
 			{right, "not known", ErrUnreachable},
 		} {

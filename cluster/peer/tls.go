@@ -80,7 +80,7 @@ func (p *Port) listenerConfig() *tls.Config {
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			now := p.tlsCredentials.Load()
 			switch {
-			case p.cfg.Welcome != nil && slices.Contains(hello.SupportedProtos, joinProtocol):
+			case p.cfg.HandleAnonymous != nil && slices.Contains(hello.SupportedProtos, joinProtocol):
 				return now.unauthenticated, nil
 			case p.cfg.Pin != nil && slices.Contains(hello.SupportedProtos, expiredGuest.protocol()):
 				return now.late, nil

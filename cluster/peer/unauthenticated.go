@@ -22,7 +22,7 @@ import (
 //	0       4     "CRjq" or "CRja"
 //	4       1     format, 1
 //	5       1     0; in a reply also 1: busy, retry later, nothing follows
-//	6       2     length of what follows, at most MaxKnock - 8
+//	6       2     length of what follows, at most MaxAnonymousMessage - 8
 //	8       …     the request or the reply, which this package does not interpret
 const joinProtocol = "cloakroom-join"
 
@@ -44,7 +44,7 @@ var (
 // readUnauthenticated reads the request of a caller without a certificate. It runs under the
 // handshake's timeout.
 func (p *Port) readUnauthenticated(l *link) error {
-	what, question, err := readMessage(l.tls, questionMagic, MaxKnock)
+	what, question, err := readMessage(l.tls, questionMagic, MaxAnonymousMessage)
 	switch {
 	case errors.Is(err, errHandshake) || err == nil && what != 0:
 		return refusedMalformed
@@ -57,7 +57,7 @@ func (p *Port) readUnauthenticated(l *link) error {
 	return nil
 }
 
-// serveUnauthenticated passes the link's request to Config.Welcome, sends the reply and closes the link.
+// serveUnauthenticated passes the link's request to Config.HandleAnonymous, sends the reply and closes the link.
 func (p *Port) serveUnauthenticated(l *link) {
 	defer l.cut(errFinished)
 	question := l.question
@@ -75,11 +75,11 @@ func (p *Port) serveUnauthenticated(l *link) {
 	}
 	ctx, cancel := context.WithTimeout(l.ctx, welcomeTimeout)
 	defer cancel()
-	reply := p.cfg.Welcome(ctx, Stranger{Addr: l.raw.RemoteAddr().String(), Bound: bound}, question)
+	reply := p.cfg.HandleAnonymous(ctx, AnonymousCaller{Addr: l.raw.RemoteAddr().String(), Bound: bound}, question)
 	p.mu.Lock()
 	l.handling = false // free the slot now, because hanging up may take long
 	p.mu.Unlock()
-	if len(reply) > MaxKnock-headBytes {
+	if len(reply) > MaxAnonymousMessage-headBytes {
 		p.cfg.Logger.Error("the answer to a joining node is too large", "bytes", len(reply))
 		return
 	}
@@ -99,8 +99,8 @@ func (p *Port) writeFinal(l *link, message []byte) {
 	}
 }
 
-// Knock is the client with which a caller without a certificate sends a request to the node at Addr.
-type Knock struct {
+// AnonymousClient is the client with which a caller without a certificate sends a request to the node at Addr.
+type AnonymousClient struct {
 	Addr    string
 	Pin     [32]byte // digest of the cluster's CA key; see KeyOf
 	Carrier Carrier  // default: TCP
@@ -108,18 +108,18 @@ type Knock struct {
 	// AnyDate accepts a certificate whatever its dates. It is for questions that hold no secret.
 	AnyDate bool
 	// Sign, if not nil, modifies the question in place to bind it to this connection.
-	// The server sees the same bound value as [Stranger.Bound].
+	// The server sees the same bound value as [AnonymousCaller.Bound].
 	Sign func(bound [32]byte, question []byte)
 }
 
-// Ask sends one question of at most MaxKnock - 8 bytes. It returns the answer, and the root certificate
+// Ask sends one question of at most MaxAnonymousMessage - 8 bytes. It returns the answer, and the root certificate
 // that has the pinned key.
 //
 // Ask sends nothing to a server whose chain does not end in that root; the error then wraps [ErrPin].
 // An error that wraps [ErrUnreachable] means that nothing was sent, or that the server was busy
 // ([ErrBusy]). After any other error the server may have handled the question.
-func (k Knock) Ask(ctx context.Context, question []byte) (answer []byte, root *x509.Certificate, err error) {
-	if len(question) > MaxKnock-headBytes {
+func (k AnonymousClient) Ask(ctx context.Context, question []byte) (answer []byte, root *x509.Certificate, err error) {
+	if len(question) > MaxAnonymousMessage-headBytes {
 		return nil, nil, fmt.Errorf("ask %s: question of %d bytes", k.Addr, len(question))
 	}
 	if k.Carrier == nil {
@@ -153,7 +153,7 @@ func (k Knock) Ask(ctx context.Context, question []byte) (answer []byte, root *x
 	if _, err := tlsrecord.Write(conn, message); err != nil {
 		return nil, nil, fmt.Errorf("ask %s: %w", k.Addr, err)
 	}
-	what, answer, err := readMessage(conn, replyMagic, MaxKnock)
+	what, answer, err := readMessage(conn, replyMagic, MaxAnonymousMessage)
 	switch {
 	case err != nil:
 		if errors.Is(err, io.EOF) {
@@ -170,7 +170,7 @@ func (k Knock) Ask(ctx context.Context, question []byte) (answer []byte, root *x
 
 // tlsConfig returns a TLS configuration that verifies the server's chain against the last certificate
 // in that chain, which must have the pinned key. On success it stores that certificate in *root.
-func (k Knock) tlsConfig(root **x509.Certificate) *tls.Config {
+func (k AnonymousClient) tlsConfig(root **x509.Certificate) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{joinProtocol}, ServerName: cert.ServerName, Time: k.Now,
 		SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true, // as in tls.go

@@ -16,24 +16,24 @@ import (
 )
 
 // welcoming has a node answer strangers.
-func (r *rig) welcoming(answer func(ctx context.Context, from Stranger, request []byte) []byte) func(*Config) {
+func (r *rig) welcoming(answer func(ctx context.Context, from AnonymousCaller, request []byte) []byte) func(*Config) {
 	return func(cfg *Config) {
 		cfg.Certificate.Certificate = append(cfg.Certificate.Certificate, r.ca.Root.Raw)
-		cfg.Welcome = answer
+		cfg.HandleAnonymous = answer
 	}
 }
 
-func (r *rig) knock(addr string) Knock {
-	return Knock{Addr: addr, Pin: KeyOf(r.ca.Root), Carrier: r.carrier, Now: time.Now}
+func (r *rig) knock(addr string) AnonymousClient {
+	return AnonymousClient{Addr: addr, Pin: KeyOf(r.ca.Root), Carrier: r.carrier, Now: time.Now}
 }
 
 func TestAStrangerIsAnswered(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
-		r.start("b", r.welcoming(func(_ context.Context, _ Stranger, request []byte) []byte {
+		r.start("b", r.welcoming(func(_ context.Context, _ AnonymousCaller, request []byte) []byte {
 			return append([]byte("hello "), request...)
 		}))
-		for _, question := range []string{"", "x", strings.Repeat("q", MaxKnock-headBytes-6)} {
+		for _, question := range []string{"", "x", strings.Repeat("q", MaxAnonymousMessage-headBytes-6)} {
 			answer, root, err := r.knock("b:1").Ask(t.Context(), []byte(question))
 			if err != nil || string(answer) != "hello "+question {
 				t.Errorf("%d bytes: got %d, %v", len(question), len(answer), err)
@@ -42,7 +42,7 @@ func TestAStrangerIsAnswered(t *testing.T) {
 				t.Error("another root, or none")
 			}
 		}
-		if _, _, err := r.knock("b:1").Ask(t.Context(), make([]byte, MaxKnock)); err == nil {
+		if _, _, err := r.knock("b:1").Ask(t.Context(), make([]byte, MaxAnonymousMessage)); err == nil {
 			t.Error("asked too much")
 		}
 		wellFor(t, a, "b")
@@ -58,19 +58,19 @@ func TestAStrangerIsAnswered(t *testing.T) {
 func TestAStrangerTellsNobodyElse(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		var heard atomic.Int32
-		count := func(context.Context, Stranger, []byte) []byte {
+		count := func(context.Context, AnonymousCaller, []byte) []byte {
 			heard.Add(1)
 			return nil
 		}
 		r.start("b", r.welcoming(count))
-		r.start("bare", func(cfg *Config) { cfg.Welcome = count }) // shows no root
+		r.start("bare", func(cfg *Config) { cfg.HandleAnonymous = count }) // shows no root
 		strange := peertest.NewCA(t, testCluster)
 		r.start("shown", func(cfg *Config) { // shows the root, and is not signed by it
 			cfg.Certificate = strange.Node("shown")
 			cfg.Certificate.Certificate = append(cfg.Certificate.Certificate, r.ca.Root.Raw)
-			cfg.Welcome = count
+			cfg.HandleAnonymous = count
 		})
-		for name, k := range map[string]Knock{
+		for name, k := range map[string]AnonymousClient{
 			"another pin":   {Addr: "b:1", Pin: KeyOf(strange.Root)},
 			"no pin":        {Addr: "b:1"},
 			"its leaf's":    {Addr: "b:1", Pin: KeyOf(r.ca.Node("b").Leaf)},
@@ -99,7 +99,7 @@ func TestHostileStrangers(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		var heard atomic.Int32
-		b := r.start("b", r.welcoming(func(context.Context, Stranger, []byte) []byte {
+		b := r.start("b", r.welcoming(func(context.Context, AnonymousCaller, []byte) []byte {
 			heard.Add(1)
 			return []byte("answer")
 		}))
@@ -117,7 +117,7 @@ func TestHostileStrangers(t *testing.T) {
 			"another format":  head("CRjq", 2, 0, 0),
 			"another kind":    head("CRjq", 1, 1, 0),
 			"an answer":       head("CRja", 1, 0, 0),
-			"a length beyond": head("CRjq", 1, 0, MaxKnock),
+			"a length beyond": head("CRjq", 1, 0, MaxAnonymousMessage),
 		} {
 			conn := unauthenticated(joinProtocol)
 			conn.Write([]byte(said))
@@ -159,7 +159,7 @@ func TestManyStrangersAtOnce(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		open := make(chan struct{})
-		r.start("b", r.welcoming(func(ctx context.Context, _ Stranger, _ []byte) []byte {
+		r.start("b", r.welcoming(func(ctx context.Context, _ AnonymousCaller, _ []byte) []byte {
 			select {
 			case <-open:
 			case <-ctx.Done():
@@ -194,9 +194,9 @@ func TestManyStrangersAtOnce(t *testing.T) {
 // A question that nobody answers in time, and an answer that is too long.
 func TestAStrangerWaitsOnlySoLong(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
-		b := r.start("b", r.welcoming(func(ctx context.Context, _ Stranger, request []byte) []byte {
+		b := r.start("b", r.welcoming(func(ctx context.Context, _ AnonymousCaller, request []byte) []byte {
 			if string(request) == "long" {
-				return make([]byte, MaxKnock)
+				return make([]byte, MaxAnonymousMessage)
 			}
 			<-ctx.Done()
 			return []byte("late")
@@ -337,7 +337,7 @@ func TestACertificateIsReplaced(t *testing.T) {
 		short := func(cfg *Config) {
 			cfg.Certificate = r.ca.Issue(cert.Request{Node: cfg.Node, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(time.Hour)})
 		}
-		a, b := r.start("a", short), r.start("b", r.welcoming(func(context.Context, Stranger, []byte) []byte { return nil }))
+		a, b := r.start("a", short), r.start("b", r.welcoming(func(context.Context, AnonymousCaller, []byte) []byte { return nil }))
 		wellFor(t, a, "b")
 		wellFor(t, b, "a")
 		out, in := a.way("b"), b.way("a")

@@ -92,7 +92,7 @@ func (p *planner) canTake(g *group, n *nodeState) bool {
 
 // withReplicaOn returns the staying replicas of g plus a new one on n.
 func withReplicaOn(g *group, n *nodeState) []*directory.ReplicaInfo {
-	return append(append([]*directory.ReplicaInfo{}, g.staying...), &directory.ReplicaInfo{Node: n.Name, Life: n.Life})
+	return append(append([]*directory.ReplicaInfo{}, g.staying...), &directory.ReplicaInfo{Node: n.Name, Incarnation: n.Incarnation})
 }
 
 // spread adds a replica if moving one would put g into more zones.

@@ -24,10 +24,10 @@ type Transfer struct {
 //
 // Leaders are balanced only while no replica is being added or removed, because after each change of
 // leader an erasure waits for one lease length.
-func NextLead(v *directory.View, s Sight, leads map[directory.GroupID]string, skip map[directory.GroupID]bool) (Transfer, bool) {
+func NextLead(v *directory.View, s Health, leads map[directory.GroupID]string, skip map[directory.GroupID]bool) (Transfer, bool) {
 	p := leadPlanner{v: v, s: s, leads: leads, count: make(map[string]int), voters: make(map[directory.GroupID][]*directory.ReplicaInfo)}
 	for i := range v.Nodes {
-		if n := &v.Nodes[i]; n.Seated() && n.State == directory.Member && s.alive(n.Name) {
+		if n := &v.Nodes[i]; n.Active() && n.State == directory.Member && s.alive(n.Name) {
 			p.count[n.Name] = 0
 			p.nodes = append(p.nodes, n.Name)
 		}
@@ -67,7 +67,7 @@ func replicasMoving(v *directory.View) bool {
 // leadPlanner holds the current and the possible leaders of each group.
 type leadPlanner struct {
 	v      *directory.View
-	s      Sight
+	s      Health
 	leads  map[directory.GroupID]string
 	nodes  []string       // the nodes that may lead, sorted by name
 	count  map[string]int // number of groups led, for each of nodes
@@ -82,7 +82,7 @@ func (p *leadPlanner) eligible(g directory.GroupID, leader string) []*directory.
 	group, _ := p.v.Group(g)
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
-		if _, counts := p.count[r.Node]; counts && r.Node != leader && r.State == directory.Voter && p.v.Lives(r) {
+		if _, counts := p.count[r.Node]; counts && r.Node != leader && r.State == directory.Voter && p.v.LogSurvives(r) {
 			if p.diskFull(g, r.Node) {
 				nearlyFull = append(nearlyFull, r)
 			} else {
@@ -98,7 +98,7 @@ func (p *leadPlanner) eligible(g directory.GroupID, leader string) []*directory.
 
 // diskFull reports whether g is kept on disk and the node's disk is nearly full.
 func (p *leadPlanner) diskFull(g directory.GroupID, node string) bool {
-	return p.s.Crowded[node] && p.v.Keeps(g)
+	return p.s.DiskFull[node] && p.v.StoresOnDisk(g)
 }
 
 // mustMove reports whether the leadership of g should leave its node.

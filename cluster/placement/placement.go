@@ -1,7 +1,7 @@
 // Package placement decides where replicas should be ([Next]), which of them may vote ([Votes]) and
 // which should lead ([NextLead]).
 //
-// The directory's leader calls these functions with its view and a [Sight] of the nodes' health. It
+// The directory's leader calls these functions with its view and a [Health] of the nodes' health. It
 // carries out the step that it gets and calls again, until there is none. The functions use no clock,
 // no randomness and no state, and are safe for concurrent use.
 //
@@ -15,19 +15,19 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Sight is the health of the nodes, by name, as the directory's leader sees it. A nil Alive means that
+// Health is the health of the nodes, by name, as the directory's leader sees it. A nil Alive means that
 // all nodes are alive, and a nil Dead that none is dead.
-type Sight struct {
+type Health struct {
 	Alive map[string]bool // nodes that answered recently
 	// Dead holds the nodes that have been silent for so long that their replicas are replaced.
 	Dead map[string]bool
-	// Crowded holds the nodes whose disks are nearly full. They lead a group that is kept on disk only
+	// DiskFull holds the nodes whose disks are nearly full. They lead a group that is kept on disk only
 	// if no other node can.
-	Crowded map[string]bool
+	DiskFull map[string]bool
 }
 
 // alive reports whether a node answered recently.
-func (s *Sight) alive(node string) bool { return s.Alive == nil || s.Alive[node] }
+func (s *Health) alive(node string) bool { return s.Alive == nil || s.Alive[node] }
 
 // Kind is what a [Step] asks for.
 type Kind uint8
@@ -58,8 +58,8 @@ type Step struct {
 	Why   Reason
 	Seen  uint64 // epoch of the view; the directory refuses the step if the group has changed since
 
-	Node, Life string // for Add: a node of the view and its incarnation
-	Replica    string // for Leave: the Raft server ID
+	Node, Incarnation string // for Add: a node of the view and its incarnation
+	Replica           string // for Leave: the Raft server ID
 }
 
 const (
@@ -79,7 +79,7 @@ const (
 // replicas, and balances. The directory comes before the shards, and the shards go in order. There is
 // no step unless a majority of the nodes is alive, because the caller may itself be cut off. A group
 // without a majority of living voters is skipped, because it has no leader to carry out a step.
-func Next(v *directory.View, s Sight, installs int) (Step, bool) {
+func Next(v *directory.View, s Health, installs int) (Step, bool) {
 	p := newPlanner(v, s, installs)
 	if !p.quorate() {
 		return Step{}, false
@@ -97,7 +97,7 @@ func Next(v *directory.View, s Sight, installs int) (Step, bool) {
 // planner indexes a view for the search for the next step.
 type planner struct {
 	v        *directory.View
-	s        Sight
+	s        Health
 	installs int
 	wanted   int // voters that every group needs; the directory may have more
 	nodes    map[string]*nodeState
@@ -124,11 +124,11 @@ type group struct {
 	leaving bool // a replica is leaving
 }
 
-func newPlanner(v *directory.View, s Sight, installs int) *planner {
+func newPlanner(v *directory.View, s Health, installs int) *planner {
 	p := &planner{v: v, s: s, installs: installs, wanted: v.Wanted(), nodes: make(map[string]*nodeState), zoned: countZones(v) >= zonesNeeded}
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
-		if !n.Seated() {
+		if !n.Active() {
 			continue
 		}
 		alive := s.alive(n.Name)
@@ -186,7 +186,7 @@ func (p *planner) canElect(g *group) bool {
 			continue
 		}
 		voters++
-		if p.v.Lives(r) && p.s.alive(r.Node) {
+		if p.v.LogSurvives(r) && p.s.alive(r.Node) {
 			alive++
 		}
 	}
@@ -198,7 +198,7 @@ func (p *planner) canElect(g *group) bool {
 func (p *planner) nodeOf(r *directory.ReplicaInfo) *nodeState { return p.nodes[r.Node] }
 
 func (p *planner) add(g *group, on *nodeState, why Reason) (Step, bool) {
-	return Step{Kind: Add, Group: g.id, Why: why, Seen: p.v.Epoch, Node: on.Name, Life: on.Life}, true
+	return Step{Kind: Add, Group: g.id, Why: why, Seen: p.v.Epoch, Node: on.Name, Incarnation: on.Incarnation}, true
 }
 
 func (p *planner) leave(g *group, r *directory.ReplicaInfo, why Reason) (Step, bool) {
@@ -409,7 +409,7 @@ func (p *planner) pick(g *group, fits func(*nodeState) bool) *nodeState {
 func countZones(v *directory.View) int {
 	zones := make(map[string]bool)
 	for i := range v.Nodes {
-		if n := &v.Nodes[i]; n.Seated() && n.Zone != "" {
+		if n := &v.Nodes[i]; n.Active() && n.Zone != "" {
 			zones[n.Zone] = true
 		}
 	}

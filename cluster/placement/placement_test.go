@@ -35,7 +35,7 @@ func lost(v *directory.View, g directory.GroupID) bool {
 	group, _ := v.Group(g)
 	return !slices.ContainsFunc(group.Replicas, func(r directory.ReplicaInfo) bool {
 		n, _ := v.Node(r.Node)
-		return r.State == directory.Voter && n.Life == r.Life
+		return r.State == directory.Voter && n.Incarnation == r.Incarnation
 	})
 }
 
@@ -49,7 +49,7 @@ const plenty = 1 << 10
 
 // next is what is to be done where everybody is alive.
 func next(v *directory.View) (placement.Step, bool) {
-	return placement.Next(v, placement.Sight{}, plenty)
+	return placement.Next(v, placement.Health{}, plenty)
 }
 
 // take carries out one step.
@@ -59,7 +59,7 @@ func take(w *directorytest.Walk, v *directory.View, step placement.Step) directo
 		cmd.SetReplica.Seen = step.Seen
 		return w.Apply(cmd)
 	}
-	cmd := w.Add(v, step.Group, directory.NodeInfo{Name: step.Node, Life: step.Life})
+	cmd := w.Add(v, step.Group, directory.NodeInfo{Name: step.Node, Incarnation: step.Incarnation})
 	cmd.AddReplica.Seen = step.Seen
 	return w.Apply(cmd)
 }
@@ -77,7 +77,7 @@ func obey(t *rapid.T, w *directorytest.Walk) {
 				w.Apply(directorytest.Drop(g, r.ID))
 			}
 		}
-		limit, fits := placement.Votes(w.View(), placement.Sight{}, g)
+		limit, fits := placement.Votes(w.View(), placement.Health{}, g)
 		group, _ = w.View().Group(g)
 		var waiting []directory.ReplicaInfo
 		voters := 0
@@ -104,7 +104,7 @@ func obey(t *rapid.T, w *directorytest.Walk) {
 // ownReplicas has every node bring a replica of the directory, as joiners do.
 func ownReplicas(w *directorytest.Walk) {
 	for _, n := range w.View().Nodes {
-		if n.Seated() && !slices.Contains(standing(w.View(), directory.DirectoryGroup), n.Name) {
+		if n.Active() && !slices.Contains(standing(w.View(), directory.DirectoryGroup), n.Name) {
 			w.Apply(w.Add(w.View(), directory.DirectoryGroup, n))
 		}
 	}
@@ -113,7 +113,7 @@ func ownReplicas(w *directorytest.Walk) {
 // open lists the nodes that should hold replicas.
 func open(v *directory.View) (names []string) {
 	for _, n := range v.Nodes {
-		if n.Seated() && !n.Emptying() {
+		if n.Active() && !n.Emptying() {
 			names = append(names, n.Name)
 		}
 	}
@@ -139,8 +139,8 @@ func TestStepsLeadFromAnyViewToBalance(t *testing.T) {
 				ownReplicas(w)
 			}
 			v := w.View()
-			step, more := placement.Next(v, placement.Sight{}, installs)
-			if again, alike := placement.Next(v, placement.Sight{}, installs); again != step || alike != more {
+			step, more := placement.Next(v, placement.Health{}, installs)
+			if again, alike := placement.Next(v, placement.Health{}, installs); again != step || alike != more {
 				t.Fatalf("got %+v, then %+v", step, again)
 			}
 			if more {
@@ -225,7 +225,7 @@ func drive(w *directorytest.Walk, v *directory.View) {
 	if step, more := next(v); more {
 		cmd := directorytest.Set(step.Group, step.Replica, directory.Leaving)
 		if step.Kind == placement.Add {
-			cmd = w.Add(v, step.Group, directory.NodeInfo{Name: step.Node, Life: step.Life})
+			cmd = w.Add(v, step.Group, directory.NodeInfo{Name: step.Node, Incarnation: step.Incarnation})
 			cmd.AddReplica.Seen = step.Seen
 		} else {
 			cmd.SetReplica.Seen = step.Seen
@@ -289,7 +289,7 @@ func whole(v *directory.View) bool {
 		group, _ := v.Group(g)
 		voters := 0
 		for _, r := range group.Replicas {
-			if r.State != directory.Voter || !v.Lives(&r) {
+			if r.State != directory.Voter || !v.LogSurvives(&r) {
 				return false
 			}
 			voters++
@@ -323,11 +323,11 @@ func ward(t *testing.T, shards int, names ...string) *directorytest.Walk {
 // they have leave.
 func settle(t *testing.T, w *directorytest.Walk) (taken []string) {
 	t.Helper()
-	return settleAs(t, w, placement.Sight{})
+	return settleAs(t, w, placement.Health{})
 }
 
 // settleAs is settle as one does who sees s.
-func settleAs(t *testing.T, w *directorytest.Walk, s placement.Sight) (taken []string) {
+func settleAs(t *testing.T, w *directorytest.Walk, s placement.Health) (taken []string) {
 	t.Helper()
 	for range 200 {
 		elect(w, s)
@@ -354,7 +354,7 @@ func settleAs(t *testing.T, w *directorytest.Walk, s placement.Sight) (taken []s
 }
 
 // elect gives replicas of the directory the votes that they may have.
-func elect(w *directorytest.Walk, s placement.Sight) {
+func elect(w *directorytest.Walk, s placement.Health) {
 	limit, fits := placement.Votes(w.View(), s, directory.DirectoryGroup)
 	for _, r := range w.View().Directory.Replicas {
 		if r.State == directory.Voter {

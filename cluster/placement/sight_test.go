@@ -15,8 +15,8 @@ import (
 
 // seen is what somebody sees who hears all nodes of v but the silent ones, and
 // takes the dead ones for dead.
-func seen(v *directory.View, silent, dead []string) placement.Sight {
-	s := placement.Sight{Alive: map[string]bool{}, Dead: map[string]bool{}}
+func seen(v *directory.View, silent, dead []string) placement.Health {
+	s := placement.Health{Alive: map[string]bool{}, Dead: map[string]bool{}}
 	for _, n := range v.Nodes {
 		s.Alive[n.Name] = !slices.Contains(silent, n.Name) && !slices.Contains(dead, n.Name)
 		s.Dead[n.Name] = slices.Contains(dead, n.Name)
@@ -142,7 +142,7 @@ func TestADrainedNodeIsEmptied(t *testing.T) {
 	w.Apply(&directory.Command{DrainNode: &directory.DrainNode{Name: "n1"}})
 	v := w.View()
 	// The directory's replica on n4 gets a vote first, then n1's leaves.
-	limit, fits := placement.Votes(v, placement.Sight{}, directory.DirectoryGroup)
+	limit, fits := placement.Votes(v, placement.Health{}, directory.DirectoryGroup)
 	at := slices.IndexFunc(v.Directory.Replicas, func(r directory.ReplicaInfo) bool { return r.Node == "n4" })
 	if rank, ok := fits(&v.Directory.Replicas[at]); limit != 4 || !ok || rank != 0 {
 		t.Fatalf("limit %d, rank %d, %v", limit, rank, ok)
@@ -256,17 +256,17 @@ func TestLeadsComeIntoBalance(t *testing.T) {
 }
 
 // could lists the nodes with a living voter of g.
-func could(v *directory.View, g directory.GroupID, s *placement.Sight) (names []string) {
+func could(v *directory.View, g directory.GroupID, s *placement.Health) (names []string) {
 	group, _ := v.Group(g)
 	for _, r := range group.Replicas {
-		if r.State == directory.Voter && v.Lives(&r) && s.Alive[r.Node] {
+		if r.State == directory.Voter && v.LogSurvives(&r) && s.Alive[r.Node] {
 			names = append(names, r.Node)
 		}
 	}
 	return names
 }
 
-func fair(t *rapid.T, v *directory.View, s *placement.Sight, leads map[directory.GroupID]string) {
+func fair(t *rapid.T, v *directory.View, s *placement.Health, leads map[directory.GroupID]string) {
 	count, still := map[string]int{}, true
 	for _, node := range leads {
 		count[node]++
@@ -317,7 +317,7 @@ func TestLeadsMoveAlongAPath(t *testing.T) {
 	}
 	var hops []string
 	for range 5 {
-		step, more := placement.NextLead(w.View(), placement.Sight{}, leads, nil)
+		step, more := placement.NextLead(w.View(), placement.Health{}, leads, nil)
 		if !more {
 			break
 		}
@@ -327,7 +327,7 @@ func TestLeadsMoveAlongAPath(t *testing.T) {
 	if want := []string{"n2n3", "n1n2"}; !slices.Equal(hops, want) {
 		t.Errorf("got %v, want %v; %v", hops, want, slices.Sorted(maps.Values(leads)))
 	}
-	if step, more := placement.NextLead(w.View(), placement.Sight{}, map[directory.GroupID]string{1: "n1", 2: "n1"},
+	if step, more := placement.NextLead(w.View(), placement.Health{}, map[directory.GroupID]string{1: "n1", 2: "n1"},
 		map[directory.GroupID]bool{1: true, 2: true}); more {
 		t.Errorf("shunned: got %+v", step)
 	}
@@ -349,9 +349,9 @@ func TestLeadsLeaveANodeWithoutRoom(t *testing.T) {
 		{"n2 n3", "n1", map[string]int{"n2": 3, "n3": 2}},
 	} {
 		s, leads := seen(w.View(), nil, nil), maps.Clone(even)
-		s.Crowded = map[string]bool{}
+		s.DiskFull = map[string]bool{}
 		for _, name := range strings.Fields(test.crowded) {
-			s.Crowded[name] = true
+			s.DiskFull[name] = true
 		}
 		if test.draining != "" {
 			w.Apply(&directory.Command{DrainNode: &directory.DrainNode{Name: test.draining, LeadersOnly: true}})

@@ -20,7 +20,7 @@ func Voters(v *directory.View, g directory.GroupID) int {
 	}
 	zoned, zones, candidates := countZones(v) >= zonesNeeded, make(map[string]int), 0
 	for i := range v.Nodes {
-		if n := &v.Nodes[i]; n.Seated() && !n.Emptying() && (!zoned || zones[n.Zone] < votersPerZone) {
+		if n := &v.Nodes[i]; n.Active() && !n.Emptying() && (!zoned || zones[n.Zone] < votersPerZone) {
 			zones[n.Zone]++
 			candidates++
 		}
@@ -39,7 +39,7 @@ func Voters(v *directory.View, g directory.GroupID) int {
 // there are too few others, and are spread over the zones if there are three. A voter that must be
 // replaced, because its node is dead or draining or it is the third of five in one zone, raises the
 // limit by one for its successor.
-func Votes(v *directory.View, s Sight, g directory.GroupID) (limit int, fits func(*directory.ReplicaInfo) (rank int, ok bool)) {
+func Votes(v *directory.View, s Health, g directory.GroupID) (limit int, fits func(*directory.ReplicaInfo) (rank int, ok bool)) {
 	group, _ := v.Group(g)
 	limit = Voters(v, g)
 	if g != directory.DirectoryGroup {
@@ -53,7 +53,7 @@ func Votes(v *directory.View, s Sight, g directory.GroupID) (limit int, fits fun
 	}
 	candidates := 0
 	for i := range v.Nodes {
-		if n := &v.Nodes[i]; n.Seated() && !n.Emptying() {
+		if n := &v.Nodes[i]; n.Active() && !n.Emptying() {
 			candidates++
 		}
 	}

@@ -20,7 +20,7 @@ func mustApply(t *testing.T, w *directorytest.Walk, cmd *directory.Command) {
 
 func raise(t *testing.T, w *directorytest.Walk) {
 	t.Helper()
-	mustApply(t, w, &directory.Command{RaiseLevel: &directory.RaiseLevel{Level: 2, Lives: w.View().LivesSeated()}})
+	mustApply(t, w, &directory.Command{RaiseLevel: &directory.RaiseLevel{Level: 2, Incarnations: w.View().ActiveIncarnations()}})
 }
 
 // join adds a node whose zone is the first letter of its name. Zone n is none.
@@ -37,7 +37,7 @@ func directoryVoters(t *testing.T, w *directorytest.Walk, dead ...string) (nodes
 	t.Helper()
 	for range 100 {
 		for _, n := range w.View().Nodes {
-			if n.Seated() && !slices.Contains(dead, n.Name) && !slices.Contains(standing(w.View(), directory.DirectoryGroup), n.Name) {
+			if n.Active() && !slices.Contains(dead, n.Name) && !slices.Contains(standing(w.View(), directory.DirectoryGroup), n.Name) {
 				mustApply(t, w, w.Add(w.View(), directory.DirectoryGroup, n))
 			}
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 // Announce sends the latest commit index to the followers, without waiting for an answer. raft would
-// send it only with the next entry or after a commit timeout. Unlike [Replica.Nudge], Announce adds no
+// send it only with the next entry or after a commit timeout. Unlike [Replica.ProposeNoop], Announce adds no
 // entry and so costs no fsync. A follower that lacks the committed entry is told once it has stored it.
 func (r *Replica) Announce() {
 	commit := r.raft.CommitIndex() // before Lead: read later, it could belong to a newer leader's log

@@ -12,10 +12,10 @@ import (
 	"cloakroom"
 )
 
-// AwaitRoom waits until the log is within its budget, and starts a snapshot if necessary. It returns
+// AwaitSpace waits until the log is within its budget, and starts a snapshot if necessary. It returns
 // [cloakroom.ErrUnavailable] if that does not free enough space, or if ctx ends. Call it before taking
 // work from a queue, while an error still means that nothing was done.
-func (r *Replica) AwaitRoom(ctx context.Context) error {
+func (r *Replica) AwaitSpace(ctx context.Context) error {
 	for tries := 0; ; tries++ {
 		changed := r.snapshot.Wait()
 		if err := r.stopped(); err != nil {

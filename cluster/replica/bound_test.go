@@ -54,7 +54,7 @@ func TestBoundsOfALog(t *testing.T) {
 // waits for it can be closed.
 func TestSnapshotsTakeTurns(t *testing.T) {
 	turn := make(chan struct{}, 1)
-	d := newDurable(t, func(c *Config) { c.LogBudget, c.SnapshotTurn = 256<<10, turn }, "a")
+	d := newDurable(t, func(c *Config) { c.LogBudget, c.SnapshotSlots = 256<<10, turn }, "a")
 	a := d.peers["a"]
 	turn <- struct{}{} // another's
 	for a.Status().LogBytes < 200<<10 {
@@ -78,7 +78,7 @@ func TestSnapshotsTakeTurns(t *testing.T) {
 // Entries that come while a snapshot is due ask for one as well. The first makes room for all.
 func TestAFullLogGetsOneSnapshot(t *testing.T) {
 	turn := make(chan struct{}, 1)
-	d := newDurable(t, func(c *Config) { c.LogBudget, c.SnapshotTurn = 256<<10, turn }, "a")
+	d := newDurable(t, func(c *Config) { c.LogBudget, c.SnapshotSlots = 256<<10, turn }, "a")
 	a := d.peers["a"]
 	turn <- struct{}{} // another's
 	for a.Status().LogBytes < 230<<10 {
@@ -96,7 +96,7 @@ func TestAFullLogGetsOneSnapshot(t *testing.T) {
 
 func TestALoneReplicaKeepsNoLogForFollowers(t *testing.T) {
 	turn := make(chan struct{}, 1)
-	d := newDurable(t, func(c *Config) { c.LogBudget, c.SnapshotTurn = 256<<10, turn }, "a")
+	d := newDurable(t, func(c *Config) { c.LogBudget, c.SnapshotSlots = 256<<10, turn }, "a")
 	a := d.peers["a"]
 	turn <- struct{}{} // another's
 	for a.Status().LogBytes < 200<<10 {

@@ -50,7 +50,7 @@ func (r *Replica) compactLoop() {
 // could not be written to disk.
 func (r *Replica) compact(upTo uint64) bool {
 	defer r.snapshot.Ring()
-	if semaphore := r.cfg.SnapshotTurn; semaphore != nil && r.cfg.Store != nil {
+	if semaphore := r.cfg.SnapshotSlots; semaphore != nil && r.cfg.Store != nil {
 		select {
 		case semaphore <- struct{}{}:
 			defer func() { <-semaphore }()

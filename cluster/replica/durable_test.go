@@ -79,7 +79,7 @@ func TestAReplicaAloneGoesOnFromItsDisk(t *testing.T) {
 			d.write(d.peers["a"], 100)
 		}
 		d.kill("a")
-		d.start("a", func(c *Config) { c.Found = true }) // it does not found again
+		d.start("a", func(c *Config) { c.Bootstrap = true }) // it does not found again
 		d.await("it leads", d.peers["a"].Leads)
 		d.same("a")
 	}
@@ -190,11 +190,11 @@ func TestALeaderWhoseDiskStandsStillGivesWay(t *testing.T) {
 		d.disks["a"].Before(nil)
 		close(back)
 		d.write(d.leader(), 50)
-		d.leader().Nudge()
+		d.leader().ProposeNoop()
 		d.same("a", "b", "c")
 		d.kill("a") // what came onto its disk late is not there any more
 		d.start("a", nil)
-		d.leader().Nudge()
+		d.leader().ProposeNoop()
 		d.same("a", "b", "c")
 		if parked := d.peers["a"].Status().Parked; parked != "" {
 			t.Errorf("parked: %s", parked)
@@ -301,7 +301,7 @@ func TestADiskThatFailsParksItsReplica(t *testing.T) {
 			d.disks[broken].Before(nil)
 			d.kill(broken)
 			d.start(broken, nil)
-			d.leader().Nudge()
+			d.leader().ProposeNoop()
 			d.same("a", "b", "c")
 		})
 	}
@@ -330,7 +330,7 @@ func TestAFullDiskPasses(t *testing.T) {
 			}
 			d.disks[full].Before(nil)
 			d.write(d.leader(), 50)
-			d.leader().Nudge()
+			d.leader().ProposeNoop()
 			d.same("a", "b", "c")
 			for _, p := range d.peers {
 				if parked := p.Status().Parked; parked != "" || p.Retired() != nil {
@@ -354,14 +354,14 @@ func TestAnInstalledSnapshotOutlivesARestart(t *testing.T) {
 			d.write(d.leader(), 700)
 		}
 		d.start("c", nil)
-		d.leader().Nudge()
+		d.leader().ProposeNoop()
 		d.same("a", "b", "c")
 		if d.peers["c"].ledger.loads == 0 {
 			t.Fatal("it was sent no snapshot: the test shows nothing")
 		}
 		d.kill("c")
 		d.start("c", nil)
-		d.leader().Nudge()
+		d.leader().ProposeNoop()
 		d.same("a", "b", "c")
 		if d.peers["c"].ledger.loads == 0 {
 			t.Error("it did not go on from the snapshot")
@@ -413,7 +413,7 @@ func TestACrashWhileFoundingIsNoHarm(t *testing.T) {
 			d.disks["a"] = fsys.Crash(n, disktest.Nothing())
 			self := Identity{ID: "r-a", Addr: "at-a"}
 			d.boots["a"] = 5
-			if _, _, err := wal.Look(d.disks["a"], "/replica"); errors.Is(err, wal.ErrNone) {
+			if _, _, err := wal.Inspect(d.disks["a"], "/replica"); errors.Is(err, wal.ErrNone) {
 				s, err := wal.Create(wal.Config{FS: d.disks["a"], Dir: "/replica", Boot: 1,
 					Identity: wal.Identity{Group: "test", Generation: 1, ID: self.ID, Addr: self.Addr}})
 				if err != nil {
@@ -421,7 +421,7 @@ func TestACrashWhileFoundingIsNoHarm(t *testing.T) {
 				}
 				s.Close()
 			}
-			p := d.start("a", func(c *Config) { c.Found = true })
+			p := d.start("a", func(c *Config) { c.Bootstrap = true })
 			d.await("it leads", p.Leads)
 			if _, members, err := p.Members(); err != nil || len(members) != 1 {
 				t.Fatalf("after %d of %d operations: members %v, %v", n, ops, members, err)

@@ -31,7 +31,7 @@ func TestFailover(t *testing.T) {
 				t.Errorf("the new leader lacks %v", lost)
 			}
 			g.write(lead, 100)
-			lead.Nudge()
+			lead.ProposeNoop()
 			g.same("b", "c")
 		})
 	}
@@ -49,7 +49,7 @@ func TestFailoverForReal(t *testing.T) {
 	g.kill("a")
 	delete(g.peers, "a")
 	g.surely(100)
-	g.leader().Nudge()
+	g.leader().ProposeNoop()
 	g.same("b", "c")
 }
 
@@ -111,7 +111,7 @@ func TestLeadLostWithAnEntryInFlight(t *testing.T) {
 				}
 				lead := g.leader()
 				g.write(lead, 50)
-				lead.Nudge()
+				lead.ProposeNoop()
 				ids := lead.ledger.all()
 				if has := slices.Contains(ids, g.next-1); has != kept {
 					t.Errorf("the new leader has it: %v, want %v", has, kept)
@@ -307,7 +307,7 @@ func TestChanged(t *testing.T) {
 			t.Error("an entry rings")
 		default:
 		}
-		rings("parked", b, func() { b.ledger.fail.Store(true); g.write(a, 8); a.Nudge() })
+		rings("parked", b, func() { b.ledger.fail.Store(true); g.write(a, 8); a.ProposeNoop() })
 		rings("closed", g.peers["c"], func() { g.peers["c"].Close() })
 	})
 }

@@ -24,7 +24,7 @@ func TestApplyFailsOnAFollower(t *testing.T) {
 		g.write(a, 50)
 		b.ledger.fail.Store(true)
 		g.write(a, 50)
-		a.Nudge()
+		a.ProposeNoop()
 		g.await("it parks", func() bool { return b.Status().Parked != "" })
 		b.ledger.fail.Store(false)
 		for range 20 {
@@ -396,7 +396,7 @@ func TestCommittedEntryThatIsGoneParks(t *testing.T) {
 		store.mu.Lock()
 		store.lost = index
 		store.mu.Unlock()
-		a.Nudge()
+		a.ProposeNoop()
 		g.await("it parks", func() bool { return b.Status().Parked != "" })
 		g.write(a, 50)
 		g.same("a", "c")

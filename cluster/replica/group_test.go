@@ -143,7 +143,7 @@ func newGroup(t testing.TB, change func(*Config), names ...string) *group {
 // found starts the founder and waits until it leads.
 func (g *group) found(name string) *peer {
 	g.t.Helper()
-	p := g.start(name, func(c *Config) { c.Found = true })
+	p := g.start(name, func(c *Config) { c.Bootstrap = true })
 	g.await("the founder leads", p.Leads)
 	return p
 }
@@ -199,7 +199,7 @@ func (g *group) promote(p *peer) {
 	g.await(p.name+" has caught up", func() bool {
 		lead := g.leader()
 		at := lead.Progress()
-		lead.Nudge()
+		lead.ProposeNoop()
 		return p.Progress().CaughtUp(at, 0)
 	})
 	g.steer("promote "+p.name, func(lead *peer, ctx context.Context, prev uint64) error {
@@ -286,8 +286,8 @@ func (g *group) entry(n int) []byte {
 // write proposes one entry at p and demands that it succeeds.
 func (g *group) write(p *peer, n int) uint64 {
 	g.t.Helper()
-	if err := p.AwaitRoom(context.Background()); err != nil {
-		g.t.Fatalf("AwaitRoom: %v", err)
+	if err := p.AwaitSpace(context.Background()); err != nil {
+		g.t.Fatalf("AwaitSpace: %v", err)
 	}
 	index, _, err := p.Apply(g.entry(n))
 	if err != nil {
@@ -303,7 +303,7 @@ func (g *group) surely(n int) {
 	g.t.Helper()
 	g.await("an entry is acknowledged", func() bool {
 		lead := g.leader()
-		if lead.AwaitRoom(context.Background()) != nil {
+		if lead.AwaitSpace(context.Background()) != nil {
 			return false
 		}
 		_, _, err := lead.Apply(g.entry(n))

@@ -351,7 +351,7 @@ func TestHazardInstallLoop(t *testing.T) {
 		g.net.cut("at-c", "at-a")
 		g.net.cut("at-c", "at-b")
 		for range 60 { // a tail of entries that nobody else gets
-			c.Nudge()
+			c.ProposeNoop()
 		}
 		g.await("c leads no more", func() bool { return !c.Leads() })
 		lead := g.leader()

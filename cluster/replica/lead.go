@@ -109,9 +109,9 @@ func (r *Replica) barrier() error {
 	return err
 }
 
-// Nudge proposes an empty entry, so that followers learn of the last commit now instead of after a
+// ProposeNoop proposes an empty entry, so that followers learn of the last commit now instead of after a
 // commit timeout. It does not wait for the entry. It is for a leader that has nothing else to propose.
-func (r *Replica) Nudge() {
+func (r *Replica) ProposeNoop() {
 	if _, members := r.members.latest(); len(members) > 1 && r.Leads() {
 		r.raft.Barrier(enqueueTimeout) // blocks only until the main loop accepts the entry
 	}

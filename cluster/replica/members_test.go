@@ -254,7 +254,7 @@ func (g *group) keepWriting(n int, pause time.Duration) (stop func()) {
 			case <-time.After(pause):
 			}
 			at := slices.IndexFunc(peers, func(p *peer) bool { return p.Leads() })
-			if at < 0 || peers[at].AwaitRoom(context.Background()) != nil {
+			if at < 0 || peers[at].AwaitSpace(context.Background()) != nil {
 				continue // an election: the machine stood still
 			}
 			if _, _, err := peers[at].Apply(g.entry(n)); err == nil {
@@ -265,7 +265,7 @@ func (g *group) keepWriting(n int, pause time.Duration) (stop func()) {
 	return func() {
 		close(over)
 		wg.Wait()
-		g.leader().Nudge()
+		g.leader().ProposeNoop()
 	}
 }
 

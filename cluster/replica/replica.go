@@ -3,7 +3,7 @@
 //
 // [New] starts a replica. The first one of a group sets [Config.Found] and elects itself. The others
 // wait until the leader calls [Replica.AddNonvoter] for them, and [Replica.Promote] once they have
-// caught up. To write, the leader calls [Replica.AwaitRoom] and then [Replica.Apply]. [Replica.Lead] and
+// caught up. To write, the leader calls [Replica.AwaitSpace] and then [Replica.Apply]. [Replica.Lead] and
 // [Replica.Changed] report leadership. [Replica.Close] stops the replica.
 //
 // With a [Store] the log, term, vote and snapshots are on disk, and New continues from them. Without
@@ -61,11 +61,11 @@ type Config struct {
 	Group      string // for log lines: "directory", "shard 3"
 	Generation uint32 // of the group, from 1
 	Identity   Identity
-	// Found makes the replica bootstrap a new group with itself as the only voter. Otherwise the
+	// Bootstrap makes the replica bootstrap a new group with itself as the only voter. Otherwise the
 	// replica waits until a leader has added it and sends it the log.
-	Found bool
+	Bootstrap bool
 	// Seed, if not 0, makes a replica without a store bootstrap its group from the state that Machine
-	// already holds. Seed is the index of that state. For a replica with a store, see [Sow].
+	// already holds. Seed is the index of that state. For a replica with a store, see [WriteSeed].
 	Seed    uint64
 	Stream  Stream // to the other replicas; Close closes it. May be nil with Found, for a group of one
 	Machine Machine
@@ -91,9 +91,9 @@ type Config struct {
 	// to it. It is called for each entry, concurrently with Machine.Apply. The default is the size of
 	// the newest snapshot.
 	StateSize func() int64
-	// SnapshotTurn is a semaphore that replicas can share. Its capacity limits how many of them write a
+	// SnapshotSlots is a semaphore that replicas can share. Its capacity limits how many of them write a
 	// snapshot to disk at the same time. nil means no limit.
-	SnapshotTurn chan struct{}
+	SnapshotSlots chan struct{}
 
 	Logger *slog.Logger // default: none
 
@@ -127,7 +127,7 @@ func (c *Config) check() error {
 	fault(c.Machine == nil, "Machine is missing")
 	fault(c.MapLog == nil || c.UnmapLog == nil, "MapLog and UnmapLog are needed")
 	fault(c.LogBudget < minLogBudget, fmt.Sprintf("LogBudget is under %d bytes", minLogBudget))
-	fault(c.Stream == nil && !c.Found, "Stream is missing: only a founder can be alone")
+	fault(c.Stream == nil && !c.Bootstrap, "Stream is missing: only a founder can be alone")
 	fault((c.SealSnapshot == nil) != (c.OpenSnapshot == nil), "SealSnapshot and OpenSnapshot go together")
 	return errors.Join(faults...)
 }
@@ -268,7 +268,7 @@ func (r *Replica) start() (err error) {
 func (r *Replica) stores() (raft.LogStore, raft.StableStore, error) {
 	logs, onDisk := r.log.(*diskLog)
 	if !onDisk {
-		r.bootstraps = r.cfg.Found
+		r.bootstraps = r.cfg.Bootstrap
 		return r.log, newMemStable(), nil
 	}
 	if reason := r.cfg.Store.Retired(); reason != nil {
@@ -281,7 +281,7 @@ func (r *Replica) stores() (raft.LogStore, raft.StableStore, error) {
 		return nil, nil, fmt.Errorf("load snapshot: %w", err)
 	}
 	last, _ := r.log.LastIndex()
-	r.bootstraps = r.cfg.Found && last == 0 && r.snaps.latest == nil
+	r.bootstraps = r.cfg.Bootstrap && last == 0 && r.snaps.latest == nil
 	return logs, r.cfg.Store, nil
 }
 

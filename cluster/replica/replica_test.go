@@ -103,7 +103,7 @@ func open(t testing.TB, change func(*Config)) (*Replica, *summer, *memory) {
 	t.Helper()
 	mem, machine := &memory{}, &summer{}
 	self := Identity{ID: "r-" + t.Name(), Addr: "at-" + t.Name()}
-	cfg := Config{Group: "test", Generation: 1, Identity: self, Found: true,
+	cfg := Config{Group: "test", Generation: 1, Identity: self, Bootstrap: true,
 		Machine: machine, MapLog: mem.Map, UnmapLog: mem.Unmap, LogBudget: 1 << 20}
 	if change != nil {
 		change(&cfg)
@@ -128,8 +128,8 @@ func open(t testing.TB, change func(*Config)) (*Replica, *summer, *memory) {
 
 func mustApply(t testing.TB, r *Replica, data []byte) (uint64, any) {
 	t.Helper()
-	if err := r.AwaitRoom(context.Background()); err != nil {
-		t.Fatalf("AwaitRoom: %v", err)
+	if err := r.AwaitSpace(context.Background()); err != nil {
+		t.Fatalf("AwaitSpace: %v", err)
 	}
 	index, result, err := r.Apply(data)
 	if err != nil {
@@ -190,8 +190,8 @@ func TestLogStaysWithinItsBudget(t *testing.T) {
 		t.Fatalf("log memory: got %d at the top, want at most %d", mem.top, limit)
 	}
 	// The last entry that was let in may be more than what was left of the budget.
-	if err := r.AwaitRoom(t.Context()); err != nil {
-		t.Fatalf("AwaitRoom: %v", err)
+	if err := r.AwaitSpace(t.Context()); err != nil {
+		t.Fatalf("AwaitSpace: %v", err)
 	}
 	if s := r.Status(); s.Compactions == 0 || s.LogBytes > s.LogBudget {
 		t.Fatalf("status: %+v", s)
@@ -256,8 +256,8 @@ func TestBrokenLogParksTheReplicaAndNothingElse(t *testing.T) {
 			if _, _, err := broken.Apply([]byte{3}); !errors.Is(err, cloakroom.ErrUnavailable) {
 				t.Fatalf("Apply afterwards: got %v, want unavailable", err)
 			}
-			if err := broken.AwaitRoom(context.Background()); !errors.Is(err, cloakroom.ErrUnavailable) {
-				t.Fatalf("AwaitRoom: got %v, want unavailable", err)
+			if err := broken.AwaitSpace(context.Background()); !errors.Is(err, cloakroom.ErrUnavailable) {
+				t.Fatalf("AwaitSpace: got %v, want unavailable", err)
 			}
 			if s := broken.Status(); s.Parked == "" || s.Leading {
 				t.Fatalf("status of the parked one: %+v", s)
@@ -272,7 +272,7 @@ func TestUnreadableLogEndsTheGoroutineNotTheProcess(t *testing.T) {
 	var store *faulty
 	self := Identity{ID: "r", Addr: "a"}
 	mem := &memory{}
-	r, err := New(Config{Group: "test", Generation: 1, Identity: self, Found: true,
+	r, err := New(Config{Group: "test", Generation: 1, Identity: self, Bootstrap: true,
 		Machine: &summer{}, MapLog: mem.Map, UnmapLog: mem.Unmap,
 		wrapLog: func(s raft.LogStore) raft.LogStore {
 			// Two reads of the first entry go well (NewRaft's); the third is

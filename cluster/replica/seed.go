@@ -17,9 +17,9 @@ func (c *Config) seedMeta() raft.SnapshotMeta {
 		Configuration: configuration([]Member{{Identity: c.Identity, Voter: true}})}
 }
 
-// Sow writes the state of cfg.Machine into an empty cfg.Store, as the first snapshot of a new group, at
+// WriteSeed writes the state of cfg.Machine into an empty cfg.Store, as the first snapshot of a new group, at
 // index cfg.Seed. A replica that is then started from the store is the group's only voter.
-func Sow(cfg Config) error {
+func WriteSeed(cfg Config) error {
 	view, err := cfg.Machine.Snapshot()
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func (c *Config) writeSnapshot(store Store, view View, at raft.SnapshotMeta) err
 	return file.Close()
 }
 
-// seedInMemory is the equivalent of [Sow] for a replica without a store, whose machine already holds
+// seedInMemory is the equivalent of [WriteSeed] for a replica without a store, whose machine already holds
 // the state. It does nothing unless Config.Seed is set.
 func (r *Replica) seedInMemory(conf *raft.Config) error {
 	if r.cfg.Seed == 0 {

@@ -34,7 +34,7 @@ func settings(id string, logger hclog.Logger) *raft.Config {
 		HeartbeatTimeout:   electionTimeout,
 		ElectionTimeout:    electionTimeout,
 		LeaderLeaseTimeout: electionTimeout,
-		// This is how late the followers of an idle group learn of a commit without Announce or Nudge,
+		// This is how late the followers of an idle group learn of a commit without Announce or ProposeNoop,
 		// and how soon a failed replication is retried.
 		CommitTimeout: 500 * time.Millisecond,
 		// Each entry is already a batch, so a few are enough: at most 8 MiB must be sent within

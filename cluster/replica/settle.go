@@ -10,11 +10,11 @@ import (
 // settleBatch is how many entries are written at a time.
 const settleBatch = 64
 
-// Settle writes the state, log, term and vote of an in-memory replica to store, so that a new Replica
+// Persist writes the state, log, term and vote of an in-memory replica to store, so that a new Replica
 // can continue from there under the same identity. It stops this replica permanently; call Close to free
-// its memory. The data is durable when Settle returns nil. After an error, store must not be used, but
-// Settle may be called again with another store.
-func (r *Replica) Settle(store Store) error {
+// its memory. The data is durable when Persist returns nil. After an error, store must not be used, but
+// Persist may be called again with another store.
+func (r *Replica) Persist(store Store) error {
 	if r.cfg.Store != nil || r.closing.Load() {
 		return fmt.Errorf("settle replica of %s: it has a store, or is closed", r.cfg.Group)
 	}

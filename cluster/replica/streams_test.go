@@ -361,8 +361,8 @@ func TestProgress(t *testing.T) {
 		}
 		for range 5 {
 			g.write(a, 50)
-			a.Nudge()
-			a.Nudge()
+			a.ProposeNoop()
+			a.ProposeNoop()
 			g.await("b has caught up", caughtUp)
 			if at := a.Progress(); at.Applied != at.Commit || at.Last < at.Commit || at.Term != a.Term() {
 				t.Errorf("progress of an idle leader: %+v", at)
@@ -372,8 +372,8 @@ func TestProgress(t *testing.T) {
 		b.ledger.gate.Store(&gate)
 		before := b.Progress().Applied
 		index := g.write(a, 50)
-		a.Nudge()
-		a.Nudge()
+		a.ProposeNoop()
+		a.ProposeNoop()
 		<-time.After(5 * time.Second)
 		if p := b.Progress(); p.Applied >= index || p.Applied < before || p.Commit < index {
 			t.Errorf("its machine still works: got %+v, want applied below %d", p, index)
@@ -399,13 +399,13 @@ func TestNudge(t *testing.T) {
 		<-time.After(3 * time.Second)
 		begin := time.Now()
 		g.write(g.peers["a"], 50)
-		g.peers["a"].Nudge()
+		g.peers["a"].ProposeNoop()
 		synctest.Wait()
 		if lost := g.lost(g.peers["b"]); len(lost) > 0 || time.Since(begin) > 0 {
 			t.Errorf("after %v a follower lacks %v", time.Since(begin), lost)
 		}
 		last := g.peers["b"].Progress().Last
-		g.peers["b"].Nudge() // not the leader: nothing
+		g.peers["b"].ProposeNoop() // not the leader: nothing
 		synctest.Wait()
 		if now := g.peers["a"].Progress().Last; now != last {
 			t.Error("a follower's nudge made an entry")
@@ -413,7 +413,7 @@ func TestNudge(t *testing.T) {
 		// Alone there is nobody to tell.
 		h := newGroup(t, nil, "x")
 		before := h.peers["x"].Progress().Last
-		h.peers["x"].Nudge()
+		h.peers["x"].ProposeNoop()
 		synctest.Wait()
 		if now := h.peers["x"].Progress().Last; now != before {
 			t.Errorf("a nudge of one: last entry %d, was %d", now, before)

@@ -129,7 +129,7 @@ func BenchmarkReplicated(b *testing.B) {
 			b.ReportAllocs()
 			used := cpu()
 			for b.Loop() {
-				if err := a.AwaitRoom(context.Background()); err != nil {
+				if err := a.AwaitSpace(context.Background()); err != nil {
 					b.Fatal(err)
 				}
 				if _, _, err := a.Apply(data); err != nil {

@@ -40,7 +40,7 @@ func enforceHold(c *command.Command, b *priorState, d decision) decision {
 	return refuse(command.Held)
 }
 
-// Hold puts a subject under a legal hold without a log entry. Like [Machine.Bury], it is only for a
+// Hold puts a subject under a legal hold without a log entry. Like [Machine.PutTombstone], it is only for a
 // machine that belongs to no group.
 func (m *Machine) Hold(subject cloakroom.Token) error {
 	return m.applyUnlogged(command.Hold, subject, nil, func(b *priorState) decision {

@@ -169,7 +169,7 @@ func (p *plan) unlink(m *Machine, c *command.Command, links command.Links, d *de
 		p.counts.linked--
 		if kind == command.Alias && d.keepRecord {
 			s := command.SubjectRecord{Version: d.after.Version, Domain: domain, Expiry: d.after.Expiry, Erased: true}
-			if c.Flags&command.KeepKin != 0 {
+			if c.Flags&command.LinkTombstones != 0 {
 				p.links = p.links.AppendAlias(token)
 				s.Links, d.after.Links = s.Links.AppendAlias(c.Subject), p.links
 			}

@@ -8,9 +8,9 @@ import (
 // The methods in this file change the state without a log entry. They are for a machine that
 // belongs to no group, and whose state will become the initial state of a new generation.
 
-// Bury stores a tombstone under a subject's token, and removes the subject's links and the given fields.
+// PutTombstone stores a tombstone under a subject's token, and removes the subject's links and the given fields.
 // It does nothing if the token holds a tombstone already, or an alias, which is erased with its subject.
-func (m *Machine) Bury(subject cloakroom.Token, tombstone command.SubjectRecord, fields []cloakroom.Token) error {
+func (m *Machine) PutTombstone(subject cloakroom.Token, tombstone command.SubjectRecord, fields []cloakroom.Token) error {
 	tombstone.Erased = true
 	return m.applyUnlogged(command.Erase, subject, fields, func(b *priorState) decision {
 		if b.exists {
@@ -36,7 +36,7 @@ func (m *Machine) applyUnlogged(kind command.Kind, subject cloakroom.Token, fiel
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := &m.commands[0]
-	*c = command.Command{Kind: kind, Flags: command.KeepKin, Subject: subject, Fields: c.Fields[:0]}
+	*c = command.Command{Kind: kind, Flags: command.LinkTombstones, Subject: subject, Fields: c.Fields[:0]}
 	for _, token := range fields {
 		c.Fields = append(c.Fields, command.Field{Token: token})
 	}

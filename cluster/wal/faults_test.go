@@ -121,7 +121,7 @@ func (o *ordeal) config(fsys *disktest.FS) Config {
 
 // found opens the folder as a node does, or makes it.
 func (o *ordeal) found(fsys *disktest.FS) (*Store, error) {
-	if _, _, err := Look(fsys, testDir); errors.Is(err, ErrNone) {
+	if _, _, err := Inspect(fsys, testDir); errors.Is(err, ErrNone) {
 		return Create(o.config(fsys))
 	} else if err != nil {
 		return nil, err

@@ -110,10 +110,10 @@ func (l *label) validate(cfg *Config) error {
 	return nil
 }
 
-// Look returns the identity in a folder and the latest boot that opened it, without opening the store.
+// Inspect returns the identity in a folder and the latest boot that opened it, without opening the store.
 // It returns [ErrNone] if the folder holds no replica, and [ErrDamaged] if the identity is unreadable or
-// retired. Look checks no signature, so trust its result for a signed folder only once Open has succeeded.
-func Look(fsys disk.FS, dir string) (Identity, uint64, error) {
+// retired. Inspect checks no signature, so trust its result for a signed folder only once Open has succeeded.
+func Inspect(fsys disk.FS, dir string) (Identity, uint64, error) {
 	l, err := readLabel(fsys, dir, nil)
 	if err == nil {
 		err = checkNotRetired(fsys, dir)

@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Whose returns the identity in a folder, even a retired one. It checks no signature, so trust the result
+// ReadIdentity returns the identity in a folder, even a retired one. It checks no signature, so trust the result
 // only once [Read] has succeeded.
-func Whose(fsys disk.FS, dir string) (Identity, error) {
+func ReadIdentity(fsys disk.FS, dir string) (Identity, error) {
 	l, err := readLabel(fsys, dir, nil)
 	return l.Identity, err
 }

@@ -47,8 +47,8 @@ type Snapshot struct {
 	Index, Term uint64 // of the last entry in it
 }
 
-// Reach is a term and an index that a replica is known to have reached.
-type Reach struct {
+// Position is a term and an index that a replica is known to have reached.
+type Position struct {
 	Term  uint64 // the replica's current term
 	Index uint64 // of a committed entry
 }
@@ -68,7 +68,7 @@ type Config struct {
 	Seen uint64
 	// Reached is the position that other nodes know this log to have reached. A folder that is behind
 	// it was restored from a copy, which is damage.
-	Reached Reach
+	Reached Position
 
 	// Check verifies an encrypted command. Open calls it for each command in the log, in order, including
 	// those that the snapshot covers. An error is damage, unless it wraps [cloakroom.ErrNoKey]: then the
@@ -217,9 +217,9 @@ func (s *Store) open() error {
 }
 
 // checkReached returns [ErrDamaged] if the folder's term or last index is below want.
-func (s *Store) checkReached(want Reach) error {
+func (s *Store) checkReached(want Position) error {
 	_, last := s.log.span()
-	has := Reach{Term: s.term.now.term, Index: max(last, s.snaps.newest().Index)}
+	has := Position{Term: s.term.now.term, Index: max(last, s.snaps.newest().Index)}
 	if has.Term < want.Term || has.Index < want.Index {
 		return fmt.Errorf("%w: it is at term %d and entry %d, and was at term %d and entry %d before: it is an old copy",
 			ErrDamaged, has.Term, has.Index, want.Term, want.Index)

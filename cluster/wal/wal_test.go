@@ -122,7 +122,7 @@ func TestTheFolderBelongsToOneReplica(t *testing.T) {
 		t.Errorf("got %+v", s.Identity())
 	}
 	must(t, s.Close())
-	if id, boot, err := Look(fsys, testDir); err != nil || id != self || boot != 7 {
+	if id, boot, err := Inspect(fsys, testDir); err != nil || id != self || boot != 7 {
 		t.Errorf("look: got %+v, %d, %v", id, boot, err)
 	}
 	if _, err := Open(config(fsys)); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "node's folder is an old copy") {
@@ -302,7 +302,7 @@ func TestARetiredIdentityStaysRetired(t *testing.T) {
 	if _, err := Open(config(fsys.Clone())); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "retired") {
 		t.Errorf("got %v", err)
 	}
-	if _, _, err := Look(fsys, testDir); !errors.Is(err, ErrDamaged) {
+	if _, _, err := Inspect(fsys, testDir); !errors.Is(err, ErrDamaged) {
 		t.Errorf("look: got %v", err)
 	}
 }

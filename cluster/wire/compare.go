@@ -9,16 +9,18 @@ import "encoding/binary"
 //	2+…   incarnation
 //	8     boot number
 type Start struct {
-	Node string `json:"node"`
-	Life string `json:"life"`
-	Boot uint64 `json:"boot"`
+	Node        string `json:"node"`
+	Incarnation string `json:"life"`
+	Boot        uint64 `json:"boot"`
 }
 
 func (s *Start) append(dst []byte) []byte {
-	return binary.BigEndian.AppendUint64(appendString(appendString(dst, s.Node), s.Life), s.Boot)
+	return binary.BigEndian.AppendUint64(appendString(appendString(dst, s.Node), s.Incarnation), s.Boot)
 }
 
-func (r *reader) start() Start { return Start{Node: r.string(), Life: r.string(), Boot: r.uint64()} }
+func (r *reader) start() Start {
+	return Start{Node: r.string(), Incarnation: r.string(), Boot: r.uint64()}
+}
 
 // Rollback reports that an incarnation of a node runs on an old copy of its data folder.
 type Rollback struct {

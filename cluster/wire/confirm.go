@@ -101,7 +101,7 @@ type ConfirmReply struct {
 	Now         int64    // unix milliseconds
 	Free, Limit int64    // bytes, not negative
 	Leads       []uint32 // groups
-	Crowded     bool     // the disk is nearly full
+	DiskFull    bool     // the disk is nearly full
 }
 
 // Append appends the message to dst.
@@ -110,7 +110,7 @@ func (m *ConfirmReply) Append(dst []byte) []byte {
 	dst = append(dst, format)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(m.Now))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(m.Free))
-	dst = binary.BigEndian.AppendUint64(dst, uint64(m.Limit)|uint64(bit(m.Crowded))<<63)
+	dst = binary.BigEndian.AppendUint64(dst, uint64(m.Limit)|uint64(bit(m.DiskFull))<<63)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(m.Yes)))
 	for _, yes := range m.Yes {
 		b := byte(0)
@@ -131,7 +131,7 @@ func (m *ConfirmReply) Decode(b []byte) error {
 	r := newReader(b)
 	m.Now, m.Free = int64(r.uint64()), r.size()
 	limit := r.uint64()
-	m.Limit, m.Crowded = int64(limit&math.MaxInt64), limit>>63 == 1
+	m.Limit, m.DiskFull = int64(limit&math.MaxInt64), limit>>63 == 1
 	n := r.count(MaxQuestions, 1)
 	m.Yes = slices.Grow(m.Yes[:0], n)[:n]
 	for i, b := range r.take(n) {

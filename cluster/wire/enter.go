@@ -21,8 +21,8 @@ const (
 	Alive Verdict = 4
 	// Copied: the node's folder is a copy, or was rolled back.
 	Copied Verdict = 5
-	// Stranger: no such node is registered, or it was removed.
-	Stranger Verdict = 6
+	// UnknownNode: no such node is registered, or it was removed.
+	UnknownNode Verdict = 6
 	// Differs: the node's own settings are not those of the cluster, or its
 	// address or key is not the registered one.
 	Differs Verdict = 7
@@ -40,7 +40,7 @@ const (
 
 var verdictNames = [...]string{
 	Granted: "granted", NotNow: "not-now", Unadmitted: "unadmitted", Alive: "alive", Copied: "copied",
-	Stranger: "stranger", Differs: "differs", BadToken: "bad-token", UsedToken: "used-token",
+	UnknownNode: "stranger", Differs: "differs", BadToken: "bad-token", UsedToken: "used-token",
 	OldToken: "old-token", Taken: "taken", Unreadable: "unreadable",
 }
 

@@ -46,7 +46,7 @@ func TestVerdictsHaveNumbersAndNames(t *testing.T) {
 		}
 		seen[v.String()] = true
 	}
-	if Granted.Final() || NotNow.Final() || Unadmitted.Final() || !Stranger.Final() {
+	if Granted.Final() || NotNow.Final() || Unadmitted.Final() || !UnknownNode.Final() {
 		t.Error("asking again helps, or does not")
 	}
 }

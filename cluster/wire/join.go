@@ -17,15 +17,15 @@ import "encoding/binary"
 //	        8     boot number of its data folder; 0: it has none
 //	        1     1: that replica is not new (its log was kept, or it was listed), else 0
 type JoinRequest struct {
-	Node, Life, Address, Zone string
-	Replica                   Identity
-	API                       string
-	Boot                      uint64
-	Kept                      bool
+	Node, Incarnation, Address, Zone string
+	Replica                          Identity
+	API                              string
+	Boot                             uint64
+	Kept                             bool
 }
 
 func (m *JoinRequest) strings() [7]*string {
-	return [...]*string{&m.Node, &m.Life, &m.Address, &m.Zone, &m.Replica.ID, &m.Replica.Address, &m.API}
+	return [...]*string{&m.Node, &m.Incarnation, &m.Address, &m.Zone, &m.Replica.ID, &m.Replica.Address, &m.API}
 }
 
 // Identity is the Raft server ID and virtual address of a replica.
@@ -89,12 +89,12 @@ const (
 
 // Member is one voter of the directory group, and the node that hosts it.
 type Member struct {
-	ID, Address             string // of the replica
-	Node, Life, NodeAddress string
+	ID, Address                    string // of the replica
+	Node, Incarnation, NodeAddress string
 }
 
 func (m *Member) parts() [5]*string {
-	return [...]*string{&m.ID, &m.Address, &m.Node, &m.Life, &m.NodeAddress}
+	return [...]*string{&m.ID, &m.Address, &m.Node, &m.Incarnation, &m.NodeAddress}
 }
 
 // Append appends the message to dst.

@@ -80,16 +80,16 @@ func (m *PingRequest) Decode(b []byte) error {
 //	0       1     format, 1
 //	1       2+…   node
 //	        2+…   incarnation
-type PingReply struct{ Node, Life string }
+type PingReply struct{ Node, Incarnation string }
 
 // Append appends the message to dst.
 func (m *PingReply) Append(dst []byte) []byte {
-	return appendString(appendString(append(dst, format), m.Node), m.Life)
+	return appendString(appendString(append(dst, format), m.Node), m.Incarnation)
 }
 
 // Decode reads one message.
 func (m *PingReply) Decode(b []byte) error {
 	r := newReader(b)
-	m.Node, m.Life = r.string(), r.string()
+	m.Node, m.Incarnation = r.string(), r.string()
 	return r.end()
 }

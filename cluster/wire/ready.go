@@ -2,7 +2,7 @@ package wire
 
 import "encoding/binary"
 
-// Empty is the request of [Ready], and the request and the reply of [Farewell].
+// Empty is the request of [Ready], and the request and the reply of [Shutdown].
 //
 //	offset  size  content
 //	0       1     format, 1

@@ -27,7 +27,7 @@ func (m *StateRequest) Decode(b []byte) error {
 //	…       …     up to 16 warnings, each with kind, text and action as 2+…
 type StateReply struct {
 	Level    uint32
-	Room     uint64
+	FreeDisk uint64
 	Version  string
 	Warnings []Warning
 }
@@ -40,7 +40,7 @@ const maxWarnings = 16
 // Append appends the message to dst.
 func (m *StateReply) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(append(dst, format), m.Level)
-	dst = appendString(binary.BigEndian.AppendUint64(dst, m.Room), m.Version)
+	dst = appendString(binary.BigEndian.AppendUint64(dst, m.FreeDisk), m.Version)
 	for _, w := range m.Warnings[:min(len(m.Warnings), maxWarnings)] {
 		dst = appendString(appendString(appendString(dst, w.Kind), w.Text), w.Action)
 	}
@@ -50,7 +50,7 @@ func (m *StateReply) Append(dst []byte) []byte {
 // Decode reads one message.
 func (m *StateReply) Decode(b []byte) error {
 	r := newReader(b)
-	m.Level, m.Room, m.Version = r.uint32(), r.uint64(), r.string()
+	m.Level, m.FreeDisk, m.Version = r.uint32(), r.uint64(), r.string()
 	for m.Warnings = nil; len(r.rest) > 0 && len(m.Warnings) < maxWarnings; {
 		m.Warnings = append(m.Warnings, Warning{r.string(), r.string(), r.string()})
 	}

@@ -81,19 +81,19 @@ func (m *ViewLeaseReply) Decode(b []byte) error {
 //
 // The answer is an [AwaitReply].
 type ViewAwaitRequest struct {
-	Epoch uint64
-	Life  string
+	Epoch       uint64
+	Incarnation string
 }
 
 // Append appends the message to dst.
 func (m *ViewAwaitRequest) Append(dst []byte) []byte {
-	return appendString(binary.BigEndian.AppendUint64(append(dst, format), m.Epoch), m.Life)
+	return appendString(binary.BigEndian.AppendUint64(append(dst, format), m.Epoch), m.Incarnation)
 }
 
 // Decode reads one message.
 func (m *ViewAwaitRequest) Decode(b []byte) error {
 	r := newReader(b)
-	m.Epoch, m.Life = r.uint64(), r.string()
+	m.Epoch, m.Incarnation = r.uint64(), r.string()
 	return r.end()
 }
 

@@ -69,12 +69,12 @@ const (
 	Living Method = 22
 	// Ready asks whether a node serves API requests.
 	Ready Method = 23
-	// Farewell announces that the caller is shutting down gracefully.
-	Farewell Method = 24
-	// Meet exchanges [Addresses] between two nodes that have the keys.
-	Meet Method = 25
-	// Beckon tells a sealed node where it can ask for the keys. The reply is empty.
-	Beckon Method = 26
+	// Shutdown announces that the caller is shutting down gracefully.
+	Shutdown Method = 24
+	// ExchangeAddresses exchanges [Addresses] between two nodes that have the keys.
+	ExchangeAddresses Method = 25
+	// OfferKeys tells a sealed node where it can ask for the keys. The reply is empty.
+	OfferKeys Method = 26
 	// Retire asks a drained node to finish its API requests before it is removed.
 	// Request and reply are empty.
 	Retire Method = 27
@@ -90,11 +90,11 @@ const (
 
 var methodNames = [...]string{
 	Join: "join", Propose: "propose", Change: "change", Read: "read",
-	Confirm: "confirm", Progress: "progress", Ping: "ping", Ready: "ready", Farewell: "farewell",
+	Confirm: "confirm", Progress: "progress", Ping: "ping", Ready: "ready", Shutdown: "farewell",
 	Lease: "lease", Settle: "settle", Await: "await", Changes: "changes",
 	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit", Living: "living",
 	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",
-	Meet: "meet", Beckon: "beckon", Retire: "retire", Compare: "compare", Search: "search",
+	ExchangeAddresses: "meet", OfferKeys: "beckon", Retire: "retire", Compare: "compare", Search: "search",
 }
 
 // String returns the method's name, for logs and metrics.

@@ -143,7 +143,7 @@ func samples() []message {
 		}{uint32(i), strings.Repeat("r", i), uint64(i) << 40})
 	}
 	return append([]message{
-		&JoinRequest{Node: "n2", Life: "0011", Address: "host:7000", Zone: "z", Replica: Identity{"r2", "v2"}, API: "host:8200", Boot: 3, Kept: true},
+		&JoinRequest{Node: "n2", Incarnation: "0011", Address: "host:7000", Zone: "z", Replica: Identity{"r2", "v2"}, API: "host:8200", Boot: 3, Kept: true},
 		&JoinRequest{},
 		&JoinReply{Code: OK, Generation: 1, Epoch: 7, Members: []Member{{"r1", "v1", "n1", "00", "host:1"}, {ID: "r2"}}},
 		&JoinReply{Code: Refused, Reason: RolledBack, Boot: 9, Text: "two nodes with one name"},
@@ -170,11 +170,11 @@ func samples() []message {
 		&ConfirmReply{Yes: []bool{true, false, true}, Now: 1_800_000_000_123, Free: 5 << 30, Limit: 6 << 30},
 		&ConfirmReply{Now: -1},
 		&ConfirmReply{Now: 1, Leads: []uint32{0, 3, 64}},
-		&ConfirmReply{Now: 1, Leads: []uint32{2}, Crowded: true},
+		&ConfirmReply{Now: 1, Leads: []uint32{2}, DiskFull: true},
 		&ProgressRequest{Group: 7, Replica: "r7"},
 		&ProgressReply{Code: OK, Term: 1, Last: 2, Commit: 3, Applied: 4, Voter: true},
 		&PingRequest{},
-		&PingReply{Node: "n1", Life: "00"},
+		&PingReply{Node: "n1", Incarnation: "00"},
 		&ChangesRequest{Parts: []ChangesPart{{Group: 1, Generation: 2, After: 99}, {Group: 3}}},
 		&ChangesReply{Parts: []ChangesAnswer{
 			{Code: OK, Complete: true, Reach: 9, Changes: []SubjectChange{{Index: 7, Token: token(1), Domain: 3, Kind: 2}, {Index: 7, Token: token(2), Kind: 1}}},
@@ -190,7 +190,7 @@ func samples() []message {
 		&ViewLeaseRequest{},
 		&ViewLeaseReply{Code: OK, Length: 30 * time.Second, Epoch: 99},
 		&ViewLeaseReply{Code: NotLeader, Hint: "r3"},
-		&ViewAwaitRequest{Epoch: 99, Life: "0011"},
+		&ViewAwaitRequest{Epoch: 99, Incarnation: "0011"},
 		&ViewSettleRequest{Epoch: 99},
 		&SettleRequest{Group: 1, Generation: 2, Index: 3},
 		&SettleReply{Code: OK},
@@ -221,7 +221,7 @@ func laterSamples() []message {
 		&LevelRequest{Prepare: 2},
 		&LevelReply{Level: 1, Version: "v1.2.3"},
 		&StateRequest{},
-		&StateReply{Level: 1, Room: 5 << 30, Version: "v1.2.3"},
+		&StateReply{Level: 1, FreeDisk: 5 << 30, Version: "v1.2.3"},
 		&CopyRequest{Group: 3},
 		&CopyReply{Votes: true, Generation: 2, Term: 3, Index: 4, Subjects: 5, Time: 6, Schema: 7, Replica: "r-a", Fault: "damaged"},
 		&LivingRequest{Group: 3, Generation: 2, After: cloakroom.Token{1}},
@@ -231,8 +231,8 @@ func laterSamples() []message {
 		&ClockRequest{},
 		&ClockReply{Now: 1_800_000_000_123, Node: "n2"},
 		&Addresses{Own: "n1.example.org:8202", Others: []string{"[fd00::2]:8202"}},
-		&Comparison{Address: "n1:8202", Epoch: 7, Registered: []Start{{Node: "n1", Life: "00", Boot: 10_001}}, Serving: true},
-		&Comparison{Old: true, Stopped: &Rollback{Witness: "n1", Start: Start{Node: "n2", Life: "01", Boot: 2}}},
+		&Comparison{Address: "n1:8202", Epoch: 7, Registered: []Start{{Node: "n1", Incarnation: "00", Boot: 10_001}}, Serving: true},
+		&Comparison{Old: true, Stopped: &Rollback{Witness: "n1", Start: Start{Node: "n2", Incarnation: "01", Boot: 2}}},
 	}
 }
 

@@ -17,7 +17,7 @@ func (d *Desk) Approvals(context.Context) ([]sysapi.Approval, error) {
 	view, now := d.cluster.Directory(), d.cluster.Now().Unix()
 	list := []sysapi.Approval{}
 	for _, a := range view.Approvals {
-		if view.Stands(a, now) {
+		if view.ApprovalValid(a, now) {
 			list = append(list, sysapi.Approval{Hash: hashText(view.ApprovalHash(a)), Kind: a.Kind, Description: a.Description,
 				By: a.By, At: formatUnix(a.At), Expires: formatUnix(a.Expires), ApprovedBy: a.ApprovedBy})
 		}

@@ -16,7 +16,7 @@ func (d *Desk) AuditHeads(context.Context) ([]sysapi.AuditHead, error) {
 	kept := d.cluster.AuditHeads()
 	list := make([]sysapi.AuditHead, len(kept))
 	for i, h := range kept {
-		list[i] = sysapi.AuditHead{Node: h.Node, Life: h.Life, Seq: h.Seq, Hash: hex.EncodeToString(h.Hash[:]), At: time.UnixMilli(h.At).UTC()}
+		list[i] = sysapi.AuditHead{Node: h.Node, Life: h.Incarnation, Seq: h.Seq, Hash: hex.EncodeToString(h.Hash[:]), At: time.UnixMilli(h.At).UTC()}
 	}
 	return list, nil
 }

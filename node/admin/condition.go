@@ -32,8 +32,8 @@ func (d *Desk) conditions(ctx context.Context) map[string]sysapi.Condition {
 
 func conditionOf(s *cluster.State) sysapi.Condition {
 	c := sysapi.Condition{Version: s.Version, Level: s.Level}
-	if s.Room < math.MaxInt64 {
-		c.DiskFree, c.DiskLow = int64(s.Room), s.Room < lowDiskFactor*wal.DefaultFloor
+	if s.FreeDisk < math.MaxInt64 {
+		c.DiskFree, c.DiskLow = int64(s.FreeDisk), s.FreeDisk < lowDiskFactor*wal.DefaultFloor
 	}
 	if s.Limit > 0 {
 		c.MemoryFree, c.MemoryLow = s.Memory, s.Memory < s.Limit/lowMemoryDivisor

@@ -14,10 +14,10 @@ func TestConditionSaysWhatIsLow(t *testing.T) {
 		state        cluster.State
 		disk, memory bool
 	}{
-		{cluster.State{Room: 1 << 40, Memory: 500 << 20, Limit: 1 << 30}, false, false},
-		{cluster.State{Room: 2*wal.DefaultFloor - 1, Memory: 500 << 20, Limit: 1 << 30}, true, false},
+		{cluster.State{FreeDisk: 1 << 40, Memory: 500 << 20, Limit: 1 << 30}, false, false},
+		{cluster.State{FreeDisk: 2*wal.DefaultFloor - 1, Memory: 500 << 20, Limit: 1 << 30}, true, false},
 		{cluster.State{Memory: 10 << 20, Limit: 1 << 30}, true, true},
-		{cluster.State{Room: math.MaxUint64}, false, false}, // an earlier release does not say
+		{cluster.State{FreeDisk: math.MaxUint64}, false, false}, // an earlier release does not say
 	} {
 		if c := conditionOf(&test.state); c.DiskLow != test.disk || c.MemoryLow != test.memory {
 			t.Errorf("%+v: %+v", test.state, c)

@@ -43,7 +43,7 @@ func (d *Desk) founding() bool {
 // counts as a custodian. Monitoring calls are allowed even if this node's view of the directory is stale,
 // because they are needed most then.
 func (d *Desk) Allow(call *operator.Call) error {
-	shown := d.cluster.Shown()
+	shown := d.cluster.LeasedView()
 	if err := d.granted(call, shown.View); err != nil {
 		return err
 	}

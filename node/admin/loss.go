@@ -24,7 +24,7 @@ func (d *Desk) Wiped(ctx context.Context, name string) error { return d.cluster.
 func lossesOf(losses []cluster.Loss) []sysapi.Loss {
 	list := make([]sysapi.Loss, len(losses))
 	for i, l := range losses {
-		list[i] = sysapi.Loss{Shard: int(l.Shard), Had: l.Had, Kept: l.Kept, Stopped: l.Stands}
+		list[i] = sysapi.Loss{Shard: int(l.Shard), Had: l.Had, Kept: l.Kept, Stopped: l.Stopped}
 	}
 	return list
 }

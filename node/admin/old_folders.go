@@ -28,7 +28,7 @@ func (d *Desk) oldFolders() *sysapi.Warning {
 	}
 	gone := ""
 	for _, n := range d.cluster.Known().Nodes {
-		if n.Seated() && n.Name != old.Witness {
+		if n.Active() && n.Name != old.Witness {
 			gone += " --gone " + n.Name
 		}
 	}

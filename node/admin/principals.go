@@ -110,7 +110,7 @@ func (d *Desk) proposeWithRetry(ctx context.Context, cmd *directory.Command) err
 // Suspend suspends a principal, or with resume lifts the suspension.
 func (d *Desk) Suspend(ctx context.Context, caller, name string, resume bool) error {
 	view := d.cluster.Directory()
-	if p := view.PrincipalNamed(name); resume && p != nil && p.Suspended && !p.Revoked && view.Settings.Strict && view.TakesTwo(p) {
+	if p := view.PrincipalNamed(name); resume && p != nil && p.Suspended && !p.Revoked && view.Settings.Strict && view.RegrantNeedsSecond(p) {
 		action := actionOn(view, p, directory.KindResume, caller, "Resume "+name+", with the token that it has.")
 		if err := approval.Require(ctx, d.cluster, d.cluster.LatestNow(), action); err != nil {
 			return err

@@ -141,7 +141,7 @@ func (d *Desk) planRecovery(ctx context.Context, order sysapi.RecoveryOrder) (*c
 // recovered reports whether this node is ready, and every shard for which the plan found a copy has loaded
 // it and has a leader.
 func (d *Desk) recovered(plan *cluster.Plan) bool {
-	if d.cfg.Stage.Get() != stage.Ready || d.cluster.Stale(d.cluster.Shown(), 0) {
+	if d.cfg.Stage.Get() != stage.Ready || d.cluster.Stale(d.cluster.LeasedView(), 0) {
 		return false
 	}
 	view, all := d.cluster.Directory(), d.cluster.Status()

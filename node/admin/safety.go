@@ -79,7 +79,7 @@ func coVoters(view *directory.View, name string) (nodes []directory.NodeInfo) {
 	found := make(map[string]bool)
 	for g := range view.Groups() {
 		group, _ := view.Group(g)
-		votes := func(r directory.ReplicaInfo) bool { return r.State == directory.Voter && view.Lives(&r) }
+		votes := func(r directory.ReplicaInfo) bool { return r.State == directory.Voter && view.LogSurvives(&r) }
 		if !slices.ContainsFunc(group.Replicas, func(r directory.ReplicaInfo) bool { return r.Node == name && votes(r) }) {
 			continue
 		}
@@ -171,7 +171,7 @@ func (d *Desk) AwaitOthers(ctx context.Context) (reasons []string) {
 			return nil
 		}
 		timeout := time.Duration(0)
-		if d.cluster.Mending() {
+		if d.cluster.Repairing() {
 			timeout = repairTimeout
 		} else if len(d.away()) > 0 || len(d.vanished(ctx)) > 0 {
 			timeout = awayTimeout // a node heard a moment ago may be restarting
@@ -195,7 +195,7 @@ func (d *Desk) othersLag() bool {
 // away returns the active members that this node has not heard from recently.
 func (d *Desk) away() (names []string) {
 	for _, info := range d.cluster.Directory().Nodes {
-		if info.Seated() && !d.cluster.Alive(info.Name) {
+		if info.Active() && !d.cluster.Alive(info.Name) {
 			names = append(names, info.Name)
 		}
 	}

@@ -48,7 +48,7 @@ func (d *Desk) restarted(ctx context.Context, info *directory.NodeInfo) (bool, e
 	ctx, cancel := context.WithTimeout(ctx, time.Second/2)
 	defer cancel()
 	who, err := d.cluster.Reach(ctx, info.Address)
-	return err == nil && who.Node == info.Name && who.Life != info.Life, err
+	return err == nil && who.Node == info.Name && who.Incarnation != info.Incarnation, err
 }
 
 // unresolved reports whether a dial failed because the host name does not resolve. A DNS timeout does

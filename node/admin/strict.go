@@ -63,7 +63,7 @@ func accessStatus(view *directory.View, now int64) *sysapi.AccessStatus {
 	}
 	s.FewApprovers = view.Settings.DualControl && approvers < 2
 	for _, a := range view.Approvals {
-		if a.ApprovedBy == "" && view.Stands(a, now) {
+		if a.ApprovedBy == "" && view.ApprovalValid(a, now) {
 			s.Waiting++
 		}
 	}

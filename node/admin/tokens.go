@@ -48,7 +48,7 @@ func (t Tokens) Rotate(ctx context.Context, caller, name string, want sysapi.Rot
 	if err := refusalOf(checked); err != nil {
 		return sysapi.Tokens{}, err
 	}
-	if p := view.PrincipalNamed(name); checked.Code == directory.Done && view.TokenTakesTwo(p) {
+	if p := view.PrincipalNamed(name); checked.Code == directory.Done && view.TokenNeedsSecond(p) {
 		err = approval.Require(ctx, d.cluster, d.cluster.LatestNow(), approval.Action{
 			Kind: directory.KindToken, By: caller, Content: cmd.Content(), Description: describeRotation(p, cmd, want.TokenHash)})
 	}
@@ -135,7 +135,7 @@ func (t Tokens) Exchange(ctx context.Context, id api.RequestID, code []byte, has
 // exchange proposes cmd, unless it can change nothing. It names the principal in entry.
 func (t Tokens) exchange(ctx context.Context, cmd *directory.ExchangeCode, entry *audit.Entry) error {
 	d := t.desk
-	shown := d.cluster.Shown()
+	shown := d.cluster.LeasedView()
 	if d.cluster.Stale(shown, 0) {
 		return cloakroom.ErrDirectoryStale
 	}

@@ -23,7 +23,7 @@ func (d *Desk) WatchLosses(ctx context.Context) {
 		for _, l := range lasting {
 			switch {
 			case slices.Contains(told, l):
-			case l.Stands:
+			case l.Stopped:
 				d.cfg.Logger.Error("a shard has lost its majority for good, and answers nothing", "shard", l.Shard, "had", l.Had,
 					"next", "keep all folders and backups, and go on from one with 'cloakroom recover'; 'cloakroom health' says more")
 			default:

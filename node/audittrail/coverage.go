@@ -81,7 +81,7 @@ func (c *coverage) close(view *directory.View) {
 	}
 	for _, n := range view.Nodes {
 		anchored := slices.ContainsFunc(c.anchors, func(a audit.Anchor) bool { return a.Node == n.Name && a.At.Add(afterAnchor).Before(c.From) })
-		if n.State == directory.Removed && n.LastLife() != "" && !anchored && !slices.Contains(c.Logs, n.Name) {
+		if n.State == directory.Removed && n.LastIncarnation() != "" && !anchored && !slices.Contains(c.Logs, n.Name) {
 			c.gap(n.Name, removed, n.Name)
 		}
 	}

@@ -115,7 +115,7 @@ func (t *Trail) askAll(ctx context.Context, q *request) (*response, *coverage) {
 	var merging sync.Mutex
 	var asked sync.WaitGroup
 	for _, n := range view.Nodes {
-		if n.State == directory.Removed || n.LastLife() == "" && n.Name != t.cfg.Node {
+		if n.State == directory.Removed || n.LastIncarnation() == "" && n.Name != t.cfg.Node {
 			continue
 		}
 		asked.Go(func() { // ends with ctx

@@ -170,7 +170,7 @@ func TestALargeBudgetGoesByNameUntilLevel2(t *testing.T) {
 		w.want(nil, 1, 0, 100)
 		w.wantUsed(100, 2*directory.MaxSlice)
 		w.locked(func() {
-			w.walk.Apply(&directory.Command{RaiseLevel: &directory.RaiseLevel{Level: 2, Lives: w.walk.View().LivesSeated()}})
+			w.walk.Apply(&directory.Command{RaiseLevel: &directory.RaiseLevel{Level: 2, Incarnations: w.walk.View().ActiveIncarnations()}})
 		})
 		w.want(nil, 0, 100, 50)
 		w.pass(70 * time.Second)

@@ -44,7 +44,7 @@ type life struct {
 func newWorld(t testing.TB, seed uint64, level uint32, budgets ...string) *world {
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 	w.walk = directorytest.New(1, 1, w.random.IntN)
-	w.walk.Apply(&directory.Command{RaiseLevel: &directory.RaiseLevel{Level: level, Lives: w.walk.View().LivesSeated()}})
+	w.walk.Apply(&directory.Command{RaiseLevel: &directory.RaiseLevel{Level: level, Incarnations: w.walk.View().ActiveIncarnations()}})
 	w.grant(budgets...)
 	for i := range w.nodes {
 		w.restart(i)

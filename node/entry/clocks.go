@@ -50,7 +50,7 @@ func (d *Door) serveClock(request []byte) []byte {
 func (d *Door) askClock(ctx context.Context, addr string, pin [32]byte) (clockReading, error) {
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
-	body, _, err := cluster.Knock{Addr: addr, Pin: pin, Now: d.cfg.Now, AnyDate: true}.Ask(ctx, new(wire.ClockRequest).Append(nil))
+	body, _, err := cluster.AnonymousClient{Addr: addr, Pin: pin, Now: d.cfg.Now, AnyDate: true}.Ask(ctx, new(wire.ClockRequest).Append(nil))
 	var reply wire.ClockReply
 	if err != nil || reply.Decode(body) != nil || cert.CheckNode(reply.Node) != nil {
 		return clockReading{}, err
@@ -120,7 +120,7 @@ func (d *Door) AskClocks(ctx context.Context) {
 func (d *Door) silent() []string {
 	addrs := slices.Clone(d.Others())
 	for _, n := range d.cluster.Directory().Nodes {
-		if !n.Seated() || d.cluster.Alive(n.Name) {
+		if !n.Active() || d.cluster.Alive(n.Name) {
 			addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == n.Address })
 		}
 	}

@@ -107,11 +107,11 @@ func (d *Door) searchAddresses() []string {
 func (d *Door) call(ctx context.Context, addr string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*answerTimeout)
 	defer cancel()
-	body, who, err := d.cluster.AskKeyHolder(ctx, addr, wire.Meet, d.knownAddresses())
+	body, who, err := d.cluster.AskKeyHolder(ctx, addr, wire.ExchangeAddresses, d.knownAddresses())
 	if err == nil {
 		err = d.noteMeeting(who, body)
 	} else if errors.Is(err, cluster.ErrRefused) {
-		_, _, err = d.cluster.AskAt(ctx, addr, wire.Beckon, (&wire.Addresses{Own: d.cluster.Addr()}).Append(nil))
+		_, _, err = d.cluster.AskAt(ctx, addr, wire.OfferKeys, (&wire.Addresses{Own: d.cluster.Addr()}).Append(nil))
 	}
 	if err != nil {
 		d.cfg.Logger.Debug("no node found", "at", addr, "error", err)

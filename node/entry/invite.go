@@ -97,7 +97,7 @@ func (d *Door) Admit(ctx context.Context, caller, name, fingerprint string) erro
 	if err != nil {
 		return cloakroom.Because(cloakroom.ErrMalformed, err.Error())
 	}
-	if info, there := d.cluster.Directory().Node(name); there && info.Key == directory.Digest(key) && info.Seated() && d.Answers(ctx, &info) {
+	if info, there := d.cluster.Directory().Node(name); there && info.Key == directory.Digest(key) && info.Active() && d.Answers(ctx, &info) {
 		return nil
 	}
 	err = d.cluster.Order(ctx, &directory.Command{AdmitNode: &directory.AdmitNode{Name: name, Key: key, At: d.cluster.Now().UnixMilli()}})
@@ -112,7 +112,7 @@ func (d *Door) Admit(ctx context.Context, caller, name, fingerprint string) erro
 // restarted after the hand-over window and is asking this node for the keys.
 func (d *Door) Waits(info *directory.NodeInfo) bool {
 	return info.State == directory.Pending ||
-		info.State != directory.Removed && !admitted(info, d.cluster.Now()) && d.refusals.waits(info.Name, info.Life, d.cfg.Uptime())
+		info.State != directory.Removed && !admitted(info, d.cluster.Now()) && d.refusals.waits(info.Name, info.Incarnation, d.cfg.Uptime())
 }
 
 // answerTimeout is how long a node has to answer a dial.
@@ -121,7 +121,7 @@ const answerTimeout = 2 * time.Second
 // Answers reports whether a node's registered incarnation answers now.
 func (d *Door) Answers(ctx context.Context, info *directory.NodeInfo) bool {
 	life, there := d.listener(ctx, info)
-	return there && life == info.Life
+	return there && life == info.Incarnation
 }
 
 // listener returns the incarnation of the node if it answers at its registered address, sealed or not.
@@ -129,5 +129,5 @@ func (d *Door) listener(ctx context.Context, info *directory.NodeInfo) (life str
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	who, err := d.cluster.Reach(ctx, info.Address)
-	return who.Life, err == nil && who.Node == info.Name
+	return who.Incarnation, err == nil && who.Node == info.Name
 }

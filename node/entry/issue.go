@@ -60,9 +60,9 @@ func (d *Door) mayRenew(from cluster.Peer, spki []byte) (wire.Verdict, string) {
 	key := cert.KeyDigest(&x509.Certificate{RawSubjectPublicKeyInfo: spki})
 	switch {
 	case !there:
-		return wire.Stranger, "no node of that name is registered"
+		return wire.UnknownNode, "no node of that name is registered"
 	case info.State == directory.Removed:
-		return wire.Stranger, removedText
+		return wire.UnknownNode, removedText
 	case key != from.Key || info.Key != directory.Digest(key):
 		return wire.Differs, "another TLS key is registered for the node"
 	}
@@ -85,7 +85,7 @@ func (d *Door) issueFor(info *directory.NodeInfo, spki []byte) (leaf, root []byt
 // until then they are its own claim and might be another node's.
 func requestOf(info *directory.NodeInfo) cert.Request {
 	req := cert.Request{Node: info.Name, Waiting: !info.Joined()}
-	if info.Seated() {
+	if info.Active() {
 		req.Hosts = hostsOf(info.Address, info.API)
 	}
 	return req

@@ -156,7 +156,7 @@ func (d *Door) joinRequest(token *Token) ([]byte, error) {
 
 // joinAt sends the join request to one node. done reports whether the answer is final.
 func (d *Door) joinAt(ctx context.Context, token *Token, addr string, request []byte) (done bool, err error) {
-	body, root, err := cluster.Knock{Addr: addr, Pin: token.Pin, Now: d.cfg.Now, Sign: token.Sign}.Ask(ctx, request)
+	body, root, err := cluster.AnonymousClient{Addr: addr, Pin: token.Pin, Now: d.cfg.Now, Sign: token.Sign}.Ask(ctx, request)
 	if err != nil {
 		if errors.Is(err, cluster.ErrPin) {
 			return true, fmt.Errorf("the join token is of another cluster, or somebody is in between: %w", err)

@@ -15,7 +15,7 @@ import (
 
 // serveJoin answers a caller without a certificate, which may ask to join or ask for the time.
 // request is untrusted.
-func (d *Door) serveJoin(ctx context.Context, from cluster.Stranger, request []byte) []byte {
+func (d *Door) serveJoin(ctx context.Context, from cluster.AnonymousCaller, request []byte) []byte {
 	if answer := d.serveClock(request); answer != nil {
 		return answer
 	}

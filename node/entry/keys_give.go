@@ -36,7 +36,7 @@ func (d *Door) serveKeys(ctx context.Context, from cluster.Peer, body []byte) ([
 			reply.Text = "the node's folder is an old copy, and most nodes cannot serve. Ask " + d.cfg.Name + " what to do: cloakroom health"
 		}
 	}
-	if v := reply.Verdict; v.Final() && v != wire.Alive && d.cluster.Stale(d.cluster.Shown(), 0) {
+	if v := reply.Verdict; v.Final() && v != wire.Alive && d.cluster.Stale(d.cluster.LeasedView(), 0) {
 		// This node's view of the directory is stale, so its refusal must not be final.
 		reply.Verdict, reply.Text = wire.NotNow, "as far as this node has heard, "+reply.Text
 	}
@@ -60,9 +60,9 @@ func (d *Door) recordHandover(ctx context.Context, from cluster.Peer, reply *wir
 	case wire.NotNow:
 		return nil
 	case wire.Granted:
-		d.cfg.Logger.Info("the keys are handed over to a node that starts", "node", from.Node, "life", from.Life, "fingerprint", cert.Fingerprint(from.Key))
+		d.cfg.Logger.Info("the keys are handed over to a node that starts", "node", from.Node, "life", from.Incarnation, "fingerprint", cert.Fingerprint(from.Key))
 	default:
-		if !d.refusals.record(from.Node, from.Life, reply.Verdict, d.cfg.Uptime()) {
+		if !d.refusals.record(from.Node, from.Incarnation, reply.Verdict, d.cfg.Uptime()) {
 			return nil
 		}
 		d.cfg.Logger.Warn("the keys were not handed over", "node", from.Node, "verdict", reply.Verdict.String(), "reason", reply.Text)
@@ -83,10 +83,10 @@ func (d *Door) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.Key
 	case !there && d.cluster.Directory().Epoch == 0 && d.savedMembers.Load() == nil:
 		return wire.NotNow, "this node does not see the directory yet"
 	case !there || info.State == directory.Removed:
-		return wire.Stranger, nonMemberText(d.cluster.Known(), &info)
+		return wire.UnknownNode, nonMemberText(d.cluster.Known(), &info)
 	case info.Key != directory.Digest(from.Key) || from.Key == [32]byte{}:
 		return wire.Differs, "another TLS key is registered for the node: another folder has taken its place, so stop this one"
-	case info.Life == from.Life:
+	case info.Incarnation == from.Incarnation:
 		return wire.Alive, "this life of the node is registered, so it has the keys"
 	case req.Boot <= info.Boot && info.Boot > 0:
 		return wire.Copied, fmt.Sprintf("the node's folder says that this is start %d, and start %d was registered: it is a copy, or was put back from a backup. If the right one is lost, remove the node and start it with a new join token", req.Boot, info.Boot)
@@ -121,11 +121,11 @@ func (d *Door) dialBack(ctx context.Context, from cluster.Peer, info *directory.
 	switch {
 	case err != nil:
 		return wire.NotNow, fmt.Sprintf("it was not reached at its registered address %s: %v", info.Address, cause(err))
-	case who.Node == from.Node && who.Life == info.Life:
+	case who.Node == from.Node && who.Incarnation == info.Incarnation:
 		return wire.Alive, fmt.Sprintf("a node called %s runs at %s", info.Name, info.Address)
-	case who.Node != from.Node || who.Life != from.Life || who.Key != from.Key:
+	case who.Node != from.Node || who.Incarnation != from.Incarnation || who.Key != from.Key:
 		return wire.NotNow, fmt.Sprintf("another one answers at its registered address %s", info.Address)
-	case d.cluster.Speaks(ctx, info.Name):
+	case d.cluster.Responds(ctx, info.Name):
 		return wire.Alive, fmt.Sprintf("%s runs, and somebody else answers at its address %s: has its folder been copied?", info.Name, info.Address)
 	}
 	return wire.Granted, ""
@@ -164,7 +164,7 @@ func (d *Door) admittedOrRecent(info *directory.NodeInfo) bool {
 		return true
 	}
 	window := d.handoverWindow()
-	if silent, heard := d.cluster.SilentFor(info.Name, info.Life); heard && info.Life != "" {
+	if silent, heard := d.cluster.SilentFor(info.Name, info.Incarnation); heard && info.Incarnation != "" {
 		return silent < window
 	}
 	return d.unsealedWithin(window)
@@ -197,7 +197,7 @@ func (d *Door) sealKeys(to cluster.Peer, public []byte, reply *wire.KeysReply) e
 	}
 	defer blob.Destroy()
 	reply.Version, reply.Hash, reply.SealEpoch = d.keys.Version(), d.keys.Hash(), d.sealEpoch()
-	reply.Encapsulated, reply.Sealed, err = Seal(d.cfg.Memory, public, d.parties(d.cfg.Name, to.Node, to.Life, to), blob)
+	reply.Encapsulated, reply.Sealed, err = Seal(d.cfg.Memory, public, d.parties(d.cfg.Name, to.Node, to.Incarnation, to), blob)
 	return err
 }
 

@@ -127,7 +127,7 @@ func (d *Door) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 	}
 	d.refusal.Store(telling)
 	switch {
-	case final != nil && final.Verdict == wire.Stranger:
+	case final != nil && final.Verdict == wire.UnknownNode:
 		return nil, d.handleRemoval(ctx, final)
 	case final != nil:
 		return nil, final
@@ -168,7 +168,7 @@ func (d *Door) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, er
 		return nil, &Refusal{Verdict: reply.Verdict, By: who.Node, Text: reply.Text}
 	}
 	var keys *keyring.Keyring
-	err = mine.Open(ctx, d.cfg.Memory, d.parties(who.Node, d.cfg.Name, d.cluster.Life(), who), reply.Encapsulated, reply.Sealed, func(blob []byte) (err error) {
+	err = mine.Open(ctx, d.cfg.Memory, d.parties(who.Node, d.cfg.Name, d.cluster.Incarnation(), who), reply.Encapsulated, reply.Sealed, func(blob []byte) (err error) {
 		keys, err = keyring.Decode(d.KeyringConfig(), blob)
 		return err
 	})

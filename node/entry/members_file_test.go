@@ -60,7 +60,7 @@ func readRoster(data []byte) ([]byte, error) {
 func sampleRoster() ([]byte, error) {
 	return json.Marshal(&memberList{Format: membersFormat, Cluster: directory.ID{0xc1}, Epoch: 7, Window: 600, MAC: directory.Digest{0xaa},
 		Nodes: []directory.NodeInfo{
-			{Name: "n1", Life: "00112233445566778899aabbccddeeff", Address: "a:1", Zone: "z", API: "a:2", Key: directory.Digest{1}, Boot: 3},
+			{Name: "n1", Incarnation: "00112233445566778899aabbccddeeff", Address: "a:1", Zone: "z", API: "a:2", Key: directory.Digest{1}, Boot: 3},
 			{Name: "n2", Address: "b:1", Key: directory.Digest{2}, State: directory.Pending},
 		}})
 }

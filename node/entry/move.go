@@ -62,7 +62,7 @@ func (d *Door) mayMove(ctx context.Context, from cluster.Peer, info directory.No
 	if !agreed && to != d.movedTo(info.Name) {
 		return wire.Differs, fmt.Sprintf("the node is registered at %s and says it is at %s. If you moved it, run at a node that has the keys: %s%s=%s", info.Address, to, setAddress, info.Name, to)
 	}
-	if life, there := d.listener(ctx, &info); there && life != from.Life {
+	if life, there := d.listener(ctx, &info); there && life != from.Incarnation {
 		return wire.Alive, fmt.Sprintf("a node called %s still runs at %s: has its folder been copied?", info.Name, info.Address)
 	}
 	info.Address = to

@@ -40,7 +40,7 @@ func (o moveOrder) lacks() string {
 
 // holds reports whether the order is recent, and the node has not started since.
 func (o moveOrder) holds(info *directory.NodeInfo, now time.Duration) bool {
-	return o.key == info.Key && o.life == info.Life && now-o.at < admissionLife
+	return o.key == info.Key && o.life == info.Incarnation && now-o.at < admissionLife
 }
 
 // orderFor returns the valid order for a node, or the zero order.
@@ -109,7 +109,7 @@ func (d *Door) noteOrder(by Consent, info *directory.NodeInfo, address string) (
 	}
 	o, now := d.book.orders[info.Name], d.cfg.Uptime()
 	if o.Address != address || !o.holds(info, now) || by.Operator == by.Custodian {
-		o = moveOrder{Address: address, key: info.Key, life: info.Life, at: now}
+		o = moveOrder{Address: address, key: info.Key, life: info.Incarnation, at: now}
 	}
 	o.Operator, o.Custodian = cmp.Or(by.Operator, o.Operator), cmp.Or(by.Custodian, o.Custodian)
 	d.book.orders[info.Name] = o

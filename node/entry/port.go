@@ -16,8 +16,8 @@ func (d *Door) Port() (*cluster.Network, error) {
 	conf := &cluster.Network{
 		Listen: d.cfg.Network.Listen, Advertise: d.advertised(), Zone: d.cfg.Network.Zone,
 		Certificate: own, Roots: roots, Gossip: true,
-		Gate: cluster.Gate{Welcome: d.serveJoin, Keys: d.serveKeys, Renew: d.serveRenew, Pin: d.pinned, Prove: d.proveKeys,
-			Meet: d.serveMeet, Beckon: d.serveBeckon, Unregistered: d.cfg.Folder == nil}, // nodes of one process join without a token
+		Gate: cluster.Gate{HandleAnonymous: d.serveJoin, Keys: d.serveKeys, Renew: d.serveRenew, Pin: d.pinned, Prove: d.proveKeys,
+			ExchangeAddresses: d.serveMeet, OfferKeys: d.serveBeckon, Unregistered: d.cfg.Folder == nil}, // nodes of one process join without a token
 		API: d.cfg.Network.API, Moved: d.foundAt, Found: d.metAddresses,
 	}
 	if d.cfg.Folder != nil {

@@ -110,14 +110,14 @@ func (d *Door) Tend(ctx context.Context) {
 	defer pause.Stop()
 	var next time.Time // no renewal before then, unless the clock was set and this node can sign
 	complained := false
-	for news := d.cluster.News(); ; {
+	for news := d.cluster.ViewChanged(); ; {
 		select {
 		case <-pause.C:
 		case <-news: // the members may have changed
 		case <-ctx.Done():
 			return
 		}
-		news = d.cluster.News() // subscribe first, or a change during saveMembers is missed
+		news = d.cluster.ViewChanged() // subscribe first, or a change during saveMembers is missed
 		err := d.saveMembers()
 		now := d.cfg.Now()
 		if d.keyState.Load() != nil && d.misdated(now) || (d.creds.due(now) || d.creds.unsaved.Load()) && !now.Before(next) {

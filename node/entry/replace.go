@@ -28,7 +28,7 @@ func (d *Door) mayReplace(ctx context.Context, holder, newcomer *directory.NodeI
 	taken := fmt.Sprintf("a node called %s is in the cluster, with another folder. ", name)
 	const mount = "If this is that node, see that its disk is mounted. "
 	switch safe, _ := d.cluster.SafeToStop(name); {
-	case !safe || d.cluster.Stale(d.cluster.Shown(), 0):
+	case !safe || d.cluster.Stale(d.cluster.LeasedView(), 0):
 		return wire.NotNow, taken + mount + "The cluster cannot do without it now: start the other nodes, or see 'cloakroom recover'"
 	case !d.cluster.Directory().Settings.SinglePerson || holder.Address != newcomer.Address:
 		// With custodians, a join token alone must not remove a member.

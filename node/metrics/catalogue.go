@@ -182,7 +182,7 @@ var catalogue = []topic{
 			"Calls to other nodes. propose, read and change go to leaders; confirm checks a lead before a read."},
 		{counter, "cloakroom_cluster_refused_total", by("reason", func(s *Sample) map[string]uint64 { return s.Traffic.Refused }),
 			"Handshakes that the cluster port refused."},
-		{gauge, "cloakroom_gossip_alive_nodes", one(func(s *Sample) int { return s.Traffic.Spoken }),
+		{gauge, "cloakroom_gossip_alive_nodes", one(func(s *Sample) int { return s.Traffic.GossipAlive }),
 			"Other nodes that are alive according to the gossip. This is only a hint."},
 		{counter, "cloakroom_gossip_dropped_total", one(func(s *Sample) uint64 { return s.Traffic.GossipDropped }),
 			"Gossip packets that did not reach their node."},
@@ -252,10 +252,10 @@ func shedStreams(s *Sample, put emit) {
 }
 
 func diskFree(s *Sample) float64 {
-	if s.Own.Room == math.MaxUint64 {
+	if s.Own.FreeDisk == math.MaxUint64 {
 		return math.Inf(1)
 	}
-	return float64(s.Own.Room)
+	return float64(s.Own.FreeDisk)
 }
 
 func certificates(s *Sample, put emit) {

@@ -74,7 +74,7 @@ func (a *access) CredentialOf(tokenHash [sha256.Size]byte) (c directory.Digest) 
 
 // currentRules returns the rules of the newest view.
 func (a *access) currentRules() *rules {
-	shown := a.cluster.Shown()
+	shown := a.cluster.LeasedView()
 	r := a.rules.Load()
 	if r == nil || r.shown != shown {
 		r = compile(shown.View)

@@ -166,7 +166,7 @@ func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 		d.command.Expected, d.command.Version = base.record.Version, versionBlocking(len(e.blocks))
 	}
 	if rules.view.Settings.Level > 0 {
-		d.command.Flags |= command.KeepKin
+		d.command.Flags |= command.LinkTombstones
 	}
 	commands := []command.Command{d.command}
 	if base.record.IsZero() {

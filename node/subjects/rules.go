@@ -18,7 +18,7 @@ import (
 // immutable. Each attempt of a request uses a single rules, so it never sees half of a change.
 type rules struct {
 	view     *directory.View
-	shown    *cluster.Shown // the same view, with its lease
+	shown    *cluster.LeasedView // the same view, with its lease
 	callers  map[directory.Digest]*caller
 	minters  map[[16]byte]*caller // the callers, by the half of the credential that a browser grant carries
 	purposes map[string]purpose

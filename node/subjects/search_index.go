@@ -12,7 +12,7 @@ import (
 // newIndex makes the search index of the service's node.
 func (s *Service) newIndex(cfg *Config) (*search.Index, error) {
 	return search.New(search.Config{
-		Memory: cfg.Memory, Records: cfg.Records, Queues: &cfg.Feed.queues, HasRoom: s.cluster.HasRoom,
+		Memory: cfg.Memory, Records: cfg.Records, Queues: &cfg.Feed.queues, HasRoom: s.cluster.HasFreeMemory,
 		Logger: cfg.Logger, Uptime: cfg.Uptime,
 		Fields: func() []search.Field { return s.currentRules().indexed },
 		Replica: func(id cloakroom.ShardID) search.Replica {

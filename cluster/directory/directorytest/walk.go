@@ -26,7 +26,7 @@ type Walk struct {
 // its random choices from choose.
 func New(shards, replication int, choose func(n int) int) *Walk {
 	w := &Walk{Machine: directory.New(), Choose: choose}
-	n1 := directory.NodeInfo{Name: "n1", Life: w.Life(), Address: "n1.test:7100"}
+	n1 := directory.NodeInfo{Name: "n1", Incarnation: w.Incarnation(), Address: "n1.test:7100"}
 	group := func() directory.GroupInfo {
 		r := w.replica(n1)
 		r.State = directory.Voter
@@ -67,8 +67,8 @@ func (w *Walk) Feed(data []byte) directory.Result {
 	return result
 }
 
-// Life returns a new, unused incarnation ID.
-func (w *Walk) Life() string {
+// Incarnation returns a new, unused incarnation ID.
+func (w *Walk) Incarnation() string {
 	w.lastID++
 	return fmt.Sprintf("%032x", w.lastID)
 }
@@ -77,17 +77,17 @@ func (w *Walk) Life() string {
 func (w *Walk) replica(n directory.NodeInfo) directory.ReplicaInfo {
 	w.lastID++
 	return directory.ReplicaInfo{ID: fmt.Sprintf("r-%d", w.lastID), Address: fmt.Sprintf("at-%d", w.lastID),
-		Node: n.Name, Life: n.Life, State: directory.Preparing}
+		Node: n.Name, Incarnation: n.Incarnation, State: directory.Preparing}
 }
 
 // Join returns the command that registers a new incarnation of the named node, based on view v.
 func (w *Walk) Join(v *directory.View, name string) *directory.Command {
 	old, _ := v.Node(name)
-	n := directory.NodeInfo{Name: name, Life: w.Life(), Address: name + ".test:7100", Boot: old.Boot}
+	n := directory.NodeInfo{Name: name, Incarnation: w.Incarnation(), Address: name + ".test:7100", Boot: old.Boot}
 	if old.Boot > 0 || name == "n2" || name == "n4" {
 		n.Boot++ // it has a folder
 	}
-	return &directory.Command{PutNode: &directory.PutNode{Replaces: old.LastLife(), Node: n}}
+	return &directory.Command{PutNode: &directory.PutNode{Replaces: old.LastIncarnation(), Node: n}}
 }
 
 // Add returns the command that adds a replica of g on node n, with a new identity.
@@ -203,14 +203,14 @@ func (w *Walk) inconsistent(v *directory.View) *directory.Command {
 	g := directory.GroupID(w.Choose(len(v.Shards) + 1))
 	switch w.Choose(4) {
 	case 0: // a new address within one incarnation
-		return &directory.Command{PutNode: &directory.PutNode{Replaces: some.Life,
-			Node: directory.NodeInfo{Name: some.Name, Life: some.Life, Address: "b.test:1"}}}
+		return &directory.Command{PutNode: &directory.PutNode{Replaces: some.Incarnation,
+			Node: directory.NodeInfo{Name: some.Name, Incarnation: some.Incarnation, Address: "b.test:1"}}}
 	case 1: // replaces another node's incarnation
 		cmd := w.Join(v, some.Name)
-		cmd.PutNode.Replaces = other.Life
+		cmd.PutNode.Replaces = other.Incarnation
 		return cmd
 	case 2: // a replica on an unknown node, or with another node's incarnation
-		return w.Add(v, g, directory.NodeInfo{Name: fmt.Sprintf("n%d", 1+w.Choose(7)), Life: other.Life})
+		return w.Add(v, g, directory.NodeInfo{Name: fmt.Sprintf("n%d", 1+w.Choose(7)), Incarnation: other.Incarnation})
 	default: // a replica with another replica's address
 		cmd := w.Add(v, g, some)
 		if _, r, ok := v.Replica(w.anyID(v, g)); ok {

@@ -3,7 +3,7 @@ package wire
 import "encoding/binary"
 
 // Addresses holds the sender's address, and the last addresses that it knows of other nodes. It
-// is the request of [Beckon], and both request and reply of [Meet].
+// is the request of [OfferKeys], and both request and reply of [ExchangeAddresses].
 //
 //	offset  size  content
 //	0       1     format, 1

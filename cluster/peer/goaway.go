@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Farewell prepares a graceful Close. It tells calling members to send no more requests, and waits until
+// GoAway prepares a graceful Close. It tells calling members to send no more requests, and waits until
 // all their earlier requests are answered, so that no call is left with an unknown outcome. It returns
 // early if ctx ends. Outgoing calls, streams and guests are not affected.
-func (p *Port) Farewell(ctx context.Context) {
+func (p *Port) GoAway(ctx context.Context) {
 	p.mu.Lock()
 	p.shuttingDown = true // new call connections are refused from now on
 	p.mu.Unlock()
@@ -23,7 +23,7 @@ func (p *Port) Farewell(ctx context.Context) {
 	}
 }
 
-// farewellPoll is how often Farewell checks whether all requests are answered.
+// farewellPoll is how often GoAway checks whether all requests are answered.
 const farewellPoll = 2 * time.Millisecond
 
 // sendFarewells sends a farewell on each accepted call connection that has not had one.

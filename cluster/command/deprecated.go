@@ -1,0 +1,4 @@
+package command
+
+// Deprecated: Use [LinkTombstones].
+const KeepKin = LinkTombstones

@@ -1,0 +1,4 @@
+package gossip
+
+// Deprecated: Use [Gossip.Refresh].
+func (g *Gossip) Look() { g.Refresh() }

@@ -1,0 +1,4 @@
+package placement
+
+// Deprecated: Use [Health].
+type Sight = Health
