@@ -95,7 +95,7 @@ func (a *app) runInit(f *initFlags) error {
 	}
 	defer made.Close() //nolint:errcheck // the process ends
 	if shared := cfg.SharedRoles(); len(shared) > 0 {
-		fmt.Fprintf(a.err, "Warning: one person gets two roles that should check each other: %s. See \"One person, one role\" in docs/operate/custodians.md.\n", strings.Join(shared, "; "))
+		fmt.Fprintf(a.err, "Warning: one person gets two roles that should check each other: %s. See \"One person, one role\" in docs/operate/keys-and-tls.md.\n", strings.Join(shared, "; "))
 	}
 	report := newInitReport(made)
 	if f.out != "" {

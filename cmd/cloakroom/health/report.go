@@ -23,7 +23,7 @@ type Report struct {
 	Warnings []Finding `json:"warnings"`
 }
 
-// Finding is one problem or warning. Scripts rely on the codes, which docs/operate/health.md lists.
+// Finding is one problem or warning. Scripts rely on the codes, which docs/operate/monitoring.md lists.
 type Finding struct {
 	Code   string `json:"code"`
 	Node   string `json:"node,omitempty"` // the affected node
