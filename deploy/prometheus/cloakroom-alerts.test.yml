@@ -109,7 +109,7 @@ tests:
           - exp_labels: {job: cloakroom, cluster: a, instance: n1, stage: sealed, severity: critical}
             exp_annotations:
               summary: n1 is sealed, and no other node gives it the keys.
-              runbook: docs/operate/production.md#cloakroomsealed
+              runbook: docs/operate/alerts.md#cloakroomsealed
 
   - name: the token is refused, beside a cluster of the first release
     interval: 1m

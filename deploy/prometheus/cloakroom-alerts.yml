@@ -15,7 +15,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is down, or the scrape fails on its token or certificate."
-          runbook: docs/operate/production.md#cloakroomnodedown
+          runbook: docs/operate/alerts.md#cloakroomnodedown
 
       - alert: CloakroomNodeNotReady
         expr: cloakroom_ready == 0 unless cloakroom_sealed == 1
@@ -24,7 +24,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} runs but answers no requests."
-          runbook: docs/operate/production.md#cloakroomnodenotready
+          runbook: docs/operate/alerts.md#cloakroomnodenotready
 
       # "up" stands in for nodes that are down or run the first release.
       - alert: CloakroomNoNodeReady
@@ -34,7 +34,7 @@ groups:
           severity: critical
         annotations:
           summary: "No node of cluster {{ $labels.cluster }} is ready, or all refuse the metrics token."
-          runbook: docs/operate/production.md#cloakroomnonodeready
+          runbook: docs/operate/alerts.md#cloakroomnonodeready
 
       # The best view counts, because a node that is cut off sees no majority anywhere.
       - alert: CloakroomNoMajority
@@ -44,7 +44,7 @@ groups:
           severity: critical
         annotations:
           summary: "A shard or the directory of cluster {{ $labels.cluster }} has no majority."
-          runbook: docs/operate/production.md#cloakroomnomajority
+          runbook: docs/operate/alerts.md#cloakroomnomajority
 
       # The condition holds during most of a rolling restart. Raise "for" if yours takes longer.
       - alert: CloakroomToleratesNoLoss
@@ -58,7 +58,7 @@ groups:
           severity: warning
         annotations:
           summary: "Parts of cluster {{ $labels.cluster }} stop if one more node fails."
-          runbook: docs/operate/production.md#cloakroomtoleratesnoloss
+          runbook: docs/operate/alerts.md#cloakroomtoleratesnoloss
 
       - alert: CloakroomSealed
         expr: cloakroom_stage{stage="sealed"} == 1
@@ -67,7 +67,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} is sealed, and no other node gives it the keys."
-          runbook: docs/operate/production.md#cloakroomsealed
+          runbook: docs/operate/alerts.md#cloakroomsealed
 
       # A new node has no certificate that Prometheus accepts, so the others report it.
       - alert: CloakroomWaitsForAdmission
@@ -77,7 +77,7 @@ groups:
           severity: warning
         annotations:
           summary: "A node of cluster {{ $labels.cluster }} waits for a custodian to admit it."
-          runbook: docs/operate/production.md#cloakroomwaitsforadmission
+          runbook: docs/operate/alerts.md#cloakroomwaitsforadmission
 
       - alert: CloakroomDataLost
         expr: |
@@ -91,7 +91,7 @@ groups:
           severity: critical
         annotations:
           summary: "A shard of cluster {{ $labels.cluster }} may have lost subjects."
-          runbook: docs/operate/production.md#cloakroomdatalost
+          runbook: docs/operate/alerts.md#cloakroomdatalost
 
       - alert: CloakroomRequestsFail
         expr: |
@@ -103,7 +103,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} fails more than 5% of its requests."
-          runbook: docs/operate/production.md#cloakroomrequestsfail
+          runbook: docs/operate/alerts.md#cloakroomrequestsfail
 
   - name: cloakroom-resources
     rules:
@@ -119,7 +119,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} keeps refusing requests, connections or streams at a limit."
-          runbook: docs/operate/production.md#cloakroomshedsrequests
+          runbook: docs/operate/alerts.md#cloakroomshedsrequests
 
       - alert: CloakroomDiskLow
         expr: cloakroom_disk_free_bytes < 2 * 1024^3 or cloakroom_disk_full == 1
@@ -128,7 +128,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has less than 2 GiB of free disk space."
-          runbook: docs/operate/production.md#cloakroomdisklow
+          runbook: docs/operate/alerts.md#cloakroomdisklow
 
       - alert: CloakroomMemoryLow
         expr: cloakroom_arena_available_bytes / cloakroom_arena_limit_bytes < 0.1
@@ -137,7 +137,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has less than 10% of its record memory left."
-          runbook: docs/operate/production.md#cloakroommemorylow
+          runbook: docs/operate/alerts.md#cloakroommemorylow
 
       - alert: CloakroomLedgerNearlyFull
         expr: max by (job, cluster) (cloakroom_ledger_erasures / cloakroom_ledger_limit) > 0.8
@@ -146,7 +146,7 @@ groups:
           severity: warning
         annotations:
           summary: "The ledger of erasures of cluster {{ $labels.cluster }} is more than 80% full."
-          runbook: docs/operate/production.md#cloakroomledgernearlyfull
+          runbook: docs/operate/alerts.md#cloakroomledgernearlyfull
 
       - alert: CloakroomCertificateEnds
         expr: cloakroom_certificate_expiry_timestamp_seconds - time() < 14 * 86400
@@ -155,7 +155,7 @@ groups:
           severity: warning
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends within 14 days, or has ended."
-          runbook: docs/operate/production.md#cloakroomcertificateends
+          runbook: docs/operate/alerts.md#cloakroomcertificateends
 
       # This covers Prometheus's own token too.
       - alert: CloakroomGrantEnds
@@ -165,7 +165,7 @@ groups:
           severity: warning
         annotations:
           summary: "The grant of {{ $labels.principal }} in cluster {{ $labels.cluster }} ends within 7 days."
-          runbook: docs/operate/production.md#cloakroomgrantends
+          runbook: docs/operate/alerts.md#cloakroomgrantends
 
       - alert: CloakroomClockOff
         expr: abs(cloakroom_clock_offset_seconds) > 10 or cloakroom_clock_skew == 1
@@ -174,7 +174,7 @@ groups:
           severity: warning
         annotations:
           summary: "The clock of {{ $labels.instance }} disagrees with the other nodes."
-          runbook: docs/operate/production.md#cloakroomclockoff
+          runbook: docs/operate/alerts.md#cloakroomclockoff
 
   - name: cloakroom-security
     rules:
@@ -191,7 +191,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} fails to write its audit log."
-          runbook: docs/operate/production.md#cloakroomauditlogfails
+          runbook: docs/operate/alerts.md#cloakroomauditlogfails
 
       - alert: CloakroomCanaryRead
         expr: |
@@ -203,7 +203,7 @@ groups:
           severity: critical
         annotations:
           summary: "A caller read a canary in cluster {{ $labels.cluster }}. A token may be stolen."
-          runbook: docs/operate/production.md#cloakroomcanaryread
+          runbook: docs/operate/alerts.md#cloakroomcanaryread
 
       - alert: CloakroomSecretUsedTwice
         expr: |
@@ -216,7 +216,7 @@ groups:
           severity: critical
         annotations:
           summary: "A single-use code or a join token of cluster {{ $labels.cluster }} was used twice."
-          runbook: docs/operate/production.md#cloakroomsecretusedtwice
+          runbook: docs/operate/alerts.md#cloakroomsecretusedtwice
 
       - alert: CloakroomBudgetExceeded
         expr: |
@@ -228,4 +228,4 @@ groups:
           severity: warning
         annotations:
           summary: "The principal {{ $labels.principal }} of cluster {{ $labels.cluster }} asked for more people than its budget allows."
-          runbook: docs/operate/production.md#cloakroombudgetexceeded
+          runbook: docs/operate/alerts.md#cloakroombudgetexceeded

@@ -171,15 +171,15 @@ func TestWrongNamesAreFound(t *testing.T) {
 }
 
 func TestEveryAlertIsComplete(t *testing.T) {
-	tests, page := read(t, ruleTestsFile), read(t, "../../docs/operate/production.md")
+	tests, page := read(t, ruleTestsFile), read(t, "../../docs/operate/alerts.md")
 	for _, r := range rules(t) {
-		if !strings.Contains(page, "\n### "+r.Alert+"\n") {
-			t.Errorf("production.md does not say what to do about %s", r.Alert)
+		if !strings.Contains(page, "\n## "+r.Alert+"\n") {
+			t.Errorf("alerts.md does not say what to do about %s", r.Alert)
 		}
 		if !slices.Contains([]string{"warning", "critical"}, r.Labels["severity"]) || r.Annotations["summary"] == "" {
 			t.Errorf("%s lacks a severity or a summary", r.Alert)
 		}
-		if got, want := r.Annotations["runbook"], "docs/operate/production.md#"+strings.ToLower(r.Alert); got != want {
+		if got, want := r.Annotations["runbook"], "docs/operate/alerts.md#"+strings.ToLower(r.Alert); got != want {
 			t.Errorf("got the runbook %q, want %q", got, want)
 		}
 		if !strings.Contains(tests, `alertname="`+r.Alert+`"`) {

@@ -10,12 +10,16 @@ import (
 )
 
 // Every block of docs/operate/production.md runs as it is written, with the package, systemd, ssh and Prometheus.
+// So do the blocks of the other pages on operation that begin with "# on" or "# as".
 // The test itself does what the prose asks for: it copies files and fills in the words in capitals.
 func TestPackagedProduction(t *testing.T) {
 	if os.Getenv("DIST") == "" || os.Geteuid() != 0 {
 		t.Skip("`make packages` runs this as root")
 	}
 	page, debian := ReadRunbook(t, "../../../docs/operate/production.md"), Debian(t)
+	for _, name := range []string{"routine", "keys-and-tls", "recovery", "upgrade", "alerts"} {
+		page.Include(t, "../../../docs/operate/"+name+".md")
+	}
 	finished := 0
 	stories := []struct {
 		name string
@@ -80,7 +84,7 @@ func ordinaryDays(s *site) {
 	load := s.work()
 	s.restartWithoutWarnings()
 	s.finish(load)
-	s.follow("Back up", 1)
+	s.follow("Make a backup", 1)
 
 	s.answerAlerts()
 	report(s.t, "wrong after the alerts", load.Verify())
@@ -88,7 +92,7 @@ func ordinaryDays(s *site) {
 	for _, n := range []string{"1", "2"} {
 		s.do("custodian-"+n, "age -d -i key.txt ROLE.share.age | ssh n1.example.org sudo install -m 600 /dev/stdin /run/share-"+n)
 	}
-	s.follow("Start without people", 1)
+	s.follow("With systemd", 1)
 	s.powerCut()
 	s.do("operator", "cloakroom health --wait=2m")
 	s.find(s.do("operator", "cloakroom status"), "open itself")
@@ -123,10 +127,10 @@ func (s *site) restoreBackup() {
 	}
 	s.installAnew("n3")
 	s.send("operator", "n3-backup.tar", "n3")
-	s.follow("Recover", 1)
-	s.blanks["TICKET"] = s.find(s.follow("Recover", 2), `--confirm (\S+)`)
-	s.follow("Recover", 3)
-	s.follow("Recover", 4)
+	s.follow("Example with the Debian package", 1)
+	s.blanks["TICKET"] = s.find(s.follow("Example with the Debian package", 2), `--confirm (\S+)`)
+	s.follow("Example with the Debian package", 3)
+	s.follow("Example with the Debian package", 4)
 }
 
 // installAnew boots a server that is off from a fresh disk, and installs the package.
@@ -248,12 +252,12 @@ func upgradeByPackage(s *site) {
 	load := s.work()
 	const processes = "for n in n1 n2 n3; do ssh -q $n.example.org systemctl show -P MainPID cloakroom; done"
 	before := s.do("operator", processes)
-	s.follow("Upgrade", 1)
+	s.follow("1. Replace the program", 1)
 	if s.do("operator", processes) != before {
 		s.t.Error("the new package has restarted a node")
 	}
 	s.follow("Rolling restart", 1)
-	s.follow("After the first release", 1)
+	s.follow("3. Put the logs on disk", 1)
 	s.await("operator", "cloakroom settings show | grep 'there is no way back from logs on disk'")
 	s.do("operator", "cloakroom health --wait=2m")
 	s.finish(load)

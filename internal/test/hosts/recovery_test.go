@@ -20,6 +20,16 @@ type recoveryPage struct {
 	token  string // of a caller
 }
 
+// withoutRunbookBlocks removes the blocks that need the Debian package. TestPackagedProduction runs those.
+func withoutRunbookBlocks(page string) string {
+	return fenced.ReplaceAllStringFunc(page, func(block string) string {
+		if actorLine.MatchString(fenced.FindStringSubmatch(block)[2]) {
+			return ""
+		}
+		return block
+	})
+}
+
 // follow enters the commands under a heading, and returns what they printed.
 func (p *recoveryPage) follow(heading string) (printed string) {
 	p.t.Helper()
@@ -101,7 +111,7 @@ func TestThePageOnRecovery(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &recoveryPage{Fleet: f, text: string(text), token: f.Principal(n1, "worker", workerGrant...)}
+	p := &recoveryPage{Fleet: f, text: withoutRunbookBlocks(string(text)), token: f.Principal(n1, "worker", workerGrant...)}
 	says := func(printed, want string) {
 		t.Helper()
 		if !strings.Contains(printed, want) {

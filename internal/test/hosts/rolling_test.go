@@ -82,7 +82,7 @@ func rollingScript(t *testing.T) string {
 // and the new processes. Its ssh asks the test, which does not wait until a node is ready.
 func (f *Fleet) roll(t *testing.T, at *Node, done func(name string)) (processes []*Process) {
 	t.Helper()
-	cmd := prepare(at.shell("exec 2>&1; ssh() { echo \"restart $1\"; read -r _; }\n"+rollingScript(t)), f.Dir)
+	cmd := prepare(at.shell("exec 2>&1; ssh() { echo \"restart ${1%%.*}\"; read -r _; }\n"+rollingScript(t)), f.Dir)
 	cmd.Env = append(cmd.Env, "CLOAKROOM_OPERATOR_ADDR="+at.Place.Address(Operator), "CLOAKROOM_TOKEN_FILE="+f.token("operator"))
 	in, err := cmd.StdinPipe()
 	if err != nil {

@@ -47,6 +47,16 @@ func ReadRunbook(t testing.TB, path string) *Runbook {
 	return r
 }
 
+// Include adds the blocks of another page that say where they run. It skips the page's other blocks.
+func (r *Runbook) Include(t testing.TB, path string) {
+	t.Helper()
+	for _, b := range ReadRunbook(t, path).blocks {
+		if b.Actors != "" {
+			r.blocks = append(r.blocks, b)
+		}
+	}
+}
+
 // Take returns block number n under a heading, counted from 1.
 func (r *Runbook) Take(t testing.TB, heading string, n int) Block {
 	t.Helper()
