@@ -38,7 +38,7 @@ func allocKeys[T blockKeys | gcmKeys](heap *keyHeap) (keys *T, free func(), err 
 }
 
 // fastestBlock returns the assembly cipher if it may run, and otherwise the standard library's. The
-// assembly handles eight blocks at a time, and the library one. DESIGN.md has the figures.
+// assembly handles eight blocks at a time, and the library one. bench/README.md has the figures.
 func (m *Memory) fastestBlock(key *[KeyBytes]byte) (*Block, error) {
 	if !haveOwnAES() {
 		return m.libraryBlock(key)

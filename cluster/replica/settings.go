@@ -26,7 +26,7 @@ const (
 	diskElectionTimeout = 2 * time.Second
 )
 
-// settings returns raft's configuration. DESIGN.md has the measurements behind it.
+// settings returns raft's configuration. DESIGN.md explains the timeouts.
 func settings(id string, logger hclog.Logger) *raft.Config {
 	return &raft.Config{
 		ProtocolVersion:    raft.ProtocolVersionMax,
