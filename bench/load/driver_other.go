@@ -2,8 +2,18 @@
 
 package load
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
-func newDriver(ctx context.Context, cfg Config) (driver, error) {
-	return newConnDriver(ctx, cfg)
+// driver lets the package compile on other systems. The benchmark needs Linux.
+type driver struct{}
+
+func newDriver(context.Context, Config) (*driver, error) { return nil, errors.ErrUnsupported }
+
+func (*driver) run(context.Context, *Plan, pace) (Result, error) {
+	return Result{}, errors.ErrUnsupported
 }
+
+func (*driver) close() {}

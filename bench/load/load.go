@@ -6,8 +6,8 @@
 // [Dial] a [Generator], and give a [Plan] to [Generator.Closed], [Generator.Open] or
 // [Generator.Once]. A Generator is not safe for concurrent use.
 //
-// On Linux one thread drives all connections with epoll, as wrk and redis-benchmark do. Other
-// systems use one goroutine for each connection.
+// One thread drives all connections with epoll, as wrk and redis-benchmark do, so Dial fails on
+// systems other than Linux.
 package load
 
 import (
@@ -70,7 +70,6 @@ type Config struct {
 	Connections int         // default 32
 	TLS         *tls.Config // nil: plain TCP
 	CheckEvery  int         // check one in this many replies; default 64
-	Goroutines  bool        // use goroutines on Linux too (tests)
 }
 
 // MaxConnections bounds Config.Connections.
@@ -119,13 +118,6 @@ func newHistogram() *hdrhistogram.Histogram {
 // drainTime is how long replies may take after the last request.
 const drainTime = 10 * time.Second
 
-// driver moves the bytes.
-type driver interface {
-	// run sends requests of plan at the pace and waits for the replies.
-	run(ctx context.Context, plan *Plan, pace pace) (Result, error)
-	close()
-}
-
 // pace is the schedule of one run.
 type pace struct {
 	first    int           // number of the first request
@@ -140,7 +132,7 @@ type pace struct {
 // Generator holds the connections to one server.
 type Generator struct {
 	cfg    Config
-	driver driver
+	driver *driver
 }
 
 // Dial connects to the server. The caller closes the generator.
@@ -161,7 +153,7 @@ func (g *Generator) Close() { g.driver.close() }
 // Closed keeps every connection busy for d after a warm-up that is not
 // counted. A failed request ends the run with an error.
 func (g *Generator) Closed(ctx context.Context, plan *Plan, warmUp, d time.Duration) (Result, error) {
-	return g.run(ctx, plan, warmUp, d, 0)
+	return g.run(ctx, plan, warmUp, d, pace{first: plan.next})
 }
 
 // Open sends rate requests a second, evenly spaced, whether or not the server
@@ -171,15 +163,26 @@ func (g *Generator) Open(ctx context.Context, plan *Plan, warmUp, d time.Duratio
 	if rate <= 0 {
 		return Result{}, fmt.Errorf("open run: rate %v", rate)
 	}
-	return g.run(ctx, plan, warmUp, d, time.Duration(float64(time.Second)/rate))
+	return g.run(ctx, plan, warmUp, d, pace{first: plan.next, interval: time.Duration(float64(time.Second) / rate)})
 }
 
-func (g *Generator) run(ctx context.Context, plan *Plan, warmUp, d, interval time.Duration) (Result, error) {
+// Once sends every request of the plan once, as fast as the connections take them. A failed
+// request ends the run with an error.
+func (g *Generator) Once(ctx context.Context, plan *Plan) (Result, error) {
+	if plan.Len() == 0 {
+		return Result{}, errors.New("run: empty plan")
+	}
+	// The number of requests ends the run. The time limit only ends a run that hangs.
+	return g.run(ctx, plan, 0, time.Hour, pace{limit: plan.Len()})
+}
+
+// run completes the schedule p with its times, and carries it out.
+func (g *Generator) run(ctx context.Context, plan *Plan, warmUp, d time.Duration, p pace) (Result, error) {
 	if len(plan.Requests) == 0 && plan.Build == nil || plan.Frame == nil {
 		return Result{}, errors.New("run: empty plan")
 	}
 	start := time.Now()
-	p := pace{first: plan.next, start: start, measure: start.Add(warmUp), stop: start.Add(warmUp + d), interval: interval, every: g.cfg.CheckEvery}
+	p.start, p.measure, p.stop, p.every = start, start.Add(warmUp), start.Add(warmUp+d), g.cfg.CheckEvery
 	res, err := g.driver.run(ctx, plan, p)
 	if err != nil {
 		return Result{}, fmt.Errorf("run: %w", err)

@@ -1,3 +1,5 @@
+//go:build linux
+
 package load
 
 import (
@@ -17,30 +19,19 @@ import (
 	"time"
 )
 
-// drivers are the ways to drive connections; every behaviour holds for all.
-var drivers = map[string]func(*Config, *httptest.Server){
-	"epoll":             func(*Config, *httptest.Server) {},
-	"goroutines":        func(c *Config, _ *httptest.Server) { c.Goroutines = true },
-	"tls":               trust,
-	"tls by goroutines": func(c *Config, s *httptest.Server) { trust(c, s); c.Goroutines = true },
-}
-
-func trust(c *Config, s *httptest.Server) {
-	c.TLS = &tls.Config{RootCAs: s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs, ServerName: "example.com"}
-}
-
-func forEachDriver(t *testing.T, handler http.HandlerFunc, test func(t *testing.T, g *Generator)) {
-	for name, set := range drivers {
-		t.Run(name, func(t *testing.T) {
+// withAndWithoutTLS runs a test against a server with that handler, once for each scheme.
+func withAndWithoutTLS(t *testing.T, handler http.HandlerFunc, test func(t *testing.T, g *Generator)) {
+	for _, scheme := range []string{"http", "https"} {
+		t.Run(scheme, func(t *testing.T) {
 			server := httptest.NewUnstartedServer(handler)
-			if strings.HasPrefix(name, "tls") {
+			defer server.Close()
+			cfg := Config{Addr: server.Listener.Addr().String(), Connections: 4, CheckEvery: 3}
+			if scheme == "https" {
 				server.StartTLS()
+				cfg.TLS = &tls.Config{RootCAs: server.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs, ServerName: "example.com"}
 			} else {
 				server.Start()
 			}
-			defer server.Close()
-			cfg := Config{Addr: server.Listener.Addr().String(), Connections: 4, CheckEvery: 3}
-			set(&cfg, server)
 			g, err := Dial(t.Context(), cfg)
 			if err != nil {
 				t.Fatal(err)
@@ -74,7 +65,7 @@ func echo(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestClosedRun(t *testing.T) {
-	forEachDriver(t, echo, func(t *testing.T, g *Generator) {
+	withAndWithoutTLS(t, echo, func(t *testing.T, g *Generator) {
 		res, err := g.Closed(t.Context(), echoPlan(7, 100), 20*time.Millisecond, 100*time.Millisecond)
 		if err != nil {
 			t.Fatal(err)
@@ -89,7 +80,7 @@ func TestClosedRun(t *testing.T) {
 }
 
 func TestBuiltRequestsNeverRepeat(t *testing.T) {
-	forEachDriver(t, echo, func(t *testing.T, g *Generator) {
+	withAndWithoutTLS(t, echo, func(t *testing.T, g *Generator) {
 		built := map[int]bool{}
 		plan := &Plan{Frame: HTTP, Build: func(dst []byte, n int) []byte {
 			if built[n] {
@@ -124,7 +115,7 @@ func TestOnceSendsEachRequestOnce(t *testing.T) {
 		w.WriteHeader(http.StatusCreated)
 	}
 	runs := int32(0)
-	forEachDriver(t, count, func(t *testing.T, g *Generator) {
+	withAndWithoutTLS(t, count, func(t *testing.T, g *Generator) {
 		plan := echoPlan(len(seen), 10)
 		plan.Check = nil
 		res, err := g.Once(t.Context(), plan)
@@ -145,7 +136,7 @@ func TestOnceSendsEachRequestOnce(t *testing.T) {
 
 // TestLargeRequestsAndReplies does not fit into socket buffers either way.
 func TestLargeRequestsAndReplies(t *testing.T) {
-	forEachDriver(t, echo, func(t *testing.T, g *Generator) {
+	withAndWithoutTLS(t, echo, func(t *testing.T, g *Generator) {
 		plan := echoPlan(6, 5<<20)
 		g.cfg.CheckEvery = 1
 		if res, err := g.Once(t.Context(), plan); err != nil || res.Checked != 6 {
@@ -168,7 +159,7 @@ func TestOpenRunCountsFromTheIntendedStart(t *testing.T) {
 		<-*release.Load()
 		echo(w, r)
 	}
-	forEachDriver(t, handler, func(t *testing.T, g *Generator) {
+	withAndWithoutTLS(t, handler, func(t *testing.T, g *Generator) {
 		stalled.Store(false)
 		gate := make(chan struct{})
 		release.Store(&gate)
@@ -198,7 +189,7 @@ func TestFailuresEndTheRun(t *testing.T) {
 		"not allowed": func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(http.StatusNoContent) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			forEachDriver(t, handler, func(t *testing.T, g *Generator) {
+			withAndWithoutTLS(t, handler, func(t *testing.T, g *Generator) {
 				if res, err := g.Closed(t.Context(), echoPlan(3, 10), 0, 50*time.Millisecond); err == nil {
 					t.Errorf("got %d requests and no error", res.Requests)
 				}
@@ -208,7 +199,7 @@ func TestFailuresEndTheRun(t *testing.T) {
 }
 
 func TestRunHonoursTheContext(t *testing.T) {
-	forEachDriver(t, echo, func(t *testing.T, g *Generator) {
+	withAndWithoutTLS(t, echo, func(t *testing.T, g *Generator) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 		defer cancel()
 		if _, err := g.Closed(ctx, echoPlan(3, 10), 0, time.Hour); !errors.Is(err, context.DeadlineExceeded) {
@@ -223,7 +214,6 @@ func TestDialRefuses(t *testing.T) {
 		"too many":      {Addr: "127.0.0.1:1", Connections: MaxConnections + 1},
 		"nobody there":  {Addr: "127.0.0.1:1"},
 		"no port":       {Addr: "127.0.0.1"},
-		"nobody, slow":  {Addr: "127.0.0.1:1", Goroutines: true},
 		"negative rate": {Addr: "127.0.0.1:1", CheckEvery: -1},
 	} {
 		if g, err := Dial(t.Context(), cfg); err == nil {

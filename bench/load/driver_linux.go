@@ -4,15 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// epollDriver serves all connections from one thread. A goroutine per connection would cost
+// driver serves all connections from one thread. A goroutine per connection would cost
 // scheduling and a second poller. With two cores shared between generator and server, that is a
 // tenth of the measured figure.
-type epollDriver struct {
+type driver struct {
 	epoll int
 	conns []epollConn
 }
@@ -27,15 +28,12 @@ type epollConn struct {
 	writable bool      // waiting to write
 }
 
-func newDriver(ctx context.Context, cfg Config) (driver, error) {
-	if cfg.Goroutines {
-		return newConnDriver(ctx, cfg)
-	}
+func newDriver(ctx context.Context, cfg Config) (*driver, error) {
 	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, err
 	}
-	d := &epollDriver{epoll: epoll}
+	d := &driver{epoll: epoll}
 	for range cfg.Connections {
 		if err := d.connect(ctx, cfg); err != nil {
 			d.close()
@@ -45,7 +43,7 @@ func newDriver(ctx context.Context, cfg Config) (driver, error) {
 	return d, nil
 }
 
-func (d *epollDriver) connect(ctx context.Context, cfg Config) error {
+func (d *driver) connect(ctx context.Context, cfg Config) error {
 	s, err := dialSocket(ctx, cfg.Addr, cfg.TLS)
 	if err != nil {
 		return err
@@ -54,7 +52,7 @@ func (d *epollDriver) connect(ctx context.Context, cfg Config) error {
 	return unix.EpollCtl(d.epoll, unix.EPOLL_CTL_ADD, s.fd, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(len(d.conns) - 1)})
 }
 
-func (d *epollDriver) close() {
+func (d *driver) close() {
 	for i := range d.conns {
 		unix.Close(d.conns[i].fd)
 	}
@@ -63,7 +61,7 @@ func (d *epollDriver) close() {
 
 // epollRun is one run of the driver.
 type epollRun struct {
-	*epollDriver
+	*driver
 	plan *Plan
 	pace
 	sent    int // requests started, and the number of the next
@@ -74,9 +72,14 @@ type epollRun struct {
 	res     Result
 }
 
-func (d *epollDriver) run(ctx context.Context, plan *Plan, p pace) (Result, error) {
-	defer steadyThread()()
-	r := &epollRun{epollDriver: d, plan: plan, pace: p, now: p.start, res: Result{Latency: newHistogram()}}
+// run sends the requests of plan on the schedule p, and waits for the replies.
+func (d *driver) run(ctx context.Context, plan *Plan, p pace) (Result, error) {
+	// The thread's default timer slack of 50 µs would be measured as latency. Where prctl is refused,
+	// latencies come out larger, never smaller.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)
+	r := &epollRun{driver: d, plan: plan, pace: p, now: p.start, res: Result{Latency: newHistogram()}}
 	for i := range d.conns {
 		r.idle = append(r.idle, i)
 	}
