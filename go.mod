@@ -20,6 +20,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0 // the benchmark compares search with PostgreSQL
 	github.com/nyaruka/phonenumbers v1.8.1 // phone numbers as E.164 when a file is imported
 	github.com/prometheus/client_golang v1.25.0 // metrics in the form everybody scrapes
+	github.com/prometheus/procfs v0.22.0 // processor time and memory of the benchmark's servers
 	github.com/rogpeppe/go-internal v1.16.0 // tests as scripts and archives anyone can read
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // tests check the manifests against their published schemas
 	github.com/spf13/cobra v1.10.2 // commands, flags, help and shell completion
@@ -69,7 +70,6 @@ require (
 	github.com/pbnjay/memory v0.0.0-20210728143218-7b4eea64cf58 // indirect
 	github.com/prometheus/client_model v0.6.3 // indirect
 	github.com/prometheus/common v0.72.0 // indirect
-	github.com/prometheus/procfs v0.22.0 // indirect
 	github.com/richardlehane/mscfb v1.0.9 // indirect
 	github.com/richardlehane/msoleps v1.0.6 // indirect
 	github.com/sean-/seed v0.0.0-20170313163322-e2103e2c3529 // indirect

@@ -34,7 +34,7 @@ func (r *run) three(ctx context.Context) error {
 	for _, size := range []struct{ batch, clients int }{{1, r.Clients}, {page, r.Connections}} {
 		var entries []entry
 		for _, c := range all {
-			entries = append(entries, depositing(c.with(size.clients), size.batch))
+			entries = append(entries, entry{contender: c.with(size.clients), plan: depositPlan(c.writer, 0, 1000, size.batch)})
 		}
 		if _, err := r.compare(ctx, fmt.Sprintf("Deposits by %d clients", size.clients), entries); err != nil {
 			return err
@@ -53,12 +53,12 @@ func (r *run) besideOne(ctx context.Context, name string, nodes, people int) ([]
 	return []*contender{first, alone}, err
 }
 
-// depositing plans deposits of new people, whose ids the node generates.
-func depositing(c *contender, batch int) entry {
-	plan := &load.Plan{Items: batch, Frame: c.writer.frame}
-	plan.Check = func(_ int, reply []byte) error { return c.writer.checkDeposit(batch, reply) }
-	for i := range 1000 {
-		plan.Requests = append(plan.Requests, c.writer.deposit(nil, i*batch, batch))
+// depositPlan plans requests that each deposit a batch of new people, beginning with the values of
+// person from. The node generates their ids.
+func depositPlan(p protocol, from, requests, batch int) *load.Plan {
+	plan := &load.Plan{Items: batch, Frame: p.frame, Check: func(_ int, reply []byte) error { return p.checkDeposit(batch, reply) }}
+	for i := range requests {
+		plan.Requests = append(plan.Requests, p.deposit(nil, from+i*batch, batch))
 	}
-	return entry{contender: c, plan: plan}
+	return plan
 }

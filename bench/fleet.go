@@ -135,8 +135,7 @@ func (n *fleetNode) configure() error {
 func (f *fleet) path(name string) string { return filepath.Join(f.dir, name) }
 func (n *fleetNode) config() string      { return n.fleet.path(n.name + ".yaml") }
 func (n *fleetNode) folder() string      { return n.fleet.path(n.name) }
-func (n *fleetNode) socket() string      { return n.fleet.path(n.name + ".sock") }
-func (n *fleetNode) operator() string    { return "unix:" + n.socket() }
+func (n *fleetNode) operator() string    { return "unix:" + n.fleet.path(n.name+".sock") }
 func (n *fleetNode) auditLog() string    { return filepath.Join(n.folder(), "audit.log") }
 
 // environment overrides the user's settings for the program and for Go's runtime.

@@ -8,6 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/text/language"
+	"golang.org/x/text/message"
 )
 
 // Markdown returns the headline table, and then every part in full.
@@ -140,12 +143,8 @@ func (p *Part) latencyTable(b *bytes.Buffer) {
 }
 
 // thousands writes a figure without decimals, in groups of three.
-func thousands[N int | int64 | float64](n N) string {
-	text := strconv.FormatFloat(float64(n), 'f', 0, 64)
-	for at := len(text) - 3; at > 0 && text[at-1] != '-'; at -= 3 {
-		text = text[:at] + "," + text[at:]
-	}
-	return text
+func thousands[N int | int64 | uint64 | float64](n N) string {
+	return message.NewPrinter(language.English).Sprintf("%.0f", float64(n))
 }
 
 // head begins a table whose columns after the first hold figures.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"cloakroom/bench/load"
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 )
 
@@ -51,7 +52,7 @@ func (n *fleetNode) protections(ctx context.Context) ([]Protection, error) {
 	if err != nil {
 		return nil, err
 	}
-	leases := s.count(func(s shardStatus) bool { return s.Lease > 0 })
+	leases := countShards(s, func(s sysapi.ShardStatus) bool { return s.LeaseMS > 0 })
 	if leases == 0 { // the leases expire during a stall
 		return nil, fmt.Errorf("the node holds no lease: %w", load.ErrBusy)
 	}
@@ -69,7 +70,7 @@ func (n *fleetNode) protections(ctx context.Context) ([]Protection, error) {
 			Evidence: fmt.Sprintf("`%s`; locked: %.1f MiB of keys, %.1f MiB of buffers, %.0f MiB of records", s.Memory.Backend, mib(locked.Keys), mib(locked.Pool), mib(locked.Arena))},
 		{Name: "erasure of registers and stacks", On: s.Memory.Erasure == "on", Evidence: "`erasure: " + s.Memory.Erasure + "`"},
 		{Name: "shards on disk", On: s.Recovery == "continuous", Evidence: "`recovery: " + s.Recovery + "`"},
-		{Name: "narrow rights", On: s.Access.Strict && len(g.Actions) == 1 && len(g.Purposes) == 1 && len(g.Fields) > 0,
+		{Name: "narrow rights", On: s.Access != nil && s.Access.Strict && len(g.Actions) == 1 && len(g.Purposes) == 1 && len(g.Fields) > 0,
 			Evidence: fmt.Sprintf("the caller may `%s` `%s` for the purpose `%s`", strings.Join(g.Actions, ", "), strings.Join(g.Fields, ", "), strings.Join(g.Purposes, ", "))},
 		{Name: "a budget", On: g.Used[0].People > 0, Evidence: fmt.Sprintf("%s people counted against `%s`", thousands(g.Used[0].People), g.Used[0].Budget)},
 		{Name: "the audit log by person", On: naming && s.Audit.Lost == 0,

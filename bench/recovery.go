@@ -1,12 +1,12 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"cloakroom/bench/server"
-	"cloakroom/internal/wait"
 )
 
 // recovery measures the disk that three nodes use, and how soon a killed node is back.
@@ -37,52 +37,41 @@ func (r *run) diskUnderWrites(ctx context.Context, out *Recovery) error {
 		return err
 	}
 	for _, n := range f.nodes {
-		used, err := n.memory(ctx)
+		s, err := n.status(ctx)
 		if err != nil {
 			return err
 		}
-		out.Memory = max(out.Memory, used)
+		out.Memory = max(out.Memory, s.Arena.Used)
 	}
-	most := f.watchDisks()
-	for i := 0; i < overImports && err == nil; i++ {
-		err = f.nodes[i%len(f.nodes)].importPeople(ctx, importColumns, r.FewerPeople)
-	}
-	var watched error
-	out.MostOnDisk, watched = most()
+	imports := make(chan error, 1)
+	go func() { // ends with the last import, or with ctx
+		var err error
+		for i := 0; i < overImports && err == nil; i++ {
+			err = f.nodes[i%len(f.nodes)].importPeople(ctx, importColumns, r.FewerPeople)
+		}
+		imports <- err
+	}()
+	out.MostOnDisk, err = f.peakDiskUse(imports)
 	r.logf("%-28s %.1f MiB at most, %.2f of the %.1f MiB in memory", "disk under writes", mib(out.MostOnDisk), float64(out.MostOnDisk)/float64(out.Memory), mib(out.Memory))
-	return errors.Join(err, watched)
+	return err
 }
 
 // diskPollInterval is how often the folders are measured.
 const diskPollInterval = 50 * time.Millisecond
 
-// watchDisks measures the folders of all nodes until stop is called. stop returns the largest size
-// that any folder had, without the audit log.
-func (f *fleet) watchDisks() (stop func() (int64, error)) {
-	ctx, cancel := context.WithCancel(context.Background())
-	type diskPeak struct {
-		bytes int64
-		err   error
-	}
-	result := make(chan diskPeak)
-	go func() { // ends when stop is called
-		var most diskPeak
-		for {
-			for _, n := range f.nodes {
-				used, err := server.DiskUse(n.folder(), "audit.log")
-				most.bytes, most.err = max(most.bytes, used), errors.Join(most.err, err)
-			}
-			if most.err != nil || wait.For(ctx, diskPollInterval) != nil {
-				break
-			}
+// peakDiskUse measures the folders of all nodes until it receives from done. It returns the largest
+// size that any folder had, without the audit log, and the error from done.
+func (f *fleet) peakDiskUse(done <-chan error) (peak int64, faults error) {
+	for {
+		for _, n := range f.nodes {
+			used, err := server.DiskUse(n.folder(), "audit.log")
+			peak, faults = max(peak, used), cmp.Or(faults, err)
 		}
-		<-ctx.Done()
-		result <- most
-	}()
-	return func() (int64, error) {
-		cancel()
-		most := <-result
-		return most.bytes, most.err
+		select {
+		case err := <-done:
+			return peak, errors.Join(err, faults)
+		case <-time.After(diskPollInterval):
+		}
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"cloakroom/bench/load"
 	"cloakroom/client"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
@@ -116,16 +115,9 @@ func (r *run) freshDeposits(ctx context.Context, title string, next int, all []*
 		for _, c := range all {
 			nameOnly := *c.writer.(*cloakroomProtocol)
 			nameOnly.email = false
-			warmUp := load.Plan{Items: size.batch, Frame: c.writer.frame, Requests: [][]byte{nameOnly.deposit(nil, 0, size.batch)},
-				Check: func(_ int, reply []byte) error { return c.writer.checkDeposit(size.batch, reply) }}
-			e := entry{contender: c, plan: &warmUp}
+			e := entry{contender: c, plan: depositPlan(&nameOnly, 0, 1, size.batch)}
 			for round := range r.Rounds {
-				plan := warmUp
-				plan.Requests = nil
-				for i := range size.requests {
-					plan.Requests = append(plan.Requests, c.writer.deposit(nil, next+(round*size.requests+i)*size.batch, size.batch))
-				}
-				e.fresh = append(e.fresh, &plan)
+				e.fresh = append(e.fresh, depositPlan(c.writer, next+round*size.requests*size.batch, size.requests, size.batch))
 			}
 			entries = append(entries, e)
 		}

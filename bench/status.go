@@ -11,24 +11,11 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// status is what the benchmark needs of `cloakroom status --json`.
-type status struct {
-	Recovery string
-	Access   struct{ Strict bool }
-	Audit    struct{ Entries, Lost int }
-	Memory   struct {
-		Backend, Erasure string
-		Locked           struct{ Keys, Pool, Arena int64 }
-	}
-	Shards []shardStatus
-	sysapi.SearchStatus
-}
-
-type shardStatus struct {
-	Leading bool
-	Lease   int `json:"lease_ms"`
-	Members []struct{ Node, State string }
-}
+// status is the output of `cloakroom status --json`.
+type status = sysapi.Status[struct {
+	Backend, Erasure string
+	Locked           struct{ Keys, Pool, Arena int64 }
+}]
 
 func (n *fleetNode) status(ctx context.Context) (s status, err error) {
 	out, err := n.cliAs(ctx, "operator", "status", "--json")
@@ -39,7 +26,7 @@ func (n *fleetNode) status(ctx context.Context) (s status, err error) {
 	return s, err
 }
 
-func (s status) count(is func(shardStatus) bool) (shards int) {
+func countShards(s status, is func(sysapi.ShardStatus) bool) (shards int) {
 	for _, shard := range s.Shards {
 		if is(shard) {
 			shards++
@@ -71,7 +58,7 @@ func (f *fleet) placed(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if led := s.count(func(s shardStatus) bool { return s.Leading }); len(f.nodes) >= usualNodes && led > len(s.Shards)/len(f.nodes)+1 {
+	if led := countShards(s, func(s sysapi.ShardStatus) bool { return s.Leading }); len(f.nodes) >= usualNodes && led > len(s.Shards)/len(f.nodes)+1 {
 		return fmt.Errorf("the first node leads %d shards", led)
 	}
 	copies, held := min(len(f.nodes), usualNodes), map[string]int{}

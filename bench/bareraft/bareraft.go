@@ -12,12 +12,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"cloakroom/bench/load"
+	"cloakroom/internal/wait"
 )
 
 // Config says what to measure.
@@ -49,8 +50,8 @@ func Start(ctx context.Context, cfg Config) (*Bench, error) {
 		b.groups = append(b.groups, g)
 	}
 	for _, g := range b.groups {
-		if err := g.awaitLeader(ctx); err != nil {
-			return nil, errors.Join(err, b.Close())
+		if !wait.Until(ctx, time.Minute, func() bool { return g.leader() != nil }) {
+			return nil, errors.Join(errors.New("bare raft: no leader"), ctx.Err(), b.Close())
 		}
 	}
 	return b, nil
@@ -93,20 +94,6 @@ func startVoter(transport *raft.NetworkTransport, voters raft.Configuration) (*r
 	return raft.NewRaft(conf, nopFSM{}, store, store, snapshots, transport)
 }
 
-// awaitLeader waits until one voter leads.
-func (g *group) awaitLeader(ctx context.Context) error {
-	ticks := time.NewTicker(10 * time.Millisecond)
-	defer ticks.Stop()
-	for g.leader() == nil {
-		select {
-		case <-ticks.C:
-		case <-ctx.Done():
-			return fmt.Errorf("bare raft: no leader: %w", ctx.Err())
-		}
-	}
-	return nil
-}
-
 func (g *group) leader() *raft.Raft {
 	for _, v := range g.voters {
 		if v.State() == raft.Leader {
@@ -117,48 +104,23 @@ func (g *group) leader() *raft.Raft {
 }
 
 // Round runs the clients for one round, and returns the entries applied per second. Each client
-// proposes one entry at a time, to each group in turn. The round lasts until at least one entry
-// has been applied.
+// proposes one entry at a time, to each group in turn.
 func (b *Bench) Round(ctx context.Context) (float64, error) {
-	if _, err := b.run(ctx, b.cfg.WarmUp); err != nil {
-		return 0, err
-	}
-	return b.run(ctx, b.cfg.Round)
-}
-
-func (b *Bench) run(ctx context.Context, d time.Duration) (float64, error) {
-	round, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
-	var done atomic.Int64
-	var fault atomic.Pointer[error]
-	var clients sync.WaitGroup
-	start := time.Now()
-	for c := range b.cfg.Clients {
-		clients.Go(func() { // ends with ctx
-			entry := make([]byte, b.cfg.EntryBytes)
-			_, _ = rand.Read(entry)
-			for i := c; round.Err() == nil || done.Load() == 0 && ctx.Err() == nil; i++ {
-				leader := b.groups[i%len(b.groups)].leader()
-				if leader == nil {
-					continue
-				}
-				err := leader.Apply(entry, 5*time.Second).Error()
-				if errors.Is(err, raft.ErrLeadershipLost) || errors.Is(err, raft.ErrNotLeader) {
-					continue // the attempt costs time, but does not count
-				}
-				if err != nil {
-					fault.Store(&err)
-					return
-				}
-				done.Add(1)
+	return load.Calls(ctx, b.cfg.Clients, b.cfg.WarmUp, b.cfg.Round, func(int) load.Call {
+		entry := make([]byte, b.cfg.EntryBytes)
+		_, _ = rand.Read(entry)
+		return func(n int) (bool, error) {
+			leader := b.groups[n%len(b.groups)].leader()
+			if leader == nil {
+				return false, nil
 			}
-		})
-	}
-	clients.Wait()
-	if err := fault.Load(); err != nil {
-		return 0, fmt.Errorf("bare raft: propose: %w", *err)
-	}
-	return float64(done.Load()) / time.Since(start).Seconds(), nil
+			err := leader.Apply(entry, 5*time.Second).Error()
+			if errors.Is(err, raft.ErrLeadershipLost) || errors.Is(err, raft.ErrNotLeader) {
+				return false, nil
+			}
+			return err == nil, err
+		}
+	})
 }
 
 // Close stops every voter.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster/command"
+	"cloakroom/internal/wait"
 )
 
 // Failover kills the node that leads the most shards. For each of those shards, it returns the
@@ -48,9 +48,7 @@ func (b *Bench) Failover(ctx context.Context) ([]time.Duration, error) {
 // busiest waits until every shard has a leader. It returns the node that leads the most shards,
 // and those shards.
 func (b *Bench) busiest(ctx context.Context) (at int, led []cloakroom.ShardID, err error) {
-	ticks := time.NewTicker(10 * time.Millisecond)
-	defer ticks.Stop()
-	for {
+	if !wait.Until(ctx, settleTimeout, func() bool {
 		all := 0
 		at, led = 0, nil
 		for i, n := range b.nodes {
@@ -65,27 +63,21 @@ func (b *Bench) busiest(ctx context.Context) (at int, led []cloakroom.ShardID, e
 				at, led = i, mine
 			}
 		}
-		if all == b.cfg.Shards {
-			return at, led, nil
-		}
-		select {
-		case <-ticks.C:
-		case <-ctx.Done():
-			return 0, nil, fmt.Errorf("replicas: some shards have no leader: %w", ctx.Err())
-		}
+		return all == b.cfg.Shards
+	}) {
+		return 0, nil, errors.Join(errors.New("replicas: some shards have no leader"), ctx.Err())
 	}
+	return at, led, nil
 }
 
 // depositUntil retries a deposit until it is acknowledged.
 func (b *Bench) depositUntil(ctx context.Context, n *node, shard cloakroom.ShardID) error {
-	c := []command.Command{{Kind: command.Put, SchemaEpoch: 1, Fields: []command.Field{{Record: make([]byte, b.cfg.RecordBytes)}}}}
-	randomize(&c[0])
+	c := b.newDeposit()
 	for {
 		err := n.deposit(ctx, shard, c)
 		if err == nil {
 			return nil
 		}
-		randomize(&c[0]) // the failed attempt may have created the subject
 		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) || ctx.Err() != nil {
 			return fmt.Errorf("replicas: deposit after a death: %w", err)
 		}

@@ -13,15 +13,16 @@ import (
 	"errors"
 	"fmt"
 	mathrand "math/rand/v2"
-	"sync"
-	"sync/atomic"
+	"slices"
 	"time"
 
 	"cloakroom"
+	"cloakroom/bench/load"
 	"cloakroom/cluster"
 	"cloakroom/cluster/cert"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/wait"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
 	"cloakroom/securemem/keyring"
@@ -179,26 +180,20 @@ func (b *Bench) openCluster(ctx context.Context, n *node) (*cluster.Cluster, err
 	})
 }
 
+// settleTimeout bounds a wait for elections, or for replicas to catch up.
+const settleTimeout = 5 * time.Minute
+
 // awaitTolerance waits until every shard tolerates the loss of as many replicas as the number of
 // nodes allows.
 func (b *Bench) awaitTolerance(ctx context.Context) error {
 	want := (min(b.cfg.Nodes, 3) - 1) / 2
-	ticks := time.NewTicker(20 * time.Millisecond)
-	defer ticks.Stop()
-	for {
-		status, met := b.nodes[len(b.nodes)-1].cluster.Status(), true
-		for i := range status.Shards {
-			met = met && status.Shards[i].Tolerates >= want
-		}
-		if met && status.Ready {
-			return nil
-		}
-		select {
-		case <-ticks.C:
-		case <-ctx.Done():
-			return fmt.Errorf("replicas: the shards do not tolerate the loss of %d: %w", want, ctx.Err())
-		}
+	if !wait.Until(ctx, settleTimeout, func() bool {
+		status := b.nodes[len(b.nodes)-1].cluster.Status()
+		return status.Ready && !slices.ContainsFunc(status.Shards, func(s cluster.ShardStatus) bool { return s.Tolerates < want })
+	}) {
+		return errors.Join(fmt.Errorf("replicas: the shards do not tolerate the loss of %d", want), ctx.Err())
 	}
+	return nil
 }
 
 // Spread says which nodes the clients of a round call.
@@ -211,49 +206,22 @@ const (
 )
 
 // Round runs the clients for one round, and returns the acknowledged deposits per second. Each
-// client deposits one new subject at a time. The round lasts until at least one is acknowledged.
+// client deposits one new subject at a time.
 func (b *Bench) Round(ctx context.Context, where Spread) (float64, error) {
-	if _, err := b.run(ctx, where, b.cfg.WarmUp); err != nil {
-		return 0, err
-	}
-	return b.run(ctx, where, b.cfg.Round)
-}
-
-func (b *Bench) run(ctx context.Context, where Spread, d time.Duration) (float64, error) {
-	var over atomic.Bool
-	timer := time.AfterFunc(d, func() { over.Store(true) })
-	defer timer.Stop()
-	var done atomic.Int64
-	var fault atomic.Pointer[error]
-	var clients sync.WaitGroup
-	start := time.Now()
-	for c := range b.cfg.Clients {
-		n := b.nodes[c%len(b.nodes)]
-		clients.Go(func() { // ends when the time is over, or with ctx
-			cmd := []command.Command{{Kind: command.Put, SchemaEpoch: 1, Fields: []command.Field{{Record: make([]byte, b.cfg.RecordBytes)}}}}
-			for i := c; !over.Load() || done.Load() == 0 && ctx.Err() == nil; i++ {
-				randomize(&cmd[0])
-				shard := cloakroom.ShardID(i % b.cfg.Shards)
-				if where == First {
-					n = b.leader(shard)
-				}
-				err := n.deposit(ctx, shard, cmd)
-				if errors.Is(err, cloakroom.ErrOutcomeUnknown) || errors.Is(err, cloakroom.ErrUnavailable) {
-					continue // the leader changed: the attempt costs time, but does not count
-				}
-				if err != nil {
-					fault.Store(&err)
-					return
-				}
-				done.Add(1)
+	return load.Calls(ctx, b.cfg.Clients, b.cfg.WarmUp, b.cfg.Round, func(id int) load.Call {
+		n, cmd := b.nodes[id%len(b.nodes)], b.newDeposit()
+		return func(i int) (bool, error) {
+			shard := cloakroom.ShardID(i % b.cfg.Shards)
+			if where == First {
+				n = b.leader(shard)
 			}
-		})
-	}
-	clients.Wait()
-	if err := fault.Load(); err != nil {
-		return 0, fmt.Errorf("replicas: deposit: %w", *err)
-	}
-	return float64(done.Load()) / time.Since(start).Seconds(), nil
+			err := n.deposit(ctx, shard, cmd)
+			if errors.Is(err, cloakroom.ErrOutcomeUnknown) || errors.Is(err, cloakroom.ErrUnavailable) {
+				return false, nil // the leader changed
+			}
+			return err == nil, err
+		}
+	})
 }
 
 // leader returns the node that leads a shard, or the first one if none does. The cluster spreads
@@ -267,8 +235,14 @@ func (b *Bench) leader(shard cloakroom.ShardID) *node {
 	return b.nodes[0]
 }
 
-// deposit proposes one new subject, and fails unless the shard creates it.
+// newDeposit returns a batch of one command, for use with deposit.
+func (b *Bench) newDeposit() []command.Command {
+	return []command.Command{{Kind: command.Put, SchemaEpoch: 1, Fields: []command.Field{{Record: make([]byte, b.cfg.RecordBytes)}}}}
+}
+
+// deposit turns cmd into a new subject and proposes it. It fails unless the shard creates the subject.
 func (n *node) deposit(ctx context.Context, shard cloakroom.ShardID, cmd []command.Command) error {
+	randomize(&cmd[0])
 	results, _, err := n.cluster.Propose(ctx, shard, cmd)
 	if err == nil && (len(results) != 1 || results[0].Code != command.Created) {
 		err = fmt.Errorf("the shard answered %v", results)
@@ -286,10 +260,7 @@ func randomize(c *command.Command) {
 }
 
 // EntryBytes returns the length of one deposit as a command.
-func (b *Bench) EntryBytes() int {
-	c := command.Command{Kind: command.Put, SchemaEpoch: 1, Fields: []command.Field{{Record: make([]byte, b.cfg.RecordBytes)}}}
-	return c.Size()
-}
+func (b *Bench) EntryBytes() int { return b.newDeposit()[0].Size() }
 
 // Close stops every node and wipes its memory.
 func (b *Bench) Close() error {

@@ -40,9 +40,7 @@ type Config struct {
 type Server struct {
 	cfg   Config
 	cmd   *exec.Cmd
-	start time.Time
 	ready chan struct{} // closed when the process has printed "ready"
-	after time.Duration // time from the start to "ready"; valid once ready is closed
 	log   tail
 	done  chan struct{} // closed when the process has ended
 }
@@ -71,7 +69,6 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", cfg.Name, err)
 	}
-	s.start = time.Now()
 	if err := s.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", cfg.Name, err)
 	}
@@ -92,8 +89,6 @@ func (s *Server) AwaitReady(ctx context.Context) error {
 }
 
 func (s *Server) await(ctx context.Context, said <-chan struct{}) error {
-	limit := time.NewTimer(s.cfg.ReadyTimeout)
-	defer limit.Stop()
 	select {
 	case <-said:
 		return nil
@@ -104,7 +99,7 @@ func (s *Server) await(ctx context.Context, said <-chan struct{}) error {
 		default:
 			return errors.New("it ended before it was ready")
 		}
-	case <-limit.C:
+	case <-time.After(s.cfg.ReadyTimeout):
 		return fmt.Errorf("not ready after %v", s.cfg.ReadyTimeout)
 	case <-ctx.Done():
 		return ctx.Err()
@@ -117,7 +112,7 @@ func (s *Server) watch(stdout io.Reader) {
 	for said := false; ; {
 		line, err := lines.ReadString('\n')
 		if !said && strings.Contains(strings.ToLower(line), "ready") {
-			s.after, said = time.Since(s.start), true
+			said = true
 			close(s.ready)
 		}
 		s.log.Write([]byte(line))
@@ -138,10 +133,6 @@ func (s *Server) Addr() string { return s.cfg.Addr }
 // PID returns the process id.
 func (s *Server) PID() int { return s.cmd.Process.Pid }
 
-// ReadyAfter returns how long it took from the start to the ready line, once the
-// process is ready.
-func (s *Server) ReadyAfter() time.Duration { return s.after }
-
 // Log returns the end of the output of the process.
 func (s *Server) Log() string { return s.log.String() }
 
@@ -159,13 +150,10 @@ const stopTime = 10 * time.Second
 func (s *Server) Stop() {
 	s.cmd.Process.Signal(syscall.SIGCONT)
 	s.cmd.Process.Signal(syscall.SIGTERM)
-	limit := time.NewTimer(stopTime)
-	defer limit.Stop()
 	select {
 	case <-s.done:
-	case <-limit.C:
-		s.cmd.Process.Kill()
-		<-s.done
+	case <-time.After(stopTime):
+		s.Kill()
 	}
 }
 

@@ -22,8 +22,8 @@ func TestStartWaitsForReady(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.ReadyAfter() <= 0 || s.PID() == 0 {
-		t.Errorf("got ready after %v, pid %d", s.ReadyAfter(), s.PID())
+	if s.PID() == 0 {
+		t.Error("the process has no id")
 	}
 }
 
@@ -65,8 +65,8 @@ func TestStartWaitsForWhatComesBeforeReady(t *testing.T) {
 	if _, err := w.WriteString("go on\n"); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.AwaitReady(t.Context()); err != nil || s.ReadyAfter() <= 0 {
-		t.Errorf("ready after %v, %v", s.ReadyAfter(), err)
+	if err := s.AwaitReady(t.Context()); err != nil {
+		t.Error(err)
 	}
 	s.Kill()
 	if err := s.AwaitReady(t.Context()); err != nil {
@@ -118,17 +118,5 @@ func TestUsageOfAProcess(t *testing.T) {
 	s.Stop() // a paused process too
 	if _, err := s.CPU(); err == nil {
 		t.Error("the process is still there")
-	}
-}
-
-func TestParseStat(t *testing.T) {
-	got, err := parseStat([]byte("7 (a) b (c) R 1 7 7 0 -1 4194304 88 0 0 0 125 75 0 0 20 0"))
-	if err != nil || got != 2*time.Second {
-		t.Errorf("got %v, %v, want 2s", got, err)
-	}
-	for _, bad := range []string{"", "7 (x) R 1", "7 (a) R 1 7 7 0 -1 4194304 88 0 0 0 x 75 0"} {
-		if got, err := parseStat([]byte(bad)); err == nil {
-			t.Errorf("%q: got %v", bad, got)
-		}
 	}
 }

@@ -58,8 +58,8 @@ var plan = map[string][]string{
 	"bench/load":        {},
 	"bench/server":      {},
 	"bench/cmd":         {"bench"},
-	"bench/bareraft":    {},
-	"bench/replicas":    {"", "cluster", "cluster/*", "node/record", "securemem", "securemem/keyring"}, // three nodes without their API servers
+	"bench/bareraft":    {"bench/load"},
+	"bench/replicas":    {"", "bench/load", "cluster", "cluster/*", "node/record", "securemem", "securemem/keyring"}, // three nodes without their API servers
 	"cmd/cloakroom":     {"", "node", "node/audit", "client", "bench", "internal/elements", "internal/people", "internal/sysapi", "internal/problem", "cmd/cloakroom/*"},
 
 	"node/internal/fold":   {},
@@ -192,6 +192,7 @@ var owners = map[string][]string{
 	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal", "bench/bareraft"}, // only these two know how replicas agree and what they store; bareraft is the baseline
 	"github.com/nyaruka/phonenumbers":          {"cmd/cloakroom/values"},
 	"github.com/prometheus/client_golang":      {"node/metrics", "cmd/cloakroom"},
+	"github.com/prometheus/procfs":             {"bench/server"},
 	"github.com/rogpeppe/go-internal":          {"test"},
 	"github.com/santhosh-tekuri/jsonschema/v6": {"client", "cmd/cloakroom", "test"},
 	"github.com/spf13/cobra":                   {"cmd/cloakroom"},
