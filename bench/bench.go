@@ -36,8 +36,8 @@ var scenarios = []scenario{
 	{"search", (*run).search}, {"against", (*run).against},
 }
 
-// onRequest are the scenarios that a default run leaves out.
-var onRequest = []string{"search", "against"}
+// optionalScenarios are the scenarios that a default run leaves out.
+var optionalScenarios = []string{"search", "against"}
 
 // Scenarios returns the names that Config.Only may hold.
 func Scenarios() (names []string) {
@@ -127,7 +127,7 @@ func (r *run) supervise(ctx context.Context, s scenario) (Part, error) {
 func (r *run) launch(ctx context.Context, cfg server.Config) (*server.Server, error) {
 	s, err := server.Start(ctx, cfg)
 	if err == nil {
-		r.atEnd(s.Kill)
+		r.cleanup(s.Kill)
 	}
 	return s, err
 }
@@ -136,12 +136,12 @@ func (r *run) launch(ctx context.Context, cfg server.Config) (*server.Server, er
 func (r *run) tempDir() (string, error) {
 	dir, err := os.MkdirTemp("", "cloakroom-bench-")
 	if err == nil {
-		r.atEnd(func() { os.RemoveAll(dir) })
+		r.cleanup(func() { os.RemoveAll(dir) })
 	}
 	return dir, err
 }
 
-func (r *run) atEnd(stop func()) {
+func (r *run) cleanup(stop func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stops = append(r.stops, stop)

@@ -21,8 +21,8 @@ import (
 	"cloakroom/bench/load"
 )
 
-// mock returns a contender whose server gives this name to person 0.
-func mock(t *testing.T, r *run, name []byte, busy int32) (*contender, *httptest.Server) {
+// mock returns a target whose server gives this name to person 0.
+func mock(t *testing.T, r *run, name []byte, busy int32) (*target, *httptest.Server) {
 	var requests atomic.Int32
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if requests.Add(1) <= busy {
@@ -32,14 +32,14 @@ func mock(t *testing.T, r *run, name []byte, busy int32) (*contender, *httptest.
 	}))
 	t.Cleanup(s.Close)
 	addr := s.Listener.Addr().String()
-	return &contender{reader: &cloakroomProtocol{population: r.population, addr: addr}, dial: load.Config{Addr: addr, Connections: 2}}, s
+	return &target{reader: &cloakroomProtocol{population: r.population, addr: addr}, dial: load.Config{Addr: addr, Connections: 2}}, s
 }
 
 // A server that is fast because it lies must not get a figure.
 func TestWrongAnswersEndTheScenario(t *testing.T) {
 	r := testRun(t)
 	c, _ := mock(t, r, []byte("somebody else"), 0)
-	_, err := r.compare(t.Context(), "", resolving(eachOnce([]uint32{0}), []*contender{c}))
+	_, err := r.compare(t.Context(), "", resolveJobs(eachOnce([]uint32{0}), []*target{c}))
 	if err == nil || !strings.Contains(err.Error(), "another name") || len(r.part.Rows) != 0 {
 		t.Errorf("got %v and the rows %+v", err, r.part.Rows)
 	}
@@ -79,7 +79,7 @@ func TestScenariosGoOnAndKeepTheirParts(t *testing.T) {
 		_, err := runAll(t.Context(), cfg, []scenario{
 			{"reads", func(*run, context.Context) error { return io.EOF }},
 			{"large", func(*run, context.Context) error { panic("oops") }},
-			{"memory", func(r *run, _ context.Context) error { r.atEnd(func() { close(killed) }); <-killed; return nil }},
+			{"memory", func(r *run, _ context.Context) error { r.cleanup(func() { close(killed) }); <-killed; return nil }},
 			{"three", measuring},
 		})
 		if !errors.Is(err, io.EOF) {
@@ -90,7 +90,7 @@ func TestScenariosGoOnAndKeepTheirParts(t *testing.T) {
 		if _, err := runAll(ctx, cfg, []scenario{{"three", func(*run, context.Context) error { return ctx.Err() }}}); err == nil {
 			t.Error("an interrupted run succeeded")
 		}
-		holds(t, filepath.Join(cfg.Out, "bench.md"), "`reads` failed", "panic: oops", "not done after 1m", "row of three", "row of five")
+		mustContain(t, filepath.Join(cfg.Out, "bench.md"), "`reads` failed", "panic: oops", "not done after 1m", "row of three", "row of five")
 	})
 }
 
@@ -105,12 +105,12 @@ func TestPublishFillsOnlyWhatWasMeasured(t *testing.T) {
 		if err := Publish(cfg.Out, file); err == nil || !strings.Contains(err.Error(), "-only latency") || strings.Contains(err.Error(), "search") {
 			t.Errorf("got %v", err)
 		}
-		holds(t, file, "| row of three |", "| 1,234 |", kept)
+		mustContain(t, file, "| row of three |", "| 1,234 |", kept)
 	}
 }
 
-// holds returns a file that must contain all the texts.
-func holds(t *testing.T, file string, texts ...string) []byte {
+// mustContain returns a file that must contain all the texts.
+func mustContain(t *testing.T, file string, texts ...string) []byte {
 	t.Helper()
 	content, err := os.ReadFile(file)
 	for _, want := range texts {

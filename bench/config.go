@@ -21,8 +21,8 @@ type Config struct {
 	Limit     time.Duration // a scenario that takes longer has failed
 
 	// Tests make nodes cheaper with these.
-	unlocked  bool // they lock no memory
-	fewShards int  // instead of the default number
+	unlocked bool // they lock no memory
+	shards   int  // 0: the default number
 
 	People      int // in the servers of the headline table
 	FewerPeople int // in three nodes, and in one file of an import
@@ -74,7 +74,7 @@ func (c *Config) complete() error {
 	if len(c.Only) == 0 && c.Against != "" {
 		c.Only = []string{"against"}
 	} else if len(c.Only) == 0 {
-		c.Only = slices.DeleteFunc(Scenarios(), func(name string) bool { return slices.Contains(onRequest, name) })
+		c.Only = slices.DeleteFunc(Scenarios(), func(name string) bool { return slices.Contains(optionalScenarios, name) })
 	}
 	var faults []error
 	need := func(ok bool, format string, args ...any) {

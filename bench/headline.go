@@ -8,9 +8,9 @@ import (
 // headlineScenarios fill the headline tables.
 var headlineScenarios = []string{"reads", "large", "latency", "memory", "import", "five"}
 
-// claim is a row of a headline table. figures holds a figure and the one that it is compared with,
+// headlineRow is a row of a headline table. figures holds a figure and the one that it is compared with,
 // or fewer if they were not measured.
-type claim struct {
+type headlineRow struct {
 	name    string
 	figures []float64
 }
@@ -18,29 +18,29 @@ type claim struct {
 // headline writes the main figures.
 func (r Report) headline(b *bytes.Buffer) {
 	if len(r) > 0 {
-		claimTable(b, r.besidePeer(), ours, r[0].Setting.Peer)
-		claimTable(b, r.besideItself(), "first", "second")
+		headlineTable(b, r.comparedWithPeer(), ours, r[0].Setting.Peer)
+		headlineTable(b, r.comparedWithItself(), "first", "second")
 	}
 }
 
 // summary writes the three figures that the project's README repeats.
 func (r Report) summary(b *bytes.Buffer) {
-	claims := r.besidePeer()
-	claimTable(b, []claim{claims[0], claims[4], claims[len(claims)-1]}, ours, r[0].Setting.Peer)
+	rows := r.comparedWithPeer()
+	headlineTable(b, []headlineRow{rows[0], rows[4], rows[len(rows)-1]}, ours, r[0].Setting.Peer)
 }
 
-func claimTable(b *bytes.Buffer, claims []claim, first, second string) {
-	claims = slices.DeleteFunc(claims, func(c claim) bool { return len(c.figures) == 0 })
-	if len(claims) > 0 {
+func headlineTable(b *bytes.Buffer, rows []headlineRow, first, second string) {
+	rows = slices.DeleteFunc(rows, func(c headlineRow) bool { return len(c.figures) == 0 })
+	if len(rows) > 0 {
 		head(b, "what", first, second, "ratio")
 	}
-	for _, c := range claims {
+	for _, c := range rows {
 		f := append(c.figures, 0)
 		line(b, c.name, figure(f[0]), figure(f[1]), ratio(f[0], f[1]))
 	}
 }
 
-func (r Report) besidePeer() []claim {
+func (r Report) comparedWithPeer() []headlineRow {
 	reads, large, memory := r.part("reads"), r.part("large"), r.part("memory").Memory
 	rates := func(p *Part, title string, batch int) []float64 {
 		return each(slices.DeleteFunc(p.rows(title, batch), func(row Row) bool { return row.Server == withTLS }), Row.rate)
@@ -49,7 +49,7 @@ func (r Report) besidePeer() []claim {
 		runs := slices.DeleteFunc(slices.Clone(r.part("latency").Latencies), func(l Latency) bool { return l.Title != title })
 		return each(runs, func(l Latency) float64 { return l.P99 })
 	}
-	return []claim{
+	return []headlineRow{
 		{"pages of 100 from everybody, ids/s", rates(reads, ofEverybody, page)},
 		{"the same with " + thousands(largeFactor*large.Setting.People) + " people", rates(large, ofEverybody, page)},
 		{"pages of recurring people", rates(reads, ofRecurring, page)},
@@ -64,7 +64,7 @@ func (r Report) besidePeer() []claim {
 	}
 }
 
-func (r Report) besideItself() []claim {
+func (r Report) comparedWithItself() []headlineRow {
 	reads, five := r.part("reads"), r.part("five").rows(ofEverybody, page)
 	var secure []float64
 	if rows := reads.rows(ofEverybody, page); len(rows) > 1 {
@@ -72,7 +72,7 @@ func (r Report) besideItself() []claim {
 	}
 	imports := each(r.part("import").Imports, func(i Import) float64 { return i.PerSecond.Median })
 	slices.Reverse(imports)
-	return []claim{
+	return []headlineRow{
 		{"pages with TLS, and without, ids/s", secure},
 		{"processor µs for a page of never-seen people, and of recurring ones", each(reads.rows(ofNeverSeen, page), Row.micros)},
 		{"pages at one of five nodes, and at a node that holds all, ids/s", each(five, Row.rate)},

@@ -15,28 +15,28 @@ import (
 
 // imports measures `cloakroom import` into one node and into three.
 func (r *run) imports(ctx context.Context) error {
-	return r.importWith(ctx, build{ours, r.Cloakroom})
+	return r.compareImports(ctx, build{ours, r.Cloakroom})
 }
 
 // build is a program under the name that the tables give it.
 type build struct{ name, program string }
 
-// importWith measures imports with the builds in turns. Each build imports into its own cluster.
-func (r *run) importWith(ctx context.Context, builds ...build) (err error) {
-	for _, nodes := range []int{1, usualNodes} {
-		fleets, rates := make([]*fleet, len(builds)), make([][]float64, len(builds))
+// compareImports measures imports with the builds in turns. Each build imports into its own cluster.
+func (r *run) compareImports(ctx context.Context, builds ...build) (err error) {
+	for _, nodes := range []int{1, defaultNodes} {
+		clusters, rates := make([]*cluster, len(builds)), make([][]float64, len(builds))
 		for i, b := range builds {
-			if fleets[i], err = r.startFleet(ctx, options{program: b.program, nodes: nodes}); err != nil {
+			if clusters[i], err = r.startCluster(ctx, options{program: b.program, nodes: nodes}); err != nil {
 				return err
 			}
 		}
-		file := fleets[0].path("people.csv")
+		file := clusters[0].path("people.csv")
 		key := func(i uint64) string { return "employee-" + strconv.FormatUint(i, 10) }
 		if err := writeCSV(file, r.population, "key", key, importColumns, r.FewerPeople); err != nil {
 			return fmt.Errorf("write people: %w", err)
 		}
 		for round, i := range turns(r.Repeats, len(builds)) {
-			took, err := fleets[i].nodes[0].importFile(ctx, file, r.FewerPeople, "--key", "key", "--out", fleets[i].path(fmt.Sprintf("map%d.csv", round)))
+			took, err := clusters[i].nodes[0].importFile(ctx, file, r.FewerPeople, "--key", "key", "--out", clusters[i].path(fmt.Sprintf("map%d.csv", round)))
 			if err != nil {
 				return err
 			}
@@ -52,10 +52,10 @@ func (r *run) importWith(ctx context.Context, builds ...build) (err error) {
 }
 
 // importPeople stores the first people under their own ids, with `cloakroom import`.
-func (n *fleetNode) importPeople(ctx context.Context, columns []string, people int) error {
-	f := n.fleet
-	file := f.path("people.csv")
-	if err := writeCSV(file, f.run.population, "id", func(i uint64) string { return f.run.population.ID(i).String() }, columns, people); err != nil {
+func (n *node) importPeople(ctx context.Context, columns []string, people int) error {
+	c := n.cluster
+	file := c.path("people.csv")
+	if err := writeCSV(file, c.run.population, "id", func(i uint64) string { return c.run.population.ID(i).String() }, columns, people); err != nil {
 		return fmt.Errorf("write people: %w", err)
 	}
 	_, err := n.importFile(ctx, file, people, "--id", "id")
@@ -63,9 +63,9 @@ func (n *fleetNode) importPeople(ctx context.Context, columns []string, people i
 }
 
 // importFile times an import, which must store exactly that many rows.
-func (n *fleetNode) importFile(ctx context.Context, file string, rows int, flags ...string) (time.Duration, error) {
+func (n *node) importFile(ctx context.Context, file string, rows int, flags ...string) (time.Duration, error) {
 	start := time.Now()
-	out, err := n.fleet.cli(ctx, append([]string{"import", file, "--json", "--addr", "http://" + n.api, "--token-file", n.fleet.path("writer.token")}, flags...)...)
+	out, err := n.cluster.cli(ctx, append([]string{"import", file, "--json", "--addr", "http://" + n.api, "--token-file", n.cluster.path("writer.token")}, flags...)...)
 	took := time.Since(start)
 	if err != nil {
 		return 0, err

@@ -49,7 +49,7 @@ func TestRandomPagesReachTheWholeGroupAndNeverRepeat(t *testing.T) {
 func TestBuildingARequestAllocatesNothing(t *testing.T) {
 	r := testRun(t)
 	for _, p := range []protocol{&cloakroomProtocol{population: r.population}, &redisProtocol{population: r.population}} {
-		plan, buf := resolvePlan(&contender{reader: p}, r.random(everybody(r.People), page)), []byte(nil)
+		plan, buf := resolvePlan(&target{reader: p}, r.random(everybody(r.People), page)), []byte(nil)
 		if got := testing.AllocsPerRun(10, func() { buf = plan.Build(buf[:0], 7) }); got != 0 {
 			t.Errorf("%T: %v allocations", p, got)
 		}
@@ -143,7 +143,7 @@ func TestEverybodyIsShownOnce(t *testing.T) {
 	}
 }
 
-func TestValkeyComesBeforeRedis(t *testing.T) {
+func TestFindPeerPrefersValkey(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)
 	for _, name := range []string{"Redis", "Valkey"} {

@@ -72,13 +72,13 @@ func (r *run) startPostgres(ctx context.Context) (conns []*pgx.Conn, err error) 
 	if err != nil {
 		return nil, err
 	}
-	r.atEnd(s.Stop) // a kill would leave its shared memory behind
+	r.cleanup(s.Stop) // a kill would leave its shared memory behind
 	for _, planner := range planners {
 		conn, err := pgx.Connect(ctx, fmt.Sprintf("postgres://bench:%s@%s/postgres?sslmode=disable", password, addrs[0]))
 		if err != nil {
 			return nil, err
 		}
-		r.atEnd(func() { conn.PgConn().Conn().Close() })
+		r.cleanup(func() { conn.PgConn().Conn().Close() })
 		if _, err := conn.Exec(ctx, planner); err != nil {
 			return nil, err
 		}

@@ -26,7 +26,7 @@ type Protection struct {
 }
 
 // verify fails unless every protection is on at a node that has answered reads.
-func (r *run) verify(ctx context.Context, n *fleetNode) error {
+func (r *run) verify(ctx context.Context, n *node) error {
 	if n.verified {
 		return nil
 	}
@@ -47,7 +47,7 @@ func (r *run) verify(ctx context.Context, n *fleetNode) error {
 	})
 }
 
-func (n *fleetNode) protections(ctx context.Context) ([]Protection, error) {
+func (n *node) protections(ctx context.Context) ([]Protection, error) {
 	s, err := n.status(ctx)
 	if err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func (n *fleetNode) protections(ctx context.Context) ([]Protection, error) {
 	}
 	locked := s.Memory.Locked
 	return []Protection{
-		{Name: "guarded memory", On: locked.Keys > 0 && locked.Pool > 0, waived: n.fleet.run.unlocked,
+		{Name: "guarded memory", On: locked.Keys > 0 && locked.Pool > 0, waived: n.cluster.run.unlocked,
 			Evidence: fmt.Sprintf("`%s`; locked: %.1f MiB of keys, %.1f MiB of buffers, %.0f MiB of records", s.Memory.Backend, mib(locked.Keys), mib(locked.Pool), mib(locked.Arena))},
 		{Name: "erasure of registers and stacks", On: s.Memory.Erasure == "on", Evidence: "`erasure: " + s.Memory.Erasure + "`"},
 		{Name: "shards on disk", On: s.Recovery == "continuous", Evidence: "`recovery: " + s.Recovery + "`"},
@@ -81,7 +81,7 @@ func (n *fleetNode) protections(ctx context.Context) ([]Protection, error) {
 
 // auditNamesPeople reports whether the last megabyte of the audit log names people in reads.
 // The start of the log may have only deposits.
-func (n *fleetNode) auditNamesPeople() (bool, error) {
+func (n *node) auditNamesPeople() (bool, error) {
 	file, err := os.Open(n.auditLog())
 	if err != nil {
 		return false, err
@@ -95,12 +95,12 @@ func (n *fleetNode) auditNamesPeople() (bool, error) {
 	return bytes.Contains(end, []byte(`"people":`)), err
 }
 
-// countDelay bounds how long a node may take to report the people that it has counted.
-const countDelay = 15 * time.Second
+// countTimeout bounds how long a node may take to report the people that it has counted.
+const countTimeout = 15 * time.Second
 
 // countedReader is busiestReader, but waits until people have been counted.
-func (n *fleetNode) countedReader(ctx context.Context) (grant, error) {
-	for end := time.Now().Add(countDelay); ; {
+func (n *node) countedReader(ctx context.Context) (grant, error) {
+	for end := time.Now().Add(countTimeout); ; {
 		g, err := n.busiestReader(ctx)
 		if err != nil || g.Used[0].People > 0 || time.Now().After(end) {
 			return g, err
@@ -121,8 +121,8 @@ type grant struct {
 }
 
 // busiestReader returns the principal with most people counted against its budget.
-func (n *fleetNode) busiestReader(ctx context.Context) (grant, error) {
-	out, err := n.fleet.nodes[0].cliAs(ctx, "access", "principals", "list", "--json")
+func (n *node) busiestReader(ctx context.Context) (grant, error) {
+	out, err := n.cluster.nodes[0].cliAs(ctx, "access", "principals", "list", "--json")
 	if err != nil {
 		return grant{}, err
 	}

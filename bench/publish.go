@@ -57,7 +57,7 @@ func Publish(dir string, files ...string) error {
 			if err == nil {
 				return fmt.Appendf(nil, "<!-- bench:%s -->\n%s\n<!-- /bench -->", name, content)
 			}
-			if !slices.Contains(onRequest, name) {
+			if !slices.Contains(optionalScenarios, name) {
 				faults = errors.Join(faults, fmt.Errorf("the place %q stays as it was: %w", name, err))
 			}
 			return old

@@ -19,111 +19,111 @@ const defaultBudgetPeople = 15_000
 
 // reads measures resolves beside the peer.
 func (r *run) reads(ctx context.Context) error {
-	all, err := r.pair(ctx, r.People)
+	all, err := r.startWithPeer(ctx, r.People)
 	if err != nil {
 		return err
 	}
-	if _, err := r.resolves(ctx, ofRecurring, recurring(r.People), all); err != nil {
+	if _, err := r.compareResolves(ctx, ofRecurring, recurring(r.People), all); err != nil {
 		return err
 	}
-	if err := r.neverSeen(ctx, all); err != nil {
+	if err := r.compareNeverSeen(ctx, all); err != nil {
 		return err
 	}
-	secure, err := r.filled(ctx, withTLS, options{tls: true}, r.People)
+	secure, err := r.startFilled(ctx, withTLS, options{tls: true}, r.People)
 	if err != nil {
 		return err
 	}
-	if _, err := r.resolves(ctx, ofEverybody, everybody(r.People), slices.Insert(slices.Clone(all), 1, secure)); err != nil {
+	if _, err := r.compareResolves(ctx, ofEverybody, everybody(r.People), slices.Insert(slices.Clone(all), 1, secure)); err != nil {
 		return err
 	}
 	secure.servers[0].Kill()
 	for _, batch := range []int{1, 10, 1000} {
-		if _, err := r.compare(ctx, ofEverybody, resolving(r.random(everybody(r.People), batch), all)); err != nil {
+		if _, err := r.compare(ctx, ofEverybody, resolveJobs(r.random(everybody(r.People), batch), all)); err != nil {
 			return err
 		}
 	}
-	token, err := all[0].node.fleet.createReader(ctx, "default-budget")
+	token, err := all[0].node.cluster.createReader(ctx, "default-budget")
 	if err != nil {
 		return err
 	}
-	all[0] = all[0].reading(ours, func(p *cloakroomProtocol) { p.token = token })
+	all[0] = all[0].withReader(ours, func(p *cloakroomProtocol) { p.token = token })
 	few := min(r.People, defaultBudgetPeople)
-	_, err = r.resolves(ctx, ofDefaultBudget, group{few, r.People / few}, all)
+	_, err = r.compareResolves(ctx, ofDefaultBudget, group{few, r.People / few}, all)
 	return err
 }
 
-// neverSeen compares resolves of people whom a node has never served with resolves of recurring
+// compareNeverSeen compares resolves of people whom a node has never served with resolves of recurring
 // people at all[0]. It starts a second node, which gets a new share of its people in each round. On
 // one node, the deferred work for new people would be charged to the recurring ones.
-func (r *run) neverSeen(ctx context.Context, all []*contender) error {
-	c, err := r.filled(ctx, ours+", never seen", options{}, r.People)
+func (r *run) compareNeverSeen(ctx context.Context, all []*target) error {
+	t, err := r.startFilled(ctx, ours+", never seen", options{}, r.People)
 	if err != nil {
 		return err
 	}
-	defer c.servers[0].Kill()
-	first := entry{contender: c}
+	defer t.servers[0].Kill()
+	first := job{target: t}
 	for share := range slices.Chunk(r.shuffled(everybody(r.People)), r.People/r.Rounds/page*page) {
-		first.fresh = append(first.fresh, resolvePlan(c, eachOnce(share)))
+		first.fresh = append(first.fresh, resolvePlan(t, eachOnce(share)))
 	}
-	entries := append([]entry{first}, resolving(r.random(recurring(r.People), page), all[:1])...)
-	if _, err := r.compare(ctx, ofNeverSeen, entries, all...); err != nil {
+	jobs := append([]job{first}, resolveJobs(r.random(recurring(r.People), page), all[:1])...)
+	if _, err := r.compare(ctx, ofNeverSeen, jobs, all...); err != nil {
 		return err
 	}
-	return r.verify(ctx, c.node)
+	return r.verify(ctx, t.node)
 }
 
 // large measures pages from everybody with ten times the people.
 func (r *run) large(ctx context.Context) error {
-	all, err := r.pair(ctx, largeFactor*r.People)
+	all, err := r.startWithPeer(ctx, largeFactor*r.People)
 	if err != nil {
 		return err
 	}
-	_, err = r.resolves(ctx, ofEverybody, everybody(largeFactor*r.People), all)
+	_, err = r.compareResolves(ctx, ofEverybody, everybody(largeFactor*r.People), all)
 	return err
 }
 
 // against compares the resolves and imports of two builds.
 func (r *run) against(ctx context.Context) error {
 	builds := []build{{r.Cloakroom, r.Cloakroom}, {r.Against, r.Against}}
-	var all []*contender
+	var all []*target
 	for _, b := range builds {
-		c, err := r.filled(ctx, b.name, options{program: b.program}, r.People)
+		t, err := r.startFilled(ctx, b.name, options{program: b.program}, r.People)
 		if err != nil {
 			return err
 		}
-		all = append(all, c)
+		all = append(all, t)
 	}
-	if _, err := r.resolves(ctx, ofRecurring, recurring(r.People), all); err != nil {
+	if _, err := r.compareResolves(ctx, ofRecurring, recurring(r.People), all); err != nil {
 		return err
 	}
-	if _, err := r.resolves(ctx, ofEverybody, everybody(r.People), all); err != nil {
+	if _, err := r.compareResolves(ctx, ofEverybody, everybody(r.People), all); err != nil {
 		return err
 	}
-	if _, err := r.compare(ctx, ofEverybody, resolving(r.random(everybody(r.People), 1), all)); err != nil {
+	if _, err := r.compare(ctx, ofEverybody, resolveJobs(r.random(everybody(r.People), 1), all)); err != nil {
 		return err
 	}
 	r.stopServers()
-	return r.importWith(ctx, builds...)
+	return r.compareImports(ctx, builds...)
 }
 
-// resolves compares random pages of a group, after each server has resolved the whole group once.
-func (r *run) resolves(ctx context.Context, title string, g group, all []*contender) ([]Row, error) {
+// compareResolves compares random pages of a group, after each server has resolved the whole group once.
+func (r *run) compareResolves(ctx context.Context, title string, g group, all []*target) ([]Row, error) {
 	if err := r.resolveAll(ctx, g, all...); err != nil {
 		return nil, fmt.Errorf("%s: %w", title, err)
 	}
-	return r.compare(ctx, title, resolving(r.random(g, page), all))
+	return r.compare(ctx, title, resolveJobs(r.random(g, page), all))
 }
 
 // resolveAll resolves and checks every name of the group at each server. It then verifies that
 // each node's protections are on.
-func (r *run) resolveAll(ctx context.Context, g group, all ...*contender) error {
+func (r *run) resolveAll(ctx context.Context, g group, all ...*target) error {
 	pages := eachOnce(r.shuffled(g))
-	for _, c := range all {
-		if _, err := r.once(ctx, c, resolvePlan(c, pages)); err != nil {
+	for _, t := range all {
+		if _, err := r.once(ctx, t, resolvePlan(t, pages)); err != nil {
 			return err
 		}
-		if c.node != nil {
-			if err := r.verify(ctx, c.node); err != nil {
+		if t.node != nil {
+			if err := r.verify(ctx, t.node); err != nil {
 				return err
 			}
 		}
@@ -131,9 +131,9 @@ func (r *run) resolveAll(ctx context.Context, g group, all ...*contender) error 
 	return nil
 }
 
-func resolving(w workload, all []*contender) (entries []entry) {
-	for _, c := range all {
-		entries = append(entries, entry{contender: c, plan: resolvePlan(c, w)})
+func resolveJobs(w workload, all []*target) (jobs []job) {
+	for _, t := range all {
+		jobs = append(jobs, job{target: t, plan: resolvePlan(t, w)})
 	}
-	return entries
+	return jobs
 }

@@ -16,27 +16,27 @@ func (r *run) recovery(ctx context.Context) error {
 		return err
 	}
 	r.stopServers()
-	if err := r.powerCuts(ctx, out); err != nil {
+	if err := r.restarts(ctx, out); err != nil {
 		return err
 	}
 	r.part.Recovery = out
 	return nil
 }
 
-// overImports is how often all people are imported again while the disk is watched. By then
+// reimports is how often all people are imported again while the disk is watched. By then
 // every log has reached its size limit.
-const overImports = 3
+const reimports = 3
 
 // diskUnderWrites imports all people repeatedly, and measures the peak size of the nodes' folders.
 func (r *run) diskUnderWrites(ctx context.Context, out *Recovery) error {
-	f, err := r.startFleet(ctx, options{nodes: usualNodes})
+	c, err := r.startCluster(ctx, options{nodes: defaultNodes})
 	if err != nil {
 		return err
 	}
-	if err := f.nodes[0].importPeople(ctx, importColumns, r.FewerPeople); err != nil {
+	if err := c.nodes[0].importPeople(ctx, importColumns, r.FewerPeople); err != nil {
 		return err
 	}
-	for _, n := range f.nodes {
+	for _, n := range c.nodes {
 		s, err := n.status(ctx)
 		if err != nil {
 			return err
@@ -46,12 +46,12 @@ func (r *run) diskUnderWrites(ctx context.Context, out *Recovery) error {
 	imports := make(chan error, 1)
 	go func() { // ends with the last import, or with ctx
 		var err error
-		for i := 0; i < overImports && err == nil; i++ {
-			err = f.nodes[i%len(f.nodes)].importPeople(ctx, importColumns, r.FewerPeople)
+		for i := 0; i < reimports && err == nil; i++ {
+			err = c.nodes[i%len(c.nodes)].importPeople(ctx, importColumns, r.FewerPeople)
 		}
 		imports <- err
 	}()
-	out.MostOnDisk, err = f.peakDiskUse(imports)
+	out.MostOnDisk, err = c.peakDiskUse(imports)
 	r.logf("%-28s %.1f MiB at most, %.2f of the %.1f MiB in memory", "disk under writes", mib(out.MostOnDisk), float64(out.MostOnDisk)/float64(out.Memory), mib(out.Memory))
 	return err
 }
@@ -61,9 +61,9 @@ const diskPollInterval = 50 * time.Millisecond
 
 // peakDiskUse measures the folders of all nodes until it receives from done. It returns the largest
 // size that any folder had, without the audit log, and the error from done.
-func (f *fleet) peakDiskUse(done <-chan error) (peak int64, faults error) {
+func (c *cluster) peakDiskUse(done <-chan error) (peak int64, faults error) {
 	for {
-		for _, n := range f.nodes {
+		for _, n := range c.nodes {
 			used, err := server.DiskUse(n.folder(), "audit.log")
 			peak, faults = max(peak, used), cmp.Or(faults, err)
 		}
@@ -75,13 +75,13 @@ func (f *fleet) peakDiskUse(done <-chan error) (peak int64, faults error) {
 	}
 }
 
-// powerCuts kills a single node, and measures the time from the last share until it is ready.
-func (r *run) powerCuts(ctx context.Context, out *Recovery) error {
-	c, err := r.filled(ctx, "one node", options{}, r.People)
+// restarts kills a single node, and measures the time from the last share until it is ready.
+func (r *run) restarts(ctx context.Context, out *Recovery) error {
+	t, err := r.startFilled(ctx, "one node", options{}, r.People)
 	if err != nil {
 		return err
 	}
-	n, f := c.node, c.node.fleet
+	n, c := t.node, t.node.cluster
 	var took []float64
 	for range r.Repeats {
 		n.server.Kill()
@@ -89,7 +89,7 @@ func (r *run) powerCuts(ctx context.Context, out *Recovery) error {
 			return err
 		}
 		begin := time.Now()
-		if _, err := f.cli(ctx, "unseal", "--addr", n.operator(), "--share-file", f.path("init/share-1")); err != nil {
+		if _, err := c.cli(ctx, "unseal", "--addr", n.operator(), "--share-file", c.path("init/share-1")); err != nil {
 			return err
 		}
 		if err := n.server.AwaitReady(ctx); err != nil {
@@ -99,5 +99,5 @@ func (r *run) powerCuts(ctx context.Context, out *Recovery) error {
 	}
 	out.ReadyAfter = *spreadOf(took)
 	r.logf("after a power cut: ready %.2f s after the last share", took)
-	return r.resolveAll(ctx, everybody(r.People), n.contender(c.name)) // nobody was lost
+	return r.resolveAll(ctx, everybody(r.People), n.target(t.name)) // nobody was lost
 }

@@ -94,7 +94,7 @@ func appendBulk(dst, b []byte) []byte {
 }
 
 // startPeer starts an empty peer without persistence.
-func (r *run) startPeer(ctx context.Context) (*contender, error) {
+func (r *run) startPeer(ctx context.Context) (*target, error) {
 	addrs, err := ports.Free(1)
 	if err != nil {
 		return nil, err
@@ -110,6 +110,6 @@ func (r *run) startPeer(ctx context.Context) (*contender, error) {
 		return nil, err
 	}
 	p := &redisProtocol{population: r.population}
-	return &contender{name: s.Name(), reader: p, writer: p, servers: []*server.Server{s},
+	return &target{name: s.Name(), reader: p, writer: p, servers: []*server.Server{s},
 		dial: load.Config{Addr: addrs[0], Connections: r.Connections}}, nil
 }

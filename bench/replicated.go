@@ -12,7 +12,7 @@ import (
 // and how long writes stop when a node dies.
 func (r *run) replicated(ctx context.Context) error {
 	const groups, recordBytes = 16, 75
-	nodes, err := replicas.Start(ctx, replicas.Config{Nodes: usualNodes, Shards: groups, Clients: r.Clients,
+	nodes, err := replicas.Start(ctx, replicas.Config{Nodes: defaultNodes, Shards: groups, Clients: r.Clients,
 		RecordBytes: recordBytes, WarmUp: r.WarmUp, Round: r.Round})
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func (r *run) replicated(ctx context.Context) error {
 
 // writeRounds measures Cloakroom and bare Raft in turns.
 func (r *run) writeRounds(ctx context.Context, nodes *replicas.Bench, out *Replicas) error {
-	bare, err := bareraft.Start(ctx, bareraft.Config{Nodes: usualNodes, Groups: out.Groups, Clients: out.Clients,
+	bare, err := bareraft.Start(ctx, bareraft.Config{Nodes: defaultNodes, Groups: out.Groups, Clients: out.Clients,
 		EntryBytes: out.EntryBytes, WarmUp: r.WarmUp, Round: r.Round})
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 // search measures queries beside PostgreSQL, and then what the index costs reads and writes.
 func (r *run) search(ctx context.Context) error {
 	r.part.Search = &Search{People: r.People}
-	indexed, err := r.filled(ctx, "with search", options{email: true}, r.People)
+	indexed, err := r.startFilled(ctx, "with search", options{email: true}, r.People)
 	if err != nil {
 		return err
 	}
@@ -24,53 +24,53 @@ func (r *run) search(ctx context.Context) error {
 		return err
 	}
 	v := r.part.Search
-	if v.Name[0], err = r.turnOn(ctx, indexed.node, admin, "display_name", func(f *client.SchemaField) { f.Search = "partial" }); err != nil {
+	if v.Name[0], err = r.buildIndex(ctx, indexed.node, admin, "display_name", func(f *client.SchemaField) { f.Search = "partial" }); err != nil {
 		return err
 	}
-	if v.Email[0], err = r.turnOn(ctx, indexed.node, admin, "email", func(f *client.SchemaField) { f.Search = "exact" }); err != nil {
+	if v.Email[0], err = r.buildIndex(ctx, indexed.node, admin, "email", func(f *client.SchemaField) { f.Search = "exact" }); err != nil {
 		return err
 	}
 	if err := r.queries(ctx, indexed.node); err != nil {
 		return err
 	}
-	plain, err := r.filled(ctx, "without search", options{email: true}, r.People)
+	plain, err := r.startFilled(ctx, "without search", options{email: true}, r.People)
 	if err != nil {
 		return err
 	}
-	both := []*contender{indexed, plain}
-	if _, err := r.resolves(ctx, "Resolves", recurring(r.People), both); err != nil {
+	both := []*target{indexed, plain}
+	if _, err := r.compareResolves(ctx, "Resolves", recurring(r.People), both); err != nil {
 		return err
 	}
-	next, err := r.freshDeposits(ctx, "Deposits with two searchable fields", r.People, both)
+	next, err := r.compareDeposits(ctx, "Deposits with two searchable fields", r.People, both)
 	if err != nil {
 		return err
 	}
-	if v.Unique, err = r.turnOn(ctx, indexed.node, admin, "email", func(f *client.SchemaField) { f.Unique = true }); err != nil {
+	if v.Unique, err = r.buildIndex(ctx, indexed.node, admin, "email", func(f *client.SchemaField) { f.Unique = true }); err != nil {
 		return err
 	}
 	indexed.name = "with search and `unique`"
-	_, err = r.freshDeposits(ctx, "Deposits with a unique e-mail address", next, both)
+	_, err = r.compareDeposits(ctx, "Deposits with a unique e-mail address", next, both)
 	return err
 }
 
 // client returns a Go client for a new principal.
-func (n *fleetNode) client(ctx context.Context, name string, grant ...string) (*client.Client, error) {
-	if _, err := n.fleet.createPrincipal(ctx, name, grant...); err != nil {
+func (n *node) client(ctx context.Context, name string, grant ...string) (*client.Client, error) {
+	if _, err := n.cluster.createPrincipal(ctx, name, grant...); err != nil {
 		return nil, err
 	}
-	token, err := client.ReadToken(n.fleet.path(name + ".token"))
+	token, err := client.ReadToken(n.cluster.path(name + ".token"))
 	if err != nil {
 		return nil, err
 	}
-	c, err := client.New(client.Config{Addr: n.api, Token: token, Purpose: "display", Timeout: n.fleet.run.Limit})
+	c, err := client.New(client.Config{Addr: n.api, Token: token, Purpose: "display", Timeout: n.cluster.run.Limit})
 	if err == nil {
-		n.fleet.run.atEnd(func() { c.Close() })
+		n.cluster.run.cleanup(func() { c.Close() })
 	}
 	return c, err
 }
 
-// turnOn changes a field of the schema, waits for its index, and returns the index's cost.
-func (r *run) turnOn(ctx context.Context, n *fleetNode, admin *client.Client, field string, change func(*client.SchemaField)) (Index, error) {
+// buildIndex changes a field of the schema, waits for its index, and returns the index's cost.
+func (r *run) buildIndex(ctx context.Context, n *node, admin *client.Client, field string, change func(*client.SchemaField)) (Index, error) {
 	before, err := n.status(ctx)
 	if err != nil {
 		return Index{}, err
@@ -107,21 +107,21 @@ func (r *run) turnOn(ctx context.Context, n *fleetNode, admin *client.Client, fi
 	}
 }
 
-// freshDeposits compares single deposits and batches, beginning with person next. A unique field
+// compareDeposits compares single deposits and batches, beginning with person next. A unique field
 // takes each address only once, so the warm-up has none. It returns the next unused person.
-func (r *run) freshDeposits(ctx context.Context, title string, next int, all []*contender) (int, error) {
+func (r *run) compareDeposits(ctx context.Context, title string, next int, all []*target) (int, error) {
 	for _, size := range []struct{ batch, requests int }{{1, r.SingleWrites}, {page, max(r.SingleWrites/2, 1)}} {
-		var entries []entry
-		for _, c := range all {
-			nameOnly := *c.writer.(*cloakroomProtocol)
+		var jobs []job
+		for _, t := range all {
+			nameOnly := *t.writer.(*cloakroomProtocol)
 			nameOnly.email = false
-			e := entry{contender: c, plan: depositPlan(&nameOnly, 0, 1, size.batch)}
+			j := job{target: t, plan: depositPlan(&nameOnly, 0, 1, size.batch)}
 			for round := range r.Rounds {
-				e.fresh = append(e.fresh, depositPlan(c.writer, next+round*size.requests*size.batch, size.requests, size.batch))
+				j.fresh = append(j.fresh, depositPlan(t.writer, next+round*size.requests*size.batch, size.requests, size.batch))
 			}
-			entries = append(entries, e)
+			jobs = append(jobs, j)
 		}
-		if _, err := r.compare(ctx, title, entries); err != nil {
+		if _, err := r.compare(ctx, title, jobs); err != nil {
 			return 0, err
 		}
 		next += r.Rounds * size.requests * size.batch

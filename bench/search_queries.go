@@ -25,8 +25,8 @@ type query struct{ contains, equals string }
 type finder func(context.Context, query) ([]cloakroom.Pseudonym, error)
 
 // queries measures searches at the node and at PostgreSQL, and then arrange.
-func (r *run) queries(ctx context.Context, n *fleetNode) error {
-	c, err := n.client(ctx, "searcher", "--action", "search", "--purpose", "display", "--field", "display_name,email", "--budget", wideBudget)
+func (r *run) queries(ctx context.Context, n *node) error {
+	c, err := n.client(ctx, "searcher", "--action", "search", "--purpose", "display", "--field", "display_name,email", "--budget", maxBudget)
 	if err != nil {
 		return err
 	}
@@ -151,8 +151,8 @@ func sameHits(a, b []cloakroom.Pseudonym) bool {
 }
 
 // arrange sorts each list twice. The second time, the budget and the audit log know its people.
-func (r *run) arrange(ctx context.Context, n *fleetNode, rnd *rand.Rand) error {
-	c, err := n.client(ctx, "arranger", "--action", "resolve", "--purpose", "display", "--field", "display_name", "--budget", wideBudget)
+func (r *run) arrange(ctx context.Context, n *node, rnd *rand.Rand) error {
+	c, err := n.client(ctx, "arranger", "--action", "resolve", "--purpose", "display", "--field", "display_name", "--budget", maxBudget)
 	if err != nil {
 		return err
 	}

@@ -15,21 +15,21 @@ import (
 	"cloakroom/internal/test/hosts"
 )
 
-// tiny returns a configuration small enough for a test.
-func tiny(t *testing.T) Config {
+// smallConfig returns a configuration small enough for a test.
+func smallConfig(t *testing.T) Config {
 	cfg := Quick()
 	cfg.Cloakroom, cfg.Peer, cfg.Out, cfg.Log, cfg.unlocked = hosts.Build(t, ""), FindPeer(), t.TempDir(), t.Output(), true
 	cfg.People, cfg.FewerPeople, cfg.Connections, cfg.SingleWrites = 1000, 500, 4, 5
 	cfg.Observe, cfg.Tail = 50*time.Millisecond, 50*time.Millisecond
 	cfg.Only = slices.DeleteFunc(Scenarios(), func(name string) bool { return name == "against" })
-	cfg.fewShards, cfg.Round = 2, 20*time.Millisecond
+	cfg.shards, cfg.Round = 2, 20*time.Millisecond
 	return cfg
 }
 
 // TestSmoke runs the scenarios of one build with real nodes, and with a peer if there is one.
 func TestSmoke(t *testing.T) {
 	needsLock(t) // the nodes without HTTP do
-	cfg := tiny(t)
+	cfg := smallConfig(t)
 	report, err := Run(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -37,15 +37,15 @@ func TestSmoke(t *testing.T) {
 	for _, p := range report {
 		checkFigures(t, p)
 	}
-	for _, c := range report.besidePeer() {
+	for _, c := range report.comparedWithPeer() {
 		want := 2
 		if cfg.Peer == "" || strings.HasPrefix(c.name, "the same, recurring") {
 			want = 1
 		}
-		checkClaim(t, c, want)
+		checkHeadlineRow(t, c, want)
 	}
-	for _, c := range report.besideItself() {
-		checkClaim(t, c, 2)
+	for _, c := range report.comparedWithItself() {
+		checkHeadlineRow(t, c, 2)
 	}
 	for _, p := range report.part("reads").Protections {
 		if p.On == (p.Name == "guarded memory") {
@@ -57,20 +57,20 @@ func TestSmoke(t *testing.T) {
 		t.Errorf("search %+v", s)
 	}
 	var saved Report
-	if err := json.Unmarshal(holds(t, filepath.Join(cfg.Out, "bench.json")), &saved); err != nil || !bytes.Equal(saved.Markdown(), report.Markdown()) {
+	if err := json.Unmarshal(mustContain(t, filepath.Join(cfg.Out, "bench.json")), &saved); err != nil || !bytes.Equal(saved.Markdown(), report.Markdown()) {
 		t.Errorf("bench.json holds another report: %v", err)
 	}
-	holds(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", noPostgres, "| a killed node with 1,000 people")
+	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", noPostgres, "| a killed node with 1,000 people")
 	for page, place := range map[string]string{"README.md": "bench:headline", "../README.md": "bench:summary"} {
 		copied := filepath.Join(t.TempDir(), "README.md")
-		if err := errors.Join(writeFile(copied, holds(t, page, place)), Publish(cfg.Out, copied)); err != nil {
+		if err := errors.Join(writeFile(copied, mustContain(t, page, place)), Publish(cfg.Out, copied)); err != nil {
 			t.Error(err)
 		}
-		holds(t, copied, place+" -->\n\n| what | Cloakroom | "+report[0].Setting.Peer+" | ratio |\n|---|--:|--:|--:|\n| pages of 100 from everybody")
+		mustContain(t, copied, place+" -->\n\n| what | Cloakroom | "+report[0].Setting.Peer+" | ratio |\n|---|--:|--:|--:|\n| pages of 100 from everybody")
 	}
 }
 
-func checkClaim(t *testing.T, c claim, figures int) {
+func checkHeadlineRow(t *testing.T, c headlineRow, figures int) {
 	if len(c.figures) != figures || slices.Min(c.figures) <= 0 {
 		t.Errorf("the headline has %+v", c)
 	}

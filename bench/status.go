@@ -17,7 +17,7 @@ type status = sysapi.Status[struct {
 	Locked           struct{ Keys, Pool, Arena int64 }
 }]
 
-func (n *fleetNode) status(ctx context.Context) (s status, err error) {
+func (n *node) status(ctx context.Context) (s status, err error) {
 	out, err := n.cliAs(ctx, "operator", "status", "--json")
 	if err != nil {
 		return s, fmt.Errorf("%w: %w", load.ErrBusy, err)
@@ -35,13 +35,13 @@ func countShards(s status, is func(sysapi.ShardStatus) bool) (shards int) {
 	return shards
 }
 
-// settleTime bounds how long the placement of replicas may take.
-const settleTime = 2 * time.Minute
+// placementTimeout bounds how long the placement of replicas may take.
+const placementTimeout = 2 * time.Minute
 
-// settled waits until the replicas are in place.
-func (f *fleet) settled(ctx context.Context) error {
-	for end := time.Now().Add(settleTime); len(f.nodes) > 1; {
-		if err := f.placed(ctx); err == nil || time.Now().After(end) {
+// awaitPlacement waits until the replicas are in place.
+func (c *cluster) awaitPlacement(ctx context.Context) error {
+	for end := time.Now().Add(placementTimeout); len(c.nodes) > 1; {
+		if err := c.checkPlacement(ctx); err == nil || time.Now().After(end) {
 			return err
 		}
 		if err := wait.For(ctx, 250*time.Millisecond); err != nil {
@@ -51,17 +51,17 @@ func (f *fleet) settled(ctx context.Context) error {
 	return nil
 }
 
-// placed returns nil if every shard has all its replicas, spread evenly. With three nodes or
+// checkPlacement returns nil if every shard has all its replicas, spread evenly. With three nodes or
 // more, the leaders must be spread too, and it must be safe to stop any node.
-func (f *fleet) placed(ctx context.Context) error {
-	s, err := f.nodes[0].status(ctx)
+func (c *cluster) checkPlacement(ctx context.Context) error {
+	s, err := c.nodes[0].status(ctx)
 	if err != nil {
 		return err
 	}
-	if led := countShards(s, func(s sysapi.ShardStatus) bool { return s.Leading }); len(f.nodes) >= usualNodes && led > len(s.Shards)/len(f.nodes)+1 {
+	if led := countShards(s, func(s sysapi.ShardStatus) bool { return s.Leading }); len(c.nodes) >= defaultNodes && led > len(s.Shards)/len(c.nodes)+1 {
 		return fmt.Errorf("the first node leads %d shards", led)
 	}
-	copies, held := min(len(f.nodes), usualNodes), map[string]int{}
+	copies, held := min(len(c.nodes), defaultNodes), map[string]int{}
 	for _, shard := range s.Shards {
 		if len(shard.Members) != copies {
 			return fmt.Errorf("a shard has the replicas %v", shard.Members)
@@ -70,13 +70,13 @@ func (f *fleet) placed(ctx context.Context) error {
 			held[m.Node]++
 		}
 	}
-	for _, n := range f.nodes {
-		if held[n.name] < copies*len(s.Shards)/len(f.nodes) {
+	for _, n := range c.nodes {
+		if held[n.name] < copies*len(s.Shards)/len(c.nodes) {
 			return fmt.Errorf("the replicas are spread as %v", held)
 		}
 	}
-	for _, n := range f.nodes {
-		if copies == usualNodes {
+	for _, n := range c.nodes {
+		if copies == defaultNodes {
 			if _, err := n.cliAs(ctx, "operator", "nodes", "safe-to-stop", n.name); err != nil {
 				return err
 			}

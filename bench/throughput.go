@@ -13,28 +13,28 @@ import (
 	"cloakroom/bench/server"
 )
 
-// entry is a contender with the requests that it gets in one row of a table.
-type entry struct {
-	*contender
+// job is a target with the requests that it gets in one row of a table.
+type job struct {
+	*target
 	plan  *load.Plan   // repeated for the length of a round
 	fresh []*load.Plan // if given, each round sends one of these once instead, and plan, if any, only warms up
 }
 
-func (e entry) planOf(round int) *load.Plan {
-	if e.fresh != nil {
-		return e.fresh[round]
+func (j job) planOf(round int) *load.Plan {
+	if j.fresh != nil {
+		return j.fresh[round]
 	}
-	return e.plan
+	return j.plan
 }
 
-// turns yields each round's number with each contender's index. The order reverses in every round,
-// so that no contender always goes first.
-func turns(rounds, contenders int) iter.Seq2[int, int] {
+// turns yields each round's number with each target's index. The order reverses in every round,
+// so that no target always goes first.
+func turns(rounds, targets int) iter.Seq2[int, int] {
 	return func(yield func(int, int) bool) {
-		for n := range rounds * contenders {
-			round, i := n/contenders, n%contenders
+		for n := range rounds * targets {
+			round, i := n/targets, n%targets
 			if round%2 == 1 {
-				i = contenders - 1 - i
+				i = targets - 1 - i
 			}
 			if !yield(round, i) {
 				return
@@ -43,16 +43,16 @@ func turns(rounds, contenders int) iter.Seq2[int, int] {
 	}
 }
 
-// compare lets the entries take turns for all rounds, and adds a row for each. It also
+// compare lets the jobs take turns for all rounds, and adds a row for each. It also
 // pauses the idle servers.
-func (r *run) compare(ctx context.Context, title string, entries []entry, idle ...*contender) ([]Row, error) {
-	rows, all := make([]Row, len(entries)), make([]*contender, len(entries))
-	for i, e := range entries {
-		rows[i], all[i] = Row{Title: title, Server: e.name, Batch: e.planOf(0).Items}, e.contender
+func (r *run) compare(ctx context.Context, title string, jobs []job, idle ...*target) ([]Row, error) {
+	rows, all := make([]Row, len(jobs)), make([]*target, len(jobs))
+	for i, j := range jobs {
+		rows[i], all[i] = Row{Title: title, Server: j.name, Batch: j.planOf(0).Items}, j.target
 	}
 	runtime.GC() // collect the garbage of building the plans now, rather than during a round
-	for round, i := range turns(r.Rounds, len(entries)) {
-		err := r.turn(ctx, all[i], slices.Concat(all, idle), func(gen *load.Generator) error { return r.round(ctx, gen, entries[i], round, &rows[i]) })
+	for round, i := range turns(r.Rounds, len(jobs)) {
+		err := r.driveAlone(ctx, all[i], slices.Concat(all, idle), func(gen *load.Generator) error { return r.round(ctx, gen, jobs[i], round, &rows[i]) })
 		if err != nil {
 			return nil, fmt.Errorf("%s, batch %d: %w", title, rows[i].Batch, err)
 		}
@@ -68,43 +68,43 @@ func (r *run) compare(ctx context.Context, title string, entries []entry, idle .
 	return rows, nil
 }
 
-// turn drives one contender while the others are paused. Clusters are never paused,
+// driveAlone drives one target while the others are paused. Clusters are never paused,
 // because they would wake up to elections.
-func (r *run) turn(ctx context.Context, one *contender, all []*contender, use func(*load.Generator) error) error {
-	for _, c := range all {
-		if len(c.servers) == 1 && !slices.Equal(c.servers, one.servers) {
-			if err := c.servers[0].Pause(); err != nil {
-				return fmt.Errorf("pause %s: %w", c.name, err)
+func (r *run) driveAlone(ctx context.Context, one *target, all []*target, use func(*load.Generator) error) error {
+	for _, t := range all {
+		if len(t.servers) == 1 && !slices.Equal(t.servers, one.servers) {
+			if err := t.servers[0].Pause(); err != nil {
+				return fmt.Errorf("pause %s: %w", t.name, err)
 			}
-			defer c.servers[0].Resume()
+			defer t.servers[0].Resume()
 		}
 	}
 	return r.drive(ctx, one, use)
 }
 
-// round measures one entry once.
-func (r *run) round(ctx context.Context, gen *load.Generator, e entry, round int, row *Row) error {
-	if e.plan != nil {
-		warmUp, err := gen.Closed(ctx, e.plan, 0, r.WarmUp)
+// round measures one job once.
+func (r *run) round(ctx context.Context, gen *load.Generator, j job, round int, row *Row) error {
+	if j.plan != nil {
+		warmUp, err := gen.Closed(ctx, j.plan, 0, r.WarmUp)
 		if err != nil {
 			return err
 		}
 		row.Checked += warmUp.Checked
 	}
-	before, err := e.usage()
+	before, err := j.usage()
 	if err != nil {
 		return err
 	}
 	var res load.Result
-	if e.fresh != nil {
-		res, err = gen.Once(ctx, e.planOf(round))
+	if j.fresh != nil {
+		res, err = gen.Once(ctx, j.planOf(round))
 	} else {
-		res, err = gen.Closed(ctx, e.plan, 0, r.Round)
+		res, err = gen.Closed(ctx, j.plan, 0, r.Round)
 	}
 	if err != nil {
 		return err
 	}
-	after, err := e.usage()
+	after, err := j.usage()
 	if err != nil {
 		return err
 	}
@@ -117,9 +117,9 @@ type usage struct {
 	server, generator time.Duration
 }
 
-// usage returns the processor time that the contender's servers and the generator have used so far.
-func (c *contender) usage() (u usage, err error) {
-	for _, s := range c.servers {
+// usage returns the processor time that the target's servers and the generator have used so far.
+func (t *target) usage() (u usage, err error) {
+	for _, s := range t.servers {
 		cpu, err := s.CPU()
 		if err != nil {
 			return u, err

@@ -58,16 +58,16 @@ func eachOnce(people []uint32) workload {
 	}}
 }
 
-// resolvePlan writes the workload's requests in the contender's protocol.
-func resolvePlan(c *contender, w workload) *load.Plan {
+// resolvePlan writes the workload's requests in the target's protocol.
+func resolvePlan(t *target, w workload) *load.Plan {
 	var who []uint32
-	return &load.Plan{Items: w.batch, Count: w.requests, Frame: c.reader.frame,
+	return &load.Plan{Items: w.batch, Count: w.requests, Frame: t.reader.frame,
 		Build: func(dst []byte, n int) []byte {
 			who = w.who(who[:0], n)
-			return c.reader.resolve(dst, who)
+			return t.reader.resolve(dst, who)
 		},
 		Check: func(n int, reply []byte) error {
-			if err := c.reader.checkResolve(w.who(nil, n), reply); err != nil {
+			if err := t.reader.checkResolve(w.who(nil, n), reply); err != nil {
 				return fmt.Errorf("request %d: %w", n, err)
 			}
 			return nil

@@ -63,7 +63,7 @@ func (d *driver) close() {
 type epollRun struct {
 	*driver
 	plan *Plan
-	pace
+	schedule
 	sent    int // requests started, and the number of the next
 	idle    []int
 	busy    int
@@ -73,13 +73,13 @@ type epollRun struct {
 }
 
 // run sends the requests of plan on the schedule p, and waits for the replies.
-func (d *driver) run(ctx context.Context, plan *Plan, p pace) (Result, error) {
+func (d *driver) run(ctx context.Context, plan *Plan, p schedule) (Result, error) {
 	// The thread's default timer slack of 50 µs would be measured as latency. Where prctl is refused,
 	// latencies come out larger, never smaller.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)
-	r := &epollRun{driver: d, plan: plan, pace: p, now: p.start, res: Result{Latency: newHistogram()}}
+	r := &epollRun{driver: d, plan: plan, schedule: p, now: p.start, res: Result{Latency: newHistogram()}}
 	for i := range d.conns {
 		r.idle = append(r.idle, i)
 	}

@@ -12,7 +12,7 @@ type driver struct{}
 
 func newDriver(context.Context, Config) (*driver, error) { return nil, errors.ErrUnsupported }
 
-func (*driver) run(context.Context, *Plan, pace) (Result, error) {
+func (*driver) run(context.Context, *Plan, schedule) (Result, error) {
 	return Result{}, errors.ErrUnsupported
 }
 

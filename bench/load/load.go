@@ -118,8 +118,8 @@ func newHistogram() *hdrhistogram.Histogram {
 // drainTime is how long replies may take after the last request.
 const drainTime = 10 * time.Second
 
-// pace is the schedule of one run.
-type pace struct {
+// schedule says when the requests of one run start.
+type schedule struct {
 	first    int           // number of the first request
 	start    time.Time     // of the run
 	measure  time.Time     // end of the warm-up
@@ -153,7 +153,7 @@ func (g *Generator) Close() { g.driver.close() }
 // Closed keeps every connection busy for d after a warm-up that is not
 // counted. A failed request ends the run with an error.
 func (g *Generator) Closed(ctx context.Context, plan *Plan, warmUp, d time.Duration) (Result, error) {
-	return g.run(ctx, plan, warmUp, d, pace{first: plan.next})
+	return g.run(ctx, plan, warmUp, d, schedule{first: plan.next})
 }
 
 // Open sends rate requests a second, evenly spaced, whether or not the server
@@ -163,7 +163,7 @@ func (g *Generator) Open(ctx context.Context, plan *Plan, warmUp, d time.Duratio
 	if rate <= 0 {
 		return Result{}, fmt.Errorf("open run: rate %v", rate)
 	}
-	return g.run(ctx, plan, warmUp, d, pace{first: plan.next, interval: time.Duration(float64(time.Second) / rate)})
+	return g.run(ctx, plan, warmUp, d, schedule{first: plan.next, interval: time.Duration(float64(time.Second) / rate)})
 }
 
 // Once sends every request of the plan once, as fast as the connections take them. A failed
@@ -173,11 +173,11 @@ func (g *Generator) Once(ctx context.Context, plan *Plan) (Result, error) {
 		return Result{}, errors.New("run: empty plan")
 	}
 	// The number of requests ends the run. The time limit only ends a run that hangs.
-	return g.run(ctx, plan, 0, time.Hour, pace{limit: plan.Len()})
+	return g.run(ctx, plan, 0, time.Hour, schedule{limit: plan.Len()})
 }
 
 // run completes the schedule p with its times, and carries it out.
-func (g *Generator) run(ctx context.Context, plan *Plan, warmUp, d time.Duration, p pace) (Result, error) {
+func (g *Generator) run(ctx context.Context, plan *Plan, warmUp, d time.Duration, p schedule) (Result, error) {
 	if len(plan.Requests) == 0 && plan.Build == nil || plan.Frame == nil {
 		return Result{}, errors.New("run: empty plan")
 	}

@@ -25,33 +25,33 @@ type protocol interface {
 	checkDeposit(n int, reply []byte) error
 }
 
-// contender is a server under measurement, and the way to call it.
-type contender struct {
+// target is a server under measurement, and the way to call it.
+type target struct {
 	name           string
 	reader, writer protocol
 	dial           load.Config
 	servers        []*server.Server // all processes that work for it
-	node           *fleetNode       // nil for the peer
+	node           *node            // nil for the peer
 }
 
-// with returns a copy that uses that many connections.
-func (c contender) with(connections int) *contender {
-	c.dial.Connections = connections
-	return &c
+// withConnections returns a copy that uses that many connections.
+func (t target) withConnections(connections int) *target {
+	t.dial.Connections = connections
+	return &t
 }
 
-// reading returns a copy of a node's contender with a new name and a changed protocol for reads.
-func (c contender) reading(name string, change func(*cloakroomProtocol)) *contender {
-	p := *c.reader.(*cloakroomProtocol)
+// withReader returns a copy of a node's target with a new name and a changed protocol for reads.
+func (t target) withReader(name string, change func(*cloakroomProtocol)) *target {
+	p := *t.reader.(*cloakroomProtocol)
 	change(&p)
-	c.name, c.reader = name, &p
-	return &c
+	t.name, t.reader = name, &p
+	return &t
 }
 
 // connect calls use with a generator that has new connections. It never reuses connections,
 // because a node closes a new connection that stays silent for five seconds.
-func (c *contender) connect(ctx context.Context, use func(*load.Generator) error) error {
-	gen, err := load.Dial(ctx, c.dial)
+func (t *target) connect(ctx context.Context, use func(*load.Generator) error) error {
+	gen, err := load.Dial(ctx, t.dial)
 	if err != nil {
 		return err
 	}
@@ -80,16 +80,16 @@ func (r *run) retryBusy(ctx context.Context, step func() error) error {
 }
 
 // drive is connect, retried while the server is busy.
-func (r *run) drive(ctx context.Context, c *contender, use func(*load.Generator) error) error {
-	if err := r.retryBusy(ctx, func() error { return c.connect(ctx, use) }); err != nil {
-		return fmt.Errorf("%s: %w", c.name, err)
+func (r *run) drive(ctx context.Context, t *target, use func(*load.Generator) error) error {
+	if err := r.retryBusy(ctx, func() error { return t.connect(ctx, use) }); err != nil {
+		return fmt.Errorf("%s: %w", t.name, err)
 	}
 	return nil
 }
 
 // once sends each request of the plan, and checks every reply.
-func (r *run) once(ctx context.Context, c *contender, plan *load.Plan) (res load.Result, err error) {
-	checked := c.with(min(c.dial.Connections, plan.Len())) // so that no connection stays silent
+func (r *run) once(ctx context.Context, t *target, plan *load.Plan) (res load.Result, err error) {
+	checked := t.withConnections(min(t.dial.Connections, plan.Len())) // so that no connection stays silent
 	checked.dial.CheckEvery = 1
 	err = r.drive(ctx, checked, func(gen *load.Generator) (err error) {
 		res, err = gen.Once(ctx, plan)
@@ -105,14 +105,14 @@ const (
 )
 
 // store loads people 0 to to-1 under their own ids, and returns the people per second.
-func (r *run) store(ctx context.Context, c *contender, to int) (float64, error) {
+func (r *run) store(ctx context.Context, t *target, to int) (float64, error) {
 	total := load.Result{Items: int64(to)}
 	for from := 0; from < to; {
-		plan := &load.Plan{Frame: c.writer.frame, Check: func(_ int, reply []byte) error { return c.writer.checkDeposit(0, reply) }}
+		plan := &load.Plan{Frame: t.writer.frame, Check: func(_ int, reply []byte) error { return t.writer.checkDeposit(0, reply) }}
 		for ; len(plan.Requests) < storeChunk && from < to; from += storeBatch {
-			plan.Requests = append(plan.Requests, c.writer.store(nil, from, min(storeBatch, to-from)))
+			plan.Requests = append(plan.Requests, t.writer.store(nil, from, min(storeBatch, to-from)))
 		}
-		res, err := r.once(ctx, c.with(max(storeConnections/len(c.servers), 1)), plan)
+		res, err := r.once(ctx, t.withConnections(max(storeConnections/len(t.servers), 1)), plan)
 		if err != nil {
 			return 0, fmt.Errorf("store people: %w", err)
 		}
@@ -121,26 +121,26 @@ func (r *run) store(ctx context.Context, c *contender, to int) (float64, error) 
 	return total.ItemsPerSecond(), nil
 }
 
-// fill stores the first people in each contender.
-func (r *run) fill(ctx context.Context, people int, all ...*contender) error {
-	for _, c := range all {
-		rate, err := r.store(ctx, c, people)
+// fill stores the first people in each target.
+func (r *run) fill(ctx context.Context, people int, all ...*target) error {
+	for _, t := range all {
+		rate, err := r.store(ctx, t, people)
 		if err != nil {
 			return err
 		}
-		r.logf("%s: stored %s people, %s a second", c.name, thousands(people), thousands(rate))
+		r.logf("%s: stored %s people, %s a second", t.name, thousands(people), thousands(rate))
 	}
 	return nil
 }
 
-// filled starts a cluster, stores that many people, and returns its first node.
-func (r *run) filled(ctx context.Context, name string, o options, people int) (*contender, error) {
-	f, err := r.startFleet(ctx, o)
+// startFilled starts a cluster, stores that many people, and returns its first node.
+func (r *run) startFilled(ctx context.Context, name string, o options, people int) (*target, error) {
+	c, err := r.startCluster(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	c := f.nodes[0].contender(name)
-	return c, r.fill(ctx, people, c)
+	t := c.nodes[0].target(name)
+	return t, r.fill(ctx, people, t)
 }
 
 // The names of Cloakroom's nodes in the tables.
@@ -149,13 +149,13 @@ const (
 	withTLS = ours + " with TLS"
 )
 
-// pair starts a node and, if one is configured, the peer. It stores that many people in each.
-func (r *run) pair(ctx context.Context, people int) ([]*contender, error) {
-	f, err := r.startFleet(ctx, options{})
+// startWithPeer starts a node and, if one is configured, the peer. It stores that many people in each.
+func (r *run) startWithPeer(ctx context.Context, people int) ([]*target, error) {
+	c, err := r.startCluster(ctx, options{})
 	if err != nil {
 		return nil, err
 	}
-	all := []*contender{f.nodes[0].contender(ours)}
+	all := []*target{c.nodes[0].target(ours)}
 	if r.Peer != "" {
 		peer, err := r.startPeer(ctx)
 		if err != nil {
