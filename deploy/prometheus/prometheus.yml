@@ -1,4 +1,4 @@
-# Scrapes one Cloakroom cluster. docs/operate/monitoring.md says how to make the token and the CA file.
+# Scrapes one Cloakroom cluster. docs/operate/production.md says how to make the token and the CA file.
 
 global:
   scrape_interval: 15s
