@@ -30,7 +30,7 @@ Run 'audit verify' on the output to learn whether entries are missing.`,
 			files, err := server.AuditFiles(c.Context(), node)
 			for i := 0; i < len(files) && err == nil; i++ {
 				if err = printLog(a.out, files[i]); err != nil {
-					err = &partialError{fmt.Errorf("the export is incomplete, and ends in file %d of %d: %w", i+1, len(files), err)}
+					err = &partialError{Err: fmt.Errorf("the export is incomplete, and ends in file %d of %d: %w", i+1, len(files), err)}
 				}
 			}
 			return err

@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"encoding/base64"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/internal/people"
 	"cloakroom/node"
 )
@@ -24,7 +27,7 @@ import (
 // devFlags are the flags of dev.
 type devFlags struct {
 	listen, token, caOut, schema string
-	browserListen                string
+	browserListen, control       string
 	memoryLock, memoryLimit      string
 	nodes                        nodeCount
 	people                       int
@@ -73,7 +76,7 @@ standard input open. The first two lines of output are "ready URL" and "token TO
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return a.runDev(c.Context(), &f) },
 	}
-	c.PersistentFlags().StringVar(&a.control, "control", os.Getenv("CLOAKROOM_CONTROL"), "unix socket that controls a dev process; derived from its first port if not given (CLOAKROOM_CONTROL)")
+	c.PersistentFlags().StringVar(&f.control, "control", os.Getenv("CLOAKROOM_CONTROL"), "unix socket that controls a dev process; derived from its first port if not given (CLOAKROOM_CONTROL)")
 	flags := c.Flags()
 	flags.StringVar(&f.listen, "listen", defaultAddr, "address to listen on; port 0 takes any free one")
 	flags.StringVar(&f.browserListen, "browser-listen", "", "address on which to serve browsers; port 0 takes any free one; off if not given")
@@ -95,7 +98,7 @@ standard input open. The first two lines of output are "ready URL" and "token TO
 	for _, name := range []string{"bench-ceiling", dumpTestKeys, dumpTestLeak} {
 		_ = flags.MarkHidden(name) // the dump test's flags are missing in other builds
 	}
-	c.AddCommand(a.devControlCommands()...)
+	c.AddCommand(a.devControlCommands(&f.control)...)
 	return c
 }
 
@@ -149,7 +152,7 @@ func (a *app) runDev(ctx context.Context, f *devFlags) error {
 	if err := a.relaxMemoryLock(&cfg, int(f.nodes)); err != nil {
 		return err
 	}
-	a.warnOfFilter(cfg.Memory.CheckFilter())
+	warnOfFilter(a.err, cfg.Memory.CheckFilter())
 	nodes, err := newDevCluster(int(f.nodes), f.listen)
 	if err != nil {
 		return usage(err)
@@ -204,8 +207,8 @@ func (a *app) serveDev(ctx context.Context, f *devFlags, nodes *devCluster, toke
 			return err
 		}
 	}
-	if f.nodes > 1 || a.control != "" {
-		control, err := startControl(nodes, urlOf, a.control, nodes.slots[0].listen)
+	if f.nodes > 1 || f.control != "" {
+		control, err := startControl(nodes, urlOf, f.control, nodes.slots[0].listen)
 		if err != nil {
 			return err
 		}
@@ -308,7 +311,7 @@ func (a *app) devToken(f *devFlags) ([]byte, error) {
 		}
 		return []byte(f.token), nil
 	case a.tokenFile != "":
-		text, err := a.tokenText()
+		text, err := a.tokenText(a.tokenFile)
 		if err == nil {
 			_, err = client.NewToken(text)
 		}
@@ -372,19 +375,19 @@ func (a *app) printHints(f *devFlags, nodes []devNodeInfo, token []byte) {
 		fmt.Fprintf(a.out, `  %s -d '{"field":"display_name","contains":"%s","fields":["display_name"]}' %s/v1/search`+"\n\n", curl, words, url)
 	}
 	if len(nodes) > 2 {
-		prefix := a.devCommandPrefix(url)
+		prefix := f.commandPrefix(url)
 		fmt.Fprintf(a.out, "Every node answers. In another terminal, kill one and ask another; then bring it back:\n\n"+
 			"  %s kill 2\n  %s restart 2\n\n", prefix, prefix)
 	}
 }
 
-// devCommandPrefix returns the command line, up to "kill" or "restart", that reaches this dev
+// commandPrefix returns the command line, up to "kill" or "restart", that reaches this dev
 // process. url is the address of its first node.
-func (a *app) devCommandPrefix(url string) string {
+func (f *devFlags) commandPrefix(url string) string {
 	command := os.Args[0]
 	switch {
-	case a.control != "":
-		return command + " dev --control " + a.control
+	case f.control != "":
+		return command + " dev --control " + f.control
 	case url != devURL(defaultAddr, false):
 		return command + " --addr " + url + " dev"
 	}
@@ -402,4 +405,22 @@ func parseBytes(text string) (int64, error) {
 		}
 	}
 	return 0, fmt.Errorf("--memory-limit: want a size such as 512MiB or 4GiB")
+}
+
+// devTLS makes a certificate for one run of dev and writes it to caOut, so
+// that clients can trust it. The private key stays in memory.
+func devTLS(caOut string, listen ...string) (*tls.Config, error) {
+	secure, err := selfSigned("cloakroom dev", listen...)
+	if err != nil {
+		return nil, err
+	}
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificates[0].Certificate[0]})
+	file, err := wholefile.Overwrite(caOut, 0o644)
+	if err == nil {
+		err = file.CommitWith(text)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("write certificate: %w (another place: --ca-out)", err)
+	}
+	return secure, nil
 }

@@ -149,11 +149,3 @@ func TestDevRefusesBadBrowserAddresses(t *testing.T) {
 		}
 	}
 }
-
-func TestDevNodesTakeConsecutivePorts(t *testing.T) {
-	for first, want := range map[string]string{"[::1]:8700": "[::1]:8700 [::1]:8701", "localhost:0": "localhost:0 localhost:0"} {
-		if got, err := consecutive(first, 2); err != nil || strings.Join(got, " ") != want {
-			t.Errorf("got %q, %v; want %s", got, err, want)
-		}
-	}
-}

@@ -230,10 +230,10 @@ func (f *devCluster) countHealthy() (done, of int) {
 }
 
 // errNoNode means that a request names a node number that does not exist.
-var errNoNode = errors.New("no such node")
+var errNoNode = usagef("no such node")
 
 // errUnsafe means that a kill was refused because a group would lose its majority.
-var errUnsafe = errors.New("not safe")
+var errUnsafe = withCode(exitNotNow, errors.New("not safe"))
 
 // claim moves a node's slot from the state want to the state then. It fails in any other state.
 func (f *devCluster) claim(number int, want, then slotState) (*nodeSlot, error) {

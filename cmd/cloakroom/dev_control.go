@@ -16,8 +16,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// devControlCommands returns the commands that control a running dev process.
-func (a *app) devControlCommands() []*cobra.Command {
+// devControlCommands returns the commands that control a running dev process. socket is the
+// value of --control.
+func (a *app) devControlCommands(socket *string) []*cobra.Command {
 	kill := &cobra.Command{
 		Use:   "kill NUMBER",
 		Short: "Kill a node of a running dev process",
@@ -31,7 +32,7 @@ because data that is only in memory cannot be recovered. --force kills it anyway
 	}
 	force := kill.Flags().Bool("force", false, "kill it even if that loses data")
 	kill.RunE = func(c *cobra.Command, args []string) error {
-		return a.runDevControl(c, controlRequest{Command: "kill", Force: *force}, args[0])
+		return a.runDevControl(c, *socket, controlRequest{Command: "kill", Force: *force}, args[0])
 	}
 	restart := &cobra.Command{
 		Use:   "restart NUMBER",
@@ -41,7 +42,7 @@ memory is gone, so it joins again and copies everything from the others. Restart
 returns when every shard tolerates the loss of a node again.`,
 		Args: oneNode,
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.runDevControl(c, controlRequest{Command: "restart"}, args[0])
+			return a.runDevControl(c, *socket, controlRequest{Command: "restart"}, args[0])
 		},
 	}
 	for _, c := range []*cobra.Command{kill, restart} {
@@ -53,13 +54,13 @@ returns when every shard tolerates the loss of a node again.`,
 			return err
 		})
 	}
-	kill.ValidArgsFunction, restart.ValidArgsFunction = a.completeNodes(alive), a.completeNodes(dead)
+	kill.ValidArgsFunction, restart.ValidArgsFunction = a.completeNodes(socket, alive), a.completeNodes(socket, dead)
 	list := a.jsonFlag(&cobra.Command{
 		Use:   "list",
 		Short: "List the nodes of a running dev process",
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			last, err := a.callDev(c.Context(), a.control, controlRequest{Command: "list"})
+			last, err := a.callDev(c.Context(), *socket, controlRequest{Command: "list"})
 			if err != nil {
 				return err
 			}
@@ -70,12 +71,12 @@ returns when every shard tolerates the loss of a node again.`,
 }
 
 // completeNodes returns a shell completion for the numbers of the nodes in the given state.
-func (a *app) completeNodes(state slotState) cobra.CompletionFunc {
+func (a *app) completeNodes(socket *string, state slotState) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, _ string) (numbers []string, _ cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		last, err := a.callDev(c.Context(), a.control, controlRequest{Command: "list"})
+		last, err := a.callDev(c.Context(), *socket, controlRequest{Command: "list"})
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
@@ -97,12 +98,12 @@ func oneNode(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-func (a *app) runDevControl(c *cobra.Command, o controlRequest, number string) error {
+func (a *app) runDevControl(c *cobra.Command, socket string, o controlRequest, number string) error {
 	var err error
 	if o.Node, err = strconv.Atoi(number); err != nil || o.Node < 1 {
 		return usage(errNumber)
 	}
-	last, err := a.callDev(c.Context(), a.control, o)
+	last, err := a.callDev(c.Context(), socket, o)
 	if err != nil {
 		return err
 	}
@@ -121,20 +122,12 @@ func (a *app) printNodes(nodes []devNodeInfo) error {
 	return table(a.out, rows)
 }
 
-// controlError is a dev process's answer to a failed request.
-type controlError struct {
-	code int
-	text string
-}
-
-func (e *controlError) Error() string { return e.text }
-
 // callDev sends a request to the dev process at the socket path, and returns the last response.
 // An empty path is derived from --addr.
 func (a *app) callDev(ctx context.Context, path string, o controlRequest) (controlResponse, error) {
 	if path == "" {
 		var err error
-		if path, err = a.findControlSocket(a.addr); err != nil {
+		if path, err = findControlSocket(a.addr); err != nil {
 			return controlResponse{}, err
 		}
 	}
@@ -147,7 +140,7 @@ func (a *app) callDev(ctx context.Context, path string, o controlRequest) (contr
 	if err := json.NewEncoder(conn).Encode(o); err != nil {
 		return controlResponse{}, fmt.Errorf("ask the dev process: %w", err)
 	}
-	show := a.restartProgress()
+	show := progressBar(a.err, "groups whole")
 	defer show(0, 0)
 	for lines := json.NewDecoder(conn); ; {
 		var r controlResponse
@@ -161,7 +154,7 @@ func (a *app) callDev(ctx context.Context, path string, o controlRequest) (contr
 		case !r.Done:
 			show(r.Ready, r.Of)
 		case r.Code != 0:
-			return controlResponse{}, &controlError{r.Code, r.Text}
+			return controlResponse{}, withCode(r.Code, errors.New(r.Text))
 		default:
 			return r, nil
 		}
@@ -169,7 +162,7 @@ func (a *app) callDev(ctx context.Context, path string, o controlRequest) (contr
 }
 
 // findControlSocket returns the socket path of the dev process whose first node is at addr.
-func (a *app) findControlSocket(addr string) (string, error) {
+func findControlSocket(addr string) (string, error) {
 	if base, err := url.Parse(addr); err == nil && base.Host != "" {
 		addr = base.Host
 	}
@@ -184,7 +177,8 @@ func (a *app) findControlSocket(addr string) (string, error) {
 }
 
 // errNoDev means that no dev process listens on the control socket.
-var errNoDev = errors.New("no dev process is listening")
+var errNoDev = withHint(errors.New("no dev process is listening"),
+	"Is it running, with more than one node? Start it with `cloakroom dev --nodes 3`. If its first node is not at that port, name its address with --addr, or the socket with --control.")
 
 func noDev(path string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +13,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"cloakroom/internal/osfile"
 )
 
 // A dev process accepts requests on a unix socket that only its user can open. The client sends one
@@ -78,7 +79,7 @@ func checkPrivateFolder(folder string) error {
 	if err != nil {
 		return err
 	}
-	if !info.IsDir() || info.Mode().Perm()&0o077 != 0 || ownerOf(info) != os.Getuid() {
+	if !info.IsDir() || info.Mode().Perm()&0o077 != 0 || osfile.InodeOf(info).UID != os.Getuid() {
 		return fmt.Errorf("%s is not a folder that you alone can reach", folder)
 	}
 	return nil
@@ -167,18 +168,7 @@ func (c *controlServer) execute(ctx context.Context, o controlRequest, progress 
 		err = errors.New("the order is not understood")
 	}
 	if err != nil {
-		return controlResponse{Code: cmp.Or(controlExitCode(err), exitFailed), Text: err.Error()}
+		return controlResponse{Code: exitCode(err), Text: err.Error()}
 	}
 	return controlResponse{Text: text}
-}
-
-// controlExitCode returns the exit code for a failed request.
-func controlExitCode(err error) int {
-	switch {
-	case errors.Is(err, errNoNode):
-		return exitUsage
-	case errors.Is(err, errUnsafe):
-		return exitNotNow
-	}
-	return exitCode(err)
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -151,17 +152,37 @@ func matches(pattern, text string) bool {
 	return strings.Contains(strings.Join(strings.Fields(text), " "), strings.ReplaceAll(pattern, " +", " "))
 }
 
-// What stands at the path and is no socket stays as it was.
-func TestControlSparesFiles(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "precious")
-	if err := os.WriteFile(path, []byte("keep me"), 0o600); err != nil {
+// What dev tells to try works as printed, also on ports that nobody chose.
+func TestThePrintedOrderWorks(t *testing.T) {
+	program, err := exec.LookPath("cloakroom") // TestMain put it there
+	if err != nil {
 		t.Fatal(err)
 	}
-	if l, err := listenSocket(path); err == nil {
-		l.Close()
-		t.Error("a file was replaced by the socket")
+	t.Setenv("XDG_RUNTIME_DIR", shortFolder(t))
+	t.Setenv("CLOAKROOM_CONTROL", "")
+	dev := exec.Command(program, "dev", "--nodes", "3", "--listen", "127.0.0.1:0", "--memory-limit", "256MiB")
+	out, err := dev.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
 	}
-	if text, err := os.ReadFile(path); err != nil || string(text) != "keep me" {
-		t.Errorf("the file holds %q, %v", text, err)
+	if err := dev.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		_ = dev.Process.Signal(os.Interrupt)
+		if err := dev.Wait(); err != nil {
+			t.Errorf("dev ended: %v", err)
+		}
+	}()
+	lines := bufio.NewScanner(out)
+	for _, verb := range []string{"kill 2", "restart 2"} {
+		line := ""
+		for !strings.HasSuffix(line, " "+verb) && lines.Scan() {
+			line = lines.Text()
+		}
+		said, err := exec.Command("sh", "-c", line).CombinedOutput()
+		if err != nil {
+			t.Errorf("%s: %v\n%s", line, err, said)
+		}
 	}
 }

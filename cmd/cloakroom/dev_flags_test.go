@@ -49,14 +49,6 @@ func TestDevDeclaresOnlyTheFieldsOfItsSchema(t *testing.T) {
 	}
 }
 
-func TestDevPrintsAnAddressThatClientsAccept(t *testing.T) {
-	for _, addr := range []string{"0.0.0.0:8200", "[::]:8200", "127.0.0.1:8200"} {
-		if got, want := devURL(addr, false), "http://127.0.0.1:8200"; got != want {
-			t.Errorf("%s: got %s, want %s", addr, got, want)
-		}
-	}
-}
-
 func TestNodesNeedLinux(t *testing.T) {
 	root := (&app{}).root()
 	for _, test := range []struct {

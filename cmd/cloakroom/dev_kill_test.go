@@ -1,9 +1,6 @@
 package main
 
 import (
-	"bufio"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -92,41 +89,6 @@ func liveFleet(t *testing.T, n int) *devCluster {
 	return f
 }
 
-// What dev tells to try works as printed, also on ports that nobody chose.
-func TestThePrintedOrderWorks(t *testing.T) {
-	program, err := exec.LookPath("cloakroom") // TestMain put it there
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("XDG_RUNTIME_DIR", shortFolder(t))
-	t.Setenv("CLOAKROOM_CONTROL", "")
-	dev := exec.Command(program, "dev", "--nodes", "3", "--listen", "127.0.0.1:0", "--memory-limit", "256MiB")
-	out, err := dev.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := dev.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		_ = dev.Process.Signal(os.Interrupt)
-		if err := dev.Wait(); err != nil {
-			t.Errorf("dev ended: %v", err)
-		}
-	}()
-	lines := bufio.NewScanner(out)
-	for _, verb := range []string{"kill 2", "restart 2"} {
-		line := ""
-		for !strings.HasSuffix(line, " "+verb) && lines.Scan() {
-			line = lines.Text()
-		}
-		said, err := exec.Command("sh", "-c", line).CombinedOutput()
-		if err != nil {
-			t.Errorf("%s: %v\n%s", line, err, said)
-		}
-	}
-}
-
 // A kill that is refused says what would make it safe.
 func TestWhyANodeMustNotDie(t *testing.T) {
 	for _, test := range []struct {
@@ -145,6 +107,22 @@ func TestWhyANodeMustNotDie(t *testing.T) {
 		}
 		if got := f.killAdvice(f.slots[0]); !strings.Contains(got, test.want) {
 			t.Errorf("%v: %q, want %q", test.states, got, test.want)
+		}
+	}
+}
+
+func TestDevNodesTakeConsecutivePorts(t *testing.T) {
+	for first, want := range map[string]string{"[::1]:8700": "[::1]:8700 [::1]:8701", "localhost:0": "localhost:0 localhost:0"} {
+		if got, err := consecutive(first, 2); err != nil || strings.Join(got, " ") != want {
+			t.Errorf("got %q, %v; want %s", got, err, want)
+		}
+	}
+}
+
+func TestDevPrintsAnAddressThatClientsAccept(t *testing.T) {
+	for _, addr := range []string{"0.0.0.0:8200", "[::]:8200", "127.0.0.1:8200"} {
+		if got, want := devURL(addr, false), "http://127.0.0.1:8200"; got != want {
+			t.Errorf("%s: got %s, want %s", addr, got, want)
 		}
 	}
 }

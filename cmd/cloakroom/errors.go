@@ -1,47 +1,20 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"regexp"
 	"strings"
-	"time"
 
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/cmd/cloakroom/nodefile"
-	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
 	"cloakroom/node"
 )
-
-// The exit codes.
-const (
-	exitDone   = 0
-	exitFailed = 1
-	exitUsage  = 2
-	exitNotNow = 3
-
-	// exitPermanent is EX_CONFIG. It cannot be 2, because a Go program that crashes exits with 2.
-	exitPermanent = 78
-)
-
-// usageError means that the command was called incorrectly.
-type usageError struct{ err error }
-
-func (e *usageError) Error() string { return e.err.Error() }
-func (e *usageError) Unwrap() error { return e.err }
-
-func usage(err error) error { return &usageError{err} }
-
-func usagef(format string, args ...any) error { return usage(fmt.Errorf(format, args...)) }
-
-// errReported is a failure whose message is already printed.
-var errReported = errors.New("failed")
 
 // report prints an error and what to do about it, and returns the exit code.
 func (a *app) report(err error) int {
@@ -53,14 +26,16 @@ func (a *app) report(err error) int {
 		logFailure(log, err, a.hintOf(err, code), code)
 		return code
 	}
-	if err == errUnhealthy {
+	if errors.Is(err, errReported) {
 		return code
 	}
-	if err != errReported {
-		fmt.Fprintf(a.err, "cloakroom: %s\n", printable(a.textOf(err)))
-		for _, fault := range faultsOf(err) {
-			fmt.Fprintf(a.err, "  %s\n", printable(fault))
-		}
+	text := errorText(err)
+	if a.log.Load() != nil {
+		text = err.Error() // a node keeps the original text, so that it matches its log
+	}
+	fmt.Fprintf(a.err, "cloakroom: %s\n", printable(text))
+	for _, fault := range faultsOf(err) {
+		fmt.Fprintf(a.err, "  %s\n", printable(fault))
 	}
 	if hint := a.hintOf(err, code); hint != "" {
 		if errors.As(err, new(*partialError)) {
@@ -71,20 +46,6 @@ func (a *app) report(err error) int {
 	return code
 }
 
-// textOf returns the message for an error. A node keeps the original text, so that it matches its log.
-func (a *app) textOf(err error) string {
-	if a.log.Load() != nil {
-		return err.Error()
-	}
-	return errorText(err)
-}
-
-// partialError is the failure of a command that has done a part of its work.
-type partialError struct{ err error }
-
-func (e *partialError) Error() string { return e.err.Error() }
-func (e *partialError) Unwrap() error { return e.err }
-
 var nothingDone = regexp.MustCompile(`^Nothing was \w+(\. |: |, because )`)
 
 // withoutNothingDone removes a leading "Nothing was done" or the like from a hint. That claim is true
@@ -94,22 +55,16 @@ func withoutNothingDone(hint string) string {
 	return strings.ToUpper(rest[:1]) + rest[1:]
 }
 
+// exitCode returns the exit code for an error that is not nil.
 func exitCode(err error) int {
-	if errors.As(err, new(*permanentError)) {
-		return exitPermanent
-	}
-	var u *usageError
-	if errors.As(err, &u) || errors.As(err, new(*node.ShareFileError)) {
+	switch code, given := codeOf(err); {
+	case given:
+		return code
+	case errors.As(err, new(*node.ShareFileError)):
 		return exitUsage
-	}
-	var control *controlError
-	if errors.As(err, &control) {
-		return control.code
-	}
-	if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
+	case errors.Is(err, cloakroom.ErrOutcomeUnknown):
 		return exitFailed // never "try again", because the request may have taken effect
-	}
-	if problem.Temporary(err) || err == errUnhealthy || errors.Is(err, errNotSafe) || errors.Is(err, errNoDrainTarget) || errors.Is(err, errDrainStuck) || errors.Is(err, node.ErrTaken) {
+	case problem.Temporary(err) || errors.Is(err, node.ErrTaken):
 		return exitNotNow
 	}
 	return exitFailed
@@ -137,7 +92,6 @@ var hints = []struct {
 	hint string
 }{
 	{cloakroom.ErrOutcomeUnknown, "It may or may not have been done: check the current state, and repeat the command if necessary. Repeating is safe for erase, restrict, hold, import --key, and all nodes and principals commands."},
-	{errNoDev, "Is it running, with more than one node? Start it with `cloakroom dev --nodes 3`. If its first node is not at that port, name its address with --addr, or the socket with --control."},
 	{importer.ErrRejected, "Correct the rows and import the file again; with --key, rows that are already imported are skipped. --skip-bad-values imports a person without their bad values."},
 	{importer.ErrUntied, "The import stored or skipped these rows, and only their sources are not tied. Correct the sources, and remove erased people from the file; with --key, the same command then ties the others."},
 	{importer.ErrLost, "Nothing was imported. Check that --addr is the right cluster. After a loss, add --restore to put the people back under their pseudonyms. If they have expired, add --trust-map."},
@@ -153,15 +107,9 @@ var hints = []struct {
 	{cloakroom.ErrBlocked, "This person was erased and must not come back. If they ask to, somebody with the action rights runs `cloakroom sources unblock`."},
 	{cloakroom.ErrValueTaken, "Nothing was stored. `cloakroom schema show` lists the unique fields, and `cloakroom search FIELD --equals -` finds who has a value."},
 	{cloakroom.ErrVersion, "Somebody changed the subject meanwhile: read it again."},
-	{errNeeded, ""},
-	{errNotSafe, "`cloakroom health` says what is missing. If a node is restarting or replicas are catching up, --wait waits for that."},
-	{errHealthToken, "Name its file with --token-file or CLOAKROOM_TOKEN_FILE. `cloakroom health --node` asks about one node and needs no token."},
 	{node.ErrTaken, "If the other process is stopping, wait until it has exited. It first hands its shards to other leaders, which takes a few seconds."},
-	{errNoJoinToken, "If this node was in a cluster before, see that its disk is mounted. A new node needs a token in that file: make one on a node of the cluster with `cloakroom join-token create`. The first node of a cluster needs `cloakroom node init` instead."},
 	{node.ErrDamagedFile, damagedFileHint},
 	{node.ErrNone, "A node that ran here before has its folder elsewhere: see that its disk is mounted, and start it again. Only a node that is new begins without a folder: it joins a cluster with --join-token-file, or founds one with `cloakroom node init`."},
-	{errDrainStuck, "A shard without a majority cannot move: `cloakroom health` says what to do. The drain then continues by itself, unless you run `nodes drain NAME --cancel`."},
-	{errNoDrainTarget, "Add a node and drain again, or move only the leaders with --leaders-only; `nodes drain NAME --cancel` ends it."},
 	{cloakroom.ErrNoNode, "`cloakroom nodes list` shows all nodes."},
 	{cloakroom.ErrNoPrincipal, "`cloakroom principals list` shows all principals, and `cloakroom principals requests` those that wait for approval."},
 	{cloakroom.ErrFingerprint, "Compare the fingerprint with the one in that node's own log. If they differ, somebody else may have used the join token: remove the node and make a new token."},
@@ -189,23 +137,11 @@ func (a *app) hintOf(err error, code int) string {
 	if errors.As(err, &start) {
 		return start.hint()
 	}
-	if (code == exitUsage || certificateHint(err) != "") && hasByteOrderMark(a.caCert) {
-		return "The file of --cacert begins with a byte order mark, as PowerShell's > writes it. Save it as plain ASCII."
-	}
-	if hint := certificateHint(err); hint != "" {
+	if hint := a.connectionHint(err, code); hint != "" {
 		return hint
 	}
-	var unreachable *client.UnreachableError
-	if errors.As(err, &unreachable) {
-		return a.portKind.unreachableHint(unreachable)
-	}
-	var older *olderNodeError
-	if errors.As(err, &older) {
-		return "Nothing was done. Update that node first (docs/operate/upgrade.md), or ask one that is updated: there, `cloakroom nodes list` shows each node's version."
-	}
-	var plain *noTLSError
-	if errors.As(err, &plain) {
-		return "Nothing was sent. Name the operator listener of a node with --addr or CLOAKROOM_OPERATOR_ADDR. To reach your own `cloakroom dev` without TLS: --addr http://" + plain.host
+	if hint, given := givenHint(err); given {
+		return hint
 	}
 	var p *client.Problem
 	if errors.As(err, &p) && p.Name() == "no-route" {
@@ -221,12 +157,12 @@ func (a *app) hintOf(err error, code int) string {
 	}
 	var mismatch *client.FingerprintError
 	if errors.As(err, &mismatch) {
-		return cmp.Or(a.portKind.portHint(mismatch.Host), fingerprintHint(mismatch))
+		return a.fingerprintHint(mismatch)
 	}
 	switch {
 	case errors.As(err, new(*node.ShareFileError)):
 		return "Correct the file, or start the node without that --share-file."
-	case errors.As(err, new(*permanentError)):
+	case code == exitPermanent:
 		return "Correct that, and start the node again."
 	case code == exitUsage:
 		return "Run the command with --help to see how it is used."
@@ -236,34 +172,14 @@ func (a *app) hintOf(err error, code int) string {
 	return ""
 }
 
-// certificateHint returns advice for a rejected server certificate, or "" for other errors.
-func certificateHint(err error) string {
-	var authority x509.UnknownAuthorityError
-	var name x509.HostnameError
-	switch {
-	case dates.Refusal(err, time.Now()) != "":
-		return "Nothing was sent, because " + dates.Refusal(err, time.Now()) + ". Compare the clocks of both machines. If they are right, renew the node's api.tls.cert. " +
-			"A sealed node cannot renew its own certificate: reach it with --fingerprint and the fingerprint in its log."
-	case errors.As(err, &authority):
-		return "Nothing was sent. If the node has `api.tls: internal`, have `cloakroom nodes ca` print the certificate of its authority and name the file: --cacert FILE or CLOAKROOM_CACERT."
-	case errors.As(err, &name) && len(name.Certificate.DNSNames)+len(name.Certificate.IPAddresses) == 0:
-		return "Nothing was sent. A node's certificate names no host until a custodian has admitted the node: ask another one with --addr, and see `cloakroom nodes list`. " +
-			"If the certificate is your own api.tls.cert, it needs subject alternative names."
-	case errors.As(err, &name):
-		return "Nothing was sent. Use the address that the node is configured with, api.advertise: its certificate names no other."
+// logFailure logs the error with which a node exits.
+func logFailure(log *slog.Logger, err error, hint string, code int) {
+	for _, fault := range faultsOf(err) {
+		log.Error("configuration fault", "fault", fault)
 	}
-	return ""
-}
-
-// fingerprintHint returns advice for a server with an unknown or changed fingerprint.
-func fingerprintHint(e *client.FingerprintError) string {
-	if e.Want == "" {
-		return "Nothing was sent. Compare that fingerprint with the one that `node init` printed, or that the node's log shows; if they are the same, give it once: --fingerprint " + e.Node
+	attrs := []any{"error", err.Error(), "exit_code", code}
+	if hint != "" {
+		attrs = append(attrs, "hint", hint)
 	}
-	if servers, err := readKnown(); err == nil && servers.replaced(e) {
-		return "Nothing was sent. The node seems to have been replaced: the same cluster has certified the new key for this address. " +
-			"Check that `cloakroom nodes list`, asked at another node, shows the new fingerprint for it. " +
-			"If not, somebody may be intercepting the connection. If it does, give it once: --fingerprint " + e.Node
-	}
-	return "Nothing was sent. Somebody may be intercepting the connection. If the node at this address was set up again, give its new fingerprint once with --fingerprint: `node init` printed it, its own log shows it, and so does `cloakroom nodes list`, asked at another node."
+	log.Error("node failed", attrs...)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -47,9 +48,9 @@ func (a *app) runEvents(c *cobra.Command, w client.Watch, once bool) error {
 		return err
 	}
 	defer server.Close()
-	print := a.printEvent
+	print := printEvent
 	if a.json {
-		print = a.printEventJSON
+		print = printEventJSON
 	}
 	cursor := w.Cursor
 	ctx, giveUp := context.WithCancelCause(c.Context())
@@ -64,7 +65,7 @@ func (a *app) runEvents(c *cobra.Command, w client.Watch, once bool) error {
 		cursor = e.Cursor
 		silence.Stop()
 		defer silence.Reset(cmp.Or(a.timeout, time.Minute))
-		if err := print(&e); err != nil {
+		if err := print(a.out, &e); err != nil {
 			return err
 		}
 		if once && !e.Known.IsZero() {
@@ -84,7 +85,7 @@ func (a *app) runEvents(c *cobra.Command, w client.Watch, once bool) error {
 	return err
 }
 
-func (a *app) printEvent(e *client.Event) error {
+func printEvent(out io.Writer, e *client.Event) error {
 	var text []byte
 	if e.Reset {
 		text = append(text, "reset\n"...)
@@ -95,12 +96,12 @@ func (a *app) printEvent(e *client.Event) error {
 	for _, id := range e.Changed {
 		text = fmt.Appendln(text, "changed", id)
 	}
-	_, err := a.out.Write(text)
+	_, err := out.Write(text)
 	return err
 }
 
 // printEventJSON prints an event on one line. It skips events that report no change.
-func (a *app) printEventJSON(e *client.Event) error {
+func printEventJSON(out io.Writer, e *client.Event) error {
 	if !e.Reset && len(e.Erased)+len(e.Changed) == 0 {
 		return nil
 	}
@@ -114,7 +115,7 @@ func (a *app) printEventJSON(e *client.Event) error {
 	if !e.Known.IsZero() {
 		line.Known = e.Known.UTC().Format(time.RFC3339Nano)
 	}
-	return json.NewEncoder(a.out).Encode(line)
+	return json.NewEncoder(out).Encode(line)
 }
 
 func (a *app) printCursor(cursor string) error {

@@ -116,7 +116,7 @@ func (a *app) runExport(ctx context.Context, path string, f *exportFlags) error 
 	})
 	switch {
 	case err != nil && stream && summary.Exported > 0:
-		return &partialError{fmt.Errorf("the export is incomplete: it covers only the first %d people of the list: %w", summary.Exported+summary.Missing, err)}
+		return &partialError{Err: fmt.Errorf("the export is incomplete: it covers only the first %d people of the list: %w", summary.Exported+summary.Missing, err)}
 	case err != nil:
 		return err
 	case a.json && stream:

@@ -12,9 +12,10 @@ import (
 )
 
 // errUnhealthy makes the command exit with 3. The findings are already printed.
-var errUnhealthy = errors.New("not well")
+var errUnhealthy = withCode(exitNotNow, errReported)
 
-var errHealthToken = errors.New("a question about the whole cluster needs a token with the action status or operate")
+var errHealthToken = withHint(errors.New("a question about the whole cluster needs a token with the action status or operate"),
+	"Name its file with --token-file or CLOAKROOM_TOKEN_FILE. `cloakroom health --node` asks about one node and needs no token.")
 
 func (a *app) health() *cobra.Command {
 	c := &cobra.Command{
@@ -44,7 +45,7 @@ func (a *app) runHealth(ctx context.Context, w *waitFlag, alone bool) error {
 	if lacksToken && w.limit > 0 {
 		return errHealthToken
 	}
-	p, err := a.probe(ctx, !alone && !lacksToken)
+	p, err := a.newProbe(ctx, !alone && !lacksToken)
 	if err != nil {
 		return err
 	}

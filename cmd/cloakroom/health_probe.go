@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
-	"strings"
 	"time"
 
 	"cloakroom"
@@ -24,27 +23,11 @@ type probe struct {
 	operator *client.Client // nil if only the node is checked, not the cluster
 }
 
-func anyPeer(_, _ string) error { return nil }
-
-// probe returns a probe for --addr. Without a token it sends no secret. It then verifies the server
-// only if --fingerprint or --cacert is given, and neither reads nor writes known.json.
-func (a *app) probe(ctx context.Context, withToken bool) (p *probe, err error) {
-	cfg := client.Config{Addr: a.addr, CACert: a.caCert, Timeout: a.timeout, Retries: -1}
-	switch {
-	case a.caCert != "" || isPlain(a.addr):
-	case strings.Contains(a.addr, ","):
-		return nil, errAddressList
-	case withToken:
-		if err := a.pinServer(ctx, &cfg); err != nil {
-			return nil, err
-		}
-	case a.fingerprint == "":
-		cfg.Peer = anyPeer
-	default:
-		if err := client.CheckFingerprint(a.fingerprint); err != nil {
-			return nil, usagef("--fingerprint: %w", err)
-		}
-		cfg.Peer = client.Pin(hostOf(a.addr), a.fingerprint)
+// newProbe returns a probe for --addr.
+func (a *app) newProbe(ctx context.Context, withToken bool) (p *probe, err error) {
+	cfg, err := a.probeConfig(ctx, withToken)
+	if err != nil {
+		return nil, err
 	}
 	p = &probe{addr: a.addr}
 	if p.public, err = client.New(cfg); err != nil {
@@ -54,7 +37,7 @@ func (a *app) probe(ctx context.Context, withToken bool) (p *probe, err error) {
 		return p, nil
 	}
 	if a.tokenFile != "" {
-		cfg.Token, err = a.readToken()
+		cfg.Token, err = a.readToken(a.tokenFile)
 	}
 	if err == nil {
 		p.operator, err = client.New(cfg)
@@ -151,18 +134,19 @@ func (p *probe) explain(ctx context.Context, err error) (health.Report, error) {
 		return health.Report{}, err
 	}
 	var silent *client.UnreachableError
-	var notTLS tls.RecordHeaderError
 	var untrusted *tls.CertificateVerificationError
 	var refused *client.Problem
 	switch {
 	case problem.Temporary(err) || errors.As(err, &refused) && refused.Status >= 500:
 		return health.OfNode(&client.Public{}, problemName(err)), nil
-	case !errors.As(err, &silent) || errors.As(err, &untrusted) || operatorPort.portHint(silent.Host) != "":
+	case !errors.As(err, &silent) || errors.As(err, &untrusted) || !hasPort(silent.Host):
 		return health.Report{}, err
 	case errors.Is(err, context.DeadlineExceeded):
 		return health.Unreachable(p.addr, "timeout"), nil
-	case !silent.NothingSent() && !isPlain(p.addr) && errors.As(handshake(ctx, hostOf(p.addr), anyPeer), &notTLS):
-		return health.Report{}, &noTLSError{hostOf(p.addr)}
+	case !silent.NothingSent():
+		if err := checkTLS(ctx, p.addr); err != nil {
+			return health.Report{}, err
+		}
 	}
 	for errors.Unwrap(err) != nil { // the outer errors name a local port, which changes each time
 		err = errors.Unwrap(err)

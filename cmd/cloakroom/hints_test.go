@@ -1,18 +1,13 @@
 package main
 
 import (
-	"context"
-	"crypto/x509"
+	"encoding/json"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 
-	"cloakroom/client"
 	"cloakroom/client/clienttest"
-	"cloakroom/node/audit"
 )
 
 func TestCommandsNameTheNextStep(t *testing.T) {
@@ -47,43 +42,25 @@ func TestCommandsNameTheNextStep(t *testing.T) {
 	}
 }
 
-func TestOnlyItsOwnClusterVouchesForAReplacedNode(t *testing.T) {
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	servers, err := readKnown()
-	must(t, err)
-	must(t, servers.remember("n3:8201", "old", "ours"))
-	must(t, servers.remember("test:8201", "any", "theirs"))
-	for cluster, want := range map[string]string{"ours": "seems to have been replaced", "theirs": "sent. Somebody may", "": "sent. Somebody may"} {
-		wantParts(t, new(app).hintOf(servers.peer("n3:8201", "")("new", cluster), exitFailed), want, "nodes list")
-	}
-}
-
-func TestHintsForANewNode(t *testing.T) {
-	path := t.TempDir()
-	wantParts(t, withChown(fs.ErrPermission, path).Error(), "sudo chown ", path)
-	for want, names := range map[string][]string{"admitted": nil, "api.advertise": {"n1"}} {
-		wantParts(t, certificateHint(&client.UnreachableError{Err: x509.HostnameError{Certificate: &x509.Certificate{DNSNames: names}}}), want)
-	}
-}
-
-func TestWarningOfANameThatDoesNotResolve(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		lookup := func(ctx context.Context, host string) ([]string, error) {
-			if host != "n3" {
-				<-ctx.Done()
-			}
-			return nil, ctx.Err()
+// A node of an earlier version has no such call. It used to be taken for the wrong port.
+func TestAnOlderNodeIsCalledOne(t *testing.T) {
+	server := clienttest.Start(t)
+	stage := "ready"
+	server.Hook(func(w http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path != "/v1/sys/status" {
+			clienttest.Problem(w, 404, "no-route")
+			return true
 		}
-		for address, warns := range map[string]bool{"n3:8202": false, "n33:8202": true, "[::1]:8202": false, "": false} {
-			if text := unresolvedHostWarning(t.Context(), address, lookup); (text != "") != warns {
-				t.Errorf("%s: %q", address, text)
-			}
-		}
+		_ = json.NewEncoder(w).Encode(map[string]string{"stage": stage, "version": "v0.1"}) // the command tells
+		return true
 	})
-}
-
-func TestALogWithOneTornLinePasses(t *testing.T) {
-	var out strings.Builder
-	printAuditReportText(&out, audit.Report{Entries: 27, Proven: 26, Torn: 1})
-	wantParts(t, out.String(), "1 line was", "\npassed: ")
+	code, _, told := runHere("", "settings", "show", "--addr", server.URL)
+	if code != 1 || !strings.Contains(told, "is older than this command") || !strings.Contains(told, "v0.1") || !strings.Contains(told, "Update that node first") {
+		t.Errorf("%d %s", code, told)
+	}
+	stage = "" // as at the port for services
+	code, _, told = runHere("", "settings", "show", "--addr", server.URL)
+	if code != 1 || !strings.Contains(told, "Operator commands go to the operator listener") {
+		t.Errorf("%d %s", code, told)
+	}
 }

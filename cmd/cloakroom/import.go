@@ -149,7 +149,7 @@ func (a *app) importRun(ctx context.Context, cfg importer.Config, report *reject
 		printStopped(a.err, line, &cfg, err)
 	}
 	if err != nil && summary.Deposited+summary.Unknown+summary.Tied > 0 {
-		return &partialError{err}
+		return &partialError{Err: err}
 	}
 	return err
 }

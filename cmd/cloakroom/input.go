@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -9,58 +8,8 @@ import (
 	"os"
 	"syscall"
 
-	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
-
-// readToken reads the token of --token-file.
-func (a *app) readToken() (client.Token, error) {
-	text, err := a.tokenText()
-	if err != nil {
-		return client.Token{}, err
-	}
-	token, err := client.NewToken(text)
-	switch {
-	case err == nil:
-		return token, nil
-	case bytes.HasPrefix(text, []byte("age-encryption.org/")):
-		err = errors.New("it is still encrypted: decrypt it with `age -d -i KEY FILE`")
-	case bytes.ContainsAny(text, " \t\n"):
-		err = errors.New("it has several words or lines: keep only the token")
-	}
-	if a.tokenFile == "-" {
-		return token, fmt.Errorf("read token from standard input: %w", err)
-	}
-	return token, fmt.Errorf("read token from %s: %w", a.tokenFile, err)
-}
-
-func (a *app) tokenText() ([]byte, error) {
-	in := io.NopCloser(a.stdin())
-	if a.tokenFile != "-" {
-		var err error
-		if in, err = a.openFile(a.tokenFile); errors.Is(err, fs.ErrNotExist) {
-			return nil, errors.New("read token: there is no such file; want the name of the file that holds the token")
-		} else if err != nil {
-			return nil, fmt.Errorf("read token from its file: %w", err)
-		}
-	}
-	defer in.Close()
-	text, err := io.ReadAll(io.LimitReader(in, 16<<10))
-	if err != nil {
-		return nil, fmt.Errorf("read token: %w", err)
-	}
-	return trimSecret(text), nil
-}
-
-// trimSecret strips the byte order mark and white space that an editor or PowerShell adds to a token
-// or share. The result aliases text, except that UTF-16 is decoded into a copy and text is cleared.
-func trimSecret(text []byte) []byte {
-	if bytes.IndexByte(text[:min(len(text), 4)], 0) >= 0 {
-		defer clear(text)
-		return bytes.TrimSpace(charset.Decode(text))
-	}
-	return bytes.TrimSpace(bytes.TrimPrefix(text, []byte(charset.Mark)))
-}
 
 // input returns the content of a file of at most 1 MiB, or of standard input for "-" and "".
 // what names the content in messages.
@@ -177,18 +126,28 @@ func (a *app) confirm(question string) bool {
 	return answer == "yes"
 }
 
-// hasByteOrderMark reports whether a regular file begins with the mark of UTF-8 or UTF-16.
-func hasByteOrderMark(path string) bool {
-	if isPipe(path) {
-		return false
-	}
-	text, _ := os.ReadFile(path) // a file that cannot be read has none
-	return bytes.HasPrefix(text, []byte(charset.Mark)) || bytes.HasPrefix(text, []byte("\xff\xfe"))
-}
-
 // isPipe reports whether a path names something other than a regular file, such as
 // standard input, which can be read only once.
 func isPipe(path string) bool {
 	info, err := os.Stat(path)
 	return path == "-" || err == nil && !info.Mode().IsRegular()
+}
+
+// createOut opens the new file of --out. A command calls it before it changes anything,
+// so that a wrong path loses nothing.
+func (a *app) createOut(path string) (*wholefile.File, error) {
+	file, err := unlessInterrupted(a.interrupted, func() (*wholefile.File, error) { return wholefile.Create(path) }) // a pipe waits for its reader
+	if err != nil {
+		return nil, fmt.Errorf("--out: %w", err)
+	}
+	return file, nil
+}
+
+// writeNew writes a new file that only its owner can read. It fails if the file exists.
+func writeNew(path string, parts ...[]byte) error {
+	file, err := wholefile.Create(path)
+	if err != nil {
+		return err
+	}
+	return file.CommitWith(parts...)
 }

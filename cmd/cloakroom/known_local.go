@@ -52,7 +52,7 @@ func readFingerprintFile(path string) map[string]serverIdentity {
 	if err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	author := ownerOf(info)
+	author := osfile.InodeOf(info).UID
 	if !onlyWrittenBy(info, 0, os.Geteuid()) && !(onlyWrittenBy(info, author) && isTrustedFolder(author, filepath.Dir(path), os.Lstat)) {
 		return nil
 	}
@@ -80,10 +80,8 @@ func isTrustedFolder(uid int, folder string, lstat func(string) (fs.FileInfo, er
 }
 
 func onlyWrittenBy(info fs.FileInfo, uids ...int) bool {
-	return info.Mode()&0o022 == 0 && slices.Contains(uids, ownerOf(info))
+	return info.Mode()&0o022 == 0 && slices.Contains(uids, osfile.InodeOf(info).UID)
 }
-
-func ownerOf(info fs.FileInfo) int { return osfile.InodeOf(info).UID }
 
 // localPeer returns a function that verifies the local node at a loopback address, or nil if no node
 // runs there. The node's fingerprint file is newer than known.json, which is neither read nor written.

@@ -70,3 +70,39 @@ func TestACommandThatWaitsFollowsTheNotice(t *testing.T) {
 		}
 	}
 }
+
+// A known address is held to its node, and a known cluster answers only for
+// addresses that it certifies (client has "" for the cluster otherwise).
+func TestKnownServers(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	const at, other = "n1.example.org:8201", "n2.example.org:8201"
+	servers, err := readKnown()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, step := range []struct {
+		addr, given, node, cluster string
+		good                       bool
+	}{
+		{at, "", "n1", "c", false},    // nobody is known
+		{at, "n1", "n1", "c", true},   // given once
+		{at, "", "n1", "c", true},     // and known from then on
+		{at, "", "n1", "", true},      // also while its certificate is expired
+		{at, "n1", "n1", "", true},    // or given once more
+		{at, "", "n2", "c", false},    // another node of the cluster
+		{at, "c", "n2", "", false},    // one that is not certified for this address
+		{other, "", "n2", "", false},  // the same, where nobody was met before
+		{other, "", "n2", "d", false}, // of another cluster
+		{other, "", "n2", "c", true},  // certified for it
+		{other, "", "n1", "c", false}, // and held to its key from then on
+		{at, "n1b", "n1b", "c", true}, // made anew, and told
+		{at, "", "n1", "c", false},    // the former one
+	} {
+		if err := servers.peer(step.addr, step.given)(step.node, step.cluster); (err == nil) != step.good {
+			t.Errorf("step %d: %v", i, err)
+		}
+		if servers, err = readKnown(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

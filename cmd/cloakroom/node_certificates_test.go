@@ -149,15 +149,6 @@ func TestRenewedCertificateFilesNeedNoSignal(t *testing.T) {
 	after(2, "85 days", 1)
 }
 
-func TestACommandSaysByHowMuchACertificateMissesItsClock(t *testing.T) {
-	c := &x509.Certificate{NotBefore: time.Now().AddDate(0, 0, 99), NotAfter: time.Now().AddDate(1, 0, 0)}
-	c.Subject.CommonName = "n1"
-	got := certificateHint(x509.CertificateInvalidError{Cert: c, Reason: x509.Expired})
-	if !strings.Contains(got, `"n1" begins on`) || !strings.Contains(got, "in 99 days by this machine's clock") {
-		t.Error(got)
-	}
-}
-
 func TestCheckConfigWarnsOfTheBrowserCertificate(t *testing.T) {
 	folder := writeChain(t, 1, 80)
 	var f nodefile.File

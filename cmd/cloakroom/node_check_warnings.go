@@ -97,13 +97,6 @@ func memoryLimitWarning(limit int64, budget *node.Budget) string {
 		formatBytes(limit), formatBytes(budget.There), budget.Whose(), formatBytes(budget.Records))
 }
 
-// warnOfFilter prints an error of Memory.CheckFilter as a warning, for commands without a log.
-func (a *app) warnOfFilter(filtered error) {
-	if filtered != nil {
-		fmt.Fprintf(a.err, "cloakroom: warning: root can read the keys in memory, because %v.\n", filtered)
-	}
-}
-
 // permissionWarnings lists the node's files that other users can read. flags are those of `node run`.
 func permissionWarnings(f *nodefile.File, flags *runFlags) (list []nodefile.Fault) {
 	token := cmp.Or(flags.joinToken, filepath.Join(filepath.Dir(f.Path), "join.token")) // the path that the Debian package uses

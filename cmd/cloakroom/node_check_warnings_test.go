@@ -1,9 +1,11 @@
 package main
 
 import (
+	"context"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 // A folder that is not there yet is made on the disk that is looked at.
@@ -16,4 +18,20 @@ func TestWarningOfANearlyFullDisk(t *testing.T) {
 			t.Errorf("%d free: %q, looked at %s", free, text, looked)
 		}
 	}
+}
+
+func TestWarningOfANameThatDoesNotResolve(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lookup := func(ctx context.Context, host string) ([]string, error) {
+			if host != "n3" {
+				<-ctx.Done()
+			}
+			return nil, ctx.Err()
+		}
+		for address, warns := range map[string]bool{"n3:8202": false, "n33:8202": true, "[::1]:8202": false, "": false} {
+			if text := unresolvedHostWarning(t.Context(), address, lookup); (text != "") != warns {
+				t.Errorf("%s: %q", address, text)
+			}
+		}
+	})
 }

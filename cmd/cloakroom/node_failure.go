@@ -12,40 +12,6 @@ import (
 	"cloakroom/node"
 )
 
-// startError means that a node failed to start or had to stop. It has no Unwrap, so that its cause
-// does not get the hint and exit code of a failed request.
-type startError struct {
-	err     error
-	removed bool
-	joining bool // the node was not yet in a cluster
-}
-
-func (e *startError) Error() string { return e.err.Error() }
-
-// The hint warns against restoring node.json alone. With an older node.json, the node would conclude
-// that its logs belong to a copy of itself, and discard them.
-const damagedFileHint = "Copy node.key or node.crt from a backup of this node, but never node.json alone. " +
-	"Otherwise move the folder away and keep it. Then join with a new token or, if this is the only node, start from a whole backup: see docs/operate/recovery.md."
-
-// hint returns advice on what to do next.
-func (e *startError) hint() string {
-	switch {
-	case errors.Is(e.err, node.ErrSuperseded):
-		return "Repeat the erasures and revocations that only this node has seen. Move its folder away, and keep it until `cloakroom health` at a running node says to wipe it. " +
-			"Then make a token with `cloakroom join-token create`, and start this node with --join-token-file."
-	case errors.Is(e.err, node.ErrDamaged):
-		return "Another start fails in the same way. Keep the folder: its shards may be intact. " +
-			"Start the node without --share-file, do not unseal it, and run `cloakroom recover --from BACKUP`."
-	case errors.Is(e.err, node.ErrDamagedFile):
-		return damagedFileHint
-	case e.joining && (errors.Is(e.err, node.ErrNotJoined) || errors.Is(e.err, cloakroom.ErrJoinToken)):
-		return "If this node was in the cluster before, its folder is elsewhere: see that its disk is mounted, and start it again. A new node needs a token: make one on a node of the cluster with `cloakroom join-token create`, and start this one with --join-token-file."
-	case e.removed || errors.Is(e.err, cloakroom.ErrJoinToken):
-		return "Make a token on a node of the cluster with `cloakroom join-token create`, and start this one again with --join-token-file."
-	}
-	return "Correct what this message names, then start the node again. The log above says how far it got."
-}
-
 // isPermanent reports whether another start would fail in the same way.
 func isPermanent(err error) bool {
 	var start *startError
@@ -66,12 +32,7 @@ func (a *app) notifyFailure(err error) error {
 	text := strings.Join(append([]string{err.Error()}, faultsOf(err)...), "; ")
 	_ = systemd.Notify(systemd.Status("Failed: " + text + ". " + a.hintOf(err, exitFailed))) // the error is also logged
 	if os.Getenv("CLOAKROOM_EXIT_78") == "1" && (isPermanent(err) || exitCode(err) == exitUsage) {
-		return &permanentError{err}
+		return withCode(exitPermanent, err)
 	}
 	return err
 }
-
-// permanentError makes the program exit with exitPermanent.
-type permanentError struct{ error }
-
-func (e *permanentError) Unwrap() error { return e.error }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/node"
 )
@@ -87,7 +88,7 @@ func (a *app) runInit(f *initFlags) error {
 	if err != nil {
 		return err
 	}
-	a.warnOfFilter(cfg.Memory.CheckFilter())
+	warnOfFilter(a.err, cfg.Memory.CheckFilter())
 	surviveBrokenPipes()
 	made, err := node.Init(cfg)
 	if err != nil {
@@ -314,4 +315,18 @@ contact. Next, start the node, unless it already runs with --wait:
   cloakroom node run --config %s      # without it
 `, where, r.Threshold, r.Count, printable(config))
 	return err
+}
+
+// firstSchemaDocument reads the --schema of `node init`. It reads YAML like `schema sync`, and any other
+// file like `schema apply`.
+func (a *app) firstSchemaDocument(path string) ([]byte, error) {
+	if ext := strings.ToLower(filepath.Ext(path)); ext != ".yaml" && ext != ".yml" {
+		return a.readSchema(path)
+	}
+	s, err := a.readStartSchema(path)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := s.file.Merge(client.Schema{}, nil)
+	return plan.Document, err
 }

@@ -29,18 +29,6 @@ func withoutTime(groups []string, attr slog.Attr) slog.Attr {
 	return attr
 }
 
-// logFailure logs the error with which a node exits.
-func logFailure(log *slog.Logger, err error, hint string, code int) {
-	for _, fault := range faultsOf(err) {
-		log.Error("configuration fault", "fault", fault)
-	}
-	attrs := []any{"error", err.Error(), "exit_code", code}
-	if hint != "" {
-		attrs = append(attrs, "hint", hint)
-	}
-	log.Error("node failed", attrs...)
-}
-
 func setLevel(level *slog.LevelVar, f *nodefile.File) {
 	if level.UnmarshalText([]byte(f.Log.Level)) != nil {
 		panic("main: a log level that slog does not know") // nodefile has validated the level

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -233,12 +232,4 @@ func (h *daemon) scheme() string {
 		return "https://"
 	}
 	return "http://"
-}
-
-// localAddress returns a listener's address, with loopback in place of all interfaces.
-func localAddress(listen string) string {
-	if host, port, err := net.SplitHostPort(listen); err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
-		return net.JoinHostPort("127.0.0.1", port)
-	}
-	return listen
 }

@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/test/ports"
 	"cloakroom/node"
@@ -274,18 +273,6 @@ func TestARubbishJoinToken(t *testing.T) {
 	}
 	if _, err := os.Stat(filepath.Join(folder, "data")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the folder is there: %v", err)
-	}
-}
-
-// A node whose disk is not mounted, started with the token that it joined with, is told
-// of the disk before it is told of a new token.
-func TestAUsedJoinTokenNamesTheDisk(t *testing.T) {
-	for _, why := range []error{cloakroom.ErrJoinToken, node.ErrNotJoined} {
-		hint := (&startError{err: fmt.Errorf("start node: %w", why), joining: true}).hint()
-		disk, token := strings.Index(hint, "see that its disk is mounted"), strings.Index(hint, "join-token create")
-		if disk < 0 || token < disk {
-			t.Errorf("%v: %s", why, hint)
-		}
 	}
 }
 

@@ -17,7 +17,8 @@ import (
 // maxJoinToken bounds the text of a join token.
 const maxJoinToken = 16 << 10
 
-var errNoJoinToken = errors.New("this node is in no cluster yet, and has no join token")
+var errNoJoinToken = withHint(errors.New("this node is in no cluster yet, and has no join token"),
+	"If this node was in a cluster before, see that its disk is mounted. A new node needs a token in that file: make one on a node of the cluster with `cloakroom join-token create`. The first node of a cluster needs `cloakroom node init` instead.")
 
 // joinToken returns the token of --join-token-file. A systemd unit passes that flag at every start,
 // so an unreadable file is an error only for a node that is in no cluster and has no --wait.

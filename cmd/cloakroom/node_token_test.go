@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"strings"
@@ -27,4 +28,9 @@ func TestOnlyANodeThatHasJoinedStartsWithoutItsTokenFile(t *testing.T) {
 			t.Errorf("%s: a new node says %v", path, err)
 		}
 	}
+}
+
+func TestAnUnreadableJoinTokenNamesChown(t *testing.T) {
+	path := t.TempDir()
+	wantParts(t, withChown(fs.ErrPermission, path).Error(), "sudo chown ", path)
 }

@@ -17,8 +17,6 @@ import (
 	"cloakroom/node"
 )
 
-const noNodeYet = "this node's folder is in no cluster: run `cloakroom node join` here, or `cloakroom node init` for the first node of a new cluster"
-
 // awaitFolder blocks, with --wait, until `node init` or `node join` has prepared the node's folder or
 // ctx ends. It never founds a cluster, because an empty volume may have replaced a member's volume.
 func (h *daemon) awaitFolder(ctx context.Context, cfg *node.Config) error {

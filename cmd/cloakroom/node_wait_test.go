@@ -53,8 +53,8 @@ func (n *emptyNode) probe(url string, status int) (state *tls.ConnectionState) {
 	ctx, cancel := context.WithTimeout(n.t.Context(), 2*time.Minute)
 	defer cancel()
 	for wait.For(ctx, 20*time.Millisecond) == nil {
-		if controlResponse, err := kubelet.Get("https://" + url); err == nil && controlResponse.Body.Close() == nil && controlResponse.StatusCode == status {
-			return controlResponse.TLS
+		if response, err := kubelet.Get("https://" + url); err == nil && response.Body.Close() == nil && response.StatusCode == status {
+			return response.TLS
 		}
 	}
 	n.t.Fatalf("%s never answers %d: %s", url, status, &n.log)

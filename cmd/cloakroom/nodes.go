@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/wait"
 )
@@ -20,7 +19,8 @@ func (a *app) nodes() *cobra.Command {
 }
 
 // errNoDrainTarget means that a drain has moved the leaders, but no node can take the replicas.
-var errNoDrainTarget = errors.New("there is no other node for the replicas: only its leaders were moved")
+var errNoDrainTarget = withHint(withCode(exitNotNow, errors.New("there is no other node for the replicas: only its leaders were moved")),
+	"Add a node and drain again, or move only the leaders with --leaders-only; `nodes drain NAME --cancel` ends it.")
 
 // nodeRunE is operatorRunE for a command whose first argument is the name of a node.
 func (a *app) nodeRunE(run func(ctx context.Context, server *client.Client, name string) error) func(*cobra.Command, []string) error {
@@ -33,23 +33,6 @@ func (a *app) nodeRunE(run func(ctx context.Context, server *client.Client, name
 		})(c, nil)
 	}
 }
-
-// operatorRunE returns a cobra RunE function that calls run with a client for the operator port.
-func (a *app) operatorRunE(run func(ctx context.Context, server *client.Client) error) func(*cobra.Command, []string) error {
-	return func(c *cobra.Command, _ []string) error {
-		return a.withOperator(c.Context(), func(server *client.Client) error { return run(c.Context(), server) })
-	}
-}
-
-// checkNodeName refuses an invalid node name before it becomes part of a URL path.
-func checkNodeName(name string) error {
-	if !cloakroom.ValidName(name) {
-		return errNodeName
-	}
-	return nil
-}
-
-var errNodeName = errors.New("want the name of a node, as `nodes list` shows it")
 
 func (a *app) nodesList() *cobra.Command {
 	return a.jsonFlag(&cobra.Command{
@@ -224,7 +207,7 @@ func (a *app) waitForDrain(ctx context.Context, server *client.Client, name stri
 	if leadersOnly {
 		what = "leaders"
 	}
-	show := a.progressBar(what + " moved")
+	show := progressBar(a.err, what+" moved")
 	defer show(0, 0)
 	most, answered, checked := 0, time.Now(), time.Now()
 	for {
@@ -258,7 +241,8 @@ func (a *app) waitForDrain(ctx context.Context, server *client.Client, name stri
 }
 
 // errDrainStuck means that a drain cannot finish until an operator acts.
-var errDrainStuck = errors.New("the drain cannot finish")
+var errDrainStuck = withHint(withCode(exitNotNow, errors.New("the drain cannot finish")),
+	"A shard without a majority cannot move: `cloakroom health` says what to do. The drain then continues by itself, unless you run `nodes drain NAME --cancel`.")
 
 // checkDrainStuck returns errDrainStuck if waiting for the drain cannot help.
 func checkDrainStuck(ctx context.Context, server *client.Client, name string) error {
@@ -279,16 +263,6 @@ func (a *app) printDrained(n client.Node, leadersOnly bool) error {
 		fmt.Fprintf(a.out, "%s is drained: it holds nothing and can be stopped, then removed\n", n.Name)
 	}
 	return nil
-}
-
-// wantArgs is cobra.ExactArgs with want as the error message.
-func wantArgs(n int, want string) cobra.PositionalArgs {
-	return func(_ *cobra.Command, args []string) error {
-		if len(args) != n {
-			return errors.New(want)
-		}
-		return nil
-	}
 }
 
 // levelOf returns the highest cluster level that a node supports, or "" if the node does not answer.

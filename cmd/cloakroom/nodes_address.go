@@ -103,14 +103,3 @@ func (a *app) printMoveRequests(list []client.Node) {
 		}
 	}
 }
-
-// adviceRows returns the status rows that explain why a node does not serve or cannot rejoin.
-func adviceRows(s *client.Public) (rows [][]string) {
-	if s.Reason != "" {
-		rows = append(rows, []string{"not serving", s.Reason})
-	}
-	if s.Advice != "" {
-		rows = append(rows, []string{"attention", s.Advice})
-	}
-	return rows
-}

@@ -1,9 +1,15 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
+
+	"cloakroom/client"
 )
 
 func TestParseAddresses(t *testing.T) {
@@ -20,4 +26,20 @@ func TestParseAddresses(t *testing.T) {
 			t.Errorf("%q: got %s, want %s", args, got, want)
 		}
 	}
+}
+
+func TestADrainDoesNotWaitForAStoppedShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server, err := client.New(client.Config{Addr: "http://127.0.0.1:1", Transport: loneNode{"ready", `,"losses":[{"stopped":true}]`}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer server.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*drainTimeout)
+		defer cancel()
+		a := &app{streams: streams{out: io.Discard, err: io.Discard}}
+		if err := a.waitForDrain(ctx, server, "n1", false); !errors.Is(err, errDrainStuck) || exitCode(err) != exitNotNow {
+			t.Errorf("got %v, want %v", err, errDrainStuck)
+		}
+	})
 }

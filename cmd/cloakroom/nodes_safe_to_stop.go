@@ -14,8 +14,9 @@ import (
 // errNotSafe means that a node cannot be stopped now. errNeeded adds that this will not change until
 // an operator acts.
 var (
-	errNotSafe = errors.New("not safe to stop now")
-	errNeeded  = fmt.Errorf("%w, and waiting will not change that", errNotSafe)
+	errNotSafe = withHint(withCode(exitNotNow, errors.New("not safe to stop now")),
+		"`cloakroom health` says what is missing. If a node is restarting or replicas are catching up, --wait waits for that.")
+	errNeeded = withHint(fmt.Errorf("%w, and waiting will not change that", errNotSafe), "")
 )
 
 // stopAnswer says whether one node is safe to stop.
@@ -81,7 +82,7 @@ func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswe
 }
 
 func (a *app) awaitSafe(ctx context.Context, w *waitFlag, name string) error {
-	p, err := a.probe(ctx, true)
+	p, err := a.newProbe(ctx, true)
 	if err != nil {
 		return err
 	}

@@ -2,14 +2,12 @@ package main
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"strings"
 	"time"
 
@@ -18,30 +16,13 @@ import (
 	"cloakroom/client"
 )
 
-// defaultOperator is the default address of a local node's operator port.
-const defaultOperator = "127.0.0.1:8201"
-
-// useOperatorPort gives c and its subcommands an --addr that names the operator port.
-func useOperatorPort(c *cobra.Command) *cobra.Command {
-	c.PersistentFlags().String("addr", cmp.Or(os.Getenv("CLOAKROOM_OPERATOR_ADDR"), defaultOperator),
-		"address of the operator listener (CLOAKROOM_OPERATOR_ADDR)")
-	return withPortKind(c, operatorPort)
-}
-
-// useOperatorOrDevPort is useOperatorPort for commands that `cloakroom dev` also answers.
-func useOperatorOrDevPort(c *cobra.Command) *cobra.Command {
-	c.PersistentFlags().String("addr", cmp.Or(os.Getenv("CLOAKROOM_OPERATOR_ADDR"), os.Getenv("CLOAKROOM_ADDR"), defaultOperator),
-		"address of the operator listener, or of dev (CLOAKROOM_OPERATOR_ADDR, CLOAKROOM_ADDR)")
-	return withPortKind(c, operatorOrDevPort)
-}
-
 // operator returns a client for the operator port. The client verifies the server by a fingerprint
 // that was given as a flag, saved earlier, or confirmed by the user at a terminal.
 func (a *app) operator(ctx context.Context) (*client.Client, error) {
 	var token client.Token
 	if a.tokenFile != "" {
 		var err error
-		if token, err = a.readToken(); err != nil {
+		if token, err = a.readToken(a.tokenFile); err != nil {
 			return nil, err
 		}
 	}
@@ -78,18 +59,7 @@ func (a *app) withOperator(ctx context.Context, run func(*client.Client) error) 
 	return a.explainNoRoute(ctx, run(server))
 }
 
-// olderNodeError means that a node's version is too old to have the requested endpoint.
-type olderNodeError struct {
-	host, version string
-	err           error
-}
-
-func (e *olderNodeError) Error() string {
-	return fmt.Sprintf("the node at %s is older than this command, and has no such call: it runs version %s", e.host, e.version)
-}
-func (e *olderNodeError) Unwrap() error { return e.err }
-
-// explainNoRoute turns a "no-route" error into an olderNodeError if the server is an operator port.
+// explainNoRoute replaces a "no-route" error from an operator port with one that calls the node too old.
 // Only that port reports a node's stage without a token. Other errors are returned unchanged.
 func (a *app) explainNoRoute(ctx context.Context, err error) error {
 	var p *client.Problem
@@ -105,12 +75,8 @@ func (a *app) explainNoRoute(ctx context.Context, err error) error {
 	if unknown != nil || node.Stage == "" {
 		return err
 	}
-	return &olderNodeError{hostOf(a.addr), node.Version, err}
-}
-
-// isPlain reports whether addr uses no TLS: it is a unix socket or begins with http://.
-func isPlain(addr string) bool {
-	return strings.HasPrefix(addr, "unix:") || strings.HasPrefix(addr, "http://")
+	older := fmt.Errorf("the node at %s is older than this command, and has no such call: it runs version %s", hostOf(a.addr), node.Version)
+	return withHint(older, "Nothing was done. Update that node first (docs/operate/upgrade.md), or ask one that is updated: there, `cloakroom nodes list` shows each node's version.")
 }
 
 var errAddressList = usagef("this command talks to one node: give --addr one address, not a list")
@@ -163,11 +129,18 @@ func (a *app) pinAPIServer(cfg *client.Config) error {
 	return nil // an unknown server is verified by host name and CA
 }
 
-// noTLSError means that a server does not speak TLS, so it is not an operator port.
-type noTLSError struct{ host string }
+// noTLSError returns the error for a server that does not speak TLS, and so is not an operator port.
+func noTLSError(host string) error {
+	return withHint(errors.New(host+" speaks no TLS, so it is not the operator listener of a node"),
+		"Nothing was sent. Name the operator listener of a node with --addr or CLOAKROOM_OPERATOR_ADDR. To reach your own `cloakroom dev` without TLS: --addr http://"+host)
+}
 
-func (e *noTLSError) Error() string {
-	return e.host + " speaks no TLS, so it is not the operator listener of a node"
+// checkTLS returns an error if addr needs TLS, and the server there answers without it.
+func checkTLS(ctx context.Context, addr string) error {
+	if !isPlain(addr) && errors.As(handshake(ctx, hostOf(addr), anyPeer), new(tls.RecordHeaderError)) {
+		return noTLSError(hostOf(addr))
+	}
+	return nil
 }
 
 // firstContact shakes hands with an unknown server before any request is sent. At a terminal it asks
@@ -179,7 +152,7 @@ func (a *app) firstContact(ctx context.Context, cfg *client.Config, servers *kno
 	var notTLS tls.RecordHeaderError
 	switch {
 	case errors.As(err, &notTLS):
-		return &noTLSError{host}
+		return noTLSError(host)
 	case !errors.As(err, &mismatch):
 		return nil // the server is accepted, or the request will report the error
 	case !isTerminal(a.in) || !isTerminal(a.err) || a.tokenFile == "-":
@@ -210,13 +183,35 @@ func handshake(ctx context.Context, host string, peer func(node, cluster string)
 	return tls.Client(raw, client.PeerTLS(name, peer)).HandshakeContext(ctx)
 }
 
-// hostOf returns the host:port of an address.
-func hostOf(addr string) string {
-	return strings.TrimSuffix(strings.TrimPrefix(addr, "https://"), "/")
+// probeConfig returns the configuration, without the token, of a client that never retries. A client
+// that will send no token verifies the server only if --fingerprint or --cacert is given, and neither
+// reads nor writes known.json.
+func (a *app) probeConfig(ctx context.Context, withToken bool) (client.Config, error) {
+	cfg := client.Config{Addr: a.addr, CACert: a.caCert, Timeout: a.timeout, Retries: -1}
+	switch {
+	case a.caCert != "" || isPlain(a.addr):
+	case strings.Contains(a.addr, ","):
+		return cfg, errAddressList
+	case withToken:
+		if err := a.pinServer(ctx, &cfg); err != nil {
+			return cfg, err
+		}
+	case a.fingerprint == "":
+		cfg.Peer = anyPeer
+	default:
+		if err := client.CheckFingerprint(a.fingerprint); err != nil {
+			return cfg, usagef("--fingerprint: %w", err)
+		}
+		cfg.Peer = client.Pin(hostOf(a.addr), a.fingerprint)
+	}
+	return cfg, nil
 }
 
-func isLoopback(addr string) bool {
-	host, _, err := net.SplitHostPort(addr)
-	ip := net.ParseIP(host)
-	return err == nil && (host == "localhost" || ip != nil && ip.IsLoopback())
+func anyPeer(_, _ string) error { return nil }
+
+// operatorRunE returns a cobra RunE function that calls run with a client for the operator port.
+func (a *app) operatorRunE(run func(ctx context.Context, server *client.Client) error) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, _ []string) error {
+		return a.withOperator(c.Context(), func(server *client.Client) error { return run(c.Context(), server) })
+	}
 }

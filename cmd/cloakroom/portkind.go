@@ -2,12 +2,9 @@ package main
 
 import (
 	"cmp"
-	"net"
-	"strings"
+	"os"
 
 	"github.com/spf13/cobra"
-
-	"cloakroom/client"
 )
 
 // portKind is the kind of port that a command's --addr names.
@@ -20,12 +17,12 @@ const (
 )
 
 // portAnnotation is the key under which the flag --addr stores its portKind.
-const portAnnotation = "door"
+const portAnnotation = "port"
 
 // withPortKind records the kind of port that the --addr of c names, and returns c.
-func withPortKind(c *cobra.Command, d portKind) *cobra.Command {
-	if err := c.PersistentFlags().SetAnnotation("addr", portAnnotation, []string{string(d)}); err != nil {
-		panic("main: a command without --addr has no door")
+func withPortKind(c *cobra.Command, kind portKind) *cobra.Command {
+	if err := c.PersistentFlags().SetAnnotation("addr", portAnnotation, []string{string(kind)}); err != nil {
+		panic("connect: the command has no --addr")
 	}
 	return c
 }
@@ -38,33 +35,19 @@ func portKindOf(c *cobra.Command) portKind {
 	return apiPort
 }
 
-// unreachableHint returns advice for a server that does not answer.
-func (d portKind) unreachableHint(e *client.UnreachableError) string {
-	if !e.NothingSent() {
-		return "The request got no answer. If it was a change, it may or may not have been done. Check the current state, if necessary at another node (--addr). If this happens again, check the port: by default the API uses 8200 and the operator listener 8201."
-	}
-	hint := "Is the server running there? Check it with `systemctl status cloakroom` on that machine, or name another address: --addr or CLOAKROOM_ADDR."
-	if d != apiPort {
-		hint = "Is the node running there? Check it with `systemctl status cloakroom` on that machine, or name the operator listener of another node: --addr or CLOAKROOM_OPERATOR_ADDR."
-	}
-	if d == apiPort && isLoopback(e.Host) {
-		hint += " To try Cloakroom without a cluster, start `cloakroom dev`."
-	}
-	if d == operatorOrDevPort && isLoopback(e.Host) {
-		hint += " A `cloakroom dev` answers this command, too: --addr http://" + defaultAddr
-	}
-	return cmp.Or(d.portHint(e.Host), hint)
+// defaultOperator is the default address of a local node's operator port.
+const defaultOperator = "127.0.0.1:8201"
+
+// useOperatorPort gives c and its subcommands an --addr that names the operator port.
+func useOperatorPort(c *cobra.Command) *cobra.Command {
+	c.PersistentFlags().String("addr", cmp.Or(os.Getenv("CLOAKROOM_OPERATOR_ADDR"), defaultOperator),
+		"address of the operator listener (CLOAKROOM_OPERATOR_ADDR)")
+	return withPortKind(c, operatorPort)
 }
 
-// portHint returns advice for an address without a port, or "" if the address needs none.
-func (d portKind) portHint(host string) string {
-	if _, _, err := net.SplitHostPort(host); err == nil || strings.HasPrefix(host, "unix:") {
-		return ""
-	}
-	port := "8200"
-	if d != apiPort {
-		port = "8201"
-	}
-	return "The address has no port, so the standard web port was tried. A node's default port is " +
-		port + ": --addr " + net.JoinHostPort(strings.Trim(host, "[]"), port)
+// useOperatorOrDevPort is useOperatorPort for commands that `cloakroom dev` also answers.
+func useOperatorOrDevPort(c *cobra.Command) *cobra.Command {
+	c.PersistentFlags().String("addr", cmp.Or(os.Getenv("CLOAKROOM_OPERATOR_ADDR"), os.Getenv("CLOAKROOM_ADDR"), defaultOperator),
+		"address of the operator listener, or of dev (CLOAKROOM_OPERATOR_ADDR, CLOAKROOM_ADDR)")
+	return withPortKind(c, operatorOrDevPort)
 }

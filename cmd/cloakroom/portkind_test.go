@@ -1,15 +1,14 @@
 package main
 
 import (
-	"encoding/json"
+	"crypto/x509"
 	"errors"
 	"net"
-	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"cloakroom/client"
-	"cloakroom/client/clienttest"
 )
 
 // Where nobody answers, a command names what it goes to itself.
@@ -38,25 +37,17 @@ func TestUnreachableHints(t *testing.T) {
 	}
 }
 
-// A node of an earlier version has no such call. It used to be taken for the wrong port.
-func TestAnOlderNodeIsCalledOne(t *testing.T) {
-	server := clienttest.Start(t)
-	stage := "ready"
-	server.Hook(func(w http.ResponseWriter, r *http.Request) bool {
-		if r.URL.Path != "/v1/sys/status" {
-			clienttest.Problem(w, 404, "no-route")
-			return true
-		}
-		_ = json.NewEncoder(w).Encode(map[string]string{"stage": stage, "version": "v0.1"}) // the command tells
-		return true
-	})
-	code, _, told := runHere("", "settings", "show", "--addr", server.URL)
-	if code != 1 || !strings.Contains(told, "is older than this command") || !strings.Contains(told, "v0.1") || !strings.Contains(told, "Update that node first") {
-		t.Errorf("%d %s", code, told)
+func TestHintsForACertificateWithOtherNames(t *testing.T) {
+	for want, names := range map[string][]string{"admitted": nil, "api.advertise": {"n1"}} {
+		wantParts(t, certificateHint(&client.UnreachableError{Err: x509.HostnameError{Certificate: &x509.Certificate{DNSNames: names}}}), want)
 	}
-	stage = "" // as at the port for services
-	code, _, told = runHere("", "settings", "show", "--addr", server.URL)
-	if code != 1 || !strings.Contains(told, "Operator commands go to the operator listener") {
-		t.Errorf("%d %s", code, told)
+}
+
+func TestACommandSaysByHowMuchACertificateMissesItsClock(t *testing.T) {
+	c := &x509.Certificate{NotBefore: time.Now().AddDate(0, 0, 99), NotAfter: time.Now().AddDate(1, 0, 0)}
+	c.Subject.CommonName = "n1"
+	got := certificateHint(x509.CertificateInvalidError{Cert: c, Reason: x509.Expired})
+	if !strings.Contains(got, `"n1" begins on`) || !strings.Contains(got, "in 99 days by this machine's clock") {
+		t.Error(got)
 	}
 }

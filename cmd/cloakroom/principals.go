@@ -70,8 +70,7 @@ principal is approved. If FILE already holds a token, its hash is printed.`,
 		token, _ := client.NewToken(text) // a drawn token is valid
 		err := writeNew(args[0], text, []byte("\n"))
 		if errors.Is(err, fs.ErrExist) {
-			a.tokenFile = args[0]
-			token, err = a.readToken()
+			token, err = a.readToken(args[0])
 		} else if err != nil {
 			err = fmt.Errorf("write token: %w", err)
 		}

@@ -62,16 +62,3 @@ func usedCell(used []client.BudgetUse) string {
 	}
 	return strings.Join(cells, ",")
 }
-
-// budgetRows returns a status row with the principals that have no budget, if there are any.
-func (s *nodeStatus) budgetRows() [][]string {
-	if len(s.NoBudget) == 0 {
-		return nil
-	}
-	const few = 10
-	names := strings.Join(s.NoBudget[:min(len(s.NoBudget), few)], ", ")
-	if len(s.NoBudget) > few {
-		names += fmt.Sprintf(" and %d more", len(s.NoBudget)-few)
-	}
-	return [][]string{{"no budget", names + " may read any number of people"}}
-}

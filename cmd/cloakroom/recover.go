@@ -73,14 +73,6 @@ func connectionFlags(c *cobra.Command) (text string) {
 	return text
 }
 
-// shellQuote quotes text if a shell would change it.
-func shellQuote(text string) string {
-	if text != "" && !strings.ContainsAny(text, " \t\n!\"#$&'()*;<>?[\\]^`{|}~") {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-}
-
 func (f *recoverFlags) check() error {
 	for _, name := range f.order.Gone {
 		if err := checkNodeName(name); err != nil {

@@ -26,15 +26,6 @@ func (a *app) rightsCommands() []*cobra.Command {
 	}
 }
 
-func (a *app) withClient(use func(*client.Client) error) error {
-	server, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer server.Close()
-	return use(server)
-}
-
 func (a *app) restrict(name, short string, change func(map[string]bool) client.FlagChange) *cobra.Command {
 	var purposes []string
 	var all, lift bool
@@ -156,7 +147,7 @@ func (a *app) setBlock(name, short string, set func(*client.Client, context.Cont
 		Short: short,
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			source, err := from.source(a, false)
+			source, err := a.readSource(&from, false)
 			if source == nil {
 				return cmp.Or(err, usagef("name the source with --issuer and --subject-file"))
 			}

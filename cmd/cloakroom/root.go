@@ -2,20 +2,18 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"cloakroom/client"
+	"cloakroom/node"
 )
 
 // app holds the state that all commands share: the streams and the common flags.
@@ -34,16 +32,13 @@ type app struct {
 	actor                   string   // on whose behalf a data command calls
 	timeout                 time.Duration
 	json                    bool
-	hasBar                  bool   // the command shows its progress itself
-	control                 string // socket of a dev process
+	hasBar                  bool // the command shows its progress itself
 
 	log     atomic.Pointer[slog.Logger] // of `node run`
 	onlyLog bool                        // a program reads standard error, so the final error is written as a log line
 
 	keepDumpable bool // do not harden or re-execute the process; for tests, which share it
 }
-
-const defaultAddr = "127.0.0.1:8200"
 
 func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
@@ -93,38 +88,6 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 	return root
 }
 
-// group makes c a parent of commands. An unknown subcommand is an error, so that a script does not
-// mistake the help text for a result.
-func group(c *cobra.Command, commands ...*cobra.Command) *cobra.Command {
-	c.Annotations = map[string]string{"group": "yes"}
-	c.SuggestionsMinimumDistance = 2
-	c.Args = func(c *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return nil
-		}
-		text := fmt.Sprintf("unknown command %q for %q", args[0], c.CommandPath())
-		if near := c.SuggestionsFor(args[0]); len(near) > 0 {
-			text += ": did you mean " + strings.Join(near, " or ") + "?"
-		}
-		return errors.New(text)
-	}
-	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
-	c.AddCommand(commands...)
-	return c
-}
-
-// jsonFlag adds --json to c.
-func (a *app) jsonFlag(c *cobra.Command) *cobra.Command {
-	c.Flags().BoolVar(&a.json, "json", false, "print JSON")
-	return c
-}
-
-// purposeFlag adds --purpose to a command that writes subjects.
-func (a *app) purposeFlag(c *cobra.Command) *cobra.Command {
-	c.Flags().StringVar(&a.purpose, "purpose", "", "what the values are for, if your grant lists purposes")
-	return c
-}
-
 // actorFlag adds --actor to the commands that read or change subjects.
 func (a *app) actorFlag(root *cobra.Command) {
 	for _, c := range root.Commands() {
@@ -136,26 +99,18 @@ func (a *app) actorFlag(root *cobra.Command) {
 	}
 }
 
-// client returns a client for the API port, configured by the flags.
-func (a *app) client() (*client.Client, error) {
-	cfg := client.Config{Addr: a.addr, CACert: a.caCert, Purpose: a.purpose, Actor: a.actor, Timeout: a.timeout, Total: a.timeout}
-	if isTerminal(a.err) && !a.hasBar {
-		var once sync.Once // per command, however many requests it sends
-		cfg.Slow = func() { once.Do(func() { fmt.Fprintln(a.err, "No answer yet: waiting for a leader…") }) }
+func (a *app) version() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "version",
+		Short: "Print the version",
+		Args:  cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			if a.json {
+				return printJSON(a.out, map[string]string{"version": node.Version(), "go": runtime.Version()})
+			}
+			_, err := fmt.Fprintf(a.out, "cloakroom %s (%s)\n", node.Version(), runtime.Version())
+			return err
+		},
 	}
-	if a.tokenFile != "" {
-		token, err := a.readToken()
-		if err != nil {
-			return nil, err
-		}
-		cfg.Token = token
-	}
-	if err := a.pinAPIServer(&cfg); err != nil {
-		return nil, err
-	}
-	server, err := client.New(cfg)
-	if err != nil {
-		return nil, usage(err)
-	}
-	return server, nil
+	return a.jsonFlag(c)
 }

@@ -28,7 +28,7 @@ func (a *app) schema() *cobra.Command {
 		Long: `Show prints the declared fields. With --json it prints the document that
 schema apply takes.`,
 		Args: cobra.NoArgs,
-		RunE: a.runSchemaShow,
+		RunE: func(c *cobra.Command, _ []string) error { return a.runSchemaShow(c) },
 	}
 	apply := &cobra.Command{
 		Use:   "apply FILE",
@@ -41,13 +41,13 @@ With access.strict, a second person must approve a change that adds a purpose to
 field, changes its retention, gives it more search, turns unique on or off, renames
 it or retires it. See approvals --help.`,
 		Args: wantArgs(1, "want the file with the schema, - for standard input"),
-		RunE: a.runSchemaApply,
+		RunE: func(c *cobra.Command, args []string) error { return a.runSchemaApply(c, args[0]) },
 	}
 	return group(&cobra.Command{Use: "schema", Short: "Show or change the declared fields"},
-		a.jsonFlag(show), a.schemaSync(), schemaPreview(a), a.jsonFlag(apply), a.schemaRestore())
+		a.jsonFlag(show), a.schemaSync(), a.schemaPreview(), a.jsonFlag(apply), a.schemaRestore())
 }
 
-func (a *app) runSchemaShow(c *cobra.Command, _ []string) error {
+func (a *app) runSchemaShow(c *cobra.Command) error {
 	server, err := a.client()
 	if err != nil {
 		return err
@@ -60,8 +60,8 @@ func (a *app) runSchemaShow(c *cobra.Command, _ []string) error {
 	return a.printSchema(document)
 }
 
-func (a *app) runSchemaApply(c *cobra.Command, args []string) error {
-	document, err := a.readSchema(args[0])
+func (a *app) runSchemaApply(c *cobra.Command, path string) error {
+	document, err := a.readSchema(path)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"cloakroom/client"
 )
 
-func schemaPreview(a *app) *cobra.Command {
+func (a *app) schemaPreview() *cobra.Command {
 	return a.jsonFlag(&cobra.Command{
 		Use:   "preview FILE",
 		Short: "Count the stored values that a schema would retire or end early",
@@ -21,11 +21,11 @@ It names each field that schema apply would retire, with the number of its value
 With access.strict, a shorter retention reaches stored values 24 hours after
 schema apply. Preview counts them, also for a change that is already waiting.`,
 		Args: wantArgs(1, "want the file with the schema, - for standard input"),
-		RunE: func(c *cobra.Command, args []string) error { return runSchemaPreview(a, c, args[0]) },
+		RunE: func(c *cobra.Command, args []string) error { return a.runSchemaPreview(c, args[0]) },
 	})
 }
 
-func runSchemaPreview(a *app, c *cobra.Command, path string) error {
+func (a *app) runSchemaPreview(c *cobra.Command, path string) error {
 	document, err := a.readSchema(path)
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -166,4 +167,17 @@ func (a *app) printSync(result syncResult, options syncOptions, err error) {
 	default:
 		fmt.Fprintln(a.out, "The changes are in force.")
 	}
+}
+
+// syncAndReport applies a file to a running cluster, and reports each change. It retires nothing.
+func syncAndReport(ctx context.Context, server *client.Client, file *schemafile.File, report io.Writer) error {
+	result, err := syncSchema(ctx, server, file, syncOptions{})
+	if err != nil {
+		return err
+	}
+	for _, change := range result.Changes {
+		fmt.Fprintln(report, "schema:", change)
+	}
+	printPreview(report, result.Preview)
+	return nil
 }

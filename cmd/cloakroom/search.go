@@ -103,7 +103,7 @@ func (a *app) runSearch(ctx context.Context, s client.Search) error {
 	case err != nil && len(hits.IDs) == 0:
 		return err
 	case err != nil:
-		err = &partialError{fmt.Errorf("the list of hits ends early: %w", err)}
+		err = &partialError{Err: fmt.Errorf("the list of hits ends early: %w", err)}
 	case !hits.Complete:
 		err = client.ErrIncomplete
 	case len(hits.IDs) == 0:

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"cloakroom/internal/osfile"
 )
 
 func TestSudoLeavesAFolderThatTheServiceCanUse(t *testing.T) {
@@ -33,7 +35,7 @@ func TestSudoLeavesAFolderThatTheServiceCanUse(t *testing.T) {
 	must(t, os.Symlink(f.share, filepath.Join(data, "api.crt.tmp")))
 	must(t, os.Link(f.share, filepath.Join(data, "count.tmp")))
 	succeeds(t, "node", "init", "--config", f.config, "--single-person", "--print-secrets")
-	if info, err := os.Stat(f.share); err != nil || ownerOf(info) != 0 {
+	if info, err := os.Stat(f.share); err != nil || osfile.InodeOf(info).UID != 0 {
 		t.Fatalf("a link has given a file of root away: %v", err)
 	}
 	must(t, os.Remove(filepath.Join(data, "count.tmp")))

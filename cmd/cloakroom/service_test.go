@@ -7,12 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -152,29 +150,6 @@ func TestAFailedStartIsJSONToo(t *testing.T) {
 	s = f.service(t).start()
 	s.ends(exitPermanent)
 	wantJSONLines(t, s.log.String(), "configuration fault", "colour")
-}
-
-func TestOnlyTheJournalGetsPriorities(t *testing.T) {
-	for _, format := range []string{"text", "json"} {
-		stream, err := os.Create(filepath.Join(t.TempDir(), "stream"))
-		must(t, err)
-		defer stream.Close()
-		var stat syscall.Stat_t
-		must(t, syscall.Stat(stream.Name(), &stat))
-		a := &app{streams: streams{err: stream}}
-		t.Setenv("JOURNAL_STREAM", "1:1") // inherited
-		a.openLog(format, nil).Info("a")
-		t.Setenv("JOURNAL_STREAM", fmt.Sprintf("%d:%d", stat.Dev, stat.Ino))
-		log := a.openLog(format, slog.LevelDebug)
-		log.Debug("b")
-		log.Info("level=ERROR")
-		log.Warn("d")
-		a.report(errors.New("two\nlines"))
-		text, err := os.ReadFile(stream.Name())
-		if !regexp.MustCompile(`^(\{")?time.*\n<7>.*\n<6>.*\n<4>.*\n<3>.*\n$`).Match(text) {
-			t.Errorf("%s: %v\n%s", format, err, text)
-		}
-	}
 }
 
 func TestFilesThatOthersCanReadAreNamed(t *testing.T) {

@@ -92,3 +92,8 @@ func TestSignalsLeaveNoHalfFile(t *testing.T) {
 	_, told := signalled(t, server, syscall.SIGINT, "/v1/subjects/", nil, "erase", id, firstID, secondID)
 	wantParts(t, told, fmt.Sprintf("outcome unknown: %s (", firstID), "not tried: "+secondID, "1 erased, 0 failed, 1 with an unknown outcome, 1 not tried.")
 }
+
+const (
+	firstID  = "0b5c1f3e-8a4d-4e6f-9b2a-7c8d9e0f1a2b"
+	secondID = "00000000-0000-4000-8000-000000000002"
+)

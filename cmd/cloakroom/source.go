@@ -14,15 +14,16 @@ import (
 // sourceFlags are the flags that name a source: an issuer and its name for the person.
 type sourceFlags struct{ issuer, subject, file string }
 
+// add adds the flags to c.
 func (f *sourceFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.issuer, "issuer", "", "identity provider that has a name for the subject")
 	c.Flags().StringVar(&f.file, "subject-file", "", "file with the issuer's name for the subject")
 	c.Flags().StringVar(&f.subject, "subject", "", "the issuer's name for the subject; other users of this machine can see it")
 }
 
-// source returns the source that the flags name, or nil if none is given. It strips a byte order mark
+// readSource returns the source that the flags name, or nil if none is given. It strips a byte order mark
 // and trailing line ends from the file.
-func (f *sourceFlags) source(a *app, hasID bool) (*client.Source, error) {
+func (a *app) readSource(f *sourceFlags, hasID bool) (*client.Source, error) {
 	switch {
 	case *f == sourceFlags{}:
 		return nil, nil

@@ -5,14 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"runtime"
+	"io"
 
 	"github.com/spf13/cobra"
 
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/problem"
-	"cloakroom/node"
 )
 
 func (a *app) status() *cobra.Command {
@@ -24,7 +23,7 @@ sealed. If an unsealed node cannot check your token yet, it shows what is public
 exits with 3. Scripts that need a verdict use "cloakroom health".`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			err := a.showStatus(c.Context(), func(document json.RawMessage) error { return printJSON(a.out, document) }, overview)
+			err := a.showStatus(c.Context(), func(out io.Writer, document json.RawMessage) error { return printJSON(out, document) }, overview)
 			if problem.Temporary(err) && !a.json && a.showPublic(c.Context()) {
 				return fmt.Errorf("the node shows only its public status now: %w", err)
 			}
@@ -47,7 +46,7 @@ func (a *app) showPublic(ctx context.Context) bool {
 
 // showStatus fetches the status document. With --json it passes the document to asJSON. Otherwise it
 // prints the table that rows builds.
-func (a *app) showStatus(ctx context.Context, asJSON func(json.RawMessage) error, rows func([]byte) ([][]string, error)) error {
+func (a *app) showStatus(ctx context.Context, asJSON func(io.Writer, json.RawMessage) error, rows func([]byte) ([][]string, error)) error {
 	server, err := a.operator(ctx)
 	if err != nil {
 		return err
@@ -58,7 +57,7 @@ func (a *app) showStatus(ctx context.Context, asJSON func(json.RawMessage) error
 		return err
 	}
 	if a.json {
-		return asJSON(document)
+		return asJSON(a.out, document)
 	}
 	lines, err := rows(document)
 	if errors.Is(err, cloakroom.ErrSealed) {
@@ -79,14 +78,14 @@ node's replica (leader, follower, catching-up, absent, parked), how many more no
 the shard can lose, and how many entries the replica is behind.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.showStatus(c.Context(), a.printShards, shardRows)
+			return a.showStatus(c.Context(), printShards, shardRows)
 		},
 	}
 	return useOperatorOrDevPort(group(&cobra.Command{Use: "shards", Short: "List the shards, or accept a loss"}, a.jsonFlag(list), a.acceptLoss()))
 }
 
 // printShards prints the part of a status document that is about the groups.
-func (a *app) printShards(document json.RawMessage) error {
+func printShards(out io.Writer, document json.RawMessage) error {
 	var part struct {
 		Directory json.RawMessage `json:"directory"`
 		Shards    json.RawMessage `json:"shards"`
@@ -98,21 +97,5 @@ func (a *app) printShards(document json.RawMessage) error {
 	if all.Sealed {
 		return cloakroom.ErrSealed
 	}
-	return printJSON(a.out, part)
-}
-
-func (a *app) version() *cobra.Command {
-	c := &cobra.Command{
-		Use:   "version",
-		Short: "Print the version",
-		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			if a.json {
-				return printJSON(a.out, map[string]string{"version": node.Version(), "go": runtime.Version()})
-			}
-			_, err := fmt.Fprintf(a.out, "cloakroom %s (%s)\n", node.Version(), runtime.Version())
-			return err
-		},
-	}
-	return a.jsonFlag(c)
+	return printJSON(out, part)
 }

@@ -280,20 +280,6 @@ func yesNo(b bool) string {
 	return "no"
 }
 
-// formatBytes formats n with a binary unit, as in "1.5 MiB".
-func formatBytes(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	v, u := float64(n), 0
-	for v >= 1024 && u < len(units)-1 {
-		v /= 1024
-		u++
-	}
-	if u == 0 {
-		return fmt.Sprintf("%d B", n)
-	}
-	return fmt.Sprintf("%.1f %s", v, units[u])
-}
-
 // searchRows returns a status row with the progress of the node's search indexes.
 func searchRows(s *sysapi.SearchStatus) [][]string {
 	var fields []string
@@ -311,4 +297,15 @@ func searchRows(s *sysapi.SearchStatus) [][]string {
 		return nil
 	}
 	return [][]string{{"search index", strings.Join(fields, ", ") + "; " + formatBytes(s.SearchBytes)}}
+}
+
+// adviceRows returns the status rows that explain why a node does not serve or cannot rejoin.
+func adviceRows(s *client.Public) (rows [][]string) {
+	if s.Reason != "" {
+		rows = append(rows, []string{"not serving", s.Reason})
+	}
+	if s.Advice != "" {
+		rows = append(rows, []string{"attention", s.Advice})
+	}
+	return rows
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -58,7 +57,7 @@ this deposit on whichever node they ask.`,
 			if s.FieldTTL, err = fieldTTLs(each); err != nil {
 				return err
 			}
-			source, err := from.source(a, id != "")
+			source, err := a.readSource(&from, id != "")
 			if err != nil {
 				return err
 			}
@@ -282,62 +281,4 @@ func (a *app) printFound(found client.Found) error {
 	}
 	slices.SortFunc(rows[2:], func(a, b []string) int { return strings.Compare(a[0], b[0]) })
 	return table(a.out, rows)
-}
-
-func (a *app) erase() *cobra.Command {
-	var yes bool
-	var what client.Erasure
-	c := &cobra.Command{
-		Use:   "erase [ID…]",
-		Short: "Erase subjects permanently and print the receipts",
-		Long: `Erase removes every value of the subjects permanently and prints one JSON receipt
-per line. Give the ids as arguments or one per line on standard input. At a
-terminal it asks for confirmation, unless you pass --yes.
-
-With --field it erases only those fields, and needs the action update. With
---block-source, later upserts for the person's sources are refused, so a nightly
-sync cannot bring the person back. A legal hold refuses every erasure.`,
-		RunE: func(c *cobra.Command, args []string) error {
-			question := "Erase %d subject(s) for good?"
-			if c.Flags().Changed("field") {
-				if len(what.Fields) == 0 || what.BlockSource {
-					return usagef("--field needs the name of a field, and does not go with --block-source")
-				}
-				question = "Erase these fields of %d subject(s) for good?"
-			}
-			ids, err := a.ids(args)
-			if err != nil {
-				return err
-			}
-			if !yes && a.interactive() && !a.confirm(fmt.Sprintf(question, len(ids))) {
-				return errors.New("nothing was erased")
-			}
-			return a.runErase(c, ids, what)
-		},
-	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
-	c.Flags().StringSliceVar(&what.Fields, "field", nil, "erase only this field; may be given several times")
-	c.Flags().BoolVar(&what.BlockSource, "block-source", false, "refuse later upserts for the person's sources")
-	c.Flags().StringVar(&what.Purpose, "purpose", "", "purpose, if your grant needs one")
-	return c
-}
-
-// runErase erases the subjects one by one, and continues after a failure.
-func (a *app) runErase(c *cobra.Command, ids []cloakroom.Pseudonym, what client.Erasure) error {
-	server, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer server.Close()
-	surviveBrokenPipes()
-	return a.forEachID(c.Context(), ids, "erased", func(id cloakroom.Pseudonym) error {
-		receipt, err := server.EraseWith(c.Context(), id, what)
-		if err != nil {
-			return err
-		}
-		if _, err := fmt.Fprintf(a.out, "%s\n", bytes.TrimSpace(receipt)); err != nil {
-			return outputError{fmt.Errorf("the erasure is done, but its receipt is not written; erase again to get one: %w", err)}
-		}
-		return nil
-	})
 }

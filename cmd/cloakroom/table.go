@@ -36,3 +36,25 @@ func printJSON(w io.Writer, v any) error {
 	encoder.SetIndent("", "  ")
 	return encoder.Encode(v)
 }
+
+// formatBytes formats n with a binary unit, as in "1.5 MiB".
+func formatBytes(n int64) string {
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	v, u := float64(n), 0
+	for v >= 1024 && u < len(units)-1 {
+		v /= 1024
+		u++
+	}
+	if u == 0 {
+		return fmt.Sprintf("%d B", n)
+	}
+	return fmt.Sprintf("%.1f %s", v, units[u])
+}
+
+// shellQuote quotes text if a shell would change it.
+func shellQuote(text string) string {
+	if text != "" && !strings.ContainsAny(text, " \t\n!\"#$&'()*;<>?[\\]^`{|}~") {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}

@@ -90,7 +90,7 @@ func (a *app) runUp(ctx context.Context, dir string, f upFlags) error {
 		}
 		return f.adjust(file)
 	}
-	run.ready = func(ctx context.Context, h *daemon) error { return finishUp(ctx, h, banner, schema) }
+	run.ready = func(ctx context.Context, h *daemon) error { return a.finishUp(ctx, h, banner, schema) }
 	return a.runNode(ctx, run)
 }
 
@@ -141,8 +141,7 @@ func (a *app) foundStandalone(folder *standalone.Folder, config []byte, schema *
 }
 
 // finishUp applies the schema when the node is ready, and then prints the banner.
-func finishUp(ctx context.Context, h *daemon, banner standalone.Banner, schema *startSchema) error {
-	a := h.app
+func (a *app) finishUp(ctx context.Context, h *daemon, banner standalone.Banner, schema *startSchema) error {
 	if h.file.API.TLS == "internal" {
 		pem, err := h.node.Authority()
 		if err != nil {
@@ -162,8 +161,8 @@ func finishUp(ctx context.Context, h *daemon, banner standalone.Banner, schema *
 			return fmt.Errorf("--schema needs %s: %w", a.tokenFile, err)
 		}
 		defer server.Close()
-		if err := schema.sync(ctx, server, a.err); err != nil {
-			return err
+		if err := syncAndReport(ctx, server, schema.file, a.err); err != nil {
+			return fmt.Errorf("%s: %w", schema.path, err)
 		}
 	}
 	_, _ = fmt.Fprint(a.out, banner.Text()) // the node keeps serving if standard output is closed

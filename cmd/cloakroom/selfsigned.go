@@ -7,32 +7,11 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
 	"math/big"
 	"net"
 	"time"
-
-	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
-
-// devTLS makes a certificate for one run of dev and writes it to caOut, so
-// that clients can trust it. The private key stays in memory.
-func devTLS(caOut string, listen ...string) (*tls.Config, error) {
-	secure, err := selfSigned("cloakroom dev", listen...)
-	if err != nil {
-		return nil, err
-	}
-	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificates[0].Certificate[0]})
-	file, err := wholefile.Overwrite(caOut, 0o644)
-	if err == nil {
-		err = file.CommitWith(text)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("write certificate: %w (another place: --ca-out)", err)
-	}
-	return secure, nil
-}
 
 // selfSigned makes a key and a certificate for the hosts of listen.
 func selfSigned(name string, listen ...string) (*tls.Config, error) {

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"cloakroom/client/clienttest"
+)
+
+// Some ids can't be answered: the others are printed, and the code says to
+// come back.
+func TestResolveUnavailable(t *testing.T) {
+	server := clienttest.Start(t)
+	const there, away = "00000000-0000-4000-8000-00000000000a", "00000000-0000-4000-8000-00000000000b"
+	server.Hook(func(w http.ResponseWriter, _ *http.Request) bool {
+		fmt.Fprintf(w, `{"subjects":{%q:{"display_name":"Ada"}},"missing":[],"unavailable":[%q]}`, there, away)
+		return true
+	})
+	code, stdout, stderr := runHere("", "--addr", server.URL, "resolve", "--field", "display_name", there, away)
+	if code != 3 || !strings.Contains(stdout, "Ada") || !strings.Contains(stderr, "1 of 2 ids") {
+		t.Errorf("%d %s %s", code, stdout, stderr)
+	}
+}
+
+// A node may not have seen yet what another one took a moment ago: nothing is
+// called missing before a majority was asked.
+func TestWhatIsMissingIsLookedForOnceMore(t *testing.T) {
+	server := clienttest.Start(t)
+	const late, gone = "00000000-0000-4000-8000-00000000000a", "00000000-0000-4000-8000-00000000000b"
+	server.Hook(func(w http.ResponseWriter, r *http.Request) bool {
+		sure := r.Header.Get("Cloakroom-Consistency") == "linearizable"
+		switch {
+		case r.Method == "POST" && sure:
+			fmt.Fprintf(w, `{"subjects":{%q:{"display_name":"Ada"}},"missing":[%q]}`, late, gone)
+		case r.Method == "POST":
+			fmt.Fprintf(w, `{"subjects":{},"missing":[%q,%q]}`, late, gone)
+		case sure:
+			fmt.Fprintf(w, `{"id":%q,"version":"1","fields":{"display_name":"Ada"}}`, late)
+		default:
+			clienttest.Problem(w, 404, "not-found")
+		}
+		return true
+	})
+	code, stdout, stderr := runHere("", "--addr", server.URL, "resolve", "--field", "display_name", late, gone)
+	if code != 0 || !strings.Contains(stdout, "Ada") || !strings.Contains(stderr, "1 of 2 ids are not known") {
+		t.Errorf("resolve: %d %s %s", code, stdout, stderr)
+	}
+	if code, stdout, stderr = runHere("", "--addr", server.URL, "get", late); code != 0 || !strings.Contains(stdout, "Ada") {
+		t.Errorf("get: %d %s %s", code, stdout, stderr)
+	}
+}
+
+// An erasure that fails does not keep the others from being erased.
+func TestEraseGoesOn(t *testing.T) {
+	server := clienttest.Start(t)
+	token := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(token, []byte(clienttest.Token), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"--addr", server.URL, "--token-file", token}
+	const there, away = "00000000-0000-4000-8000-00000000000a", "00000000-0000-4000-8000-00000000000b"
+	if code, _, stderr := runHere(`{"display_name":"Ada"}`, append(args, "deposit", "--id", there)...); code != 0 {
+		t.Fatal(stderr)
+	}
+	code, stdout, stderr := runHere(away+"\n"+there+"\n", append(args, "erase")...)
+	if code != 1 || strings.Count(stdout, "erased_at") != 1 || !strings.Contains(stderr, "id number 1") {
+		t.Errorf("%d %s %s", code, stdout, stderr)
+	}
+}
