@@ -72,7 +72,7 @@ func TestOrdersToALonelyNode(t *testing.T) {
 func TestOrdersThatAreNone(t *testing.T) {
 	_, socket, stop := startControlled(t)
 	defer stop()
-	for _, text := range []string{"\n", "nonsense\n", `{"command":"sing"}` + "\n", `{"command":7}` + "\n", strings.Repeat("x", maxControlRequest+1) + "\n"} {
+	for _, text := range []string{"\n", "nonsense\n", `{"command":"sing"}` + "\n", `{"command":7}` + "\n", strings.Repeat("x", 4<<10+1) + "\n"} {
 		conn, err := net.Dial("unix", socket)
 		if err != nil {
 			t.Fatal(err)
@@ -141,9 +141,6 @@ func TestAStrangersFolderIsNotUsed(t *testing.T) {
 	}
 	if code, _, stderr := runHere("", "dev", "list"); code != 1 || !strings.Contains(stderr, "you alone") {
 		t.Errorf("list: %d %s", code, stderr)
-	}
-	if err := makePrivateFolder(folder); err == nil {
-		t.Error("a folder that others can reach is used")
 	}
 }
 

@@ -22,14 +22,15 @@ import (
 
 // demoShop runs the demo alone in a process, on descriptor 3: demoshop API TOKEN BROWSER-URL.
 func demoShop() {
-	server, err := (&devFlags{}).client(client.Config{Addr: os.Args[1]}, []byte(os.Args[2]))
+	token, tokenErr := client.NewToken([]byte(os.Args[2]))
+	server, err := client.New(client.Config{Addr: os.Args[1], Token: token})
 	listener, listenErr := net.FileListener(os.NewFile(3, "listener"))
 	shop, shopErr := demo.New(demo.Config{
 		Client: server, Code: "code", NodeURLs: os.Args[3:],
 		NodeStates: func() []string { return []string{"alive"} },
 		SetAlive:   func(int, bool) error { return errors.ErrUnsupported },
 	})
-	if err := errors.Join(err, listenErr, shopErr); err != nil {
+	if err := errors.Join(tokenErr, err, listenErr, shopErr); err != nil {
 		log.Fatal(err)
 	}
 	log.Fatal(http.Serve(listener, shop))

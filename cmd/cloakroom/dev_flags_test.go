@@ -6,6 +6,9 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
 )
 
 func TestDevEndsWhenItsInputCloses(t *testing.T) {
@@ -50,7 +53,7 @@ func TestDevDeclaresOnlyTheFieldsOfItsSchema(t *testing.T) {
 }
 
 func TestNodesNeedLinux(t *testing.T) {
-	root := (&app{}).root()
+	root := newRoot(new(cli.Env), new(connect.Dialer))
 	for _, test := range []struct {
 		system, command string
 		refused         bool

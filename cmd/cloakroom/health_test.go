@@ -10,8 +10,8 @@ import (
 	"cloakroom/client"
 )
 
-// loneNode plays the operator port of a cluster of one node, which is draining.
-type loneNode struct{ stage, more string }
+// loneNode plays the operator port of a cluster of one node.
+type loneNode struct{ stage string }
 
 func (n loneNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	const group = `{"leader":"n1","majority":true,"members":[{"node":"n1","state":"voter","alive":true}]}`
@@ -22,17 +22,9 @@ func (n loneNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, `{"type":"/problems/unauthenticated","status":401}`)
 	case strings.HasSuffix(r.URL.Path, "/safe-to-stop"):
 		fmt.Fprint(w, `{"safe":false,"reasons":["the only replica is there"]}`)
-	case strings.HasSuffix(r.URL.Path, "/n1"):
-		fmt.Fprint(w, `{"name":"n1","drain":{"left":1}}`)
 	default:
-		fmt.Fprintf(w, `{"node":"n1","stage":%q,"ready":%v,"nodes":[{"name":"n1","alive":true}],"directory":%s,"shards":[%[3]s]%s}`, n.stage, n.stage == "ready", group, n.more)
+		fmt.Fprintf(w, `{"node":"n1","stage":%q,"ready":%v,"nodes":[{"name":"n1","alive":true}],"directory":%s,"shards":[%[3]s]}`, n.stage, n.stage == "ready", group)
 	}
-}
-
-func (n loneNode) RoundTrip(r *http.Request) (*http.Response, error) {
-	w := httptest.NewRecorder()
-	n.ServeHTTP(w, r)
-	return w.Result(), nil
 }
 
 func TestExitCodesOfHealth(t *testing.T) {

@@ -1,43 +1,60 @@
 // Command cloakroom is the one binary of Cloakroom. It runs nodes, operates clusters,
 // and deposits, resolves, erases and imports subjects.
 //
-// main calls app.run, which builds the tree of commands in root.go. A command checks its flags,
-// gets a client from app.client (API port) or app.operator (operator port), and prints a table
-// or JSON. app.report turns its error into a message, a hint and an exit code. The files of a
-// command begin with its name, as node_run.go does.
-//
-// Values are read from files and standard input, never from the command line,
-// where every user of the machine can see them.
+// This package only builds the tree of commands and runs one. The commands live in the packages
+// under internal, by audience; DESIGN.md lists them. A command checks its flags, gets a client from
+// a [connect.Dialer], and prints to a [cli.Env]. [failure.Report] turns its error into a message,
+// a hint and an exit code.
 package main
 
 import (
 	"context"
-	"io"
 	"os"
+	"runtime"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/failure"
+	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 func main() {
-	a := &app{streams: streams{os.Stdin, os.Stdout, os.Stderr}}
-	os.Exit(a.run(a.untilSignal(), os.Args[1:]))
+	env := &cli.Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
+	os.Exit(run(env.UntilSignal(), env, os.Args[1:]))
 }
 
-// streams are where a command reads and writes.
-type streams struct {
-	in       io.Reader
-	out, err io.Writer
+// run runs one command, prints its error, and returns the exit code.
+func run(ctx context.Context, env *cli.Env, args []string) int {
+	dialer := connect.NewDialer(env)
+	return failure.Report(env, dialer, execute(ctx, env, dialer, args))
 }
 
-// run runs one command and returns the exit code.
-func (a *app) run(ctx context.Context, args []string) int {
-	a.interrupted = ctx.Done()
-	root := a.root()
+// execute parses args and runs the command that they name.
+func execute(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []string) error {
+	env.Interrupted = ctx.Done()
+	root, parsed := newRoot(env, dialer), false
 	root.SetArgs(args)
-	root.SetIn(a.in)
-	root.SetOut(a.out)
-	root.SetErr(a.err)
-	err := root.ExecuteContext(ctx)
-	if err != nil && !a.started {
-		err = usage(err)
+	root.SetIn(env.In)
+	root.SetOut(env.Out)
+	root.SetErr(env.Err)
+	root.PersistentPreRunE = func(c *cobra.Command, args []string) error {
+		parsed = true
+		cli.NormalizeArguments(c, args)
+		if servers := []string{"cloakroom node run", "cloakroom dev", "cloakroom up"}; !slices.Contains(servers, c.CommandPath()) {
+			env.StopOnHangup()
+			env.Out, env.Err = output.EscapeIfTerminal(env.Out), output.EscapeIfTerminal(env.Err)
+			c.SetErr(env.Err)
+		}
+		dialer.Configure(c)
+		return checkPlatform(runtime.GOOS, c.CommandPath())
 	}
-	return a.report(err)
+	err := root.ExecuteContext(ctx)
+	if err != nil && !parsed {
+		return exit.UsageError(err)
+	}
+	return err
 }

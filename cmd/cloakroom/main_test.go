@@ -20,6 +20,9 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/sys/unix"
+
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
 )
 
 func TestMain(m *testing.M) {
@@ -182,12 +185,11 @@ func startDev(t testing.TB, args ...string) (url string, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	out, in := io.Pipe()
 	var stderr bytes.Buffer
-	a := &app{streams: streams{strings.NewReader(""), in, &stderr}, keepDumpable: true}
-	root := a.root()
-	root.SetArgs(append([]string{"dev", "--listen", "127.0.0.1:0", "--memory-limit", "1GiB"}, args...))
+	env := &cli.Env{In: strings.NewReader(""), Out: in, Err: &stderr, KeepDumpable: true}
+	args = append([]string{"dev", "--listen", "127.0.0.1:0", "--memory-limit", "1GiB"}, args...)
 	ended := make(chan error, 1)
 	go func() { // ends with cancel
-		err := root.ExecuteContext(ctx)
+		err := execute(ctx, env, connect.NewDialer(env), args)
 		in.CloseWithError(err)
 		ended <- err
 	}()
@@ -209,8 +211,8 @@ func startDev(t testing.TB, args ...string) (url string, stop func()) {
 // runHere runs one command in this process.
 func runHere(stdin string, args ...string) (code int, stdout, stderr string) {
 	var out, err bytes.Buffer
-	a := &app{streams: streams{strings.NewReader(stdin), &out, &err}, keepDumpable: true}
-	code = a.run(context.Background(), args)
+	env := &cli.Env{In: strings.NewReader(stdin), Out: &out, Err: &err, KeepDumpable: true}
+	code = run(context.Background(), env, args)
 	return code, out.String(), err.String()
 }
 

@@ -13,8 +13,8 @@ import (
 	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
-// man returns the command that writes the manual pages. Cobra's own generator would add two modules.
-func (a *app) man(root *cobra.Command) *cobra.Command {
+// manCommand returns the command that writes the manual pages. Cobra's own generator would add two modules.
+func manCommand(root *cobra.Command) *cobra.Command {
 	return &cobra.Command{
 		Use:    "man FOLDER",
 		Short:  "Write the manual pages into a folder",

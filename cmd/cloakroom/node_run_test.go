@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +17,10 @@ import (
 	"time"
 
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/known"
 	"cloakroom/internal/test/ports"
 	"cloakroom/node"
 	"cloakroom/node/folder"
@@ -91,12 +96,11 @@ func (f *foundation) start(t *testing.T) (log *lockedText, stop func() int) {
 	ctx, cancel := context.WithCancel(context.Background())
 	out, in := io.Pipe()
 	log = &lockedText{}
-	a := &app{streams: streams{strings.NewReader(""), in, log}, keepDumpable: true}
-	root := a.root()
-	root.SetArgs([]string{"node", "run", "--config", f.config})
+	env := &cli.Env{In: strings.NewReader(""), Out: in, Err: log, KeepDumpable: true}
+	args := []string{"node", "run", "--config", f.config}
 	ended := make(chan int, 1)
 	go func() { // ends with cancel
-		code := a.report(root.ExecuteContext(ctx))
+		code := run(ctx, env, args)
 		in.Close()
 		ended <- code
 	}()
@@ -119,15 +123,18 @@ func (f *foundation) start(t *testing.T) (log *lockedText, stop func() int) {
 // standIn has the user know another node of the same cluster at f's address.
 func (f *foundation) standIn(t *testing.T) {
 	t.Helper()
-	servers, err := readKnown()
+	servers, err := known.Read()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cluster := servers.servers[f.operator].Cluster
+	var file struct{ Servers map[string]known.Identity }
+	text, err := os.ReadFile(filepath.Join(os.Getenv("XDG_CONFIG_HOME"), "cloakroom", "known.json"))
+	must(t, errors.Join(err, json.Unmarshal(text, &file)))
+	cluster := file.Servers[f.operator].Cluster
 	if cluster == "" {
 		t.Error("the cluster is not known by its node")
 	}
-	if err := servers.remember(f.operator, client.Fingerprint(testCertificate(t).Leaf), cluster); err != nil {
+	if err := servers.Remember(f.operator, client.Fingerprint(testCertificate(t).Leaf), cluster); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -246,10 +253,9 @@ func TestTwoProcessesOnOneFolder(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	f := found(t, "")
 	f.start(t)
-	a := &app{streams: streams{strings.NewReader(""), io.Discard, &lockedText{}}, keepDumpable: true}
-	root := a.root()
-	root.SetArgs([]string{"node", "run", "--config", f.config})
-	if err := root.Execute(); !errors.Is(err, folder.ErrTaken) {
+	env := &cli.Env{In: strings.NewReader(""), Out: io.Discard, Err: &lockedText{}, KeepDumpable: true}
+	args := []string{"node", "run", "--config", f.config}
+	if err := execute(t.Context(), env, connect.NewDialer(env), args); !errors.Is(err, folder.ErrTaken) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -264,11 +270,10 @@ func TestARubbishJoinToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	log := &lockedText{}
-	a := &app{streams: streams{strings.NewReader(""), io.Discard, log}, keepDumpable: true}
-	root := a.root()
-	root.SetArgs([]string{"node", "run", "--config", f.config, "--join-token-file", token})
-	code := a.report(root.Execute())
-	if text := log.String(); code != exitUsage || !strings.Contains(text, "cloakroom join-token create") || strings.Contains(text, "c2VjcmV0") {
+	env := &cli.Env{In: strings.NewReader(""), Out: io.Discard, Err: log, KeepDumpable: true}
+	args := []string{"node", "run", "--config", f.config, "--join-token-file", token}
+	code := run(t.Context(), env, args)
+	if text := log.String(); code != exit.Usage || !strings.Contains(text, "cloakroom join-token create") || strings.Contains(text, "c2VjcmV0") {
 		t.Errorf("%d %s", code, text)
 	}
 	if _, err := os.Stat(filepath.Join(folder, "data")); !errors.Is(err, os.ErrNotExist) {

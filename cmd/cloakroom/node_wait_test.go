@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/internal/wait"
 )
 
@@ -33,8 +34,8 @@ func startEmpty(t *testing.T, name string) *emptyNode {
 	}
 	ended := make(chan int)
 	go func() { // ends with the test
-		a := &app{streams: streams{strings.NewReader(""), &n.log, &n.log}, keepDumpable: true}
-		ended <- a.run(t.Context(), []string{"node", "run", "--wait", "--config", n.config})
+		env := &cli.Env{In: strings.NewReader(""), Out: &n.log, Err: &n.log, KeepDumpable: true}
+		ended <- run(t.Context(), env, []string{"node", "run", "--wait", "--config", n.config})
 	}()
 	t.Cleanup(func() {
 		if code := <-ended; code != 0 {
@@ -64,8 +65,8 @@ func (n *emptyNode) probe(url string, status int) (state *tls.ConnectionState) {
 func (n *emptyNode) exec(want int, stdin string, args ...string) (stdout, stderr string) {
 	n.t.Helper()
 	var out, report strings.Builder
-	a := &app{streams: streams{strings.NewReader(stdin), &out, &report}, keepDumpable: true}
-	if code := a.run(n.t.Context(), args); code != want {
+	env := &cli.Env{In: strings.NewReader(stdin), Out: &out, Err: &report, KeepDumpable: true}
+	if code := run(n.t.Context(), env, args); code != want {
 		n.t.Fatalf("%s: exit code %d, want %d: %s", args, code, want, &report)
 	}
 	return out.String(), report.String()
@@ -86,7 +87,7 @@ func TestAnEmptyNodeWaitsAndMakesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer device.Close()
-	if code := (&app{streams: streams{nil, device, io.Discard}, keepDumpable: true}).run(t.Context(), found); code != 2 {
+	if code := run(t.Context(), &cli.Env{Out: device, Err: io.Discard, KeepDumpable: true}, found); code != 2 {
 		t.Errorf("--tar into a device: exit code %d, want 2", code)
 	}
 	if _, err := os.Stat(n.data); err == nil {

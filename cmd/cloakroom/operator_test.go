@@ -17,6 +17,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/known"
+	"cloakroom/cmd/cloakroom/internal/nodeproc"
 	"cloakroom/node/operator"
 )
 
@@ -43,7 +45,7 @@ func TestOperatorScripts(t *testing.T) {
 // testCertificate is one of its own, as `dev --tls` makes it.
 func testCertificate(t *testing.T) tls.Certificate {
 	t.Helper()
-	conf, err := devTLS(filepath.Join(t.TempDir(), "ca.pem"))
+	conf, err := nodeproc.SelfSigned("cloakroom dev")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,12 +182,12 @@ func TestAnImpostorGetsNothing(t *testing.T) {
 	asked := false
 	impostor := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { asked = true }))
 	defer impostor.Close()
-	servers, err := readKnown()
+	servers, err := known.Read()
 	if err != nil {
 		t.Fatal(err)
 	}
 	host := impostor.Listener.Addr().String()
-	if err := servers.remember(host, client.Fingerprint(testCertificate(t).Leaf), ""); err != nil {
+	if err := servers.Remember(host, client.Fingerprint(testCertificate(t).Leaf), ""); err != nil {
 		t.Fatal(err)
 	}
 	code, _, stderr := runHere("secret-token\n", "nodes", "list", "--addr", host, "--token-file", "-")

@@ -9,6 +9,9 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
 )
 
 var update = flag.Bool("update", false, "write docs/reference/commands.md")
@@ -66,7 +69,7 @@ func writeRows(page *strings.Builder, c *cobra.Command) {
 
 func TestReference(t *testing.T) {
 	const path = "../../docs/reference/commands.md"
-	want := reference(t, new(app).root())
+	want := reference(t, newRoot(new(cli.Env), new(connect.Dialer)))
 	if *update {
 		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
 			t.Fatal(err)

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"cloakroom/client/clienttest"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/exit"
 )
 
 // Real nodes do not give these answers on demand.
@@ -21,9 +23,9 @@ func TestASearchThatMayHaveMissedSomebodySaysSo(t *testing.T) {
 		code    int
 		said    string
 	}{
-		{[]string{timedOut, `{"ids":[],"complete":true}`}, exitDone, ""},
-		{[]string{timedOut, `{"ids":[],"complete":false}`}, exitNotNow, "the search is incomplete"},
-		{[]string{timedOut}, exitNotNow, "the list of hits ends early"},
+		{[]string{timedOut, `{"ids":[],"complete":true}`}, exit.OK, ""},
+		{[]string{timedOut, `{"ids":[],"complete":false}`}, exit.NotNow, "the search is incomplete"},
+		{[]string{timedOut}, exit.NotNow, "the list of hits ends early"},
 	} {
 		var calls atomic.Int32
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -34,8 +36,8 @@ func TestASearchThatMayHaveMissedSomebodySaysSo(t *testing.T) {
 			}
 		}))
 		var out, said bytes.Buffer
-		a := &app{streams: streams{strings.NewReader(""), &out, &said}}
-		code := a.run(t.Context(), []string{"search", "name", "--contains", "ada", "--addr", server.URL})
+		env := &cli.Env{In: strings.NewReader(""), Out: &out, Err: &said}
+		code := run(t.Context(), env, []string{"search", "name", "--contains", "ada", "--addr", server.URL})
 		server.Close()
 		if code != test.code || out.String() != id+"\n" || !strings.Contains(said.String(), test.said) {
 			t.Errorf("%s: got exit code %d and\n%s%swant %d, the hit and %q", test.answers, code, &out, &said, test.code, test.said)

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/internal/osfile"
 )
 
@@ -52,7 +53,7 @@ func TestSudoLeavesAFolderThatTheServiceCanUse(t *testing.T) {
 	for _, name := range []string{"audit.log", "shards", "."} {
 		must(t, os.Chown(filepath.Join(data, name), 0, 0))
 		s = asUser()
-		s.ends(exitPermanent)
+		s.ends(exit.Permanent)
 		wantParts(t, s.log.String(), "sudo chown -R ")
 		must(t, os.Chown(filepath.Join(data, name), user, user))
 	}

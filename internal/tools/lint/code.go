@@ -35,7 +35,8 @@ func (t *Tree) eachUse(f *File, visit func(sel *ast.SelectorExpr, imported strin
 var starters = []string{
 	"securemem", "cluster/replica", "cluster/wal", "cluster/confirm", "cluster/peer", "cluster/gossip", "cluster", "node/audit", "node/audittrail", "node/api", "node/operator",
 	"node", "node/subjects", "node/admin", "node/entry",
-	"client", "bench", "bench/load", "bench/server", "bench/bareraft", "bench/replicas", "cmd/cloakroom", "internal/test/dumptest", "internal/test/hosts",
+	"client", "bench", "bench/load", "bench/server", "bench/bareraft", "bench/replicas", "internal/test/dumptest", "internal/test/hosts",
+	"cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/daemon", "cmd/cloakroom/internal/dev",
 }
 
 func goStatement(t *Tree, report func(string, int, string)) {

@@ -60,7 +60,7 @@ var plan = map[string][]string{
 	"bench/cmd":         {"bench"},
 	"bench/bareraft":    {"bench/load"},
 	"bench/replicas":    {"", "bench/load", "cluster", "cluster/*", "node/record", "securemem", "securemem/keyring"}, // three nodes without their API servers
-	"cmd/cloakroom":     {"", "node", "node/audit", "client", "bench", "internal/elements", "internal/people", "internal/sysapi", "internal/problem", "cmd/cloakroom/*"},
+	"cmd/cloakroom":     {"node", "cmd/cloakroom/internal/*"},
 
 	"node/internal/fold":   {},
 	"node/internal/search": {"", "cluster/command", "node/internal/fold", "node/record", "securemem"},
@@ -84,6 +84,25 @@ var plan = map[string][]string{
 	"cmd/cloakroom/internal/xlsx":       {},
 
 	"cmd/cloakroom/internal/schemafile": {"", "client", "cmd/cloakroom/charset"},
+
+	"cmd/cloakroom/internal/exit":     {},
+	"cmd/cloakroom/internal/output":   {"client"},
+	"cmd/cloakroom/internal/cli":      {"", "client", "cmd/cloakroom/charset", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/output", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/values"},
+	"cmd/cloakroom/internal/address":  {},
+	"cmd/cloakroom/internal/known":    {"client", "cmd/cloakroom/internal/address", "cmd/cloakroom/internal/wholefile"},
+	"cmd/cloakroom/internal/connect":  {"", "client", "cmd/cloakroom/charset", "cmd/cloakroom/internal/address", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/output"},
+	"cmd/cloakroom/internal/failure":  {"", "client", "cmd/cloakroom/importer", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/output", "cmd/cloakroom/nodefile", "internal/problem", "node"},
+	"cmd/cloakroom/internal/nodeproc": {"client", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/schemafile", "node"},
+
+	"cmd/cloakroom/internal/datacmd":    command("cmd/cloakroom/charset", "cmd/cloakroom/exporter", "cmd/cloakroom/importer", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/rows", "cmd/cloakroom/values"),
+	"cmd/cloakroom/internal/schemacmd":  command("cmd/cloakroom/charset", "cmd/cloakroom/internal/schemafile"),
+	"cmd/cloakroom/internal/privacycmd": command("cmd/cloakroom/charset", "cmd/cloakroom/internal/datacmd"),
+	"cmd/cloakroom/internal/accesscmd":  command("cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/internal/wholefile"),
+	"cmd/cloakroom/internal/auditcmd":   command("cmd/cloakroom/charset", "node/audit"),
+	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/health", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/problem", "internal/sysapi", "node"),
+	"cmd/cloakroom/internal/keyscmd":    command(),
+	"cmd/cloakroom/internal/daemon":     command("cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/standalone", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi", "node"),
+	"cmd/cloakroom/internal/dev":        command("cmd/cloakroom/internal/demo", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/wholefile", "internal/elements", "internal/people", "node"),
 
 	"deploy/pack": {}, // a module of its own
 
@@ -113,6 +132,12 @@ var plan = map[string][]string{
 	"internal/hashmap":        {"internal/prefetch"},
 	"internal/wait":           {},
 	"internal/test/dumptest":  {"", "client", "internal/people"},
+}
+
+// command returns what every package of commands may import, and more.
+func command(more ...string) []string {
+	return append(more, "", "client", "cmd/cloakroom/internal/address", "cmd/cloakroom/internal/cli",
+		"cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/output")
 }
 
 // forAll are the packages that every other package may import.
@@ -183,7 +208,7 @@ var owners = map[string][]string{
 	"github.com/cloudflare/circl":              {"securemem/recovery"},
 	"github.com/dgraph-io/ristretto/v2":        {"node/subjects"},
 	"github.com/getkin/kin-openapi":            {"internal/test/described", "internal/tools/surface"},
-	"github.com/go-json-experiment/json":       {"node/subjects", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
+	"github.com/go-json-experiment/json":       {"node/subjects", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
 	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile", "cmd/cloakroom/internal/schemafile", "test"},
 	"github.com/hashicorp/go-hclog":            {"cluster/replica", "bench/bareraft"},
 	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // gossip gives only hints, and no other package may rely on it
@@ -191,13 +216,13 @@ var owners = map[string][]string{
 	"github.com/KimMachineGun/automemlimit":    {"node"},
 	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal", "bench/bareraft"}, // only these two know how replicas agree and what they store; bareraft is the baseline
 	"github.com/nyaruka/phonenumbers":          {"cmd/cloakroom/values"},
-	"github.com/prometheus/client_golang":      {"node/metrics", "cmd/cloakroom"},
+	"github.com/prometheus/client_golang":      {"node/metrics"},
 	"github.com/prometheus/procfs":             {"bench/server"},
 	"github.com/rogpeppe/go-internal":          {"test"},
-	"github.com/santhosh-tekuri/jsonschema/v6": {"client", "cmd/cloakroom", "test"},
-	"github.com/spf13/cobra":                   {"cmd/cloakroom"},
-	"github.com/spf13/pflag":                   {"cmd/cloakroom"},
-	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom", "bench"},
+	"github.com/santhosh-tekuri/jsonschema/v6": {"client", "test"},
+	"github.com/spf13/cobra":                   {"cmd/cloakroom", "cmd/cloakroom/internal/*"},
+	"github.com/spf13/pflag":                   {"cmd/cloakroom/internal/auditcmd", "cmd/cloakroom/internal/cli"},
+	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/output", "bench"},
 	"github.com/xuri/excelize/v2":              {"test"},
 	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/rows", "cmd/cloakroom/values", "node/internal/fold", "bench"},
 	"go.uber.org/goleak":                       {"test"},
@@ -224,7 +249,7 @@ func moduleOwner(t *Tree, report func(string, int, string)) {
 				continue
 			}
 			allowed := owners[ownedModule(imported)]
-			if !slices.Contains(allowed, f.Room) && !(f.Test && slices.Contains(allowed, "test")) {
+			if !covers(allowed, f.Room) && !(f.Test && slices.Contains(allowed, "test")) {
 				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Room, imported))
 			}
 		}

@@ -187,9 +187,9 @@ func commands(t *testing.T, text string) []string {
 const programText = `package main
 type command struct { Short string; Run func(id string) }
 type seen struct { At int ` + "`json:\"at\"`" + ` }
-func printJSON(any) {}
+var output struct { JSON func(any) }
 func get() command { return command{Short: "Get one", Run: show} }
-func show(id string) { printJSON(map[string]any{"id": id, "seen": []seen{}}) }
+func show(id string) { output.JSON(map[string]any{"id": id, "seen": []seen{}}) }
 `
 
 func outputs(t *testing.T, text string) []string {
@@ -198,7 +198,7 @@ func outputs(t *testing.T, text string) []string {
 	if err := os.WriteFile(filepath.Join(folder, "main.go"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	lines, err := surface.Outputs(folder, map[string]string{"Get one": "cloakroom get"}, nil)
+	lines, err := surface.Outputs([]string{folder}, map[string]string{"Get one": "cloakroom get"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

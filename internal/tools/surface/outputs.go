@@ -9,22 +9,28 @@ import (
 	"go/types"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 )
 
-// Outputs lists the JSON members that the commands of the program in folder print with --json.
+// printers are the functions that print their last argument as the JSON output of a command.
+var printers = []string{"output.JSON", "json.NewEncoder(env.Out).Encode", "json.NewEncoder(out).Encode"}
+
+// Outputs lists the JSON members that the commands in the packages of folders print with --json.
 // commands maps the short description of each command to its path.
 //
-// A command's output is whatever its constructor passes to printJSON, directly or through the
+// A command's output is whatever its constructor passes to one of printers, directly or through the
 // functions that it refers to. Documents from a server are printed unchanged, so they are listed
 // with that server's routes.
-func Outputs(folder string, commands map[string]string, load func(path string) (*types.Package, error)) ([]string, error) {
+func Outputs(folders []string, commands map[string]string, load func(path string) (*types.Package, error)) ([]string, error) {
 	o := &outputs{
 		info:  types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}, Defs: map[*ast.Ident]types.Object{}},
 		funcs: map[types.Object]*ast.FuncDecl{}, lines: map[string]bool{},
 	}
-	if err := o.read(folder, load); err != nil {
-		return nil, err
+	for _, folder := range folders {
+		if err := o.read(folder, load); err != nil {
+			return nil, err
+		}
 	}
 	for _, fn := range o.funcs {
 		var paths []string
@@ -109,7 +115,7 @@ func (o *outputs) printed(fn *ast.FuncDecl, seen map[*ast.FuncDecl]bool) []ast.E
 	ast.Inspect(fn.Body, func(node ast.Node) bool {
 		switch node := node.(type) {
 		case *ast.CallExpr:
-			if called := types.ExprString(node.Fun); called == "printJSON" || called == "json.NewEncoder(a.out).Encode" {
+			if called := types.ExprString(node.Fun); slices.Contains(printers, called) {
 				found = append(found, node.Args[len(node.Args)-1])
 			}
 		case *ast.Ident:

@@ -48,7 +48,8 @@ func TestProgram(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		outputs, err := surface.Outputs(filepath.Join(root, "cmd/cloakroom"), withJSON, load)
+		folders, _ := filepath.Glob(filepath.Join(root, "cmd/cloakroom/internal/*")) // the pattern is valid
+		outputs, err := surface.Outputs(append(folders, filepath.Join(root, "cmd/cloakroom")), withJSON, load)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -67,8 +67,13 @@ func (s *Source) Environment() []string {
 			}
 		}
 	}
-	s.inPackage("cmd/cloakroom", note)
-	s.inPackage("cmd/cloakroom/systemd", note)
+	for _, file := range s.files {
+		if strings.HasPrefix(s.fset.Position(file.Package).Filename, "cmd/cloakroom/") {
+			for node := range ast.Preorder(file) {
+				note(node)
+			}
+		}
+	}
 	return sorted(lines)
 }
 

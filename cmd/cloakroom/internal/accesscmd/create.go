@@ -1,0 +1,154 @@
+package accesscmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/wholefile"
+	"cloakroom/internal/actions"
+)
+
+func createCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var grant client.Grant
+	var out string
+	c := &cobra.Command{
+		Use:   "create NAME (--role ROLE | --action ACTION)",
+		Short: "Create a principal, or request one that needs approval",
+		Long: `Create requests a principal with the given grant. A grant that gives values, keys
+or further rights needs a second person's approval, and neither of you may know
+the token. The future holder therefore generates the token first and tells you its
+hash:
+
+  cloakroom principals token renderer.token
+  cloakroom principals create renderer --role renderer --field display_name --purpose display --token-hash sha256:…
+
+Create prints the command that the approver must run. Other grants take effect
+immediately, as do all grants in a single-person cluster. For those you can leave
+out --token-hash. The token then goes to standard output, or with --out into a file
+that only you can read. It is never shown again.
+
+With access.strict, update, erase and deposit with an issuer need a second person too.
+A depositor that one person made adds new people, but replaces nobody.
+
+` + rolesHelp() + actionsHelp(),
+		Args: cli.WantArgs(1, errPrincipalName.Error()),
+	}
+	flags, wrap, applyRoles := c.Flags(), wrapFlags(c), grantFlags(c, &grant)
+	flags.StringVar(&grant.TokenHash, "token-hash", "", "hash of the token, which its holder gets from principals token")
+	flags.StringVar(&out, "out", "", "file to write the token to, which must not exist yet, or the code of --wrap")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		grant.Name = args[0]
+		switch err := cmp.Or(checkPrincipalName(grant.Name), applyRoles(true)); {
+		case err != nil:
+			return err
+		case len(grant.Actions) == 0:
+			return exit.Usagef("name what it may do: --action resolve or --role renderer, for instance")
+		case len(grant.Fields) == 0 && !grant.AllFields && actions.Any(grant.Actions, actions.ReadsValues|actions.WritesValues):
+			return exit.Usagef("name what it may read or write: --field display_name, for instance, or --all-fields")
+		case grant.TokenHash != "" && !isHash(grant.TokenHash):
+			return exit.Usagef("--token-hash: want sha256: and 64 hex digits, as `principals token FILE` prints it")
+		case grant.TokenHash != "" && out != "":
+			return exit.Usagef("--out and --token-hash: there is no token to write, because its holder generated it")
+		}
+		if err := readExpiry(env, &grant.Expires); err != nil {
+			return err
+		}
+		if err := wrap.prepare(c, out, &grant.TokenHash, &grant.Wrap); err != nil {
+			return err
+		}
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error { return createPrincipal(c.Context(), env, server, grant, out) })
+	}
+	return env.JSONFlag(c)
+}
+
+// readExpiry rewrites the text of --expires as a duration or timestamp that the server accepts.
+// A date means the start of that day.
+func readExpiry(env *cli.Env, text *string) error {
+	if _, err := time.ParseDuration(*text); err == nil || *text == "" {
+		return nil
+	}
+	end, err := env.TimeFlag("expires", *text, 1)
+	*text = end.Format(time.RFC3339)
+	return err
+}
+
+// createPrincipal asks for a principal. out is the file for its token or code, if any.
+func createPrincipal(ctx context.Context, env *cli.Env, server *client.Client, grant client.Grant, out string) (err error) {
+	var file *wholefile.File
+	if out != "" && out != "-" && grant.Wrap == "" {
+		if file, err = env.CreateOut(out); err != nil {
+			return fmt.Errorf("%s was not created: %w", grant.Name, err)
+		}
+		defer file.Discard()
+	}
+	cli.SurviveBrokenPipes()
+	asked, err := server.CreatePrincipal(ctx, grant)
+	var p *client.Problem
+	if errors.As(err, &p) && (p.Status == http.StatusBadRequest || p.Status == http.StatusUnprocessableEntity) {
+		return exit.UsageError(err) // only the server can validate actions, fields and purposes
+	}
+	if err != nil {
+		return err
+	}
+	noteLimits(env, &grant)
+	defer warnOfGrant(ctx, env, server, grant.Name)
+	switch {
+	case grant.Wrap != "":
+		return printWrapResult(env, asked, out)
+	case len(asked.Token) > 0:
+		return outputPrincipalToken(env, asked.Name, asked.Token, file, out)
+	}
+	return printRequestResult(env, asked)
+}
+
+// noteLimits prints a note if a new grant may be wider or narrower than the user expects.
+func noteLimits(env *cli.Env, g *client.Grant) {
+	erases := slices.Contains(g.Actions, "erase")
+	if len(g.Purposes) == 0 && actions.Any(g.Actions, actions.NeedsPurpose) {
+		fmt.Fprintf(env.Err, "Note: %s may act for any purpose. Name a grant's purposes with --purpose, or say --purpose any.\n", g.Name)
+	}
+	if erases && len(g.Fields) > 0 {
+		fmt.Fprintf(env.Err, "Note: with access.strict, %s can erase a person only while its grant has every field.\n", g.Name)
+	}
+	for _, action := range actions.With(actions.NeedsPlain) {
+		if g.Form == "masked" && slices.Contains(g.Actions, string(action)) {
+			fmt.Fprintf(env.Err, "Note: every %s by %s will be denied, because that action needs --form plain.\n", action, g.Name)
+		}
+	}
+}
+
+// outputPrincipalToken prints a bearer token, or writes it to file, whose name is out. It clears token.
+func outputPrincipalToken(env *cli.Env, name string, token []byte, file *wholefile.File, out string) (err error) {
+	defer clear(token)
+	switch {
+	case file != nil:
+		err = file.CommitWith(token, []byte("\n"))
+	case env.JSON:
+		err = output.JSON(env.Out, map[string]string{"name": name, "token": string(token)})
+	default:
+		_, err = fmt.Fprintln(env.Out, string(token))
+	}
+	if err != nil {
+		return fmt.Errorf("%s is created, but its token is lost: %w (run `principals revoke %[1]s`, and ask for another name)", name, err)
+	}
+	if file == nil || file.IsStream() {
+		return nil
+	}
+	if env.JSON {
+		return output.JSON(env.Out, map[string]string{"name": name, "file": out})
+	}
+	_, err = fmt.Fprintf(env.Out, "%s: the token of %s\n", out, output.Printable(name))
+	return err
+}

@@ -1,0 +1,93 @@
+package accesscmd
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/internal/actions"
+)
+
+// grantFlags adds the flags that describe a grant. applyRoles adds the actions of each --role to the
+// grant. With defaults set, it also adds the role's fields and issuers if the grant names none.
+func grantFlags(c *cobra.Command, grant *client.Grant) (applyRoles func(defaults bool) error) {
+	flags := c.Flags()
+	names := flags.StringSlice("role", nil, "a set of actions: "+roleNames()+"; can be repeated")
+	flags.StringSliceVar(&grant.Actions, "action", nil, "what it may do; can be given several times")
+	flags.StringSliceVar(&grant.Fields, "field", nil, "a field that it may read or write; can be repeated")
+	flags.BoolVar(&grant.AllFields, "all-fields", false, "all fields, also those declared later")
+	flags.StringVar(&grant.Form, "form", "plain", "the fullest form in which it is shown values: plain or masked")
+	flags.StringSliceVar(&grant.Domains, "domain", nil, "a domain whose subjects it may touch (default \"default\"); can be repeated")
+	flags.BoolVar(&grant.AllDomains, "all-domains", false, "all domains, also later ones")
+	flags.StringSliceVar(&grant.Purposes, "purpose", nil, "an allowed purpose, which its requests must then name, or \"any\"; can be repeated")
+	flags.StringSliceVar(&grant.Issuers, "issuer", nil, "an identity provider whose subjects it may deposit; can be repeated")
+	flags.BoolVar(&grant.AllIssuers, "all-issuers", false, "all issuers")
+	flags.StringVar(&grant.Expires, "expires", "", "when it ends: the start of a day such as 2030-01-31, a moment such as 2030-01-31T12:00:00Z, or a time from now such as 30d (default never)")
+	flags.StringArrayVar(&grant.Budgets, "budget", nil, "how many distinct people it may read in a window, such as 100/1m, or none; can be repeated; with access.strict, 20000/1h if not given")
+	flags.BoolVar(&grant.RequireActor, "require-actor", false, "refuse its calls about people unless they say on whose behalf they are made")
+	flags.StringArrayVar(&grant.ActorBudgets, "actor-budget", nil, "like --budget, for each actor; implies --require-actor")
+	return func(defaults bool) error {
+		for _, name := range *names {
+			role, known := actions.RoleNamed(name)
+			if !known {
+				return exit.Usagef("--role: want %s", roleNames())
+			}
+			for _, action := range role.Actions {
+				grant.Actions = append(grant.Actions, string(action))
+			}
+			if defaults {
+				grant.AllFields = grant.AllFields || role.AllFields && len(grant.Fields) == 0
+				grant.AllIssuers = grant.AllIssuers || role.AllIssuers && len(grant.Issuers) == 0
+			}
+		}
+		return nil
+	}
+}
+
+func roleNames() string {
+	var names []string
+	for _, role := range actions.Roles() {
+		names = append(names, role.Name)
+	}
+	return strings.Join(names[:len(names)-1], ", ") + " or " + names[len(names)-1]
+}
+
+// rolesHelp lists the roles for the help text.
+func rolesHelp() string {
+	var text strings.Builder
+	text.WriteString("Roles:\n")
+	for _, role := range actions.Roles() {
+		has := strings.Trim(fmt.Sprint(role.Actions), "[]")
+		switch {
+		case role.AllIssuers:
+			has += "\n            all fields and issuers, unless you name some"
+		case role.AllFields:
+			has += ", with all fields"
+		}
+		fmt.Fprintf(&text, "  %-10s%s\n            %s\n", role.Name, role.Help, has)
+	}
+	return text.String() + "\n"
+}
+
+// actionsHelp lists the actions for the help text.
+func actionsHelp() string {
+	var text strings.Builder
+	text.WriteString("Actions (* needs a second person):\n")
+	for _, action := range actions.All() {
+		name, help := string(action), actions.Help(action)
+		if actions.Has(action, actions.NeedsSecond) {
+			name += " *"
+		}
+		if actions.Has(action, actions.Duty) {
+			help = "duty: " + help
+		}
+		if actions.Has(action, actions.ReadsValues) {
+			help = "reads values: " + help
+		}
+		fmt.Fprintf(&text, "  %-16s%s\n", name, help)
+	}
+	return text.String() + "A principal has at most one duty, and none if it reads values."
+}

@@ -1,0 +1,306 @@
+// Package accesscmd has the commands that decide who may do what: principals, approvals and domains.
+// They call the operator port, except for `principals exchange`.
+package accesscmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+// Commands returns the commands that decide who may do what.
+func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
+	return []*cobra.Command{principalsCommand(env, dialer), approvalsCommand(env, dialer), domainsCommand(env, dialer)}
+}
+
+// principalsCommand returns the commands that manage principals and their grants.
+func principalsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "principals",
+		Short: "Manage who may do what: create, update, approve, list and revoke principals",
+		Long: `A principal is a caller: a service, an importer or a person. Its grant says what it
+may do. You need the action "access" to request a principal. A grant that gives
+values, keys or rights, or that changes stored people, takes effect after a second
+person with that action approves it.
+
+In a single-person cluster every grant takes effect immediately.`,
+	}
+	c.AddCommand(tokenCommands(env, dialer)...)
+	return connect.UseOperatorPort(cli.Group(c, tokenCommand(env), createCommand(env, dialer), updateCommand(env, dialer), approveCommand(env, dialer), confirmCommand(env, dialer), reinstateCommand(env, dialer), listCommand(env, dialer), budgetCommand(env, dialer), requestsCommand(env, dialer),
+		setStateCommand(env, dialer, "suspend", "suspended", "Block a principal until it is resumed",
+			`Suspend blocks a principal. Its token is refused like an unknown one until
+the principal is resumed.`, (*client.Client).SuspendPrincipal),
+		setStateCommand(env, dialer, "resume", "let in again", "Let a suspended principal in again",
+			`Resume lets a suspended principal in again, with the token it has. With access.strict, a
+grant that needs a second person needs one here too. See approvals --help.`, (*client.Client).ResumePrincipal),
+		setStateCommand(env, dialer, "revoke", "revoked", "End a principal permanently, or withdraw the request for one",
+			`Revoke ends a principal permanently; its name cannot be used again. If the
+principal still waits for approval, the request is withdrawn.`, (*client.Client).RevokePrincipal)))
+}
+
+var errPrincipalName = errors.New("want the name of a principal: lower-case letters, digits, '_', '-' and '.', a letter first")
+
+func checkPrincipalName(name string) error {
+	if !cloakroom.ValidName(name) {
+		return exit.UsageError(errPrincipalName)
+	}
+	return nil
+}
+
+func tokenCommand(env *cli.Env) *cobra.Command {
+	const want = "want the file for the token, such as renderer.token"
+	c := &cobra.Command{
+		Use:   "token FILE",
+		Short: "Generate the token for a new principal and print its hash",
+		Long: `Token writes a new token to FILE, which only you can read, and prints its hash.
+Keep the token. Give the hash to the person who requests your principal (principals
+create --token-hash), and to the approver if they ask. The token works once the
+principal is approved. If FILE already holds a token, its hash is printed.`,
+		Args: cli.WantArgs(1, want),
+	}
+	c.RunE = func(_ *cobra.Command, args []string) error {
+		if args[0] == "-" {
+			return exit.Usagef(want)
+		}
+		text := client.DrawToken()
+		defer clear(text)
+		token, _ := client.NewToken(text) // a drawn token is valid
+		err := cli.WriteNew(args[0], text, []byte("\n"))
+		if errors.Is(err, fs.ErrExist) {
+			token, err = env.ReadToken(args[0])
+		} else if err != nil {
+			err = fmt.Errorf("write token: %w", err)
+		}
+		if err != nil {
+			return err
+		}
+		if env.JSON {
+			return output.JSON(env.Out, map[string]string{"file": args[0], "token_hash": token.Hash()})
+		}
+		_, err = fmt.Fprintln(env.Out, token.Hash())
+		return err
+	}
+	return env.JSONFlag(c)
+}
+
+// printRequestResult prints that a new principal is in force, or how to get it approved.
+func printRequestResult(env *cli.Env, asked client.Asked) error {
+	switch {
+	case env.JSON && asked.Hash == "":
+		return output.JSON(env.Out, map[string]string{"name": asked.Name})
+	case env.JSON:
+		return output.JSON(env.Out, map[string]string{"name": asked.Name, "hash": asked.Hash, "expires": asked.Expires})
+	case asked.Hash == "":
+		return printInForce(env, asked.Name)
+	}
+	_, err := fmt.Fprintf(env.Out, "%s waits for somebody else with the action access, until %s:\n\n  cloakroom principals approve %s %s\n",
+		output.Printable(asked.Name), output.Printable(asked.Expires), output.Printable(asked.Name), output.Printable(asked.Hash))
+	return err
+}
+
+func printInForce(env *cli.Env, name string) error {
+	_, err := fmt.Fprintf(env.Out, "%s is in force: its token works now\n", output.Printable(name))
+	return err
+}
+
+func approveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	const want = "want the name of the principal and the hash of its request, as `principals requests` shows it"
+	c := &cobra.Command{
+		Use:   "approve NAME HASH",
+		Short: "Approve a principal that somebody else asked for",
+		Long: `Approve puts another person's request into force. You cannot approve your own.
+
+Read the request first, with principals requests. HASH covers everything shown
+there, so it cannot approve a different request with the same name. Also confirm
+the token's hash with its future holder, not with the requester. A requester who
+named a token of their own could act as two people.`,
+		Args: cli.WantArgs(2, want),
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := checkPrincipalName(args[0]); err != nil {
+			return err
+		}
+		if !isHash(args[1]) {
+			return exit.Usagef(want)
+		}
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			if err := server.ApprovePrincipal(c.Context(), args[0], args[1]); err != nil {
+				return err
+			}
+			return printInForce(env, args[0])
+		})
+	}
+	return c
+}
+
+// isHash reports whether text is sha256: and 64 hex digits.
+func isHash(text string) bool {
+	digits, ok := strings.CutPrefix(text, "sha256:")
+	return ok && len(digits) == 64 && strings.Trim(digits, "0123456789abcdef") == ""
+}
+
+func listCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "list",
+		Short: "List the principals and what they may do",
+		Long:  `List shows all principals, including revoked ones. You need the action access or audit.`,
+		Args:  cobra.NoArgs,
+	}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			list, err := server.Principals(c.Context())
+			if err != nil {
+				return err
+			}
+			if env.JSON {
+				return output.JSON(env.Out, map[string][]client.Principal{"principals": list})
+			}
+			rows := [][]string{{"principal", "state", "actions", "fields", "form", "domains", "purposes", "expires", "budgets", "used"}}
+			for i := range list {
+				rows = append(rows, slices.Concat([]string{list[i].Name, list[i].State + tokenNotes(list[i].Tokens)}, grantCells(&list[i].Grant), []string{usedCell(list[i].Used)}))
+			}
+			defer func() {
+				for i := range list {
+					printWarnings(env, list[i].Name, list[i].Warnings)
+				}
+			}()
+			return output.Table(env.Out, rows)
+		})
+	}
+	return env.JSONFlag(c)
+}
+
+func requestsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "requests",
+		Short: "List the requests that wait for approval",
+		Args:  cobra.NoArgs,
+	}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			list, err := server.Requests(c.Context())
+			if err != nil {
+				return err
+			}
+			if env.JSON {
+				return output.JSON(env.Out, map[string][]client.Request{"requests": list})
+			}
+			return printRequests(env, list)
+		})
+	}
+	return env.JSONFlag(c)
+}
+
+// printRequests prints every part of each request, because an approver is responsible for all of it.
+func printRequests(env *cli.Env, list []client.Request) error {
+	if len(list) == 0 {
+		_, err := fmt.Fprintln(env.Out, "Nothing waits to be approved.")
+		return err
+	}
+	for i := range list {
+		q := &list[i]
+		rows := [][]string{{q.Principal.Name, "asked for by " + q.By + ", waits until " + q.Expires}}
+		for j, cell := range append(grantCells(&q.Principal), orAll(q.Principal.Issuers, q.Principal.AllIssuers), tokenCell(&q.Principal)) {
+			if cell != "" {
+				rows = append(rows, []string{"  " + requestLabels[j], cell})
+			}
+		}
+		if err := output.Table(env.Out, rows); err != nil {
+			return err
+		}
+		printWarnings(env, q.Principal.Name, q.Warnings)
+		fmt.Fprintf(env.Out, "\n  cloakroom principals approve %s %s\n\n", output.Printable(q.Principal.Name), output.Printable(q.Hash))
+	}
+	_, err := fmt.Fprintln(env.Err, "Before you approve, confirm the token's hash with its future holder.")
+	return err
+}
+
+// requestLabels are the labels of the lines that printRequests prints.
+var requestLabels = [...]string{"may", "fields", "form", "domains", "purposes", "ends", "budgets", "issuers", "token"}
+
+// grantCells returns a grant as table cells.
+func grantCells(g *client.Grant) []string {
+	return []string{strings.Join(g.Actions, ","), orAll(g.Fields, g.AllFields), g.Form, orAll(g.Domains, g.AllDomains),
+		purposesCell(g), g.Expires, budgetsCell(g)}
+}
+
+// budgetsCell returns a table cell with a grant's budgets and its rules for actors.
+func budgetsCell(g *client.Grant) string {
+	cell := strings.Join(g.Budgets, ",")
+	if len(g.ActorBudgets) > 0 {
+		cell += " (each actor " + strings.Join(g.ActorBudgets, ",") + ")"
+	} else if g.RequireActor {
+		cell += " (actor required)"
+	}
+	return strings.TrimSpace(cell)
+}
+
+func purposesCell(g *client.Grant) string {
+	switch text := strings.Join(g.Purposes, ","); {
+	case g.AnyPurpose:
+		return "any"
+	case text == "any":
+		return `only "any"` // the schema has a purpose named "any"
+	default:
+		return text
+	}
+}
+
+func orAll(list []string, all bool) string {
+	if all {
+		return "all"
+	}
+	return strings.Join(list, ",")
+}
+
+// propagationTimeout is the default timeout for a change that every node must apply. It is long
+// because the cluster waits for nodes that do not answer.
+const propagationTimeout = 75 * time.Second
+
+// setStateCommand returns a command that changes the state of a principal.
+func setStateCommand(env *cli.Env, dialer *connect.Dialer, verb, done, short, long string, run func(*client.Client, context.Context, string) error) *cobra.Command {
+	c := &cobra.Command{
+		Use:   verb + " NAME",
+		Short: short,
+		Long: long + `
+
+The command returns when every node has applied the change. It waits up to 30 s for
+a node that does not answer. By then that node refuses all callers until it has
+caught up.`,
+		Args: cli.WantArgs(1, errPrincipalName.Error()),
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := checkPrincipalName(args[0]); err != nil {
+			return err
+		}
+		if !c.Flags().Changed("timeout") {
+			dialer.Timeout = propagationTimeout
+		}
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			if output.IsTerminal(env.Err) {
+				defer time.AfterFunc(2*time.Second, func() {
+					fmt.Fprintln(env.Err, "Waiting for every node to apply the change. This takes up to 30 s if a node does not answer.")
+				}).Stop()
+			}
+			if err := run(server, c.Context(), args[0]); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(env.Out, "%s is %s\n", args[0], done)
+			return err
+		})
+	}
+	return c
+}

@@ -1,0 +1,116 @@
+package accesscmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+func updateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "update NAME",
+		Short: "Change what a principal may do, and keep its token",
+		Long: `Update takes the flags of create. Each flag replaces that part of the grant, and the
+other parts stay. With --add, actions, fields, domains, purposes and issuers are
+added instead.
+
+  cloakroom principals update renderer --add --field phone
+  cloakroom principals update renderer --action resolve
+  cloakroom principals update ward --actor-budget 200/24h
+
+These end a part: --issuer none, --expires never, --budget none, --actor-budget none,
+--require-actor=false. --purpose any allows every purpose. A role changes only the actions.
+
+You need the action access. A wider grant needs a second person if creating it would,
+and so does a looser budget. The first attempt then says how to get the approval.
+The duties operate, access, custody and audit cannot be added or removed.
+
+The command returns when every node has applied the change. It needs level 2.`,
+		Args: cli.WantArgs(1, errPrincipalName.Error()),
+	}
+	var g client.Grant
+	flags, applyRoles := c.Flags(), grantFlags(c, &g)
+	add := flags.Bool("add", false, "add to the lists of the grant, instead of replacing them")
+	g.Form, flags.Lookup("form").DefValue = "", ""
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := cmp.Or(checkPrincipalName(args[0]), applyRoles(false)); err != nil {
+			return err
+		}
+		if g.Expires != "never" {
+			if err := readExpiry(env, &g.Expires); err != nil {
+				return err
+			}
+		}
+		change := client.GrantChange{Actions: g.Actions, Fields: g.Fields, AllFields: g.AllFields, Form: g.Form, Domains: g.Domains, AllDomains: g.AllDomains,
+			Purposes: g.Purposes, Issuers: g.Issuers, AllIssuers: g.AllIssuers, Expires: g.Expires, Budgets: g.Budgets, ActorBudgets: g.ActorBudgets}
+		if flags.Changed("require-actor") {
+			change.RequireActor = &g.RequireActor
+		}
+		if reflect.ValueOf(change).IsZero() {
+			return exit.Usagef("name what changes: --add --field phone, for instance")
+		}
+		if change.Add = *add; !flags.Changed("timeout") {
+			dialer.Timeout = propagationTimeout
+		}
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error { return updateGrant(c.Context(), env, server, args[0], change) })
+	}
+	return env.JSONFlag(c)
+}
+
+func updateGrant(ctx context.Context, env *cli.Env, server *client.Client, name string, change client.GrantChange) error {
+	changes, err := server.UpdateGrant(ctx, name, change)
+	if errors.Is(err, cloakroom.ErrSchema) {
+		return exit.UsageError(err)
+	}
+	if err != nil {
+		return err
+	}
+	defer warnOfGrant(ctx, env, server, name)
+	if env.JSON {
+		return output.JSON(env.Out, map[string]any{"name": name, "changes": changes})
+	}
+	result := "The new grant of " + name + " is in force, with the same token."
+	if len(changes) == 0 {
+		result = name + " has that grant already."
+	}
+	for _, line := range changes {
+		fmt.Fprintln(env.Out, output.Printable(line))
+	}
+	_, err = fmt.Fprintln(env.Out, result)
+	return err
+}
+
+// warnOfGrant prints the server's warnings about a principal or its pending request. It ignores
+// errors, because the change is already made.
+func warnOfGrant(ctx context.Context, env *cli.Env, server *client.Client, name string) {
+	principals, _ := server.Principals(ctx)
+	for i := range principals {
+		if principals[i].Name == name {
+			printWarnings(env, name, principals[i].Warnings)
+			return
+		}
+	}
+	requests, _ := server.Requests(ctx)
+	for i := range requests {
+		if requests[i].Principal.Name == name {
+			printWarnings(env, name, requests[i].Warnings)
+		}
+	}
+}
+
+func printWarnings(env *cli.Env, principal string, warnings []string) {
+	for _, warning := range warnings {
+		fmt.Fprintf(env.Err, "Warning: %s: %s\n", output.Printable(principal), output.Printable(warning))
+	}
+}

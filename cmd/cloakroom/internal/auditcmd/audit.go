@@ -1,0 +1,272 @@
+// Package auditcmd has the commands for auditors: audit and canaries. They call the operator port.
+package auditcmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/node/audit"
+)
+
+// Commands returns the commands for auditors.
+func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
+	return []*cobra.Command{auditCommand(env, dialer), canariesCommand(env, dialer)}
+}
+
+// auditCommand returns the commands that search, export and verify audit logs.
+func auditCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "audit",
+		Short: "Search, export and verify the audit logs",
+		Long: `Every request is recorded in the audit log of the node that served it.
+Entries are chained by hashes. Every ten seconds, and when it stops, a node reports
+its latest entry (its head) to the cluster. A later change to the file can
+therefore be detected.`,
+	}
+	return connect.UseOperatorPort(cli.Group(c, queryCommand(env, dialer), exportCommand(env, dialer), headsCommand(env, dialer), verifyCommand(env, dialer)))
+}
+
+func headsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "heads",
+		Short: "Show the last audit entry that each node reported",
+		Long: `Heads shows the number and the hash of the last entry that each node reported to
+the cluster, one line for each start of a node. You can store the --json output
+elsewhere and pass it to 'audit verify --heads' later.`,
+		Args: cobra.NoArgs,
+	}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		heads, err := fetchHeads(c.Context(), dialer)
+		if err != nil {
+			return err
+		}
+		if env.JSON {
+			return output.JSON(env.Out, map[string][]client.AuditHead{"heads": heads})
+		}
+		rows := [][]string{{"NODE", "ENTRIES", "AT", "HASH"}}
+		for _, h := range heads {
+			rows = append(rows, []string{h.Node, strconv.FormatUint(h.Seq, 10), h.At.Format(time.RFC3339), h.Hash})
+		}
+		return output.Table(env.Out, rows)
+	}
+	return env.JSONFlag(c)
+}
+
+func fetchHeads(ctx context.Context, dialer *connect.Dialer) (heads []client.AuditHead, err error) {
+	err = dialer.WithOperator(ctx, func(server *client.Client) error {
+		heads, err = server.AuditHeads(ctx)
+		return err
+	})
+	return heads, err
+}
+
+func verifyCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var node, recorded string
+	c := &cobra.Command{
+		Use:   "verify --node NAME FILE…",
+		Short: "Check that the audit log of a node is complete and unchanged",
+		Long: `Verify checks the audit log of one node against its own hashes and the heads that
+the cluster keeps. If the log was rotated, name all its files, in any order.
+They may be compressed with gzip or bzip2. Lines are counted from the oldest file on.
+
+Exit code 0: no entry was changed, removed or inserted between the first entry in
+the files and the last one that the cluster knows. Exit code 1: one was, and the
+output says where. Verify does not notice entries missing at the beginning, so
+check that the first has the number 1. It skips exact copies of recent entries
+after an empty line, which a node may write during a rotation.
+
+--heads reads the heads from a file that 'audit heads --json' wrote earlier. Verify
+then neither contacts nor trusts the cluster.`,
+		Args: cobra.MinimumNArgs(1),
+	}
+	c.Flags().StringVar(&node, "node", "", "`name` of the node whose log it is")
+	c.Flags().StringVar(&recorded, "heads", "", "`file` with the heads, instead of the cluster's")
+	c.RunE = func(c *cobra.Command, files []string) error {
+		if node == "" {
+			return exit.Usagef("want --node with the name of the node that wrote the log")
+		}
+		heads, err := loadHeads(c.Context(), env, dialer, recorded)
+		if err != nil {
+			return err
+		}
+		report, err := verifyLog(env, files, node, heads)
+		if err != nil {
+			return err
+		}
+		return printAuditReport(env, report)
+	}
+	return env.JSONFlag(c)
+}
+
+// loadHeads reads the audit heads from a file, or fetches them from the cluster if path is empty.
+func loadHeads(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path string) ([]client.AuditHead, error) {
+	if path == "" {
+		return fetchHeads(ctx, dialer)
+	}
+	data, err := env.ReadFileUpTo(path, "--heads", 64)
+	if err != nil {
+		return nil, err
+	}
+	var list struct{ Heads []client.AuditHead }
+	if err := json.Unmarshal(charset.Decode(data), &list); err != nil || list.Heads == nil {
+		return nil, fmt.Errorf("%s is not what 'audit heads --json' writes", path)
+	}
+	return list.Heads, nil
+}
+
+// verifyLog checks files against the heads of a node.
+func verifyLog(env *cli.Env, files []string, node string, heads []client.AuditHead) (audit.Report, error) {
+	var recorded []audit.Head
+	for _, h := range heads {
+		if h.Node != node {
+			continue
+		}
+		head := audit.Head{Seq: h.Seq}
+		hash, err := hex.DecodeString(h.Hash)
+		if err != nil || len(hash) != len(head.Hash) {
+			return audit.Report{}, errors.New("a head has no hash of 64 hex digits")
+		}
+		copy(head.Hash[:], hash)
+		recorded = append(recorded, head)
+	}
+	if len(recorded) == 0 {
+		return audit.Report{}, fmt.Errorf("no head is known of a node %q: see 'cloakroom audit heads'", node)
+	}
+	sorted := files
+	if !slices.ContainsFunc(files, cli.IsPipe) { // sorting reads each file's first line, which a pipe gives only once
+		sorted = audit.InOrder(files)
+	}
+	report, err := checkFiles(env, sorted, recorded)
+	if err == nil && len(report.Faults) > 0 && !slices.Equal(sorted, files) {
+		// The user's order may be the right one if the log was restarted or the clock was wrong.
+		if given, err := checkFiles(env, files, recorded); err == nil && len(given.Faults) == 0 {
+			return given, nil
+		}
+	}
+	return report, err
+}
+
+func checkFiles(env *cli.Env, files []string, recorded []audit.Head) (audit.Report, error) {
+	check := audit.NewCheck(recorded)
+	for _, path := range files {
+		if err := checkFile(env, check, path); err != nil {
+			return audit.Report{}, err
+		}
+	}
+	return check.Report(), nil
+}
+
+func checkFile(env *cli.Env, check *audit.Check, path string) error {
+	open := env.OpenFile
+	if path == "-" {
+		open = func(string) (io.ReadCloser, error) { return env.Open(path, "audit log") }
+	}
+	f, err := open(path)
+	if err != nil {
+		return fmt.Errorf("read %s: %w", path, err)
+	}
+	defer f.Close()
+	unpacked, _, err := audit.Unpack(f)
+	if err != nil {
+		return fmt.Errorf("read %s: %w", path, err)
+	}
+	return check.Read(charset.NewReader(unpacked, nil))
+}
+
+// printAuditReport prints r, and returns an error if the log cannot be trusted.
+func printAuditReport(env *cli.Env, r audit.Report) error {
+	if r.Entries == 0 && r.Torn > 0 {
+		return errors.New("no line is an entry of an audit log: is this the right file?")
+	}
+	slices.SortFunc(r.Absent, func(x, y audit.Head) int { return cmp.Compare(x.Seq, y.Seq) })
+	if env.JSON {
+		if err := output.JSON(env.Out, reportJSON(r)); err != nil {
+			return err
+		}
+	} else {
+		printAuditReportText(env.Out, r)
+	}
+	if r.Between > 0 && r.Between == len(r.Faults)+r.More {
+		return errors.New("entries are missing between files. The usual causes are a file that was left out or deleted, and logrotate's copytruncate, which drops what is written during the copy")
+	}
+	if len(r.Faults)+len(r.Absent) > 0 {
+		return errors.New("the audit log is not as it was written")
+	}
+	return nil
+}
+
+func printAuditReportText(w io.Writer, r audit.Report) {
+	for _, f := range r.Faults {
+		fmt.Fprintf(w, "line %d: %s\n", f.Line, f.Text)
+	}
+	if r.More > 0 {
+		fmt.Fprintf(w, "and %d more\n", r.More)
+	}
+	for _, head := range r.Absent {
+		fmt.Fprintf(w, "entry %d, which the cluster remembers, is not there: entries were changed or taken out, or a file is missing\n", head.Seq)
+	}
+	if r.Begun > 0 {
+		fmt.Fprintf(w, "the log began anew %d times: its file was not there when the node started\n", r.Begun)
+	}
+	if r.First > 1 {
+		fmt.Fprintf(w, "it begins with entry %d, which is not proven without the earlier file\n", r.First)
+	}
+	if r.Torn == 1 {
+		fmt.Fprintln(w, "1 line was cut short by a crash or a full disk; its request got no answer")
+	} else if r.Torn > 1 {
+		fmt.Fprintf(w, "%d lines were cut short by a crash or a full disk; their requests got no answer\n", r.Torn)
+	}
+	fmt.Fprintf(w, "%d entries, %d of them proven, %d not\n", r.Entries, r.Proven, r.Entries-r.Proven)
+	switch {
+	case len(r.Faults)+len(r.Absent) > 0:
+	case r.Proven == 0:
+		fmt.Fprintln(w, "passed, but nothing is proven: the node has reported none of these entries to the cluster")
+	case r.Proven < r.Entries:
+		fmt.Fprintln(w, "passed: the proven entries are as they were written. Newer ones are proven once the node reports them, every ten seconds")
+	default:
+		fmt.Fprintln(w, "passed: all entries are as they were written")
+	}
+}
+
+// auditReportJSON is the --json form of an [audit.Report].
+type auditReportJSON struct {
+	Entries uint64           `json:"entries"`
+	First   uint64           `json:"first"`
+	Proven  uint64           `json:"proven"`
+	Begun   int              `json:"begun_anew"`
+	Torn    int              `json:"torn"`
+	Absent  []uint64         `json:"absent"` // sequence numbers of heads that the files lack
+	Faults  []auditFaultJSON `json:"faults"`
+}
+
+type auditFaultJSON struct {
+	Line uint64 `json:"line"`
+	Text string `json:"text"`
+}
+
+func reportJSON(r audit.Report) auditReportJSON {
+	v := auditReportJSON{Entries: r.Entries, First: r.First, Proven: r.Proven, Begun: r.Begun, Torn: r.Torn, Absent: []uint64{}, Faults: []auditFaultJSON{}}
+	for _, head := range r.Absent {
+		v.Absent = append(v.Absent, head.Seq)
+	}
+	for _, f := range r.Faults {
+		v.Faults = append(v.Faults, auditFaultJSON(f))
+	}
+	return v
+}

@@ -1,0 +1,103 @@
+package auditcmd
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+// canariesCommand returns the commands that add, list and remove canaries.
+func canariesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "canaries",
+		Short: "Mark invented people, so that reading one raises an alarm",
+		Long: `A canary is an invented person whom nobody has a reason to read. Deposit the person
+like any other, put the pseudonym into your database, and mark it here. A caller who
+reads it gets the usual answer, and is reported or suspended. You need the action audit.
+With access.dual_control, a canary that suspends needs a second person too.`,
+	}
+	return connect.UseOperatorPort(cli.Group(c, canariesAddCommand(env, dialer), canariesListCommand(env, dialer), canariesRemoveCommand(env, dialer)))
+}
+
+func isCanaryName(text string) bool { return cloakroom.ValidName(text) && !isPseudonym(text) }
+
+func canariesAddCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	const want = "want a name for the canary (lower-case letters, digits, '_', '-' and '.'), then its pseudonym"
+	var canary client.Canary
+	c := &cobra.Command{Use: "add NAME ID", Short: "Mark a stored person as a canary, or change what it does", Args: cli.WantArgs(2, want)}
+	c.Flags().BoolVar(&canary.Suspend, "suspend", false, "also suspend a principal that reads it")
+	c.Flags().StringArrayVar(&canary.Spare, "spare", nil, "`principal` that is reported but not suspended; can be repeated")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if canary.Name = args[0]; !isCanaryName(canary.Name) || !isPseudonym(args[1]) {
+			return exit.Usagef(want)
+		}
+		if len(canary.Spare) > 0 && !canary.Suspend {
+			return exit.Usagef("--spare needs --suspend")
+		}
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			if err := server.AddCanary(c.Context(), args[1], canary); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(env.Out, "Readers of %s are %s.\n", canary.Name, describeCanaryAction(canary))
+			return err
+		})
+	}
+	return c
+}
+
+func describeCanaryAction(c client.Canary) string {
+	switch {
+	case !c.Suspend:
+		return "reported"
+	case len(c.Spare) == 0:
+		return "reported and suspended"
+	}
+	return "reported, and suspended except for " + strings.Join(c.Spare, ", ")
+}
+
+func canariesListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{Use: "list", Short: "List the canaries, without their pseudonyms", Args: cobra.NoArgs}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			list, err := server.Canaries(c.Context())
+			if err != nil {
+				return err
+			}
+			if env.JSON {
+				return output.JSON(env.Out, map[string][]client.Canary{"canaries": list})
+			}
+			rows := [][]string{{"NAME", "READERS ARE"}}
+			for _, canary := range list {
+				rows = append(rows, []string{canary.Name, describeCanaryAction(canary)})
+			}
+			return output.Table(env.Out, rows)
+		})
+	}
+	return env.JSONFlag(c)
+}
+
+func canariesRemoveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	const want = "want the name of the canary, as `canaries list` shows it"
+	c := &cobra.Command{Use: "remove NAME", Short: "Remove the mark; the person stays stored", Args: cli.WantArgs(1, want)}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if !isCanaryName(args[0]) {
+			return exit.Usagef(want)
+		}
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			if err := server.RemoveCanary(c.Context(), args[0]); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(env.Out, "%s is no longer a canary.\n", args[0])
+			return err
+		})
+	}
+	return c
+}

@@ -1,0 +1,202 @@
+package auditcmd
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+func queryCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var subject, principal, actor, fromText, toText string
+	c := &cobra.Command{
+		Use:   "query (--subject ID | --principal NAME | --actor ACTOR) [--from TIME --to TIME]",
+		Short: "Show a person's history, or whom a principal or an actor has read",
+		Long: `Query searches the audit logs of all nodes. You need the action audit.
+
+--subject shows who has read a person, under any of the person's pseudonyms. It also
+shows changes, erasures, holds, look-ups by source and auditors' queries. Add --actor
+to see only what was done for that actor.
+
+--principal lists everybody whom a principal has read, and --actor everybody whom an
+actor has read or changed. They need --from and --to, and a second person's approval:
+the first attempt says how. With --json, a long answer has several documents.
+
+An actor is the person on whose behalf a service says that it calls. Cloakroom cannot
+check that. The actor must match letter by letter.
+
+A time is a day in UTC (2026-03-01), a moment (2026-03-01T09:30:00+01:00)
+or a duration before now (7d). A day in --to is included.
+Moments are widened to whole hours.
+
+If a node does not answer or a log has a gap, query prints what it found, says what
+is missing, and exits with 1.`,
+		Args: cobra.NoArgs,
+	}
+	c.Flags().StringVar(&subject, "subject", "", "any `pseudonym` of the person")
+	c.Flags().StringVar(&principal, "principal", "", "`name` of the principal")
+	c.Flags().StringVar(&actor, "actor", "", "the `actor`, as the service names them")
+	c.Flags().StringVar(&fromText, "from", "", "`time` at which the search starts")
+	c.Flags().StringVar(&toText, "to", "", "`time` at which the search ends")
+	c.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(cmp.Or(map[string]string{"since": "from", "until": "to"}[name], name))
+	})
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		first, badFrom := env.TimeFlag("from", fromText, -1)
+		last, badTo := env.TimeFlag("to", toText, -1)
+		from, to := first.Time, last.Time
+		if last.Day {
+			to = to.AddDate(0, 0, 1)
+		}
+		switch {
+		case subject != "" && principal != "", subject+principal+actor == "":
+			return exit.Usagef("want either --subject or --principal, or --actor")
+		case subject != "" && !isPseudonym(subject):
+			return exit.Usagef("--subject: want a pseudonym, which is a UUID of version 4")
+		case badFrom != nil || badTo != nil:
+			return cmp.Or(badFrom, badTo)
+		case subject == "" && (from.IsZero() || to.IsZero()):
+			return exit.Usagef("--principal needs --from and --to, and so does --actor without --subject")
+		case !to.IsZero() && !from.Before(to):
+			return exit.Usagef("--from must be before --to")
+		}
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			if subject != "" {
+				return showReaders(c.Context(), env, server, client.ReadersQuery{Subject: subject, Actor: actor, From: from, To: to})
+			}
+			return showSeen(c.Context(), env, server, client.SeenQuery{Principal: principal, Actor: actor, From: from, To: to})
+		})
+	}
+	return env.JSONFlag(c)
+}
+
+func isPseudonym(text string) bool {
+	_, err := cloakroom.ParsePseudonym([]byte(text))
+	return err == nil
+}
+
+func showReaders(ctx context.Context, env *cli.Env, server *client.Client, q client.ReadersQuery) error {
+	found, err := server.AuditReaders(ctx, q)
+	switch {
+	case err != nil:
+		return err
+	case env.JSON:
+		err = output.JSON(env.Out, found)
+	default:
+		err = printHistory(env, &found)
+	}
+	return errors.Join(err, incomplete(found.Gaps))
+}
+
+// printHistory prints one table of the reads of a person, and one of the other calls. Both have
+// a column for the actor only if some row has an actor.
+func printHistory(env *cli.Env, found *client.Readers) (err error) {
+	reads := [][]string{{"FIRST", "PRINCIPAL", "ACTOR*", "ADDRESS", "ACTION", "PURPOSE", "FORM", "FIELDS", "HOURS OF THAT DAY"}}
+	for _, r := range found.Reads {
+		reads = append(reads, []string{r.First.Format(time.RFC3339), r.Principal, cmp.Or(r.Actor, "-"), cmp.Or(r.Address, "-"), r.Action, cmp.Or(r.Purpose, "-"),
+			r.Form, strings.Join(r.Fields, ","), strings.Trim(fmt.Sprint(r.Hours), "[]")})
+	}
+	calls := [][]string{{"TIME", "PRINCIPAL", "ACTOR*", "ADDRESS", "ACTION", "PURPOSE", "FIELDS", "OUTCOME"}}
+	for _, c := range found.History {
+		calls = append(calls, []string{c.Time.Format(time.RFC3339), c.Principal, cmp.Or(c.Actor, "-"), cmp.Or(c.Address, "-"), c.Action, cmp.Or(c.Purpose, "-"),
+			cmp.Or(strings.Join(c.Fields, ","), "-"), c.Outcome})
+	}
+	actors := slices.ContainsFunc(found.Reads, func(r client.Reading) bool { return r.Actor != "" }) ||
+		slices.ContainsFunc(found.History, func(c client.HistoryEntry) bool { return c.Actor != "" })
+	for _, rows := range [][][]string{reads, calls} {
+		for i := 0; i < len(rows) && !actors; i++ {
+			rows[i] = slices.Delete(rows[i], 2, 3)
+		}
+	}
+	if len(found.Reads) == 0 {
+		_, err = fmt.Fprintln(env.Out, "No read was found.")
+	} else {
+		err = output.Table(env.Out, reads)
+	}
+	if len(found.History) > 0 {
+		fmt.Fprintln(env.Out, "\nChanges and other calls:")
+		err = errors.Join(err, output.Table(env.Out, calls))
+	}
+	if actors {
+		fmt.Fprintln(env.Out, "\n* "+actorNote)
+	}
+	for _, gap := range found.HistoryGaps {
+		fmt.Fprintf(env.Err, "Note: %s: %s\n", output.Printable(cmp.Or(gap.Node, "cluster")), output.Printable(gap.Detail))
+	}
+	return err
+}
+
+const actorNote = "The actor is the word of the service that called. Cloakroom cannot check it."
+
+func showSeen(ctx context.Context, env *cli.Env, server *client.Client, q client.SeenQuery) error {
+	var gaps []client.AuditGap
+	for {
+		page, err := server.AuditSeen(ctx, q)
+		if err == nil {
+			err = printSeen(env, &page, &q)
+		}
+		if err != nil {
+			return err
+		}
+		for _, gap := range page.Gaps {
+			if !slices.Contains(gaps, gap) {
+				gaps = append(gaps, gap)
+			}
+		}
+		if q.After = page.Next; q.After == "" {
+			return incomplete(gaps)
+		}
+	}
+}
+
+func printSeen(env *cli.Env, page *client.Seen, q *client.SeenQuery) error {
+	if env.JSON {
+		return output.JSON(env.Out, page)
+	}
+	w := bufio.NewWriter(env.Out)
+	row := func(id, first, last, actions, fields string) {
+		if q.Actor != "" {
+			fields = fmt.Sprintf("%-20s  %s", actions, fields)
+		}
+		fmt.Fprintf(w, "%-36s  %-20s  %-20s  %s\n", output.Printable(id), first, last, output.Printable(fields))
+	}
+	if q.After == "" {
+		row("ID", "FIRST", "LAST", "ACTIONS", "FIELDS")
+	}
+	for _, p := range page.People {
+		row(p.ID, p.First.Format(time.RFC3339), p.Last.Format(time.RFC3339), strings.Join(p.Actions, ","), strings.Join(p.Fields, ","))
+	}
+	for _, actor := range page.RefusedActors {
+		defer fmt.Fprintf(env.Err, "A budget has refused the actor %s, as the service names them.\n", output.Printable(actor))
+	}
+	if q.Actor != "" && page.Next == "" {
+		defer fmt.Fprintln(env.Err, actorNote)
+	}
+	return w.Flush()
+}
+
+// incomplete returns an error that lists the gaps, or nil if there are none.
+func incomplete(gaps []client.AuditGap) error {
+	if len(gaps) == 0 {
+		return nil
+	}
+	lines := []string{"the answer is incomplete:"}
+	for _, gap := range gaps {
+		lines = append(lines, cmp.Or(gap.Node, "cluster")+": "+gap.Detail)
+	}
+	return errors.New(strings.Join(lines, "\n  "))
+}

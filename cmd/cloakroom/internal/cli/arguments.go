@@ -1,0 +1,118 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/user"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"cloakroom/internal/duration"
+)
+
+// isPathFlag reports whether a flag names a file or folder on this machine.
+func isPathFlag(name string) bool {
+	return strings.HasSuffix(name, "-file") ||
+		slices.Contains([]string{"out", "ca-out", "cacert", "config", "control", "heads", "keys", "rejects", "schema"}, name)
+}
+
+// NormalizeArguments expands the ~ that a shell leaves in --flag=~/x and in variables. It also
+// trims the spaces in lists such as --field "email, phone".
+func NormalizeArguments(c *cobra.Command, args []string) {
+	for i := range args {
+		args[i] = expandHome(args[i])
+	}
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		list, isList := f.Value.(pflag.SliceValue)
+		switch {
+		case isList && isPathFlag(f.Name):
+			_ = list.Replace(normalizeList(list.GetSlice(), expandHome)) // Replace accepts any text
+		case f.Value.Type() == "stringSlice":
+			_ = list.Replace(normalizeList(list.GetSlice(), strings.TrimSpace))
+		case f.Value.Type() == "string" && isPathFlag(f.Name):
+			_ = f.Value.Set(expandHome(f.Value.String()))
+		}
+	})
+}
+
+// normalizeList applies normalize to each item, and drops the empty item after a trailing comma.
+func normalizeList(items []string, normalize func(string) string) []string {
+	for i := range items {
+		items[i] = normalize(items[i])
+	}
+	if last := len(items) - 1; last > 0 && items[last] == "" {
+		return items[:last]
+	}
+	return items
+}
+
+// expandHome replaces ~ and ~name at the start of a path, unless a file has that name.
+func expandHome(path string) string {
+	first, _, _ := strings.Cut(path, "/")
+	if !strings.HasPrefix(first, "~") {
+		return path
+	}
+	if _, err := os.Lstat(first); err == nil {
+		return path
+	}
+	if home, err := os.UserHomeDir(); err == nil && first == "~" {
+		return home + path[1:]
+	}
+	if u, err := user.Lookup(first[1:]); err == nil {
+		return u.HomeDir + path[len(first):]
+	}
+	return path
+}
+
+// AcceptDays makes the duration flags of c and its subcommands accept days, weeks and years.
+func AcceptDays(c *cobra.Command) {
+	for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
+		flags.VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() == "duration" {
+				f.Value = durationValue{f.Value}
+			}
+			if f.DefValue == "0s" {
+				f.DefValue = "0" // for a custom flag type, the help omits "0" but prints "0s"
+			}
+		})
+	}
+	for _, sub := range c.Commands() {
+		AcceptDays(sub)
+	}
+}
+
+type durationValue struct{ pflag.Value }
+
+// Set reads the text with [duration.Parse].
+func (v durationValue) Set(text string) error {
+	d, err := duration.Parse(text)
+	if err != nil {
+		return err
+	}
+	return v.Value.Set(d.String())
+}
+
+// ExplainFlagError replaces the error of a flag's parser with a description of the valid values.
+func ExplainFlagError(_ *cobra.Command, err error) error {
+	invalid, ok := errors.AsType[*pflag.InvalidValueError](err)
+	if !ok {
+		return err
+	}
+	flag, want := invalid.GetFlag(), invalid.Unwrap().Error()
+	switch kind := flag.Value.Type(); {
+	case strings.HasPrefix(want, "want "):
+	case kind == "bool":
+		want = "want no value, or true or false"
+	case strings.Contains(kind, "int"):
+		want = "want a whole number"
+	case strings.HasPrefix(kind, "float"):
+		want = "want a number"
+	case strings.HasPrefix(want, "parse error"):
+		want = "a quote is misplaced: want a list such as a,b"
+	}
+	return fmt.Errorf("invalid argument %q for %q flag: %s", invalid.GetValue(), "--"+flag.Name, want)
+}

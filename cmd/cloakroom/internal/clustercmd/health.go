@@ -1,0 +1,105 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/cmd/cloakroom/health"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+// errUnhealthy makes the command exit with 3. The findings are already printed.
+var errUnhealthy = exit.WithCode(exit.NotNow, exit.ErrReported)
+
+var errHealthToken = exit.WithHint(errors.New("a question about the whole cluster needs a token with the action status or operate"),
+	"Name its file with --token-file or CLOAKROOM_TOKEN_FILE. `cloakroom health --node` asks about one node and needs no token.")
+
+func healthCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "health",
+		Short: "Say whether the cluster is well",
+		Long: `Health has the node at --addr ask all nodes and replicas how they are. It prints
+each problem and each warning, with what to do about it. It exits with
+
+  0  if every node serves and every shard has all its replicas, even with warnings
+  3  if there is a problem, or the node does not answer
+  1  if it cannot ask, as with a wrong token or fingerprint
+
+With --wait it asks until the cluster is well, also while the node is down. Run
+that after each node of a rolling restart.
+
+With --node it only asks whether that one node serves requests. This needs no
+token and no fingerprint, so it suits the health check of a container.`,
+	}
+	alone := c.Flags().Bool("node", false, "ask only about the node at --addr, without a token")
+	return env.JSONFlag(connect.UseOperatorOrDevPort(waitable(dialer, c, 0, "health takes no arguments: choose the node with --addr", func(ctx context.Context, w *waitFlag, _ []string) error {
+		return runHealth(ctx, env, dialer, w, *alone)
+	})))
+}
+
+func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *waitFlag, alone bool) error {
+	lacksToken := !alone && dialer.TokenFile == ""
+	if lacksToken && w.limit > 0 {
+		return errHealthToken
+	}
+	p, err := newProbe(ctx, env, dialer, !alone && !lacksToken)
+	if err != nil {
+		return err
+	}
+	defer p.close()
+	report := health.Unreachable(dialer.Addr, "timeout")
+	err = w.repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
+		now, err := p.check(ctx)
+		if err == nil {
+			report = now
+		}
+		return findingLines(now.Problems), err
+	})
+	subject := cmp.Or(report.Node, "the node")
+	switch {
+	case err != nil:
+		return err
+	case lacksToken && report.Well:
+		return fmt.Errorf("%s serves requests, but %w", subject, errHealthToken)
+	case !alone:
+		subject = "the cluster"
+	}
+	if err := printHealth(env, subject, report); err != nil || report.Well {
+		return err
+	}
+	return errUnhealthy
+}
+
+func printHealth(env *cli.Env, subject string, r health.Report) error {
+	if env.JSON {
+		return output.JSON(env.Out, r)
+	}
+	text := subject + " is not well\n"
+	if r.Well {
+		text = subject + " is well\n"
+	} else if r.Has("unreachable") {
+		text = "cannot tell whether " + subject + " is well\n"
+	}
+	for _, f := range r.Problems {
+		text += "problem: " + f.String() + "\n"
+	}
+	for _, f := range r.Warnings {
+		text += "warning: " + f.String() + "\n"
+	}
+	_, err := fmt.Fprint(env.Out, output.Printable(text))
+	return err
+}
+
+func findingLines(findings []health.Finding) (lines []string) {
+	for _, f := range findings {
+		lines = append(lines, f.String())
+	}
+	return lines
+}

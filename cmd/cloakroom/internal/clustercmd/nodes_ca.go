@@ -1,0 +1,80 @@
+package clustercmd
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+func nodesCACommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var p256 bool
+	c := &cobra.Command{
+		Use:   "ca",
+		Short: "Print the certificates of the cluster's own authorities",
+		Long: `Ca prints the certificates with which services verify the API of every node that
+has 'api.tls: internal'. They hold no secret. The node that sends them is recognised
+by its fingerprint, as with every operator command.
+
+  cloakroom nodes ca > ca.pem
+  curl --cacert ca.pem https://n1.example.org:8200/readyz
+
+The address must be localhost or one that the node is configured with (api.advertise).
+The first certificate has an Ed25519 key. The second has a P-256 key, for Java 11, iOS
+and browsers. --p256 prints only the second, for tools that import one certificate.`,
+		Args: cobra.NoArgs,
+		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client) error {
+			text, err := server.CA(ctx)
+			if err != nil {
+				return err
+			}
+			return printCA(env, text, p256)
+		}),
+	}
+	c.Flags().BoolVar(&p256, "p256", false, "print only the authority for callers that do not know Ed25519")
+	return env.JSONFlag(c)
+}
+
+// printCA prints the CA certificates in the PEM text, and describes each on standard error.
+// With p256 it skips the first, which has the Ed25519 key.
+func printCA(env *cli.Env, text []byte, p256 bool) error {
+	var roots []*x509.Certificate
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		root, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return errCA
+		}
+		roots = append(roots, root)
+	}
+	switch {
+	case len(roots) == 0:
+		return errCA
+	case p256 && len(roots) == 1:
+		return errors.New("this node has no P-256 authority yet: ask one that is upgraded and unsealed")
+	case p256:
+		roots = roots[1:]
+	}
+	text = nil // drop anything in the answer that is not a certificate
+	for _, root := range roots {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Raw})...)
+	}
+	if env.JSON {
+		return output.JSON(env.Out, map[string]any{"certificate": string(text), "fingerprint": client.Fingerprint(roots[0]), "expires": roots[0].NotAfter.UTC()})
+	}
+	for _, root := range roots {
+		fmt.Fprintf(env.Err, "%s, fingerprint %s, valid until %s\n", output.Printable(root.Subject.CommonName), client.Fingerprint(root), root.NotAfter.Format(time.DateOnly))
+	}
+	_, err := env.Out.Write(text)
+	return err
+}
+
+var errCA = errors.New("read CA certificate: the answer is not a certificate: is this a Cloakroom node?")

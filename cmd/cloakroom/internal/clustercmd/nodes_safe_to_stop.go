@@ -1,0 +1,149 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/health"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+// errNotSafe means that a node cannot be stopped now. errNeeded adds that this will not change until
+// an operator acts.
+var (
+	errNotSafe = exit.WithHint(exit.WithCode(exit.NotNow, errors.New("not safe to stop now")),
+		"`cloakroom health` says what is missing. If a node is restarting or replicas are catching up, --wait waits for that.")
+	errNeeded = exit.WithHint(fmt.Errorf("%w, and waiting will not change that", errNotSafe), "")
+)
+
+// stopAnswer says whether one node is safe to stop.
+type stopAnswer struct {
+	Node    string   `json:"node"`
+	Safe    bool     `json:"safe"`
+	Reasons []string `json:"reasons"`
+	Down    bool     `json:"down,omitempty"`   // the node is down already
+	Action  string   `json:"action,omitempty"` // what must be done, if waiting does not help
+
+	problems []health.Finding // of the cluster
+}
+
+func nodesSafeToStopCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "safe-to-stop NAME",
+		Short: "Ask whether the cluster can do without one node",
+		Long: `Safe-to-stop exits with 0 if every shard keeps its majority without this one node.
+Otherwise it prints the reasons and exits with 3. It does not say that the cluster
+is well: "cloakroom health" does. In a rolling restart, run for each node:
+
+  cloakroom nodes safe-to-stop n2 --wait
+  (restart n2)
+  cloakroom health --wait
+
+If waiting cannot help, as in a cluster of two nodes, --wait ends immediately and
+says what would.`,
+	}
+	return env.JSONFlag(waitable(dialer, c, 1, cli.ErrNodeName.Error(), func(ctx context.Context, w *waitFlag, args []string) error {
+		if err := cli.CheckNodeName(args[0]); err != nil {
+			return exit.UsageError(err)
+		}
+		if w.limit > 0 {
+			return awaitSafe(ctx, env, dialer, w, args[0])
+		}
+		return dialer.WithOperator(ctx, func(server *client.Client) error {
+			answer, err := askSafe(ctx, server, args[0])
+			if err != nil {
+				return err
+			}
+			return printSafe(env, answer)
+		})
+	}))
+}
+
+// askSafe asks the server whether a node is safe to stop. The status only adds explanations.
+func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswer, error) {
+	safe, reasons, err := server.SafeToStop(ctx, name)
+	if err != nil {
+		return stopAnswer{}, err
+	}
+	answer := stopAnswer{Node: name, Safe: safe, Reasons: append([]string{}, reasons...)}
+	if cluster, err := readCluster(ctx, server); err == nil {
+		answer.Down = cluster.Down(name)
+		if report := cluster.Judge(); !report.OnlyElecting() {
+			answer.problems = report.Problems
+		}
+		if !safe {
+			answer.Action = cluster.Obstacle(name)
+		}
+	}
+	return answer, ctx.Err()
+}
+
+func awaitSafe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *waitFlag, name string) error {
+	p, err := newProbe(ctx, env, dialer, true)
+	if err != nil {
+		return err
+	}
+	defer p.close()
+	answer := stopAnswer{Node: name, Reasons: findingLines(health.Unreachable(dialer.Addr, "timeout").Problems)}
+	err = w.repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
+		now, err := p.safe(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if answer = now; answer.Safe || answer.Action != "" {
+			return nil, nil
+		}
+		return answer.Reasons, nil
+	})
+	if err != nil {
+		return err
+	}
+	return printSafe(env, answer)
+}
+
+// safe is askSafe at a node that may be down or starting.
+func (p *probe) safe(ctx context.Context, name string) (answer stopAnswer, err error) {
+	public, err := p.public.PublicStatus(ctx)
+	if err == nil && public.Stage == "ready" {
+		if answer, err = askSafe(ctx, p.operator, name); err == nil {
+			return answer, nil
+		}
+	}
+	report := health.OfNode(&public, "")
+	if err != nil {
+		report, err = p.explain(ctx, err)
+	}
+	return stopAnswer{Node: name, Reasons: findingLines(report.Problems)}, err
+}
+
+func printSafe(env *cli.Env, answer stopAnswer) error {
+	if env.JSON {
+		if err := output.JSON(env.Out, answer); err != nil {
+			return err
+		}
+	} else if answer.Safe {
+		fmt.Fprintf(env.Out, "%s is safe to stop: every shard can do without this one node\n", answer.Node)
+	}
+	if answer.Down {
+		fmt.Fprintf(env.Err, "%s is down already, or cut off.\n", answer.Node)
+	}
+	for _, reason := range answer.Reasons {
+		fmt.Fprintln(env.Err, output.Printable(reason))
+	}
+	switch {
+	case answer.Action != "":
+		return fmt.Errorf("%s: %w\n%s", answer.Node, errNeeded, answer.Action)
+	case !answer.Safe:
+		return fmt.Errorf("%s: %w", answer.Node, errNotSafe)
+	case len(answer.problems) > 0:
+		fmt.Fprintf(env.Err, "The cluster is not well: %s. `cloakroom health` says more.\n", output.Printable(answer.problems[0].Text))
+	}
+	return nil
+}

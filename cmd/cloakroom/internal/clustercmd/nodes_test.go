@@ -1,0 +1,64 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/failure"
+)
+
+func TestParseAddresses(t *testing.T) {
+	for args, want := range map[string]string{
+		"n2=a:1 n3=[fd00::3]:8202": "map[n2:a:1 n3:[fd00::3]:8202]",
+		"n2 a:1":                   "map[n2:a:1]",
+		"":                         "want NAME=HOST:PORT",
+		"n2=HOST:PORT":             "want NAME=HOST:PORT",
+		"n2=fd00::3:8202":          "want NAME=HOST:PORT",
+		"n2=:1":                    "want NAME=HOST:PORT",
+		"n2=a:1 n2=b:1":            "named twice",
+	} {
+		if got := fmt.Sprint(parseAddresses(strings.Fields(args))); !strings.Contains(got, want) {
+			t.Errorf("%q: got %s, want %s", args, got, want)
+		}
+	}
+}
+
+func TestADrainDoesNotWaitForAStoppedShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server, err := client.New(client.Config{Addr: "http://127.0.0.1:1", Transport: stoppedShard{}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer server.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*drainTimeout)
+		defer cancel()
+		env := &cli.Env{Out: io.Discard, Err: io.Discard}
+		if err := waitForDrain(ctx, env, server, "n1", false); !errors.Is(err, errDrainStuck) || failure.ExitCode(err) != exit.NotNow {
+			t.Errorf("got %v, want %v", err, errDrainStuck)
+		}
+	})
+}
+
+// stoppedShard plays the operator port of a single node that is draining, and whose shard is stopped.
+type stoppedShard struct{}
+
+func (stoppedShard) RoundTrip(r *http.Request) (*http.Response, error) {
+	const group = `{"leader":"n1","majority":true,"members":[{"node":"n1","state":"voter","alive":true}]}`
+	w := httptest.NewRecorder()
+	if strings.HasSuffix(r.URL.Path, "/n1") {
+		fmt.Fprint(w, `{"name":"n1","drain":{"left":1}}`)
+	} else {
+		fmt.Fprintf(w, `{"node":"n1","stage":"ready","ready":true,"nodes":[{"name":"n1","alive":true}],"directory":%s,"shards":[%[1]s],"losses":[{"stopped":true}]}`, group)
+	}
+	return w.Result(), nil
+}

@@ -1,0 +1,116 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/nodefile"
+)
+
+// settingsCommand returns the commands for cluster-wide settings.
+func settingsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "settings",
+		Short: "Show and change cluster-wide settings",
+		Long: `The cluster itself stores these settings. The values in a node's configuration file
+matter only when the node founds the cluster or joins it.`,
+	}
+	return connect.UseOperatorPort(cli.Group(c, settingsShowCommand(env, dialer), settingsSetCommand(env, dialer)))
+}
+
+func settingsShowCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{Use: "show", Short: "List the settings, and which can't be changed", Args: cobra.NoArgs}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			list, err := server.Settings(c.Context())
+			if err != nil {
+				return err
+			}
+			if env.JSON {
+				return output.JSON(env.Out, map[string][]client.Setting{"settings": list})
+			}
+			rows := [][]string{{"SETTING", "VALUE", "CAN BE CHANGED"}}
+			for _, s := range list {
+				change := "yes"
+				if s.Fixed != "" {
+					change = "no: " + s.Fixed
+				}
+				rows = append(rows, []string{s.Name, s.Value, change})
+			}
+			return output.Table(env.Out, rows)
+		})
+	}
+	return env.JSONFlag(c)
+}
+
+func settingsSetCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "set NAME VALUE",
+		Short: "Change a setting of the running cluster",
+		Long: `Set changes a setting on all nodes, without a restart.
+
+"settings set level N" turns on the features of a newer version. Every node must
+run that version. You cannot undo this: the cluster then refuses older programs.
+
+"settings set recovery.mode continuous" moves the logs of all shards to disk while
+the cluster keeps serving. "settings show" shows the progress. Until it is done,
+stopping all nodes still loses all subjects. You cannot undo this either.
+
+"settings set access.strict true" makes what cannot be taken back need two people.
+First look at "status", which lists the principals that lose rights by it. Turning it
+off again needs a second person.
+
+"settings set access.dual_control true" stops custodians from standing in for an
+approver, and makes a canary that suspends need two people. It needs level 2 and
+access.strict. Turning it off again needs a second person.
+
+cluster.handover_window can only be made shorter. A node that is away for longer needs a
+custodian when it comes back.`,
+		Args: cli.WantArgs(2, "want the name of a setting and its new value; `cloakroom settings show` lists them"),
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			return setSetting(c.Context(), env, server, client.Setting{Name: args[0], Value: args[1]})
+		})
+	}
+	return env.JSONFlag(c)
+}
+
+// setSetting changes a setting. It lists the settings first, to suggest a name for a misspelt one.
+func setSetting(ctx context.Context, env *cli.Env, server *client.Client, to client.Setting) error {
+	list, err := server.Settings(ctx)
+	if err != nil {
+		return err
+	}
+	names := make([]string, len(list))
+	for i, s := range list {
+		names[i] = s.Name
+	}
+	if !slices.Contains(names, to.Name) {
+		meant := nodefile.Meant(strings.ToLower(to.Name), names)
+		return exit.Usagef("there is no setting called %q%s", to.Name, cmp.Or(meant, ": `cloakroom settings show` lists them"))
+	}
+	if err := server.ChangeSetting(ctx, to.Name, to.Value); err != nil {
+		if errors.Is(err, cloakroom.ErrMalformed) {
+			return exit.UsageError(err) // the request held only the user's input
+		}
+		return err
+	}
+	if env.JSON {
+		return output.JSON(env.Out, to)
+	}
+	_, err = fmt.Fprintf(env.Out, "%s is %s\n", output.Printable(to.Name), output.Printable(to.Value))
+	return err
+}

@@ -1,0 +1,146 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/health"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+func acceptLossCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "accept-loss [SHARD…]",
+		Short: "Give up the subjects that shards have lost",
+		Long: `A shard that may have lost subjects answers "unavailable" for every id and source
+that it does not know. After accept-loss such an id is missing, like an erased one,
+and such a source gets a new pseudonym. A stopped shard with no copy on any node
+starts again empty, and you cannot restore a backup into it afterwards.
+
+Without a number, the command applies to every shard that has a loss. It shows how
+many subjects each had and asks for confirmation. Scripts must pass --yes.`,
+	}
+	yes := c.Flags().Bool("yes", false, "do not ask")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		var shards []int
+		for _, arg := range args {
+			shard, err := strconv.Atoi(arg)
+			if err != nil || shard < 0 || shard >= cloakroom.MaxShards {
+				return exit.Usagef("want the numbers of shards, as `shards list` shows them")
+			}
+			shards = append(shards, shard)
+		}
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error { return runAcceptLoss(c.Context(), env, server, shards, *yes) })
+	}
+	return env.JSONFlag(connect.UseOperatorPort(c))
+}
+
+func runAcceptLoss(ctx context.Context, env *cli.Env, server *client.Client, shards []int, yes bool) error {
+	losses, err := server.Losses(ctx, shards...)
+	if err == nil {
+		err = printLosses(env, losses)
+	}
+	if err != nil || len(losses) == 0 {
+		return err
+	}
+	warnOfLastCopies(ctx, env, server, losses)
+	if !yes && !(env.Interactive() && env.Confirm("Give them up for good?")) {
+		return errors.New("nothing was accepted: confirm with --yes")
+	}
+	shards = nil // accept exactly the shards that were shown
+	for _, l := range losses {
+		shards = append(shards, l.Shard)
+	}
+	if _, err := server.AcceptLoss(ctx, shards...); err != nil {
+		return err
+	}
+	fmt.Fprintln(env.Err, "The loss is accepted.")
+	return nil
+}
+
+// warnOfLastCopies names the old disks from which a stopped shard might still be recovered.
+// It only warns, because the cluster cannot inspect those disks.
+func warnOfLastCopies(ctx context.Context, env *cli.Env, server *client.Client, losses []client.Loss) {
+	stopped, _, _ := sumLosses(losses, true)
+	if stopped == "" {
+		return
+	}
+	if cluster, err := readCluster(ctx, server); err == nil && len(cluster.Unwiped) > 0 {
+		fmt.Fprintf(env.Err, "Warning: the old folders of %s may hold the last copy of shard %s. `cloakroom recover --from` can use one only before the loss is accepted.\n",
+			output.Printable(strings.Join(cluster.Unwiped, ", ")), stopped)
+	}
+}
+
+const uncounted = "Equal numbers do not mean that nothing was lost: writes after the time of the copy or backup may not be counted."
+
+func printLosses(env *cli.Env, losses []client.Loss) error {
+	if env.JSON {
+		return output.JSON(env.Out, map[string][]client.Loss{"losses": losses})
+	}
+	if len(losses) == 0 {
+		_, err := fmt.Fprintln(env.Out, "No shard has a loss to accept.")
+		return err
+	}
+	rows := [][]string{{"shard", "subjects it had", "kept", ""}}
+	for _, l := range losses {
+		then := ""
+		if l.Stopped {
+			then = "begins anew, empty"
+		}
+		rows = append(rows, []string{fmt.Sprint(l.Shard), fmt.Sprint(l.Had), fmt.Sprint(l.Kept), then})
+	}
+	if err := output.Table(env.Out, rows); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(env.Out, "\n"+uncounted)
+	return err
+}
+
+// lossRows returns the status rows about lost data, with advice.
+func (s *nodeStatus) lossRows() (rows [][]string) {
+	if shards, had, _ := sumLosses(s.Losses, true); shards != "" {
+		rows = append(rows, []string{"stopped", fmt.Sprintf("shard %s, with %d subjects: %s", shards, had, health.StoppedShardAdvice(s.Unwiped))})
+	}
+	if shards, had, kept := sumLosses(s.Losses, false); shards != "" {
+		rows = append(rows, []string{"loss", fmt.Sprintf("shard %s had %d subjects and kept %d: later writes may be lost too, and unknown ids are unavailable: %s", shards, had, kept, health.LossAdvice(s.Losses))})
+	}
+	var held []string
+	for i := range s.Shards {
+		if !s.Shards[i].Majority && s.Recovery == "continuous" {
+			held = append(held, fmt.Sprint(i))
+		}
+	}
+	if len(held) > 0 {
+		rows = append(rows, []string{"files kept", fmt.Sprintf("shard %s: without a majority old files stay, whatever recovery.forget says", strings.Join(held, ", "))})
+	}
+	if !s.Directory.Majority {
+		rows = append(rows, []string{"no majority", "start the other nodes; if they are gone for good, `recover` goes on without them"})
+	}
+	if needed := health.WhyKeepOldDisks(s.Losses, &s.GroupsStatus); len(s.Unwiped) > 0 && needed != "" {
+		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": keep each earlier disk of these nodes, since it may hold " + needed})
+	} else if len(s.Unwiped) > 0 {
+		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": wipe each earlier disk of these nodes, never one that a node of the cluster uses now, then run `nodes wiped NAME`"})
+	}
+	return rows
+}
+
+// sumLosses sums the losses whose field Stopped equals stopped, and lists their shards.
+func sumLosses(losses []client.Loss, stopped bool) (shards string, had, kept int) {
+	var numbers []string
+	for _, l := range losses {
+		if l.Stopped == stopped {
+			numbers, had, kept = append(numbers, fmt.Sprint(l.Shard)), had+l.Had, kept+l.Kept
+		}
+	}
+	return strings.Join(numbers, ", "), had, kept
+}

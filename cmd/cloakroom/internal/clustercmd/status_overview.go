@@ -1,0 +1,313 @@
+package clustercmd
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/failure"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node"
+)
+
+// nodeStatus is a node's status document, with the memory fields that the overview shows.
+type nodeStatus sysapi.Status[struct {
+	Backend, Lock, Erasure string
+	ArenaLocked            bool `json:"arena_locked"`
+	Locked                 map[string]int64
+	Hardening              []struct {
+		Name, Detail string
+		OK           bool
+	}
+}]
+
+// overview returns the most important parts of a status document as table rows.
+func overview(document []byte) ([][]string, error) {
+	var s nodeStatus
+	var public client.Public
+	if err := errors.Join(json.Unmarshal(document, &s), json.Unmarshal(document, &public)); err != nil {
+		return nil, err
+	}
+	if s.Shards == nil {
+		rows := publicRows(&public)
+		if !public.Sealed {
+			rows = append(rows, []string{"more", "with the token of an operator: --token-file"})
+		}
+		return append(rows, healthRow), nil
+	}
+	rows := [][]string{
+		{"ready", yesNo(s.Ready)},
+		{"version", s.Version},
+		{"cluster", s.Cluster},
+		{"recovery", s.Recovery},
+		{"subjects", fmt.Sprintf("%d, and %d erased", s.Subjects, s.Erased)},
+		{"schema epoch", fmt.Sprint(s.Schema)},
+		{"nodes", s.nodes()},
+		{"directory", fmt.Sprintf("led by %s, %s", cmp.Or(s.Directory.Leader, "nobody"), tolerance(&s.Directory))},
+		{"shards", s.shards()},
+		{"keys and buffers", fmt.Sprintf("%s, lock %s, %s locked", s.Memory.Backend, s.Memory.Lock, output.FormatBytes(s.Memory.Locked["keys"]+s.Memory.Locked["pool"]))},
+		{"record memory", fmt.Sprintf("%s of %s used, locked: %s", output.FormatBytes(s.Arena.Used), output.FormatBytes(cmp.Or(s.Arena.Deposits, s.Arena.Limit)), yesNo(s.Memory.ArenaLocked))},
+		{"request buffers", fmt.Sprintf("%s of %s in use, %d requests refused", output.FormatBytes(int64(s.Pool.InUse)), output.FormatBytes(int64(s.Pool.Total)), s.Pool.Refused)},
+		{"register erasure", s.Memory.Erasure},
+	}
+	rows = append(rows, adviceRows(&public)...)
+	rows = append(rows, s.lossRows()...)
+	rows = append(rows, s.nearlyFull()...)
+	rows = append(rows, searchRows(&s.SearchStatus)...)
+	rows = append(rows, s.budgetRows()...)
+	if public.SinglePerson {
+		rows = append(rows, singlePerson)
+	}
+	if s.Level < s.NewestLevel {
+		rows = append(rows, []string{"level", fmt.Sprintf("%d, which lacks security fixes: upgrade every node, then run `cloakroom settings set level %d`", s.Level, s.NewestLevel)})
+	}
+	rows = append(rows, accessRows(s.Access)...)
+	for _, n := range s.Nodes {
+		for _, w := range n.Warnings {
+			rows = append(rows, []string{output.Printable(w.Kind), output.Printable(w.Text + ": " + w.Action)})
+		}
+	}
+	if s.ClockSkew {
+		rows = append(rows, []string{"clocks", "no majority agrees: nothing expires"})
+	}
+	for _, check := range s.Memory.Hardening {
+		state := "holds"
+		if !check.OK {
+			state = "does not hold"
+		}
+		rows = append(rows, []string{"hardening: " + check.Name, state + ": " + check.Detail})
+	}
+	return append(rows, healthRow), nil
+}
+
+var healthRow = []string{"health", "`cloakroom health` says whether the cluster is well, also by its exit code"}
+
+var singlePerson = []string{"single person", "one person can read everything: no second approval, no custodian"}
+
+// publicRows returns the rows of the status that a node gives without a token.
+func publicRows(s *client.Public) [][]string {
+	rows := [][]string{{"node", s.Node}, {"stage", s.Stage}, {"ready", yesNo(s.Ready)}, {"version", s.Version}}
+	for _, row := range [][]string{{"cluster", s.Cluster}, {"fingerprint", s.Fingerprint}} {
+		if row[1] != "" {
+			rows = append(rows, row)
+		}
+	}
+	if s.SinglePerson {
+		rows = append(rows, singlePerson)
+	}
+	if s.Empty {
+		rows = append(rows, []string{"empty", failure.NoNodeYet})
+	}
+	rows = append(rows, adviceRows(s)...)
+	if s.Stage == "pending" {
+		rows = append(rows, []string{"waits for", fmt.Sprintf("a custodian to run this against another node: cloakroom nodes admit %s %s", s.Node, s.Fingerprint)})
+	}
+	if s.Stage == "starting" && s.Advice == "" {
+		rows = append(rows, []string{"waits for", "the other nodes, if this takes longer than some seconds: most of them have to run; if they are gone for good, see `recover`"})
+	}
+	if u := s.Unseal; s.Sealed && u != nil && u.Needed > 0 {
+		text := fmt.Sprintf("%d of %d shares given, needed if all nodes have stopped or too few run to admit this one", u.Given, u.Needed)
+		if u.LapsesSec > 0 {
+			text += fmt.Sprintf(", forgotten in %v", time.Duration(u.LapsesSec)*time.Second)
+		}
+		rows = append(rows, []string{"unseal", text})
+	}
+	return rows
+}
+
+// nodes lists the cluster's nodes, and marks this node and the silent ones.
+func (s *nodeStatus) nodes() string {
+	var names []string
+	for _, n := range s.Nodes {
+		switch {
+		case n.Name == s.Node:
+			names = append(names, n.Name+" (this one)")
+		case n.Alive:
+			names = append(names, n.Name)
+		default:
+			names = append(names, n.Name+" (not heard of)")
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+// nearlyFull returns rows for this node's free disk space, and for each nearly full disk or memory.
+func (s *nodeStatus) nearlyFull() (rows [][]string) {
+	for _, n := range s.Nodes {
+		if n.Name == s.Node && n.DiskFree > 0 {
+			rows = append(rows, []string{"disk", output.FormatBytes(n.DiskFree) + " free in the folder of this node"})
+		}
+	}
+	for _, n := range s.Nodes {
+		if n.DiskLow {
+			rows = append(rows, []string{"nearly full", fmt.Sprintf("the disk of %s, %s free: make room there; with less than %s the cluster may refuse changes",
+				n.Name, output.FormatBytes(n.DiskFree), output.FormatBytes(node.LeastRoom))})
+		}
+		if n.MemoryLow {
+			rows = append(rows, []string{"nearly full", fmt.Sprintf("the record memory of %s, %s left for deposits: raise its memory.limit, or erase subjects", n.Name, output.FormatBytes(n.MemoryFree))})
+		}
+	}
+	return rows
+}
+
+// shards summarizes the shards in one line.
+func (s *nodeStatus) shards() string {
+	led := 0
+	var least *sysapi.GroupStatus
+	var notable []string
+	for i := range s.Shards {
+		shard := &s.Shards[i].GroupStatus
+		if shard.Leading {
+			led++
+		}
+		if least == nil || margin(shard) < margin(least) {
+			least = shard
+		}
+		if text := groupProblem(shard); text != "" {
+			notable = append(notable, fmt.Sprintf("shard %d %s", i, text))
+		}
+	}
+	line := fmt.Sprintf("%d, %d led here", len(s.Shards), led)
+	switch {
+	case least == nil || !least.Majority:
+	case least.Leader == "":
+		line += ", tolerated losses not known during an election"
+	default:
+		line += ", each tolerates the loss of " + nodesWord(least.Tolerates)
+	}
+	const few = 4
+	if len(notable) > few {
+		notable = append(notable[:few], fmt.Sprintf("%d more (shards list)", len(notable)-few))
+	}
+	return strings.Join(append([]string{line}, notable...), "; ")
+}
+
+func nodesWord(n int) string {
+	switch n {
+	case 0:
+		return "no node"
+	case 1:
+		return "one node"
+	}
+	return fmt.Sprintf("%d nodes", n)
+}
+
+// margin returns how many more nodes a group can lose. It is negative without a leader or majority.
+func margin(g *sysapi.GroupStatus) int {
+	switch {
+	case !g.Majority:
+		return -2
+	case g.Leader == "":
+		return -1
+	}
+	return g.Tolerates
+}
+
+// tolerance describes how many nodes a group can lose.
+func tolerance(g *sysapi.GroupStatus) string {
+	switch {
+	case !g.Majority:
+		return "has no majority: answers nothing"
+	case g.Leader == "":
+		return "tolerated losses not known during an election"
+	}
+	return "tolerates the loss of " + nodesWord(g.Tolerates)
+}
+
+// groupProblem describes a group's problem as this node sees it, or returns "".
+func groupProblem(g *sysapi.GroupStatus) string {
+	switch {
+	case g.Parked != "":
+		return "stopped here: " + g.Parked
+	case !g.Majority:
+		return "has no majority: answers nothing"
+	case g.Leader == "":
+		return "has no leader"
+	case g.Role == "catching-up":
+		return fmt.Sprintf("is catching up here, %d entries behind", g.Lag)
+	}
+	return ""
+}
+
+// shardRows returns a table of the groups, with the directory first.
+func shardRows(document []byte) ([][]string, error) {
+	var s nodeStatus
+	var public client.Public
+	if err := errors.Join(json.Unmarshal(document, &s), json.Unmarshal(document, &public)); err != nil {
+		return nil, err
+	}
+	if public.Sealed {
+		return nil, cloakroom.ErrSealed // a sealed node knows no shards
+	}
+	rows := [][]string{{"shard", "leader", "role here", "tolerates", "lag", "subjects", "replicas", ""}}
+	add := func(name, subjects string, g *sysapi.GroupStatus) {
+		var members []string
+		for _, m := range g.Members {
+			text := m.Node
+			if m.State != "voter" {
+				text += " " + m.State
+			}
+			if !m.Alive {
+				text += " (not heard of)"
+			}
+			members = append(members, text)
+		}
+		losses := nodesWord(g.Tolerates)
+		switch {
+		case !g.Majority:
+			losses = "no majority"
+		case g.Leader == "":
+			losses = "not known"
+		}
+		rows = append(rows, []string{name, cmp.Or(g.Leader, "unknown"), g.Role, losses, fmt.Sprint(g.Lag),
+			subjects, strings.Join(members, ", "), g.Parked})
+	}
+	add("directory", "", &s.Directory)
+	for i := range s.Shards {
+		add(fmt.Sprint(i), fmt.Sprint(s.Shards[i].Subjects), &s.Shards[i].GroupStatus)
+	}
+	return rows, nil
+}
+
+func yesNo(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
+}
+
+// searchRows returns a status row with the progress of the node's search indexes.
+func searchRows(s *sysapi.SearchStatus) [][]string {
+	var fields []string
+	for _, f := range s.Search {
+		state := output.Printable(f.Field) + " ready"
+		if f.State != "ready" {
+			state = fmt.Sprintf("%s %d of %d shards", output.Printable(f.Field), f.Indexed, f.Shards)
+		}
+		if f.State == "no-memory" {
+			state += " (record memory is full: raise memory.limit)"
+		}
+		fields = append(fields, state)
+	}
+	if len(fields) == 0 {
+		return nil
+	}
+	return [][]string{{"search index", strings.Join(fields, ", ") + "; " + output.FormatBytes(s.SearchBytes)}}
+}
+
+// adviceRows returns the status rows that explain why a node does not serve or cannot rejoin.
+func adviceRows(s *client.Public) (rows [][]string) {
+	if s.Reason != "" {
+		rows = append(rows, []string{"not serving", s.Reason})
+	}
+	if s.Advice != "" {
+		rows = append(rows, []string{"attention", s.Advice})
+	}
+	return rows
+}

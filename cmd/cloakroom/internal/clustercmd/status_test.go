@@ -1,0 +1,50 @@
+package clustercmd
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestOverviewIsShortAndTellsWhatFails(t *testing.T) {
+	rows, err := overview([]byte(`{"ready":true,"subjects":3,"node":"n1",
+		"nodes":[{"name":"n1","alive":true,"disk_free":5368709120},{"name":"n2","alive":false},{"name":"n3","alive":true,"disk_free":104857600,"disk_low":true,"memory_low":true}],
+		"arena":{"limit":6291456,"deposits":5242880},"clock_skew":true,"directory":{"leader":"n2","majority":true,"tolerates":1},
+		"shards":[{"leading":true,"majority":true,"leader":"n1","role":"leader","tolerates":1},{"leader":"n2","majority":true,"parked":"disk"},
+			{"role":"follower","majority":true},{"leader":"n2","majority":true,"role":"catching-up","lag":7}],
+		"memory":{"backend":"secretmem","locked":{"keys":1024,"pool":1048576},"hardening":[{"name":"swap","ok":false,"detail":"swap is on"}]}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := fmt.Sprint(rows)
+	for _, want := range []string{"ready yes", "subjects 3", "4, 1 led here, tolerated losses not known during an election",
+		"shard 1 stopped here: disk; shard 2 has no leader; shard 3 is catching up here, 7 entries behind", "nodes n1 (this one), n2 (not heard of)", "of 5.0 MiB used",
+		"disk 5.0 GiB free in the folder of this node", "nearly full the disk of n3, 100.0 MiB free", "nearly full the record memory of n3",
+		"directory led by n2, tolerates the loss of one node", "clocks no majority", "1.0 MiB locked", "swap does not hold"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in %s", want, text)
+		}
+	}
+	if _, err := overview([]byte(`{"ready":`)); err == nil {
+		t.Error("a torn document is taken")
+	}
+}
+
+// A lost majority is not "tolerates no loss": nothing is answered any more.
+func TestALostMajorityIsSaidToBe(t *testing.T) {
+	document := []byte(`{"node":"n1","directory":{"role":"follower","majority":false,"tolerates":0},
+		"shards":[{"role":"follower","majority":false,"tolerates":0},{"leader":"n1","majority":true,"tolerates":0},{"majority":true}]}`)
+	rows, err := overview(document)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := fmt.Sprint(rows)
+	for _, want := range []string{"directory led by nobody, has no majority: answers nothing", "3, 0 led here; shard 0 has no majority: answers nothing; shard 2 has no leader"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in %s", want, text)
+		}
+	}
+	if rows, err = shardRows(document); err != nil || rows[1][3] != "no majority" || rows[3][3] != "no node" || rows[4][3] != "not known" {
+		t.Errorf("shards list: %v %v", rows, err)
+	}
+}

@@ -1,0 +1,110 @@
+// Package connect makes the clients with which commands call a node, and verifies the node before any
+// token is sent.
+//
+// [Dialer.API] and [Dialer.WithAPI] reach the API port. A command for the operator port passes itself
+// to [UseOperatorPort], which changes the default of --addr, and then calls [Dialer.WithOperator].
+package connect
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/address"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+// Dialer makes clients for the server that the common flags name. A command may change the exported
+// fields before it asks for a client.
+type Dialer struct {
+	Addr, TokenFile, CACert string
+	Fingerprint             string // of the server or its cluster
+	Timeout                 time.Duration
+	HasProgressBar          bool // the command shows its progress itself, so a slow request is not announced
+
+	env     *cli.Env
+	port    portKind // the kind of port that Addr names
+	purpose string   // of a write
+	actor   string   // on whose behalf a command calls
+}
+
+// NewDialer returns a Dialer that reads tokens and answers from env.
+func NewDialer(env *cli.Env) *Dialer { return &Dialer{env: env} }
+
+// AddFlags adds the flags that all commands have to root.
+func (d *Dialer) AddFlags(root *cobra.Command) {
+	flags := root.PersistentFlags()
+	flags.StringVar(&d.Addr, "addr", cmp.Or(os.Getenv("CLOAKROOM_ADDR"), address.Default), "address of the server (CLOAKROOM_ADDR)")
+	flags.StringVar(&d.Fingerprint, "fingerprint", os.Getenv("CLOAKROOM_FINGERPRINT"), "fingerprint of the node or of its cluster, for the first contact (CLOAKROOM_FINGERPRINT)")
+	flags.StringVar(&d.TokenFile, "token-file", os.Getenv("CLOAKROOM_TOKEN_FILE"), "file with the token, - for standard input (CLOAKROOM_TOKEN_FILE)")
+	flags.Lookup("token-file").DefValue = "" // users may put the token itself there, and the help would show it
+	flags.StringVar(&d.CACert, "cacert", os.Getenv("CLOAKROOM_CACERT"), "file with the CA certificate to trust, PEM (CLOAKROOM_CACERT)")
+	flags.DurationVar(&d.Timeout, "timeout", 30*time.Second, "time limit for one request, including retries")
+}
+
+// Configure takes the parsed flags of the command that is about to run. The command's own --addr
+// shadows that of the root.
+func (d *Dialer) Configure(c *cobra.Command) {
+	addr := c.Flags().Lookup("addr")
+	d.Addr, d.port = addr.Value.String(), apiPort
+	if kind := addr.Annotations[portAnnotation]; len(kind) > 0 {
+		d.port = portKind(kind[0])
+	}
+	d.env.TokenOnStdin = d.TokenFile == "-"
+}
+
+// ActorFlag adds --actor to commands that read or change subjects, and returns them.
+func (d *Dialer) ActorFlag(commands ...*cobra.Command) []*cobra.Command {
+	for _, c := range commands {
+		c.PersistentFlags().StringVar(&d.actor, "actor", os.Getenv("CLOAKROOM_ACTOR"), "on whose behalf you call, for the audit log (CLOAKROOM_ACTOR)")
+		c.PersistentFlags().Lookup("actor").DefValue = "" // help would show it
+	}
+	return commands
+}
+
+// PurposeFlag adds --purpose to a command that writes subjects.
+func (d *Dialer) PurposeFlag(c *cobra.Command) *cobra.Command {
+	c.Flags().StringVar(&d.purpose, "purpose", "", "what the values are for, if your grant lists purposes")
+	return c
+}
+
+// API returns a client for the API port, configured by the flags.
+func (d *Dialer) API() (*client.Client, error) {
+	cfg := client.Config{Addr: d.Addr, CACert: d.CACert, Purpose: d.purpose, Actor: d.actor, Timeout: d.Timeout, Total: d.Timeout}
+	if output.IsTerminal(d.env.Err) && !d.HasProgressBar {
+		var once sync.Once // per command, however many requests it sends
+		cfg.Slow = func() { once.Do(func() { fmt.Fprintln(d.env.Err, "No answer yet: waiting for a leader…") }) }
+	}
+	if d.TokenFile != "" {
+		token, err := d.env.ReadToken(d.TokenFile)
+		if err != nil {
+			return nil, err
+		}
+		cfg.Token = token
+	}
+	if err := d.pinAPIServer(&cfg); err != nil {
+		return nil, err
+	}
+	server, err := client.New(cfg)
+	if err != nil {
+		return nil, exit.UsageError(err)
+	}
+	return server, nil
+}
+
+// WithAPI calls use with a client for the API port.
+func (d *Dialer) WithAPI(use func(*client.Client) error) error {
+	server, err := d.API()
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	return use(server)
+}

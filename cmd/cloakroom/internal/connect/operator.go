@@ -1,0 +1,221 @@
+package connect
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/address"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/known"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+// Operator returns a client for the operator port. The client verifies the server by a fingerprint
+// that was given as a flag, saved earlier, or confirmed by the user at a terminal.
+func (d *Dialer) Operator(ctx context.Context) (*client.Client, error) {
+	var token client.Token
+	if d.TokenFile != "" {
+		var err error
+		if token, err = d.env.ReadToken(d.TokenFile); err != nil {
+			return nil, err
+		}
+	}
+	return d.OperatorFor(ctx, token)
+}
+
+// OperatorFor is like operator, but uses the given token, which may be empty.
+func (d *Dialer) OperatorFor(ctx context.Context, token client.Token) (*client.Client, error) {
+	addr := d.Addr
+	cfg := client.Config{Addr: addr, Token: token, Timeout: d.Timeout, Total: d.Timeout}
+	switch {
+	case d.CACert != "":
+		cfg.CACert = d.CACert
+	case address.IsPlain(addr):
+	default:
+		if err := d.pinServer(ctx, &cfg); err != nil {
+			return nil, err
+		}
+	}
+	server, err := client.New(cfg)
+	if err != nil {
+		return nil, exit.UsageError(err)
+	}
+	return server, nil
+}
+
+// WithOperator calls run with a client for the operator port.
+func (d *Dialer) WithOperator(ctx context.Context, run func(*client.Client) error) error {
+	server, err := d.Operator(ctx)
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	return d.explainNoRoute(ctx, run(server))
+}
+
+// explainNoRoute replaces a "no-route" error from an operator port with one that calls the node too old.
+// Only that port reports a node's stage without a token. Other errors are returned unchanged.
+func (d *Dialer) explainNoRoute(ctx context.Context, err error) error {
+	var p *client.Problem
+	if !errors.As(err, &p) || p.Name() != "no-route" {
+		return err
+	}
+	server, unknown := d.OperatorFor(ctx, client.Token{})
+	if unknown != nil {
+		return err
+	}
+	defer server.Close()
+	node, unknown := server.PublicStatus(ctx)
+	if unknown != nil || node.Stage == "" {
+		return err
+	}
+	older := fmt.Errorf("the node at %s is older than this command, and has no such call: it runs version %s", address.Host(d.Addr), node.Version)
+	return exit.WithHint(older, "Nothing was done. Update that node first (docs/operate/upgrade.md), or ask one that is updated: there, `cloakroom nodes list` shows each node's version.")
+}
+
+var errAddressList = exit.Usagef("this command talks to one node: give --addr one address, not a list")
+
+// pinServer sets cfg.Peer, so that the client accepts only the server with the right fingerprint.
+func (d *Dialer) pinServer(ctx context.Context, cfg *client.Config) error {
+	if strings.Contains(cfg.Addr, ",") {
+		return errAddressList
+	}
+	if d.Fingerprint != "" {
+		if err := client.CheckFingerprint(d.Fingerprint); err != nil {
+			return exit.Usagef("--fingerprint: %w", err)
+		}
+	} else if cfg.Peer = known.LocalPeer(address.Host(cfg.Addr)); cfg.Peer != nil {
+		return nil
+	}
+	servers, err := known.Read()
+	if err != nil {
+		return err
+	}
+	host := address.Host(cfg.Addr)
+	cfg.Peer = servers.Peer(host, d.Fingerprint)
+	if d.Fingerprint != "" || servers.Has(host) {
+		return nil
+	}
+	return d.firstContact(ctx, cfg, servers, host)
+}
+
+// pinAPIServer pins the API server to a fingerprint if one is given, or if the server or the cluster
+// on its host is known. With `api.tls: internal`, the certificate comes from the cluster's own CA.
+// Other certificates get the usual TLS verification.
+func (d *Dialer) pinAPIServer(cfg *client.Config) error {
+	host := address.Host(cfg.Addr)
+	if cfg.CACert != "" || address.IsPlain(cfg.Addr) {
+		return nil
+	}
+	if d.Fingerprint != "" {
+		return d.pinServer(context.Background(), cfg)
+	}
+	if cfg.Peer = known.LocalPeer(host); cfg.Peer != nil || cfg.Addr == host && address.IsLoopback(host) {
+		return nil
+	}
+	servers, err := known.Read()
+	if err != nil {
+		return err // the unreadable file may hold a pin for this server
+	}
+	if servers.Has(host) || !address.IsLoopback(host) && servers.HasHost(host) {
+		cfg.Peer = servers.Peer(host, "")
+	}
+	return nil // an unknown server is verified by host name and CA
+}
+
+// noTLSError returns the error for a server that does not speak TLS, and so is not an operator port.
+func noTLSError(host string) error {
+	return exit.WithHint(errors.New(host+" speaks no TLS, so it is not the operator listener of a node"),
+		"Nothing was sent. Name the operator listener of a node with --addr or CLOAKROOM_OPERATOR_ADDR. To reach your own `cloakroom dev` without TLS: --addr http://"+host)
+}
+
+// CheckTLS returns an error if addr needs TLS, and the server there answers without it.
+func CheckTLS(ctx context.Context, addr string) error {
+	if !address.IsPlain(addr) && errors.As(handshake(ctx, address.Host(addr), anyPeer), new(tls.RecordHeaderError)) {
+		return noTLSError(address.Host(addr))
+	}
+	return nil
+}
+
+// firstContact shakes hands with an unknown server before any request is sent. At a terminal it asks
+// the user to confirm the fingerprint. It refuses a server without TLS, because any local user can
+// listen on the port of a stopped node.
+func (d *Dialer) firstContact(ctx context.Context, cfg *client.Config, servers *known.Servers, host string) error {
+	err := handshake(ctx, host, cfg.Peer)
+	var mismatch *client.FingerprintError
+	var notTLS tls.RecordHeaderError
+	switch {
+	case errors.As(err, &notTLS):
+		return noTLSError(host)
+	case !errors.As(err, &mismatch):
+		return nil // the server is accepted, or the request will report the error
+	case !output.IsTerminal(d.env.In) || !output.IsTerminal(d.env.Err) || d.TokenFile == "-":
+		return err
+	}
+	fmt.Fprintf(d.env.Err, "%s is not known yet. It shows the fingerprint\n\n  %s\n\nIs that the one that `node init`, or the log of that node, shows? (yes/no) ", output.Printable(host), mismatch.Node)
+	answer, err := bufio.NewReader(io.LimitReader(d.env.Stdin(), 64)).ReadString('\n')
+	if err != nil || strings.TrimSpace(answer) != "yes" {
+		return mismatch
+	}
+	cfg.Peer = servers.Peer(host, mismatch.Node)
+	return nil
+}
+
+// handshake completes a TLS handshake with host, and closes the connection.
+func handshake(ctx context.Context, host string, peer func(node, cluster string) error) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	name, _, err := net.SplitHostPort(host)
+	if err != nil {
+		return err
+	}
+	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", host)
+	if err != nil {
+		return err
+	}
+	defer raw.Close() //nolint:errcheck // no data was sent
+	return tls.Client(raw, client.PeerTLS(name, peer)).HandshakeContext(ctx)
+}
+
+// ProbeConfig returns the configuration, without the token, of a client that never retries. A client
+// that will send no token verifies the server only if --fingerprint or --cacert is given, and neither
+// reads nor writes known.json.
+func (d *Dialer) ProbeConfig(ctx context.Context, withToken bool) (client.Config, error) {
+	cfg := client.Config{Addr: d.Addr, CACert: d.CACert, Timeout: d.Timeout, Retries: -1}
+	switch {
+	case d.CACert != "" || address.IsPlain(d.Addr):
+	case strings.Contains(d.Addr, ","):
+		return cfg, errAddressList
+	case withToken:
+		if err := d.pinServer(ctx, &cfg); err != nil {
+			return cfg, err
+		}
+	case d.Fingerprint == "":
+		cfg.Peer = anyPeer
+	default:
+		if err := client.CheckFingerprint(d.Fingerprint); err != nil {
+			return cfg, exit.Usagef("--fingerprint: %w", err)
+		}
+		cfg.Peer = client.Pin(address.Host(d.Addr), d.Fingerprint)
+	}
+	return cfg, nil
+}
+
+func anyPeer(_, _ string) error { return nil }
+
+// OperatorRunE returns a cobra RunE function that calls run with a client for the operator port.
+func (d *Dialer) OperatorRunE(run func(ctx context.Context, server *client.Client) error) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, _ []string) error {
+		return d.WithOperator(c.Context(), func(server *client.Client) error { return run(c.Context(), server) })
+	}
+}

@@ -1,0 +1,178 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/cmd/cloakroom/internal/address"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/nodeproc"
+	"cloakroom/cmd/cloakroom/internal/schemacmd"
+	"cloakroom/cmd/cloakroom/internal/standalone"
+	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/node"
+)
+
+// upFlags are the flags of up.
+type upFlags struct{ listen, browserListen, memoryLock, schema, share string }
+
+func upCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var f upFlags
+	c := &cobra.Command{
+		Use:   "up DIR",
+		Short: "Run one real node for one application, with its data in a folder",
+		Long: `Up founds a cluster of one node in a new or empty folder, and runs it. Later runs
+start it again with its data. It stays in the foreground, as 'node run' does.
+
+  app.token       does all that an application needs, within the budget ` + standalone.AppBudget + `
+  operator.token  for health, nodes and join-token
+  access.token    for principals
+  auditor.token   for audit and for changes to the schema
+  share           unlocks the data at each start
+  node.yaml       the configuration; data/ is the node's own folder
+
+Anybody who can read the folder can read all data, until you move the share away.
+docs/start/one-node.md shows that, a backup, and how to grow to three nodes.`,
+		Args: cli.WantArgs(1, "want the folder for the node's data, such as ./cloakroom-data"),
+		RunE: func(c *cobra.Command, args []string) error {
+			return notifyFailure(dialer, runUp(c.Context(), env, dialer, args[0], f))
+		},
+	}
+	c.Flags().StringVar(&f.listen, "listen", "", "address of the API; the first run saves it, and also takes the two ports after it (default "+address.Default+")")
+	c.Flags().StringVar(&f.browserListen, "browser-listen", "", "address for browsers with a grant, as browser.listen; it holds for this run (default none)")
+	c.Flags().StringVar(&f.memoryLock, "memory-lock", "", "auto, required or off, as memory.lock; the first run saves it (default auto)")
+	c.Flags().StringVar(&f.schema, "schema", "", "YAML or JSON file with the fields, applied at each start as 'schema sync' does")
+	c.Flags().StringVar(&f.share, "share-file", "", "the share, if you have moved it out of the folder")
+	return c
+}
+
+func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string, f upFlags) error {
+	if !env.KeepDumpable {
+		if err := nodeproc.Reexec(); err != nil { // first, because it starts the program again
+			return err
+		}
+	}
+	config, err := standalone.NewConfig(cmp.Or(f.listen, address.Default), cmp.Or(f.memoryLock, "auto"))
+	if err != nil {
+		return exit.UsageError(err)
+	}
+	schema, err := nodeproc.ReadSchema(env, f.schema)
+	if err != nil {
+		return err
+	}
+	folder, err := standalone.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer folder.Close() //nolint:errcheck // it was only read
+	banner := standalone.Banner{Folder: folder, Program: os.Args[0]}
+	switch founded, err := folder.Founded(); {
+	case err != nil:
+		return exit.UsageError(err)
+	case !founded && f.share != "":
+		return exit.Usagef("--share-file: %s holds no node yet, and a new one gets a new share", dir)
+	case !founded:
+		if banner.Example, err = foundStandalone(env, folder, config, schema); err != nil {
+			return err
+		}
+	}
+	run := runFlags{config: folder.Config()}
+	if _, err := os.Stat(folder.Share()); !errors.Is(err, fs.ErrNotExist) {
+		banner.HasShare, f.share = true, cmp.Or(f.share, folder.Share())
+	}
+	if f.share != "" {
+		run.shares = []string{f.share}
+	}
+	run.adjust = func(file *nodefile.File) error {
+		if f.share == "" {
+			fmt.Fprintf(env.Err, "The folder has no share. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n", address.Local(file.Operator.Listen))
+		}
+		return f.adjust(file)
+	}
+	run.ready = func(ctx context.Context, s *server) error { return finishUp(ctx, env, dialer, s, banner, schema) }
+	return runNode(ctx, env, run)
+}
+
+// adjust lets the flags override the configuration file for one run.
+func (f upFlags) adjust(file *nodefile.File) error {
+	file.Memory.Lock = cmp.Or(f.memoryLock, file.Memory.Lock)
+	if f.listen != "" {
+		if err := file.ListenAt(f.listen); err != nil {
+			return exit.Usagef("--listen: %w", err)
+		}
+	}
+	if f.browserListen != "" {
+		if err := file.ListenForBrowsersAt(f.browserListen); err != nil {
+			return exit.Usagef("--browser-listen: %w", err)
+		}
+	}
+	return nil
+}
+
+// foundStandalone founds the cluster, and returns its first field for the banner's example. It tries
+// the ports first, so that it never saves an address that is in use.
+func foundStandalone(env *cli.Env, folder *standalone.Folder, config []byte, schema *nodeproc.Schema) (*standalone.Field, error) {
+	file, err := nodefile.Parse(folder.Config(), config)
+	if err != nil {
+		return nil, exit.UsageError(err)
+	}
+	listeners, err := openListeners(file)
+	if err != nil {
+		return nil, fmt.Errorf("%w (up takes three ports in a row: name another first one with --listen)", errors.Unwrap(err))
+	}
+	listeners.close()
+	cfg, err := initConfig(env, &initFlags{printing: true}, file)
+	if err != nil {
+		return nil, err
+	}
+	if err := cfg.Memory.CheckLock(); err != nil {
+		return nil, fmt.Errorf("%w; on a machine without swap, add --memory-lock off", err)
+	}
+	first := node.DevConfig(nil) // only for the default schema, which every new cluster gets
+	if err := schema.DeclareIn(&first); err != nil {
+		return nil, err
+	}
+	cfg.Schema = first.Schema
+	if err = folder.Found(config, cfg); errors.Is(err, cloakroom.ErrSchema) {
+		err = exit.UsageError(err)
+	}
+	return &standalone.Field{Name: cfg.Schema[0].Name, Type: string(cfg.Schema[0].Type)}, err
+}
+
+// finishUp applies the schema when the node is ready, and then prints the banner.
+func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *server, banner standalone.Banner, schema *nodeproc.Schema) error {
+	if s.file.API.TLS == "internal" {
+		pem, err := s.node.Authority()
+		if err != nil {
+			return err
+		}
+		if dialer.CACert, err = banner.Folder.SaveCA(pem); err != nil {
+			return err
+		}
+		banner.CACert = dialer.CACert
+	}
+	banner.API, banner.Operator = s.localURL(), address.Local(s.file.Operator.Listen)
+	banner.Browser = s.browserURL()
+	if schema != nil {
+		dialer.Addr, dialer.TokenFile, dialer.Fingerprint = banner.API, banner.Folder.Token("auditor"), ""
+		server, err := dialer.API()
+		if err != nil {
+			return fmt.Errorf("--schema needs %s: %w", dialer.TokenFile, err)
+		}
+		defer server.Close()
+		if err := schemacmd.Sync(ctx, server, schema.File, env.Err); err != nil {
+			return fmt.Errorf("%s: %w", schema.Path, err)
+		}
+	}
+	_, _ = fmt.Fprint(env.Out, banner.Text()) // the node keeps serving if standard output is closed
+	return nil
+}

@@ -1,0 +1,258 @@
+package datacmd
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/importer"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/schemacmd"
+	"cloakroom/cmd/cloakroom/internal/wholefile"
+	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/cloakroom/values"
+)
+
+func importCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var f importFlags
+	c := &cobra.Command{
+		Use:   "import FILE.csv|FILE.ndjson|-",
+		Short: "Deposit the rows of a file",
+		Long: `Import deposits every row of a CSV, TSV, JSON, NDJSON or xlsx file, which may be
+compressed with gzip. It recognises the format by the content.
+
+  cloakroom import people.csv --key customer_no --out map.csv
+
+writes customer_no,pseudonym for every deposited row. A second run skips the rows
+whose key is already in the map, so it resumes an interrupted import and changes
+nothing else. Until the import is complete, map.csv.unfinished exists next to the
+map. Keep both files, and keep them secret. Never save the map from a spreadsheet,
+which changes keys such as 00017. After a loss, the same command with --restore
+puts people back under the pseudonyms of the map.
+
+With --id COLUMN the rows bring their pseudonyms, and existing subjects are
+replaced. With neither, the server generates pseudonyms, and line,pseudonym goes
+to --out or standard output. A second run then deposits every row again.
+
+A column fills the field of the same name, whatever its case, spaces and
+underscores. An empty cell is no value. --field names other columns:
+
+  --field email=profile.email
+  --field display_name="{First Name} {Last Name}"
+  --field address.city=City --field address.zip=ZIP
+
+A bad row is reported by line and column, never by content. The other rows are
+imported, and the exit code is 1. With --strict the file is checked first, and
+nothing is written if a row is bad. Only the server checks the types of values: a
+row that it refuses stops a strict import at that point.`,
+		Args: cli.WantArgs(1, "want the file to import, - for standard input"),
+		RunE: func(c *cobra.Command, args []string) error {
+			if !c.Flags().Changed("delimiter") {
+				f.delimiter = ""
+			}
+			return runImport(c.Context(), env, dialer, args[0], &f)
+		},
+	}
+	f.add(c)
+	return env.JSONFlag(c)
+}
+
+func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path string, f *importFlags) error {
+	if err := f.check(path); err != nil {
+		return exit.UsageError(err)
+	}
+	dialer.HasProgressBar = true
+	server, err := dialer.API()
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	schema, err := server.Schema(ctx)
+	if err != nil {
+		return err
+	}
+	fields := schemacmd.LiveFields(schema)
+	reading := f.rowsConfig(path, fields)
+	reading.Note = func(text string) { fmt.Fprintln(env.Err, text) }
+	if err := reading.Check(); err != nil {
+		return exit.UsageError(err)
+	}
+	in, err := env.Open(path, rowsName(path))
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	file, err := rows.Open(in, reading) // before any file is created
+	if err != nil {
+		return fmt.Errorf("read %s: %w", path, err)
+	}
+	cfg := importer.Config{
+		Server: server, File: file, Fields: f.fields(fields, file), Key: reading.Key, Restore: f.restore, TrustMap: f.trustMap,
+		Domain: f.domain, Issuer: f.issuer, BatchRows: f.batch, Parallel: f.parallel,
+		Strict: f.strict, SkipBadValues: f.skipBadValues, Note: reading.Note,
+	}
+	if f.ttl != 0 {
+		cfg.TTL = f.ttl.String()
+	}
+	report, err := newRejects(f.rejects)
+	if err != nil {
+		return err
+	}
+	cfg.Reject, cfg.LeaveOut = report.add, report.addValue
+	closeOut, err := importOut(env, f, &cfg)
+	if err != nil {
+		report.discard()
+		return errors.Join(err, closeOut())
+	}
+	cli.SurviveBrokenPipes()
+	return errors.Join(importRun(ctx, env, cfg, report), closeOut(), report.close())
+}
+
+// rowsName returns the name of the input for messages.
+func rowsName(path string) string {
+	if path == "-" {
+		return "rows"
+	}
+	return path
+}
+
+// importRun runs the import and prints its summary.
+func importRun(ctx context.Context, env *cli.Env, cfg importer.Config, report *rejects) error {
+	imp, err := importer.New(cfg)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	stop := showProgress(env, imp, cfg.File)
+	summary, err := imp.Run(ctx)
+	stop()
+	took := time.Since(began)
+	report.print(env.Err)
+	if env.JSON {
+		w := env.Out
+		if cfg.Out == env.Out { // standard output is taken by the map
+			w = env.Err
+		}
+		if err2 := output.JSON(w, summary); err2 != nil {
+			return err2
+		}
+	} else if summary.Read > 0 || err == nil {
+		printImported(env.Err, summary, took)
+	}
+	if line := imp.StoppedAt(); line > 0 && !(env.JSON && cfg.Out == env.Out) { // in that case standard error must stay JSON
+		printStopped(env.Err, line, &cfg, err)
+	}
+	if err != nil && summary.Deposited+summary.Unknown+summary.Tied > 0 {
+		return &exit.PartialError{Err: err}
+	}
+	return err
+}
+
+// importOut opens the map, the file that receives the pseudonyms, and sets it in cfg.
+func importOut(env *cli.Env, f *importFlags, cfg *importer.Config) (closeOut func() error, err error) {
+	closeOut = func() error { return nil }
+	switch {
+	case f.key != "":
+		cfg.Journal, err = importer.OpenJournal(f.out, f.key, rand.Reader)
+	case f.id != "":
+	case f.out == "" || f.out == "-":
+		cfg.Out = env.Out
+		fmt.Fprintln(env.Err, "Without --key, a second run deposits every row once more.")
+	default:
+		var m *lineMap
+		if m, err = createLineMap(f.out); err == nil {
+			cfg.Out, closeOut = m, m.close
+		}
+	}
+	if err == nil && cfg.Out != nil {
+		_, err = io.WriteString(cfg.Out, lineMapHeader)
+	}
+	return closeOut, err
+}
+
+const lineMapHeader = "line,pseudonym\n"
+
+// lineMap is the map of an import without --key. It is the only record of the stored pseudonyms,
+// so a killed import leaves it behind as <map>.partial.
+type lineMap struct {
+	file *wholefile.File
+	size int
+}
+
+func createLineMap(path string) (*lineMap, error) {
+	partial := path + ".partial"
+	if _, err := os.Lstat(partial); err == nil {
+		return nil, fmt.Errorf("%s lists people whom a killed import has stored: keep or erase them, and move the file away", partial)
+	}
+	file, err := wholefile.CreateVia(path, partial)
+	if err != nil {
+		return nil, fmt.Errorf("create map: %w", err)
+	}
+	return &lineMap{file: file}, nil
+}
+
+// Write appends rows.
+func (m *lineMap) Write(rows []byte) (int, error) {
+	m.size += len(rows)
+	return m.file.Write(rows)
+}
+
+// close commits the map. It discards a map without people, because the file would block the next run.
+func (m *lineMap) close() error {
+	if m.size <= len(lineMapHeader) {
+		m.file.Discard()
+		return nil
+	}
+	return m.file.Commit()
+}
+
+// fields returns the importer's fields, each with the converter for its type.
+func (f *importFlags) fields(schema []client.SchemaField, file *rows.File) (fields []importer.Field) {
+	for i, s := range schema {
+		field := importer.Field{Name: s.Name, Column: cmp.Or(f.columns[s.Name], s.Name), MaxBytes: s.MaxBytes, Unique: s.Unique}
+		switch s.Type {
+		case "text":
+			field.Convert = values.Text(s.Lines)
+		case "phone":
+			field.Convert = values.Phone(f.phoneRegion)
+		case "date":
+			orders := map[string]values.Order{}
+			field.Convert = values.Date(func(separator string) values.Order {
+				if _, known := orders[separator]; !known {
+					orders[separator] = f.orderOf(file, i, separator)
+				}
+				return orders[separator]
+			})
+		}
+		fields = append(fields, field)
+	}
+	return fields
+}
+
+// orderOf returns the order of day and month. Without --date-order it infers the order from the
+// field's dates in the file.
+func (f *importFlags) orderOf(file *rows.File, field int, separator string) (order values.Order) {
+	if f.dateOrder != "" {
+		return dateOrders[f.dateOrder]
+	}
+	_ = file.Preview(func(row *rows.Row) bool { // the import reports a read error when it gets there
+		for _, cell := range row.Cells {
+			if cell.Field == field {
+				order |= values.OrderOf(cell.Value, separator)
+			}
+		}
+		return true
+	})
+	return order
+}

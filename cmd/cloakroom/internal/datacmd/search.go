@@ -1,0 +1,158 @@
+package datacmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+// searchPage is the largest number of hits that one request asks for. A budget allows or refuses a
+// page as a whole.
+const searchPage = 200
+
+func searchCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	s := client.Search{Level: cloakroom.Linearizable}
+	var all bool
+	c := &cobra.Command{
+		Use:   "search FIELD (--equals TEXT | --contains TEXT)",
+		Short: "Find people by a value",
+		Long: `Search prints the pseudonyms of the people whose FIELD matches, one per line.
+With --field it prints a table with their values. It sees every acknowledged write.
+
+  cloakroom search display_name --contains muller --field display_name,email
+  cloakroom search email --equals -
+
+With - as TEXT it reads the query from standard input. A query on the command line
+stays in the shell's history, and every user of this machine can see it.
+
+The field needs search or unique in the schema. If the cluster could not look at
+everybody, the command prints the hits that it has and exits with 3.`,
+		Args: cli.WantArgs(1, "want the name of one field, and the query in quotes after --equals or --contains"),
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			s.Field = args[0]
+			switch {
+			case c.Flags().Changed("equals") == c.Flags().Changed("contains"):
+				return exit.Usagef("give either --equals or --contains")
+			case all && c.Flags().Changed("limit"):
+				return exit.Usagef("give --limit or --all, not both")
+			case s.Limit < 1:
+				return exit.Usagef("--limit: want 1 or more, or --all")
+			case all:
+				s.Limit = math.MaxInt
+			}
+			query := &s.Contains
+			if c.Flags().Changed("equals") {
+				query = &s.Equals
+			}
+			if *query, err = readQuery(env, *query); err != nil {
+				return err
+			}
+			return runSearch(c.Context(), env, dialer, s)
+		},
+	}
+	flags := c.Flags()
+	flags.StringVar(&s.Equals, "equals", "", "the whole value, in any case; - for standard input")
+	flags.StringVar(&s.Contains, "contains", "", "words that must all occur, ignoring case and accents; - for standard input")
+	flags.IntVar(&s.Limit, "limit", 20, "stop after this many hits")
+	flags.BoolVar(&all, "all", false, "print every hit; each counts against your budget")
+	flags.StringSliceVar(&s.Fields, "field", nil, "field to print with each hit; may be given several times")
+	flags.StringVar(&s.Domain, "domain", "", "pseudonymisation domain")
+	flags.StringVar(&s.Purpose, "purpose", "", "what the search is for")
+	return env.JSONFlag(c)
+}
+
+// readQuery returns the text of a flag, or for "-" the line on standard input.
+func readQuery(env *cli.Env, query string) (string, error) {
+	if query == "-" {
+		text, err := env.ReadFile("-", "query")
+		if err != nil {
+			return "", err
+		}
+		query = strings.TrimRight(string(charset.Decode(text)), "\r\n")
+		if strings.Contains(query, "\n") {
+			return "", exit.Usagef("standard input has several lines: want one query")
+		}
+	}
+	switch {
+	case strings.TrimSpace(query) == "":
+		return "", exit.Usagef("the query is empty")
+	case !utf8.ValidString(query):
+		return "", exit.Usagef("the query is not UTF-8")
+	}
+	return query, nil
+}
+
+func runSearch(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s client.Search) error {
+	server, err := dialer.API()
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	hits, err := collectHits(ctx, server, s)
+	switch {
+	case err != nil && len(hits.IDs) == 0:
+		return err
+	case err != nil:
+		err = &exit.PartialError{Err: fmt.Errorf("the list of hits ends early: %w", err)}
+	case !hits.Complete:
+		err = client.ErrIncomplete
+	case len(hits.IDs) == 0:
+		fmt.Fprintln(env.Err, "Nobody matches.")
+	case hits.Cursor != "" && !env.JSON:
+		fmt.Fprintln(env.Err, "More people may match: raise --limit, or use --all.")
+	}
+	return errors.Join(printHits(env, hits, s.Fields), err)
+}
+
+// collectHits fetches pages until it has s.Limit hits. With an error it returns the hits so far.
+func collectHits(ctx context.Context, server *client.Client, s client.Search) (*client.Hits, error) {
+	all := &client.Hits{Subjects: map[cloakroom.Pseudonym]client.Fields{}}
+	for limit, size := s.Limit, searchPage; ; s.Cursor = all.Cursor {
+		s.Limit = min(limit-len(all.IDs), size)
+		page, err := server.Search(ctx, s)
+		if errors.Is(err, cloakroom.ErrTooLarge) && s.Limit > 1 { // the values do not fit the node's buffers
+			size = s.Limit / 2
+			continue
+		} else if err != nil {
+			all.Complete = false
+			return all, err
+		}
+		all.IDs, all.Cursor, all.Complete = append(all.IDs, page.IDs...), page.Cursor, page.Complete
+		maps.Copy(all.Subjects, page.Subjects)
+		if all.Cursor == "" || len(all.IDs) >= limit {
+			return all, nil
+		}
+	}
+}
+
+func printHits(env *cli.Env, hits *client.Hits, fields []string) error {
+	values := &client.Resolved{Subjects: hits.Subjects}
+	switch {
+	case env.JSON:
+		document := map[string]any{"ids": IDStrings(hits.IDs), "complete": hits.Complete, "more": hits.Cursor != ""}
+		if len(fields) > 0 {
+			document["subjects"] = resolvedJSON(values)["subjects"]
+		}
+		return output.JSON(env.Out, document)
+	case len(hits.IDs) == 0:
+		return nil
+	case len(fields) > 0:
+		return output.Table(env.Out, resolvedTable(hits.IDs, values, fields))
+	}
+	_, err := fmt.Fprintln(env.Out, strings.Join(IDStrings(hits.IDs), "\n"))
+	return err
+}

@@ -1,0 +1,298 @@
+// Package datacmd has the commands for an application's data: deposit, resolve, get, search, import,
+// export and events. They call the API port.
+package datacmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/internal/duration"
+)
+
+// Commands returns the commands that write, read, find and watch subjects.
+func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
+	return append(dialer.ActorFlag(
+		dialer.PurposeFlag(depositCommand(env, dialer)), resolveCommand(env, dialer), getCommand(env, dialer), searchCommand(env, dialer),
+		dialer.PurposeFlag(importCommand(env, dialer)), exportCommand(env, dialer),
+	), eventsCommand(env, dialer))
+}
+
+func depositCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var s client.Subject
+	var from SourceFlags
+	var id string
+	var each map[string]string
+	c := &cobra.Command{
+		Use:   "deposit [FILE]",
+		Short: "Deposit one subject and print its pseudonym",
+		Long: `Deposit reads the fields of one subject from FILE or standard input, as a JSON
+object, and prints the pseudonym:
+
+  echo '{"display_name":"Ada Lovelace"}' | cloakroom deposit
+
+With --id the subject is created or replaced under that pseudonym. With --issuer
+it is created or replaced under the name that this identity provider has for it,
+read from --subject-file. --subject takes the name directly, but every user of this
+machine can then see it. A person has a different pseudonym in each --domain.
+
+With --json the answer has an index, which get and resolve take as --after to see
+this deposit on whichever node they ask.`,
+		Args: func(c *cobra.Command, args []string) error {
+			if len(args) > 0 && strings.ContainsAny(args[0], "={") {
+				return fmt.Errorf("values on the command line can be seen by every user of this machine: give them as JSON on standard input")
+			}
+			return cobra.MaximumNArgs(1)(c, args)
+		},
+		RunE: func(c *cobra.Command, args []string) error {
+			if id != "" {
+				parsed, err := cloakroom.ParsePseudonym([]byte(id))
+				if err != nil {
+					return exit.Usagef("--id: %w", err)
+				}
+				s.ID = parsed
+			}
+			var err error
+			if s.FieldTTL, err = fieldTTLs(each); err != nil {
+				return err
+			}
+			source, err := ReadSource(env, &from, id != "")
+			if err != nil {
+				return err
+			}
+			return runDeposit(env, dialer, c, args, source, s)
+		},
+	}
+	from.Add(c)
+	c.Flags().StringVar(&id, "id", "", "pseudonym to create or replace; without it the server generates one")
+	c.Flags().StringVar(&s.Domain, "domain", "", "pseudonymisation domain")
+	c.Flags().DurationVar(&s.TTL, "ttl", 0, "how long the values are kept, as in 90d or 1y")
+	c.Flags().StringToStringVar(&each, "field-ttl", nil, "how long single fields are kept, as in email=24h,phone=48h")
+	return env.JSONFlag(c)
+}
+
+// fieldTTLs reads the durations of --field-ttl.
+func fieldTTLs(texts map[string]string) (map[string]time.Duration, error) {
+	ttls := make(map[string]time.Duration, len(texts))
+	for field, text := range texts {
+		ttl, err := duration.Parse(text)
+		if err != nil {
+			return nil, exit.Usagef("--field-ttl: the time of %q is not a duration such as 24h or 30d", field)
+		}
+		ttls[field] = ttl
+	}
+	return ttls, nil
+}
+
+func runDeposit(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, args []string, source *client.Source, s client.Subject) error {
+	path := ""
+	if len(args) > 0 {
+		path = args[0]
+	}
+	text, err := env.ReadFile(path, "fields")
+	if err != nil {
+		return err
+	}
+	if text = charset.Decode(text); !utf8.Valid(text) {
+		return exit.Usagef("the fields are not UTF-8")
+	}
+	if json.Unmarshal(text, &s.Fields) != nil || len(s.Fields) == 0 {
+		return exit.Usagef("the fields are not a JSON object such as {\"display_name\":\"…\"}")
+	}
+	server, err := dialer.API()
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	write := server.Deposit
+	switch {
+	case source != nil:
+		write = func(ctx context.Context, s client.Subject) (client.Deposited, error) {
+			return server.Upsert(ctx, *source, s)
+		}
+	case s.ID != (cloakroom.Pseudonym{}):
+		write = server.Put
+	}
+	cli.SurviveBrokenPipes()
+	done, err := write(c.Context(), s)
+	if err != nil {
+		return err
+	}
+	if env.JSON {
+		err = output.JSON(env.Out, map[string]any{"id": done.ID.String(), "version": done.Version, "created": done.Created, "index": done.Index})
+	} else {
+		_, err = fmt.Fprintln(env.Out, done.ID)
+	}
+	if err != nil {
+		return fmt.Errorf("the person is stored as %s, but that could not be printed: %w", done.ID, err)
+	}
+	return nil
+}
+
+// queryFlags adds the flags of a read to c.
+func queryFlags(c *cobra.Command, q *client.Query) {
+	c.Flags().StringSliceVar(&q.Fields, "field", nil, "field to read; may be given several times")
+	c.Flags().StringVar(&q.Purpose, "purpose", "", "what the values are for")
+	c.Flags().StringVar(&q.After, "after", "", "index of a deposit that must be seen, as deposit --json prints it")
+	c.Flags().BoolFunc("linearizable", "confirm with a majority that nothing newer exists", func(string) error {
+		q.Level = cloakroom.Linearizable
+		return nil
+	})
+}
+
+func resolveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var q client.Query
+	c := &cobra.Command{
+		Use:   "resolve --field FIELD [ID…]",
+		Short: "Turn pseudonyms into values",
+		Long: `Resolve prints the values of the named fields for each pseudonym, given as
+arguments or one per line on standard input. It checks unknown ids with a majority
+of replicas and prints their number on standard error.`,
+		RunE: func(c *cobra.Command, args []string) error { return runResolve(env, dialer, c, args, q) },
+	}
+	queryFlags(c, &q)
+	c.Flags().StringVar(&q.Form, "form", "", "\"masked\" for masked values")
+	return env.JSONFlag(c)
+}
+
+func runResolve(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, args []string, q client.Query) error {
+	if len(q.Fields) == 0 {
+		return exit.Usagef("name the fields to read, as in --field display_name")
+	}
+	ids, err := ReadIDs(env, args)
+	if err != nil {
+		return err
+	}
+	server, err := dialer.API()
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	got, err := server.Resolve(c.Context(), ids, q)
+	if err != nil {
+		return err
+	}
+	confirmMissing(c.Context(), server, got, q)
+	if env.JSON {
+		err = output.JSON(env.Out, resolvedJSON(got))
+	} else {
+		err = output.Table(env.Out, resolvedTable(ids, got, q.Fields))
+		if n := len(got.Missing); n > 0 {
+			fmt.Fprintf(env.Err, "%d of %d ids are not known. They may be erased, expired or restricted.\n", n, len(ids))
+		}
+	}
+	if err == nil && len(got.Unavailable) > 0 {
+		return fmt.Errorf("%d of %d ids: %w", len(got.Unavailable), len(ids), cloakroom.ErrUnavailable)
+	}
+	return err
+}
+
+// confirmMissing resolves the missing ids again with linearizable consistency, because the node may not
+// have seen a recent deposit through another node. If that fails, the ids become unavailable.
+func confirmMissing(ctx context.Context, server *client.Client, got *client.Resolved, q client.Query) {
+	if len(got.Missing) == 0 || q.Level == cloakroom.Linearizable {
+		return
+	}
+	q.Level = cloakroom.Linearizable
+	again, err := server.Resolve(ctx, got.Missing, q)
+	if err != nil {
+		got.Missing, got.Unavailable = nil, append(got.Unavailable, got.Missing...)
+		return
+	}
+	maps.Copy(got.Subjects, again.Subjects)
+	got.Missing, got.Unavailable = again.Missing, append(got.Unavailable, again.Unavailable...)
+}
+
+func resolvedJSON(got *client.Resolved) map[string]any {
+	subjects := make(map[string]client.Fields, len(got.Subjects))
+	for id, fields := range got.Subjects {
+		subjects[id.String()] = fields
+	}
+	return map[string]any{"subjects": subjects, "missing": IDStrings(got.Missing), "unavailable": IDStrings(got.Unavailable)}
+}
+
+func IDStrings(ids []cloakroom.Pseudonym) []string {
+	list := make([]string, len(ids))
+	for i, id := range ids {
+		list[i] = id.String()
+	}
+	return list
+}
+
+// resolvedTable returns the subjects as table rows, in the order of ids.
+func resolvedTable(ids []cloakroom.Pseudonym, got *client.Resolved, fields []string) [][]string {
+	rows := [][]string{append([]string{"id"}, fields...)}
+	for _, id := range ids {
+		values, ok := got.Subjects[id]
+		if !ok {
+			continue
+		}
+		row := []string{id.String()}
+		for _, field := range fields {
+			row = append(row, values[field].Text())
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+func getCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var q client.Query
+	c := &cobra.Command{
+		Use:   "get ID",
+		Short: "Print one subject",
+		Args:  cli.WantArgs(1, "want one pseudonym, as deposit printed it"),
+		RunE: func(c *cobra.Command, args []string) error {
+			ids, err := ReadIDs(env, args)
+			if err != nil {
+				return err
+			}
+			if len(ids) != 1 {
+				return exit.Usagef("want one id")
+			}
+			server, err := dialer.API()
+			if err != nil {
+				return err
+			}
+			defer server.Close()
+			found, err := server.Get(c.Context(), ids[0], q)
+			if errors.Is(err, cloakroom.ErrNotFound) && q.Level != cloakroom.Linearizable {
+				q.Level = cloakroom.Linearizable // it may have been deposited just now through another node
+				found, err = server.Get(c.Context(), ids[0], q)
+			}
+			if err != nil {
+				return err
+			}
+			return printFound(env, found)
+		},
+	}
+	queryFlags(c, &q)
+	return env.JSONFlag(c)
+}
+
+func printFound(env *cli.Env, found client.Found) error {
+	if env.JSON {
+		return output.JSON(env.Out, map[string]any{"id": found.ID.String(), "version": found.Version, "fields": found.Fields})
+	}
+	rows := [][]string{{"id", found.ID.String()}, {"version", found.Version}}
+	for name, value := range found.Fields {
+		rows = append(rows, []string{name, value.Text()})
+	}
+	slices.SortFunc(rows[2:], func(a, b []string) int { return strings.Compare(a[0], b[0]) })
+	return output.Table(env.Out, rows)
+}

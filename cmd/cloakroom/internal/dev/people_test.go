@@ -1,0 +1,59 @@
+package dev
+
+import (
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"testing"
+
+	"cloakroom/client"
+	"cloakroom/client/clienttest"
+	"cloakroom/internal/people"
+)
+
+// Each of five nodes that share 8 MiB of locked memory takes a body of 128 KiB.
+func TestSamplePeopleFitSmallRequestBuffers(t *testing.T) {
+	node := clienttest.Start(t)
+	node.LimitBody(128 << 10)
+	token, _ := client.NewToken([]byte(clienttest.Token))
+	server, err := client.New(client.Config{Addr: node.URL, Token: token})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	generator, _ := people.New(people.Config{Seed: 1})
+	if err := depositPeople(t.Context(), server, samples{generator: generator}, 1000); err != nil || len(node.Subjects()) != 1000 {
+		t.Errorf("got %d people and %v, want 1000", len(node.Subjects()), err)
+	}
+}
+
+// A leader lost in the middle of a batch is no reason to stop: people have ids
+// of their own, and are deposited again.
+func TestPeopleAreDepositedAgain(t *testing.T) {
+	server := clienttest.Start(t)
+	var calls atomic.Int64
+	server.Hook(func(w http.ResponseWriter, r *http.Request) bool {
+		if calls.Add(1) > 1 {
+			return false
+		}
+		fmt.Fprint(w, `{"results":[{"id":"00000000-0000-4000-8000-00000000000a","version":"0000000000000001"},
+			{"id":"00000000-0000-4000-8000-00000000000b","problem":{"type":"/problems/outcome-unknown","title":"unknown","status":504}}]}`)
+		return true
+	})
+	token, err := client.NewToken([]byte(clienttest.Token))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := client.New(client.Config{Addr: server.URL, Token: token})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	generator, err := people.New(people.Config{Seed: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := depositPeople(t.Context(), c, samples{generator: generator}, 2); err != nil || calls.Load() != 2 {
+		t.Errorf("%d calls, %v", calls.Load(), err)
+	}
+}

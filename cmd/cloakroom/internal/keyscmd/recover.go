@@ -1,0 +1,217 @@
+package keyscmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/internal/wait"
+)
+
+// recoverFlags are the flags of recover.
+type recoverFlags struct {
+	order             client.RecoveryOrder
+	shareFile, ticket string
+	yes               bool
+	connection        string // from connectionFlags
+}
+
+func recoverCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var f recoverFlags
+	c := &cobra.Command{
+		Use:   "recover",
+		Short: "Recover from the remaining copies when most nodes or their disks are lost",
+		Long: `Recover restarts the directory and each shard that has lost its majority from the
+newest remaining copy. Start a surviving node if none runs; it may be sealed.
+Name each node that will not come back:
+
+  age -d -i key.txt custodian-1.share.age | cloakroom recover --gone n2 --gone n3
+
+It needs no token, but as many shares as unseal, all with the same --gone and
+--from. With the last share it shows what would be kept and lost, and changes
+nothing. --confirm carries that plan out.
+
+--from names a backup: the copied folder of a stopped node, on the machine of the
+node that is asked. Subjects that were erased since stay erased, as far as the
+newest copy of the directory knows.`,
+		Args: cli.WantArgs(0, "name each missing node with --gone, and give the share on standard input or with --share-file"),
+	}
+	flags := c.Flags()
+	flags.StringSliceVar(&f.order.Gone, "gone", nil, "node that will not come back; may be given several times")
+	flags.StringVar(&f.order.From, "from", "", "absolute path of a backup, on the machine of the node")
+	flags.StringVar(&f.shareFile, "share-file", "", "file with the share; standard input if not given")
+	flags.StringVar(&f.ticket, "confirm", "", "carry out the plan that was shown with this ticket")
+	flags.BoolVar(&f.yes, "yes", false, "carry out the plan without --confirm")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if err := f.check(); err != nil {
+			return err
+		}
+		f.connection = connectionFlags(c)
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			if f.ticket != "" {
+				return confirmRecovery(c.Context(), env, server, f.ticket)
+			}
+			return requestRecovery(c.Context(), env, server, &f)
+		})
+	}
+	return env.JSONFlag(connect.UseOperatorPort(c))
+}
+
+// connectionFlags returns the given flags that select the node, for use in a printed command.
+func connectionFlags(c *cobra.Command) (text string) {
+	for _, name := range []string{"addr", "cacert", "fingerprint"} {
+		if flag := c.Flags().Lookup(name); flag.Changed {
+			text += " --" + name + " " + output.ShellQuote(flag.Value.String())
+		}
+	}
+	return text
+}
+
+func (f *recoverFlags) check() error {
+	for _, name := range f.order.Gone {
+		if err := cli.CheckNodeName(name); err != nil {
+			return exit.Usagef("--gone: %w", err)
+		}
+	}
+	switch {
+	case f.order.From != "" && !path.IsAbs(f.order.From):
+		return exit.Usagef("--from: want an absolute path, since the node reads it")
+	case f.ticket != "" && (len(f.order.Gone) > 0 || f.order.From != "" || f.shareFile != ""):
+		return exit.Usagef("--confirm carries out a plan as it was shown: leave out --gone, --from and --share-file")
+	}
+	return nil
+}
+
+// requestRecovery submits one share. If that was the last share needed, it prints the plan, and
+// with --yes also confirms it.
+func requestRecovery(ctx context.Context, env *cli.Env, server *client.Client, f *recoverFlags) error {
+	share, err := ReadShare(env, f.shareFile)
+	if err != nil {
+		return err
+	}
+	given, err := server.OrderRecovery(ctx, f.order, share)
+	if clear(share); err != nil {
+		return err
+	}
+	if given.Anew {
+		fmt.Fprintln(env.Err, "The shares before this one were given with other --gone or --from, and are forgotten.")
+	}
+	if given.Ticket == "" && env.JSON {
+		return output.JSON(env.Out, given)
+	}
+	if given.Ticket == "" {
+		return printUnseal(env, client.UnsealStatus{Sealed: true, Given: given.Given, Needed: given.Needed, LapsesSec: given.LapsesSec})
+	}
+	p, err := followRecovery(ctx, server, given.Ticket, false)
+	if err == nil && !env.JSON {
+		err = printPlan(env, p.Plan)
+	}
+	switch {
+	case err != nil:
+		return err
+	case f.yes:
+		return confirmRecovery(ctx, env, server, given.Ticket)
+	case env.JSON:
+		return output.JSON(env.Out, map[string]any{"state": p.State, "plan": p.Plan, "ticket": given.Ticket})
+	}
+	_, err = fmt.Fprintf(env.Out, "\nNothing is changed yet. To continue, run this against the same node within 15 minutes:\n\n  cloakroom recover --confirm %s\n", output.Printable(given.Ticket+f.connection))
+	return err
+}
+
+func confirmRecovery(ctx context.Context, env *cli.Env, server *client.Client, ticket string) error {
+	if output.IsTerminal(env.Err) {
+		fmt.Fprintln(env.Err, "Recovering. The node continues even if this command is interrupted.")
+	}
+	p, err := followRecovery(ctx, server, ticket, true)
+	if err != nil {
+		return err
+	}
+	if env.JSON {
+		return output.JSON(env.Out, p)
+	}
+	_, err = fmt.Fprint(env.Out, recoverySummary(p.Plan))
+	return err
+}
+
+// recoverySummary describes the result of a recovery and the next steps.
+func recoverySummary(plan *client.RecoveryPlan) string {
+	var stopped []string
+	for _, s := range plan.Shards {
+		if s.Node == "" {
+			stopped = append(stopped, fmt.Sprint(s.Shard))
+		}
+	}
+	if len(stopped) > 0 {
+		return "Not all is recovered: no copy was found of shard " + strings.Join(stopped, ", ") + ".\n" +
+			"Keep the folders of the other nodes, and run `cloakroom recover --from FOLDER` with each of them, or with a backup.\n" +
+			"If none is left, `cloakroom health` says what to do.\n"
+	}
+	return "Recovered. Join new nodes: until then each shard may have one copy only.\n" +
+		"Ids and sources that a shard does not know are unavailable until `cloakroom shards accept-loss`.\n"
+}
+
+// followRecovery polls the node until the plan is ready, or the recovery has finished or failed.
+func followRecovery(ctx context.Context, server *client.Client, ticket string, confirm bool) (client.RecoveryProgress, error) {
+	for {
+		p, err := server.FollowRecovery(ctx, ticket, confirm)
+		switch {
+		case err != nil:
+			return p, err
+		case p.State == "failed":
+			return p, errors.New(output.Printable(p.Error))
+		case p.Plan != nil && p.State != "recovering":
+			return p, nil
+		}
+		if err := wait.For(ctx, 200*time.Millisecond); err != nil {
+			return p, err
+		}
+	}
+}
+
+func printPlan(env *cli.Env, p *client.RecoveryPlan) error {
+	rows := [][]string{{"shard", "subjects it had", "in the copy", "copy", "as of"}}
+	for _, s := range p.Shards {
+		row := []string{fmt.Sprint(s.Shard), fmt.Sprint(s.Had), fmt.Sprint(s.Kept), "on " + s.Node, moment(s.Newest)}
+		switch {
+		case s.Node == "":
+			row[3], row[4] = "none: it stays stopped", ""
+		case s.Backup:
+			row[3] = "in the backup"
+		}
+		rows = append(rows, row)
+	}
+	if err := output.Table(env.Out, rows); err != nil {
+		return err
+	}
+	fmt.Fprint(env.Out, "\nWhat was written after the time of a copy may be lost.\n")
+	if p.Alone {
+		fmt.Fprintf(env.Out, "The directory goes on from one copy, as of %s.\nLater erasures and revocations may be missing: repeat them.\n", moment(p.Newest))
+		fmt.Fprintln(env.Out, "If the other nodes are only cut off, they go on serving until somebody stops them.")
+	} else {
+		fmt.Fprintln(env.Out, "The directory has its majority: every erasure that it knows holds.")
+	}
+	if p.WaitSec > 0 {
+		fmt.Fprintf(env.Out, "The recovery waits until the leases of the missing nodes are over, %d s from now.\n", p.WaitSec)
+	}
+	for _, warning := range p.Warnings {
+		fmt.Fprintf(env.Out, "Warning: %s\n", output.Printable(warning))
+	}
+	return nil
+}
+
+func moment(t time.Time) string {
+	if t.IsZero() {
+		return "an unknown time"
+	}
+	return t.Format(time.RFC3339)
+}

@@ -1,0 +1,6 @@
+//go:build !unix
+
+package nodeproc
+
+// Reexec does nothing on systems without exec.
+func Reexec() error { return nil }

@@ -1,0 +1,41 @@
+//go:build unix
+
+package nodeproc
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+)
+
+// noPreemption is the GODEBUG setting that stops the Go runtime from preempting goroutines by signals.
+const noPreemption = "asyncpreemptoff=1"
+
+// Reexec executes this program again with noPreemption set, keeping the process id
+// and open files. The runtime reads that setting only at its start. If it is set already, the
+// function returns nil.
+//
+// To deliver a signal, the kernel writes all of a thread's registers onto the signal stack, and the
+// runtime saves vector registers in a buffer. Parts of names and whole AES round keys can stay in
+// both places long after their use.
+//
+// Without these signals, a loop that makes no calls delays the garbage collector until it ends.
+// In a node such loops take microseconds.
+func Reexec() error {
+	settings, set := os.LookupEnv("GODEBUG")
+	if strings.Contains(settings, noPreemption) {
+		return nil
+	}
+	if set && settings != "" {
+		settings += ","
+	}
+	if err := os.Setenv("GODEBUG", settings+noPreemption); err != nil {
+		return fmt.Errorf("start anew: %w", err)
+	}
+	program, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("start anew: %w", err)
+	}
+	return fmt.Errorf("start anew: %w", syscall.Exec(program, os.Args, os.Environ()))
+}

@@ -1,0 +1,22 @@
+package nodeproc
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// What stands at the path and is no socket stays as it was.
+func TestControlSparesFiles(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "precious")
+	if err := os.WriteFile(path, []byte("keep me"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if l, err := ListenSocket(path); err == nil {
+		l.Close()
+		t.Error("a file was replaced by the socket")
+	}
+	if text, err := os.ReadFile(path); err != nil || string(text) != "keep me" {
+		t.Errorf("the file holds %q, %v", text, err)
+	}
+}

@@ -1,0 +1,83 @@
+package output
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/vbauerster/mpb/v8/cwriter"
+)
+
+// IsTerminal reports whether a stream is a terminal.
+func IsTerminal(stream any) bool {
+	if _, guarded := stream.(*terminalWriter); guarded {
+		return true
+	}
+	f, ok := stream.(interface{ Fd() uintptr })
+	return ok && cwriter.IsTerminal(int(f.Fd()))
+}
+
+// isControl reports whether r can control a terminal or reorder the text on it.
+func isControl(r rune) bool {
+	return unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+}
+
+// Printable replaces unprintable characters with spaces, so that untrusted text is safe for a
+// terminal and a log. It keeps newlines.
+func Printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r != '\n' && !unicode.IsPrint(r) {
+			return ' '
+		}
+		return r
+	}, text)
+}
+
+// terminalWriter escapes control characters, as in \u001b, except tabs and newlines. Inside a JSON
+// string the escape has the same value. It is not safe for concurrent use if a write may end in the
+// middle of a character.
+type terminalWriter struct {
+	terminal io.Writer
+	partial  []byte // the incomplete character at the end of the last write
+}
+
+// EscapeIfTerminal wraps w in a terminalWriter if it is a terminal. Pipes and files get the exact bytes.
+func EscapeIfTerminal(w io.Writer) io.Writer {
+	if !IsTerminal(w) {
+		return w
+	}
+	return &terminalWriter{terminal: Raw(w)}
+}
+
+// Raw undoes EscapeIfTerminal, for example for a progress bar that moves the cursor.
+func Raw(w io.Writer) io.Writer {
+	if t, ok := w.(*terminalWriter); ok {
+		return t.terminal
+	}
+	return w
+}
+
+// Write writes p with its control characters escaped.
+func (t *terminalWriter) Write(p []byte) (int, error) {
+	text, safe := p, make([]byte, 0, len(p))
+	if t.partial != nil {
+		text, t.partial = append(t.partial, p...), nil
+	}
+	for utf8.FullRune(text) {
+		r, size := utf8.DecodeRune(text)
+		if text = text[size:]; isControl(r) && r != '\n' && r != '\t' {
+			safe = fmt.Appendf(safe, `\u%04x`, r)
+		} else {
+			safe = utf8.AppendRune(safe, r)
+		}
+	}
+	if len(text) > 0 {
+		t.partial = append(t.partial, text...)
+	}
+	if _, err := t.terminal.Write(safe); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}

@@ -1,0 +1,85 @@
+package schemacmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+func previewCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	return env.JSONFlag(&cobra.Command{
+		Use:   "preview FILE",
+		Short: "Count the stored values that a schema would retire or end early",
+		Long: `Preview checks the schema in FILE (- for standard input) and changes nothing.
+It names each field that schema apply would retire, with the number of its values.
+With access.strict, a shorter retention reaches stored values 24 hours after
+schema apply. Preview counts them, also for a change that is already waiting.`,
+		Args: cli.WantArgs(1, "want the file with the schema, - for standard input"),
+		RunE: func(c *cobra.Command, args []string) error { return runPreview(env, dialer, c, args[0]) },
+	})
+}
+
+func runPreview(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, path string) error {
+	document, err := ReadJSON(env, path)
+	if err != nil {
+		return err
+	}
+	server, err := dialer.API()
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	warnOfMinutes(c.ErrOrStderr(), document)
+	preview, err := server.PreviewSchema(c.Context(), document)
+	switch {
+	case err != nil:
+		return err
+	case env.JSON:
+		return output.JSON(env.Out, preview)
+	case len(preview.Fields)+len(preview.Retired) == 0:
+		fmt.Fprintln(env.Out, "No stored value expires earlier. A shorter retention would reach them only from level 1 on, and with access.strict.")
+	}
+	printPreview(env.Out, preview)
+	return nil
+}
+
+// previewSchema returns the preview for a change that is about to be made. It is empty if
+// the node is too old to have one.
+func previewSchema(ctx context.Context, server *client.Client, document []byte) (client.SchemaPreview, error) {
+	preview, err := server.PreviewSchema(ctx, document)
+	if p, ok := errors.AsType[*client.Problem](err); ok && p.Name() == "no-route" {
+		return preview, nil
+	}
+	return preview, err
+}
+
+func printPreview(w io.Writer, preview client.SchemaPreview) {
+	for _, f := range preview.Retired {
+		undo := "This cannot be undone: an undo needs level 2, and a name that no other field takes."
+		if !f.RestoreUntil.IsZero() {
+			undo = fmt.Sprintf("`cloakroom schema restore %s` undoes that until %s.", f.Name, f.RestoreUntil.Format(time.RFC3339))
+		}
+		fmt.Fprintf(w, "%s: this schema retires the field and hides its %d stored values. %s\n", f.Name, f.Stored, undo)
+	}
+	for _, f := range preview.Restorable {
+		if f.Reused {
+			fmt.Fprintf(w, "%s: this schema gives the name to a new field, so the retired field and its values can no longer be restored.\n", f.Name)
+		}
+	}
+	for _, f := range preview.Fields {
+		fmt.Fprintf(w, "%s: %d of %d stored values expire earlier, %d of them at %s\n",
+			f.Name, f.Shortened, f.Stored, f.Hidden, f.From.Format(time.RFC3339))
+	}
+	if preview.Estimated {
+		fmt.Fprintln(w, "These numbers are estimated from a sample.")
+	}
+}

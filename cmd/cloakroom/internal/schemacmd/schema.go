@@ -1,0 +1,176 @@
+// Package schemacmd has the commands that show and change the schema. They call the API port.
+package schemacmd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	strict "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/schemafile"
+)
+
+// Command returns `schema` with its subcommands.
+func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	show := &cobra.Command{
+		Use:   "show",
+		Short: "Show the declared fields and their rules",
+		Long: `Show prints the declared fields. With --json it prints the document that
+schema apply takes.`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return runShow(env, dialer, c) },
+	}
+	apply := &cobra.Command{
+		Use:   "apply FILE",
+		Short: "Replace the schema with a JSON document",
+		Long: `Apply puts the schema in FILE (- for standard input) in force. Start from the
+output of schema show --json. A field that you leave out is retired; schema restore
+undoes that. To add or change fields without that risk, use schema sync.
+
+With access.strict, a second person must approve a change that adds a purpose to a
+field, changes its retention, gives it more search, turns unique on or off, renames
+it or retires it. See approvals --help.`,
+		Args: cli.WantArgs(1, "want the file with the schema, - for standard input"),
+		RunE: func(c *cobra.Command, args []string) error { return runApply(env, dialer, c, args[0]) },
+	}
+	return cli.Group(&cobra.Command{Use: "schema", Short: "Show or change the declared fields"},
+		env.JSONFlag(show), syncCommand(env, dialer), previewCommand(env, dialer), env.JSONFlag(apply), restoreCommand(env, dialer))
+}
+
+func runShow(env *cli.Env, dialer *connect.Dialer, c *cobra.Command) error {
+	server, err := dialer.API()
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	document, err := server.SchemaJSON(c.Context())
+	if err != nil {
+		return err
+	}
+	return printSchema(env, document)
+}
+
+func runApply(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, path string) error {
+	document, err := ReadJSON(env, path)
+	if err != nil {
+		return err
+	}
+	server, err := dialer.API()
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	warnOfMinutes(c.ErrOrStderr(), document)
+	counting, cancel := context.WithTimeout(c.Context(), 10*time.Second) // a shard that is down must not hold up the change
+	defer cancel()
+	preview, uncounted := previewSchema(counting, server, document)
+	document, err = server.SetSchema(c.Context(), document)
+	if err != nil {
+		return err
+	}
+	if printPreview(c.ErrOrStderr(), preview); uncounted != nil {
+		fmt.Fprintf(c.ErrOrStderr(), "warning: the values that this change retires or ends early were not counted: %v\n", uncounted)
+	}
+	return printSchema(env, document)
+}
+
+func printSchema(env *cli.Env, document json.RawMessage) error {
+	if env.JSON {
+		return output.JSON(env.Out, document)
+	}
+	var schema struct {
+		Epoch  uint32
+		Fields []struct {
+			Number         int
+			Name, Type     string
+			Purposes       []string
+			MaxRetention   string `json:"max_retention"`
+			RetentionFrom  string `json:"retention_from"`
+			Retired, Lines bool
+			Search         string
+			Unique         bool
+		}
+	}
+	if json.Unmarshal(document, &schema) != nil {
+		return fmt.Errorf("read schema: the answer is not what the API promises: is this a Cloakroom server?")
+	}
+	rows := [][]string{{"number", "name", "type", "max retention", "purposes", "retention from", "search", ""}}
+	for _, f := range schema.Fields {
+		if f.Lines {
+			f.Type += " with lines"
+		}
+		search := cmp.Or(f.Search, "no")
+		if f.Unique {
+			search = cmp.Or(f.Search, "exact") + ", unique"
+		}
+		retired := ""
+		if f.Retired {
+			retired = "retired"
+		}
+		rows = append(rows, []string{fmt.Sprint(f.Number), f.Name, f.Type, f.MaxRetention, strings.Join(f.Purposes, ", "), cmp.Or(f.RetentionFrom, "last_write"), search, retired})
+	}
+	fmt.Fprintf(env.Out, "schema epoch %d\n", schema.Epoch)
+	return output.Table(env.Out, rows)
+}
+
+// ReadJSON returns a JSON schema file as UTF-8. It checks the file locally, because the server's
+// errors have no line numbers.
+func ReadJSON(env *cli.Env, path string) ([]byte, error) {
+	text, err := env.ReadFile(path, "schema")
+	if err != nil {
+		return nil, err
+	}
+	text = charset.Decode(text)
+	line := func(offset int64) int { return 1 + bytes.Count(text[:min(int(offset), len(text))], []byte("\n")) }
+	var syntax *jsontext.SyntacticError
+	if errors.As(strict.Unmarshal(text, new(jsontext.Value)), &syntax) {
+		if _, err := schemafile.Parse(text); err == nil && !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+			return nil, exit.Usagef("the schema is not valid JSON: for YAML, use `schema sync` or `schema sync --dry-run`")
+		}
+		return nil, exit.Usagef("the schema is not valid JSON: line %d: %w", line(syntax.ByteOffset), syntax.Err)
+	}
+	var schema client.Schema
+	var meaning *strict.SemanticError
+	switch err := strict.Unmarshal(text, &schema, strict.RejectUnknownMembers(true)); {
+	case errors.As(err, &meaning) && errors.Is(err, strict.ErrUnknownName):
+		return nil, fmt.Errorf("read schema: line %d: unknown member %s: spell it as `schema show --json` does", line(meaning.ByteOffset), meaning.JSONPointer)
+	case meaning != nil && meaning.JSONPointer != "":
+		return nil, fmt.Errorf("read schema: line %d: %s has the wrong type: compare with `schema show --json`", line(meaning.ByteOffset), meaning.JSONPointer)
+	case schema.Fields == nil:
+		return nil, errors.New(`the schema is not an object with the list "fields"`)
+	}
+	return text, nil
+}
+
+// warnOfMinutes warns of a max_retention such as 6m, which means minutes and not months. `schema sync`
+// refuses such a value, but `schema apply` has always accepted it.
+func warnOfMinutes(w io.Writer, document []byte) {
+	var schema client.Schema
+	_ = json.Unmarshal(document, &schema) // ReadJSON has checked it
+	for _, f := range schema.Fields {
+		if err := schemafile.CheckMinutes(strings.Trim(string(f.MaxRetention), `"`)); err != nil {
+			fmt.Fprintf(w, "warning: max_retention of %s: %v\n", f.Name, err)
+		}
+	}
+}
+
+// LiveFields returns the fields that are not retired.
+func LiveFields(schema client.Schema) []client.SchemaField {
+	return slices.DeleteFunc(slices.Clone(schema.Fields), func(f client.SchemaField) bool { return f.Retired })
+}

@@ -1,6 +1,0 @@
-//go:build !unix
-
-package main
-
-// writable returns nil, because this system has no way to check without writing.
-func writable(string) error { return nil }
