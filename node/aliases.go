@@ -3,8 +3,10 @@ package node
 import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/entry"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/join"
+	"cloakroom/node/internal/local"
+	"cloakroom/node/internal/unseal"
 	"cloakroom/node/stage"
 	"cloakroom/node/subjects"
 )
@@ -13,9 +15,9 @@ import (
 
 type (
 	// Network configures the cluster port.
-	Network = entry.Network
+	Network = local.Network
 	// ShareFileError says why one of Config.ShareFiles is unusable.
-	ShareFileError = entry.ShareFileError
+	ShareFileError = unseal.ShareFileError
 	// Stage is how far a node has come since it started.
 	Stage = stage.Stage
 )
@@ -38,7 +40,7 @@ var (
 	// ErrDamagedFile says that a file in the node's folder cannot be parsed.
 	ErrDamagedFile = folder.ErrDamagedFile
 	// ErrNotJoined says that the node has joined no cluster and has no join token.
-	ErrNotJoined = entry.ErrNotJoined
+	ErrNotJoined = join.ErrNotJoined
 	// ErrSuperseded says that the cluster was recovered without this node.
 	ErrSuperseded = cluster.ErrSuperseded
 	// ErrDamaged says that the only log of the directory is damaged. A recovery needs a backup.

@@ -40,7 +40,7 @@ func TestTheAPIServesCallersWithoutEd25519OrTLS13(t *testing.T) {
 					t.Errorf("%s, %v: %v", n.Stage(), want, err)
 				}
 			}
-			port, err := n.Door().Port()
+			port, err := n.ClusterPort()
 			if err != nil {
 				t.Fatal(err)
 			}

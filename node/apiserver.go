@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"slices"
 
-	"cloakroom/node/admin"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/node/subjects"
@@ -17,9 +16,9 @@ import (
 // listener. Close stops the server.
 func (n *Node) Serve(listener net.Listener) error {
 	server, err := api.New(api.Config{
-		Service: n.service(), Grants: &n.apiService, Pool: n.memory.Pool(), Listener: listener, TLS: n.apiTLS(),
+		Service: n.service, Grants: &n.apiService, Pool: n.memory.Pool(), Listener: listener, TLS: n.apiTLS(),
 		Limits: n.cfg.Limits, Logger: n.cfg.Logger, Fixed: n.cfg.Fixed,
-		Observe: n.metrics.Observe, PublicMetrics: n.publicMetrics, ExchangeCode: admin.TokensOf(n.admin).Exchange,
+		Observe: n.metrics.Observe, PublicMetrics: n.publicMetrics, ExchangeCode: n.gate.Exchange,
 	})
 	if err != nil {
 		return err
@@ -47,14 +46,14 @@ func (n *Node) servers() []*runningServer {
 
 func (n *Node) apiTLS() *tls.Config {
 	if n.cfg.OwnTLS {
-		return n.entry.APITLS()
+		return n.certs.APITLS()
 	}
 	return n.cfg.TLS
 }
 
 // apiChain returns the certificates that Config.TLS presents, in DER.
-func (n *Node) apiChain() [][]byte {
-	switch conf := n.cfg.TLS; {
+func (cfg *Config) apiChain() [][]byte {
+	switch conf := cfg.TLS; {
 	case conf == nil:
 	case conf.GetCertificate != nil:
 		if shown, err := conf.GetCertificate(&tls.ClientHelloInfo{}); err == nil && shown != nil {
@@ -108,14 +107,14 @@ func (f *apiService) PublicKeys() ([]byte, error) {
 }
 
 // Ready implements api.Service.
-func (f *apiService) Ready(verbose bool) ([]byte, error) { return f.node.admin.Ready(verbose) }
+func (f *apiService) Ready(verbose bool) ([]byte, error) { return f.node.monitor.Ready(verbose) }
 
 // Status implements api.Service.
 func (f *apiService) Status(ctx context.Context, req *api.Request) ([]byte, error) {
 	if err := f.Permit(ctx, req, policy.Status); err != nil {
 		return nil, err
 	}
-	return f.node.admin.Status()
+	return f.node.monitor.Status()
 }
 
 // Metrics implements api.Service.

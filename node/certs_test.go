@@ -18,7 +18,7 @@ import (
 	"cloakroom/cluster/cert"
 	"cloakroom/cluster/wire"
 	"cloakroom/node"
-	"cloakroom/node/entry"
+	"cloakroom/node/internal/join"
 )
 
 // leaf returns what a node presents now.
@@ -204,7 +204,7 @@ func TestAJoinerGetsNobodysNames(t *testing.T) {
 		"several people": {foundEntrance, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			token, err := entry.ParseToken(test.open(t).token())
+			token, err := join.ParseToken(test.open(t).token())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -38,7 +38,7 @@ func (n *Node) AwaitOthers(ctx context.Context) (reasons []string) {
 	if !n.ready.Load() || n.cfg.Network == nil {
 		return nil
 	}
-	return n.admin.AwaitOthers(ctx)
+	return n.unsealed.Load().admin.AwaitOthers(ctx)
 }
 
 // Leave prepares a shutdown that callers do not notice. The node reports that it is not ready, transfers
@@ -61,25 +61,15 @@ func (n *Node) Leave(linger time.Duration) {
 // Close waits for requests in flight, stops every component and wipes all memory.
 func (n *Node) Close() error {
 	faults := []error{n.Shut(), n.closeOperatorServer(operatorTimeout)}
-	n.releaseBudgets()
-	n.reportLastAuditHead()
+	if n.Stage() == Ready {
+		n.unsealed.Load().flush()
+	}
 	n.cancel()
 	n.awaitJobs()
 	if n.cluster != nil {
 		faults = append(faults, n.cluster.Close())
 	}
 	return errors.Join(append(faults, n.wipe())...)
-}
-
-// releaseTimeout bounds how long a stopping node tries to return its part of the budgets.
-const releaseTimeout = time.Second
-
-func (n *Node) releaseBudgets() {
-	if n.Stage() == Ready {
-		ctx, cancel := context.WithTimeout(n.ctx, releaseTimeout)
-		defer cancel()
-		n.budgets.Release(ctx)
-	}
 }
 
 // Kill stops the node as a crash would: it answers no request in flight, tells no other node and
@@ -104,10 +94,13 @@ func (n *Node) Kill() error {
 
 // awaitJobs waits for all background goroutines. The caller has canceled n.ctx.
 func (n *Node) awaitJobs() {
-	if n.admin != nil {
-		n.admin.Close()
+	if n.recoverer != nil {
+		n.recoverer.Close()
 	}
 	n.running.Wait()
+	if u := n.unsealed.Load(); u != nil {
+		u.stop()
+	}
 }
 
 // wipe closes the components that hold keys and values, once no handler uses them. If a handler does
@@ -120,21 +113,17 @@ func (n *Node) wipe() error {
 			return err
 		}
 	}
-	if n.entry != nil {
-		n.entry.Close()
+	if n.unsealer != nil {
+		n.unsealer.Close()
+	}
+	if u := n.unsealed.Load(); u != nil {
+		if err := u.close(); err != nil {
+			return err
+		}
 	}
 	var faults []error
 	if n.audit != nil {
-		if err := n.trail.Close(); err != nil {
-			return err
-		}
 		faults = append(faults, n.audit.Close())
-	}
-	if n.subjects != nil {
-		n.subjects.Close()
-	}
-	if n.records != nil {
-		n.records.Close()
 	}
 	if n.keys != nil {
 		n.keys.Close()

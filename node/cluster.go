@@ -9,7 +9,6 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/folder"
-	"cloakroom/node/record"
 	"cloakroom/node/subjects"
 	"cloakroom/snapshot"
 )
@@ -22,20 +21,20 @@ func (n *Node) openCluster(context.Context) (err error) {
 		return err
 	}
 	cfg := cluster.Config{
-		Node: n.cfg.Name, ClusterID: n.entry.ClusterID(), Shards: n.cfg.Shards, Version: Version(), Refusal: n.refusal,
+		Node: n.cfg.Name, ClusterID: n.local.ClusterID, Shards: n.cfg.Shards, Version: Version(), Refusal: n.refusal,
 		Clock: wallClock{n.cfg.Now}, Uptime: n.cfg.Uptime, Rand: n.cfg.Random, Logger: n.cfg.Logger,
 		Machine: func(shard cloakroom.ShardID) (cluster.Machine, error) {
 			return cluster.StateMachine(cluster.StateConfig{
 				Slab: arena.NewSlab(fmt.Sprintf("shard %d", shard)), Watch: n.feed.Watcher(shard), SkipHash: true})
 		},
-		Changes: n.feed.Changes, Tokens: subjects.Tokens{Records: func() *record.Room { return n.records }},
-		SealBatch: n.sealBatch, OpenBatch: n.openBatch,
-		SealDirectory: n.sealDirectory, OpenDirectory: n.openDirectory,
+		Changes: n.feed.Changes, Tokens: subjects.Tokens{Records: n.storage.Records},
+		SealBatch: n.storage.SealBatch, OpenBatch: n.storage.OpenBatch,
+		SealDirectory: n.storage.SealDirectory, OpenDirectory: n.storage.OpenDirectory,
 		Refounded:    n.recordRefounding,
-		Warnings:     n.admin.OwnWarnings,
-		Audit:        n.trail.Serve,
+		Warnings:     n.monitor.OwnWarnings,
+		Audit:        n.serveAudit,
 		Search:       n.serveSearch,
-		SealSnapshot: n.sealSnapshot, OpenSnapshot: n.openSnapshot, SnapshotSize: snapshot.Size,
+		SealSnapshot: n.storage.SealSnapshot, OpenSnapshot: n.storage.OpenSnapshot, SnapshotSize: snapshot.Size,
 		MapLog:    func(size int) ([]byte, error) { return n.memory.MapPlain("log", size) },
 		UnmapLog:  n.memory.UnmapPlain,
 		LogBudget: n.cfg.LogBudget, RecordMemory: n.recordMemory, Installs: n.cfg.Installs,
@@ -49,37 +48,57 @@ func (n *Node) openCluster(context.Context) (err error) {
 		if n.founding != nil {
 			cfg.Settings, cfg.Shards = n.founding.Settings, n.founding.Shards
 		}
-		if cfg.Network, err = n.entry.Port(); err != nil {
+		if cfg.Network, err = n.port(); err != nil {
 			return err
-		}
-		cfg.Network.Retire = n.awaitRetirement
-		for _, other := range n.cfg.Beside {
-			cfg.Network.Seeds = append(cfg.Network.Seeds, other.ClusterAddr())
 		}
 	}
 	if n.folder != nil {
-		cfg.Disk, cfg.PrepareLevel, cfg.SignLog = n.disk(), n.folder.Raise, n.signLog
+		cfg.Disk, cfg.PrepareLevel, cfg.SignLog = n.disk(), n.folder.Raise, n.storage.SignLog
 	}
 	if n.cluster, err = cluster.Open(cfg); err != nil {
 		return err
 	}
-	n.entry.Attach(n.cluster)
-	n.background(n.admin.WatchDates)
+	n.local.Cluster = n.cluster
+	n.background(n.monitor.WatchDates)
 	if cfg.Network != nil {
-		n.background(n.entry.AskClocks, n.admin.WatchClocks)
-		n.background(n.entry.Tend)
+		n.background(n.clocks.Run, n.monitor.WatchClocks, n.certs.Run)
 	}
 	if n.folder != nil {
-		n.background(n.entry.FindOthers)
+		n.background(n.members.Run, n.book.Run)
 	}
 	return nil
+}
+
+// port returns the configuration of the cluster port. It loads or creates the node's certificate.
+func (n *Node) port() (*cluster.Network, error) {
+	own, roots, err := n.certs.Open()
+	if err != nil {
+		return nil, err
+	}
+	network := n.cfg.Network
+	conf := &cluster.Network{
+		Listen: network.Listen, Advertise: n.members.Advertised(), Zone: network.Zone, API: network.API,
+		Certificate: own, Roots: roots, Gossip: true, Moved: n.book.FoundAt, Found: n.book.MetAddresses, Retire: n.awaitRetirement,
+		Gate: cluster.Gate{
+			HandleAnonymous: n.joins.Serve, Keys: n.giver.Serve, Renew: n.certs.ServeRenew,
+			ExchangeAddresses: n.book.ServeExchange, OfferKeys: n.book.ServeOffer,
+			Pin: n.members.Pinned, Prove: n.keys.Prove, Unregistered: n.folder == nil, // nodes of one process join without a token
+		},
+	}
+	if n.folder != nil {
+		conf.Boot, conf.Seeds = n.folder.Node().Boot, n.book.Others() // no seeds for a founder or an only member
+	}
+	for _, other := range n.cfg.Beside {
+		conf.Seeds = append(conf.Seeds, other.ClusterAddr())
+	}
+	return conf, nil
 }
 
 // disk returns the storage configuration of a node with a folder.
 func (n *Node) disk() *cluster.Disk {
 	return &cluster.Disk{
 		FS: n.folder.FS(), Dir: n.folder.DirectoryDir(), Shards: n.folder.ShardsDir(), Boot: n.folder.Node().Boot,
-		Raise: n.raiseBoot, Count: n.folder.SaveCount, Returning: n.founding == nil, Recovering: n.admin.RecoveryOrdered,
+		Raise: n.raiseBoot, Count: n.folder.SaveCount, Returning: n.founding == nil, Recovering: n.recoverer.RecoveryOrdered,
 		Seen: n.folder.Node().DirectoryBoot, Opened: n.saveDirectoryBoot, History: n.folder.HistoryFile(),
 	}
 }
@@ -118,10 +137,19 @@ func (c wallClock) After(d time.Duration) <-chan time.Time {
 	return at
 }
 
+// serveAudit answers an audit query from another node.
+func (n *Node) serveAudit(ctx context.Context, request []byte) ([]byte, error) {
+	u := n.unsealed.Load()
+	if u == nil {
+		return nil, cloakroom.ErrSealed
+	}
+	return u.trail.Serve(ctx, request)
+}
+
 // serveSearch answers a search request from another node. It fails until this node is ready.
 func (n *Node) serveSearch(ctx context.Context, request []byte) ([]byte, error) {
 	if n.stage.Get() != Ready {
 		return nil, cloakroom.ErrStarting
 	}
-	return n.subjects.ServeSearch(ctx, request)
+	return n.unsealed.Load().subjects.ServeSearch(ctx, request)
 }

@@ -15,7 +15,7 @@ import (
 	"cloakroom/cluster/disk"
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
-	"cloakroom/node/entry"
+	"cloakroom/node/internal/join"
 	"cloakroom/node/subjects"
 	"cloakroom/securemem"
 )
@@ -208,7 +208,7 @@ func (cfg *Config) LimitCallers(connections, requests, streams, each int) {
 }
 
 // settings returns the cluster-wide settings in cfg.
-func (cfg *Config) settings() entry.Settings {
-	return entry.Settings{Shards: cfg.Shards, Replication: cfg.Replication, RecoveryMode: cfg.RecoveryMode,
+func (cfg *Config) settings() join.Settings {
+	return join.Settings{Shards: cfg.Shards, Replication: cfg.Replication, RecoveryMode: cfg.RecoveryMode,
 		DeadAfter: cfg.DeadAfter, Handover: cfg.HandoverWindow}
 }

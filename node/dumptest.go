@@ -14,17 +14,10 @@ import (
 	"cloakroom/node/api"
 )
 
-// hooks holds the keys that the dump test leaks on purpose, to prove that the test detects a leak.
-type hooks struct {
-	leaky  bool
-	keys   [][]byte
-	blocks []cipher.Block
-}
-
 // TellKeys writes the node's current raw keys to out, one per line, as
 // `<hex with every bit inverted> <node>: <name>`. It exists only in builds with the tag dumptest.
 func (n *Node) TellKeys(out io.Writer) error {
-	for _, key := range n.keys.RawKeysForTest() {
+	for _, key := range n.keys.Keyring().RawKeysForTest() {
 		if _, err := fmt.Fprintf(out, "%x %s: %s\n", key.Inverted, n.cfg.Name, key.Name); err != nil {
 			return err
 		}
@@ -35,40 +28,32 @@ func (n *Node) TellKeys(out io.Writer) error {
 // LeakForTest makes the node leak on purpose: values pass through the Go heap, and copies of the keys
 // stay there. Call it before Serve.
 func (n *Node) LeakForTest() error {
-	n.leaky = true
-	return n.leakKeys()
-}
-
-func (n *Node) leakKeys() error {
-	for _, key := range n.keys.RawKeysForTest() {
+	leak := &leaky{Service: n.service}
+	n.service = leak
+	for _, key := range n.keys.Keyring().RawKeysForTest() {
 		raw := make([]byte, len(key.Inverted))
 		for i, b := range key.Inverted {
 			raw[i] = ^b
 		}
-		n.hooks.keys = append(n.hooks.keys, raw)
+		leak.keys = append(leak.keys, raw)
 		if len(raw) == 32 {
 			block, err := aes.NewCipher(raw)
 			if err != nil {
 				return err
 			}
-			n.blocks = append(n.blocks, block)
+			leak.blocks = append(leak.blocks, block)
 		}
 	}
 	return nil
 }
 
-// service returns the service behind the API server.
-func (n *Node) service() api.Service {
-	if n.leaky {
-		return &leaky{Service: &n.apiService}
-	}
-	return &n.apiService
-}
-
-// leaky wraps a service and copies values into strings on the heap, as an ordinary program would.
-// The strings live as long as the node.
+// leaky wraps a service and copies values into strings on the heap, as an ordinary program would. It
+// also holds copies of the keys. All of them live as long as the node, to prove that the dump test detects a leak.
 type leaky struct {
 	api.Service
+	keys   [][]byte
+	blocks []cipher.Block
+
 	mu      sync.Mutex
 	strings []string
 }

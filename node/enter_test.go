@@ -17,8 +17,8 @@ import (
 	"cloakroom/cluster/disk"
 	"cloakroom/internal/test/ports"
 	"cloakroom/node"
-	"cloakroom/node/entry"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/join"
 )
 
 // entrance is a cluster of one node in memory, which others join with a folder
@@ -163,7 +163,7 @@ func TestJoinTokensAreRefused(t *testing.T) {
 func TestUselessJoinTokensLeaveNothing(t *testing.T) {
 	t.Parallel()
 	token := func(cluster byte) []byte {
-		text, err := (&entry.Token{Cluster: [16]byte{cluster}, Expires: time.Now().Add(time.Hour), Addresses: []string{"127.0.0.1:1"}}).Append(nil)
+		text, err := (&join.Token{Cluster: [16]byte{cluster}, Expires: time.Now().Add(time.Hour), Addresses: []string{"127.0.0.1:1"}}).Append(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -215,7 +215,7 @@ func TestUselessJoinTokensLeaveNothing(t *testing.T) {
 // Whoever runs a node that joins knows its key from the beginning: he could not
 // ask it what it waits for.
 func TestANewNodeHasItsKeyBeforeItJoins(t *testing.T) {
-	text, err := (&entry.Token{Cluster: [16]byte{1}, Expires: time.Now().Add(time.Hour), Addresses: []string{"127.0.0.1:1"}}).Append(nil)
+	text, err := (&join.Token{Cluster: [16]byte{1}, Expires: time.Now().Add(time.Hour), Addresses: []string{"127.0.0.1:1"}}).Append(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -233,11 +233,11 @@ func TestANewNodeHasItsKeyBeforeItJoins(t *testing.T) {
 // graft returns the token of one cluster with the addresses of another's.
 func graft(t *testing.T, secret, addresses []byte) []byte {
 	t.Helper()
-	a, err := entry.ParseToken(secret)
+	a, err := join.ParseToken(secret)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := entry.ParseToken(addresses)
+	b, err := join.ParseToken(addresses)
 	if err != nil {
 		t.Fatal(err)
 	}

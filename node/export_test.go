@@ -14,8 +14,11 @@ import (
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
-	"cloakroom/node/entry"
+	"cloakroom/node/internal/certs"
 	"cloakroom/node/internal/gate"
+	"cloakroom/node/internal/handover"
+	"cloakroom/node/internal/join"
+	"cloakroom/node/internal/unseal"
 	"cloakroom/node/subjects"
 	"cloakroom/securemem"
 )
@@ -25,14 +28,39 @@ func (n *Node) Front() api.Service { return &n.apiService }
 
 // Gate returns a gate like that of the API.
 func (n *Node) Gate() *gate.Gate {
-	return &gate.Gate{Log: n.audit, Trail: n.trail, Budgets: n.budgets, Records: n.records}
+	return &gate.Gate{Log: n.audit, Trail: n.unsealed.Load().trail, Budgets: n.unsealed.Load().budgets, Records: n.storage.Records()}
 }
 
-// Desk is what the operator port asks.
-func (n *Node) Desk() *admin.Desk { return n.admin }
+// Operators combines the parts behind the operator server.
+type Operators struct {
+	*admin.Gate
+	*admin.Monitor
+	*admin.Recoverer
+	*admin.Service
+}
 
-// Door is the way into the cluster.
-func (n *Node) Door() *entry.Door { return n.entry }
+// Desk returns the parts behind the operator server.
+func (n *Node) Desk() Operators {
+	all := Operators{Gate: n.gate, Monitor: n.monitor, Recoverer: n.recoverer}
+	if u := n.unsealed.Load(); u != nil {
+		all.Service = u.admin
+	}
+	return all
+}
+
+// Membership combines the parts that get a node into its cluster.
+type Membership struct {
+	*certs.Manager
+	*unseal.Unsealer
+	*join.Server
+	*handover.Giver
+}
+
+// Door returns the parts that get the node into its cluster.
+func (n *Node) Door() Membership { return Membership{n.certs, n.unsealer, n.joins, n.giver} }
+
+// ClusterPort returns the configuration of the cluster port.
+func (n *Node) ClusterPort() (*cluster.Network, error) { return n.port() }
 
 // Revoke revokes a principal as the directory would be told to.
 func (n *Node) Revoke(ctx context.Context, name string) error {
@@ -54,12 +82,12 @@ func (n *Node) RemoveDead(ctx context.Context, name string) error {
 
 // SealSnapshot is the hook that package cluster is given.
 func (n *Node) SealSnapshot(w io.Writer, at cluster.SnapshotInfo) (io.WriteCloser, error) {
-	return n.sealSnapshot(w, at)
+	return n.storage.SealSnapshot(w, at)
 }
 
 // OpenSnapshot is its counterpart.
 func (n *Node) OpenSnapshot(r io.Reader, at cluster.SnapshotInfo) (io.Reader, error) {
-	return n.openSnapshot(r, at)
+	return n.storage.OpenSnapshot(r, at)
 }
 
 // Pool is the memory of requests.
@@ -69,17 +97,17 @@ func (n *Node) Pool() *securemem.Pool { return n.memory.Pool() }
 func (n *Node) AuditLines() string { return string(n.audit.Recent(nil)) }
 
 // Trail returns the record of reads.
-func (n *Node) Trail() *audittrail.Trail { return n.trail }
+func (n *Node) Trail() *audittrail.Trail { return n.unsealed.Load().trail }
 
 // AuditCipher is the node's audit.Keys.
 func (n *Node) AuditCipher(year int, month time.Month) (audit.Cipher, error) {
-	return n.keys.AuditCipher(year, month)
+	return n.keys.Keyring().AuditCipher(year, month)
 }
 
 // SweepOnce runs one round of the sweep over all shards.
 func (n *Node) SweepOnce(ctx context.Context) error {
 	for _, shard := range n.cluster.Directory().Shards {
-		if err := errors.Join(n.sweeper.Shard(ctx, shard.ID), n.sweeper.LinkShard(ctx, shard.ID)); err != nil {
+		if err := errors.Join(n.unsealed.Load().sweeper.Shard(ctx, shard.ID), n.unsealed.Load().sweeper.LinkShard(ctx, shard.ID)); err != nil {
 			return err
 		}
 	}
@@ -88,11 +116,11 @@ func (n *Node) SweepOnce(ctx context.Context) error {
 
 // ScrubOne looks for expired fields of one subject of a shard.
 func (n *Node) ScrubOne(ctx context.Context, shard cloakroom.ShardID, id cloakroom.Pseudonym) error {
-	token, err := n.records.Token(cloakroom.SubjectField, id)
+	token, err := n.storage.Records().Token(cloakroom.SubjectField, id)
 	if err != nil {
 		return err
 	}
-	return n.sweeper.Scrub(ctx, shard, 1, []cloakroom.Token{token})
+	return n.unsealed.Load().sweeper.Scrub(ctx, shard, 1, []cloakroom.Token{token})
 }
 
 // Subjects counts the living subjects of all shards.
@@ -131,12 +159,12 @@ func DomainNumbers(numbers ...int) (list []cloakroom.Domain) {
 
 // SealIndex seals what a write answers as Cloakroom-Index.
 func (n *Node) SealIndex(at ...cloakroom.Index) string {
-	return string(subjects.Opaque{Keys: n.keys}.SealIndex(nil, at))
+	return string(subjects.Opaque{Keys: n.keys.Keyring()}.SealIndex(nil, at))
 }
 
 // OpenIndex opens it.
 func (n *Node) OpenIndex(text string) ([]cloakroom.Index, error) {
-	return subjects.Opaque{Keys: n.keys}.OpenIndex(nil, []byte(text))
+	return subjects.Opaque{Keys: n.keys.Keyring()}.OpenIndex(nil, []byte(text))
 }
 
 // Leads reports whether this node leads a shard.
@@ -151,7 +179,7 @@ func (n *Node) ShardOf(id string) cloakroom.ShardID {
 	if err != nil {
 		panic(err)
 	}
-	return n.cluster.Directory().ShardOf(n.records.Slot(p))
+	return n.cluster.Directory().ShardOf(n.storage.Records().Slot(p))
 }
 
 // ViewNow returns the newest view of the directory.
@@ -164,7 +192,7 @@ func (n *Node) ShowStage(s Stage) { n.stage.Set(s) }
 func (n *Node) ShowSealed() { n.stage.Set(Sealed) }
 
 // KeepKeyring writes the keyring file as each start does.
-func (n *Node) KeepKeyring() error { return n.entry.KeepKeyring(n.cluster.Directory()) }
+func (n *Node) KeepKeyring() error { return n.unsealer.RewriteKeyring(n.cluster.Directory()) }
 
 // Declare adds domains and principals.
 func (n *Node) Declare(ctx context.Context, domains []string, principals []Principal) error {
@@ -185,16 +213,13 @@ func (n *Node) ShardTime(shard cloakroom.ShardID) time.Time {
 
 // Brought takes the keys that custodians brought and returns their version.
 func (n *Node) Brought() (uint64, error) {
-	if n.entry.Bring(nil) { // there was room, so none were brought
-		_, _, err := n.entry.AwaitKeys(n.ctx)
-		return 0, errors.Join(err, errors.New("none were brought"))
+	select {
+	case ring := <-n.unsealer.Unsealed():
+		defer ring.Close()
+		return ring.Version(), nil
+	default:
+		return 0, errors.New("none were brought")
 	}
-	keys, _, err := n.entry.AwaitKeys(n.ctx)
-	if err != nil {
-		return 0, err
-	}
-	defer keys.Close()
-	return keys.Version(), nil
 }
 
 // EraseInShard is an erasure whose node dies before the ledger has it. id is the
@@ -202,7 +227,7 @@ func (n *Node) Brought() (uint64, error) {
 func (n *Node) EraseInShard(ctx context.Context, id string) error {
 	p, err := cloakroom.ParsePseudonym([]byte(id))
 	tokenOf := func(number cloakroom.FieldNumber) cloakroom.Token {
-		token, failed := n.records.Token(number, p)
+		token, failed := n.storage.Records().Token(number, p)
 		err = errors.Join(err, failed)
 		return token
 	}
@@ -225,8 +250,8 @@ func (n *Node) EraseInShard(ctx context.Context, id string) error {
 
 // Unforward removes the forward of a tied source, as if the node had died before writing it.
 func (n *Node) Unforward(ctx context.Context, issuer, subject string) error {
-	handle := n.records.Handle([]byte(issuer), []byte(subject))
-	shard := n.cluster.Directory().ShardOf(n.records.HandleSlot(handle))
+	handle := n.storage.Records().Handle([]byte(issuer), []byte(subject))
+	shard := n.cluster.Directory().ShardOf(n.storage.Records().HandleSlot(handle))
 	var found command.Records
 	if err := n.cluster.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.Token{handle}, &found); err != nil {
 		return err
@@ -245,16 +270,16 @@ func (n *Node) ScrubAll(ctx context.Context, shard cloakroom.ShardID) error {
 	if err != nil || len(tokens) == 0 {
 		return err
 	}
-	return n.sweeper.Scrub(ctx, shard, 1, tokens)
+	return n.unsealed.Load().sweeper.Scrub(ctx, shard, 1, tokens)
 }
 
 // HoldInDirectory is a legal hold whose node dies before the shard has it.
 func (n *Node) HoldInDirectory(ctx context.Context, id cloakroom.Pseudonym) error {
-	token, err := n.records.Token(cloakroom.SubjectField, id)
+	token, err := n.storage.Records().Token(cloakroom.SubjectField, id)
 	if err != nil {
 		return err
 	}
-	hold := directory.Flag{Slot: n.records.Slot(id), Token: directory.ID(token), Kind: directory.LegalHold}
+	hold := directory.Flag{Slot: n.storage.Records().Slot(id), Token: directory.ID(token), Kind: directory.LegalHold}
 	return n.cluster.Order(ctx, &directory.Command{SetFlags: &directory.SetFlags{Place: []directory.Flag{hold}}})
 }
 
@@ -264,9 +289,9 @@ func (n *Node) LatestNow() time.Time { return n.cluster.LatestNow() }
 // StoreUnchecked adds a value to a subject of the default domain, past all limits.
 func (n *Node) StoreUnchecked(ctx context.Context, text string, field cloakroom.FieldNumber, value string) error {
 	id, _ := cloakroom.ParsePseudonym([]byte(text))
-	subject, _ := n.records.Token(cloakroom.SubjectField, id)
-	token, _ := n.records.Token(field, id)
-	sealed, err := n.records.Seal(nil, token, field, cloakroom.DefaultDomain, 0, false, []byte(value))
+	subject, _ := n.storage.Records().Token(cloakroom.SubjectField, id)
+	token, _ := n.storage.Records().Token(field, id)
+	sealed, err := n.storage.Records().Seal(nil, token, field, cloakroom.DefaultDomain, 0, false, []byte(value))
 	if err != nil {
 		return err
 	}
@@ -278,10 +303,10 @@ func (n *Node) StoreUnchecked(ctx context.Context, text string, field cloakroom.
 // DrawLinked returns a new pseudonym that has the flags of a person, and no record.
 func (n *Node) DrawLinked(ctx context.Context, text string) (string, error) {
 	first, _ := cloakroom.ParsePseudonym([]byte(text))
-	slot := n.records.Slot(first)
-	id, _ := n.records.Draw(slot, n.cfg.Random)
-	to, _ := n.records.Token(cloakroom.SubjectField, first)
-	from, _ := n.records.Token(cloakroom.SubjectField, id)
+	slot := n.storage.Records().Slot(first)
+	id, _ := n.storage.Records().Draw(slot, n.cfg.Random)
+	to, _ := n.storage.Records().Token(cloakroom.SubjectField, first)
+	from, _ := n.storage.Records().Token(cloakroom.SubjectField, id)
 	link := directory.Flag{Slot: slot, Token: directory.ID(from), Kind: directory.Link, First: directory.ID(to)}
 	return id.String(), n.cluster.Order(ctx, &directory.Command{SetFlags: &directory.SetFlags{Place: []directory.Flag{link}}})
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"cloakroom/cluster"
-	"cloakroom/node/entry"
+	"cloakroom/node/internal/join"
 )
 
 // Anybody who reaches a port could have the audit log of a node grow without
@@ -18,7 +18,7 @@ import (
 func TestStrangersDoNotFillTheLogs(t *testing.T) {
 	t.Parallel()
 	e := openEntrance(t, nil)
-	token, err := entry.ParseToken(e.token())
+	token, err := join.ParseToken(e.token())
 	if err != nil {
 		t.Fatal(err)
 	}

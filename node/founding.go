@@ -25,7 +25,7 @@ func (n *Node) foundKeys(context.Context) error {
 	if n.founding, err = decodeFounding(data); err != nil {
 		return err
 	}
-	if n.founding.Cluster != n.entry.ClusterID() {
+	if n.founding.Cluster != n.local.ClusterID {
 		return errors.New("founding.json is of another cluster than node.json: remove the folder and run 'cloakroom node init' again")
 	}
 	if err := n.cfg.settings().Against(n.founding.Shards, &n.founding.Settings); err != nil {
@@ -36,26 +36,27 @@ func (n *Node) foundKeys(context.Context) error {
 			return fmt.Errorf("begin anew: %w", err)
 		}
 	}
-	keys, err := keyring.New(n.entry.KeyringConfig())
+	ring, err := keyring.New(n.keys.Config())
 	if err != nil {
 		return err
 	}
-	if err := n.entry.SaveKeyring(keys, n.founding.Recovery); err != nil {
-		keys.Close()
+	if err := n.unsealer.SaveKeyring(ring, n.founding.Recovery); err != nil {
+		ring.Close()
 		return err
 	}
-	n.cfg.Logger.Info("keys of a new cluster made", "version", keys.Version(), "recovery", n.founding.Recovery.Fingerprint())
-	return n.useKeys(keys, false)
+	n.cfg.Logger.Info("keys of a new cluster made", "version", ring.Version(), "recovery", n.founding.Recovery.Fingerprint())
+	return n.installKeys(ring, false)
 }
 
 // found writes the contents of founding.json into the directory of the new cluster.
 func (n *Node) found(ctx context.Context) error {
-	for _, cmd := range n.founding.commands(n.keys.Hash(), n.subjects.CredentialOf) {
+	service := n.unsealed.Load().subjects
+	for _, cmd := range n.founding.commands(n.keys.Keyring().Hash(), service.CredentialOf) {
 		if err := n.cluster.Order(ctx, &cmd); err != nil {
 			return fmt.Errorf("found directory: %w", err)
 		}
 	}
-	return n.subjects.Warm()
+	return service.Warm()
 }
 
 // endFounding removes founding.json. It must run after every shard has created its log, because a
@@ -71,24 +72,26 @@ func (n *Node) endFounding(context.Context) error {
 // A node that joins a cluster only checks its keys against the directory.
 func (n *Node) fillDirectory(ctx context.Context) error {
 	if len(n.cfg.Beside) > 0 {
-		if err := n.entry.CheckKeys(n.cluster.Directory()); err != nil {
+		if err := n.keys.Check(n.cluster.Directory()); err != nil {
 			return err
 		}
-		return n.subjects.Warm()
+		return n.unsealed.Load().subjects.Warm()
 	}
+	ring := n.keys.Keyring()
 	return n.declare(ctx, n.cfg.Domains, n.cfg.Principals,
-		directory.Command{SetKeyring: &directory.SetKeyring{Version: n.keys.Version(), Hash: n.keys.Hash()}},
+		directory.Command{SetKeyring: &directory.SetKeyring{Version: ring.Version(), Hash: ring.Hash()}},
 		directory.Command{SetSchema: &directory.SetSchema{Fields: n.cfg.Schema}})
 }
 
 // declare commits the commands to the directory, followed by the domains and principals.
 func (n *Node) declare(ctx context.Context, domains []string, principals []Principal, commands ...directory.Command) error {
+	service := n.unsealed.Load().subjects
 	for _, name := range domains {
 		commands = append(commands, directory.Command{PutDomain: &directory.PutDomain{Name: name}})
 	}
 	for _, p := range principals {
 		put := &directory.Principal{Name: p.Name, Grant: p.Grant}
-		put.Credential = n.subjects.CredentialOf(sha256.Sum256(p.Token))
+		put.Credential = service.CredentialOf(sha256.Sum256(p.Token))
 		commands = append(commands, directory.Command{PutPrincipal: put})
 	}
 	for i := range commands {
@@ -96,5 +99,5 @@ func (n *Node) declare(ctx context.Context, domains []string, principals []Princ
 			return fmt.Errorf("fill directory: %w", err)
 		}
 	}
-	return n.subjects.Warm()
+	return service.Warm()
 }

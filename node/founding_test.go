@@ -94,7 +94,7 @@ func TestUnseal(t *testing.T) {
 
 	n := openNode(t, folderConfig(cfg))
 	n.ShowSealed()
-	if p := n.Door().UnsealProgress(); !p.Sealed || p.Given != 0 || p.Needed != 2 || p.LapsesSec != 0 {
+	if p := n.Door().Progress(); !p.Sealed || p.Given != 0 || p.Needed != 2 || p.LapsesSec != 0 {
 		t.Errorf("before any share: %+v", p)
 	}
 	offer := func(share string, given int, reason string) {
@@ -289,7 +289,7 @@ func TestTheClusterComesBackWithItsShares(t *testing.T) {
 	if view.Recovery == nil || len(view.Recovery.Shares) != 3 || view.KeyringVersion != 1 || len(view.Schema.Fields) != 6 {
 		t.Errorf("recovery %+v, keyring %d, %d fields", view.Recovery, view.KeyringVersion, len(view.Schema.Fields))
 	}
-	if n.Door().UnsealProgress().Sealed {
+	if n.Door().Progress().Sealed {
 		t.Error("it says that it is sealed")
 	}
 }

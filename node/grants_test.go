@@ -9,7 +9,6 @@ import (
 	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/admin"
 	"cloakroom/node/operator"
 )
 
@@ -130,7 +129,7 @@ func TestANewTokenThatWasApprovedForANarrowGrantDoesNotGetAWiderOne(t *testing.T
 	h := openStrict(t)
 	h.grantedBy(2, renderer())
 	rotate := func() error {
-		_, err := admin.TokensOf(h.node.Desk()).Rotate(t.Context(), "access-1", "renderer", sysapi.Rotation{TokenHash: drawn(renderer(), "mine").TokenHash})
+		_, err := h.node.Desk().Rotate(t.Context(), "access-1", "renderer", sysapi.Rotation{TokenHash: drawn(renderer(), "mine").TokenHash})
 		return err
 	}
 	if err := rotate(); !errors.Is(err, cloakroom.ErrApproval) {

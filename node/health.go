@@ -108,14 +108,12 @@ func (n *Node) refusal() string {
 
 // sample collects the counters of all components for the metrics page.
 func (n *Node) sample() *metrics.Sample {
-	s := n.admin.Sample()
+	s := n.monitor.Sample()
 	s.Public = n.publicSample().Public
 	s.OperatorRefused, s.OperatorEvicted = n.shed.Refused.Load(), n.shed.Evicted.Load()
-	s.Budgets = n.budgets.Stats(n.cluster.Directory().Principals)
-	s.CanaryAlarms = n.trail.Alarms()
-	s.ExpiredSubjects, s.ExpiredValues = n.sweeper.Wiped()
-	s.EventGaps, s.SnapshotsOpened, s.Certificate = n.feed.Gaps(), n.installed.Load(), expiryOf(n.Certificate)
-	if first := dates.FirstToEnd(n.apiChain()); first != nil {
+	s.ExpiredSubjects, s.ExpiredValues = n.unsealed.Load().sweeper.Wiped()
+	s.EventGaps, s.SnapshotsOpened, s.Certificate = n.feed.Gaps(), n.storage.SnapshotsOpened(), expiryOf(n.Certificate)
+	if first := dates.FirstToEnd(n.cfg.apiChain()); first != nil {
 		s.APICertificate = first.NotAfter.Unix()
 	}
 	if n.server != nil {

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"cloakroom/node/admin"
-	"cloakroom/node/entry"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/certs"
 	"cloakroom/securemem"
 	"cloakroom/securemem/recovery"
 )
@@ -76,11 +76,11 @@ func (p *initPlan) run(made *Initialised) error {
 		made.Tokens = append(made.Tokens, RoleToken{who.Name, token})
 		token.Use(func(b []byte) { who.TokenHash = sha256.Sum256(b) })
 	}
-	private, key, err := entry.NewTLSKey(rand.Reader)
+	private, key, err := certs.NewTLSKey(rand.Reader)
 	if err != nil {
 		return err
 	}
-	made.Fingerprint = entry.FingerprintOf(&private.PublicKey)
+	made.Fingerprint = certs.FingerprintOf(&private.PublicKey)
 	founding, err := p.spec.encode()
 	if err == nil {
 		_, err = decodeFounding(founding) // never write a file that cannot be read back

@@ -19,7 +19,7 @@ func Join(ctx context.Context, cfg Config) (fingerprint string, err error) {
 	if err != nil {
 		return "", err
 	}
-	err = n.entry.Join(ctx)
+	err = n.joiner.Join(ctx)
 	return n.Fingerprint(), errors.Join(err, n.Close())
 }
 

@@ -3,44 +3,54 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"time"
 
 	"cloakroom"
 	"cloakroom/internal/wait"
-	"cloakroom/node/entry"
-	"cloakroom/node/record"
 	"cloakroom/securemem/keyring"
 )
 
-// openKeys generates or copies the keys of a node without a folder.
+// openKeys gets the keys of a node without a folder. It copies them from the first node in Config.Beside that
+// still has them. Without such nodes it generates the keys of a new cluster.
 func (n *Node) openKeys(ctx context.Context) error {
-	var beside []*entry.Door
+	if len(n.cfg.Beside) == 0 {
+		if _, err := io.ReadFull(n.cfg.Random, n.local.ClusterID[:]); err != nil {
+			return fmt.Errorf("draw cluster id: %w", err)
+		}
+		ring, err := keyring.New(n.keys.Config())
+		if err != nil {
+			return err
+		}
+		return n.installKeys(ring, false)
+	}
+	n.local.ClusterID = n.cfg.Beside[0].local.ClusterID
+	var faults []error
 	for _, other := range n.cfg.Beside {
-		beside = append(beside, other.entry)
+		ring, err := other.keys.Copy(ctx, n.keys.Config())
+		if err == nil {
+			return n.installKeys(ring, false)
+		}
+		faults = append(faults, err)
 	}
-	keys, err := n.entry.KeysBeside(ctx, beside)
-	if err != nil {
-		return err
-	}
-	return n.useKeys(keys, false)
+	return fmt.Errorf("take over the keys: %w", errors.Join(faults...))
 }
 
 // awaitKeys waits for the keys of a node that joins or restarts.
 func (n *Node) awaitKeys(ctx context.Context) error {
-	keys, byCustodians, err := n.entry.AwaitKeys(ctx)
+	ring, byCustodians, err := n.taker.AwaitKeys(ctx)
 	if err != nil {
 		return err
 	}
-	return n.useKeys(keys, byCustodians)
+	return n.installKeys(ring, byCustodians)
 }
 
-// useKeys makes the node the owner of keys. byCustodians says that they came from an unseal.
-func (n *Node) useKeys(keys *keyring.Keyring, byCustodians bool) (err error) {
-	n.keys = keys
-	if n.records, err = record.New(record.Config{Keyring: keys, Memory: n.memory, Cluster: n.entry.ClusterID()}); err != nil {
-		return err
-	}
-	return n.entry.UseKeys(keys, byCustodians)
+// installKeys passes ring to its owner. byCustodians says that ring came from an unseal.
+func (n *Node) installKeys(ring *keyring.Keyring, byCustodians bool) error {
+	n.unsealer.DropShares()
+	n.members.Verify(ring)
+	return n.keys.Install(ring, byCustodians)
 }
 
 // acquireSealingKey gets the key under which this node encrypts records. Otherwise the first write
@@ -48,7 +58,7 @@ func (n *Node) useKeys(keys *keyring.Keyring, byCustodians bool) (err error) {
 func (n *Node) acquireSealingKey(ctx context.Context) error {
 	const warnEvery = 5 // tries; an election costs one or two
 	for try := 1; ; try++ {
-		_, _, _, err := n.keys.Sealing(1)
+		_, _, _, err := n.keys.Keyring().Sealing(1)
 		transient := errors.Is(err, cloakroom.ErrUnavailable) || errors.Is(err, cloakroom.ErrOverloaded) || errors.Is(err, cloakroom.ErrOutcomeUnknown)
 		if !transient {
 			return err

@@ -71,7 +71,7 @@ const refusals = 4
 // nameAddresses is a principal's set-address at a node. It returns who must still agree.
 func nameAddresses(t *testing.T, at *node.Node, caller string, addresses map[string]string) string {
 	t.Helper()
-	service := admin.Moves{Desk: at.Desk()}
+	service := admin.Moves{Gate: at.Desk().Gate}
 	call := operator.Call{Caller: caller, Name: "set-addresses", Any: []operator.Action{operator.Operate, operator.Custody}}
 	if err := service.Allow(&call); err != nil {
 		t.Fatal(err)
@@ -202,7 +202,7 @@ func TestCustodiansMoveAClusterThatHasNoMajority(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	gate := admin.Moves{Desk: n1.node.Desk()}
+	gate := admin.Moves{Gate: n1.node.Desk().Gate}
 	await(t, "n1 refuses a wrong token", func() bool {
 		_, err := gate.Authenticate([]byte("wrong"))
 		return errors.Is(err, cloakroom.ErrUnauthenticated)

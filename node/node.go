@@ -18,8 +18,8 @@
 //	subjects    the request path: reads, writes, erasures, events, expiry
 //	operator    the HTTP server for operators
 //	admin       status, members, principals, settings, recovery
-//	entry       joining, certificates, hand-over of keys, unsealing
 //	audittrail  queries for who has read which subject
+//	internal    keys, certificates, joining, addresses, hand-over of keys, unsealing
 package node
 
 import (
@@ -30,18 +30,23 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/node/admin"
+	"cloakroom/node/api"
 	"cloakroom/node/audit"
-	"cloakroom/node/audittrail"
-	"cloakroom/node/budget"
-	"cloakroom/node/entry"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/addrbook"
+	"cloakroom/node/internal/certs"
+	"cloakroom/node/internal/handover"
+	"cloakroom/node/internal/join"
+	"cloakroom/node/internal/keys"
+	"cloakroom/node/internal/local"
+	"cloakroom/node/internal/members"
+	"cloakroom/node/internal/peerclock"
+	"cloakroom/node/internal/unseal"
 	"cloakroom/node/metrics"
 	"cloakroom/node/operator"
-	"cloakroom/node/record"
 	"cloakroom/node/stage"
 	"cloakroom/node/subjects"
 	"cloakroom/securemem"
-	"cloakroom/securemem/keyring"
 )
 
 // Node is one running node.
@@ -49,45 +54,50 @@ type Node struct {
 	cfg   Config
 	stage stage.Tracker
 
-	// Open builds these, in this order.
-	metrics *metrics.Page
-	folder  *folder.Folder // nil: nothing is on disk
-	owner   *folder.Owner  // the folder's owner, if root runs the node in another user's folder
-	memory  *securemem.Memory
-	audit   *audit.Log
-	trail   *audittrail.Trail
-	entry   *entry.Door
-	admin   *admin.Desk
+	// Open builds these, in this order. They need no keys, and live until Close.
+	metrics   *metrics.Page
+	folder    *folder.Folder // nil: nothing is on disk
+	owner     *folder.Owner  // the folder's owner, if root runs the node in another user's folder
+	memory    *securemem.Memory
+	audit     *audit.Log
+	local     *local.Node
+	keys      *keys.Manager
+	storage   *keys.StorageCipher
+	members   *members.List
+	book      *addrbook.Book
+	certs     *certs.Manager
+	unsealer  *unseal.Unsealer
+	clocks    *peerclock.Reader
+	joiner    *join.Client
+	joins     *join.Server
+	taker     *handover.Taker
+	giver     *handover.Giver
+	gate      *admin.Gate
+	monitor   *admin.Monitor
+	recoverer *admin.Recoverer
 
 	// Run builds these.
 	founding *foundingSpec // nil unless this start founds the cluster
-	keys     *keyring.Keyring
-	records  *record.Room
 	feed     *subjects.Feed
 	cluster  *cluster.Cluster
-	subjects *subjects.Service
-	sweeper  *subjects.Sweeper
-	budgets  *budget.Gate
+	unsealed atomic.Pointer[unsealed] // nil until the node has its keys
 
-	apiService     apiService
-	server         *runningServer
-	browser        atomic.Pointer[runningServer]
-	operatorServer *operator.Server // nil until ServeOperators
-	shed           operator.Shed    // counts the connections that operatorServer refuses or evicts
+	apiService      apiService
+	service         api.Service // &apiService; the dump test wraps it
+	server          *runningServer
+	browser         atomic.Pointer[runningServer]
+	operatorService operatorService
+	operatorServer  *operator.Server // nil until ServeOperators
+	shed            operator.Shed    // counts the connections that operatorServer refuses or evicts
 
-	ctx       context.Context // ends with Close and Kill
-	cancel    context.CancelFunc
-	running   sync.WaitGroup // Run and the background jobs
-	gone      chan struct{}  // see Gone
-	ready     atomic.Bool
-	catchUp   catchUp
-	shut      atomic.Bool
-	installed atomic.Uint64 // snapshots that were decrypted and verified
-
+	ctx        context.Context // ends with Close and Kill
+	cancel     context.CancelFunc
+	running    sync.WaitGroup // Run, and the background jobs that need no keys
+	gone       chan struct{}  // see Gone
+	ready      atomic.Bool
+	catchUp    catchUp
+	shut       atomic.Bool
 	retirement retirement
-
-	//lint:ignore U1000 only builds with that tag use it
-	hooks // of the dump test; empty in every other build
 }
 
 // Stage returns how far the node has come.
@@ -109,22 +119,22 @@ func (n *Node) ClusterAddr() string {
 }
 
 // SetMoved replaces [Config.Moved] while the node runs.
-func (n *Node) SetMoved(addresses map[string]string) { n.entry.SetMoved(addresses) }
+func (n *Node) SetMoved(addresses map[string]string) { n.book.SetMoved(addresses) }
 
 // Certificate returns the node's newest certificate, followed by the cluster's root.
 // It can be used as tls.Config.GetCertificate.
 func (n *Node) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	return n.entry.Certificate(hello)
+	return n.certs.Certificate(hello)
 }
 
 // Fingerprint returns the fingerprint of the node's TLS key, or "" if it has none yet.
-func (n *Node) Fingerprint() string { return n.entry.Fingerprint() }
+func (n *Node) Fingerprint() string { return n.certs.Fingerprint() }
 
 // Authority returns the certificates, in PEM, with which callers verify an API with internal TLS.
-func (n *Node) Authority() ([]byte, error) { return n.entry.Authority() }
+func (n *Node) Authority() ([]byte, error) { return n.certs.Authority() }
 
 // ClusterFingerprint returns the fingerprint of the cluster's CA key, or "" before it is known.
-func (n *Node) ClusterFingerprint() string { return n.entry.ClusterFingerprint() }
+func (n *Node) ClusterFingerprint() string { return n.certs.ClusterFingerprint() }
 
 // background runs each job in a goroutine until the node stops.
 func (n *Node) background(jobs ...func(context.Context)) {

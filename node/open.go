@@ -6,10 +6,16 @@ import (
 	"fmt"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/sysapi"
 	"cloakroom/node/admin"
-	"cloakroom/node/budget"
-	"cloakroom/node/entry"
+	"cloakroom/node/internal/addrbook"
+	"cloakroom/node/internal/certs"
+	"cloakroom/node/internal/handover"
+	"cloakroom/node/internal/join"
+	"cloakroom/node/internal/keys"
+	"cloakroom/node/internal/local"
+	"cloakroom/node/internal/members"
+	"cloakroom/node/internal/peerclock"
+	"cloakroom/node/internal/unseal"
 	"cloakroom/node/metrics"
 	"cloakroom/securemem"
 )
@@ -25,8 +31,9 @@ func Open(_ context.Context, cfg Config) (*Node, error) {
 	n := &Node{cfg: cfg, gone: make(chan struct{})}
 	n.retirement.asked, n.retirement.done = make(chan struct{}), make(chan struct{})
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.stage.Logger, n.apiService.node, n.metrics = cfg.Logger, n, metrics.New(n.sample, n.publicSample)
-	for _, open := range []func() error{n.openFolder, n.openMemory, n.openAudit, n.openServices} {
+	n.apiService.node, n.service = n, &n.apiService
+	n.stage.Logger, n.metrics = cfg.Logger, metrics.New(n.sample, n.publicSample)
+	for _, open := range []func() error{n.openFolder, n.openMemory, n.openAudit, n.openMembership, n.openAdmin} {
 		if err := open(); err != nil {
 			return nil, errors.Join(fmt.Errorf("start node: %w", err), n.Close())
 		}
@@ -55,24 +62,49 @@ func (n *Node) harden() error {
 	return nil
 }
 
-// openServices builds the services that answer other nodes and operators before there are keys.
-func (n *Node) openServices() (err error) {
+// openMembership builds the parts that get the node into its cluster, and let other nodes in.
+func (n *Node) openMembership() (err error) {
 	cfg := &n.cfg
-	n.entry, err = entry.New(entry.Config{
-		Name: cfg.Name, Network: cfg.Network, Folder: n.folder, JoinToken: cfg.JoinToken, Settings: cfg.settings(),
-		Moved: cfg.Moved, OwnTLS: cfg.OwnTLS, APINames: cfg.APINames, CertificateLife: cfg.CertificateLife, Stage: &n.stage, Memory: n.memory, Audit: n.audit,
-		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime, Random: cfg.Random, ShareFiles: cfg.ShareFiles,
-	})
+	n.local = &local.Node{
+		Name: cfg.Name, Network: cfg.Network, Folder: n.folder, Context: n.ctx, Stage: &n.stage, Memory: n.memory, Audit: n.audit,
+		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime, Random: cfg.Random,
+	}
+	if n.folder != nil {
+		n.local.ClusterID = directory.ID(n.folder.Node().Cluster)
+	}
+	n.keys = keys.NewManager(n.local)
+	n.storage = keys.NewStorageCipher(n.keys)
+	n.members = members.NewList(n.local, n.keys)
+	n.book = addrbook.New(n.local, n.keys, n.members, cfg.Moved)
+	n.certs, err = certs.New(n.local, n.keys, n.members, n.book, certs.Config{OwnTLS: cfg.OwnTLS, APINames: cfg.APINames, Lifetime: cfg.CertificateLife})
 	if err != nil {
 		return err
 	}
-	n.admin = admin.New(n.ctx, admin.Config{
-		Name: cfg.Name, Version: Version(), Folder: n.folder, Path: cfg.Folder, SpareMemory: cfg.spareMemory,
-		Stage: &n.stage, Door: n.entry, Memory: n.memory, Audit: n.audit, Trail: n.trail,
-		Refusals: func(p *directory.Principal) []*budget.Refusal { return n.budgets.Refusals(p) },
-		APIChain: n.apiChain, Search: func() sysapi.SearchStatus { return n.subjects.SearchStatus() },
-		Able: n.checkReady, RecordOwn: n.recordOwn, Exposed: cfg.exposures, Metrics: n.metrics,
-		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime,
-	})
-	return n.entry.ReadShareFiles()
+	if n.unsealer, err = unseal.New(n.local, n.keys, cfg.ShareFiles); err != nil {
+		return err
+	}
+	n.clocks = peerclock.NewReader(n.local, n.book, n.certs)
+	n.joiner = join.NewClient(n.local, n.members, n.certs, cfg.JoinToken, cfg.settings())
+	n.joins = join.NewServer(n.local, n.keys, n.members, n.certs)
+	n.taker = handover.NewTaker(n.local, n.keys, n.book, n.certs, n.unsealer, n.joiner)
+	n.giver = handover.NewGiver(n.local, n.keys, n.members, n.book)
+	return nil
+}
+
+// openAdmin builds the parts that answer operators while the node is sealed.
+func (n *Node) openAdmin() error {
+	cfg := admin.Config{
+		Node: n.local, Version: Version(), SpareMemory: n.cfg.spareMemory,
+		Keys: n.keys, Unsealer: n.unsealer, Members: n.members, Book: n.book, Certs: n.certs, Clocks: n.clocks,
+		Joins: n.joins, Giver: n.giver, Taker: n.taker,
+		Ready: n.checkReady, APIChain: n.cfg.apiChain, Exposed: n.cfg.exposures, Metrics: n.metrics,
+		Service: func() *admin.Service {
+			if u := n.unsealed.Load(); u != nil {
+				return u.admin
+			}
+			return nil
+		},
+	}
+	n.gate, n.monitor, n.recoverer = admin.NewGate(cfg), admin.NewMonitor(cfg), admin.NewRecoverer(cfg)
+	return nil
 }

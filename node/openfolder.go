@@ -10,8 +10,8 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/cluster/wal"
-	"cloakroom/node/entry"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/join"
 )
 
 // openFolder locks the folder and sets the boot number to one above the last one that reached the
@@ -63,8 +63,8 @@ func (n *Node) openFolder() error {
 // joinTarget returns the id of the join token's cluster. A node that has already joined ignores a
 // malformed token.
 func (n *Node) joinTarget() (directory.ID, error) {
-	goal, err := entry.Goal(n.cfg.JoinToken, n.cfg.Network)
-	if !errors.Is(err, entry.ErrToken) {
+	goal, err := join.ClusterOf(n.cfg.JoinToken, n.cfg.Network)
+	if !errors.Is(err, join.ErrToken) {
 		return goal, err
 	}
 	if node, unknown := folder.Look(n.cfg.FS, n.cfg.Folder); unknown != nil || !node.Joined() {

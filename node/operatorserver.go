@@ -10,6 +10,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/node/admin"
+	"cloakroom/node/audittrail"
 	"cloakroom/node/operator"
 )
 
@@ -17,20 +18,19 @@ import (
 // of the listener. It can be called right after Open, because custodians unseal a node through this server.
 // On a unix socket there is no TLS, and the metrics need no token. Close stops the server.
 func (n *Node) ServeOperators(listener net.Listener) error {
+	service := &n.operatorService
 	cfg := operator.Config{
-		Keys: n.entry, Entry: n.entry, Approvals: n.admin, Budgets: n.admin, Grants: n.admin,
-		Logs: n.trail, Canaries: n.trail, CaughtUp: n.caughtUp,
-		Gate: n.admin, Health: n.admin, Members: n.admin, Rights: n.admin, Roll: n.admin, Domains: n.admin,
-		Trail: n.admin, Settings: n.admin, Recovery: n.admin, Reinstater: n.admin,
+		Gate: n.gate, Reinstater: n.gate, Moves: admin.Moves{Gate: n.gate}, Health: n.monitor, CaughtUp: n.caughtUp,
+		Keys: n.unsealer, Entry: n.joins, Recovery: n.recoverer,
+		Members: service, Rights: service, Roll: service, Tokens: service, Grants: service, Budgets: service, Approvals: service,
+		Domains: service, Settings: service, Trail: service, Logs: service, Canaries: service,
 		Listener: listener, Logger: n.cfg.Logger, PublicMetrics: n.publicMetrics, Shed: &n.shed,
-		Tokens: admin.TokensOf(n.admin),
-		Moves:  admin.Moves{Desk: n.admin},
 		Lend:   n.lendGuarded,
 		Origin: cluster.Origin,
 		Random: func(id []byte) { rand.Read(id) }, //nolint:errcheck // it never fails
 	}
 	if _, cfg.Open = listener.Addr().(*net.UnixAddr); !cfg.Open {
-		cfg.TLS = n.entry.TLS()
+		cfg.TLS = n.certs.TLS()
 	}
 	server, err := operator.New(cfg)
 	if err != nil {
@@ -39,6 +39,13 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 	n.operatorServer = server
 	server.Start()
 	return nil
+}
+
+// operatorService implements the operator server's calls that need the keys. Its fields are nil until
+// the node is unsealed, but admin.Gate rejects every caller until then.
+type operatorService struct {
+	*admin.Service
+	*audittrail.Trail
 }
 
 // operatorTimeout is how long operator calls have to finish at shutdown, or may wait for guarded memory.

@@ -58,7 +58,7 @@ func (n *Node) watchMembership(ctx context.Context) {
 	n.ready.Store(false)
 	n.stage.Set(Removed)
 	if n.retirement.refused == nil {
-		n.entry.NoteRemoval()
+		n.unsealer.NoteRemoval()
 		n.cfg.Logger.Log(ctx, level, "this node was removed from the cluster, and ends", "node", n.cfg.Name)
 	}
 	for _, server := range n.servers() {
@@ -95,7 +95,7 @@ func (n *Node) retire(ctx context.Context) error {
 	if err := n.Shut(); err != nil {
 		n.cfg.Logger.Warn("not all requests ended in time", "error", err)
 	}
-	n.reportLastAuditHead()
+	n.unsealed.Load().trail.ReportLastHead()
 	close(n.retirement.done)
 	for !wait.Until(ctx, removalTimeout, n.cluster.Removed) && ctx.Err() == nil {
 		soon, cancel := context.WithTimeout(ctx, time.Second)

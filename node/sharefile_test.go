@@ -135,7 +135,7 @@ func TestShareFilesCountTowardAnUnseal(t *testing.T) {
 	if _, err := door.Unseal(t.Context(), []byte(share)); !errors.Is(err, cloakroom.ErrShare) {
 		t.Errorf("the share of the file counts twice: %v", err)
 	}
-	if got := door.UnsealProgress(); got.Given != 1 || got.LapsesSec != 0 {
+	if got := door.Progress(); got.Given != 1 || got.LapsesSec != 0 {
 		t.Errorf("got %+v, want one share that does not lapse", got)
 	}
 	for i, share := range made.Shares[1:] {

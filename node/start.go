@@ -7,7 +7,6 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/internal/collector"
-	"cloakroom/node/budget"
 	"cloakroom/node/subjects"
 )
 
@@ -33,11 +32,7 @@ func (n *Node) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(n.ctx, cancel)()
-	steps := n.inMemorySteps
-	if n.folder != nil {
-		steps = n.folderSteps
-	}
-	for _, step := range append(steps(), n.acquireSealingKey, n.startShards, n.endFounding, n.finish) {
+	for _, step := range append(n.firstSteps(), n.acquireSealingKey, n.startShards, n.endFounding, n.finish) {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("start node: %w", err)
 		}
@@ -45,47 +40,26 @@ func (n *Node) Run(ctx context.Context) error {
 	return nil
 }
 
-// inMemorySteps returns the first start-up steps of a node without a folder.
-func (n *Node) inMemorySteps() []func(context.Context) error {
-	return []func(context.Context) error{n.openKeys, n.openCluster, n.openSubjects, n.startDirectory, n.fillDirectory}
-}
-
-// folderSteps returns the first start-up steps of a node with a folder, which founds a cluster, joins
-// one or returns to one.
-func (n *Node) folderSteps() []func(context.Context) error {
+// firstSteps returns the start-up steps that differ between a node without a folder, one that founds a
+// cluster, and one that joins or returns. They end when the directory is up.
+func (n *Node) firstSteps() []func(context.Context) error {
+	type steps = []func(context.Context) error
+	if n.folder == nil {
+		return steps{n.openKeys, n.openCluster, n.unseal, n.startDirectory, n.fillDirectory}
+	}
 	if _, err := n.folder.Founding(); err == nil {
-		return []func(context.Context) error{n.foundKeys, n.openCluster, n.entry.ShowNames, n.openSubjects, n.startDirectory, n.found}
+		return steps{n.foundKeys, n.openCluster, n.certs.Refresh, n.unseal, n.startDirectory, n.found}
 	}
-	return []func(context.Context) error{n.entry.Join, n.openCluster, n.awaitKeys, n.entry.ShowNames, n.openSubjects, n.startDirectory, n.resume}
-}
-
-// openSubjects builds the request path, once there are keys and a cluster.
-func (n *Node) openSubjects(context.Context) (err error) {
-	if err := n.trail.Attach(n.cluster, n.records, n.keys); err != nil {
-		return err
-	}
-	n.budgets = budget.New(n.cluster.Budgets(), n.cfg.Uptime)
-	n.budgets.MaxBytes, n.budgets.Logger = n.cfg.readersBytes(), n.cfg.Logger
-	n.subjects, err = subjects.New(subjects.Config{
-		Cluster: n.cluster, Records: n.records, Keys: n.keys, Audit: n.audit, Trail: n.trail, Feed: n.feed, Memory: n.memory,
-		Budgets: n.budgets, Alone: n.cfg.Network == nil, Logger: n.cfg.Logger, Now: n.cluster.Now, Uptime: n.cfg.Uptime, Random: n.cfg.Random,
-	})
-	if err != nil {
-		return err
-	}
-	n.apiService.Rights = subjects.RightsOf(n.subjects)
-	n.apiService.Service, n.sweeper = n.subjects, subjects.NewSweeper(n.subjects)
-	n.admin.Attach(n.cluster, n.keys, n.subjects)
-	return nil
+	return steps{n.joiner.Join, n.openCluster, n.awaitKeys, n.certs.Refresh, n.unseal, n.startDirectory, n.resume}
 }
 
 // startDirectory starts the directory. Operators can be authenticated from then on.
 func (n *Node) startDirectory(ctx context.Context) error {
 	n.stage.Set(Starting)
-	defer n.admin.TellIfAlone()()
+	defer n.monitor.WarnUnlessStarted()()
 	err := n.cluster.Enter(ctx)
 	if errors.Is(err, cluster.ErrRemoved) || errors.Is(err, ErrSuperseded) {
-		n.entry.NoteRemoval()
+		n.unsealer.NoteRemoval()
 		n.stage.Set(Removed)
 	}
 	return err
@@ -94,31 +68,31 @@ func (n *Node) startDirectory(ctx context.Context) error {
 // resume checks the node's keys and settings against the directory, rewrites the keyring file, and marks
 // the folder as a member's.
 func (n *Node) resume(context.Context) error {
-	if err := n.entry.CheckKeys(n.cluster.Directory()); err != nil {
+	view := n.cluster.Directory()
+	if err := n.keys.Check(view); err != nil {
 		return err
 	}
-	view := n.cluster.Directory()
 	if err := n.cfg.settings().Against(len(view.Shards), &view.Settings); err != nil {
 		n.cfg.Logger.Warn("this node's configuration differs from the cluster's settings, which apply", "differences", err)
 	}
-	if err := errors.Join(n.entry.KeepKeyring(n.cluster.Directory()), n.folder.MarkMember()); err != nil {
+	if err := errors.Join(n.unsealer.RewriteKeyring(view), n.folder.MarkMember()); err != nil {
 		return err
 	}
-	return n.subjects.Warm()
+	return n.unsealed.Load().subjects.Warm()
 }
 
 func (n *Node) startShards(ctx context.Context) error {
-	n.entry.Confirm() // an earlier step has compared the keys with the directory
+	n.keys.Confirm() // an earlier step has compared the keys with the directory
 	return n.cluster.Start(ctx)
 }
 
 // finish starts the background work and declares the node ready.
 func (n *Node) finish(context.Context) error {
-	n.background(n.sweeper.Run, n.budgets.Run, n.admin.WatchAbility)
-	n.background(n.trail.WriteCounts, n.trail.RaiseAlarms)
-	n.background(subjects.NewAnnouncer(n.subjects, n.feed).Run, n.subjects.UpdateIndex)
+	u := n.unsealed.Load()
+	u.background(u.sweeper.Run, u.budgets.Run, u.trail.WriteCounts, u.trail.RaiseAlarms)
+	u.background(subjects.NewAnnouncer(u.subjects, n.feed).Run, u.subjects.UpdateIndex, n.monitor.WatchReadiness)
 	if n.cfg.Network != nil {
-		n.background(n.admin.WatchOthers, n.feed.Poll)
+		u.background(n.monitor.WatchOthers, n.feed.Poll)
 	}
 	if err := n.harden(); err != nil {
 		return err
@@ -126,11 +100,10 @@ func (n *Node) finish(context.Context) error {
 	collector.Run() // wipes copies of the keys that start-up left on the heap
 	n.ready.Store(true)
 	n.stage.Set(Ready)
-	if n.cfg.AuditFile != "" {
-		n.background(n.reportAuditHeads)
-	}
+	u.background(u.trail.ReportHeads)
 	if n.folder != nil {
-		n.background(n.admin.WatchLosses, n.admin.WatchDisk, n.watchMembership)
+		u.background(n.monitor.WatchLosses)
+		n.background(n.monitor.WatchDisk, n.watchMembership)
 	}
 	return nil
 }

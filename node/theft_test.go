@@ -24,8 +24,8 @@ import (
 	"cloakroom/cluster/peer/peertest"
 	"cloakroom/cluster/wire"
 	"cloakroom/node"
-	"cloakroom/node/entry"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/join"
 )
 
 // thief opens a port with the TLS key and the certificate of a copied folder.
@@ -200,7 +200,7 @@ func TestAStolenKeyCollectsNoTokens(t *testing.T) {
 		}
 		return nil
 	})
-	token, err := entry.ParseToken(e.token())
+	token, err := join.ParseToken(e.token())
 	if err != nil {
 		t.Fatal(err)
 	}

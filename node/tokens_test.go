@@ -14,7 +14,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/admin"
 )
 
 func TestAnOldTokenEndsWithItsStreamAndLeavesItsKeys(t *testing.T) {
@@ -23,7 +22,7 @@ func TestAnOldTokenEndsWithItsStreamAndLeavesItsKeys(t *testing.T) {
 	h := open(t, func(cfg *node.Config) {
 		cfg.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 	})
-	tokens, name := admin.TokensOf(h.node.Desk()), h.node.ViewNow().Principals[0].Name
+	tokens, name := h.node.Desk(), h.node.ViewNow().Principals[0].Name
 	post := func(token string) answer {
 		return h.call("POST", "/v1/subjects", ada, "Authorization", "Bearer "+token, "Idempotency-Key", "k")
 	}

@@ -10,11 +10,8 @@ import (
 )
 
 // Approvals lists the actions that wait for a second person or are already approved, oldest first.
-func (d *Desk) Approvals(context.Context) ([]sysapi.Approval, error) {
-	if err := d.cfg.Stage.Unsealed(); err != nil {
-		return nil, err
-	}
-	view, now := d.cluster.Directory(), d.cluster.Now().Unix()
+func (s *Service) Approvals(context.Context) ([]sysapi.Approval, error) {
+	view, now := s.cluster.Directory(), s.cluster.Now().Unix()
 	list := []sysapi.Approval{}
 	for _, a := range view.Approvals {
 		if view.ApprovalValid(a, now) {
@@ -27,12 +24,12 @@ func (d *Desk) Approvals(context.Context) ([]sysapi.Approval, error) {
 
 // Decide approves or rejects the action with that hash. target names the action for the audit log: its kind,
 // its requester and the start of its hash. target is "" if this node does not know the action.
-func (d *Desk) Decide(ctx context.Context, caller, hash string, reject bool) (target string, err error) {
-	cmd := &directory.DecideApproval{By: caller, At: d.cluster.Now().Unix(), Reject: reject}
+func (s *Service) Decide(ctx context.Context, caller, hash string, reject bool) (target string, err error) {
+	cmd := &directory.DecideApproval{By: caller, At: s.cluster.Now().Unix(), Reject: reject}
 	if cmd.Hash.UnmarshalText([]byte(strings.TrimPrefix(hash, hashPrefix))) != nil {
 		return "", malformedf("the hash is sha256: and 64 hex digits, as the list of approvals shows it")
 	}
-	view := d.cluster.Directory()
+	view := s.cluster.Directory()
 	if view.Settings.Level == 0 {
 		return "", cloakroom.Because(cloakroom.ErrNoPrincipal, "the cluster is at level 0, which has no approvals of actions")
 	}
@@ -42,7 +39,7 @@ func (d *Desk) Decide(ctx context.Context, caller, hash string, reject bool) (ta
 		}
 	}
 	if reject {
-		return target, d.propose(ctx, &directory.Command{DecideApproval: cmd})
+		return target, s.propose(ctx, &directory.Command{DecideApproval: cmd})
 	}
-	return target, d.proposeWithRetry(ctx, &directory.Command{DecideApproval: cmd})
+	return target, s.proposeWithRetry(ctx, &directory.Command{DecideApproval: cmd})
 }

@@ -16,11 +16,8 @@ import (
 const budgetsNeedLevel = "budgets need level 1, and the cluster is at level 0: update all nodes, then run 'cloakroom settings set level 1'"
 
 // SetBudgets changes the budgets of a principal, and waits until the change applies on every node.
-func (d *Desk) SetBudgets(ctx context.Context, caller, name string, change sysapi.BudgetChange) error {
-	if err := d.cfg.Stage.Unsealed(); err != nil {
-		return err
-	}
-	view := d.cluster.Directory()
+func (s *Service) SetBudgets(ctx context.Context, caller, name string, change sysapi.BudgetChange) error {
+	view := s.cluster.Directory()
 	p := view.PrincipalNamed(name)
 	budgets, err := directory.ParseBudgets(change.Budgets)
 	switch {
@@ -36,11 +33,11 @@ func (d *Desk) SetBudgets(ctx context.Context, caller, name string, change sysap
 	cmd := &directory.SetBudgets{Name: name, Budgets: budgets, Unblock: change.Unblock, By: caller}
 	if old := p.Grant.Budgets; cmd.Loosens(old) && !p.Revoked {
 		action := approval.Action{Kind: directory.KindBudget, By: caller, Content: cmd.Content(old), Description: describeBudgets(cmd, old)}
-		if err := approval.Require(ctx, d.cluster, d.cluster.LatestNow(), action); err != nil {
+		if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
 			return err
 		}
 	}
-	return d.proposeAndWait(ctx, &directory.Command{SetBudgets: cmd})
+	return s.proposeAndWait(ctx, &directory.Command{SetBudgets: cmd})
 }
 
 // describeBudgets describes the change for the approver.

@@ -17,12 +17,12 @@ const (
 )
 
 // conditions returns the self-reported condition of each node that answers now, with clock warnings added.
-func (d *Desk) conditions(ctx context.Context) map[string]sysapi.Condition {
+func (m *Monitor) conditions(ctx context.Context) map[string]sysapi.Condition {
 	all := map[string]sysapi.Condition{}
-	for name, state := range d.cluster.States(ctx) {
+	for name, state := range m.cfg.Cluster.States(ctx) {
 		all[name] = conditionOf(&state)
 	}
-	for name, w := range d.clocks().wrong() {
+	for name, w := range m.clocks().wrong() {
 		c := all[name]
 		c.Warnings = append(c.Warnings, w)
 		all[name] = c

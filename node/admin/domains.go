@@ -7,11 +7,8 @@ import (
 )
 
 // Domains lists the domains by number: "default" first.
-func (d *Desk) Domains(context.Context) ([]string, error) {
-	if err := d.cfg.Stage.Unsealed(); err != nil {
-		return nil, err
-	}
-	view := d.cluster.Directory()
+func (s *Service) Domains(context.Context) ([]string, error) {
+	view := s.cluster.Directory()
 	names := make([]string, len(view.Domains))
 	for i, domain := range view.Domains {
 		names[i] = domain.Name
@@ -21,6 +18,6 @@ func (d *Desk) Domains(context.Context) ([]string, error) {
 
 // CreateDomain creates a domain, which can never be removed. Grants for all domains cover it immediately.
 // Other grants do not.
-func (d *Desk) CreateDomain(ctx context.Context, name string) error {
-	return d.propose(ctx, &directory.Command{PutDomain: &directory.PutDomain{Name: name}})
+func (s *Service) CreateDomain(ctx context.Context, name string) error {
+	return s.propose(ctx, &directory.Command{PutDomain: &directory.PutDomain{Name: name}})
 }

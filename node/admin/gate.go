@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"slices"
 
 	"cloakroom"
@@ -15,48 +16,55 @@ import (
 	"cloakroom/node/stage"
 )
 
+// Gate decides which calls reach the [Service], and audits all calls. It refuses every bearer token while the
+// node is sealed. [Gate.Exchange] and [Gate.Reinstate] take a code or a share instead of a token.
+type Gate struct{ cfg Config }
+
+// NewGate returns a Gate.
+func NewGate(cfg Config) *Gate { return &Gate{cfg} }
+
 // Authenticate returns the name of the principal that owns the bearer token.
-func (d *Desk) Authenticate(token []byte) (string, error) {
-	if err := d.cfg.Stage.Unsealed(); err != nil {
-		return "", d.withAdvice(err)
+func (g *Gate) Authenticate(token []byte) (string, error) {
+	if err := g.cfg.Stage.Unsealed(); err != nil {
+		return "", g.withAdvice(err)
 	}
-	if d.founding() {
+	if g.founding() {
 		return "", cloakroom.ErrStarting
 	}
-	c, err := d.callers.Authenticate(token)
+	c, err := g.cfg.Service().subjects.Authenticate(token)
 	if err != nil {
-		return "", d.withAdvice(err)
+		return "", g.withAdvice(err)
 	}
 	return c.Name(), nil
 }
 
 // founding reports whether the directory may still lack the first principals.
-func (d *Desk) founding() bool {
-	if d.cfg.Stage.Get() != stage.Starting || d.cfg.Folder == nil {
+func (g *Gate) founding() bool {
+	if g.cfg.Stage.Get() != stage.Starting || g.cfg.Folder == nil {
 		return false
 	}
-	_, err := d.cfg.Folder.Founding()
+	_, err := g.cfg.Folder.Founding()
 	return err == nil
 }
 
 // Allow checks the call against the caller's current grant. In a single-person cluster, the operator also
 // counts as a custodian. Monitoring calls are allowed even if this node's view of the directory is stale,
 // because they are needed most then.
-func (d *Desk) Allow(call *operator.Call) error {
-	shown := d.cluster.LeasedView()
-	if err := d.granted(call, shown.View); err != nil {
+func (g *Gate) Allow(call *operator.Call) error {
+	shown := g.cfg.Cluster.LeasedView()
+	if err := g.granted(call, shown.View); err != nil {
 		return err
 	}
 	if actions.Any(call.Any, actions.Monitors) {
 		return nil
 	}
-	if d.cluster.Stale(shown, 0) {
+	if g.cfg.Cluster.Stale(shown, 0) {
 		return cloakroom.ErrDirectoryStale
 	}
 	return nil
 }
 
-func (d *Desk) granted(call *operator.Call, view *directory.View) error {
+func (g *Gate) granted(call *operator.Call, view *directory.View) error {
 	wanted := call.Any
 	if view.Settings.SinglePerson && slices.Contains(wanted, operator.Custody) {
 		wanted = append(slices.Clone(wanted), operator.Operate)
@@ -68,7 +76,7 @@ func (d *Desk) granted(call *operator.Call, view *directory.View) error {
 	// This grant has no fields and no form, so no call of this port can read values.
 	grant := policy.Grant{Actions: actions.NewSet(p.Grant.Actions...), Expires: p.Grant.Expires}
 	for _, action := range wanted {
-		if _, err := call.Entry.Authorize(&grant, nil, &policy.Request{Action: action}, d.cluster.Now().Unix()); err == nil {
+		if _, err := call.Entry.Authorize(&grant, nil, &policy.Request{Action: action}, g.cfg.Cluster.Now().Unix()); err == nil {
 			return nil
 		}
 	}
@@ -76,10 +84,26 @@ func (d *Desk) granted(call *operator.Call, view *directory.View) error {
 }
 
 // Record writes one entry of the audit log.
-func (d *Desk) Record(ctx context.Context, call *operator.Call, outcome string) error {
+func (g *Gate) Record(ctx context.Context, call *operator.Call, outcome string) error {
 	call.Entry.Entry = audit.Entry{Request: hex.AppendEncode(nil, call.ID[:]), Principal: call.Caller, Action: call.Name, Address: call.Address}
 	if call.Caller != "" { // an unauthenticated caller could put anything into the target
 		call.Entry.Target, call.Entry.Value, call.Entry.Subjects = call.Target, call.Value, call.Subjects
 	}
-	return (&gate.Gate{Log: d.cfg.Audit, Trail: d.cfg.Trail}).Write(ctx, &call.Entry, outcome)
+	writer := gate.Gate{Log: g.cfg.Audit}
+	if s := g.cfg.Service(); s != nil { // otherwise no caller is authenticated, so no entry names people
+		writer.Trail = s.trail
+	}
+	return writer.Write(ctx, &call.Entry, outcome)
+}
+
+// withAdvice replaces err with the reason why this node is not in its cluster, if one is known.
+func (g *Gate) withAdvice(err error) error {
+	cause := g.cfg.Stage.Get().Err()
+	if cause == nil || errors.Is(err, cloakroom.ErrUnauthenticated) {
+		return err
+	}
+	if advice := g.cfg.Taker.Advice(); advice != "" {
+		return cloakroom.Because(cause, advice)
+	}
+	return err
 }

@@ -15,7 +15,7 @@ import (
 
 // grantFrom converts a requested grant from names to the numbers in view, and reports all faults. A fault
 // quotes the caller's text only if it is one of a few fixed words or a well-formed name.
-func (d *Desk) grantFrom(view *directory.View, want *sysapi.Grant) (directory.Grant, error) {
+func (s *Service) grantFrom(view *directory.View, want *sysapi.Grant) (directory.Grant, error) {
 	expandShortForms(view, want)
 	g := directory.Grant{AllFields: want.AllFields, AllDomains: want.AllDomains, AllIssuers: want.AllIssuers,
 		Form: directory.Form(want.Form), Purposes: want.Purposes, Issuers: want.Issuers}
@@ -60,7 +60,7 @@ func (d *Desk) grantFrom(view *directory.View, want *sysapi.Grant) (directory.Gr
 		faults = append(faults, "a grant that requires an actor needs level 2: update every node, then run 'cloakroom settings set level 2'")
 	}
 	if want.Expires != "" {
-		at, err := d.expiryFrom(want.Expires)
+		at, err := s.expiryFrom(want.Expires)
 		if g.Expires = at; err != nil {
 			faults = append(faults, err.Error())
 		}
@@ -118,12 +118,12 @@ func quoted(name string) string {
 }
 
 // expiryFrom parses a grant's expiry, either a timestamp or a duration from now, into unix seconds.
-func (d *Desk) expiryFrom(text string) (int64, error) {
+func (s *Service) expiryFrom(text string) (int64, error) {
 	if life, err := duration.Parse(text); err == nil && life > 0 {
-		return d.cluster.Now().Add(life).Unix(), nil
+		return s.cluster.Now().Add(life).Unix(), nil
 	}
 	at, err := time.Parse(time.RFC3339, text)
-	if err != nil || at.Unix() <= d.cluster.Now().Unix() {
+	if err != nil || at.Unix() <= s.cluster.Now().Unix() {
 		return 0, errors.New("expires is a moment to come such as 2030-01-31T00:00:00Z, or a time from now such as 720h or 90d")
 	}
 	return at.Unix(), nil

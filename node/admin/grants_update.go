@@ -16,11 +16,8 @@ import (
 )
 
 // UpdateGrant changes the grant of a principal, and waits until the change applies on every node.
-func (d *Desk) UpdateGrant(ctx context.Context, caller, name string, change sysapi.GrantChange) (update sysapi.GrantUpdate, err error) {
-	if err := d.cfg.Stage.Unsealed(); err != nil {
-		return update, err
-	}
-	view := d.cluster.Directory()
+func (s *Service) UpdateGrant(ctx context.Context, caller, name string, change sysapi.GrantChange) (update sysapi.GrantUpdate, err error) {
+	view := s.cluster.Directory()
 	p := view.PrincipalNamed(name)
 	switch {
 	case view.Settings.Level < 2:
@@ -29,7 +26,7 @@ func (d *Desk) UpdateGrant(ctx context.Context, caller, name string, change sysa
 		return update, cloakroom.ErrNoPrincipal
 	}
 	cmd := &directory.UpdateGrant{Name: name, Was: p.Grant.Hash(), By: caller}
-	if cmd.Grant, err = d.changedGrant(view, p, &change); err != nil {
+	if cmd.Grant, err = s.changedGrant(view, p, &change); err != nil {
 		return update, err
 	}
 	if life, err := duration.Parse(change.Expires); err == nil {
@@ -46,15 +43,15 @@ func (d *Desk) UpdateGrant(ctx context.Context, caller, name string, change sysa
 		}
 		action := actionOn(view, &directory.Principal{Name: name, Grant: cmd.Grant}, directory.KindGrant, caller, what)
 		action.Content = cmd.Content(p)
-		if err := approval.Require(ctx, d.cluster, d.cluster.LatestNow(), action); err != nil {
+		if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
 			return update, err
 		}
 	}
-	return update, d.proposeAndWait(ctx, &directory.Command{UpdateGrant: cmd})
+	return update, s.proposeAndWait(ctx, &directory.Command{UpdateGrant: cmd})
 }
 
 // changedGrant applies a change to the grant of p.
-func (d *Desk) changedGrant(view *directory.View, p *directory.Principal, c *sysapi.GrantChange) (directory.Grant, error) {
+func (s *Service) changedGrant(view *directory.View, p *directory.Principal, c *sysapi.GrantChange) (directory.Grant, error) {
 	old, live := &p.Grant, p.Grant
 	live.Fields = slices.DeleteFunc(slices.Clone(old.Fields), func(n cloakroom.FieldNumber) bool { return view.Schema.Number(n).Retired })
 	want := namedGrant(view, p.Name, &live)
@@ -74,7 +71,7 @@ func (d *Desk) changedGrant(view *directory.View, p *directory.Principal, c *sys
 	if len(c.ActorBudgets) > 0 {
 		want.ActorBudgets = c.ActorBudgets
 	}
-	g, err := d.grantFrom(view, &want)
+	g, err := s.grantFrom(view, &want)
 	if err == nil && c.RequireActor != nil && g.RequireActor != *c.RequireActor {
 		err = cloakroom.Because(cloakroom.ErrSchema, "a budget for each actor requires the actor: set that budget to none too")
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/cert"
 	"cloakroom/cluster/directory"
@@ -12,12 +11,9 @@ import (
 )
 
 // Nodes lists the nodes of the cluster, including removed ones, as this node sees them.
-func (d *Desk) Nodes(ctx context.Context) ([]sysapi.Node, error) {
-	if d.cluster == nil {
-		return nil, cloakroom.ErrStarting
-	}
-	view, leads, conditions := d.cluster.Directory(), map[string]int{}, d.conditions(ctx)
-	for _, node := range d.cluster.Leaders() {
+func (s *Service) Nodes(ctx context.Context) ([]sysapi.Node, error) {
+	view, leads, conditions := s.cluster.Directory(), map[string]int{}, s.monitor.conditions(ctx)
+	for _, node := range s.cluster.Leaders() {
 		leads[node]++
 	}
 	list := make([]sysapi.Node, 0, len(view.Nodes))
@@ -25,12 +21,12 @@ func (d *Desk) Nodes(ctx context.Context) ([]sysapi.Node, error) {
 		info := &view.Nodes[i]
 		c := conditions[info.Name]
 		node := sysapi.Node{Name: info.Name, State: info.State.String(), Address: info.Address, API: info.API, Zone: info.Zone,
-			Fingerprint: keyFingerprint(info.Key), Alive: d.cluster.Alive(info.Name), Here: info.Name == d.cfg.Name,
-			Boot: info.Started(), Replicas: view.Holds(info.Name), Leads: leads[info.Name], Waits: d.cfg.Door.Waits(info),
+			Fingerprint: keyFingerprint(info.Key), Alive: s.cluster.Alive(info.Name), Here: info.Name == s.cfg.Name,
+			Boot: info.Started(), Replicas: view.Holds(info.Name), Leads: leads[info.Name], Waits: s.cfg.Giver.Waits(info),
 			Version: c.Version, Level: c.Level, DiskFree: c.DiskFree, DiskLow: c.DiskLow, MemoryFree: c.MemoryFree, MemoryLow: c.MemoryLow}
-		node.AsksFrom, node.MoveNeeds = d.cfg.Door.AsksFrom(info), d.cfg.Door.MoveNeeds(info)
+		node.AsksFrom, node.MoveNeeds = s.cfg.Book.AsksFrom(info), s.cfg.Book.MoveNeeds(info)
 		if info.State == directory.Draining {
-			status, err := d.cluster.DrainStatus(info.Name)
+			status, err := s.cluster.DrainStatus(info.Name)
 			if err != nil {
 				return nil, err
 			}
@@ -66,18 +62,12 @@ func drainOf(s *cluster.DrainStatus) *sysapi.Drain {
 }
 
 // Drain starts to move a node's replicas and leaderships to other nodes, or with leadersOnly only its
-// leaderships. cancel stops a drain. Drain does not wait: [Desk.Nodes] reports the progress.
-func (d *Desk) Drain(ctx context.Context, caller, name string, leadersOnly, cancel bool) error {
-	if d.cluster == nil {
-		return cloakroom.ErrStarting
-	}
-	return d.cluster.Drain(ctx, name, leadersOnly, cancel)
+// leaderships. cancel stops a drain. Drain does not wait: [Service.Nodes] reports the progress.
+func (s *Service) Drain(ctx context.Context, caller, name string, leadersOnly, cancel bool) error {
+	return s.cluster.Drain(ctx, name, leadersOnly, cancel)
 }
 
 // Remove removes a drained node from the cluster, or with dead a node that will not come back.
-func (d *Desk) Remove(ctx context.Context, caller, name string, dead bool) error {
-	if d.cluster == nil {
-		return cloakroom.ErrStarting
-	}
-	return d.cluster.Remove(ctx, name, dead)
+func (s *Service) Remove(ctx context.Context, caller, name string, dead bool) error {
+	return s.cluster.Remove(ctx, name, dead)
 }

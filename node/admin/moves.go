@@ -4,38 +4,38 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
-	"errors"
 
 	"cloakroom"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/entry"
+	"cloakroom/node/internal/addrbook"
 	"cloakroom/node/operator"
 	"cloakroom/node/stage"
 	"cloakroom/securemem"
 )
 
 // Moves implements operator.Moves: it accepts new addresses for nodes.
-type Moves struct{ *Desk }
+type Moves struct{ *Gate }
 
 // stranded reports whether this node was unsealed and has not found its cluster since. It then knows the
 // principals only from its own disk.
 func (m Moves) stranded() bool {
-	return m.cfg.Stage.Get() == stage.Starting && m.cfg.Door.UnsealedHere()
+	_, unsealedHere := m.cfg.Keys.SinceUnseal()
+	return m.cfg.Stage.Get() == stage.Starting && unsealedHere
 }
 
 // Authenticate returns the name of the principal that owns the bearer token. A stranded node accepts only
 // a principal's newest token.
 func (m Moves) Authenticate(token []byte) (string, error) {
 	if !m.stranded() {
-		return m.Desk.Authenticate(token)
+		return m.Gate.Authenticate(token)
 	}
-	view := m.cluster.Known()
+	view := m.cfg.Cluster.Known()
 	if view.Epoch == 0 {
 		return "", cloakroom.Because(cloakroom.ErrStarting, "this node has not read the directory from its disk: try again, or unseal another node")
 	}
 	var sum [sha256.Size]byte
 	securemem.Do(func() { sum = sha256.Sum256(token) }) // Sum256 copies the token to the stack
-	credential := m.callers.CredentialOf(sum)
+	credential := m.cfg.Service().subjects.CredentialOf(sum)
 	for _, p := range view.Principals {
 		if p.Live() && !p.Wrapped() && subtle.ConstantTimeCompare(p.Credential[:], credential[:]) == 1 {
 			return p.Name, nil
@@ -47,16 +47,16 @@ func (m Moves) Authenticate(token []byte) (string, error) {
 // Allow checks the call against the caller's grant.
 func (m Moves) Allow(call *operator.Call) error {
 	if !m.stranded() {
-		return m.Desk.Allow(call)
+		return m.Gate.Allow(call)
 	}
-	return m.granted(call, m.cluster.Known())
+	return m.granted(call, m.cfg.Cluster.Known())
 }
 
 // SetAddresses records the caller's consent to new addresses. One caller counts as both operator and
 // custodian only in a single-person cluster.
 func (m Moves) SetAddresses(ctx context.Context, call operator.Call, addresses map[string]string) ([]sysapi.Move, error) {
-	view, caller := m.cluster.Known(), call.Caller
-	var by entry.Consent
+	view, caller := m.cfg.Cluster.Known(), call.Caller
+	var by addrbook.Consent
 	switch {
 	case view.Settings.SinglePerson:
 		by.Operator, by.Custodian = caller, caller
@@ -65,20 +65,8 @@ func (m Moves) SetAddresses(ctx context.Context, call operator.Call, addresses m
 	default:
 		by.Operator = caller
 	}
-	return m.cfg.Door.SetAddresses(by, addresses, func(name string) error {
+	return m.cfg.Book.SetAddresses(by, addresses, func(name string) error {
 		call.Target = name + "=" + addresses[name]
 		return m.Record(ctx, &call, "intent")
 	})
-}
-
-// withAdvice replaces err with the reason why this node is not in its cluster, if one is known.
-func (d *Desk) withAdvice(err error) error {
-	cause := d.cfg.Stage.Get().Err()
-	if cause == nil || errors.Is(err, cloakroom.ErrUnauthenticated) {
-		return err
-	}
-	if advice := d.cfg.Door.Advice(); advice != "" {
-		return cloakroom.Because(cause, advice)
-	}
-	return err
 }

@@ -9,11 +9,11 @@ import (
 
 // oldFolders returns a warning, with its remedy, if old copies of folders keep this node from serving.
 // Otherwise it returns nil.
-func (d *Desk) oldFolders() *sysapi.Warning {
-	if d.cfg.Stage.Unsealed() != nil {
+func (m *Monitor) oldFolders() *sysapi.Warning {
+	if m.cfg.Stage.Unsealed() != nil {
 		return nil
 	}
-	old := d.cluster.OldFolders()
+	old := m.cfg.Cluster.OldFolders()
 	if old == nil {
 		return nil
 	}
@@ -21,13 +21,13 @@ func (d *Desk) oldFolders() *sysapi.Warning {
 	if old.Damaged {
 		what = "an old, damaged or empty node.data"
 	}
-	text := fmt.Sprintf("%s does not serve, because there is %s on %s, while %s has newer data", d.cfg.Name, what, strings.Join(old.Nodes, ", "), old.Witness)
+	text := fmt.Sprintf("%s does not serve, because there is %s on %s, while %s has newer data", m.cfg.Name, what, strings.Join(old.Nodes, ", "), old.Witness)
 	if old.Majority {
 		return &sysapi.Warning{Kind: sysapi.WarnOldFolders, Text: text,
-			Action: "start the nodes that have current folders, which then replace the old copies; if they run already, restart " + d.cfg.Name}
+			Action: "start the nodes that have current folders, which then replace the old copies; if they run already, restart " + m.cfg.Name}
 	}
 	gone := ""
-	for _, n := range d.cluster.Known().Nodes {
+	for _, n := range m.cfg.Cluster.Known().Nodes {
 		if n.Active() && n.Name != old.Witness {
 			gone += " --gone " + n.Name
 		}

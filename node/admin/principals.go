@@ -23,27 +23,27 @@ const requestLife = 7 * 24 * time.Hour
 
 // Ask requests a new principal. If the grant needs no second person, Ask also approves the request in the
 // caller's name. Only in that case may the node generate the bearer token.
-func (d *Desk) Ask(ctx context.Context, caller string, want sysapi.Grant) (sysapi.Asked, error) {
-	view := d.cluster.Directory()
-	grant, err := d.grantFrom(view, &want)
+func (s *Service) Ask(ctx context.Context, caller string, want sysapi.Grant) (sysapi.Asked, error) {
+	view := s.cluster.Directory()
+	grant, err := s.grantFrom(view, &want)
 	if err != nil {
 		return sysapi.Asked{}, err
 	}
 	alone := !view.NeedsSecond(&grant)
-	hash, token, err := d.tokenOf(want.TokenHash, alone)
+	hash, token, err := s.tokenOf(want.TokenHash, alone)
 	if err != nil {
 		return sysapi.Asked{}, err
 	}
-	now := d.cluster.Now()
-	ask := directory.Request{Name: want.Name, Grant: grant, Token: hash, Credential: d.callers.CredentialOf(hash),
+	now := s.cluster.Now()
+	ask := directory.Request{Name: want.Name, Grant: grant, Token: hash, Credential: s.subjects.CredentialOf(hash),
 		By: caller, At: now.Unix(), Expires: now.Add(requestLife).Unix()}
 	if ask.WrapSec, err = wrapSeconds(view, want.Wrap, want.TokenHash); err != nil {
 		return sysapi.Asked{}, err
 	}
-	if err := d.proposeWithRetry(ctx, &directory.Command{RequestPrincipal: &ask}); err != nil {
+	if err := s.proposeWithRetry(ctx, &directory.Command{RequestPrincipal: &ask}); err != nil {
 		return sysapi.Asked{}, err
 	}
-	view = d.cluster.Directory()
+	view = s.cluster.Directory()
 	waits := view.RequestNamed(want.Name) // the stored request has the grant's lists normalized
 	if waits == nil || waits.Token != hash {
 		return sysapi.Asked{}, cloakroom.Because(cloakroom.ErrConflict, "somebody took the request back, or approved it")
@@ -51,7 +51,7 @@ func (d *Desk) Ask(ctx context.Context, caller string, want sysapi.Grant) (sysap
 	if !alone {
 		return sysapi.Asked{Name: want.Name, Hash: hashText(view.RequestHash(waits)), Expires: formatUnix(waits.Expires)}, nil
 	}
-	err = d.proposeWithRetry(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{
+	err = s.proposeWithRetry(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{
 		Name: want.Name, Hash: view.RequestHash(waits), By: caller, At: now.Unix()}})
 	if errors.Is(err, cloakroom.ErrOutcomeUnknown) && token != "" {
 		return sysapi.Asked{}, cloakroom.Because(err, "if it is in the list of principals now, its token is lost: revoke it and ask for another name")
@@ -64,7 +64,7 @@ func (d *Desk) Ask(ctx context.Context, caller string, want sysapi.Grant) (sysap
 
 // tokenOf parses the hash of a bearer token that its future holder has generated. Without a hash it generates
 // a token itself, but only if alone is set: neither of the two people behind a grant may get its token.
-func (d *Desk) tokenOf(hash string, alone bool) (digest directory.Digest, token string, err error) {
+func (s *Service) tokenOf(hash string, alone bool) (digest directory.Digest, token string, err error) {
 	switch {
 	case hash != "":
 		if digest.UnmarshalText([]byte(strings.TrimPrefix(hash, hashPrefix))) != nil {
@@ -75,7 +75,7 @@ func (d *Desk) tokenOf(hash string, alone bool) (digest directory.Digest, token 
 		return digest, "", cloakroom.Because(cloakroom.ErrSchema,
 			"the hash of its token is missing (token_hash, --token-hash): such a grant takes two people, and neither may have its token. Its future holder draws it, with 'cloakroom principals token FILE', and tells you its hash")
 	}
-	secret, err := DrawToken(d.cfg.Memory)
+	secret, err := DrawToken(s.cfg.Memory)
 	if err != nil {
 		return digest, "", err
 	}
@@ -85,22 +85,22 @@ func (d *Desk) tokenOf(hash string, alone bool) (digest directory.Digest, token 
 }
 
 // Approve approves the request for a principal. It is idempotent.
-func (d *Desk) Approve(ctx context.Context, caller, name, hash string) error {
+func (s *Service) Approve(ctx context.Context, caller, name, hash string) error {
 	var digest directory.Digest
 	if digest.UnmarshalText([]byte(strings.TrimPrefix(hash, hashPrefix))) != nil {
 		return cloakroom.Because(cloakroom.ErrMalformed, "the hash is sha256: and 64 hex digits, as the list of requests shows it")
 	}
 	// The directory refuses this too, but only from level 1 on.
-	if view, now := d.cluster.Directory(), d.cluster.Now().Unix(); view.RequestNamed(name) != nil && !view.Accessor(caller, now) && view.Officers(now) >= 2 {
+	if view, now := s.cluster.Directory(), s.cluster.Now().Unix(); view.RequestNamed(name) != nil && !view.Accessor(caller, now) && view.Officers(now) >= 2 {
 		return cloakroom.Because(cloakroom.ErrDenied, "two principals have the action access, so one of them must approve")
 	}
-	return d.proposeWithRetry(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{Name: name, Hash: digest, By: caller, At: d.cluster.Now().Unix()}})
+	return s.proposeWithRetry(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{Name: name, Hash: digest, By: caller, At: s.cluster.Now().Unix()}})
 }
 
 // proposeWithRetry proposes an idempotent command, and repeats it as long as its outcome is unknown.
-func (d *Desk) proposeWithRetry(ctx context.Context, cmd *directory.Command) error {
+func (s *Service) proposeWithRetry(ctx context.Context, cmd *directory.Command) error {
 	for {
-		err := d.propose(ctx, cmd)
+		err := s.propose(ctx, cmd)
 		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) || ctx.Err() != nil {
 			return err
 		}
@@ -108,34 +108,34 @@ func (d *Desk) proposeWithRetry(ctx context.Context, cmd *directory.Command) err
 }
 
 // Suspend suspends a principal, or with resume lifts the suspension.
-func (d *Desk) Suspend(ctx context.Context, caller, name string, resume bool) error {
-	view := d.cluster.Directory()
+func (s *Service) Suspend(ctx context.Context, caller, name string, resume bool) error {
+	view := s.cluster.Directory()
 	if p := view.PrincipalNamed(name); resume && p != nil && p.Suspended && !p.Revoked && view.Settings.Strict && view.RegrantNeedsSecond(p) {
 		action := actionOn(view, p, directory.KindResume, caller, "Resume "+name+", with the token that it has.")
-		if err := approval.Require(ctx, d.cluster, d.cluster.LatestNow(), action); err != nil {
+		if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
 			return err
 		}
 	}
-	return d.proposeAndWait(ctx, &directory.Command{SuspendPrincipal: &directory.SuspendPrincipal{Name: name, By: caller, Suspended: !resume}})
+	return s.proposeAndWait(ctx, &directory.Command{SuspendPrincipal: &directory.SuspendPrincipal{Name: name, By: caller, Suspended: !resume}})
 }
 
 // Revoke permanently revokes a principal, or withdraws the request for one.
-func (d *Desk) Revoke(ctx context.Context, caller, name string) error {
-	return d.proposeAndWait(ctx, &directory.Command{RevokePrincipal: &directory.RevokePrincipal{Name: name, By: caller}})
+func (s *Service) Revoke(ctx context.Context, caller, name string) error {
+	return s.proposeAndWait(ctx, &directory.Command{RevokePrincipal: &directory.RevokePrincipal{Name: name, By: caller}})
 }
 
 // proposeAndWait proposes a change of rights and waits until no node uses the old rights. A repeated call
 // also waits, even if the command changes nothing.
-func (d *Desk) proposeAndWait(ctx context.Context, cmd *directory.Command) error {
-	if err := d.propose(ctx, cmd); err != nil {
+func (s *Service) proposeAndWait(ctx context.Context, cmd *directory.Command) error {
+	if err := s.propose(ctx, cmd); err != nil {
 		return err
 	}
-	return d.waitForViews(ctx)
+	return s.waitForViews(ctx)
 }
 
 // waitForViews waits until no node uses an older view of the directory than this node's.
-func (d *Desk) waitForViews(ctx context.Context) error {
-	if err := d.cluster.SettleView(ctx, d.cluster.Directory().Epoch); err != nil {
+func (s *Service) waitForViews(ctx context.Context) error {
+	if err := s.cluster.SettleView(ctx, s.cluster.Directory().Epoch); err != nil {
 		if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 			return cloakroom.Because(err, "it is in force, and a node that does not answer may go by what was before for up to half a minute: ask again to be told when it does not")
 		}
@@ -145,11 +145,11 @@ func (d *Desk) waitForViews(ctx context.Context) error {
 }
 
 // propose proposes a command to the directory, and converts the result to an error.
-func (d *Desk) propose(ctx context.Context, cmd *directory.Command) error {
-	if err := d.cfg.Stage.Unsealed(); err != nil {
+func (s *Service) propose(ctx context.Context, cmd *directory.Command) error {
+	if err := s.cfg.Stage.Unsealed(); err != nil {
 		return err
 	}
-	result, err := d.cluster.ProposeDirectory(ctx, cmd)
+	result, err := s.cluster.ProposeDirectory(ctx, cmd)
 	if err != nil {
 		return err
 	}
@@ -176,15 +176,12 @@ func refusalOf(result directory.Result) (err error) {
 }
 
 // Principals lists all principals, including revoked ones, sorted by name.
-func (d *Desk) Principals(context.Context) ([]sysapi.Principal, error) {
-	if err := d.cfg.Stage.Unsealed(); err != nil {
-		return nil, err
-	}
-	view, now := d.cluster.Directory(), d.cluster.Now().Unix()
+func (s *Service) Principals(context.Context) ([]sysapi.Principal, error) {
+	view, now := s.cluster.Directory(), s.cluster.Now().Unix()
 	list := make([]sysapi.Principal, len(view.Principals))
 	for i, p := range view.Principals {
 		list[i] = sysapi.Principal{Grant: namedGrant(view, p.Name, &p.Grant), State: principalState(p, now), Tokens: tokensOf(p, now)}
-		list[i].Used = budgetUse(d.cluster.Budgets().Spending(), p)
+		list[i].Used = budgetUse(s.cluster.Budgets().Spending(), p)
 		if !p.Revoked {
 			list[i].Warnings = append(grantWarnings(view, p), overdrawn(p, list[i].Used)...)
 		}
@@ -213,11 +210,8 @@ func principalExpired(p *directory.Principal, now int64) bool {
 }
 
 // Requests lists the requests for principals that wait for approval, sorted by name.
-func (d *Desk) Requests(context.Context) ([]sysapi.Request, error) {
-	if err := d.cfg.Stage.Unsealed(); err != nil {
-		return nil, err
-	}
-	view, now := d.cluster.Directory(), d.cluster.Now().Unix()
+func (s *Service) Requests(context.Context) ([]sysapi.Request, error) {
+	view, now := s.cluster.Directory(), s.cluster.Now().Unix()
 	var list []sysapi.Request
 	for _, q := range view.Requests {
 		if q.Expires > now {

@@ -63,18 +63,18 @@ func (j *recoveryJob) stop() {
 }
 
 // startRecovery starts a job. keys is the hash of the keyring that the custodians' shares decrypted.
-func (d *Desk) startRecovery(order sysapi.RecoveryOrder, ticket string, keys [32]byte) *recoveryJob {
-	ctx, cancel := context.WithCancel(d.ctx)
+func (r *Recoverer) startRecovery(order sysapi.RecoveryOrder, ticket string, keys [32]byte) *recoveryJob {
+	ctx, cancel := context.WithCancel(r.cfg.Context)
 	j := &recoveryJob{ticket: ticket, cancel: cancel, confirmed: make(chan struct{}), state: sysapi.RecoveryProgress{State: operator.Planning}}
 	j.running.Go(func() { // ends with ctx
-		err := d.runRecovery(ctx, j, order, keys)
+		err := r.runRecovery(ctx, j, order, keys)
 		end := sysapi.RecoveryProgress{State: operator.Recovered, Plan: j.progress().Plan}
 		if err != nil {
 			end.State, end.Error = operator.Failed, err.Error()
 			if why, told := err.(interface{ Detail() string }); told {
 				end.Error = why.Detail()
 			}
-			d.cfg.Logger.Warn("no recovery", "error", end.Error)
+			r.cfg.Logger.Warn("no recovery", "error", end.Error)
 		}
 		j.setProgress(end)
 	})
@@ -88,19 +88,19 @@ const (
 	seedTimeout = 15 * time.Minute
 )
 
-func (d *Desk) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.RecoveryOrder, keys [32]byte) error {
-	if !wait.Until(ctx, time.Minute, func() bool { return d.cfg.Stage.Unsealed() == nil }) {
+func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.RecoveryOrder, keys [32]byte) error {
+	if !wait.Until(ctx, time.Minute, func() bool { return r.cfg.Stage.Unsealed() == nil }) {
 		return errors.New("this node does not come up: its log says why")
 	}
-	if keys != d.keys.Hash() {
+	if keys != r.cfg.Keys.Keyring().Hash() {
 		return errors.New("the keyring file that the shares open does not hold the keys of this node")
 	}
-	wait.Until(ctx, startTimeout, func() bool { return d.cfg.Stage.Get() == stage.Ready })
-	plan, err := d.planRecovery(ctx, order)
+	wait.Until(ctx, startTimeout, func() bool { return r.cfg.Stage.Get() == stage.Ready })
+	plan, err := r.planRecovery(ctx, order)
 	if err != nil {
 		return err
 	}
-	j.setProgress(sysapi.RecoveryProgress{State: operator.Planned, Plan: planOf(plan, d.cluster.LeasesLeft(plan))})
+	j.setProgress(sysapi.RecoveryProgress{State: operator.Planned, Plan: planOf(plan, r.cfg.Cluster.LeasesLeft(plan))})
 	select {
 	case <-j.confirmed:
 	case <-time.After(recovery.Patience):
@@ -109,42 +109,42 @@ func (d *Desk) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.Rec
 		return ctx.Err()
 	}
 	target := "gone: " + strings.Join(order.Gone, " ")
-	if err := d.cfg.RecordOwn("recover", target, "intent"); err != nil {
+	if err := r.cfg.RecordOwn("recover", target, "intent"); err != nil {
 		return err
 	}
-	err = d.cluster.Recover(ctx, plan)
-	if failed := d.cfg.RecordOwn("recover", target, problem.Outcome(err)); failed != nil {
-		d.cfg.Logger.Error("the end of a recovery cannot be written to the audit log", "error", failed)
+	err = r.cfg.Cluster.Recover(ctx, plan)
+	if failed := r.cfg.RecordOwn("recover", target, problem.Outcome(err)); failed != nil {
+		r.cfg.Logger.Error("the end of a recovery cannot be written to the audit log", "error", failed)
 	}
-	if err == nil && !wait.Until(ctx, seedTimeout, func() bool { return d.recovered(plan) }) {
+	if err == nil && !wait.Until(ctx, seedTimeout, func() bool { return r.recovered(plan) }) {
 		return errors.New("the recovery is decided, but not every shard answers yet: the logs of the nodes say why")
 	}
 	return err
 }
 
 // planRecovery locates the backup, if the order names one, and asks the cluster for a plan.
-func (d *Desk) planRecovery(ctx context.Context, order sysapi.RecoveryOrder) (*cluster.Plan, error) {
+func (r *Recoverer) planRecovery(ctx context.Context, order sysapi.RecoveryOrder) (*cluster.Plan, error) {
 	from := cluster.Recovery{Gone: order.Gone}
 	if order.From != "" {
-		whose, err := folder.Look(d.cfg.Folder.FS(), order.From)
+		whose, err := folder.Look(r.cfg.Folder.FS(), order.From)
 		if err != nil {
-			return nil, fmt.Errorf("want the copied folder of a node, on the machine of %s: %w", d.cfg.Name, err)
+			return nil, fmt.Errorf("want the copied folder of a node, on the machine of %s: %w", r.cfg.Name, err)
 		}
-		if id := directory.ID(whose.Cluster); id != d.cfg.Door.ClusterID() {
-			return nil, fmt.Errorf("%s is of the cluster %s, and this is %s", order.From, id, d.cfg.Door.ClusterID())
+		if id := directory.ID(whose.Cluster); id != r.cfg.ClusterID {
+			return nil, fmt.Errorf("%s is of the cluster %s, and this is %s", order.From, id, r.cfg.ClusterID)
 		}
 		from.Directory, from.Shards = folder.Logs(order.From)
 	}
-	return d.cluster.PlanRecovery(ctx, from)
+	return r.cfg.Cluster.PlanRecovery(ctx, from)
 }
 
 // recovered reports whether this node is ready, and every shard for which the plan found a copy has loaded
 // it and has a leader.
-func (d *Desk) recovered(plan *cluster.Plan) bool {
-	if d.cfg.Stage.Get() != stage.Ready || d.cluster.Stale(d.cluster.LeasedView(), 0) {
+func (r *Recoverer) recovered(plan *cluster.Plan) bool {
+	if r.cfg.Stage.Get() != stage.Ready || r.cfg.Cluster.Stale(r.cfg.Cluster.LeasedView(), 0) {
 		return false
 	}
-	view, all := d.cluster.Directory(), d.cluster.Status()
+	view, all := r.cfg.Cluster.Directory(), r.cfg.Cluster.Status()
 	return !slices.ContainsFunc(plan.Shards, func(f cluster.Finding) bool {
 		return f.Copy.Replica != "" && (view.Shards[f.Shard].Seed != nil || all.Shards[f.Shard].Leader == "")
 	})

@@ -15,9 +15,10 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// recovering collects custodians' shares for a recovery. The directory may be lost, so bearer tokens cannot
+// Recoverer collects custodians' shares for a recovery. The directory may be lost, so bearer tokens cannot
 // authorize one. It takes as many shares as an unseal, all given for the same order.
-type recovering struct {
+type Recoverer struct {
+	cfg     Config
 	ordered atomic.Bool // an order has received enough shares
 
 	mu        sync.Mutex
@@ -27,13 +28,15 @@ type recovering struct {
 	job       *recoveryJob // of the last order that received enough shares
 }
 
+// NewRecoverer returns a Recoverer. The caller must close it.
+func NewRecoverer(cfg Config) *Recoverer { return &Recoverer{cfg: cfg} }
+
 // OrderRecovery accepts one share, in guarded memory. With the last share needed, it unseals the node if
 // necessary and starts to plan the recovery.
-func (d *Desk) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder, share []byte) (sysapi.RecoveryShares, error) {
-	r := &d.recovering
+func (r *Recoverer) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder, share []byte) (sysapi.RecoveryShares, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	gathering, file, err := d.gatheringFor(order)
+	gathering, file, err := r.gatheringFor(order)
 	if err != nil {
 		return sysapi.RecoveryShares{}, err
 	}
@@ -41,7 +44,7 @@ func (d *Desk) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder, shar
 	if err != nil {
 		return sysapi.RecoveryShares{}, err // a new gathering is empty and needs no Close
 	}
-	status := d.cfg.Door.UnsealStatus(have)
+	status := r.cfg.Unsealer.StatusOf(have)
 	told := sysapi.RecoveryShares{Given: status.Given, Needed: status.Needed, LapsesSec: status.LapsesSec}
 	if r.gathering != nil && r.gathering != gathering {
 		told.Anew = r.gathering.Progress().Have > 0
@@ -51,26 +54,25 @@ func (d *Desk) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder, shar
 	if seed == nil {
 		return told, nil
 	}
-	keys, err := d.cfg.Door.OpenKeyring(file, seed)
+	ring, err := r.cfg.Unsealer.OpenKeyring(file, seed)
 	if err != nil {
 		return told, err
 	}
 	r.job.stop()
 	r.ordered.Store(true)
-	r.job = d.startRecovery(order, rand.Text(), keys.Hash())
-	if d.cfg.Stage.Unsealed() == nil || !d.cfg.Door.Bring(keys) {
-		keys.Close()
+	r.job = r.startRecovery(order, rand.Text(), ring.Hash())
+	if r.cfg.Stage.Unsealed() == nil || !r.cfg.Unsealer.Deliver(ring) {
+		ring.Close()
 	}
 	told.Ticket = r.job.ticket
 	return told, nil
 }
 
 // gatheringFor returns the gathering of shares for order, or a new one if the order differs from the
-// current one. The caller holds d.recovering.mu.
-func (d *Desk) gatheringFor(order sysapi.RecoveryOrder) (*recovery.Gathering, []byte, error) {
-	r := &d.recovering
-	switch at := d.cfg.Stage.Get(); {
-	case d.ctx.Err() != nil || at == stage.Opening:
+// current one. The caller holds d.mu.
+func (r *Recoverer) gatheringFor(order sysapi.RecoveryOrder) (*recovery.Gathering, []byte, error) {
+	switch at := r.cfg.Stage.Get(); {
+	case r.cfg.Context.Err() != nil || at == stage.Opening:
 		return nil, nil, cloakroom.ErrStarting
 	case at == stage.Joining || at == stage.Removed:
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "this node is "+at.String()+": recover on a node of the cluster")
@@ -79,15 +81,14 @@ func (d *Desk) gatheringFor(order sysapi.RecoveryOrder) (*recovery.Gathering, []
 	case r.gathering != nil && r.order.From == order.From && slices.Equal(r.order.Gone, order.Gone):
 		return r.gathering, r.file, nil
 	}
-	return d.cfg.Door.NewGathering()
+	return r.cfg.Unsealer.NewGathering()
 }
 
 // RecoveryOrdered reports whether custodians have given this node all shares for a recovery.
-func (d *Desk) RecoveryOrdered() bool { return d.recovering.ordered.Load() }
+func (r *Recoverer) RecoveryOrdered() bool { return r.ordered.Load() }
 
 // FollowRecovery returns the progress of the recovery with that ticket. confirm lets its plan go ahead.
-func (d *Desk) FollowRecovery(ticket string, confirm bool) (sysapi.RecoveryProgress, error) {
-	r := &d.recovering
+func (r *Recoverer) FollowRecovery(ticket string, confirm bool) (sysapi.RecoveryProgress, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.job == nil || subtle.ConstantTimeCompare([]byte(ticket), []byte(r.job.ticket)) != 1 {
@@ -99,8 +100,9 @@ func (d *Desk) FollowRecovery(ticket string, confirm bool) (sysapi.RecoveryProgr
 	return r.job.progress(), nil
 }
 
-// close stops the job and wipes the shares. The node's context has ended, so no new job can start.
-func (r *recovering) close() {
+// Close stops the job and wipes the shares. Call it after the node's context has ended, so that no new job
+// can start.
+func (r *Recoverer) Close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.job.stop()

@@ -12,6 +12,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/internal/unseal"
 	"cloakroom/securemem/recovery"
 )
 
@@ -30,35 +31,35 @@ type shareVote struct {
 }
 
 // Reinstate accepts one share, in guarded memory. With the last share needed, it carries out the request.
-func (d *Desk) Reinstate(ctx context.Context, request sysapi.Reinstatement, share []byte) (sysapi.ReinstateStatus, error) {
-	if err := d.cfg.Stage.Unsealed(); err != nil {
-		return sysapi.ReinstateStatus{}, d.withAdvice(err)
+func (g *Gate) Reinstate(ctx context.Context, request sysapi.Reinstatement, share []byte) (sysapi.ReinstateStatus, error) {
+	if err := g.cfg.Stage.Unsealed(); err != nil {
+		return sysapi.ReinstateStatus{}, g.withAdvice(err)
 	}
-	shares := d.cluster.Directory().Recovery
-	if shares == nil {
+	return g.cfg.Service().acceptShare(ctx, request, share)
+}
+
+func (s *Service) acceptShare(ctx context.Context, request sysapi.Reinstatement, share []byte) (sysapi.ReinstateStatus, error) {
+	public := unseal.PublicRecovery(s.cluster.Directory().Recovery)
+	if public == nil {
 		return sysapi.ReinstateStatus{}, cloakroom.Because(cloakroom.ErrState, "this cluster has no shares")
 	}
-	public := recovery.Public{Recipient: shares.Recipient, Threshold: shares.Threshold}
-	for _, hash := range shares.Shares {
-		public.Shares = append(public.Shares, recovery.Hash(hash))
-	}
-	number, err := recovery.CheckShare(d.cfg.Memory, &public, share)
+	number, err := recovery.CheckShare(s.cfg.Memory, public, share)
 	if err != nil {
 		return sysapi.ReinstateStatus{}, err
 	}
-	r := &d.reinstatements
+	r := &s.reinstatements
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	request.TokenHash = strings.TrimPrefix(request.TokenHash, hashPrefix)
-	approver, err := d.reinstated(&request)
+	approver, err := s.reinstated(&request)
 	if err != nil {
 		return sysapi.ReinstateStatus{}, err
 	}
-	status := r.vote(number, request, d.cfg.Uptime())
+	status := r.vote(number, request, s.cfg.Uptime())
 	if status.Needed = public.Threshold; status.Given < status.Needed {
 		return status, nil
 	}
-	if err := d.reinstate(ctx, approver, request.Revoke); err != nil {
+	if err := s.reinstate(ctx, approver, request.Revoke); err != nil {
 		return status, err // the votes stay, so that one custodian can repeat the call
 	}
 	clear(r.votes)
@@ -87,8 +88,8 @@ func (r *reinstatements) vote(share int, request sysapi.Reinstatement, now time.
 }
 
 // reinstated checks a request, and returns the approver's principal as it will be stored.
-func (d *Desk) reinstated(request *sysapi.Reinstatement) (*directory.Principal, error) {
-	view := d.cluster.Directory()
+func (s *Service) reinstated(request *sysapi.Reinstatement) (*directory.Principal, error) {
+	view := s.cluster.Directory()
 	for _, name := range request.Revoke {
 		if name == request.Name || view.PrincipalNamed(name) == nil {
 			return nil, cloakroom.Because(cloakroom.ErrNoPrincipal, "there is no other principal called "+name+" to revoke")
@@ -100,7 +101,7 @@ func (d *Desk) reinstated(request *sysapi.Reinstatement) (*directory.Principal, 
 	case old == nil && request.TokenHash == "":
 		return nil, cloakroom.Because(cloakroom.ErrNoPrincipal, "no principal has that name: to create an approver, give the hash of its token too")
 	case old == nil:
-	case old.Revoked, principalExpired(old, d.cluster.Now().Unix()):
+	case old.Revoked, principalExpired(old, s.cluster.Now().Unix()):
 		return nil, cloakroom.Because(cloakroom.ErrConflict, "that principal was revoked or has expired"+another)
 	case !slices.Contains(old.Grant.Actions, directory.Access) && !slices.Contains(old.Grant.Actions, directory.Custody):
 		return nil, cloakroom.Because(cloakroom.ErrConflict, "shares reinstate only a principal with the action access or custody"+another)
@@ -108,11 +109,11 @@ func (d *Desk) reinstated(request *sysapi.Reinstatement) (*directory.Principal, 
 		p, p.Suspended = *old, false
 	}
 	if request.TokenHash != "" {
-		hash, _, err := d.tokenOf(request.TokenHash, false)
+		hash, _, err := s.tokenOf(request.TokenHash, false)
 		if err != nil {
 			return nil, err
 		}
-		p.Credential, p.Old, p.Wrap = d.callers.CredentialOf(hash), nil, directory.Wrap{}
+		p.Credential, p.Old, p.Wrap = s.subjects.CredentialOf(hash), nil, directory.Wrap{}
 		if holder := view.Holder(p.Credential); holder != nil && holder.Name != p.Name {
 			return nil, cloakroom.Because(cloakroom.ErrConflict, "that token belongs to another principal: draw a new one")
 		}
@@ -122,40 +123,40 @@ func (d *Desk) reinstated(request *sysapi.Reinstatement) (*directory.Principal, 
 
 // reinstate changes the principals, with an audit entry before and after. It uses only commands of cluster
 // level 0, because the operator who could raise the level may be suspended too.
-func (d *Desk) reinstate(ctx context.Context, approver *directory.Principal, revoke []string) error {
+func (s *Service) reinstate(ctx context.Context, approver *directory.Principal, revoke []string) error {
 	target := strings.Join(append([]string{approver.Name}, revoke...), ".revoke.")
-	if err := d.cfg.RecordOwn("reinstate", target, "intent"); err != nil {
+	if err := s.cfg.RecordOwn("reinstate", target, "intent"); err != nil {
 		return err
 	}
-	err := d.replaceApprovers(ctx, approver, revoke)
+	err := s.replaceApprovers(ctx, approver, revoke)
 	if err == nil {
-		d.cfg.Logger.Warn("custodians have reinstated an approver with their shares", "principal", approver.Name, "revoked", strings.Join(revoke, ","))
+		s.cfg.Logger.Warn("custodians have reinstated an approver with their shares", "principal", approver.Name, "revoked", strings.Join(revoke, ","))
 	}
-	if failed := d.cfg.RecordOwn("reinstate", target, problem.Outcome(err)); err == nil {
+	if failed := s.cfg.RecordOwn("reinstate", target, problem.Outcome(err)); err == nil {
 		err = failed
 	}
 	return err
 }
 
-func (d *Desk) replaceApprovers(ctx context.Context, approver *directory.Principal, revoke []string) error {
+func (s *Service) replaceApprovers(ctx context.Context, approver *directory.Principal, revoke []string) error {
 	// The last approver cannot be revoked before the new one exists, and could suspend the new one at
 	// once. So its bearer token is invalidated first.
 	for _, name := range revoke {
-		if p := *d.cluster.Directory().PrincipalNamed(name); p.Live() {
+		if p := *s.cluster.Directory().PrincipalNamed(name); p.Live() {
 			p.Old, p.Wrap = nil, directory.Wrap{}
 			_, _ = rand.Read(p.Credential[:]) // never fails
-			if err := d.proposeWithRetry(ctx, &directory.Command{PutPrincipal: &p}); err != nil {
+			if err := s.proposeWithRetry(ctx, &directory.Command{PutPrincipal: &p}); err != nil {
 				return err
 			}
 		}
 	}
-	if err := d.proposeWithRetry(ctx, &directory.Command{PutPrincipal: approver}); err != nil {
+	if err := s.proposeWithRetry(ctx, &directory.Command{PutPrincipal: approver}); err != nil {
 		return err
 	}
 	for _, name := range revoke {
-		if err := d.proposeWithRetry(ctx, &directory.Command{RevokePrincipal: &directory.RevokePrincipal{Name: name}}); err != nil {
+		if err := s.proposeWithRetry(ctx, &directory.Command{RevokePrincipal: &directory.RevokePrincipal{Name: name}}); err != nil {
 			return err
 		}
 	}
-	return d.waitForViews(ctx)
+	return s.waitForViews(ctx)
 }

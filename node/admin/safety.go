@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"cloakroom"
@@ -16,13 +15,13 @@ import (
 
 // SafeToStop reports whether the cluster can go on without a node, and if not, why. Another node counts
 // only if it serves requests and can write.
-func (d *Desk) SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error) {
-	if safe, reasons, err = d.keepsMajorities(ctx, name); !safe {
+func (s *Service) SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error) {
+	if safe, reasons, err = s.keepsMajorities(ctx, name); !safe {
 		return false, reasons, err
 	}
-	own := unfit(d.cluster.Ability(ctx, name))
-	for _, other := range coVoters(d.cluster.Directory(), name) {
-		if why := unfit(d.cluster.Ability(ctx, other.Name)); why != "" && !sameDiskFault(own, why) {
+	own := unfit(s.cluster.Ability(ctx, name))
+	for _, other := range coVoters(s.cluster.Directory(), name) {
+		if why := unfit(s.cluster.Ability(ctx, other.Name)); why != "" && !sameDiskFault(own, why) {
 			reasons = append(reasons, other.Name+" "+why)
 		}
 	}
@@ -55,20 +54,17 @@ func unfit(refusal string, free uint64) string {
 
 // keepsMajorities reports whether every group keeps its majority without a node, and if not, why. It asks
 // the remaining voters now, because the last contact with them may be some seconds old.
-func (d *Desk) keepsMajorities(ctx context.Context, name string) (safe bool, reasons []string, err error) {
-	if d.cluster == nil {
-		return false, nil, cloakroom.ErrStarting
-	}
-	view := d.cluster.Directory()
+func (s *Service) keepsMajorities(ctx context.Context, name string) (safe bool, reasons []string, err error) {
+	view := s.cluster.Directory()
 	if _, there := view.Node(name); !there {
 		return false, nil, fmt.Errorf("no node called %s: %w", name, cloakroom.ErrNotFound)
 	}
-	for _, silent := range d.silent(ctx, coVoters(view, name)) {
+	for _, silent := range s.monitor.silent(ctx, coVoters(view, name)) {
 		reasons = append(reasons, silent+" does not answer now: start it, unless it is restarting")
 	}
-	_, needs := d.cluster.SafeToStop(name)
+	_, needs := s.cluster.SafeToStop(name)
 	if len(reasons) == 0 && len(needs) == 0 {
-		needs = d.cluster.Behind(ctx, name)
+		needs = s.cluster.Behind(ctx, name)
 	}
 	reasons = append(reasons, mergeReasons(needs)...)
 	return len(reasons) == 0, reasons, nil
@@ -91,36 +87,6 @@ func coVoters(view *directory.View, name string) (nodes []directory.NodeInfo) {
 		}
 	}
 	return nodes
-}
-
-// silent returns the names of the nodes that do not answer now.
-func (d *Desk) silent(ctx context.Context, nodes []directory.NodeInfo) (names []string) {
-	answers := make([]bool, len(nodes))
-	var asked sync.WaitGroup
-	for i := range nodes {
-		if nodes[i].Name == d.cfg.Name || nodes[i].Address == "" {
-			answers[i] = true
-			continue
-		}
-		asked.Go(func() { // bounded by its own timeout
-			answers[i] = d.cfg.Door.Answers(ctx, &nodes[i])
-		})
-	}
-	asked.Wait()
-	for i := range nodes {
-		if !answers[i] {
-			names = append(names, nodes[i].Name)
-		}
-	}
-	return names
-}
-
-// vanished returns the nodes that were heard from recently but do not answer now.
-func (d *Desk) vanished(ctx context.Context) []string {
-	nodes := slices.DeleteFunc(slices.Clone(d.cluster.Directory().Nodes), func(info directory.NodeInfo) bool {
-		return !d.cluster.Alive(info.Name)
-	})
-	return d.silent(ctx, nodes)
 }
 
 // mergeReasons merges the reasons that differ only in their "group: " prefix.
@@ -160,25 +126,25 @@ const (
 // AwaitOthers waits until every group can go on without this node. If waiting does not help, it returns
 // the reasons. Rebuilding a replica takes a moment. Without this wait, a rolling restart that only waits
 // for each node to be ready would lose the data in memory.
-func (d *Desk) AwaitOthers(ctx context.Context) (reasons []string) {
-	if old := d.cluster.OldFolders(); old != nil && old.Witness != d.cfg.Name {
+func (s *Service) AwaitOthers(ctx context.Context) (reasons []string) {
+	if old := s.cluster.OldFolders(); old != nil && old.Witness != s.cfg.Name {
 		return nil // this node is behind, and serves nobody
 	}
-	begun := d.cfg.Uptime()
+	begun := s.cfg.Uptime()
 	for {
-		safe, reasons, err := d.keepsMajorities(ctx, d.cfg.Name)
+		safe, reasons, err := s.keepsMajorities(ctx, s.cfg.Name)
 		if safe || err != nil {
 			return nil
 		}
 		timeout := time.Duration(0)
-		if d.cluster.Repairing() {
+		if s.cluster.Repairing() {
 			timeout = repairTimeout
-		} else if len(d.away()) > 0 || len(d.vanished(ctx)) > 0 {
+		} else if len(s.monitor.away()) > 0 || len(s.monitor.vanished(ctx)) > 0 {
 			timeout = awayTimeout // a node heard a moment ago may be restarting
-		} else if d.othersLag() {
+		} else if s.othersLag() {
 			timeout = awayTimeout
 		}
-		if d.cfg.Uptime()-begun >= timeout || wait.For(ctx, 20*time.Millisecond) != nil {
+		if s.cfg.Uptime()-begun >= timeout || wait.For(ctx, 20*time.Millisecond) != nil {
 			return reasons
 		}
 
@@ -187,17 +153,7 @@ func (d *Desk) AwaitOthers(ctx context.Context) (reasons []string) {
 
 // othersLag reports whether enough other voters are up and none is stopping. If this node is still
 // needed then, they only have to catch up.
-func (d *Desk) othersLag() bool {
-	enough, _ := d.cluster.SafeToStop(d.cfg.Name)
-	return enough && !slices.ContainsFunc(d.cluster.Directory().Nodes, func(n directory.NodeInfo) bool { return d.cluster.ExpectedBack(n.Name) })
-}
-
-// away returns the active members that this node has not heard from recently.
-func (d *Desk) away() (names []string) {
-	for _, info := range d.cluster.Directory().Nodes {
-		if info.Active() && !d.cluster.Alive(info.Name) {
-			names = append(names, info.Name)
-		}
-	}
-	return names
+func (s *Service) othersLag() bool {
+	enough, _ := s.cluster.SafeToStop(s.cfg.Name)
+	return enough && !slices.ContainsFunc(s.cluster.Directory().Nodes, func(n directory.NodeInfo) bool { return s.cluster.ExpectedBack(n.Name) })
 }

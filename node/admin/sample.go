@@ -4,19 +4,19 @@ import (
 	"cloakroom/node/metrics"
 )
 
-// Sample collects the counters that the Desk has access to, for the metrics page.
-func (d *Desk) Sample() *metrics.Sample {
-	view, memory, now := d.cluster.Directory(), d.cfg.Memory, d.cfg.Now().Unix()
+// Sample collects the counters that the Monitor has access to, for the metrics page.
+func (m *Monitor) Sample() *metrics.Sample {
+	view, memory, now := m.cfg.Cluster.Directory(), m.cfg.Memory, m.cfg.Now().Unix()
 	s := &metrics.Sample{
-		Version: d.cfg.Version, Audit: d.cfg.Audit.Stats(),
+		Version: m.cfg.Version, Audit: m.cfg.Audit.Stats(),
 		Memory: memory.Status(), Arena: memory.Arena().Stats(), Pool: memory.Pool().Stats(),
-		Cluster: d.cluster.Status(), Traffic: d.cluster.Traffic(), Losses: d.cluster.Losses(), Refounded: d.cluster.Refounded(),
+		Cluster: m.cfg.Cluster.Status(), Traffic: m.cfg.Cluster.Traffic(), Losses: m.cfg.Cluster.Losses(), Refounded: m.cfg.Cluster.Refounded(),
 		LedgerLimit: view.LedgerLimit(), Principals: make(map[string]int), GrantEnds: make(map[string]int64),
-		Own: d.cluster.OwnState(), AuditDenies: d.cfg.Audit.Denies(),
+		Own: m.cfg.Cluster.OwnState(), AuditDenies: m.cfg.Audit.Denies(),
 	}
-	s.Entries, s.Handovers = d.cfg.Door.Verdicts()
-	s.ClockOffset = d.clocks().offset(d.cfg.Name).Seconds()
-	s.BudgetsUsed = fullestBudgets(d.cluster.Budgets().Spending(), view)
+	s.Entries, s.Handovers = m.cfg.Joins.Verdicts.ByName(), m.cfg.Giver.Verdicts.ByName()
+	s.ClockOffset = m.clocks().offset(m.cfg.Name).Seconds()
+	s.BudgetsUsed = fullestBudgets(m.cfg.Cluster.Budgets().Spending(), view)
 	for _, node := range nodesOf(view, &s.Cluster) {
 		if node.Alive {
 			s.NodesAlive++
@@ -25,10 +25,12 @@ func (d *Desk) Sample() *metrics.Sample {
 		}
 	}
 	for i := range view.Nodes {
-		if d.cfg.Door.Waits(&view.Nodes[i]) {
+		if m.cfg.Giver.Waits(&view.Nodes[i]) {
 			s.NodesWaiting++
 		}
 	}
+	service := m.cfg.Service()
+	s.Budgets, s.CanaryAlarms = service.budgets.Stats(view.Principals), service.trail.Alarms()
 	s.Flags = view.Flags.Counts()
 	for _, state := range principalStates {
 		s.Principals[state] = 0

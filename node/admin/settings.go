@@ -168,7 +168,7 @@ func setDualControl(s *directory.Settings, value string) error {
 
 // approveSettings requires a second person's approval for a change that loosens the settings. It also
 // refuses to turn on dual control with fewer than two approvers.
-func (d *Desk) approveSettings(ctx context.Context, caller string, view *directory.View, next *directory.Settings) error {
+func (s *Service) approveSettings(ctx context.Context, caller string, view *directory.View, next *directory.Settings) error {
 	action := approval.Action{By: caller}
 	switch old := &view.Settings; {
 	case old.Strict && !next.Strict:
@@ -177,61 +177,61 @@ func (d *Desk) approveSettings(ctx context.Context, caller string, view *directo
 	case old.DualControl && !next.DualControl:
 		action.Kind, action.Description = directory.KindDualControlOff,
 			"Turn access.dual_control off. A custodian can then stand in for an approver, and an auditor alone can add a canary that suspends."
-	case !old.DualControl && next.DualControl && view.Officers(d.cluster.Now().Unix()) < 2:
+	case !old.DualControl && next.DualControl && view.Officers(s.cluster.Now().Unix()) < 2:
 		return cloakroom.Because(cloakroom.ErrState, "fewer than two principals have the action access, and no custodian could stand in: create another one first")
 	default:
 		return nil
 	}
-	return approval.Require(ctx, d.cluster, d.cluster.LatestNow(), action)
+	return approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action)
 }
 
 // Settings lists the cluster-wide settings.
-func (d *Desk) Settings(context.Context) ([]sysapi.Setting, error) {
-	if d.cluster == nil || d.cluster.Directory().Epoch == 0 {
+func (s *Service) Settings(context.Context) ([]sysapi.Setting, error) {
+	if s.cluster.Directory().Epoch == 0 {
 		return nil, cloakroom.ErrStarting
 	}
-	view := d.cluster.Directory()
+	view := s.cluster.Directory()
 	var list []sysapi.Setting
-	for _, s := range clusterSettings() {
-		fixed := s.fixed
-		if s.final != nil {
-			fixed = s.final(view)
+	for _, setting := range clusterSettings() {
+		fixed := setting.fixed
+		if setting.final != nil {
+			fixed = setting.final(view)
 		}
-		list = append(list, sysapi.Setting{Name: s.name, Value: s.text(view), Fixed: fixed})
+		list = append(list, sysapi.Setting{Name: setting.name, Value: setting.text(view), Fixed: fixed})
 	}
 	return list, nil
 }
 
 // ChangeSetting changes one cluster-wide setting.
-func (d *Desk) ChangeSetting(ctx context.Context, caller, name, value string) error {
-	if err := d.cfg.Stage.Get().Err(); err != nil {
+func (s *Service) ChangeSetting(ctx context.Context, caller, name, value string) error {
+	if err := s.cfg.Stage.Get().Err(); err != nil {
 		return err
 	}
-	for _, s := range clusterSettings() {
+	for _, setting := range clusterSettings() {
 		switch {
-		case s.name != name:
+		case setting.name != name:
 			continue
-		case s.fixed != "":
-			return cloakroom.Because(cloakroom.ErrState, name+": "+s.fixed)
+		case setting.fixed != "":
+			return cloakroom.Because(cloakroom.ErrState, name+": "+setting.fixed)
 		case name == levelSetting:
 			level, err := strconv.ParseUint(value, 10, 32)
 			if err != nil {
 				return malformedf("want the number of a level")
 			}
-			return d.cluster.RaiseLevel(ctx, uint32(level))
+			return s.cluster.RaiseLevel(ctx, uint32(level))
 		}
-		view := d.cluster.Directory()
+		view := s.cluster.Directory()
 		settings := view.Settings
-		if err := s.change(&settings, value); err != nil {
+		if err := setting.change(&settings, value); err != nil {
 			return err
 		}
-		if err := d.approveSettings(ctx, caller, view, &settings); err != nil {
+		if err := s.approveSettings(ctx, caller, view, &settings); err != nil {
 			return err
 		}
-		if err := d.cluster.Order(ctx, &directory.Command{SetSettings: &settings}); err != nil {
+		if err := s.cluster.Order(ctx, &directory.Command{SetSettings: &settings}); err != nil {
 			return fmt.Errorf("change %s: %w", name, err)
 		}
-		d.cfg.Logger.Warn("a setting of the cluster was changed", "setting", name, "value", value, "by", caller)
+		s.cfg.Logger.Warn("a setting of the cluster was changed", "setting", name, "value", value, "by", caller)
 		return nil
 	}
 	return malformedf("there is no setting called %s; 'cloakroom settings show' lists them", name)

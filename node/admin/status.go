@@ -15,27 +15,35 @@ import (
 	"cloakroom/node/stage"
 )
 
+// Monitor reports the state of the node and its cluster, on request and in the log.
+type Monitor struct {
+	cfg    Config
+	missed sync.Map // the names of the nodes whose absence the log has reported
+}
+
+// NewMonitor returns a Monitor.
+func NewMonitor(cfg Config) *Monitor { return &Monitor{cfg: cfg} }
+
 // Public returns the status that any caller of the operator port may see.
-func (d *Desk) Public() sysapi.Public {
-	at := d.cfg.Stage.Get()
+func (m *Monitor) Public() sysapi.Public {
+	at := m.cfg.Stage.Get()
 	p := sysapi.Public{
-		Version: d.cfg.Version, Node: d.cfg.Name, Stage: at.String(),
+		Version: m.cfg.Version, Node: m.cfg.Name, Stage: at.String(),
 		Sealed:      at == stage.Sealed || at == stage.Pending,
-		Fingerprint: d.cfg.Door.Fingerprint(), Advice: d.cfg.Door.Advice(),
+		Fingerprint: m.cfg.Certs.Fingerprint(), Advice: m.cfg.Taker.Advice(),
 	}
-	p.Ready, p.Reason = d.readiness(at)
-	if p.OldFolders = d.oldFolders(); p.OldFolders != nil && !p.Ready {
+	p.Ready, p.Reason = m.readiness(at)
+	if p.OldFolders = m.oldFolders(); p.OldFolders != nil && !p.Ready {
 		p.Reason = "a node runs on an old copy of its folder, and `cloakroom health` says what to do"
 	}
 	if p.Sealed {
-		unseal := d.cfg.Door.UnsealProgress()
-		p.Unseal = &unseal
+		p.Unseal = new(m.cfg.Unsealer.Progress())
 	}
-	if d.cfg.Stage.Unsealed() == nil {
-		view := d.cluster.Directory()
-		p.Cluster, p.SinglePerson = d.cfg.Door.ClusterID().String(), view.Settings.SinglePerson // the view may not be there yet
-	} else if d.cfg.Folder != nil {
-		if node := d.cfg.Folder.Node(); node.Joined() {
+	if m.cfg.Stage.Unsealed() == nil {
+		view := m.cfg.Cluster.Directory()
+		p.Cluster, p.SinglePerson = m.cfg.ClusterID.String(), view.Settings.SinglePerson // the view may not be there yet
+	} else if m.cfg.Folder != nil {
+		if node := m.cfg.Folder.Node(); node.Joined() {
 			p.Cluster = directory.ID(node.Cluster).String()
 		}
 	}
@@ -44,19 +52,19 @@ func (d *Desk) Public() sysapi.Public {
 
 // readiness reports whether this node serves requests. If not, it returns a reason, unless the stage
 // already explains it.
-func (d *Desk) readiness(at stage.Stage) (ready bool, reason string) {
+func (m *Monitor) readiness(at stage.Stage) (ready bool, reason string) {
 	if at == stage.Starting {
-		if missing := d.cfg.Door.Unreached(); len(missing) > 0 {
+		if missing := m.cfg.Book.Unreached(); len(missing) > 0 {
 			return false, "it has not reached " + strings.Join(missing, ", ")
 		}
-		if d.cluster.LacksDirectory() && d.cfg.Door.OnlyMember() {
+		if m.cfg.Cluster.LacksDirectory() && m.cfg.Book.OnlyMember() {
 			return false, sysapi.NoDirectory
 		}
 	}
 	if at != stage.Ready {
 		return false, ""
 	}
-	switch err := d.cfg.Able(); {
+	switch err := m.cfg.Ready(); {
 	case err == nil:
 		return true, ""
 	case errors.Is(err, cloakroom.ErrStarting):
@@ -64,25 +72,25 @@ func (d *Desk) readiness(at stage.Stage) (ready bool, reason string) {
 	case errors.Is(err, cloakroom.ErrAuditUnavailable):
 		return false, "it cannot write its audit log"
 	}
-	if away := d.away(); len(away) > 0 {
+	if away := m.away(); len(away) > 0 {
 		return false, "it reaches no majority, and does not hear " + strings.Join(away, ", ")
 	}
 	return false, "it reaches no majority"
 }
 
 // Authority returns the root certificate of this node, as PEM.
-func (d *Desk) Authority() ([]byte, error) { return d.cfg.Door.Authority() }
+func (m *Monitor) Authority() ([]byte, error) { return m.cfg.Certs.Authority() }
 
 // Ready returns nil if this node can answer requests. With verbose it also returns the state of the
 // groups, as JSON.
-func (d *Desk) Ready(verbose bool) ([]byte, error) {
-	if err := d.cfg.Able(); err != nil {
+func (m *Monitor) Ready(verbose bool) ([]byte, error) {
+	if err := m.cfg.Ready(); err != nil {
 		return nil, err
 	}
 	if !verbose {
 		return nil, nil
 	}
-	all := d.cluster.Status()
+	all := m.cfg.Cluster.Status()
 	return json.Marshal(struct {
 		Ready bool `json:"ready"`
 		sysapi.GroupsStatus
@@ -90,26 +98,26 @@ func (d *Desk) Ready(verbose bool) ([]byte, error) {
 }
 
 // MetricsPage returns the handler of the metrics page.
-func (d *Desk) MetricsPage() (http.Handler, error) {
-	if err := d.cfg.Stage.Unsealed(); err != nil {
+func (m *Monitor) MetricsPage() (http.Handler, error) {
+	if err := m.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
 	}
-	return d.cfg.Metrics, nil
+	return m.cfg.Metrics, nil
 }
 
 // FullStatus returns the status of the node as JSON, after asking the other nodes for their condition.
-func (d *Desk) FullStatus(ctx context.Context) ([]byte, error) {
-	if err := d.cfg.Stage.Unsealed(); err != nil {
+func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
+	if err := m.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
 	}
 	var conditions map[string]sysapi.Condition
 	var checkup *sysapi.Checkup
 	var asked sync.WaitGroup
-	asked.Go(func() { conditions = d.conditions(ctx) }) // bounded by its own timeout
-	asked.Go(func() { checkup = d.checkup(ctx) })       // bounded by its own timeout
-	gone := d.vanished(ctx)
+	asked.Go(func() { conditions = m.conditions(ctx) }) // bounded by its own timeout
+	asked.Go(func() { checkup = m.checkup(ctx) })       // bounded by its own timeout
+	gone := m.vanished(ctx)
 	asked.Wait()
-	s := d.status()
+	s := m.status()
 	s.Checkup = checkup
 	s.setConditions(conditions)
 	s.markGone(gone)
@@ -117,28 +125,28 @@ func (d *Desk) FullStatus(ctx context.Context) ([]byte, error) {
 }
 
 // Status returns the status of the node as JSON, without asking other nodes.
-func (d *Desk) Status() ([]byte, error) { return json.Marshal(d.status()) }
+func (m *Monitor) Status() ([]byte, error) { return json.Marshal(m.status()) }
 
-func (d *Desk) status() status {
-	view, all := d.cluster.Directory(), d.cluster.Status()
-	arena, pool, log := d.cfg.Memory.Arena().Stats(), d.cfg.Memory.Pool().Stats(), d.cfg.Audit.Stats()
+func (m *Monitor) status() status {
+	view, all := m.cfg.Cluster.Directory(), m.cfg.Cluster.Status()
+	arena, pool, log := m.cfg.Memory.Arena().Stats(), m.cfg.Memory.Pool().Stats(), m.cfg.Audit.Stats()
 	s := status{
-		Version: d.cfg.Version, Go: runtime.Version(), Cluster: view.ClusterID.String(), Ready: d.cfg.Able() == nil,
+		Version: m.cfg.Version, Go: runtime.Version(), Cluster: view.ClusterID.String(), Ready: m.cfg.Ready() == nil,
 		Nodes:    nodesOf(view, &all),
-		Recovery: view.Settings.RecoveryMode, Schema: view.Schema.Epoch, Keyring: d.keys.Version(),
+		Recovery: view.Settings.RecoveryMode, Schema: view.Schema.Epoch, Keyring: m.cfg.Keys.Keyring().Version(),
 		Level: view.Settings.Level, NewestLevel: directory.Level,
 		Ledger:  all.Erasures,
-		Access:  accessStatus(view, d.cluster.Now().Unix()),
-		Losses:  lossesOf(d.cluster.Losses()),
-		Unwiped: d.cluster.Unwiped(),
-		Memory:  d.cfg.Memory.Status(),
-		Arena: sysapi.ArenaStatus{Limit: arena.Limit, Deposits: arena.Limit - d.cfg.SpareMemory,
+		Access:  accessStatus(view, m.cfg.Cluster.Now().Unix()),
+		Losses:  lossesOf(m.cfg.Cluster.Losses()),
+		Unwiped: m.cfg.Cluster.Unwiped(),
+		Memory:  m.cfg.Memory.Status(),
+		Arena: sysapi.ArenaStatus{Limit: arena.Limit, Deposits: arena.Limit - m.cfg.SpareMemory,
 			Mapped: arena.Mapped, Used: arena.Used, Free: arena.Free, Fragmentation: arena.Fragmentation},
 		Pool:         sysapi.PoolStatus{Total: pool.Total, InUse: pool.InUse, Waiting: pool.Waiting, Refused: pool.Refused},
 		Audit:        sysapi.AuditStatus{Entries: log.Entries, Denied: log.Denied, Lost: log.Lost},
-		GroupsStatus: groups(&all), SearchStatus: d.cfg.Search(),
+		GroupsStatus: groups(&all), SearchStatus: m.cfg.Service().subjects.SearchStatus(),
 	}
-	s.NoBudget = withoutBudget(view, d.cluster.Now().Unix())
+	s.NoBudget = withoutBudget(view, m.cfg.Cluster.Now().Unix())
 	for i := range s.Shards {
 		s.Subjects += s.Shards[i].Subjects
 		s.Erased += s.Shards[i].Erased

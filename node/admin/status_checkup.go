@@ -14,24 +14,24 @@ import (
 )
 
 // checkup collects a health report from every node. `cloakroom health` evaluates the reports.
-func (d *Desk) checkup(ctx context.Context) *sysapi.Checkup {
-	answers, view := d.cluster.Checkups(ctx), d.cluster.Directory()
+func (m *Monitor) checkup(ctx context.Context) *sysapi.Checkup {
+	answers, view := m.cfg.Cluster.Checkups(ctx), m.cfg.Cluster.Directory()
 	nodes := slices.DeleteFunc(slices.Clone(view.Nodes), func(info directory.NodeInfo) bool { return info.State == directory.Removed })
 	all := &sysapi.Checkup{Replication: view.Settings.Replication, Nodes: make([]sysapi.NodeCheckup, len(nodes))}
 	all.DirectoryVoters = placement.Voters(view, directory.DirectoryGroup)
 	var asked sync.WaitGroup
 	for i, info := range nodes {
 		n := &all.Nodes[i]
-		n.Name, n.Stopped = info.Name, d.cluster.ExpectedBack(info.Name)
+		n.Name, n.Stopped = info.Name, m.cfg.Cluster.ExpectedBack(info.Name)
 		if a := answers[info.Name]; a != nil {
 			n.Answers, n.Refusal, n.Unheard, n.Behind = true, a.Refusal, a.Unheard, a.Behind
 			continue
 		}
 		asked.Go(func() { // bounded by its own timeout
-			if again, err := d.restarted(ctx, &info); again {
+			if again, err := m.restarted(ctx, &info); again {
 				n.Refusal = "starting"
 			} else {
-				_, n.Missed = d.missed.Load(info.Name)
+				_, n.Missed = m.missed.Load(info.Name)
 				n.Unresolved = unresolved(err)
 			}
 		})
@@ -41,13 +41,13 @@ func (d *Desk) checkup(ctx context.Context) *sysapi.Checkup {
 }
 
 // restarted reports whether a new incarnation of a node is running that is not registered yet.
-func (d *Desk) restarted(ctx context.Context, info *directory.NodeInfo) (bool, error) {
-	if info.Address == "" || d.cluster.Addr() == "" {
+func (m *Monitor) restarted(ctx context.Context, info *directory.NodeInfo) (bool, error) {
+	if info.Address == "" || m.cfg.Cluster.Addr() == "" {
 		return false, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second/2)
 	defer cancel()
-	who, err := d.cluster.Reach(ctx, info.Address)
+	who, err := m.cfg.Cluster.Reach(ctx, info.Address)
 	return err == nil && who.Node == info.Name && who.Incarnation != info.Incarnation, err
 }
 

@@ -12,18 +12,18 @@ import (
 )
 
 // Confirm adds a second person's approval to a principal that one person made.
-func (d *Desk) Confirm(ctx context.Context, caller, name string) error {
-	view := d.cluster.Directory()
+func (s *Service) Confirm(ctx context.Context, caller, name string) error {
+	view := s.cluster.Directory()
 	if view.Settings.Level == 0 {
 		return cluster.ErrLevelFirst
 	}
 	if p := view.PrincipalNamed(name); p != nil && !p.Revoked && view.MadeAlone(p) {
 		action := actionOn(view, p, directory.KindConfirm, caller, "Let "+name+" change stored people, as far as its grant allows.")
-		if err := approval.Require(ctx, d.cluster, d.cluster.LatestNow(), action); err != nil {
+		if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
 			return err
 		}
 	}
-	return d.proposeWithRetry(ctx, &directory.Command{ConfirmPrincipal: &directory.ConfirmPrincipal{Name: name}})
+	return s.proposeWithRetry(ctx, &directory.Command{ConfirmPrincipal: &directory.ConfirmPrincipal{Name: name}})
 }
 
 // actionOn returns an action on p for approval. Its description includes p's whole grant.

@@ -29,41 +29,34 @@ const (
 var errCodeReused = cloakroom.Because(cloakroom.ErrConflict,
 	"the code was already exchanged for another token, so somebody else may have used it. Tell the people who manage access")
 
-// Tokens replaces the tokens of principals. It is safe for concurrent use.
-type Tokens struct{ desk *Desk }
-
-// TokensOf returns the part of d that replaces tokens.
-func TokensOf(d *Desk) Tokens { return Tokens{d} }
-
 // Rotate gives a principal a new token, and returns when every node knows it. If the
 // grant needs two people, it returns [cloakroom.ErrApproval] until the second has agreed.
-func (t Tokens) Rotate(ctx context.Context, caller, name string, want sysapi.Rotation) (sysapi.Tokens, error) {
-	d := t.desk
-	cmd, err := t.rotationFrom(caller, name, &want)
+func (s *Service) Rotate(ctx context.Context, caller, name string, want sysapi.Rotation) (sysapi.Tokens, error) {
+	cmd, err := s.rotationFrom(caller, name, &want)
 	if err != nil {
 		return sysapi.Tokens{}, err
 	}
-	view := d.cluster.Directory()
+	view := s.cluster.Directory()
 	checked := view.CheckRotation(cmd)
 	if err := refusalOf(checked); err != nil {
 		return sysapi.Tokens{}, err
 	}
 	if p := view.PrincipalNamed(name); checked.Code == directory.Done && view.TokenNeedsSecond(p) {
-		err = approval.Require(ctx, d.cluster, d.cluster.LatestNow(), approval.Action{
+		err = approval.Require(ctx, s.cluster, s.cluster.LatestNow(), approval.Action{
 			Kind: directory.KindToken, By: caller, Content: cmd.Content(), Description: describeRotation(p, cmd, want.TokenHash)})
 	}
 	if err == nil {
-		err = d.proposeAndWait(ctx, &directory.Command{RotateToken: cmd})
+		err = s.proposeAndWait(ctx, &directory.Command{RotateToken: cmd})
 	}
-	return tokensOf(d.cluster.Directory().PrincipalNamed(name), cmd.At), err
+	return tokensOf(s.cluster.Directory().PrincipalNamed(name), cmd.At), err
 }
 
-func (t Tokens) rotationFrom(caller, name string, want *sysapi.Rotation) (*directory.RotateToken, error) {
-	view := t.desk.cluster.Directory()
+func (s *Service) rotationFrom(caller, name string, want *sysapi.Rotation) (*directory.RotateToken, error) {
+	view := s.cluster.Directory()
 	if view.Settings.Level == 0 {
 		return nil, cluster.ErrLevelFirst
 	}
-	credential, err := t.credentialFrom(want.TokenHash)
+	credential, err := s.credentialFrom(want.TokenHash)
 	if err != nil {
 		return nil, err
 	}
@@ -73,15 +66,15 @@ func (t Tokens) rotationFrom(caller, name string, want *sysapi.Rotation) (*direc
 	}
 	wrap, err := wrapSeconds(view, want.Wrap, want.TokenHash)
 	return &directory.RotateToken{Name: name, Credential: credential, OverlapSec: int64(overlap / time.Second), WrapSec: wrap,
-		By: caller, At: t.desk.cluster.Now().Unix()}, err
+		By: caller, At: s.cluster.Now().Unix()}, err
 }
 
-func (t Tokens) credentialFrom(hash string) (directory.Digest, error) {
-	digest, _, err := t.desk.tokenOf(hash, false)
+func (s *Service) credentialFrom(hash string) (directory.Digest, error) {
+	digest, _, err := s.tokenOf(hash, false)
 	if err != nil {
 		return digest, malformedf("the hash of the new token must be sha256: and 64 hex digits")
 	}
-	return t.desk.callers.CredentialOf(digest), nil
+	return s.subjects.CredentialOf(digest), nil
 }
 
 func describeRotation(p *directory.Principal, cmd *directory.RotateToken, hash string) string {
@@ -93,37 +86,40 @@ func describeRotation(p *directory.Principal, cmd *directory.RotateToken, hash s
 }
 
 // EndOld invalidates all tokens of a principal but the newest, and returns when no node accepts them.
-func (t Tokens) EndOld(ctx context.Context, caller, name string) error {
-	if t.desk.cluster.Directory().Settings.Level == 0 {
+func (s *Service) EndOld(ctx context.Context, caller, name string) error {
+	if s.cluster.Directory().Settings.Level == 0 {
 		return cluster.ErrLevelFirst
 	}
-	return t.desk.proposeAndWait(ctx, &directory.Command{EndOldTokens: &directory.EndOldTokens{Name: name, By: caller}})
+	return s.proposeAndWait(ctx, &directory.Command{EndOldTokens: &directory.EndOldTokens{Name: name, By: caller}})
 }
 
 // Exchange replaces a single-use code by the token with that hash, and returns the principal's
 // name. A repeat with the same hash succeeds. One with another hash fails and raises an alert.
-func (t Tokens) Exchange(ctx context.Context, id api.RequestID, code []byte, hash string) (string, error) {
-	d := t.desk
-	if err := d.cfg.Stage.Unsealed(); err != nil {
+func (g *Gate) Exchange(ctx context.Context, id api.RequestID, code []byte, hash string) (string, error) {
+	if err := g.cfg.Stage.Unsealed(); err != nil {
 		return "", err
 	}
-	credential, err := t.credentialFrom(hash)
+	return g.cfg.Service().exchange(ctx, id, code, hash)
+}
+
+func (s *Service) exchange(ctx context.Context, id api.RequestID, code []byte, hash string) (string, error) {
+	credential, err := s.credentialFrom(hash)
 	if err != nil {
 		return "", err
 	}
 	var sum [sha256.Size]byte
 	securemem.Do(func() { sum = sha256.Sum256(code) })
-	cmd := &directory.ExchangeCode{Code: d.callers.CredentialOf(sum), Credential: credential, At: d.cluster.Now().Unix()}
+	cmd := &directory.ExchangeCode{Code: s.subjects.CredentialOf(sum), Credential: credential, At: s.cluster.Now().Unix()}
 	entry := &audit.Entry{Request: []byte(id.String()), Action: "exchange-code"}
-	err = t.exchange(ctx, cmd, entry)
+	err = s.proposeExchange(ctx, cmd, entry)
 	reused := errors.Is(err, errCodeReused)
 	if entry.Outcome = problem.Outcome(err); reused {
 		entry.Outcome = "code-reused"
 	}
 	// A spent code is no longer secret, so the entries that its holders can cause are bounded.
-	written, failed := d.cfg.Audit.WriteBounded(context.WithoutCancel(ctx), entry.Principal, entry)
+	written, failed := s.cfg.Audit.WriteBounded(context.WithoutCancel(ctx), entry.Principal, entry)
 	if reused && written {
-		d.cfg.Logger.Error("a single-use code was used twice: the token may be a thief's", "principal", entry.Principal,
+		s.cfg.Logger.Error("a single-use code was used twice: the token may be a thief's", "principal", entry.Principal,
 			"next", "suspend the principal, then run 'cloakroom principals rotate' with --overlap 0")
 	}
 	if err == nil && failed != nil {
@@ -132,11 +128,10 @@ func (t Tokens) Exchange(ctx context.Context, id api.RequestID, code []byte, has
 	return entry.Principal, err
 }
 
-// exchange proposes cmd, unless it can change nothing. It names the principal in entry.
-func (t Tokens) exchange(ctx context.Context, cmd *directory.ExchangeCode, entry *audit.Entry) error {
-	d := t.desk
-	shown := d.cluster.LeasedView()
-	if d.cluster.Stale(shown, 0) {
+// proposeExchange proposes cmd, unless it can change nothing. It names the principal in entry.
+func (s *Service) proposeExchange(ctx context.Context, cmd *directory.ExchangeCode, entry *audit.Entry) error {
+	shown := s.cluster.LeasedView()
+	if s.cluster.Stale(shown, 0) {
 		return cloakroom.ErrDirectoryStale
 	}
 	p := shown.View.CodeHolder(cmd.Code, cmd.At)
@@ -145,22 +140,22 @@ func (t Tokens) exchange(ctx context.Context, cmd *directory.ExchangeCode, entry
 	}
 	entry.Principal, entry.Outcome = p.Name, "intent"
 	if p.Wrapped() || p.Credential != cmd.Credential && !p.Wrap.Reused {
-		if _, err := d.cfg.Audit.WriteBounded(ctx, p.Name, entry); err != nil {
+		if _, err := s.cfg.Audit.WriteBounded(ctx, p.Name, entry); err != nil {
 			return err
 		}
-		if err := d.proposeWithRetry(ctx, &directory.Command{ExchangeCode: cmd}); errors.Is(err, cloakroom.ErrNoPrincipal) {
+		if err := s.proposeWithRetry(ctx, &directory.Command{ExchangeCode: cmd}); errors.Is(err, cloakroom.ErrNoPrincipal) {
 			return cloakroom.ErrUnauthenticated
 		} else if err != nil {
 			return err
 		}
 	}
-	view := d.cluster.Directory()
+	view := s.cluster.Directory()
 	if view.PrincipalNamed(p.Name).Credential != cmd.Credential {
 		return errCodeReused
 	}
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
-	d.cluster.SettleView(ctx, view.Epoch) //nolint:errcheck // a node that is down must not keep a service from starting
+	s.cluster.SettleView(ctx, view.Epoch) //nolint:errcheck // a node that is down must not keep a service from starting
 	return nil
 }
 

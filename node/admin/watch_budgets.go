@@ -15,23 +15,23 @@ const maxBudgetWarnings = 8
 
 // budgetWarnings names the principals that this node has recently refused because of a budget. The
 // directory's leader also names those that have used up a budget.
-func (d *Desk) budgetWarnings() (list []cluster.Warning) {
-	if d.cfg.Stage.Get() != stage.Ready {
+func (m *Monitor) budgetWarnings() (list []cluster.Warning) {
+	if m.cfg.Stage.Get() != stage.Ready {
 		return nil
 	}
-	budgets := d.cluster.Budgets()
+	budgets := m.cfg.Cluster.Budgets()
 	leads := budgets.Leads()
-	for _, p := range d.cluster.Directory().Principals {
+	for _, p := range m.cfg.Cluster.Directory().Principals {
 		if !p.Live() {
 			continue
 		}
 		var full []directory.Budget
-		for _, r := range d.cfg.Refusals(p) {
+		for _, r := range m.cfg.Service().budgets.Refusals(p) {
 			if !r.Actor {
 				full = append(full, r.Budget)
 				continue
 			}
-			list = append(list, cluster.Warning{Kind: sysapi.WarnBudget, Text: fmt.Sprintf("%s has refused an actor of %s at the budget %v", d.cfg.Name, p.Name, r.Budget),
+			list = append(list, cluster.Warning{Kind: sysapi.WarnBudget, Text: fmt.Sprintf("%s has refused an actor of %s at the budget %v", m.cfg.Name, p.Name, r.Budget),
 				Action: "`audit query --principal " + p.Name + "` names the actor; if each actor needs more, run `cloakroom principals update " + p.Name + " --actor-budget PEOPLE/WINDOW`"})
 		}
 		for _, b := range p.Grant.Budgets {

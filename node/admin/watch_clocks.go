@@ -61,13 +61,13 @@ func (c clocks) wrong() map[string]sysapi.Warning {
 	return list
 }
 
-func (d *Desk) clocks() clocks { return d.cfg.Door.Clocks() }
+func (m *Monitor) clocks() clocks { return m.cfg.Clocks.Offsets() }
 
 // WatchClocks logs each clock that disagrees, and when it agrees again, until ctx ends. It
 // needs no keys.
-func (d *Desk) WatchClocks(ctx context.Context) {
+func (m *Monitor) WatchClocks(ctx context.Context) {
 	seen := wrongClocks{}
-	wait.Every(ctx, time.Second, func() { seen.update(d.cfg.Logger, d.clocks()) })
+	wait.Every(ctx, time.Second, func() { seen.update(m.cfg.Logger, m.clocks()) })
 }
 
 // wrongClocks counts how often in a row the clock of each node looked wrong.

@@ -12,12 +12,12 @@ import (
 const diskInterval = 5 * time.Second
 
 // WatchDisk logs when this node's disk becomes nearly full, and when it has space again, until ctx ends.
-func (d *Desk) WatchDisk(ctx context.Context) {
+func (m *Monitor) WatchDisk(ctx context.Context) {
 	ticker := time.NewTicker(diskInterval)
 	defer ticker.Stop()
 	for low := false; ; {
-		if free, err := d.cfg.Folder.FS().Free(d.cfg.Path); err == nil {
-			low = logDiskSpace(d.cfg.Logger, d.cfg.Path, free, low)
+		if free, err := m.cfg.Folder.FS().Free(m.cfg.Folder.Dir()); err == nil {
+			low = logDiskSpace(m.cfg.Logger, m.cfg.Folder.Dir(), free, low)
 		}
 		select {
 		case <-ctx.Done():

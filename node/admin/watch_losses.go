@@ -15,19 +15,19 @@ import (
 const lossInterval = 2 * time.Second
 
 // WatchLosses logs each loss once, until ctx ends.
-func (d *Desk) WatchLosses(ctx context.Context) {
+func (m *Monitor) WatchLosses(ctx context.Context) {
 	var before, told []cluster.Loss
 	wait.Every(ctx, lossInterval, func() {
-		now := d.cluster.Losses()
+		now := m.cfg.Cluster.Losses()
 		lasting := slices.DeleteFunc(before, func(l cluster.Loss) bool { return !slices.Contains(now, l) })
 		for _, l := range lasting {
 			switch {
 			case slices.Contains(told, l):
 			case l.Stopped:
-				d.cfg.Logger.Error("a shard has lost its majority for good, and answers nothing", "shard", l.Shard, "had", l.Had,
+				m.cfg.Logger.Error("a shard has lost its majority for good, and answers nothing", "shard", l.Shard, "had", l.Had,
 					"next", "keep all folders and backups, and go on from one with 'cloakroom recover'; 'cloakroom health' says more")
 			default:
-				d.cfg.Logger.Error("a shard may have lost subjects: ids and sources that it does not know are unavailable", "shard", l.Shard, "had", l.Had, "kept", l.Kept,
+				m.cfg.Logger.Error("a shard may have lost subjects: ids and sources that it does not know are unavailable", "shard", l.Shard, "had", l.Had, "kept", l.Kept,
 					"next", fmt.Sprintf("deposit them again under their ids if you can, then say 'cloakroom shards accept-loss %d'", l.Shard))
 			}
 		}

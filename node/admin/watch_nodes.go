@@ -5,9 +5,11 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/wait"
 )
 
@@ -43,45 +45,85 @@ func (a unheard) update(away []string) (missed, back []string) {
 }
 
 // WatchOthers logs when another node falls silent, and when it is back, until ctx ends.
-func (d *Desk) WatchOthers(ctx context.Context) {
+func (m *Monitor) WatchOthers(ctx context.Context) {
 	away := unheard{}
 	wait.Every(ctx, time.Second, func() {
-		if d.cluster.OldFolders() != nil {
+		if m.cfg.Cluster.OldFolders() != nil {
 			return // the silent node may have the newest data, so do not suggest removing it
 		}
-		missed, back := away.update(slices.DeleteFunc(d.away(), d.cluster.ExpectedBack))
+		missed, back := away.update(slices.DeleteFunc(m.away(), m.cfg.Cluster.ExpectedBack))
 		for _, name := range missed {
-			d.missed.Store(name, true)
-			d.cfg.Logger.Warn("a node is not heard of: start it. If it is lost for good, take it out with 'cloakroom nodes remove --dead "+name+"'", "node", name)
+			m.missed.Store(name, true)
+			m.cfg.Logger.Warn("a node is not heard of: start it. If it is lost for good, take it out with 'cloakroom nodes remove --dead "+name+"'", "node", name)
 		}
 		for _, name := range back {
-			d.missed.Delete(name)
-			d.cfg.Logger.Info("a node is heard of again, or was taken out", "node", name)
+			m.missed.Delete(name)
+			m.cfg.Logger.Info("a node is heard of again, or was taken out", "node", name)
 		}
 	})
 }
 
-// TellIfAlone starts a timer that logs a warning if the directory does not come up soon. The caller must
+// WarnUnlessStarted starts a timer that logs a warning if the directory does not come up soon. The caller must
 // call stop.
-func (d *Desk) TellIfAlone() (stop func() bool) {
+func (m *Monitor) WarnUnlessStarted() (stop func() bool) {
 	return time.AfterFunc(directoryWarnAfter, func() {
-		d.cfg.Logger.Warn("this node has its keys and waits for others: most of the nodes that have the directory must run", "others", strings.Join(d.cfg.Door.Others(), ", "))
+		m.cfg.Logger.Warn("this node has its keys and waits for others: most of the nodes that have the directory must run", "others", strings.Join(m.cfg.Book.Others(), ", "))
 	}).Stop
 }
 
-// WatchAbility logs when this node stops answering requests, and when it answers again, until ctx ends.
-func (d *Desk) WatchAbility(ctx context.Context) {
+// WatchReadiness logs when this node stops answering requests, and when it answers again, until ctx ends.
+func (m *Monitor) WatchReadiness(ctx context.Context) {
 	down := false
 	wait.Every(ctx, time.Second, func() {
-		err := d.cfg.Able()
+		err := m.cfg.Ready()
 		switch {
 		case ctx.Err() != nil || errors.Is(err, cloakroom.ErrStarting) || (err != nil) == down:
 			return
 		case err != nil:
-			d.cfg.Logger.Error("this node refuses all requests", "reason", err, "not_heard_of", strings.Join(d.away(), ", "))
+			m.cfg.Logger.Error("this node refuses all requests", "reason", err, "not_heard_of", strings.Join(m.away(), ", "))
 		default:
-			d.cfg.Logger.Info("this node answers requests again")
+			m.cfg.Logger.Info("this node answers requests again")
 		}
 		down = err != nil
 	})
+}
+
+// silent returns the names of the nodes that do not answer now.
+func (m *Monitor) silent(ctx context.Context, nodes []directory.NodeInfo) (names []string) {
+	answers := make([]bool, len(nodes))
+	var asked sync.WaitGroup
+	for i := range nodes {
+		if nodes[i].Name == m.cfg.Name || nodes[i].Address == "" {
+			answers[i] = true
+			continue
+		}
+		asked.Go(func() { // bounded by its own timeout
+			answers[i] = m.cfg.Members.Answers(ctx, &nodes[i])
+		})
+	}
+	asked.Wait()
+	for i := range nodes {
+		if !answers[i] {
+			names = append(names, nodes[i].Name)
+		}
+	}
+	return names
+}
+
+// vanished returns the nodes that were heard from recently but do not answer now.
+func (m *Monitor) vanished(ctx context.Context) []string {
+	nodes := slices.DeleteFunc(slices.Clone(m.cfg.Cluster.Directory().Nodes), func(info directory.NodeInfo) bool {
+		return !m.cfg.Cluster.Alive(info.Name)
+	})
+	return m.silent(ctx, nodes)
+}
+
+// away returns the active members that this node has not heard from recently.
+func (m *Monitor) away() (names []string) {
+	for _, info := range m.cfg.Cluster.Directory().Nodes {
+		if info.Active() && !m.cfg.Cluster.Alive(info.Name) {
+			names = append(names, info.Name)
+		}
+	}
+	return names
 }

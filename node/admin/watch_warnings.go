@@ -16,63 +16,63 @@ import (
 
 // OwnWarnings lists the problems that only this node can see: expiring certificates, an implausible time,
 // a failing audit log, exposed files, and refusals for lack of memory or budget. It needs no keys.
-func (d *Desk) OwnWarnings() (list []cluster.Warning) {
-	for _, w := range slices.Concat(d.endingCertificates(), d.wrongTime()) {
+func (m *Monitor) OwnWarnings() (list []cluster.Warning) {
+	for _, w := range slices.Concat(m.endingCertificates(), m.wrongTime()) {
 		list = append(list, cluster.Warning(w))
 	}
-	if trouble := d.cfg.Audit.Trouble(); trouble != "" {
-		list = append(list, cluster.Warning{Kind: sysapi.WarnAudit, Text: "the audit log of " + d.cfg.Name + " " + trouble, Action: "make room on its disk, or repair it"})
+	if trouble := m.cfg.Audit.Trouble(); trouble != "" {
+		list = append(list, cluster.Warning{Kind: sysapi.WarnAudit, Text: "the audit log of " + m.cfg.Name + " " + trouble, Action: "make room on its disk, or repair it"})
 	}
-	return slices.Concat(list, d.fileWarnings(), d.refusedWrites(), d.budgetWarnings())
+	return slices.Concat(list, m.fileWarnings(), m.refusedWrites(), m.budgetWarnings())
 }
 
 // refusedWrites reports a write that this node has just refused for lack of memory.
-func (d *Desk) refusedWrites() []cluster.Warning {
-	if d.cfg.Stage.Get() != stage.Ready {
+func (m *Monitor) refusedWrites() []cluster.Warning {
+	if m.cfg.Stage.Get() != stage.Ready {
 		return nil
 	}
-	err := d.cluster.MemoryRefusal()
+	err := m.cfg.Cluster.MemoryRefusal()
 	if err == nil {
 		return nil
 	}
-	return []cluster.Warning{{Kind: sysapi.WarnMemoryFull, Text: fmt.Sprintf("%s has refused writes in the last ten seconds (%v)", d.cfg.Name, err),
+	return []cluster.Warning{{Kind: sysapi.WarnMemoryFull, Text: fmt.Sprintf("%s has refused writes in the last ten seconds (%v)", m.cfg.Name, err),
 		Action: "send smaller batches; if this lasts, raise memory.limit of the full node and restart it, or erase subjects"}}
 }
 
-func (d *Desk) wrongTime() []sysapi.Warning {
-	if now := d.cfg.Now(); now.Before(dates.Earliest()) {
-		return []sysapi.Warning{{Kind: sysapi.WarnClock, Text: fmt.Sprintf("the clock of %s shows %s", d.cfg.Name, dates.Stamp(now)), Action: "set it"}}
+func (m *Monitor) wrongTime() []sysapi.Warning {
+	if now := m.cfg.Now(); now.Before(dates.Earliest()) {
+		return []sysapi.Warning{{Kind: sysapi.WarnClock, Text: fmt.Sprintf("the clock of %s shows %s", m.cfg.Name, dates.Stamp(now)), Action: "set it"}}
 	}
-	if d.cfg.Stage.Get() != stage.Ready {
+	if m.cfg.Stage.Get() != stage.Ready {
 		return nil
 	}
-	ahead, remedy := d.cluster.TimeAhead(), "that time goes back within an hour, once all nodes are up and upgraded"
+	ahead, remedy := m.cfg.Cluster.TimeAhead(), "that time goes back within an hour, once all nodes are up and upgraded"
 	if ahead == 0 {
 		return nil
 	}
-	if d.cluster.Directory().Settings.Level == 0 {
+	if m.cfg.Cluster.Directory().Settings.Level == 0 {
 		remedy = "raise the cluster's level to let that time go back"
 	}
 	return []sysapi.Warning{{Kind: sysapi.WarnClock, Action: "check the clocks; if they are right, " + remedy,
-		Text: fmt.Sprintf("values on %s expire by a time that is %s the clocks", d.cfg.Name, dates.Offset(ahead))}}
+		Text: fmt.Sprintf("values on %s expire by a time that is %s the clocks", m.cfg.Name, dates.Offset(ahead))}}
 }
 
-func (d *Desk) endingCertificates() []sysapi.Warning {
-	list := d.cfg.Door.EndingCertificates()
-	if text := dates.ChainEnding(d.cfg.APIChain(), d.cfg.Now()); text != "" {
-		list = append(list, sysapi.Warning{Kind: sysapi.WarnCertificate, Text: fmt.Sprintf("in api.tls.cert of %s, %s", d.cfg.Name, text), Action: "replace the file"})
+func (m *Monitor) endingCertificates() []sysapi.Warning {
+	list := m.cfg.Certs.Warnings()
+	if text := dates.ChainEnding(m.cfg.APIChain(), m.cfg.Now()); text != "" {
+		list = append(list, sysapi.Warning{Kind: sysapi.WarnCertificate, Text: fmt.Sprintf("in api.tls.cert of %s, %s", m.cfg.Name, text), Action: "replace the file"})
 	}
 	return list
 }
 
 // WatchDates logs certificates that expire soon and an implausible time, until ctx ends. It logs a problem
 // when it appears, and then daily.
-func (d *Desk) WatchDates(ctx context.Context) {
+func (m *Monitor) WatchDates(ctx context.Context) {
 	certificates := reminder{message: "a certificate needs attention", over: "the certificates are in order again"}
 	clock := reminder{message: "the time needs attention", over: "the time is in order again"}
 	update := func() {
-		clock.update(d.cfg.Logger, d.cfg.Uptime(), d.wrongTime())
-		certificates.update(d.cfg.Logger, d.cfg.Uptime(), d.endingCertificates())
+		clock.update(m.cfg.Logger, m.cfg.Uptime(), m.wrongTime())
+		certificates.update(m.cfg.Logger, m.cfg.Uptime(), m.endingCertificates())
 	}
 	update()
 	wait.Every(ctx, 10*time.Second, update)

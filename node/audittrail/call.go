@@ -95,7 +95,7 @@ func (t *Trail) Serve(ctx context.Context, body []byte) ([]byte, error) {
 // handle runs a request on this node. The work has its own goroutine, because a read from a hung disk
 // cannot be interrupted.
 func (t *Trail) handle(ctx context.Context, q *request) (*response, error) {
-	if !t.attached.Load() {
+	if t.closed.Load() {
 		return nil, cloakroom.ErrSealed
 	}
 	work, cancel := context.WithTimeout(t.ctx, q.Within)

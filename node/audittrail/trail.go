@@ -1,8 +1,8 @@
 // Package audittrail records which principal has read which person. It writes reads to this node's
 // audit log, answers queries from the logs of all nodes, and raises an alarm when a canary is read.
 //
-// A node calls [New] at start-up and [Trail.Attach] once it has its keys. It then runs
-// [Trail.WriteCounts] and [Trail.RaiseAlarms] in the background. Requests call [Trail.Record] or
+// A node calls [New] once it has its keys. It then runs [Trail.WriteCounts], [Trail.RaiseAlarms] and
+// [Trail.ReportHeads] in the background. Requests call [Trail.Record] or
 // [Trail.Write] before they answer. [Trail.Readers] and [Trail.Seen] query all nodes, and each node
 // answers in [Trail.Serve].
 //
@@ -26,8 +26,12 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// Config holds the dependencies of a Trail that exist before the node has its keys.
+// Config holds the dependencies of a Trail.
 type Config struct {
+	Cluster *cluster.Cluster
+	Records *record.Room
+	Keys    *keyring.Keyring
+
 	Node   string
 	Log    *audit.Log
 	File   string // the path of the log file; "" if there is none
@@ -46,36 +50,33 @@ const maxSubjects = 20_000
 // Trail is one node's part of the audit trail.
 type Trail struct {
 	cfg      Config
-	ctx      context.Context // ends with the node
-	searches chan struct{}   // semaphore; holds one element for each running request
+	ctx      context.Context
+	searches chan struct{} // semaphore; holds one element for each running request
 	watch    watch
 	alarms   atomic.Uint64
+	closed   atomic.Bool
 
-	attached atomic.Bool // the fields below are set
-	cluster  *cluster.Cluster
-	records  *record.Room
-	keys     audit.Keys
-	reads    *audit.Reads
+	cluster *cluster.Cluster
+	records *record.Room
+	keys    audit.Keys
+	reads   *audit.Reads
 
 	actorKeys audit.ActorKeys
 	actors    *audit.Actors
 }
 
-// New makes the trail of a node that has no keys yet. ctx ends with the node.
-func New(ctx context.Context, cfg Config) *Trail {
-	return &Trail{cfg: cfg, ctx: ctx, searches: make(chan struct{}, maxSearches),
+// New returns the trail of an unsealed node. It uses the keys until Close. ctx ends the running searches.
+func New(ctx context.Context, cfg Config) (*Trail, error) {
+	t := &Trail{cfg: cfg, ctx: ctx, cluster: cfg.Cluster, records: cfg.Records, searches: make(chan struct{}, maxSearches),
 		watch: watch{matches: map[reader]canarySet{}, blocked: map[string]uint64{}}}
-}
-
-// Attach gives the trail the dependencies that exist only once the node has its keys.
-func (t *Trail) Attach(c *cluster.Cluster, records *record.Room, keys *keyring.Keyring) (err error) {
-	t.cluster, t.records = c, records
-	t.keys = func(year int, month time.Month) (audit.Cipher, error) { return keys.AuditCipher(year, month) }
-	t.actorKeys = func(year int, month time.Month) (audit.AEAD, error) { return keys.ActorCipher(year, month) }
-	t.actors = audit.NewActors(t.actorKeys)
-	t.reads, err = audit.NewReads(t.cfg.Log, t.keys)
-	t.attached.Store(err == nil)
-	return err
+	t.keys = func(year int, month time.Month) (audit.Cipher, error) { return cfg.Keys.AuditCipher(year, month) }
+	t.actorKeys = func(year int, month time.Month) (audit.AEAD, error) { return cfg.Keys.ActorCipher(year, month) }
+	reads, err := audit.NewReads(cfg.Log, t.keys)
+	if err != nil {
+		return nil, err
+	}
+	t.reads, t.actors = reads, audit.NewActors(t.actorKeys)
+	return t, nil
 }
 
 // Record records a read before it is answered. shown holds the pseudonyms in the answer. For each of
@@ -125,7 +126,7 @@ func (t *Trail) WriteCounts(ctx context.Context) { wait.Every(ctx, time.Minute, 
 // Close writes the remaining counts and waits for running searches. Call it after the context of New has
 // ended. An error means that a search hangs on its disk and still uses key memory.
 func (t *Trail) Close() error {
-	if !t.attached.Swap(false) {
+	if t.closed.Swap(true) {
 		return nil
 	}
 	t.reads.Close()

@@ -67,7 +67,7 @@ func (t *Tree) adviceIn(f *File) (found []advice) {
 	ast.Inspect(f.AST, func(node ast.Node) bool {
 		switch n := node.(type) {
 		case *ast.CallExpr:
-			if name := calledName(n); (health || f.Room == "node/entry") && (name == "problem" || name == "warn") && len(n.Args) > 0 {
+			if name := calledName(n); (health || f.Room == "node/internal/certs") && (name == "problem" || name == "warn") && len(n.Args) > 0 {
 				add(n.Args[len(n.Args)-1])
 			}
 		case *ast.CompositeLit:

@@ -48,8 +48,8 @@ var plan = map[string][]string{
 	"node/metrics":      {"cluster", "node/api", "node/audit", "node/budget", "node/stage", "securemem"},
 	"node/approval":     {"", "cluster/directory"},
 	"node/subjects":     {"", "node/internal/*", "internal/sysapi", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
-	"node/entry":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/audit", "node/folder", "internal/sysapi", "node/stage", "securemem", "securemem/*"},
-	"node/admin":        {"", "node/internal/gate", "node/policy", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/entry", "node/folder", "node/metrics", "node/operator", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"}, // not node/record: it opens no value
+	"node/entry":        {"cluster/directory", "securemem", "node/internal/*"}, // deprecated names only
+	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/addrbook", "node/internal/certs", "node/internal/gate", "node/internal/handover", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/unseal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/recovery"},
 	"node/folder":       {"", "cluster/disk", "cluster/wal"},
 	"node/operator":     {"", "node/internal/gate", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
 	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/elements", "internal/problem", "internal/sysapi", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
@@ -61,6 +61,18 @@ var plan = map[string][]string{
 	"bench/bareraft":    {"bench/load"},
 	"bench/replicas":    {"", "bench/load", "cluster", "cluster/*", "node/record", "securemem", "securemem/keyring"}, // three nodes without their API servers
 	"cmd/cloakroom":     {"node", "cmd/cloakroom/internal/*"},
+
+	// These get a node into its cluster. Each imports only those above it.
+	"node/internal/local":     {"cluster", "cluster/directory", "node/audit", "node/folder", "node/stage", "securemem"},
+	"node/internal/verdicts":  {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "node/audit", "node/internal/local"},
+	"node/internal/keys":      {"", "cluster", "cluster/directory", "node/internal/local", "node/record", "securemem/keyring", "snapshot"},
+	"node/internal/unseal":    {"", "cluster/directory", "internal/sysapi", "node/folder", "node/internal/keys", "node/internal/local", "node/stage", "securemem", "securemem/hybrid", "securemem/keyring", "securemem/recovery"},
+	"node/internal/members":   {"cluster/directory", "node/folder", "node/internal/keys", "node/internal/local", "securemem/keyring"},
+	"node/internal/addrbook":  {"", "cluster", "cluster/directory", "cluster/wire", "internal/sysapi", "node/internal/keys", "node/internal/local", "node/internal/members", "node/stage"},
+	"node/internal/certs":     {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/sysapi", "node/folder", "node/internal/addrbook", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/verdicts", "securemem/keyring"},
+	"node/internal/peerclock": {"cluster", "cluster/cert", "cluster/wire", "node/internal/addrbook", "node/internal/certs", "node/internal/local"},
+	"node/internal/join":      {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "node/folder", "node/internal/certs", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/verdicts", "node/stage", "securemem/keyring"},
+	"node/internal/handover":  {"cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/internal/addrbook", "node/internal/certs", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/unseal", "node/internal/verdicts", "node/stage", "securemem", "securemem/keyring"},
 
 	"node/internal/fold":   {},
 	"node/internal/search": {"", "cluster/command", "node/internal/fold", "node/record", "securemem"},

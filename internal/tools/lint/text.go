@@ -49,7 +49,7 @@ func formatted(t *Tree, report func(string, int, string)) {
 // designed lists the packages that must explain their decisions in a DESIGN.md.
 var designed = []string{
 	"securemem", "securemem/keyring", "cluster", "cluster/command", "cluster/state", "cluster/directory",
-	"cluster/replica", "cluster/wire", "cluster/confirm", "cluster/gossip", "node", "node/subjects", "node/entry", "node/admin", "node/policy", "node/audit", "node/record", "node/api", "node/operator", "bench",
+	"cluster/replica", "cluster/wire", "cluster/confirm", "cluster/gossip", "node", "node/subjects", "node/internal/handover", "node/admin", "node/policy", "node/audit", "node/record", "node/api", "node/operator", "bench",
 }
 
 func design(t *Tree, report func(string, int, string)) {

@@ -1,0 +1,90 @@
+// Package admin carries out the requests of operators, custodians and auditors, and logs the conditions
+// that need their attention. Package operator is the HTTP server in front of it.
+//
+// Three types live as long as the process, because a sealed node needs them too:
+//
+//	Gate       authenticates, authorizes and audits each call
+//	Monitor    status, metrics, warnings; the node runs each Watch method in a goroutine
+//	Recoverer  recovery from the loss of a majority
+//
+// A [Service] exists only while the node is unsealed. It manages principals, settings and members. Its methods
+// check neither the caller's actions nor the stage, because the server has passed the call through the Gate.
+//
+// All types are safe for concurrent use. Nothing in this package can decrypt a value.
+package admin
+
+import (
+	"crypto/sha256"
+	"net/http"
+
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/api"
+	"cloakroom/node/audittrail"
+	"cloakroom/node/budget"
+	"cloakroom/node/folder"
+	"cloakroom/node/internal/addrbook"
+	"cloakroom/node/internal/certs"
+	"cloakroom/node/internal/handover"
+	"cloakroom/node/internal/join"
+	"cloakroom/node/internal/keys"
+	"cloakroom/node/internal/local"
+	"cloakroom/node/internal/members"
+	"cloakroom/node/internal/peerclock"
+	"cloakroom/node/internal/unseal"
+)
+
+// Config holds the dependencies that exist before the node has keys.
+type Config struct {
+	*local.Node
+	Version     string
+	SpareMemory int64 // the part of the record memory that deposits leave free
+
+	Keys     *keys.Manager
+	Unsealer *unseal.Unsealer
+	Members  *members.List
+	Book     *addrbook.Book
+	Certs    *certs.Manager
+	Clocks   *peerclock.Reader
+	Joins    *join.Server
+	Giver    *handover.Giver
+	Taker    *handover.Taker
+
+	// Service returns the node's Service, or nil while the node is sealed.
+	Service func() *Service
+	// Ready returns nil if the node can answer requests about subjects, and otherwise the reason.
+	Ready func() error
+	// APIChain returns the operator's own certificate for the API and its issuers, in DER.
+	APIChain func() [][]byte
+	Exposed  func() []folder.Exposure // files that other users have access to
+	Metrics  http.Handler             // serves the page of metrics
+}
+
+// Callers identifies principals by their bearer tokens.
+type Callers interface {
+	Authenticate(token []byte) (api.Caller, error)
+	CredentialOf(tokenHash [sha256.Size]byte) directory.Digest
+}
+
+// Subjects is the part of the request path that a Service needs. It cannot read a value.
+type Subjects interface {
+	Callers
+	SearchStatus() sysapi.SearchStatus
+}
+
+// Service carries out the requests that need the keys.
+type Service struct {
+	cfg            Config
+	cluster        *cluster.Cluster
+	monitor        *Monitor
+	subjects       Subjects
+	trail          *audittrail.Trail
+	budgets        *budget.Gate
+	reinstatements reinstatements
+}
+
+// NewService returns the Service of the node that monitor watches. The cluster port must be open.
+func NewService(monitor *Monitor, subjects Subjects, trail *audittrail.Trail, budgets *budget.Gate) *Service {
+	return &Service{cfg: monitor.cfg, cluster: monitor.cfg.Cluster, monitor: monitor, subjects: subjects, trail: trail, budgets: budgets}
+}

@@ -1,0 +1,10 @@
+package admin
+
+// Deprecated: use [Service].
+type (
+	Desk   = Service
+	Tokens = Service
+)
+
+// Deprecated: use s itself.
+func TokensOf(s *Service) *Service { return s }

@@ -1,0 +1,70 @@
+package audittrail
+
+import (
+	"context"
+	"time"
+
+	"cloakroom/internal/wait"
+	"cloakroom/node/audit"
+)
+
+const (
+	// headInterval is how often the node reports the head of its audit log to the directory.
+	// Tampering with entries older than that can be proven.
+	headInterval = 10 * time.Second
+	// headTimeout bounds one report, and the wait for unwritten entries at shutdown.
+	headTimeout = 2 * time.Second
+)
+
+// ReportHeads periodically reports the head of the audit log to the directory, until ctx ends.
+// It does nothing for a log in memory.
+func (t *Trail) ReportHeads(ctx context.Context) {
+	if t.cfg.File == "" {
+		return
+	}
+	var kept audit.Head
+	failed := 0
+	wait.Every(ctx, headInterval, func() {
+		var err error
+		kept, err = t.reportHead(ctx, kept)
+		if err == nil {
+			failed = 0
+		} else if failed++; failed == 2 { // one failure may be a leader change; a full disk would warn every time
+			t.cfg.Logger.Warn("cannot report the newest audit entry to the cluster: 'audit verify' cannot prove recent entries yet", "error", err)
+		}
+	})
+}
+
+// reportHead reports the head of the audit log unless it equals kept, and returns the head that
+// the directory now has. A failed report is not repeated, because the next head supersedes it.
+func (t *Trail) reportHead(ctx context.Context, kept audit.Head) (audit.Head, error) {
+	head, _ := t.cfg.Log.Head()
+	if head == kept || head.Seq == 0 {
+		return kept, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, headTimeout)
+	defer cancel()
+	if err := t.cluster.KeepAuditHead(ctx, head.Seq, head.Hash); err != nil {
+		if ctx.Err() != nil {
+			err = nil // a timeout is not worth a warning
+		}
+		return kept, err
+	}
+	return head, nil
+}
+
+// ReportLastHead reports the final head of the audit log once all entries are on disk.
+// Call it after the last request has finished.
+func (t *Trail) ReportLastHead() {
+	if t.cfg.File == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), headTimeout)
+	defer cancel()
+	if !wait.Until(ctx, headTimeout, func() bool { _, all := t.cfg.Log.Head(); return all }) {
+		return
+	}
+	if _, err := t.reportHead(ctx, audit.Head{}); err != nil {
+		t.cfg.Logger.Warn("cannot report the last audit entry to the cluster: 'audit verify' cannot prove recent entries yet", "error", err)
+	}
+}

@@ -1,0 +1,254 @@
+package handover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"cloakroom/cluster"
+	"cloakroom/cluster/wire"
+	"cloakroom/node/internal/addrbook"
+	"cloakroom/node/internal/certs"
+	"cloakroom/node/internal/join"
+	"cloakroom/node/internal/keys"
+	"cloakroom/node/internal/local"
+	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/verdicts"
+	"cloakroom/node/stage"
+	"cloakroom/securemem/keyring"
+)
+
+// askInterval is how often a sealed node asks the others for the keys. After warnAfterRounds rounds
+// without success it logs a warning. A node that restarts beside running nodes gets its keys sooner.
+const (
+	askInterval     = time.Second
+	warnAfterRounds = 3
+)
+
+// Taker gets the keys for a sealed node. Only [Taker.Advice] may be called concurrently.
+type Taker struct {
+	node     *local.Node
+	keys     *keys.Manager
+	book     *addrbook.Book
+	certs    *certs.Manager
+	unsealer *unseal.Unsealer
+	joiner   *join.Client
+
+	refusal  atomic.Pointer[verdicts.Refusal] // why another node makes this one wait
+	rejoined bool                             // the node has used its join token after a removal
+}
+
+// NewTaker returns a Taker. It uses joiner if the cluster turns out to have removed the node.
+func NewTaker(node *local.Node, manager *keys.Manager, book *addrbook.Book, certificates *certs.Manager, unsealer *unseal.Unsealer, joiner *join.Client) *Taker {
+	return &Taker{node: node, keys: manager, book: book, certs: certificates, unsealer: unsealer, joiner: joiner}
+}
+
+// AwaitKeys waits until another node hands the keys over or this node is unsealed. byCustodians reports
+// an unseal. The caller owns the keys.
+func (t *Taker) AwaitKeys(ctx context.Context) (ring *keyring.Keyring, byCustodians bool, err error) {
+	t.node.Stage.Set(stage.Sealed)
+	t.book.LogMoves()
+	if own, err := t.certs.Certificate(nil); err == nil && own.Leaf.NotBefore.After(t.node.Now()) {
+		t.node.Logger.Warn("this node's certificate is from the future: check the clock. If it is right, unseal this node with shares", "begins", own.Leaf.NotBefore)
+	}
+	pause := time.NewTicker(askInterval)
+	defer pause.Stop()
+	var waiting waitLog
+	for {
+		ring, err := t.askForKeys(ctx)
+		if errors.Is(err, errRemoved) || errors.Is(err, cluster.ErrSuperseded) {
+			t.node.Stage.Set(stage.Removed)
+			return nil, false, err
+		}
+		if err != nil {
+			return nil, false, err
+		}
+		if ring != nil {
+			return ring, false, nil
+		}
+		if t.mayUnsealItself() && t.unsealer.UnsealWithFiles(ctx) {
+			return <-t.unsealer.Unsealed(), true, nil
+		}
+		t.logWaiting(&waiting)
+		select {
+		case ring := <-t.unsealer.Unsealed():
+			return ring, true, nil
+		case <-pause.C:
+		case <-ctx.Done():
+			return nil, false, fmt.Errorf("wait for the keys: %w", ctx.Err())
+		}
+	}
+}
+
+// mayUnsealItself reports whether the node may use its share files after a round without keys.
+func (t *Taker) mayUnsealItself() bool {
+	if t.rejoined || t.certs.Unadmitted() {
+		return false // it has rejoined, and its keyring file is from before its removal
+	}
+	// After a final refusal, or at another address, this may be a clone of the machine, so people decide.
+	r := t.refusal.Load()
+	return (r == nil || !r.Verdict.Final()) && t.book.LeftAddress() == ""
+}
+
+// Advice returns the reason why this node, or a node that has moved, is not in the cluster, together with
+// the command that helps. It returns "" if it knows no such reason.
+func (t *Taker) Advice() string {
+	if advice := t.book.Advice(); advice != "" {
+		return "addresses have changed: " + advice
+	}
+	if r := cmp.Or(t.joiner.Refusal(), t.refusal.Load()); r != nil && !t.keys.Present() {
+		return r.Error()
+	}
+	if at := t.node.Stage.Get(); at == stage.Sealed || at == stage.Pending {
+		if old := t.node.Cluster.OldFolders(); old != nil {
+			return fmt.Sprintf("there is an old copy of node.data on %s. %s has newer data, so ask there what to do: cloakroom health", old.Nodes[0], old.Witness)
+		}
+	}
+	return ""
+}
+
+// waitLog tracks which messages about the wait for the keys have been logged.
+type waitLog struct {
+	alone   int           // rounds in which no node with keys answered
+	refused bool          // a node has answered "not now"
+	since   time.Duration // the first such answer, by the uptime
+	warned  bool
+}
+
+// warnAfterRefused is how long "not now" may last before the node warns. Name servers may return an
+// old address for 30 s.
+const warnAfterRefused = time.Minute
+
+// logWaiting logs why a round of requests brought no keys, once for each kind of reason.
+func (t *Taker) logWaiting(w *waitLog) {
+	switch r := t.refusal.Load(); {
+	case t.node.Stage.Get() != stage.Sealed:
+	case r == nil:
+		if w.alone++; w.alone == warnAfterRounds {
+			t.node.Logger.Warn("this node is sealed and waits for its keys: another node gives them as soon as it has them; if all nodes stood still, give one of them the shares with 'cloakroom unseal'",
+				"asked", strings.Join(t.book.Others(), ", "))
+		}
+	case !w.refused:
+		w.refused, w.since = true, t.node.Uptime()
+		t.node.Logger.Info("this node does not get its keys yet, and asks again", "reason", r.Error())
+	case !w.warned && t.node.Uptime()-w.since >= warnAfterRefused:
+		w.warned = true
+		t.node.Logger.Warn("this node still does not get its keys", "reason", r.Error())
+	}
+}
+
+// askForKeys asks each of the other nodes once for the keys. It returns nil, nil if none gives them now,
+// and an error if asking again cannot help.
+func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
+	if len(t.unsealer.Unsealed()) > 0 {
+		return nil, nil
+	}
+	var pending, final, other, telling *verdicts.Refusal
+	others := t.book.Others()
+	for _, addr := range t.book.Givers(others) {
+		if len(t.unsealer.Unsealed()) > 0 {
+			return nil, nil // custodians must not wait for dead addresses
+		}
+		ring, err := t.askKeysAt(ctx, addr)
+		if err == nil {
+			return ring, nil
+		}
+		t.node.Logger.Debug("no keys yet", "at", addr, "error", err)
+		var refusal *verdicts.Refusal
+		switch {
+		case !errors.As(err, &refusal):
+		case refusal.Verdict == wire.Unadmitted:
+			pending = refusal
+		case refusal.Verdict.Final() && refusal.Verdict != wire.Differs && slices.Contains(others, addr):
+			final = refusal // Differs can be resolved by people, and a claimed address is not trusted
+		case refusal.Text == verdicts.SealedText:
+			other = refusal
+		default:
+			other, telling = refusal, cmp.Or(telling, refusal)
+		}
+	}
+	t.refusal.Store(telling)
+	switch {
+	case final != nil && final.Verdict == wire.UnknownNode:
+		return nil, t.handleRemoval(ctx, final)
+	case final != nil:
+		return nil, final
+	case pending != nil && t.node.Stage.Get() != stage.Pending:
+		t.node.Stage.Set(stage.Pending)
+		t.node.Logger.Warn("this node waits to be admitted", "fingerprint", t.certs.Fingerprint(), "reason", pending.Text)
+	case pending == nil && other != nil && t.certs.Unadmitted():
+		if err := t.certs.Renew(ctx); err == nil && !t.certs.Unadmitted() {
+			t.node.Stage.Set(stage.Sealed)
+			return t.askForKeys(ctx) // admitted: the node can now be dialled back
+		}
+	}
+	return nil, nil
+}
+
+// askKeysAt asks one node for the keys. The giver is not trusted: the keys must not be used until
+// [keys.Manager.Check] has compared their version and hash with the directory.
+func (t *Taker) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, error) {
+	ctx, cancel := context.WithTimeout(ctx, giveTimeout+2*time.Second)
+	defer cancel()
+	mine, err := NewRequest()
+	if err != nil {
+		return nil, err
+	}
+	req := wire.KeysRequest{SealEpoch: sealEpoch(t.node), Key: mine.Public(), Address: t.node.Cluster.Addr()}
+	if t.node.Folder != nil {
+		req.Boot = t.node.Folder.Node().Boot
+	}
+	body, who, err := t.node.Cluster.AskAt(ctx, addr, wire.Keys, req.Append(nil))
+	if err != nil {
+		return nil, fmt.Errorf("ask for the keys: %w", err)
+	}
+	var reply wire.KeysReply
+	if err := reply.Decode(body); err != nil {
+		return nil, fmt.Errorf("ask %s for the keys: %w", who.Node, err)
+	}
+	if reply.Verdict != wire.Granted {
+		return nil, &verdicts.Refusal{Verdict: reply.Verdict, By: who.Node, Text: reply.Text}
+	}
+	var ring *keyring.Keyring
+	parties := Parties{Cluster: t.node.ClusterID, Giver: who.Node, Taker: t.node.Name, Life: t.node.Cluster.Incarnation(), Bound: who.Bound}
+	err = mine.Open(ctx, t.node.Memory, parties, reply.Encapsulated, reply.Sealed, func(blob []byte) (err error) {
+		ring, err = keyring.Decode(t.keys.Config(), blob)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("keys from %s: %w", who.Node, err)
+	}
+	if ring.Version() != reply.Version || ring.Hash() != reply.Hash || !t.certs.MatchesCA(ring) {
+		ring.Close()
+		return nil, fmt.Errorf("keys from %s: not the version that it says, or of another cluster's CA", who.Node)
+	}
+	t.node.Logger.Info("took the keys over", "from", who.Node, "version", reply.Version)
+	return ring, nil
+}
+
+// handleRemoval handles the answer that the cluster has removed this node. With a new join token, the node
+// joins again in its old folder.
+func (t *Taker) handleRemoval(ctx context.Context, why *verdicts.Refusal) error {
+	t.unsealer.NoteRemoval()
+	if why.Text == verdicts.LeftOutText {
+		return cluster.ErrSuperseded // keep the join token for a start with an empty folder
+	}
+	if !t.joiner.HasToken() || t.rejoined {
+		return errors.Join(errRemoved, why)
+	}
+	t.rejoined = true // a join token works only once
+	t.node.Logger.Warn("this node was removed from the cluster, and joins it anew by its token", "reason", why.Text)
+	t.refusal.Store(nil)
+	if err := t.joiner.PresentToken(ctx); err != nil {
+		return errors.Join(errRemoved, err)
+	}
+	return nil
+}
+
+// errRemoved ends the start of a node that the cluster has removed.
+var errRemoved = errors.New("this node was removed from the cluster: give it a new join token to join anew")

@@ -1,0 +1,165 @@
+// Package keys owns the node's keyring.
+//
+// The node passes its keyring to [Manager.Install]. From then on only the [Manager] closes it. Code that also
+// runs on a sealed node reaches the keyring through [Manager.Use], so that [Manager.Close] can wait for it.
+// Code that exists only while the node is unsealed borrows [Manager.Keyring], and must end before Close.
+// A [StorageCipher] encrypts logs and snapshots with the Manager's keys.
+//
+// Both types are safe for concurrent use.
+package keys
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/internal/local"
+	"cloakroom/node/record"
+	"cloakroom/securemem/keyring"
+)
+
+// Manager owns the keyring, and knows how far the node may trust it.
+type Manager struct {
+	node *local.Node
+
+	mu      sync.RWMutex              // read-locked by Use, so that Close waits
+	current atomic.Pointer[installed] // nil while the node is sealed
+}
+
+// installed is a keyring, the record codec that is derived from it, and how the node got it.
+type installed struct {
+	ring         *keyring.Keyring
+	records      *record.Room
+	at           time.Duration // uptime
+	byCustodians bool          // the keys came from an unseal
+	confirmed    atomic.Bool   // the keys match the directory
+}
+
+// ErrNoKeys is returned by [Manager.Use] while the node is sealed.
+var ErrNoKeys = errors.New("this node has no keys")
+
+// NewManager returns a Manager without keys.
+func NewManager(node *local.Node) *Manager { return &Manager{node: node} }
+
+// Config returns the configuration for every keyring of this node.
+func (m *Manager) Config() keyring.Config {
+	n := m.node
+	return keyring.Config{Memory: n.Memory, Cluster: n.ClusterID, Rand: n.Random, Now: n.Now, NextSealingNumber: m.nextSealing}
+}
+
+// sealingTimeout is how long an encryption may wait for a sealing number from the directory.
+const sealingTimeout = 5 * time.Second
+
+func (m *Manager) nextSealing() (cloakroom.SealingNumber, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), sealingTimeout)
+	defer cancel()
+	return m.node.Cluster.NextSealingNumber(ctx)
+}
+
+// Install takes ownership of ring, also if it fails. byCustodians says that ring came from an unseal.
+// The Manager must have no keys.
+func (m *Manager) Install(ring *keyring.Keyring, byCustodians bool) error {
+	records, err := record.New(record.Config{Keyring: ring, Memory: m.node.Memory, Cluster: m.node.ClusterID})
+	if err != nil {
+		ring.Close()
+		return err
+	}
+	m.current.Store(&installed{ring: ring, records: records, at: m.node.Uptime(), byCustodians: byCustodians})
+	return nil
+}
+
+// Close waits for the calls of Use, and wipes the keys. Afterwards the Manager accepts new ones.
+func (m *Manager) Close() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if k := m.current.Swap(nil); k != nil {
+		k.records.Close()
+		k.ring.Close()
+	}
+}
+
+// Present reports whether the node has its keys.
+func (m *Manager) Present() bool { return m.current.Load() != nil }
+
+// Use calls f with the keyring, or returns [ErrNoKeys]. f must not keep the keyring or call Use.
+func (m *Manager) Use(f func(*keyring.Keyring) error) error {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	k := m.current.Load()
+	if k == nil {
+		return ErrNoKeys
+	}
+	return f(k.ring)
+}
+
+// Keyring lends the keyring until Close. The node must have its keys.
+func (m *Manager) Keyring() *keyring.Keyring { return m.current.Load().ring }
+
+// Check returns an error unless the keys have the version and hash that the directory has committed.
+// Other nodes could not decrypt records that were encrypted with different keys.
+func (m *Manager) Check(view *directory.View) error {
+	if ring := m.Keyring(); view.KeyringVersion != ring.Version() || view.KeyringHash != directory.Digest(ring.Hash()) {
+		return fmt.Errorf("the keys taken over are version %d, and not what the directory has committed as version %d",
+			ring.Version(), view.KeyringVersion)
+	}
+	return nil
+}
+
+// Confirm allows the node to give the keys to other nodes. Call it once they match the directory.
+func (m *Manager) Confirm() { m.current.Load().confirmed.Store(true) }
+
+// MayGive reports whether this node may give its keys to another. Keys that came from another node
+// are not trusted until the directory has confirmed them.
+func (m *Manager) MayGive() bool {
+	k := m.current.Load()
+	return k != nil && (k.byCustodians || k.confirmed.Load())
+}
+
+// SinceUnseal returns how long ago this node was unsealed. ok is false unless it got its keys that way.
+func (m *Manager) SinceUnseal() (age time.Duration, ok bool) {
+	k := m.current.Load()
+	if k == nil || !k.byCustodians {
+		return 0, false
+	}
+	return m.node.Uptime() - k.at, true
+}
+
+// Prove returns the MAC of statement, which proves that this node has the cluster's keys.
+// ok is false if it has none.
+func (m *Manager) Prove(statement []byte) (proof [32]byte, ok bool) {
+	err := m.Use(func(ring *keyring.Keyring) error {
+		ring.MemberMAC(&proof, statement)
+		return nil
+	})
+	return proof, err == nil
+}
+
+// Copy returns a copy of the keyring for another node of the same process, whose configuration is cfg. The
+// encoded keyring passes from the key region to a guarded buffer of that node, where it is decoded and
+// wiped. So the keys are never on the heap.
+func (m *Manager) Copy(ctx context.Context, cfg keyring.Config) (copied *keyring.Keyring, err error) {
+	if !m.MayGive() {
+		return nil, fmt.Errorf("node %s has none to give: %w", m.node.Name, cloakroom.ErrUnavailable)
+	}
+	err = m.Use(func(ring *keyring.Keyring) error {
+		blob, err := ring.Encode()
+		if err != nil {
+			return err
+		}
+		defer blob.Destroy()
+		buf, err := cfg.Memory.Pool().Get(ctx, blob.Len())
+		if err != nil {
+			return err
+		}
+		defer buf.Release()
+		blob.Use(func(b []byte) { copy(buf.Bytes(), b) })
+		copied, err = keyring.Decode(cfg, buf.Bytes())
+		return err
+	})
+	return copied, err
+}

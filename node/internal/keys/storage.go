@@ -1,0 +1,125 @@
+package keys
+
+import (
+	"fmt"
+	"io"
+	"sync/atomic"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/record"
+	"cloakroom/snapshot"
+)
+
+// StorageCipher encrypts and authenticates what replicas store and send: log entries and snapshots.
+// It looks the keys up at each call, because the cluster port opens before the node has them. Call its
+// methods only while the [Manager] has keys.
+type StorageCipher struct {
+	keys   *Manager
+	opened atomic.Uint64
+}
+
+// NewStorageCipher returns a cipher that uses the keys of m.
+func NewStorageCipher(m *Manager) *StorageCipher { return &StorageCipher{keys: m} }
+
+// Records lends the record codec until the Manager is closed.
+func (c *StorageCipher) Records() *record.Room { return c.keys.current.Load().records }
+
+// SnapshotsOpened returns the number of snapshots that were decrypted and verified.
+func (c *StorageCipher) SnapshotsOpened() uint64 { return c.opened.Load() }
+
+// SealBatch encrypts an entry of a shard's log.
+func (c *StorageCipher) SealBatch(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
+	return c.Records().SealBatch(dst, group, generation, batch)
+}
+
+// OpenBatch decrypts an entry of a shard's log.
+func (c *StorageCipher) OpenBatch(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
+	return c.Records().OpenBatch(dst, group, generation, sealed)
+}
+
+// SealDirectory encrypts an entry of the directory's log.
+func (c *StorageCipher) SealDirectory(dst []byte, group, generation uint32, command []byte) ([]byte, error) {
+	return c.keys.Keyring().SealDirectory(dst, group, generation, command)
+}
+
+// OpenDirectory decrypts an entry of the directory's log.
+func (c *StorageCipher) OpenDirectory(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
+	return c.keys.Keyring().OpenDirectory(dst, group, generation, sealed)
+}
+
+// SignLog returns the MAC of a log checksum.
+func (c *StorageCipher) SignLog(sum [32]byte) (signed [32]byte) {
+	c.keys.Keyring().LogMAC(&signed, &sum)
+	return signed
+}
+
+// A replica that is new or far behind gets its group's state as a snapshot. The records in it are already
+// encrypted. The snapshot is also encrypted as a whole, to the epoch's snapshot identity, and signed. So the
+// receiver knows that a node with the cluster's keys sent it, and an eavesdropper learns no storage token.
+
+// SealSnapshot returns a writer that encrypts and signs a snapshot for another replica.
+func (c *StorageCipher) SealSnapshot(w io.Writer, at cluster.SnapshotInfo) (io.WriteCloser, error) {
+	origin, err := c.originOf(at)
+	if err != nil {
+		return nil, err
+	}
+	ring := c.keys.Keyring()
+	epoch, recipient := ring.SnapshotRecipient()
+	h := snapshot.Header{Origin: origin, Created: c.keys.node.Now().UnixMilli(), Epoch: epoch, Payload: at.Payload}
+	if origin.Group != 0 { // the directory holds no records
+		h.Lowest, h.Highest = ring.Epochs()
+	}
+	if counted, ok := at.View.(interface {
+		Counts() (records, living, erased uint64)
+	}); ok {
+		h.Records, h.Living, h.Erased = counted.Counts()
+	}
+	sealed, err := snapshot.NewWriter(w, h, snapshot.Seal{Recipient: recipient, Sign: ring.SignNamed})
+	if err != nil {
+		return nil, err
+	}
+	return sealed, nil
+}
+
+// OpenSnapshot returns a reader that decrypts a snapshot from another replica. The reader returns
+// io.EOF only after it has verified the signature.
+func (c *StorageCipher) OpenSnapshot(r io.Reader, at cluster.SnapshotInfo) (io.Reader, error) {
+	origin, err := c.originOf(at)
+	if err != nil {
+		return nil, err
+	}
+	ring := c.keys.Keyring()
+	opened, err := snapshot.NewReader(r, snapshot.Open{Want: origin, Identity: ring.SnapshotIdentity, Verify: ring.VerifyNamed})
+	if err != nil {
+		return nil, err
+	}
+	return &countingReader{opened, &c.opened}, nil
+}
+
+// countingReader increments count once, when its reader returns io.EOF. For a snapshot, that means
+// that the signature is valid.
+type countingReader struct {
+	io.Reader
+	count *atomic.Uint64
+}
+
+func (c *countingReader) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	if err == io.EOF && c.count != nil {
+		c.count.Add(1)
+		c.count = nil // Read may return EOF again
+	}
+	return n, err
+}
+
+// originOf converts at to a snapshot.Origin.
+func (c *StorageCipher) originOf(at cluster.SnapshotInfo) (snapshot.Origin, error) {
+	for g := range directory.GroupID(1 + cloakroom.MaxShards) {
+		if g.String() == at.Group {
+			return snapshot.Origin{Cluster: c.keys.node.ClusterID, Group: uint32(g), Generation: at.Generation, Index: at.Index, Term: at.Term}, nil
+		}
+	}
+	return snapshot.Origin{}, fmt.Errorf("snapshot of %q, which is no group", at.Group)
+}

@@ -1,0 +1,177 @@
+package unseal
+
+import (
+	"cmp"
+	"context"
+	"crypto/subtle"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"cloakroom"
+	"cloakroom/securemem"
+	"cloakroom/securemem/keyring"
+	"cloakroom/securemem/recovery"
+)
+
+// ownShares are the shares of the share files. Unsealer.mu guards them.
+type ownShares struct {
+	list   []ownShare // nil once the node has its keys and has checked them
+	needed int        // the cluster's threshold; 0 until they are checked
+	failed bool       // the node cannot unseal itself with them, and the log says why
+}
+
+func (o *ownShares) wipe() {
+	for _, own := range o.list {
+		own.text.Destroy()
+	}
+	o.list = nil
+}
+
+// has reports whether a file holds that share.
+func (o *ownShares) has(share []byte) (found bool) {
+	for _, own := range o.list {
+		own.text.Use(func(buf []byte) { found = subtle.ConstantTimeCompare(shareIn(buf), shareIn(share)) == 1 || found })
+	}
+	return found
+}
+
+// addTo offers the shares to g, and returns the seed if g then has enough.
+func (o *ownShares) addTo(g *recovery.Gathering) (have recovery.Progress, seed *securemem.Secret, err error) {
+	for _, own := range o.list {
+		own.text.Use(func(buf []byte) { have, seed, err = g.Offer(shareIn(buf)) })
+		if seed != nil || err != nil && !errors.Is(err, cloakroom.ErrShare) { // ErrShare: g may already have this share
+			return have, seed, err
+		}
+	}
+	return g.Progress(), nil, nil
+}
+
+// readShareFiles reads the node's shares, and checks them against its keyring file. A new node
+// has no such file, and checks them when it writes one.
+func (u *Unsealer) readShareFiles() error {
+	if len(u.shareFiles) == 0 {
+		return nil
+	}
+	if u.node.Folder == nil {
+		return errors.New("a node without a folder has no use for share files")
+	}
+	o := &u.own // not shared yet
+	for _, path := range u.shareFiles {
+		own, err := readShareFile(u.node.Memory, path)
+		if err != nil {
+			return err
+		}
+		twice := slices.ContainsFunc(o.list, func(other ownShare) bool { return other.number == own.number })
+		if o.list = append(o.list, own); twice {
+			return &ShareFileError{path, fmt.Errorf("another file holds share %d too", own.number)}
+		}
+	}
+	file, missing := u.node.Folder.Keyring()
+	if header, damaged := keyring.ReadFileHeader(file); missing == nil && damaged == nil {
+		return u.checkOwnShares(&header.Recovery)
+	}
+	return nil
+}
+
+// checkOwnShares returns an error unless the shares are those of the cluster.
+func (u *Unsealer) checkOwnShares(public *recovery.Public) (err error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if len(u.own.list) == 0 || u.own.needed > 0 {
+		return nil
+	}
+	for _, own := range u.own.list {
+		own.text.Use(func(buf []byte) { _, err = recovery.CheckShare(u.node.Memory, public, shareIn(buf)) })
+		if err != nil {
+			return &ShareFileError{own.path, err}
+		}
+	}
+	u.own.needed = public.Threshold
+	u.node.Logger.Info("the share files are valid", "shares", len(u.own.list), "needed", public.Threshold)
+	return nil
+}
+
+// DropShares wipes the shares that a node with keys no longer needs: those of custodians, and
+// its own once they are checked.
+func (u *Unsealer) DropShares() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.gathering != nil {
+		u.gathering.Close()
+		u.gathering = nil
+	}
+	if u.own.needed > 0 {
+		u.own.wipe()
+	}
+}
+
+// OwnShares returns how many valid share files the node had at its start, and how many shares an unseal takes.
+func (u *Unsealer) OwnShares() (have, needed int) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.own.needed == 0 {
+		return 0, 0
+	}
+	return len(u.shareFiles), u.own.needed
+}
+
+// UnsealWithFiles opens the keyring file if the share files are enough, and reports whether it did.
+// Call it after the other nodes were asked for the keys, so that their refusal counts.
+func (u *Unsealer) UnsealWithFiles(ctx context.Context) bool {
+	if have, needed := u.OwnShares(); have == 0 || have < needed {
+		return false
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.own.failed {
+		return false
+	}
+	if u.own.failed = u.node.Folder.Removed(); u.own.failed {
+		u.node.Logger.Warn("this node was removed from the cluster, so it does not unseal itself")
+		return false
+	}
+	err := u.beginUnseal()
+	var seed *securemem.Secret
+	if err == nil {
+		_, seed, err = u.own.addTo(u.gathering)
+	}
+	if seed == nil {
+		err = cmp.Or(err, cloakroom.ErrShare)
+	} else {
+		err = u.openWith(ctx, seed, "share files")
+	}
+	// The audit log reports its own trouble, and may recover. The next round tries again.
+	if u.own.failed = err != nil && !errors.Is(err, cloakroom.ErrAuditUnavailable); u.own.failed {
+		u.node.Logger.Error("this node cannot unseal itself, and waits for the keys from another", "error", err)
+	}
+	return err == nil
+}
+
+// NoteRemoval keeps this node from unsealing itself until it is a member again. Otherwise
+// the nodes that a recovery left out would serve their old data whenever the survivor is off.
+func (u *Unsealer) NoteRemoval() {
+	if len(u.shareFiles) == 0 {
+		return
+	}
+	if err := u.node.Folder.MarkRemoved(); err != nil {
+		u.node.Logger.Error("cannot note the removal of this node: take its share files away", "error", err)
+	}
+}
+
+// recordOwnShares writes an audit entry that names the share files about to be used.
+func (u *Unsealer) recordOwnShares(ctx context.Context) error {
+	var numbers []string
+	for _, own := range u.own.list {
+		numbers = append(numbers, strconv.Itoa(own.number))
+	}
+	if len(numbers) == 0 {
+		return nil
+	}
+	if err := u.node.Audit.Write(ctx, u.node.OwnEntry("unseal-files", "shares "+strings.Join(numbers, ", "), "ok")); err != nil {
+		return errors.Join(cloakroom.ErrAuditUnavailable, err)
+	}
+	return nil
+}

@@ -1,0 +1,110 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"cloakroom/node/admin"
+	"cloakroom/node/audittrail"
+	"cloakroom/node/budget"
+	"cloakroom/node/subjects"
+)
+
+// unsealed holds everything that needs the keys, apart from the cluster's replicas. newUnsealed builds all of it,
+// and close ends all of it. It borrows the keys from [keys.Manager], which must be closed afterwards.
+type unsealed struct {
+	trail    *audittrail.Trail
+	budgets  *budget.Gate
+	subjects *subjects.Service
+	sweeper  *subjects.Sweeper
+	admin    *admin.Service
+
+	ctx    context.Context // ends with stop
+	cancel context.CancelFunc
+	jobs   sync.WaitGroup
+}
+
+// newUnsealed builds the request path of a node that has its keys and an open cluster port.
+func newUnsealed(n *Node) (_ *unsealed, err error) {
+	cfg, ring, records := &n.cfg, n.keys.Keyring(), n.storage.Records()
+	u := &unsealed{budgets: budget.New(n.cluster.Budgets(), cfg.Uptime)}
+	u.budgets.MaxBytes, u.budgets.Logger = cfg.readersBytes(), cfg.Logger
+	u.ctx, u.cancel = context.WithCancel(n.ctx)
+	u.trail, err = audittrail.New(u.ctx, audittrail.Config{
+		Cluster: n.cluster, Records: records, Keys: ring,
+		Node: cfg.Name, Log: n.audit, File: cfg.AuditFile, Restarted: n.restarted(), Logger: cfg.Logger, Now: cfg.Now,
+	})
+	if err != nil {
+		u.cancel()
+		return nil, err
+	}
+	u.subjects, err = subjects.New(subjects.Config{
+		Cluster: n.cluster, Records: records, Keys: ring, Audit: n.audit, Trail: u.trail, Feed: n.feed, Memory: n.memory,
+		Budgets: u.budgets, Alone: cfg.Network == nil, Logger: cfg.Logger, Now: n.cluster.Now, Uptime: cfg.Uptime, Random: cfg.Random,
+	})
+	if err != nil {
+		u.cancel()
+		return nil, errors.Join(err, u.trail.Close())
+	}
+	u.sweeper, u.admin = subjects.NewSweeper(u.subjects), admin.NewService(n.monitor, u.subjects, u.trail, u.budgets)
+	return u, nil
+}
+
+// background runs each job in a goroutine until stop.
+func (u *unsealed) background(jobs ...func(context.Context)) {
+	for _, job := range jobs {
+		u.jobs.Go(func() { job(u.ctx) }) // ends with u.ctx
+	}
+}
+
+// releaseTimeout bounds how long a stopping node tries to return its part of the budgets.
+const releaseTimeout = time.Second
+
+// flush returns the node's part of the budgets, and reports the end of its audit log. Call it after the last
+// request, while the cluster still runs.
+func (u *unsealed) flush() {
+	ctx, cancel := context.WithTimeout(u.ctx, releaseTimeout)
+	defer cancel()
+	u.budgets.Release(ctx)
+	u.trail.ReportLastHead()
+}
+
+// stop ends the background jobs and waits for them. They use the cluster, so call it before the cluster closes.
+func (u *unsealed) stop() {
+	u.cancel()
+	u.jobs.Wait()
+}
+
+// close ends every use of the keys. Call it after stop, once no handler runs. An error means that an audit
+// query hangs on its disk and still uses the keys.
+func (u *unsealed) close() error {
+	if err := u.trail.Close(); err != nil {
+		return err
+	}
+	u.subjects.Close()
+	return nil
+}
+
+// unseal builds the unsealed part of the node, and connects the servers to it. They call it only once the
+// stage is Starting, and setting that stage publishes the plain fields.
+func (n *Node) unseal(context.Context) error {
+	u, err := newUnsealed(n)
+	if err != nil {
+		return err
+	}
+	n.apiService.Service, n.apiService.Rights = u.subjects, subjects.RightsOf(u.subjects)
+	n.operatorService = operatorService{u.admin, u.trail}
+	n.unsealed.Store(u)
+	return nil
+}
+
+// restarted reports whether a node of this name has run before.
+func (n *Node) restarted() bool {
+	if len(n.cfg.Beside) > 0 {
+		_, registered := n.cfg.Beside[0].cluster.Directory().Node(n.cfg.Name)
+		return registered
+	}
+	return n.folder != nil && n.folder.Node().Boot > 1
+}
