@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -301,8 +302,9 @@ func TestNoReadWaitsForAShardThatIsDown(t *testing.T) {
 		t.Errorf("arrange: %+v", got)
 	}
 	await(t, "a search finds the people of the other shards", func() bool {
-		got := h.search(hasEmail("ada@example.org") + `,"limit":100`)
-		return !got.Complete && len(got.IDs) == len(p.Subjects)
+		// A shard without a majority answers until its lease ends, so the first page may have had more people.
+		resolved, got := somePage(t, h, ids), h.search(hasEmail("ada@example.org")+`,"limit":100`)
+		return !got.Complete && slices.Equal(slices.Sorted(slices.Values(got.IDs)), slices.Sorted(maps.Keys(resolved.Subjects)))
 	})
 }
 
