@@ -25,11 +25,11 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 	}
 	f := r.fields[0]
 	if f.Type == directory.JSON {
-		return api.Arranged{}, s.refused(r.entry, cloakroom.Faults{{Item: -1, Field: f.Name, Reason: "has the type json, which has no order"}})
+		return api.Arranged{}, s.access.Refuse(r.entry, cloakroom.Faults{{Item: -1, Field: f.Name, Reason: "has the type json, which has no order"}})
 	}
-	query, err := s.index.NewQuery(ctx, s.pool.More, f.searched(true), 0)
+	query, err := s.searcher.NewQuery(ctx, f.SearchField(true), 0)
 	if err != nil {
-		return api.Arranged{}, s.refused(r.entry, err)
+		return api.Arranged{}, s.access.Refuse(r.entry, err)
 	}
 	defer query.Close()
 	if err := s.auditRead(ctx, r, a.Asked); err != nil {

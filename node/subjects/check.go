@@ -9,6 +9,9 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/flags"
+	"cloakroom/node/subjects/internal/store"
 )
 
 // Check returns the state that a deposit of each person would find. A read cannot tell this, because it
@@ -22,19 +25,19 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 	entry.Asked = len(check.People)
 	states := slices.Repeat([]cloakroom.State{cloakroom.StateAbsent}, len(check.People))
 	if err == nil {
-		err = r.checkIDs(ctx, req.Caller.(*caller), check.People, states)
+		err = r.checkIDs(ctx, req.Caller.(*access.Caller), check.People, states)
 	}
 	if err == nil {
 		err = r.checkSources(ctx, how, check, states)
 	}
 	if err != nil {
-		return nil, r.s.refused(entry, err)
+		return nil, r.s.access.Refuse(entry, err)
 	}
 	return states, r.s.gate.Record(ctx, &entry, nil, nil)
 }
 
 // checkIDs sets the states of the pseudonyms that exist in the caller's domains. It reads each shard once.
-func (r Rights) checkIDs(ctx context.Context, c *caller, people []api.Checked, states []cloakroom.State) error {
+func (r Rights) checkIDs(ctx context.Context, c *access.Caller, people []api.Checked, states []cloakroom.State) error {
 	positions, tokens := map[cloakroom.ShardID][]int{}, map[cloakroom.ShardID][]cloakroom.Token{}
 	for i := range people {
 		if people[i].ID == (cloakroom.Pseudonym{}) {
@@ -44,12 +47,12 @@ func (r Rights) checkIDs(ctx context.Context, c *caller, people []api.Checked, s
 		if err != nil {
 			return err
 		}
-		shard := c.rules.view.ShardOf(r.s.records.Slot(people[i].ID))
+		shard := c.Rules.View.ShardOf(r.s.records.Slot(people[i].ID))
 		positions[shard], tokens[shard] = append(positions[shard], i), append(tokens[shard], token)
 	}
 	for shard := range positions {
 		var records command.Records
-		if err := r.s.cluster.Read(ctx, shard, cloakroom.Linearizable, indexOf(nil, shard), tokens[shard], &records); err != nil {
+		if err := r.s.cluster.Read(ctx, shard, cloakroom.Linearizable, store.IndexOf(nil, shard), tokens[shard], &records); err != nil {
 			return err
 		}
 		for k, i := range positions[shard] {
@@ -59,7 +62,7 @@ func (r Rights) checkIDs(ctx context.Context, c *caller, people []api.Checked, s
 			switch subject, err := command.DecodeSubject(records.At(k)); {
 			case err != nil:
 				return err
-			case !c.grant.Domains.Has(subject.Domain):
+			case !c.Grant.Domains.Has(subject.Domain):
 			case subject.Erased:
 				states[i] = cloakroom.StateErased
 			default:
@@ -71,10 +74,10 @@ func (r Rights) checkIDs(ctx context.Context, c *caller, people []api.Checked, s
 }
 
 // checkSources sets the states of the absent people who have a source.
-func (r Rights) checkSources(ctx context.Context, how consistency, check *api.Check, states []cloakroom.State) error {
+func (r Rights) checkSources(ctx context.Context, how store.Consistency, check *api.Check, states []cloakroom.State) error {
 	var items []int
 	var handles []cloakroom.Token
-	for i, handle := range r.s.handlesOf(check.Issuer, check.People) {
+	for i, handle := range r.s.store.HandlesOf(check.Issuer, check.People) {
 		if check.People[i].Subject != nil && states[i] == cloakroom.StateAbsent {
 			items, handles = append(items, i), append(handles, handle)
 		}
@@ -82,7 +85,7 @@ func (r Rights) checkSources(ctx context.Context, how consistency, check *api.Ch
 	if len(items) == 0 {
 		return nil
 	}
-	paths, err := r.s.followAll(ctx, how, handles)
+	paths, err := r.s.store.FollowAll(ctx, how, handles)
 	for k := 0; k < len(items) && err == nil; k++ {
 		states[items[k]], err = r.checkSource(&paths[k])
 	}
@@ -91,16 +94,16 @@ func (r Rights) checkSources(ctx context.Context, how consistency, check *api.Ch
 
 // checkSource reports whether the source is blocked, or leads to a restricted person. It returns
 // StateAbsent otherwise.
-func (r Rights) checkSource(t *sourcePath) (cloakroom.State, error) {
-	err := r.checkNotBlocked(t)
+func (r Rights) checkSource(t *store.SourcePath) (cloakroom.State, error) {
+	err := r.s.flags.CheckNotBlocked(t)
 	if errors.Is(err, cloakroom.ErrBlocked) {
 		return cloakroom.StateBlocked, nil
 	}
-	if err != nil || !t.known {
+	if err != nil || !t.Known {
 		return cloakroom.StateAbsent, err
 	}
-	person, err := r.locate(found{id: t.ID})
-	if restricts(r.flagsOf(&person), nil) {
+	person, err := r.s.flags.Locate(store.Subject{ID: t.ID})
+	if flags.Restricts(r.s.flags.Of(&person), nil) {
 		return cloakroom.StateRestricted, err
 	}
 	return cloakroom.StateAbsent, err

@@ -3,10 +3,7 @@ package subjects
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"sync"
-	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
@@ -14,6 +11,10 @@ import (
 	"cloakroom/internal/problem"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/flags"
+	"cloakroom/node/subjects/internal/store"
+	"cloakroom/node/subjects/internal/write"
 )
 
 // An erasure is acknowledged after three steps:
@@ -27,15 +28,15 @@ import (
 
 // Erase removes a subject permanently and returns the signed receipt.
 func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
-	c := req.Caller.(*caller)
+	c := req.Caller.(*access.Caller)
 	entry, _, err := s.authorizePerson(req, "erase", policy.Erase, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
-	if err == nil && c.someFields {
-		err = c.errSomeFields()
+	if err == nil && c.LacksFields {
+		err = c.LacksFieldsError()
 	}
 	if err != nil {
-		return nil, s.refused(entry, err)
+		return nil, s.access.Refuse(entry, err)
 	}
 	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return nil, err
@@ -44,7 +45,7 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 	if err := s.gate.Finish(&entry, err); err != nil {
 		return nil, err
 	}
-	body := s.receiptOf(id, result.Expiry, s.versionIn(result.Domain, result.Version))
+	body := s.receiptOf(id, result.Expiry, s.store.VersionIn(result.Domain, result.Version))
 	body.BlockedSources = sourcesBlocked(result.Version)
 	return s.sign(contextReceipt, body), nil
 }
@@ -52,12 +53,12 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 // FilesReceipt returns a signed statement that no file of the cluster holds an erased subject any more. If
 // some nodes have not confirmed that yet, it returns their number instead.
 func (s *Service) FilesReceipt(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
-	c := req.Caller.(*caller)
+	c := req.Caller.(*access.Caller)
 	entry, _, err := s.authorizePerson(req, "receipt", policy.Erase, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
 	if err != nil {
-		return nil, 0, s.refused(entry, err)
+		return nil, 0, s.access.Refuse(entry, err)
 	}
 	receipt, missing, err = s.filesReceipt(ctx, c, id)
 	if err := s.gate.Write(context.Background(), &entry, problem.Outcome(err)); err != nil {
@@ -68,29 +69,29 @@ func (s *Service) FilesReceipt(ctx context.Context, req *api.Request, id cloakro
 
 // eraseAndConfirm performs all steps of an erasure. It does so for an already erased subject too, because
 // the earlier call may not have finished.
-func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *caller, id cloakroom.Pseudonym) (command.Result, error) {
+func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *access.Caller, id cloakroom.Pseudonym) (command.Result, error) {
 	e := &erasure{req: req, caller: c, id: id}
 	done, err := s.proposeErase(ctx, e)
-	for try := 1; try < writeRetries && (errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errKeepsChanging)); try++ {
+	for try := 1; try < store.MaxRetries && (errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errKeepsChanging)); try++ {
 		done, err = s.proposeErase(ctx, e)
 	}
 	if len(e.blocks) > 0 && (errors.Is(err, cloakroom.ErrHeld) || errors.Is(err, cloakroom.ErrVersion)) {
-		_ = RightsOf(s).commitFlags(ctx, directory.SetFlags{Lift: e.blocks}) // a leftover block is idle while the person exists
+		_ = s.flags.Commit(ctx, directory.SetFlags{Lift: e.blocks}) // a leftover block is idle while the person exists
 	}
 	if err != nil {
 		return done.Result, err
 	}
 	rows, err := s.ledgerRows(ctx, &done)
 	if err != nil {
-		return done.Result, s.unconfirmed(done.at, err)
+		return done.Result, s.store.Unconfirmed(done.at, err)
 	}
-	if err := s.confirmErasure(ctx, done.at, rows...); err != nil {
+	if err := s.store.ConfirmErasure(ctx, done.at, rows...); err != nil {
 		return done.Result, err
 	}
-	s.opaque.answerIndex(req, []cloakroom.Index{done.at})
-	s.removeForwards(ctx, e.leads)
-	RightsOf(s).removeFlags(ctx, &e.person)
-	done.Domain = e.person.domain // of the pseudonym that the caller named
+	s.opaque.SetReplyIndex(req, []cloakroom.Index{done.at})
+	s.store.RemoveForwards(ctx, e.leads)
+	s.flags.Remove(ctx, &e.person)
+	done.Domain = e.person.Domain // of the pseudonym that the caller named
 	if req.BlockSource && sourcesBlocked(done.Version) == nil {
 		return done.Result, errSourcesGone
 	}
@@ -100,11 +101,11 @@ func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *call
 // erasure is the state of one call of [Service.Erase] across its attempts.
 type erasure struct {
 	req    *api.Request
-	caller *caller
+	caller *access.Caller
 	id     cloakroom.Pseudonym
 
-	person flagged
-	leads  []ownLead        // of the person's sources
+	person flags.Person
+	leads  []store.OwnLead  // of the person's sources
 	blocks []directory.Flag // placed by this call; nil if it blocks no sources
 }
 
@@ -119,71 +120,68 @@ type erased struct {
 // shard removes the subject's handles and aliases with it, whichever of its
 // pseudonyms the caller named.
 func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) {
-	c, rights := e.caller, RightsOf(s)
-	base, err := s.find(ctx, c.rules, nil, e.id)
+	c := e.caller
+	base, err := s.store.Find(ctx, c.Rules, nil, e.id)
 	if err != nil {
 		return erased{}, err
 	}
-	if !base.visibleTo(c) {
+	if !base.VisibleTo(c) {
 		// A subject that may be lost can still be erased, so that no import brings it back.
 		granted := false
-		base.domain, granted = c.grant.Domains.First()
-		if err := s.notFoundError(e.id); !errors.Is(err, errMayBeLost) || !base.record.IsZero() || !granted || e.req.HasIfMatch {
+		base.Domain, granted = c.Grant.Domains.First()
+		if err := s.store.NotFoundError(e.id); !errors.Is(err, store.ErrMayBeLost) || !base.Record.IsZero() || !granted || e.req.HasIfMatch {
 			return erased{}, err
 		}
 	}
-	if e.person, err = rights.locate(base); err != nil {
+	if e.person, err = s.flags.Locate(base); err != nil {
 		return erased{}, err
 	}
-	if !base.record.Erased && rights.holdFlagged(&e.person) { // a shard that lost the person cannot refuse
+	if !base.Record.Erased && s.flags.Held(&e.person) { // a shard that lost the person cannot refuse
 		return erased{}, cloakroom.ErrHeld
 	}
-	e.leads, _ = s.leadsOf(ctx, &base) // only for removeForwards, so a failure must not stop the erasure
+	e.leads, _ = s.store.LeadsOf(ctx, &base) // only for RemoveForwards, so a failure must not stop the erasure
 	if e.req.BlockSource {
-		return rights.eraseAndBlock(ctx, e)
+		return s.eraseAndBlock(ctx, e)
 	}
 	return s.eraseOnce(ctx, e)
 }
 
 func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
-	req, base, rules := e.req, e.person.found, s.currentRules()
-	w := &write{req: req, caller: e.caller, rules: rules, items: []api.Deposit{{ID: e.id, HasID: true}}, drafts: make([]draft, 1)}
-	w.noteTarget(0, base)
-	err := s.identify(w)
-	d := &w.drafts[0]
+	req, base, rules := e.req, e.person.Subject, s.access.Rules()
+	c, err := s.store.RemoveAll(rules, base.ID, command.Erase)
 	if err == nil {
-		err = s.listAll(w.rules, d, command.Erase)
+		c.Version, c.KeyTag, err = s.writer.ErasureVersion(req, e.id)
 	}
 	if err != nil {
 		return erased{}, err
 	}
 	if req.HasIfMatch {
-		d.command.Flags |= command.HasExpected
-		d.command.Expected = s.expectedVersion(base.domain, req.IfMatch, base.record.Version)
+		c.Flags |= command.HasExpected
+		c.Expected = s.store.ExpectedVersion(base.Domain, req.IfMatch, base.Record.Version)
 	}
 	if e.blocks != nil {
-		d.command.Flags |= command.HasExpected
-		d.command.Expected, d.command.Version = base.record.Version, versionBlocking(len(e.blocks))
+		c.Flags |= command.HasExpected
+		c.Expected, c.Version = base.Record.Version, versionBlocking(len(e.blocks))
 	}
-	if rules.view.Settings.Level > 0 {
-		d.command.Flags |= command.LinkTombstones
+	if rules.View.Settings.Level > 0 {
+		c.Flags |= command.LinkTombstones
 	}
-	commands := []command.Command{d.command}
-	if base.record.IsZero() {
-		commands = eraseUnknown(d.command, base.domain)
+	commands := []command.Command{c}
+	if base.Record.IsZero() {
+		commands = eraseUnknown(c, base.Domain)
 	}
-	results, at, err := s.cluster.Propose(ctx, d.shard, commands)
+	results, at, err := s.cluster.Propose(ctx, rules.View.ShardOf(e.person.Slot), commands)
 	if err != nil {
 		return erased{}, err
 	}
 	result := results[len(results)-1]
 	if result.Code == command.StaleSchema {
-		s.awaitSchema(ctx, rules)
+		s.access.AwaitSchema(ctx, rules)
 	}
-	if base.record.IsZero() && result.Code != command.Erased {
-		return erased{}, errMayBeLost // a concurrent write created the id, maybe in another domain
+	if base.Record.IsZero() && result.Code != command.Erased {
+		return erased{}, store.ErrMayBeLost // a concurrent write created the id, maybe in another domain
 	}
-	return erased{Result: result, subject: d.command.Subject, at: at}, result.Err(command.Erase)
+	return erased{Result: result, subject: c.Subject, at: at}, result.Err(command.Erase)
 }
 
 // eraseUnknown returns the commands that leave an erasure mark for an id without a record. The first creates
@@ -222,40 +220,20 @@ func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Era
 	return rows, nil
 }
 
-// confirmErasure adds to the ledger an erasure that a shard applied at the given index. It also waits until
-// no replica serves an earlier state.
-func (s *Service) confirmErasure(ctx context.Context, at cloakroom.Index, rows ...directory.Erasure) error {
-	entered := make([]error, len(rows))
-	var ledger sync.WaitGroup
-	for i, e := range rows {
-		e.Shard, e.Generation, e.Index = at.Shard, at.Generation, at.Index
-		ledger.Go(func() { entered[i] = s.cluster.RecordErasure(ctx, e) }) // ends with the directory's answer or ctx
+// EraseFields erases fields as a PATCH with null does, and returns a signed receipt. A name
+// also covers the retired fields that had it.
+func (r Rights) EraseFields(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, names [][]byte) ([]byte, error) {
+	item := api.Deposit{ID: id, HasID: true}
+	for _, name := range req.Caller.(*access.Caller).WithRetired(names) {
+		item.Fields = append(item.Fields, api.FieldValue{Name: []byte(name), Kind: api.Null})
 	}
-	settled := s.cluster.Settle(ctx, at)
-	ledger.Wait()
-	if err := errors.Join(append(entered, settled)...); err != nil {
-		return s.unconfirmed(at, err)
+	req.IdempotencyKey = nil // a replay would erase nothing, and its receipt could be false
+	op := write.Operation{Action: policy.Update}
+	result, err := r.s.writeOne(ctx, req, &op, item)
+	if err != nil {
+		return nil, err
 	}
-	return nil
-}
-
-// unconfirmed logs err and returns the error for an erasure that was applied but not confirmed. It does not
-// wrap err, which could suggest that nothing was erased.
-func (s *Service) unconfirmed(at cloakroom.Index, err error) error {
-	s.log.Warn("erasure not confirmed", "shard", at.Shard, "error", err)
-	return fmt.Errorf("%w: erased, not confirmed: %v", cloakroom.ErrOutcomeUnknown, err)
-}
-
-// cleanupTimeout limits each cleanup after an erasure, so that another shard cannot delay the receipt.
-const cleanupTimeout = time.Second
-
-// removeForwards removes the forwards that led to an erased person. The sweeper removes any that remain.
-func (s *Service) removeForwards(ctx context.Context, leads []ownLead) {
-	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
-	defer cancel()
-	for _, lead := range leads {
-		if lead.Tied() {
-			_ = s.removeDeadForward(ctx, lead.From)
-		}
-	}
+	body := r.s.receiptOf(id, uint32(r.s.now().Unix()), result.Version)
+	body.Statement, body.Fields = "fields no longer served", op.FieldNames
+	return r.s.sign(contextFields, body), nil
 }

@@ -10,20 +10,22 @@ import (
 	"cloakroom/node/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/browsergrant"
 )
 
-var errGrantText = api.Malformed(fmt.Sprintf("a browser grant has room for %d bytes of actor and purpose together", maxGrantText))
+var errGrantText = api.Malformed(fmt.Sprintf("a browser grant has room for %d bytes of actor and purpose together", browsergrant.MaxText))
 
 // MintGrant returns a browser grant for something that the caller may do itself. It looks
 // nobody up, so its answer does not show who exists.
 func (s *Service) MintGrant(ctx context.Context, req *api.Request, want *api.GrantRequest) (granted api.Granted, err error) {
-	c, entry := req.Caller.(*caller), newEntry(req, string(policy.Delegate))
+	c, entry := req.Caller.(*access.Caller), access.NewEntry(req, string(policy.Delegate))
 	entry.Asked = want.Asked
 	defer func() { clear(entry.Subjects) }()
 	g, err := s.authorizeMint(c, &entry, req, want)
-	defer clear(g.people[:])
-	if s.schemaOutdated(ctx, c.rules, err) {
-		if c, err = s.refreshCaller(ctx, c); err == nil {
+	defer clear(g.People[:])
+	if s.access.SchemaOutdated(ctx, c.Rules, err) {
+		if c, err = s.access.RefreshCaller(ctx, c); err == nil {
 			g, err = s.authorizeMint(c, &entry, req, want)
 		}
 	}
@@ -31,80 +33,76 @@ func (s *Service) MintGrant(ctx context.Context, req *api.Request, want *api.Gra
 		err = s.bindGrant(ctx, &g, &entry, want)
 	}
 	if err != nil {
-		return granted, s.refused(entry, err)
+		return granted, s.access.Refuse(entry, err)
 	}
 	if err := s.gate.Record(ctx, &entry, nil, nil); err != nil {
 		return granted, err
 	}
 	if want.Write {
-		granted.ID = g.people
+		granted.ID = g.People
 	}
-	granted.Grant, granted.Expires = g.seal(s.keys.GrantCipher()), time.Unix(g.expires(), 0)
+	granted.Grant, granted.Expires = g.Seal(s.keys.GrantCipher()), time.Unix(g.Expires(), 0)
 	return granted, nil
 }
 
 // authorizeMint decides on the action delegate and on what is delegated. It returns the grant without its people.
-func (s *Service) authorizeMint(c *caller, entry *gate.Entry, req *api.Request, want *api.GrantRequest) (g browserGrant, err error) {
+func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Request, want *api.GrantRequest) (g browsergrant.Grant, err error) {
 	now := s.now().Unix()
-	if _, err := c.authorize(entry, &policy.Request{Action: policy.Delegate}, now); err != nil {
+	if _, err := c.Authorize(entry, &policy.Request{Action: policy.Delegate}, now); err != nil {
 		return g, err
 	}
-	g = browserGrant{purpose: req.Purpose, actor: req.Actor, grantHeader: grantHeader{minter: [16]byte(c.credential[:]), origin: hashOrigin(want.Origin),
-		minted: now, seconds: uint16(want.TTL / time.Second), kind: grantRead, fresh: req.Level == cloakroom.Linearizable || len(req.Index) > 0}}
-	if len(g.purpose)+len(g.actor) > maxGrantText {
+	g = browsergrant.Grant{Purpose: req.Purpose, Actor: req.Actor, Header: browsergrant.Header{Minter: [16]byte(c.Credential[:]), Origin: browsergrant.HashOrigin(want.Origin),
+		Minted: now, Seconds: uint16(want.TTL / time.Second), Kind: browsergrant.Read, Fresh: req.Level == cloakroom.Linearizable || len(req.Index) > 0}}
+	if len(g.Purpose)+len(g.Actor) > browsergrant.MaxText {
 		return g, errGrantText
 	}
 	for _, name := range want.Fields {
-		f := c.rules.field(name)
+		f := c.Rules.Field(name)
 		if f == nil {
-			return g, cloakroom.Faults{c.unknownField(-1, name)}
+			return g, cloakroom.Faults{c.UnknownField(-1, name)}
 		}
-		g.fields.Add(f.Number)
+		g.Fields.Add(f.Number)
 	}
-	request := policy.Request{Fields: g.fields, Required: g.fields}
+	request := policy.Request{Fields: g.Fields, Required: g.Fields}
 	var known bool
 	if request.Form, known = policy.ParseForm(want.Form); !known || request.Form == policy.Present {
 		return g, api.Malformed("form is plain or masked")
 	}
-	if request.Domain, known = c.rules.domain(want.Domain); !known {
-		return g, errNoDomain
+	if request.Domain, known = c.Rules.Domain(want.Domain); !known {
+		return g, access.ErrNoDomain
 	}
 	if want.Write {
-		if g.kind = grantUpdate; len(want.IDs) == 0 {
-			g.kind, g.number = grantCreate, uint16(request.Domain)
+		if g.Kind = browsergrant.Update; len(want.IDs) == 0 {
+			g.Kind, g.Number = browsergrant.Create, uint16(request.Domain)
 		}
 	}
-	request.Action, entry.Fields = g.kind.action(), c.rules.names(g.fields)
-	request.Purpose, entry.Purpose = c.rules.purpose(req.Purpose)
-	decision, err := c.authorize(entry, &request, now)
+	request.Action, entry.Fields = g.Kind.Action(), c.Rules.Names(g.Fields)
+	request.Purpose, entry.Purpose = c.Rules.Purpose(req.Purpose)
+	decision, err := c.Authorize(entry, &request, now)
 	if err != nil {
 		return g, err
 	}
-	g.form, entry.Form = decision.Form, decision.Form.String()
-	return g, s.checkView(c.rules, 0)
+	g.Form, entry.Form = decision.Form, decision.Form.String()
+	return g, s.access.CheckView(c.Rules, 0)
 }
 
 // bindGrant puts the people into a grant. It charges those who will be read.
-func (s *Service) bindGrant(ctx context.Context, g *browserGrant, entry *gate.Entry, want *api.GrantRequest) (err error) {
-	switch g.kind {
-	case grantRead:
-		g.people, g.number = hashIDs(s.keys.GrantIDCipher(), want.IDs), uint16(len(want.IDs))
+func (s *Service) bindGrant(ctx context.Context, g *browsergrant.Grant, entry *gate.Entry, want *api.GrantRequest) (err error) {
+	switch g.Kind {
+	case browsergrant.Read:
+		g.People, g.Number = browsergrant.HashIDs(s.keys.GrantIDCipher(), want.IDs), uint16(len(want.IDs))
 		if !want.PartialBudget {
 			return s.gate.Charge(ctx, entry, want.IDs...)
 		}
 		fit, _, err := s.gate.ChargeSome(ctx, entry, want.IDs) // each use charges again, and leaves out the others
 		entry.Withheld = len(want.IDs) - fit
 		return err
-	case grantCreate:
-		_, err = io.ReadFull(s.random, g.people[:])
-		(*cloakroom.Pseudonym)(&g.people).SetRandomForm()
-	case grantUpdate:
-		g.people = want.IDs[0]
+	case browsergrant.Create:
+		_, err = io.ReadFull(s.random, g.People[:])
+		(*cloakroom.Pseudonym)(&g.People).SetRandomForm()
+	case browsergrant.Update:
+		g.People = want.IDs[0]
 	}
-	entry.Subjects = []cloakroom.Pseudonym{g.people}
+	entry.Subjects = []cloakroom.Pseudonym{g.People}
 	return err
-}
-
-func (k grantKind) action() policy.Action {
-	return [...]policy.Action{grantRead: policy.Resolve, grantCreate: policy.Deposit, grantUpdate: policy.Update}[k]
 }

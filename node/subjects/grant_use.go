@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/actions"
 	"cloakroom/node/api"
-	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/browsergrant"
 )
 
 const (
@@ -23,7 +23,6 @@ const (
 var (
 	errNoGrant      = api.Because(cloakroom.ErrUnauthenticated, "this listener takes only browser grants of this cluster")
 	errGrantExpired = api.Because(cloakroom.ErrUnauthenticated, "the browser grant has expired, or the token that minted it has ended")
-	errGrantOnAPI   = api.Because(cloakroom.ErrUnauthenticated, "a browser grant works only at the browser listener")
 )
 
 func notGranted(what string) error {
@@ -32,26 +31,26 @@ func notGranted(what string) error {
 
 // OpenGrant returns the minter of a grant, with only the rights that the grant passes on.
 func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) {
-	g := openGrant(s.keys.GrantCipher(), text)
+	g := browsergrant.Open(s.keys.GrantCipher(), text)
 	if g == nil {
 		return holder, errNoGrant
 	}
 	defer func() {
 		if holder.Caller == nil {
-			clear(g.people[:])
+			clear(g.People[:])
 		}
 	}()
-	holder.ForOrigin, holder.Creates = g.origin == hashOrigin(origin), g.kind == grantCreate
-	r, now := s.currentRules(), s.now().Unix()
-	minter, known := r.minters[g.minter]
-	if !known && s.checkView(r, 0) != nil {
+	holder.ForOrigin, holder.Creates = g.Origin == browsergrant.HashOrigin(origin), g.Kind == browsergrant.Create
+	r, now := s.access.Rules(), s.now().Unix()
+	minter, known := r.Minters[g.Minter]
+	if !known && s.access.CheckView(r, 0) != nil {
 		return holder, cloakroom.ErrDirectoryStale // it may be a new one
 	}
-	if !known || now >= g.expires() || g.expires() > now+maxGrantLife || minter.grant.Expires != 0 && now >= minter.grant.Expires {
+	if !known || now >= g.Expires() || g.Expires() > now+maxGrantLife || minter.Grant.Expires != 0 && now >= minter.Grant.Expires {
 		return holder, errGrantExpired
 	}
-	if holder.Caller, holder.MaxBody = g.narrow(minter), maxFormBody; g.kind == grantRead {
-		holder.MaxBody = 8<<10 + 48*int(g.number) // for the fields, and indented ids
+	if holder.Caller, holder.MaxBody = minter.Narrow(g), maxFormBody; g.Kind == browsergrant.Read {
+		holder.MaxBody = 8<<10 + 48*int(g.Number) // for the fields, and indented ids
 	}
 	if !holder.ForOrigin {
 		return holder, notGranted("a page of another origin")
@@ -59,38 +58,27 @@ func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) 
 	return holder, nil
 }
 
-// narrow returns a caller that may do what both the grant and its minter allow now.
-func (g *browserGrant) narrow(minter *caller) *caller {
-	c := *minter
-	c.browser = g
-	if c.grant.Actions &= actions.NewSet(g.kind.action()); !minter.grant.Actions.Has(policy.Delegate) {
-		c.grant.Actions = 0
-	}
-	c.grant.Fields, c.grant.Form = c.grant.Fields.And(g.fields), min(c.grant.Form, g.form)
-	return &c
-}
-
 // CloseGrant wipes the pseudonym in a grant to write.
-func (s *Service) CloseGrant(holder api.Caller) { clear(holder.(*caller).browser.people[:]) }
+func (s *Service) CloseGrant(holder api.Caller) { clear(holder.(*access.Caller).Browser.People[:]) }
 
 // AdmitGrant counts a request against the limit of its grant.
 func (s *Service) AdmitGrant(holder api.Caller) error {
-	g := holder.(*caller).browser
-	return s.grantLimits.admit(g.nonce, g.kind != grantRead, s.uptime())
+	g := holder.(*access.Caller).Browser
+	return s.grantLimits.Admit(g.Nonce, g.Kind != browsergrant.Read, s.uptime())
 }
 
 // ResolveGranted is the minter's resolve of exactly the people of a grant.
 func (s *Service) ResolveGranted(ctx context.Context, req *api.Request, q *api.Query, reply *api.ResolveReply) error {
-	c := req.Caller.(*caller)
-	switch g := c.browser; {
-	case g.kind != grantRead:
+	c := req.Caller.(*access.Caller)
+	switch g := c.Browser; {
+	case g.Kind != browsergrant.Read:
 		return notGranted("writing, and reads nothing")
-	case len(q.IDs) != int(g.number) || hashIDs(s.keys.GrantIDCipher(), q.IDs) != g.people:
+	case len(q.IDs) != int(g.Number) || browsergrant.HashIDs(s.keys.GrantIDCipher(), q.IDs) != g.People:
 		return notGranted("other people: send all of its ids, and no others")
-	case g.fresh && s.now().Unix() <= g.minted+freshSeconds:
+	case g.Fresh && s.now().Unix() <= g.Minted+freshSeconds:
 		req.Level = cloakroom.Linearizable
 	}
-	if err := c.applyGrant(req, q.Fields); err != nil {
+	if err := applyGrant(c, req, q.Fields); err != nil {
 		return err
 	}
 	return s.Resolve(ctx, req, q, reply)
@@ -98,48 +86,48 @@ func (s *Service) ResolveGranted(ctx context.Context, req *api.Request, q *api.Q
 
 // WriteGranted is the minter's write of the one person of a grant.
 func (s *Service) WriteGranted(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, d *api.Deposit, put bool) (done api.Deposited, err error) {
-	c := req.Caller.(*caller)
-	g, names := c.browser, make([][]byte, len(d.Fields))
+	c := req.Caller.(*access.Caller)
+	g, names := c.Browser, make([][]byte, len(d.Fields))
 	for i := range d.Fields {
 		names[i] = d.Fields[i].Name
 	}
 	switch {
-	case g.kind == grantRead:
+	case g.Kind == browsergrant.Read:
 		err = notGranted("reading, and writes nothing")
-	case id != g.people:
+	case id != g.People:
 		err = notGranted("another person")
-	case put && g.kind != grantCreate:
+	case put && g.Kind != browsergrant.Create:
 		err = notGranted("a person who exists: use PATCH")
 	case d.HasTTL || len(d.TTLs) > 0:
 		err = notGranted("values, and not for their ttl")
 	default:
-		err = c.applyGrant(req, names)
+		err = applyGrant(c, req, names)
 	}
 	if err != nil {
 		return done, err
 	}
-	if g.kind == grantUpdate {
+	if g.Kind == browsergrant.Update {
 		return s.Patch(ctx, req, id, d)
 	}
-	if int(g.number) >= len(c.rules.view.Domains) {
+	if int(g.Number) >= len(c.Rules.View.Domains) {
 		return done, cloakroom.ErrDirectoryStale
 	}
-	d.Domain = []byte(c.rules.view.Domains[g.number].Name)
+	d.Domain = []byte(c.Rules.View.Domains[g.Number].Name)
 	return s.Put(ctx, req, id, d)
 }
 
 // applyGrant gives a request the purpose and the actor of its grant. It refuses a field outside
 // the grant in the same way whether the schema has it or not.
-func (c *caller) applyGrant(req *api.Request, fields [][]byte) error {
-	g := c.browser
+func applyGrant(c *access.Caller, req *api.Request, fields [][]byte) error {
+	g := c.Browser
 	for _, name := range fields {
-		if f := c.rules.field(name); f == nil || !g.fields.Has(f.Number) {
-			return notGranted("only these fields, and the request names another: " + list(c.rules.names(g.fields)))
+		if f := c.Rules.Field(name); f == nil || !g.Fields.Has(f.Number) {
+			return notGranted("only these fields, and the request names another: " + access.JoinNames(c.Rules.Names(g.Fields)))
 		}
 	}
-	if len(req.Actor) > 0 || len(req.Purpose) > 0 && !bytes.Equal(req.Purpose, g.purpose) {
+	if len(req.Actor) > 0 || len(req.Purpose) > 0 && !bytes.Equal(req.Purpose, g.Purpose) {
 		return notGranted("the actor and the purpose that it was minted with")
 	}
-	req.Purpose, req.Actor = g.purpose, g.actor
+	req.Purpose, req.Actor = g.Purpose, g.Actor
 	return nil
 }

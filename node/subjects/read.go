@@ -7,9 +7,15 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/flags"
+	"cloakroom/node/subjects/internal/store"
 	"cloakroom/securemem"
 )
 
@@ -25,7 +31,7 @@ func (s *Service) Resolve(ctx context.Context, req *api.Request, q *api.Query, r
 		return err
 	}
 	reply.OverBudget(q.IDs[len(r.ids):], r.budgetWait)
-	securemem.Do(func() { err = r.openPage(r.ids, reply) })
+	securemem.Do(func() { err = r.decryptPage(r.ids, reply) })
 	return err
 }
 
@@ -45,8 +51,8 @@ func (s *Service) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	if err != nil {
 		return err
 	}
-	version = s.versionIn(r.domain, version)
-	securemem.Do(func() { err = from.openSubject(id, version, reply) })
+	version = s.store.VersionIn(r.domain, version)
+	securemem.Do(func() { err = from.decryptSubject(id, version, reply) })
 	return err
 }
 
@@ -60,17 +66,17 @@ func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q
 	fit, err := s.charge(ctx, r, ids, q.PartialBudget)
 	if err != nil {
 		r.entry.Asked = len(ids)
-		return s.refused(r.entry, err)
+		return s.access.Refuse(r.entry, err)
 	}
 	ids = ids[:fit]
-	err = s.route(ctx, r, req, ids, action == policy.Read)
-	for try := 0; try < writeRetries && errors.Is(err, cloakroom.ErrStaleSchema); try++ {
+	err = s.fetchRecords(ctx, r, req, ids, action == policy.Read)
+	for try := 0; try < store.MaxRetries && errors.Is(err, cloakroom.ErrStaleSchema); try++ {
 		if err = s.reauthorizeRead(ctx, r, req, q, action); err == nil {
-			err = s.route(ctx, r, req, ids, action == policy.Read)
+			err = s.fetchRecords(ctx, r, req, ids, action == policy.Read)
 		}
 	}
 	if err != nil {
-		return s.refused(r.entry, err)
+		return s.access.Refuse(r.entry, err)
 	}
 	return nil
 }
@@ -92,22 +98,22 @@ func (s *Service) charge(ctx context.Context, r *read, ids []cloakroom.Pseudonym
 
 // authorizeRead decides which fields a read may return, without looking at stored data. It audits a refusal.
 func (s *Service) authorizeRead(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action) error {
-	r.caller, r.entry = req.Caller.(*caller), newEntry(req, cmp.Or(r.scope.name, string(action)))
+	r.caller, r.entry = req.Caller.(*access.Caller), access.NewEntry(req, cmp.Or(r.scope.name, string(action)))
 	err := s.decideRead(r, req, q, action)
-	if s.schemaOutdated(ctx, r.caller.rules, err) {
-		if r.caller, err = s.refreshCaller(ctx, r.caller); err == nil {
+	if s.access.SchemaOutdated(ctx, r.caller.Rules, err) {
+		if r.caller, err = s.access.RefreshCaller(ctx, r.caller); err == nil {
 			err = s.decideRead(r, req, q, action)
 		}
 	}
 	if err != nil {
-		return s.refused(r.entry, err)
+		return s.access.Refuse(r.entry, err)
 	}
 	return nil
 }
 
 // reauthorizeRead authorizes a read again after it has met a newer schema.
 func (s *Service) reauthorizeRead(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action) (err error) {
-	if r.caller, err = s.refreshCaller(ctx, r.caller); err == nil {
+	if r.caller, err = s.access.RefreshCaller(ctx, r.caller); err == nil {
 		err = s.decideRead(r, req, q, action)
 	}
 	return err
@@ -115,20 +121,20 @@ func (s *Service) reauthorizeRead(ctx context.Context, r *read, req *api.Request
 
 // request builds the policy request of a read. It translates names into numbers by the caller's rules.
 func (r *read) request(q *api.Query, action policy.Action) (policy.Request, error) {
-	rules, want := r.caller.rules, policy.Request{Action: action}
+	rules, want := r.caller.Rules, policy.Request{Action: action}
 	if r.scope.field != nil {
-		f := rules.field(r.scope.field)
+		f := rules.Field(r.scope.field)
 		if f == nil {
-			return want, cloakroom.Faults{r.caller.unknownField(-1, r.scope.field)}
+			return want, cloakroom.Faults{r.caller.UnknownField(-1, r.scope.field)}
 		}
 		want.Fields, want.Required = policy.NewFields(f.Number), policy.NewFields(f.Number)
 	} else if len(q.Fields) == 0 {
-		want.Fields = policy.NewFields(rules.live...)
+		want.Fields = policy.NewFields(rules.Live...)
 	}
 	for _, name := range q.Fields {
-		f := rules.field(name)
+		f := rules.Field(name)
 		if f == nil {
-			return want, cloakroom.Faults{r.caller.unknownField(-1, name)}
+			return want, cloakroom.Faults{r.caller.UnknownField(-1, name)}
 		}
 		want.Fields.Add(f.Number)
 	}
@@ -137,8 +143,8 @@ func (r *read) request(q *api.Query, action policy.Action) (policy.Request, erro
 		return want, cloakroom.Because(cloakroom.ErrMalformed, "form is plain or masked")
 	}
 	if actions.Has(action, actions.NamesDomain) {
-		if r.domain, known = rules.domain(r.scope.domain); !known {
-			return want, errNoDomain
+		if r.domain, known = rules.Domain(r.scope.domain); !known {
+			return want, access.ErrNoDomain
 		}
 		want.Domain = r.domain
 	}
@@ -153,22 +159,22 @@ func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action pol
 	if err != nil {
 		return err
 	}
-	want.Purpose, r.entry.Purpose = c.rules.purpose(req.Purpose)
-	decision, err := c.authorize(&r.entry, &want, s.now().Unix())
+	want.Purpose, r.entry.Purpose = c.Rules.Purpose(req.Purpose)
+	decision, err := c.Authorize(&r.entry, &want, s.now().Unix())
 	if err == nil && decision.Form < policy.Masked {
 		err = cloakroom.ErrDenied // only the masked and plain forms are implemented
 	}
 	if err != nil {
-		r.entry.Fields = c.rules.names(want.Fields) // audit the fields that were requested
+		r.entry.Fields = c.Rules.Names(want.Fields) // audit the fields that were requested
 		return err
 	}
 	r.form = decision.Form
 	r.fields, r.names = r.fields[:0], r.names[:0]
 	r.closeOpeners()
-	for _, number := range c.rules.live {
+	for _, number := range c.Rules.Live {
 		if decision.Fields.Has(number) {
-			r.fields = append(r.fields, c.rules.fields[number])
-			r.names = append(r.names, c.rules.fields[number].Name)
+			r.fields = append(r.fields, c.Rules.ByNumber[number])
+			r.names = append(r.names, c.Rules.ByNumber[number].Name)
 			r.openers = append(r.openers, s.records.Opener(number))
 		}
 	}
@@ -177,42 +183,42 @@ func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action pol
 	return err
 }
 
-// route turns ids into storage tokens, sorts them by shard, and copies the encrypted records from each shard.
+// fetchRecords turns ids into storage tokens, sorts them by shard, and copies the encrypted records from each shard.
 // withSubject also fetches the subject records. It returns [cloakroom.ErrStaleSchema] if a shard knows a
 // newer schema than the one that authorized the read.
-func (s *Service) route(ctx context.Context, r *read, req *api.Request, ids []cloakroom.Pseudonym, withSubject bool) error {
+func (s *Service) fetchRecords(ctx context.Context, r *read, req *api.Request, ids []cloakroom.Pseudonym, withSubject bool) error {
 	r.ids = ids
 	r.alias.begin()
 	r.columns = len(r.fields)
 	if withSubject {
 		r.columns++
 	}
-	if err := s.place(r); err != nil {
+	if err := s.computeTokens(r); err != nil {
 		return err
 	}
-	if err := s.fetch(ctx, r, req); err != nil {
+	if err := s.readShards(ctx, r, req); err != nil {
 		return err
 	}
-	if r.records.Schema > r.caller.rules.view.Schema.Epoch {
+	if r.records.Schema > r.caller.Rules.View.Schema.Epoch {
 		return cloakroom.ErrStaleSchema // some of the fields may have retired
 	}
 	if withSubject {
 		return s.markSubject(ctx, r, req)
 	}
 	r.markPresent()
-	return s.lookForBare(ctx, r, req)
+	return s.fetchWithoutFields(ctx, r, req)
 }
 
-// place computes the slots and storage tokens of r.ids, and orders the tokens by shard. All fields of an id
+// computeTokens computes the slots and storage tokens of r.ids, and orders the tokens by shard. All fields of an id
 // are adjacent, so that one read lock covers them.
-func (s *Service) place(r *read) error {
+func (s *Service) computeTokens(r *read) error {
 	size := len(r.ids)
 	r.slots = grow(r.slots, size)
 	r.order, r.at = grow(r.order, size), grow(r.at, size)
 	r.column = grow(r.column, size)
 	r.tokens = grow(r.tokens, size*r.columns)
 	s.records.Slots(r.ids, r.slots)
-	r.sortByShard(r.caller.rules)
+	r.sortByShard(r.caller.Rules)
 	for c := range r.columns {
 		number := cloakroom.SubjectField
 		if c < len(r.fields) {
@@ -228,25 +234,25 @@ func (s *Service) place(r *read) error {
 	return nil
 }
 
-// fetch reads from all shards in parallel. It marks the ids of a failed shard as unreachable, and returns a
+// readShards reads from all shards in parallel. It marks the ids of a failed shard as unreachable, and returns a
 // shard's error only if all shards failed.
-func (s *Service) fetch(ctx context.Context, r *read, req *api.Request) error {
+func (s *Service) readShards(ctx context.Context, r *read, req *api.Request) error {
 	r.states = grow(r.states, len(r.ids))
 	clear(r.states)
 	r.records.Reset()
 	r.lapsed = false
 	spans := r.records.Extend(len(r.tokens))
 	r.parts = r.parts[:0]
-	for shard := range r.caller.rules.view.Shards {
+	for shard := range r.caller.Rules.View.Shards {
 		from, to := int(r.bounds[shard])*r.columns, int(r.bounds[shard+1])*r.columns
 		if from < to {
-			wait := indexOf(r.waits, cloakroom.ShardID(shard))
+			wait := store.IndexOf(r.waits, cloakroom.ShardID(shard))
 			r.parts = append(r.parts, cluster.Part{Shard: cloakroom.ShardID(shard),
 				Index: wait.Index, Generation: wait.Generation, Tokens: r.tokens[from:to], Spans: spans[from:to]})
 		}
 	}
 	checkedAt := s.cluster.ReadParts(ctx, req.Level, r.parts, &r.records)
-	if err := s.checkView(r.caller.rules, checkedAt); err != nil {
+	if err := s.access.CheckView(r.caller.Rules, checkedAt); err != nil {
 		return err
 	}
 	failed := 0
@@ -268,10 +274,10 @@ func (s *Service) fetch(ctx context.Context, r *read, req *api.Request) error {
 // because restrictions were not applied to their records. It returns the error only if b has all ids of r.
 func (r *read) fetchFurther(ctx context.Context, s *Service, b *read, req *api.Request) error {
 	b.inheritFrom(r)
-	if err := s.place(b); err != nil {
+	if err := s.computeTokens(b); err != nil {
 		return err
 	}
-	if err := s.fetch(ctx, b, req); err == nil || len(b.ids) == len(r.ids) {
+	if err := s.readShards(ctx, b, req); err == nil || len(b.ids) == len(r.ids) {
 		return err
 	}
 	for j := range b.states {
@@ -312,15 +318,15 @@ func (s *Service) markSubject(ctx context.Context, r *read, req *api.Request) er
 	if there {
 		r.states[0], r.found = present, 1
 	} else if s.missingState(r, 0) == unreachable {
-		return errMayBeLost
+		return store.ErrMayBeLost
 	}
 	return nil
 }
 
-// lookForBare reads the subject records of the ids that have none of the requested fields. Such an id may be
+// fetchWithoutFields reads the subject records of the ids that have none of the requested fields. Such an id may be
 // an alias, or a subject that must appear as {} instead of missing. It reads the fields again too. Otherwise
 // a subject created between the two reads would appear as {}, which it never was.
-func (s *Service) lookForBare(ctx context.Context, r *read, req *api.Request) error {
+func (s *Service) fetchWithoutFields(ctx context.Context, r *read, req *api.Request) error {
 	b := r.second
 	b.ids, b.asked = b.ids[:0], b.asked[:0]
 	for i, id := range r.ids {
@@ -401,4 +407,37 @@ func (s *Service) auditRead(ctx context.Context, r *read, asked int) error {
 	}
 	defer clear(r.shown)
 	return s.gate.Record(ctx, &r.entry, r.shown, aliasTargets)
+}
+
+// missingState returns the state of id i, for which r found nothing visible: absent, or unreachable if the
+// subject may be lost. The last column of r must hold the subject records.
+func (s *Service) missingState(r *read, i int) idState {
+	if !s.store.MayHaveLost(r.slots[i]) {
+		return absent
+	}
+	if subject, err := command.DecodeSubject(r.record(i, r.columns-1)); err == nil && subject.Erased && r.covers(subject.Domain) {
+		return absent
+	}
+	return unreachable
+}
+
+// dropRestricted drops all fetched records of the people who must not be served for a purpose.
+// From here on they are treated like people who do not exist. It computes a token only for an id
+// whose slot has flags.
+func (r *read) dropRestricted(list *directory.Flags, records *record.Room, purpose []byte) error {
+	if list.Count(directory.Restriction)+list.Count(directory.Objection) == 0 {
+		return nil
+	}
+	for i, slot := range r.slots {
+		if len(list.In(slot)) == 0 {
+			continue
+		}
+		if err := records.Tokens(cloakroom.SubjectField, r.ids[i:i+1], r.column); err != nil {
+			return err
+		}
+		if flags.Restricts(list.Of(slot, r.column[0]), purpose) {
+			clear(r.records.Spans[int(r.at[i])*r.columns:][:r.columns])
+		}
+	}
+	return nil
 }

@@ -11,16 +11,18 @@ import (
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/unixtime"
 )
 
 // read is the working memory of one read. It holds pseudonyms, storage tokens and encrypted records, never a
 // value. It is reused, so that a read allocates nothing per pseudonym.
 type read struct {
 	scope  readScope
-	caller *caller
+	caller *access.Caller
 	entry  gate.Entry
-	fields []*field // asked for and granted
-	names  []string // of fields, for the audit entry
+	fields []*access.Field // asked for and granted
+	names  []string        // of fields, for the audit entry
 	form   policy.Form
 	waits  []cloakroom.Index // the writes that must be seen
 
@@ -43,8 +45,7 @@ type read struct {
 	domain  cloakroom.Domain      // of the id of a single read, or of the scope
 	shown   []cloakroom.Pseudonym // see auditRead
 
-	lapsed  bool          // a value that was fetched has expired
-	headers headerScratch // used by a write that has borrowed this memory
+	lapsed bool // a value that was fetched has expired
 
 	second       *read // follow-up read for the ids that have none of the fields
 	aliasTargets *read // follow-up read for the subjects to which aliases point
@@ -66,8 +67,8 @@ const (
 	absent      idState = iota // does not exist, or the caller may not see it
 	present                    // has at least one record to decrypt
 	bare                       // exists, but has none of the fields
-	late                       // like present, but the records are in [read.second]
-	aliased                    // like present, but the records are in [read.aliasTargets]
+	late                       // like present, but the records are in [Read.second]
+	aliased                    // like present, but the records are in [Read.aliasTargets]
 	unreachable                // its shard could not answer in time, or may have lost it
 )
 
@@ -101,18 +102,18 @@ func (r *read) closeOpeners() {
 }
 
 // sortByShard is a counting sort of the ids by the shard that owns them.
-func (r *read) sortByShard(rules *rules) {
-	shards := len(rules.view.Shards)
+func (r *read) sortByShard(rules *access.Rules) {
+	shards := len(rules.View.Shards)
 	clear(r.bounds[:shards+1])
 	for _, slot := range r.slots {
-		r.bounds[rules.view.ShardOf(slot)+1]++
+		r.bounds[rules.View.ShardOf(slot)+1]++
 	}
 	for s := range shards {
 		r.bounds[s+1] += r.bounds[s]
 	}
 	next := r.bounds
 	for i, slot := range r.slots {
-		shard := rules.view.ShardOf(slot)
+		shard := rules.View.ShardOf(slot)
 		r.order[next[shard]], r.at[i] = uint16(i), next[shard]
 		next[shard]++
 	}
@@ -146,21 +147,16 @@ func (r *read) token(i, c int) *cloakroom.Token {
 
 // visible reports whether a field record is unexpired by shard time and belongs to a domain of the grant.
 // It trusts the header, which is authenticated only when the record is decrypted.
-func (r *read) visible(f *field, rec []byte) bool {
+func (r *read) visible(f *access.Field, rec []byte) bool {
 	var header record.Header
 	if header.Parse(rec) != nil {
 		return true // let decryption report the error
 	}
-	if expired(f.end(&header), r.records.Time) {
+	if unixtime.Passed(f.ExpiryOf(&header), r.records.Time) {
 		r.lapsed = true
 		return false
 	}
 	return r.covers(header.Domain)
-}
-
-// expired reports whether expiry, in Unix seconds, has passed at now, in Unix milliseconds.
-func expired(expiry uint32, now uint64) bool {
-	return expiry != 0 && uint64(expiry)*1000 <= now
 }
 
 // subject returns the subject or alias record of id i in column c. It returns false if the record is missing,
@@ -171,7 +167,7 @@ func (r *read) subject(i, c int) (command.SubjectRecord, bool) {
 		return command.SubjectRecord{}, false
 	}
 	subject, err := command.DecodeSubject(rec)
-	if err != nil || subject.Erased || expired(subject.Expiry, r.records.Time) || !r.covers(subject.Domain) {
+	if err != nil || subject.Erased || unixtime.Passed(subject.Expiry, r.records.Time) || !r.covers(subject.Domain) {
 		return command.SubjectRecord{}, false
 	}
 	return subject, true
@@ -214,7 +210,7 @@ func (a *aliases) position(i int) int {
 // covers reports whether the caller may see records of a domain. For the target of an alias it is always
 // true, because only the alias's domain counts.
 func (r *read) covers(domain cloakroom.Domain) bool {
-	return r.alias.every || r.caller.grant.Domains.Has(domain)
+	return r.alias.every || r.caller.Grant.Domains.Has(domain)
 }
 
 // targetState returns the state of alias j, given the records of its target.

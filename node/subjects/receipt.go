@@ -3,9 +3,11 @@ package subjects
 import (
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"time"
 
 	"cloakroom"
+	"cloakroom/node/subjects/internal/access"
 )
 
 // The signing contexts of receipts; docs/openapi.yaml says what is signed.
@@ -53,24 +55,24 @@ func (s *Service) receiptOf(id cloakroom.Pseudonym, erased uint32, version cloak
 
 // filesReceipt checks that a subject is erased. It returns the receipt, or the number of nodes whose files
 // may still hold the subject.
-func (s *Service) filesReceipt(ctx context.Context, c *caller, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
-	mark, err := s.find(ctx, c.rules, nil, id)
+func (s *Service) filesReceipt(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
+	mark, err := s.store.Find(ctx, c.Rules, nil, id)
 	switch {
 	case err != nil:
 		return nil, 0, err
-	case !mark.visibleTo(c):
-		return nil, 0, s.notFoundError(id)
-	case !mark.record.Erased:
+	case !mark.VisibleTo(c):
+		return nil, 0, s.store.NotFoundError(id)
+	case !mark.Record.Erased:
 		return nil, 0, cloakroom.Because(cloakroom.ErrConflict, "the subject is not erased")
 	}
 	token, err := s.records.Token(cloakroom.SubjectField, id)
 	if err == nil {
-		missing, err = s.cluster.Keepers(c.rules.view.ShardOf(s.records.Slot(id)), token)
+		missing, err = s.cluster.Keepers(c.Rules.View.ShardOf(s.records.Slot(id)), token)
 	}
 	if err != nil || missing > 0 {
 		return nil, missing, err
 	}
-	body := s.receiptOf(id, mark.record.Expiry, s.versionIn(mark.domain, mark.record.Version))
+	body := s.receiptOf(id, mark.Record.Expiry, s.store.VersionIn(mark.Domain, mark.Record.Version))
 	body.Statement, body.Stated = "gone from the files of the cluster", s.now().UTC().Format(time.RFC3339)
 	return s.sign(contextFiles, body), 0, nil
 }
@@ -102,4 +104,13 @@ func (s *Service) PublicKeys() []byte {
 	return mustJSON(struct {
 		Keys []key `json:"keys"`
 	}{list})
+}
+
+// mustJSON marshals a value of this package, which cannot fail.
+func mustJSON(v any) []byte {
+	b, err := json.Marshal(v)
+	if err != nil {
+		panic("subjects: marshal own type: " + err.Error())
+	}
+	return b
 }

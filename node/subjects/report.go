@@ -11,6 +11,9 @@ import (
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/flags"
+	"cloakroom/node/subjects/internal/unixtime"
 	"cloakroom/securemem"
 )
 
@@ -51,25 +54,25 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	r.addRetired(rd, string(req.Purpose))
 	rd.entry.Action, rd.entry.Asked = "report", 1
 	if err := r.s.gate.Charge(ctx, &rd.entry, id); err != nil {
-		return r.s.refused(rd.entry, err)
+		return r.s.access.Refuse(rd.entry, err)
 	}
-	if _, err := r.find(ctx, rd.caller, id); err != nil { // skip the audit search for an unknown id
-		return r.s.refused(rd.entry, err)
+	if _, err := r.s.flags.Find(ctx, rd.caller, id); err != nil { // skip the audit search for an unknown id
+		return r.s.access.Refuse(rd.entry, err)
 	}
 	// The audit search can take seconds, so read the values and check the caller again afterwards.
 	readers, gaps := r.seenBy(ctx, rd.caller, id)
 	p, err := r.fetchReport(ctx, rd, id)
-	if rules := r.s.currentRules(); rules.callers[rd.caller.credential] == nil {
+	if rules := r.s.access.Rules(); rules.Callers[rd.caller.Credential] == nil {
 		err = cloakroom.ErrUnauthenticated
 	} else if err == nil {
-		err = r.s.checkView(rules, 0)
+		err = r.s.access.CheckView(rules, 0)
 	}
 	if err != nil {
-		return r.s.refused(rd.entry, err)
+		return r.s.access.Refuse(rd.entry, err)
 	}
 	doc := r.buildReport(rd, &p)
 	doc.SeenBy, doc.Gaps = readers, gaps
-	if rd.caller.seesOnlyDays(&p) {
+	if seesOnlyDays(rd.caller, &p) {
 		doc.keepOnlyDays()
 	}
 	rest := mustJSON(doc)
@@ -77,10 +80,10 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	if err := r.s.gate.Record(ctx, &rd.entry, []cloakroom.Pseudonym{id}, rd.ids); err != nil {
 		return err
 	}
-	version := r.s.versionIn(p.domain, p.record.Version)
+	version := r.s.store.VersionIn(p.Domain, p.Record.Version)
 	securemem.Do(func() {
 		reply.Begin(id, version)
-		err = rd.openFields(0, reply)
+		err = rd.decryptFields(0, reply)
 		reply.EndWith(rest)
 	})
 	return err
@@ -88,8 +91,8 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 
 // addRetired adds to a read the retired fields that its grant and purpose cover.
 func (r Rights) addRetired(rd *read, purpose string) {
-	for _, f := range rd.caller.rules.retired {
-		if rd.caller.grant.Fields.Has(f.Number) && (purpose == "" || slices.Contains(f.Purposes, purpose)) {
+	for _, f := range rd.caller.Rules.Retired {
+		if rd.caller.Grant.Fields.Has(f.Number) && (purpose == "" || slices.Contains(f.Purposes, purpose)) {
 			rd.fields, rd.names = append(rd.fields, f), append(rd.names, f.Name)
 			rd.openers = append(rd.openers, r.s.records.Opener(f.Number))
 		}
@@ -98,43 +101,43 @@ func (r Rights) addRetired(rd *read, purpose string) {
 }
 
 // fetchReport reads the granted fields and the subject record at one moment.
-func (r Rights) fetchReport(ctx context.Context, rd *read, id cloakroom.Pseudonym) (flagged, error) {
-	p, err := r.find(ctx, rd.caller, id)
+func (r Rights) fetchReport(ctx context.Context, rd *read, id cloakroom.Pseudonym) (flags.Person, error) {
+	p, err := r.s.flags.Find(ctx, rd.caller, id)
 	if err != nil {
 		return p, err
 	}
-	rd.single[0], rd.ids, rd.columns = p.id, rd.single[:], len(rd.fields)+1
-	if err := r.s.place(rd); err != nil {
+	rd.single[0], rd.ids, rd.columns = p.ID, rd.single[:], len(rd.fields)+1
+	if err := r.s.computeTokens(rd); err != nil {
 		return p, err
 	}
 	rd.records.Reset()
-	view, domain := rd.caller.rules.view, p.record.Domain
-	if err := r.s.cluster.Read(ctx, view.ShardOf(p.slot), cloakroom.Linearizable, cloakroom.Index{}, rd.tokens, &rd.records); err != nil {
+	view, domain := rd.caller.Rules.View, p.Record.Domain
+	if err := r.s.cluster.Read(ctx, view.ShardOf(p.Slot), cloakroom.Linearizable, cloakroom.Index{}, rd.tokens, &rd.records); err != nil {
 		return p, err
 	}
 	if rd.records.Schema > view.Schema.Epoch {
 		return p, cloakroom.ErrStaleSchema
 	}
-	p.record, err = command.DecodeSubject(rd.record(0, len(rd.fields)))
-	if errors.Is(err, cloakroom.ErrMalformed) || p.record.Domain != domain { // wiped meanwhile, and the id may have been reused
-		return p, r.s.notFoundError(id)
+	p.Record, err = command.DecodeSubject(rd.record(0, len(rd.fields)))
+	if errors.Is(err, cloakroom.ErrMalformed) || p.Record.Domain != domain { // wiped meanwhile, and the id may have been reused
+		return p, r.s.store.NotFoundError(id)
 	}
 	return p, err
 }
 
 // buildReport describes the fetched records. It drops expired values, unless the person is under a hold.
-func (r Rights) buildReport(rd *read, p *flagged) report {
-	doc := report{Made: timeAt(uint32(r.s.now().Unix())), State: "stored", Form: rd.form.String(),
+func (r Rights) buildReport(rd *read, p *flags.Person) report {
+	doc := report{Made: unixtime.Time(uint32(r.s.now().Unix())), State: "stored", Form: rd.form.String(),
 		About: map[string]fieldReport{}, Withheld: []string{}, Flags: r.describe(p)}
 	switch {
-	case p.record.Erased:
-		doc.State, doc.Erased = "erased", timeAt(p.record.Expiry)
+	case p.Record.Erased:
+		doc.State, doc.Erased = "erased", unixtime.Time(p.Record.Expiry)
 		return doc
-	case expired(p.record.Expiry, rd.records.Time):
+	case unixtime.Passed(p.Record.Expiry, rd.records.Time):
 		doc.State = "expired"
 	}
-	for _, number := range rd.caller.rules.declared {
-		if f := rd.caller.rules.fields[number]; !slices.Contains(rd.fields, f) {
+	for _, number := range rd.caller.Rules.Declared {
+		if f := rd.caller.Rules.ByNumber[number]; !slices.Contains(rd.fields, f) {
 			doc.Withheld = append(doc.Withheld, f.Name)
 		}
 	}
@@ -143,14 +146,44 @@ func (r Rights) buildReport(rd *read, p *flagged) report {
 		if err != nil {
 			continue // there is no record, or decryption will report the error
 		}
-		end := f.end(&header)
-		about := fieldReport{Purposes: append([]string{}, f.Purposes...), Since: timeAt(header.Collected).Truncate(oneDay),
-			Expires: timeAt(end), Expired: expired(end, rd.records.Time), Retired: f.Retired}
-		if about.Expired && !doc.Flags.Hold || header.Domain != p.record.Domain {
+		end := f.ExpiryOf(&header)
+		about := fieldReport{Purposes: append([]string{}, f.Purposes...), Since: unixtime.Time(header.Collected).Truncate(unixtime.Day),
+			Expires: unixtime.Time(end), Expired: unixtime.Passed(end, rd.records.Time), Retired: f.Retired}
+		if about.Expired && !doc.Flags.Hold || header.Domain != p.Record.Domain {
 			rd.records.Spans[c] = command.Span{}
 			continue
 		}
 		doc.About[f.Name] = about
 	}
 	return doc
+}
+
+// The times of a person's flags, values and readers are the same in all domains. Exact times would let two
+// domains match their pseudonyms.
+
+// seesOnlyDays reports whether times about p must be truncated to days for c.
+func seesOnlyDays(c *access.Caller, p *flags.Person) bool {
+	return p.Domain != cloakroom.DefaultDomain && !c.CoversAllDomains()
+}
+
+func (d *flagsDocument) keepOnlyDays() {
+	d.HoldSince = d.HoldSince.Truncate(unixtime.Day)
+	for _, list := range []map[string]time.Time{d.Restrictions, d.Objections} {
+		for purpose, since := range list {
+			list[purpose] = since.Truncate(unixtime.Day)
+		}
+	}
+}
+
+func (d *report) keepOnlyDays() {
+	d.Flags.keepOnlyDays()
+	d.Erased = d.Erased.Truncate(unixtime.Day)
+	for name, about := range d.About {
+		about.Expires = about.Expires.Truncate(unixtime.Day)
+		d.About[name] = about
+	}
+	for i := range d.SeenBy {
+		row := &d.SeenBy[i]
+		row.First, row.Last = row.First.Truncate(unixtime.Day), row.Last.Truncate(unixtime.Day)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/node/subjects/internal/access"
 )
 
 // seenBy sums up the reads of one principal for one purpose.
@@ -20,19 +21,19 @@ type seenBy struct {
 
 // seenBy returns the principals that have read a person, and the reasons why the list may be incomplete. It
 // leaves out the readers' addresses, which are the personal data of others.
-func (r Rights) seenBy(ctx context.Context, c *caller, id cloakroom.Pseudonym) (rows []seenBy, gaps []string) {
-	found := r.s.auditTrail.Readers(ctx, id, time.Time{}, time.Time{})
+func (r Rights) seenBy(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym) (rows []seenBy, gaps []string) {
+	found := r.s.gate.Trail.Readers(ctx, id, time.Time{}, time.Time{})
 	rows, gaps = []seenBy{}, []string{}
 	for _, gap := range found.Gaps {
 		gaps = append(gaps, strings.TrimPrefix(gap.Node+": "+gap.Detail, ": "))
 	}
-	all := c.coversAllDomains()
+	all := c.CoversAllDomains()
 	if !all {
 		gaps = append(gaps, "readers in other domains are left out")
 	}
 	places := make(map[[2]string]int)
 	for _, read := range found.Reads { // oldest first
-		if !all && !c.sharesDomain(read.Principal) {
+		if !all && !c.SharesDomain(read.Principal) {
 			continue // the name would reveal where else the person is known
 		}
 		key := [2]string{read.Principal, read.Purpose}
@@ -51,20 +52,4 @@ func (r Rights) seenBy(ctx context.Context, c *caller, id cloakroom.Pseudonym) (
 		}
 	}
 	return rows, gaps
-}
-
-// coversAllDomains reports whether the grant covers every domain that exists.
-func (c *caller) coversAllDomains() bool {
-	for _, d := range c.rules.view.Domains {
-		if !c.grant.Domains.Has(d.Number) {
-			return false
-		}
-	}
-	return true
-}
-
-// sharesDomain reports whether another principal has one of the caller's domains.
-func (c *caller) sharesDomain(principal string) bool {
-	p := c.rules.view.PrincipalNamed(principal)
-	return p != nil && (p.Grant.AllDomains || slices.ContainsFunc(p.Grant.Domains, c.grant.Domains.Has))
 }

@@ -14,6 +14,9 @@ import (
 	"cloakroom/node/internal/search"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/scan"
+	"cloakroom/node/subjects/internal/store"
 	"cloakroom/securemem"
 )
 
@@ -38,27 +41,29 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 		return api.Found{}, err
 	}
 	found, err := s.searchPage(ctx, r, req, q)
-	for try := 0; try < writeRetries && (errors.Is(err, cloakroom.ErrStaleSchema) || s.schemaOutdated(ctx, r.caller.rules, err)); try++ {
+	for try := 0; try < store.MaxRetries && (errors.Is(err, cloakroom.ErrStaleSchema) || s.access.SchemaOutdated(ctx, r.caller.Rules, err)); try++ {
 		if err = s.reauthorizeRead(ctx, r, req, query, policy.Search); err == nil {
 			found, err = s.searchPage(ctx, r, req, q)
 		}
 	}
 	if err != nil {
-		return api.Found{}, s.refused(r.entry, err)
+		return api.Found{}, s.access.Refuse(r.entry, err)
 	}
 	r.entry.Asked, r.entry.Found = len(found.IDs), len(found.IDs)
 	if err := s.gate.Record(ctx, &r.entry, found.IDs, nil); err != nil { // Record also charges the hits
 		return api.Found{}, err
 	}
 	if len(q.Fields) > 0 && len(found.IDs) > 0 {
-		securemem.Do(func() { err = r.openPage(r.ids, subjects) })
+		securemem.Do(func() { err = r.decryptPage(r.ids, subjects) })
 	}
 	return found, err
 }
 
 // pageSearch is the state of the search for one page.
 type pageSearch struct {
-	*scan
+	*scan.Scan
+	s      *Service
+	waits  []cloakroom.Index
 	req    *api.Request
 	read   *read // of the searched field alone
 	domain cloakroom.Domain
@@ -67,18 +72,18 @@ type pageSearch struct {
 
 // searchPage finds one page. If the caller asks for values, it leaves their records in r.
 func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *api.Search) (api.Found, error) {
-	f := r.caller.rules.field(q.Field)
-	granted := func(name []byte) bool { return slices.Contains(r.fields, r.caller.rules.field(name)) }
+	f := r.caller.Rules.Field(q.Field)
+	granted := func(name []byte) bool { return slices.Contains(r.fields, r.caller.Rules.Field(name)) }
 	if len(q.Fields) > 0 && !slices.ContainsFunc(q.Fields, granted) {
-		return api.Found{}, cloakroom.Because(cloakroom.ErrDenied, notForFields(policy.Search, "all of those to show, under this purpose")) // as for a resolve
+		return api.Found{}, cloakroom.Because(cloakroom.ErrDenied, access.NotForFields(policy.Search, "all of those to show, under this purpose")) // as for a resolve
 	}
 	query, err := s.newQuery(ctx, f, q)
 	if err != nil {
 		return api.Found{}, err
 	}
 	defer query.Close()
-	x := pageSearch{scan: s.newScan(query, f.searched(q.Contains), [][]byte{q.Text}, consistency{req.Level, r.waits}),
-		req: req, read: s.reads.get(), domain: r.domain, ids: make([]cloakroom.Pseudonym, 0, q.Limit)}
+	x := pageSearch{Scan: s.searcher.NewScan(query, f.SearchField(q.Contains), [][]byte{q.Text}, store.Consistency{Level: req.Level, Waits: r.waits}),
+		s: s, waits: r.waits, req: req, read: s.reads.get(), domain: r.domain, ids: make([]cloakroom.Pseudonym, 0, q.Limit)}
 	defer s.reads.put(x.read)
 	x.read.caller, x.read.waits = r.caller, append(x.read.waits[:0], r.waits...)
 	x.read.fields = append(x.read.fields[:0], f)
@@ -86,12 +91,12 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	if err != nil {
 		return api.Found{}, err
 	}
-	x.at = c.after
+	x.At = c.after
 	if err := x.fill(ctx, q.Limit); err != nil {
 		return api.Found{}, err
 	}
-	c.after, c.incomplete = x.at, c.incomplete || x.leftOut()
-	found := api.Found{IDs: x.ids, Complete: !c.incomplete && (x.done() || len(x.ids) == q.Limit)}
+	c.after, c.incomplete = x.At, c.incomplete || x.leftOut()
+	found := api.Found{IDs: x.ids, Complete: !c.incomplete && (x.Done() || len(x.ids) == q.Limit)}
 	if len(q.Fields) > 0 && len(x.ids) > 0 {
 		lost, err := s.readValues(ctx, r, req, q, &found)
 		if err != nil {
@@ -99,17 +104,17 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 		}
 		found.Complete, c.incomplete = found.Complete && !lost, c.incomplete || lost
 	}
-	if !x.done() {
+	if !x.Done() {
 		found.Cursor = s.sealCursor(&c)
 	}
-	if err = s.checkView(r.caller.rules, 0); err == nil && len(found.IDs) == 0 {
+	if err = s.access.CheckView(r.caller.Rules, 0); err == nil && len(found.IDs) == 0 {
 		err = s.gate.Charge(ctx, &r.entry, c.binding) // a miss costs one person, and none if it is repeated
 	}
 	return found, err
 }
 
 // newQuery checks that the field supports the search, and builds the query.
-func (s *Service) newQuery(ctx context.Context, f *field, q *api.Search) (*search.Query, error) {
+func (s *Service) newQuery(ctx context.Context, f *access.Field, q *api.Search) (*search.Query, error) {
 	if !q.Contains && f.Type != directory.Text { // no stored value has spaces around it, but a typed one may
 		securemem.Do(func() { q.Text = bytes.TrimSpace(q.Text) })
 	}
@@ -123,7 +128,7 @@ func (s *Service) newQuery(ctx context.Context, f *field, q *api.Search) (*searc
 		reason = reasonNoPartial
 	case !q.Contains && (f.Type == directory.Phone || f.Type == directory.Date): // another spelling would silently find nobody
 		securemem.Do(func() {
-			if err := record.Check(f.typ, q.Text, 0); err != nil {
+			if err := record.Check(f.RecordType, q.Text, 0); err != nil {
 				reason = err.Error()
 			}
 		})
@@ -131,7 +136,7 @@ func (s *Service) newQuery(ctx context.Context, f *field, q *api.Search) (*searc
 	if reason != "" {
 		return nil, cloakroom.Faults{{Item: -1, Field: f.Name, Reason: reason}}
 	}
-	query, err := s.index.NewQuery(ctx, s.pool.More, f.searched(q.Contains), 1)
+	query, err := s.searcher.NewQuery(ctx, f.SearchField(q.Contains), 1)
 	if err != nil {
 		return nil, err
 	}
@@ -152,16 +157,16 @@ func (s *Service) newQuery(ctx context.Context, f *field, q *api.Search) (*searc
 // fill finds hits until the page is full, all shards are done, or the time is over.
 func (x *pageSearch) fill(ctx context.Context, limit int) error {
 	// If the caller may see few of the hits, later rounds ask for more.
-	for want := limit; !x.done() && len(x.ids) < limit; want = min(4*want, maxRound) {
-		hits := x.next(ctx, want)
+	for want := limit; !x.Done() && len(x.ids) < limit; want = min(4*want, scan.MaxRound) {
+		hits := x.Next(ctx, want)
 		taken, err := x.take(ctx, hits, limit)
 		if err != nil {
 			return err
 		}
 		if taken < len(hits) {
-			x.at = hits[taken-1]
+			x.At = hits[taken-1]
 		}
-		if x.s.uptime()-x.began > pageTimeout || ctx.Err() != nil {
+		if x.Elapsed() > pageTimeout || ctx.Err() != nil {
 			break
 		}
 	}
@@ -172,23 +177,23 @@ func (x *pageSearch) fill(ctx context.Context, limit int) error {
 func (x *pageSearch) leftOut() bool {
 	for _, shard := range x.s.cluster.Directory().Shards {
 		if shard.Loss != nil {
-			x.skip(shard.ID)
+			x.Skip(shard.ID)
 		}
 	}
-	return x.gap < x.shards && x.gap <= x.at.shard
+	return x.SkippedAny()
 }
 
 // take adds the hits that the caller may see to the page, until the page is full. It returns how many hits
 // it has examined.
-func (x *pageSearch) take(ctx context.Context, hits []position, limit int) (int, error) {
+func (x *pageSearch) take(ctx context.Context, hits []store.Position, limit int) (int, error) {
 	ids, from, err := x.pseudonyms(ctx, hits)
 	defer clear(ids)
 	if err != nil || len(ids) == 0 {
 		return len(hits), err
 	}
 	r := x.read
-	if err := x.s.route(ctx, r, x.req, ids, false); errors.Is(err, cloakroom.ErrUnavailable) {
-		x.skip(hits[0].shard)
+	if err := x.s.fetchRecords(ctx, r, x.req, ids, false); errors.Is(err, cloakroom.ErrUnavailable) {
+		x.Skip(hits[0].Shard)
 		return len(hits), nil
 	} else if err != nil {
 		return 0, err
@@ -198,8 +203,8 @@ func (x *pageSearch) take(ctx context.Context, hits []position, limit int) (int,
 		for i := 0; i < len(ids) && len(x.ids) < limit && err == nil; i++ {
 			var value []byte
 			if r.states[i] == unreachable {
-				x.skip(hits[from[i]].shard)
-			} else if value, err = r.value(i, x.query); value != nil && x.query.Matches(value) {
+				x.Skip(hits[from[i]].Shard)
+			} else if value, err = r.value(i, x.Query); value != nil && x.Query.Matches(value) {
 				if x.ids = append(x.ids, ids[i]); len(x.ids) == limit {
 					taken = from[i] + 1
 				}
@@ -211,16 +216,16 @@ func (x *pageSearch) take(ctx context.Context, hits []position, limit int) (int,
 
 // pseudonyms returns the pseudonyms of the hits in the domain of the search, and for each its position in
 // hits. It leaves canaries out, because they would get an honest caller suspended.
-func (x *pageSearch) pseudonyms(ctx context.Context, hits []position) (ids []cloakroom.Pseudonym, from []int, err error) {
+func (x *pageSearch) pseudonyms(ctx context.Context, hits []store.Position) (ids []cloakroom.Pseudonym, from []int, err error) {
 	view, names := x.s.cluster.Directory(), slices.Clone(hits)
 	if len(view.Domains) > 1 {
 		x.inDomain(ctx, names)
 	}
 	var tokens []cloakroom.Token
 	for i, hit := range hits {
-		canary := func(c *directory.Canary) bool { return c.Subject == directory.ID(hit.token) }
-		if names[i].token != (cloakroom.Token{}) && !slices.ContainsFunc(view.Canaries, canary) {
-			tokens, from = append(tokens, names[i].token), append(from, i)
+		canary := func(c *directory.Canary) bool { return c.Subject == directory.ID(hit.Token) }
+		if names[i].Token != (cloakroom.Token{}) && !slices.ContainsFunc(view.Canaries, canary) {
+			tokens, from = append(tokens, names[i].Token), append(from, i)
 		}
 	}
 	ids = make([]cloakroom.Pseudonym, len(tokens))
@@ -229,29 +234,29 @@ func (x *pageSearch) pseudonyms(ctx context.Context, hits []position) (ids []clo
 
 // inDomain replaces each subject token with the token of the subject's pseudonym in x.domain, or with zero if
 // there is none.
-func (x *pageSearch) inDomain(ctx context.Context, names []position) {
-	how := consistency{x.req.Level, x.waits}
-	var aliases []position
+func (x *pageSearch) inDomain(ctx context.Context, names []store.Position) {
+	how := store.Consistency{Level: x.req.Level, Waits: x.waits}
+	var aliases []store.Position
 	var owners []int
-	records, failed := x.s.readPositions(ctx, how, names)
+	records, failed := x.s.store.ReadPositions(ctx, how, names)
 	for i := range names {
 		subject, err := command.DecodeSubject(records.At(i))
 		if err == nil && subject.Domain == x.domain {
 			continue
 		}
 		for _, alias := range subject.Links.Aliases() {
-			aliases, owners = append(aliases, position{names[i].shard, alias}), append(owners, i)
+			aliases, owners = append(aliases, store.Position{Shard: names[i].Shard, Token: alias}), append(owners, i)
 		}
-		names[i].token = cloakroom.Token{}
+		names[i].Token = cloakroom.Token{}
 	}
-	records, failedToo := x.s.readPositions(ctx, how, aliases)
+	records, failedToo := x.s.store.ReadPositions(ctx, how, aliases)
 	for k, i := range owners {
 		if alias, err := command.DecodeSubject(records.At(k)); err == nil && alias.Domain == x.domain {
-			names[i].token = aliases[k].token
+			names[i].Token = aliases[k].Token
 		}
 	}
 	for _, shard := range append(failed, failedToo...) {
-		x.skip(shard)
+		x.Skip(shard)
 	}
 }
 
@@ -259,12 +264,12 @@ func (x *pageSearch) inDomain(ctx context.Context, names []position) {
 // were verified. It reports whether a shard failed.
 func (s *Service) readValues(ctx context.Context, r *read, req *api.Request, q *api.Search, found *api.Found) (failed bool, err error) {
 	if !slices.ContainsFunc(q.Fields, func(name []byte) bool { return string(name) == string(q.Field) }) {
-		at := slices.Index(r.fields, r.caller.rules.field(q.Field))
+		at := slices.Index(r.fields, r.caller.Rules.Field(q.Field))
 		r.openers[at].Close()
 		r.fields, r.openers = slices.Delete(r.fields, at, at+1), slices.Delete(r.openers, at, at+1)
 	}
 	r.shown = append(r.shown[:0], found.IDs...)
-	if err := s.route(ctx, r, req, r.shown, false); err != nil {
+	if err := s.fetchRecords(ctx, r, req, r.shown, false); err != nil {
 		return false, err
 	}
 	found.IDs = found.IDs[:0]

@@ -6,10 +6,13 @@ import (
 
 	"cloakroom"
 	"cloakroom/node/api"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/opaque"
+	"cloakroom/node/subjects/internal/store"
 	"cloakroom/securemem"
 )
 
-// searchCursor is the position at which a search resumes, on any node. Its plaintext, encrypted as opaque.go
+// searchCursor is the position at which a search resumes, on any node. Its plaintext, encrypted as package opaque
 // describes:
 //
 //	offset  size  content
@@ -19,42 +22,42 @@ import (
 //	19      16    subject token
 type searchCursor struct {
 	binding    [16]byte // a keyed hash of caller, field, domain and query
-	after      position
+	after      store.Position
 	incomplete bool
 }
 
 const searchCursorBytes = 35
 
 var (
-	opaqueSearch    = opaqueKind{"search/tag", "search/stream"}
+	opaqueSearch    = opaque.Kind{Tag: "search/tag", Stream: "search/stream"}
 	errSearchCursor = api.Malformed("cursor is not one that this cluster gave to this caller for this search")
 )
 
 // openCursor decrypts and verifies the cursor of q. If q has none, it returns a cursor at the beginning.
-func (s *Service) openCursor(r *read, f *field, q *api.Search) (c searchCursor, err error) {
+func (s *Service) openCursor(r *read, f *access.Field, q *api.Search) (c searchCursor, err error) {
 	kind := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, uint16(f.Number)), uint16(r.domain))
 	if q.Contains {
 		kind = append(kind, 1)
 	}
 	var sum [32]byte
-	securemem.Do(func() { s.keys.RequestMAC(&sum, "search/binding", []byte(r.caller.name), kind, q.Text) })
+	securemem.Do(func() { s.keys.RequestMAC(&sum, "search/binding", []byte(r.caller.Principal), kind, q.Text) })
 	if c.binding = [16]byte(sum[:]); q.Cursor == nil {
 		return c, nil
 	}
-	plain := s.opaque.open(opaqueSearch, q.Cursor)
+	plain := s.opaque.Open(opaqueSearch, q.Cursor)
 	if len(plain) != searchCursorBytes || subtle.ConstantTimeCompare(plain[1:17], c.binding[:]) != 1 {
 		return c, errSearchCursor
 	}
 	c.incomplete = plain[0] == 2
-	c.after = position{cloakroom.ShardID(binary.BigEndian.Uint16(plain[17:])), cloakroom.Token(plain[19:])}
+	c.after = store.Position{Shard: cloakroom.ShardID(binary.BigEndian.Uint16(plain[17:])), Token: cloakroom.Token(plain[19:])}
 	return c, nil
 }
 
 func (s *Service) sealCursor(c *searchCursor) []byte {
-	text := append(make([]byte, opaqueTagBytes, opaqueTagBytes+searchCursorBytes), 1)
+	text := append(make([]byte, opaque.TagBytes, opaque.TagBytes+searchCursorBytes), 1)
 	if c.incomplete {
-		text[opaqueTagBytes] = 2
+		text[opaque.TagBytes] = 2
 	}
-	text = binary.BigEndian.AppendUint16(append(text, c.binding[:]...), uint16(c.after.shard))
-	return s.opaque.seal(nil, opaqueSearch, append(text, c.after.token[:]...))
+	text = binary.BigEndian.AppendUint16(append(text, c.binding[:]...), uint16(c.after.Shard))
+	return s.opaque.Seal(nil, opaqueSearch, append(text, c.after.Token[:]...))
 }

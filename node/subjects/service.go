@@ -1,9 +1,9 @@
 // Package subjects is the request path. Package api parses a request and calls a [Service], which takes every
 // request of one kind through the same steps:
 //
-//	read.go     authorize → charge budget → fetch → check view → audit → decrypt → reply
-//	write.go    check view → authorize → encrypt → audit → propose → audit
-//	erasure.go  authorize → check view → audit → propose → ledger and barrier → audit
+//	read.go         authorize → charge budget → fetch → check view → audit → decrypt → answer
+//	internal/write  authorize → validate → load → encrypt → audit → replicate → answer
+//	erasure.go      authorize → audit → replicate → ledger and barrier → answer
 //
 // A node creates a [Feed] before it opens its cluster, and a Service with [New] once it has the keys.
 // [RightsOf] returns the part of the service that handles reports, restrictions and holds. The node runs
@@ -17,21 +17,27 @@
 package subjects
 
 import (
-	"fmt"
 	"io"
 	"log/slog"
 	"sync"
 	"time"
 
-	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
 	"cloakroom/node/budget"
-	"cloakroom/node/events"
 	"cloakroom/node/internal/gate"
-	"cloakroom/node/internal/search"
 	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/browsergrant"
+	"cloakroom/node/subjects/internal/expiry"
+	"cloakroom/node/subjects/internal/flags"
+	"cloakroom/node/subjects/internal/opaque"
+	"cloakroom/node/subjects/internal/scan"
+	"cloakroom/node/subjects/internal/schema"
+	"cloakroom/node/subjects/internal/store"
+	"cloakroom/node/subjects/internal/stream"
+	"cloakroom/node/subjects/internal/write"
 	"cloakroom/securemem"
 	"cloakroom/securemem/keyring"
 )
@@ -43,7 +49,7 @@ type Config struct {
 	Keys    *keyring.Keyring
 	Audit   *audit.Log
 	Trail   *audittrail.Trail
-	Feed    *Feed
+	Feed    *stream.Feed
 	Budgets *budget.Gate
 	Memory  *securemem.Memory
 	Alone   bool // the node has no cluster port, so its reads are never stale
@@ -56,65 +62,62 @@ type Config struct {
 
 // Service answers requests about subjects. It is safe for concurrent use.
 type Service struct {
-	*access
-	finder
-	workspaces
-	cluster    *cluster.Cluster
-	records    *record.Room
-	keys       *keyring.Keyring
-	gate       *gate.Gate
-	auditTrail *audittrail.Trail
-	feed       *events.Feed
-	pool       *securemem.Pool
-	opaque     Opaque
-	reads      reads
-	alone      bool
-	index      *search.Index
-	serving    sync.RWMutex // held for reading by the searches of other nodes
-	closing    sync.Once
+	cluster *cluster.Cluster
+	records *record.Room
+	keys    *keyring.Keyring
+	opaque  opaque.Codec
+	now     func() time.Time
+	uptime  func() time.Duration
+	random  io.Reader
 
-	grantLimits grantLimits
+	gate     *gate.Gate
+	access   *access.Control
+	store    *store.Store
+	flags    *flags.Manager
+	searcher *scan.Searcher
+	writer   *write.Writer
+	schema   *schema.Manager
+	events   *stream.Server
+	expiry   expiry.Config
 
-	log    *slog.Logger
-	now    func() time.Time
-	uptime func() time.Duration
-	random io.Reader
+	reads       reads
+	grantLimits browsergrant.Limiter
+	closing     sync.Once
 }
 
 // New returns a service for a node that has its keys. Close it after the last request.
-func New(cfg Config) (*Service, error) {
-	credentials, err := newCredentials()
-	if err != nil {
-		return nil, err
-	}
+func New(cfg Config) (_ *Service, err error) {
 	s := &Service{
-		access:  &access{cluster: cfg.Cluster, keys: cfg.Keys, now: cfg.Now, credentials: credentials},
-		finder:  finder{cfg.Cluster, cfg.Records},
-		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, auditTrail: cfg.Trail, feed: cfg.Feed.rings, pool: cfg.Memory.Pool(),
-		opaque: Opaque{cfg.Keys}, alone: cfg.Alone,
+		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, opaque: opaque.Codec{Keys: cfg.Keys},
+		now: cfg.Now, uptime: cfg.Uptime, random: cfg.Random,
 		gate: &gate.Gate{Log: cfg.Audit, Trail: cfg.Trail, Budgets: cfg.Budgets, Records: cfg.Records},
-		log:  cfg.Logger, now: cfg.Now, uptime: cfg.Uptime, random: cfg.Random,
 	}
-	if s.index, err = s.newIndex(&cfg); err != nil {
-		credentials.cache.Close()
+	if s.access, err = access.New(cfg.Cluster, cfg.Keys, s.gate, cfg.Now); err != nil {
 		return nil, err
 	}
+	s.searcher, err = scan.New(scan.Config{Cluster: cfg.Cluster, Records: cfg.Records, Memory: cfg.Memory,
+		Access: s.access, Queues: &cfg.Feed.Queues, Logger: cfg.Logger, Uptime: cfg.Uptime})
+	if err != nil {
+		s.access.Close()
+		return nil, err
+	}
+	s.store = &store.Store{Cluster: cfg.Cluster, Records: cfg.Records, Access: s.access, Logger: cfg.Logger}
+	s.flags = &flags.Manager{Cluster: cfg.Cluster, Records: cfg.Records, Access: s.access, Store: s.store, Now: cfg.Now}
+	s.writer = &write.Writer{Cluster: cfg.Cluster, Records: cfg.Records, Keys: cfg.Keys, Access: s.access, Gate: s.gate,
+		Store: s.store, Flags: s.flags, Searcher: s.searcher, Logger: cfg.Logger, Now: cfg.Now, Random: cfg.Random}
+	s.schema = &schema.Manager{Cluster: cfg.Cluster, Keys: cfg.Keys, Access: s.access, Gate: s.gate,
+		Store: s.store, Searcher: s.searcher, Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime}
+	s.events = &stream.Server{Cluster: cfg.Cluster, Records: cfg.Records, Access: s.access, Gate: s.gate, Opaque: s.opaque,
+		Feed: cfg.Feed, Pool: cfg.Memory.Pool(), Alone: cfg.Alone, Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime}
+	s.expiry = expiry.Config{Cluster: cfg.Cluster, Records: cfg.Records, Access: s.access, Gate: s.gate,
+		Store: s.store, Flags: s.flags, Logger: cfg.Logger, Uptime: cfg.Uptime, Random: cfg.Random}
 	return s, nil
 }
 
 // Close stops the cache of credentials, and wipes the search index.
 func (s *Service) Close() {
 	s.closing.Do(func() {
-		s.serving.Lock() // never unlocked
-		s.credentials.cache.Close()
-		s.index.Close()
+		s.searcher.Close()
+		s.access.Close()
 	})
-}
-
-// Warm builds the ciphers of all declared fields, so that no request has to.
-func (s *Service) Warm() error {
-	if err := s.keys.MakeTokenCiphers(append(s.currentRules().declared, cloakroom.SubjectField)...); err != nil {
-		return fmt.Errorf("make token keys: %w", err)
-	}
-	return nil
 }

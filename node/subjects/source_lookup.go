@@ -7,19 +7,21 @@ import (
 	"cloakroom"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
 )
 
 // LookUp returns the pseudonym that the person of a source has in a domain. It changes nothing.
 func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Source, domain []byte) (api.Deposited, error) {
-	c := req.Caller.(*caller)
+	c := req.Caller.(*access.Caller)
 	action := policy.Deposit // a depositor learns the same from an upsert
-	if !c.grant.Actions.Has(action) {
+	if !c.Grant.Actions.Has(action) {
 		action = policy.Read
 	}
 	entry, how, err := s.authorizePerson(req, "lookup", action, source)
-	number, known := c.rules.domain(domain)
-	if err == nil && (!known || !c.grant.Domains.Has(number)) {
-		err = errNoDomain
+	number, known := c.Rules.Domain(domain)
+	if err == nil && (!known || !c.Grant.Domains.Has(number)) {
+		err = access.ErrNoDomain
 	}
 	var answer api.Deposited
 	if err == nil {
@@ -28,35 +30,35 @@ func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Sour
 		// caller over its budget could still learn who exists.
 		counted := answer.ID
 		if err != nil {
-			counted = cloakroom.Pseudonym(s.handleOf(source))
+			counted = cloakroom.Pseudonym(s.store.HandleOf(source))
 		}
 		err = cmp.Or(s.gate.Charge(ctx, &entry, counted), err)
 	}
 	if err != nil {
-		return api.Deposited{}, s.refused(entry, err)
+		return api.Deposited{}, s.access.Refuse(entry, err)
 	}
 	entry.Found, entry.Subjects = 1, []cloakroom.Pseudonym{answer.ID}
 	defer clear(entry.Subjects)
 	return answer, s.gate.Record(ctx, &entry, nil, nil)
 }
 
-func (s *Service) lookUp(ctx context.Context, how consistency, source *api.Source, domain cloakroom.Domain) (answer api.Deposited, err error) {
-	t, err := s.follow(ctx, how, s.handleOf(source))
+func (s *Service) lookUp(ctx context.Context, how store.Consistency, source *api.Source, domain cloakroom.Domain) (answer api.Deposited, err error) {
+	t, err := s.store.Follow(ctx, how, s.store.HandleOf(source))
 	if err != nil {
 		return answer, err
 	}
-	id, has, err := s.pseudonymIn(ctx, how, &t, domain)
-	var now personState
+	id, has, err := s.store.PseudonymIn(ctx, how, &t, domain)
+	var now store.PersonState
 	if has {
-		now, err = s.stateOf(ctx, how, &t)
+		now, err = s.store.StateOf(ctx, how, &t)
 	}
 	switch {
 	case err != nil:
 		return answer, err
-	case now.lives:
-		return api.Deposited{ID: id, Version: s.versionIn(domain, now.version)}, nil
-	case s.mayBeLost(&t):
-		return answer, errMayBeLost
+	case now.Lives:
+		return api.Deposited{ID: id, Version: s.store.VersionIn(domain, now.Version)}, nil
+	case s.store.MayBeLost(&t):
+		return answer, store.ErrMayBeLost
 	}
 	return answer, cloakroom.ErrNotFound
 }

@@ -12,6 +12,8 @@ import (
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
 	"cloakroom/securemem"
 )
 
@@ -44,56 +46,56 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 		err = errTieLevel
 	}
 	if err != nil {
-		return api.Deposited{}, s.refused(entry, err)
+		return api.Deposited{}, s.access.Refuse(entry, err)
 	}
 	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return api.Deposited{}, err
 	}
 	t := &tie{req: req, id: id, source: source}
 	err = s.tieOnce(ctx, t)
-	for try := 0; try < writeRetries && retryable(err); try++ {
+	for try := 0; try < store.MaxRetries && store.Retryable(err); try++ {
 		err = s.tieOnce(ctx, t)
 	}
-	if err != nil && t.bound && (retryable(err) || ctx.Err() != nil || problem.Temporary(err)) {
+	if err != nil && t.bound && (store.Retryable(err) || ctx.Err() != nil || problem.Temporary(err)) {
 		err = fmt.Errorf("%w: the tie is half done: %v", cloakroom.ErrOutcomeUnknown, err)
 	}
-	s.opaque.answerIndex(req, t.at)
+	s.opaque.SetReplyIndex(req, t.at)
 	return api.Deposited{ID: id, Version: t.version}, s.gate.Finish(&entry, err)
 }
 
 func (s *Service) tieOnce(ctx context.Context, t *tie) error {
-	person, err := s.findLiving(ctx, t.req.Caller.(*caller), nil, t.id)
+	person, err := s.store.FindLiving(ctx, t.req.Caller.(*access.Caller), nil, t.id)
 	if err != nil {
 		return err
 	}
-	t.version = s.versionIn(person.domain, person.record.Version)
-	now, err := s.follow(ctx, linearizable, s.handleOf(t.source))
+	t.version = s.store.VersionIn(person.Domain, person.Record.Version)
+	now, err := s.store.Follow(ctx, store.Linearizable, s.store.HandleOf(t.source))
 	if err == nil {
-		err = RightsOf(s).checkNotBlocked(&now)
+		err = s.flags.CheckNotBlocked(&now)
 	}
 	switch {
 	case err != nil:
 		return err
-	case now.known && now.ID != person.id:
+	case now.Known && now.ID != person.ID:
 		return errSourceTaken
-	case now.known && now.Issuer != record.IssuerTag{}:
+	case now.Known && now.Issuer != record.IssuerTag{}:
 		return nil
 	}
 	second, err := s.secondHandle(ctx, t, &person, &now)
-	if err != nil || now.known { // a known source lacked only its issuer tag
+	if err != nil || now.Known { // a known source lacked only its issuer tag
 		return err
 	}
-	if now.deadEnd() {
-		if err := s.unforward(ctx, &now); err != nil {
+	if now.DeadEnd() {
+		if err := s.store.Unforward(ctx, &now); err != nil {
 			return err
 		}
 	}
-	result, at, err := s.proposeLead(ctx, command.Command{Kind: command.Forward}, now.handle, record.Lead{ID: cloakroom.Pseudonym(second)})
+	result, at, err := s.proposeLead(ctx, command.Command{Kind: command.Forward}, now.Handle, record.Lead{ID: cloakroom.Pseudonym(second)})
 	switch {
 	case err != nil:
 		return err
 	case result.Code == command.Bound:
-		return errStateChanged
+		return store.ErrChanged
 	}
 	t.at = []cloakroom.Index{at} // a reader that sees the forward finds the rest
 	return result.Err(command.Forward)
@@ -101,20 +103,20 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 
 // secondHandle returns the handle for the source in the person's shard, and binds it
 // if it is new.
-func (s *Service) secondHandle(ctx context.Context, t *tie, person *found, now *sourcePath) (second cloakroom.Token, err error) {
-	leads, err := s.leadsOf(ctx, person)
+func (s *Service) secondHandle(ctx context.Context, t *tie, person *store.Subject, now *store.SourcePath) (second cloakroom.Token, err error) {
+	leads, err := s.store.LeadsOf(ctx, person)
 	if err != nil {
 		return second, err
 	}
-	lead := record.Lead{ID: person.id, Domain: person.record.Domain, From: now.handle, Root: cloakroom.Token(person.id)}
-	securemem.Do(func() { lead.Issuer = s.records.IssuerTag(person.id, t.source.Issuer) })
+	lead := record.Lead{ID: person.ID, Domain: person.Record.Domain, From: now.Handle, Root: cloakroom.Token(person.ID)}
+	securemem.Do(func() { lead.Issuer = s.records.IssuerTag(person.ID, t.source.Issuer) })
 	for _, other := range leads {
 		if !other.Tied() {
-			lead.Root = other.handle
+			lead.Root = other.Handle
 		}
-		if other.From == now.handle {
-			second = other.handle
-		} else if other.handle != now.handle {
+		if other.From == now.Handle {
+			second = other.Handle
+		} else if other.Handle != now.Handle {
 			if err := s.allows(ctx, &other, leads, lead.Issuer); err != nil {
 				return second, err
 			}
@@ -127,8 +129,8 @@ func (s *Service) secondHandle(ctx context.Context, t *tie, person *found, now *
 }
 
 // allows returns an error if lead, one of a person's leads, rules out adding a source of the given issuer.
-func (s *Service) allows(ctx context.Context, lead *ownLead, all []ownLead, issuer record.IssuerTag) error {
-	explains := func(other ownLead) bool { return other.From == lead.handle }
+func (s *Service) allows(ctx context.Context, lead *store.OwnLead, all []store.OwnLead, issuer record.IssuerTag) error {
+	explains := func(other store.OwnLead) bool { return other.From == lead.Handle }
 	switch {
 	case lead.Issuer == record.IssuerTag{} && !slices.ContainsFunc(all, explains):
 		return errOldSource
@@ -138,8 +140,8 @@ func (s *Service) allows(ctx context.Context, lead *ownLead, all []ownLead, issu
 		return errHasIssuer
 	}
 	// The tie that made this lead may have lost its source to another person between its two steps.
-	t, err := s.follow(ctx, linearizable, lead.From)
-	if err != nil || t.known && t.ID != lead.ID {
+	t, err := s.store.Follow(ctx, store.Linearizable, lead.From)
+	if err != nil || t.Known && t.ID != lead.ID {
 		return err
 	}
 	return errHasIssuer
@@ -147,20 +149,20 @@ func (s *Service) allows(ctx context.Context, lead *ownLead, all []ownLead, issu
 
 // bindSecond adds a random handle to a person. It expects the person's version, so that the later of two
 // concurrent ties sees the earlier one.
-func (s *Service) bindSecond(ctx context.Context, t *tie, person *found, lead record.Lead) (second cloakroom.Token, err error) {
+func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject, lead record.Lead) (second cloakroom.Token, err error) {
 	if t.req.HasIfMatch && t.req.IfMatch != t.version {
 		return second, cloakroom.ErrVersion
 	}
-	rules := s.currentRules()
-	subject, err := s.records.Token(cloakroom.SubjectField, person.id)
+	rules := s.access.Rules()
+	subject, err := s.records.Token(cloakroom.SubjectField, person.ID)
 	if err != nil {
 		return second, err
 	}
-	c := bindCommand(subject, &person.record, rules.view.Schema.Epoch)
+	c := bindCommand(subject, &person.Record, rules.View.Schema.Epoch)
 	if _, err := io.ReadFull(s.random, c.Version[:]); err != nil {
 		return second, err
 	}
-	drawn, err := s.records.Draw(s.records.Slot(person.id), s.random)
+	drawn, err := s.records.Draw(s.records.Slot(person.ID), s.random)
 	if err != nil {
 		return second, err
 	}
@@ -171,13 +173,13 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *found, lead re
 	}
 	switch result.Code {
 	case command.Replaced:
-		t.bound, t.version = true, s.versionIn(person.domain, result.Version)
+		t.bound, t.version = true, s.store.VersionIn(person.Domain, result.Version)
 	case command.VersionMismatch:
-		return second, errStateChanged
+		return second, store.ErrChanged
 	case command.TooManyLinks:
 		return second, cloakroom.Faults{{Item: -1, Reason: "names a person with too many sources and pseudonyms"}}
 	case command.StaleSchema:
-		s.awaitSchema(ctx, rules)
+		s.access.AwaitSchema(ctx, rules)
 	}
 	return second, result.Err(command.Bind)
 }
@@ -195,5 +197,5 @@ func (s *Service) proposeLead(ctx context.Context, c command.Command, handle clo
 		return result, at, err
 	}
 	c.Links = []command.Link{{Kind: command.Handle, Token: handle, Record: sealed}}
-	return s.proposeOne(ctx, s.records.HandleSlot(handle), c)
+	return s.store.ProposeOne(ctx, s.records.HandleSlot(handle), c)
 }

@@ -9,6 +9,9 @@ import (
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
+	"cloakroom/node/subjects/internal/unixtime"
 	"cloakroom/securemem"
 )
 
@@ -36,13 +39,13 @@ func (r Rights) TieBatch(ctx context.Context, req *api.Request, batch *api.Check
 		err = errTieLevel
 	}
 	if err != nil {
-		return nil, s.refused(entry, err)
+		return nil, s.access.Refuse(entry, err)
 	}
 	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return nil, err
 	}
 	tied := make([]bool, len(batch.People))
-	ties, err := s.planTies(ctx, req.Caller.(*caller), batch, tied)
+	ties, err := s.planTies(ctx, req.Caller.(*access.Caller), batch, tied)
 	if err == nil {
 		s.proposeTies(ctx, ties, tied)
 	}
@@ -59,19 +62,19 @@ func (r Rights) TieBatch(ctx context.Context, req *api.Request, batch *api.Check
 }
 
 // planTies marks the ties that hold already, and returns those that can be made.
-func (s *Service) planTies(ctx context.Context, c *caller, batch *api.Check, tied []bool) (ties []firstTie, err error) {
-	view, at := c.rules.view, make([]position, len(batch.People))
+func (s *Service) planTies(ctx context.Context, c *access.Caller, batch *api.Check, tied []bool) (ties []firstTie, err error) {
+	view, at := c.Rules.View, make([]store.Position, len(batch.People))
 	for i, p := range batch.People {
-		at[i].shard = view.ShardOf(s.records.Slot(p.ID))
-		if at[i].token, err = s.records.Token(cloakroom.SubjectField, p.ID); err != nil {
+		at[i].Shard = view.ShardOf(s.records.Slot(p.ID))
+		if at[i].Token, err = s.records.Token(cloakroom.SubjectField, p.ID); err != nil {
 			return nil, err
 		}
 	}
-	heads, err := s.readScattered(ctx, linearizable, at)
+	heads, err := s.store.ReadScattered(ctx, store.Linearizable, at)
 	if err != nil {
 		return nil, err
 	}
-	paths, err := s.followAll(ctx, linearizable, s.handlesOf(batch.Issuer, batch.People))
+	paths, err := s.store.FollowAll(ctx, store.Linearizable, s.store.HandlesOf(batch.Issuer, batch.People))
 	if err != nil {
 		return nil, err
 	}
@@ -79,20 +82,20 @@ func (s *Service) planTies(ctx context.Context, c *caller, batch *api.Check, tie
 	for i, p := range batch.People {
 		t := &paths[i]
 		switch head, err := command.DecodeSubject(heads.At(i)); {
-		case err != nil || head.Erased || head.Alias || expired(head.Expiry, heads.Time) || !c.grant.Domains.Has(head.Domain):
-		case t.known:
+		case err != nil || head.Erased || head.Alias || unixtime.Passed(head.Expiry, heads.Time) || !c.Grant.Domains.Has(head.Domain):
+		case t.Known:
 			tied[i] = t.ID == p.ID && t.Issuer != record.IssuerTag{}
-		case head.Links.Len() == 0 && !t.deadEnd() && !taken[t.handle] && RightsOf(s).checkNotBlocked(t) == nil:
-			taken[t.handle] = true
-			ties = append(ties, firstTie{item: i, slot: s.records.Slot(p.ID), personShard: at[i].shard, handleShard: view.ShardOf(t.slot),
-				bind: bindCommand(at[i].token, &head, view.Schema.Epoch), forward: command.Command{Kind: command.Forward}})
+		case head.Links.Len() == 0 && !t.DeadEnd() && !taken[t.Handle] && s.flags.CheckNotBlocked(t) == nil:
+			taken[t.Handle] = true
+			ties = append(ties, firstTie{item: i, slot: s.records.Slot(p.ID), personShard: at[i].Shard, handleShard: view.ShardOf(t.Slot),
+				bind: bindCommand(at[i].Token, &head, view.Schema.Epoch), forward: command.Command{Kind: command.Forward}})
 		}
 	}
-	return ties, s.sealTies(ties, batch, paths)
+	return ties, s.encryptTies(ties, batch, paths)
 }
 
-// sealTies draws the second handles, and encrypts the leads into the commands.
-func (s *Service) sealTies(ties []firstTie, batch *api.Check, paths []sourcePath) error {
+// encryptTies draws the second handles, and encrypts the leads into the commands.
+func (s *Service) encryptTies(ties []firstTie, batch *api.Check, paths []store.SourcePath) error {
 	if len(ties) == 0 {
 		return nil
 	}
@@ -112,15 +115,15 @@ func (s *Service) sealTies(ties []firstTie, batch *api.Check, paths []sourcePath
 	securemem.Do(func() {
 		for k := range ties {
 			t := &ties[k]
-			id, handle := batch.People[t.item].ID, paths[t.item].handle
+			id, handle := batch.People[t.item].ID, paths[t.item].Handle
 			t.bind.Links, t.forward.Links = links[2*k:2*k+1], links[2*k+1:2*k+2]
 			t.bind.Links[0] = command.Link{Kind: command.Handle, Token: seconds[k]}
 			t.forward.Links[0] = command.Link{Kind: command.Handle, Token: handle}
 			lead := record.Lead{ID: id, Domain: t.bind.Domain, From: handle, Root: cloakroom.Token(id), Issuer: s.records.IssuerTag(id, batch.Issuer)}
-			if memory, err = s.sealLink(&t.bind.Links[0], lead, memory); err != nil {
+			if memory, err = s.store.EncryptLink(&t.bind.Links[0], lead, memory); err != nil {
 				return
 			}
-			if memory, err = s.sealLink(&t.forward.Links[0], record.Lead{ID: cloakroom.Pseudonym(seconds[k])}, memory); err != nil {
+			if memory, err = s.store.EncryptLink(&t.forward.Links[0], record.Lead{ID: cloakroom.Pseudonym(seconds[k])}, memory); err != nil {
 				return
 			}
 		}
@@ -131,7 +134,7 @@ func (s *Service) sealTies(ties []firstTie, batch *api.Check, paths []sourcePath
 // proposeTies binds the second handles, and then forwards the sources to those that were bound.
 func (s *Service) proposeTies(ctx context.Context, ties []firstTie, tied []bool) {
 	bound := make([]bool, len(ties))
-	s.proposeToShards(ctx, len(ties),
+	s.store.ProposeToShards(ctx, len(ties),
 		func(k int) (cloakroom.ShardID, command.Command) { return ties[k].personShard, ties[k].bind },
 		func(k int, r command.Result, err error) { bound[k] = err == nil && r.Code == command.Replaced })
 	var next []*firstTie
@@ -140,7 +143,7 @@ func (s *Service) proposeTies(ctx context.Context, ties []firstTie, tied []bool)
 			next = append(next, &ties[k])
 		}
 	}
-	s.proposeToShards(ctx, len(next),
+	s.store.ProposeToShards(ctx, len(next),
 		func(k int) (cloakroom.ShardID, command.Command) { return next[k].handleShard, next[k].forward },
 		func(k int, r command.Result, err error) {
 			tied[next[k].item] = err == nil && r.Code != command.Bound && r.Err(command.Forward) == nil

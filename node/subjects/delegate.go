@@ -1,0 +1,58 @@
+package subjects
+
+import (
+	"context"
+	"crypto/sha256"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+)
+
+// Authenticate returns the live principal that owns a bearer token.
+func (s *Service) Authenticate(token []byte) (api.Caller, error) { return s.access.Authenticate(token) }
+
+// CredentialOf returns the credential of the bearer token with that SHA-256.
+func (s *Service) CredentialOf(tokenHash [sha256.Size]byte) directory.Digest {
+	return s.access.CredentialOf(tokenHash)
+}
+
+// Permit authorizes and audits a request that only reports state.
+func (s *Service) Permit(ctx context.Context, req *api.Request, action policy.Action) error {
+	return s.access.Permit(ctx, req, action)
+}
+
+// Schema returns every field ever declared.
+func (s *Service) Schema(ctx context.Context, req *api.Request) ([]byte, error) {
+	return s.schema.Get(ctx, req)
+}
+
+// SetSchema replaces the list of live fields.
+func (s *Service) SetSchema(ctx context.Context, req *api.Request, body []byte) ([]byte, error) {
+	return s.schema.Set(ctx, req, body)
+}
+
+// PreviewSchema reports how many stored values a schema would expire early or retire.
+func (s *Service) PreviewSchema(ctx context.Context, req *api.Request, body []byte) ([]byte, error) {
+	return s.schema.Preview(ctx, req, body)
+}
+
+// Warm builds the ciphers of all declared fields, so that no request has to.
+func (s *Service) Warm() error { return s.schema.Warm() }
+
+// Events opens a stream of changes in the domains of the caller's grant.
+func (s *Service) Events(ctx context.Context, req *api.Request, cursor []byte) (api.EventStream, error) {
+	return s.events.Open(ctx, req, cursor)
+}
+
+// ServeSearch answers the search of another node.
+func (s *Service) ServeSearch(ctx context.Context, body []byte) ([]byte, error) {
+	return s.searcher.ServeSearch(ctx, body)
+}
+
+// UpdateIndex keeps the search index up to date until ctx ends.
+func (s *Service) UpdateIndex(ctx context.Context) { s.searcher.UpdateIndex(ctx) }
+
+// SearchStatus returns the size and build progress of this node's search index.
+func (s *Service) SearchStatus() sysapi.SearchStatus { return s.searcher.SearchStatus() }

@@ -1,0 +1,139 @@
+package access
+
+import (
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
+	"cloakroom/node/internal/gate"
+	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/browsergrant"
+)
+
+// Caller is an authenticated principal under one set of rules.
+type Caller struct {
+	Principal   string
+	Credential  directory.Digest
+	Grant       policy.Grant
+	stored      *directory.Grant
+	AddsOnly    bool                // may create people, but not replace them
+	LacksFields bool                // has the action erase, but not for all fields
+	Browser     *browsergrant.Grant // nil unless the call uses a browser grant
+	Rules       *Rules
+}
+
+// Under returns the same caller under the rules r. It returns false if r does not know c's bearer token.
+func (c *Caller) Under(r *Rules) (*Caller, bool) {
+	updated, known := r.Callers[c.Credential]
+	if known && c.Browser != nil {
+		updated = updated.Narrow(c.Browser)
+	}
+	return updated, known
+}
+
+// Name returns the principal's name.
+func (c *Caller) Name() string { return c.Principal }
+
+// grantOf compiles a grant. A purpose that no field declares any more becomes unusedPurpose. Dropping it could
+// leave an empty set, which allows every purpose.
+func grantOf(g *directory.Grant, purposes map[string]int) policy.Grant {
+	grant := policy.Grant{
+		Actions: actions.NewSet(g.Actions...),
+		Fields:  policy.NewFields(g.Fields...),
+		Domains: policy.NewDomains(g.Domains...),
+		Expires: g.Expires, RequireActor: g.RequireActor,
+	}
+	if g.AllFields {
+		grant.Fields = policy.AllFields()
+	}
+	if g.AllDomains {
+		grant.Domains = policy.AllDomains()
+	}
+	if grant.Issuers = policy.NewIssuers(g.Issuers...); g.AllIssuers {
+		grant.Issuers = policy.AllIssuers()
+	}
+	grant.Form, _ = policy.ParseForm([]byte(g.Form))
+	list := make([]int, 0, len(g.Purposes))
+	for _, name := range g.Purposes {
+		number, known := purposes[name]
+		if !known {
+			number = unusedPurpose
+		}
+		list = append(list, number)
+	}
+	grant.Purposes, _ = policy.NewPurposes(list...)
+	return grant
+}
+
+// addTokens registers a caller for each bearer token of p. An old token gets a copy of c with the same name,
+// and so the same idempotency keys, cursors and budgets. The copy's grant expires with the old token, which
+// also ends its event streams.
+func (r *Rules) addTokens(p *directory.Principal, c *Caller) {
+	if !p.Wrapped() {
+		r.Callers[p.Credential] = c
+	}
+	for _, token := range p.Old {
+		if token.Ends == 0 {
+			continue
+		}
+		old := *c
+		old.Credential = token.Credential
+		if old.Grant.Expires == 0 || token.Ends < old.Grant.Expires {
+			old.Grant.Expires = token.Ends
+		}
+		r.Callers[token.Credential] = &old
+	}
+}
+
+// LacksFieldsError refuses an erasure by a grant that lacks fields.
+func (c *Caller) LacksFieldsError() error {
+	lacking := policy.NewFields(c.Rules.Live...).Without(c.Grant.Fields)
+	return cloakroom.Because(cloakroom.ErrDenied, "erasing a person takes a grant for all fields, and this one lacks "+c.Rules.fieldList(lacking))
+}
+
+// applyStrict limits c, the caller of p, if the setting access.strict is on.
+func (c *Caller) applyStrict(view *directory.View, p *directory.Principal) {
+	if !view.Settings.Strict {
+		return
+	}
+	if c.AddsOnly = view.MadeAlone(p); c.AddsOnly {
+		c.Grant.Actions &^= actions.NewSet(policy.Update, policy.Erase)
+		c.Grant.Issuers = policy.NewIssuers()
+	}
+	c.LacksFields = c.Grant.Actions.Has(policy.Erase) && !view.CoversPerson(&p.Grant)
+}
+
+// CoversAllDomains reports whether the grant covers every domain that exists.
+func (c *Caller) CoversAllDomains() bool {
+	for _, d := range c.Rules.View.Domains {
+		if !c.Grant.Domains.Has(d.Number) {
+			return false
+		}
+	}
+	return true
+}
+
+// SharesDomain reports whether another principal has one of the caller's domains.
+func (c *Caller) SharesDomain(principal string) bool {
+	p := c.Rules.View.PrincipalNamed(principal)
+	return p != nil && (p.Grant.AllDomains || slices.ContainsFunc(p.Grant.Domains, c.Grant.Domains.Has))
+}
+
+// Authorize checks a request against c's grant.
+func (c *Caller) Authorize(entry *gate.Entry, r *policy.Request, now int64) (policy.Decision, error) {
+	entry.ActorBudgets = c.stored.ActorBudgets
+	return entry.Authorize(&c.Grant, c.stored.Budgets, r, now)
+}
+
+// Narrow returns a caller that may do what both g and its minter c allow now.
+func (c *Caller) Narrow(g *browsergrant.Grant) *Caller {
+	narrowed := *c
+	narrowed.Browser = g
+	grant := &narrowed.Grant
+	if grant.Actions &= actions.NewSet(g.Kind.Action()); !c.Grant.Actions.Has(policy.Delegate) {
+		grant.Actions = 0
+	}
+	grant.Fields, grant.Form = grant.Fields.And(g.Fields), min(grant.Form, g.Form)
+	return &narrowed
+}

@@ -1,0 +1,68 @@
+package access
+
+import (
+	"cmp"
+	"time"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/node/internal/search"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/unixtime"
+)
+
+// Field is a declared field, with its name quoted for JSON replies.
+type Field struct {
+	directory.Field
+	RecordType record.Type
+	QuotedName []byte // `"display_name":`
+}
+
+// ExpiryOf returns when a stored value expires, in Unix seconds, or 0 for never. That is
+// before the expiry in its header if the field's retention was shortened since.
+func (f *Field) ExpiryOf(h *record.Header) uint32 {
+	if len(f.Cuts) == 0 {
+		return h.Expiry
+	}
+	return f.End(h.Expiry, h.Collected, h.Written)
+}
+
+// ExpiryOfNew is like end for a header that is not encrypted yet. Encryption rounds a coarse expiry down to days.
+func (f *Field) ExpiryOfNew(h record.Header) uint32 {
+	if !h.Fine {
+		h.Expiry -= h.Expiry % uint32(unixtime.Day/time.Second)
+	}
+	return f.ExpiryOf(&h)
+}
+
+// LiveHeader returns the header of an encrypted record, and reports whether the record exists and is unexpired
+// at now, in Unix milliseconds.
+func (f *Field) LiveHeader(sealed []byte, now uint64) (record.Header, bool) {
+	h, err := record.ParseHeader(sealed)
+	return h, err == nil && !unixtime.Passed(f.ExpiryOf(&h), now)
+}
+
+// Inherit updates h, the header of a new value, from the header of the unexpired value that it replaces. asked
+// says whether the expiry in h comes from a ttl.
+func (f *Field) Inherit(h, old *record.Header, asked bool) {
+	h.Collected = old.Collected
+	if h.Expiry == 0 {
+		return
+	}
+	if !asked && f.Pending(h.Written) != 0 && (old.Expiry == 0 || old.Expiry > h.Expiry) {
+		// Keep the old expiry, which the pending cut will shorten. The cut can then still be reverted, even
+		// after a nightly sync has rewritten the value.
+		h.Expiry, h.Fine = old.Expiry, h.Fine || old.Fine
+	}
+	if f.RetentionFrom != directory.Collection || f.MaxRetention == 0 || old.Expiry == 0 {
+		return
+	}
+	start := time.Unix(int64(cmp.Or(old.Collected, f.Undated)), 0)
+	if bound := max(old.Expiry, unixtime.After(start, f.MaxRetention)); bound < h.Expiry {
+		h.Expiry, h.Fine = bound, h.Fine || old.Fine
+	}
+}
+
+// SearchField describes the field to package search, for words or for whole values.
+func (f *Field) SearchField(words bool) search.Field {
+	return search.Field{Number: f.Number, Partial: words, Email: f.Type == directory.Email, MaxBytes: f.MaxBytes}
+}

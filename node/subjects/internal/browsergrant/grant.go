@@ -1,0 +1,135 @@
+// Package browsergrant defines the encrypted form of a browser grant, and limits how often a grant is used.
+// [Grant.Seal] makes the text that a page holds, and [Open] reads it at any node.
+package browsergrant
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/base64"
+	"encoding/binary"
+
+	"cloakroom"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/securemem"
+)
+
+// Grant is what a browser may do in the name of a principal. No node stores it. Its text
+// is Prefix and the base64url of a nonce and this, under XChaCha20-Poly1305:
+//
+//	offset  size  content; numbers are big-endian
+//	0       16    the first half of the minter's credential
+//	16      16    to read: HashIDs of the people; to write: the pseudonym
+//	32      8     HashOrigin
+//	40      16    the fields, as two words of bits
+//	56      8     the time of minting, in unix seconds
+//	64      2     its lifetime in seconds
+//	66      2     to read: the number of people; for a new person: the domain
+//	68      1     kind
+//	69      1     form, plus 128 for fresh
+//	70      1     n
+//	71      n     the purpose
+//	71+n    …     the actor
+type Grant struct {
+	Header
+	Nonce          [16]byte // its first bytes name the grant
+	Purpose, Actor []byte
+}
+
+type Header struct {
+	Minter, People [16]byte
+	Origin         [8]byte
+	Fields         policy.Fields
+	Minted         int64
+	Seconds        uint16
+	Number         uint16
+	Kind           Kind
+	Form           policy.Form
+	Fresh          bool // its first reads are linearizable
+}
+
+type Kind uint8
+
+const (
+	Read Kind = iota + 1
+	Create
+	Update
+)
+
+const (
+	Prefix      = "ckg1_"
+	headerBytes = 71
+	// MaxText is the room for purpose and actor in the longest bearer token.
+	MaxText = (api.MaxTokenBytes-len(Prefix))*3/4 - securemem.NonceXBytes - securemem.TagBytes - headerBytes
+)
+
+func (g *Header) Expires() int64 { return g.Minted + int64(g.Seconds) }
+
+// Seal returns the text of the grant.
+func (g *Grant) Seal(cipher *securemem.AEAD) []byte {
+	const start = securemem.NonceXBytes
+	b := make([]byte, start, start+headerBytes+len(g.Purpose)+len(g.Actor)+securemem.TagBytes)
+	defer clear(b[:cap(b)])
+	rand.Read(b) //nolint:errcheck // it never fails
+	be, list := binary.BigEndian, byte(g.Form)
+	if g.Fresh {
+		list |= 128
+	}
+	b = append(append(append(b, g.Minter[:]...), g.People[:]...), g.Origin[:]...)
+	b = be.AppendUint64(be.AppendUint64(be.AppendUint64(b, g.Fields[0]), g.Fields[1]), uint64(g.Minted))
+	b = append(be.AppendUint16(be.AppendUint16(b, g.Seconds), g.Number), byte(g.Kind), list, byte(len(g.Purpose)))
+	b = append(append(b, g.Purpose...), g.Actor...)
+	b = cipher.Seal(b[:start], b[:start], b[start:], []byte(Prefix))
+	return base64.RawURLEncoding.AppendEncode(append(make([]byte, 0, api.MaxTokenBytes), Prefix...), b)
+}
+
+var grantEncoding = base64.RawURLEncoding.Strict()
+
+// Open returns the grant that a node of this cluster has sealed, or nil.
+func Open(cipher *securemem.AEAD, text []byte) *Grant {
+	const start = securemem.NonceXBytes
+	text, isGrant := bytes.CutPrefix(text, []byte(Prefix))
+	if !isGrant {
+		return nil
+	}
+	sealed, err := grantEncoding.AppendDecode(nil, text)
+	if err != nil || len(sealed) < start {
+		return nil
+	}
+	defer clear(sealed[:start]) // without its nonce, nobody can use a grant that is left in memory
+	b, err := cipher.Open(sealed[start:start], sealed[:start], sealed[start:], []byte(Prefix))
+	if err != nil || len(b) < headerBytes || len(b) < headerBytes+int(b[70]) {
+		return nil
+	}
+	defer clear(b[:headerBytes])
+	be, rest := binary.BigEndian, b[headerBytes:]
+	return &Grant{Nonce: [16]byte(sealed), Purpose: rest[:b[70]], Actor: rest[b[70]:], Header: Header{
+		Minter: [16]byte(b), People: [16]byte(b[16:]), Origin: [8]byte(b[32:]), Fields: policy.Fields{be.Uint64(b[40:]), be.Uint64(b[48:])},
+		Minted: int64(be.Uint64(b[56:])), Seconds: be.Uint16(b[64:]), Number: be.Uint16(b[66:]),
+		Kind: Kind(b[68]), Form: policy.Form(b[69] & 127), Fresh: b[69]&128 != 0}}
+}
+
+// HashIDs returns the XOR of the AES encryptions of distinct ids. That is a keyed hash of a set
+// (Clarke et al., "Incremental Multiset Hash Functions", 2003: MSet-XOR-Hash). It needs no
+// nonce, because nobody sees it outside a sealed grant. Sorting and SHA-256 would add a
+// quarter to a resolve (BenchmarkPageOf100 in package node).
+func HashIDs(cipher *securemem.Block, ids []cloakroom.Pseudonym) (hash [16]byte) {
+	blocks := make([]cloakroom.Token, len(ids))
+	defer clear(blocks)
+	cipher.EncryptAll(securemem.ViewBlocks(blocks), securemem.ViewBlocks(ids))
+	for i := range blocks {
+		subtle.XORBytes(hash[:], hash[:], blocks[i][:])
+	}
+	return hash
+}
+
+func HashOrigin(origin []byte) [8]byte {
+	sum := sha256.Sum256(origin)
+	return [8]byte(sum[:])
+}
+
+func (k Kind) Action() policy.Action {
+	return [...]policy.Action{Read: policy.Resolve, Create: policy.Deposit, Update: policy.Update}[k]
+}

@@ -1,0 +1,50 @@
+package flags
+
+import (
+	"context"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/subjects/internal/store"
+)
+
+func (m *Manager) BlockOf(handle cloakroom.Token) directory.Flag {
+	return directory.Flag{Slot: m.Records.HandleSlot(handle), Token: directory.ID(handle), Kind: directory.SourceBlock, Since: uint32(m.Now().Unix())}
+}
+
+// CheckNotBlocked refuses a source that is blocked and has no person. Call it after reading the path: a block
+// is in force on every node before its person is erased.
+func (m *Manager) CheckNotBlocked(t *store.SourcePath) error {
+	if t.Known {
+		return nil
+	}
+	rules := m.Access.Rules()
+	if rules.View.Flags.Has(m.Records.HandleSlot(t.Handle), t.Handle, directory.SourceBlock) {
+		return cloakroom.ErrBlocked
+	}
+	return m.Access.CheckView(rules, 0)
+}
+
+// BlocksOf returns a block for each source of a person. The list is not nil.
+func (m *Manager) BlocksOf(ctx context.Context, person *store.Subject) ([]directory.Flag, error) {
+	leads, err := m.Store.LeadsOf(ctx, person)
+	if err != nil {
+		return nil, err
+	}
+	blocks := []directory.Flag{}
+	for _, lead := range leads {
+		handle := lead.Handle
+		if lead.Tied() {
+			t, err := m.Store.Follow(ctx, store.Linearizable, lead.From)
+			if err != nil {
+				return nil, err
+			}
+			if t.Known && (t.ID != person.ID || t.Forward == nil) {
+				continue // another person won the source, or it has a lead of its own
+			}
+			handle = lead.From
+		}
+		blocks = append(blocks, m.BlockOf(handle))
+	}
+	return blocks, nil
+}

@@ -1,0 +1,155 @@
+// Package flags stores a person's restrictions, objections and legal hold, and blocked sources, in the directory.
+//
+// [Manager.Find] or [Manager.Locate] gives the [Person] whose flags [Manager.Of] reads and [Manager.Apply]
+// changes. The package neither authorizes nor audits a request.
+package flags
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
+)
+
+// Manager reads and changes the flags of people. It is safe for concurrent use.
+type Manager struct {
+	Cluster *cluster.Cluster
+	Records *record.Room
+	Access  *access.Control
+	Store   *store.Store
+	Now     func() time.Time
+}
+
+var errFlagLevel = cloakroom.Because(cloakroom.ErrConflict,
+	"restrictions, objections, holds and blocked sources need level 1: an operator runs 'cloakroom settings set level 1'")
+
+// Person is a person with the slot and token under which the directory stores their flags. All pseudonyms of
+// a person share these flags.
+type Person struct {
+	store.Subject
+	Slot   cloakroom.Slot
+	Token  cloakroom.Token
+	linked []cloakroom.Token // the other pseudonyms that shared the flags when the call began
+}
+
+func (m *Manager) Locate(f store.Subject) (Person, error) {
+	token, err := m.Records.Token(cloakroom.SubjectField, f.ID)
+	slot := m.Records.Slot(f.ID)
+	return Person{f, slot, token, m.Cluster.Directory().Flags.Linked(slot, token)}, err
+}
+
+// Of returns a person's flags by the newest view.
+func (m *Manager) Of(p *Person) []directory.Flag {
+	return m.Cluster.Directory().Flags.Of(p.Slot, p.Token)
+}
+
+// Find returns the person of a pseudonym, even an erased or expired one. Flags outlive a person who was wiped
+// or lost. The domain is then unknown, so only a grant for all domains finds that person.
+func (m *Manager) Find(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym) (Person, error) {
+	f, err := m.Store.Find(ctx, c.Rules, nil, id)
+	if err != nil {
+		return Person{}, err
+	}
+	p, err := m.Locate(f)
+	if err != nil || f.VisibleTo(c) || len(m.Of(&p)) > 0 && c.CoversAllDomains() {
+		return p, err
+	}
+	return p, m.Store.NotFoundError(id)
+}
+
+// Apply changes a person's flags in the directory and in the shard.
+func (m *Manager) Apply(ctx context.Context, p *Person, cmd directory.SetFlags) error {
+	epoch, err := m.propose(ctx, cmd)
+	if err != nil {
+		return err
+	}
+	if changesHold(cmd) && m.Held(p) {
+		// Copy the hold now: it is already visible, and the barrier can outlast the call. notifyShard
+		// repeats the copy and reports a failure.
+		_, _ = m.CopyHold(ctx, p)
+	}
+	if err := m.Cluster.SettleView(ctx, epoch); err != nil {
+		return Unconfirmed(err)
+	}
+	if err := m.notifyShard(ctx, p, cmd); err != nil {
+		return err
+	}
+	// After the barrier, a login that adds a pseudonym sees the flags and links it itself.
+	return Unconfirmed(m.LinkIfFlagged(ctx, p))
+}
+
+// Commit changes flags in the directory, and waits until no node uses an older view.
+func (m *Manager) Commit(ctx context.Context, cmd directory.SetFlags) error {
+	epoch, err := m.propose(ctx, cmd)
+	if err != nil {
+		return err
+	}
+	return Unconfirmed(m.Cluster.SettleView(ctx, epoch))
+}
+
+// propose changes flags in the directory, and returns the epoch of a view that has them.
+func (m *Manager) propose(ctx context.Context, cmd directory.SetFlags) (uint64, error) {
+	if m.Cluster.Directory().Settings.Level == 0 {
+		return 0, errFlagLevel
+	}
+	result, err := m.Cluster.ProposeDirectory(ctx, &directory.Command{SetFlags: &cmd})
+	if err == nil {
+		err = result.Err()
+	}
+	return result.Epoch, err
+}
+
+// Unconfirmed turns the failure of a step after the directory was changed into ErrOutcomeUnknown. It
+// returns nil if err is nil.
+func Unconfirmed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: flags changed, not confirmed: %v", cloakroom.ErrOutcomeUnknown, err)
+}
+
+// notifyShard copies a changed hold to the person's shard, and emits an event for each pseudonym. Call it
+// after the barrier, so that a cache that asks again gets the new answer.
+func (m *Manager) notifyShard(ctx context.Context, p *Person, cmd directory.SetFlags) (err error) {
+	var result command.Result
+	if changesHold(cmd) {
+		result, err = m.CopyHold(ctx, p)
+	} else {
+		result, err = m.proposeToAll(ctx, p, command.Command{Kind: command.Announce})
+	}
+	if err != nil || result.Code == command.Done || len(cmd.Place) == 0 {
+		return Unconfirmed(err)
+	}
+	m.Remove(ctx, p) // an erasure or the sweep came first
+	return result.Err(command.Hold)
+}
+
+// Remove removes the flags of a person who is gone, unless a linked pseudonym may still need them. It
+// ignores errors, because leftover flags do no harm.
+func (m *Manager) Remove(ctx context.Context, p *Person) {
+	if list := m.Of(p); len(list) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
+		defer cancel()
+		if m.linkedErased(ctx, p) {
+			_ = m.Commit(ctx, directory.SetFlags{Lift: list})
+		}
+	}
+}
+
+// Restricts reports whether one of a person's flags forbids a purpose. A read that names no
+// purpose could be for any.
+func Restricts(list []directory.Flag, purpose []byte) bool {
+	for i := range list {
+		if p := list[i].Purpose; p != "" && (len(purpose) == 0 || p == directory.AnyPurpose || p == string(purpose)) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,87 @@
+package flags
+
+import (
+	"context"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/subjects/internal/store"
+)
+
+// Flags are stored under a person's first pseudonym, and only the shard knows the aliases. From cluster level 2
+// on, the directory also has a link for each alias, so that the flags still cover it after the shard is lost.
+
+// LinksAllowed reports whether the cluster can have links.
+func LinksAllowed(view *directory.View) bool {
+	return view.Settings.Level >= 2 && len(view.Domains) > 1
+}
+
+// Link adds the missing links of those flagged people, who all belong to one shard.
+func (m *Manager) Link(ctx context.Context, people ...Person) error {
+	tokens := make([]cloakroom.Token, len(people))
+	for i := range people {
+		tokens[i] = people[i].Token
+	}
+	records, err := m.Store.ReadSlot(ctx, store.Linearizable, people[0].Slot, tokens...)
+	if err != nil {
+		return err
+	}
+	list := &m.Cluster.Directory().Flags
+	var missing []directory.Flag
+	for i, p := range people {
+		subject, err := command.DecodeSubject(records.At(i))
+		if err != nil || subject.Erased {
+			continue // the person is gone
+		}
+		first := list.First(p.Slot, p.Token)
+		for _, alias := range subject.Links.Aliases() {
+			if list.First(p.Slot, alias) != first {
+				missing = append(missing, directory.Flag{Slot: p.Slot, Token: directory.ID(alias), Kind: directory.Link, First: directory.ID(first)})
+			}
+		}
+	}
+	for some := range slices.Chunk(missing, directory.MaxFlagChanges) {
+		if _, err := m.propose(ctx, directory.SetFlags{Place: some}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// LinkIfFlagged adds the missing links of one person.
+func (m *Manager) LinkIfFlagged(ctx context.Context, p *Person) error {
+	if !LinksAllowed(m.Cluster.Directory()) || len(m.Of(p)) == 0 {
+		return nil
+	}
+	return m.Link(ctx, *p)
+}
+
+// proposeToAll proposes a command for a person and for each linked pseudonym, because an import after a loss
+// turns those into separate subjects. It returns the result for the person.
+func (m *Manager) proposeToAll(ctx context.Context, p *Person, c command.Command) (command.Result, error) {
+	var commands []command.Command
+	for _, c.Subject = range append([]cloakroom.Token{p.Token}, p.linked...) {
+		commands = append(commands, c)
+	}
+	results, _, err := m.Cluster.Propose(ctx, m.Cluster.Directory().ShardOf(p.Slot), commands)
+	if err != nil {
+		return command.Result{}, err
+	}
+	return results[0], nil
+}
+
+// linkedErased reports whether all pseudonyms that are linked to a person are erased.
+func (m *Manager) linkedErased(ctx context.Context, p *Person) bool {
+	if len(p.linked) == 0 {
+		return true
+	}
+	records, err := m.Store.ReadSlot(ctx, store.Linearizable, p.Slot, p.linked...)
+	for i := 0; err == nil && i < len(p.linked); i++ {
+		if mark, _ := command.DecodeSubject(records.At(i)); !mark.Erased {
+			return false
+		}
+	}
+	return err == nil
+}

@@ -1,0 +1,127 @@
+package scan
+
+import (
+	"context"
+	"slices"
+
+	"github.com/go-json-experiment/json"
+
+	"cloakroom"
+	"cloakroom/node/api"
+	"cloakroom/node/internal/search"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/securemem"
+)
+
+// searchRequest asks another node to search its replicas. It is sent as JSON. The reply is Parts, filled in.
+type searchRequest struct {
+	Field  cloakroom.FieldNumber `json:"field"`
+	Words  bool                  `json:"words,omitzero"`
+	Values [][]byte              `json:"values"` // encrypted like values of the field, under the zero token
+	Level  cloakroom.Level       `json:"level,omitzero"`
+	Limit  int                   `json:"limit"`
+	Parts  []*searchPart         `json:"parts"` // in ascending order of shards
+}
+
+// searchPart is the search of one shard. Before it is answered, Last says where to start.
+type searchPart struct {
+	Shard      cloakroom.ShardID `json:"shard"`
+	Index      uint64            `json:"index,omitzero"` // of a write that it must see
+	Generation uint32            `json:"generation,omitzero"`
+	search.Page
+	Failed   bool `json:"failed,omitzero"`
+	Building bool `json:"building,omitzero"` // it failed because the index is still being built
+}
+
+// encryptValues encrypts the values of the query into the request, unless that is already done.
+func (c *Scan) encryptValues() (err error) {
+	if c.request.Values != nil {
+		return nil
+	}
+	sealed := make([][]byte, len(c.values))
+	securemem.Do(func() {
+		for i := 0; i < len(sealed) && err == nil; i++ {
+			sealed[i], err = c.s.Records.Seal(nil, cloakroom.Token{}, c.request.Field, 0, 0, false, c.values[i])
+		}
+	})
+	if err == nil {
+		c.request.Values = sealed
+	}
+	return err
+}
+
+// askNode sends parts to another node and stores the results in them. After a failure they are unchanged.
+func (c *Scan) askNode(ctx context.Context, node string, parts []*searchPart) {
+	ctx, cancel := context.WithTimeout(ctx, 3*findTimeout)
+	defer cancel()
+	request := c.request
+	request.Parts = parts
+	body, err := json.Marshal(&request)
+	if err == nil {
+		body, err = c.s.Cluster.AskSearch(ctx, node, body)
+	}
+	var answered []searchPart
+	if err != nil || json.Unmarshal(body, &answered) != nil || len(answered) != len(parts) {
+		return
+	}
+	for i, p := range parts {
+		p.Page, p.Failed, p.Building = answered[i].Page, answered[i].Failed, answered[i].Building
+	}
+}
+
+// ServeSearch answers the search of another node.
+func (s *Searcher) ServeSearch(ctx context.Context, body []byte) ([]byte, error) {
+	if !s.serving.TryRLock() {
+		return nil, cloakroom.ErrUnavailable // the service is closed
+	}
+	defer s.serving.RUnlock()
+	request, err := decodeSearchRequest(body)
+	if err != nil {
+		return nil, err
+	}
+	f := s.Access.Rules().ByNumber[request.Field]
+	if f == nil {
+		return nil, cloakroom.ErrStaleSchema
+	}
+	query, err := s.index.NewQuery(ctx, s.Memory.Pool().Get, f.SearchField(request.Words), len(request.Values))
+	if err != nil {
+		return nil, err
+	}
+	defer query.Close()
+	if securemem.Do(func() { err = request.open(query) }); err != nil {
+		return nil, err
+	}
+	var local []*searchPart
+	for i, current := range s.checkLocal(ctx, request.Level, request.Parts) {
+		if current {
+			local = append(local, request.Parts[i])
+		}
+	}
+	findLocal(ctx, query, local, request.Limit)
+	return json.Marshal(request.Parts)
+}
+
+func decodeSearchRequest(body []byte) (r searchRequest, err error) {
+	if json.Unmarshal(body, &r) != nil || int(r.Field) >= len(access.Rules{}.ByNumber) || r.Limit < 1 || r.Limit > MaxRound ||
+		len(r.Parts) > cloakroom.MaxShards || slices.Contains(r.Parts, nil) {
+		return r, cloakroom.ErrMalformed
+	}
+	return r, nil
+}
+
+// open decrypts the values of the request into query.
+func (r *searchRequest) open(query *search.Query) error {
+	for _, sealed := range r.Values {
+		switch value, err := query.Open(&cloakroom.Token{}, sealed); {
+		case err != nil:
+			return err
+		case !r.Words:
+			query.AddValue(value)
+		case len(value) > api.MaxQueryBytes:
+			return cloakroom.ErrMalformed
+		default:
+			query.SetWords(value)
+		}
+	}
+	return nil
+}

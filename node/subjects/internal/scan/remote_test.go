@@ -1,0 +1,25 @@
+package scan
+
+import (
+	"testing"
+
+	"cloakroom"
+	"cloakroom/node/subjects/internal/access"
+)
+
+// FuzzSearchRequest checks what ServeSearch relies on.
+func FuzzSearchRequest(f *testing.F) {
+	f.Add([]byte(`{"field":16,"words":true,"values":["AAAA"],"limit":20,"parts":[{"shard":1,"index":7,"failed":true}]}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		r, err := decodeSearchRequest(body)
+		if err != nil {
+			return
+		}
+		if _ = new(access.Rules).ByNumber[r.Field]; len(r.Parts) > cloakroom.MaxShards || r.Limit < 1 || r.Limit > MaxRound {
+			t.Fatalf("accepted %+v", r)
+		}
+		for _, p := range r.Parts {
+			_ = p.Shard
+		}
+	})
+}

@@ -1,0 +1,177 @@
+package scan
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/internal/wait"
+	"cloakroom/node/internal/search"
+	"cloakroom/node/subjects/internal/store"
+)
+
+const (
+	findTimeout  = 500 * time.Millisecond // for one round on one node
+	retryTimeout = 2 * time.Second        // for a shard that does not answer; an election takes less
+	MaxRound     = 1024                   // hits that one round asks for
+)
+
+// Scan searches the indexes of all shards in order, locally where possible. It finds subjects whose stored
+// value matches, and checks no rights.
+type Scan struct {
+	s            *Searcher
+	Query        *search.Query
+	values       [][]byte      // the values of the query, in guarded memory
+	request      searchRequest // without parts
+	waits        []cloakroom.Index
+	BuildTimeout time.Duration // how long it waits for an index
+
+	At     store.Position    // the scan is done up to here
+	shards cloakroom.ShardID // how many there are
+	gap    cloakroom.ShardID // the first shard with incomplete results, or shards
+	began  time.Duration
+}
+
+// NewScan starts a scan at the first shard. The caller remains responsible for closing query.
+func (s *Searcher) NewScan(query *search.Query, f search.Field, values [][]byte, how store.Consistency) *Scan {
+	shards := cloakroom.ShardID(len(s.Cluster.Directory().Shards))
+	return &Scan{s: s, Query: query, values: values, waits: how.Waits, BuildTimeout: retryTimeout / 8, shards: shards, gap: shards, began: s.Uptime(),
+		request: searchRequest{Field: f.Number, Words: f.Partial, Level: how.Level}}
+}
+
+// Done reports whether the scan has passed the last shard.
+func (c *Scan) Done() bool { return c.At.Shard >= c.shards }
+
+// Elapsed returns the time since the scan began.
+func (c *Scan) Elapsed() time.Duration { return c.s.Uptime() - c.began }
+
+// SkippedAny reports whether the scan has reached a shard with incomplete results.
+func (c *Scan) SkippedAny() bool { return c.gap < c.shards && c.gap <= c.At.Shard }
+
+// Skip notes that the results of a shard are incomplete.
+func (c *Scan) Skip(shard cloakroom.ShardID) { c.gap = min(c.gap, shard) }
+
+// Next returns the next hits: about limit, or fewer if a round's time is over.
+func (c *Scan) Next(ctx context.Context, limit int) (hits []store.Position) {
+	parts := make([]searchPart, c.shards-c.At.Shard)
+	for i := range parts {
+		shard := c.At.Shard + cloakroom.ShardID(i)
+		wait := store.IndexOf(c.waits, shard)
+		parts[i] = searchPart{Shard: shard, Index: wait.Index, Generation: wait.Generation, Failed: true}
+	}
+	parts[0].Last, c.request.Limit = c.At.Token, limit
+	const quickTries = 6 // each replica, and the leader in between
+	for try := 0; ; try++ {
+		open := c.toRepeat(parts, try >= quickTries)
+		if len(open) == 0 || try >= quickTries && wait.For(ctx, 20*time.Millisecond) != nil {
+			break
+		}
+		c.ask(ctx, open, try)
+	}
+	for i := 0; i < len(parts) && len(hits) < limit; i++ {
+		p := &parts[i]
+		for _, token := range p.Hits {
+			hits = append(hits, store.Position{Shard: p.Shard, Token: token})
+		}
+		if p.Failed {
+			c.Skip(p.Shard)
+		} else if !p.Done {
+			c.At = store.Position{Shard: p.Shard, Token: p.Last}
+			break
+		}
+		c.At = store.Position{Shard: p.Shard + 1}
+	}
+	return hits
+}
+
+// toRepeat returns the failed parts that are needed to reach the limit. If timed is true, it leaves out the
+// parts that have timed out or whose shard is down.
+func (c *Scan) toRepeat(parts []searchPart, timed bool) (open []*searchPart) {
+	spent, hits := c.Elapsed(), 0
+	for i := 0; i < len(parts) && hits < c.request.Limit; i++ {
+		switch p := &parts[i]; {
+		case !p.Failed && !p.Done:
+			return open
+		case !p.Failed:
+			hits += len(p.Hits)
+		case !timed, p.Building && spent < c.BuildTimeout, !p.Building && spent < retryTimeout && !c.s.Cluster.ShardDown(p.Shard):
+			open = append(open, p)
+		}
+	}
+	return open
+}
+
+// ask searches each part on this node or on another one. It asks all nodes in parallel.
+func (c *Scan) ask(ctx context.Context, parts []*searchPart, try int) {
+	current := c.s.checkLocal(ctx, c.request.Level, parts)
+	var local []*searchPart
+	remote := map[string][]*searchPart{}
+	for i, p := range parts {
+		node := ""
+		if !current[i] || p.Building && try%2 == 1 { // another replica may have finished its index
+			node = c.s.Cluster.ReplicaNode(p.Shard, try)
+		}
+		if node != "" {
+			remote[node] = append(remote[node], p)
+		} else if current[i] {
+			local = append(local, p)
+		}
+	}
+	var asked sync.WaitGroup
+	if len(remote) > 0 && c.encryptValues() == nil {
+		for node, parts := range remote {
+			asked.Go(func() { c.askNode(ctx, node, parts) }) // ends with askNode's timeout
+		}
+	}
+	findLocal(ctx, c.Query, local, c.request.Limit)
+	asked.Wait()
+}
+
+// checkLocal reports for each part whether this node's replica is new enough to answer it.
+func (s *Searcher) checkLocal(ctx context.Context, level cloakroom.Level, parts []*searchPart) []bool {
+	ctx, cancel := context.WithTimeout(ctx, findTimeout)
+	defer cancel()
+	checks, current := make([]cluster.Part, len(parts)), make([]bool, len(parts))
+	for i, p := range parts {
+		checks[i] = cluster.Part{Shard: p.Shard, Index: p.Index, Generation: p.Generation}
+	}
+	s.Cluster.CheckLocal(ctx, level, checks)
+	for i := range checks {
+		current[i] = checks[i].Err == nil
+	}
+	return current
+}
+
+// findLocal searches parts in order, until it has limit hits. The remaining parts keep their start position.
+func findLocal(ctx context.Context, query *search.Query, parts []*searchPart, limit int) {
+	ctx, cancel := context.WithTimeout(ctx, findTimeout)
+	defer cancel()
+	for _, p := range parts {
+		if p.Failed, p.Building = false, false; limit <= 0 {
+			continue
+		}
+		page, err := query.Find(ctx, p.Shard, p.Last, limit)
+		if err != nil {
+			p.Failed, p.Building = true, errors.Is(err, search.ErrBuilding)
+			continue
+		}
+		if p.Page, limit = page, limit-len(page.Hits); !page.Done {
+			limit = 0
+		}
+	}
+}
+
+// All returns every hit, or an error if a shard could not be searched.
+func (c *Scan) All(ctx context.Context) (hits []store.Position, err error) {
+	for !c.Done() && c.gap == c.shards && ctx.Err() == nil {
+		hits = slices.Concat(hits, c.Next(ctx, MaxRound))
+	}
+	if !c.Done() || c.gap < c.shards {
+		return nil, cloakroom.Because(cloakroom.ErrUnavailable, "a unique field needs the search index of every shard, and one is down or still being built")
+	}
+	return hits, nil
+}

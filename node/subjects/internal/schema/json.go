@@ -1,0 +1,83 @@
+package schema
+
+import (
+	jsonv1 "encoding/json"
+	"fmt"
+
+	"github.com/go-json-experiment/json"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/duration"
+)
+
+// schemaJSON is the schema on the wire.
+type schemaJSON struct {
+	Epoch  uint32      `json:"epoch"` // PUT: the epoch the change builds on
+	Fields []fieldJSON `json:"fields"`
+}
+
+// fieldJSON is one field on the wire. PUT may leave the number out: a field of
+// that name keeps its own, a new one gets the next.
+type fieldJSON struct {
+	Number        cloakroom.FieldNumber   `json:"number,omitempty"`
+	Name          string                  `json:"name"`
+	Type          directory.FieldType     `json:"type"`
+	Purposes      []string                `json:"purposes"`
+	MaxRetention  string                  `json:"max_retention"` // "8760h"; PUT also takes "1y"
+	RetentionFrom directory.RetentionFrom `json:"retention_from,omitempty"`
+	MaxBytes      int                     `json:"max_bytes,omitempty"`
+	Lines         bool                    `json:"lines,omitzero"`
+	Retired       bool                    `json:"retired,omitempty"`
+	Search        directory.SearchKind    `json:"search,omitempty"`
+	Unique        bool                    `json:"unique,omitzero"`
+	Unchecked     bool                    `json:"unchecked,omitzero"` // PUT ignores it
+}
+
+// Parse reads a schema from the wire. Every live field names purposes
+// and a longest retention: data protection by default (GDPR art. 25).
+func Parse(body []byte) (*directory.SetSchema, error) {
+	var wire schemaJSON
+	// Unlike encoding/json, this JSON package matches member names case-sensitively.
+	if err := json.Unmarshal(body, &wire, json.RejectUnknownMembers(true)); err != nil {
+		return nil, fmt.Errorf("read schema: %w", cloakroom.ErrMalformed)
+	}
+	if wire.Fields == nil { // a forgotten member must not retire every field
+		return nil, fmt.Errorf("read schema: no member fields: %w", cloakroom.ErrMalformed)
+	}
+	change := &directory.SetSchema{ExpectedEpoch: wire.Epoch}
+	var faults cloakroom.Faults
+	for i, f := range wire.Fields {
+		retention, err := duration.Parse(f.MaxRetention)
+		if !f.Retired && (err != nil || retention <= 0) {
+			faults = append(faults, cloakroom.Fault{Item: i, Reason: "needs max_retention, a duration such as 8760h, 90d or 2y"})
+		}
+		if !f.Retired && len(f.Purposes) == 0 {
+			faults = append(faults, cloakroom.Fault{Item: i, Reason: "needs at least one purpose"})
+		}
+		if f.Type == directory.Sealed {
+			faults = append(faults, cloakroom.Fault{Item: i, Reason: "type sealed is not served yet"})
+		}
+		change.Fields = append(change.Fields, directory.Field{
+			Number: f.Number, Name: f.Name, Type: f.Type, Purposes: f.Purposes,
+			MaxRetention: retention, RetentionFrom: f.RetentionFrom, MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
+			Search: f.Search, Unique: f.Unique,
+		})
+	}
+	if len(faults) > 0 {
+		return nil, nameFaults(faults, change)
+	}
+	return change, nil
+}
+
+func schemaText(s *directory.Schema) ([]byte, error) {
+	wire := schemaJSON{Epoch: s.Epoch, Fields: make([]fieldJSON, len(s.Fields))}
+	for i, f := range s.Fields {
+		wire.Fields[i] = fieldJSON{
+			Number: f.Number, Name: f.Name, Type: f.Type, Purposes: f.Purposes,
+			MaxRetention: f.MaxRetention.String(), RetentionFrom: f.RetentionFrom, MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
+			Search: f.Search, Unique: f.Unique, Unchecked: f.Unchecked,
+		}
+	}
+	return jsonv1.Marshal(wire)
+}

@@ -1,0 +1,138 @@
+package schema
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/internal/search"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
+	"cloakroom/securemem"
+)
+
+// A field with stored values becomes unique in three steps. First the node counts the duplicates. Then it sets
+// the schema with the field marked as unchecked, which stops new duplicates. Then it counts again, and clears
+// either the mark or the uniqueness. If the node dies before that, the next schema change does the count.
+
+// countTimeout limits a schema change with unique fields. It replaces the request's shorter timeout.
+const countTimeout = 5 * time.Minute
+
+// refuseDuplicates marks the fields that a change makes unique as unchecked, and returns
+// faults for those that have duplicates.
+func (s *Manager) refuseDuplicates(ctx context.Context, change *directory.SetSchema) error {
+	s.Access.AwaitEpoch(ctx, change.ExpectedEpoch)
+	rules := s.Access.Rules()
+	if change.ExpectedEpoch != rules.View.Schema.Epoch {
+		return errOtherEpoch
+	}
+	var faults cloakroom.Faults
+	for i := range change.Fields {
+		f := &change.Fields[i]
+		old := rules.Field([]byte(f.Name))
+		if int(f.Number) < len(rules.ByNumber) && f.Number != 0 {
+			old = rules.ByNumber[f.Number]
+		}
+		if f.Unchecked = f.Unique && !f.Retired && old != nil && (!old.Unique || old.Unchecked || old.Retired); !f.Unchecked {
+			continue
+		}
+		if reason, err := s.duplicates(ctx, rules, old); err != nil {
+			return err
+		} else if reason != "" {
+			faults = append(faults, cloakroom.Fault{Item: i, Field: old.Name, Reason: reason})
+		}
+	}
+	if len(faults) > 0 {
+		return faults
+	}
+	return nil
+}
+
+func isUnique(f directory.Field) bool    { return f.Unique }
+func isUnchecked(f directory.Field) bool { return f.Unchecked }
+
+// confirmUnique counts the duplicates of the unchecked fields again. It clears their mark, and their uniqueness
+// if there are duplicates. Call it after every shard knows the schema.
+func (s *Manager) confirmUnique(ctx context.Context) error {
+	rules := s.Access.Rules()
+	change := &directory.SetSchema{ExpectedEpoch: rules.View.Schema.Epoch, Fields: slices.Clone(rules.View.Schema.Fields)}
+	var faults cloakroom.Faults
+	for i := range change.Fields {
+		f := &change.Fields[i]
+		if !f.Unchecked {
+			continue
+		}
+		reason, err := s.duplicates(ctx, rules, rules.ByNumber[f.Number])
+		if err != nil {
+			return cloakroom.Because(cloakroom.ErrOutcomeUnknown, "the schema is in force, but a unique field is not checked for duplicates: send the schema again")
+		}
+		if f.Unchecked, f.Unique = false, reason == ""; reason != "" {
+			faults = append(faults, cloakroom.Fault{Item: -1, Field: f.Name, Reason: reason + "; the rest of the change is in force"})
+		}
+	}
+	if err := s.applySchema(ctx, change); err != nil || len(faults) == 0 {
+		return err
+	}
+	return faults
+}
+
+// duplicates describes how many unexpired values of a field are not unique, or returns "".
+func (s *Manager) duplicates(ctx context.Context, rules *access.Rules, f *access.Field) (string, error) {
+	query, err := s.Searcher.NewQuery(ctx, f.SearchField(false), 0)
+	if err != nil {
+		return "", err
+	}
+	defer query.Close()
+	var hashes []uint64
+	for _, shard := range rules.View.Shards {
+		if hashes, err = s.appendHashes(ctx, hashes, shard.ID, f, query); err != nil {
+			return "", err
+		}
+	}
+	slices.Sort(hashes)
+	values, people := 0, 0
+	for i := 1; i < len(hashes); i++ {
+		if hashes[i] == hashes[i-1] {
+			if people++; i == 1 || hashes[i] != hashes[i-2] {
+				values, people = values+1, people+1
+			}
+		}
+	}
+	if values == 0 {
+		return "", nil
+	}
+	return fmt.Sprintf("cannot be unique, because it has duplicates (shared values: %d, people who have them: %d)", values, people), nil
+}
+
+// appendHashes appends the hashes of a field's living values in one shard.
+func (s *Manager) appendHashes(ctx context.Context, hashes []uint64, shard cloakroom.ShardID, f *access.Field, query *search.Query) ([]uint64, error) {
+	k := store.Batch{Rules: &access.Rules{Declared: []cloakroom.FieldNumber{f.Number}}}
+	for after := (cloakroom.Token{}); ; {
+		step, cancel := context.WithTimeout(ctx, store.BatchTimeout)
+		tokens, err := s.Cluster.ListLiving(step, shard, after)
+		if err == nil && len(tokens) > 0 {
+			err = k.Read(step, s.Store, shard, cloakroom.Linearizable, tokens)
+		}
+		if cancel(); err != nil || len(tokens) == 0 {
+			return hashes, err
+		}
+		after, hashes = tokens[len(tokens)-1], slices.Grow(hashes, len(tokens))
+		securemem.Do(func() {
+			for i := 0; i < len(tokens) && err == nil; i++ {
+				var value []byte
+				at := k.Row(i) + 1
+				if _, lives := f.LiveHeader(k.Records.At(at), k.Records.Time); !lives {
+					continue
+				} else if value, err = query.Open(&k.Tokens[at], k.Records.At(at)); err == nil {
+					hashes = append(hashes, query.Hash(value))
+				}
+			}
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+}

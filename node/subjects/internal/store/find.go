@@ -1,0 +1,88 @@
+package store
+
+import (
+	"context"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/unixtime"
+	"cloakroom/securemem"
+)
+
+// Subject is the result of looking up a pseudonym.
+type Subject struct {
+	// ID is the pseudonym under which the subject's records are stored. For an alias, it is the subject's
+	// first pseudonym.
+	ID cloakroom.Pseudonym
+	// Domain is the domain of the requested pseudonym, which the grant must cover. For an alias, the domain
+	// in record does not matter.
+	Domain cloakroom.Domain
+	Record command.SubjectRecord // zero if there is no subject
+	Time   uint64                // of the shard, in unix milliseconds
+}
+
+// VisibleTo reports whether the subject has a record, and c's grant covers its domain.
+func (f *Subject) VisibleTo(c *access.Caller) bool {
+	return !f.Record.IsZero() && c.Grant.Domains.Has(f.Domain)
+}
+
+// Find reads the subject of a pseudonym linearizably, and follows an alias. It checks no rights. waits are
+// writes that the read must see.
+func (s *Store) Find(ctx context.Context, r *access.Rules, waits []cloakroom.Index, id cloakroom.Pseudonym) (Subject, error) {
+	record, at, err := s.subjectRecord(ctx, r, waits, id)
+	f := Subject{id, record.Domain, record, at}
+	if err != nil || !record.Alias {
+		return f, err
+	}
+	if f.ID, err = openAlias(s.Records, id, record.Sealed); err != nil {
+		return f, err
+	}
+	f.Record, f.Time, err = s.subjectRecord(ctx, r, waits, f.ID)
+	return f, err
+}
+
+// FindLiving finds a subject that c wants to change. It treats a subject as not found if it has expired or
+// is outside the grant's domains.
+func (s *Store) FindLiving(ctx context.Context, c *access.Caller, waits []cloakroom.Index, id cloakroom.Pseudonym) (Subject, error) {
+	f, err := s.Find(ctx, c.Rules, waits, id)
+	switch {
+	case err != nil:
+		return f, err
+	case !f.VisibleTo(c):
+		return f, s.NotFoundError(id)
+	case f.Record.Erased:
+		return f, cloakroom.ErrErased
+	case unixtime.Passed(f.Record.Expiry, f.Time):
+		return f, s.NotFoundError(id)
+	}
+	return f, nil
+}
+
+// openAlias decrypts the record of an alias, and returns the subject's first pseudonym.
+func openAlias(records *record.Room, alias cloakroom.Pseudonym, sealed []byte) (id cloakroom.Pseudonym, err error) {
+	token, err := records.Token(cloakroom.SubjectField, alias)
+	if err != nil {
+		return id, err
+	}
+	securemem.Do(func() { id, _, err = records.OpenPseudonym(token, sealed) })
+	return id, err
+}
+
+// subjectRecord returns the subject record of id, which is zero if there is none, and the shard's time. It
+// checks no rights.
+func (s *Store) subjectRecord(ctx context.Context, r *access.Rules, waits []cloakroom.Index, id cloakroom.Pseudonym) (command.SubjectRecord, uint64, error) {
+	token, err := s.Records.Token(cloakroom.SubjectField, id)
+	if err != nil {
+		return command.SubjectRecord{}, 0, err
+	}
+	shard := r.View.ShardOf(s.Records.Slot(id))
+	var records command.Records
+	err = s.Cluster.Read(ctx, shard, cloakroom.Linearizable, IndexOf(waits, shard), []cloakroom.Token{token}, &records)
+	if err != nil || records.At(0) == nil {
+		return command.SubjectRecord{}, records.Time, err
+	}
+	subject, err := command.DecodeSubject(records.At(0))
+	return subject, records.Time, err
+}

@@ -1,0 +1,185 @@
+package store
+
+import (
+	"context"
+	"fmt"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/unixtime"
+	"cloakroom/securemem"
+)
+
+// A source leads to its person through a handle. If the person was created by that
+// source, the handle lies in the person's shard. If the source was tied later, its handle
+// is forwarded to a second, random handle that lies there.
+
+// SourcePath is the result of following the handle of a source.
+type SourcePath struct {
+	record.Lead // of the person, if known
+	Known       bool
+	Handle      cloakroom.Token
+	Slot        cloakroom.Slot // of the last handle on the path
+	Forward     []byte         // the encrypted forward under the handle, if there is one
+}
+
+// DeadEnd reports whether the handle is forwarded to a person who is gone. That never
+// changes, because the second handle is random and was bound before the forward.
+func (t *SourcePath) DeadEnd() bool { return !t.Known && t.Forward != nil }
+
+// MayBeLost reports whether a shard on the path has an unaccepted loss.
+func (s *Store) MayBeLost(t *SourcePath) bool {
+	return s.MayHaveLost(t.Slot) || !t.Known && s.MayHaveLost(s.Records.HandleSlot(t.Handle))
+}
+
+func (s *Store) HandleOf(source *api.Source) (handle cloakroom.Token) {
+	securemem.Do(func() { handle = s.Records.Handle(source.Issuer, source.Subject) })
+	return handle
+}
+
+// Follow finds the person of a handle. It checks no rights.
+func (s *Store) Follow(ctx context.Context, how Consistency, handle cloakroom.Token) (SourcePath, error) {
+	t := SourcePath{Handle: handle, Slot: s.Records.HandleSlot(handle)}
+	records, err := s.ReadSlot(ctx, how, t.Slot, handle)
+	if err != nil || records.At(0) == nil {
+		return t, err
+	}
+	first, err := s.openLead(handle, records.At(0))
+	if err != nil || !command.IsForward(records.At(0)) {
+		t.Lead, t.Known = first, err == nil
+		t.Root = handle
+		return t, err
+	}
+	second := cloakroom.Token(first.ID)
+	t.Forward, _ = command.DecodeHandle(records.At(0)) // openLead has checked it
+	t.Slot = s.Records.HandleSlot(second)
+	records, err = s.ReadSlot(ctx, how, t.Slot, second)
+	if err == nil && records.At(0) == nil && how.Level != Linearizable.Level { // that replica may be behind
+		records, err = s.ReadSlot(ctx, Linearizable, t.Slot, second)
+	}
+	if err != nil || records.At(0) == nil {
+		return t, err
+	}
+	t.Lead, err = s.openLead(second, records.At(0))
+	t.Known = err == nil
+	return t, err
+}
+
+// PseudonymIn returns the pseudonym that the person of t has in a domain, if any.
+func (s *Store) PseudonymIn(ctx context.Context, how Consistency, t *SourcePath, domain cloakroom.Domain) (id cloakroom.Pseudonym, has bool, err error) {
+	if !t.Known || t.Domain == domain {
+		return t.ID, t.Known, nil
+	}
+	further := s.Records.DomainHandle(t.Root, domain)
+	records, err := s.ReadSlot(ctx, how, t.Slot, further)
+	if err != nil || records.At(0) == nil {
+		return id, false, err
+	}
+	lead, err := s.openLead(further, records.At(0))
+	return lead.ID, err == nil, err
+}
+
+// PersonState is the stored state of a person.
+type PersonState struct {
+	Lives   bool // neither erased nor expired
+	Version cloakroom.Version
+	Expiry  uint32
+	Has     policy.Fields    // of the fields that were asked about
+	Records *command.Records // the subject's, then those of these fields
+}
+
+// StateOf reads the subject record and the given fields of the person of t.
+func (s *Store) StateOf(ctx context.Context, how Consistency, t *SourcePath, fields ...cloakroom.FieldNumber) (now PersonState, err error) {
+	tokens := make([]cloakroom.Token, 1+len(fields))
+	for i, number := range append([]cloakroom.FieldNumber{cloakroom.SubjectField}, fields...) {
+		if tokens[i], err = s.Records.Token(number, t.ID); err != nil {
+			return now, err
+		}
+	}
+	records, err := s.ReadSlot(ctx, how, t.Slot, tokens...)
+	if err != nil || records.At(0) == nil {
+		return now, err
+	}
+	subject, err := command.DecodeSubject(records.At(0))
+	if err != nil || subject.Erased || unixtime.Passed(subject.Expiry, records.Time) {
+		return now, err
+	}
+	now.Lives, now.Version, now.Expiry = true, subject.Version, subject.Expiry
+	if subject.Held {
+		now.Has = policy.AllFields() // so a login adds nothing, and is not refused
+	}
+	now.Records = records
+	for i, number := range fields {
+		if _, lives := s.Access.Rules().ByNumber[number].LiveHeader(records.At(1+i), records.Time); lives {
+			now.Has.Add(number)
+		}
+	}
+	return now, nil
+}
+
+// openLead decodes and decrypts the record that is stored under a handle.
+func (s *Store) openLead(handle cloakroom.Token, stored []byte) (lead record.Lead, err error) {
+	sealed, err := command.DecodeHandle(stored)
+	if err != nil {
+		return lead, fmt.Errorf("read handle: %v", err) // not the caller's fault
+	}
+	securemem.Do(func() { lead, err = s.Records.OpenLead(handle, sealed) })
+	return lead, err
+}
+
+// OwnLead is a lead to a person's first pseudonym, with the handle that it lies under.
+type OwnLead struct {
+	record.Lead
+	Handle cloakroom.Token
+}
+
+// LeadsOf returns one lead for each source of a person.
+func (s *Store) LeadsOf(ctx context.Context, person *Subject) (leads []OwnLead, err error) {
+	var handles []cloakroom.Token
+	for i := range person.Record.Links.Len() {
+		if kind, token := person.Record.Links.At(i); kind == command.Handle {
+			handles = append(handles, token)
+		}
+	}
+	if len(handles) == 0 {
+		return nil, nil
+	}
+	records, err := s.ReadSlot(ctx, Linearizable, s.Records.Slot(person.ID), handles...)
+	for i := 0; err == nil && i < len(handles); i++ {
+		if records.At(i) == nil {
+			continue // the person has gone since
+		}
+		var lead record.Lead
+		if lead, err = s.openLead(handles[i], records.At(i)); lead.ID == person.ID {
+			leads = append(leads, OwnLead{lead, handles[i]})
+		}
+	}
+	return leads, err
+}
+
+// Unforward removes the forward of a path that is a dead end.
+func (s *Store) Unforward(ctx context.Context, t *SourcePath) error {
+	_, _, err := s.ProposeOne(ctx, s.Records.HandleSlot(t.Handle), command.Command{
+		Kind: command.Unforward, Links: []command.Link{{Kind: command.Handle, Token: t.Handle, Record: t.Forward}}})
+	return err // the result does not matter: not-found means that the forward is already gone
+}
+
+// RemoveDeadForward removes the forward under a handle if it is a dead end, unless its person may be lost.
+func (s *Store) RemoveDeadForward(ctx context.Context, handle cloakroom.Token) error {
+	t, err := s.Follow(ctx, Consistency{}, handle)
+	if err != nil || !t.DeadEnd() || s.MayHaveLost(t.Slot) {
+		return err
+	}
+	return s.Unforward(ctx, &t)
+}
+
+// EncryptLink encrypts the lead to as the record of l, appending to memory.
+func (s *Store) EncryptLink(l *command.Link, to record.Lead, memory []byte) ([]byte, error) {
+	from := len(memory)
+	memory, err := s.Records.SealLead(memory, l.Token, to)
+	l.Record = memory[from:len(memory):len(memory)]
+	return memory, err
+}

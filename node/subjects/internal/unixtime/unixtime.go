@@ -1,0 +1,29 @@
+// Package unixtime converts and compares the times in records, which are Unix seconds in 32 bits. The time 0
+// means never or unknown.
+package unixtime
+
+import (
+	"math"
+	"time"
+)
+
+// Day is the precision of most stored dates.
+const Day = 24 * time.Hour
+
+// Passed reports whether expiry, in Unix seconds, has passed at now, in Unix milliseconds.
+func Passed(expiry uint32, now uint64) bool {
+	return expiry != 0 && uint64(expiry)*1000 <= now
+}
+
+// After returns the time d after now, or the latest time that fits.
+func After(now time.Time, d time.Duration) uint32 {
+	return uint32(min(now.Add(d).Unix(), math.MaxUint32))
+}
+
+// Time converts Unix seconds to a time, and 0 to the zero time.
+func Time(seconds uint32) time.Time {
+	if seconds == 0 {
+		return time.Time{}
+	}
+	return time.Unix(int64(seconds), 0).UTC()
+}

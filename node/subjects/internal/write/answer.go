@@ -1,0 +1,119 @@
+package write
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/flags"
+	"cloakroom/node/subjects/internal/opaque"
+)
+
+// answer completes a write whose last attempt returned err. It audits the outcome, and returns the error for
+// the caller.
+func (w *write) answer(ctx context.Context, err error) error {
+	switch {
+	case !w.audited:
+		return w.Access.Refuse(w.entry, err)
+	case w.auditErr != nil:
+		return w.auditErr
+	case err != nil && w.Batch && w.begun():
+		w.refuseRest(err)
+		err = nil
+	}
+	if err == nil && w.Action == policy.Update {
+		err = w.confirmRemovals(ctx)
+	}
+	if err == nil {
+		err = w.renewHolds(ctx)
+		w.linkNewAlias(ctx)
+		w.renew(ctx)
+	}
+	if err == nil { // the outcome names only the people who were written, and a retry may have changed their ids
+		w.entry.Subjects = w.entry.Subjects[:0]
+	}
+	for i := range w.results {
+		result := &w.results[i]
+		if result.Version = w.Store.VersionIn(w.drafts[i].domain, result.Version); result.Err != nil {
+			w.entry.Missing++
+		} else if w.entry.Found++; err == nil {
+			w.entry.Subjects = append(w.entry.Subjects, result.ID)
+		}
+	}
+	if w.FieldNames = w.entry.Fields; w.retry {
+		w.FieldNames = w.rules.Names(w.named)
+	}
+	opaque.Codec{Keys: w.Keys}.SetReplyIndex(w.req, w.at)
+	return w.Gate.Finish(&w.entry, err)
+}
+
+// begun reports whether some item was written, or may have been.
+func (w *write) begun() bool {
+	return slices.ContainsFunc(w.results, func(r api.Deposited) bool {
+		return r.Err == nil || errors.Is(r.Err, cloakroom.ErrOutcomeUnknown)
+	})
+}
+
+// refuseRest fails the pending items with err.
+func (w *write) refuseRest(err error) {
+	for i := range w.results {
+		if w.pending(i) {
+			w.results[i].Err = err
+		}
+	}
+}
+
+// confirmRemovals confirms the erasure of the fields that a patch set to null, if any. It also does so for a
+// replayed patch.
+func (w *write) confirmRemovals(ctx context.Context) error {
+	var removed policy.Fields
+	for i := range w.items[0].Fields {
+		if w.items[0].Fields[i].Kind == api.Null {
+			removed.Add(w.drafts[0].values[i].field.Number)
+		}
+	}
+	if removed == (policy.Fields{}) || len(w.at) == 0 {
+		return nil
+	}
+	erasure := directory.Erasure{Subject: w.drafts[0].command.Subject, At: int64(w.baseTime)}
+	for _, number := range w.rules.Declared {
+		if removed.Has(number) {
+			erasure.Fields = append(erasure.Fields, number)
+		}
+	}
+	return w.Store.ConfirmErasure(ctx, w.at[0], erasure)
+}
+
+// renewHolds puts people back under their hold if a write has brought them back after a loss.
+func (w *write) renewHolds(ctx context.Context) error {
+	if w.person != nil || w.Cluster.Directory().Flags.Count(directory.LegalHold) == 0 {
+		return nil
+	}
+	for i := range w.drafts {
+		d := &w.drafts[i]
+		p := flags.Person{Slot: w.Records.Slot(d.id), Token: d.command.Subject}
+		if w.results[i].Err == nil && w.Flags.Held(&p) {
+			if _, err := w.Flags.CopyHold(ctx, &p); err != nil {
+				return flags.Unconfirmed(err)
+			}
+		}
+	}
+	return nil
+}
+
+// linkNewAlias links the pseudonym that a login has just added. The login stands even if
+// this fails, and the shard's leader adds the link later.
+func (w *write) linkNewAlias(ctx context.Context) {
+	if p := w.person; p == nil || !p.Known || p.bound {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
+	defer cancel()
+	if err := w.Flags.LinkIfFlagged(ctx, &flags.Person{Slot: w.person.Slot, Token: w.drafts[0].command.Subject}); err != nil {
+		w.Logger.Warn("cannot link a new pseudonym to its flags", "error", err)
+	}
+}

@@ -1,0 +1,237 @@
+package write
+
+import (
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/expiry"
+	"cloakroom/node/subjects/internal/unixtime"
+	"cloakroom/securemem"
+)
+
+// encrypt turns every item into a command with encrypted records.
+func (w *write) encrypt() (err error) {
+	memory := w.draftItems()
+	securemem.Do(func() {
+		for i := range w.items {
+			if memory, err = w.encryptItem(i, memory); err != nil {
+				return
+			}
+		}
+	})
+	return err
+}
+
+// draftItems drafts every command and allocates its list of fields. It returns a buffer for all encrypted
+// records, so that encryption allocates nothing: inside securemem.Do, growing a list of three fields took 1.5 µs.
+func (w *write) draftItems() (memory []byte) {
+	granted := 0
+	for _, number := range w.rules.Declared {
+		if w.caller.Grant.Fields.Has(number) {
+			granted++
+		}
+	}
+	var times [cloakroom.MaxShards]time.Time
+	sealed, listed := 0, 0
+	for i := range w.drafts {
+		d := &w.drafts[i]
+		if times[d.shard].IsZero() {
+			times[d.shard] = w.timeOf(d.shard)
+		}
+		w.draft(i, times[d.shard])
+		if d.replacesAll() && granted < len(w.rules.Declared) {
+			// The fields outside the grant keep their expiry, and the subject lives as long as its last field.
+			d.command.Flags |= command.LaterExpiry
+		}
+		sealed, listed = sealed+d.bytes, listed+d.lists(granted)
+	}
+	fields := resize(&w.space.fields, listed)
+	for i := range w.drafts {
+		n := w.drafts[i].lists(granted)
+		w.drafts[i].command.Fields, fields = fields[:0:n], fields[n:]
+	}
+	return resize(&w.space.sealed, sealed)[:0:sealed]
+}
+
+// replacesAll reports whether the command removes the granted fields that it does not write.
+func (d *draft) replacesAll() bool {
+	return d.command.Kind != command.Merge && d.command.Flags&command.CreateOnly == 0
+}
+
+// lists returns how many fields the command lists at most.
+func (d *draft) lists(granted int) int {
+	if d.replacesAll() {
+		return granted
+	}
+	return len(d.values)
+}
+
+// timeOf returns the time for a deposit into a shard: this node's clock or the shard's time, whichever is
+// later. With a slow clock alone, values could expire on arrival.
+func (w *write) timeOf(shard cloakroom.ShardID) time.Time {
+	late := w.Cluster.ShardTime(shard)
+	for i := 0; late == 0 && i < len(w.rules.View.Shards); i++ { // without a local replica, use another shard's time
+		late = w.Cluster.ShardTime(w.rules.View.Shards[i].ID)
+	}
+	now := w.Now()
+	if agreed := time.UnixMilli(int64(late)); agreed.After(now) {
+		return agreed
+	}
+	return now
+}
+
+// draft fills in the parts of item i's command that need no key. Expiries count from now.
+func (w *write) draft(i int, now time.Time) {
+	item, d := &w.items[i], &w.drafts[i]
+	c := &d.command
+	c.SchemaEpoch = w.rules.View.Schema.Epoch
+	c.Kind, c.Flags, c.Value = command.Put, 0, 0
+	switch {
+	case w.Action == policy.Update:
+		c.Kind, c.Flags = command.Merge, command.HasExpected
+		c.Expected, c.Expiry, c.Domain = w.base.Version, w.base.Expiry, w.base.Domain
+	case w.person != nil:
+		w.person.draft(c)
+	case w.Creates && !item.HasID, w.req.IfAbsent, w.caller.AddsOnly:
+		c.Flags = command.CreateOnly
+	default:
+		w.draftAlias(i)
+	}
+	if w.req.HasIfMatch {
+		c.Flags |= command.HasExpected
+		c.Expected = w.expected
+	}
+	d.bytes = 0
+	if c.Kind == command.Bind {
+		d.bytes = linkBytes
+	}
+	for j := range item.Fields {
+		v := &item.Fields[j]
+		if v.Kind == api.Null {
+			continue
+		}
+		kept := &d.values[j]
+		if w.person != nil && w.person.now.Has.Has(kept.field.Number) {
+			kept.header.Expiry = w.person.now.Expiry // a value that is not stored must not prolong the person
+			continue
+		}
+		kept.header = w.headerOf(item, kept, now)
+		kept.header.Domain = c.Domain
+		d.bytes += kept.header.SealedSize(len(v.Value))
+		if kept.header.Written != 0 {
+			expiry.NoteDue(c, kept.field.ExpiryOfNew(kept.header), now)
+		}
+	}
+	switch {
+	case len(d.values) == 0 && w.person != nil:
+		c.Expiry = w.person.now.Expiry
+	case c.Kind != command.Merge:
+		c.Expiry = d.subjectExpiry()
+	}
+}
+
+// headerOf returns the expiry and the dates of a value. The value is kept for its ttl, or as long as the schema
+// allows, and in a PATCH no longer than the subject. The expiry is in whole days, unless there is a ttl, the
+// retention is under two days, or the subject's expiry limits it.
+func (w *write) headerOf(item *api.Deposit, v *value, now time.Time) (h record.Header) {
+	keep, asked := item.TTLOf(v.field.Name)
+	if !asked {
+		keep = v.field.MaxRetention
+	}
+	if keep > 0 {
+		h.Expiry, h.Fine = unixtime.After(now, keep), asked || keep < 2*unixtime.Day
+	}
+	if w.rules.View.Settings.Level > 0 { // the first release cannot read records with dates
+		h.Written = unixtime.After(now, 0)
+		h.Collected = h.Written
+	}
+	if v.replaces {
+		v.field.Inherit(&h, &v.header, asked)
+	}
+	if bound := w.base.Expiry; bound != 0 && (h.Expiry == 0 || bound < h.Expiry) {
+		h.Expiry, h.Fine = bound, true
+	}
+	return h
+}
+
+// subjectExpiry is the latest expiry of the item's fields, 0 if one has none.
+func (d *draft) subjectExpiry() uint32 {
+	latest := uint32(0)
+	for _, v := range d.values {
+		if v.header.Expiry == 0 {
+			return 0
+		}
+		latest = max(latest, v.header.Expiry)
+	}
+	return latest
+}
+
+// encryptItem encrypts the values of item i, appending to memory. It adds the records, and the fields to remove,
+// to the item's command.
+func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
+	item, d := &w.items[i], &w.drafts[i]
+	c := &d.command
+	tokenOf := func(f cloakroom.FieldNumber) (cloakroom.Token, error) { return w.space.token(w.Records, f, i) }
+	subject, err := tokenOf(cloakroom.SubjectField)
+	if err != nil {
+		return memory, err
+	}
+	c.Subject, c.Fields = subject, c.Fields[:0]
+	var written policy.Fields
+	adds := w.person != nil && w.person.now.Lives
+	for j := range item.Fields {
+		v := &item.Fields[j]
+		f := d.values[j].field
+		if adds && w.person.now.Has.Has(f.Number) {
+			continue
+		}
+		written.Add(f.Number)
+		token, err := tokenOf(f.Number)
+		if err != nil {
+			return memory, err
+		}
+		if v.Kind == api.Null {
+			c.Fields = append(c.Fields, command.Field{Token: token})
+			continue
+		}
+		from := len(memory)
+		memory, err = w.Records.SealAs(memory, token, f.Number, d.values[j].header, v.Value)
+		if err != nil {
+			return memory, err
+		}
+		c.Fields = append(c.Fields, command.Field{Token: token, Record: memory[from:len(memory):len(memory)]})
+	}
+	if d.replacesAll() && !adds {
+		for _, number := range w.rules.Declared { // a put replaces only the fields that its grant covers
+			if written.Has(number) || !w.caller.Grant.Fields.Has(number) {
+				continue
+			}
+			token, err := tokenOf(number)
+			if err != nil {
+				return memory, err
+			}
+			c.Fields = append(c.Fields, command.Field{Token: token})
+		}
+	}
+	if w.person != nil {
+		if memory, err = w.encryptLinks(w.person, c, memory); err != nil {
+			return memory, err
+		}
+	}
+	c.SortFields()
+	return memory, nil
+}
+
+// draftAlias adapts the put of item i if its id is an alias. The records stay in the target's domain. The put
+// must not recreate a target that has gone, because the alias has then gone too.
+func (w *write) draftAlias(i int) {
+	if main, alias := w.targets[i]; alias {
+		c := &w.drafts[i].command
+		c.Domain = main.Record.Domain
+		c.Flags |= command.ReplaceOnly
+	}
+}

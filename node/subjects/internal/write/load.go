@@ -1,0 +1,113 @@
+package write
+
+import (
+	"context"
+	"errors"
+
+	"cloakroom"
+	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/store"
+)
+
+// load reads the stored state that the write builds on, and gives every item its pseudonym, version and shard.
+// A deposit of a new subject reads nothing.
+func (w *write) load(ctx context.Context) (err error) {
+	switch {
+	case w.person != nil:
+		if err = w.findPerson(ctx); err == nil && len(w.items[0].Fields) == 0 && !w.person.now.Lives {
+			err = cloakroom.Faults{{Item: -1, Reason: reasonOnlyNulls}} // only a known person can log in without a value
+		}
+	case w.Action == policy.Update:
+		err = w.readBase(ctx)
+	case w.retry:
+		err = w.followAliases(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if err := w.readExpected(ctx); err != nil {
+		return err
+	}
+	if err := w.identify(); err != nil {
+		return err
+	}
+	w.space.takeIDs()
+	if err := w.readOldHeaders(ctx); err != nil {
+		return err
+	}
+	return w.checkSizes(ctx)
+}
+
+// readBase reads the subject record that a patch builds on.
+func (w *write) readBase(ctx context.Context) error {
+	base, err := w.Store.FindLiving(ctx, w.caller, w.waits, w.items[0].ID)
+	if err != nil {
+		return err
+	}
+	w.base, w.baseTime, w.drafts[0].domain = base.Record, base.Time, base.Domain
+	w.noteTarget(0, base)
+	return nil
+}
+
+// followAliases finds the targets of the puts whose id the shard reported as an alias. It refuses a put that
+// names another domain than the alias's, just as the shard does for an ordinary subject.
+func (w *write) followAliases(ctx context.Context) error {
+	for i := range w.items {
+		if !errors.Is(w.results[i].Err, store.ErrChanged) {
+			continue
+		}
+		f, err := w.Store.Find(ctx, w.rules, nil, w.items[i].ID)
+		if err != nil {
+			return err
+		}
+		w.noteTarget(i, f)
+		if _, alias := w.targets[i]; alias && f.Domain != w.drafts[i].command.Domain {
+			w.results[i].Err = cloakroom.ErrConflict
+			if !w.Batch {
+				return cloakroom.ErrConflict
+			}
+		}
+	}
+	return nil
+}
+
+// noteTarget records f as the target of item i if the item's id is an alias.
+func (w *write) noteTarget(i int, f store.Subject) {
+	if f.ID == w.items[i].ID {
+		delete(w.targets, i)
+		return
+	}
+	if w.targets == nil {
+		w.targets = make(map[int]store.Subject)
+	}
+	w.targets[i] = f
+}
+
+// noteUnread makes the items of a shard fail with err.
+func (w *write) noteUnread(shard cloakroom.ShardID, err error) {
+	if w.unread == nil {
+		w.unread = make(map[cloakroom.ShardID]error)
+	}
+	w.unread[shard] = err
+}
+
+// readExpected sets the version that a write with If-Match expects.
+func (w *write) readExpected(ctx context.Context) error {
+	if !w.req.HasIfMatch {
+		return nil
+	}
+	domain, stored := w.drafts[0].domain, w.base.Version
+	if w.Action != policy.Update && w.Store.HashesVersions(domain) {
+		id := w.items[0].ID
+		if w.person != nil {
+			id = w.person.ID
+		}
+		f, err := w.Store.Find(ctx, w.rules, w.waits, id)
+		if err != nil {
+			return err
+		}
+		stored = f.Record.Version
+	}
+	w.expected = w.Store.ExpectedVersion(domain, w.req.IfMatch, stored)
+	return nil
+}

@@ -1,0 +1,135 @@
+package write
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/binary"
+	"hash"
+	"io"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/securemem"
+)
+
+// idempotency holds the values derived from an Idempotency-Key. The same key and principal give the same tag.
+// With the same body they also give the same versions. So a shard can tell a retry from a reused key by
+// comparing tag and version with the subject record (cluster/command).
+type idempotency struct {
+	given bool
+	tag   command.KeyTag
+	ids   [32]byte // PRF(principal, key); keys the ids of the items
+	body  [32]byte // PRF(principal, key, action, id, body); keys their versions
+}
+
+// The contexts of the request key; each names one use.
+const (
+	contextTag      = "idempotency/tag"
+	contextIDs      = "idempotency/ids"
+	contextVersions = "idempotency/versions"
+)
+
+// idempotency derives the tag and the keys for ids and versions from the request's Idempotency-Key.
+func (wr *Writer) idempotency(req *api.Request, c *access.Caller, action policy.Action, fixed cloakroom.Pseudonym) idempotency {
+	if len(req.IdempotencyKey) == 0 {
+		return idempotency{}
+	}
+	k := idempotency{given: true}
+	name, id := []byte(c.Principal), fixed
+	defer clear(id[:]) // it is on the heap
+	var tag, body [32]byte
+	wr.Keys.RequestMAC(&tag, contextTag, name, req.IdempotencyKey)
+	k.tag = command.KeyTag(tag[:])
+	k.tag[0] |= 1 // zero means: no key
+	wr.Keys.RequestMAC(&k.ids, contextIDs, name, req.IdempotencyKey)
+	securemem.Do(func() { body = sha256.Sum256(req.Body) }) // the hash's last block holds a piece of the body
+	wr.Keys.RequestMAC(&k.body, contextVersions, name, req.IdempotencyKey, []byte(action), id[:], body[:])
+	return k
+}
+
+// identify gives every item its pseudonym, version and shard.
+func (w *write) identify() error {
+	var fixed cloakroom.Pseudonym
+	if !w.Batch && w.items[0].HasID {
+		fixed = w.items[0].ID
+	}
+	if w.person != nil {
+		fixed = cloakroom.Pseudonym(w.person.Handle) // the same body for two people must give two versions
+	}
+	w.key = w.idempotency(w.req, w.caller, w.Action, fixed)
+	const perItem = 16 + 8
+	random := make([]byte, perItem*len(w.items))
+	if _, err := io.ReadFull(w.Random, random); err != nil {
+		return err
+	}
+	ids := make([]cloakroom.Pseudonym, len(w.items))
+	defer clear(ids)
+	defer clear(random)
+	derived := w.key.deriver()
+	defer clear(derived.buf)
+	for i := range w.items {
+		d := &w.drafts[i]
+		d.id = cloakroom.Pseudonym(random[i*perItem:])
+		d.command.Version = cloakroom.Version(random[i*perItem+16:])
+		d.command.KeyTag = w.key.tag
+		if w.key.given {
+			d.command.Version = cloakroom.Version(derived.sum(derived.versions, i))
+			if !w.items[i].HasID {
+				d.id = cloakroom.Pseudonym(derived.sum(derived.ids, i))
+			}
+		}
+		d.id.SetRandomForm()
+		if w.items[i].HasID {
+			d.id = w.items[i].ID
+		}
+		d.answer = d.id
+		if main, alias := w.targets[i]; alias {
+			d.id = main.ID
+		}
+		if w.person != nil {
+			d.id, d.answer = w.person.ID, w.person.answer
+		}
+		ids[i] = d.id
+	}
+	slots := make([]cloakroom.Slot, len(ids))
+	w.Records.Slots(ids, slots)
+	for i := range w.drafts {
+		w.drafts[i].shard = w.rules.View.ShardOf(slots[i])
+	}
+	return nil
+}
+
+// deriver makes the ids and versions of the items of one idempotent request:
+// HMAC-SHA-256 of the position, so that a retry finds the same again.
+type deriver struct {
+	ids, versions hash.Hash
+	buf           []byte // for a position, and then for its sum
+}
+
+func (k *idempotency) deriver() deriver {
+	if !k.given {
+		return deriver{}
+	}
+	return deriver{hmac.New(sha256.New, k.ids[:]), hmac.New(sha256.New, k.body[:]), make([]byte, sha256.Size)}
+}
+
+// sum returns the HMAC h of position i. The result is valid until the next call.
+func (v *deriver) sum(h hash.Hash, i int) []byte {
+	h.Reset()
+	h.Write(binary.BigEndian.AppendUint32(v.buf[:0], uint32(i)))
+	return h.Sum(v.buf[:0])
+}
+
+// ErasureVersion returns the version and the key tag for the erasure of id.
+func (wr *Writer) ErasureVersion(req *api.Request, id cloakroom.Pseudonym) (version cloakroom.Version, tag command.KeyTag, err error) {
+	key := wr.idempotency(req, req.Caller.(*access.Caller), "", id)
+	if !key.given {
+		_, err = io.ReadFull(wr.Random, version[:])
+		return version, key.tag, err
+	}
+	derived := key.deriver()
+	return cloakroom.Version(derived.sum(derived.versions, 0)), key.tag, nil
+}

@@ -1,0 +1,99 @@
+package write
+
+import (
+	"context"
+
+	"cloakroom"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/store"
+)
+
+const reasonGrowsTooLarge = "would bring the subject's values to over 64 KiB in all"
+
+// checkSizes refuses items that keep stored values and so would make their subject too
+// large. A subject that is too large already may change if it does not grow.
+func (w *write) checkSizes(ctx context.Context) error {
+	if w.rules.MaxBytes <= cloakroom.MaxSubjectBytes {
+		return nil
+	}
+	var faults cloakroom.Faults
+	for i := range w.items {
+		kept, added := w.effect(i)
+		if kept == (policy.Fields{}) || added == 0 || !w.pending(i) || w.unread[w.drafts[i].shard] != nil {
+			continue
+		}
+		switch over, err := w.growsTooLarge(ctx, i, kept, added); {
+		case err != nil && w.Batch:
+			w.noteUnread(w.drafts[i].shard, err)
+		case err != nil:
+			return err
+		case over:
+			faults = append(faults, cloakroom.Fault{Item: w.faultItem(i), Reason: reasonGrowsTooLarge})
+		}
+	}
+	if len(faults) > 0 {
+		return faults
+	}
+	return nil
+}
+
+// effect returns the live fields whose stored values item i leaves alone, and the bytes
+// of the values that it writes.
+func (w *write) effect(i int) (kept policy.Fields, added int) {
+	item, p := &w.items[i], w.person
+	if p != nil && !p.Known || p == nil && (!item.HasID || w.req.IfAbsent || w.caller.AddsOnly) {
+		return policy.Fields{}, 0 // it only creates
+	}
+	adds := p != nil && p.now.Lives
+	var named policy.Fields
+	for j := range item.Fields {
+		if number := w.drafts[i].values[j].field.Number; !adds || !p.now.Has.Has(number) {
+			named.Add(number)
+			if item.Fields[j].Kind != api.Null {
+				added += len(item.Fields[j].Value)
+			}
+		}
+	}
+	for _, number := range w.rules.Live {
+		if !named.Has(number) && (adds || w.Action == policy.Update || !w.caller.Grant.Fields.Has(number)) {
+			kept.Add(number)
+		}
+	}
+	return kept, added
+}
+
+// growsTooLarge reports whether item i makes its subject grow beyond the limit. It reads the stored records,
+// and decrypts them for their exact length only near the limit.
+func (w *write) growsTooLarge(ctx context.Context, i int, kept policy.Fields, added int) (bool, error) {
+	live, id := w.rules.Live, w.drafts[i].id
+	tokens := make([]cloakroom.Token, len(live))
+	for k, number := range live {
+		var err error
+		if tokens[k], err = w.Records.Token(number, id); err != nil {
+			return false, err
+		}
+	}
+	how := store.Consistency{Level: w.req.Level, Waits: w.waits}
+	if w.Action == policy.Update {
+		how = store.Linearizable // no older than the version that the patch expects
+	}
+	records, err := w.Store.ReadSlot(ctx, how, w.Records.Slot(id), tokens...)
+	if err != nil || added+len(records.Buf) <= cloakroom.MaxSubjectBytes {
+		return false, err
+	}
+	before, after := 0, added
+	for k, number := range live {
+		if _, lives := w.rules.ByNumber[number].LiveHeader(records.At(k), records.Time); !lives {
+			continue
+		}
+		n, err := w.Records.ValueLen(tokens[k], number, records.At(k))
+		if err != nil {
+			return false, err
+		}
+		if before += n; kept.Has(number) {
+			after += n
+		}
+	}
+	return after > cloakroom.MaxSubjectBytes && after > before, nil
+}

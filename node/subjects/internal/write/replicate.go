@@ -1,0 +1,192 @@
+package write
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/api"
+	"cloakroom/node/internal/unique"
+	"cloakroom/node/subjects/internal/store"
+)
+
+// replicate proposes the pending items to their shards, and fills in their results.
+func (w *write) replicate(ctx context.Context) error {
+	if w.answerKnown() {
+		return w.results[0].Err
+	}
+	if len(w.rules.Unique) > 0 || w.retry {
+		return w.withReservations(ctx, func() error { return w.proposeAll(ctx) })
+	}
+	return w.proposeAll(ctx)
+}
+
+// proposeAll hands the commands to their shards, in parallel.
+func (w *write) proposeAll(ctx context.Context) error {
+	commands := resize(&w.space.commands, len(w.drafts))
+	if !w.Batch {
+		at, err := w.proposeGroup(ctx, []int{0}, commands)
+		w.reached(at)
+		return err
+	}
+	order := w.pendingByShard()
+	if len(order) == 0 {
+		return nil // all pending items were refused
+	}
+	var wait sync.WaitGroup
+	var errs [cloakroom.MaxShards]error
+	var ends [cloakroom.MaxShards]cloakroom.Index
+	groups := 0
+	for len(order) > 0 {
+		shard := w.drafts[order[0]].shard
+		end := slices.IndexFunc(order, func(i int) bool { return w.drafts[i].shard != shard })
+		if end < 0 {
+			end = len(order)
+		}
+		group, scratch, at, failed := order[:end], commands[:end], &ends[groups], &errs[groups]
+		wait.Go(func() { *at, *failed = w.proposeGroup(ctx, group, scratch) }) // ends with the shard's answer or ctx
+		order, commands, groups = order[end:], commands[end:], groups+1
+	}
+	wait.Wait()
+	for _, at := range ends[:groups] {
+		w.reached(at)
+	}
+	return batchError(errs[:groups])
+}
+
+// pendingByShard returns the positions of the pending items, sorted by shard. The items of one shard keep
+// their order.
+func (w *write) pendingByShard() []int {
+	var next [cloakroom.MaxShards + 1]int
+	for i := range w.drafts {
+		if w.pending(i) && !w.drafts[i].refused {
+			next[w.drafts[i].shard+1]++
+		}
+	}
+	for shard := range cloakroom.MaxShards {
+		next[shard+1] += next[shard]
+	}
+	order := make([]int, next[cloakroom.MaxShards])
+	for i := range w.drafts {
+		if shard := w.drafts[i].shard; w.pending(i) && !w.drafts[i].refused {
+			order[next[shard]] = i
+			next[shard]++
+		}
+	}
+	return order
+}
+
+// batchError combines the errors of a batch's shards. A retryable error comes first. Otherwise it returns nil
+// if any shard applied its items or may have, because each item then reports its own result.
+func batchError(errs []error) error {
+	for _, err := range errs {
+		if retryable(err) {
+			return err
+		}
+	}
+	for _, err := range errs {
+		if err == nil || errors.Is(err, cloakroom.ErrOutcomeUnknown) {
+			return nil
+		}
+	}
+	return errs[0]
+}
+
+// proposeGroup proposes the items of one shard, fills in their results, and returns the log index of the
+// proposal. It returns an error that all items share, or a retryable error of one item. commands is scratch
+// space for one command per item.
+func (w *write) proposeGroup(ctx context.Context, group []int, commands []command.Command) (cloakroom.Index, error) {
+	for i, at := range group {
+		commands[i] = w.drafts[at].command
+	}
+	var results []command.Result
+	var end cloakroom.Index
+	shard := w.drafts[group[0]].shard
+	err := w.unread[shard]
+	if err == nil {
+		results, end, err = w.Cluster.Propose(ctx, shard, commands)
+	}
+	if err != nil {
+		for _, at := range group {
+			w.results[at] = api.Deposited{ID: w.drafts[at].answer, Err: err}
+		}
+		return end, err
+	}
+	var stale error
+	for i, at := range group {
+		w.setResult(at, &commands[i], results[i])
+		if retryable(w.results[at].Err) {
+			stale = w.results[at].Err
+		}
+	}
+	if !w.Batch {
+		return end, w.results[0].Err
+	}
+	return end, stale
+}
+
+// setResult turns a shard's result into the result of the item at position at.
+func (w *write) setResult(at int, c *command.Command, result command.Result) {
+	out := api.Deposited{
+		ID:      w.drafts[at].answer,
+		Version: result.Version,
+		Created: result.Code == command.Created || result.Code == command.Replayed && c.Flags&command.CreateOnly != 0,
+		Err:     result.Err(c.Kind),
+	}
+	if result.Code == command.Exists && w.key.given && c.Flags&command.CreateOnly != 0 {
+		// The id derives from the idempotency key, so this is the caller's own earlier deposit, which has
+		// changed since. Report success without writing again.
+		out.Err = nil
+	}
+	switch refusal := w.outOfBounds(at, result); {
+	case refusal != nil:
+		out.Err = refusal
+	case result.Code == command.Unreserved:
+		out.Err = unique.ErrContended
+	case result.Code == command.VersionMismatch && w.drafts[at].guarded:
+		out.Err, w.drafts[at].raced = unique.ErrContended, true
+	case w.person != nil:
+		w.person.setResult(c, result, &out)
+	case w.req.IfAbsent && w.items[at].HasID && (result.Code == command.Exists || result.Code == command.Aliased):
+		out.Err = cloakroom.ErrVersion
+	case result.Code == command.Aliased, result.Code == command.NotFound && c.Flags&command.ReplaceOnly != 0:
+		out.Err = store.ErrChanged
+	}
+	w.results[at] = out
+}
+
+// outOfBounds returns an error if a put met a subject that its caller must not replace. Outside the grant's
+// domains, an erased person, an alias and a living person all give the same error.
+func (w *write) outOfBounds(at int, result command.Result) error {
+	_, followed := w.targets[at] // the caller came by an alias of its own domain
+	met := result.Code == command.Erased || result.Code == command.Aliased || result.Code == command.Exists
+	if !met || followed || w.person != nil || !w.items[at].HasID || w.drafts[at].command.Kind != command.Put {
+		return nil
+	}
+	switch foreign := !w.caller.Grant.Domains.Has(result.Domain); {
+	case foreign && (w.req.HasIfMatch || w.req.IfAbsent):
+		return cloakroom.ErrVersion
+	case foreign:
+		return cloakroom.ErrConflict
+	case w.caller.AddsOnly && result.Code != command.Erased && !w.req.IfAbsent:
+		return errAddsOnlyTaken
+	}
+	return nil
+}
+
+// reached records the log index of the write in one shard. It replaces that of an earlier attempt.
+func (w *write) reached(at cloakroom.Index) {
+	if at.Index == 0 {
+		return // the proposal failed, so at names no shard either
+	}
+	for i := range w.at {
+		if w.at[i].Shard == at.Shard {
+			w.at[i] = at
+			return
+		}
+	}
+	w.at = append(w.at, at)
+}

@@ -1,0 +1,128 @@
+package write
+
+import (
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/api"
+	"cloakroom/node/internal/gate"
+	"cloakroom/node/policy"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
+)
+
+// write is the state of one write request, for one subject or many.
+type write struct {
+	*Writer
+	*Operation
+	req    *api.Request
+	caller *access.Caller
+	rules  *access.Rules
+	entry  gate.Entry
+	key    idempotency
+	base   command.SubjectRecord // PATCH: what the change builds on
+	waits  []cloakroom.Index     // PATCH: the writes that it must build on
+
+	expected cloakroom.Version // with If-Match: the version that the shard must find
+	baseTime uint64            // PATCH: of the shard when base was read, unix milliseconds
+
+	items   []api.Deposit
+	results []api.Deposited
+
+	audited  bool  // an attempt has reached the audit stage
+	auditErr error // of that stage
+	retry    bool  // an earlier attempt was proposed; see [Write.pending]
+
+	person *person // of an upsert
+
+	// targets holds, by position, the subject of each item whose id is an alias.
+	targets map[int]store.Subject
+
+	unread map[cloakroom.ShardID]error // shards that did not answer a read before the proposal
+
+	drafts []draft
+	space  *workspace
+	named  policy.Fields     // fields that some item names
+	at     []cloakroom.Index // the log index of the write in each of its shards
+}
+
+func (wr *Writer) begin(req *api.Request, op *Operation, items []api.Deposit, results []api.Deposited) *write {
+	c := req.Caller.(*access.Caller)
+	w := &write{Writer: wr, Operation: op, req: req, caller: c, rules: c.Rules, entry: access.NewEntry(req, string(op.Action)),
+		items: items, results: results, space: wr.workspaces.get()}
+	if w.entry.Asked = len(items); op.Source != nil {
+		w.person = new(person)
+	}
+	return w
+}
+
+// end wipes the pseudonyms of a write that is over.
+func (w *write) end() {
+	clear(w.entry.Subjects[:cap(w.entry.Subjects)])
+	if w.person != nil {
+		*w.person = person{}
+	}
+	w.workspaces.put(w.space)
+}
+
+// draft is an item that is being turned into a command.
+type draft struct {
+	id      cloakroom.Pseudonym // under which the records are stored
+	answer  cloakroom.Pseudonym // the pseudonym that the caller sees
+	domain  cloakroom.Domain    // of answer
+	shard   cloakroom.ShardID
+	command command.Command
+	values  []value // one for each field of the item, in the same order
+	bytes   int     // size of the encrypted records
+
+	// For unique fields.
+	refused bool // this attempt does not propose it
+	guarded bool // it expects a version only because a unique value is unchanged
+	raced   bool // that version was wrong once, so it now reserves its values
+}
+
+// value is the state of one field of an item.
+type value struct {
+	field    *access.Field // set by [Write.Authorize]
+	header   record.Header // first of the replaced value; after [Write.draft], of the new one
+	replaces bool          // an unexpired value is being replaced
+}
+
+// makeDrafts allocates a draft for every item, with a value for each of its fields.
+func (w *write) makeDrafts() {
+	w.drafts = resize(&w.space.drafts, len(w.items))
+	total := 0
+	for i := range w.items {
+		total += len(w.items[i].Fields)
+	}
+	values := resize(&w.space.values, total)
+	for i := range w.items {
+		n := len(w.items[i].Fields)
+		w.drafts[i].values, values = values[:n], values[n:]
+	}
+}
+
+// person is the subject of an upsert, whom the caller names by a source. The source's handle is a storage token
+// derived from issuer and name (node/record). The encrypted pseudonym is stored under it.
+type person struct {
+	store.SourcePath                     // with the pseudonym that was drawn, if the person is new
+	now              store.PersonState   // of a known person; read only for KeepValues
+	domain           cloakroom.Domain    // asked for
+	answer           cloakroom.Pseudonym // in that domain
+	bound            bool                // that pseudonym is there already
+	links            [2]command.Link     // memory for those of the command
+}
+
+// pending reports whether item i must be proposed. A retry of a batch repeats only the items with a retryable
+// error. Repeating the others could create subjects whose pseudonyms nobody learns, or undo a later change.
+func (w *write) pending(i int) bool {
+	return !w.retry || !w.Batch || retryable(w.results[i].Err)
+}
+
+// faultItem returns the Item of a fault about item i: i in a batch, and -1 otherwise.
+func (w *write) faultItem(i int) int {
+	if w.Batch {
+		return i
+	}
+	return -1
+}

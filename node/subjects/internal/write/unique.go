@@ -1,0 +1,252 @@
+package write
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/api"
+	"cloakroom/node/internal/search"
+	"cloakroom/node/internal/unique"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
+	"cloakroom/securemem"
+)
+
+// uniqueValue is a value of a unique field that an item writes.
+type uniqueValue struct {
+	item   int
+	field  *access.Field
+	value  []byte          // guarded
+	stored cloakroom.Token // of its record
+	token  cloakroom.Token // of its reservations
+}
+
+// reserver reserves the unique values for one attempt of a write. It implements [Unique.Store].
+type reserver struct {
+	w       *write
+	values  []uniqueValue // in the order of the items
+	claims  map[cloakroom.Token]*claim
+	holders map[cloakroom.Token][]holder // by the token of the value
+}
+
+// claim is the claim on a value by the first item that wants it.
+type claim struct {
+	unique.Claim
+	value *uniqueValue
+}
+
+// withReservations reserves the unique values of a write and calls propose. An item whose value cannot be
+// reserved gets its error here, and is marked as refused.
+func (w *write) withReservations(ctx context.Context, propose func() error) error {
+	for i := range w.drafts {
+		d := &w.drafts[i]
+		d.refused, d.guarded, d.command.Reserved = false, false, nil
+	}
+	x := reserver{w: w}
+	err := x.collect(ctx)
+	if err != nil {
+		for i := range x.values {
+			x.refuse(x.values[i].item, err)
+		}
+	} else if len(x.values) > 0 {
+		defer x.release(ctx)
+		x.acquire(ctx)
+	}
+	if !w.Batch && w.drafts[0].refused {
+		return w.results[0].Err
+	}
+	err = propose()
+	if i := slices.IndexFunc(w.results, func(r api.Deposited) bool { return retryable(r.Err) }); i >= 0 && !retryable(err) {
+		return w.results[i].Err
+	}
+	return err
+}
+
+func (x *reserver) refuse(item int, err error) {
+	if errors.Is(err, cloakroom.ErrOutcomeUnknown) { // only a reservation is in doubt, and no person was changed
+		err = cloakroom.ErrUnavailable
+	}
+	if d := &x.w.drafts[item]; !d.refused {
+		d.refused, x.w.results[item] = true, api.Deposited{ID: d.answer, Err: err}
+	}
+}
+
+// collect lists the unique values that the write gives to people who do not have them yet.
+func (x *reserver) collect(ctx context.Context) error {
+	w := x.w
+	for i := range w.items {
+		for j, v := range w.drafts[i].values {
+			value := &w.items[i].Fields[j]
+			if !v.field.Unique || !w.pending(i) || value.Kind == api.Null || w.person != nil && w.person.now.Lives && w.person.now.Has.Has(v.field.Number) {
+				continue
+			}
+			x.values = append(x.values, uniqueValue{item: i, field: v.field, value: value.Value})
+		}
+	}
+	return x.dropUnchanged(ctx)
+}
+
+// eachField calls visit for each unique field that the write has values of.
+func (x *reserver) eachField(ctx context.Context, visit func(f *access.Field, query *search.Query) error) error {
+	for _, f := range x.w.rules.Unique {
+		if !slices.ContainsFunc(x.values, func(v uniqueValue) bool { return v.field == f }) {
+			continue
+		}
+		query, err := x.w.Searcher.NewQuery(ctx, f.SearchField(false), len(x.values))
+		if err != nil {
+			return err
+		}
+		err = visit(f, query)
+		if query.Close(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropUnchanged computes the tokens of the values, and drops the values that their people already have. The
+// write then expects the version that was read, and needs no other shard.
+func (x *reserver) dropUnchanged(ctx context.Context) (err error) {
+	w := x.w
+	var asked []int // values, by shard
+	for k := range x.values {
+		v := &x.values[k]
+		if v.stored, err = w.space.token(x.w.Records, v.field.Number, v.item); err != nil {
+			return err
+		}
+		if d := &w.drafts[v.item]; d.command.Flags&command.CreateOnly == 0 && !d.raced && w.unread[d.shard] == nil {
+			asked = append(asked, k)
+		}
+	}
+	slices.SortStableFunc(asked, func(a, b int) int {
+		return int(w.drafts[x.values[a].item].shard) - int(w.drafts[x.values[b].item].shard)
+	})
+	var at []store.Position
+	for _, k := range asked { // the subject first, so that its version is no newer than the value
+		d := &w.drafts[x.values[k].item]
+		at = append(at, store.Position{Shard: d.shard, Token: d.command.Subject}, store.Position{Shard: d.shard, Token: x.values[k].stored})
+	}
+	records, _ := x.w.Store.ReadPositions(ctx, store.Consistency{Level: w.req.Level, Waits: w.waits}, at)
+	err = x.eachField(ctx, func(f *access.Field, query *search.Query) (err error) {
+		securemem.Do(func() {
+			for k := range x.values {
+				if v := &x.values[k]; v.field == f {
+					v.token = x.w.Records.ValueToken(f.Number, query.ExactForm(v.value))
+				}
+			}
+			for n := 0; n < len(asked) && err == nil; n++ {
+				if v := &x.values[asked[n]]; v.field == f {
+					err = x.keepIfUnchanged(v, query, records.At(2*n), records.At(2*n+1), records.Time)
+				}
+			}
+		})
+		return err
+	})
+	if err == nil {
+		x.values = slices.DeleteFunc(x.values, func(v uniqueValue) bool { return v.value == nil })
+	}
+	return err
+}
+
+// keepIfUnchanged clears v.value if the subject has it already.
+func (x *reserver) keepIfUnchanged(v *uniqueValue, query *search.Query, head, sealed []byte, now uint64) error {
+	d := &x.w.drafts[v.item]
+	subject, err := command.DecodeSubject(head)
+	expects := d.command.Flags&command.HasExpected != 0
+	if _, lives := v.field.LiveHeader(sealed, now); err != nil || !lives || expects && d.command.Expected != subject.Version {
+		return nil
+	}
+	value, err := query.Open(&v.stored, sealed)
+	if err != nil || x.w.Records.ValueToken(v.field.Number, query.ExactForm(value)) != v.token {
+		return err
+	}
+	if v.value = nil; !expects {
+		d.command.Flags, d.command.Expected, d.guarded = d.command.Flags|command.HasExpected, subject.Version, true
+	}
+	return nil
+}
+
+// acquire claims the values, and decides on each item.
+func (x *reserver) acquire(ctx context.Context) {
+	x.claims = map[cloakroom.Token]*claim{}
+	var claims []*unique.Claim
+	for from, to := 0, 0; from < len(x.values); from = to {
+		item, first := x.values[from].item, true
+		for ; to < len(x.values) && x.values[to].item == item; to++ {
+			first = first && x.claims[x.values[to].token] == nil
+		}
+		for k := from; k < to && first; k++ { // an item that repeats a value waits for the next attempt
+			c := &claim{value: &x.values[k]}
+			c.Shard, c.Token = x.w.drafts[item].shard, x.values[k].token
+			if _, err := io.ReadFull(x.w.Random, c.ID[:]); err != nil {
+				x.refuse(item, err)
+			}
+			x.claims[c.Token], claims = c, append(claims, &c.Claim)
+		}
+	}
+	unique.Acquire(ctx, x, claims)
+	x.refuseTaken(ctx)
+	for k := range x.values {
+		switch v, c := &x.values[k], x.claims[x.values[k].token]; {
+		case c == nil || c.value != v:
+			x.refuse(v.item, unique.ErrContended)
+		case c.Err != nil:
+			x.refuse(v.item, c.Err)
+		default:
+			cmd := &x.w.drafts[v.item].command
+			cmd.Reserved = append(cmd.Reserved, c.Reservation.Reservation)
+			cmd.SortFields()
+		}
+	}
+}
+
+// refuseTaken refuses the items whose value another person has. That tells the caller that
+// somebody has the value, so it costs one person of a budget.
+func (x *reserver) refuseTaken(ctx context.Context) {
+	var taken []*uniqueValue
+	var counted []cloakroom.Pseudonym
+	for k := range x.values {
+		if v := &x.values[k]; x.taken(v) {
+			taken, counted = append(taken, v), append(counted, cloakroom.Pseudonym(v.token))
+		}
+	}
+	if len(taken) == 0 {
+		return
+	}
+	over := x.w.Gate.Charge(ctx, &x.w.entry, counted...)
+	for _, v := range taken {
+		if over != nil {
+			x.refuse(v.item, over)
+		}
+		x.refuse(v.item, takenError{v.field.Name})
+	}
+}
+
+// takenError refuses a value of a unique field. It names the field, so a form can mark its input.
+type takenError struct{ field string }
+
+func (e takenError) Error() string { return e.Unwrap().Error() }
+
+func (e takenError) Unwrap() error {
+	return cloakroom.Because(cloakroom.ErrValueTaken, "the field "+e.field+" is unique")
+}
+
+func (e takenError) Faults() cloakroom.Faults {
+	return cloakroom.Faults{{Item: -1, Field: e.field, Reason: "is already in use"}}
+}
+
+// release removes the reservations of the items that were not written. If that fails,
+// the next writer of the value or the sweeper removes them.
+func (x *reserver) release(ctx context.Context) {
+	var left []unique.Reservation
+	for _, c := range x.claims {
+		if x.w.results[c.value.item].Err != nil {
+			left = append(left, c.Reservation)
+		}
+	}
+	_ = x.Remove(ctx, left)
+}

@@ -1,0 +1,203 @@
+package write
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"slices"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/internal/search"
+	"cloakroom/node/internal/unique"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
+	"cloakroom/securemem"
+)
+
+// uniqueTimeout bounds each step that needs every shard, so that a write can say why it failed.
+const uniqueTimeout = 3 * time.Second
+
+var (
+	errShardDown = cloakroom.Because(cloakroom.ErrUnavailable, "a new value of a unique field needs every shard, and one does not answer")
+	errMayBeHeld = cloakroom.Because(cloakroom.ErrUnavailable, "a shard has lost subjects, and one of them may have this unique value: an operator has to accept the loss")
+)
+
+// holder is a person who has a unique value.
+type holder struct {
+	token cloakroom.Token
+	links command.Links
+}
+
+// proposeEach proposes n commands within uniqueTimeout. done gets each result.
+func (x *reserver) proposeEach(ctx context.Context, n int, item func(i int) (cloakroom.ShardID, command.Command), done func(i int, r command.Result, err error)) {
+	ctx, cancel := context.WithTimeout(ctx, uniqueTimeout)
+	defer cancel()
+	x.w.Store.ProposeToShards(ctx, n, item, done)
+}
+
+// Reserve implements [Unique.Store]. If a shard has another reservation, the next step sees it.
+func (x *reserver) Reserve(ctx context.Context, claims []*unique.Claim) {
+	x.proposeEach(ctx, len(claims),
+		func(i int) (cloakroom.ShardID, command.Command) {
+			return claims[i].Shard, claims[i].Command(command.Forward)
+		},
+		func(i int, _ command.Result, err error) { claims[i].Err = err })
+}
+
+// Remove implements [Unique.Store].
+func (x *reserver) Remove(ctx context.Context, list []unique.Reservation) error {
+	errs := make([]error, len(list))
+	x.proposeEach(ctx, len(list),
+		func(i int) (cloakroom.ShardID, command.Command) {
+			return list[i].Shard, list[i].Command(command.Unforward)
+		},
+		func(i int, _ command.Result, err error) { errs[i] = err })
+	return cmp.Or(errs...)
+}
+
+// readLinearizable reads positions linearizably. It fails if any shard fails.
+func (x *reserver) readLinearizable(ctx context.Context, at []store.Position) (command.Records, error) {
+	ctx, cancel := context.WithTimeout(ctx, uniqueTimeout)
+	defer cancel()
+	records, failed := x.w.Store.ReadPositions(ctx, store.Linearizable, at)
+	if len(failed) > 0 {
+		return records, errShardDown
+	}
+	return records, nil
+}
+
+// Reservations implements [Unique.Store].
+func (x *reserver) Reservations(ctx context.Context, claims []*unique.Claim) ([][]unique.Reservation, error) {
+	var at []store.Position
+	for _, shard := range x.w.rules.View.Shards {
+		for _, c := range claims {
+			at = append(at, store.Position{Shard: shard.ID, Token: c.Token})
+		}
+	}
+	records, err := x.readLinearizable(ctx, at)
+	found := make([][]unique.Reservation, len(claims))
+	for k, p := range at {
+		if r, there := command.DecodeReservation(p.Token, records.At(k)); there {
+			found[k%len(claims)] = append(found[k%len(claims)], unique.Reservation{Shard: p.Shard, Reservation: r})
+		}
+	}
+	return found, err
+}
+
+// CheckHolders implements [Unique.Store].
+func (x *reserver) CheckHolders(ctx context.Context, claims []*unique.Claim) error {
+	x.holders = map[cloakroom.Token][]holder{}
+	err := x.eachField(ctx, func(f *access.Field, query *search.Query) error {
+		var values [][]byte
+		securemem.Do(func() {
+			for _, c := range claims {
+				if v := x.claims[c.Token].value; v.field == f {
+					values = append(values, v.value)
+					query.AddValue(v.value)
+				}
+			}
+		})
+		sc := x.w.Searcher.NewScan(query, f.SearchField(false), values, store.Linearizable)
+		sc.BuildTimeout = uniqueTimeout
+		hits, err := sc.All(ctx)
+		if err != nil {
+			return err
+		}
+		return x.noteHolders(ctx, f, query, hits)
+	})
+	lost := false
+	for _, shard := range x.w.Cluster.Directory().Shards {
+		lost = lost || shard.Loss != nil
+	}
+	for _, c := range claims {
+		if v := x.claims[c.Token].value; x.taken(v) {
+			c.Err = cloakroom.ErrValueTaken
+		} else if lost && !x.restores(v.item) {
+			c.Err = errMayBeHeld
+		}
+	}
+	return err
+}
+
+// restores reports whether an item may bring a lost person back.
+func (x *reserver) restores(item int) bool {
+	return x.w.items[item].HasID && x.w.drafts[item].command.Flags&command.CreateOnly != 0
+}
+
+// noteHolders reads the hits, and adds those with an unexpired value to x.holders.
+func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *search.Query, hits []store.Position) error {
+	var at []store.Position
+	for _, hit := range hits {
+		id, err := x.w.Records.IDOf(cloakroom.SubjectField, hit.Token)
+		if err != nil {
+			return err
+		}
+		stored, err := x.w.Records.Token(f.Number, id)
+		if err != nil {
+			return err
+		}
+		at = append(at, hit, store.Position{Shard: hit.Shard, Token: stored})
+	}
+	records, err := x.readLinearizable(ctx, at)
+	var lapsed []int
+	securemem.Do(func() {
+		for i := 0; i < len(hits) && err == nil; i++ {
+			subject, gone := command.DecodeSubject(records.At(2 * i))
+			sealed := records.At(2*i + 1)
+			if gone != nil || sealed == nil {
+				continue
+			}
+			var value []byte
+			if _, lives := f.LiveHeader(sealed, records.Time); !lives {
+				lapsed = append(lapsed, i)
+			} else if value, err = query.Open(&at[2*i+1].Token, sealed); err == nil {
+				token := x.w.Records.ValueToken(f.Number, query.ExactForm(value))
+				x.holders[token] = append(x.holders[token], holder{hits[i].Token, subject.Links})
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return x.newVersions(ctx, hits, lapsed, &records)
+}
+
+// newVersions gives a new version to people whose value has expired. A concurrent write that saw the value
+// unexpired would otherwise renew it without a reservation. The new version makes that write fail.
+func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapsed []int, records *command.Records) error {
+	errs := make([]error, len(lapsed))
+	x.proposeEach(ctx, len(lapsed), func(k int) (cloakroom.ShardID, command.Command) {
+		subject, _ := command.DecodeSubject(records.At(2 * lapsed[k]))
+		c := command.Command{Kind: command.Expire, Flags: command.HasExpected, Expected: subject.Version, Value: command.NewVersion,
+			Subject: hits[lapsed[k]].Token, SchemaEpoch: x.w.rules.View.Schema.Epoch}
+		_, _ = rand.Read(c.Version[:]) // never fails
+		return hits[lapsed[k]].Shard, c
+	}, func(k int, r command.Result, err error) {
+		switch {
+		case err != nil, r.Code == command.Done, r.Code == command.Held:
+			errs[k] = err
+		case r.Code == command.StaleSchema:
+			errs[k] = cloakroom.ErrStaleSchema
+		default:
+			errs[k] = unique.ErrContended
+		}
+	})
+	return cmp.Or(errs...)
+}
+
+// taken reports whether a person other than the item's has the value. The item may name the holder by an alias
+// or source that the write has not resolved yet, which is no conflict: the shard refuses that write, and it
+// is retried.
+func (x *reserver) taken(v *uniqueValue) bool {
+	own := x.w.drafts[v.item].command.Subject
+	return slices.ContainsFunc(x.holders[v.token], func(h holder) bool {
+		for i := range h.links.Len() {
+			if _, link := h.links.At(i); link == own || x.w.person != nil && !x.w.person.Known && link == x.w.person.Handle {
+				return false
+			}
+		}
+		return h.token != own
+	})
+}

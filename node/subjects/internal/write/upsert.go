@@ -1,0 +1,160 @@
+package write
+
+import (
+	"context"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/api"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/store"
+	"cloakroom/securemem"
+)
+
+// reasonPseudonyms is the fault for a person whose record has no space for another pseudonym.
+const reasonPseudonyms = "names a person with pseudonyms of too many domains"
+
+// findPerson looks up the person of an upsert, and draws a pseudonym if one is needed. The first attempt reads
+// at the request's consistency. If that read was stale, the shard refuses the write, and the retry reads
+// linearizably.
+func (w *write) findPerson(ctx context.Context) (err error) {
+	p, how := w.person, store.Consistency{Level: w.req.Level, Waits: w.waits}
+	if w.retry {
+		how = store.Linearizable
+	}
+	p.domain, p.now = w.drafts[0].command.Domain, store.PersonState{}
+	if p.SourcePath, err = w.Store.Follow(ctx, how, w.Store.HandleOf(w.Source)); err != nil {
+		return err
+	}
+	if err := w.Flags.CheckNotBlocked(&p.SourcePath); err != nil {
+		return err
+	}
+	if p.answer, p.bound, err = w.Store.PseudonymIn(ctx, how, &p.SourcePath, p.domain); err != nil {
+		return err
+	}
+	switch {
+	case !p.bound && w.Store.MayBeLost(&p.SourcePath):
+		return store.ErrMayBeLost // a new pseudonym would orphan every reference to the lost one
+	case !p.Known && w.req.HasIfMatch:
+		return cloakroom.ErrVersion
+	case !p.Known:
+		return w.drawPerson(ctx)
+	case w.KeepValues:
+		err = w.readPersonState(ctx, how)
+	}
+	if err == nil && !p.bound {
+		p.answer, err = w.Records.Draw(p.Slot, w.Random)
+	}
+	return err
+}
+
+// readPersonState finds out which fields of the request a known person has.
+func (w *write) readPersonState(ctx context.Context, how store.Consistency) (err error) {
+	p := w.person
+	var fields []cloakroom.FieldNumber
+	for _, v := range w.drafts[0].values {
+		fields = append(fields, v.field.Number)
+	}
+	if p.now, err = w.Store.StateOf(ctx, how, &p.SourcePath, fields...); err == nil && !p.now.Lives {
+		p.now, err = w.Store.StateOf(ctx, store.Linearizable, &p.SourcePath, fields...) // its fields are about to be replaced
+	}
+	return err
+}
+
+// drawPerson draws the pseudonym of a new person, into the slot of its handle.
+func (w *write) drawPerson(ctx context.Context) (err error) {
+	p := w.person
+	if p.DeadEnd() {
+		if err := w.Store.Unforward(ctx, &p.SourcePath); err != nil {
+			return err
+		}
+	}
+	p.ID, err = w.Records.Draw(w.Records.HandleSlot(p.Handle), w.Random)
+	p.Domain, p.answer = p.domain, p.ID
+	if w.rules.View.Settings.Level > 0 { // the first release cannot read a lead with an issuer
+		securemem.Do(func() { p.Issuer = w.Records.IssuerTag(p.ID, w.Source.Issuer) })
+	}
+	return err
+}
+
+// answerKnown sets the result of an upsert that has nothing to change, and reports whether it did.
+func (w *write) answerKnown() bool {
+	p := w.person
+	if p == nil || !p.now.Lives || !p.bound {
+		return false
+	}
+	repeated := w.key.given && p.now.Version == w.drafts[0].command.Version
+	w.results[0] = api.Deposited{ID: p.answer, Version: p.now.Version, Created: repeated}
+	if w.req.IfAbsent && !repeated {
+		w.results[0].Err = cloakroom.ErrVersion
+	}
+	return true
+}
+
+// draft sets the kind and flags of an upsert's command. The command creates the person with a handle, replaces
+// the fields, or also adds a pseudonym. For a known person it is replace-only, because recreating a wiped
+// person would leave them without a handle.
+func (p *person) draft(c *command.Command) {
+	c.Domain = p.Domain
+	switch {
+	case !p.Known:
+		c.Kind, c.Flags = command.Bind, command.CreateOnly
+	case p.bound:
+		c.Kind, c.Flags = command.Put, command.ReplaceOnly
+	default:
+		c.Kind, c.Flags = command.Bind, command.ReplaceOnly
+	}
+	if p.now.Lives { // it adds only what the person lacked at that version
+		c.Flags, c.Expected = c.Flags|command.HasExpected|command.LaterExpiry, p.now.Version
+	}
+}
+
+// linkBytes is the space that encryptLinks needs.
+const linkBytes = 2 * record.SealedPseudonym
+
+// encryptLinks adds the handle, and for a further domain the alias, to a bind command. It appends their encrypted
+// records to memory and returns it.
+func (w *write) encryptLinks(p *person, c *command.Command, memory []byte) ([]byte, error) {
+	c.Links = nil
+	if c.Kind != command.Bind {
+		return memory, nil
+	}
+	if !p.Known {
+		handle := command.Link{Kind: command.Handle, Token: p.Handle}
+		memory, err := w.Store.EncryptLink(&handle, p.Lead, memory)
+		c.Links = append(p.links[:0], handle)
+		return memory, err
+	}
+	handle := command.Link{Kind: command.Handle, Token: w.Records.DomainHandle(p.Root, p.domain)}
+	memory, err := w.Store.EncryptLink(&handle, record.Lead{ID: p.answer, Domain: p.domain}, memory)
+	if err != nil {
+		return memory, err
+	}
+	alias := command.Link{Kind: command.Alias, Domain: p.domain}
+	if alias.Token, err = w.Records.Token(cloakroom.SubjectField, p.answer); err != nil {
+		return memory, err
+	}
+	memory, err = w.Store.EncryptLink(&alias, record.Lead{ID: p.ID, Domain: p.Domain}, memory)
+	c.Links = append(p.links[:0], handle, alias) // the command's SortFields puts them in order
+	return memory, err
+}
+
+// setResult adjusts out for the shard's result of an upsert.
+func (p *person) setResult(c *command.Command, result command.Result, out *api.Deposited) {
+	out.Created = !p.bound
+	switch result.Code {
+	case command.Bound, command.Exists, command.NotFound, command.Erased:
+		out.Err = store.ErrChanged
+	case command.VersionMismatch:
+		if p.now.Lives {
+			out.Err = store.ErrChanged
+		}
+	case command.Replayed:
+		// An earlier request did the bind, with another pseudonym than the one that this request drew.
+		if c.Kind == command.Bind {
+			out.Err = store.ErrChanged
+		}
+	case command.TooManyLinks:
+		out.Err = cloakroom.Faults{{Item: -1, Reason: reasonPseudonyms}}
+	}
+}

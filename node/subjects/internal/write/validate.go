@@ -1,0 +1,136 @@
+package write
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/api"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/opaque"
+	"cloakroom/securemem"
+)
+
+// Reasons for faults of an item. Those for values come from package record. They are constants, so they never
+// echo the caller's input.
+const (
+	reasonKind       = "has the wrong JSON type"
+	reasonNoFields   = "has no fields"
+	reasonOnlyNulls  = "has no fields other than null ones: a person needs at least one value"
+	reasonTooLarge   = "is over 64 KiB in all"
+	reasonTTLLong    = "is kept by the schema for less than ttl"
+	reasonTTLPast    = "has a ttl that is over already"
+	reasonTTLCentury = "has a ttl of over a hundred years"
+	reasonTTLAlone   = "has a ttl for a field without a value"
+)
+
+// explainedFaults is how many faults of one write may list the schema's fields. It keeps the reply to a large
+// batch small.
+const explainedFaults = 10
+
+// validate checks every value against the schema, and reports all faults together. It also decrypts the
+// request's Cloakroom-Index.
+func (w *write) validate() (err error) {
+	var faults cloakroom.Faults
+	securemem.Do(func() {
+		for i := range w.items {
+			faults = w.checkItem(i, faults)
+		}
+	})
+	if len(faults) > 0 {
+		return slices.Clone(faults) // copy them out of the memory that Do erases
+	}
+	if w.waits, err = (opaque.Codec{Keys: w.Keys}).OpenIndex(w.waits[:0], w.req.Index); err == nil && !w.audited {
+		_, w.entry.Purpose = w.rules.Purpose(w.req.Purpose)
+	}
+	return err
+}
+
+// checkItem appends the faults of item i to faults.
+func (w *write) checkItem(i int, faults cloakroom.Faults) cloakroom.Faults {
+	item, at := &w.items[i], w.faultItem(i)
+	total := 0
+	for j := range item.Fields {
+		v, f := &item.Fields[j], w.drafts[i].values[j].field
+		if f == nil && len(faults) < explainedFaults {
+			faults = append(faults, w.caller.UnknownField(at, v.Name))
+			continue
+		} else if f == nil {
+			faults = append(faults, cloakroom.Fault{Item: at, Reason: access.ReasonUnknownField})
+			continue
+		}
+		if f.Type == directory.JSON && v.Kind == api.String {
+			v.Kind, v.Value = api.JSON, v.Raw // a JSON string is a JSON value like any other
+		}
+		total += len(v.Value)
+		if reason := w.checkValue(item, f, v); reason != "" {
+			faults = append(faults, cloakroom.Fault{Item: at, Field: f.Name, Reason: reason})
+		}
+	}
+	for _, rule := range []struct {
+		broken bool
+		reason string
+	}{
+		{len(item.Fields) == 0 && !item.HasNulls, reasonNoFields},
+		{len(item.Fields) == 0 && item.HasNulls && !w.KeepValues, reasonOnlyNulls},
+		{total > cloakroom.MaxSubjectBytes, reasonTooLarge},
+		{item.HasTTL && item.TTL < time.Second, reasonTTLPast},
+		{item.HasTTL && item.TTL > api.MaxTTL, reasonTTLCentury},
+		{!ttlsUsed(item), reasonTTLAlone},
+	} {
+		if rule.broken {
+			faults = append(faults, cloakroom.Fault{Item: at, Reason: rule.reason})
+		}
+	}
+	return faults
+}
+
+// checkValue returns what is wrong with a value, or "".
+func (w *write) checkValue(item *api.Deposit, f *access.Field, v *api.FieldValue) string {
+	switch {
+	case v.Kind == api.Null: // only a patch has them
+		return ""
+	case f.Type != directory.JSON && v.Kind != api.String:
+		return reasonKind
+	}
+	if reason := checkTTL(item, f); reason != "" {
+		return reason
+	}
+	if err := record.Check(f.RecordType, v.Value, f.MaxBytes); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// checkTTL returns the reason why a field's ttl is invalid, or "". If the item has one ttl for all fields,
+// [Write.checkItem] checks its range instead.
+func checkTTL(item *api.Deposit, f *access.Field) string {
+	ttl, has := item.TTLOf(f.Name)
+	switch {
+	case !has:
+		return ""
+	case !item.HasTTL && ttl < time.Second:
+		return reasonTTLPast
+	case f.MaxRetention > 0 && ttl > f.MaxRetention:
+		return reasonTTLLong
+	case !item.HasTTL && ttl > api.MaxTTL:
+		return reasonTTLCentury
+	}
+	return ""
+}
+
+// ttlsUsed reports whether every field with a ttl of its own has a value.
+func ttlsUsed(item *api.Deposit) bool {
+	for i := range item.TTLs {
+		named := func(v api.FieldValue) bool {
+			return v.Kind != api.Null && bytes.Equal(v.Name, item.TTLs[i].Name)
+		}
+		if !slices.ContainsFunc(item.Fields, named) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,120 @@
+package subjects
+
+import (
+	"cloakroom"
+	"cloakroom/node/api"
+	"cloakroom/node/internal/search"
+	"cloakroom/node/policy"
+	"cloakroom/node/record"
+)
+
+// decryptPage decrypts the fetched records into reply. It runs inside securemem.Do and allocates nothing.
+func (r *read) decryptPage(ids []cloakroom.Pseudonym, reply *api.ResolveReply) error {
+	for i, id := range ids {
+		switch r.states[i] {
+		case absent:
+			reply.Missing(id)
+		case unreachable:
+			reply.Unavailable(id)
+		case bare:
+			reply.Begin(id)
+			reply.End()
+		case present:
+			reply.Begin(id)
+			if err := r.decryptFields(i, reply); err != nil {
+				return err
+			}
+			reply.End()
+		case late:
+			reply.Begin(id)
+			if err := r.second.decryptFields(r.second.position(i), reply); err != nil {
+				return err
+			}
+			reply.End()
+		case aliased:
+			reply.Begin(id)
+			if err := r.aliasTargets.decryptFields(r.alias.position(i), reply); err != nil {
+				return err
+			}
+			reply.End()
+		}
+	}
+	return nil
+}
+
+// value decrypts the first field of id i into the query's memory. It returns nil if no value is visible.
+func (r *read) value(i int, query *search.Query) ([]byte, error) {
+	from := r
+	switch r.states[i] {
+	case present:
+	case late:
+		from, i = r.second, r.second.position(i)
+	case aliased:
+		from, i = r.aliasTargets, r.alias.position(i)
+	default:
+		return nil, nil
+	}
+	return query.Open(from.token(i, 0), from.record(i, 0))
+}
+
+// subjectFound returns the read that has the records of a single subject, and its version.
+func (r *read) subjectFound() (from *read, version cloakroom.Version, err error) {
+	from = r
+	switch r.states[0] {
+	case unreachable:
+		return nil, version, cloakroom.ErrUnavailable
+	case absent:
+		return nil, version, cloakroom.ErrNotFound
+	case aliased, bare: // a single read is bare only for an alias
+		from = r.aliasTargets
+	}
+	subject, there := from.subject(0, from.columns-1)
+	if !there {
+		return nil, version, cloakroom.ErrNotFound
+	}
+	return from, subject.Version, nil
+}
+
+// decryptSubject decrypts the fields of a single read into reply.
+func (r *read) decryptSubject(id cloakroom.Pseudonym, version cloakroom.Version, reply *api.SubjectReply) error {
+	reply.Begin(id, version)
+	reply.Lapsed = r.lapsed
+	if err := r.decryptFields(0, reply); err != nil {
+		return err
+	}
+	reply.End()
+	return nil
+}
+
+// valueWriter is the part of a reply that takes values.
+type valueWriter interface {
+	Scratch(n int) []byte
+	Value(quotedName, value []byte, rawJSON bool) error
+}
+
+// decryptFields decrypts the remaining records of id i into reply, and masks them if the form requires it.
+func (r *read) decryptFields(i int, reply valueWriter) error {
+	for c, f := range r.fields {
+		rec := r.record(i, c)
+		if rec == nil {
+			continue
+		}
+		scratch := reply.Scratch(len(rec) + record.MaskBound(f.RecordType, len(rec)))
+		if scratch == nil {
+			return cloakroom.ErrOverloaded
+		}
+		value, err := r.openers[c].Value(scratch, r.token(i, c), rec)
+		if err != nil {
+			return err
+		}
+		if r.form != policy.Plain { // every form other than plain is masked
+			if value, err = record.Mask(scratch[len(rec):len(rec)], f.RecordType, value); err != nil {
+				return err
+			}
+		}
+		if err := reply.Value(f.QuotedName, value, f.RecordType.RawJSON()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
