@@ -14,6 +14,7 @@ const module = "cloakroom"
 // plan lists the packages, and which packages each may import. Imports go one way. "" is the
 // root package. A name that ends in "/*" stands for every package below it.
 //
+// An unlisted package below X/internal may import whatever X may.
 // A package of test helpers called <package>test may import its package and whatever that may
 // import. Test files may import anything, because they combine packages on purpose.
 var plan = map[string][]string{
@@ -47,7 +48,7 @@ var plan = map[string][]string{
 	"node/stage":        {""},
 	"node/metrics":      {"cluster", "node/api", "node/audit", "node/budget", "node/stage", "securemem"},
 	"node/approval":     {"", "cluster/directory"},
-	"node/subjects":     {"", "node/internal/*", "internal/sysapi", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
+	"node/subjects":     {"", "node/subjects/internal/*", "node/internal/*", "internal/sysapi", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
 	"node/entry":        {"cluster/directory", "securemem", "node/internal/*"}, // deprecated names only
 	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/addrbook", "node/internal/certs", "node/internal/gate", "node/internal/handover", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/unseal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/recovery"},
 	"node/folder":       {"", "cluster/disk", "cluster/wal"},
@@ -176,6 +177,9 @@ func allowedImports(pkg string) ([]string, bool) {
 	if allowed, known := plan[pkg]; known {
 		return allowed, true
 	}
+	if owner, _, inner := strings.Cut(pkg, "/internal/"); inner {
+		return allowedImports(owner)
+	}
 	base, helper := helped(pkg)
 	allowed, known := plan[base]
 	return append(slices.Clone(allowed), base), known && helper
@@ -218,9 +222,9 @@ var owners = map[string][]string{
 	"github.com/awnumar/memguard":              {"securemem"}, // one failed mlock purges every secret of the process
 	"github.com/brianvoe/gofakeit/v7":          {"internal/people", "bench"},
 	"github.com/cloudflare/circl":              {"securemem/recovery"},
-	"github.com/dgraph-io/ristretto/v2":        {"node/subjects"},
+	"github.com/dgraph-io/ristretto/v2":        {"node/subjects/internal/access"},
 	"github.com/getkin/kin-openapi":            {"internal/test/described", "internal/tools/surface"},
-	"github.com/go-json-experiment/json":       {"node/subjects", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
+	"github.com/go-json-experiment/json":       {"node/subjects/internal/scan", "node/subjects/internal/schema", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
 	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile", "cmd/cloakroom/internal/schemafile", "test"},
 	"github.com/hashicorp/go-hclog":            {"cluster/replica", "bench/bareraft"},
 	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // gossip gives only hints, and no other package may rely on it
