@@ -94,7 +94,7 @@ func TestARestrictionHoldsWhenTheViewGoesStaleDuringARead(t *testing.T) {
 	h := openMany(t, 1, func(cfg *node.Config) {
 		cfg.Shards, cfg.Uptime = 1, func() time.Duration {
 			if armed.Load() {
-				if stack := string(debug.Stack()); strings.Contains(stack, ".lookForBare(") && strings.Contains(stack, ".Stale(") {
+				if stack := string(debug.Stack()); strings.Contains(stack, ".fetchWithoutFields(") && strings.Contains(stack, ".Stale(") {
 					lapsed.Store(true)
 					return time.Since(start) + time.Hour
 				}
