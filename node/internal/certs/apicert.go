@@ -25,21 +25,22 @@ func (m *Manager) APITLS() *tls.Config {
 
 // apiCertificate chooses the certificate that the caller can verify.
 func (m *Manager) apiCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	if !slices.Contains(hello.SignatureSchemes, tls.Ed25519) {
-		if own, _, err := m.apiCreds.current(); err == nil {
-			own.Certificate = own.Certificate[:1] // the caller may have another node's copy of the root
-			return &own, nil
-		}
+	api := m.api.Load()
+	if api == nil || slices.Contains(hello.SignatureSchemes, tls.Ed25519) {
+		return m.ownCertificate(hello)
 	}
-	return m.ownCertificate(hello)
+	shown := api.withKey(m.key)
+	shown.Certificate = shown.Certificate[:1] // the caller may have another node's copy of the root
+	return &shown, nil
 }
 
 // loadAPICertificate reads api.crt, so that callers can verify this node while it is sealed.
 func (m *Manager) loadAPICertificate() {
-	m.apiCreds.useKey(m.creds.own())
 	text, err := m.node.Folder.APICertificate()
 	if err == nil {
-		err = m.apiCreds.readChain(text)
+		var api *chain
+		api, err = parseChain(m.key, text)
+		m.api.Store(api)
 	}
 	if err != nil && !errors.Is(err, folder.ErrMissing) {
 		m.node.Logger.Warn("api.crt is ignored; the node replaces it once it has the keys", "error", err)
@@ -52,24 +53,26 @@ func (m *Manager) renewAPICertificate(ring *keyring.Keyring) error {
 	if m.node.Folder == nil && !m.cfg.OwnTLS {
 		return nil
 	}
-	m.apiCreds.installMu.Lock()
-	defer m.apiCreds.installMu.Unlock()
+	m.installMu.Lock()
+	defer m.installMu.Unlock()
 	signer, err := ring.APICA()
 	if err != nil {
 		return err
 	}
-	root, err := m.rootFor(&m.apiCreds, signer, cert.NewAPIRoot)
+	root, err := m.rootFor(m.api.Load(), signer, cert.NewAPIRoot)
 	if err != nil {
 		return err
 	}
-	key := m.creds.own()
-	leaf, err := cert.IssueAPI(root, signer, m.complete(m.ownRequest(), key.Public(), root))
+	leaf, err := cert.IssueAPI(root, signer, m.complete(m.ownRequest(), m.key.Public(), root))
 	if err != nil {
 		return err
 	}
-	m.apiCreds.useKey(key)
-	if err := m.apiCreds.set(leaf, root.Raw); err != nil || m.node.Folder == nil {
+	api, err := newChain(m.key, leaf, root.Raw)
+	if err != nil {
 		return err
+	}
+	if m.api.Store(api); m.node.Folder == nil {
+		return nil
 	}
 	if err := m.node.Folder.SaveAPICertificate(chainText(leaf, root.Raw)); err != nil {
 		m.node.Logger.Warn("the API's certificate is in use, but not on disk", "error", err)

@@ -96,7 +96,7 @@ func (m *Manager) sign(req cert.Request, spki []byte) (leaf, root []byte, err er
 		return nil, nil, fmt.Errorf("read public key: %w", err)
 	}
 	err = m.keys.Use(func(ring *keyring.Keyring) error {
-		authority, err := m.rootFor(&m.creds, ring.CA(), cert.NewRoot)
+		authority, err := m.rootFor(m.own.Load(), ring.CA(), cert.NewRoot)
 		if err != nil {
 			return err
 		}
@@ -126,11 +126,15 @@ func (m *Manager) complete(req cert.Request, public crypto.PublicKey, root *x509
 // rootMaker is [cert.NewRoot] or [cert.NewAPIRoot].
 type rootMaker func(crypto.Signer, [16]byte, time.Time, time.Time, io.Reader) ([]byte, error)
 
-// rootFor returns the root to sign under. That is the root of p if it has the signer's key, is already
+// rootFor returns the root to sign under. That is the root of c if it has the signer's key, is already
 // valid and outlives a new certificate. Otherwise rootFor creates a root for the signer's key. The roots of
 // different nodes may differ in their bytes, but verification uses only the key, which is the same.
-func (m *Manager) rootFor(p *tlsCredentials, signer crypto.Signer, newRoot rootMaker) (*x509.Certificate, error) {
-	root, now := p.currentRoot(), m.node.Now()
+func (m *Manager) rootFor(c *chain, signer crypto.Signer, newRoot rootMaker) (*x509.Certificate, error) {
+	var root *x509.Certificate
+	if c != nil {
+		root = c.root
+	}
+	now := m.node.Now()
 	key := signer.Public().(interface{ Equal(crypto.PublicKey) bool })
 	if root != nil && key.Equal(root.PublicKey) && root.NotAfter.After(now.Add(m.cfg.Lifetime)) && root.NotBefore.Before(now) {
 		return root, nil

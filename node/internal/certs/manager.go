@@ -8,11 +8,13 @@
 package certs
 
 import (
+	"crypto/ecdsa"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -40,26 +42,33 @@ type Manager struct {
 	members *members.List
 	book    *addrbook.Book
 
-	creds tlsCredentials
-	// apiCreds certify the same TLS key under the P-256 root. The cluster port never uses them.
-	apiCreds    tlsCredentials
+	// key is on the heap like any TLS key. The directory identifies the node by it. It is nil without a cluster port.
+	key *ecdsa.PrivateKey
+
+	installMu sync.Mutex            // held while a certificate is replaced, because a start and Run may both renew
+	own       atomic.Pointer[chain] // nil until the node has a certificate
+	api       atomic.Pointer[chain] // for the same key under the P-256 root; the cluster port never uses it
+
+	unsaved     atomic.Bool // own could not be saved to the folder
 	renewFailed atomic.Bool
 }
 
-// New returns a Manager. With a folder it reads or generates the TLS key, so that operators can recognise
-// the node by its fingerprint while it waits for admission.
-func New(node *local.Node, manager *keys.Manager, list *members.List, book *addrbook.Book, cfg Config) (*Manager, error) {
+// New returns a Manager. It reads or generates the TLS key, so that operators can recognise the node by its
+// fingerprint while it waits for admission.
+func New(node *local.Node, manager *keys.Manager, list *members.List, book *addrbook.Book, cfg Config) (_ *Manager, err error) {
 	if cfg.Lifetime <= 0 {
 		cfg.Lifetime = defaultCertLife
 	}
-	m := &Manager{cfg: cfg, node: node, keys: manager, members: list, book: book, creds: tlsCredentials{life: cfg.Lifetime}}
-	if node.Folder == nil {
+	m := &Manager{cfg: cfg, node: node, keys: manager, members: list, book: book}
+	if node.Network == nil {
 		return m, nil
 	}
-	if err := m.creds.openKey(node.Folder, node.Random); err != nil {
+	if m.key, err = openKey(node.Folder, node.Random); err != nil {
 		return nil, err
 	}
-	m.loadAPICertificate()
+	if node.Folder != nil {
+		m.loadAPICertificate()
+	}
 	return m, nil
 }
 
@@ -69,22 +78,20 @@ func (m *Manager) Open() (tls.Certificate, *x509.CertPool, error) {
 	if err := m.load(); err != nil {
 		return tls.Certificate{}, nil, err
 	}
-	return m.creds.current()
+	own := m.own.Load()
+	return own.withKey(m.key), own.roots(), nil
 }
 
 func (m *Manager) load() error {
-	if err := m.creds.openKey(m.node.Folder, m.node.Random); err != nil {
-		return err
-	}
 	if m.node.Folder != nil {
-		chain, err := m.node.Folder.Certificate()
-		if err == nil {
-			if err := m.creds.readChain(chain); err != nil {
+		if text, err := m.node.Folder.Certificate(); err == nil {
+			own, err := parseChain(m.key, text)
+			if err != nil {
 				return fmt.Errorf("node.crt: %w: %w", folder.ErrDamagedFile, err)
 			}
+			m.own.Store(own)
 			return nil
-		}
-		if !errors.Is(err, folder.ErrMissing) {
+		} else if !errors.Is(err, folder.ErrMissing) {
 			return err
 		}
 	}
@@ -96,13 +103,13 @@ func (m *Manager) load() error {
 
 // SigningRequest returns a certificate request, in DER, which proves that this node has its TLS key.
 func (m *Manager) SigningRequest() ([]byte, error) {
-	return x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, m.creds.own())
+	return x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, m.key)
 }
 
 // Pin returns the digest of the cluster's CA key, or zeros before the node has a certificate.
 func (m *Manager) Pin() (pin [32]byte) {
-	if root := m.creds.currentRoot(); root != nil {
-		pin = cert.KeyDigest(root)
+	if own := m.own.Load(); own != nil {
+		pin = cert.KeyDigest(own.root)
 	}
 	return pin
 }
@@ -110,12 +117,12 @@ func (m *Manager) Pin() (pin [32]byte) {
 // MatchesCA reports whether ring contains the CA key that this node already trusts, which shows that it
 // belongs to this node's cluster. It returns true if the node has no root yet.
 func (m *Manager) MatchesCA(ring *keyring.Keyring) bool {
-	root := m.creds.currentRoot()
-	return root == nil || ring.CAPublicKey().Equal(root.PublicKey)
+	own := m.own.Load()
+	return own == nil || ring.CAPublicKey().Equal(own.root.PublicKey)
 }
 
 // Unadmitted reports whether the node's certificate marks it as waiting for admission.
 func (m *Manager) Unadmitted() bool {
-	own, _, err := m.creds.current()
-	return err == nil && cert.Waits(own.Leaf)
+	own := m.own.Load()
+	return own != nil && cert.Waits(own.leaf)
 }

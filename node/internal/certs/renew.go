@@ -11,28 +11,27 @@ import (
 
 	"cloakroom/cluster/cert"
 	"cloakroom/cluster/wire"
+	"cloakroom/internal/dates"
 	"cloakroom/node/folder"
 	"cloakroom/node/internal/verdicts"
 )
 
-// Install saves a new certificate to the folder and then gives it to the cluster port, even if
-// saving fails. Open connections stay open.
+// Install saves a new certificate to the folder and then gives it to the cluster port, even if saving fails.
+// Open connections stay open.
 func (m *Manager) Install(leaf, root []byte) error {
-	m.creds.installMu.Lock() // a start and Run may both renew
-	defer m.creds.installMu.Unlock()
-	if err := m.creds.set(leaf, root); err != nil {
-		return err
-	}
-	unsaved := m.saveCertificate(leaf, root)
-	m.creds.unsaved.Store(unsaved != nil)
-	if m.node.Cluster == nil {
-		return unsaved
-	}
-	own, roots, err := m.creds.current()
+	own, err := newChain(m.key, leaf, root)
 	if err != nil {
 		return err
 	}
-	return errors.Join(unsaved, m.node.Cluster.Trust(own, roots))
+	m.installMu.Lock()
+	defer m.installMu.Unlock()
+	m.own.Store(own)
+	unsaved := m.saveCertificate(leaf, root)
+	m.unsaved.Store(unsaved != nil)
+	if m.node.Cluster == nil {
+		return unsaved
+	}
+	return errors.Join(unsaved, m.node.Cluster.Trust(own.withKey(m.key), own.roots()))
 }
 
 func (m *Manager) saveCertificate(leaf, root []byte) error {
@@ -67,13 +66,13 @@ func (m *Manager) hosts() []string {
 // one if not. After a repeated founding the old certificate is from discarded keys, and after a long
 // downtime it may have expired. The node must have its keys.
 func (m *Manager) Refresh(ctx context.Context) error {
-	if m.creds.named(m.hosts()) && m.MatchesCA(m.keys.Keyring()) && !m.creds.due(m.node.Now()) {
+	if own := m.own.Load(); own.hasHosts(m.hosts()) && m.MatchesCA(m.keys.Keyring()) && !own.due(m.node.Now(), m.cfg.Lifetime) {
 		return m.keys.Use(m.renewAPICertificate)
 	}
 	return m.Renew(ctx)
 }
 
-// Run renews the certificate when it is due, until ctx ends.
+// Run renews the certificate when it is due, until ctx ends. Call it after [Manager.Open].
 func (m *Manager) Run(ctx context.Context) {
 	life := m.cfg.Lifetime
 	pause := time.NewTicker(min(max(life/100, 20*time.Millisecond), time.Second))
@@ -90,7 +89,7 @@ func (m *Manager) Run(ctx context.Context) {
 		news = m.node.Cluster.ViewChanged()
 		var err error
 		now := m.node.Now()
-		if m.keys.Present() && m.misdated(now) || (m.creds.due(now) || m.creds.unsaved.Load()) && !now.Before(next) {
+		if m.keys.Present() && m.misdated(now) || (m.own.Load().due(now, life) || m.unsaved.Load()) && !now.Before(next) {
 			if err = m.Renew(ctx); err == nil {
 				m.node.Logger.Info("renewed the certificate of this node")
 				next = m.node.Now().Add(min(life/10, time.Hour))
@@ -108,8 +107,10 @@ func (m *Manager) Run(ctx context.Context) {
 // misdated reports whether a certificate of this node disagrees with its clock, or could lock the node
 // out of the cluster if the clock is set back.
 func (m *Manager) misdated(now time.Time) bool {
-	return m.creds.invalid(now) || m.apiCreds.invalid(now) || m.creds.signedAt().After(now.Add(certBefore)) ||
-		!m.creds.backdated() && len(m.book.Others()) > 0
+	own := m.own.Load()
+	signed := own.leaf.NotAfter.Add(-m.cfg.Lifetime)
+	backdated := !own.leaf.NotBefore.After(dates.Earliest()) // it has begun by any plausible clock
+	return own.invalid(now) || m.api.Load().invalid(now) || signed.After(now.Add(certBefore)) || !backdated && len(m.book.Others()) > 0
 }
 
 // Renew gets a new certificate. A node with the keys signs it itself, and any other asks its peers.
@@ -118,13 +119,9 @@ func (m *Manager) Renew(ctx context.Context) (err error) {
 	if m.keys.Present() {
 		return m.signOwn()
 	}
-	spki, err := m.creds.spki()
-	if err != nil {
-		return err
-	}
 	var faults []error
 	for _, addr := range m.book.Others() {
-		err := m.renewAt(ctx, addr, spki)
+		err := m.renewAt(ctx, addr)
 		if err == nil {
 			return nil
 		}
@@ -135,11 +132,7 @@ func (m *Manager) Renew(ctx context.Context) (err error) {
 
 // signOwn signs and installs both certificates of this node.
 func (m *Manager) signOwn() error {
-	spki, err := m.creds.spki()
-	if err != nil {
-		return err
-	}
-	leaf, root, err := m.sign(m.ownRequest(), spki)
+	leaf, root, err := m.sign(m.ownRequest(), spkiOf(&m.key.PublicKey))
 	if err != nil {
 		return err
 	}
@@ -149,10 +142,10 @@ func (m *Manager) signOwn() error {
 // renewTimeout bounds one request for a certificate.
 const renewTimeout = 5 * time.Second
 
-func (m *Manager) renewAt(ctx context.Context, addr string, spki []byte) error {
+func (m *Manager) renewAt(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
-	body, who, err := m.node.Cluster.AskAt(ctx, addr, wire.Renew, (&wire.RenewRequest{PublicKey: spki}).Append(nil))
+	body, who, err := m.node.Cluster.AskAt(ctx, addr, wire.Renew, (&wire.RenewRequest{PublicKey: spkiOf(&m.key.PublicKey)}).Append(nil))
 	if err != nil {
 		return err
 	}

@@ -14,19 +14,21 @@ import (
 	"cloakroom/node/folder"
 )
 
-// folderKey reads the TLS key in the folder. It returns nil if there is none.
-func folderKey(f *folder.Folder) (*ecdsa.PrivateKey, error) {
-	if f == nil {
-		return nil, nil
+// openKey reads the TLS key from the folder, or generates one and saves it there. f may be nil.
+func openKey(f *folder.Folder, random io.Reader) (*ecdsa.PrivateKey, error) {
+	if f != nil {
+		if text, err := f.Key(); err == nil {
+			return parseTLSKey(text)
+		} else if !errors.Is(err, folder.ErrMissing) {
+			return nil, err
+		}
 	}
-	text, err := f.Key()
-	if errors.Is(err, folder.ErrMissing) {
-		return nil, nil
+	key, text, err := NewTLSKey(random)
+	defer clear(text)
+	if err == nil && f != nil {
+		err = f.SaveKey(text)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return parseTLSKey(text)
+	return key, err
 }
 
 // NewTLSKey generates a node's P-256 TLS key, and also returns it as PKCS #8 in PEM. It is the only
@@ -62,10 +64,13 @@ func parseTLSKey(text []byte) (*ecdsa.PrivateKey, error) {
 }
 
 // FingerprintOf returns the fingerprint of a TLS key.
-func FingerprintOf(key *ecdsa.PublicKey) string {
+func FingerprintOf(key *ecdsa.PublicKey) string { return cert.Fingerprint(sha256.Sum256(spkiOf(key))) }
+
+// spkiOf returns a TLS key as a SubjectPublicKeyInfo, in DER.
+func spkiOf(key *ecdsa.PublicKey) []byte {
 	spki, err := x509.MarshalPKIXPublicKey(key)
 	if err != nil {
 		panic("node: a key on P-256 can be written")
 	}
-	return cert.Fingerprint(sha256.Sum256(spki))
+	return spki
 }
