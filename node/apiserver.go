@@ -51,20 +51,6 @@ func (n *Node) apiTLS() *tls.Config {
 	return n.cfg.TLS
 }
 
-// apiChain returns the certificates that Config.TLS presents, in DER.
-func (cfg *Config) apiChain() [][]byte {
-	switch conf := cfg.TLS; {
-	case conf == nil:
-	case conf.GetCertificate != nil:
-		if shown, err := conf.GetCertificate(&tls.ClientHelloInfo{}); err == nil && shown != nil {
-			return shown.Certificate
-		}
-	case len(conf.Certificates) > 0:
-		return conf.Certificates[0].Certificate
-	}
-	return nil
-}
-
 // LimitCallers is like [Config.LimitCallers] for a running node.
 func (n *Node) LimitCallers(connections, requests, streams, each int) error {
 	var cfg Config

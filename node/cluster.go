@@ -8,7 +8,6 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/folder"
 	"cloakroom/node/subjects"
 	"cloakroom/snapshot"
 )
@@ -98,25 +97,9 @@ func (n *Node) port() (*cluster.Network, error) {
 func (n *Node) disk() *cluster.Disk {
 	return &cluster.Disk{
 		FS: n.folder.FS(), Dir: n.folder.DirectoryDir(), Shards: n.folder.ShardsDir(), Boot: n.folder.Node().Boot,
-		Raise: n.raiseBoot, Count: n.folder.SaveCount, Returning: n.founding == nil, Recovering: n.recoverer.RecoveryOrdered,
-		Seen: n.folder.Node().DirectoryBoot, Opened: n.saveDirectoryBoot, History: n.folder.HistoryFile(),
+		Raise: n.folder.RaiseBoot, Count: n.folder.SaveCount, Returning: n.founding == nil, Recovering: n.recoverer.RecoveryOrdered,
+		Seen: n.folder.Node().DirectoryBoot, Opened: n.folder.SaveDirectoryBoot, History: n.folder.HistoryFile(),
 	}
-}
-
-// saveDirectoryBoot records in node.json the boot number with which the directory's log was opened.
-func (n *Node) saveDirectoryBoot(boot uint64) error {
-	return n.folder.Update(func(node *folder.Node) { node.DirectoryBoot = boot })
-}
-
-// raiseBoot raises the boot number above the one that the cluster has registered. It is called when the
-// folder turns out to be an old copy. The folder's earlier contents are then recognizable as old, even
-// after a crash.
-func (n *Node) raiseBoot(registered uint64) (boot uint64, err error) {
-	err = n.folder.Update(func(node *folder.Node) {
-		boot = max(node.Boot, registered) + 1
-		node.Boot, node.DirectoryBoot = boot, boot
-	})
-	return boot, err
 }
 
 // recordMemory returns the free and total bytes of the record memory that deposits may use.
@@ -152,4 +135,11 @@ func (n *Node) serveSearch(ctx context.Context, request []byte) ([]byte, error) 
 		return nil, cloakroom.ErrStarting
 	}
 	return n.unsealed.Load().subjects.ServeSearch(ctx, request)
+}
+
+// recordRefounding writes an audit entry for a shard that lost all its data and started over.
+func (n *Node) recordRefounding(shard cloakroom.ShardID, generation uint32) {
+	if err := n.local.RecordOwn("shard-refound", fmt.Sprintf("shard %d, generation %d", shard, generation), "ok"); err != nil {
+		n.cfg.Logger.Error("a shard began anew, and the audit log cannot be written", "shard", shard, "error", err)
+	}
 }

@@ -15,6 +15,7 @@ import (
 	"cloakroom/cluster/disk"
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
+	"cloakroom/node/folder"
 	"cloakroom/node/internal/join"
 	"cloakroom/node/subjects"
 	"cloakroom/securemem"
@@ -211,4 +212,34 @@ func (cfg *Config) LimitCallers(connections, requests, streams, each int) {
 func (cfg *Config) settings() join.Settings {
 	return join.Settings{Shards: cfg.Shards, Replication: cfg.Replication, RecoveryMode: cfg.RecoveryMode,
 		DeadAfter: cfg.DeadAfter, Handover: cfg.HandoverWindow}
+}
+
+// Exposed returns a warning, with its remedy, for the node's folder and for each secret file that
+// other users can read.
+func (cfg *Config) Exposed() (list []string) {
+	for _, e := range cfg.exposures() {
+		list = append(list, e.Text+": "+e.Action)
+	}
+	return list
+}
+
+func (cfg *Config) exposures() []folder.Exposure {
+	if cfg.Folder == "" {
+		return nil
+	}
+	return folder.Exposed(cfg.Folder, slices.Concat(cfg.ShareFiles, cfg.SecretFiles))
+}
+
+// apiChain returns the certificates that Config.TLS presents, in DER.
+func (cfg *Config) apiChain() [][]byte {
+	switch conf := cfg.TLS; {
+	case conf == nil:
+	case conf.GetCertificate != nil:
+		if shown, err := conf.GetCertificate(&tls.ClientHelloInfo{}); err == nil && shown != nil {
+			return shown.Certificate
+		}
+	case len(conf.Certificates) > 0:
+		return conf.Certificates[0].Certificate
+	}
+	return nil
 }

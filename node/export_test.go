@@ -196,7 +196,8 @@ func (n *Node) KeepKeyring() error { return n.unsealer.RewriteKeyring(n.cluster.
 
 // Declare adds domains and principals.
 func (n *Node) Declare(ctx context.Context, domains []string, principals []Principal) error {
-	return n.declare(ctx, domains, principals)
+	service := n.unsealed.Load().subjects
+	return errors.Join(commit(ctx, n.cluster, "declare", declarations(domains, principals, service.CredentialOf)), service.Warm())
 }
 
 // ForgetWithin sets recovery.forget to less than an operator may.

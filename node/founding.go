@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/wal"
 	"cloakroom/securemem/keyring"
@@ -48,56 +49,37 @@ func (n *Node) foundKeys(context.Context) error {
 	return n.installKeys(ring, false)
 }
 
-// found writes the contents of founding.json into the directory of the new cluster.
-func (n *Node) found(ctx context.Context) error {
-	service := n.unsealed.Load().subjects
-	for _, cmd := range n.founding.commands(n.keys.Keyring().Hash(), service.CredentialOf) {
-		if err := n.cluster.Order(ctx, &cmd); err != nil {
-			return fmt.Errorf("found directory: %w", err)
-		}
-	}
-	return service.Warm()
-}
-
-// endFounding removes founding.json. It must run after every shard has created its log, because a
-// later start treats a shard without a log as lost.
-func (n *Node) endFounding(context.Context) error {
-	if n.founding == nil {
-		return nil
-	}
-	return n.folder.DropFounding()
-}
-
-// fillDirectory writes the configured schema and principals into the directory of a new cluster.
-// A node that joins a cluster only checks its keys against the directory.
+// fillDirectory commits the first contents of a new cluster's directory: those of founding.json or, without a
+// folder, those of the configuration.
 func (n *Node) fillDirectory(ctx context.Context) error {
-	if len(n.cfg.Beside) > 0 {
-		if err := n.keys.Check(n.cluster.Directory()); err != nil {
-			return err
-		}
-		return n.unsealed.Load().subjects.Warm()
+	ring, credential := n.keys.Keyring(), n.unsealed.Load().subjects.CredentialOf
+	if n.founding != nil {
+		return commit(ctx, n.cluster, "found directory", n.founding.commands(ring.Hash(), credential))
 	}
-	ring := n.keys.Keyring()
-	return n.declare(ctx, n.cfg.Domains, n.cfg.Principals,
-		directory.Command{SetKeyring: &directory.SetKeyring{Version: ring.Version(), Hash: ring.Hash()}},
-		directory.Command{SetSchema: &directory.SetSchema{Fields: n.cfg.Schema}})
+	return commit(ctx, n.cluster, "fill directory", append([]directory.Command{
+		{SetKeyring: &directory.SetKeyring{Version: ring.Version(), Hash: ring.Hash()}},
+		{SetSchema: &directory.SetSchema{Fields: n.cfg.Schema}},
+	}, declarations(n.cfg.Domains, n.cfg.Principals, credential)...))
 }
 
-// declare commits the commands to the directory, followed by the domains and principals.
-func (n *Node) declare(ctx context.Context, domains []string, principals []Principal, commands ...directory.Command) error {
-	service := n.unsealed.Load().subjects
+// declarations returns the commands that create domains and principals. credential derives a principal's
+// credential from its token hash.
+func declarations(domains []string, principals []Principal, credential func([32]byte) directory.Digest) (list []directory.Command) {
 	for _, name := range domains {
-		commands = append(commands, directory.Command{PutDomain: &directory.PutDomain{Name: name}})
+		list = append(list, directory.Command{PutDomain: &directory.PutDomain{Name: name}})
 	}
 	for _, p := range principals {
-		put := &directory.Principal{Name: p.Name, Grant: p.Grant}
-		put.Credential = service.CredentialOf(sha256.Sum256(p.Token))
-		commands = append(commands, directory.Command{PutPrincipal: put})
+		list = append(list, directory.Command{PutPrincipal: &directory.Principal{Name: p.Name, Grant: p.Grant, Credential: credential(sha256.Sum256(p.Token))}})
 	}
+	return list
+}
+
+// commit commits the commands to the directory, in order. what begins the text of an error.
+func commit(ctx context.Context, c *cluster.Cluster, what string, commands []directory.Command) error {
 	for i := range commands {
-		if err := n.cluster.Order(ctx, &commands[i]); err != nil {
-			return fmt.Errorf("fill directory: %w", err)
+		if err := c.Order(ctx, &commands[i]); err != nil {
+			return fmt.Errorf("%s: %w", what, err)
 		}
 	}
-	return service.Warm()
+	return nil
 }

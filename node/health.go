@@ -1,16 +1,13 @@
 package node
 
 import (
-	"crypto/tls"
 	"fmt"
 
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/placement"
-	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
-	"cloakroom/node/metrics"
 )
 
 // Health holds the facts that a program needs to stop and start several nodes safely.
@@ -104,29 +101,4 @@ func (n *Node) refusal() string {
 		return problem.Operator.Of(err).Name
 	}
 	return ""
-}
-
-// sample collects the counters of all components for the metrics page.
-func (n *Node) sample() *metrics.Sample {
-	s := n.monitor.Sample()
-	s.Public = n.publicSample().Public
-	s.OperatorRefused, s.OperatorEvicted = n.shed.Refused.Load(), n.shed.Evicted.Load()
-	s.ExpiredSubjects, s.ExpiredValues = n.unsealed.Load().sweeper.Wiped()
-	s.EventGaps, s.SnapshotsOpened, s.Certificate = n.feed.Gaps(), n.storage.SnapshotsOpened(), expiryOf(n.Certificate)
-	if first := dates.FirstToEnd(n.cfg.apiChain()); first != nil {
-		s.APICertificate = first.NotAfter.Unix()
-	}
-	if n.server != nil {
-		s.Front = n.server.Stats()
-	}
-	return s
-}
-
-// expiryOf returns when a certificate expires, in unix seconds, or 0 if there is none.
-func expiryOf(get func(*tls.ClientHelloInfo) (*tls.Certificate, error)) int64 {
-	shown, err := get(&tls.ClientHelloInfo{})
-	if err != nil || shown.Leaf == nil {
-		return 0
-	}
-	return shown.Leaf.NotAfter.Unix()
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 
+	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/join"
 )
 
 // Join creates a node's folder, registers the node in the cluster of cfg.JoinToken, and returns the
@@ -36,4 +38,19 @@ func Prepared(dir, name string) (bool, error) {
 		return false, err
 	}
 	return true, f.Close()
+}
+
+// joinTarget returns the id of the join token's cluster. A node that has already joined ignores a
+// malformed token.
+func (cfg *Config) joinTarget() (directory.ID, error) {
+	goal, err := join.ClusterOf(cfg.JoinToken, cfg.Network)
+	if !errors.Is(err, join.ErrToken) {
+		return goal, err
+	}
+	if node, unknown := folder.Look(cfg.FS, cfg.Folder); unknown != nil || !node.Joined() {
+		return goal, err
+	}
+	cfg.Logger.Info("this node is in a cluster already, and ignores its malformed join token")
+	cfg.JoinToken = nil
+	return directory.ID{}, nil
 }

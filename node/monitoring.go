@@ -1,10 +1,12 @@
 package node
 
 import (
+	"crypto/tls"
 	"errors"
 	"net/http"
 
 	"cloakroom"
+	"cloakroom/internal/dates"
 	"cloakroom/node/metrics"
 )
 
@@ -23,4 +25,29 @@ func (n *Node) publicMetrics(refusal error) http.Handler {
 		return n.metrics.Public
 	}
 	return nil
+}
+
+// sample collects the counters of all components for the metrics page.
+func (n *Node) sample() *metrics.Sample {
+	s := n.monitor.Sample()
+	s.Public = n.publicSample().Public
+	s.OperatorRefused, s.OperatorEvicted = n.shed.Refused.Load(), n.shed.Evicted.Load()
+	s.ExpiredSubjects, s.ExpiredValues = n.unsealed.Load().sweeper.Wiped()
+	s.EventGaps, s.SnapshotsOpened, s.Certificate = n.feed.Gaps(), n.storage.SnapshotsOpened(), expiryOf(n.Certificate)
+	if first := dates.FirstToEnd(n.cfg.apiChain()); first != nil {
+		s.APICertificate = first.NotAfter.Unix()
+	}
+	if n.server != nil {
+		s.Front = n.server.Stats()
+	}
+	return s
+}
+
+// expiryOf returns when a certificate expires, in unix seconds, or 0 if there is none.
+func expiryOf(get func(*tls.ClientHelloInfo) (*tls.Certificate, error)) int64 {
+	shown, err := get(&tls.ClientHelloInfo{})
+	if err != nil || shown.Leaf == nil {
+		return 0
+	}
+	return shown.Leaf.NotAfter.Unix()
 }

@@ -95,7 +95,6 @@ type Node struct {
 	running    sync.WaitGroup // Run, and the background jobs that need no keys
 	gone       chan struct{}  // see Gone
 	ready      atomic.Bool
-	catchUp    catchUp
 	shut       atomic.Bool
 	retirement retirement
 }

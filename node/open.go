@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	"cloakroom/cluster/directory"
 	"cloakroom/node/admin"
+	"cloakroom/node/audit"
+	"cloakroom/node/folder"
 	"cloakroom/node/internal/addrbook"
 	"cloakroom/node/internal/certs"
 	"cloakroom/node/internal/handover"
@@ -60,6 +64,27 @@ func (n *Node) harden() error {
 		}
 	}
 	return nil
+}
+
+// openAudit opens the audit log. Call it after the folder is locked, so that a second process on the same
+// folder cannot touch the first one's file.
+func (n *Node) openAudit() (err error) {
+	cfg := n.cfg.Audit
+	cfg.MaxNamedBytes = n.cfg.readersBytes()
+	if path := n.cfg.AuditFile; path != "" {
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			return fmt.Errorf("open audit log: %w", err)
+		}
+		rotation := audit.Rotation{MaxBytes: n.cfg.AuditMaxSize, Keep: n.cfg.AuditKeep, Logger: n.cfg.Logger}
+		if cfg.File, cfg.After, err = audit.OpenRotating(path, rotation); err != nil {
+			if filepath.Dir(path) == filepath.Clean(n.cfg.Folder) {
+				err = folder.Advise(n.cfg.Folder, err)
+			}
+			return fmt.Errorf("open audit log: %w", err)
+		}
+	}
+	n.audit, err = audit.New(cfg)
+	return err
 }
 
 // openMembership builds the parts that get the node into its cluster, and let other nodes in.

@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 
 	"cloakroom"
@@ -11,12 +10,9 @@ import (
 	"cloakroom/cluster/disk"
 	"cloakroom/cluster/wal"
 	"cloakroom/node/folder"
-	"cloakroom/node/internal/join"
 )
 
-// openFolder locks the folder and sets the boot number to one above the last one that reached the
-// directory. A start that was refused or got no keys uses up no number, so an old copy of a folder stays
-// below the number that the cluster has registered. The number is on disk before the cluster port opens.
+// openFolder locks the folder, or creates it for a node that joins, and sets the boot number of this start.
 func (n *Node) openFolder() error {
 	if n.cfg.Folder == "" {
 		return nil
@@ -24,7 +20,7 @@ func (n *Node) openFolder() error {
 	if err := folder.CheckAccess(n.cfg.Folder); err != nil {
 		return err
 	}
-	goal, err := n.joinTarget()
+	goal, err := n.cfg.joinTarget()
 	if err != nil {
 		return err
 	}
@@ -53,26 +49,7 @@ func (n *Node) openFolder() error {
 		return fmt.Errorf("%w: it is of the cluster %s, and the folder %s is of a node of %s: give the node that joins another folder",
 			cloakroom.ErrJoinToken, goal, n.cfg.Folder, id)
 	}
-	count, err := n.folder.Count()
-	if err != nil {
-		return err
-	}
-	return n.folder.Update(func(node *folder.Node) { node.Boot = max(node.DirectoryBoot+1, count+1, latestBoot(n.folder)) })
-}
-
-// joinTarget returns the id of the join token's cluster. A node that has already joined ignores a
-// malformed token.
-func (n *Node) joinTarget() (directory.ID, error) {
-	goal, err := join.ClusterOf(n.cfg.JoinToken, n.cfg.Network)
-	if !errors.Is(err, join.ErrToken) {
-		return goal, err
-	}
-	if node, unknown := folder.Look(n.cfg.FS, n.cfg.Folder); unknown != nil || !node.Joined() {
-		return goal, err
-	}
-	n.cfg.Logger.Info("this node is in a cluster already, and ignores its malformed join token")
-	n.cfg.JoinToken = nil
-	return directory.ID{}, nil
+	return n.folder.NextBoot()
 }
 
 // closeFolder returns the files that root has written to the folder's owner, and closes the folder.
@@ -81,27 +58,6 @@ func (n *Node) closeFolder() error {
 		n.cfg.Logger.Warn("the folder's owner cannot use the files that root has written", "error", err)
 	}
 	return n.folder.Close()
-}
-
-// latestBoot returns the highest boot number in the folder's logs, or 0 if there is no log. It may
-// exceed DirectoryBoot in node.json, because a start can write its number into the logs and then fail.
-// Such a log refuses a lower number.
-func latestBoot(f *folder.Folder) (latest uint64) {
-	for _, dir := range []string{f.DirectoryDir(), f.ShardsDir()} {
-		entries, err := wal.Folders(f.FS(), dir)
-		if err != nil {
-			continue // no logs yet; other errors are reported when the logs are opened
-		}
-		for _, entry := range entries {
-			if strings.Contains(entry.Name(), wal.AsideMark) {
-				continue
-			}
-			if _, boot, err := wal.Inspect(f.FS(), filepath.Join(dir, entry.Name())); err == nil {
-				latest = max(latest, boot)
-			}
-		}
-	}
-	return latest
 }
 
 // checkNodeName returns an error unless its, the node name stored in dir, equals name.

@@ -20,7 +20,7 @@ import (
 func (n *Node) ServeOperators(listener net.Listener) error {
 	service := &n.operatorService
 	cfg := operator.Config{
-		Gate: n.gate, Reinstater: n.gate, Moves: admin.Moves{Gate: n.gate}, Health: n.monitor, CaughtUp: n.caughtUp,
+		Gate: n.gate, Reinstater: n.gate, Moves: admin.Moves{Gate: n.gate}, Health: n.monitor, CaughtUp: n.monitor.CaughtUp,
 		Keys: n.unsealer, Entry: n.joins, Recovery: n.recoverer,
 		Members: service, Rights: service, Roll: service, Tokens: service, Grants: service, Budgets: service, Approvals: service,
 		Domains: service, Settings: service, Trail: service, Logs: service, Canaries: service,

@@ -32,7 +32,7 @@ func (n *Node) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(n.ctx, cancel)()
-	for _, step := range append(n.firstSteps(), n.acquireSealingKey, n.startShards, n.endFounding, n.finish) {
+	for _, step := range append(n.firstSteps(), n.startShards, n.finish) {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("start node: %w", err)
 		}
@@ -40,15 +40,18 @@ func (n *Node) Run(ctx context.Context) error {
 	return nil
 }
 
-// firstSteps returns the start-up steps that differ between a node without a folder, one that founds a
-// cluster, and one that joins or returns. They end when the directory is up.
+// firstSteps returns the start-up steps that depend on whether the node has a folder, and whether it founds
+// its cluster. They end when the directory is up and matches the keys.
 func (n *Node) firstSteps() []func(context.Context) error {
 	type steps = []func(context.Context) error
+	if len(n.cfg.Beside) > 0 {
+		return steps{n.copyKeys, n.openCluster, n.unseal, n.startDirectory, n.resume}
+	}
 	if n.folder == nil {
-		return steps{n.openKeys, n.openCluster, n.unseal, n.startDirectory, n.fillDirectory}
+		return steps{n.generateKeys, n.openCluster, n.unseal, n.startDirectory, n.fillDirectory}
 	}
 	if _, err := n.folder.Founding(); err == nil {
-		return steps{n.foundKeys, n.openCluster, n.certs.Refresh, n.unseal, n.startDirectory, n.found}
+		return steps{n.foundKeys, n.openCluster, n.certs.Refresh, n.unseal, n.startDirectory, n.fillDirectory}
 	}
 	return steps{n.joiner.Join, n.openCluster, n.awaitKeys, n.certs.Refresh, n.unseal, n.startDirectory, n.resume}
 }
@@ -65,25 +68,33 @@ func (n *Node) startDirectory(ctx context.Context) error {
 	return err
 }
 
-// resume checks the node's keys and settings against the directory, rewrites the keyring file, and marks
-// the folder as a member's.
+// resume checks the node's keys and settings against the directory. With a folder, it also rewrites the
+// keyring file and marks the folder as a member's.
 func (n *Node) resume(context.Context) error {
 	view := n.cluster.Directory()
-	if err := n.keys.Check(view); err != nil {
+	if err := n.keys.Check(view); err != nil || n.folder == nil {
 		return err
 	}
 	if err := n.cfg.settings().Against(len(view.Shards), &view.Settings); err != nil {
 		n.cfg.Logger.Warn("this node's configuration differs from the cluster's settings, which apply", "differences", err)
 	}
-	if err := errors.Join(n.unsealer.RewriteKeyring(view), n.folder.MarkMember()); err != nil {
-		return err
-	}
-	return n.unsealed.Load().subjects.Warm()
+	return errors.Join(n.unsealer.RewriteKeyring(view), n.folder.MarkMember())
 }
 
+// startShards starts the shards, and completes a founding.
 func (n *Node) startShards(ctx context.Context) error {
+	if err := n.unsealed.Load().subjects.Warm(); err != nil {
+		return err
+	}
+	if err := n.keys.AcquireSealingKey(ctx); err != nil {
+		return err
+	}
 	n.keys.Confirm() // an earlier step has compared the keys with the directory
-	return n.cluster.Start(ctx)
+	if err := n.cluster.Start(ctx); err != nil || n.founding == nil {
+		return err
+	}
+	// Every shard has its log by now. A later start would treat a shard without one as lost.
+	return n.folder.DropFounding()
 }
 
 // finish starts the background work and declares the node ready.

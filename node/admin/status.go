@@ -17,8 +17,9 @@ import (
 
 // Monitor reports the state of the node and its cluster, on request and in the log.
 type Monitor struct {
-	cfg    Config
-	missed sync.Map // the names of the nodes whose absence the log has reported
+	cfg     Config
+	missed  sync.Map // the names of the nodes whose absence the log has reported
+	catchUp catchUp
 }
 
 // NewMonitor returns a Monitor.

@@ -15,8 +15,6 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"sync"
 
 	"cloakroom/cluster/disk"
@@ -236,28 +234,6 @@ func (f *Folder) Members() ([]byte, error) { return f.read(membersFile) }
 
 // SaveMembers replaces members.json.
 func (f *Folder) SaveMembers(data []byte) error { return f.write(membersFile, data) }
-
-// Count returns the highest boot number that the directory may know, or 0 if none was saved. That number
-// grows while a node runs.
-func (f *Folder) Count() (uint64, error) {
-	data, err := f.read(countFile)
-	if errors.Is(err, ErrMissing) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	count, err := strconv.ParseUint(strings.TrimSpace(string(data)), 10, 64)
-	if err != nil {
-		return 0, fmt.Errorf("read %s: want a number", countFile)
-	}
-	return count, nil
-}
-
-// SaveCount replaces the number that Count returns. It has its own file so that node.json rarely changes.
-func (f *Folder) SaveCount(boot uint64) error {
-	return f.write(countFile, append(strconv.AppendUint(nil, boot, 10), '\n'))
-}
 
 // Founding returns the content of founding.json, which 'node init' writes for the first start.
 func (f *Folder) Founding() ([]byte, error) { return f.read(foundingFile) }

@@ -18,6 +18,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/wait"
 	"cloakroom/node/internal/local"
 	"cloakroom/node/record"
 	"cloakroom/securemem/keyring"
@@ -59,6 +60,25 @@ func (m *Manager) nextSealing() (cloakroom.SealingNumber, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), sealingTimeout)
 	defer cancel()
 	return m.node.Cluster.NextSealingNumber(ctx)
+}
+
+// AcquireSealingKey gets the key under which this node encrypts records. Otherwise the first write
+// would wait for the directory, and block all other writes meanwhile.
+func (m *Manager) AcquireSealingKey(ctx context.Context) error {
+	const warnEvery = 5 // tries; an election costs one or two
+	for try := 1; ; try++ {
+		_, _, _, err := m.Keyring().Sealing(1)
+		transient := errors.Is(err, cloakroom.ErrUnavailable) || errors.Is(err, cloakroom.ErrOverloaded) || errors.Is(err, cloakroom.ErrOutcomeUnknown)
+		if !transient {
+			return err
+		}
+		if try%warnEvery == 0 {
+			m.node.Logger.Warn("the cluster has not yet given this node the number that it needs to encrypt records; trying again", "error", err)
+		}
+		if wait.For(ctx, time.Second) != nil {
+			return err
+		}
+	}
 }
 
 // Install takes ownership of ring, also if it fails. byCustodians says that ring came from an unseal.

@@ -1,4 +1,4 @@
-package node
+package folder
 
 import (
 	"path/filepath"
@@ -7,18 +7,17 @@ import (
 
 	"cloakroom/cluster/disk"
 	"cloakroom/cluster/wal"
-	"cloakroom/node/folder"
 )
 
 // A start that failed after it had noted itself in a log must not leave a folder whose
 // logs refuse the next one.
 func TestAStartIsNotBelowTheLogs(t *testing.T) {
-	f, err := folder.Create(disk.OS(), t.TempDir(), folder.Node{Name: "n1", Boot: 9, DirectoryBoot: 4})
+	f, err := Create(disk.OS(), t.TempDir(), Node{Name: "n1", Boot: 9, DirectoryBoot: 4})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close() //nolint:errcheck // the test is over
-	if got := latestBoot(f); got != 0 {
+	if got := f.latestBoot(); got != 0 {
 		t.Errorf("without logs: %d", got)
 	}
 	if err := disk.OS().MkdirAll(f.ShardsDir()); err != nil {
@@ -33,7 +32,7 @@ func TestAStartIsNotBelowTheLogs(t *testing.T) {
 	if err := log.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if got := latestBoot(f); got != 7 {
+	if got := f.latestBoot(); got != 7 {
 		t.Errorf("the log knows start 7, got %d", got)
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package admin
 
 import (
 	"context"
@@ -19,21 +19,21 @@ type catchUp struct {
 // catchUpTimeout bounds the calls of one probe.
 const catchUpTimeout = 3 * time.Second
 
-// caughtUp returns nil if the replicas of this ready node are up-to-date voters, or have been at
+// CaughtUp returns nil if the replicas of this ready node are up-to-date voters, or have been at
 // an earlier call.
-func (n *Node) caughtUp(ctx context.Context) error {
-	if n.catchUp.done.Load() {
+func (m *Monitor) CaughtUp(ctx context.Context) error {
+	if m.catchUp.done.Load() {
 		return nil
 	}
-	if !n.catchUp.probing.TryLock() {
+	if !m.catchUp.probing.TryLock() {
 		return cloakroom.Because(cloakroom.ErrStarting, "this node is catching up")
 	}
-	defer n.catchUp.probing.Unlock()
+	defer m.catchUp.probing.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	if reason := n.cluster.Lags(ctx); reason != "" {
+	if reason := m.cfg.Cluster.Lags(ctx); reason != "" {
 		return cloakroom.Because(cloakroom.ErrStarting, "this node is catching up: "+reason)
 	}
-	n.catchUp.done.Store(true)
+	m.catchUp.done.Store(true)
 	return nil
 }
