@@ -52,7 +52,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		}
 	}
 	if n.folder != nil {
-		cfg.Disk, cfg.PrepareLevel, cfg.SignLog = n.disk(), n.folder.Raise, n.storage.SignLog
+		cfg.Disk, cfg.PrepareLevel, cfg.SignLog = n.disk(), n.folder.RaiseLevel, n.storage.SignLog
 	}
 	if n.cluster, err = cluster.Open(cfg); err != nil {
 		return err
@@ -77,7 +77,7 @@ func (n *Node) port() (*cluster.Network, error) {
 	network := n.cfg.Network
 	conf := &cluster.Network{
 		Listen: network.Listen, Advertise: n.members.Advertised(), Zone: network.Zone, API: network.API,
-		Certificate: own, Roots: roots, Gossip: true, Moved: n.book.FoundAt, Found: n.book.MetAddresses, Retire: n.awaitRetirement,
+		Certificate: own, Roots: roots, Gossip: true, Moved: n.book.FoundAt, Found: n.book.ContactAddresses, Retire: n.awaitRetirement,
 		Gate: cluster.Gate{
 			HandleAnonymous: n.joins.Serve, Keys: n.giver.Serve, Renew: n.certs.ServeRenew,
 			ExchangeAddresses: n.book.ServeExchange, OfferKeys: n.book.ServeOffer,

@@ -126,15 +126,15 @@ func (f *foundingSpec) checkDirectory() error {
 
 // trialInit returns an Init command with the settings of f and a placeholder node.
 func (f *foundingSpec) trialInit() *directory.Command {
-	life := strings.Repeat("1", 32)
+	incarnation := strings.Repeat("1", 32)
 	group := func(number int) directory.GroupInfo {
 		return directory.GroupInfo{Generation: 1, Replicas: []directory.ReplicaInfo{{
-			ID: fmt.Sprintf("r%d", number), Node: "n", Incarnation: life, Address: fmt.Sprintf("r%d", number), State: directory.Voter,
+			ID: fmt.Sprintf("r%d", number), Node: "n", Incarnation: incarnation, Address: fmt.Sprintf("r%d", number), State: directory.Voter,
 		}}}
 	}
 	init := &directory.Init{
 		ClusterID: f.Cluster, Settings: f.Settings,
-		Nodes: []directory.NodeInfo{{Name: "n", Incarnation: life}}, Directory: group(0),
+		Nodes: []directory.NodeInfo{{Name: "n", Incarnation: incarnation}}, Directory: group(0),
 	}
 	for i := range f.Shards {
 		init.Shards = append(init.Shards, directory.ShardInfo{ID: cloakroom.ShardID(i), GroupInfo: group(i + 1)})

@@ -75,8 +75,9 @@ func groupHealth(name string, s *cluster.GroupStatus, want int) GroupHealth {
 // errNoShard is the reason for not being ready when no shard has a majority.
 var errNoShard = cloakroom.Because(cloakroom.ErrUnavailable, "no shard has a majority")
 
-// checkReady returns nil if the node can answer requests about subjects, and otherwise the reason.
-func (n *Node) checkReady() error {
+// CheckReady returns nil if the node can answer requests about subjects, and otherwise the reason.
+// /readyz reports the same.
+func (n *Node) CheckReady() error {
 	if !n.ready.Load() {
 		if err := n.Stage().Err(); err != nil {
 			return err
@@ -95,9 +96,9 @@ func (n *Node) checkReady() error {
 	return nil
 }
 
-// refusal returns the problem type of checkReady's error, or "" if the node is ready.
+// refusal returns the problem type of CheckReady's error, or "" if the node is ready.
 func (n *Node) refusal() string {
-	if err := n.checkReady(); err != nil {
+	if err := n.CheckReady(); err != nil {
 		return problem.Operator.Of(err).Name
 	}
 	return ""

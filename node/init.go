@@ -68,7 +68,7 @@ func (p *initPlan) run(made *Initialised) error {
 	}
 	p.spec.Recovery, made.Shares, made.Recovery = *public, shares, public.Fingerprint()
 	for i := range p.spec.Principals {
-		token, err := admin.DrawToken(made.memory)
+		token, err := admin.GenerateToken(made.memory)
 		if err != nil {
 			return err
 		}
@@ -137,10 +137,10 @@ func (p *initPlan) deliver(made *Initialised) error {
 // write creates the folder. After a failure it removes the node's files, which is safe because the
 // folder held no node before.
 func (p *initPlan) write(key, founding []byte) error {
-	owner := folder.Borrowed(p.cfg.Folder)
+	owner := folder.ForeignOwner(p.cfg.Folder)
 	f, err := folder.Create(p.cfg.FS, p.cfg.Folder, folder.Node{Name: p.cfg.Name, Cluster: folder.Cluster(p.spec.Cluster)})
 	if err != nil {
-		return folder.Advise(p.cfg.Folder, err)
+		return folder.AddRemedy(p.cfg.Folder, err)
 	}
 	if err = f.SaveKey(key); err == nil {
 		err = f.SaveFounding(founding)
@@ -150,6 +150,6 @@ func (p *initPlan) write(key, founding []byte) error {
 			_ = p.cfg.FS.Remove(filepath.Join(p.cfg.Folder, name))
 		}
 	}
-	_ = owner.Return(p.cfg.Folder, "") // without CAP_CHOWN, the owner's first start names the remedy
+	_ = owner.Restore(p.cfg.Folder, "") // without CAP_CHOWN, the owner's first start names the remedy
 	return errors.Join(err, f.Close())
 }

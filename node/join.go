@@ -43,12 +43,12 @@ func Prepared(dir, name string) (bool, error) {
 // joinTarget returns the id of the join token's cluster. A node that has already joined ignores a
 // malformed token.
 func (cfg *Config) joinTarget() (directory.ID, error) {
-	goal, err := join.ClusterOf(cfg.JoinToken, cfg.Network)
+	target, err := join.ClusterOf(cfg.JoinToken, cfg.Network)
 	if !errors.Is(err, join.ErrToken) {
-		return goal, err
+		return target, err
 	}
-	if node, unknown := folder.Look(cfg.FS, cfg.Folder); unknown != nil || !node.Joined() {
-		return goal, err
+	if node, unknown := folder.Inspect(cfg.FS, cfg.Folder); unknown != nil || !node.Joined() {
+		return target, err
 	}
 	cfg.Logger.Info("this node is in a cluster already, and ignores its malformed join token")
 	cfg.JoinToken = nil

@@ -46,7 +46,7 @@ func (n *Node) awaitKeys(ctx context.Context) error {
 
 // installKeys passes ring to its owner. byCustodians says that ring came from an unseal.
 func (n *Node) installKeys(ring *keyring.Keyring, byCustodians bool) error {
-	n.unsealer.DropShares()
+	n.unsealer.WipeShares()
 	n.members.Verify(ring)
 	return n.keys.Install(ring, byCustodians)
 }

@@ -13,7 +13,7 @@ import (
 // publicSample returns the metrics that need no token, because /readyz reveals them anyway.
 func (n *Node) publicSample() *metrics.Sample {
 	at := n.Stage()
-	return &metrics.Sample{Public: metrics.Public{Stage: at, Stopping: at == Ready && !n.ready.Load(), Ready: n.checkReady() == nil}}
+	return &metrics.Sample{Public: metrics.Public{Stage: at, Stopping: at == Ready && !n.ready.Load(), Ready: n.CheckReady() == nil}}
 }
 
 // publicMetrics returns the public page if a scrape was refused because the node cannot check

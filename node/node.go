@@ -102,9 +102,6 @@ type Node struct {
 // Stage returns how far the node has come.
 func (n *Node) Stage() Stage { return n.stage.Get() }
 
-// Able returns nil if the node can answer requests now, as /readyz does.
-func (n *Node) Able() error { return n.checkReady() }
-
 // Name returns the name of the node, which stays the same across restarts.
 func (n *Node) Name() string { return n.cfg.Name }
 

@@ -78,7 +78,7 @@ func (n *Node) openAudit() (err error) {
 		rotation := audit.Rotation{MaxBytes: n.cfg.AuditMaxSize, Keep: n.cfg.AuditKeep, Logger: n.cfg.Logger}
 		if cfg.File, cfg.After, err = audit.OpenRotating(path, rotation); err != nil {
 			if filepath.Dir(path) == filepath.Clean(n.cfg.Folder) {
-				err = folder.Advise(n.cfg.Folder, err)
+				err = folder.AddRemedy(n.cfg.Folder, err)
 			}
 			return fmt.Errorf("open audit log: %w", err)
 		}
@@ -122,7 +122,7 @@ func (n *Node) openAdmin() error {
 		Node: n.local, Version: Version(), SpareMemory: n.cfg.spareMemory,
 		Keys: n.keys, Unsealer: n.unsealer, Members: n.members, Book: n.book, Certs: n.certs, Clocks: n.clocks,
 		Joins: n.joins, Giver: n.giver, Taker: n.taker,
-		Ready: n.checkReady, APIChain: n.cfg.apiChain, Exposed: n.cfg.exposures, Metrics: n.metrics,
+		Ready: n.CheckReady, APIChain: n.cfg.apiChain, Exposed: n.cfg.exposures, Metrics: n.metrics,
 		Service: func() *admin.Service {
 			if u := n.unsealed.Load(); u != nil {
 				return u.admin

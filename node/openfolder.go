@@ -20,18 +20,18 @@ func (n *Node) openFolder() error {
 	if err := folder.CheckAccess(n.cfg.Folder); err != nil {
 		return err
 	}
-	goal, err := n.cfg.joinTarget()
+	target, err := n.cfg.joinTarget()
 	if err != nil {
 		return err
 	}
-	n.owner = folder.Borrowed(n.cfg.Folder)
+	n.owner = folder.ForeignOwner(n.cfg.Folder)
 	n.folder, err = folder.Open(n.cfg.FS, n.cfg.Folder)
 	if errors.Is(err, ErrNone) && len(n.cfg.JoinToken) > 0 {
 		n.cfg.Logger.Info("a new node is made to join with the token", "node", n.cfg.Name, "because", err)
 		n.folder, err = folder.Create(n.cfg.FS, n.cfg.Folder, folder.Node{Name: n.cfg.Name})
 	}
 	if err != nil {
-		return folder.Advise(n.cfg.Folder, err)
+		return folder.AddRemedy(n.cfg.Folder, err)
 	}
 	if n.owner != nil {
 		n.cfg.Logger.Warn("root runs a node whose folder belongs to another user, who gets the new files when the node stops",
@@ -40,21 +40,21 @@ func (n *Node) openFolder() error {
 	if err := checkNodeName(n.cfg.Folder, n.folder.Node().Name, n.cfg.Name); err != nil {
 		return err
 	}
-	if strays := n.folder.Strays(); len(strays) > 0 {
+	if unknown := n.folder.UnknownFiles(); len(unknown) > 0 {
 		n.cfg.Logger.Warn("the data folder has files that are not the node's; the node ignores them and erases nothing in them",
-			"count", len(strays), "files", strings.Join(strays[:min(len(strays), 10)], ", "))
+			"count", len(unknown), "files", strings.Join(unknown[:min(len(unknown), 10)], ", "))
 	}
 	id := directory.ID(n.folder.Node().Cluster)
-	if none := (directory.ID{}); id != none && goal != none && id != goal {
+	if none := (directory.ID{}); id != none && target != none && id != target {
 		return fmt.Errorf("%w: it is of the cluster %s, and the folder %s is of a node of %s: give the node that joins another folder",
-			cloakroom.ErrJoinToken, goal, n.cfg.Folder, id)
+			cloakroom.ErrJoinToken, target, n.cfg.Folder, id)
 	}
 	return n.folder.NextBoot()
 }
 
 // closeFolder returns the files that root has written to the folder's owner, and closes the folder.
 func (n *Node) closeFolder() error {
-	if err := n.owner.Return(n.cfg.Folder, n.cfg.AuditFile); err != nil {
+	if err := n.owner.Restore(n.cfg.Folder, n.cfg.AuditFile); err != nil {
 		n.cfg.Logger.Warn("the folder's owner cannot use the files that root has written", "error", err)
 	}
 	return n.folder.Close()
@@ -74,7 +74,7 @@ func CheckFolder(dir, name string) (lacking, err error) {
 	if err := folder.CheckAccess(dir); err != nil {
 		return nil, err
 	}
-	node, err := folder.Look(disk.OS(), dir)
+	node, err := folder.Inspect(disk.OS(), dir)
 	switch {
 	case errors.Is(err, ErrNone):
 		return err, nil
@@ -86,9 +86,9 @@ func CheckFolder(dir, name string) (lacking, err error) {
 	return nil, checkNodeName(dir, node.Name, name)
 }
 
-// LeastRoom is the free disk space, in bytes, that a node needs. With less, the directory's leader
+// MinFreeSpace is the free disk space, in bytes, that a node needs. With less, the directory's leader
 // refuses cluster changes that can wait.
-const LeastRoom = wal.DefaultFloor
+const MinFreeSpace = wal.DefaultFloor
 
 // FreeSpace returns how many bytes can still be written in a folder.
 func FreeSpace(dir string) (uint64, error) { return disk.OS().Free(dir) }

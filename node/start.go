@@ -94,7 +94,7 @@ func (n *Node) startShards(ctx context.Context) error {
 		return err
 	}
 	// Every shard has its log by now. A later start would treat a shard without one as lost.
-	return n.folder.DropFounding()
+	return n.folder.RemoveFounding()
 }
 
 // finish starts the background work and declares the node ready.

@@ -1,5 +1,7 @@
 package admin
 
+import "cloakroom/securemem"
+
 // Deprecated: use [Service].
 type (
 	Desk   = Service
@@ -8,3 +10,6 @@ type (
 
 // Deprecated: use s itself.
 func TokensOf(s *Service) *Service { return s }
+
+// Deprecated: use [GenerateToken].
+func DrawToken(memory *securemem.Memory) (*securemem.Secret, error) { return GenerateToken(memory) }

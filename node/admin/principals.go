@@ -18,8 +18,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// requestLife is how long a request waits for its approval.
-const requestLife = 7 * 24 * time.Hour
+// requestTTL is how long a request waits for its approval.
+const requestTTL = 7 * 24 * time.Hour
 
 // Ask requests a new principal. If the grant needs no second person, Ask also approves the request in the
 // caller's name. Only in that case may the node generate the bearer token.
@@ -36,7 +36,7 @@ func (s *Service) Ask(ctx context.Context, caller string, want sysapi.Grant) (sy
 	}
 	now := s.cluster.Now()
 	ask := directory.Request{Name: want.Name, Grant: grant, Token: hash, Credential: s.subjects.CredentialOf(hash),
-		By: caller, At: now.Unix(), Expires: now.Add(requestLife).Unix()}
+		By: caller, At: now.Unix(), Expires: now.Add(requestTTL).Unix()}
 	if ask.WrapSec, err = wrapSeconds(view, want.Wrap, want.TokenHash); err != nil {
 		return sysapi.Asked{}, err
 	}
@@ -75,7 +75,7 @@ func (s *Service) tokenOf(hash string, alone bool) (digest directory.Digest, tok
 		return digest, "", cloakroom.Because(cloakroom.ErrSchema,
 			"the hash of its token is missing (token_hash, --token-hash): such a grant takes two people, and neither may have its token. Its future holder draws it, with 'cloakroom principals token FILE', and tells you its hash")
 	}
-	secret, err := DrawToken(s.cfg.Memory)
+	secret, err := GenerateToken(s.cfg.Memory)
 	if err != nil {
 		return digest, "", err
 	}
@@ -235,8 +235,8 @@ func hashText(d directory.Digest) string {
 	return hashPrefix + string(text)
 }
 
-// DrawToken generates a bearer token: 32 random bytes in base64url.
-func DrawToken(memory *securemem.Memory) (*securemem.Secret, error) {
+// GenerateToken generates a bearer token: 32 random bytes in base64url.
+func GenerateToken(memory *securemem.Memory) (*securemem.Secret, error) {
 	const random = 32
 	token, err := memory.NewSecret(base64.RawURLEncoding.EncodedLen(random))
 	if err != nil {

@@ -126,7 +126,7 @@ func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysap
 func (r *Recoverer) planRecovery(ctx context.Context, order sysapi.RecoveryOrder) (*cluster.Plan, error) {
 	from := cluster.Recovery{Gone: order.Gone}
 	if order.From != "" {
-		whose, err := folder.Look(r.cfg.Folder.FS(), order.From)
+		whose, err := folder.Inspect(r.cfg.Folder.FS(), order.From)
 		if err != nil {
 			return nil, fmt.Errorf("want the copied folder of a node, on the machine of %s: %w", r.cfg.Name, err)
 		}

@@ -14,8 +14,8 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Life is how long a request waits for its approval.
-const Life = 7 * 24 * time.Hour
+// TTL is how long a request waits for its approval.
+const TTL = 7 * 24 * time.Hour
 
 // Cluster gives access to the directory.
 type Cluster interface {
@@ -48,7 +48,7 @@ func Require(ctx context.Context, c Cluster, now time.Time, action Action) error
 		return cloakroom.Because(cloakroom.ErrTooLarge, "the change is too long for one approval: make it in several steps")
 	}
 	ask := &directory.Approval{Kind: action.Kind, Description: action.Description, Content: action.Content,
-		By: action.By, At: now.Unix(), Expires: now.Add(Life).Unix()}
+		By: action.By, At: now.Unix(), Expires: now.Add(TTL).Unix()}
 	// Always propose, so that this node's view includes every earlier approval or rejection.
 	result, err := c.ProposeDirectory(ctx, &directory.Command{AskApproval: ask})
 	if err == nil {

@@ -52,7 +52,7 @@ func exposedTo(info fs.FileInfo, groups []int) (who string) {
 func ownGroups(dir string) []int {
 	groups, _ := os.Getgroups()
 	groups = append(groups, 0, os.Getegid())
-	owner := Borrowed(dir)
+	owner := ForeignOwner(dir)
 	if owner == nil {
 		return groups
 	}

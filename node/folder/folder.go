@@ -3,7 +3,7 @@
 //
 // [Create] and [Open] return a [Folder] and lock it, so that only one process uses it at a time. The lock
 // ends with [Folder.Close] or with the process. Every write replaces a file atomically and is on disk when
-// the method returns. [Look] reads the identity of a running node without the lock.
+// the method returns. [Inspect] reads the identity of a running node without the lock.
 //
 // The package sees no PII and no key but the node's TLS key; it gets the keyring as ciphertext.
 // A Folder is safe for concurrent use.
@@ -154,9 +154,9 @@ func (f *Folder) Update(change func(*Node)) error {
 	return f.save(next)
 }
 
-// Raise sets the format of node.json for that cluster level, so that programs that do not know the level
-// refuse the folder. It never lowers the format. The change is on disk when Raise returns.
-func (f *Folder) Raise(level uint32) error {
+// RaiseLevel sets the format of node.json for that cluster level, so that programs that do not know the level
+// refuse the folder. It never lowers the format. The change is on disk when RaiseLevel returns.
+func (f *Folder) RaiseLevel(level uint32) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	next := f.node
@@ -241,8 +241,8 @@ func (f *Folder) Founding() ([]byte, error) { return f.read(foundingFile) }
 // SaveFounding writes founding.json.
 func (f *Folder) SaveFounding(data []byte) error { return f.write(foundingFile, data) }
 
-// DropFounding removes founding.json. A missing file is no error.
-func (f *Folder) DropFounding() error { return f.remove(foundingFile) }
+// RemoveFounding removes founding.json. A missing file is no error.
+func (f *Folder) RemoveFounding() error { return f.remove(foundingFile) }
 
 // Removed reports whether the folder has the mark of [Folder.MarkRemoved]. A read error counts as a mark.
 func (f *Folder) Removed() bool {

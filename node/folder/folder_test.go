@@ -103,13 +103,13 @@ func TestOpenWithoutNode(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "lost+found"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Look(disk.OS(), dir); !errors.Is(err, ErrNone) || !strings.HasSuffix(err.Error(), "is empty") {
+	if _, err := Inspect(disk.OS(), dir); !errors.Is(err, ErrNone) || !strings.HasSuffix(err.Error(), "is empty") {
 		t.Errorf("a new file system: %v, want that it is empty", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "notes"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Look(disk.OS(), dir); !errors.Is(err, ErrNone) || !strings.Contains(err.Error(), "other files") {
+	if _, err := Inspect(disk.OS(), dir); !errors.Is(err, ErrNone) || !strings.Contains(err.Error(), "other files") {
 		t.Errorf("a folder of something else: %v", err)
 	}
 }
@@ -118,7 +118,7 @@ func TestOpenWithoutNode(t *testing.T) {
 func TestLook(t *testing.T) {
 	dir := t.TempDir()
 	create(t, dir, testNode())
-	if node, err := Look(disk.OS(), dir); err != nil || node.Name != "n1" {
+	if node, err := Inspect(disk.OS(), dir); err != nil || node.Name != "n1" {
 		t.Errorf("got %+v, %v", node, err)
 	}
 }
@@ -236,12 +236,12 @@ func TestFiles(t *testing.T) {
 		t.Error("the key was replaced")
 	}
 	for range 2 {
-		if err := f.DropFounding(); err != nil {
+		if err := f.RemoveFounding(); err != nil {
 			t.Error(err)
 		}
 	}
 	if _, err := f.Founding(); !errors.Is(err, ErrMissing) {
-		t.Errorf("founding.json after DropFounding: %v", err)
+		t.Errorf("founding.json after RemoveFounding: %v", err)
 	}
 }
 
@@ -286,7 +286,7 @@ func TestTheFormatFollowsTheLevel(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, step := range [][2]int{{0, 1}, {1, 2}, {directory.Level, directory.Level + 1}, {1, directory.Level + 1}} {
-		if err := errors.Join(f.Raise(uint32(step[0])), f.Close()); err != nil {
+		if err := errors.Join(f.RaiseLevel(uint32(step[0])), f.Close()); err != nil {
 			t.Fatal(err)
 		}
 		if f, err = Open(disk.OS(), dir); err != nil || f.Node().Format != step[1] {

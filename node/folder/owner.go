@@ -72,9 +72,9 @@ func visitFile(root *os.Root, path string, visit func(*os.File, fs.FileInfo) err
 	return visit(file, info)
 }
 
-// Borrowed returns the owner of dir if this process is root and the node there is another
+// ForeignOwner returns the owner of dir if this process is root and the node there is another
 // user's, as under sudo. Otherwise it returns nil. Call it before anything is written.
-func Borrowed(dir string) *Owner {
+func ForeignOwner(dir string) *Owner {
 	info, err := os.Stat(dir)
 	if err != nil || os.Geteuid() != 0 || ownerOf(info).uid == 0 {
 		return nil
@@ -85,9 +85,9 @@ func Borrowed(dir string) *Owner {
 	return new(ownerOf(info))
 }
 
-// Return changes the owner of the node's files from root to o. It does the same for the audit logs if o owns
+// Restore changes the owner of the node's files from root to o. It does the same for the audit logs if o owns
 // their folder. It does nothing if o is nil.
-func (o *Owner) Return(dir, auditFile string) error {
+func (o *Owner) Restore(dir, auditFile string) error {
 	if o == nil {
 		return nil
 	}
@@ -112,13 +112,13 @@ func (o *Owner) Return(dir, auditFile string) error {
 // Later, a log that cannot be read would look like a fault of the disk.
 func CheckAccess(dir string) error {
 	if err := walk(dir, nil, ownPath, func(*os.File, fs.FileInfo) error { return nil }); errors.Is(err, fs.ErrPermission) {
-		return Advise(dir, err)
+		return AddRemedy(dir, err)
 	}
 	return nil // Open reports other errors
 }
 
-// Advise adds the remedy to an [fs.ErrPermission] about the node's folder or its files.
-func Advise(dir string, err error) error {
+// AddRemedy adds the remedy to an [fs.ErrPermission] about the node's folder or its files.
+func AddRemedy(dir string, err error) error {
 	if !errors.Is(err, fs.ErrPermission) {
 		return err
 	}

@@ -35,8 +35,8 @@ func TestRootGivesFilesAwayOnlyInTheOwnersFolder(t *testing.T) {
 	dir, roots := filepath.Join(t.TempDir(), "node"), t.TempDir()
 	key := filepath.Join(roots, keyFile)
 	err := errors.Join(os.WriteFile(key, nil, 0o600), os.Mkdir(dir, 0o700), os.Chown(dir, 65532, 65532))
-	owner := Borrowed(dir)
-	if err := errors.Join(err, os.Remove(dir), os.Symlink(roots, dir), owner.Return(dir, "")); err != nil || owner == nil {
+	owner := ForeignOwner(dir)
+	if err := errors.Join(err, os.Remove(dir), os.Symlink(roots, dir), owner.Restore(dir, "")); err != nil || owner == nil {
 		t.Fatal(owner, err)
 	}
 	if info, err := os.Stat(key); err != nil || ownerOf(info).uid != 0 {

@@ -41,7 +41,7 @@ func (b *Book) Advice() string {
 			if needs := b.MoveNeeds(&info); needs != "" {
 				facts = append(facts, "only the "+needs+" has yet to agree")
 			}
-		} else if left != "" && claimed[info.Name] == "" && !b.hasMet(info.Name) {
+		} else if left != "" && claimed[info.Name] == "" && !b.hasContact(info.Name) {
 			facts = append(facts, fmt.Sprintf("%s is not found at %s", info.Name, cmp.Or(b.orderFor(&info).Address, info.Address)))
 			pairs = append(pairs, info.Name+"=HOST:PORT")
 		}
@@ -79,7 +79,7 @@ func (b *Book) MoveNeeds(info *directory.NodeInfo) string {
 // have the keys.
 func (b *Book) Unreached() (names []string) {
 	for _, info := range b.members.Known() {
-		if info.Name != b.node.Name && info.Joined() && !b.node.Cluster.Alive(info.Name) && !b.hasMet(info.Name) {
+		if info.Name != b.node.Name && info.Joined() && !b.node.Cluster.Alive(info.Name) && !b.hasContact(info.Name) {
 			names = append(names, info.Name)
 		}
 	}
@@ -94,8 +94,8 @@ func (b *Book) OnlyMember() bool {
 	return len(b.Others()) == 0
 }
 
-func (b *Book) hasMet(name string) bool {
+func (b *Book) hasContact(name string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.met[name].Own != ""
+	return b.contacts[name].Own != ""
 }

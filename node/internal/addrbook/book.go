@@ -24,15 +24,15 @@ type Book struct {
 	members *members.List
 	moved   atomic.Pointer[map[string]string] // see SetMoved
 
-	mu     sync.Mutex // guards the maps, whose keys are node names
-	claims map[string]claim
-	met    map[string]meeting
-	orders map[string]moveOrder
+	mu       sync.Mutex // guards the maps, whose keys are node names
+	claims   map[string]claim
+	contacts map[string]contact
+	orders   map[string]moveOrder
 }
 
 // New returns a Book. moved is the first argument of [Book.SetMoved].
 func New(node *local.Node, manager *keys.Manager, list *members.List, moved map[string]string) *Book {
-	b := &Book{node: node, keys: manager, members: list, claims: map[string]claim{}, met: map[string]meeting{}, orders: map[string]moveOrder{}}
+	b := &Book{node: node, keys: manager, members: list, claims: map[string]claim{}, contacts: map[string]contact{}, orders: map[string]moveOrder{}}
 	b.SetMoved(moved)
 	return b
 }

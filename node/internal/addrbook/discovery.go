@@ -25,15 +25,15 @@ type claim struct {
 	at      time.Duration // of the uptime
 }
 
-// claimLife is how long a claim is valid. The claiming node repeats it, but may first wait for many
+// claimTTL is how long a claim is valid. The claiming node repeats it, but may first wait for many
 // dead addresses.
-const claimLife = time.Minute
+const claimTTL = time.Minute
 
 // maxClaims bounds the claims that are remembered. Only a node with a certificate can make one.
 const maxClaims = 1 << 10
 
-// meeting holds the addresses reported by a node that has proven that it has the cluster's keys.
-type meeting struct {
+// contact holds the addresses reported by a node that has proven that it has the cluster's keys.
+type contact struct {
 	wire.Addresses
 	boot uint64
 	key  directory.Digest
@@ -41,7 +41,7 @@ type meeting struct {
 
 // Run looks for nodes that may have moved, and logs advice about them, until ctx ends.
 func (b *Book) Run(ctx context.Context) {
-	var before, told string
+	var before, logged string
 	wait.Every(ctx, findInterval, func() {
 		if b.keys.Present() {
 			var calls sync.WaitGroup
@@ -51,8 +51,8 @@ func (b *Book) Run(ctx context.Context) {
 			calls.Wait()
 		}
 		advice := b.Advice()
-		if advice == before && advice != told { // log only advice that has lasted for two rounds
-			if told = advice; advice != "" {
+		if advice == before && advice != logged { // log only advice that has lasted for two rounds
+			if logged = advice; advice != "" {
 				b.node.Logger.Warn("addresses have changed: " + advice)
 			}
 		}
@@ -79,7 +79,7 @@ func (b *Book) searchAddresses() []string {
 		return nil
 	}
 	b.mu.Lock()
-	for _, m := range b.met {
+	for _, m := range b.contacts {
 		addrs = append(append(addrs, m.Own), m.Others...)
 	}
 	b.mu.Unlock()
@@ -94,7 +94,7 @@ func (b *Book) call(ctx context.Context, addr string) {
 	defer cancel()
 	body, who, err := b.node.Cluster.AskKeyHolder(ctx, addr, wire.ExchangeAddresses, b.knownAddresses())
 	if err == nil {
-		err = b.noteMeeting(who, body)
+		err = b.noteContact(who, body)
 	} else if errors.Is(err, cluster.ErrRefused) {
 		_, _, err = b.node.Cluster.AskAt(ctx, addr, wire.OfferKeys, (&wire.Addresses{Own: b.node.Cluster.Addr()}).Append(nil))
 	}
@@ -103,11 +103,11 @@ func (b *Book) call(ctx context.Context, addr string) {
 	}
 }
 
-// knownAddresses returns the body of a Meet message: this node's address and those of the other nodes.
+// knownAddresses returns the body of an ExchangeAddresses call: this node's address and those of the other nodes.
 func (b *Book) knownAddresses() []byte {
 	nodes := slices.Clone(b.members.Known())
 	for i := range nodes {
-		if addr := b.metAt(&nodes[i]); addr != "" {
+		if addr := b.contactAddress(&nodes[i]); addr != "" {
 			nodes[i].Address = addr
 		}
 	}
@@ -120,14 +120,14 @@ func (b *Book) ServeExchange(_ context.Context, from cluster.Peer, body []byte) 
 	if b.node.Stage.Unsealed() != nil {
 		return nil, cloakroom.ErrUnavailable
 	}
-	if err := b.noteMeeting(from, body); err != nil {
+	if err := b.noteContact(from, body); err != nil {
 		return nil, err
 	}
 	return b.knownAddresses(), nil
 }
 
-func (b *Book) noteMeeting(with cluster.Peer, body []byte) error {
-	m := meeting{boot: with.Boot, key: with.Key}
+func (b *Book) noteContact(with cluster.Peer, body []byte) error {
+	m := contact{boot: with.Boot, key: with.Key}
 	if err := m.Decode(body); err != nil {
 		return err
 	}
@@ -136,8 +136,8 @@ func (b *Book) noteMeeting(with cluster.Peer, body []byte) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	maps.DeleteFunc(b.met, func(name string, _ meeting) bool { return b.notPeer(name) })
-	b.met[with.Node] = m
+	maps.DeleteFunc(b.contacts, func(name string, _ contact) bool { return b.notPeer(name) })
+	b.contacts[with.Node] = m
 	return nil
 }
 
@@ -148,12 +148,12 @@ func (b *Book) notPeer(name string) bool {
 	return name == b.node.Name || len(nodes) > 0 && !slices.ContainsFunc(nodes, func(info directory.NodeInfo) bool { return info.Name == name && info.Joined() })
 }
 
-// metAt returns the address at which a node was met with a higher boot number than its registered
+// contactAddress returns the address at which a node has made contact with a higher boot number than its registered
 // one, or "".
-func (b *Book) metAt(info *directory.NodeInfo) string {
+func (b *Book) contactAddress(info *directory.NodeInfo) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if m := b.met[info.Name]; m.boot > info.Boot && m.key == info.Key {
+	if m := b.contacts[info.Name]; m.boot > info.Boot && m.key == info.Key {
 		return m.Own
 	}
 	return ""
@@ -162,17 +162,17 @@ func (b *Book) metAt(info *directory.NodeInfo) string {
 // FoundAt returns the address at which to dial a node until the directory has its new one, or "".
 func (b *Book) FoundAt(name string) string {
 	info, _ := b.node.Cluster.Known().Node(name)
-	if addr := b.metAt(&info); addr != "" {
+	if addr := b.contactAddress(&info); addr != "" {
 		return addr
 	}
 	return b.MovedTo(name)
 }
 
-// MetAddresses returns the addresses at which nodes with the keys were met.
-func (b *Book) MetAddresses() (addrs []string) {
+// ContactAddresses returns the addresses of the nodes that have proven that they have the keys.
+func (b *Book) ContactAddresses() (addrs []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, m := range b.met {
+	for _, m := range b.contacts {
 		addrs = append(addrs, m.Own)
 	}
 	return addrs
@@ -212,7 +212,7 @@ func (b *Book) claimed() map[string]string {
 	defer b.mu.Unlock()
 	recent := map[string]string{}
 	for name, c := range b.claims {
-		if b.node.Uptime()-c.at < claimLife {
+		if b.node.Uptime()-c.at < claimTTL {
 			recent[name] = c.address
 		}
 	}

@@ -18,16 +18,16 @@ type Consent struct {
 	Operator, Custodian string // the caller's name, in each role that the caller has
 }
 
-// orderLife is how long a node has to start at its new address.
-const orderLife = time.Hour
+// orderTTL is how long a node has to start at its new address.
+const orderTTL = time.Hour
 
 // moveOrder is a new address that people have named for the next start of one node.
 type moveOrder struct {
 	Consent
-	Address string
-	key     directory.Digest
-	life    string        // the incarnation that was registered at the time
-	at      time.Duration // of the uptime
+	Address     string
+	key         directory.Digest
+	incarnation string        // the incarnation that was registered at the time
+	at          time.Duration // of the uptime
 }
 
 // lacks returns the role whose consent is missing: "operator", "custodian" or "".
@@ -43,7 +43,7 @@ func (o moveOrder) lacks() string {
 
 // holds reports whether the order is recent, and the node has not started since.
 func (o moveOrder) holds(info *directory.NodeInfo, now time.Duration) bool {
-	return o.key == info.Key && o.life == info.Incarnation && now-o.at < orderLife
+	return o.key == info.Key && o.incarnation == info.Incarnation && now-o.at < orderTTL
 }
 
 // orderFor returns the valid order for a node, or the zero order.
@@ -112,7 +112,7 @@ func (b *Book) noteOrder(by Consent, info *directory.NodeInfo, address string) (
 	}
 	o, now := b.orders[info.Name], b.node.Uptime()
 	if o.Address != address || !o.holds(info, now) || by.Operator == by.Custodian {
-		o = moveOrder{Address: address, key: info.Key, life: info.Incarnation, at: now}
+		o = moveOrder{Address: address, key: info.Key, incarnation: info.Incarnation, at: now}
 	}
 	o.Operator, o.Custodian = cmp.Or(by.Operator, o.Operator), cmp.Or(by.Custodian, o.Custodian)
 	b.orders[info.Name] = o

@@ -77,7 +77,7 @@ func (c *chain) invalid(now time.Time) bool {
 // due reports whether the certificate is invalid, or two thirds of its lifetime have passed. lifetime is the
 // configured one, which bounds that of a backdated certificate.
 func (c *chain) due(now time.Time, lifetime time.Duration) bool {
-	lifetime = min(c.leaf.NotAfter.Sub(c.leaf.NotBefore), certBefore+lifetime)
+	lifetime = min(c.leaf.NotAfter.Sub(c.leaf.NotBefore), backdate+lifetime)
 	return !now.Before(c.leaf.NotAfter.Add(-lifetime/3)) || c.invalid(now)
 }
 

@@ -20,14 +20,14 @@ import (
 )
 
 const (
-	certBefore = 24 * time.Hour // covers a clock that is set to any time zone
-	// defaultCertLife is the default lifetime of a certificate. It is renewed after two thirds of that.
-	defaultCertLife = 90 * 24 * time.Hour
-	// rootLife is the lifetime of the first root. No certificate outlives its root.
-	rootLife = 10 * 365 * 24 * time.Hour
-	// nextRootLife is how long a root outlives the one before it. It differs from rootLife,
+	backdate = 24 * time.Hour // covers a clock that is set to any time zone
+	// defaultCertLifetime is the default lifetime of a certificate. It is renewed after two thirds of that.
+	defaultCertLifetime = 90 * 24 * time.Hour
+	// rootLifetime is the lifetime of the first root. No certificate outlives its root.
+	rootLifetime = 10 * 365 * 24 * time.Hour
+	// nextRootLifetime is how long a root outlives the one before it. It differs from rootLifetime,
 	// so that a root shows whether there is a former one and when that ends.
-	nextRootLife = 2 * rootLife
+	nextRootLifetime = 2 * rootLifetime
 )
 
 // ServeRenew signs a new certificate for a registered node, for the TLS key of its connection.
@@ -116,7 +116,7 @@ func (m *Manager) sign(req cert.Request, spki []byte) (leaf, root []byte, err er
 func (m *Manager) complete(req cert.Request, public crypto.PublicKey, root *x509.Certificate) cert.Request {
 	now := m.node.Now()
 	req.Cluster, req.PublicKey, req.Rand = m.node.ClusterID, public, m.node.Random
-	req.NotBefore, req.NotAfter = now.Add(-certBefore), now.Add(m.cfg.Lifetime)
+	req.NotBefore, req.NotAfter = now.Add(-backdate), now.Add(m.cfg.Lifetime)
 	if req.NotAfter.After(root.NotAfter) {
 		req.NotAfter = root.NotAfter
 	}
@@ -149,20 +149,20 @@ func (m *Manager) rootFor(c *chain, signer crypto.Signer, newRoot rootMaker) (*x
 // rootEnd returns the expiry of a root that replaces former, which may be nil. A clock that is years
 // behind must not produce an expired root.
 func (m *Manager) rootEnd(former *x509.Certificate, now time.Time) time.Time {
-	ends := []time.Time{now.Add(rootLife), dates.Earliest().Add(rootLife)}
+	ends := []time.Time{now.Add(rootLifetime), dates.Earliest().Add(rootLifetime)}
 	switch {
 	case former == nil:
 	case former.NotAfter.After(now.Add(m.cfg.Lifetime)):
 		return former.NotAfter // former is not near its expiry, so keep the date
 	default:
-		ends = append(ends, former.NotAfter.Add(nextRootLife))
+		ends = append(ends, former.NotAfter.Add(nextRootLifetime))
 	}
 	return slices.MaxFunc(ends, time.Time.Compare)
 }
 
 // backdatedStart returns a start date that is in the past both by this clock and by any correct clock.
 func backdatedStart(now time.Time) time.Time {
-	return slices.MinFunc([]time.Time{now.Add(-certBefore), dates.Earliest()}, time.Time.Compare)
+	return slices.MinFunc([]time.Time{now.Add(-backdate), dates.Earliest()}, time.Time.Compare)
 }
 
 // hostsOf returns the distinct hosts of addresses. It skips malformed addresses and wildcard addresses.

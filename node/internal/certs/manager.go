@@ -57,7 +57,7 @@ type Manager struct {
 // fingerprint while it waits for admission.
 func New(node *local.Node, manager *keys.Manager, list *members.List, book *addrbook.Book, cfg Config) (_ *Manager, err error) {
 	if cfg.Lifetime <= 0 {
-		cfg.Lifetime = defaultCertLife
+		cfg.Lifetime = defaultCertLifetime
 	}
 	m := &Manager{cfg: cfg, node: node, keys: manager, members: list, book: book}
 	if node.Network == nil {

@@ -74,11 +74,11 @@ func (m *Manager) Refresh(ctx context.Context) error {
 
 // Run renews the certificate when it is due, until ctx ends. Call it after [Manager.Open].
 func (m *Manager) Run(ctx context.Context) {
-	life := m.cfg.Lifetime
-	pause := time.NewTicker(min(max(life/100, 20*time.Millisecond), time.Second))
+	lifetime := m.cfg.Lifetime
+	pause := time.NewTicker(min(max(lifetime/100, 20*time.Millisecond), time.Second))
 	defer pause.Stop()
 	var next time.Time // no renewal before then, unless the clock was set and this node can sign
-	complained := false
+	warned := false
 	for news := m.node.Cluster.ViewChanged(); ; {
 		select {
 		case <-pause.C:
@@ -89,18 +89,18 @@ func (m *Manager) Run(ctx context.Context) {
 		news = m.node.Cluster.ViewChanged()
 		var err error
 		now := m.node.Now()
-		if m.keys.Present() && m.misdated(now) || (m.own.Load().due(now, life) || m.unsaved.Load()) && !now.Before(next) {
+		if m.keys.Present() && m.misdated(now) || (m.own.Load().due(now, lifetime) || m.unsaved.Load()) && !now.Before(next) {
 			if err = m.Renew(ctx); err == nil {
 				m.node.Logger.Info("renewed the certificate of this node")
-				next = m.node.Now().Add(min(life/10, time.Hour))
+				next = m.node.Now().Add(min(lifetime/10, time.Hour))
 			} else {
-				next = m.node.Now().Add(min(life/100, time.Minute))
+				next = m.node.Now().Add(min(lifetime/100, time.Minute))
 			}
 		}
-		if err != nil && !complained {
+		if err != nil && !warned {
 			m.node.Logger.Warn("cannot renew this node's certificate, or save it", "error", err)
 		}
-		complained = err != nil || m.renewFailed.Load()
+		warned = err != nil || m.renewFailed.Load()
 	}
 }
 
@@ -110,7 +110,7 @@ func (m *Manager) misdated(now time.Time) bool {
 	own := m.own.Load()
 	signed := own.leaf.NotAfter.Add(-m.cfg.Lifetime)
 	backdated := !own.leaf.NotBefore.After(dates.Earliest()) // it has begun by any plausible clock
-	return own.invalid(now) || m.api.Load().invalid(now) || signed.After(now.Add(certBefore)) || !backdated && len(m.book.Others()) > 0
+	return own.invalid(now) || m.api.Load().invalid(now) || signed.After(now.Add(backdate)) || !backdated && len(m.book.Others()) > 0
 }
 
 // Renew gets a new certificate. A node with the keys signs it itself, and any other asks its peers.

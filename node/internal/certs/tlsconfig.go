@@ -70,7 +70,7 @@ func (m *Manager) ownCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, 
 	now := m.node.Now()
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(now.UnixNano()), Subject: pkix.Name{CommonName: m.node.Name}, DNSNames: []string{cert.ServerName},
-		NotBefore: now.Add(-certBefore), NotAfter: now.Add(selfSignedLife), KeyUsage: x509.KeyUsageDigitalSignature,
+		NotBefore: now.Add(-backdate), NotAfter: now.Add(selfSignedLifetime), KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, m.key.Public(), m.key)
@@ -80,8 +80,8 @@ func (m *Manager) ownCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, 
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: m.key}, nil
 }
 
-// selfSignedLife is the lifetime of a self-signed certificate. The node signs one for each connection.
-const selfSignedLife = 24 * time.Hour
+// selfSignedLifetime is the lifetime of a self-signed certificate. The node signs one for each connection.
+const selfSignedLifetime = 24 * time.Hour
 
 // rootNotice is how long before a root expires the status tells operators to distribute its successor.
 // A running node has created the successor by then.
@@ -103,7 +103,7 @@ func (m *Manager) Warnings() (list []sysapi.Warning) {
 			continue
 		}
 		// end is when the previous root expires. If this root is the first, end lies years in the past.
-		if end := c.root.NotAfter.Add(-nextRootLife); end.After(now) && end.Sub(now) < rootNotice {
+		if end := c.root.NotAfter.Add(-nextRootLifetime); end.After(now) && end.Sub(now) < rootNotice {
 			warn(fmt.Sprintf("the former CA certificate of %s expires on %s, in %s", m.node.Name, dates.Stamp(end), dates.Amount(end.Sub(now))),
 				"give your services the output of `cloakroom nodes ca` again")
 			break

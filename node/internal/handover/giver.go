@@ -147,7 +147,7 @@ func (g *Giver) mayMove(ctx context.Context, from cluster.Peer, info directory.N
 	if !agreed && to != g.book.MovedTo(info.Name) {
 		return wire.Differs, fmt.Sprintf("the node is registered at %s and says it is at %s. If you moved it, run at a node that has the keys: %s%s=%s", info.Address, to, addrbook.SetAddressCommand, info.Name, to)
 	}
-	if life, there := g.members.Probe(ctx, &info); there && life != from.Incarnation {
+	if incarnation, there := g.members.Probe(ctx, &info); there && incarnation != from.Incarnation {
 		return wire.Alive, fmt.Sprintf("a node called %s still runs at %s: has its folder been copied?", info.Name, info.Address)
 	}
 	info.Address = to
@@ -194,13 +194,13 @@ func cause(err error) string {
 	return "nothing answers there"
 }
 
-// admissionLife is how long a node has to fetch the keys after its admission.
-const admissionLife = time.Hour
+// admissionTTL is how long a node has to fetch the keys after its admission.
+const admissionTTL = time.Hour
 
 // admitted reports whether the node's admission is still valid. An admission dated far in the future
 // comes from a wrong clock and is invalid, or it would last until that date.
 func admitted(info *directory.NodeInfo, now time.Time) bool {
-	return info.Admitted != 0 && now.Sub(time.UnixMilli(info.Admitted)).Abs() < admissionLife
+	return info.Admitted != 0 && now.Sub(time.UnixMilli(info.Admitted)).Abs() < admissionTTL
 }
 
 // admittedOrRecent reports whether the node may have the keys without a further admission. That is so if

@@ -148,7 +148,7 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 	if len(t.unsealer.Unsealed()) > 0 {
 		return nil, nil
 	}
-	var pending, final, other, telling *verdicts.Refusal
+	var pending, final, other, explained *verdicts.Refusal
 	others := t.book.Others()
 	for _, addr := range t.book.Givers(others) {
 		if len(t.unsealer.Unsealed()) > 0 {
@@ -169,10 +169,10 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 		case refusal.Text == verdicts.SealedText:
 			other = refusal
 		default:
-			other, telling = refusal, cmp.Or(telling, refusal)
+			other, explained = refusal, cmp.Or(explained, refusal)
 		}
 	}
-	t.refusal.Store(telling)
+	t.refusal.Store(explained)
 	switch {
 	case final != nil && final.Verdict == wire.UnknownNode:
 		return nil, t.handleRemoval(ctx, final)

@@ -130,7 +130,7 @@ func (c *Client) PresentToken(ctx context.Context) error {
 		return err
 	}
 	defer clear(request)
-	var told string
+	var logged string
 	for {
 		var faults []error
 		var refusal *verdicts.Refusal
@@ -156,8 +156,8 @@ func (c *Client) PresentToken(ctx context.Context) error {
 		if c.refusal.Store(refusal); refusal != nil {
 			faults = []error{refusal} // a refusal says more than the failed dials
 		}
-		if why := withoutDigits(errors.Join(faults...)); why != told {
-			told = why
+		if why := withoutDigits(errors.Join(faults...)); why != logged {
+			logged = why
 			c.node.Logger.Warn("this node was not let in to the cluster yet; trying again", "error", errors.Join(faults...))
 		}
 		if err := wait.For(ctx, retryInterval); err != nil {

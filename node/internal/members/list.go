@@ -210,12 +210,12 @@ const AnswerTimeout = 2 * time.Second
 
 // Answers reports whether a node's registered incarnation answers now.
 func (l *List) Answers(ctx context.Context, info *directory.NodeInfo) bool {
-	life, there := l.Probe(ctx, info)
-	return there && life == info.Incarnation
+	incarnation, there := l.Probe(ctx, info)
+	return there && incarnation == info.Incarnation
 }
 
 // Probe returns the incarnation of a node if it answers at its registered address, sealed or not.
-func (l *List) Probe(ctx context.Context, info *directory.NodeInfo) (life string, there bool) {
+func (l *List) Probe(ctx context.Context, info *directory.NodeInfo) (incarnation string, there bool) {
 	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
 	defer cancel()
 	who, err := l.node.Cluster.Reach(ctx, info.Address)

@@ -20,7 +20,7 @@ func (u *Unsealer) SaveKeyring(ring *keyring.Keyring, public recovery.Public) er
 	if err != nil {
 		return err
 	}
-	defer u.DropShares()
+	defer u.WipeShares()
 	return errors.Join(u.node.Folder.SaveKeyring(file), u.checkOwnShares(&public))
 }
 

@@ -94,9 +94,9 @@ func (u *Unsealer) checkOwnShares(public *recovery.Public) (err error) {
 	return nil
 }
 
-// DropShares wipes the shares that a node with keys no longer needs: those of custodians, and
+// WipeShares wipes the shares that a node with keys no longer needs: those of custodians, and
 // its own once they are checked.
-func (u *Unsealer) DropShares() {
+func (u *Unsealer) WipeShares() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.gathering != nil {

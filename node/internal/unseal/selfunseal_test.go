@@ -38,7 +38,7 @@ func TestOwnSharesOutlastAGatheringButNotTheUnseal(t *testing.T) {
 				t.Fatalf("%d shares, later %d, want 2 and 1: %v", before, after, err)
 			}
 		}
-		u.DropShares()
+		u.WipeShares()
 		defer func() { _ = recover() }()
 		shares[0].Use(func([]byte) { t.Error("the share is not wiped") })
 	})

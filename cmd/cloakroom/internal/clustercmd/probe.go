@@ -121,7 +121,7 @@ func readCluster(ctx context.Context, server *client.Client) (*health.Cluster, e
 	if err != nil {
 		return nil, err
 	}
-	cluster := &health.Cluster{List: list, LeastRoom: node.LeastRoom}
+	cluster := &health.Cluster{List: list, LeastRoom: node.MinFreeSpace}
 	if json.Unmarshal(document, cluster) != nil {
 		return nil, errNoStatus
 	}

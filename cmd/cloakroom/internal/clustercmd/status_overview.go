@@ -147,7 +147,7 @@ func (s *nodeStatus) nearlyFull() (rows [][]string) {
 	for _, n := range s.Nodes {
 		if n.DiskLow {
 			rows = append(rows, []string{"nearly full", fmt.Sprintf("the disk of %s, %s free: make room there; with less than %s the cluster may refuse changes",
-				n.Name, output.FormatBytes(n.DiskFree), output.FormatBytes(node.LeastRoom))})
+				n.Name, output.FormatBytes(n.DiskFree), output.FormatBytes(node.MinFreeSpace))})
 		}
 		if n.MemoryLow {
 			rows = append(rows, []string{"nearly full", fmt.Sprintf("the record memory of %s, %s left for deposits: raise its memory.limit, or erase subjects", n.Name, output.FormatBytes(n.MemoryFree))})

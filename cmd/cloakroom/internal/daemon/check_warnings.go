@@ -64,10 +64,10 @@ func lowDiskWarning(folder string, freeSpace func(folder string) (uint64, error)
 		}
 	}
 	free, err := freeSpace(folder)
-	if err != nil || free >= node.LeastRoom {
+	if err != nil || free >= node.MinFreeSpace {
 		return ""
 	}
-	return fmt.Sprintf("%s are free in %s: with less than %s the cluster may refuse changes, and with none the node stalls until there is room", output.FormatBytes(int64(free)), folder, output.FormatBytes(node.LeastRoom))
+	return fmt.Sprintf("%s are free in %s: with less than %s the cluster may refuse changes, and with none the node stalls until there is room", output.FormatBytes(int64(free)), folder, output.FormatBytes(node.MinFreeSpace))
 }
 
 // memoryLockWarning returns a warning if a node with this process's limits could not lock or hide

@@ -86,7 +86,7 @@ func (s *server) state() string {
 	case node.Removed:
 		return "Removed from the cluster: needs a new join token"
 	case node.Ready:
-		if s.node.Able() != nil {
+		if s.node.CheckReady() != nil {
 			return "Not serving: check that most nodes run and reach each other. For details, run: cloakroom status"
 		}
 		return "Serving at " + s.apiURL()

@@ -9,9 +9,9 @@ import (
 	"cloakroom/cluster/disk"
 )
 
-// Look returns the content of node.json in dir. It takes no lock, so the node may be running.
+// Inspect returns the content of node.json in dir. It takes no lock, so the node may be running.
 // It returns [ErrNone] if there is no node.
-func Look(fsys disk.FS, dir string) (node Node, err error) {
+func Inspect(fsys disk.FS, dir string) (node Node, err error) {
 	if err := checkHasNode(fsys, dir); err != nil {
 		return node, err
 	}

@@ -23,22 +23,22 @@ func ownPath(name string) bool {
 	return len(parts) == 3 && wal.IsFileName(parts[2])
 }
 
-// Strays returns the files and folders among the logs that are not the node's, relative to the folder.
+// UnknownFiles returns the files and folders among the logs that are not the node's, relative to the folder.
 // It leaves out the top of the folder, where people keep the configuration or the audit log.
-func (f *Folder) Strays() []string {
-	return append(f.straysIn(directoryDir), f.straysIn(shardsDir)...)
+func (f *Folder) UnknownFiles() []string {
+	return append(f.unknownIn(directoryDir), f.unknownIn(shardsDir)...)
 }
 
-func (f *Folder) straysIn(dir string) (strays []string) {
+func (f *Folder) unknownIn(dir string) (unknown []string) {
 	entries, _ := f.fs.ReadDir(filepath.Join(f.dir, dir)) // opening the logs reports errors
 	for _, entry := range entries {
 		switch name := path.Join(dir, entry.Name()); {
 		case entry.Name() == lostAndFound:
 		case !ownPath(name):
-			strays = append(strays, name)
+			unknown = append(unknown, name)
 		case entry.IsDir():
-			strays = append(strays, f.straysIn(name)...)
+			unknown = append(unknown, f.unknownIn(name)...)
 		}
 	}
-	return strays
+	return unknown
 }

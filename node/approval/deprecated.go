@@ -1,0 +1,4 @@
+package approval
+
+// Deprecated: use [TTL].
+const Life = TTL

@@ -1,0 +1,7 @@
+package node
+
+// Deprecated: use [MinFreeSpace].
+const LeastRoom = MinFreeSpace
+
+// Deprecated: use [Node.CheckReady].
+func (n *Node) Able() error { return n.CheckReady() }
