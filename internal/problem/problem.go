@@ -5,6 +5,7 @@ package problem
 import (
 	"context"
 	"errors"
+	"time"
 
 	"cloakroom"
 )
@@ -159,4 +160,26 @@ func Temporary(err error) bool {
 		}
 	}
 	return false
+}
+
+// Malformed returns [cloakroom.ErrMalformed] with a detail for the caller. The detail must not repeat any text
+// of the request.
+func Malformed(detail string) error { return cloakroom.Because(cloakroom.ErrMalformed, detail) }
+
+// Detail returns the explanation that err has for the caller, or "". An internal error never has one.
+func (k Kind) Detail(err error) string {
+	var why interface{ Detail() string }
+	if k.Status == 500 || !errors.As(err, &why) {
+		return ""
+	}
+	return why.Detail()
+}
+
+// RetryAfter returns the wait that err asks for, rounded up to seconds, or 0.
+func RetryAfter(err error) int {
+	var wait interface{ RetryAfter() time.Duration }
+	if !errors.As(err, &wait) {
+		return 0
+	}
+	return int((wait.RetryAfter() + time.Second - 1) / time.Second)
 }

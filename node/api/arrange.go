@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
@@ -24,10 +25,10 @@ type Arranged struct {
 	IDs, Missing, Unavailable []cloakroom.Pseudonym
 }
 
-var arrangeResource = resource{post: &call{name: "arrange", serve: (*exchange).arrange, body: MaxSubjectBody}}
+var arrangeResource = resource{post: &call{name: "arrange", serve: handleArrange, body: MaxSubjectBody}}
 
-// arrange serves POST /v1/arrange.
-func (x *exchange) arrange() (err error) {
+// handleArrange serves POST /v1/arrange.
+func handleArrange(x *exchange) (err error) {
 	a, purpose := Arrange{}, x.req.Purpose
 	if securemem.Do(func() { err = x.decoder.arrange(x.req.Body, &a, &purpose) }); err != nil {
 		return err
@@ -88,9 +89,9 @@ func (d *decoder) arrange(body []byte, a *Arrange, purpose *[]byte) error {
 	case err != nil:
 		return err
 	case !hasIDs:
-		return malformed("ids is required")
+		return problem.Malformed("ids is required")
 	case a.Field == nil:
-		return malformed("field is required")
+		return problem.Malformed("field is required")
 	}
 	a.Asked, a.IDs = len(d.ids), d.distinct()
 	return d.End()
@@ -105,5 +106,5 @@ func (d *decoder) order() (int, error) {
 	case string(text) == "descending":
 		return -1, nil
 	}
-	return 0, malformed("order must be ascending or descending")
+	return 0, problem.Malformed("order must be ascending or descending")
 }

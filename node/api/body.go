@@ -18,7 +18,7 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 	length := x.r.ContentLength
 	switch {
 	case length == 0:
-		return nil, malformed("a body is required")
+		return nil, problem.Malformed("a body is required")
 	case length > int64(limit):
 		return nil, bodyTooLarge(limit, x.server.pool.MaxBuffer())
 	case length < 0:
@@ -70,7 +70,7 @@ func (x *exchange) refuseBody() error {
 			return x.closeBody()
 		}
 	}
-	return malformed("this call takes no body")
+	return problem.Malformed("this call takes no body")
 }
 
 // discardDeadline returns the deadline for reading a body that the call does not use.

@@ -33,13 +33,13 @@ type browser struct {
 const maxDemoBody = 16 << 10
 
 var (
-	preflightCall    = call{name: "browser-preflight", serve: (*exchange).preflight, public: true}
-	browserWriteCall = call{name: "browser-write", serve: (*exchange).writeGranted, body: MaxSubjectBody, write: true}
-	demoCall         = call{name: "demo", serve: (*exchange).demo, public: true, query: true, write: true, body: maxDemoBody}
+	preflightCall    = call{name: "browser-preflight", serve: handlePreflight, public: true}
+	browserWriteCall = call{name: "browser-write", serve: handleWriteGranted, body: MaxSubjectBody, write: true}
+	demoCall         = call{name: "demo", serve: handleDemo, public: true, query: true, write: true, body: maxDemoBody}
 
-	browserResolveResource = resource{options: &preflightCall, post: &call{name: "browser-resolve", serve: (*exchange).resolve, body: MaxResolveBytes}}
+	browserResolveResource = resource{options: &preflightCall, post: &call{name: "browser-resolve", serve: handleResolve, body: MaxResolveBytes}}
 	browserSubjectResource = resource{options: &preflightCall, put: &browserWriteCall, patch: &browserWriteCall}
-	scriptResource         = reader(&call{name: "browser-script", serve: (*exchange).script, public: true, query: true})
+	scriptResource         = reader(&call{name: "browser-script", serve: handleScript, public: true, query: true})
 	demoResource           = resource{get: &demoCall, post: &demoCall}
 )
 
@@ -83,9 +83,9 @@ func (x *exchange) hasOrigin() bool {
 	return httpspec.ValidOrigin(origin)
 }
 
-// preflight answers for any origin, because a preflight has no grant. The request itself is
+// handlePreflight answers for any origin, because a preflight has no grant. The request itself is
 // then held against the origin in its grant.
-func (x *exchange) preflight() error {
+func handlePreflight(x *exchange) error {
 	if !x.hasOrigin() {
 		return errNoOrigin
 	}
@@ -155,8 +155,8 @@ func (x *exchange) readBrowserBody(limit int) ([]byte, error) {
 	return x.readBody(limit)
 }
 
-// writeGranted serves PATCH and PUT /v1/subjects/{id}.
-func (x *exchange) writeGranted() error {
+// handleWriteGranted serves PATCH and PUT /v1/subjects/{id}.
+func handleWriteGranted(x *exchange) error {
 	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
 	if err != nil {
 		return err
@@ -180,8 +180,8 @@ func (x *exchange) writeGranted() error {
 	return x.sendDeposited(http.StatusOK, &done)
 }
 
-// demo passes a request to the demo's handler, and its whole answer back.
-func (x *exchange) demo() error {
+// handleDemo passes a request to the demo's handler, and its whole answer back.
+func handleDemo(x *exchange) error {
 	r := *x.r
 	r.Body = http.NoBody
 	if x.r.ContentLength != 0 {

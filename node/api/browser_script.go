@@ -24,8 +24,8 @@ func newScript(text string) *cachedScript {
 	return &cachedScript{[]byte(text), packed.Bytes(), fmt.Sprintf(`W/"%x"`, sum[:12])}
 }
 
-// script serves GET /cloakroom.js. A page may load it with CORS, as integrity checks and modules do.
-func (x *exchange) script() error {
+// handleScript serves GET /cloakroom.js. A page may load it with CORS, as integrity checks and modules do.
+func handleScript(x *exchange) error {
 	s, h := x.server.browser.script, x.header()
 	if x.hasOrigin() {
 		x.allowOrigin()

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
@@ -22,10 +23,10 @@ type Checked struct {
 	Subject []byte              // the issuer's name for the person, or nil
 }
 
-var checkResource = resource{post: &call{name: "check", serve: (*exchange).check, body: MaxBatchBody}}
+var checkResource = resource{post: &call{name: "check", serve: handleCheck, body: MaxBatchBody}}
 
-// check serves POST /v1/subjects/check.
-func (x *exchange) check() (err error) {
+// handleCheck serves POST /v1/subjects/check.
+func handleCheck(x *exchange) (err error) {
 	var check Check
 	securemem.Do(func() { err = x.decoder.check(x.req.Body, MaxChecked, &check) })
 	defer clear(check.People)
@@ -68,9 +69,9 @@ func (d *decoder) check(body []byte, limit int, out *Check) error {
 	case err != nil:
 		return err
 	case len(out.People) == 0:
-		return malformed("subjects is required and holds at least one")
+		return problem.Malformed("subjects is required and holds at least one")
 	case hasSubject && out.Issuer == nil:
-		return malformed("issuer is required with a subject")
+		return problem.Malformed("issuer is required with a subject")
 	}
 	return d.End()
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 
+	"cloakroom/internal/bearer"
 	"cloakroom/internal/problem"
 )
 
@@ -12,20 +13,20 @@ type CodeExchanger func(ctx context.Context, id RequestID, code []byte, hash str
 
 // codeResource is public because a code is not a bearer token. It takes no body, so unauthenticated callers
 // can hold neither guarded memory nor a request slot.
-var codeResource = resource{post: &call{name: "exchange-code", serve: (*exchange).exchangeCode, public: true}}
+var codeResource = resource{post: &call{name: "exchange-code", serve: handleExchangeCode, public: true}}
 
-// exchangeCode serves POST /v1/token.
-func (x *exchange) exchangeCode() error {
+// handleExchangeCode serves POST /v1/token.
+func handleExchangeCode(x *exchange) error {
 	if x.server.exchangeCode == nil {
 		return problem.ErrNoRoute
 	}
-	code, err := bearerToken(x.r.Header)
+	code, err := bearer.Token(x.r.Header)
 	if err != nil {
 		return err
 	}
 	hash, there, err := single(x.r.Header, "Cloakroom-Token-Hash")
 	if err != nil || !there {
-		return malformed("header Cloakroom-Token-Hash is required once")
+		return problem.Malformed("header Cloakroom-Token-Hash is required once")
 	}
 	name, err := x.server.exchangeCode(x.ctx, x.req.ID, code, hash)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
@@ -13,12 +14,12 @@ import (
 func (x *exchange) readConditions() error {
 	h := x.r.Header
 	if len(h["If-Unmodified-Since"]) > 0 {
-		return malformed("header If-Unmodified-Since is not supported: use If-Match")
+		return problem.Malformed("header If-Unmodified-Since is not supported: use If-Match")
 	}
 	tag, there, err := single(h, "If-Match")
 	if tags := h["If-None-Match"]; len(tags) > 0 {
 		if !x.call.creates || len(tags) > 1 || tags[0] != "*" || there {
-			return malformed("on a write, header If-None-Match must be *, on the PUT of a subject, and without If-Match")
+			return problem.Malformed("on a write, header If-None-Match must be *, on the PUT of a subject, and without If-Match")
 		}
 		x.req.IfAbsent = true
 	}
@@ -29,7 +30,7 @@ func (x *exchange) readConditions() error {
 		return nil // these change only a subject that exists
 	}
 	if x.req.IfMatch, x.req.HasIfMatch = versionOf(tag); !x.req.HasIfMatch {
-		return malformed("header If-Match must be one quoted version")
+		return problem.Malformed("header If-Match must be one quoted version")
 	}
 	return nil
 }

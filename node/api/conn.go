@@ -84,7 +84,7 @@ func (*payload) Read([]byte) (int, error) { return 0, errNotGuarded }
 func (c *conn) Read(p []byte) (n int, err error) {
 	if c.reader == nil {
 		c.reader, c.phase = p[:cap(p)], awaiting
-	} else if c.isBackgroundRead(p) {
+	} else if httpspec.IsBackgroundRead(p, c.reader) {
 		return 0, nil
 	}
 	if c.dead {
@@ -182,13 +182,6 @@ func (c *conn) bodyRead(length int) {
 	if c.records != nil {
 		c.records.Wipe()
 	}
-}
-
-// isBackgroundRead reports whether p is the one byte that net/http reads during a handler to detect a closed
-// connection. Read returns immediately for it, which saves a system call and a wake-up. The request's deadline
-// limits the handler instead. A read into the last byte of net/http's buffer is an ordinary read.
-func (c *conn) isBackgroundRead(p []byte) bool {
-	return len(p) == 1 && cap(p) == 1 && &p[0] != &c.reader[len(c.reader)-1]
 }
 
 // Write writes p, a buffer of net/http, and clears it. A write while no handler runs means that net/http is

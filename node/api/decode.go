@@ -12,6 +12,7 @@ import (
 	"cloakroom/internal/duration"
 	"cloakroom/internal/idtext"
 	"cloakroom/internal/jsonscan"
+	"cloakroom/internal/problem"
 )
 
 // decoder parses request bodies. Its results point into the body, the spare buffer or the decoder's own slices,
@@ -95,9 +96,9 @@ func (d *decoder) resolveMembers(body []byte, q *Query, purpose *[]byte, limit i
 	case err != nil:
 		return err
 	case !hasIDs || len(d.ids) == 0 && !d.partial.asked:
-		return malformed("ids is required and names at least one id")
+		return problem.Malformed("ids is required and names at least one id")
 	case !hasFields || len(d.names) == 0:
-		return malformed("fields is required and names at least one field")
+		return problem.Malformed("fields is required and names at least one field")
 	}
 	return nil
 }
@@ -167,7 +168,7 @@ func (d *decoder) nameList() error {
 func addName(names [][]byte, name []byte) ([][]byte, error) {
 	for _, other := range names {
 		if string(other) == string(name) {
-			return names, malformed("fields[" + strconv.Itoa(len(names)) + "] is there twice")
+			return names, problem.Malformed("fields[" + strconv.Itoa(len(names)) + "] is there twice")
 		}
 	}
 	return append(names, name), nil
@@ -379,7 +380,7 @@ func (d *decoder) patch(body []byte, out *Deposit) error {
 		err = d.End()
 	}
 	if err == nil && !hasFields {
-		err = malformed("fields is required")
+		err = problem.Malformed("fields is required")
 	}
 	if err == nil {
 		out.Fields = d.fields
@@ -425,7 +426,7 @@ func (d *decoder) batch(body []byte) ([]Deposit, error) {
 		err = d.End()
 	}
 	if err == nil && len(items) == 0 {
-		err = malformed("subjects is required and holds at least one")
+		err = problem.Malformed("subjects is required and holds at least one")
 	}
 	return items, err
 }

@@ -26,12 +26,12 @@ type EventStream interface {
 	Close()
 }
 
-// events serves GET /v1/events. The stream lasts until the caller disconnects, stops reading or loses its
+// handleEvents serves GET /v1/events. The stream lasts until the caller disconnects, stops reading or loses its
 // right, and at most for Limits.Stream.
 //
 // The reply has no length and ends with its connection (RFC 9112, 6.3). net/http would copy chunks through
 // buffers that cannot be wiped.
-func (x *exchange) events() error {
+func handleEvents(x *exchange) error {
 	cursor, err := x.cursor()
 	if err != nil {
 		return err
@@ -79,10 +79,10 @@ func (x *exchange) cursor() ([]byte, error) {
 	}
 	text, ok := strings.CutPrefix(query, "cursor=")
 	if !ok || !visible(bytesOf(text), MaxCursorBytes) || strings.ContainsAny(text, "&%+=;") {
-		return nil, malformed("the query string must be cursor=...; a token belongs in the header Authorization only")
+		return nil, problem.Malformed("the query string must be cursor=...; a token belongs in the header Authorization only")
 	}
 	if len(header) > 0 && string(header) != text {
-		return nil, malformed("cursor differs from the header Last-Event-ID")
+		return nil, problem.Malformed("cursor differs from the header Last-Event-ID")
 	}
 	return bytesOf(text), nil
 }

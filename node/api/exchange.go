@@ -170,7 +170,7 @@ func (x *exchange) authenticate() error {
 	if x.call.public {
 		return nil
 	}
-	token, err := bearerToken(x.r.Header)
+	token, err := bearer.Token(x.r.Header)
 	if err != nil {
 		return err
 	}
@@ -195,10 +195,10 @@ func (x *exchange) prepare(call *call) error {
 		return err
 	}
 	if x.r.URL.RawQuery != "" && !call.query {
-		return malformed("this resource takes no query string")
+		return problem.Malformed("this resource takes no query string")
 	}
 	if !x.echoOK {
-		return malformed(httpspec.BadRequestID)
+		return problem.Malformed(httpspec.BadRequestID)
 	}
 	if err := readHeaders(h, &x.req); err != nil {
 		return err
@@ -216,7 +216,7 @@ func (x *exchange) prepare(call *call) error {
 		return x.refuseBody()
 	}
 	if len(x.r.Trailer) > 0 {
-		return malformed("trailers are refused")
+		return problem.Malformed("trailers are refused")
 	}
 	if err := checkType(h, x.r.Method == http.MethodPatch); err != nil {
 		return err

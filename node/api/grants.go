@@ -8,6 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/internal/duration"
 	"cloakroom/internal/httpspec"
+	"cloakroom/internal/problem"
 )
 
 // The lifetime of a browser grant.
@@ -54,10 +55,10 @@ type Holder struct {
 	Creates   bool // the grant is for a new person
 }
 
-var grantsResource = resource{post: &call{name: "grant-browser", serve: (*exchange).mintGrant, body: MaxResolveBytes}}
+var grantsResource = resource{post: &call{name: "grant-browser", serve: handleMintGrant, body: MaxResolveBytes}}
 
-// mintGrant serves POST /v1/browser-grants.
-func (x *exchange) mintGrant() error {
+// handleMintGrant serves POST /v1/browser-grants.
+func handleMintGrant(x *exchange) error {
 	g, purpose := GrantRequest{TTL: defaultGrantTTL}, x.req.Purpose
 	if err := x.decoder.grantRequest(x.req.Body, &g, &purpose); err != nil {
 		return err
@@ -128,7 +129,7 @@ func (d *decoder) grantTTL() (time.Duration, error) {
 	}
 	ttl, err := duration.Parse(string(text))
 	if err != nil || ttl < time.Second || ttl > MaxGrantTTL {
-		return 0, malformed("ttl is a duration from 1s to 10m")
+		return 0, problem.Malformed("ttl is a duration from 1s to 10m")
 	}
 	return ttl, nil
 }
@@ -136,19 +137,19 @@ func (d *decoder) grantTTL() (time.Duration, error) {
 func (g *GrantRequest) check(hasIDs bool) error {
 	switch {
 	case len(g.Fields) == 0:
-		return malformed("fields is required and names at least one field")
+		return problem.Malformed("fields is required and names at least one field")
 	case !httpspec.ValidOrigin(string(g.Origin)):
-		return malformed(httpspec.BadOrigin)
+		return problem.Malformed(httpspec.BadOrigin)
 	case !g.Write && len(g.IDs) == 0:
-		return malformed("ids is required and names at least one id")
+		return problem.Malformed("ids is required and names at least one id")
 	case g.Write && hasIDs && len(g.IDs) != 1: // an empty list may be a person whom the application did not find
-		return malformed("a grant to write has one id, or no member ids for a new person")
+		return problem.Malformed("a grant to write has one id, or no member ids for a new person")
 	case len(g.IDs) > cloakroom.MaxResolveIDs:
 		return tooMany(cloakroom.MaxResolveIDs, "distinct ids")
 	case g.Write && g.Form != nil:
-		return malformed("a grant to write has no form")
+		return problem.Malformed("a grant to write has no form")
 	case g.Domain != nil && (!g.Write || hasIDs):
-		return malformed("only a grant for a new person has a domain")
+		return problem.Malformed("only a grant for a new person has a domain")
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/httpspec"
+	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
@@ -25,33 +26,7 @@ func single(h http.Header, name string) (value string, there bool, err error) {
 	case 1:
 		return values[0], true, nil
 	}
-	return "", true, malformed("header " + name + " is there twice")
-}
-
-// bearerToken returns the token of the Authorization header.
-func bearerToken(h http.Header) ([]byte, error) {
-	value, there, err := single(h, "Authorization")
-	if err != nil || !there {
-		return nil, cloakroom.ErrUnauthenticated
-	}
-	const scheme = "bearer "
-	if len(value) <= len(scheme) || len(value) > len(scheme)+MaxTokenBytes {
-		return nil, cloakroom.ErrUnauthenticated
-	}
-	for i := range len(scheme) {
-		c := value[i]
-		if c >= 'A' && c <= 'Z' {
-			c += 'a' - 'A'
-		}
-		if c != scheme[i] {
-			return nil, cloakroom.ErrUnauthenticated
-		}
-	}
-	token := bytesOf(strings.TrimLeft(value[len(scheme):], " "))
-	if !visible(token, MaxTokenBytes) {
-		return nil, cloakroom.ErrUnauthenticated
-	}
-	return token, nil
+	return "", true, problem.Malformed("header " + name + " is there twice")
 }
 
 // visible reports whether text is 1 to limit bytes of visible ASCII.
@@ -75,13 +50,13 @@ func readHeaders(h http.Header, req *Request) error {
 	case level == "linearizable":
 		req.Level = cloakroom.Linearizable
 	default:
-		return malformed("header Cloakroom-Consistency must be lease or linearizable")
+		return problem.Malformed("header Cloakroom-Consistency must be lease or linearizable")
 	}
 	if req.Purpose, err = bounded(h, "Cloakroom-Purpose", cloakroom.MaxNameBytes); err != nil {
 		return err
 	}
 	if len(req.Purpose) > 0 && !isWord(req.Purpose) {
-		return malformed("header Cloakroom-Purpose is malformed")
+		return problem.Malformed("header Cloakroom-Purpose is malformed")
 	}
 	if req.Actor, err = actorOf(h); err != nil {
 		return err
@@ -102,7 +77,7 @@ func actorOf(h http.Header) ([]byte, error) {
 		return nil, err
 	}
 	if !httpspec.ValidActor(value) {
-		return nil, malformed("header Cloakroom-Actor: " + httpspec.BadActor)
+		return nil, problem.Malformed("header Cloakroom-Actor: " + httpspec.BadActor)
 	}
 	return bytesOf(value), nil
 }
@@ -114,7 +89,7 @@ func bounded(h http.Header, name string, limit int) ([]byte, error) {
 		return nil, err
 	}
 	if !visible(bytesOf(value), limit) {
-		return nil, malformed("header " + name + " is malformed or too long")
+		return nil, problem.Malformed("header " + name + " is malformed or too long")
 	}
 	return bytesOf(value), nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"cloakroom/internal/bearer"
 	"cloakroom/internal/jsonscan"
 )
 
@@ -15,7 +16,7 @@ const (
 	// MaxCursorBytes bounds the cursor of an event stream. It is enough for 64 shards.
 	MaxCursorBytes = 1536
 	// MaxTokenBytes bounds a bearer token.
-	MaxTokenBytes = 512
+	MaxTokenBytes = bearer.MaxTokenBytes
 	// MaxResolveBytes bounds the body of a resolve: 1000 ids and 64 names,
 	// indented.
 	MaxResolveBytes = 128 << 10

@@ -2,29 +2,18 @@ package api
 
 import (
 	"errors"
-	"net/http"
 
 	"cloakroom"
 	"cloakroom/internal/problem"
 )
 
-func malformed(detail string) error { return cloakroom.Because(cloakroom.ErrMalformed, detail) }
-
-// Because returns err with a detail for the caller. detail must not repeat any text of the request.
-func Because(err error, detail string) error { return cloakroom.Because(err, detail) }
-
-// Malformed returns [cloakroom.ErrMalformed] with a detail for the caller. detail must not repeat any text of
-// the request.
-func Malformed(detail string) error { return malformed(detail) }
-
 // appendProblem appends p as JSON, with the detail and the faults that err
 // carries. Details and reasons are constant texts; they are quoted anyway.
 func appendProblem(dst []byte, p problem.Kind, err error, id RequestID) []byte {
 	dst = appendProblemHead(dst, p)
-	var why interface{ Detail() string }
-	if p.Status != http.StatusInternalServerError && errors.As(err, &why) {
+	if detail := p.Detail(err); detail != "" {
 		dst = append(dst, `,"detail":`...)
-		dst = appendQuoted(dst, []byte(why.Detail()))
+		dst = appendQuoted(dst, []byte(detail))
 	}
 	dst = append(dst, `,"instance":"`+problem.InstancePrefix...)
 	dst = append(id.AppendText(dst), `","request":"`...)

@@ -6,10 +6,11 @@ import (
 	"strings"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 )
 
-// resolve serves POST /v1/resolve.
-func (x *exchange) resolve() error {
+// handleResolve serves POST /v1/resolve.
+func handleResolve(x *exchange) error {
 	purpose := x.req.Purpose
 	if err := x.decoder.resolve(x.req.Body, &x.query, &purpose); err != nil {
 		return err
@@ -48,14 +49,14 @@ func (x *exchange) resolve() error {
 // setPurpose takes the purpose of a body, which must agree with the header.
 func (x *exchange) setPurpose(purpose []byte) error {
 	if len(x.req.Purpose) > 0 && string(x.req.Purpose) != string(purpose) {
-		return malformed("purpose differs from the header Cloakroom-Purpose")
+		return problem.Malformed("purpose differs from the header Cloakroom-Purpose")
 	}
 	x.req.Purpose = purpose
 	return nil
 }
 
-// get serves GET /v1/subjects/{id}.
-func (x *exchange) get() error {
+// handleGet serves GET /v1/subjects/{id}.
+func handleGet(x *exchange) error {
 	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
 	if err != nil {
 		return err
@@ -91,7 +92,7 @@ func (x *exchange) fieldsOfQuery(query string) error {
 		list = strings.ReplaceAll(list, separator, ",")
 	}
 	if !ok || strings.ContainsAny(list, "&%+=;") {
-		return malformed("the query string must be fields=name,name")
+		return problem.Malformed("the query string must be fields=name,name")
 	}
 	d := &x.decoder
 	d.names = d.names[:0]
@@ -99,7 +100,7 @@ func (x *exchange) fieldsOfQuery(query string) error {
 		var name string
 		name, list, more = strings.Cut(list, ",")
 		if !isWord(bytesOf(name)) || len(d.names) == cloakroom.MaxFields {
-			return malformed("fields in the query string are malformed")
+			return problem.Malformed("fields in the query string are malformed")
 		}
 		var err error
 		if d.names, err = addName(d.names, bytesOf(name)); err != nil {

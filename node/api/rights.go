@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
@@ -39,24 +40,24 @@ const maxFlagChanges = 129
 
 var (
 	flagsResource = resource{
-		get:   &call{name: "flags", serve: (*exchange).flags},
-		patch: &call{name: "set-flags", serve: (*exchange).setFlags, body: MaxSubjectBody, write: true},
+		get:   &call{name: "flags", serve: handleFlags},
+		patch: &call{name: "set-flags", serve: handleSetFlags, body: MaxSubjectBody, write: true},
 	}
-	reportResource  = reader(&call{name: "report", serve: (*exchange).report})
-	fieldsResource  = resource{delete: &call{name: "erase-fields", serve: (*exchange).eraseFields, write: true, query: true}}
-	blockResource   = resource{post: &call{name: "block-source", serve: (*exchange).block, body: MaxSubjectBody, write: true}}
-	unblockResource = resource{post: &call{name: "unblock-source", serve: (*exchange).unblock, body: MaxSubjectBody, write: true}}
+	reportResource  = reader(&call{name: "report", serve: handleReport})
+	fieldsResource  = resource{delete: &call{name: "erase-fields", serve: handleEraseFields, write: true, query: true}}
+	blockResource   = resource{post: &call{name: "block-source", serve: handleBlock, body: MaxSubjectBody, write: true}}
+	unblockResource = resource{post: &call{name: "unblock-source", serve: handleUnblock, body: MaxSubjectBody, write: true}}
 
-	errFlagVersion = malformed("header If-Match is not allowed here: flags have no version")
+	errFlagVersion = problem.Malformed("header If-Match is not allowed here: flags have no version")
 )
 
-// flags serves GET /v1/subjects/{id}/flags.
-func (x *exchange) flags() error {
+// handleFlags serves GET /v1/subjects/{id}/flags.
+func handleFlags(x *exchange) error {
 	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) { return x.server.service.Flags(x.ctx, &x.req, id) })
 }
 
-// setFlags serves PATCH /v1/subjects/{id}/flags.
-func (x *exchange) setFlags() error {
+// handleSetFlags serves PATCH /v1/subjects/{id}/flags.
+func handleSetFlags(x *exchange) error {
 	if x.req.HasIfMatch {
 		return errFlagVersion
 	}
@@ -69,13 +70,13 @@ func (x *exchange) setFlags() error {
 	})
 }
 
-// eraseFields serves DELETE /v1/subjects/{id}/fields.
-func (x *exchange) eraseFields() error {
+// handleEraseFields serves DELETE /v1/subjects/{id}/fields.
+func handleEraseFields(x *exchange) error {
 	if err := x.fieldsOfQuery(x.r.URL.RawQuery); err != nil {
 		return err
 	}
 	if len(x.query.Fields) == 0 {
-		return malformed("name the fields to erase, as in ?fields=email,phone")
+		return problem.Malformed("name the fields to erase, as in ?fields=email,phone")
 	}
 	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) {
 		return x.server.service.EraseFields(x.ctx, &x.req, id, x.query.Fields)
@@ -97,8 +98,8 @@ func (x *exchange) sendAbout(ask func(cloakroom.Pseudonym) ([]byte, error)) erro
 	return x.sendJSON(document)
 }
 
-// report serves GET /v1/subjects/{id}/report.
-func (x *exchange) report() error {
+// handleReport serves GET /v1/subjects/{id}/report.
+func handleReport(x *exchange) error {
 	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
 	if err != nil {
 		return err
@@ -123,11 +124,11 @@ func (r *SubjectReply) EndWith(object []byte) {
 	}
 }
 
-// block serves POST /v1/subjects/by-source/block.
-func (x *exchange) block() error { return x.setBlock(true, `{"blocked":true}`) }
+// handleBlock serves POST /v1/subjects/by-source/block.
+func handleBlock(x *exchange) error { return x.setBlock(true, `{"blocked":true}`) }
 
-// unblock serves POST /v1/subjects/by-source/unblock.
-func (x *exchange) unblock() error { return x.setBlock(false, `{"blocked":false}`) }
+// handleUnblock serves POST /v1/subjects/by-source/unblock.
+func handleUnblock(x *exchange) error { return x.setBlock(false, `{"blocked":false}`) }
 
 func (x *exchange) setBlock(blocked bool, answer string) (err error) {
 	if x.req.HasIfMatch {
@@ -150,7 +151,7 @@ func (x *exchange) blockOfQuery() error {
 	case "block_source=true":
 		x.req.BlockSource = true
 	default:
-		return malformed("the query string must be block_source=true or block_source=false")
+		return problem.Malformed("the query string must be block_source=true or block_source=false")
 	}
 	return nil
 }
@@ -180,7 +181,7 @@ func (d *decoder) flagChanges(body []byte) (changes []FlagChange, err error) {
 	case err != nil:
 		return nil, err
 	case len(changes) == 0:
-		return nil, malformed("name a restriction, an objection or the hold")
+		return nil, problem.Malformed("name a restriction, an objection or the hold")
 	}
 	return changes, d.End()
 }

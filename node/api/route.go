@@ -34,47 +34,47 @@ type resource struct {
 // allocates nothing.
 var (
 	resolveResource = resource{
-		post: &call{name: "resolve", serve: (*exchange).resolve, body: MaxResolveBytes},
+		post: &call{name: "resolve", serve: handleResolve, body: MaxResolveBytes},
 	}
 	subjectsResource = resource{
-		post: &call{name: "deposit", serve: (*exchange).deposit, body: MaxSubjectBody, write: true},
+		post: &call{name: "deposit", serve: handleDeposit, body: MaxSubjectBody, write: true},
 	}
 	batchResource = resource{
-		post: &call{name: "deposit-batch", serve: (*exchange).depositBatch, body: MaxBatchBody, write: true},
+		post: &call{name: "deposit-batch", serve: handleDepositBatch, body: MaxBatchBody, write: true},
 	}
 	subjectResource = resource{
-		get:    &call{name: "get", serve: (*exchange).get, query: true},
-		put:    &call{name: "put", serve: (*exchange).put, body: MaxSubjectBody, write: true, creates: true},
-		patch:  &call{name: "patch", serve: (*exchange).patch, body: MaxSubjectBody, write: true},
-		delete: &call{name: "erase", serve: (*exchange).erase, write: true, query: true},
+		get:    &call{name: "get", serve: handleGet, query: true},
+		put:    &call{name: "put", serve: handlePut, body: MaxSubjectBody, write: true, creates: true},
+		patch:  &call{name: "patch", serve: handlePatch, body: MaxSubjectBody, write: true},
+		delete: &call{name: "erase", serve: handleErase, write: true, query: true},
 	}
-	receiptResource = reader(&call{name: "receipt", serve: (*exchange).receipt})
-	eventsResource  = reader(&call{name: "events", serve: (*exchange).events, query: true})
+	receiptResource = reader(&call{name: "receipt", serve: handleReceipt})
+	eventsResource  = reader(&call{name: "events", serve: handleEvents, query: true})
 	sourceResource  = resource{
-		put:  &call{name: "upsert", serve: (*exchange).upsert, body: MaxSubjectBody, write: true, creates: true},
-		post: &call{name: "find-or-create", serve: (*exchange).findOrCreate, body: MaxSubjectBody, write: true},
+		put:  &call{name: "upsert", serve: handleUpsert, body: MaxSubjectBody, write: true, creates: true},
+		post: &call{name: "find-or-create", serve: handleFindOrCreate, body: MaxSubjectBody, write: true},
 	}
 	lookupResource = resource{
-		post: &call{name: "lookup", serve: (*exchange).lookUp, body: MaxSubjectBody},
+		post: &call{name: "lookup", serve: handleLookUp, body: MaxSubjectBody},
 	}
 	tieResource = resource{
-		put: &call{name: "tie", serve: (*exchange).tie, body: MaxSubjectBody, write: true},
+		put: &call{name: "tie", serve: handleTie, body: MaxSubjectBody, write: true},
 	}
 	previewResource = resource{
-		post: &call{name: "schema-preview", serve: (*exchange).previewSchema, body: MaxSchemaBody},
+		post: &call{name: "schema-preview", serve: handlePreviewSchema, body: MaxSchemaBody},
 	}
 	schemaResource = resource{
-		get: &call{name: "schema-read", serve: (*exchange).schema},
-		put: &call{name: "schema-write", serve: (*exchange).setSchema, body: MaxSchemaBody, write: true},
+		get: &call{name: "schema-read", serve: handleSchema},
+		put: &call{name: "schema-write", serve: handleSetSchema, body: MaxSchemaBody, write: true},
 	}
-	keysResource    = reader(&call{name: "keys", serve: (*exchange).keys, public: true})
-	statusResource  = reader(&call{name: "status", serve: (*exchange).status})
-	livezResource   = probe(&call{name: "livez", serve: (*exchange).livez, public: true, query: true, monitors: true})
-	readyzResource  = probe(&call{name: "readyz", serve: (*exchange).readyz, public: true, query: true, monitors: true})
-	metricsResource = reader(&call{name: "metrics", serve: (*exchange).metrics, query: true, monitors: true})
-	problemResource = reader(&call{name: "problem", serve: (*exchange).problemPage, public: true})
+	keysResource    = reader(&call{name: "keys", serve: handleKeys, public: true})
+	statusResource  = reader(&call{name: "status", serve: handleStatus})
+	livezResource   = probe(&call{name: "livez", serve: handleLivez, public: true, query: true, monitors: true})
+	readyzResource  = probe(&call{name: "readyz", serve: handleReadyz, public: true, query: true, monitors: true})
+	metricsResource = reader(&call{name: "metrics", serve: handleMetrics, query: true, monitors: true})
+	problemResource = reader(&call{name: "problem", serve: handleProblemPage, public: true})
 
-	optionsCall = call{name: "options", serve: (*exchange).options, public: true, query: true}
+	optionsCall = call{name: "options", serve: handleOptions, public: true, query: true}
 )
 
 func reader(get *call) resource { return resource{get: get} }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
@@ -35,10 +36,10 @@ type Found struct {
 	Cursor   []byte // base64url; nil on the last page
 }
 
-var searchResource = resource{post: &call{name: "search", serve: (*exchange).search, body: MaxResolveBytes}}
+var searchResource = resource{post: &call{name: "search", serve: handleSearch, body: MaxResolveBytes}}
 
-// search serves POST /v1/search. It is a POST because the search text must not appear in a URL.
-func (x *exchange) search() (err error) {
+// handleSearch serves POST /v1/search. It is a POST because the search text must not appear in a URL.
+func handleSearch(x *exchange) (err error) {
 	s, purpose := Search{Limit: defaultHits}, x.req.Purpose
 	if securemem.Do(func() { err = x.decoder.search(x.req.Body, &s, &purpose) }); err != nil {
 		return err
@@ -80,7 +81,7 @@ func (d *decoder) search(body []byte, s *Search, purpose *[]byte) error {
 			s.Field, err = d.word("a field name")
 		case "equals", "contains":
 			if s.Text != nil {
-				return malformed("give equals or contains, not both")
+				return problem.Malformed("give equals or contains, not both")
 			}
 			if s.Contains = string(name) == "contains"; s.Contains {
 				s.Text, err = d.someText("contains", MaxQueryBytes)
@@ -107,9 +108,9 @@ func (d *decoder) search(body []byte, s *Search, purpose *[]byte) error {
 	case err != nil:
 		return err
 	case s.Field == nil:
-		return malformed("field is required")
+		return problem.Malformed("field is required")
 	case s.Text == nil:
-		return malformed("equals or contains is required")
+		return problem.Malformed("equals or contains is required")
 	}
 	return d.End()
 }
@@ -123,7 +124,7 @@ func (d *decoder) limit() (n int, err error) {
 	}
 	for _, c := range d.Since(from) {
 		if n = 10*n + int(c-'0'); c < '0' || c > '9' || n == 0 || n > MaxHits {
-			return 0, malformed("limit must be a whole number from 1 to " + strconv.Itoa(MaxHits))
+			return 0, problem.Malformed("limit must be a whole number from 1 to " + strconv.Itoa(MaxHits))
 		}
 	}
 	return n, nil

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"strconv"
-	"time"
 
 	"cloakroom"
 	"cloakroom/internal/httpspec"
@@ -129,21 +128,11 @@ func (x *exchange) fail(err error) {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		h.Set("Www-Authenticate", httpspec.Challenge(p.Status, x.r.Header))
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
-		h["Retry-After"] = retryAfter(err)
+		h.Set("Retry-After", strconv.Itoa(max(problem.RetryAfter(err), 1)))
 	}
 	if _, explained := errors.AsType[*cloakroom.Refusal](err); !explained && errors.Is(err, cloakroom.ErrTooLarge) {
 		err = overBuffer(x.server.pool.MaxBuffer(), "bytes in the answer or the request")
 	}
 	buf := appendProblem(x.begin(), p, err, x.req.ID)
 	x.sendPlain(p.Status, typeProblem, buf) //nolint:errcheck // always nil
-}
-
-// retryAfter returns the Retry-After header for err: its wait rounded up to seconds, and at least one.
-func retryAfter(err error) []string {
-	var wait interface{ RetryAfter() time.Duration }
-	if !errors.As(err, &wait) {
-		return oneSecond
-	}
-	seconds := (wait.RetryAfter() + time.Second - 1) / time.Second
-	return []string{strconv.FormatInt(int64(max(seconds, 1)), 10)}
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log"
 	"log/slog"
 	"net"
 	"net/http"
@@ -14,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"cloakroom/internal/httpspec"
 	"cloakroom/internal/tlsrecord"
 	"cloakroom/securemem"
 )
@@ -105,27 +105,12 @@ func New(cfg Config) (*Server, error) {
 	s.maxRequests.Store(int64(cfg.Limits.Requests))
 	s.ending, s.end = context.WithCancel(context.Background())
 	s.exchanges.New = func() any { return newExchange(s) }
-	s.http = s.newHTTP()
-	return s, nil
-}
-
-func (s *Server) newHTTP() *http.Server {
-	protocols := new(http.Protocols)
-	protocols.SetHTTP1(true)
-	return &http.Server{
-		Handler:                      s,
-		DisableGeneralOptionsHandler: true,
-		Protocols:                    protocols,
-		TLSNextProto:                 map[string]func(*http.Server, *tls.Conn, http.Handler){},
-		ReadHeaderTimeout:            s.limits.Header,
-		IdleTimeout:                  s.limits.Idle,
-		MaxHeaderBytes:               8 << 10,
-		ConnState:                    s.onState,
-		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return context.WithValue(ctx, connKey{}, baseConn(c))
-		},
-		ErrorLog: log.New(silentLog{s.log}, "", 0),
+	s.http = httpspec.NewServer(s, s.log)
+	s.http.ReadHeaderTimeout, s.http.IdleTimeout, s.http.ConnState = s.limits.Header, s.limits.Idle, s.onState
+	s.http.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		return context.WithValue(ctx, connKey{}, baseConn(c))
 	}
+	return s, nil
 }
 
 // Limit changes how many connections, requests and streams are served at the same time, and ignores the other
@@ -286,12 +271,4 @@ func (s *Server) removeConn(c *conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
 	s.mu.Unlock()
-}
-
-// silentLog receives net/http's log. Those messages may quote the client, so it logs only that there was one.
-type silentLog struct{ log *slog.Logger }
-
-func (l silentLog) Write(p []byte) (int, error) {
-	l.log.Debug("connection failed")
-	return len(p), nil
 }

@@ -6,16 +6,17 @@ import (
 	"strconv"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
-// upsert serves PUT /v1/subjects/by-source.
-func (x *exchange) upsert() error { return x.writeBySource(x.server.service.Upsert) }
+// handleUpsert serves PUT /v1/subjects/by-source.
+func handleUpsert(x *exchange) error { return x.writeBySource(x.server.service.Upsert) }
 
-// findOrCreate serves POST /v1/subjects/by-source.
-func (x *exchange) findOrCreate() error {
+// handleFindOrCreate serves POST /v1/subjects/by-source.
+func handleFindOrCreate(x *exchange) error {
 	if x.req.HasIfMatch {
-		return malformed("header If-Match is not allowed here: the call replaces nothing")
+		return problem.Malformed("header If-Match is not allowed here: the call replaces nothing")
 	}
 	return x.writeBySource(x.server.service.FindOrCreate)
 }
@@ -38,9 +39,9 @@ func (x *exchange) writeBySource(write func(context.Context, *Request, *Source, 
 	return x.sendDeposited(status, &done)
 }
 
-// lookUp serves POST /v1/subjects/by-source/lookup. It is a POST because a source is personal data, and must
+// handleLookUp serves POST /v1/subjects/by-source/lookup. It is a POST because a source is personal data, and must
 // not appear in a URL.
-func (x *exchange) lookUp() (err error) {
+func handleLookUp(x *exchange) (err error) {
 	var source Source
 	var domain []byte
 	if securemem.Do(func() { err = x.decoder.source(x.req.Body, &source, &domain) }); err != nil {
@@ -53,8 +54,8 @@ func (x *exchange) lookUp() (err error) {
 	return x.sendDeposited(http.StatusOK, &found)
 }
 
-// tie serves PUT /v1/subjects/{id}/source.
-func (x *exchange) tie() error {
+// handleTie serves PUT /v1/subjects/{id}/source.
+func handleTie(x *exchange) error {
 	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
 	if err != nil {
 		return err
@@ -107,9 +108,9 @@ func (d *decoder) upsert(body []byte, source *Source, out *Deposit) error {
 func (d *decoder) endSource(source *Source) error {
 	switch {
 	case source.Issuer == nil:
-		return malformed("issuer is required")
+		return problem.Malformed("issuer is required")
 	case source.Subject == nil:
-		return malformed("subject is required")
+		return problem.Malformed("subject is required")
 	}
 	return d.End()
 }

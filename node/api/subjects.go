@@ -10,10 +10,10 @@ import (
 	"cloakroom/securemem"
 )
 
-// deposit serves POST /v1/subjects.
-func (x *exchange) deposit() error {
+// handleDeposit serves POST /v1/subjects.
+func handleDeposit(x *exchange) error {
 	if x.req.HasIfMatch {
-		return malformed("header If-Match is not allowed for a new subject")
+		return problem.Malformed("header If-Match is not allowed for a new subject")
 	}
 	if err := x.decodeDeposit(); err != nil {
 		return err
@@ -32,8 +32,8 @@ func (x *exchange) decodeDeposit() (err error) {
 	return err
 }
 
-// put serves PUT /v1/subjects/{id}.
-func (x *exchange) put() error {
+// handlePut serves PUT /v1/subjects/{id}.
+func handlePut(x *exchange) error {
 	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
 	if err != nil {
 		return err
@@ -54,8 +54,8 @@ func (x *exchange) put() error {
 
 var errMergesObjects = cloakroom.Because(cloakroom.ErrMediaType, "a field that is an object is replaced whole, not merged: send all of it, as application/json")
 
-// patch serves PATCH /v1/subjects/{id}.
-func (x *exchange) patch() error {
+// handlePatch serves PATCH /v1/subjects/{id}.
+func handlePatch(x *exchange) error {
 	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
 	if err != nil {
 		return err
@@ -74,16 +74,16 @@ func (x *exchange) patch() error {
 	return x.sendDeposited(http.StatusOK, &done)
 }
 
-// erase serves DELETE /v1/subjects/{id}.
-func (x *exchange) erase() error {
+// handleErase serves DELETE /v1/subjects/{id}.
+func handleErase(x *exchange) error {
 	if err := x.blockOfQuery(); err != nil {
 		return err
 	}
 	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) { return x.server.service.Erase(x.ctx, &x.req, id) })
 }
 
-// receipt serves GET /v1/subjects/{id}/receipt.
-func (x *exchange) receipt() error {
+// handleReceipt serves GET /v1/subjects/{id}/receipt.
+func handleReceipt(x *exchange) error {
 	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
 	if err != nil {
 		return err
@@ -98,10 +98,10 @@ func (x *exchange) receipt() error {
 	return x.sendJSON(receipt)
 }
 
-// depositBatch serves POST /v1/subjects/batch.
-func (x *exchange) depositBatch() error {
+// handleDepositBatch serves POST /v1/subjects/batch.
+func handleDepositBatch(x *exchange) error {
 	if x.req.HasIfMatch {
-		return malformed("header If-Match is not allowed for a batch")
+		return problem.Malformed("header If-Match is not allowed for a batch")
 	}
 	var items []Deposit
 	var err error

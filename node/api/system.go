@@ -13,8 +13,8 @@ func (x *exchange) sendJSON(content []byte) error {
 	return x.sendPlain(http.StatusOK, typeJSON, append(x.begin(), content...))
 }
 
-// schema serves GET /v1/schema.
-func (x *exchange) schema() error {
+// handleSchema serves GET /v1/schema.
+func handleSchema(x *exchange) error {
 	content, err := x.server.service.Schema(x.ctx, &x.req)
 	if err != nil {
 		return err
@@ -22,10 +22,10 @@ func (x *exchange) schema() error {
 	return x.sendJSON(content)
 }
 
-// setSchema serves PUT /v1/schema.
-func (x *exchange) setSchema() error {
+// handleSetSchema serves PUT /v1/schema.
+func handleSetSchema(x *exchange) error {
 	if x.req.HasIfMatch {
-		return malformed("header If-Match is not allowed for the schema, whose epoch is in the body")
+		return problem.Malformed("header If-Match is not allowed for the schema, whose epoch is in the body")
 	}
 	if err := x.decoder.checkObject(x.req.Body); err != nil {
 		return err
@@ -37,8 +37,8 @@ func (x *exchange) setSchema() error {
 	return x.sendJSON(content)
 }
 
-// previewSchema serves POST /v1/schema/preview.
-func (x *exchange) previewSchema() error {
+// handlePreviewSchema serves POST /v1/schema/preview.
+func handlePreviewSchema(x *exchange) error {
 	if err := x.decoder.checkObject(x.req.Body); err != nil {
 		return err
 	}
@@ -49,8 +49,8 @@ func (x *exchange) previewSchema() error {
 	return x.sendJSON(content)
 }
 
-// keys serves GET /v1/keys.
-func (x *exchange) keys() error {
+// handleKeys serves GET /v1/keys.
+func handleKeys(x *exchange) error {
 	content, err := x.server.service.PublicKeys()
 	if err != nil {
 		return err
@@ -58,8 +58,8 @@ func (x *exchange) keys() error {
 	return x.sendJSON(content)
 }
 
-// status serves GET /v1/sys/status.
-func (x *exchange) status() error {
+// handleStatus serves GET /v1/sys/status.
+func handleStatus(x *exchange) error {
 	content, err := x.server.service.Status(x.ctx, &x.req)
 	if err != nil {
 		return err
@@ -67,11 +67,11 @@ func (x *exchange) status() error {
 	return x.sendJSON(content)
 }
 
-// options serves OPTIONS. The Allow header is set already.
-func (x *exchange) options() error { return x.send(http.StatusNoContent, nil, x.begin()) }
+// handleOptions serves OPTIONS. The Allow header is set already.
+func handleOptions(x *exchange) error { return x.send(http.StatusNoContent, nil, x.begin()) }
 
-// problemPage serves GET /problems/{name}, where the type of a problem points.
-func (x *exchange) problemPage() error {
+// handleProblemPage serves GET /problems/{name}, where the type of a problem points.
+func handleProblemPage(x *exchange) error {
 	page := problem.Data.Page(httpspec.Path(x.r))
 	if page == nil {
 		return problem.ErrNoRoute
@@ -79,11 +79,11 @@ func (x *exchange) problemPage() error {
 	return x.sendPlain(http.StatusOK, typeText, append(x.begin(), page...))
 }
 
-// livez serves GET /livez: the process answers.
-func (x *exchange) livez() error { return x.sendJSON([]byte(`{"live":true}`)) }
+// handleLivez serves GET /livez: the process answers.
+func handleLivez(x *exchange) error { return x.sendJSON([]byte(`{"live":true}`)) }
 
-// readyz serves GET /readyz and /readyz?verbose.
-func (x *exchange) readyz() error {
+// handleReadyz serves GET /readyz and /readyz?verbose.
+func handleReadyz(x *exchange) error {
 	content, err := x.server.service.Ready(httpspec.Verbose(x.r.URL.RawQuery))
 	if err != nil {
 		return err
@@ -94,8 +94,8 @@ func (x *exchange) readyz() error {
 	return x.sendJSON(content)
 }
 
-// metrics serves GET /metrics, if the service allows it.
-func (x *exchange) metrics() error {
+// handleMetrics serves GET /metrics, if the service allows it.
+func handleMetrics(x *exchange) error {
 	handler, err := x.server.service.Metrics(x.ctx, &x.req)
 	if err != nil {
 		return err

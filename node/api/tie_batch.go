@@ -5,13 +5,14 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
-var tieBatchResource = resource{post: &call{name: "tie-batch", serve: (*exchange).tieBatch, body: MaxBatchBody}}
+var tieBatchResource = resource{post: &call{name: "tie-batch", serve: handleTieBatch, body: MaxBatchBody}}
 
-// tieBatch serves POST /v1/subjects/sources. Its body is that of a check.
-func (x *exchange) tieBatch() (err error) {
+// handleTieBatch serves POST /v1/subjects/sources. Its body is that of a check.
+func handleTieBatch(x *exchange) (err error) {
 	var batch Check
 	securemem.Do(func() { err = x.decoder.check(x.req.Body, cloakroom.MaxBatchSubjects, &batch) })
 	defer clear(batch.People)
@@ -19,7 +20,7 @@ func (x *exchange) tieBatch() (err error) {
 		return err
 	}
 	if i := slices.IndexFunc(batch.People, func(p Checked) bool { return p.ID == cloakroom.Pseudonym{} || p.Subject == nil }); i >= 0 {
-		return inItem(i, malformed("id and subject are required"))
+		return inItem(i, problem.Malformed("id and subject are required"))
 	}
 	tied, err := x.server.service.TieBatch(x.ctx, &x.req, &batch)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/httpspec"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 )
 
@@ -54,7 +55,7 @@ func (x *exchange) readers() (any, error) {
 
 func (x *exchange) checkActor(actor string) error {
 	if _, known := x.server.cfg.Logs.(actorLogs); actor != "" && !(known && httpspec.ValidActor(actor)) {
-		return malformed(httpspec.BadActor)
+		return problem.Malformed(httpspec.BadActor)
 	}
 	return nil
 }
@@ -65,7 +66,7 @@ func (x *exchange) seen() (any, error) {
 		return nil, err
 	}
 	if !cloakroom.ValidName(q.Principal) && q.Actor == "" || q.From.IsZero() || q.To.IsZero() {
-		return nil, malformed("this call needs from, to, and the name of a principal or an actor")
+		return nil, problem.Malformed("this call needs from, to, and the name of a principal or an actor")
 	}
 	err := cmp.Or(checkSpan(q.From, q.To), x.checkActor(q.Actor))
 	var after *cloakroom.Pseudonym
@@ -107,7 +108,7 @@ func (x *exchange) exportLog() (any, error) {
 		return nil, err
 	}
 	if want.Offset < 0 {
-		return nil, malformed("offset must not be negative")
+		return nil, problem.Malformed("offset must not be negative")
 	}
 	if err := x.setTarget(want.Node); err != nil {
 		return nil, err
@@ -119,7 +120,7 @@ func (x *exchange) exportLog() (any, error) {
 // some have the form of a name, and a caller's mix-up must not put one into the log.
 func (x *exchange) setTarget(name string) error {
 	if _, err := cloakroom.ParsePseudonym([]byte(name)); err == nil || !cloakroom.ValidName(name) {
-		return malformed("a name has 1 to 64 lower-case letters, digits, '_', '-' and '.', starts with a letter, and is not a pseudonym")
+		return problem.Malformed("a name has 1 to 64 lower-case letters, digits, '_', '-' and '.', starts with a letter, and is not a pseudonym")
 	}
 	x.call.Target = name
 	return nil
@@ -128,7 +129,7 @@ func (x *exchange) setTarget(name string) error {
 func pseudonymIn(member, text string) (cloakroom.Pseudonym, error) {
 	id, err := cloakroom.ParsePseudonym([]byte(text))
 	if err != nil {
-		return id, malformed(member + " must be a pseudonym: a UUID of version 4")
+		return id, problem.Malformed(member + " must be a pseudonym: a UUID of version 4")
 	}
 	return id, nil
 }
@@ -136,11 +137,11 @@ func pseudonymIn(member, text string) (cloakroom.Pseudonym, error) {
 func checkSpan(from, to time.Time) error {
 	for _, t := range []time.Time{from, to} {
 		if !t.IsZero() && (t.Year() < 1900 || t.Year() > 2999) {
-			return malformed("from and to must lie in the years 1900 to 2999")
+			return problem.Malformed("from and to must lie in the years 1900 to 2999")
 		}
 	}
 	if !to.IsZero() && !from.Before(to) {
-		return malformed("from must be before to")
+		return problem.Malformed("from must be before to")
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 )
 
@@ -23,7 +24,7 @@ func (x *exchange) setBudgets() (any, error) {
 		return nil, err
 	}
 	if len(change.Budgets) == 0 && !change.Unblock {
-		return nil, malformed(`budgets is missing: give some, such as ["100/1m"], or ["none"]`)
+		return nil, problem.Malformed(`budgets is missing: give some, such as ["100/1m"], or ["none"]`)
 	}
 	err := x.server.cfg.Budgets.SetBudgets(x.ctx, x.call.Caller, x.name, change)
 	x.noteValue(strings.Join(change.Budgets, " "), err)

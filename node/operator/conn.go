@@ -37,16 +37,12 @@ func baseConn(c net.Conn) *conn {
 }
 
 // Read clears p before it blocks, so that an idle connection holds no old request.
-//
-// While a handler runs, net/http reads one byte in the background to detect that the caller has gone.
-// Read returns no data to that call, because no buffer may be written while it is being wiped. The request
-// is still bounded by its deadline.
 func (c *conn) Read(p []byte) (int, error) {
 	switch {
 	case c.reader == nil:
 		c.reader = p[:cap(p)]
-	case len(p) == 1 && cap(p) == 1 && &p[0] != &c.reader[len(c.reader)-1]:
-		return 0, nil // net/http's background read
+	case httpspec.IsBackgroundRead(p, c.reader):
+		return 0, nil
 	}
 	if c.dead {
 		return 0, io.EOF

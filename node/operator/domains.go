@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 )
 
@@ -29,7 +30,7 @@ func (x *exchange) createDomain() (any, error) {
 		return nil, err
 	}
 	if !cloakroom.ValidName(body.Name) {
-		return nil, malformed("name must be 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first")
+		return nil, problem.Malformed("name must be 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first")
 	}
 	x.call.Target = body.Name
 	err := x.server.cfg.Domains.CreateDomain(x.ctx, body.Name)

@@ -16,7 +16,6 @@ import (
 	"cloakroom/internal/bearer"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
-	"cloakroom/securemem"
 )
 
 // exchange is one request and its answer.
@@ -114,7 +113,7 @@ func (x *exchange) authorize(found *route) error {
 	if len(found.any) == 0 || found.name == "metrics" && x.server.cfg.Open {
 		return nil
 	}
-	token, err := bearerToken(x.r.Header)
+	token, err := bearer.Token(x.r.Header)
 	if err != nil {
 		return err
 	}
@@ -147,17 +146,17 @@ func wanted(any []Action) string {
 // request id, and a body of the wrong type or size.
 func (x *exchange) checkShape(found *route) error {
 	if x.r.URL.RawQuery != "" && !found.query {
-		return malformed("this call takes no query")
+		return problem.Malformed("this call takes no query")
 	}
 	if _, ok := httpspec.RequestID(x.r.Header); !ok {
-		return malformed(httpspec.BadRequestID)
+		return problem.Malformed(httpspec.BadRequestID)
 	}
 	if found.change && len(x.r.Header["If-None-Match"]) > 0 {
-		return malformed("header If-None-Match is not supported")
+		return problem.Malformed("header If-None-Match is not supported")
 	}
 	if !found.body {
 		if x.hasBody() {
-			return malformed("this call takes no body")
+			return problem.Malformed("this call takes no body")
 		}
 		if x.r.ContentLength < 0 {
 			return x.authorize(found)
@@ -206,7 +205,7 @@ func (x *exchange) record(err error) error {
 func (x *exchange) decode(into any) error {
 	body, err := io.ReadAll(io.LimitReader(x.r.Body, maxBody+1))
 	if err != nil {
-		return malformed("the body is incomplete")
+		return problem.Malformed("the body is incomplete")
 	}
 	if len(body) > maxBody {
 		return cloakroom.ErrTooLarge
@@ -215,7 +214,7 @@ func (x *exchange) decode(into any) error {
 		return err
 	}
 	if err := strict.Unmarshal(httpspec.TrimBOM(body), into, strict.RejectUnknownMembers(true)); err != nil {
-		return malformed("the body is not valid JSON for this call")
+		return problem.Malformed("the body is not valid JSON for this call")
 	}
 	return nil
 }
@@ -258,18 +257,4 @@ func (x *exchange) send(status int, kind string, body []byte) {
 	if x.r.Method != http.MethodHead {
 		x.w.Write(append(body, '\n')) //nolint:errcheck // the caller went away
 	}
-}
-
-// bearerToken returns the token of the Authorization header.
-func bearerToken(h http.Header) ([]byte, error) {
-	values := h["Authorization"]
-	if len(values) != 1 {
-		return nil, cloakroom.ErrUnauthenticated
-	}
-	scheme, token, found := strings.Cut(values[0], " ")
-	token = strings.TrimLeft(token, " ")
-	if !found || !strings.EqualFold(scheme, "bearer") || token == "" {
-		return nil, cloakroom.ErrUnauthenticated
-	}
-	return securemem.ViewString(token), nil
 }

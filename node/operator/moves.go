@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 )
 
@@ -28,7 +29,7 @@ func (x *exchange) setAddresses() (any, error) {
 		return nil, err
 	}
 	if len(body.Addresses) == 0 || len(body.Addresses) > maxAddresses {
-		return nil, malformed("addresses must name 1 to 64 nodes")
+		return nil, problem.Malformed("addresses must name 1 to 64 nodes")
 	}
 	moves, err := x.server.cfg.Moves.SetAddresses(x.ctx, x.call, body.Addresses)
 	return sysapi.Moves{Moves: moves}, err

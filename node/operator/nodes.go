@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/duration"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 )
 
@@ -60,7 +61,7 @@ func (x *exchange) drain() (any, error) {
 		return nil, err
 	}
 	if body.LeadersOnly && body.Cancel {
-		return nil, malformed("leaders_only and cancel exclude each other")
+		return nil, problem.Malformed("leaders_only and cancel exclude each other")
 	}
 	return nil, nodeError(x.server.cfg.Members.Drain(x.ctx, x.call.Caller, x.name, body.LeadersOnly, body.Cancel))
 }
@@ -72,7 +73,7 @@ func (x *exchange) remove() (any, error) {
 	case "dead=true":
 		dead = true
 	default:
-		return nil, malformed("the query must be dead=true, or none")
+		return nil, problem.Malformed("the query must be dead=true, or none")
 	}
 	return nil, nodeError(x.server.cfg.Members.Remove(x.ctx, x.call.Caller, x.name, dead))
 }
@@ -91,7 +92,7 @@ func (x *exchange) admit() (any, error) {
 		return nil, err
 	}
 	if body.Fingerprint == "" {
-		return nil, malformed("fingerprint is missing")
+		return nil, problem.Malformed("fingerprint is missing")
 	}
 	return nil, nodeError(x.server.cfg.Entry.Admit(x.ctx, x.call.Caller, x.name, body.Fingerprint))
 }
@@ -111,14 +112,14 @@ func (x *exchange) joinTokens() (any, error) {
 	if body.TTL != "" {
 		var err error
 		if ttl, err = duration.Parse(body.TTL); err != nil {
-			return nil, malformed("ttl must be a time such as 1h")
+			return nil, problem.Malformed("ttl must be a time such as 1h")
 		}
 	}
 	if ttl < time.Minute || ttl > maxJoinTTL {
-		return nil, malformed("ttl must be from 1m to 168h")
+		return nil, problem.Malformed("ttl must be from 1m to 168h")
 	}
 	if body.Count < 1 || body.Count > maxJoinTokens {
-		return nil, malformed("count must be from 1 to " + strconv.Itoa(maxJoinTokens))
+		return nil, problem.Malformed("count must be from 1 to " + strconv.Itoa(maxJoinTokens))
 	}
 	tokens, err := x.server.cfg.Entry.CreateJoinTokens(x.ctx, x.call.Caller, ttl, body.Count)
 	return map[string][]string{"tokens": tokens}, err

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 )
 
@@ -50,7 +51,7 @@ func (x *exchange) ask() (any, error) {
 		return nil, err
 	}
 	if !cloakroom.ValidName(want.Name) {
-		return nil, malformed("name must be 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first")
+		return nil, problem.Malformed("name must be 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first")
 	}
 	x.call.Target = want.Name
 	return answerOf(x.server.cfg.Rights.Ask(x.ctx, x.call.Caller, want))
@@ -62,7 +63,7 @@ func (x *exchange) approve() (any, error) {
 		return nil, err
 	}
 	if body.Hash == "" {
-		return nil, malformed("hash is missing: give the hash that the list of requests shows")
+		return nil, problem.Malformed("hash is missing: give the hash that the list of requests shows")
 	}
 	return nil, x.server.cfg.Rights.Approve(x.ctx, x.call.Caller, x.name, body.Hash)
 }

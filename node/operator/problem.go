@@ -3,12 +3,9 @@ package operator
 import (
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"strconv"
-	"time"
 
-	"cloakroom"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 )
@@ -27,30 +24,8 @@ type failure struct {
 func failureOf(err error, id [16]byte) failure {
 	kind := problem.Operator.Of(err)
 	p := failure{Type: problem.TypePrefix + kind.Name, Title: kind.Err.Error(), Status: kind.Status, Request: hex.EncodeToString(id[:])}
-	p.Instance = problem.InstancePrefix + p.Request
-	var why interface{ Detail() string }
-	if errors.As(err, &why) && p.Status != http.StatusInternalServerError {
-		p.Detail = why.Detail()
-	}
+	p.Detail, p.Instance = kind.Detail(err), problem.InstancePrefix+p.Request
 	return p
-}
-
-func malformed(detail string) error { return cloakroom.Because(cloakroom.ErrMalformed, detail) }
-
-// retryAfter returns the Retry-After header for err in seconds, or "" for none. It is at least 1 for a 503.
-func retryAfter(err error, status int) string {
-	var waits interface{ RetryAfter() time.Duration }
-	seconds := 0
-	if errors.As(err, &waits) {
-		seconds = int((waits.RetryAfter() + time.Second - 1) / time.Second)
-	}
-	if status == http.StatusServiceUnavailable {
-		seconds = max(seconds, 1)
-	}
-	if seconds == 0 {
-		return ""
-	}
-	return strconv.Itoa(seconds)
 }
 
 func (x *exchange) fail(err error) {
@@ -58,8 +33,8 @@ func (x *exchange) fail(err error) {
 	if p.Status == http.StatusInternalServerError {
 		x.server.log.Error("operator call failed", "call", x.call.Name, "request", p.Request, "error", err)
 	}
-	if wait := retryAfter(err, p.Status); wait != "" {
-		x.w.Header().Set("Retry-After", wait)
+	if seconds := problem.RetryAfter(err); seconds > 0 || p.Status == http.StatusServiceUnavailable {
+		x.w.Header().Set("Retry-After", strconv.Itoa(max(seconds, 1)))
 	}
 	if p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden {
 		x.w.Header().Set("Www-Authenticate", httpspec.Challenge(p.Status, x.r.Header))

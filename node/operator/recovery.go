@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 )
 
@@ -49,7 +50,7 @@ func (x *exchange) query(keys ...string) (url.Values, error) {
 		}
 	}
 	if err != nil {
-		return nil, malformed("the query takes only " + strings.Join(keys, " and "))
+		return nil, problem.Malformed("the query takes only " + strings.Join(keys, " and "))
 	}
 	return values, nil
 }
@@ -64,11 +65,11 @@ func (x *exchange) orderRecovery() (any, error) {
 		slices.Sort(query["gone"])
 		order := RecoveryOrder{Gone: slices.Compact(query["gone"])}
 		if slices.ContainsFunc(order.Gone, func(name string) bool { return !cloakroom.ValidName(name) }) {
-			return nil, malformed("gone must be the name of a node")
+			return nil, problem.Malformed("gone must be the name of a node")
 		}
 		if from := query["from"]; len(from) > 0 {
 			if order.From = filepath.Clean(from[0]); len(from) > 1 || !filepath.IsAbs(order.From) {
-				return nil, malformed("from must be one absolute path on the machine of the node")
+				return nil, problem.Malformed("from must be one absolute path on the machine of the node")
 			}
 		}
 		return x.server.cfg.Recovery.OrderRecovery(x.ctx, order, share)
@@ -93,7 +94,7 @@ func (x *exchange) losses() (any, error) {
 	for _, text := range query["shard"] {
 		number, err := strconv.Atoi(text)
 		if err != nil || number < 0 || number >= cloakroom.MaxShards {
-			return nil, malformed("shard must be the number of a shard")
+			return nil, problem.Malformed("shard must be the number of a shard")
 		}
 		shards = append(shards, cloakroom.ShardID(number))
 	}

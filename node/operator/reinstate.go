@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 )
 
@@ -28,7 +29,7 @@ func (x *exchange) reinstate() (any, error) {
 		}
 		revoke := slices.Compact(slices.Sorted(slices.Values(query["revoke"])))
 		if len(query["token_hash"]) > 1 || slices.ContainsFunc(revoke, func(name string) bool { return !cloakroom.ValidName(name) }) {
-			return nil, malformed("give token_hash at most once, and in revoke the name of a principal")
+			return nil, problem.Malformed("give token_hash at most once, and in revoke the name of a principal")
 		}
 		request := sysapi.Reinstatement{Name: x.name, TokenHash: query.Get("token_hash"), Revoke: revoke}
 		return answerOf(x.server.cfg.Reinstater.Reinstate(x.ctx, request, share))

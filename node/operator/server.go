@@ -2,16 +2,16 @@ package operator
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"log"
 	"log/slog"
 	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"cloakroom/internal/httpspec"
 )
 
 // Server serves the operator API on one listener.
@@ -41,19 +41,12 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, log: cfg.Logger, ended: make(chan error, 1)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.table = s.routes()
-	protocols := new(http.Protocols)
-	protocols.SetHTTP1(true) // the buffers of HTTP/2 can't be wiped
-	s.http = &http.Server{
-		Handler: s, Protocols: protocols, DisableGeneralOptionsHandler: true,
-		ReadHeaderTimeout: headerTimeout, ReadTimeout: cfg.Limits.Request, WriteTimeout: cfg.Limits.Request + headerTimeout,
-		IdleTimeout: cfg.Limits.Idle, MaxHeaderBytes: 8 << 10,
-		TLSNextProto: map[string]func(*http.Server, *tls.Conn, http.Handler){},
-		ErrorLog:     log.New(redactingWriter{s.log}, "", 0),
-		ConnState:    onState,
-		BaseContext:  func(net.Listener) context.Context { return s.ctx },
-		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return context.WithValue(ctx, connKey{}, baseConn(c))
-		},
+	s.http = httpspec.NewServer(s, s.log)
+	s.http.ReadHeaderTimeout, s.http.IdleTimeout, s.http.ConnState = headerTimeout, cfg.Limits.Idle, onState
+	s.http.ReadTimeout, s.http.WriteTimeout = cfg.Limits.Request, cfg.Limits.Request+headerTimeout
+	s.http.BaseContext = func(net.Listener) context.Context { return s.ctx }
+	s.http.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		return context.WithValue(ctx, connKey{}, baseConn(c))
 	}
 	return s, nil
 }
@@ -83,13 +76,4 @@ func (s *Server) Close(ctx context.Context) (err error) {
 		}
 	})
 	return err
-}
-
-// redactingWriter receives net/http's error log. Those messages may quote the caller, so it logs only that
-// a connection failed.
-type redactingWriter struct{ log *slog.Logger }
-
-func (l redactingWriter) Write(p []byte) (int, error) {
-	l.log.Debug("operator connection failed")
-	return len(p), nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 )
 
@@ -30,7 +31,7 @@ func (x *exchange) changeSetting() (any, error) {
 		return nil, err
 	}
 	if body.Value == "" || len(body.Value) > cloakroom.MaxNameBytes {
-		return nil, malformed("value is missing, or too long")
+		return nil, problem.Malformed("value is missing, or too long")
 	}
 	err := x.server.cfg.Settings.ChangeSetting(x.ctx, x.call.Caller, x.name, body.Value)
 	x.noteValue(body.Value, err)

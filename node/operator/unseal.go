@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/httpspec"
+	"cloakroom/internal/problem"
 )
 
 // keyRoutes need no token: a sealed node cannot check one, and a share is useless without the others.
@@ -27,7 +28,7 @@ func (x *exchange) withShare(use func(share []byte) (any, error)) (any, error) {
 	length := x.r.ContentLength
 	switch {
 	case length < 0:
-		return nil, malformed("the length of the body is missing")
+		return nil, problem.Malformed("the length of the body is missing")
 	case length > maxShare:
 		return nil, cloakroom.ErrTooLarge
 	}
@@ -41,7 +42,7 @@ func (x *exchange) withShare(use func(share []byte) (any, error)) (any, error) {
 	x.w.Header().Set("Connection", "close")
 	x.conn.stopReading()
 	if err != nil {
-		return nil, malformed("the body is incomplete")
+		return nil, problem.Malformed("the body is incomplete")
 	}
 	if err := x.authorize(x.route); err != nil {
 		return nil, err
@@ -61,7 +62,7 @@ func shareIn(body []byte) ([]byte, error) {
 	rest := bytes.TrimSpace(body)
 	for _, token := range [...]string{"{", `"share"`, ":", `"`} {
 		if !bytes.HasPrefix(rest, []byte(token)) {
-			return nil, malformed(errShareBody.Error())
+			return nil, problem.Malformed(errShareBody.Error())
 		}
 		rest = rest[len(token):]
 		if token != `"` {
@@ -70,15 +71,15 @@ func shareIn(body []byte) ([]byte, error) {
 	}
 	end := bytes.IndexByte(rest, '"')
 	if end < 0 {
-		return nil, malformed(errShareBody.Error())
+		return nil, problem.Malformed(errShareBody.Error())
 	}
 	share, tail := rest[:end], bytes.TrimSpace(rest[end+1:])
 	if len(tail) != 1 || tail[0] != '}' {
-		return nil, malformed(errShareBody.Error())
+		return nil, problem.Malformed(errShareBody.Error())
 	}
 	for _, c := range share {
 		if c < ' ' || c > '~' || c == '\\' {
-			return nil, malformed("the share holds an invalid character")
+			return nil, problem.Malformed("the share holds an invalid character")
 		}
 	}
 	return share, nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
@@ -14,7 +15,7 @@ import (
 	"cloakroom/node/subjects/internal/browsergrant"
 )
 
-var errGrantText = api.Malformed(fmt.Sprintf("a browser grant has room for %d bytes of actor and purpose together", browsergrant.MaxText))
+var errGrantText = problem.Malformed(fmt.Sprintf("a browser grant has room for %d bytes of actor and purpose together", browsergrant.MaxText))
 
 // MintGrant returns a browser grant for something that the caller may do itself. It looks
 // nobody up, so its answer does not show who exists.
@@ -66,7 +67,7 @@ func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Re
 	request := policy.Request{Fields: g.Fields, Required: g.Fields}
 	var known bool
 	if request.Form, known = policy.ParseForm(want.Form); !known || request.Form == policy.Present {
-		return g, api.Malformed("form is plain or masked")
+		return g, problem.Malformed("form is plain or masked")
 	}
 	if request.Domain, known = c.Rules.Domain(want.Domain); !known {
 		return g, access.ErrNoDomain

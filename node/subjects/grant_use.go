@@ -21,12 +21,12 @@ const (
 )
 
 var (
-	errNoGrant      = api.Because(cloakroom.ErrUnauthenticated, "this listener takes only browser grants of this cluster")
-	errGrantExpired = api.Because(cloakroom.ErrUnauthenticated, "the browser grant has expired, or the token that minted it has ended")
+	errNoGrant      = cloakroom.Because(cloakroom.ErrUnauthenticated, "this listener takes only browser grants of this cluster")
+	errGrantExpired = cloakroom.Because(cloakroom.ErrUnauthenticated, "the browser grant has expired, or the token that minted it has ended")
 )
 
 func notGranted(what string) error {
-	return api.Because(cloakroom.ErrDenied, "the browser grant is for "+what)
+	return cloakroom.Because(cloakroom.ErrDenied, "the browser grant is for "+what)
 }
 
 // OpenGrant returns the minter of a grant, with only the rights that the grant passes on.

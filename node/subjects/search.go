@@ -10,6 +10,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/problem"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/policy"
@@ -28,7 +29,7 @@ const (
 	reasonNoPartial = "has only search exact: use equals, or declare it with search partial"
 )
 
-var errFewCharacters = api.Malformed("contains needs at least 2 characters, without spaces and accents")
+var errFewCharacters = problem.Malformed("contains needs at least 2 characters, without spaces and accents")
 
 // Search finds people by a value. The indexes only supply candidates, and an ordinary read verifies each one.
 func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, subjects *api.ResolveReply) (api.Found, error) {
@@ -121,7 +122,7 @@ func (s *Service) newQuery(ctx context.Context, f *access.Field, q *api.Search) 
 	var reason string
 	switch {
 	case len(q.Text) == 0:
-		return nil, api.Malformed("equals has only spaces")
+		return nil, problem.Malformed("equals has only spaces")
 	case f.Search == "":
 		reason = reasonNoSearch
 	case q.Contains && f.Search != directory.Partial:

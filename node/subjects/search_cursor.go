@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/node/api"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/opaque"
@@ -30,7 +31,7 @@ const searchCursorBytes = 35
 
 var (
 	opaqueSearch    = opaque.Kind{Tag: "search/tag", Stream: "search/stream"}
-	errSearchCursor = api.Malformed("cursor is not one that this cluster gave to this caller for this search")
+	errSearchCursor = problem.Malformed("cursor is not one that this cluster gave to this caller for this search")
 )
 
 // openCursor decrypts and verifies the cursor of q. If q has none, it returns a cursor at the beginning.

@@ -120,7 +120,7 @@ var plan = map[string][]string{
 	"deploy/pack": {}, // a module of its own
 
 	"internal/actions":        {},
-	"internal/bearer":         {"securemem"},
+	"internal/bearer":         {"", "securemem"},
 	"internal/dates":          {},
 	"internal/test/described": {},
 	"internal/duration":       {},

@@ -17,7 +17,7 @@ const (
 	maxLimited = 100_000 // grants in one generation
 )
 
-var errGrantWrites = api.Because(cloakroom.ErrRate, "the browser grant has used up its attempts: the page needs a new one")
+var errGrantWrites = cloakroom.Because(cloakroom.ErrRate, "the browser grant has used up its attempts: the page needs a new one")
 
 // Limiter limits the requests of each browser grant, by the generic cell rate algorithm. It
 // keeps two generations of grants, so only that many other grants make it forget a living one.

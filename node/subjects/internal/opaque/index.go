@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/node/api"
 )
 
@@ -21,7 +22,7 @@ const indexFormat = 1
 var indexKind = Kind{"index/tag", "index/stream"}
 
 // errIndex is the error for every index that this cluster did not issue.
-var errIndex = api.Malformed("header Cloakroom-Index is not one that this cluster gave out")
+var errIndex = problem.Malformed("header Cloakroom-Index is not one that this cluster gave out")
 
 // SetReplyIndex sets the Cloakroom-Index of the reply to at, which has one entry for each shard that was
 // written. It sorts at in place.

@@ -141,7 +141,7 @@ func nameFaults(faults cloakroom.Faults, change *directory.SetSchema) error {
 	return faults
 }
 
-var errOtherEpoch = api.Because(cloakroom.ErrConflict, "the schema is at another epoch: get it, and build the change on what it says")
+var errOtherEpoch = cloakroom.Because(cloakroom.ErrConflict, "the schema is at another epoch: get it, and build the change on what it says")
 
 // changeSchema proposes the change to the directory and returns the epoch of the new schema. If the directory
 // refuses it, the error gives the reason.

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 
-	"cloakroom/node/api"
+	"cloakroom/internal/problem"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/opaque"
 )
@@ -53,7 +53,7 @@ func fingerprintOf(c *access.Caller) fingerprint {
 }
 
 // errCursor is the error for every cursor that this cluster did not issue.
-var errCursor = api.Malformed("the cursor is not one that this cluster gave out")
+var errCursor = problem.Malformed("the cursor is not one that this cluster gave out")
 
 // sealCursor appends the encrypted form of c to dst.
 func sealCursor(o opaque.Codec, dst []byte, c *cursor) []byte {
