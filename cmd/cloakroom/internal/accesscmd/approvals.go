@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
 )
 
@@ -34,23 +34,21 @@ New principals have their own commands: principals requests and principals appro
 
 func approvalsListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "List the actions that wait or are approved", Args: cobra.NoArgs}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			list, err := server.Approvals(c.Context())
-			switch {
-			case err != nil:
-				return err
-			case env.JSON:
-				return output.JSON(env.Out, map[string][]client.Approval{"approvals": list})
-			case len(list) == 0:
-				fmt.Fprintln(env.Out, "No action waits to be approved.")
-			}
-			for i := range list {
-				printApproval(env, &list[i])
-			}
-			return nil
-		})
-	}
+	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, _ []string) error {
+		list, err := server.Approvals(ctx)
+		switch {
+		case err != nil:
+			return err
+		case env.JSON:
+			return output.JSON(env.Out, map[string][]client.Approval{"approvals": list})
+		case len(list) == 0:
+			fmt.Fprintln(env.Out, "No action waits to be approved.")
+		}
+		for i := range list {
+			printApproval(env, &list[i])
+		}
+		return nil
+	})
 	return env.JSONFlag(c)
 }
 
@@ -68,19 +66,14 @@ func printApproval(env *cli.Env, q *client.Approval) {
 
 func approvalsDecideCommand(env *cli.Env, dialer *connect.Dialer, verb, short, done string, run func(*client.Client, context.Context, string) error) *cobra.Command {
 	const want = "want the hash of the action, as `approvals list` shows it"
-	c := &cobra.Command{Use: verb + " HASH", Short: short, Args: cli.WantArgs(1, want)}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		if !isHash(args[0]) {
-			return exit.Usagef(want)
-		}
-		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			if err := run(server, c.Context(), args[0]); err != nil {
-				return err
-			}
-			_, err := fmt.Fprintln(env.Out, done)
+	c := &cobra.Command{Use: verb + " HASH", Short: short, Args: cli.ValidArgs(want, isHash)}
+	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
+		if err := run(server, ctx, args[0]); err != nil {
 			return err
-		})
-	}
+		}
+		_, err := fmt.Fprintln(env.Out, done)
+		return err
+	})
 	return c
 }
 
@@ -93,19 +86,14 @@ lets it replace, update and erase people and use its issuers, as far as its gran
 allows. It keeps its token. Another person must approve: see approvals --help.
 
 Before you turn access.strict on, confirm the principals that status lists.`,
-		Args: cli.WantArgs(1, errPrincipalName.Error()),
+		Args: cli.ValidArgs(wantPrincipal, cloakroom.ValidName),
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		if err := checkPrincipalName(args[0]); err != nil {
+	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
+		if err := server.ConfirmPrincipal(ctx, args[0]); err != nil {
 			return err
 		}
-		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			if err := server.ConfirmPrincipal(c.Context(), args[0]); err != nil {
-				return err
-			}
-			_, err := fmt.Fprintf(env.Out, "%s is confirmed\n", args[0])
-			return err
-		})
-	}
+		_, err := fmt.Fprintf(env.Out, "%s is confirmed\n", args[0])
+		return err
+	})
 	return c
 }

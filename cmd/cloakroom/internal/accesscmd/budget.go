@@ -36,9 +36,7 @@ a second person's approval. Principals list shows the budgets and what was used.
 		if err := checkPrincipalName(args[0]); err != nil {
 			return err
 		}
-		if !c.Flags().Changed("timeout") {
-			dialer.Timeout = propagationTimeout
-		}
+		allowPropagation(dialer, c)
 		change.Budgets = args[1:]
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
 			err := server.SetBudgets(c.Context(), args[0], change)

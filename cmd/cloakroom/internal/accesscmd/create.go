@@ -1,7 +1,6 @@
 package accesscmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
@@ -43,14 +43,14 @@ With access.strict, update, erase and deposit with an issuer need a second perso
 A depositor that one person made adds new people, but replaces nobody.
 
 ` + rolesHelp() + actionsHelp(),
-		Args: cli.WantArgs(1, errPrincipalName.Error()),
+		Args: cli.ValidArgs(wantPrincipal, cloakroom.ValidName),
 	}
 	flags, wrap, applyRoles := c.Flags(), wrapFlags(c), grantFlags(c, &grant)
 	flags.StringVar(&grant.TokenHash, "token-hash", "", "hash of the token, which its holder gets from principals token")
 	flags.StringVar(&out, "out", "", "file to write the token to, which must not exist yet, or the code of --wrap")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		grant.Name = args[0]
-		switch err := cmp.Or(checkPrincipalName(grant.Name), applyRoles(true)); {
+		switch err := applyRoles(true); {
 		case err != nil:
 			return err
 		case len(grant.Actions) == 0:

@@ -1,6 +1,7 @@
 package accesscmd
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -9,7 +10,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
 )
 
@@ -27,21 +27,19 @@ domains it covers.`,
 
 func domainsListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "List the domains", Args: cobra.NoArgs}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			list, err := server.Domains(c.Context())
-			if err != nil {
-				return err
-			}
-			if env.JSON {
-				return output.JSON(env.Out, map[string][]string{"domains": list})
-			}
-			for _, name := range list {
-				fmt.Fprintln(env.Out, output.Printable(name))
-			}
-			return nil
-		})
-	}
+	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, _ []string) error {
+		list, err := server.Domains(ctx)
+		if err != nil {
+			return err
+		}
+		if env.JSON {
+			return output.JSON(env.Out, map[string][]string{"domains": list})
+		}
+		for _, name := range list {
+			fmt.Fprintln(env.Out, output.Printable(name))
+		}
+		return nil
+	})
 	return env.JSONFlag(c)
 }
 
@@ -52,19 +50,14 @@ func domainsCreateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Use:   "create NAME",
 		Short: "Create a domain; it cannot be removed",
 		Long:  `Create makes a domain. You need the action schema-write. A domain cannot be removed.`,
-		Args:  cli.WantArgs(1, wantDomain),
+		Args:  cli.ValidArgs(wantDomain, cloakroom.ValidName),
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		if !cloakroom.ValidName(args[0]) {
-			return exit.Usagef(wantDomain)
-		}
-		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			if err := server.CreateDomain(c.Context(), args[0]); err != nil {
-				return err
-			}
-			_, err := fmt.Fprintf(env.Out, "%s is there\n", args[0])
+	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
+		if err := server.CreateDomain(ctx, args[0]); err != nil {
 			return err
-		})
-	}
+		}
+		_, err := fmt.Fprintf(env.Out, "%s is there\n", args[0])
+		return err
+	})
 	return c
 }

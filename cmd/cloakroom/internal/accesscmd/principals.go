@@ -51,11 +51,11 @@ grant that needs a second person needs one here too. See approvals --help.`, (*c
 principal still waits for approval, the request is withdrawn.`, (*client.Client).RevokePrincipal)))
 }
 
-var errPrincipalName = errors.New("want the name of a principal: lower-case letters, digits, '_', '-' and '.', a letter first")
+const wantPrincipal = "want the name of a principal: lower-case letters, digits, '_', '-' and '.', a letter first"
 
 func checkPrincipalName(name string) error {
 	if !cloakroom.ValidName(name) {
-		return exit.UsageError(errPrincipalName)
+		return exit.Usagef(wantPrincipal)
 	}
 	return nil
 }
@@ -159,27 +159,25 @@ func listCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Long:  `List shows all principals, including revoked ones. You need the action access or audit.`,
 		Args:  cobra.NoArgs,
 	}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			list, err := server.Principals(c.Context())
-			if err != nil {
-				return err
-			}
-			if env.JSON {
-				return output.JSON(env.Out, map[string][]client.Principal{"principals": list})
-			}
-			rows := [][]string{{"principal", "state", "actions", "fields", "form", "domains", "purposes", "expires", "budgets", "used"}}
+	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, _ []string) error {
+		list, err := server.Principals(ctx)
+		if err != nil {
+			return err
+		}
+		if env.JSON {
+			return output.JSON(env.Out, map[string][]client.Principal{"principals": list})
+		}
+		rows := [][]string{{"principal", "state", "actions", "fields", "form", "domains", "purposes", "expires", "budgets", "used"}}
+		for i := range list {
+			rows = append(rows, slices.Concat([]string{list[i].Name, list[i].State + tokenNotes(list[i].Tokens)}, grantCells(&list[i].Grant), []string{usedCell(list[i].Used)}))
+		}
+		defer func() {
 			for i := range list {
-				rows = append(rows, slices.Concat([]string{list[i].Name, list[i].State + tokenNotes(list[i].Tokens)}, grantCells(&list[i].Grant), []string{usedCell(list[i].Used)}))
+				printWarnings(env, list[i].Name, list[i].Warnings)
 			}
-			defer func() {
-				for i := range list {
-					printWarnings(env, list[i].Name, list[i].Warnings)
-				}
-			}()
-			return output.Table(env.Out, rows)
-		})
-	}
+		}()
+		return output.Table(env.Out, rows)
+	})
 	return env.JSONFlag(c)
 }
 
@@ -189,18 +187,16 @@ func requestsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Short: "List the requests that wait for approval",
 		Args:  cobra.NoArgs,
 	}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			list, err := server.Requests(c.Context())
-			if err != nil {
-				return err
-			}
-			if env.JSON {
-				return output.JSON(env.Out, map[string][]client.Request{"requests": list})
-			}
-			return printRequests(env, list)
-		})
-	}
+	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, _ []string) error {
+		list, err := server.Requests(ctx)
+		if err != nil {
+			return err
+		}
+		if env.JSON {
+			return output.JSON(env.Out, map[string][]client.Request{"requests": list})
+		}
+		return printRequests(env, list)
+	})
 	return env.JSONFlag(c)
 }
 
@@ -266,9 +262,13 @@ func orAll(list []string, all bool) string {
 	return strings.Join(list, ",")
 }
 
-// propagationTimeout is the default timeout for a change that every node must apply. It is long
-// because the cluster waits for nodes that do not answer.
-const propagationTimeout = 75 * time.Second
+// allowPropagation raises the default timeout for a change that every node must apply, because the
+// cluster waits for nodes that do not answer.
+func allowPropagation(dialer *connect.Dialer, c *cobra.Command) {
+	if !c.Flags().Changed("timeout") {
+		dialer.Timeout = 75 * time.Second
+	}
+}
 
 // setStateCommand returns a command that changes the state of a principal.
 func setStateCommand(env *cli.Env, dialer *connect.Dialer, verb, done, short, long string, run func(*client.Client, context.Context, string) error) *cobra.Command {
@@ -280,15 +280,10 @@ func setStateCommand(env *cli.Env, dialer *connect.Dialer, verb, done, short, lo
 The command returns when every node has applied the change. It waits up to 30 s for
 a node that does not answer. By then that node refuses all callers until it has
 caught up.`,
-		Args: cli.WantArgs(1, errPrincipalName.Error()),
+		Args: cli.ValidArgs(wantPrincipal, cloakroom.ValidName),
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if err := checkPrincipalName(args[0]); err != nil {
-			return err
-		}
-		if !c.Flags().Changed("timeout") {
-			dialer.Timeout = propagationTimeout
-		}
+		allowPropagation(dialer, c)
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
 			if output.IsTerminal(env.Err) {
 				defer time.AfterFunc(2*time.Second, func() {

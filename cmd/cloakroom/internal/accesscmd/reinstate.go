@@ -30,7 +30,7 @@ their share, with the same arguments, to the same node, within 15 minutes:
 With --token-hash, NAME gets that token, or is created with the action access if it is
 new. Its holder draws the token with 'cloakroom principals token FILE'. Ask the holder
 for the hash yourself.`,
-		Args: cli.WantArgs(1, errPrincipalName.Error()),
+		Args: cli.WantArgs(1, wantPrincipal),
 	}
 	c.Flags().StringVar(&request.TokenHash, "token-hash", "", "`hash` of a new token for the approver")
 	c.Flags().StringArrayVar(&request.Revoke, "revoke", nil, "`principal` to revoke at the same time; can be repeated")
@@ -47,9 +47,7 @@ for the hash yourself.`,
 			return err
 		}
 		defer clear(share)
-		if !c.Flags().Changed("timeout") {
-			dialer.Timeout = propagationTimeout
-		}
+		allowPropagation(dialer, c)
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
 			status, err := server.Reinstate(c.Context(), request, share)
 			if err != nil {

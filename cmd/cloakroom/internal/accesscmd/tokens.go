@@ -100,15 +100,12 @@ generates the token and tells you its hash:
 
 If the grant needs two people, so does a new token. Rotate then prints the command
 for the approver. Run it again after the approval.`,
-		Args: cli.WantArgs(1, errPrincipalName.Error()),
+		Args: cli.ValidArgs(wantPrincipal, cloakroom.ValidName),
 	}
 	c.Flags().StringVar(&rotation.TokenHash, "token-hash", "", "hash of the new token, which its holder gets from principals token")
 	overlap := c.Flags().Duration("overlap", 24*time.Hour, "how long earlier tokens still work, up to 720h; 0 ends them immediately")
 	out, wrap := c.Flags().String("out", "", "file for the code of --wrap"), wrapFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if err := checkPrincipalName(args[0]); err != nil {
-			return err
-		}
 		if err := wrap.prepare(c, *out, &rotation.TokenHash, &rotation.Wrap); err != nil {
 			return err
 		}
@@ -116,9 +113,7 @@ for the approver. Run it again after the approval.`,
 			return exit.Usagef("give --token-hash with the hash that `principals token FILE` prints, or --wrap --out FILE")
 		}
 		rotation.Overlap = overlap.String()
-		if !c.Flags().Changed("timeout") {
-			dialer.Timeout = propagationTimeout
-		}
+		allowPropagation(dialer, c)
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
 			tokens, err := server.RotateToken(c.Context(), args[0], rotation)
 			if errors.Is(err, cloakroom.ErrMalformed) || errors.Is(err, cloakroom.ErrSchema) {

@@ -1,7 +1,6 @@
 package accesscmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,14 +36,14 @@ and so does a looser budget. The first attempt then says how to get the approval
 The duties operate, access, custody and audit cannot be added or removed.
 
 The command returns when every node has applied the change. It needs level 2.`,
-		Args: cli.WantArgs(1, errPrincipalName.Error()),
+		Args: cli.ValidArgs(wantPrincipal, cloakroom.ValidName),
 	}
 	var g client.Grant
 	flags, applyRoles := c.Flags(), grantFlags(c, &g)
 	add := flags.Bool("add", false, "add to the lists of the grant, instead of replacing them")
 	g.Form, flags.Lookup("form").DefValue = "", ""
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if err := cmp.Or(checkPrincipalName(args[0]), applyRoles(false)); err != nil {
+		if err := applyRoles(false); err != nil {
 			return err
 		}
 		if g.Expires != "never" {
@@ -60,9 +59,8 @@ The command returns when every node has applied the change. It needs level 2.`,
 		if reflect.ValueOf(change).IsZero() {
 			return exit.Usagef("name what changes: --add --field phone, for instance")
 		}
-		if change.Add = *add; !flags.Changed("timeout") {
-			dialer.Timeout = propagationTimeout
-		}
+		change.Add = *add
+		allowPropagation(dialer, c)
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error { return updateGrant(c.Context(), env, server, args[0], change) })
 	}
 	return env.JSONFlag(c)

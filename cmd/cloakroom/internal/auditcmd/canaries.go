@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
@@ -32,13 +33,11 @@ func isCanaryName(text string) bool { return cloakroom.ValidName(text) && !isPse
 func canariesAddCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	const want = "want a name for the canary (lower-case letters, digits, '_', '-' and '.'), then its pseudonym"
 	var canary client.Canary
-	c := &cobra.Command{Use: "add NAME ID", Short: "Mark a stored person as a canary, or change what it does", Args: cli.WantArgs(2, want)}
+	c := &cobra.Command{Use: "add NAME ID", Short: "Mark a stored person as a canary, or change what it does", Args: cli.ValidArgs(want, isCanaryName, isPseudonym)}
 	c.Flags().BoolVar(&canary.Suspend, "suspend", false, "also suspend a principal that reads it")
 	c.Flags().StringArrayVar(&canary.Spare, "spare", nil, "`principal` that is reported but not suspended; can be repeated")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if canary.Name = args[0]; !isCanaryName(canary.Name) || !isPseudonym(args[1]) {
-			return exit.Usagef(want)
-		}
+		canary.Name = args[0]
 		if len(canary.Spare) > 0 && !canary.Suspend {
 			return exit.Usagef("--spare needs --suspend")
 		}
@@ -65,39 +64,32 @@ func describeCanaryAction(c client.Canary) string {
 
 func canariesListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "List the canaries, without their pseudonyms", Args: cobra.NoArgs}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			list, err := server.Canaries(c.Context())
-			if err != nil {
-				return err
-			}
-			if env.JSON {
-				return output.JSON(env.Out, map[string][]client.Canary{"canaries": list})
-			}
-			rows := [][]string{{"NAME", "READERS ARE"}}
-			for _, canary := range list {
-				rows = append(rows, []string{canary.Name, describeCanaryAction(canary)})
-			}
-			return output.Table(env.Out, rows)
-		})
-	}
+	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, _ []string) error {
+		list, err := server.Canaries(ctx)
+		if err != nil {
+			return err
+		}
+		if env.JSON {
+			return output.JSON(env.Out, map[string][]client.Canary{"canaries": list})
+		}
+		rows := [][]string{{"NAME", "READERS ARE"}}
+		for _, canary := range list {
+			rows = append(rows, []string{canary.Name, describeCanaryAction(canary)})
+		}
+		return output.Table(env.Out, rows)
+	})
 	return env.JSONFlag(c)
 }
 
 func canariesRemoveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	const want = "want the name of the canary, as `canaries list` shows it"
-	c := &cobra.Command{Use: "remove NAME", Short: "Remove the mark; the person stays stored", Args: cli.WantArgs(1, want)}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		if !isCanaryName(args[0]) {
-			return exit.Usagef(want)
-		}
-		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			if err := server.RemoveCanary(c.Context(), args[0]); err != nil {
-				return err
-			}
-			_, err := fmt.Fprintf(env.Out, "%s is no longer a canary.\n", args[0])
+	c := &cobra.Command{Use: "remove NAME", Short: "Remove the mark; the person stays stored", Args: cli.ValidArgs(want, isCanaryName)}
+	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
+		if err := server.RemoveCanary(ctx, args[0]); err != nil {
 			return err
-		})
-	}
+		}
+		_, err := fmt.Fprintf(env.Out, "%s is no longer a canary.\n", args[0])
+		return err
+	})
 	return c
 }

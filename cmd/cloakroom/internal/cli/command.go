@@ -3,11 +3,10 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-
-	"cloakroom"
 )
 
 // Group makes c a parent of commands. An unknown subcommand is an error, so that a script does not
@@ -46,13 +45,16 @@ func WantArgs(n int, want string) cobra.PositionalArgs {
 	}
 }
 
-// CheckNodeName refuses an invalid node name before it becomes part of a URL path.
-func CheckNodeName(name string) error {
-	if !cloakroom.ValidName(name) {
-		return ErrNodeName
+// ValidArgs requires one argument for each function, which must accept it. want is the error message.
+func ValidArgs(want string, valid ...func(string) bool) cobra.PositionalArgs {
+	return func(_ *cobra.Command, args []string) error {
+		if !slices.EqualFunc(valid, args, func(valid func(string) bool, arg string) bool { return valid(arg) }) {
+			return errors.New(want)
+		}
+		return nil
 	}
-	return nil
 }
 
-// ErrNodeName is the error for a missing or invalid node name.
-var ErrNodeName = errors.New("want the name of a node, as `nodes list` shows it")
+// WantNodeName is the message for a missing or invalid node name. A name must be checked before it
+// becomes part of a URL path.
+const WantNodeName = "want the name of a node, as `nodes list` shows it"

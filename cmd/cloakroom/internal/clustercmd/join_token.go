@@ -31,7 +31,7 @@ it to the new machine over a private channel:
 Tokens go to standard output, one per line, or with --out into files that only you
 can read: NAME for one, NAME.1, NAME.2 and so on for several.`,
 		Args: cobra.NoArgs,
-		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client) error {
+		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client, _ []string) error {
 			if out == "" || out == "-" {
 				tokens, err := server.CreateJoinTokens(ctx, ttl, count)
 				if err != nil {

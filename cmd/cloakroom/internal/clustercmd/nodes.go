@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
@@ -34,24 +35,12 @@ func nodesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 var errNoDrainTarget = exit.WithHint(exit.WithCode(exit.NotNow, errors.New("there is no other node for the replicas: only its leaders were moved")),
 	"Add a node and drain again, or move only the leaders with --leaders-only; `nodes drain NAME --cancel` ends it.")
 
-// nodeRunE is connect.OperatorRunE for a command whose first argument is the name of a node.
-func nodeRunE(dialer *connect.Dialer, run func(ctx context.Context, server *client.Client, name string) error) func(*cobra.Command, []string) error {
-	return func(c *cobra.Command, args []string) error {
-		if err := cli.CheckNodeName(args[0]); err != nil {
-			return exit.UsageError(err)
-		}
-		return dialer.OperatorRunE(func(ctx context.Context, server *client.Client) error {
-			return run(ctx, server, args[0])
-		})(c, nil)
-	}
-}
-
 func nodesListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	return env.JSONFlag(&cobra.Command{
 		Use:   "list",
 		Short: "List the nodes of the cluster",
 		Args:  cobra.NoArgs,
-		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client) error {
+		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client, _ []string) error {
 			list, err := server.Nodes(ctx)
 			if err != nil {
 				return err
@@ -110,13 +99,17 @@ You need a custodian's token, or the operator's in a single-person cluster.`,
 		if err := client.CheckFingerprint(args[1]); err != nil {
 			return exit.UsageError(err)
 		}
-		return nodeRunE(dialer, func(ctx context.Context, server *client.Client, name string) error {
-			if err := server.AdmitNode(ctx, name, args[1]); err != nil {
+		name := args[0]
+		if !cloakroom.ValidName(name) {
+			return exit.Usagef(cli.WantNodeName)
+		}
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			if err := server.AdmitNode(c.Context(), name, args[1]); err != nil {
 				return err
 			}
 			fmt.Fprintf(env.Out, "%s is admitted\n", name)
 			return nil
-		})(c, args)
+		})
 	}
 	return c
 }
@@ -128,21 +121,20 @@ func nodesRemoveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Long: `Remove takes a drained node out of the cluster. With --dead it removes a node that
 will not come back, and other nodes rebuild its replicas. If a removed node starts
 again, it learns that it was removed and needs a new token to join.`,
-		Args: cli.WantArgs(1, cli.ErrNodeName.Error()),
+		Args: cli.ValidArgs(cli.WantNodeName, cloakroom.ValidName),
 	}
 	dead := c.Flags().Bool("dead", false, "the node will not come back; data that only it held is lost")
-	c.RunE = func(c *cobra.Command, args []string) error {
-		return nodeRunE(dialer, func(ctx context.Context, server *client.Client, name string) error {
-			if err := server.RemoveNode(ctx, name, *dead); err != nil {
-				return err
-			}
-			fmt.Fprintf(env.Out, "%s is removed\n", name)
-			if *dead {
-				fmt.Fprintf(env.Err, "Its disk may still hold encrypted files. Keep it until `cloakroom health` says to wipe it, then run `cloakroom nodes wiped %s`.\n", name)
-			}
-			return nil
-		})(c, args)
-	}
+	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
+		name := args[0]
+		if err := server.RemoveNode(ctx, name, *dead); err != nil {
+			return err
+		}
+		fmt.Fprintf(env.Out, "%s is removed\n", name)
+		if *dead {
+			fmt.Fprintf(env.Err, "Its disk may still hold encrypted files. Keep it until `cloakroom health` says to wipe it, then run `cloakroom nodes wiped %s`.\n", name)
+		}
+		return nil
+	})
 	return c
 }
 
@@ -156,12 +148,12 @@ log records your confirmation.
 
 After a recovery or a replacement, a running node may have the same name. The
 command then means that node's earlier disk. Do not wipe the one that it uses now.`,
-		Args: cli.WantArgs(1, cli.ErrNodeName.Error()),
-		RunE: nodeRunE(dialer, func(ctx context.Context, server *client.Client, name string) error {
-			if err := server.NoteWiped(ctx, name); err != nil {
+		Args: cli.ValidArgs(cli.WantNodeName, cloakroom.ValidName),
+		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
+			if err := server.NoteWiped(ctx, args[0]); err != nil {
 				return err
 			}
-			fmt.Fprintf(env.Out, "the old disk of %s counts as wiped\n", name)
+			fmt.Fprintf(env.Out, "the old disk of %s counts as wiped\n", args[0])
 			return nil
 		}),
 	}
@@ -178,7 +170,7 @@ be stopped or removed. Reads and writes continue meanwhile.
 If no other node can take the replicas, it moves only the leaders and exits with 3.
 Before a restart, --leaders-only is enough. The drain continues if you interrupt
 this command; --cancel ends it.`,
-		Args: cli.WantArgs(1, cli.ErrNodeName.Error()),
+		Args: cli.WantArgs(1, cli.WantNodeName),
 	}
 	flags := c.Flags()
 	flags.BoolVar(&leadersOnly, "leaders-only", false, "move leaders only")
@@ -188,7 +180,11 @@ this command; --cancel ends it.`,
 		if leadersOnly && cancel {
 			return exit.Usagef("give --leaders-only or --cancel, not both")
 		}
-		return nodeRunE(dialer, func(ctx context.Context, server *client.Client, name string) error {
+		ctx, name := c.Context(), args[0]
+		if !cloakroom.ValidName(name) {
+			return exit.Usagef(cli.WantNodeName)
+		}
+		return dialer.WithOperator(ctx, func(server *client.Client) error {
 			if err := server.DrainNode(ctx, name, leadersOnly, cancel); err != nil {
 				return err
 			}
@@ -201,7 +197,7 @@ this command; --cancel ends it.`,
 				return nil
 			}
 			return waitForDrain(ctx, env, server, name, leadersOnly)
-		})(c, args)
+		})
 	}
 	return c
 }

@@ -1,7 +1,6 @@
 package clustercmd
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"strconv"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
@@ -36,13 +36,13 @@ the registered address.`,
 			if err != nil {
 				return err
 			}
-			return dialer.OperatorRunE(func(ctx context.Context, server *client.Client) error {
-				moves, err := server.SetAddresses(ctx, addresses)
+			return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+				moves, err := server.SetAddresses(c.Context(), addresses)
 				if err != nil {
 					return err
 				}
 				return printMoves(env, moves)
-			})(c, nil)
+			})
 		},
 	})
 }
@@ -60,7 +60,7 @@ func parseAddresses(args []string) (map[string]string, error) {
 	for _, arg := range args {
 		name, address, _ := strings.Cut(arg, "=")
 		host, port, _ := net.SplitHostPort(address)
-		if _, err := strconv.ParseUint(port, 10, 16); err != nil || host == "" || cli.CheckNodeName(name) != nil {
+		if _, err := strconv.ParseUint(port, 10, 16); err != nil || host == "" || !cloakroom.ValidName(name) {
 			return nil, exit.Usagef(want)
 		}
 		if addresses[name] != "" {

@@ -32,7 +32,7 @@ The address must be localhost or one that the node is configured with (api.adver
 The first certificate has an Ed25519 key. The second has a P-256 key, for Java 11, iOS
 and browsers. --p256 prints only the second, for tools that import one certificate.`,
 		Args: cobra.NoArgs,
-		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client) error {
+		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client, _ []string) error {
 			text, err := server.CA(ctx)
 			if err != nil {
 				return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/health"
 	"cloakroom/cmd/cloakroom/internal/cli"
@@ -49,9 +50,9 @@ is well: "cloakroom health" does. In a rolling restart, run for each node:
 If waiting cannot help, as in a cluster of two nodes, --wait ends immediately and
 says what would.`,
 	}
-	return env.JSONFlag(waitable(dialer, c, 1, cli.ErrNodeName.Error(), func(ctx context.Context, w *waitFlag, args []string) error {
-		if err := cli.CheckNodeName(args[0]); err != nil {
-			return exit.UsageError(err)
+	return env.JSONFlag(waitable(dialer, c, 1, cli.WantNodeName, func(ctx context.Context, w *waitFlag, args []string) error {
+		if !cloakroom.ValidName(args[0]) {
+			return exit.Usagef(cli.WantNodeName)
 		}
 		if w.limit > 0 {
 			return awaitSafe(ctx, env, dialer, w, args[0])

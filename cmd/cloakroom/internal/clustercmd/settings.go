@@ -32,26 +32,24 @@ matter only when the node founds the cluster or joins it.`,
 
 func settingsShowCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{Use: "show", Short: "List the settings, and which can't be changed", Args: cobra.NoArgs}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			list, err := server.Settings(c.Context())
-			if err != nil {
-				return err
+	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, _ []string) error {
+		list, err := server.Settings(ctx)
+		if err != nil {
+			return err
+		}
+		if env.JSON {
+			return output.JSON(env.Out, map[string][]client.Setting{"settings": list})
+		}
+		rows := [][]string{{"SETTING", "VALUE", "CAN BE CHANGED"}}
+		for _, s := range list {
+			change := "yes"
+			if s.Fixed != "" {
+				change = "no: " + s.Fixed
 			}
-			if env.JSON {
-				return output.JSON(env.Out, map[string][]client.Setting{"settings": list})
-			}
-			rows := [][]string{{"SETTING", "VALUE", "CAN BE CHANGED"}}
-			for _, s := range list {
-				change := "yes"
-				if s.Fixed != "" {
-					change = "no: " + s.Fixed
-				}
-				rows = append(rows, []string{s.Name, s.Value, change})
-			}
-			return output.Table(env.Out, rows)
-		})
-	}
+			rows = append(rows, []string{s.Name, s.Value, change})
+		}
+		return output.Table(env.Out, rows)
+	})
 	return env.JSONFlag(c)
 }
 
@@ -80,11 +78,9 @@ cluster.handover_window can only be made shorter. A node that is away for longer
 custodian when it comes back.`,
 		Args: cli.WantArgs(2, "want the name of a setting and its new value; `cloakroom settings show` lists them"),
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			return setSetting(c.Context(), env, server, client.Setting{Name: args[0], Value: args[1]})
-		})
-	}
+	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
+		return setSetting(ctx, env, server, client.Setting{Name: args[0], Value: args[1]})
+	})
 	return env.JSONFlag(c)
 }
 

@@ -7,6 +7,7 @@ package connect
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"sync"
@@ -107,4 +108,11 @@ func (d *Dialer) WithAPI(use func(*client.Client) error) error {
 	}
 	defer server.Close()
 	return use(server)
+}
+
+// APIRunE returns a function for a command's RunE that calls run with a client for the API port.
+func (d *Dialer) APIRunE(run func(ctx context.Context, server *client.Client, args []string) error) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, args []string) error {
+		return d.WithAPI(func(server *client.Client) error { return run(c.Context(), server, args) })
+	}
 }

@@ -33,7 +33,7 @@ func (d *Dialer) Operator(ctx context.Context) (*client.Client, error) {
 	return d.OperatorFor(ctx, token)
 }
 
-// OperatorFor is like operator, but uses the given token, which may be empty.
+// OperatorFor is like Operator, but uses the given token, which may be empty.
 func (d *Dialer) OperatorFor(ctx context.Context, token client.Token) (*client.Client, error) {
 	addr := d.Addr
 	cfg := client.Config{Addr: addr, Token: token, Timeout: d.Timeout, Total: d.Timeout}
@@ -213,9 +213,9 @@ func (d *Dialer) ProbeConfig(ctx context.Context, withToken bool) (client.Config
 
 func anyPeer(_, _ string) error { return nil }
 
-// OperatorRunE returns a cobra RunE function that calls run with a client for the operator port.
-func (d *Dialer) OperatorRunE(run func(ctx context.Context, server *client.Client) error) func(*cobra.Command, []string) error {
-	return func(c *cobra.Command, _ []string) error {
-		return d.WithOperator(c.Context(), func(server *client.Client) error { return run(c.Context(), server) })
+// OperatorRunE returns a function for a command's RunE that calls run with a client for the operator port.
+func (d *Dialer) OperatorRunE(run func(ctx context.Context, server *client.Client, args []string) error) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, args []string) error {
+		return d.WithOperator(c.Context(), func(server *client.Client) error { return run(c.Context(), server, args) })
 	}
 }

@@ -32,7 +32,7 @@ connection breaks, the command reconnects and continues where it was.
 With --once it prints the changes since --cursor, prints the next cursor, and
 exits. A cursor works on every node.`,
 		Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return runEvents(env, dialer, c, w, once) },
+		RunE: func(c *cobra.Command, _ []string) error { return runEvents(c.Context(), env, dialer, w, once) },
 	}
 	c.Flags().StringVar(&w.Cursor, "cursor", "", "continue after this cursor; without it, start now")
 	c.Flags().BoolVar(&once, "once", false, "exit after printing all changes acknowledged so far")
@@ -44,7 +44,7 @@ var errCaughtUp = errors.New("enough")
 
 var errNoEvents = errors.New("the server sent no event within --timeout")
 
-func runEvents(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, w client.Watch, once bool) error {
+func runEvents(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w client.Watch, once bool) error {
 	server, err := dialer.API()
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func runEvents(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, w client.
 		print = printEventJSON
 	}
 	cursor := w.Cursor
-	ctx, giveUp := context.WithCancelCause(c.Context())
+	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	silence := time.AfterFunc(cmp.Or(dialer.Timeout, time.Minute), func() {
 		if once { // without --once, the stream reconnects for ever

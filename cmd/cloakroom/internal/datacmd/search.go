@@ -61,7 +61,7 @@ everybody, the command prints the hits that it has and exits with 3.`,
 			if *query, err = readQuery(env, *query); err != nil {
 				return err
 			}
-			return runSearch(c.Context(), env, dialer, s)
+			return dialer.WithAPI(func(server *client.Client) error { return runSearch(c.Context(), env, server, s) })
 		},
 	}
 	flags := c.Flags()
@@ -96,12 +96,7 @@ func readQuery(env *cli.Env, query string) (string, error) {
 	return query, nil
 }
 
-func runSearch(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s client.Search) error {
-	server, err := dialer.API()
-	if err != nil {
-		return err
-	}
-	defer server.Close()
+func runSearch(ctx context.Context, env *cli.Env, server *client.Client, s client.Search) error {
 	hits, err := collectHits(ctx, server, s)
 	switch {
 	case err != nil && len(hits.IDs) == 0:

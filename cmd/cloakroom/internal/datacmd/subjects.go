@@ -75,7 +75,7 @@ this deposit on whichever node they ask.`,
 			if err != nil {
 				return err
 			}
-			return runDeposit(env, dialer, c, args, source, s)
+			return runDeposit(c.Context(), env, dialer, args, source, s)
 		},
 	}
 	from.Add(c)
@@ -99,7 +99,7 @@ func fieldTTLs(texts map[string]string) (map[string]time.Duration, error) {
 	return ttls, nil
 }
 
-func runDeposit(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, args []string, source *client.Source, s client.Subject) error {
+func runDeposit(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []string, source *client.Source, s client.Subject) error {
 	path := ""
 	if len(args) > 0 {
 		path = args[0]
@@ -129,7 +129,7 @@ func runDeposit(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, args []s
 		write = server.Put
 	}
 	cli.SurviveBrokenPipes()
-	done, err := write(c.Context(), s)
+	done, err := write(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -163,14 +163,14 @@ func resolveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Long: `Resolve prints the values of the named fields for each pseudonym, given as
 arguments or one per line on standard input. It checks unknown ids with a majority
 of replicas and prints their number on standard error.`,
-		RunE: func(c *cobra.Command, args []string) error { return runResolve(env, dialer, c, args, q) },
+		RunE: func(c *cobra.Command, args []string) error { return runResolve(c.Context(), env, dialer, args, q) },
 	}
 	queryFlags(c, &q)
 	c.Flags().StringVar(&q.Form, "form", "", "\"masked\" for masked values")
 	return env.JSONFlag(c)
 }
 
-func runResolve(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, args []string, q client.Query) error {
+func runResolve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []string, q client.Query) error {
 	if len(q.Fields) == 0 {
 		return exit.Usagef("name the fields to read, as in --field display_name")
 	}
@@ -183,11 +183,11 @@ func runResolve(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, args []s
 		return err
 	}
 	defer server.Close()
-	got, err := server.Resolve(c.Context(), ids, q)
+	got, err := server.Resolve(ctx, ids, q)
 	if err != nil {
 		return err
 	}
-	confirmMissing(c.Context(), server, got, q)
+	confirmMissing(ctx, server, got, q)
 	if env.JSON {
 		err = output.JSON(env.Out, resolvedJSON(got))
 	} else {

@@ -37,7 +37,7 @@ because data that is only in memory cannot be recovered. --force kills it anyway
 	}
 	force := kill.Flags().Bool("force", false, "kill it even if that loses data")
 	kill.RunE = func(c *cobra.Command, args []string) error {
-		return runControl(env, dialer, c, *socket, controlRequest{Command: "kill", Force: *force}, args[0])
+		return runControl(c.Context(), env, dialer, *socket, controlRequest{Command: "kill", Force: *force}, args[0])
 	}
 	restart := &cobra.Command{
 		Use:   "restart NUMBER",
@@ -47,7 +47,7 @@ memory is gone, so it joins again and copies everything from the others. Restart
 returns when every shard tolerates the loss of a node again.`,
 		Args: oneNode,
 		RunE: func(c *cobra.Command, args []string) error {
-			return runControl(env, dialer, c, *socket, controlRequest{Command: "restart"}, args[0])
+			return runControl(c.Context(), env, dialer, *socket, controlRequest{Command: "restart"}, args[0])
 		},
 	}
 	for _, c := range []*cobra.Command{kill, restart} {
@@ -103,12 +103,12 @@ func oneNode(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-func runControl(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, socket string, req controlRequest, number string) error {
+func runControl(ctx context.Context, env *cli.Env, dialer *connect.Dialer, socket string, req controlRequest, number string) error {
 	var err error
 	if req.Node, err = strconv.Atoi(number); err != nil || req.Node < 1 {
 		return exit.UsageError(errNumber)
 	}
-	last, err := call(c.Context(), env, dialer, socket, req)
+	last, err := call(ctx, env, dialer, socket, req)
 	if err != nil {
 		return err
 	}

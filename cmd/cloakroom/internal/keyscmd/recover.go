@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
@@ -79,8 +80,8 @@ func connectionFlags(c *cobra.Command) (text string) {
 
 func (f *recoverFlags) check() error {
 	for _, name := range f.order.Gone {
-		if err := cli.CheckNodeName(name); err != nil {
-			return exit.Usagef("--gone: %w", err)
+		if !cloakroom.ValidName(name) {
+			return exit.Usagef("--gone: %s", cli.WantNodeName)
 		}
 	}
 	switch {

@@ -2,6 +2,7 @@ package privacycmd
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 
@@ -43,7 +44,7 @@ sync cannot bring the person back. A legal hold refuses every erasure.`,
 			if !yes && env.Interactive() && !env.Confirm(fmt.Sprintf(question, len(ids))) {
 				return errors.New("nothing was erased")
 			}
-			return runErase(env, dialer, c, ids, what)
+			return dialer.WithAPI(func(server *client.Client) error { return runErase(c.Context(), env, server, ids, what) })
 		},
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
@@ -54,15 +55,10 @@ sync cannot bring the person back. A legal hold refuses every erasure.`,
 }
 
 // runErase erases the subjects one by one, and continues after a failure.
-func runErase(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, ids []cloakroom.Pseudonym, what client.Erasure) error {
-	server, err := dialer.API()
-	if err != nil {
-		return err
-	}
-	defer server.Close()
+func runErase(ctx context.Context, env *cli.Env, server *client.Client, ids []cloakroom.Pseudonym, what client.Erasure) error {
 	cli.SurviveBrokenPipes()
-	return forEachID(c.Context(), env, ids, "erased", func(id cloakroom.Pseudonym) error {
-		receipt, err := server.EraseWith(c.Context(), id, what)
+	return forEachID(ctx, env, ids, "erased", func(id cloakroom.Pseudonym) error {
+		receipt, err := server.EraseWith(ctx, id, what)
 		if err != nil {
 			return err
 		}

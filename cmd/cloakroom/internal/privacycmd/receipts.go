@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,15 +32,13 @@ func receiptsKeysCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Short: "Print the public keys that receipts are signed with",
 		Long:  "Keys prints the cluster's public signing keys. Keep them as keys.json beside your receipts.",
 		Args:  cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return dialer.WithAPI(func(server *client.Client) error {
-				keys, err := server.Keys(c.Context())
-				if err != nil {
-					return err
-				}
-				return output.JSON(env.Out, keys)
-			})
-		},
+		RunE: dialer.APIRunE(func(ctx context.Context, server *client.Client, _ []string) error {
+			keys, err := server.Keys(ctx)
+			if err != nil {
+				return err
+			}
+			return output.JSON(env.Out, keys)
+		}),
 	}
 }
 

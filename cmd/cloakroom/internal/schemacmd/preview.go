@@ -24,11 +24,11 @@ It names each field that schema apply would retire, with the number of its value
 With access.strict, a shorter retention reaches stored values 24 hours after
 schema apply. Preview counts them, also for a change that is already waiting.`,
 		Args: cli.WantArgs(1, "want the file with the schema, - for standard input"),
-		RunE: func(c *cobra.Command, args []string) error { return runPreview(env, dialer, c, args[0]) },
+		RunE: func(c *cobra.Command, args []string) error { return runPreview(c.Context(), env, dialer, args[0]) },
 	})
 }
 
-func runPreview(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, path string) error {
+func runPreview(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path string) error {
 	document, err := ReadJSON(env, path)
 	if err != nil {
 		return err
@@ -38,8 +38,8 @@ func runPreview(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, path str
 		return err
 	}
 	defer server.Close()
-	warnOfMinutes(c.ErrOrStderr(), document)
-	preview, err := server.PreviewSchema(c.Context(), document)
+	warnOfMinutes(env.Err, document)
+	preview, err := server.PreviewSchema(ctx, document)
 	switch {
 	case err != nil:
 		return err

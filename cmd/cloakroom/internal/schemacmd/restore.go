@@ -30,16 +30,13 @@ must approve it.`,
 			}
 			return nil
 		},
-		RunE: func(c *cobra.Command, args []string) error { return runRestore(c.Context(), env, dialer, args) },
+		RunE: dialer.APIRunE(func(ctx context.Context, server *client.Client, args []string) error {
+			return runRestore(ctx, env, server, args)
+		}),
 	})
 }
 
-func runRestore(ctx context.Context, env *cli.Env, dialer *connect.Dialer, names []string) error {
-	server, err := dialer.API()
-	if err != nil {
-		return err
-	}
-	defer server.Close()
+func runRestore(ctx context.Context, env *cli.Env, server *client.Client, names []string) error {
 	schema, err := server.Schema(ctx)
 	if err != nil {
 		return err

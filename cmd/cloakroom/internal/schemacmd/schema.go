@@ -34,7 +34,13 @@ func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Long: `Show prints the declared fields. With --json it prints the document that
 schema apply takes.`,
 		Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return runShow(env, dialer, c) },
+		RunE: dialer.APIRunE(func(ctx context.Context, server *client.Client, _ []string) error {
+			document, err := server.SchemaJSON(ctx)
+			if err != nil {
+				return err
+			}
+			return printSchema(env, document)
+		}),
 	}
 	apply := &cobra.Command{
 		Use:   "apply FILE",
@@ -47,26 +53,13 @@ With access.strict, a second person must approve a change that adds a purpose to
 field, changes its retention, gives it more search, turns unique on or off, renames
 it or retires it. See approvals --help.`,
 		Args: cli.WantArgs(1, "want the file with the schema, - for standard input"),
-		RunE: func(c *cobra.Command, args []string) error { return runApply(env, dialer, c, args[0]) },
+		RunE: func(c *cobra.Command, args []string) error { return runApply(c.Context(), env, dialer, args[0]) },
 	}
 	return cli.Group(&cobra.Command{Use: "schema", Short: "Show or change the declared fields"},
 		env.JSONFlag(show), syncCommand(env, dialer), previewCommand(env, dialer), env.JSONFlag(apply), restoreCommand(env, dialer))
 }
 
-func runShow(env *cli.Env, dialer *connect.Dialer, c *cobra.Command) error {
-	server, err := dialer.API()
-	if err != nil {
-		return err
-	}
-	defer server.Close()
-	document, err := server.SchemaJSON(c.Context())
-	if err != nil {
-		return err
-	}
-	return printSchema(env, document)
-}
-
-func runApply(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, path string) error {
+func runApply(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path string) error {
 	document, err := ReadJSON(env, path)
 	if err != nil {
 		return err
@@ -76,16 +69,16 @@ func runApply(env *cli.Env, dialer *connect.Dialer, c *cobra.Command, path strin
 		return err
 	}
 	defer server.Close()
-	warnOfMinutes(c.ErrOrStderr(), document)
-	counting, cancel := context.WithTimeout(c.Context(), 10*time.Second) // a shard that is down must not hold up the change
+	warnOfMinutes(env.Err, document)
+	counting, cancel := context.WithTimeout(ctx, 10*time.Second) // a shard that is down must not hold up the change
 	defer cancel()
 	preview, uncounted := previewSchema(counting, server, document)
-	document, err = server.SetSchema(c.Context(), document)
+	document, err = server.SetSchema(ctx, document)
 	if err != nil {
 		return err
 	}
-	if printPreview(c.ErrOrStderr(), preview); uncounted != nil {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: the values that this change retires or ends early were not counted: %v\n", uncounted)
+	if printPreview(env.Err, preview); uncounted != nil {
+		fmt.Fprintf(env.Err, "warning: the values that this change retires or ends early were not counted: %v\n", uncounted)
 	}
 	return printSchema(env, document)
 }
