@@ -7,10 +7,16 @@
 package cli
 
 import (
+	"context"
 	"io"
 	"log/slog"
 	"os"
+	"os/signal"
 	"sync/atomic"
+	"syscall"
+	"time"
+
+	"cloakroom/cmd/cloakroom/internal/exit"
 )
 
 // Env is the process as a command sees it. Set In, Out and Err before you use it. Its fields change
@@ -30,3 +36,51 @@ type Env struct {
 	signals    chan os.Signal // the signals that end the command; nil in tests
 	shortLived atomic.Bool    // the command is not a server
 }
+
+// stopTimeout is how long a command other than a server may take to stop after a signal.
+// It covers a request in flight, and ends a command whose output is blocked.
+const stopTimeout = time.Minute
+
+// UntilSignal returns a context that ends with the first SIGINT or SIGTERM. The second
+// ends the process immediately.
+func (env *Env) UntilSignal() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	env.signals = make(chan os.Signal, 2)
+	signal.Notify(env.signals, os.Interrupt, syscall.SIGTERM)
+	die := func(cause os.Signal) {
+		signal.Stop(env.signals)
+		// Resend the signal, so that the parent sees it as the cause. Windows cannot send signals.
+		if self, err := os.FindProcess(os.Getpid()); err != nil || self.Signal(cause) != nil {
+			os.Exit(exit.Failed)
+		}
+	}
+	go func() { // ends with the process
+		first := <-env.signals
+		if cancel(); env.shortLived.Load() {
+			time.AfterFunc(stopTimeout, func() { die(first) })
+		}
+		second := <-env.signals
+		if log := env.Log.Load(); log != nil {
+			time.AfterFunc(10*time.Second, func() { die(second) }) // standard error may be blocked
+			log.Warn("a second signal ends the node immediately", "signal", second.String())
+		}
+		die(second)
+	}()
+	return ctx
+}
+
+// StopOnHangup makes SIGHUP and SIGQUIT act like SIGINT, so that a command cleans up and
+// says what it has done. It respects nohup.
+func (env *Env) StopOnHangup() {
+	env.shortLived.Store(true)
+	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGQUIT} {
+		if env.signals != nil && !signal.Ignored(s) {
+			signal.Notify(env.signals, s)
+		}
+	}
+}
+
+// SurviveBrokenPipes makes writes fail with EPIPE when their reader has gone. By default Go would end
+// the process with SIGPIPE, which systemd treats as a clean exit of a node. A command that changes
+// data must also survive to report its changes.
+func SurviveBrokenPipes() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }

@@ -32,6 +32,6 @@ func withoutTime(groups []string, attr slog.Attr) slog.Attr {
 
 func setLevel(level *slog.LevelVar, f *nodefile.File) {
 	if level.UnmarshalText([]byte(f.Log.Level)) != nil {
-		panic("main: a log level that slog does not know") // nodefile has validated the level
+		panic("daemon: a log level that slog does not know") // nodefile has validated the level
 	}
 }

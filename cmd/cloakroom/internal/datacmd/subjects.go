@@ -226,14 +226,6 @@ func resolvedJSON(got *client.Resolved) map[string]any {
 	return map[string]any{"subjects": subjects, "missing": IDStrings(got.Missing), "unavailable": IDStrings(got.Unavailable)}
 }
 
-func IDStrings(ids []cloakroom.Pseudonym) []string {
-	list := make([]string, len(ids))
-	for i, id := range ids {
-		list[i] = id.String()
-	}
-	return list
-}
-
 // resolvedTable returns the subjects as table rows, in the order of ids.
 func resolvedTable(ids []cloakroom.Pseudonym, got *client.Resolved, fields []string) [][]string {
 	rows := [][]string{append([]string{"id"}, fields...)}

@@ -18,7 +18,7 @@ import (
 )
 
 // FilePrefix begins the name of a node's fingerprint file, which has the format of
-// known.json. See [fingerprintFile].
+// known.json. Package daemon writes it.
 const FilePrefix = "fingerprints-"
 
 // RuntimeFolders returns the folders that may hold fingerprint files. A node writes into the first.

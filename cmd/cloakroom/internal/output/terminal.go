@@ -7,7 +7,9 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/cwriter"
+	"github.com/vbauerster/mpb/v8/decor"
 )
 
 // IsTerminal reports whether a stream is a terminal.
@@ -80,4 +82,29 @@ func (t *terminalWriter) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	return len(p), nil
+}
+
+// ProgressBar returns a function that updates a progress bar, on a terminal only. A call with
+// (0, 0) removes the bar, and may be repeated.
+func ProgressBar(w io.Writer, what string) func(done, of int) {
+	if !IsTerminal(w) {
+		return func(int, int) {}
+	}
+	var bars *mpb.Progress
+	var bar *mpb.Bar
+	return func(done, of int) {
+		if of > 0 && bar == nil {
+			bars = mpb.New(mpb.WithOutput(Raw(w)), mpb.WithWidth(40))
+			bar = bars.AddBar(int64(of), mpb.BarRemoveOnComplete(),
+				mpb.PrependDecorators(decor.CountersNoUnit("%d of %d "+what)), mpb.AppendDecorators(decor.Elapsed(decor.ET_STYLE_GO)))
+		}
+		switch {
+		case of > 0:
+			bar.SetCurrent(int64(min(done, of-1)))
+		case bar != nil:
+			bar.Abort(true)
+			bars.Wait()
+			bar = nil
+		}
+	}
 }
