@@ -36,7 +36,7 @@ func BenchmarkImport(b *testing.B) {
 				} else {
 					args = append(args, "--key", key)
 				}
-				if code, _, stderr := runHere("", args...); code != 0 {
+				if code, _, stderr := runInProcess("", args...); code != 0 {
 					b.Fatal(stderr)
 				}
 			}

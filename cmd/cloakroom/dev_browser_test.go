@@ -90,7 +90,7 @@ func (d *browserDev) wantGet(url string, want int) string {
 
 func (d *browserDev) run(args ...string) {
 	d.t.Helper()
-	if code, _, stderr := runHere("", append([]string{"dev", "--control", d.control}, args...)...); code != 0 {
+	if code, _, stderr := runInProcess("", append([]string{"dev", "--control", d.control}, args...)...); code != 0 {
 		d.t.Fatalf("dev %s: %s", args, stderr)
 	}
 }
@@ -143,7 +143,7 @@ func TestDevRefusesBadBrowserAddresses(t *testing.T) {
 		"0.0.0.0:0":           "--browser-listen: beyond the loopback interface",
 		taken.Addr().String(): "another address: --browser-listen",
 	} {
-		code, _, stderr := runHere("", "dev", "--listen=127.0.0.1:0", "--nodes=3", "--watch-stdin", "--browser-listen="+addr)
+		code, _, stderr := runInProcess("", "dev", "--listen=127.0.0.1:0", "--nodes=3", "--watch-stdin", "--browser-listen="+addr)
 		if code == 0 || !strings.Contains(stderr, want) {
 			t.Errorf("%s: got %d, %s; want %s", addr, code, stderr, want)
 		}

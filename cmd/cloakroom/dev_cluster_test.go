@@ -21,23 +21,23 @@ import (
 	"cloakroom/internal/wait"
 )
 
-const fleetToken = "fleet-token"
+const clusterToken = "fleet-token"
 
 // devProcess is `cloakroom dev` as a process of its own, as a user starts it.
 type devProcess struct {
 	urls   []string // of the nodes
 	socket string
-	stderr lockedText
+	stderr lockedBuffer
 }
 
 // startProcess runs dev with that many nodes until the test ends, by way of
 // another program if one is given.
 func startProcess(t *testing.T, nodes int, by ...string) *devProcess {
 	t.Helper()
-	folder := shortFolder(t)
+	folder := socketFolder(t)
 	p := &devProcess{socket: filepath.Join(folder, "dev.sock")}
 	token := filepath.Join(folder, "token")
-	if err := os.WriteFile(token, []byte(fleetToken), 0o600); err != nil {
+	if err := os.WriteFile(token, []byte(clusterToken), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	args := append(by, "cloakroom", "--token-file", token, "dev", "--nodes", fmt.Sprint(nodes),
@@ -79,28 +79,28 @@ func startProcess(t *testing.T, nodes int, by ...string) *devProcess {
 	return p
 }
 
-// lockedText takes what a process says while a test may look at it.
-type lockedText struct {
+// lockedBuffer takes what a process says while a test may look at it.
+type lockedBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (l *lockedText) Write(p []byte) (int, error) {
+func (l *lockedBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(p)
 }
 
-func (l *lockedText) String() string {
+func (l *lockedBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()
 }
 
-// order gives an order and fails the test if it fails.
-func (p *devProcess) order(t *testing.T, args ...string) string {
+// control gives an order and fails the test if it fails.
+func (p *devProcess) control(t *testing.T, args ...string) string {
 	t.Helper()
-	code, stdout, stderr := runHere("", append([]string{"dev", "--control", p.socket}, args...)...)
+	code, stdout, stderr := runInProcess("", append([]string{"dev", "--control", p.socket}, args...)...)
 	if code != 0 {
 		t.Fatalf("dev %v: %d %s", args, code, stderr)
 	}
@@ -110,7 +110,7 @@ func (p *devProcess) order(t *testing.T, args ...string) string {
 // clients returns one client for each node; none of them tries again by itself.
 func (p *devProcess) clients(t *testing.T) (list []*client.Client) {
 	t.Helper()
-	token, err := client.NewToken([]byte(fleetToken))
+	token, err := client.NewToken([]byte(clusterToken))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -219,11 +219,11 @@ func TestNoAcknowledgedDepositIsLost(t *testing.T) {
 	}
 	for n := 1; n <= nodes; n++ {
 		d.await(t, 500)
-		p.order(t, "kill", fmt.Sprint(n))
+		p.control(t, "kill", fmt.Sprint(n))
 		began := time.Now()
 		d.await(t, 500)
 		t.Logf("node %d dead: 500 more deposits after %v", n, time.Since(began).Round(time.Millisecond))
-		t.Log(strings.TrimSpace(p.order(t, "restart", fmt.Sprint(n))))
+		t.Log(strings.TrimSpace(p.control(t, "restart", fmt.Sprint(n))))
 	}
 	d.await(t, 500)
 	stop()
@@ -233,13 +233,13 @@ func TestNoAcknowledgedDepositIsLost(t *testing.T) {
 	}
 	t.Logf("%d deposits acknowledged, %d attempts were not", len(d.names), d.refused.Load())
 	for i, c := range d.clients {
-		holdsAll(t, i+1, c, d.names)
+		wantAllDeposits(t, i+1, c, d.names)
 	}
 }
 
-// holdsAll asks a node for everybody, and for how many there are: a deposit
+// wantAllDeposits asks a node for everybody, and for how many there are: a deposit
 // that was tried several times must be there once.
-func holdsAll(t *testing.T, n int, c *client.Client, names map[cloakroom.Pseudonym]string) {
+func wantAllDeposits(t *testing.T, n int, c *client.Client, names map[cloakroom.Pseudonym]string) {
 	t.Helper()
 	ids := make([]cloakroom.Pseudonym, 0, len(names))
 	for id := range names {

@@ -15,13 +15,13 @@ import (
 // startControlled runs dev with a socket of its own and returns its path.
 func startControlled(t *testing.T, args ...string) (url, socket string, stop func()) {
 	t.Helper()
-	socket = filepath.Join(shortFolder(t), "dev.sock")
+	socket = filepath.Join(socketFolder(t), "dev.sock")
 	url, stop = startDev(t, append(args, "--token", "control-token", "--control", socket)...)
 	return url, socket, stop
 }
 
-// shortFolder is a folder with a path short enough for a unix socket.
-func shortFolder(t *testing.T) string {
+// socketFolder is a folder with a path short enough for a unix socket.
+func socketFolder(t *testing.T) string {
 	t.Helper()
 	folder, err := os.MkdirTemp("", "dev")
 	if err != nil {
@@ -31,7 +31,7 @@ func shortFolder(t *testing.T) string {
 	return folder
 }
 
-func TestOrdersToALonelyNode(t *testing.T) {
+func TestControlCommandsWithOneNode(t *testing.T) {
 	url, socket, stop := startControlled(t)
 	defer stop()
 	info, err := os.Stat(socket)
@@ -58,18 +58,18 @@ func TestOrdersToALonelyNode(t *testing.T) {
 		{"restart 1", "", "stop dev and start it anew", 1},
 		{"list", "1 +dead", "", 0},
 	} {
-		code, stdout, stderr := runHere("", append([]string{"dev", "--control", socket}, strings.Fields(test.args)...)...)
+		code, stdout, stderr := runInProcess("", append([]string{"dev", "--control", socket}, strings.Fields(test.args)...)...)
 		if code != test.code || !matches(test.out, stdout) || !strings.Contains(stderr, test.err) {
 			t.Errorf("dev %s: %d %q %q, want %d %q %q", test.args, code, stdout, stderr, test.code, test.out, test.err)
 		}
 	}
-	if code, _, stderr := runHere("", "--addr", url, "status"); code != 1 || !strings.Contains(stderr, "no answer") {
+	if code, _, stderr := runInProcess("", "--addr", url, "status"); code != 1 || !strings.Contains(stderr, "no answer") {
 		t.Errorf("a dead node answers: %d %s", code, stderr)
 	}
 }
 
 // Whatever comes over the socket, dev goes on.
-func TestOrdersThatAreNone(t *testing.T) {
+func TestInvalidControlRequests(t *testing.T) {
 	_, socket, stop := startControlled(t)
 	defer stop()
 	for _, text := range []string{"\n", "nonsense\n", `{"command":"sing"}` + "\n", `{"command":7}` + "\n", strings.Repeat("x", 4<<10+1) + "\n"} {
@@ -91,19 +91,19 @@ func TestOrdersThatAreNone(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	if code, _, stderr := runHere("", "dev", "--control", socket, "list"); code != 0 {
+	if code, _, stderr := runInProcess("", "dev", "--control", socket, "list"); code != 0 {
 		t.Errorf("list: %s", stderr)
 	}
 }
 
-func TestNobodyTakesOrders(t *testing.T) {
-	folder := shortFolder(t)
+func TestControlCommandsWithoutADevProcess(t *testing.T) {
+	folder := socketFolder(t)
 	t.Setenv("XDG_RUNTIME_DIR", folder)
-	code, _, stderr := runHere("", "dev", "kill", "2")
+	code, _, stderr := runInProcess("", "dev", "kill", "2")
 	if want := filepath.Join(folder, "cloakroom", "dev-8200.sock"); code != 1 || !strings.Contains(stderr, want) || !strings.Contains(stderr, "dev --nodes 3") {
 		t.Errorf("nobody there: %d %s", code, stderr)
 	}
-	if code, _, stderr = runHere("", "--addr", "localhost", "dev", "list"); code != 2 || !strings.Contains(stderr, "--control") {
+	if code, _, stderr = runInProcess("", "--addr", "localhost", "dev", "list"); code != 2 || !strings.Contains(stderr, "--control") {
 		t.Errorf("no port: %d %s", code, stderr)
 	}
 	// What a dev process left behind that was killed is replaced.
@@ -113,15 +113,15 @@ func TestNobodyTakesOrders(t *testing.T) {
 	}
 	left.SetUnlinkOnClose(false)
 	left.Close()
-	if code, _, stderr = runHere("", "dev", "--control", filepath.Join(folder, "s"), "list"); code != 1 || !strings.Contains(stderr, "no dev process") {
+	if code, _, stderr = runInProcess("", "dev", "--control", filepath.Join(folder, "s"), "list"); code != 1 || !strings.Contains(stderr, "no dev process") {
 		t.Errorf("a stale socket: %d %s", code, stderr)
 	}
 	_, stop := startDev(t, "--token", "t", "--control", filepath.Join(folder, "s"))
 	defer stop()
-	if code, _, stderr = runHere("", "dev", "--control", filepath.Join(folder, "s"), "list"); code != 0 {
+	if code, _, stderr = runInProcess("", "dev", "--control", filepath.Join(folder, "s"), "list"); code != 0 {
 		t.Errorf("in the place of a stale socket: %s", stderr)
 	}
-	code, _, stderr = runHere("", "dev", "--listen", "127.0.0.1:0", "--token", "t", "--memory-limit", "64MiB", "--control", filepath.Join(folder, "s"))
+	code, _, stderr = runInProcess("", "dev", "--listen", "127.0.0.1:0", "--token", "t", "--memory-limit", "64MiB", "--control", filepath.Join(folder, "s"))
 	if code != 1 || !strings.Contains(stderr, "a process listens on") {
 		t.Errorf("a second dev at one socket: %d %s", code, stderr)
 	}
@@ -129,8 +129,8 @@ func TestNobodyTakesOrders(t *testing.T) {
 
 // The folder for temporary files is everybody's: another user may have been
 // there first.
-func TestAStrangersFolderIsNotUsed(t *testing.T) {
-	temp := shortFolder(t)
+func TestAnotherUsersSocketFolderIsNotUsed(t *testing.T) {
+	temp := socketFolder(t)
 	t.Setenv("XDG_RUNTIME_DIR", temp)
 	folder := filepath.Join(temp, "cloakroom")
 	if err := os.Mkdir(folder, 0o700); err != nil {
@@ -139,7 +139,7 @@ func TestAStrangersFolderIsNotUsed(t *testing.T) {
 	if err := os.Chmod(folder, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, stderr := runHere("", "dev", "list"); code != 1 || !strings.Contains(stderr, "you alone") {
+	if code, _, stderr := runInProcess("", "dev", "list"); code != 1 || !strings.Contains(stderr, "you alone") {
 		t.Errorf("list: %d %s", code, stderr)
 	}
 }
@@ -150,12 +150,12 @@ func matches(pattern, text string) bool {
 }
 
 // What dev tells to try works as printed, also on ports that nobody chose.
-func TestThePrintedOrderWorks(t *testing.T) {
+func TestThePrintedKillCommandWorks(t *testing.T) {
 	program, err := exec.LookPath("cloakroom") // TestMain put it there
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("XDG_RUNTIME_DIR", shortFolder(t))
+	t.Setenv("XDG_RUNTIME_DIR", socketFolder(t))
 	t.Setenv("CLOAKROOM_CONTROL", "")
 	dev := exec.Command(program, "dev", "--nodes", "3", "--listen", "127.0.0.1:0", "--memory-limit", "256MiB")
 	out, err := dev.StdoutPipe()
@@ -177,9 +177,9 @@ func TestThePrintedOrderWorks(t *testing.T) {
 		for !strings.HasSuffix(line, " "+verb) && lines.Scan() {
 			line = lines.Text()
 		}
-		said, err := exec.Command("sh", "-c", line).CombinedOutput()
+		output, err := exec.Command("sh", "-c", line).CombinedOutput()
 		if err != nil {
-			t.Errorf("%s: %v\n%s", line, err, said)
+			t.Errorf("%s: %v\n%s", line, err, output)
 		}
 	}
 }

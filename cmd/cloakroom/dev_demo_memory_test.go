@@ -91,7 +91,7 @@ func TestDemoServerNeverSeesAName(t *testing.T) {
 	must(t, err)
 	defer socket.Close()
 
-	var traffic, output lockedText
+	var traffic, output lockedBuffer
 	api := relay(t, strings.TrimPrefix(d.printed["ready"][0], "http://"), &traffic)
 	shop := exec.CommandContext(t.Context(), "demoshop", api, d.printed["token"][0], d.printed["browser"][0])
 	shop.Env = append(os.Environ(), "GOGC=off") // so that its heap keeps all it ever held

@@ -107,7 +107,7 @@ func TestDemoOnOneEmptyNode(t *testing.T) {
 	wantText(t, page, anna)
 }
 
-func TestDemoRefusesStrangers(t *testing.T) {
+func TestDemoRefusesUnauthorizedRequests(t *testing.T) {
 	t.Parallel()
 	v := visitDemo(t, "--people=2")
 	page := v.wantGet(v.shop+"/demo", 200)

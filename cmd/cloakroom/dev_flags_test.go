@@ -31,12 +31,12 @@ func TestDevEndsWhenItsInputCloses(t *testing.T) {
 	must(t, dev.Wait())
 }
 
-func TestDevRehearsesABudget(t *testing.T) {
+func TestDevEnforcesABudget(t *testing.T) {
 	url, stop := startDev(t, "--token", "token", "--budget", "2/1h", "--people", "3")
 	defer stop()
 	for i, want := range []bool{false, false, true} {
 		id := "0b5c1f3e-8a4d-4e6f-9b2a-7c8d9e0f1a2" + string(rune('0'+i))
-		_, _, stderr := runHere("token", "--addr", url, "--token-file", "-", "resolve", id, "--field", "email")
+		_, _, stderr := runInProcess("token", "--addr", url, "--token-file", "-", "resolve", id, "--field", "email")
 		if got := strings.Contains(stderr, "budget"); got != want {
 			t.Errorf("person %d: refused %v: %s", i+1, got, stderr)
 		}
@@ -46,7 +46,7 @@ func TestDevRehearsesABudget(t *testing.T) {
 func TestDevDeclaresOnlyTheFieldsOfItsSchema(t *testing.T) {
 	url, stop := startDev(t, "--token", "token", "--people", "3", "--schema", writeText(t, t.TempDir(), "schema.yaml", shopSchema))
 	defer stop()
-	_, out, stderr := runHere("token", "--addr", url, "--token-file", "-", "schema", "show")
+	_, out, stderr := runInProcess("token", "--addr", url, "--token-file", "-", "schema", "show")
 	if !strings.Contains(out, "exact, unique") || !strings.Contains(out, "nickname") || strings.Contains(out, "national_id") {
 		t.Errorf("got %s%s", out, stderr)
 	}

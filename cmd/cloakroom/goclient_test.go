@@ -57,7 +57,7 @@ func (b *roundRobin) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestGoClientReadsItsOwnWritesAtAnotherNode(t *testing.T) {
 	t.Parallel()
 	p := startProcess(t, 3)
-	token, err := client.NewToken([]byte(fleetToken))
+	token, err := client.NewToken([]byte(clusterToken))
 	if err != nil {
 		t.Fatal(err)
 	}

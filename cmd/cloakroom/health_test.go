@@ -10,10 +10,10 @@ import (
 	"cloakroom/client"
 )
 
-// loneNode plays the operator port of a cluster of one node.
-type loneNode struct{ stage string }
+// singleNode plays the operator port of a cluster of one node.
+type singleNode struct{ stage string }
 
-func (n loneNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (n singleNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	const group = `{"leader":"n1","majority":true,"members":[{"node":"n1","state":"voter","alive":true}]}`
 	switch token := r.Header.Get("Authorization"); {
 	case token != "" && (token != "Bearer good" || n.stage != "ready"):
@@ -52,15 +52,15 @@ func TestExitCodesOfHealth(t *testing.T) {
 		{"ready", "good", "nodes safe-to-stop n1 --wait=1h --json", 3, `"action": "A cluster needs three nodes`},
 		{"ready", "bad", "nodes safe-to-stop n1 --wait", 1, "--token-file"},
 	} {
-		server := httptest.NewTLSServer(loneNode{stage: tt.stage})
+		server := httptest.NewTLSServer(singleNode{stage: tt.stage})
 		args := []string{"--addr", server.Listener.Addr().String(), "--token-file="}
 		if tt.token != "" {
 			args = append(args, "--token-file=-", "--fingerprint", client.Fingerprint(server.Certificate()))
 		}
-		code, out, trouble := runHere(tt.token, append(args, strings.Fields(tt.args)...)...)
+		code, out, stderr := runInProcess(tt.token, append(args, strings.Fields(tt.args)...)...)
 		server.Close()
-		if code != tt.code || !strings.Contains(out+trouble, tt.want) || strings.Contains(strings.ToLower(trouble), "try again") {
-			t.Errorf("%+v: got %d\n%s%s", tt, code, out, trouble)
+		if code != tt.code || !strings.Contains(out+stderr, tt.want) || strings.Contains(strings.ToLower(stderr), "try again") {
+			t.Errorf("%+v: got %d\n%s%s", tt, code, out, stderr)
 		}
 	}
 }

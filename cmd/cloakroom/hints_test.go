@@ -35,15 +35,15 @@ func TestCommandsNameTheNextStep(t *testing.T) {
 		{"", "nodes list --addr " + host + "," + host, 2, "not a list"},
 		{"", "health --node --addr " + host + "," + host, 2, "not a list"},
 	} {
-		code, out, told := runHere(tt.in, strings.Fields("--addr "+server.URL+" "+tt.args)...)
-		if code != tt.code || !strings.Contains(out+told, tt.want) {
-			t.Errorf("%+v: got %d\n%s%s", tt, code, out, told)
+		code, out, stderr := runInProcess(tt.in, strings.Fields("--addr "+server.URL+" "+tt.args)...)
+		if code != tt.code || !strings.Contains(out+stderr, tt.want) {
+			t.Errorf("%+v: got %d\n%s%s", tt, code, out, stderr)
 		}
 	}
 }
 
 // A node of an earlier version has no such call. It used to be taken for the wrong port.
-func TestAnOlderNodeIsCalledOne(t *testing.T) {
+func TestAMissingRouteNamesAnOlderNode(t *testing.T) {
 	server := clienttest.Start(t)
 	stage := "ready"
 	server.Hook(func(w http.ResponseWriter, r *http.Request) bool {
@@ -54,13 +54,13 @@ func TestAnOlderNodeIsCalledOne(t *testing.T) {
 		_ = json.NewEncoder(w).Encode(map[string]string{"stage": stage, "version": "v0.1"}) // the command tells
 		return true
 	})
-	code, _, told := runHere("", "settings", "show", "--addr", server.URL)
-	if code != 1 || !strings.Contains(told, "is older than this command") || !strings.Contains(told, "v0.1") || !strings.Contains(told, "Update that node first") {
-		t.Errorf("%d %s", code, told)
+	code, _, stderr := runInProcess("", "settings", "show", "--addr", server.URL)
+	if code != 1 || !strings.Contains(stderr, "is older than this command") || !strings.Contains(stderr, "v0.1") || !strings.Contains(stderr, "Update that node first") {
+		t.Errorf("%d %s", code, stderr)
 	}
 	stage = "" // as at the port for services
-	code, _, told = runHere("", "settings", "show", "--addr", server.URL)
-	if code != 1 || !strings.Contains(told, "Operator commands go to the operator listener") {
-		t.Errorf("%d %s", code, told)
+	code, _, stderr = runInProcess("", "settings", "show", "--addr", server.URL)
+	if code != 1 || !strings.Contains(stderr, "Operator commands go to the operator listener") {
+		t.Errorf("%d %s", code, stderr)
 	}
 }

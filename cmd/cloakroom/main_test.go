@@ -72,16 +72,16 @@ func TestOfflineScripts(t *testing.T) {
 	runScripts(t, "testdata/offline", func(*testscript.Env, string) error { return nil })
 }
 
-// TestFleetScripts runs scripts against three nodes in a process of their own.
+// TestClusterScripts runs scripts against three nodes in a process of their own.
 // $NODE1 to $NODE3 are their addresses.
-func TestFleetScripts(t *testing.T) {
-	runScripts(t, "testdata/fleet", func(env *testscript.Env, token string) error {
+func TestClusterScripts(t *testing.T) {
+	runScripts(t, "testdata/cluster", func(env *testscript.Env, token string) error {
 		p := startProcess(t, 3)
 		for i, url := range p.urls {
 			env.Setenv(fmt.Sprintf("NODE%d", i+1), url)
 		}
 		env.Setenv("CLOAKROOM_CONTROL", p.socket)
-		return os.WriteFile(token, []byte(fleetToken), 0o600)
+		return os.WriteFile(token, []byte(clusterToken), 0o600)
 	})
 }
 
@@ -94,7 +94,7 @@ func TestLockingScripts(t *testing.T) {
 			env.Setenv(fmt.Sprintf("NODE%d", i+1), url)
 		}
 		env.Setenv("CLOAKROOM_CONTROL", p.socket)
-		return errors.Join(os.WriteFile(token, []byte(fleetToken), 0o600),
+		return errors.Join(os.WriteFile(token, []byte(clusterToken), 0o600),
 			os.WriteFile(filepath.Join(env.WorkDir, "told"), []byte(p.stderr.String()), 0o600))
 	})
 }
@@ -113,7 +113,7 @@ func runScripts(t *testing.T, folder string, setup func(env *testscript.Env, tok
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"setid":    setID,
 			"setindex": setIndex, "setcursor": setCursor,
-			"exits": exits, "until": printed,
+			"exits": exits, "until": untilOutput,
 		},
 	})
 }
@@ -133,9 +133,9 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// printed runs a command until what it prints matches, for what takes a moment,
+// untilOutput runs a command until what it prints matches, for what takes a moment,
 // such as an election: until PATTERN COMMAND [ARG…].
-func printed(ts *testscript.TestScript, _ bool, args []string) {
+func untilOutput(ts *testscript.TestScript, _ bool, args []string) {
 	want := regexp.MustCompile("(?m)" + args[0])
 	for end := time.Now().Add(time.Minute); ; {
 		ts.Check(ts.Exec(args[1], args[2:]...))
@@ -208,8 +208,8 @@ func startDev(t testing.TB, args ...string) (url string, stop func()) {
 	}
 }
 
-// runHere runs one command in this process.
-func runHere(stdin string, args ...string) (code int, stdout, stderr string) {
+// runInProcess runs one command in this process.
+func runInProcess(stdin string, args ...string) (code int, stdout, stderr string) {
 	var out, err bytes.Buffer
 	env := &cli.Env{In: strings.NewReader(stdin), Out: &out, Err: &err, KeepDumpable: true}
 	code = run(context.Background(), env, args)
@@ -220,11 +220,11 @@ func TestDevWithTLS(t *testing.T) {
 	ca := filepath.Join(t.TempDir(), "ca.pem")
 	url, stop := startDev(t, "--token", "s3cret-token", "--tls", "--ca-out", ca, "--people", "1")
 	defer stop()
-	code, stdout, stderr := runHere("s3cret-token\n", "--addr", url, "--cacert", ca, "--token-file", "-", "schema", "show")
+	code, stdout, stderr := runInProcess("s3cret-token\n", "--addr", url, "--cacert", ca, "--token-file", "-", "schema", "show")
 	if code != 0 || !strings.Contains(stdout, "display_name") {
 		t.Errorf("with the certificate: %d %s %s", code, stdout, stderr)
 	}
-	code, _, stderr = runHere("s3cret-token\n", "--addr", url, "--token-file", "-", "schema", "show")
+	code, _, stderr = runInProcess("s3cret-token\n", "--addr", url, "--token-file", "-", "schema", "show")
 	if code != 1 || !strings.Contains(stderr, "CA certificate") || strings.Contains(stderr, "s3cret") {
 		t.Errorf("without: %d %s", code, stderr)
 	}
@@ -259,7 +259,7 @@ func TestDevRefuses(t *testing.T) {
 		{"extra", 2, "unknown command"},
 		{"--what", 2, "unknown flag"},
 	} {
-		code, _, stderr := runHere("", append([]string{"dev"}, strings.Fields(test.args)...)...)
+		code, _, stderr := runInProcess("", append([]string{"dev"}, strings.Fields(test.args)...)...)
 		if code != test.code || !strings.Contains(stderr, test.want) {
 			t.Errorf("dev %s: %d %s, want %d and %q", test.args, code, stderr, test.code, test.want)
 		}

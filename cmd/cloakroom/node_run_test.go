@@ -27,20 +27,20 @@ import (
 	"cloakroom/securemem"
 )
 
-// foundation is a node that was made and not run yet.
-type foundation struct {
+// testNode is a node that was made and not run yet.
+type testNode struct {
 	folder, config, fingerprint string
 	operator, api, cluster      string // addresses
 	share                       string // its file
 	tokens                      map[string]string
-	front                       string // more of the section api
+	apiExtra                    string // more of the section api
 }
 
-// found makes the folder of a single-person cluster and its configuration. Its
+// initNode makes the folder of a single-person cluster and its configuration. Its
 // node locks nothing: tests that run beside each other share what can be locked.
-func found(t *testing.T, more string) *foundation {
+func initNode(t *testing.T, more string) *testNode {
 	t.Helper()
-	f := &foundation{folder: t.TempDir(), tokens: map[string]string{}}
+	f := &testNode{folder: t.TempDir(), tokens: map[string]string{}}
 	f.config, f.operator, f.api = filepath.Join(f.folder, "n1.yaml"), freePort(t), freePort(t)
 	init := node.InitConfig{Folder: filepath.Join(f.folder, "data"), Name: "n1", Shards: 2, SinglePerson: true}
 	init.Memory.Lock = securemem.LockOff
@@ -65,16 +65,16 @@ func found(t *testing.T, more string) *foundation {
 	return f
 }
 
-func (f *foundation) write(t *testing.T, more string) {
+func (f *testNode) write(t *testing.T, more string) {
 	t.Helper()
 	f.cluster = freePort(t)
 	f.rewrite(t, "memory: { lock: off, limit: 64MiB }\n"+more)
 }
 
-func (f *foundation) rewrite(t *testing.T, more string) {
+func (f *testNode) rewrite(t *testing.T, more string) {
 	t.Helper()
 	text := fmt.Sprintf("node: { name: n1, data: data }\napi: { listen: %s%s }\noperator: { listen: %s }\ncluster: { listen: %s }\nrecovery: { mode: continuous }\n%s",
-		f.api, f.front, f.operator, f.cluster, more)
+		f.api, f.apiExtra, f.operator, f.cluster, more)
 	if err := os.WriteFile(f.config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -91,11 +91,11 @@ func freePort(t *testing.T) string {
 }
 
 // start runs the node in this process, as `node run` does, until stop.
-func (f *foundation) start(t *testing.T) (log *lockedText, stop func() int) {
+func (f *testNode) start(t *testing.T) (log *lockedBuffer, stop func() int) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	out, in := io.Pipe()
-	log = &lockedText{}
+	log = &lockedBuffer{}
 	env := &cli.Env{In: strings.NewReader(""), Out: in, Err: log, KeepDumpable: true}
 	args := []string{"node", "run", "--config", f.config}
 	ended := make(chan int, 1)
@@ -120,8 +120,8 @@ func (f *foundation) start(t *testing.T) (log *lockedText, stop func() int) {
 	return log, stop
 }
 
-// standIn has the user know another node of the same cluster at f's address.
-func (f *foundation) standIn(t *testing.T) {
+// pinAnotherNode has the user know another node of the same cluster at f's address.
+func (f *testNode) pinAnotherNode(t *testing.T) {
 	t.Helper()
 	servers, err := known.Read()
 	if err != nil {
@@ -139,15 +139,15 @@ func (f *foundation) standIn(t *testing.T) {
 	}
 }
 
-// enterByCA has a caller verify the front door in the usual way, by its name and
+// verifyByCA has a caller verify the front door in the usual way, by its name and
 // the certificate of the cluster's authority.
-func (f *foundation) enterByCA(t *testing.T) {
+func (f *testNode) verifyByCA(t *testing.T) {
 	t.Helper()
-	code, root, told := runHere("", "nodes", "ca", "--addr", f.operator)
-	if code != 0 || !strings.HasPrefix(root, "-----BEGIN CERTIFICATE-----") || !strings.Contains(told, "fingerprint sha256:") {
-		t.Fatalf("nodes ca: %d %s%s", code, root, told)
+	code, root, stderr := runInProcess("", "nodes", "ca", "--addr", f.operator)
+	if code != 0 || !strings.HasPrefix(root, "-----BEGIN CERTIFICATE-----") || !strings.Contains(stderr, "fingerprint sha256:") {
+		t.Fatalf("nodes ca: %d %s%s", code, root, stderr)
 	}
-	_, second, _ := runHere("", "nodes", "ca", "--p256", "--addr", f.operator)
+	_, second, _ := runInProcess("", "nodes", "ca", "--p256", "--addr", f.operator)
 	if strings.Count(root, "BEGIN C") != 2 || strings.Count(second, "BEGIN C") != 1 || !strings.HasSuffix(root, second) {
 		t.Errorf("want two authorities, and the second with --p256:\n%s\n%s", root, second)
 	}
@@ -156,26 +156,26 @@ func (f *foundation) enterByCA(t *testing.T) {
 		t.Fatal(err)
 	}
 	show := []string{"schema", "show", "--addr", "https://" + f.api, "--token-file", f.tokens["auditor"]}
-	if code, out, trouble := runHere("", append(show, "--cacert", file)...); code != 0 || !strings.Contains(out, "display_name") {
+	if code, out, trouble := runInProcess("", append(show, "--cacert", file)...); code != 0 || !strings.Contains(out, "display_name") {
 		t.Errorf("with the certificate: %d %s%s", code, out, trouble)
 	}
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	if code, _, trouble := runHere("", show...); code != 1 || !strings.Contains(trouble, "nodes ca") {
+	if code, _, trouble := runInProcess("", show...); code != 1 || !strings.Contains(trouble, "nodes ca") {
 		t.Errorf("without: %d %s", code, trouble)
 	}
 }
 
 func TestNodeRun(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	f := found(t, "")
-	f.front = ", tls: internal"
+	f := initNode(t, "")
+	f.apiExtra = ", tls: internal"
 	f.rewrite(t, "memory: { lock: off, limit: 64MiB }\nlog: { format: json }\n")
 	log, stop := f.start(t)
 
 	operator := []string{"--addr", f.operator, "--token-file", f.tokens["operator"]}
 	ask := func(code int, want string, args ...string) {
 		t.Helper()
-		got, stdout, stderr := runHere("", append(args, operator...)...)
+		got, stdout, stderr := runInProcess("", append(args, operator...)...)
 		if got != code || !strings.Contains(stdout+stderr, want) {
 			t.Errorf("%v: %d %s%s, want %d and %q", args, got, stdout, stderr, code, want)
 		}
@@ -186,14 +186,14 @@ func TestNodeRun(t *testing.T) {
 	ask(0, "single person", "status", "--fingerprint", f.fingerprint)
 	ask(0, "n1 (this one)", "status")
 	ask(0, "directory", "shards", "list")
-	f.standIn(t)
+	f.pinAnotherNode(t)
 	ask(1, "The node seems to have been replaced", "status")
 	ask(1, "somebody may be intercepting the connection", "status")
 	ask(0, "n1 (this one)", "status", "--fingerprint", f.fingerprint)
 	// Every role may do its own and no more.
 	operator[3] = f.tokens["access"]
 	ask(1, "one of the actions status, operate", "shards", "list")
-	f.enterByCA(t)
+	f.verifyByCA(t)
 
 	if code := stop(); code != 0 {
 		t.Errorf("stopped with %d: %s", code, log)
@@ -213,7 +213,7 @@ func TestNodeRun(t *testing.T) {
 // changes nothing.
 func TestHangup(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	f := found(t, "")
+	f := initNode(t, "")
 	log, _ := f.start(t)
 	hangup := func(want string) {
 		t.Helper()
@@ -251,9 +251,9 @@ func TestHangup(t *testing.T) {
 // Two processes on one folder: the second says so and touches nothing.
 func TestTwoProcessesOnOneFolder(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	f := found(t, "")
+	f := initNode(t, "")
 	f.start(t)
-	env := &cli.Env{In: strings.NewReader(""), Out: io.Discard, Err: &lockedText{}, KeepDumpable: true}
+	env := &cli.Env{In: strings.NewReader(""), Out: io.Discard, Err: &lockedBuffer{}, KeepDumpable: true}
 	args := []string{"node", "run", "--config", f.config}
 	if err := execute(t.Context(), env, connect.NewDialer(env), args); !errors.Is(err, folder.ErrTaken) {
 		t.Errorf("got %v", err)
@@ -261,15 +261,15 @@ func TestTwoProcessesOnOneFolder(t *testing.T) {
 }
 
 // A join token that is none is wrong usage, and leaves no folder behind.
-func TestARubbishJoinToken(t *testing.T) {
+func TestAMalformedJoinToken(t *testing.T) {
 	folder := t.TempDir()
-	f := &foundation{config: filepath.Join(folder, "n2.yaml"), operator: "127.0.0.1:1", api: "127.0.0.1:2", cluster: "127.0.0.1:3"}
+	f := &testNode{config: filepath.Join(folder, "n2.yaml"), operator: "127.0.0.1:1", api: "127.0.0.1:2", cluster: "127.0.0.1:3"}
 	f.rewrite(t, "")
 	token := filepath.Join(folder, "join.token")
 	if err := os.WriteFile(token, []byte("cloakroom-join-1.c2VjcmV0\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	log := &lockedText{}
+	log := &lockedBuffer{}
 	env := &cli.Env{In: strings.NewReader(""), Out: io.Discard, Err: log, KeepDumpable: true}
 	args := []string{"node", "run", "--config", f.config, "--join-token-file", token}
 	code := run(t.Context(), env, args)
@@ -282,7 +282,7 @@ func TestARubbishJoinToken(t *testing.T) {
 }
 
 // file writes a file beside the configuration, and returns its path.
-func (f *foundation) file(t *testing.T, name, text string) string {
+func (f *testNode) file(t *testing.T, name, text string) string {
 	t.Helper()
 	path := filepath.Join(f.folder, name)
 	must(t, os.WriteFile(path, []byte(text), 0o600))

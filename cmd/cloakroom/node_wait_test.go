@@ -21,7 +21,7 @@ import (
 type emptyNode struct {
 	t                           *testing.T
 	config, data, api, operator string
-	log                         lockedText
+	log                         lockedBuffer
 }
 
 func startEmpty(t *testing.T, name string) *emptyNode {

@@ -164,11 +164,11 @@ func (f *fakeNode) CreateJoinTokens(_ context.Context, _ string, _ time.Duration
 func TestNoTokenGoesOutInClear(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	asked := false
-	squatter := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { asked = true }))
-	defer squatter.Close()
-	host := squatter.Listener.Addr().String()
+	plainServer := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { asked = true }))
+	defer plainServer.Close()
+	host := plainServer.Listener.Addr().String()
 	for _, command := range [][]string{{"nodes", "list"}, {"status"}, {"join-token", "create"}} {
-		code, _, stderr := runHere("secret-token\n", append(command, "--addr", host, "--token-file", "-")...)
+		code, _, stderr := runInProcess("secret-token\n", append(command, "--addr", host, "--token-file", "-")...)
 		if code != 1 || !strings.Contains(stderr, "speaks no TLS") || !strings.Contains(stderr, "--addr http://"+host) || asked {
 			t.Errorf("%v: %d %s, asked %v", command, code, stderr, asked)
 		}
@@ -190,7 +190,7 @@ func TestAnImpostorGetsNothing(t *testing.T) {
 	if err := servers.Remember(host, client.Fingerprint(testCertificate(t).Leaf), ""); err != nil {
 		t.Fatal(err)
 	}
-	code, _, stderr := runHere("secret-token\n", "nodes", "list", "--addr", host, "--token-file", "-")
+	code, _, stderr := runInProcess("secret-token\n", "nodes", "list", "--addr", host, "--token-file", "-")
 	if code != 1 || !strings.Contains(stderr, "Somebody may be intercepting the connection") || asked {
 		t.Errorf("%d %s, asked %v", code, stderr, asked)
 	}

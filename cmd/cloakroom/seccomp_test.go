@@ -46,25 +46,25 @@ func TestASeccompFilterKillsNoCommand(t *testing.T) {
 	if err := errors.Join(memory.CheckLock(), memory.CheckFilter()); err != nil {
 		t.Skip(err)
 	}
-	f := found(t, "")
+	f := initNode(t, "")
 	f.rewrite(t, "memory: { lock: auto, limit: 64MiB }\n")
 	run := func(action uint32, args ...string) string {
-		var told strings.Builder
+		var stderr strings.Builder
 		cmd := exec.CommandContext(t.Context(), "cloakroom", append(args, "--config", f.config)...)
-		cmd.Stderr = &told
+		cmd.Stderr = &stderr
 		startFiltered(t, cmd, action)
 		if err := cmd.Wait(); err != nil {
-			t.Fatalf("%v under %#x: %v: %s", args, action, err, &told)
+			t.Fatalf("%v under %#x: %v: %s", args, action, err, &stderr)
 		}
-		return told.String()
+		return stderr.String()
 	}
 	for _, action := range []uint32{unix.SECCOMP_RET_KILL_THREAD, unix.SECCOMP_RET_TRAP, unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM)} {
 		wantParts(t, run(action, "node", "check-config"), remedy)
 	}
 	// Debian 12's kernel gives this answer under the package's unit, which allows the call.
 	wantParts(t, run(unix.SECCOMP_RET_ERRNO|uint32(unix.ENOSYS), "node", "check-config"), remedy, "secretmem.enable=1")
-	if told := run(unix.SECCOMP_RET_ALLOW, "node", "check-config"); strings.Contains(told, "forbid") {
-		t.Errorf("a filter that allows the call: %s", told)
+	if stderr := run(unix.SECCOMP_RET_ALLOW, "node", "check-config"); strings.Contains(stderr, "forbid") {
+		t.Errorf("a filter that allows the call: %s", stderr)
 	}
 	must(t, os.RemoveAll(filepath.Join(f.folder, "data")))
 	wantParts(t, run(unix.SECCOMP_RET_KILL_PROCESS, "node", "init", "--single-person", "--print-secrets"), remedy)

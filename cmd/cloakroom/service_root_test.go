@@ -17,7 +17,7 @@ func TestSudoLeavesAFolderThatTheServiceCanUse(t *testing.T) {
 		t.Skip("needs root")
 	}
 	const user = 65532
-	f := found(t, "")
+	f := initNode(t, "")
 	data, run := filepath.Join(f.folder, "data"), filepath.Join(f.folder, "cloakroom")
 	must(t, os.RemoveAll(data))
 	must(t, os.Mkdir(data, 0o700))

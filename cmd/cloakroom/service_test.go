@@ -27,11 +27,11 @@ type service struct {
 	cmd      *exec.Cmd
 	socket   net.PacketConn
 	heard    string
-	out, log lockedText
+	out, log lockedBuffer
 }
 
 // service prepares one, without a home.
-func (f *foundation) service(t *testing.T, args ...string) *service {
+func (f *testNode) service(t *testing.T, args ...string) *service {
 	t.Helper()
 	name := "@cloakroom-test-" + rand.Text()
 	socket, err := net.ListenPacket("unixgram", name)
@@ -85,9 +85,9 @@ func (s *service) stop() {
 // succeeds runs a command and returns its output.
 func succeeds(t *testing.T, args ...string) string {
 	t.Helper()
-	code, out, trouble := runHere("", args...)
+	code, out, stderr := runInProcess("", args...)
 	if code != 0 {
-		t.Fatalf("%v: exit code %d: %s", args, code, trouble)
+		t.Fatalf("%v: exit code %d: %s", args, code, stderr)
 	}
 	return out
 }
@@ -103,8 +103,8 @@ func wantJSONLines(t *testing.T, log string, parts ...string) {
 }
 
 func TestASealedNodeCountsAsStarted(t *testing.T) {
-	f := found(t, "")
-	f.front = ", tls: internal"
+	f := initNode(t, "")
+	f.apiExtra = ", tls: internal"
 	f.write(t, "log: { format: json }\n")
 	s := f.service(t, "--join-token-file", f.file(t, "join.token", "used"), "--quiet").start()
 	s.await("STATUS=Serving at https://")
@@ -135,7 +135,7 @@ func TestASealedNodeCountsAsStarted(t *testing.T) {
 }
 
 func TestAFailedStartIsJSONToo(t *testing.T) {
-	f := found(t, "log: { format: json }\n")
+	f := initNode(t, "log: { format: json }\n")
 	must(t, os.RemoveAll(filepath.Join(f.folder, "data")))
 	token := []string{"--join-token-file", filepath.Join(f.folder, "gone")}
 	s := f.service(t, token...).start()
@@ -155,7 +155,7 @@ func TestAFailedStartIsJSONToo(t *testing.T) {
 }
 
 func TestFilesThatOthersCanReadAreNamed(t *testing.T) {
-	f := found(t, "")
+	f := initNode(t, "")
 	t.Setenv("RUNTIME_DIRECTORY", f.folder)
 	token := f.file(t, "join.token", "used")
 	var remedies []string
@@ -163,8 +163,8 @@ func TestFilesThatOthersCanReadAreNamed(t *testing.T) {
 		must(t, os.Chmod(path, 0o704))
 		remedies = append(remedies, "`chmod o-rwx "+path+"`")
 	}
-	_, _, told := runHere("", "node", "check-config", "--config", f.config, "--share-file", f.share)
-	wantParts(t, told, remedies...)
+	_, _, stderr := runInProcess("", "node", "check-config", "--config", f.config, "--share-file", f.share)
+	wantParts(t, stderr, remedies...)
 	f.service(t, "--share-file", token).start("CLOAKROOM_EXIT_78=").ends(exit.Usage)
 	s := f.service(t, "--share-file", f.share, "--join-token-file", token).start()
 	s.await("STATUS=Serving")
@@ -174,7 +174,7 @@ func TestFilesThatOthersCanReadAreNamed(t *testing.T) {
 }
 
 func TestASecondSignalIsLogged(t *testing.T) {
-	f := found(t, "log: { format: json }\n")
+	f := initNode(t, "log: { format: json }\n")
 	pipe := filepath.Join(f.folder, "pipe")
 	must(t, syscall.Mkfifo(pipe, 0o600))
 	s := f.service(t, "--join-token-file", pipe).start()
@@ -192,7 +192,7 @@ func TestTheUnitRestartsANodeThatCrashes(t *testing.T) {
 	unit, err := os.ReadFile("../../deploy/debian/cloakroom.service")
 	must(t, err)
 	wantParts(t, string(unit), fmt.Sprintf("\nEnvironment=CLOAKROOM_EXIT_78=1\nRestartPreventExitStatus=%d\n", exit.Permanent))
-	s := found(t, "").service(t).start("GOTRACEBACK=none")
+	s := initNode(t, "").service(t).start("GOTRACEBACK=none")
 	s.await("READY=1")
 	must(t, s.cmd.Process.Signal(syscall.SIGABRT)) // as the watchdog does
 	if err := s.cmd.Wait(); err == nil || s.cmd.ProcessState.ExitCode() == exit.Permanent {
@@ -201,16 +201,16 @@ func TestTheUnitRestartsANodeThatCrashes(t *testing.T) {
 }
 
 func TestInitSaysThatItsArchiveDidNotArrive(t *testing.T) {
-	f := found(t, "")
+	f := initNode(t, "")
 	must(t, os.RemoveAll(filepath.Join(f.folder, "data")))
 	reader, writer, err := os.Pipe()
 	must(t, errors.Join(err, reader.Close()))
 	defer writer.Close()
-	var told strings.Builder
+	var stderr strings.Builder
 	cmd := exec.CommandContext(t.Context(), "cloakroom", "node", "init", "--config", f.config, "--single-person", "--print-secrets", "--tar")
-	cmd.Stdout, cmd.Stderr = writer, &told
+	cmd.Stdout, cmd.Stderr = writer, &stderr
 	if cmd.Run() == nil {
 		t.Error("init succeeds")
 	}
-	wantParts(t, told.String(), "found it again")
+	wantParts(t, stderr.String(), "found it again")
 }

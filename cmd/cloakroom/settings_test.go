@@ -8,7 +8,7 @@ import (
 // What was typed wrongly is wrong usage, and a misspelt name is recognised.
 func TestSettingsSet(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	f := found(t, "")
+	f := initNode(t, "")
 	f.start(t)
 	for _, step := range []struct {
 		name, value string
@@ -27,8 +27,8 @@ func TestSettingsSet(t *testing.T) {
 		{"cluster.shards", "4", nil, 1, "for the life of the cluster"},
 	} {
 		args := append([]string{"settings", "set", step.name, step.value, "--addr", f.operator, "--token-file", f.tokens["operator"]}, step.more...)
-		if code, out, told := runHere("", args...); code != step.code || !strings.Contains(out+told, step.want) {
-			t.Errorf("%s %q: %d %s%s, want %d and %q", step.name, step.value, code, out, told, step.code, step.want)
+		if code, out, stderr := runInProcess("", args...); code != step.code || !strings.Contains(out+stderr, step.want) {
+			t.Errorf("%s %q: %d %s%s, want %d and %q", step.name, step.value, code, out, stderr, step.code, step.want)
 		}
 	}
 }

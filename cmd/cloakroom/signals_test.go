@@ -16,9 +16,9 @@ import (
 	"testing"
 )
 
-// signalled runs a command in a new folder with these files. It sends the signal when the
+// runWithSignal runs a command in a new folder with these files. It sends the signal when the
 // command makes its second request to a path, which gets no answer.
-func signalled(t *testing.T, server string, signal syscall.Signal, path string, files map[string]string, args ...string) (folder, stderr string) {
+func runWithSignal(t *testing.T, server string, signal syscall.Signal, path string, files map[string]string, args ...string) (folder, stderr string) {
 	t.Helper()
 	target, err := url.Parse(server)
 	must(t, err)
@@ -69,28 +69,28 @@ func TestSignalsLeaveNoHalfFile(t *testing.T) {
 	people := "no,display_name\n1,\n2,Ada\n3,Bob\n4,Eve\n"
 	ada := filepath.Join(t.TempDir(), "ada.json")
 	must(t, os.WriteFile(ada, []byte(`{"display_name":"Ada"}`), 0o600))
-	_, id, _ := runHere("signal-token", "deposit", ada, "--addr", server, "--token-file", "-")
+	_, id, _ := runInProcess("signal-token", "deposit", ada, "--addr", server, "--token-file", "-")
 	files := map[string]string{"ids": strings.Repeat(id, 1001), "people": people}
 
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGKILL} {
-		folder, told := signalled(t, server, signal, "/v1/resolve", files, "export", "ids", "--out", "out.csv")
+		folder, stderr := runWithSignal(t, server, signal, "/v1/resolve", files, "export", "ids", "--out", "out.csv")
 		wantFiles(t, folder, "ids people")
 		if signal != syscall.SIGKILL {
-			wantParts(t, told, "out.csv was not written: ", "interrupted")
+			wantParts(t, stderr, "out.csv was not written: ", "interrupted")
 		}
 	}
 
 	load := []string{"import", "people", "--ignore-unknown", "--batch", "1", "--parallel", "1", "--out", "map", "--rejects", "rejects"}
-	folder, _ := signalled(t, server, syscall.SIGKILL, "/v1/subjects/batch", files, load...)
+	folder, _ := runWithSignal(t, server, syscall.SIGKILL, "/v1/subjects/batch", files, load...)
 	wantFiles(t, folder, "ids map.partial people")
-	folder, _ = signalled(t, server, syscall.SIGKILL, "/v1/subjects/batch", files, append(load, "--key", "no")...)
+	folder, _ = runWithSignal(t, server, syscall.SIGKILL, "/v1/subjects/batch", files, append(load, "--key", "no")...)
 	wantFiles(t, folder, "ids map map.unfinished people")
 	if text, _ := os.ReadFile(filepath.Join(folder, "map")); len(text) != len("no,pseudonym\n2,"+id) {
 		t.Errorf("the map is %q", text)
 	}
 
-	_, told := signalled(t, server, syscall.SIGINT, "/v1/subjects/", nil, "erase", id, firstID, secondID)
-	wantParts(t, told, fmt.Sprintf("outcome unknown: %s (", firstID), "not tried: "+secondID, "1 erased, 0 failed, 1 with an unknown outcome, 1 not tried.")
+	_, stderr := runWithSignal(t, server, syscall.SIGINT, "/v1/subjects/", nil, "erase", id, firstID, secondID)
+	wantParts(t, stderr, fmt.Sprintf("outcome unknown: %s (", firstID), "not tried: "+secondID, "1 erased, 0 failed, 1 with an unknown outcome, 1 not tried.")
 }
 
 const (

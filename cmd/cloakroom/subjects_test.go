@@ -20,7 +20,7 @@ func TestResolveUnavailable(t *testing.T) {
 		fmt.Fprintf(w, `{"subjects":{%q:{"display_name":"Ada"}},"missing":[],"unavailable":[%q]}`, there, away)
 		return true
 	})
-	code, stdout, stderr := runHere("", "--addr", server.URL, "resolve", "--field", "display_name", there, away)
+	code, stdout, stderr := runInProcess("", "--addr", server.URL, "resolve", "--field", "display_name", there, away)
 	if code != 3 || !strings.Contains(stdout, "Ada") || !strings.Contains(stderr, "1 of 2 ids") {
 		t.Errorf("%d %s %s", code, stdout, stderr)
 	}
@@ -28,7 +28,7 @@ func TestResolveUnavailable(t *testing.T) {
 
 // A node may not have seen yet what another one took a moment ago: nothing is
 // called missing before a majority was asked.
-func TestWhatIsMissingIsLookedForOnceMore(t *testing.T) {
+func TestMissingIDsAreReadAgainLinearizably(t *testing.T) {
 	server := clienttest.Start(t)
 	const late, gone = "00000000-0000-4000-8000-00000000000a", "00000000-0000-4000-8000-00000000000b"
 	server.Hook(func(w http.ResponseWriter, r *http.Request) bool {
@@ -45,17 +45,17 @@ func TestWhatIsMissingIsLookedForOnceMore(t *testing.T) {
 		}
 		return true
 	})
-	code, stdout, stderr := runHere("", "--addr", server.URL, "resolve", "--field", "display_name", late, gone)
+	code, stdout, stderr := runInProcess("", "--addr", server.URL, "resolve", "--field", "display_name", late, gone)
 	if code != 0 || !strings.Contains(stdout, "Ada") || !strings.Contains(stderr, "1 of 2 ids are not known") {
 		t.Errorf("resolve: %d %s %s", code, stdout, stderr)
 	}
-	if code, stdout, stderr = runHere("", "--addr", server.URL, "get", late); code != 0 || !strings.Contains(stdout, "Ada") {
+	if code, stdout, stderr = runInProcess("", "--addr", server.URL, "get", late); code != 0 || !strings.Contains(stdout, "Ada") {
 		t.Errorf("get: %d %s %s", code, stdout, stderr)
 	}
 }
 
 // An erasure that fails does not keep the others from being erased.
-func TestEraseGoesOn(t *testing.T) {
+func TestEraseContinuesAfterAFailure(t *testing.T) {
 	server := clienttest.Start(t)
 	token := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(token, []byte(clienttest.Token), 0o600); err != nil {
@@ -63,10 +63,10 @@ func TestEraseGoesOn(t *testing.T) {
 	}
 	args := []string{"--addr", server.URL, "--token-file", token}
 	const there, away = "00000000-0000-4000-8000-00000000000a", "00000000-0000-4000-8000-00000000000b"
-	if code, _, stderr := runHere(`{"display_name":"Ada"}`, append(args, "deposit", "--id", there)...); code != 0 {
+	if code, _, stderr := runInProcess(`{"display_name":"Ada"}`, append(args, "deposit", "--id", there)...); code != 0 {
 		t.Fatal(stderr)
 	}
-	code, stdout, stderr := runHere(away+"\n"+there+"\n", append(args, "erase")...)
+	code, stdout, stderr := runInProcess(away+"\n"+there+"\n", append(args, "erase")...)
 	if code != 1 || strings.Count(stdout, "erased_at") != 1 || !strings.Contains(stderr, "id number 1") {
 		t.Errorf("%d %s %s", code, stdout, stderr)
 	}

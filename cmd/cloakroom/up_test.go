@@ -62,7 +62,7 @@ func (u *upUser) shell(lines string) string {
 // upProcess is a program that runs in the background.
 type upProcess struct {
 	*exec.Cmd
-	out, log lockedText
+	out, log lockedBuffer
 	ended    chan struct{}
 }
 

@@ -10,8 +10,8 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// sound is a cluster of one shard, as n1 sees it.
-func sound(nodes, replication int) *Cluster {
+// healthyCluster is a cluster of one shard, as n1 sees it.
+func healthyCluster(nodes, replication int) *Cluster {
 	c := &Cluster{Stage: "ready", LeastRoom: 256 << 20}
 	c.Node, c.Ready, c.Version, c.Recovery = "n1", true, "v1", "continuous"
 	c.Checkup = &sysapi.Checkup{Replication: replication}
@@ -34,7 +34,7 @@ func sound(nodes, replication int) *Cluster {
 
 // fiveVoters makes c a cluster whose directory has five voters, and should have so many.
 func fiveVoters(c *Cluster, wanted int) {
-	*c = *sound(5, 3)
+	*c = *healthyCluster(5, 3)
 	c.Directory.Members[3].State, c.Directory.Members[4].State, c.Checkup.DirectoryVoters = "voter", "voter", wanted
 }
 
@@ -66,7 +66,7 @@ func TestFindingsOfACluster(t *testing.T) {
 		change     func(*Cluster)
 	}{
 		{"three nodes", "/", func(*Cluster) {}},
-		{"five nodes", "/", func(c *Cluster) { *c = *sound(5, 3) }},
+		{"five nodes", "/", func(c *Cluster) { *c = *healthyCluster(5, 3) }},
 		{"five voters", "/", func(c *Cluster) { fiveVoters(c, 5) }},
 		{"five voters, at the API port", "/", func(c *Cluster) { fiveVoters(c, 5); c.Checkup, c.Stage = nil, "" }},
 		{"four of five voters", "replicas-missing/", func(c *Cluster) { fiveVoters(c, 5); c.Directory.Members[4].State = "preparing" }},
@@ -82,8 +82,8 @@ func TestFindingsOfACluster(t *testing.T) {
 			c.Losses, c.Shards[0].Majority, c.Checkup.Nodes[0].Behind = []sysapi.Loss{{Stopped: true}}, false, 1
 			c.Ready, c.Refusal, c.Checkup.Nodes[0].Refusal = false, "unavailable", "unavailable"
 		}},
-		{"two nodes", "/no-redundancy", func(c *Cluster) { *c = *sound(2, 3) }},
-		{"one replica", "/no-redundancy", func(c *Cluster) { *c = *sound(3, 1) }},
+		{"two nodes", "/no-redundancy", func(c *Cluster) { *c = *healthyCluster(2, 3) }},
+		{"one replica", "/no-redundancy", func(c *Cluster) { *c = *healthyCluster(3, 1) }},
 		{"just killed", "node-down/", func(c *Cluster) { c.Checkup.Nodes[2].Answers = false }},
 		{"started again", "starting/", func(c *Cluster) {
 			c.Checkup.Nodes[2] = sysapi.NodeCheckup{Name: "n3", Stopped: true, Refusal: "starting"}
@@ -120,7 +120,7 @@ func TestFindingsOfACluster(t *testing.T) {
 		}},
 		{"leftovers", "/draining unwiped", func(c *Cluster) { c.List[0].Drain, c.Unwiped = &sysapi.Drain{}, []string{"n9"} }},
 	} {
-		c := sound(3, 3)
+		c := healthyCluster(3, 3)
 		tt.change(c)
 		check(t, tt.what, c.Judge(), tt.want)
 	}
@@ -133,7 +133,7 @@ func TestFindingsNameTheRightNextStep(t *testing.T) {
 		"does not resolve on n1":                func(c *Cluster) { c.Checkup.Nodes[2] = sysapi.NodeCheckup{Name: "n3", Unresolved: true} },
 		"a custodian must now run":              func(c *Cluster) { c.List[2].AsksFrom, c.List[2].MoveNeeds = "n3:8202", "custodian" },
 	} {
-		c := sound(3, 3)
+		c := healthyCluster(3, 3)
 		if change(c); !strings.Contains(fmt.Sprint(c.Judge()), want) {
 			t.Errorf("no %q in %v", want, c.Judge())
 		}
@@ -151,7 +151,7 @@ func TestNothingIsGivenUpWhileAFolderMayHoldTheLastCopy(t *testing.T) {
 		"a shard without a majority":   func(c *Cluster) { c.Shards[0].Majority = false },
 		"a directory with no majority": func(c *Cluster) { c.Directory.Majority = false },
 	} {
-		c := sound(3, 3)
+		c := healthyCluster(3, 3)
 		c.Unwiped = []string{"n3", "n9"}
 		change(c)
 		if said := fmt.Sprint(c.Judge()); strings.Contains(said, "wipe it") || strings.Contains(said, "wipe the") || strings.Contains(said, "accept-loss") {
@@ -170,9 +170,9 @@ func TestFindingsOfOneNode(t *testing.T) {
 }
 
 func TestAStatusThatMayBeOldIsNotCertain(t *testing.T) {
-	api, joined := sound(3, 3), sound(2, 1)
+	api, joined := healthyCluster(3, 3), healthyCluster(2, 1)
 	api.Checkup, api.Stage, joined.Checkup = nil, "", nil
-	if api.Certain() || joined.Certain() || !sound(2, 1).Certain() {
+	if api.Certain() || joined.Certain() || !healthyCluster(2, 1).Certain() {
 		t.Error("only a checkup makes these certain")
 	}
 }
@@ -196,7 +196,7 @@ func TestWaitingIsAdvisedOnlyIfItCanHelp(t *testing.T) {
 		{5, 3, func(c *Cluster) { dead(c); c.Checkup.Nodes[2].Missed = true }, "needs n2 and n3"},
 		{3, 3, func(c *Cluster) { c.Losses = []sysapi.Loss{{Stopped: true}} }, "cloakroom recover"},
 	} {
-		c := sound(tt.nodes, tt.replication)
+		c := healthyCluster(tt.nodes, tt.replication)
 		if tt.change != nil {
 			tt.change(c)
 		}

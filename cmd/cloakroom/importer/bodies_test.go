@@ -24,7 +24,7 @@ func (w bodyWatcher) DepositBatchJSON(ctx context.Context, key string, body []by
 
 func TestFourBodiesOfNewPeopleFitIntoANode(t *testing.T) {
 	const people = 2000
-	b := newBench(t)
+	b := newFixture(t)
 	b.change = func(cfg *importer.Config) {
 		cfg.BatchRows = 0 // the default
 		cfg.Server = bodyWatcher{b.client, func(body []byte) {

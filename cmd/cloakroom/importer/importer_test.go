@@ -27,8 +27,8 @@ import (
 // secret stands in the values of bad rows, and must stand in no message.
 const secret = "Lovelace"
 
-// bench is a server, a folder for the map, and what an import said.
-type bench struct {
+// fixture is a server, a folder for the map, and what an import said.
+type fixture struct {
 	t        *testing.T
 	server   *clienttest.Server
 	client   *client.Client
@@ -38,9 +38,9 @@ type bench struct {
 	change   func(*importer.Config)
 }
 
-func newBench(t *testing.T) *bench {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &bench{t: t, server: clienttest.Start(t), mapPath: filepath.Join(t.TempDir(), "map.csv"), change: func(*importer.Config) {}}
+	b := &fixture{t: t, server: clienttest.Start(t), mapPath: filepath.Join(t.TempDir(), "map.csv"), change: func(*importer.Config) {}}
 	token, err := client.NewToken([]byte(clienttest.Token))
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func newBench(t *testing.T) *bench {
 func noWait(ctx context.Context, _ time.Duration) error { return ctx.Err() }
 
 // run imports a CSV file. key is "key COLUMN", "id COLUMN" or "".
-func (b *bench) run(ctx context.Context, file, key string) (importer.Summary, error) {
+func (b *fixture) run(ctx context.Context, file, key string) (importer.Summary, error) {
 	b.t.Helper()
 	b.rejected = nil
 	b.out.Reset()
@@ -98,14 +98,14 @@ func rand(testing.TB) io.Reader { return &counter{} }
 
 type counter struct{}
 
-var drawn byte
+var randCalls byte
 
 func (counter) Read(p []byte) (int, error) {
 	for i := range p {
-		drawn++
-		p[i] = drawn
+		randCalls++
+		p[i] = randCalls
 	}
-	drawn++
+	randCalls++
 	return len(p), nil
 }
 
@@ -119,8 +119,8 @@ func people(n int) string {
 	return text.String()
 }
 
-// theMap reads the map and checks it against what the server holds.
-func (b *bench) theMap() map[string]string {
+// readMap reads the map and checks it against what the server holds.
+func (b *fixture) readMap() map[string]string {
 	b.t.Helper()
 	file, err := os.Open(b.mapPath)
 	if err != nil {
@@ -149,18 +149,18 @@ func (b *bench) theMap() map[string]string {
 	return ids
 }
 
-func (b *bench) seed() bool {
+func (b *fixture) seed() bool {
 	_, err := os.Stat(b.mapPath + ".unfinished")
 	return err == nil
 }
 
 func TestSecondRunChangesNothing(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	summary, err := b.run(t.Context(), people(35), "key no")
 	if want := (importer.Summary{Read: 35, Deposited: 35}); err != nil || summary != want {
 		t.Fatalf("got %+v, %v", summary, err)
 	}
-	first := b.theMap()
+	first := b.readMap()
 	if len(first) != 35 || b.seed() {
 		t.Errorf("%d rows in the map, seed there: %v", len(first), b.seed())
 	}
@@ -176,7 +176,7 @@ func TestSecondRunChangesNothing(t *testing.T) {
 	if want := (importer.Summary{Read: 37, Deposited: 2, Skipped: 35}); err != nil || summary != want {
 		t.Fatalf("two more rows: %+v, %v", summary, err)
 	}
-	for key, id := range b.theMap() {
+	for key, id := range b.readMap() {
 		if was, ok := first[key]; ok && was != id {
 			t.Errorf("%s has another pseudonym", key)
 		}
@@ -206,21 +206,21 @@ func TestResume(t *testing.T) {
 			return call == 2 // nothing written: an empty 200, which is no answer
 		},
 	} {
-		b := newBench(t)
+		b := newFixture(t)
 		call := 0
 		b.change = func(cfg *importer.Config) { cfg.Parallel = 1 }
 		b.server.Hook(func(w http.ResponseWriter, _ *http.Request) bool { call++; return broken(call, w) })
 		if _, err := b.run(t.Context(), people(45), "key no"); err == nil || !b.seed() {
 			t.Fatalf("%s: %v, seed there: %v", what, err, b.seed())
 		}
-		done := b.theMap()
+		done := b.readMap()
 		b.server.Hook(nil)
 		summary, err := b.run(t.Context(), people(45), "key no")
 		if err != nil || summary.Skipped != int64(len(done)) || summary.Deposited != int64(45-len(done)) {
 			t.Errorf("%s: resumed after %d: %+v, %v", what, len(done), summary, err)
 		}
-		if n := len(b.server.Subjects()); n != 45 || len(b.theMap()) != 45 || b.seed() {
-			t.Errorf("%s: %d subjects, %d in the map", what, n, len(b.theMap()))
+		if n := len(b.server.Subjects()); n != 45 || len(b.readMap()) != 45 || b.seed() {
+			t.Errorf("%s: %d subjects, %d in the map", what, n, len(b.readMap()))
 		}
 	}
 }
@@ -228,7 +228,7 @@ func TestResume(t *testing.T) {
 // A crash between the server's write and ours to the map: the rows are sent
 // again under the same pseudonyms. A torn row of the map is dropped.
 func TestResumeWithTornMap(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.change = func(cfg *importer.Config) { cfg.Parallel = 1 }
 	calls := 0
 	b.server.Hook(func(w http.ResponseWriter, _ *http.Request) bool {
@@ -249,26 +249,26 @@ func TestResumeWithTornMap(t *testing.T) {
 	if want := (importer.Summary{Read: 30, Deposited: 11, Skipped: 19}); err != nil || summary != want {
 		t.Errorf("got %+v, %v", summary, err)
 	}
-	if n := len(b.server.Subjects()); n != 30 || len(b.theMap()) != 30 {
-		t.Errorf("%d subjects, %d in the map", n, len(b.theMap()))
+	if n := len(b.server.Subjects()); n != 30 || len(b.readMap()) != 30 {
+		t.Errorf("%d subjects, %d in the map", n, len(b.readMap()))
 	}
 }
 
 func TestInterrupt(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	b.server.Hook(func(http.ResponseWriter, *http.Request) bool { cancel(); return false })
 	summary, err := b.run(ctx, people(1000), "key no")
 	if !errors.Is(err, context.Canceled) || !b.seed() || summary.Unknown != 0 {
 		t.Fatalf("%+v, %v, seed there: %v", summary, err, b.seed())
 	}
-	if n := len(b.server.Subjects()); n == 1000 || n != len(b.theMap()) {
-		t.Errorf("%d subjects, %d in the map: what was in flight is lost", n, len(b.theMap()))
+	if n := len(b.server.Subjects()); n == 1000 || n != len(b.readMap()) {
+		t.Errorf("%d subjects, %d in the map: what was in flight is lost", n, len(b.readMap()))
 	}
 }
 
 func TestBadRows(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	file := "no,display_name,birth_date\n" +
 		"1,Ada,1815-12-10\n" +
 		"2,Lovelace,Lovelace\n" + // the server refuses it
@@ -301,13 +301,13 @@ func TestBadRows(t *testing.T) {
 	if !slices.Equal(b.rejected, want) {
 		t.Errorf("rejected %q, want %q", b.rejected, want)
 	}
-	if ids := b.theMap(); len(ids) != 2 || ids["1"] == "" || ids["9"] == "" || b.seed() {
+	if ids := b.readMap(); len(ids) != 2 || ids["1"] == "" || ids["9"] == "" || b.seed() {
 		t.Errorf("map %v", ids)
 	}
 }
 
 func TestStrict(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.change = func(cfg *importer.Config) { cfg.Strict = true }
 	summary, err := b.run(t.Context(), people(30)+"C30,Lovelace\n", "key no")
 	if !errors.Is(err, importer.ErrStrict) || summary.Deposited != 0 || len(b.server.Requests()) != 0 || b.seed() {
@@ -323,17 +323,17 @@ func TestStrict(t *testing.T) {
 }
 
 func TestTooLargeIsHalved(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.server.LimitBody(400)
 	file := people(40) + "C40," + strings.Repeat("Lovelace", 60) + ",1990-01-01\n"
 	summary, err := b.run(t.Context(), file, "key no")
 	if !errors.Is(err, importer.ErrRejected) || summary.Deposited != 40 || summary.Rejected != 1 {
 		t.Fatalf("got %+v, %v", summary, err)
 	}
-	if len(b.theMap()) != 40 || b.rejected[0] != "line 42: larger than the server takes" {
+	if len(b.readMap()) != 40 || b.rejected[0] != "line 42: larger than the server takes" {
 		t.Errorf("rejected %q", b.rejected)
 	}
-	b = newBench(t)
+	b = newFixture(t)
 	b.server.LimitBody(500)
 	b.change = func(cfg *importer.Config) { cfg.Parallel = 1 }
 	if _, err := b.run(t.Context(), people(200), ""); err != nil {
@@ -353,7 +353,7 @@ func TestTooLargeIsHalved(t *testing.T) {
 // Items that could not be done are sent again under the same key until they
 // are, and count once.
 func TestItemsThatMustWait(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	calls := 0
 	b.server.Hook(func(w http.ResponseWriter, r *http.Request) bool {
 		if calls++; calls > 2 {
@@ -386,7 +386,7 @@ func TestItemsThatMustWait(t *testing.T) {
 }
 
 func TestErasedStaysErased(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	var id cloakroom.Pseudonym
 	id.SetRandomForm()
 	id[0] = 1
@@ -404,7 +404,7 @@ func TestErasedStaysErased(t *testing.T) {
 }
 
 func TestIDColumn(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	good := "00000000-0000-4000-8000-00000000000a"
 	file := "id,display_name\n" + good + ",Ada\n" + strings.ToUpper(good) + ",Lovelace\nx,Lovelace\n00000000-0000-1000-8000-00000000000a,Lovelace\n"
 	summary, err := b.run(t.Context(), file, "id id")
@@ -422,8 +422,8 @@ func TestIDColumn(t *testing.T) {
 	}
 }
 
-func TestServerDrawsPseudonyms(t *testing.T) {
-	b := newBench(t)
+func TestServerGeneratesPseudonyms(t *testing.T) {
+	b := newFixture(t)
 	b.change = func(cfg *importer.Config) { cfg.Domain, cfg.TTL = "web", "1h0m0s" }
 	if _, err := b.run(t.Context(), "display_name\nAda\n\"B\"\"o\\b\n\x01\"\n", ""); err != nil {
 		t.Fatal(err)
@@ -479,7 +479,7 @@ func TestJournalRefusals(t *testing.T) {
 
 // An editor may have dropped the last line end of a finished map.
 func TestMapWithoutLastLineEnd(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	if _, err := b.run(t.Context(), people(2), "key no"); err != nil {
 		t.Fatal(err)
 	}
@@ -488,7 +488,7 @@ func TestMapWithoutLastLineEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	summary, err := b.run(t.Context(), people(3), "key no")
-	if want := (importer.Summary{Read: 3, Deposited: 1, Skipped: 2}); err != nil || summary != want || len(b.theMap()) != 3 {
+	if want := (importer.Summary{Read: 3, Deposited: 1, Skipped: 2}); err != nil || summary != want || len(b.readMap()) != 3 {
 		t.Errorf("got %+v, %v", summary, err)
 	}
 }
@@ -503,8 +503,8 @@ func TestConfigFaults(t *testing.T) {
 }
 
 // A refusal that names no row of the batch is no reason to send it for ever.
-func TestFaultsOfNobody(t *testing.T) {
-	b := newBench(t)
+func TestFaultsWithoutARow(t *testing.T) {
+	b := newFixture(t)
 	b.server.Hook(func(w http.ResponseWriter, _ *http.Request) bool {
 		clienttest.Problem(w, http.StatusUnprocessableEntity, "schema", map[string]any{"item": 99, "reason": "x"}, map[string]any{"reason": "y"})
 		return true

@@ -14,14 +14,14 @@ import (
 	"cloakroom/cmd/cloakroom/importer"
 )
 
-func (b *bench) mustRun(file string) {
+func (b *fixture) mustRun(file string) {
 	b.t.Helper()
 	if _, err := b.run(b.t.Context(), file, "key no"); err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-func (b *bench) editMap(old, edited string) {
+func (b *fixture) editMap(old, edited string) {
 	b.t.Helper()
 	if err := os.WriteFile(b.mapPath, []byte(strings.ReplaceAll(read(b.t, b.mapPath), old, edited)), 0o600); err != nil {
 		b.t.Fatal(err)
@@ -30,11 +30,11 @@ func (b *bench) editMap(old, edited string) {
 
 func person(key string) string { return "no,display_name\n" + key + ",Ada\n" }
 
-func TestRepeatedKeyIsToldInEveryRun(t *testing.T) {
-	b := newBench(t)
+func TestRepeatedKeyIsReportedInEveryRun(t *testing.T) {
+	b := newFixture(t)
 	for range 2 {
 		summary, err := b.run(t.Context(), "no,display_name\n1,Ada\n1,Eve\n2,\n2,Bob\n", "key no")
-		if !errors.Is(err, importer.ErrRejected) || summary.Rejected != 3 || len(b.theMap()) != 1 {
+		if !errors.Is(err, importer.ErrRejected) || summary.Rejected != 3 || len(b.readMap()) != 1 {
 			t.Errorf("got %+v, %v", summary, err)
 		}
 	}
@@ -45,7 +45,7 @@ func TestKeysThatASpreadsheetChanged(t *testing.T) {
 		{"0042", "42"}, {"42", "42.0"}, {"2E3", "2000"}, {"1.50", "1.5"}, {"+4930", "4930"}, {"true", "TRUE"}, {"=2*3", "6"}, {"12345", `"12,345"`},
 		{"5/6", "2026/05/06"}, {"5-6", "06-May"}, {"SEPT2", "2-Sep"}, {"123456789012", "1.23457E+11"}, {"123456789012345678", "123456789012345000"},
 	} {
-		b := newBench(t)
+		b := newFixture(t)
 		b.mustRun(person(pair[0]))
 		_, inFile := b.run(t.Context(), person(pair[1]), "key no")
 		b.editMap("\n"+pair[0]+",", "\n"+pair[1]+",")
@@ -58,7 +58,7 @@ func TestKeysThatASpreadsheetChanged(t *testing.T) {
 
 func TestNewKeysAreNoChangedKeys(t *testing.T) {
 	for _, pair := range [][2]string{{"41", "42"}, {"ab", "AB"}, {"42", "42,Eve\n042"}, {"2024-9", "2024-10"}, {"123456789012345678", "123456789012345679"}, {"mark", "jan5"}} {
-		b := newBench(t)
+		b := newFixture(t)
 		b.mustRun(person(pair[0]))
 		b.mustRun(person(pair[1]))
 	}
@@ -67,17 +67,17 @@ func TestNewKeysAreNoChangedKeys(t *testing.T) {
 // The first release kept spaces and apostrophes in keys.
 func TestMapWithUntrimmedKeys(t *testing.T) {
 	for _, key := range []string{" k ", "'k"} {
-		b, file := newBench(t), "no,display_name\n"+key+",'Ada\n"
+		b, file := newFixture(t), "no,display_name\n"+key+",'Ada\n"
 		b.mustRun(file)
 		b.editMap("\nk,", "\n"+key+",")
-		if summary, err := b.run(t.Context(), file, "key no"); err != nil || summary.Skipped != 1 || b.theMap()[key] == "" {
+		if summary, err := b.run(t.Context(), file, "key no"); err != nil || summary.Skipped != 1 || b.readMap()[key] == "" {
 			t.Errorf("%q: got %+v, %v", key, summary, err)
 		}
 	}
 }
 
 func TestRefusedRunLeavesNothing(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.mustRun(people(2))
 	before := read(t, b.mapPath)
 	b.editMap(before, strings.TrimSpace(before))
@@ -118,7 +118,7 @@ func (s afterLoss) Check(_ context.Context, _ string, candidates []client.Candid
 	return slices.Repeat([]cloakroom.State{cloakroom.StateAbsent}, len(candidates)), nil
 }
 
-func (b *bench) wantNoOverwrite() {
+func (b *fixture) wantNoOverwrite() {
 	b.t.Helper()
 	for _, subject := range b.server.Subjects() {
 		if subject.Writes != 1 {
@@ -128,7 +128,7 @@ func (b *bench) wantNoOverwrite() {
 }
 
 func TestRestoreDoesNotRelyOnTheCheck(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.mustRun(people(3))
 	b.change = func(cfg *importer.Config) { cfg.Server, cfg.Restore = afterLoss{Server: b.client}, true }
 	summary, err := b.run(t.Context(), people(3), "key no")
@@ -140,7 +140,7 @@ func TestRestoreDoesNotRelyOnTheCheck(t *testing.T) {
 
 // The test server has no check call, like a released node.
 func TestRestoreRefusesAnOlderNode(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.mustRun(people(3))
 	b.change = func(cfg *importer.Config) { cfg.Restore = true }
 	if _, err := b.run(t.Context(), people(3), "key no"); !errors.Is(err, importer.ErrOlderNode) {
@@ -150,21 +150,21 @@ func TestRestoreRefusesAnOlderNode(t *testing.T) {
 }
 
 func TestResumedImportOverwritesNobody(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	for range 2 { // the second run finds the seed and no map, as after a power cut
 		os.Remove(b.mapPath)
 		if err := os.WriteFile(b.mapPath+".unfinished", fmt.Appendf(nil, "cloakroom import 1 %064d\n", 0), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if b.mustRun(people(3)); len(b.theMap()) != 3 {
-			t.Errorf("the map has %d people", len(b.theMap()))
+		if b.mustRun(people(3)); len(b.readMap()) != 3 {
+			t.Errorf("the map has %d people", len(b.readMap()))
 		}
 	}
 	b.wantNoOverwrite()
 }
 
 func TestRestoreBeforeTheLossIsAccepted(t *testing.T) {
-	first, b := newBench(t), newBench(t)
+	first, b := newFixture(t), newFixture(t)
 	first.mustRun(people(5))
 	b.mapPath = first.mapPath
 	server, restore := afterLoss{Server: b.client}, false
@@ -173,13 +173,13 @@ func TestRestoreBeforeTheLossIsAccepted(t *testing.T) {
 		t.Errorf("without a restore: %v", err)
 	}
 	restore = true
-	server.down, _ = cloakroom.ParsePseudonym([]byte(first.theMap()["C1"]))
+	server.down, _ = cloakroom.ParsePseudonym([]byte(first.readMap()["C1"]))
 	if _, err := b.run(t.Context(), people(5), "key no"); !errors.Is(err, cloakroom.ErrUnavailable) || len(b.server.Subjects()) > 0 {
 		t.Errorf("with a shard down: %v", err)
 	}
 	server.down = cloakroom.Pseudonym{}
 	summary, err := b.run(t.Context(), people(6), "key no")
-	if want := (importer.Summary{Read: 6, Deposited: 6, Restored: 5}); err != nil || summary != want || len(b.theMap()) != 6 {
+	if want := (importer.Summary{Read: 6, Deposited: 6, Restored: 5}); err != nil || summary != want || len(b.readMap()) != 6 {
 		t.Errorf("got %+v, %v", summary, err)
 	}
 }
@@ -192,7 +192,7 @@ func (depositOnly) Resolve(context.Context, []cloakroom.Pseudonym, client.Query)
 }
 
 func TestSecondRunWithoutResolve(t *testing.T) {
-	b, note := newBench(t), ""
+	b, note := newFixture(t), ""
 	b.change = func(cfg *importer.Config) {
 		cfg.Server, cfg.Note = depositOnly{b.client}, func(text string) { note += text }
 	}

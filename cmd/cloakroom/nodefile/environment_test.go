@@ -45,7 +45,7 @@ func TestFaultsOfVariablesAndNames(t *testing.T) {
 		`api: { tls: internal, names: "a:8200"}`: "without ports",
 		`api: { tls: internal, names: "*.a" }`:   "DNS names",
 	} {
-		_, err := nodefile.Parse("n.yaml", []byte(least+line))
+		_, err := nodefile.Parse("n.yaml", []byte(minimal+line))
 		if got := strings.Join(lines(err), "\n"); !strings.Contains(got, want) || strings.Contains(got, "private") {
 			t.Errorf("%s: got %q, want %q", line, got, want)
 		}

@@ -16,7 +16,7 @@ import (
 
 var update = flag.Bool("update", false, "write docs/reference/configuration.md")
 
-const least = `
+const minimal = `
 node: { name: n1, data: data }
 cluster: { advertise: 127.0.0.1:8202 }
 recovery: { mode: none }
@@ -40,7 +40,7 @@ func lines(err error) []string {
 }
 
 func TestDefaults(t *testing.T) {
-	f := parse(t, least)
+	f := parse(t, minimal)
 	if f.API.Listen != "127.0.0.1:8200" || f.Operator.Listen != "127.0.0.1:8201" || f.Cluster.Listen != "0.0.0.0:8202" {
 		t.Errorf("listeners: %+v %+v %+v", f.API, f.Operator, f.Cluster)
 	}
@@ -189,13 +189,13 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestCompare(t *testing.T) {
-	now := parse(t, least)
-	next := parse(t, least+"log: { level: debug, format: json }\nmemory: { limit: 1GiB }\n")
+	now := parse(t, minimal)
+	next := parse(t, minimal+"log: { level: debug, format: json }\nmemory: { limit: 1GiB }\n")
 	taken, restart := now.Compare(next)
 	if !slices.Equal(taken, []string{"log.level"}) || !slices.Equal(restart, []string{"memory.limit", "log.format"}) {
 		t.Errorf("taken %v, restart %v", taken, restart)
 	}
-	if taken, restart = now.Compare(parse(t, least)); len(taken)+len(restart) > 0 {
+	if taken, restart = now.Compare(parse(t, minimal)); len(taken)+len(restart) > 0 {
 		t.Errorf("the same file: %v %v", taken, restart)
 	}
 }
@@ -206,7 +206,7 @@ func TestRead(t *testing.T) {
 	if _, err := nodefile.Read(path); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("no file: %v", err)
 	}
-	if err := os.WriteFile(path, []byte(least), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(minimal), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	f, err := nodefile.Read(path)
@@ -240,7 +240,7 @@ func TestReference(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add([]byte(least))
+	f.Add([]byte(minimal))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if len(text) > nodefile.MaxBytes {
 			return

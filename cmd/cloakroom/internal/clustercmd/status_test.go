@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestOverviewIsShortAndTellsWhatFails(t *testing.T) {
+func TestOverviewShowsFailures(t *testing.T) {
 	rows, err := overview([]byte(`{"ready":true,"subjects":3,"node":"n1",
 		"nodes":[{"name":"n1","alive":true,"disk_free":5368709120},{"name":"n2","alive":false},{"name":"n3","alive":true,"disk_free":104857600,"disk_low":true,"memory_low":true}],
 		"arena":{"limit":6291456,"deposits":5242880},"clock_skew":true,"directory":{"leader":"n2","majority":true,"tolerates":1},
@@ -31,7 +31,7 @@ func TestOverviewIsShortAndTellsWhatFails(t *testing.T) {
 }
 
 // A lost majority is not "tolerates no loss": nothing is answered any more.
-func TestALostMajorityIsSaidToBe(t *testing.T) {
+func TestStatusShowsALostMajority(t *testing.T) {
 	document := []byte(`{"node":"n1","directory":{"role":"follower","majority":false,"tolerates":0},
 		"shards":[{"role":"follower","majority":false,"tolerates":0},{"leader":"n1","majority":true,"tolerates":0},{"majority":true}]}`)
 	rows, err := overview(document)

@@ -43,7 +43,7 @@ func TestHintsForACertificateWithOtherNames(t *testing.T) {
 	}
 }
 
-func TestACommandSaysByHowMuchACertificateMissesItsClock(t *testing.T) {
+func TestHintForACertificateThatIsNotYetValid(t *testing.T) {
 	c := &x509.Certificate{NotBefore: time.Now().AddDate(0, 0, 99), NotAfter: time.Now().AddDate(1, 0, 0)}
 	c.Subject.CommonName = "n1"
 	got := certificateHint(x509.CertificateInvalidError{Cert: c, Reason: x509.Expired})

@@ -21,7 +21,7 @@ import (
 )
 
 // A certificate that clients refuse must not take the place of one that works.
-func TestACertificateOutOfItsTimeIsNamed(t *testing.T) {
+func TestACertificateWithInvalidDatesIsReported(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)

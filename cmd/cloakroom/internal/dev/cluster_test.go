@@ -12,7 +12,7 @@ import (
 
 // A node hears of a death seconds late, and of its own neighbours not always:
 // what it heard must not decide who may be killed.
-func TestAStaleWitnessDecidesNothing(t *testing.T) {
+func TestQuorumCountsOnlyRunningIncarnations(t *testing.T) {
 	n1, n2, n3 := node.Voter{Node: "n1", Life: "a"}, node.Voter{Node: "n2", Life: "b"}, node.Voter{Node: "n3", Life: "c"}
 	again := node.Voter{Node: "n2", Life: "d"} // n2 came back with nothing
 	groups := []node.GroupHealth{
@@ -48,7 +48,7 @@ func TestAStaleWitnessDecidesNothing(t *testing.T) {
 // The fleet reads no liveness from its witness: right after two deaths, which
 // nobody can have noticed yet, it says what is lost.
 func TestAKillRightAfterAKill(t *testing.T) {
-	c := liveFleet(t, 3)
+	c := startCluster(t, 3)
 	if err := c.kill(2, false); err != nil {
 		t.Fatal(err)
 	}
@@ -66,8 +66,8 @@ func TestAKillRightAfterAKill(t *testing.T) {
 	}
 }
 
-// liveFleet starts a fleet in this process.
-func liveFleet(t *testing.T, n int) *cluster {
+// startCluster starts a fleet in this process.
+func startCluster(t *testing.T, n int) *cluster {
 	t.Helper()
 	c, err := newCluster(n, "127.0.0.1:0")
 	if err != nil {
@@ -91,7 +91,7 @@ func liveFleet(t *testing.T, n int) *cluster {
 }
 
 // A kill that is refused says what would make it safe.
-func TestWhyANodeMustNotDie(t *testing.T) {
+func TestARefusedKillGivesAdvice(t *testing.T) {
 	for _, test := range []struct {
 		states []slotState
 		want   string

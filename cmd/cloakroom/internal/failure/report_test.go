@@ -79,7 +79,7 @@ func TestAUsedJoinTokenNamesTheDisk(t *testing.T) {
 	}
 }
 
-func TestOnlyItsOwnClusterVouchesForAReplacedNode(t *testing.T) {
+func TestANodeCountsAsReplacedOnlyInItsOwnCluster(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	servers, err := known.Read()
 	must(t, err)

@@ -9,7 +9,7 @@ import (
 	"testing/fstest"
 )
 
-func TestANoticeThatOthersCanWriteIsIgnored(t *testing.T) {
+func TestAFingerprintFileThatOthersCanWriteIsIgnored(t *testing.T) {
 	folder := t.TempDir()
 	t.Setenv("RUNTIME_DIRECTORY", folder)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
@@ -33,7 +33,7 @@ func TestANoticeThatOthersCanWriteIsIgnored(t *testing.T) {
 	}
 }
 
-func TestOnlyRootGivesARuntimeFolderAway(t *testing.T) {
+func TestTrustedRuntimeFolders(t *testing.T) {
 	uid := os.Geteuid() + 1
 	folder := func(uid int, mode fs.FileMode) *fstest.MapFile {
 		return &fstest.MapFile{Mode: fs.ModeDir | mode, Sys: &syscall.Stat_t{Uid: uint32(uid)}}
@@ -52,7 +52,7 @@ func TestOnlyRootGivesARuntimeFolderAway(t *testing.T) {
 }
 
 // `health --wait` may begin before the node runs, or while an empty node shows a temporary key.
-func TestACommandThatWaitsFollowsTheNotice(t *testing.T) {
+func TestAWaitingCommandRereadsTheFingerprintFile(t *testing.T) {
 	folder := t.TempDir()
 	t.Setenv("RUNTIME_DIRECTORY", folder)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())

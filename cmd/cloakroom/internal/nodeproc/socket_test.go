@@ -7,7 +7,7 @@ import (
 )
 
 // What stands at the path and is no socket stays as it was.
-func TestControlSparesFiles(t *testing.T) {
+func TestASocketReplacesNoFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "precious")
 	if err := os.WriteFile(path, []byte("keep me"), 0o600); err != nil {
 		t.Fatal(err)

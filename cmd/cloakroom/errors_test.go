@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// answering returns the address of a server that sends the text to every caller and hangs up.
-func answering(t *testing.T, text string) string {
+// startRawServer returns the address of a server that sends the text to every caller and hangs up.
+func startRawServer(t *testing.T, text string) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	t.Cleanup(func() { listener.Close() })
@@ -28,11 +28,11 @@ func TestNoMessageIsARawErrorOfGo(t *testing.T) {
 	raw := regexp.MustCompile(`\b(open|read|mkdir|stat) /|strconv|time: |EOF|dial |context |x509|tls:|net/http|parse error|\x1b`)
 	get, folder := "get "+firstID+" --timeout 1s --addr ", t.TempDir()
 	for args, want := range map[string]string{
-		get + answering(t, ""):                                                 "no answer from",
-		get + answering(t, "SSH-2.0-\x1b[2J\r\n"):                              "no answer from",
-		get + "unix:" + folder + "/none":                                       "no answer from",
-		get + "https://" + answering(t, "") + " --cacert " + folder + "/no/ca": "there is no folder",
-		"events --once --timeout 1s --addr " + answering(t, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n"): "keep the old cursor",
+		get + startRawServer(t, ""):                                                 "no answer from",
+		get + startRawServer(t, "SSH-2.0-\x1b[2J\r\n"):                              "no answer from",
+		get + "unix:" + folder + "/none":                                            "no answer from",
+		get + "https://" + startRawServer(t, "") + " --cacert " + folder + "/no/ca": "there is no folder",
+		"events --once --timeout 1s --addr " + startRawServer(t, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n"): "keep the old cursor",
 		"node check-config --config " + folder: "is a folder",
 		"principals token " + folder + "/new/": "is a folder",
 		"import - --batch many":                "want a whole number",
@@ -40,8 +40,8 @@ func TestNoMessageIsARawErrorOfGo(t *testing.T) {
 		"import - --strict=maybe":              "true or false",
 		`resolve --field a"b`:                  "a quote is misplaced",
 	} {
-		if code, _, told := runHere("", strings.Fields(args)...); code == 0 || !strings.Contains(told, want) || raw.MatchString(told) {
-			t.Errorf("%s: exit code %d: %s", args, code, told)
+		if code, _, stderr := runInProcess("", strings.Fields(args)...); code == 0 || !strings.Contains(stderr, want) || raw.MatchString(stderr) {
+			t.Errorf("%s: exit code %d: %s", args, code, stderr)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func brokenPipe(t *testing.T) *os.File {
 func TestANodeOutlivesTheReaderOfItsLog(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{
-		{"node", "run", "--config", found(t, "").config},
+		{"node", "run", "--config", initNode(t, "").config},
 		{"dev", "--listen", "127.0.0.1:0", "--memory-lock", "off", "--memory-limit", "64MiB"},
 	} {
 		cmd := exec.CommandContext(t.Context(), "cloakroom", args...)
@@ -43,17 +43,17 @@ func TestANodeOutlivesTheReaderOfItsLog(t *testing.T) {
 
 func TestOtherCommandsEndQuietlyInABrokenPipe(t *testing.T) {
 	t.Parallel()
-	var told strings.Builder
+	var stderr strings.Builder
 	cmd := exec.CommandContext(t.Context(), "cloakroom", "help")
-	cmd.Stdout, cmd.Stderr = brokenPipe(t), &told
-	if err := cmd.Run(); err == nil || told.Len() > 0 {
-		t.Errorf("got %v and %q, want a failure without a word", err, &told)
+	cmd.Stdout, cmd.Stderr = brokenPipe(t), &stderr
+	if err := cmd.Run(); err == nil || stderr.Len() > 0 {
+		t.Errorf("got %v and %q, want a failure without a word", err, &stderr)
 	}
 }
 
 func TestStrayFilesNeitherStopANodeNorVanish(t *testing.T) {
 	t.Parallel()
-	f := found(t, "")
+	f := initNode(t, "")
 	run := func() *service {
 		s := f.service(t, "--share-file", f.share).start()
 		s.await("STATUS=Serving at")
