@@ -21,7 +21,7 @@ import (
 	"cloakroom/internal/wait"
 )
 
-const clusterToken = "fleet-token"
+const clusterToken = "cluster-token"
 
 // devProcess is `cloakroom dev` as a process of its own, as a user starts it.
 type devProcess struct {
@@ -30,8 +30,7 @@ type devProcess struct {
 	stderr lockedBuffer
 }
 
-// startProcess runs dev with that many nodes until the test ends, by way of
-// another program if one is given.
+// startProcess runs dev with that many nodes until the test ends. by is an optional wrapper command.
 func startProcess(t *testing.T, nodes int, by ...string) *devProcess {
 	t.Helper()
 	folder := socketFolder(t)
@@ -79,7 +78,7 @@ func startProcess(t *testing.T, nodes int, by ...string) *devProcess {
 	return p
 }
 
-// lockedBuffer takes what a process says while a test may look at it.
+// lockedBuffer collects the output of a process. It is safe for concurrent use.
 type lockedBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
@@ -97,7 +96,7 @@ func (l *lockedBuffer) String() string {
 	return l.text.String()
 }
 
-// control gives an order and fails the test if it fails.
+// control runs a subcommand of dev, which must succeed, and returns its output.
 func (p *devProcess) control(t *testing.T, args ...string) string {
 	t.Helper()
 	code, stdout, stderr := runInProcess("", append([]string{"dev", "--control", p.socket}, args...)...)
@@ -107,7 +106,7 @@ func (p *devProcess) control(t *testing.T, args ...string) string {
 	return stdout
 }
 
-// clients returns one client for each node; none of them tries again by itself.
+// clients returns one client for each node. The clients never retry.
 func (p *devProcess) clients(t *testing.T) (list []*client.Client) {
 	t.Helper()
 	token, err := client.NewToken([]byte(clusterToken))
@@ -125,8 +124,8 @@ func (p *devProcess) clients(t *testing.T) (list []*client.Client) {
 	return list
 }
 
-// depositors deposit people under keys of their own, each at any node, and
-// at the next one again until a node says that it was done.
+// depositors deposit people under idempotency keys. Each deposit starts at a random node, and is
+// repeated at the next node until one acknowledges it.
 type depositors struct {
 	clients []*client.Client
 	seed    uint64
@@ -159,7 +158,7 @@ func (d *depositors) work(ctx context.Context, worker int) {
 	}
 }
 
-// deposit goes on until the deposit is acknowledged, whatever else happens.
+// deposit retries after every error, until the deposit is acknowledged.
 func (d *depositors) deposit(random *rand.Rand, name, key string) (cloakroom.Pseudonym, error) {
 	until := time.Now().Add(time.Minute)
 	for at := random.IntN(len(d.clients)); ; at++ {
@@ -203,8 +202,8 @@ func until(t *testing.T, what string, ask func() bool) {
 	}
 }
 
-// TestNoAcknowledgedDepositIsLost kills and restarts every node in turn while
-// all of them are deposited into, and then asks every node for everybody.
+// TestNoAcknowledgedDepositIsLost kills and restarts each node in turn while all nodes take deposits. It
+// then reads every subject from every node.
 func TestNoAcknowledgedDepositIsLost(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs three nodes under load")
@@ -237,8 +236,8 @@ func TestNoAcknowledgedDepositIsLost(t *testing.T) {
 	}
 }
 
-// wantAllDeposits asks a node for everybody, and for how many there are: a deposit
-// that was tried several times must be there once.
+// wantAllDeposits reads all subjects and their number from a node. A retried deposit must be stored
+// once.
 func wantAllDeposits(t *testing.T, n int, c *client.Client, names map[cloakroom.Pseudonym]string) {
 	t.Helper()
 	ids := make([]cloakroom.Pseudonym, 0, len(names))

@@ -68,7 +68,7 @@ func TestControlCommandsWithOneNode(t *testing.T) {
 	}
 }
 
-// Whatever comes over the socket, dev goes on.
+// dev survives any input on its control socket.
 func TestInvalidControlRequests(t *testing.T) {
 	_, socket, stop := startControlled(t)
 	defer stop()
@@ -106,7 +106,7 @@ func TestControlCommandsWithoutADevProcess(t *testing.T) {
 	if code, _, stderr = runInProcess("", "--addr", "localhost", "dev", "list"); code != 2 || !strings.Contains(stderr, "--control") {
 		t.Errorf("no port: %d %s", code, stderr)
 	}
-	// What a dev process left behind that was killed is replaced.
+	// The stale socket of a killed dev process is replaced.
 	left, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(folder, "s"), Net: "unix"})
 	if err != nil {
 		t.Fatal(err)
@@ -127,8 +127,7 @@ func TestControlCommandsWithoutADevProcess(t *testing.T) {
 	}
 }
 
-// The folder for temporary files is everybody's: another user may have been
-// there first.
+// All users share the temporary folder, so another user may have created the socket's folder.
 func TestAnotherUsersSocketFolderIsNotUsed(t *testing.T) {
 	temp := socketFolder(t)
 	t.Setenv("XDG_RUNTIME_DIR", temp)
@@ -149,7 +148,7 @@ func matches(pattern, text string) bool {
 	return strings.Contains(strings.Join(strings.Fields(text), " "), strings.ReplaceAll(pattern, " +", " "))
 }
 
-// What dev tells to try works as printed, also on ports that nobody chose.
+// The commands that dev suggests work as printed, also on random ports.
 func TestThePrintedKillCommandWorks(t *testing.T) {
 	program, err := exec.LookPath("cloakroom") // TestMain put it there
 	if err != nil {

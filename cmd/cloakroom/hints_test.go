@@ -42,7 +42,7 @@ func TestCommandsNameTheNextStep(t *testing.T) {
 	}
 }
 
-// A node of an earlier version has no such call. It used to be taken for the wrong port.
+// A node of an earlier version lacks the route. The error must not blame the port.
 func TestAMissingRouteNamesAnOlderNode(t *testing.T) {
 	server := clienttest.Start(t)
 	stage := "ready"

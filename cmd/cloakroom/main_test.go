@@ -29,8 +29,7 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"cloakroom": main, "locking": locking, "demoshop": demoShop})
 }
 
-// locking runs a program that can lock so many KiB, whoever runs the tests:
-// locking KIB COMMAND [ARG…].
+// locking runs a program with a limit on locked memory, also for root: locking KIB COMMAND [ARG…].
 func locking() {
 	err := func() error {
 		kib, err := strconv.ParseUint(os.Args[1], 10, 32)
@@ -41,7 +40,7 @@ func locking() {
 		if err := unix.Setrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil {
 			return err
 		}
-		if os.Geteuid() == 0 { // what is not in this set root does not get with the next program
+		if os.Geteuid() == 0 { // root regains at exec only the capabilities of the bounding set
 			if err := unix.Prctl(unix.PR_CAPBSET_DROP, unix.CAP_IPC_LOCK, 0, 0, 0); err != nil {
 				return err
 			}
@@ -67,7 +66,7 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// TestOfflineScripts runs the scripts for what takes no server.
+// TestOfflineScripts runs the scripts that need no server.
 func TestOfflineScripts(t *testing.T) {
 	runScripts(t, "testdata/offline", func(*testscript.Env, string) error { return nil })
 }
@@ -85,8 +84,8 @@ func TestClusterScripts(t *testing.T) {
 	})
 }
 
-// TestLockingScripts runs scripts against three nodes in a process that can lock
-// 64 KiB, what many containers give. What it said at its start is in the file told.
+// TestLockingScripts runs scripts against three nodes in a process that can lock only 64 KiB, as in many
+// containers. The file dev.stderr holds the warnings of its start.
 func TestLockingScripts(t *testing.T) {
 	runScripts(t, "testdata/locking", func(env *testscript.Env, token string) error {
 		p := startProcess(t, 3, "locking", "64")
@@ -95,7 +94,7 @@ func TestLockingScripts(t *testing.T) {
 		}
 		env.Setenv("CLOAKROOM_CONTROL", p.socket)
 		return errors.Join(os.WriteFile(token, []byte(clusterToken), 0o600),
-			os.WriteFile(filepath.Join(env.WorkDir, "told"), []byte(p.stderr.String()), 0o600))
+			os.WriteFile(filepath.Join(env.WorkDir, "dev.stderr"), []byte(p.stderr.String()), 0o600))
 	})
 }
 
@@ -133,8 +132,8 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// untilOutput runs a command until what it prints matches, for what takes a moment,
-// such as an election: until PATTERN COMMAND [ARG…].
+// untilOutput repeats a command until its output matches, for example after an election: until PATTERN
+// COMMAND [ARG…].
 func untilOutput(ts *testscript.TestScript, _ bool, args []string) {
 	want := regexp.MustCompile("(?m)" + args[0])
 	for end := time.Now().Add(time.Minute); ; {

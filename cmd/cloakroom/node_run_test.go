@@ -27,17 +27,17 @@ import (
 	"cloakroom/securemem"
 )
 
-// testNode is a node that was made and not run yet.
+// testNode is a node whose folder exists, and which has not run yet.
 type testNode struct {
 	folder, config, fingerprint string
 	operator, api, cluster      string // addresses
 	share                       string // its file
 	tokens                      map[string]string
-	apiExtra                    string // more of the section api
+	apiExtra                    string // appended to the section api
 }
 
-// initNode makes the folder of a single-person cluster and its configuration. Its
-// node locks nothing: tests that run beside each other share what can be locked.
+// initNode makes the folder and the configuration of a single-person cluster. The node locks no memory,
+// because parallel tests share one lock limit.
 func initNode(t *testing.T, more string) *testNode {
 	t.Helper()
 	f := &testNode{folder: t.TempDir(), tokens: map[string]string{}}
@@ -120,7 +120,7 @@ func (f *testNode) start(t *testing.T) (log *lockedBuffer, stop func() int) {
 	return log, stop
 }
 
-// pinAnotherNode has the user know another node of the same cluster at f's address.
+// pinAnotherNode pins f's address to another node of the same cluster.
 func (f *testNode) pinAnotherNode(t *testing.T) {
 	t.Helper()
 	servers, err := known.Read()
@@ -139,8 +139,7 @@ func (f *testNode) pinAnotherNode(t *testing.T) {
 	}
 }
 
-// verifyByCA has a caller verify the front door in the usual way, by its name and
-// the certificate of the cluster's authority.
+// verifyByCA verifies the API port in the usual way, by host name and the cluster's CA certificate.
 func (f *testNode) verifyByCA(t *testing.T) {
 	t.Helper()
 	code, root, stderr := runInProcess("", "nodes", "ca", "--addr", f.operator)
@@ -180,7 +179,7 @@ func TestNodeRun(t *testing.T) {
 			t.Errorf("%v: %d %s%s, want %d and %q", args, got, stdout, stderr, code, want)
 		}
 	}
-	ask(0, "n1 (this one)", "status") // whoever runs a node knows it
+	ask(0, "n1 (this one)", "status") // the user who runs a node has its fingerprint
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	ask(1, "is not known yet: it shows the fingerprint "+f.fingerprint, "status")
 	ask(0, "single person", "status", "--fingerprint", f.fingerprint)
@@ -190,7 +189,7 @@ func TestNodeRun(t *testing.T) {
 	ask(1, "The node seems to have been replaced", "status")
 	ask(1, "somebody may be intercepting the connection", "status")
 	ask(0, "n1 (this one)", "status", "--fingerprint", f.fingerprint)
-	// Every role may do its own and no more.
+	// A role may use only its own actions.
 	operator[3] = f.tokens["access"]
 	ask(1, "one of the actions status, operate", "shards", "list")
 	f.verifyByCA(t)
@@ -209,8 +208,7 @@ func TestNodeRun(t *testing.T) {
 	}
 }
 
-// SIGHUP takes over what it can, says what it can't, and a file with a fault
-// changes nothing.
+// SIGHUP applies the reloadable settings and logs the others. An invalid file changes nothing.
 func TestHangup(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	f := initNode(t, "")
@@ -248,7 +246,7 @@ func TestHangup(t *testing.T) {
 	}
 }
 
-// Two processes on one folder: the second says so and touches nothing.
+// A second process on the same folder fails and changes nothing.
 func TestTwoProcessesOnOneFolder(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	f := initNode(t, "")
@@ -260,7 +258,7 @@ func TestTwoProcessesOnOneFolder(t *testing.T) {
 	}
 }
 
-// A join token that is none is wrong usage, and leaves no folder behind.
+// A malformed join token is a usage error, and leaves no folder behind.
 func TestAMalformedJoinToken(t *testing.T) {
 	folder := t.TempDir()
 	f := &testNode{config: filepath.Join(folder, "n2.yaml"), operator: "127.0.0.1:1", api: "127.0.0.1:2", cluster: "127.0.0.1:3"}

@@ -22,9 +22,8 @@ import (
 	"cloakroom/node/operator"
 )
 
-// TestOperatorScripts runs scripts against an operator listener with a made-up
-// node behind it. $OPERATOR is its address, $SOCKET another way to it,
-// $FINGERPRINT its fingerprint and $OTHER that of somebody else.
+// TestOperatorScripts runs scripts against the operator listener of a fake node. $OPERATOR is its
+// address, $SOCKET its unix socket, $FINGERPRINT its fingerprint, and $OTHER another fingerprint.
 func TestOperatorScripts(t *testing.T) {
 	runScripts(t, "testdata/operator", func(env *testscript.Env, _ string) error {
 		cert := testCertificate(t)
@@ -42,7 +41,7 @@ func TestOperatorScripts(t *testing.T) {
 	})
 }
 
-// testCertificate is one of its own, as `dev --tls` makes it.
+// testCertificate returns a new certificate, as `dev --tls` makes it.
 func testCertificate(t *testing.T) tls.Certificate {
 	t.Helper()
 	conf, err := nodeproc.SelfSigned("cloakroom dev")
@@ -159,8 +158,8 @@ func (f *fakeNode) CreateJoinTokens(_ context.Context, _ string, _ time.Duration
 	return tokens, nil
 }
 
-// Whoever sits on the port that a node has left and speaks no TLS gets nothing:
-// the first contact used to send the token in clear.
+// A server without TLS gets no token at the first contact. Any local user can listen on the port of a
+// stopped node.
 func TestNoTokenGoesOutInClear(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	asked := false
@@ -175,8 +174,7 @@ func TestNoTokenGoesOutInClear(t *testing.T) {
 	}
 }
 
-// A server at a known address that shows another key gets nothing, a token
-// least of all.
+// A server that shows another key at a known address gets no request.
 func TestAnImpostorGetsNothing(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	asked := false

@@ -13,10 +13,9 @@ import (
 	"cloakroom/securemem"
 )
 
-// TestPrincipalScripts runs scripts against a node whose first principals are
-// those of a cluster that several people founded: access-1, access-2, operator,
-// custodian and auditor, each with its token in a file of that name. $SOCKET is
-// its operator listener, $CLOAKROOM_ADDR its front door.
+// TestPrincipalScripts runs scripts against a node with the principals of a cluster that several people
+// founded: access-1, access-2, operator, custodian and auditor. Each has its token in a file of that
+// name. $SOCKET is the operator listener, and $CLOAKROOM_ADDR the API.
 func TestPrincipalScripts(t *testing.T) {
 	runScripts(t, "testdata/principals", func(env *testscript.Env, _ string) error {
 		cfg := node.DevConfig([]byte("script-token"))

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// What was typed wrongly is wrong usage, and a misspelt name is recognised.
+// An invalid value is a usage error, and a misspelt name gets a suggestion.
 func TestSettingsSet(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	f := initNode(t, "")

@@ -11,8 +11,7 @@ import (
 	"cloakroom/client/clienttest"
 )
 
-// Some ids can't be answered: the others are printed, and the code says to
-// come back.
+// If some ids are unavailable, resolve prints the others and exits with 3.
 func TestResolveUnavailable(t *testing.T) {
 	server := clienttest.Start(t)
 	const there, away = "00000000-0000-4000-8000-00000000000a", "00000000-0000-4000-8000-00000000000b"
@@ -26,8 +25,7 @@ func TestResolveUnavailable(t *testing.T) {
 	}
 }
 
-// A node may not have seen yet what another one took a moment ago: nothing is
-// called missing before a majority was asked.
+// A node may lack a recent deposit, so an id counts as missing only after a linearizable read.
 func TestMissingIDsAreReadAgainLinearizably(t *testing.T) {
 	server := clienttest.Start(t)
 	const late, gone = "00000000-0000-4000-8000-00000000000a", "00000000-0000-4000-8000-00000000000b"

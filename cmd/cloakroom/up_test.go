@@ -26,7 +26,7 @@ func writeText(t *testing.T, dir, name, text string) string {
 	return filepath.Join(dir, name)
 }
 
-// upUser is somebody with a home folder, who runs up in the folder "my shop" there.
+// upUser is a user who runs up in the folder "my shop" of their home folder.
 type upUser struct {
 	*testing.T
 	home, dir string
@@ -78,7 +78,7 @@ func (u *upUser) background(name string, args ...string) *upProcess {
 	return p
 }
 
-// start locks no memory, because tests that run beside each other share what can be locked.
+// start locks no memory, because parallel tests share one lock limit.
 func (u *upUser) start(args ...string) *upProcess {
 	return u.background("cloakroom", append([]string{"up", "my shop", "--listen", u.addrs[0], "--memory-lock", "off"}, args...)...)
 }

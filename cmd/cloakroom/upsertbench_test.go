@@ -12,10 +12,9 @@ import (
 	"cloakroom/client"
 )
 
-// BenchmarkUpsert compares what single writes take over HTTP, one caller after
-// the other's turn: a deposit, a put of somebody who is there, an upsert of
-// somebody known and of somebody new, and one in a further domain. It reports
-// the median of each in microseconds.
+// BenchmarkUpsert times single writes over HTTP, in turns: a deposit, a put of an existing subject,
+// upserts of a known and a new subject, and an upsert in a second domain. It reports the median of each
+// in microseconds.
 func BenchmarkUpsert(b *testing.B) {
 	for _, nodes := range []int{1, 3} {
 		b.Run(fmt.Sprintf("nodes=%d", nodes), func(b *testing.B) { benchUpsert(b, nodes) })

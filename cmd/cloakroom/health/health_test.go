@@ -10,7 +10,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// healthyCluster is a cluster of one shard, as n1 sees it.
+// healthyCluster returns a healthy cluster with one shard, as n1 sees it.
 func healthyCluster(nodes, replication int) *Cluster {
 	c := &Cluster{Stage: "ready", LeastRoom: 256 << 20}
 	c.Node, c.Ready, c.Version, c.Recovery = "n1", true, "v1", "continuous"

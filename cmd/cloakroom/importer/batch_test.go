@@ -16,7 +16,7 @@ import (
 	"cloakroom/cmd/cloakroom/rows"
 )
 
-// FuzzQuoted holds the JSON strings of bodies to encoding/json.
+// FuzzQuoted compares the JSON strings of bodies with encoding/json.
 func FuzzQuoted(f *testing.F) {
 	f.Add("Ada \"the\" \\ \n\x00\x1f\u2028é𝄞")
 	f.Fuzz(func(t *testing.T, text string) {
@@ -31,7 +31,7 @@ func FuzzQuoted(f *testing.F) {
 	})
 }
 
-// FuzzCell holds cells of the map to the reader that loads it.
+// FuzzCell checks that the map's reader reads back every cell.
 func FuzzCell(f *testing.F) {
 	f.Add("C,\"1\"")
 	f.Add("")

@@ -24,10 +24,10 @@ import (
 	"cloakroom/cmd/cloakroom/rows"
 )
 
-// secret stands in the values of bad rows, and must stand in no message.
+// secret is part of the values of bad rows, and must appear in no message.
 const secret = "Lovelace"
 
-// fixture is a server, a folder for the map, and what an import said.
+// fixture holds a server, a folder for the map, and the messages of an import.
 type fixture struct {
 	t        *testing.T
 	server   *clienttest.Server
@@ -192,8 +192,7 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// Whatever an interrupted run left behind, the next one names every row alike:
-// nobody is deposited twice.
+// After an interruption, the next run gives every row the same pseudonym, so nobody is deposited twice.
 func TestResume(t *testing.T) {
 	for what, broken := range map[string]func(call int, w http.ResponseWriter) bool{
 		"refused from the third batch on": func(call int, w http.ResponseWriter) bool {
@@ -350,8 +349,7 @@ func TestTooLargeIsHalved(t *testing.T) {
 	}
 }
 
-// Items that could not be done are sent again under the same key until they
-// are, and count once.
+// Items that failed temporarily are retried under the same key, and count once.
 func TestItemsThatMustWait(t *testing.T) {
 	b := newFixture(t)
 	calls := 0

@@ -64,7 +64,7 @@ func TestNewKeysAreNoChangedKeys(t *testing.T) {
 	}
 }
 
-// The first release kept spaces and apostrophes in keys.
+// Version 0.1.0 kept spaces and apostrophes in keys.
 func TestMapWithUntrimmedKeys(t *testing.T) {
 	for _, key := range []string{" k ", "'k"} {
 		b, file := newFixture(t), "no,display_name\n"+key+",'Ada\n"
@@ -84,7 +84,7 @@ func TestRefusedRunLeavesNothing(t *testing.T) {
 	if _, err := importer.OpenJournal(b.mapPath, "email", rand(t)); err == nil || b.seed() {
 		t.Errorf("%v, seed there: %v", err, b.seed())
 	}
-	// The first release did leave a seed.
+	// Version 0.1.0 left a seed file.
 	if err := os.WriteFile(b.mapPath+".unfinished", fmt.Appendf(nil, "cloakroom import 1 %064d\n", 0), 0o600); err != nil {
 		t.Fatal(err)
 	}

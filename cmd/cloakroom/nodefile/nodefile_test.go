@@ -221,7 +221,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// TestReference holds docs/reference/configuration.md to the code.
+// TestReference fails if docs/reference/configuration.md is stale.
 func TestReference(t *testing.T) {
 	const path = "../../../docs/reference/configuration.md"
 	want := nodefile.Reference()

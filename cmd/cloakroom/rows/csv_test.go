@@ -130,8 +130,8 @@ func TestRewind(t *testing.T) {
 	}
 }
 
-// FuzzCSV holds the reader to encoding/csv up to the first fault, and to
-// itself for every way of being fed.
+// FuzzCSV compares the reader with encoding/csv up to the first fault, and checks that the size of reads
+// does not change the result.
 func FuzzCSV(f *testing.F) {
 	for _, seed := range []string{
 		"a,b\n1,2\n", "\"a\r\nb\",c\r\n\r\n", "a\"b\n", "\"a\"b\n", "\"a", "\"\"\"\"", "a\r", "\"a\"\r", "\r\r\n", "\"a\r", ",\n,",

@@ -11,8 +11,7 @@ import (
 	"testing"
 )
 
-// secret stands in every file where a value would, and must stand in no
-// message.
+// secret is the value in every file, and must appear in no message.
 const secret = "Lovelace"
 
 func config() Config {

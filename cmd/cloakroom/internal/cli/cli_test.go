@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The first Ctrl-C ends a read from a terminal, on which nobody types.
+// The first Ctrl-C ends a read that waits for a terminal.
 func TestCtrlCEndsAPrompt(t *testing.T) {
 	in, out := io.Pipe()
 	defer out.Close()

@@ -30,7 +30,7 @@ func TestOverviewShowsFailures(t *testing.T) {
 	}
 }
 
-// A lost majority is not "tolerates no loss": nothing is answered any more.
+// A group without a majority answers nothing, which is worse than "tolerates no loss".
 func TestStatusShowsALostMajority(t *testing.T) {
 	document := []byte(`{"node":"n1","directory":{"role":"follower","majority":false,"tolerates":0},
 		"shards":[{"role":"follower","majority":false,"tolerates":0},{"leader":"n1","majority":true,"tolerates":0},{"majority":true}]}`)

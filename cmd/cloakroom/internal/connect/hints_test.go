@@ -11,7 +11,7 @@ import (
 	"cloakroom/client"
 )
 
-// Where nobody answers, a command names what it goes to itself.
+// The hint for an unreachable server names the kind of port that the command needs.
 func TestUnreachableHints(t *testing.T) {
 	nobody := &net.OpError{Op: "dial", Err: errors.New("connection refused")}
 	for _, test := range []struct {

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 )
 
-// A folder that is not there yet is made on the disk that is looked at.
+// For a missing folder, the warning is about the disk on which it will be created.
 func TestWarningOfANearlyFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	for _, free := range []uint64{0, 255 << 20, 256 << 20, 1 << 40} {

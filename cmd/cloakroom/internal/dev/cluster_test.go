@@ -10,8 +10,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// A node hears of a death seconds late, and of its own neighbours not always:
-// what it heard must not decide who may be killed.
+// Nodes notice a crash seconds late, so their view must not decide which node may be killed.
 func TestQuorumCountsOnlyRunningIncarnations(t *testing.T) {
 	n1, n2, n3 := node.Voter{Node: "n1", Life: "a"}, node.Voter{Node: "n2", Life: "b"}, node.Voter{Node: "n3", Life: "c"}
 	again := node.Voter{Node: "n2", Life: "d"} // n2 came back with nothing
@@ -45,8 +44,7 @@ func TestQuorumCountsOnlyRunningIncarnations(t *testing.T) {
 	}
 }
 
-// The fleet reads no liveness from its witness: right after two deaths, which
-// nobody can have noticed yet, it says what is lost.
+// Right after two kills, which no node can have noticed yet, the cluster knows which groups are lost.
 func TestAKillRightAfterAKill(t *testing.T) {
 	c := startCluster(t, 3)
 	if err := c.kill(2, false); err != nil {
@@ -66,7 +64,7 @@ func TestAKillRightAfterAKill(t *testing.T) {
 	}
 }
 
-// startCluster starts a fleet in this process.
+// startCluster starts a cluster in this process.
 func startCluster(t *testing.T, n int) *cluster {
 	t.Helper()
 	c, err := newCluster(n, "127.0.0.1:0")

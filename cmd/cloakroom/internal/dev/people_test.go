@@ -27,8 +27,7 @@ func TestSamplePeopleFitSmallRequestBuffers(t *testing.T) {
 	}
 }
 
-// A leader lost in the middle of a batch is no reason to stop: people have ids
-// of their own, and are deposited again.
+// A batch is repeated after a leader change. That is safe, because the sample people have fixed ids.
 func TestPeopleAreDepositedAgain(t *testing.T) {
 	server := clienttest.Start(t)
 	var calls atomic.Int64

@@ -55,7 +55,7 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-// What a server sends must not drive a terminal.
+// Text from a server must not control the terminal.
 func TestNoEscapesReachTheTerminal(t *testing.T) {
 	var stderr, stdout strings.Builder
 	Report(&cli.Env{Err: &stderr}, new(connect.Dialer), &client.Problem{Status: 400, Detail: "a\x1b[31mb", Faults: []client.Fault{{Item: 3, Field: "\x1b[2J", Reason: "x"}}})
@@ -67,8 +67,8 @@ func TestNoEscapesReachTheTerminal(t *testing.T) {
 	}
 }
 
-// A node whose disk is not mounted, started with the token that it joined with, is told
-// of the disk before it is told of a new token.
+// If a node's disk is not mounted and its join token is spent, the hint names the disk before it
+// suggests a new token.
 func TestAUsedJoinTokenNamesTheDisk(t *testing.T) {
 	for _, why := range []error{cloakroom.ErrJoinToken, node.ErrNotJoined} {
 		hint := (&StartError{Err: fmt.Errorf("start node: %w", why), Joining: true}).hint()

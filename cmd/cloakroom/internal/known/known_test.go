@@ -71,8 +71,8 @@ func TestAWaitingCommandRereadsTheFingerprintFile(t *testing.T) {
 	}
 }
 
-// A known address is held to its node, and a known cluster answers only for
-// addresses that it certifies (client has "" for the cluster otherwise).
+// A known address is pinned to its node. A known cluster is accepted only at addresses that it has
+// certified; otherwise the client passes "" as the cluster.
 func TestKnownServers(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	const at, other = "n1.example.org:8201", "n2.example.org:8201"

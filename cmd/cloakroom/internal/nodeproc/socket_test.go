@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// What stands at the path and is no socket stays as it was.
+// A file that is not a socket is never replaced.
 func TestASocketReplacesNoFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "precious")
 	if err := os.WriteFile(path, []byte("keep me"), 0o600); err != nil {
