@@ -7,7 +7,12 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/cluster/bell"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/network"
+	"cloakroom/cluster/internal/notify"
+	"cloakroom/cluster/internal/router"
+	"cloakroom/cluster/internal/rpc"
 	"cloakroom/cluster/lease"
 	"cloakroom/cluster/wire"
 )
@@ -15,7 +20,9 @@ import (
 // barrier waits until no lease holder can answer from a state older than a given position.
 // A position is a log index of a shard, or an epoch of the directory. LEASES.md has the proof.
 type barrier struct {
-	*router
+	local  *local.Node
+	net    *network.Network
+	router *router.Router
 	leases leaseKind
 	waits  holderWaits
 }
@@ -23,68 +30,68 @@ type barrier struct {
 // leaseKind holds the steps that differ between a shard's barrier and the directory's.
 type leaseKind interface {
 	// position returns the last position that m has applied.
-	position(m *member) uint64
+	position(m *groups.Member) uint64
 	// holders returns the lease holders that may still answer from a state older than at, as far
 	// as the leader m knows. Other holders, which cannot be polled, may exist until the uptime rest.
-	holders(ctx context.Context, m *member, term, at uint64) (ask []lease.Grant, rest time.Duration, err error)
+	holders(ctx context.Context, m *groups.Member, term, at uint64) (ask []lease.Grant, rest time.Duration, err error)
 	// pollHolder reports whether a holder confirms, before ctx ends, that it has applied at.
-	pollHolder(ctx context.Context, g *group, who *lease.Grant, at uint64) bool
+	pollHolder(ctx context.Context, g *groups.Group, who *lease.Grant, at uint64) bool
 	// settleCall returns the RPC that asks another node to run the barrier.
-	settleCall(g *group, at uint64) (wire.Method, []byte)
+	settleCall(g *groups.Group, at uint64) (wire.Method, []byte)
 }
 
 // settle runs the barrier on the leader of g.
-func (b *barrier) settle(ctx context.Context, g *group, at uint64) error {
-	return b.sendToLeader(ctx, g, &settleRequest{b, g, at})
+func (b *barrier) settle(ctx context.Context, g *groups.Group, at uint64) error {
+	return b.router.SendToLeader(ctx, g, &settleRequest{b, g, at})
 }
 
-// settleRequest is the leaderRequest of a barrier. It is idempotent, so every failure is retried.
+// settleRequest is the router.LeaderRequest of a barrier. It is idempotent, so every failure is retried.
 type settleRequest struct {
 	b  *barrier
-	g  *group
+	g  *groups.Group
 	at uint64
 }
 
-func (e *settleRequest) runLocal(ctx context.Context) error { return e.b.runAsLeader(ctx, e.g, e.at) }
+func (e *settleRequest) RunLocal(ctx context.Context) error { return e.b.runAsLeader(ctx, e.g, e.at) }
 
-func (e *settleRequest) runRemote(ctx context.Context, node string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+func (e *settleRequest) RunRemote(ctx context.Context, node string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, rpc.AttemptTimeout)
 	defer cancel()
 	var reply wire.SettleReply
 	method, request := e.b.leases.settleCall(e.g, e.at)
-	if err := e.b.net.invoke(ctx, node, method, request, &reply); err != nil {
-		return "", fmt.Errorf("%w: %v", errNotLeader, err)
+	if err := e.b.net.Invoke(ctx, node, method, request, &reply); err != nil {
+		return "", fmt.Errorf("%w: %v", rpc.ErrNotLeader, err)
 	}
 	if reply.Code != wire.OK {
-		return e.b.nodeOf(reply.Hint), fmt.Errorf("%w: %v", errNotLeader, reply.Code.Err())
+		return e.b.router.NodeOf(reply.Hint), fmt.Errorf("%w: %v", rpc.ErrNotLeader, reply.Code.Err())
 	}
 	return "", nil
 }
 
 // settleServeTimeout is how long a leader runs a barrier for another node before it tells
 // that node to ask again. The caller thus notices a silent leader quickly.
-const settleServeTimeout = attemptTimeout - 500*time.Millisecond
+const settleServeTimeout = rpc.AttemptTimeout - 500*time.Millisecond
 
 // serve runs the barrier for another node and returns the encoded reply.
-func (b *barrier) serve(ctx context.Context, g *group, at uint64) []byte {
+func (b *barrier) serve(ctx context.Context, g *groups.Group, at uint64) []byte {
 	ctx, cancel := context.WithTimeout(ctx, settleServeTimeout)
 	defer cancel()
 	reply := wire.SettleReply{Code: wire.OK}
 	if err := b.runAsLeader(ctx, g, at); err != nil {
-		reply = wire.SettleReply{Code: wire.CodeOf(err), Hint: g.leaderHint()}
+		reply = wire.SettleReply{Code: wire.CodeOf(err), Hint: g.LeaderHint()}
 	}
 	return reply.Append(nil)
 }
 
 // runAsLeader runs the barrier on this node, which must lead g. It returns once every holder
 // of a lease from before at has applied at, or that lease has expired.
-func (b *barrier) runAsLeader(ctx context.Context, g *group, at uint64) error {
-	m, term := g.lead()
-	if m == nil || b.leases.position(m) < at || !g.stillLeads(m, term) {
+func (b *barrier) runAsLeader(ctx context.Context, g *groups.Group, at uint64) error {
+	m, term := g.Lead()
+	if m == nil || b.leases.position(m) < at || !g.StillLeads(m, term) {
 		// A leader has applied every acknowledged write, unless a newer leader acknowledged it.
 		// Leadership is checked again because at may have come from a newer leader in the
 		// meantime, whose leases are not in m's table.
-		return errNotLeader
+		return rpc.ErrNotLeader
 	}
 	poll, waitUntil, err := b.leases.holders(ctx, m, term, at)
 	if err != nil {
@@ -100,16 +107,16 @@ func (b *barrier) runAsLeader(ctx context.Context, g *group, at uint64) error {
 		}
 	}
 	others.Wait()
-	return errors.Join(append(errs, b.waitUntil(ctx, waitUntil))...)
+	return errors.Join(append(errs, b.local.WaitUntil(ctx, waitUntil))...)
 }
 
 // awaitHolder waits until one holder has applied at, or its lease has expired.
-func (b *barrier) awaitHolder(ctx context.Context, g *group, m *member, who *lease.Grant, at uint64) error {
+func (b *barrier) awaitHolder(ctx context.Context, g *groups.Group, m *groups.Member, who *lease.Grant, at uint64) error {
 	l := b.waits.join(who)
 	defer b.waits.leave(l)
 	for {
 		wake := l.polled.Wait()
-		left := who.Expires - b.uptime()
+		left := who.Expires - b.local.Uptime()
 		if left <= 0 {
 			return nil
 		}
@@ -118,20 +125,20 @@ func (b *barrier) awaitHolder(ctx context.Context, g *group, m *member, who *lea
 			return nil
 		}
 		if !myTurn {
-			if err := b.sleep(ctx, wake, left); err != nil {
+			if err := b.local.Sleep(ctx, wake, left); err != nil {
 				return err
 			}
 			continue
 		}
-		asking, cancel := context.WithTimeout(ctx, min(max(left, time.Millisecond), attemptTimeout))
+		asking, cancel := context.WithTimeout(ctx, min(max(left, time.Millisecond), rpc.AttemptTimeout))
 		reached := b.leases.pollHolder(asking, g, who, upTo)
 		cancel()
 		if reached {
-			m.table.Applied(who.Replica, upTo)
+			m.Granted.Applied(who.Replica, upTo)
 			l.endPoll(upTo, true)
 			continue
 		}
-		err := b.sleep(ctx, nil, min(left, pollRetryDelay))
+		err := b.local.Sleep(ctx, nil, min(left, pollRetryDelay))
 		l.endPoll(upTo, false) // after the sleep, or the other barriers would poll without a pause
 		if err != nil {
 			return err
@@ -152,12 +159,12 @@ type holderWaits struct {
 // holderWait is the shared state of the barriers that wait for one holder.
 type holderWait struct {
 	replica string
-	mu      *sync.Mutex // holderWaits.mu
-	polled  bell.Bell   // rings after every poll
-	waiting int         // number of barriers
-	busy    bool        // a poll is in flight
-	want    uint64      // highest index that a barrier waits for
-	applied uint64      // highest index that the holder has confirmed
+	mu      *sync.Mutex     // holderWaits.mu
+	polled  notify.Notifier // notified after every poll
+	waiting int             // number of barriers
+	busy    bool            // a poll is in flight
+	want    uint64          // highest index that a barrier waits for
+	applied uint64          // highest index that the holder has confirmed
 }
 
 // join registers a barrier as waiting for a holder. The caller must call leave.
@@ -206,5 +213,5 @@ func (w *holderWait) endPoll(index uint64, applied bool) {
 	if applied {
 		w.applied = max(w.applied, index)
 	}
-	w.polled.Ring()
+	w.polled.Notify()
 }

@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/replicas"
 	"cloakroom/securemem"
 )
 
@@ -20,7 +21,7 @@ func BenchmarkAMillionErasures(b *testing.B) {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { memory.Close() })
-	h := newHouseOver(b, nil, 1, 1, func(_ string, cfg *Config) { cfg.Settings.Level = 1 })
+	h := newHouseOver(b, nil, 1, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level = 1 })
 	n := h.node("n1")
 	for from := 0; from < erasures; from += 250 {
 		var rows directory.RecordErasures
@@ -30,7 +31,7 @@ func BenchmarkAMillionErasures(b *testing.B) {
 		}
 		h.decide("n1", &directory.Command{RecordErasures: &rows})
 	}
-	ledger := n.dir.member.Load().dirState
+	ledger := n.groups.Dir.Member().DirState
 	var image bytes.Buffer
 	if _, err := ledger.Snapshot().WriteTo(&image); err != nil {
 		b.Fatal(err)
@@ -48,8 +49,8 @@ func BenchmarkAMillionErasures(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			p := &shardCopy{seedableMachine: machine.(seedableMachine)}
-			if err := n.applyErasures(p, 0, ledger); err != nil || p.Stats().Erased != erasures {
+			p := &replicas.Copy{SeedableMachine: machine.(replicas.SeedableMachine)}
+			if err := n.replicas.ApplyErasures(p, 0, ledger); err != nil || p.Stats().Erased != erasures {
 				b.Fatal(p.Stats().Erased, err)
 			}
 			p.Close()

@@ -42,7 +42,7 @@ const leaseLong = 30 * time.Second
 
 func newWard(t *testing.T, length time.Duration, rules hazards) *ward {
 	s := &ward{}
-	s.house = newHouse(t, 3, 1, func(name string, cfg *Config) {
+	s.house = newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
 		cfg.Settings.LeaseMillis = uint32(length.Milliseconds())
 		rules.leadsStay = true
 		cfg.rewire = rules.rewire
@@ -81,8 +81,13 @@ func (s *ward) followers() {
 			return true, ""
 		}
 		c := s.node("n3")
-		m := c.group(1).member.Load()
-		c.transferToAny(s.t.Context(), c.group(1), m, c.transferees(m, nil)) //nolint:errcheck // tried again
+		m := c.groups.Group(1).Member()
+		_, members, _ := m.Replica.Members()
+		for _, to := range members {
+			if c.reconciler.TransferToVoter(s.t.Context(), c.groups.Group(1), to.ID) == nil {
+				break
+			}
+		}
 		return false, "it leads"
 	})
 }
@@ -223,10 +228,10 @@ func TestANewLeaderWaitsForItsPredecessorsLeases(t *testing.T) {
 		s := newWard(t, leaseSecond, rules)
 		s.awaitLeases()
 		leader, others := s.leaderOf(0)
-		m := (*s.node(leader).shards.Load())[0].member.Load()
-		to := (*s.node(others[0]).shards.Load())[0].member.Load()
+		m := (*s.node(leader).groups.Shards.Load())[0].Member()
+		to := (*s.node(others[0]).groups.Shards.Load())[0].Member()
 		begin := time.Now() // the other leads some time before this one hears of it
-		if err := m.replica.TransferLead(t.Context(), to.self); err != nil {
+		if err := m.Replica.TransferLead(t.Context(), to.Self); err != nil {
 			t.Fatal(err)
 		}
 		s.await("the new leader", func() (bool, string) { return s.node(others[0]).Leads(0), "none" })
@@ -377,8 +382,8 @@ func TestABarrierOutlastsNoLease(t *testing.T) {
 			if next == "" {
 				next = "n1"
 			}
-			m, to := s.node(leader).group(1).member.Load(), s.node(next).group(1).member.Load()
-			m.replica.TransferLead(ctx, to.self) //nolint:errcheck // the next one will do
+			m, to := s.node(leader).groups.Group(1).Member(), s.node(next).groups.Group(1).Member()
+			m.Replica.TransferLead(ctx, to.Self) //nolint:errcheck // the next one will do
 			changes++
 		}
 		change()
@@ -408,15 +413,15 @@ func TestNobodyWaitsForAReplicaThatIsGone(t *testing.T) {
 		s.followers()
 		s.awaitLeases()
 		c := s.node("n3").Cluster
-		shard := (*c.shards.Load())[0]
-		gone := shard.member.Load().self.ID
-		c.stopMember(shard.group)
+		shard := (*c.groups.Shards.Load())[0]
+		gone := shard.Member().Self.ID
+		c.groups.StopMember(shard.Group)
 		ctx, cancel := context.WithTimeout(t.Context(), leaseLong/2)
 		defer cancel()
-		if !c.awaitReplica(ctx, shard, gone, 1<<40) {
+		if !c.readLeases.awaitReplica(ctx, shard, gone, 1<<40) {
 			t.Error("it is waited for")
 		}
-		if c.awaitReplica(ctx, shard, "r-of-another-process", 1) {
+		if c.readLeases.awaitReplica(ctx, shard, "r-of-another-process", 1) {
 			t.Error("a replica that this process does not know counts as gone")
 		}
 	})

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/rpc"
 	"cloakroom/cluster/lease"
 	"cloakroom/cluster/wire"
 )
@@ -18,11 +20,11 @@ import (
 //
 // [cloakroom.ErrOutcomeUnknown] means that ctx ended first, so a node may still use an older
 // view. It is always safe to call SettleView again.
-func (vl *viewLeases) SettleView(ctx context.Context, epoch uint64) error {
-	if vl.alone() {
+func (c *Cluster) SettleView(ctx context.Context, epoch uint64) error {
+	if c.local.Alone() {
 		return nil // the only view was published before the change was acknowledged
 	}
-	err := vl.barrier.settle(ctx, vl.dir, epoch)
+	err := c.viewLeases.barrier.settle(ctx, c.groups.Dir, epoch)
 	if errors.Is(err, cloakroom.ErrUnavailable) {
 		err = fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, err)
 	}
@@ -38,47 +40,47 @@ func (vl *viewLeases) serveViewSettle(ctx context.Context, body []byte) ([]byte,
 	if err := request.Decode(body); err != nil {
 		return nil, err
 	}
-	return vl.barrier.serve(ctx, vl.dir, request.Epoch), nil
+	return vl.barrier.serve(ctx, vl.groups.Dir, request.Epoch), nil
 }
 
-func (*viewLeases) position(m *member) uint64 { return m.dirState.Load().Epoch }
+func (*viewLeases) position(m *groups.Member) uint64 { return m.DirState.Load().Epoch }
 
-func (vl *viewLeases) holders(ctx context.Context, m *member, term, epoch uint64) ([]lease.Grant, time.Duration, error) {
-	if err := vl.awaitEpoch(ctx, epoch); err != nil { // a view is published just after it is applied
+func (vl *viewLeases) holders(ctx context.Context, m *groups.Member, term, epoch uint64) ([]lease.Grant, time.Duration, error) {
+	if err := vl.local.AwaitEpoch(ctx, epoch); err != nil { // a view is published just after it is applied
 		return nil, 0, err
 	}
-	now := vl.uptime()
-	poll, waitUntil := vl.inheritedLeases(m.table.PriorLeaseExpiry(term, now, vl.viewLength()), now)
-	return m.table.Before(epoch, now, poll), waitUntil, nil
+	now := vl.local.Uptime()
+	poll, waitUntil := vl.inheritedLeases(m.Granted.PriorLeaseExpiry(term, now, vl.local.ViewLength()), now)
+	return m.Granted.Before(epoch, now, poll), waitUntil, nil
 }
 
 // inheritedLeases covers the leases that earlier leaders granted. They are not in this leader's
 // table, and expire by priorExpiry. Only registered incarnations get leases. Those that are still
 // registered are returned, to be polled. One that has ended got no lease after this node saw it
-// end, so the leases of all ended incarnations expire by waitUntil.
+// end, so the leases of all ended incarnations expire by WaitUntil.
 func (vl *viewLeases) inheritedLeases(priorExpiry, now time.Duration) (lives []lease.Grant, waitUntil time.Duration) {
 	if priorExpiry <= now {
 		return nil, 0
 	}
-	nodes := vl.Directory().Nodes // read before lastEnd, so that one of the two covers an incarnation that ends now
+	nodes := vl.local.Directory().Nodes // read before LastEnd, so that one of the two covers an incarnation that ends now
 	for i := range nodes {
 		if n := &nodes[i]; n.Active() {
 			lives = append(lives, lease.Grant{Replica: n.Incarnation, Node: n.Name, Expires: priorExpiry})
 		}
 	}
-	return lives, min(priorExpiry, vl.views.lastEnd()+vl.viewLength())
+	return lives, min(priorExpiry, vl.local.Views.LastEnd()+vl.local.ViewLength())
 }
 
-func (vl *viewLeases) pollHolder(ctx context.Context, _ *group, who *lease.Grant, epoch uint64) bool {
-	if who.Replica == vl.life {
-		return vl.awaitEpoch(ctx, epoch) == nil
+func (vl *viewLeases) pollHolder(ctx context.Context, _ *groups.Group, who *lease.Grant, epoch uint64) bool {
+	if who.Replica == vl.local.Incarnation {
+		return vl.local.AwaitEpoch(ctx, epoch) == nil
 	}
 	request := wire.ViewAwaitRequest{Epoch: epoch, Incarnation: who.Replica}
 	var reply wire.AwaitReply
-	return vl.net.invoke(ctx, who.Node, wire.ViewAwait, request.Append(nil), &reply) == nil && reply.Code == wire.OK
+	return vl.net.Invoke(ctx, who.Node, wire.ViewAwait, request.Append(nil), &reply) == nil && reply.Code == wire.OK
 }
 
-func (*viewLeases) settleCall(_ *group, epoch uint64) (wire.Method, []byte) {
+func (*viewLeases) settleCall(_ *groups.Group, epoch uint64) (wire.Method, []byte) {
 	return wire.ViewSettle, (&wire.ViewSettleRequest{Epoch: epoch}).Append(nil)
 }
 
@@ -88,10 +90,10 @@ func (vl *viewLeases) serveViewAwait(ctx context.Context, body []byte) ([]byte, 
 	if err := request.Decode(body); err != nil {
 		return nil, err
 	}
-	ctx, cancel := withReplyMargin(ctx)
+	ctx, cancel := rpc.WithReplyMargin(ctx)
 	defer cancel()
 	reply := wire.AwaitReply{Code: wire.Unavailable}
-	if request.Incarnation == vl.life && vl.awaitEpoch(ctx, request.Epoch) == nil {
+	if request.Incarnation == vl.local.Incarnation && vl.local.AwaitEpoch(ctx, request.Epoch) == nil {
 		reply.Code = wire.OK
 	}
 	return reply.Append(nil), nil

@@ -14,14 +14,14 @@ func TestARightTakenAwayNeedNotOutwaitTheLeaderBefore(t *testing.T) {
 			from := h.node(h.whoDecides())
 			for _, name := range h.names() {
 				if name != from.name {
-					err := from.transferToVoter(t.Context(), from.dir, h.node(name).dir.member.Load().self.ID)
+					err := from.reconciler.TransferToVoter(t.Context(), from.groups.Dir, h.node(name).groups.Dir.Member().Self.ID)
 					return err == nil, "not handed over"
 				}
 			}
 			return false, "alone"
 		})
 		n1 := h.node("n1")
-		ctx, cancel := context.WithTimeout(t.Context(), n1.viewLength()/2)
+		ctx, cancel := context.WithTimeout(t.Context(), n1.local.ViewLength()/2)
 		defer cancel()
 		if err := n1.SettleView(ctx, n1.Directory().Epoch); err != nil {
 			t.Errorf("the new leader waits for leases that it could ask about: %v", err)

@@ -12,8 +12,7 @@
 //	err = c.Start(ctx)          // starts the shards
 //	defer c.Close()
 //
-// [New] combines the first two steps. Without a [Config.Network], the cluster consists of this
-// process alone.
+// Without a [Config.Network], the cluster consists of this process alone.
 //
 // # Reading and writing
 //
@@ -28,9 +27,10 @@
 //
 // # Terms
 //
-// An incarnation is one run of a node's process; identifiers call it a life ([Cluster.Incarnation]).
+// An incarnation is one run of a node's process ([Cluster.Incarnation]).
 // A tick is one second, counted and not read from a clock. A parked replica has taken itself out
-// of service after a local fault. DESIGN.md describes the components and their locks.
+// of service after a local fault. DESIGN.md lists the components, most of
+// which are packages under internal.
 //
 // The package never sees a plaintext value or a key. Records arrive encrypted, and [Config]
 // supplies the functions that encrypt log entries and snapshots. Clock, randomness, memory and
@@ -46,33 +46,45 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/config"
+	"cloakroom/cluster/internal/dirclient"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/join"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/monitor"
+	"cloakroom/cluster/internal/network"
+	"cloakroom/cluster/internal/reconcile"
+	"cloakroom/cluster/internal/recovery"
+	"cloakroom/cluster/internal/replicas"
+	"cloakroom/cluster/internal/rollback"
+	"cloakroom/cluster/internal/router"
+	"cloakroom/cluster/internal/tracker"
 	"cloakroom/cluster/peer"
-	"cloakroom/cluster/placement"
-	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wire"
 )
 
 // Cluster is this node's part of the cluster. It builds, starts and stops its components, and
 // dispatches RPCs to them. Each component uses only those listed before it.
 type Cluster struct {
-	*groups
-	*tracker
-	net *network
-	*comparer
-	*router
-	*monitor
-	*dirClient
-	*replicas
-	*writer
-	*reader
-	*readLeases
-	*viewLeases
-	*admitter
-	*joiner
-	*recoverer
-	*reconciler
-	*diskManager
+	local     *local.Node
+	groups    *groups.Table
+	tracker   *tracker.Tracker
+	net       *network.Network
+	router    *router.Router
+	monitor   *monitor.Monitor
+	dirClient *dirclient.Client
+	comparer  *rollback.Comparer
+	replicas  *replicas.Manager
+
+	writer     *writer
+	reader     *reader
+	readLeases *readLeases
+	viewLeases *viewLeases
+
+	admitter   *join.Admitter
+	joiner     *join.Joiner
+	recoverer  *recovery.Recoverer
+	reconciler *reconcile.Reconciler
 
 	mu    sync.Mutex // guards stage; never held during a wait
 	stage stage
@@ -93,83 +105,66 @@ const (
 	closed
 )
 
-// New calls [Open] and then [Cluster.Enter].
-func New(ctx context.Context, cfg Config) (*Cluster, error) {
-	c, err := Open(cfg)
-	if err != nil {
-		return nil, err
-	}
-	if err := c.Enter(ctx); err != nil {
-		c.shutdown(true)
-		return nil, err
-	}
-	return c, nil
-}
-
 // Open opens the cluster port, if cfg has a network, but starts no Raft group. A sealed node
 // can then identify itself and ask other nodes for the keys.
 func Open(cfg Config) (*Cluster, error) {
-	if err := cfg.validate(); err != nil {
+	c, err := assemble(cfg)
+	if err != nil {
 		return nil, err
 	}
-	lo, err := newLocal(cfg)
-	if err != nil {
-		return nil, fmt.Errorf("start cluster: %w", err)
-	}
-	c := assemble(lo)
-	if cfg.rewire != nil {
-		cfg.rewire(c)
-	}
-	if !c.alone() {
-		if err := c.openNetwork(); err != nil {
-			c.cancel()
-			c.proposer.close()
-			return nil, fmt.Errorf("start cluster: %w", err)
-		}
+	if err := c.listen(); err != nil {
+		return nil, err
 	}
 	return c, nil
 }
 
 // assemble builds the components and connects them.
-func assemble(lo *local) *Cluster {
-	gs := &groups{local: lo, dir: newGroup(directory.DirectoryGroup, lo.cfg.Generation)}
-	c := &Cluster{groups: gs, open: make(chan struct{}), done: make(chan struct{})}
-	c.tracker = &tracker{groups: gs, nodes: make(map[string]*peerState)}
-	c.net = &network{local: lo, tracker: c.tracker}
-	c.net.voterList.Store(&voterList{})
-	c.comparer = &comparer{groups: gs, tracker: c.tracker, net: c.net, callers: make(map[string]string), sealed: make(map[string]verdict)}
-	c.net.checkCompared = c.comparer.checkPeer
-	c.router = &router{groups: gs, net: c.net}
-	c.monitor = &monitor{groups: gs, tracker: c.tracker, net: c.net, router: c.router}
-	c.dirClient = &dirClient{groups: gs, net: c.net, router: c.router, monitor: c.monitor,
-		proposer: newProposer(gs.dir, gs.stampAndSeal), erasures: newErasureBatcher()}
-	c.replicas = &replicas{groups: gs, net: c.net, newReplica: replica.New, snapshotSlot: make(chan struct{}, 1)}
-	c.used.ids, c.used.settled = make(map[string]bool), make(map[string]bool)
+func assemble(cfg Config) (*Cluster, error) {
+	cfg, err := config.Validate(cfg)
+	if err != nil {
+		return nil, err
+	}
+	lo, err := local.New(cfg)
+	if err != nil {
+		return nil, fmt.Errorf("start cluster: %w", err)
+	}
+	gs := groups.New(lo)
+	c := &Cluster{local: lo, groups: gs, open: make(chan struct{}), done: make(chan struct{})}
+	c.tracker = tracker.New(lo, gs)
+	c.net = network.New(lo, c.tracker)
+	c.router = router.New(lo, gs, c.tracker, c.net)
+	if c.monitor, err = monitor.New(lo, gs, c.tracker, c.net, c.router); err != nil {
+		return nil, fmt.Errorf("start cluster: %w", err)
+	}
+	c.dirClient = dirclient.New(lo, gs, c.tracker, c.net, c.router, c.monitor)
+	c.comparer = rollback.NewComparer(lo, gs, c.tracker, c.net)
+	c.replicas = replicas.New(lo, gs, c.net)
 
-	c.writer = &writer{groups: gs, tracker: c.tracker, net: c.net, router: c.router, monitor: c.monitor, proposals: new(sync.Pool)}
-	c.reader = &reader{groups: gs, net: c.net, router: c.router, quorum: c.monitor,
-		agreedTime: c.agreed.Load, timedCopy: (*readOp).copyThenReadClock, reads: readPool{new(sync.Pool)}, servedReads: new(sync.Pool)}
-	c.readLeases = newReadLeases(c.router, c.monitor, c.isUsed)
-	c.viewLeases = newViewLeases(c.router, c.monitor)
+	c.writer = newWriter(c)
+	c.reader = newReader(c)
+	c.readLeases = newReadLeases(c)
+	c.viewLeases = newViewLeases(c)
 
-	c.admitter = &admitter{groups: gs, tracker: c.tracker, comparer: c.comparer, router: c.router, dirClient: c.dirClient, stale: c.Stale}
-	c.joiner = &joiner{groups: gs, net: c.net, comparer: c.comparer, dirClient: c.dirClient, replicas: c.replicas, admitter: c.admitter}
-	c.recoverer = &recoverer{groups: gs, tracker: c.tracker, net: c.net, router: c.router, monitor: c.monitor, dirClient: c.dirClient, replicas: c.replicas,
-		directoryAnswers: c.requestViewLease, opened: lo.uptime(), directoryTasks: make(chan func() error)}
-	c.reconciler = &reconciler{groups: gs, tracker: c.tracker, net: c.net, router: c.router, monitor: c.monitor, dirClient: c.dirClient, replicas: c.replicas, joiner: c.joiner, recoverer: c.recoverer,
-		leaderChanged: c.readLeases.renewNow.Ring, votePolicy: placement.Votes, nextMoves: pendingMoves, nextLead: placement.NextLead}
-	c.diskManager = &diskManager{groups: gs, tracker: c.tracker, net: c.net, monitor: c.monitor, dirClient: c.dirClient, writer: c.writer}
-	return c
+	stale := func() bool { return c.Stale(c.LeasedView(), 0) }
+	c.admitter = join.NewAdmitter(lo, gs, c.tracker, c.net, c.comparer, c.dirClient, stale)
+	c.joiner = join.NewJoiner(lo, gs, c.net, c.comparer, c.dirClient, c.replicas, c.admitter)
+	c.recoverer = recovery.New(lo, gs, c.tracker, c.net, c.router, c.monitor, c.dirClient, c.replicas,
+		c.viewLeases.requestViewLease)
+	c.reconciler = reconcile.New(lo, gs, c.tracker, c.net, c.router, c.monitor, c.dirClient, c.replicas,
+		c.joiner, c.recoverer, c.readLeases.renewNow.Notify)
+	return c, nil
 }
 
-// openNetwork opens the cluster port and starts to answer RPCs.
-func (c *Cluster) openNetwork() error {
-	if err := c.monitor.openRounds(); err != nil {
-		return err
+// listen opens the cluster port and starts to answer RPCs. After an error, c is closed.
+func (c *Cluster) listen() error {
+	if c.local.Alone() {
+		return nil
 	}
-	if err := c.net.open(c.handle); err != nil {
-		c.rounds.Close()
-		return fmt.Errorf("open cluster port: %w", err)
+	if err := c.net.Open(c.handle, c.comparer.CheckPeer); err != nil {
+		c.local.Cancel()
+		c.dirClient.Close()
+		c.monitor.Close()
+		return fmt.Errorf("start cluster: open cluster port: %w", err)
 	}
 	close(c.open)
 	return nil
@@ -185,17 +180,17 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 	}
 	switch m := wire.Method(method); m {
 	case wire.Join:
-		return c.serveJoin(ctx, from, body)
+		return c.admitter.ServeJoin(ctx, from, body)
 	case wire.Propose:
-		return c.servePropose(ctx, body)
+		return c.writer.servePropose(ctx, body)
 	case wire.Change:
-		return c.serveChange(ctx, body)
+		return c.dirClient.ServeChange(ctx, body)
 	case wire.Read:
-		return c.serveRead(ctx, body)
+		return c.reader.serveRead(ctx, body)
 	case wire.Confirm:
-		return c.serveConfirm(body)
+		return c.monitor.ServeConfirm(body)
 	case wire.Progress:
-		return c.serveProgress(body)
+		return c.router.ServeProgress(body)
 	case wire.Changes:
 		return c.serveChanges(body)
 	case wire.Audit:
@@ -205,43 +200,43 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 	case wire.Living:
 		return c.serveLiving(body)
 	case wire.Lease:
-		return c.serveLease(ctx, from.Node, body)
+		return c.readLeases.serveLease(ctx, from.Node, body)
 	case wire.Settle:
-		return c.serveSettle(ctx, body)
+		return c.readLeases.serveSettle(ctx, body)
 	case wire.Await:
-		return c.serveAwait(ctx, body)
+		return c.readLeases.serveAwait(ctx, body)
 	case wire.GiveLead:
-		return c.serveGiveLead(ctx, body)
+		return c.reconciler.ServeGiveLead(ctx, body)
 	case wire.Keys:
-		return callGate(ctx, c.cfg.Network.Gate.Keys, from, body)
+		return callGate(ctx, c.local.Config.Network.Gate.Keys, from, body)
 	case wire.Renew:
-		return callGate(ctx, c.cfg.Network.Gate.Renew, from, body)
+		return callGate(ctx, c.local.Config.Network.Gate.Renew, from, body)
 	case wire.ExchangeAddresses:
-		return callGate(ctx, c.cfg.Network.Gate.ExchangeAddresses, from, body)
+		return callGate(ctx, c.local.Config.Network.Gate.ExchangeAddresses, from, body)
 	case wire.OfferKeys:
-		return callGate(ctx, c.cfg.Network.Gate.OfferKeys, from, body)
+		return callGate(ctx, c.local.Config.Network.Gate.OfferKeys, from, body)
 	case wire.Retire:
 		return nil, c.serveRetire(ctx)
 	case wire.ViewLease:
-		return c.serveViewLease(ctx, from.Node, from.Incarnation, body)
+		return c.viewLeases.serveViewLease(ctx, from.Node, from.Incarnation, body)
 	case wire.ViewAwait:
-		return c.serveViewAwait(ctx, body)
+		return c.viewLeases.serveViewAwait(ctx, body)
 	case wire.ViewSettle:
-		return c.serveViewSettle(ctx, body)
+		return c.viewLeases.serveViewSettle(ctx, body)
 	case wire.Level:
-		return c.serveLevel(body)
+		return c.dirClient.ServeLevel(body)
 	case wire.State:
-		return c.serveState(body)
+		return c.monitor.ServeState(body)
 	case wire.Ready:
-		return c.serveReady(body)
+		return c.monitor.ServeReady(body)
 	case wire.Shutdown:
-		return c.serveFarewell(from, body)
+		return c.monitor.ServeShutdown(from, body)
 	case wire.Copy:
-		return c.serveCopy(body)
+		return c.replicas.ServeCopy(body)
 	case wire.Compare:
-		return c.serveCompare(from, body)
+		return c.comparer.ServeCompare(from, body)
 	case wire.Ping:
-		return (&wire.PingReply{Node: c.cfg.Node, Incarnation: c.life}).Append(nil), nil
+		return (&wire.PingReply{Node: c.local.Name, Incarnation: c.local.Incarnation}).Append(nil), nil
 	default:
 		return nil, fmt.Errorf("%s: %w", m, cloakroom.ErrMalformed)
 	}
@@ -262,13 +257,13 @@ func callGate(ctx context.Context, answer func(context.Context, Peer, []byte) ([
 // The node accepts no further leadership. It remains a member, and answers and forwards requests
 // until Close, so that its callers have time to go elsewhere.
 func (c *Cluster) Leave() {
-	if c.alone() {
+	if c.local.Alone() {
 		return
 	}
-	c.sayFarewell()
-	c.leaving.Store(true)
-	if table := c.shards.Load(); table != nil {
-		c.transferAllLeads(*table)
+	c.monitor.AnnounceShutdown()
+	c.local.Leaving.Store(true)
+	if table := c.groups.Shards.Load(); table != nil {
+		c.reconciler.TransferAllLeads(*table)
 	}
 }
 
@@ -290,11 +285,11 @@ func (c *Cluster) markClosed() bool {
 }
 
 func (c *Cluster) shutdown(crash bool) error {
-	if crash && !c.alone() {
+	if crash && !c.local.Alone() {
 		c.net.Cut()
 	}
-	c.leaving.Store(true)
-	c.cancel()
+	c.local.Leaving.Store(true)
+	c.local.Cancel()
 	if !c.markClosed() {
 		<-c.done
 		return nil
@@ -302,35 +297,35 @@ func (c *Cluster) shutdown(crash bool) error {
 	defer close(c.done)
 	c.busy.Wait()
 	c.running.Wait()
-	var shards []*shard
-	if table := c.shards.Load(); table != nil {
+	var shards []*groups.Shard
+	if table := c.groups.Shards.Load(); table != nil {
 		shards = *table
 	}
 	if crash {
-		c.dir.cancelOutcomes()
-		c.abandon(shards)
+		c.groups.Dir.CancelOutcomes()
+		c.writer.abandon(shards)
 	}
-	c.flush(shards)
-	c.proposer.close() // after the shards: encrypting a batch may need a new sealing number
-	if !c.alone() && !crash {
-		c.transferAllLeads(shards)
+	c.writer.flush(shards)
+	c.dirClient.Close() // after the shards: encrypting a batch may need a new sealing number
+	if !c.local.Alone() && !crash {
+		c.reconciler.TransferAllLeads(shards)
 		c.drainPort()
 	}
-	if !c.alone() {
-		c.rounds.Close()
+	c.monitor.Close()
+	if !c.local.Alone() {
 		c.net.Close()
 	}
 	c.stopShards(shards)
-	c.stopMember(c.dir)
+	c.groups.StopMember(c.groups.Dir)
 	return nil
 }
 
 // stopShards flushes the shards' queues and stops their replicas, in parallel.
-func (c *Cluster) stopShards(shards []*shard) {
-	c.flush(shards)
+func (c *Cluster) stopShards(shards []*groups.Shard) {
+	c.writer.flush(shards)
 	var wg sync.WaitGroup
 	for _, s := range shards {
-		wg.Go(func() { c.stopMember(s.group) })
+		wg.Go(func() { c.groups.StopMember(s.Group) })
 	}
 	wg.Wait()
 }

@@ -82,7 +82,7 @@ func BenchmarkDepositsOfThree(b *testing.B) {
 func depositsOfThree(b *testing.B, name string, clients int, mode string) {
 	b.Helper()
 	f, memories := newFolders(b), newMemories(b, 3)
-	h := newHouseOver(b, peer.TCP(), 3, 16, func(name string, c *Config) {
+	h := newHouseOver(b, peer.TCP(), 3, 16, func(name string, c *nodeConfig) {
 		f.change(name, c)
 		memories.change(name, c)
 		c.LogBudget = 8 << 20
@@ -128,7 +128,7 @@ func newMemories(b *testing.B, nodes int) memories {
 }
 
 // change has a node keep its records there.
-func (all memories) change(name string, c *Config) {
+func (all memories) change(name string, c *nodeConfig) {
 	arena := all[name].Arena()
 	c.RecordMemory = arena.Free
 	c.Machine = func(id cloakroom.ShardID) (Machine, error) {

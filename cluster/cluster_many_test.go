@@ -46,13 +46,13 @@ func TestThreeNodes(t *testing.T) {
 	}
 	round()
 	for _, name := range []string{"n1", "n3", "n2"} {
-		before := h.node(name).life
+		before := h.node(name).Incarnation()
 		h.kill(name)
 		begin := time.Now()
 		round()
 		t.Logf("killed %s: all shards written and read after %v", name, time.Since(begin))
 		n := h.start(name)
-		if n.life == before {
+		if n.Incarnation() == before {
 			t.Fatal("the old life came back")
 		}
 		h.awaitTolerance(1)

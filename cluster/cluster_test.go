@@ -127,7 +127,7 @@ func TestDirectoryRefusesByResult(t *testing.T) {
 
 func TestBeforeStart(t *testing.T) {
 	r := open(t, nil)
-	cfg := r.cfg
+	cfg := r.local.Config
 	c, err := New(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -146,7 +146,7 @@ func TestBeforeStart(t *testing.T) {
 
 func TestShardsThatCantStartLeaveNothingBehind(t *testing.T) {
 	r := open(t, nil)
-	cfg := r.cfg
+	cfg := r.local.Config
 	inner := cfg.Machine
 	cfg.Machine = func(id cloakroom.ShardID) (Machine, error) {
 		if id == 1 {
@@ -187,7 +187,7 @@ func TestSeventeenGroupsStartAtOnce(t *testing.T) {
 
 func TestTheOnlyNodeIsNotSafeToStop(t *testing.T) {
 	alone := open(t, nil)
-	if safe, why := alone.SafeToStop(alone.cfg.Node); safe || len(why) != 1 {
+	if safe, why := alone.SafeToStop(alone.local.Config.Node); safe || len(why) != 1 {
 		t.Errorf("got %v, %v", safe, why)
 	}
 }

@@ -1,213 +1,55 @@
 package cluster
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"io"
-	"log/slog"
-	"time"
+	"net"
 
-	"cloakroom"
-	"cloakroom/cluster/command"
-	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/config"
+	"cloakroom/cluster/peer"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wire"
 )
 
-// Clock is this package's source of wall time.
-type Clock interface {
-	Now() time.Time
-	After(d time.Duration) <-chan time.Time
-}
+// These types configure a [Cluster]. The internal package config describes their fields.
+type (
+	// Config is the argument of [Open].
+	Config = config.Config
+	// Network configures how a node connects to the other nodes.
+	Network = config.Network
+	// Gate holds the handlers for callers that are not members.
+	Gate = config.Gate
+	// Disk says where this node's replicas store their logs.
+	Disk = config.Disk
+	// Clock is the source of wall time.
+	Clock = config.Clock
+	// Machine is the state machine of one shard; see [StateMachine].
+	Machine = config.Machine
+	// Tokens derives storage tokens for the recovery of a shard.
+	Tokens = config.Tokens
+)
 
 // SnapshotInfo identifies the group and log position of a snapshot.
 type SnapshotInfo = replica.SnapshotInfo
 
-// Config configures a [Cluster]. Fields are required unless they have a default or may be nil.
-type Config struct {
-	Node       string             // this node's name
-	ClusterID  directory.ID       // random, not zero
-	Version    string             // of the program, for display
-	Refusal    func() string      // the problem type with which the node refuses callers, or ""; may be nil
-	Shards     int                // data shards, 1 to 64; default 16; fixed when the cluster is founded
-	Generation uint32             // of all groups; default 1
-	Settings   directory.Settings // default: one voter, recovery mode none, lease 3 s
-
-	// Network connects this node to others. If it is nil, the cluster is this process alone.
-	// Shards and Settings apply only then and on a founder; a joiner takes them from the directory.
-	Network *Network
-
-	// Disk says where logs are stored. If it is nil, they are in memory. Disk needs Network.
-	Disk *Disk
-	// SignLog returns the MAC of a log checksum, so that a log on disk cannot be altered without
-	// the keys. If it is nil, logs are not signed.
-	SignLog func(sum [32]byte) [32]byte
-	// SealDirectory and OpenDirectory encrypt and decrypt a directory command, and append the
-	// result to dst. By default these commands are not encrypted.
-	SealDirectory func(dst []byte, group, generation uint32, command []byte) ([]byte, error)
-	OpenDirectory func(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
-
-	// Warnings returns further warnings for this node's [State]. It may be nil.
-	Warnings func() []Warning
-
-	Clock Clock
-	// Uptime returns the time since the machine booted, and measures leases. It must never be
-	// set, and must keep running while the machine sleeps (CLOCK_BOOTTIME). Its rate must differ
-	// by less than 10 % between any two nodes.
-	Uptime func() time.Duration
-	Rand   io.Reader    // for replica identities
-	Logger *slog.Logger // default: none
-
-	// Machine creates the state machine of a shard; see [StateMachine].
-	Machine func(cloakroom.ShardID) (Machine, error)
-	// Tokens is required if Disk is set.
-	Tokens Tokens
-	// SealBatch and OpenBatch encrypt and decrypt a shard's log entry, and append the result to
-	// dst. group is the shard's number.
-	SealBatch func(dst []byte, group, generation uint32, batch []byte) ([]byte, error)
-	OpenBatch func(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
-
-	// SealSnapshot and OpenSnapshot encrypt and decrypt a snapshot stream. By default snapshots
-	// are not encrypted.
-	SealSnapshot func(w io.Writer, at SnapshotInfo) (io.WriteCloser, error)
-	OpenSnapshot func(r io.Reader, at SnapshotInfo) (io.Reader, error)
-	// SnapshotSize returns the length of SealSnapshot's output for a payload of the given
-	// length. By default the snapshot is encrypted an extra time to count the bytes.
-	SnapshotSize func(payload int64) int64
-
-	// Changes returns a shard's changes after a log index: whole entries, and about limit changes
-	// at most. reach is the last index covered. gap means that changes up to reach are missing, and
-	// then none are returned. more means that further changes follow. If Changes is nil, other
-	// nodes get no changes from this one.
-	Changes func(shard cloakroom.ShardID, after uint64, limit int) (changes []LoggedChange, reach uint64, gap, more bool)
-	// Audit answers another node's [Cluster.AskAudit]. If it is nil, the call is refused.
-	Audit func(ctx context.Context, question []byte) ([]byte, error)
-	// Search answers another node's [Cluster.AskSearch]. If it is nil, the call is refused.
-	Search func(ctx context.Context, request []byte) ([]byte, error)
-
-	// PrepareLevel marks the node's folder for a cluster level ([directory.Level]), so that
-	// programs that do not know the level refuse the folder. It is called before the level takes
-	// effect, and at each start. It may be nil.
-	PrepareLevel func(level uint32) error
-
-	// Refounded is called when this node, as the directory's leader, has restarted a shard empty
-	// because all its voters were lost. It may be nil.
-	Refounded func(shard cloakroom.ShardID, generation uint32)
-
-	// MapLog and UnmapLog allocate and free off-heap memory for logs that are not on disk.
-	MapLog   func(n int) ([]byte, error)
-	UnmapLog func(mem []byte)
-	// LogBudget and DirectoryLogBudget bound the log of one group, in memory or on disk,
-	// in bytes; defaults 64 MiB and a quarter of LogBudget, at least 1 MiB.
-	LogBudget, DirectoryLogBudget int
-
-	// RecordMemory returns the free and the total bytes of record memory. Every Propose calls
-	// it, and deposits leave a tenth free. If it is nil or the limit is 0, there is no bound.
-	RecordMemory func() (free, limit int64)
-	// QueueBytes bounds the commands that wait for one shard; default 8 MiB.
-	QueueBytes int
-
-	// Installs limits how many new shard replicas a node creates at a time, since each receives
-	// the whole state of its shard; default 2.
-	Installs int
-
-	// rewire lets a test replace the components' dependencies before anything runs.
-	rewire func(*Cluster)
-}
-
-const (
-	defaultShards    = 16
-	defaultLogBudget = 64 << 20
-	defaultQueue     = 8 << 20
-	defaultInstalls  = 2
-	minDirectoryLog  = 1 << 20
-)
-
-// validate sets the defaults and reports every invalid field.
-func (c *Config) validate() error {
-	c.setDefaults()
-	var errs []error
-	fault := func(bad bool, text string) {
-		if bad {
-			errs = append(errs, errors.New("cluster: "+text))
-		}
-	}
-	fault(c.Node == "", "Node is missing")
-	fault(c.ClusterID == directory.ID{}, "ClusterID is missing")
-	fault(c.Shards < 1 || c.Shards > cloakroom.MaxShards, fmt.Sprintf("Shards must be 1 to %d", cloakroom.MaxShards))
-	fault(c.Clock == nil, "Clock is missing")
-	fault(c.Uptime == nil, "Uptime is missing")
-	fault(c.Disk != nil && (c.Network == nil || c.Tokens == nil), "Disk needs Network and Tokens")
-	fault((c.SealDirectory == nil) != (c.OpenDirectory == nil), "SealDirectory and OpenDirectory go together")
-	fault(c.Rand == nil, "Rand is missing")
-	fault(c.Machine == nil, "Machine is missing")
-	fault(c.SealBatch == nil || c.OpenBatch == nil, "SealBatch and OpenBatch are needed")
-	fault(c.MapLog == nil || c.UnmapLog == nil, "MapLog and UnmapLog are needed")
-	fault(c.Installs < 0, "Installs is negative")
-	fault(c.LogBudget < minDirectoryLog, fmt.Sprintf("LogBudget is under %d bytes", minDirectoryLog))
-	fault(c.QueueBytes < cloakroom.MaxEntryBytes, fmt.Sprintf("QueueBytes is under %d", cloakroom.MaxEntryBytes))
-	if c.Network != nil {
-		errs = append(errs, c.Network.validate()...)
-	}
-	if c.Disk != nil {
-		errs = append(errs, c.Disk.validate()...)
-	}
-	return errors.Join(errs...)
-}
-
-func (c *Config) setDefaults() {
-	if c.Shards == 0 {
-		c.Shards = defaultShards
-	}
-	if c.Generation == 0 {
-		c.Generation = 1
-	}
-	if c.Settings == (directory.Settings{}) {
-		c.Settings = directory.Settings{Replication: 1, RecoveryMode: "none", LeaseMillis: 3000}
-	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
-	if c.Version == "" {
-		c.Version = "devel"
-	}
-	if c.LogBudget == 0 {
-		c.LogBudget = defaultLogBudget
-	}
-	if c.DirectoryLogBudget == 0 {
-		c.DirectoryLogBudget = max(c.LogBudget/4, minDirectoryLog)
-	}
-	if c.Installs == 0 {
-		c.Installs = defaultInstalls
-	}
-	if c.QueueBytes == 0 {
-		c.QueueBytes = defaultQueue
-	}
-	if c.RecordMemory == nil {
-		c.RecordMemory = func() (free, limit int64) { return 0, 0 }
-	}
-}
-
-// Machine is the state machine of one shard. If it is an [io.Closer], it is closed once its
-// replica has stopped and its last reader has finished.
-type Machine interface {
-	// Apply applies a decrypted batch and appends one result per item.
-	Apply(index uint64, batch []byte, results []command.Result) ([]command.Result, error)
-	// Read fills one span per storage token. It may run concurrently with Apply.
-	Read(tokens []cloakroom.Token, spans []command.Span, dst *command.Records)
-	Snapshot() (replica.View, error)
-	Restore(r io.Reader) error
-}
-
-// Tokens derives storage tokens, which needs the keys. A shard that is recovered from an older
-// copy uses it to remove the subjects that were erased since.
-type Tokens interface {
-	// Fields returns the storage tokens of the given fields of a subject.
-	Fields(subject cloakroom.Token, numbers []cloakroom.FieldNumber) ([]cloakroom.Token, error)
-	// Behind returns the storage token of the subject to which an alias belongs.
-	Behind(alias cloakroom.Token, sealed []byte) (cloakroom.Token, error)
-}
-
 // LoggedChange is a change with the index of its entry.
 type LoggedChange = wire.SubjectChange
+
+// Warning is a problem on a node that an operator should fix.
+type Warning = wire.Warning
+
+// Peer is the node at the other end of a connection.
+type Peer = peer.Peer
+
+// AnonymousCaller is an unauthenticated caller: it has no certificate.
+type AnonymousCaller = peer.AnonymousCaller
+
+// AnonymousClient is a request to a cluster from a caller without a certificate.
+type AnonymousClient = peer.AnonymousClient
+
+// Origin returns a key that is the same for all connections from one host.
+func Origin(addr net.Addr) string { return peer.Origin(addr) }
+
+// ErrPin means that the node that answered a [AnonymousClient] belongs to another cluster.
+var ErrPin = peer.ErrPin
+
+// ErrRefused means that something answered at an address, and the handshake failed.
+var ErrRefused = peer.ErrRefused

@@ -25,3 +25,16 @@ func (c *Cluster) Shown() *LeasedView { return c.LeasedView() }
 
 // Deprecated: Use [Cluster.Responds].
 func (c *Cluster) Speaks(ctx context.Context, node string) bool { return c.Responds(ctx, node) }
+
+// Deprecated: Use [Open] and [Cluster.Enter].
+func New(ctx context.Context, cfg Config) (*Cluster, error) {
+	c, err := Open(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Enter(ctx); err != nil {
+		c.shutdown(true)
+		return nil, err
+	}
+	return c, nil
+}

@@ -26,7 +26,7 @@ func newNarrowHouse(t *testing.T, nodes, shards int) (*house, *narrow) {
 	t.Helper()
 	f, fsys := newFolders(t), &narrow{FS: disk.OS()}
 	fsys.free.Store(1 << 40)
-	h := newHouse(t, nodes, shards, func(name string, cfg *Config) {
+	h := newHouse(t, nodes, shards, func(name string, cfg *nodeConfig) {
 		f.change(name, cfg)
 		cfg.Disk.FS = fsys
 		cfg.rewire = nil // leads move
@@ -43,7 +43,7 @@ func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 		n1.named(t, "before")
 		fsys.free.Store(100 << 20)
 		h.await("the disk is full", func() (bool, string) {
-			return n1.dir.member.Load().replica.Full(), "it has room"
+			return n1.groups.Dir.Member().Replica.Full(), "it has room"
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
@@ -62,7 +62,7 @@ func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 		}
 		fsys.free.Store(1 << 40)
 		h.await("the disk has room", func() (bool, string) {
-			return !n1.dir.member.Load().replica.Full(), "it is full"
+			return !n1.groups.Dir.Member().Replica.Full(), "it is full"
 		})
 		n1.named(t, "after")
 		if n1.remembers("during") {
@@ -79,8 +79,8 @@ func TestAFullDiskIsNamedElsewhere(t *testing.T) {
 		fsys.free.Store(100 << 20)
 		var leads, other string
 		for _, name := range []string{"n1", "n2", "n3"} {
-			h.await("its disk is full", func() (bool, string) { return h.node(name).dir.member.Load().replica.Full(), name + " has room" })
-			if m, _ := h.node(name).dir.lead(); m != nil {
+			h.await("its disk is full", func() (bool, string) { return h.node(name).groups.Dir.Member().Replica.Full(), name + " has room" })
+			if m, _ := h.node(name).groups.Dir.Lead(); m != nil {
 				leads = name
 			} else {
 				other = name

@@ -12,9 +12,9 @@ import (
 )
 
 // stalling gives each node of a house a disk that can stand still.
-func stalling(f *folders) (disks map[string]*disktest.FS, change func(string, *Config)) {
+func stalling(f *folders) (disks map[string]*disktest.FS, change func(string, *nodeConfig)) {
 	disks = map[string]*disktest.FS{"n1": disktest.New(), "n2": disktest.New(), "n3": disktest.New()}
-	return disks, func(name string, cfg *Config) {
+	return disks, func(name string, cfg *nodeConfig) {
 		f.change(name, cfg)
 		cfg.Disk.FS = disks[name]
 	}
@@ -37,7 +37,7 @@ func (h *house) whoDecides() (leader string) {
 	h.t.Helper()
 	h.await("somebody leads the directory", func() (bool, string) {
 		for _, name := range h.names() {
-			if m, _ := h.node(name).dir.lead(); m != nil {
+			if m, _ := h.node(name).groups.Dir.Lead(); m != nil {
 				leader = name
 			}
 		}

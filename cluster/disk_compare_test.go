@@ -274,7 +274,7 @@ func TestThreeOldFoldersOfFiveStop(t *testing.T) {
 		w.startAlone("n5")
 		w.wantsStopped(old, w.names()...)
 		for _, name := range []string{"n1", "n5"} {
-			if w.node(name).rolledBack() {
+			if w.node(name).local.RolledBack() {
 				t.Errorf("%s takes its current folder for an old one", name)
 			}
 		}

@@ -53,8 +53,8 @@ func (f diskFault) strike(fsys *disktest.FS) (met func() bool) {
 // identities are the replicas that a node has, of the directory and of the first shard.
 func (n *resident) identities() (ids [2]string) {
 	for i := range ids {
-		if m := n.group(directory.GroupID(i)).member.Load(); m != nil {
-			ids[i] = m.self.ID
+		if m := n.groups.Group(directory.GroupID(i)).Member(); m != nil {
+			ids[i] = m.Self.ID
 		}
 	}
 	return ids

@@ -93,7 +93,7 @@ func (h *house) flipped(name string, said map[uint64]string) (found bool) {
 	h.t.Helper()
 	j := &journal{}
 	change := h.change
-	h.change = func(node string, cfg *Config) {
+	h.change = func(node string, cfg *nodeConfig) {
 		change(node, cfg)
 		cfg.Logger = slog.New(slog.NewTextHandler(j, nil))
 	}

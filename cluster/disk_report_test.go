@@ -75,7 +75,7 @@ func TestAnOlderDiskIsNotUsed(t *testing.T) {
 					return !strings.Contains(files, old.shard.ID), files
 				})
 				h.awaitTolerance(1)
-				if test.decided && n2.group(0).member.Load().self == old.directory {
+				if test.decided && n2.groups.Group(0).Member().Self == old.directory {
 					t.Error("the directory's replica goes on from the copy")
 				}
 				if got, err := n2.look(t.Context(), 0, 1); err != nil || got != "after the copy" {
@@ -107,7 +107,7 @@ func TestLogsThatAreBehindStayWithoutAMajority(t *testing.T) {
 		h.patience = time.Minute
 		h.all("n1", "n2", "n3")
 		for name, old := range copies {
-			if m := h.node(name).group(1).member.Load(); m != nil && m.self == old.shard {
+			if m := h.node(name).groups.Group(1).Member(); m != nil && m.Self == old.shard {
 				t.Errorf("%s goes on from the copy", name)
 			}
 			if !strings.Contains(strings.Join(c.disks[name].Files(), " "), old.shard.ID) {

@@ -38,7 +38,7 @@ func (b brittle) Close() error { return b.Machine.(stateMachine).Close() }
 func brittleHouse(t *testing.T, nodes int) (*house, map[string]*atomic.Bool) {
 	var mu sync.Mutex
 	switches := make(map[string]*atomic.Bool)
-	h := newHouse(t, nodes, 2, func(name string, cfg *Config) {
+	h := newHouse(t, nodes, 2, func(name string, cfg *nodeConfig) {
 		inner := cfg.Machine
 		cfg.Machine = func(id cloakroom.ShardID) (Machine, error) {
 			m, err := inner(id)
@@ -71,12 +71,12 @@ func TestAFailedReplicaIsRebuilt(t *testing.T) {
 		}
 		for _, name := range []string{"n3", "n1"} { // a follower, and the leader
 			deposit()
-			before := h.node(name).group(1).member.Load().self
+			before := h.node(name).groups.Group(1).Member().Self
 			switches[name].Store(true)
 			deposit()
 			h.await("a new replica on "+name, func() (bool, string) {
-				m := h.node(name).group(1).member.Load()
-				return m != nil && m.self != before, "the old one is there"
+				m := h.node(name).groups.Group(1).Member()
+				return m != nil && m.Self != before, "the old one is there"
 			})
 			h.awaitTolerance(1)
 			deposit()
@@ -84,7 +84,7 @@ func TestAFailedReplicaIsRebuilt(t *testing.T) {
 		h.await("all replicas to agree", func() (bool, string) {
 			var first string
 			for i, name := range h.names() {
-				m := h.node(name).group(1).member.Load().machine.(brittle).Machine.(stateMachine)
+				m := h.node(name).groups.Group(1).Member().Machine.(brittle).Machine.(stateMachine)
 				if now := fmt.Sprintf("%x", m.Hash()); i == 0 {
 					first = now
 				} else if now != first {
@@ -133,20 +133,21 @@ func TestTheLastReplicaStaysParked(t *testing.T) {
 // can't read in the directory how.
 func TestAFailedDirectoryIsRebuilt(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
+		var broken brokenDirectories
+		h := newHouse(t, 3, 1, broken.change)
 		for _, name := range []string{"n2", "n1"} {
 			n := h.node(name)
-			old := n.dir.member.Load()
-			old.broken.Store(true)
+			old := n.groups.Dir.Member()
+			broken.add(old)
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-			for old.inService() {
+			for old.InService() {
 				if _, err := h.node("n3").NextSealingNumber(ctx); err != nil && !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 					t.Fatal(err)
 				}
 			}
 			cancel()
 			h.await("a new directory replica on "+name, func() (bool, string) {
-				m := n.dir.member.Load()
+				m := n.groups.Dir.Member()
 				return m != nil && m != old, "the old one is there"
 			})
 			h.awaitTolerance(1)
@@ -165,13 +166,13 @@ func TestPoisonIsRejectedByAll(t *testing.T) {
 		for _, name := range []string{"n1", "n2"} {
 			c := h.node(name).Cluster
 			good := subject(uint64(len(name)), "good")
-			p := c.newProposal([]command.Command{good})
+			p := c.writer.newProposal([]command.Command{good})
 			for _, junk := range [][]byte{{}, {0xff}, make([]byte, 300), []byte("not a command at all")} {
 				p.items = command.AppendEncoded(p.items, junk)
 				p.ends = append(p.ends, len(p.items))
 			}
-			s := (*c.shards.Load())[0]
-			if err := c.sendToLeader(t.Context(), s.group, &proposeRequest{c.writer, s, p}); err != nil {
+			s := (*c.groups.Shards.Load())[0]
+			if err := c.router.SendToLeader(t.Context(), s.Group, &proposeRequest{c.writer, s, p}); err != nil {
 				t.Fatal(err)
 			}
 			for i, r := range p.results {
@@ -179,9 +180,8 @@ func TestPoisonIsRejectedByAll(t *testing.T) {
 					t.Errorf("%s: result %d: %v", name, i, r.Code)
 				}
 			}
-			e := &changeRequest{dirClient: c.dirClient, data: []byte("\x01{\"poison\":1}")}
-			if err := c.sendToLeader(t.Context(), c.dir, e); err != nil || !errors.Is(e.result.Err(), cloakroom.ErrMalformed) {
-				t.Errorf("%s: directory: %+v, %v", name, e.result, err)
+			if result, err := c.dirClient.ChangeEncoded(t.Context(), []byte("\x01{\"poison\":1}")); err != nil || !errors.Is(result.Err(), cloakroom.ErrMalformed) {
+				t.Errorf("%s: directory: %+v, %v", name, result, err)
 			}
 		}
 		h.awaitTolerance(1)
@@ -189,7 +189,7 @@ func TestPoisonIsRejectedByAll(t *testing.T) {
 		h.await("all replicas to agree", func() (bool, string) {
 			clear(hashes)
 			for _, name := range h.names() {
-				hashes[h.node(name).group(1).member.Load().machine.(stateMachine).Hash()] = true
+				hashes[h.node(name).groups.Group(1).Member().Machine.(stateMachine).Hash()] = true
 			}
 			return len(hashes) == 1, "histories differ"
 		})
@@ -207,7 +207,7 @@ func (c skewedClock) Now() time.Time { return c.wallClock.Now().Add(c.by) }
 // A clock that is a year ahead moves no shard's time, whoever leads.
 func TestAYearAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 2, func(name string, cfg *Config) {
+		h := newHouse(t, 3, 2, func(name string, cfg *nodeConfig) {
 			if name == "n2" {
 				cfg.Clock = skewedClock{by: 365 * 24 * time.Hour}
 			}
@@ -244,13 +244,13 @@ func TestAYearAhead(t *testing.T) {
 		for _, g := range []directory.GroupID{1, 2} {
 			n := h.node("n1")
 			h.await("n2 to lead", func() (bool, string) {
-				m, _ := n.group(g).lead()
+				m, _ := n.groups.Group(g).Lead()
 				if m == nil {
 					return h.node("n2").Leads(cloakroom.ShardID(g - 1)), "somebody else does"
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				m.replica.TransferLead(ctx, h.node("n2").group(g).member.Load().self)
+				m.Replica.TransferLead(ctx, h.node("n2").groups.Group(g).Member().Self)
 				return false, "transferring"
 			})
 		}
@@ -294,7 +294,7 @@ func TestTwoNodesWithOneName(t *testing.T) {
 func TestAMissedPingCostsNoName(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		deaf := &deafOnce{}
-		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
+		h := newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
 			if name == "n1" {
 				deaf.Carrier, cfg.Network.Carrier = cfg.Network.Carrier, deaf
 			}
@@ -311,7 +311,7 @@ func TestAMissedPingCostsNoName(t *testing.T) {
 		cfg.Network.Seeds = []string{h.node("n1").net.Addr()}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
-		if c, err := New(ctx, cfg); !errors.Is(err, cloakroom.ErrConflict) {
+		if c, err := cfg.enter(ctx); !errors.Is(err, cloakroom.ErrConflict) {
 			if err == nil {
 				c.Close()
 			}
@@ -447,7 +447,7 @@ func TestTheFullestReplicaStopsDeposits(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var free atomic.Int64
 		free.Store(32 << 20)
-		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
+		h := newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
 			if name == "n3" {
 				cfg.RecordMemory = func() (int64, int64) { return free.Load(), 32 << 20 }
 			}

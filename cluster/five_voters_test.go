@@ -28,7 +28,7 @@ func (h *house) awaitDirectoryVoters(count int) {
 }
 
 func newHouseOfFive(t *testing.T) *house {
-	h := newHouse(t, 5, 1, func(_ string, cfg *Config) { cfg.Settings.Level, cfg.Settings.DeadAfterSec = 2, 10 })
+	h := newHouse(t, 5, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level, cfg.Settings.DeadAfterSec = 2, 10 })
 	h.awaitDirectoryVoters(5)
 	return h
 }

@@ -2,11 +2,17 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/monitor"
+	"cloakroom/cluster/internal/reconcile"
 	"cloakroom/cluster/lease"
 	"cloakroom/cluster/placement"
 	"cloakroom/cluster/replica"
@@ -45,13 +51,44 @@ type hazards struct {
 	viewYoungLeader bool // as settleYoungLeader
 }
 
-// rewire is for Config.rewire.
+// nodeConfig is a Config, and a function that replaces parts of the cluster before anything runs.
+type nodeConfig struct {
+	Config
+	rewire func(*Cluster) // may be nil
+}
+
+// open is Open, with rewire called before the port opens.
+func (cfg nodeConfig) open() (*Cluster, error) {
+	c, err := assemble(cfg.Config)
+	if err != nil {
+		return nil, err
+	}
+	if cfg.rewire != nil {
+		cfg.rewire(c)
+	}
+	return c, c.listen()
+}
+
+// enter is open and Enter.
+func (cfg nodeConfig) enter(ctx context.Context) (*Cluster, error) {
+	c, err := cfg.open()
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Enter(ctx); err != nil {
+		c.Kill()
+		return nil, err
+	}
+	return c, nil
+}
+
+// rewire is for nodeConfig.rewire.
 func (h hazards) rewire(c *Cluster) {
-	c.newReplica = func(conf replica.Config) (*replica.Replica, error) {
+	c.replicas.NewReplica = func(conf replica.Config) (*replica.Replica, error) {
 		conf.Hazards = h.replica
 		return replica.New(conf)
 	}
-	h.rewireKeeper(c.reconciler)
+	h.rewireReconciler(c.reconciler)
 	h.rewireReader(c.reader)
 	h.rewireLeases(c.readLeases)
 	if h.viewNoRound {
@@ -62,26 +99,61 @@ func (h hazards) rewire(c *Cluster) {
 	faultyBarrier{none: h.viewUnsettled, young: h.viewYoungLeader, byNode: h.viewByNode}.into(&c.viewLeases.barrier)
 }
 
-// slowStores returns a Config.rewire that calls before ahead of each write to a log.
+// brokenDirectories holds the IDs of the directory replicas whose state machines fail.
+type brokenDirectories struct{ ids sync.Map }
+
+// change is the change function of a house in which directory replicas can be broken.
+func (b *brokenDirectories) change(_ string, cfg *nodeConfig) {
+	rewire := cfg.rewire
+	cfg.rewire = func(c *Cluster) {
+		rewire(c)
+		newReplica := c.replicas.NewReplica
+		c.replicas.NewReplica = func(conf replica.Config) (*replica.Replica, error) {
+			if conf.Group == directory.DirectoryGroup.String() {
+				conf.Machine = breakableMachine{conf.Machine, conf.Identity.ID, b}
+			}
+			return newReplica(conf)
+		}
+	}
+}
+
+// add breaks m.
+func (b *brokenDirectories) add(m *groups.Member) { b.ids.Store(m.Self.ID, true) }
+
+type breakableMachine struct {
+	replica.Machine
+	id     string
+	broken *brokenDirectories
+}
+
+func (m breakableMachine) Apply(index uint64, data []byte) (any, error) {
+	if _, broken := m.broken.ids.Load(m.id); broken {
+		return nil, errors.New("broken on purpose")
+	}
+	return m.Machine.Apply(index, data)
+}
+
+// slowStores returns a nodeConfig.rewire that calls before ahead of each write to a log.
 // Leads stay where they are.
 func slowStores(before func(group string)) func(*Cluster) {
 	return hazards{leadsStay: true, replica: replica.Hazards{BeforeStore: before}}.rewire
 }
 
-func (h hazards) rewireKeeper(kp *reconciler) {
+func (h hazards) rewireReconciler(rec *reconcile.Reconciler) {
 	if h.oneMoreWaits {
-		kp.votePolicy = func(view *directory.View, sight placement.Health, g directory.GroupID) (int, voteRank) {
+		rec.Policy.Votes = func(view *directory.View, sight placement.Health, g directory.GroupID) (int, reconcile.VoteRank) {
 			_, fits := placement.Votes(view, sight, g)
 			return view.Wanted(), fits
 		}
 	}
 	if h.membersStay {
-		kp.nextMoves = func(info *directory.GroupInfo, members []replica.Member, committed bool, voters int, fits voteRank) []move {
-			return slices.DeleteFunc(pendingMoves(info, members, committed, voters, fits), func(m move) bool { return m.kind == moveRemove })
+		moves := rec.Policy.Moves
+		rec.Policy.Moves = func(info *directory.GroupInfo, members []replica.Member, committed bool, voters int, fits reconcile.VoteRank) []reconcile.Move {
+			return slices.DeleteFunc(moves(info, members, committed, voters, fits), func(m reconcile.Move) bool { return m.Kind == reconcile.MoveRemove })
 		}
 	}
 	if h.leadsStay {
-		kp.nextLead = func(*directory.View, placement.Health, map[directory.GroupID]string, map[directory.GroupID]bool) (placement.Transfer, bool) {
+		rec.Policy.NextLead = func(*directory.View, placement.Health, map[directory.GroupID]string, map[directory.GroupID]bool) (placement.Transfer, bool) {
 			return placement.Transfer{}, false
 		}
 	}
@@ -93,7 +165,7 @@ func (h hazards) rewireReader(rd *reader) {
 	}
 	if h.leaseNoRecheck {
 		rd.timedCopy = func(r *readOp, set partSet) time.Duration {
-			now := rd.uptime()
+			now := rd.local.Uptime()
 			r.copyOut(set)
 			return now
 		}
@@ -103,40 +175,42 @@ func (h hazards) rewireReader(rd *reader) {
 func (h hazards) rewireLeases(rl *readLeases) {
 	switch {
 	case h.leaseUnentered:
-		rl.onGrant = func(m *member, _ uint64, _, _ string) uint64 { return m.grantIndex() }
+		rl.onGrant = func(m *groups.Member, _ uint64, _, _ string) uint64 { return m.GrantIndex() }
 	case h.leaseIndexFirst:
-		rl.onGrant = func(m *member, term uint64, id, node string) uint64 {
-			index := m.grantIndex()
-			ctx, cancel := context.WithTimeout(rl.ctx, rl.leaseLength()/renewalsPerLease)
+		rl.onGrant = func(m *groups.Member, term uint64, id, node string) uint64 {
+			index := m.GrantIndex()
+			ctx, cancel := context.WithTimeout(rl.local.Ctx, rl.local.LeaseLength()/renewalsPerLease)
 			defer cancel()
-			g, _, _ := rl.Directory().Replica(m.self.ID)
-			rl.quorum.confirm(ctx, []confirm.Want{{Group: uint32(g), Term: term}}, make([]bool, 1))
-			return m.table.Record(term, id, node, rl.uptime(), rl.leaseLength(), func() uint64 { return index })
+			g, _, _ := rl.local.Directory().Replica(m.Self.ID)
+			rl.quorum.Confirm(ctx, []confirm.Want{{Group: uint32(g), Term: term}}, make([]bool, 1))
+			return m.Granted.Record(term, id, node, rl.local.Uptime(), rl.local.LeaseLength(), func() uint64 { return index })
 		}
 	case h.leaseNoRound:
 		rl.quorum = credulous{}
 	case h.leaseFullTerm:
-		rl.onLease = func(m *member, index uint64, start, length time.Duration) {
+		rl.onLease = func(m *groups.Member, index uint64, start, length time.Duration) {
 			rl.acceptLease(m, index, start+length*5/4-lease.Usable(length), length)
 		}
 	case h.leaseFromAnswer:
-		rl.onLease = func(m *member, index uint64, _, length time.Duration) { rl.acceptLease(m, index, rl.uptime(), length) }
+		rl.onLease = func(m *groups.Member, index uint64, _, length time.Duration) {
+			rl.acceptLease(m, index, rl.local.Uptime(), length)
+		}
 	case h.leaseUnapplied:
-		rl.onLease = func(m *member, _ uint64, start, length time.Duration) { rl.acceptLease(m, 0, start, length) }
+		rl.onLease = func(m *groups.Member, _ uint64, start, length time.Duration) { rl.acceptLease(m, 0, start, length) }
 	case h.leaseWallClock:
-		rl.cfg.Uptime = func() time.Duration { return time.Duration(rl.cfg.Clock.Now().UnixNano()) }
+		rl.local.Config.Uptime = func() time.Duration { return time.Duration(rl.local.Config.Clock.Now().UnixNano()) }
 	}
 }
 
 // credulous takes every leader at its word, and so never needs a round.
 type credulous struct{ quorum }
 
-func (credulous) hasMajority(*member, uint64, vote) bool { return true }
+func (credulous) HasMajority(*groups.Member, uint64, monitor.Vote) bool { return true }
 
 // faultyBarrier waits for too few holders, or asks the wrong ones.
 type faultyBarrier struct {
 	leaseKind
-	*local
+	local                                        *local.Node
 	none, young, byNode, onlyMembers, onlyVoters bool
 }
 
@@ -147,16 +221,16 @@ func (f faultyBarrier) into(b *barrier) {
 	}
 }
 
-func (f faultyBarrier) holders(ctx context.Context, m *member, term, at uint64) ([]lease.Grant, time.Duration, error) {
+func (f faultyBarrier) holders(ctx context.Context, m *groups.Member, term, at uint64) ([]lease.Grant, time.Duration, error) {
 	ask, rest, err := f.leaseKind.holders(ctx, m, term, at)
 	switch {
 	case f.none:
 		return nil, 0, nil
 	case f.young:
-		own := m.table.Before(at, f.uptime(), nil)
-		ask, rest = slices.DeleteFunc(own, func(who lease.Grant) bool { return who.Node == f.cfg.Node }), 0
+		own := m.Granted.Before(at, f.local.Uptime(), nil)
+		ask, rest = slices.DeleteFunc(own, func(who lease.Grant) bool { return who.Node == f.local.Config.Node }), 0
 	case f.onlyMembers, f.onlyVoters:
-		_, members, _ := m.replica.Members()
+		_, members, _ := m.Replica.Members()
 		ask = slices.DeleteFunc(ask, func(who lease.Grant) bool {
 			return !slices.ContainsFunc(members, func(o replica.Member) bool { return o.ID == who.Replica && (o.Voter || !f.onlyVoters) })
 		})
@@ -164,15 +238,15 @@ func (f faultyBarrier) holders(ctx context.Context, m *member, term, at uint64) 
 	return ask, rest, err
 }
 
-func (f faultyBarrier) pollHolder(ctx context.Context, g *group, who *lease.Grant, at uint64) bool {
+func (f faultyBarrier) pollHolder(ctx context.Context, g *groups.Group, who *lease.Grant, at uint64) bool {
 	if !f.byNode {
 		return f.leaseKind.pollHolder(ctx, g, who, at)
 	}
-	node, _ := f.Directory().Node(who.Node)
-	info, _ := f.Directory().Group(g.id)
+	node, _ := f.local.Directory().Node(who.Node)
+	info, _ := f.local.Directory().Group(g.ID)
 	successor := lease.Grant{Replica: node.Incarnation, Node: who.Node}
 	for _, r := range info.Replicas {
-		if g.id != directory.DirectoryGroup && r.Incarnation == node.Incarnation {
+		if g.ID != directory.DirectoryGroup && r.Incarnation == node.Incarnation {
 			successor.Replica = r.ID
 		}
 	}

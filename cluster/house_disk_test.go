@@ -35,7 +35,7 @@ func newFolders(t testing.TB) *folders {
 }
 
 // change gives a node its folder, and one more start.
-func (f *folders) change(name string, cfg *Config) {
+func (f *folders) change(name string, cfg *nodeConfig) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	returning := f.boots[name] > 0 || name != "n1"
@@ -97,14 +97,14 @@ func newCellar(t testing.TB) *cellar {
 }
 
 // directoryOnly gives a node its disk, in a cluster at level 0 with its shards in memory.
-func (c *cellar) directoryOnly(name string, cfg *Config) {
+func (c *cellar) directoryOnly(name string, cfg *nodeConfig) {
 	c.folders.change(name, cfg)
 	cfg.Disk.FS, cfg.Disk.Dir, cfg.Disk.Shards = c.disks[name], "/directory", "/shards"
-	cfg.Disk.History, cfg.Disk.segment = "/history", simSegment
+	cfg.Disk.History, cfg.Disk.SegmentSize = "/history", simSegment
 }
 
 // change gives a node its disk, in a cluster that keeps all logs there.
-func (c *cellar) change(name string, cfg *Config) {
+func (c *cellar) change(name string, cfg *nodeConfig) {
 	c.directoryOnly(name, cfg)
 	cfg.Settings.Level, cfg.Settings.RecoveryMode = directory.Level, directory.Continuous
 	cfg.SignLog = func(sum [32]byte) [32]byte { return sha256.Sum256(append([]byte("key"), sum[:]...)) }
@@ -141,10 +141,10 @@ func (c *cellar) copyDisk(name string) *diskCopy {
 	return &diskCopy{disk: fsys.Crash(len(fsys.Ops()), disktest.Everything()), boot: c.boots[name], seen: c.seen[name], counted: c.counted[name]}
 }
 
-// copyOf copies the disk of a node that runs, as a backup of its machine does.
+// replicas.CopyOf copies the disk of a node that runs, as a backup of its machine does.
 func (c *cellar) copyOf(n *resident) *diskCopy {
 	copied := c.copyDisk(n.name)
-	copied.directory, copied.shard = n.group(0).member.Load().self, n.group(1).member.Load().self
+	copied.directory, copied.shard = n.groups.Group(0).Member().Self, n.groups.Group(1).Member().Self
 	return copied
 }
 

@@ -42,7 +42,7 @@ func (l *traffic) work(ctx context.Context, serial uint64) {
 	for ctx.Err() == nil {
 		for _, name := range l.h.names() {
 			n := l.h.node(name)
-			if n == nil || n.ready.Load() == nil || !l.enter(name) {
+			if n == nil || n.groups.Ready.Load() == nil || !l.enter(name) {
 				continue
 			}
 			serial++
@@ -154,7 +154,7 @@ func (h *house) awaitBalance(nodes ...string) {
 		for g := range h.node(nodes[0]).Directory().Groups() {
 			leader := ""
 			for _, name := range nodes {
-				if m, _ := h.node(name).group(g).lead(); m != nil {
+				if m, _ := h.node(name).groups.Group(g).Lead(); m != nil {
 					leader = name
 				}
 			}

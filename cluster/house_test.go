@@ -27,7 +27,7 @@ type house struct {
 	ca     *peertest.CA
 	id     directory.ID
 	shards int
-	change func(name string, cfg *Config)
+	change func(name string, cfg *nodeConfig)
 
 	carrier  peer.Carrier
 	patience time.Duration // for New
@@ -52,7 +52,7 @@ func inBubble(t *testing.T, test func(t *testing.T)) {
 }
 
 // newHouse founds a cluster of that many nodes, for a test in a bubble.
-func newHouse(t *testing.T, nodes, shards int, change func(name string, cfg *Config)) *house {
+func newHouse(t *testing.T, nodes, shards int, change func(name string, cfg *nodeConfig)) *house {
 	t.Helper()
 	net, err := simnet.New(simnet.Config{Seed: 1})
 	if err != nil {
@@ -66,7 +66,7 @@ func newHouse(t *testing.T, nodes, shards int, change func(name string, cfg *Con
 }
 
 // newHouseOver founds one whose nodes reach each other by carrier.
-func newHouseOver(t testing.TB, carrier peer.Carrier, nodes, shards int, change func(name string, cfg *Config)) *house {
+func newHouseOver(t testing.TB, carrier peer.Carrier, nodes, shards int, change func(name string, cfg *nodeConfig)) *house {
 	t.Helper()
 	h := &house{t: t, id: directory.ID{7}, shards: shards, change: change, carrier: carrier, patience: 20 * time.Second, nodes: make(map[string]*resident)}
 	h.ca = peertest.NewCA(t, [16]byte(h.id))
@@ -79,8 +79,8 @@ func newHouseOver(t testing.TB, carrier peer.Carrier, nodes, shards int, change 
 }
 
 // config is what a node of the house is made from.
-func (h *house) config(name string, memory *securemem.Memory) Config {
-	cfg := Config{Node: name, ClusterID: h.id, Shards: h.shards, Clock: wallClock{}, Uptime: uptime(), Rand: rand.Reader,
+func (h *house) config(name string, memory *securemem.Memory) nodeConfig {
+	cfg := nodeConfig{Config: Config{Node: name, ClusterID: h.id, Shards: h.shards, Clock: wallClock{}, Uptime: uptime(), Rand: rand.Reader,
 		Settings:  directory.Settings{Replication: 3, RecoveryMode: "none", LeaseMillis: 3000},
 		LogBudget: 1 << 20,
 		MapLog:    func(n int) ([]byte, error) { return memory.MapPlain("log", n) }, UnmapLog: memory.UnmapPlain,
@@ -92,7 +92,7 @@ func (h *house) config(name string, memory *securemem.Memory) Config {
 		},
 		Network: &Network{Listen: "127.0.0.1:0", Certificate: h.ca.Node(name), Roots: h.ca.Roots(), Carrier: h.carrier,
 			Gate: Gate{Prove: peertest.Keys("").Prove, Unregistered: true}},
-	}
+	}}
 	if os.Getenv("CLOAKROOM_TEST_LOG") != "" {
 		cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", name)
 	}
@@ -125,7 +125,7 @@ func (h *house) open(name string) (*resident, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), h.patience)
 	defer cancel()
-	c, err := New(ctx, h.config(name, memory))
+	c, err := h.config(name, memory).enter(ctx)
 	if err != nil {
 		memory.Close()
 		return nil, err
@@ -289,7 +289,7 @@ func (h *house) decide(by string, cmd *directory.Command) {
 	h.await("the directory decides", func() (bool, string) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
-		err := h.node(by).orderWithTimeout(ctx, cmd)
+		err := h.node(by).dirClient.OrderWithTimeout(ctx, cmd)
 		return err == nil || errors.Is(err, cloakroom.ErrNotFound), fmt.Sprint(err)
 	})
 }

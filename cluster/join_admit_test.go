@@ -41,7 +41,7 @@ func TestADirectoryThatLostItsMajoritySaysSo(t *testing.T) {
 			}
 			cfg.Logger = slog.New(slog.NewTextHandler(told, nil))
 			all.Go(func() {
-				if c, err := New(ctx, cfg); err == nil {
+				if c, err := cfg.enter(ctx); err == nil {
 					t.Errorf("%s came back", name)
 					c.Close()
 				}

@@ -19,7 +19,7 @@ func TestARunningCopyIsRefused(t *testing.T) {
 		copied := f.copyDisk("n2")
 		n2 := h.start("n2")
 		h.awaitTolerance(1)
-		self := n2.dir.member.Load().self
+		self := n2.groups.Dir.Member().Self
 		other := newCellar(t)
 		copied.boot += 5
 		other.putBack("n2", copied)
@@ -33,7 +33,7 @@ func TestARunningCopyIsRefused(t *testing.T) {
 			n.memory.Close()
 			t.Fatal("a copy came in beside the node")
 		}
-		if info, _ := n2.Directory().Node("n2"); info.Incarnation != n2.life || n2.dir.member.Load().self != self {
+		if info, _ := n2.Directory().Node("n2"); info.Incarnation != n2.Incarnation() || n2.groups.Dir.Member().Self != self {
 			t.Errorf("the copy took the place: %+v", info)
 		}
 		n2.named(t, "research")
@@ -48,7 +48,7 @@ func TestALeaderThatIsDeposedWhileItRegistersItselfKnocks(t *testing.T) {
 		f := newFolders(t)
 		var mu sync.Mutex
 		stored, again, stalled := map[string]int{}, false, ""
-		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
+		h := newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
 			f.change(name, cfg)
 			cfg.rewire = slowStores(func(group string) {
 				if group != directory.DirectoryGroup.String() {

@@ -9,7 +9,7 @@ import (
 // A checkup asks now, so it sees what the tracker learns only seconds later.
 func TestACheckupSeesNodesStopAndDie(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
+		h := newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
 			cfg.Refusal = func() string { return "refusal of " + name }
 			cfg.Settings.HandoverSec = 20
 		})
@@ -51,7 +51,7 @@ func TestACheckupSeesNodesStopAndDie(t *testing.T) {
 func TestMovedReplicasCauseNoWarning(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		disks, warnings := newCellar(t), &journal{}
-		h := newHouse(t, 3, 2, func(name string, cfg *Config) {
+		h := newHouse(t, 3, 2, func(name string, cfg *nodeConfig) {
 			disks.change(name, cfg)
 			cfg.rewire, cfg.Settings.DeadAfterSec = nil, 3
 			cfg.Logger = slog.New(slog.NewTextHandler(warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))

@@ -41,7 +41,7 @@ func (h *house) keepsOut(name string, rightly func(error) bool) {
 // heard then, and could ask for the keys as one that ended a moment ago.
 func TestOnlyANodeWithTheKeysIsRegistered(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 1, 1, func(name string, cfg *Config) {
+		h := newHouse(t, 1, 1, func(name string, cfg *nodeConfig) {
 			switch name {
 			case "thief":
 				cfg.Network.Gate.Prove = peertest.Keys("made up").Prove
@@ -83,11 +83,11 @@ func TestALifeThatWasNeverHeardDidNotEndLately(t *testing.T) {
 		if err = errors.Join(err, result.Err()); err != nil {
 			t.Fatal(err)
 		}
-		n1.liveness(n1.Directory(), 0, n1.net.deadAfterTicks) // as it plans
+		n1.tracker.Liveness(n1.Directory(), 0, n1.net.DeadAfterTicks) // as it plans
 		if silent, heard := n1.SilentFor(gone.Name, gone.Incarnation); heard {
 			t.Errorf("heard, and silent for %v", silent)
 		}
-		n1.recordJoin(gone.Name, gone.Incarnation)
+		n1.tracker.RecordJoin(gone.Name, gone.Incarnation)
 		if silent, heard := n1.SilentFor(gone.Name, gone.Incarnation); !heard || silent > time.Minute {
 			t.Error("one that has just proven itself was not heard:", silent, heard)
 		}
@@ -97,7 +97,7 @@ func TestALifeThatWasNeverHeardDidNotEndLately(t *testing.T) {
 // A caller with the keys and no join token does not become a node by asking.
 func TestANodeThatNobodyRegisteredIsNotLetIn(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 1, 1, func(_ string, cfg *Config) { cfg.Network.Gate.Unregistered = false })
+		h := newHouse(t, 1, 1, func(_ string, cfg *nodeConfig) { cfg.Network.Gate.Unregistered = false })
 		if _, err := h.open("n2"); !errors.Is(err, cloakroom.ErrConflict) || !strings.Contains(err.Error(), "needs a join token") {
 			t.Error(err)
 		}
@@ -110,10 +110,10 @@ func TestANodeThatNobodyRegisteredIsNotLetIn(t *testing.T) {
 // The same name with another TLS key is another node, whatever signed it.
 func TestANodeIsKnownByItsKey(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 2, 1, func(_ string, cfg *Config) { cfg.Network.Boot = 1 })
+		h := newHouse(t, 2, 1, func(_ string, cfg *nodeConfig) { cfg.Network.Boot = 1 })
 		n1 := h.nodes["n1"]
 		h.end("n2", (*Cluster).Kill)
-		h.change = func(_ string, cfg *Config) { cfg.Network.Boot = 2 } // h.ca.Node draws a new key
+		h.change = func(_ string, cfg *nodeConfig) { cfg.Network.Boot = 2 } // h.ca.Node draws a new key
 		h.keepsOut("n2", func(error) bool { return n1.net.Stats().Refused["another TLS key than the registered one"] > 0 })
 	})
 }

@@ -10,20 +10,31 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/confirm"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/monitor"
+	"cloakroom/cluster/internal/network"
+	"cloakroom/cluster/internal/router"
 	"cloakroom/cluster/state"
 )
 
 // reader answers reads: from a local replica that has a lease or leads, or else from another node.
 type reader struct {
-	*groups
-	net        *network
-	router     *router
+	local      *local.Node
+	groups     *groups.Table
+	net        *network.Network
+	router     *router.Router
 	quorum     quorum
 	agreedTime func() int64                         // the time on which the clocks agree, in Unix milliseconds
 	timedCopy  func(*readOp, partSet) time.Duration // copyThenReadClock; tests replace it
 
 	reads       readPool
 	servedReads *sync.Pool // a pointer for the same reason as writer.proposals
+}
+
+func newReader(c *Cluster) *reader {
+	return &reader{local: c.local, groups: c.groups, net: c.net, router: c.router, quorum: c.monitor,
+		agreedTime: c.writer.agreed.Load, timedCopy: (*readOp).copyThenReadClock, reads: readPool{new(sync.Pool)}, servedReads: new(sync.Pool)}
 }
 
 // Part is one shard's part of a read.
@@ -42,13 +53,13 @@ type Part struct {
 
 // Read appends the records of tokens, which all belong to shard, to dst: one span per token, in
 // order. It is [Cluster.ReadParts] for one part. An index of another shard is ignored.
-func (rd *reader) Read(ctx context.Context, shard cloakroom.ShardID, level cloakroom.Level, index cloakroom.Index, tokens []cloakroom.Token, dst *command.Records) error {
+func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, level cloakroom.Level, index cloakroom.Index, tokens []cloakroom.Token, dst *command.Records) error {
 	before := len(dst.Spans)
 	parts := [1]Part{{Shard: shard, Tokens: tokens, Spans: dst.Extend(len(tokens))}}
 	if index.Shard == shard {
 		parts[0].Index, parts[0].Generation = index.Index, index.Generation
 	}
-	rd.ReadParts(ctx, level, parts[:], dst)
+	c.ReadParts(ctx, level, parts[:], dst)
 	if parts[0].Err != nil {
 		dst.Spans = dst.Spans[:before]
 	}
@@ -69,16 +80,16 @@ func (rd *reader) Read(ctx context.Context, shard cloakroom.ShardID, level cloak
 // ([Cluster.ShardDown]).
 //
 // ReadParts returns its last reading of [Config.Uptime], for [Cluster.Stale], or 0 if it took none.
-func (rd *reader) ReadParts(ctx context.Context, level cloakroom.Level, parts []Part, dst *command.Records) (checkedAt time.Duration) {
-	r := rd.reads.get()
-	r.init(rd, rd.ready.Load(), level, parts, dst)
-	if rd.alone() {
+func (c *Cluster) ReadParts(ctx context.Context, level cloakroom.Level, parts []Part, dst *command.Records) (checkedAt time.Duration) {
+	r := c.reader.reads.get()
+	r.init(c.reader, c.groups.Ready.Load(), level, parts, dst)
+	if c.local.Alone() {
 		r.readStandalone(ctx)
 	} else {
 		r.readWithRetries(ctx)
 	}
 	checkedAt = r.checkedAt
-	rd.reads.put(r)
+	c.reader.reads.put(r)
 	return checkedAt
 }
 
@@ -106,12 +117,12 @@ type readOp struct {
 
 	pending   partSet       // parts without an answer yet
 	checkedAt time.Duration // last reading of the uptime, or 0
-	shards    [cloakroom.MaxShards]*shard
+	shards    [cloakroom.MaxShards]*groups.Shard
 	done      [cloakroom.MaxShards]int // number of answered tokens, per part
 
 	// For the parts that are read locally.
-	votes     [cloakroom.MaxShards]vote
-	members   [cloakroom.MaxShards]*member
+	votes     [cloakroom.MaxShards]monitor.Vote
+	members   [cloakroom.MaxShards]*groups.Member
 	terms     [cloakroom.MaxShards]uint64
 	leaseEnds [cloakroom.MaxShards]time.Duration // end of the lease that was last tried, or 0
 	wants     []confirm.Want
@@ -144,7 +155,7 @@ func (p *readPool) put(r *readOp) {
 }
 
 // init prepares r for a call. A part with an unknown shard or consistency fails immediately.
-func (r *readOp) init(rd *reader, table *[]*shard, level cloakroom.Level, parts []Part, dst *command.Records) {
+func (r *readOp) init(rd *reader, table *[]*groups.Shard, level cloakroom.Level, parts []Part, dst *command.Records) {
 	r.reader, r.level, r.parts, r.dst, r.pending, r.redirects, r.limit, r.checkedAt = rd, level, parts, dst, 0, 0, 0, 0
 	r.failed, r.waitIfDown = "", false
 	for i := range parts {
@@ -158,7 +169,7 @@ func (r *readOp) init(rd *reader, table *[]*shard, level cloakroom.Level, parts 
 			p.Err = fmt.Errorf("read shard %d: unknown level: %w", p.Shard, cloakroom.ErrMalformed)
 		default:
 			p.Err = nil
-			r.shards[i], r.done[i], r.votes[i], r.leaseEnds[i], r.probes[i] = (*table)[p.Shard], 0, vote{}, 0, 0
+			r.shards[i], r.done[i], r.votes[i], r.leaseEnds[i], r.probes[i] = (*table)[p.Shard], 0, monitor.Vote{}, 0, 0
 			r.pending |= 1 << i
 		}
 	}
@@ -178,8 +189,8 @@ func (r *readOp) release() {
 func (r *readOp) readStandalone(ctx context.Context) {
 	r.readAsLeader(ctx, r.pending)
 	for i := range r.pending.each {
-		m, _ := r.shards[i].lead()
-		if m == nil || m.replica.AwaitApplied(ctx, r.minIndex(i)) != nil {
+		m, _ := r.shards[i].Lead()
+		if m == nil || m.Replica.AwaitApplied(ctx, r.minIndex(i)) != nil {
 			break
 		}
 		r.readAsLeader(ctx, 1<<i)
@@ -191,17 +202,17 @@ func (r *readOp) readStandalone(ctx context.Context) {
 // r.pending. It never waits.
 func (r *readOp) readLeased(set partSet) {
 	rd := r.reader
-	rd.membersMu.RLock()
-	defer rd.membersMu.RUnlock()
+	rd.groups.MembersMu.RLock()
+	defer rd.groups.MembersMu.RUnlock()
 	// While the lock is held, no member loses its state.
 	for i := range set.each {
-		m := r.shards[i].member.Load()
+		m := r.shards[i].Member()
 		if m == nil {
 			set &^= 1 << i
 			continue
 		}
-		until := m.lease.Until() // before the copy: see lease.Holder
-		if until == r.leaseEnds[i] || m.replica.AppliedIndex() < r.minIndex(i) {
+		until := m.Lease.Until() // before the copy: see lease.Holder
+		if until == r.leaseEnds[i] || m.Replica.AppliedIndex() < r.minIndex(i) {
 			set &^= 1 << i // no lease, a lease that already failed, or the index is not applied yet
 			continue
 		}
@@ -215,7 +226,7 @@ func (r *readOp) readLeased(set partSet) {
 	r.checkedAt = now
 	for i := range set.each {
 		// A replica that was parked meanwhile may have stopped halfway through an entry.
-		if now >= r.leaseEnds[i] || !r.members[i].replica.InService() {
+		if now >= r.leaseEnds[i] || !r.members[i].Replica.InService() {
 			r.discard(i)
 			set &^= 1 << i
 		}
@@ -240,18 +251,18 @@ func (r *readOp) readAsLeader(ctx context.Context, set partSet) {
 		return
 	}
 	rd := r.reader
-	rd.membersMu.RLock()
-	defer rd.membersMu.RUnlock()
+	rd.groups.MembersMu.RLock()
+	defer rd.groups.MembersMu.RUnlock()
 	// While the lock is held, no member loses its state.
 	for i := range set.each {
-		if !r.shards[i].stillLeads(r.members[i], r.terms[i]) {
+		if !r.shards[i].StillLeads(r.members[i], r.terms[i]) {
 			set &^= 1 << i
 		}
 	}
 	r.copyOut(set)
 	for i := range set.each {
 		// A replica that was parked meanwhile may have stopped halfway through an entry.
-		if !r.shards[i].stillLeads(r.members[i], r.terms[i]) {
+		if !r.shards[i].StillLeads(r.members[i], r.terms[i]) {
 			r.discard(i)
 			set &^= 1 << i
 		}
@@ -266,8 +277,8 @@ func (r *readOp) ledParts(set partSet) partSet {
 	var leading partSet
 	for i := range set.each {
 		s := r.shards[i]
-		m, term := s.lead()
-		if m == nil || m.replica.AppliedIndex() < r.minIndex(i) {
+		m, term := s.Lead()
+		if m == nil || m.Replica.AppliedIndex() < r.minIndex(i) {
 			continue
 		}
 		r.members[i], r.terms[i] = m, term
@@ -278,7 +289,7 @@ func (r *readOp) ledParts(set partSet) partSet {
 
 // minIndex returns the index that the read of part i must see, or 0.
 func (r *readOp) minIndex(i int) uint64 {
-	if p := &r.parts[i]; p.Generation == r.shards[i].generation.Load() {
+	if p := &r.parts[i]; p.Generation == r.shards[i].Generation.Load() {
 		return p.Index
 	}
 	return 0
@@ -288,22 +299,22 @@ func (r *readOp) minIndex(i int) uint64 {
 // The requester's vote proves that if it makes a majority with the leader's own. One confirm
 // round covers all other parts.
 func (r *readOp) confirmLeads(ctx context.Context, set partSet) partSet {
-	if r.reader.alone() || set == 0 {
+	if r.reader.local.Alone() || set == 0 {
 		return set // a single voter: no other node can have acknowledged a write
 	}
 	r.wants = r.wants[:0]
 	var asked partSet
 	for i := range set.each {
-		if !r.reader.quorum.hasMajority(r.members[i], r.terms[i], r.votes[i]) {
+		if !r.reader.quorum.HasMajority(r.members[i], r.terms[i], r.votes[i]) {
 			asked |= 1 << i
-			r.wants = append(r.wants, confirm.Want{Group: uint32(r.shards[i].id), Term: r.terms[i]})
+			r.wants = append(r.wants, confirm.Want{Group: uint32(r.shards[i].ID), Term: r.terms[i]})
 		}
 	}
 	if asked == 0 {
 		return set
 	}
 	r.confirmed = resize(r.confirmed, len(r.wants))
-	r.reader.quorum.confirm(ctx, r.wants, r.confirmed)
+	r.reader.quorum.Confirm(ctx, r.wants, r.confirmed)
 	n := 0
 	for i := range asked.each {
 		if !r.confirmed[n] {
@@ -322,10 +333,10 @@ func (r *readOp) copyOut(set partSet) {
 	for i := range set.each {
 		p, from := &r.parts[i], r.done[i]
 		tokens, spans := p.Tokens[from:], p.Spans[from:]
-		if m, ok := r.members[i].machine.(stateMachine); ok {
+		if m, ok := r.members[i].Machine.(stateMachine); ok {
 			r.shares = append(r.shares, state.Share{Machine: m.Machine, Tokens: tokens, Spans: spans})
 		} else {
-			r.members[i].machine.Read(tokens, spans, r.dst)
+			r.members[i].Machine.Read(tokens, spans, r.dst)
 		}
 	}
 	answered := state.ReadShares(r.shares, r.dst, r.limit)
@@ -334,7 +345,7 @@ func (r *readOp) copyOut(set partSet) {
 		return
 	}
 	for i := range set.each {
-		if _, ok := r.members[i].machine.(stateMachine); ok {
+		if _, ok := r.members[i].Machine.(stateMachine); ok {
 			p, from := &r.parts[i], r.done[i]
 			n := min(answered, len(p.Tokens)-from)
 			p.Spans = p.Spans[:from+n]
@@ -368,5 +379,5 @@ func resize[T any](s []T, n int) []T {
 // In the other order, a process that stalls in between would answer after its lease has expired.
 func (r *readOp) copyThenReadClock(set partSet) time.Duration {
 	r.copyOut(set)
-	return r.reader.uptime()
+	return r.reader.local.Uptime()
 }

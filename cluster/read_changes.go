@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/rpc"
 	"cloakroom/cluster/state"
 	"cloakroom/cluster/wire"
 )
@@ -36,8 +37,8 @@ const changesBudget = wire.MaxChanges / 2
 // Changes fetches the changes of shards from other nodes. Parts must be in ascending order of
 // their shards, with each shard at most once. Changes makes one attempt. try is the number of the
 // caller's consecutive failures, and selects the replicas to ask.
-func (rd *reader) Changes(ctx context.Context, parts []ChangesPart, try int) {
-	if rd.alone() {
+func (c *Cluster) Changes(ctx context.Context, parts []ChangesPart, try int) {
+	if c.local.Alone() {
 		for i := range parts {
 			parts[i].Err = fmt.Errorf("changes of shard %d: nobody to ask: %w", parts[i].Shard, cloakroom.ErrUnavailable)
 		}
@@ -46,39 +47,39 @@ func (rd *reader) Changes(ctx context.Context, parts []ChangesPart, try int) {
 	byNode := make(map[string][]*ChangesPart)
 	for i := range parts {
 		p := &parts[i]
-		s, err := rd.shard(p.Shard)
+		s, err := c.groups.Shard(p.Shard)
 		if err != nil {
 			p.Err = err
 			continue
 		}
-		node := rd.router.guessLeader(s.group, "", try)
+		node := c.router.GuessLeader(s.Group, "", try)
 		p.Err = fmt.Errorf("changes of shard %d: %w", p.Shard, cloakroom.ErrUnavailable)
 		if node != "" {
 			byNode[node] = append(byNode[node], p)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	ctx, cancel := context.WithTimeout(ctx, rpc.AttemptTimeout)
 	defer cancel()
 	var others sync.WaitGroup
 	for node, asked := range byNode {
-		others.Go(func() { rd.askChanges(ctx, node, asked) }) // ends with ctx, at the latest
+		others.Go(func() { c.askChanges(ctx, node, asked) }) // ends with ctx, at the latest
 	}
 	others.Wait()
 }
 
 // askChanges asks one node for some parts and fills in the answers.
-func (rd *reader) askChanges(ctx context.Context, node string, asked []*ChangesPart) {
+func (c *Cluster) askChanges(ctx context.Context, node string, asked []*ChangesPart) {
 	var request wire.ChangesRequest
 	for _, p := range asked {
-		s, err := rd.shard(p.Shard)
+		s, err := c.groups.Shard(p.Shard)
 		if err != nil {
 			p.Err = err
 			return
 		}
-		request.Parts = append(request.Parts, wire.ChangesPart{Group: uint32(s.id), Generation: s.generation.Load(), After: p.After})
+		request.Parts = append(request.Parts, wire.ChangesPart{Group: uint32(s.ID), Generation: s.Generation.Load(), After: p.After})
 	}
 	var reply wire.ChangesReply
-	err := rd.net.invoke(ctx, node, wire.Changes, request.Append(nil), &reply)
+	err := c.net.Invoke(ctx, node, wire.Changes, request.Append(nil), &reply)
 	if err == nil && len(reply.Parts) != len(asked) {
 		err = fmt.Errorf("%s answered %d parts of %d: %w", node, len(reply.Parts), len(asked), cloakroom.ErrUnavailable)
 	}
@@ -96,7 +97,7 @@ func (rd *reader) askChanges(ctx context.Context, node string, asked []*ChangesP
 }
 
 // serveChanges returns the changes of this node's replicas to another node.
-func (rd *reader) serveChanges(body []byte) ([]byte, error) {
+func (c *Cluster) serveChanges(body []byte) ([]byte, error) {
 	var request wire.ChangesRequest
 	if err := request.Decode(body); err != nil {
 		return nil, err
@@ -105,20 +106,20 @@ func (rd *reader) serveChanges(body []byte) ([]byte, error) {
 	budget, capacity := changesBudget, wire.MaxChanges
 	for i, p := range request.Parts {
 		a := &reply.Parts[i]
-		s, err := rd.shardOf(directory.GroupID(p.Group), p.Generation)
-		if err == nil && rd.cfg.Changes == nil {
+		s, err := c.groups.ShardOf(directory.GroupID(p.Group), p.Generation)
+		if err == nil && c.local.Config.Changes == nil {
 			err = cloakroom.ErrUnavailable
 		}
 		if a.Code = wire.CodeOf(err); err != nil {
 			continue
 		}
 		// Fresh is called first, so the changes that are read next are at least that recent.
-		a.Complete = rd.Fresh(s.shard)
+		a.Complete = c.Fresh(s.ShardID)
 		if budget <= 0 {
 			a.Reach, a.More = p.After, true
 			continue
 		}
-		a.Changes, a.Reach, a.Gap, a.More = rd.cfg.Changes(s.shard, p.After, budget)
+		a.Changes, a.Reach, a.Gap, a.More = c.local.Config.Changes(s.ShardID, p.After, budget)
 		if len(a.Changes) > capacity {
 			a.Changes, a.Gap = nil, true // the entry is too large for a reply
 		}
@@ -131,20 +132,20 @@ func (rd *reader) serveChanges(body []byte) ([]byte, error) {
 // Fresh reports whether the local replica of a shard may answer reads. It has then applied every
 // erasure that was settled before the call, and every write that was acknowledged more than a
 // lease length before the call. State that is read after the call is at least that recent.
-func (rd *reader) Fresh(id cloakroom.ShardID) bool {
-	if rd.alone() {
-		return rd.Leads(id)
+func (c *Cluster) Fresh(id cloakroom.ShardID) bool {
+	if c.local.Alone() {
+		return c.Leads(id)
 	}
-	s, err := rd.shard(id)
+	s, err := c.groups.Shard(id)
 	if err != nil {
 		return false
 	}
-	rd.membersMu.RLock()
-	defer rd.membersMu.RUnlock()
-	m := s.member.Load()
+	c.groups.MembersMu.RLock()
+	defer c.groups.MembersMu.RUnlock()
+	m := s.Member()
 	if m == nil {
 		return false
 	}
-	until := m.lease.Until()
-	return rd.cfg.Uptime() < until && m.replica.InService()
+	until := m.Lease.Until()
+	return c.local.Config.Uptime() < until && m.Replica.InService()
 }

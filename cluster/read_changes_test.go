@@ -11,7 +11,7 @@ import (
 // would be asked for again for ever.
 func TestAnEntryTooLargeForAnAnswerIsAGap(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 1, 2, func(_ string, cfg *Config) {
+		h := newHouse(t, 1, 2, func(_ string, cfg *nodeConfig) {
 			cfg.Changes = func(shard cloakroom.ShardID, after uint64, limit int) ([]LoggedChange, uint64, bool, bool) {
 				if shard == 0 {
 					return make([]LoggedChange, limit-1), after + 1, false, false
@@ -21,8 +21,8 @@ func TestAnEntryTooLargeForAnAnswerIsAGap(t *testing.T) {
 		})
 		n := h.node("n1")
 		var request wire.ChangesRequest
-		for _, s := range *n.shards.Load() {
-			request.Parts = append(request.Parts, wire.ChangesPart{Group: uint32(s.id), Generation: s.generation.Load(), After: 7})
+		for _, s := range *n.groups.Shards.Load() {
+			request.Parts = append(request.Parts, wire.ChangesPart{Group: uint32(s.ID), Generation: s.Generation.Load(), After: 7})
 		}
 		body, err := n.serveChanges(request.Append(nil))
 		if err != nil {

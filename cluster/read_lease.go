@@ -6,8 +6,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cloakroom/cluster/bell"
 	"cloakroom/cluster/confirm"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/monitor"
+	"cloakroom/cluster/internal/network"
+	"cloakroom/cluster/internal/notify"
+	"cloakroom/cluster/internal/router"
 	"cloakroom/cluster/lease"
 	"cloakroom/cluster/wire"
 )
@@ -15,24 +21,25 @@ import (
 // readLeases renews the read leases of the local replicas, and grants leases for the shards that
 // this node leads.
 type readLeases struct {
-	*groups
-	net            *network
-	router         *router
+	local          *local.Node
+	groups         *groups.Table
+	net            *network.Network
+	router         *router.Router
 	quorum         quorum
-	startedLocally func(replica string) bool                                  // reports whether this process has started the replica
-	onGrant        func(m *member, term uint64, replica, node string) uint64  // recordLease; tests replace it
-	onLease        func(m *member, index uint64, start, length time.Duration) // acceptLease; tests replace it
+	startedLocally func(replica string) bool                                         // reports whether this process has started the replica
+	onGrant        func(m *groups.Member, term uint64, replica, node string) uint64  // recordLease; tests replace it
+	onLease        func(m *groups.Member, index uint64, start, length time.Duration) // acceptLease; tests replace it
 
 	barrier  barrier
-	renewNow bell.Bell     // rings when a local replica may need a lease immediately
-	failed   atomic.Uint64 // failed lease requests, counted per replica
+	renewNow notify.Notifier // notified when a local replica may need a lease immediately
+	failed   atomic.Uint64   // failed lease requests, counted per replica
 	running  sync.WaitGroup
 }
 
-func newReadLeases(rt *router, q quorum, ranHere func(string) bool) *readLeases {
-	rl := &readLeases{groups: rt.groups, net: rt.net, router: rt, quorum: q, startedLocally: ranHere}
+func newReadLeases(c *Cluster) *readLeases {
+	rl := &readLeases{local: c.local, groups: c.groups, net: c.net, router: c.router, quorum: c.monitor, startedLocally: c.replicas.IsUsed}
 	rl.onGrant, rl.onLease = rl.recordLease, rl.acceptLease
-	rl.barrier = barrier{router: rt, leases: rl}
+	rl.barrier = barrier{local: c.local, net: c.net, router: c.router, leases: rl}
 	return rl
 }
 
@@ -50,14 +57,14 @@ func (rl *readLeases) renewLeasesLoop() {
 	out := make(map[string]*leaseCall)
 	for {
 		wake := rl.renewNow.Wait()
-		every := max(rl.leaseLength()/renewalsPerLease, time.Millisecond)
+		every := max(rl.local.LeaseLength()/renewalsPerLease, time.Millisecond)
 		for node, a := range rl.dueLeaseCalls(out, every) {
-			rl.running.Go(func() { // ends with its timeout or rl.ctx
+			rl.running.Go(func() { // ends with its timeout or rl.local.Ctx
 				rl.requestLeases(node, a)
 				a.busy.Store(false)
 			})
 		}
-		if rl.sleep(rl.ctx, wake, every) != nil {
+		if rl.local.Sleep(rl.local.Ctx, wake, every) != nil {
 			return
 		}
 	}
@@ -71,7 +78,7 @@ type leaseCall struct {
 	// earlier vote would not rule out a leader that was elected before start.
 	start   time.Duration
 	request wire.LeaseRequest
-	members []*member
+	members []*groups.Member
 }
 
 // dueLeaseCalls returns the requests to send now, by node, and records them in out. It skips a
@@ -79,17 +86,17 @@ type leaseCall struct {
 // one group does not renew the leases of all.
 func (rl *readLeases) dueLeaseCalls(out map[string]*leaseCall, every time.Duration) map[string]*leaseCall {
 	asks := make(map[string]*leaseCall)
-	now := rl.uptime()
-	for _, s := range *rl.shards.Load() {
-		m := s.member.Load()
-		if m == nil || !m.replica.InService() {
+	now := rl.local.Uptime()
+	for _, s := range *rl.groups.Shards.Load() {
+		m := s.Member()
+		if m == nil || !m.Replica.InService() {
 			continue
 		}
-		node := rl.cfg.Node
-		if !m.replica.Leads() {
-			node = rl.router.knownLeader(s.group)
+		node := rl.local.Name
+		if !m.Replica.Leads() {
+			node = rl.router.KnownLeader(s.Group)
 		}
-		if node == "" || m.leaseLeader == node && now-m.leaseAskedAt < every/2 {
+		if node == "" || m.LeaseLeader == node && now-m.LeaseAskedAt < every/2 {
 			continue
 		}
 		a := asks[node]
@@ -101,22 +108,22 @@ func (rl *readLeases) dueLeaseCalls(out map[string]*leaseCall, every time.Durati
 			a.busy.Store(true)
 			out[node], asks[node] = a, a
 		}
-		m.leaseLeader, m.leaseAskedAt = node, now
+		m.LeaseLeader, m.LeaseAskedAt = node, now
 		a.members = append(a.members, m)
 		a.request.Parts = append(a.request.Parts, wire.LeasePart{
-			Group: uint32(s.id), Generation: s.generation.Load(), Term: m.replica.Term(), Applied: m.replica.AppliedIndex(), Replica: m.id})
+			Group: uint32(s.ID), Generation: s.Generation.Load(), Term: m.Replica.Term(), Applied: m.Replica.AppliedIndex(), Replica: m.WireID})
 	}
 	return asks
 }
 
 // requestLeases sends a to one node, which may be this one, and accepts the leases granted.
 func (rl *readLeases) requestLeases(node string, a *leaseCall) {
-	ctx, cancel := context.WithTimeout(rl.ctx, rl.leaseLength()/3)
+	ctx, cancel := context.WithTimeout(rl.local.Ctx, rl.local.LeaseLength()/3)
 	defer cancel()
 	var reply wire.LeaseReply
-	if node == rl.cfg.Node {
+	if node == rl.local.Name {
 		rl.grant(ctx, node, &a.request, &reply)
-	} else if err := rl.net.invoke(ctx, node, wire.Lease, a.request.Append(nil), &reply); err != nil || len(reply.Parts) != len(a.members) {
+	} else if err := rl.net.Invoke(ctx, node, wire.Lease, a.request.Append(nil), &reply); err != nil || len(reply.Parts) != len(a.members) {
 		rl.failed.Add(uint64(len(a.members)))
 		return
 	}
@@ -134,22 +141,22 @@ func (rl *readLeases) requestLeases(node string, a *leaseCall) {
 const maxPendingLeases = renewalsPerLease
 
 // acceptLease lets m answer reads under a lease that it requested at start, once m has applied index.
-func (rl *readLeases) acceptLease(m *member, index uint64, start, length time.Duration) {
+func (rl *readLeases) acceptLease(m *groups.Member, index uint64, start, length time.Duration) {
 	until := start + lease.Usable(length)
-	if m.replica.AppliedIndex() >= index {
-		m.lease.Extend(until)
+	if m.Replica.AppliedIndex() >= index {
+		m.Lease.Extend(until)
 		return
 	}
-	if m.pendingLeases.Add(1) > maxPendingLeases {
-		m.pendingLeases.Add(-1)
+	if m.PendingLeases.Add(1) > maxPendingLeases {
+		m.PendingLeases.Add(-1)
 		return
 	}
-	rl.running.Go(func() { // ends with the lease, with m, or with rl.ctx
-		defer m.pendingLeases.Add(-1)
-		ctx, cancel := context.WithTimeout(rl.ctx, max(until-rl.uptime(), 0))
+	rl.running.Go(func() { // ends with the lease, with m, or with rl.local.Ctx
+		defer m.PendingLeases.Add(-1)
+		ctx, cancel := context.WithTimeout(rl.local.Ctx, max(until-rl.local.Uptime(), 0))
 		defer cancel()
-		if m.replica.AwaitApplied(ctx, index) == nil {
-			m.lease.Extend(until)
+		if m.Replica.AwaitApplied(ctx, index) == nil {
+			m.Lease.Extend(until)
 		}
 	})
 }
@@ -169,16 +176,16 @@ func (rl *readLeases) serveLease(ctx context.Context, node string, body []byte) 
 // lease in the leader's table first, and then grants it only if no newer leader had been elected
 // when it was requested.
 func (rl *readLeases) grant(ctx context.Context, node string, request *wire.LeaseRequest, reply *wire.LeaseReply) {
-	ctx, cancel := context.WithTimeout(ctx, rl.leaseLength()/renewalsPerLease)
+	ctx, cancel := context.WithTimeout(ctx, rl.local.LeaseLength()/renewalsPerLease)
 	defer cancel()
 	g := leaseGrants{leases: rl, node: node}
-	reply.Length, reply.Parts = rl.leaseLength(), make([]wire.LeaseAnswer, len(request.Parts))
+	reply.Length, reply.Parts = rl.local.LeaseLength(), make([]wire.LeaseAnswer, len(request.Parts))
 	for i := range request.Parts {
 		g.add(&request.Parts[i], &reply.Parts[i])
 	}
 	if len(g.wants) > 0 {
 		confirmed := make([]bool, len(g.wants))
-		rl.quorum.confirm(ctx, g.wants, confirmed)
+		rl.quorum.Confirm(ctx, g.wants, confirmed)
 		for i, p := range g.unconfirmed {
 			if !confirmed[i] {
 				*p = wire.LeaseAnswer{Code: wire.Unavailable}
@@ -198,22 +205,22 @@ type leaseGrants struct {
 // add records one lease and fills in answer. If the requester's vote makes no majority, it also
 // adds the group to the confirm round.
 func (g *leaseGrants) add(p *wire.LeasePart, answer *wire.LeaseAnswer) {
-	s, err := g.leases.shardOf(groupID(p.Group), p.Generation)
+	s, err := g.leases.groups.ShardOf(directory.GroupID(p.Group), p.Generation)
 	if err != nil {
 		*answer = wire.LeaseAnswer{Code: wire.CodeOf(err)}
 		return
 	}
-	m, term := s.lead()
+	m, term := s.Lead()
 	if m == nil {
-		*answer = wire.LeaseAnswer{Code: wire.NotLeader, Hint: s.leaderHint()}
+		*answer = wire.LeaseAnswer{Code: wire.NotLeader, Hint: s.LeaderHint()}
 		return
 	}
-	if index := m.grantIndex(); index > p.Applied && index-p.Applied > maxLeaseLag {
+	if index := m.GrantIndex(); index > p.Applied && index-p.Applied > maxLeaseLag {
 		*answer = wire.LeaseAnswer{Code: wire.Unavailable} // the replica could not use the lease, and erasures would wait for it
 		return
 	}
 	*answer = wire.LeaseAnswer{Code: wire.OK, Index: g.leases.onGrant(m, term, string(p.Replica), g.node)}
-	if g.leases.quorum.hasMajority(m, term, vote{p.Replica, p.Term}) {
+	if g.leases.quorum.HasMajority(m, term, monitor.Vote{Replica: p.Replica, Term: p.Term}) {
 		return
 	}
 	g.wants = append(g.wants, confirm.Want{Group: p.Group, Term: term})
@@ -222,8 +229,8 @@ func (g *leaseGrants) add(p *wire.LeasePart, answer *wire.LeaseAnswer) {
 
 // recordLease records a lease in the table of the leader m, and returns the lease's index. Both
 // happen in one atomic step, so that no barrier can run in between.
-func (rl *readLeases) recordLease(m *member, term uint64, replica, node string) uint64 {
-	return m.table.Record(term, replica, node, rl.uptime(), rl.leaseLength(), m.grantIndex)
+func (rl *readLeases) recordLease(m *groups.Member, term uint64, replica, node string) uint64 {
+	return m.Granted.Record(term, replica, node, rl.local.Uptime(), rl.local.LeaseLength(), m.GrantIndex)
 }
 
 // LeaseStatus describes the lease of a local replica, and the leases that it has granted.
@@ -236,15 +243,22 @@ type LeaseStatus struct {
 }
 
 // leaseStatus returns the LeaseStatus of the local replica of s.
-func (rl *readLeases) leaseStatus(s *shard) (l LeaseStatus) {
-	m := s.member.Load()
+func (rl *readLeases) leaseStatus(s *groups.Shard) (l LeaseStatus) {
+	m := s.Member()
 	switch {
-	case m == nil || !m.replica.InService():
-	case rl.alone():
-		l.Valid = lease.Usable(rl.leaseLength())
+	case m == nil || !m.Replica.InService():
+	case rl.local.Alone():
+		l.Valid = lease.Usable(rl.local.LeaseLength())
 	default:
-		now := rl.uptime()
-		l.Valid, l.Granted = max(m.lease.Until()-now, 0), m.table.Len(now)
+		now := rl.local.Uptime()
+		l.Valid, l.Granted = max(m.Lease.Until()-now, 0), m.Granted.Len(now)
 	}
 	return l
+}
+
+// quorum proves that no newer leader of a group has been elected: by the votes at hand, or else
+// by a confirm round. The monitor implements it.
+type quorum interface {
+	HasMajority(m *groups.Member, term uint64, v monitor.Vote) bool
+	Confirm(ctx context.Context, wants []confirm.Want, confirmed []bool)
 }

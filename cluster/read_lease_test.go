@@ -3,8 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"io"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,9 +18,9 @@ func (h *house) awaitLeases() {
 	h.await("leases", func() (bool, string) {
 		for _, name := range h.names() {
 			n := h.node(name)
-			for _, s := range *n.shards.Load() {
-				if m := s.member.Load(); m != nil && n.uptime() >= m.lease.Until() {
-					return false, name + " has none of " + s.id.String()
+			for _, s := range *n.groups.Shards.Load() {
+				if m := s.Member(); m != nil && n.local.Uptime() >= m.Lease.Until() {
+					return false, name + " has none of " + s.ID.String()
 				}
 			}
 		}
@@ -129,38 +127,6 @@ func TestLeasesLastThroughTimes(t *testing.T) {
 	t.Logf("in %d of %d looks there were less than 2 s left", short, looks)
 }
 
-// A lease names the last entry that somebody was told of: a time only when the
-// next one has come, and all there is after a snapshot.
-func TestGrantsLeaveTheLastTimeOut(t *testing.T) {
-	var m member
-	machine := &sealedMachine{Machine: keepsNothing{}, written: &m.written, wrote: new(atomic.Bool),
-		open: func(dst []byte, _, _ uint32, sealed []byte) ([]byte, error) { return append(dst, sealed...), nil }}
-	timed := command.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}})
-	wrote := command.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}, put(1, 1)})
-	for i, step := range []struct {
-		batch []byte
-		want  uint64
-	}{{timed, 0}, {timed, 1}, {wrote, 3}, {timed, 3}, {wrote, 5}, {timed, 5}, {timed, 6}, {nil, 8}, {timed, 8}} {
-		if _, err := machine.Apply(uint64(i+1), step.batch); err != nil {
-			t.Fatal(err)
-		}
-		if got := m.written.Load(); got != step.want {
-			t.Errorf("after entry %d: written up to %d, want %d", i+1, got, step.want)
-		}
-	}
-	if err := machine.Restore(nil); err != nil || m.written.Load() != 0 {
-		t.Errorf("after a snapshot: written up to %d, %v", m.written.Load(), err)
-	}
-}
-
-// keepsNothing is the state of a shard that is told and forgets.
-type keepsNothing struct{ Machine }
-
-func (keepsNothing) Apply(_ uint64, _ []byte, r []command.Result) ([]command.Result, error) {
-	return r, nil
-}
-func (keepsNothing) Restore(io.Reader) error { return nil }
-
 // What is settled is seen by every replica immediately.
 func TestSettledIsSeenEverywhere(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
@@ -211,7 +177,7 @@ func aloneWithLease(t *testing.T) (r *rig, now *time.Duration, during *func()) {
 // A lease counts as it was before the copy, and at the time after it.
 func TestALeaseIsTakenBeforeTheCopyAndTheTimeAfter(t *testing.T) {
 	r, now, during := aloneWithLease(t)
-	m := r.group(1).member.Load()
+	m := r.groups.Group(1).Member()
 	*now = 10
 	for name, c := range map[string]struct {
 		until time.Duration
@@ -223,23 +189,23 @@ func TestALeaseIsTakenBeforeTheCopyAndTheTimeAfter(t *testing.T) {
 		"over":                           {until: 10},
 		"none":                           {},
 		"over during the copy":           {until: 11, then: func() { *now = 11 }},
-		"granted anew during the copy":   {until: 10, then: func() { m.lease.Extend(100) }},
+		"granted anew during the copy":   {until: 10, then: func() { m.Lease.Extend(100) }},
 		"an index that is not applied":   {until: 11, index: 1 << 40},
 		"an index that has been applied": {until: 11, index: 1, want: true},
 	} {
-		*now, m.lease = 10, *new(lease.Holder)
-		m.lease.Extend(c.until)
+		*now, m.Lease = 10, *new(lease.Holder)
+		m.Lease.Extend(c.until)
 		*during = c.then
 		var dst command.Records
 		parts := []Part{{Tokens: make([]cloakroom.Token, 2), Spans: dst.Extend(2), Index: c.index, Generation: 1}}
-		reading := r.reads.get()
-		reading.init(r.reader, r.ready.Load(), cloakroom.Lease, parts, &dst)
+		reading := r.reader.reads.get()
+		reading.init(r.reader, r.groups.Ready.Load(), cloakroom.Lease, parts, &dst)
 		reading.readLeased(reading.pending)
 		if got := reading.pending == 0; got != c.want {
 			t.Errorf("%s: answered %v, want %v", name, got, c.want)
 		}
 		*during = nil
-		r.reads.put(reading)
+		r.reader.reads.put(reading)
 	}
 }
 
@@ -247,13 +213,13 @@ func TestALeaseIsTakenBeforeTheCopyAndTheTimeAfter(t *testing.T) {
 // read anew from the leader: what the limit of the reply cut off is whole then.
 func TestACutOffPartIsWholeAgain(t *testing.T) {
 	r, now, during := aloneWithLease(t)
-	m := r.group(1).member.Load()
-	m.lease.Extend(5)
+	m := r.groups.Group(1).Member()
+	m.Lease.Extend(5)
 	*during = func() { *now = 5 }
 	var dst command.Records
 	parts := []Part{{Tokens: make([]cloakroom.Token, 3), Spans: dst.Extend(3)}}
-	reading := r.reads.get()
-	reading.init(r.reader, r.ready.Load(), cloakroom.Lease, parts, &dst)
+	reading := r.reader.reads.get()
+	reading.init(r.reader, r.groups.Ready.Load(), cloakroom.Lease, parts, &dst)
 	parts[0].Spans = parts[0].Spans[:1] // as a limit leaves it
 	reading.discard(0)
 	if len(parts[0].Spans) != 3 {
@@ -263,7 +229,7 @@ func TestACutOffPartIsWholeAgain(t *testing.T) {
 	if reading.pending != 1 || len(dst.Buf) != 0 {
 		t.Errorf("open %b, %d bytes kept", reading.pending, len(dst.Buf))
 	}
-	r.reads.put(reading)
+	r.reader.reads.put(reading)
 }
 
 // A part whose index nobody has does not hold up the others.
@@ -324,8 +290,8 @@ func TestANodeWithoutAReplicaReads(t *testing.T) {
 		}
 		h.await("leases", func() (bool, string) {
 			for name := range holders {
-				s := (*h.node(name).shards.Load())[0]
-				if m := s.member.Load(); m == nil || h.node(name).uptime() >= m.lease.Until() {
+				s := (*h.node(name).groups.Shards.Load())[0]
+				if m := s.Member(); m == nil || h.node(name).local.Uptime() >= m.Lease.Until() {
 					return false, name
 				}
 				if got, _ := h.node(name).peek(t.Context(), 0, 1); got == "" {
@@ -382,25 +348,25 @@ func TestALeaseIsRefusedToWhoIsFarBehind(t *testing.T) {
 		h := newHouse(t, 2, 1, nil)
 		name, _ := h.leaderOf(0)
 		n := h.node(name)
-		m, _ := n.group(1).lead()
+		m, _ := n.groups.Group(1).Lead()
 		if m == nil {
 			t.Skip("the lead has moved")
 		}
-		for serial := uint64(1); m.grantIndex() <= maxLeaseLag; serial++ {
+		for serial := uint64(1); m.GrantIndex() <= maxLeaseLag; serial++ {
 			if err := n.surely(t.Context(), 0, serial, "value"); err != nil {
 				t.Fatal(err)
 			}
 		}
 		ask := func(applied uint64) wire.Code {
 			var reply wire.LeaseReply
-			n.grant(t.Context(), name, &wire.LeaseRequest{Parts: []wire.LeasePart{
-				{Group: 1, Generation: 1, Term: m.replica.Term(), Applied: applied, Replica: m.id}}}, &reply)
+			n.readLeases.grant(t.Context(), name, &wire.LeaseRequest{Parts: []wire.LeasePart{
+				{Group: 1, Generation: 1, Term: m.Replica.Term(), Applied: applied, Replica: m.WireID}}}, &reply)
 			return reply.Parts[0].Code
 		}
 		if got := ask(0); got != wire.Unavailable {
 			t.Errorf("far behind: %s", got)
 		}
-		if got := ask(m.grantIndex() - 1); got != wire.OK {
+		if got := ask(m.GrantIndex() - 1); got != wire.OK {
 			t.Errorf("near: %s", got)
 		}
 	})

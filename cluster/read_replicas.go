@@ -9,6 +9,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/router"
+	"cloakroom/cluster/internal/rpc"
 	"cloakroom/cluster/wire"
 )
 
@@ -27,17 +30,17 @@ func (r *readOp) readWithRetries(ctx context.Context) {
 		if r.round(ctx, try) || try == 0 || r.pending == 0 {
 			continue
 		}
-		if over := r.reader.backoff(ctx, memberChanged, leaderChanged, try); over != nil {
+		if over := r.reader.local.Backoff(ctx, memberChanged, leaderChanged, try); over != nil {
 			r.fail(r.pending, over)
 			return
 		}
 	}
 }
 
-// watch calls [group.watch] for the first pending part.
+// watch calls [groups.Group.Watch] for the first pending part.
 func (r *readOp) watch() (memberChanged, leaderChanged <-chan struct{}) {
 	for i := range r.pending.each {
-		return r.shards[i].watch()
+		return r.shards[i].Watch()
 	}
 	return nil, nil
 }
@@ -53,7 +56,7 @@ func (r *readOp) round(ctx context.Context, try int) bool {
 	local, more := r.route(try)
 	calls, cancel := ctx, context.CancelFunc(func() {})
 	if len(r.calls) > 0 {
-		limit := attemptTimeout
+		limit := rpc.AttemptTimeout
 		if r.level == cloakroom.Lease && try == 0 {
 			limit = leaseAttemptTimeout
 		}
@@ -89,11 +92,11 @@ func (r *readOp) route(try int) (local partSet, probing bool) {
 	rt := r.reader.router
 	for i := range r.pending.each {
 		s := r.shards[i]
-		if m, _ := s.lead(); m != nil {
+		if m, _ := s.Lead(); m != nil {
 			local |= 1 << i
-		} else if r.waitIfDown || !rt.down(s.group) {
+		} else if r.waitIfDown || !rt.Down(s.Group) {
 			r.add(i, r.nodeFor(i, try))
-		} else if node := rt.liveHolder(s.group, int(r.probes[i])); node == "" {
+		} else if node := rt.LiveHolder(s.Group, int(r.probes[i])); node == "" {
 			r.fail(1<<i, errDown)
 		} else if probing = true; r.add(i, node) {
 			r.probes[i]++
@@ -106,16 +109,16 @@ func (r *readOp) route(try int) (local partSet, probing bool) {
 // nodeFor returns the node to ask for part i, or "".
 func (r *readOp) nodeFor(i, try int) string {
 	rt, s := r.reader.router, r.shards[i]
-	if hint := r.hints[i]; hint != "" && hint != rt.cfg.Node {
+	if hint := r.hints[i]; hint != "" && hint != r.reader.local.Name {
 		return hint
 	}
 	// A single part takes one call anyway, and only the leader is sure to have applied an index.
 	if try == 0 && r.level == cloakroom.Lease && r.pending != 1<<i && r.minIndex(i) == 0 {
-		if node := rt.source(s); node != "" {
+		if node := rt.Source(s); node != "" {
 			return node
 		}
 	}
-	return rt.readNode(s.group, try, r.failed)
+	return rt.ReadNode(s.Group, try, r.failed)
 }
 
 // add adds part i to the call to node. It returns false if node is "" or the call is full.
@@ -131,9 +134,9 @@ func (r *readOp) add(i int, node string) bool {
 	tokens = tokens[:min(len(tokens), a.left)]
 	a.left -= len(tokens)
 	a.set |= 1 << i
-	p := wire.ReadPart{Group: uint32(s.id), Generation: s.generation.Load(), Index: r.minIndex(i), Tokens: tokens}
-	if own := s.member.Load(); own != nil && own.inService() {
-		p.Term, p.Replica = own.replica.Term(), own.id
+	p := wire.ReadPart{Group: uint32(s.ID), Generation: s.Generation.Load(), Index: r.minIndex(i), Tokens: tokens}
+	if own := s.Member(); own != nil && own.InService() {
+		p.Term, p.Replica = own.Replica.Term(), own.WireID
 	}
 	a.request.Parts = append(a.request.Parts, p)
 	return true
@@ -171,7 +174,7 @@ func (r *readOp) callFor(node string) *readCall {
 // send makes the call, and stores the reply or the error in a.
 func (a *readCall) send(ctx context.Context, rd *reader) {
 	a.body = a.request.Append(a.body[:0])
-	if a.err = rd.net.invoke(ctx, a.node, wire.Read, a.body, &a.reply); a.err != nil {
+	if a.err = rd.net.Invoke(ctx, a.node, wire.Read, a.body, &a.reply); a.err != nil {
 		a.body = nil // the transport may still be using the buffer
 	} else if len(a.reply.Parts) != len(a.request.Parts) {
 		a.err = fmt.Errorf("%s answered %d parts of %d: %w", a.node, len(a.reply.Parts), len(a.request.Parts), cloakroom.ErrUnavailable)
@@ -188,7 +191,7 @@ func (r *readOp) merge(a *readCall) (more bool) {
 	}
 	base := uint32(len(r.dst.Buf))
 	r.dst.Buf = append(r.dst.Buf, a.reply.Buf...)
-	at, answered, tick := 0, 0, r.reader.tickCount.Load()
+	at, answered, tick := 0, 0, r.reader.local.Ticks()
 	for i := range a.set.each {
 		answer := &a.reply.Parts[at]
 		at++
@@ -197,16 +200,16 @@ func (r *readOp) merge(a *readCall) (more bool) {
 			answered += len(answer.Spans)
 			more = r.fill(i, answer.Spans, base) || more
 			if r.level == cloakroom.Linearizable {
-				r.shards[i].setLeaderHint(a.node)
-				r.shards[i].sawLeader(tick)
+				r.shards[i].SetLeaderHint(a.node)
+				r.shards[i].SawLeader(tick)
 			} else { // any replica with a lease may have answered
-				r.shards[i].sawLeader(tick - leaseAge)
+				r.shards[i].SawLeader(tick - router.LeaseAge)
 			}
 		case wire.NotLeader, wire.Unavailable, wire.Starting, wire.Unknown:
 			if answer.Hint != "" {
-				r.shards[i].sawLeader(tick)
+				r.shards[i].SawLeader(tick)
 			}
-			if r.hints[i] = r.reader.router.nodeOf(answer.Hint); r.hints[i] != "" && r.hints[i] != a.node && r.redirects < maxRedirects {
+			if r.hints[i] = r.reader.router.NodeOf(answer.Hint); r.hints[i] != "" && r.hints[i] != a.node && r.redirects < router.MaxRedirects {
 				more = true
 			}
 		default:
@@ -255,10 +258,10 @@ func (a *readCall) release() {
 
 // probeShards sends an empty linearizable read to every shard. It returns the shards that had
 // not answered when ctx ended.
-func (rd *reader) probeShards(ctx context.Context, shards []*shard) (silent []*shard, err error) {
+func (rd *reader) probeShards(ctx context.Context, shards []*groups.Shard) (silent []*groups.Shard, err error) {
 	parts := make([]Part, len(shards))
 	for i, s := range shards {
-		parts[i].Shard = s.shard
+		parts[i].Shard = s.ShardID
 	}
 	r := rd.reads.get()
 	defer rd.reads.put(r)
@@ -272,3 +275,6 @@ func (rd *reader) probeShards(ctx context.Context, shards []*shard) (silent []*s
 	}
 	return silent, err
 }
+
+// errDown says why a read did not wait for a shard.
+var errDown = errors.New("the shard is down")

@@ -7,6 +7,9 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/monitor"
+	"cloakroom/cluster/internal/rpc"
 	"cloakroom/cluster/wire"
 )
 
@@ -35,17 +38,17 @@ func (rd *reader) serveRead(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	s.init(rd)
 	r := rd.reads.get()
-	r.init(rd, rd.shards.Load(), s.request.Level, s.parts, &s.records)
+	r.init(rd, rd.groups.Shards.Load(), s.request.Level, s.parts, &s.records)
 	r.limit = wire.MaxReadBytes
 	for i, at := range s.asked {
 		p := &s.request.Parts[at]
-		r.votes[i] = vote{p.Replica, p.Term}
+		r.votes[i] = monitor.Vote{Replica: p.Replica, Term: p.Term}
 	}
 	if r.level == cloakroom.Lease {
 		r.readLeased(r.pending)
 	}
 	r.readAsLeader(ctx, r.pending)
-	r.fail(r.pending, errNotLeader)
+	r.fail(r.pending, rpc.ErrNotLeader)
 	for i, at := range s.asked {
 		s.answer(&s.reply.Parts[at], &s.parts[i], r.shards[i])
 	}
@@ -71,23 +74,23 @@ func (s *servedRead) init(rd *reader) {
 		p := &asked[i]
 		own := spans[:len(p.Tokens):len(p.Tokens)]
 		spans = spans[len(p.Tokens):]
-		shard, err := rd.shardOf(directory.GroupID(p.Group), p.Generation)
+		shard, err := rd.groups.ShardOf(directory.GroupID(p.Group), p.Generation)
 		if err != nil {
 			s.reply.Parts[i] = wire.ReadAnswer{Code: wire.CodeOf(err)}
 			continue
 		}
-		s.parts = append(s.parts, Part{Shard: shard.shard, Index: p.Index, Generation: p.Generation, Tokens: p.Tokens, Spans: own})
+		s.parts = append(s.parts, Part{Shard: shard.ShardID, Index: p.Index, Generation: p.Generation, Tokens: p.Tokens, Spans: own})
 		s.asked = append(s.asked, i)
 	}
 }
 
 // answer fills one part of the reply.
-func (s *servedRead) answer(to *wire.ReadAnswer, p *Part, shard *shard) {
+func (s *servedRead) answer(to *wire.ReadAnswer, p *Part, shard *groups.Shard) {
 	switch {
 	case p.Err == nil:
 		*to = wire.ReadAnswer{Code: wire.OK, Spans: p.Spans}
-	case errors.Is(p.Err, errNotLeader):
-		*to = wire.ReadAnswer{Code: wire.NotLeader, Hint: shard.leaderHint()}
+	case errors.Is(p.Err, rpc.ErrNotLeader):
+		*to = wire.ReadAnswer{Code: wire.NotLeader, Hint: shard.LeaderHint()}
 	default:
 		*to = wire.ReadAnswer{Code: wire.CodeOf(p.Err)}
 	}

@@ -37,18 +37,18 @@ func TestALostLeadKeepsWhatAnotherNodeAnswered(t *testing.T) {
 			return disturbed{m, &during}, err
 		}
 	})
-	g := c.group(1)
-	m := g.member.Load()
+	g := c.groups.Group(1)
+	m := g.Member()
 	var dst command.Records
 	parts := []Part{{Tokens: make([]cloakroom.Token, 2), Spans: dst.Extend(2)}}
-	r := c.reads.get()
-	r.init(c.reader, c.ready.Load(), cloakroom.Linearizable, parts, &dst)
+	r := c.reader.reads.get()
+	r.init(c.reader, c.groups.Ready.Load(), cloakroom.Linearizable, parts, &dst)
 	r.fill(0, []command.Span{{Len: 5}}, 0)
-	during = func() { g.member.Store(nil) }
+	during = func() { c.groups.SetMember(g, nil) }
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	r.readAsLeader(ctx, r.pending)
-	g.member.Store(m)
+	c.groups.SetMember(g, m)
 	if r.pending != 1 || r.done[0] != 1 || parts[0].Spans[0].Len != 5 {
 		t.Errorf("open %b, %d done, spans %v; want 1, 1 and the first of 5 bytes", r.pending, r.done[0], parts[0].Spans)
 	}
@@ -71,7 +71,7 @@ func TestARequestCopiesNoMoreThanItsReply(t *testing.T) {
 	body := request.Append(nil)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	out, err := r.serveRead(t.Context(), body)
+	out, err := r.reader.serveRead(t.Context(), body)
 	runtime.ReadMemStats(&after)
 	if err != nil {
 		t.Fatal(err)

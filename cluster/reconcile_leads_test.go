@@ -13,7 +13,7 @@ func TestFullDisksAtLevelZeroKeepTheLead(t *testing.T) {
 		fsys.free.Store(100 << 20)
 		leader := func() string {
 			for _, name := range h.names() {
-				if m, _ := h.node(name).dir.lead(); m != nil {
+				if m, _ := h.node(name).groups.Dir.Lead(); m != nil {
 					return name
 				}
 			}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/rpc"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wire"
 )
@@ -18,14 +20,14 @@ func TestANodeThatEndsTakesNoLead(t *testing.T) {
 		_, others := h.leaderOf(0)
 		ending, third := h.node(others[0]), others[1]
 		ending.Leave()
-		to := ending.group(1).member.Load().self.ID
+		to := ending.groups.Group(1).Member().Self.ID
 		h.await("the leader keeps its lead", func() (bool, string) {
 			leader, _ := h.leaderOf(0)
 			if leader == ending.name { // by an election
 				ending.Leave()
 				return false, "it was elected"
 			}
-			err := h.node(leader).transferToVoter(t.Context(), h.node(leader).group(1), to)
+			err := h.node(leader).reconciler.TransferToVoter(t.Context(), h.node(leader).groups.Group(1), to)
 			if err == nil {
 				t.Fatal("it was given the lead")
 			}
@@ -49,15 +51,15 @@ func TestANodeThatEndsTakesNoLead(t *testing.T) {
 // not give up.
 func TestAHandOverThatFailsFailsNoRequest(t *testing.T) {
 	r := open(t, nil)
-	m, _ := r.dir.lead()
+	m, _ := r.groups.Dir.Lead()
 	if m == nil {
 		t.Fatal("alone, and does not lead")
 	}
 	refusal := fmt.Errorf("propose: %w", replica.ErrTransferring)
-	if err := redirectIfDeposed(m, refusal); !errors.Is(err, errNotLeader) {
+	if err := groups.RedirectIfDeposed(m, refusal); !errors.Is(err, rpc.ErrNotLeader) {
 		t.Errorf("got %v, want it tried again", err)
 	}
-	if err := redirectIfDeposed(m, cloakroom.ErrUnavailable); errors.Is(err, errNotLeader) {
+	if err := groups.RedirectIfDeposed(m, cloakroom.ErrUnavailable); errors.Is(err, rpc.ErrNotLeader) {
 		t.Errorf("any other refusal of a leader: %v", err)
 	}
 }

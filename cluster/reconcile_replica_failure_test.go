@@ -10,11 +10,14 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/reconcile"
+	"cloakroom/cluster/internal/replicas"
 )
 
 // failingState is a state that fails on demand, after a while of work on an entry.
 type failingState struct {
-	seedableMachine
+	replicas.SeedableMachine
 	fails *atomic.Pointer[error]
 }
 
@@ -23,7 +26,7 @@ func (m failingState) Apply(index uint64, batch []byte, results []command.Result
 		passes(2 * time.Second)
 		return nil, *err
 	}
-	return m.seedableMachine.Apply(index, batch, results)
+	return m.SeedableMachine.Apply(index, batch, results)
 }
 
 // Between its failures such a replica looked sound, so its neighbours were safe to stop.
@@ -37,7 +40,7 @@ func TestNobodyCountsOnAReplicaThatFailsInALoop(t *testing.T) {
 func failInALoop(t *testing.T, mode string) {
 	var fails atomic.Pointer[error]
 	cellar := newCellar(t)
-	h := newHouse(t, 3, 1, func(name string, cfg *Config) {
+	h := newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
 		cellar.change(name, cfg)
 		cfg.Settings.RecoveryMode = mode
 		if sound := cfg.Machine; name == "n3" {
@@ -46,7 +49,7 @@ func failInALoop(t *testing.T, mode string) {
 				if err != nil {
 					return nil, err
 				}
-				return failingState{m.(seedableMachine), &fails}, nil
+				return failingState{m.(replicas.SeedableMachine), &fails}, nil
 			}
 		}
 	})
@@ -83,12 +86,12 @@ func failInALoop(t *testing.T, mode string) {
 // follow wants the node to give that advice, and to have no warning a little over a minute after remedy.
 func (n *resident) follow(h *house, advice string, remedy func()) {
 	h.t.Helper()
-	passes((maxBackoffTicks + 10) * tickInterval)
+	passes((reconcile.MaxBackoffTicks + 10) * local.TickInterval)
 	if told := n.OwnState().Warnings; len(told) != 1 || !strings.Contains(told[0].Action, advice) {
 		h.t.Fatalf("got %v, want %q", told, advice)
 	}
 	remedy()
-	passes((maxBackoffTicks + 10) * tickInterval)
+	passes((reconcile.MaxBackoffTicks + 10) * local.TickInterval)
 	if told := n.OwnState().Warnings; len(told) > 0 {
 		h.t.Fatalf("it has not helped: %v", told)
 	}

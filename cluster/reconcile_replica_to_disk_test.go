@@ -17,7 +17,7 @@ import (
 func inMemoryFirst(t *testing.T, nodes, shards int) (*cellar, *house) {
 	t.Helper()
 	c := newCellar(t)
-	h := newHouse(t, nodes, shards, func(name string, cfg *Config) {
+	h := newHouse(t, nodes, shards, func(name string, cfg *nodeConfig) {
 		c.change(name, cfg)
 		cfg.Settings.Level, cfg.Settings.RecoveryMode = 0, "none"
 	})

@@ -2,160 +2,95 @@ package cluster
 
 import (
 	"context"
-	"fmt"
-	"slices"
-	"sync/atomic"
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster/directory"
-	"cloakroom/cluster/wire"
+	"cloakroom/cluster/internal/join"
+	"cloakroom/cluster/internal/recovery"
+	"cloakroom/cluster/internal/replicas"
+	"cloakroom/cluster/internal/rollback"
 )
 
-// recoverer restarts groups that have lost their majority. RECOVERY.md describes the procedure.
-type recoverer struct {
-	*groups
-	tracker          *tracker
-	net              *network
-	router           *router
-	monitor          *monitor
-	dirClient        *dirClient
-	replicas         *replicas
-	directoryAnswers func() bool // reports whether the directory has a working majority
+type (
+	// Recovery is an operator's order to continue from the remaining copies.
+	Recovery = recovery.Order
+	// Plan describes what a recovery would do.
+	Plan = recovery.Plan
+	// Finding describes the remaining copies of a shard that cannot continue by itself.
+	Finding = recovery.Finding
+	// Loss describes the subjects that a shard has lost, or would lose.
+	Loss = recovery.Loss
+	// OldFolders says which nodes run on old copies of their folders.
+	OldFolders = rollback.OldFolders
+)
 
-	opened         time.Duration     // Config.Uptime at the start of this incarnation
-	directoryTasks chan func() error // see runInDirectoryLoop
-	refounded      atomic.Uint64     // number of shards that this node has restarted empty
+var (
+	// ErrRemoved means that the node is no longer a member of the cluster.
+	ErrRemoved = join.ErrRemoved
+	// ErrDamaged means that this node's log of the directory cannot be trusted, and that no other node
+	// is known to have one.
+	ErrDamaged = replicas.ErrDamaged
+	// ErrLevelFirst refuses an operation that needs cluster level 1.
+	ErrLevelFirst = recovery.ErrLevelFirst
+)
 
-	// For recoverStuckRemovals: the tick of its last check, and the epoch at which each shard was
-	// stuck then.
-	stuckCheckedAt int64
-	stuckAt        [cloakroom.MaxShards]uint64
+// PlanRecovery finds the remaining copies, and changes nothing. It fails if a node in order.Gone
+// answers, or if a node that is not in order.Gone does not.
+func (c *Cluster) PlanRecovery(ctx context.Context, order Recovery) (*Plan, error) {
+	return c.recoverer.Plan(ctx, order)
 }
 
-// runInDirectoryLoop runs do on the goroutine that manages the local directory replica, and returns
-// its result.
-func (rc *recoverer) runInDirectoryLoop(ctx context.Context, do func() error) error {
-	done := make(chan error, 1)
-	select {
-	case rc.directoryTasks <- func() error { err := do(); done <- err; return err }:
-		return <-done
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-rc.ctx.Done():
-		return errClosing
-	}
+// LeasesLeft returns how much longer the nodes that a plan treats as gone may answer under a lease,
+// if they are only cut off.
+func (c *Cluster) LeasesLeft(p *Plan) (left time.Duration) { return c.recoverer.LeasesLeft(p) }
+
+// Recover carries out a plan. It waits until the leases of the gone nodes have expired, plans again,
+// and fails if the result differs. It returns when each shard that has a copy is about to restart.
+func (c *Cluster) Recover(ctx context.Context, said *Plan) error {
+	return c.recoverer.Recover(ctx, said)
 }
 
-// Finding describes the remaining copies of a shard that cannot continue by itself.
-type Finding struct {
-	Shard  cloakroom.ShardID
-	Had    int            // the last reported number of subjects
-	Copy   wire.CopyReply // the newest copy; its Replica is empty if there is none
-	Node   string         // the node that has the copy
-	Backup string         // the backup folder that has the copy, or "" for the node's own
-	Faults []string       // errors from folders that cannot be read
+// Losses lists the shards that wait for an operator, as far as this node can tell without
+// asking others.
+func (c *Cluster) Losses() (losses []Loss) { return c.recoverer.Losses() }
 
-	votes int // number of available voters
-	led   bool
-	read  []string // replicas whose copies were compared
+// AcceptLoss lets shards report their lost subjects as missing. A shard without any copy restarts
+// empty. If shards is empty, it covers every shard with a loss. Unless forGood is set, it only
+// returns the losses that it would accept.
+func (c *Cluster) AcceptLoss(ctx context.Context, shards []cloakroom.ShardID, forGood bool) ([]Loss, error) {
+	return c.recoverer.AcceptLoss(ctx, shards, forGood)
 }
 
-// survey asks nodes for their copies of a shard. It fails unless each of them answers.
-func (rc *recoverer) survey(ctx context.Context, shard cloakroom.ShardID, nodes []string, dirState *directory.Machine) (f Finding, err error) {
-	f.Shard = shard
-	g := directory.ShardGroup(shard)
-	for _, node := range nodes {
-		var reply wire.CopyReply
-		if node == rc.cfg.Node {
-			reply, err = rc.replicas.localCopy(g, dirState)
-		} else {
-			err = rc.net.invoke(ctx, node, wire.Copy, (&wire.CopyRequest{Group: uint32(g)}).Append(nil), &reply)
-		}
-		if err != nil {
-			return f, cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("%s cannot say what it has of %s: %v", node, g, err))
-		}
-		if f.add(node, "", &reply); f.led {
-			break
-		}
-	}
-	return f, nil
-}
+// Refounded counts the shards that this node, as the directory's leader, has restarted empty because
+// all their copies were lost.
+func (c *Cluster) Refounded() uint64 { return c.recoverer.Refounded() }
 
-// add merges the reply from one node or backup into f.
-func (f *Finding) add(node, backup string, reply *wire.CopyReply) {
-	if f.read = append(f.read, reply.Replica); reply.Votes {
-		f.votes++
-	}
-	if reply.Fault != "" {
-		f.Faults = append(f.Faults, node+": "+reply.Fault)
-	}
-	if f.led = f.led || reply.Led; newer(reply, &f.Copy) {
-		f.Copy, f.Node, f.Backup = *reply, node, backup
-	}
-}
+// OldFolders returns the old copies that keep this node from serving, or nil.
+func (c *Cluster) OldFolders() *OldFolders { return c.comparer.OldFolders() }
 
-// lacksMajority reports whether the shard has no leader and too few voters to elect one.
-func (f *Finding) lacksMajority(view *directory.View) bool {
-	voters, _ := votesOf(view, &view.Shards[f.Shard])
-	return !f.led && f.votes <= voters/2
-}
+// NoteOldFolder notes that a sealed node was refused the keys for its boot number. It cannot
+// compare, and only [Cluster.OldFolders] reports it.
+func (c *Cluster) NoteOldFolder(who Peer) { c.comparer.NoteOldFolder(who) }
 
-// votesOf counts the replicas of a shard that have a vote or may still have one, and returns
-// those of them whose logs may still exist.
-func votesOf(view *directory.View, s *directory.ShardInfo) (all int, living []directory.ReplicaInfo) {
-	for _, r := range s.Replicas {
-		if r.State == directory.Preparing {
-			continue
-		}
-		if all++; view.LogSurvives(&r) {
-			living = append(living, r)
-		}
-	}
-	return all, living
-}
+// LacksDirectory reports whether this node has started without a log of the directory, and has
+// not got one since.
+func (c *Cluster) LacksDirectory() bool { return c.joiner.LacksDirectory() }
 
-// activeNodesExcept returns the names of the active nodes that are not in except.
-func activeNodesExcept(view *directory.View, except []string) (nodes []string) {
-	for i := range view.Nodes {
-		if n := &view.Nodes[i]; n.Active() && !slices.Contains(except, n.Name) {
-			nodes = append(nodes, n.Name)
-		}
-	}
-	return nodes
-}
+// Removed reports whether this node was removed from the cluster, as far as it
+// knows.
+func (c *Cluster) Removed() bool { return c.joiner.Removed() }
 
-// reviveCommand returns the command that starts a new generation of a shard on f.Node, from f's copy.
-func (rc *recoverer) reviveCommand(view *directory.View, f *Finding, loss *directory.Loss) (*directory.Command, error) {
-	self, err := newIdentity(rc.cfg.Rand)
-	if err != nil {
-		return nil, err
-	}
-	node, _ := view.Node(f.Node)
-	return &directory.Command{ReviveGroup: &directory.ReviveGroup{
-		Group: directory.ShardGroup(f.Shard), Seen: view.Epoch, Generation: max(view.Shards[f.Shard].Generation, f.Copy.Generation) + 1,
-		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: node.Name, Incarnation: node.Incarnation, State: directory.Voter},
-		Seed:    directory.Seed{Copy: f.Copy.Replica, Backup: f.Backup}, Loss: loss}}, nil
-}
+// Superseded reports whether this node has met a node from a newer recovery.
+func (c *Cluster) Superseded() bool { return c.local.Superseded() }
 
-// revive submits the reviveCommand.
-func (rc *recoverer) revive(ctx context.Context, view *directory.View, f *Finding, loss *directory.Loss) error {
-	cmd, err := rc.reviveCommand(view, f, loss)
-	if err != nil {
-		return err
-	}
-	return rc.dirClient.orderWithTimeout(ctx, cmd)
-}
+// ErrSuperseded says that the cluster was recovered without this node.
+var ErrSuperseded error = supersededError{}
 
-// subjectsBeforeLoss returns how many subjects a shard had, including those of an earlier loss that
-// was not accepted.
-func subjectsBeforeLoss(dirState *directory.Machine, s *directory.ShardInfo) int {
-	count := dirState.LastCount(s.ID)
-	if s.Loss != nil && s.Seed != nil {
-		return max(count, s.Loss.Had)
-	}
-	if s.Loss != nil {
-		count += max(s.Loss.Had-s.Loss.Kept, 0)
-	}
-	return count
+// supersededError is an [cloakroom.ErrDenied] without that text, which speaks of callers' grants.
+type supersededError struct{}
+
+func (supersededError) Unwrap() error { return cloakroom.ErrDenied }
+
+func (supersededError) Error() string {
+	return "the cluster was recovered without this node. Its folder stays as it is, and may hold what the recovery lacks"
 }

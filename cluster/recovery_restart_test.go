@@ -14,7 +14,7 @@ import (
 func TestAShardBeginsAnewWhenARemovedNodeCanServeItNoMore(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var ahead atomic.Int64
-		h := newHouse(t, 3, 1, func(_ string, cfg *Config) {
+		h := newHouse(t, 3, 1, func(_ string, cfg *nodeConfig) {
 			was := cfg.Uptime
 			cfg.Uptime = func() time.Duration { return was() + time.Duration(ahead.Load()) }
 		})
@@ -33,8 +33,8 @@ func TestAShardBeginsAnewWhenARemovedNodeCanServeItNoMore(t *testing.T) {
 		}
 		served := func() bool {
 			leader := h.node(h.whoDecides())
-			m, term := leader.dir.lead()
-			return m == nil || leader.mayServe(m, term, &view, g)
+			m, term := leader.groups.Dir.Lead()
+			return m == nil || leader.recoverer.MayServe(m, term, &view, g)
 		}
 		if len(view.Shards[0].Replicas) != 1 || !served() {
 			t.Error("it begins anew beside a node that may still serve it")
@@ -48,7 +48,7 @@ func TestAShardBeginsAnewWhenARemovedNodeCanServeItNoMore(t *testing.T) {
 		if !served() {
 			t.Error("it begins anew as soon as another machine asks for the name of the one that may serve it")
 		}
-		ahead.Add(int64(n1.viewLength()))
+		ahead.Add(int64(n1.local.ViewLength()))
 		h.await("n3 can serve it no more", func() (bool, string) { return !served(), "it may" })
 	})
 }

@@ -55,7 +55,7 @@ func newWreck(t *testing.T, mode string) *wreck {
 			t.Fatal(err)
 		}
 	}
-	w.house = newHouseOver(t, nil, 3, 1, func(name string, cfg *Config) {
+	w.house = newHouseOver(t, nil, 3, 1, func(name string, cfg *nodeConfig) {
 		w.cellar.change(name, cfg)
 		cfg.Clock, cfg.Settings.RecoveryMode, cfg.Settings.ForgetSec = w, mode, forgetSeconds
 		cfg.Network.Carrier, cfg.Network.Listen = hosts[name], name+":8202"
@@ -164,7 +164,7 @@ func (w *wreck) loseShards(names ...string) {
 func (w *wreck) startAlone(name string) <-chan error {
 	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 32 << 20})
 	w.must(err)
-	c, err := Open(w.config(name, memory))
+	c, err := w.config(name, memory).open()
 	w.must(err)
 	w.nodes[name] = &resident{Cluster: c, name: name, memory: memory}
 	up := make(chan error, 1)

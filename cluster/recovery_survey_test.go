@@ -13,7 +13,7 @@ import (
 func TestAStuckRemovalLosesNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWreck(t, "none")
-		leader, leaving := w.node("n1").group(1).member.Load().replica, w.node("n3").identities()[1]
+		leader, leaving := w.node("n1").groups.Group(1).Member().Replica, w.node("n3").identities()[1]
 		index, _, err := leader.Members()
 		w.must(err)
 		w.kill("n2")

@@ -14,6 +14,8 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/recovery"
 )
 
 func TestOneSurvivorIsEnough(t *testing.T) {
@@ -28,10 +30,10 @@ func TestOneSurvivorIsEnough(t *testing.T) {
 			t.Error("a node without a shard says that it answers")
 		}
 		plan := w.recover("n1", without("n2", "n3"))
-		if f := plan.Shards[0]; !plan.Alone || f.Had != 9 || f.Copy.Subjects != 9 || lost.Sub(plan.Newest) > idleTimeInterval {
+		if f := plan.Shards[0]; !plan.Alone || f.Had != 9 || f.Copy.Subjects != 9 || lost.Sub(plan.Newest) > local.IdleTimeInterval {
 			t.Errorf("the plan: %+v", plan)
 		}
-		if waited := time.Since(lost); waited < w.node("n1").viewLength() {
+		if waited := time.Since(lost); waited < w.node("n1").local.ViewLength() {
 			t.Errorf("it went on after %v, within the lease of a node that might be cut off", waited)
 		}
 		w.check("n1")
@@ -223,7 +225,7 @@ func TestOfTwoRecoveriesOneGivesWay(t *testing.T) {
 		w.bring(w.cellar.copyOf(w.node("n2")).disk, "n1")
 		w.refuses("n1", backup, "different recoveries")
 		w.net.Heal()
-		passes(6 * announceInterval)
+		passes(6 * recovery.AnnounceInterval)
 		if one, other := w.node("n1").Superseded(), w.node("n2").Superseded(); one == other {
 			t.Errorf("gave way: %v and %v", one, other)
 		}

@@ -40,7 +40,7 @@ func TestTheErasedStayErasedWhenAShardBeginsAnew(t *testing.T) {
 		h.all("n1", "n2", "n3")
 		h.awaitTolerance(1)
 		for _, name := range h.names() {
-			machine := h.node(name).group(1).member.Load().machine.(stateMachine).Machine
+			machine := h.node(name).groups.Group(1).Member().Machine.(stateMachine).Machine
 			h.await(name+" knows who was erased", func() (bool, string) {
 				erased := machine.Stats().Erased
 				return erased == people-people/100, fmt.Sprint(erased)

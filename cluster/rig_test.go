@@ -231,7 +231,7 @@ func (r *rig) background(ctx context.Context, cmds ...command.Command) chan erro
 }
 
 func (r *rig) waiting() int {
-	q := r.batchers[0].queue
+	q := r.writer.batchers[0].queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.waiting)

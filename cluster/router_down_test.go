@@ -9,6 +9,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/router"
 	"cloakroom/cluster/wire"
 	"cloakroom/internal/test/simnet"
 )
@@ -26,7 +29,7 @@ func newFiveHosts(t *testing.T) fiveHosts {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := fiveHosts{net: net, house: newHouseOver(t, nil, 5, fiveHostsShards, func(name string, cfg *Config) {
+	h := fiveHosts{net: net, house: newHouseOver(t, nil, 5, fiveHostsShards, func(name string, cfg *nodeConfig) {
 		host, err := net.Start(name)
 		if err != nil {
 			t.Fatal(err)
@@ -40,7 +43,7 @@ func newFiveHosts(t *testing.T) fiveHosts {
 			t.Fatal(err)
 		}
 	}
-	<-time.After(3 * tickInterval) // every node has asked the others since
+	<-time.After(3 * local.TickInterval) // every node has asked the others since
 	return h
 }
 
@@ -109,7 +112,7 @@ func TestAPageDoesNotWaitForAShardOfKilledNodes(t *testing.T) {
 		for _, node := range lost {
 			h.kill(node)
 		}
-		<-time.After((downAfter + 2) * tickInterval) // no read has to find it out
+		<-time.After((router.DownAfter + 2) * local.TickInterval) // no read has to find it out
 		h.wantPages(h.names(), down)
 	})
 }
@@ -128,7 +131,7 @@ func TestAPageDoesNotWaitForAShardOfSilentNodes(t *testing.T) {
 				if _, took := h.page(rest[0], cloakroom.Linearizable); took < 3*time.Second {
 					t.Errorf("a page gave up after %v, in which an election can succeed", took)
 				}
-				<-time.After(3 * tickInterval)
+				<-time.After(3 * local.TickInterval)
 				h.wantPages(rest, down)
 
 				h.net.Heal()
@@ -137,7 +140,7 @@ func TestAPageDoesNotWaitForAShardOfSilentNodes(t *testing.T) {
 				}
 				for _, node := range rest {
 					if silent == 3 { // it asks no holder before it has heard one
-						<-time.After(tickInterval)
+						<-time.After(local.TickInterval)
 					}
 					if failed, _ := h.page(node, cloakroom.Lease); slices.Contains(failed, 0) {
 						t.Errorf("%s does not use the shard that is back", node)
@@ -160,14 +163,14 @@ func TestPagesStayWholeThroughElections(t *testing.T) {
 				if failed, took := h.page(rest[i/2%len(rest)], cloakroom.Level(i%2)); len(failed) > 0 {
 					t.Fatalf("without %s, the shards %v failed after %v", silent, failed, took)
 				}
-				<-time.After(tickInterval / 4)
+				<-time.After(local.TickInterval / 4)
 			}
 			h.wantPages(rest, nil)
 			h.net.Resume(silent)
 			h.awaitLeases()
 			h.await("the node that was cut off has heard the leaders again", func() (bool, string) {
 				n := h.node(silent)
-				return !slices.ContainsFunc(n.allShards(), func(s *shard) bool { return n.tickCount.Load()-s.leaderSeenAt.Load() > 1 }), silent
+				return !slices.ContainsFunc(n.groups.AllShards(), func(s *groups.Shard) bool { return n.local.Ticks()-s.LeaderSeenAt.Load() > 1 }), silent
 			})
 		}
 	})
@@ -178,18 +181,11 @@ func TestAPageAsksTwoNodesAtMost(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newFiveHosts(t)
 		for _, node := range h.names() {
-			calls := &h.node(node).net.calls[wire.Read]
-			before := calls.Load()
-			if failed, _ := h.page(node, cloakroom.Lease); len(failed) > 0 || calls.Load()-before > 2 {
-				t.Errorf("%s made %d calls, and the shards %v failed", node, calls.Load()-before, failed)
+			calls := func() uint64 { return h.node(node).net.Calls(wire.Read) }
+			before := calls()
+			if failed, _ := h.page(node, cloakroom.Lease); len(failed) > 0 || calls()-before > 2 {
+				t.Errorf("%s made %d calls, and the shards %v failed", node, calls()-before, failed)
 			}
 		}
 	})
-}
-
-func TestCoverTakesFewNodes(t *testing.T) {
-	got := cover(6, []string{"a", "b", "c", "d"}, []partSet{0b000011, 0b001110, 0b010001, 0b011000})
-	if want := (sources{"c", "b", "b", "b", "c", ""}); !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
 }

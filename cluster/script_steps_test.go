@@ -62,7 +62,7 @@ func (s *script) step(verb string, args []string) error {
 
 func (s *script) found(nodes, shards int, options []string) {
 	s.cellar = newCellar(s.t)
-	s.h = newHouse(s.t, nodes, shards, func(name string, cfg *Config) {
+	s.h = newHouse(s.t, nodes, shards, func(name string, cfg *nodeConfig) {
 		for _, option := range options {
 			switch option {
 			case "directory-on-disk":
@@ -83,8 +83,8 @@ func (s *script) found(nodes, shards int, options []string) {
 
 func (s *script) end(names []string, how func(*Cluster) error) {
 	for _, name := range names {
-		if m := s.h.node(name).dir.member.Load(); m != nil {
-			s.was[name] = m.self
+		if m := s.h.node(name).groups.Dir.Member(); m != nil {
+			s.was[name] = m.Self
 		}
 		s.h.end(name, how)
 	}
@@ -122,14 +122,14 @@ func (s *script) sees(n *resident, fact string, args []string) error {
 	case "domain": // NAME
 		return expect(n.remembers(args[0]), "none")
 	case "same-replica", "new-replica": // of the directory, compared with its last life
-		now, was := n.dir.member.Load().self, s.was[n.name]
+		now, was := n.groups.Dir.Member().Self, s.was[n.name]
 		return expect(was.ID != "" && (now == was) == (fact == "same-replica"), now)
 	case "old-replica-dropped":
 		_, r, there := view.Replica(s.was[n.name].ID)
 		return expect(!there, r)
 	case "registered": // NODE, with its life and the boot number of its folder [boot=N]
 		info, _ := view.Node(args[0])
-		return expect(info.Incarnation == s.h.node(args[0]).life && info.Boot == s.cellar.boots[args[0]] &&
+		return expect(info.Incarnation == s.h.node(args[0]).Incarnation() && info.Boot == s.cellar.boots[args[0]] &&
 			(len(args) == 1 || int(info.Boot) == s.number(args[1])), info)
 	case "directory-replicas": // N
 		return expect(len(view.Directory.Replicas) == s.number(args[0]), view.Directory.Replicas)
@@ -142,9 +142,9 @@ func (s *script) sees(n *resident, fact string, args []string) error {
 	case "no-majority": // shard=N
 		return expect(!n.Status().Shards[s.number(args[0])].Majority, "a majority")
 	case "itself-lead-directory":
-		return expect(slices.Contains(n.ledGroupIDs(), uint32(directory.DirectoryGroup)), n.ledGroupIDs())
+		return expect(slices.Contains(n.groups.LedGroupIDs(), uint32(directory.DirectoryGroup)), n.groups.LedGroupIDs())
 	case "itself-lead-nothing":
-		return expect(len(n.ledGroupIDs()) == 0, n.ledGroupIDs())
+		return expect(len(n.groups.LedGroupIDs()) == 0, n.groups.LedGroupIDs())
 	case "itself-removed":
 		return expect(n.Removed(), "a member")
 	case "empty": // NODE

@@ -15,6 +15,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
+	"cloakroom/cluster/internal/router"
 )
 
 // writers deposit through all nodes until the function that it returns is called,
@@ -180,7 +181,7 @@ func TestOneDamagedShardDoesNotStopANode(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		label := "/shards/" + h.node("n1").group(1).member.Load().self.ID + "/identity.json"
+		label := "/shards/" + h.node("n1").groups.Group(1).Member().Self.ID + "/identity.json"
 		h.kill("n1")
 		c.disks["n1"].Poke(label, 20, []byte{'#'})
 		h.patience = time.Minute // it looks for other copies first
@@ -216,7 +217,7 @@ func TestTheTimeIsKnownBeforeAnybodyIsAnswered(t *testing.T) {
 		var starting sync.WaitGroup
 		for _, name := range []string{"n1", "n2", "n3"} {
 			starting.Go(func() {
-				if at := time.UnixMilli(h.start(name).agreed.Load()); at.Before(back) {
+				if at := time.UnixMilli(h.start(name).writer.agreed.Load()); at.Before(back) {
 					t.Errorf("%s answers, and goes by %v: it is past %v", name, at, back)
 				}
 			})
@@ -243,7 +244,7 @@ func TestWhoHasNotKeptUpIsTold(t *testing.T) {
 			}
 			return nil
 		})
-		for serial := range uint64(2 * maxLag) {
+		for serial := range uint64(2 * router.MaxLag) {
 			if err := n.surely(t.Context(), 0, serial, "written"); err != nil {
 				t.Fatal(err)
 			}

@@ -24,7 +24,7 @@ func TestANearlyFullDiskTakesNoDeposits(t *testing.T) {
 		}
 		c.disks["n1"].SetFree(100 << 20)
 		h.await("the disk is full", func() (bool, string) {
-			return n1.group(1).member.Load().replica.Full(), "it has room"
+			return n1.groups.Group(1).Member().Replica.Full(), "it has room"
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
@@ -38,7 +38,7 @@ func TestANearlyFullDiskTakesNoDeposits(t *testing.T) {
 		}
 		c.disks["n1"].SetFree(1 << 40)
 		h.await("the disk has room", func() (bool, string) {
-			return !n1.group(1).member.Load().replica.Full() && !n1.diskNearlyFull(), "it is full" // each replica looks by itself
+			return !n1.groups.Group(1).Member().Replica.Full() && !n1.groups.DiskNearlyFull(), "it is full" // each replica looks by itself
 		})
 		if err := n1.surely(t.Context(), 0, 3, "after"); err != nil {
 			t.Error(err)
@@ -60,7 +60,7 @@ func TestAFullNodeErasesFieldsAndReplacesValues(t *testing.T) {
 				c := newCellar(t)
 				var free atomic.Int64
 				free.Store(20 << 20)
-				h := newHouse(t, 1, 1, func(name string, cfg *Config) {
+				h := newHouse(t, 1, 1, func(name string, cfg *nodeConfig) {
 					c.change(name, cfg)
 					cfg.RecordMemory = func() (int64, int64) { return free.Load(), 32 << 20 }
 				})

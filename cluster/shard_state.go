@@ -5,6 +5,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/internal/rpc"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/state"
 )
@@ -67,31 +68,31 @@ type sweepableMachine interface {
 
 // Expired returns the storage tokens of up to limit subjects that expire at or before before, in Unix
 // seconds of shard time. The tokens are in order, and start after after. This node must lead the shard.
-func (gs *groups) Expired(shard cloakroom.ShardID, after cloakroom.Token, before uint32, limit int) (tokens []cloakroom.Token, err error) {
-	err = gs.sweep(shard, func(m sweepableMachine) { tokens = m.Expired(after, before, limit, nil) })
+func (c *Cluster) Expired(shard cloakroom.ShardID, after cloakroom.Token, before uint32, limit int) (tokens []cloakroom.Token, err error) {
+	err = c.sweep(shard, func(m sweepableMachine) { tokens = m.Expired(after, before, limit, nil) })
 	return tokens, err
 }
 
 // Living returns the storage tokens of up to limit living subjects. The tokens are in order, and
 // start after after. This node must lead the shard.
-func (gs *groups) Living(shard cloakroom.ShardID, after cloakroom.Token, limit int) (tokens []cloakroom.Token, err error) {
-	err = gs.sweep(shard, func(m sweepableMachine) { tokens = m.Living(after, limit, nil) })
+func (c *Cluster) Living(shard cloakroom.ShardID, after cloakroom.Token, limit int) (tokens []cloakroom.Token, err error) {
+	err = c.sweep(shard, func(m sweepableMachine) { tokens = m.Living(after, limit, nil) })
 	return tokens, err
 }
 
 // sweep calls look with the state machine of a shard that this node leads.
-func (gs *groups) sweep(shard cloakroom.ShardID, look func(sweepableMachine)) error {
-	s, err := gs.shard(shard)
+func (c *Cluster) sweep(shard cloakroom.ShardID, look func(sweepableMachine)) error {
+	s, err := c.groups.Shard(shard)
 	if err != nil {
 		return err
 	}
-	gs.membersMu.RLock()
-	defer gs.membersMu.RUnlock()
-	member, _ := s.lead()
+	c.groups.MembersMu.RLock()
+	defer c.groups.MembersMu.RUnlock()
+	member, _ := s.Lead()
 	if member == nil {
-		return fmt.Errorf("sweep shard %d: %w", shard, errNotLeader)
+		return fmt.Errorf("sweep shard %d: %w", shard, rpc.ErrNotLeader)
 	}
-	m, ok := member.machine.(sweepableMachine)
+	m, ok := member.Machine.(sweepableMachine)
 	if !ok {
 		return fmt.Errorf("sweep shard %d: its machine knows no expiry", shard)
 	}
@@ -101,15 +102,15 @@ func (gs *groups) sweep(shard cloakroom.ShardID, look func(sweepableMachine)) er
 
 // ShardTime returns the shard time of the local replica in Unix milliseconds, or 0 if there is no
 // local replica.
-func (gs *groups) ShardTime(shard cloakroom.ShardID) uint64 {
-	s, err := gs.shard(shard)
+func (c *Cluster) ShardTime(shard cloakroom.ShardID) uint64 {
+	s, err := c.groups.Shard(shard)
 	if err != nil {
 		return 0
 	}
-	gs.membersMu.RLock()
-	defer gs.membersMu.RUnlock()
-	if member := s.member.Load(); member != nil {
-		if m, ok := member.machine.(sweepableMachine); ok {
+	c.groups.MembersMu.RLock()
+	defer c.groups.MembersMu.RUnlock()
+	if member := s.Member(); member != nil {
+		if m, ok := member.Machine.(sweepableMachine); ok {
 			return m.Time()
 		}
 	}
@@ -118,6 +119,33 @@ func (gs *groups) ShardTime(shard cloakroom.ShardID) uint64 {
 
 // ReadTime returns the time by which local reads hide expired values, in Unix milliseconds.
 // In an idle shard it is ahead of [Cluster.ShardTime].
-func (rd *reader) ReadTime(shard cloakroom.ShardID) uint64 {
-	return max(rd.ShardTime(shard), uint64(rd.agreedTime()))
+func (c *Cluster) ReadTime(shard cloakroom.ShardID) uint64 {
+	return max(c.ShardTime(shard), uint64(c.reader.agreedTime()))
+}
+
+// Leads reports whether this node leads the shard. The leader does the shard's background work,
+// such as wiping expired values.
+func (c *Cluster) Leads(id cloakroom.ShardID) bool {
+	s, err := c.groups.Shard(id)
+	if err != nil {
+		return false
+	}
+	m, _ := s.Lead()
+	return m != nil
+}
+
+// Generation returns a shard's generation, or 0 if the shard is not known.
+func (c *Cluster) Generation(id cloakroom.ShardID) uint32 {
+	s, err := c.groups.Shard(id)
+	if err != nil {
+		return 0
+	}
+	return s.Generation.Load()
+}
+
+// ShardDown reports whether a shard has had no leader for longer than an election takes, as
+// far as this node knows. Waiting for such a shard is of no use.
+func (c *Cluster) ShardDown(id cloakroom.ShardID) bool {
+	s, err := c.groups.Shard(id)
+	return err == nil && c.router.Down(s.Group)
 }

@@ -87,7 +87,7 @@ func TestStateOutlivesItsLog(t *testing.T) {
 		}
 	}
 	// The last entry that was let in may be more than what was left of the budget.
-	if err := (*r.shards.Load())[1].member.Load().replica.AwaitSpace(t.Context()); err != nil {
+	if err := (*r.groups.Shards.Load())[1].Member().Replica.AwaitSpace(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	s := r.Status().Shards[1]

@@ -97,7 +97,7 @@ func (d *simDisk) into(cfg *Config, n *simNode, found bool) {
 			return boot, nil
 		}}
 	d.founded = d.founded || found
-	cfg.Disk.segment = simSegment
+	cfg.Disk.SegmentSize = simSegment
 	cfg.Settings.Level, cfg.Settings.RecoveryMode = directory.Level, directory.Continuous
 }
 

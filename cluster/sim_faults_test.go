@@ -387,18 +387,18 @@ func (w *simWorld) canLose(lost *simLife, only *directory.GroupID) bool {
 			continue
 		}
 		for g := range c.Directory().Groups() {
-			group := c.group(g)
+			group := c.groups.Group(g)
 			if group == nil || only != nil && g != *only {
 				continue
 			}
-			m := group.member.Load()
+			m := group.Member()
 			if m == nil {
 				continue
 			}
-			if sim, ok := m.machine.(*simMachine); l != lost && m.replica.Status().Parked == "" && !(ok && sim.fail.Load()) {
-				keeps[m.self.ID] = true
+			if sim, ok := m.Machine.(*simMachine); l != lost && m.Replica.Status().Parked == "" && !(ok && sim.fail.Load()) {
+				keeps[m.Self.ID] = true
 			}
-			_, members, err := m.replica.Members()
+			_, members, err := m.Replica.Members()
 			if err != nil {
 				return false
 			}

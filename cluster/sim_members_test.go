@@ -93,7 +93,7 @@ func (w *simWorld) readmit(n *simNode) {
 	err := w.order(time.Minute, func(ctx context.Context, c *Cluster) error {
 		info, _ := c.Directory().Node(n.name)
 		hash, key := directory.Digest{byte(draw.Uint32()), byte(draw.Uint32()), byte(draw.Uint32())}, directory.Digest(peer.KeyOf(n.cert.Leaf))
-		now := c.cfg.Clock.Now().UnixMilli()
+		now := c.local.Config.Clock.Now().UnixMilli()
 		switch info.State {
 		case directory.Member, directory.Draining:
 			return nil
@@ -241,7 +241,7 @@ func (w *simWorld) balanced() bool {
 	holds, leads := map[string]int{}, map[string]int{}
 	for _, n := range w.nodes {
 		c := n.alive().serving.Load()
-		holds[n.name], leads[n.name] = 0, len(c.ledGroupIDs())
+		holds[n.name], leads[n.name] = 0, len(c.groups.LedGroupIDs())
 		for i := range c.Directory().Shards {
 			for _, r := range c.Directory().Shards[i].Replicas {
 				if r.Node == n.name {

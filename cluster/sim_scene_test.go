@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/internal/test/simnet"
 )
 
@@ -205,17 +206,17 @@ func (s *simScene) remove(n *simNode, limit time.Duration) bool {
 		return false
 	}
 	return s.w.soon(limit, func() bool {
-		m := c.group(group).member.Load()
+		m := c.groups.Group(group).Member()
 		if m == nil {
 			return false
 		}
-		prev, members, err := m.replica.Members()
+		prev, members, err := m.Replica.Members()
 		for i := range members {
 			if members[i].ID == id {
 				return false
 			}
 		}
-		return err == nil && m.replica.Progress().Commit >= prev
+		return err == nil && m.Replica.Progress().Commit >= prev
 	})
 }
 
@@ -241,7 +242,7 @@ func (s *simScene) learner(n *simNode, limit time.Duration) bool {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	self, err := newIdentity(c.cfg.Rand)
+	self, err := local.NewIdentity(c.local.Config.Rand)
 	if err != nil {
 		return false
 	}
@@ -253,8 +254,8 @@ func (s *simScene) learner(n *simNode, limit time.Duration) bool {
 		return false
 	}
 	return s.w.soon(limit, func() bool {
-		m, lead := there.group(group).member.Load(), c.group(group).member.Load()
-		return m != nil && lead != nil && m.self.ID == self.ID && m.replica.Progress().Applied >= lead.replica.Progress().Applied
+		m, lead := there.groups.Group(group).Member(), c.groups.Group(group).Member()
+		return m != nil && lead != nil && m.Self.ID == self.ID && m.Replica.Progress().Applied >= lead.Replica.Progress().Applied
 	})
 }
 
@@ -276,7 +277,7 @@ func (s *simScene) follows(n *simNode) bool {
 	if c == nil {
 		return false
 	}
-	_, known := c.group(directory.ShardGroup(s.shard)).leader()
+	_, known := c.groups.Group(directory.ShardGroup(s.shard)).Leader()
 	return known
 }
 

@@ -265,7 +265,7 @@ func (w *simWorld) heard() bool {
 		if c == nil {
 			continue
 		}
-		if m, _ := c.dir.lead(); m != nil {
+		if m, _ := c.groups.Dir.Lead(); m != nil {
 			return !slices.ContainsFunc(w.nodes, func(n *simNode) bool { return n.serves() != nil && !c.Alive(n.name) })
 		}
 	}

@@ -145,39 +145,39 @@ func (t *simTruth) watch(w *simWorld, stop <-chan struct{}) {
 
 // look checks what one life shows now.
 func (t *simTruth) look(w *simWorld, l *simLife, c *Cluster) {
-	if r := c.history.Load().Stopped; r != nil {
+	if r := c.local.History().Stopped; r != nil {
 		t.violated("%s has stopped, though no disk was put back: %v", l, r)
 	}
 	view := c.Directory()
 	t.lookAtView(l, view)
 	for g := range view.Groups() {
-		group := c.group(g)
+		group := c.groups.Group(g)
 		if group == nil {
 			continue
 		}
-		m := group.member.Load()
+		m := group.Member()
 		if m == nil {
 			continue
 		}
-		term, leads := m.replica.Lead()
+		term, leads := m.Replica.Lead()
 		t.mu.Lock()
-		if holder := t.holders[m.self.ID]; holder == nil {
-			t.holders[m.self.ID] = l
+		if holder := t.holders[m.Self.ID]; holder == nil {
+			t.holders[m.Self.ID] = l
 		} else if w.disks && holder.node == l.node && holder.dead.Load() {
-			t.holders[m.self.ID] = l // it goes on from its disk
+			t.holders[m.Self.ID] = l // it goes on from its disk
 		} else if holder != l {
-			t.breach("%v: replica %s of %v lives in %v as well", l, m.self.ID, g, holder)
+			t.breach("%v: replica %s of %v lives in %v as well", l, m.Self.ID, g, holder)
 		}
 		if leads {
 			at := simTerm{g, term}
 			if before := t.leaders[at]; before == "" {
-				t.leaders[at] = m.self.ID
-			} else if before != m.self.ID {
-				t.breach("%v: two leaders in term %d: %s and %s", g, term, before, m.self.ID)
+				t.leaders[at] = m.Self.ID
+			} else if before != m.Self.ID {
+				t.breach("%v: two leaders in term %d: %s and %s", g, term, before, m.Self.ID)
 			}
 		}
 		t.mu.Unlock()
-		if s, ok := m.machine.(*simMachine); ok {
+		if s, ok := m.Machine.(*simMachine); ok {
 			t.lookAtTime(w, l, s)
 		}
 	}

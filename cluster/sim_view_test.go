@@ -77,7 +77,7 @@ func (v *viewWorld) headed() (leader *simNode, others []*simNode) {
 			if c == nil {
 				continue
 			}
-			if m, _ := c.dir.lead(); m != nil && leader == nil {
+			if m, _ := c.groups.Dir.Lead(); m != nil && leader == nil {
 				leader = n
 			} else {
 				others = append(others, n)
@@ -121,7 +121,7 @@ func followedView(v *viewWorld, leader *simNode, others []*simNode, _ <-chan str
 	v.soon(5*time.Second, func() bool {
 		for i, n := range others {
 			if c := n.serves(); c != nil {
-				if m, _ := c.dir.lead(); m != nil {
+				if m, _ := c.groups.Dir.Lead(); m != nil {
 					next, last = n, others[1-i]
 				}
 			}

@@ -179,7 +179,7 @@ func (n *simNode) start(found bool) {
 
 // run brings a life to where it serves.
 func (l *simLife) run(ctx context.Context, found bool) error {
-	c, err := New(ctx, l.config(found))
+	c, err := l.config(found).enter(ctx)
 	if err != nil {
 		return fmt.Errorf("new: %w", err)
 	}
@@ -193,7 +193,7 @@ func (l *simLife) run(ctx context.Context, found bool) error {
 }
 
 // config is what a life is made from.
-func (l *simLife) config(found bool) Config {
+func (l *simLife) config(found bool) nodeConfig {
 	w, n := l.world, l.node
 	left := w.hazards
 	left.replica.BeforeStore = l.store
@@ -205,8 +205,8 @@ func (l *simLife) config(found bool) Config {
 		SealBatch:    seal,
 		SealSnapshot: func(w io.Writer, _ SnapshotInfo) (io.WriteCloser, error) { return simSealed{w}, nil },
 		OpenSnapshot: func(r io.Reader, _ SnapshotInfo) (io.Reader, error) { return simOpened{r}, nil },
-		SnapshotSize: func(n int64) int64 { return n }, rewire: left.rewire,
-		OpenBatch: unseal, MapLog: w.logs.take, UnmapLog: w.logs.give, LogBudget: 1 << 20,
+		SnapshotSize: func(n int64) int64 { return n },
+		OpenBatch:    unseal, MapLog: w.logs.take, UnmapLog: w.logs.give, LogBudget: 1 << 20,
 		Network: &Network{Listen: n.name + ":7000", Certificate: n.cert, Roots: w.ca.Roots(), Carrier: l.host,
 			Gate: Gate{Prove: peertest.Keys("").Prove, Unregistered: true}},
 	}
@@ -220,7 +220,7 @@ func (l *simLife) config(found bool) Config {
 			}
 		}
 	}
-	return cfg
+	return nodeConfig{cfg, left.rewire}
 }
 
 // store comes before entries go into the log of a group.

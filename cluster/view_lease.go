@@ -6,9 +6,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cloakroom/cluster/bell"
 	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/monitor"
+	"cloakroom/cluster/internal/network"
+	"cloakroom/cluster/internal/notify"
+	"cloakroom/cluster/internal/router"
+	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/views"
 	"cloakroom/cluster/lease"
 	"cloakroom/cluster/wire"
 )
@@ -16,19 +23,20 @@ import (
 // viewLeases renews the lease of this node's view, and grants view leases while this node leads the
 // directory.
 type viewLeases struct {
-	*groups
-	net    *network
-	router *router
+	local  *local.Node
+	groups *groups.Table
+	net    *network.Network
+	router *router.Router
 	quorum quorum
 
 	barrier  barrier
-	renewNow bell.Bell     // rings when a request finds the view's lease expired
-	failed   atomic.Uint64 // failed lease requests
+	renewNow notify.Notifier // notified when a request finds the view's lease expired
+	failed   atomic.Uint64   // failed lease requests
 }
 
-func newViewLeases(rt *router, q quorum) *viewLeases {
-	vl := &viewLeases{groups: rt.groups, net: rt.net, router: rt, quorum: q}
-	vl.barrier = barrier{router: rt, leases: vl}
+func newViewLeases(c *Cluster) *viewLeases {
+	vl := &viewLeases{local: c.local, groups: c.groups, net: c.net, router: c.router, quorum: c.monitor}
+	vl.barrier = barrier{local: c.local, net: c.net, router: c.router, leases: vl}
 	return vl
 }
 
@@ -42,18 +50,18 @@ const (
 // Stale reports whether the lease of s has expired, so that s must not authorize a request.
 // checkedAt is a reading of [Config.Uptime] from after the request arrived, as [Cluster.ReadParts]
 // returns it. If it is 0, Stale reads the clock itself.
-func (vl *viewLeases) Stale(s *LeasedView, checkedAt time.Duration) bool {
+func (c *Cluster) Stale(s *LeasedView, checkedAt time.Duration) bool {
 	until := s.Until()
-	if until == forever {
+	if until == views.Forever {
 		return false
 	}
 	if checkedAt == 0 {
-		checkedAt = vl.uptime()
+		checkedAt = c.local.Uptime()
 	}
 	if checkedAt < until {
 		return false
 	}
-	vl.renewNow.Ring()
+	c.viewLeases.renewNow.Notify()
 	return true
 }
 
@@ -61,12 +69,12 @@ func (vl *viewLeases) Stale(s *LeasedView, checkedAt time.Duration) bool {
 // expired although the last renewal succeeded, the machine has slept, and the loop renews immediately.
 func (vl *viewLeases) renewViewLoop() {
 	for {
-		wake, pause := vl.renewNow.Wait(), vl.viewLength()/renewalsPerViewLease
+		wake, pause := vl.renewNow.Wait(), vl.local.ViewLength()/renewalsPerViewLease
 		if !vl.requestViewLease() {
 			vl.failed.Add(1)
-			wake, pause = nil, vl.viewLength()/retriesPerViewLease
+			wake, pause = nil, vl.local.ViewLength()/retriesPerViewLease
 		}
-		if vl.sleep(vl.ctx, wake, pause) != nil {
+		if vl.local.Sleep(vl.local.Ctx, wake, pause) != nil {
 			return
 		}
 	}
@@ -75,20 +83,20 @@ func (vl *viewLeases) renewViewLoop() {
 // requestViewLease requests one view lease, and waits until the view has reached the lease's epoch.
 // It reports whether it succeeded.
 func (vl *viewLeases) requestViewLease() bool {
-	ctx, cancel := context.WithTimeout(vl.ctx, max(min(vl.viewLength()/renewalsPerViewLease, attemptTimeout), time.Millisecond))
+	ctx, cancel := context.WithTimeout(vl.local.Ctx, max(min(vl.local.ViewLength()/renewalsPerViewLease, rpc.AttemptTimeout), time.Millisecond))
 	defer cancel()
 	e := &viewLeaseRequest{leases: vl}
-	if err := vl.router.sendToLeader(ctx, vl.dir, e); err != nil {
+	if err := vl.router.SendToLeader(ctx, vl.groups.Dir, e); err != nil {
 		return false
 	}
-	if vl.views.await(ctx, func(v *directory.View) bool { return v.Epoch >= e.reply.Epoch }) != nil {
+	if vl.local.Views.Await(ctx, func(v *directory.View) bool { return v.Epoch >= e.reply.Epoch }) != nil {
 		return false
 	}
-	vl.views.extend(e.reply.Epoch, e.start+lease.Usable(e.reply.Length))
+	vl.local.Views.Extend(e.reply.Epoch, e.start+lease.Usable(e.reply.Length))
 	return true
 }
 
-// viewLeaseRequest is the leaderRequest of requestViewLease.
+// viewLeaseRequest is the router.LeaderRequest of requestViewLease.
 type viewLeaseRequest struct {
 	leases *viewLeases
 	// start is the uptime from which the lease counts. It is taken before the term is read and the
@@ -100,31 +108,31 @@ type viewLeaseRequest struct {
 
 // begin records the start time, and only then this node's vote.
 func (e *viewLeaseRequest) begin() {
-	e.start = e.leases.uptime()
+	e.start = e.leases.local.Uptime()
 	e.request = wire.ViewLeaseRequest{}
-	if m := e.leases.dir.member.Load(); m != nil && m.inService() {
-		e.request = wire.ViewLeaseRequest{Term: m.replica.Term(), Replica: m.id}
+	if m := e.leases.groups.Dir.Member(); m != nil && m.InService() {
+		e.request = wire.ViewLeaseRequest{Term: m.Replica.Term(), Replica: m.WireID}
 	}
 }
 
-func (e *viewLeaseRequest) runLocal(ctx context.Context) error {
+func (e *viewLeaseRequest) RunLocal(ctx context.Context) error {
 	e.begin()
-	e.reply = e.leases.grantView(ctx, e.leases.cfg.Node, e.leases.life, &e.request)
+	e.reply = e.leases.grantView(ctx, e.leases.local.Name, e.leases.local.Incarnation, &e.request)
 	return e.replyErr()
 }
 
-func (e *viewLeaseRequest) runRemote(ctx context.Context, node string) (string, error) {
+func (e *viewLeaseRequest) RunRemote(ctx context.Context, node string) (string, error) {
 	e.begin()
-	if err := e.leases.net.invoke(ctx, node, wire.ViewLease, e.request.Append(nil), &e.reply); err != nil {
-		return "", fmt.Errorf("%w: %v", errNotLeader, err)
+	if err := e.leases.net.Invoke(ctx, node, wire.ViewLease, e.request.Append(nil), &e.reply); err != nil {
+		return "", fmt.Errorf("%w: %v", rpc.ErrNotLeader, err)
 	}
-	return e.leases.router.nodeOf(e.reply.Hint), e.replyErr()
+	return e.leases.router.NodeOf(e.reply.Hint), e.replyErr()
 }
 
-// replyErr returns errNotLeader for every refusal, because asking again is harmless.
+// replyErr returns rpc.ErrNotLeader for every refusal, because asking again is harmless.
 func (e *viewLeaseRequest) replyErr() error {
 	if e.reply.Code != wire.OK {
-		return fmt.Errorf("%w: %v", errNotLeader, e.reply.Code.Err())
+		return fmt.Errorf("%w: %v", rpc.ErrNotLeader, e.reply.Code.Err())
 	}
 	return nil
 }
@@ -135,7 +143,7 @@ func (vl *viewLeases) serveViewLease(ctx context.Context, node, life string, bod
 	if err := request.Decode(body); err != nil {
 		return nil, err
 	}
-	ctx, cancel := withReplyMargin(ctx)
+	ctx, cancel := rpc.WithReplyMargin(ctx)
 	defer cancel()
 	reply := vl.grantView(ctx, node, life, &request)
 	return reply.Append(nil), nil
@@ -145,23 +153,23 @@ func (vl *viewLeases) serveViewLease(ctx context.Context, node, life string, bod
 // records the lease and its epoch in the table first, and then grants it only if no newer leader had
 // been elected when it was requested.
 func (vl *viewLeases) grantView(ctx context.Context, node, life string, request *wire.ViewLeaseRequest) wire.ViewLeaseReply {
-	m, term := vl.dir.lead()
+	m, term := vl.groups.Dir.Lead()
 	if m == nil {
-		return wire.ViewLeaseReply{Code: wire.NotLeader, Hint: vl.dir.leaderHint()}
+		return wire.ViewLeaseReply{Code: wire.NotLeader, Hint: vl.groups.Dir.LeaderHint()}
 	}
-	if p := m.replica.Progress(); p.Applied < p.Commit { // others may have seen an incarnation end; see inheritedLeases
+	if p := m.Replica.Progress(); p.Applied < p.Commit { // others may have seen an incarnation end; see inheritedLeases
 		return wire.ViewLeaseReply{Code: wire.Unavailable}
 	}
-	if info, ok := m.dirState.Load().Node(node); !ok || info.Incarnation != life || !info.Joined() {
+	if info, ok := m.DirState.Load().Node(node); !ok || info.Incarnation != life || !info.Joined() {
 		return wire.ViewLeaseReply{Code: wire.Unavailable}
 	}
-	reply := wire.ViewLeaseReply{Code: wire.OK, Length: vl.viewLength()}
-	reply.Epoch = m.table.Record(term, life, node, vl.uptime(), reply.Length, func() uint64 { return m.dirState.Load().Epoch })
-	if vl.quorum.hasMajority(m, term, vote{request.Replica, request.Term}) {
+	reply := wire.ViewLeaseReply{Code: wire.OK, Length: vl.local.ViewLength()}
+	reply.Epoch = m.Granted.Record(term, life, node, vl.local.Uptime(), reply.Length, func() uint64 { return m.DirState.Load().Epoch })
+	if vl.quorum.HasMajority(m, term, monitor.Vote{Replica: request.Replica, Term: request.Term}) {
 		return reply
 	}
 	confirmed := make([]bool, 1)
-	vl.quorum.confirm(ctx, []confirm.Want{{Group: uint32(directory.DirectoryGroup), Term: term}}, confirmed)
+	vl.quorum.Confirm(ctx, []confirm.Want{{Group: uint32(directory.DirectoryGroup), Term: term}}, confirmed)
 	if !confirmed[0] {
 		return wire.ViewLeaseReply{Code: wire.Unavailable}
 	}
@@ -171,21 +179,21 @@ func (vl *viewLeases) grantView(ctx context.Context, node, life string, request 
 // viewStatus returns the state of this node's view lease, and the number of view leases that it
 // has granted.
 func (vl *viewLeases) viewStatus() (l LeaseStatus) {
-	if vl.alone() {
-		return LeaseStatus{Valid: lease.Usable(vl.viewLength())}
+	if vl.local.Alone() {
+		return LeaseStatus{Valid: lease.Usable(vl.local.ViewLength())}
 	}
-	now := vl.uptime()
-	l.Valid = max(vl.LeasedView().Until()-now, 0)
-	if m, _ := vl.dir.lead(); m != nil {
-		l.Granted = m.table.Len(now)
+	now := vl.local.Uptime()
+	l.Valid = max(vl.local.Views.Current().Until()-now, 0)
+	if m, _ := vl.groups.Dir.Lead(); m != nil {
+		l.Granted = m.Granted.Len(now)
 	}
 	return l
 }
 
 // awaitViewLease waits until this node's view has a lease.
 func (vl *viewLeases) awaitViewLease(ctx context.Context) error {
-	for !vl.alone() && vl.LeasedView().Until() <= vl.uptime() {
-		if err := vl.sleep(ctx, nil, viewLeasePollInterval); err != nil {
+	for !vl.local.Alone() && vl.local.Views.Current().Until() <= vl.local.Uptime() {
+		if err := vl.local.Sleep(ctx, nil, viewLeasePollInterval); err != nil {
 			return fmt.Errorf("wait for a lease of the directory: %w", err)
 		}
 	}

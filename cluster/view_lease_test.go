@@ -12,7 +12,11 @@ import (
 // until their leases are over, on every node, and no longer.
 func TestADirectoryWithoutAQuorumIsGoneByForALease(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 2, func(_ string, cfg *Config) { cfg.Settings.LeaseMillis = 1000 })
+		var broken brokenDirectories
+		h := newHouse(t, 3, 2, func(name string, cfg *nodeConfig) {
+			cfg.Settings.LeaseMillis = 1000
+			broken.change(name, cfg)
+		})
 		usable := 9 * time.Second // of ten leases
 		fresh := func(name string) bool { n := h.node(name); return !n.Stale(n.LeasedView(), 0) }
 		for _, name := range h.names() {
@@ -24,13 +28,13 @@ func TestADirectoryWithoutAQuorumIsGoneByForALease(t *testing.T) {
 		// can't be replaced: that would take a majority.
 		var spared string
 		for _, name := range h.names() {
-			if m, _ := h.node(name).dir.lead(); m != nil {
+			if m, _ := h.node(name).groups.Dir.Lead(); m != nil {
 				spared = name
 			}
 		}
 		for _, name := range h.names() {
 			if name != spared {
-				h.node(name).dir.member.Load().broken.Store(true)
+				broken.add(h.node(name).groups.Dir.Member())
 			}
 		}
 		begin := time.Now()
@@ -70,7 +74,7 @@ func TestADirectoryWithoutAQuorumIsGoneByForALease(t *testing.T) {
 // gone until its lease is over.
 func TestTheBarrierOfViewsWaitsForWhoIsSilent(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, func(_ string, cfg *Config) { cfg.Settings.LeaseMillis = 1000 })
+		h := newHouse(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.LeaseMillis = 1000 })
 		change := func() time.Duration {
 			t.Helper()
 			result, err := h.node("n1").ProposeDirectory(t.Context(), &directory.Command{NextSealing: &directory.NextSealing{}})
@@ -89,7 +93,7 @@ func TestTheBarrierOfViewsWaitsForWhoIsSilent(t *testing.T) {
 			return took < 3*time.Second, took.String()
 		}
 		h.await("a change is in force soon while all are there", quick)
-		if leader, _ := h.node("n1").dir.lead(); leader == nil {
+		if leader, _ := h.node("n1").groups.Dir.Lead(); leader == nil {
 			t.Fatal("n1 does not lead the directory")
 		}
 		h.kill("n3")

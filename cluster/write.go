@@ -10,17 +10,25 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/monitor"
+	"cloakroom/cluster/internal/network"
+	"cloakroom/cluster/internal/router"
+	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/tracker"
 	"cloakroom/cluster/wire"
 )
 
 // writer sends commands to the leader of their shard. For the shards that this node leads, it
 // claims memory, batches commands into log entries, and advances shard time.
 type writer struct {
-	*groups
-	tracker *tracker
-	net     *network
-	router  *router
-	monitor *monitor
+	local   *local.Node
+	groups  *groups.Table
+	tracker *tracker.Tracker
+	net     *network.Network
+	router  *router.Router
+	monitor *monitor.Monitor
 
 	batchers [cloakroom.MaxShards]*batcher // set before the table of shards is published
 	// The pool is allocated separately, because the runtime keeps a pool, and so the struct that
@@ -34,6 +42,10 @@ type writer struct {
 	rewinding sync.WaitGroup // tickLoop starts these goroutines and waits for them
 }
 
+func newWriter(c *Cluster) *writer {
+	return &writer{local: c.local, groups: c.groups, tracker: c.tracker, net: c.net, router: c.router, monitor: c.monitor, proposals: new(sync.Pool)}
+}
+
 // Propose applies commands to a shard. It returns one result per command, in order, and the index
 // that a read can wait for. Each command is atomic, but the call as a whole is not. The shard's
 // leader may be on any node. While there is no leader, Propose waits for one.
@@ -43,48 +55,48 @@ type writer struct {
 // means that some or all may have been applied, or may still be. If ctx ends first, the error is
 // ErrUnavailable if there was no leader, ErrOverloaded if the commands were still queued, and
 // ErrOutcomeUnknown if they were in flight.
-func (w *writer) Propose(ctx context.Context, shard cloakroom.ShardID, commands []command.Command) ([]command.Result, cloakroom.Index, error) {
-	s, err := w.shard(shard)
+func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID, commands []command.Command) ([]command.Result, cloakroom.Index, error) {
+	s, err := c.groups.Shard(shard)
 	if err != nil {
 		return nil, cloakroom.Index{}, err
 	}
 	if len(commands) == 0 {
 		return nil, cloakroom.Index{}, nil
 	}
-	p := w.newProposal(commands)
-	defer w.putProposal(p)
-	if err := w.router.sendToLeader(ctx, s.group, &proposeRequest{w, s, p}); err != nil {
-		w.tracker.noteRefusal(err)
+	p := c.writer.newProposal(commands)
+	defer c.writer.putProposal(p)
+	if err := c.router.SendToLeader(ctx, s.Group, &proposeRequest{c.writer, s, p}); err != nil {
+		c.tracker.NoteRefusal(err)
 		return nil, cloakroom.Index{}, fmt.Errorf("propose to shard %d: %w", shard, err)
 	}
-	return p.results, s.index(p.index), nil
+	return p.results, s.Index(p.index), nil
 }
 
-// proposeRequest is the leaderRequest of Propose.
+// proposeRequest is the router.LeaderRequest of Propose.
 type proposeRequest struct {
 	writer *writer
-	s      *shard
+	s      *groups.Shard
 	p      *proposal
 }
 
-func (e *proposeRequest) runLocal(ctx context.Context) error {
+func (e *proposeRequest) RunLocal(ctx context.Context) error {
 	return e.writer.proposeLocal(ctx, e.s, e.p)
 }
 
-func (e *proposeRequest) runRemote(ctx context.Context, node string) (string, error) {
+func (e *proposeRequest) RunRemote(ctx context.Context, node string) (string, error) {
 	return e.writer.proposeRemote(ctx, node, e.s, e.p)
 }
 
 // proposeLocal claims memory for p and proposes it to the local replica.
-func (w *writer) proposeLocal(ctx context.Context, s *shard, p *proposal) (err error) {
+func (w *writer) proposeLocal(ctx context.Context, s *groups.Shard, p *proposal) (err error) {
 	p.reset()
 	if p.claim, err = w.claim(s, p.growth()); err != nil {
 		if p.claim, err = w.claimWhenFull(s, p, err); err != nil {
 			return err
 		}
 	}
-	b := w.batchers[s.shard]
-	if m, _ := s.lead(); m != nil {
+	b := w.batchers[s.ShardID]
+	if m, _ := s.Lead(); m != nil {
 		w.refreshIdleTime(b, m)
 	}
 	return b.propose(ctx, p)
@@ -95,7 +107,7 @@ func (w *writer) proposeLocal(ctx context.Context, s *shard, p *proposal) (err e
 const maxForward = 2 << 20
 
 // proposeRemote sends p to a node that may lead its shard, in as many RPCs as necessary.
-func (w *writer) proposeRemote(ctx context.Context, node string, s *shard, p *proposal) (hint string, err error) {
+func (w *writer) proposeRemote(ctx context.Context, node string, s *groups.Shard, p *proposal) (hint string, err error) {
 	p.reset()
 	for from := 0; from < len(p.ends); {
 		to := from + 1
@@ -114,18 +126,18 @@ func (w *writer) proposeRemote(ctx context.Context, node string, s *shard, p *pr
 }
 
 // forward sends the items [from, to) of p to node in one RPC.
-func (w *writer) forward(ctx context.Context, node string, s *shard, p *proposal, from, to int) (hint string, err error) {
-	req := wire.ProposeRequest{Group: uint32(s.id), Generation: s.generation.Load(),
+func (w *writer) forward(ctx context.Context, node string, s *groups.Shard, p *proposal, from, to int) (hint string, err error) {
+	req := wire.ProposeRequest{Group: uint32(s.ID), Generation: s.Generation.Load(),
 		Count: to - from, Items: p.items[p.start(from):p.ends[to-1]]}
 	var reply wire.ProposeReply
 	if from == 0 && to == len(p.ends) {
 		reply.Results = p.results // it has capacity for all results
 	}
-	if err := w.net.invoke(ctx, node, wire.Propose, req.Append(nil), &reply); err != nil {
-		return "", redirectIfUnapplied(err)
+	if err := w.net.Invoke(ctx, node, wire.Propose, req.Append(nil), &reply); err != nil {
+		return "", rpc.RedirectIfUnapplied(err)
 	}
 	if reply.Code != wire.OK {
-		return w.router.nodeOf(reply.Hint), redirectIfUnapplied(reply.Code.Err())
+		return w.router.NodeOf(reply.Hint), rpc.RedirectIfUnapplied(reply.Code.Err())
 	}
 	if len(reply.Results) != to-from {
 		return "", fmt.Errorf("%s answered %d of %d commands: %w", node, len(reply.Results), to-from, cloakroom.ErrOutcomeUnknown)
@@ -146,9 +158,9 @@ func (w *writer) servePropose(ctx context.Context, body []byte) ([]byte, error) 
 		return nil, err
 	}
 	reply := wire.ProposeReply{}
-	s, err := w.shardOf(directory.GroupID(req.Group), req.Generation)
+	s, err := w.groups.ShardOf(directory.GroupID(req.Group), req.Generation)
 	if err == nil {
-		ctx, cancel := withReplyMargin(ctx)
+		ctx, cancel := rpc.WithReplyMargin(ctx)
 		defer cancel()
 		p := w.getProposal()
 		defer w.putProposal(p)
@@ -156,8 +168,8 @@ func (w *writer) servePropose(ctx context.Context, body []byte) ([]byte, error) 
 		if err = w.proposeLocal(ctx, s, p); err == nil {
 			reply.Index, reply.Results = p.index, p.results
 		} else {
-			w.tracker.noteRefusal(err)
-			reply.Hint = s.leaderHint()
+			w.tracker.NoteRefusal(err)
+			reply.Hint = s.LeaderHint()
 		}
 	}
 	reply.Code = wire.CodeOf(err)
@@ -170,30 +182,30 @@ var errDisksFull = fmt.Errorf("the disks of too many nodes that hold the shard a
 // claim reserves memory for commands that may grow s, which this node leads, by bytes. It returns
 // nil if bytes is 0. It returns [cloakroom.ErrMemoryFull] if the commands would use the memory
 // reserve of a voter, or if too many of the shard's disks are nearly full.
-func (w *writer) claim(s *shard, bytes int64) (*claim, error) {
+func (w *writer) claim(s *groups.Shard, bytes int64) (*claim, error) {
 	if bytes == 0 {
 		return nil, nil
 	}
-	if w.tracker.disksFull(s) {
+	if w.tracker.DisksFull(s) {
 		return nil, errDisksFull
 	}
-	return w.claimMemory(s, bytes, w.tracker.reserve)
+	return w.claimMemory(s, bytes, w.tracker.Reserve)
 }
 
 // claimMemory is claim without the check of the disks. reserve returns how much of a node's
 // memory limit must stay free.
-func (w *writer) claimMemory(s *shard, bytes int64, reserve func(limit int64) int64) (*claim, error) {
-	free, limit := w.cfg.RecordMemory()
-	now := usage{granted: w.tracker.granted.Add(bytes), free: free - w.claimed.Add(bytes)}
+func (w *writer) claimMemory(s *groups.Shard, bytes int64, reserve func(limit int64) int64) (*claim, error) {
+	free, limit := w.local.Config.RecordMemory()
+	now := tracker.Usage{Granted: w.tracker.Granted.Add(bytes), Free: free - w.claimed.Add(bytes)}
 	full := ""
-	if limit > 0 && now.free < reserve(limit) {
-		full = w.cfg.Node
-	} else if !w.alone() {
-		full = w.tracker.fullVoter(s, now, reserve)
+	if limit > 0 && now.Free < reserve(limit) {
+		full = w.local.Name
+	} else if !w.local.Alone() {
+		full = w.tracker.FullVoter(s, now, reserve)
 	}
 	if full != "" {
 		w.claimed.Add(-bytes)
-		w.tracker.granted.Add(-bytes)
+		w.tracker.Granted.Add(-bytes)
 		return nil, fmt.Errorf("%w on %s", cloakroom.ErrMemoryFull, full)
 	}
 	return &claim{total: &w.claimed, bytes: bytes}, nil
@@ -241,28 +253,43 @@ func (w *writer) putProposal(p *proposal) {
 }
 
 // startBatcher starts accepting writes for a shard.
-func (w *writer) startBatcher(s *shard) {
-	b := &batcher{group: s.group, shard: s.shard, cfg: &w.cfg, queue: newQueue(w.cfg.QueueBytes)}
+func (w *writer) startBatcher(s *groups.Shard) {
+	b := &batcher{Group: s.Group, shard: s.ShardID, cfg: &w.local.Config, queue: newQueue(w.local.Config.QueueBytes)}
 	b.running.Go(b.run) // stopped by drain
-	w.batchers[s.shard] = b
+	w.batchers[s.ShardID] = b
 }
 
 // queued returns the bytes of commands in a shard's queue.
-func (w *writer) queued(s *shard) int { return w.batchers[s.shard].queue.size() }
+func (w *writer) queued(s *groups.Shard) int { return w.batchers[s.ShardID].queue.size() }
 
 // abandon fails the queued writes of shards, and stops waiting for the outcomes of those in flight.
-func (w *writer) abandon(shards []*shard) {
+func (w *writer) abandon(shards []*groups.Shard) {
 	for _, s := range shards {
-		w.batchers[s.shard].queue.refuse(errClosing)
-		s.cancelOutcomes()
+		w.batchers[s.ShardID].queue.refuse(rpc.ErrClosing)
+		s.CancelOutcomes()
 	}
 }
 
 // flush refuses further writes to shards, and waits for the queued ones.
-func (w *writer) flush(shards []*shard) {
+func (w *writer) flush(shards []*groups.Shard) {
 	var wg sync.WaitGroup
 	for _, s := range shards {
-		wg.Go(w.batchers[s.shard].drain)
+		wg.Go(w.batchers[s.ShardID].drain)
 	}
 	wg.Wait()
+}
+
+// raiseShardLevel queues a command that brings a shard to the cluster level, if the shard is
+// below it. m leads the shard. It does not wait; if the command is lost, the next tick retries.
+func (w *writer) raiseShardLevel(b *batcher, m *groups.Member) {
+	level := w.local.Directory().Settings.Level
+	machine, has := m.Machine.(interface{ Level() uint32 })
+	if !has || level < command.FirstLevel || machine.Level() >= level || !b.levelPending.CompareAndSwap(false, true) {
+		return
+	}
+	p := w.newProposal([]command.Command{{Kind: command.Level, Value: uint64(level)}})
+	p.onDone = func() { b.levelPending.Store(false) }
+	if err := b.queue.push(p); err != nil {
+		p.finish()
+	}
 }

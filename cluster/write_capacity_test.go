@@ -13,7 +13,7 @@ import (
 func TestDisksThatAreNearlyFull(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCellar(t)
-		h := newHouse(t, 3, 2, func(name string, cfg *Config) {
+		h := newHouse(t, 3, 2, func(name string, cfg *nodeConfig) {
 			c.change(name, cfg)
 			cfg.rewire = nil // leads move
 		})
@@ -22,7 +22,7 @@ func TestDisksThatAreNearlyFull(t *testing.T) {
 		free := func(name string, room uint64) { c.disks[name].SetFree(room) }
 		leadsNothing := func(name string) {
 			h.await(name+" leads nothing", func() (bool, string) {
-				return len(h.node(name).ledGroupIDs()) == 0, describe(new(h.node(name).Status()))
+				return len(h.node(name).groups.LedGroupIDs()) == 0, describe(new(h.node(name).Status()))
 			})
 		}
 		free(full, 100<<20)

@@ -10,12 +10,14 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/rpc"
 	"cloakroom/cluster/replica"
 )
 
 // batcher turns the queue of one shard into entries while this node leads the shard.
 type batcher struct {
-	*group
+	*groups.Group
 	shard   cloakroom.ShardID
 	cfg     *Config
 	queue   *queue
@@ -63,13 +65,13 @@ func (b *batcher) run() {
 			b.failQueued(err)
 			continue
 		}
-		m, _ := b.lead()
+		m, _ := b.Lead()
 		if m == nil {
-			b.failQueued(errNotLeader)
+			b.failQueued(rpc.ErrNotLeader)
 			continue
 		}
-		if err := m.replica.AwaitSpace(context.Background()); err != nil {
-			b.failQueued(redirectIfDeposed(m, err))
+		if err := m.Replica.AwaitSpace(context.Background()); err != nil {
+			b.failQueued(groups.RedirectIfDeposed(m, err))
 			continue
 		}
 		batch, parts = b.queue.fill(batch[:0], parts[:0])
@@ -86,7 +88,7 @@ func (b *batcher) run() {
 		} else if awaited {
 			b.lastTimeIndex.Store(0) // a time command may have shared the entry
 			if b.queue.staysEmpty(len(parts) > 1) {
-				m.replica.Announce()
+				m.Replica.Announce()
 			}
 		}
 		if cap(batch) > 2*cloakroom.MaxEntryBytes {
@@ -98,14 +100,14 @@ func (b *batcher) run() {
 
 // send encrypts and proposes one entry, and delivers its results. It returns the buffer for the
 // next encrypted entry. After an error that is nil, because Raft may still hold the buffer.
-func (b *batcher) send(m *member, batch, sealed []byte, parts []entryPart) ([]byte, error) {
-	sealed, err := b.cfg.SealBatch(sealed[:0], uint32(b.shard), m.generation, batch)
+func (b *batcher) send(m *groups.Member, batch, sealed []byte, parts []entryPart) ([]byte, error) {
+	sealed, err := b.cfg.SealBatch(sealed[:0], uint32(b.shard), m.Generation, batch)
 	if err != nil {
 		return nil, fmt.Errorf("seal batch: %w: %w", cloakroom.ErrUnavailable, err)
 	}
-	index, answer, err := m.replica.Apply(sealed)
+	index, answer, err := m.Replica.Apply(sealed)
 	if err != nil {
-		return nil, redirectIfDeposed(m, err)
+		return nil, groups.RedirectIfDeposed(m, err)
 	}
 	if err := b.deliver(parts, index, answer); err != nil {
 		return nil, err
@@ -117,7 +119,7 @@ func (b *batcher) send(m *member, batch, sealed []byte, parts []entryPart) ([]by
 func (b *batcher) deliver(parts []entryPart, index uint64, answer any) error {
 	results, ok := answer.([]command.Result)
 	if want := countItems(parts); !ok || len(results) != want {
-		return fmt.Errorf("%s answered %d of %d commands: %w", b.id, len(results), want, cloakroom.ErrOutcomeUnknown)
+		return fmt.Errorf("%s answered %d of %d commands: %w", b.ID, len(results), want, cloakroom.ErrOutcomeUnknown)
 	}
 	for _, part := range parts {
 		part.p.results = append(part.p.results, results[:part.n]...)
@@ -193,8 +195,8 @@ func (b *batcher) resolveUndecided(parts []entryPart, lost *replica.Undecided) {
 	}
 	last := parts[len(parts)-1].p // only the last proposal can have items that are not in the entry
 	cut := last.taken < len(last.ends)
-	b.running.Go(func() { // ends after outcomeTimeout, or with b.outcomeCtx
-		index, answer, err := awaitOutcome(b.outcomeCtx, lost, outcomeTimeout)
+	b.running.Go(func() { // ends after groups.OutcomeTimeout, or with b.OutcomeCtx
+		index, answer, err := groups.AwaitOutcome(b.OutcomeCtx, lost, groups.OutcomeTimeout)
 		if err == nil {
 			err = b.deliver(parts, index, answer)
 		}
@@ -210,9 +212,13 @@ func (b *batcher) resolveUndecided(parts []entryPart, lost *replica.Undecided) {
 // drain refuses new proposals and waits for the queued ones.
 func (b *batcher) drain() {
 	b.queue.close()
-	defer b.cancelOutcomes()
-	late, cancel := context.WithTimeout(context.Background(), shortOutcomeTimeout)
+	defer b.CancelOutcomes()
+	late, cancel := context.WithTimeout(context.Background(), groups.ShortOutcomeTimeout)
 	defer cancel()
-	defer context.AfterFunc(late, b.cancelOutcomes)()
+	defer context.AfterFunc(late, b.CancelOutcomes)()
 	b.running.Wait()
 }
+
+// withoutSentinels returns an error with only the text of err. Its sentinels would claim that the
+// request had no effect.
+func withoutSentinels(err error) error { return fmt.Errorf("%v", err) }

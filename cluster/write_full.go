@@ -3,6 +3,7 @@ package cluster
 import (
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/wal"
 )
 
@@ -14,23 +15,23 @@ import (
 const headerGrowth = 8
 
 // claimWhenFull makes those exceptions for a proposal that [writer.claim] has refused with refusal.
-func (w *writer) claimWhenFull(s *shard, p *proposal, refusal error) (*claim, error) {
+func (w *writer) claimWhenFull(s *groups.Shard, p *proposal, refusal error) (*claim, error) {
 	stores, grows := w.effect(s, p)
 	switch {
 	case !stores:
 		return nil, nil
-	case grows, w.tracker.disksFull(s) && w.freeDisk() < wal.DefaultFloor/2:
+	case grows, w.tracker.DisksFull(s) && w.local.FreeDisk() < wal.DefaultFloor/2:
 		return nil, refusal
 	}
-	return w.claimMemory(s, p.growth(), func(limit int64) int64 { return w.tracker.reserve(limit) / 2 })
+	return w.claimMemory(s, p.growth(), func(limit int64) int64 { return w.tracker.Reserve(limit) / 2 })
 }
 
 // effect reports whether a proposal stores any record, and whether it would make a subject
 // of the local replica larger. If it cannot tell, it reports both.
-func (w *writer) effect(s *shard, p *proposal) (stores, grows bool) {
-	w.membersMu.RLock()
-	defer w.membersMu.RUnlock()
-	m := s.member.Load()
+func (w *writer) effect(s *groups.Shard, p *proposal) (stores, grows bool) {
+	w.groups.MembersMu.RLock()
+	defer w.groups.MembersMu.RUnlock()
+	m := s.Member()
 	var c command.Command
 	var tokens []cloakroom.Token
 	var old command.Records
@@ -46,10 +47,20 @@ func (w *writer) effect(s *shard, p *proposal) (stores, grows bool) {
 			}
 		}
 		old.Reset()
-		m.machine.Read(tokens, old.Extend(len(tokens)), &old)
+		m.Machine.Read(tokens, old.Extend(len(tokens)), &old)
 		if size > len(old.Buf) {
 			return true, true
 		}
 	}
 	return stores, false
+}
+
+// MemoryRefusal returns the error with which this node has refused a write for lack of memory
+// in the last ten seconds, or nil.
+func (c *Cluster) MemoryRefusal() error { return c.tracker.MemoryRefusal() }
+
+// HasFreeMemory reports whether that much more record memory can be used without touching the reserve.
+func (c *Cluster) HasFreeMemory(bytes int) bool {
+	free, limit := c.local.Config.RecordMemory()
+	return limit == 0 || free-c.writer.claimed.Load()-int64(bytes) >= c.tracker.Reserve(limit)
 }

@@ -25,7 +25,7 @@ func TestKillLeavesAnEntryInFlightToTheWriter(t *testing.T) {
 	<-machine.enter // the first entry
 	killed := make(chan error, 1)
 	go func() { killed <- r.Kill() }()
-	queue := r.batchers[0].queue
+	queue := r.writer.batchers[0].queue
 	for closed := false; !closed; runtime.Gosched() {
 		queue.mu.Lock()
 		closed = queue.closed
@@ -85,7 +85,7 @@ func TestKillOfALeaderUnderImport(t *testing.T) {
 				}
 			})
 		}
-		shard := h.node(leader).batchers[0]
+		shard := h.node(leader).writer.batchers[0]
 		h.await("a full queue", func() (bool, string) { return shard.queue.size() > 1<<20, "empty" })
 		h.kill(leader)
 		cancel()

@@ -8,10 +8,10 @@ import (
 
 func TestEveryReplicaOfAShardLearnsTheLevel(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, func(_ string, cfg *Config) { cfg.Settings.Level = 1 })
+		h := newHouse(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level = 1 })
 		levelAt := func(name string) uint32 {
-			if m := h.node(name).group(1).member.Load(); m != nil {
-				return m.machine.(interface{ Level() uint32 }).Level()
+			if m := h.node(name).groups.Group(1).Member(); m != nil {
+				return m.Machine.(interface{ Level() uint32 }).Level()
 			}
 			return 0
 		}

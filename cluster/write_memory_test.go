@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/tracker"
 )
 
 // An update was counted as growth of each follower until that follower answered again.
@@ -36,14 +38,14 @@ func TestAFullFollowerStopsDepositsOnlyWhileItServes(t *testing.T) {
 	for name, fault := range map[string]func(w *wreck, node string){
 		"dead":    func(w *wreck, node string) { w.kill(node) },
 		"cut off": func(w *wreck, node string) { w.cutOff(node) },
-		"parked":  func(w *wreck, node string) { w.node(node).stopMember(w.node(node).group(1)) },
+		"parked":  func(w *wreck, node string) { w.node(node).groups.StopMember(w.node(node).groups.Group(1)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				w := newWreck(t, "continuous")
 				leader, others := w.leaderOf(0)
 				small, change := others[0], w.change
-				w.change = func(name string, cfg *Config) {
+				w.change = func(name string, cfg *nodeConfig) {
 					change(name, cfg)
 					cfg.RecordMemory = func() (free, limit int64) { return 1 << 20, 32 << 20 }
 				}
@@ -62,7 +64,7 @@ func TestAFullFollowerStopsDepositsOnlyWhileItServes(t *testing.T) {
 				fault(w, small)
 				passes(4 * time.Second)
 				w.must(w.node(leader).surely(t.Context(), 0, 100, "taken"))
-				passes(refusalTicks * tickInterval)
+				passes(tracker.RefusalTicks * local.TickInterval)
 				if err := w.node(leader).MemoryRefusal(); err != nil {
 					t.Errorf("the leader still reports %v", err)
 				}

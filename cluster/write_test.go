@@ -127,7 +127,7 @@ func TestDeadlineTellsProposedFromWaiting(t *testing.T) {
 	if n := m.seen[put(2, 0).Version]; n != 0 {
 		t.Errorf("the withdrawn one was applied %d times, want 0", n)
 	}
-	if n := r.batchers[0].queue.size(); n != 0 {
+	if n := r.writer.batchers[0].queue.size(); n != 0 {
 		t.Errorf("%d bytes of it are still counted", n)
 	}
 }
@@ -246,7 +246,7 @@ func TestDepositsOnTheirWayCount(t *testing.T) {
 	if _, _, err := r.Propose(t.Context(), 0, []command.Command{put(4, 10)}); !errors.Is(err, cloakroom.ErrUnavailable) {
 		t.Errorf("unsealed: got %v", err)
 	}
-	if n := r.claimed.Load(); n != 0 {
+	if n := r.writer.claimed.Load(); n != 0 {
 		t.Errorf("%d bytes are still claimed", n)
 	}
 }
@@ -318,7 +318,7 @@ func TestHalfAppliedIsUnknown(t *testing.T) {
 	if n := r.waiting(); n != 0 {
 		t.Errorf("%d proposals still wait", n)
 	}
-	if n := r.batchers[0].queue.size(); n != 0 {
+	if n := r.writer.batchers[0].queue.size(); n != 0 {
 		t.Errorf("%d bytes still counted", n)
 	}
 }
@@ -348,12 +348,12 @@ func TestParkedShardLeavesTheOthersAlone(t *testing.T) {
 // without an answer and stopped the process.
 func TestAnEmptyProposalIsRefused(t *testing.T) {
 	r := open(t, nil)
-	p := r.getProposal()
-	if err := r.batchers[0].queue.push(p); !errors.Is(err, cloakroom.ErrMalformed) {
+	p := r.writer.getProposal()
+	if err := r.writer.batchers[0].queue.push(p); !errors.Is(err, cloakroom.ErrMalformed) {
 		t.Fatalf("pushed: %v, want ErrMalformed", err)
 	}
 	req := wire.ProposeRequest{Group: 1, Generation: 1}
-	if reply, err := r.servePropose(t.Context(), req.Append(nil)); !errors.Is(err, cloakroom.ErrMalformed) {
+	if reply, err := r.writer.servePropose(t.Context(), req.Append(nil)); !errors.Is(err, cloakroom.ErrMalformed) {
 		t.Errorf("served: %x, %v, want ErrMalformed", reply, err)
 	}
 }

@@ -2,16 +2,20 @@ package cluster
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/confirm"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/monitor"
 	"cloakroom/internal/wait"
 )
 
 // setTime sets the time of s, which this node leads, to now, and waits until that is applied.
-func (w *writer) setTime(ctx context.Context, s *shard, now time.Time) error {
-	b := w.batchers[s.shard]
+func (w *writer) setTime(ctx context.Context, s *groups.Shard, now time.Time) error {
+	b := w.batchers[s.ShardID]
 	b.lastTime.Store(now.UnixMilli())
 	b.pace.record(now, now)
 	p := w.newProposal([]command.Command{{Kind: command.Time, Value: uint64(now.UnixMilli())}})
@@ -21,17 +25,17 @@ func (w *writer) setTime(ctx context.Context, s *shard, now time.Time) error {
 
 // advanceTime advances the time of every shard that this node leads. It runs once a tick.
 func (w *writer) advanceTime(now time.Time) {
-	shards := w.shards.Load()
+	shards := w.groups.Shards.Load()
 	if shards == nil {
 		return
 	}
 	var clocks []confirm.Reading
-	if !w.alone() {
-		now, clocks = w.cfg.Clock.Now(), w.monitor.rounds.Clocks()
+	if !w.local.Alone() {
+		now, clocks = w.local.Config.Clock.Now(), w.monitor.Clocks()
 	}
 	skewed := false
 	for _, s := range *shards {
-		m := s.member.Load()
+		m := s.Member()
 		if m == nil {
 			continue
 		}
@@ -39,31 +43,31 @@ func (w *writer) advanceTime(now time.Time) {
 		if agreed {
 			w.rewindTime(s, m, at, now, voters)
 		}
-		if lead, _ := s.lead(); lead != m {
-			if agreed && voters > 1 && m.store != nil {
+		if lead, _ := s.Lead(); lead != m {
+			if agreed && voters > 1 && m.Store != nil {
 				w.storeAgreedTime(at)
 			}
 			continue
 		}
-		b := w.batchers[s.shard]
+		b := w.batchers[s.ShardID]
 		w.raiseShardLevel(b, m)
 		if !agreed || voters == 1 && !b.pace.allows(at, now) {
 			skewed = skewed || heard > voters/2 // a new leader may not have heard any clock yet
 			continue
 		}
-		if m.store != nil {
+		if m.Store != nil {
 			w.storeAgreedTime(at)
 		}
-		if m.store != nil && m.replica.Progress().Last == b.lastTimeIndex.Load() && at.UnixMilli()-b.lastTime.Load() < idleTimeInterval.Milliseconds() {
+		if m.Store != nil && m.Replica.Progress().Last == b.lastTimeIndex.Load() && at.UnixMilli()-b.lastTime.Load() < local.IdleTimeInterval.Milliseconds() {
 			continue // nothing was written since the last time command
 		}
 		w.proposeTime(b, at, now)
 	}
 	if w.skewed.Swap(skewed) != skewed {
 		if skewed {
-			w.cfg.Logger.Error("clocks disagree, or the only one was set: nothing expires until they agree, or it has kept its pace for an hour")
+			w.local.Logger.Error("clocks disagree, or the only one was set: nothing expires until they agree, or it has kept its pace for an hour")
 		} else {
-			w.cfg.Logger.Info("clocks agree again")
+			w.local.Logger.Info("clocks agree again")
 		}
 	}
 }
@@ -79,14 +83,14 @@ func (w *writer) storeAgreedTime(at time.Time) {
 	}
 }
 
-// awaitTime waits up to maxClockAge for the clocks to agree on a time, because values that expired
+// awaitTime waits up to monitor.MaxClockAge for the clocks to agree on a time, because values that expired
 // while the nodes were down must not be shown. If the clocks disagree, nothing expires.
-func (w *writer) awaitTime(ctx context.Context, shards []*shard) {
+func (w *writer) awaitTime(ctx context.Context, shards []*groups.Shard) {
 	const pause = 50 * time.Millisecond
-	for range int(maxClockAge / pause) {
-		now, clocks := w.cfg.Clock.Now(), w.monitor.rounds.Clocks()
+	for range int(monitor.MaxClockAge / pause) {
+		now, clocks := w.local.Config.Clock.Now(), w.monitor.Clocks()
 		for _, s := range shards { // the next tick may be a second away
-			if m := s.member.Load(); m != nil && m.store != nil {
+			if m := s.Member(); m != nil && m.Store != nil {
 				if at, voters, _, agreed := w.shardTime(m, now, clocks); agreed && voters > 1 {
 					w.storeAgreedTime(at)
 				}
@@ -99,22 +103,19 @@ func (w *writer) awaitTime(ctx context.Context, shards []*shard) {
 }
 
 // refreshIdleTime advances the time of an idle shard before a write, whose result depends on it.
-func (w *writer) refreshIdleTime(b *batcher, m *member) {
-	if at := w.agreed.Load(); m.store != nil && at-b.lastTime.Load() > 2*tickInterval.Milliseconds() {
-		w.proposeTime(b, time.UnixMilli(at), w.cfg.Clock.Now())
+func (w *writer) refreshIdleTime(b *batcher, m *groups.Member) {
+	if at := w.agreed.Load(); m.Store != nil && at-b.lastTime.Load() > 2*local.TickInterval.Milliseconds() {
+		w.proposeTime(b, time.UnixMilli(at), w.local.Config.Clock.Now())
 	}
 }
 
-// maxClockAge is how old a reading of another node's clock may be. Nodes are polled every second.
-const maxClockAge = 3 * tickInterval
-
 // shardTime returns the median of the clocks of the voters in m's group, the number of voters,
 // the number of clocks heard, and whether a majority agrees.
-func (w *writer) shardTime(m *member, now time.Time, clocks []confirm.Reading) (at time.Time, voters, heard int, agreed bool) {
-	if w.alone() {
+func (w *writer) shardTime(m *groups.Member, now time.Time, clocks []confirm.Reading) (at time.Time, voters, heard int, agreed bool) {
+	if w.local.Alone() {
 		return now, 1, 1, true
 	}
-	_, members, err := m.replica.Members()
+	_, members, err := m.Replica.Members()
 	if err != nil {
 		return time.Time{}, 0, 0, false
 	}
@@ -124,9 +125,9 @@ func (w *writer) shardTime(m *member, now time.Time, clocks []confirm.Reading) (
 			continue
 		}
 		voters++
-		node := w.router.nodeOf(members[i].ID)
+		node := w.router.NodeOf(members[i].ID)
 		for _, reading := range clocks {
-			if node != w.cfg.Node && reading.Node == node && reading.Age >= 0 && reading.Age < maxClockAge {
+			if node != w.local.Name && reading.Node == node && reading.Age >= 0 && reading.Age < monitor.MaxClockAge {
 				others = append(others, now.Add(reading.Offset))
 			}
 		}
@@ -152,4 +153,47 @@ func (w *writer) proposeTime(b *batcher, at, moment time.Time) {
 	if err := b.queue.push(p); err != nil {
 		p.finish() // refused: the next tick tries again
 	}
+}
+
+// clockStepDelay is how long a clock must run steadily after a jump before shard time follows it.
+// An operator who set it wrong has that long to correct it.
+const clockStepDelay = time.Hour
+
+// pace limits shard time to the rate of this node's monotonic clock in a shard with a single
+// voter. No other clock can outvote a wrong one there, and shard time is slow to go back.
+// A moment is a time from Config.Clock with its monotonic reading. Without that reading, wall
+// time is used, and no jump is detected.
+type pace struct {
+	mu         sync.Mutex
+	lastMoment time.Time // when lastTime was proposed; zero if this process has proposed none
+	lastTime   time.Time // the last proposed shard time
+
+	since time.Time     // the moment at which the current jump was first seen; zero if there is none
+	step  time.Duration // the size of that jump
+}
+
+// record notes that shard time at was proposed at moment.
+func (p *pace) record(at, moment time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lastMoment, p.lastTime, p.since = moment, at.Round(0), time.Time{}
+}
+
+// allows reports whether at may be proposed. Either it has gained at most [confirm.Agreement] on
+// the monotonic clock since the last proposal, or the jump has lasted for clockStepDelay.
+func (p *pace) allows(at, moment time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.lastMoment.IsZero() {
+		return true
+	}
+	ahead := at.Round(0).Sub(p.lastTime) - moment.Sub(p.lastMoment)
+	if ahead <= confirm.Agreement {
+		p.since = time.Time{}
+		return true
+	}
+	if p.since.IsZero() || (ahead-p.step).Abs() > confirm.Agreement {
+		p.since, p.step = moment, ahead
+	}
+	return moment.Sub(p.since) >= clockStepDelay
 }

@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/rpc"
 	"cloakroom/cluster/wire"
 	"cloakroom/internal/dates"
 )
@@ -41,12 +44,12 @@ func (o *overrun) rewindDelay(at time.Time, voters int, running time.Duration) t
 
 // rewindTime sets a shard's time back to at, on which its clocks agree, if that is due. The
 // leader proposes the rewind, and every node resets the time that its own reads use.
-func (w *writer) rewindTime(s *shard, m *member, at, moment time.Time, voters int) {
-	machine, timed := m.machine.(sweepableMachine)
+func (w *writer) rewindTime(s *groups.Shard, m *groups.Member, at, moment time.Time, voters int) {
+	machine, timed := m.Machine.(sweepableMachine)
 	if !timed {
 		return
 	}
-	b, logged := w.batchers[s.shard], int64(machine.Time())
+	b, logged := w.batchers[s.ShardID], int64(machine.Time())
 	o := &b.overrun
 	if b.lastTime.Load() == 0 {
 		o.initial = time.UnixMilli(logged)
@@ -58,18 +61,18 @@ func (w *writer) rewindTime(s *shard, m *member, at, moment time.Time, voters in
 		return
 	}
 	o.ahead.Store(int64(ahead))
-	if at.Before(dates.Earliest()) || w.Directory().Settings.Level == 0 {
+	if at.Before(dates.Earliest()) || w.local.Directory().Settings.Level == 0 {
 		o.lasted = 0
 		return
 	}
-	if o.lasted += tickInterval; o.lasted < o.rewindDelay(at, voters, time.Duration(w.tickCount.Load())*tickInterval) {
+	if o.lasted += local.TickInterval; o.lasted < o.rewindDelay(at, voters, time.Duration(w.local.Ticks())*local.TickInterval) {
 		return
 	}
 	o.lasted = 0 // if the entry is lost, the wait begins again
 	w.agreed.Store(min(w.agreed.Load(), at.UnixMilli()))
 	b.lastTime.Store(at.UnixMilli())
 	b.pace.record(at, moment)
-	if lead, _ := s.lead(); lead == m {
+	if lead, _ := s.Lead(); lead == m {
 		w.rewinding.Go(func() { w.proposeRewind(b, at, ahead) }) // ends when its RPCs time out
 	}
 }
@@ -78,19 +81,19 @@ func (w *writer) rewindTime(s *shard, m *member, at, moment time.Time, voters in
 // level 1 would skip it, and then decide writes differently from the other replicas. They also
 // lack the RPC wire.Ready, which identifies them.
 func (w *writer) proposeRewind(b *batcher, at time.Time, ahead time.Duration) {
-	for _, n := range w.Directory().Nodes {
-		if !n.Active() || n.Name == w.cfg.Node || w.alone() {
+	for _, n := range w.local.Directory().Nodes {
+		if !n.Active() || n.Name == w.local.Name || w.local.Alone() {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(w.ctx, stateTimeout)
-		err := w.net.invoke(ctx, n.Name, wire.Ready, new(wire.Empty).Append(nil), new(wire.ReadyReply))
+		ctx, cancel := context.WithTimeout(w.local.Ctx, rpc.StateTimeout)
+		err := w.net.Invoke(ctx, n.Name, wire.Ready, new(wire.Empty).Append(nil), new(wire.ReadyReply))
 		cancel()
 		if err != nil {
-			w.cfg.Logger.Warn("the time of a shard cannot go back while a node is down or runs an older program", "group", b.id.String(), "node", n.Name)
+			w.local.Logger.Warn("the time of a shard cannot go back while a node is down or runs an older program", "group", b.ID.String(), "node", n.Name)
 			return
 		}
 	}
-	w.cfg.Logger.Info("the time of a shard is set back to what the clocks show", "group", b.id.String(), "by", dates.Amount(ahead))
+	w.local.Logger.Info("the time of a shard is set back to what the clocks show", "group", b.ID.String(), "by", dates.Amount(ahead))
 	p := w.newProposal([]command.Command{{Kind: command.Rewind, Value: uint64(at.UnixMilli())}})
 	p.onDone = func() {}
 	if b.queue.push(p) != nil {
@@ -100,11 +103,11 @@ func (w *writer) proposeRewind(b *batcher, at time.Time, ahead time.Duration) {
 
 // TimeAhead returns how far the time of the shards here is ahead of what their clocks agree
 // on, or 0 if that is less than a minute.
-func (w *writer) TimeAhead() (most time.Duration) {
-	if shards := w.shards.Load(); shards != nil {
+func (c *Cluster) TimeAhead() (most time.Duration) {
+	if shards := c.groups.Shards.Load(); shards != nil {
 		for _, s := range *shards {
-			if s.member.Load() != nil {
-				most = max(most, time.Duration(w.batchers[s.shard].overrun.ahead.Load()))
+			if s.Member() != nil {
+				most = max(most, time.Duration(c.writer.batchers[s.ShardID].overrun.ahead.Load()))
 			}
 		}
 	}

@@ -29,7 +29,7 @@ func TestShardTimeComesBackFromAFoundingInTheFuture(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				c, clocks := newCellar(t), make([]setClock, len(test.clocks))
-				h := newHouse(t, len(clocks), 1, func(name string, cfg *Config) {
+				h := newHouse(t, len(clocks), 1, func(name string, cfg *nodeConfig) {
 					c.change(name, cfg)
 					clock := &clocks[name[1]-'1']
 					clock.ahead.Store(int64(today + year))
@@ -62,7 +62,7 @@ func TestShardTimeGoesBackOnlyWhenEveryNodeKnowsHow(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c, clock := newCellar(t), new(setClock)
 		clock.ahead.Store(int64(31 * year))
-		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
+		h := newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
 			c.change(name, cfg)
 			cfg.Clock, cfg.Settings.Level = clock, 1
 		})

@@ -20,10 +20,10 @@ func TestAnIdleShardIsLeftAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-time.After(3 * time.Second)
-		m := h.node(leader).group(1).member.Load()
-		before := m.replica.Progress().Last
+		m := h.node(leader).groups.Group(1).Member()
+		before := m.Replica.Progress().Last
 		<-time.After(50 * time.Second)
-		if now := m.replica.Progress().Last; now > before+1 {
+		if now := m.Replica.Progress().Last; now > before+1 {
 			t.Errorf("%d entries in 50 s without a write", now-before)
 		}
 		for _, name := range append(others, leader) {
@@ -43,7 +43,7 @@ func TestAnIdleShardIsLeftAlone(t *testing.T) {
 			t.Errorf("a write was decided by a time of %d ms ago", behind)
 		}
 		<-time.After(2*time.Minute + 10*time.Second) // the write, a time right after it, and one a minute
-		if now := m.replica.Progress().Last; now < before+4 {
+		if now := m.Replica.Progress().Last; now < before+4 {
 			t.Error("time stands still")
 		}
 	})

@@ -168,7 +168,7 @@ func (b *Bench) openCluster(ctx context.Context, n *node) (*cluster.Cluster, err
 	if b.cfg.Nodes == 1 {
 		network, replication = nil, 1
 	}
-	return cluster.New(ctx, cluster.Config{
+	c, err := cluster.Open(cluster.Config{
 		Node: n.name, ClusterID: b.id, Shards: b.cfg.Shards, Clock: wallClock{}, Uptime: uptime(), Rand: rand.Reader, Network: network,
 		Settings: directory.Settings{Replication: replication, RecoveryMode: "none", LeaseMillis: 3000},
 		Machine: func(id cloakroom.ShardID) (cluster.Machine, error) {
@@ -178,6 +178,13 @@ func (b *Bench) openCluster(ctx context.Context, n *node) (*cluster.Cluster, err
 		MapLog:   func(size int) ([]byte, error) { return n.memory.MapPlain("log", size) },
 		UnmapLog: n.memory.UnmapPlain, LogBudget: 8 << 20, RecordMemory: n.memory.Arena().Free,
 	})
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Enter(ctx); err != nil {
+		return nil, errors.Join(err, c.Kill())
+	}
+	return c, nil
 }
 
 // settleTimeout bounds a wait for elections, or for replicas to catch up.

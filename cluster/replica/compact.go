@@ -22,7 +22,7 @@ func (r *Replica) compactLoop() {
 		select {
 		case <-r.log.due():
 			if !r.log.snapshotDue() { // the previous snapshot has freed enough in the meantime
-				r.snapshot.Ring()
+				r.snapshot.Notify()
 				continue
 			}
 			done = r.compact(0)
@@ -49,7 +49,7 @@ func (r *Replica) compactLoop() {
 // sent the whole state. Entries up to upTo are never retained. compact returns false if the snapshot
 // could not be written to disk.
 func (r *Replica) compact(upTo uint64) bool {
-	defer r.snapshot.Ring()
+	defer r.snapshot.Notify()
 	if semaphore := r.cfg.SnapshotSlots; semaphore != nil && r.cfg.Store != nil {
 		select {
 		case semaphore <- struct{}{}:

@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"cloakroom/cluster/bell"
-
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"cloakroom/cluster/internal/notify"
 )
 
 // errParked is the response to entries that a parked replica does not apply.
@@ -23,10 +23,10 @@ type fsm struct {
 	termAt     func(index uint64) uint64 // of an entry in the log
 	members    *membership
 	proposals  *proposals
-	applied    bell.Bell     // rings after each command and each restored snapshot
-	persistent bool          // snapshots are written to disk
-	applyMu    chanMutex     // held while changing the state or taking a view; take it before mu
-	command    atomic.Uint64 // index of the last command applied; only grows
+	applied    notify.Notifier // notified after each command and each restored snapshot
+	persistent bool            // snapshots are written to disk
+	applyMu    chanMutex       // held while changing the state or taking a view; take it before mu
+	command    atomic.Uint64   // index of the last command applied; only grows
 
 	mu          sync.Mutex
 	failed      bool   // the machine has failed, and nothing more is applied
@@ -62,7 +62,7 @@ func (f *fsm) Apply(log *raft.Log) any {
 	f.command.Store(log.Index)
 	f.index, f.term = log.Index, log.Term
 	f.proposals.applied(log, result)
-	f.applied.Ring()
+	f.applied.Notify()
 	return result
 }
 
@@ -139,7 +139,7 @@ func (f *fsm) restored(meta *raft.SnapshotMeta) {
 	f.index, f.term = meta.Index, meta.Term
 	f.config, f.configIndex = meta.Configuration, meta.ConfigurationIndex
 	f.members.installed(meta)
-	f.applied.Ring()
+	f.applied.Notify()
 }
 
 // live returns a view of the current state, with its index, term and configuration.

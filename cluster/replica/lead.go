@@ -69,7 +69,7 @@ func (r *Replica) leadershipLoop() {
 			if elected {
 				r.takeLead()
 			}
-			r.changed.Ring()
+			r.changed.Notify()
 		case <-r.halted:
 			return
 		}

@@ -14,9 +14,9 @@ func (r *Replica) park(reason error) {
 		r.parked.Store(&reason)
 		r.cfg.Logger.Error("a replica was taken out of service", "group", r.cfg.Group, "replica", r.cfg.Identity.ID, "error", reason)
 		r.halt()
-		r.changed.Ring()
-		r.snapshot.Ring()
-		r.fsm.applied.Ring()
+		r.changed.Notify()
+		r.snapshot.Notify()
+		r.fsm.applied.Notify()
 		// Shut down in another goroutine: park is called from raft's own goroutines, and shutdownRaft
 		// waits for those. Close waits for the new one.
 		r.running.Go(r.shutdownParked)

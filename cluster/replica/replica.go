@@ -18,8 +18,6 @@
 package replica
 
 import (
-	"cloakroom/cluster/bell"
-
 	"errors"
 	"fmt"
 	"io"
@@ -28,6 +26,8 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"cloakroom/cluster/internal/notify"
 )
 
 // Machine is the state machine of a replica. The replica never calls two of its methods concurrently.
@@ -154,12 +154,12 @@ type Replica struct {
 	// taken it. raft never responds to requests that are pending when it shuts down.
 	inFlight chan struct{}
 
-	leadTerm atomic.Uint64 // the last term in which this replica led and applied an entry; 0: none
-	refused  atomic.Bool   // raft's last response was that a transfer is in progress
-	probing  atomic.Bool   // watchTransfer has a probe in flight
-	stuck    atomic.Int32  // consecutive probes refused because of a transfer
-	changed  bell.Bell     // rings for the events that Changed lists
-	snapshot bell.Bell     // rings after every attempt at a snapshot
+	leadTerm atomic.Uint64   // the last term in which this replica led and applied an entry; 0: none
+	refused  atomic.Bool     // raft's last response was that a transfer is in progress
+	probing  atomic.Bool     // watchTransfer has a probe in flight
+	stuck    atomic.Int32    // consecutive probes refused because of a transfer
+	changed  notify.Notifier // rings for the events that Changed lists
+	snapshot notify.Notifier // notified after every attempt at a snapshot
 
 	forgetting atomic.Bool // see Forget
 	forgotten  atomic.Uint64
@@ -190,7 +190,7 @@ func New(cfg Config) (*Replica, error) {
 	}
 	r := &Replica{cfg: cfg, inFlight: make(chan struct{}, 1), forgetTick: make(chan struct{}, 1),
 		started: make(chan struct{}), halted: make(chan struct{}), raftDown: make(chan struct{}), closeDone: make(chan struct{})}
-	r.members = &membership{changed: r.changed.Ring}
+	r.members = &membership{changed: r.changed.Notify}
 	if cfg.Store != nil {
 		r.log = newDiskLog(r)
 	} else {
@@ -254,7 +254,7 @@ func (r *Replica) start() (err error) {
 		return err
 	}
 	observer := raft.NewObserver(nil, false, func(*raft.Observation) bool {
-		r.changed.Ring() // runs in raft's own goroutine; Ring does not block
+		r.changed.Notify() // runs in raft's own goroutine; Ring does not block
 		return false
 	})
 	r.raft.RegisterObserver(observer)
@@ -329,8 +329,8 @@ func (r *Replica) Close() error {
 // stop stops raft and all goroutines, but leaves log and state intact.
 func (r *Replica) stop() {
 	r.halt()
-	r.changed.Ring()
-	r.snapshot.Ring()
+	r.changed.Notify()
+	r.snapshot.Notify()
 	r.shutdownRaft()
 	r.running.Wait()
 	r.streams.serving.Wait()

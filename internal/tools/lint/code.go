@@ -33,7 +33,9 @@ func (t *Tree) eachUse(f *File, visit func(sel *ast.SelectorExpr, imported strin
 
 // starters are the packages that may start goroutines. Each go statement says what stops it.
 var starters = []string{
-	"securemem", "cluster/replica", "cluster/wal", "cluster/confirm", "cluster/peer", "cluster/gossip", "cluster", "node/audit", "node/audittrail", "node/api", "node/operator",
+	"securemem", "cluster/replica", "cluster/wal", "cluster/confirm", "cluster/peer", "cluster/gossip", "cluster",
+	"cluster/internal/dirclient", "cluster/internal/monitor", "cluster/internal/reconcile", "cluster/internal/recovery", "cluster/internal/rollback",
+	"node/audit", "node/audittrail", "node/api", "node/operator",
 	"node/subjects/internal/scan", "node/subjects/internal/schema", "node/subjects/internal/store", "node/subjects/internal/write",
 	"node", "node/admin", "node/internal/addrbook", "node/internal/peerclock",
 	"client", "bench", "bench/load", "bench/server", "bench/bareraft", "bench/replicas", "internal/test/dumptest", "internal/test/hosts",

@@ -1,0 +1,71 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+)
+
+// cleanupPending reports whether a live node has yet to remove the files of a replica that left.
+func (c *Cluster) cleanupPending(node string) bool {
+	m := c.groups.Dir.Member()
+	if m == nil || !c.tracker.Alive(node) {
+		return false
+	}
+	for id, h := range m.DirState.Holdings() {
+		if _, _, listed := m.DirState.Load().Replica(id); !listed && h.Node == node && !h.Orphan {
+			return true
+		}
+	}
+	return false
+}
+
+// Keepers returns how many nodes have yet to report that none of their files holds an
+// erased subject.
+func (c *Cluster) Keepers(shard cloakroom.ShardID, subject cloakroom.Token) (int, error) {
+	m := c.groups.Dir.Member()
+	if m == nil {
+		return 0, cloakroom.ErrStarting
+	}
+	e, ok := m.DirState.Erased(shard, subject)
+	if !ok {
+		return 0, cloakroom.Because(cloakroom.ErrUnavailable, "the ledger does not hold this erasure yet: if that lasts, repeat the DELETE")
+	}
+	return len(m.DirState.Keepers(&e)), nil
+}
+
+// ErasedWithLinks reports whether the ledger has a subject's erasure from level 1 or later,
+// whose marks name all pseudonyms of the person.
+func (c *Cluster) ErasedWithLinks(shard cloakroom.ShardID, subject cloakroom.Token) bool {
+	m := c.groups.Dir.Member()
+	if m == nil {
+		return false
+	}
+	e, _ := m.DirState.Erased(shard, subject)
+	return e.Version != cloakroom.Version{}
+}
+
+// Unwiped returns the removed nodes whose disks may still hold files of shards, in order.
+func (c *Cluster) Unwiped() (nodes []string) {
+	m := c.groups.Dir.Member()
+	if m == nil {
+		return nil
+	}
+	for _, h := range m.DirState.Holdings() {
+		if h.OnDisk && h.Orphan {
+			nodes = append(nodes, h.Node)
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// Wiped records an operator's statement that the disk of a removed node has been wiped.
+func (c *Cluster) Wiped(ctx context.Context, node string) error {
+	if _, ok := c.Directory().Node(node); !ok && !slices.Contains(c.Unwiped(), node) {
+		return cloakroom.ErrNoNode
+	}
+	return c.orderIfMajority(ctx, "note that "+node+" is wiped", &directory.Command{NoteWiped: &directory.NoteWiped{Node: node}})
+}

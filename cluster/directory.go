@@ -1,0 +1,139 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/views"
+)
+
+// LeasedView is an immutable view of the directory, together with its lease.
+type LeasedView = views.Leased
+
+// Incarnation returns the ID of this incarnation, which is new at every start of the node.
+func (c *Cluster) Incarnation() string { return c.local.Incarnation }
+
+// Directory returns the newest view of the directory. It is immutable.
+func (c *Cluster) Directory() *directory.View { return c.local.Directory() }
+
+// LeasedView returns the newest view of the directory with its lease. The pointer stays the same until
+// a newer view is published.
+func (c *Cluster) LeasedView() *LeasedView { return c.local.Views.Current() }
+
+// ViewChanged returns a channel that is closed when a newer view is published.
+func (c *Cluster) ViewChanged() <-chan struct{} { return c.local.Views.Changed() }
+
+// ProposeDirectory applies one command to the directory, whichever node leads it, and returns
+// once this node's view includes the change. The error concerns only the delivery, as with
+// [Cluster.Propose]. [directory.Result.Err] says whether the directory accepted the command.
+func (c *Cluster) ProposeDirectory(ctx context.Context, cmd *directory.Command) (directory.Result, error) {
+	return c.dirClient.ProposeDirectory(ctx, cmd)
+}
+
+// Order is like ProposeDirectory, but returns the directory's refusal as the error.
+func (c *Cluster) Order(ctx context.Context, cmd *directory.Command) error {
+	return c.dirClient.Order(ctx, cmd)
+}
+
+// RecordErasure adds e to the directory's ledger and returns once it is committed. It is
+// idempotent. Erasures that arrive while a command is in flight share the next command.
+//
+// [cloakroom.ErrMalformed] means that e does not match the directory. If ctx ends first, the
+// error is [cloakroom.ErrOutcomeUnknown] if e was sent, and [cloakroom.ErrUnavailable] if not.
+// [cloakroom.ErrMemoryFull] means that the ledger is full, and [cloakroom.ErrOverloaded] that
+// too many erasures are queued.
+func (c *Cluster) RecordErasure(ctx context.Context, e directory.Erasure) error {
+	return c.dirClient.RecordErasure(ctx, e)
+}
+
+// RaiseLevel raises the cluster level. Every active node must answer and know that level.
+// RaiseLevel asks all nodes first, and only if all agree does it prepare their folders, which
+// older programs then refuse.
+func (c *Cluster) RaiseLevel(ctx context.Context, level uint32) error {
+	return c.dirClient.RaiseLevel(ctx, level)
+}
+
+// Known returns this node's view or, if that is newer, the directory as replayed from the log on
+// disk. The result may include uncommitted changes.
+func (c *Cluster) Known() *directory.View { return c.local.LatestView() }
+
+// NextSealingNumber allocates a sealing number that was never used before. An unknown outcome
+// may waste a number, which is harmless. It does not wait for this node's view, because the local
+// disk may be stalled, and the number is in the result.
+func (c *Cluster) NextSealingNumber(ctx context.Context) (cloakroom.SealingNumber, error) {
+	result, err := c.dirClient.Change(ctx, &directory.Command{NextSealing: &directory.NextSealing{}})
+	if err == nil {
+		err = result.Err()
+	}
+	if err != nil {
+		return 0, fmt.Errorf("take sealing number: %w", err)
+	}
+	return result.SealingNumber, nil
+}
+
+// KeepAuditHead stores the head of this node's audit log in the directory: the sequence number
+// of the latest entry, and the hash over all entries.
+func (c *Cluster) KeepAuditHead(ctx context.Context, seq uint64, hash [32]byte) error {
+	head := directory.AuditHead{Node: c.local.Name, Incarnation: c.local.Incarnation, Seq: seq, Hash: hash, At: c.local.Config.Clock.Now().UnixMilli()}
+	if err := c.Order(ctx, &directory.Command{PutAuditHead: &directory.PutAuditHead{Head: head}}); err != nil {
+		return fmt.Errorf("keep audit head: %w", err)
+	}
+	return nil
+}
+
+// AuditHeads returns the audit heads in the local directory replica; see
+// [directory.Machine.AuditHeads].
+func (c *Cluster) AuditHeads() []directory.AuditHead {
+	if m := c.groups.Dir.Member(); m != nil {
+		return m.DirState.AuditHeads()
+	}
+	return nil
+}
+
+// orderIfMajority is Order for an operator's command about a node. It refuses while the directory
+// has no majority: the command would wait in the queue, and be applied when it is no longer wanted.
+func (c *Cluster) orderIfMajority(ctx context.Context, what string, cmd *directory.Command) error {
+	if status, _ := c.monitor.GroupStatus(c.groups.Dir, nil); !c.local.Alone() && !status.Majority {
+		return fmt.Errorf("%s: %w", what, cloakroom.Because(cloakroom.ErrUnavailable,
+			"the directory has no majority, so nothing can be decided: start the other nodes first; if they are gone for good, 'cloakroom recover' goes on without them"))
+	}
+	if err := c.Order(ctx, cmd); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
+
+// Budgets gives access to the budgets in the directory.
+type Budgets struct{ c *Cluster }
+
+// Budgets returns this node's handle on the budgets.
+func (c *Cluster) Budgets() Budgets { return Budgets{c} }
+
+// Claim submits this node's claim to the directory and returns the allowance granted.
+func (b Budgets) Claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
+	claim.Holder, claim.Binary = b.c.local.Incarnation, b.Level() >= 2 && claim.Actor == ""
+	result, err := b.c.dirClient.Change(ctx, &directory.Command{Claim: &claim})
+	if err != nil {
+		return directory.Allowance{}, err
+	}
+	return result.Allowance()
+}
+
+// Spending returns the budgets' usage according to the local directory replica.
+func (b Budgets) Spending() *directory.Spending {
+	if m := b.c.groups.Dir.Member(); m != nil {
+		return m.DirState.Spending()
+	}
+	return new(directory.Spending)
+}
+
+// Level returns the cluster's level, as far as this node's replica knows.
+func (b Budgets) Level() uint32 { return b.c.Directory().Settings.Level }
+
+// Leads reports whether this node leads the directory.
+func (b Budgets) Leads() bool {
+	m, _ := b.c.groups.Dir.Lead()
+	return m != nil
+}

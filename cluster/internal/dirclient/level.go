@@ -1,0 +1,143 @@
+package dirclient
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/monitor"
+	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/wire"
+)
+
+// ServeLevel returns the highest cluster level that this program knows. On request it also
+// prepares this node's folder for a level that is about to take effect.
+func (dc *Client) ServeLevel(body []byte) ([]byte, error) {
+	var req wire.LevelRequest
+	if err := req.Decode(body); err != nil {
+		return nil, err
+	}
+	reply := wire.LevelReply{Level: directory.Level, Version: dc.local.Config.Version}
+	if req.Prepare > 0 && req.Prepare <= reply.Level {
+		if err := dc.PrepareLevel(req.Prepare); err != nil {
+			return nil, fmt.Errorf("%w: %w", cloakroom.ErrUnavailable, err)
+		}
+	}
+	return reply.Append(nil), nil
+}
+
+// PrepareLevel prepares this node's disk for a cluster level. It first marks the folder, which
+// older programs refuse from then on, and then signs the directory's log.
+func (dc *Client) PrepareLevel(level uint32) error {
+	if level == 0 {
+		return nil
+	}
+	if dc.local.Config.PrepareLevel != nil {
+		if err := dc.local.Config.PrepareLevel(level); err != nil {
+			return fmt.Errorf("make the folder ready for level %d: %w", level, err)
+		}
+	}
+	if m := dc.groups.Dir.Member(); m != nil && m.Store != nil {
+		if err := m.Store.Sign(); err != nil {
+			return fmt.Errorf("make the directory's log ready for level %d: %w", level, err)
+		}
+	}
+	return nil
+}
+
+// RaiseLevel asks all active nodes whether they know level, has them prepare their folders, and
+// then raises the cluster level.
+func (dc *Client) RaiseLevel(ctx context.Context, level uint32) error {
+	switch now := dc.local.Directory().Settings.Level; {
+	case level == now:
+		return nil
+	case level < now:
+		return cloakroom.Because(cloakroom.ErrConflict, fmt.Sprintf("the cluster is at level %d, and there is no way back", now))
+	case level > directory.Level:
+		return cloakroom.Because(cloakroom.ErrMalformed, fmt.Sprintf("this program knows levels up to %d", directory.Level))
+	}
+	view := dc.local.Directory()
+	for _, prepare := range []uint32{0, level} {
+		if err := dc.askLevels(ctx, view, level, prepare); err != nil {
+			return err
+		}
+	}
+	if err := dc.Order(ctx, &directory.Command{RaiseLevel: &directory.RaiseLevel{Level: level, Incarnations: view.ActiveIncarnations()}}); err != nil {
+		return fmt.Errorf("raise level: %w", err)
+	}
+	dc.local.Logger.Warn("the cluster goes by the rules of a higher level: older programs are refused from now on", "level", level)
+	return nil
+}
+
+// askLevels checks that all active nodes know level. Unless prepare is 0, they also prepare
+// their folders for it.
+func (dc *Client) askLevels(ctx context.Context, view *directory.View, level, prepare uint32) error {
+	ctx, cancel := context.WithTimeout(ctx, rpc.StepTimeout)
+	defer cancel()
+	reasons := make([]string, len(view.Nodes))
+	var asked sync.WaitGroup
+	for i := range view.Nodes {
+		n := &view.Nodes[i]
+		switch {
+		case n.Name == dc.local.Name:
+			if err := dc.PrepareLevel(prepare); err != nil {
+				reasons[i] = err.Error()
+			}
+		case n.Active():
+			asked.Go(func() { // ends with ctx
+				reasons[i] = dc.askLevel(ctx, n.Name, level, prepare)
+			})
+		}
+	}
+	asked.Wait()
+	var against []string
+	for _, fault := range reasons {
+		if fault != "" {
+			against = append(against, fault)
+		}
+	}
+	if len(against) > 0 {
+		return cloakroom.Because(cloakroom.ErrConflict, strings.Join(against, "; "))
+	}
+	return nil
+}
+
+// askLevel returns the reason why a node cannot use level, or "".
+func (dc *Client) askLevel(ctx context.Context, node string, level, prepare uint32) string {
+	reply, err := monitor.DecodeLevelReply(dc.net.Ask(ctx, node, wire.Level, (&wire.LevelRequest{Prepare: prepare}).Append(nil)))
+	switch {
+	case err != nil:
+		return fmt.Sprintf("%s does not answer, or cannot write its folder: start it, or remove it", node)
+	case reply.Level < level:
+		return fmt.Sprintf("%s runs a program that knows no level above %d (%s): update it first", node, reply.Level, reply.Version)
+	}
+	return ""
+}
+
+// CheckJoinerLevel returns an error unless the program of a joining node knows the cluster level.
+func (dc *Client) CheckJoinerLevel(ctx context.Context, node, addr string, level uint32) error {
+	if node == dc.local.Name && level > directory.Level {
+		return fmt.Errorf("this cluster is at level %d, and this program knows %d: upgrade it: %w", level, directory.Level, cloakroom.ErrConflict)
+	}
+	if level == 0 || node == dc.local.Name {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, rpc.PingTimeout)
+	defer cancel()
+	body, who, err := dc.net.AskKeyHolder(ctx, addr, wire.Level, (&wire.LevelRequest{}).Append(nil))
+	reply, err := monitor.DecodeLevelReply(body, err)
+	switch {
+	case err != nil:
+		return fmt.Errorf("ask %s which level it knows: %w: %w", node, cloakroom.ErrUnavailable, err)
+	case who.Node != node:
+		return fmt.Errorf("%s leads to %s, and not yet to %s: %w", addr, who.Node, node, cloakroom.ErrUnavailable)
+	case reply.Level < level:
+		dc.local.Logger.Error("a node was refused: its program is too old", "node", node, "version", reply.Version, "needs", dc.local.Config.Version)
+		return fmt.Errorf("this cluster is at level %d, and the program of %s knows %d: start %s or later there: %w",
+			level, node, reply.Level, dc.local.Config.Version, cloakroom.ErrConflict)
+	}
+	return nil
+}

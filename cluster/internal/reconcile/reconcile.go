@@ -1,0 +1,121 @@
+// Package reconcile moves replicas, votes and leaderships to where the directory wants them. The owner
+// calls [Reconciler.Run] for each group and [Reconciler.BalanceLeadsLoop] once, each in its own
+// goroutine. They return when the cluster closes. The pure functions of a [Policy] decide, and the
+// reconciler carries out their steps.
+package reconcile
+
+import (
+	"time"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/dirclient"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/join"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/monitor"
+	"cloakroom/cluster/internal/network"
+	"cloakroom/cluster/internal/recovery"
+	"cloakroom/cluster/internal/replicas"
+	"cloakroom/cluster/internal/router"
+	"cloakroom/cluster/internal/tracker"
+	"cloakroom/cluster/placement"
+	"cloakroom/cluster/replica"
+)
+
+// Reconciler moves replicas, votes and leaderships to where the directory wants them.
+type Reconciler struct {
+	local         *local.Node
+	groups        *groups.Table
+	tracker       *tracker.Tracker
+	net           *network.Network
+	router        *router.Router
+	monitor       *monitor.Monitor
+	dirClient     *dirclient.Client
+	replicas      *replicas.Manager
+	joiner        *join.Joiner
+	recoverer     *recovery.Recoverer
+	leaderChanged func()
+
+	Policy Policy
+
+	// Only the directory's Run uses these; see reconcilePlacement.
+	missing      placement.Step // the step that would add a missing directory replica, if any
+	missingSince int64          // tick
+	ledTerm      uint64         // in which this node last led the directory
+	ledSince     int64          // the tick at which that leadership began
+}
+
+// Policy holds the pure functions that decide. The reconciler carries out their steps.
+type Policy struct {
+	Votes    func(*directory.View, placement.Health, directory.GroupID) (int, VoteRank)
+	Moves    func(*directory.GroupInfo, []replica.Member, bool, int, VoteRank) []Move
+	NextLead func(*directory.View, placement.Health, map[directory.GroupID]string, map[directory.GroupID]bool) (placement.Transfer, bool)
+}
+
+// New returns a reconciler. It calls leaderChanged when the leader of a shard with a local
+// replica changes.
+func New(lo *local.Node, gs *groups.Table, tr *tracker.Tracker, net *network.Network, rt *router.Router,
+	mo *monitor.Monitor, dc *dirclient.Client, rs *replicas.Manager, j *join.Joiner, rc *recovery.Recoverer, leaderChanged func()) *Reconciler {
+	return &Reconciler{local: lo, groups: gs, tracker: tr, net: net, router: rt, monitor: mo, dirClient: dc, replicas: rs, joiner: j, recoverer: rc, leaderChanged: leaderChanged,
+		Policy: Policy{Votes: placement.Votes, Moves: pendingMoves, NextLead: placement.NextLead}}
+}
+
+// Run reconciles one group until the cluster closes. It starts and stops the local
+// replica as the directory says (replica.go). While that replica leads, it also changes
+// the group's Raft members (members.go). Each group has its own goroutine, so that a
+// slow group delays no other.
+//
+// A pass runs whenever the view, the local replica or its leader changes, and once a tick.
+func (rec *Reconciler) Run(g *groups.Group) {
+	ctx := rec.local.Ctx
+	k := &groupReconciler{Reconciler: rec, g: g}
+	defer k.closePaused()
+	defer k.seeding.closeCopy()
+	var tasks <-chan func() error
+	if g.ID == directory.DirectoryGroup {
+		tasks = rec.recoverer.DirectoryTasks()
+	}
+	for {
+		memberChanged, leaderChanged := g.Watch()
+		views, tick := rec.local.Views.Changed(), rec.local.NextTick()
+		k.trackLeader()
+		again := min(k.reconcileReplica(ctx), rec.reconcileMembers(ctx, g))
+		if g.ID == directory.DirectoryGroup {
+			k.reviewConnections()
+			if rec.recoverer.RestartLostShards(ctx) {
+				again = immediately
+			}
+			again = min(again, rec.reconcilePlacement(ctx))
+		}
+		timer := time.NewTimer(again)
+		select {
+		case <-timer.C:
+		case <-memberChanged:
+		case <-leaderChanged:
+		case <-views:
+		case <-tick:
+		case do := <-tasks:
+			if do() == nil {
+				*k = groupReconciler{Reconciler: rec, g: g} // the recovery has replaced the replica
+			}
+		case <-ctx.Done():
+			timer.Stop()
+			return
+		}
+		timer.Stop()
+	}
+}
+
+// liveness classifies the nodes for placement, counting silence from the tick since.
+func (rec *Reconciler) liveness(view *directory.View, since int64) placement.Health {
+	return rec.tracker.Liveness(view, since, rec.net.DeadAfterTicks)
+}
+
+const (
+	// immediately requests the next reconcile pass without a pause, because a step was taken.
+	immediately time.Duration = 0
+	// catchUpInterval is how often a replica that is catching up is asked for its position.
+	catchUpInterval = 20 * time.Millisecond
+	// onNextEvent requests no pass before the next change or tick.
+	onNextEvent = time.Hour
+)

@@ -1,0 +1,97 @@
+package reconcile
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/router"
+	"cloakroom/cluster/replica"
+)
+
+// transferAllTimeout limits TransferAllLeads.
+const transferAllTimeout = time.Second
+
+// TransferAllLeads transfers, in parallel, every leadership that another node can take, so that an
+// orderly shutdown causes no election.
+func (rec *Reconciler) TransferAllLeads(shards []*groups.Shard) {
+	ctx, cancel := context.WithTimeout(context.Background(), transferAllTimeout)
+	defer cancel()
+	groups := []*groups.Group{rec.groups.Dir}
+	for _, s := range shards {
+		groups = append(groups, s.Group)
+	}
+	given := make(map[string]int) // :: node → number of leaderships assigned to it
+	var wg sync.WaitGroup
+	for _, g := range groups {
+		m, _ := g.Lead()
+		if m == nil {
+			continue
+		}
+		if candidates := rec.transferees(m, given); len(candidates) > 0 {
+			given[candidates[0].node]++
+			wg.Go(func() { rec.transferToAny(ctx, g, m, candidates) }) //nolint:errcheck // an election will do
+		}
+	}
+	wg.Wait()
+}
+
+// errTransferRefused means that a replica cannot take the leadership now. Nothing has changed.
+var errTransferRefused = fmt.Errorf("it does not take the lead: %w", cloakroom.ErrConflict)
+
+// transferToAny transfers m's leadership to the first of the candidates that takes it.
+func (rec *Reconciler) transferToAny(ctx context.Context, g *groups.Group, m *groups.Member, candidates []transferee) (err error) {
+	for _, to := range candidates {
+		if err = rec.transferTo(ctx, g, m, to); err == nil || ctx.Err() != nil {
+			break
+		}
+	}
+	return err
+}
+
+// transferTo transfers m's leadership to one replica. It asks that replica first, because the group
+// accepts no entries during a transfer, and a stopping node would have to pass the leadership on.
+func (rec *Reconciler) transferTo(ctx context.Context, g *groups.Group, m *groups.Member, to transferee) error {
+	own := m.Replica.Progress() // read first: the target only has to reach this position
+	theirs, err := rec.router.Progress(ctx, g, to.node, to.ID)
+	if err != nil || !theirs.CaughtUp(own, router.MaxLag) {
+		return fmt.Errorf("hand %s over to %s: %w", g.ID, to.node, errTransferRefused)
+	}
+	return m.Replica.TransferLead(ctx, to.Identity)
+}
+
+// transferee is a voter that may take over the leadership of its group.
+type transferee struct {
+	replica.Identity
+	node string
+}
+
+// transferees returns the voters that may take over m's leadership: those that are not leaving, on
+// other nodes that were heard recently. Nodes with the lowest count in given come first, and
+// draining nodes last.
+func (rec *Reconciler) transferees(m *groups.Member, given map[string]int) (all []transferee) {
+	_, members, err := m.Replica.Members()
+	if err != nil {
+		return nil
+	}
+	view := rec.local.Directory()
+	cost := make(map[string]int)
+	for _, other := range members {
+		_, r, known := view.Replica(other.ID)
+		node, ok := view.Node(r.Node)
+		if !other.Voter || other.ID == m.Self.ID || !known || !ok || r.State == directory.Leaving || !view.LogSurvives(&r) || !rec.tracker.IsAlive(&node) {
+			continue
+		}
+		all = append(all, transferee{other.Identity, r.Node})
+		if cost[r.Node] = given[r.Node]; node.State == directory.Draining {
+			cost[r.Node] += cloakroom.MaxShards + 1
+		}
+	}
+	slices.SortStableFunc(all, func(x, y transferee) int { return cost[x.node] - cost[y.node] })
+	return all
+}

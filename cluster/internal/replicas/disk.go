@@ -1,0 +1,187 @@
+package replicas
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"path/filepath"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/config"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/replica"
+	"cloakroom/cluster/wal"
+)
+
+// logConfig returns the location and the identity of a local replica's log.
+func (rs *Manager) logConfig(g *groups.Group, self replica.Identity) wal.Config {
+	d := rs.local.Config.Disk
+	return wal.Config{
+		FS: d.FS, Dir: rs.FolderOf(g.ID, self.ID), Boot: rs.local.Boot(), Logger: rs.local.Logger,
+		Identity: wal.Identity{Group: g.ID.String(), Generation: g.Generation.Load(), ID: self.ID, Addr: self.Addr},
+		Sign:     rs.local.Config.SignLog, SegmentSize: d.SegmentSize,
+	}
+}
+
+// openStore opens or creates the log of a replica.
+func (rs *Manager) openStore(g *groups.Group, self replica.Identity) (*wal.Store, error) {
+	d, conf := rs.local.Config.Disk, rs.logConfig(g, self)
+	if g.ID == directory.DirectoryGroup {
+		return rs.openDirectoryStore(conf)
+	}
+	opening := &shardLogChecker{local: rs.local, group: g.ID, generation: conf.Identity.Generation}
+	conf.Check, conf.CheckSnapshot, conf.Signed = opening.entry, opening.snapshot, conf.Sign != nil
+	conf.Reached = rs.reportedPosition(self.ID)
+	if err := makeFolder(d.FS, d.Shards); err != nil {
+		return nil, fmt.Errorf("make folder of the shards: %w", err)
+	}
+	return openOrCreate(conf)
+}
+
+// writeNewLog gives write an empty log for a shard replica, in place of one that an earlier attempt left.
+func (rs *Manager) writeNewLog(g *groups.Group, self replica.Identity, write func(*wal.Store) error) error {
+	if err := wal.Remove(rs.local.Config.Disk.FS, rs.FolderOf(g.ID, self.ID)); err != nil {
+		return err
+	}
+	store, err := rs.openStore(g, self)
+	if err != nil {
+		return err
+	}
+	return errors.Join(write(store), store.Close())
+}
+
+// WriteSeed writes the copy p to disk as the first state of the new replica self, at index.
+func (rs *Manager) WriteSeed(g *groups.Group, self replica.Identity, p *Copy, index uint64) error {
+	return rs.writeNewLog(g, self, func(store *wal.Store) error {
+		conf := rs.replicaConfig(g, self, &sealedMachine{Machine: p})
+		conf.Store, conf.Seed = store, index
+		return replica.WriteSeed(conf)
+	})
+}
+
+// Persist stops m, which ran in memory, and writes its state and log to disk. If that succeeds, the
+// caller closes m and may then start the same identity from there.
+func (rs *Manager) Persist(g *groups.Group, m *groups.Member) error {
+	err := rs.writeNewLog(g, m.Self, func(store *wal.Store) error { return m.Replica.Persist(store) })
+	if err == nil {
+		rs.markMigrated(m.Self.ID)
+	}
+	return err
+}
+
+// openOrCreate opens the log in conf.Dir, or creates one if there is none.
+func openOrCreate(conf wal.Config) (*wal.Store, error) {
+	switch _, _, err := wal.Inspect(conf.FS, conf.Dir); {
+	case err == nil:
+		return wal.Open(conf)
+	case errors.Is(err, wal.ErrNone):
+		return wal.Create(conf)
+	default:
+		return nil, err
+	}
+}
+
+// shardLogChecker verifies that the entries and snapshots of a shard's log can be decrypted.
+type shardLogChecker struct {
+	local      *local.Node
+	group      directory.GroupID
+	generation uint32
+	into       config.Machine // if set, the snapshot is restored into it
+	opened     []byte         // reused; one caller at a time
+}
+
+func (l *shardLogChecker) entry(_ uint64, sealed []byte) error {
+	shard, _ := l.group.Shard()
+	opened, err := l.local.Config.OpenBatch(l.opened[:0], uint32(shard), l.generation, sealed)
+	if err == nil {
+		l.opened = opened
+	}
+	return err
+}
+
+// snapshot reads a snapshot to its end.
+func (l *shardLogChecker) snapshot(from io.Reader, of wal.Snapshot) error {
+	if l.local.Config.OpenSnapshot != nil {
+		opened, err := l.local.Config.OpenSnapshot(from, replica.SnapshotInfo{Group: l.group.String(), Generation: l.generation, Index: of.Index, Term: of.Term})
+		if err != nil {
+			return err
+		}
+		from = opened
+	}
+	if l.into != nil {
+		if err := l.into.Restore(from); err != nil {
+			return err
+		}
+	}
+	_, err := io.Copy(io.Discard, from)
+	return err
+}
+
+// DestroyMember stops the group's local replica for good and discards its folder. The replica's
+// identity is not used again.
+func (rs *Manager) DestroyMember(g *groups.Group, reason error) {
+	m := g.Member()
+	rs.groups.StopMember(g)
+	if m == nil || m.Store == nil {
+		return
+	}
+	if err := rs.discard(g, m.Self.ID, reason); err != nil {
+		rs.local.Logger.Error("cannot delete the folder of a replica", "group", g.ID.String(), "replica", m.Self.ID, "error", err)
+	}
+}
+
+// discard gets rid of the folder of a replica that has ended. A directory log is set aside for
+// diagnosis. A shard log is deleted, because it may hold values that were erased since.
+func (rs *Manager) discard(g *groups.Group, id string, reason error) error {
+	if g.ID == directory.DirectoryGroup {
+		return rs.SetAside(id, reason)
+	}
+	rs.local.Logger.Log(rs.local.Ctx, LogLevelFor(slog.LevelWarn, reason), "log of a shard's replica removed", "group", g.ID.String(), "replica", id, "reason", reason)
+	return wal.Remove(rs.local.Config.Disk.FS, rs.FolderOf(g.ID, id))
+}
+
+// LogLevelFor returns the log level for discarding a replica: level, or Info if the cluster has
+// moved the replica elsewhere, as it does after a join or during a long reboot.
+func LogLevelFor(level slog.Level, reason error) slog.Level {
+	if errors.Is(reason, ErrReplicaLeft) {
+		return slog.LevelInfo
+	}
+	return level
+}
+
+// stampShards records this boot number in every shard's log, before the node's own file records it.
+// A log that lacks the boot number in that file was therefore restored from a copy, and is retired.
+func (rs *Manager) stampShards() error {
+	d := rs.local.Config.Disk
+	names, err := rs.ShardLogs()
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		dir := filepath.Join(d.Shards, name)
+		id, boot, err := wal.Inspect(d.FS, dir)
+		switch {
+		case err == nil && boot < d.Seen:
+			err = wal.Retire(d.FS, dir, fmt.Errorf("%s was last used at boot %d, the node's folder at boot %d: it is an old copy", id.ID, boot, d.Seen))
+		case err == nil:
+			err = wal.Stamp(d.FS, dir, rs.local.Boot(), rs.local.Config.SignLog)
+		}
+		if err != nil && !errors.Is(err, wal.ErrDamaged) && !errors.Is(err, wal.ErrNone) { // these two are handled when the log is opened
+			return err
+		}
+	}
+	return nil
+}
+
+// reportedPosition returns the position that a shard replica's log must have reached. The directory
+// accepts positions only from the registered incarnation, so it has all earlier reports by now.
+func (rs *Manager) reportedPosition(replica string) wal.Position {
+	m := rs.groups.Dir.Member()
+	if m == nil {
+		return wal.Position{}
+	}
+	noted := m.DirState.Holdings()[replica]
+	return wal.Position{Term: noted.Term, Index: noted.Index}
+}

@@ -1,0 +1,118 @@
+package replicas
+
+import (
+	"fmt"
+	"io"
+	"sync/atomic"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/config"
+	"cloakroom/cluster/replica"
+	"cloakroom/cluster/state"
+)
+
+// sealedMachine decrypts log entries before it passes them to its Machine.
+type sealedMachine struct {
+	config.Machine
+	open              func(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
+	group, generation uint32
+	batch             []byte         // reused; Apply has one caller at a time
+	lastTimeIndex     uint64         // index of the last time command; 0 if there was none since Restore
+	written           *atomic.Uint64 // see groups.Member.Written
+	wrote             *atomic.Bool   // see groups.Table.Wrote
+}
+
+// Apply implements replica.Machine. A decryption error parks this replica, because the other
+// replicas may be able to decrypt the entry.
+func (m *sealedMachine) Apply(index uint64, data []byte) (any, error) {
+	batch, err := m.open(m.batch[:0], m.group, m.generation, data)
+	if err != nil {
+		return nil, fmt.Errorf("open batch: %w", err)
+	}
+	m.batch = batch
+	if cap(m.batch) > 2*cloakroom.MaxEntryBytes {
+		m.batch = nil
+	}
+	// Each entry gets a new slice, because the batcher reads it while the next entry is applied.
+	var results []command.Result
+	if frame, err := command.OpenBatch(batch); err == nil {
+		results = make([]command.Result, 0, frame.Len())
+	}
+	if results, err = m.Machine.Apply(index, batch, results); err != nil {
+		return nil, err
+	}
+	if isTimeOnly(batch) {
+		// A time command counts as written once the next one is applied. If none counted, a stalled
+		// replica could keep its lease and show expired values.
+		index, m.lastTimeIndex = m.lastTimeIndex, index
+	} else {
+		m.wrote.Store(true)
+	}
+	if index > m.written.Load() {
+		m.written.Store(index)
+	}
+	return results, nil
+}
+
+// Restore implements replica.Machine. The index of the last write is unknown afterwards.
+func (m *sealedMachine) Restore(r io.Reader) error {
+	m.lastTimeIndex = 0
+	m.written.Store(0)
+	return m.Machine.Restore(r)
+}
+
+// isTimeOnly reports whether a batch consists of a single time command.
+func isTimeOnly(batch []byte) bool {
+	frame, err := command.OpenBatch(batch)
+	if err != nil || frame.Len() != 1 {
+		return false
+	}
+	item, _ := frame.Next()
+	return command.KindOf(item) == command.Time
+}
+
+// SeedableMachine is a Machine from which a new generation of a shard can start.
+type SeedableMachine interface {
+	config.Machine
+	io.Closer
+	Stats() state.Stats
+	Subject(cloakroom.Token) (command.SubjectRecord, bool)
+	PutTombstone(subject cloakroom.Token, mark command.SubjectRecord, fields []cloakroom.Token) error
+	DropFields(subject cloakroom.Token, fields []cloakroom.Token) error
+	Hold(subject cloakroom.Token) error
+	Rebase(index uint64, schema uint32, now uint64)
+}
+
+// directoryMachine adapts the directory's state to replica.Machine, and publishes each new view.
+type directoryMachine struct {
+	*directory.Machine
+	publish func(*directory.View)
+	open    func(dst, sealed []byte) ([]byte, error)
+	opened  []byte // reused; Apply has one caller at a time
+}
+
+func (m *directoryMachine) Apply(index uint64, data []byte) (any, error) {
+	opened, err := m.open(m.opened[:0], data)
+	if err != nil {
+		return nil, fmt.Errorf("open command: %w", err)
+	}
+	m.opened = opened
+	result, err := m.ApplyKnown(index, opened)
+	if err != nil {
+		return nil, err
+	}
+	m.publish(m.Load())
+	return result, nil
+}
+
+func (m *directoryMachine) Snapshot() (replica.View, error) { return m.Machine.Snapshot(), nil }
+
+func (m *directoryMachine) Restore(r io.Reader) error {
+	if err := m.Machine.Restore(r); err != nil {
+		return err
+	}
+	m.publish(m.Load())
+	return nil
+}

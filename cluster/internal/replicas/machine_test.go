@@ -1,0 +1,44 @@
+package replicas
+
+import (
+	"io"
+	"sync/atomic"
+	"testing"
+
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/internal/config"
+	"cloakroom/cluster/internal/groups"
+)
+
+// A lease names the last entry that somebody was told of: a time only when the
+// next one has come, and all there is after a snapshot.
+func TestGrantsLeaveTheLastTimeOut(t *testing.T) {
+	var m groups.Member
+	machine := &sealedMachine{Machine: keepsNothing{}, written: &m.Written, wrote: new(atomic.Bool),
+		open: func(dst []byte, _, _ uint32, sealed []byte) ([]byte, error) { return append(dst, sealed...), nil }}
+	timed := command.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}})
+	wrote := command.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}, {Kind: command.Put}})
+	for i, step := range []struct {
+		batch []byte
+		want  uint64
+	}{{timed, 0}, {timed, 1}, {wrote, 3}, {timed, 3}, {wrote, 5}, {timed, 5}, {timed, 6}, {nil, 8}, {timed, 8}} {
+		if _, err := machine.Apply(uint64(i+1), step.batch); err != nil {
+			t.Fatal(err)
+		}
+		if got := m.Written.Load(); got != step.want {
+			t.Errorf("after entry %d: written up to %d, want %d", i+1, got, step.want)
+		}
+	}
+	if err := machine.Restore(nil); err != nil || m.Written.Load() != 0 {
+		t.Errorf("after a snapshot: written up to %d, %v", m.Written.Load(), err)
+	}
+}
+
+// keepsNothing is the state of a shard that is told and forgets.
+type keepsNothing struct{ config.Machine }
+
+func (keepsNothing) Apply(_ uint64, _ []byte, r []command.Result) ([]command.Result, error) {
+	return r, nil
+}
+
+func (keepsNothing) Restore(io.Reader) error { return nil }

@@ -1,0 +1,241 @@
+// Package replicas starts this node's replicas, and owns their logs on disk. Its callers decide when a
+// replica runs. The [Manager] guarantees that no identity starts empty twice. For recoveries it also
+// reads a log outside of any group, as a [Copy]. A Manager is safe for concurrent use, but only one
+// goroutine at a time may start and stop the replicas of a group.
+package replicas
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/config"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/network"
+	"cloakroom/cluster/replica"
+	"cloakroom/cluster/wal"
+)
+
+// Manager starts and stops this node's replicas, and opens their logs. Its callers decide when.
+type Manager struct {
+	local      *local.Node
+	groups     *groups.Table
+	net        *network.Network
+	NewReplica func(replica.Config) (*replica.Replica, error)
+
+	snapshotSlot chan struct{} // lets one shard at a time write its snapshot to disk
+
+	mu       sync.Mutex
+	used     map[string]bool // IDs of the replicas that this process has started
+	migrated map[string]bool // those whose logs it then moved to disk
+}
+
+// New returns a manager that has started no replica.
+func New(lo *local.Node, gs *groups.Table, net *network.Network) *Manager {
+	return &Manager{local: lo, groups: gs, net: net, NewReplica: replica.New, snapshotSlot: make(chan struct{}, 1),
+		used: make(map[string]bool), migrated: make(map[string]bool)}
+}
+
+// StartMember starts a replica. If found is set, the replica bootstraps its group; otherwise it
+// waits for the leader to contact it. The caller must then call SetMember.
+//
+// No identity is started twice: the second replica would have an empty log, and would forget the
+// votes and entries of the first.
+func (rs *Manager) StartMember(g *groups.Group, self replica.Identity, found bool) (*groups.Member, error) {
+	m := newMember(g, self)
+	machine, err := rs.machineFor(g, m)
+	if err != nil {
+		return nil, fmt.Errorf("make state of %s: %w", g.ID, err)
+	}
+	conf := rs.replicaConfig(g, self, machine)
+	conf.Bootstrap = found
+	if err := rs.launch(g, m, conf); err != nil {
+		return nil, errors.Join(err, m.Release())
+	}
+	return m, nil
+}
+
+// StartSeeded starts the only voter of a shard's new generation, in memory, on the copy p at index.
+// On success the member owns the copy.
+func (rs *Manager) StartSeeded(g *groups.Group, self replica.Identity, p *Copy, index uint64) (*groups.Member, error) {
+	m := newMember(g, self)
+	conf := rs.replicaConfig(g, self, rs.attachMachine(g, m, p.SeedableMachine))
+	conf.Seed = index
+	if err := rs.launch(g, m, conf); err != nil {
+		return nil, errors.Join(err, m.Release())
+	}
+	m.State = p.SeedableMachine
+	return m, nil
+}
+
+func newMember(g *groups.Group, self replica.Identity) *groups.Member {
+	return &groups.Member{Self: self, Generation: g.Generation.Load(), WireID: []byte(self.ID)}
+}
+
+// replicaConfig returns the configuration that all local replicas of g have in common.
+func (rs *Manager) replicaConfig(g *groups.Group, self replica.Identity, machine replica.Machine) replica.Config {
+	conf := replica.Config{
+		Group: g.ID.String(), Generation: g.Generation.Load(), Identity: self, Machine: machine,
+		MapLog: rs.local.Config.MapLog, UnmapLog: rs.local.Config.UnmapLog, LogBudget: rs.local.Config.LogBudget, Logger: rs.local.Logger,
+		SealSnapshot: rs.local.Config.SealSnapshot, OpenSnapshot: rs.local.Config.OpenSnapshot, SnapshotSize: rs.local.Config.SnapshotSize,
+		SnapshotSlots: rs.snapshotSlot,
+	}
+	if shard, ok := machine.(*sealedMachine); ok {
+		if state, ok := shard.Machine.(interface{ Size() int64 }); ok {
+			conf.StateSize = state.Size
+		}
+	}
+	if g.ID == directory.DirectoryGroup {
+		conf.LogBudget, conf.SnapshotSlots = rs.local.Config.DirectoryLogBudget, nil
+	}
+	return conf
+}
+
+// launch opens the member's log and stream, and starts its replica.
+func (rs *Manager) launch(g *groups.Group, m *groups.Member, conf replica.Config) (err error) {
+	if !rs.MarkUsed(m.Self.ID) {
+		return fmt.Errorf("start replica of %s: its identity was used before: %w", g.ID, cloakroom.ErrConflict)
+	}
+	defer func() {
+		if err != nil {
+			rs.UnmarkUsed(m.Self.ID) // it never ran
+		}
+	}()
+	// The caller's view may be outdated, so check again. Only the listing says whether a replica is in
+	// memory, and an empty one with the ID of a log on disk would pass for that copy in a recovery.
+	_, info, listed := rs.local.Directory().Replica(m.Self.ID)
+	ofShard := g.ID != directory.DirectoryGroup
+	if ofShard && !listed && !conf.Bootstrap {
+		return fmt.Errorf("start replica of %s: %w", g.ID, ErrReplicaLeft)
+	}
+	if rs.local.Config.Disk != nil && (!ofShard || listed && info.Durable || rs.isMigrated(m.Self.ID)) {
+		if m.Store, err = rs.openStore(g, m.Self); err != nil {
+			return err
+		}
+		conf.Store = m.Store
+	}
+	if err := rs.connect(g, m, &conf); err != nil {
+		return err
+	}
+	m.Replica, err = rs.NewReplica(conf)
+	return err
+}
+
+// MarkUsed marks a replica ID as used. It returns false if it was used already.
+func (rs *Manager) MarkUsed(id string) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.used[id] {
+		return false
+	}
+	rs.used[id] = true
+	return true
+}
+
+func (rs *Manager) UnmarkUsed(id string) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	delete(rs.used, id)
+}
+
+// IsUsed reports whether this process has started a replica with that ID.
+func (rs *Manager) IsUsed(id string) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return rs.used[id]
+}
+
+// connect opens the member's Raft transport, if the node has a network.
+func (rs *Manager) connect(g *groups.Group, m *groups.Member, conf *replica.Config) error {
+	if rs.local.Alone() {
+		return nil
+	}
+	stream, err := rs.net.OpenStream(g, m.Self)
+	if err != nil {
+		return fmt.Errorf("open stream of %s: %w", g.ID, err)
+	}
+	m.Stream, conf.Stream = stream, stream
+	return nil
+}
+
+// machineFor makes the state machine of a member.
+func (rs *Manager) machineFor(g *groups.Group, m *groups.Member) (replica.Machine, error) {
+	shard, ok := g.ID.Shard()
+	if !ok {
+		m.DirState = directory.New()
+		return &directoryMachine{Machine: m.DirState, publish: rs.local.Publish, open: rs.groups.OpenDirectory}, nil
+	}
+	machine, err := rs.local.Config.Machine(shard)
+	if err != nil {
+		return nil, err
+	}
+	m.State, _ = machine.(io.Closer)
+	return rs.attachMachine(g, m, machine), nil
+}
+
+// attachMachine makes machine the member's state, and wraps it so that entries are decrypted first.
+func (rs *Manager) attachMachine(g *groups.Group, m *groups.Member, machine config.Machine) replica.Machine {
+	shard, _ := g.ID.Shard()
+	m.Machine = machine
+	return &sealedMachine{Machine: machine, open: rs.local.Config.OpenBatch, group: uint32(shard), generation: m.Generation, written: &m.Written, wrote: &rs.groups.Wrote}
+}
+
+// markMigrated records that a replica that ran in memory may now restart from its log on disk.
+func (rs *Manager) markMigrated(id string) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	delete(rs.used, id)
+	rs.migrated[id] = true
+}
+
+// isMigrated reports whether this incarnation has moved a replica's log to disk.
+func (rs *Manager) isMigrated(id string) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return rs.migrated[id]
+}
+
+// Wanted returns the replica of g that this incarnation should run, or nil, and whether the
+// directory lists m in any state. A replica that ran here before m is never wanted. A view that
+// names one is outdated, as it is until a directory replica that this node created gets listed.
+func (rs *Manager) Wanted(view *directory.View, g *groups.Group, m *groups.Member) (want *directory.ReplicaInfo, listed bool) {
+	info, _ := view.Group(g.ID)
+	for i := range info.Replicas {
+		r := &info.Replicas[i]
+		isRunning := m != nil && r.ID == m.Self.ID
+		listed = listed || isRunning
+		if r.Node == rs.local.Name && r.State != directory.Leaving && (isRunning || rs.hasLog(g.ID, r) && !rs.IsUsed(r.ID)) {
+			want = r
+		}
+	}
+	return want, listed
+}
+
+// hasLog reports whether this node can have the log of its replica r: r belongs to this incarnation,
+// or is a shard replica on disk. The directory's log was already looked for at the start.
+func (rs *Manager) hasLog(g directory.GroupID, r *directory.ReplicaInfo) bool {
+	return r.Incarnation == rs.local.Incarnation || r.Durable && g != directory.DirectoryGroup
+}
+
+// LeavingOnDisk returns a leaving shard replica whose log is on this node's disk, or nil. Such a
+// replica must run and vote until its group has removed it.
+func (rs *Manager) LeavingOnDisk(view *directory.View, g *groups.Group) *directory.ReplicaInfo {
+	info, _ := view.Group(g.ID)
+	for i := range info.Replicas {
+		r := &info.Replicas[i]
+		if r.Node != rs.local.Name || r.State != directory.Leaving || !r.Durable || rs.local.Config.Disk == nil || g.ID == directory.DirectoryGroup || rs.IsUsed(r.ID) {
+			continue
+		}
+		if _, _, err := wal.Inspect(rs.local.Config.Disk.FS, rs.FolderOf(g.ID, r.ID)); err == nil {
+			return r
+		}
+	}
+	return nil
+}
+
+// ErrReplicaLeft means that this node's replica has left its group.
+var ErrReplicaLeft = fmt.Errorf("the replica has left the group: %w", cloakroom.ErrConflict)

@@ -1,0 +1,137 @@
+package cluster
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/monitor"
+	"cloakroom/cluster/wire"
+)
+
+type (
+	// State is a node's report about itself.
+	State = monitor.State
+	// Checkup is the current health of a node and its replicas.
+	Checkup = monitor.Checkup
+)
+
+// WarnReplicaStopped is the kind of the [Warning] about a replica that has failed.
+const WarnReplicaStopped = monitor.WarnReplicaStopped
+
+// AskAt calls the node at an address, and returns its reply and its identity. This node need not be
+// a member. If TLS fails, AskAt retries with the handshake for expired certificates, which only some
+// methods allow.
+func (c *Cluster) AskAt(ctx context.Context, addr string, method wire.Method, request []byte) ([]byte, Peer, error) {
+	return c.net.AskAt(ctx, addr, method, request)
+}
+
+// Reach dials an address and returns the identity of the node that answers.
+func (c *Cluster) Reach(ctx context.Context, addr string) (Peer, error) {
+	return c.net.Reach(ctx, addr)
+}
+
+// Alive reports whether this node has recently heard the registered incarnation of a node.
+func (c *Cluster) Alive(node string) bool { return c.tracker.Alive(node) }
+
+// SilentFor returns how long this node has not heard an incarnation of a node. It counts ticks, and
+// may overestimate by up to two seconds. It returns false if it has never heard that incarnation.
+func (c *Cluster) SilentFor(node, life string) (time.Duration, bool) {
+	return c.tracker.SilentFor(node, life)
+}
+
+// Responds reports whether the registered incarnation of a node answers as a member. It uses the
+// existing connection, so it works even if the node's address now leads to another node.
+func (c *Cluster) Responds(ctx context.Context, node string) bool {
+	return c.monitor.Responds(ctx, node)
+}
+
+// ExpectedBack reports whether a node shut down cleanly a short while ago. That ends after
+// half the handover window at the latest: a warning must come while the node can still get
+// the keys without a custodian.
+func (c *Cluster) ExpectedBack(node string) bool { return c.monitor.ExpectedBack(node) }
+
+// States returns the State of every active node that answers, by node name.
+func (c *Cluster) States(ctx context.Context) map[string]State { return c.monitor.States(ctx) }
+
+// Ability asks a node for the problem type with which it refuses requests, and for the free
+// bytes on its disk. If it does not say, they are "" and math.MaxUint64.
+func (c *Cluster) Ability(ctx context.Context, node string) (refusal string, freeDisk uint64) {
+	return c.monitor.Ability(ctx, node)
+}
+
+// Checkups polls every node and every voter. A node that does not answer is missing from the result.
+func (c *Cluster) Checkups(ctx context.Context) map[string]*Checkup { return c.monitor.Checkups(ctx) }
+
+// Now returns the time by which grants, bearer tokens and approvals expire. That is this node's
+// clock, unless most nodes agree on another time. It usually costs one atomic load more than the clock.
+func (c *Cluster) Now() time.Time { return c.monitor.Now() }
+
+// Trust replaces the certificate of this node and the roots it trusts, for
+// connections that begin from now on.
+func (c *Cluster) Trust(certificate tls.Certificate, roots *x509.CertPool) error {
+	return c.net.Trust(certificate, roots)
+}
+
+// Addr returns the address at which other nodes dial this one, or "" if it has no network.
+func (c *Cluster) Addr() string {
+	if c.local.Alone() {
+		return ""
+	}
+	return c.net.Addr()
+}
+
+// AskKeyHolder calls the node at an address. Both nodes prove that they have the keys, and
+// neither incarnation needs to be registered.
+func (c *Cluster) AskKeyHolder(ctx context.Context, addr string, method wire.Method, request []byte) ([]byte, Peer, error) {
+	return c.net.AskKeyHolder(ctx, addr, method, request)
+}
+
+// HeardByAny reports whether this node, or according to gossip another one, has recently heard node.
+func (c *Cluster) HeardByAny(node string) bool {
+	info, _ := c.Directory().Node(node)
+	return c.tracker.IsAlive(&info) || c.net.AliveByGossip(&info)
+}
+
+// OwnState returns this node's State.
+func (c *Cluster) OwnState() State {
+	s, _ := c.monitor.State(context.Background(), c.local.Name)
+	return s
+}
+
+// Leaders returns the node that leads each group, as far as this node knows.
+func (c *Cluster) Leaders() map[directory.GroupID]string { return c.monitor.Leaders(c.Directory()) }
+
+// LatestNow is Now, but without a majority it returns the latest clock that was heard.
+// An approval is checked against it: two nodes cannot tell whose clock is wrong.
+func (c *Cluster) LatestNow() time.Time {
+	_, latest := c.monitor.MajorityTime()
+	return latest
+}
+
+// AskAudit sends an audit log query to another node, which passes it to [Config.Audit].
+func (c *Cluster) AskAudit(ctx context.Context, node string, question []byte) ([]byte, error) {
+	return c.net.Ask(ctx, node, wire.Audit, question)
+}
+
+func (c *Cluster) serveAudit(ctx context.Context, question []byte) ([]byte, error) {
+	if c.local.Config.Audit == nil {
+		return nil, cloakroom.ErrUnavailable
+	}
+	return c.local.Config.Audit(ctx, question)
+}
+
+// AskSearch sends a search to another node, which hands it to [Config.Search].
+func (c *Cluster) AskSearch(ctx context.Context, node string, request []byte) ([]byte, error) {
+	return c.net.Ask(ctx, node, wire.Search, request)
+}
+
+func (c *Cluster) serveSearch(ctx context.Context, request []byte) ([]byte, error) {
+	if c.local.Config.Search == nil {
+		return nil, cloakroom.ErrUnavailable
+	}
+	return c.local.Config.Search(ctx, request)
+}

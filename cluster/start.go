@@ -1,0 +1,274 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/cleanup"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/history"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/rollback"
+	"cloakroom/cluster/replica"
+)
+
+// Enter founds a cluster, or joins the cluster of its seed nodes. It starts only the directory
+// group, and returns when this node's own view lists the node. The shards start later, with
+// [Cluster.Start], because their encryption keys take their numbers from the directory.
+//
+// Enter can be called once. After an error the caller must call Close.
+// [cloakroom.ErrConflict] means that a node of this name is already running.
+func (c *Cluster) Enter(ctx context.Context) error {
+	ctx, leave, err := c.enterStage(ctx, entering)
+	if err != nil {
+		return fmt.Errorf("start cluster: %w", err)
+	}
+	defer leave()
+	if err := c.enterDirectory(ctx); err != nil {
+		return fmt.Errorf("start cluster: %w", err)
+	}
+	return nil
+}
+
+// enterDirectory starts the directory replica, registers this node, and starts the background loops.
+func (c *Cluster) enterDirectory(ctx context.Context) error {
+	m, kept, err := c.joiner.StartDirectory()
+	if err != nil {
+		return err
+	}
+	c.running.Go(c.dirClient.RecordErasuresLoop) // stopped by shutdown
+	if c.local.Config.Disk != nil {
+		c.comparer.MarkLoaded()
+		c.running.Go(func() { c.comparer.Run(c.joiner.PeerAddrs) }) // stopped by shutdown
+	}
+	err = c.unlessRecovered(ctx, func(ctx context.Context) error { return c.joiner.FoundOrJoin(ctx, m, kept) })
+	if err == nil {
+		err = c.dirClient.PrepareLevel(c.Directory().Settings.Level)
+	}
+	if err != nil || c.local.Alone() {
+		return err
+	}
+	if c.local.History().Since == history.NotJoined {
+		c.local.NoteInHistory(func(h *history.History) { h.Since = c.Directory().Epoch })
+	}
+	c.local.DiskView.Store(nil)                             // this node's view is now more recent
+	c.running.Go(func() { c.reconciler.Run(c.groups.Dir) }) // stopped by shutdown
+	c.running.Go(c.tickLoop)                                // stopped by shutdown
+	c.running.Go(c.viewLeases.renewViewLoop)                // stopped by shutdown
+	if c.local.Config.Disk != nil {
+		c.running.Go(func() { rollback.Report(c.local, c.groups, c.net, c.dirClient, c.replicas) }) // stopped by shutdown
+		c.running.Go(func() { cleanup.Run(c.local, c.groups, c.monitor, c.replicas, c.Propose) })   // stopped by shutdown
+		c.running.Go(c.recoverer.AnnounceRecoveryLoop)                                              // stopped by shutdown
+	}
+	if c.local.Config.Network.Gossip {
+		c.running.Go(c.net.RunGossip) // stopped by shutdown
+	}
+	c.running.Go(c.reconciler.BalanceLeadsLoop) // stopped by shutdown
+	return nil
+}
+
+// unlessRecovered runs enter and returns its result. If a recovery is ordered on this node
+// first, it cancels enter and runs the recovery. If a newer recovery supersedes the node, it
+// cancels enter and returns ErrSuperseded.
+func (c *Cluster) unlessRecovered(ctx context.Context, enter func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	entered := make(chan error, 1)
+	c.busy.Go(func() { entered <- enter(ctx) }) // ends with ctx
+	instead := func() error { return ErrSuperseded }
+	select {
+	case err := <-entered:
+		return err
+	case instead = <-c.recoverer.DirectoryTasks():
+	case <-c.local.SupersededCtx.Done():
+	}
+	cancel()
+	<-entered
+	return instead()
+}
+
+// Start starts the shard groups. On a founder it returns when the node leads every shard and
+// has set its time. On a joiner it returns when every shard's leader has answered; the node's own
+// replicas start in the background, and [Cluster.Status] shows their progress.
+//
+// Start can be called once. After an error the caller must call Close.
+func (c *Cluster) Start(ctx context.Context) error {
+	ctx, leave, err := c.enterStage(ctx, starting)
+	if err != nil {
+		return fmt.Errorf("start shards: %w", err)
+	}
+	defer leave()
+	view := c.Directory()
+	shards := make([]*groups.Shard, len(view.Shards))
+	for i := range shards {
+		shards[i] = groups.NewShard(cloakroom.ShardID(i), view.Shards[i].Generation)
+		c.writer.startBatcher(shards[i])
+	}
+	founder := c.local.IsFounder()
+	if founder {
+		if err := c.startFounded(ctx, view, shards); err != nil {
+			c.stopShards(shards)
+			return fmt.Errorf("start shards: %w", err)
+		}
+	}
+	c.groups.Shards.Store(&shards) // from now on, RPCs for shards are answered
+	if c.local.Alone() {
+		c.running.Go(c.tickLoop) // stopped by shutdown
+	} else {
+		for _, s := range shards {
+			c.running.Go(func() { c.reconciler.Run(s.Group) }) // stopped by shutdown
+		}
+		c.running.Go(c.readLeases.renewLeasesLoop) // stopped by shutdown
+	}
+	if !founder {
+		if err := c.awaitShards(ctx, shards); err != nil {
+			return fmt.Errorf("start shards: %w", err)
+		}
+	}
+	if err := c.viewLeases.awaitViewLease(ctx); err != nil {
+		return fmt.Errorf("start shards: %w", err)
+	}
+	if !founder && view.Settings.RecoveryMode == directory.Continuous {
+		c.writer.awaitTime(ctx, shards)
+	}
+	c.groups.Ready.Store(&shards)
+	return nil
+}
+
+// errStage means that Enter or Start was called twice, out of order, or after Close.
+var errStage = errors.New("started before, or closed")
+
+// enterStage moves c to the next stage. The returned context also ends when c closes.
+// The caller must call leave when the work of the stage is done.
+func (c *Cluster) enterStage(ctx context.Context, next stage) (_ context.Context, leave func(), err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stage != next-1 {
+		return nil, nil, errStage
+	}
+	c.stage = next
+	c.busy.Add(1)
+	ctx, cancel := context.WithCancel(ctx)
+	release := context.AfterFunc(c.local.Ctx, cancel)
+	return ctx, func() {
+		release()
+		cancel()
+		c.busy.Done()
+	}, nil
+}
+
+// startFounded starts the founder's shard replicas in parallel.
+func (c *Cluster) startFounded(ctx context.Context, view *directory.View, shards []*groups.Shard) error {
+	errs := make([]error, len(shards))
+	var wg sync.WaitGroup
+	for i, s := range shards {
+		r := view.Shards[i].Replicas[0] // the founder's replica: no other has been placed yet
+		wg.Go(func() { errs[i] = c.startShard(ctx, s, replica.Identity{ID: r.ID, Addr: r.Address}) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// startShard bootstraps one shard, waits until this node leads it, and sets its time.
+func (c *Cluster) startShard(ctx context.Context, s *groups.Shard, self replica.Identity) error {
+	m, err := c.replicas.StartMember(s.Group, self, true)
+	if err != nil {
+		return err
+	}
+	c.groups.SetMember(s.Group, m)
+	if err := m.Replica.AwaitLead(ctx); err != nil {
+		return err
+	}
+	if term, ok := m.Replica.Lead(); ok {
+		m.Granted.Bootstrap(term) // the only voter: there was no earlier leader
+	}
+	return c.writer.setTime(ctx, s, c.local.Config.Clock.Now())
+}
+
+// tickLoop runs once a second until the cluster closes. It counts and signals the tick,
+// advances the time of the shards that this node leads, and polls the other nodes.
+func (c *Cluster) tickLoop() {
+	var listening sync.WaitGroup
+	defer listening.Wait()
+	defer c.writer.rewinding.Wait()
+	var busy atomic.Bool // a silent node must not hold up the next tick
+	listen := func() {
+		if !c.local.Alone() && busy.CompareAndSwap(false, true) {
+			listening.Go(func() { // ends with c.local.Ctx
+				c.monitor.PollPeers(c.local.Ctx)
+				busy.Store(false)
+			})
+		}
+	}
+	for {
+		listen()
+		select {
+		case now := <-c.local.Config.Clock.After(local.TickInterval):
+			c.local.Tick()
+			c.writer.advanceTime(now)
+			c.monitor.CheckClock()
+		case <-c.local.Ctx.Done():
+			return
+		}
+	}
+}
+
+// shardStartTimeout is how long a starting node waits for a shard without a majority. Other
+// nodes may be starting too.
+const shardStartTimeout = 20 * time.Second
+
+// shardProbeTimeout is how often the starting node checks whether further waiting can help.
+const shardProbeTimeout = 4 * time.Second
+
+// waitsForOperator reports whether a shard on disk has lost too many logs to elect a leader.
+// A shard in memory may still restart empty by itself.
+func (c *Cluster) waitsForOperator(view *directory.View, s *groups.Shard) bool {
+	return view.StoresOnDisk(s.ID) && c.recoverer.CannotElect(view, &view.Shards[s.ShardID])
+}
+
+// awaitShards returns when every shard either has a leader that answers, or has lost too many
+// voters to elect one. Such a shard must not keep the node from serving the others.
+func (c *Cluster) awaitShards(ctx context.Context, shards []*groups.Shard) error {
+	for begun := c.local.Uptime(); ; {
+		attempt, cancel := context.WithTimeout(ctx, shardProbeTimeout)
+		silent, err := c.reader.probeShards(attempt, shards)
+		final := attempt.Err() == nil || ctx.Err() != nil
+		cancel()
+		if err == nil || final {
+			return err
+		}
+		view := c.Directory()
+		if slices.ContainsFunc(silent, func(s *groups.Shard) bool {
+			status, _ := c.monitor.GroupStatus(s.Group, nil)
+			return !c.waitsForOperator(view, s) && (status.Majority || c.local.Uptime()-begun < shardStartTimeout)
+		}) {
+			continue
+		}
+		for _, s := range silent {
+			c.local.Logger.Error("shard without a majority: this node answers for the others, and for this one once it has a leader",
+				"group", s.ID.String(), "copies on", strings.Join(c.liveVoterNodes(s.ID), ", "))
+		}
+		return nil
+	}
+}
+
+// liveVoterNodes returns the nodes that were heard recently and hold a voter of g.
+func (c *Cluster) liveVoterNodes(g directory.GroupID) (nodes []string) {
+	view := c.Directory()
+	group, _ := view.Group(g)
+	for i := range group.Replicas {
+		r := &group.Replicas[i]
+		if n, _ := view.Node(r.Node); r.State == directory.Voter && view.LogSurvives(r) && c.tracker.IsAlive(&n) {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
+}
