@@ -21,7 +21,8 @@ import (
 // hazards names the rules that a test leaves out, to show that each is needed. The product
 // knows nothing of them: rewire puts a faulty step in the place of a sound one.
 type hazards struct {
-	replica replica.Hazards // of every replica
+	readBeforeOwnTerm bool               // a replica acts as the leader as soon as it is elected
+	beforeStore       func(group string) // called before each write to a log, to simulate a slow disk
 
 	oneMoreWaits bool // a surplus replica gets no vote, so that a scene has a learner
 	membersStay  bool // nobody is removed from a group
@@ -85,7 +86,14 @@ func (cfg nodeConfig) enter(ctx context.Context) (*Cluster, error) {
 // rewire is for nodeConfig.rewire.
 func (h hazards) rewire(c *Cluster) {
 	c.replicas.NewReplica = func(conf replica.Config) (*replica.Replica, error) {
-		conf.Hazards = h.replica
+		conf.Intercept = func(steps *replica.Steps) {
+			if h.readBeforeOwnTerm {
+				steps.AwaitOwnEntry = func() error { return nil }
+			}
+			if h.beforeStore != nil {
+				steps.BeforeStore = func() { h.beforeStore(conf.Group) }
+			}
+		}
 		return replica.New(conf)
 	}
 	h.rewireReconciler(c.reconciler)
@@ -136,7 +144,7 @@ func (m breakableMachine) Apply(index uint64, data []byte) (any, error) {
 // slowStores returns a nodeConfig.rewire that calls before ahead of each write to a log.
 // Leads stay where they are.
 func slowStores(before func(group string)) func(*Cluster) {
-	return hazards{leadsStay: true, replica: replica.Hazards{BeforeStore: before}}.rewire
+	return hazards{leadsStay: true, beforeStore: before}.rewire
 }
 
 func (h hazards) rewireReconciler(rec *reconcile.Reconciler) {

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/cluster/replica"
 	"cloakroom/securemem"
 )
 
@@ -47,7 +46,7 @@ type simMissing struct {
 
 func simMissings() []simMissing {
 	return []simMissing{
-		{"leaseBeforeOwnTerm", hazards{replica: replica.Hazards{ReadBeforeOwnTerm: true}}, drawLateApply, 3, 10},
+		{"leaseBeforeOwnTerm", hazards{readBeforeOwnTerm: true}, drawLateApply, 3, 10},
 		{"leaseUnentered", hazards{leaseUnentered: true}, drawLonely, 3, 24},
 		{"leaseIndexFirst", hazards{leaseIndexFirst: true}, drawCrowd, 3, 500}, // one in ten to sixty
 		{"leaseNoRound", hazards{leaseNoRound: true}, drawStuck, 3, 40},

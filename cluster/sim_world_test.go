@@ -196,7 +196,7 @@ func (l *simLife) run(ctx context.Context, found bool) error {
 func (l *simLife) config(found bool) nodeConfig {
 	w, n := l.world, l.node
 	left := w.hazards
-	left.replica.BeforeStore = l.store
+	left.beforeStore = l.store
 	cfg := Config{
 		Node: n.name, ClusterID: directory.ID{9}, Shards: w.shards, Clock: n.clock, Uptime: n.uptime().now,
 		Settings: directory.Settings{Replication: 3, RecoveryMode: "none", LeaseMillis: 3000, DeadAfterSec: simDeadAfter},

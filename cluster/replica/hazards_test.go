@@ -78,7 +78,7 @@ func TestHazardSameAddress(t *testing.T) {
 // an entry of its own term is committed.
 func TestHazardReadBeforeOwnTerm(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
-		g := newGroup(t, func(c *Config) { c.Hazards.ReadBeforeOwnTerm = open }, "a", "b", "c")
+		g := newGroup(t, func(c *Config) { c.beforeRaft = hazards{ReadBeforeOwnTerm: open}.disable }, "a", "b", "c")
 		g.same("a", "b", "c")
 		gate := make(chan struct{})
 		for _, name := range []string{"b", "c"} {
@@ -121,9 +121,9 @@ func TestHazardRecoverCluster(t *testing.T) {
 		late := &ledger{load: func() { g.net.hold("at-a", "at-c") }}
 		if open {
 			members := []Member{{Identity{"r-a", "at-a"}, true}, {Identity{"r-b", "at-b"}, true}, {Identity{"r-c", "at-c"}, true}}
-			g.start("b", func(c *Config) { c.Hazards.TakenBack = true })
+			g.start("b", func(c *Config) { c.beforeRaft = hazards{TakenBack: true}.disable })
 			g.start("a", func(c *Config) {
-				c.Hazards.RecoverCluster = &OldLife{State: state, Index: 100, Term: 5, Members: members}
+				c.beforeRaft = hazards{RecoverCluster: &oldSnapshot{State: state, Index: 100, Term: 5, Members: members}}.disable
 			})
 			g.await("a leads", g.peers["a"].Leads)
 			g.start("c", func(c *Config) { c.Machine = late })
@@ -185,8 +185,8 @@ func TestHazardOldSnapshot(t *testing.T) {
 		}
 		c := g.start("c", func(c *Config) {
 			if open {
-				c.Hazards.OldSnapshot = &OldLife{State: binary.BigEndian.AppendUint64(nil, 4711), Index: 100, Term: 3,
-					Members: []Member{{Identity{"r-old", "at-old"}, true}}}
+				c.beforeRaft = hazards{OldSnapshot: &oldSnapshot{State: binary.BigEndian.AppendUint64(nil, 4711), Index: 100, Term: 3,
+					Members: []Member{{Identity{"r-old", "at-old"}, true}}}}.disable
 			}
 		})
 		g.add(c)
@@ -232,7 +232,7 @@ func TestHazardTransferThatNeverEnds(t *testing.T) {
 	for name, do := range work {
 		t.Run(name, func(t *testing.T) {
 			hazard(t, func(t *testing.T, open bool) {
-				g := newGroup(t, func(c *Config) { c.Hazards.NoTransferWatchdog = open }, "a", "b", "c")
+				g := newGroup(t, func(c *Config) { c.beforeRaft = hazards{NoTransferWatchdog: open}.disable }, "a", "b", "c")
 				a := g.peers["a"]
 				g.write(a, 50)
 				setTransferInProgress(a.raft, 1)
@@ -289,7 +289,7 @@ func TestTransferThatEndsLate(t *testing.T) {
 // its own term through, so it never says that it leads.
 func TestHazardTransferThatNeverEndsBeforeAnElection(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
-		g := newGroup(t, func(c *Config) { c.Hazards.NoTransferWatchdog = open }, "a", "b", "c")
+		g := newGroup(t, func(c *Config) { c.beforeRaft = hazards{NoTransferWatchdog: open}.disable }, "a", "b", "c")
 		setTransferInProgress(g.peers["b"].raft, 1)
 		if err := g.peers["a"].TransferLead(t.Context(), g.peers["b"].self); err != nil {
 			t.Fatal(err)
@@ -343,7 +343,7 @@ func TestHazardInstallLoop(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, func(c *Config) {
 			c.LogBudget = 64 << 10
-			c.Hazards.NoInstallWatchdog = open
+			c.beforeRaft = hazards{NoInstallWatchdog: open}.disable
 		}, "c", "a", "b")
 		c := g.peers["c"]
 		g.write(c, 50)
@@ -452,7 +452,7 @@ func TestHazardVerifyLeader(t *testing.T) {
 // refuses the one that was promoted, who alone has all entries.
 func TestHazardVotersByName(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
-		g := newGroup(t, func(c *Config) { c.Hazards.VotersByName = open }, "a", "b")
+		g := newGroup(t, func(c *Config) { c.beforeRaft = hazards{VotersByName: open}.disable }, "a", "b")
 		c := g.start("c", nil)
 		g.add(c)
 		g.await("c has caught up", func() bool {

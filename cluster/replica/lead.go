@@ -84,7 +84,7 @@ const leadRetry = 100 * time.Millisecond
 func (r *Replica) takeLead() {
 	for r.raft.State() == raft.Leader && r.stopped() == nil {
 		term := r.raft.CurrentTerm()
-		if r.workarounds.awaitOwnEntry() == nil {
+		if r.steps.AwaitOwnEntry() == nil {
 			r.leadTerm.Store(term)
 			return
 		}
@@ -137,7 +137,7 @@ func (r *Replica) TransferLead(ctx context.Context, to Identity) error {
 				// A transfer can wait forever for a replication that hangs in a connection (raft
 				// issue 696). Block the peer long enough for several requests to fail, since the
 				// replication may try another request first.
-				r.workarounds.blockPeer(at)
+				r.steps.blockPeer(at)
 			}
 		}}
 	})

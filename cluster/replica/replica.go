@@ -67,7 +67,7 @@ type Config struct {
 	// Seed, if not 0, makes a replica without a store bootstrap its group from the state that Machine
 	// already holds. Seed is the index of that state. For a replica with a store, see [WriteSeed].
 	Seed    uint64
-	Stream  Stream // to the other replicas; Close closes it. May be nil with Found, for a group of one
+	Stream  Stream // to the other replicas; Close closes it. May be nil with Bootstrap, for a group of one
 	Machine Machine
 
 	// SealSnapshot returns a writer that encrypts a snapshot into w; the replica closes it at the end.
@@ -84,7 +84,7 @@ type Config struct {
 	LogBudget int // bytes of log, in memory or on disk; default 64 MiB, at least 64 KiB
 
 	// Store keeps log, term, vote and snapshots on disk. If it is nil, nothing survives the process.
-	// The replica continues from the store's contents, and Found has an effect only if the store is
+	// The replica continues from the store's contents, and Bootstrap has an effect only if the store is
 	// empty. SealSnapshot and OpenSnapshot also apply to the snapshots on disk.
 	Store Store
 	// StateSize returns roughly how many bytes the machine holds. A log on disk may grow in proportion
@@ -97,10 +97,13 @@ type Config struct {
 
 	Logger *slog.Logger // default: none
 
-	Hazards Hazards // for tests: workarounds to disable
+	// Intercept may wrap or replace steps of the replica, before raft starts. The tests of other packages
+	// inject faults with it. It may be nil.
+	Intercept func(*Steps)
 
-	// wrapLog lets tests intercept raft's calls to the log store.
-	wrapLog func(raft.LogStore) raft.LogStore
+	// beforeRaft and wrapLog let this package's tests change the replica and its stores.
+	beforeRaft func(*Replica, *raft.Config, raft.LogStore, raft.StableStore) error
+	wrapLog    func(raft.LogStore) raft.LogStore
 }
 
 const (
@@ -134,21 +137,21 @@ func (c *Config) check() error {
 
 // Replica is one copy of one group.
 type Replica struct {
-	cfg         Config
-	log         entryLog
-	stable      raft.StableStore
-	fsm         *fsm
-	snaps       *snapshots
-	members     *membership
-	streams     *streams
-	trans       *transport
-	raft        *raft.Raft
-	raftLog     *logSink
-	workarounds workarounds
-	gaps        gapDetector
-	proposals   proposals
-	bootstraps  bool        // Config.Found is set and the stores were empty
-	full        atomic.Bool // the disk is nearly full
+	cfg        Config
+	log        entryLog
+	stable     raft.StableStore
+	fsm        *fsm
+	snaps      *snapshots
+	members    *membership
+	streams    *streams
+	trans      *transport
+	raft       *raft.Raft
+	raftLog    *logSink
+	steps      Steps
+	gaps       gapDetector
+	proposals  proposals
+	bootstraps bool        // Config.Found is set and the stores were empty
+	full       atomic.Bool // the disk is nearly full
 
 	// inFlight holds a token while a request to raft is pending, and permanently once shutdownRaft has
 	// taken it. raft never responds to requests that are pending when it shuts down.
@@ -232,14 +235,14 @@ func (r *Replica) start() (err error) {
 		logs = r.cfg.wrapLog(logs)
 	}
 	guard := &guard{park: r.park}
-	guardedLogs := &guardedLog{guard: guard, store: logs, members: r.members, gaps: &r.gaps, proposals: &r.proposals, before: r.cfg.Hazards.beforeStore(r.cfg.Group)}
+	guardedLogs := &guardedLog{guard: guard, store: logs, members: r.members, gaps: &r.gaps, proposals: &r.proposals}
 	guardedStable := &guardedStable{guard: guard, store: stable}
 	logger, raftLog := raftLogger(r.cfg.Logger, r.cfg.Group)
 	r.raftLog = raftLog
 	r.trans = newTransport(r.streams, logger)
 	r.trans.beforeVote = r.extendElectionTimeout
-	r.workarounds = r.allWorkarounds()
-	r.cfg.Hazards.disable(r)
+	r.steps = r.newSteps()
+	guardedLogs.before = r.steps.BeforeStore
 	conf := settings(r.cfg.Identity.ID, logger)
 	if r.bootstraps {
 		founder := configuration([]Member{{Identity: r.cfg.Identity, Voter: true}})
@@ -247,10 +250,15 @@ func (r *Replica) start() (err error) {
 			return err
 		}
 	}
-	if err := errors.Join(r.seedInMemory(conf), r.loadOldLife(conf, guardedLogs, guardedStable)); err != nil {
+	if err := r.seedInMemory(conf); err != nil {
 		return err
 	}
-	if r.raft, err = raft.NewRaft(conf, r.fsm, guardedLogs, guardedStable, r.snaps, r.workarounds.transport); err != nil {
+	if r.cfg.beforeRaft != nil {
+		if err := r.cfg.beforeRaft(r, conf, guardedLogs, guardedStable); err != nil {
+			return err
+		}
+	}
+	if r.raft, err = raft.NewRaft(conf, r.fsm, guardedLogs, guardedStable, r.snaps, r.steps.transport); err != nil {
 		return err
 	}
 	observer := raft.NewObserver(nil, false, func(*raft.Observation) bool {

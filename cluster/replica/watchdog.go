@@ -45,7 +45,7 @@ func (r *Replica) watchdog() {
 			r.forgetTick <- struct{}{} // cannot block, since this is the only sender
 		}
 		if r.gaps.poll() {
-			r.workarounds.parkOnGap(errLogGap)
+			r.steps.parkOnGap(errLogGap)
 		}
 	}
 }
@@ -66,7 +66,7 @@ func (r *Replica) watchTransfer() {
 		if err := r.barrier(); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			r.stuck.Store(0)
 		} else if r.stuck.Add(1) >= stuckProbes {
-			r.workarounds.parkStuck(errTransferStuck)
+			r.steps.parkStuck(errTransferStuck)
 		}
 	})
 }

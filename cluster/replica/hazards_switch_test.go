@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Hazards disables workarounds, each of which prevents a failure that was observed. Tests use it to
+// hazards disables workarounds, each of which prevents a failure that was observed. The tests use it to
 // show that a workaround is needed. The zero value disables none.
-type Hazards struct {
+type hazards struct {
 	// ReadBeforeOwnTerm lets a replica act as leader as soon as it is elected. Its commit index may
 	// then be below an entry that an earlier leader acknowledged.
 	ReadBeforeOwnTerm bool
@@ -25,46 +25,37 @@ type Hazards struct {
 	VotersByName bool
 	// OldSnapshot starts the replica from a snapshot of an earlier incarnation. raft adopts it,
 	// including its configuration.
-	OldSnapshot *OldLife
+	OldSnapshot *oldSnapshot
 	// RecoverCluster starts the replica from such a snapshot with raft.RecoverCluster. The replica's
 	// term then restarts below the snapshot's.
-	RecoverCluster *OldLife
-	// BeforeStore is called in raft's main loop before entries are stored. It simulates a slow disk.
-	BeforeStore func(group string)
+	RecoverCluster *oldSnapshot
 }
 
-// beforeStore returns BeforeStore bound to a group, or nil if it is not set.
-func (h *Hazards) beforeStore(group string) func() {
-	if h.BeforeStore == nil {
-		return nil
-	}
-	return func() { h.BeforeStore(group) }
-}
-
-// OldLife is the snapshot of an earlier incarnation of a replica that has lost its log.
-type OldLife struct {
+// oldSnapshot is the snapshot of an earlier incarnation of a replica that has lost its log.
+type oldSnapshot struct {
 	State       []byte // as a View wrote it
 	Index, Term uint64
 	Members     []Member
 }
 
-// disable replaces the selected workarounds of r. It must be called before raft starts.
-func (h *Hazards) disable(r *Replica) {
+// disable is a Config.beforeRaft that replaces the selected workarounds of r.
+func (h hazards) disable(r *Replica, conf *raft.Config, logs raft.LogStore, stable raft.StableStore) error {
 	if h.ReadBeforeOwnTerm {
-		r.workarounds.awaitOwnEntry = func() error { return nil }
+		r.steps.AwaitOwnEntry = func() error { return nil }
 	}
 	if h.NoTransferWatchdog {
-		r.workarounds.blockPeer, r.workarounds.parkStuck = func(raft.ServerAddress) {}, func(error) {}
+		r.steps.blockPeer, r.steps.parkStuck = func(raft.ServerAddress) {}, func(error) {}
 	}
 	if h.NoInstallWatchdog {
-		r.workarounds.parkOnGap = func(error) {}
+		r.steps.parkOnGap = func(error) {}
 	}
 	if h.TakenBack {
 		r.snaps.floor = noFloor
 	}
 	if h.VotersByName {
-		r.workarounds.transport = byName{r.trans}
+		r.steps.transport = byName{r.trans}
 	}
+	return h.loadOldSnapshot(r, conf, logs, stable)
 }
 
 func noFloor() uint64 { return 0 }
@@ -83,11 +74,11 @@ func (t byName) RequestPreVote(id raft.ServerID, at raft.ServerAddress, req *raf
 	return t.withRetry(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, req, resp) })
 }
 
-// loadOldLife puts the snapshot of OldSnapshot or RecoverCluster, if one is set, into the replica's stores.
-func (r *Replica) loadOldLife(conf *raft.Config, logs raft.LogStore, stable raft.StableStore) error {
-	old := r.cfg.Hazards.OldSnapshot
+// loadOldSnapshot puts the snapshot of OldSnapshot or RecoverCluster, if one is set, into the replica's stores.
+func (h hazards) loadOldSnapshot(r *Replica, conf *raft.Config, logs raft.LogStore, stable raft.StableStore) error {
+	old := h.OldSnapshot
 	if old == nil {
-		old = r.cfg.Hazards.RecoverCluster
+		old = h.RecoverCluster
 	}
 	if old == nil {
 		return nil
@@ -105,7 +96,7 @@ func (r *Replica) loadOldLife(conf *raft.Config, logs raft.LogStore, stable raft
 	if err := taken.Close(); err != nil {
 		return err
 	}
-	if r.cfg.Hazards.RecoverCluster == nil {
+	if h.RecoverCluster == nil {
 		return nil
 	}
 	defer r.snaps.recorded()
