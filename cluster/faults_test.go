@@ -168,7 +168,7 @@ func TestPoisonIsRejectedByAll(t *testing.T) {
 			good := subject(uint64(len(name)), "good")
 			p := c.writer.newProposal([]command.Command{good})
 			for _, junk := range [][]byte{{}, {0xff}, make([]byte, 300), []byte("not a command at all")} {
-				p.items = command.AppendEncoded(p.items, junk)
+				p.items = commandtest.AppendEncoded(p.items, junk)
 				p.ends = append(p.ends, len(p.items))
 			}
 			s := (*c.groups.Shards.Load())[0]

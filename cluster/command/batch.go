@@ -19,19 +19,8 @@ const (
 	ItemOverhead = 4
 )
 
-// AppendBatch appends a batch of the commands to dst.
-func AppendBatch(dst []byte, commands []Command) []byte {
-	at := len(dst)
-	dst = BeginBatch(dst)
-	for i := range commands {
-		dst = AppendItem(dst, &commands[i])
-	}
-	EndBatch(dst[at:], len(commands))
-	return dst
-}
-
-// BeginBatch appends the header of a batch to dst. Add commands with [AppendItem] or
-// [AppendEncoded], and then call [EndBatch].
+// BeginBatch appends the header of a batch to dst. Add commands with [AppendItem], and then
+// call [EndBatch].
 func BeginBatch(dst []byte) []byte {
 	return append(dst, formatBatch, 0, 0, 0, 0)
 }
@@ -40,13 +29,6 @@ func BeginBatch(dst []byte) []byte {
 func AppendItem(dst []byte, c *Command) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(c.Size()))
 	return c.Append(dst)
-}
-
-// AppendEncoded appends a command that [Command.Append] encoded to a batch
-// begun with [BeginBatch].
-func AppendEncoded(dst, encoded []byte) []byte {
-	dst = binary.BigEndian.AppendUint32(dst, uint32(len(encoded)))
-	return append(dst, encoded...)
 }
 
 // EndBatch writes the number of items into the header. batch must start at the header.
@@ -61,8 +43,7 @@ type Batch struct {
 }
 
 // OpenBatch returns an iterator over an encoded batch. It checks the header and the lengths of all
-// items, but not the commands. It returns [cloakroom.ErrMalformed] for any framing that
-// [AppendBatch] does not write.
+// items, but not the commands. It returns [cloakroom.ErrMalformed] for invalid framing.
 func OpenBatch(b []byte) (Batch, error) {
 	r := reader{rest: b}
 	if r.take(1)[0] != formatBatch {

@@ -1,7 +1,7 @@
 // Package command defines the entries of a shard's log, and their encoding.
 //
 // A proposer fills in a [Command], calls [Command.SortFields], and encodes one or more commands with
-// [AppendBatch]. The batch becomes one log entry. Each replica reads it with [OpenBatch] and [Decode],
+// [AppendItem]. The batch becomes one log entry. Each replica reads it with [OpenBatch] and [Decode],
 // and answers every command with a [Result]. [Result.Err] turns a result into an error for the caller.
 //
 // A read returns [Records]. The record under a subject's own token is a [SubjectRecord]. After an

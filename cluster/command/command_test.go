@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"flag"
@@ -11,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom"
-
 	"pgregory.net/rapid"
+
+	"cloakroom"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -78,7 +79,7 @@ func TestCommandGolden(t *testing.T) {
 		}
 	}
 	golden(t, "command-1.golden", lines)
-	golden(t, "batch-1.golden", [][]byte{AppendBatch(nil, samples()), AppendBatch(nil, nil)})
+	golden(t, "batch-1.golden", [][]byte{appendBatch(nil, samples()), appendBatch(nil, nil)})
 }
 
 func TestForwardGolden(t *testing.T) {
@@ -255,11 +256,11 @@ func TestBatchHandsOutItsItemsInOrder(t *testing.T) {
 		if i%2 == 0 {
 			encoded = AppendItem(encoded, &commands[i])
 		} else {
-			encoded = AppendEncoded(encoded, commands[i].Append(nil))
+			encoded = appendEncoded(encoded, commands[i].Append(nil))
 		}
 	}
 	EndBatch(encoded[len("before"):], len(commands))
-	if want := AppendBatch([]byte("before"), commands); !bytes.Equal(encoded, want) {
+	if want := appendBatch([]byte("before"), commands); !bytes.Equal(encoded, want) {
 		t.Fatal("the two ways to make a batch differ")
 	}
 	batch, err := OpenBatch(encoded[len("before"):])
@@ -278,7 +279,7 @@ func TestBatchHandsOutItsItemsInOrder(t *testing.T) {
 }
 
 func TestOpenBatchRefuses(t *testing.T) {
-	valid := AppendBatch(nil, samples())
+	valid := appendBatch(nil, samples())
 	for name, b := range map[string][]byte{
 		"nothing":      nil,
 		"other format": append([]byte{2}, valid[1:]...),
@@ -332,4 +333,21 @@ func TestRecordsAt(t *testing.T) {
 	if len(r.Buf)+len(r.Spans) != 0 || r.Time != 0 {
 		t.Errorf("after Reset: %+v", r)
 	}
+}
+
+// appendBatch appends a batch of the commands to dst.
+func appendBatch(dst []byte, commands []Command) []byte {
+	at := len(dst)
+	dst = BeginBatch(dst)
+	for i := range commands {
+		dst = AppendItem(dst, &commands[i])
+	}
+	EndBatch(dst[at:], len(commands))
+	return dst
+}
+
+// appendEncoded appends arbitrary bytes as an item to a batch begun with [BeginBatch].
+func appendEncoded(dst, encoded []byte) []byte {
+	dst = binary.BigEndian.AppendUint32(dst, uint32(len(encoded)))
+	return append(dst, encoded...)
 }

@@ -22,8 +22,8 @@ func FuzzDecode(f *testing.F) {
 }
 
 func FuzzBatch(f *testing.F) {
-	f.Add(AppendBatch(nil, samples()))
-	f.Add(AppendBatch(nil, nil))
+	f.Add(appendBatch(nil, samples()))
+	f.Add(appendBatch(nil, nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		batch, err := OpenBatch(b)
 		if err != nil {
@@ -31,7 +31,7 @@ func FuzzBatch(f *testing.F) {
 		}
 		got, items := BeginBatch(nil), batch.Len()
 		for item, ok := batch.Next(); ok; item, ok = batch.Next() {
-			got = AppendEncoded(got, item)
+			got = appendEncoded(got, item)
 		}
 		EndBatch(got, items)
 		if !bytes.Equal(got, b) {

@@ -74,17 +74,6 @@ func (r *Rounds) RecordClock(node string, sent time.Time, answer *Answer) {
 	p.reading, p.heard = newReading(sent, got, answer), true
 }
 
-// Heard returns how long ago a node last answered, and false if it never did.
-func (r *Rounds) Heard(node string) (time.Duration, bool) {
-	now := r.cfg.Now()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if p := r.peers[node]; p != nil && p.heard {
-		return now.Sub(p.at), true
-	}
-	return 0, false
-}
-
 // Agreement is how far apart the clocks of a majority may be.
 const Agreement = 10 * time.Second
 

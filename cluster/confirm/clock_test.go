@@ -28,10 +28,10 @@ func TestClocksComeWithTheAnswers(t *testing.T) {
 		if got := g.rounds.Clocks(); !slices.Equal(got, want) {
 			t.Errorf("Clocks = %v, want %v", got, want)
 		}
-		if age, ok := g.rounds.Heard("b"); !ok || age != time.Second {
+		if age, ok := g.heard("b"); !ok || age != time.Second {
 			t.Errorf("Heard(b) = %v, %t, want 1s", age, ok)
 		}
-		if _, ok := g.rounds.Heard("x"); ok {
+		if _, ok := g.heard("x"); ok {
 			t.Error("heard of a node that never was")
 		}
 	})
@@ -60,7 +60,7 @@ func TestWhoIsNeverNeededIsHeardAllTheSame(t *testing.T) {
 		}
 		last.answer(true)
 		synctest.Wait()
-		if age, ok := g.rounds.Heard("c"); !ok || age != 0 {
+		if age, ok := g.heard("c"); !ok || age != 0 {
 			t.Errorf("Heard(c) = %v, %t, want just now", age, ok)
 		}
 		if g.at("c") != nil {
@@ -208,4 +208,14 @@ func TestALongRoundTripPutsNoClockAhead(t *testing.T) {
 	if offset, _ := r.offsetAt(got); offset > time.Second {
 		t.Errorf("a clock that is right seems %v ahead", offset)
 	}
+}
+
+// heard returns how long ago a node last answered, and false if it never did.
+func (g *rig) heard(node string) (time.Duration, bool) {
+	for _, r := range g.rounds.Clocks() {
+		if r.Node == node {
+			return r.Age, true
+		}
+	}
+	return 0, false
 }

@@ -217,7 +217,7 @@ func TestAnswersThatDoNotFitTheQuestionsCountForNothing(t *testing.T) {
 		g.at("b").reply <- reply{answer: Answer{Yes: []bool{true, true}}}
 		g.at("c").reply <- reply{answer: Answer{}}
 		c.saysNow(false)
-		if _, ok := g.rounds.Heard("b"); ok {
+		if _, ok := g.heard("b"); ok {
 			t.Error("a wrong answer counts as heard")
 		}
 	})

@@ -9,6 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/command/commandtest"
 )
 
 // Some subjects and their records, for tests by hand.
@@ -353,7 +354,7 @@ func TestTokensDoNotChangeSides(t *testing.T) {
 func TestMalformedItemsDoNotStopTheirBatch(t *testing.T) {
 	f := newFixture(t)
 	batch := command.BeginBatch(nil)
-	batch = command.AppendEncoded(batch, []byte("nonsense"))
+	batch = commandtest.AppendEncoded(batch, []byte("nonsense"))
 	p := put(one, field(name, "ada"))
 	batch = command.AppendItem(batch, &p)
 	command.EndBatch(batch, 2)
@@ -394,7 +395,7 @@ func TestLongBatch(t *testing.T) {
 func TestLogThatGoesBackStopsTheMachine(t *testing.T) {
 	f := newFixture(t)
 	f.all()
-	if _, err := f.Apply(1, command.AppendBatch(nil, nil), nil); err == nil {
+	if _, err := f.Apply(1, commandtest.AppendBatch(nil, nil), nil); err == nil {
 		t.Fatal("an entry was applied twice")
 	}
 	if f.Err() == nil {
@@ -424,7 +425,7 @@ func TestFullMemoryStopsTheMachineBetweenCommands(t *testing.T) {
 		v.WriteTo(&before)
 		v.Release()
 		stats := m.Stats()
-		_, err = m.Apply(index, command.AppendBatch(nil, []command.Command{c}), nil)
+		_, err = m.Apply(index, commandtest.AppendBatch(nil, []command.Command{c}), nil)
 		if err == nil {
 			continue
 		}
@@ -434,7 +435,7 @@ func TestFullMemoryStopsTheMachineBetweenCommands(t *testing.T) {
 		if now := m.Stats(); now.Records != stats.Records || now.Slab.Used != stats.Slab.Used || now.Hash != stats.Hash {
 			t.Errorf("a command that failed left %+v, want %+v", now, stats)
 		}
-		_, again := m.Apply(index+1, command.AppendBatch(nil, nil), nil)
+		_, again := m.Apply(index+1, commandtest.AppendBatch(nil, nil), nil)
 		if !errors.Is(again, cloakroom.ErrMemoryFull) || !errors.Is(m.Err(), cloakroom.ErrMemoryFull) {
 			t.Errorf("after it: Apply = %v, Err = %v, want ErrMemoryFull from both", again, m.Err())
 		}

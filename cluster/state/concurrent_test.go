@@ -9,6 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/command/commandtest"
 )
 
 // pair is a subject with two records that always carry the same number.
@@ -47,7 +48,7 @@ func TestReadsBesideWrites(t *testing.T) {
 		for range 100 { // others, so that the index grows beside the readers
 			commands = append(commands, pair{randomToken(r), randomToken(r), randomToken(r)}.put(1))
 		}
-		if _, err := m.Apply(index, command.AppendBatch(nil, commands), nil); err != nil {
+		if _, err := m.Apply(index, commandtest.AppendBatch(nil, commands), nil); err != nil {
 			t.Error(err)
 			break
 		}

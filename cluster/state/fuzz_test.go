@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/command/commandtest"
 )
 
 // Whatever bytes a log holds, replicas stay alike: one that applied everything
@@ -24,7 +25,7 @@ func FuzzApply(f *testing.F) {
 		for i := range commands {
 			commands[i].SchemaEpoch = 4 // that of the sample
 		}
-		f.Add(command.AppendBatch(nil, commands))
+		f.Add(commandtest.AppendBatch(nil, commands))
 	}
 	start := sampleStream(f)
 	slab := newSlab(f, 64<<20)

@@ -9,10 +9,11 @@ import (
 	"testing"
 
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/command/commandtest"
 )
 
 func levelBatch(level uint64) []byte {
-	return command.AppendBatch(nil, []command.Command{{Kind: command.Level, Value: level}})
+	return commandtest.AppendBatch(nil, []command.Command{{Kind: command.Level, Value: level}})
 }
 
 func raised(t *testing.T, m *Machine) *Machine {
@@ -65,7 +66,7 @@ func TestUnknownCommandsStopAShardFromLevel2On(t *testing.T) {
 		"a reserved kind":  {changed(10, byte(command.Slice)), true},
 		"a level":          {levelBatch(command.LastLevel + 1), true},
 		// A fault of the proposer is the same on all replicas, and must not stop them.
-		"a field twice": {command.AppendBatch(nil, []command.Command{{Kind: command.Merge, Fields: make([]command.Field, 2)}}), false},
+		"a field twice": {commandtest.AppendBatch(nil, []command.Command{{Kind: command.Merge, Fields: make([]command.Field, 2)}}), false},
 	} {
 		if _, err := newMachine(t).Apply(1, test.batch, nil); err != nil {
 			t.Errorf("%s, below level 2: %v", name, err)

@@ -10,6 +10,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/command/commandtest"
 )
 
 // Tokens of links, for tests by hand.
@@ -347,7 +348,7 @@ func TestFullMemoryStopsBeforeABind(t *testing.T) {
 		c.SortFields()
 		stats := m.Stats()
 		watch = recorder{}
-		if _, err = m.Apply(index, command.AppendBatch(nil, []command.Command{c}), nil); err == nil {
+		if _, err = m.Apply(index, commandtest.AppendBatch(nil, []command.Command{c}), nil); err == nil {
 			continue
 		}
 		now := m.Stats()
@@ -376,7 +377,7 @@ func TestManyLinkedSubjects(t *testing.T) {
 	for _, token := range subjects {
 		erases = append(erases, command.Command{Kind: command.Erase, Subject: token})
 	}
-	batch := command.AppendBatch(nil, erases)
+	batch := commandtest.AppendBatch(nil, erases)
 	for _, machine := range []*Machine{m, other} {
 		results, err := machine.Apply(m.Applied()+1, batch, nil)
 		if err != nil {
@@ -410,7 +411,7 @@ func fillLinked(t testing.TB, m *Machine, n int, r *rand.Rand) (subjects []cloak
 			commands = append(commands, c)
 			subjects = append(subjects, c.Subject)
 		}
-		results, err := m.Apply(m.Applied()+1, command.AppendBatch(nil, commands), nil)
+		results, err := m.Apply(m.Applied()+1, commandtest.AppendBatch(nil, commands), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/command/commandtest"
 	"cloakroom/securemem"
 )
 
@@ -54,7 +55,7 @@ func (f *fixture) do(c command.Command) command.Result {
 func (f *fixture) all(c ...command.Command) []command.Result {
 	f.t.Helper()
 	f.index++
-	results, err := f.Apply(f.index, command.AppendBatch(nil, c), nil)
+	results, err := f.Apply(f.index, commandtest.AppendBatch(nil, c), nil)
 	if err != nil {
 		f.t.Fatal(err)
 	}

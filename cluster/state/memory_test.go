@@ -5,6 +5,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/command/commandtest"
 )
 
 // maxSubjectBytes is what a subject with one 25-byte name may take, all in.
@@ -86,7 +87,7 @@ func TestApplyHardlyAllocates(t *testing.T) {
 			commands[i].Subject = randomToken(r)
 			commands[i].Fields[0] = command.Field{Token: *name, Record: name[:]}
 		}
-		batch = command.AppendBatch(batch[:0], commands)
+		batch = commandtest.AppendBatch(batch[:0], commands)
 		index++
 		if _, err := m.Apply(index, batch, results); err != nil {
 			t.Fatal(err)

@@ -6,10 +6,11 @@ import (
 	"slices"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"cloakroom"
 	"cloakroom/cluster/command"
-
-	"pgregory.net/rapid"
+	"cloakroom/cluster/command/commandtest"
 )
 
 // tokens of the model test: few, so that commands meet.
@@ -164,7 +165,7 @@ func (r *modelRun) apply(t *rapid.T) {
 			r.sweep(t, c)
 		}
 	}
-	batch := command.AppendBatch(nil, commands)
+	batch := commandtest.AppendBatch(nil, commands)
 	index := r.model.applied + uint64(rapid.IntRange(1, 3).Draw(t, "gap"))
 	*r.watch = recorder{}
 	got, err := r.machine.Apply(index, batch, nil)

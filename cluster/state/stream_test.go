@@ -14,6 +14,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/command/commandtest"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -263,7 +264,7 @@ func eraseSome(t *testing.T, m *Machine, stream []byte) {
 		}
 		rest = rest[recordHead+n:]
 	}
-	results, err := m.Apply(m.Applied()+1, command.AppendBatch(nil, commands), nil)
+	results, err := m.Apply(m.Applied()+1, commandtest.AppendBatch(nil, commands), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

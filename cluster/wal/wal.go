@@ -233,9 +233,6 @@ func syncDirAndParent(fsys disk.FS, dir string) error {
 	return errors.Join(fsys.SyncDir(dir), fsys.SyncDir(filepath.Dir(dir)))
 }
 
-// Identity returns the identity of the replica that owns the folder.
-func (s *Store) Identity() Identity { return s.self }
-
 // Snapshots returns the folder's snapshot store.
 func (s *Store) Snapshots() raft.SnapshotStore { return s.snaps }
 

@@ -118,8 +118,8 @@ func TestTheFolderBelongsToOneReplica(t *testing.T) {
 	any.Identity, any.Boot = Identity{}, 7
 	s, err := Open(any)
 	must(t, err)
-	if s.Identity() != self {
-		t.Errorf("got %+v", s.Identity())
+	if s.self != self {
+		t.Errorf("got %+v", s.self)
 	}
 	must(t, s.Close())
 	if id, boot, err := Inspect(fsys, testDir); err != nil || id != self || boot != 7 {

@@ -16,8 +16,8 @@ func TestGrantsLeaveTheLastTimeOut(t *testing.T) {
 	var m groups.Member
 	machine := &sealedMachine{Machine: keepsNothing{}, written: &m.Written, wrote: new(atomic.Bool),
 		open: func(dst []byte, _, _ uint32, sealed []byte) ([]byte, error) { return append(dst, sealed...), nil }}
-	timed := command.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}})
-	wrote := command.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}, {Kind: command.Put}})
+	timed := commandtest.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}})
+	wrote := commandtest.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}, {Kind: command.Put}})
 	for i, step := range []struct {
 		batch []byte
 		want  uint64

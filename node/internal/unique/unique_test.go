@@ -13,6 +13,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/command/commandtest"
 	"cloakroom/cluster/state"
 	"cloakroom/internal/wait"
 	"cloakroom/node/internal/unique"
@@ -54,7 +55,7 @@ func (w *world) apply(shard int, c command.Command) command.Code {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m := w.machines[shard]
-	results, err := m.Apply(m.Applied()+1, command.AppendBatch(nil, []command.Command{c}), nil)
+	results, err := m.Apply(m.Applied()+1, commandtest.AppendBatch(nil, []command.Command{c}), nil)
 	if err != nil || results[0].Code == command.Malformed {
 		w.t.Fatal(results, err)
 	}
