@@ -68,11 +68,12 @@ func (s *Store) readAll() (*recovery, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.self, s.signed = label.Identity, label.Format == formatSigned
+	s.self = label.Identity
+	s.signed.Store(label.Format == formatSigned)
 	switch {
-	case s.cfg.Signed && !s.signed:
+	case s.cfg.Signed && !s.signed.Load():
 		return nil, errUnsigned
-	case s.signed && s.cfg.Sign == nil:
+	case s.signed.Load() && s.cfg.Sign == nil:
 		return nil, errNoSigner
 	}
 	if s.snaps, err = openSnapshots(s); err != nil {

@@ -172,7 +172,9 @@ func end(s *Store) uint64 {
 
 // rigSigner is signerOf of a store of these tests.
 func rigSigner(magic, plain string) (Signer, error) {
-	return (&Store{cfg: Config{Sign: signing}, signed: signing != nil}).signerOf(magic, plain)
+	s := &Store{cfg: Config{Sign: signing}}
+	s.signed.Store(signing != nil)
+	return s.signerOf(magic, plain)
 }
 
 // signAs is a Signer with that key.

@@ -40,7 +40,7 @@ var (
 // the magic of an unsigned file. An unsigned file in a signed folder is an error.
 func (s *Store) signerOf(magic, plain string) (Signer, error) {
 	switch {
-	case magic == plain && s.signed:
+	case magic == plain && s.signed.Load():
 		return nil, errUnsigned
 	case magic == plain:
 		return nil, nil
@@ -54,24 +54,27 @@ func (s *Store) signerOf(magic, plain string) (Signer, error) {
 
 // signer returns the Signer for new files, or nil if the folder is not signed.
 func (s *Store) signer() Signer {
-	if s.signed {
+	if s.signed.Load() {
 		return s.cfg.Sign
 	}
 	return nil
 }
 
 // Signed reports whether all checksums in the folder are signed.
-func (s *Store) Signed() bool { return s.signed }
+func (s *Store) Signed() bool { return s.signed.Load() }
 
 // Sign converts an unsigned folder into a signed one, by writing all its content again. If a crash
 // interrupts it, the folder opens as an unsigned one, which may contain signed files. No other method
 // changes whether a folder is signed.
 func (s *Store) Sign() error {
-	if s.signed || s.cfg.Sign == nil {
+	if s.cfg.Sign == nil {
 		return nil
 	}
 	s.log.writeMu <- struct{}{}
 	defer func() { <-s.log.writeMu }()
+	if s.signed.Load() { // checked under the lock: another Sign sets it before it may fail
+		return nil
+	}
 	s.snaps.writeMu <- struct{}{}
 	defer func() { <-s.snaps.writeMu }()
 	s.mark.writeMu <- struct{}{}
@@ -81,10 +84,10 @@ func (s *Store) Sign() error {
 	if reason := s.writable(); reason != nil {
 		return reason
 	}
-	s.signed = true
+	s.signed.Store(true)
 	err := s.signAll()
 	if err != nil {
-		s.signed = false
+		s.signed.Store(false)
 		return fmt.Errorf("sign the log: %w", err)
 	}
 	return nil

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
-
-	"cloakroom/cluster/disk/disktest"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
+
+	"cloakroom/cluster/disk/disktest"
 )
 
 // signed runs a test with stores whose checksums are signed.
@@ -144,4 +146,34 @@ func TestALabelIsReadWithoutKeys(t *testing.T) {
 	if _, err := decodeLabel(fmt.Appendf(line, "\n%x\n", sum), nil); err == nil || errors.Is(err, ErrDamaged) {
 		t.Errorf("of a later version: %v", err)
 	}
+}
+
+// Two requests to prepare a level can overlap. The second must not report a signed folder while the
+// first is still at work and may fail.
+func TestSignWaitsForAnotherSign(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fsys := lived(t)
+		conf := config(fsys)
+		conf.Sign = signAs(1)
+		s, err := Open(conf)
+		must(t, err)
+		defer s.Close()
+		must(t, s.Replay(func(*raft.Log) error { return nil }))
+		release := make(chan struct{})
+		fsys.Before(func(disktest.Op) error {
+			<-release
+			return syscall.ENOSPC
+		})
+		results := make(chan error, 2)
+		for range 2 {
+			go func() { results <- s.Sign() }()
+			synctest.Wait()
+		}
+		close(release)
+		for range 2 {
+			if <-results == nil {
+				t.Error("Sign succeeded, although nothing could be written")
+			}
+		}
+	})
 }

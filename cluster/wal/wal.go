@@ -127,7 +127,7 @@ func (c *Config) check() error {
 type Store struct {
 	cfg    Config
 	self   Identity
-	signed bool // all checksums are signed
+	signed atomic.Bool // all checksums are signed
 	log    *log
 	term   *termFile
 	mark   *marker
@@ -184,7 +184,7 @@ func (s *Store) open() error {
 	if err := label.validate(&s.cfg); err != nil {
 		return err
 	}
-	if s.signed = label.Format == formatSigned; s.signed && s.cfg.Sign == nil {
+	if s.signed.Store(label.Format == formatSigned); s.signed.Load() && s.cfg.Sign == nil {
 		return errNoSigner
 	}
 	s.self = label.Identity
