@@ -21,7 +21,7 @@ func BenchmarkAMillionErasures(b *testing.B) {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { memory.Close() })
-	h := newHouseOver(b, nil, 1, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level = 1 })
+	h := newTestClusterOver(b, nil, 1, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level = 1 })
 	n := h.node("n1")
 	for from := 0; from < erasures; from += 250 {
 		var rows directory.RecordErasures
@@ -29,7 +29,7 @@ func BenchmarkAMillionErasures(b *testing.B) {
 			token := sha256.Sum256(fmt.Append(nil, i))
 			rows.Entries = append(rows.Entries, directory.Erasure{Subject: cloakroom.Token(token[:]), Generation: 1, Index: 1, At: 1e12})
 		}
-		h.decide("n1", &directory.Command{RecordErasures: &rows})
+		h.order("n1", &directory.Command{RecordErasures: &rows})
 	}
 	ledger := n.groups.Dir.Member().DirState
 	var image bytes.Buffer

@@ -24,10 +24,10 @@ func (m slowed) Apply(index uint64, batch []byte, results []command.Result) ([]c
 	return m.Machine.Apply(index, batch, results)
 }
 
-// ward is a house of three in which one replica can be held back: that of
+// barrierCluster is a cluster of three in which one replica can be held back: that of
 // n3, which does not lead.
-type ward struct {
-	*house
+type barrierCluster struct {
+	*testCluster
 	gate atomic.Pointer[chan struct{}]
 }
 
@@ -40,9 +40,9 @@ const slack = 300 * time.Millisecond
 // leaseLong is one that nothing in a test outlasts.
 const leaseLong = 30 * time.Second
 
-func newWard(t *testing.T, length time.Duration, rules hazards) *ward {
-	s := &ward{}
-	s.house = newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
+func newBarrierCluster(t *testing.T, length time.Duration, rules hazards) *barrierCluster {
+	s := &barrierCluster{}
+	s.testCluster = newTestCluster(t, 3, 1, func(name string, cfg *nodeConfig) {
 		cfg.Settings.LeaseMillis = uint32(length.Milliseconds())
 		rules.leadsStay = true
 		cfg.rewire = rules.rewire
@@ -58,7 +58,7 @@ func newWard(t *testing.T, length time.Duration, rules hazards) *ward {
 }
 
 // hold has n3 apply nothing until the test ends, or what it returns is called.
-func (s *ward) hold() (release func()) {
+func (s *barrierCluster) hold() (release func()) {
 	gate := make(chan struct{})
 	s.gate.Store(&gate)
 	var once atomic.Bool
@@ -68,12 +68,12 @@ func (s *ward) hold() (release func()) {
 			close(gate)
 		}
 	}
-	s.t.Cleanup(release) // before the house closes
+	s.t.Cleanup(release) // before the cluster closes
 	return release
 }
 
 // lose loses the lead of the shard at n3, for a script that wants it to follow.
-func (s *ward) followers() {
+func (s *barrierCluster) followers() {
 	s.t.Helper()
 	s.await("n3 follows", func() (bool, string) {
 		leader, _ := s.leaderOf(0)
@@ -93,7 +93,7 @@ func (s *ward) followers() {
 }
 
 // erase erases a subject through the leader and returns where.
-func (s *ward) erase(serial uint64) cloakroom.Index {
+func (s *barrierCluster) erase(serial uint64) cloakroom.Index {
 	s.t.Helper()
 	leader, _ := s.leaderOf(0)
 	erase := subject(serial, "")
@@ -111,15 +111,15 @@ func (s *ward) erase(serial uint64) cloakroom.Index {
 // stale plays the script: n3 has the value and a lease, is held back, and the
 // value is erased. It reports whether n3 answers with it once that is settled,
 // and how long the barrier took.
-func (s *ward) stale(serial uint64) (betrayed bool, took time.Duration) {
+func (s *barrierCluster) stale(serial uint64) (betrayed bool, took time.Duration) {
 	s.t.Helper()
 	s.followers()
-	if err := s.node("n1").surely(s.t.Context(), 0, serial, "value"); err != nil {
+	if err := s.node("n1").depositWithRetry(s.t.Context(), 0, serial, "value"); err != nil {
 		s.t.Fatal(err)
 	}
 	s.awaitLeases()
 	s.await("n3 has the value", func() (bool, string) {
-		got, err := s.node("n3").peek(s.t.Context(), 0, serial)
+		got, err := s.node("n3").readLeased(s.t.Context(), 0, serial)
 		return err == nil && got == "value", got
 	})
 	leader, _ := s.leaderOf(0)
@@ -133,7 +133,7 @@ func (s *ward) stale(serial uint64) (betrayed bool, took time.Duration) {
 	took = time.Since(begin)
 	for until := time.Now().Add(leaseSecond / 3); time.Now().Before(until) && !betrayed; <-time.After(time.Millisecond) {
 		ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Second)
-		got, err := s.node("n3").peek(ctx, 0, serial)
+		got, err := s.node("n3").readLeased(ctx, 0, serial)
 		cancel()
 		if err != nil {
 			s.t.Fatal(err)
@@ -147,7 +147,7 @@ func (s *ward) stale(serial uint64) (betrayed bool, took time.Duration) {
 // lease and no longer, and answers from the leader from then on.
 func TestTheBarrierWaitsForWhoMayAnswer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		s := newWard(t, leaseSecond, hazards{})
+		s := newBarrierCluster(t, leaseSecond, hazards{})
 		for serial := range uint64(5) { // the lease may be nearly over by then
 			betrayed, took := s.stale(serial + 1)
 			if betrayed {
@@ -174,7 +174,7 @@ func TestTheBarrierNeedsItsRules(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				s := newWard(t, leaseSecond, rules)
+				s := newBarrierCluster(t, leaseSecond, rules)
 				for serial := range uint64(5) { // the lease may be nearly over by then
 					if betrayed, _ := s.stale(serial + 1); betrayed {
 						return
@@ -189,9 +189,9 @@ func TestTheBarrierNeedsItsRules(t *testing.T) {
 // As soon as the replica applies the erasure the barrier is over.
 func TestTheBarrierEndsWithTheLastReplica(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		s := newWard(t, leaseLong, hazards{})
+		s := newBarrierCluster(t, leaseLong, hazards{})
 		s.followers()
-		if err := s.node("n1").surely(t.Context(), 0, 1, "value"); err != nil {
+		if err := s.node("n1").depositWithRetry(t.Context(), 0, 1, "value"); err != nil {
 			t.Fatal(err)
 		}
 		s.awaitLeases()
@@ -216,7 +216,7 @@ func TestTheBarrierEndsWithTheLastReplica(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if got, err := s.node("n3").peek(t.Context(), 0, 1); err != nil || got != "" {
+		if got, err := s.node("n3").readLeased(t.Context(), 0, 1); err != nil || got != "" {
 			t.Errorf("n3 reads %q, %v", got, err)
 		}
 	})
@@ -225,7 +225,7 @@ func TestTheBarrierEndsWithTheLastReplica(t *testing.T) {
 // A new leader knows nothing of what its predecessor granted.
 func TestANewLeaderWaitsForItsPredecessorsLeases(t *testing.T) {
 	transferred := func(t *testing.T, rules hazards) (took, since time.Duration) {
-		s := newWard(t, leaseSecond, rules)
+		s := newBarrierCluster(t, leaseSecond, rules)
 		s.awaitLeases()
 		leader, others := s.leaderOf(0)
 		m := (*s.node(leader).groups.Shards.Load())[0].Member()
@@ -251,7 +251,7 @@ func TestANewLeaderWaitsForItsPredecessorsLeases(t *testing.T) {
 	})
 	t.Run("left out", func(t *testing.T) {
 		inBubble(t, func(t *testing.T) {
-			if took, since := transferred(t, hazards{settleYoungLeader: true}); took-since > leaseSecond*9/10 {
+			if took, since := transferred(t, hazards{settleNewLeader: true}); took-since > leaseSecond*9/10 {
 				t.Error("it still waits")
 			}
 		})
@@ -262,7 +262,7 @@ func TestANewLeaderWaitsForItsPredecessorsLeases(t *testing.T) {
 // waits for nobody.
 func TestTheFirstLeaderWaitsForNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 1, 1, nil)
+		h := newTestCluster(t, 1, 1, nil)
 		c := subject(1, "value")
 		_, index, err := h.node("n1").Propose(t.Context(), 0, []command.Command{c})
 		if err != nil {
@@ -282,7 +282,7 @@ func TestTheFirstLeaderWaitsForNobody(t *testing.T) {
 // an index that is none of the shard is refused.
 func TestABarrierInVain(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		s := newWard(t, leaseLong, hazards{})
+		s := newBarrierCluster(t, leaseLong, hazards{})
 		s.followers()
 		s.awaitLeases()
 		s.hold()
@@ -311,7 +311,7 @@ func TestABarrierInVain(t *testing.T) {
 // Erasures that come together share what is asked of the replicas.
 func TestBarriersShareTheirAsks(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		s := newWard(t, leaseLong, hazards{})
+		s := newBarrierCluster(t, leaseLong, hazards{})
 		s.followers()
 		s.awaitLeases()
 		leader, _ := s.leaderOf(0)
@@ -349,7 +349,7 @@ func TestBarriersShareTheirAsks(t *testing.T) {
 // A node that died is waited out by who erases, and no longer than a lease.
 func TestADeadNodeIsWaitedOut(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		s := newWard(t, leaseSecond, hazards{})
+		s := newBarrierCluster(t, leaseSecond, hazards{})
 		s.followers()
 		s.awaitLeases()
 		leader, _ := s.leaderOf(0)
@@ -371,7 +371,7 @@ func TestADeadNodeIsWaitedOut(t *testing.T) {
 func TestABarrierOutlastsNoLease(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const length = 2 * settleServeTimeout // or a leader would come to its end
-		s := newWard(t, length, hazards{})
+		s := newBarrierCluster(t, length, hazards{})
 		s.awaitLeases()
 		ctx, cancel := context.WithTimeout(t.Context(), 10*length)
 		defer cancel()
@@ -409,7 +409,7 @@ func TestABarrierOutlastsNoLease(t *testing.T) {
 // erasure waits for the end of its lease.
 func TestNobodyWaitsForAReplicaThatIsGone(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		s := newWard(t, leaseLong, hazards{})
+		s := newBarrierCluster(t, leaseLong, hazards{})
 		s.followers()
 		s.awaitLeases()
 		c := s.node("n3").Cluster

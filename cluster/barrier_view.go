@@ -58,17 +58,17 @@ func (vl *viewLeases) holders(ctx context.Context, m *groups.Member, term, epoch
 // table, and expire by priorExpiry. Only registered incarnations get leases. Those that are still
 // registered are returned, to be polled. One that has ended got no lease after this node saw it
 // end, so the leases of all ended incarnations expire by WaitUntil.
-func (vl *viewLeases) inheritedLeases(priorExpiry, now time.Duration) (lives []lease.Grant, waitUntil time.Duration) {
+func (vl *viewLeases) inheritedLeases(priorExpiry, now time.Duration) (incarnations []lease.Grant, waitUntil time.Duration) {
 	if priorExpiry <= now {
 		return nil, 0
 	}
 	nodes := vl.local.Directory().Nodes // read before LastEnd, so that one of the two covers an incarnation that ends now
 	for i := range nodes {
 		if n := &nodes[i]; n.Active() {
-			lives = append(lives, lease.Grant{Replica: n.Incarnation, Node: n.Name, Expires: priorExpiry})
+			incarnations = append(incarnations, lease.Grant{Replica: n.Incarnation, Node: n.Name, Expires: priorExpiry})
 		}
 	}
-	return lives, min(priorExpiry, vl.local.Views.LastEnd()+vl.local.ViewLength())
+	return incarnations, min(priorExpiry, vl.local.Views.LastEnd()+vl.local.ViewLength())
 }
 
 func (vl *viewLeases) pollHolder(ctx context.Context, _ *groups.Group, who *lease.Grant, epoch uint64) bool {

@@ -9,9 +9,9 @@ import (
 // lease of a view, but it can ask all who may have one.
 func TestARightTakenAwayNeedNotOutwaitTheLeaderBefore(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
+		h := newTestCluster(t, 3, 1, nil)
 		h.await("the lead of the directory moves", func() (bool, string) {
-			from := h.node(h.whoDecides())
+			from := h.node(h.directoryLeader())
 			for _, name := range h.names() {
 				if name != from.name {
 					err := from.reconciler.TransferToVoter(t.Context(), from.groups.Dir, h.node(name).groups.Dir.Member().Self.ID)

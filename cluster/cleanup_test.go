@@ -16,7 +16,7 @@ import (
 
 // holders returns the nodes that have the value of the erased subject in a file, in a snapshot
 // or as the tests seal it.
-func (w *wreck) holders() (nodes []string) {
+func (w *recoveryCluster) holders() (nodes []string) {
 	value := []byte("<value 1>")
 	sealed, _ := seal(nil, 0, 1, value)
 	sealed = sealed[len(sealed)-len(value):]
@@ -32,7 +32,7 @@ func (w *wreck) holders() (nodes []string) {
 }
 
 // heldBy wants the value in the files of those nodes, and the directory to count them.
-func (w *wreck) heldBy(want ...string) {
+func (w *recoveryCluster) heldBy(want ...string) {
 	w.t.Helper()
 	missing, err := w.node("n1").Keepers(0, put(1, 0).Subject)
 	if got := w.holders(); !slices.Equal(got, want) || missing != len(want) || err != nil {
@@ -46,43 +46,43 @@ const forgetTime = time.Duration(forgetSeconds/2+2*cleanup.NoopTicks) * time.Sec
 
 func TestWhatWasErasedLeavesTheFiles(t *testing.T) {
 	t.Parallel()
-	for name, meanwhile := range map[string]func(w *wreck){
-		"by itself":            func(*wreck) {},
-		"with clocks set back": func(w *wreck) { w.behind.Store(int64(48 * time.Hour)) },
-		"of a node that was away": func(w *wreck) {
+	for name, meanwhile := range map[string]func(w *recoveryCluster){
+		"by itself":            func(*recoveryCluster) {},
+		"with clocks set back": func(w *recoveryCluster) { w.behind.Store(int64(48 * time.Hour)) },
+		"of a node that was away": func(w *recoveryCluster) {
 			w.kill("n3")
-			passes(forgetTime)
+			advance(forgetTime)
 			w.heldBy("n3")
 			w.start("n3")
 		},
-		"of a disk that was full": func(w *wreck) {
+		"of a disk that was full": func(w *recoveryCluster) {
 			w.cellar.disks["n3"].Before(func(op disktest.Op) error {
 				if op.Kind == disktest.Write && strings.Contains(op.Path, ".snap") {
 					return syscall.ENOSPC
 				}
 				return nil
 			})
-			passes(forgetTime)
+			advance(forgetTime)
 			w.heldBy("n3")
 			w.cellar.disks["n3"].Before(nil)
 		},
-		"only when there is a majority": func(w *wreck) {
+		"only when there is a majority": func(w *recoveryCluster) {
 			w.kill("n2")
 			w.kill("n3")
-			passes(forgetTime)
+			advance(forgetTime)
 			w.heldBy("n1", "n2", "n3")
-			w.all("n2", "n3")
+			w.startAll("n2", "n3")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				w := newWreck(t, directory.Continuous)
+				w := newRecoveryCluster(t, directory.Continuous)
 				w.heldBy("n1", "n2", "n3")
 				meanwhile(w)
-				passes(forgetTime)
+				advance(forgetTime)
 				w.heldBy()
-				w.cellar.cut(w.house, func(int) int { return 0 })
-				w.all("n1", "n2", "n3")
+				w.cellar.cut(w.testCluster, func(int) int { return 0 })
+				w.startAll("n1", "n2", "n3")
 				w.heldBy()
 				w.check("n2")
 			})
@@ -92,11 +92,11 @@ func TestWhatWasErasedLeavesTheFiles(t *testing.T) {
 
 func TestTheDisksOfDeadNodesCountUntilTheyAreWiped(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
+		w := newRecoveryCluster(t, directory.Continuous)
 		w.kill("n2")
 		w.kill("n3")
 		w.recover("n1", without("n2", "n3"))
-		passes(forgetTime)
+		advance(forgetTime)
 		w.heldBy("n2", "n3")
 		n1 := w.node("n1")
 		if err := n1.Wiped(t.Context(), "n1"); err == nil {
@@ -115,7 +115,7 @@ func TestTheDisksOfDeadNodesCountUntilTheyAreWiped(t *testing.T) {
 
 func TestADrainedNodeHasNoFilesOfShards(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
+		w := newRecoveryCluster(t, directory.Continuous)
 		w.start("n4")
 		n1 := w.node("n1")
 		w.must(n1.Drain(t.Context(), "n3", false, false))

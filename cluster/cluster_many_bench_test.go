@@ -19,7 +19,7 @@ import (
 // nodes: read on the node that leads all of them, and on one that leads none;
 // by one caller, and by many.
 func BenchmarkReadOfThree(b *testing.B) {
-	h := newHouseOver(b, peer.TCP(), 3, 16, nil)
+	h := newTestClusterOver(b, peer.TCP(), 3, 16, nil)
 	pages := fillPages(b, h.node("n1").Propose)
 	for _, name := range []string{"n1", "n2"} {
 		for _, callers := range []int{1, 32} {
@@ -82,7 +82,7 @@ func BenchmarkDepositsOfThree(b *testing.B) {
 func depositsOfThree(b *testing.B, name string, clients int, mode string) {
 	b.Helper()
 	f, memories := newFolders(b), newMemories(b, 3)
-	h := newHouseOver(b, peer.TCP(), 3, 16, func(name string, c *nodeConfig) {
+	h := newTestClusterOver(b, peer.TCP(), 3, 16, func(name string, c *nodeConfig) {
 		f.change(name, c)
 		memories.change(name, c)
 		c.LogBudget = 8 << 20
@@ -106,13 +106,13 @@ func depositsOfThree(b *testing.B, name string, clients int, mode string) {
 	b.ReportMetric(float64(cpuTime(b)-before)/float64(b.N)/1000, "cpu-us/op")
 }
 
-// memories are for records, one for each node, and larger than what a house has: what
+// memories are for records, one for each node, and larger than what a cluster has: what
 // deposits may need counts until the others say that they have room, once a second.
 type memories map[string]*securemem.Memory
 
 const benchMemory = 512 << 20
 
-// newMemories comes before the house, whose nodes end first.
+// newMemories comes before the cluster, whose nodes end first.
 func newMemories(b *testing.B, nodes int) memories {
 	b.Helper()
 	all := memories{}
@@ -139,7 +139,7 @@ func (all memories) change(name string, c *nodeConfig) {
 // BenchmarkIdleOfThree is three nodes of seventeen groups with nothing to do,
 // for five seconds; run it with -benchtime 1x.
 func BenchmarkIdleOfThree(b *testing.B) {
-	newHouseOver(b, peer.TCP(), 3, 16, nil)
+	newTestClusterOver(b, peer.TCP(), 3, 16, nil)
 	for b.Loop() {
 		before := cpuTime(b)
 		<-time.After(5 * time.Second)

@@ -16,10 +16,10 @@ import (
 )
 
 // The first slice: what is deposited on any node is read on every node, the
-// death of one changes nothing, and it comes back as a new life that votes.
+// death of one changes nothing, and it comes back as a new incarnation that votes.
 func TestThreeNodes(t *testing.T) {
 	t.Parallel() // most of the time it waits
-	h := newHouseOver(t, peer.TCP(), 3, 4, nil)
+	h := newTestClusterOver(t, peer.TCP(), 3, 4, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
 	serial := uint64(0)
@@ -29,7 +29,7 @@ func TestThreeNodes(t *testing.T) {
 		for _, name := range h.names() {
 			for shard := range cloakroom.ShardID(4) {
 				serial++
-				if err := h.node(name).surely(ctx, shard, serial, fmt.Sprint("value ", serial)); err != nil {
+				if err := h.node(name).depositWithRetry(ctx, shard, serial, fmt.Sprint("value ", serial)); err != nil {
 					t.Fatalf("deposit on %s: %v", name, err)
 				}
 				wrote[serial] = shard
@@ -37,7 +37,7 @@ func TestThreeNodes(t *testing.T) {
 		}
 		for _, name := range h.names() {
 			for s, shard := range wrote {
-				got, err := h.node(name).look(ctx, shard, s)
+				got, err := h.node(name).readLinearizable(ctx, shard, s)
 				if err != nil || got != fmt.Sprint("value ", s) {
 					t.Fatalf("read of %d on %s: %q, %v", s, name, got, err)
 				}
@@ -64,8 +64,8 @@ func TestThreeNodes(t *testing.T) {
 // Two replicas of three are gone: nothing is done, and that is what is said.
 func TestWithoutAQuorum(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 2, nil)
-		if err := h.node("n1").surely(t.Context(), 0, 1, "first"); err != nil {
+		h := newTestCluster(t, 3, 2, nil)
+		if err := h.node("n1").depositWithRetry(t.Context(), 0, 1, "first"); err != nil {
 			t.Fatal(err)
 		}
 		h.kill("n1")
@@ -76,7 +76,7 @@ func TestWithoutAQuorum(t *testing.T) {
 			return ctx
 		}
 		n := h.node("n3")
-		if _, err := n.look(soon(), 0, 1); !errors.Is(err, cloakroom.ErrUnavailable) {
+		if _, err := n.readLinearizable(soon(), 0, 1); !errors.Is(err, cloakroom.ErrUnavailable) {
 			t.Errorf("read: got %v, want unavailable", err)
 		}
 		if err := n.deposit(soon(), 0, 2, "second"); !errors.Is(err, cloakroom.ErrUnavailable) || errors.Is(err, cloakroom.ErrOutcomeUnknown) {
@@ -98,7 +98,7 @@ func TestWithoutAQuorum(t *testing.T) {
 // changed the directory sees the change.
 func TestTheDirectoryIsChangedFromAnyNode(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
+		h := newTestCluster(t, 3, 1, nil)
 		var mu sync.Mutex
 		seen := make(map[cloakroom.SealingNumber]bool)
 		var wg sync.WaitGroup
@@ -138,12 +138,12 @@ func TestTheDirectoryIsChangedFromAnyNode(t *testing.T) {
 // An orderly end hands its leads over: writes go on without an election.
 func TestCloseHandsOver(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 4, nil)
+		h := newTestCluster(t, 3, 4, nil)
 		from, _ := h.leaderOf(0)
 		h.end(from, (*Cluster).Close)
 		begin := time.Now()
 		for shard := range cloakroom.ShardID(4) {
-			if err := h.node(h.names()[0]).surely(t.Context(), shard, uint64(shard)+1, "after"); err != nil {
+			if err := h.node(h.names()[0]).depositWithRetry(t.Context(), shard, uint64(shard)+1, "after"); err != nil {
 				t.Errorf("shard %d: %v", shard, err)
 			}
 		}
@@ -156,7 +156,7 @@ func TestCloseHandsOver(t *testing.T) {
 // More nodes than voters: the others forward, and learn of the directory.
 func TestFiveNodes(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 5, 3, nil)
+		h := newTestCluster(t, 5, 3, nil)
 		h.await("three voters for each group", func() (bool, string) { // one that moves has a fourth for a moment
 			view := h.node("n5").Directory()
 			for g := range view.Groups() {
@@ -176,11 +176,11 @@ func TestFiveNodes(t *testing.T) {
 		for i, name := range h.names() {
 			for shard := range cloakroom.ShardID(3) {
 				serial := uint64(i*10) + uint64(shard) + 1
-				if err := h.node(name).surely(t.Context(), shard, serial, name); err != nil {
+				if err := h.node(name).depositWithRetry(t.Context(), shard, serial, name); err != nil {
 					t.Fatal(err)
 				}
 				for _, other := range h.names() {
-					if got, err := h.node(other).look(t.Context(), shard, serial); err != nil || got != name {
+					if got, err := h.node(other).readLinearizable(t.Context(), shard, serial); err != nil || got != name {
 						t.Errorf("%s wrote, %s reads %q, %v", name, other, got, err)
 					}
 				}
@@ -193,7 +193,7 @@ func TestFiveNodes(t *testing.T) {
 // records do not fit into one answer is asked for in pieces.
 func TestLargePagesComeInPieces(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 2, nil)
+		h := newTestCluster(t, 3, 2, nil)
 		const each = 60
 		dst := &command.Records{}
 		parts := make([]Part, 2)
@@ -238,9 +238,9 @@ func TestLargePagesComeInPieces(t *testing.T) {
 }
 
 // A read at an index waits for it on the leader, also when asked from afar.
-func TestReadFromAfarWaitsForItsIndex(t *testing.T) {
+func TestARemoteReadWaitsForItsIndex(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
+		h := newTestCluster(t, 3, 1, nil)
 		c := subject(1, "value")
 		_, index, err := h.node("n3").Propose(t.Context(), 0, []command.Command{c})
 		if err != nil || index.Index == 0 {

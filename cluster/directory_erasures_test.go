@@ -82,8 +82,8 @@ func TestErasuresThatFitNoViewAreRefused(t *testing.T) {
 // all the same, and once.
 func TestErasuresSurviveTheDeathOfTheDirectorysLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
-		leader := h.whoDecides()
+		h := newTestCluster(t, 3, 1, nil)
+		leader := h.directoryLeader()
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
 		var wg sync.WaitGroup
@@ -129,8 +129,8 @@ func TestErasuresSurviveTheDeathOfTheDirectorysLeader(t *testing.T) {
 
 // entriesAtOnce records that many erasures at the same time and returns how many entries
 // of the directory's log they took, barriers included.
-func entriesAtOnce(t testing.TB, h *house, n *resident, first, count uint64) int {
-	leader := h.node(h.whoDecides())
+func entriesAtOnce(t testing.TB, h *testCluster, n *testNode, first, count uint64) int {
+	leader := h.node(h.directoryLeader())
 	before := leader.Status().Directory.Applied
 	var wg sync.WaitGroup
 	for serial := first; serial < first+count; serial++ {
@@ -148,7 +148,7 @@ func entriesAtOnce(t testing.TB, h *house, n *resident, first, count uint64) int
 // way the others gather.
 func TestManyErasuresTakeFewEntries(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
+		h := newTestCluster(t, 3, 1, nil)
 		first := uint64(1)
 		for _, name := range []string{"n1", "n2"} {
 			entries := entriesAtOnce(t, h, h.node(name), first, 256)
@@ -159,7 +159,7 @@ func TestManyErasuresTakeFewEntries(t *testing.T) {
 			first += 256
 		}
 		h.await("the ledger has 512 rows", func() (bool, string) {
-			rows := h.node(h.whoDecides()).Status().Erasures
+			rows := h.node(h.directoryLeader()).Status().Erasures
 			return rows == 512, fmt.Sprint(rows)
 		})
 	})
@@ -169,9 +169,9 @@ func TestManyErasuresTakeFewEntries(t *testing.T) {
 // longer than asked; with it, the same erasure goes through.
 func TestErasuresWaitForAMajority(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
-		leader := h.whoDecides()
-		var last *resident
+		h := newTestCluster(t, 3, 1, nil)
+		leader := h.directoryLeader()
+		var last *testNode
 		for _, name := range h.names() {
 			if last == nil && name != leader {
 				last = h.node(name)
@@ -194,8 +194,8 @@ func TestErasuresWaitForAMajority(t *testing.T) {
 // BenchmarkErasuresAtOnce is 256 erasures that come at the same time, by the directory's
 // leader or by another node.
 func BenchmarkErasuresAtOnce(b *testing.B) {
-	h := newHouseOver(b, peer.TCP(), 3, 1, nil)
-	leader, serial := h.whoDecides(), uint64(1)
+	h := newTestClusterOver(b, peer.TCP(), 3, 1, nil)
+	leader, serial := h.directoryLeader(), uint64(1)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		kind := map[bool]string{true: "leader", false: "other"}[name == leader]
 		b.Run(kind, func(b *testing.B) {
@@ -211,8 +211,8 @@ func BenchmarkErasuresAtOnce(b *testing.B) {
 
 // BenchmarkErasureAlone is one erasure after another.
 func BenchmarkErasureAlone(b *testing.B) {
-	h := newHouseOver(b, peer.TCP(), 3, 1, nil)
-	leader, serial := h.whoDecides(), uint64(1)
+	h := newTestClusterOver(b, peer.TCP(), 3, 1, nil)
+	leader, serial := h.directoryLeader(), uint64(1)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		kind := map[bool]string{true: "leader", false: "other"}[name == leader]
 		b.Run(kind, func(b *testing.B) {

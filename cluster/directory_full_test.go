@@ -13,20 +13,20 @@ import (
 	"cloakroom/cluster/disk"
 )
 
-// narrow is a file system whose free space is what a test says.
-type narrow struct {
+// limitedFS is a file system whose free space is what a test says.
+type limitedFS struct {
 	disk.FS
 	free atomic.Uint64
 }
 
-func (n *narrow) Free(string) (uint64, error) { return n.free.Load(), nil }
+func (n *limitedFS) Free(string) (uint64, error) { return n.free.Load(), nil }
 
-// newNarrowHouse is a house whose nodes share such a file system, with room at first.
-func newNarrowHouse(t *testing.T, nodes, shards int) (*house, *narrow) {
+// newLimitedCluster is a cluster whose nodes share such a file system, with room at first.
+func newLimitedCluster(t *testing.T, nodes, shards int) (*testCluster, *limitedFS) {
 	t.Helper()
-	f, fsys := newFolders(t), &narrow{FS: disk.OS()}
+	f, fsys := newFolders(t), &limitedFS{FS: disk.OS()}
 	fsys.free.Store(1 << 40)
-	h := newHouse(t, nodes, shards, func(name string, cfg *nodeConfig) {
+	h := newTestCluster(t, nodes, shards, func(name string, cfg *nodeConfig) {
 		f.change(name, cfg)
 		cfg.Disk.FS = fsys
 		cfg.rewire = nil // leads move
@@ -38,9 +38,9 @@ func newNarrowHouse(t *testing.T, nodes, shards int) (*house, *narrow) {
 // With little room left the directory takes in what can't wait, and nothing else.
 func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h, fsys := newNarrowHouse(t, 1, 2)
+		h, fsys := newLimitedCluster(t, 1, 2)
 		n1 := h.node("n1")
-		n1.named(t, "before")
+		n1.addDomain(t, "before")
 		fsys.free.Store(100 << 20)
 		h.await("the disk is full", func() (bool, string) {
 			return n1.groups.Dir.Member().Replica.Full(), "it has room"
@@ -64,8 +64,8 @@ func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 		h.await("the disk has room", func() (bool, string) {
 			return !n1.groups.Dir.Member().Replica.Full(), "it is full"
 		})
-		n1.named(t, "after")
-		if n1.remembers("during") {
+		n1.addDomain(t, "after")
+		if n1.hasDomain("during") {
 			t.Error("what was refused was done")
 		}
 	})
@@ -75,7 +75,7 @@ func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 // whose disk it is. It used to look for another leader until its time was over.
 func TestAFullDiskIsNamedElsewhere(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h, fsys := newNarrowHouse(t, 3, 1)
+		h, fsys := newLimitedCluster(t, 3, 1)
 		fsys.free.Store(100 << 20)
 		var leads, other string
 		for _, name := range []string{"n1", "n2", "n3"} {

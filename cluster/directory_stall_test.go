@@ -11,7 +11,7 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// stalling gives each node of a house a disk that can stand still.
+// stalling gives each node of a cluster a disk that can stand still.
 func stalling(f *folders) (disks map[string]*disktest.FS, change func(string, *nodeConfig)) {
 	disks = map[string]*disktest.FS{"n1": disktest.New(), "n2": disktest.New(), "n3": disktest.New()}
 	return disks, func(name string, cfg *nodeConfig) {
@@ -32,8 +32,8 @@ func standStill(d *disktest.FS) (goOn func()) {
 	return func() { close(back) }
 }
 
-// whoDecides returns a node that leads the directory.
-func (h *house) whoDecides() (leader string) {
+// directoryLeader returns a node that leads the directory.
+func (h *testCluster) directoryLeader() (leader string) {
 	h.t.Helper()
 	h.await("somebody leads the directory", func() (bool, string) {
 		for _, name := range h.names() {
@@ -51,9 +51,9 @@ func (h *house) whoDecides() (leader string) {
 func TestASealingNumberNeedsNoDiskOfTheNode(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		disks, change := stalling(newFolders(t))
-		h := newHouse(t, 3, 1, change)
+		h := newTestCluster(t, 3, 1, change)
 		still := "n1"
-		if h.whoDecides() == still {
+		if h.directoryLeader() == still {
 			still = "n2"
 		}
 		defer standStill(disks[still])()
@@ -76,8 +76,8 @@ func TestASealingNumberNeedsNoDiskOfTheNode(t *testing.T) {
 func TestTheDirectoryOutlivesAStalledDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		disks, change := stalling(newFolders(t))
-		h := newHouse(t, 3, 1, change)
-		still := h.whoDecides()
+		h := newTestCluster(t, 3, 1, change)
+		still := h.directoryLeader()
 		defer standStill(disks[still])()
 		ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 		defer cancel()

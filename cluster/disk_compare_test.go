@@ -12,8 +12,8 @@ import (
 )
 
 // backUp copies the disks of running nodes, once they have counted all that happened before.
-func (w *wreck) backUp(names ...string) map[string]*diskCopy {
-	passes(4 * time.Second)
+func (w *recoveryCluster) backUp(names ...string) map[string]*diskCopy {
+	advance(4 * time.Second)
 	copies := map[string]*diskCopy{}
 	for _, name := range names {
 		copies[name] = w.cellar.copyDisk(name)
@@ -21,15 +21,15 @@ func (w *wreck) backUp(names ...string) map[string]*diskCopy {
 	return copies
 }
 
-// goOn stores and erases people whom no earlier copy knows of.
-func (w *wreck) goOn() {
+// changeSubjects stores and erases people whom no earlier copy knows of.
+func (w *recoveryCluster) changeSubjects() {
 	w.fill("n1", 5)
 	w.erase("n1", 2)
-	passes(3 * time.Second)
+	advance(3 * time.Second)
 }
 
 // restore kills nodes and puts the copies in place.
-func (w *wreck) restore(copies map[string]*diskCopy, kill ...string) {
+func (w *recoveryCluster) restore(copies map[string]*diskCopy, kill ...string) {
 	for _, name := range kill {
 		w.kill(name)
 	}
@@ -39,7 +39,7 @@ func (w *wreck) restore(copies map[string]*diskCopy, kill ...string) {
 }
 
 // wantsStopped waits until the nodes refuse requests and name the old folders, and wants that to last.
-func (w *wreck) wantsStopped(old []string, nodes ...string) {
+func (w *recoveryCluster) wantsStopped(old []string, nodes ...string) {
 	w.t.Helper()
 	stopped := func() (bool, string) {
 		for _, name := range nodes {
@@ -51,14 +51,14 @@ func (w *wreck) wantsStopped(old []string, nodes ...string) {
 		return true, ""
 	}
 	w.await("the nodes stop", stopped)
-	passes(5 * time.Second)
+	advance(5 * time.Second)
 	if still, why := stopped(); !still {
 		w.t.Fatal(why)
 	}
 }
 
 // recoverAtWitness takes the way out, and wants everybody as n1 knew them.
-func (w *wreck) recoverAtWitness(up <-chan error) {
+func (w *recoveryCluster) recoverAtWitness(up <-chan error) {
 	w.t.Helper()
 	w.kill("n2")
 	w.kill("n3")
@@ -73,48 +73,48 @@ func (w *wreck) recoverAtWitness(up <-chan error) {
 }
 
 // countPast has the running nodes decide until their numbers, terms and logs are beyond n1's.
-func (w *wreck) countPast(at string) {
+func (w *recoveryCluster) countPast(at string) {
 	for i := range 12 {
-		w.node(at).named(w.t, fmt.Sprintf("domain-%d", i))
+		w.node(at).addDomain(w.t, fmt.Sprintf("domain-%d", i))
 		if w.node(at).Directory().Settings.RecoveryMode == directory.Continuous { // else the shard waits for n1
 			w.propose(at, subject(uint64(1000+i), "only on the old copies"))
 		}
-		passes(witnessTime)
+		advance(witnessTime)
 	}
 }
 
 var twoOld = []string{"n2", "n3"}
 
 func TestTwoOldFoldersDoNotOutvoteTheCurrentOne(t *testing.T) {
-	for name, comeBack := range map[string]func(w *wreck) <-chan error{
-		"it starts first": func(w *wreck) <-chan error {
+	for name, comeBack := range map[string]func(w *recoveryCluster) <-chan error{
+		"it starts first": func(w *recoveryCluster) <-chan error {
 			up := w.startAlone("n1")
 			w.startAlone("n2")
 			w.startAlone("n3")
 			return up
 		},
-		"it starts when they serve": func(w *wreck) <-chan error {
-			w.all("n2", "n3")
+		"it starts when they serve": func(w *recoveryCluster) <-chan error {
+			w.startAll("n2", "n3")
 			return w.startAlone("n1")
 		},
-		"it starts when they have counted past it and restarted": func(w *wreck) <-chan error {
-			w.all("n2", "n3")
+		"it starts when they have counted past it and restarted": func(w *recoveryCluster) <-chan error {
+			w.startAll("n2", "n3")
 			w.countPast("n2")
 			w.restore(nil, "n2", "n3")
-			w.all("n2", "n3")
+			w.startAll("n2", "n3")
 			return w.startAlone("n1")
 		},
-		"they have removed it": func(w *wreck) <-chan error {
-			w.all("n2", "n3")
-			w.decide("n2", &directory.Command{RemoveNode: &directory.RemoveNode{Name: "n1", Dead: true}})
+		"they have removed it": func(w *recoveryCluster) <-chan error {
+			w.startAll("n2", "n3")
+			w.order("n2", &directory.Command{RemoveNode: &directory.RemoveNode{Name: "n1", Dead: true}})
 			return w.startAlone("n1")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				w := newWreck(t, directory.Continuous)
+				w := newRecoveryCluster(t, directory.Continuous)
 				copies := w.backUp(twoOld...)
-				w.goOn()
+				w.changeSubjects()
 				w.restore(copies, "n1", "n2", "n3")
 				up := comeBack(w)
 				w.wantsStopped(twoOld, "n1", "n2", "n3")
@@ -126,15 +126,15 @@ func TestTwoOldFoldersDoNotOutvoteTheCurrentOne(t *testing.T) {
 
 // Without logs on disk, the memory of that node is the only copy.
 func TestANodeThatKeptRunningKeepsItsData(t *testing.T) {
-	inEachMode(t, func(t *testing.T, w *wreck) {
+	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		copies := w.backUp(twoOld...)
-		w.goOn()
+		w.changeSubjects()
 		w.cutOff("n1")
 		w.restore(copies, "n2", "n3")
-		w.all("n2", "n3")
+		w.startAll("n2", "n3")
 		w.countPast("n2")
 		w.restore(nil, "n2", "n3")
-		w.all("n2", "n3")
+		w.startAll("n2", "n3")
 		for _, other := range twoOld {
 			w.net.SetCut("n1", other, simnet.Open)
 			w.net.SetCut(other, "n1", simnet.Open)
@@ -146,12 +146,12 @@ func TestANodeThatKeptRunningKeepsItsData(t *testing.T) {
 
 func TestOldFoldersThatLackOnlyDepositsStop(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
+		w := newRecoveryCluster(t, directory.Continuous)
 		copies := w.backUp(twoOld...)
 		w.fill("n1", 5)
-		passes(3 * time.Second)
+		advance(3 * time.Second)
 		w.restore(copies, "n1", "n2", "n3")
-		w.all("n2", "n3")
+		w.startAll("n2", "n3")
 		up := w.startAlone("n1")
 		w.wantsStopped(twoOld, "n1", "n2", "n3")
 		w.recoverAtWitness(up)
@@ -159,14 +159,14 @@ func TestOldFoldersThatLackOnlyDepositsStop(t *testing.T) {
 }
 
 // stopTwo leaves n2 and n3 stopped after they have served. It returns their current disks.
-func stopTwo(t *testing.T) (w *wreck, current map[string]*diskCopy, n1Up <-chan error) {
-	w = newWreck(t, directory.Continuous)
+func stopTwo(t *testing.T) (w *recoveryCluster, current map[string]*diskCopy, n1Up <-chan error) {
+	w = newRecoveryCluster(t, directory.Continuous)
 	copies := w.backUp(twoOld...)
-	w.goOn()
+	w.changeSubjects()
 	w.restore(nil, "n1", "n2", "n3")
 	current = map[string]*diskCopy{"n2": w.cellar.copyDisk("n2"), "n3": w.cellar.copyDisk("n3")}
 	w.restore(copies)
-	w.all("n2", "n3")
+	w.startAll("n2", "n3")
 	w.countPast("n2")
 	n1Up = w.startAlone("n1")
 	w.wantsStopped(twoOld, "n1", "n2", "n3")
@@ -190,7 +190,7 @@ func TestOldFoldersStayStoppedWithoutTheWitness(t *testing.T) {
 		w.must(<-up)
 		w.startAlone("n1")
 		w.await("n1 gives way", func() (bool, string) { return w.node("n1").Superseded(), "it has not" })
-		passes(10 * time.Second)
+		advance(10 * time.Second)
 		w.wants("n2", map[uint64]string{1000: "only on the old copies"})
 		if n2 := w.node("n2"); n2.Stale(n2.LeasedView(), 0) {
 			t.Errorf("the recovered node has stopped: %+v", n2.OldFolders())
@@ -202,7 +202,7 @@ func TestAnOldFolderIsNoBackupForTheWitness(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w, _, _ := stopTwo(t)
 		w.restore(nil, "n2", "n3")
-		w.bring(w.cellar.disks["n2"], "n1")
+		w.copyBackup(w.cellar.disks["n2"], "n1")
 		order := backup
 		order.Gone = twoOld
 		w.refuses("n1", order, "the backup is behind")
@@ -228,9 +228,9 @@ func TestOneCurrentFolderMoreEndsTheStop(t *testing.T) {
 
 func TestOneOldFolderIsReplacedAfterAStopOfAllNodes(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
+		w := newRecoveryCluster(t, directory.Continuous)
 		copies := w.backUp("n2")
-		w.goOn()
+		w.changeSubjects()
 		w.restore(copies, "n1", "n2", "n3")
 		ups := []<-chan error{w.startAlone("n1"), w.startAlone("n2")}
 		if found := w.node("n1").OldFolders(); found == nil || !found.Majority {
@@ -248,12 +248,12 @@ func TestOneOldFolderIsReplacedAfterAStopOfAllNodes(t *testing.T) {
 // n3 has an honest folder, but was off. With an old copy of n2 it is a majority that lacks writes.
 func TestANodeThatFollowsAnOldFolderStops(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
+		w := newRecoveryCluster(t, directory.Continuous)
 		copies := w.backUp("n2")
 		w.kill("n3")
-		w.goOn()
+		w.changeSubjects()
 		w.restore(copies, "n1", "n2")
-		w.all("n2", "n3")
+		w.startAll("n2", "n3")
 		w.countPast("n3")
 		up := w.startAlone("n1")
 		w.wantsStopped([]string{"n2"}, "n1", "n2", "n3")
@@ -263,13 +263,13 @@ func TestANodeThatFollowsAnOldFolderStops(t *testing.T) {
 
 func TestThreeOldFoldersOfFiveStop(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
-		w.all("n4", "n5")
+		w := newRecoveryCluster(t, directory.Continuous)
+		w.startAll("n4", "n5")
 		old := []string{"n2", "n3", "n4"}
 		copies := w.backUp(old...)
-		w.goOn()
+		w.changeSubjects()
 		w.restore(copies, w.names()...)
-		w.all(old...)
+		w.startAll(old...)
 		w.startAlone("n1")
 		w.startAlone("n5")
 		w.wantsStopped(old, w.names()...)
@@ -283,9 +283,9 @@ func TestThreeOldFoldersOfFiveStop(t *testing.T) {
 
 func TestOldLogsOfTheDirectoryAloneElectNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
+		w := newRecoveryCluster(t, directory.Continuous)
 		copies := w.backUp(twoOld...)
-		w.goOn()
+		w.changeSubjects()
 		w.restore(nil, "n1", "n2", "n3")
 		up := w.startAlone("n1")
 		for name, old := range copies {
@@ -305,15 +305,15 @@ func TestOldLogsOfTheDirectoryAloneElectNobody(t *testing.T) {
 // The directory has forgotten the numbers of a removed node. A node that was off still has them.
 func TestANodeThatJoinedAnewIsNotTakenForAnOldCopy(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
-		w.all("n4")
-		w.goOn()
+		w := newRecoveryCluster(t, directory.Continuous)
+		w.startAll("n4")
+		w.changeSubjects()
 		w.kill("n4")
 		w.lose("n2")
-		w.decide("n1", &directory.Command{RemoveNode: &directory.RemoveNode{Name: "n2", Dead: true}})
+		w.order("n1", &directory.Command{RemoveNode: &directory.RemoveNode{Name: "n2", Dead: true}})
 		w.join("n1", "n2")
 		w.start("n4")
-		passes(10 * time.Second)
+		advance(10 * time.Second)
 		w.awaitTolerance(1)
 		w.check("n2")
 	})

@@ -51,7 +51,7 @@ func (f diskFault) strike(fsys *disktest.FS) (met func() bool) {
 }
 
 // identities are the replicas that a node has, of the directory and of the first shard.
-func (n *resident) identities() (ids [2]string) {
+func (n *testNode) identities() (ids [2]string) {
 	for i := range ids {
 		if m := n.groups.Group(directory.GroupID(i)).Member(); m != nil {
 			ids[i] = m.Self.ID
@@ -84,8 +84,8 @@ func TestEveryFaultOfADiskPasses(t *testing.T) {
 }
 
 func faultPasses(t *testing.T, nodes int, f diskFault) {
-	c := newCellar(t)
-	h := newHouse(t, nodes, 1, c.change)
+	c := newCrashDisks(t)
+	h := newTestCluster(t, nodes, 1, c.change)
 	c.settle(h)
 	n1 := h.node("n1")
 	before := n1.identities()
@@ -105,7 +105,7 @@ func faultPasses(t *testing.T, nodes int, f diskFault) {
 	c.disks["n1"].Before(nil)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := n1.surely(ctx, 0, 1000, "after it"); err != nil {
+	if err := n1.depositWithRetry(ctx, 0, 1000, "after it"); err != nil {
 		t.Fatalf("there is room again: %v", err)
 	}
 	said[1000] = "after it"
@@ -115,12 +115,12 @@ func faultPasses(t *testing.T, nodes int, f diskFault) {
 	}
 	c.cut(h, func(int) int { return 0 })
 	names := []string{"n1", "n2", "n3"}[:nodes]
-	h.all(names...)
+	h.startAll(names...)
 	if t.Failed() {
 		return
 	}
 	for serial, value := range said {
-		if got, err := h.node("n1").look(t.Context(), 0, serial); err != nil || got != value {
+		if got, err := h.node("n1").readLinearizable(t.Context(), 0, serial); err != nil || got != value {
 			t.Fatalf("of %d acknowledged, %d reads %.20q (%v)", len(said), serial, got, err)
 		}
 	}

@@ -42,7 +42,7 @@ func TestNothingIsServedFromAFlippedByte(t *testing.T) {
 		c, h := inMemoryFirst(t, 1, 1)
 		said := map[uint64]string{1: "in the snapshot", 2: "in the log"}
 		for serial := range uint64(2) {
-			if err := h.node("n1").surely(t.Context(), 0, serial+1, said[serial+1]); err != nil {
+			if err := h.node("n1").depositWithRetry(t.Context(), 0, serial+1, said[serial+1]); err != nil {
 				t.Fatal(err)
 			}
 			if serial == 0 {
@@ -89,7 +89,7 @@ func somewhere(rng *rand.Rand, data []byte, few int) (places []int) {
 
 // flipped starts the node and reads everybody. It returns whether the flipped byte was
 // found.
-func (h *house) flipped(name string, said map[uint64]string) (found bool) {
+func (h *testCluster) flipped(name string, said map[uint64]string) (found bool) {
 	h.t.Helper()
 	j := &journal{}
 	change := h.change
@@ -102,7 +102,7 @@ func (h *house) flipped(name string, said map[uint64]string) (found bool) {
 	h.change = change
 	for serial, value := range said {
 		ctx, cancel := context.WithTimeout(h.t.Context(), 3*time.Second)
-		got, err := n1.look(ctx, 0, serial)
+		got, err := n1.readLinearizable(ctx, 0, serial)
 		cancel()
 		switch {
 		case err != nil:

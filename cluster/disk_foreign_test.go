@@ -39,17 +39,17 @@ func putFolder(t *testing.T, fsys *disktest.FS, id string, files map[string][]by
 }
 
 // The folder of another replica lies on a node's disk: another node's, or one that this
-// node had in a life before. Under its own name it is removed; in the place of the node's
+// node had in an incarnation before. Under its own name it is removed; in the place of the node's
 // replica it is found out. The right one goes on from its disk in the first case, and from
 // the other nodes in the second.
 func TestAFolderOfAnotherReplicaIsNotUsed(t *testing.T) {
 	for name, instead := range map[string]bool{"beside the right one": false, "in its place": true} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				c := newCellar(t)
-				h := newHouse(t, 3, 1, c.change)
+				c := newCrashDisks(t)
+				h := newTestCluster(t, 3, 1, c.change)
 				c.settle(h)
-				if err := h.node("n1").surely(t.Context(), 0, 1, "kept"); err != nil {
+				if err := h.node("n1").depositWithRetry(t.Context(), 0, 1, "kept"); err != nil {
 					t.Fatal(err)
 				}
 				own, others := h.node("n3").identities()[1], h.node("n2").identities()[1]

@@ -29,7 +29,7 @@ func instant(fsys *disktest.FS, n int64, which func(disktest.Op) bool) <-chan st
 }
 
 // awaitMoment waits for a moment, or for long enough that it has passed.
-func (h *house) awaitMoment(come <-chan struct{}) {
+func (h *testCluster) awaitMoment(come <-chan struct{}) {
 	h.t.Helper()
 	select {
 	case <-come:
@@ -39,10 +39,10 @@ func (h *house) awaitMoment(come <-chan struct{}) {
 }
 
 // wants reads what must be there.
-func (h *house) wants(at string, said map[uint64]string) {
+func (h *testCluster) wants(at string, said map[uint64]string) {
 	h.t.Helper()
 	for serial, value := range said {
-		if got, err := h.node(at).look(h.t.Context(), 0, serial); err != nil || got != value {
+		if got, err := h.node(at).readLinearizable(h.t.Context(), 0, serial); err != nil || got != value {
 			h.t.Fatalf("of %d acknowledged, %d reads %.20q (%v)", len(said), serial, got, err)
 		}
 	}
@@ -67,8 +67,8 @@ func atMoments(t *testing.T, most int, test func(t *testing.T, at int64, rng *ra
 // All nodes lose their power while the log is cut for a snapshot, at any operation of it.
 func TestAPowerCutDuringASnapshotLosesNobody(t *testing.T) {
 	atMoments(t, 80, func(t *testing.T, at int64, rng *rand.Rand) {
-		c := newCellar(t)
-		h := newHouse(t, 1, 1, c.change)
+		c := newCrashDisks(t)
+		h := newTestCluster(t, 1, 1, c.change)
 		c.settle(h)
 		var began atomic.Bool
 		come := instant(c.disks["n1"], at, func(op disktest.Op) bool {
@@ -106,7 +106,7 @@ func TestANodeIsKilledWhileLogsAreMoved(t *testing.T) {
 	atMoments(t, 40, func(t *testing.T, at int64, _ *rand.Rand) {
 		c, h := inMemoryFirst(t, 3, 1)
 		said := map[uint64]string{7: "from before"}
-		if err := h.node("n1").surely(t.Context(), 0, 7, said[7]); err != nil {
+		if err := h.node("n1").depositWithRetry(t.Context(), 0, 7, said[7]); err != nil {
 			t.Fatal(err)
 		}
 		come := instant(c.disks["n2"], at, func(op disktest.Op) bool { return strings.HasPrefix(op.Path, "/shards") })
@@ -120,7 +120,7 @@ func TestANodeIsKilledWhileLogsAreMoved(t *testing.T) {
 		h.awaitDurable()
 		h.wants("n2", said)
 		c.cut(h, func(int) int { return 0 })
-		h.all("n1", "n2", "n3")
+		h.startAll("n1", "n2", "n3")
 		if !t.Failed() {
 			h.wants("n3", said)
 		}
@@ -132,7 +132,7 @@ func TestANodeIsKilledWhileLogsAreMoved(t *testing.T) {
 func TestAPowerCutWhileTheLevelIsRaised(t *testing.T) {
 	atMoments(t, 30, func(t *testing.T, at int64, rng *rand.Rand) {
 		c, h := inMemoryFirst(t, 3, 1)
-		h.node("n1").named(t, "research")
+		h.node("n1").addDomain(t, "research")
 		come := instant(c.disks["n2"], at, func(disktest.Op) bool { return true })
 		raised := make(chan error, 1)
 		n1 := h.node("n1")
@@ -140,12 +140,12 @@ func TestAPowerCutWhileTheLevelIsRaised(t *testing.T) {
 		h.awaitMoment(come)
 		c.cut(h, rng.IntN)
 		t.Logf("raising the level: %v", <-raised)
-		h.all("n1", "n2", "n3")
+		h.startAll("n1", "n2", "n3")
 		if t.Failed() {
 			return
 		}
 		h.awaitTolerance(1)
-		if !h.node("n2").remembers("research") {
+		if !h.node("n2").hasDomain("research") {
 			t.Error("the directory forgot")
 		}
 		t.Logf("after the power cut: level %d", h.node("n2").Directory().Settings.Level)

@@ -8,7 +8,7 @@ import (
 )
 
 // putPartBack puts back one folder of a disk alone.
-func (c *cellar) putPartBack(t *testing.T, name, folder string, old *diskCopy) {
+func (c *crashDisks) putPartBack(t *testing.T, name, folder string, old *diskCopy) {
 	now := c.disks[name]
 	for _, file := range now.Files() {
 		if strings.HasPrefix(file, folder) {
@@ -45,8 +45,8 @@ func TestAnOlderDiskIsNotUsed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				c := newCellar(t)
-				h := newHouse(t, 3, 1, c.change)
+				c := newCrashDisks(t)
+				h := newTestCluster(t, 3, 1, c.change)
 				c.settle(h)
 				<-time.After(3 * time.Second) // in the bubble: all have counted what the founding decided
 				old := c.copyOf(h.node("n2"))
@@ -56,10 +56,10 @@ func TestAnOlderDiskIsNotUsed(t *testing.T) {
 					h.awaitTolerance(1)
 				}
 				if test.decided {
-					h.node("n1").named(t, "research")
+					h.node("n1").addDomain(t, "research")
 					old.boot += 100 // it is started again and again where nobody hears it
 				}
-				if err := h.node("n1").surely(t.Context(), 0, 1, "after the copy"); err != nil {
+				if err := h.node("n1").depositWithRetry(t.Context(), 0, 1, "after the copy"); err != nil {
 					t.Fatal(err)
 				}
 				<-time.After(witnessTime)
@@ -78,7 +78,7 @@ func TestAnOlderDiskIsNotUsed(t *testing.T) {
 				if test.decided && n2.groups.Group(0).Member().Self == old.directory {
 					t.Error("the directory's replica goes on from the copy")
 				}
-				if got, err := n2.look(t.Context(), 0, 1); err != nil || got != "after the copy" {
+				if got, err := n2.readLinearizable(t.Context(), 0, 1); err != nil || got != "after the copy" {
 					t.Errorf("reads %q, %v", got, err)
 				}
 			})
@@ -89,14 +89,14 @@ func TestAnOlderDiskIsNotUsed(t *testing.T) {
 // Where the logs of all replicas are behind, they are all that is left of the shard.
 func TestLogsThatAreBehindStayWithoutAMajority(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c := newCellar(t)
-		h := newHouse(t, 3, 1, c.change)
+		c := newCrashDisks(t)
+		h := newTestCluster(t, 3, 1, c.change)
 		c.settle(h)
 		copies := map[string]*diskCopy{}
 		for _, name := range h.names() {
 			copies[name] = c.copyOf(h.node(name))
 		}
-		if err := h.node("n1").surely(t.Context(), 0, 1, "after the copy"); err != nil {
+		if err := h.node("n1").depositWithRetry(t.Context(), 0, 1, "after the copy"); err != nil {
 			t.Fatal(err)
 		}
 		<-time.After(witnessTime)
@@ -105,7 +105,7 @@ func TestLogsThatAreBehindStayWithoutAMajority(t *testing.T) {
 			c.putPartBack(t, name, "/shards/", old)
 		}
 		h.patience = time.Minute
-		h.all("n1", "n2", "n3")
+		h.startAll("n1", "n2", "n3")
 		for name, old := range copies {
 			if m := h.node(name).groups.Group(1).Member(); m != nil && m.Self == old.shard {
 				t.Errorf("%s goes on from the copy", name)

@@ -13,32 +13,33 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/command/commandtest"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/peer"
 	"cloakroom/securemem"
 )
 
-// brittle is a machine whose memory runs out when it is told to.
-type brittle struct {
+// failingMachine is a machine whose memory runs out when it is told to.
+type failingMachine struct {
 	Machine
 	broken *atomic.Bool
 }
 
-func (b brittle) Apply(index uint64, batch []byte, results []command.Result) ([]command.Result, error) {
+func (b failingMachine) Apply(index uint64, batch []byte, results []command.Result) ([]command.Result, error) {
 	if b.broken.Load() {
 		return nil, errors.New("allocation failed")
 	}
 	return b.Machine.Apply(index, batch, results)
 }
 
-func (b brittle) Close() error { return b.Machine.(stateMachine).Close() }
+func (b failingMachine) Close() error { return b.Machine.(stateMachine).Close() }
 
-// brittleHouse is a house where the replicas of shard 0 can be broken, by
+// newFailingCluster is a cluster where the replicas of shard 0 can be broken, by
 // node. Those made later are whole.
-func brittleHouse(t *testing.T, nodes int) (*house, map[string]*atomic.Bool) {
+func newFailingCluster(t *testing.T, nodes int) (*testCluster, map[string]*atomic.Bool) {
 	var mu sync.Mutex
 	switches := make(map[string]*atomic.Bool)
-	h := newHouse(t, nodes, 2, func(name string, cfg *nodeConfig) {
+	h := newTestCluster(t, nodes, 2, func(name string, cfg *nodeConfig) {
 		inner := cfg.Machine
 		cfg.Machine = func(id cloakroom.ShardID) (Machine, error) {
 			m, err := inner(id)
@@ -48,7 +49,7 @@ func brittleHouse(t *testing.T, nodes int) (*house, map[string]*atomic.Bool) {
 			mu.Lock()
 			defer mu.Unlock()
 			switches[name] = &atomic.Bool{}
-			return brittle{m, switches[name]}, nil
+			return failingMachine{m, switches[name]}, nil
 		}
 	})
 	return h, switches
@@ -58,14 +59,14 @@ func brittleHouse(t *testing.T, nodes int) (*house, map[string]*atomic.Bool) {
 // and knows everything.
 func TestAFailedReplicaIsRebuilt(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h, switches := brittleHouse(t, 3)
+		h, switches := newFailingCluster(t, 3)
 		serial := uint64(0)
 		deposit := func() {
 			t.Helper()
 			serial++
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			if err := h.node("n1").surely(ctx, 0, serial, fmt.Sprint("value ", serial)); err != nil {
+			if err := h.node("n1").depositWithRetry(ctx, 0, serial, fmt.Sprint("value ", serial)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -84,7 +85,7 @@ func TestAFailedReplicaIsRebuilt(t *testing.T) {
 		h.await("all replicas to agree", func() (bool, string) {
 			var first string
 			for i, name := range h.names() {
-				m := h.node(name).groups.Group(1).Member().Machine.(brittle).Machine.(stateMachine)
+				m := h.node(name).groups.Group(1).Member().Machine.(failingMachine).Machine.(stateMachine)
 				if now := fmt.Sprintf("%x", m.Hash()); i == 0 {
 					first = now
 				} else if now != first {
@@ -100,7 +101,7 @@ func TestAFailedReplicaIsRebuilt(t *testing.T) {
 			}
 		}
 		for i := range serial {
-			if got, err := h.node("n2").look(t.Context(), 0, i+1); err != nil || got != fmt.Sprint("value ", i+1) {
+			if got, err := h.node("n2").readLinearizable(t.Context(), 0, i+1); err != nil || got != fmt.Sprint("value ", i+1) {
 				t.Errorf("%d: %q, %v", i+1, got, err)
 			}
 		}
@@ -111,7 +112,7 @@ func TestAFailedReplicaIsRebuilt(t *testing.T) {
 // and says so.
 func TestTheLastReplicaStaysParked(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h, switches := brittleHouse(t, 1)
+		h, switches := newFailingCluster(t, 1)
 		switches["n1"].Store(true)
 		n := h.node("n1")
 		if err := n.deposit(t.Context(), 0, 1, "x"); !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
@@ -134,7 +135,7 @@ func TestTheLastReplicaStaysParked(t *testing.T) {
 func TestAFailedDirectoryIsRebuilt(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var broken brokenDirectories
-		h := newHouse(t, 3, 1, broken.change)
+		h := newTestCluster(t, 3, 1, broken.change)
 		for _, name := range []string{"n2", "n1"} {
 			n := h.node(name)
 			old := n.groups.Dir.Member()
@@ -162,7 +163,7 @@ func TestAFailedDirectoryIsRebuilt(t *testing.T) {
 // comes in, and those beside it are carried out.
 func TestPoisonIsRejectedByAll(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
+		h := newTestCluster(t, 3, 1, nil)
 		for _, name := range []string{"n1", "n2"} {
 			c := h.node(name).Cluster
 			good := subject(uint64(len(name)), "good")
@@ -207,7 +208,7 @@ func (c skewedClock) Now() time.Time { return c.wallClock.Now().Add(c.by) }
 // A clock that is a year ahead moves no shard's time, whoever leads.
 func TestAYearAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 2, func(name string, cfg *nodeConfig) {
+		h := newTestCluster(t, 3, 2, func(name string, cfg *nodeConfig) {
 			if name == "n2" {
 				cfg.Clock = skewedClock{by: 365 * 24 * time.Hour}
 			}
@@ -271,11 +272,11 @@ func TestAYearAhead(t *testing.T) {
 	})
 }
 
-// The life that has a name keeps it; whoever starts under the same name is
+// The incarnation that has a name keeps it; whoever starts under the same name is
 // told, and nothing changes.
 func TestTwoNodesWithOneName(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
+		h := newTestCluster(t, 3, 1, nil)
 		before := h.node("n1").Directory().Nodes
 		for _, name := range []string{"n1", "n2", "n3"} {
 			if _, err := h.open(name); !errors.Is(err, cloakroom.ErrConflict) {
@@ -293,13 +294,13 @@ func TestTwoNodesWithOneName(t *testing.T) {
 // the same one took it, and all its replicas with it.
 func TestAMissedPingCostsNoName(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		deaf := &deafOnce{}
-		h := newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
+		deaf := &hangingCarrier{}
+		h := newTestCluster(t, 3, 1, func(name string, cfg *nodeConfig) {
 			if name == "n1" {
 				deaf.Carrier, cfg.Network.Carrier = cfg.Network.Carrier, deaf
 			}
 		})
-		life := h.node("n2").Incarnation()
+		incarnation := h.node("n2").Incarnation()
 		addr := h.node("n2").net.Addr()
 		deaf.to.Store(&addr)
 		memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 32 << 20})
@@ -320,19 +321,19 @@ func TestAMissedPingCostsNoName(t *testing.T) {
 		if deaf.to.Load() != nil {
 			t.Error("no ping was missed")
 		}
-		if info, _ := h.node("n1").Directory().Node("n2"); info.Incarnation != life {
+		if info, _ := h.node("n1").Directory().Node("n2"); info.Incarnation != incarnation {
 			t.Error("n2 lost its name")
 		}
 	})
 }
 
-// deafOnce is a carrier whose next dial to an address hangs.
-type deafOnce struct {
+// hangingCarrier is a carrier whose next dial to an address hangs.
+type hangingCarrier struct {
 	peer.Carrier
 	to atomic.Pointer[string]
 }
 
-func (d *deafOnce) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (d *hangingCarrier) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if to := d.to.Load(); to != nil && *to == addr && d.to.CompareAndSwap(to, nil) {
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -343,9 +344,9 @@ func (d *deafOnce) Dial(ctx context.Context, addr string) (net.Conn, error) {
 // Of several that start at the same time under one free name, one gets it.
 func TestARaceForAName(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 1, 1, nil)
+		h := newTestCluster(t, 1, 1, nil)
 		var mu sync.Mutex
-		var won []*resident
+		var won []*testNode
 		var wg sync.WaitGroup
 		for range 3 {
 			wg.Go(func() {
@@ -373,7 +374,7 @@ func TestARaceForAName(t *testing.T) {
 // node deposit. What was acknowledged is there in the end, on every node.
 func TestRestartOfAllUnderLoad(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 4, nil)
+		h := newTestCluster(t, 3, 4, nil)
 		ctx, cancel := context.WithCancel(t.Context())
 		var mu sync.Mutex
 		wrote := make(map[uint64]cloakroom.ShardID)
@@ -427,13 +428,13 @@ func TestRestartOfAllUnderLoad(t *testing.T) {
 		}
 		for _, name := range h.names() {
 			for id, shard := range maps.All(wrote) {
-				got, err := h.node(name).look(t.Context(), shard, id)
+				got, err := h.node(name).readLinearizable(t.Context(), shard, id)
 				if err != nil || got != fmt.Sprint("value ", id) {
 					t.Fatalf("%s: deposit %d was acknowledged and reads %q, %v", name, id, got, err)
 				}
 			}
 			for id, shard := range maps.All(refused) {
-				if got, err := h.node(name).look(t.Context(), shard, id); err != nil || got != "" {
+				if got, err := h.node(name).readLinearizable(t.Context(), shard, id); err != nil || got != "" {
 					t.Errorf("%s: deposit %d was refused and reads %q, %v", name, id, got, err)
 				}
 			}
@@ -447,12 +448,12 @@ func TestTheFullestReplicaStopsDeposits(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var free atomic.Int64
 		free.Store(32 << 20)
-		h := newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
+		h := newTestCluster(t, 3, 1, func(name string, cfg *nodeConfig) {
 			if name == "n3" {
 				cfg.RecordMemory = func() (int64, int64) { return free.Load(), 32 << 20 }
 			}
 		})
-		if err := h.node("n2").surely(t.Context(), 0, 1, "x"); err != nil {
+		if err := h.node("n2").depositWithRetry(t.Context(), 0, 1, "x"); err != nil {
 			t.Fatal(err)
 		}
 		free.Store(1 << 20)

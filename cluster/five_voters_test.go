@@ -9,7 +9,7 @@ import (
 )
 
 // awaitDirectoryVoters waits until every node sees that many voters, all of them alive.
-func (h *house) awaitDirectoryVoters(count int) {
+func (h *testCluster) awaitDirectoryVoters(count int) {
 	h.t.Helper()
 	h.await(fmt.Sprintf("the directory has %d voters", count), func() (bool, string) {
 		for _, name := range h.names() {
@@ -27,8 +27,8 @@ func (h *house) awaitDirectoryVoters(count int) {
 	})
 }
 
-func newHouseOfFive(t *testing.T) *house {
-	h := newHouse(t, 5, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level, cfg.Settings.DeadAfterSec = 2, 10 })
+func newFiveNodes(t *testing.T) *testCluster {
+	h := newTestCluster(t, 5, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level, cfg.Settings.DeadAfterSec = 2, 10 })
 	h.awaitDirectoryVoters(5)
 	return h
 }
@@ -36,12 +36,12 @@ func newHouseOfFive(t *testing.T) *house {
 // With three voters, the loss of two of the first three nodes stopped every request.
 func TestTheDirectoryOfFiveNodesSurvivesAnyTwo(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouseOfFive(t)
+		h := newFiveNodes(t)
 		h.kill("n1")
 		h.kill("n2")
 		n5 := h.node("n5")
-		passes(4 * time.Second)
-		n5.named(t, "without-two")
+		advance(4 * time.Second)
+		n5.addDomain(t, "without-two")
 		if safe, _ := n5.SafeToStop("n3"); safe {
 			t.Error("a third node is safe to stop")
 		}
@@ -49,7 +49,7 @@ func TestTheDirectoryOfFiveNodesSurvivesAnyTwo(t *testing.T) {
 			s := n5.Status()
 			return s.Directory.Tolerates == 1, describe(&s)
 		})
-		passes(time.Minute)
+		advance(time.Minute)
 		if n5.Stale(n5.LeasedView(), 0) {
 			t.Error("the view has lost its lease")
 		}
@@ -58,13 +58,13 @@ func TestTheDirectoryOfFiveNodesSurvivesAnyTwo(t *testing.T) {
 
 func TestTheDirectoryGoesBackToThreeVoters(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouseOfFive(t)
-		h.decide("n5", &directory.Command{DrainNode: &directory.DrainNode{Name: "n1"}})
+		h := newFiveNodes(t)
+		h.order("n5", &directory.Command{DrainNode: &directory.DrainNode{Name: "n1"}})
 		h.awaitDirectoryVoters(3)
-		h.decide("n5", &directory.Command{DrainNode: &directory.DrainNode{Name: "n1", Cancel: true}})
+		h.order("n5", &directory.Command{DrainNode: &directory.DrainNode{Name: "n1", Cancel: true}})
 		h.awaitDirectoryVoters(5)
 		h.kill("n2")
-		h.decide("n5", &directory.Command{RemoveNode: &directory.RemoveNode{Name: "n2", Dead: true}})
+		h.order("n5", &directory.Command{RemoveNode: &directory.RemoveNode{Name: "n2", Dead: true}})
 		h.awaitDirectoryVoters(3)
 		h.start("n6")
 		h.awaitDirectoryVoters(5)

@@ -43,13 +43,13 @@ type hazards struct {
 	settleNone        bool // the barrier waits for nobody
 	settleOnlyMembers bool // it does not wait for former members
 	settleVotersOnly  bool // it does not wait for replicas without a vote
-	settleYoungLeader bool // a new leader does not wait for its predecessor's grants
+	settleNewLeader   bool // a new leader does not wait for its predecessor's grants
 	settleOnce        bool // the simulation's clients skip the barrier of a repeated erasure
 
-	viewNoRound     bool // as leaseNoRound, for leases of views
-	viewByNode      bool // as leaseByAddress
-	viewUnsettled   bool // as settleNone
-	viewYoungLeader bool // as settleYoungLeader
+	viewNoRound   bool // as leaseNoRound, for leases of views
+	viewByNode    bool // as leaseByAddress
+	viewUnsettled bool // as settleNone
+	viewNewLeader bool // as settleNewLeader
 }
 
 // nodeConfig is a Config, and a function that replaces parts of the cluster before anything runs.
@@ -100,17 +100,17 @@ func (h hazards) rewire(c *Cluster) {
 	h.rewireReader(c.reader)
 	h.rewireLeases(c.readLeases)
 	if h.viewNoRound {
-		c.viewLeases.quorum = credulous{}
+		c.viewLeases.quorum = alwaysConfirmed{}
 	}
-	faultyBarrier{none: h.settleNone, young: h.settleYoungLeader, byNode: h.leaseByAddress,
+	faultyBarrier{none: h.settleNone, young: h.settleNewLeader, byNode: h.leaseByAddress,
 		onlyMembers: h.settleOnlyMembers, onlyVoters: h.settleVotersOnly}.into(&c.readLeases.barrier)
-	faultyBarrier{none: h.viewUnsettled, young: h.viewYoungLeader, byNode: h.viewByNode}.into(&c.viewLeases.barrier)
+	faultyBarrier{none: h.viewUnsettled, young: h.viewNewLeader, byNode: h.viewByNode}.into(&c.viewLeases.barrier)
 }
 
 // brokenDirectories holds the IDs of the directory replicas whose state machines fail.
 type brokenDirectories struct{ ids sync.Map }
 
-// change is the change function of a house in which directory replicas can be broken.
+// change is the change function of a cluster in which directory replicas can be broken.
 func (b *brokenDirectories) change(_ string, cfg *nodeConfig) {
 	rewire := cfg.rewire
 	cfg.rewire = func(c *Cluster) {
@@ -149,8 +149,8 @@ func slowStores(before func(group string)) func(*Cluster) {
 
 func (h hazards) rewireReconciler(rec *reconcile.Reconciler) {
 	if h.oneMoreWaits {
-		rec.Policy.Votes = func(view *directory.View, sight placement.Health, g directory.GroupID) (int, reconcile.VoteRank) {
-			_, fits := placement.Votes(view, sight, g)
+		rec.Policy.Votes = func(view *directory.View, health placement.Health, g directory.GroupID) (int, reconcile.VoteRank) {
+			_, fits := placement.Votes(view, health, g)
 			return view.Wanted(), fits
 		}
 	}
@@ -169,7 +169,7 @@ func (h hazards) rewireReconciler(rec *reconcile.Reconciler) {
 
 func (h hazards) rewireReader(rd *reader) {
 	if h.noConfirm {
-		rd.quorum = credulous{}
+		rd.quorum = alwaysConfirmed{}
 	}
 	if h.leaseNoRecheck {
 		rd.timedCopy = func(r *readOp, set partSet) time.Duration {
@@ -194,7 +194,7 @@ func (h hazards) rewireLeases(rl *readLeases) {
 			return m.Granted.Record(term, id, node, rl.local.Uptime(), rl.local.LeaseLength(), func() uint64 { return index })
 		}
 	case h.leaseNoRound:
-		rl.quorum = credulous{}
+		rl.quorum = alwaysConfirmed{}
 	case h.leaseFullTerm:
 		rl.onLease = func(m *groups.Member, index uint64, start, length time.Duration) {
 			rl.acceptLease(m, index, start+length*5/4-lease.Usable(length), length)
@@ -210,10 +210,10 @@ func (h hazards) rewireLeases(rl *readLeases) {
 	}
 }
 
-// credulous takes every leader at its word, and so never needs a round.
-type credulous struct{ quorum }
+// alwaysConfirmed takes every leader at its word, and so never needs a round.
+type alwaysConfirmed struct{ quorum }
 
-func (credulous) HasMajority(*groups.Member, uint64, monitor.Vote) bool { return true }
+func (alwaysConfirmed) HasMajority(*groups.Member, uint64, monitor.Vote) bool { return true }
 
 // faultyBarrier waits for too few holders, or asks the wrong ones.
 type faultyBarrier struct {

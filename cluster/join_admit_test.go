@@ -15,8 +15,8 @@ import (
 // reason to wait in silence.
 func TestADirectoryThatLostItsMajoritySaysSo(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		f := newCellar(t)
-		h := newHouse(t, 3, 1, f.directoryOnly)
+		f := newCrashDisks(t)
+		h := newTestCluster(t, 3, 1, f.directoryOnly)
 		f.settle(h)
 		for _, name := range h.names() {
 			h.kill(name)
@@ -49,7 +49,7 @@ func TestADirectoryThatLostItsMajoritySaysSo(t *testing.T) {
 		}
 		said := func() bool { return strings.Contains(told.String(), "came back without their logs") }
 		for second := 0; second < 60 && !said(); second++ {
-			passes(time.Second)
+			advance(time.Second)
 		}
 		if !said() {
 			t.Error("nobody says what is wrong")

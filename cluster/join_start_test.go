@@ -12,15 +12,15 @@ import (
 // counts, and does not disturb the node.
 func TestARunningCopyIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		f := newCellar(t)
-		h := newHouse(t, 3, 1, f.directoryOnly)
+		f := newCrashDisks(t)
+		h := newTestCluster(t, 3, 1, f.directoryOnly)
 		f.settle(h)
 		h.kill("n2")
 		copied := f.copyDisk("n2")
 		n2 := h.start("n2")
 		h.awaitTolerance(1)
 		self := n2.groups.Dir.Member().Self
-		other := newCellar(t)
+		other := newCrashDisks(t)
 		copied.boot += 5
 		other.putBack("n2", copied)
 		other.certs = f.certs
@@ -36,19 +36,19 @@ func TestARunningCopyIsRefused(t *testing.T) {
 		if info, _ := n2.Directory().Node("n2"); info.Incarnation != n2.Incarnation() || n2.groups.Dir.Member().Self != self {
 			t.Errorf("the copy took the place: %+v", info)
 		}
-		n2.named(t, "research")
+		n2.addDomain(t, "research")
 	})
 }
 
 // The first leader of a directory that comes back registers itself, and loses its lead
-// over that: its disk stands still. The next leader does not know this life of it, so it
+// over that: its disk stands still. The next leader does not know this incarnation of it, so it
 // has to knock like the others.
-func TestALeaderThatIsDeposedWhileItRegistersItselfKnocks(t *testing.T) {
+func TestALeaderThatIsDeposedWhileItRegistersItselfSendsAJoinRequest(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newFolders(t)
 		var mu sync.Mutex
 		stored, again, stalled := map[string]int{}, false, ""
-		h := newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
+		h := newTestCluster(t, 3, 1, func(name string, cfg *nodeConfig) {
 			f.change(name, cfg)
 			cfg.rewire = slowStores(func(group string) {
 				if group != directory.DirectoryGroup.String() {
@@ -74,7 +74,7 @@ func TestALeaderThatIsDeposedWhileItRegistersItselfKnocks(t *testing.T) {
 		clear(stored)
 		again = true
 		mu.Unlock()
-		h.all("n1", "n2", "n3")
+		h.startAll("n1", "n2", "n3")
 		h.awaitTolerance(1)
 		if stalled == "" {
 			t.Error("nobody was held up")

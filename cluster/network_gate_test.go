@@ -17,9 +17,9 @@ import (
 // keyless is the Prove of a node without keys.
 func keyless([]byte) (none [32]byte, ok bool) { return none, false }
 
-// keepsOut has a node try to get in, with more patience each time, until it was
+// awaitRefusal has a node try to get in, with more patience each time, until it was
 // refused for the right reason: one that is refused tries on.
-func (h *house) keepsOut(name string, rightly func(error) bool) {
+func (h *testCluster) awaitRefusal(name string, rightly func(error) bool) {
 	h.t.Helper()
 	usual := h.patience
 	defer func() { h.patience = usual }()
@@ -37,11 +37,11 @@ func (h *house) keepsOut(name string, rightly func(error) bool) {
 	}
 }
 
-// A node with a certificate and without the keys registers no life: it would be
+// A node with a certificate and without the keys registers no incarnation: it would be
 // heard then, and could ask for the keys as one that ended a moment ago.
 func TestOnlyANodeWithTheKeysIsRegistered(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 1, 1, func(name string, cfg *nodeConfig) {
+		h := newTestCluster(t, 1, 1, func(name string, cfg *nodeConfig) {
 			switch name {
 			case "thief":
 				cfg.Network.Gate.Prove = peertest.Keys("made up").Prove
@@ -51,7 +51,7 @@ func TestOnlyANodeWithTheKeysIsRegistered(t *testing.T) {
 			cfg.Network.Boot = 1
 		})
 		for name, want := range map[string]string{"thief": "no proof that it has the keys", "bare": "no keys"} {
-			h.keepsOut(name, func(err error) bool { return strings.Contains(err.Error(), want) })
+			h.awaitRefusal(name, func(err error) bool { return strings.Contains(err.Error(), want) })
 			if _, there := h.nodes["n1"].Directory().Node(name); there {
 				t.Errorf("%s is registered", name)
 			}
@@ -71,12 +71,12 @@ func TestOnlyANodeWithTheKeysIsRegistered(t *testing.T) {
 	})
 }
 
-// The leader of the directory counted each registered life as heard when it started
+// The leader of the directory counted each registered incarnation as heard when it started
 // himself: so the copy of a folder from long ago got the keys from him, for as long as
 // that was lately, and no custodian was asked.
-func TestALifeThatWasNeverHeardDidNotEndLately(t *testing.T) {
+func TestAnIncarnationThatWasNeverHeardDidNotEndRecently(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 1, 1, nil)
+		h := newTestCluster(t, 1, 1, nil)
 		n1 := h.node("n1")
 		gone := directory.NodeInfo{Name: "n2", Incarnation: strings.Repeat("2", 32), Address: "127.0.0.1:1"}
 		result, err := n1.ProposeDirectory(t.Context(), &directory.Command{PutNode: &directory.PutNode{Node: gone}})
@@ -97,7 +97,7 @@ func TestALifeThatWasNeverHeardDidNotEndLately(t *testing.T) {
 // A caller with the keys and no join token does not become a node by asking.
 func TestANodeThatNobodyRegisteredIsNotLetIn(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 1, 1, func(_ string, cfg *nodeConfig) { cfg.Network.Gate.Unregistered = false })
+		h := newTestCluster(t, 1, 1, func(_ string, cfg *nodeConfig) { cfg.Network.Gate.Unregistered = false })
 		if _, err := h.open("n2"); !errors.Is(err, cloakroom.ErrConflict) || !strings.Contains(err.Error(), "needs a join token") {
 			t.Error(err)
 		}
@@ -110,18 +110,18 @@ func TestANodeThatNobodyRegisteredIsNotLetIn(t *testing.T) {
 // The same name with another TLS key is another node, whatever signed it.
 func TestANodeIsKnownByItsKey(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 2, 1, func(_ string, cfg *nodeConfig) { cfg.Network.Boot = 1 })
+		h := newTestCluster(t, 2, 1, func(_ string, cfg *nodeConfig) { cfg.Network.Boot = 1 })
 		n1 := h.nodes["n1"]
 		h.end("n2", (*Cluster).Kill)
 		h.change = func(_ string, cfg *nodeConfig) { cfg.Network.Boot = 2 } // h.ca.Node draws a new key
-		h.keepsOut("n2", func(error) bool { return n1.net.Stats().Refused["another TLS key than the registered one"] > 0 })
+		h.awaitRefusal("n2", func(error) bool { return n1.net.Stats().Refused["another TLS key than the registered one"] > 0 })
 	})
 }
 
 // What is not answered at the gate is refused, also to members.
 func TestAGateThatIsNotThere(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 2, 1, nil)
+		h := newTestCluster(t, 2, 1, nil)
 		n1, n2 := h.nodes["n1"], h.nodes["n2"]
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()

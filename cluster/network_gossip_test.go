@@ -8,10 +8,10 @@ import (
 
 // Nodes hear of each other through the gossip, too, and of one that died that
 // nobody hears it any more.
-func TestNodesSpeakOfEachOther(t *testing.T) {
+func TestGossipReportsLiveNodes(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		t.Cleanup(func() { <-time.After(time.Minute) }) // memberlist does not wait for its last probes
-		h := newHouse(t, 3, 2, func(_ string, cfg *nodeConfig) { cfg.Network.Gossip = true })
+		h := newTestCluster(t, 3, 2, func(_ string, cfg *nodeConfig) { cfg.Network.Gossip = true })
 		hears := func(node string, want int) {
 			t.Helper()
 			h.await(fmt.Sprintf("%s hears of %d others", node, want), func() (bool, string) {

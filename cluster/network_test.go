@@ -8,11 +8,11 @@ import (
 	"cloakroom/cluster/peer"
 )
 
-// A life that is over is not admitted any more, not even by those who learned
+// An incarnation that is over is not admitted any more, not even by those who learned
 // of it when they joined.
-func TestAnOldBookIsClosed(t *testing.T) {
+func TestAnEndedIncarnationIsNotAdmitted(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
+		h := newTestCluster(t, 3, 1, nil)
 		old := h.node("n1").Incarnation()
 		h.kill("n1")
 		h.start("n1")
@@ -32,7 +32,7 @@ func TestAnOldBookIsClosed(t *testing.T) {
 // or that lives elsewhere. It must not be heard: a term from it ends every lead.
 func TestAnUnlistedReplicaIsNotHeard(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
+		h := newTestCluster(t, 3, 1, nil)
 		n1, n2 := h.node("n1"), h.node("n2")
 		victim := n1.groups.Group(1).Member()
 		mine := n2.groups.Group(1).Member().Self

@@ -39,8 +39,8 @@ func (c *Cluster) Alive(node string) bool { return c.tracker.Alive(node) }
 
 // SilentFor returns how long this node has not heard an incarnation of a node. It counts ticks, and
 // may overestimate by up to two seconds. It returns false if it has never heard that incarnation.
-func (c *Cluster) SilentFor(node, life string) (time.Duration, bool) {
-	return c.tracker.SilentFor(node, life)
+func (c *Cluster) SilentFor(node, incarnation string) (time.Duration, bool) {
+	return c.tracker.SilentFor(node, incarnation)
 }
 
 // Responds reports whether the registered incarnation of a node answers as a member. It uses the

@@ -11,7 +11,7 @@ import (
 // would be asked for again for ever.
 func TestAnEntryTooLargeForAnAnswerIsAGap(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 1, 2, func(_ string, cfg *nodeConfig) {
+		h := newTestCluster(t, 1, 2, func(_ string, cfg *nodeConfig) {
 			cfg.Changes = func(shard cloakroom.ShardID, after uint64, limit int) ([]LoggedChange, uint64, bool, bool) {
 				if shard == 0 {
 					return make([]LoggedChange, limit-1), after + 1, false, false

@@ -17,7 +17,7 @@ import (
 // read under leases, on the node that leads all shards and on one that leads
 // none. Both are to be as fast as one node alone.
 func BenchmarkLeaseRead(b *testing.B) {
-	h := newHouseOver(b, peer.TCP(), 3, 16, nil)
+	h := newTestClusterOver(b, peer.TCP(), 3, 16, nil)
 	pages := fillPages(b, h.node("n1").Propose)
 	h.awaitLeases()
 	for _, name := range []string{"n1", "n2"} {
@@ -59,7 +59,7 @@ func onOneThread(b *testing.B) (over func()) {
 // BenchmarkErasure is a write and its barrier, by the leader and by another node, one at a
 // time and many at the same time.
 func BenchmarkErasure(b *testing.B) {
-	h := newHouseOver(b, peer.TCP(), 3, 16, nil)
+	h := newTestClusterOver(b, peer.TCP(), 3, 16, nil)
 	h.awaitLeases()
 	for _, name := range []string{"n1", "n2"} {
 		for _, clients := range []int{1, 64} {

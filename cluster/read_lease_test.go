@@ -13,7 +13,7 @@ import (
 )
 
 // awaitLeases waits until every replica of every node has a lease.
-func (h *house) awaitLeases() {
+func (h *testCluster) awaitLeases() {
 	h.t.Helper()
 	h.await("leases", func() (bool, string) {
 		for _, name := range h.names() {
@@ -29,7 +29,7 @@ func (h *house) awaitLeases() {
 }
 
 // leaderOf returns the node that leads a shard, and the others.
-func (h *house) leaderOf(shard cloakroom.ShardID) (leader string, others []string) {
+func (h *testCluster) leaderOf(shard cloakroom.ShardID) (leader string, others []string) {
 	h.t.Helper()
 	h.await("a leader", func() (bool, string) {
 		leader, others = "", nil
@@ -45,8 +45,8 @@ func (h *house) leaderOf(shard cloakroom.ShardID) (leader string, others []strin
 	return leader, others
 }
 
-// peek reads one subject at level lease.
-func (n *resident) peek(ctx context.Context, shard cloakroom.ShardID, serial uint64) (string, error) {
+// readLeased reads one subject at level lease.
+func (n *testNode) readLeased(ctx context.Context, shard cloakroom.ShardID, serial uint64) (string, error) {
 	var got command.Records
 	err := n.Read(ctx, shard, cloakroom.Lease, cloakroom.Index{}, []cloakroom.Token{put(serial, 0).Fields[0].Token}, &got)
 	if err != nil {
@@ -58,9 +58,9 @@ func (n *resident) peek(ctx context.Context, shard cloakroom.ShardID, serial uin
 // Every replica answers from its own memory, and asks nobody.
 func TestEveryReplicaAnswersUnderItsLease(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 2, nil)
+		h := newTestCluster(t, 3, 2, nil)
 		for shard := range cloakroom.ShardID(2) {
-			if err := h.node("n1").surely(t.Context(), shard, 1, "value"); err != nil {
+			if err := h.node("n1").depositWithRetry(t.Context(), shard, 1, "value"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -68,14 +68,14 @@ func TestEveryReplicaAnswersUnderItsLease(t *testing.T) {
 		for _, name := range h.names() {
 			n := h.node(name)
 			h.await("the value everywhere", func() (bool, string) {
-				a, _ := n.peek(t.Context(), 0, 1)
-				b, _ := n.peek(t.Context(), 1, 1)
+				a, _ := n.readLeased(t.Context(), 0, 1)
+				b, _ := n.readLeased(t.Context(), 1, 1)
 				return a == "value" && b == "value", name + " lacks it"
 			})
 			before := n.Traffic().Calls["read"]
 			for range 100 {
 				for shard := range cloakroom.ShardID(2) {
-					if got, err := n.peek(t.Context(), shard, 1); err != nil || got != "value" {
+					if got, err := n.readLeased(t.Context(), shard, 1); err != nil || got != "value" {
 						t.Fatalf("%s reads %q, %v", name, got, err)
 					}
 				}
@@ -130,12 +130,12 @@ func TestLeasesLastThroughTimes(t *testing.T) {
 // What is settled is seen by every replica immediately.
 func TestSettledIsSeenEverywhere(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
+		h := newTestCluster(t, 3, 1, nil)
 		h.awaitLeases()
 		slowest := time.Duration(0)
 		for serial := range uint64(50) {
 			writer := h.node(h.names()[serial%3])
-			if err := writer.surely(t.Context(), 0, serial+1, "value"); err != nil {
+			if err := writer.depositWithRetry(t.Context(), 0, serial+1, "value"); err != nil {
 				t.Fatal(err)
 			}
 			erase := subject(serial+1, "")
@@ -150,7 +150,7 @@ func TestSettledIsSeenEverywhere(t *testing.T) {
 			}
 			slowest = max(slowest, time.Since(begin))
 			for _, name := range h.names() {
-				if got, err := h.node(name).peek(t.Context(), 0, serial+1); err != nil || got != "" {
+				if got, err := h.node(name).readLeased(t.Context(), 0, serial+1); err != nil || got != "" {
 					t.Fatalf("%s reads %q, %v after the erasure was settled", name, got, err)
 				}
 			}
@@ -167,7 +167,7 @@ func aloneWithLease(t *testing.T) (r *rig, now *time.Duration, during *func()) {
 		inner := cfg.Machine
 		cfg.Machine = func(id cloakroom.ShardID) (Machine, error) {
 			m, err := inner(id)
-			return disturbed{m, during}, err
+			return hookedMachine{m, during}, err
 		}
 		cfg.Uptime = func() time.Duration { return *now }
 	})
@@ -235,15 +235,15 @@ func TestACutOffPartIsWholeAgain(t *testing.T) {
 // A part whose index nobody has does not hold up the others.
 func TestAPartThatWaitsHoldsUpNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 2, nil)
+		h := newTestCluster(t, 3, 2, nil)
 		for shard := range cloakroom.ShardID(2) {
-			if err := h.node("n1").surely(t.Context(), shard, 1, "value"); err != nil {
+			if err := h.node("n1").depositWithRetry(t.Context(), shard, 1, "value"); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for _, name := range h.names() {
 			h.await("the value", func() (bool, string) {
-				got, _ := h.node(name).peek(t.Context(), 1, 1)
+				got, _ := h.node(name).readLeased(t.Context(), 1, 1)
 				return got == "value", "not at " + name
 			})
 			for _, level := range []cloakroom.Level{cloakroom.Lease, cloakroom.Linearizable} {
@@ -270,7 +270,7 @@ func TestAPartThatWaitsHoldsUpNobody(t *testing.T) {
 // that dies from whoever has a lease.
 func TestANodeWithoutAReplicaReads(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 4, 3, nil)
+		h := newTestCluster(t, 4, 3, nil)
 		h.await("replicas stay where they are", func() (bool, string) { return h.placed(h.names()) })
 		holders := map[string]bool{}
 		for _, r := range h.node("n1").Directory().Shards[0].Replicas {
@@ -282,10 +282,10 @@ func TestANodeWithoutAReplicaReads(t *testing.T) {
 				outside = name
 			}
 		}
-		if err := h.node(outside).surely(t.Context(), 0, 1, "value"); err != nil {
+		if err := h.node(outside).depositWithRetry(t.Context(), 0, 1, "value"); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := h.node(outside).peek(t.Context(), 0, 1); err != nil || got != "value" {
+		if got, err := h.node(outside).readLeased(t.Context(), 0, 1); err != nil || got != "value" {
 			t.Fatalf("%q, %v", got, err)
 		}
 		h.await("leases", func() (bool, string) {
@@ -294,7 +294,7 @@ func TestANodeWithoutAReplicaReads(t *testing.T) {
 				if m := s.Member(); m == nil || h.node(name).local.Uptime() >= m.Lease.Until() {
 					return false, name
 				}
-				if got, _ := h.node(name).peek(t.Context(), 0, 1); got == "" {
+				if got, _ := h.node(name).readLeased(t.Context(), 0, 1); got == "" {
 					return false, name + " lacks the value"
 				}
 			}
@@ -303,7 +303,7 @@ func TestANodeWithoutAReplicaReads(t *testing.T) {
 		leader, _ := h.leaderOf(0)
 		h.kill(leader)
 		begin := time.Now()
-		got, err := h.node(outside).peek(t.Context(), 0, 1)
+		got, err := h.node(outside).readLeased(t.Context(), 0, 1)
 		if err != nil || got != "value" {
 			t.Fatalf("without the leader: %q, %v", got, err)
 		}
@@ -314,15 +314,15 @@ func TestANodeWithoutAReplicaReads(t *testing.T) {
 // While no leader is there the replicas that are left go on answering.
 func TestReadsGoOnWithoutALeader(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
-		if err := h.node("n1").surely(t.Context(), 0, 1, "value"); err != nil {
+		h := newTestCluster(t, 3, 1, nil)
+		if err := h.node("n1").depositWithRetry(t.Context(), 0, 1, "value"); err != nil {
 			t.Fatal(err)
 		}
 		h.awaitLeases()
 		leader, others := h.leaderOf(0)
 		for _, name := range others {
 			h.await("the value", func() (bool, string) {
-				got, err := h.node(name).peek(t.Context(), 0, 1)
+				got, err := h.node(name).readLeased(t.Context(), 0, 1)
 				return err == nil && got == "value", name
 			})
 		}
@@ -330,7 +330,7 @@ func TestReadsGoOnWithoutALeader(t *testing.T) {
 		for end := time.Now().Add(time.Second); time.Now().Before(end); <-time.After(time.Millisecond) {
 			for _, name := range others {
 				begin := time.Now()
-				if got, err := h.node(name).peek(t.Context(), 0, 1); err != nil || got != "value" {
+				if got, err := h.node(name).readLeased(t.Context(), 0, 1); err != nil || got != "value" {
 					t.Fatalf("%s reads %q, %v", name, got, err)
 				}
 				if took := time.Since(begin); took > 500*time.Millisecond {
@@ -345,7 +345,7 @@ func TestReadsGoOnWithoutALeader(t *testing.T) {
 // lease: no erasure waits for one that could not be used.
 func TestALeaseIsRefusedToWhoIsFarBehind(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 2, 1, nil)
+		h := newTestCluster(t, 2, 1, nil)
 		name, _ := h.leaderOf(0)
 		n := h.node(name)
 		m, _ := n.groups.Group(1).Lead()
@@ -353,7 +353,7 @@ func TestALeaseIsRefusedToWhoIsFarBehind(t *testing.T) {
 			t.Skip("the lead has moved")
 		}
 		for serial := uint64(1); m.GrantIndex() <= maxLeaseLag; serial++ {
-			if err := n.surely(t.Context(), 0, serial, "value"); err != nil {
+			if err := n.depositWithRetry(t.Context(), 0, serial, "value"); err != nil {
 				t.Fatal(err)
 			}
 		}

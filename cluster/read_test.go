@@ -12,13 +12,13 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// disturbed is a machine during whose reads something happens.
-type disturbed struct {
+// hookedMachine is a machine during whose reads something happens.
+type hookedMachine struct {
 	Machine
 	during *func()
 }
 
-func (m disturbed) Read(tokens []cloakroom.Token, spans []command.Span, dst *command.Records) {
+func (m hookedMachine) Read(tokens []cloakroom.Token, spans []command.Span, dst *command.Records) {
 	m.Machine.Read(tokens, spans, dst)
 	if *m.during != nil {
 		(*m.during)()
@@ -34,7 +34,7 @@ func TestALostLeadKeepsWhatAnotherNodeAnswered(t *testing.T) {
 		inner := cfg.Machine
 		cfg.Machine = func(id cloakroom.ShardID) (Machine, error) {
 			m, err := inner(id)
-			return disturbed{m, &during}, err
+			return hookedMachine{m, &during}, err
 		}
 	})
 	g := c.groups.Group(1)
@@ -91,11 +91,11 @@ func TestARequestCopiesNoMoreThanItsReply(t *testing.T) {
 
 // What is more than one request may name, or one reply may carry, is asked for
 // bit by bit, over several parts.
-func TestALongReadFromAfar(t *testing.T) {
+func TestALongRemoteRead(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 2, nil)
+		h := newTestCluster(t, 3, 2, nil)
 		for shard := range cloakroom.ShardID(2) {
-			if err := h.node("n1").surely(t.Context(), shard, 1, strings.Repeat("x", 100)); err != nil {
+			if err := h.node("n1").depositWithRetry(t.Context(), shard, 1, strings.Repeat("x", 100)); err != nil {
 				t.Fatal(err)
 			}
 		}

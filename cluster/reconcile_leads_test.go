@@ -9,7 +9,7 @@ import (
 // directory must stay where it is: a hand-over brings it to no better place.
 func TestFullDisksAtLevelZeroKeepTheLead(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h, fsys := newNarrowHouse(t, 3, 1)
+		h, fsys := newLimitedCluster(t, 3, 1)
 		fsys.free.Store(100 << 20)
 		leader := func() string {
 			for _, name := range h.names() {

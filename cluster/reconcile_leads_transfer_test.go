@@ -16,7 +16,7 @@ import (
 // its own away, and whoever wrote there had to wait for an election.
 func TestANodeThatEndsTakesNoLead(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
+		h := newTestCluster(t, 3, 1, nil)
 		_, others := h.leaderOf(0)
 		ending, third := h.node(others[0]), others[1]
 		ending.Leave()

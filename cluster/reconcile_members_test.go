@@ -11,7 +11,7 @@ import (
 // dead. Its removal would leave two, one of them dead, and could never be committed.
 func TestWhoIsNeededIsNotRemoved(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
+		h := newTestCluster(t, 3, 1, nil)
 		leader, others := h.leaderOf(0)
 		n := h.node(leader)
 		var back string
@@ -21,10 +21,10 @@ func TestWhoIsNeededIsNotRemoved(t *testing.T) {
 			}
 		}
 		h.kill(others[1])
-		h.decide(leader, &directory.Command{SetReplica: &directory.SetReplica{Group: 1, ID: back, State: directory.Leaving}})
+		h.order(leader, &directory.Command{SetReplica: &directory.SetReplica{Group: 1, ID: back, State: directory.Leaving}})
 		for serial := range uint64(10) {
 			<-time.After(time.Second) // in the bubble
-			if err := n.surely(t.Context(), 0, serial, "written"); err != nil {
+			if err := n.depositWithRetry(t.Context(), 0, serial, "written"); err != nil {
 				t.Fatalf("after %d s: %v", serial, err)
 			}
 		}

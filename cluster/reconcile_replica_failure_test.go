@@ -23,7 +23,7 @@ type failingState struct {
 
 func (m failingState) Apply(index uint64, batch []byte, results []command.Result) ([]command.Result, error) {
 	if err := m.fails.Load(); err != nil {
-		passes(2 * time.Second)
+		advance(2 * time.Second)
 		return nil, *err
 	}
 	return m.SeedableMachine.Apply(index, batch, results)
@@ -39,8 +39,8 @@ func TestNobodyCountsOnAReplicaThatFailsInALoop(t *testing.T) {
 
 func failInALoop(t *testing.T, mode string) {
 	var fails atomic.Pointer[error]
-	cellar := newCellar(t)
-	h := newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
+	cellar := newCrashDisks(t)
+	h := newTestCluster(t, 3, 1, func(name string, cfg *nodeConfig) {
 		cellar.change(name, cfg)
 		cfg.Settings.RecoveryMode = mode
 		if sound := cfg.Machine; name == "n3" {
@@ -54,18 +54,18 @@ func failInALoop(t *testing.T, mode string) {
 		}
 	})
 	n1, n3 := h.node("n1"), h.node("n3")
-	safe := func(at *resident, node string) bool {
+	safe := func(at *testNode, node string) bool {
 		enough, _ := at.SafeToStop(node)
 		return enough && len(at.Behind(t.Context(), node)) == 0
 	}
 	full, other := cloakroom.ErrMemoryFull, errors.New("another fault")
 	fails.Store(&full)
-	if err := n1.surely(t.Context(), 0, 1, "written"); err != nil {
+	if err := n1.depositWithRetry(t.Context(), 0, 1, "written"); err != nil {
 		t.Fatal(err)
 	}
 	h.await("the replica fails", func() (bool, string) { return len(n3.OwnState().Warnings) > 0, "it serves" })
 	for range 40 {
-		passes(500 * time.Millisecond)
+		advance(500 * time.Millisecond)
 		if safe(n1, "n2") || safe(n3, "n2") {
 			t.Fatal("n2 is safe to stop")
 		}
@@ -84,14 +84,14 @@ func failInALoop(t *testing.T, mode string) {
 }
 
 // follow wants the node to give that advice, and to have no warning a little over a minute after remedy.
-func (n *resident) follow(h *house, advice string, remedy func()) {
+func (n *testNode) follow(h *testCluster, advice string, remedy func()) {
 	h.t.Helper()
-	passes((reconcile.MaxBackoffTicks + 10) * local.TickInterval)
+	advance((reconcile.MaxBackoffTicks + 10) * local.TickInterval)
 	if told := n.OwnState().Warnings; len(told) != 1 || !strings.Contains(told[0].Action, advice) {
 		h.t.Fatalf("got %v, want %q", told, advice)
 	}
 	remedy()
-	passes((reconcile.MaxBackoffTicks + 10) * local.TickInterval)
+	advance((reconcile.MaxBackoffTicks + 10) * local.TickInterval)
 	if told := n.OwnState().Warnings; len(told) > 0 {
 		h.t.Fatalf("it has not helped: %v", told)
 	}

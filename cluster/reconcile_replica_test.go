@@ -17,9 +17,9 @@ import (
 // A view that is behind may still want a replica that has lived here and is
 // gone. Its log is gone too: under its old name an empty one would grant votes
 // that were given away before.
-func TestNoReplicaLivesTwice(t *testing.T) {
+func TestNoReplicaStartsTwice(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 2, 1, nil)
+		h := newTestCluster(t, 2, 1, nil)
 		c := h.node("n2").Cluster
 		g := c.groups.Group(1)
 		first := g.Member().Self
@@ -40,7 +40,7 @@ func TestNoReplicaLivesTwice(t *testing.T) {
 // A joiner that is refused, or finds nobody, leaves nothing behind.
 func TestJoinersThatDontGetIn(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 1, 1, nil)
+		h := newTestCluster(t, 1, 1, nil)
 		try := func(what string, want error, change func(*Config)) {
 			t.Helper()
 			h.change = func(_ string, cfg *nodeConfig) { change(&cfg.Config) }
@@ -70,7 +70,7 @@ func TestJoinersThatDontGetIn(t *testing.T) {
 // It used to start empty and in memory then, and the shard went on from it instead of the backup.
 func TestADroppedReplicaDoesNotStartEmpty(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c := newWreck(t, directory.Continuous).node("n1").Cluster
+		c := newRecoveryCluster(t, directory.Continuous).node("n1").Cluster
 		unlisted, err := local.NewIdentity(c.local.Config.Rand)
 		if err != nil {
 			t.Fatal(err)

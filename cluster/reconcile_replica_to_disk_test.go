@@ -14,10 +14,10 @@ import (
 
 // inMemoryFirst founds a cluster as the first release did, with disks that it does not
 // use for shards.
-func inMemoryFirst(t *testing.T, nodes, shards int) (*cellar, *house) {
+func inMemoryFirst(t *testing.T, nodes, shards int) (*crashDisks, *testCluster) {
 	t.Helper()
-	c := newCellar(t)
-	h := newHouse(t, nodes, shards, func(name string, cfg *nodeConfig) {
+	c := newCrashDisks(t)
+	h := newTestCluster(t, nodes, shards, func(name string, cfg *nodeConfig) {
 		c.change(name, cfg)
 		cfg.Settings.Level, cfg.Settings.RecoveryMode = 0, "none"
 	})
@@ -26,7 +26,7 @@ func inMemoryFirst(t *testing.T, nodes, shards int) (*cellar, *house) {
 }
 
 // continuous has the cluster keep its logs on the disks from now on.
-func (h *house) continuous() {
+func (h *testCluster) continuous() {
 	h.t.Helper()
 	n1 := h.node("n1")
 	if err := n1.RaiseLevel(h.t.Context(), 1); err != nil {
@@ -34,10 +34,10 @@ func (h *house) continuous() {
 	}
 	settings := n1.Directory().Settings
 	settings.RecoveryMode = directory.Continuous
-	h.decide("n1", &directory.Command{SetSettings: &settings})
+	h.order("n1", &directory.Command{SetSettings: &settings})
 }
 
-func (h *house) awaitDurable() {
+func (h *testCluster) awaitDurable() {
 	h.t.Helper()
 	h.await("every log is on disk", func() (bool, string) {
 		for _, s := range h.node("n1").Directory().Shards {
@@ -58,7 +58,7 @@ func TestNobodyIsLostWhenNoLogCanBeMoved(t *testing.T) {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				c, h := inMemoryFirst(t, nodes, 1)
-				if err := h.node("n1").surely(t.Context(), 0, 7, "from before"); err != nil {
+				if err := h.node("n1").depositWithRetry(t.Context(), 0, 7, "from before"); err != nil {
 					t.Fatal(err)
 				}
 				refused := make(chan struct{}, 1)
@@ -81,7 +81,7 @@ func TestNobodyIsLostWhenNoLogCanBeMoved(t *testing.T) {
 					fs.Before(nil)
 				}
 				h.awaitDurable()
-				if got, err := h.node("n1").look(t.Context(), 0, 7); err != nil || got != "from before" {
+				if got, err := h.node("n1").readLinearizable(t.Context(), 0, 7); err != nil || got != "from before" {
 					t.Errorf("reads %q, %v", got, err)
 				}
 			})
@@ -107,13 +107,13 @@ func TestAPowerCutWhileLogsAreMoved(t *testing.T) {
 			return false, "all are in memory"
 		})
 		c.cut(h, func(int) int { return 0 })
-		h.all("n1", "n2", "n3")
+		h.startAll("n1", "n2", "n3")
 		if t.Failed() {
 			return
 		}
 		h.awaitTolerance(1)
 		h.awaitDurable()
-		if err := h.node("n2").surely(t.Context(), 0, 8, "after"); err != nil {
+		if err := h.node("n2").depositWithRetry(t.Context(), 0, 8, "after"); err != nil {
 			t.Error(err)
 		}
 	})
@@ -127,7 +127,7 @@ func TestAClusterGetsItsLogsOntoTheDisks(t *testing.T) {
 		const shards = 2
 		c, h := inMemoryFirst(t, 3, shards)
 		n1 := h.node("n1")
-		if err := n1.surely(t.Context(), 0, 7, "from before"); err != nil {
+		if err := n1.depositWithRetry(t.Context(), 0, 7, "from before"); err != nil {
 			t.Fatal(err)
 		}
 		before := n1.Directory().Shards
@@ -144,7 +144,7 @@ func TestAClusterGetsItsLogsOntoTheDisks(t *testing.T) {
 		}
 		said := stop()
 		c.cut(h, func(int) int { return 0 }) // only what was durable
-		h.all("n1", "n2", "n3")
+		h.startAll("n1", "n2", "n3")
 		if t.Failed() {
 			return
 		}
@@ -155,7 +155,7 @@ func TestAClusterGetsItsLogsOntoTheDisks(t *testing.T) {
 			if serial == 7 {
 				shard = 0
 			}
-			if got, err := h.node("n2").look(t.Context(), shard, serial); err != nil || got != value {
+			if got, err := h.node("n2").readLinearizable(t.Context(), shard, serial); err != nil || got != value {
 				t.Fatalf("of %d acknowledged, %d is %q (%v)", len(said), serial, got, err)
 			}
 		}

@@ -14,7 +14,7 @@ import (
 func TestAShardBeginsAnewWhenARemovedNodeCanServeItNoMore(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var ahead atomic.Int64
-		h := newHouse(t, 3, 1, func(_ string, cfg *nodeConfig) {
+		h := newTestCluster(t, 3, 1, func(_ string, cfg *nodeConfig) {
 			was := cfg.Uptime
 			cfg.Uptime = func() time.Duration { return was() + time.Duration(ahead.Load()) }
 		})
@@ -32,7 +32,7 @@ func TestAShardBeginsAnewWhenARemovedNodeCanServeItNoMore(t *testing.T) {
 			}
 		}
 		served := func() bool {
-			leader := h.node(h.whoDecides())
+			leader := h.node(h.directoryLeader())
 			m, term := leader.groups.Dir.Lead()
 			return m == nil || leader.recoverer.MayServe(m, term, &view, g)
 		}

@@ -19,11 +19,11 @@ import (
 	"cloakroom/securemem"
 )
 
-// wreck is a house with one shard whose nodes lose their machines, and that knows who ought
+// recoveryCluster is a cluster with one shard whose nodes lose their machines, and that knows who ought
 // to be there.
-type wreck struct {
-	*house
-	cellar *cellar
+type recoveryCluster struct {
+	*testCluster
+	cellar *crashDisks
 	net    *simnet.Net
 	behind atomic.Int64 // by how much all wall clocks were set back
 
@@ -32,49 +32,49 @@ type wreck struct {
 	erased map[uint64]command.Result
 }
 
-func (w *wreck) Now() time.Time                         { return time.Now().Add(-time.Duration(w.behind.Load())) }
-func (w *wreck) After(d time.Duration) <-chan time.Time { return time.After(d) }
+func (w *recoveryCluster) Now() time.Time                         { return time.Now().Add(-time.Duration(w.behind.Load())) }
+func (w *recoveryCluster) After(d time.Duration) <-chan time.Time { return time.After(d) }
 
 // inEachMode runs a test on three nodes with logs on disk, and on three without.
-func inEachMode(t *testing.T, test func(t *testing.T, w *wreck)) {
+func inEachMode(t *testing.T, test func(t *testing.T, w *recoveryCluster)) {
 	t.Parallel()
 	for _, mode := range []string{directory.Continuous, "none"} {
-		t.Run(mode, func(t *testing.T) { inBubble(t, func(t *testing.T) { test(t, newWreck(t, mode)) }) })
+		t.Run(mode, func(t *testing.T) { inBubble(t, func(t *testing.T) { test(t, newRecoveryCluster(t, mode)) }) })
 	}
 }
 
-func newWreck(t *testing.T, mode string) *wreck {
+func newRecoveryCluster(t *testing.T, mode string) *recoveryCluster {
 	net, err := simnet.New(simnet.Config{Seed: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &wreck{cellar: newCellar(t), net: net, living: map[uint64]string{}, erased: map[uint64]command.Result{}}
+	w := &recoveryCluster{cellar: newCrashDisks(t), net: net, living: map[uint64]string{}, erased: map[uint64]command.Result{}}
 	hosts := map[string]*simnet.Host{}
 	for name := range w.cellar.disks {
 		if hosts[name], err = net.Start(name); err != nil {
 			t.Fatal(err)
 		}
 	}
-	w.house = newHouseOver(t, nil, 3, 1, func(name string, cfg *nodeConfig) {
+	w.testCluster = newTestClusterOver(t, nil, 3, 1, func(name string, cfg *nodeConfig) {
 		w.cellar.change(name, cfg)
 		cfg.Clock, cfg.Settings.RecoveryMode, cfg.Settings.ForgetSec = w, mode, forgetSeconds
 		cfg.Network.Carrier, cfg.Network.Listen = hosts[name], name+":8202"
 	})
 	w.patience = time.Minute
-	w.decide("n1", &directory.Command{SetSchema: &directory.SetSchema{Fields: []directory.Field{
+	w.order("n1", &directory.Command{SetSchema: &directory.SetSchema{Fields: []directory.Field{
 		{Name: "name", Type: directory.Text, Purposes: []string{"display"}, MaxBytes: 100}}}})
 	w.fill("n1", 10)
 	w.erase("n1", 1)
-	passes(2 * witnessTime)
+	advance(2 * witnessTime)
 	return w
 }
 
 const forgetSeconds = 60
 
-// passes lets the time of a bubble pass.
-func passes(d time.Duration) { <-time.After(d) }
+// advance lets the time of a bubble pass.
+func advance(d time.Duration) { <-time.After(d) }
 
-func (w *wreck) must(err error) {
+func (w *recoveryCluster) must(err error) {
 	w.t.Helper()
 	if err != nil {
 		w.t.Fatal(err)
@@ -82,7 +82,7 @@ func (w *wreck) must(err error) {
 }
 
 // fill deposits so many new subjects.
-func (w *wreck) fill(at string, count int) {
+func (w *recoveryCluster) fill(at string, count int) {
 	w.t.Helper()
 	for range count {
 		w.serial++
@@ -92,7 +92,7 @@ func (w *wreck) fill(at string, count int) {
 }
 
 // propose has the shard decide on a command that may be repeated.
-func (w *wreck) propose(at string, c command.Command) (result command.Result, index cloakroom.Index) {
+func (w *recoveryCluster) propose(at string, c command.Command) (result command.Result, index cloakroom.Index) {
 	w.t.Helper()
 	w.await("the shard decides", func() (bool, string) {
 		ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
@@ -113,7 +113,7 @@ func erasureOf(serial uint64) command.Command {
 }
 
 // erase erases a subject as a node does.
-func (w *wreck) erase(at string, serial uint64) {
+func (w *recoveryCluster) erase(at string, serial uint64) {
 	w.t.Helper()
 	c := erasureOf(serial)
 	result, index := w.propose(at, c)
@@ -125,7 +125,7 @@ func (w *wreck) erase(at string, serial uint64) {
 }
 
 // check wants all the living, none of the erased, and their receipts as they were.
-func (w *wreck) check(at string) {
+func (w *recoveryCluster) check(at string) {
 	w.t.Helper()
 	for serial, first := range w.erased {
 		if result, _ := w.propose(at, subject(serial, "from the old file")); result.Code != command.Erased {
@@ -140,7 +140,7 @@ func (w *wreck) check(at string) {
 }
 
 // lose ends nodes and takes their disks away.
-func (w *wreck) lose(names ...string) {
+func (w *recoveryCluster) lose(names ...string) {
 	for _, name := range names {
 		w.kill(name)
 	}
@@ -150,23 +150,23 @@ func (w *wreck) lose(names ...string) {
 }
 
 // loseShards ends all nodes, and starts them again after some have lost their logs of shards.
-func (w *wreck) loseShards(names ...string) {
+func (w *recoveryCluster) loseShards(names ...string) {
 	for _, name := range w.names() {
 		w.kill(name)
 	}
 	for _, name := range names {
 		w.must(w.cellar.disks[name].RemoveAll("/shards"))
 	}
-	w.all("n1", "n2", "n3")
+	w.startAll("n1", "n2", "n3")
 }
 
 // startAlone starts a node that will not come up by itself.
-func (w *wreck) startAlone(name string) <-chan error {
+func (w *recoveryCluster) startAlone(name string) <-chan error {
 	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 32 << 20})
 	w.must(err)
 	c, err := w.config(name, memory).open()
 	w.must(err)
-	w.nodes[name] = &resident{Cluster: c, name: name, memory: memory}
+	w.nodes[name] = &testNode{Cluster: c, name: name, memory: memory}
 	up := make(chan error, 1)
 	go func() { // ends with the node
 		err := c.Enter(w.t.Context())
@@ -175,32 +175,32 @@ func (w *wreck) startAlone(name string) <-chan error {
 		}
 		up <- err
 	}()
-	passes(3 * time.Second)
+	advance(3 * time.Second)
 	return up
 }
 
 // join has nodes that were removed join anew.
-func (w *wreck) join(at string, names ...string) {
+func (w *recoveryCluster) join(at string, names ...string) {
 	for _, name := range names {
 		was, _ := w.node(at).Directory().Node(name)
 		w.invite(at, directory.NodeInfo{Name: name, Address: was.Address, Key: was.Key})
-		w.decide(at, &directory.Command{AdmitNode: &directory.AdmitNode{Name: name, Key: was.Key, At: w.Now().UnixMilli()}})
+		w.order(at, &directory.Command{AdmitNode: &directory.AdmitNode{Name: name, Key: was.Key, At: w.Now().UnixMilli()}})
 	}
-	w.all(names...)
+	w.startAll(names...)
 }
 
 // invite registers a node by a join token.
-func (w *wreck) invite(at string, node directory.NodeInfo) {
+func (w *recoveryCluster) invite(at string, node directory.NodeInfo) {
 	now := w.Now().UnixMilli()
 	token := directory.JoinToken{Hash: sha256.Sum256(fmt.Append(nil, node.Name, now)), Expires: now + 60_000, By: "operator"}
-	w.decide(at, &directory.Command{PutJoinToken: &directory.PutJoinToken{Token: token, At: now}})
-	w.decide(at, &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: token.Hash, At: now, Node: node}})
+	w.order(at, &directory.Command{PutJoinToken: &directory.PutJoinToken{Token: token, At: now}})
+	w.order(at, &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: token.Hash, At: now, Node: node}})
 }
 
 // backup is where a node finds one, once bring has put it there.
 var backup = Recovery{Directory: "/backup/directory", Shards: "/backup/shards"}
 
-func (w *wreck) bring(from *disktest.FS, to string) {
+func (w *recoveryCluster) copyBackup(from *disktest.FS, to string) {
 	fsys := w.cellar.disks[to]
 	w.must(fsys.RemoveAll("/backup"))
 	for _, name := range from.Files() {
@@ -215,16 +215,16 @@ func (w *wreck) bring(from *disktest.FS, to string) {
 	}
 }
 
-func (w *wreck) plan(at string, order Recovery) *Plan {
+func (w *recoveryCluster) plan(at string, order Recovery) *Plan {
 	w.t.Helper()
-	passes(3 * time.Second) // nobody types faster
+	advance(3 * time.Second) // nobody types faster
 	plan, err := w.node(at).PlanRecovery(w.t.Context(), order)
 	w.must(err)
 	return plan
 }
 
 // recover plans a recovery and carries it out.
-func (w *wreck) recover(at string, order Recovery) *Plan {
+func (w *recoveryCluster) recover(at string, order Recovery) *Plan {
 	w.t.Helper()
 	plan := w.plan(at, order)
 	w.must(w.node(at).Recover(w.t.Context(), plan))
@@ -232,15 +232,15 @@ func (w *wreck) recover(at string, order Recovery) *Plan {
 }
 
 // refuses wants a plan to be refused for that reason.
-func (w *wreck) refuses(at string, order Recovery, reason string) {
+func (w *recoveryCluster) refuses(at string, order Recovery, reason string) {
 	w.t.Helper()
-	passes(3 * time.Second)
+	advance(3 * time.Second)
 	if _, err := w.node(at).PlanRecovery(w.t.Context(), order); !errors.Is(err, cloakroom.ErrState) || !strings.Contains(err.Error(), reason) {
 		w.t.Fatalf("got %v, want %q", err, reason)
 	}
 }
 
-func (w *wreck) acceptLoss(at string) []Loss {
+func (w *recoveryCluster) acceptLoss(at string) []Loss {
 	w.t.Helper()
 	losses, err := w.node(at).AcceptLoss(w.t.Context(), nil, true)
 	w.must(err)
@@ -248,7 +248,7 @@ func (w *wreck) acceptLoss(at string) []Loss {
 }
 
 // cutOff lets nothing pass between a node and the others.
-func (w *wreck) cutOff(name string) {
+func (w *recoveryCluster) cutOff(name string) {
 	for other := range w.cellar.disks {
 		if other != name {
 			w.net.SetCut(name, other, simnet.Swallow)

@@ -12,7 +12,7 @@ import (
 // never commit that, though two of three copies live.
 func TestAStuckRemovalLosesNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, "none")
+		w := newRecoveryCluster(t, "none")
 		leader, leaving := w.node("n1").groups.Group(1).Member().Replica, w.node("n3").identities()[1]
 		index, _, err := leader.Members()
 		w.must(err)
@@ -22,7 +22,7 @@ func TestAStuckRemovalLosesNobody(t *testing.T) {
 		if leader.Remove(ctx, leaving, index) == nil {
 			t.Fatal("the removal was committed")
 		}
-		w.decide("n1", &directory.Command{SetReplica: &directory.SetReplica{Group: 1, ID: leaving, State: directory.Leaving}})
+		w.order("n1", &directory.Command{SetReplica: &directory.SetReplica{Group: 1, ID: leaving, State: directory.Leaving}})
 		w.start("n2")
 		w.check("n2")
 		w.awaitTolerance(1)

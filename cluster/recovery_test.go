@@ -19,7 +19,7 @@ import (
 )
 
 func TestOneSurvivorIsEnough(t *testing.T) {
-	inEachMode(t, func(t *testing.T, w *wreck) {
+	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		w.refuses("n1", without(), "nothing to recover")
 		w.refuses("n1", without("n2"), "n2 is not gone")
 		w.lose("n2", "n3")
@@ -49,7 +49,7 @@ func TestOneSurvivorIsEnough(t *testing.T) {
 
 // The directory is whole, and the shard has one copy left.
 func TestAShardGoesOnFromItsLastCopy(t *testing.T) {
-	inEachMode(t, func(t *testing.T, w *wreck) {
+	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		w.twoLoseTheShard("n2", "n3")
 		if losses := w.node("n2").Losses(); len(losses) != 1 || !losses[0].Stopped || losses[0].Had != 9 {
 			t.Errorf("losses: %+v", losses)
@@ -65,18 +65,18 @@ func TestAShardGoesOnFromItsLastCopy(t *testing.T) {
 	})
 }
 
-func (w *wreck) twoLoseTheShard(names ...string) {
+func (w *recoveryCluster) twoLoseTheShard(names ...string) {
 	for _, name := range names {
 		w.kill(name)
 		w.must(w.cellar.disks[name].RemoveAll("/shards"))
 	}
-	w.all(names...)
+	w.startAll(names...)
 }
 
 func TestOnlyAShardInMemoryBeginsAnewByItself(t *testing.T) {
-	inEachMode(t, func(t *testing.T, w *wreck) {
+	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		w.loseShards("n1", "n2", "n3")
-		passes(time.Minute)
+		advance(time.Minute)
 		n := w.node("n2")
 		onDisk := n.Directory().Settings.RecoveryMode == directory.Continuous
 		if want := (Loss{Loss: directory.Loss{Had: 9}, Stopped: onDisk}); !slices.Equal(n.Losses(), []Loss{want}) || n.Answers() == onDisk {
@@ -93,7 +93,7 @@ func TestOnlyAShardInMemoryBeginsAnewByItself(t *testing.T) {
 // A row of a field acts on a copy from before it, and not on what was written after it.
 func TestAnErasedFieldStaysOutOfABackup(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
+		w := newRecoveryCluster(t, directory.Continuous)
 		remove := func(serial uint64) {
 			c := erasureOf(serial)
 			c.Kind = command.Put
@@ -104,11 +104,11 @@ func TestAnErasedFieldStaysOutOfABackup(t *testing.T) {
 		remove(2)
 		w.living[2] = "given again"
 		w.propose("n1", subject(2, w.living[2]))
-		passes(time.Second)
+		advance(time.Second)
 		old := w.cellar.copyOf(w.node("n2"))
 		remove(3)
 		w.loseShards("n1", "n2", "n3")
-		w.bring(old.disk, "n3")
+		w.copyBackup(old.disk, "n3")
 		w.recover("n3", backup)
 		w.check("n1")
 	})
@@ -117,17 +117,17 @@ func TestAnErasedFieldStaysOutOfABackup(t *testing.T) {
 // The one voter of a shard is on the survivor, so the shard works.
 func TestNoBackupReplacesAShardThatWorks(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
+		w := newRecoveryCluster(t, directory.Continuous)
 		old := w.cellar.copyOf(w.node("n1"))
 		w.fill("n1", 5)
 		w.twoLoseTheShard("n2", "n3")
 		for _, name := range []string{"n2", "n3"} {
-			w.decide("n1", &directory.Command{DrainNode: &directory.DrainNode{Name: name}}) // they get no new replica
+			w.order("n1", &directory.Command{DrainNode: &directory.DrainNode{Name: name}}) // they get no new replica
 		}
 		w.recover("n1", without())
 		w.check("n1")
 		w.lose("n2", "n3")
-		w.bring(old.disk, "n1")
+		w.copyBackup(old.disk, "n1")
 		if plan := w.recover("n1", Recovery{Gone: []string{"n2", "n3"}, Directory: backup.Directory, Shards: backup.Shards}); len(plan.Shards) > 0 {
 			t.Errorf("the plan: %+v", plan.Shards)
 		}
@@ -138,10 +138,10 @@ func TestNoBackupReplacesAShardThatWorks(t *testing.T) {
 // All machines are gone, and a new one starts from the older of two backups.
 func TestARecoveryFromAnOldFolderSaysWhatItLacks(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
+		w := newRecoveryCluster(t, directory.Continuous)
 		older := w.cellar.copyOf(w.node("n1"))
 		w.erase("n1", 2)
-		passes(time.Second)
+		advance(time.Second)
 		newer := w.cellar.copyOf(w.node("n2"))
 		w.lose("n1", "n2", "n3")
 		w.must(older.disk.RemoveAll("/shards"))
@@ -152,7 +152,7 @@ func TestARecoveryFromAnOldFolderSaysWhatItLacks(t *testing.T) {
 		if got := w.node("n1").Unwiped(); len(got) != 3 {
 			t.Errorf("disks to wipe: got %v, want the first of n1 too", got)
 		}
-		w.bring(newer.disk, "n1")
+		w.copyBackup(newer.disk, "n1")
 		if said := w.plan("n1", backup).Warnings; len(said) != 1 || !strings.Contains(said[0], "lacks 1 erasures") {
 			t.Errorf("warnings: %q", said)
 		}
@@ -161,7 +161,7 @@ func TestARecoveryFromAnOldFolderSaysWhatItLacks(t *testing.T) {
 
 func TestADamagedCopyIsNamedAndNotUsed(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
+		w := newRecoveryCluster(t, directory.Continuous)
 		w.lose("n2", "n3")
 		w.end("n1", (*Cluster).Close)
 		fsys := w.cellar.disks["n1"]
@@ -179,14 +179,14 @@ func TestADamagedCopyIsNamedAndNotUsed(t *testing.T) {
 		if _, err := w.node("n1").AcceptLoss(t.Context(), nil, true); err == nil || !strings.Contains(err.Error(), "move its folder away") {
 			t.Errorf("the damaged copy is given up: %v", err)
 		}
-		w.bring(sound, "n1")
+		w.copyBackup(sound, "n1")
 		w.recover("n1", backup)
 		w.check("n1")
 	})
 }
 
 func TestThoseWhoWereOnlyCutOffGiveWay(t *testing.T) {
-	inEachMode(t, func(t *testing.T, w *wreck) {
+	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		w.cutOff("n1")
 		w.recover("n1", without("n2", "n3"))
 		w.check("n2")
@@ -201,7 +201,7 @@ func TestThoseWhoWereOnlyCutOffGiveWay(t *testing.T) {
 }
 
 func TestNoRecoveryIfTheOthersComeBackInTime(t *testing.T) {
-	inEachMode(t, func(t *testing.T, w *wreck) {
+	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		w.cutOff("n1")
 		plan := w.plan("n1", without("n2", "n3"))
 		w.net.Heal()
@@ -213,7 +213,7 @@ func TestNoRecoveryIfTheOthersComeBackInTime(t *testing.T) {
 }
 
 func TestOfTwoRecoveriesOneGivesWay(t *testing.T) {
-	inEachMode(t, func(t *testing.T, w *wreck) {
+	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		w.lose("n3")
 		w.cutOff("n1")
 		first, second := w.plan("n1", without("n2", "n3")), w.plan("n2", without("n1", "n3"))
@@ -222,10 +222,10 @@ func TestOfTwoRecoveriesOneGivesWay(t *testing.T) {
 		w.must(errors.Join(w.node("n2").Recover(t.Context(), second), <-done))
 		w.check("n1")
 		w.check("n2")
-		w.bring(w.cellar.copyOf(w.node("n2")).disk, "n1")
+		w.copyBackup(w.cellar.copyOf(w.node("n2")).disk, "n1")
 		w.refuses("n1", backup, "different recoveries")
 		w.net.Heal()
-		passes(6 * recovery.AnnounceInterval)
+		advance(6 * recovery.AnnounceInterval)
 		if one, other := w.node("n1").Superseded(), w.node("n2").Superseded(); one == other {
 			t.Errorf("gave way: %v and %v", one, other)
 		}
@@ -234,7 +234,7 @@ func TestOfTwoRecoveriesOneGivesWay(t *testing.T) {
 
 func TestADeadNodeComesBackWithItsOldFolder(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
+		w := newRecoveryCluster(t, directory.Continuous)
 		replica := w.node("n2").identities()[1]
 		w.kill("n2")
 		w.kill("n3")
@@ -253,15 +253,15 @@ func TestADeadNodeComesBackWithItsOldFolder(t *testing.T) {
 // Whatever a power cut leaves of a recovery, the node goes on or can be recovered again.
 func TestKilledInTheMiddleOfARecovery(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWreck(t, directory.Continuous)
+		w := newRecoveryCluster(t, directory.Continuous)
 		w.lose("n2", "n3")
 		plan := w.plan("n1", without("n2", "n3"))
-		passes(w.node("n1").LeasesLeft(plan))
+		advance(w.node("n1").LeasesLeft(plan))
 		fsys := w.cellar.disks["n1"]
 		from := len(fsys.Ops())
 		w.must(w.node("n1").Recover(t.Context(), plan))
 		w.check("n1")
-		passes(2 * time.Second)
+		advance(2 * time.Second)
 		left := w.cellar.copyOf(w.node("n1"))
 		w.kill("n1")
 		for at := from; at < len(fsys.Ops()); at += int(simNumber(t, "SIM_STRIDE", 5)) {
@@ -289,7 +289,7 @@ func TestRandomLossesAndRecoveries(t *testing.T) {
 				if onDisk {
 					mode = directory.Continuous
 				}
-				w, rng := newWreck(t, mode), rand.New(rand.NewPCG(seed, 0))
+				w, rng := newRecoveryCluster(t, mode), rand.New(rand.NewPCG(seed, 0))
 				for range 5 {
 					w.randomLoss(rng, onDisk)
 				}
@@ -298,18 +298,18 @@ func TestRandomLossesAndRecoveries(t *testing.T) {
 	}
 }
 
-func (w *wreck) randomLoss(rng *rand.Rand, onDisk bool) {
+func (w *recoveryCluster) randomLoss(rng *rand.Rand, onDisk bool) {
 	names := []string{"n1", "n2", "n3"}
 	rng.Shuffle(3, func(i, j int) { names[i], names[j] = names[j], names[i] })
 	at, others := names[0], names[1:]
 	w.fill(at, 4)
-	passes(time.Second)
+	advance(time.Second)
 	old, copied := w.cellar.copyOf(w.node(names[rng.IntN(3)])), w.serial
 	w.fill(others[0], 4)
 	for range 3 {
 		w.erase(others[1], slices.Sorted(maps.Keys(w.living))[rng.IntN(len(w.living))])
 	}
-	passes(2 * witnessTime)
+	advance(2 * witnessTime)
 	had, kind := len(w.living), rng.IntN(3)
 	if onDisk {
 		kind = rng.IntN(6)
@@ -328,13 +328,13 @@ func (w *wreck) randomLoss(rng *rand.Rand, onDisk bool) {
 	case 3: // one survivor that was stopped, and a backup that is older than it
 		w.lose(others...)
 		w.kill(at)
-		w.bring(old.disk, at)
+		w.copyBackup(old.disk, at)
 		up := w.startAlone(at)
 		w.recover(at, Recovery{Gone: others, Directory: backup.Directory, Shards: backup.Shards})
 		w.must(<-up)
 	case 4, 5: // nothing but the backup, beside a whole directory or one copy of it
 		w.loseShards(names...)
-		w.bring(old.disk, at)
+		w.copyBackup(old.disk, at)
 		order := backup
 		if kind == 5 {
 			w.lose(others...)
@@ -343,7 +343,7 @@ func (w *wreck) randomLoss(rng *rand.Rand, onDisk bool) {
 		w.recover(at, order)
 		maps.DeleteFunc(w.living, func(serial uint64, _ string) bool { return serial > copied })
 	}
-	passes(3 * time.Second)
+	advance(3 * time.Second)
 	kept := len(w.living)
 	if losses := w.acceptLoss(at); len(losses) != 1 || losses[0].Had != had || losses[0].Kept != kept {
 		w.t.Fatalf("the operator is told %+v, want %d of %d kept", losses, kept, had)

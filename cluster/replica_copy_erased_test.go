@@ -16,10 +16,10 @@ func TestTheErasedStayErasedWhenAShardBeginsAnew(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const people = 3000 // more than one proposal
 		f := newFolders(t)
-		h := newHouse(t, 3, 2, f.change)
+		h := newTestCluster(t, 3, 2, f.change)
 		f.settle(h)
 		n1 := h.node("n1")
-		h.decide("n1", &directory.Command{SetSchema: &directory.SetSchema{Fields: []directory.Field{
+		h.order("n1", &directory.Command{SetSchema: &directory.SetSchema{Fields: []directory.Field{
 			{Name: "name", Type: directory.Text, Purposes: []string{"display"}, MaxBytes: 100}}}})
 		var recording sync.WaitGroup // together they take few commits
 		for serial := range uint64(people) {
@@ -37,7 +37,7 @@ func TestTheErasedStayErasedWhenAShardBeginsAnew(t *testing.T) {
 		for _, name := range h.names() {
 			h.kill(name)
 		}
-		h.all("n1", "n2", "n3")
+		h.startAll("n1", "n2", "n3")
 		h.awaitTolerance(1)
 		for _, name := range h.names() {
 			machine := h.node(name).groups.Group(1).Member().Machine.(stateMachine).Machine

@@ -109,19 +109,19 @@ func (r *recorder) Read(tokens []cloakroom.Token, spans []command.Span, dst *com
 func (r *recorder) Snapshot() (replica.View, error) { return nil, errors.New("not asked for") }
 func (r *recorder) Restore(io.Reader) error         { return errors.New("not asked for") }
 
-// handClock is moved by hand.
-type handClock struct {
+// manualClock is moved by hand.
+type manualClock struct {
 	now   atomic.Int64
 	ticks chan time.Time
 }
 
-func (c *handClock) Now() time.Time                       { return time.UnixMilli(c.now.Load()) }
-func (c *handClock) After(time.Duration) <-chan time.Time { return c.ticks }
+func (c *manualClock) Now() time.Time                       { return time.UnixMilli(c.now.Load()) }
+func (c *manualClock) After(time.Duration) <-chan time.Time { return c.ticks }
 
 // rig is a cluster under test.
 type rig struct {
 	*Cluster
-	clock    *handClock
+	clock    *manualClock
 	machines []*recorder
 	sealFail atomic.Bool
 	free     atomic.Int64
@@ -150,7 +150,7 @@ func unseal(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
 // open starts a cluster of a few shards and closes it with the test.
 func open(t testing.TB, change func(*Config, *rig)) *rig {
 	t.Helper()
-	r := &rig{clock: &handClock{ticks: make(chan time.Time)}}
+	r := &rig{clock: &manualClock{ticks: make(chan time.Time)}}
 	r.clock.now.Store(1_800_000_000_000)
 	r.free.Store(100 << 20)
 	var mu sync.Mutex

@@ -18,7 +18,7 @@ import (
 
 // fiveHosts is five nodes on hosts of their own, with one subject in each shard.
 type fiveHosts struct {
-	*house
+	*testCluster
 	net *simnet.Net
 }
 
@@ -29,7 +29,7 @@ func newFiveHosts(t *testing.T) fiveHosts {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := fiveHosts{net: net, house: newHouseOver(t, nil, 5, fiveHostsShards, func(name string, cfg *nodeConfig) {
+	h := fiveHosts{net: net, testCluster: newTestClusterOver(t, nil, 5, fiveHostsShards, func(name string, cfg *nodeConfig) {
 		host, err := net.Start(name)
 		if err != nil {
 			t.Fatal(err)
@@ -39,7 +39,7 @@ func newFiveHosts(t *testing.T) fiveHosts {
 	t.Cleanup(net.Heal)
 	h.await("replicas stay where they are", func() (bool, string) { return h.placed(h.names()) })
 	for shard := range cloakroom.ShardID(fiveHostsShards) {
-		if err := h.node("n1").surely(t.Context(), shard, 1, "value"); err != nil {
+		if err := h.node("n1").depositWithRetry(t.Context(), shard, 1, "value"); err != nil {
 			t.Fatal(err)
 		}
 	}

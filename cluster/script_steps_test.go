@@ -27,7 +27,7 @@ func (s *script) step(verb string, args []string) error {
 	case "close": // NODES
 		s.end(args, (*Cluster).Close)
 	case "start": // NODES, together
-		h.all(args...)
+		h.startAll(args...)
 	case "enter": // NODE starts its directory, and no shards
 		n, err := h.open(args[0])
 		if err != nil {
@@ -39,7 +39,7 @@ func (s *script) step(verb string, args []string) error {
 	case "patience": // DURATION that a start may take
 		h.patience = s.duration(args[0])
 	case "pass": // DURATION
-		passes(s.duration(args[0]))
+		advance(s.duration(args[0]))
 	case "healed": // waits until all are ready and every group can lose a node
 		h.awaitTolerance(1)
 	case "balanced": // waits until NODES share replicas and leads evenly
@@ -61,8 +61,8 @@ func (s *script) step(verb string, args []string) error {
 }
 
 func (s *script) found(nodes, shards int, options []string) {
-	s.cellar = newCellar(s.t)
-	s.h = newHouse(s.t, nodes, shards, func(name string, cfg *nodeConfig) {
+	s.cellar = newCrashDisks(s.t)
+	s.h = newTestCluster(s.t, nodes, shards, func(name string, cfg *nodeConfig) {
 		for _, option := range options {
 			switch option {
 			case "directory-on-disk":
@@ -91,23 +91,23 @@ func (s *script) end(names []string, how func(*Cluster) error) {
 }
 
 // request plays "NODE: VERB ARGS".
-func (s *script) request(n *resident, verb string, args []string) error {
+func (s *script) request(n *testNode, verb string, args []string) error {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
 	defer cancel()
 	switch verb {
 	case "write": // shard=N subject=N VALUE
-		return n.surely(ctx, cloakroom.ShardID(s.number(args[0])), uint64(s.number(args[1])), args[2])
+		return n.depositWithRetry(ctx, cloakroom.ShardID(s.number(args[0])), uint64(s.number(args[1])), args[2])
 	case "read": // shard=N subject=N VALUE, or "nothing"
-		got, err := n.look(ctx, cloakroom.ShardID(s.number(args[0])), uint64(s.number(args[1])))
+		got, err := n.readLinearizable(ctx, cloakroom.ShardID(s.number(args[0])), uint64(s.number(args[1])))
 		return cmp.Or(err, expect(cmp.Or(got, "nothing") == args[2], "another value"))
 	case "add-domain": // NAME
-		n.named(s.t, args[0])
+		n.addDomain(s.t, args[0])
 	case "drain", "undrain": // NODE
 		return n.Drain(ctx, args[0], false, verb == "undrain")
 	case "remove", "remove-dead": // NODE
 		return n.Remove(ctx, args[0], verb == "remove-dead")
 	case "mark-leaving": // the replica of the directory that NODE had
-		s.h.decide(n.name, &directory.Command{SetReplica: &directory.SetReplica{
+		s.h.order(n.name, &directory.Command{SetReplica: &directory.SetReplica{
 			Group: directory.DirectoryGroup, ID: s.was[args[0]].ID, State: directory.Leaving}})
 	default:
 		return errNoStep
@@ -116,12 +116,12 @@ func (s *script) request(n *resident, verb string, args []string) error {
 }
 
 // sees plays "NODE: sees FACT ARGS".
-func (s *script) sees(n *resident, fact string, args []string) error {
+func (s *script) sees(n *testNode, fact string, args []string) error {
 	view := n.Directory()
 	switch fact {
 	case "domain": // NAME
-		return expect(n.remembers(args[0]), "none")
-	case "same-replica", "new-replica": // of the directory, compared with its last life
+		return expect(n.hasDomain(args[0]), "none")
+	case "same-replica", "new-replica": // of the directory, compared with its last incarnation
 		now, was := n.groups.Dir.Member().Self, s.was[n.name]
 		return expect(was.ID != "" && (now == was) == (fact == "same-replica"), now)
 	case "old-replica-dropped":

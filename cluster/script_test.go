@@ -90,8 +90,8 @@ func readScript(t *testing.T, file string) (lines []scriptLine) {
 // script is a scenario under way.
 type script struct {
 	t      *testing.T
-	h      *house
-	cellar *cellar
+	h      *testCluster
+	cellar *crashDisks
 	load   *traffic
 	copied *diskCopy
 	was    map[string]replica.Identity // :: node → its replica of the directory when it last ended

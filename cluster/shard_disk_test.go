@@ -20,7 +20,7 @@ import (
 
 // writers deposit through all nodes until the function that it returns is called,
 // which returns what was acknowledged.
-func (h *house) writers(shards int, from uint64) (stop func() map[uint64]string) {
+func (h *testCluster) writers(shards int, from uint64) (stop func() map[uint64]string) {
 	ctx, cancel := context.WithCancel(h.t.Context())
 	var writing sync.WaitGroup
 	var mu sync.Mutex
@@ -66,8 +66,8 @@ func TestAPowerCutLosesNobody(t *testing.T) {
 func powerCuts(t *testing.T, seed uint64) {
 	const shards, cuts = 2, 3
 	rng := rand.New(rand.NewPCG(seed, 0))
-	c := newCellar(t)
-	h := newHouse(t, 3, shards, c.change)
+	c := newCrashDisks(t)
+	h := newTestCluster(t, 3, shards, c.change)
 	c.settle(h)
 	all := map[uint64]string{}
 	for round := range cuts {
@@ -81,7 +81,7 @@ func powerCuts(t *testing.T, seed uint64) {
 		for serial, value := range said {
 			all[serial] = value
 		}
-		h.all("n1", "n2", "n3")
+		h.startAll("n1", "n2", "n3")
 		if t.Failed() {
 			return
 		}
@@ -93,7 +93,7 @@ func powerCuts(t *testing.T, seed uint64) {
 			}
 		}
 		for serial, value := range all {
-			got, err := n.look(t.Context(), cloakroom.ShardID(serial%shards), serial)
+			got, err := n.readLinearizable(t.Context(), cloakroom.ShardID(serial%shards), serial)
 			if err != nil || got != value {
 				t.Fatalf("round %d: of %d acknowledged, %d is %q (%v)", round, len(all), serial, got, err)
 			}
@@ -104,17 +104,17 @@ func powerCuts(t *testing.T, seed uint64) {
 // One node of three comes back with its own replicas, and is not sent what it has.
 func TestANodeGoesOnFromItsDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c := newCellar(t)
-		h := newHouse(t, 3, 2, c.change)
+		c := newCrashDisks(t)
+		h := newTestCluster(t, 3, 2, c.change)
 		c.settle(h)
 		for i := range uint64(20) {
-			if err := h.node("n1").surely(t.Context(), cloakroom.ShardID(i%2), i, "before"); err != nil {
+			if err := h.node("n1").depositWithRetry(t.Context(), cloakroom.ShardID(i%2), i, "before"); err != nil {
 				t.Fatal(err)
 			}
 		}
 		before := h.node("n2").Directory().Shards
 		h.kill("n2")
-		if err := h.node("n1").surely(t.Context(), 0, 99, "meanwhile"); err != nil {
+		if err := h.node("n1").depositWithRetry(t.Context(), 0, 99, "meanwhile"); err != nil {
 			t.Fatal(err)
 		}
 		n2 := h.start("n2")
@@ -126,7 +126,7 @@ func TestANodeGoesOnFromItsDisk(t *testing.T) {
 				}
 			}
 		}
-		if got, err := n2.look(t.Context(), 0, 99); err != nil || got != "meanwhile" {
+		if got, err := n2.readLinearizable(t.Context(), 0, 99); err != nil || got != "meanwhile" {
 			t.Errorf("reads %q, %v", got, err)
 		}
 	})
@@ -144,10 +144,10 @@ func replicaIn(replicas []directory.ReplicaInfo, id string) (int, directory.Repl
 // A node whose disk was lost brings new replicas; the others keep theirs.
 func TestALostDiskCostsNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c := newCellar(t)
-		h := newHouse(t, 3, 2, c.change)
+		c := newCrashDisks(t)
+		h := newTestCluster(t, 3, 2, c.change)
 		c.settle(h)
-		if err := h.node("n1").surely(t.Context(), 1, 7, "kept"); err != nil {
+		if err := h.node("n1").depositWithRetry(t.Context(), 1, 7, "kept"); err != nil {
 			t.Fatal(err)
 		}
 		h.kill("n3")
@@ -158,12 +158,12 @@ func TestALostDiskCostsNobody(t *testing.T) {
 		}
 		n3 := h.start("n3")
 		h.awaitTolerance(1)
-		if got, err := n3.look(t.Context(), 1, 7); err != nil || got != "kept" {
+		if got, err := n3.readLinearizable(t.Context(), 1, 7); err != nil || got != "kept" {
 			t.Errorf("reads %q, %v", got, err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
-		if err := n3.surely(ctx, 0, 8, "new"); err != nil && !errors.Is(err, cloakroom.ErrUnavailable) {
+		if err := n3.depositWithRetry(ctx, 0, 8, "new"); err != nil && !errors.Is(err, cloakroom.ErrUnavailable) {
 			t.Error(err)
 		}
 	})
@@ -173,11 +173,11 @@ func TestALostDiskCostsNobody(t *testing.T) {
 // others. Nothing is removed: somebody may want to save what is there.
 func TestOneDamagedShardDoesNotStopANode(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c := newCellar(t)
-		h := newHouse(t, 1, 2, c.change)
+		c := newCrashDisks(t)
+		h := newTestCluster(t, 1, 2, c.change)
 		c.settle(h)
 		for i := range uint64(2) {
-			if err := h.node("n1").surely(t.Context(), cloakroom.ShardID(i), i, "kept"); err != nil {
+			if err := h.node("n1").depositWithRetry(t.Context(), cloakroom.ShardID(i), i, "kept"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -189,12 +189,12 @@ func TestOneDamagedShardDoesNotStopANode(t *testing.T) {
 		if t.Failed() {
 			return
 		}
-		if got, err := n1.look(t.Context(), 1, 1); err != nil || got != "kept" {
+		if got, err := n1.readLinearizable(t.Context(), 1, 1); err != nil || got != "kept" {
 			t.Errorf("the other shard: reads %q, %v", got, err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		if got, err := n1.look(ctx, 0, 0); !errors.Is(err, cloakroom.ErrUnavailable) {
+		if got, err := n1.readLinearizable(ctx, 0, 0); !errors.Is(err, cloakroom.ErrUnavailable) {
 			t.Errorf("the damaged shard: reads %q, %v", got, err)
 		}
 		if !slices.Contains(c.disks["n1"].Files(), label) {
@@ -206,8 +206,8 @@ func TestOneDamagedShardDoesNotStopANode(t *testing.T) {
 // What expired while all nodes were down is hidden from the first answer on.
 func TestTheTimeIsKnownBeforeAnybodyIsAnswered(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c := newCellar(t)
-		h := newHouse(t, 3, 1, c.change)
+		c := newCrashDisks(t)
+		h := newTestCluster(t, 3, 1, c.change)
 		c.settle(h)
 		for _, name := range h.names() {
 			h.kill(name)
@@ -230,8 +230,8 @@ func TestTheTimeIsKnownBeforeAnybodyIsAnswered(t *testing.T) {
 // stopped, though all three are there.
 func TestWhoHasNotKeptUpIsTold(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c := newCellar(t)
-		h := newHouse(t, 3, 1, c.change)
+		c := newCrashDisks(t)
+		h := newTestCluster(t, 3, 1, c.change)
 		c.settle(h)
 		leader, others := h.leaderOf(0)
 		n := h.node(leader)
@@ -245,7 +245,7 @@ func TestWhoHasNotKeptUpIsTold(t *testing.T) {
 			return nil
 		})
 		for serial := range uint64(2 * router.MaxLag) {
-			if err := n.surely(t.Context(), 0, serial, "written"); err != nil {
+			if err := n.depositWithRetry(t.Context(), 0, serial, "written"); err != nil {
 				t.Fatal(err)
 			}
 		}

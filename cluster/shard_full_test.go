@@ -16,10 +16,10 @@ import (
 // and no deposits: what is left is for the erasures. The log says so.
 func TestANearlyFullDiskTakesNoDeposits(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c := newCellar(t)
-		h := newHouse(t, 1, 1, c.change)
+		c := newCrashDisks(t)
+		h := newTestCluster(t, 1, 1, c.change)
 		n1 := h.node("n1")
-		if err := n1.surely(t.Context(), 0, 1, "before"); err != nil {
+		if err := n1.depositWithRetry(t.Context(), 0, 1, "before"); err != nil {
 			t.Fatal(err)
 		}
 		c.disks["n1"].SetFree(100 << 20)
@@ -40,7 +40,7 @@ func TestANearlyFullDiskTakesNoDeposits(t *testing.T) {
 		h.await("the disk has room", func() (bool, string) {
 			return !n1.groups.Group(1).Member().Replica.Full() && !n1.groups.DiskNearlyFull(), "it is full" // each replica looks by itself
 		})
-		if err := n1.surely(t.Context(), 0, 3, "after"); err != nil {
+		if err := n1.depositWithRetry(t.Context(), 0, 3, "after"); err != nil {
 			t.Error(err)
 		}
 	})
@@ -57,15 +57,15 @@ func TestAFullNodeErasesFieldsAndReplacesValues(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				c := newCellar(t)
+				c := newCrashDisks(t)
 				var free atomic.Int64
 				free.Store(20 << 20)
-				h := newHouse(t, 1, 1, func(name string, cfg *nodeConfig) {
+				h := newTestCluster(t, 1, 1, func(name string, cfg *nodeConfig) {
 					c.change(name, cfg)
 					cfg.RecordMemory = func() (int64, int64) { return free.Load(), 32 << 20 }
 				})
 				n1, value := h.node("n1"), strings.Repeat("x", 64)
-				if err := n1.surely(t.Context(), 0, 1, value); err != nil {
+				if err := n1.depositWithRetry(t.Context(), 0, 1, value); err != nil {
 					t.Fatal(err)
 				}
 				free.Store(test.memory)

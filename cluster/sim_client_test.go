@@ -58,7 +58,7 @@ func (w *simWorld) burst(subject int, lasts time.Duration, reads func(n *simNode
 }
 
 // hurry reads or writes a subject and does not wait long.
-func (c *simClient) hurry(l *simLife, read bool, subject int) {
+func (c *simClient) hurry(l *simIncarnation, read bool, subject int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 120*time.Millisecond)
 	defer cancel()
 	if read {
@@ -120,8 +120,8 @@ func (c *simClient) newest() (subjects []int) {
 
 // step does one thing at a node that serves.
 func (c *simClient) step() {
-	var serving []*simLife
-	for _, l := range c.world.lives() {
+	var serving []*simIncarnation
+	for _, l := range c.world.incarnations() {
 		if l.serving.Load() != nil {
 			serving = append(serving, l)
 		}
@@ -165,7 +165,7 @@ func (c *simClient) record(state simState) []byte {
 }
 
 // put deposits a new version; if swap, only onto the version it saw last.
-func (c *simClient) put(ctx context.Context, at *simLife, subject int, swap bool) {
+func (c *simClient) put(ctx context.Context, at *simIncarnation, subject int, swap bool) {
 	state := simState(c.world.versions.Add(1))
 	cmd := command.Command{Kind: command.Put, SchemaEpoch: 1, Subject: subjectToken(subject), Version: simVersionOf(state),
 		Fields: []command.Field{{Token: fieldToken(subject), Record: c.record(state)}}}
@@ -209,7 +209,7 @@ func (c *simClient) put(ctx context.Context, at *simLife, subject int, swap bool
 
 // erase erases a subject, and waits until nobody answers from before. One that
 // was erased before is erased again: the barrier of the first may have failed.
-func (c *simClient) erase(ctx context.Context, at *simLife, subject int) {
+func (c *simClient) erase(ctx context.Context, at *simIncarnation, subject int) {
 	cmd := command.Command{Kind: command.Erase, SchemaEpoch: 1, Subject: subjectToken(subject),
 		Version: simVersionOf(simState(c.world.versions.Add(1))), Fields: []command.Field{{Token: fieldToken(subject)}}}
 	call := c.world.history.now()
@@ -239,7 +239,7 @@ func (c *simClient) erase(ctx context.Context, at *simLife, subject int) {
 
 // settle waits for the barrier of an erasure, one time in two longer than its
 // caller would.
-func (c *simClient) settle(ctx context.Context, at *simLife, e simErasure) {
+func (c *simClient) settle(ctx context.Context, at *simIncarnation, e simErasure) {
 	if c.patience == 0 && c.draw.IntN(2) == 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), between(c.draw, time.Second, 6*time.Second))
@@ -260,7 +260,7 @@ func (c *simClient) settle(ctx context.Context, at *simLife, e simErasure) {
 
 // propose sends one command and says at which index, and whether its outcome is
 // known. A zero code says that nothing was done.
-func (c *simClient) propose(ctx context.Context, at *simLife, subject int, state simState, cmd command.Command) (command.Result, uint64, bool) {
+func (c *simClient) propose(ctx context.Context, at *simIncarnation, subject int, state simState, cmd command.Command) (command.Result, uint64, bool) {
 	shard := c.world.shardOf(subject)
 	results, index, err := at.serving.Load().Propose(ctx, shard, []command.Command{cmd})
 	if !c.heard(at) {
@@ -289,9 +289,9 @@ func (c *simClient) propose(ctx context.Context, at *simLife, subject int, state
 	return command.Result{}, 0, false
 }
 
-// heard reports whether an answer of a life gets out: not if it has crashed,
+// heard reports whether an answer of an incarnation gets out: not if it has crashed,
 // and only later if it is paused.
-func (c *simClient) heard(at *simLife) bool {
+func (c *simClient) heard(at *simIncarnation) bool {
 	for at.node.paused.Load() && !at.dead.Load() {
 		<-time.After(10 * time.Millisecond)
 	}

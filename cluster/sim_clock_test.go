@@ -89,7 +89,7 @@ func (c *simClock) pause(paused bool) {
 }
 
 // simUptime is how long a machine has been up: off by its rate, never set, and
-// going on while its node is paused. A new life of the node finds it as it was,
+// going on while its node is paused. A new incarnation of the node finds it as it was,
 // one after a power cut at its beginning.
 type simUptime struct {
 	rate float64

@@ -70,7 +70,7 @@ func newSimDisk(seed uint64, name string) simDisk {
 	return simDisk{fs: disktest.New(), draw: rand.New(rand.NewPCG(seed, hashed(name)))}
 }
 
-// into gives a life the disk.
+// into gives an incarnation the disk.
 func (d *simDisk) into(cfg *Config, n *simNode, found bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -102,7 +102,7 @@ func (d *simDisk) into(cfg *Config, n *simNode, found bool) {
 }
 
 // cut is what becomes of the disk when the process dies, or the machine loses its
-// power. The life that is over goes on writing to what nobody sees any more.
+// power. The incarnation that is over goes on writing to what nobody sees any more.
 func (d *simDisk) cut(power bool) {
 	keep := disktest.Everything()
 	if power {
@@ -113,7 +113,7 @@ func (d *simDisk) cut(power bool) {
 
 func simDiskFaultKinds() []simFaultKind {
 	return []simFaultKind{
-		{3, drawOneWay}, {3, drawIsolation}, {2, drawSlow}, {2, drawBreak}, {4, drawAmbush}, {6, drawCrash}, {2, drawPause},
+		{3, drawOneWay}, {3, drawIsolation}, {2, drawSlow}, {2, drawBreak}, {4, drawFaultAtAck}, {6, drawCrash}, {2, drawPause},
 		{2, drawFailure}, {2, drawSlowApply}, {4, drawBlackout}, {3, drawFullDisk},
 	}
 }

@@ -30,9 +30,9 @@ type simFaultDraw func(d *rand.Rand, nodes int) simFault
 func simFaultKinds() []simFaultKind {
 	return []simFaultKind{
 		{4, drawOneWay}, {3, drawIsolation}, {2, drawHeldReplies}, {3, drawSlow}, {2, drawLoss}, {2, drawBreak},
-		{3, drawLateWord}, {4, drawAmbush}, {4, drawCrash}, {3, drawPause}, {2, drawClock}, {2, drawFailure}, {2, drawSlowApply},
-		{2, drawLonely}, {1, drawLateGrant}, {1, drawSetBack}, {2, drawReturn}, {2, drawRemoval}, {1, drawLearner},
-		{2, drawSuccession}, {1, drawLateApply}, {2, drawStuck}, {1, drawCrowd}, {1, drawGhost},
+		{3, drawLateReplies}, {4, drawFaultAtAck}, {4, drawCrash}, {3, drawPause}, {2, drawClock}, {2, drawFailure}, {2, drawSlowApply},
+		{2, drawCutOffReplica}, {1, drawLateGrant}, {1, drawSetBack}, {2, drawReturn}, {2, drawRemoval}, {1, drawLearner},
+		{2, drawSuccession}, {1, drawLateApply}, {2, drawStuck}, {1, drawErasureBurst}, {1, drawOldIncarnation},
 		{2, drawDrain}, {2, drawExpulsion},
 	}
 }
@@ -139,10 +139,10 @@ func drawHeldReplies(d *rand.Rand, nodes int) simFault {
 // its followers: twice the pace of its heartbeats.
 const answered = 205 * time.Millisecond
 
-// drawLateWord has a leader believe that it leads for as long as can be: nobody
+// drawLateReplies has a leader believe that it leads for as long as can be: nobody
 // hears it any more, and what they said before reaches it late, one after the
 // other, each word a new lease.
-func drawLateWord(d *rand.Rand, nodes int) simFault {
+func drawLateReplies(d *rand.Rand, nodes int) simFault {
 	shard := d.IntN(1 << 16)
 	outside := between(d, 2*time.Second, 4*time.Second)
 	first, step := answered+between(d, 0, 50*time.Millisecond), between(d, 370*time.Millisecond, 395*time.Millisecond)
@@ -175,9 +175,9 @@ func drawLateWord(d *rand.Rand, nodes int) simFault {
 		}}
 }
 
-// drawAmbush waits for an acknowledgement and strikes the shard's leader at
+// drawFaultAtAck waits for an acknowledgement and strikes the shard's leader at
 // that very moment: the others may not know yet that the entry is committed.
-func drawAmbush(d *rand.Rand, nodes int) simFault {
+func drawFaultAtAck(d *rand.Rand, nodes int) simFault {
 	kind, end, cut := d.IntN(3), simnet.End(d.IntN(2)), cutOf(d)
 	lasts := between(d, 500*time.Millisecond, 5*time.Second)
 	return simFault{lasts: lasts, what: [...]string{"crash", "isolation", "pause"}[kind] + " of a leader as it acknowledges",
@@ -368,10 +368,10 @@ func drawSlowApply(d *rand.Rand, nodes int) simFault {
 		}}
 }
 
-// canLose reports whether what a life holds, of all groups or of one, may be
+// canLose reports whether what an incarnation holds, of all groups or of one, may be
 // lost by what was promised: in every configuration that a living replica goes
 // by, a majority keeps its memory.
-func (w *simWorld) canLose(lost *simLife, only *directory.GroupID) bool {
+func (w *simWorld) canLose(lost *simIncarnation, only *directory.GroupID) bool {
 	if w.disks {
 		return true
 	}
@@ -380,8 +380,8 @@ func (w *simWorld) canLose(lost *simLife, only *directory.GroupID) bool {
 	}
 	keeps := make(map[string]bool) // replicas that live elsewhere, by identity
 	var configs [][]string
-	lives := w.lives()
-	for _, l := range lives {
+	incarnations := w.incarnations()
+	for _, l := range incarnations {
 		c := l.cluster.Load()
 		if c == nil {
 			continue

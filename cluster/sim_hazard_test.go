@@ -23,7 +23,7 @@ func TestSimulationMissesTheConfirmRound(t *testing.T) {
 	memory := simMemory(t)
 	for seed := uint64(1); seed <= 40; seed++ {
 		_, broken := simRun(t, seed, memory, func(w *simWorld) {
-			w.hazards, w.kinds = hazards{noConfirm: true}, []simFaultKind{{1, drawLateWord}}
+			w.hazards, w.kinds = hazards{noConfirm: true}, []simFaultKind{{1, drawLateReplies}}
 		})
 		if len(broken) > 0 {
 			t.Logf("seed %d: %s", seed, broken[0])
@@ -47,20 +47,20 @@ type simMissing struct {
 func simMissings() []simMissing {
 	return []simMissing{
 		{"leaseBeforeOwnTerm", hazards{readBeforeOwnTerm: true}, drawLateApply, 3, 10},
-		{"leaseUnentered", hazards{leaseUnentered: true}, drawLonely, 3, 24},
-		{"leaseIndexFirst", hazards{leaseIndexFirst: true}, drawCrowd, 3, 500}, // one in ten to sixty
+		{"leaseUnentered", hazards{leaseUnentered: true}, drawCutOffReplica, 3, 24},
+		{"leaseIndexFirst", hazards{leaseIndexFirst: true}, drawErasureBurst, 3, 500}, // one in ten to sixty
 		{"leaseNoRound", hazards{leaseNoRound: true}, drawStuck, 3, 40},
-		{"leaseByAddress", hazards{leaseByAddress: true}, drawGhost, 3, 10},
-		{"leaseFullTerm", hazards{leaseFullTerm: true}, drawLonely, 3, 24},
+		{"leaseByAddress", hazards{leaseByAddress: true}, drawOldIncarnation, 3, 10},
+		{"leaseFullTerm", hazards{leaseFullTerm: true}, drawCutOffReplica, 3, 24},
 		{"leaseFromAnswer", hazards{leaseFromAnswer: true}, drawLateGrant, 3, 20},
 		{"leaseUnapplied", hazards{leaseUnapplied: true}, drawReturn, 3, 20},
-		{"leaseNoRecheck", hazards{leaseNoRecheck: true}, drawDazed, 3, 16},
+		{"leaseNoRecheck", hazards{leaseNoRecheck: true}, drawStalledRead, 3, 16},
 		{"leaseWallClock", hazards{leaseWallClock: true}, drawSetBack, 3, 10},
-		{"settleNone", hazards{settleNone: true}, drawLonely, 3, 24},
+		{"settleNone", hazards{settleNone: true}, drawCutOffReplica, 3, 24},
 		{"settleOnlyMembers", hazards{settleOnlyMembers: true}, drawRemoval, 3, 30},
 		{"settleVotersOnly", hazards{settleVotersOnly: true, oneMoreWaits: true}, drawLearner, 4, 10},
-		{"settleYoungLeader", hazards{settleYoungLeader: true}, drawSuccession, 3, 20},
-		{"settleOnce", hazards{settleOnce: true}, drawLonely, 3, 24},
+		{"settleNewLeader", hazards{settleNewLeader: true}, drawSuccession, 3, 20},
+		{"settleOnce", hazards{settleOnce: true}, drawCutOffReplica, 3, 24},
 	}
 }
 

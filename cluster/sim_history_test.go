@@ -69,7 +69,7 @@ type simHistory struct {
 	mu       sync.Mutex
 	last     int64 // moment
 	ops      []simOp
-	looks    []simLook
+	looks    []simLeaseRead
 	acked    []simAck
 	settled  map[int]int64 // subject → moment at which its erasure was first acknowledged
 	erasures []simErasure

@@ -21,12 +21,12 @@ const simCanary = "canary: Wilhelmina Featherstonehaugh"
 // to break.
 type simMachine struct {
 	stateMachine
-	life  *simLife
-	shard cloakroom.ShardID
-	fail  atomic.Bool  // the next entry finds no memory
-	slow  atomic.Int64 // how long an entry takes, nanoseconds
-	held  simUntil     // entries wait
-	dazed simUntil     // reads wait, with what they copied in their hands
+	incarnation *simIncarnation
+	shard       cloakroom.ShardID
+	fail        atomic.Bool  // the next entry finds no memory
+	slow        atomic.Int64 // how long an entry takes, nanoseconds
+	held        simUntil     // entries wait
+	dazed       simUntil     // reads wait, with what they copied in their hands
 }
 
 // simUntil is a moment up to which something stands still.
@@ -54,7 +54,7 @@ func (m *simMachine) Apply(index uint64, batch []byte, results []command.Result)
 	if m.fail.Load() {
 		return results, errors.New("no memory left")
 	}
-	m.life.world.truth.once(m.shard, index, batch)
+	m.incarnation.world.truth.once(m.shard, index, batch)
 	results, err := m.stateMachine.Apply(index, batch, results)
 	if err == nil {
 		m.note()
@@ -80,7 +80,7 @@ func (m *simMachine) Restore(r io.Reader) error {
 // note compares what was applied with what others applied.
 func (m *simMachine) note() {
 	stats := m.Stats()
-	m.life.world.truth.applied(m.life, m.shard, stats.Applied, stats.Hash)
+	m.incarnation.world.truth.applied(m.incarnation, m.shard, stats.Applied, stats.Hash)
 }
 
 // simSealed masks what is written to it: what a snapshot holds must not be
@@ -110,7 +110,7 @@ func (s simOpened) Read(p []byte) (int, error) {
 
 // simLogs hands out log memory and looks through it when it comes back.
 type simLogs struct {
-	truth *simTruth
+	truth *simInvariants
 	mu    sync.Mutex
 	out   map[*byte][]byte
 }
@@ -147,16 +147,16 @@ func (l *simLogs) look(mem []byte) {
 
 // simLog keeps the newest log lines of all nodes, with the bubble's time.
 type simLog struct {
-	truth *simTruth
+	truth *simInvariants
 	mu    sync.Mutex
 	lines [][]byte
 }
 
 const simLogLines = 400
 
-func newSimLog(truth *simTruth) *simLog { return &simLog{truth: truth} }
+func newSimLog(truth *simInvariants) *simLog { return &simLog{truth: truth} }
 
-// logger returns the one for a life of a node.
+// logger returns the one for an incarnation of a node.
 func (l *simLog) logger(node string) *slog.Logger {
 	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime {

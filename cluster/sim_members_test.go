@@ -23,7 +23,7 @@ func (w *simWorld) order(limit time.Duration, do func(ctx context.Context, c *Cl
 	end := time.Now().Add(limit)
 	for {
 		err := fmt.Errorf("nobody serves")
-		for _, l := range w.lives() {
+		for _, l := range w.incarnations() {
 			c := l.serving.Load()
 			if c == nil || l.node.paused.Load() || c.Directory().Epoch < w.epoch() {
 				continue // what it would decide by is old
@@ -44,7 +44,7 @@ func (w *simWorld) order(limit time.Duration, do func(ctx context.Context, c *Cl
 
 // epoch is that of the newest view.
 func (w *simWorld) epoch() (newest uint64) {
-	for _, l := range w.lives() {
+	for _, l := range w.incarnations() {
 		if c := l.serving.Load(); c != nil {
 			newest = max(newest, c.Directory().Epoch)
 		}
@@ -202,7 +202,7 @@ func simMembers(w *simWorld) {
 // holds counts what a node keeps, as another sees it; a number nobody has if
 // nobody can tell.
 func (w *simWorld) holds(of *simNode) int {
-	for _, l := range w.lives() {
+	for _, l := range w.incarnations() {
 		if c := l.serving.Load(); c != nil && l.node != of {
 			return c.Directory().Holds(of.name)
 		}
@@ -212,7 +212,7 @@ func (w *simWorld) holds(of *simNode) int {
 
 // votes checks that every group has three voters in every view.
 func (w *simWorld) votes() {
-	for _, l := range w.lives() {
+	for _, l := range w.incarnations() {
 		c := l.serving.Load()
 		if c == nil {
 			continue

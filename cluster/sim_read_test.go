@@ -44,7 +44,7 @@ func (c *simClient) reading(subjects []int) *simReading {
 }
 
 // read reads subjects in one call, and reports whether all shards answered.
-func (c *simClient) read(ctx context.Context, l *simLife, level cloakroom.Level, subjects ...int) bool {
+func (c *simClient) read(ctx context.Context, l *simIncarnation, level cloakroom.Level, subjects ...int) bool {
 	r := c.reading(subjects)
 	alone := l.node.alone.Load()
 	call := c.world.history.now()
@@ -72,7 +72,7 @@ func (c *simClient) read(ctx context.Context, l *simLife, level cloakroom.Level,
 				c.world.history.add(simOp{subject: s, state: state, call: call, note: note}, true)
 				continue
 			}
-			look := simLook{subject: s, state: state, call: call, answered: answered, alone: alone, note: note, entry: c.world.truth.entryOf(state)}
+			look := simLeaseRead{subject: s, state: state, call: call, answered: answered, alone: alone, note: note, entry: c.world.truth.entryOf(state)}
 			if p.Generation == 1 {
 				look.after = p.Index
 			}

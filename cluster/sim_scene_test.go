@@ -149,18 +149,18 @@ func (s *simScene) stare(n *simNode, subjects []int, lasts time.Duration) {
 	s.watch(n, n.alive, subjects, lasts)
 }
 
-// haunt is gaze at a life, whether it is over or not.
-func (s *simScene) haunt(l *simLife, lasts time.Duration) {
-	s.watch(l.node, func() *simLife { return l }, []int{s.subject}, lasts)
+// haunt is gaze at an incarnation, whether it is over or not.
+func (s *simScene) haunt(l *simIncarnation, lasts time.Duration) {
+	s.watch(l.node, func() *simIncarnation { return l }, []int{s.subject}, lasts)
 }
 
-func (s *simScene) watch(n *simNode, life func() *simLife, subjects []int, lasts time.Duration) {
+func (s *simScene) watch(n *simNode, incarnation func() *simIncarnation, subjects []int, lasts time.Duration) {
 	end := time.Now().Add(lasts)
 	c := s.client(n)
 	s.w.faulting.Go(func() { // ends with lasts
 		for time.Now().Before(end) {
 			<-time.After(between(c.draw, time.Millisecond, 12*time.Millisecond))
-			if l := life(); l != nil && l.serving.Load() != nil {
+			if l := incarnation(); l != nil && l.serving.Load() != nil {
 				c.glance(l, subjects)
 			}
 		}
@@ -168,7 +168,7 @@ func (s *simScene) watch(n *simNode, life func() *simLife, subjects []int, lasts
 }
 
 // glance reads under a lease that is there: it does not wait long.
-func (c *simClient) glance(l *simLife, subjects []int) {
+func (c *simClient) glance(l *simIncarnation, subjects []int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 40*time.Millisecond)
 	defer cancel()
 	c.read(ctx, l, cloakroom.Lease, subjects...)

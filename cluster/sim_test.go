@@ -99,13 +99,13 @@ func simulate(t *testing.T, seed uint64, memory *securemem.Memory) (suffered int
 	w, broken := simRun(t, seed, memory, func(*simWorld) {})
 	if testing.Verbose() {
 		s := w.net.Stats()
-		lives := 0
+		incarnations := 0
 		for _, n := range w.nodes {
-			lives += n.count
+			incarnations += n.count
 		}
 		t.Logf("seed %d: %d nodes, %d shards, %v; %d faults of %d, %d lives, %d leaders; %d operations on %d subjects; %d connections, %d KB",
 			seed, len(w.nodes), w.shards, w.took.Round(time.Millisecond), w.suffered.Load(), w.suffered.Load()+w.spared.Load(),
-			lives, len(w.truth.leaders), len(w.history.ops), w.subjects.Load(), s.Connections, s.Bytes>>10)
+			incarnations, len(w.truth.leaders), len(w.history.ops), w.subjects.Load(), s.Connections, s.Bytes>>10)
 	}
 	if len(broken) > 0 {
 		t.Errorf("seed %d: %s\nthe last log lines:\n%s\nreplay: SIM_FROM=%d SIM_SEEDS=1 go test -run TestSimulation -count 20 ./cluster",
@@ -402,7 +402,7 @@ func (w *simWorld) probe(c *Cluster, shard cloakroom.ShardID) bool {
 // readAll reads every subject at every node.
 func (w *simWorld) readAll() {
 	reader := w.client(99)
-	for _, l := range w.lives() {
+	for _, l := range w.incarnations() {
 		if l.serving.Load() == nil {
 			continue
 		}
@@ -419,7 +419,7 @@ func (w *simWorld) readAll() {
 }
 
 // readPage reads some subjects, and reports whether all answered.
-func (c *simClient) readPage(l *simLife, page []int) bool {
+func (c *simClient) readPage(l *simIncarnation, page []int) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	return c.read(ctx, l, cloakroom.Linearizable, page...)

@@ -25,9 +25,9 @@ type viewWorld struct {
 	behind  atomic.Int64  // looks at a view from before, which was over
 }
 
-// gaze looks at the view of a life until stop: one that may be gone by must
+// gaze looks at the view of an incarnation until stop: one that may be gone by must
 // hold what was settled before the look began.
-func (v *viewWorld) gaze(l *simLife, stop <-chan struct{}) {
+func (v *viewWorld) gaze(l *simIncarnation, stop <-chan struct{}) {
 	for {
 		if c := l.cluster.Load(); c != nil && !l.dead.Load() {
 			floor := v.settled.Load()
@@ -92,8 +92,8 @@ func (v *viewWorld) headed() (leader *simNode, others []*simNode) {
 // rights taken away in its middle, and is over when it returns.
 type viewScene func(v *viewWorld, leader *simNode, others []*simNode, stop <-chan struct{})
 
-// lonelyView cuts a node off for longer than its lease.
-func lonelyView(v *viewWorld, leader *simNode, others []*simNode, _ <-chan struct{}) {
+// cutOffView cuts a node off for longer than its lease.
+func cutOffView(v *viewWorld, leader *simNode, others []*simNode, _ <-chan struct{}) {
 	at := v.d.IntN(2)
 	v.cut(others[at], cutOf(v.d))
 	<-time.After(between(v.d, 0, 8*time.Second))
@@ -136,8 +136,8 @@ func followedView(v *viewWorld, leader *simNode, others []*simNode, _ <-chan str
 	v.net.Heal()
 }
 
-// hauntedView has a life go on that another has taken the place of.
-func hauntedView(v *viewWorld, leader *simNode, others []*simNode, stop <-chan struct{}) {
+// oldIncarnationView has an incarnation go on that another has taken the place of.
+func oldIncarnationView(v *viewWorld, leader *simNode, others []*simNode, stop <-chan struct{}) {
 	n := others[v.d.IntN(2)]
 	l := n.alive()
 	if l == nil {
@@ -183,7 +183,7 @@ func (v *viewWorld) cut(n *simNode, cut simnet.Cut) {
 	}
 }
 
-// watch gazes at the life that a node has now.
+// watch gazes at the incarnation that a node has now.
 func (v *viewWorld) watch(n *simNode, stop <-chan struct{}) {
 	if l := n.alive(); l != nil {
 		v.faulting.Go(func() { v.gaze(l, stop) }) // ends with stop
@@ -265,7 +265,7 @@ func TestSettledViewsHoldEverywhere(t *testing.T) {
 	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
-			v, broken := playViews(t, seed, memory, hazards{}, lonelyView, lateView, followedView, hauntedView, stuckView)
+			v, broken := playViews(t, seed, memory, hazards{}, cutOffView, lateView, followedView, oldIncarnationView, stuckView)
 			if len(broken) > 0 {
 				t.Errorf("seed %d: %s\nthe last log lines:\n%s", seed, broken[0], v.log)
 			}
@@ -285,10 +285,10 @@ func TestSimulationMissesEachRuleOfViews(t *testing.T) {
 		rule  hazards
 		scene viewScene
 	}{
-		"viewNoRound":     {hazards{viewNoRound: true}, stuckView},
-		"viewYoungLeader": {hazards{viewYoungLeader: true}, followedView},
-		"viewUnsettled":   {hazards{viewUnsettled: true}, lonelyView},
-		"viewByNode":      {hazards{viewByNode: true}, hauntedView},
+		"viewNoRound":   {hazards{viewNoRound: true}, stuckView},
+		"viewNewLeader": {hazards{viewNewLeader: true}, followedView},
+		"viewUnsettled": {hazards{viewUnsettled: true}, cutOffView},
+		"viewByNode":    {hazards{viewByNode: true}, oldIncarnationView},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(80) {

@@ -34,7 +34,7 @@ type simWorld struct {
 	ca       *peertest.CA
 	memory   *securemem.Memory
 	nodes    []*simNode
-	truth    *simTruth
+	truth    *simInvariants
 	history  *simHistory
 	logs     *simLogs
 	log      *simLog
@@ -59,24 +59,24 @@ type simWorld struct {
 	removing          atomic.Int32 // replicas that are being taken out of their groups
 }
 
-// simNode is a machine on which one life of a node follows the other.
+// simNode is a machine on which one incarnation of a node follows the other.
 type simNode struct {
 	world *simWorld
 	name  string
 	clock *simClock
 	cert  tls.Certificate // of all its lives
 
-	mu     sync.Mutex
-	up     *simUptime
-	life   *simLife // nil while it is down
-	count  int      // lives so far
-	disk   simDisk
-	paused atomic.Bool
-	alone  atomic.Bool // reaches nobody and is reached by nobody
+	mu          sync.Mutex
+	up          *simUptime
+	incarnation *simIncarnation // nil while it is down
+	count       int             // lives so far
+	disk        simDisk
+	paused      atomic.Bool
+	alone       atomic.Bool // reaches nobody and is reached by nobody
 }
 
-// simLife is one start of a node.
-type simLife struct {
+// simIncarnation is one start of a node.
+type simIncarnation struct {
 	world  *simWorld
 	node   *simNode
 	number int
@@ -96,7 +96,7 @@ type simLife struct {
 	machines map[cloakroom.ShardID]*simMachine // the newest of each shard
 }
 
-func (l *simLife) String() string { return fmt.Sprintf("%s/%d", l.node.name, l.number) }
+func (l *simIncarnation) String() string { return fmt.Sprintf("%s/%d", l.node.name, l.number) }
 
 // newSimWorld makes a world of n nodes, none of them started.
 func newSimWorld(t testing.TB, seed uint64, n, shards int, memory *securemem.Memory) *simWorld {
@@ -106,7 +106,7 @@ func newSimWorld(t testing.TB, seed uint64, n, shards int, memory *securemem.Mem
 		t.Fatal(err)
 	}
 	w := &simWorld{t: t, seed: seed, shards: shards, net: net, memory: memory,
-		ca: peertest.NewCA(t, [16]byte{9}), truth: newSimTruth(), history: newSimHistory(), open: make(chan struct{})}
+		ca: peertest.NewCA(t, [16]byte{9}), truth: newSimInvariants(), history: newSimHistory(), open: make(chan struct{})}
 	w.log = newSimLog(w.truth)
 	w.logs = &simLogs{truth: w.truth, out: make(map[*byte][]byte)}
 	draw := rand.New(rand.NewPCG(seed, 1))
@@ -125,8 +125,8 @@ func (w *simWorld) tell(format string, args ...any) {
 }
 
 // lives returns those that are up.
-func (w *simWorld) lives() []*simLife {
-	var all []*simLife
+func (w *simWorld) incarnations() []*simIncarnation {
+	var all []*simIncarnation
 	for _, n := range w.nodes {
 		if l := n.alive(); l != nil {
 			all = append(all, l)
@@ -135,14 +135,14 @@ func (w *simWorld) lives() []*simLife {
 	return all
 }
 
-// alive returns the node's life, nil if it is down.
-func (n *simNode) alive() *simLife {
+// alive returns the node's incarnation, nil if it is down.
+func (n *simNode) alive() *simIncarnation {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.life
+	return n.incarnation
 }
 
-// start begins a life. It goes on in the background: New and Start may take
+// start begins an incarnation. It goes on in the background: New and Start may take
 // their time. One that fails is followed by another, as a supervisor would.
 func (n *simNode) start(found bool) {
 	w := n.world
@@ -155,11 +155,11 @@ func (n *simNode) start(found bool) {
 	n.mu.Lock()
 	n.count++
 	n.disk.boot = max(n.disk.boot, n.disk.counted) + 1
-	l := &simLife{world: w, node: n, number: n.count, host: host, cancel: cancel, done: make(chan struct{}),
+	l := &simIncarnation{world: w, node: n, number: n.count, host: host, cancel: cancel, done: make(chan struct{}),
 		machines: make(map[cloakroom.ShardID]*simMachine)}
-	n.life = l
+	n.incarnation = l
 	n.mu.Unlock()
-	w.ending.Go(func() { // ends with the life
+	w.ending.Go(func() { // ends with the incarnation
 		err := l.run(ctx, found)
 		close(l.done)
 		if err != nil && !l.dead.Load() {
@@ -177,8 +177,8 @@ func (n *simNode) start(found bool) {
 	})
 }
 
-// run brings a life to where it serves.
-func (l *simLife) run(ctx context.Context, found bool) error {
+// run brings an incarnation to where it serves.
+func (l *simIncarnation) run(ctx context.Context, found bool) error {
 	c, err := l.config(found).enter(ctx)
 	if err != nil {
 		return fmt.Errorf("new: %w", err)
@@ -192,8 +192,8 @@ func (l *simLife) run(ctx context.Context, found bool) error {
 	return nil
 }
 
-// config is what a life is made from.
-func (l *simLife) config(found bool) nodeConfig {
+// config is what an incarnation is made from.
+func (l *simIncarnation) config(found bool) nodeConfig {
 	w, n := l.world, l.node
 	left := w.hazards
 	left.beforeStore = l.store
@@ -224,7 +224,7 @@ func (l *simLife) config(found bool) nodeConfig {
 }
 
 // store comes before entries go into the log of a group.
-func (l *simLife) store(group string) {
+func (l *simIncarnation) store(group string) {
 	if group == directory.DirectoryGroup.String() {
 		l.desk.wait()
 	}
@@ -236,32 +236,32 @@ func (l *simLife) store(group string) {
 }
 
 // machineOf returns the newest machine of a shard, nil if there is none.
-func (l *simLife) machineOf(shard cloakroom.ShardID) *simMachine {
+func (l *simIncarnation) machineOf(shard cloakroom.ShardID) *simMachine {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.machines[shard]
 }
 
 // machine makes the state of a shard.
-func (l *simLife) machine(shard cloakroom.ShardID) (Machine, error) {
+func (l *simIncarnation) machine(shard cloakroom.ShardID) (Machine, error) {
 	slab := l.world.memory.Arena().NewSlab("simulation")
 	m, err := state.New(state.Config{Slab: slab})
 	if err != nil {
 		slab.Close()
 		return nil, err
 	}
-	sim := &simMachine{stateMachine: stateMachine{m, slab.Close}, life: l, shard: shard}
+	sim := &simMachine{stateMachine: stateMachine{m, slab.Close}, incarnation: l, shard: shard}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.machines[shard] = sim
 	return sim, nil
 }
 
-// crash ends the node's life, with all its memory.
+// crash ends the node's incarnation, with all its memory.
 func (n *simNode) crash(end simnet.End) {
 	n.mu.Lock()
-	l := n.life
-	n.life = nil
+	l := n.incarnation
+	n.incarnation = nil
 	if l != nil {
 		l.dead.Store(true)
 		l.host.Crash(end) // first: it must not acknowledge what its disk no longer gets
@@ -286,12 +286,12 @@ func (n *simNode) crash(end simnet.End) {
 	})
 }
 
-// vanish cuts the node's life off for good and makes room for another, while it
+// vanish cuts the node's incarnation off for good and makes room for another, while it
 // goes on: whoever is beside it still gets answers.
 func (n *simNode) vanish() {
 	n.mu.Lock()
-	l := n.life
-	n.life = nil
+	l := n.incarnation
+	n.incarnation = nil
 	n.up = &simUptime{rate: n.up.rate, begin: time.Now()} // another machine takes its place
 	n.mu.Unlock()
 	if l != nil {
@@ -306,11 +306,11 @@ func (n *simNode) uptime() *simUptime {
 	return n.up
 }
 
-// lay ends a life that vanished.
-func (n *simNode) lay(l *simLife) {
+// lay ends an incarnation that vanished.
+func (n *simNode) lay(l *simIncarnation) {
 	l.dead.Store(true)
 	l.cancel()
-	n.world.ending.Go(func() { // ends with the life
+	n.world.ending.Go(func() { // ends with the incarnation
 		<-l.done // it may be about to come up
 		if c := l.cluster.Load(); c != nil {
 			c.Kill()
@@ -336,8 +336,8 @@ func (w *simWorld) end() {
 	w.logs.lookAll()
 	for _, n := range w.nodes {
 		n.mu.Lock()
-		l := n.life
-		n.life = nil
+		l := n.incarnation
+		n.incarnation = nil
 		n.mu.Unlock()
 		if l == nil {
 			continue

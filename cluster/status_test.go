@@ -10,7 +10,7 @@ import (
 	"cloakroom/cluster/internal/router"
 )
 
-func (h *house) awaitCatchUp(name string) {
+func (h *testCluster) awaitCatchUp(name string) {
 	h.await(name+" has caught up", func() (bool, string) {
 		reason := h.node(name).Lags(h.t.Context())
 		return reason == "", reason
@@ -20,7 +20,7 @@ func (h *house) awaitCatchUp(name string) {
 // Without logs on disk, a restarted node serves before it has a replica.
 func TestTheNextNodeMayStopWhenOneHasCaughtUp(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 2, nil)
+		h := newTestCluster(t, 3, 2, nil)
 		h.awaitTolerance(1)
 		h.kill("n3")
 		n := h.start("n3")
@@ -33,8 +33,8 @@ func TestTheNextNodeMayStopWhenOneHasCaughtUp(t *testing.T) {
 
 func TestANodeLagsByItsOwnReplicasOnly(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c := newCellar(t)
-		h := newHouse(t, 3, 1, c.change)
+		c := newCrashDisks(t)
+		h := newTestCluster(t, 3, 1, c.change)
 		c.settle(h)
 		leader, others := h.leaderOf(0)
 		slow := others[0]
@@ -45,7 +45,7 @@ func TestANodeLagsByItsOwnReplicasOnly(t *testing.T) {
 			return nil
 		})
 		for serial := range uint64(2 * router.MaxLag) {
-			if err := h.node(leader).surely(t.Context(), 0, serial, "written"); err != nil {
+			if err := h.node(leader).depositWithRetry(t.Context(), 0, serial, "written"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -55,7 +55,7 @@ func TestANodeLagsByItsOwnReplicasOnly(t *testing.T) {
 		h.awaitCatchUp(others[1])
 		c.disks[slow].Before(nil)
 		h.kill(others[1])
-		passes(5 * time.Second)
+		advance(5 * time.Second)
 		h.awaitCatchUp(slow)
 	})
 }
@@ -63,7 +63,7 @@ func TestANodeLagsByItsOwnReplicasOnly(t *testing.T) {
 // Only three nodes ever vote in the directory.
 func TestAFourthNodeCatchesUp(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 4, 1, nil)
+		h := newTestCluster(t, 4, 1, nil)
 		h.awaitTolerance(1)
 		for _, name := range []string{"n1", "n2", "n3", "n4"} {
 			h.awaitCatchUp(name)

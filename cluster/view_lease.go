@@ -138,21 +138,21 @@ func (e *viewLeaseRequest) replyErr() error {
 }
 
 // serveViewLease grants a lease to another node.
-func (vl *viewLeases) serveViewLease(ctx context.Context, node, life string, body []byte) ([]byte, error) {
+func (vl *viewLeases) serveViewLease(ctx context.Context, node, incarnation string, body []byte) ([]byte, error) {
 	var request wire.ViewLeaseRequest
 	if err := request.Decode(body); err != nil {
 		return nil, err
 	}
 	ctx, cancel := rpc.WithReplyMargin(ctx)
 	defer cancel()
-	reply := vl.grantView(ctx, node, life, &request)
+	reply := vl.grantView(ctx, node, incarnation, &request)
 	return reply.Append(nil), nil
 }
 
 // grantView grants a view lease to a registered incarnation, if this node leads the directory. It
 // records the lease and its epoch in the table first, and then grants it only if no newer leader had
 // been elected when it was requested.
-func (vl *viewLeases) grantView(ctx context.Context, node, life string, request *wire.ViewLeaseRequest) wire.ViewLeaseReply {
+func (vl *viewLeases) grantView(ctx context.Context, node, incarnation string, request *wire.ViewLeaseRequest) wire.ViewLeaseReply {
 	m, term := vl.groups.Dir.Lead()
 	if m == nil {
 		return wire.ViewLeaseReply{Code: wire.NotLeader, Hint: vl.groups.Dir.LeaderHint()}
@@ -160,11 +160,11 @@ func (vl *viewLeases) grantView(ctx context.Context, node, life string, request 
 	if p := m.Replica.Progress(); p.Applied < p.Commit { // others may have seen an incarnation end; see inheritedLeases
 		return wire.ViewLeaseReply{Code: wire.Unavailable}
 	}
-	if info, ok := m.DirState.Load().Node(node); !ok || info.Incarnation != life || !info.Joined() {
+	if info, ok := m.DirState.Load().Node(node); !ok || info.Incarnation != incarnation || !info.Joined() {
 		return wire.ViewLeaseReply{Code: wire.Unavailable}
 	}
 	reply := wire.ViewLeaseReply{Code: wire.OK, Length: vl.local.ViewLength()}
-	reply.Epoch = m.Granted.Record(term, life, node, vl.local.Uptime(), reply.Length, func() uint64 { return m.DirState.Load().Epoch })
+	reply.Epoch = m.Granted.Record(term, incarnation, node, vl.local.Uptime(), reply.Length, func() uint64 { return m.DirState.Load().Epoch })
 	if vl.quorum.HasMajority(m, term, monitor.Vote{Replica: request.Replica, Term: request.Term}) {
 		return reply
 	}

@@ -10,10 +10,10 @@ import (
 
 // Without a quorum of the directory every shard goes on, and views are gone by
 // until their leases are over, on every node, and no longer.
-func TestADirectoryWithoutAQuorumIsGoneByForALease(t *testing.T) {
+func TestAViewOutlivesItsQuorumByOneLease(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var broken brokenDirectories
-		h := newHouse(t, 3, 2, func(name string, cfg *nodeConfig) {
+		h := newTestCluster(t, 3, 2, func(name string, cfg *nodeConfig) {
 			cfg.Settings.LeaseMillis = 1000
 			broken.change(name, cfg)
 		})
@@ -42,7 +42,7 @@ func TestADirectoryWithoutAQuorumIsGoneByForALease(t *testing.T) {
 		write := func(name string, serial uint64) {
 			t.Helper()
 			for shard := range h.node(name).Directory().Shards {
-				if err := h.node(name).surely(t.Context(), h.node(name).Directory().Shards[shard].ID, serial, "value"); err != nil {
+				if err := h.node(name).depositWithRetry(t.Context(), h.node(name).Directory().Shards[shard].ID, serial, "value"); err != nil {
 					t.Fatalf("%v after the loss, %s: %v", time.Since(begin), name, err)
 				}
 			}
@@ -74,7 +74,7 @@ func TestADirectoryWithoutAQuorumIsGoneByForALease(t *testing.T) {
 // gone until its lease is over.
 func TestTheBarrierOfViewsWaitsForWhoIsSilent(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.LeaseMillis = 1000 })
+		h := newTestCluster(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.LeaseMillis = 1000 })
 		change := func() time.Duration {
 			t.Helper()
 			result, err := h.node("n1").ProposeDirectory(t.Context(), &directory.Command{NextSealing: &directory.NextSealing{}})

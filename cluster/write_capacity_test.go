@@ -12,8 +12,8 @@ import (
 // many are, room is left for erasures.
 func TestDisksThatAreNearlyFull(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c := newCellar(t)
-		h := newHouse(t, 3, 2, func(name string, cfg *nodeConfig) {
+		c := newCrashDisks(t)
+		h := newTestCluster(t, 3, 2, func(name string, cfg *nodeConfig) {
 			c.change(name, cfg)
 			cfg.rewire = nil // leads move
 		})
@@ -27,8 +27,8 @@ func TestDisksThatAreNearlyFull(t *testing.T) {
 		}
 		free(full, 100<<20)
 		leadsNothing(full)
-		h.node(full).named(t, "research")
-		if err := h.node(full).surely(t.Context(), 0, 1, "one disk is full"); err != nil {
+		h.node(full).addDomain(t, "research")
+		if err := h.node(full).depositWithRetry(t.Context(), 0, 1, "one disk is full"); err != nil {
 			t.Error(err)
 		}
 

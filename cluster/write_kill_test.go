@@ -57,7 +57,7 @@ func TestKillLeavesAnEntryInFlightToTheWriter(t *testing.T) {
 // and the process goes on.
 func TestKillOfALeaderUnderImport(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newHouse(t, 3, 1, nil)
+		h := newTestCluster(t, 3, 1, nil)
 		leader, other := "", ""
 		h.await("a leader", func() (bool, string) {
 			for _, name := range h.names() {

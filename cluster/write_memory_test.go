@@ -13,19 +13,19 @@ import (
 
 // An update was counted as growth of each follower until that follower answered again.
 func TestUpdatesDoNotFillTheMemoryOfAFollower(t *testing.T) {
-	for name, fault := range map[string]func(w *wreck, node string){
-		"that answers":    func(*wreck, string) {},
-		"that is dead":    func(w *wreck, node string) { w.kill(node) },
-		"that is cut off": func(w *wreck, node string) { w.cutOff(node) },
+	for name, fault := range map[string]func(w *recoveryCluster, node string){
+		"that answers":    func(*recoveryCluster, string) {},
+		"that is dead":    func(w *recoveryCluster, node string) { w.kill(node) },
+		"that is cut off": func(w *recoveryCluster, node string) { w.cutOff(node) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				w := newWreck(t, "none")
+				w := newRecoveryCluster(t, "none")
 				leader, others := w.leaderOf(0)
 				fault(w, others[0])
 				value := strings.Repeat("x", 60<<10)
 				for i := range 600 { // more than the 32 MiB of a node
-					if err := w.node(leader).surely(t.Context(), 0, 100, value); err != nil {
+					if err := w.node(leader).depositWithRetry(t.Context(), 0, 100, value); err != nil {
 						t.Fatalf("update %d: %v", i, err)
 					}
 				}
@@ -35,14 +35,14 @@ func TestUpdatesDoNotFillTheMemoryOfAFollower(t *testing.T) {
 }
 
 func TestAFullFollowerStopsDepositsOnlyWhileItServes(t *testing.T) {
-	for name, fault := range map[string]func(w *wreck, node string){
-		"dead":    func(w *wreck, node string) { w.kill(node) },
-		"cut off": func(w *wreck, node string) { w.cutOff(node) },
-		"parked":  func(w *wreck, node string) { w.node(node).groups.StopMember(w.node(node).groups.Group(1)) },
+	for name, fault := range map[string]func(w *recoveryCluster, node string){
+		"dead":    func(w *recoveryCluster, node string) { w.kill(node) },
+		"cut off": func(w *recoveryCluster, node string) { w.cutOff(node) },
+		"parked":  func(w *recoveryCluster, node string) { w.node(node).groups.StopMember(w.node(node).groups.Group(1)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				w := newWreck(t, "continuous")
+				w := newRecoveryCluster(t, "continuous")
 				leader, others := w.leaderOf(0)
 				small, change := others[0], w.change
 				w.change = func(name string, cfg *nodeConfig) {
@@ -62,9 +62,9 @@ func TestAFullFollowerStopsDepositsOnlyWhileItServes(t *testing.T) {
 				}
 
 				fault(w, small)
-				passes(4 * time.Second)
-				w.must(w.node(leader).surely(t.Context(), 0, 100, "taken"))
-				passes(tracker.RefusalTicks * local.TickInterval)
+				advance(4 * time.Second)
+				w.must(w.node(leader).depositWithRetry(t.Context(), 0, 100, "taken"))
+				advance(tracker.RefusalTicks * local.TickInterval)
 				if err := w.node(leader).MemoryRefusal(); err != nil {
 					t.Errorf("the leader still reports %v", err)
 				}

@@ -15,7 +15,7 @@ func TestAWriteOutlivesItsLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var mu sync.Mutex
 		gates := make(map[string]chan struct{}) // :: node → its disk stands still until it is closed
-		h := newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
+		h := newTestCluster(t, 3, 1, func(name string, cfg *nodeConfig) {
 			cfg.rewire = slowStores(func(group string) {
 				mu.Lock()
 				gate := gates[name]

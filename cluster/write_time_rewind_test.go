@@ -28,8 +28,8 @@ func TestShardTimeComesBackFromAFoundingInTheFuture(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				c, clocks := newCellar(t), make([]setClock, len(test.clocks))
-				h := newHouse(t, len(clocks), 1, func(name string, cfg *nodeConfig) {
+				c, clocks := newCrashDisks(t), make([]setClock, len(test.clocks))
+				h := newTestCluster(t, len(clocks), 1, func(name string, cfg *nodeConfig) {
 					c.change(name, cfg)
 					clock := &clocks[name[1]-'1']
 					clock.ahead.Store(int64(today + year))
@@ -60,21 +60,21 @@ func TestShardTimeComesBackFromAFoundingInTheFuture(t *testing.T) {
 // Earlier programs of level 1 skip a Rewind, and then decide writes by another time.
 func TestShardTimeGoesBackOnlyWhenEveryNodeKnowsHow(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c, clock := newCellar(t), new(setClock)
+		c, clock := newCrashDisks(t), new(setClock)
 		clock.ahead.Store(int64(31 * year))
-		h := newHouse(t, 3, 1, func(name string, cfg *nodeConfig) {
+		h := newTestCluster(t, 3, 1, func(name string, cfg *nodeConfig) {
 			c.change(name, cfg)
 			cfg.Clock, cfg.Settings.Level = clock, 1
 		})
 		c.settle(h)
 		h.end("n3", (*Cluster).Close)
 		clock.ahead.Store(int64(30 * year))
-		passes(rewindAfter * 3 / 2)
+		advance(rewindAfter * 3 / 2)
 		if h.node("n1").TimeAhead() == 0 {
 			t.Fatal("the time went back, and nobody knows which program n3 runs")
 		}
-		h.all("n3")
-		passes(2 * rewindAfter)
+		h.startAll("n3")
+		advance(2 * rewindAfter)
 		for name, n := range h.nodes {
 			if n.TimeAhead() > 0 {
 				t.Errorf("shard time on %s is still %v ahead", name, n.TimeAhead())

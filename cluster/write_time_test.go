@@ -12,11 +12,11 @@ import (
 // is hidden all the same; a write is decided by the time at which it comes.
 func TestAnIdleShardIsLeftAlone(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c := newCellar(t)
-		h := newHouse(t, 3, 1, c.change)
+		c := newCrashDisks(t)
+		h := newTestCluster(t, 3, 1, c.change)
 		c.settle(h)
 		leader, others := h.leaderOf(0)
-		if err := h.node(leader).surely(t.Context(), 0, 1, "x"); err != nil {
+		if err := h.node(leader).depositWithRetry(t.Context(), 0, 1, "x"); err != nil {
 			t.Fatal(err)
 		}
 		<-time.After(3 * time.Second)
@@ -36,7 +36,7 @@ func TestAnIdleShardIsLeftAlone(t *testing.T) {
 				t.Errorf("%s reads by a time of %d ms ago", name, behind)
 			}
 		}
-		if err := h.node(others[0]).surely(t.Context(), 0, 2, "y"); err != nil {
+		if err := h.node(others[0]).depositWithRetry(t.Context(), 0, 2, "y"); err != nil {
 			t.Fatal(err)
 		}
 		if behind := time.Now().UnixMilli() - int64(h.node(leader).ShardTime(0)); behind > 2500 {

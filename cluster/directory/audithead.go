@@ -48,7 +48,7 @@ func (m *Machine) putAuditHead(head AuditHead) Result {
 		return refuse(Conflict, "audit head: it is not of the node's present life")
 	}
 	heads := m.AuditHeads()
-	at := slices.IndexFunc(heads, head.sameLife)
+	at := slices.IndexFunc(heads, head.sameIncarnation)
 	if at >= 0 && heads[at].Seq >= head.Seq {
 		return refuse(Already, "")
 	}
@@ -63,13 +63,13 @@ func (m *Machine) putAuditHead(head AuditHead) Result {
 	return result
 }
 
-func (h *AuditHead) sameLife(other AuditHead) bool {
+func (h *AuditHead) sameIncarnation(other AuditHead) bool {
 	return h.Node == other.Node && h.Incarnation == other.Incarnation
 }
 
 func (h *AuditHead) fault() string {
 	switch {
-	case !cloakroom.ValidName(h.Node) || !validLife(h.Incarnation):
+	case !cloakroom.ValidName(h.Node) || !validIncarnation(h.Incarnation):
 		return "audit head: it names no node and life"
 	case h.Seq == 0 || h.Hash == Digest{}:
 		return "audit head: a log without entries has none"
@@ -88,7 +88,7 @@ func headsFault(heads []AuditHead) string {
 		if fault := heads[i].fault(); fault != "" {
 			return fault
 		}
-		if slices.ContainsFunc(heads[:i], heads[i].sameLife) {
+		if slices.ContainsFunc(heads[:i], heads[i].sameIncarnation) {
 			return "audit head: a life has two"
 		}
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func headOf(node string, start int, seq uint64) AuditHead {
-	return AuditHead{Node: node, Incarnation: life(node, start), Seq: seq, Hash: Digest{byte(seq), 1}, At: 1_800_000_000_000}
+	return AuditHead{Node: node, Incarnation: incarnation(node, start), Seq: seq, Hash: Digest{byte(seq), 1}, At: 1_800_000_000_000}
 }
 
 func putHead(h AuditHead) *Command { return &Command{PutAuditHead: &PutAuditHead{Head: h}} }

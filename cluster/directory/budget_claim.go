@@ -74,7 +74,7 @@ func (a Allowance) result() Result {
 
 // StampClaim adds the leader's incarnation and uptime to an encoded claim. It returns other
 // commands unchanged.
-func StampClaim(data []byte, life string, uptime time.Duration) ([]byte, error) {
+func StampClaim(data []byte, incarnation string, uptime time.Duration) ([]byte, error) {
 	if len(data) == 0 || data[0] != claimFormat && !bytes.HasPrefix(data[1:], []byte(`{"claim":`)) {
 		return data, nil
 	}
@@ -82,7 +82,7 @@ func StampClaim(data []byte, life string, uptime time.Duration) ([]byte, error) 
 	if err := Decode(data, &cmd); err != nil {
 		return nil, fmt.Errorf("stamp claim: %w", err)
 	}
-	cmd.Claim.Leader, cmd.Claim.Uptime = life, uptime.Milliseconds()
+	cmd.Claim.Leader, cmd.Claim.Uptime = incarnation, uptime.Milliseconds()
 	return cmd.Append(nil)
 }
 

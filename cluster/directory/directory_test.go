@@ -28,17 +28,17 @@ func initCommand(shards int) *Command {
 // founded is a group with a voter on n1 called by number.
 func founded(number string) GroupInfo {
 	return GroupInfo{Generation: 1, Replicas: []ReplicaInfo{
-		{ID: "r" + number, Address: "a" + number, Node: "n1", Incarnation: life("n1", 1), State: Voter}}}
+		{ID: "r" + number, Address: "a" + number, Node: "n1", Incarnation: incarnation("n1", 1), State: Voter}}}
 }
 
-// life is the nth life of a node.
-func life(name string, n int) string {
+// incarnation is the nth incarnation of a node.
+func incarnation(name string, n int) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d", name, n))
 	return hex.EncodeToString(sum[:16])
 }
 
 func node(name string, n int) NodeInfo {
-	return NodeInfo{Name: name, Incarnation: life(name, n), Address: name + ".test:7100"}
+	return NodeInfo{Name: name, Incarnation: incarnation(name, n), Address: name + ".test:7100"}
 }
 
 // feeder feeds a machine and remembers what it was fed.
@@ -146,9 +146,9 @@ func TestSchemaRefuses(t *testing.T) {
 	for i := range many {
 		many[i] = text(fmt.Sprintf("f%d", i))
 	}
-	crowded := text("crowded")
+	diskFull := text("crowded")
 	for i := range MaxPurposes + 1 {
-		crowded.Purposes = append(crowded.Purposes, fmt.Sprintf("p%d", i))
+		diskFull.Purposes = append(diskFull.Purposes, fmt.Sprintf("p%d", i))
 	}
 	tests := map[string][]Field{
 		"two of a name":      {text("a"), text("a")},
@@ -168,7 +168,7 @@ func TestSchemaRefuses(t *testing.T) {
 		"unretired":          {{Name: "old", Type: Text, Number: 3}},
 		"listed twice":       {text("kept"), {Name: "other", Type: Text, Number: 2}},
 		"malformed purpose":  {{Name: "a", Type: Text, Purposes: []string{"Big Deal"}}},
-		"too many purposes":  {crowded},
+		"too many purposes":  {diskFull},
 		"too many fields":    many,
 	}
 	for name, fields := range tests {
@@ -383,11 +383,11 @@ func TestInitComesFirstAndOnce(t *testing.T) {
 		"nodes unsorted": func(i *Init) { i.Nodes = []NodeInfo{node("n2", 1), node("n1", 1)} },
 		"node twice":     func(i *Init) { i.Nodes = append(i.Nodes, i.Nodes[0]) },
 		"life twice": func(i *Init) {
-			i.Nodes = append(i.Nodes, NodeInfo{Name: "n2", Incarnation: life("n1", 1), Address: "b:1"})
+			i.Nodes = append(i.Nodes, NodeInfo{Name: "n2", Incarnation: incarnation("n1", 1), Address: "b:1"})
 		},
-		"unreachable":  func(i *Init) { i.Nodes = []NodeInfo{{Name: "n1", Incarnation: life("n1", 1)}, node("n2", 1)} },
+		"unreachable":  func(i *Init) { i.Nodes = []NodeInfo{{Name: "n1", Incarnation: incarnation("n1", 1)}, node("n2", 1)} },
 		"unknown node": func(i *Init) { i.Shards[1].Replicas[0].Node = "n2" },
-		"other life":   func(i *Init) { i.Shards[1].Replicas[0].Incarnation = life("n1", 2) },
+		"other life":   func(i *Init) { i.Shards[1].Replicas[0].Incarnation = incarnation("n1", 2) },
 		"no voter":     func(i *Init) { i.Shards[1].Replicas[0].State = Preparing },
 		"leaving":      func(i *Init) { i.Shards[1].Replicas[0].State = Leaving },
 		"no state":     func(i *Init) { i.Shards[1].Replicas[0].State = "" },
@@ -433,9 +433,9 @@ func TestSettingsAndSlotsChange(t *testing.T) {
 	l.want(Invalid, &Command{SetSlots: &SetSlots{Slots: moved[:9]}})
 }
 
-// preparing is a replica to be made in the nth life of a node.
+// preparing is a replica to be made in the nth incarnation of a node.
 func preparing(identity, on string, n int) ReplicaInfo {
-	return ReplicaInfo{ID: "r-" + identity, Address: "at-" + identity, Node: on, Incarnation: life(on, n), State: Preparing}
+	return ReplicaInfo{ID: "r-" + identity, Address: "at-" + identity, Node: on, Incarnation: incarnation(on, n), State: Preparing}
 }
 
 // history is a run of commands, good and bad, that touches all there is.
@@ -460,7 +460,7 @@ func history(l *feeder) {
 	l.do(&Command{SetReplica: &SetReplica{Group: 2, ID: "r-s", State: Voter}})
 	l.do(&Command{AddReplica: &AddReplica{Group: 0, Seen: l.Load().Epoch, Replica: preparing("d", "n2", 1)}})
 	l.do(&Command{SetReplica: &SetReplica{Group: 0, ID: "r0", State: Leaving}})
-	l.do(&Command{PutNode: &PutNode{Node: node("n2", 2), Replaces: life("n2", 1)}})
+	l.do(&Command{PutNode: &PutNode{Node: node("n2", 2), Replaces: incarnation("n2", 1)}})
 	l.do(&Command{DropReplica: &DropReplica{Group: 0, ID: "r-d"}})
 	l.do(token(1))
 	l.do(token(2))
@@ -562,9 +562,9 @@ func TestRestoreRefusesAndChangesNothing(t *testing.T) {
 		"order":        spoil(good, `"number":3`, `"number":2`, 1),
 		"no group":     spoil(good, `"directory":{"generation":1`, `"directory":{"generation":0`, 1),
 		"no voter":     spoil(good, `"state":"voter"`, `"state":"leaving"`, -1),
-		"no life":      spoil(good, life("n1", 1), "0", -1),
+		"no life":      spoil(good, incarnation("n1", 1), "0", -1),
 		"two of one":   spoil(good, `"id":"r4"`, `"id":"r3"`, 1),
-		"stray":        spoil(good, life("n2", 1)+`","state":"leaving"`, life("n2", 1)+`","state":"preparing"`, 1),
+		"stray":        spoil(good, incarnation("n2", 1)+`","state":"leaving"`, incarnation("n2", 1)+`","state":"preparing"`, 1),
 		"node twice":   spoil(good, `"name":"n2"`, `"name":"n1"`, 1),
 		"too late":     spoil(good, `"changed":1,`, `"changed":99,`, 1),
 		"too early":    spoil(good, fmt.Sprintf(`"view":{"epoch":%d`, a.Load().Epoch), `"view":{"epoch":0`, 1),

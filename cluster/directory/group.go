@@ -232,7 +232,7 @@ func (r *ReplicaInfo) fault() string {
 	switch {
 	case !cloakroom.ValidName(r.ID) || !cloakroom.ValidName(r.Address):
 		return "malformed identity of a replica"
-	case !cloakroom.ValidName(r.Node) || !validLife(r.Incarnation):
+	case !cloakroom.ValidName(r.Node) || !validIncarnation(r.Incarnation):
 		return "malformed node or life of a replica"
 	case r.State != Preparing && r.State != Voter && r.State != Leaving:
 		return "unknown state of a replica"

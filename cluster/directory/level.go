@@ -92,14 +92,14 @@ func raiseLevel(next *View, cmd *RaiseLevel) Result {
 
 // ActiveIncarnations returns the sorted incarnation IDs of all nodes that are [NodeInfo.Active].
 func (v *View) ActiveIncarnations() []string {
-	lives := []string{}
+	incarnations := []string{}
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.Active() {
-			lives = append(lives, n.Incarnation)
+			incarnations = append(incarnations, n.Incarnation)
 		}
 	}
-	slices.Sort(lives)
-	return lives
+	slices.Sort(incarnations)
+	return incarnations
 }
 
 // StoresOnDisk reports whether the replicas of group g keep their logs on disk, on nodes that have a

@@ -79,20 +79,20 @@ func TestTheLevelIsRaisedOnce(t *testing.T) {
 	n, _ := m.Load().Node(r.Node)
 	keep := &Command{KeepReplica: &KeepReplica{Group: 1, ID: r.ID, Incarnation: n.Incarnation}}
 	apply(keep, Invalid)
-	lives := m.Load().ActiveIncarnations()
-	apply(&Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: lives[1:]}}, Conflict)
-	apply(&Command{RaiseLevel: &RaiseLevel{Level: Level + 1, Incarnations: lives}}, Invalid)
-	apply(&Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: lives}}, Done)
-	apply(&Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: lives}}, Already)
-	apply(&Command{RaiseLevel: &RaiseLevel{Level: 0, Incarnations: lives}}, Conflict)
+	incarnations := m.Load().ActiveIncarnations()
+	apply(&Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: incarnations[1:]}}, Conflict)
+	apply(&Command{RaiseLevel: &RaiseLevel{Level: Level + 1, Incarnations: incarnations}}, Invalid)
+	apply(&Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: incarnations}}, Done)
+	apply(&Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: incarnations}}, Already)
+	apply(&Command{RaiseLevel: &RaiseLevel{Level: 0, Incarnations: incarnations}}, Conflict)
 	apply(keep, Conflict) // the mode says that logs are in memory
 	settings := m.Load().Settings
 	settings.RecoveryMode = Continuous
 	apply(&Command{SetSettings: &settings}, Done)
 	if n.Boot == 0 {
-		apply(keep, Conflict)                                                                                                                                          // a node without a folder
-		apply(&Command{PutNode: &PutNode{Node: NodeInfo{Name: n.Name, Incarnation: life(n.Name, 9), Address: n.Address, Boot: 1}, Replaces: n.Incarnation}}, Conflict) // asked before the level was raised
-		apply(&Command{PutNode: &PutNode{Node: NodeInfo{Name: n.Name, Incarnation: life(n.Name, 9), Address: n.Address, Boot: 1}, Replaces: n.Incarnation, Level: 1}}, Done)
+		apply(keep, Conflict)                                                                                                                                                 // a node without a folder
+		apply(&Command{PutNode: &PutNode{Node: NodeInfo{Name: n.Name, Incarnation: incarnation(n.Name, 9), Address: n.Address, Boot: 1}, Replaces: n.Incarnation}}, Conflict) // asked before the level was raised
+		apply(&Command{PutNode: &PutNode{Node: NodeInfo{Name: n.Name, Incarnation: incarnation(n.Name, 9), Address: n.Address, Boot: 1}, Replaces: n.Incarnation, Level: 1}}, Done)
 	}
 	settings.RecoveryMode = "none"
 	apply(&Command{SetSettings: &settings}, Invalid)
@@ -112,7 +112,7 @@ func TestANodeCountsOn(t *testing.T) {
 	l.want(Conflict, count(5)) // it has no folder
 	start := func(serial byte, boot uint64) *Command {
 		return &Command{PutNode: &PutNode{Replaces: n.Incarnation, Level: 1,
-			Node: NodeInfo{Name: n.Name, Incarnation: life(n.Name, int(serial)), Address: n.Address, Boot: boot}}}
+			Node: NodeInfo{Name: n.Name, Incarnation: incarnation(n.Name, int(serial)), Address: n.Address, Boot: boot}}}
 	}
 	l.want(Done, start(9, 3))
 	l.want(Conflict, count(5)) // its life is over

@@ -72,13 +72,13 @@ func (n *NodeInfo) LastIncarnation() string {
 // Wanted returns how many voters each group needs: [Settings.Replication], but at most the number of
 // nodes that are [NodeInfo.Active]. Placement may give the directory more.
 func (v *View) Wanted() int {
-	seated := 0
+	active := 0
 	for i := range v.Nodes {
 		if v.Nodes[i].Active() {
-			seated++
+			active++
 		}
 	}
-	return min(v.Settings.Replication, seated)
+	return min(v.Settings.Replication, active)
 }
 
 // countNotRemoved returns the number of nodes that were not removed.

@@ -70,7 +70,7 @@ func TestJoinTokensAreRefused(t *testing.T) {
 		"key of another":   {Conflict, func(u *UseJoinToken) { u.Node.Key = Digest{'3'} }},
 		"no key":           {Invalid, func(u *UseJoinToken) { u.Node.Key = Digest{} }},
 		"no address":       {Invalid, func(u *UseJoinToken) { u.Node.Address = "" }},
-		"a life":           {Invalid, func(u *UseJoinToken) { u.Node.Incarnation = life("n2", 1) }},
+		"a life":           {Invalid, func(u *UseJoinToken) { u.Node.Incarnation = incarnation("n2", 1) }},
 		"a boot":           {Invalid, func(u *UseJoinToken) { u.Node.Boot = 1 }},
 		"a state":          {Invalid, func(u *UseJoinToken) { u.Node.State = Draining }},
 		"an admission":     {Invalid, func(u *UseJoinToken) { u.Node.Admitted = 1 }},
@@ -148,7 +148,7 @@ func TestAdmissionsAreRefused(t *testing.T) {
 	l.want(Invalid, admit("n2", 0))
 	l.want(Done, admit("n2", 7000))
 	l.want(Done, join("n2", 1))
-	l.want(Done, admit("n2", 8000)) // of the next life, after a long outage
+	l.want(Done, admit("n2", 8000)) // of the next incarnation, after a long outage
 	if n := l.node("n2"); n.State != Member || n.Admitted != 8000 {
 		t.Fatalf("got %+v", n)
 	}
@@ -206,7 +206,7 @@ func TestOnlyAnEmptyNodeIsRemovedUnlessItIsDead(t *testing.T) {
 	l.want(Done, removal("n2", false)) // its view of the directory goes with it
 	l.want(Already, removal("n2", false))
 	l.wantStates(0, "r0 voter, r-d leaving")
-	if n := l.node("n2"); n.Incarnation != "" || n.Last != life("n2", 1) || n.Removed != l.Load().Epoch {
+	if n := l.node("n2"); n.Incarnation != "" || n.Last != incarnation("n2", 1) || n.Removed != l.Load().Epoch {
 		t.Fatalf("got %+v", n)
 	}
 	l.want(Conflict, join("n2", 2))
@@ -221,7 +221,7 @@ func TestOnlyAnEmptyNodeIsRemovedUnlessItIsDead(t *testing.T) {
 	l.want(Conflict, removal("n1", true))
 }
 
-// The life that a node had when it was removed must not come back with a
+// The incarnation that a node had when it was removed must not come back with a
 // command that was long on its way, though the name does.
 func TestARemovedNodeComesBackByANewToken(t *testing.T) {
 	l := newFeeder(t)
@@ -240,7 +240,7 @@ func TestARemovedNodeComesBackByANewToken(t *testing.T) {
 	next := join("n2", 2)
 	l.want(Done, next)
 	l.want(Conflict, late)
-	if n := l.node("n2"); n.Last != "" || n.Incarnation != life("n2", 2) {
+	if n := l.node("n2"); n.Last != "" || n.Incarnation != incarnation("n2", 2) {
 		t.Errorf("got %+v", n)
 	}
 }

@@ -14,7 +14,7 @@ import (
 func join(name string, n int) *Command {
 	put := &PutNode{Node: node(name, n)}
 	if n > 1 {
-		put.Replaces = life(name, n-1)
+		put.Replaces = incarnation(name, n-1)
 	}
 	return &Command{PutNode: put}
 }
@@ -136,16 +136,16 @@ func TestTwoNodesWithOneName(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, join("n2", 1))
 	first, second := join("n2", 2), join("n2", 2)
-	second.PutNode.Node.Incarnation = life("n2", 99)
+	second.PutNode.Node.Incarnation = incarnation("n2", 99)
 	l.want(Done, first)
 	l.want(Already, first) // the answer was lost on the way
 	l.want(Conflict, second)
 	late := join("n2", 1)
-	l.want(Conflict, late) // the life before it, long on its way
-	late.PutNode.Replaces = life("n2", 2)
+	l.want(Conflict, late) // the incarnation before it, long on its way
+	late.PutNode.Replaces = incarnation("n2", 2)
 	l.want(Done, l.add(1, preparing("x", "n2", 2)))
 	l.want(Done, join("n2", 3))
-	late.PutNode.Node.Incarnation, late.PutNode.Replaces = life("n2", 2), life("n2", 3)
+	late.PutNode.Node.Incarnation, late.PutNode.Replaces = incarnation("n2", 2), incarnation("n2", 3)
 	l.want(Conflict, late) // its replica is there still
 	if n, ok := l.Load().Node("n2"); !ok || n != node("n2", 3) {
 		t.Errorf("n2: got %+v, %v", n, ok)
@@ -175,9 +175,9 @@ func TestNodesAreRefused(t *testing.T) {
 		"empty brackets":   {Invalid, func(p *PutNode) { p.Node.Address = "[]:7100" }},
 		"long address":     {Invalid, func(p *PutNode) { p.Node.Address = strings.Repeat("a", 257) + ":7100" }},
 		"bad zone":         {Invalid, func(p *PutNode) { p.Node.Zone = "Zone A" }},
-		"another's life":   {Conflict, func(p *PutNode) { p.Node.Incarnation = life("n1", 1) }},
-		"replaces nothing": {Conflict, func(p *PutNode) { p.Replaces = life("n2", 7) }},
-		"moved in a life":  {Conflict, func(p *PutNode) { p.Node, p.Replaces = node("n1", 1), life("n1", 1); p.Node.Address = "b:1" }},
+		"another's life":   {Conflict, func(p *PutNode) { p.Node.Incarnation = incarnation("n1", 1) }},
+		"replaces nothing": {Conflict, func(p *PutNode) { p.Replaces = incarnation("n2", 7) }},
+		"moved in a life":  {Conflict, func(p *PutNode) { p.Node, p.Replaces = node("n1", 1), incarnation("n1", 1); p.Node.Address = "b:1" }},
 		"IPv4":             {Done, func(p *PutNode) { p.Node.Address = "127.0.0.1:65535" }},
 		"IPv6":             {Done, func(p *PutNode) { p.Node.Address = "[fe80::1%eth0]:1" }},
 		"zone":             {Done, func(p *PutNode) { p.Node.Zone = "cellar" }},
@@ -214,7 +214,7 @@ func TestReplicasAreRefused(t *testing.T) {
 		"no such group":     {NotFound, func(a *AddReplica) { a.Group = 5 }},
 		"largest group":     {NotFound, func(a *AddReplica) { a.Group = 1<<32 - 1 }},
 		"unknown node":      {NotFound, func(a *AddReplica) { a.Replica.Node = "n9" }},
-		"another life":      {Conflict, func(a *AddReplica) { a.Replica.Incarnation = life("n2", 2) }},
+		"another life":      {Conflict, func(a *AddReplica) { a.Replica.Incarnation = incarnation("n2", 2) }},
 		"id taken":          {Conflict, func(a *AddReplica) { a.Replica.ID = "r3" }},
 		"address taken":     {Conflict, func(a *AddReplica) { a.Replica.Address = "a3" }},
 		"second on a node":  {Conflict, func(a *AddReplica) { a.Replica = preparing("x", "n1", 1) }},

@@ -99,7 +99,7 @@ func putNode(next *View, cmd *PutNode) Result {
 		return conflict(fmt.Sprintf("the cluster is at level %d, and the node was not asked whether it knows it", next.Settings.Level))
 	case cmd.Replaces != old.LastIncarnation():
 		return conflict("another life of the node is registered than the one to replace")
-	case next.knowsLife(n.Incarnation):
+	case next.knowsIncarnation(n.Incarnation):
 		return conflict("that life was registered before")
 	case n.Boot <= old.Boot && old.Boot > 0:
 		return conflict("the boot number is not above the registered one: the folder was copied or rolled back")
@@ -176,14 +176,14 @@ func (v *View) setNode(n NodeInfo) {
 	}
 }
 
-// knowsLife reports whether any node or replica refers to the incarnation.
-func (v *View) knowsLife(life string) bool {
-	if slices.ContainsFunc(v.Nodes, func(n NodeInfo) bool { return n.Incarnation == life || n.Last == life }) {
+// knowsIncarnation reports whether any node or replica refers to the incarnation.
+func (v *View) knowsIncarnation(incarnation string) bool {
+	if slices.ContainsFunc(v.Nodes, func(n NodeInfo) bool { return n.Incarnation == incarnation || n.Last == incarnation }) {
 		return true
 	}
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
-		if slices.ContainsFunc(group.Replicas, func(r ReplicaInfo) bool { return r.Incarnation == life }) {
+		if slices.ContainsFunc(group.Replicas, func(r ReplicaInfo) bool { return r.Incarnation == incarnation }) {
 			return true
 		}
 	}
@@ -195,7 +195,7 @@ func (n *NodeInfo) fault() string {
 	switch {
 	case !cloakroom.ValidName(n.Name):
 		return "node: the name must be lower-case letters, digits, '_', '-' and '.', a letter first"
-	case n.Incarnation != "" && !validLife(n.Incarnation), n.Last != "" && !validLife(n.Last):
+	case n.Incarnation != "" && !validIncarnation(n.Incarnation), n.Last != "" && !validIncarnation(n.Last):
 		return "node: the life must be 32 lower-case hex digits"
 	case n.Address != "" && !ValidAddress(n.Address):
 		return "node: the address must be host:port"
@@ -228,7 +228,7 @@ func nodesFault(nodes []NodeInfo) string {
 	if len(nodes) == 0 || len(nodes) > MaxNodes+MaxRemoved {
 		return "nodes: want 1 to " + strconv.Itoa(MaxNodes)
 	}
-	lives, joined := make(map[string]bool, len(nodes)), 0
+	incarnations, joined := make(map[string]bool, len(nodes)), 0
 	for i := range nodes {
 		n := &nodes[i]
 		if fault := n.fault(); fault != "" {
@@ -237,12 +237,12 @@ func nodesFault(nodes []NodeInfo) string {
 		switch {
 		case i > 0 && nodes[i-1].Name >= n.Name:
 			return "nodes: names must ascend"
-		case n.Incarnation != "" && lives[n.Incarnation], n.Last != "" && lives[n.Last]:
+		case n.Incarnation != "" && incarnations[n.Incarnation], n.Last != "" && incarnations[n.Last]:
 			return "nodes: two have one life"
 		case n.Address == "" && len(nodes) > 1:
 			return "nodes: only a node that is alone may have no address"
 		}
-		lives[n.Incarnation], lives[n.Last] = true, true
+		incarnations[n.Incarnation], incarnations[n.Last] = true, true
 		if n.State != Removed {
 			joined++
 		}
@@ -253,8 +253,8 @@ func nodesFault(nodes []NodeInfo) string {
 	return ""
 }
 
-func validLife(life string) bool {
-	return len(life) == 32 && strings.Trim(life, "0123456789abcdef") == ""
+func validIncarnation(incarnation string) bool {
+	return len(incarnation) == 32 && strings.Trim(incarnation, "0123456789abcdef") == ""
 }
 
 const maxAddressBytes = 261 // a host name of 255, ":65535"

@@ -43,7 +43,7 @@ func image(t *rapid.T, m *directory.Machine) []byte {
 // residents checks what must hold of nodes and replicas in every view, in
 // words of its own: it shares no code with the machine.
 func residents(t *rapid.T, v *directory.View) {
-	lives := map[string]string{} // :: node → life
+	incarnations := map[string]string{} // :: node → incarnation
 	names := []string{}
 	for _, n := range v.Nodes {
 		names = append(names, n.Name)
@@ -51,19 +51,19 @@ func residents(t *rapid.T, v *directory.View) {
 			if n.Incarnation != "" {
 				t.Fatalf("lives without taking part: %+v", n)
 			}
-			lives[n.Name] = "none of " + n.Name
+			incarnations[n.Name] = "none of " + n.Name
 		} else {
-			lives[n.Name] = cmp.Or(n.Incarnation, "none of "+n.Name)
+			incarnations[n.Name] = cmp.Or(n.Incarnation, "none of "+n.Name)
 		}
 		if got, ok := v.Node(n.Name); !ok || got != n {
 			t.Fatalf("node %s: found %+v, %v", n.Name, got, ok)
 		}
 	}
-	if len(lives) != len(names) || !slices.IsSorted(names) {
+	if len(incarnations) != len(names) || !slices.IsSorted(names) {
 		t.Fatalf("nodes out of order: %v", names)
 	}
-	if len(slices.Compact(slices.Sorted(maps.Values(lives)))) != len(lives) {
-		t.Fatalf("two nodes have one life: %v", lives)
+	if len(slices.Compact(slices.Sorted(maps.Values(incarnations)))) != len(incarnations) {
+		t.Fatalf("two nodes have one life: %v", incarnations)
 	}
 	identities := map[string]int{}
 	replicas := 0
@@ -95,10 +95,10 @@ func residents(t *rapid.T, v *directory.View) {
 				if g != directory.DirectoryGroup {
 					t.Fatalf("%s: %+v", g, r)
 				}
-				if strings.HasPrefix(lives[r.Node], "none of ") && !joined(v, r.Node) {
+				if strings.HasPrefix(incarnations[r.Node], "none of ") && !joined(v, r.Node) {
 					strays = append(strays, r)
 				}
-			} else if lives[r.Node] != r.Incarnation {
+			} else if incarnations[r.Node] != r.Incarnation {
 				strays = append(strays, r)
 			}
 		}
@@ -142,7 +142,7 @@ func refounded(t *rapid.T, from, to *directory.View, g directory.GroupID, gone m
 }
 
 // onwards checks that replicas only move forward from one view to the next,
-// and that an identity or a life that went doesn't come again. gone collects
+// and that an identity or an incarnation that went doesn't come again. gone collects
 // those.
 func onwards(t *rapid.T, from, to *directory.View, gone map[string]bool) {
 	rank := map[directory.ReplicaState]int{directory.Preparing: 0, directory.Voter: 1, directory.Leaving: 2}
@@ -368,7 +368,7 @@ func TestRandomHistoriesReachEveryCorner(t *testing.T) {
 }
 
 // told is what the ledger must say of one field of a subject, 0 for all of it,
-// in one life of a shard.
+// in one incarnation of a shard.
 type told struct {
 	subject    cloakroom.Token
 	field      cloakroom.FieldNumber

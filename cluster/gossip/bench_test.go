@@ -21,7 +21,7 @@ func BenchmarkIdle(b *testing.B) {
 	for i := range 5 {
 		members = append(members, Member{fmt.Sprintf("n%d", i), fmt.Sprintf("%032x", i+1)})
 	}
-	resolve := func(node string) (addr, life string, ok bool) {
+	resolve := func(node string) (addr, incarnation string, ok bool) {
 		for _, m := range members {
 			if m.Node == node {
 				return addrs[node], m.Incarnation, true

@@ -36,10 +36,10 @@ func (m Member) name() string { return m.Node + ":" + m.Incarnation }
 
 // parseName is the inverse of [Member.name].
 func parseName(name string) (Member, bool) {
-	node, life, found := strings.Cut(name, ":")
-	raw, err := hex.DecodeString(life)
-	return Member{node, life}, found && node != "" && !strings.Contains(node, "/") &&
-		err == nil && len(raw) == 16 && hex.EncodeToString(raw) == life
+	node, incarnation, found := strings.Cut(name, ":")
+	raw, err := hex.DecodeString(incarnation)
+	return Member{node, incarnation}, found && node != "" && !strings.Contains(node, "/") &&
+		err == nil && len(raw) == 16 && hex.EncodeToString(raw) == incarnation
 }
 
 // Config configures a Gossip. All fields except Logger, Heard and Probe are required.

@@ -27,11 +27,11 @@ type rig struct {
 	t   *testing.T
 	net peertest.Network
 
-	mu      sync.Mutex
-	members []Member
-	cut     map[string]bool // "a>b": a reaches b no more
-	heard   map[string]int  // "a<b": a got an answer of b
-	lives   int
+	mu           sync.Mutex
+	members      []Member
+	cut          map[string]bool // "a>b": a reaches b no more
+	heard        map[string]int  // "a<b": a got an answer of b
+	incarnations int
 }
 
 func newRig(t *testing.T) *rig {
@@ -50,12 +50,12 @@ type member struct {
 	open     []net.Conn
 }
 
-// register makes a new life of a node.
+// register makes a new incarnation of a node.
 func (r *rig) register(node string) Member {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lives++
-	m := Member{node, fmt.Sprintf("%032x", r.lives)}
+	r.incarnations++
+	m := Member{node, fmt.Sprintf("%032x", r.incarnations)}
 	r.members = slices.DeleteFunc(r.members, func(other Member) bool { return other.Node == node })
 	r.members = append(r.members, m)
 	return m

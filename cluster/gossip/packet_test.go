@@ -16,9 +16,9 @@ var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
 // What travels before memberlist's own bytes is format 1.
 func TestGoldenBytes(t *testing.T) {
 	const path = "testdata/packets.golden"
-	life := "0102030405060708090a0b0c0d0e0f10"
+	incarnation := "0102030405060708090a0b0c0d0e0f10"
 	got := hex.Dump(appendPacket(appendPacket([]byte{packets}, []byte("first")), []byte("second"))) +
-		Member{"node-1", life}.name() + "\n" + virtual(Member{"node-1", life}).String() + "\n"
+		Member{"node-1", incarnation}.name() + "\n" + virtual(Member{"node-1", incarnation}).String() + "\n"
 	if *rewrite {
 		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
@@ -31,11 +31,11 @@ func TestGoldenBytes(t *testing.T) {
 }
 
 func TestNames(t *testing.T) {
-	life := strings.Repeat("0a", 16)
-	if m, ok := parseName("n-1.x:" + life); !ok || m != (Member{"n-1.x", life}) {
+	incarnation := strings.Repeat("0a", 16)
+	if m, ok := parseName("n-1.x:" + incarnation); !ok || m != (Member{"n-1.x", incarnation}) {
 		t.Error(m, ok)
 	}
-	for _, bad := range []string{"", "n", ":" + life, "n:", "n:" + life[1:], "n:" + strings.ToUpper(life), "a/b:" + life, "n:x" + life} {
+	for _, bad := range []string{"", "n", ":" + incarnation, "n:", "n:" + incarnation[1:], "n:" + strings.ToUpper(incarnation), "a/b:" + incarnation, "n:x" + incarnation} {
 		if _, ok := parseName(bad); ok {
 			t.Errorf("%q is a name", bad)
 		}

@@ -62,8 +62,8 @@ func (virtual) Network() string  { return "cloakroom-gossip" }
 func (v virtual) String() string { return net.JoinHostPort(v.ip().String(), "1") }
 func (v virtual) ip() (ip net.IP) {
 	ip = make(net.IP, net.IPv6len)
-	life, _ := hex.DecodeString(v.Incarnation) // parseName has validated it
-	copy(ip[1:], life)
+	incarnation, _ := hex.DecodeString(v.Incarnation) // parseName has validated it
+	copy(ip[1:], incarnation)
 	ip[0] = 0xfd
 	return ip
 }

@@ -55,14 +55,14 @@ func (w *world) faults() {
 	case dice < 40:
 		w.isolate(n)
 	case dice < 68:
-		if n.lives != nil {
-			w.elect(n.lives)
+		if n.incarnations != nil {
+			w.elect(n.incarnations)
 		}
 	case dice < 75:
 		w.crash(n)
 	case dice < 88:
-		if n.lives != nil {
-			n.lives.slow = w.now + w.some(6*time.Second)
+		if n.incarnations != nil {
+			n.incarnations.slow = w.now + w.some(6*time.Second)
 		}
 	default:
 		n.wall = w.some(time.Minute) - 30*time.Second
@@ -74,7 +74,7 @@ func (w *world) isolate(n *node) {
 	until := w.now + 200*time.Millisecond + w.some(8*time.Second)
 	if other := w.rng.IntN(nodes); w.one(3) && other != n.number { // one link
 		w.cut[n.number][other], w.cut[other][n.number] = until, until
-		if r := w.nodes[w.rng.IntN(nodes)].lives; r != nil {
+		if r := w.nodes[w.rng.IntN(nodes)].incarnations; r != nil {
 			r.slow = until
 			w.after(w.some(500*time.Millisecond), r, func() { w.elect(r) })
 		}
@@ -96,7 +96,7 @@ func (w *world) isolate(n *node) {
 // lags has a replica that was away ask for a lease when it is back, and apply
 // slowly for a while.
 func (w *world) lags(n *node, back time.Duration) {
-	r := n.lives
+	r := n.incarnations
 	if r == nil || w.one(2) {
 		return
 	}
@@ -131,8 +131,8 @@ func (w *world) bereft(lost *replica) bool {
 // crash ends a node's process, unless what was promised would be lost with its
 // memory.
 func (w *world) crash(n *node) {
-	if r := n.lives; r != nil && !w.bereft(r) {
-		r.gone, r.flag, n.lives = true, false, nil
+	if r := n.incarnations; r != nil && !w.bereft(r) {
+		r.gone, r.flag, n.incarnations = true, false, nil
 	}
 }
 
@@ -162,7 +162,7 @@ func (w *world) change(l *replica, c *config) *config {
 		}
 	}
 	n := w.nodes[w.rng.IntN(nodes)]
-	switch r := n.lives; {
+	switch r := n.incarnations; {
 	case r == nil:
 		r = w.make(n)
 		next.learners = append(next.learners, r.number)
@@ -193,7 +193,7 @@ func (w *world) closes(r *replica) {
 	for i := len(w.log) - 1; i >= 0; i-- {
 		if c := w.log[i].config; c != nil {
 			if !c.has(r.number) && !w.bereft(r) {
-				r.gone, r.flag, r.node.lives = true, false, nil
+				r.gone, r.flag, r.node.incarnations = true, false, nil
 			}
 			return
 		}

@@ -142,7 +142,7 @@ func (w *world) ask(from, to *replica, do func(*replica)) {
 	w.send(from.node, to.node, nil, func() {
 		at := to
 		if w.without == identity {
-			at = to.node.lives
+			at = to.node.incarnations
 		}
 		if at != nil && !at.gone {
 			w.after(0, at, func() { do(at) }) // once its process runs
@@ -273,7 +273,7 @@ func (w *world) erased(index int) {
 	w.count.erasures++
 	w.settled = max(w.settled, index)
 	for _, n := range w.nodes {
-		if r := n.lives; r != nil {
+		if r := n.incarnations; r != nil {
 			w.after(0, r, func() { w.read(r) })
 		}
 	}

@@ -56,13 +56,13 @@ func (c *counts) add(d counts) {
 // node is a machine. Its clock never stops and is never set; the one on its
 // wall is.
 type node struct {
-	number int
-	rate   float64
-	boot   time.Duration
-	wall   time.Duration // how wrong
-	paused time.Duration // until
-	lives  *replica      // nil: none
-	holder *lease.Holder // used when leases belong to nodes
+	number       int
+	rate         float64
+	boot         time.Duration
+	wall         time.Duration // how wrong
+	paused       time.Duration // until
+	incarnations *replica      // nil: none
+	holder       *lease.Holder // used when leases belong to nodes
 }
 
 // entry is one of a log. What a write says does not matter: a state is known by
@@ -220,7 +220,7 @@ func (w *world) make(n *node) *replica {
 		r.holder = n.holder
 	}
 	w.made = append(w.made, r)
-	n.lives = r
+	n.incarnations = r
 	w.after(w.some(length/6), r, func() { w.asks(r) })
 	w.after(w.some(20*time.Millisecond), r, func() { w.reads(r) })
 	w.after(w.some(time.Second), r, func() { w.watches(r) })
@@ -265,7 +265,7 @@ func (w *world) elect(c *replica) {
 	w.beats(c, c.led)
 	w.burst()
 	for _, n := range w.nodes { // who looks for a leader finds one
-		if r := n.lives; r != nil && w.one(2) {
+		if r := n.incarnations; r != nil && w.one(2) {
 			w.after(w.some(20*time.Millisecond), r, func() { w.lookFor(r) })
 		}
 	}

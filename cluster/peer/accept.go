@@ -107,7 +107,7 @@ func (p *Port) reply(l *link, h *hello, why refusal) ([]byte, refusal) {
 		return (&answer{refusal: why}).append(nil), why
 	}
 	lineage, _ := p.lineage(h.kind)
-	message := (&answer{life: p.life, boot: p.boot.Load(), node: p.cfg.Node, endpoint: h.want, lineage: lineage}).append(nil)
+	message := (&answer{incarnation: p.incarnation, boot: p.boot.Load(), node: p.cfg.Node, endpoint: h.want, lineage: lineage}).append(nil)
 	if h.kind.needsProof() && p.sign(byAnswerer, l.peer.Bound, h.append(nil), message) != nil {
 		return (&answer{refusal: refusedSealed}).append(nil), refusedSealed // this node has just lost its keys
 	}
@@ -126,10 +126,10 @@ func (p *Port) checkHello(l *link, h *hello) refusal {
 		return refusedMalformed
 	case h.wantNode != p.cfg.Node && h.wantNode != "":
 		return refusedNode
-	case h.wantLife != p.life && h.wantLife != life{}:
-		return refusedLife
+	case h.wantIncarnation != p.incarnation && h.wantIncarnation != incarnation{}:
+		return refusedIncarnation
 	}
-	peer.Incarnation, peer.Boot = h.life.String(), h.boot
+	peer.Incarnation, peer.Boot = h.incarnation.String(), h.boot
 	if !p.cfg.pinned(peer.Node, peer.Key) || h.kind == expiredGuest && !p.cfg.pinnedStrictly(peer.Node, peer.Key) {
 		return refusedKey
 	}

@@ -114,7 +114,7 @@ type caller struct {
 	owed           int // total weight of the unanswered calls, in bytes
 	abandonedCalls int
 	dead           bool
-	parted         bool // the peer has sent a farewell: no more requests may be sent
+	parted         bool // the peer has sent a goAway: no more requests may be sent
 
 	free *sync.Pool // *call; see Port.bodies
 
@@ -311,8 +311,8 @@ func (c *caller) handleFrame(f frame, body []byte) error {
 	switch f.kind {
 	case pong:
 		return nil
-	case farewell:
-		return c.handleFarewell()
+	case goAway:
+		return c.handleGoAway()
 	}
 	c.out.mu.Lock()
 	q := c.waiting[f.id]

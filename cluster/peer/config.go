@@ -54,10 +54,10 @@ type Config struct {
 
 	// Resolve returns the address and the registered incarnation of a node.
 	// It is called for every Call, so it must be fast.
-	Resolve func(node string) (addr, life string, ok bool)
+	Resolve func(node string) (addr, incarnation string, ok bool)
 	// Admit returns nil if the node is registered with that incarnation, and otherwise the reason to
 	// refuse it. A certificate alone does not prove membership, because nodes get removed.
-	Admit func(node, life string) error
+	Admit func(node, incarnation string) error
 	// Handle answers a call. ctx ends with the caller's deadline or the
 	// connection. body is valid until Handle returns. An error that wraps one
 	// of the sentinels ErrUnavailable, ErrOverloaded, ErrMalformed,
@@ -127,7 +127,7 @@ func (c *Config) check() error {
 	if c.Stall == 0 {
 		c.Stall = defaultStall
 	}
-	faults := []error{cert.CheckNode(c.Node), checkLife(c.Incarnation)}
+	faults := []error{cert.CheckNode(c.Node), checkIncarnation(c.Incarnation)}
 	for _, field := range [...]struct {
 		missing bool
 		fault   string
@@ -163,8 +163,8 @@ func (c *Config) checkCertificate(certificate *tls.Certificate) error {
 	return err
 }
 
-func checkLife(life string) error {
-	if raw, err := hex.DecodeString(life); err != nil || len(raw) != 16 || life != hex.EncodeToString(raw) {
+func checkIncarnation(incarnation string) error {
+	if raw, err := hex.DecodeString(incarnation); err != nil || len(raw) != 16 || incarnation != hex.EncodeToString(raw) {
 		return errors.New("life: want 32 lower-case hex digits")
 	}
 	return nil

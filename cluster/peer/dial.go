@@ -89,7 +89,7 @@ func (p *Port) dialHandshake(ctx context.Context, l *link, h hello) error {
 	case l.tls.ConnectionState().NegotiatedProtocol != h.kind.protocol():
 		return refusedMalformed
 	}
-	h.cluster, h.life, h.boot, h.node = p.cfg.Cluster, p.life, p.boot.Load(), p.cfg.Node
+	h.cluster, h.incarnation, h.boot, h.node = p.cfg.Cluster, p.incarnation, p.boot.Load(), p.cfg.Node
 	h.lineage, _ = p.lineage(h.kind)
 	a, err := p.exchangeHello(l, peer, &h)
 	if err != nil {
@@ -99,7 +99,7 @@ func (p *Port) dialHandshake(ctx context.Context, l *link, h hello) error {
 	defer p.mu.Unlock()
 	l.kind, l.endpoint, l.source = h.kind, h.want, h.source
 	peer.Boot = a.boot
-	peer.Incarnation, peer.Admitted = a.life.String(), h.kind.member()
+	peer.Incarnation, peer.Admitted = a.incarnation.String(), h.kind.member()
 	l.peer = peer
 	return nil
 }
@@ -146,8 +146,8 @@ func (h *hello) checkAnswer(node string, a *answer) refusal {
 	switch {
 	case a.node != node:
 		return refusedIdentity
-	case a.life != h.wantLife && h.wantLife != life{}:
-		return refusedLife
+	case a.incarnation != h.wantIncarnation && h.wantIncarnation != incarnation{}:
+		return refusedIncarnation
 	case a.endpoint.replica != h.want.replica:
 		return refusedReplica
 	case a.endpoint.group != h.want.group:

@@ -16,25 +16,25 @@ var rewrite = flag.Bool("rewrite", false, "write the golden files and the seeds 
 
 func sampleHellos() map[string]hello {
 	id := [16]byte{0xc1, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}
-	me, you := life{0xaa, 15: 0xab}, life{0xbb, 15: 0xbc}
+	me, you := incarnation{0xaa, 15: 0xab}, incarnation{0xbb, 15: 0xbc}
 	return map[string]hello{
-		"calls":     {kind: calls, cluster: id, life: me, boot: 0x0102030405060708, node: "node-1", wantLife: you, wantNode: "node-2", proof: [32]byte{0xcc, 31: 0xcd}},
-		"guest":     {kind: guest, cluster: id, life: me, node: "node-1"},
-		"newcomer":  {kind: newcomer, cluster: id, life: me, node: "node-1", proof: [32]byte{0xcc, 31: 0xcd}},
-		"recovered": {kind: newcomer, cluster: id, life: me, node: "node-1", lineage: Lineage{3: 1, 27: 0xee}, proof: [32]byte{0xcc, 31: 0xcd}},
-		"late":      {kind: expiredGuest, cluster: id, life: me, node: "node-1"},
-		"gossip":    {kind: gossip, cluster: id, life: me, node: "node-1", wantLife: you, wantNode: "node-2"},
-		"raft": {kind: raft, cluster: id, life: me, node: "node-1", wantNode: "node-2",
+		"calls":     {kind: calls, cluster: id, incarnation: me, boot: 0x0102030405060708, node: "node-1", wantIncarnation: you, wantNode: "node-2", proof: [32]byte{0xcc, 31: 0xcd}},
+		"guest":     {kind: guest, cluster: id, incarnation: me, node: "node-1"},
+		"newcomer":  {kind: newcomer, cluster: id, incarnation: me, node: "node-1", proof: [32]byte{0xcc, 31: 0xcd}},
+		"recovered": {kind: newcomer, cluster: id, incarnation: me, node: "node-1", lineage: Lineage{3: 1, 27: 0xee}, proof: [32]byte{0xcc, 31: 0xcd}},
+		"late":      {kind: expiredGuest, cluster: id, incarnation: me, node: "node-1"},
+		"gossip":    {kind: gossip, cluster: id, incarnation: me, node: "node-1", wantIncarnation: you, wantNode: "node-2"},
+		"raft": {kind: raft, cluster: id, incarnation: me, node: "node-1", wantNode: "node-2",
 			want: endpoint{group: 7, generation: 3, replica: "r-7-b"}, source: "r-7-a"},
 	}
 }
 
 func sampleAnswers() map[string]answer {
-	you := life{0xbb, 15: 0xbc}
+	you := incarnation{0xbb, 15: 0xbc}
 	return map[string]answer{
-		"calls":     {life: you, boot: 0x0807060504030201, node: "node-2", proof: [32]byte{0xdd, 31: 0xde}},
-		"raft":      {life: you, node: "node-2", endpoint: endpoint{group: 7, generation: 3, replica: "r-7-b"}},
-		"recovered": {life: you, node: "node-2", lineage: Lineage{3: 1, 27: 0xee}, proof: [32]byte{0xdd, 31: 0xde}},
+		"calls":     {incarnation: you, boot: 0x0807060504030201, node: "node-2", proof: [32]byte{0xdd, 31: 0xde}},
+		"raft":      {incarnation: you, node: "node-2", endpoint: endpoint{group: 7, generation: 3, replica: "r-7-b"}},
+		"recovered": {incarnation: you, node: "node-2", lineage: Lineage{3: 1, 27: 0xee}, proof: [32]byte{0xdd, 31: 0xde}},
 		"refused":   {refusal: refusedReplica},
 	}
 }
@@ -52,7 +52,7 @@ func sampleFrames() map[string]sampleFrame {
 		"failure":  {frame{id: 9, kind: failure, detail: uint8(firstSentinel)}, ""},
 		"ping":     {frame{kind: ping}, ""},
 		"pong":     {frame{kind: pong}, ""},
-		"farewell": {frame{kind: farewell}, ""},
+		"farewell": {frame{kind: goAway}, ""},
 		"last":     {frame{kind: last}, ""},
 	}
 }
@@ -91,7 +91,7 @@ func TestGoldenBytes(t *testing.T) {
 			t.Errorf("%s is\n%swant\n%s", name, got, want)
 		}
 	}
-	if admitted != 0 || refusedMalformed != 1 || refusedCluster != 2 || refusedNode != 3 || refusedLife != 4 ||
+	if admitted != 0 || refusedMalformed != 1 || refusedCluster != 2 || refusedNode != 3 || refusedIncarnation != 4 ||
 		refusedIdentity != 5 || refusedMember != 6 || refusedReplica != 7 || refusedGroup != 8 ||
 		refusedGeneration != 9 || refusedSource != 10 || refusedTooMany != 11 || refusedKey != 12 || refusedBoot != 13 || refusedProof != 14 || refusedSealed != 15 || refusedEnding != 16 || refusedLineage != 17 {
 		t.Error("a refusal has got another number")
@@ -125,7 +125,7 @@ func TestHandshakeRefusesWhatItDoesNotKnow(t *testing.T) {
 	}
 	for name, bad := range map[string][]byte{
 		"magic":                 at(0, 'X'),
-		"an answer":             (&answer{refusal: refusedLife}).append(nil),
+		"an answer":             (&answer{refusal: refusedIncarnation}).append(nil),
 		"format":                at(4, 2),
 		"kind 0":                at(5, 0),
 		"kind 7":                at(5, 7),

@@ -21,8 +21,8 @@ import (
 //	14      …     request and reply: body; else empty
 //
 // The dialler sends the kinds request, ping, void and last. The other side sends reply, failure, pong
-// and farewell. A void frame is a request that was cancelled before it was written; the server answers
-// it with a failure, and ignores its method, time and body. A farewell frame asks the dialler to stop
+// and goAway. A void frame is a request that was cancelled before it was written; the server answers
+// it with a failure, and ignores its method, time and body. A goAway frame asks the dialler to stop
 // sending requests, and a last frame confirms that no request follows.
 const (
 	frameHead  = 14
@@ -39,7 +39,7 @@ const (
 	ping
 	pong
 	void
-	farewell
+	goAway
 	last
 )
 
@@ -134,7 +134,7 @@ func (f *frame) valid() bool {
 		return f.millis == 0 && f.detail == 0
 	case failure:
 		return f.millis == 0 && outcome(f.detail).known() && f.size == 0
-	case ping, pong, farewell, last:
+	case ping, pong, goAway, last:
 		return *f == frame{kind: f.kind}
 	case void:
 		return true

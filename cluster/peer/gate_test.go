@@ -229,13 +229,13 @@ func TestASlowWayIsNoStall(t *testing.T) {
 func TestADialThatIsOvertakenIsDropped(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		c := r.start("c")
-		_, life, _ := r.resolve("c")
+		_, incarnation, _ := r.resolve("c")
 		g.slow = map[string]time.Duration{"c:1": time.Second}
 		var late error
 		var done sync.WaitGroup
 		done.Go(func() { _, late = a.Call(t.Context(), "c", 1, nil) })
 		synctest.Wait()
-		r.register("c", "c:other", life)
+		r.register("c", "c:other", incarnation)
 		if _, err := a.Call(t.Context(), "c", 1, nil); !errors.Is(err, ErrUnreachable) {
 			t.Error(err)
 		}
@@ -255,8 +255,8 @@ func TestAnAlertIsHeardByWhoStillWrites(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		strange := newRig(t, r.carrier)
 		strange.start("s", func(cfg *Config) { cfg.Roots, cfg.Certificate = strange.ca.Roots(), r.ca.Node("s") })
-		_, life, _ := strange.resolve("s")
-		r.register("s", "s:1", life)
+		_, incarnation, _ := strange.resolve("s")
+		r.register("s", "s:1", incarnation)
 		g.pause = 10 * time.Millisecond
 		if _, err := a.Call(t.Context(), "s", 1, nil); !errors.Is(err, ErrRefused) {
 			t.Error(err)

@@ -12,9 +12,9 @@ func (p *Port) GoAway(ctx context.Context) {
 	p.mu.Lock()
 	p.shuttingDown = true // new call connections are refused from now on
 	p.mu.Unlock()
-	poll := time.NewTicker(farewellPoll)
+	poll := time.NewTicker(goAwayPoll)
 	defer poll.Stop()
-	for !p.sendFarewells() {
+	for !p.sendGoAways() {
 		select {
 		case <-poll.C:
 		case <-ctx.Done():
@@ -23,12 +23,12 @@ func (p *Port) GoAway(ctx context.Context) {
 	}
 }
 
-// farewellPoll is how often GoAway checks whether all requests are answered.
-const farewellPoll = 2 * time.Millisecond
+// goAwayPoll is how often GoAway checks whether all requests are answered.
+const goAwayPoll = 2 * time.Millisecond
 
-// sendFarewells sends a farewell on each accepted call connection that has not had one.
+// sendGoAways sends a goAway on each accepted call connection that has not had one.
 // It reports whether all requests on these connections are answered.
-func (p *Port) sendFarewells() bool {
+func (p *Port) sendGoAways() bool {
 	p.mu.Lock()
 	var servers []*server
 	all := true
@@ -43,18 +43,18 @@ func (p *Port) sendFarewells() bool {
 	}
 	p.mu.Unlock()
 	for _, s := range servers {
-		all = s.sendFarewell() && all
+		all = s.sendGoAway() && all
 	}
 	return all
 }
 
-// sendFarewell sends the farewell frame, once. It reports whether the last request is answered,
+// sendGoAway sends the goAway frame, once. It reports whether the last request is answered,
 // or the connection is dead.
-func (s *server) sendFarewell() bool {
+func (s *server) sendGoAway() bool {
 	s.out.mu.Lock()
 	if !s.parted {
 		s.parted = true
-		s.out.add(frame{kind: farewell}, nil)
+		s.out.add(frame{kind: goAway}, nil)
 		s.out.flush(false, false) // unlocks
 		return false
 	}
@@ -62,9 +62,9 @@ func (s *server) sendFarewell() bool {
 	return s.dead || s.last && s.calls == 0 && s.out.queued == 0 && !s.out.writing
 }
 
-// handleFarewell stops new requests on this connection, and queues a last frame behind the earlier
-// ones. A second farewell is an error, because each one would add a frame to the queue.
-func (c *caller) handleFarewell() error {
+// handleGoAway stops new requests on this connection, and queues a last frame behind the earlier
+// ones. A second goAway is an error, because each one would add a frame to the queue.
+func (c *caller) handleGoAway() error {
 	c.out.mu.Lock()
 	if c.parted {
 		c.out.mu.Unlock()

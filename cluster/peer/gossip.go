@@ -13,11 +13,11 @@ func (p *Port) DialGossip(ctx context.Context, node string) (net.Conn, error) {
 	if !ok {
 		return nil, fmt.Errorf("gossip with %s: %w: not registered", node, ErrUnreachable)
 	}
-	life, err := parseLife(registered)
+	incarnation, err := parseIncarnation(registered)
 	if err != nil {
 		return nil, fmt.Errorf("gossip with %s: %w: %w", node, ErrUnreachable, err)
 	}
-	l, err := p.dial(ctx, addr, hello{kind: gossip, wantNode: node, wantLife: life})
+	l, err := p.dial(ctx, addr, hello{kind: gossip, wantNode: node, wantIncarnation: incarnation})
 	if err != nil {
 		return nil, fmt.Errorf("gossip with %s: %w", node, err)
 	}

@@ -37,15 +37,15 @@ func TestGossipReachesTheNodeAndLifeThatWasMeant(t *testing.T) {
 	if _, err := io.ReadFull(in.conn, got); err != nil || string(got) != "rumour" {
 		t.Errorf("got %q, %v", got, err)
 	}
-	if _, life, _ := r.resolve("a"); in.from != (Peer{Node: "a", Incarnation: life, Admitted: true, Key: in.from.Key, Bound: in.from.Bound}) {
+	if _, incarnation, _ := r.resolve("a"); in.from != (Peer{Node: "a", Incarnation: incarnation, Admitted: true, Key: in.from.Key, Bound: in.from.Bound}) {
 		t.Errorf("from %+v", in.from)
 	}
 	if out.RemoteAddr().String() != "b" || in.conn.RemoteAddr().String() != "a" {
 		t.Error("addresses are not the nodes' names:", out.RemoteAddr(), in.conn.RemoteAddr())
 	}
 
-	// Of another life there is no news.
-	r.register("b", b.Addr(), r.newLife())
+	// Of another incarnation there is no news.
+	r.register("b", b.Addr(), r.newIncarnation())
 	if _, err := a.DialGossip(t.Context(), "b"); !errors.Is(err, ErrRefused) {
 		t.Error("another life was dialled:", err)
 	}

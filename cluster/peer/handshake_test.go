@@ -45,15 +45,15 @@ func (r *rig) rawTLS(addr string, certificate *tls.Certificate, protocols ...str
 
 // admitted returns a connection that is through both handshakes, as the node
 // named would have it, to misbehave with frames.
-func (r *rig) admitted(node, life, to, addr string) *tls.Conn {
+func (r *rig) admitted(node, incarnation, to, addr string) *tls.Conn {
 	r.t.Helper()
 	certificate := r.ca.Node(node)
 	conn := r.rawTLS(addr, &certificate, calls.protocol())
-	me, err := parseLife(life)
+	me, err := parseIncarnation(incarnation)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	h := hello{kind: calls, cluster: testCluster, life: me, node: node, wantNode: to}
+	h := hello{kind: calls, cluster: testCluster, incarnation: me, node: node, wantNode: to}
 	conn.Write(proven(r.t, conn, byDialler, nil, h.append(nil)))
 	if a, err := readAnswer(conn); err != nil || a.refusal != admitted {
 		r.t.Fatal("not admitted:", a, err)
@@ -180,10 +180,10 @@ func TestManyStrangersKeepNobodyOut(t *testing.T) {
 func TestWrongCallersAreRefused(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		cfg := r.config("a")
-		me, _ := parseLife(cfg.Incarnation)
+		me, _ := parseIncarnation(cfg.Incarnation)
 		r.register("a", "a:1", cfg.Incarnation)
 		b := r.start("b")
-		right := hello{kind: calls, cluster: testCluster, life: me, node: "a", wantNode: "b"}
+		right := hello{kind: calls, cluster: testCluster, incarnation: me, node: "a", wantNode: "b"}
 		other := r.ca.Issue(cert.Request{Node: "a", Cluster: [16]byte{9}, NotBefore: cfg.Certificate.Leaf.NotBefore, NotAfter: cfg.Certificate.Leaf.NotAfter})
 		c := r.ca.Node("c")
 		for _, test := range []struct {
@@ -199,8 +199,8 @@ func TestWrongCallersAreRefused(t *testing.T) {
 			{name: "certificate of another node", as: &c, want: refusedIdentity},
 			{name: "says it is another node", change: func(h *hello) { h.node = "c" }, want: refusedIdentity},
 			{name: "wants another node", change: func(h *hello) { h.wantNode = "c" }, want: refusedNode},
-			{name: "wants another life", change: func(h *hello) { h.wantLife = life{1} }, want: refusedLife},
-			{name: "another life of its own", change: func(h *hello) { h.life[0]++ }, want: refusedMember},
+			{name: "wants another life", change: func(h *hello) { h.wantIncarnation = incarnation{1} }, want: refusedIncarnation},
+			{name: "another life of its own", change: func(h *hello) { h.incarnation[0]++ }, want: refusedMember},
 			{name: "not registered", as: &c, change: func(h *hello) { h.node = "c" }, want: refusedMember},
 			{name: "kind and ALPN differ", alpn: raft.protocol(), want: refusedMalformed},
 			{name: "no such replica", change: toReplica("rx"), want: refusedReplica},
@@ -283,10 +283,10 @@ func TestWrongPeersAreRefused(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		cfg := r.config("b")
-		you, _ := parseLife(cfg.Incarnation)
+		you, _ := parseIncarnation(cfg.Incarnation)
 		r.register("b", "b:1", cfg.Incarnation)
 		mine := r.ca.Node("b")
-		right := answer{life: you, node: "b"}
+		right := answer{incarnation: you, node: "b"}
 		now := time.Now()
 		expired := r.ca.Issue(cert.Request{Node: "b", NotBefore: now.Add(-2 * time.Hour), NotAfter: now.Add(-time.Hour)})
 		far := r.ca.Issue(cert.Request{Node: "b", Cluster: [16]byte{9}, NotBefore: now, NotAfter: now.Add(time.Hour)})
@@ -302,7 +302,7 @@ func TestWrongPeersAreRefused(t *testing.T) {
 			{"wrong CA", strange, nil, "certificate signed by unknown authority"},
 			{"expired", expired, nil, "certificate has expired"},
 			{"says it is another node", mine, func(a *answer) { a.node = "c" }, "not the node its certificate names"},
-			{"another life", mine, func(a *answer) { a.life[0]++ }, "another life"},
+			{"another life", mine, func(a *answer) { a.incarnation[0]++ }, "another life"},
 			{"answers for a replica", mine, func(a *answer) { a.endpoint.replica = "rb" }, "no such replica"},
 			{"answers for a group", mine, func(a *answer) { a.endpoint.group = 1 }, "another group"},
 			{"answers for a generation", mine, func(a *answer) { a.endpoint.generation = 1 }, "another generation"},

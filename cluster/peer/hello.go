@@ -110,13 +110,13 @@ func (k kind) class() kind {
 	}
 }
 
-type life [16]byte
+type incarnation [16]byte
 
-func (l life) String() string { return hex.EncodeToString(l[:]) }
+func (l incarnation) String() string { return hex.EncodeToString(l[:]) }
 
-// parseLife parses the ID of an incarnation: 32 lower-case hex digits.
-func parseLife(text string) (l life, err error) {
-	if err := checkLife(text); err != nil {
+// parseIncarnation parses the ID of an incarnation: 32 lower-case hex digits.
+func parseIncarnation(text string) (l incarnation, err error) {
+	if err := checkIncarnation(text); err != nil {
 		return l, err
 	}
 	_, err = hex.Decode(l[:], []byte(text))
@@ -130,16 +130,16 @@ type endpoint struct {
 }
 
 type hello struct {
-	kind    kind
-	cluster [16]byte
-	life    life
-	boot    uint64
-	node    string
+	kind        kind
+	cluster     [16]byte
+	incarnation incarnation
+	boot        uint64
+	node        string
 
-	wantLife life     // zero: any
-	wantNode string   // empty: any
-	want     endpoint // raft only
-	source   string   // raft only: replica
+	wantIncarnation incarnation // zero: any
+	wantNode        string      // empty: any
+	want            endpoint    // raft only
+	source          string      // raft only: replica
 
 	lineage Lineage
 	proof   [proofBytes]byte // guests: zeros
@@ -148,20 +148,20 @@ type hello struct {
 }
 
 type answer struct {
-	refusal  refusal // the other fields are set only if this is admitted
-	life     life
-	boot     uint64
-	node     string
-	endpoint endpoint
-	lineage  Lineage
-	proof    [proofBytes]byte // for guests: zeros
+	refusal     refusal // the other fields are set only if this is admitted
+	incarnation incarnation
+	boot        uint64
+	node        string
+	endpoint    endpoint
+	lineage     Lineage
+	proof       [proofBytes]byte // for guests: zeros
 }
 
 func (h *hello) append(dst []byte) []byte {
 	dst, from := beginMessage(dst, helloMagic, byte(h.kind))
 	dst = append(dst, h.cluster[:]...)
-	dst = append(dst, h.life[:]...)
-	dst = append(dst, h.wantLife[:]...)
+	dst = append(dst, h.incarnation[:]...)
+	dst = append(dst, h.wantIncarnation[:]...)
 	dst = binary.BigEndian.AppendUint64(dst, h.boot)
 	dst = appendText(dst, h.node)
 	dst = appendText(dst, h.wantNode)
@@ -178,7 +178,7 @@ func (h *hello) append(dst []byte) []byte {
 func (a *answer) append(dst []byte) []byte {
 	dst, from := beginMessage(dst, answerMagic, byte(a.refusal))
 	if a.refusal == admitted {
-		dst = append(dst, a.life[:]...)
+		dst = append(dst, a.incarnation[:]...)
 		dst = binary.BigEndian.AppendUint64(dst, a.boot)
 		dst = binary.BigEndian.AppendUint32(dst, a.endpoint.group)
 		dst = binary.BigEndian.AppendUint32(dst, a.endpoint.generation)
@@ -232,8 +232,8 @@ func readHello(r io.Reader) (*hello, error) {
 	in := input{rest: rest}
 	h := &hello{kind: kind(what)}
 	in.fixed(h.cluster[:])
-	in.fixed(h.life[:])
-	in.fixed(h.wantLife[:])
+	in.fixed(h.incarnation[:])
+	in.fixed(h.wantIncarnation[:])
 	h.boot = in.uint64()
 	h.node = in.node()
 	if h.wantNode = in.text(cert.MaxNodeName); h.wantNode != "" && cert.CheckNode(h.wantNode) != nil {
@@ -267,7 +267,7 @@ func readAnswer(r io.Reader) (*answer, error) {
 		in.bad = !a.refusal.known()
 		return a, in.done()
 	}
-	in.fixed(a.life[:])
+	in.fixed(a.incarnation[:])
 	a.boot = in.uint64()
 	a.endpoint = endpoint{group: in.uint32(), generation: in.uint32(), replica: in.text(maxReplica)}
 	if a.endpoint.replica != "" && checkReplica(a.endpoint.replica) != nil {

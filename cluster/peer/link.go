@@ -189,7 +189,7 @@ func (l *link) review() error {
 			return refusedMember
 		}
 	case kind == calls || kind == gossip:
-		if _, life, ok := p.cfg.Resolve(peer.Node); !ok || life != peer.Incarnation {
+		if _, incarnation, ok := p.cfg.Resolve(peer.Node); !ok || incarnation != peer.Incarnation {
 			return refusedMember
 		}
 	}

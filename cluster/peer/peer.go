@@ -42,7 +42,7 @@ var (
 // Port is the cluster port of a node.
 type Port struct {
 	cfg            Config
-	life           life
+	incarnation    incarnation
 	boot           atomic.Uint64
 	listener       net.Listener
 	server         *tls.Config
@@ -85,7 +85,7 @@ func Open(cfg Config) (*Port, error) {
 		links: map[*link]struct{}{}, routes: map[string]*route{}, streams: map[string]*Stream{},
 		dialLimiters: map[string]*dialLimiter{},
 	}
-	p.life, _ = parseLife(cfg.Incarnation) // cfg.check has validated it
+	p.incarnation, _ = parseIncarnation(cfg.Incarnation) // cfg.check has validated it
 	p.boot.Store(cfg.Boot)
 	p.tlsCredentials.Store(cfg.newTLSCredentials(cfg.Certificate, cfg.Roots))
 	p.server = p.listenerConfig()

@@ -28,7 +28,7 @@ func TestAFarewellIsSaidOnce(t *testing.T) {
 	c := &caller{out: newSender(io.Discard, nil)}
 	c.out.writing = true // somebody is held up in a write
 	for i, want := range []error{nil, errFrame} {
-		if err := c.handleFrame(frame{kind: farewell}, nil); !errors.Is(err, want) {
+		if err := c.handleFrame(frame{kind: goAway}, nil); !errors.Is(err, want) {
 			t.Errorf("farewell %d: got %v, want %v", i+1, err, want)
 		}
 	}

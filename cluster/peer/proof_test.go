@@ -49,8 +49,8 @@ func sealed([]byte) (none [proofBytes]byte, ok bool) { return none, false }
 // of b.
 func (r *rig) doors() map[string]hello {
 	_, registered, _ := r.resolve("a")
-	me, _ := parseLife(registered)
-	h := hello{cluster: testCluster, life: me, node: "a", wantNode: "b"}
+	me, _ := parseIncarnation(registered)
+	h := hello{cluster: testCluster, incarnation: me, node: "a", wantNode: "b"}
 	doors := map[string]hello{}
 	for name, k := range map[string]kind{"calls": calls, "raft": raft, "gossip": gossip, "newcomer": newcomer} {
 		if h.kind = k; k == raft {
@@ -87,7 +87,7 @@ func (r *rig) knocks(as *tls.Certificate, k kind, sign func(*tls.Conn) []byte) r
 	return a.refusal
 }
 
-// Somebody has a node's TLS key, its certificate and the life that is
+// Somebody has a node's TLS key, its certificate and the incarnation that is
 // registered, and no key of the cluster: a guest, who calls what guests may.
 func TestAStolenKeyIsNoMember(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
@@ -148,7 +148,7 @@ func TestAProofIsGoodForOneConnection(t *testing.T) {
 			}
 			if why := r.knocks(&mine, h.kind, func(c *tls.Conn) []byte {
 				said := proven(t, c, byDialler, nil, h.append(nil))
-				said[headBytes+16+15]++ // the life
+				said[headBytes+16+15]++ // the incarnation
 				return said
 			}); why != refusedProof {
 				t.Errorf("%s, changed on the way: %q", name, why.reason())
@@ -156,10 +156,10 @@ func TestAProofIsGoodForOneConnection(t *testing.T) {
 		}
 
 		// An impostor with b's TLS key hands a's own proof back.
-		you, _ := parseLife(r.newLife())
+		you, _ := parseIncarnation(r.newIncarnation())
 		r.register("c", "c:1", you.String())
 		stop := r.impostor("c:1", r.ca.Node("c"), func(_ *tls.Conn, h *hello) []byte {
-			return (&answer{life: you, node: "c", proof: h.proof}).append(nil)
+			return (&answer{incarnation: you, node: "c", proof: h.proof}).append(nil)
 		})
 		if _, err := a.Call(t.Context(), "c", 1, []byte("secret")); !errors.Is(err, refusedProof) {
 			t.Error("reflected:", err)

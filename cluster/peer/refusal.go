@@ -13,7 +13,7 @@ const (
 	refusedMalformed
 	refusedCluster
 	refusedNode
-	refusedLife
+	refusedIncarnation
 	refusedIdentity
 	refusedMember
 	refusedReplica
@@ -37,27 +37,27 @@ const (
 // reason returns the text for logs and for the labels of the counters.
 func (r refusal) reason() string {
 	return [refusals]string{
-		admitted:          "admitted",
-		refusedMalformed:  "malformed handshake",
-		refusedCluster:    "another cluster",
-		refusedNode:       "another node was wanted",
-		refusedLife:       "another life of the node was wanted",
-		refusedIdentity:   "not the node its certificate names",
-		refusedMember:     "not a member, or not with this life",
-		refusedReplica:    "no such replica here",
-		refusedGroup:      "replica of another group",
-		refusedGeneration: "another generation of the group",
-		refusedSource:     "source replica not known there",
-		refusedTooMany:    "too many connections",
-		refusedKey:        "another TLS key than the registered one",
-		refusedBoot:       "its folder was copied or rolled back",
-		refusedProof:      "no proof that it has the keys of the cluster",
-		refusedSealed:     "it is sealed, and cannot tell who is a member",
-		refusedEnding:     "it is about to end",
-		refusedLineage:    "the two nodes went on from different recoveries",
-		refusedTLS:        "TLS failed",
-		refusedSlow:       "handshake too slow",
-		refusedGone:       "gone during the handshake",
+		admitted:           "admitted",
+		refusedMalformed:   "malformed handshake",
+		refusedCluster:     "another cluster",
+		refusedNode:        "another node was wanted",
+		refusedIncarnation: "another life of the node was wanted",
+		refusedIdentity:    "not the node its certificate names",
+		refusedMember:      "not a member, or not with this life",
+		refusedReplica:     "no such replica here",
+		refusedGroup:       "replica of another group",
+		refusedGeneration:  "another generation of the group",
+		refusedSource:      "source replica not known there",
+		refusedTooMany:     "too many connections",
+		refusedKey:         "another TLS key than the registered one",
+		refusedBoot:        "its folder was copied or rolled back",
+		refusedProof:       "no proof that it has the keys of the cluster",
+		refusedSealed:      "it is sealed, and cannot tell who is a member",
+		refusedEnding:      "it is about to end",
+		refusedLineage:     "the two nodes went on from different recoveries",
+		refusedTLS:         "TLS failed",
+		refusedSlow:        "handshake too slow",
+		refusedGone:        "gone during the handshake",
 	}[r]
 }
 
@@ -68,7 +68,7 @@ func (r refusal) known() bool { return r > admitted && r < refusedTLS }
 // other's new state yet, and the dialler retries.
 func (r refusal) transient() bool {
 	switch r {
-	case refusedLife, refusedMember, refusedReplica, refusedGeneration, refusedSource, refusedSealed, refusedEnding:
+	case refusedIncarnation, refusedMember, refusedReplica, refusedGeneration, refusedSource, refusedSealed, refusedEnding:
 		return true
 	}
 	return false

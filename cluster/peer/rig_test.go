@@ -30,20 +30,20 @@ type rig struct {
 	carrier Carrier // nil: TCP
 	log     *logged
 
-	mu    sync.Mutex
-	nodes map[string]entry
-	lives int
+	mu           sync.Mutex
+	nodes        map[string]entry
+	incarnations int
 }
 
-type entry struct{ addr, life string }
+type entry struct{ addr, incarnation string }
 
 func newRig(t testing.TB, carrier Carrier) *rig {
 	return &rig{t: t, ca: peertest.NewCA(t, testCluster), carrier: carrier, log: &logged{}, nodes: map[string]entry{}}
 }
 
-func (r *rig) newLife() string {
-	r.lives++
-	return fmt.Sprintf("%032x", r.lives)
+func (r *rig) newIncarnation() string {
+	r.incarnations++
+	return fmt.Sprintf("%032x", r.incarnations)
 }
 
 // config returns that of a node whose calls are echoed.
@@ -51,7 +51,7 @@ func (r *rig) config(node string) Config {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	cfg := Config{
-		Cluster: testCluster, Node: node, Incarnation: r.newLife(),
+		Cluster: testCluster, Node: node, Incarnation: r.newIncarnation(),
 		Certificate: r.ca.Node(node), Roots: r.ca.Roots(),
 		Listen: "127.0.0.1:0", Carrier: r.carrier, Now: time.Now,
 		Logger:  slog.New(slog.NewTextHandler(r.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
@@ -82,10 +82,10 @@ func (r *rig) start(node string, change ...func(*Config)) *Port {
 	return p
 }
 
-func (r *rig) register(node, addr, life string) {
+func (r *rig) register(node, addr, incarnation string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.nodes[node] = entry{addr, life}
+	r.nodes[node] = entry{addr, incarnation}
 }
 
 func (r *rig) remove(node string) {
@@ -94,15 +94,15 @@ func (r *rig) remove(node string) {
 	delete(r.nodes, node)
 }
 
-func (r *rig) resolve(node string) (addr, life string, ok bool) {
+func (r *rig) resolve(node string) (addr, incarnation string, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e, ok := r.nodes[node]
-	return e.addr, e.life, ok
+	return e.addr, e.incarnation, ok
 }
 
-func (r *rig) admit(node, life string) error {
-	if _, registered, ok := r.resolve(node); !ok || registered != life {
+func (r *rig) admit(node, incarnation string) error {
+	if _, registered, ok := r.resolve(node); !ok || registered != incarnation {
 		return errors.New("not registered")
 	}
 	return nil

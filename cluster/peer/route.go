@@ -10,16 +10,16 @@ import (
 
 // route is the call connection to one incarnation of a node. Its dial may still be in progress.
 type route struct {
-	addr, life string
-	ready      chan struct{} // closed when caller or err is set
-	caller     *caller
-	err        error
+	addr, incarnation string
+	ready             chan struct{} // closed when caller or err is set
+	caller            *caller
+	err               error
 }
 
 // callerFor returns the call connection to a node, and dials one if needed. The dial runs in its own
 // goroutine, so each call waits only until its own ctx ends.
 func (p *Port) callerFor(ctx context.Context, node string) (*caller, error) {
-	addr, life, ok := p.cfg.Resolve(node)
+	addr, incarnation, ok := p.cfg.Resolve(node)
 	if !ok {
 		return nil, fmt.Errorf("%w: not registered", ErrUnreachable)
 	}
@@ -29,9 +29,9 @@ func (p *Port) callerFor(ctx context.Context, node string) (*caller, error) {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, net.ErrClosed)
 	}
 	r, stale := p.routes[node], (*route)(nil)
-	if r == nil || r.addr != addr || r.life != life {
+	if r == nil || r.addr != addr || r.incarnation != incarnation {
 		stale = r
-		r = &route{addr: addr, life: life, ready: make(chan struct{})}
+		r = &route{addr: addr, incarnation: incarnation, ready: make(chan struct{})}
 		p.routes[node] = r
 		p.running.Go(func() { p.open(node, r) }) // ends with p.ctx at the latest
 	}
@@ -90,11 +90,11 @@ func (p *Port) installRoute(node string, r *route, c *caller) error {
 }
 
 func (p *Port) connect(node string, r *route) (*caller, error) {
-	life, err := parseLife(r.life)
+	incarnation, err := parseIncarnation(r.incarnation)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	l, err := p.dial(p.ctx, r.addr, hello{kind: calls, wantNode: node, wantLife: life})
+	l, err := p.dial(p.ctx, r.addr, hello{kind: calls, wantNode: node, wantIncarnation: incarnation})
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ type server struct {
 	calls  int // being answered
 	bodies int // bytes of their requests
 	dead   bool
-	parted bool // a farewell was sent
+	parted bool // a goAway was sent
 	last   bool // the caller has sent a last frame: no request follows
 }
 

@@ -89,8 +89,8 @@ func TestASilentPeerIsCutOff(t *testing.T) {
 		r.start("b")
 		cfg := r.config("s")
 		r.register("s", "s:1", cfg.Incarnation)
-		you, _ := parseLife(cfg.Incarnation)
-		stop := r.impostor("s:1", r.ca.Node("s"), r.says(answer{life: you, node: "s"}))
+		you, _ := parseIncarnation(cfg.Incarnation)
+		stop := r.impostor("s:1", r.ca.Node("s"), r.says(answer{incarnation: you, node: "s"}))
 		defer stop()
 		from := time.Now()
 		failed := make(chan error, 1)
@@ -205,7 +205,7 @@ func TestACallerThatNeverReadsIsCutOff(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		r.start("d")
-		_, life, _ := r.resolve("d")
+		_, incarnation, _ := r.resolve("d")
 		var handling, most atomic.Int64
 		b := r.start("b", handledBy(func(ctx context.Context, from Peer, _ uint8, body []byte) ([]byte, error) {
 			if n := handling.Add(1); n > most.Load() {
@@ -213,12 +213,12 @@ func TestACallerThatNeverReadsIsCutOff(t *testing.T) {
 			}
 			defer handling.Add(-1)
 			after(time.Millisecond)
-			if from.Incarnation != life {
+			if from.Incarnation != incarnation {
 				return body, nil
 			}
 			return make([]byte, 32<<10), nil
 		}))
-		deaf := r.admitted("d", life, "b", "b:1")
+		deaf := r.admitted("d", incarnation, "b", "b:1")
 		from, asked := time.Now(), 0
 		for id := uint32(1); ; id++ {
 			f := frame{id: id, kind: request, detail: 1, millis: 60_000}
@@ -248,8 +248,8 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		b := r.start("b", handledBy(func(ctx context.Context, _ Peer, _ uint8, body []byte) ([]byte, error) {
 			return make([]byte, 32<<10), nil
 		}), func(cfg *Config) { cfg.backlog = 1 << 20 })
-		_, life, _ := r.resolve("a")
-		deaf := r.admitted("a", life, "b", "b:1")
+		_, incarnation, _ := r.resolve("a")
+		deaf := r.admitted("a", incarnation, "b", "b:1")
 		from := time.Now()
 		for id, err := uint32(1), error(nil); err == nil; id++ {
 			_, err = deaf.Write((&frame{id: id, kind: request, detail: 1, millis: 60_000}).append(nil, nil))
@@ -266,7 +266,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 func TestBodiesAreBounded(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		r.start("a")
-		_, life, _ := r.resolve("a")
+		_, incarnation, _ := r.resolve("a")
 		var held, most atomic.Int64
 		r.start("b", handledBy(func(ctx context.Context, _ Peer, _ uint8, body []byte) ([]byte, error) {
 			if n := held.Add(int64(len(body))); n > most.Load() {
@@ -276,7 +276,7 @@ func TestBodiesAreBounded(t *testing.T) {
 			held.Add(-int64(len(body)))
 			return nil, nil
 		}), func(cfg *Config) { cfg.bodies = 1 << 20 })
-		conn := r.admitted("a", life, "b", "b:1")
+		conn := r.admitted("a", incarnation, "b", "b:1")
 		from := time.Now()
 		go func() { // ends when it was read
 			for id := range uint32(20) {
@@ -296,13 +296,13 @@ func TestBodiesAreBounded(t *testing.T) {
 func TestReadingGoesOn(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		r.start("a")
-		_, life, _ := r.resolve("a")
+		_, incarnation, _ := r.resolve("a")
 		var handled atomic.Int64
 		r.start("b", handledBy(func(ctx context.Context, _ Peer, _ uint8, body []byte) ([]byte, error) {
 			handled.Add(1)
 			return make([]byte, 10_000), nil
 		}), func(cfg *Config) { cfg.bodies = 1 << 20 })
-		conn := r.admitted("a", life, "b", "b:1")
+		conn := r.admitted("a", incarnation, "b", "b:1")
 		const asked = 1000
 		go func() { // ends when it was read
 			for id := range uint32(asked) {
@@ -364,7 +364,7 @@ func TestAPeerThatOwesTooMuchIsCutOff(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		cfg := r.config("s")
-		you, _ := parseLife(cfg.Incarnation)
+		you, _ := parseIncarnation(cfg.Incarnation)
 		r.register("s", "s:1", cfg.Incarnation)
 		stop := r.misbehaving("s:1", "s", you, func(f frame, conn io.Writer) {
 			if f.kind == ping {
@@ -392,7 +392,7 @@ func TestAPeerThatOwesTooMuchIsCutOff(t *testing.T) {
 }
 
 // misbehaving answers the handshake as it should, and frames as it is told.
-func (r *rig) misbehaving(addr, node string, me life, answerTo func(frame, io.Writer)) (stop func()) {
+func (r *rig) misbehaving(addr, node string, me incarnation, answerTo func(frame, io.Writer)) (stop func()) {
 	r.t.Helper()
 	l, err := r.carrier.Listen(addr)
 	if err != nil {
@@ -424,13 +424,13 @@ func (r *rig) misbehaving(addr, node string, me life, answerTo func(frame, io.Wr
 	}
 }
 
-func (r *rig) misbehave(raw net.Conn, node string, me life, answerTo func(frame, io.Writer)) {
+func (r *rig) misbehave(raw net.Conn, node string, me incarnation, answerTo func(frame, io.Writer)) {
 	conn := r.tlsServer(raw, node)
 	h, err := readHello(conn)
 	if err != nil {
 		return
 	}
-	conn.Write(r.answerTo(conn, h, answer{life: me, node: node}))
+	conn.Write(r.answerTo(conn, h, answer{incarnation: me, node: node}))
 	for {
 		head := make([]byte, frameHead)
 		if _, err := io.ReadFull(conn, head); err != nil {
@@ -451,14 +451,14 @@ func (r *rig) misbehave(raw net.Conn, node string, me life, answerTo func(frame,
 func TestBrokenFramesEndTheConnection(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
-		_, life, _ := r.resolve("a")
+		_, incarnation, _ := r.resolve("a")
 		claim := binary.BigEndian.AppendUint32(nil, minFrame+MaxMessage+1)
 		for name, bytes := range map[string][]byte{
 			"garbage":            bytes.Repeat([]byte{0xff}, 64),
 			"an answer":          (&frame{id: 1, kind: reply}).append(nil, nil),
 			"an endless message": append(claim, (&frame{id: 1, kind: request, millis: 1}).append(nil, nil)[4:]...),
 		} {
-			conn := r.admitted("a", life, "b", "b:1")
+			conn := r.admitted("a", incarnation, "b", "b:1")
 			conn.Write(bytes)
 			if took := hungUp(t, conn); took != 0 {
 				t.Errorf("%s: cut after %v", name, took)
@@ -478,7 +478,7 @@ func TestUnaskedAnswersEndTheConnection(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		cfg := r.config("s")
-		you, _ := parseLife(cfg.Incarnation)
+		you, _ := parseIncarnation(cfg.Incarnation)
 		r.register("s", "s:1", cfg.Incarnation)
 		for name, reply := range map[string]func(frame, io.Writer){
 			"another id": func(f frame, w io.Writer) { w.Write((&frame{id: f.id + 1, kind: reply}).append(nil, nil)) },

@@ -291,7 +291,7 @@ func TestReviewCutsWhoIsGone(t *testing.T) {
 	})
 }
 
-// A node that starts anew is another: calls to the old life do not reach it,
+// A node that starts anew is another: calls to the old incarnation do not reach it,
 // and the new one is found as soon as it is registered.
 func TestANewLifeIsAnother(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
@@ -301,18 +301,18 @@ func TestANewLifeIsAnother(t *testing.T) {
 		b.Close()
 		synctest.Wait()
 		r.start("b")
-		_, life, _ := r.resolve("b")
+		_, incarnation, _ := r.resolve("b")
 		r.register("b", "b:1", old)
-		if _, err := a.Call(t.Context(), "b", 1, nil); !errors.Is(err, refusedLife) {
+		if _, err := a.Call(t.Context(), "b", 1, nil); !errors.Is(err, refusedIncarnation) {
 			t.Error("the old life:", err)
 		}
-		r.register("b", "b:1", life)
+		r.register("b", "b:1", incarnation)
 		wellFor(t, a, "b")
-		r.register("b", "b:2", life) // moved, while a connection is open
+		r.register("b", "b:2", incarnation) // moved, while a connection is open
 		if _, err := a.Call(t.Context(), "b", 1, nil); !errors.Is(err, ErrUnreachable) || errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 			t.Error("a wrong address:", err)
 		}
-		r.register("b", "b:1", life)
+		r.register("b", "b:1", incarnation)
 		wellFor(t, a, "b")
 		synctest.Wait()
 		if n := a.Stats().Connections; n != 1 {
@@ -325,10 +325,10 @@ func TestANewLifeIsAnother(t *testing.T) {
 func TestOneNodeHasFewConnections(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
-		_, life, _ := r.resolve("a")
+		_, incarnation, _ := r.resolve("a")
 		var conns []net.Conn
 		for range maxPerNode {
-			conns = append(conns, r.admitted("a", life, "b", "b:1"))
+			conns = append(conns, r.admitted("a", incarnation, "b", "b:1"))
 		}
 		wellFor(t, a, "b")
 		synctest.Wait()

@@ -30,8 +30,8 @@ const (
 	questionMagic = "CRjq"
 	replyMagic    = "CRja"
 
-	knockAnswered = 0
-	knockBusy     = 1
+	anonymousAnswered = 0
+	anonymousBusy     = 1
 )
 
 var (
@@ -65,7 +65,7 @@ func (p *Port) serveUnauthenticated(l *link) {
 	defer clear(question) // it holds a join token
 	if !p.tryStartHandling(l) {
 		p.refused[refusedTooMany].Add(1)
-		dst, from := beginMessage(nil, replyMagic, knockBusy)
+		dst, from := beginMessage(nil, replyMagic, anonymousBusy)
 		p.writeFinal(l, endMessage(dst, from))
 		return
 	}
@@ -83,7 +83,7 @@ func (p *Port) serveUnauthenticated(l *link) {
 		p.cfg.Logger.Error("the answer to a joining node is too large", "bytes", len(reply))
 		return
 	}
-	dst, from := beginMessage(nil, replyMagic, knockAnswered)
+	dst, from := beginMessage(nil, replyMagic, anonymousAnswered)
 	p.writeFinal(l, endMessage(append(dst, reply...), from))
 }
 
@@ -160,9 +160,9 @@ func (k AnonymousClient) Ask(ctx context.Context, question []byte) (answer []byt
 			err = errors.New("hung up without an answer")
 		}
 		return nil, nil, fmt.Errorf("ask %s: %w", k.Addr, err)
-	case what == knockBusy:
+	case what == anonymousBusy:
 		return nil, nil, fmt.Errorf("ask %s: %w", k.Addr, ErrBusy)
-	case what != knockAnswered:
+	case what != anonymousAnswered:
 		return nil, nil, fmt.Errorf("ask %s: %w", k.Addr, errHandshake)
 	}
 	return answer, root, nil

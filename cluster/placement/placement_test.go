@@ -386,7 +386,7 @@ func TestThreeNodesHoldEveryGroup(t *testing.T) {
 	if got, want := settle(t, w), []string{"shard 0 on n4", "shard 0 off n3"}; !slices.Equal(got, want) {
 		t.Fatalf("four nodes: got %v, want %v", got, want)
 	}
-	w.Apply(w.Join(w.View(), "n2")) // a new life: its old replicas are leaving, but for the directory's, which is in its folder
+	w.Apply(w.Join(w.View(), "n2")) // a new incarnation: its old replicas are leaving, but for the directory's, which is in its folder
 	if got, want := settle(t, w), []string{"shard 0 on n2", "shard 1 on n2"}; !slices.Equal(got, want) {
 		t.Fatalf("after a restart: got %v, want %v", got, want)
 	}

@@ -340,8 +340,8 @@ func TestLeadsLeaveANodeWithoutRoom(t *testing.T) {
 	settle(t, w)
 	even := map[directory.GroupID]string{0: "n1", 1: "n1", 2: "n2", 3: "n2", 4: "n3"}
 	for _, test := range []struct {
-		crowded, draining string
-		want              map[string]int // groups that each leads in the end
+		diskFull, draining string
+		want               map[string]int // groups that each leads in the end
 	}{
 		{"", "", map[string]int{"n1": 2, "n2": 2, "n3": 1}},
 		{"n1", "", map[string]int{"n1": 1, "n2": 2, "n3": 2}}, // shards are in memory here: the directory alone needs a disk
@@ -350,7 +350,7 @@ func TestLeadsLeaveANodeWithoutRoom(t *testing.T) {
 	} {
 		s, leads := seen(w.View(), nil, nil), maps.Clone(even)
 		s.DiskFull = map[string]bool{}
-		for _, name := range strings.Fields(test.crowded) {
+		for _, name := range strings.Fields(test.diskFull) {
 			s.DiskFull[name] = true
 		}
 		if test.draining != "" {
@@ -362,7 +362,7 @@ func TestLeadsLeaveANodeWithoutRoom(t *testing.T) {
 				break
 			}
 			if left == 0 {
-				t.Fatalf("crowded %q: no end: %+v of %v", test.crowded, step, leads)
+				t.Fatalf("crowded %q: no end: %+v of %v", test.diskFull, step, leads)
 			}
 			leads[step.Group] = step.To
 		}
@@ -371,7 +371,7 @@ func TestLeadsLeaveANodeWithoutRoom(t *testing.T) {
 			got[node]++
 		}
 		if !maps.Equal(got, test.want) {
-			t.Errorf("crowded %q, draining %q: got %v, want %v", test.crowded, test.draining, got, test.want)
+			t.Errorf("crowded %q, draining %q: got %v, want %v", test.diskFull, test.draining, got, test.want)
 		}
 	}
 }

@@ -41,8 +41,8 @@ func directoryVoters(t *testing.T, w *directorytest.Walk, dead ...string) (nodes
 				mustApply(t, w, w.Add(w.View(), directory.DirectoryGroup, n))
 			}
 		}
-		v, sight := w.View(), seen(w.View(), nil, dead)
-		limit, fits := placement.Votes(v, sight, directory.DirectoryGroup)
+		v, health := w.View(), seen(w.View(), nil, dead)
+		limit, fits := placement.Votes(v, health, directory.DirectoryGroup)
 		var candidate string
 		nodes = nil
 		for _, r := range v.Directory.Replicas {
@@ -56,7 +56,7 @@ func directoryVoters(t *testing.T, w *directorytest.Walk, dead ...string) (nodes
 		}
 		if candidate != "" && len(nodes) < limit {
 			mustApply(t, w, directorytest.Set(directory.DirectoryGroup, candidate, directory.Voter))
-		} else if len(settleAs(t, w, sight)) == 0 && w.View().Epoch == v.Epoch {
+		} else if len(settleAs(t, w, health)) == 0 && w.View().Epoch == v.Epoch {
 			slices.Sort(nodes)
 			return nodes
 		}

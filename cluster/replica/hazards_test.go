@@ -175,8 +175,8 @@ func (g *group) steerTo(what string, step func(lead *peer, prev uint64) error) {
 	}
 }
 
-// A snapshot of an earlier life is taken over by raft, and the first entries of
-// the new group pass for applied. Stores begin empty with every life.
+// A snapshot of an earlier incarnation is taken over by raft, and the first entries of
+// the new group pass for applied. Stores begin empty with every incarnation.
 func TestHazardOldSnapshot(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, nil, "a")

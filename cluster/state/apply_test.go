@@ -250,7 +250,7 @@ func TestExpireWipesSingleFields(t *testing.T) {
 	wantCode(t, f.do(wipe), command.NotFound)
 }
 
-// A put of some fields does not end the life of the others.
+// A put of some fields does not end the incarnation of the others.
 func TestAPutThatKeepsTheLaterExpiry(t *testing.T) {
 	for _, test := range []struct{ before, put, want uint32 }{
 		{900, 500, 900}, {500, 900, 900}, {0, 500, 0}, {500, 0, 0},

@@ -122,14 +122,14 @@ func (p *plan) write(m *Machine) error {
 // complete updates the changes and counts to match the decision on the subject.
 func (p *plan) complete(m *Machine, c *command.Command, b *priorState, d *decision) {
 	m.recordChanges(c, b, d)
-	lives := d.keepRecord && !d.after.Erased
-	if !lives || c.Kind == command.Expire {
+	incarnations := d.keepRecord && !d.after.Erased
+	if !incarnations || c.Kind == command.Expire {
 		for i := range p.changes[1:] {
 			p.changes[1+i].record = nil
 		}
 	}
 	switch {
-	case !lives:
+	case !incarnations:
 		p.unlink(m, c, b.subject.Links, d)
 	case len(c.Links) > 0:
 		p.links = d.after.Links.AppendMerged(p.links[:0], c.Links)
@@ -141,7 +141,7 @@ func (p *plan) complete(m *Machine, c *command.Command, b *priorState, d *decisi
 		p.record = d.after.Append(p.record[:0])
 		head.record = p.record
 	}
-	if lives {
+	if incarnations {
 		head.expiry = d.after.Expiry
 		p.counts.living++
 	} else if d.keepRecord {

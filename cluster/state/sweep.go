@@ -98,7 +98,7 @@ func (m *Machine) livingFrom(prefix uint32, after cloakroom.Token, dst []cloakro
 			}
 			slot := m.slab.Bytes(ref)
 			token := slotToken(slot, b.tag(i))
-			if bytes.Compare(token[:], after[:]) > 0 && lives(slotRecord(slot, kind)) {
+			if bytes.Compare(token[:], after[:]) > 0 && incarnations(slotRecord(slot, kind)) {
 				dst = append(dst, token)
 			}
 		}
@@ -107,7 +107,7 @@ func (m *Machine) livingFrom(prefix uint32, after cloakroom.Token, dst []cloakro
 }
 
 // lives reports whether a record with the subject flag is a living subject or a forward.
-func lives(record []byte) bool {
+func incarnations(record []byte) bool {
 	if command.IsHandle(record) {
 		return command.IsForward(record)
 	}

@@ -35,7 +35,7 @@ func (h held) settled() held {
 	return h
 }
 
-// script is a random life of a store, as raft would lead it, and what held
+// script is a random incarnation of a store, as raft would lead it, and what held
 // after each call.
 type script struct {
 	t     *testing.T

@@ -12,7 +12,7 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// lived returns a disk with the marks of a life: several segments, one cut back
+// lived returns a disk with the marks of an incarnation: several segments, one cut back
 // and gone on from, a snapshot, a vote. It ends with a clean Close.
 func lived(t *testing.T) *disktest.FS {
 	t.Helper()

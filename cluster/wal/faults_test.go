@@ -27,7 +27,7 @@ func terms(n int, term uint64) (all []uint64) {
 	return all
 }
 
-// history is a short life with one of everything: entries, a full segment, a vote, a log
+// history is a short incarnation with one of everything: entries, a full segment, a vote, a log
 // cut back, a snapshot taken, the log cut at its front, a snapshot from elsewhere.
 func history(t *testing.T) []step {
 	h := held{first: 1, term: 1}

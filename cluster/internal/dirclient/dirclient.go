@@ -52,8 +52,8 @@ func (dc *Client) ProposeDirectory(ctx context.Context, cmd *directory.Command) 
 	if err != nil {
 		return directory.Result{}, err
 	}
-	shown := func(v *directory.View) bool { return v.Epoch >= result.Epoch }
-	if err := dc.local.Views.Await(ctx, shown); err != nil {
+	includes := func(v *directory.View) bool { return v.Epoch >= result.Epoch }
+	if err := dc.local.Views.Await(ctx, includes); err != nil {
 		return directory.Result{}, fmt.Errorf("change directory: %w: %w", cloakroom.ErrOutcomeUnknown, err)
 	}
 	return result, nil

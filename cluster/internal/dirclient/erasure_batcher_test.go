@@ -9,7 +9,7 @@ import (
 )
 
 // What gathers while a page is on its way is the next page.
-func TestAPageTakesWhatGathered(t *testing.T) {
+func TestABatchTakesTheQueuedErasures(t *testing.T) {
 	s := newErasureBatcher()
 	notes := func(count int) {
 		for i := range count {
@@ -38,7 +38,7 @@ func TestAPageTakesWhatGathered(t *testing.T) {
 }
 
 // A page goes on for as long as one of its callers waits.
-func TestAPageEndsWithItsLastCaller(t *testing.T) {
+func TestABatchEndsWithItsLastCaller(t *testing.T) {
 	s := newErasureBatcher()
 	notes := []*pendingErasure{{erasure: directory.Erasure{Index: 1}, done: make(chan struct{})}, {erasure: directory.Erasure{Index: 2}, done: make(chan struct{})},
 		{erasure: directory.Erasure{Index: 3}, done: make(chan struct{})}}

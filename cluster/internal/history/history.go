@@ -76,9 +76,9 @@ func (h *History) Boot() uint64 { return h.Incarnations[len(h.Incarnations)-1].L
 
 // Begin adds an incarnation. In a folder that was pieced together from backups, boot may be below
 // recorded numbers; those incarnations are dropped.
-func (h *History) Begin(life string, boot uint64) {
+func (h *History) Begin(incarnation string, boot uint64) {
 	h.Incarnations = slices.DeleteFunc(h.Incarnations, func(l Incarnation) bool { return l.Last >= boot })
-	h.Incarnations = append(h.Incarnations[max(len(h.Incarnations)+1-maxIncarnations, 0):], Incarnation{Incarnation: life, First: boot, Last: boot})
+	h.Incarnations = append(h.Incarnations[max(len(h.Incarnations)+1-maxIncarnations, 0):], Incarnation{Incarnation: incarnation, First: boot, Last: boot})
 }
 
 // MinPosition returns the position that the log of a directory replica must have reached.

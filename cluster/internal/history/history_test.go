@@ -18,7 +18,7 @@ func sampleHistory() *History {
 
 func TestWhatAHistoryLacks(t *testing.T) {
 	for what, test := range map[string]struct {
-		life        string
+		incarnation string
 		boot, epoch uint64
 		want        bool
 	}{
@@ -30,7 +30,7 @@ func TestWhatAHistoryLacks(t *testing.T) {
 		"a number that another life used":   {"a", 30_003, 10, true},
 		"a folder from before this history": {"z", 50_003, 9, false},
 	} {
-		if got := sampleHistory().Lacks(wire.Start{Incarnation: test.life, Boot: test.boot}, test.epoch); got != test.want {
+		if got := sampleHistory().Lacks(wire.Start{Incarnation: test.incarnation, Boot: test.boot}, test.epoch); got != test.want {
 			t.Errorf("%s: got %v, want %v", what, got, test.want)
 		}
 	}

@@ -48,7 +48,7 @@ type Node struct {
 
 // New begins a new incarnation of the node.
 func New(cfg config.Config) (*Node, error) {
-	life, err := newIncarnation(cfg.Rand)
+	incarnation, err := newIncarnation(cfg.Rand)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func New(cfg config.Config) (*Node, error) {
 		network.Boot = cfg.Disk.Boot
 		cfg.Network = &network
 	}
-	lo := &Node{Config: cfg, Name: cfg.Node, Incarnation: life, Logger: cfg.Logger, historyLock: make(chan struct{}, 1)}
+	lo := &Node{Config: cfg, Name: cfg.Node, Incarnation: incarnation, Logger: cfg.Logger, historyLock: make(chan struct{}, 1)}
 	lo.history.Store(history.New(0))
 	lo.loadHistory()
 	if lo.Alone() {
@@ -157,11 +157,11 @@ func NewIdentity(rand io.Reader) (replica.Identity, error) {
 
 // newIncarnation returns a random incarnation ID.
 func newIncarnation(rand io.Reader) (string, error) {
-	life, err := randomHex(rand)
+	incarnation, err := randomHex(rand)
 	if err != nil {
 		return "", fmt.Errorf("draw life of node: %w", err)
 	}
-	return life, nil
+	return incarnation, nil
 }
 
 // randomHex returns 32 random hex digits.

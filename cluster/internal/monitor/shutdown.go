@@ -19,8 +19,8 @@ const rebootGrace = 5 * time.Minute
 
 // shutdownNotice records a node's last clean shutdown.
 type shutdownNotice struct {
-	life string
-	tick int64
+	incarnation string
+	tick        int64
 }
 
 // AnnounceShutdown tells the live nodes that this one is shutting down cleanly.
@@ -54,6 +54,6 @@ func (mo *Monitor) ExpectedBack(node string) bool {
 	info, _ := view.Node(node)
 	stored, _ := mo.shutdowns.Load(node)
 	last, said := stored.(shutdownNotice)
-	return said && last.life == info.LastIncarnation() &&
+	return said && last.incarnation == info.LastIncarnation() &&
 		time.Duration(mo.local.Ticks()-last.tick)*local.TickInterval < min(rebootGrace, view.Settings.Handover()/2)
 }

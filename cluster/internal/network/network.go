@@ -134,7 +134,7 @@ func (n *Network) findNewerVoter(view *directory.View, node string) (m wire.Memb
 var errUnknownNode = fmt.Errorf("not a node of this cluster: %w", cloakroom.ErrDenied)
 
 // resolve returns the address and the registered incarnation of a node.
-func (n *Network) resolve(node string) (addr, life string, ok bool) {
+func (n *Network) resolve(node string) (addr, incarnation string, ok bool) {
 	if m, found := n.findNewerVoter(n.local.Directory(), node); found {
 		return m.NodeAddress, m.Incarnation, true
 	}
@@ -142,9 +142,9 @@ func (n *Network) resolve(node string) (addr, life string, ok bool) {
 	return info.Address, info.Incarnation, found && info.Active()
 }
 
-// Admit returns an error unless life is the registered incarnation of node.
-func (n *Network) Admit(node, life string) error {
-	if _, now, ok := n.resolve(node); ok && now == life {
+// Admit returns an error unless the directory registers that incarnation of node.
+func (n *Network) Admit(node, incarnation string) error {
+	if _, now, ok := n.resolve(node); ok && now == incarnation {
 		return nil
 	}
 	return errUnknownNode
@@ -167,8 +167,8 @@ func (n *Network) AdmitReplica(g directory.GroupID, from peer.Peer, id string) e
 	if m, ok := n.findNewerVoter(view, node); ok && g == directory.DirectoryGroup && m.ID == id {
 		return nil
 	}
-	_, life, _ := n.resolve(node)
-	if group, r, ok := n.local.LatestView().Replica(id); ok && group == g && r.Node == node && (r.Durable || r.Incarnation == life) {
+	_, incarnation, _ := n.resolve(node)
+	if group, r, ok := n.local.LatestView().Replica(id); ok && group == g && r.Node == node && (r.Durable || r.Incarnation == incarnation) {
 		return nil
 	}
 	return errUnlisted
@@ -186,11 +186,11 @@ func (n *Network) Locate(g directory.GroupID, addr string) (node, at, id string,
 		}
 	}
 	if group, r, found := n.local.LatestView().ReplicaAt(addr); found {
-		at, life, known := n.resolve(r.Node)
+		at, incarnation, known := n.resolve(r.Node)
 		if g == directory.DirectoryGroup {
 			at = cmp.Or(n.MovedAddr(r.Node), at)
 		}
-		return r.Node, at, r.ID, known && group == g && (r.Durable || life == r.Incarnation)
+		return r.Node, at, r.ID, known && group == g && (r.Durable || incarnation == r.Incarnation)
 	}
 	return "", "", "", false
 }

@@ -65,7 +65,7 @@ func TestNothingIsToldOfMembersNotCommitted(t *testing.T) {
 
 // Whatever happens to nodes, the moves lead to three votes on three living
 // nodes, and on the way no group ever has more votes than three.
-func TestMovesLeadHome(t *testing.T) {
+func TestMovesConverge(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 1))
@@ -75,7 +75,7 @@ func TestMovesLeadHome(t *testing.T) {
 		next := 1
 		for step := 0; ; step++ {
 			if step < 60 && rnd.IntN(3) == 0 {
-				// A node comes back as a new life, or a replica is parked.
+				// A node comes back as a new incarnation, or a replica is parked.
 				if i := rnd.IntN(len(known)); voting(known) > 1 || known[i].State != directory.Voter {
 					known[i].State = directory.Leaving
 				}

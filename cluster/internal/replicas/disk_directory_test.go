@@ -14,7 +14,7 @@ import (
 
 // The log may begin before the snapshot ends. What the snapshot holds is not
 // carried out again, or the recalled view would be newer than any there is.
-func TestARecallCarriesNothingOutTwice(t *testing.T) {
+func TestAReplayAppliesNothingTwice(t *testing.T) {
 	w := directorytest.New(2, 1, rand.New(rand.NewPCG(1, 1)).IntN)
 	next, err := (&directory.Command{NextSealing: &directory.NextSealing{}}).Append(nil)
 	if err != nil {

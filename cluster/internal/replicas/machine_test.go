@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/command/commandtest"
 	"cloakroom/cluster/internal/config"
 	"cloakroom/cluster/internal/groups"
 )

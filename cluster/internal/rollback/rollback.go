@@ -57,10 +57,10 @@ func NewComparer(lo *local.Node, gs *groups.Table, tr *tracker.Tracker, net *net
 
 // verdict is the result of the last comparison with a node.
 type verdict struct {
-	life    string
-	old     bool // the node's folder is an old copy
-	refused bool // the node is old, has stopped, or its directory has registered an old copy
-	empty   bool // the node has no usable log of the directory
+	incarnation string
+	old         bool // the node's folder is an old copy
+	refused     bool // the node is old, has stopped, or its directory has registered an old copy
+	empty       bool // the node has no usable log of the directory
 }
 
 const (
@@ -88,7 +88,7 @@ func (cp *Comparer) allVerdicts() map[string]verdict {
 // verdictOn returns the verdict on one incarnation of a node.
 func (cp *Comparer) verdictOn(who peer.Peer) (v verdict, known bool) {
 	v = cp.allVerdicts()[who.Node]
-	return v, v.life == who.Incarnation
+	return v, v.incarnation == who.Incarnation
 }
 
 // CheckPeer returns errNotCompared unless who may change this node's log of the directory: its
@@ -135,7 +135,7 @@ func (cp *Comparer) callSoon(node, addr string) {
 func (cp *Comparer) NoteOldFolder(who peer.Peer) {
 	cp.mu.Lock()
 	defer cp.mu.Unlock()
-	cp.sealed[who.Node] = verdict{life: who.Incarnation, old: true, refused: true}
+	cp.sealed[who.Node] = verdict{incarnation: who.Incarnation, old: true, refused: true}
 }
 
 // Run runs a round once a second and on request, until the cluster closes.
@@ -169,8 +169,8 @@ func (cp *Comparer) targets(addrs []string) []string {
 // serving reports whether this node is a member of a directory that has a leader.
 func (cp *Comparer) serving() bool {
 	_, led := cp.groups.Dir.Leader()
-	shown := cp.local.Views.Current()
-	return led && cp.local.IsRegisteredIn(shown.View) && shown.Until() > cp.local.Uptime()
+	behind := cp.local.Views.Current()
+	return led && cp.local.IsRegisteredIn(behind.View) && behind.Until() > cp.local.Uptime()
 }
 
 // comparison is one node's reply.
@@ -193,11 +193,11 @@ func (cp *Comparer) round(addrs []string) {
 	all := cp.carriedVerdicts()
 	for _, r := range replies {
 		old := r.Old || r.Stopped != nil && r.Stopped.Node == r.who.Node
-		all[r.who.Node] = verdict{life: r.who.Incarnation, old: old, refused: old || r.Stopped != nil, empty: r.Address != "" && r.Epoch == 0}
+		all[r.who.Node] = verdict{incarnation: r.who.Incarnation, old: old, refused: old || r.Stopped != nil, empty: r.Address != "" && r.Epoch == 0}
 	}
 	for _, r := range replies {
 		v := all[r.who.Node]
-		v.refused = v.refused || slices.ContainsFunc(r.Registered, func(s wire.Start) bool { return all[s.Node].old && all[s.Node].life == s.Incarnation })
+		v.refused = v.refused || slices.ContainsFunc(r.Registered, func(s wire.Start) bool { return all[s.Node].old && all[s.Node].incarnation == s.Incarnation })
 		all[r.who.Node] = v
 	}
 	cp.verdicts.Store(&all)
@@ -249,8 +249,8 @@ func (cp *Comparer) checkOwnFolder(r *comparison, sent *wire.Rollback) {
 	}
 	own := r.Of(cp.local.Name)
 	h := cp.local.History()
-	shown := h.Lacks(own, r.Epoch)
-	if shown && (h.Stopped == nil || h.Stopped.Witness != r.who.Node && cp.allVerdicts()[h.Stopped.Witness].refused) { // the earlier witness may itself be old
+	behind := h.Lacks(own, r.Epoch)
+	if behind && (h.Stopped == nil || h.Stopped.Witness != r.who.Node && cp.allVerdicts()[h.Stopped.Witness].refused) { // the earlier witness may itself be old
 		cp.stop(func(h *history.History) *wire.Rollback {
 			if !h.Lacks(own, r.Epoch) {
 				return h.Stopped // the history was reset in the meantime
@@ -261,7 +261,7 @@ func (cp *Comparer) checkOwnFolder(r *comparison, sent *wire.Rollback) {
 			return &wire.Rollback{Witness: r.who.Node, Start: wire.Start{Node: cp.local.Name, Incarnation: cp.local.Incarnation, Boot: h.Boot()}}
 		})
 	}
-	if r.Serving && (shown || sent != nil && (r.who.Node == sent.Witness || own.Incarnation == "")) {
+	if r.Serving && (behind || sent != nil && (r.who.Node == sent.Witness || own.Incarnation == "")) {
 		cp.rejoinAbove.Store(max(own.Boot, cp.local.History().Boot()))
 		cp.roundDone.Notify()
 	}

@@ -37,7 +37,7 @@ func New(lo *local.Node, gs *groups.Table) *Tracker {
 
 // peerState is the tracker's record of one node.
 type peerState struct {
-	life         string   // the incarnation that this record describes
+	incarnation  string   // which this record describes
 	firstSeen    int64    // the tick at which this node first knew that incarnation
 	answered     bool     // it has answered at least once
 	predatesLead bool     // it registered before this node became the directory's leader
@@ -87,19 +87,19 @@ func (tr *Tracker) RecordGossip(m gossip.Member) {
 }
 
 // RecordJoin records that an incarnation has just registered through this node.
-func (tr *Tracker) RecordJoin(node, life string) {
+func (tr *Tracker) RecordJoin(node, incarnation string) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	tick := tr.local.Ticks()
-	tr.stateLocked(&directory.NodeInfo{Name: node, Incarnation: life}, tick).lastHeard = tick
+	tr.stateLocked(&directory.NodeInfo{Name: node, Incarnation: incarnation}, tick).lastHeard = tick
 }
 
 // stateLocked returns the record of a node's registered incarnation, and creates it if necessary.
 // The caller holds mu.
 func (tr *Tracker) stateLocked(info *directory.NodeInfo, tick int64) *peerState {
 	v := tr.nodes[info.Name]
-	if v == nil || v.life != info.Incarnation {
-		v = &peerState{life: info.Incarnation, firstSeen: tick, lastHeard: neverHeard}
+	if v == nil || v.incarnation != info.Incarnation {
+		v = &peerState{incarnation: info.Incarnation, firstSeen: tick, lastHeard: neverHeard}
 		tr.nodes[info.Name] = v
 	}
 	return v
@@ -125,7 +125,7 @@ func (tr *Tracker) IsAlive(info *directory.NodeInfo) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	v := tr.nodes[info.Name]
-	return v != nil && v.life == info.Incarnation && v.answered && tr.local.Ticks()-v.lastHeard <= aliveTicks
+	return v != nil && v.incarnation == info.Incarnation && v.answered && tr.local.Ticks()-v.lastHeard <= aliveTicks
 }
 
 // Alive reports whether this node has recently heard the registered incarnation of a node.
@@ -143,11 +143,11 @@ func (tr *Tracker) HeardSince(node string, tick int64) bool {
 }
 
 // SilentFor returns how long an incarnation has been silent, and false if it was never heard.
-func (tr *Tracker) SilentFor(node, life string) (time.Duration, bool) {
+func (tr *Tracker) SilentFor(node, incarnation string) (time.Duration, bool) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	v := tr.nodes[node]
-	if v == nil || v.life != life || v.lastHeard == neverHeard {
+	if v == nil || v.incarnation != incarnation || v.lastHeard == neverHeard {
 		return 0, false
 	}
 	return time.Duration(tr.local.Ticks()-v.lastHeard+1) * time.Second, true
@@ -181,7 +181,7 @@ func (tr *Tracker) AddLeaders(view *directory.View, known map[directory.GroupID]
 	for i := range view.Nodes {
 		n := &view.Nodes[i]
 		v := tr.nodes[n.Name]
-		if v == nil || v.life != n.Incarnation || !v.answered || tr.local.Ticks()-v.lastHeard > aliveTicks {
+		if v == nil || v.incarnation != n.Incarnation || !v.answered || tr.local.Ticks()-v.lastHeard > aliveTicks {
 			continue
 		}
 		for _, g := range v.leads {

@@ -70,9 +70,9 @@ func (v *Store) Publish(view *directory.View, now time.Duration) {
 		if view.Epoch > old.Epoch+1 || endsIncarnation(old.View, view) {
 			v.ended = now
 		}
-		shown := &Leased{View: view}
-		shown.until.Extend(old.Until()) // a lease on a view also covers all newer views
-		v.current.Store(shown)
+		leased := &Leased{View: view}
+		leased.until.Extend(old.Until()) // a lease on a view also covers all newer views
+		v.current.Store(leased)
 		v.changed.Notify()
 	}
 }
@@ -111,8 +111,8 @@ func (v *Store) Await(ctx context.Context, fine func(*directory.View) bool) erro
 func (v *Store) Extend(epoch uint64, until time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if shown := v.current.Load(); shown.Epoch >= epoch && !v.suspended {
-		shown.until.Extend(until)
+	if leased := v.current.Load(); leased.Epoch >= epoch && !v.suspended {
+		leased.until.Extend(until)
 	}
 }
 

@@ -21,8 +21,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// house is a cluster of several nodes in one test, each with its own memory.
-type house struct {
+// testCluster is a cluster of several nodes in one test, each with its own memory.
+type testCluster struct {
 	t      testing.TB
 	ca     *peertest.CA
 	id     directory.ID
@@ -33,17 +33,17 @@ type house struct {
 	patience time.Duration // for New
 
 	mu    sync.Mutex
-	nodes map[string]*resident
+	nodes map[string]*testNode
 }
 
-// resident is one life of one node.
-type resident struct {
+// testNode is one incarnation of one node.
+type testNode struct {
 	*Cluster
 	name   string
 	memory *securemem.Memory
 }
 
-// inBubble runs a test with a house in a bubble: its waits take no time, and a
+// inBubble runs a test with a cluster in a bubble: its waits take no time, and a
 // busy machine costs no leader its office.
 func inBubble(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
@@ -51,8 +51,8 @@ func inBubble(t *testing.T, test func(t *testing.T)) {
 	synctest.Test(t, test)
 }
 
-// newHouse founds a cluster of that many nodes, for a test in a bubble.
-func newHouse(t *testing.T, nodes, shards int, change func(name string, cfg *nodeConfig)) *house {
+// newTestCluster founds a cluster of that many nodes, for a test in a bubble.
+func newTestCluster(t *testing.T, nodes, shards int, change func(name string, cfg *nodeConfig)) *testCluster {
 	t.Helper()
 	net, err := simnet.New(simnet.Config{Seed: 1})
 	if err != nil {
@@ -62,13 +62,13 @@ func newHouse(t *testing.T, nodes, shards int, change func(name string, cfg *nod
 	if err != nil {
 		t.Fatal(err)
 	}
-	return newHouseOver(t, loopback, nodes, shards, change)
+	return newTestClusterOver(t, loopback, nodes, shards, change)
 }
 
-// newHouseOver founds one whose nodes reach each other by carrier.
-func newHouseOver(t testing.TB, carrier peer.Carrier, nodes, shards int, change func(name string, cfg *nodeConfig)) *house {
+// newTestClusterOver founds one whose nodes reach each other by carrier.
+func newTestClusterOver(t testing.TB, carrier peer.Carrier, nodes, shards int, change func(name string, cfg *nodeConfig)) *testCluster {
 	t.Helper()
-	h := &house{t: t, id: directory.ID{7}, shards: shards, change: change, carrier: carrier, patience: 20 * time.Second, nodes: make(map[string]*resident)}
+	h := &testCluster{t: t, id: directory.ID{7}, shards: shards, change: change, carrier: carrier, patience: 20 * time.Second, nodes: make(map[string]*testNode)}
 	h.ca = peertest.NewCA(t, [16]byte(h.id))
 	t.Cleanup(h.closeAll)
 	for i := range nodes {
@@ -78,8 +78,8 @@ func newHouseOver(t testing.TB, carrier peer.Carrier, nodes, shards int, change 
 	return h
 }
 
-// config is what a node of the house is made from.
-func (h *house) config(name string, memory *securemem.Memory) nodeConfig {
+// config is what a node of the cluster is made from.
+func (h *testCluster) config(name string, memory *securemem.Memory) nodeConfig {
 	cfg := nodeConfig{Config: Config{Node: name, ClusterID: h.id, Shards: h.shards, Clock: wallClock{}, Uptime: uptime(), Rand: rand.Reader,
 		Settings:  directory.Settings{Replication: 3, RecoveryMode: "none", LeaseMillis: 3000},
 		LogBudget: 1 << 20,
@@ -105,7 +105,7 @@ func (h *house) config(name string, memory *securemem.Memory) nodeConfig {
 }
 
 // seeds lists the other nodes' addresses.
-func (h *house) seeds(but string) []string {
+func (h *testCluster) seeds(but string) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var seeds []string
@@ -117,8 +117,8 @@ func (h *house) seeds(but string) []string {
 	return seeds
 }
 
-// open makes a node, not started and not in the house yet.
-func (h *house) open(name string) (*resident, error) {
+// open makes a node, not started and not in the cluster yet.
+func (h *testCluster) open(name string) (*testNode, error) {
 	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 32 << 20})
 	if err != nil {
 		return nil, err
@@ -130,11 +130,11 @@ func (h *house) open(name string) (*resident, error) {
 		memory.Close()
 		return nil, err
 	}
-	return &resident{Cluster: c, name: name, memory: memory}, nil
+	return &testNode{Cluster: c, name: name, memory: memory}, nil
 }
 
 // start brings a node up.
-func (h *house) start(name string) *resident {
+func (h *testCluster) start(name string) *testNode {
 	h.t.Helper()
 	n, err := h.open(name)
 	if err != nil {
@@ -152,8 +152,8 @@ func (h *house) start(name string) *resident {
 	return n
 }
 
-// end takes a node out of the house.
-func (h *house) end(name string, how func(*Cluster) error) {
+// end takes a node out of the cluster.
+func (h *testCluster) end(name string, how func(*Cluster) error) {
 	h.mu.Lock()
 	n := h.nodes[name]
 	delete(h.nodes, name)
@@ -164,16 +164,16 @@ func (h *house) end(name string, how func(*Cluster) error) {
 	n.memory.Close()
 }
 
-func (h *house) kill(name string) { h.end(name, (*Cluster).Kill) }
+func (h *testCluster) kill(name string) { h.end(name, (*Cluster).Kill) }
 
-func (h *house) closeAll() {
+func (h *testCluster) closeAll() {
 	for _, name := range h.names() {
 		h.end(name, (*Cluster).Close)
 	}
 }
 
 // names lists who is there.
-func (h *house) names() []string {
+func (h *testCluster) names() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var names []string
@@ -183,7 +183,7 @@ func (h *house) names() []string {
 	return names
 }
 
-func (h *house) node(name string) *resident {
+func (h *testCluster) node(name string) *testNode {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.nodes[name]
@@ -191,7 +191,7 @@ func (h *house) node(name string) *resident {
 
 // awaitTolerance waits until every node is ready and says that every group
 // tolerates the loss of n replicas.
-func (h *house) awaitTolerance(n int) {
+func (h *testCluster) awaitTolerance(n int) {
 	h.t.Helper()
 	h.await(fmt.Sprintf("every group tolerates %d", n), func() (bool, string) {
 		for _, name := range h.names() {
@@ -223,7 +223,7 @@ func describe(s *Status) string {
 }
 
 // await waits for a condition, which says why it is not met.
-func (h *house) await(what string, met func() (bool, string)) {
+func (h *testCluster) await(what string, met func() (bool, string)) {
 	h.t.Helper()
 	limit := time.NewTimer(30 * time.Second)
 	defer limit.Stop()
@@ -243,7 +243,7 @@ func (h *house) await(what string, met func() (bool, string)) {
 }
 
 // deposit writes one subject through a node.
-func (n *resident) deposit(ctx context.Context, shard cloakroom.ShardID, serial uint64, value string) error {
+func (n *testNode) deposit(ctx context.Context, shard cloakroom.ShardID, serial uint64, value string) error {
 	c := subject(serial, value)
 	results, _, err := n.Propose(ctx, shard, []command.Command{c})
 	if err == nil {
@@ -252,9 +252,9 @@ func (n *resident) deposit(ctx context.Context, shard cloakroom.ShardID, serial 
 	return err
 }
 
-// surely deposits one subject, again if the outcome is unknown: on a busy
+// depositWithRetry deposits one subject, again if the outcome is unknown: on a busy
 // machine a leader may lose its office at any time.
-func (n *resident) surely(ctx context.Context, shard cloakroom.ShardID, serial uint64, value string) error {
+func (n *testNode) depositWithRetry(ctx context.Context, shard cloakroom.ShardID, serial uint64, value string) error {
 	for {
 		err := n.deposit(ctx, shard, serial, value)
 		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) || ctx.Err() != nil {
@@ -263,8 +263,8 @@ func (n *resident) surely(ctx context.Context, shard cloakroom.ShardID, serial u
 	}
 }
 
-// look reads one subject through a node.
-func (n *resident) look(ctx context.Context, shard cloakroom.ShardID, serial uint64) (string, error) {
+// readLinearizable reads one subject through a node.
+func (n *testNode) readLinearizable(ctx context.Context, shard cloakroom.ShardID, serial uint64) (string, error) {
 	var got command.Records
 	err := n.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.Token{put(serial, 0).Fields[0].Token}, &got)
 	if err != nil {
@@ -273,8 +273,8 @@ func (n *resident) look(ctx context.Context, shard cloakroom.ShardID, serial uin
 	return string(got.At(0)), nil
 }
 
-// all starts several nodes together.
-func (h *house) all(names ...string) {
+// startAll starts several nodes together.
+func (h *testCluster) startAll(names ...string) {
 	h.t.Helper()
 	var wg sync.WaitGroup
 	for _, name := range names {
@@ -283,8 +283,8 @@ func (h *house) all(names ...string) {
 	wg.Wait()
 }
 
-// decide has the directory carry out a command that may be given twice.
-func (h *house) decide(by string, cmd *directory.Command) {
+// order has the directory carry out a command that may be given twice.
+func (h *testCluster) order(by string, cmd *directory.Command) {
 	h.t.Helper()
 	h.await("the directory decides", func() (bool, string) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -294,14 +294,14 @@ func (h *house) decide(by string, cmd *directory.Command) {
 	})
 }
 
-// named adds a domain, to see whether the directory remembers.
-func (n *resident) named(t testing.TB, name string) {
+// addDomain adds a domain, to see whether the directory remembers.
+func (n *testNode) addDomain(t testing.TB, name string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	for {
 		err := n.Order(ctx, &directory.Command{PutDomain: &directory.PutDomain{Name: name}})
-		if err == nil || n.remembers(name) { // it was said twice
+		if err == nil || n.hasDomain(name) { // it was said twice
 			return
 		}
 		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) || ctx.Err() != nil {
@@ -310,7 +310,7 @@ func (n *resident) named(t testing.TB, name string) {
 	}
 }
 
-func (n *resident) remembers(name string) bool {
+func (n *testNode) hasDomain(name string) bool {
 	_, there := n.Directory().Domain([]byte(name))
 	return there
 }

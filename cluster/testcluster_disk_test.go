@@ -16,7 +16,7 @@ import (
 	"cloakroom/cluster/replica"
 )
 
-// folders are what the nodes of a house keep on disk: their logs of the
+// folders are what the nodes of a cluster keep on disk: their logs of the
 // directory, and how often each was started.
 type folders struct {
 	dir string
@@ -26,10 +26,10 @@ type folders struct {
 	seen    map[string]uint64 // the latest boot that opened the log
 	counted map[string]uint64 // the highest that the directory may know
 	port    map[string]string
-	certs   map[string]tls.Certificate // the same key in every life
+	certs   map[string]tls.Certificate // the same key in every incarnation
 }
 
-// newFolders returns what gives each node of a house its folder.
+// newFolders returns what gives each node of a cluster its folder.
 func newFolders(t testing.TB) *folders {
 	return &folders{dir: t.TempDir(), boots: map[string]uint64{}, seen: map[string]uint64{}, counted: map[string]uint64{}, port: map[string]string{}, certs: map[string]tls.Certificate{}}
 }
@@ -73,7 +73,7 @@ func (f *folders) change(name string, cfg *nodeConfig) {
 }
 
 // settle remembers where the nodes are: they come back there.
-func (f *folders) settle(h *house) {
+func (f *folders) settle(h *testCluster) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, name := range h.names() {
@@ -81,15 +81,15 @@ func (f *folders) settle(h *house) {
 	}
 }
 
-// cellar is where the nodes of a house keep their logs, those of shards included:
+// crashDisks is where the nodes of a cluster keep their logs, those of shards included:
 // disks that can lose what was not durable.
-type cellar struct {
+type crashDisks struct {
 	*folders
 	disks map[string]*disktest.FS
 }
 
-func newCellar(t testing.TB) *cellar {
-	c := &cellar{folders: newFolders(t), disks: map[string]*disktest.FS{}}
+func newCrashDisks(t testing.TB) *crashDisks {
+	c := &crashDisks{folders: newFolders(t), disks: map[string]*disktest.FS{}}
 	for i := range 5 {
 		c.disks[fmt.Sprintf("n%d", i+1)] = disktest.New()
 	}
@@ -97,14 +97,14 @@ func newCellar(t testing.TB) *cellar {
 }
 
 // directoryOnly gives a node its disk, in a cluster at level 0 with its shards in memory.
-func (c *cellar) directoryOnly(name string, cfg *nodeConfig) {
+func (c *crashDisks) directoryOnly(name string, cfg *nodeConfig) {
 	c.folders.change(name, cfg)
 	cfg.Disk.FS, cfg.Disk.Dir, cfg.Disk.Shards = c.disks[name], "/directory", "/shards"
 	cfg.Disk.History, cfg.Disk.SegmentSize = "/history", simSegment
 }
 
 // change gives a node its disk, in a cluster that keeps all logs there.
-func (c *cellar) change(name string, cfg *nodeConfig) {
+func (c *crashDisks) change(name string, cfg *nodeConfig) {
 	c.directoryOnly(name, cfg)
 	cfg.Settings.Level, cfg.Settings.RecoveryMode = directory.Level, directory.Continuous
 	cfg.SignLog = func(sum [32]byte) [32]byte { return sha256.Sum256(append([]byte("key"), sum[:]...)) }
@@ -112,7 +112,7 @@ func (c *cellar) change(name string, cfg *nodeConfig) {
 
 // cut is a power cut of all nodes: what each disk keeps of the things that were
 // under way is drawn.
-func (c *cellar) cut(h *house, draw func(n int) int) {
+func (c *crashDisks) cut(h *testCluster, draw func(n int) int) {
 	h.t.Helper()
 	ops := map[string]int{}
 	for name, fs := range c.disks {
@@ -134,7 +134,7 @@ type diskCopy struct {
 }
 
 // copyDisk copies the disk of a node.
-func (c *cellar) copyDisk(name string) *diskCopy {
+func (c *crashDisks) copyDisk(name string) *diskCopy {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	fsys := c.disks[name]
@@ -142,21 +142,21 @@ func (c *cellar) copyDisk(name string) *diskCopy {
 }
 
 // replicas.CopyOf copies the disk of a node that runs, as a backup of its machine does.
-func (c *cellar) copyOf(n *resident) *diskCopy {
+func (c *crashDisks) copyOf(n *testNode) *diskCopy {
 	copied := c.copyDisk(n.name)
 	copied.directory, copied.shard = n.groups.Group(0).Member().Self, n.groups.Group(1).Member().Self
 	return copied
 }
 
 // putBack puts a copy in the place of a node's disk.
-func (c *cellar) putBack(name string, old *diskCopy) {
+func (c *crashDisks) putBack(name string, old *diskCopy) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.disks[name], c.boots[name], c.seen[name], c.counted[name] = old.disk, old.boot, old.seen, old.counted
 }
 
 // damage changes a byte among the first entries of a node's log of the directory.
-func (c *cellar) damage(t testing.TB, name string) {
+func (c *crashDisks) damage(t testing.TB, name string) {
 	t.Helper()
 	const at = 300
 	fsys, damaged := c.disks[name], false

@@ -11,8 +11,8 @@ import (
 // term of all worlds.
 const simLease = 3 * time.Second
 
-// simLook is one subject as a read at level lease saw it.
-type simLook struct {
+// simLeaseRead is one subject as a read at level lease saw it.
+type simLeaseRead struct {
 	subject   int
 	state     simState
 	call, ret int64
@@ -23,7 +23,7 @@ type simLook struct {
 	note      string
 }
 
-func (l simLook) String() string {
+func (l simLeaseRead) String() string {
 	return fmt.Sprintf("[%s,%s] saw %v under a lease after %d (%s)", moment(l.call), moment(l.ret), l.state, l.after, l.note)
 }
 
@@ -35,7 +35,7 @@ type simAck struct {
 }
 
 // look notes what a lease read saw. It has just ended.
-func (h *simHistory) look(l simLook) {
+func (h *simHistory) look(l simLeaseRead) {
 	l.ret = h.now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -72,7 +72,7 @@ func (h *simHistory) settle(e simErasure) {
 // checkLooks returns what the reads at level lease must not have seen, each by
 // itself: two of them may see the past in any order. The caller holds mu.
 func (h *simHistory) checkLooks(ops map[int][]simOp) []string {
-	looks := make(map[int][]simLook)
+	looks := make(map[int][]simLeaseRead)
 	for _, l := range h.looks {
 		looks[l.subject] = append(looks[l.subject], l)
 	}
@@ -102,7 +102,7 @@ func (h *simHistory) checkLooks(ops map[int][]simOp) []string {
 // seen early: a replica may apply an entry before its leader does, and what nobody was
 // told of yet linearizable reads need not show. After the erasure is acknowledged l must
 // see that immediately.
-func (h *simHistory) misplaced(l simLook, zones []zone, all map[simState]*zone) string {
+func (h *simHistory) misplaced(l simLeaseRead, zones []zone, all map[simState]*zone) string {
 	if why, void := h.void[simVersion{l.subject, l.state}]; void {
 		return "it was refused: " + why
 	}
@@ -134,7 +134,7 @@ func (h *simHistory) misplaced(l simLook, zones []zone, all map[simState]*zone) 
 }
 
 // earliest returns the first moment of which l may tell.
-func (l simLook) earliest() int64 {
+func (l simLeaseRead) earliest() int64 {
 	if l.alone {
 		return l.answered - int64(simLease)
 	}
@@ -142,7 +142,7 @@ func (l simLook) earliest() int64 {
 }
 
 // backwards says which write that l waited for it did not see, "" if none.
-func backwards(l simLook, acks []simAck) string {
+func backwards(l simLeaseRead, acks []simAck) string {
 	if l.after == 0 || l.state == simErased {
 		return ""
 	}

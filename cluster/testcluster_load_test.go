@@ -12,9 +12,9 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// traffic writes and reads through nodes of the house until it is stopped.
+// traffic writes and reads through nodes of the cluster until it is stopped.
 type traffic struct {
-	h       *house
+	h       *testCluster
 	stop    context.CancelFunc
 	working sync.WaitGroup
 	done    atomic.Int64
@@ -28,7 +28,7 @@ type traffic struct {
 }
 
 // load begins traffic with that many clients.
-func (h *house) load(clients int) *traffic {
+func (h *testCluster) load(clients int) *traffic {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &traffic{h: h, stop: cancel, wrote: make(map[uint64]cloakroom.ShardID), gone: make(map[string]bool), under: make(map[string]int)}
 	for i := range clients {
@@ -76,7 +76,7 @@ func (l *traffic) enter(name string) bool {
 }
 
 // one writes a subject and reads it through the same node.
-func (l *traffic) one(n *resident, shard cloakroom.ShardID, serial uint64) error {
+func (l *traffic) one(n *testNode, shard cloakroom.ShardID, serial uint64) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	for {
@@ -92,7 +92,7 @@ func (l *traffic) one(n *resident, shard cloakroom.ShardID, serial uint64) error
 	l.mu.Lock()
 	l.wrote[serial] = shard
 	l.mu.Unlock()
-	got, err := n.look(ctx, shard, serial)
+	got, err := n.readLinearizable(ctx, shard, serial)
 	if err == nil && got != fmt.Sprint("value ", serial) {
 		err = fmt.Errorf("read %q", got)
 	}
@@ -132,7 +132,7 @@ func (l *traffic) end(through string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	for serial, shard := range l.wrote {
-		if got, err := l.h.node(through).look(ctx, shard, serial); err != nil || got != fmt.Sprint("value ", serial) {
+		if got, err := l.h.node(through).readLinearizable(ctx, shard, serial); err != nil || got != fmt.Sprint("value ", serial) {
 			l.h.t.Fatalf("%d of shard %d: %q, %v", serial, shard, got, err)
 		}
 	}
@@ -141,7 +141,7 @@ func (l *traffic) end(through string) {
 
 // awaitBalance waits until every living node holds as many replicas and leads
 // as many groups as it should, give or take one.
-func (h *house) awaitBalance(nodes ...string) {
+func (h *testCluster) awaitBalance(nodes ...string) {
 	h.t.Helper()
 	h.await("balance", func() (bool, string) {
 		leads := map[string]int{}
@@ -169,7 +169,7 @@ func (h *house) awaitBalance(nodes ...string) {
 
 // placed reports whether replicas are where they stay: on these nodes alone, on
 // all equally many, and none on its way.
-func (h *house) placed(nodes []string) (bool, string) {
+func (h *testCluster) placed(nodes []string) (bool, string) {
 	holds := map[string]int{}
 	for _, name := range nodes {
 		holds[name] = 0
@@ -203,7 +203,7 @@ func even(counts map[string]int) bool {
 
 // silence is for how long a node was not heard, by the node that has missed it longest:
 // on a busy machine that begins before its end.
-func (h *house) silence(of string) time.Duration {
+func (h *testCluster) silence(of string) time.Duration {
 	var longest time.Duration
 	for _, name := range h.names() {
 		n := h.node(name)

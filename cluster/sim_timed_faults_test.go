@@ -19,9 +19,9 @@ func drawScene(d *rand.Rand, what string, lasts time.Duration, play func(s *simS
 	}}
 }
 
-// drawLonely erases while one replica can't be reached: it may answer under its
+// drawCutOffReplica erases while one replica can't be reached: it may answer under its
 // lease, and the erasure waits for the end of that.
-func drawLonely(d *rand.Rand, _ int) simFault {
+func drawCutOffReplica(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "an erasure while a replica is alone", 4200*time.Millisecond, func(s *simScene) func() {
 		lonely := s.others[s.d.IntN(2)]
 		return s.lonely(lonely)
@@ -207,10 +207,10 @@ func (c *simClient) insist(n *simNode, subject int, limit time.Duration) {
 	}
 }
 
-// drawCrowd has a replica come back to many erasures, one after the other, while
+// drawErasureBurst has a replica come back to many erasures, one after the other, while
 // answers to the leader take their time: it is granted its first lease in their
 // middle, and applies them slowly.
-func drawCrowd(d *rand.Rand, _ int) simFault {
+func drawErasureBurst(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "a return to many erasures", 2500*time.Millisecond, func(s *simScene) func() {
 		const crowd = 28
 		n := s.others[s.d.IntN(2)]
@@ -249,9 +249,9 @@ func drawCrowd(d *rand.Rand, _ int) simFault {
 	})
 }
 
-// drawGhost erases while one life of a node that nobody hears any more goes on
-// answering whoever asks it, and another life has taken its place.
-func drawGhost(d *rand.Rand, _ int) simFault {
+// drawOldIncarnation erases while one incarnation of a node that nobody hears any more goes on
+// answering whoever asks it, and another incarnation has taken its place.
+func drawOldIncarnation(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "a life that does not know it is over", 4*time.Second, func(s *simScene) func() {
 		n := s.others[s.d.IntN(2)]
 		l := n.alive()
@@ -267,10 +267,10 @@ func drawGhost(d *rand.Rand, _ int) simFault {
 	})
 }
 
-// drawDazed has readers stand still with what they copied in their hands until
+// drawStalledRead has readers stand still with what they copied in their hands until
 // their lease is over. They keep a lock meanwhile, so this is for worlds where
 // nothing else happens.
-func drawDazed(d *rand.Rand, _ int) simFault {
+func drawStalledRead(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "readers that take long", 4500*time.Millisecond, func(s *simScene) func() {
 		n := s.others[s.d.IntN(2)]
 		m := n.alive().machineOf(s.shard)

@@ -13,9 +13,9 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// simTruth is what must be true of all nodes together, all the time. What is
+// simInvariants is what must be true of all nodes together, all the time. What is
 // not is noted, with the moment.
-type simTruth struct {
+type simInvariants struct {
 	begin time.Time
 
 	mu      sync.Mutex
@@ -23,10 +23,10 @@ type simTruth struct {
 	hashes  map[simEntry]simHash           // after each entry
 	wrote   map[cloakroom.Version]simEntry // by which entry a version came
 	leaders map[simTerm]string             // replica that led
-	cards   map[string]simCard             // replicas by identity
-	stays   map[string]simStay
-	holders map[string]*simLife // life that runs a replica
-	views   map[uint64]simView  // directory by epoch
+	cards   map[string]simIdentity         // replicas by identity
+	stays   map[string]simListing
+	holders map[string]*simIncarnation // incarnation that runs a replica
+	views   map[uint64]simView         // directory by epoch
 }
 
 type simEntry struct {
@@ -35,8 +35,8 @@ type simEntry struct {
 }
 
 type simHash struct {
-	sum  [32]byte
-	life string
+	sum         [32]byte
+	incarnation string
 }
 
 type simTerm struct {
@@ -44,57 +44,57 @@ type simTerm struct {
 	term  uint64
 }
 
-// simCard is what belongs to a replica's identity for ever.
-type simCard struct {
-	group               directory.GroupID
-	address, node, life string
+// simIdentity is what belongs to a replica's identity for ever.
+type simIdentity struct {
+	group                      directory.GroupID
+	address, node, incarnation string
 }
 
-// simStay is when a replica's identity was in the directory, by epoch.
-type simStay struct{ first, last, gone uint64 }
+// simListing is when a replica's identity was in the directory, by epoch.
+type simListing struct{ first, last, gone uint64 }
 
 type simView struct {
-	sum  [32]byte
-	life string
+	sum         [32]byte
+	incarnation string
 }
 
 // maxBroken bounds what is noted: one fault often shows a hundred times.
 const maxBroken = 20
 
-func newSimTruth() *simTruth {
-	return &simTruth{begin: time.Now(), hashes: make(map[simEntry]simHash), wrote: make(map[cloakroom.Version]simEntry),
-		leaders: make(map[simTerm]string), cards: make(map[string]simCard), stays: make(map[string]simStay), holders: make(map[string]*simLife),
+func newSimInvariants() *simInvariants {
+	return &simInvariants{begin: time.Now(), hashes: make(map[simEntry]simHash), wrote: make(map[cloakroom.Version]simEntry),
+		leaders: make(map[simTerm]string), cards: make(map[string]simIdentity), stays: make(map[string]simListing), holders: make(map[string]*simIncarnation),
 		views: make(map[uint64]simView)}
 }
 
 // violated notes that something is not as it must be.
-func (t *simTruth) violated(format string, args ...any) {
+func (t *simInvariants) violated(format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.breach(format, args...)
 }
 
-func (t *simTruth) breach(format string, args ...any) {
+func (t *simInvariants) breach(format string, args ...any) {
 	if len(t.broken) < maxBroken {
 		t.broken = append(t.broken, fmt.Sprintf("%8.3fs ", time.Since(t.begin).Seconds())+fmt.Sprintf(format, args...))
 	}
 }
 
 // applied checks that whoever applied the same entries has the same hash.
-func (t *simTruth) applied(l *simLife, shard cloakroom.ShardID, index uint64, sum [32]byte) {
+func (t *simInvariants) applied(l *simIncarnation, shard cloakroom.ShardID, index uint64, sum [32]byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	at := simEntry{shard, index}
 	if before, there := t.hashes[at]; !there {
 		t.hashes[at] = simHash{sum, l.String()}
 	} else if before.sum != sum {
-		t.breach("shard %d: %v and %s differ at entry %d", shard, l, before.life, index)
+		t.breach("shard %d: %v and %s differ at entry %d", shard, l, before.incarnation, index)
 	}
 }
 
 // once checks that no version is written by two entries: a command that was
 // not answered must not be proposed again behind its caller's back.
-func (t *simTruth) once(shard cloakroom.ShardID, index uint64, batch []byte) {
+func (t *simInvariants) once(shard cloakroom.ShardID, index uint64, batch []byte) {
 	frame, err := command.OpenBatch(batch)
 	if err != nil {
 		t.violated("shard %d: entry %d can't be read", shard, index)
@@ -116,7 +116,7 @@ func (t *simTruth) once(shard cloakroom.ShardID, index uint64, batch []byte) {
 }
 
 // entryOf returns by which entry a state came, 0 if it came by none.
-func (t *simTruth) entryOf(state simState) uint64 {
+func (t *simInvariants) entryOf(state simState) uint64 {
 	if state == simAbsent || state == simErased {
 		return 0
 	}
@@ -126,11 +126,11 @@ func (t *simTruth) entryOf(state simState) uint64 {
 }
 
 // watch looks at all lives every so often, until stop is closed.
-func (t *simTruth) watch(w *simWorld, stop <-chan struct{}) {
+func (t *simInvariants) watch(w *simWorld, stop <-chan struct{}) {
 	ticker := time.NewTicker(50 * time.Millisecond)
 	defer ticker.Stop()
 	for {
-		for _, l := range w.lives() {
+		for _, l := range w.incarnations() {
 			if c := l.cluster.Load(); c != nil {
 				t.look(w, l, c)
 			}
@@ -143,8 +143,8 @@ func (t *simTruth) watch(w *simWorld, stop <-chan struct{}) {
 	}
 }
 
-// look checks what one life shows now.
-func (t *simTruth) look(w *simWorld, l *simLife, c *Cluster) {
+// look checks what one incarnation shows now.
+func (t *simInvariants) look(w *simWorld, l *simIncarnation, c *Cluster) {
 	if r := c.local.History().Stopped; r != nil {
 		t.violated("%s has stopped, though no disk was put back: %v", l, r)
 	}
@@ -185,7 +185,7 @@ func (t *simTruth) look(w *simWorld, l *simLife, c *Cluster) {
 
 // lookAtView checks that the directory is the same everywhere at the same
 // epoch, and that no replica's identity is used for another.
-func (t *simTruth) lookAtView(l *simLife, view *directory.View) {
+func (t *simInvariants) lookAtView(l *simIncarnation, view *directory.View) {
 	if l.epoch.Swap(view.Epoch) == view.Epoch {
 		return
 	}
@@ -200,19 +200,19 @@ func (t *simTruth) lookAtView(l *simLife, view *directory.View) {
 	if before, there := t.views[view.Epoch]; !there {
 		t.views[view.Epoch] = simView{sum, l.String()}
 	} else if before.sum != sum {
-		t.breach("%v and %s have different directories at epoch %d", l, before.life, view.Epoch)
+		t.breach("%v and %s have different directories at epoch %d", l, before.incarnation, view.Epoch)
 	}
 	for g := range view.Groups() {
 		info, _ := view.Group(g)
 		for _, r := range info.Replicas {
-			card := simCard{g, r.Address, r.Node, r.Incarnation}
+			card := simIdentity{g, r.Address, r.Node, r.Incarnation}
 			if before, there := t.cards[r.ID]; there && before != card {
 				t.breach("replica %s was %v and is %v", r.ID, before, card)
 			}
 			t.cards[r.ID] = card
 			stay, there := t.stays[r.ID]
 			if !there {
-				stay = simStay{view.Epoch, view.Epoch, math.MaxUint64}
+				stay = simListing{view.Epoch, view.Epoch, math.MaxUint64}
 			}
 			stay.first, stay.last = min(stay.first, view.Epoch), max(stay.last, view.Epoch)
 			t.stays[r.ID] = stay
@@ -234,14 +234,14 @@ func (t *simTruth) lookAtView(l *simLife, view *directory.View) {
 const clockSlack = 15 * time.Second
 
 // lookAtTime checks that no clock that is off pulled shard time along.
-func (t *simTruth) lookAtTime(w *simWorld, l *simLife, m *simMachine) {
+func (t *simInvariants) lookAtTime(w *simWorld, l *simIncarnation, m *simMachine) {
 	if at := time.UnixMilli(int64(m.Time())); at.After(time.Now().Add(clockSlack)) {
 		t.violated("%v: the time of shard %d is %v ahead", l, m.shard, time.Until(at))
 	}
 }
 
 // all returns what was noted.
-func (t *simTruth) all() []string {
+func (t *simInvariants) all() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return append([]string(nil), t.broken...)
