@@ -19,7 +19,19 @@
 //	operator    the HTTP server for operators
 //	admin       status, members, principals, settings, recovery
 //	audittrail  queries for who has read which subject
-//	internal    keys, certificates, joining, addresses, hand-over of keys, unsealing
+//
+// These packages in node/internal get a node into its cluster. Each imports only those above it:
+//
+//	local      the name, cluster and resources of this node
+//	verdicts   refusals, and their counters and audit entries
+//	keys       the owner of the keyring
+//	unseal     shares and the keyring file
+//	members    the list of nodes
+//	addrbook   nodes that have moved
+//	certs      the TLS key and certificates
+//	peerclock  the clocks of other nodes
+//	join       join tokens, registration, admission
+//	handover   passing the keys to a node that starts
 package node
 
 import (
