@@ -208,6 +208,7 @@ func TestNoAcknowledgedDepositIsLost(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs three nodes under load")
 	}
+	t.Parallel()
 	const nodes, workers = 3, 8
 	p := startProcess(t, nodes)
 	d := &depositors{clients: p.clients(t), seed: rand.Uint64(), names: map[cloakroom.Pseudonym]string{}}

@@ -150,13 +150,14 @@ func matches(pattern, text string) bool {
 
 // The commands that dev suggests work as printed, also on random ports.
 func TestThePrintedKillCommandWorks(t *testing.T) {
+	t.Parallel()
 	program, err := exec.LookPath("cloakroom") // TestMain put it there
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("XDG_RUNTIME_DIR", socketFolder(t))
-	t.Setenv("CLOAKROOM_CONTROL", "")
+	env := append(os.Environ(), "XDG_RUNTIME_DIR="+socketFolder(t), "CLOAKROOM_CONTROL=")
 	dev := exec.Command(program, "dev", "--nodes", "3", "--listen", "127.0.0.1:0", "--memory-limit", "256MiB")
+	dev.Env = env
 	out, err := dev.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -176,7 +177,9 @@ func TestThePrintedKillCommandWorks(t *testing.T) {
 		for !strings.HasSuffix(line, " "+verb) && lines.Scan() {
 			line = lines.Text()
 		}
-		output, err := exec.Command("sh", "-c", line).CombinedOutput()
+		shell := exec.Command("sh", "-c", line)
+		shell.Env = env
+		output, err := shell.CombinedOutput()
 		if err != nil {
 			t.Errorf("%s: %v\n%s", line, err, output)
 		}
