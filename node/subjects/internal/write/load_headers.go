@@ -14,7 +14,7 @@ import (
 // left for writing to the other shards.
 const headerTimeout = 6 * time.Second
 
-// headerScratch is the working memory of [Write.readOldHeaders].
+// headerScratch is the working memory of [write.readOldHeaders].
 type headerScratch struct {
 	tokens  [cloakroom.MaxShards][]cloakroom.Token
 	parts   []cluster.Part

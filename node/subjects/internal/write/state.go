@@ -31,7 +31,7 @@ type write struct {
 
 	audited  bool  // an attempt has reached the audit stage
 	auditErr error // of that stage
-	retry    bool  // an earlier attempt was proposed; see [Write.pending]
+	retry    bool  // an earlier attempt was proposed; see [write.pending]
 
 	person *person // of an upsert
 
@@ -84,7 +84,7 @@ type draft struct {
 // value is the state of one field of an item.
 type value struct {
 	field    *access.Field // set by [Write.Authorize]
-	header   record.Header // first of the replaced value; after [Write.draft], of the new one
+	header   record.Header // first of the replaced value; after [write.draft], of the new one
 	replaces bool          // an unexpired value is being replaced
 }
 

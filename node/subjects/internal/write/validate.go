@@ -106,7 +106,7 @@ func (w *write) checkValue(item *api.Deposit, f *access.Field, v *api.FieldValue
 }
 
 // checkTTL returns the reason why a field's ttl is invalid, or "". If the item has one ttl for all fields,
-// [Write.checkItem] checks its range instead.
+// [write.checkItem] checks its range instead.
 func checkTTL(item *api.Deposit, f *access.Field) string {
 	ttl, has := item.TTLOf(f.Name)
 	switch {
