@@ -34,7 +34,7 @@ export GOFLAGS     := $(strip $(GOFLAGS) -trimpath -buildvcs=false)
 # some memory. What `make run` and `make cluster` start keeps Go's own setting.
 build install dist packages test check steady lint vuln: export GOGC := $(or $(GOGC),400)
 
-# Rooms that differ in a build that erases nothing. The tag makes one out of what
+# These packages differ in a build that erases nothing. The tag reuses what
 # is compiled already; a plain build would compile the standard library anew.
 # The same runs take the tag stdaes, which leaves out our own AES.
 ERASING = ./securemem/... ./node/record/...
@@ -151,10 +151,10 @@ fuzz: ## fuzz each target for FUZZTIME=5m
 		$(GO) test -run '^$$' -fuzz "^$${target#func }\$$" -fuzztime $(FUZZTIME) "$${file%/*}" < /dev/null || exit 1; \
 	done
 
-# The rooms with files that only the build of the dump test has.
+# The packages with files that only the build of the dump test has.
 HOOKED = $(shell grep -rl --include='*.go' --exclude-dir=.cache '^//go:build dumptest' . | xargs -n1 dirname | sort -u)
 
-lint: ## vet and staticcheck, in both build modes where they differ, a build for arm64, and the rules of the house
+lint: ## vet and staticcheck, in both build modes where they differ, a build for arm64, and the project's own rules
 	$(GO) vet ./...
 	$(GO) vet -tags dumptest $(HOOKED)
 	$(call tool,staticcheck) ./...

@@ -43,7 +43,7 @@ func (h *simHistory) told() []history.Operation {
 func (h *simHistory) explain() (faults []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, f := range history.Check(h.told(), history.Bounds{Lease: simLease, Patience: 10 * time.Second}) {
+	for _, f := range history.Check(h.told(), history.Bounds{Lease: simLease, Timeout: 10 * time.Second}) {
 		faults = append(faults, f.String())
 	}
 	return slices.Compact(faults)

@@ -50,7 +50,7 @@ func (n *Node) Leave(linger time.Duration) {
 	}
 	n.cluster.Leave()
 	for _, server := range n.servers() {
-		server.Farewell()
+		server.DisableKeepAlives()
 	}
 	if n.server == nil {
 		return
@@ -79,7 +79,7 @@ func (n *Node) Kill() error {
 	n.cancel()
 	if servers := n.servers(); len(servers) > 0 && !n.shut.Swap(true) {
 		for _, server := range servers {
-			server.Cut()
+			server.Abort()
 			<-server.ended
 		}
 	}

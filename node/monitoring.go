@@ -38,7 +38,7 @@ func (n *Node) sample() *metrics.Sample {
 		s.APICertificate = first.NotAfter.Unix()
 	}
 	if n.server != nil {
-		s.Front = n.server.Stats()
+		s.API = n.server.Stats()
 	}
 	return s
 }

@@ -62,7 +62,7 @@ func (n *Node) watchMembership(ctx context.Context) {
 		n.cfg.Logger.Log(ctx, level, "this node was removed from the cluster, and ends", "node", n.cfg.Name)
 	}
 	for _, server := range n.servers() {
-		server.Farewell()
+		server.DisableKeepAlives()
 	}
 	close(n.gone)
 }

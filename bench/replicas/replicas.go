@@ -40,7 +40,7 @@ type node struct {
 	name    string
 	memory  *securemem.Memory
 	keys    *keyring.Keyring
-	records *record.Room
+	records *record.Codec
 	cluster *cluster.Cluster
 }
 

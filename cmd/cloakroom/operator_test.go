@@ -71,9 +71,9 @@ func (f *fakeNode) serve(t *testing.T, env *testscript.Env, network, addr string
 		t.Fatal(err)
 	}
 	s, err := operator.New(operator.Config{
-		Gate: f, Health: f, Members: f, Entry: f, Listener: listener, TLS: conf,
-		Lend:   func(n int) ([]byte, func(), error) { return make([]byte, n), func() {}, nil },
-		Random: func([]byte) {},
+		Gate: f, Health: f, Members: f, Joins: f, Listener: listener, TLS: conf,
+		Allocate: func(n int) ([]byte, func(), error) { return make([]byte, n), func() {}, nil },
+		Random:   func([]byte) {},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -54,19 +54,19 @@ func Run() {
 	runtime.GC()
 }
 
-// tidied is when Tidy last collected.
-var tidied struct {
+// released is when Tidy last collected.
+var released struct {
 	sync.Mutex
 	at time.Time
 }
 
-// Tidy collects garbage and returns free memory to the system, unless it has done so
+// ReleaseMemory collects garbage and returns free memory to the system, unless it has done so
 // within the last period. Several nodes in one process therefore share one periodic collection.
-func Tidy(period time.Duration) {
-	tidied.Lock()
-	defer tidied.Unlock()
-	if time.Since(tidied.at) >= period {
-		tidied.at = time.Now()
+func ReleaseMemory(period time.Duration) {
+	released.Lock()
+	defer released.Unlock()
+	if time.Since(released.at) >= period {
+		released.at = time.Now()
 		runtime.GC() // a sync.Pool keeps idle buffers for one cycle: 10 MiB after an import
 		debug.FreeOSMemory()
 	}

@@ -51,12 +51,12 @@ func drop() weak.Pointer[[64]byte] { return weak.Make(new([64]byte)) }
 
 func TestCallersOfTidyShareARound(t *testing.T) {
 	dropped := drop()
-	Tidy(0)
+	ReleaseMemory(0)
 	if dropped.Value() != nil {
 		t.Error("an object outlived the round")
 	}
-	first := tidied.at
-	if Tidy(time.Hour); !tidied.at.Equal(first) {
+	first := released.at
+	if ReleaseMemory(time.Hour); !released.at.Equal(first) {
 		t.Error("got a second round within the period")
 	}
 }

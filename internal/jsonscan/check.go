@@ -2,21 +2,21 @@ package jsonscan
 
 import "cmp"
 
-// Verdict is the result of [Check].
-type Verdict uint8
+// Result is the result of [Check].
+type Result uint8
 
 // The verdicts.
 const (
-	Valid    Verdict = iota
-	Invalid          // wrong syntax or encoding
-	TooDeep          // see [MaxDepth]
-	TooMany          // see [MaxOpenNames]
-	Repeated         // an object has a name twice
+	Valid    Result = iota
+	Invalid         // wrong syntax or encoding
+	TooDeep         // see [MaxDepth]
+	TooMany         // see [MaxOpenNames]
+	Repeated        // an object has a name twice
 )
 
 // Check reports whether text is one JSON value, with optional white space around
 // it. It does not allocate for a valid text.
-func Check(text []byte) Verdict {
+func Check(text []byte) Result {
 	var names [MaxOpenNames]span
 	s := Scanner{b: text, names: names[:0], fixed: true}
 	if s.Value() != nil || s.End() != nil {

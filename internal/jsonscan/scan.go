@@ -37,10 +37,10 @@ type Scanner struct {
 
 	b     []byte
 	i     int
-	plain []byte  // unused part of the memory from Spare
-	names []span  // member names of the objects around the current value
-	fixed bool    // the capacity of names is the limit, not MaxMembers
-	why   Verdict // set by a failure other than a syntax error
+	plain []byte // unused part of the memory from Spare
+	names []span // member names of the objects around the current value
+	fixed bool   // the capacity of names is the limit, not MaxMembers
+	why   Result // set by a failure other than a syntax error
 }
 
 // span locates a string: b[from:to] is its content without the quotes.

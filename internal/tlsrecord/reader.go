@@ -23,7 +23,7 @@ type Reader struct {
 	ahead    [8 << 10]byte
 	from, to int    // ahead[from:to] has not been returned yet
 	left     int    // bytes of the current record still to return
-	Came     func() // called when a record begins; may be nil
+	OnRecord func() // called when a record begins; may be nil
 
 	input []byte // the buffer of crypto/tls that received the last record
 	dirty int    // bytes of that record at the start of input; 0 once wiped
@@ -68,8 +68,8 @@ func (c *Reader) readHeader(p []byte) (int, error) {
 			return 0, err
 		}
 	}
-	if c.Came != nil {
-		c.Came()
+	if c.OnRecord != nil {
+		c.OnRecord()
 	}
 	n := copy(p[:recordHeader], c.ahead[c.from:])
 	c.from += n

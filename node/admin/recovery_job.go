@@ -103,8 +103,8 @@ func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysap
 	j.setProgress(sysapi.RecoveryProgress{State: operator.Planned, Plan: planOf(plan, r.cfg.Cluster.LeasesLeft(plan))})
 	select {
 	case <-j.confirmed:
-	case <-time.After(recovery.Patience):
-		return fmt.Errorf("nobody confirmed the plan within %v: give the shares again", recovery.Patience)
+	case <-time.After(recovery.ShareTimeout):
+		return fmt.Errorf("nobody confirmed the plan within %v: give the shares again", recovery.ShareTimeout)
 	case <-ctx.Done():
 		return ctx.Err()
 	}

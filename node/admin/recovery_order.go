@@ -22,7 +22,7 @@ type Recoverer struct {
 	ordered atomic.Bool // an order has received enough shares
 
 	mu        sync.Mutex
-	gathering *recovery.Gathering // nil before the first share
+	collector *recovery.Collector // nil before the first share
 	file      []byte              // the keyring file that the shares must open
 	order     sysapi.RecoveryOrder
 	job       *recoveryJob // of the last order that received enough shares
@@ -36,21 +36,21 @@ func NewRecoverer(cfg Config) *Recoverer { return &Recoverer{cfg: cfg} }
 func (r *Recoverer) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder, share []byte) (sysapi.RecoveryShares, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	gathering, file, err := r.gatheringFor(order)
+	collector, file, err := r.collectorFor(order)
 	if err != nil {
 		return sysapi.RecoveryShares{}, err
 	}
-	have, seed, err := gathering.Offer(share)
+	have, seed, err := collector.Offer(share)
 	if err != nil {
-		return sysapi.RecoveryShares{}, err // a new gathering is empty and needs no Close
+		return sysapi.RecoveryShares{}, err // a new collector is empty and needs no Close
 	}
 	status := r.cfg.Unsealer.StatusOf(have)
 	told := sysapi.RecoveryShares{Given: status.Given, Needed: status.Needed, LapsesSec: status.LapsesSec}
-	if r.gathering != nil && r.gathering != gathering {
-		told.Anew = r.gathering.Progress().Have > 0
-		r.gathering.Close()
+	if r.collector != nil && r.collector != collector {
+		told.Anew = r.collector.Progress().Have > 0
+		r.collector.Close()
 	}
-	r.gathering, r.file, r.order = gathering, file, order
+	r.collector, r.file, r.order = collector, file, order
 	if seed == nil {
 		return told, nil
 	}
@@ -68,9 +68,9 @@ func (r *Recoverer) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder,
 	return told, nil
 }
 
-// gatheringFor returns the gathering of shares for order, or a new one if the order differs from the
+// collectorFor returns the collector of shares for order, or a new one if the order differs from the
 // current one. The caller holds d.mu.
-func (r *Recoverer) gatheringFor(order sysapi.RecoveryOrder) (*recovery.Gathering, []byte, error) {
+func (r *Recoverer) collectorFor(order sysapi.RecoveryOrder) (*recovery.Collector, []byte, error) {
 	switch at := r.cfg.Stage.Get(); {
 	case r.cfg.Context.Err() != nil || at == stage.Opening:
 		return nil, nil, cloakroom.ErrStarting
@@ -78,10 +78,10 @@ func (r *Recoverer) gatheringFor(order sysapi.RecoveryOrder) (*recovery.Gatherin
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "this node is "+at.String()+": recover on a node of the cluster")
 	case r.job != nil && r.job.progress().State == operator.Recovering:
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "a recovery is under way on this node")
-	case r.gathering != nil && r.order.From == order.From && slices.Equal(r.order.Gone, order.Gone):
-		return r.gathering, r.file, nil
+	case r.collector != nil && r.order.From == order.From && slices.Equal(r.order.Gone, order.Gone):
+		return r.collector, r.file, nil
 	}
-	return r.cfg.Unsealer.NewGathering()
+	return r.cfg.Unsealer.NewCollector()
 }
 
 // RecoveryOrdered reports whether custodians have given this node all shares for a recovery.
@@ -106,7 +106,7 @@ func (r *Recoverer) Close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.job.stop()
-	if r.gathering != nil {
-		r.gathering.Close()
+	if r.collector != nil {
+		r.collector.Close()
 	}
 }

@@ -76,14 +76,14 @@ func (r *reinstatements) vote(share int, request sysapi.Reinstatement, now time.
 	oldest := now
 	for _, v := range r.votes {
 		switch {
-		case now-v.at >= recovery.Patience:
+		case now-v.at >= recovery.ShareTimeout:
 		case v.request.Name == request.Name && v.request.TokenHash == request.TokenHash && slices.Equal(v.request.Revoke, request.Revoke):
 			status.Given, oldest = status.Given+1, min(oldest, v.at)
 		default:
 			status.Others++
 		}
 	}
-	status.LapsesSec = int((oldest + recovery.Patience - now).Seconds())
+	status.LapsesSec = int((oldest + recovery.ShareTimeout - now).Seconds())
 	return status
 }
 

@@ -346,7 +346,7 @@ func TestCutAnswersNobody(t *testing.T) {
 	until(t, "both connections to be accepted", func() bool { return f.server.Stats().Connections == 2 })
 	io.WriteString(c, request("POST", "/v1/resolve", okIDs))
 	<-service.entered
-	f.server.Cut()
+	f.server.Abort()
 	if !closed(fresh) || !closed(c) {
 		t.Error("a connection is still open, or was answered")
 	}

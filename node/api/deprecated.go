@@ -14,3 +14,13 @@ func Because(err error, detail string) error { return cloakroom.Because(err, det
 //
 // Deprecated: Use [cloakroom.Because].
 func Malformed(detail string) error { return problem.Malformed(detail) }
+
+// Farewell is the former name of DisableKeepAlives.
+//
+// Deprecated: Use DisableKeepAlives.
+func (s *Server) Farewell() { s.DisableKeepAlives() }
+
+// Cut is the former name of Abort.
+//
+// Deprecated: Use Abort.
+func (s *Server) Cut() { s.Abort() }

@@ -120,7 +120,7 @@ func TestBothPathsAnswerAlike(t *testing.T) {
 		func(f *front) { f.service.err = cloakroom.ErrDenied },
 		func(f *front) { f.service.err = errors.New("unknown") },
 		func(f *front) { f.service.panicNow = true },
-		func(f *front) { f.service.panicNow, f.service.err = false, nil; f.server.Farewell() },
+		func(f *front) { f.service.panicNow, f.service.err = false, nil; f.server.DisableKeepAlives() },
 		func(f *front) { f.server.maxRequests.Store(0) },
 	} {
 		change(both[0].front)

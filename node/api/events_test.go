@@ -307,7 +307,7 @@ func TestClosingEndsStreams(t *testing.T) {
 			defer cancel()
 			return s.Close(ctx)
 		},
-		"cut": func(s *Server) error { s.Cut(); return nil },
+		"cut": func(s *Server) error { s.Abort(); return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			service := talking()

@@ -45,14 +45,14 @@ func TestLimitsChange(t *testing.T) {
 	}
 }
 
-// After Farewell every answer is the last of its connection, and new ones are
+// After DisableKeepAlives every answer is the last of its connection, and new ones are
 // still served.
 func TestFarewell(t *testing.T) {
 	f := start(t, &fakeService{})
 	if a := f.raw(request("GET", "/livez", "")); a.close {
 		t.Fatal("closed before")
 	}
-	f.server.Farewell()
+	f.server.DisableKeepAlives()
 	if a := f.raw(request("GET", "/livez", "")); a.status != 200 || !a.close {
 		t.Errorf("after: %d, close %v", a.status, a.close)
 	}

@@ -249,7 +249,7 @@ func (s *Server) wrap(raw net.Conn) (*conn, net.Conn) {
 		c.Conn = c.socket
 		return c, c
 	}
-	c.records = &tlsrecord.Reader{Conn: c.socket, Came: c.requestStarted} // reads ahead by itself
+	c.records = &tlsrecord.Reader{Conn: c.socket, OnRecord: c.requestStarted} // reads ahead by itself
 	secure := tls.Server(c.records, s.tls)
 	c.Conn = secure
 	return c, secureConn{c, secure}

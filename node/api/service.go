@@ -3,7 +3,7 @@
 // from a guarded buffer straight to the socket.
 //
 // Create a [Server] with [New] and run [Server.Serve]. To stop it without losing requests, call
-// [Server.Farewell] and later [Server.Close]. [Server.Cut] stops it abruptly. A Service receives a [Request]
+// [Server.DisableKeepAlives] and later [Server.Close]. [Server.Abort] stops it abruptly. A Service receives a [Request]
 // with each call, and writes values into a [SubjectReply] or a [ResolveReply].
 //
 // The package never sees a key or an encrypted record, never decides what a caller may do, and never turns a

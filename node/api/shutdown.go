@@ -24,9 +24,9 @@ type tcpListener interface {
 	SetDeadline(time.Time) error
 }
 
-// Farewell makes every further reply the last one of its connection. Callers then move to another node between
+// DisableKeepAlives makes every further reply the last one of its connection. Callers then move to another node between
 // two requests, and Close loses none of their requests. New connections are still served.
-func (s *Server) Farewell() { s.leaving.Store(true) }
+func (s *Server) DisableKeepAlives() { s.leaving.Store(true) }
 
 // Close shuts the server down gracefully. It refuses new connections, ends the streams, answers the requests on
 // existing connections, and waits until these are closed. If ctx ends first, it closes the remaining
@@ -121,16 +121,16 @@ func (s *Server) closeIdle() (left int) {
 	return left
 }
 
-// Cut stops the server as a crash would: it closes the listener and every connection immediately, and sends no
+// Abort stops the server as a crash would: it closes the listener and every connection immediately, and sends no
 // more replies. Handlers may still be running; [Server.Quiesce] waits for them.
-func (s *Server) Cut() {
+func (s *Server) Abort() {
 	s.closing.Store(true)
 	s.end()
 	s.http.Close()     //nolint:errcheck // nothing more can be done
 	s.listener.Close() //nolint:errcheck // closed already unless Serve never ran
 }
 
-// Quiesce waits until no handler is running, so that their memory can be freed. Call it after Cut or Close:
+// Quiesce waits until no handler is running, so that their memory can be freed. Call it after Abort or Close:
 // later requests are then refused before they use that memory. It returns ctx's error if ctx ends first.
 func (s *Server) Quiesce(ctx context.Context) error {
 	ticker := time.NewTicker(time.Millisecond)

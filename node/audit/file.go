@@ -49,7 +49,7 @@ func OpenRotating(path string, rotation Rotation) (File, Head, error) {
 	}
 	head, err := lastHead(d.f)
 	if err == nil && head.Seq == 0 && d.info.Mode().IsRegular() { // nothing was written since a rotation
-		head = Shelf{Dir: filepath.Dir(path), Live: filepath.Base(path)}.lastHead()
+		head = FileSet{Dir: filepath.Dir(path), Live: filepath.Base(path)}.lastHead()
 	}
 	if err != nil {
 		return nil, Head{}, errors.Join(fmt.Errorf("open audit file: %w", err), d.syncer.close())

@@ -30,7 +30,7 @@ func InOrder(paths []string) []string {
 	var list []logFile
 	var empty, sorted []string
 	for _, path := range paths {
-		f, v, err := Shelf{}.open(path)
+		f, v, err := FileSet{}.open(path)
 		switch {
 		case err != nil || f.Close() != nil:
 			return paths
@@ -49,7 +49,7 @@ func InOrder(paths []string) []string {
 
 // lastHead returns the head of the newest file that has entries. It returns the zero Head if
 // there is none, or if it cannot be read.
-func (s Shelf) lastHead() (head Head) {
+func (s FileSet) lastHead() (head Head) {
 	list, _ := s.listFiles(context.Background())
 	if len(list) == 0 {
 		return Head{}
@@ -63,7 +63,7 @@ func (s Shelf) lastHead() (head Head) {
 		head, _ = lastHead(f)
 		return head
 	}
-	text, _, err := Unpack(f)
+	text, _, err := Decompress(f)
 	if err != nil {
 		return Head{}
 	}

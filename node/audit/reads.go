@@ -221,10 +221,10 @@ func (r *Reads) Flush() {
 func (r *Reads) Gaps(in Span) (gaps []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if now := r.log.cfg.Now(); r.lost.Times > 0 && in.Meets(r.lost.since, now) {
+	if now := r.log.cfg.Now(); r.lost.Times > 0 && in.Overlaps(r.lost.since, now) {
 		gaps = append(gaps, unrecorded(r.lost.Times, r.lost.since, now))
 	}
-	if cfg := &r.log.cfg; cfg.OnFailure == Count && cfg.After.Seq > 0 && in.Meets(time.Time{}, r.started) {
+	if cfg := &r.log.cfg; cfg.OnFailure == Count && cfg.After.Seq > 0 && in.Overlaps(time.Time{}, r.started) {
 		gaps = append(gaps, "audit.on_failure is count, so the node cannot tell whether it recorded all reads before its start at "+formatTime(r.started))
 	}
 	return gaps

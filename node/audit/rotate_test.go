@@ -72,7 +72,7 @@ func checkAll(t *testing.T, path string, kept ...audit.Head) audit.Report {
 	files, _ := filepath.Glob(path + "*")
 	check := audit.NewCheck(kept)
 	for _, file := range audit.InOrder(files) {
-		text, _, err := audit.Unpack(strings.NewReader(content(t, file)))
+		text, _, err := audit.Decompress(strings.NewReader(content(t, file)))
 		if err != nil || check.Read(text) != nil {
 			t.Fatal(file, "cannot be read", err)
 		}
@@ -91,7 +91,7 @@ func TestAfterOldFilesAreDeletedTheRestVerifiesAndASearchHasAGap(t *testing.T) {
 	}
 	for _, span := range []audit.Span{{}, {From: time.Now().Add(-time.Hour)}, {To: time.Now().Add(-48 * time.Hour)}} {
 		s := audit.Search{Query: audit.Query{Principal: "web", Span: span}, Keys: monthly}
-		if s.Shelf(t.Context(), audit.Shelf{Dir: filepath.Dir(path), Live: "audit.log"}); len(s.Gaps) == 0 {
+		if s.Files(t.Context(), audit.FileSet{Dir: filepath.Dir(path), Live: "audit.log"}); len(s.Gaps) == 0 {
 			t.Errorf("%v is called complete", span)
 		}
 	}

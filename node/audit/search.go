@@ -24,8 +24,8 @@ func (s Span) WholeHours() Span {
 	return Span{s.From.UTC().Truncate(time.Hour), s.To.UTC().Add(time.Hour - 1).Truncate(time.Hour)}
 }
 
-// Meets reports whether any time between a and b lies in the span.
-func (s Span) Meets(a, b time.Time) bool {
+// Overlaps reports whether any time between a and b lies in the span.
+func (s Span) Overlaps(a, b time.Time) bool {
 	if b.Before(a) {
 		a, b = b, a
 	}
@@ -65,7 +65,7 @@ type Line struct {
 }
 
 // Search reads one log once, in constant memory. It verifies the hash chain as it reads, so it
-// can report where lines are missing or were changed. Call either Shelf or Memory, once.
+// can report where lines are missing or were changed. Call either Files or Memory, once.
 type Search struct {
 	Query
 	Keys         Keys
@@ -95,15 +95,15 @@ type Search struct {
 	older    time.Time // time of the last of those reads
 }
 
-// Shelf searches the files of a log. It skips those that lie over an hour outside the span.
-func (s *Search) Shelf(ctx context.Context, shelf Shelf) {
+// Files searches the files of a log. It skips those that lie over an hour outside the span.
+func (s *Search) Files(ctx context.Context, files FileSet) {
 	s.begin()
 	defer s.end()
-	list, faults := shelf.listFiles(ctx)
+	list, faults := files.listFiles(ctx)
 	for _, fault := range faults {
 		s.gap("%s", fault)
 	}
-	if len(list) == 0 && shelf.Live == "" {
+	if len(list) == 0 && files.Live == "" {
 		s.gap("the folder for its log has no entries")
 	}
 	// Skip files by time only if their times are plausible. After a wrong clock, a file may hold
@@ -118,7 +118,7 @@ func (s *Search) Shelf(ctx context.Context, shelf Shelf) {
 			s.dropAnchors(func(a Anchor) bool { return !a.At.Before(v.at.Truncate(time.Second)) })
 			return
 		}
-		f, err := shelf.reopen(ctx, v.name, v.id())
+		f, err := files.reopen(ctx, v.name, v.id())
 		if err == nil {
 			err = errors.Join(s.read(ctx, f), f.Close())
 		}
@@ -167,7 +167,7 @@ func (s *Search) dropAnchors(which func(Anchor) bool) {
 }
 
 func (s *Search) read(ctx context.Context, file io.Reader) error {
-	text, _, err := Unpack(file)
+	text, _, err := Decompress(file)
 	if err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (s *Search) follows(seq uint64, at time.Time) bool {
 	switch {
 	case seq == next:
 		return true
-	case !s.Meets(s.last, at), seq == 1 && s.anchored:
+	case !s.Overlaps(s.last, at), seq == 1 && s.anchored:
 	case seq > next:
 		s.gap("entries %d to %d, before %s, are missing", next, seq-1, formatTime(at))
 	default:
@@ -237,7 +237,7 @@ func (s *Search) match(covered []byte) error {
 		return s.matchUnnamed(covered)
 	}
 	people, _, _ = bytes.Cut(people, []byte("]"))
-	if len(people) == 0 || !s.Meets(s.last, s.last) || !bytes.Contains(front, s.by) || s.Actor != "" && !bytes.Contains(front, []byte(`,"actor":"`)) {
+	if len(people) == 0 || !s.Overlaps(s.last, s.last) || !bytes.Contains(front, s.by) || s.Actor != "" && !bytes.Contains(front, []byte(`,"actor":"`)) {
 		return nil
 	}
 	if err := s.switchKey(); err != nil {
@@ -265,7 +265,7 @@ func (s *Search) matchRefused(front []byte) error {
 		return nil
 	}
 	_, actor, has := bytes.Cut(front, []byte(`,"actor":"`))
-	if !has || !s.Meets(s.last, s.last) || !bytes.Contains(front, s.by) ||
+	if !has || !s.Overlaps(s.last, s.last) || !bytes.Contains(front, s.by) ||
 		!bytes.Contains(front, []byte(`,"outcome":"budget"`)) && !bytes.Contains(front, []byte(`,"over_budget":`)) {
 		return nil
 	}
@@ -305,16 +305,16 @@ func (s *Search) matchUnnamed(covered []byte) error {
 	action, rest, _ := bytes.Cut(action, []byte(`"`))
 	switch {
 	case actions.Has(actions.Action(action), actions.ReadsValues):
-		if s.Meets(s.last, s.last) && bytes.Contains(covered, s.by) && bytes.Contains(rest, []byte(`"outcome":"ok"`)) && !bytes.Contains(rest, []byte(`"found":0,`)) {
+		if s.Overlaps(s.last, s.last) && bytes.Contains(covered, s.by) && bytes.Contains(rest, []byte(`"outcome":"ok"`)) && !bytes.Contains(rest, []byte(`"found":0,`)) {
 			s.unnamed, s.older = s.unnamed+1, s.last
 		}
 	case s.History && namedCalls[string(action)] != "":
-		if s.Meets(s.last, s.last) && bytes.Contains(rest, []byte(`"outcome":"`+namedCalls[string(action)]+`"`)) {
+		if s.Overlaps(s.last, s.last) && bytes.Contains(rest, []byte(`"outcome":"`+namedCalls[string(action)]+`"`)) {
 			s.Unnamed = s.last
 		}
 	case string(action) == actionGap:
 		line, err := decodeLine(covered)
-		if err == nil && s.Meets(line.Since, line.Time) {
+		if err == nil && s.Overlaps(line.Since, line.Time) {
 			s.gap("%s", unrecorded(line.Times, line.Since, line.Time))
 		}
 		return err

@@ -37,14 +37,14 @@ func packed(text string) string {
 
 type files map[string]string
 
-func (f files) shelf(t *testing.T) audit.Shelf {
+func (f files) shelf(t *testing.T) audit.FileSet {
 	dir := t.TempDir()
 	for name, text := range f {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return audit.Shelf{Dir: dir, Live: "log"}
+	return audit.FileSet{Dir: dir, Live: "log"}
 }
 
 func TestASearchFindsAllOrSaysWhatIsMissing(t *testing.T) {
@@ -82,7 +82,7 @@ func TestASearchFindsAllOrSaysWhatIsMissing(t *testing.T) {
 			s := audit.Search{Query: audit.Query{Principal: "web", Span: c.span.WholeHours()}, Keys: monthly,
 				Anchors: []audit.Anchor{{Head: check.Report().Last, At: day(5)}},
 				Found:   func(l *audit.Line) { got = append(got, slices.Index(ids(all...), l.People[0])) }}
-			s.Shelf(t.Context(), c.files.shelf(t))
+			s.Files(t.Context(), c.files.shelf(t))
 			if !slices.Equal(got, c.want) || len(s.Anchors) != c.absent {
 				t.Errorf("got %v and %d absent heads, want %v and %d", got, len(s.Anchors), c.want, c.absent)
 			}
@@ -95,7 +95,7 @@ func TestASearchThatRunsOutOfTimeSaysSo(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	s := audit.Search{Query: audit.Query{Principal: "web"}, Keys: monthly, Found: func(*audit.Line) { cancel() }}
-	s.Shelf(ctx, files{"log": strings.Join(fiveDays(t), "")}.shelf(t))
+	s.Files(ctx, files{"log": strings.Join(fiveDays(t), "")}.shelf(t))
 	wantGap(t, s.Gaps, "ran out of time")
 }
 
@@ -137,7 +137,7 @@ func TestAFileThatBeginsUnderAWrongClockIsSearched(t *testing.T) {
 	for _, f := range []files{{"log.1": l[0], "log": l[1] + l[2] + l[3]}, {"log.2": l[0], "log.1": l[1] + l[2], "log": l[3]}} {
 		found := 0
 		s := audit.Search{Query: audit.Query{Principal: "web", Span: audit.Span{To: day(5)}}, Keys: monthly, Now: day(5), Found: func(*audit.Line) { found++ }}
-		if s.Shelf(t.Context(), f.shelf(t)); found != 3 || len(s.Gaps) > 0 {
+		if s.Files(t.Context(), f.shelf(t)); found != 3 || len(s.Gaps) > 0 {
 			t.Errorf("found %d of 3 reads, gaps %q", found, s.Gaps)
 		}
 	}

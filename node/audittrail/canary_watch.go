@@ -80,7 +80,7 @@ type watch struct {
 }
 
 // note matches one read against the canaries of a view. See [Trail.Record] for shown and primaries.
-func (w *watch) note(view *directory.View, records *record.Room, e *audit.Entry, shown, primaries []cloakroom.Pseudonym) error {
+func (w *watch) note(view *directory.View, records *record.Codec, e *audit.Entry, shown, primaries []cloakroom.Pseudonym) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if view.Epoch > w.epoch {
@@ -102,7 +102,7 @@ func (w *watch) note(view *directory.View, records *record.Room, e *audit.Entry,
 }
 
 // updateTable rebuilds the table if the view has other canaries. w.mu is held.
-func (w *watch) updateTable(view *directory.View, records *record.Room) (err error) {
+func (w *watch) updateTable(view *directory.View, records *record.Codec) (err error) {
 	if w.table == nil || !slices.Equal(w.table.canaries, view.Canaries) {
 		ids := make([]cloakroom.Pseudonym, len(view.Canaries))
 		defer clear(ids)

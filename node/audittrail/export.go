@@ -41,9 +41,9 @@ func (t *Trail) piece(ctx context.Context, want *sysapi.AuditExport) *response {
 	case t.cfg.File == "":
 		a.Refusal = noPath
 	case want.File == "":
-		p.Files, err = t.shelf().Files(ctx)
+		p.Files, err = t.files().Files(ctx)
 	default:
-		p.Data, err = t.shelf().Piece(ctx, want.File, want.Offset, pieceBytes)
+		p.Data, err = t.files().Piece(ctx, want.File, want.Offset, pieceBytes)
 		p.More = len(p.Data) == pieceBytes
 	}
 	if err != nil {

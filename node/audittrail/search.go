@@ -16,8 +16,8 @@ const removedDir = "audit-removed"
 
 const noPath = "the node writes its log to a place that it cannot read"
 
-func (t *Trail) shelf() audit.Shelf {
-	return audit.Shelf{Dir: filepath.Dir(t.cfg.File), Live: filepath.Base(t.cfg.File)}
+func (t *Trail) files() audit.FileSet {
+	return audit.FileSet{Dir: filepath.Dir(t.cfg.File), Live: filepath.Base(t.cfg.File)}
 }
 
 // search reads this node's log, and the logs of removed nodes that it keeps.
@@ -29,12 +29,12 @@ func (t *Trail) search(ctx context.Context, q *request) *response {
 	}
 	logs := []logResult{t.searchOwn(ctx, of(t.cfg.Node))}
 	if t.cfg.File != "" {
-		dir := filepath.Join(t.shelf().Dir, removedDir)
+		dir := filepath.Join(t.files().Dir, removedDir)
 		folders, _ := os.ReadDir(dir) // on an error, the requesting node reports the unread logs as gaps
 		for _, folder := range folders {
 			if node := folder.Name(); cloakroom.ValidName(node) {
 				s := of(node)
-				s.Shelf(ctx, audit.Shelf{Dir: filepath.Join(dir, node)})
+				s.Files(ctx, audit.FileSet{Dir: filepath.Join(dir, node)})
 				logs = append(logs, logResult{node, s.Gaps, s.Anchors, s.Unnamed})
 			}
 		}
@@ -57,7 +57,7 @@ func (t *Trail) searchOwn(ctx context.Context, s *audit.Search) logResult {
 	default:
 		end := audit.Anchor{Head: t.cfg.Log.Written(), At: t.cfg.Now()}
 		s.Anchors = append(s.Anchors, end)
-		s.Shelf(ctx, t.shelf())
+		s.Files(ctx, t.files())
 		if end.Head.Seq > 0 && slices.Contains(s.Anchors, end) {
 			gaps = append(gaps, "the newest entries are not in the files")
 		}

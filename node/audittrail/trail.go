@@ -29,7 +29,7 @@ import (
 // Config holds the dependencies of a Trail.
 type Config struct {
 	Cluster *cluster.Cluster
-	Records *record.Room
+	Records *record.Codec
 	Keys    *keyring.Keyring
 
 	Node   string
@@ -57,7 +57,7 @@ type Trail struct {
 	closed   atomic.Bool
 
 	cluster *cluster.Cluster
-	records *record.Room
+	records *record.Codec
 	keys    audit.Keys
 	reads   *audit.Reads
 

@@ -44,9 +44,9 @@ var public = topic{"State of the node", []metric{
 var catalogue = []topic{
 	public,
 	{"Load and shedding", []metric{
-		{gauge, "cloakroom_requests_in_flight", one(func(s *Sample) int { return s.Front.InFlight }),
+		{gauge, "cloakroom_requests_in_flight", one(func(s *Sample) int { return s.API.InFlight }),
 			"Requests that the API is serving."},
-		{gauge, "cloakroom_api_connections", one(func(s *Sample) int { return s.Front.Connections }),
+		{gauge, "cloakroom_api_connections", one(func(s *Sample) int { return s.API.Connections }),
 			"Open connections at the API port."},
 		{counter, "cloakroom_requests_shed_total", source{[]string{"reason"}, shedRequests},
 			"Requests refused as overloaded. limit: over limits.requests. congested: the buffer pool or a queue of writes was full, for the request or a part of a batch."},
@@ -206,9 +206,9 @@ var catalogue = []topic{
 			"Expired values that were wiped while this node led their shard, alone or with their subject."},
 	}},
 	{"Events and audit", []metric{
-		{gauge, "cloakroom_event_streams", one(func(s *Sample) int { return s.Front.Streams }),
+		{gauge, "cloakroom_event_streams", one(func(s *Sample) int { return s.API.Streams }),
 			"Open streams of events."},
-		{counter, "cloakroom_event_streams_dropped_total", one(func(s *Sample) uint64 { return s.Front.Dropped }),
+		{counter, "cloakroom_event_streams_dropped_total", one(func(s *Sample) uint64 { return s.API.Dropped }),
 			"Streams of events that this node ended because the subscriber did not read."},
 		{counter, "cloakroom_event_gaps_total", one(func(s *Sample) uint64 { return s.EventGaps }),
 			"How often a subscriber had missed changes and was told to drop everything."},
@@ -235,20 +235,20 @@ func stages(s *Sample, put emit) {
 }
 
 func shedRequests(s *Sample, put emit) {
-	put(float64(s.Front.Shed), "limit")
-	put(float64(s.Front.Congested), "congested")
+	put(float64(s.API.Shed), "limit")
+	put(float64(s.API.Congested), "congested")
 }
 
 func shedConnections(s *Sample, put emit) {
-	put(float64(s.Front.Refused), "api", "limit")
-	put(float64(s.Front.Evicted), "api", "evicted")
+	put(float64(s.API.Refused), "api", "limit")
+	put(float64(s.API.Evicted), "api", "evicted")
 	put(float64(s.OperatorRefused), "operator", "limit")
 	put(float64(s.OperatorEvicted), "operator", "evicted")
 }
 
 func shedStreams(s *Sample, put emit) {
-	put(float64(s.Front.StreamsOverLimit), "limit")
-	put(float64(s.Front.StreamsOverEach), "principal")
+	put(float64(s.API.StreamsOverLimit), "limit")
+	put(float64(s.API.StreamsOverEach), "principal")
 }
 
 func diskFree(s *Sample) float64 {

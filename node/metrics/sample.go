@@ -35,7 +35,7 @@ type Sample struct {
 	Arena   securemem.ArenaStats
 	Pool    securemem.PoolStats
 	Audit   audit.Stats
-	Front   api.Stats
+	API     api.Stats
 
 	CanaryAlarms uint64
 	AuditDenies  bool

@@ -10,25 +10,25 @@ import (
 	"time"
 )
 
-// Config configures a [Server]. Gate, Health, Listener, Lend and Random are required. If any other
+// Config configures a [Server]. Gate, Health, Listener, Allocate and Random are required. If any other
 // interface is nil, the server does not have its routes.
 type Config struct {
-	Gate       Gate
-	Health     Health
-	Keys       Keys
-	Members    Members
-	Entry      Entry
-	Moves      Moves
-	Rights     Rights
-	Tokens     Tokens
-	Roll       Roll
-	Domains    Domains
-	Settings   Settings
-	Trail      Trail
-	Logs       Logs
-	Canaries   Canaries
-	Recovery   Recovery
-	Reinstater Reinstater
+	Gate            Gate
+	Health          Health
+	Keys            Keys
+	Members         Members
+	Joins           Joins
+	Moves           Moves
+	Rights          Rights
+	Tokens          Tokens
+	PrincipalLister PrincipalLister
+	Domains         Domains
+	Settings        Settings
+	Trail           Trail
+	Logs            Logs
+	Canaries        Canaries
+	Recovery        Recovery
+	Reinstater      Reinstater
 
 	Approvals Approvals
 	Budgets   Budgets
@@ -44,8 +44,8 @@ type Config struct {
 	// PublicMetrics returns the page to serve instead of a refusal at /metrics, or nil to keep the refusal.
 	// The field may be nil.
 	PublicMetrics func(refusal error) http.Handler
-	// Lend returns guarded memory for a share. release wipes the memory and gives it back.
-	Lend func(size int) (memory []byte, release func(), err error)
+	// Allocate returns guarded memory for a share. release wipes the memory and gives it back.
+	Allocate func(size int) (memory []byte, release func(), err error)
 	// Origin maps a remote address to the key for Limits.Each, such as the host. If it is nil, all
 	// connections have the same origin.
 	Origin func(net.Addr) string
@@ -99,7 +99,7 @@ func (cfg Config) fill() (Config, error) {
 	fault(cfg.Gate == nil, "Gate is missing")
 	fault(cfg.Health == nil, "Health is missing")
 	fault(cfg.Listener == nil, "Listener is missing")
-	fault(cfg.Lend == nil, "Lend is missing")
+	fault(cfg.Allocate == nil, "Allocate is missing")
 	fault(cfg.Random == nil, "Random is missing")
 	fault(cfg.Limits.Connections < 1 || cfg.Limits.Each < 1 || cfg.Limits.Request < time.Millisecond || cfg.Limits.Idle < time.Millisecond, "limits must be positive")
 	return cfg, errors.Join(faults...)

@@ -19,7 +19,7 @@ var memberRoutes = [...]route{
 	{method: "GET", path: "/v1/sys/nodes/{name}/safe-to-stop", name: "safe-to-stop", any: []Action{Status, Operate}, serve: (*exchange).safeToStop},
 }
 
-var entryRoutes = [...]route{
+var joinRoutes = [...]route{
 	{method: "POST", path: "/v1/sys/nodes/{name}/admit", name: "admit-node", any: []Action{Custody}, change: true, body: true, serve: (*exchange).admit},
 	{method: "POST", path: "/v1/sys/join-tokens", name: "create-join-tokens", any: []Action{Operate}, change: true, body: true, serve: (*exchange).joinTokens},
 }
@@ -94,7 +94,7 @@ func (x *exchange) admit() (any, error) {
 	if body.Fingerprint == "" {
 		return nil, problem.Malformed("fingerprint is missing")
 	}
-	return nil, nodeError(x.server.cfg.Entry.Admit(x.ctx, x.call.Caller, x.name, body.Fingerprint))
+	return nil, nodeError(x.server.cfg.Joins.Admit(x.ctx, x.call.Caller, x.name, body.Fingerprint))
 }
 
 const (
@@ -121,6 +121,6 @@ func (x *exchange) joinTokens() (any, error) {
 	if body.Count < 1 || body.Count > maxJoinTokens {
 		return nil, problem.Malformed("count must be from 1 to " + strconv.Itoa(maxJoinTokens))
 	}
-	tokens, err := x.server.cfg.Entry.CreateJoinTokens(x.ctx, x.call.Caller, ttl, body.Count)
+	tokens, err := x.server.cfg.Joins.CreateJoinTokens(x.ctx, x.call.Caller, ttl, body.Count)
 	return map[string][]string{"tokens": tokens}, err
 }

@@ -142,9 +142,9 @@ func open(t *testing.T, f *fake, change func(*operator.Config)) func(token, meth
 	secure := httptest.NewTLSServer(http.NotFoundHandler())
 	t.Cleanup(secure.Close)
 	cfg := operator.Config{
-		Gate: f, Health: f, Keys: f, Members: f, Entry: f, Listener: listener, TLS: secure.TLS,
+		Gate: f, Health: f, Keys: f, Members: f, Joins: f, Listener: listener, TLS: secure.TLS,
 		CaughtUp: func(context.Context) error { return cloakroom.ErrStarting },
-		Lend:     f.lend, Random: func(id []byte) { id[0]++ },
+		Allocate: f.lend, Random: func(id []byte) { id[0]++ },
 	}
 	if change != nil {
 		change(&cfg)
@@ -416,7 +416,7 @@ func TestNewReportsAllFaults(t *testing.T) {
 	if err == nil {
 		t.Fatal("taken")
 	}
-	for _, want := range []string{"Gate", "Health", "Listener", "Lend", "Random", "limits"} {
+	for _, want := range []string{"Gate", "Health", "Listener", "Allocate", "Random", "limits"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: want %s", err, want)
 		}

@@ -25,8 +25,8 @@ type Rights interface {
 	Revoke(ctx context.Context, caller, name string) error
 }
 
-// Roll lists the principals and the requests that wait for approval.
-type Roll interface {
+// PrincipalLister lists the principals and the requests that wait for approval.
+type PrincipalLister interface {
 	Principals(ctx context.Context) ([]Principal, error)
 	Requests(ctx context.Context) ([]Request, error)
 }
@@ -40,7 +40,7 @@ var rightsRoutes = [...]route{
 	{method: "POST", path: "/v1/sys/principals/{name}/revoke", name: "revoke-principal", any: []Action{Access}, change: true, serve: (*exchange).revoke},
 }
 
-var rollRoutes = [...]route{
+var principalListRoutes = [...]route{
 	{method: "GET", path: "/v1/sys/principals", name: "list-principals", any: []Action{Access, Audit}, serve: (*exchange).principals},
 	{method: "GET", path: "/v1/sys/requests", name: "list-requests", any: []Action{Access, Custody, Audit}, serve: (*exchange).requests},
 }
@@ -81,7 +81,7 @@ func (x *exchange) revoke() (any, error) {
 }
 
 func (x *exchange) principals() (any, error) {
-	list, err := x.server.cfg.Roll.Principals(x.ctx)
+	list, err := x.server.cfg.PrincipalLister.Principals(x.ctx)
 	if list == nil {
 		list = []Principal{}
 	}
@@ -89,7 +89,7 @@ func (x *exchange) principals() (any, error) {
 }
 
 func (x *exchange) requests() (any, error) {
-	list, err := x.server.cfg.Roll.Requests(x.ctx)
+	list, err := x.server.cfg.PrincipalLister.Requests(x.ctx)
 	if list == nil {
 		list = []Request{}
 	}

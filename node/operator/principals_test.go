@@ -36,7 +36,7 @@ func (r rights) Requests(context.Context) ([]operator.Request, error) { return n
 
 func TestCallsAboutPrincipals(t *testing.T) {
 	f := &fake{}
-	call := open(t, f, func(cfg *operator.Config) { cfg.Rights, cfg.Roll = rights{f}, rights{f} })
+	call := open(t, f, func(cfg *operator.Config) { cfg.Rights, cfg.PrincipalLister = rights{f}, rights{f} })
 	grant := `{"name":"renderer","actions":["resolve"],"fields":["display_name"]}`
 	tests := []struct {
 		token, method, path, body string

@@ -37,8 +37,8 @@ func (s *Server) routes() []route {
 	if s.cfg.Members != nil {
 		list = append(list, memberRoutes[:]...)
 	}
-	if s.cfg.Entry != nil {
-		list = append(list, entryRoutes[:]...)
+	if s.cfg.Joins != nil {
+		list = append(list, joinRoutes[:]...)
 	}
 	if s.cfg.Moves != nil {
 		list = append(list, moveRoutes[:]...)
@@ -61,8 +61,8 @@ func (s *Server) routes() []route {
 	if s.cfg.Tokens != nil {
 		list = append(list, tokenRoutes[:]...)
 	}
-	if s.cfg.Roll != nil {
-		list = append(list, rollRoutes[:]...)
+	if s.cfg.PrincipalLister != nil {
+		list = append(list, principalListRoutes[:]...)
 	}
 	if s.cfg.Domains != nil {
 		list = append(list, domainRoutes[:]...)

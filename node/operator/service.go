@@ -6,7 +6,7 @@
 // [Server.Start], and [Server.Close] at the end. A [Server] is safe for concurrent use.
 //
 // The server never sees a value, and sees pseudonyms only in an auditor's calls. The only secret in a request
-// body is a share of the recovery key. The server reads it into a buffer from Config.Lend, and wipes the
+// body is a share of the recovery key. The server reads it into a buffer from Config.Allocate, and wipes the
 // copies in net/http and crypto/tls before it uses the share.
 package operator
 
@@ -92,8 +92,8 @@ type Members interface {
 	SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error)
 }
 
-// Entry lets new nodes into the cluster. caller is the name of a principal.
-type Entry interface {
+// Joins lets new nodes into the cluster. caller is the name of a principal.
+type Joins interface {
 	Admit(ctx context.Context, caller, name, fingerprint string) error
 	CreateJoinTokens(ctx context.Context, caller string, ttl time.Duration, count int) (tokens []string, err error)
 }

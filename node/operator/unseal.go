@@ -32,7 +32,7 @@ func (x *exchange) withShare(use func(share []byte) (any, error)) (any, error) {
 	case length > maxShare:
 		return nil, cloakroom.ErrTooLarge
 	}
-	memory, release, err := x.server.cfg.Lend(int(length))
+	memory, release, err := x.server.cfg.Allocate(int(length))
 	if err != nil {
 		return nil, err
 	}

@@ -55,7 +55,7 @@ func paddedBatchLen(n int) int {
 // SealBatch encrypts a batch of commands for one generation of a group (shard) and appends the result
 // to dst. The values in the batch are already encrypted; encrypting the batch hides which tokens
 // arrived together. The batch therefore needs no guarded memory: it is copied to dst and encrypted in place.
-func (r *Room) SealBatch(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
+func (r *Codec) SealBatch(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
 	if len(batch) > MaxBatchBytes {
 		return dst, fmt.Errorf("seal batch: %w", cloakroom.ErrTooLarge)
 	}
@@ -86,7 +86,7 @@ func (r *Room) SealBatch(dst []byte, group, generation uint32, batch []byte) ([]
 
 // OpenBatch decrypts a batch of this group and generation and appends it to dst. It returns the
 // keyring's error if the key is missing, and [ErrBatch] for any other failure.
-func (r *Room) OpenBatch(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
+func (r *Codec) OpenBatch(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
 	padded := len(sealed) - batchHeaderBytes - nonceBytes - tagBytes
 	if padded < minPaddedBatchLen || padded > paddedBatchLen(MaxBatchBytes) || sealed[0] != batchFormat {
 		return dst, ErrBatch
@@ -112,7 +112,7 @@ func (r *Room) OpenBatch(dst []byte, group, generation uint32, sealed []byte) ([
 	return plain[:start+int(n)], nil
 }
 
-func (r *Room) batchAD(header []byte, group, generation uint32) []byte {
+func (r *Codec) batchAD(header []byte, group, generation uint32) []byte {
 	ad := make([]byte, 0, len(batchLabel)+batchHeaderBytes+len(r.cluster)+4+4)
 	ad = append(append(append(ad, batchLabel...), header...), r.cluster[:]...)
 	ad = binary.BigEndian.AppendUint32(ad, group)

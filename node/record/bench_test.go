@@ -10,7 +10,7 @@ import (
 )
 
 // benchRecords seals n names and returns what a resolve of them handles.
-func benchRecords(b testing.TB, room *Room, n int) (ids []cloakroom.Pseudonym, toks []cloakroom.Token, recs [][]byte) {
+func benchRecords(b testing.TB, room *Codec, n int) (ids []cloakroom.Pseudonym, toks []cloakroom.Token, recs [][]byte) {
 	b.Helper()
 	ids = make([]cloakroom.Pseudonym, n)
 	toks = make([]cloakroom.Token, n)
@@ -126,7 +126,7 @@ func BenchmarkSlots100(b *testing.B) {
 }
 
 // mixedRecords seals n values of 10 to 25 bytes under so many keys, and shuffles them.
-func mixedRecords(t testing.TB, n, keys int) (*Room, [][]byte) {
+func mixedRecords(t testing.TB, n, keys int) (*Codec, [][]byte) {
 	t.Helper()
 	room, ring := newTestRoom(t, false)
 	random := rand.New(rand.NewPCG(1, 2))

@@ -3,9 +3,9 @@
 // records and of encrypted command batches, validates values, and masks them. It knows nothing about
 // callers, grants or storage.
 //
-// [New] returns a [Room], which does the cryptography. To write a value, call [Check], derive its
-// storage token with [Room.Token], and encrypt it with [Room.Seal]. To read, derive the tokens with
-// [Room.Tokens], decrypt the records with an [Opener], and call [Mask] if needed.
+// [New] returns a [Codec], which does the cryptography. To write a value, call [Check], derive its
+// storage token with [Codec.Token], and encrypt it with [Codec.Seal]. To read, derive the tokens with
+// [Codec.Tokens], decrypt the records with an [Opener], and call [Mask] if needed.
 //
 // The package retains no values. They live in the caller's guarded memory and, during encryption, in a
 // pad: a scratch buffer of guarded memory that is wiped before the call returns. Values are always

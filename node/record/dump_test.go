@@ -91,7 +91,7 @@ func beDumped(t *testing.T, leak bool) {
 }
 
 // passThrough puts values with the marker into mem and through every call.
-func passThrough(room *Room, rec, mem []byte) error {
+func passThrough(room *Codec, rec, mem []byte) error {
 	for i, c := range inverted {
 		mem[i] = ^c
 	}

@@ -11,8 +11,8 @@ import (
 // Opener decrypts many records of one field. It caches their keys and their common additional data.
 // It holds nothing secret and is not safe for concurrent use. Call Close to return it to its pool.
 type Opener struct {
-	room *Room
-	ad   additionalData
+	codec *Codec
+	ad    additionalData
 
 	// keys is a cache, indexed by the low bits of the sealing number. One resolve meets the keys of all
 	// nodes and their restarts. The directory assigns the numbers in order, so recent keys do not collide.
@@ -25,14 +25,14 @@ type openingKey struct {
 	number cloakroom.SealingNumber
 }
 
-func newOpener(r *Room) *Opener {
-	o := &Opener{room: r}
+func newOpener(r *Codec) *Opener {
+	o := &Opener{codec: r}
 	o.ad.setCluster(r.cluster)
 	return o
 }
 
 // Opener returns an opener for records of field f.
-func (r *Room) Opener(f cloakroom.FieldNumber) *Opener {
+func (r *Codec) Opener(f cloakroom.FieldNumber) *Opener {
 	o := r.openers.Get().(*Opener)
 	o.ad.setField(f)
 	return o
@@ -41,7 +41,7 @@ func (r *Room) Opener(f cloakroom.FieldNumber) *Opener {
 // Close returns the opener to its pool. The opener must not be used afterwards.
 func (o *Opener) Close() {
 	clear(o.keys[:]) // so that the keyring can drop them
-	o.room.openers.Put(o)
+	o.codec.openers.Put(o)
 }
 
 // Open authenticates and decrypts rec, the record of this token and field, and returns its value and
@@ -72,7 +72,7 @@ func (o *Opener) Value(dst []byte, tok *cloakroom.Token, rec []byte) ([]byte, er
 	epoch, number := keyOf(rec)
 	key := &o.keys[uint(number)%uint(len(o.keys))]
 	if key.aead == nil || key.number != number || key.epoch != epoch {
-		aead, err := o.room.keys.Opening(epoch, number)
+		aead, err := o.codec.keys.Opening(epoch, number)
 		if err != nil {
 			return nil, err
 		}
@@ -91,7 +91,7 @@ func (o *Opener) Value(dst []byte, tok *cloakroom.Token, rec []byte) ([]byte, er
 }
 
 // Open decrypts one record, as [Opener.Open] does. For several records of a field an Opener is faster.
-func (r *Room) Open(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte) (value []byte, h Header, err error) {
+func (r *Codec) Open(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte) (value []byte, h Header, err error) {
 	o := r.Opener(f)
 	value, h, err = o.Open(dst, &tok, rec)
 	o.Close()
@@ -100,7 +100,7 @@ func (r *Room) Open(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, re
 
 // ValueLen returns the length of the value in a record. It decrypts the record into a pad, so the
 // caller needs no guarded memory.
-func (r *Room) ValueLen(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte) (length int, err error) {
+func (r *Codec) ValueLen(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte) (length int, err error) {
 	n := headerLen(rec)
 	if n == 0 {
 		return 0, ErrRecord

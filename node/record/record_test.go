@@ -29,12 +29,12 @@ func (r *countingReader) Read(b []byte) (int, error) {
 
 // newTestRoom returns a room and its keyring; with golden, both make the same
 // keys and nonces each time.
-func newTestRoom(t testing.TB, golden bool) (*Room, *keyring.Keyring) {
+func newTestRoom(t testing.TB, golden bool) (*Codec, *keyring.Keyring) {
 	t.Helper()
 	return newRoomIn(t, securememtest.Open(t), golden)
 }
 
-func newRoomIn(t testing.TB, mem *securemem.Memory, golden bool) (*Room, *keyring.Keyring) {
+func newRoomIn(t testing.TB, mem *securemem.Memory, golden bool) (*Codec, *keyring.Keyring) {
 	t.Helper()
 	number := cloakroom.SealingNumber(6)
 	kcfg := keyring.Config{Memory: mem, Cluster: testCluster, NextSealingNumber: func() (cloakroom.SealingNumber, error) {

@@ -27,14 +27,14 @@ const (
 
 // Handle returns the handle of the person whom issuer calls subject. Both arguments are in
 // guarded memory, and Handle leaves no copy of them.
-func (r *Room) Handle(issuer, subject []byte) cloakroom.Token {
+func (r *Codec) Handle(issuer, subject []byte) cloakroom.Token {
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextHandle, issuer, subject)
 	return cloakroom.Token(sum[:16])
 }
 
 // ActorHash returns a keyed hash of an actor, which is the same on every node.
-func (r *Room) ActorHash(actor []byte) uint64 {
+func (r *Codec) ActorHash(actor []byte) uint64 {
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextActor, actor)
 	return binary.BigEndian.Uint64(sum[:])
@@ -42,7 +42,7 @@ func (r *Room) ActorHash(actor []byte) uint64 {
 
 // DomainHandle returns the token under which a person's alias in domain is stored. handle is the
 // person's handle.
-func (r *Room) DomainHandle(handle cloakroom.Token, domain cloakroom.Domain) cloakroom.Token {
+func (r *Codec) DomainHandle(handle cloakroom.Token, domain cloakroom.Domain) cloakroom.Token {
 	var number [2]byte
 	binary.BigEndian.PutUint16(number[:], uint16(domain))
 	var sum [32]byte
@@ -52,7 +52,7 @@ func (r *Room) DomainHandle(handle cloakroom.Token, domain cloakroom.Domain) clo
 
 // DomainVersion returns a keyed hash of a subject's version. The hashes for two domains
 // cannot be matched without the key.
-func (r *Room) DomainVersion(domain cloakroom.Domain, version cloakroom.Version) cloakroom.Version {
+func (r *Codec) DomainVersion(domain cloakroom.Domain, version cloakroom.Version) cloakroom.Version {
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextVersion, version[:], binary.BigEndian.AppendUint16(nil, uint16(domain)))
 	return cloakroom.Version(sum[:])
@@ -60,7 +60,7 @@ func (r *Room) DomainVersion(domain cloakroom.Domain, version cloakroom.Version)
 
 // ValueToken returns the token under which a value of a unique field is reserved. form is the
 // value as it is compared, in guarded memory.
-func (r *Room) ValueToken(f cloakroom.FieldNumber, form []byte) cloakroom.Token {
+func (r *Codec) ValueToken(f cloakroom.FieldNumber, form []byte) cloakroom.Token {
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextUnique, []byte{byte(f >> 8), byte(f)}, form)
 	return cloakroom.Token(sum[:16])
@@ -69,7 +69,7 @@ func (r *Room) ValueToken(f cloakroom.FieldNumber, form []byte) cloakroom.Token 
 // HandleSlot returns the slot of a handle and of all pseudonyms of its person. As for an id, the slot
 // is the first 12 bits after encryption with the slot key. The handle's own first bits would not do,
 // because a shard's index needs them to be evenly distributed.
-func (r *Room) HandleSlot(handle cloakroom.Token) cloakroom.Slot {
+func (r *Codec) HandleSlot(handle cloakroom.Token) cloakroom.Slot {
 	return r.Slot(cloakroom.Pseudonym(handle))
 }
 
@@ -78,7 +78,7 @@ func (r *Room) HandleSlot(handle cloakroom.Token) cloakroom.Slot {
 // Trying random ids would take 4,096 attempts on average. But an id's slot is the first 12 bits of
 // the id encrypted with the slot key. So Draw decrypts random blocks that begin with the slot, and
 // returns the first result that has the form of a version-4 UUID, which one in 64 has.
-func (r *Room) Draw(slot cloakroom.Slot, random io.Reader) (cloakroom.Pseudonym, error) {
+func (r *Codec) Draw(slot cloakroom.Slot, random io.Reader) (cloakroom.Pseudonym, error) {
 	c := r.keys.SlotCipher()
 	b := r.buffers.Get().(*blockBuffer)
 	defer r.buffers.Put(b)
@@ -100,8 +100,8 @@ func (r *Room) Draw(slot cloakroom.Slot, random io.Reader) (cloakroom.Pseudonym,
 }
 
 // DrawHandles returns a random handle for each slot. A handle need not have the form of a
-// UUID, so one block is enough where [Room.Draw] takes 64.
-func (r *Room) DrawHandles(slots []cloakroom.Slot, random io.Reader) ([]cloakroom.Token, error) {
+// UUID, so one block is enough where [Codec.Draw] takes 64.
+func (r *Codec) DrawHandles(slots []cloakroom.Slot, random io.Reader) ([]cloakroom.Token, error) {
 	b := make([]byte, 16*len(slots))
 	if _, err := io.ReadFull(random, b); err != nil {
 		return nil, fmt.Errorf("draw handles: %w", err)
@@ -122,14 +122,14 @@ func putSlot(block []byte, slot cloakroom.Slot) {
 	block[0], block[1] = byte(slot>>4), byte(slot<<4)|block[1]&0x0f
 }
 
-// blockBuffer is scratch space: 32 AES blocks for Draw or Slots, or one decrypted lead.
+// blockBuffer is scratch space: 32 AES blocks for Draw or Slots, or one decrypted reference.
 type blockBuffer [32 * 16]byte
 
 // SealedPseudonym is the length of the record of a pseudonym, in bytes.
 const SealedPseudonym = fixedHeader + nonceBytes + 2*minPaddedLen + tagBytes
 
-// OpenPseudonym decrypts the [Lead] that is stored under tok and returns its pseudonym and domain.
-func (r *Room) OpenPseudonym(tok cloakroom.Token, rec []byte) (cloakroom.Pseudonym, cloakroom.Domain, error) {
-	lead, err := r.OpenLead(tok, rec)
-	return lead.ID, lead.Domain, err
+// OpenPseudonym decrypts the [Reference] that is stored under tok and returns its pseudonym and domain.
+func (r *Codec) OpenPseudonym(tok cloakroom.Token, rec []byte) (cloakroom.Pseudonym, cloakroom.Domain, error) {
+	ref, err := r.OpenReference(tok, rec)
+	return ref.ID, ref.Domain, err
 }

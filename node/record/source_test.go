@@ -101,7 +101,7 @@ func TestSealedPseudonymOpensOnlyUnderItsToken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rec, err := room.SealLead(nil, tok, Lead{ID: id, Domain: 3})
+	rec, err := room.SealReference(nil, tok, Reference{ID: id, Domain: 3})
 	if err != nil || len(rec) != SealedPseudonym {
 		t.Fatalf("sealed to %d bytes, want %d: %v", len(rec), SealedPseudonym, err)
 	}

@@ -14,13 +14,13 @@ import (
 type block struct{ in, out [16]byte }
 
 // release wipes b and returns it to the pool.
-func (r *Room) release(b *block) {
+func (r *Codec) release(b *block) {
 	*b = block{}
 	r.blocks.Put(b)
 }
 
 // Token returns the token of an id's record of a field.
-func (r *Room) Token(f cloakroom.FieldNumber, id cloakroom.Pseudonym) (cloakroom.Token, error) {
+func (r *Codec) Token(f cloakroom.FieldNumber, id cloakroom.Pseudonym) (cloakroom.Token, error) {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {
 		return cloakroom.Token{}, err
@@ -33,7 +33,7 @@ func (r *Room) Token(f cloakroom.FieldNumber, id cloakroom.Pseudonym) (cloakroom
 }
 
 // Tokens writes the tokens of ids to dst, which must be at least as long. It does not allocate.
-func (r *Room) Tokens(f cloakroom.FieldNumber, ids []cloakroom.Pseudonym, dst []cloakroom.Token) error {
+func (r *Codec) Tokens(f cloakroom.FieldNumber, ids []cloakroom.Pseudonym, dst []cloakroom.Token) error {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (r *Room) Tokens(f cloakroom.FieldNumber, ids []cloakroom.Pseudonym, dst []
 
 // IDOf returns the id that a token was derived from. The sweep of expired subjects has only the token
 // of the subject record, and needs the id to find the subject's other records.
-func (r *Room) IDOf(f cloakroom.FieldNumber, tok cloakroom.Token) (cloakroom.Pseudonym, error) {
+func (r *Codec) IDOf(f cloakroom.FieldNumber, tok cloakroom.Token) (cloakroom.Pseudonym, error) {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {
 		return cloakroom.Pseudonym{}, err
@@ -56,8 +56,8 @@ func (r *Room) IDOf(f cloakroom.FieldNumber, tok cloakroom.Token) (cloakroom.Pse
 	return b.out, nil
 }
 
-// IDsOf is [Room.IDOf] for many tokens. dst must be at least as long as tokens.
-func (r *Room) IDsOf(f cloakroom.FieldNumber, tokens []cloakroom.Token, dst []cloakroom.Pseudonym) error {
+// IDsOf is [Codec.IDOf] for many tokens. dst must be at least as long as tokens.
+func (r *Codec) IDsOf(f cloakroom.FieldNumber, tokens []cloakroom.Token, dst []cloakroom.Pseudonym) error {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func (r *Room) IDsOf(f cloakroom.FieldNumber, tokens []cloakroom.Token, dst []cl
 }
 
 // Slot returns the slot of an id: the first 12 bits of the id encrypted with the slot key.
-func (r *Room) Slot(id cloakroom.Pseudonym) cloakroom.Slot {
+func (r *Codec) Slot(id cloakroom.Pseudonym) cloakroom.Slot {
 	b := r.blocks.Get().(*block)
 	defer r.release(b)
 	b.in = id
@@ -76,7 +76,7 @@ func (r *Room) Slot(id cloakroom.Pseudonym) cloakroom.Slot {
 }
 
 // Slots writes the slots of ids to dst, which must be at least as long.
-func (r *Room) Slots(ids []cloakroom.Pseudonym, dst []cloakroom.Slot) {
+func (r *Codec) Slots(ids []cloakroom.Pseudonym, dst []cloakroom.Slot) {
 	b := r.buffers.Get().(*blockBuffer)
 	out := b[:min(len(b), 16*len(ids))]
 	for dst = dst[:len(ids)]; len(ids) > 0; {

@@ -89,7 +89,7 @@ func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *acce
 		return done.Result, err
 	}
 	s.opaque.SetReplyIndex(req, []cloakroom.Index{done.at})
-	s.store.RemoveForwards(ctx, e.leads)
+	s.store.RemoveForwards(ctx, e.references)
 	s.flags.Remove(ctx, &e.person)
 	done.Domain = e.person.Domain // of the pseudonym that the caller named
 	if req.BlockSource && sourcesBlocked(done.Version) == nil {
@@ -104,9 +104,9 @@ type erasure struct {
 	caller *access.Caller
 	id     cloakroom.Pseudonym
 
-	person flags.Person
-	leads  []store.OwnLead  // of the person's sources
-	blocks []directory.Flag // placed by this call; nil if it blocks no sources
+	person     flags.Person
+	references []store.SourceReference // of the person's sources
+	blocks     []directory.Flag        // placed by this call; nil if it blocks no sources
 }
 
 // erased is the shard's result of an erasure.
@@ -139,7 +139,7 @@ func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) 
 	if !base.Record.Erased && s.flags.Held(&e.person) { // a shard that lost the person cannot refuse
 		return erased{}, cloakroom.ErrHeld
 	}
-	e.leads, _ = s.store.LeadsOf(ctx, &base) // only for RemoveForwards, so a failure must not stop the erasure
+	e.references, _ = s.store.ReferencesOf(ctx, &base) // only for RemoveForwards, so a failure must not stop the erasure
 	if e.req.BlockSource {
 		return s.eraseAndBlock(ctx, e)
 	}

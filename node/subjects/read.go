@@ -424,7 +424,7 @@ func (s *Service) missingState(r *read, i int) idState {
 // dropRestricted drops all fetched records of the people who must not be served for a purpose.
 // From here on they are treated like people who do not exist. It computes a token only for an id
 // whose slot has flags.
-func (r *read) dropRestricted(list *directory.Flags, records *record.Room, purpose []byte) error {
+func (r *read) dropRestricted(list *directory.Flags, records *record.Codec, purpose []byte) error {
 	if list.Count(directory.Restriction)+list.Count(directory.Objection) == 0 {
 		return nil
 	}

@@ -45,7 +45,7 @@ import (
 // Config holds the dependencies of a Service. Every field is required.
 type Config struct {
 	Cluster *cluster.Cluster
-	Records *record.Room
+	Records *record.Codec
 	Keys    *keyring.Keyring
 	Audit   *audit.Log
 	Trail   *audittrail.Trail
@@ -63,7 +63,7 @@ type Config struct {
 // Service answers requests about subjects. It is safe for concurrent use.
 type Service struct {
 	cluster *cluster.Cluster
-	records *record.Room
+	records *record.Codec
 	keys    *keyring.Keyring
 	opaque  opaque.Codec
 	now     func() time.Time

@@ -90,7 +90,7 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 			return err
 		}
 	}
-	result, at, err := s.proposeLead(ctx, command.Command{Kind: command.Forward}, now.Handle, record.Lead{ID: cloakroom.Pseudonym(second)})
+	result, at, err := s.proposeReference(ctx, command.Command{Kind: command.Forward}, now.Handle, record.Reference{ID: cloakroom.Pseudonym(second)})
 	switch {
 	case err != nil:
 		return err
@@ -104,20 +104,20 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 // secondHandle returns the handle for the source in the person's shard, and binds it
 // if it is new.
 func (s *Service) secondHandle(ctx context.Context, t *tie, person *store.Subject, now *store.SourcePath) (second cloakroom.Token, err error) {
-	leads, err := s.store.LeadsOf(ctx, person)
+	refs, err := s.store.ReferencesOf(ctx, person)
 	if err != nil {
 		return second, err
 	}
-	lead := record.Lead{ID: person.ID, Domain: person.Record.Domain, From: now.Handle, Root: cloakroom.Token(person.ID)}
-	securemem.Do(func() { lead.Issuer = s.records.IssuerTag(person.ID, t.source.Issuer) })
-	for _, other := range leads {
+	ref := record.Reference{ID: person.ID, Domain: person.Record.Domain, From: now.Handle, Root: cloakroom.Token(person.ID)}
+	securemem.Do(func() { ref.Issuer = s.records.IssuerTag(person.ID, t.source.Issuer) })
+	for _, other := range refs {
 		if !other.Tied() {
-			lead.Root = other.Handle
+			ref.Root = other.Handle
 		}
 		if other.From == now.Handle {
 			second = other.Handle
 		} else if other.Handle != now.Handle {
-			if err := s.allows(ctx, &other, leads, lead.Issuer); err != nil {
+			if err := s.allows(ctx, &other, refs, ref.Issuer); err != nil {
 				return second, err
 			}
 		}
@@ -125,23 +125,23 @@ func (s *Service) secondHandle(ctx context.Context, t *tie, person *store.Subjec
 	if second != (cloakroom.Token{}) {
 		return second, nil
 	}
-	return s.bindSecond(ctx, t, person, lead)
+	return s.bindSecond(ctx, t, person, ref)
 }
 
-// allows returns an error if lead, one of a person's leads, rules out adding a source of the given issuer.
-func (s *Service) allows(ctx context.Context, lead *store.OwnLead, all []store.OwnLead, issuer record.IssuerTag) error {
-	explains := func(other store.OwnLead) bool { return other.From == lead.Handle }
+// allows returns an error if ref, one of a person's references, rules out adding a source of the given issuer.
+func (s *Service) allows(ctx context.Context, ref *store.SourceReference, all []store.SourceReference, issuer record.IssuerTag) error {
+	explains := func(other store.SourceReference) bool { return other.From == ref.Handle }
 	switch {
-	case lead.Issuer == record.IssuerTag{} && !slices.ContainsFunc(all, explains):
+	case ref.Issuer == record.IssuerTag{} && !slices.ContainsFunc(all, explains):
 		return errOldSource
-	case lead.Issuer != issuer:
+	case ref.Issuer != issuer:
 		return nil
-	case !lead.Tied():
+	case !ref.Tied():
 		return errHasIssuer
 	}
-	// The tie that made this lead may have lost its source to another person between its two steps.
-	t, err := s.store.Follow(ctx, store.Linearizable, lead.From)
-	if err != nil || t.Known && t.ID != lead.ID {
+	// The tie that made this reference may have lost its source to another person between its two steps.
+	t, err := s.store.Follow(ctx, store.Linearizable, ref.From)
+	if err != nil || t.Known && t.ID != ref.ID {
 		return err
 	}
 	return errHasIssuer
@@ -149,7 +149,7 @@ func (s *Service) allows(ctx context.Context, lead *store.OwnLead, all []store.O
 
 // bindSecond adds a random handle to a person. It expects the person's version, so that the later of two
 // concurrent ties sees the earlier one.
-func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject, lead record.Lead) (second cloakroom.Token, err error) {
+func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject, ref record.Reference) (second cloakroom.Token, err error) {
 	if t.req.HasIfMatch && t.req.IfMatch != t.version {
 		return second, cloakroom.ErrVersion
 	}
@@ -167,7 +167,7 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject,
 		return second, err
 	}
 	second = cloakroom.Token(drawn)
-	result, _, err := s.proposeLead(ctx, c, second, lead)
+	result, _, err := s.proposeReference(ctx, c, second, ref)
 	if err != nil {
 		return second, err
 	}
@@ -190,10 +190,10 @@ func bindCommand(subject cloakroom.Token, head *command.SubjectRecord, epoch uin
 		Subject: subject, Domain: head.Domain, Expiry: head.Expiry, SchemaEpoch: epoch}
 }
 
-// proposeLead proposes a command that puts a lead under a handle.
-func (s *Service) proposeLead(ctx context.Context, c command.Command, handle cloakroom.Token, lead record.Lead) (result command.Result, at cloakroom.Index, err error) {
+// proposeReference proposes a command that puts a reference under a handle.
+func (s *Service) proposeReference(ctx context.Context, c command.Command, handle cloakroom.Token, ref record.Reference) (result command.Result, at cloakroom.Index, err error) {
 	sealed := make([]byte, 0, command.MaxLinkRecordBytes)
-	if securemem.Do(func() { sealed, err = s.records.SealLead(sealed, handle, lead) }); err != nil {
+	if securemem.Do(func() { sealed, err = s.records.SealReference(sealed, handle, ref) }); err != nil {
 		return result, at, err
 	}
 	c.Links = []command.Link{{Kind: command.Handle, Token: handle, Record: sealed}}

@@ -94,7 +94,7 @@ func (s *Service) planTies(ctx context.Context, c *access.Caller, batch *api.Che
 	return ties, s.encryptTies(ties, batch, paths)
 }
 
-// encryptTies draws the second handles, and encrypts the leads into the commands.
+// encryptTies draws the second handles, and encrypts the references into the commands.
 func (s *Service) encryptTies(ties []firstTie, batch *api.Check, paths []store.SourcePath) error {
 	if len(ties) == 0 {
 		return nil
@@ -119,11 +119,11 @@ func (s *Service) encryptTies(ties []firstTie, batch *api.Check, paths []store.S
 			t.bind.Links, t.forward.Links = links[2*k:2*k+1], links[2*k+1:2*k+2]
 			t.bind.Links[0] = command.Link{Kind: command.Handle, Token: seconds[k]}
 			t.forward.Links[0] = command.Link{Kind: command.Handle, Token: handle}
-			lead := record.Lead{ID: id, Domain: t.bind.Domain, From: handle, Root: cloakroom.Token(id), Issuer: s.records.IssuerTag(id, batch.Issuer)}
-			if memory, err = s.store.EncryptLink(&t.bind.Links[0], lead, memory); err != nil {
+			ref := record.Reference{ID: id, Domain: t.bind.Domain, From: handle, Root: cloakroom.Token(id), Issuer: s.records.IssuerTag(id, batch.Issuer)}
+			if memory, err = s.store.EncryptLink(&t.bind.Links[0], ref, memory); err != nil {
 				return
 			}
-			if memory, err = s.store.EncryptLink(&t.forward.Links[0], record.Lead{ID: cloakroom.Pseudonym(seconds[k])}, memory); err != nil {
+			if memory, err = s.store.EncryptLink(&t.forward.Links[0], record.Reference{ID: cloakroom.Pseudonym(seconds[k])}, memory); err != nil {
 				return
 			}
 		}

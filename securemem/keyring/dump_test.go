@@ -205,7 +205,7 @@ func useFile(t *testing.T, cfg Config, k *Keyring) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g, err := recovery.NewGathering(recovery.Config{Memory: cfg.Memory, Cluster: cfg.Cluster, Public: *public})
+	g, err := recovery.NewCollector(recovery.Config{Memory: cfg.Memory, Cluster: cfg.Cluster, Public: *public})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,9 +6,9 @@
 // post-quantum age identity, to which keyring files are encrypted. The secret itself is stored nowhere.
 //
 // [Make] creates the shares when a cluster is founded, and [Deliver] encrypts each to its custodian.
-// After a full stop, [Gathering.Offer] takes the shares one by one and returns the seed when it has k.
+// After a full stop, [Collector.Offer] takes the shares one by one and returns the seed when it has k.
 //
-// Secrets and shares exist only in guarded memory. A [Gathering] is safe for concurrent use.
+// Secrets and shares exist only in guarded memory. A [Collector] is safe for concurrent use.
 package recovery
 
 import (

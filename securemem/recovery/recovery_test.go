@@ -42,9 +42,9 @@ func texts(t testing.TB, mem *securemem.Memory, k, n int) (Public, []string) {
 	return *public, list
 }
 
-func gathering(t testing.TB, mem *securemem.Memory, public Public) *Gathering {
+func collector(t testing.TB, mem *securemem.Memory, public Public) *Collector {
 	t.Helper()
-	g, err := NewGathering(Config{Memory: mem, Cluster: testCluster, Public: public})
+	g, err := NewCollector(Config{Memory: mem, Cluster: testCluster, Public: public})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestAnyKSharesRestoreTheSecret(t *testing.T) {
 			t.Fatalf("%v: %+v, %v", c, public, err)
 		}
 		file := sealed(t, public, "the keyring")
-		g := gathering(t, mem, public)
+		g := collector(t, mem, public)
 		for i, at := range rnd.Perm(c[1])[:c[0]] {
 			p, seed, err := g.Offer([]byte(shares[at]))
 			if err != nil || p.Have != i+1 || p.Threshold != c[0] || (seed != nil) != (i+1 == c[0]) {
@@ -118,7 +118,7 @@ func opened(t *testing.T, file []byte, seed *securemem.Secret) string {
 func TestTheClusterIsPartOfTheSecret(t *testing.T) {
 	mem := securememtest.Open(t)
 	public, shares := texts(t, mem, 1, 1)
-	g, err := NewGathering(Config{Memory: mem, Cluster: [16]byte{9}, Public: public})
+	g, err := NewCollector(Config{Memory: mem, Cluster: [16]byte{9}, Public: public})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +132,7 @@ func TestOfferRefuses(t *testing.T) {
 	mem := securememtest.Open(t)
 	public, shares := texts(t, mem, 3, 4)
 	_, foreign := texts(t, mem, 3, 4)
-	g := gathering(t, mem, public)
+	g := collector(t, mem, public)
 	if _, _, err := g.Offer([]byte(shares[1])); err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +189,7 @@ func TestSharesLapse(t *testing.T) {
 	mem := securememtest.Open(t)
 	public, shares := texts(t, mem, 3, 3)
 	synctest.Test(t, func(t *testing.T) {
-		g := gathering(t, mem, public)
+		g := collector(t, mem, public)
 		offer := func(i, have int) {
 			t.Helper()
 			if p, _, err := g.Offer([]byte(shares[i])); err != nil || p.Have != have {
@@ -198,7 +198,7 @@ func TestSharesLapse(t *testing.T) {
 		}
 		offer(0, 1)
 		until := g.Progress().Until
-		<-time.After(Patience - 1)
+		<-time.After(ShareTimeout - 1)
 		offer(1, 2)
 		if p := g.Progress(); p.Until != until {
 			t.Errorf("the second share moves the end from %v to %v", until, p.Until)
@@ -206,7 +206,7 @@ func TestSharesLapse(t *testing.T) {
 		<-time.After(1)
 		synctest.Wait()
 		if p := g.Progress(); p.Have != 0 || !p.Until.IsZero() {
-			t.Errorf("after %v: %+v", Patience, p)
+			t.Errorf("after %v: %+v", ShareTimeout, p)
 		}
 		if g.values != nil {
 			t.Error("the shares are still there")
@@ -222,7 +222,7 @@ func TestSharesLapse(t *testing.T) {
 func TestGatheringCloses(t *testing.T) {
 	mem := securememtest.Open(t)
 	public, shares := texts(t, mem, 2, 2)
-	g := gathering(t, mem, public)
+	g := collector(t, mem, public)
 	if _, _, err := g.Offer([]byte(shares[0])); err != nil {
 		t.Fatal(err)
 	}
@@ -242,10 +242,10 @@ func TestFaults(t *testing.T) {
 			t.Errorf("%d of %d: made", c[0], c[1])
 		}
 	}
-	_, err := NewGathering(Config{})
+	_, err := NewCollector(Config{})
 	for _, want := range []string{"memory", "cluster id", "recipient"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("NewGathering: %v, no word of %s", err, want)
+			t.Errorf("NewCollector: %v, no word of %s", err, want)
 		}
 	}
 }

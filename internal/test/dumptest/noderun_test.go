@@ -142,13 +142,13 @@ func (c *founded) opened(t *testing.T, mem *securemem.Memory) (blob, seed *secur
 	if err != nil {
 		t.Fatal(err)
 	}
-	gathering, err := recovery.NewGathering(recovery.Config{Memory: mem, Cluster: id, Public: header.Recovery})
+	collector, err := recovery.NewCollector(recovery.Config{Memory: mem, Cluster: id, Public: header.Recovery})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer gathering.Close()
+	defer collector.Close()
 	for _, share := range c.Shares[:2] {
-		if _, seed, err = gathering.Offer([]byte(share)); err != nil {
+		if _, seed, err = collector.Offer([]byte(share)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -16,8 +16,8 @@ import (
 type Bounds struct {
 	// Lease is how stale a read by lease may be, on the history's clock.
 	Lease time.Duration
-	// Patience is the timeout of the search for one subject. The default is one minute.
-	Patience time.Duration
+	// Timeout is the timeout of the search for one subject. The default is one minute.
+	Timeout time.Duration
 }
 
 // Fault is a subject whose operations a model can't explain.
@@ -34,8 +34,8 @@ func (f Fault) String() string { return fmt.Sprintf("subject %d, %v: %s", f.Subj
 //
 // Each version must be written only once, and no write may make a subject absent again.
 func Check(ops []Operation, b Bounds) (faults []Fault) {
-	if b.Patience == 0 {
-		b.Patience = time.Minute
+	if b.Timeout == 0 {
+		b.Timeout = time.Minute
 	}
 	bySubject := make(map[int][]Operation)
 	for _, op := range ops {
@@ -97,11 +97,11 @@ func malformed(ops []Operation) string {
 // one. Otherwise it names the first read that no order explains.
 func (m Model) check(ops []Operation, b Bounds) string {
 	steps := m.steps(ops, b)
-	switch decide(steps, b.Patience) {
+	switch decide(steps, b.Timeout) {
 	case porcupine.Ok:
 		return ""
 	case porcupine.Unknown:
-		return fmt.Sprintf("no order found within %v, nor that there is none", b.Patience)
+		return fmt.Sprintf("no order found within %v, nor that there is none", b.Timeout)
 	}
 	var writes, reads []porcupine.Operation
 	for _, s := range steps {
@@ -112,7 +112,7 @@ func (m Model) check(ops []Operation, b Bounds) string {
 		}
 	}
 	slices.SortStableFunc(reads, func(x, y porcupine.Operation) int { return cmp.Compare(x.Return, y.Return) })
-	n := sort.Search(len(reads), func(n int) bool { return decide(slices.Concat(writes, reads[:n]), b.Patience) != porcupine.Ok })
+	n := sort.Search(len(reads), func(n int) bool { return decide(slices.Concat(writes, reads[:n]), b.Timeout) != porcupine.Ok })
 	if n == 0 {
 		return "no order explains the writes"
 	}

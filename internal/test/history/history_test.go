@@ -288,7 +288,7 @@ func TestManyReadsOfGone(t *testing.T) {
 		ops = append(ops, write(3000+100*i, 3000+100*i+150, State(i+1), uint64(i+1)), lease(3000+100*i, 3000+100*i+170, State(i+1), 0))
 	}
 	ops = append(ops, write(6200, 8990, Erased, 31), write(7000, 8995, Erased, 32))
-	b := Bounds{Lease: 20000, Patience: 10 * time.Second}
+	b := Bounds{Lease: 20000, Timeout: 10 * time.Second}
 	begin := time.Now()
 	if faults := Check(ops, b); len(faults) > 0 {
 		t.Errorf("%v...", faults[0].What[:80])

@@ -56,7 +56,7 @@ type advice struct {
 // adviceIn finds the advice in a file: the last argument of problem and warn, the Action beside
 // a Text, and the results of the functions that are named for giving advice.
 func (t *Tree) adviceIn(f *File) (found []advice) {
-	health := f.Room == "cmd/cloakroom/health"
+	health := f.Package == "cmd/cloakroom/health"
 	add := func(e ast.Expr) {
 		for _, e := range valuesOf(f, e) {
 			if text := textOf(e); strings.Trim(text, "… ") != "" {
@@ -67,7 +67,7 @@ func (t *Tree) adviceIn(f *File) (found []advice) {
 	ast.Inspect(f.AST, func(node ast.Node) bool {
 		switch n := node.(type) {
 		case *ast.CallExpr:
-			if name := calledName(n); (health || f.Room == "node/internal/certs") && (name == "problem" || name == "warn") && len(n.Args) > 0 {
+			if name := calledName(n); (health || f.Package == "node/internal/certs") && (name == "problem" || name == "warn") && len(n.Args) > 0 {
 				add(n.Args[len(n.Args)-1])
 			}
 		case *ast.CompositeLit:

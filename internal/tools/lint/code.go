@@ -31,8 +31,8 @@ func (t *Tree) eachUse(f *File, visit func(sel *ast.SelectorExpr, imported strin
 	})
 }
 
-// starters are the packages that may start goroutines. Each go statement says what stops it.
-var starters = []string{
+// mayStartGoroutines are the packages that may start goroutines. Each go statement says what stops it.
+var mayStartGoroutines = []string{
 	"securemem", "cluster/replica", "cluster/wal", "cluster/confirm", "cluster/peer", "cluster/gossip", "cluster",
 	"cluster/internal/dirclient", "cluster/internal/monitor", "cluster/internal/reconcile", "cluster/internal/recovery", "cluster/internal/rollback",
 	"node/audit", "node/audittrail", "node/api", "node/operator",
@@ -44,12 +44,12 @@ var starters = []string{
 
 func goStatement(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {
-		if _, helper := helped(f.Room); helper || slices.Contains(starters, f.Room) {
+		if _, helper := testedPackage(f.Package); helper || slices.Contains(mayStartGoroutines, f.Package) {
 			continue
 		}
 		ast.Inspect(f.AST, func(node ast.Node) bool {
 			if stmt, ok := node.(*ast.GoStmt); ok {
-				report(f.Path, t.line(stmt), fmt.Sprintf("%q may not start goroutines", f.Room))
+				report(f.Path, t.line(stmt), fmt.Sprintf("%q may not start goroutines", f.Package))
 			}
 			return true
 		})
@@ -86,7 +86,7 @@ func seedCorpus(t *Tree, report func(string, int, string)) {
 			if !ok || !f.Test || fn.Recv != nil || !strings.HasPrefix(fn.Name.Name, "Fuzz") {
 				continue
 			}
-			folder := path.Join(f.Room, "testdata", "fuzz", fn.Name.Name)
+			folder := path.Join(f.Package, "testdata", "fuzz", fn.Name.Name)
 			if !t.holdsFiles(folder) {
 				report(f.Path, t.line(fn), folder+" holds no seed")
 			}
@@ -124,7 +124,7 @@ const maxFileLines = 700
 func longFile(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(true) {
 		if lines := strings.Count(f.Text, "\n"); lines > maxFileLines {
-			report(f.Path, 0, strconv.Itoa(lines)+" lines: is it one room?")
+			report(f.Path, 0, strconv.Itoa(lines)+" lines: split it by job")
 		}
 	}
 }

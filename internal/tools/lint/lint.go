@@ -27,11 +27,11 @@ type Tree struct {
 
 // File is one file of the tree.
 type File struct {
-	Path string // with slashes, from the root
-	Room string // its folder; "" is the root package
-	Text string
-	AST  *ast.File // nil unless a Go file outside testdata
-	Test bool      // a _test.go file
+	Path    string // with slashes, from the root
+	Package string // its folder; "" is the root package
+	Text    string
+	AST     *ast.File // nil unless a Go file outside testdata
+	Test    bool      // a _test.go file
 }
 
 // Finding is one place that breaks a rule.
@@ -93,9 +93,9 @@ func (t *Tree) load(fsys fs.FS, name string) (*File, error) {
 	if strings.IndexByte(string(text[:min(len(text), 8000)]), 0) >= 0 {
 		return nil, nil
 	}
-	file := &File{Path: name, Room: path.Dir(name), Text: string(text), Test: strings.HasSuffix(name, "_test.go")}
-	if file.Room == "." {
-		file.Room = ""
+	file := &File{Path: name, Package: path.Dir(name), Text: string(text), Test: strings.HasSuffix(name, "_test.go")}
+	if file.Package == "." {
+		file.Package = ""
 	}
 	if strings.HasSuffix(name, ".go") && !strings.Contains(name, "testdata/") {
 		file.AST, err = parser.ParseFile(t.fset, name, text, parser.ParseComments|parser.SkipObjectResolution)
@@ -132,7 +132,7 @@ func (t *Tree) goFiles(tests bool) []*File {
 func (t *Tree) packages() map[string][]*File {
 	packages := map[string][]*File{}
 	for _, f := range t.goFiles(false) {
-		packages[f.Room] = append(packages[f.Room], f)
+		packages[f.Package] = append(packages[f.Package], f)
 	}
 	return packages
 }
@@ -145,7 +145,7 @@ func lineOf(text string, offset int) int { return 1 + strings.Count(text[:offset
 // All returns every rule.
 func All() []Rule {
 	return []Rule{
-		{"floor-plan", floorPlan},
+		{"imports", checkImports},
 		{"module-owner", moduleOwner},
 		{"module-reason", moduleReason},
 		{"package-owner", packageOwner},

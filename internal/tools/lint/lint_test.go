@@ -84,7 +84,7 @@ func checkMade(t *testing.T, fired map[string]bool) {
 		"client/open.go:3: left-open: left open: to" + "do\n" +
 		"client/paths.md:2: machine: belongs to one machine: /wo" + "rk/\n" +
 		"client/paths.md:2: machine: belongs to one machine: proxy.gol" + "ang.org\n" +
-		"client/volume.go:0: long-file: 701 lines: is it one room?"
+		"client/volume.go:0: long-file: 701 lines: split it by job"
 	check(t, files, want, fired)
 }
 

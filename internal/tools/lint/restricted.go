@@ -40,9 +40,9 @@ var restricted = map[string]restriction{
 	"os/signal":    {},
 }
 
-// carriers are the files that connect a real cluster to the network and the disk, with the
+// systemFiles are the files that connect a real cluster to the network and the disk, with the
 // names that each may use. They implement only the defaults of Config.
-var carriers = map[string][]string{
+var systemFiles = map[string][]string{
 	"cluster/peer/carrier.go":  {"Dialer", "ListenConfig", "DefaultResolver"},
 	"cluster/disk/os.go":       {"File", "O_*", "OpenFile", "ReadFile", "Rename", "Remove", "RemoveAll", "MkdirAll", "ReadDir", "Stat", "Open"},
 	"cluster/disk/os_linux.go": {"OpenFile", "O_*"},
@@ -69,7 +69,7 @@ func listed(patterns []string, name string) bool {
 
 func clusterConfig(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {
-		if f.Room != "cluster" && !strings.HasPrefix(f.Room, "cluster/") {
+		if f.Package != "cluster" && !strings.HasPrefix(f.Package, "cluster/") {
 			continue
 		}
 		for _, spec := range f.AST.Imports {
@@ -83,7 +83,7 @@ func clusterConfig(t *Tree, report func(string, int, string)) {
 		}
 		t.eachUse(f, func(sel *ast.SelectorExpr, imported string) {
 			w, is := restricted[imported]
-			if is && !w.whole() && w.forbids(sel.Sel.Name) && !listed(carriers[f.Path], sel.Sel.Name) {
+			if is && !w.whole() && w.forbids(sel.Sel.Name) && !listed(systemFiles[f.Path], sel.Sel.Name) {
 				report(f.Path, t.line(sel), imported+"."+sel.Sel.Name+" comes in through Config")
 			}
 		})

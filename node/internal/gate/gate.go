@@ -27,7 +27,7 @@ type Gate struct {
 	Log     *audit.Log
 	Trail   *audittrail.Trail
 	Budgets *budget.Gate
-	Records *record.Room
+	Records *record.Codec
 
 	scratch sync.Pool // of *hashing
 }

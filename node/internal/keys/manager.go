@@ -35,7 +35,7 @@ type Manager struct {
 // installed is a keyring, the record codec that is derived from it, and how the node got it.
 type installed struct {
 	ring         *keyring.Keyring
-	records      *record.Room
+	records      *record.Codec
 	at           time.Duration // uptime
 	byCustodians bool          // the keys came from an unseal
 	confirmed    atomic.Bool   // the keys match the directory

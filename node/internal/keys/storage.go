@@ -24,7 +24,7 @@ type StorageCipher struct {
 func NewStorageCipher(m *Manager) *StorageCipher { return &StorageCipher{keys: m} }
 
 // Records lends the record codec until the Manager is closed.
-func (c *StorageCipher) Records() *record.Room { return c.keys.current.Load().records }
+func (c *StorageCipher) Records() *record.Codec { return c.keys.current.Load().records }
 
 // SnapshotsOpened returns the number of snapshots that were decrypted and verified.
 func (c *StorageCipher) SnapshotsOpened() uint64 { return c.opened.Load() }

@@ -48,12 +48,12 @@ type Replica interface {
 // Config holds the dependencies of an Index. Every field is required.
 type Config struct {
 	Memory  *securemem.Memory
-	Records *record.Room
+	Records *record.Codec
 	Queues  *Queues
 
-	Fields  func() []Field                  // by the newest schema, ascending by number
-	Replica func(cloakroom.ShardID) Replica // nil if this node has none
-	HasRoom func(bytes int) bool            // reports whether the index may take that much record memory
+	Fields        func() []Field                  // by the newest schema, ascending by number
+	Replica       func(cloakroom.ShardID) Replica // nil if this node has none
+	HasFreeMemory func(bytes int) bool            // reports whether the index may take that much record memory
 
 	Logger *slog.Logger
 	Uptime func() time.Duration
@@ -104,7 +104,7 @@ func New(cfg Config) (*Index, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make search keys: %w", err)
 	}
-	x.store.slab, x.store.hasCapacity = cfg.Memory.Arena().NewSlab("search"), cfg.HasRoom
+	x.store.slab, x.store.hasCapacity = cfg.Memory.Arena().NewSlab("search"), cfg.HasFreeMemory
 	return x, nil
 }
 

@@ -60,9 +60,9 @@ func (u *Unsealer) OpenKeyring(file []byte, seed *securemem.Secret) (*keyring.Ke
 	return ring, nil
 }
 
-// NewGathering reads the keyring file, and returns it with an empty gathering for the shares that its
+// NewCollector reads the keyring file, and returns it with an empty collector for the shares that its
 // header lists.
-func (u *Unsealer) NewGathering() (*recovery.Gathering, []byte, error) {
+func (u *Unsealer) NewCollector() (*recovery.Collector, []byte, error) {
 	if u.node.Folder == nil {
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "this node keeps nothing on disk")
 	}
@@ -80,8 +80,8 @@ func (u *Unsealer) NewGathering() (*recovery.Gathering, []byte, error) {
 	if directory.ID(header.Cluster) != u.node.ClusterID {
 		return nil, nil, u.damagedKeyring(errors.New("it is of another cluster than node.json"))
 	}
-	gathering, err := recovery.NewGathering(recovery.Config{Memory: u.node.Memory, Cluster: u.node.ClusterID, Public: header.Recovery, Now: u.node.Now})
-	return gathering, file, err
+	collector, err := recovery.NewCollector(recovery.Config{Memory: u.node.Memory, Cluster: u.node.ClusterID, Public: header.Recovery, Now: u.node.Now})
+	return collector, file, err
 }
 
 // damagedKeyring logs err, and returns an error that tells the custodian what to do instead.

@@ -39,7 +39,7 @@ func (o *ownShares) has(share []byte) (found bool) {
 }
 
 // addTo offers the shares to g, and returns the seed if g then has enough.
-func (o *ownShares) addTo(g *recovery.Gathering) (have recovery.Progress, seed *securemem.Secret, err error) {
+func (o *ownShares) addTo(g *recovery.Collector) (have recovery.Progress, seed *securemem.Secret, err error) {
 	for _, own := range o.list {
 		own.text.Use(func(buf []byte) { have, seed, err = g.Offer(shareIn(buf)) })
 		if seed != nil || err != nil && !errors.Is(err, cloakroom.ErrShare) { // ErrShare: g may already have this share
@@ -99,9 +99,9 @@ func (u *Unsealer) checkOwnShares(public *recovery.Public) (err error) {
 func (u *Unsealer) WipeShares() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.gathering != nil {
-		u.gathering.Close()
-		u.gathering = nil
+	if u.collector != nil {
+		u.collector.Close()
+		u.collector = nil
 	}
 	if u.own.needed > 0 {
 		u.own.wipe()
@@ -136,7 +136,7 @@ func (u *Unsealer) UnsealWithFiles(ctx context.Context) bool {
 	err := u.beginUnseal()
 	var seed *securemem.Secret
 	if err == nil {
-		_, seed, err = u.own.addTo(u.gathering)
+		_, seed, err = u.own.addTo(u.collector)
 	}
 	if seed == nil {
 		err = cmp.Or(err, cloakroom.ErrShare)

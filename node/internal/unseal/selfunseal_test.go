@@ -27,13 +27,13 @@ func TestOwnSharesOutlastAGatheringButNotTheUnseal(t *testing.T) {
 		u := &Unsealer{node: &local.Node{Now: time.Now, Stage: &stage.Tracker{Logger: log}}}
 		u.node.Stage.Set(stage.Sealed)
 		u.own = ownShares{list: []ownShare{{text: shares[0]}}, needed: 3}
-		if u.gathering, err = recovery.NewGathering(recovery.Config{Memory: memory, Cluster: [16]byte{1}, Public: *public}); err != nil {
+		if u.collector, err = recovery.NewCollector(recovery.Config{Memory: memory, Cluster: [16]byte{1}, Public: *public}); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {
 			shares[1].Use(func(text []byte) { _, err = u.Unseal(t.Context(), text) })
 			before := u.Progress().Given
-			<-time.After(2 * recovery.Patience)
+			<-time.After(2 * recovery.ShareTimeout)
 			if after := u.Progress().Given; before != 2 || after != 1 || err != nil {
 				t.Fatalf("%d shares, later %d, want 2 and 1: %v", before, after, err)
 			}

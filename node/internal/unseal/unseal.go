@@ -29,7 +29,7 @@ type Unsealer struct {
 	unsealed   chan *keyring.Keyring // holds the keyring of an unseal until the node takes it
 
 	mu        sync.Mutex
-	gathering *recovery.Gathering // nil before the first share
+	collector *recovery.Collector // nil before the first share
 	file      []byte              // the keyring file that the shares must open
 	own       ownShares
 	closed    bool
@@ -54,8 +54,8 @@ func (u *Unsealer) Close() {
 	defer u.mu.Unlock()
 	u.closed = true
 	u.own.wipe()
-	if u.gathering != nil {
-		u.gathering.Close()
+	if u.collector != nil {
+		u.collector.Close()
 	}
 	select {
 	case ring := <-u.unsealed:
@@ -83,9 +83,9 @@ func (u *Unsealer) Unseal(ctx context.Context, share []byte) (sysapi.UnsealStatu
 	if len(u.own.list) < u.own.needed && u.own.has(share) {
 		return u.gathered(), cloakroom.Because(cloakroom.ErrShare, "this node has that share in a file: bring another one")
 	}
-	have, seed, err := u.gathering.Offer(share)
+	have, seed, err := u.collector.Offer(share)
 	if err == nil && seed == nil {
-		have, seed, err = u.own.addTo(u.gathering) // every time, because a gathering expires
+		have, seed, err = u.own.addTo(u.collector) // every time, because a collector expires
 	}
 	status := u.StatusOf(have)
 	if err != nil || seed == nil {
@@ -117,13 +117,13 @@ func (u *Unsealer) openWith(ctx context.Context, seed *securemem.Secret, by stri
 	return nil
 }
 
-// beginUnseal creates the gathering of shares if there is none. The caller holds u.mu.
+// beginUnseal creates the collector of shares if there is none. The caller holds u.mu.
 func (u *Unsealer) beginUnseal() (err error) {
 	if u.closed {
 		return cloakroom.ErrUnavailable
 	}
-	if u.gathering == nil {
-		u.gathering, u.file, err = u.NewGathering()
+	if u.collector == nil {
+		u.collector, u.file, err = u.NewCollector()
 	}
 	return err
 }
@@ -143,12 +143,12 @@ func (u *Unsealer) Progress() sysapi.UnsealStatus {
 
 // gathered returns the progress of the unseal, including share files. The caller holds u.mu.
 func (u *Unsealer) gathered() sysapi.UnsealStatus {
-	p := u.gathering.Progress()
+	p := u.collector.Progress()
 	p.Have = max(p.Have, min(len(u.own.list), p.Threshold))
 	return u.StatusOf(p)
 }
 
-// StatusOf converts the progress of a gathering to the document for operators.
+// StatusOf converts the progress of a collector to the document for operators.
 func (u *Unsealer) StatusOf(p recovery.Progress) sysapi.UnsealStatus {
 	s := sysapi.UnsealStatus{Sealed: true, Given: p.Have, Needed: p.Threshold}
 	if !p.Until.IsZero() {

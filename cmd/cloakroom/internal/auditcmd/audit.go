@@ -183,7 +183,7 @@ func checkFile(env *cli.Env, check *audit.Check, path string) error {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
 	defer f.Close()
-	unpacked, _, err := audit.Unpack(f)
+	unpacked, _, err := audit.Decompress(f)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
@@ -303,7 +303,7 @@ Run 'audit verify' on the output to learn whether entries are missing.`,
 // printLog prints one audit log file. It ends a truncated last line with a newline, so that the
 // first line of the next file stays intact.
 func printLog(out io.Writer, file io.Reader) error {
-	text, _, err := audit.Unpack(file)
+	text, _, err := audit.Decompress(file)
 	if err != nil {
 		return err
 	}

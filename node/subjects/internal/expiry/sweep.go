@@ -33,7 +33,7 @@ const sweepEvery = 10 * time.Second
 // Config holds the dependencies of a Sweeper and an Announcer. Every field is required.
 type Config struct {
 	Cluster *cluster.Cluster
-	Records *record.Room
+	Records *record.Codec
 	Access  *access.Control
 	Store   *store.Store
 	Flags   *flags.Manager
@@ -57,7 +57,7 @@ type Sweeper struct {
 func (s *Sweeper) Run(ctx context.Context) {
 	wait.Every(ctx, sweepEvery, func() {
 		// Only a garbage collection wipes allocations made in securemem.Do, so an idle node needs one too.
-		collector.Tidy(sweepEvery / 2)
+		collector.ReleaseMemory(sweepEvery / 2)
 		for _, shard := range s.Cluster.Directory().Shards {
 			if err := s.Shard(ctx, shard.ID); err != nil && ctx.Err() == nil && s.Cluster.Leads(shard.ID) { // else the next leader sweeps
 				s.Logger.Warn("cannot delete expired values", "shard", shard.ID, "error", err)

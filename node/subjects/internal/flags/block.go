@@ -27,22 +27,22 @@ func (m *Manager) CheckNotBlocked(t *store.SourcePath) error {
 
 // BlocksOf returns a block for each source of a person. The list is not nil.
 func (m *Manager) BlocksOf(ctx context.Context, person *store.Subject) ([]directory.Flag, error) {
-	leads, err := m.Store.LeadsOf(ctx, person)
+	refs, err := m.Store.ReferencesOf(ctx, person)
 	if err != nil {
 		return nil, err
 	}
 	blocks := []directory.Flag{}
-	for _, lead := range leads {
-		handle := lead.Handle
-		if lead.Tied() {
-			t, err := m.Store.Follow(ctx, store.Linearizable, lead.From)
+	for _, ref := range refs {
+		handle := ref.Handle
+		if ref.Tied() {
+			t, err := m.Store.Follow(ctx, store.Linearizable, ref.From)
 			if err != nil {
 				return nil, err
 			}
 			if t.Known && (t.ID != person.ID || t.Forward == nil) {
-				continue // another person won the source, or it has a lead of its own
+				continue // another person won the source, or it has a reference of its own
 			}
-			handle = lead.From
+			handle = ref.From
 		}
 		blocks = append(blocks, m.BlockOf(handle))
 	}

@@ -21,7 +21,7 @@ import (
 // Manager reads and changes the flags of people. It is safe for concurrent use.
 type Manager struct {
 	Cluster *cluster.Cluster
-	Records *record.Room
+	Records *record.Codec
 	Access  *access.Control
 	Store   *store.Store
 	Now     func() time.Time

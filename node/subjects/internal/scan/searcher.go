@@ -22,7 +22,7 @@ import (
 // Config holds the dependencies of a Searcher. Every field is required.
 type Config struct {
 	Cluster *cluster.Cluster
-	Records *record.Room
+	Records *record.Codec
 	Memory  *securemem.Memory
 	Access  *access.Control
 	Queues  *search.Queues
@@ -40,7 +40,7 @@ type Searcher struct {
 // New returns a Searcher with an empty index. Run [Searcher.UpdateIndex] to fill it.
 func New(cfg Config) (*Searcher, error) {
 	index, err := search.New(search.Config{
-		Memory: cfg.Memory, Records: cfg.Records, Queues: cfg.Queues, HasRoom: cfg.Cluster.HasFreeMemory,
+		Memory: cfg.Memory, Records: cfg.Records, Queues: cfg.Queues, HasFreeMemory: cfg.Cluster.HasFreeMemory,
 		Logger: cfg.Logger, Uptime: cfg.Uptime,
 		Fields: func() []search.Field { return cfg.Access.Rules().Indexed },
 		Replica: func(id cloakroom.ShardID) search.Replica {

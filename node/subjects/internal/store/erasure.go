@@ -41,12 +41,12 @@ func (s *Store) Unconfirmed(at cloakroom.Index, err error) error {
 const CleanupTimeout = time.Second
 
 // RemoveForwards removes the forwards that led to an erased person. The sweeper removes any that remain.
-func (s *Store) RemoveForwards(ctx context.Context, leads []OwnLead) {
+func (s *Store) RemoveForwards(ctx context.Context, refs []SourceReference) {
 	ctx, cancel := context.WithTimeout(ctx, CleanupTimeout)
 	defer cancel()
-	for _, lead := range leads {
-		if lead.Tied() {
-			_ = s.RemoveDeadForward(ctx, lead.From)
+	for _, ref := range refs {
+		if ref.Tied() {
+			_ = s.RemoveDeadForward(ctx, ref.From)
 		}
 	}
 }

@@ -61,7 +61,7 @@ func (s *Store) FindLiving(ctx context.Context, c *access.Caller, waits []cloakr
 }
 
 // openAlias decrypts the record of an alias, and returns the subject's first pseudonym.
-func openAlias(records *record.Room, alias cloakroom.Pseudonym, sealed []byte) (id cloakroom.Pseudonym, err error) {
+func openAlias(records *record.Codec, alias cloakroom.Pseudonym, sealed []byte) (id cloakroom.Pseudonym, err error) {
 	token, err := records.Token(cloakroom.SubjectField, alias)
 	if err != nil {
 		return id, err

@@ -19,11 +19,11 @@ import (
 
 // SourcePath is the result of following the handle of a source.
 type SourcePath struct {
-	record.Lead // of the person, if known
-	Known       bool
-	Handle      cloakroom.Token
-	Slot        cloakroom.Slot // of the last handle on the path
-	Forward     []byte         // the encrypted forward under the handle, if there is one
+	record.Reference // of the person, if known
+	Known            bool
+	Handle           cloakroom.Token
+	Slot             cloakroom.Slot // of the last handle on the path
+	Forward          []byte         // the encrypted forward under the handle, if there is one
 }
 
 // DeadEnd reports whether the handle is forwarded to a person who is gone. That never
@@ -47,14 +47,14 @@ func (s *Store) Follow(ctx context.Context, how Consistency, handle cloakroom.To
 	if err != nil || records.At(0) == nil {
 		return t, err
 	}
-	first, err := s.openLead(handle, records.At(0))
+	first, err := s.openReference(handle, records.At(0))
 	if err != nil || !command.IsForward(records.At(0)) {
-		t.Lead, t.Known = first, err == nil
+		t.Reference, t.Known = first, err == nil
 		t.Root = handle
 		return t, err
 	}
 	second := cloakroom.Token(first.ID)
-	t.Forward, _ = command.DecodeHandle(records.At(0)) // openLead has checked it
+	t.Forward, _ = command.DecodeHandle(records.At(0)) // openReference has checked it
 	t.Slot = s.Records.HandleSlot(second)
 	records, err = s.ReadSlot(ctx, how, t.Slot, second)
 	if err == nil && records.At(0) == nil && how.Level != Linearizable.Level { // that replica may be behind
@@ -63,7 +63,7 @@ func (s *Store) Follow(ctx context.Context, how Consistency, handle cloakroom.To
 	if err != nil || records.At(0) == nil {
 		return t, err
 	}
-	t.Lead, err = s.openLead(second, records.At(0))
+	t.Reference, err = s.openReference(second, records.At(0))
 	t.Known = err == nil
 	return t, err
 }
@@ -78,8 +78,8 @@ func (s *Store) PseudonymIn(ctx context.Context, how Consistency, t *SourcePath,
 	if err != nil || records.At(0) == nil {
 		return id, false, err
 	}
-	lead, err := s.openLead(further, records.At(0))
-	return lead.ID, err == nil, err
+	ref, err := s.openReference(further, records.At(0))
+	return ref.ID, err == nil, err
 }
 
 // PersonState is the stored state of a person.
@@ -120,24 +120,24 @@ func (s *Store) StateOf(ctx context.Context, how Consistency, t *SourcePath, fie
 	return now, nil
 }
 
-// openLead decodes and decrypts the record that is stored under a handle.
-func (s *Store) openLead(handle cloakroom.Token, stored []byte) (lead record.Lead, err error) {
+// openReference decodes and decrypts the record that is stored under a handle.
+func (s *Store) openReference(handle cloakroom.Token, stored []byte) (ref record.Reference, err error) {
 	sealed, err := command.DecodeHandle(stored)
 	if err != nil {
-		return lead, fmt.Errorf("read handle: %v", err) // not the caller's fault
+		return ref, fmt.Errorf("read handle: %v", err) // not the caller's fault
 	}
-	securemem.Do(func() { lead, err = s.Records.OpenLead(handle, sealed) })
-	return lead, err
+	securemem.Do(func() { ref, err = s.Records.OpenReference(handle, sealed) })
+	return ref, err
 }
 
-// OwnLead is a lead to a person's first pseudonym, with the handle that it lies under.
-type OwnLead struct {
-	record.Lead
+// SourceReference is a reference to a person's first pseudonym, with the handle that it lies under.
+type SourceReference struct {
+	record.Reference
 	Handle cloakroom.Token
 }
 
-// LeadsOf returns one lead for each source of a person.
-func (s *Store) LeadsOf(ctx context.Context, person *Subject) (leads []OwnLead, err error) {
+// ReferencesOf returns one reference for each source of a person.
+func (s *Store) ReferencesOf(ctx context.Context, person *Subject) (refs []SourceReference, err error) {
 	var handles []cloakroom.Token
 	for i := range person.Record.Links.Len() {
 		if kind, token := person.Record.Links.At(i); kind == command.Handle {
@@ -152,12 +152,12 @@ func (s *Store) LeadsOf(ctx context.Context, person *Subject) (leads []OwnLead, 
 		if records.At(i) == nil {
 			continue // the person has gone since
 		}
-		var lead record.Lead
-		if lead, err = s.openLead(handles[i], records.At(i)); lead.ID == person.ID {
-			leads = append(leads, OwnLead{lead, handles[i]})
+		var ref record.Reference
+		if ref, err = s.openReference(handles[i], records.At(i)); ref.ID == person.ID {
+			refs = append(refs, SourceReference{ref, handles[i]})
 		}
 	}
-	return leads, err
+	return refs, err
 }
 
 // Unforward removes the forward of a path that is a dead end.
@@ -176,10 +176,10 @@ func (s *Store) RemoveDeadForward(ctx context.Context, handle cloakroom.Token) e
 	return s.Unforward(ctx, &t)
 }
 
-// EncryptLink encrypts the lead to as the record of l, appending to memory.
-func (s *Store) EncryptLink(l *command.Link, to record.Lead, memory []byte) ([]byte, error) {
+// EncryptLink encrypts the reference to as the record of l, appending to memory.
+func (s *Store) EncryptLink(l *command.Link, to record.Reference, memory []byte) ([]byte, error) {
 	from := len(memory)
-	memory, err := s.Records.SealLead(memory, l.Token, to)
+	memory, err := s.Records.SealReference(memory, l.Token, to)
 	l.Record = memory[from:len(memory):len(memory)]
 	return memory, err
 }

@@ -36,11 +36,11 @@ func (s *Store) FollowAll(ctx context.Context, how Consistency, handles []cloakr
 		if stored == nil {
 			continue
 		}
-		if t.Lead, err = s.openLead(t.Handle, stored); !command.IsForward(stored) {
+		if t.Reference, err = s.openReference(t.Handle, stored); !command.IsForward(stored) {
 			t.Known, t.Root = true, t.Handle
 			continue
 		}
-		t.Forward, _ = command.DecodeHandle(stored) // openLead has checked it
+		t.Forward, _ = command.DecodeHandle(stored) // openReference has checked it
 		t.Slot = s.Records.HandleSlot(cloakroom.Token(t.ID))
 		forwarded, at = append(forwarded, t), append(at, Position{view.ShardOf(t.Slot), cloakroom.Token(t.ID)})
 	}
@@ -52,7 +52,7 @@ func (s *Store) FollowAll(ctx context.Context, how Consistency, handles []cloakr
 		if t := forwarded[k]; records.At(k) == nil {
 			*t, err = s.Follow(ctx, how, t.Handle)
 		} else {
-			t.Lead, err = s.openLead(at[k].Token, records.At(k))
+			t.Reference, err = s.openReference(at[k].Token, records.At(k))
 			t.Known = true
 		}
 	}

@@ -24,7 +24,7 @@ import (
 // Store reads and changes records in the shards. Every field is required. It is safe for concurrent use.
 type Store struct {
 	Cluster *cluster.Cluster
-	Records *record.Room
+	Records *record.Codec
 	Access  *access.Control
 	Logger  *slog.Logger
 }

@@ -9,7 +9,7 @@ import (
 // subjects from an older copy of a shard.
 type Tokens struct {
 	// Records returns the record codec. It is a function because the cluster opens before the codec exists.
-	Records func() *record.Room
+	Records func() *record.Codec
 }
 
 // Fields returns the tokens of those fields of a subject.

@@ -38,7 +38,7 @@ const (
 // Server opens streams of events. It is safe for concurrent use.
 type Server struct {
 	Cluster *cluster.Cluster
-	Records *record.Room
+	Records *record.Codec
 	Access  *access.Control
 	Gate    *gate.Gate
 	Opaque  opaque.Codec

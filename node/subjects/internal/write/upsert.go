@@ -71,7 +71,7 @@ func (w *write) drawPerson(ctx context.Context) (err error) {
 	}
 	p.ID, err = w.Records.Draw(w.Records.HandleSlot(p.Handle), w.Random)
 	p.Domain, p.answer = p.domain, p.ID
-	if w.rules.View.Settings.Level > 0 { // the first release cannot read a lead with an issuer
+	if w.rules.View.Settings.Level > 0 { // the first release cannot read a reference with an issuer
 		securemem.Do(func() { p.Issuer = w.Records.IssuerTag(p.ID, w.Source.Issuer) })
 	}
 	return err
@@ -121,12 +121,12 @@ func (w *write) encryptLinks(p *person, c *command.Command, memory []byte) ([]by
 	}
 	if !p.Known {
 		handle := command.Link{Kind: command.Handle, Token: p.Handle}
-		memory, err := w.Store.EncryptLink(&handle, p.Lead, memory)
+		memory, err := w.Store.EncryptLink(&handle, p.Reference, memory)
 		c.Links = append(p.links[:0], handle)
 		return memory, err
 	}
 	handle := command.Link{Kind: command.Handle, Token: w.Records.DomainHandle(p.Root, p.domain)}
-	memory, err := w.Store.EncryptLink(&handle, record.Lead{ID: p.answer, Domain: p.domain}, memory)
+	memory, err := w.Store.EncryptLink(&handle, record.Reference{ID: p.answer, Domain: p.domain}, memory)
 	if err != nil {
 		return memory, err
 	}
@@ -134,7 +134,7 @@ func (w *write) encryptLinks(p *person, c *command.Command, memory []byte) ([]by
 	if alias.Token, err = w.Records.Token(cloakroom.SubjectField, p.answer); err != nil {
 		return memory, err
 	}
-	memory, err = w.Store.EncryptLink(&alias, record.Lead{ID: p.ID, Domain: p.Domain}, memory)
+	memory, err = w.Store.EncryptLink(&alias, record.Reference{ID: p.ID, Domain: p.Domain}, memory)
 	c.Links = append(p.links[:0], handle, alias) // the command's SortFields puts them in order
 	return memory, err
 }

@@ -37,7 +37,7 @@ import (
 // Writer stores subjects. Every exported field is required. It is safe for concurrent use.
 type Writer struct {
 	Cluster  *cluster.Cluster
-	Records  *record.Room
+	Records  *record.Codec
 	Keys     *keyring.Keyring
 	Access   *access.Control
 	Gate     *gate.Gate

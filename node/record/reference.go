@@ -2,30 +2,30 @@ package record
 
 import "cloakroom"
 
-// Lead points from a handle to a person's pseudonym. It is stored, encrypted, under the handle.
+// Reference points from a handle to a person's pseudonym. It is stored, encrypted, under the handle.
 // Its plaintext has one of three lengths:
 //
 //	offset  size  content
 //	0       16    ID
 //	16      8     [Issuer, from cluster level 1 on]
 //	24      32    [From and Root, if the source was tied to an existing person]
-type Lead struct {
+type Reference struct {
 	ID     cloakroom.Pseudonym
 	Domain cloakroom.Domain // the domain of ID; stored in the record's header
-	Issuer IssuerTag        // zero if unknown, or if the lead points to an alias
+	Issuer IssuerTag        // zero if unknown, or if the reference points to an alias
 	From   cloakroom.Token  // the handle of the tied source
 	Root   cloakroom.Token  // the handles of the person's aliases are derived from Root
 }
 
 // Tied reports whether the source was tied to a person who already existed.
-func (l *Lead) Tied() bool { return l.From != cloakroom.Token{} }
+func (l *Reference) Tied() bool { return l.From != cloakroom.Token{} }
 
 // IssuerTag tells whether two sources of one person have the same issuer. The tags of
 // two people cannot be compared.
 type IssuerTag [8]byte
 
 // IssuerTag returns the tag of an issuer for the person whose first pseudonym is id.
-func (r *Room) IssuerTag(id cloakroom.Pseudonym, issuer []byte) IssuerTag {
+func (r *Codec) IssuerTag(id cloakroom.Pseudonym, issuer []byte) IssuerTag {
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextIssuer, id[:], issuer)
 	clear(id[:]) // id has escaped to the heap
@@ -39,9 +39,9 @@ const (
 	tiedLead   = taggedLead + 32
 )
 
-// SealLead encrypts l for storage under tok and appends the record to dst. Unless l is tied, the
+// SealReference encrypts l for storage under tok and appends the record to dst. Unless l is tied, the
 // record has [SealedPseudonym] bytes.
-func (r *Room) SealLead(dst []byte, tok cloakroom.Token, l Lead) ([]byte, error) {
+func (r *Codec) SealReference(dst []byte, tok cloakroom.Token, l Reference) ([]byte, error) {
 	var text [tiedLead]byte
 	copy(text[:], l.ID[:])
 	copy(text[bareLead:], l.Issuer[:])
@@ -56,20 +56,20 @@ func (r *Room) SealLead(dst []byte, tok cloakroom.Token, l Lead) ([]byte, error)
 	return r.Seal(dst, tok, cloakroom.AliasField, l.Domain, 0, false, text[:size])
 }
 
-// OpenLead decrypts the lead that is stored under tok. It returns [ErrRecord] if rec is not that lead.
-func (r *Room) OpenLead(tok cloakroom.Token, rec []byte) (Lead, error) {
+// OpenReference decrypts the reference that is stored under tok. It returns [ErrRecord] if rec is not that reference.
+func (r *Codec) OpenReference(tok cloakroom.Token, rec []byte) (Reference, error) {
 	if len(rec) > len(blockBuffer{}) {
-		return Lead{}, ErrRecord
+		return Reference{}, ErrRecord
 	}
-	// The heap is good enough: a lead holds no value, and requests keep pseudonyms on the heap too.
+	// The heap is good enough: a reference holds no value, and requests keep pseudonyms on the heap too.
 	b := r.buffers.Get().(*blockBuffer)
 	defer r.buffers.Put(b)
 	defer clear(b[:len(rec)])
 	text, h, err := r.Open(b[:0], tok, cloakroom.AliasField, rec)
 	if err != nil {
-		return Lead{}, err
+		return Reference{}, err
 	}
-	l := Lead{Domain: h.Domain}
+	l := Reference{Domain: h.Domain}
 	switch len(text) {
 	case tiedLead:
 		l.From, l.Root = cloakroom.Token(text[taggedLead:]), cloakroom.Token(text[taggedLead+16:])
@@ -81,5 +81,5 @@ func (r *Room) OpenLead(tok cloakroom.Token, rec []byte) (Lead, error) {
 		l.ID = cloakroom.Pseudonym(text)
 		return l, nil
 	}
-	return Lead{}, ErrRecord
+	return Reference{}, ErrRecord
 }

@@ -13,18 +13,18 @@ import (
 	"cloakroom/securemem/hybrid"
 )
 
-// Patience is the timeout of an attempt, counted from its first share. When it passes, the shares
+// ShareTimeout is the timeout of an attempt, counted from its first share. When it passes, the shares
 // are wiped and the custodians must start again.
-const Patience = 15 * time.Minute
+const ShareTimeout = 15 * time.Minute
 
-// Progress says how many shares a [Gathering] has and needs.
+// Progress says how many shares a [Collector] has and needs.
 type Progress struct {
 	Have      int       `json:"have"`
 	Threshold int       `json:"threshold"`
 	Until     time.Time `json:"until,omitzero"` // when the collected shares expire
 }
 
-// Config configures a [Gathering].
+// Config configures a [Collector].
 type Config struct {
 	Memory  *securemem.Memory
 	Cluster [16]byte
@@ -33,8 +33,8 @@ type Config struct {
 	Now func() time.Time
 }
 
-// Gathering collects shares until there are enough of them.
-type Gathering struct {
+// Collector collects shares until there are enough of them.
+type Collector struct {
 	cfg Config
 
 	mu      sync.Mutex
@@ -46,8 +46,8 @@ type Gathering struct {
 	closed  bool
 }
 
-// NewGathering returns a Gathering without shares. The caller must close it.
-func NewGathering(cfg Config) (*Gathering, error) {
+// NewCollector returns a Collector without shares. The caller must close it.
+func NewCollector(cfg Config) (*Collector, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
@@ -61,17 +61,17 @@ func NewGathering(cfg Config) (*Gathering, error) {
 	if err := errors.Join(append(faults, cfg.Public.Check())...); err != nil {
 		return nil, fmt.Errorf("gather shares: %w", err)
 	}
-	return &Gathering{cfg: cfg}, nil
+	return &Collector{cfg: cfg}, nil
 }
 
 // Progress returns the progress of the current attempt.
-func (g *Gathering) Progress() Progress {
+func (g *Collector) Progress() Progress {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.progress()
 }
 
-func (g *Gathering) progress() Progress {
+func (g *Collector) progress() Progress {
 	return Progress{Have: len(g.indexes), Threshold: g.cfg.Public.Threshold, Until: g.until}
 }
 
@@ -80,7 +80,7 @@ func (g *Gathering) progress() Progress {
 //
 // It returns [cloakroom.ErrShare] with a reason, and changes nothing, if the share is malformed,
 // belongs to another cluster, was never issued, or has already been offered.
-func (g *Gathering) Offer(text []byte) (Progress, *securemem.Secret, error) {
+func (g *Collector) Offer(text []byte) (Progress, *securemem.Secret, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed {
@@ -115,7 +115,7 @@ func (g *Gathering) Offer(text []byte) (Progress, *securemem.Secret, error) {
 
 // add decodes a share into the first shareBytes of buf, checks it, and appends its value to the
 // values that follow in buf.
-func (g *Gathering) add(buf, text []byte) error {
+func (g *Collector) add(buf, text []byte) error {
 	defer clear(buf[:shareBytes])
 	s, hash, err := readShare(buf[:shareBytes], text)
 	if err != nil {
@@ -133,7 +133,7 @@ func (g *Gathering) add(buf, text []byte) error {
 }
 
 // restore combines the shares.
-func (g *Gathering) restore() (*securemem.Secret, error) {
+func (g *Collector) restore() (*securemem.Secret, error) {
 	defer collector.Run() // only here, so that refused shares cannot keep the collector busy
 	seed, err := g.cfg.Memory.NewSecret(hybrid.SeedBytes)
 	if err != nil {
@@ -151,10 +151,10 @@ func (g *Gathering) restore() (*securemem.Secret, error) {
 }
 
 // startTimer starts the timeout of the current attempt.
-func (g *Gathering) startTimer() {
-	g.until = g.cfg.Now().Add(Patience)
+func (g *Collector) startTimer() {
+	g.until = g.cfg.Now().Add(ShareTimeout)
 	attempt := g.attempt
-	g.timer = time.AfterFunc(Patience, func() { // reset stops it
+	g.timer = time.AfterFunc(ShareTimeout, func() { // reset stops it
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		if g.attempt == attempt {
@@ -164,7 +164,7 @@ func (g *Gathering) startTimer() {
 }
 
 // reset wipes the collected shares and ends the attempt.
-func (g *Gathering) reset() {
+func (g *Collector) reset() {
 	if g.timer != nil {
 		g.timer.Stop()
 	}
@@ -176,7 +176,7 @@ func (g *Gathering) reset() {
 }
 
 // Close wipes the collected shares. Offer fails afterwards.
-func (g *Gathering) Close() {
+func (g *Collector) Close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.reset()

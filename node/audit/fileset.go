@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// Shelf is the set of files of one log: the live file and the rotated ones.
-type Shelf struct {
+// FileSet is the set of files of one log: the live file and the rotated ones.
+type FileSet struct {
 	Dir string
 	// Live is the name of the file that is being written. Rotated files add "." or "-" and a
 	// number or date to it. "": every file in Dir belongs to the log.
@@ -46,8 +46,8 @@ func (v *logFile) id() string {
 	return id
 }
 
-// Unpack returns the text of a file that may be compressed with gzip or bzip2.
-func Unpack(file io.Reader) (text io.Reader, plain bool, err error) {
+// Decompress returns the text of a file that may be compressed with gzip or bzip2.
+func Decompress(file io.Reader) (text io.Reader, plain bool, err error) {
 	r := bufio.NewReader(file)
 	switch magic, err := r.Peek(2); {
 	case err != nil && err != io.EOF:
@@ -62,14 +62,14 @@ func Unpack(file io.Reader) (text io.Reader, plain bool, err error) {
 }
 
 // holds reports whether a file of that name belongs to the log.
-func (s Shelf) holds(name string) bool {
+func (s FileSet) holds(name string) bool {
 	rest, ours := strings.CutPrefix(name, s.Live)
 	rotated := len(rest) > 1 && (rest[0] == '.' || rest[0] == '-') && rest[1] >= '0' && rest[1] <= '9'
 	return ours && name == filepath.Base(name) && (s.Live == "" || rest == "" || rotated)
 }
 
 // open opens a file and reads its first entry. An empty file has the zero Head.
-func (s Shelf) open(name string) (*os.File, logFile, error) {
+func (s FileSet) open(name string) (*os.File, logFile, error) {
 	path, v := filepath.Join(s.Dir, name), logFile{name: name}
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, v, errors.New("it is not a regular file") // reading a pipe would take lines out of it
@@ -85,7 +85,7 @@ func (s Shelf) open(name string) (*os.File, logFile, error) {
 }
 
 func (v *logFile) readFirst(file io.Reader) error {
-	text, plain, err := Unpack(file)
+	text, plain, err := Decompress(file)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (v *logFile) readFirst(file io.Reader) error {
 }
 
 // listFiles returns the files that have entries, oldest first, and a fault for each unreadable one.
-func (s Shelf) listFiles(ctx context.Context) (list []logFile, faults []string) {
+func (s FileSet) listFiles(ctx context.Context) (list []logFile, faults []string) {
 	add := func(name string) {
 		f, v, err := s.open(name)
 		if err == nil {
@@ -134,7 +134,7 @@ func (s Shelf) listFiles(ctx context.Context) (list []logFile, faults []string) 
 }
 
 // reopen opens a file that was listed, and may have another name by now.
-func (s Shelf) reopen(ctx context.Context, name, id string) (*os.File, error) {
+func (s FileSet) reopen(ctx context.Context, name, id string) (*os.File, error) {
 	if f := s.openIf(name, id); f != nil {
 		return f, nil
 	}
@@ -148,7 +148,7 @@ func (s Shelf) reopen(ctx context.Context, name, id string) (*os.File, error) {
 }
 
 // openIf opens a file of the log if it has that id, and returns nil otherwise.
-func (s Shelf) openIf(name, id string) *os.File {
+func (s FileSet) openIf(name, id string) *os.File {
 	if !s.holds(name) {
 		return nil
 	}
@@ -161,7 +161,7 @@ func (s Shelf) openIf(name, id string) *os.File {
 }
 
 // Files returns a handle for each file, oldest first.
-func (s Shelf) Files(ctx context.Context) (handles []string, err error) {
+func (s FileSet) Files(ctx context.Context) (handles []string, err error) {
 	list, faults := s.listFiles(ctx)
 	if len(faults) > 0 {
 		return nil, errors.New(faults[0])
@@ -173,7 +173,7 @@ func (s Shelf) Files(ctx context.Context) (handles []string, err error) {
 }
 
 // Piece returns up to size bytes of a file as it is stored. A shorter result means the end of the file.
-func (s Shelf) Piece(ctx context.Context, handle string, offset, size int64) ([]byte, error) {
+func (s FileSet) Piece(ctx context.Context, handle string, offset, size int64) ([]byte, error) {
 	id, name, _ := strings.Cut(handle, ":")
 	f, err := s.reopen(ctx, name, id)
 	if err != nil {

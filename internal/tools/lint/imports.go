@@ -11,13 +11,13 @@ import (
 
 const module = "cloakroom"
 
-// plan lists the packages, and which packages each may import. Imports go one way. "" is the
+// allowed lists the packages, and which packages each may import. Imports go one way. "" is the
 // root package. A name that ends in "/*" stands for every package below it.
 //
 // An unlisted package below X/internal may import whatever X may.
 // A package of test helpers called <package>test may import its package and whatever that may
 // import. Test files may import anything, because they combine packages on purpose.
-var plan = map[string][]string{
+var allowed = map[string][]string{
 	"":                  {},
 	"securemem":         {""},
 	"securemem/hybrid":  {"securemem", "internal/collector"},
@@ -175,44 +175,44 @@ func command(more ...string) []string {
 // forAll are the packages that every other package may import.
 var forAll = []string{"internal/actions", "internal/dates", "internal/duration", "internal/osfile", "internal/wait"}
 
-func floorPlan(t *Tree, report func(string, int, string)) {
+func checkImports(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {
-		allowed, known := allowedImports(f.Room)
+		list, known := allowedImports(f.Package)
 		if !known {
-			report(f.Path, 0, "the room "+strconv.Quote(f.Room)+" is not on the floor plan")
+			report(f.Path, 0, "the package "+strconv.Quote(f.Package)+" is not in the table of imports")
 			continue
 		}
 		for _, spec := range f.AST.Imports {
 			pkg, ours := packageOf(importPath(spec))
-			if ours && !covers(forAll, pkg) && !covers(allowed, pkg) {
-				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Room, pkg))
+			if ours && !covers(forAll, pkg) && !covers(list, pkg) {
+				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Package, pkg))
 			}
 		}
 	}
 }
 
-// allowedImports returns the packages that pkg may import, and whether the plan covers pkg.
+// allowedImports returns the packages that pkg may import, and whether the table covers pkg.
 func allowedImports(pkg string) ([]string, bool) {
-	if allowed, known := plan[pkg]; known {
-		return allowed, true
+	if list, known := allowed[pkg]; known {
+		return list, true
 	}
 	if owner, _, inner := strings.Cut(pkg, "/internal/"); inner {
 		return allowedImports(owner)
 	}
-	base, helper := helped(pkg)
-	allowed, known := plan[base]
-	return append(slices.Clone(allowed), base), known && helper
+	base, helper := testedPackage(pkg)
+	list, known := allowed[base]
+	return append(slices.Clone(list), base), known && helper
 }
 
-// helped returns the package that a package of test helpers belongs to: cluster/state
+// testedPackage returns the package that a package of test helpers belongs to: cluster/state
 // for cluster/state/statetest.
-func helped(pkg string) (base string, helper bool) {
+func testedPackage(pkg string) (base string, helper bool) {
 	base = path.Dir(pkg)
 	return base, pkg == base+"/"+path.Base(base)+"test"
 }
 
-func covers(allowed []string, pkg string) bool {
-	return slices.ContainsFunc(allowed, func(pattern string) bool {
+func covers(list []string, pkg string) bool {
+	return slices.ContainsFunc(list, func(pattern string) bool {
 		prefix, wild := strings.CutSuffix(pattern, "*")
 		return pattern == pkg || wild && strings.HasPrefix(pkg, prefix)
 	})
@@ -283,9 +283,9 @@ func moduleOwner(t *Tree, report func(string, int, string)) {
 			if !external(imported) {
 				continue
 			}
-			allowed := owners[ownedModule(imported)]
-			if !covers(allowed, f.Room) && !(f.Test && slices.Contains(allowed, "test")) {
-				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Room, imported))
+			list := owners[ownedModule(imported)]
+			if !covers(list, f.Package) && !(f.Test && slices.Contains(list, "test")) {
+				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Package, imported))
 			}
 		}
 	}
@@ -316,9 +316,9 @@ var packageOwners = map[string][]string{
 func packageOwner(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {
 		for _, spec := range f.AST.Imports {
-			allowed, owned := packageOwners[importPath(spec)]
-			if owned && !slices.Contains(allowed, f.Room) {
-				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Room, importPath(spec)))
+			list, owned := packageOwners[importPath(spec)]
+			if owned && !slices.Contains(list, f.Package) {
+				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Package, importPath(spec)))
 			}
 		}
 	}

@@ -12,9 +12,9 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// Config configures a [Room].
+// Config configures a [Codec].
 type Config struct {
-	// Keyring supplies the ciphers. Close the Room before the keyring.
+	// Keyring supplies the ciphers. Close the Codec before the keyring.
 	Keyring *keyring.Keyring
 	// Memory supplies the pads: the scratch buffers in which values are assembled for encryption.
 	Memory *securemem.Memory
@@ -28,8 +28,8 @@ type Config struct {
 	Pads int
 }
 
-// Room encrypts and decrypts records and derives storage tokens. It is safe for concurrent use.
-type Room struct {
+// Codec encrypts and decrypts records and derives storage tokens. It is safe for concurrent use.
+type Codec struct {
 	keys    *keyring.Keyring
 	cluster [16]byte
 	rand    io.Reader
@@ -39,8 +39,8 @@ type Room struct {
 	buffers sync.Pool // of *blockBuffer
 }
 
-// New returns a Room that uses the keys of cfg.Keyring.
-func New(cfg Config) (*Room, error) {
+// New returns a Codec that uses the keys of cfg.Keyring.
+func New(cfg Config) (*Codec, error) {
 	if cfg.Rand == nil {
 		cfg.Rand = rand.Reader
 	}
@@ -61,20 +61,20 @@ func New(cfg Config) (*Room, error) {
 		faults = append(faults, fmt.Errorf("%d pads: want 1 to 64", cfg.Pads))
 	}
 	if err := errors.Join(faults...); err != nil {
-		return nil, fmt.Errorf("new record room: %w", err)
+		return nil, fmt.Errorf("new record codec: %w", err)
 	}
-	r := &Room{keys: cfg.Keyring, cluster: cfg.Cluster, rand: cfg.Rand}
+	r := &Codec{keys: cfg.Keyring, cluster: cfg.Cluster, rand: cfg.Rand}
 	r.blocks.New = func() any { return new(block) }
 	r.buffers.New = func() any { return new(blockBuffer) }
 	r.openers.New = func() any { return newOpener(r) }
 	if err := r.pads.make(cfg.Memory, cfg.Pads); err != nil {
-		return nil, fmt.Errorf("new record room: %w", err)
+		return nil, fmt.Errorf("new record codec: %w", err)
 	}
 	return r, nil
 }
 
 // Close frees the pads. No other call may be running or follow.
-func (r *Room) Close() { r.pads.destroy() }
+func (r *Codec) Close() { r.pads.destroy() }
 
 // additionalData is a buffer for the additional data of one record: header, cluster id, token and
 // field number. The header varies in length and is right-aligned, so the other parts never move.

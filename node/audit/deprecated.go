@@ -1,0 +1,27 @@
+package audit
+
+import (
+	"context"
+	"io"
+	"time"
+)
+
+// Shelf is the former name of [FileSet].
+//
+// Deprecated: Use FileSet.
+type Shelf = FileSet
+
+// Unpack is the former name of Decompress.
+//
+// Deprecated: Use Decompress.
+func Unpack(file io.Reader) (text io.Reader, plain bool, err error) { return Decompress(file) }
+
+// Meets is the former name of Overlaps.
+//
+// Deprecated: Use Overlaps.
+func (s Span) Meets(a, b time.Time) bool { return s.Overlaps(a, b) }
+
+// Shelf is the former name of Files.
+//
+// Deprecated: Use Files.
+func (s *Search) Shelf(ctx context.Context, files FileSet) { s.Files(ctx, files) }
