@@ -1,6 +1,5 @@
 // Package cloakroom defines the project's basic types, sentinel errors and limits. Every other package
-// may import it, so it imports none of them. Its only logic parses and prints these types, with one
-// exception: [TellTLS] answers a client that sends plain HTTP to a TLS port.
+// may import it. Its only logic parses and prints these types.
 //
 // A [Pseudonym] identifies a subject. A [Token] is the key under which one record of that subject is
 // stored. A [Slot] is a part of the token space, and decides which shard owns the subject.

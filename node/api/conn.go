@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cloakroom"
 	"cloakroom/internal/bearer"
 	"cloakroom/internal/httpspec"
+	"cloakroom/internal/plainhttp"
 	"cloakroom/internal/tlsrecord"
 )
 
@@ -304,7 +304,7 @@ func (c secureConn) ConnectionState() tls.ConnectionState {
 	c.SetDeadline(time.Now().Add(c.server.limits.Header)) //nolint:errcheck // a socket never fails here
 	c.requestStarted()                                    // Close also waits for the handshake
 	if err := c.tls.Handshake(); err != nil {
-		cloakroom.TellTLS(err)
+		plainhttp.Refuse(err)
 		c.wipe()
 	}
 	c.SetDeadline(time.Time{}) //nolint:errcheck // a socket never fails here

@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"time"
 
-	"cloakroom"
 	"cloakroom/internal/bearer"
 	"cloakroom/internal/httpspec"
+	"cloakroom/internal/plainhttp"
 	"cloakroom/internal/tlsrecord"
 )
 
@@ -96,7 +96,7 @@ type secureConn struct {
 func (c secureConn) ConnectionState() tls.ConnectionState {
 	c.SetDeadline(time.Now().Add(headerTimeout)) //nolint:errcheck // then the handshake fails, too
 	if err := c.tls.Handshake(); err != nil {
-		cloakroom.TellTLS(err)
+		plainhttp.Refuse(err)
 		c.stopReading()
 	}
 	c.SetDeadline(time.Time{}) //nolint:errcheck // as above

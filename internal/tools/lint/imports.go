@@ -18,7 +18,7 @@ const module = "cloakroom"
 // A package of test helpers called <package>test may import its package and whatever that may
 // import. Test files may import anything, because they combine packages on purpose.
 var allowed = map[string][]string{
-	"":                  {},
+	"":                  {"internal/plainhttp"},
 	"securemem":         {""},
 	"securemem/hybrid":  {"securemem", "internal/collector"},
 	"securemem/keyring": {"", "securemem", "securemem/hybrid", "securemem/recovery", "internal/collector"},
@@ -44,7 +44,7 @@ var allowed = map[string][]string{
 	"node/audittrail":   {"", "cluster", "cluster/command", "cluster/directory", "internal/problem", "internal/sysapi", "node/approval", "node/audit", "node/record", "securemem", "securemem/keyring"},
 	"node/events":       {""},
 	"node/record":       {"", "securemem", "securemem/keyring", "internal/jsonscan"},
-	"node/api":          {"", "securemem", "internal/bearer", "internal/httpspec", "internal/idtext", "internal/jsonscan", "internal/problem", "internal/tlsrecord"},
+	"node/api":          {"", "internal/plainhttp", "securemem", "internal/bearer", "internal/httpspec", "internal/idtext", "internal/jsonscan", "internal/problem", "internal/tlsrecord"},
 	"node/stage":        {""},
 	"node/metrics":      {"cluster", "node/api", "node/audit", "node/budget", "node/stage", "securemem"},
 	"node/approval":     {"", "cluster/directory"},
@@ -52,7 +52,7 @@ var allowed = map[string][]string{
 	"node/entry":        {"cluster/directory", "securemem", "node/internal/*"}, // deprecated names only
 	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/addrbook", "node/internal/certs", "node/internal/gate", "node/internal/handover", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/unseal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/recovery"},
 	"node/folder":       {"", "cluster/disk", "cluster/wal"},
-	"node/operator":     {"", "node/internal/gate", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
+	"node/operator":     {"", "internal/plainhttp", "node/internal/gate", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
 	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/elements", "internal/problem", "internal/sysapi", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
 	"client":            {"", "internal/httpspec", "internal/problem", "internal/sysapi"},
 	"bench":             {"", "client", "internal/*", "bench/*"},
@@ -150,6 +150,7 @@ var allowed = map[string][]string{
 	"internal/tools/changed":  {},
 	"internal/collector":      {},
 	"internal/test/ports":     {},
+	"internal/plainhttp":      {},
 	"internal/prefetch":       {},
 	"internal/problem":        {""},
 	"internal/httpspec":       {},

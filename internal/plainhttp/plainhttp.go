@@ -1,4 +1,5 @@
-package cloakroom
+// Package plainhttp answers a client that sends plain HTTP to a TLS port.
+package plainhttp
 
 import (
 	"crypto/tls"
@@ -8,15 +9,15 @@ import (
 	"time"
 )
 
-// tellsTLS is the answer to a plain HTTP request on a TLS port.
-var tellsTLS = func() string {
+// refusal is the answer to a plain HTTP request on a TLS port.
+var refusal = func() string {
 	const body = `{"type":"/problems/malformed","title":"malformed request","status":400,"detail":"this port speaks TLS: use https://; nothing was done"}` + "\n"
 	return fmt.Sprintf("HTTP/1.1 400 Bad Request\r\nContent-Type: application/problem+json\r\nCache-Control: no-store\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 }()
 
-// TellTLS answers a client whose TLS handshake failed with err because it speaks
+// Refuse answers a client whose TLS handshake failed with err because it speaks
 // plain HTTP. It sends nothing after any other failure.
-func TellTLS(err error) {
+func Refuse(err error) {
 	var header tls.RecordHeaderError
 	if !errors.As(err, &header) || header.Conn == nil {
 		return
@@ -29,7 +30,7 @@ func TellTLS(err error) {
 	if conn.SetDeadline(time.Now().Add(time.Second)) != nil {
 		return
 	}
-	if _, err := conn.Write([]byte(tellsTLS)); err != nil {
+	if _, err := conn.Write([]byte(refusal)); err != nil {
 		return
 	}
 	// Closing with unread input resets the connection, and the client would lose

@@ -1,0 +1,8 @@
+package cloakroom
+
+import "cloakroom/internal/plainhttp"
+
+// TellTLS answers a client whose TLS handshake failed with err because it speaks plain HTTP.
+//
+// Deprecated: The node's servers do this themselves, and net/http does the same for other servers.
+func TellTLS(err error) { plainhttp.Refuse(err) }
