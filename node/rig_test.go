@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"cloakroom"
+	"cloakroom/internal/collector"
 	"cloakroom/node"
 	"cloakroom/securemem"
 )
@@ -27,6 +28,7 @@ func TestMain(m *testing.M) {
 	if !given {
 		_ = flag.Set("test.parallel", "4") // there is such a flag
 	}
+	collector.DisableForTest() // internal/test/dumptest checks what stays in memory
 	code := m.Run()
 	for _, h := range slices.Concat(townsfolk, hermits) {
 		if err := h.node.Close(); err != nil {

@@ -27,6 +27,7 @@ var cycles struct {
 	sync.Mutex
 	begun   atomic.Uint64
 	planned atomic.Bool
+	off     atomic.Bool
 }
 
 // Soon schedules a collection of everything that is unreachable now. The collection starts
@@ -43,6 +44,9 @@ func Soon() {
 // Run returns once everything that is unreachable now has been collected. Calls that arrive
 // while cycles are running share the next ones. It is safe for concurrent use.
 func Run() {
+	if cycles.off.Load() {
+		return
+	}
 	before := cycles.begun.Load()
 	cycles.Lock()
 	defer cycles.Unlock()
@@ -71,3 +75,7 @@ func ReleaseMemory(period time.Duration) {
 		debug.FreeOSMemory()
 	}
 }
+
+// DisableForTest turns [Run] and [Soon] off for the rest of the process. It is for tests that run dozens of nodes
+// in one process and do not inspect its memory: every cycle scans the heap of all those nodes.
+func DisableForTest() { cycles.off.Store(true) }

@@ -42,7 +42,7 @@ func texts(t testing.TB, mem *securemem.Memory, k, n int) (Public, []string) {
 	return *public, list
 }
 
-func collector(t testing.TB, mem *securemem.Memory, public Public) *Collector {
+func newCollector(t testing.TB, mem *securemem.Memory, public Public) *Collector {
 	t.Helper()
 	g, err := NewCollector(Config{Memory: mem, Cluster: testCluster, Public: public})
 	if err != nil {
@@ -64,7 +64,7 @@ func TestAnyKSharesRestoreTheSecret(t *testing.T) {
 			t.Fatalf("%v: %+v, %v", c, public, err)
 		}
 		file := sealed(t, public, "the keyring")
-		g := collector(t, mem, public)
+		g := newCollector(t, mem, public)
 		for i, at := range rnd.Perm(c[1])[:c[0]] {
 			p, seed, err := g.Offer([]byte(shares[at]))
 			if err != nil || p.Have != i+1 || p.Threshold != c[0] || (seed != nil) != (i+1 == c[0]) {
@@ -132,7 +132,7 @@ func TestOfferRefuses(t *testing.T) {
 	mem := securememtest.Open(t)
 	public, shares := texts(t, mem, 3, 4)
 	_, foreign := texts(t, mem, 3, 4)
-	g := collector(t, mem, public)
+	g := newCollector(t, mem, public)
 	if _, _, err := g.Offer([]byte(shares[1])); err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +189,7 @@ func TestSharesLapse(t *testing.T) {
 	mem := securememtest.Open(t)
 	public, shares := texts(t, mem, 3, 3)
 	synctest.Test(t, func(t *testing.T) {
-		g := collector(t, mem, public)
+		g := newCollector(t, mem, public)
 		offer := func(i, have int) {
 			t.Helper()
 			if p, _, err := g.Offer([]byte(shares[i])); err != nil || p.Have != have {
@@ -222,7 +222,7 @@ func TestSharesLapse(t *testing.T) {
 func TestGatheringCloses(t *testing.T) {
 	mem := securememtest.Open(t)
 	public, shares := texts(t, mem, 2, 2)
-	g := collector(t, mem, public)
+	g := newCollector(t, mem, public)
 	if _, _, err := g.Offer([]byte(shares[0])); err != nil {
 		t.Fatal(err)
 	}
