@@ -12,8 +12,8 @@ import (
 	"cloakroom/node"
 )
 
-// ward adds a service that must name its actors, who each get that many people in an hour.
-func ward(each, all int) func(*node.Config) {
+// withActorBudget adds a service that must name its actors, who each get that many people in an hour.
+func withActorBudget(each, all int) func(*node.Config) {
 	return func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "ward", Token: []byte("token-ward"), Grant: directory.Grant{
 			Actions: []directory.Action{directory.Resolve, directory.Read, directory.Deposit, directory.Update, directory.Erase, directory.Rights, directory.SchemaRead},
@@ -22,12 +22,12 @@ func ward(each, all int) func(*node.Config) {
 	}
 }
 
-func acting(actor string) []string {
+func asActor(actor string) []string {
 	return []string{"Authorization", "Bearer token-ward", "Cloakroom-Actor", actor}
 }
 
-// gently resolves with partial_budget, and checks how many of the ids, from the first on, fit.
-func (h *house) gently(fit int, ids []string, as ...string) answer {
+// resolvePartial resolves with partial_budget, and checks how many of the ids, from the first on, fit.
+func (h *testNode) resolvePartial(fit int, ids []string, as ...string) response {
 	h.t.Helper()
 	var got struct {
 		Subjects   map[string]any
@@ -36,7 +36,7 @@ func (h *house) gently(fit int, ids []string, as ...string) answer {
 	}
 	backwards := slices.Clone(ids)
 	slices.Reverse(backwards)
-	a := h.insist("POST", "/v1/resolve", `{"partial_budget":true,`+resolving(`"display_name"`, backwards...)[1:], as...).want(h.t, 200, "")
+	a := h.callWithRetry("POST", "/v1/resolve", `{"partial_budget":true,`+resolveBody(`"display_name"`, backwards...)[1:], as...).want(h.t, 200, "")
 	a.decode(h.t, &got)
 	if got.OverBudget == nil || len(got.Subjects)+len(got.Missing) != fit || !slices.Equal(slices.Sorted(slices.Values(got.OverBudget)), slices.Sorted(slices.Values(ids[fit:]))) {
 		h.t.Fatalf("got %s, want the first %d of %v", a.body, fit, ids)
@@ -45,52 +45,52 @@ func (h *house) gently(fit int, ids []string, as ...string) answer {
 }
 
 func TestACallerOverItsBudgetCanAskForThePeopleWhoCount(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 2, func(cfg *node.Config) { reception(3)(cfg); cfg.Shards = 1 })
+	nodes := mustStartCluster(t, 2, func(cfg *node.Config) { withReception(3)(cfg); cfg.Shards = 1 })
 	h := nodes[0]
 	ids := append(h.depositAll([]string{ada, ada}), newID())
 	ids = append(ids, h.depositAll([]string{ada, ada})...)
-	h.gently(3, ids[:3], asReception...)
-	h.insist("DELETE", "/v1/subjects/"+ids[1], "").want(t, 200, "")
+	h.resolvePartial(3, ids[:3], asReception...)
+	h.callWithRetry("DELETE", "/v1/subjects/"+ids[1], "").want(t, 200, "")
 	for _, h := range nodes { // the second has not shown anybody yet
-		if a := h.gently(2, []string{ids[0], ids[1], ids[3]}, asReception...); a.header.Get("Retry-After") == "" || strings.Count(a.body, "Ada") != 1 {
+		if a := h.resolvePartial(2, []string{ids[0], ids[1], ids[3]}, asReception...); a.header.Get("Retry-After") == "" || strings.Count(a.body, "Ada") != 1 {
 			t.Errorf("got %v %s", a.header, a.body)
 		}
-		if a := h.gently(3, ids, asReception...); a.header.Get("Retry-After") != "" {
+		if a := h.resolvePartial(3, ids, asReception...); a.header.Get("Retry-After") != "" {
 			t.Error("a request that never fits has Retry-After")
 		}
-		h.gently(0, ids[3:], asReception...)
+		h.resolvePartial(0, ids[3:], asReception...)
 	}
-	h.insist("POST", "/v1/resolve", resolving(`"display_name"`, ids[0], ids[3]), asReception...).want(t, 429, "budget")
+	h.callWithRetry("POST", "/v1/resolve", resolveBody(`"display_name"`, ids[0], ids[3]), asReception...).want(t, 429, "budget")
 	h.wantReaders(ids[3], "")
 	if !strings.Contains(h.node.AuditLines(), `"over_budget":2`) || strings.Count(h.logs.String(), "a principal is at its budget") != 1 {
 		t.Errorf("the audit log or the log is silent, or repeats itself:\n%s", h.logs)
 	}
-	if warnings := fmt.Sprint(h.node.Desk().OwnWarnings()); !strings.Contains(warnings, "reception is at its budget 3/1h") {
+	if warnings := fmt.Sprint(h.node.Operators().OwnWarnings()); !strings.Contains(warnings, "reception is at its budget 3/1h") {
 		t.Errorf("warnings: %s", warnings)
 	}
 }
 
 func TestEachActorHasABudgetOverAllNodes(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 2, func(cfg *node.Config) { ward(2, 5)(cfg); cfg.Shards = 1 })
+	nodes := mustStartCluster(t, 2, func(cfg *node.Config) { withActorBudget(2, 5)(cfg); cfg.Shards = 1 })
 	ids := nodes[0].depositAll(slices.Repeat([]string{ada}, 8))
-	nodes[0].gently(2, ids[:2], acting("anna")...)
+	nodes[0].resolvePartial(2, ids[:2], asActor("anna")...)
 	for i := range 10 {
-		a := nodes[i%2].insist("GET", "/v1/subjects/"+newID(), "", acting("anna")...).want(t, 429, "budget")
+		a := nodes[i%2].callWithRetry("GET", "/v1/subjects/"+newID(), "", asActor("anna")...).want(t, 429, "budget")
 		if !strings.Contains(a.body, "2/1h of this actor") {
 			t.Errorf("got %s", a.body)
 		}
 	}
-	nodes[1].gently(1, ids[1:3], acting("anna")...)
-	nodes[1].gently(2, ids[2:4], acting("bert")...) // her refusals have cost the service nothing
-	nodes[1].gently(0, ids[4:6], acting("cleo")...) // the service has room for one
-	nodes[1].gently(0, ids[6:8], acting("dora")...)
-	nodes[1].gently(2, ids[:2], acting("dora")...) // she has not paid for that refusal
-	nodes[1].gently(0, ids[6:7], acting("bert")...)
-	nodes[1].gently(1, ids[7:8], acting("emil")...) // bert's refusal has left the last place free
+	nodes[1].resolvePartial(1, ids[1:3], asActor("anna")...)
+	nodes[1].resolvePartial(2, ids[2:4], asActor("bert")...) // her refusals have cost the service nothing
+	nodes[1].resolvePartial(0, ids[4:6], asActor("cleo")...) // the service has room for one
+	nodes[1].resolvePartial(0, ids[6:8], asActor("dora")...)
+	nodes[1].resolvePartial(2, ids[:2], asActor("dora")...) // she has not paid for that refusal
+	nodes[1].resolvePartial(0, ids[6:7], asActor("bert")...)
+	nodes[1].resolvePartial(1, ids[7:8], asActor("emil")...) // bert's refusal has left the last place free
 	await(t, "the auditor learns who was refused", func() bool {
 		return quoted(nodes[0].node.Trail().Seen(t.Context(), "ward", time.Time{}, time.Time{}, nil).RefusedActors) == `["anna","bert","cleo","dora"]`
 	})
@@ -98,16 +98,16 @@ func TestEachActorHasABudgetOverAllNodes(t *testing.T) {
 
 func TestAnActorIsRequiredAndChecked(t *testing.T) {
 	t.Parallel()
-	h := open(t, ward(10, 10))
+	h := mustStart(t, withActorBudget(10, 10))
 	id := h.deposit(ada).ID
 	for _, path := range []string{"", "/flags", "/report"} {
-		if a := h.call("GET", "/v1/subjects/"+id+path, "", acting("")[:2]...).want(t, 403, "denied"); !strings.Contains(a.body, "Cloakroom-Actor") {
+		if a := h.call("GET", "/v1/subjects/"+id+path, "", asActor("")[:2]...).want(t, 403, "denied"); !strings.Contains(a.body, "Cloakroom-Actor") {
 			t.Errorf("got %s", a.body)
 		}
 	}
-	h.call("GET", "/v1/schema", "", acting("")[:2]...).want(t, 200, "")
+	h.call("GET", "/v1/schema", "", asActor("")[:2]...).want(t, 200, "")
 	for _, actor := range []string{"", strings.Repeat("x", 257), strings.Repeat("x", 10_000), "a\tb", "a\u0085b", "M\xfcller"} {
-		if a := h.call("GET", "/v1/subjects/"+id, "", acting(actor)...); a.status != 400 || !strings.Contains(a.body, "1 to 256 bytes of UTF-8") {
+		if a := h.call("GET", "/v1/subjects/"+id, "", asActor(actor)...); a.status != 400 || !strings.Contains(a.body, "1 to 256 bytes of UTF-8") {
 			t.Errorf("%.20q: got %d %s", actor, a.status, a.body)
 		}
 	}
@@ -115,24 +115,24 @@ func TestAnActorIsRequiredAndChecked(t *testing.T) {
 
 func TestThePersonsHistoryNamesTheActor(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) { ward(10, 10)(cfg); cfg.Domains = []string{"shop"} })
+	h := mustStart(t, func(cfg *node.Config) { withActorBudget(10, 10)(cfg); cfg.Domains = []string{"shop"} })
 	const anna, bert = `Anna "Müller" <b>`, "staff-4711"
-	do := func(actor, method, path, body string) answer {
+	do := func(actor, method, path, body string) response {
 		t.Helper()
-		a := h.call(method, path, body, acting(actor)...)
+		a := h.call(method, path, body, asActor(actor)...)
 		if a.status == 503 || a.status == 504 {
 			t.Skip("the machine stalled, and a repeated call would add a row")
 		}
 		return a
 	}
 	var first, alias deposited
-	do(anna, "POST", bySource, source("s", "", "Ada")).decode(t, &first)
-	do(bert, "POST", bySource, source("s", "shop", "Ada")).decode(t, &alias)
+	do(anna, "POST", bySource, upsertBody("s", "", "Ada")).decode(t, &first)
+	do(bert, "POST", bySource, upsertBody("s", "shop", "Ada")).decode(t, &alias)
 	other := h.deposit(ada)
 	for _, actor := range []string{anna, anna, bert} {
-		do(actor, "POST", "/v1/resolve", resolving(`"display_name"`, first.ID))
+		do(actor, "POST", "/v1/resolve", resolveBody(`"display_name"`, first.ID))
 	}
-	do(bert, "POST", bySource+"/lookup", named(issuer, "s"))
+	do(bert, "POST", bySource+"/lookup", sourceMember(issuer, "s"))
 	do(anna, "PATCH", "/v1/subjects/"+alias.ID, ada)
 	do(anna, "PATCH", "/v1/subjects/"+other.ID, ada)
 	do(bert, "PATCH", "/v1/subjects/"+first.ID+"/flags", `{"hold":true}`)

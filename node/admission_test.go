@@ -15,25 +15,25 @@ import (
 	"cloakroom/node"
 )
 
-// foundEntrance founds a cluster of several people, in which a node without a
+// bootstrapJoinCluster founds a cluster of several people, in which a node without a
 // life of a second ago needs a custodian.
-func foundEntrance(t *testing.T) *entrance {
+func bootstrapJoinCluster(t *testing.T) *joinCluster {
 	t.Helper()
-	return foundEntranceAt(t, time.Now)
+	return bootstrapJoinClusterAt(t, time.Now)
 }
 
-// foundEntranceAt is foundEntrance with a clock.
-func foundEntranceAt(t *testing.T, clock func() time.Time) *entrance {
+// bootstrapJoinClusterAt is bootstrapJoinCluster with a clock.
+func bootstrapJoinClusterAt(t *testing.T, clock func() time.Time) *joinCluster {
 	t.Helper()
 	cfg := initConfig(t)
 	cfg.SinglePerson, cfg.Shards = false, 2
 	cfg.Settings.HandoverSec = 1
-	initialise(t, cfg)
-	e := &entrance{t: t, logs: &logged{}}
+	mustInit(t, cfg)
+	e := &joinCluster{t: t, logs: &logBuffer{}}
 	run := folderConfig(cfg)
 	run.Network.Listen, run.Now = freePort(t), clock
 	run.Logger = slog.New(slog.NewTextHandler(e.logs, nil))
-	e.first = &house{t: t, node: openNode(t, run)}
+	e.first = &testNode{t: t, node: openNode(t, run)}
 	if err := e.first.node.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -41,21 +41,21 @@ func foundEntranceAt(t *testing.T, clock func() time.Time) *entrance {
 }
 
 // admit has a custodian admit a node once it waits for it.
-func (e *entrance) admit(c *newcomer) {
+func (e *joinCluster) admit(c *diskNode) {
 	e.t.Helper()
-	c.staged(node.Pending)
-	insisted(e.t, func() error {
-		return e.first.node.Door().Admit(e.t.Context(), "custodian-1", c.cfg.Name, c.node.Fingerprint())
+	c.waitStage(node.Pending)
+	retryCommand(e.t, func() error {
+		return e.first.node.Membership().Admit(e.t.Context(), "custodian-1", c.cfg.Name, c.node.Fingerprint())
 	})
-	c.in()
+	c.waitReady()
 }
 
-// staged waits until the node has come that far.
-func (c *newcomer) staged(want node.Stage) {
+// waitStage waits until the node has come that far.
+func (c *diskNode) waitStage(want node.Stage) {
 	c.t.Helper()
 	await(c.t, "stage "+want.String(), func() bool {
 		select {
-		case err := <-c.ran:
+		case err := <-c.runErr:
 			c.t.Fatalf("gave up: %v\n%s", err, c.logs)
 		default:
 		}
@@ -65,11 +65,11 @@ func (c *newcomer) staged(want node.Stage) {
 
 func TestANodeNeedsItsCustodian(t *testing.T) {
 	t.Parallel()
-	e := foundEntrance(t)
-	cfg := e.newcomerConfig("n2", e.token())
+	e := bootstrapJoinCluster(t)
+	cfg := e.joinerConfig("n2", e.token())
 	cfg.Network.API = "n2.example.org:8200"
 	c := e.start(cfg)
-	c.staged(node.Pending)
+	c.waitStage(node.Pending)
 	if !cert.Waits(leaf(t, c.node)) {
 		t.Error("a pending node can pass for a server")
 	}
@@ -77,7 +77,7 @@ func TestANodeNeedsItsCustodian(t *testing.T) {
 		t.Error("the node does not show its fingerprint:\n", log)
 	}
 	admit := func(name, fingerprint string) error {
-		return e.first.node.Door().Admit(t.Context(), "custodian-1", name, fingerprint)
+		return e.first.node.Membership().Admit(t.Context(), "custodian-1", name, fingerprint)
 	}
 	for name, test := range map[string]struct {
 		err  error
@@ -92,11 +92,11 @@ func TestANodeNeedsItsCustodian(t *testing.T) {
 		}
 	}
 	c = e.restart(c, nil) // it waits on in its next life
-	c.staged(node.Pending)
-	if caller, err := c.node.Front().Authenticate([]byte("token")); !errors.Is(err, cloakroom.ErrSealed) {
+	c.waitStage(node.Pending)
+	if caller, err := c.node.APIService().Authenticate([]byte("token")); !errors.Is(err, cloakroom.ErrSealed) {
 		t.Error("a pending node knows", caller, err)
 	}
-	if list, err := e.first.node.Desk().Nodes(t.Context()); err != nil || !list[1].Waits || list[0].Waits {
+	if list, err := e.first.node.Operators().Nodes(t.Context()); err != nil || !list[1].Waits || list[0].Waits {
 		t.Errorf("who waits: %+v, %v", list, err)
 	}
 	e.admit(c)
@@ -125,45 +125,45 @@ func TestANodeNeedsItsCustodian(t *testing.T) {
 // and whoever that would be.
 func TestTwoCustodiansAdmitOneStart(t *testing.T) {
 	t.Parallel()
-	e := foundEntrance(t)
-	c := e.start(e.newcomerConfig("n2", e.token()))
-	c.staged(node.Pending)
+	e := bootstrapJoinCluster(t)
+	c := e.start(e.joinerConfig("n2", e.token()))
+	c.waitStage(node.Pending)
 	admit := func(who string) {
 		t.Helper()
-		if err := e.first.node.Door().Admit(t.Context(), who, "n2", c.node.Fingerprint()); err != nil {
+		if err := e.first.node.Membership().Admit(t.Context(), who, "n2", c.node.Fingerprint()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	admit("custodian-1")
 	await(t, "its life to be registered", func() bool {
-		info, _ := e.first.node.ViewNow().Node("n2")
+		info, _ := e.first.node.DirectoryView().Node("n2")
 		return info.Incarnation != ""
 	})
 	admit("custodian-2")
-	if info, _ := e.first.node.ViewNow().Node("n2"); info.Admitted != 0 {
+	if info, _ := e.first.node.DirectoryView().Node("n2"); info.Admitted != 0 {
 		t.Error("another start is admitted")
 	}
-	c.in()
+	c.waitReady()
 }
 
 func TestAnUnusedAdmissionEnds(t *testing.T) {
 	t.Parallel()
 	var ahead atomic.Int64
 	clock := func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-	e := foundEntranceAt(t, clock)
-	c := e.startAt(e.newcomerConfig("n2", e.token()), clock)
-	c.staged(node.Pending)
+	e := bootstrapJoinClusterAt(t, clock)
+	c := e.startAt(e.joinerConfig("n2", e.token()), clock)
+	c.waitStage(node.Pending)
 	fingerprint := c.node.Fingerprint()
-	c.end()
-	insisted(t, func() error { return e.first.node.Door().Admit(t.Context(), "custodian-1", "n2", fingerprint) })
+	c.close()
+	retryCommand(t, func() error { return e.first.node.Membership().Admit(t.Context(), "custodian-1", "n2", fingerprint) })
 	ahead.Store(int64(61 * time.Minute))
 	c = e.restart(c, nil)
 	await(t, "the node to wait for a custodian again", func() bool {
-		info, _ := e.first.node.ViewNow().Node("n2")
+		info, _ := e.first.node.DirectoryView().Node("n2")
 		if info.Incarnation != "" {
 			t.Fatal("the node got the keys")
 		}
-		return e.first.node.Door().Waits(&info)
+		return e.first.node.Membership().Waits(&info)
 	})
 	e.admit(c)
 }
@@ -171,15 +171,15 @@ func TestAnUnusedAdmissionEnds(t *testing.T) {
 // Too long after its end a node needs a person again, and the folder of one
 // that has moved on gets nothing at all.
 func TestANodeThatWasAwayTooLong(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	e := foundEntrance(t)
-	third := e.start(e.newcomerConfig("n3", e.token()))
+	e := bootstrapJoinCluster(t)
+	third := e.start(e.joinerConfig("n3", e.token()))
 	e.admit(third)
-	c := e.start(e.newcomerConfig("n2", e.token()))
+	c := e.start(e.joinerConfig("n2", e.token()))
 	e.admit(c)
-	e.settled(3)
-	c.end()
+	e.waitSettled(3)
+	c.close()
 	copied := filepath.Join(t.TempDir(), "copied")
 	if err := os.CopyFS(copied, os.DirFS(c.cfg.Folder)); err != nil {
 		t.Fatal(err)
@@ -188,22 +188,22 @@ func TestANodeThatWasAwayTooLong(t *testing.T) {
 	await(t, "the window is over", func() bool { return time.Now().After(over) })
 
 	c = e.restart(c, nil)
-	c.staged(node.Pending)
+	c.waitStage(node.Pending)
 	await(t, "a member is shown to wait", func() bool {
-		list, err := e.first.node.Desk().Nodes(t.Context())
+		list, err := e.first.node.Operators().Nodes(t.Context())
 		return err == nil && list[1].State == "member" && list[1].Waits
 	})
 	e.admit(c)
-	e.settled(3)
+	e.waitSettled(3)
 
 	elsewhere := e.restart(c, func(cfg *node.Config) { cfg.Network = &node.Network{Listen: freePort(t)} })
-	elsewhere.waitsWith("is registered at " + c.cfg.Network.Listen + " and says")
-	elsewhere.end()
+	elsewhere.waitRefused("is registered at " + c.cfg.Network.Listen + " and says")
+	elsewhere.close()
 	old := e.restart(c, func(cfg *node.Config) { cfg.Folder = copied })
-	if err := old.out(); !strings.Contains(err.Error(), "it is a copy, or was put back from a backup") {
+	if err := old.waitFailed(); !strings.Contains(err.Error(), "it is a copy, or was put back from a backup") {
 		t.Error("a copied folder:", err)
 	}
-	old.end()
+	old.close()
 	c = e.restart(c, nil) // no harm was done to the right one
 	e.admit(c)
 }
@@ -211,19 +211,19 @@ func TestANodeThatWasAwayTooLong(t *testing.T) {
 // A node that was removed is told so, and joins anew with a token, in its old
 // folder.
 func TestANodeComesBackAfterItsRemoval(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	e := foundEntrance(t)
-	e.admit(e.start(e.newcomerConfig("n3", e.token())))
-	c := e.start(e.newcomerConfig("n2", e.token()))
+	e := bootstrapJoinCluster(t)
+	e.admit(e.start(e.joinerConfig("n3", e.token())))
+	c := e.start(e.joinerConfig("n2", e.token()))
 	e.admit(c)
-	e.settled(3)
-	c.end()
+	e.waitSettled(3)
+	c.close()
 	if err := e.first.node.RemoveDead(t.Context(), "n2"); err != nil {
 		t.Fatal(err)
 	}
 	c = e.restart(c, nil)
-	if err := c.out(); !strings.Contains(err.Error(), "removed from the cluster") || c.node.Stage() != node.Removed {
+	if err := c.waitFailed(); !strings.Contains(err.Error(), "removed from the cluster") || c.node.Stage() != node.Removed {
 		t.Errorf("stage %s, %v", c.node.Stage(), err)
 	}
 	token := e.token()
@@ -235,14 +235,14 @@ func TestANodeComesBackAfterItsRemoval(t *testing.T) {
 // free for another.
 func TestANodeThatNobodyAdmitsIsRemoved(t *testing.T) {
 	t.Parallel()
-	e := foundEntrance(t)
-	c := e.start(e.newcomerConfig("n2", e.token()))
-	c.staged(node.Pending)
-	if err := e.first.node.Desk().Remove(t.Context(), "operator", "n2", false); err != nil {
+	e := bootstrapJoinCluster(t)
+	c := e.start(e.joinerConfig("n2", e.token()))
+	c.waitStage(node.Pending)
+	if err := e.first.node.Operators().Remove(t.Context(), "operator", "n2", false); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.out(); !strings.Contains(err.Error(), "removed from the cluster") || c.node.Stage() != node.Removed {
+	if err := c.waitFailed(); !strings.Contains(err.Error(), "removed from the cluster") || c.node.Stage() != node.Removed {
 		t.Errorf("stage %s, %v", c.node.Stage(), err)
 	}
-	e.admit(e.start(e.newcomerConfig("n2", e.token())))
+	e.admit(e.start(e.joinerConfig("n2", e.token())))
 }

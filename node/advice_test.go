@@ -19,11 +19,11 @@ import (
 // advises reports whether the node's log or `health` at that node would give that advice now.
 func advises(t *testing.T, n *node.Node, advice string) bool {
 	var actions []string
-	for _, w := range n.Desk().OwnWarnings() {
+	for _, w := range n.Operators().OwnWarnings() {
 		actions = append(actions, w.Action)
 	}
 	var c health.Cluster
-	if status, err := n.Desk().FullStatus(t.Context()); err == nil && json.Unmarshal(status, &c) == nil {
+	if status, err := n.Operators().FullStatus(t.Context()); err == nil && json.Unmarshal(status, &c) == nil {
 		report := c.Judge()
 		for _, f := range slices.Concat(report.Problems, report.Warnings) {
 			actions = append(actions, f.Action)
@@ -48,15 +48,15 @@ func followStanding(t *testing.T, n *node.Node, advice string, remedy func()) {
 
 func TestAdviceOnTheClockAndTheCAOfTheOnlyNode(t *testing.T) {
 	t.Parallel()
-	var clock shifted
-	n := openEntrance(t, func(cfg *node.Config) { cfg.Now = clock.now }).first.node
+	var clock offsetClock
+	n := startJoinCluster(t, func(cfg *node.Config) { cfg.Now = clock.now }).first.node
 	clock.set(time.Until(time.Unix(60, 0)))
 	follow(t, n, "set it", func() { clock.set(0) })
 
 	clock.set((3650 - 20) * 24 * time.Hour)
 	followStanding(t, n, "give your services the output of `cloakroom nodes ca` again", func() {
 		await(t, "the new CA verifies the node after the former has expired", func() bool {
-			text, _ := n.Door().Authority()
+			text, _ := n.Membership().Authority()
 			roots := x509.NewCertPool()
 			roots.AppendCertsFromPEM(text)
 			_, err := leaf(t, n).Verify(x509.VerifyOptions{Roots: roots, CurrentTime: clock.now().AddDate(0, 0, 30)})
@@ -67,14 +67,14 @@ func TestAdviceOnTheClockAndTheCAOfTheOnlyNode(t *testing.T) {
 
 func TestAdviceOnTwoClocksThatDisagree(t *testing.T) {
 	t.Parallel()
-	var clock shifted
-	s := newStead(t, 1)
+	var clock offsetClock
+	s := newDiskCluster(t, 1)
 	second := s.configs["n1"]
 	second.Name, second.Folder, second.Network, second.Now = "n2", t.TempDir()+"/n2", &node.Network{Listen: freePort(t)}, clock.now
 	s.configs["n2"] = second
-	s.invite("n2")
-	s.start("n2").in()
-	s.settle()
+	s.giveJoinToken("n2")
+	s.start("n2").waitReady()
+	s.waitSettled()
 	clock.set(2 * time.Hour)
 	follow(t, s.nodes["n1"].node, "synchronize them", func() { clock.set(0) }) // n1 keeps the lead of a shard
 }
@@ -83,7 +83,7 @@ func TestAdviceOnAnAuditLogThatFails(t *testing.T) {
 	t.Parallel()
 	failing := func(on audit.OnFailure) (n *node.Node, repair func()) {
 		file := new(unsyncable)
-		e := openEntrance(t, func(cfg *node.Config) { cfg.AuditFile, cfg.Audit.File, cfg.Audit.OnFailure = "", file, on })
+		e := startJoinCluster(t, func(cfg *node.Config) { cfg.AuditFile, cfg.Audit.File, cfg.Audit.OnFailure = "", file, on })
 		file.fails.Store(true)
 		return e.first.node, func() { file.fails.Store(false) }
 	}

@@ -10,19 +10,19 @@ import (
 	"cloakroom/node/api"
 )
 
-// newer declares the dev schema's display_name with other purposes, so that
+// newerSchema declares the dev schema's display_name with other purposes, so that
 // requests authenticated before work by an old epoch.
-const newer = `{"epoch":1,"fields":[{"name":"display_name","type":"text","purposes":["analytics","display"],"max_retention":"8760h"}]}`
+const newerSchema = `{"epoch":1,"fields":[{"name":"display_name","type":"text","purposes":["analytics","display"],"max_retention":"8760h"}]}`
 
 // staleBatch deposits 64 people as a caller that was authenticated before the
 // schema changed, after some shards, not all, have seen the change.
-func staleBatch(t *testing.T, h *house, token, purpose string) []api.Deposited {
+func staleBatch(t *testing.T, h *testNode, token, purpose string) []api.Deposited {
 	t.Helper()
-	caller, err := h.node.Front().Authenticate([]byte(token))
+	caller, err := h.node.APIService().Authenticate([]byte(token))
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.call("PUT", "/v1/schema", newer).want(t, 200, "")
+	h.call("PUT", "/v1/schema", newerSchema).want(t, 200, "")
 	for range 6 {
 		h.deposit(`{"fields":{"display_name":"Grace Hopper"}}`)
 	}
@@ -32,7 +32,7 @@ func staleBatch(t *testing.T, h *house, token, purpose string) []api.Deposited {
 	}
 	results := make([]api.Deposited, len(items))
 	req := &api.Request{Caller: caller, Purpose: []byte(purpose)}
-	if err := h.node.Front().DepositBatch(t.Context(), req, items, results); err != nil {
+	if err := h.node.APIService().DepositBatch(t.Context(), req, items, results); err != nil {
 		t.Fatalf("deposit under an old schema: %v", err)
 	}
 	return results
@@ -43,7 +43,7 @@ func staleBatch(t *testing.T, h *house, token, purpose string) []api.Deposited {
 // pseudonyms that nobody was told.
 func TestBatchUnderAnOldSchemaLeavesNobodyBehind(t *testing.T) {
 	t.Parallel()
-	h := open(t, nil)
+	h := mustStart(t, nil)
 	results := staleBatch(t, h, allToken, "")
 	for i := range results {
 		if results[i].Err != nil || !results[i].Created {
@@ -59,7 +59,7 @@ func TestBatchUnderAnOldSchemaLeavesNobodyBehind(t *testing.T) {
 // its own time only.
 func TestGrantIsReadAnewUnderANewSchema(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "desk", Token: []byte("desk-token"), Grant: directory.Grant{
 			Actions: directory.Actions(), AllFields: true, AllDomains: true, Form: directory.FormPlain, Purposes: []string{"display"}}})
 	})
@@ -70,7 +70,7 @@ func TestGrantIsReadAnewUnderANewSchema(t *testing.T) {
 // Idempotency-Key as well.
 func TestBatchItemOfAForeignDomainIsRefused(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Domains = []string{"shop"}
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "shop", Token: []byte("shop-token"), Grant: directory.Grant{
 			Actions: directory.Actions(), AllFields: true, Domains: node.DomainNumbers(1), Form: directory.FormPlain}})

@@ -13,7 +13,7 @@ import (
 )
 
 // reconfigure changes what a node is started with the next time.
-func (s *stead) reconfigure(name string, change func(*node.Config)) {
+func (s *diskCluster) reconfigure(name string, change func(*node.Config)) {
 	cfg := s.configs[name]
 	change(&cfg)
 	s.configs[name] = cfg
@@ -21,17 +21,17 @@ func (s *stead) reconfigure(name string, change func(*node.Config)) {
 
 func TestTheAPIServesCallersWithoutEd25519OrTLS13(t *testing.T) {
 	t.Parallel()
-	s := newStead(t, 1)
-	text, err := s.nodes["n1"].node.Door().Authority()
+	s := newDiskCluster(t, 1)
+	text, err := s.nodes["n1"].node.Membership().Authority()
 	roots := x509.NewCertPool()
 	if err != nil || !roots.AppendCertsFromPEM(text) {
 		t.Fatal("no authorities:", err)
 	}
-	cluster := s.nodes["n1"].node.ViewNow().ClusterID
+	cluster := s.nodes["n1"].node.DirectoryView().ClusterID
 	verify := func(n *node.Node) {
 		t.Helper()
 		for scheme, want := range map[tls.SignatureScheme]x509.SignatureAlgorithm{tls.Ed25519: x509.PureEd25519, tls.PSSWithSHA256: x509.ECDSAWithSHA256} {
-			got, err := n.Door().APITLS().GetCertificate(&tls.ClientHelloInfo{SignatureSchemes: []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256, scheme}})
+			got, err := n.Membership().APITLS().GetCertificate(&tls.ClientHelloInfo{SignatureSchemes: []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256, scheme}})
 			if err != nil || got.Leaf.SignatureAlgorithm != want {
 				t.Fatalf("%s: no certificate signed with %v: %v", n.Stage(), want, err)
 			}
@@ -60,12 +60,12 @@ func TestTheAPIServesCallersWithoutEd25519OrTLS13(t *testing.T) {
 	s.reconfigure("n1", func(cfg *node.Config) { cfg.OwnTLS = true })
 	c := s.start("n1")
 	s.unseal(c)
-	c.in()
+	c.waitReady()
 	verify(c.node)
 
 	s.kill("n1")
 	c = s.start("n1")
-	c.staged(node.Sealed)
+	c.waitStage(node.Sealed)
 	verify(c.node)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

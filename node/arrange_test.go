@@ -11,7 +11,7 @@ import (
 
 type arranged struct{ IDs, Missing, Unavailable []string }
 
-func (h *house) arrange(ids []string, members string, headers ...string) (a arranged) {
+func (h *testNode) arrange(ids []string, members string, headers ...string) (a arranged) {
 	h.t.Helper()
 	h.call("POST", "/v1/arrange", `{"ids":`+quoted(ids)+`,"field":"display_name"`+members+`}`, headers...).want(h.t, 200, "").decode(h.t, &a)
 	return a
@@ -19,15 +19,15 @@ func (h *house) arrange(ids []string, members string, headers ...string) (a arra
 
 func TestArrangeFiltersAndSorts(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) { twoShops(cfg); reception(5)(cfg) })
+	h := mustStart(t, func(cfg *node.Config) { withTwoShops(cfg); withReception(5)(cfg) })
 	long := strings.Repeat("Müller-", 10)
 	var sorted []string
 	for _, name := range []string{"adam", "Ärger", "Bob", long, long + "A", strings.ToUpper(long) + "b", "Zoë", "山田"} {
 		sorted = append(sorted, h.deposit(withName(name)).ID)
 	}
 	nameless, erased, restricted := h.deposit(withEmail("a@example.org")).ID, h.deposit(ada), h.deposit(ada)
-	h.on("DELETE", erased, "", "").want(t, 200, "")
-	h.flag(restricted, `{"restrictions":{"display":true}}`)
+	h.callSubject("DELETE", erased, "", "").want(t, 200, "")
+	h.setFlags(restricted, `{"restrictions":{"display":true}}`)
 	given := slices.Concat([]string{nameless, erased.ID, restricted.ID}, sorted[5:], sorted[:6])
 	backwards := slices.Clone(sorted)
 	slices.Reverse(backwards)
@@ -42,8 +42,8 @@ func TestArrangeFiltersAndSorts(t *testing.T) {
 		}
 	}
 
-	first, alias := h.upsert(201, source("s", "clinic", "Zed")).ID, h.upsert(201, source("s", "shop", "Zed")).ID
-	own := h.upsert(201, source("t", "shop", "Ada")).ID
+	first, alias := h.upsert(201, upsertBody("s", "clinic", "Zed")).ID, h.upsert(201, upsertBody("s", "shop", "Zed")).ID
+	own := h.upsert(201, upsertBody("t", "shop", "Ada")).ID
 	if got := h.arrange([]string{first, alias, own}, `,"order":"ascending"`, asShop...); fmt.Sprint(got) != fmt.Sprint(arranged{IDs: []string{own, alias}, Missing: []string{first}}) {
 		t.Errorf("in one domain: %v", got)
 	}
@@ -60,7 +60,7 @@ func TestArrangeFiltersAndSorts(t *testing.T) {
 
 func TestArrangeTakesFiveThousand(t *testing.T) {
 	t.Parallel()
-	h := open(t, reception(5000))
+	h := mustStart(t, withReception(5000))
 	var ids []string
 	for batch := range 5 {
 		bodies := make([]string, 1000)

@@ -20,7 +20,7 @@ const secretMark = "Zq7Marker"
 // refuses by itself is tested there) and proves that nothing changed.
 func TestBadInput(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals,
 			node.Principal{Name: "names-only", Token: []byte("token-names"), Grant: directory.Grant{
 				Actions: []directory.Action{directory.Resolve, directory.Deposit},
@@ -105,7 +105,7 @@ func TestBadInput(t *testing.T) {
 
 func TestASubjectOver64KiBIsRefused(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		for i := range cfg.Schema {
 			cfg.Schema[i].MaxBytes = 40 << 10
 		}
@@ -118,7 +118,7 @@ func TestASubjectOver64KiBIsRefused(t *testing.T) {
 
 func TestArenaFullStillErases(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) { cfg.Memory.Limit = 16 << 20; cfg.Shards = 2 })
+	h := mustStart(t, func(cfg *node.Config) { cfg.Memory.Limit = 16 << 20; cfg.Shards = 2 })
 	value := strings.Repeat("v", 900)
 	var ids []string
 	full := false
@@ -158,13 +158,13 @@ func TestArenaFullStillErases(t *testing.T) {
 // of one size never did, and a shard that runs out of it stops for good.
 func TestManySizesStopNoShard(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Memory.Limit = 64 << 20
 		for i := range cfg.Schema {
 			cfg.Schema[i].MaxBytes = 60 << 10
 		}
 	})
-	batch := func(sizes ...int) answer {
+	batch := func(sizes ...int) response {
 		items := make([]string, len(sizes))
 		for i, n := range sizes {
 			items[i] = `{"fields":{"display_name":"` + strings.Repeat("v", n) + `"}}`

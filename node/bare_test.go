@@ -10,7 +10,7 @@ import (
 // A page that is read while subjects are made shows each as it was made or not
 // at all, never as one without fields: it was none at any time.
 func TestAPageShowsNoSubjectHalfMade(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	street := newID()[:24]
 	ids := make([]string, 400)
 	for i := range ids {

@@ -10,13 +10,13 @@ import (
 	"cloakroom/node/api"
 )
 
-// bench is a node, called without its front door.
-type bench struct {
+// benchNode is a node, called without its front door.
+type benchNode struct {
 	*node.Node
 	caller api.Caller
 }
 
-func openBench(b *testing.B) *bench {
+func startBenchNode(b *testing.B) *benchNode {
 	b.Helper()
 	cfg := node.DevConfig([]byte(allToken))
 	cfg.KeepDumpable, cfg.Domains = true, []string{"shop"}
@@ -25,11 +25,11 @@ func openBench(b *testing.B) *bench {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { n.Close() })
-	caller, err := n.Front().Authenticate([]byte(allToken))
+	caller, err := n.APIService().Authenticate([]byte(allToken))
 	if err != nil {
 		b.Fatal(err)
 	}
-	return &bench{n, caller}
+	return &benchNode{n, caller}
 }
 
 // deposit is the deposit of one name in a domain.
@@ -38,9 +38,9 @@ func depositOf(domain string) *api.Deposit {
 	return &api.Deposit{Domain: []byte(domain), Fields: []api.FieldValue{{Name: []byte("display_name"), Kind: api.String, Value: name}}}
 }
 
-func (n *bench) upsert(b *testing.B, person int, domain string) cloakroom.Pseudonym {
+func (n *benchNode) upsert(b *testing.B, person int, domain string) cloakroom.Pseudonym {
 	source := &api.Source{Issuer: []byte("https://login.example.org"), Subject: fmt.Appendf(nil, "subject-%d", person)}
-	done, err := n.Front().Upsert(context.Background(), &api.Request{Caller: n.caller}, source, depositOf(domain))
+	done, err := n.APIService().Upsert(context.Background(), &api.Request{Caller: n.caller}, source, depositOf(domain))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func (n *bench) upsert(b *testing.B, person int, domain string) cloakroom.Pseudo
 func BenchmarkResolve100(b *testing.B) {
 	for _, domain := range []string{"default", "shop"} {
 		b.Run(map[string]string{"default": "own", "shop": "aliases"}[domain], func(b *testing.B) {
-			n := openBench(b)
+			n := startBenchNode(b)
 			q := &api.Query{Asked: 100, Fields: [][]byte{[]byte("display_name")}}
 			for person := range 100 {
 				n.upsert(b, person, "default")
@@ -65,7 +65,7 @@ func BenchmarkResolve100(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				if err := n.Front().Resolve(ctx, &api.Request{Caller: n.caller}, q, reply); err != nil {
+				if err := n.APIService().Resolve(ctx, &api.Request{Caller: n.caller}, q, reply); err != nil {
 					b.Fatal(err)
 				}
 				reply.Release()
@@ -79,26 +79,26 @@ func BenchmarkResolve100(b *testing.B) {
 func BenchmarkWrite(b *testing.B) {
 	for _, c := range []struct {
 		name  string
-		write func(b *testing.B, n *bench, i int)
+		write func(b *testing.B, n *benchNode, i int)
 	}{
-		{"deposit", func(b *testing.B, n *bench, _ int) {
-			if _, err := n.Front().Deposit(context.Background(), &api.Request{Caller: n.caller}, depositOf("")); err != nil {
+		{"deposit", func(b *testing.B, n *benchNode, _ int) {
+			if _, err := n.APIService().Deposit(context.Background(), &api.Request{Caller: n.caller}, depositOf("")); err != nil {
 				b.Fatal(err)
 			}
 		}},
-		{"put of one", func(b *testing.B, n *bench, i int) {
+		{"put of one", func(b *testing.B, n *benchNode, i int) {
 			id := cloakroom.Pseudonym{byte(i), byte(i>>8) & 3}
 			id.SetRandomForm()
-			if _, err := n.Front().Put(context.Background(), &api.Request{Caller: n.caller}, id, depositOf("")); err != nil {
+			if _, err := n.APIService().Put(context.Background(), &api.Request{Caller: n.caller}, id, depositOf("")); err != nil {
 				b.Fatal(err)
 			}
 		}},
-		{"upsert of a known person", func(b *testing.B, n *bench, i int) { n.upsert(b, i%1024, "") }},
-		{"upsert of a new person", func(b *testing.B, n *bench, i int) { n.upsert(b, i, "") }},
-		{"upsert in a further domain", func(b *testing.B, n *bench, i int) { n.upsert(b, i, "shop") }},
+		{"upsert of a known person", func(b *testing.B, n *benchNode, i int) { n.upsert(b, i%1024, "") }},
+		{"upsert of a new person", func(b *testing.B, n *benchNode, i int) { n.upsert(b, i, "") }},
+		{"upsert in a further domain", func(b *testing.B, n *benchNode, i int) { n.upsert(b, i, "shop") }},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			n := openBench(b)
+			n := startBenchNode(b)
 			for person := range 1024 {
 				if c.name != "upsert of a new person" {
 					n.upsert(b, person, "")

@@ -12,7 +12,7 @@ import (
 // A node that is not ready any more gives no keys: its memory may be gone.
 func TestADeadNodeGivesNoKeys(t *testing.T) {
 	t.Parallel()
-	first := open(t, nil)
+	first := mustStart(t, nil)
 	if err := first.node.Kill(); err != nil {
 		t.Fatal(err)
 	}

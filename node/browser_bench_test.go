@@ -16,9 +16,9 @@ import (
 // BenchmarkPageOf100 sends one page of 100 people in four ways, in turns, and reports each
 // median as a ratio to that of a plain resolve. With -cpu 1, the times are processor time.
 func BenchmarkPageOf100(b *testing.B) {
-	n := openBench(b)
+	n := startBenchNode(b)
 	var cfg node.Config
-	reception(20_000)(&cfg)
+	withReception(20_000)(&cfg)
 	grant := &cfg.Principals[0].Grant
 	grant.Actions = append(grant.Actions, "delegate")
 	if err := n.Declare(b.Context(), nil, cfg.Principals); err != nil {
@@ -31,10 +31,10 @@ func BenchmarkPageOf100(b *testing.B) {
 		ids[i] = n.upsert(b, i, "default").String()
 	}
 	const service = "Authorization: Bearer token-reception"
-	page, mint := resolving(`"display_name"`, ids...), minting(toRead(ids...))
+	page, mint := resolveBody(`"display_name"`, ids...), mintBody(toRead(ids...))
 	var took [4][]time.Duration
 	for b.Loop() {
-		var g granted
+		var g browserGrant
 		_, took[0] = api("/v1/resolve", service, page, took[0])
 		_, took[1] = api("/v1/resolve", service+"\r\nCloakroom-Actor: staff-4711", page, took[1])
 		g.Grant, took[2] = api("/v1/browser-grants", service, mint, took[2])

@@ -19,8 +19,8 @@ import (
 
 const shopOrigin = "https://shop.example"
 
-// browsers opens the browser listener, and returns the node as it is reached there.
-func (h *house) browsers() *house {
+// browserListener opens the browser listener, and returns the node as it is reached there.
+func (h *testNode) browserListener() *testNode {
 	h.t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err == nil {
@@ -29,36 +29,36 @@ func (h *house) browsers() *house {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	return &house{t: h.t, node: h.node, url: "http://" + listener.Addr().String(), logs: h.logs}
+	return &testNode{t: h.t, node: h.node, url: "http://" + listener.Addr().String(), logs: h.logs}
 }
 
-type granted struct{ Grant, Expires, ID string }
+type browserGrant struct{ Grant, Expires, ID string }
 
-func minting(members string) string { return `{"origin":"` + shopOrigin + `",` + members + `}` }
+func mintBody(members string) string { return `{"origin":"` + shopOrigin + `",` + members + `}` }
 
-func (h *house) mint(members string, headers ...string) (g granted) {
+func (h *testNode) mint(members string, headers ...string) (g browserGrant) {
 	h.t.Helper()
-	h.insist("POST", "/v1/browser-grants", minting(members), headers...).want(h.t, 200, "").decode(h.t, &g)
+	h.callWithRetry("POST", "/v1/browser-grants", mintBody(members), headers...).want(h.t, 200, "").decode(h.t, &g)
 	return g
 }
 
 func toRead(ids ...string) string { return `"ids":` + quoted(ids) + `,"fields":["display_name"]` }
 
-func (g granted) headers(more ...string) []string {
+func (g browserGrant) headers(more ...string) []string {
 	return append([]string{"Authorization", "Bearer " + g.Grant, "Origin", shopOrigin}, more...)
 }
 
-func (h *house) show(g granted, ids ...string) answer {
+func (h *testNode) browserResolve(g browserGrant, ids ...string) response {
 	h.t.Helper()
-	return h.insist("POST", "/v1/resolve", resolving(`"display_name"`, ids...), g.headers()...)
+	return h.callWithRetry("POST", "/v1/resolve", resolveBody(`"display_name"`, ids...), g.headers()...)
 }
 
-func (h *house) submit(g granted, body string) answer {
+func (h *testNode) browserDeposit(g browserGrant, body string) response {
 	h.t.Helper()
-	return h.insist("PATCH", "/v1/subjects/"+g.ID, body, g.headers()...)
+	return h.callWithRetry("PATCH", "/v1/subjects/"+g.ID, body, g.headers()...)
 }
 
-func (a answer) seenByPage(t *testing.T, want bool) answer {
+func (a response) wantCORS(t *testing.T, want bool) response {
 	t.Helper()
 	if got := a.header.Get("Access-Control-Allow-Origin"); got != map[bool]string{true: shopOrigin}[want] || a.header.Get("Access-Control-Allow-Credentials") != "" {
 		t.Errorf("%d %s: the page may see it: want %t, got %v", a.status, a.body, want, a.header)
@@ -67,27 +67,27 @@ func (a answer) seenByPage(t *testing.T, want bool) answer {
 }
 
 func TestAGrantIsTheMintersResolveAtEveryNode(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 3, func(cfg *node.Config) { cfg.Shards, cfg.Domains = 2, []string{"shop"}; people(cfg) })
+	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.Shards, cfg.Domains = 2, []string{"shop"}; withOperators(cfg) })
 	h := nodes[0]
-	as := h.grantedBy(2, operator.Grant{Name: "pages", Actions: []string{"resolve", "delegate"}, AllFields: true, Budgets: []string{"5/1h"}, Purposes: []string{"display"}})
+	as := h.createWithApprovals(2, operator.Grant{Name: "pages", Actions: []string{"resolve", "delegate"}, AllFields: true, Budgets: []string{"5/1h"}, Purposes: []string{"display"}})
 	as = append(as, "Cloakroom-Purpose", "display", "Cloakroom-Actor", strings.Repeat("ü", 128), "Cloakroom-Consistency", "linearizable")
 	ids := h.depositAll([]string{ada, ada, ada, `{"domain":"shop",` + ada[1:]})
 	g := h.mint(toRead(append(ids, ids[0])...), as...)
 	backwards := slices.Clone(ids)
 	slices.Reverse(backwards)
-	pages := []*house{nodes[1].browsers(), nodes[2].browsers()}
-	names := func(page *house, want int) {
+	pages := []*testNode{nodes[1].browserListener(), nodes[2].browserListener()}
+	names := func(page *testNode, want int) {
 		t.Helper()
 		await(t, fmt.Sprint(want, " names"), func() bool {
-			return strings.Count(page.show(g, backwards...).want(t, 200, "").seenByPage(t, true).body, "Ada") == want
+			return strings.Count(page.browserResolve(g, backwards...).want(t, 200, "").wantCORS(t, true).body, "Ada") == want
 		})
 	}
 	names(pages[0], 3)
-	h.on("DELETE", deposited{ID: ids[0]}, "", "").want(t, 200, "")
-	h.flag(deposited{ID: ids[1]}, `{"restrictions":{"display":true}}`)
-	if a := pages[1].show(g, ids...); strings.Count(a.body, "Ada") != 1 {
+	h.callSubject("DELETE", deposited{ID: ids[0]}, "", "").want(t, 200, "")
+	h.setFlags(deposited{ID: ids[1]}, `{"restrictions":{"display":true}}`)
+	if a := pages[1].browserResolve(g, ids...); strings.Count(a.body, "Ada") != 1 {
 		t.Errorf("after an erasure and a restriction: %s", a.body)
 	}
 	reads := h.node.Trail().History(t.Context(), idOf(t, ids[2]), sysapi.ReadersQuery{}).Reads
@@ -96,48 +96,48 @@ func TestAGrantIsTheMintersResolveAtEveryNode(t *testing.T) {
 	}
 
 	more := []string{ids[2], newID(), newID()}
-	h.insist("POST", "/v1/browser-grants", minting(toRead(more...)), as...).want(t, 429, "budget")
+	h.callWithRetry("POST", "/v1/browser-grants", mintBody(toRead(more...)), as...).want(t, 429, "budget")
 	gentle := h.mint(toRead(more...)+`,"partial_budget":true`, as...)
-	pages[0].show(gentle, more...).want(t, 429, "budget").seenByPage(t, true)
-	pages[0].gently(1, more, gentle.headers()...)
+	pages[0].browserResolve(gentle, more...).want(t, 429, "budget").wantCORS(t, true)
+	pages[0].resolvePartial(1, more, gentle.headers()...)
 
-	if err := h.update("pages", sysapi.GrantChange{Actions: []string{"resolve"}})(); err != nil {
+	if err := h.updateGrant("pages", sysapi.GrantChange{Actions: []string{"resolve"}})(); err != nil {
 		t.Fatal(err)
 	}
-	pages[0].show(g, ids...).want(t, 403, "denied")
-	insisted(t, func() error { return h.node.Desk().Revoke(t.Context(), "access-1", "pages") })
-	pages[1].show(g, ids...).want(t, 401, "unauthenticated").seenByPage(t, true)
+	pages[0].browserResolve(g, ids...).want(t, 403, "denied")
+	retryCommand(t, func() error { return h.node.Operators().Revoke(t.Context(), "access-1", "pages") })
+	pages[1].browserResolve(g, ids...).want(t, 401, "unauthenticated").wantCORS(t, true)
 }
 
 func TestAGrantAllowsNothingElse(t *testing.T) {
 	t.Parallel()
 	var shift atomic.Int64
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Now = func() time.Time { return time.Now().Add(time.Duration(shift.Load())) }
 	})
-	page, ids := h.browsers(), h.depositAll([]string{ada, ada, ada})
-	g, body := h.mint(toRead(ids[:2]...)+`,"form":"masked","ttl":"10m"`), resolving(`"display_name"`, ids[:2]...)
-	if a := page.show(g, ids[1], strings.ToUpper(ids[0])).want(t, 200, ""); strings.Contains(a.body, "Lovelace") || a.header.Get("Cache-Control") != "no-store" {
+	page, ids := h.browserListener(), h.depositAll([]string{ada, ada, ada})
+	g, body := h.mint(toRead(ids[:2]...)+`,"form":"masked","ttl":"10m"`), resolveBody(`"display_name"`, ids[:2]...)
+	if a := page.browserResolve(g, ids[1], strings.ToUpper(ids[0])).want(t, 200, ""); strings.Contains(a.body, "Lovelace") || a.header.Get("Cache-Control") != "no-store" {
 		t.Errorf("got %v %s", a.header, a.body)
 	}
 	for _, other := range []string{
-		resolving(`"display_name"`, ids[0]), resolving(`"display_name"`, ids...), resolving(`"display_name"`, ids[1:]...),
-		resolving(`"display_name"`, ids[0], ids[1], ids[2], strings.ToUpper(ids[2])), // a repeated id must not cancel out in the hash
-		resolving(`"display_name","email"`, ids[:2]...), resolving(`"no_such_field"`, ids[:2]...), `{"form":"plain",` + body[1:], `{"purpose":"support",` + body[1:],
+		resolveBody(`"display_name"`, ids[0]), resolveBody(`"display_name"`, ids...), resolveBody(`"display_name"`, ids[1:]...),
+		resolveBody(`"display_name"`, ids[0], ids[1], ids[2], strings.ToUpper(ids[2])), // a repeated id must not cancel out in the hash
+		resolveBody(`"display_name","email"`, ids[:2]...), resolveBody(`"no_such_field"`, ids[:2]...), `{"form":"plain",` + body[1:], `{"purpose":"support",` + body[1:],
 	} {
-		page.call("POST", "/v1/resolve", other, g.headers()...).want(t, 403, "").seenByPage(t, true)
+		page.call("POST", "/v1/resolve", other, g.headers()...).want(t, 403, "").wantCORS(t, true)
 	}
 	page.call("POST", "/v1/resolve", body, g.headers("Cloakroom-Actor", "mallory")...).want(t, 403, "denied")
 	page.call("PATCH", "/v1/subjects/"+ids[0], ada, g.headers()...).want(t, 403, "denied")
 	page.call("POST", "/v1/resolve", body+strings.Repeat(" ", 10_000), g.headers()...).want(t, 413, "too-large")
 	for _, origin := range []string{"", "null", "http://shop.example", shopOrigin + ".evil.example", shopOrigin + ":8443"} {
-		page.call("POST", "/v1/resolve", body, "Authorization", "Bearer "+g.Grant, "Origin", origin).want(t, 403, "denied").seenByPage(t, false)
+		page.call("POST", "/v1/resolve", body, "Authorization", "Bearer "+g.Grant, "Origin", origin).want(t, 403, "denied").wantCORS(t, false)
 	}
-	foreign := hut(t).mint(toRead(ids[:2]...))
+	foreign := sharedNode(t).mint(toRead(ids[:2]...))
 	for _, text := range []string{foreign.Grant, allToken, g.Grant[:len(g.Grant)-1], g.Grant[:20], g.Grant[:60] + "AAAAAAAA" + g.Grant[68:]} {
-		page.show(granted{Grant: text}, ids[:2]...).want(t, 401, "unauthenticated").seenByPage(t, false)
+		page.browserResolve(browserGrant{Grant: text}, ids[:2]...).want(t, 401, "unauthenticated").wantCORS(t, false)
 	}
-	h.show(g, ids[:2]...).want(t, 401, "unauthenticated").seenByPage(t, false)
+	h.browserResolve(g, ids[:2]...).want(t, 401, "unauthenticated").wantCORS(t, false)
 	for _, path := range []string{"/v1/browser-grants", "/v1/search", "/v1/subjects", "/v1/subjects/by-source", "/v1/schema", "/metrics", "/v1/sys/status", "/readyz?verbose", "/demo"} {
 		page.call("POST", path, body, g.headers()...).want(t, 404, "no-route")
 	}
@@ -145,7 +145,7 @@ func TestAGrantAllowsNothingElse(t *testing.T) {
 	page.call("DELETE", "/v1/subjects/"+ids[0], "", g.headers()...).want(t, 405, "")
 	for _, wrong := range []time.Duration{10 * time.Minute, -time.Hour} {
 		shift.Store(int64(wrong))
-		page.show(g, ids[:2]...).want(t, 401, "unauthenticated").seenByPage(t, true)
+		page.browserResolve(g, ids[:2]...).want(t, 401, "unauthenticated").wantCORS(t, true)
 	}
 	if logs := h.logs.String() + h.node.AuditLines(); strings.Contains(logs, g.Grant[5:25]) {
 		t.Error("a log has the grant")
@@ -154,7 +154,7 @@ func TestAGrantAllowsNothingElse(t *testing.T) {
 
 func TestMintingRefusesBadInput(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		grantTo(cfg, "reader", directory.Resolve)
 		grantTo(cfg, "delegator", directory.Resolve, "delegate")
 		cfg.Principals[len(cfg.Principals)-1].Grant.AllFields = false
@@ -165,10 +165,10 @@ func TestMintingRefusesBadInput(t *testing.T) {
 		many[i] = newID()
 	}
 	for body, says := range map[string]string{
-		minting(one + `,"ttl":"11m"`): "1s to 10m", minting(toRead(many...)): "1000 distinct", minting(toRead("ada")): "ids[0]",
-		minting(`"fields":["display_name"]`): "ids is required", minting(toRead(many[:2]...) + `,"write":true`): "one id",
-		minting(`"ids":[],"fields":["display_name"],"write":true`): "one id", minting(one + `,"domain":"default"`): "new person",
-		minting(`"write":true,"fields":["nickname"]`): "does not declare", `{` + one + `}`: "origin is",
+		mintBody(one + `,"ttl":"11m"`): "1s to 10m", mintBody(toRead(many...)): "1000 distinct", mintBody(toRead("ada")): "ids[0]",
+		mintBody(`"fields":["display_name"]`): "ids is required", mintBody(toRead(many[:2]...) + `,"write":true`): "one id",
+		mintBody(`"ids":[],"fields":["display_name"],"write":true`): "one id", mintBody(one + `,"domain":"default"`): "new person",
+		mintBody(`"write":true,"fields":["nickname"]`): "does not declare", `{` + one + `}`: "origin is",
 	} {
 		if a := h.call("POST", "/v1/browser-grants", body); a.status/100 != 4 || !strings.Contains(a.body, says) {
 			t.Errorf("%.100s: got %d %s, want %q", body, a.status, a.body, says)
@@ -181,7 +181,7 @@ func TestMintingRefusesBadInput(t *testing.T) {
 		"action delegate": {"reader", one}, "fields: email": {"delegator", `"ids":["` + newID() + `"],"fields":["display_name","email"]`},
 		"action deposit": {"delegator", `"write":true,"fields":["display_name"]`}, "action update": {"delegator", one + `,"write":true`},
 	} {
-		if a := h.call("POST", "/v1/browser-grants", minting(call[1]), "Authorization", "Bearer token-"+call[0]); a.status != 403 || !strings.Contains(a.body, says) {
+		if a := h.call("POST", "/v1/browser-grants", mintBody(call[1]), "Authorization", "Bearer token-"+call[0]); a.status != 403 || !strings.Contains(a.body, says) {
 			t.Errorf("got %d %s, want %q", a.status, a.body, says)
 		}
 	}
@@ -189,80 +189,80 @@ func TestMintingRefusesBadInput(t *testing.T) {
 
 func TestAGrantToWriteStoresOneForm(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Domains, cfg.Schema[1].Unique, cfg.Schema[1].Search = []string{"shop"}, true, directory.Exact
 	})
-	page, other := h.browsers(), h.deposit(ada)
+	page, other := h.browserListener(), h.deposit(ada)
 	g := h.mint(`"write":true,"fields":["display_name","email"],"domain":"shop"`)
 	me := deposited{ID: g.ID}
 	has := func(want string) {
 		t.Helper()
-		if got := h.on("GET", me, "", "", "Cloakroom-Consistency", "linearizable").body; !strings.HasSuffix(got, `"fields":`+want+`}`) {
+		if got := h.callSubject("GET", me, "", "", "Cloakroom-Consistency", "linearizable").body; !strings.HasSuffix(got, `"fields":`+want+`}`) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	h.on("GET", me, "", "").want(t, 404, "not-found")
+	h.callSubject("GET", me, "", "").want(t, 404, "not-found")
 	for want, body := range map[string]string{"value-taken": ada, "schema": `{"fields":{"email":"no address"}}`} {
-		if a := page.submit(g, body).seenByPage(t, true); a.problem() != "/problems/"+want || !strings.Contains(a.body, `"faults":[{"field":"email"`) {
+		if a := page.browserDeposit(g, body).wantCORS(t, true); a.problem() != "/problems/"+want || !strings.Contains(a.body, `"faults":[{"field":"email"`) {
 			t.Errorf("got %s, want %s", a.body, want)
 		}
 	}
-	page.submit(h.mint(`"write":true,"fields":["email"]`), `{"fields":{"email":null}}`).want(t, 422, "schema") // nobody without a value
-	page.submit(g, `{"fields":{"display_name":"Zo","email":"zoe@example.org"}}`).want(t, 201, "")
-	h.on("PATCH", me, "", `{"fields":{"phone":"+493012345"}}`).want(t, 200, "")
-	page.submit(g, `{"fields":{"display_name":"Zoë","email":null}}`).want(t, 200, "")
+	page.browserDeposit(h.mint(`"write":true,"fields":["email"]`), `{"fields":{"email":null}}`).want(t, 422, "schema") // nobody without a value
+	page.browserDeposit(g, `{"fields":{"display_name":"Zo","email":"zoe@example.org"}}`).want(t, 201, "")
+	h.callSubject("PATCH", me, "", `{"fields":{"phone":"+493012345"}}`).want(t, 200, "")
+	page.browserDeposit(g, `{"fields":{"display_name":"Zoë","email":null}}`).want(t, 200, "")
 	has(`{"display_name":"Zoë","phone":"+493012345"}`)
-	page.submit(g, `{"fields":{"phone":"+4930999"}}`).want(t, 403, "denied")
-	page.submit(g, `{"fields":{"display_name":"Zoë"},"ttl":"1s"}`).want(t, 403, "denied")
-	page.submit(granted{Grant: g.Grant, ID: other.ID}, withName("Mallory")).want(t, 403, "denied")
-	page.show(g, g.ID).want(t, 403, "denied")
+	page.browserDeposit(g, `{"fields":{"phone":"+4930999"}}`).want(t, 403, "denied")
+	page.browserDeposit(g, `{"fields":{"display_name":"Zoë"},"ttl":"1s"}`).want(t, 403, "denied")
+	page.browserDeposit(browserGrant{Grant: g.Grant, ID: other.ID}, withName("Mallory")).want(t, 403, "denied")
+	page.browserResolve(g, g.ID).want(t, 403, "denied")
 
 	profile := h.mint(`"write":true,"ids":["` + g.ID + `"],"fields":["display_name","phone"]`)
-	page.submit(profile, `{"fields":{"phone":null}}`).want(t, 200, "")
+	page.browserDeposit(profile, `{"fields":{"phone":null}}`).want(t, 200, "")
 	has(`{"display_name":"Zoë"}`)
 	page.call("PUT", "/v1/subjects/"+g.ID, withName("Zoe"), profile.headers()...).want(t, 403, "denied")
-	h.flag(me, `{"hold":true}`)
-	page.submit(profile, `{"fields":{"display_name":null}}`).want(t, 409, "held")
-	h.flag(me, `{"hold":false}`)
-	h.on("DELETE", me, "", "").want(t, 200, "")
-	page.submit(g, withName("Back")).want(t, 409, "erased")
-	if a := page.submit(profile, withName("Back")); a.status/100 != 4 {
+	h.setFlags(me, `{"hold":true}`)
+	page.browserDeposit(profile, `{"fields":{"display_name":null}}`).want(t, 409, "held")
+	h.setFlags(me, `{"hold":false}`)
+	h.callSubject("DELETE", me, "", "").want(t, 200, "")
+	page.browserDeposit(g, withName("Back")).want(t, 409, "erased")
+	if a := page.browserDeposit(profile, withName("Back")); a.status/100 != 4 {
 		t.Errorf("after the erasure: %d %s", a.status, a.body)
 	}
-	page.submit(g, withName("Back"))
-	page.submit(g, withName("Back")).want(t, 429, "rate").seenByPage(t, true)
+	page.browserDeposit(g, withName("Back"))
+	page.browserDeposit(g, withName("Back")).want(t, 429, "rate").wantCORS(t, true)
 	unknown := h.mint(`"write":true,` + toRead(newID()))
-	page.submit(unknown, withName("Nobody")).want(t, 404, "not-found")
+	page.browserDeposit(unknown, withName("Nobody")).want(t, 404, "not-found")
 }
 
 func TestAFloodUnderOneGrantStopsNobodyElse(t *testing.T) {
 	t.Parallel()
 	var now uptime
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Uptime = func() time.Duration { return time.Hour + time.Duration(now.ahead.Load()) }
 	})
-	page, id := h.browsers(), h.deposit(ada).ID
+	page, id := h.browserListener(), h.deposit(ada).ID
 	flood, other := h.mint(toRead(id)), h.mint(toRead(id))
 	before, admitted := strings.Count(h.node.AuditLines(), "\n"), 0
 	for range 1000 {
-		if page.call("POST", "/v1/resolve", resolving(`"display_name"`, id), flood.headers()...).status != 429 {
+		if page.call("POST", "/v1/resolve", resolveBody(`"display_name"`, id), flood.headers()...).status != 429 {
 			admitted++
 		}
-		page.call("POST", "/v1/resolve", "{}", granted{Grant: "ckg1_AAAA"}.headers()...)
+		page.call("POST", "/v1/resolve", "{}", browserGrant{Grant: "ckg1_AAAA"}.headers()...)
 	}
 	if lines := strings.Count(h.node.AuditLines(), "\n") - before; admitted != 30 || lines > 60 {
 		t.Errorf("%d requests were admitted, and the audit log has %d more lines", admitted, lines)
 	}
-	page.show(other, id).want(t, 200, "")
+	page.browserResolve(other, id).want(t, 200, "")
 	now.ahead.Add(int64(time.Minute))
-	page.show(flood, id).want(t, 200, "")
+	page.browserResolve(flood, id).want(t, 200, "")
 }
 
 // Browsers that send a header and then stall must not hold all guarded memory.
 func TestSlowBrowsersLeaveTheAPIItsMemory(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) { cfg.Limits.Body, cfg.Limits.Stall = time.Minute, time.Minute })
-	page, id := h.browsers(), h.deposit(ada).ID
+	h := mustStart(t, func(cfg *node.Config) { cfg.Limits.Body, cfg.Limits.Stall = time.Minute, time.Minute })
+	page, id := h.browserListener(), h.deposit(ada).ID
 	statuses := make(chan string, 1000)
 	for i := 0; i < cap(statuses) && len(statuses) == 0; i++ {
 		g := h.mint(`"write":true,"fields":["display_name"]`)
@@ -280,22 +280,22 @@ func TestSlowBrowsersLeaveTheAPIItsMemory(t *testing.T) {
 	if len(statuses) == 0 || <-statuses != "HTTP/1.1 503" {
 		t.Fatal("no browser was refused with 503")
 	}
-	h.insist("POST", "/v1/resolve", resolving(`"display_name"`, id)).want(t, 200, "")
-	page.show(h.mint(toRead(id)), id).want(t, 200, "") // and so does an ordinary page
+	h.callWithRetry("POST", "/v1/resolve", resolveBody(`"display_name"`, id)).want(t, 200, "")
+	page.browserResolve(h.mint(toRead(id)), id).want(t, 200, "") // and so does an ordinary page
 }
 
 func TestPreflightsAreExactAndCached(t *testing.T) {
 	t.Parallel()
-	h := open(t, nil)
-	page := h.browsers()
+	h := mustStart(t, nil)
+	page := h.browserListener()
 	for path, methods := range map[string]string{"/v1/resolve": "POST", "/v1/subjects/" + newID(): "PUT, PATCH"} {
-		got := page.call("OPTIONS", path, "", "Origin", shopOrigin).want(t, 204, "").seenByPage(t, true).header
+		got := page.call("OPTIONS", path, "", "Origin", shopOrigin).want(t, 204, "").wantCORS(t, true).header
 		if got.Get("Access-Control-Allow-Methods") != methods || got.Get("Access-Control-Allow-Headers") != "Authorization, Content-Type" ||
 			got.Get("Access-Control-Max-Age") != "7200" || got.Get("Vary") != "Origin" {
 			t.Errorf("%s: %v", path, got)
 		}
-		page.call("OPTIONS", path, "", "Origin", "null").want(t, 403, "denied").seenByPage(t, false)
-		h.call("OPTIONS", path, "", "Origin", shopOrigin).seenByPage(t, false)
+		page.call("OPTIONS", path, "", "Origin", "null").want(t, 403, "denied").wantCORS(t, false)
+		h.call("OPTIONS", path, "", "Origin", shopOrigin).wantCORS(t, false)
 	}
 	if a := h.call("GET", "/cloakroom.js", "").want(t, 404, "no-route"); !strings.Contains(a.body, "browser.listen") {
 		t.Errorf("the script at the API: %s", a.body)

@@ -23,8 +23,8 @@ import (
 
 var asReception = []string{"Authorization", "Bearer token-reception"}
 
-// reception adds a reader with a budget for each hour.
-func reception(people int) func(*node.Config) {
+// withReception adds a reader with a budget for each hour.
+func withReception(people int) func(*node.Config) {
 	return func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "reception", Token: []byte("token-reception"), Grant: directory.Grant{
 			Actions: []directory.Action{directory.Resolve, directory.Read}, Form: directory.FormPlain,
@@ -35,16 +35,18 @@ func reception(people int) func(*node.Config) {
 func TestEveryKindOfReadCountsAgainstABudget(t *testing.T) {
 	t.Parallel()
 	var shift atomic.Int64
-	h := open(t, func(cfg *node.Config) {
-		reception(4)(cfg)
+	h := mustStart(t, func(cfg *node.Config) {
+		withReception(4)(cfg)
 		cfg.Now = func() time.Time { return time.Now().Add(time.Duration(shift.Load())) }
 	})
-	resolve := func(ids ...string) answer {
+	resolve := func(ids ...string) response {
 		list, _ := json.Marshal(ids)
 		return h.call("POST", "/v1/resolve", `{"ids":`+string(list)+`,"fields":["display_name"]}`, asReception...)
 	}
-	lookUp := func(who string) answer { return h.call("POST", bySource+"/lookup", named(issuer, who), asReception...) }
-	first, second, third := h.post("", 201, source("s1", "", "Ada")), h.deposit(ada), h.post("", 201, source("s3", "", "Grace"))
+	lookUp := func(who string) response {
+		return h.call("POST", bySource+"/lookup", sourceMember(issuer, who), asReception...)
+	}
+	first, second, third := h.post("", 201, upsertBody("s1", "", "Ada")), h.deposit(ada), h.post("", 201, upsertBody("s3", "", "Grace"))
 
 	found := lookUp("s1")
 	if found.status == 503 || found.status == 504 {
@@ -76,14 +78,14 @@ func TestEveryKindOfReadCountsAgainstABudget(t *testing.T) {
 			t.Errorf("the metrics lack %s", line)
 		}
 	}
-	if status, _ := h.node.Desk().Status(); !strings.Contains(string(status), `"no_budget":["dev"`) || strings.Contains(string(status), "reception") {
+	if status, _ := h.node.Operators().Status(); !strings.Contains(string(status), `"no_budget":["dev"`) || strings.Contains(string(status), "reception") {
 		t.Error("status does not name just the readers without a budget")
 	}
 }
 
 // RUNS=100 repeats it. Package budget tests windows that pass, on a fake clock.
 func TestABudgetHoldsOverThreeNodesWhoseLeaderDies(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	runs, _ := strconv.Atoi(os.Getenv("RUNS"))
 	for run := range cmp.Or(runs, 1) {
@@ -95,9 +97,9 @@ func TestABudgetHoldsOverThreeNodesWhoseLeaderDies(t *testing.T) {
 }
 
 func TestANodeThatStopsLeavesNoPlacesReserved(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 3, func(cfg *node.Config) { reception(2_000_000)(cfg); cfg.Shards = 1 })
+	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { withReception(2_000_000)(cfg); cfg.Shards = 1 })
 	ids := [2]string{newID(), newID()}
 	await(t, "a read is answered", func() bool { return resolveTwo(nodes[2].url, ids) == 200 })
 	if err := nodes[2].node.Close(); err != nil {
@@ -109,10 +111,10 @@ func TestANodeThatStopsLeavesNoPlacesReserved(t *testing.T) {
 }
 
 func drainBudget(t *testing.T, budget int) {
-	nodes := openMany(t, 3, func(cfg *node.Config) { reception(budget)(cfg); cfg.Shards = 1 })
+	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { withReception(budget)(cfg); cfg.Shards = 1 })
 	leader := -1
 	await(t, "the directory has a leader", func() bool {
-		leader = slices.IndexFunc(nodes, func(h *house) bool { return h.node.LeadsDirectory() })
+		leader = slices.IndexFunc(nodes, func(h *testNode) bool { return h.node.LeadsDirectory() })
 		return leader >= 0
 	})
 	var shown atomic.Int64
@@ -155,13 +157,13 @@ func resolveTwo(url string, ids [2]string) int {
 // BenchmarkBudget100 resolves pages of 100 out of 10,000 people, with and without the
 // default budget. The two take turns, so a busy machine slows both alike.
 func BenchmarkBudget100(b *testing.B) {
-	n, ctx := openBench(b), b.Context()
+	n, ctx := startBenchNode(b), b.Context()
 	var cfg node.Config
-	reception(20_000)(&cfg)
+	withReception(20_000)(&cfg)
 	if err := n.Declare(ctx, nil, cfg.Principals); err != nil {
 		b.Fatal(err)
 	}
-	limited, err := n.Front().Authenticate([]byte("token-reception"))
+	limited, err := n.APIService().Authenticate([]byte("token-reception"))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -178,7 +180,7 @@ func BenchmarkBudget100(b *testing.B) {
 				b.Fatal(err)
 			}
 			begun := time.Now()
-			if err := n.Front().Resolve(ctx, &api.Request{Caller: caller}, q, reply); err != nil {
+			if err := n.APIService().Resolve(ctx, &api.Request{Caller: caller}, q, reply); err != nil {
 				b.Fatal(err)
 			}
 			took[i] = append(took[i], time.Since(begun))

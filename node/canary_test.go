@@ -13,17 +13,17 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-func (h *house) plant(id string, c sysapi.Canary) {
+func (h *testNode) addCanary(id string, c sysapi.Canary) {
 	h.t.Helper()
-	insisted(h.t, func() error { return h.node.Trail().AddCanary(h.t.Context(), idOf(h.t, id), c) })
+	retryCommand(h.t, func() error { return h.node.Trail().AddCanary(h.t.Context(), idOf(h.t, id), c) })
 }
 
 func TestReadersOfACanaryAreReportedOrSuspended(t *testing.T) {
 	t.Parallel()
-	h := open(t, twoShops)
-	canary, person := h.upsert(201, source("a", "shop", "Ada")).ID, h.upsert(201, source("b", "clinic", "Bea")).ID
-	h.plant(canary, sysapi.Canary{Name: "ward-7", Suspend: true, Spare: []string{"shop"}})
-	alias := h.upsert(201, source("a", "clinic", "Ada")).ID
+	h := mustStart(t, withTwoShops)
+	canary, person := h.upsert(201, upsertBody("a", "shop", "Ada")).ID, h.upsert(201, upsertBody("b", "clinic", "Bea")).ID
+	h.addCanary(canary, sysapi.Canary{Name: "ward-7", Suspend: true, Spare: []string{"shop"}})
+	alias := h.upsert(201, upsertBody("a", "clinic", "Ada")).ID
 	entry := func(principal, outcome string) func() bool {
 		want := fmt.Sprintf(`"principal":%q,"action":"canary","target":"ward-7","asked":0,"found":0,"missing":0,"outcome":%q,"address":"127.0.0.1"`, principal, outcome)
 		return func() bool { return strings.Contains(h.node.AuditLines(), want) }
@@ -44,7 +44,7 @@ func TestReadersOfACanaryAreReportedOrSuspended(t *testing.T) {
 	}
 	h.call("GET", "/v1/subjects/"+person, "").want(t, 200, "") // may reuse the memory that held the alias
 	await(t, "the clinic is reported", entry("clinic", "suspend"))
-	await(t, "the clinic is suspended", func() bool { return h.node.ViewNow().PrincipalNamed("clinic").Suspended })
+	await(t, "the clinic is suspended", func() bool { return h.node.DirectoryView().PrincipalNamed("clinic").Suspended })
 	if !strings.Contains(h.call("GET", "/metrics", "").want(t, 200, "").body, "\ncloakroom_canary_alarms_total 2\n") {
 		t.Errorf("%d alarms, want 2", h.node.Trail().Alarms())
 	}
@@ -53,20 +53,20 @@ func TestReadersOfACanaryAreReportedOrSuspended(t *testing.T) {
 // A restriction hides the person behind an alias as an expiry does, and needs no clock.
 func TestAnAliasThatShowsNobodySuspendsNobody(t *testing.T) {
 	t.Parallel()
-	h := open(t, twoShops)
-	canary, alias := h.upsert(201, source("a", "shop", "Ada")), h.upsert(201, source("a", "clinic", "Ada"))
-	h.plant(canary.ID, sysapi.Canary{Name: "ward-7", Suspend: true})
-	h.flag(canary, `{"restrictions":{"*":true}}`)
+	h := mustStart(t, withTwoShops)
+	canary, alias := h.upsert(201, upsertBody("a", "shop", "Ada")), h.upsert(201, upsertBody("a", "clinic", "Ada"))
+	h.addCanary(canary.ID, sysapi.Canary{Name: "ward-7", Suspend: true})
+	h.setFlags(canary, `{"restrictions":{"*":true}}`)
 	for range 2 {
-		h.on("GET", canary, "", "", asShop...).want(t, 404, "")
-		h.on("GET", alias, "", "", asClinic...).want(t, 404, "")
+		h.callSubject("GET", canary, "", "", asShop...).want(t, 404, "")
+		h.callSubject("GET", alias, "", "", asClinic...).want(t, 404, "")
 	}
 }
 
 // With MEASURE=1 it also compares the times of 100,000 answers.
 func TestACanaryLooksLikeAPerson(t *testing.T) {
 	t.Parallel()
-	h := open(t, nil)
+	h := mustStart(t, nil)
 	each, answers := 2, 20
 	if os.Getenv("MEASURE") != "" {
 		each, answers = 100, 100_000
@@ -74,7 +74,7 @@ func TestACanaryLooksLikeAPerson(t *testing.T) {
 	var ids [2][]string // people, canaries
 	for i := range each {
 		ids[0], ids[1] = append(ids[0], h.deposit(ada).ID), append(ids[1], h.deposit(ada).ID)
-		h.plant(ids[1][i], sysapi.Canary{Name: fmt.Sprint("c", i)})
+		h.addCanary(ids[1][i], sysapi.Canary{Name: fmt.Sprint("c", i)})
 	}
 	var times [2][]time.Duration
 	looks := map[string]bool{}

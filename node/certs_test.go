@@ -41,16 +41,16 @@ func leaf(t *testing.T, n *node.Node) *x509.Certificate {
 // Certificates that are good for seconds are replaced in time, with the same
 // key, and nobody loses a connection or a request.
 func TestCertificatesAreRenewed(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	const life = 6 * time.Second
 	short := func(cfg *node.Config) { cfg.CertificateLife = life }
-	e := openEntrance(t, short)
-	cfg := e.newcomerConfig("n2", e.token())
+	e := startJoinCluster(t, short)
+	cfg := e.joinerConfig("n2", e.token())
 	short(&cfg)
 	c := e.start(cfg)
-	c.in()
-	e.settled(2)
+	c.waitReady()
+	e.waitSettled(2)
 	first, key := leaf(t, c.node), c.node.Fingerprint()
 	id := e.first.deposit(`{"fields":{"display_name":"Ada Lovelace"}}`)
 	await(t, "both have a new certificate, twice", func() bool {
@@ -74,29 +74,29 @@ func TestCertificatesAreRenewed(t *testing.T) {
 // A node that was off until its certificate had expired comes back: for the
 // keys, and a new certificate, an expired one is good enough.
 func TestANodeComesBackWithAnExpiredCertificate(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	var ahead atomic.Int64
 	clock := func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-	e := openEntrance(t, func(cfg *node.Config) { cfg.Now = clock })
-	e.startAt(e.newcomerConfig("n3", e.token()), clock).in()
-	c := e.startAt(e.newcomerConfig("n2", e.token()), clock)
-	c.in()
-	e.settled(3)
+	e := startJoinCluster(t, func(cfg *node.Config) { cfg.Now = clock })
+	e.startAt(e.joinerConfig("n3", e.token()), clock).waitReady()
+	c := e.startAt(e.joinerConfig("n2", e.token()), clock)
+	c.waitReady()
+	e.waitSettled(3)
 	was := leaf(t, c.node)
-	c.end()
+	c.close()
 	ahead.Store(int64(100 * 24 * time.Hour))
 	c = e.restart(c, nil)
-	c.in()
+	c.waitReady()
 	await(t, "a new certificate", func() bool { return leaf(t, c.node).NotAfter.After(was.NotAfter) })
 	if got, want := cert.KeyDigest(leaf(t, c.node)), cert.KeyDigest(was); got != want {
 		t.Error("it has another key")
 	}
-	e.settled(3)
+	e.waitSettled(3)
 }
 
 // startAt is start with a clock.
-func (e *entrance) startAt(cfg node.Config, clock func() time.Time) *newcomer {
+func (e *joinCluster) startAt(cfg node.Config, clock func() time.Time) *diskNode {
 	cfg.Now = clock
 	return e.start(cfg)
 }
@@ -107,7 +107,7 @@ func TestTwoRenewalsAtOnce(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Shards = 1
-	initialise(t, cfg)
+	mustInit(t, cfg)
 	n := openNode(t, folderConfig(cfg))
 	if err := n.Run(t.Context()); err != nil {
 		t.Fatal(err)
@@ -116,7 +116,7 @@ func TestTwoRenewalsAtOnce(t *testing.T) {
 	for range 4 {
 		renewing.Go(func() {
 			for range 25 {
-				if err := n.Door().Renew(t.Context()); err != nil {
+				if err := n.Membership().Renew(t.Context()); err != nil {
 					t.Error(err)
 					return
 				}
@@ -132,10 +132,10 @@ func TestAnExpiredCertificateIsRenewedWithTheKeys(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Shards = 1
-	made := initialise(t, cfg)
-	found(t, cfg)
+	made := mustInit(t, cfg)
+	bootstrapAndStop(t, cfg)
 	later := func() time.Time { return time.Now().Add(182 * 24 * time.Hour) }
-	logs := &logged{}
+	logs := &logBuffer{}
 	run := folderConfig(cfg)
 	run.Now, run.Logger = later, slog.New(slog.NewTextHandler(logs, nil))
 	n := openNode(t, run)
@@ -144,7 +144,7 @@ func TestAnExpiredCertificateIsRenewedWithTheKeys(t *testing.T) {
 	await(t, "it has tried in vain", func() bool { return strings.Contains(logs.String(), "no other node renewed it") })
 	follow(t, n, "check its clock, and see that it gets its keys", func() {
 		for _, share := range made.Shares[:2] {
-			if _, err := n.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
+			if _, err := n.Membership().Unseal(t.Context(), []byte(secretText(share))); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -159,12 +159,12 @@ func TestAnExpiredCertificateIsRenewedWithTheKeys(t *testing.T) {
 
 func TestAPendingNodeRenewsItsCertificate(t *testing.T) {
 	t.Parallel()
-	e := foundEntrance(t)
-	cfg := e.newcomerConfig("n2", e.token())
+	e := bootstrapJoinCluster(t)
+	cfg := e.joinerConfig("n2", e.token())
 	var ahead atomic.Int64
 	cfg.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 	c := e.start(cfg)
-	c.staged(node.Pending)
+	c.waitStage(node.Pending)
 	was := leaf(t, c.node)
 	ahead.Store(int64(65 * 24 * time.Hour)) // two thirds are over
 	await(t, "a new certificate", func() bool { return !leaf(t, c.node).Equal(was) })
@@ -179,10 +179,10 @@ func TestANodeIsAdmittedWithAnExpiredCertificate(t *testing.T) {
 	t.Parallel()
 	var ahead atomic.Int64
 	clock := func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-	e := foundEntranceAt(t, clock)
-	c := e.startAt(e.newcomerConfig("n2", e.token()), clock)
-	c.staged(node.Pending)
-	c.end()
+	e := bootstrapJoinClusterAt(t, clock)
+	c := e.startAt(e.joinerConfig("n2", e.token()), clock)
+	c.waitStage(node.Pending)
+	c.close()
 	ahead.Store(int64(100 * 24 * time.Hour))
 	c = e.restart(c, nil)
 	e.admit(c)
@@ -197,11 +197,11 @@ func TestAJoinerGetsNobodysNames(t *testing.T) {
 	t.Parallel()
 	const victim = "n1.example.org"
 	for name, test := range map[string]struct {
-		open    func(*testing.T) *entrance
+		open    func(*testing.T) *joinCluster
 		pending bool
 	}{
-		"one person":     {func(t *testing.T) *entrance { return openEntrance(t, nil) }, false},
-		"several people": {foundEntrance, true},
+		"one person":     {func(t *testing.T) *joinCluster { return startJoinCluster(t, nil) }, false},
+		"several people": {bootstrapJoinCluster, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			token, err := join.ParseToken(test.open(t).token())

@@ -7,9 +7,9 @@ import (
 
 func TestCheckAndCreateOnlyBatch(t *testing.T) {
 	t.Parallel()
-	h := open(t, twoShops)
-	stored, erased := h.upsert(201, source("stored", "shop", "Ada"), asShop...).ID, h.upsert(201, source("erased", "shop", "Eve"), asShop...).ID
-	foreign, absent := h.upsert(201, source("foreign", "clinic", "Bob"), asClinic...).ID, newID()
+	h := mustStart(t, withTwoShops)
+	stored, erased := h.upsert(201, upsertBody("stored", "shop", "Ada"), asShop...).ID, h.upsert(201, upsertBody("erased", "shop", "Eve"), asShop...).ID
+	foreign, absent := h.upsert(201, upsertBody("foreign", "clinic", "Bob"), asClinic...).ID, newID()
 	h.call("DELETE", "/v1/subjects/"+erased+"?block_source=true", "").want(t, 200, "")
 
 	var checked struct{ States []string }

@@ -18,18 +18,18 @@ func TestAClusterFoundedAheadTakesNodesOnceItsClockIsNearlyRight(t *testing.T) {
 	t.Parallel()
 	var ahead atomic.Int64
 	ahead.Store(int64(hundredDays))
-	e := openEntrance(t, func(cfg *node.Config) {
+	e := startJoinCluster(t, func(cfg *node.Config) {
 		cfg.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 	})
-	c := e.start(e.newcomerConfig("n2", e.token()))
+	c := e.start(e.joinerConfig("n2", e.token()))
 	await(t, "the log names the clocks", func() bool { return strings.Contains(c.logs.String(), "compare the clocks") })
 	ahead.Store(int64(14 * time.Hour))
-	c.in()
+	c.waitReady()
 }
 
 func TestANodeComesBackAfterARunWithAFastClock(t *testing.T) {
 	t.Parallel()
-	s := newStead(t, 2)
+	s := newDiskCluster(t, 2)
 	s.kill("n2")
 	s.reconfigure("n2", func(cfg *node.Config) { cfg.Now = func() time.Time { return time.Now().Add(hundredDays) } })
 	c := s.start("n2")
@@ -39,30 +39,30 @@ func TestANodeComesBackAfterARunWithAFastClock(t *testing.T) {
 	s.kill("n2")
 	s.reconfigure("n2", func(cfg *node.Config) { cfg.Now = nil })
 	c = s.start("n2")
-	c.in()
+	c.waitReady()
 	s.await("a certificate of the usual length", func() bool { return leaf(t, c.node).NotAfter.Before(time.Now().Add(hundredDays)) })
 }
 
-// shifted is a wall clock that a test sets.
-type shifted struct{ ahead atomic.Int64 }
+// offsetClock is a wall clock that a test sets.
+type offsetClock struct{ ahead atomic.Int64 }
 
-func (c *shifted) set(ahead time.Duration) { c.ahead.Store(int64(ahead)) }
-func (c *shifted) now() time.Time          { return time.Now().Add(time.Duration(c.ahead.Load())) }
+func (c *offsetClock) set(ahead time.Duration) { c.ahead.Store(int64(ahead)) }
+func (c *offsetClock) now() time.Time          { return time.Now().Add(time.Duration(c.ahead.Load())) }
 
-// says waits until the node's log has that text.
-func (c *newcomer) says(text string) {
+// waitLog waits until the node's log has that text.
+func (c *diskNode) waitLog(text string) {
 	c.t.Helper()
 	if !wait.Until(c.t.Context(), time.Minute, func() bool { return strings.Contains(c.logs.String(), text) }) {
 		c.t.Fatalf("the log lacks %q:\n%s", text, c.logs)
 	}
 }
 
-// warns waits until the node's status has that text, or until it lacks it.
-func (c *newcomer) warns(want bool, text string) {
+// waitWarning waits until the node's status has that text, or until it lacks it.
+func (c *diskNode) waitWarning(want bool, text string) {
 	c.t.Helper()
 	var status []byte
 	if !wait.Until(c.t.Context(), time.Minute, func() bool {
-		status, _ = c.node.Desk().FullStatus(c.t.Context())
+		status, _ = c.node.Operators().FullStatus(c.t.Context())
 		return status != nil && strings.Contains(string(status), text) == want
 	}) {
 		c.t.Fatalf("%q in the status: want %v:\n%s", text, want, status)
@@ -71,46 +71,46 @@ func (c *newcomer) warns(want bool, text string) {
 
 func TestAJoinerWithAWrongClockIsToldByHowMuch(t *testing.T) {
 	t.Parallel()
-	e := openEntrance(t, nil)
-	var clock shifted
+	e := startJoinCluster(t, nil)
+	var clock offsetClock
 	clock.set(hundredDays)
-	c := e.startAt(e.newcomerConfig("n2", e.token()), clock.now)
-	c.says("the clock of n1 is 100 days behind this node's")
+	c := e.startAt(e.joinerConfig("n2", e.token()), clock.now)
+	c.waitLog("the clock of n1 is 100 days behind this node's")
 	clock.set(time.Until(time.Unix(60, 0)))
-	c.says("years ahead of this node's")
+	c.waitLog("years ahead of this node's")
 	clock.set(0)
-	c.in()
+	c.waitReady()
 }
 
 func TestAClockThatDisagreesIsNamedUntilItIsRight(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := newStead(t, 3)
-	var clock shifted
+	s := newDiskCluster(t, 3)
+	var clock offsetClock
 	clock.set(time.Until(time.Unix(60, 0)))
 	s.kill("n3")
 	s.reconfigure("n3", func(cfg *node.Config) { cfg.Now = clock.now })
 	first, c := s.nodes["n1"], s.start("n3")
-	c.says("the clock of n3 shows 1970-01-01")
-	first.says("years behind the other nodes") // although n3 accepts no certificate
+	c.waitLog("the clock of n3 shows 1970-01-01")
+	first.waitLog("years behind the other nodes") // although n3 accepts no certificate
 	clock.set(0)
-	c.in()
-	first.says(`msg="a clock agrees again" node=n3`)
+	c.waitReady()
+	first.waitLog(`msg="a clock agrees again" node=n3`)
 
 	clock.set(2 * time.Hour)
-	first.warns(true, "the clock of n3 is 2 hours ahead of the other nodes")
+	first.waitWarning(true, "the clock of n3 is 2 hours ahead of the other nodes")
 	s.await("only the gauge of n3 shows it", func() bool {
-		return c.node.Desk().Sample().ClockOffset > 7100 && math.Abs(first.node.Desk().Sample().ClockOffset) < 100
+		return c.node.Operators().Sample().ClockOffset > 7100 && math.Abs(first.node.Operators().Sample().ClockOffset) < 100
 	})
 	follow(t, first.node, "check its time synchronization", func() { clock.set(0) })
-	first.warns(false, `"warnings"`)
+	first.waitWarning(false, `"warnings"`)
 }
 
 // With certificates from the future, each node had to be unsealed by itself.
 func TestOneUnsealIsEnoughAfterAllClocksWereWrongOrAllNodesWereOffForLong(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := newSteadIn(t, 2, "continuous")
+	s := newDiskClusterWithMode(t, 2, "continuous")
 	for _, ahead := range []time.Duration{4 * hundredDays, 8 * hundredDays, 0} {
 		s.kill("n1", "n2")
 		for _, name := range []string{"n1", "n2"} {
@@ -118,19 +118,19 @@ func TestOneUnsealIsEnoughAfterAllClocksWereWrongOrAllNodesWereOffForLong(t *tes
 		}
 		first, second := s.start("n1"), s.start("n2")
 		s.unseal(second)
-		first.in()
-		second.in()
+		first.waitReady()
+		second.waitReady()
 		s.await("the shard has the time", func() bool { return time.Until(first.node.ShardTime(0)) > ahead-time.Hour })
 	}
-	s.nodes["n1"].warns(true, "expire by a time that is 800 days ahead of the clocks")
+	s.nodes["n1"].waitWarning(true, "expire by a time that is 800 days ahead of the clocks")
 }
 
 func TestTheCAOfAClusterFoundedAheadStaysValid(t *testing.T) {
 	t.Parallel()
-	var clock shifted
+	var clock offsetClock
 	clock.set(4 * hundredDays)
-	n := openEntrance(t, func(cfg *node.Config) { cfg.Now = clock.now }).first.node
-	text, _ := n.Door().Authority()
+	n := startJoinCluster(t, func(cfg *node.Config) { cfg.Now = clock.now }).first.node
+	text, _ := n.Membership().Authority()
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(text)
 	clock.set(0)
@@ -141,11 +141,11 @@ func TestTheCAOfAClusterFoundedAheadStaysValid(t *testing.T) {
 }
 
 func TestNothingIsWipedOnceAFastClockIsCorrected(t *testing.T) {
-	a := openAgeing(t)
+	a := startRetentionNode(t)
 	a.deposit(`{"fields":{"display_name":"Ada Lovelace"}}`)
-	a.pass(100)
+	a.advance(100)
 	a.wall.advance(-100 * time.Hour)
-	await(t, "the node notices", func() bool { return len(a.node.Desk().OwnWarnings()) > 0 })
+	await(t, "the node notices", func() bool { return len(a.node.Operators().OwnWarnings()) > 0 })
 	a.wipe()
 	if a.node.Subjects() != 1 {
 		t.Error("the subject was wiped")

@@ -13,13 +13,13 @@ import (
 	"cloakroom/node"
 )
 
-func withDualControl(t *testing.T) *house {
+func startDualControl(t *testing.T) *testNode {
 	t.Parallel()
-	h := open(t, people)
+	h := mustStart(t, withOperators)
 	if s := h.accessStatus(); s.DualControl == nil || *s.DualControl {
 		t.Errorf("status does not ask for dual control: %+v", s)
 	}
-	if err := h.node.Desk().ChangeSetting(t.Context(), "operator", "access.dual_control", "true"); err != nil {
+	if err := h.node.Operators().ChangeSetting(t.Context(), "operator", "access.dual_control", "true"); err != nil {
 		t.Fatal(err)
 	}
 	return h
@@ -27,8 +27,8 @@ func withDualControl(t *testing.T) *house {
 
 // A founding that names only custodians gives one of them the token of access-1 too.
 func TestWithDualControlNoCustodianStandsIn(t *testing.T) {
-	h := withDualControl(t)
-	desk, ctx := h.node.Desk(), t.Context()
+	h := startDualControl(t)
+	desk, ctx := h.node.Operators(), t.Context()
 	if err := desk.ChangeSetting(ctx, "operator", "access.strict", "false"); !errors.Is(err, cloakroom.ErrState) {
 		t.Errorf("turn access.strict off: got %v", err)
 	}
@@ -36,12 +36,12 @@ func TestWithDualControlNoCustodianStandsIn(t *testing.T) {
 	if err := off(); !errors.Is(err, cloakroom.ErrApproval) {
 		t.Fatalf("turn it off alone: got %v", err)
 	}
-	insisted(t, func() error { return desk.Suspend(ctx, "access-1", "access-2", false) })
-	insisted(t, func() error { return desk.Suspend(ctx, "access-1", "dev", false) })
+	retryCommand(t, func() error { return desk.Suspend(ctx, "access-1", "access-2", false) })
+	retryCommand(t, func() error { return desk.Suspend(ctx, "access-1", "dev", false) })
 	if !h.accessStatus().FewApprovers {
 		t.Error("status does not say that nobody can approve")
 	}
-	asked, err := desk.Ask(ctx, "access-1", drawn(renderer(), "mine"))
+	asked, err := desk.Ask(ctx, "access-1", withTokenHash(rendererGrant(), "mine"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,11 +58,11 @@ func TestWithDualControlNoCustodianStandsIn(t *testing.T) {
 }
 
 func TestWithDualControlASuspendingCanaryNeedsTwo(t *testing.T) {
-	h := withDualControl(t)
+	h := startDualControl(t)
 	d := h.deposit(ada)
-	h.on("GET", d, "", "").want(t, 200, "")
+	h.callSubject("GET", d, "", "").want(t, 200, "")
 	trail, id, canary := h.node.Trail(), idOf(t, d.ID), sysapi.Canary{Name: "ward", Suspend: true}
-	h.plant(d.ID, sysapi.Canary{Name: "ward"}) // one that only reports takes one person
+	h.addCanary(d.ID, sysapi.Canary{Name: "ward"}) // one that only reports takes one person
 	if err := trail.AddCanary(t.Context(), id, canary); err == nil {
 		t.Fatal("the directory took it without an approval")
 	}
@@ -70,39 +70,39 @@ func TestWithDualControlASuspendingCanaryNeedsTwo(t *testing.T) {
 	if err := may(); err == nil || !strings.Contains(err.Error(), "already read them: dev") {
 		t.Errorf("the approver is told: %v", err)
 	}
-	h.byTwo(may)
+	h.withApproval(may)
 	if err := trail.MayAddCanary(t.Context(), "dev", idOf(t, h.deposit(ada).ID), canary); !errors.Is(err, cloakroom.ErrApproval) {
 		t.Errorf("the approval covers another person: %v", err)
 	}
-	h.plant(d.ID, canary)
+	h.addCanary(d.ID, canary)
 }
 
 func TestSharesReinstateAnApprover(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.SinglePerson, cfg.Shards = false, 1
-	made, ctx := initialise(t, cfg), t.Context()
+	made, ctx := mustInit(t, cfg), t.Context()
 	if err := atLevel(1)(cfg.Folder); err != nil { // the operator, who could raise it, is locked out too
 		t.Fatal(err)
 	}
-	n := launch(t, folderConfig(cfg))
-	n.in()
-	desk := n.node.Desk()
+	n := runDiskNode(t, folderConfig(cfg))
+	n.waitReady()
+	desk := n.node.Operators()
 	for _, name := range []string{"custodian-1", "custodian-2", "custodian-3", "operator"} {
-		insisted(t, func() error { return desk.Suspend(ctx, "access-1", name, false) })
+		retryCommand(t, func() error { return desk.Suspend(ctx, "access-1", name, false) })
 	}
-	insisted(t, func() error { return desk.Revoke(ctx, "access-1", "access-2") })
+	retryCommand(t, func() error { return desk.Revoke(ctx, "access-1", "access-2") })
 	give := func(share int, request sysapi.Reinstatement, want sysapi.ReinstateStatus, wantErr error) {
 		t.Helper()
-		got, err := desk.Reinstate(ctx, request, []byte(text(made.Shares[share])))
+		got, err := desk.Reinstate(ctx, request, []byte(secretText(made.Shares[share])))
 		if got.LapsesSec = 0; !errors.Is(err, wantErr) || got != want {
 			t.Fatalf("share %d for %s: got %+v, %v, want %+v, %v", share+1, request.Name, got, err, want, wantErr)
 		}
 	}
 	hash := fmt.Sprintf("sha256:%x", sha256.Sum256([]byte("token-3")))
 	fresh := sysapi.Reinstatement{Name: "access-3", TokenHash: hash, Revoke: []string{"access-1"}}
-	foreign := initialise(t, initConfig(t))
-	if _, err := desk.Reinstate(ctx, fresh, []byte(text(foreign.Shares[0]))); !errors.Is(err, cloakroom.ErrShare) {
+	foreign := mustInit(t, initConfig(t))
+	if _, err := desk.Reinstate(ctx, fresh, []byte(secretText(foreign.Shares[0]))); !errors.Is(err, cloakroom.ErrShare) {
 		t.Errorf("a share of another cluster: got %v", err)
 	}
 	give(0, sysapi.Reinstatement{Name: "access-2"}, sysapi.ReinstateStatus{}, cloakroom.ErrConflict)
@@ -112,7 +112,7 @@ func TestSharesReinstateAnApprover(t *testing.T) {
 	give(0, fresh, sysapi.ReinstateStatus{Given: 1, Needed: 2}, nil)
 	give(1, sysapi.Reinstatement{Name: "access-3", TokenHash: hash}, sysapi.ReinstateStatus{Given: 1, Needed: 2, Others: 1}, nil)
 	give(2, fresh, sysapi.ReinstateStatus{Done: true, Given: 2, Needed: 2, Others: 1}, nil)
-	if name, err := desk.Authenticate([]byte("token-3")); name != "access-3" || !n.node.ViewNow().PrincipalNamed("access-1").Revoked {
+	if name, err := desk.Authenticate([]byte("token-3")); name != "access-3" || !n.node.DirectoryView().PrincipalNamed("access-1").Revoked {
 		t.Fatalf("got %q, %v, want access-3 in the place of access-1", name, err)
 	}
 	give(0, sysapi.Reinstatement{Name: "custodian-1"}, sysapi.ReinstateStatus{Given: 1, Needed: 2}, nil)
@@ -125,26 +125,28 @@ func TestSharesReinstateAnApprover(t *testing.T) {
 	if _, err := desk.Decide(ctx, "custodian-1", list[0].Hash, false); err != nil {
 		t.Fatal(err)
 	}
-	insisted(t, func() error { return desk.Suspend(ctx, "access-3", "operator", true) })
+	retryCommand(t, func() error { return desk.Suspend(ctx, "access-3", "operator", true) })
 }
 
 func TestANodeWithASlowClockHonoursNothingThatHasExpired(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	for _, size := range []int{2, 3} {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			t.Parallel()
-			var others shifted
-			nodes := openMany(t, size, func(cfg *node.Config) {
-				if people(cfg); cfg.Name != "n1" {
+			var others offsetClock
+			nodes := mustStartCluster(t, size, func(cfg *node.Config) {
+				if withOperators(cfg); cfg.Name != "n1" {
 					cfg.Now = others.now
 				}
 			})
 			slow := nodes[0]
-			brief := renderer()
+			brief := rendererGrant()
 			brief.Expires = "1h"
-			reader := slow.grantedBy(2, brief)
-			lenient := func() error { return slow.node.Desk().ChangeSetting(t.Context(), "operator", "access.strict", "false") }
+			reader := slow.createWithApprovals(2, brief)
+			lenient := func() error {
+				return slow.node.Operators().ChangeSetting(t.Context(), "operator", "access.strict", "false")
+			}
 			if err := lenient(); !errors.Is(err, cloakroom.ErrApproval) {
 				t.Fatal(err)
 			}

@@ -21,18 +21,18 @@ import (
 	"cloakroom/node/internal/join"
 )
 
-// entrance is a cluster of one node in memory, which others join with a folder
+// joinCluster is a cluster of one node in memory, which others join with a folder
 // of their own, over real TCP.
-type entrance struct {
+type joinCluster struct {
 	t     *testing.T
-	first *house
-	logs  *logged // of the first
+	first *testNode
+	logs  *logBuffer // of the first
 }
 
-func openEntrance(t *testing.T, change func(*node.Config)) *entrance {
+func startJoinCluster(t *testing.T, change func(*node.Config)) *joinCluster {
 	t.Helper()
-	e := &entrance{t: t, logs: &logged{}}
-	e.first = open(t, func(cfg *node.Config) {
+	e := &joinCluster{t: t, logs: &logBuffer{}}
+	e.first = mustStart(t, func(cfg *node.Config) {
 		cfg.Logger = slog.New(slog.NewTextHandler(e.logs, nil))
 		cfg.Network = &node.Network{Listen: "127.0.0.1:0"}
 		cfg.Memory.Limit, cfg.Shards = 64<<20, 4
@@ -44,11 +44,11 @@ func openEntrance(t *testing.T, change func(*node.Config)) *entrance {
 }
 
 // token makes a join token.
-func (e *entrance) token() []byte {
+func (e *joinCluster) token() []byte {
 	e.t.Helper()
 	var token []byte
 	await(e.t, "the directory has a leader to make a join token", func() bool {
-		tokens, err := e.first.node.Door().CreateJoinTokens(e.t.Context(), "operator", time.Hour, 1)
+		tokens, err := e.first.node.Membership().CreateJoinTokens(e.t.Context(), "operator", time.Hour, 1)
 		if errors.Is(err, cloakroom.ErrOutcomeUnknown) || errors.Is(err, cloakroom.ErrUnavailable) {
 			return false // one that nobody uses does no harm
 		}
@@ -71,22 +71,22 @@ func freePort(t *testing.T) string {
 	return addrs[0]
 }
 
-// newcomerConfig is that of a node with a folder.
-func (e *entrance) newcomerConfig(name string, token []byte) node.Config {
+// joinerConfig is that of a node with a folder.
+func (e *joinCluster) joinerConfig(name string, token []byte) node.Config {
 	cfg := node.Config{Name: name, Folder: filepath.Join(e.t.TempDir(), name), JoinToken: token, KeepDumpable: true,
 		Network: &node.Network{Listen: freePort(e.t)}}
-	cfg.Memory = unlocked(64 << 20)
+	cfg.Memory = unlockedMemory(64 << 20)
 	return cfg
 }
 
-func (e *entrance) start(cfg node.Config) *newcomer { return launch(e.t, cfg) }
+func (e *joinCluster) start(cfg node.Config) *diskNode { return runDiskNode(e.t, cfg) }
 
 func TestANodeJoinsByItsToken(t *testing.T) {
 	t.Parallel()
-	e := openEntrance(t, nil)
+	e := startJoinCluster(t, nil)
 	token := e.token()
-	c := e.start(e.newcomerConfig("n2", token))
-	c.in()
+	c := e.start(e.joinerConfig("n2", token))
+	c.waitReady()
 	if got := c.node.Stage(); got != node.Ready {
 		t.Errorf("stage %s", got)
 	}
@@ -111,13 +111,13 @@ func TestANodeJoinsByItsToken(t *testing.T) {
 func TestJoinTokensAreRefused(t *testing.T) {
 	t.Parallel()
 	var later atomic.Int64 // how far the cluster's clock is ahead
-	e := openEntrance(t, func(cfg *node.Config) {
+	e := startJoinCluster(t, func(cfg *node.Config) {
 		cfg.Now = func() time.Time { return time.Now().Add(time.Duration(later.Load())) }
 	})
-	other := openEntrance(t, nil)
+	other := startJoinCluster(t, nil)
 	used := e.token()
-	first := e.start(e.newcomerConfig("n2", used))
-	first.in()
+	first := e.start(e.joinerConfig("n2", used))
+	first.waitReady()
 	for _, test := range []struct {
 		name  string
 		token []byte
@@ -126,23 +126,23 @@ func TestJoinTokensAreRefused(t *testing.T) {
 	}{
 		{"a second use", used, "was used for n2 before", nil},
 		{"a name that is taken", e.token(), "a node called n2 is in the cluster", func(cfg *node.Config) { cfg.Name = "n2" }},
-		{"of another cluster", graft(t, other.token(), e.token()), "of another cluster", nil},
+		{"of another cluster", spliceToken(t, other.token(), e.token()), "of another cluster", nil},
 		{"other shards", e.token(), "cluster.shards is 8 in the node's file and 4 in the cluster", func(cfg *node.Config) { cfg.Shards = 8 }},
 		{"other recovery", e.token(), "recovery.mode is continuous in the node's file and none in the cluster", func(cfg *node.Config) { cfg.RecoveryMode = "continuous" }},
 	} {
-		cfg := e.newcomerConfig("n3", test.token)
+		cfg := e.joinerConfig("n3", test.token)
 		if test.as != nil {
 			test.as(&cfg)
 		}
 		c := e.start(cfg)
-		if err := c.out(); !strings.Contains(err.Error(), test.want) {
+		if err := c.waitFailed(); !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: %v, want %q", test.name, err, test.want)
 		}
-		c.end()
+		c.close()
 	}
-	old := e.newcomerConfig("n3", e.token())
+	old := e.joinerConfig("n3", e.token())
 	later.Store(int64(61 * time.Minute))
-	if err := e.start(old).out(); !strings.Contains(err.Error(), "expired") || !strings.Contains(err.Error(), "cloakroom join-token create") {
+	if err := e.start(old).waitFailed(); !strings.Contains(err.Error(), "expired") || !strings.Contains(err.Error(), "cloakroom join-token create") {
 		t.Errorf("an hour later: %v", err)
 	}
 	if text := e.logs.String(); !strings.Contains(text, "a join token was used a second time") {
@@ -170,7 +170,7 @@ func TestUselessJoinTokensLeaveNothing(t *testing.T) {
 		return text
 	}
 	good := token(1)
-	cfg := node.Config{Name: "n2", Memory: unlocked(0), KeepDumpable: true, Network: &node.Network{Listen: "127.0.0.1:8202"}}
+	cfg := node.Config{Name: "n2", Memory: unlockedMemory(0), KeepDumpable: true, Network: &node.Network{Listen: "127.0.0.1:8202"}}
 	refused := func(name, want string, cfg node.Config) {
 		t.Helper()
 		n, err := node.Open(t.Context(), cfg)
@@ -200,7 +200,7 @@ func TestUselessJoinTokensLeaveNothing(t *testing.T) {
 	}
 	// The folder of a node of some cluster stays as it is.
 	made := initConfig(t)
-	initialise(t, made)
+	mustInit(t, made)
 	before, err := os.ReadFile(filepath.Join(made.Folder, "node.json"))
 	if err != nil {
 		t.Fatal(err)
@@ -220,7 +220,7 @@ func TestANewNodeHasItsKeyBeforeItJoins(t *testing.T) {
 		t.Fatal(err)
 	}
 	n, err := node.Open(t.Context(), node.Config{Name: "n2", Folder: filepath.Join(t.TempDir(), "n2"), JoinToken: text, KeepDumpable: true,
-		Memory: unlocked(0), Network: &node.Network{Listen: "127.0.0.1:8202"}})
+		Memory: unlockedMemory(0), Network: &node.Network{Listen: "127.0.0.1:8202"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -230,8 +230,8 @@ func TestANewNodeHasItsKeyBeforeItJoins(t *testing.T) {
 	}
 }
 
-// graft returns the token of one cluster with the addresses of another's.
-func graft(t *testing.T, secret, addresses []byte) []byte {
+// spliceToken returns the token of one cluster with the addresses of another's.
+func spliceToken(t *testing.T, secret, addresses []byte) []byte {
 	t.Helper()
 	a, err := join.ParseToken(secret)
 	if err != nil {
@@ -249,8 +249,8 @@ func graft(t *testing.T, secret, addresses []byte) []byte {
 	return text
 }
 
-// settled waits until every group is on that many nodes.
-func (e *entrance) settled(nodes int) {
+// waitSettled waits until every group is on that many nodes.
+func (e *joinCluster) waitSettled(nodes int) {
 	e.t.Helper()
 	await(e.t, "every group is where it should be", func() bool {
 		for _, g := range e.first.node.Health().Groups {
@@ -263,9 +263,9 @@ func (e *entrance) settled(nodes int) {
 }
 
 // restart ends a node and starts it again in its folder.
-func (e *entrance) restart(c *newcomer, change func(*node.Config)) *newcomer {
+func (e *joinCluster) restart(c *diskNode, change func(*node.Config)) *diskNode {
 	e.t.Helper()
-	c.end()
+	c.close()
 	cfg := c.cfg
 	cfg.JoinToken = nil
 	if change != nil {
@@ -274,10 +274,10 @@ func (e *entrance) restart(c *newcomer, change func(*node.Config)) *newcomer {
 	return e.start(cfg)
 }
 
-// forgets has the folder of a node that has ended know nobody else.
-func (c *newcomer) forgets() {
+// forgetPeers has the folder of a node that has ended know nobody else.
+func (c *diskNode) forgetPeers() {
 	c.t.Helper()
-	c.end()
+	c.close()
 	f, err := folder.Open(disk.OS(), c.cfg.Folder)
 	if err != nil {
 		c.t.Fatal(err)
@@ -291,24 +291,24 @@ func (c *newcomer) forgets() {
 // Soon after its end a node gets the keys by itself. A token it was given all
 // the same tells it where the others are, if it does not know, and no more.
 func TestANodeComesBack(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	e := openEntrance(t, nil)
-	e.start(e.newcomerConfig("n3", e.token())).in() // of two, none may be missing
+	e := startJoinCluster(t, nil)
+	e.start(e.joinerConfig("n3", e.token())).waitReady() // of two, none may be missing
 	token := e.token()
-	c := e.start(e.newcomerConfig("n2", token))
-	c.in()
-	e.settled(3)
+	c := e.start(e.joinerConfig("n2", token))
+	c.waitReady()
+	e.waitSettled(3)
 	was := c.node.Fingerprint()
 	c = e.restart(c, nil)
-	c.in()
-	e.settled(3)
+	c.waitReady()
+	e.waitSettled(3)
 	if c.node.Fingerprint() != was {
 		t.Error("another fingerprint")
 	}
-	c.forgets()
+	c.forgetPeers()
 	c = e.restart(c, func(cfg *node.Config) { cfg.JoinToken = token })
-	c.in()
+	c.waitReady()
 	if n := strings.Count(c.logs.String(), "the join token is not used"); n != 1 {
 		t.Errorf("%d lines about the token", n)
 	}

@@ -11,8 +11,8 @@ import (
 	"cloakroom/node"
 )
 
-// ledger returns how many erasures the directory's replica here knows.
-func (h *house) ledger() int {
+// ledgerSize returns how many erasures the directory's replica here knows.
+func (h *testNode) ledgerSize() int {
 	h.t.Helper()
 	var s struct{ Ledger int }
 	h.call("GET", "/v1/sys/status", "").want(h.t, 200, "").decode(h.t, &s)
@@ -22,8 +22,8 @@ func (h *house) ledger() int {
 // Once an erasure is acknowledged no node serves the value, at any level,
 // whichever node served it a moment before and whichever erased it.
 func TestAnErasedValueIsServedNowhere(t *testing.T) {
-	long(t)
-	nodes := town(t)
+	skipIfShort(t)
+	nodes := sharedCluster(t)
 	var took []time.Duration
 	for i := range 30 {
 		var d deposited
@@ -62,16 +62,16 @@ func TestAnErasedValueIsServedNowhere(t *testing.T) {
 // The ledger is what a restore goes by: an erasure stands in it before it is
 // acknowledged, once, however often it is asked for.
 func TestErasuresStandInTheLedger(t *testing.T) {
-	nodes := town(t)
-	before := entered(t, nodes)
+	nodes := sharedCluster(t)
+	before := countErasures(t, nodes)
 	d, other := nodes[0].deposit(ada), nodes[1].deposit(ada)
 	known := func(want int) {
 		t.Helper()
 		for k, h := range nodes { // a follower of the directory may be a moment behind
-			await(t, fmt.Sprintf("node %d knows of %d erasures more than %d, it says %d", k+1, want, before, h.ledger()), func() bool { return h.ledger() == before+want })
+			await(t, fmt.Sprintf("node %d knows of %d erasures more than %d, it says %d", k+1, want, before, h.ledgerSize()), func() bool { return h.ledgerSize() == before+want })
 		}
 	}
-	erase := func(h *house) string {
+	erase := func(h *testNode) string {
 		return h.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 200, "").body
 	}
 	receipt := erase(nodes[0])
@@ -98,8 +98,8 @@ func TestErasuresStandInTheLedger(t *testing.T) {
 // Whatever is written under an erased id on any node is refused, repetitions of
 // what was written before included.
 func TestNothingIsWrittenUnderAnErasedID(t *testing.T) {
-	nodes := town(t)
-	before, key := subjects(t, nodes), newKey()
+	nodes := sharedCluster(t)
+	before, key := countSubjects(t, nodes), newKey()
 	d := nodes[0].deposit(ada, "Idempotency-Key", key+"-1")
 	path := "/v1/subjects/" + d.ID
 	put := `{"fields":{"email":"king@example.org"}}`
@@ -126,7 +126,7 @@ func TestNothingIsWrittenUnderAnErasedID(t *testing.T) {
 			}
 		}
 	}
-	if now := subjects(t, nodes); now != before {
+	if now := countSubjects(t, nodes); now != before {
 		t.Errorf("%d subjects live, want %d as before", now, before)
 	}
 }
@@ -134,8 +134,8 @@ func TestNothingIsWrittenUnderAnErasedID(t *testing.T) {
 // An erasure races with every kind of write, from every node. Each write ends
 // before it or is refused: once it is acknowledged nothing is ever seen again.
 func TestAnErasureRacesWithWrites(t *testing.T) {
-	nodes := town(t)
-	before, records := subjects(t, nodes), nodes[0].node.Records()
+	nodes := sharedCluster(t)
+	before, records := countSubjects(t, nodes), nodes[0].node.Records()
 	for round := range 12 {
 		d := nodes[round%3].deposit(ada)
 		path := "/v1/subjects/" + d.ID
@@ -149,7 +149,7 @@ func TestAnErasureRacesWithWrites(t *testing.T) {
 						return
 					default:
 					}
-					var a answer
+					var a response
 					switch (n + i) % 3 {
 					case 0:
 						a = h.call("PUT", path, fmt.Sprintf(`{"fields":{"email":"p%d@example.org"}}`, n))
@@ -197,10 +197,10 @@ func TestAnErasureRacesWithWrites(t *testing.T) {
 // "nothing was done"; asking again completes it. The clock that leases are
 // counted by stands still until then, so those of the dead node are not over.
 func TestAnErasureThatIsNotConfirmedIsUnknown(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	var u uptime
-	nodes := openMany(t, 3, func(cfg *node.Config) {
+	nodes := mustStartCluster(t, 3, func(cfg *node.Config) {
 		cfg.Limits.Request, cfg.Uptime = 800*time.Millisecond, u.now
 	})
 	ids := make([]string, 8)
@@ -217,7 +217,7 @@ func TestAnErasureThatIsNotConfirmedIsUnknown(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := nodes[(silent+1)%3]
-	erase := func(i int) answer { // every other one a field only
+	erase := func(i int) response { // every other one a field only
 		if i%2 == 0 {
 			return h.call("DELETE", "/v1/subjects/"+ids[i], "")
 		}
@@ -248,7 +248,7 @@ func TestAnErasureThatIsNotConfirmedIsUnknown(t *testing.T) {
 }
 
 // follower returns the node that leads fewest shards.
-func follower(nodes []*house) int {
+func follower(nodes []*testNode) int {
 	leads := make([]int, len(nodes))
 	for i, h := range nodes {
 		for shard := range 4 {

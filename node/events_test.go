@@ -18,8 +18,8 @@ import (
 	"cloakroom/node"
 )
 
-// as returns a client of a house with that token.
-func (h *house) as(token string, change func(*client.Config)) *client.Client {
+// clientWith returns a client of a house with that token.
+func (h *testNode) clientWith(token string, change func(*client.Config)) *client.Client {
 	h.t.Helper()
 	text, err := client.NewToken([]byte(token))
 	if err != nil {
@@ -71,8 +71,8 @@ func subscribe(t *testing.T, c *client.Client, cursor string) *subscriber {
 
 func TestAStreamCountsNoNegativeTime(t *testing.T) {
 	t.Parallel()
-	h := open(t, nil)
-	defer subscribe(t, h.as(allToken, nil), "").stop()
+	h := mustStart(t, nil)
+	defer subscribe(t, h.clientWith(allToken, nil), "").stop()
 	const sum = `cloakroom_request_seconds_sum{route="events"} `
 	await(t, "the stream is counted", func() bool { return strings.Contains(h.call("GET", "/metrics", "").body, sum) })
 	if strings.Contains(h.call("GET", "/metrics", "").body, sum+"-") {
@@ -80,8 +80,8 @@ func TestAStreamCountsNoNegativeTime(t *testing.T) {
 	}
 }
 
-// until takes events in until a condition holds, for half a minute at most.
-func (s *subscriber) until(what string, holds func() bool) {
+// readUntil takes events in until a condition holds, for half a minute at most.
+func (s *subscriber) readUntil(what string, holds func() bool) {
 	s.t.Helper()
 	limit := time.After(30 * time.Second)
 	for !holds() {
@@ -110,15 +110,15 @@ func (s *subscriber) take(e client.Event) {
 	}
 }
 
-// caughtUp waits until all that was acknowledged by now has been told.
-func (s *subscriber) caughtUp() {
+// waitCaughtUp waits until all that was acknowledged by now has been told.
+func (s *subscriber) waitCaughtUp() {
 	s.t.Helper()
 	now := time.Now()
-	s.until("all is told", func() bool { return s.known.After(now) })
+	s.readUntil("all is told", func() bool { return s.known.After(now) })
 }
 
-func mayWatch(cfg *node.Config) {
-	twoShops(cfg)
+func allowEvents(cfg *node.Config) {
+	withTwoShops(cfg)
 	for i := range cfg.Principals {
 		cfg.Principals[i].Grant.Actions = append(cfg.Principals[i].Grant.Actions, directory.Events)
 	}
@@ -130,17 +130,17 @@ func TestSubscribersAreToldOfTheirDomains(t *testing.T) {
 	t.Parallel()
 	secure := httptest.NewTLSServer(nil) // for its certificate
 	defer secure.Close()
-	h := open(t, func(cfg *node.Config) {
-		mayWatch(cfg)
+	h := mustStart(t, func(cfg *node.Config) {
+		allowEvents(cfg)
 		cfg.TLS = secure.TLS.Clone()
 	})
 	h.url = strings.Replace(h.url, "http:", "https:", 1)
 	overTLS := func(cfg *client.Config) { cfg.Transport = secure.Client().Transport }
-	dev := h.as(allToken, overTLS)
+	dev := h.clientWith(allToken, overTLS)
 	all := subscribe(t, dev, "")
-	shop := subscribe(t, h.as("token-shop", overTLS), "")
-	all.until("the stream begins", func() bool { return all.resets == 1 })
-	shop.until("the stream begins", func() bool { return shop.resets == 1 })
+	shop := subscribe(t, h.clientWith("token-shop", overTLS), "")
+	all.readUntil("the stream begins", func() bool { return all.resets == 1 })
+	shop.readUntil("the stream begins", func() bool { return shop.resets == 1 })
 
 	name := client.Fields{"display_name": client.Text("Ada")}
 	there, err1 := dev.Deposit(t.Context(), client.Subject{Domain: "shop", Fields: name})
@@ -160,12 +160,12 @@ func TestSubscribersAreToldOfTheirDomains(t *testing.T) {
 		}
 	}
 	begun := time.Now()
-	shop.until("it is told", func() bool { return shop.erased[there.ID.String()] })
+	shop.readUntil("it is told", func() bool { return shop.erased[there.ID.String()] })
 	if took := time.Since(begun); took > 10*time.Second {
 		t.Errorf("told %v after the erasure was acknowledged", took)
 	}
-	all.caughtUp()
-	shop.caughtUp()
+	all.waitCaughtUp()
+	shop.waitCaughtUp()
 	if len(shop.erased) != 1 || !shop.changed[kept.ID.String()] || shop.changed[elsewhere.ID.String()] || shop.erased[elsewhere.ID.String()] {
 		t.Errorf("the shop was told of %d erased and %d changed", len(shop.erased), len(shop.changed))
 	}
@@ -182,16 +182,16 @@ func TestSubscribersAreToldOfTheirDomains(t *testing.T) {
 // Each domain is told the pseudonym that it knows a person by.
 func TestSubscribersAreToldTheirOwnPseudonym(t *testing.T) {
 	t.Parallel()
-	h := hut(t)
+	h := sharedNode(t)
 	who := newKey()
-	shop, clinic := subscribe(t, h.as("token-shop", nil), ""), subscribe(t, h.as("token-clinic", nil), "")
-	shop.caughtUp()
-	clinic.caughtUp()
-	inShop := h.upsert(201, source(who, "shop", "Ada"), asShop...)
-	inClinic := h.upsert(201, source(who, "clinic", "Ada"), asClinic...)
+	shop, clinic := subscribe(t, h.clientWith("token-shop", nil), ""), subscribe(t, h.clientWith("token-clinic", nil), "")
+	shop.waitCaughtUp()
+	clinic.waitCaughtUp()
+	inShop := h.upsert(201, upsertBody(who, "shop", "Ada"), asShop...)
+	inClinic := h.upsert(201, upsertBody(who, "clinic", "Ada"), asClinic...)
 	h.call("DELETE", "/v1/subjects/"+inShop.ID, "", asShop...).want(t, 200, "")
-	shop.caughtUp()
-	clinic.caughtUp()
+	shop.waitCaughtUp()
+	clinic.waitCaughtUp()
 	if len(shop.erased) != 1 || !shop.erased[inShop.ID] {
 		t.Errorf("the shop was told of %d erased", len(shop.erased))
 	}
@@ -204,12 +204,12 @@ func TestSubscribersAreToldTheirOwnPseudonym(t *testing.T) {
 
 func TestCursorsThatAreRefusedOrBeginAnew(t *testing.T) {
 	t.Parallel()
-	h, stranger := open(t, mayWatch), open(t, nil)
-	first := subscribe(t, h.as(allToken, nil), "")
-	first.caughtUp()
+	h, stranger := mustStart(t, allowEvents), mustStart(t, nil)
+	first := subscribe(t, h.clientWith(allToken, nil), "")
+	first.waitCaughtUp()
 	first.stop()
-	other := subscribe(t, stranger.as(allToken, nil), "")
-	other.caughtUp()
+	other := subscribe(t, stranger.clientWith(allToken, nil), "")
+	other.waitCaughtUp()
 	other.stop()
 	flipped := []byte(first.cursor)
 	flipped[len(flipped)/2] ^= 1
@@ -223,9 +223,9 @@ func TestCursorsThatAreRefusedOrBeginAnew(t *testing.T) {
 	h.call("GET", "/v1/events", "", "Authorization", "Bearer token-nobody").want(t, 403, "denied")
 
 	resets := func(token, cursor string) int {
-		s := subscribe(t, h.as(token, nil), cursor)
+		s := subscribe(t, h.clientWith(token, nil), cursor)
 		defer s.stop()
-		s.caughtUp()
+		s.waitCaughtUp()
 		return s.resets
 	}
 	if n := resets(allToken, first.cursor); n != 0 {
@@ -235,11 +235,11 @@ func TestCursorsThatAreRefusedOrBeginAnew(t *testing.T) {
 		t.Errorf("the cursor of another principal: %d resets, want 1", n)
 	}
 	// Whoever is told under new rules may hold what the old ones allowed.
-	running := subscribe(t, h.as(allToken, nil), first.cursor)
-	running.caughtUp()
+	running := subscribe(t, h.clientWith(allToken, nil), first.cursor)
+	running.waitCaughtUp()
 	body := `{"epoch":1,"fields":[{"name":"display_name","type":"text","purposes":["display"],"max_retention":"87600h"}]}`
 	h.call("PUT", "/v1/schema", body).want(t, 200, "")
-	running.until("it begins anew", func() bool { return running.resets == 1 })
+	running.readUntil("it begins anew", func() bool { return running.resets == 1 })
 	running.stop()
 	if n := resets(allToken, first.cursor); n != 1 {
 		t.Errorf("a cursor from before a change of the schema: %d resets, want 1", n)
@@ -247,12 +247,12 @@ func TestCursorsThatAreRefusedOrBeginAnew(t *testing.T) {
 }
 
 func TestEventsAreAudited(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	d := h.deposit(ada)
-	s := subscribe(t, h.as(allToken, nil), "")
-	s.caughtUp()
+	s := subscribe(t, h.clientWith(allToken, nil), "")
+	s.waitCaughtUp()
 	h.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 200, "")
-	s.caughtUp()
+	s.waitCaughtUp()
 	s.stop()
 	h.call("GET", "/v1/events", "", "Authorization", "Bearer token-nobody").want(t, 403, "denied")
 	await(t, "the end of the stream is recorded", func() bool {
@@ -274,9 +274,9 @@ func TestEventsAreAudited(t *testing.T) {
 
 func TestTheAuditLogSaysWhyAStreamEnded(t *testing.T) {
 	t.Parallel()
-	h := open(t, mayWatch)
+	h := mustStart(t, allowEvents)
 	revoke := sync.OnceValue(func() error { return h.node.Revoke(t.Context(), "shop") })
-	err := h.as("token-shop", nil).Events(t.Context(), client.Watch{}, func(client.Event) error { return revoke() })
+	err := h.clientWith("token-shop", nil).Events(t.Context(), client.Watch{}, func(client.Event) error { return revoke() })
 	if !errors.Is(err, cloakroom.ErrUnauthenticated) {
 		t.Errorf("revoked: %v", err)
 	}
@@ -286,17 +286,17 @@ func TestTheAuditLogSaysWhyAStreamEnded(t *testing.T) {
 }
 
 func TestACursorGoesOnAtAnotherNode(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 3, nil)
+	nodes := mustStartCluster(t, 3, nil)
 	var ids []string
 	for range 20 {
 		ids = append(ids, nodes[0].deposit(ada).ID)
 	}
-	s := subscribe(t, nodes[0].as(allToken, nil), "")
-	s.caughtUp()
+	s := subscribe(t, nodes[0].clientWith(allToken, nil), "")
+	s.waitCaughtUp()
 	nodes[1].call("DELETE", "/v1/subjects/"+ids[0], "").want(t, 200, "")
-	s.until("the first is told", func() bool { return s.erased[ids[0]] })
+	s.readUntil("the first is told", func() bool { return s.erased[ids[0]] })
 	s.stop()
 	address := nodes[0].node.ClusterAddr()
 	if err := nodes[0].node.Kill(); err != nil {
@@ -305,20 +305,20 @@ func TestACursorGoesOnAtAnotherNode(t *testing.T) {
 	for _, id := range ids[1:] {
 		nodes[1].call("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
 	}
-	next := subscribe(t, nodes[2].as(allToken, nil), s.cursor)
-	next.caughtUp()
+	next := subscribe(t, nodes[2].clientWith(allToken, nil), s.cursor)
+	next.waitCaughtUp()
 	if next.resets != 0 || len(next.erased) != len(ids)-1 {
 		t.Errorf("at another node: %d resets, %d erased; want 0 and %d", next.resets, len(next.erased), len(ids)-1)
 	}
 	next.stop()
 	// A node that comes back knows of no change before it did, or of all.
-	nodes[0] = open(t, beside(nodes[1:], "n1", address, nil))
-	settle(t, nodes)
+	nodes[0] = mustStart(t, joining(nodes[1:], "n1", address, nil))
+	waitSettled(t, nodes)
 	late := nodes[1].deposit(ada).ID
-	back := subscribe(t, nodes[0].as(allToken, nil), s.cursor)
-	back.caughtUp()
+	back := subscribe(t, nodes[0].clientWith(allToken, nil), s.cursor)
+	back.waitCaughtUp()
 	nodes[1].call("DELETE", "/v1/subjects/"+late, "").want(t, 200, "")
-	back.until("the last is told", func() bool { return back.erased[late] })
+	back.readUntil("the last is told", func() bool { return back.erased[late] })
 	if back.resets == 0 && len(back.erased) != len(ids) {
 		t.Errorf("at a node that came back: %d of %d erased, and no reset", len(back.erased), len(ids))
 	}
@@ -327,9 +327,9 @@ func TestACursorGoesOnAtAnotherNode(t *testing.T) {
 
 // Of four nodes each lacks some shards; all are told everything.
 func TestNodesWithoutAShardAskOthers(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 4, func(cfg *node.Config) { cfg.Shards = 4 })
+	nodes := mustStartCluster(t, 4, func(cfg *node.Config) { cfg.Shards = 4 })
 	elsewhere := 0
 	for _, g := range nodes[0].node.Health().Groups[1:] {
 		elsewhere += len(nodes) - len(g.Voters)
@@ -343,8 +343,8 @@ func TestNodesWithoutAShardAskOthers(t *testing.T) {
 	}
 	var all []*subscriber
 	for _, h := range nodes {
-		s := subscribe(t, h.as(allToken, nil), "")
-		s.caughtUp()
+		s := subscribe(t, h.clientWith(allToken, nil), "")
+		s.waitCaughtUp()
 		all = append(all, s)
 	}
 	before := make([]int, len(all))
@@ -355,7 +355,7 @@ func TestNodesWithoutAShardAskOthers(t *testing.T) {
 		nodes[i%4].call("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
 	}
 	for i, s := range all {
-		s.caughtUp()
+		s.waitCaughtUp()
 		if len(s.erased) != len(ids) || s.resets != before[i] {
 			t.Errorf("node %d told of %d of %d erased, and had %d gaps", i+1, len(s.erased), len(ids), s.resets-before[i])
 		}
@@ -366,11 +366,11 @@ func TestNodesWithoutAShardAskOthers(t *testing.T) {
 // The cache of a client at one node never serves what was erased at another
 // for longer than it says, and mostly knows immediately.
 func TestTheClientsCacheForgetsTheErased(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	const silence = 3 * time.Second
-	nodes := town(t)
-	c := nodes[2].as(allToken, func(cfg *client.Config) { cfg.Cache = &client.CacheConfig{Silence: silence} })
+	nodes := sharedCluster(t)
+	c := nodes[2].clientWith(allToken, func(cfg *client.Config) { cfg.Cache = &client.CacheConfig{Silence: silence} })
 	q := client.Query{Fields: []string{"display_name"}}
 	var ids []cloakroom.Pseudonym
 	for range 10 {
@@ -415,7 +415,7 @@ func TestANodeStopsUnderItsSubscribers(t *testing.T) {
 	t.Parallel()
 	for name, stop := range map[string]func(*node.Node) error{"close": (*node.Node).Close, "kill": (*node.Node).Kill} {
 		t.Run(name, func(t *testing.T) {
-			h := open(t, nil)
+			h := mustStart(t, nil)
 			for range 5 {
 				req, err := http.NewRequestWithContext(t.Context(), "GET", h.url+"/v1/events", nil)
 				if err != nil {

@@ -13,15 +13,15 @@ import (
 // Each field expires by itself, the subject with the last of them; what has
 // expired is hidden immediately, on every node.
 func TestFieldsExpireByThemselves(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	var c clock
-	nodes := openMany(t, 3, func(cfg *node.Config) { cfg.Now = c.now })
+	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.Now = c.now })
 	d := nodes[0].deposit(`{"fields":{"display_name":"Ada Lovelace","email":"ada@example.org","phone":"+4930123456"},"ttl":{"email":"1h","phone":"3h"}}`)
 	other := nodes[1].deposit(`{"fields":{"display_name":"Grace Hopper","email":"grace@example.org"},"ttl":{"email":"1h","display_name":"2h"}}`)
 	nodes[2].call("PATCH", "/v1/subjects/"+d.ID, `{"fields":{"birth_date":"1815-12-10"},"ttl":{"birth_date":"2h"}}`).want(t, 200, "")
 	nodes[2].call("PATCH", "/v1/subjects/"+d.ID, `{"fields":{"national_id":"77"},"ttl":"30m"}`).want(t, 200, "")
-	shown := func(h *house, id string) string {
+	shown := func(h *testNode, id string) string {
 		body := h.call("GET", "/v1/subjects/"+id, "").body
 		var names []string
 		for _, name := range []string{"display_name", "email", "phone", "birth_date", "national_id"} {
@@ -63,7 +63,7 @@ func TestFieldsExpireByThemselves(t *testing.T) {
 func TestARetryDoesNotProlong(t *testing.T) {
 	t.Parallel()
 	var c clock
-	nodes := openMany(t, 3, func(cfg *node.Config) { cfg.Now = c.now })
+	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.Now = c.now })
 	body := `{"fields":{"email":"ada@example.org"},"ttl":"2h"}`
 	d := nodes[0].deposit(body, "Idempotency-Key", "k1")
 	c.advance(time.Hour)
@@ -78,7 +78,7 @@ func TestARetryDoesNotProlong(t *testing.T) {
 func TestAPatchDoesNotOutliveItsSubject(t *testing.T) {
 	t.Parallel()
 	var c clock
-	h := open(t, func(cfg *node.Config) { cfg.Now = c.now })
+	h := mustStart(t, func(cfg *node.Config) { cfg.Now = c.now })
 	d := h.deposit(`{"fields":{"display_name":"Ada Lovelace"},"ttl":"2h"}`)
 	h.call("PATCH", "/v1/subjects/"+d.ID, `{"fields":{"email":"ada@example.org","phone":"+4930123456"},"ttl":{"email":"5h"}}`).want(t, 200, "")
 	c.advance(2*time.Hour + time.Second)
@@ -91,7 +91,7 @@ func TestANodeWithASlowClockKeepsWhatItTakes(t *testing.T) {
 	t.Parallel()
 	var c clock
 	n := 0
-	nodes := openMany(t, 3, func(cfg *node.Config) {
+	nodes := mustStartCluster(t, 3, func(cfg *node.Config) {
 		if n++; n == 3 {
 			cfg.Now = c.now
 		}
@@ -99,7 +99,7 @@ func TestANodeWithASlowClockKeepsWhatItTakes(t *testing.T) {
 	c.advance(-3 * time.Hour)
 	d := nodes[2].deposit(`{"fields":{"email":"ada@example.org"},"ttl":"1h"}`)
 	for i, h := range nodes {
-		if p := h.latest([]string{d.ID}, `["email"]`); len(p.Subjects) != 1 {
+		if p := h.resolveLatest([]string{d.ID}, `["email"]`); len(p.Subjects) != 1 {
 			t.Errorf("node %d: what was deposited a moment ago for an hour has expired", i+1)
 		}
 	}
@@ -108,8 +108,8 @@ func TestANodeWithASlowClockKeepsWhatItTakes(t *testing.T) {
 // A time to live that is over already, or longer than may be, is a fault like
 // any other, and nothing changes for it.
 func TestTTLsThatCannotBe(t *testing.T) {
-	nodes := town(t)
-	there := subjects(t, nodes)
+	nodes := sharedCluster(t)
+	there := countSubjects(t, nodes)
 	kept := nodes[0].deposit(ada)
 	before := nodes[0].call("GET", "/v1/subjects/"+kept.ID, "", "Cloakroom-Consistency", "linearizable").want(t, 200, "").body
 	tests := []struct {
@@ -139,7 +139,7 @@ func TestTTLsThatCannotBe(t *testing.T) {
 			t.Errorf("node %d: something changed", i+1)
 		}
 	}
-	if now := subjects(t, nodes); now != there+1 {
+	if now := countSubjects(t, nodes); now != there+1 {
 		t.Errorf("%d subjects, want one more than %d", now, there)
 	}
 }
@@ -150,7 +150,7 @@ func TestExpiredFieldsAreWiped(t *testing.T) {
 	t.Parallel()
 	var c clock
 	var u uptime
-	nodes := openMany(t, 3, func(cfg *node.Config) { cfg.Now, cfg.Uptime = c.now, u.now; cfg.Shards = 1 })
+	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.Now, cfg.Uptime = c.now, u.now; cfg.Shards = 1 })
 	all := func() {
 		for _, h := range nodes {
 			sweep(t, h)
@@ -193,7 +193,7 @@ func TestExpiredFieldsAreWiped(t *testing.T) {
 	if again := nodes[2].deposit(body, "Idempotency-Key", "k1"); again != kept {
 		t.Error("the wiping changed the subject: a repetition is another write")
 	}
-	p := nodes[1].latest([]string{ids[0], ids[299], later.ID}, `["email","display_name"]`)
+	p := nodes[1].resolveLatest([]string{ids[0], ids[299], later.ID}, `["email","display_name"]`)
 	if p.Subjects[ids[0]]["email"] != "king@example.org" || p.Subjects[ids[299]]["display_name"] != "Ada Lovelace" || p.Subjects[later.ID]["email"] == nil {
 		t.Error("what has not expired went with it")
 	}
@@ -203,7 +203,7 @@ func TestExpiredFieldsAreWiped(t *testing.T) {
 func TestAPutOfSomeFieldsLeavesTheOthersTheirTime(t *testing.T) {
 	t.Parallel()
 	var c clock
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Now = c.now
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "mailer", Token: []byte("token-mailer"), Grant: directory.Grant{
 			Actions: []directory.Action{directory.Deposit}, Fields: []cloakroom.FieldNumber{cloakroom.FirstField + 1}, AllDomains: true, Form: directory.FormPlain}})

@@ -23,8 +23,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// Front is what the API port asks.
-func (n *Node) Front() api.Service { return &n.apiService }
+// APIService is what the API port asks.
+func (n *Node) APIService() api.Service { return &n.apiService }
 
 // Gate returns a gate like that of the API.
 func (n *Node) Gate() *gate.Gate {
@@ -39,8 +39,8 @@ type Operators struct {
 	*admin.Service
 }
 
-// Desk returns the parts behind the operator server.
-func (n *Node) Desk() Operators {
+// Operators returns the parts behind the operator server.
+func (n *Node) Operators() Operators {
 	all := Operators{Gate: n.gate, Monitor: n.monitor, Recoverer: n.recoverer}
 	if u := n.unsealed.Load(); u != nil {
 		all.Service = u.admin
@@ -56,8 +56,8 @@ type Membership struct {
 	*handover.Giver
 }
 
-// Door returns the parts that get the node into its cluster.
-func (n *Node) Door() Membership { return Membership{n.certs, n.unsealer, n.joins, n.giver} }
+// Membership returns the parts that get the node into its cluster.
+func (n *Node) Membership() Membership { return Membership{n.certs, n.unsealer, n.joins, n.giver} }
 
 // ClusterPort returns the configuration of the cluster port.
 func (n *Node) ClusterPort() (*cluster.Network, error) { return n.port() }
@@ -131,8 +131,8 @@ func (n *Node) Subjects() (total int) {
 	return total
 }
 
-// Led counts the shards that this node leads, and their living subjects.
-func (n *Node) Led() (shards, subjects int) {
+// LedShards counts the shards that this node leads, and their living subjects.
+func (n *Node) LedShards() (shards, subjects int) {
 	for _, s := range n.cluster.Status().Shards {
 		if s.Leading {
 			shards, subjects = shards+1, subjects+s.Subjects
@@ -182,17 +182,17 @@ func (n *Node) ShardOf(id string) cloakroom.ShardID {
 	return n.cluster.Directory().ShardOf(n.storage.Records().Slot(p))
 }
 
-// ViewNow returns the newest view of the directory.
-func (n *Node) ViewNow() *directory.View { return n.cluster.Directory() }
+// DirectoryView returns the newest view of the directory.
+func (n *Node) DirectoryView() *directory.View { return n.cluster.Directory() }
 
-// ShowStage makes the node report a stage.
-func (n *Node) ShowStage(s Stage) { n.stage.Set(s) }
+// SetStage makes the node report a stage.
+func (n *Node) SetStage(s Stage) { n.stage.Set(s) }
 
-// ShowSealed puts an opened node into the stage Sealed, as Run does on its way.
-func (n *Node) ShowSealed() { n.stage.Set(Sealed) }
+// SetSealed puts an opened node into the stage Sealed, as Run does on its way.
+func (n *Node) SetSealed() { n.stage.Set(Sealed) }
 
-// KeepKeyring writes the keyring file as each start does.
-func (n *Node) KeepKeyring() error { return n.unsealer.RewriteKeyring(n.cluster.Directory()) }
+// RewriteKeyring writes the keyring file as each start does.
+func (n *Node) RewriteKeyring() error { return n.unsealer.RewriteKeyring(n.cluster.Directory()) }
 
 // Declare adds domains and principals.
 func (n *Node) Declare(ctx context.Context, domains []string, principals []Principal) error {
@@ -200,8 +200,8 @@ func (n *Node) Declare(ctx context.Context, domains []string, principals []Princ
 	return errors.Join(commit(ctx, n.cluster, "declare", declarations(domains, principals, service.CredentialOf)), service.Warm())
 }
 
-// ForgetWithin sets recovery.forget to less than an operator may.
-func (n *Node) ForgetWithin(ctx context.Context, seconds uint32) error {
+// SetForgetSeconds sets recovery.forget to less than an operator may.
+func (n *Node) SetForgetSeconds(ctx context.Context, seconds uint32) error {
 	settings := n.cluster.Directory().Settings
 	settings.ForgetSec = seconds
 	return n.cluster.Order(ctx, &directory.Command{SetSettings: &settings})
@@ -212,8 +212,8 @@ func (n *Node) ShardTime(shard cloakroom.ShardID) time.Time {
 	return time.UnixMilli(int64(n.cluster.ShardTime(shard)))
 }
 
-// Brought takes the keys that custodians brought and returns their version.
-func (n *Node) Brought() (uint64, error) {
+// TakeUnsealedVersion takes the keys that custodians brought and returns their version.
+func (n *Node) TakeUnsealedVersion() (uint64, error) {
 	select {
 	case ring := <-n.unsealer.Unsealed():
 		defer ring.Close()
@@ -249,8 +249,8 @@ func (n *Node) EraseInShard(ctx context.Context, id string) error {
 	return results[0].Err(command.Erase)
 }
 
-// Unforward removes the forward of a tied source, as if the node had died before writing it.
-func (n *Node) Unforward(ctx context.Context, issuer, subject string) error {
+// RemoveForward removes the forward of a tied source, as if the node had died before writing it.
+func (n *Node) RemoveForward(ctx context.Context, issuer, subject string) error {
 	handle := n.storage.Records().Handle([]byte(issuer), []byte(subject))
 	shard := n.cluster.Directory().ShardOf(n.storage.Records().HandleSlot(handle))
 	var found command.Records
@@ -297,12 +297,12 @@ func (n *Node) StoreUnchecked(ctx context.Context, text string, field cloakroom.
 		return err
 	}
 	_, _, err = n.cluster.Propose(ctx, n.ShardOf(text), []command.Command{{Kind: command.Merge, Subject: subject, Version: cloakroom.Version{1},
-		SchemaEpoch: n.ViewNow().Schema.Epoch, Fields: []command.Field{{Token: token, Record: sealed}}}})
+		SchemaEpoch: n.DirectoryView().Schema.Epoch, Fields: []command.Field{{Token: token, Record: sealed}}}})
 	return err
 }
 
-// DrawLinked returns a new pseudonym that has the flags of a person, and no record.
-func (n *Node) DrawLinked(ctx context.Context, text string) (string, error) {
+// NewLinkedID returns a new pseudonym that has the flags of a person, and no record.
+func (n *Node) NewLinkedID(ctx context.Context, text string) (string, error) {
 	first, _ := cloakroom.ParsePseudonym([]byte(text))
 	slot := n.storage.Records().Slot(first)
 	id, _ := n.storage.Records().Draw(slot, n.cfg.Random)

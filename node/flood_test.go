@@ -17,7 +17,7 @@ import (
 // end, and the log beside it.
 func TestStrangersDoNotFillTheLogs(t *testing.T) {
 	t.Parallel()
-	e := openEntrance(t, nil)
+	e := startJoinCluster(t, nil)
 	token, err := join.ParseToken(e.token())
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func TestStrangersDoNotFillTheLogs(t *testing.T) {
 // person's.
 func TestStrangersHaveNothingWrittenDown(t *testing.T) {
 	t.Parallel()
-	e := openEntrance(t, nil)
+	e := startJoinCluster(t, nil)
 	door, err := net.Listen("unix", filepath.Join(t.TempDir(), "door"))
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 func folderConfig(cfg node.InitConfig) node.Config {
 	return node.Config{
 		Name: cfg.Name, Folder: cfg.Folder, Network: &node.Network{Listen: "127.0.0.1:0"},
-		Memory: unlocked(64 << 20), KeepDumpable: true, LogBudget: 2 << 20,
+		Memory: unlockedMemory(64 << 20), KeepDumpable: true, LogBudget: 2 << 20,
 	}
 }
 
@@ -41,21 +41,21 @@ func TestTheFirstStartFoundsTheCluster(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Shards = 2
-	made := initialise(t, cfg)
+	made := mustInit(t, cfg)
 	n := openNode(t, folderConfig(cfg))
 	if err := n.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for _, token := range made.Tokens {
-		caller, err := n.Front().Authenticate([]byte(text(token.Token)))
+		caller, err := n.APIService().Authenticate([]byte(secretText(token.Token)))
 		if err != nil || caller.Name() != token.Principal {
 			t.Errorf("token of %s: %v, %v", token.Principal, caller, err)
 		}
 	}
-	if _, err := n.Front().Authenticate([]byte("another")); !errors.Is(err, cloakroom.ErrUnauthenticated) {
+	if _, err := n.APIService().Authenticate([]byte("another")); !errors.Is(err, cloakroom.ErrUnauthenticated) {
 		t.Errorf("another token: %v", err)
 	}
-	view := n.ViewNow()
+	view := n.DirectoryView()
 	if view.ClusterID.String() != made.Cluster || len(view.Shards) != 2 || !view.Settings.SinglePerson {
 		t.Errorf("cluster %s with %d shards, settings %+v", view.ClusterID, len(view.Shards), view.Settings)
 	}
@@ -65,16 +65,16 @@ func TestTheFirstStartFoundsTheCluster(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(cfg.Folder, "founding.json")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("founding.json after founding: %v", err)
 	}
-	if status, err := n.Door().Unseal(t.Context(), []byte(text(made.Shares[0]))); err != nil || status.Sealed {
+	if status, err := n.Membership().Unseal(t.Context(), []byte(secretText(made.Shares[0]))); err != nil || status.Sealed {
 		t.Errorf("unseal of a node that has its keys: %+v, %v", status, err)
 	}
 
 	// As if the founding had not reached a principal yet.
-	n.ShowStage(node.Starting)
+	n.SetStage(node.Starting)
 	if err := os.WriteFile(filepath.Join(cfg.Folder, "founding.json"), []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.Desk().Authenticate([]byte("another")); !errors.Is(err, cloakroom.ErrStarting) {
+	if _, err := n.Operators().Authenticate([]byte("another")); !errors.Is(err, cloakroom.ErrStarting) {
 		t.Errorf("a token during the founding: %v", err)
 	}
 }
@@ -83,7 +83,7 @@ func TestUnseal(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Shards = 2
-	made := initialise(t, cfg)
+	made := mustInit(t, cfg)
 	first := openNode(t, folderConfig(cfg))
 	if err := first.Run(t.Context()); err != nil {
 		t.Fatal(err)
@@ -93,13 +93,13 @@ func TestUnseal(t *testing.T) {
 	}
 
 	n := openNode(t, folderConfig(cfg))
-	n.ShowSealed()
-	if p := n.Door().Progress(); !p.Sealed || p.Given != 0 || p.Needed != 2 || p.LapsesSec != 0 {
+	n.SetSealed()
+	if p := n.Membership().Progress(); !p.Sealed || p.Given != 0 || p.Needed != 2 || p.LapsesSec != 0 {
 		t.Errorf("before any share: %+v", p)
 	}
 	offer := func(share string, given int, reason string) {
 		t.Helper()
-		status, err := n.Door().Unseal(t.Context(), []byte(share))
+		status, err := n.Membership().Unseal(t.Context(), []byte(share))
 		if status.Given != given || !status.Sealed {
 			t.Errorf("got %+v, want %d shares", status, given)
 		}
@@ -110,16 +110,16 @@ func TestUnseal(t *testing.T) {
 			t.Error("the error repeats the share")
 		}
 	}
-	foreign := initialise(t, initConfig(t))
-	offer(text(foreign.Shares[0]), 0, "another cluster")
+	foreign := mustInit(t, initConfig(t))
+	offer(secretText(foreign.Shares[0]), 0, "another cluster")
 	offer("cloakroom-share-1.nothing of the kind", 0, "copy all of it")
-	offer(text(made.Shares[2]), 1, "")
-	offer(text(made.Shares[2]), 1, "here already")
-	status, err := n.Door().Unseal(t.Context(), []byte(text(made.Shares[0])+"\n"))
+	offer(secretText(made.Shares[2]), 1, "")
+	offer(secretText(made.Shares[2]), 1, "here already")
+	status, err := n.Membership().Unseal(t.Context(), []byte(secretText(made.Shares[0])+"\n"))
 	if err != nil || status.Sealed {
 		t.Errorf("second share: %+v, %v", status, err)
 	}
-	if version, err := n.Brought(); version != 1 || err != nil {
+	if version, err := n.TakeUnsealedVersion(); version != 1 || err != nil {
 		t.Errorf("brought keys of version %d, %v", version, err)
 	}
 }
@@ -129,7 +129,7 @@ func TestFoundingBeginsAnewAfterACrash(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Shards = 2
-	initialise(t, cfg)
+	mustInit(t, cfg)
 	founding, err := os.ReadFile(filepath.Join(cfg.Folder, "founding.json"))
 	if err != nil {
 		t.Fatal(err)
@@ -184,7 +184,7 @@ func TestFoundingRefuses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := initConfig(t)
 			cfg.Shards = 2
-			initialise(t, cfg)
+			mustInit(t, cfg)
 			run := folderConfig(cfg)
 			c.change(&run, cfg.Folder)
 			if err := openNode(t, run).Run(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -203,10 +203,10 @@ func TestUnsealNamesADamagedKeyring(t *testing.T) {
 	t.Parallel()
 	cfg, other := initConfig(t), initConfig(t)
 	cfg.Shards, other.Shards = 2, 2
-	made := initialise(t, cfg)
-	foreign := initialise(t, other)
-	found(t, cfg)
-	found(t, other)
+	made := mustInit(t, cfg)
+	foreign := mustInit(t, other)
+	bootstrapAndStop(t, cfg)
+	bootstrapAndStop(t, other)
 	path := filepath.Join(cfg.Folder, "keyring.age")
 	good, err := os.ReadFile(path)
 	if err != nil {
@@ -228,14 +228,14 @@ func TestUnsealNamesADamagedKeyring(t *testing.T) {
 			t.Fatal(err)
 		}
 		n := openNode(t, folderConfig(cfg))
-		n.ShowSealed()
+		n.SetSealed()
 		for _, share := range c.shares {
-			_, err = n.Door().Unseal(t.Context(), []byte(text(share)))
+			_, err = n.Membership().Unseal(t.Context(), []byte(secretText(share)))
 		}
 		if !errors.Is(err, cloakroom.ErrState) || !strings.Contains(err.Error(), "damaged") {
 			t.Errorf("%s: %v", name, err)
 		}
-		if _, err := n.Brought(); err == nil {
+		if _, err := n.TakeUnsealedVersion(); err == nil {
 			t.Errorf("%s: keys were brought", name)
 		}
 		if err := n.Close(); err != nil {
@@ -244,8 +244,8 @@ func TestUnsealNamesADamagedKeyring(t *testing.T) {
 	}
 }
 
-// found has a node founded and stopped.
-func found(t *testing.T, cfg node.InitConfig) {
+// bootstrapAndStop has a node founded and stopped.
+func bootstrapAndStop(t *testing.T, cfg node.InitConfig) {
 	t.Helper()
 	n := openNode(t, folderConfig(cfg))
 	if err := n.Run(t.Context()); err != nil {
@@ -262,18 +262,18 @@ func TestTheClusterComesBackWithItsShares(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Shards = 2
-	made := initialise(t, cfg)
-	found(t, cfg)
+	made := mustInit(t, cfg)
+	bootstrapAndStop(t, cfg)
 
 	n := openNode(t, folderConfig(cfg))
 	ran := make(chan error, 1)
 	go func() { ran <- n.Run(t.Context()) }() // ends when it is ready, or with the test
 	await(t, "it is sealed", func() bool { return n.Stage() == node.Sealed })
-	if _, err := n.Front().Authenticate([]byte(text(made.Tokens[0].Token))); !errors.Is(err, cloakroom.ErrSealed) {
+	if _, err := n.APIService().Authenticate([]byte(secretText(made.Tokens[0].Token))); !errors.Is(err, cloakroom.ErrSealed) {
 		t.Errorf("a token while it is sealed: %v", err)
 	}
 	for _, share := range made.Shares[:2] {
-		if _, err := n.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
+		if _, err := n.Membership().Unseal(t.Context(), []byte(secretText(share))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -281,15 +281,15 @@ func TestTheClusterComesBackWithItsShares(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, token := range made.Tokens {
-		if caller, err := n.Front().Authenticate([]byte(text(token.Token))); err != nil || caller.Name() != token.Principal {
+		if caller, err := n.APIService().Authenticate([]byte(secretText(token.Token))); err != nil || caller.Name() != token.Principal {
 			t.Errorf("token of %s: %v, %v", token.Principal, caller, err)
 		}
 	}
-	view := n.ViewNow()
+	view := n.DirectoryView()
 	if view.Recovery == nil || len(view.Recovery.Shares) != 3 || view.KeyringVersion != 1 || len(view.Schema.Fields) != 6 {
 		t.Errorf("recovery %+v, keyring %d, %d fields", view.Recovery, view.KeyringVersion, len(view.Schema.Fields))
 	}
-	if n.Door().Progress().Sealed {
+	if n.Membership().Progress().Sealed {
 		t.Error("it says that it is sealed")
 	}
 }
@@ -312,7 +312,7 @@ func damagedKeyring(t *testing.T, damage func(file []byte) []byte) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Shards = 2
-	made := initialise(t, cfg)
+	made := mustInit(t, cfg)
 	n := openNode(t, folderConfig(cfg))
 	if err := n.Run(t.Context()); err != nil {
 		t.Fatal(err)
@@ -325,20 +325,20 @@ func damagedKeyring(t *testing.T, damage func(file []byte) []byte) {
 	if err := os.WriteFile(path, damage(before), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.KeepKeyring(); err != nil {
+	if err := n.RewriteKeyring(); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
 	again := openNode(t, folderConfig(cfg))
-	again.ShowSealed()
+	again.SetSealed()
 	for _, share := range made.Shares[1:] {
-		if _, err := again.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
+		if _, err := again.Membership().Unseal(t.Context(), []byte(secretText(share))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if version, err := again.Brought(); err != nil || version != 1 {
+	if version, err := again.TakeUnsealedVersion(); err != nil || version != 1 {
 		t.Errorf("version %d, %v", version, err)
 	}
 }

@@ -28,20 +28,20 @@ var gateRequests = map[string]struct {
 }{
 	"deposit":             {body: ada},
 	"depositBatch":        {body: `{"subjects":[` + ada + `]}`},
-	"upsertSubject":       {body: source("s", "", "Ada")},
-	"findOrCreateSubject": {body: source("s", "", "Ada")},
+	"upsertSubject":       {body: upsertBody("s", "", "Ada")},
+	"findOrCreateSubject": {body: upsertBody("s", "", "Ada")},
 	"checkSubjects":       {body: `{"subjects":[{"id":"ID"}]}`},
-	"lookUpSubject":       {body: named(issuer, "s"), charged: true},
+	"lookUpSubject":       {body: sourceMember(issuer, "s"), charged: true},
 	"tieSources":          {body: `{"issuer":"` + issuer + `","subjects":[{"id":"ID","subject":"s"}]}`},
-	"tieSource":           {body: named(issuer, "s")},
+	"tieSource":           {body: sourceMember(issuer, "s")},
 	"getSubject":          {charged: true},
 	"putSubject":          {body: ada},
 	"patchSubject":        {body: ada},
 	"eraseFields":         {query: "?fields=email"},
 	"getReport":           {charged: true},
 	"setFlags":            {body: `{"hold":true}`},
-	"blockSource":         {body: named(issuer, "s")},
-	"unblockSource":       {body: named(issuer, "s")},
+	"blockSource":         {body: sourceMember(issuer, "s")},
+	"unblockSource":       {body: sourceMember(issuer, "s")},
 	"resolve":             {body: `{"ids":["ID"],"fields":["display_name"]}`, charged: true},
 	"search":              {body: `{"field":"display_name","contains":"ada"}`, charged: true},
 	"arrange":             {body: `{"ids":["ID"],"field":"display_name"}`, charged: true},
@@ -58,7 +58,7 @@ func grantTo(cfg *node.Config, name string, list ...directory.Action) {
 }
 
 // entriesOf counts the entries of a principal with that outcome.
-func entriesOf(h *house, principal, outcome string) (n int) {
+func entriesOf(h *testNode, principal, outcome string) (n int) {
 	for line := range strings.Lines(h.node.AuditLines()) {
 		if strings.Contains(line, `"principal":"`+principal+`"`) && strings.Contains(line, `"outcome":"`+outcome+`"`) {
 			n++
@@ -69,8 +69,8 @@ func entriesOf(h *house, principal, outcome string) (n int) {
 
 func TestEveryRouteOfTheAPIPassesTheGate(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
-		searchable(cfg)
+	h := mustStart(t, func(cfg *node.Config) {
+		withSearch(cfg)
 		grantTo(cfg, "idle", actions.Custody)
 		grantTo(cfg, "spent", append(actions.With(actions.ReadsValues), actions.Rights, actions.Delegate)...)
 	})
@@ -100,7 +100,7 @@ func TestEveryRouteOfTheAPIPassesTheGate(t *testing.T) {
 
 func TestEveryRouteOfTheOperatorPortPassesTheGate(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) { grantTo(cfg, "idle", actions.Events) })
+	h := mustStart(t, func(cfg *node.Config) { grantTo(cfg, "idle", actions.Events) })
 	listener, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	if err != nil {
 		t.Fatal(err)
@@ -128,7 +128,7 @@ func TestEveryRouteOfTheOperatorPortPassesTheGate(t *testing.T) {
 
 func TestTheGateChargesWhatAHandlerLeavesOut(t *testing.T) {
 	t.Parallel()
-	h := open(t, reception(3))
+	h := mustStart(t, withReception(3))
 	g, budgets := h.node.Gate(), []directory.Budget{{People: 3, Seconds: 3600}}
 	grant := policy.Grant{Actions: actions.NewSet(actions.Search), Fields: policy.AllFields(), Form: policy.Plain, Domains: policy.AllDomains()}
 	var requests byte
@@ -160,8 +160,8 @@ func TestTheGateChargesWhatAHandlerLeavesOut(t *testing.T) {
 }
 
 func TestTheActionSearchNeedsLevelTwo(t *testing.T) {
-	l := newLone(t, "none", atLevel(1))
-	_, err := l.node.Desk().Ask(t.Context(), "access", operator.Grant{Name: "finder", Actions: []string{"search"}, AllFields: true})
+	l := newSingleNode(t, "none", atLevel(1))
+	_, err := l.node.Operators().Ask(t.Context(), "access", operator.Grant{Name: "finder", Actions: []string{"search"}, AllFields: true})
 	if !errors.Is(err, cloakroom.ErrSchema) || !strings.Contains(err.Error(), "the action search needs level 2") {
 		t.Errorf("at level 1: %v", err)
 	}

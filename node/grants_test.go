@@ -12,25 +12,25 @@ import (
 	"cloakroom/node/operator"
 )
 
-func openStrict(t *testing.T) *house {
+func startStrict(t *testing.T) *testNode {
 	t.Parallel()
-	return open(t, func(cfg *node.Config) {
-		people(cfg)
-		searchable(cfg)
+	return mustStart(t, func(cfg *node.Config) {
+		withOperators(cfg)
+		withSearch(cfg)
 		cfg.Domains = []string{"shop"}
 	})
 }
 
-func (h *house) update(name string, change sysapi.GrantChange) func() error {
+func (h *testNode) updateGrant(name string, change sysapi.GrantChange) func() error {
 	return func() error {
-		_, err := h.node.Desk().UpdateGrant(h.t.Context(), "access-1", name, change)
+		_, err := h.node.Operators().UpdateGrant(h.t.Context(), "access-1", name, change)
 		return err
 	}
 }
 
-func (h *house) principal(name string) sysapi.Principal {
+func (h *testNode) principal(name string) sysapi.Principal {
 	h.t.Helper()
-	list, err := h.node.Desk().Principals(h.t.Context())
+	list, err := h.node.Operators().Principals(h.t.Context())
 	for _, p := range list {
 		if p.Name == name {
 			return p
@@ -40,33 +40,33 @@ func (h *house) principal(name string) sysapi.Principal {
 	return sysapi.Principal{}
 }
 
-func resolving(fields string, ids ...string) string {
+func resolveBody(fields string, ids ...string) string {
 	return `{"ids":` + quoted(ids) + `,"fields":[` + fields + `]}`
 }
 
 func TestEachRoleDoesItsJobAndNoOther(t *testing.T) {
-	h := openStrict(t)
+	h := startStrict(t)
 	for _, role := range actions.Roles() {
 		g := operator.Grant{Name: role.Name, AllFields: true, AllIssuers: role.AllIssuers}
 		for _, a := range role.Actions {
 			g.Actions = append(g.Actions, string(a))
 		}
-		as, id, who := h.grantedBy(2, g), h.deposit(ada).ID, newKey()
+		as, id, who := h.createWithApprovals(2, g), h.deposit(ada).ID, newKey()
 		if warnings := h.principal(role.Name).Warnings; warnings != nil {
 			t.Errorf("%s: %q", role.Name, warnings)
 		}
 		for _, job := range []struct{ roles, method, path, body string }{
-			{"renderer app mailer", "POST", "/v1/resolve", resolving(`"display_name"`, id)},
+			{"renderer app mailer", "POST", "/v1/resolve", resolveBody(`"display_name"`, id)},
 			{"renderer app mailer", "POST", "/v1/arrange", `{"ids":["` + id + `"],"field":"display_name"}`},
 			{"app mailer", "GET", "/v1/schema", ""},
-			{"login app", "POST", bySource, source(who, "", "Ada")},
-			{"login app", "POST", bySource + "/lookup", named(issuer, who)},
+			{"login app", "POST", bySource, upsertBody(who, "", "Ada")},
+			{"login app", "POST", bySource + "/lookup", sourceMember(issuer, who)},
 			{"login app", "POST", "/v1/search", "{" + hasEmail("ada@example.org") + "}"},
 			{"login app", "PATCH", "/v1/subjects/" + id, ada},
 			{"app", "GET", "/v1/subjects/" + id, ""},
 			{"app eraser", "DELETE", "/v1/subjects/" + id, ""},
 		} {
-			if a := h.insist(job.method, job.path, job.body, as...); (a.status < 300) != strings.Contains(job.roles, role.Name) || a.status >= 300 && a.status != 403 {
+			if a := h.callWithRetry(job.method, job.path, job.body, as...); (a.status < 300) != strings.Contains(job.roles, role.Name) || a.status >= 300 && a.status != 403 {
 				t.Errorf("%s: %s %s: %d %s", role.Name, job.method, job.path, a.status, a.body)
 			}
 		}
@@ -74,39 +74,39 @@ func TestEachRoleDoesItsJobAndNoOther(t *testing.T) {
 }
 
 func TestAnUpdateKeepsTheTokenAndAWiderOneNeedsTwo(t *testing.T) {
-	h := openStrict(t)
-	g := renderer()
+	h := startStrict(t)
+	g := rendererGrant()
 	g.Expires = "24h"
-	as, id := h.grantedBy(2, g), h.deposit(ada).ID
+	as, id := h.createWithApprovals(2, g), h.deposit(ada).ID
 	before := h.principal("renderer")
 	email := func(status int) {
 		t.Helper()
-		if a := h.insist("POST", "/v1/resolve", resolving(`"email"`, id), as...); a.status != status {
+		if a := h.callWithRetry("POST", "/v1/resolve", resolveBody(`"email"`, id), as...); a.status != status {
 			t.Fatalf("got %d %s, want %d", a.status, a.body, status)
 		}
 	}
 	email(403)
-	h.byTwo(h.update("renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}}))
+	h.withApproval(h.updateGrant("renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}}))
 	email(200)
 	if p := h.principal("renderer"); len(p.Fields) != 2 || p.Expires != before.Expires || quoted(p.Budgets) != `["20000/1h"]` {
 		t.Errorf("the other parts have changed: %+v", p)
 	}
-	if err := h.update("renderer", sysapi.GrantChange{Fields: []string{"display_name"}})(); err != nil {
+	if err := h.updateGrant("renderer", sysapi.GrantChange{Fields: []string{"display_name"}})(); err != nil {
 		t.Fatalf("one person narrows a grant: %v", err)
 	}
 	email(403)
-	h.byTwo(h.update("renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}})) // the first approval is spent
-	h.byTwo(h.update("renderer", sysapi.GrantChange{Expires: "90d"}))
-	if update, err := h.node.Desk().UpdateGrant(t.Context(), "access-1", "renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}}); err != nil || len(update.Changes) > 0 {
+	h.withApproval(h.updateGrant("renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}})) // the first approval is spent
+	h.withApproval(h.updateGrant("renderer", sysapi.GrantChange{Expires: "90d"}))
+	if update, err := h.node.Operators().UpdateGrant(t.Context(), "access-1", "renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}}); err != nil || len(update.Changes) > 0 {
 		t.Errorf("the second time: %v, %v", update, err)
 	}
 }
 
 func TestAnApprovalDoesNotCoverALaterGrantOrToken(t *testing.T) {
-	h := openStrict(t)
-	h.grantedBy(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, Fields: []string{"display_name"}})
-	confirm := func() error { return h.node.Desk().Confirm(t.Context(), "access-1", "sign-up") }
-	widen := h.update("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"resolve"}})
+	h := startStrict(t)
+	h.createWithApprovals(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, Fields: []string{"display_name"}})
+	confirm := func() error { return h.node.Operators().Confirm(t.Context(), "access-1", "sign-up") }
+	widen := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"resolve"}})
 	if err := confirm(); !errors.Is(err, cloakroom.ErrApproval) {
 		t.Fatal(err)
 	}
@@ -115,7 +115,7 @@ func TestAnApprovalDoesNotCoverALaterGrantOrToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.approveNewest()
-	if err := h.update("sign-up", sysapi.GrantChange{AllFields: true})(); err != nil { // one person could create that
+	if err := h.updateGrant("sign-up", sysapi.GrantChange{AllFields: true})(); err != nil { // one person could create that
 		t.Fatal(err)
 	}
 	for _, action := range []func() error{confirm, widen} {
@@ -126,36 +126,36 @@ func TestAnApprovalDoesNotCoverALaterGrantOrToken(t *testing.T) {
 }
 
 func TestANewTokenThatWasApprovedForANarrowGrantDoesNotGetAWiderOne(t *testing.T) {
-	h := openStrict(t)
-	h.grantedBy(2, renderer())
+	h := startStrict(t)
+	h.createWithApprovals(2, rendererGrant())
 	rotate := func() error {
-		_, err := h.node.Desk().Rotate(t.Context(), "access-1", "renderer", sysapi.Rotation{TokenHash: drawn(renderer(), "mine").TokenHash})
+		_, err := h.node.Operators().Rotate(t.Context(), "access-1", "renderer", sysapi.Rotation{TokenHash: withTokenHash(rendererGrant(), "mine").TokenHash})
 		return err
 	}
 	if err := rotate(); !errors.Is(err, cloakroom.ErrApproval) {
 		t.Fatal(err)
 	}
 	h.approveNewest()
-	h.byTwo(h.update("renderer", sysapi.GrantChange{AllFields: true}))
-	h.byTwo(rotate)
+	h.withApproval(h.updateGrant("renderer", sysapi.GrantChange{AllFields: true}))
+	h.withApproval(rotate)
 }
 
 func TestRefusalsAndWarningsNameWhatAGrantLacks(t *testing.T) {
-	h := openStrict(t)
+	h := startStrict(t)
 	id := h.deposit(ada).ID
-	as := h.grantedBy(2, operator.Grant{Name: "shop", Actions: []string{"resolve", "deposit", "erase", "search"}, Form: "masked",
+	as := h.createWithApprovals(2, operator.Grant{Name: "shop", Actions: []string{"resolve", "deposit", "erase", "search"}, Form: "masked",
 		Fields: []string{"display_name"}, Issuers: []string{issuer}})
 	for want, request := range map[string][3]string{
 		"the action read":                          {"GET", "/v1/subjects/" + id},
-		"these fields: email":                      {"POST", "/v1/resolve", resolving(`"email"`, id)},
+		"these fields: email":                      {"POST", "/v1/resolve", resolveBody(`"email"`, id)},
 		"deposit, but not for these fields: email": {"POST", "/v1/subjects", ada},
 		"lacks the fields email":                   {"DELETE", "/v1/subjects/" + id},
 		"needs plain":                              {"POST", "/v1/search", "{" + contains("ada") + "}"},
-		"lacks this domain":                        {"POST", bySource, source("s", "shop", "Ada")},
-		"this domain":                              {"POST", bySource, source("s", "unknown", "Ada")},
-		"it has " + issuer:                         {"POST", bySource + "/lookup", named(issuer+"/", "s")},
+		"lacks this domain":                        {"POST", bySource, upsertBody("s", "shop", "Ada")},
+		"this domain":                              {"POST", bySource, upsertBody("s", "unknown", "Ada")},
+		"it has " + issuer:                         {"POST", bySource + "/lookup", sourceMember(issuer+"/", "s")},
 	} {
-		if a := h.insist(request[0], request[1], request[2], as...).want(t, 403, "denied"); !strings.Contains(a.body, want) {
+		if a := h.callWithRetry(request[0], request[1], request[2], as...).want(t, 403, "denied"); !strings.Contains(a.body, want) {
 			t.Errorf("%s %s: %s lacks %q", request[0], request[1], a.body, want)
 		}
 	}
@@ -163,8 +163,8 @@ func TestRefusalsAndWarningsNameWhatAGrantLacks(t *testing.T) {
 	if len(warnings) != 2 || !strings.Contains(warnings[0], "update shop --all-fields") || !strings.Contains(warnings[1], "update shop --form plain") {
 		t.Fatalf("got %q", warnings)
 	}
-	h.byTwo(h.update("shop", sysapi.GrantChange{AllFields: true, Form: "plain"}))
-	h.insist("DELETE", "/v1/subjects/"+id, "", as...).want(t, 200, "")
+	h.withApproval(h.updateGrant("shop", sysapi.GrantChange{AllFields: true, Form: "plain"}))
+	h.callWithRetry("DELETE", "/v1/subjects/"+id, "", as...).want(t, 200, "")
 	if warnings := h.principal("shop").Warnings; warnings != nil {
 		t.Errorf("after the remedy: %q", warnings)
 	}

@@ -15,7 +15,7 @@ import (
 // was changed while the node was down is told from one that was not.
 func TestTheDirectoryKnowsWhereAnAuditLogEnded(t *testing.T) {
 	t.Parallel()
-	s := newSteadIn(t, 1, "none") // each start leaves entries: its shards begin anew
+	s := newDiskClusterWithMode(t, 1, "none") // each start leaves entries: its shards begin anew
 	const name = "n1"
 	s.kill(name)
 	path := filepath.Join(t.TempDir(), "audit.log")
@@ -26,8 +26,8 @@ func TestTheDirectoryKnowsWhereAnAuditLogEnded(t *testing.T) {
 	for range 2 {
 		i := s.start(name)
 		s.unseal(i)
-		i.in()
-		if _, err := i.node.Door().CreateJoinTokens(t.Context(), "operator", time.Hour, 1); err != nil {
+		i.waitReady()
+		if _, err := i.node.Membership().CreateJoinTokens(t.Context(), "operator", time.Hour, 1); err != nil {
 			t.Fatal(err)
 		}
 		if err := i.node.Close(); err != nil {
@@ -36,7 +36,7 @@ func TestTheDirectoryKnowsWhereAnAuditLogEnded(t *testing.T) {
 	}
 	i := s.start(name)
 	s.unseal(i)
-	i.in()
+	i.waitReady()
 	kept := headsOf(t, i)
 	if len(kept) != 2 {
 		t.Fatalf("%d heads are kept, want one for each of two lives", len(kept))
@@ -53,9 +53,9 @@ func TestTheDirectoryKnowsWhereAnAuditLogEnded(t *testing.T) {
 	}
 }
 
-func headsOf(t *testing.T, i *newcomer) (kept []audit.Head) {
+func headsOf(t *testing.T, i *diskNode) (kept []audit.Head) {
 	t.Helper()
-	heads, err := i.node.Desk().AuditHeads(t.Context())
+	heads, err := i.node.Operators().AuditHeads(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,11 +19,11 @@ import (
 	"cloakroom/node"
 )
 
-// street is a cluster of real nodes with an end and new beginnings: all that a
+// faultCluster is a cluster of real nodes with an end and new beginnings: all that a
 // history needs and that outlasts it.
-type street struct {
+type faultCluster struct {
 	t      *testing.T
-	houses []atomic.Pointer[house]
+	nodes  []atomic.Pointer[testNode]
 	client *http.Client
 	rates  []float64 // of the nodes' clocks
 	rng    *rand.Rand
@@ -34,39 +34,39 @@ type street struct {
 	keys    sync.RWMutex // held by whoever needs those of a node that lives
 }
 
-// openStreet starts four nodes, of which every shard is on three: each forwards
+// startFaultCluster starts four nodes, of which every shard is on three: each forwards
 // for one shard or more. Their clocks go at different rates, less than ten per
 // cent apart.
-func openStreet(t *testing.T, seed uint64) *street {
-	s := &street{t: t, houses: make([]atomic.Pointer[house], 4), rng: rand.New(rand.NewPCG(seed, 1)),
+func startFaultCluster(t *testing.T, seed uint64) *faultCluster {
+	s := &faultCluster{t: t, nodes: make([]atomic.Pointer[testNode], 4), rng: rand.New(rand.NewPCG(seed, 1)),
 		client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 32}}}
 	t.Cleanup(s.client.CloseIdleConnections)
-	for i := range s.houses {
+	for i := range s.nodes {
 		s.rates = append(s.rates, 0.95+0.09*s.rng.Float64())
-		s.open(i, "127.0.0.1:0")
+		s.startNode(i, "127.0.0.1:0")
 	}
-	settle(t, s.alive())
+	waitSettled(t, s.alive())
 	return s
 }
 
-func (s *street) open(i int, address string) {
+func (s *faultCluster) startNode(i int, address string) {
 	rate, begin := s.rates[i], time.Now()
-	s.houses[i].Store(open(s.t, beside(s.alive(), fmt.Sprintf("n%d", i+1), address, func(cfg *node.Config) {
+	s.nodes[i].Store(mustStart(s.t, joining(s.alive(), fmt.Sprintf("n%d", i+1), address, func(cfg *node.Config) {
 		cfg.Uptime = func() time.Duration { return time.Duration(rate * float64(time.Since(begin))) }
 	})))
 }
 
-func (s *street) alive() (houses []*house) {
-	for i := range s.houses {
-		if h := s.houses[i].Load(); h != nil {
-			houses = append(houses, h)
+func (s *faultCluster) alive() (nodes []*testNode) {
+	for i := range s.nodes {
+		if h := s.nodes[i].Load(); h != nil {
+			nodes = append(nodes, h)
 		}
 	}
-	return houses
+	return nodes
 }
 
 // settled reports whether every group is where it should be.
-func (s *street) settled() bool {
+func (s *faultCluster) settled() bool {
 	for _, h := range s.alive() {
 		for _, g := range h.node.Health().Groups {
 			if !g.Settled || g.Tolerates < 1 {
@@ -77,22 +77,22 @@ func (s *street) settled() bool {
 	return true
 }
 
-// strike brings the dead node back or, if nothing is amiss, mostly kills one:
+// killOrRestart brings the dead node back or, if nothing is amiss, mostly kills one:
 // half of the time that which leads the shard of a subject.
-func (s *street) strike(id string) {
+func (s *faultCluster) killOrRestart(id string) {
 	switch {
 	case s.address != "":
-		s.open(s.dead, s.address)
+		s.startNode(s.dead, s.address)
 		s.address = ""
 	case s.rng.IntN(4) > 0 && s.settled():
-		s.dead = s.rng.IntN(len(s.houses))
-		for i := range s.houses {
-			if h := s.houses[i].Load(); s.rng.IntN(2) == 0 && h.node.Leads(h.node.ShardOf(id)) {
+		s.dead = s.rng.IntN(len(s.nodes))
+		for i := range s.nodes {
+			if h := s.nodes[i].Load(); s.rng.IntN(2) == 0 && h.node.Leads(h.node.ShardOf(id)) {
 				s.dead = i
 			}
 		}
 		s.keys.Lock()
-		h := s.houses[s.dead].Swap(nil)
+		h := s.nodes[s.dead].Swap(nil)
 		s.keys.Unlock()
 		s.address = h.node.ClusterAddr()
 		if err := h.node.Kill(); err != nil {
@@ -102,23 +102,23 @@ func (s *street) strike(id string) {
 	}
 }
 
-// tale is one history: a few subjects, and clients at all nodes that work on
+// workload is one history: a few subjects, and clients at all nodes that work on
 // them for a while.
-type tale struct {
-	*street
+type workload struct {
+	*faultCluster
 	*history.History
-	ids      []string // of the subjects
-	patience time.Duration
-	states   atomic.Uint64
-	bare     sync.Map // states without an email address
-	calls    atomic.Int64
+	ids     []string // of the subjects
+	timeout time.Duration
+	states  atomic.Uint64
+	bare    sync.Map // states without an email address
+	calls   atomic.Int64
 }
 
-func (s *street) tell() *tale {
+func (s *faultCluster) newWorkload() *workload {
 	begin := time.Now()
-	c := &tale{street: s, History: history.New(func() time.Duration { return time.Since(begin) }), patience: 700 * time.Millisecond}
+	c := &workload{faultCluster: s, History: history.New(func() time.Duration { return time.Since(begin) }), timeout: 700 * time.Millisecond}
 	if s.rng.IntN(3) == 0 {
-		c.patience = 8 * time.Second // long enough for the barrier to wait out a lease
+		c.timeout = 8 * time.Second // long enough for the barrier to wait out a lease
 	}
 	for range 5 {
 		c.ids = append(c.ids, fmt.Sprintf("%08x-%04x-4%03x-8%03x-%012x", s.rng.Uint32(), s.rng.IntN(1<<16), s.rng.IntN(1<<12), s.rng.IntN(1<<12), s.rng.Int64N(1<<48)))
@@ -126,11 +126,11 @@ func (s *street) tell() *tale {
 	return c
 }
 
-// play has the clients work until stop is closed, and what they began end.
-func (c *tale) play(stop <-chan struct{}) *sync.WaitGroup {
+// run has the clients work until stop is closed, and what they began end.
+func (c *workload) run(stop <-chan struct{}) *sync.WaitGroup {
 	var running sync.WaitGroup
 	for i := range 8 {
-		w := &teller{tale: c, name: fmt.Sprint("c", i), rng: rand.New(rand.NewPCG(c.rng.Uint64(), uint64(i))), known: make([]seen, len(c.ids))}
+		w := &historyClient{workload: c, name: fmt.Sprint("c", i), rng: rand.New(rand.NewPCG(c.rng.Uint64(), uint64(i))), known: make([]observation, len(c.ids))}
 		running.Go(func() { // ends when stop is closed
 			for {
 				select {
@@ -145,37 +145,37 @@ func (c *tale) play(stop <-chan struct{}) *sync.WaitGroup {
 	return &running
 }
 
-// teller is one client.
-type teller struct {
-	*tale
+// historyClient is one client.
+type historyClient struct {
+	*workload
 	name  string
 	rng   *rand.Rand
-	at    *house
-	known []seen
+	at    *testNode
+	known []observation
 	index string // the last that a write was answered with
 }
 
-// seen is what a client saw of a subject last.
-type seen struct {
+// observation is what a client saw of a subject last.
+type observation struct {
 	version string
 	state   history.State
 }
 
-// did is what became of a request.
-type did struct {
-	answer
+// requestResult is what became of a request.
+type requestResult struct {
+	response
 	lost bool // without an answer
 }
 
 // send asks a node that is thought to be alive.
-func (w *teller) send(method, path, body string, headers ...string) did {
+func (w *historyClient) send(method, path, body string, headers ...string) requestResult {
 	w.calls.Add(1)
-	ctx, cancel := context.WithTimeout(w.t.Context(), w.patience)
+	ctx, cancel := context.WithTimeout(w.t.Context(), w.timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, w.at.url+path, strings.NewReader(body))
 	if err != nil {
 		w.t.Error(err)
-		return did{lost: true}
+		return requestResult{lost: true}
 	}
 	req.Header.Set("Authorization", "Bearer "+allToken)
 	if body != "" {
@@ -186,17 +186,17 @@ func (w *teller) send(method, path, body string, headers ...string) did {
 	}
 	resp, err := w.client.Do(req)
 	if err != nil {
-		return did{lost: true}
+		return requestResult{lost: true}
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	return did{answer{status: resp.StatusCode, header: resp.Header, body: string(b)}, err != nil}
+	return requestResult{response{status: resp.StatusCode, header: resp.Header, body: string(b)}, err != nil}
 }
 
 // step does one thing at one node.
-func (w *teller) step() {
-	houses := w.alive()
-	w.at = houses[w.rng.IntN(len(houses))]
+func (w *historyClient) step() {
+	nodes := w.alive()
+	w.at = nodes[w.rng.IntN(len(nodes))]
 	subject := w.rng.IntN(len(w.ids))
 	switch dice := w.rng.IntN(100); {
 	case dice < 10:
@@ -210,12 +210,12 @@ func (w *teller) step() {
 	case dice < 70:
 		w.get(subject)
 	default:
-		w.page()
+		w.resolveAll()
 	}
 }
 
 // next makes a state, and the fields that stand for it.
-func (w *teller) next(bare bool) (history.State, string) {
+func (w *historyClient) next(bare bool) (history.State, string) {
 	state := history.State(w.states.Add(1))
 	if !bare {
 		return state, fmt.Sprintf(`{"fields":{"display_name":"v%d","email":"v%d@example.org"}}`, state, state)
@@ -224,22 +224,22 @@ func (w *teller) next(bare bool) (history.State, string) {
 	return state, fmt.Sprintf(`{"fields":{"display_name":"v%d","email":null}}`, state)
 }
 
-func (w *teller) path(subject int) string { return "/v1/subjects/" + w.ids[subject] }
+func (w *historyClient) path(subject int) string { return "/v1/subjects/" + w.ids[subject] }
 
 // put creates or replaces a subject.
-func (w *teller) put(subject int) {
+func (w *historyClient) put(subject int) {
 	state, body := w.next(false)
 	op := history.Operation{Subject: subject, Verb: history.Write, State: state, Call: w.Now()}
 	a := w.send("PUT", w.path(subject), body)
 	if op.Swap = a.status == 201; op.Swap { // it created it: it was absent
 		op.From = history.Absent
 	}
-	w.wrote(op, a)
+	w.recordWrite(op, a)
 }
 
 // patch changes a subject, onto the version that was seen last or onto any, and
 // removes a field or not.
-func (w *teller) patch(subject int, removes bool) {
+func (w *historyClient) patch(subject int, removes bool) {
 	state, body := w.next(removes)
 	var headers []string
 	op := history.Operation{Subject: subject, Verb: history.Write, State: state, Barrier: removes}
@@ -248,24 +248,24 @@ func (w *teller) patch(subject int, removes bool) {
 		headers = []string{"If-Match", `"` + last.version + `"`}
 	}
 	op.Call = w.Now()
-	w.wrote(op, w.send("PATCH", w.path(subject), body, headers...))
+	w.recordWrite(op, w.send("PATCH", w.path(subject), body, headers...))
 }
 
 // erase erases a subject; what has no answer is tried again at another node.
-func (w *teller) erase(subject int) {
+func (w *historyClient) erase(subject int) {
 	for range 2 {
 		op := history.Operation{Subject: subject, Verb: history.Write, State: history.Erased, Call: w.Now()}
 		a := w.send("DELETE", w.path(subject), "")
-		if w.wrote(op, a); !a.lost && a.status != 504 {
+		if w.recordWrite(op, a); !a.lost && a.status != 504 {
 			return
 		}
-		houses := w.alive()
-		w.at = houses[w.rng.IntN(len(houses))]
+		nodes := w.alive()
+		w.at = nodes[w.rng.IntN(len(nodes))]
 	}
 }
 
-// wrote notes what a write was answered with.
-func (w *teller) wrote(op history.Operation, a did) {
+// recordWrite notes what a write was answered with.
+func (w *historyClient) recordWrite(op history.Operation, a requestResult) {
 	op.Return, op.Note = w.Now(), fmt.Sprintf("%s at %s: %d", w.name, w.at.url, a.status)
 	switch {
 	case a.lost || a.status == 504:
@@ -275,7 +275,7 @@ func (w *teller) wrote(op history.Operation, a did) {
 		op.Index = w.indexOf(op.Subject)
 		var d deposited
 		if json.Unmarshal([]byte(a.body), &d) == nil && op.State != history.Erased {
-			w.known[op.Subject] = seen{d.Version, op.State}
+			w.known[op.Subject] = observation{d.Version, op.State}
 		}
 	case a.status == 409 && a.problem() == "/problems/erased":
 		op = history.Operation{Subject: op.Subject, Verb: history.Read, State: history.Erased, Call: op.Call, Return: op.Return, Note: op.Note}
@@ -292,7 +292,7 @@ func (w *teller) wrote(op history.Operation, a did) {
 
 // indexOf returns where the last write of this client left the shard of a
 // subject, 0 if that was another shard.
-func (w *teller) indexOf(subject int) uint64 {
+func (w *historyClient) indexOf(subject int) uint64 {
 	w.keys.RLock()
 	defer w.keys.RUnlock()
 	h := w.alive()[0] // who answered may have died since
@@ -308,8 +308,8 @@ func (w *teller) indexOf(subject int) uint64 {
 	return 0
 }
 
-// ask makes the headers of a read, of either level, with an index or without.
-func (w *teller) ask() (verb history.Verb, indexed bool, headers []string) {
+// readHeaders makes the headers of a read, of either level, with an index or without.
+func (w *historyClient) readHeaders() (verb history.Verb, indexed bool, headers []string) {
 	verb, headers = history.LeaseRead, []string{"Cloakroom-Consistency", "lease"}
 	if w.rng.IntN(3) == 0 {
 		verb, headers = history.Read, []string{"Cloakroom-Consistency", "linearizable"}
@@ -321,8 +321,8 @@ func (w *teller) ask() (verb history.Verb, indexed bool, headers []string) {
 }
 
 // get reads one subject.
-func (w *teller) get(subject int) {
-	verb, indexed, headers := w.ask()
+func (w *historyClient) get(subject int) {
+	verb, indexed, headers := w.readHeaders()
 	op := history.Operation{Subject: subject, Verb: verb, Call: w.Now()}
 	a := w.send("GET", w.path(subject), "", headers...)
 	op.Return, op.Note = w.Now(), w.name+" at "+w.at.url
@@ -338,7 +338,7 @@ func (w *teller) get(subject int) {
 		}
 		a.decode(w.t, &s)
 		op.State = w.decode(s.Fields)
-		w.known[subject] = seen{s.Version, op.State}
+		w.known[subject] = observation{s.Version, op.State}
 	default:
 		w.t.Errorf("GET: %d %s", a.status, a.problem())
 		return
@@ -349,9 +349,9 @@ func (w *teller) get(subject int) {
 	w.Add(op)
 }
 
-// page reads all subjects with one request.
-func (w *teller) page() {
-	verb, indexed, headers := w.ask()
+// resolveAll reads all subjects with one request.
+func (w *historyClient) resolveAll() {
+	verb, indexed, headers := w.readHeaders()
 	call := w.Now()
 	a := w.send("POST", "/v1/resolve", `{"ids":["`+strings.Join(w.ids, `","`)+`"],"fields":["display_name","email"]}`, headers...)
 	ret := w.Now()
@@ -386,7 +386,7 @@ func (w *teller) page() {
 }
 
 // decode tells which write the fields are of, and whether they are of one.
-func (w *teller) decode(fields map[string]string) history.State {
+func (w *historyClient) decode(fields map[string]string) history.State {
 	n, err := strconv.ParseUint(strings.TrimPrefix(fields["display_name"], "v"), 10, 64)
 	if err != nil {
 		w.t.Errorf("display_name %q was never written", fields["display_name"])
@@ -399,7 +399,7 @@ func (w *teller) decode(fields map[string]string) history.State {
 }
 
 // await waits for so many requests, or for that time.
-func (c *tale) await(calls int64, atMost time.Duration) {
+func (c *workload) await(calls int64, atMost time.Duration) {
 	limit := time.After(atMost)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
@@ -418,7 +418,7 @@ func (c *tale) await(calls int64, atMost time.Duration) {
 // be: each is half a second of eight clients, or until what they began has
 // ended where an erasure waits for the lease of a node that died.
 func TestHistories(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	n, _ := strconv.Atoi(os.Getenv("HISTORIES"))
 	if n == 0 {
@@ -426,13 +426,13 @@ func TestHistories(t *testing.T) {
 	}
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
-	s := openStreet(t, seed)
+	s := startFaultCluster(t, seed)
 	calls, ops, begin, slowest := 0, 0, time.Now(), time.Duration(0)
 	for i := range n {
-		c, stop := s.tell(), make(chan struct{})
-		running := c.play(stop)
+		c, stop := s.newWorkload(), make(chan struct{})
+		running := c.run(stop)
 		c.await(50, 200*time.Millisecond)
-		s.strike(c.ids[0])
+		s.killOrRestart(c.ids[0])
 		c.await(1<<62, 500*time.Millisecond-c.Now())
 		close(stop)
 		running.Wait()

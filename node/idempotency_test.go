@@ -13,8 +13,8 @@ import (
 // Every write that carries a key is done once, whichever node its repetitions
 // reach, and another body under the key is refused.
 func TestARepetitionOnAnotherNodeDoesNothing(t *testing.T) {
-	nodes := town(t)
-	before, mine := subjects(t, nodes), newKey()
+	nodes := sharedCluster(t)
+	before, mine := countSubjects(t, nodes), newKey()
 	put := "/v1/subjects/" + newID()
 	patched := nodes[0].deposit(ada)
 	for i, write := range []struct{ method, path, body, other string }{
@@ -47,8 +47,8 @@ func TestARepetitionOnAnotherNodeDoesNothing(t *testing.T) {
 
 // A batch is repeated as a whole: what was done stays, under the same ids.
 func TestABatchIsRepeatedOnAnotherNode(t *testing.T) {
-	nodes := town(t)
-	before, key := subjects(t, nodes), newKey()
+	nodes := sharedCluster(t)
+	before, key := countSubjects(t, nodes), newKey()
 	items := make([]string, 40)
 	for i := range items {
 		items[i] = fmt.Sprintf(`{"fields":{"display_name":"Person %d"}}`, i)
@@ -75,9 +75,9 @@ func TestABatchIsRepeatedOnAnotherNode(t *testing.T) {
 	await(t, "each is stored once", func() bool { return nodes[0].node.Subjects() == before+len(items) })
 }
 
-// ending is how a write that met a failover may end: done, or one of the two
+// checkFailoverResponse is how a write that met a failover may end: done, or one of the two
 // refusals that tell a client what it may do.
-func ending(t *testing.T, what string, a answer) (done bool) {
+func checkFailoverResponse(t *testing.T, what string, a response) (done bool) {
 	t.Helper()
 	switch {
 	case a.status/100 == 2:
@@ -93,11 +93,11 @@ func ending(t *testing.T, what string, a answer) (done bool) {
 // node until it is acknowledged, and was done exactly once.
 func TestWritesAreDoneOnceWhenLeadersDie(t *testing.T) {
 	t.Parallel()
-	nodes := openMany(t, 3, nil)
+	nodes := mustStartCluster(t, 3, nil)
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	dies := rand.New(rand.NewPCG(seed, 1)).IntN(3)
-	rest := []*house{nodes[(dies+1)%3], nodes[(dies+2)%3]}
+	rest := []*testNode{nodes[(dies+1)%3], nodes[(dies+2)%3]}
 	const writers = 8
 	var wait sync.WaitGroup
 	created := make([][]string, writers)
@@ -124,7 +124,7 @@ func TestWritesAreDoneOnceWhenLeadersDie(t *testing.T) {
 		for n, id := range created[w] {
 			ids[id] = true
 			want := fmt.Sprintf("Person w%d-%d", w, n)
-			if p := rest[n%2].latest([]string{id}, `["display_name"]`); p.Subjects[id]["display_name"] != want {
+			if p := rest[n%2].resolveLatest([]string{id}, `["display_name"]`); p.Subjects[id]["display_name"] != want {
 				t.Errorf("%s is not served", want)
 			}
 		}
@@ -137,10 +137,10 @@ func TestWritesAreDoneOnceWhenLeadersDie(t *testing.T) {
 
 // writeOnce repeats a write with its key on alternating nodes until it is
 // acknowledged, and returns the id.
-func writeOnce(t *testing.T, nodes []*house, method, path, body, key string) string {
+func writeOnce(t *testing.T, nodes []*testNode, method, path, body, key string) string {
 	for try := range 50 {
 		a := nodes[try%len(nodes)].call(method, path, body, "Idempotency-Key", key)
-		if ending(t, method, a) {
+		if checkFailoverResponse(t, method, a) {
 			var d deposited
 			if err := json.Unmarshal([]byte(a.body), &d); err != nil {
 				t.Errorf("%s: %v", method, err)
@@ -155,9 +155,9 @@ func writeOnce(t *testing.T, nodes []*house, method, path, body, key string) str
 // The other writes through a failover: each changes its subject once, which a
 // version shows, and an erasure leaves one mark.
 func TestChangesAreDoneOnceWhenTheirLeaderDies(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 3, nil)
+	nodes := mustStartCluster(t, 3, nil)
 	d := nodes[0].deposit(ada)
 	path := "/v1/subjects/" + d.ID
 	dies := 0
@@ -166,7 +166,7 @@ func TestChangesAreDoneOnceWhenTheirLeaderDies(t *testing.T) {
 			dies = i
 		}
 	}
-	rest := []*house{nodes[(dies+1)%3], nodes[(dies+2)%3]}
+	rest := []*testNode{nodes[(dies+1)%3], nodes[(dies+2)%3]}
 	if err := nodes[dies].node.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -190,23 +190,23 @@ func TestChangesAreDoneOnceWhenTheirLeaderDies(t *testing.T) {
 // A retry that comes after somebody else's writes must not undo them, nor bring
 // back what was erased.
 func TestALateRetryUndoesNothing(t *testing.T) {
-	nodes := town(t)
+	nodes := sharedCluster(t)
 	key := newKey()
 	d := nodes[0].deposit(`{"fields":{"display_name":"Ada"}}`)
 	path := "/v1/subjects/" + d.ID
 	first := `{"fields":{"email":"ada@example.org"}}`
-	before := nodes[0].insist("PATCH", path, first, "Idempotency-Key", key).want(t, 200, "").body
-	nodes[1].insist("PATCH", path, `{"fields":{"email":null,"display_name":"Grace"}}`).want(t, 200, "")
+	before := nodes[0].callWithRetry("PATCH", path, first, "Idempotency-Key", key).want(t, 200, "").body
+	nodes[1].callWithRetry("PATCH", path, `{"fields":{"email":null,"display_name":"Grace"}}`).want(t, 200, "")
 	for _, h := range nodes {
-		if again := h.insist("PATCH", path, first, "Idempotency-Key", key).want(t, 200, "").body; again != before {
+		if again := h.callWithRetry("PATCH", path, first, "Idempotency-Key", key).want(t, 200, "").body; again != before {
 			t.Errorf("the retry answers %s, the first try %s", again, before)
 		}
-		p := h.latest([]string{d.ID}, `["email","display_name"]`)
+		p := h.resolveLatest([]string{d.ID}, `["email","display_name"]`)
 		if got := p.Subjects[d.ID]; got["email"] != nil || got["display_name"] != "Grace" {
 			t.Errorf("after the retry: %v", got)
 		}
 	}
 	var v struct{ Version string }
-	nodes[0].insist("PATCH", path, first, "Idempotency-Key", key).decode(t, &v)
-	nodes[2].insist("PATCH", path, `{"fields":{"email":"b@example.org"}}`, "If-Match", `"`+v.Version+`"`).want(t, 412, "version")
+	nodes[0].callWithRetry("PATCH", path, first, "Idempotency-Key", key).decode(t, &v)
+	nodes[2].callWithRetry("PATCH", path, `{"fields":{"email":"b@example.org"}}`, "If-Match", `"`+v.Version+`"`).want(t, 412, "version")
 }

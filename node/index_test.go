@@ -15,7 +15,7 @@ import (
 const indexHeader = "Cloakroom-Index"
 
 // indexOf returns the opened index of an answer.
-func (h *house) indexOf(a answer) []cloakroom.Index {
+func (h *testNode) indexOf(a response) []cloakroom.Index {
 	h.t.Helper()
 	at, err := h.node.OpenIndex(a.header.Get(indexHeader))
 	if err != nil || len(at) == 0 {
@@ -25,7 +25,7 @@ func (h *house) indexOf(a answer) []cloakroom.Index {
 }
 
 func TestEveryWriteAnswersAnIndexThatAnyNodeWaitsFor(t *testing.T) {
-	nodes := town(t)
+	nodes := sharedCluster(t)
 	id := "/v1/subjects/" + newID()
 	patch := func(name string) string { return `{"fields":{"display_name":"` + name + `"}}` }
 	var last uint64
@@ -62,7 +62,7 @@ func TestEveryWriteAnswersAnIndexThatAnyNodeWaitsFor(t *testing.T) {
 
 // A batch goes to many shards, and says of each how far it has come.
 func TestABatchAnswersAnIndexOfEveryShard(t *testing.T) {
-	nodes := town(t)
+	nodes := sharedCluster(t)
 	items := make([]string, 64)
 	for i := range items {
 		items[i] = fmt.Sprintf(`{"fields":{"display_name":"Person %d"}}`, i)
@@ -92,9 +92,9 @@ func TestABatchAnswersAnIndexOfEveryShard(t *testing.T) {
 // An index is as good as what it says: nobody makes one, alters one or brings
 // one of another cluster, and nothing changes for the try.
 func TestAForgedIndexIsRefused(t *testing.T) {
-	nodes := town(t)
-	before := subjects(t, nodes)
-	stranger := hut(t)
+	nodes := sharedCluster(t)
+	before := countSubjects(t, nodes)
+	stranger := sharedNode(t)
 	a := nodes[0].call("POST", "/v1/subjects", ada).want(t, 201, "")
 	var d deposited
 	a.decode(t, &d)
@@ -130,7 +130,7 @@ func TestAForgedIndexIsRefused(t *testing.T) {
 			t.Error("something changed")
 		}
 	}
-	if now := subjects(t, nodes); now != before+1 {
+	if now := countSubjects(t, nodes); now != before+1 {
 		t.Errorf("%d subjects, want one more than %d", now, before)
 	}
 }
@@ -138,7 +138,7 @@ func TestAForgedIndexIsRefused(t *testing.T) {
 // A history that was begun anew never comes to an old index: it is ignored.
 func TestAnIndexOfAnotherGenerationIsIgnored(t *testing.T) {
 	t.Parallel()
-	nodes := openMany(t, 3, func(cfg *node.Config) { cfg.Limits.Read = time.Second })
+	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.Limits.Read = time.Second })
 	d := nodes[0].deposit(ada)
 	path := "/v1/subjects/" + d.ID
 	for _, h := range nodes { // without an index of its own generation a read may come too early
@@ -154,8 +154,8 @@ func TestAnIndexOfAnotherGenerationIsIgnored(t *testing.T) {
 	for _, generation := range []uint32{0, 2, 1<<32 - 1} {
 		for _, h := range nodes {
 			// One that was waited for would never give an answer.
-			h.insist("GET", path, "", indexHeader, all(generation)).want(t, 200, "")
-			h.insist("PATCH", path, ada, indexHeader, all(generation)).want(t, 200, "")
+			h.callWithRetry("GET", path, "", indexHeader, all(generation)).want(t, 200, "")
+			h.callWithRetry("PATCH", path, ada, indexHeader, all(generation)).want(t, 200, "")
 			await(t, fmt.Sprintf("a page with generation %d", generation), func() bool {
 				return len(h.resolve([]string{d.ID}, `["email"]`, indexHeader, all(generation)).Subjects) == 1
 			})
@@ -165,12 +165,12 @@ func TestAnIndexOfAnotherGenerationIsIgnored(t *testing.T) {
 	nodes[0].call("GET", path, "", indexHeader, all(1)).want(t, 503, "unavailable")
 	// One of a shard that there is not says nothing about those that there are.
 	beyond := nodes[0].node.SealIndex(cloakroom.Index{Shard: 63, Generation: 1, Index: 1 << 40})
-	nodes[2].insist("GET", path, "", indexHeader, beyond).want(t, 200, "")
+	nodes[2].callWithRetry("GET", path, "", indexHeader, beyond).want(t, 200, "")
 }
 
 // The header has room for the longest index.
 func TestTheLongestIndexFits(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	var at []cloakroom.Index
 	for shard := range cloakroom.MaxShards {
 		at = append(at, cloakroom.Index{Shard: cloakroom.ShardID(shard), Generation: 1<<32 - 1, Index: 1<<64 - 1})
@@ -189,15 +189,15 @@ func TestTheLongestIndexFits(t *testing.T) {
 }
 
 func TestTheConsistencyHeader(t *testing.T) {
-	nodes := town(t)
-	before := subjects(t, nodes)
+	nodes := sharedCluster(t)
+	before := countSubjects(t, nodes)
 	d := nodes[0].deposit(ada)
 	resolve := `{"ids":["` + d.ID + `"],"fields":["email"]}`
 	for i, h := range nodes {
 		for _, level := range []string{"lease", "linearizable"} {
 			name := fmt.Sprintf("Ada %s %d", level, i)
 			nodes[(i+1)%3].call("PATCH", "/v1/subjects/"+d.ID, `{"fields":{"display_name":"`+name+`"}}`, "Cloakroom-Consistency", level).want(t, 200, "")
-			if p := h.latest([]string{d.ID}, `["display_name"]`); p.Subjects[d.ID]["display_name"] != name {
+			if p := h.resolveLatest([]string{d.ID}, `["display_name"]`); p.Subjects[d.ID]["display_name"] != name {
 				t.Errorf("node %d: a linearizable read misses what another node acknowledged", i+1)
 			}
 			h.call("POST", "/v1/resolve", resolve, "Cloakroom-Consistency", level).want(t, 200, "")
@@ -210,7 +210,7 @@ func TestTheConsistencyHeader(t *testing.T) {
 			}
 		}
 	}
-	if now := subjects(t, nodes); now != before+1 {
+	if now := countSubjects(t, nodes); now != before+1 {
 		t.Errorf("%d subjects, want one more than %d", now, before)
 	}
 }

@@ -25,11 +25,11 @@ func initConfig(t *testing.T) node.InitConfig {
 	t.Helper()
 	return node.InitConfig{
 		Folder: filepath.Join(t.TempDir(), "n1"), Name: "n1", SinglePerson: true,
-		Shares: 3, Threshold: 2, KeepDumpable: true, Memory: unlocked(1 << 20),
+		Shares: 3, Threshold: 2, KeepDumpable: true, Memory: unlockedMemory(1 << 20),
 	}
 }
 
-func initialise(t *testing.T, cfg node.InitConfig) *node.Initialised {
+func mustInit(t *testing.T, cfg node.InitConfig) *node.Initialised {
 	t.Helper()
 	made, err := node.Init(cfg)
 	if err != nil {
@@ -39,10 +39,10 @@ func initialise(t *testing.T, cfg node.InitConfig) *node.Initialised {
 	return made
 }
 
-// text is what a secret holds.
-func text(s *securemem.Secret) (text string) {
-	s.Use(func(b []byte) { text = string(bytes.Clone(b)) })
-	return text
+// secretText is what a secret holds.
+func secretText(s *securemem.Secret) (secretText string) {
+	s.Use(func(b []byte) { secretText = string(bytes.Clone(b)) })
+	return secretText
 }
 
 // foundingFile is what the tests read of founding.json.
@@ -75,7 +75,7 @@ func readFounding(t *testing.T, dir string) (f foundingFile, text []byte) {
 func TestInitOfASinglePerson(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
-	made := initialise(t, cfg)
+	made := mustInit(t, cfg)
 	founding, _ := readFounding(t, cfg.Folder)
 	if founding.Cluster != made.Cluster || !founding.Settings.SinglePerson || founding.Recovery.Threshold != 2 || len(founding.Recovery.Shares) != 3 {
 		t.Errorf("founding.json says %+v", founding)
@@ -83,7 +83,7 @@ func TestInitOfASinglePerson(t *testing.T) {
 	var names []string
 	for i, p := range founding.Principals {
 		names = append(names, p.Name)
-		sum := sha256.Sum256([]byte(text(made.Tokens[i].Token)))
+		sum := sha256.Sum256([]byte(secretText(made.Tokens[i].Token)))
 		if made.Tokens[i].Principal != p.Name || hex.EncodeToString(sum[:]) != p.TokenHash {
 			t.Errorf("%s: founding.json has another hash than that of the token", p.Name)
 		}
@@ -92,7 +92,7 @@ func TestInitOfASinglePerson(t *testing.T) {
 		t.Errorf("principals are %s", got)
 	}
 	for _, s := range made.Shares {
-		if !strings.HasPrefix(text(s), "cloakroom-share-1.") {
+		if !strings.HasPrefix(secretText(s), "cloakroom-share-1.") {
 			t.Error("a share is none")
 		}
 	}
@@ -103,13 +103,13 @@ func TestInitOfASinglePerson(t *testing.T) {
 func TestInitLeavesNoSecretOnDisk(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
-	made := initialise(t, cfg)
+	made := mustInit(t, cfg)
 	var secrets [][]byte
 	for _, s := range made.Shares {
-		secrets = append(secrets, []byte(text(s)), []byte(text(s)[len("cloakroom-share-1."):]))
+		secrets = append(secrets, []byte(secretText(s)), []byte(secretText(s)[len("cloakroom-share-1."):]))
 	}
 	for _, s := range made.Tokens {
-		secrets = append(secrets, []byte(text(s.Token)))
+		secrets = append(secrets, []byte(secretText(s.Token)))
 	}
 	files := 0
 	err := filepath.Walk(cfg.Folder, func(path string, info os.FileInfo, err error) error {
@@ -142,7 +142,7 @@ func TestInitLeavesNoSecretOnDisk(t *testing.T) {
 func TestInitRefusesAFolderInUse(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
-	initialise(t, cfg)
+	mustInit(t, cfg)
 	_, before := readFounding(t, cfg.Folder)
 	if _, err := node.Init(cfg); !errors.Is(err, folder.ErrExists) {
 		t.Errorf("second init: %v", err)
@@ -212,7 +212,7 @@ func TestInitDeliversToCustodians(t *testing.T) {
 		}
 		return nil
 	}
-	made := initialise(t, cfg)
+	made := mustInit(t, cfg)
 	if len(made.Shares)+len(made.Tokens) != 0 {
 		t.Error("secrets are left in clear")
 	}
@@ -260,10 +260,10 @@ func TestInitGivesNobodyTheRightsOfTwo(t *testing.T) {
 		}
 	}
 	cfg.Operator, cfg.Access = people[3], people[2:]
-	initialise(t, cfg)
+	mustInit(t, cfg)
 	cfg.Folder += "-alone"
 	cfg.SinglePerson, cfg.Operator, cfg.Access = true, people[0], people[:1]
-	initialise(t, cfg)
+	mustInit(t, cfg)
 }
 
 // Where the files can't be put, no cluster is founded.

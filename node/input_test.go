@@ -10,7 +10,7 @@ import (
 )
 
 func TestNullMeansNoValue(t *testing.T) {
-	h := openShops(t)
+	h := startShops(t)
 	login := func(who, rest string) string {
 		return fmt.Sprintf(`{"issuer":%q,"subject":%q,%s}`, issuer, who, rest)
 	}
@@ -20,7 +20,7 @@ func TestNullMeansNoValue(t *testing.T) {
 			t.Errorf("got %+v, want only the name", r.About)
 		}
 	}
-	h.insist("POST", "/v1/subjects/batch", `{"subjects":[{`+hidden+`},{`+nameAndEmail+`}]}`).want(t, 200, "")
+	h.callWithRetry("POST", "/v1/subjects/batch", `{"subjects":[{`+hidden+`},{`+nameAndEmail+`}]}`).want(t, 200, "")
 
 	known := h.post("", 201, login("known", nameAndEmail))
 	for _, rest := range []string{hidden, `"fields":{"email":null}`} {
@@ -28,10 +28,10 @@ func TestNullMeansNoValue(t *testing.T) {
 			t.Error("a login with null changed the person")
 		}
 	}
-	h.shows(h.post("", 201, login("known", `"domain":"shop","fields":{"email":null}`)), "Ada", "ada@example.org")
-	h.insist("POST", bySource, login("nobody", `"fields":{"email":null}`)).want(t, 422, "schema")
-	h.insist("PUT", bySource, login("known", `"fields":{"email":null}`)).want(t, 422, "schema")
-	h.on("PUT", known, "", "{"+hidden+"}").want(t, 200, "")
+	h.wantValues(h.post("", 201, login("known", `"domain":"shop","fields":{"email":null}`)), "Ada", "ada@example.org")
+	h.callWithRetry("POST", bySource, login("nobody", `"fields":{"email":null}`)).want(t, 422, "schema")
+	h.callWithRetry("PUT", bySource, login("known", `"fields":{"email":null}`)).want(t, 422, "schema")
+	h.callSubject("PUT", known, "", "{"+hidden+"}").want(t, 200, "")
 	if r := h.reportOn(known); len(r.Fields) != 1 {
 		t.Errorf("a PUT kept %+v", r.About)
 	}
@@ -40,8 +40,8 @@ func TestNullMeansNoValue(t *testing.T) {
 func TestALoginWithOnlyNullsProlongsNobody(t *testing.T) {
 	t.Parallel()
 	var c clock
-	h := open(t, func(cfg *node.Config) { twoShops(cfg); cfg.Now, cfg.Shards = c.now, 1 })
-	who := strings.TrimSuffix(named(issuer, "s"), "}")
+	h := mustStart(t, func(cfg *node.Config) { withTwoShops(cfg); cfg.Now, cfg.Shards = c.now, 1 })
+	who := strings.TrimSuffix(sourceMember(issuer, "s"), "}")
 	h.post("", 201, who+`,"fields":{"display_name":"Ada"},"ttl":"1d"}`)
 	h.post("", 201, who+`,"fields":{"email":null},"domain":"shop"}`)
 	c.advance(25 * time.Hour)
@@ -49,7 +49,7 @@ func TestALoginWithOnlyNullsProlongsNobody(t *testing.T) {
 }
 
 func TestAnErrorShowsTheRightForm(t *testing.T) {
-	h := openShops(t)
+	h := startShops(t)
 	for body, want := range map[string]string{
 		`{"fields":{"nickname":"x"}}`:                  `"field":"nickname","reason":"is a field that the schema does not declare; it declares display_name, email,`,
 		`{"fields":{"E-Mail":"x"}}`:                    `"field":"E-Mail"`,

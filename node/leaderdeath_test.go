@@ -64,8 +64,8 @@ func (r *reader) ask() bool {
 	return err == nil && resp.StatusCode == 200 && !bytes.Contains(text, []byte(`"unavailable":["`)) && !bytes.Contains(text, []byte(`"missing":["`))
 }
 
-// leasesLast is what is left at least of a read lease whose leader dies.
-const leasesLast = 2 * time.Second
+// minLeaseLeft is what is left at least of a read lease whose leader dies.
+const minLeaseLeft = 2 * time.Second
 
 // A leader dies, and with it every third connection. A caller who reads at the replicas
 // that are left notices nothing: their leases outlast the election.
@@ -81,7 +81,7 @@ func TestReadsGoOnWhileALeaderDies(t *testing.T) {
 
 // readWhileALeaderDies plays it once and tells of a read that took too long.
 func readWhileALeaderDies(t *testing.T) (slow string) {
-	nodes := openMany(t, 3, nil)
+	nodes := mustStartCluster(t, 3, nil)
 	var ids []string
 	for i := range 40 {
 		ids = append(ids, nodes[i%3].deposit(ada).ID)
@@ -92,7 +92,7 @@ func readWhileALeaderDies(t *testing.T) (slow string) {
 			dies = i
 		}
 	}
-	rest := []*house{nodes[(dies+1)%3], nodes[(dies+2)%3]}
+	rest := []*testNode{nodes[(dies+1)%3], nodes[(dies+2)%3]}
 	for _, h := range rest {
 		await(t, "the replicas hold leases and all subjects", func() bool {
 			begin := time.Now()
@@ -145,7 +145,7 @@ func readWhileALeaderDies(t *testing.T) (slow string) {
 			t.Errorf("reader %d: %d of %d pages failed", i+1, r.failed, r.calls)
 		}
 		limit := 500*time.Millisecond + r.before
-		if elected > leasesLast { // on a busy machine it takes more than one election
+		if elected > minLeaseLeft { // on a busy machine it takes more than one election
 			limit += elected
 		}
 		if r.longest > limit {

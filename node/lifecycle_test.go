@@ -28,7 +28,7 @@ func (u *uptime) advance(d time.Duration) { u.ahead.Add(int64(d)) }
 func TestTTLHidesASubject(t *testing.T) {
 	t.Parallel()
 	var c clock
-	h := open(t, func(cfg *node.Config) { cfg.Now = c.now })
+	h := mustStart(t, func(cfg *node.Config) { cfg.Now = c.now })
 	short := h.deposit(`{"fields":{"display_name":"Ada Lovelace"},"ttl":"2h"}`)
 	long := h.deposit(ada)
 	if p := h.resolve([]string{short.ID, long.ID}, `["display_name"]`); len(p.Subjects) != 2 {
@@ -49,7 +49,7 @@ func TestSweepWipesWhatExpired(t *testing.T) {
 	t.Parallel()
 	var c clock
 	var u uptime
-	h := open(t, func(cfg *node.Config) { cfg.Now, cfg.Uptime = c.now, u.now; cfg.Shards = 2 })
+	h := mustStart(t, func(cfg *node.Config) { cfg.Now, cfg.Uptime = c.now, u.now; cfg.Shards = 2 })
 	short := h.deposit(`{"fields":{"display_name":"Ada Lovelace"},"ttl":"1h"}`)
 	kept := h.deposit(ada)
 	sweepUntilExpired(t, h, &c, &u, short.ID)
@@ -64,7 +64,7 @@ func TestSweepWipesWhatExpired(t *testing.T) {
 	h.call("GET", "/v1/subjects/"+kept.ID, "").want(t, 200, "")
 }
 
-func sweep(t *testing.T, h *house) {
+func sweep(t *testing.T, h *testNode) {
 	t.Helper()
 	if err := h.node.SweepOnce(t.Context()); err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func sweep(t *testing.T, h *house) {
 
 // sweepUntilExpired sets the clock three hours ahead and sweeps when the shard
 // has followed.
-func sweepUntilExpired(t *testing.T, h *house, c *clock, u *uptime, id string) {
+func sweepUntilExpired(t *testing.T, h *testNode, c *clock, u *uptime, id string) {
 	t.Helper()
 	sweep(t, h)
 	u.advance(time.Hour) // an hour of the time before wipes nothing
@@ -90,7 +90,7 @@ func TestSweepLeavesNothingForLater(t *testing.T) {
 	t.Parallel()
 	var c clock
 	var u uptime
-	h := open(t, func(cfg *node.Config) { cfg.Now, cfg.Uptime = c.now, u.now; cfg.Shards = 1 })
+	h := mustStart(t, func(cfg *node.Config) { cfg.Now, cfg.Uptime = c.now, u.now; cfg.Shards = 1 })
 	h.call("POST", "/v1/subjects/batch", `{"subjects":[`+strings.TrimSuffix(
 		strings.Repeat(`{"fields":{"display_name":"Ada Lovelace"},"ttl":"1h"},`, 1000), ",")+`]}`).want(t, 200, "")
 	short := h.deposit(`{"fields":{"display_name":"Ada Lovelace"},"ttl":"1h"}`)
@@ -106,7 +106,7 @@ func TestSweepLeavesNothingForLater(t *testing.T) {
 
 func TestForeignDomainIsMissing(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Domains = []string{"shop", "clinic"}
 		for i, name := range cfg.Domains {
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: directory.Grant{
@@ -137,7 +137,7 @@ func TestForeignDomainIsMissing(t *testing.T) {
 
 func TestRetiredFieldsAreErasedToo(t *testing.T) {
 	t.Parallel()
-	h := open(t, nil)
+	h := mustStart(t, nil)
 	d := h.deposit(`{"fields":{"display_name":"Ada Lovelace","national_id":"12345678"}}`)
 	h.call("PUT", "/v1/schema", `{"epoch":1,"fields":[
 		{"name":"display_name","type":"text","purposes":["display"],"max_retention":"8760h"},
@@ -158,7 +158,7 @@ func TestRetiredFieldsAreErasedToo(t *testing.T) {
 }
 
 func TestPatchesFromEverywhereAllLand(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	d := h.deposit(ada)
 	fields := []string{
 		`{"display_name":"A King"}`, `{"email":"king@example.org"}`, `{"phone":"+4930123456"}`,
@@ -182,7 +182,7 @@ func TestPatchesFromEverywhereAllLand(t *testing.T) {
 
 func TestEveryRequestLeavesAnAuditEntry(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "nobody", Token: []byte("token-of-nobody-much"),
 			Grant: directory.Grant{Actions: []directory.Action{directory.Status}, Form: directory.FormMasked}})
 	})
@@ -214,7 +214,7 @@ func TestEveryRequestLeavesAnAuditEntry(t *testing.T) {
 }
 
 func TestDepositsFromManyCallersAreAllThere(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	const callers, each = 8, 25
 	ids := make([][]string, callers)
 	var wait sync.WaitGroup
@@ -238,7 +238,7 @@ func TestDepositsFromManyCallersAreAllThere(t *testing.T) {
 
 func TestStatusAndReadiness(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) { cfg.Shards = 3 })
+	h := mustStart(t, func(cfg *node.Config) { cfg.Shards = 3 })
 	h.deposit(ada)
 	var s struct {
 		Ready    bool
@@ -262,7 +262,7 @@ func TestStatusAndReadiness(t *testing.T) {
 
 func TestPutLeavesFieldsOutsideItsGrant(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "names", Token: []byte("token-names"), Grant: directory.Grant{
 			Actions: []directory.Action{directory.Deposit}, Fields: []cloakroom.FieldNumber{cloakroom.FirstField},
 			AllDomains: true, Form: directory.FormPlain}})
@@ -277,7 +277,7 @@ func TestPutLeavesFieldsOutsideItsGrant(t *testing.T) {
 
 func TestRefusalsOfTheFrontDoorAreAudited(t *testing.T) {
 	t.Parallel()
-	h := open(t, nil)
+	h := mustStart(t, nil)
 	h.call("POST", "/v1/resolve", `{"ids":[]}`, "Authorization", "Bearer nobody").want(t, 401, "unauthenticated")
 	h.call("POST", "/v1/resolve", `{"ids":`).want(t, 400, "malformed")
 	h.call("GET", "/v1/subjects/nonsense", "").want(t, 400, "malformed-id")

@@ -18,30 +18,30 @@ import (
 	"cloakroom/node/operator"
 )
 
-// lone is a node with a folder that is a cluster by itself, with two shops as callers, and
+// singleNode is a node with a folder that is a cluster by itself, with two shops as callers, and
 // three custodians of whom it takes two.
-type lone struct {
-	*house
-	stead  *stead
-	folder string
+type singleNode struct {
+	*testNode
+	cluster *diskCluster
+	folder  string
 }
 
-func newLone(t *testing.T, mode string, prepare ...func(folder string) error) *lone {
+func newSingleNode(t *testing.T, mode string, prepare ...func(folder string) error) *singleNode {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Settings.RecoveryMode = mode
 	cfg.Shards, cfg.SinglePerson, cfg.Shares, cfg.Threshold = 1, true, 3, 2
 	run := folderConfig(cfg)
 	run.Network.Listen = freePort(t)
-	s := &stead{t: t, made: initialise(t, cfg), configs: map[string]node.Config{"n1": run}, nodes: map[string]*newcomer{}}
-	l := &lone{stead: s, folder: cfg.Folder}
+	s := &diskCluster{t: t, initResult: mustInit(t, cfg), configs: map[string]node.Config{"n1": run}, nodes: map[string]*diskNode{}}
+	l := &singleNode{cluster: s, folder: cfg.Folder}
 	for _, do := range prepare {
 		l.must(do(l.folder))
 	}
-	l.start().in()
+	l.start().waitReady()
 	callers := devConfig()
-	twoShops(&callers)
-	all, level := &callers.Principals[0].Grant, l.node.ViewNow().Settings.Level
+	withTwoShops(&callers)
+	all, level := &callers.Principals[0].Grant, l.node.DirectoryView().Settings.Level
 	all.Actions = slices.DeleteFunc(all.Actions, func(a directory.Action) bool { return actions.Level(a) > level })
 	l.must(l.node.Declare(t.Context(), callers.Domains, callers.Principals))
 	return l
@@ -58,126 +58,126 @@ func atLevel(level int) func(folder string) error {
 	}
 }
 
-func (l *lone) must(err error) {
-	l.stead.t.Helper()
+func (l *singleNode) must(err error) {
+	l.cluster.t.Helper()
 	if err != nil {
-		l.stead.t.Fatal(err)
+		l.cluster.t.Fatal(err)
 	}
 }
 
-func (l *lone) start() *newcomer {
-	i := l.stead.start("n1")
+func (l *singleNode) start() *diskNode {
+	i := l.cluster.start("n1")
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	l.must(err)
 	l.must(i.node.Serve(listener))
-	l.house = &house{t: l.stead.t, node: i.node, url: "http://" + listener.Addr().String(), logs: i.logs}
+	l.testNode = &testNode{t: l.cluster.t, node: i.node, url: "http://" + listener.Addr().String(), logs: i.logs}
 	return i
 }
 
-// sealed starts the node, and waits until it asks for its keys.
-func (l *lone) sealed() *newcomer {
+// startSealed starts the node, and waits until it asks for its keys.
+func (l *singleNode) startSealed() *diskNode {
 	i := l.start()
 	await(l.t, "it is sealed", func() bool { return i.node.Stage() == node.Sealed })
 	return i
 }
 
-func (l *lone) share(i int) []byte { return []byte(text(l.stead.made.Shares[i])) }
+func (l *singleNode) share(i int) []byte { return []byte(secretText(l.cluster.initResult.Shares[i])) }
 
 // restart kills the node, lets something happen to its folder, and brings it up again.
-func (l *lone) restart(meanwhile func() error) {
-	l.stead.kill("n1")
+func (l *singleNode) restart(meanwhile func() error) {
+	l.cluster.kill("n1")
 	l.must(meanwhile())
-	i := l.sealed()
+	i := l.startSealed()
 	for k := range 2 {
-		_, err := i.node.Door().Unseal(l.t.Context(), l.share(k))
+		_, err := i.node.Membership().Unseal(l.t.Context(), l.share(k))
 		l.must(err)
 	}
-	i.in()
+	i.waitReady()
 }
 
-func (l *lone) loseShards() error { return os.RemoveAll(filepath.Join(l.folder, "shards")) }
+func (l *singleNode) loseShards() error { return os.RemoveAll(filepath.Join(l.folder, "shards")) }
 
-// give gives one share for a recovery from a backup.
-func (l *lone) give(share int, from string) operator.RecoveryShares {
+// submitShare gives one share for a recovery from a backup.
+func (l *singleNode) submitShare(share int, from string) operator.RecoveryShares {
 	l.t.Helper()
-	given, err := l.node.Desk().OrderRecovery(l.t.Context(), operator.RecoveryOrder{From: from}, l.share(share))
+	given, err := l.node.Operators().OrderRecovery(l.t.Context(), operator.RecoveryOrder{From: from}, l.share(share))
 	l.must(err)
 	return given
 }
 
 // recover takes a recovery to its end.
-func (l *lone) recover(from string) (p operator.RecoveryProgress) {
-	l.give(0, from)
-	ticket := l.give(1, from).Ticket
+func (l *singleNode) recover(from string) (p operator.RecoveryProgress) {
+	l.submitShare(0, from)
+	ticket := l.submitShare(1, from).Ticket
 	await(l.t, "the recovery ends", func() bool {
 		var err error
-		p, err = l.node.Desk().FollowRecovery(ticket, true)
+		p, err = l.node.Operators().FollowRecovery(ticket, true)
 		l.must(err)
 		return p.State == operator.Recovered || p.State == operator.Failed
 	})
 	return p
 }
 
-func (l *lone) about(method string, d deposited, body string, headers ...string) answer {
+func (l *singleNode) callByID(method string, d deposited, body string, headers ...string) response {
 	return l.call(method, "/v1/subjects/"+d.ID, body, headers...)
 }
 
 func TestALossDoesNotLookLikeAnErasure(t *testing.T) {
-	l := newLone(t, "none")
-	lost, imported, erased, erasedLate := l.upsert(201, source("s1", "", "Ada")), l.deposit(ada), l.deposit(ada), l.deposit(ada)
-	receipt := l.about("DELETE", erased, "").want(t, 200, "").body
+	l := newSingleNode(t, "none")
+	lost, imported, erased, erasedLate := l.upsert(201, upsertBody("s1", "", "Ada")), l.deposit(ada), l.deposit(ada), l.deposit(ada)
+	receipt := l.callByID("DELETE", erased, "").want(t, 200, "").body
 	l.restart(l.loseShards)
 
 	if p := l.resolve([]string{lost.ID, erased.ID}, `["email"]`); !slices.Equal(p.Unavailable, []string{lost.ID}) || !slices.Equal(p.Missing, []string{erased.ID}) {
 		t.Errorf("%d unavailable and %d missing, want the lost and the erased", len(p.Unavailable), len(p.Missing))
 	}
-	l.about("GET", lost, "").want(t, 503, "unavailable")
-	l.about("PATCH", lost, ada).want(t, 503, "unavailable")
-	l.call("PUT", bySource, source("s1", "", "Ada")).want(t, 503, "unavailable")
-	l.about("GET", erased, "").want(t, 404, "not-found")
-	l.about("PUT", erased, ada).want(t, 409, "erased")
-	if l.about("DELETE", erased, "").want(t, 200, "").body != receipt {
+	l.callByID("GET", lost, "").want(t, 503, "unavailable")
+	l.callByID("PATCH", lost, ada).want(t, 503, "unavailable")
+	l.call("PUT", bySource, upsertBody("s1", "", "Ada")).want(t, 503, "unavailable")
+	l.callByID("GET", erased, "").want(t, 404, "not-found")
+	l.callByID("PUT", erased, ada).want(t, 409, "erased")
+	if l.callByID("DELETE", erased, "").want(t, 200, "").body != receipt {
 		t.Error("the receipt is another one")
 	}
 	l.deposit(ada)
-	l.about("PUT", imported, ada).want(t, 201, "")
-	l.about("GET", imported, "", asShop...).want(t, 503, "unavailable") // of another domain: as any unknown id
-	l.about("DELETE", imported, "", asShop...).want(t, 503, "unavailable")
-	l.about("GET", imported, "").want(t, 200, "")
-	l.about("DELETE", erasedLate, "").want(t, 200, "")
-	l.about("PUT", erasedLate, ada).want(t, 409, "erased")
+	l.callByID("PUT", imported, ada).want(t, 201, "")
+	l.callByID("GET", imported, "", asShop...).want(t, 503, "unavailable") // of another domain: as any unknown id
+	l.callByID("DELETE", imported, "", asShop...).want(t, 503, "unavailable")
+	l.callByID("GET", imported, "").want(t, 200, "")
+	l.callByID("DELETE", erasedLate, "").want(t, 200, "")
+	l.callByID("PUT", erasedLate, ada).want(t, 409, "erased")
 	if !strings.Contains(l.call("GET", "/metrics", "").body, "cloakroom_shards_with_loss 1") {
 		t.Error("no metric shows the loss")
 	}
 	await(t, "the log says what to do", func() bool { return strings.Contains(l.logs.String(), "shards accept-loss 0") })
 
-	_, err := l.node.Desk().AcceptLoss(t.Context(), "operator", nil, true)
+	_, err := l.node.Operators().AcceptLoss(t.Context(), "operator", nil, true)
 	l.must(err)
-	l.about("GET", lost, "").want(t, 404, "not-found")
-	l.upsert(201, source("s1", "", "Ada"))
+	l.callByID("GET", lost, "").want(t, 404, "not-found")
+	l.upsert(201, upsertBody("s1", "", "Ada"))
 }
 
 // The first DELETE reaches the shard only, and the caller repeats it by a further pseudonym.
 // One of the person's pseudonyms is in the backup, and one is not.
 func TestNobodyErasedComesBackFromABackup(t *testing.T) {
-	l := newLone(t, "continuous")
-	kept, shop := l.deposit(ada), l.upsert(201, source("s1", "shop", "Ada"), asShop...)
-	clinic := l.upsert(201, source("s1", "clinic", "Ada"), asClinic...)
+	l := newSingleNode(t, "continuous")
+	kept, shop := l.deposit(ada), l.upsert(201, upsertBody("s1", "shop", "Ada"), asShop...)
+	clinic := l.upsert(201, upsertBody("s1", "clinic", "Ada"), asClinic...)
 	backup := t.TempDir()
 	l.restart(func() error { return os.CopyFS(backup, os.DirFS(l.folder)) })
-	third := l.upsert(201, source("s1", "", "Ada"))
+	third := l.upsert(201, upsertBody("s1", "", "Ada"))
 	l.must(l.node.EraseInShard(t.Context(), shop.ID))
-	receipt := l.about("DELETE", clinic, "", asClinic...).want(t, 200, "").body
-	if rows := l.ledger(); rows != 3 {
+	receipt := l.callByID("DELETE", clinic, "", asClinic...).want(t, 200, "").body
+	if rows := l.ledgerSize(); rows != 3 {
 		t.Errorf("got %d rows in the ledger, want one for each of 3 pseudonyms", rows)
 	}
-	l.about("PATCH", kept, `{"fields":{"email":null}}`).want(t, 200, "")
+	l.callByID("PATCH", kept, `{"fields":{"email":null}}`).want(t, 200, "")
 	records := l.node.Records()
 
 	l.restart(l.loseShards)
 	l.call("GET", "/readyz", "").want(t, 503, "unavailable")
 	foreign := initConfig(t)
-	initialise(t, foreign)
+	mustInit(t, foreign)
 	for from, want := range map[string]string{foreign.Folder: "is of the cluster", filepath.Join(backup, "none"): "want the copied folder"} {
 		if p := l.recover(from); !strings.Contains(p.Error, want) {
 			t.Errorf("got %+v, want %q", p, want)
@@ -186,50 +186,50 @@ func TestNobodyErasedComesBackFromABackup(t *testing.T) {
 	if p := l.recover(backup); p.State != operator.Recovered {
 		t.Fatalf("got %+v", p)
 	}
-	if body := l.about("GET", kept, "").want(t, 200, "").body; strings.Contains(body, "email") || !strings.Contains(body, "display_name") {
+	if body := l.callByID("GET", kept, "").want(t, 200, "").body; strings.Contains(body, "email") || !strings.Contains(body, "display_name") {
 		t.Error("want the name, and not the erased field")
 	}
 	for _, d := range []deposited{shop, clinic, third} {
-		l.about("GET", d, "").want(t, 404, "not-found")
-		l.about("PATCH", d, ada).want(t, 409, "erased")
+		l.callByID("GET", d, "").want(t, 404, "not-found")
+		l.callByID("PATCH", d, ada).want(t, 409, "erased")
 	}
-	if l.about("DELETE", clinic, "", asClinic...).want(t, 200, "").body != receipt || l.node.Records() != records {
+	if l.callByID("DELETE", clinic, "", asClinic...).want(t, 200, "").body != receipt || l.node.Records() != records {
 		t.Errorf("another receipt, or %d records where there were %d", l.node.Records(), records)
 	}
 }
 
 func TestARecoveryTakesEnoughCustodiansForOneOrder(t *testing.T) {
-	l := newLone(t, "continuous")
-	if given := l.give(0, "/a"); given.Ticket != "" || given.Given != 1 || given.Needed != 2 {
+	l := newSingleNode(t, "continuous")
+	if given := l.submitShare(0, "/a"); given.Ticket != "" || given.Given != 1 || given.Needed != 2 {
 		t.Errorf("one share: %+v", given)
 	}
 	for from, share := range map[string][]byte{"/a": l.share(0), "/b": []byte("cloakroom-share-1.none")} {
-		if _, err := l.node.Desk().OrderRecovery(t.Context(), operator.RecoveryOrder{From: from}, share); !errors.Is(err, cloakroom.ErrShare) {
+		if _, err := l.node.Operators().OrderRecovery(t.Context(), operator.RecoveryOrder{From: from}, share); !errors.Is(err, cloakroom.ErrShare) {
 			t.Errorf("the same share again, or none: %v", err)
 		}
 	}
-	if given := l.give(1, "/b"); given.Ticket != "" || !given.Anew {
+	if given := l.submitShare(1, "/b"); given.Ticket != "" || !given.Anew {
 		t.Errorf("a share for another order: %+v", given)
 	}
-	if l.give(2, "/b").Ticket == "" {
+	if l.submitShare(2, "/b").Ticket == "" {
 		t.Error("two shares for one order get no ticket")
 	}
-	if _, err := l.node.Desk().FollowRecovery("", true); !errors.Is(err, cloakroom.ErrState) {
+	if _, err := l.node.Operators().FollowRecovery("", true); !errors.Is(err, cloakroom.ErrState) {
 		t.Errorf("without the ticket: %v", err)
 	}
 }
 
 func TestTheReceiptAboutFiles(t *testing.T) {
-	l := newLone(t, "continuous")
+	l := newSingleNode(t, "continuous")
 	d := l.deposit(ada)
 	path := fmt.Sprintf("/v1/subjects/%s/receipt", d.ID)
 	l.call("GET", path, "").want(t, 409, "conflict")
-	l.about("DELETE", d, "").want(t, 200, "")
+	l.callByID("DELETE", d, "").want(t, 200, "")
 	l.call("GET", path, "", asShop...).want(t, 404, "not-found")
 	if body := l.call("GET", path, "").want(t, 202, "").body; body != `{"nodes_missing":1}` {
 		t.Errorf("got %s", body)
 	}
-	l.must(l.node.ForgetWithin(t.Context(), 2))
+	l.must(l.node.SetForgetSeconds(t.Context(), 2))
 	await(t, "the files are renewed", func() bool {
 		l.deposit(ada) // an idle shard takes a minute
 		return l.call("GET", path, "").status == 200

@@ -20,20 +20,20 @@ import (
 	"cloakroom/node/api"
 )
 
-// openMany starts nodes of one cluster in this process and waits until each of
+// mustStartCluster starts nodes of one cluster in this process and waits until each of
 // its groups is on as many as it should be.
-func openMany(t *testing.T, n int, change func(*node.Config)) []*house {
+func mustStartCluster(t *testing.T, n int, change func(*node.Config)) []*testNode {
 	t.Helper()
-	var houses []*house
+	var nodes []*testNode
 	for i := range n {
-		houses = append(houses, open(t, beside(houses, fmt.Sprintf("n%d", i+1), "127.0.0.1:0", change)))
+		nodes = append(nodes, mustStart(t, joining(nodes, fmt.Sprintf("n%d", i+1), "127.0.0.1:0", change)))
 	}
-	settle(t, houses)
-	return houses
+	waitSettled(t, nodes)
+	return nodes
 }
 
-// beside makes the configuration of a node that joins those of other houses.
-func beside(others []*house, name, listen string, change func(*node.Config)) func(*node.Config) {
+// joining makes the configuration of a node that joins those of other houses.
+func joining(others []*testNode, name, listen string, change func(*node.Config)) func(*node.Config) {
 	return func(cfg *node.Config) {
 		cfg.Name, cfg.Network = name, &node.Network{Listen: listen}
 		cfg.Memory.Limit, cfg.Shards = 64<<20, 4
@@ -46,11 +46,11 @@ func beside(others []*house, name, listen string, change func(*node.Config)) fun
 	}
 }
 
-func settle(t *testing.T, houses []*house) {
+func waitSettled(t *testing.T, nodes []*testNode) {
 	t.Helper()
-	want := (min(len(houses), 3) - 1) / 2
+	want := (min(len(nodes), 3) - 1) / 2
 	await(t, "every group is where it should be", func() bool {
-		for _, h := range houses {
+		for _, h := range nodes {
 			health := h.node.Health()
 			for _, g := range health.Groups {
 				if !g.Settled || g.Tolerates < want {
@@ -82,7 +82,7 @@ func await(t *testing.T, what string, ask func() bool) {
 
 func TestThreeNodesAreOneStore(t *testing.T) {
 	t.Parallel()
-	nodes := openMany(t, 3, locked(t))
+	nodes := mustStartCluster(t, 3, withLockedMemory(t))
 	if page := nodes[0].call("GET", "/metrics", "").want(t, 200, "").body; !strings.Contains(page, "\ncloakroom_memory_locked_bytes") {
 		t.Error("nothing is locked")
 	}
@@ -112,9 +112,9 @@ func TestThreeNodesAreOneStore(t *testing.T) {
 // heard of it, also for a caller that was authenticated before.
 func TestASchemaIsInForceEverywhere(t *testing.T) {
 	t.Parallel()
-	nodes := openMany(t, 3, nil)
+	nodes := mustStartCluster(t, 3, nil)
 	for epoch := 1; epoch <= 8; epoch++ {
-		caller, err := nodes[1].node.Front().Authenticate([]byte(allToken))
+		caller, err := nodes[1].node.APIService().Authenticate([]byte(allToken))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +125,7 @@ func TestASchemaIsInForceEverywhere(t *testing.T) {
 		}
 		for i := range 8 {
 			deposit := &api.Deposit{Fields: []api.FieldValue{{Name: []byte("display_name"), Kind: api.String, Value: []byte("Ada")}}}
-			if _, err := nodes[1].node.Front().Deposit(t.Context(), &api.Request{Caller: caller}, deposit); err != nil {
+			if _, err := nodes[1].node.APIService().Deposit(t.Context(), &api.Request{Caller: caller}, deposit); err != nil {
 				t.Fatalf("epoch %d, deposit %d at another node: %v", epoch, i, err)
 			}
 		}
@@ -133,41 +133,41 @@ func TestASchemaIsInForceEverywhere(t *testing.T) {
 }
 
 func TestANodeThatDiedComesBack(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 3, nil)
+	nodes := mustStartCluster(t, 3, nil)
 	var ids []string
 	for i := range 50 {
 		ids = append(ids, nodes[i%3].deposit(ada).ID)
 	}
 	address := nodes[1].node.ClusterAddr()
 	await(t, "another node can be stopped", func() bool {
-		safe, _, err := nodes[0].node.Desk().SafeToStop(t.Context(), "n3")
+		safe, _, err := nodes[0].node.Operators().SafeToStop(t.Context(), "n3")
 		return safe && err == nil
 	})
 	if err := nodes[1].node.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	// Not a moment later, though everybody has heard of n2 lately.
-	if safe, why, err := nodes[0].node.Desk().SafeToStop(t.Context(), "n3"); safe || err != nil || !strings.Contains(why[0], "n2 does not answer") {
+	if safe, why, err := nodes[0].node.Operators().SafeToStop(t.Context(), "n3"); safe || err != nil || !strings.Contains(why[0], "n2 does not answer") {
 		t.Errorf("with n2 dead n3 is said to be safe to stop: %v %q %v", safe, why, err)
 	}
-	if s, err := nodes[0].node.Desk().FullStatus(t.Context()); err != nil || strings.Contains(string(s), `"leader":"n2"`) {
+	if s, err := nodes[0].node.Operators().FullStatus(t.Context()); err != nil || strings.Contains(string(s), `"leader":"n2"`) {
 		t.Errorf("dead n2 is said to lead: %s %v", s, err)
 	}
 	if err := nodes[1].node.Kill(); err != nil {
 		t.Errorf("killed twice: %v", err)
 	}
-	rest := []*house{nodes[0], nodes[2]}
+	rest := []*testNode{nodes[0], nodes[2]}
 	erased := ids[0]
 	rest[0].call("DELETE", "/v1/subjects/"+erased, "").want(t, 200, "")
 	ids = append(ids[1:], rest[1].deposit(ada).ID)
-	nodes[1] = open(t, beside(rest, "n2", address, nil))
-	settle(t, nodes)
+	nodes[1] = mustStart(t, joining(rest, "n2", address, nil))
+	waitSettled(t, nodes)
 	if got := nodes[1].node.ClusterAddr(); got != address {
 		t.Errorf("it came back at %s, was at %s", got, address)
 	}
-	p := nodes[1].latest(append(ids, erased), `["display_name"]`)
+	p := nodes[1].resolveLatest(append(ids, erased), `["display_name"]`)
 	if len(p.Subjects) != len(ids) || len(p.Missing) != 1 {
 		t.Errorf("it knows %d of %d subjects, and misses %d", len(p.Subjects), len(ids), len(p.Missing))
 	}
@@ -179,7 +179,7 @@ func TestANodeThatDiedComesBack(t *testing.T) {
 func TestANodeThatComesBackIsSentSealedSnapshots(t *testing.T) {
 	t.Parallel()
 	change := func(cfg *node.Config) { cfg.Shards, cfg.LogBudget = 1, 1<<20 }
-	nodes := openMany(t, 3, change)
+	nodes := mustStartCluster(t, 3, change)
 	const fresh = "\ncloakroom_snapshots_opened_total 0\n"
 	cut := func() bool {
 		return !strings.Contains(nodes[0].call("GET", "/metrics", "").body, "\ncloakroom_shard_snapshots_total{shard=\"0\"} 0\n")
@@ -198,23 +198,23 @@ func TestANodeThatComesBackIsSentSealedSnapshots(t *testing.T) {
 	if err := nodes[1].node.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	nodes[1] = open(t, beside([]*house{nodes[0], nodes[2]}, "n2", address, change))
-	settle(t, nodes)
+	nodes[1] = mustStart(t, joining([]*testNode{nodes[0], nodes[2]}, "n2", address, change))
+	waitSettled(t, nodes)
 	page := nodes[1].call("GET", "/metrics", "").want(t, 200, "").body
 	if strings.Contains(page, fresh) || !strings.Contains(page, "\ncloakroom_snapshots_opened_total ") {
 		t.Error("it came back without a sealed snapshot")
 	}
 	await(t, "its replica holds every subject", func() bool { return nodes[1].node.Subjects() == len(ids) })
-	if p := nodes[1].latest(ids[len(ids)-20:], `["address"]`); len(p.Subjects) != 20 {
+	if p := nodes[1].resolveLatest(ids[len(ids)-20:], `["address"]`); len(p.Subjects) != 20 {
 		t.Errorf("%d of 20 subjects are answered", len(p.Subjects))
 	}
 }
 
 // Two nodes of one name would count for one, and be two.
 func TestTwoNodesOfOneName(t *testing.T) {
-	nodes := town(t)
+	nodes := sharedCluster(t)
 	cfg := devConfig()
-	beside(nodes, "n2", "127.0.0.1:0", nil)(&cfg)
+	joining(nodes, "n2", "127.0.0.1:0", nil)(&cfg)
 	n, err := node.New(t.Context(), cfg)
 	if err == nil {
 		n.Close()
@@ -224,7 +224,7 @@ func TestTwoNodesOfOneName(t *testing.T) {
 		t.Errorf("got %v, want a conflict", err)
 	}
 	d := nodes[1].deposit(ada)
-	if p := nodes[2].latest([]string{d.ID}, `["email"]`); len(p.Subjects) != 1 {
+	if p := nodes[2].resolveLatest([]string{d.ID}, `["email"]`); len(p.Subjects) != 1 {
 		t.Error("the cluster suffered")
 	}
 }
@@ -232,9 +232,9 @@ func TestTwoNodesOfOneName(t *testing.T) {
 // Without a majority nothing is promised, and what can't be answered is said
 // to be: 503 means that nothing was done.
 func TestWithoutAMajority(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 3, func(cfg *node.Config) {
+	nodes := mustStartCluster(t, 3, func(cfg *node.Config) {
 		cfg.Limits.Read, cfg.Limits.Request = 300*time.Millisecond, time.Second
 	})
 	d := nodes[0].deposit(ada)
@@ -244,7 +244,7 @@ func TestWithoutAMajority(t *testing.T) {
 		}
 	}
 	last := nodes[2]
-	var write answer
+	var write response
 	await(t, "the last node has noticed", func() bool {
 		write = last.call("POST", "/v1/subjects", ada)
 		return write.problem() != "/problems/outcome-unknown" // what was on its way to the dead
@@ -255,7 +255,7 @@ func TestWithoutAMajority(t *testing.T) {
 			t.Errorf("%s: voters %v, quorum %d: a voter that is not heard was left out", g.Name, g.Voters, g.Quorum)
 		}
 	}
-	var resolve answer
+	var resolve response
 	await(t, "the leases for reading have ended", func() bool {
 		resolve = last.call("POST", "/v1/resolve", `{"ids":["`+d.ID+`"],"fields":["email"]}`)
 		return resolve.status != 200
@@ -284,7 +284,7 @@ func TestWithoutAMajority(t *testing.T) {
 // A page of ids of which some shards lost their majority is answered for the
 // others.
 func TestSomeShardsCannotAnswer(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	h, ids := loseSomeShards(t, 500*time.Millisecond)
 	somePage(t, h, ids)
@@ -293,7 +293,7 @@ func TestSomeShardsCannotAnswer(t *testing.T) {
 
 // Reads may take an hour here, so they end only if they do not wait for the shards that are down.
 func TestNoReadWaitsForAShardThatIsDown(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	h, ids := loseSomeShards(t, time.Hour)
 	p := somePage(t, h, ids)
@@ -309,13 +309,13 @@ func TestNoReadWaitsForAShardThatIsDown(t *testing.T) {
 }
 
 // loseSomeShards kills two of five nodes. It returns one that is left, and the ids of all people.
-func loseSomeShards(t *testing.T, readLimit time.Duration) (*house, []string) {
+func loseSomeShards(t *testing.T, readLimit time.Duration) (*testNode, []string) {
 	change := func(cfg *node.Config) {
 		cfg.Shards, cfg.Limits.Read, cfg.Limits.Request = 8, readLimit, max(readLimit, time.Minute)
-		searchable(cfg)
+		withSearch(cfg)
 		cfg.AuditFile = filepath.Join(t.TempDir(), "audit.log") // its entry is written when that time is over
 	}
-	nodes := openMany(t, 5, change)
+	nodes := mustStartCluster(t, 5, change)
 	var ids []string
 	for range 60 {
 		ids = append(ids, nodes[0].deposit(ada).ID)
@@ -325,8 +325,8 @@ func loseSomeShards(t *testing.T, readLimit time.Duration) (*house, []string) {
 	if err := nodes[0].node.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	nodes[0] = open(t, beside(nodes[1:], "n1", "127.0.0.1:0", change))
-	settle(t, nodes)
+	nodes[0] = mustStart(t, joining(nodes[1:], "n1", "127.0.0.1:0", change))
+	waitSettled(t, nodes)
 	held := map[string]int{} // shards, by pairs of nodes
 	for _, g := range nodes[0].node.Health().Groups[1:] {
 		slices.SortFunc(g.Voters, func(a, b node.Voter) int { return strings.Compare(a.Node, b.Node) })
@@ -343,7 +343,7 @@ func loseSomeShards(t *testing.T, readLimit time.Duration) (*house, []string) {
 				continue
 			}
 			rest := slices.Delete(slices.Delete(slices.Clone(nodes), i, i+1), k, k+1)
-			for _, dead := range []*house{nodes[i], nodes[k]} {
+			for _, dead := range []*testNode{nodes[i], nodes[k]} {
 				if err := dead.node.Kill(); err != nil {
 					t.Fatal(err)
 				}
@@ -355,7 +355,7 @@ func loseSomeShards(t *testing.T, readLimit time.Duration) (*house, []string) {
 	return nil, nil
 }
 
-func somePage(t *testing.T, h *house, ids []string) (p page) {
+func somePage(t *testing.T, h *testNode, ids []string) (p page) {
 	t.Helper()
 	await(t, "some ids are answered and some are unavailable", func() bool {
 		a := h.call("POST", "/v1/resolve", `{"ids":["`+strings.Join(ids, `","`)+`"],"fields":["email"]}`)
@@ -373,7 +373,7 @@ func somePage(t *testing.T, h *house, ids []string) (p page) {
 }
 
 func TestEveryDeclaredMetricIsExposed(t *testing.T) {
-	nodes := town(t)
+	nodes := sharedCluster(t)
 	h := nodes[0]
 	h.resolve([]string{h.deposit(ada).ID}, `["email"]`)
 	stranger, err := net.Dial("tcp", h.node.ClusterAddr())
@@ -423,7 +423,7 @@ func TestEveryDeclaredMetricIsExposed(t *testing.T) {
 // is over, and leaves nothing behind.
 func TestJoiningHasAnEnd(t *testing.T) {
 	t.Parallel()
-	nodes := openMany(t, 3, nil)
+	nodes := mustStartCluster(t, 3, nil)
 	for _, h := range nodes[:2] {
 		if err := h.node.Kill(); err != nil {
 			t.Fatal(err)
@@ -432,7 +432,7 @@ func TestJoiningHasAnEnd(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer cancel()
 	cfg := devConfig()
-	beside(nodes[2:], "n4", "127.0.0.1:0", nil)(&cfg)
+	joining(nodes[2:], "n4", "127.0.0.1:0", nil)(&cfg)
 	if n, err := node.New(ctx, cfg); err == nil {
 		n.Close()
 		t.Fatal("joined a cluster without a majority")

@@ -26,9 +26,9 @@ func wantLines(t *testing.T, page string, lines ...string) {
 	}
 }
 
-// bothPorts opens the operator port. The function that it returns asks that port and the API,
+// getFromBothPorts opens the operator port. The function that it returns asks that port and the API,
 // and verifies TLS by the authority.
-func (l *lone) bothPorts(authority []byte) func(path, token string, status int) []string {
+func (l *singleNode) getFromBothPorts(authority []byte) func(path, token string, status int) []string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	l.must(err)
 	l.must(l.node.ServeOperators(listener))
@@ -58,14 +58,14 @@ func (l *lone) bothPorts(authority []byte) func(path, token string, status int) 
 }
 
 func TestMetricsAndLivezAnswerAtEveryStage(t *testing.T) {
-	l := newLone(t, "continuous")
-	authority, err := l.node.Door().Authority()
+	l := newSingleNode(t, "continuous")
+	authority, err := l.node.Membership().Authority()
 	l.must(err)
-	l.stead.kill("n1")
-	starting := l.sealed()
-	get := l.bothPorts(authority)
+	l.cluster.kill("n1")
+	starting := l.startSealed()
+	get := l.getFromBothPorts(authority)
 	for _, at := range []node.Stage{node.Joining, node.Pending, node.Removed, node.Sealed} {
-		l.node.ShowStage(at)
+		l.node.SetStage(at)
 		get("/livez", "", 200)
 		for _, token := range []string{allToken, "unknown", ""} {
 			for _, page := range get("/metrics", token, 200) {
@@ -81,15 +81,15 @@ func TestMetricsAndLivezAnswerAtEveryStage(t *testing.T) {
 	}
 
 	for k := range 2 {
-		_, err := l.node.Door().Unseal(t.Context(), l.share(k))
+		_, err := l.node.Membership().Unseal(t.Context(), l.share(k))
 		l.must(err)
 	}
-	l.stead.await("the node has loaded its data", func() bool {
+	l.cluster.await("the node has loaded its data", func() bool {
 		get("/livez", "", 200)
 		get("/metrics", allToken, 200)
 		return l.node.Stage() == node.Ready
 	})
-	starting.in()
+	starting.waitReady()
 	get("/metrics", "", 401)
 	for _, page := range get("/metrics", allToken, 200) {
 		wantLines(t, page, `cloakroom_stage{stage="ready"} 1`, "cloakroom_sealed 0", "cloakroom_disk_free_bytes ",

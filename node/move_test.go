@@ -14,9 +14,9 @@ import (
 )
 
 func TestAllNodesMoveToNewAddresses(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := newStead(t, 3)
+	s := newDiskCluster(t, 3)
 	s.kill("n1", "n2", "n3")
 	moved := map[string]string{"n1": freePort(t), "n2": freePort(t), "n3": freePort(t)}
 	for name, addr := range moved {
@@ -25,36 +25,36 @@ func TestAllNodesMoveToNewAddresses(t *testing.T) {
 	}
 	s.unseal(s.nodes["n1"])
 	for name, c := range s.nodes {
-		c.in()
+		c.waitReady()
 		if got := c.node.ClusterAddr(); got != moved[name] || !strings.Contains(c.logs.String(), "registered at another address") {
 			t.Errorf("%s is registered at %s, want %s and a line in the log", name, got, moved[name])
 		}
 	}
-	s.settle()
+	s.waitSettled()
 }
 
 // Right after its stop a node gets the keys without a person, but not at a new address.
 func TestAMovedNodeNeedsAnOperatorAndACustodian(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	e := openEntrance(t, nil)
-	third := e.start(e.newcomerConfig("n3", e.token()))
-	third.in()
-	c := e.start(e.newcomerConfig("n2", e.token()))
-	c.in()
-	e.settled(3)
+	e := startJoinCluster(t, nil)
+	third := e.start(e.joinerConfig("n3", e.token()))
+	third.waitReady()
+	c := e.start(e.joinerConfig("n2", e.token()))
+	c.waitReady()
+	e.waitSettled(3)
 	moved := map[string]string{"n2": freePort(t)}
 	c = e.restart(c, func(cfg *node.Config) { cfg.Network, cfg.Moved = &node.Network{Listen: moved["n2"]}, moved })
-	c.waitsWith("If you moved it") // its own word is not enough
+	c.waitRefused("If you moved it") // its own word is not enough
 	e.first.node.SetMoved(moved)
 	third.node.SetMoved(moved)
 	c = e.restart(c, nil)
-	c.staged(node.Pending)
+	c.waitStage(node.Pending)
 	e.admit(c)
 }
 
-// waitsWith waits until the node has asked again and been refused, with that text in its log.
-func (c *newcomer) waitsWith(text string) {
+// waitRefused waits until the node has asked again and been refused, with that text in its log.
+func (c *diskNode) waitRefused(text string) {
 	c.t.Helper()
 	before := strings.Count(c.logs.String(), text)
 	await(c.t, text, func() bool {
@@ -68,10 +68,10 @@ func (c *newcomer) waitsWith(text string) {
 // refusals is more lines than one round of asking two nodes logs.
 const refusals = 4
 
-// nameAddresses is a principal's set-address at a node. It returns who must still agree.
-func nameAddresses(t *testing.T, at *node.Node, caller string, addresses map[string]string) string {
+// setAddresses is a principal's set-address at a node. It returns who must still agree.
+func setAddresses(t *testing.T, at *node.Node, caller string, addresses map[string]string) string {
 	t.Helper()
-	service := admin.Moves{Gate: at.Desk().Gate}
+	service := admin.Moves{Gate: at.Operators().Gate}
 	call := operator.Call{Caller: caller, Name: "set-addresses", Any: []operator.Action{operator.Operate, operator.Custody}}
 	if err := service.Allow(&call); err != nil {
 		t.Fatal(err)
@@ -84,13 +84,13 @@ func nameAddresses(t *testing.T, at *node.Node, caller string, addresses map[str
 }
 
 func TestWithCustodiansNobodyMovesOrReplacesANodeAlone(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	e := foundEntrance(t)
-	e.admit(e.start(e.newcomerConfig("n3", e.token())))
-	c := e.start(e.newcomerConfig("n2", e.token()))
+	e := bootstrapJoinCluster(t)
+	e.admit(e.start(e.joinerConfig("n3", e.token())))
+	c := e.start(e.joinerConfig("n2", e.token()))
 	e.admit(c)
-	e.settled(3)
+	e.waitSettled(3)
 	to, other := freePort(t), freePort(t)
 	c = e.restart(c, func(cfg *node.Config) { cfg.Network = &node.Network{Listen: to} })
 	for i, step := range []struct{ who, address, needs string }{
@@ -100,37 +100,37 @@ func TestWithCustodiansNobodyMovesOrReplacesANodeAlone(t *testing.T) {
 		{"custodian-2", to, "operator"},
 		{"operator", to, ""},
 	} {
-		if got := nameAddresses(t, e.first.node, step.who, map[string]string{"n2": step.address}); got != step.needs {
+		if got := setAddresses(t, e.first.node, step.who, map[string]string{"n2": step.address}); got != step.needs {
 			t.Fatalf("%+v: needs %q", step, got)
 		}
 		if i == 0 || i == 3 { // the operator alone, and custodians alone
-			c.waitsWith("If you moved it")
-			await(t, "who is next", func() bool { return strings.Contains(e.first.node.Desk().Public().Advice, "only the "+step.needs) })
+			c.waitRefused("If you moved it")
+			await(t, "who is next", func() bool { return strings.Contains(e.first.node.Operators().Public().Advice, "only the "+step.needs) })
 		}
 	}
-	c.in()
-	e.settled(3)
+	c.waitReady()
+	e.waitSettled(3)
 	if audit := e.first.node.AuditLines(); !strings.Contains(audit, `"target":"n2=`+to) {
 		t.Error("the address is not in the audit log:\n", audit)
 	}
 
 	token := e.token()
-	c.end()
+	c.close()
 	if err := os.RemoveAll(c.cfg.Folder); err != nil {
 		t.Fatal(err)
 	}
 	c = e.restart(c, func(cfg *node.Config) { cfg.JoinToken = token })
 	await(t, "the command", func() bool {
-		return strings.Contains(c.node.Desk().Public().Advice, "cloakroom nodes remove n2 --dead")
+		return strings.Contains(c.node.Operators().Public().Advice, "cloakroom nodes remove n2 --dead")
 	})
-	insisted(t, func() error { return e.first.node.RemoveDead(t.Context(), "n2") })
+	retryCommand(t, func() error { return e.first.node.RemoveDead(t.Context(), "n2") })
 	e.admit(c)
 }
 
 func TestNodesAreFoundByTheirKeys(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := newStead(t, 3)
+	s := newDiskCluster(t, 3)
 	at := func(name string) string { return s.configs[name].Network.Listen }
 	restart := func(addresses map[string]string) {
 		s.kill("n1", "n2", "n3")
@@ -142,20 +142,20 @@ func TestNodesAreFoundByTheirKeys(t *testing.T) {
 	up := func() {
 		t.Helper()
 		for name, c := range s.nodes {
-			if c.in(); c.node.ClusterAddr() != at(name) {
+			if c.waitReady(); c.node.ClusterAddr() != at(name) {
 				t.Errorf("%s is registered at %s, want %s", name, c.node.ClusterAddr(), at(name))
 			}
 		}
-		s.settle()
+		s.waitSettled()
 	}
 	swapped := map[string]string{"n1": at("n2"), "n2": at("n3"), "n3": at("n1")}
 	restart(swapped)
 	s.unseal(s.nodes["n1"])
 	s.await("the whole command", func() bool {
-		return strings.HasSuffix(s.nodes["n1"].node.Desk().Public().Advice, "set-address n2="+at("n2")+" n3="+at("n3"))
+		return strings.HasSuffix(s.nodes["n1"].node.Operators().Public().Advice, "set-address n2="+at("n2")+" n3="+at("n3"))
 	})
-	s.nodes["n2"].waitsWith("If you moved it") // an unseal is not enough
-	nameAddresses(t, s.nodes["n1"].node, "operator", swapped)
+	s.nodes["n2"].waitRefused("If you moved it") // an unseal is not enough
+	setAddresses(t, s.nodes["n1"].node, "operator", swapped)
 	up()
 
 	// Two with the keys know only where the third is, which is sealed and knows neither.
@@ -168,41 +168,41 @@ func TestNodesAreFoundByTheirKeys(t *testing.T) {
 // It joined under the name, asked for the keys under its IP address, and was refused.
 func TestANameInListenIsAdvertised(t *testing.T) {
 	t.Parallel()
-	e := openEntrance(t, nil)
-	cfg := e.newcomerConfig("n2", e.token())
+	e := startJoinCluster(t, nil)
+	cfg := e.joinerConfig("n2", e.token())
 	cfg.Network.Listen = strings.Replace(cfg.Network.Listen, "127.0.0.1", "localhost", 1)
 	c := e.start(cfg)
-	if c.in(); !strings.HasPrefix(c.node.ClusterAddr(), "localhost:") {
+	if c.waitReady(); !strings.HasPrefix(c.node.ClusterAddr(), "localhost:") {
 		t.Error("registered at", c.node.ClusterAddr())
 	}
 }
 
 func TestCustodiansMoveAClusterThatHasNoMajority(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	init := initConfig(t)
 	init.SinglePerson, init.Shards = false, 1
-	made, cfg := initialise(t, init), folderConfig(init)
+	made, cfg := mustInit(t, init), folderConfig(init)
 	cfg.Network.Listen = freePort(t)
-	n1 := launch(t, cfg)
-	n1.in()
-	e := &entrance{t: t, first: &house{t: t, node: n1.node}}
-	n2, n3 := e.start(e.newcomerConfig("n2", e.token())), e.start(e.newcomerConfig("n3", e.token()))
+	n1 := runDiskNode(t, cfg)
+	n1.waitReady()
+	e := &joinCluster{t: t, first: &testNode{t: t, node: n1.node}}
+	n2, n3 := e.start(e.joinerConfig("n2", e.token())), e.start(e.joinerConfig("n3", e.token()))
 	e.admit(n2)
 	e.admit(n3)
-	e.settled(3)
-	for _, c := range []*newcomer{n1, n2, n3} {
-		c.end()
+	e.waitSettled(3)
+	for _, c := range []*diskNode{n1, n2, n3} {
+		c.close()
 	}
 	move := func(cfg *node.Config) { cfg.Network = &node.Network{Listen: freePort(t)} }
 	n1, n2 = e.restart(n1, move), e.restart(n2, move)
-	n1.staged(node.Sealed)
+	n1.waitStage(node.Sealed)
 	for _, share := range made.Shares[:2] {
-		if _, err := n1.node.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
+		if _, err := n1.node.Membership().Unseal(t.Context(), []byte(secretText(share))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	gate := admin.Moves{Gate: n1.node.Desk().Gate}
+	gate := admin.Moves{Gate: n1.node.Operators().Gate}
 	await(t, "n1 refuses a wrong token", func() bool {
 		_, err := gate.Authenticate([]byte("wrong"))
 		return errors.Is(err, cloakroom.ErrUnauthenticated)
@@ -210,20 +210,20 @@ func TestCustodiansMoveAClusterThatHasNoMajority(t *testing.T) {
 	agree := func(who, needs string) {
 		t.Helper()
 		at := slices.IndexFunc(made.Tokens, func(r node.RoleToken) bool { return r.Principal == who })
-		caller, err := gate.Authenticate([]byte(text(made.Tokens[at].Token)))
+		caller, err := gate.Authenticate([]byte(secretText(made.Tokens[at].Token)))
 		if err == nil {
 			err = gate.Allow(&operator.Call{Caller: caller, Any: []operator.Action{operator.Operate, operator.Custody}})
 		}
 		if err != nil {
 			t.Fatal(who, err)
 		}
-		if got := nameAddresses(t, n1.node, caller, map[string]string{"n2": n2.cfg.Network.Listen}); got != needs {
+		if got := setAddresses(t, n1.node, caller, map[string]string{"n2": n2.cfg.Network.Listen}); got != needs {
 			t.Fatalf("after %s it needs %q, want %q", who, got, needs)
 		}
 	}
 	agree("operator", "custodian")
-	n2.waitsWith("If you moved it") // the unseal does not replace the custodian
+	n2.waitRefused("If you moved it") // the unseal does not replace the custodian
 	agree("custodian-1", "")
-	n1.in()
-	n2.in()
+	n1.waitReady()
+	n2.waitReady()
 }

@@ -19,20 +19,20 @@ import (
 	"cloakroom/node"
 )
 
-// house is a running node with the dev schema and a caller who may do all.
-type house struct {
+// testNode is a running node with the dev schema and a caller who may do all.
+type testNode struct {
 	t    *testing.T
 	node *node.Node
 	url  string
-	logs *logged
+	logs *logBuffer
 }
 
 const allToken = "token-of-the-one-who-may-do-all"
 
-// open starts a node on a port of its own; change may alter its configuration.
-func open(t *testing.T, change func(*node.Config)) *house {
+// mustStart starts a node on a port of its own; change may alter its configuration.
+func mustStart(t *testing.T, change func(*node.Config)) *testNode {
 	t.Helper()
-	h, err := start(t.Context(), change)
+	h, err := startNode(t.Context(), change)
 	if err != nil {
 		t.Fatalf("start node: %v", err)
 	}
@@ -49,9 +49,9 @@ func open(t *testing.T, change func(*node.Config)) *house {
 	return h
 }
 
-// start is open for a node that outlives its test.
-func start(ctx context.Context, change func(*node.Config)) (*house, error) {
-	h := &house{logs: &logged{}}
+// startNode is open for a node that outlives its test.
+func startNode(ctx context.Context, change func(*node.Config)) (*testNode, error) {
+	h := &testNode{logs: &logBuffer{}}
 	cfg := devConfig()
 	cfg.Logger = slog.New(slog.NewTextHandler(h.logs, nil))
 	if change != nil {
@@ -68,17 +68,17 @@ func start(ctx context.Context, change func(*node.Config)) (*house, error) {
 	return h, h.node.Serve(listener)
 }
 
-// answer is what a call got.
-type answer struct {
+// response is what a call got.
+type response struct {
 	status int
 	header http.Header
 	body   string
 
-	again func() answer // sends the same once more; nil: that would not be the same
+	retry func() response // sends the same once more; nil: that would not be the same
 }
 
 // call sends a request; headers are pairs.
-func (h *house) call(method, path, body string, headers ...string) answer {
+func (h *testNode) call(method, path, body string, headers ...string) response {
 	h.t.Helper()
 	var reader io.Reader
 	if body != "" {
@@ -104,9 +104,9 @@ func (h *house) call(method, path, body string, headers ...string) answer {
 	if err != nil {
 		h.t.Fatalf("%s %s: read body: %v", method, path, err)
 	}
-	a := answer{status: resp.StatusCode, header: resp.Header, body: string(b)}
+	a := response{status: resp.StatusCode, header: resp.Header, body: string(b)}
 	if a.status == 503 || a.status == 504 && (method != "POST" || path == "/v1/resolve" || slices.Contains(headers, "Idempotency-Key")) {
-		a.again = func() answer { return h.call(method, path, body, headers...) }
+		a.retry = func() response { return h.call(method, path, body, headers...) }
 	}
 	return a
 }
@@ -114,9 +114,9 @@ func (h *house) call(method, path, body string, headers ...string) answer {
 // want fails unless the answer has the status, and for errors the problem. Where a
 // machine stands still for half a second a shard loses its leader: a caller who is told
 // "not now" or "unknown" and wants something else asks again for some seconds.
-func (a answer) want(t *testing.T, status int, problem string) answer {
+func (a response) want(t *testing.T, status int, problem string) response {
 	t.Helper()
-	for end := time.Now().Add(5 * time.Second); a.status != status && status < 500 && a.again != nil && time.Now().Before(end); a = a.again() {
+	for end := time.Now().Add(5 * time.Second); a.status != status && status < 500 && a.retry != nil && time.Now().Before(end); a = a.retry() {
 		t.Logf("once more after %d %s", a.status, a.problem())
 		<-time.After(50 * time.Millisecond)
 	}
@@ -129,14 +129,14 @@ func (a answer) want(t *testing.T, status int, problem string) answer {
 	return a
 }
 
-func (a answer) problem() string {
+func (a response) problem() string {
 	var p struct{ Type string }
 	_ = json.Unmarshal([]byte(a.body), &p)
 	return p.Type
 }
 
 // decode reads the body as JSON.
-func (a answer) decode(t *testing.T, into any) {
+func (a response) decode(t *testing.T, into any) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(a.body), into); err != nil {
 		t.Fatalf("answer is not JSON: %v", err)
@@ -147,18 +147,18 @@ func (a answer) decode(t *testing.T, into any) {
 type deposited struct{ ID, Version string }
 
 // deposit makes one subject, also where a leader loses its office meanwhile.
-func (h *house) deposit(body string, headers ...string) deposited {
+func (h *testNode) deposit(body string, headers ...string) deposited {
 	h.t.Helper()
 	if !slices.Contains(headers, "Idempotency-Key") {
-		headers = append(headers[:len(headers):len(headers)], "Idempotency-Key", fmt.Sprint("deposit-", deposits.Add(1)))
+		headers = append(headers[:len(headers):len(headers)], "Idempotency-Key", fmt.Sprint("deposit-", depositCounter.Add(1)))
 	}
 	var d deposited
-	h.insist("POST", "/v1/subjects", body, headers...).want(h.t, 201, "").decode(h.t, &d)
+	h.callWithRetry("POST", "/v1/subjects", body, headers...).want(h.t, 201, "").decode(h.t, &d)
 	return d
 }
 
-// deposits counts those of all tests, for their idempotency keys.
-var deposits atomic.Uint64
+// depositCounter counts those of all tests, for their idempotency keys.
+var depositCounter atomic.Uint64
 
 // page is the answer to a resolve.
 type page struct {
@@ -167,7 +167,7 @@ type page struct {
 	Unavailable []string
 }
 
-func (h *house) resolve(ids []string, fields string, headers ...string) page {
+func (h *testNode) resolve(ids []string, fields string, headers ...string) page {
 	h.t.Helper()
 	list, _ := json.Marshal(ids)
 	var p page
@@ -181,9 +181,9 @@ func (h *house) resolve(ids []string, fields string, headers ...string) page {
 	}
 }
 
-// latest resolves what other nodes may have written last, as soon as the shards
+// resolveLatest resolves what other nodes may have written last, as soon as the shards
 // of all ids have leaders.
-func (h *house) latest(ids []string, fields string, headers ...string) (p page) {
+func (h *testNode) resolveLatest(ids []string, fields string, headers ...string) (p page) {
 	h.t.Helper()
 	await(h.t, "the shards have leaders", func() bool {
 		p = h.resolve(ids, fields, slices.Concat(headers, []string{"Cloakroom-Consistency", "linearizable"})...)
@@ -195,7 +195,7 @@ func (h *house) latest(ids []string, fields string, headers ...string) (p page) 
 const ada = `{"fields":{"display_name":"Ada Lovelace","email":"ada@example.org"}}`
 
 func TestDepositResolveErase(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	d := h.deposit(ada)
 	other := h.deposit(`{"fields":{"email":"grace@example.org"}}`)
 	unknown := "00000000-0000-4000-8000-000000000001"
@@ -222,7 +222,7 @@ func TestDepositResolveErase(t *testing.T) {
 }
 
 func TestErasingAgainGivesTheSameReceipt(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	d := h.deposit(ada)
 	first := h.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 200, "")
 	second := h.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 200, "")
@@ -233,7 +233,7 @@ func TestErasingAgainGivesTheSameReceipt(t *testing.T) {
 }
 
 func TestGetPutPatch(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	id := "/v1/subjects/" + newID()
 	h.call("PUT", id, ada).want(t, 201, "")
 	put := h.call("PUT", id, `{"fields":{"display_name":"Ada King"}}`).want(t, 200, "")
@@ -262,7 +262,7 @@ func TestGetPutPatch(t *testing.T) {
 }
 
 func TestIdempotencyKey(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	key, other := newKey(), newKey()
 	first := h.deposit(ada, "Idempotency-Key", key)
 	again := h.deposit(ada, "Idempotency-Key", key)
@@ -280,7 +280,7 @@ func TestIdempotencyKey(t *testing.T) {
 // The same key and body with another method is another request: a PUT removes
 // what a PATCH keeps.
 func TestKeyOfAPatchIsNotThatOfAPut(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	key := newKey()
 	d := h.deposit(ada)
 	body := `{"fields":{"display_name":"Ada King"}}`
@@ -289,7 +289,7 @@ func TestKeyOfAPatchIsNotThatOfAPut(t *testing.T) {
 }
 
 func TestBatchDepositsWholeItems(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	erased := h.deposit(ada)
 	h.call("DELETE", "/v1/subjects/"+erased.ID, "").want(t, 200, "")
 	var out struct {
@@ -317,7 +317,7 @@ func TestBatchDepositsWholeItems(t *testing.T) {
 
 func TestMaskedGrantsSeeMasks(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "masked", Token: []byte("token-masked"), Grant: directory.Grant{
 			Actions: []directory.Action{directory.Resolve}, AllFields: true, AllDomains: true, Form: directory.FormMasked,
 		}})
@@ -336,7 +336,7 @@ func TestMaskedGrantsSeeMasks(t *testing.T) {
 
 // A JSON string is a JSON value: what is deposited is what comes back.
 func TestJSONFieldKeepsAString(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	for _, value := range []string{`"123"`, `"{\"street\":\"Main\"}"`, `{"street":"Main"}`, `"Main Street 1"`} {
 		a := h.call("POST", "/v1/subjects", `{"fields":{"address":`+value+`}}`)
 		if a.status != 201 {

@@ -19,7 +19,7 @@ import (
 func TestDocumentsAreAsDescribed(t *testing.T) {
 	t.Parallel()
 	doc := described.Load(t, "../docs/openapi.yaml")
-	h := open(t, nil)
+	h := mustStart(t, nil)
 	d := h.deposit(ada)
 	retire := `{"epoch":1,"fields":[{"name":"nick","type":"text","max_retention":"24h","purposes":["display"]}]}`
 	for _, c := range []struct{ schema, method, path, body string }{
@@ -47,7 +47,7 @@ func TestDocumentsAreAsDescribed(t *testing.T) {
 // TestAReceiptCanBeVerified does what somebody with nothing but the
 // description does.
 func TestAReceiptCanBeVerified(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	d := h.deposit(ada)
 	var receipt struct {
 		Receipt           json.RawMessage
@@ -81,7 +81,7 @@ func TestOperatorPortIsAsDescribed(t *testing.T) {
 	doc := described.Load(t, "../docs/operator.yaml")
 	cfg := initConfig(t)
 	cfg.Shards = 1
-	made := initialise(t, cfg)
+	made := mustInit(t, cfg)
 	n := openNode(t, folderConfig(cfg))
 	door, err := net.Listen("unix", filepath.Join(t.TempDir(), "door"))
 	if err != nil {
@@ -95,14 +95,14 @@ func TestOperatorPortIsAsDescribed(t *testing.T) {
 	}
 	tokens := map[string]string{"": ""}
 	for _, token := range made.Tokens {
-		tokens[token.Principal] = text(token.Token)
+		tokens[token.Principal] = secretText(token.Token)
 	}
 	way := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 		return net.Dial("unix", door.Addr().String())
 	}}
 	defer way.CloseIdleConnections()
 	there, called := 0, map[string]bool{}
-	for _, call := range operatorCalls(text(made.Shares[0])) {
+	for _, call := range operatorCalls(secretText(made.Shares[0])) {
 		e := exchangeWith(t, way, tokens[call.who], call.method, call.path, call.body)
 		if e.Status != call.status {
 			t.Errorf("%s %s: %d %s; want %d", call.method, call.path, e.Status, e.Answer, call.status)

@@ -16,25 +16,25 @@ import (
 // no majority before they have them. So it is after half a year, when no node
 // has a certificate that is still good.
 func TestTheWholeClusterComesBack(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.SinglePerson, cfg.Shards = false, 2
 	cfg.Settings.HandoverSec = 60
-	made := initialise(t, cfg)
-	e := &entrance{t: t, logs: &logged{}}
+	made := mustInit(t, cfg)
+	e := &joinCluster{t: t, logs: &logBuffer{}}
 	run := folderConfig(cfg)
 	run.Network.Listen = freePort(t)
 	run.Logger = slog.New(slog.NewTextHandler(e.logs, nil))
 	first := e.start(run)
-	first.in()
-	e.first = &house{t: t, node: first.node}
-	second := e.start(e.newcomerConfig("n2", e.token()))
+	first.waitReady()
+	e.first = &testNode{t: t, node: first.node}
+	second := e.start(e.joinerConfig("n2", e.token()))
 	e.admit(second)
-	third := e.start(e.newcomerConfig("n3", e.token()))
+	third := e.start(e.joinerConfig("n3", e.token()))
 	e.admit(third)
-	e.settled(3)
-	all := []*newcomer{first, second, third}
+	e.waitSettled(3)
+	all := []*diskNode{first, second, third}
 	for _, c := range all {
 		await(t, "everybody remembers everybody", func() bool {
 			data, err := os.ReadFile(filepath.Join(c.cfg.Folder, "members.json"))
@@ -42,25 +42,25 @@ func TestTheWholeClusterComesBack(t *testing.T) {
 		})
 	}
 	for _, c := range all {
-		c.end()
+		c.close()
 	}
 	later := func() time.Time { return time.Now().Add(182 * 24 * time.Hour) }
 	for i, c := range all {
 		all[i] = e.restart(c, func(cfg *node.Config) { cfg.Now = later })
 	}
 	for _, c := range all {
-		c.staged(node.Sealed)
+		c.waitStage(node.Sealed)
 	}
 	for _, share := range made.Shares[:2] {
-		if _, err := all[1].node.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
+		if _, err := all[1].node.Membership().Unseal(t.Context(), []byte(secretText(share))); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, c := range all {
-		c.in()
+		c.waitReady()
 	}
 	e.first.node = all[0].node
-	e.settled(3)
+	e.waitSettled(3)
 	for _, c := range all {
 		await(t, "a certificate that is good now", func() bool { return leaf(t, c.node).NotAfter.After(later()) })
 	}
@@ -72,18 +72,18 @@ func TestWhatWasWrittenByOthersIsForgotten(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Shards = 1
-	made := initialise(t, cfg)
-	e := &entrance{t: t, logs: &logged{}}
+	made := mustInit(t, cfg)
+	e := &joinCluster{t: t, logs: &logBuffer{}}
 	run := folderConfig(cfg)
 	run.Network.Listen = freePort(t)
 	c := e.start(run)
-	c.in()
+	c.waitReady()
 	path := filepath.Join(cfg.Folder, "members.json")
 	await(t, "members.json is there", func() bool {
 		_, err := os.Stat(path)
 		return err == nil
 	})
-	c.end()
+	c.close()
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -100,23 +100,23 @@ func TestWhatWasWrittenByOthersIsForgotten(t *testing.T) {
 			t.Fatal(err)
 		}
 		c = e.restart(c, nil)
-		c.staged(node.Sealed)
+		c.waitStage(node.Sealed)
 		for _, share := range made.Shares[:2] {
-			if _, err := c.node.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
+			if _, err := c.node.Membership().Unseal(t.Context(), []byte(secretText(share))); err != nil {
 				t.Fatal(err)
 			}
 		}
-		c.in()
+		c.waitReady()
 		if got := strings.Contains(c.logs.String(), "members.json was not written by a node of this cluster"); got != test.noticed {
 			t.Errorf("noticed: %v, want %v", got, test.noticed)
 		}
-		c.end()
+		c.close()
 	}
 	if err := os.WriteFile(path, []byte("garbage"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c = e.restart(c, nil)
-	c.staged(node.Sealed)
+	c.waitStage(node.Sealed)
 	if log := c.logs.String(); !strings.Contains(log, "members.json: not what this version writes") {
 		t.Error("garbage was not noticed:\n", log)
 	}

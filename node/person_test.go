@@ -19,19 +19,19 @@ import (
 	"cloakroom/node/operator"
 )
 
-// on makes a call about a person, and repeats it after a stall.
-func (h *house) on(method string, d deposited, rest, body string, headers ...string) answer {
-	return h.insist(method, "/v1/subjects/"+d.ID+rest, body, headers...)
+// callSubject makes a call about a person, and repeats it after a stall.
+func (h *testNode) callSubject(method string, d deposited, rest, body string, headers ...string) response {
+	return h.callWithRetry(method, "/v1/subjects/"+d.ID+rest, body, headers...)
 }
 
-func (h *house) flag(d deposited, change string) {
+func (h *testNode) setFlags(d deposited, change string) {
 	h.t.Helper()
-	h.on("PATCH", d, "/flags", change).want(h.t, 200, "")
+	h.callSubject("PATCH", d, "/flags", change).want(h.t, 200, "")
 }
 
-func (h *house) reportOn(d deposited, headers ...string) (r client.Report) {
+func (h *testNode) reportOn(d deposited, headers ...string) (r client.Report) {
 	h.t.Helper()
-	h.on("GET", d, "/report", "", headers...).want(h.t, 200, "").decode(h.t, &r)
+	h.callSubject("GET", d, "/report", "", headers...).want(h.t, 200, "").decode(h.t, &r)
 	return r
 }
 
@@ -39,50 +39,50 @@ func seenBy(r client.Report, principal string) bool {
 	return slices.ContainsFunc(r.SeenBy, func(s client.SeenBy) bool { return s.Principal == principal })
 }
 
-// serves checks whether a get and a resolve show a person's name.
-func (h *house) serves(want bool, d deposited, purpose string) {
+// wantServed checks whether a get and a resolve show a person's name.
+func (h *testNode) wantServed(want bool, d deposited, purpose string) {
 	h.t.Helper()
 	var headers []string
 	if purpose != "" {
 		headers = []string{"Cloakroom-Purpose", purpose}
 	}
-	status := h.on("GET", d, "", "", headers...).status
+	status := h.callSubject("GET", d, "", "", headers...).status
 	var p page
-	h.insist("POST", "/v1/resolve", `{"fields":["display_name"],"ids":["`+d.ID+`"]}`, headers...).want(h.t, 200, "").decode(h.t, &p)
+	h.callWithRetry("POST", "/v1/resolve", `{"fields":["display_name"],"ids":["`+d.ID+`"]}`, headers...).want(h.t, 200, "").decode(h.t, &p)
 	if (status == 200) != want || (len(p.Subjects) == 1) != want {
 		h.t.Errorf("purpose %q: got status %d and %d subjects, want served: %v", purpose, status, len(p.Subjects), want)
 	}
 }
 
 func TestARestrictionHoldsOnEveryNodeAndForEveryPseudonym(t *testing.T) {
-	nodes, who := town(t), newKey()
+	nodes, who := sharedCluster(t), newKey()
 	h := nodes[0]
-	first, alias := h.post("", 201, source(who, "", "Ada")), h.post("", 201, source(who, "shop", "Ada"))
-	h.flag(first, `{"objections":{"display":false}}`)
-	cache := subscribe(t, nodes[2].as(allToken, nil), "")
-	cache.caughtUp()
+	first, alias := h.post("", 201, upsertBody(who, "", "Ada")), h.post("", 201, upsertBody(who, "shop", "Ada"))
+	h.setFlags(first, `{"objections":{"display":false}}`)
+	cache := subscribe(t, nodes[2].clientWith(allToken, nil), "")
+	cache.waitCaughtUp()
 	clear(cache.changed)
 	resets := cache.resets
 	everywhere := func(want bool, purpose string) {
 		t.Helper()
 		for _, h := range nodes {
-			h.serves(want, first, purpose)
-			h.serves(want, alias, purpose)
+			h.wantServed(want, first, purpose)
+			h.wantServed(want, alias, purpose)
 		}
 	}
-	h.flag(alias, `{"restrictions":{"display":true},"objections":{"display":true}}`)
+	h.setFlags(alias, `{"restrictions":{"display":true},"objections":{"display":true}}`)
 	everywhere(false, "display")
 	everywhere(false, "")
-	cache.until("caches are told", func() bool { return cache.changed[first.ID] && cache.changed[alias.ID] || cache.resets > resets })
+	cache.readUntil("caches are told", func() bool { return cache.changed[first.ID] && cache.changed[alias.ID] || cache.resets > resets })
 	for _, h := range nodes {
-		await(t, "another purpose is served", func() bool { return h.on("GET", alias, "", "", "Cloakroom-Purpose", "support").status == 200 })
+		await(t, "another purpose is served", func() bool { return h.callSubject("GET", alias, "", "", "Cloakroom-Purpose", "support").status == 200 })
 	}
-	h.on("PUT", first, "", ada).want(t, 200, "")
-	h.flag(first, `{"restrictions":{"display":false}}`)
+	h.callSubject("PUT", first, "", ada).want(t, 200, "")
+	h.setFlags(first, `{"restrictions":{"display":false}}`)
 	everywhere(false, "display")
-	h.flag(first, `{"objections":{"display":false},"restrictions":{"*":true}}`)
+	h.setFlags(first, `{"objections":{"display":false},"restrictions":{"*":true}}`)
 	everywhere(false, "support")
-	h.flag(first, `{"restrictions":{"*":false}}`)
+	h.setFlags(first, `{"restrictions":{"*":false}}`)
 	everywhere(true, "")
 }
 
@@ -91,7 +91,7 @@ func TestARestrictionHoldsWhenTheViewGoesStaleDuringARead(t *testing.T) {
 	t.Parallel()
 	var armed, lapsed atomic.Bool
 	start := time.Now().Add(-time.Hour)
-	h := openMany(t, 1, func(cfg *node.Config) {
+	h := mustStartCluster(t, 1, func(cfg *node.Config) {
 		cfg.Shards, cfg.Uptime = 1, func() time.Duration {
 			if armed.Load() {
 				if stack := string(debug.Stack()); strings.Contains(stack, ".fetchWithoutFields(") && strings.Contains(stack, ".Stale(") {
@@ -103,7 +103,7 @@ func TestARestrictionHoldsWhenTheViewGoesStaleDuringARead(t *testing.T) {
 		}
 	})[0]
 	restricted, other := h.deposit(ada), h.deposit(ada)
-	h.flag(restricted, `{"restrictions":{"*":true}}`)
+	h.setFlags(restricted, `{"restrictions":{"*":true}}`)
 	armed.Store(true)
 	defer armed.Store(false)
 	await(t, "the lease ends during the second look", func() bool {
@@ -117,82 +117,82 @@ func TestARestrictionHoldsWhenTheViewGoesStaleDuringARead(t *testing.T) {
 }
 
 func TestALegalHoldKeepsEveryValue(t *testing.T) {
-	h := openShops(t)
-	d, alias := h.post("", 201, source("s1", "", "Ada")), h.post("", 201, source("s1", "shop", "Ada"))
-	h.flag(alias, `{"hold":true}`)
-	h.post("", 200, source("s1", "", "Other"))
+	h := startShops(t)
+	d, alias := h.post("", 201, upsertBody("s1", "", "Ada")), h.post("", 201, upsertBody("s1", "shop", "Ada"))
+	h.setFlags(alias, `{"hold":true}`)
+	h.post("", 200, upsertBody("s1", "", "Other"))
 	h.post("", 201, `{"issuer":"`+issuer+`","subject":"s1","domain":"clinic","fields":{"email":"a@example.org"}}`)
-	h.tie(d, named("second", "x")).want(t, 200, "")
+	h.tie(d, sourceMember("second", "x")).want(t, 200, "")
 	for _, p := range []deposited{d, alias} {
-		h.on("DELETE", p, "", "").want(t, 409, "held")
-		h.on("DELETE", p, "?block_source=true", "").want(t, 409, "held")
-		h.on("DELETE", p, "/fields?fields=display_name", "").want(t, 409, "held")
-		h.on("PATCH", p, "", `{"fields":{"display_name":null}}`).want(t, 409, "held")
+		h.callSubject("DELETE", p, "", "").want(t, 409, "held")
+		h.callSubject("DELETE", p, "?block_source=true", "").want(t, 409, "held")
+		h.callSubject("DELETE", p, "/fields?fields=display_name", "").want(t, 409, "held")
+		h.callSubject("PATCH", p, "", `{"fields":{"display_name":null}}`).want(t, 409, "held")
 	}
-	h.on("PUT", d, "", `{"fields":{"email":"b@example.org"}}`).want(t, 409, "held")
-	h.on("PUT", d, "", `{"fields":{"email":"b@example.org"},"domain":"shop"}`, asShop...).want(t, 409, "conflict")
-	h.insist("PUT", bySource, source("s1", "", "Other")).want(t, 409, "held")
+	h.callSubject("PUT", d, "", `{"fields":{"email":"b@example.org"}}`).want(t, 409, "held")
+	h.callSubject("PUT", d, "", `{"fields":{"email":"b@example.org"},"domain":"shop"}`, asShop...).want(t, 409, "conflict")
+	h.callWithRetry("PUT", bySource, upsertBody("s1", "", "Other")).want(t, 409, "held")
 	_ = h.node.EraseInShard(t.Context(), d.ID) // an erasure that was under way
-	h.shows(d, "Ada")
-	h.on("PATCH", alias, "/flags", `{"hold":false}`, asShop...).want(t, 403, "denied")
-	h.flag(d, `{"hold":false,"objections":{"*":true}}`)
-	h.on("DELETE", alias, "", "").want(t, 200, "")
-	h.on("PATCH", d, "/flags", `{"hold":true}`).want(t, 409, "erased")
-	h.post("", 201, source("s1", "", "Ada")) // the refused erasure blocked nothing
+	h.wantValues(d, "Ada")
+	h.callSubject("PATCH", alias, "/flags", `{"hold":false}`, asShop...).want(t, 403, "denied")
+	h.setFlags(d, `{"hold":false,"objections":{"*":true}}`)
+	h.callSubject("DELETE", alias, "", "").want(t, 200, "")
+	h.callSubject("PATCH", d, "/flags", `{"hold":true}`).want(t, 409, "erased")
+	h.post("", 201, upsertBody("s1", "", "Ada")) // the refused erasure blocked nothing
 }
 
 func TestAHoldOnSomebodyWithAnExpiry(t *testing.T) {
 	t.Parallel()
 	var c clock
 	var u uptime
-	h := open(t, func(cfg *node.Config) { cfg.Now, cfg.Uptime, cfg.Shards = c.now, u.now, 1 })
+	h := mustStart(t, func(cfg *node.Config) { cfg.Now, cfg.Uptime, cfg.Shards = c.now, u.now, 1 })
 	const brief = `{"fields":{"display_name":"Ada","email":"a@example.org"},"ttl":{"email":"1h","display_name":"2h"}}`
 	held, other := h.deposit(brief), h.deposit(brief)
-	h.flag(held, `{"hold":true}`)
+	h.setFlags(held, `{"hold":true}`)
 	sweepUntilGone := func(d deposited) {
 		await(t, "the person is wiped", func() bool {
 			u.advance(2 * time.Hour)
 			sweep(t, h)
-			return h.on("GET", d, "/report", "").status == 404
+			return h.callSubject("GET", d, "/report", "").status == 404
 		})
 	}
 	c.advance(5 * time.Hour)
 	sweepUntilGone(other)
-	h.serves(false, held, "")
-	h.on("PUT", held, "", ada).want(t, 409, "held")
+	h.wantServed(false, held, "")
+	h.callSubject("PUT", held, "", ada).want(t, 409, "held")
 	if r := h.reportOn(held); r.State != "expired" || len(r.Fields) != 2 || !r.About["email"].Expired {
 		t.Errorf("got %+v, want two expired values", r)
 	}
-	h.flag(held, `{"hold":false}`)
+	h.setFlags(held, `{"hold":false}`)
 	sweepUntilGone(held)
 }
 
 func TestABlockedSourceStaysAway(t *testing.T) {
-	h := openShops(t)
-	d, alias := h.post("", 201, source("s1", "", "Ada")), h.post("", 201, source("s1", "shop", "Ada"))
-	h.tie(d, named("second", "x")).want(t, 200, "")
-	h.insist("POST", bySource+"/block", named(issuer, "s1")).want(t, 409, "conflict")
-	receipt := h.on("DELETE", alias, "?block_source=true", "", asShop...).want(t, 200, "").body
-	if !strings.Contains(receipt, `"blocked_sources":2`) || h.on("DELETE", alias, "?block_source=true", "").body != receipt {
+	h := startShops(t)
+	d, alias := h.post("", 201, upsertBody("s1", "", "Ada")), h.post("", 201, upsertBody("s1", "shop", "Ada"))
+	h.tie(d, sourceMember("second", "x")).want(t, 200, "")
+	h.callWithRetry("POST", bySource+"/block", sourceMember(issuer, "s1")).want(t, 409, "conflict")
+	receipt := h.callSubject("DELETE", alias, "?block_source=true", "", asShop...).want(t, 200, "").body
+	if !strings.Contains(receipt, `"blocked_sources":2`) || h.callSubject("DELETE", alias, "?block_source=true", "").body != receipt {
 		t.Error("want the same receipt twice, with two blocked sources")
 	}
 	for _, method := range []string{"PUT", "POST"} {
-		h.insist(method, bySource, source("s1", "clinic", "Ada")).want(t, 409, "blocked")
-		h.insist(method, bySource, `{"issuer":"second","subject":"x","fields":{"email":"b@example.org"}}`).want(t, 409, "blocked")
+		h.callWithRetry(method, bySource, upsertBody("s1", "clinic", "Ada")).want(t, 409, "blocked")
+		h.callWithRetry(method, bySource, `{"issuer":"second","subject":"x","fields":{"email":"b@example.org"}}`).want(t, 409, "blocked")
 	}
-	h.tie(h.deposit(ada), named(issuer, "s1")).want(t, 409, "blocked")
-	h.insist("POST", bySource+"/unblock", named(issuer, "s1"), asShop...).want(t, 403, "denied")
-	h.post("/unblock", 200, named(issuer, "s1"))
+	h.tie(h.deposit(ada), sourceMember(issuer, "s1")).want(t, 409, "blocked")
+	h.callWithRetry("POST", bySource+"/unblock", sourceMember(issuer, "s1"), asShop...).want(t, 403, "denied")
+	h.post("/unblock", 200, sourceMember(issuer, "s1"))
 
-	d = h.post("", 201, source("s1", "", "Ada"))
-	h.on("DELETE", d, "", "").want(t, 200, "")
-	h.on("DELETE", d, "?block_source=true", "").want(t, 409, "conflict")
-	h.post("/block", 200, named(issuer, "s1"))
-	h.insist("PUT", bySource, source("s1", "", "Ada")).want(t, 409, "blocked")
+	d = h.post("", 201, upsertBody("s1", "", "Ada"))
+	h.callSubject("DELETE", d, "", "").want(t, 200, "")
+	h.callSubject("DELETE", d, "?block_source=true", "").want(t, 409, "conflict")
+	h.post("/block", 200, sourceMember(issuer, "s1"))
+	h.callWithRetry("PUT", bySource, upsertBody("s1", "", "Ada")).want(t, 409, "blocked")
 }
 
 // copyRunning copies the folder as it was at one moment: it reads until two looks agree.
-func (l *lone) copyRunning() string {
+func (l *singleNode) copyRunning() string {
 	var files fstest.MapFS
 	await(l.t, "the folder stands still", func() bool {
 		var looks [2]fstest.MapFS
@@ -217,45 +217,45 @@ func (l *lone) copyRunning() string {
 }
 
 func TestFlagsOutliveALostShardAndAnOlderBackup(t *testing.T) {
-	l := newLone(t, "continuous")
-	old, erased := l.deposit(ada), l.post("", 201, source("s1", "", "Ada"))
+	l := newSingleNode(t, "continuous")
+	old, erased := l.deposit(ada), l.post("", 201, upsertBody("s1", "", "Ada"))
 	backup := l.copyRunning() // after a restart, a flag would wait for the lease of the old view
 	lost := l.deposit(ada)
 	for _, d := range []deposited{old, lost} {
-		l.flag(d, `{"hold":true,"objections":{"display":true}}`)
+		l.setFlags(d, `{"hold":true,"objections":{"display":true}}`)
 	}
-	receipt := l.on("DELETE", erased, "?block_source=true", "").want(t, 200, "").body
+	receipt := l.callSubject("DELETE", erased, "?block_source=true", "").want(t, 200, "").body
 	l.restart(l.loseShards)
 	if p := l.recover(backup); p.State != operator.Recovered {
 		t.Fatalf("got %+v", p)
 	}
-	l.on("DELETE", lost, "", "").want(t, 409, "held")
-	l.on("PUT", lost, "", ada, "Idempotency-Key", "import")
+	l.callSubject("DELETE", lost, "", "").want(t, 409, "held")
+	l.callSubject("PUT", lost, "", ada, "Idempotency-Key", "import")
 	for _, d := range []deposited{old, lost} {
-		l.on("PUT", d, "", `{"fields":{"email":"b@example.org"}}`).want(t, 409, "held")
-		l.serves(true, d, "support")
-		l.about("GET", d, "", "Cloakroom-Purpose", "display").want(t, 503, "unavailable") // as any unknown id after a loss
+		l.callSubject("PUT", d, "", `{"fields":{"email":"b@example.org"}}`).want(t, 409, "held")
+		l.wantServed(true, d, "support")
+		l.callByID("GET", d, "", "Cloakroom-Purpose", "display").want(t, 503, "unavailable") // as any unknown id after a loss
 	}
-	l.insist("PUT", bySource, source("s1", "", "Ada")).want(t, 409, "blocked")
-	if l.on("DELETE", erased, "?block_source=true", "").body != receipt {
+	l.callWithRetry("PUT", bySource, upsertBody("s1", "", "Ada")).want(t, 409, "blocked")
+	if l.callSubject("DELETE", erased, "?block_source=true", "").body != receipt {
 		t.Error("the receipt is another one")
 	}
 }
 
 func TestAReportShowsNoMoreThanItsGrantReads(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
-		twoShops(cfg)
+	h := mustStart(t, func(cfg *node.Config) {
+		withTwoShops(cfg)
 		for name, actions := range map[string][]directory.Action{"blind": {directory.Rights}, "masked": {directory.Rights, directory.Read}} {
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: directory.Grant{
 				Actions: actions, AllFields: true, Domains: node.DomainNumbers(1), Form: directory.FormMasked}})
 		}
 	})
 	masked := []string{"Authorization", "Bearer token-masked", "Cloakroom-Purpose", "display"}
-	d, alias := h.post("", 201, source("s1", "clinic", "Ada Lovelace")), h.post("", 201, source("s1", "shop", "Ada Lovelace"))
-	h.on("GET", d, "", "", asClinic...).want(t, 200, "")
-	h.on("GET", alias, "", "", asShop...).want(t, 200, "")
-	h.flag(d, `{"restrictions":{"*":true}}`)
+	d, alias := h.post("", 201, upsertBody("s1", "clinic", "Ada Lovelace")), h.post("", 201, upsertBody("s1", "shop", "Ada Lovelace"))
+	h.callSubject("GET", d, "", "", asClinic...).want(t, 200, "")
+	h.callSubject("GET", alias, "", "", asShop...).want(t, 200, "")
+	h.setFlags(d, `{"restrictions":{"*":true}}`)
 	r := h.reportOn(alias)
 	if about := r.About["display_name"]; r.ID != alias.ID || r.Fields["display_name"].Text() != "Ada Lovelace" ||
 		fmt.Sprint(about.Purposes) != "[display support]" || about.Expires.IsZero() || about.Since.IsZero() ||
@@ -266,29 +266,29 @@ func TestAReportShowsNoMoreThanItsGrantReads(t *testing.T) {
 		!seenBy(r, "shop") || seenBy(r, "clinic") {
 		t.Errorf("got %+v, want a masked name, five fields withheld, and no reader of another domain", r)
 	}
-	h.on("GET", d, "/report", "", masked...).want(t, 404, "not-found")
-	h.on("PATCH", d, "/flags", `{"hold":true}`, masked...).want(t, 404, "not-found")
-	h.on("GET", alias, "/report", "", asShop...).want(t, 403, "denied")
-	h.on("GET", alias, "/report", "", "Authorization", "Bearer token-blind").want(t, 403, "denied")
-	refusal := h.on("PATCH", d, "/flags", `{"objections":{"`+secretMark+`":true}}`).want(t, 422, "schema").body
+	h.callSubject("GET", d, "/report", "", masked...).want(t, 404, "not-found")
+	h.callSubject("PATCH", d, "/flags", `{"hold":true}`, masked...).want(t, 404, "not-found")
+	h.callSubject("GET", alias, "/report", "", asShop...).want(t, 403, "denied")
+	h.callSubject("GET", alias, "/report", "", "Authorization", "Bearer token-blind").want(t, 403, "denied")
+	refusal := h.callSubject("PATCH", d, "/flags", `{"objections":{"`+secretMark+`":true}}`).want(t, 422, "schema").body
 	if strings.Contains(refusal+h.node.AuditLines(), secretMark) {
 		t.Error("an unknown purpose is repeated")
 	}
-	h.on("DELETE", d, "", "").want(t, 200, "")
+	h.callSubject("DELETE", d, "", "").want(t, 200, "")
 	if r = h.reportOn(alias); r.State != "erased" || r.Erased.IsZero() || len(r.Fields) != 0 || !seenBy(r, "clinic") {
 		t.Errorf("got %+v, want the time of the erasure and no value", r)
 	}
 }
 
 func TestAChangedReceiptIsNotValid(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	d := h.deposit(ada)
 	keys, err := client.ParseReceiptKeys([]byte(h.call("GET", "/v1/keys", "").body))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range [][2]string{{"DELETE", "/fields?fields=email"}, {"DELETE", ""}, {"GET", "/receipt"}} {
-		receipt := h.on(c[0], d, c[1], "").want(t, 200, "").body
+		receipt := h.callSubject(c[0], d, c[1], "").want(t, 200, "").body
 		if stated, err := keys.Verify([]byte(receipt)); err != nil || stated.ID != d.ID {
 			t.Errorf("%s: %v", c, err)
 		}

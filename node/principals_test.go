@@ -15,8 +15,8 @@ import (
 	"cloakroom/node/operator"
 )
 
-// people are the first principals of a cluster that several founded.
-func people(cfg *node.Config) {
+// withOperators are the first principals of a cluster that several founded.
+func withOperators(cfg *node.Config) {
 	cfg.Approvals = true
 	for name, action := range map[string]directory.Action{"access-1": directory.Access, "access-2": directory.Access,
 		"operator": directory.Operate, "custodian-1": directory.Custody} {
@@ -25,12 +25,12 @@ func people(cfg *node.Config) {
 	}
 }
 
-func renderer() operator.Grant {
+func rendererGrant() operator.Grant {
 	return operator.Grant{Name: "renderer", Actions: []string{"resolve"}, Fields: []string{"display_name"}}
 }
 
-// drawn is a grant that is asked for with the hash of token.
-func drawn(g operator.Grant, token string) operator.Grant {
+// withTokenHash is a grant that is asked for with the hash of token.
+func withTokenHash(g operator.Grant, token string) operator.Grant {
 	g.TokenHash = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(token)))
 	return g
 }
@@ -39,15 +39,15 @@ func drawn(g operator.Grant, token string) operator.Grant {
 // who may hand out rights, and with that of a reader would see values.
 func TestNeitherWhoAsksNorWhoApprovesIsGivenTheToken(t *testing.T) {
 	t.Parallel()
-	h := open(t, people)
-	rights := h.node.Desk()
+	h := mustStart(t, withOperators)
+	rights := h.node.Operators()
 	for _, action := range []string{"access", "custody", "audit", "operate", "read", "resolve", "schema-write"} {
 		grant := operator.Grant{Name: "new-" + action, Actions: []string{action}, AllFields: true}
 		asked, err := rights.Ask(t.Context(), "access-1", grant)
 		if !errors.Is(err, cloakroom.ErrSchema) || asked.Token != "" || !strings.Contains(err.Error(), "hash of its token is missing") {
 			t.Errorf("%s without a token of the new one's: %v", action, err)
 		}
-		asked, err = rights.Ask(t.Context(), "access-1", drawn(grant, "drawn-for-"+action))
+		asked, err = rights.Ask(t.Context(), "access-1", withTokenHash(grant, "drawn-for-"+action))
 		if err != nil || asked.Token != "" {
 			t.Fatalf("%s: %v", action, err)
 		}
@@ -57,7 +57,7 @@ func TestNeitherWhoAsksNorWhoApprovesIsGivenTheToken(t *testing.T) {
 			}
 		}
 	}
-	third := drawn(operator.Grant{Name: "another", Actions: []string{"access"}}, "drawn-for-access")
+	third := withTokenHash(operator.Grant{Name: "another", Actions: []string{"access"}}, "drawn-for-access")
 	if _, err := rights.Ask(t.Context(), "access-1", third); !errors.Is(err, cloakroom.ErrConflict) {
 		t.Errorf("one token for two principals: %v", err)
 	}
@@ -66,19 +66,19 @@ func TestNeitherWhoAsksNorWhoApprovesIsGivenTheToken(t *testing.T) {
 
 func TestARendererIsAskedForAndApproved(t *testing.T) {
 	t.Parallel()
-	h := open(t, people)
+	h := mustStart(t, withOperators)
 	d := h.deposit(ada)
-	rights := h.node.Desk()
+	rights := h.node.Operators()
 	const token = "drawn-by-the-renderer"
-	asked, err := rights.Ask(t.Context(), "access-1", drawn(renderer(), token))
+	asked, err := rights.Ask(t.Context(), "access-1", withTokenHash(rendererGrant(), token))
 	if err != nil || asked.Token != "" || !strings.HasPrefix(asked.Hash, "sha256:") {
 		t.Fatalf("asked: %+v, %v", asked, err)
 	}
-	if again, err := rights.Ask(t.Context(), "access-1", drawn(renderer(), token)); err != nil || again != asked {
+	if again, err := rights.Ask(t.Context(), "access-1", withTokenHash(rendererGrant(), token)); err != nil || again != asked {
 		t.Errorf("asked again: %+v, %v", again, err)
 	}
 	list, err := rights.Requests(t.Context())
-	if err != nil || len(list) != 1 || list[0].Principal.TokenHash != drawn(renderer(), token).TokenHash || list[0].Hash != asked.Hash || list[0].By != "access-1" || !slices.Equal(list[0].Principal.Fields, []string{"display_name"}) {
+	if err != nil || len(list) != 1 || list[0].Principal.TokenHash != withTokenHash(rendererGrant(), token).TokenHash || list[0].Hash != asked.Hash || list[0].By != "access-1" || !slices.Equal(list[0].Principal.Fields, []string{"display_name"}) {
 		t.Fatalf("requests: %+v, %v", list, err)
 	}
 	for who, want := range map[string]error{"access-1": cloakroom.ErrDenied, "operator": cloakroom.ErrDenied, "custodian-1": cloakroom.ErrDenied} {
@@ -110,7 +110,7 @@ func TestARendererIsAskedForAndApproved(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.call("POST", "/v1/resolve", page, as...).want(t, 401, "unauthenticated")
-	h.byTwo(func() error { return rights.Suspend(t.Context(), "access-1", "renderer", true) })
+	h.withApproval(func() error { return rights.Suspend(t.Context(), "access-1", "renderer", true) })
 	h.call("POST", "/v1/resolve", page, as...).want(t, 200, "")
 	for range 2 { // asking again is always right
 		if err := rights.Revoke(t.Context(), "access-2", "renderer"); err != nil {
@@ -132,14 +132,14 @@ func TestARendererIsAskedForAndApproved(t *testing.T) {
 // is everything.
 func TestWhatNeedsNoSecondPersonIsThereAtOnce(t *testing.T) {
 	t.Parallel()
-	h := open(t, people)
-	asked, err := h.node.Desk().Ask(t.Context(), "access-1", operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true, Expires: "24h"})
+	h := mustStart(t, withOperators)
+	asked, err := h.node.Operators().Ask(t.Context(), "access-1", operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true, Expires: "24h"})
 	if err != nil || asked.Token == "" || asked.Hash != "" {
 		t.Fatalf("got %+v, %v", asked, err)
 	}
 	h.call("POST", "/v1/subjects", ada, "Authorization", "Bearer "+asked.Token).want(t, 201, "")
-	single := open(t, nil)
-	asked, err = single.node.Desk().Ask(t.Context(), "dev", renderer())
+	single := mustStart(t, nil)
+	asked, err = single.node.Operators().Ask(t.Context(), "dev", rendererGrant())
 	if err != nil || asked.Token == "" {
 		t.Fatalf("of one person: %+v, %v", asked, err)
 	}
@@ -147,9 +147,9 @@ func TestWhatNeedsNoSecondPersonIsThereAtOnce(t *testing.T) {
 
 func TestGrantsThatAreRefused(t *testing.T) {
 	t.Parallel()
-	h := open(t, people)
+	h := mustStart(t, withOperators)
 	change := func(what func(*operator.Grant)) operator.Grant {
-		g := drawn(renderer(), "token")
+		g := withTokenHash(rendererGrant(), "token")
 		what(&g)
 		return g
 	}
@@ -172,19 +172,19 @@ func TestGrantsThatAreRefused(t *testing.T) {
 		"a taken name":     {change(func(g *operator.Grant) { g.Name = "operator" }), cloakroom.ErrConflict, "choose another"},
 	}
 	for name, test := range tests {
-		_, err := h.node.Desk().Ask(t.Context(), "access-1", test.want)
+		_, err := h.node.Operators().Ask(t.Context(), "access-1", test.want)
 		if !errors.Is(err, test.kind) || !strings.Contains(err.Error(), test.detail) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	_, err := h.node.Desk().Ask(t.Context(), "operator", drawn(renderer(), "token"))
+	_, err := h.node.Operators().Ask(t.Context(), "operator", withTokenHash(rendererGrant(), "token"))
 	if !errors.Is(err, cloakroom.ErrDenied) {
 		t.Errorf("asked by the operator: %v", err)
 	}
-	if err := h.node.Desk().Revoke(t.Context(), "access-1", "nobody"); !errors.Is(err, cloakroom.ErrNoPrincipal) {
+	if err := h.node.Operators().Revoke(t.Context(), "access-1", "nobody"); !errors.Is(err, cloakroom.ErrNoPrincipal) {
 		t.Errorf("revoke nobody: %v", err)
 	}
-	list, err := h.node.Desk().Requests(t.Context())
+	list, err := h.node.Operators().Requests(t.Context())
 	if err != nil || len(list) != 0 {
 		t.Errorf("something waits: %+v, %v", list, err)
 	}
@@ -193,26 +193,26 @@ func TestGrantsThatAreRefused(t *testing.T) {
 // When a revocation is acknowledged no node lets the token in any more, not
 // one, whichever was asked.
 func TestARevocationHoldsEverywhere(t *testing.T) {
-	nodes := town(t)
+	nodes := sharedCluster(t)
 	d := nodes[0].deposit(ada)
 	page := `{"ids":["` + d.ID + `"],"fields":["display_name"]}`
 	for round := range 12 {
-		grant := renderer()
+		grant := rendererGrant()
 		grant.Name += "-" + newKey()
 		token := "token-of-" + grant.Name
-		asked, err := nodes[round%3].node.Desk().Ask(t.Context(), "access-1", drawn(grant, token))
+		asked, err := nodes[round%3].node.Operators().Ask(t.Context(), "access-1", withTokenHash(grant, token))
 		if err != nil {
 			t.Fatal(err)
 		}
-		insisted(t, func() error {
-			return nodes[(round+1)%3].node.Desk().Approve(t.Context(), "access-2", grant.Name, asked.Hash)
+		retryCommand(t, func() error {
+			return nodes[(round+1)%3].node.Operators().Approve(t.Context(), "access-2", grant.Name, asked.Hash)
 		})
 		as := []string{"Authorization", "Bearer " + token, "Cloakroom-Consistency", "linearizable"}
 		for _, h := range nodes {
 			await(t, "the token is known everywhere", func() bool { return h.call("POST", "/v1/resolve", page, as...).status == 200 })
 		}
 		begin := time.Now()
-		insisted(t, func() error { return nodes[(round+2)%3].node.Desk().Revoke(t.Context(), "access-2", grant.Name) })
+		retryCommand(t, func() error { return nodes[(round+2)%3].node.Operators().Revoke(t.Context(), "access-2", grant.Name) })
 		took := time.Since(begin)
 		for i, h := range nodes {
 			if got := h.call("POST", "/v1/resolve", page, as...); got.status != 401 {
@@ -225,9 +225,9 @@ func TestARevocationHoldsEverywhere(t *testing.T) {
 	}
 }
 
-// insisted gives an order that can be given twice, until it is known to be carried
+// retryCommand gives an order that can be given twice, until it is known to be carried
 // out: the directory's leader may change at any time.
-func insisted(t *testing.T, order func() error) {
+func retryCommand(t *testing.T, order func() error) {
 	t.Helper()
 	await(t, "the order is carried out", func() bool {
 		err := order()

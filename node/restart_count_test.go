@@ -9,9 +9,9 @@ import (
 // their logs are as good as before, and nobody is lost.
 func TestAllNodesComeBackAfterTheyCountedOn(t *testing.T) {
 	t.Parallel()
-	s := newSteadIn(t, 3, "continuous")
+	s := newDiskClusterWithMode(t, 3, "continuous")
 	s.await("all have counted on", func() bool {
-		for _, info := range s.nodes["n1"].node.ViewNow().Nodes {
+		for _, info := range s.nodes["n1"].node.DirectoryView().Nodes {
 			if info.Boot == info.Started() {
 				return false
 			}
@@ -24,16 +24,16 @@ func TestAllNodesComeBackAfterTheyCountedOn(t *testing.T) {
 	}
 	s.unseal(s.nodes["n1"])
 	for _, i := range s.nodes {
-		i.in()
+		i.waitReady()
 	}
-	s.settle()
+	s.waitSettled()
 	for name, i := range s.nodes {
 		for line := range strings.Lines(i.logs.String()) {
 			if strings.Contains(line, "old copy") || strings.Contains(line, "set aside") || strings.Contains(line, "shard-refound") {
 				t.Errorf("%s: %s", name, line)
 			}
 		}
-		for _, shard := range i.node.ViewNow().Shards {
+		for _, shard := range i.node.DirectoryView().Shards {
 			if shard.Generation != 1 {
 				t.Errorf("%s: shard %d began anew", name, shard.ID)
 			}

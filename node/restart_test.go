@@ -15,51 +15,51 @@ import (
 	"cloakroom/node/folder"
 )
 
-// stead is a cluster of nodes with folders in one process. They end like
+// diskCluster is a cluster of nodes with folders in one process. They end like
 // crashed ones and come back.
-type stead struct {
-	t    *testing.T
-	made *node.Initialised
+type diskCluster struct {
+	t          *testing.T
+	initResult *node.Initialised
 
 	mu      sync.Mutex
 	configs map[string]node.Config
-	nodes   map[string]*newcomer
+	nodes   map[string]*diskNode
 }
 
-// newStead founds a cluster of that many nodes.
-func newStead(t *testing.T, nodes int) *stead {
+// newDiskCluster founds a cluster of that many nodes.
+func newDiskCluster(t *testing.T, nodes int) *diskCluster {
 	t.Helper()
-	return newSteadIn(t, nodes, "")
+	return newDiskClusterWithMode(t, nodes, "")
 }
 
-// newSteadIn founds one with a recovery mode.
-func newSteadIn(t *testing.T, nodes int, mode string) *stead {
+// newDiskClusterWithMode founds one with a recovery mode.
+func newDiskClusterWithMode(t *testing.T, nodes int, mode string) *diskCluster {
 	t.Helper()
 	cfg := initConfig(t)
 	cfg.Settings.RecoveryMode = mode
 	cfg.Shards, cfg.SinglePerson, cfg.Shares, cfg.Threshold = 2, true, 1, 1
-	s := &stead{t: t, made: initialise(t, cfg), configs: map[string]node.Config{}, nodes: map[string]*newcomer{}}
+	s := &diskCluster{t: t, initResult: mustInit(t, cfg), configs: map[string]node.Config{}, nodes: map[string]*diskNode{}}
 	s.configs[cfg.Name] = folderConfig(cfg)
 	first := s.configs[cfg.Name]
 	first.Network = &node.Network{Listen: freePort(t)}
 	s.configs[cfg.Name] = first
-	s.start(cfg.Name).in()
+	s.start(cfg.Name).waitReady()
 	for _, name := range []string{"n2", "n3"}[:nodes-1] {
 		c := folderConfig(cfg)
 		c.Name, c.Folder, c.Network = name, filepath.Join(t.TempDir(), name), &node.Network{Listen: freePort(t)}
 		s.configs[name] = c
-		s.invite(name)
-		s.start(name).in()
+		s.giveJoinToken(name)
+		s.start(name).waitReady()
 	}
-	s.settle()
+	s.waitSettled()
 	return s
 }
 
-// invite gives a node a token of n1 to join with at its next start.
-func (s *stead) invite(name string) {
+// giveJoinToken gives a node a token of n1 to join with at its next start.
+func (s *diskCluster) giveJoinToken(name string) {
 	s.t.Helper()
 	s.await("a join token", func() bool { // a busy machine may lose a leader
-		tokens, err := s.nodes["n1"].node.Door().CreateJoinTokens(s.t.Context(), "operator", time.Hour, 1)
+		tokens, err := s.nodes["n1"].node.Membership().CreateJoinTokens(s.t.Context(), "operator", time.Hour, 1)
 		if err == nil {
 			c := s.configs[name]
 			c.JoinToken = []byte(tokens[0])
@@ -70,9 +70,9 @@ func (s *stead) invite(name string) {
 }
 
 // start opens a node and has it run.
-func (s *stead) start(name string) *newcomer {
+func (s *diskCluster) start(name string) *diskNode {
 	s.t.Helper()
-	i := launch(s.t, s.configs[name])
+	i := runDiskNode(s.t, s.configs[name])
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.nodes[name] = i
@@ -80,7 +80,7 @@ func (s *stead) start(name string) *newcomer {
 }
 
 // await waits for a condition.
-func (s *stead) await(what string, met func() bool) {
+func (s *diskCluster) await(what string, met func() bool) {
 	s.t.Helper()
 	limit := time.After(60 * time.Second)
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -97,8 +97,8 @@ func (s *stead) await(what string, met func() bool) {
 	}
 }
 
-// settle waits until every group has a voter on as many nodes as it should.
-func (s *stead) settle() {
+// waitSettled waits until every group has a voter on as many nodes as it should.
+func (s *diskCluster) waitSettled() {
 	s.t.Helper()
 	s.await("every group is settled", func() bool {
 		for _, i := range s.nodes {
@@ -114,7 +114,7 @@ func (s *stead) settle() {
 }
 
 // kill ends nodes like a crash, all together.
-func (s *stead) kill(names ...string) {
+func (s *diskCluster) kill(names ...string) {
 	s.t.Helper()
 	var wg sync.WaitGroup
 	for _, name := range names {
@@ -131,19 +131,19 @@ func (s *stead) kill(names ...string) {
 }
 
 // unseal gives a node the one share there is.
-func (s *stead) unseal(i *newcomer) {
+func (s *diskCluster) unseal(i *diskNode) {
 	s.t.Helper()
 	s.await("it is sealed", func() bool { return i.node.Stage() == node.Sealed })
-	if status, err := i.node.Door().Unseal(s.t.Context(), []byte(text(s.made.Shares[0]))); err != nil || status.Sealed {
+	if status, err := i.node.Membership().Unseal(s.t.Context(), []byte(secretText(s.initResult.Shares[0]))); err != nil || status.Sealed {
 		s.t.Fatalf("unseal: %+v, %v", status, err)
 	}
 }
 
-// knows checks that a node knows the principals that init made.
-func (s *stead) knows(i *newcomer) {
+// wantPrincipals checks that a node knows the principals that init made.
+func (s *diskCluster) wantPrincipals(i *diskNode) {
 	s.t.Helper()
-	for _, token := range s.made.Tokens {
-		if c, err := i.node.Front().Authenticate([]byte(text(token.Token))); err != nil || c.Name() != token.Principal {
+	for _, token := range s.initResult.Tokens {
+		if c, err := i.node.APIService().Authenticate([]byte(secretText(token.Token))); err != nil || c.Name() != token.Principal {
 			s.t.Errorf("%s: token of %s: %v, %v", i.node.Name(), token.Principal, c, err)
 		}
 	}
@@ -152,7 +152,7 @@ func (s *stead) knows(i *newcomer) {
 // After a stop of the whole cluster one share on one node brings back all, and
 // the shards with them if they are on disk.
 func TestAllNodesComeBack(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for mode, begunAnew := range map[string]int{"continuous": 0, "none": 2} {
 		t.Run(mode, func(t *testing.T) { allNodesComeBack(t, mode, begunAnew) })
 	}
@@ -160,24 +160,24 @@ func TestAllNodesComeBack(t *testing.T) {
 
 func allNodesComeBack(t *testing.T, mode string, begunAnew int) {
 	t.Parallel()
-	s := newSteadIn(t, 3, mode)
+	s := newDiskClusterWithMode(t, 3, mode)
 	s.kill("n1", "n2", "n3")
 	for _, name := range []string{"n3", "n2", "n1"} {
 		s.start(name)
 	}
 	for _, i := range s.nodes {
 		s.await("it is sealed", func() bool { return i.node.Stage() == node.Sealed })
-		if _, err := i.node.Front().Authenticate([]byte(text(s.made.Tokens[0].Token))); !errors.Is(err, cloakroom.ErrSealed) {
+		if _, err := i.node.APIService().Authenticate([]byte(secretText(s.initResult.Tokens[0].Token))); !errors.Is(err, cloakroom.ErrSealed) {
 			t.Errorf("a sealed node answers a caller: %v", err)
 		}
 	}
 	s.unseal(s.nodes["n2"])
 	for _, i := range s.nodes {
-		i.in()
+		i.waitReady()
 	}
-	s.settle()
+	s.waitSettled()
 	for _, i := range s.nodes {
-		s.knows(i)
+		s.wantPrincipals(i)
 	}
 	refounded := 0
 	for _, i := range s.nodes {
@@ -191,15 +191,15 @@ func allNodesComeBack(t *testing.T, mode string, begunAnew int) {
 // One of three comes back without anybody's help, as the replica it was.
 func TestANodeComesBackByItself(t *testing.T) {
 	t.Parallel()
-	s := newStead(t, 3)
-	before := s.nodes["n1"].node.ViewNow().Directory.Replicas
+	s := newDiskCluster(t, 3)
+	before := s.nodes["n1"].node.DirectoryView().Directory.Replicas
 	for _, name := range []string{"n2", "n1"} {
 		s.kill(name)
-		s.start(name).in()
-		s.settle()
-		s.knows(s.nodes[name])
+		s.start(name).waitReady()
+		s.waitSettled()
+		s.wantPrincipals(s.nodes[name])
 	}
-	after := s.nodes["n1"].node.ViewNow()
+	after := s.nodes["n1"].node.DirectoryView()
 	if len(after.Directory.Replicas) != len(before) {
 		t.Errorf("the directory has %+v, had %+v", after.Directory.Replicas, before)
 	}
@@ -214,15 +214,15 @@ func TestANodeComesBackByItself(t *testing.T) {
 // the whole cluster it is the first that has the keys again: it must not send the
 // other away as one that was removed.
 func TestNobodyIsSentAwayByOldKnowledge(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := newStead(t, 3)
+	s := newDiskCluster(t, 3)
 	s.kill("n3")
 	c := s.configs["n2"]
 	c.Name, c.Folder, c.Network = "n4", filepath.Join(t.TempDir(), "n4"), &node.Network{Listen: freePort(t)}
 	s.configs["n4"] = c
-	s.invite("n4")
-	s.start("n4").in()
+	s.giveJoinToken("n4")
+	s.start("n4").waitReady()
 	s.kill("n1", "n2", "n4")
 	s.unseal(s.start("n3"))
 	c = s.configs["n4"]
@@ -234,22 +234,22 @@ func TestNobodyIsSentAwayByOldKnowledge(t *testing.T) {
 		s.start(name)
 	}
 	for _, i := range s.nodes {
-		i.in()
+		i.waitReady()
 	}
-	s.settle()
+	s.waitSettled()
 }
 
-// ageFolder puts back the folder of a node that stands still as it was before the
+// rollBackFolder puts back the folder of a node that stands still as it was before the
 // node's latest start.
-func (s *stead) ageFolder(name string) {
+func (s *diskCluster) rollBackFolder(name string) {
 	s.t.Helper()
 	folder := s.configs[name].Folder
 	old := filepath.Join(s.t.TempDir(), "old")
 	if err := os.CopyFS(old, os.DirFS(folder)); err != nil {
 		s.t.Fatal(err)
 	}
-	s.start(name).in()
-	s.settle()
+	s.start(name).waitReady()
+	s.waitSettled()
 	s.kill(name)
 	if err := errors.Join(os.RemoveAll(folder), os.Rename(old, folder)); err != nil {
 		s.t.Fatal(err)
@@ -259,13 +259,13 @@ func (s *stead) ageFolder(name string) {
 // A folder that was put back from a copy, or copied, is found out, however often a
 // supervisor starts it. If there is no other, its node joins anew with it.
 func TestAnOldCopyOfAFolderGetsNoKeys(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := newStead(t, 3)
+	s := newDiskCluster(t, 3)
 	s.kill("n2")
-	s.ageFolder("n2")
+	s.rollBackFolder("n2")
 	for start := range 3 {
-		if err := s.start("n2").out(); !strings.Contains(err.Error(), "put back from a backup") {
+		if err := s.start("n2").waitFailed(); !strings.Contains(err.Error(), "put back from a backup") {
 			t.Errorf("start %d: got %v", start, err)
 		}
 		s.kill("n2")
@@ -273,19 +273,19 @@ func TestAnOldCopyOfAFolderGetsNoKeys(t *testing.T) {
 	if err := s.nodes["n1"].node.RemoveDead(t.Context(), "n2"); err != nil {
 		t.Fatal(err)
 	}
-	s.invite("n2")
-	s.start("n2").in()
-	s.settle()
+	s.giveJoinToken("n2")
+	s.start("n2").waitReady()
+	s.waitSettled()
 }
 
 // A warning is something to act on. The restart of a node is none, for nobody.
 func TestARestartIsNothingToWarnOf(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := newSteadIn(t, 3, "continuous")
+	s := newDiskClusterWithMode(t, 3, "continuous")
 	s.kill("n2")
-	s.start("n2").in()
-	s.settle()
+	s.start("n2").waitReady()
+	s.waitSettled()
 	for name, i := range s.nodes {
 		for line := range strings.Lines(i.logs.String()) {
 			if (strings.Contains(line, "level=WARN") || strings.Contains(line, "level=ERROR")) && !strings.Contains(line, "memory.lock is off") {
@@ -298,12 +298,12 @@ func TestARestartIsNothingToWarnOf(t *testing.T) {
 // Each node tells the version and the disk of all, until one is gone.
 func TestNodesSayHowTheyAre(t *testing.T) {
 	t.Parallel()
-	s := newStead(t, 2)
+	s := newDiskCluster(t, 2)
 	for _, gone := range []string{"", "n2"} {
 		if gone != "" {
 			s.kill(gone)
 		}
-		list, err := s.nodes["n1"].node.Desk().Nodes(t.Context())
+		list, err := s.nodes["n1"].node.Operators().Nodes(t.Context())
 		if err != nil || len(list) != 2 {
 			t.Fatalf("%+v, %v", list, err)
 		}
@@ -318,35 +318,35 @@ func TestNodesSayHowTheyAre(t *testing.T) {
 // A node that waits for others to bring up the directory knows its cluster all the same.
 func TestAStartingNodeNamesItsCluster(t *testing.T) {
 	t.Parallel()
-	s := newStead(t, 2)
+	s := newDiskCluster(t, 2)
 	s.kill("n1", "n2")
 	i := s.start("n1")
 	s.unseal(i)
 	s.await("it has its keys", func() bool { return i.node.Stage() == node.Starting })
-	if got := i.node.Desk().Public(); got.Cluster != s.made.Cluster {
-		t.Errorf("it says %+v, want cluster %s", got, s.made.Cluster)
+	if got := i.node.Operators().Public(); got.Cluster != s.initResult.Cluster {
+		t.Errorf("it says %+v, want cluster %s", got, s.initResult.Cluster)
 	}
 }
 
 // A node that waits for its custodians says so in its log.
 func TestASealedNodeSaysWhatItWaitsFor(t *testing.T) {
 	t.Parallel()
-	s := newStead(t, 1)
+	s := newDiskCluster(t, 1)
 	s.kill("n1")
 	i := s.start("n1")
 	s.await("it names the command", func() bool { return strings.Contains(i.logs.String(), "'cloakroom unseal'") })
 	s.unseal(i)
-	i.in()
+	i.waitReady()
 }
 
 // After a stop of all nodes nobody can tell a sealed node that its folder is an old
 // copy. It finds out when it has the keys, however often it was started before.
 func TestAnOldCopyThatIsUnsealedBeginsAnew(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := newSteadIn(t, 3, "continuous")
+	s := newDiskClusterWithMode(t, 3, "continuous")
 	s.kill("n2")
-	s.ageFolder("n2")
+	s.rollBackFolder("n2")
 	s.kill("n1", "n3")
 	for range 3 {
 		i := s.start("n2")
@@ -358,9 +358,9 @@ func TestAnOldCopyThatIsUnsealedBeginsAnew(t *testing.T) {
 	}
 	s.unseal(s.nodes["n2"])
 	for _, i := range s.nodes {
-		i.in()
+		i.waitReady()
 	}
-	s.settle()
+	s.waitSettled()
 	if log := s.nodes["n2"].logs.String(); !strings.Contains(log, "this node begins anew") {
 		t.Errorf("n2 went on from an old copy:\n%s", log)
 	}
@@ -369,24 +369,24 @@ func TestAnOldCopyThatIsUnsealedBeginsAnew(t *testing.T) {
 // Two processes on one folder would be one node twice.
 func TestAFolderIsForOneProcess(t *testing.T) {
 	t.Parallel()
-	s := newStead(t, 1)
+	s := newDiskCluster(t, 1)
 	if _, err := node.Open(t.Context(), s.configs["n1"]); !errors.Is(err, folder.ErrTaken) {
 		t.Errorf("got %v", err)
 	}
-	s.knows(s.nodes["n1"])
+	s.wantPrincipals(s.nodes["n1"])
 }
 
 // A member takes what the cluster says, and tells where its file says otherwise.
 func TestTheClusterOverridesANodesFile(t *testing.T) {
 	t.Parallel()
-	s := newStead(t, 1)
+	s := newDiskCluster(t, 1)
 	s.kill("n1")
 	cfg := s.configs["n1"]
 	cfg.Shards = 8
 	s.configs["n1"] = cfg
 	i := s.start("n1")
 	s.unseal(i)
-	i.in()
+	i.waitReady()
 	if log := i.logs.String(); !strings.Contains(log, "cluster.shards is 8 in the node's file and 2 in the cluster") {
 		t.Errorf("no word of it in the log:\n%s", log)
 	}
@@ -401,7 +401,7 @@ func TestTheClusterOverridesANodesFile(t *testing.T) {
 // is told so when it comes back.
 func TestARemovedNodeEnds(t *testing.T) {
 	t.Parallel()
-	s := newStead(t, 3)
+	s := newDiskCluster(t, 3)
 	i := s.nodes["n3"]
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
@@ -413,24 +413,24 @@ func TestARemovedNodeEnds(t *testing.T) {
 	case <-ctx.Done():
 		t.Fatalf("it goes on: %s\n%s", i.node.Stage(), i.logs)
 	}
-	_, err := i.node.Front().Authenticate([]byte(text(s.made.Tokens[0].Token)))
+	_, err := i.node.APIService().Authenticate([]byte(secretText(s.initResult.Tokens[0].Token)))
 	if i.node.Stage() != node.Removed || !errors.Is(err, cloakroom.ErrStarting) || !strings.Contains(err.Error(), "removed") {
 		t.Errorf("stage %s, answers %v", i.node.Stage(), err)
 	}
-	if _, err := i.node.Front().Ready(false); err == nil {
+	if _, err := i.node.APIService().Ready(false); err == nil {
 		t.Error("it says that it is ready")
 	}
 	s.kill("n3")
-	if err := s.start("n3").out(); !strings.Contains(err.Error(), "removed from the cluster") {
+	if err := s.start("n3").waitFailed(); !strings.Contains(err.Error(), "removed from the cluster") {
 		t.Errorf("when it comes back: %v", err)
 	}
 }
 
 // A call that takes no token must not reach for keys that are not there.
 func TestASealedNodeSaysSoOnEveryRoute(t *testing.T) {
-	l := newLone(t, "none")
-	l.stead.kill("n1")
-	l.sealed()
+	l := newSingleNode(t, "none")
+	l.cluster.kill("n1")
+	l.startSealed()
 	for _, path := range []string{"/v1/keys", "/readyz", "/readyz?verbose", "/v1/schema", "/v1/sys/status", "/v1/events"} {
 		l.call("GET", path, "").want(t, 503, "sealed")
 	}

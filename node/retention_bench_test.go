@@ -9,7 +9,7 @@ import (
 
 // BenchmarkImport1000 writes batches with ids, for which a node must look for stored dates.
 func BenchmarkImport1000(b *testing.B) {
-	n := openBench(b)
+	n := startBenchNode(b)
 	items, results := make([]api.Deposit, 1000), make([]api.Deposited, 1000)
 	item := *depositOf("")
 	for round := 0; b.Loop(); round++ {
@@ -18,7 +18,7 @@ func BenchmarkImport1000(b *testing.B) {
 			item.ID.SetRandomForm()
 			items[i] = item
 		}
-		if err := n.Front().DepositBatch(b.Context(), &api.Request{Caller: n.caller}, items, results); err != nil {
+		if err := n.APIService().DepositBatch(b.Context(), &api.Request{Caller: n.caller}, items, results); err != nil {
 			b.Fatal(err)
 		}
 	}

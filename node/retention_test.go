@@ -13,19 +13,19 @@ import (
 	"cloakroom/node"
 )
 
-// ageing is a node with one shard whose clocks the test moves. Names and e-mail addresses
+// retentionNode is a node with one shard whose clocks the test moves. Names and e-mail addresses
 // are kept for ten hours, and only the names count from their last write.
-type ageing struct {
-	*house
+type retentionNode struct {
+	*testNode
 	wall clock
 	up   uptime
 }
 
-func openAgeing(t *testing.T) *ageing {
+func startRetentionNode(t *testing.T) *retentionNode {
 	t.Parallel()
-	a := new(ageing)
-	a.house = open(t, func(cfg *node.Config) {
-		mayWatch(cfg)
+	a := new(retentionNode)
+	a.testNode = mustStart(t, func(cfg *node.Config) {
+		allowEvents(cfg)
 		cfg.Now, cfg.Uptime, cfg.Shards = a.wall.now, a.up.now, 1
 		cfg.Schema[0].MaxRetention, cfg.Schema[0].RetentionFrom = 10*time.Hour, directory.LastWrite
 		cfg.Schema[1].MaxRetention = 10 * time.Hour
@@ -33,21 +33,21 @@ func openAgeing(t *testing.T) *ageing {
 	return a
 }
 
-func (a *ageing) pass(hours time.Duration) {
+func (a *retentionNode) advance(hours time.Duration) {
 	a.wall.advance(hours * time.Hour)
 	now := a.wall.now()
 	await(a.t, "the shard has the time", func() bool { return a.node.ShardTime(0).After(now.Add(-10 * time.Minute)) })
 }
 
 // wipe lets the sweeper's hour of uptime pass.
-func (a *ageing) wipe() {
+func (a *retentionNode) wipe() {
 	for _, d := range []time.Duration{2 * time.Minute, time.Hour, 0} {
 		a.up.advance(d)
-		insisted(a.t, func() error { return a.node.SweepOnce(a.t.Context()) })
+		retryCommand(a.t, func() error { return a.node.SweepOnce(a.t.Context()) })
 	}
 }
 
-func (a *ageing) holds(d deposited, want string) {
+func (a *retentionNode) wantFields(d deposited, want string) {
 	a.t.Helper()
 	fields := a.resolve([]string{d.ID}, `["display_name","email","phone"]`).Subjects[d.ID]
 	var got []string
@@ -63,7 +63,7 @@ func (a *ageing) holds(d deposited, want string) {
 
 // renew logs in until the name has more than five hours left. A login gives up its renewal
 // if the machine stalls.
-func (a *ageing) renew(login string) (d deposited) {
+func (a *retentionNode) renew(login string) (d deposited) {
 	await(a.t, "a login renews the name", func() bool {
 		d = a.post("", 200, login)
 		return a.reportOn(d).About["display_name"].Expires.After(a.wall.now().Add(5 * time.Hour))
@@ -78,16 +78,16 @@ func loginOf(name, rest string) string {
 }
 
 func TestRetentionIsRenewedOnlyForLastWrite(t *testing.T) {
-	a := openAgeing(t)
+	a := startRetentionNode(t)
 	const body = "{" + nameAndEmail + "}"
 	const lasting = `{"fields":{"display_name":"Ada","email":"ada@example.org","national_id":"7"}}`
 	put, batch, patched, anew := a.deposit(body), a.deposit(body), a.deposit(lasting), a.deposit(lasting)
 	synced, user := a.post("", 201, loginOf("synced", nameAndEmail)), a.post("", 201, loginOf("user", nameAndEmail))
-	domain := fmt.Sprintf(`"domain":%q,`, a.node.ViewNow().Domains[1].Name)
+	domain := fmt.Sprintf(`"domain":%q,`, a.node.DirectoryView().Domains[1].Name)
 	a.post("", 201, loginOf("twice", nameAndEmail))
 	alias := a.post("", 201, loginOf("twice", domain+nameAndEmail))
 
-	a.pass(6)
+	a.advance(6)
 	a.call("PUT", "/v1/subjects/"+put.ID, body).want(t, 200, "")
 	a.call("PUT", "/v1/subjects/"+alias.ID, "{"+domain+nameAndEmail+"}").want(t, 200, "")
 	a.call("POST", "/v1/subjects/batch", `{"subjects":[`+body+`,{"id":"`+batch.ID+`","ttl":"9h",`+nameAndEmail+`}]}`).want(t, 200, "")
@@ -99,20 +99,20 @@ func TestRetentionIsRenewedOnlyForLastWrite(t *testing.T) {
 		t.Error("the login changed the pseudonym or the version")
 	}
 	all := []deposited{put, alias, batch, patched, synced, user}
-	a.pass(3)
+	a.advance(3)
 	for _, d := range all {
-		a.holds(d, "display_name email")
+		a.wantFields(d, "display_name email")
 	}
-	a.pass(2)
+	a.advance(2)
 	for _, d := range all {
-		a.holds(d, "display_name")
+		a.wantFields(d, "display_name")
 	}
-	a.holds(anew, "display_name email")
-	a.shows(user, "Ada")
+	a.wantFields(anew, "display_name email")
+	a.wantValues(user, "Ada")
 }
 
 func TestRetentionEndsWithAnEventAndIsCounted(t *testing.T) {
-	a := openAgeing(t)
+	a := startRetentionNode(t)
 	part := a.deposit(`{` + nameAndEmail + `,"ttl":{"email":"2h"}}`)
 	whole := a.deposit(`{` + nameAndEmail + `,"ttl":"2h"}`)
 	conditional := func(status int) {
@@ -122,7 +122,7 @@ func TestRetentionEndsWithAnEventAndIsCounted(t *testing.T) {
 		}
 	}
 	conditional(304)
-	c := a.as(allToken, func(cfg *client.Config) { cfg.Cache = &client.CacheConfig{MaxAge: time.Hour} })
+	c := a.clientWith(allToken, func(cfg *client.Config) { cfg.Cache = &client.CacheConfig{MaxAge: time.Hour} })
 	id, _ := cloakroom.ParsePseudonym([]byte(whole.ID))
 	cached := func() bool {
 		got, err := c.Resolve(t.Context(), []cloakroom.Pseudonym{id}, client.Query{Fields: []string{"email"}})
@@ -130,14 +130,14 @@ func TestRetentionEndsWithAnEventAndIsCounted(t *testing.T) {
 	}
 	await(t, "the cache answers", func() bool { return cached() && c.CacheStats().Hits > 0 })
 	s := subscribe(t, c, "")
-	s.caughtUp()
+	s.waitCaughtUp()
 
-	a.pass(4)
-	s.until("a walk has found both", func() bool { return s.changed[part.ID] && s.erased[whole.ID] })
+	a.advance(4)
+	s.readUntil("a walk has found both", func() bool { return s.changed[part.ID] && s.erased[whole.ID] })
 	await(t, "the cache has dropped it", func() bool { return !cached() })
 	soon := a.deposit(`{` + nameAndEmail + `,"ttl":{"email":"1s"}}`)
-	s.until("an expiry between two walks is told", func() bool { return s.changed[soon.ID] })
-	a.holds(soon, "display_name")
+	s.readUntil("an expiry between two walks is told", func() bool { return s.changed[soon.ID] })
+	a.wantFields(soon, "display_name")
 	conditional(200)
 
 	a.wipe()
@@ -151,19 +151,19 @@ func TestRetentionEndsWithAnEventAndIsCounted(t *testing.T) {
 	}
 }
 
-// keeping returns the present schema with another maximum for e-mail addresses.
-func (h *house) keeping(max string) string {
+// schemaWithRetention returns the present schema with another maximum for e-mail addresses.
+func (h *testNode) schemaWithRetention(max string) string {
 	var schema client.Schema
-	h.insist("GET", "/v1/schema", "").want(h.t, 200, "").decode(h.t, &schema)
+	h.callWithRetry("GET", "/v1/schema", "").want(h.t, 200, "").decode(h.t, &schema)
 	schema.Fields[1].MaxRetention = json.RawMessage(`"` + max + `"`)
 	text, _ := json.Marshal(schema)
 	return string(text)
 }
 
-func (h *house) previews(max string) (f client.FieldPreview) {
+func (h *testNode) previewRetention(max string) (f client.FieldPreview) {
 	h.t.Helper()
 	var got client.SchemaPreview
-	h.insist("POST", "/v1/schema/preview", h.keeping(max)).want(h.t, 200, "").decode(h.t, &got)
+	h.callWithRetry("POST", "/v1/schema/preview", h.schemaWithRetention(max)).want(h.t, 200, "").decode(h.t, &got)
 	if len(got.Fields) != 1 {
 		h.t.Fatalf("the preview has %d fields, want 1", len(got.Fields))
 	}
@@ -171,71 +171,71 @@ func (h *house) previews(max string) (f client.FieldPreview) {
 }
 
 func TestRetentionThatIsShortenedReachesStoredValues(t *testing.T) {
-	a := openAgeing(t)
-	keep := func(max string) { a.call("PUT", "/v1/schema", a.keeping(max)).want(t, 200, "") }
+	a := startRetentionNode(t)
+	keep := func(max string) { a.call("PUT", "/v1/schema", a.schemaWithRetention(max)).want(t, 200, "") }
 	const email, both = `{"fields":{"email":"ada@example.org"}}`, `{"fields":{"email":"ada@example.org","phone":"+4930123456"}}`
 	keep("1000h")
 	only, old := a.deposit(email), a.deposit(both)
 	keep("5s") // a mistake, and a sync before it is taken back
 	a.call("PUT", "/v1/subjects/"+old.ID, both).want(t, 200, "")
 	keep("1000h")
-	a.pass(200)
+	a.advance(200)
 	young := a.deposit(email)
 	a.deposit(`{"fields":{"email":"ada@example.org"},"ttl":"90h"}`)
 	for range 2 { // before the change, and while it waits
-		if f := a.previews("100h"); f.Stored != 4 || f.Shortened != 3 || f.Hidden != 2 {
+		if f := a.previewRetention("100h"); f.Stored != 4 || f.Shortened != 3 || f.Hidden != 2 {
 			t.Errorf("preview: %+v", f)
 		}
 		keep("100h")
 	}
-	a.pass(23)
+	a.advance(23)
 	a.wipe()
-	a.holds(only, "email")
-	a.holds(old, "email phone")
-	s := subscribe(t, a.as(allToken, nil), "")
-	s.caughtUp()
-	a.pass(3)
-	a.holds(old, "phone")
-	s.until("both are told", func() bool { return s.changed[old.ID] && s.erased[only.ID] })
+	a.wantFields(only, "email")
+	a.wantFields(old, "email phone")
+	s := subscribe(t, a.clientWith(allToken, nil), "")
+	s.waitCaughtUp()
+	a.advance(3)
+	a.wantFields(old, "phone")
+	s.readUntil("both are told", func() bool { return s.changed[old.ID] && s.erased[only.ID] })
 	a.call("GET", "/v1/subjects/"+only.ID, "").want(t, 404, "not-found")
 	keep("1000h")
-	a.pass(200)
-	a.holds(old, "phone")
+	a.advance(200)
+	a.wantFields(old, "phone")
 	a.wipe()
-	a.holds(young, "email")
+	a.wantFields(young, "email")
 	await(t, "two subjects with one value each are left", func() bool { return a.node.Records() == 4 })
 }
 
 func TestRetentionOnEveryNode(t *testing.T) {
-	nodes := town(t)
-	s := subscribe(t, nodes[2].as(allToken, nil), "")
+	nodes := sharedCluster(t)
+	s := subscribe(t, nodes[2].clientWith(allToken, nil), "")
 	var d deposited
 	await(t, "an expiry is told", func() bool { // a reset rightly takes the place of an event
-		s.caughtUp()
+		s.waitCaughtUp()
 		resets := s.resets
 		d = nodes[0].deposit(`{` + nameAndEmail + `,"ttl":{"display_name":"1s"}}`)
-		s.until("the expiry is told", func() bool { return s.changed[d.ID] || s.resets > resets })
+		s.readUntil("the expiry is told", func() bool { return s.changed[d.ID] || s.resets > resets })
 		return s.changed[d.ID]
 	})
-	if nodes[2].latest([]string{d.ID}, `["display_name"]`).Subjects[d.ID]["display_name"] != nil {
+	if nodes[2].resolveLatest([]string{d.ID}, `["display_name"]`).Subjects[d.ID]["display_name"] != nil {
 		t.Error("the value is served after its event")
 	}
 	for _, h := range nodes {
-		await(t, "the node counts the value", func() bool { return h.previews("1h").Shortened > 0 })
+		await(t, "the node counts the value", func() bool { return h.previewRetention("1h").Shortened > 0 })
 	}
 }
 
 func TestRetentionChangesShowTheApproverNumbers(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Approvals, cfg.Shards = true, 1
 		cfg.Principals[0].Grant.Actions = []directory.Action{directory.Deposit, directory.SchemaRead, directory.SchemaWrite}
 	})
 	h.deposit("{" + nameAndEmail + "}")
 	for schema, want := range map[string]string{
-		h.keeping("100h"): "1 expire earlier",
-		strings.Replace(h.keeping("87600h"), "collection", "last_write", 1): "counts its retention from last_write",
-		strings.Replace(h.keeping("87600h"), "collection", "birth", 1):      "must be collection or last_write",
+		h.schemaWithRetention("100h"): "1 expire earlier",
+		strings.Replace(h.schemaWithRetention("87600h"), "collection", "last_write", 1): "counts its retention from last_write",
+		strings.Replace(h.schemaWithRetention("87600h"), "collection", "birth", 1):      "must be collection or last_write",
 	} {
 		if got := h.call("PUT", "/v1/schema", schema); got.status == 200 || !strings.Contains(got.body, want) {
 			t.Errorf("got %d %s, want a refusal with %q", got.status, got.body, want)
@@ -244,41 +244,41 @@ func TestRetentionChangesShowTheApproverNumbers(t *testing.T) {
 }
 
 func TestRetentionUnderAHold(t *testing.T) {
-	a := openAgeing(t)
+	a := startRetentionNode(t)
 	d := a.post("", 201, loginOf("held", nameAndEmail))
 	a.call("PATCH", "/v1/subjects/"+d.ID+"/flags", `{"hold":true}`).want(t, 200, "")
-	a.pass(6)
+	a.advance(6)
 	a.renew(loginOf("held", nameAndEmail))
-	s := subscribe(t, a.as(allToken, nil), "")
-	s.caughtUp()
+	s := subscribe(t, a.clientWith(allToken, nil), "")
+	s.waitCaughtUp()
 	records := a.node.Records()
-	a.pass(6)
-	s.until("the expiry is told", func() bool { return s.changed[d.ID] })
-	a.holds(d, "display_name")
+	a.advance(6)
+	s.readUntil("the expiry is told", func() bool { return s.changed[d.ID] })
+	a.wantFields(d, "display_name")
 	if a.wipe(); a.node.Records() != records {
 		t.Error("a held value was wiped")
 	}
 }
 
 func TestRetentionUnderAHoldThatOnlyTheDirectoryHas(t *testing.T) {
-	a := openAgeing(t)
+	a := startRetentionNode(t)
 	for _, ttl := range []string{`"2h"`, `{"email":"2h"}`} {
 		id := idOf(t, a.deposit(`{`+nameAndEmail+`,"ttl":`+ttl+`}`).ID)
-		insisted(t, func() error { return a.node.HoldInDirectory(t.Context(), id) })
+		retryCommand(t, func() error { return a.node.HoldInDirectory(t.Context(), id) })
 	}
 	records := a.node.Records()
-	a.pass(4)
+	a.advance(4)
 	if a.wipe(); a.node.Records() != records {
 		t.Errorf("%d of %d held records are left", a.node.Records(), records)
 	}
 }
 
 func TestRetentionThatStillWaitsEndsNoSubject(t *testing.T) {
-	a := openAgeing(t)
+	a := startRetentionNode(t)
 	d := a.deposit(`{` + nameAndEmail + `,"ttl":{"display_name":"2h"}}`)
-	a.on("PATCH", d, "", `{"fields":{"email":null}}`).want(t, 200, "")
-	a.call("PUT", "/v1/schema", a.keeping("5h")).want(t, 200, "")
-	a.pass(4)
+	a.callSubject("PATCH", d, "", `{"fields":{"email":null}}`).want(t, 200, "")
+	a.call("PUT", "/v1/schema", a.schemaWithRetention("5h")).want(t, 200, "")
+	a.advance(4)
 	a.wipe()
-	a.on("GET", d, "", "").want(t, 200, "")
+	a.callSubject("GET", d, "", "").want(t, 200, "")
 }

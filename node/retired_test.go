@@ -9,10 +9,10 @@ const emailField = `{"name":"email","type":"email","purposes":["contact"],"max_r
 
 func TestARetiredValueIsReportedHeldAndErased(t *testing.T) {
 	t.Parallel()
-	h := open(t, nil)
+	h := mustStart(t, nil)
 	held, free := h.deposit("{"+nameAndEmail+"}"), h.deposit("{"+nameAndEmail+"}")
-	h.flag(held, `{"hold":true}`)
-	a, epoch := h.putSchema(1, kept)
+	h.setFlags(held, `{"hold":true}`)
+	a, epoch := h.putSchema(1, keptField)
 	a.want(t, 200, "")
 	if r := h.reportOn(held); r.Fields["email"].Text() != "ada@example.org" || !r.About["email"].Retired {
 		t.Errorf("the report hides a retired value: %+v", r.About)
@@ -20,33 +20,33 @@ func TestARetiredValueIsReportedHeldAndErased(t *testing.T) {
 	if r := h.reportOn(held, "Cloakroom-Purpose", "display"); len(r.Fields) != 1 || !strings.Contains(strings.Join(r.Withheld, " "), "email") {
 		t.Errorf("a purpose that the field never had: got %d values, and %v withheld", len(r.Fields), r.Withheld)
 	}
-	if strings.Contains(h.on("GET", free, "", "").want(t, 200, "").body, "example.org") {
+	if strings.Contains(h.callSubject("GET", free, "", "").want(t, 200, "").body, "example.org") {
 		t.Error("a read shows a retired value")
 	}
-	h.on("DELETE", held, "/fields?fields=email", "").want(t, 409, "held")
-	h.on("PATCH", free, "", `{"fields":{"email":"b@example.org"}}`).want(t, 422, "schema")
+	h.callSubject("DELETE", held, "/fields?fields=email", "").want(t, 409, "held")
+	h.callSubject("PATCH", free, "", `{"fields":{"email":"b@example.org"}}`).want(t, 422, "schema")
 
-	a, _ = h.putSchema(epoch, kept+","+emailField) // a new field takes the name
+	a, _ = h.putSchema(epoch, keptField+","+emailField) // a new field takes the name
 	a.want(t, 200, "")
-	h.on("PATCH", free, "", `{"fields":{"email":"b@example.org"}}`).want(t, 200, "")
+	h.callSubject("PATCH", free, "", `{"fields":{"email":"b@example.org"}}`).want(t, 200, "")
 	if r := h.reportOn(free); r.Fields["email"].Text() != "b@example.org" || r.Fields["email.3"].Text() != "ada@example.org" {
 		t.Errorf("two fields of one name: %+v", r.About)
 	}
-	receipt := h.on("DELETE", free, "/fields?fields=email,email.3", "").want(t, 200, "").body
+	receipt := h.callSubject("DELETE", free, "/fields?fields=email,email.3", "").want(t, 200, "").body
 	if r := h.reportOn(free); len(r.Fields) != 1 || !strings.Contains(receipt, `"fields":["email.3","email"]`) {
 		t.Errorf("after the erasure: %+v, with the receipt %s", r.About, receipt)
 	}
-	h.flag(held, `{"hold":false}`)
-	h.on("DELETE", held, "/fields?fields=email", "").want(t, 200, "")
+	h.setFlags(held, `{"hold":false}`)
+	h.callSubject("DELETE", held, "/fields?fields=email", "").want(t, 200, "")
 	if r := h.reportOn(held); len(r.Fields) != 1 {
 		t.Errorf("the name did not reach the retired field: %+v", r.About)
 	}
 }
 
 func TestAShorterRetentionReachesRetiredValues(t *testing.T) {
-	a := openAgeing(t)
+	a := startRetentionNode(t)
 	put := func(epoch int, email string) int {
-		answer, epoch := a.putSchema(epoch, kept+","+email)
+		answer, epoch := a.putSchema(epoch, keptField+","+email)
 		answer.want(t, 200, "")
 		return epoch
 	}
@@ -54,7 +54,7 @@ func TestAShorterRetentionReachesRetiredValues(t *testing.T) {
 	d := a.deposit("{" + nameAndEmail + "}")
 	epoch = put(epoch, `{"number":3,"name":"email","type":"email","retired":true,"max_retention":"2h"}`)
 	put(epoch, `{"number":3,"name":"email","type":"email","retired":true}`) // this does not lift the limit
-	a.pass(27)
+	a.advance(27)
 	if r := a.reportOn(d); len(r.Fields) != 1 {
 		t.Errorf("the report still has %+v", r.About)
 	}

@@ -43,8 +43,8 @@ func holdBody(t *testing.T, conn net.Conn, call, token, body string) func() int 
 
 func TestRevokedBeforeTheBody(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
-		people(cfg)
+	h := mustStart(t, func(cfg *node.Config) {
+		withOperators(cfg)
 		all := cfg.Principals[0]
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "slow", Token: []byte("token-slow"), Grant: all.Grant})
 		cfg.Limits.Stall, cfg.Limits.Body, cfg.Limits.Request = time.Minute, time.Minute, time.Minute
@@ -74,7 +74,7 @@ func TestRevokedBeforeTheBody(t *testing.T) {
 		}
 		held[call] = holdBody(t, conn, call, "token-slow", body)
 	}
-	insisted(t, func() error { return h.node.Desk().Revoke(t.Context(), "access-1", "slow") })
+	retryCommand(t, func() error { return h.node.Operators().Revoke(t.Context(), "access-1", "slow") })
 	for call, finish := range held {
 		if got := finish(); got != http.StatusUnauthorized {
 			t.Errorf("%s: got %d after the revocation, want 401", call, got)

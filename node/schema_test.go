@@ -16,8 +16,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// schemaOf gets the schema from a node.
-func (h *house) schemaOf() (epoch int, fields string) {
+// getSchema gets the schema from a node.
+func (h *testNode) getSchema() (epoch int, fields string) {
 	h.t.Helper()
 	var s struct {
 		Epoch  int
@@ -31,7 +31,7 @@ func (h *house) schemaOf() (epoch int, fields string) {
 // it is about and how to get there all the same, and changes nothing.
 func TestASchemaChangeThatStrandsValuesIsRefused(t *testing.T) {
 	t.Parallel()
-	h := open(t, nil)
+	h := mustStart(t, nil)
 	keep := func(field string) string {
 		return `{"name":"display_name","type":"text","purposes":["display"],"max_retention":"8760h"},` + field
 	}
@@ -43,7 +43,7 @@ func TestASchemaChangeThatStrandsValuesIsRefused(t *testing.T) {
 		{"name taken over", keep(`{"number":3,"name":"mail","type":"email","purposes":["contact"],"max_retention":"24h"},
 			{"name":"email","type":"text","purposes":["contact"],"max_retention":"24h"}`), "email", ""},
 	}
-	epoch, before := h.schemaOf()
+	epoch, before := h.getSchema()
 	for _, tt := range tests {
 		got := h.call("PUT", "/v1/schema", fmt.Sprintf(`{"epoch":%d,"fields":[%s]}`, epoch, tt.fields)).want(t, 422, "schema")
 		var p struct {
@@ -57,7 +57,7 @@ func TestASchemaChangeThatStrandsValuesIsRefused(t *testing.T) {
 			t.Errorf("%s: faults %+v", tt.name, p.Faults)
 		}
 	}
-	if now, fields := h.schemaOf(); now != epoch || fields != before {
+	if now, fields := h.getSchema(); now != epoch || fields != before {
 		t.Errorf("the schema changed to epoch %d: %s", now, fields)
 	}
 
@@ -70,7 +70,7 @@ func TestASchemaChangeThatStrandsValuesIsRefused(t *testing.T) {
 	} {
 		h.call("PUT", "/v1/schema", fmt.Sprintf(`{"epoch":%d,"fields":[%s]}`, epoch+i, fields)).want(t, 200, "")
 	}
-	_, fields := h.schemaOf()
+	_, fields := h.getSchema()
 	if !strings.Contains(fields, `"max_bytes":400,"retired":true`) || !strings.Contains(fields, `"number":8,"name":"phone","type":"text"`) {
 		t.Errorf("fields: %s", fields)
 	}
@@ -84,17 +84,17 @@ func TestASchemaChangeThatStrandsValuesIsRefused(t *testing.T) {
 // A conflict says what to do about it.
 func TestASchemaOfAnotherEpochIsAConflict(t *testing.T) {
 	t.Parallel()
-	h := open(t, nil)
+	h := mustStart(t, nil)
 	got := h.call("PUT", "/v1/schema", `{"epoch":7,"fields":[]}`).want(t, 409, "conflict")
 	if !strings.Contains(got.body, "get it") {
 		t.Errorf("problem: %s", got.body)
 	}
 }
 
-// insist calls again while the answer is "not now" or "unknown": on a busy
+// callWithRetry calls again while the answer is "not now" or "unknown": on a busy
 // machine a leader may lose its office at any time. Only what may be done
 // twice is insisted on.
-func (h *house) insist(method, path, body string, headers ...string) (a answer) {
+func (h *testNode) callWithRetry(method, path, body string, headers ...string) (a response) {
 	h.t.Helper()
 	for range 100 {
 		if a = h.call(method, path, body, headers...); a.status != 503 && a.status != 504 {
@@ -107,41 +107,41 @@ func (h *house) insist(method, path, body string, headers ...string) (a answer) 
 
 // putSchema declares fields. If the outcome is unknown it looks what became of
 // it, and puts the same once more.
-func (h *house) putSchema(epoch int, fields string) (answer, int) {
+func (h *testNode) putSchema(epoch int, fields string) (response, int) {
 	h.t.Helper()
 	for try := 0; ; try++ {
 		a := h.call("PUT", "/v1/schema", fmt.Sprintf(`{"epoch":%d,"fields":[%s]}`, epoch, fields))
 		if a.status != 503 && a.status != 504 && a.status != 409 || try == 20 {
 			return a, epoch + 1
 		}
-		epoch, _ = h.schemaOf()
+		epoch, _ = h.getSchema()
 	}
 }
 
-const kept = `{"name":"display_name","type":"text","purposes":["display"],"max_retention":"8760h"}`
+const keptField = `{"name":"display_name","type":"text","purposes":["display"],"max_retention":"8760h"}`
 
 // What one node declared, another takes immediately, and a third erases with its
 // subject; what one node retired, no other answers any more.
 func TestASchemaChangeHoldsOnEveryNodeAtOnce(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 3, nil)
+	nodes := mustStartCluster(t, 3, nil)
 	var ids []string
 	epoch := 1
 	for i := range 12 {
 		name := fmt.Sprintf("note_%d", i)
 		put, write, erase := nodes[i%3], nodes[(i+1)%3], nodes[(i+2)%3]
-		var a answer
-		a, epoch = put.putSchema(epoch, kept+fmt.Sprintf(`,{"name":%q,"type":"text","purposes":["display"],"max_retention":"24h"}`, name))
+		var a response
+		a, epoch = put.putSchema(epoch, keptField+fmt.Sprintf(`,{"name":%q,"type":"text","purposes":["display"],"max_retention":"24h"}`, name))
 		a.want(t, 200, "")
 		var d, gone deposited
-		write.insist("POST", "/v1/subjects", fmt.Sprintf(`{"fields":{"display_name":"Ada",%q:"noted"}}`, name), "Idempotency-Key", name).
+		write.callWithRetry("POST", "/v1/subjects", fmt.Sprintf(`{"fields":{"display_name":"Ada",%q:"noted"}}`, name), "Idempotency-Key", name).
 			want(t, 201, "").decode(t, &d)
-		erase.insist("POST", "/v1/subjects", fmt.Sprintf(`{"fields":{%q:"noted"}}`, name), "Idempotency-Key", name+"-gone").
+		erase.callWithRetry("POST", "/v1/subjects", fmt.Sprintf(`{"fields":{%q:"noted"}}`, name), "Idempotency-Key", name+"-gone").
 			want(t, 201, "").decode(t, &gone)
-		erase.insist("DELETE", "/v1/subjects/"+gone.ID, "").want(t, 200, "")
+		erase.callWithRetry("DELETE", "/v1/subjects/"+gone.ID, "").want(t, 200, "")
 		for _, id := range ids {
-			got := erase.insist("GET", "/v1/subjects/"+id, "").want(t, 200, "")
+			got := erase.callWithRetry("GET", "/v1/subjects/"+id, "").want(t, 200, "")
 			if strings.Contains(got.body, "noted") {
 				t.Fatalf("epoch %d: a retired field was answered", epoch)
 			}
@@ -149,27 +149,27 @@ func TestASchemaChangeHoldsOnEveryNodeAtOnce(t *testing.T) {
 		ids = append(ids, d.ID)
 	}
 	for i, id := range ids {
-		nodes[i%3].insist("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
+		nodes[i%3].callWithRetry("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
 	}
 	for i, h := range nodes {
 		await(t, fmt.Sprintf("node %d holds marks only", i+1), func() bool { return h.node.Records() == 2*len(ids) })
 	}
 }
 
-// stale is a caller who was authenticated before the schema changed, as a
+// staleCaller is a caller who was authenticated before the schema changed, as a
 // request is that was on its way meanwhile, or came to a node that had not
 // heard of it.
-type stale struct {
-	h      *house
+type staleCaller struct {
+	h      *testNode
 	caller api.Caller
 	pool   *securemem.Pool
 }
 
-func (h *house) staleCaller(pool *securemem.Pool) *stale {
+func (h *testNode) newStaleCaller(pool *securemem.Pool) *staleCaller {
 	h.t.Helper()
-	s := &stale{h: h, pool: pool}
-	err := s.insist(func() (err error) {
-		s.caller, err = h.node.Front().Authenticate([]byte(allToken))
+	s := &staleCaller{h: h, pool: pool}
+	err := s.retry(func() (err error) {
+		s.caller, err = h.node.APIService().Authenticate([]byte(allToken))
 		return err
 	})
 	if err != nil {
@@ -178,9 +178,9 @@ func (h *house) staleCaller(pool *securemem.Pool) *stale {
 	return s
 }
 
-// insist asks again while a node can't tell: on a busy machine a leader loses its
+// retry asks again while a node can't tell: on a busy machine a leader loses its
 // office, or a node the sight of the directory, and says so.
-func (s *stale) insist(ask func() error) (err error) {
+func (s *staleCaller) retry(ask func() error) (err error) {
 	s.h.t.Helper()
 	await(s.h.t, "a node can tell", func() bool {
 		err = ask()
@@ -190,15 +190,15 @@ func (s *stale) insist(ask func() error) (err error) {
 }
 
 // get returns the subject with all its fields.
-func (s *stale) get(id string) (string, error) {
+func (s *staleCaller) get(id string) (string, error) {
 	s.h.t.Helper()
 	reply, err := api.NewSubjectReply(s.h.t.Context(), s.pool)
 	if err != nil {
 		s.h.t.Fatal(err)
 	}
 	defer reply.Release()
-	err = s.insist(func() error {
-		return s.h.node.Front().Get(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, parse(s.h.t, id), &api.Query{}, reply)
+	err = s.retry(func() error {
+		return s.h.node.APIService().Get(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, mustParseID(s.h.t, id), &api.Query{}, reply)
 	})
 	if err != nil {
 		return "", err
@@ -208,16 +208,16 @@ func (s *stale) get(id string) (string, error) {
 }
 
 // resolve returns one field of the subject.
-func (s *stale) resolve(id, field string) (string, error) {
+func (s *staleCaller) resolve(id, field string) (string, error) {
 	s.h.t.Helper()
-	q := &api.Query{IDs: []cloakroom.Pseudonym{parse(s.h.t, id)}, Fields: [][]byte{[]byte(field)}, Asked: 1}
+	q := &api.Query{IDs: []cloakroom.Pseudonym{mustParseID(s.h.t, id)}, Fields: [][]byte{[]byte(field)}, Asked: 1}
 	reply, err := api.NewResolveReply(s.h.t.Context(), s.pool, q)
 	if err != nil {
 		s.h.t.Fatal(err)
 	}
 	defer reply.Release()
-	err = s.insist(func() error {
-		return s.h.node.Front().Resolve(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, q, reply)
+	err = s.retry(func() error {
+		return s.h.node.APIService().Resolve(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, q, reply)
 	})
 	if err != nil {
 		return "", err
@@ -227,15 +227,15 @@ func (s *stale) resolve(id, field string) (string, error) {
 }
 
 // deposit deposits somebody.
-func (s *stale) deposit(req *api.Request, fields []api.FieldValue) error {
+func (s *staleCaller) deposit(req *api.Request, fields []api.FieldValue) error {
 	s.h.t.Helper()
-	return s.insist(func() error {
-		_, err := s.h.node.Front().Deposit(s.h.t.Context(), req, &api.Deposit{Fields: fields})
+	return s.retry(func() error {
+		_, err := s.h.node.APIService().Deposit(s.h.t.Context(), req, &api.Deposit{Fields: fields})
 		return err
 	})
 }
 
-func parse(t *testing.T, id string) cloakroom.Pseudonym {
+func mustParseID(t *testing.T, id string) cloakroom.Pseudonym {
 	t.Helper()
 	p, err := cloakroom.ParsePseudonym([]byte(id))
 	if err != nil {
@@ -248,31 +248,31 @@ func parse(t *testing.T, id string) cloakroom.Pseudonym {
 // whichever replica and whatever its own view says; and none refuses what the
 // new one declares.
 func TestNobodyWorksByAnOldSchema(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
 	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer memory.Close()
-	nodes := openMany(t, 3, nil)
+	nodes := mustStartCluster(t, 3, nil)
 	for i, h := range nodes {
 		note := fmt.Sprintf("note_%d", i)
 		declared := func(more string) string {
-			return kept + fmt.Sprintf(`,{"name":%q,"type":"text","purposes":["display",%q],"max_retention":"24h"}`, note+more, note+more)
+			return keptField + fmt.Sprintf(`,{"name":%q,"type":"text","purposes":["display",%q],"max_retention":"24h"}`, note+more, note+more)
 		}
 		putter := nodes[(i+1)%3]
-		epoch, _ := putter.schemaOf()
+		epoch, _ := putter.getSchema()
 		a, _ := putter.putSchema(epoch, declared(""))
 		a.want(t, 200, "")
 		var d deposited
-		h.insist("POST", "/v1/subjects", fmt.Sprintf(`{"fields":{"display_name":"Ada",%q:"noted"}}`, note), "Idempotency-Key", note).
+		h.callWithRetry("POST", "/v1/subjects", fmt.Sprintf(`{"fields":{"display_name":"Ada",%q:"noted"}}`, note), "Idempotency-Key", note).
 			want(t, 201, "").decode(t, &d)
 
 		for _, old := range []string{"get", "resolve", "deposit", "purpose"} {
-			s := h.staleCaller(memory.Pool())
+			s := h.newStaleCaller(memory.Pool())
 			more := "_" + old
-			epoch, _ = putter.schemaOf()
+			epoch, _ = putter.getSchema()
 			a, _ = putter.putSchema(epoch, declared(more))
 			a.want(t, 200, "")
 			switch old {
@@ -303,51 +303,51 @@ func TestNobodyWorksByAnOldSchema(t *testing.T) {
 	}
 }
 
-// changing is what clients know of a schema that changes under them.
-type changing struct {
-	mu       sync.Mutex
-	live     string          // declared, and acknowledged
-	retiring map[string]bool // somebody began to retire it
-	retired  map[string]bool // acknowledged
-	subjects map[string]held // what was acknowledged
-	strays   int             // deposits that may have been done, and could not be asked for again
+// schemaModel is what clients know of a schema that changes under them.
+type schemaModel struct {
+	mu              sync.Mutex
+	live            string                 // declared, and acknowledged
+	retiring        map[string]bool        // somebody began to retire it
+	retired         map[string]bool        // acknowledged
+	subjects        map[string]wantSubject // what was acknowledged
+	unknownDeposits int                    // deposits that may have been done, and could not be asked for again
 }
 
-// held is what a subject must say.
-type held struct{ name, note, value string }
+// wantSubject is what a subject must say.
+type wantSubject struct{ name, note, value string }
 
-func (c *changing) note(what func()) {
+func (c *schemaModel) withLock(what func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	what()
 }
 
 // now returns the field to write, and what may be answered no more.
-func (c *changing) now() (live string, retired map[string]bool) {
+func (c *schemaModel) now() (live string, retired map[string]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.live, maps.Clone(c.retired)
 }
 
 // change replaces one field by the next, again and again, on all nodes in turn.
-func (c *changing) change(t *testing.T, nodes []*house, changes int) {
+func (c *schemaModel) change(t *testing.T, nodes []*testNode, changes int) {
 	epoch := 2
 	for i := range changes {
 		next, last := fmt.Sprintf("note_%d", i+1), fmt.Sprintf("note_%d", i)
-		c.note(func() { c.retiring[last] = true })
-		var a answer
-		a, epoch = nodes[i%len(nodes)].putSchema(epoch, kept+fmt.Sprintf(`,{"name":%q,"type":"text","purposes":["display"],"max_retention":"24h"}`, next))
+		c.withLock(func() { c.retiring[last] = true })
+		var a response
+		a, epoch = nodes[i%len(nodes)].putSchema(epoch, keptField+fmt.Sprintf(`,{"name":%q,"type":"text","purposes":["display"],"max_retention":"24h"}`, next))
 		if a.status != 200 {
 			t.Errorf("change %d: %d %s", i, a.status, a.body)
 			return
 		}
-		c.note(func() { c.retired[last], c.live = true, next })
+		c.withLock(func() { c.retired[last], c.live = true, next })
 	}
 }
 
 // write deposits subjects, and renames them, until done. What is refused must
 // name a field that somebody began to retire.
-func (c *changing) write(t *testing.T, h *house, who string, done <-chan struct{}) {
+func (c *schemaModel) write(t *testing.T, h *testNode, who string, done <-chan struct{}) {
 	for i := 0; ; i++ {
 		select {
 		case <-done:
@@ -355,18 +355,18 @@ func (c *changing) write(t *testing.T, h *house, who string, done <-chan struct{
 		default:
 		}
 		field, _ := c.now()
-		s := held{fmt.Sprintf("%s %d", who, i), field, fmt.Sprintf("noted by %s %d", who, i)}
+		s := wantSubject{fmt.Sprintf("%s %d", who, i), field, fmt.Sprintf("noted by %s %d", who, i)}
 		body := fmt.Sprintf(`{"fields":{"display_name":%q,%q:%q}}`, s.name, s.note, s.value)
 		key := fmt.Sprintf("%s-%d", who, i)
 		a := h.call("POST", "/v1/subjects", body, "Idempotency-Key", key)
 		unknown := a.status == 504
 		if unknown || a.status == 503 {
-			a = h.insist("POST", "/v1/subjects", body, "Idempotency-Key", key)
+			a = h.callWithRetry("POST", "/v1/subjects", body, "Idempotency-Key", key)
 		}
 		excused := false
-		c.note(func() {
+		c.withLock(func() {
 			if excused = a.status == 422 && c.retiring[field]; excused && unknown {
-				c.strays++
+				c.unknownDeposits++
 			}
 		})
 		if excused {
@@ -378,17 +378,17 @@ func (c *changing) write(t *testing.T, h *house, who string, done <-chan struct{
 			return
 		}
 		s.name += " King"
-		if a := h.insist("PATCH", "/v1/subjects/"+d.ID, fmt.Sprintf(`{"fields":{"display_name":%q}}`, s.name)); a.status != 200 {
+		if a := h.callWithRetry("PATCH", "/v1/subjects/"+d.ID, fmt.Sprintf(`{"fields":{"display_name":%q}}`, s.name)); a.status != 200 {
 			t.Errorf("%s: patch: %d %s", who, a.status, a.body)
 			return
 		}
-		c.note(func() { c.subjects[d.ID] = s })
+		c.withLock(func() { c.subjects[d.ID] = s })
 	}
 }
 
 // read gets subjects until done: none is lost, and none shows a field whose
 // retirement was acknowledged before the question.
-func (c *changing) read(t *testing.T, h *house, done <-chan struct{}) {
+func (c *schemaModel) read(t *testing.T, h *testNode, done <-chan struct{}) {
 	for {
 		select {
 		case <-done:
@@ -397,7 +397,7 @@ func (c *changing) read(t *testing.T, h *house, done <-chan struct{}) {
 		}
 		_, retired := c.now()
 		c.mu.Lock()
-		id, want := "", held{}
+		id, want := "", wantSubject{}
 		for id, want = range c.subjects {
 			break
 		}
@@ -406,7 +406,7 @@ func (c *changing) read(t *testing.T, h *house, done <-chan struct{}) {
 			<-time.After(5 * time.Millisecond)
 			continue
 		}
-		a := h.insist("GET", "/v1/subjects/"+id, "", "Cloakroom-Consistency", "linearizable")
+		a := h.callWithRetry("GET", "/v1/subjects/"+id, "", "Cloakroom-Consistency", "linearizable")
 		var got struct{ Fields map[string]string }
 		if a.status != 200 || json.Unmarshal([]byte(a.body), &got) != nil || got.Fields["display_name"] != want.name {
 			t.Errorf("get: %d %s, want %q", a.status, a.body, want.name)
@@ -425,12 +425,12 @@ func (c *changing) read(t *testing.T, h *house, done <-chan struct{}) {
 // all of them: nothing acknowledged is lost, nothing retired is answered,
 // nothing that is declared is refused, and in the end all of it is erased.
 func TestSchemaChangesUnderLoad(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 3, nil)
-	nodes[0].call("PUT", "/v1/schema", `{"epoch":1,"fields":[`+kept+`,
+	nodes := mustStartCluster(t, 3, nil)
+	nodes[0].call("PUT", "/v1/schema", `{"epoch":1,"fields":[`+keptField+`,
 		{"name":"note_0","type":"text","purposes":["display"],"max_retention":"24h"}]}`).want(t, 200, "")
-	c := &changing{live: "note_0", retiring: map[string]bool{}, retired: map[string]bool{}, subjects: map[string]held{}}
+	c := &schemaModel{live: "note_0", retiring: map[string]bool{}, retired: map[string]bool{}, subjects: map[string]wantSubject{}}
 	done := make(chan struct{})
 	var clients sync.WaitGroup
 	for i, h := range nodes {
@@ -447,18 +447,18 @@ func TestSchemaChangesUnderLoad(t *testing.T) {
 	}
 	for i, id := range slices.Sorted(maps.Keys(c.subjects)) {
 		want := c.subjects[id]
-		a := nodes[i%3].insist("GET", "/v1/subjects/"+id, "", "Cloakroom-Consistency", "linearizable").want(t, 200, "")
+		a := nodes[i%3].callWithRetry("GET", "/v1/subjects/"+id, "", "Cloakroom-Consistency", "linearizable").want(t, 200, "")
 		var got struct{ Fields map[string]string }
 		a.decode(t, &got)
 		if got.Fields["display_name"] != want.name || want.note == c.live && got.Fields[want.note] != want.value {
 			t.Errorf("lost: got %v, want %+v", got.Fields, want)
 		}
-		nodes[(i+1)%3].insist("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
+		nodes[(i+1)%3].callWithRetry("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
 	}
 	for i, h := range nodes {
 		await(t, fmt.Sprintf("node %d holds marks only", i+1), func() bool {
 			left := h.node.Subjects()
-			return left <= c.strays && h.node.Records() == len(c.subjects)+3*left // each stray: its own record and two fields
+			return left <= c.unknownDeposits && h.node.Records() == len(c.subjects)+3*left // each stray: its own record and two fields
 		})
 	}
 }

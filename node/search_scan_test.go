@@ -38,7 +38,7 @@ func (p *plainTable) name() string {
 
 var withoutAccents = strings.NewReplacer("ü", "u", "ß", "ss", "é", "e")
 
-func (p *plainTable) add(h *house, n int) {
+func (p *plainTable) add(h *testNode, n int) {
 	bodies, names := make([]string, n), make([]string, n)
 	for i := range n {
 		names[i] = p.name()
@@ -50,18 +50,18 @@ func (p *plainTable) add(h *house, n int) {
 }
 
 // change adds, renames or erases somebody.
-func (p *plainTable) change(h *house) {
+func (p *plainTable) change(h *testNode) {
 	at := p.random.IntN(len(p.ids))
 	switch d := (deposited{ID: p.ids[at]}); p.random.IntN(8) {
 	case 0:
-		h.on("DELETE", d, "", "").want(h.t, 200, "")
+		h.callSubject("DELETE", d, "", "").want(h.t, 200, "")
 		delete(p.names, d.ID)
 		p.ids = slices.Delete(p.ids, at, at+1)
 	case 1, 2:
 		p.add(h, 1+p.random.IntN(5))
 	default:
 		p.names[d.ID] = p.name()
-		h.on("PUT", d, "", withName(p.names[d.ID])).want(h.t, 200, "")
+		h.callSubject("PUT", d, "", withName(p.names[d.ID])).want(h.t, 200, "")
 	}
 }
 
@@ -101,7 +101,7 @@ func keepWriting(ctx context.Context, url string) {
 	}
 }
 
-func compareWithScan(t *testing.T, nodes []*house, people, queries int, halfway func() []*house) {
+func compareWithScan(t *testing.T, nodes []*testNode, people, queries int, halfway func() []*testNode) {
 	p := &plainTable{random: rand.New(rand.NewPCG(28, 1)), names: map[string]string{}}
 	for range people / 1000 {
 		p.add(nodes[0], 1000)
@@ -120,7 +120,7 @@ func compareWithScan(t *testing.T, nodes []*house, people, queries int, halfway 
 			p.change(nodes[p.random.IntN(len(nodes))])
 		}
 		members, want := p.query()
-		if got := nodes[p.random.IntN(len(nodes))].found(members, linearizable...); !slices.Equal(got, want) {
+		if got := nodes[p.random.IntN(len(nodes))].searchAll(members, linearizable...); !slices.Equal(got, want) {
 			t.Fatalf("query %d, %s: %d hits, and a scan finds %d", i, members, len(got), len(want))
 		}
 	}
@@ -128,30 +128,30 @@ func compareWithScan(t *testing.T, nodes []*house, people, queries int, halfway 
 
 func TestSearchEqualsAPlainScanOverSeveralBlocks(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) { searchable(cfg); cfg.Shards = 1 })
-	compareWithScan(t, []*house{h}, 9000, *scanQueries/4, nil)
+	h := mustStart(t, func(cfg *node.Config) { withSearch(cfg); cfg.Shards = 1 })
+	compareWithScan(t, []*testNode{h}, 9000, *scanQueries/4, nil)
 }
 
 func TestSearchEqualsAPlainScanOnFiveNodes(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 5, searchable)
-	compareWithScan(t, nodes, 1000, *scanQueries, func() []*house {
+	nodes := mustStartCluster(t, 5, withSearch)
+	compareWithScan(t, nodes, 1000, *scanQueries, func() []*testNode {
 		query := contains("an") + `,"limit":100`
-		want := nodes[4].found(query, linearizable...)
+		want := nodes[4].searchAll(query, linearizable...)
 		page := nodes[4].search(query, linearizable...)
 		if err := nodes[4].node.Kill(); err != nil { // between two pages
 			t.Fatal(err)
 		}
-		if rest := nodes[1].found(query+`,"cursor":"`+page.Cursor+`"`, linearizable...); page.Complete && len(page.IDs)+len(rest) != len(want) {
+		if rest := nodes[1].searchAll(query+`,"cursor":"`+page.Cursor+`"`, linearizable...); page.Complete && len(page.IDs)+len(rest) != len(want) {
 			t.Errorf("%d and %d hits, want %d", len(page.IDs), len(rest), len(want))
 		}
 		return nodes[:4]
 	})
 
-	written := nodes[0].insist("PUT", "/v1/subjects/"+newID(), withName("Zed")).want(t, 201, "")
+	written := nodes[0].callWithRetry("PUT", "/v1/subjects/"+newID(), withName("Zed")).want(t, 201, "")
 	for _, h := range nodes[:4] {
-		if got := h.found(contains("zed"), "Cloakroom-Index", written.header.Get("Cloakroom-Index")); len(got) != 1 {
+		if got := h.searchAll(contains("zed"), "Cloakroom-Index", written.header.Get("Cloakroom-Index")); len(got) != 1 {
 			t.Errorf("with the index of the write: %d hits", len(got))
 		}
 	}

@@ -22,7 +22,7 @@ type hits struct {
 	Subjects map[string]map[string]any
 }
 
-func searchable(cfg *node.Config) {
+func withSearch(cfg *node.Config) {
 	cfg.Schema[0].Search, cfg.Schema[1].Search, cfg.Schema[2].Search = directory.Partial, directory.Exact, directory.Exact
 }
 
@@ -36,14 +36,14 @@ func hasEmail(email string) string { return `"field":"email","equals":` + quoted
 func withName(name string) string  { return `{"fields":{"display_name":` + quoted(name) + `}}` }
 
 // search asks for one page. members are those of the body.
-func (h *house) search(members string, headers ...string) (page hits) {
+func (h *testNode) search(members string, headers ...string) (page hits) {
 	h.t.Helper()
 	h.call("POST", "/v1/search", "{"+members+"}", headers...).want(h.t, 200, "").decode(h.t, &page)
 	return page
 }
 
-// found returns the sorted ids of all pages. It starts again until they are complete.
-func (h *house) found(members string, headers ...string) (ids []string) {
+// searchAll returns the sorted ids of all pages. It starts again until they are complete.
+func (h *testNode) searchAll(members string, headers ...string) (ids []string) {
 	h.t.Helper()
 	await(h.t, "a search is complete", func() bool {
 		page := h.search(members, headers...)
@@ -57,14 +57,14 @@ func (h *house) found(members string, headers ...string) (ids []string) {
 	return ids
 }
 
-func (h *house) finds(members string, want []deposited, headers ...string) {
+func (h *testNode) wantFound(members string, want []deposited, headers ...string) {
 	h.t.Helper()
 	var ids []string
 	for _, d := range want {
 		ids = append(ids, d.ID)
 	}
 	slices.Sort(ids)
-	if got := h.found(members, headers...); !slices.Equal(got, ids) {
+	if got := h.searchAll(members, headers...); !slices.Equal(got, ids) {
 		h.t.Errorf("%s: got %v, want %v", members, got, ids)
 	}
 }
@@ -72,12 +72,12 @@ func (h *house) finds(members string, want []deposited, headers ...string) {
 func only(people ...deposited) []deposited { return people }
 
 // depositAll stores people in one batch, and returns their ids.
-func (h *house) depositAll(bodies []string) (ids []string) {
+func (h *testNode) depositAll(bodies []string) (ids []string) {
 	h.t.Helper()
 	var batch struct{ Results []deposited }
 	key := newKey()
 	await(h.t, "a batch is stored", func() bool {
-		h.insist("POST", "/v1/subjects/batch", `{"subjects":[`+strings.Join(bodies, ",")+`]}`, "Idempotency-Key", key).want(h.t, 200, "").decode(h.t, &batch)
+		h.callWithRetry("POST", "/v1/subjects/batch", `{"subjects":[`+strings.Join(bodies, ",")+`]}`, "Idempotency-Key", key).want(h.t, 200, "").decode(h.t, &batch)
 		return !slices.ContainsFunc(batch.Results, func(d deposited) bool { return d.Version == "" })
 	})
 	for _, d := range batch.Results {
@@ -87,7 +87,7 @@ func (h *house) depositAll(bodies []string) (ids []string) {
 }
 
 // changeField sets members of one field of the schema, and removes those that are nil.
-func (h *house) changeField(name string, members map[string]any) answer {
+func (h *testNode) changeField(name string, members map[string]any) response {
 	h.t.Helper()
 	var schema struct {
 		Epoch  int              `json:"epoch"`
@@ -103,14 +103,14 @@ func (h *house) changeField(name string, members map[string]any) answer {
 	return h.call("PUT", "/v1/schema", quoted(schema))
 }
 
-func (h *house) searchStatus() (status sysapi.SearchStatus) {
+func (h *testNode) searchStatus() (status sysapi.SearchStatus) {
 	h.call("GET", "/v1/sys/status", "").want(h.t, 200, "").decode(h.t, &status)
 	return status
 }
 
 func TestSearchFindsWhatPeopleType(t *testing.T) {
 	t.Parallel()
-	h := open(t, searchable)
+	h := mustStart(t, withSearch)
 	people := map[string]deposited{}
 	for _, name := range []string{"Jürgen Müller", "Anna Muller", "Max Straße", "山田太郎", "김민수", "Łukasz O’Neil", "Ἀλέξης", `100% _a_ "*"`, "IŞIK"} {
 		people[name] = h.deposit(withName(name))
@@ -124,15 +124,15 @@ func TestSearchFindsWhatPeopleType(t *testing.T) {
 		for _, name := range names {
 			want = append(want, people[name])
 		}
-		h.finds(contains(query), want)
+		h.wantFound(contains(query), want)
 	}
-	h.finds(`"field":"display_name","equals":"JU\u0308RGEN MÜLLER"`, only(people["Jürgen Müller"]))
-	h.finds(`"field":"display_name","equals":"Jurgen Muller"`, nil)
+	h.wantFound(`"field":"display_name","equals":"JU\u0308RGEN MÜLLER"`, only(people["Jürgen Müller"]))
+	h.wantFound(`"field":"display_name","equals":"Jurgen Muller"`, nil)
 
 	umlaut := h.deposit(`{"fields":{"email":"müller@example.org","phone":"+4930123456"}}`)
-	h.finds(hasEmail(" MüLLER@Example.org\u00a0\n"), only(umlaut))
-	h.finds(hasEmail("muller@example.org"), nil)
-	h.finds(hasEmail("mÜller@example.org"), nil)
+	h.wantFound(hasEmail(" MüLLER@Example.org\u00a0\n"), only(umlaut))
+	h.wantFound(hasEmail("muller@example.org"), nil)
+	h.wantFound(hasEmail("mÜller@example.org"), nil)
 	if got := h.search(hasEmail("müller@example.org") + `,"fields":["phone","display_name"]`); fmt.Sprint(got.Subjects[umlaut.ID]) != "map[phone:+4930123456]" {
 		t.Errorf("the values of the hit: %v", got.Subjects)
 	}
@@ -140,8 +140,8 @@ func TestSearchFindsWhatPeopleType(t *testing.T) {
 
 func TestSearchRefusesBadInput(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
-		searchable(cfg)
+	h := mustStart(t, func(cfg *node.Config) {
+		withSearch(cfg)
 		for name, grant := range map[string]directory.Grant{
 			"names":  {Form: directory.FormPlain, Fields: []cloakroom.FieldNumber{cloakroom.FirstField}},
 			"masked": {Form: directory.FormMasked, AllFields: true},
@@ -152,7 +152,7 @@ func TestSearchRefusesBadInput(t *testing.T) {
 		}
 	})
 	all := h.depositAll(slices.Repeat([]string{withName("Zyxwv Ada")}, 50))
-	if got := h.found(contains("zyxwv") + `,"limit":7`); !slices.Equal(got, slices.Sorted(slices.Values(all))) {
+	if got := h.searchAll(contains("zyxwv") + `,"limit":7`); !slices.Equal(got, slices.Sorted(slices.Values(all))) {
 		t.Errorf("a query that matches everybody: %d hits", len(got))
 	}
 	cursor := h.search(contains("zyxwv")).Cursor
@@ -200,27 +200,27 @@ func TestSearchRefusesBadInput(t *testing.T) {
 
 func TestSearchShowsOnlyWhomAReadWouldShow(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
-		searchable(cfg)
-		twoShops(cfg)
+	h := mustStart(t, func(cfg *node.Config) {
+		withSearch(cfg)
+		withTwoShops(cfg)
 		shop := &cfg.Principals[len(cfg.Principals)-2].Grant
 		shop.Actions = append(shop.Actions, actions.Search)
 	})
-	person := func(who, domain string) deposited { return h.upsert(201, source(who, domain, "Ada "+who)) }
+	person := func(who, domain string) deposited { return h.upsert(201, upsertBody(who, domain, "Ada "+who)) }
 	plain, held, erased, restricted, canary, renamed := person("a", "shop"), person("b", "shop"), person("c", "shop"), person("d", "shop"), person("e", "shop"), person("f", "shop")
 	foreign, first, alias := person("g", "clinic"), person("h", "clinic"), person("h", "shop")
 	inShop := contains("ada") + `,"domain":"shop","limit":2`
-	h.finds(inShop, only(plain, held, erased, restricted, canary, renamed, alias))
+	h.wantFound(inShop, only(plain, held, erased, restricted, canary, renamed, alias))
 
-	h.flag(held, `{"hold":true}`)
-	h.flag(restricted, `{"restrictions":{"support":true}}`)
-	h.on("DELETE", erased, "", "").want(t, 200, "")
-	h.on("PATCH", renamed, "", withName("Grace")).want(t, 200, "")
-	h.plant(canary.ID, sysapi.Canary{Name: "ward-7", Suspend: true})
-	h.finds(inShop, only(plain, held, alias), asShop...)
-	h.finds(inShop+`,"purpose":"display"`, only(plain, held, alias, restricted), asShop...)
-	h.finds(contains("ada")+`,"domain":"clinic"`, only(foreign, first))
-	h.finds(contains("ada"), nil)
+	h.setFlags(held, `{"hold":true}`)
+	h.setFlags(restricted, `{"restrictions":{"support":true}}`)
+	h.callSubject("DELETE", erased, "", "").want(t, 200, "")
+	h.callSubject("PATCH", renamed, "", withName("Grace")).want(t, 200, "")
+	h.addCanary(canary.ID, sysapi.Canary{Name: "ward-7", Suspend: true})
+	h.wantFound(inShop, only(plain, held, alias), asShop...)
+	h.wantFound(inShop+`,"purpose":"display"`, only(plain, held, alias, restricted), asShop...)
+	h.wantFound(contains("ada")+`,"domain":"clinic"`, only(foreign, first))
+	h.wantFound(contains("ada"), nil)
 	h.call("POST", "/v1/search", "{"+contains("ada")+`,"domain":"clinic"}`, asShop...).want(t, 403, "denied")
 	if got := h.search(contains("ada h")+`,"domain":"shop","fields":["display_name"]`, asShop...); got.Subjects[alias.ID]["display_name"] != "Ada h" {
 		t.Errorf("the values behind an alias: %v", got.Subjects)
@@ -232,17 +232,17 @@ func TestSearchShowsOnlyWhomAReadWouldShow(t *testing.T) {
 
 func TestHitsAndMissesCountAgainstABudget(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
-		searchable(cfg)
-		reception(3)(cfg)
+	h := mustStart(t, func(cfg *node.Config) {
+		withSearch(cfg)
+		withReception(3)(cfg)
 		cfg.Principals[len(cfg.Principals)-1].Grant.Actions = []directory.Action{actions.Search}
 	})
 	two := only(h.deposit(withName("Ada A")), h.deposit(withName("Ada B")))
 	h.deposit(withName("Grace"))
-	h.finds(contains("ada"), two)
+	h.wantFound(contains("ada"), two)
 	for range 2 { // a repetition costs nothing
-		h.finds(contains("ada"), two, asReception...)
-		h.finds(contains("nobody"), nil, asReception...)
+		h.wantFound(contains("ada"), two, asReception...)
+		h.wantFound(contains("nobody"), nil, asReception...)
 	}
 	h.call("POST", "/v1/search", "{"+contains("grace")+"}", asReception...).want(t, 429, "budget")
 	h.call("POST", "/v1/search", "{"+contains("no one")+"}", asReception...).want(t, 429, "budget")
@@ -250,11 +250,11 @@ func TestHitsAndMissesCountAgainstABudget(t *testing.T) {
 
 func TestSearchIsTurnedOnAndOffWhileRunning(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) { cfg.Schema[0].Search, cfg.Schema[1].Search, cfg.Schema[2].Search = "", "", "" })
+	h := mustStart(t, func(cfg *node.Config) { cfg.Schema[0].Search, cfg.Schema[1].Search, cfg.Schema[2].Search = "", "", "" })
 	d := h.deposit(ada)
 	h.changeField("address", map[string]any{"search": "exact"}).want(t, 422, "schema")
 	h.changeField("display_name", map[string]any{"search": "partial"}).want(t, 200, "")
-	h.finds(contains("love"), only(d))
+	h.wantFound(contains("love"), only(d))
 	if got := h.searchStatus(); len(got.Search) != 1 || got.Search[0].State != "ready" || got.Search[0].Indexed != got.Search[0].Shards || got.SearchBytes == 0 {
 		t.Errorf("status: %+v", got)
 	}
@@ -264,7 +264,7 @@ func TestSearchIsTurnedOnAndOffWhileRunning(t *testing.T) {
 }
 
 func TestSearchAndUniqueNeedLevel2(t *testing.T) {
-	l := newLone(t, "none", atLevel(1))
+	l := newSingleNode(t, "none", atLevel(1))
 	for member, value := range map[string]any{"search": "exact", "unique": true} {
 		if a := l.changeField("email", map[string]any{member: value}).want(t, 422, "schema"); !strings.Contains(a.body, "settings set level 2") {
 			t.Errorf("%s: %s", member, a.body)
@@ -273,16 +273,16 @@ func TestSearchAndUniqueNeedLevel2(t *testing.T) {
 }
 
 func TestSearchAndUniqueAfterARestart(t *testing.T) {
-	l := newLone(t, "continuous")
+	l := newSingleNode(t, "continuous")
 	l.changeField("email", map[string]any{"unique": true}).want(t, 200, "")
 	d := l.deposit(ada)
 	l.restart(func() error { return nil })
 	l.call("POST", "/v1/subjects", ada).want(t, 409, "value-taken")
-	l.finds(hasEmail("ada@example.org"), only(d))
+	l.wantFound(hasEmail("ada@example.org"), only(d))
 }
 
 func TestSearchAndUniqueAfterALoss(t *testing.T) {
-	l := newLone(t, "none")
+	l := newSingleNode(t, "none")
 	l.changeField("email", map[string]any{"unique": true}).want(t, 200, "")
 	d := l.deposit(ada)
 	l.restart(l.loseShards)
@@ -291,16 +291,16 @@ func TestSearchAndUniqueAfterALoss(t *testing.T) {
 	if got := l.search(hasEmail("ada@example.org")); got.Complete || len(got.IDs) > 0 {
 		t.Errorf("after a loss: %+v", got)
 	}
-	l.about("PUT", d, ada, "If-None-Match", "*").want(t, 201, "")
-	_, err := l.node.Desk().AcceptLoss(t.Context(), "operator", nil, true)
+	l.callByID("PUT", d, ada, "If-None-Match", "*").want(t, 201, "")
+	_, err := l.node.Operators().AcceptLoss(t.Context(), "operator", nil, true)
 	l.must(err)
-	l.finds(hasEmail("ada@example.org"), only(d))
+	l.wantFound(hasEmail("ada@example.org"), only(d))
 	l.call("POST", "/v1/subjects", ada).want(t, 409, "value-taken")
 }
 
 func TestFullMemoryStopsTheIndexAndNothingElse(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Schema[0].Search, cfg.Schema[1].Search, cfg.Schema[2].Search = "", "", ""
 		cfg.Shards, cfg.Memory.Limit = 1, 8<<20
 	})
@@ -312,6 +312,6 @@ func TestFullMemoryStopsTheIndexAndNothingElse(t *testing.T) {
 	if got := h.search(contains("grace")); got.Complete {
 		t.Errorf("without an index: %+v", got)
 	}
-	h.serves(true, d, "")
-	h.on("DELETE", d, "", "").want(t, 200, "")
+	h.wantServed(true, d, "")
+	h.callSubject("DELETE", d, "", "").want(t, 200, "")
 }

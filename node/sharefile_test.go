@@ -28,12 +28,12 @@ func shareFiles(t *testing.T, texts ...string) (paths []string) {
 
 func TestNodesWithShareFilesComeBackWithoutPeople(t *testing.T) {
 	t.Parallel()
-	s := newStead(t, 3)
+	s := newDiskCluster(t, 3)
 	all := []string{"n1", "n2", "n3"}
 	var ahead atomic.Int64
 	began := time.Now()
 	for name, cfg := range s.configs {
-		cfg.ShareFiles = shareFiles(t, "\ufeff"+text(s.made.Shares[0])+"\r\n")
+		cfg.ShareFiles = shareFiles(t, "\ufeff"+secretText(s.initResult.Shares[0])+"\r\n")
 		cfg.Uptime = func() time.Duration { return time.Hour + time.Since(began) + time.Duration(ahead.Load()) }
 		s.configs[name] = cfg
 	}
@@ -46,22 +46,22 @@ func TestNodesWithShareFilesComeBackWithoutPeople(t *testing.T) {
 			}
 		}
 		for _, name := range all {
-			s.nodes[name].in()
+			s.nodes[name].waitReady()
 		}
-		s.settle()
+		s.waitSettled()
 	}
 
 	s.await("n1 says that n3 can open itself", func() bool {
-		status, _ := s.nodes["n1"].node.Desk().FullStatus(t.Context())
+		status, _ := s.nodes["n1"].node.Operators().FullStatus(t.Context())
 		return bytes.Contains(status, []byte("n3 can open itself"))
 	})
 
 	s.kill("n3")
 	elsewhere := s.configs["n3"]
 	elsewhere.Network = &node.Network{Listen: freePort(t)}
-	clone := launch(t, elsewhere)
+	clone := runDiskNode(t, elsewhere)
 	s.await("a clone keeps asking", func() bool { return strings.Count(clone.logs.String(), "no keys yet") > 3 })
-	if clone.end(); strings.Contains(clone.logs.String(), "unsealed by") {
+	if clone.close(); strings.Contains(clone.logs.String(), "unsealed by") {
 		t.Fatal("a node at a new address has unsealed itself")
 	}
 
@@ -69,17 +69,17 @@ func TestNodesWithShareFilesComeBackWithoutPeople(t *testing.T) {
 		err := s.nodes["n1"].node.RemoveDead(t.Context(), "n3")
 		return err == nil || errors.Is(err, cloakroom.ErrNoNode)
 	})
-	s.settle()
+	s.waitSettled()
 	s.kill("n1", "n2")
 	removed := s.start("n3") // first, so that nobody can tell it
 	s.await("n3 has its keys", func() bool { return removed.node.Stage() == node.Starting })
 	s.start("n1")
-	s.start("n2").in()
-	if err := removed.out(); removed.node.Stage() != node.Removed {
+	s.start("n2").waitReady()
+	if err := removed.waitFailed(); removed.node.Stage() != node.Removed {
 		t.Errorf("a removed node is %s: %v", removed.node.Stage(), err)
 	}
 
-	s.nodes["n1"].in()
+	s.nodes["n1"].waitReady()
 	s.kill(all...)
 	removed = s.start("n3")
 	s.await("n3 remembers its removal", func() bool {
@@ -90,31 +90,31 @@ func TestNodesWithShareFilesComeBackWithoutPeople(t *testing.T) {
 	})
 	s.kill("n3")
 	s.start("n1")
-	s.start("n2").in()
-	s.nodes["n1"].in()
-	s.invite("n3")
-	s.start("n3").in()
+	s.start("n2").waitReady()
+	s.nodes["n1"].waitReady()
+	s.giveJoinToken("n3")
+	s.start("n3").waitReady()
 	s.kill(all...)
-	s.start("n3").staged(node.Starting) // a member again
+	s.start("n3").waitStage(node.Starting) // a member again
 }
 
 func TestShareFilesCountTowardAnUnseal(t *testing.T) {
 	t.Parallel()
 	init := initConfig(t)
 	init.Shards, init.Shares, init.Threshold = 1, 3, 3
-	made, cfg := initialise(t, init), folderConfig(init)
-	share, foreign := text(made.Shares[0]), text(initialise(t, initConfig(t)).Shares[0])
+	made, cfg := mustInit(t, init), folderConfig(init)
+	share, foreign := secretText(made.Shares[0]), secretText(mustInit(t, initConfig(t)).Shares[0])
 	cfg.Network, cfg.AuditFile = &node.Network{Listen: freePort(t)}, filepath.Join(cfg.Folder, "audit.log")
 	cfg.ShareFiles = shareFiles(t, foreign)
-	c := launch(t, cfg)
-	if err := c.out(); !errors.As(err, new(*node.ShareFileError)) {
+	c := runDiskNode(t, cfg)
+	if err := c.waitFailed(); !errors.As(err, new(*node.ShareFileError)) {
 		t.Fatalf("a first start with a foreign share: %v", err)
 	}
-	c.end()
+	c.close()
 	cfg.ShareFiles = shareFiles(t, share)
-	c = launch(t, cfg)
-	c.in()
-	c.end()
+	c = runDiskNode(t, cfg)
+	c.waitReady()
+	c.close()
 
 	for want, files := range map[string][]string{
 		"another cluster": shareFiles(t, foreign), "empty": shareFiles(t, "\n"), "share 1 too": shareFiles(t, share, share),
@@ -129,9 +129,9 @@ func TestShareFilesCountTowardAnUnseal(t *testing.T) {
 		}
 	}
 
-	c = launch(t, cfg)
-	c.staged(node.Sealed)
-	door := c.node.Door()
+	c = runDiskNode(t, cfg)
+	c.waitStage(node.Sealed)
+	door := c.node.Membership()
 	if _, err := door.Unseal(t.Context(), []byte(share)); !errors.Is(err, cloakroom.ErrShare) {
 		t.Errorf("the share of the file counts twice: %v", err)
 	}
@@ -139,21 +139,21 @@ func TestShareFilesCountTowardAnUnseal(t *testing.T) {
 		t.Errorf("got %+v, want one share that does not lapse", got)
 	}
 	for i, share := range made.Shares[1:] {
-		if got, err := door.Unseal(t.Context(), []byte(text(share))); err != nil || got.Given != i+2 {
+		if got, err := door.Unseal(t.Context(), []byte(secretText(share))); err != nil || got.Given != i+2 {
 			t.Fatalf("share %d: %+v, %v", i+2, got, err)
 		}
 	}
-	c.in()
-	c.end()
+	c.waitReady()
+	c.close()
 	if log, err := os.ReadFile(cfg.AuditFile); bytes.Count(log, []byte(`"unseal-files"`)) != 1 {
 		t.Errorf("the audit log lacks the unseal: %v\n%s", err, log)
 	}
 }
 
 func TestARemovedNodeWithShareFilesUnsealsNoMember(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	s := newStead(t, 3)
+	s := newDiskCluster(t, 3)
 	s.kill("n3")
 	s.await("n3 is removed", func() bool {
 		err := s.nodes["n1"].node.RemoveDead(t.Context(), "n3")
@@ -164,9 +164,9 @@ func TestARemovedNodeWithShareFilesUnsealsNoMember(t *testing.T) {
 		return err == nil && !bytes.Contains(file, []byte(s.configs["n3"].Network.Listen))
 	})
 	s.kill("n1", "n2")
-	s.reconfigure("n3", func(cfg *node.Config) { cfg.ShareFiles = shareFiles(t, text(s.made.Shares[0])) })
+	s.reconfigure("n3", func(cfg *node.Config) { cfg.ShareFiles = shareFiles(t, secretText(s.initResult.Shares[0])) })
 	member := s.start("n1")
-	member.staged(node.Sealed)
+	member.waitStage(node.Sealed)
 	removed := s.start("n3")
 	s.await("n1 turns n3 away", func() bool {
 		if member.node.Stage() != node.Sealed {

@@ -22,7 +22,7 @@ func (fakeView) Release() {}
 // What one node seals the others of its cluster open, as what it was, and
 // nobody else does.
 func TestSnapshotsPassBetweenNodesOfACluster(t *testing.T) {
-	nodes, stranger := town(t), hut(t)
+	nodes, stranger := sharedCluster(t), sharedNode(t)
 	state := bytes.Repeat([]byte("sealed records, "), 10_000)
 	at := cluster.SnapshotInfo{Group: "shard 3", Generation: 1, Index: 42, Term: 7}
 	sealing := at
@@ -41,7 +41,7 @@ func TestSnapshotsPassBetweenNodesOfACluster(t *testing.T) {
 	if bytes.Contains(file.Bytes(), []byte("sealed records")) {
 		t.Error("the state is in clear")
 	}
-	open := func(h *house, at cluster.SnapshotInfo, file []byte) ([]byte, error) {
+	open := func(h *testNode, at cluster.SnapshotInfo, file []byte) ([]byte, error) {
 		r, err := h.node.OpenSnapshot(bytes.NewReader(file), at)
 		if err != nil {
 			return nil, err
@@ -74,22 +74,22 @@ func TestSnapshotsPassBetweenNodesOfACluster(t *testing.T) {
 	}
 }
 
-// walked counts how often a state is written out.
-type walked struct {
+// countingView counts how often a state is written out.
+type countingView struct {
 	fakeView
 	times *int
 }
 
-func (v walked) WriteTo(w io.Writer) (int64, error) {
+func (v countingView) WriteTo(w io.Writer) (int64, error) {
 	*v.times++
 	return v.fakeView.WriteTo(w)
 }
 
 // Whoever hands a state over has counted it: sealing walks it no third time.
 func TestSealingTakesTheLengthItIsGiven(t *testing.T) {
-	h, times := hut(t), 0
+	h, times := sharedNode(t), 0
 	for _, group := range []string{"directory", "shard 0"} {
-		at := cluster.SnapshotInfo{Group: group, Generation: 1, Index: 42, Term: 7, View: walked{fakeView{[]byte("state")}, &times}, Payload: 5}
+		at := cluster.SnapshotInfo{Group: group, Generation: 1, Index: 42, Term: 7, View: countingView{fakeView{[]byte("state")}, &times}, Payload: 5}
 		w, err := h.node.SealSnapshot(io.Discard, at)
 		if err != nil {
 			t.Fatal(err)

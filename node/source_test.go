@@ -16,25 +16,25 @@ import (
 
 const issuer = "https://login.example.org"
 
-func named(issuer, subject string) string {
+func sourceMember(issuer, subject string) string {
 	return fmt.Sprintf(`{"issuer":%q,"subject":%q}`, issuer, subject)
 }
 
-func (h *house) tie(d deposited, body string, headers ...string) answer {
-	return h.insist("PUT", "/v1/subjects/"+d.ID+"/source", body, headers...)
+func (h *testNode) tie(d deposited, body string, headers ...string) response {
+	return h.callWithRetry("PUT", "/v1/subjects/"+d.ID+"/source", body, headers...)
 }
 
 // post sends a call by source and wants that status. The key lets it repeat the call
 // after a stall, and one in headers replaces it.
-func (h *house) post(path string, status int, body string, headers ...string) (d deposited) {
+func (h *testNode) post(path string, status int, body string, headers ...string) (d deposited) {
 	h.t.Helper()
-	headers = append([]string{"Idempotency-Key", fmt.Sprint("login-", deposits.Add(1))}, headers...)
-	h.insist("POST", bySource+path, body, headers...).want(h.t, status, "").decode(h.t, &d)
+	headers = append([]string{"Idempotency-Key", fmt.Sprint("login-", depositCounter.Add(1))}, headers...)
+	h.callWithRetry("POST", bySource+path, body, headers...).want(h.t, status, "").decode(h.t, &d)
 	return d
 }
 
-// shows checks that a subject has those values.
-func (h *house) shows(d deposited, values ...string) {
+// wantValues checks that a subject has those values.
+func (h *testNode) wantValues(d deposited, values ...string) {
 	h.t.Helper()
 	body := h.call("GET", "/v1/subjects/"+d.ID, "").want(h.t, 200, "").body
 	for i, value := range values {
@@ -44,26 +44,26 @@ func (h *house) shows(d deposited, values ...string) {
 	}
 }
 
-func openShops(t *testing.T) *house {
+func startShops(t *testing.T) *testNode {
 	t.Parallel()
-	return open(t, func(cfg *node.Config) {
-		twoShops(cfg)
+	return mustStart(t, func(cfg *node.Config) {
+		withTwoShops(cfg)
 		cfg.Shards = 4
 		cfg.Limits.Header, cfg.Limits.Body, cfg.Limits.Stall = time.Minute, time.Minute, time.Minute // nobody repeats after a 408
 	})
 }
 
 func TestALoginKeepsWhatThePersonChose(t *testing.T) {
-	h := openShops(t)
-	h.call("POST", bySource+"/lookup", named(issuer, "s1")).want(t, 404, "not-found")
-	first := h.post("", 201, source("s1", "", "Ada"), "Idempotency-Key", "k")
-	h.post("", 201, source("s1", "", "Ada"), "Idempotency-Key", "k")
+	h := startShops(t)
+	h.call("POST", bySource+"/lookup", sourceMember(issuer, "s1")).want(t, 404, "not-found")
+	first := h.post("", 201, upsertBody("s1", "", "Ada"), "Idempotency-Key", "k")
+	h.post("", 201, upsertBody("s1", "", "Ada"), "Idempotency-Key", "k")
 	var chosen deposited
 	h.call("PATCH", "/v1/subjects/"+first.ID, `{"fields":{"display_name":"Countess","email":"a@example.org"}}`).want(t, 200, "").decode(t, &chosen)
-	if h.post("", 200, source("s1", "", "Ada")) != chosen || h.post("/lookup", 200, named(issuer, "s1")) != chosen {
+	if h.post("", 200, upsertBody("s1", "", "Ada")) != chosen || h.post("/lookup", 200, sourceMember(issuer, "s1")) != chosen {
 		t.Error("a login or a look-up changed the pseudonym or the version")
 	}
-	h.call("PUT", bySource, source("s1", "", "Ada"), "If-None-Match", "*").want(t, 412, "version")
+	h.call("PUT", bySource, upsertBody("s1", "", "Ada"), "If-None-Match", "*").want(t, 412, "version")
 
 	inShop := `{"issuer":"` + issuer + `","subject":"s1","domain":"shop"`
 	h.call("POST", bySource+"/lookup", inShop+"}", asShop...).want(t, 404, "not-found")
@@ -74,7 +74,7 @@ func TestALoginKeepsWhatThePersonChose(t *testing.T) {
 	for _, id := range []string{first.ID, shop.ID} {
 		h.call("PUT", "/v1/subjects/"+id, ada, "If-None-Match", "*").want(t, 412, "version")
 	}
-	h.shows(shop, "Countess", "a@example.org", "+14155550123")
+	h.wantValues(shop, "Countess", "a@example.org", "+14155550123")
 	h.call("PUT", "/v1/subjects/"+newID(), ada, "If-None-Match", "*").want(t, 201, "")
 	h.call("POST", bySource+"/lookup", inShop+"}", asClinic...).want(t, 403, "denied")
 	h.call("POST", bySource+"/lookup", `{"issuer":"other","subject":"s1","domain":"shop"}`, asShop...).want(t, 403, "denied")
@@ -83,36 +83,36 @@ func TestALoginKeepsWhatThePersonChose(t *testing.T) {
 func TestALoginProlongsAPersonOnlyForTheFieldsThatItAdds(t *testing.T) {
 	t.Parallel()
 	var c clock
-	h := open(t, func(cfg *node.Config) { twoShops(cfg); cfg.Now, cfg.Shards = c.now, 1 })
+	h := mustStart(t, func(cfg *node.Config) { withTwoShops(cfg); cfg.Now, cfg.Shards = c.now, 1 })
 	for who, field := range map[string]string{"named": `"display_name":"Ada"`, "nameless": `"email":"a@example.org"`} {
 		h.post("", 201, fmt.Sprintf(`{"issuer":%q,"subject":%q,"fields":{%s},"ttl":"1h"}`, issuer, who, field))
-		h.post("", 201, source(who, "shop", "Ada"))
+		h.post("", 201, upsertBody(who, "shop", "Ada"))
 	}
 	c.advance(2 * time.Hour)
-	await(t, "the person has expired", func() bool { return h.call("POST", bySource+"/lookup", named(issuer, "named")).status == 404 })
-	h.shows(h.post("/lookup", 200, named(issuer, "nameless")), "Ada")
+	await(t, "the person has expired", func() bool { return h.call("POST", bySource+"/lookup", sourceMember(issuer, "named")).status == 404 })
+	h.wantValues(h.post("/lookup", 200, sourceMember(issuer, "nameless")), "Ada")
 }
 
 func TestATiedSourceLeadsToItsPerson(t *testing.T) {
-	h := openShops(t)
+	h := startShops(t)
 	for i := range 8 { // in the same shard as the handle, and in others
 		who, p := fmt.Sprint("s", i), h.deposit(ada)
-		h.tie(p, named(issuer, who)).want(t, 200, "")
-		h.tie(p, named(issuer, who)).want(t, 200, "")
-		if h.post("", 200, source(who, "", "Other")).ID != p.ID || h.upsert(200, source(who, "", "New")).ID != p.ID {
+		h.tie(p, sourceMember(issuer, who)).want(t, 200, "")
+		h.tie(p, sourceMember(issuer, who)).want(t, 200, "")
+		if h.post("", 200, upsertBody(who, "", "Other")).ID != p.ID || h.upsert(200, upsertBody(who, "", "New")).ID != p.ID {
 			t.Fatal("a login found another pseudonym")
 		}
-		h.shows(p, "New")
-		h.tie(p, named(issuer, "another")).want(t, 409, "conflict")
-		h.tie(h.deposit(ada), named(issuer, who)).want(t, 409, "conflict")
+		h.wantValues(p, "New")
+		h.tie(p, sourceMember(issuer, "another")).want(t, 409, "conflict")
+		h.tie(h.deposit(ada), sourceMember(issuer, who)).want(t, 409, "conflict")
 	}
-	native := h.upsert(201, source("native", "", "Ada"))
-	shop := h.upsert(201, source("native", "shop", "Ada"))
-	h.tie(native, named(issuer, "another")).want(t, 409, "conflict")
-	h.tie(native, named(issuer, "another"), asShop...).want(t, 404, "not-found")
-	h.tie(shop, named("second", "x"), asShop...).want(t, 403, "denied")
-	h.tie(shop, named("second", "x"), "If-Match", `"0000000000000000"`).want(t, 412, "version")
-	h.tie(shop, named("second", "x")).want(t, 200, "")
+	native := h.upsert(201, upsertBody("native", "", "Ada"))
+	shop := h.upsert(201, upsertBody("native", "shop", "Ada"))
+	h.tie(native, sourceMember(issuer, "another")).want(t, 409, "conflict")
+	h.tie(native, sourceMember(issuer, "another"), asShop...).want(t, 404, "not-found")
+	h.tie(shop, sourceMember("second", "x"), asShop...).want(t, 403, "denied")
+	h.tie(shop, sourceMember("second", "x"), "If-Match", `"0000000000000000"`).want(t, 412, "version")
+	h.tie(shop, sourceMember("second", "x")).want(t, 200, "")
 	if h.post("/lookup", 200, `{"issuer":"second","subject":"x","domain":"shop"}`).ID != shop.ID {
 		t.Error("two sources of one person have two pseudonyms in one domain")
 	}
@@ -122,42 +122,42 @@ func TestATiedSourceLeadsToItsPerson(t *testing.T) {
 }
 
 func TestABatchTiesOnlyFreeSourcesToPeopleWithoutOne(t *testing.T) {
-	h := openShops(t)
+	h := startShops(t)
 	var items []string
 	add := func(p deposited, who string) deposited {
 		items = append(items, fmt.Sprintf(`{"id":%q,"subject":%q}`, p.ID, who))
 		return p
 	}
-	h.call("POST", bySource+"/block", named(issuer, "blocked")).want(t, 200, "")
+	h.call("POST", bySource+"/block", sourceMember(issuer, "blocked")).want(t, 200, "")
 	first, second := add(h.deposit(ada), "a"), add(h.deposit(ada), "b")
 	add(h.deposit(ada), "a")
 	add(first, "c")
-	add(h.upsert(201, source("native", "", "Ada")), "d")
+	add(h.upsert(201, upsertBody("native", "", "Ada")), "d")
 	add(h.deposit(ada), "native")
 	add(h.deposit(ada), "blocked")
 	add(deposited{ID: newID()}, "e")
-	h.on("DELETE", add(h.deposit(ada), "f"), "", "").want(t, 200, "")
+	h.callSubject("DELETE", add(h.deposit(ada), "f"), "", "").want(t, 200, "")
 	body := `{"issuer":"` + issuer + `","subjects":[` + strings.Join(items, ",") + `]}`
-	if got := h.insist("POST", "/v1/subjects/sources", body, asShop...).want(t, 200, "").body; strings.Contains(got, "true") {
+	if got := h.callWithRetry("POST", "/v1/subjects/sources", body, asShop...).want(t, 200, "").body; strings.Contains(got, "true") {
 		t.Errorf("a caller of another domain got %s", got)
 	}
 	for range 2 {
-		got := h.insist("POST", "/v1/subjects/sources", body).want(t, 200, "").body
+		got := h.callWithRetry("POST", "/v1/subjects/sources", body).want(t, 200, "").body
 		if !strings.Contains(got, "[true,true,false,false,false,false,false,false,false]") {
 			t.Errorf("got %s", got)
 		}
 	}
-	if h.post("", 200, source("a", "", "Other")).ID != first.ID || h.post("/lookup", 200, named(issuer, "b")).ID != second.ID {
+	if h.post("", 200, upsertBody("a", "", "Other")).ID != first.ID || h.post("/lookup", 200, sourceMember(issuer, "b")).ID != second.ID {
 		t.Error("a login found another pseudonym")
 	}
-	h.tie(first, named(issuer, "another")).want(t, 409, "conflict")
-	h.on("DELETE", first, "?block_source=true", "").want(t, 200, "")
-	h.insist("POST", bySource, source("a", "", "Ada")).want(t, 409, "blocked")
+	h.tie(first, sourceMember(issuer, "another")).want(t, 409, "conflict")
+	h.callSubject("DELETE", first, "?block_source=true", "").want(t, 200, "")
+	h.callWithRetry("POST", bySource, upsertBody("a", "", "Ada")).want(t, 409, "blocked")
 	h.call("POST", "/v1/subjects/sources", `{"issuer":"i","subjects":[{"subject":"s"}]}`).want(t, 400, "malformed")
 }
 
 func TestATieEndsWithItsPerson(t *testing.T) {
-	h := openShops(t)
+	h := startShops(t)
 	inShard := func(p deposited) {
 		if err := h.node.EraseInShard(t.Context(), p.ID); err != nil {
 			t.Fatal(err)
@@ -178,18 +178,18 @@ func TestATieEndsWithItsPerson(t *testing.T) {
 			}
 		}, 1},
 	} {
-		h.tie(h.deposit(ada), named("stays", name)).want(t, 200, "")
+		h.tie(h.deposit(ada), sourceMember("stays", name)).want(t, 200, "")
 		// The node's own sweep may come in between, and a stalled erasure leaves the forward to it.
 		left := 0
 		for try := 0; try < 5 && left != c.left; try++ {
 			before := h.node.Records()
 			who, p := fmt.Sprint(name, try), h.deposit(ada)
-			h.tie(p, named(issuer, who)).want(t, 200, "")
+			h.tie(p, sourceMember(issuer, who)).want(t, 200, "")
 			c.end(p)
 			left = h.node.Records() - before
-			h.call("POST", bySource+"/lookup", named(issuer, who)).want(t, 404, "not-found")
-			h.tie(p, named(issuer, who)).want(t, 409, "erased")
-			h.post("", 201, source(who, "", "Ada"))
+			h.call("POST", bySource+"/lookup", sourceMember(issuer, who)).want(t, 404, "not-found")
+			h.tie(p, sourceMember(issuer, who)).want(t, 409, "erased")
+			h.post("", 201, upsertBody(who, "", "Ada"))
 		}
 		if left != c.left {
 			t.Errorf("%s: %d records are left, want %d", name, left, c.left)
@@ -198,29 +198,29 @@ func TestATieEndsWithItsPerson(t *testing.T) {
 }
 
 func TestAHalfDoneTie(t *testing.T) {
-	h := openShops(t)
+	h := startShops(t)
 	p := h.deposit(ada)
 	var records [2]int
 	for i := range records {
-		h.tie(p, named(issuer, "s1")).want(t, 200, "")
+		h.tie(p, sourceMember(issuer, "s1")).want(t, 200, "")
 		records[i] = h.node.Records()
-		if err := h.node.Unforward(t.Context(), issuer, "s1"); err != nil {
+		if err := h.node.RemoveForward(t.Context(), issuer, "s1"); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if records[0] != records[1] {
 		t.Errorf("the repetition left %d records, the first try %d", records[1], records[0])
 	}
-	h.tie(p, named(issuer, "s2")).want(t, 409, "conflict") // the first may still arrive
-	h.post("", 201, source("s1", "", "Ada"))
-	h.tie(p, named(issuer, "s1")).want(t, 409, "conflict")
-	h.tie(p, named(issuer, "s2")).want(t, 200, "")
+	h.tie(p, sourceMember(issuer, "s2")).want(t, 409, "conflict") // the first may still arrive
+	h.post("", 201, upsertBody("s1", "", "Ada"))
+	h.tie(p, sourceMember(issuer, "s1")).want(t, 409, "conflict")
+	h.tie(p, sourceMember(issuer, "s2")).want(t, 200, "")
 }
 
 // Two people, two sources and a login race. Whatever was acknowledged must hold.
 func TestRacingTiesAgree(t *testing.T) {
-	h := openShops(t)
-	c := h.as(allToken, nil)
+	h := startShops(t)
+	c := h.clientWith(allToken, nil)
 	for round := range 30 {
 		sources := []client.Source{{Issuer: issuer, Subject: fmt.Sprint("a", round)}, {Issuer: issuer, Subject: fmt.Sprint("b", round)}}
 		people := []deposited{h.deposit(ada), h.deposit(ada)}
@@ -248,45 +248,45 @@ func TestRacingTiesAgree(t *testing.T) {
 }
 
 func TestTiesAndLinesBeginWithLevelOne(t *testing.T) {
-	l := newLone(t, "none", atLevel(0))
+	l := newSingleNode(t, "none", atLevel(0))
 	schema := func(epoch int, kind string) string {
 		return fmt.Sprintf(`{"epoch":%d,"fields":[{"name":"display_name",%s,"purposes":["display"],"max_retention":"87600h"}]}`, epoch, kind)
 	}
-	old := l.upsert(201, source("old", "", "Ada"))
-	for _, a := range []answer{l.on("DELETE", old, "?block_source=true", ""), l.on("PATCH", old, "/flags", `{"hold":true}`)} {
+	old := l.upsert(201, upsertBody("old", "", "Ada"))
+	for _, a := range []response{l.callSubject("DELETE", old, "?block_source=true", ""), l.callSubject("PATCH", old, "/flags", `{"hold":true}`)} {
 		if !strings.Contains(a.body, "level 1") {
 			t.Errorf("got status %d, want a refusal that names the level", a.status)
 		}
 	}
-	l.tie(l.deposit(ada), named(issuer, "s")).want(t, 409, "conflict")
+	l.tie(l.deposit(ada), sourceMember(issuer, "s")).want(t, 409, "conflict")
 	l.call("PUT", "/v1/schema", schema(1, `"type":"text","lines":true`)).want(t, 422, "schema")
-	l.call("PUT", bySource, source("old", "", `a\nb`)).want(t, 422, "schema")
-	l.must(l.node.Desk().ChangeSetting(t.Context(), "operator", "level", "1"))
+	l.call("PUT", bySource, upsertBody("old", "", `a\nb`)).want(t, 422, "schema")
+	l.must(l.node.Operators().ChangeSetting(t.Context(), "operator", "level", "1"))
 
-	l.tie(old, named("second", "x")).want(t, 409, "conflict")
-	l.tie(old, named(issuer, "old")).want(t, 200, "")
-	l.tie(old, named(issuer, "x")).want(t, 409, "conflict")
-	l.tie(old, named("second", "x")).want(t, 200, "")
+	l.tie(old, sourceMember("second", "x")).want(t, 409, "conflict")
+	l.tie(old, sourceMember(issuer, "old")).want(t, 200, "")
+	l.tie(old, sourceMember(issuer, "x")).want(t, 409, "conflict")
+	l.tie(old, sourceMember("second", "x")).want(t, 200, "")
 
 	l.call("PUT", "/v1/schema", schema(1, `"type":"text","lines":true`)).want(t, 200, "")
-	l.shows(l.upsert(200, source("old", "", `a\nb\r\nc`)), `a\nb\r\nc`)
-	l.call("PUT", bySource, source("old", "", `a\rb`)).want(t, 422, "schema")
+	l.wantValues(l.upsert(200, upsertBody("old", "", `a\nb\r\nc`)), `a\nb\r\nc`)
+	l.call("PUT", bySource, upsertBody("old", "", `a\rb`)).want(t, 422, "schema")
 	l.call("PUT", "/v1/schema", schema(2, `"type":"text"`)).want(t, 422, "schema")
 }
 
 func TestARestoreKeepsTiesButNotOfTheErased(t *testing.T) {
-	l := newLone(t, "continuous")
+	l := newSingleNode(t, "continuous")
 	kept, gone := l.deposit(ada), l.deposit(ada)
-	l.tie(kept, named(issuer, "kept")).want(t, 200, "")
-	l.tie(gone, named(issuer, "gone")).want(t, 200, "")
+	l.tie(kept, sourceMember(issuer, "kept")).want(t, 200, "")
+	l.tie(gone, sourceMember(issuer, "gone")).want(t, 200, "")
 	backup := t.TempDir()
 	l.restart(func() error { return os.CopyFS(backup, os.DirFS(l.folder)) })
-	l.about("DELETE", gone, "").want(t, 200, "")
+	l.callByID("DELETE", gone, "").want(t, 200, "")
 	l.restart(l.loseShards)
 	l.recover(backup)
-	_, err := l.node.Desk().AcceptLoss(t.Context(), "operator", []cloakroom.ShardID{0}, true)
+	_, err := l.node.Operators().AcceptLoss(t.Context(), "operator", []cloakroom.ShardID{0}, true)
 	l.must(err)
-	if l.post("/lookup", 200, named(issuer, "kept")).ID != kept.ID || l.post("", 201, source("gone", "", "Ada")).ID == gone.ID {
+	if l.post("/lookup", 200, sourceMember(issuer, "kept")).ID != kept.ID || l.post("", 201, upsertBody("gone", "", "Ada")).ID == gone.ID {
 		t.Error("a source leads to the wrong person")
 	}
 }

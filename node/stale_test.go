@@ -17,7 +17,7 @@ func TestANodeWithAnOldViewAnswersNobody(t *testing.T) {
 	t.Parallel()
 	var u [3]uptime
 	i := 0
-	nodes := openMany(t, 3, func(cfg *node.Config) { cfg.Uptime, i = u[i].now, i+1 })
+	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.Uptime, i = u[i].now, i+1 })
 	last := nodes[2]
 	d := last.deposit(ada)
 	page := `{"ids":["` + d.ID + `"],"fields":["display_name"]}`

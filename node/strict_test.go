@@ -12,8 +12,8 @@ import (
 	"cloakroom/node/operator"
 )
 
-// byTwo runs an action, which must be held back, has access-2 approve it, and runs it again.
-func (h *house) byTwo(action func() error) {
+// withApproval runs an action, which must be held back, has access-2 approve it, and runs it again.
+func (h *testNode) withApproval(action func() error) {
 	h.t.Helper()
 	if err := action(); !errors.Is(err, cloakroom.ErrApproval) {
 		h.t.Fatalf("by one person: got %v, want %v", err, cloakroom.ErrApproval)
@@ -24,23 +24,23 @@ func (h *house) byTwo(action func() error) {
 	}
 }
 
-func (h *house) approveNewest() {
+func (h *testNode) approveNewest() {
 	h.t.Helper()
-	list, err := h.node.Desk().Approvals(h.t.Context())
+	list, err := h.node.Operators().Approvals(h.t.Context())
 	if err != nil || len(list) == 0 {
 		h.t.Fatalf("approvals: %v, %v", list, err)
 	}
-	if _, err := h.node.Desk().Decide(h.t.Context(), "access-2", list[len(list)-1].Hash, false); err != nil {
+	if _, err := h.node.Operators().Decide(h.t.Context(), "access-2", list[len(list)-1].Hash, false); err != nil {
 		h.t.Fatal(err)
 	}
 }
 
-// grantedBy creates a principal, which must take that many people, and returns its header.
-func (h *house) grantedBy(persons int, g operator.Grant) []string {
+// createWithApprovals creates a principal, which must take that many people, and returns its header.
+func (h *testNode) createWithApprovals(persons int, g operator.Grant) []string {
 	h.t.Helper()
-	asked, err := h.node.Desk().Ask(h.t.Context(), "access-1", drawn(g, "token-"+g.Name))
+	asked, err := h.node.Operators().Ask(h.t.Context(), "access-1", withTokenHash(g, "token-"+g.Name))
 	if err == nil && asked.Hash != "" {
-		err = h.node.Desk().Approve(h.t.Context(), "access-2", g.Name, asked.Hash)
+		err = h.node.Operators().Approve(h.t.Context(), "access-2", g.Name, asked.Hash)
 	}
 	if err != nil || (asked.Hash != "") != (persons == 2) {
 		h.t.Fatalf("%s: %v; it waited: %v", g.Name, err, asked.Hash != "")
@@ -48,8 +48,8 @@ func (h *house) grantedBy(persons int, g operator.Grant) []string {
 	return []string{"Authorization", "Bearer token-" + g.Name}
 }
 
-// conflictsInABatch repeats the batch, because after a stall its item can fail in other ways.
-func (h *house) conflictsInABatch(id, body string, as []string) {
+// wantBatchConflict repeats the batch, because after a stall its item can fail in other ways.
+func (h *testNode) wantBatchConflict(id, body string, as []string) {
 	h.t.Helper()
 	await(h.t, "a batch answers with a conflict", func() bool {
 		batch := h.call("POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+id+`",`+body[1:]+`]}`, as...)
@@ -57,10 +57,10 @@ func (h *house) conflictsInABatch(id, body string, as []string) {
 	})
 }
 
-func (h *house) accessStatus() sysapi.AccessStatus {
+func (h *testNode) accessStatus() sysapi.AccessStatus {
 	h.t.Helper()
 	var s struct{ Access sysapi.AccessStatus }
-	text, err := h.node.Desk().Status()
+	text, err := h.node.Operators().Status()
 	if err := errors.Join(err, json.Unmarshal(text, &s)); err != nil {
 		h.t.Fatal(err)
 	}
@@ -69,8 +69,8 @@ func (h *house) accessStatus() sysapi.AccessStatus {
 
 func TestOnePersonCannotGiveAFieldAnotherPurpose(t *testing.T) {
 	t.Parallel()
-	h := open(t, people)
-	as := h.grantedBy(2, operator.Grant{Name: "pages", Actions: []string{"read"}, AllFields: true, Purposes: []string{"display"}})
+	h := mustStart(t, withOperators)
+	as := h.createWithApprovals(2, operator.Grant{Name: "pages", Actions: []string{"read"}, AllFields: true, Purposes: []string{"display"}})
 	id := h.deposit(`{"fields":{"display_name":"Ada","national_id":"X-77"}}`).ID
 	shown := func() bool {
 		return strings.Contains(h.call("GET", "/v1/subjects/"+id, "", append(as, "Cloakroom-Purpose", "display")...).want(t, 200, "").body, "X-77")
@@ -96,8 +96,8 @@ func TestOnePersonCannotGiveAFieldAnotherPurpose(t *testing.T) {
 
 func TestOnePersonsDepositorOnlyAddsPeople(t *testing.T) {
 	t.Parallel()
-	h := open(t, people)
-	as := h.grantedBy(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true})
+	h := mustStart(t, withOperators)
+	as := h.createWithApprovals(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true})
 	const body, fresh = `{"fields":{"display_name":"Mallory"}}`, "/v1/subjects/7d1e6c52-3b0a-4f8e-9c47-5a2b1d0e8f63"
 	d := h.deposit(ada)
 	keyed := append([]string{"Idempotency-Key", newKey()}, as...)
@@ -106,35 +106,35 @@ func TestOnePersonsDepositorOnlyAddsPeople(t *testing.T) {
 	h.call("PUT", "/v1/subjects/"+d.ID, body, as...).want(t, 409, "conflict")
 	h.call("PUT", "/v1/subjects/"+d.ID, body, keyed...).want(t, 409, "conflict")
 	h.call("PUT", "/v1/subjects/"+d.ID, body, append(as, "If-Match", `"`+d.Version+`"`)...).want(t, 403, "denied")
-	h.conflictsInABatch(d.ID, body, as)
+	h.wantBatchConflict(d.ID, body, as)
 	if h.resolve([]string{d.ID}, `["display_name"]`).Subjects[d.ID]["display_name"] != "Ada Lovelace" {
 		t.Error("it replaced somebody")
 	}
-	h.byTwo(func() error { return h.node.Desk().Confirm(t.Context(), "access-1", "sign-up") })
+	h.withApproval(func() error { return h.node.Operators().Confirm(t.Context(), "access-1", "sign-up") })
 	h.call("PUT", "/v1/subjects/"+d.ID, body, as...).want(t, 200, "")
 }
 
 func TestErasingAPersonTakesAllFields(t *testing.T) {
 	t.Parallel()
-	h := open(t, people)
+	h := mustStart(t, withOperators)
 	path := "/v1/subjects/" + h.deposit(ada).ID
-	some := h.grantedBy(2, operator.Grant{Name: "mail", Actions: []string{"erase"}, Fields: []string{"email"}})
+	some := h.createWithApprovals(2, operator.Grant{Name: "mail", Actions: []string{"erase"}, Fields: []string{"email"}})
 	h.call("DELETE", path, "", some...).want(t, 403, "denied")
 	h.call("GET", path, "").want(t, 200, "")
-	h.call("DELETE", path, "", h.grantedBy(2, operator.Grant{Name: "office", Actions: []string{"erase"}})...).want(t, 200, "")
+	h.call("DELETE", path, "", h.createWithApprovals(2, operator.Grant{Name: "office", Actions: []string{"erase"}})...).want(t, 200, "")
 }
 
 func TestALenientClusterBecomesStrict(t *testing.T) {
 	t.Parallel()
-	h := open(t, people)
-	desk := h.node.Desk()
-	h.byTwo(func() error { return desk.ChangeSetting(t.Context(), "operator", "access.strict", "false") })
-	sync := h.grantedBy(1, operator.Grant{Name: "sync", Actions: []string{"deposit", "update", "erase"}, AllFields: true, AllIssuers: true})
-	mail := h.grantedBy(1, operator.Grant{Name: "mail", Actions: []string{"erase"}, Fields: []string{"email"}})
+	h := mustStart(t, withOperators)
+	desk := h.node.Operators()
+	h.withApproval(func() error { return desk.ChangeSetting(t.Context(), "operator", "access.strict", "false") })
+	sync := h.createWithApprovals(1, operator.Grant{Name: "sync", Actions: []string{"deposit", "update", "erase"}, AllFields: true, AllIssuers: true})
+	mail := h.createWithApprovals(1, operator.Grant{Name: "mail", Actions: []string{"erase"}, Fields: []string{"email"}})
 	works := func(want bool) {
 		t.Helper()
 		path := "/v1/subjects/" + h.deposit(ada).ID
-		for _, c := range [][3]string{{"PUT", bySource, source("s", "", "Ada")}, {"PATCH", path, ada}, {"PUT", path, ada}, {"DELETE", path, ""}} {
+		for _, c := range [][3]string{{"PUT", bySource, upsertBody("s", "", "Ada")}, {"PATCH", path, ada}, {"PUT", path, ada}, {"DELETE", path, ""}} {
 			var got int
 			await(t, "a definite answer", func() bool {
 				got = h.call(c[0], c[1], c[2], sync...).status
@@ -154,7 +154,7 @@ func TestALenientClusterBecomesStrict(t *testing.T) {
 		t.Fatal(err)
 	}
 	works(false)
-	h.byTwo(func() error { return desk.Confirm(t.Context(), "access-1", "sync") })
+	h.withApproval(func() error { return desk.Confirm(t.Context(), "access-1", "sync") })
 	works(true)
 	if s := h.accessStatus(); !s.Strict || !slices.Equal(s.NeedApproval, []string{"mail"}) {
 		t.Errorf("status: %+v", s)
@@ -163,13 +163,13 @@ func TestALenientClusterBecomesStrict(t *testing.T) {
 
 func TestAnErasureInAnotherDomainDoesNotShow(t *testing.T) {
 	t.Parallel()
-	h := open(t, twoShops)
+	h := mustStart(t, withTwoShops)
 	var ids []string
 	for _, who := range []string{"living", "living alias", "erased", "erased alias"} {
 		if strings.HasSuffix(who, "alias") {
-			h.upsert(201, source(who, "shop", "Ada"), asShop...)
+			h.upsert(201, upsertBody(who, "shop", "Ada"), asShop...)
 		}
-		id := h.upsert(201, source(who, "clinic", "Ada"), asClinic...).ID
+		id := h.upsert(201, upsertBody(who, "clinic", "Ada"), asClinic...).ID
 		if ids = append(ids, id); strings.HasPrefix(who, "erased") {
 			h.call("DELETE", "/v1/subjects/"+id, "", asClinic...).want(t, 200, "")
 			h.call("PUT", "/v1/subjects/"+id, `{"domain":"clinic",`+ada[1:], asClinic...).want(t, 409, "erased")
@@ -180,6 +180,6 @@ func TestAnErasureInAnotherDomainDoesNotShow(t *testing.T) {
 		h.call("PUT", "/v1/subjects/"+id, body, asShop...).want(t, 409, "conflict")
 		h.call("PUT", "/v1/subjects/"+id, body, append(asShop, "If-Match", `"00000000000000aa"`)...).want(t, 412, "version")
 		h.call("PUT", "/v1/subjects/"+id, body, append(asShop, "If-None-Match", "*")...).want(t, 412, "version")
-		h.conflictsInABatch(id, body, asShop)
+		h.wantBatchConflict(id, body, asShop)
 	}
 }

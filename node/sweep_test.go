@@ -11,9 +11,9 @@ import (
 
 // The sweep goes on with other shards when one has no leader any more.
 func TestAShardWithoutAMajorityHoldsNoSweepUp(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 3, nil)
+	nodes := mustStartCluster(t, 3, nil)
 	const text = "0b8c3a52-6f0e-4f7e-9d8b-3f3a5f6b7c8d"
 	id, err := cloakroom.ParsePseudonym([]byte(text))
 	if err != nil {

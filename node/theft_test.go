@@ -28,9 +28,9 @@ import (
 	"cloakroom/node/internal/join"
 )
 
-// thief opens a port with the TLS key and the certificate of a copied folder.
+// openStolenPort opens a port with the TLS key and the certificate of a copied folder.
 // It says that it is that life of the node, and has no keys but made-up ones.
-func thief(t *testing.T, of *node.Node, name, folder, life string, welcome func(context.Context, peer.AnonymousCaller, []byte) []byte) *peer.Port {
+func openStolenPort(t *testing.T, of *node.Node, name, folder, life string, welcome func(context.Context, peer.AnonymousCaller, []byte) []byte) *peer.Port {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(filepath.Join(folder, "node.crt"), filepath.Join(folder, "node.key"))
 	if err != nil {
@@ -44,7 +44,7 @@ func thief(t *testing.T, of *node.Node, name, folder, life string, welcome func(
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(root)
 	port, err := peer.Open(peer.Config{
-		Cluster: of.ViewNow().ClusterID, Node: name, Incarnation: life, Certificate: pair, Roots: roots, Listen: "127.0.0.1:0", Now: time.Now,
+		Cluster: of.DirectoryView().ClusterID, Node: name, Incarnation: life, Certificate: pair, Roots: roots, Listen: "127.0.0.1:0", Now: time.Now,
 		Resolve: func(string) (string, string, bool) { return of.ClusterAddr(), of.Life(), true },
 		Admit:   func(string, string) error { return nil },
 		Handle:  func(context.Context, peer.Peer, uint8, []byte) ([]byte, error) { return nil, nil },
@@ -64,20 +64,20 @@ func TestACopiedFolderIsNotTheNode(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Shards = 1
-	initialise(t, cfg)
+	mustInit(t, cfg)
 	n := openNode(t, folderConfig(cfg))
 	if err := n.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	_, who, err := thief(t, n, "n1", cfg.Folder, "00000000000000000000000000000001", nil).
+	_, who, err := openStolenPort(t, n, "n1", cfg.Folder, "00000000000000000000000000000001", nil).
 		CallAt(ctx, n.ClusterAddr(), uint8(wire.Ping), (&wire.PingRequest{}).Append(nil))
 	if err != nil || who.Incarnation != n.Life() {
 		t.Fatalf("the node does not say who it is: %+v, %v", who, err)
 	}
 
-	port := thief(t, n, "n1", cfg.Folder, who.Incarnation, nil)
+	port := openStolenPort(t, n, "n1", cfg.Folder, who.Incarnation, nil)
 	data, err := (&directory.Command{PutDomain: &directory.PutDomain{Name: "thieves"}}).Append(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -100,25 +100,25 @@ func TestACopiedFolderIsNotTheNode(t *testing.T) {
 			t.Errorf("%s as a guest: %v", method, err)
 		}
 	}
-	if domains := n.ViewNow().Domains; len(domains) > 1 {
+	if domains := n.DirectoryView().Domains; len(domains) > 1 {
 		t.Errorf("domains %+v", domains)
 	}
 }
 
-// detour is an address whose visitors are sent on, and later elsewhere: those
+// tcpProxy is an address whose visitors are sent on, and later elsewhere: those
 // who came before stay where they are.
-type detour struct {
+type tcpProxy struct {
 	net.Listener
 	to atomic.Pointer[string]
 }
 
-func newDetour(t *testing.T, to string) *detour {
+func newTCPProxy(t *testing.T, to string) *tcpProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &detour{Listener: l}
+	d := &tcpProxy{Listener: l}
 	d.to.Store(&to)
 	var running sync.WaitGroup
 	running.Go(func() { // ends with the listener
@@ -127,14 +127,14 @@ func newDetour(t *testing.T, to string) *detour {
 			if err != nil {
 				return
 			}
-			running.Go(func() { d.lead(from) }) // ends with the nodes
+			running.Go(func() { d.forward(from) }) // ends with the nodes
 		}
 	})
 	t.Cleanup(func() { l.Close(); running.Wait() })
 	return d
 }
 
-func (d *detour) lead(from net.Conn) {
+func (d *tcpProxy) forward(from net.Conn) {
 	defer from.Close()
 	to, err := net.Dial("tcp", *d.to.Load())
 	if err != nil {
@@ -155,13 +155,13 @@ func (d *detour) lead(from net.Conn) {
 // the node runs: its life before has not ended, whoever answers there.
 func TestACopyBesideItsNodeGetsNoKeys(t *testing.T) {
 	t.Parallel()
-	e := openEntrance(t, nil)
-	cfg := e.newcomerConfig("n2", e.token())
-	way := newDetour(t, cfg.Network.Listen)
+	e := startJoinCluster(t, nil)
+	cfg := e.joinerConfig("n2", e.token())
+	way := newTCPProxy(t, cfg.Network.Listen)
 	cfg.Network.Advertise = way.Addr().String()
 	c := e.start(cfg)
-	c.in()
-	e.settled(2)
+	c.waitReady()
+	e.waitSettled(2)
 
 	await(t, "a copy during which no file was renamed", func() bool {
 		cfg.Folder = filepath.Join(t.TempDir(), "copied")
@@ -177,7 +177,7 @@ func TestACopyBesideItsNodeGetsNoKeys(t *testing.T) {
 	}
 	cfg.Network = &node.Network{Listen: freePort(t), Advertise: cfg.Network.Advertise}
 	way.to.Store(&cfg.Network.Listen)
-	if err := e.start(cfg).out(); !strings.Contains(err.Error(), "n2 runs, and somebody else answers at its address") {
+	if err := e.start(cfg).waitFailed(); !strings.Contains(err.Error(), "n2 runs, and somebody else answers at its address") {
 		t.Error("the copy:", err)
 	}
 	if !strings.Contains(e.logs.String(), "the keys were not handed over") {
@@ -189,11 +189,11 @@ func TestACopyBesideItsNodeGetsNoKeys(t *testing.T) {
 // the thief was shown the join token, and joined with it himself.
 func TestAStolenKeyCollectsNoTokens(t *testing.T) {
 	t.Parallel()
-	e := openEntrance(t, nil)
-	c := e.start(e.newcomerConfig("n2", e.token()))
-	c.in()
+	e := startJoinCluster(t, nil)
+	c := e.start(e.joinerConfig("n2", e.token()))
+	c.waitReady()
 	shown := make(chan []byte, 1)
-	port := thief(t, c.node, "n2", c.cfg.Folder, c.node.Life(), func(_ context.Context, _ peer.AnonymousCaller, request []byte) []byte {
+	port := openStolenPort(t, c.node, "n2", c.cfg.Folder, c.node.Life(), func(_ context.Context, _ peer.AnonymousCaller, request []byte) []byte {
 		select {
 		case shown <- bytes.Clone(request):
 		default:
@@ -210,7 +210,7 @@ func TestAStolenKeyCollectsNoTokens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e.start(e.newcomerConfig("n3", text))
+	e.start(e.joinerConfig("n3", text))
 	var request []byte
 	select {
 	case request = <-shown:

@@ -19,21 +19,21 @@ import (
 func TestAnOldTokenEndsWithItsStreamAndLeavesItsKeys(t *testing.T) {
 	t.Parallel()
 	var ahead atomic.Int64
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 	})
-	tokens, name := h.node.Desk(), h.node.ViewNow().Principals[0].Name
-	post := func(token string) answer {
+	tokens, name := h.node.Operators(), h.node.DirectoryView().Principals[0].Name
+	post := func(token string) response {
 		return h.call("POST", "/v1/subjects", ada, "Authorization", "Bearer "+token, "Idempotency-Key", "k")
 	}
 	first, old := post(allToken).want(t, 201, "").body, allToken
 	for next, end := range map[string]func(){
 		"by-the-clock": func() { ahead.Add(int64(time.Hour)) },
-		"by-command":   func() { insisted(t, func() error { return tokens.EndOld(t.Context(), name, name) }) },
+		"by-command":   func() { retryCommand(t, func() error { return tokens.EndOld(t.Context(), name, name) }) },
 	} {
 		rotate := sync.OnceFunc(func() {
-			insisted(t, func() error {
-				_, err := tokens.Rotate(t.Context(), name, name, sysapi.Rotation{TokenHash: drawn(renderer(), next).TokenHash, Overlap: "1h"})
+			retryCommand(t, func() error {
+				_, err := tokens.Rotate(t.Context(), name, name, sysapi.Rotation{TokenHash: withTokenHash(rendererGrant(), next).TokenHash, Overlap: "1h"})
 				return err
 			})
 			if post(old).want(t, 201, "").body != first || post(next).want(t, 201, "").body != first {
@@ -41,7 +41,7 @@ func TestAnOldTokenEndsWithItsStreamAndLeavesItsKeys(t *testing.T) {
 			}
 			end()
 		})
-		err := h.as(old, nil).Events(t.Context(), client.Watch{}, func(client.Event) error { rotate(); return nil })
+		err := h.clientWith(old, nil).Events(t.Context(), client.Watch{}, func(client.Event) error { rotate(); return nil })
 		if !errors.Is(err, cloakroom.ErrUnauthenticated) {
 			t.Errorf("the stream ended with %v", err)
 		}
@@ -53,11 +53,11 @@ func TestAnOldTokenEndsWithItsStreamAndLeavesItsKeys(t *testing.T) {
 
 func TestOnlyOneExchangeOfACodeWins(t *testing.T) {
 	t.Parallel()
-	h := open(t, people)
+	h := mustStart(t, withOperators)
 	const code = "a-code-for-one-use"
-	grant := drawn(sysapi.Grant{Name: "probe", Actions: []string{"status"}, Wrap: "1h"}, code)
+	grant := withTokenHash(sysapi.Grant{Name: "probe", Actions: []string{"status"}, Wrap: "1h"}, code)
 	codeFile := filepath.Join(t.TempDir(), "code")
-	if _, err := h.node.Desk().Ask(t.Context(), "access-1", grant); err != nil || os.WriteFile(codeFile, []byte(code), 0o600) != nil {
+	if _, err := h.node.Operators().Ask(t.Context(), "access-1", grant); err != nil || os.WriteFile(codeFile, []byte(code), 0o600) != nil {
 		t.Fatal("no code", err)
 	}
 	h.call("GET", "/v1/sys/status", "", "Authorization", "Bearer "+code).want(t, 401, "unauthenticated")
@@ -65,7 +65,7 @@ func TestOnlyOneExchangeOfACodeWins(t *testing.T) {
 	h.call("POST", "/v1/token", "", "Authorization", "Bearer "+code, "Cloakroom-Token-Hash", "").want(t, 400, "malformed")
 
 	// Two machines race, each with three processes that share a file.
-	c := h.as("none", func(cfg *client.Config) { cfg.Total = time.Minute })
+	c := h.clientWith("none", func(cfg *client.Config) { cfg.Total = time.Minute })
 	files := [...]string{codeFile + ".a", codeFile + ".b"}
 	var won [2]atomic.Int32
 	var all sync.WaitGroup
@@ -88,7 +88,7 @@ func TestOnlyOneExchangeOfACodeWins(t *testing.T) {
 	}
 	token, err := c.TokenFromCode(t.Context(), codeFile, winner)
 	if err == nil {
-		_, err = h.as("none", func(cfg *client.Config) { cfg.Token = token }).Status(t.Context())
+		_, err = h.clientWith("none", func(cfg *client.Config) { cfg.Token = token }).Status(t.Context())
 	}
 	if err != nil {
 		t.Error(err)
@@ -107,7 +107,7 @@ func TestOnlyOneExchangeOfACodeWins(t *testing.T) {
 
 // BenchmarkAuthenticate is the check that a request with a body passes twice.
 func BenchmarkAuthenticate(b *testing.B) {
-	front, token := openBench(b).Front(), []byte(allToken)
+	front, token := startBenchNode(b).APIService(), []byte(allToken)
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := front.Authenticate(token); err != nil {

@@ -20,7 +20,7 @@ func TestMeasureAMonthOfLogs(t *testing.T) {
 		t.Skip("writes 1 GB; set MEASURE=1")
 	}
 	dir := t.TempDir()
-	nodes := openMany(t, 3, func(cfg *node.Config) { cfg.AuditFile = filepath.Join(dir, cfg.Name, "audit.log") })
+	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.AuditFile = filepath.Join(dir, cfg.Name, "audit.log") })
 	ids := []cloakroom.Pseudonym{idOf(t, nodes[0].deposit(ada).ID)}
 	for len(ids) < 10_000 {
 		ids = append(ids, idOf(t, newID()))

@@ -24,7 +24,7 @@ func idOf(t *testing.T, text string) cloakroom.Pseudonym {
 }
 
 // wantReaders asks who has read somebody. It asks again while a stall causes other gaps.
-func (h *house) wantReaders(id, gap string, want ...string) {
+func (h *testNode) wantReaders(id, gap string, want ...string) {
 	h.t.Helper()
 	var got sysapi.Readers
 	defer func() {
@@ -48,16 +48,16 @@ func (h *house) wantReaders(id, gap string, want ...string) {
 func TestReadersAreFoundOnAllNodesUnderAllPseudonyms(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	nodes := openMany(t, 3, func(cfg *node.Config) {
-		twoShops(cfg)
+	nodes := mustStartCluster(t, 3, func(cfg *node.Config) {
+		withTwoShops(cfg)
 		cfg.Shards, cfg.AuditFile, cfg.AuditMaxSize = 1, filepath.Join(dir, cfg.Name, "audit.log"), 1000
 	})
 	h := nodes[0]
-	first := h.upsert(201, source("ada", "shop", "Ada"), "Idempotency-Key", "1").ID
-	alias := h.upsert(201, source("ada", "clinic", "Ada"), "Idempotency-Key", "2").ID
+	first := h.upsert(201, upsertBody("ada", "shop", "Ada"), "Idempotency-Key", "1").ID
+	alias := h.upsert(201, upsertBody("ada", "clinic", "Ada"), "Idempotency-Key", "2").ID
 	unread := h.deposit(ada).ID
-	nodes[1].latest([]string{first, unread}, `["display_name"]`, asShop...) // unread is of another domain
-	nodes[2].latest([]string{alias}, `["display_name"]`, asClinic...)
+	nodes[1].resolveLatest([]string{first, unread}, `["display_name"]`, asShop...) // unread is of another domain
+	nodes[2].resolveLatest([]string{alias}, `["display_name"]`, asClinic...)
 	both := []string{"shop@127.0.0.1", "clinic@127.0.0.1"}
 	h.wantReaders(first, "", both...)
 	h.wantReaders(alias, "", both...)
@@ -75,7 +75,7 @@ func TestReadersAreFoundOnAllNodesUnderAllPseudonyms(t *testing.T) {
 		return seen.Complete && len(seen.People) == 1 && seen.People[0].ID == alias && strings.Contains(log, `"clinic"`) && !strings.Contains(log, alias)
 	})
 
-	h.insist("DELETE", "/v1/subjects/"+first, "").want(t, 200, "")
+	h.callWithRetry("DELETE", "/v1/subjects/"+first, "").want(t, 200, "")
 	h.wantReaders(first, "", both...)
 	h.wantReaders(alias, "", both...)
 

@@ -10,18 +10,18 @@ import (
 	"cloakroom/node"
 )
 
-func uniqueEmail(cfg *node.Config) { cfg.Schema[1].Unique = true }
+func withUniqueEmail(cfg *node.Config) { cfg.Schema[1].Unique = true }
 
 func withEmail(email string) string { return `{"fields":{"email":"` + email + `"}}` }
 
 func sourceWithEmail(who, domain, email string) string {
-	return strings.Replace(source(who, domain, "Ada"), `"fields":{`, `"fields":{"email":"`+email+`",`, 1)
+	return strings.Replace(upsertBody(who, domain, "Ada"), `"fields":{`, `"fields":{"email":"`+email+`",`, 1)
 }
 
 func TestAUniqueValueHasOnePerson(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) { uniqueEmail(cfg); twoShops(cfg) })
-	taken := func(a answer) {
+	h := mustStart(t, func(cfg *node.Config) { withUniqueEmail(cfg); withTwoShops(cfg) })
+	taken := func(a response) {
 		t.Helper()
 		if a.want(t, 409, "value-taken"); !strings.Contains(a.body, "field email") || strings.Contains(a.body, "@") {
 			t.Errorf("the problem says %s", a.body)
@@ -33,23 +33,23 @@ func TestAUniqueValueHasOnePerson(t *testing.T) {
 		t.Error("a retry made another person")
 	}
 	taken(h.call("POST", "/v1/subjects", withEmail("A@Example.org")))
-	taken(h.on("PUT", b, "", withEmail("a@example.org")))
-	taken(h.on("PATCH", b, "", withEmail("a@example.org")))
+	taken(h.callSubject("PUT", b, "", withEmail("a@example.org")))
+	taken(h.callSubject("PATCH", b, "", withEmail("a@example.org")))
 	taken(h.call("PUT", bySource, sourceWithEmail("s", "shop", "a@example.org"), asShop...))
-	h.on("PUT", a, "", withEmail("A@example.org")).want(t, 200, "")
-	h.on("PUT", a, "", withEmail("a@example.org"), ifMatch(a.Version)...).want(t, 412, "version")
+	h.callSubject("PUT", a, "", withEmail("A@example.org")).want(t, 200, "")
+	h.callSubject("PUT", a, "", withEmail("a@example.org"), ifMatch(a.Version)...).want(t, 412, "version")
 	if got := h.node.Records(); got != records {
 		t.Errorf("%d records are left over", got-records)
 	}
 
-	h.flag(a, `{"restrictions":{"support":true}}`)
+	h.setFlags(a, `{"restrictions":{"support":true}}`)
 	taken(h.call("POST", "/v1/subjects", withEmail("a@example.org")))
-	h.on("PATCH", a, "", withEmail("c@example.org")).want(t, 200, "")
-	h.on("PATCH", b, "", withEmail("a@example.org")).want(t, 200, "")
-	h.on("DELETE", b, "", "").want(t, 200, "")
+	h.callSubject("PATCH", a, "", withEmail("c@example.org")).want(t, 200, "")
+	h.callSubject("PATCH", b, "", withEmail("a@example.org")).want(t, 200, "")
+	h.callSubject("DELETE", b, "", "").want(t, 200, "")
 	h.upsert(201, sourceWithEmail("s", "shop", "a@example.org"))
 	alias := h.upsert(201, sourceWithEmail("s", "clinic", "a@example.org"))
-	h.on("PUT", alias, "", `{"domain":"clinic","fields":{"email":"a@example.org"}}`, asClinic...).want(t, 200, "")
+	h.callSubject("PUT", alias, "", `{"domain":"clinic","fields":{"email":"a@example.org"}}`, asClinic...).want(t, 200, "")
 	h.post("", 200, sourceWithEmail("s", "shop", "c@example.org")) // it stores nothing
 
 	var batch struct {
@@ -63,21 +63,21 @@ func TestAUniqueValueHasOnePerson(t *testing.T) {
 }
 
 func TestAnExpiredValueIsFreeAndNotFound(t *testing.T) {
-	a := openAgeing(t)
+	a := startRetentionNode(t)
 	a.changeField("email", map[string]any{"unique": true}).want(t, 200, "")
 	a.deposit(`{"fields":{"email":"ada@example.org","phone":"+4930123456"}}`)
 	held := a.deposit(withEmail("held@example.org"))
-	a.flag(held, `{"hold":true}`)
+	a.setFlags(held, `{"hold":true}`)
 	a.call("POST", "/v1/subjects", withEmail("held@example.org")).want(t, 409, "value-taken")
-	a.pass(11)
-	a.finds(hasEmail("ada@example.org"), nil)
-	a.finds(hasEmail("ada@example.org"), only(a.deposit(ada)))
-	a.finds(hasEmail("held@example.org"), only(a.deposit(withEmail("held@example.org"))))
+	a.advance(11)
+	a.wantFound(hasEmail("ada@example.org"), nil)
+	a.wantFound(hasEmail("ada@example.org"), only(a.deposit(ada)))
+	a.wantFound(hasEmail("held@example.org"), only(a.deposit(withEmail("held@example.org"))))
 }
 
 func TestUniqueIsRefusedOverDuplicates(t *testing.T) {
 	t.Parallel()
-	h := open(t, nil)
+	h := mustStart(t, nil)
 	ids := h.depositAll([]string{withEmail("a@example.org"), withEmail("A@example.org"), ada, ada, ada, withEmail("b@example.org")})
 	unique := map[string]any{"unique": true}
 	if a := h.changeField("email", unique).want(t, 422, "schema"); !strings.Contains(a.body, "shared values: 2, people who have them: 5") {
@@ -96,10 +96,10 @@ func TestUniqueIsRefusedOverDuplicates(t *testing.T) {
 }
 
 func TestRacingWritersOnFiveNodesGetAValueOnce(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	nodes := openMany(t, 5, uniqueEmail)
-	race := func(write func(h *house, i int) answer) []int {
+	nodes := mustStartCluster(t, 5, withUniqueEmail)
+	race := func(write func(h *testNode, i int) response) []int {
 		statuses := make([]int, 2*len(nodes))
 		var writers sync.WaitGroup
 		for i := range statuses {
@@ -117,14 +117,16 @@ func TestRacingWritersOnFiveNodesGetAValueOnce(t *testing.T) {
 			nodes = nodes[:4]
 		}
 		email, login := fmt.Sprint(round, "@example.org"), fmt.Sprint(round, "@login.example.org")
-		got := race(func(h *house, i int) answer {
-			return h.insist("POST", "/v1/subjects", withEmail(email), "Idempotency-Key", fmt.Sprint(round, "-", i))
+		got := race(func(h *testNode, i int) response {
+			return h.callWithRetry("POST", "/v1/subjects", withEmail(email), "Idempotency-Key", fmt.Sprint(round, "-", i))
 		})
-		if got[0] != 201 || got[1] != 409 || got[len(got)-1] != 409 || len(nodes[0].found(hasEmail(email), linearizable...)) != 1 {
+		if got[0] != 201 || got[1] != 409 || got[len(got)-1] != 409 || len(nodes[0].searchAll(hasEmail(email), linearizable...)) != 1 {
 			t.Errorf("people who want one address: %v", got)
 		}
-		got = race(func(h *house, _ int) answer { return h.insist("PUT", bySource, sourceWithEmail(login, "", login)) })
-		if got[len(got)-1] > 201 || len(nodes[0].found(hasEmail(login), linearizable...)) != 1 {
+		got = race(func(h *testNode, _ int) response {
+			return h.callWithRetry("PUT", bySource, sourceWithEmail(login, "", login))
+		})
+		if got[len(got)-1] > 201 || len(nodes[0].searchAll(hasEmail(login), linearizable...)) != 1 {
 			t.Errorf("first logins of one person: %v", got)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 
 const bySource = "/v1/subjects/by-source"
 
-// source is the body of an upsert of one person with that name.
-func source(subject, domain, name string) string {
+// upsertBody is the body of an upsert of one person with that name.
+func upsertBody(subject, domain, name string) string {
 	if domain != "" {
 		domain = `"domain":"` + domain + `",`
 	}
@@ -22,14 +22,14 @@ func source(subject, domain, name string) string {
 }
 
 // upsert calls with a status in mind.
-func (h *house) upsert(status int, body string, headers ...string) (d deposited) {
+func (h *testNode) upsert(status int, body string, headers ...string) (d deposited) {
 	h.t.Helper()
 	h.call("PUT", bySource, body, headers...).want(h.t, status, "").decode(h.t, &d)
 	return d
 }
 
-// twoShops is a cluster with two domains, and a principal for each.
-func twoShops(cfg *node.Config) {
+// withTwoShops is a cluster with two domains, and a principal for each.
+func withTwoShops(cfg *node.Config) {
 	cfg.Domains = []string{"shop", "clinic"}
 	for i, name := range cfg.Domains {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: directory.Grant{
@@ -45,11 +45,11 @@ var (
 )
 
 func TestUpsertMakesFindsAndReplaces(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	before, who := h.node.Subjects(), newKey()
-	d := h.upsert(201, source(who, "", "Ada Lovelace"))
+	d := h.upsert(201, upsertBody(who, "", "Ada Lovelace"))
 	h.call("PATCH", "/v1/subjects/"+d.ID, `{"fields":{"email":"ada@example.org"}}`).want(t, 200, "")
-	again := h.upsert(200, source(who, "default", "Ada King"))
+	again := h.upsert(200, upsertBody(who, "default", "Ada King"))
 	if again.ID != d.ID || again.Version == d.Version {
 		t.Errorf("the second time: %+v, want the id and another version than %+v", again, d)
 	}
@@ -57,7 +57,7 @@ func TestUpsertMakesFindsAndReplaces(t *testing.T) {
 	if got := p.Subjects[d.ID]; got["display_name"] != "Ada King" || got["email"] != nil {
 		t.Errorf("after the second: %v, want the new name alone", got)
 	}
-	for _, other := range []string{source(who+"-2", "", "Grace Hopper"), strings.Replace(source(who, "", "Grace Hopper"), "login", "logon", 1)} {
+	for _, other := range []string{upsertBody(who+"-2", "", "Grace Hopper"), strings.Replace(upsertBody(who, "", "Grace Hopper"), "login", "logon", 1)} {
 		if got := h.upsert(201, other); got.ID == d.ID {
 			t.Error("another source has the same pseudonym")
 		}
@@ -68,36 +68,36 @@ func TestUpsertMakesFindsAndReplaces(t *testing.T) {
 }
 
 func TestUpsertHonoursKeyAndVersion(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	who, key := newKey(), newKey()
-	first := h.upsert(201, source(who, "", "Ada Lovelace"), "Idempotency-Key", key)
-	if again := h.upsert(200, source(who, "", "Ada Lovelace"), "Idempotency-Key", key); again != first {
+	first := h.upsert(201, upsertBody(who, "", "Ada Lovelace"), "Idempotency-Key", key)
+	if again := h.upsert(200, upsertBody(who, "", "Ada Lovelace"), "Idempotency-Key", key); again != first {
 		t.Errorf("a retry: %+v, want %+v", again, first)
 	}
-	h.call("PUT", bySource, source(who, "", "Ada King"), "Idempotency-Key", key).want(t, 422, "idempotency")
+	h.call("PUT", bySource, upsertBody(who, "", "Ada King"), "Idempotency-Key", key).want(t, 422, "idempotency")
 	// One key and one body for two people are two writes.
-	h.upsert(201, source(who+"-2", "", "Ada Lovelace"), "Idempotency-Key", key)
+	h.upsert(201, upsertBody(who+"-2", "", "Ada Lovelace"), "Idempotency-Key", key)
 
-	h.call("PUT", bySource, source(who, "", "Ada King"), "If-Match", `"0123456789abcdef"`).want(t, 412, "version")
-	h.call("PUT", bySource, source(who+"-3", "", "Ada King"), "If-Match", `"0123456789abcdef"`).want(t, 412, "version")
-	h.upsert(200, source(who, "", "Ada King"), "If-Match", `"`+first.Version+`"`)
+	h.call("PUT", bySource, upsertBody(who, "", "Ada King"), "If-Match", `"0123456789abcdef"`).want(t, 412, "version")
+	h.call("PUT", bySource, upsertBody(who+"-3", "", "Ada King"), "If-Match", `"0123456789abcdef"`).want(t, 412, "version")
+	h.upsert(200, upsertBody(who, "", "Ada King"), "If-Match", `"`+first.Version+`"`)
 }
 
 func TestUpsertIsRefused(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	before := h.node.Subjects()
 	for _, c := range []struct {
 		what, body, problem string
 		status              int
 	}{
-		{"issuer not granted", strings.Replace(source("s", "shop", "Ada"), "login", "logon", 1), "denied", 403},
-		{"domain not granted", source("s", "clinic", "Ada"), "denied", 403},
-		{"the default domain, not granted", source("s", "", "Ada"), "denied", 403},
-		{"domain that there is not", source("s", "moon", "Ada"), "denied", 403},
+		{"issuer not granted", strings.Replace(upsertBody("s", "shop", "Ada"), "login", "logon", 1), "denied", 403},
+		{"domain not granted", upsertBody("s", "clinic", "Ada"), "denied", 403},
+		{"the default domain, not granted", upsertBody("s", "", "Ada"), "denied", 403},
+		{"domain that there is not", upsertBody("s", "moon", "Ada"), "denied", 403},
 		{"no issuer", `{"subject":"s","domain":"shop","fields":{"display_name":"Ada"}}`, "malformed", 400},
-		{"empty subject", source("", "shop", "Ada"), "malformed", 400},
-		{"oversized subject", source(strings.Repeat("s", 1025), "shop", "Ada"), "malformed", 400},
-		{"undeclared field", strings.Replace(source("s", "shop", "Ada"), "display_name", "nick", 1), "schema", 422},
+		{"empty subject", upsertBody("", "shop", "Ada"), "malformed", 400},
+		{"oversized subject", upsertBody(strings.Repeat("s", 1025), "shop", "Ada"), "malformed", 400},
+		{"undeclared field", strings.Replace(upsertBody("s", "shop", "Ada"), "display_name", "nick", 1), "schema", 422},
 	} {
 		a := h.call("PUT", bySource, c.body, asShop...)
 		if a.status != c.status || a.problem() != "/problems/"+c.problem {
@@ -112,9 +112,9 @@ func TestUpsertIsRefused(t *testing.T) {
 
 // Issuer and subject are personal data: they stand in no log and no answer.
 func TestASourceIsShownNowhere(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	secret := "Marker-Of-A-Subject"
-	body := strings.Replace(source(secret, "shop", "Ada"), "https://login.example.org", "Marker-Of-An-Issuer", 1)
+	body := strings.Replace(upsertBody(secret, "shop", "Ada"), "https://login.example.org", "Marker-Of-An-Issuer", 1)
 	var answers strings.Builder
 	for _, headers := range [][]string{nil, asShop, {"Idempotency-Key", "k"}, {"If-Match", `"0123456789abcdef"`}} {
 		a := h.call("PUT", bySource, body, headers...)
@@ -130,14 +130,14 @@ func TestASourceIsShownNowhere(t *testing.T) {
 // Each domain has a pseudonym of its own for the person, and sees the person
 // under that one alone.
 func TestDomainsHavePseudonymsOfTheirOwn(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	before, who := h.node.Subjects(), newKey()
-	shop := h.upsert(201, source(who, "shop", "Ada Lovelace"), asShop...)
-	clinic := h.upsert(201, source(who, "clinic", "Ada King"), asClinic...)
+	shop := h.upsert(201, upsertBody(who, "shop", "Ada Lovelace"), asShop...)
+	clinic := h.upsert(201, upsertBody(who, "clinic", "Ada King"), asClinic...)
 	if shop.ID == clinic.ID {
 		t.Fatal("two domains share a pseudonym")
 	}
-	if again := h.upsert(200, source(who, "clinic", "Ada King"), asClinic...); again.ID != clinic.ID {
+	if again := h.upsert(200, upsertBody(who, "clinic", "Ada King"), asClinic...); again.ID != clinic.ID {
 		t.Error("another pseudonym the second time")
 	}
 	if got := h.node.Subjects() - before; got != 1 {
@@ -182,10 +182,10 @@ func TestDomainsHavePseudonymsOfTheirOwn(t *testing.T) {
 
 // Whatever is asked of an alias is done to the person.
 func TestAnAliasIsAsGoodAsAName(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	before, who := h.node.Subjects(), newKey()
-	shop := h.upsert(201, source(who, "shop", "Ada Lovelace"), asShop...)
-	clinic := h.upsert(201, source(who, "clinic", "Ada Lovelace"), asClinic...)
+	shop := h.upsert(201, upsertBody(who, "shop", "Ada Lovelace"), asShop...)
+	clinic := h.upsert(201, upsertBody(who, "clinic", "Ada Lovelace"), asClinic...)
 	path := "/v1/subjects/" + clinic.ID
 
 	var d deposited
@@ -216,11 +216,11 @@ func TestAnAliasIsAsGoodAsAName(t *testing.T) {
 // To erase one pseudonym erases the person, with its handles and all others;
 // whom the issuer sends again is somebody new.
 func TestErasingAnyPseudonymErasesThePerson(t *testing.T) {
-	h := hut(t)
+	h := sharedNode(t)
 	before, who := h.node.Subjects(), newKey()
 	for _, first := range []string{"shop", "clinic"} {
-		shop := h.upsert(201, source(who+first, "shop", "Ada Lovelace"), asShop...)
-		clinic := h.upsert(201, source(who+first, "clinic", "Ada Lovelace"), asClinic...)
+		shop := h.upsert(201, upsertBody(who+first, "shop", "Ada Lovelace"), asShop...)
+		clinic := h.upsert(201, upsertBody(who+first, "clinic", "Ada Lovelace"), asClinic...)
 		ids := map[string]string{"shop": shop.ID, "clinic": clinic.ID}
 		auth := map[string][]string{"shop": asShop, "clinic": asClinic}
 		receipt := h.call("DELETE", "/v1/subjects/"+ids[first], "", auth[first]...).want(t, 200, "").body
@@ -241,7 +241,7 @@ func TestErasingAnyPseudonymErasesThePerson(t *testing.T) {
 			h.call("DELETE", path, "", as...).want(t, 200, "")
 		}
 		for domain, id := range ids {
-			if d := h.upsert(201, source(who+first, domain, "Ada Lovelace"), auth[domain]...); d.ID == shop.ID || d.ID == clinic.ID {
+			if d := h.upsert(201, upsertBody(who+first, domain, "Ada Lovelace"), auth[domain]...); d.ID == shop.ID || d.ID == clinic.ID {
 				t.Errorf("%s: %s came back", domain, id)
 			}
 		}
@@ -253,8 +253,8 @@ func TestErasingAnyPseudonymErasesThePerson(t *testing.T) {
 
 // Two logins of one new person at two nodes are one person.
 func TestTwoLoginsAtOnceAreOnePerson(t *testing.T) {
-	nodes := town(t)
-	before, people := subjects(t, nodes), newKey()
+	nodes := sharedCluster(t)
+	before, people := countSubjects(t, nodes), newKey()
 	const count = 40
 	for person := range count {
 		ids := make([]string, 6)
@@ -264,9 +264,9 @@ func TestTwoLoginsAtOnceAreOnePerson(t *testing.T) {
 			if i >= 3 {
 				domain, auth = "clinic", asClinic
 			}
-			body := source(fmt.Sprint(people, "-", person), domain, "Ada")
+			body := upsertBody(fmt.Sprint(people, "-", person), domain, "Ada")
 			wait.Go(func() {
-				if a := h.insist("PUT", bySource, body, auth...); a.status == 200 || a.status == 201 {
+				if a := h.callWithRetry("PUT", bySource, body, auth...); a.status == 200 || a.status == 201 {
 					var d deposited
 					a.decode(t, &d)
 					ids[i] = d.ID
@@ -286,17 +286,17 @@ func TestTwoLoginsAtOnceAreOnePerson(t *testing.T) {
 // An erasure that races with logins leaves no half behind: a person who was erased is
 // gone with every pseudonym, and whoever logs in after it is one new person.
 func TestEraseRacesWithLogins(t *testing.T) {
-	nodes := town(t)
-	before, people := subjects(t, nodes), newKey()
+	nodes := sharedCluster(t)
+	before, people := countSubjects(t, nodes), newKey()
 	const rounds = 25
 	for round := range rounds {
 		person := fmt.Sprint(people, "-", round)
-		first := nodes[0].upsert(201, source(person, "shop", "Ada"), asShop...)
+		first := nodes[0].upsert(201, upsertBody(person, "shop", "Ada"), asShop...)
 		ids := make(map[string][]string) // by domain
 		var mu sync.Mutex
 		var wait sync.WaitGroup
 		wait.Go(func() {
-			if a := nodes[round%3].insist("DELETE", "/v1/subjects/"+first.ID, "", asShop...); a.status != 200 {
+			if a := nodes[round%3].callWithRetry("DELETE", "/v1/subjects/"+first.ID, "", asShop...); a.status != 200 {
 				t.Errorf("erase: %d %s", a.status, a.problem())
 			}
 		})
@@ -307,7 +307,7 @@ func TestEraseRacesWithLogins(t *testing.T) {
 			}
 			wait.Go(func() {
 				var d deposited
-				if a := h.insist("PUT", bySource, source(person, domain, "Ada"), auth...); a.status == 200 || a.status == 201 {
+				if a := h.callWithRetry("PUT", bySource, upsertBody(person, domain, "Ada"), auth...); a.status == 200 || a.status == 201 {
 					a.decode(t, &d)
 				} else {
 					t.Errorf("upsert: %d %s", a.status, a.problem())
@@ -318,8 +318,8 @@ func TestEraseRacesWithLogins(t *testing.T) {
 			})
 		}
 		wait.Wait()
-		shop := nodes[1].insist("PUT", bySource, source(person, "shop", "Ada"), asShop...)
-		clinic := nodes[2].insist("PUT", bySource, source(person, "clinic", "Ada"), asClinic...)
+		shop := nodes[1].callWithRetry("PUT", bySource, upsertBody(person, "shop", "Ada"), asShop...)
+		clinic := nodes[2].callWithRetry("PUT", bySource, upsertBody(person, "clinic", "Ada"), asClinic...)
 		var alive struct{ shop, clinic deposited }
 		shop.decode(t, &alive.shop)
 		clinic.decode(t, &alive.clinic)
@@ -331,7 +331,7 @@ func TestEraseRacesWithLogins(t *testing.T) {
 
 // oneOldOneNew checks that ids are of at most two people: one who was erased,
 // and one who is there.
-func oneOldOneNew(t *testing.T, h *house, ids []string, erased, alive string, auth []string) {
+func oneOldOneNew(t *testing.T, h *testNode, ids []string, erased, alive string, auth []string) {
 	t.Helper()
 	if alive == erased {
 		t.Errorf("%s came back", erased)
@@ -347,7 +347,7 @@ func oneOldOneNew(t *testing.T, h *house, ids []string, erased, alive string, au
 			t.Errorf("%s is neither who was erased (%s) nor who is there (%s)", id, erased, alive)
 		}
 	}
-	if p := h.latest([]string{alive}, `["display_name"]`, auth...); p.Subjects[alive]["display_name"] != "Ada" {
+	if p := h.resolveLatest([]string{alive}, `["display_name"]`, auth...); p.Subjects[alive]["display_name"] != "Ada" {
 		t.Errorf("who is there has %+v", p)
 	}
 	if erased != "" {
@@ -363,9 +363,9 @@ func TestAPersonExpires(t *testing.T) {
 	t.Parallel()
 	var c clock
 	var u uptime
-	h := open(t, func(cfg *node.Config) { twoShops(cfg); cfg.Now, cfg.Uptime = c.now, u.now })
+	h := mustStart(t, func(cfg *node.Config) { withTwoShops(cfg); cfg.Now, cfg.Uptime = c.now, u.now })
 	short := func(domain string) string {
-		return strings.Replace(source("s1", domain, "Ada"), `"fields"`, `"ttl":"1h","fields"`, 1)
+		return strings.Replace(upsertBody("s1", domain, "Ada"), `"fields"`, `"ttl":"1h","fields"`, 1)
 	}
 	shop := h.upsert(201, short("shop"), asShop...)
 	clinic := h.upsert(201, short("clinic"), asClinic...)
@@ -396,17 +396,17 @@ func TestAPersonExpires(t *testing.T) {
 // told so, and nothing changes.
 func TestAPersonHasSoManyPseudonyms(t *testing.T) {
 	t.Parallel()
-	h := open(t, func(cfg *node.Config) {
+	h := mustStart(t, func(cfg *node.Config) {
 		for i := range 32 {
 			cfg.Domains = append(cfg.Domains, fmt.Sprint("d", i))
 		}
 	})
-	h.upsert(201, source("s1", "", "Ada"))
+	h.upsert(201, upsertBody("s1", "", "Ada"))
 	ids := make(map[string]bool)
 	for i := range 31 {
-		ids[h.upsert(201, source("s1", fmt.Sprint("d", i), "Ada")).ID] = true
+		ids[h.upsert(201, upsertBody("s1", fmt.Sprint("d", i), "Ada")).ID] = true
 	}
-	a := h.call("PUT", bySource, source("s1", "d31", "Eve")).want(t, 422, "schema")
+	a := h.call("PUT", bySource, upsertBody("s1", "d31", "Eve")).want(t, 422, "schema")
 	if !strings.Contains(a.body, "pseudonyms of too many domains") {
 		t.Errorf("answer %s", a.body)
 	}

@@ -37,23 +37,23 @@ func TestStatusShowsTheCertificatesAndAuditLogOfAnotherNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, file := newStead(t, 3), new(unsyncable)
+	s, file := newDiskCluster(t, 3), new(unsyncable)
 	s.kill("n2")
 	s.reconfigure("n2", func(cfg *node.Config) {
 		cfg.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}
 		cfg.AuditFile, cfg.Audit.File = "", file
 	})
 	first, c := s.nodes["n1"], s.start("n2")
-	c.in()
-	c.says("in api.tls.cert of n2, the certificate expires on")
-	first.warns(true, "in api.tls.cert of n2, the certificate expires on")
+	c.waitReady()
+	c.waitLog("in api.tls.cert of n2, the certificate expires on")
+	first.waitWarning(true, "in api.tls.cert of n2, the certificate expires on")
 	for _, fails := range []bool{true, false} {
 		file.fails.Store(fails)
-		first.warns(fails, "the audit log of n2 cannot be written")
+		first.waitWarning(fails, "the audit log of n2 cannot be written")
 		s.await("n2 counts for a stop of n1 only while it serves", func() bool {
-			safe, why, _ := first.node.Desk().SafeToStop(t.Context(), "n1")
+			safe, why, _ := first.node.Operators().SafeToStop(t.Context(), "n1")
 			return safe != fails && strings.Contains(strings.Join(why, ""), "n2 refuses") == fails &&
-				strings.Contains(c.node.Desk().Public().Reason, "audit log") == fails
+				strings.Contains(c.node.Operators().Public().Reason, "audit log") == fails
 		})
 	}
 }
@@ -61,20 +61,20 @@ func TestStatusShowsTheCertificatesAndAuditLogOfAnotherNode(t *testing.T) {
 // The cluster port kept the old certificate until it expired, and nothing tried again.
 func TestACertificateThatCannotBeSavedIsUsedAndSavedLater(t *testing.T) {
 	t.Parallel()
-	var clock shifted
-	s := newStead(t, 1)
+	var clock offsetClock
+	s := newDiskCluster(t, 1)
 	s.kill("n1")
 	s.reconfigure("n1", func(cfg *node.Config) { cfg.Now = clock.now })
 	c := s.start("n1")
 	s.unseal(c)
-	c.in()
+	c.waitReady()
 	path := filepath.Join(c.cfg.Folder, "node.crt")
 	if os.Remove(path) != nil || os.Mkdir(path, 0o700) != nil {
 		t.Fatal("node.crt cannot be blocked")
 	}
 	clock.set(70 * 24 * time.Hour)
-	c.says("cannot renew this node's certificate, or save it")
-	c.warns(true, "n1 has renewed its certificate but cannot save it")
+	c.waitLog("cannot renew this node's certificate, or save it")
+	c.waitWarning(true, "n1 has renewed its certificate but cannot save it")
 	s.await("the cluster port shows the new one", func() bool {
 		conn, err := tls.Dial("tcp", c.node.ClusterAddr(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"cloakroom-join"}})
 		return err == nil && conn.Close() == nil && conn.ConnectionState().PeerCertificates[0].NotAfter.After(time.Now().Add(hundredDays))
@@ -85,50 +85,52 @@ func TestACertificateThatCannotBeSavedIsUsedAndSavedLater(t *testing.T) {
 		}
 		clock.set(71 * 24 * time.Hour)
 	})
-	c.warns(false, `"certificate"`)
+	c.waitWarning(false, `"certificate"`)
 
 	clock.set((3650 - 20) * 24 * time.Hour)
-	c.warns(true, "the former CA certificate of n1 expires on")
+	c.waitWarning(true, "the former CA certificate of n1 expires on")
 }
 
 func TestANodeWithoutAMajorityNamesTheOthers(t *testing.T) {
 	t.Parallel()
-	s := newStead(t, 3)
+	s := newDiskCluster(t, 3)
 	s.kill("n1", "n2", "n3")
 	c := s.start("n1")
 	s.unseal(c)
-	s.await("the names", func() bool { return c.node.Desk().Public().Reason == "it has not reached n2, n3" })
+	s.await("the names", func() bool { return c.node.Operators().Public().Reason == "it has not reached n2, n3" })
 }
 
 func TestAnAdmittedNodeAtAWrongAddressAsksForNoAdmission(t *testing.T) {
 	t.Parallel()
-	e := foundEntrance(t)
-	cfg := e.newcomerConfig("n2", e.token())
+	e := bootstrapJoinCluster(t)
+	cfg := e.joinerConfig("n2", e.token())
 	cfg.Network.Advertise = freePort(t)
 	c := e.start(cfg)
-	c.staged(node.Pending)
-	insisted(t, func() error { return e.first.node.Door().Admit(t.Context(), "custodian-1", "n2", c.node.Fingerprint()) })
-	c.staged(node.Sealed)
+	c.waitStage(node.Pending)
+	retryCommand(t, func() error {
+		return e.first.node.Membership().Admit(t.Context(), "custodian-1", "n2", c.node.Fingerprint())
+	})
+	c.waitStage(node.Sealed)
 	await(t, "the reason", func() bool {
-		return strings.Contains(c.node.Desk().Public().Advice, "not reached at its registered address")
+		return strings.Contains(c.node.Operators().Public().Advice, "not reached at its registered address")
 	})
 }
 
 func TestNodesWithTheSameDiskFaultDoNotWaitForEachOther(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	t.Parallel()
-	s, files := newStead(t, 3), map[string]*unsyncable{"n2": {}, "n3": {}}
+	s, files := newDiskCluster(t, 3), map[string]*unsyncable{"n2": {}, "n3": {}}
 	for name, file := range files {
 		s.kill(name)
 		s.reconfigure(name, func(cfg *node.Config) { cfg.AuditFile, cfg.Audit.File = "", file })
-		s.start(name).in()
-		s.settle()
+		s.start(name).waitReady()
+		s.waitSettled()
 	}
 	for _, file := range files {
 		file.fails.Store(true)
 		defer file.fails.Store(false)
 	}
-	desk := s.nodes["n1"].node.Desk()
+	desk := s.nodes["n1"].node.Operators()
 	s.await("n2 may stop, and n1 may not", func() bool {
 		_, why, _ := desk.SafeToStop(t.Context(), "n1")
 		safe, _, _ := desk.SafeToStop(t.Context(), "n2")

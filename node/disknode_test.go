@@ -11,52 +11,52 @@ import (
 	"cloakroom/node"
 )
 
-// logged is a log that can be read while it is written.
-type logged struct {
+// logBuffer is a log that can be read while it is written.
+type logBuffer struct {
 	mu  sync.Mutex
 	all bytes.Buffer
 }
 
-func (l *logged) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.all.Write(b)
 }
 
-func (l *logged) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.all.String()
 }
 
-// newcomer is one start of a node with a folder.
-type newcomer struct {
-	t    *testing.T
-	node *node.Node
-	cfg  node.Config
-	logs *logged
-	ran  chan error // what Run returned
-	stop context.CancelFunc
+// diskNode is one start of a node with a folder.
+type diskNode struct {
+	t      *testing.T
+	node   *node.Node
+	cfg    node.Config
+	logs   *logBuffer
+	runErr chan error // what Run returned
+	cancel context.CancelFunc
 }
 
-// launch opens and runs a node. Its end is waited for.
-func launch(t *testing.T, cfg node.Config) *newcomer {
+// runDiskNode opens and runs a node. Its end is waited for.
+func runDiskNode(t *testing.T, cfg node.Config) *diskNode {
 	t.Helper()
-	c := &newcomer{t: t, cfg: cfg, logs: &logged{}, ran: make(chan error, 1)}
+	c := &diskNode{t: t, cfg: cfg, logs: &logBuffer{}, runErr: make(chan error, 1)}
 	c.cfg.Logger = slog.New(slog.NewTextHandler(c.logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	var err error
 	if c.node, err = node.Open(t.Context(), c.cfg); err != nil {
 		t.Fatal(err)
 	}
 	var ctx context.Context
-	ctx, c.stop = context.WithCancel(t.Context())
-	go func() { c.ran <- c.node.Run(ctx) }() // ends with ctx
-	t.Cleanup(c.end)
+	ctx, c.cancel = context.WithCancel(t.Context())
+	go func() { c.runErr <- c.node.Run(ctx) }() // ends with ctx
+	t.Cleanup(c.close)
 	return c
 }
 
-func (c *newcomer) end() {
-	c.stop()
+func (c *diskNode) close() {
+	c.cancel()
 	if c.node == nil {
 		return
 	}
@@ -66,11 +66,11 @@ func (c *newcomer) end() {
 	c.node = nil
 }
 
-// in waits until the node is ready.
-func (c *newcomer) in() {
+// waitReady waits until the node is ready.
+func (c *diskNode) waitReady() {
 	c.t.Helper()
 	select {
-	case err := <-c.ran:
+	case err := <-c.runErr:
 		if err != nil {
 			c.t.Fatalf("%v\n%s", err, c.logs)
 		}
@@ -79,11 +79,11 @@ func (c *newcomer) in() {
 	}
 }
 
-// out waits until the node gives up, and returns why.
-func (c *newcomer) out() error {
+// waitFailed waits until the node gives up, and returns why.
+func (c *diskNode) waitFailed() error {
 	c.t.Helper()
 	select {
-	case err := <-c.ran:
+	case err := <-c.runErr:
 		if err == nil {
 			c.t.Fatal("the node was let in")
 		}

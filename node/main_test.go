@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	}
 	collector.DisableForTest() // internal/test/dumptest checks what stays in memory
 	code := m.Run()
-	for _, h := range slices.Concat(townsfolk, hermits) {
+	for _, h := range slices.Concat(sharedClusterNodes, sharedSingleNodes) {
 		if err := h.node.Close(); err != nil {
 			fmt.Fprintln(os.Stderr, "close a shared node:", err)
 			code = 1
@@ -39,58 +39,58 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// townsfolk are the nodes of town, hermits that of hut, once there are any.
+// sharedClusterNodes are the nodes of town, hermits that of hut, once there are any.
 var (
-	founding           sync.Mutex
-	townsfolk, hermits []*house
+	sharedMu                              sync.Mutex
+	sharedClusterNodes, sharedSingleNodes []*testNode
 )
 
-// town is one cluster of three nodes for all tests that leave it as it was: with
+// sharedCluster is one cluster of three nodes for all tests that leave it as it was: with
 // all its nodes, its schema and its principals. They run one after the other, so
 // what a test counts is its own work; ids, keys and names it takes from newID and
 // newKey, since others were here before, and the same test with -count=2. One that
 // waits for long and counts nothing may run beside others.
-func town(t *testing.T) []*house {
+func sharedCluster(t *testing.T) []*testNode {
 	t.Helper()
-	founding.Lock()
-	defer founding.Unlock()
-	for i := len(townsfolk); i < 3; i++ {
-		townsfolk = append(townsfolk, settler(t, beside(townsfolk, fmt.Sprintf("n%d", i+1), "127.0.0.1:0", func(cfg *node.Config) {
-			mayWatch(cfg)
-			people(cfg)
+	sharedMu.Lock()
+	defer sharedMu.Unlock()
+	for i := len(sharedClusterNodes); i < 3; i++ {
+		sharedClusterNodes = append(sharedClusterNodes, mustStartShared(t, joining(sharedClusterNodes, fmt.Sprintf("n%d", i+1), "127.0.0.1:0", func(cfg *node.Config) {
+			allowEvents(cfg)
+			withOperators(cfg)
 		})))
 	}
-	nodes := visit(t, townsfolk)
-	settle(t, nodes)
+	nodes := bindToTest(t, sharedClusterNodes)
+	waitSettled(t, nodes)
 	return nodes
 }
 
-// hut is the same with a node that is alone: what it acknowledged it answers at
+// sharedNode is the same with a node that is alone: what it acknowledged it answers at
 // once.
-func hut(t *testing.T) *house {
+func sharedNode(t *testing.T) *testNode {
 	t.Helper()
-	founding.Lock()
-	defer founding.Unlock()
-	if len(hermits) == 0 {
-		hermits = append(hermits, settler(t, mayWatch))
+	sharedMu.Lock()
+	defer sharedMu.Unlock()
+	if len(sharedSingleNodes) == 0 {
+		sharedSingleNodes = append(sharedSingleNodes, mustStartShared(t, allowEvents))
 	}
-	return visit(t, hermits)[0]
+	return bindToTest(t, sharedSingleNodes)[0]
 }
 
-func settler(t *testing.T, change func(*node.Config)) *house {
+func mustStartShared(t *testing.T, change func(*node.Config)) *testNode {
 	t.Helper()
-	h, err := start(context.Background(), change)
+	h, err := startNode(context.Background(), change)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return h
 }
 
-// visit has the faults of nodes told to a test.
-func visit(t *testing.T, nodes []*house) []*house {
-	visited := make([]*house, len(nodes))
+// bindToTest has the faults of nodes told to a test.
+func bindToTest(t *testing.T, nodes []*testNode) []*testNode {
+	visited := make([]*testNode, len(nodes))
 	for i, h := range nodes {
-		visited[i] = &house{t: t, node: h.node, url: h.url, logs: h.logs}
+		visited[i] = &testNode{t: t, node: h.node, url: h.url, logs: h.logs}
 	}
 	return visited
 }
@@ -104,44 +104,44 @@ func newID() string {
 }
 
 // newKey is a name that no test has used.
-func newKey() string { return fmt.Sprint("k", keys.Add(1)) }
+func newKey() string { return fmt.Sprint("k", keyCounter.Add(1)) }
 
-var keys atomic.Uint64
+var keyCounter atomic.Uint64
 
-// subjects returns how many there are by those who lead, once every node has them.
-func subjects(t *testing.T, nodes []*house) (n int) {
+// countSubjects returns how many there are by those who lead, once every node has them.
+func countSubjects(t *testing.T, nodes []*testNode) (n int) {
 	t.Helper()
 	await(t, "every node has the same subjects", func() bool {
 		shards := 0
 		n = 0
 		for _, h := range nodes {
-			led, alive := h.node.Led()
+			led, alive := h.node.LedShards()
 			shards, n = shards+led, n+alive
 		}
-		return shards == 4 && !slices.ContainsFunc(nodes, func(h *house) bool { return h.node.Subjects() != n })
+		return shards == 4 && !slices.ContainsFunc(nodes, func(h *testNode) bool { return h.node.Subjects() != n })
 	})
 	return n
 }
 
-// entered returns how many erasures the ledger of every node holds.
-func entered(t *testing.T, nodes []*house) (n int) {
+// countErasures returns how many erasures the ledger of every node holds.
+func countErasures(t *testing.T, nodes []*testNode) (n int) {
 	t.Helper()
 	await(t, "all know the same erasures", func() bool {
-		n = nodes[0].ledger()
-		return n == nodes[1].ledger() && n == nodes[2].ledger()
+		n = nodes[0].ledgerSize()
+		return n == nodes[1].ledgerSize() && n == nodes[2].ledgerSize()
 	})
 	return n
 }
 
-// unlocked is memory that counts towards no limit. Tests share the one limit of
+// unlockedMemory is memory that counts towards no limit. Tests share the one limit of
 // their process, 8 MiB for an ordinary user, and few are about locked memory.
-func unlocked(limit int64) securemem.Config {
+func unlockedMemory(limit int64) securemem.Config {
 	return securemem.Config{Lock: securemem.LockOff, Limit: limit}
 }
 
-// locked has a node lock what it locks by itself, for the tests that are about it:
+// withLockedMemory has a node lock what it locks by itself, for the tests that are about it:
 // one at a time, since an ordinary user has just enough for three nodes.
-func locked(t *testing.T) func(*node.Config) {
+func withLockedMemory(t *testing.T) func(*node.Config) {
 	t.Helper()
 	const need = 8 << 20
 	var limit unix.Rlimit
@@ -165,13 +165,13 @@ func locked(t *testing.T) func(*node.Config) {
 // devConfig is that of a node with nothing on disk and one caller who may do all.
 func devConfig() node.Config {
 	cfg := node.DevConfig([]byte(allToken))
-	cfg.Memory = unlocked(0)
+	cfg.Memory = unlockedMemory(0)
 	cfg.KeepDumpable = true // the test process is not the node
 	return cfg
 }
 
-// long leaves a test of several seconds to whole runs of the suite.
-func long(t *testing.T) {
+// skipIfShort leaves a test of several seconds to whole runs of the suite.
+func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("takes several seconds")
