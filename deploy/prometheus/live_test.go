@@ -58,7 +58,7 @@ func watch(t *testing.T) *watched {
 		write(t, f.Dir, name+".yaml", named.Replace(read(t, n.Config())))
 		here = append(here, host+":8201", byName(n, hosts.Operator), host+":8200", n.Place.Address(hosts.API), host, "localhost")
 	}
-	n1 := f.Found("n1")
+	n1 := f.Bootstrap("n1")
 	token := n1.Do("access", "principals", "create", "prometheus", "--action", "metrics")
 	write(t, f.Dir, "cloakroom.token", token)
 	write(t, f.Dir, "cloakroom-ca.pem", n1.Do("operator", "nodes", "ca"))

@@ -11,13 +11,13 @@ import (
 func TestAdviceAtABudget(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
-	n1 := f.grow(1, "n1")
+	n1 := f.startCluster(1, "n1")
 	token := f.Principal(n1, "ward", "--role", "renderer", "--field", "display_name", "--budget", "2/1h", "--actor-budget", "1/1h")
 	read := func(actor string, person, status int) {
 		t.Helper()
 		body := fmt.Sprintf(`{"ids":["00000000-0000-4000-8000-%012d"],"fields":["display_name"]}`, person)
 		Await(t, defaultTimeout, func() error {
-			if a := n1.ask(f.Client(), token, "POST", "/v1/resolve", body, "Cloakroom-Actor", actor); a.code != status {
+			if a := n1.send(f.Client(), token, "POST", "/v1/resolve", body, "Cloakroom-Actor", actor); a.code != status {
 				return fmt.Errorf("%s reads %d: %+v", actor, person, a)
 			}
 			return nil

@@ -13,10 +13,10 @@ func TestAdviceAfterARecoveryOfFiveNodes(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
 	all := []string{"n1", "n2", "n3", "n4", "n5"}
-	n1 := f.grow(4, all...)
-	served := f.people(n1, 24)
+	n1 := f.startCluster(4, all...)
+	served := f.depositPeople(n1, 24)
 	Await(t, defaultTimeout, func() error { return n1.Balanced(all...) })
-	n1.well()
+	n1.awaitHealthy()
 	for _, name := range all[1:] {
 		f.Node(name).Process().Kill()
 	}
@@ -24,7 +24,7 @@ func TestAdviceAfterARecoveryOfFiveNodes(t *testing.T) {
 		t.Errorf("shards are still stopped, and recover says:\n%s", printed)
 	}
 	n1.followStanding("keep it until no shard is stopped or has a loss", func(string) {
-		n1.never("wipe it", "wipe each", "accept-loss")
+		n1.wantNoFinding("wipe it", "wipe each", "accept-loss")
 		if _, trouble, _ := n1.As("operator", "shards", "accept-loss"); !strings.Contains(trouble, "may hold the last copy") {
 			t.Errorf("accept-loss does not warn:\n%s", trouble)
 		}
@@ -37,7 +37,7 @@ func TestAdviceAfterARecoveryOfFiveNodes(t *testing.T) {
 				}
 			})
 		})
-		n1.follow("restore what you can (docs/operate/recovery.md)", func(action string) { n1.enter(action, "--yes") })
+		n1.follow("restore what you can (docs/operate/recovery.md)", func(action string) { n1.runAdvice(action, "--yes") })
 		served(n1)
 	})
 
@@ -49,17 +49,17 @@ func TestAdviceAfterARecoveryOfFiveNodes(t *testing.T) {
 		must(t, os.Rename(n2.Data(), n2.Data()+".old"))
 		n2.Start(token)
 	})
-	n1.well()
+	n1.awaitHealthy()
 	served(n2)
 }
 
 func TestAdviceWhenTwoOfFiveNodesDie(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
-	n1 := f.grow(1, "n1", "n2", "n3", "n4", "n5")
-	served := f.people(n1, 3)
-	n1.says("tolerates the loss of 2 nodes", "status")
-	sight, err := n1.Sight()
+	n1 := f.startCluster(1, "n1", "n2", "n3", "n4", "n5")
+	served := f.depositPeople(n1, 3)
+	n1.awaitOutput("tolerates the loss of 2 nodes", "status")
+	sight, err := n1.Groups()
 	must(t, err)
 	var holders []string
 	for _, m := range sight.Shards[0].Members {
@@ -71,29 +71,29 @@ func TestAdviceWhenTwoOfFiveNodesDie(t *testing.T) {
 	last.Do("operator", "settings", "set", "cluster.dead_after", "5s")
 	spare.Process().Kill()
 	last.follow("the cluster makes them once enough nodes run", func(string) { spare.Run("") })
-	last.well()
+	last.awaitHealthy()
 
 	for _, name := range gone {
 		f.Node(name).Process().Kill()
 	}
 	for range gone { // each removal needs the directory
-		spare.follow("start it; if it is gone for good", func(action string) { spare.enter(action) })
+		spare.follow("start it; if it is gone for good", func(action string) { spare.runAdvice(action) })
 	}
 	spare.followToStop(last.Name, " has lost its majority for good. Run `cloakroom recover` first.", func() { spare.recover() })
-	spare.follow("restore what you can (docs/operate/recovery.md)", func(action string) { spare.enter(action, "--yes") })
-	spare.well()
+	spare.follow("restore what you can (docs/operate/recovery.md)", func(action string) { spare.runAdvice(action, "--yes") })
+	spare.awaitHealthy()
 	served(spare)
 }
 
 func TestAdviceForLinksAndLongAbsences(t *testing.T) {
 	t.Parallel()
 	needsAdvice(t)
-	land := NewLand(t)
-	f := newFleet(t, land)
-	n1 := f.grow(1, "n1", "n2", "n3")
-	land.Cut("n2", "n3")
-	n1.follow("if this lasts, check the network between their cluster ports", func(string) { land.Heal("n2", "n3") })
-	n1.well()
+	network := NewNetwork(t)
+	f := newFleet(t, network)
+	n1 := f.startCluster(1, "n1", "n2", "n3")
+	network.Cut("n2", "n3")
+	n1.follow("if this lasts, check the network between their cluster ports", func(string) { network.Heal("n2", "n3") })
+	n1.awaitHealthy()
 
 	f.Node("n3").Process().Kill()
 	n1.followToStop("n2", " first, or a replacement.", func() { f.Node("n3").Run("") })
@@ -114,12 +114,12 @@ func TestAdviceForTheOnlyHolderOfAShard(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
 	f.Shards = 2
-	f.Node("n1").rewrite("shards: 2", "shards: 2, replication: 1")
-	n1 := f.Found("n1")
-	served := f.people(n1, 8)
+	f.Node("n1").editConfig("shards: 2", "shards: 2, replication: 1")
+	n1 := f.Bootstrap("n1")
+	served := f.depositPeople(n1, 8)
 	f.Join(n1, "n2")
 	Await(t, defaultTimeout, func() error { return n1.Balanced("n1", "n2") })
-	n1.well()
+	n1.awaitHealthy()
 	f.Node("n2").Process().Kill()
 	n1.followToStop("n2", " has its shards: start it again.", func() {
 		f.Node("n2").Run("")
@@ -132,19 +132,19 @@ func TestAdviceForDisks(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
 	f.Shards = 1
-	f.More = "audit: { file: audit-%s.log }" // on another disk: what can't be recorded is denied
+	f.ExtraConfig = "audit: { file: audit-%s.log }" // on another disk: what can't be recorded is denied
 	disk := f.Node("n3").NewDisk()
-	n1 := f.grow(1, "n1", "n2", "n3")
+	n1 := f.startCluster(1, "n1", "n2", "n3")
 	token := f.Principal(n1, "worker", workerGrant...)
 
 	disk.Freeze()
 	for range 100 { // more entries than a replica may lag
-		n1.insist(f.operators, token, "POST", "/v1/subjects", `{"fields":{"display_name":"Ada Lovelace"}}`)
+		n1.sendWithRetry(f.operators, token, "POST", "/v1/subjects", `{"fields":{"display_name":"Ada Lovelace"}}`)
 	}
 	n1.follow("wait; if this lasts, check its disk and its log", func(string) { disk.Thaw() })
-	n1.well()
+	n1.awaitHealthy()
 
 	disk.Fill()
 	n1.follow("make room in its node.data", func(string) { disk.Empty() })
-	n1.well()
+	n1.awaitHealthy()
 }

@@ -78,9 +78,9 @@ func (n *Node) follow(advice string, remedy func(action string)) {
 // followToStop does what `nodes safe-to-stop` advises, after which that node must be safe to stop.
 func (n *Node) followToStop(name, advice string, remedy func()) {
 	n.fleet.t.Helper()
-	n.says(advice, "nodes", "safe-to-stop", name)
+	n.awaitOutput(advice, "nodes", "safe-to-stop", name)
 	remedy()
-	n.says("is safe to stop", "nodes", "safe-to-stop", name)
+	n.awaitOutput("is safe to stop", "nodes", "safe-to-stop", name)
 }
 
 // followExit waits until the node's process has failed with that advice. After remedy, which
@@ -92,11 +92,11 @@ func (n *Node) followExit(advice string, remedy func()) {
 		t.Fatalf("%s ended with %d, and does not say %q:\n%s", n.Name, code, advice, p.Log())
 	}
 	remedy()
-	n.Process().AwaitLine(t, ready, defaultTimeout)
+	n.Process().AwaitLine(t, readyLine, defaultTimeout)
 }
 
-// never fails the test if `health` or `status` says one of the texts now.
-func (n *Node) never(texts ...string) {
+// wantNoFinding fails the test if `health` or `status` says one of the texts now.
+func (n *Node) wantNoFinding(texts ...string) {
 	n.fleet.t.Helper()
 	_, printed := n.findings()
 	printed += n.Do("operator", "status")
@@ -107,15 +107,15 @@ func (n *Node) never(texts ...string) {
 	}
 }
 
-// well waits until `health` at n exits with 0.
-func (n *Node) well() {
+// awaitHealthy waits until `health` at n exits with 0.
+func (n *Node) awaitHealthy() {
 	n.fleet.t.Helper()
-	n.says("the cluster is well", "health")
+	n.awaitOutput("the cluster is well", "health")
 }
 
-// enter runs the last command that a piece of advice quotes, with more arguments. It repeats the
+// runAdvice runs the last command that a piece of advice quotes, with more arguments. It repeats the
 // command while that is refused, since a person types more slowly than a dead node falls silent.
-func (n *Node) enter(action string, more ...string) {
+func (n *Node) runAdvice(action string, more ...string) {
 	n.fleet.t.Helper()
 	quoted := regexp.MustCompile("`cloakroom ([^`]+)`").FindAllStringSubmatch(action, -1)
 	if quoted == nil {
@@ -165,32 +165,32 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// people deposits some people, and returns a function that checks that a node serves them all.
-func (f *Fleet) people(at *Node, count int) (served func(*Node)) {
+// depositPeople deposits some people, and returns a function that checks that a node serves them all.
+func (f *Fleet) depositPeople(at *Node, count int) (served func(*Node)) {
 	f.t.Helper()
 	token := f.Principal(at, "worker", workerGrant...)
 	path := func(i int) string { return fmt.Sprintf("/v1/subjects/00000000-0000-4000-8000-%012d", i) }
 	for i := range count {
-		if a := at.insist(f.operators, token, "PUT", path(i), `{"fields":{"display_name":"Ada Lovelace"}}`); a.code != 200 && a.code != 201 {
+		if a := at.sendWithRetry(f.operators, token, "PUT", path(i), `{"fields":{"display_name":"Ada Lovelace"}}`); a.code != 200 && a.code != 201 {
 			f.t.Fatal(a)
 		}
 	}
 	return func(n *Node) {
 		f.t.Helper()
 		for i := range count {
-			if a := n.insist(f.operators, token, "GET", path(i), ""); a.code != 200 {
+			if a := n.sendWithRetry(f.operators, token, "GET", path(i), ""); a.code != 200 {
 				f.t.Fatal(a)
 			}
 		}
 	}
 }
 
-// grow founds a cluster of those nodes, and waits until it is well.
-func (f *Fleet) grow(shards int, names ...string) *Node {
+// startCluster founds a cluster of those nodes, and waits until it is well.
+func (f *Fleet) startCluster(shards int, names ...string) *Node {
 	f.t.Helper()
 	f.Shards = shards
-	first := f.Found(names[0])
+	first := f.Bootstrap(names[0])
 	f.Join(first, names[1:]...)
-	first.well()
+	first.awaitHealthy()
 	return first
 }

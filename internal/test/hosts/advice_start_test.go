@@ -21,13 +21,13 @@ import (
 func (n *Node) restart() {
 	n.fleet.t.Helper()
 	n.Start("")
-	n.giveShare()
+	n.unseal()
 }
 
 func TestAdviceToANodeThatDoesNotStart(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, nil)
-	n1 := f.grow(1, "n1")
+	n1 := f.startCluster(1, "n1")
 
 	first := n1.Process()
 	n1.Start("")
@@ -47,7 +47,7 @@ func TestAdviceToANodeThatDoesNotStart(t *testing.T) {
 	defer taken.Close()
 	n1.Start("")
 	n1.followExit("name another address in the configuration file", func() {
-		n1.rewrite(taken.Addr().String(), Loopback(t).Address(API))
+		n1.editConfig(taken.Addr().String(), Loopback(t).Address(API))
 		n1.restart()
 	})
 
@@ -60,9 +60,9 @@ func TestAdviceToANodeThatDoesNotStart(t *testing.T) {
 	})
 
 	n1.stop()
-	n1.rewrite("name: n1", "name: other")
+	n1.editConfig("name: n1", "name: other")
 	n1.Start("")
-	n1.followExit("name it so, or give this node another folder", func() { n1.rewrite("name: other", "name: n1"); n1.restart() })
+	n1.followExit("name it so, or give this node another folder", func() { n1.editConfig("name: other", "name: n1"); n1.restart() })
 
 	n2, token := f.Node("n2"), filepath.Join(f.Dir, "join.token")
 	n2.Start(token)
@@ -76,11 +76,11 @@ func TestAdviceForOneNode(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
 	f.Mode = "none"
-	n1 := f.grow(1, "n1")
-	served := f.people(n1, 3)
+	n1 := f.startCluster(1, "n1")
+	served := f.depositPeople(n1, 3)
 	n1.follow("if you did not choose that, see docs/operate/upgrade.md", func(string) {
 		n1.Do("operator", "settings", "set", "recovery.mode", "continuous")
-		n1.says("there is no way back from logs on disk", "settings", "show")
+		n1.awaitOutput("there is no way back from logs on disk", "settings", "show")
 		f.Mode = "continuous"
 		n1.Configure("")
 	})
@@ -89,9 +89,9 @@ func TestAdviceForOneNode(t *testing.T) {
 	n1.follow("run `chmod ", func(action string) { must(t, n1.shell(strings.Split(action, "`")[1]).Run()) })
 
 	n1.stop()
-	n1.rewrite("api: { ", "api: { linger: 1m, ")
+	n1.editConfig("api: { ", "api: { linger: 1m, ")
 	n1.follow("start the node, or name another operator port", func(string) { n1.Start("") })
-	n1.follow("running nodes give it the keys; if most nodes have stopped", func(string) { n1.giveShare() })
+	n1.follow("running nodes give it the keys; if most nodes have stopped", func(string) { n1.unseal() })
 	served(n1)
 
 	n1.Process().Terminate() // it lingers for the connection that served has left open
@@ -100,7 +100,7 @@ func TestAdviceForOneNode(t *testing.T) {
 		n1.Process().AwaitEnd(t, defaultTimeout)
 		n1.restart()
 	})
-	n1.well()
+	n1.awaitHealthy()
 
 	n2 := f.Node("n2")
 	n2.startWith("--wait")
@@ -131,25 +131,25 @@ func (n *Node) writeCertificate(days int) {
 func TestAdviceForANodeThatJoins(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
-	n1 := f.grow(1, "n1")
+	n1 := f.startCluster(1, "n1")
 	n2, token := f.Node("n2"), f.JoinToken(n1, "n2")
 	n2.writeCertificate(2)
-	n2.rewrite("api: { ", "api: { tls: { cert: api.crt, key: api.key }, ")
+	n2.editConfig("api: { ", "api: { tls: { cert: api.crt, key: api.key }, ")
 	n1.stop()
 	n2.Start(token)
 	n2.follow("wait; if this lasts, check that most nodes run", func(string) { n1.restart() })
 	n1.follow("replace the file", func(string) { n2.writeCertificate(80) })
-	n1.well()
+	n1.awaitHealthy()
 }
 
 func TestAdviceForDamagedFiles(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
-	n1 := f.grow(1, "n1")
+	n1 := f.startCluster(1, "n1")
 	n1.stop()
 	backup := n1.backUp()
 	n1.restart()
-	served := f.people(n1, 3)
+	served := f.depositPeople(n1, 3)
 	cut := func(file string) { must(t, os.Truncate(filepath.Join(n1.Data(), file), 40)) }
 	putBack := func(file string) { must(t, exec.Command("cp", filepath.Join(backup, file), n1.Data()).Run()) }
 	for _, file := range []string{"node.key", "node.crt"} {
@@ -162,10 +162,10 @@ func TestAdviceForDamagedFiles(t *testing.T) {
 	n1.Process().Kill()
 	cut("keyring.age")
 	n1.Start("")
-	n1.says("copy keyring.age from a backup", "unseal", "--share-file", f.token("share"))
+	n1.awaitOutput("copy keyring.age from a backup", "unseal", "--share-file", f.token("share"))
 	putBack("keyring.age")
-	n1.giveShare()
-	n1.well()
+	n1.unseal()
+	n1.awaitHealthy()
 	served(n1)
 
 	n1.stop()
@@ -186,8 +186,8 @@ func TestAdviceForDamagedFiles(t *testing.T) {
 	served(n1)
 }
 
-// damage flips a bit near the end of the log in that part of a stopped node's folder.
-func (n *Node) damage(part string) {
+// corruptLog flips a bit near the end of the log in that part of a stopped node's folder.
+func (n *Node) corruptLog(part string) {
 	t := n.fleet.t
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(n.Data(), part, "r-????????????????????????????????", "*.seg"))
@@ -209,15 +209,15 @@ func (n *Node) damage(part string) {
 func TestAdviceForTheOnlyNodeWithADamagedDirectory(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, nil)
-	n1 := f.grow(1, "n1")
-	served := f.people(n1, 3)
+	n1 := f.startCluster(1, "n1")
+	served := f.depositPeople(n1, 3)
 	acceptLoss := func() {
-		n1.follow("restore what you can (docs/operate/recovery.md)", func(action string) { n1.enter(action, "--yes") })
+		n1.follow("restore what you can (docs/operate/recovery.md)", func(action string) { n1.runAdvice(action, "--yes") })
 		served(n1)
 	}
 	n1.stop()
 	backup := n1.backUp()
-	n1.damage("directory")
+	n1.corruptLog("directory")
 	n1.restart()
 	n1.followExit("Another start fails in the same way", func() {
 		n1.Start("").AwaitLine(t, "stage=sealed", defaultTimeout)
@@ -231,20 +231,20 @@ func TestAdviceForTheOnlyNodeWithADamagedDirectory(t *testing.T) {
 	n1.restart()
 	n1.follow("keep its folder, and run `cloakroom recover --from BACKUP`", func(string) { n1.recover("--from", backup) })
 	acceptLoss()
-	n1.follow("do not wipe the disk that ", func(action string) { n1.enter(action) })
+	n1.follow("do not wipe the disk that ", func(action string) { n1.runAdvice(action) })
 }
 
 func TestAdviceForTheOnlyNodeWithADamagedShard(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
-	n1 := f.grow(1, "n1")
-	served := f.people(n1, 10)
+	n1 := f.startCluster(1, "n1")
+	served := f.depositPeople(n1, 10)
 	n1.stop()
 	backup := n1.backUp()
-	n1.damage("shards")
+	n1.corruptLog("shards")
 	n1.restart()
 	n1.follow("with --from if you have a backup", func(string) {
-		n1.never("have not caught up", "start the other nodes")
+		n1.wantNoFinding("have not caught up", "start the other nodes")
 		n1.recover("--from", backup)
 	})
 	served(n1)
@@ -257,7 +257,7 @@ func TestAdviceForTheOnlyNodeWithADamagedShard(t *testing.T) {
 		if printed := n1.recover(); !strings.Contains(printed, "no copy was found of shard 0") {
 			t.Errorf("recover says:\n%s", printed)
 		}
-		n1.enter(action, "--yes")
+		n1.runAdvice(action, "--yes")
 	})
-	n1.well()
+	n1.awaitHealthy()
 }

@@ -73,7 +73,7 @@ func TestClientsKeepNamesFromAShopsServer(t *testing.T) {
 	for i, name := range []string{"n1", "n2", "n3"} {
 		f.Node(name).Configure(strings.Replace(files["node.yaml"], "0.0.0.0:8443", listeners[i], 1))
 	}
-	n1 := f.Found("n1", "--schema", filepath.Join(r.folder, "schema.yaml"))
+	n1 := f.Bootstrap("n1", "--schema", filepath.Join(r.folder, "schema.yaml"))
 	f.Join(n1, "n2", "n3")
 	f.Principal(n1, "app", "--role", "app")
 	r.enter(t, "psql -q -v ON_ERROR_STOP=1 -f before.sql -f rows.sql")

@@ -14,41 +14,41 @@ import (
 	"cloakroom/internal/test/history"
 )
 
-// trouble is a minority's: what happens to one of the nodes at a time. Each
+// fault is a minority's: what happens to one of the nodes at a time. Each
 // undoes itself in the end.
-type trouble struct {
+type fault struct {
 	name  string
-	begin func(land *Land, n *Node, others []string)
-	end   func(land *Land, n *Node, others []string)
+	begin func(network *Network, n *Node, others []string)
+	end   func(network *Network, n *Node, others []string)
 }
 
-func troubles() []trouble {
-	nothing := func(*Land, *Node, []string) {}
-	every := func(do func(land *Land, n, other string)) func(*Land, *Node, []string) {
-		return func(land *Land, n *Node, others []string) {
+func faults() []fault {
+	nothing := func(*Network, *Node, []string) {}
+	every := func(do func(network *Network, n, other string)) func(*Network, *Node, []string) {
+		return func(network *Network, n *Node, others []string) {
 			for _, other := range others {
-				do(land, n.Name, other)
+				do(network, n.Name, other)
 			}
 		}
 	}
-	return []trouble{
-		{"kill", func(_ *Land, n *Node, _ []string) { n.Process().Kill() }, func(_ *Land, n *Node, _ []string) { n.Run("") }},
-		{"stop", func(_ *Land, n *Node, _ []string) { n.Process().Stop(time.Minute) }, func(_ *Land, n *Node, _ []string) { n.Run("") }}, //nolint:errcheck // it is run again anyway
-		{"pause", func(_ *Land, n *Node, _ []string) { n.Process().Pause() }, func(_ *Land, n *Node, _ []string) { n.Process().Resume() }},
-		{"cut", every((*Land).Cut), every((*Land).Heal)},
-		{"cut out", every((*Land).CutOneWay), every((*Land).HealOneWay)},
-		{"cut in", every(func(l *Land, n, other string) { l.CutOneWay(other, n) }), every(func(l *Land, n, other string) { l.HealOneWay(other, n) })},
+	return []fault{
+		{"kill", func(_ *Network, n *Node, _ []string) { n.Process().Kill() }, func(_ *Network, n *Node, _ []string) { n.Run("") }},
+		{"stop", func(_ *Network, n *Node, _ []string) { n.Process().Stop(time.Minute) }, func(_ *Network, n *Node, _ []string) { n.Run("") }}, //nolint:errcheck // it is run again anyway
+		{"pause", func(_ *Network, n *Node, _ []string) { n.Process().Pause() }, func(_ *Network, n *Node, _ []string) { n.Process().Resume() }},
+		{"cut", every((*Network).Cut), every((*Network).Heal)},
+		{"cut out", every((*Network).CutOneWay), every((*Network).HealOneWay)},
+		{"cut in", every(func(l *Network, n, other string) { l.CutOneWay(other, n) }), every(func(l *Network, n, other string) { l.HealOneWay(other, n) })},
 		{"calm", nothing, nothing},
 	}
 }
 
 // chaos is a cluster that gets into trouble, and what came of it.
 type chaos struct {
-	t     *testing.T
-	land  *Land
-	fleet *Fleet
-	token string
-	rng   *rand.Rand
+	t       *testing.T
+	network *Network
+	fleet   *Fleet
+	token   string
+	rng     *rand.Rand
 
 	histories, operations int
 	counts                map[string]int // of the troubles
@@ -57,26 +57,26 @@ type chaos struct {
 // Each trouble sees so many clients at work on so many subjects.
 const chaosClients, chaosSubjects = 16, 16
 
-// strike has one node be in trouble for a while, and checks what clients were
+// injectFault has one node be in trouble for a while, and checks what clients were
 // told before, meanwhile and afterwards.
-func (c *chaos) strike() {
-	hit, at, seed := troubles()[c.rng.IntN(len(troubles()))], c.rng.IntN(3), c.rng.Uint64()
+func (c *chaos) injectFault() {
+	hit, at, seed := faults()[c.rng.IntN(len(faults()))], c.rng.IntN(3), c.rng.Uint64()
 	names := []string{"n1", "n2", "n3"}
 	victim, others := c.fleet.Node(names[at]), slices.Delete(slices.Clone(names), at, at+1)
 	lasts := time.Duration(200+c.rng.IntN(3000)) * time.Millisecond
-	stop, told := make(chan struct{}), make(chan *Tale)
-	go func() { told <- c.fleet.Tell(c.token, seed, chaosClients, chaosSubjects, stop) }() // ends when stop is closed
+	stop, told := make(chan struct{}), make(chan *Recording)
+	go func() { told <- c.fleet.RecordHistory(c.token, seed, chaosClients, chaosSubjects, stop) }() // ends when stop is closed
 	<-time.After(200 * time.Millisecond)
-	hit.begin(c.land, victim, others)
+	hit.begin(c.network, victim, others)
 	<-time.After(lasts)
-	hit.end(c.land, victim, others)
+	hit.end(c.network, victim, others)
 	<-time.After(300 * time.Millisecond)
 	close(stop)
 	tale := <-told
 	if faults := tale.Check(history.Bounds{Lease: 3 * time.Second}); len(faults) > 0 {
 		c.t.Fatalf("after %d histories, %s of %s for %v: %v", c.histories, hit.name, victim.Name, lasts, faults)
 	}
-	report(c.t, "strange answers", tale.Strange())
+	report(c.t, "strange answers", tale.Unexpected())
 	c.histories, c.operations = c.histories+tale.Histories(), c.operations+len(tale.Operations())
 	c.counts[hit.name]++
 	c.fleet.AwaitSettled(3, time.Minute)
@@ -97,19 +97,19 @@ func TestChaos(t *testing.T) {
 		seed = rand.Uint64()
 	}
 	t.Logf("CHAOS_SEED=%d", seed)
-	land := NewLand(t)
-	f, n1 := three(t, land)
-	c := &chaos{t: t, land: land, fleet: f, token: f.Principal(n1, "worker", workerGrant...), rng: rand.New(rand.NewPCG(seed, 1)), counts: map[string]int{}}
-	load := f.Work(c.token, 3, 50*time.Millisecond, f.Serving)
+	network := NewNetwork(t)
+	f, n1 := startThreeNodes(t, network)
+	c := &chaos{t: t, network: network, fleet: f, token: f.Principal(n1, "worker", workerGrant...), rng: rand.New(rand.NewPCG(seed, 1)), counts: map[string]int{}}
+	load := f.StartLoad(c.token, 3, 50*time.Millisecond, f.Serving)
 	begun := time.Now()
 	for time.Since(begun) < limit {
-		c.strike()
+		c.injectFault()
 		if limit > time.Minute { // somebody watches
 			fmt.Printf("%v: %v, %d histories\n", time.Since(begun).Round(time.Second), c.counts, c.histories)
 		}
 	}
 	tally := load.Stop()
 	t.Logf("%v: %v, %d histories with %d operations; load: %d requests of %d subjects, %d unanswered or refused, slowest %v",
-		time.Since(begun).Round(time.Second), c.counts, c.histories, c.operations, tally.Asked, tally.Subjects, len(tally.Failed), tally.Slowest)
+		time.Since(begun).Round(time.Second), c.counts, c.histories, c.operations, tally.Requests, tally.Subjects, len(tally.Failed), tally.Slowest)
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
 }

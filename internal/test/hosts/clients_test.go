@@ -51,7 +51,7 @@ func TestClients(t *testing.T) {
 	t.Run("start a node of the first release", func(sub *testing.T) {
 		f := newFleet(t, nil)
 		f.Program, f.Mode = Released(sub), "none"
-		n := f.Found("old")
+		n := f.Bootstrap("old")
 		old = []string{"OLD_ADDR=" + n.URL(), "OLD_TOKEN=" + f.Principal(n, "app", clientGrant...)}
 	})
 	for _, language := range clientLanguages {
@@ -86,15 +86,15 @@ func TestClientsWhileAMachineVanishes(t *testing.T) {
 	}
 	for _, language := range clientLanguages {
 		t.Run(language.name, func(t *testing.T) {
-			land := NewLand(t)
-			f, n1 := three(t, land)
+			network := NewNetwork(t)
+			f, n1 := startThreeNodes(t, network)
 			Await(t, time.Minute, func() error { return n1.Balanced("n1", "n2", "n3") })
 			app := &clientApp{t: t, fleet: f}
 			app.configure(f.Principal(n1, "app", clientGrant...), nil, n1.URL(), f.Node("n2").URL(), f.Node("n3").URL())
 			p := start(t, app.command(language.pages))
 			p.AwaitLine(t, "cut now", time.Minute)
 			for _, other := range []string{"console", "n2", "n3"} {
-				land.Cut("n1", other)
+				network.Cut("n1", other)
 			}
 			if p.AwaitEnd(t, time.Minute) != 0 {
 				t.Fail()
@@ -115,7 +115,7 @@ type clientApp struct {
 // cluster's own CA. n1 speaks plain HTTP, and also stands behind a proxy.
 func newClientApp(t *testing.T) *clientApp {
 	f := newFleet(t, nil)
-	n1 := f.Found("n1")
+	n1 := f.Bootstrap("n1")
 	n1.declareSearch()
 	token := f.Principal(n1, "app", append(slices.Clone(clientGrant), "--action", "search,delegate")...)
 	ward := f.Principal(n1, "ward", append(slices.Clone(clientGrant), "--actor-budget", "1/1h")...)
@@ -156,8 +156,8 @@ func (n *Node) declareSearch() {
 		`"name":"display_name"`, `"name":"display_name","search":"partial"`,
 		`"name":"email"`, `"name":"email","search":"exact"`,
 		`"name":"phone"`, `"name":"phone","unique":true`,
-	).Replace(string(n.insist(client, token, "GET", "/v1/schema", "").body))
-	if a := n.insist(client, token, "PUT", "/v1/schema", schema); a.code != http.StatusOK {
+	).Replace(string(n.sendWithRetry(client, token, "GET", "/v1/schema", "").body))
+	if a := n.sendWithRetry(client, token, "PUT", "/v1/schema", schema); a.code != http.StatusOK {
 		n.fleet.t.Fatalf("declare search: %v", a)
 	}
 }

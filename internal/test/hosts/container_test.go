@@ -17,7 +17,7 @@ func TestASmallContainer(t *testing.T) {
 	procs := Container(t, 160<<20)
 	f := fleetAsRoot(t, nil)
 	f.Memory, f.Shards = "lock: off", 16
-	n := f.Found("n1")
+	n := f.Bootstrap("n1")
 	token := f.Principal(n, "worker", workerGrant...)
 	inside := func() {
 		if err := n.Process().Stop(30 * time.Second); err != nil {
@@ -28,7 +28,7 @@ func TestASmallContainer(t *testing.T) {
 		p.AwaitLine(t, "stage=sealed", defaultTimeout)
 		f.write("share", f.Shares[0])
 		f.Do(append([]string{"unseal", "--share-file", f.token("share")}, n.At("operator")[:2]...)...)
-		p.AwaitLine(t, ready, defaultTimeout)
+		p.AwaitLine(t, readyLine, defaultTimeout)
 	}
 	inside()
 	client := f.Client()
@@ -37,7 +37,7 @@ func TestASmallContainer(t *testing.T) {
 	batch := `{"subjects":[` + strings.Repeat(person+",", 499) + person + `]}`
 	stored := 0
 	for refused := 0; refused < 3; {
-		a := n.ask(client, token, "POST", "/v1/subjects/batch", batch)
+		a := n.send(client, token, "POST", "/v1/subjects/batch", batch)
 		switch {
 		case a.err != nil:
 			t.Fatalf("after %d people: %v\n%s", stored, a.err, n.Process().Log())

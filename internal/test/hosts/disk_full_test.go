@@ -10,47 +10,47 @@ import (
 	"time"
 )
 
-// vault is a cluster whose nodes have their folders on file systems of three kinds, and
+// diskCluster is a cluster whose nodes have their folders on file systems of three kinds, and
 // clients that work on it.
-type vault struct {
+type diskCluster struct {
 	*Fleet
-	t     *testing.T
-	n1    *Node
-	disks map[string]*medium
-	kept  map[string][]string // the identities of each node's replicas
-	clerk string
-	load  *Load
-	at    Tally
+	t        *testing.T
+	n1       *Node
+	disks    map[string]*fsDisk
+	replicas map[string][]string // the identities of each node's replicas
+	token    string
+	load     *Load
+	stats    LoadStats
 }
 
-func newVault(t *testing.T) *vault {
-	v := &vault{Fleet: newFleet(t, nil), t: t, disks: map[string]*medium{}, kept: map[string][]string{}}
-	v.More = "audit: { file: audit-%s.log }" // on another disk: what can't be recorded is denied
+func newDiskCluster(t *testing.T) *diskCluster {
+	v := &diskCluster{Fleet: newFleet(t, nil), t: t, disks: map[string]*fsDisk{}, replicas: map[string][]string{}}
+	v.ExtraConfig = "audit: { file: audit-%s.log }" // on another disk: what can't be recorded is denied
 	for name, kind := range map[string]string{"n1": "ext4", "n2": "xfs", "n3": "btrfs"} {
-		v.disks[name] = v.Node(name).newMedium(t, kind)
+		v.disks[name] = v.Node(name).newFSDisk(t, kind)
 	}
-	v.n1 = v.Found("n1")
+	v.n1 = v.Bootstrap("n1")
 	v.Join(v.n1, "n2", "n3")
 	v.AwaitSettled(3, time.Minute)
 	for name := range v.disks {
-		v.kept[name] = v.Node(name).identities(t)
+		v.replicas[name] = v.Node(name).replicaIDs(t)
 	}
-	v.clerk = v.Principal(v.n1, "worker", workerGrant...)
-	v.load = v.Work(v.clerk, 4, 40*time.Millisecond, v.Serving)
+	v.token = v.Principal(v.n1, "worker", workerGrant...)
+	v.load = v.StartLoad(v.token, 4, 40*time.Millisecond, v.Serving)
 	v.load.awaitRequests(t, 30)
-	v.at = v.load.fine(t, "at rest", Tally{})
+	v.stats = v.load.checkFailures(t, "at rest", LoadStats{})
 	return v
 }
 
-// goes has the clients make some requests.
-func (v *vault) goes(during string) {
+// checkProgress has the clients make some requests.
+func (v *diskCluster) checkProgress(during string) {
 	v.t.Helper()
-	v.load.awaitRequests(v.t, v.at.Asked+200)
-	v.at = v.load.fine(v.t, during, v.at)
+	v.load.awaitRequests(v.t, v.stats.Requests+200)
+	v.stats = v.load.checkFailures(v.t, during, v.stats)
 }
 
-// sound waits until the cluster is whole again, by the same replicas as before.
-func (v *vault) sound(after string) {
+// awaitHealthy waits until the cluster is whole again, by the same replicas as before.
+func (v *diskCluster) awaitHealthy(after string) {
 	v.t.Helper()
 	took := v.AwaitSettled(3, time.Minute)
 	for name := range v.disks {
@@ -62,28 +62,28 @@ func (v *vault) sound(after string) {
 		})
 	}
 	v.t.Logf("%s: settled after %v", after, took.Round(time.Millisecond))
-	for name, before := range v.kept {
-		if now := v.Node(name).identities(v.t); !slices.Equal(now, before) {
+	for name, before := range v.replicas {
+		if now := v.Node(name).replicaIDs(v.t); !slices.Equal(now, before) {
 			v.t.Errorf("%s: %s has the replicas %q, and had %q", after, name, now, before)
 		}
 	}
-	v.at = v.load.Tally() // what it cost is not counted
+	v.stats = v.load.Stats() // what it cost is not counted
 }
 
-// end checks everything that clients were told.
-func (v *vault) end() {
+// verify checks everything that clients were told.
+func (v *diskCluster) verify() {
 	v.t.Helper()
-	v.load.awaitRequests(v.t, v.at.Asked+50)
-	v.load.fine(v.t, "in the end", v.at)
+	v.load.awaitRequests(v.t, v.stats.Requests+50)
+	v.load.checkFailures(v.t, "in the end", v.stats)
 	tally := v.load.Stop()
 	report(v.t, "wrong", append(tally.Wrong, v.load.Verify()...))
 }
 
-func (v *vault) leader() (name string) {
+func (v *diskCluster) leader() (name string) {
 	v.t.Helper()
 	Await(v.t, time.Minute, func() error {
 		for _, n := range v.Serving() {
-			if s, err := n.Sight(); err == nil && s.Directory.Leader != "" {
+			if s, err := n.Groups(); err == nil && s.Directory.Leader != "" {
 				name = s.Directory.Leader
 				return nil
 			}
@@ -97,35 +97,35 @@ func (v *vault) leader() (name string) {
 // on, and so does the node once there is room. No replica is given up.
 func TestDisksOfEachKind(t *testing.T) {
 	t.Parallel() // most of the time it waits
-	v := newVault(t)
+	v := newDiskCluster(t)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		d := v.disks[name]
-		d.brim()
-		v.goes(fmt.Sprintf("%s has %d bytes free on %s", name, d.Free(), d.kind))
-		d.clear()
-		v.sound(d.kind + " has room again")
+		d.fillCompletely()
+		v.checkProgress(fmt.Sprintf("%s has %d bytes free on %s", name, d.Free(), d.kind))
+		d.freeSpace()
+		v.awaitHealthy(d.kind + " has room again")
 	}
-	v.disks["n3"].limit(t)
-	v.goes("n3 is over its quota")
-	v.disks["n3"].unlimit()
-	v.sound("the quota is gone")
-	v.leaderStops()
-	v.allAreFull()
-	v.breakDown("n1", "is read-only")
-	v.breakDown("n2", "answers errors only")
-	v.end()
+	v.disks["n3"].setQuota(t)
+	v.checkProgress("n3 is over its quota")
+	v.disks["n3"].clearQuota()
+	v.awaitHealthy("the quota is gone")
+	v.stopLeader()
+	v.fillAllDisks()
+	v.failDisk("n1", "is read-only")
+	v.failDisk("n2", "answers errors only")
+	v.verify()
 }
 
 // The node that leads the directory stops while another one's disk is full: the two that
 // are left are needed to elect its successor. btrfs, which copies what is written over,
 // has room for the vote as well.
-func (v *vault) leaderStops() {
+func (v *diskCluster) stopLeader() {
 	v.t.Helper()
 	d := v.disks["n3"]
 	for v.leader() == "n3" {
 		v.restart("n3")
 	}
-	d.brim()
+	d.fillCompletely()
 	leader := v.leader()
 	v.Node(leader).Process().Kill()
 	begun := time.Now()
@@ -134,38 +134,38 @@ func (v *vault) leaderStops() {
 			v.t.Errorf("%s was killed beside a full btrfs, and nobody takes its place", leader)
 			break
 		}
-		v.load.awaitRequests(v.t, v.load.Tally().Asked+1)
+		v.load.awaitRequests(v.t, v.load.Stats().Requests+1)
 	}
 	v.t.Logf("%s led and was killed beside a full btrfs: another one leads after %v", leader, time.Since(begun).Round(time.Millisecond))
-	d.clear()
+	d.freeSpace()
 	v.Node(leader).Run("")
-	v.sound("the leader is back, and btrfs has room")
+	v.awaitHealthy("the leader is back, and btrfs has room")
 }
 
-// breakDown has the disk of a node fail until it is mounted again, which takes a restart.
-func (v *vault) breakDown(name, how string) {
+// failDisk has the disk of a node fail until it is mounted again, which takes a restart.
+func (v *diskCluster) failDisk(name, how string) {
 	v.t.Helper()
 	d := v.disks[name]
-	d.breakDown()
-	v.goes(fmt.Sprintf("the %s of %s %s", d.kind, name, how))
+	d.injectError()
+	v.checkProgress(fmt.Sprintf("the %s of %s %s", d.kind, name, how))
 	v.Node(name).Process().Kill()
-	d.mountAgain()
+	d.remount()
 	v.Node(name).Run("")
-	v.sound(d.kind + " is mounted again")
+	v.awaitHealthy(d.kind + " is mounted again")
 }
 
-func (v *vault) restart(name string) {
+func (v *diskCluster) restart(name string) {
 	v.t.Helper()
 	v.Node(name).Process().Kill()
 	v.Node(name).Run("")
 	v.AwaitSettled(3, time.Minute)
 }
 
-// allAreFull leaves no room on any disk, and writes until nothing is taken any more.
-func (v *vault) allAreFull() {
+// fillAllDisks leaves no room on any disk, and writes until nothing is taken any more.
+func (v *diskCluster) fillAllDisks() {
 	v.t.Helper()
 	for _, d := range v.disks {
-		d.brim()
+		d.fillCompletely()
 	}
 	client := v.Client()
 	defer client.CloseIdleConnections()
@@ -173,7 +173,7 @@ func (v *vault) allAreFull() {
 	batch := `{"subjects":[` + strings.Repeat(person+",", 499) + person + `]}`
 	const most = 500 // what was set aside for logs before is less
 	for taken := 0; ; taken++ {
-		a := v.Node("n1").ask(client, v.clerk, "POST", "/v1/subjects/batch", batch)
+		a := v.Node("n1").send(client, v.token, "POST", "/v1/subjects/batch", batch)
 		if !strings.Contains(string(a.body), `"version"`) {
 			v.t.Logf("all disks are full: %d deposits were taken, and then %v", taken, a)
 			break
@@ -183,16 +183,16 @@ func (v *vault) allAreFull() {
 		}
 	}
 	for _, d := range v.disks {
-		d.clear()
+		d.freeSpace()
 	}
 	// Nodes ask each other for their room once a second, and refuse deposits until then.
 	Await(v.t, time.Minute, func() error {
-		a := v.Node("n1").ask(client, v.clerk, "POST", "/v1/subjects/batch", batch)
+		a := v.Node("n1").send(client, v.token, "POST", "/v1/subjects/batch", batch)
 		if taken := strings.Count(string(a.body), `"version"`); taken < 500 {
 			return fmt.Errorf("%d of 500 deposits are taken", taken)
 		}
 		return nil
 	})
-	v.load.awaitRequests(v.t, v.load.Tally().Asked+200) // a node that leads nothing must hear it too
-	v.sound("all disks have room again")
+	v.load.awaitRequests(v.t, v.load.Stats().Requests+200) // a node that leads nothing must hear it too
+	v.awaitHealthy("all disks have room again")
 }

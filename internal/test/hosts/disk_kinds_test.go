@@ -14,25 +14,25 @@ import (
 	"testing"
 )
 
-// medium is a [Disk] with a file system of some kind, that can also be over quota
+// fsDisk is a [Disk] with a file system of some kind, that can also be over quota
 // and read-only.
-type medium struct {
+type fsDisk struct {
 	*Disk
 	kind, image string
 }
 
-// mediumSize is what every kind can be made on, and more than a node wants to see free.
-const mediumSize = 1 << 30
+// fsDiskSize is what every kind can be made on, and more than a node wants to see free.
+const fsDiskSize = 1 << 30
 
-// newMedium makes a file system for a node that has no folder yet. The test is skipped
+// newFSDisk makes a file system for a node that has no folder yet. The test is skipped
 // where that can't be.
-func (n *Node) newMedium(t *testing.T, kind string) *medium {
+func (n *Node) newFSDisk(t *testing.T, kind string) *fsDisk {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("a file system of its own takes root")
 	}
-	m := &medium{Disk: &Disk{t: t, folder: n.Data()}, kind: kind, image: filepath.Join(n.fleet.Dir, n.Name+".image")}
-	if err := errors.Join(os.Mkdir(m.folder, 0o700), os.WriteFile(m.image, nil, 0o600), os.Truncate(m.image, mediumSize)); err != nil {
+	m := &fsDisk{Disk: &Disk{t: t, folder: n.Data()}, kind: kind, image: filepath.Join(n.fleet.Dir, n.Name+".image")}
+	if err := errors.Join(os.Mkdir(m.folder, 0o700), os.WriteFile(m.image, nil, 0o600), os.Truncate(m.image, fsDiskSize)); err != nil {
 		t.Fatal(err)
 	}
 	options := map[string][]string{"ext4": {"-m", "0"}}[kind]
@@ -54,7 +54,7 @@ func (n *Node) newMedium(t *testing.T, kind string) *medium {
 	return m
 }
 
-func (m *medium) mount() ([]byte, error) {
+func (m *fsDisk) mount() ([]byte, error) {
 	options := map[string]string{"ext4": "loop,errors=remount-ro"}[m.kind]
 	if options == "" {
 		options = "loop"
@@ -63,7 +63,7 @@ func (m *medium) mount() ([]byte, error) {
 }
 
 // must runs a program that has to succeed.
-func (m *medium) must(args ...string) {
+func (m *fsDisk) must(args ...string) {
 	m.t.Helper()
 	if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 		m.t.Fatalf("%s: %v: %s", strings.Join(args, " "), err, out)
@@ -71,7 +71,7 @@ func (m *medium) must(args ...string) {
 }
 
 // device returns the loop device that is mounted.
-func (m *medium) device() string {
+func (m *fsDisk) device() string {
 	m.t.Helper()
 	mounts, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
@@ -86,9 +86,9 @@ func (m *medium) device() string {
 	return ""
 }
 
-// breakDown has the file system meet an error of its disk: ext4 is read-only from then
+// injectError has the file system meet an error of its disk: ext4 is read-only from then
 // on, xfs answers every call with an error. Both until they are mounted again.
-func (m *medium) breakDown() {
+func (m *fsDisk) injectError() {
 	m.t.Helper()
 	switch m.kind {
 	case "ext4":
@@ -102,8 +102,8 @@ func (m *medium) breakDown() {
 	}
 }
 
-// mountAgain is what an operator does then, with the node stopped.
-func (m *medium) mountAgain() {
+// remount is what an operator does then, with the node stopped.
+func (m *fsDisk) remount() {
 	m.t.Helper()
 	m.must("umount", m.folder)
 	// The hosts of other tests have copied the mount into their namespaces, which keeps the
@@ -115,9 +115,9 @@ func (m *medium) mountAgain() {
 	}
 }
 
-// brim leaves no room on the disk, for small files neither. btrfs keeps those with what it
+// fillCompletely leaves no room on the disk, for small files neither. btrfs keeps those with what it
 // writes about files: with no room for that it goes read-only by itself, so it is spared.
-func (m *medium) brim() {
+func (m *fsDisk) fillCompletely() {
 	m.t.Helper()
 	m.Fill()
 	if m.kind == "btrfs" {
@@ -136,8 +136,8 @@ func (m *medium) brim() {
 	m.t.Fatalf("%s takes small files without end", m.kind)
 }
 
-// clear undoes brim.
-func (m *medium) clear() {
+// freeSpace undoes brim.
+func (m *fsDisk) freeSpace() {
 	m.t.Helper()
 	m.Empty()
 	small, err := filepath.Glob(filepath.Join(m.folder, "filler-*"))
@@ -150,9 +150,9 @@ func (m *medium) clear() {
 	m.must("sync", "-f", m.folder) // else they are back after an error
 }
 
-// limit has a quota leave no more than a little room on btrfs. The reported free space
+// setQuota has a quota leave no more than a little room on btrfs. The reported free space
 // does not show the quota.
-func (m *medium) limit(t *testing.T) {
+func (m *fsDisk) setQuota(t *testing.T) {
 	t.Helper()
 	if out, err := exec.Command("btrfs", "quota", "enable", m.folder).CombinedOutput(); err != nil {
 		t.Fatalf("quotas can't be had here: %v: %s", err, out)
@@ -161,14 +161,14 @@ func (m *medium) limit(t *testing.T) {
 	m.must("btrfs", "qgroup", "limit", "1M", m.folder)
 }
 
-func (m *medium) unlimit() {
+func (m *fsDisk) clearQuota() {
 	m.t.Helper()
 	m.must("btrfs", "quota", "disable", m.folder)
 }
 
-// identities are the names of the replicas that have their logs in the node's folder,
+// replicaIDs are the names of the replicas that have their logs in the node's folder,
 // those that were given up included.
-func (n *Node) identities(t *testing.T) (names []string) {
+func (n *Node) replicaIDs(t *testing.T) (names []string) {
 	t.Helper()
 	for _, folder := range []string{"directory", "shards"} {
 		entries, err := os.ReadDir(filepath.Join(n.Data(), folder))

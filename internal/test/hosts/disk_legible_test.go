@@ -22,16 +22,16 @@ import (
 	"unicode/utf16"
 )
 
-// legible are the ways in which a secret could stand in a file.
-type legible struct {
+// secretEncodings are the ways in which a secret could stand in a file.
+type secretEncodings struct {
 	what  string
 	forms map[string][]byte
 }
 
-// newLegible lists them for a text: as it is, in upper and in lower case, as UTF-8 and
+// newSecretEncodings lists them for a text: as it is, in upper and in lower case, as UTF-8 and
 // UTF-16, each as it is, in hex and in base64.
-func newLegible(what, text string) legible {
-	l := legible{what, map[string][]byte{}}
+func newSecretEncodings(what, text string) secretEncodings {
+	l := secretEncodings{what, map[string][]byte{}}
 	for by, text := range map[string]string{"as it is": text, "in upper case": strings.ToUpper(text), "in lower case": strings.ToLower(text)} {
 		units := utf16.Encode([]rune(text))
 		little, big := make([]byte, 2*len(units)), make([]byte, 2*len(units))
@@ -47,7 +47,7 @@ func newLegible(what, text string) legible {
 }
 
 // add adds bytes: as they are, in hex and in base64, whatever stands before them there.
-func (l *legible) add(by string, raw []byte) {
+func (l *secretEncodings) add(by string, raw []byte) {
 	l.forms[by] = raw
 	l.forms[by+", hex"] = hex.AppendEncode(nil, raw)
 	l.forms[by+", upper hex"] = bytes.ToUpper(hex.AppendEncode(nil, raw))
@@ -60,8 +60,8 @@ func (l *legible) add(by string, raw []byte) {
 	}
 }
 
-// in returns how the secret stands in a file, "" if it does not.
-func (l *legible) in(content []byte) string {
+// findIn returns how the secret stands in a file, "" if it does not.
+func (l *secretEncodings) findIn(content []byte) string {
 	for by, form := range l.forms {
 		if bytes.Contains(content, form) {
 			return by
@@ -70,24 +70,24 @@ func (l *legible) in(content []byte) string {
 	return ""
 }
 
-// person deposits somebody, and returns what nobody may read on a disk: the values and the
+// depositPerson deposits somebody, and returns what nobody may read on a disk: the values and the
 // pseudonym.
-func (f *Fleet) person(t *testing.T, n *Node, token, name string) (id string, secrets []legible) {
+func (f *Fleet) depositPerson(t *testing.T, n *Node, token, name string) (id string, secrets []secretEncodings) {
 	t.Helper()
 	client := f.Client()
 	defer client.CloseIdleConnections()
-	a := n.insist(client, token, "POST", "/v1/subjects", fmt.Sprintf(`{"fields":{"display_name":%q,"shoe_size_abroad":%q}}`, name, "forty two "+name))
+	a := n.sendWithRetry(client, token, "POST", "/v1/subjects", fmt.Sprintf(`{"fields":{"display_name":%q,"shoe_size_abroad":%q}}`, name, "forty two "+name))
 	var d struct{ ID string }
 	if err := json.Unmarshal(a.body, &d); err != nil || d.ID == "" {
 		t.Fatalf("deposit: code %d", a.code)
 	}
-	pseudonym := newLegible("a pseudonym", d.ID)
+	pseudonym := newSecretEncodings("a pseudonym", d.ID)
 	raw, err := hex.DecodeString(strings.ReplaceAll(d.ID, "-", ""))
 	if err != nil {
 		t.Fatal("the pseudonym is no UUID")
 	}
 	pseudonym.add("16 bytes", raw)
-	return d.ID, []legible{newLegible("a name", name), pseudonym}
+	return d.ID, []secretEncodings{newSecretEncodings("a name", name), pseudonym}
 }
 
 // Whoever takes the disks of all nodes reads no name, pseudonym, token or field there,
@@ -100,28 +100,28 @@ func TestNothingIsLegibleOnTheDisks(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	f := newFleet(t, nil)
 	f.Mode = "none" // what is there is written down as a snapshot when that changes
-	n1 := f.Found("n1")
+	n1 := f.Bootstrap("n1")
 	f.Join(n1, "n2", "n3")
 	f.AwaitSettled(3, time.Minute)
 	token := f.Principal(n1, "clerk", "--action", "deposit,update,read,resolve,erase,schema-read,schema-write", "--all-fields")
-	f.field(t, n1, token, "shoe_size_abroad")
-	field := newLegible("a field", "shoe_size_abroad")
-	secrets := []legible{newLegible("a token", token)}
+	f.addField(t, n1, token, "shoe_size_abroad")
+	field := newSecretEncodings("a field", "shoe_size_abroad")
+	secrets := []secretEncodings{newSecretEncodings("a token", token)}
 	for _, role := range []string{"operator", "access", "auditor"} {
 		text, err := os.ReadFile(f.token(role))
 		if err != nil {
 			t.Fatal(err)
 		}
-		secrets = append(secrets, newLegible("the token "+role, strings.TrimSpace(string(text))))
+		secrets = append(secrets, newSecretEncodings("the token "+role, strings.TrimSpace(string(text))))
 	}
 	client := f.Client()
 	defer client.CloseIdleConnections()
 	people := func(at *Node) {
 		for i := range 4 {
-			id, theirs := f.person(t, at, token, fmt.Sprintf("Quirina Ravenscroft %08x", rng.Uint32()))
+			id, theirs := f.depositPerson(t, at, token, fmt.Sprintf("Quirina Ravenscroft %08x", rng.Uint32()))
 			secrets = append(secrets, theirs...)
 			if i%2 == 0 {
-				if a := at.insist(client, token, "DELETE", "/v1/subjects/"+id, ""); a.code != 200 {
+				if a := at.sendWithRetry(client, token, "DELETE", "/v1/subjects/"+id, ""); a.code != 200 {
 					t.Fatalf("erase: code %d", a.code)
 				}
 			}
@@ -151,11 +151,11 @@ func TestNothingIsLegibleOnTheDisks(t *testing.T) {
 			content = bytes.TrimRight(content, "\x00")
 			audit := filepath.Base(path) == "audit.log"
 			for _, s := range append(slices.Clone(secrets), field) {
-				if how := s.in(content); how != "" && (!audit || s.what != field.what) {
+				if how := s.findIn(content); how != "" && (!audit || s.what != field.what) {
 					t.Errorf("%s of %s holds %s, %s", filepath.Base(path), name, s.what, how)
 				}
 			}
-			if audit && field.in(content) == "" {
+			if audit && field.findIn(content) == "" {
 				t.Errorf("the audit log of %s names no field: the test finds nothing", name)
 			}
 			return err
@@ -167,8 +167,8 @@ func TestNothingIsLegibleOnTheDisks(t *testing.T) {
 	t.Logf("%d files, %d secrets in %d forms each", files, len(secrets)+1, len(field.forms))
 }
 
-// field adds a field to the schema.
-func (f *Fleet) field(t *testing.T, n *Node, token, name string) {
+// addField adds a field to the schema.
+func (f *Fleet) addField(t *testing.T, n *Node, token, name string) {
 	t.Helper()
 	client := f.Client()
 	defer client.CloseIdleConnections()
@@ -176,7 +176,7 @@ func (f *Fleet) field(t *testing.T, n *Node, token, name string) {
 		Epoch  int              `json:"epoch"`
 		Fields []map[string]any `json:"fields"`
 	}
-	if a := n.insist(client, token, "GET", "/v1/schema", ""); json.Unmarshal(a.body, &schema) != nil {
+	if a := n.sendWithRetry(client, token, "GET", "/v1/schema", ""); json.Unmarshal(a.body, &schema) != nil {
 		t.Fatal(a)
 	}
 	schema.Fields = append(schema.Fields, map[string]any{"name": name, "type": "text", "purposes": []string{"display"}, "max_retention": "8760h"})
@@ -184,7 +184,7 @@ func (f *Fleet) field(t *testing.T, n *Node, token, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a := n.ask(client, token, "PUT", "/v1/schema", string(body)); a.code != 200 {
+	if a := n.send(client, token, "PUT", "/v1/schema", string(body)); a.code != 200 {
 		t.Fatal(a)
 	}
 }
@@ -202,12 +202,12 @@ func (f *Fleet) awaitSnapshots(t *testing.T) {
 	})
 }
 
-// insist repeats a request that was answered "not now" or "unknown", as one is that meets a
+// sendWithRetry repeats a request that was answered "not now" or "unknown", as one is that meets a
 // leader which was just killed.
-func (n *Node) insist(client *http.Client, token, method, path, body string) (a answer) {
+func (n *Node) sendWithRetry(client *http.Client, token, method, path, body string) (a response) {
 	n.fleet.t.Helper()
 	Await(n.fleet.t, time.Minute, func() error {
-		if a = n.ask(client, token, method, path, body); a.code == 503 || a.code == 504 {
+		if a = n.send(client, token, method, path, body); a.code == 503 || a.code == 504 {
 			return fmt.Errorf("code %d", a.code)
 		}
 		return nil

@@ -14,20 +14,20 @@ import (
 func TestADiskStandsStillAndIsFull(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	f := fleetAsRoot(t, nil)
-	f.More = "audit: { file: audit-%s.log }" // on another disk: what can't be recorded is denied
+	f.ExtraConfig = "audit: { file: audit-%s.log }" // on another disk: what can't be recorded is denied
 	disks := map[string]*Disk{}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		disks[name] = f.Node(name).NewDisk()
 	}
-	n1 := f.Found("n1")
+	n1 := f.Bootstrap("n1")
 	f.Join(n1, "n2", "n3")
 	f.AwaitSettled(3, time.Minute)
-	load := f.Work(f.Principal(n1, "worker", workerGrant...), 4, 40*time.Millisecond, f.Serving)
+	load := f.StartLoad(f.Principal(n1, "worker", workerGrant...), 4, 40*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 30)
-	at := load.fine(t, "at rest", Tally{})
+	at := load.checkFailures(t, "at rest", LoadStats{})
 	leader := func() (name string) {
 		Await(t, time.Minute, func() error {
-			s, err := n1.Sight()
+			s, err := n1.Groups()
 			if err != nil || s.Directory.Leader == "" {
 				return fmt.Errorf("who leads the directory: %v, %w", s, err)
 			}
@@ -39,20 +39,20 @@ func TestADiskStandsStillAndIsFull(t *testing.T) {
 
 	victim := leader()
 	disks[victim].Freeze()
-	load.awaitRequests(t, at.Asked+200)
+	load.awaitRequests(t, at.Requests+200)
 	disks[victim].Thaw()
-	at = load.fine(t, fmt.Sprintf("the disk of %s stands still", victim), at)
+	at = load.checkFailures(t, fmt.Sprintf("the disk of %s stands still", victim), at)
 	f.AwaitSettled(3, time.Minute)
-	at = load.fine(t, "it goes on", at)
+	at = load.checkFailures(t, "it goes on", at)
 
 	victim = leader()
 	disks[victim].Fill()
-	load.awaitRequests(t, at.Asked+200)
-	at = load.fine(t, fmt.Sprintf("the disk of %s has %d bytes free", victim, disks[victim].Free()), at)
+	load.awaitRequests(t, at.Requests+200)
+	at = load.checkFailures(t, fmt.Sprintf("the disk of %s has %d bytes free", victim, disks[victim].Free()), at)
 	disks[victim].Empty()
 	f.AwaitSettled(3, time.Minute)
-	load.awaitRequests(t, at.Asked+30)
-	load.fine(t, "there is room again", at)
+	load.awaitRequests(t, at.Requests+30)
+	load.checkFailures(t, "there is room again", at)
 	tally := load.Stop()
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
 }

@@ -3,7 +3,7 @@
 // and fill or freeze disks. Only tests import this package.
 //
 // [Build] compiles the program, and [NewFleet] creates a cluster on loopback or in the network
-// namespaces of a [Land]. [Fleet.Found] and [Fleet.Join] start its nodes. [Fleet.Work] puts them
+// namespaces of a [Network]. [Fleet.Bootstrap] and [Fleet.Join] start its nodes. [Fleet.StartLoad] puts them
 // under load, and [Load.Verify] checks afterwards that nothing acknowledged was lost.
 //
 // Namespaces need root and the program ip. Tests that use them are skipped if either is missing.

@@ -23,13 +23,13 @@ import (
 // Fleet is a cluster of processes that a test runs as a user would: with configuration
 // files, token files and the command line.
 type Fleet struct {
-	t       testing.TB
-	Program string // the program for nodes that start from now on
-	Dir     string
-	More    string // extra lines for configuration files written from now on; %s is the node's name
-	Memory  string // the section "memory" of those files
-	Mode    string // the setting recovery.mode
-	Shards  int    // the product's default is 16; fewer are balanced sooner
+	t           testing.TB
+	Program     string // the program for nodes that start from now on
+	Dir         string
+	ExtraConfig string // extra lines for configuration files written from now on; %s is the node's name
+	Memory      string // the section "memory" of those files
+	Mode        string // the setting recovery.mode
+	Shards      int    // the product's default is 16; fewer are balanced sooner
 
 	Fingerprint string // of the founder
 	founder     *Node
@@ -50,35 +50,35 @@ type Node struct {
 	Place Place
 	home  string // home folder of the user who runs it
 
-	mu      sync.Mutex
-	process *Process // the last one; nil: never run
-	away    bool     // clients are not sent there
+	mu       sync.Mutex
+	process  *Process // the last one; nil: never run
+	excluded bool     // clients are not sent there
 }
 
-// SendAway stops sending clients to the node, like taking it out of a load balancer.
-func (n *Node) SendAway() {
+// Exclude stops sending clients to the node, like taking it out of a load balancer.
+func (n *Node) Exclude() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.away = true
+	n.excluded = true
 }
 
 // serves reports whether clients are sent to the node.
 func (n *Node) serves() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return !n.away && n.process != nil && n.process.printed(ready)
+	return !n.excluded && n.process != nil && n.process.printed(readyLine)
 }
 
 // NewFleet returns a fleet without nodes. They will run on the hosts of land, or on loopback if
 // land is nil.
-func NewFleet(t testing.TB, program string, land *Land) *Fleet {
+func NewFleet(t testing.TB, program string, network *Network) *Fleet {
 	t.Helper()
 	f := &Fleet{t: t, Program: program, Dir: t.TempDir(), nodes: map[string]*Node{}, Memory: "limit: 64MiB", Mode: "continuous", Shards: 4,
 		place: func(string) Place { return Loopback(t) }, console: Loopback(t)}
 	t.Cleanup(f.logTails)
-	if land != nil {
-		f.place = func(name string) Place { return land.Host(name) }
-		f.console = land.Host("console")
+	if network != nil {
+		f.place = func(name string) Place { return network.Host(name) }
+		f.console = network.Host("console")
 	}
 	f.operators = f.Client()
 	t.Cleanup(f.operators.CloseIdleConnections)
@@ -144,7 +144,7 @@ func (n *Node) Configure(more string) {
 		tls = ", tls: internal"
 	}
 	text := fmt.Sprintf("node: { name: %s, data: %s }\napi: { listen: %q%s }\noperator: { listen: %q }\ncluster: { listen: %q, shards: %d }\nrecovery: { mode: %s }\nmemory: { %s }\n%s\n%s\n",
-		n.Name, n.Name, n.Place.Address(API), tls, n.Place.Address(Operator), n.Place.Address(Cluster), n.fleet.Shards, n.fleet.Mode, n.fleet.Memory, strings.ReplaceAll(n.fleet.More, "%s", n.Name), more)
+		n.Name, n.Name, n.Place.Address(API), tls, n.Place.Address(Operator), n.Place.Address(Cluster), n.fleet.Shards, n.fleet.Mode, n.fleet.Memory, strings.ReplaceAll(n.fleet.ExtraConfig, "%s", n.Name), more)
 	if err := os.WriteFile(n.Config(), []byte(text), 0o600); err != nil {
 		n.fleet.t.Fatal(err)
 	}
@@ -180,7 +180,7 @@ func (n *Node) start(cmd *exec.Cmd) *Process {
 
 // A node prints the text ready once it serves requests.
 const (
-	ready          = "\noperator "
+	readyLine      = "\noperator "
 	defaultTimeout = 60 * time.Second
 )
 
@@ -188,7 +188,7 @@ const (
 func (n *Node) Run(joinToken string) *Process {
 	n.fleet.t.Helper()
 	p := n.Start(joinToken)
-	p.AwaitLine(n.fleet.t, ready, defaultTimeout)
+	p.AwaitLine(n.fleet.t, readyLine, defaultTimeout)
 	return p
 }
 
@@ -282,9 +282,9 @@ func (n *Node) At(role string) []string {
 
 func (f *Fleet) token(role string) string { return filepath.Join(f.Dir, role+".token") }
 
-// Found initializes and runs the first node of a single-person cluster. more holds further flags
+// Bootstrap initializes and runs the first node of a single-person cluster. more holds further flags
 // for `node init`.
-func (f *Fleet) Found(name string, more ...string) *Node {
+func (f *Fleet) Bootstrap(name string, more ...string) *Node {
 	f.t.Helper()
 	n := f.Node(name)
 	var made struct {
@@ -329,7 +329,7 @@ func (f *Fleet) Join(at *Node, names ...string) {
 		started = append(started, f.Node(name).Start(f.JoinToken(at, name)))
 	}
 	for _, p := range started {
-		p.AwaitLine(f.t, ready, defaultTimeout)
+		p.AwaitLine(f.t, readyLine, defaultTimeout)
 	}
 }
 
@@ -353,7 +353,7 @@ func (f *Fleet) awaitKnown(token string) {
 	defer client.CloseIdleConnections()
 	for _, n := range f.Serving() {
 		Await(f.t, time.Minute, func() error {
-			a := n.ask(client, token, "GET", "/v1/subjects/00000000-0000-4000-8000-000000000000", "")
+			a := n.send(client, token, "GET", "/v1/subjects/00000000-0000-4000-8000-000000000000", "")
 			if a.err != nil || a.code == http.StatusUnauthorized {
 				return fmt.Errorf("a new principal: %v", a)
 			}

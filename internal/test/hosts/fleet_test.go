@@ -10,7 +10,7 @@ import (
 func TestOneNodeStopsAndComesBackWithASharesHelp(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	f := newFleet(t, nil)
-	n := f.Found("n1", "--shares", "3", "--threshold", "2")
+	n := f.Bootstrap("n1", "--shares", "3", "--threshold", "2")
 	if err := n.Settled(1); err != nil {
 		t.Error(err)
 	}
@@ -19,7 +19,7 @@ func TestOneNodeStopsAndComesBackWithASharesHelp(t *testing.T) {
 	}
 	client := f.Client()
 	defer client.CloseIdleConnections()
-	n.ask(client, "", "GET", "/livez", "") // as long as somebody is connected it lingers
+	n.send(client, "", "GET", "/livez", "") // as long as somebody is connected it lingers
 	p := n.Process()
 	p.Terminate()
 	p.AwaitLine(t, "node stopping", defaultTimeout)
@@ -34,7 +34,7 @@ func TestOneNodeStopsAndComesBackWithASharesHelp(t *testing.T) {
 		out := f.Do("unseal", "--share-file", f.token("share"), "--addr", n.Place.Address(Operator), "--fingerprint", f.Fingerprint)
 		t.Logf("share %d: %s", i+1, strings.TrimSpace(out))
 	}
-	p.AwaitLine(t, ready, defaultTimeout)
+	p.AwaitLine(t, readyLine, defaultTimeout)
 	if err := n.Settled(1); err != nil {
 		t.Error(err)
 	}

@@ -22,7 +22,7 @@ func TestGoPagesWhileANodeVanishes(t *testing.T) {
 	}
 	f := newFleet(t, nil)
 	f.Shards = 16
-	founder := f.Found("n1")
+	founder := f.Bootstrap("n1")
 	f.Join(founder, "n2", "n3")
 	token, err := client.NewToken([]byte(f.Principal(founder, "shop", workerGrant...)))
 	if err != nil {

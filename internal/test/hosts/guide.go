@@ -21,14 +21,14 @@ import (
 type Guide struct {
 	daily  string
 	config string
-	Orders []Order
+	Steps  []GuideStep
 }
 
-// Order is a line to enter on a machine.
-type Order struct{ Machine, Line string }
+// GuideStep is a line to enter on a machine.
+type GuideStep struct{ Machine, Line string }
 
-// first is the machine where a cluster begins.
-const first = "n1"
+// firstMachine is the machine where a cluster begins.
+const firstMachine = "n1"
 
 var (
 	fenced    = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```")
@@ -54,30 +54,30 @@ func ReadGuide(t testing.TB, setupPath, dailyPath string) *Guide {
 			g.config = block[2]
 		}
 		for _, line := range prompt.FindAllStringSubmatch(block[2], -1) {
-			g.Orders = append(g.Orders, Order{line[1], line[2]})
+			g.Steps = append(g.Steps, GuideStep{line[1], line[2]})
 		}
 	}
-	if g.config == "" || len(g.Orders) == 0 {
+	if g.config == "" || len(g.Steps) == 0 {
 		t.Fatalf("%s lacks a configuration file or commands", setupPath)
 	}
 	return g
 }
 
 // configOf returns the configuration file for a machine.
-func (g *Guide) configOf(name string) string { return strings.ReplaceAll(g.config, first, name) }
+func (g *Guide) configOf(name string) string { return strings.ReplaceAll(g.config, firstMachine, name) }
 
 // Follow enters the guide's commands in order, and returns the output of the last one.
 func (f *Fleet) Follow(g *Guide) (out string) {
 	f.t.Helper()
-	for _, o := range g.Orders {
+	for _, o := range g.Steps {
 		f.Node(o.Machine) // create all hosts before any program reads the hosts file
 	}
 	id := ""
-	for _, o := range g.Orders {
+	for _, o := range g.Steps {
 		if id != "" {
 			o.Line = pseudonym.ReplaceAllString(o.Line, id)
 		}
-		out = f.enter(o)
+		out = f.runStep(o)
 		if made := principal.FindStringSubmatch(o.Line); made != nil {
 			token, err := os.ReadFile(filepath.Join(f.Node(o.Machine).home, made[1]))
 			if err != nil {
@@ -89,7 +89,7 @@ func (f *Fleet) Follow(g *Guide) (out string) {
 			id = found
 		}
 	}
-	f.founder = f.Node(first)
+	f.founder = f.Node(firstMachine)
 	for _, role := range []string{"operator", "access", "auditor"} { // for the tests' own commands
 		token, err := os.ReadFile(filepath.Join(f.founder.home, "init", role+".token"))
 		if err != nil {
@@ -100,15 +100,15 @@ func (f *Fleet) Follow(g *Guide) (out string) {
 	return out
 }
 
-// enter runs one line on a machine, and returns its output.
-func (f *Fleet) enter(o Order) string {
+// runStep runs one line on a machine, and returns its output.
+func (f *Fleet) runStep(o GuideStep) string {
 	f.t.Helper()
 	n, begun := f.Node(o.Machine), time.Now()
 	n.fetch(o.Line)
 	defer func() { f.t.Logf("%s$ %s: %v", o.Machine, o.Line, time.Since(begun).Round(time.Millisecond)) }()
 	if strings.Contains(o.Line, " node run ") {
 		p := n.start(n.shell("exec " + o.Line))
-		p.AwaitLine(f.t, ready, defaultTimeout)
+		p.AwaitLine(f.t, readyLine, defaultTimeout)
 		return ""
 	}
 	stdout, stderr, code := run(f.t.Context(), prepare(n.shell(o.Line), n.home))
@@ -132,7 +132,7 @@ func (n *Node) fetch(line string) {
 		if _, err := os.Stat(here); err == nil || !filepath.IsLocal(name) {
 			continue
 		}
-		if text, err := os.ReadFile(filepath.Join(n.fleet.Node(first).home, name)); err == nil {
+		if text, err := os.ReadFile(filepath.Join(n.fleet.Node(firstMachine).home, name)); err == nil {
 			if err := os.WriteFile(here, text, 0o600); err != nil {
 				n.fleet.t.Fatal(err)
 			}
@@ -140,9 +140,9 @@ func (n *Node) fetch(line string) {
 	}
 }
 
-// Told runs a command from the page on daily operation on the node's machine, with an operator's
+// RunDocumented runs a command from the page on daily operation on the node's machine, with an operator's
 // token. It replaces "n2" in the command with the node name of.
-func (n *Node) Told(g *Guide, command, of string) (stdout, stderr string, code int) {
+func (n *Node) RunDocumented(g *Guide, command, of string) (stdout, stderr string, code int) {
 	n.fleet.t.Helper()
 	if !strings.Contains(g.daily, command) {
 		n.fleet.t.Errorf("the page on daily operation does not mention %q", command)

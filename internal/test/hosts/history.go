@@ -15,9 +15,9 @@ import (
 	"cloakroom/internal/test/history"
 )
 
-// Tale is the history of clients that used the same subjects through all nodes, with both
+// Recording is the history of clients that used the same subjects through all nodes, with both
 // linearizable reads and reads by lease. Each subject is a register with its own history.
-type Tale struct {
+type Recording struct {
 	*history.History
 	client *http.Client
 	token  string
@@ -29,11 +29,11 @@ type Tale struct {
 	unexpected []string // answers that the history cannot represent
 }
 
-// Tell runs that many clients on that many subjects until stop is closed. It waits for their
+// RecordHistory runs that many clients on that many subjects until stop is closed. It waits for their
 // running requests and returns the history.
-func (f *Fleet) Tell(token string, seed uint64, clients, subjects int, stop <-chan struct{}) *Tale {
+func (f *Fleet) RecordHistory(token string, seed uint64, clients, subjects int, stop <-chan struct{}) *Recording {
 	begun := time.Now()
-	c := &Tale{History: history.New(func() time.Duration { return time.Since(begun) }), client: f.Client(), token: token, nodes: f.Serving}
+	c := &Recording{History: history.New(func() time.Duration { return time.Since(begun) }), client: f.Client(), token: token, nodes: f.Serving}
 	c.client.Timeout = 6 * time.Second
 	rng := rand.New(rand.NewPCG(seed, 3))
 	for range subjects {
@@ -41,7 +41,7 @@ func (f *Fleet) Tell(token string, seed uint64, clients, subjects int, stop <-ch
 	}
 	var all sync.WaitGroup
 	for i := range clients {
-		w := &historyClient{Tale: c, rng: rand.New(rand.NewPCG(seed, uint64(100+i)))}
+		w := &historyClient{Recording: c, rng: rand.New(rand.NewPCG(seed, uint64(100+i)))}
 		all.Go(func() { // ends when stop is closed
 			for {
 				select {
@@ -59,7 +59,7 @@ func (f *Fleet) Tell(token string, seed uint64, clients, subjects int, stop <-ch
 }
 
 // Histories returns the number of subjects with at least one operation.
-func (c *Tale) Histories() int {
+func (c *Recording) Histories() int {
 	with := map[int]bool{}
 	for _, op := range c.Operations() {
 		with[op.Subject] = true
@@ -67,15 +67,15 @@ func (c *Tale) Histories() int {
 	return len(with)
 }
 
-// Strange returns the unexpected answers, which are not part of the history.
-func (c *Tale) Strange() []string {
+// Unexpected returns the unexpected answers, which are not part of the history.
+func (c *Recording) Unexpected() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.unexpected
 }
 
 type historyClient struct {
-	*Tale
+	*Recording
 	rng *rand.Rand
 }
 
@@ -96,7 +96,7 @@ func (w *historyClient) step() {
 func (w *historyClient) write(n *Node, subject int) {
 	state := history.State(w.states.Add(1))
 	op := history.Operation{Subject: subject, Verb: history.Write, State: state, Call: w.Now()}
-	a := n.ask(w.client, w.token, "PUT", "/v1/subjects/"+w.ids[subject], fmt.Sprintf(`{"fields":{"display_name":"v%d"}}`, state))
+	a := n.send(w.client, w.token, "PUT", "/v1/subjects/"+w.ids[subject], fmt.Sprintf(`{"fields":{"display_name":"v%d"}}`, state))
 	if a.code == 201 { // the write created the subject, so it was absent before
 		op.Swap, op.From = true, history.Absent
 	}
@@ -105,11 +105,11 @@ func (w *historyClient) write(n *Node, subject int) {
 
 func (w *historyClient) erase(n *Node, subject int) {
 	op := history.Operation{Subject: subject, Verb: history.Write, State: history.Erased, Call: w.Now()}
-	w.recordWrite(op, n.ask(w.client, w.token, "DELETE", "/v1/subjects/"+w.ids[subject], ""))
+	w.recordWrite(op, n.send(w.client, w.token, "DELETE", "/v1/subjects/"+w.ids[subject], ""))
 }
 
 // recordWrite adds the outcome of a write to the history.
-func (w *historyClient) recordWrite(op history.Operation, a answer) {
+func (w *historyClient) recordWrite(op history.Operation, a response) {
 	op.Return, op.Note = w.Now(), a.String()
 	saw := history.Operation{Subject: op.Subject, Verb: history.Read, Call: op.Call, Return: op.Return, Note: op.Note}
 	switch {
@@ -137,7 +137,7 @@ func (w *historyClient) read(n *Node, subject int) {
 		verb, level = history.Read, "linearizable"
 	}
 	op := history.Operation{Subject: subject, Verb: verb, Call: w.Now()}
-	a := n.ask(w.client, w.token, "GET", "/v1/subjects/"+w.ids[subject], "", "Cloakroom-Consistency", level)
+	a := n.send(w.client, w.token, "GET", "/v1/subjects/"+w.ids[subject], "", "Cloakroom-Consistency", level)
 	op.Return, op.Note = w.Now(), "at "+a.node
 	switch {
 	case a.err != nil, a.code == 503, a.code == 504, a.code == 429:
@@ -160,7 +160,7 @@ func (w *historyClient) read(n *Node, subject int) {
 	w.Add(op)
 }
 
-func (w *historyClient) recordUnexpected(a answer) {
+func (w *historyClient) recordUnexpected(a response) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.unexpected = append(w.unexpected, a.String())

@@ -16,10 +16,10 @@ func TestRestartsThatWaitForNothing(t *testing.T) {
 	for range rounds("HURRIES", 1) {
 		f := newFleet(t, nil)
 		f.Mode = "none"
-		n := f.Found("n1")
+		n := f.Bootstrap("n1")
 		f.Join(n, "n2", "n3")
 		f.AwaitSettled(3, time.Minute)
-		load := f.Work(f.Principal(n, "worker", workerGrant...), 4, 5*time.Millisecond, f.Serving)
+		load := f.StartLoad(f.Principal(n, "worker", workerGrant...), 4, 5*time.Millisecond, f.Serving)
 		load.awaitRequests(t, 500)
 		tally := load.Stop()
 		for _, name := range []string{"n1", "n2", "n3"} {
@@ -30,7 +30,7 @@ func TestRestartsThatWaitForNothing(t *testing.T) {
 			n.Start("")
 		}
 		for _, name := range []string{"n1", "n2", "n3"} {
-			f.Node(name).Process().AwaitLine(t, ready, defaultTimeout)
+			f.Node(name).Process().AwaitLine(t, readyLine, defaultTimeout)
 		}
 		f.AwaitSettled(3, time.Minute)
 		report(t, "wrong after restarts in a hurry", append(tally.Wrong, load.Verify()...))

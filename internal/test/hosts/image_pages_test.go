@@ -17,9 +17,9 @@ import (
 	"time"
 )
 
-// standIns replace the platform's programs. exec goes to runc, a Secret becomes a folder,
+// fakeCommands replace the platform's programs. exec goes to runc, a Secret becomes a folder,
 // and the test gets the rest.
-const standIns = `set -o pipefail
+const fakeCommands = `set -o pipefail
 platform() { echo "$*" >&3 && read -u 4; }
 inside() { runc --root "$STATE" exec "$@" 3>&- 4<&-; }
 skopeo() { platform skopeo "$@"; }
@@ -129,7 +129,7 @@ func (r *pageReader) try(line string) (out string, code int) {
 	answers, answer, err := os.Pipe()
 	r.must(err)
 	defer answer.Close()
-	cmd := exec.Command("bash", "-c", standIns+r.functions+line)
+	cmd := exec.Command("bash", "-c", fakeCommands+r.functions+line)
 	cmd.Dir, cmd.Env, cmd.ExtraFiles = r.path("home"), append(os.Environ(), "STATE="+r.path("state")), []*os.File{order, answers}
 	shell := start(r.t, cmd)
 	order.Close()
@@ -177,7 +177,7 @@ func (r *pageReader) resolveEverywhere(name string) {
 // send calls a container from outside. Without an answer, it returns 0 and the reason.
 func (e *engine) send(req *http.Request, secure *tls.Config) (status int, text string) {
 	caller := http.Client{Timeout: defaultTimeout, Transport: &http.Transport{
-		DialContext: e.land.Host("outside").Dial, TLSClientConfig: secure, DisableKeepAlives: true}}
+		DialContext: e.network.Host("outside").Dial, TLSClientConfig: secure, DisableKeepAlives: true}}
 	reply, err := caller.Do(req)
 	if err != nil {
 		return 0, err.Error()

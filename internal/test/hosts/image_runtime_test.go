@@ -38,7 +38,7 @@ func bindMount(from, to string, readOnly bool) ociMount {
 // engine runs the image of `make dist` under runc. Each start gets a new IP address.
 type engine struct {
 	t        *testing.T
-	land     *Land
+	network  *Network
 	dir      string
 	image    struct{ Entrypoint, Env []string }
 	lockable int // bytes
@@ -61,7 +61,7 @@ func newEngine(t *testing.T) *engine {
 	if len(archives) != 1 {
 		t.Fatalf("got the images %q, want one", archives)
 	}
-	e := &engine{t: t, land: NewLand(t), dir: t.TempDir(), lockable: 8 << 20, running: map[string]*instance{}}
+	e := &engine{t: t, network: NewNetwork(t), dir: t.TempDir(), lockable: 8 << 20, running: map[string]*instance{}}
 	layout := e.path("layout:image")
 	e.tool("skopeo", "copy", "oci-archive:"+archives[0], "oci:"+layout)
 	e.tool("umoci", "raw", "unpack", "--image", layout, e.path("rootfs"))
@@ -107,7 +107,7 @@ func (e *engine) runc(args ...string) *exec.Cmd {
 
 // launch starts a container, and points its DNS names at it.
 func (e *engine) launch(name string, w workload) *instance {
-	c := &instance{workload: w, host: e.land.Host(fmt.Sprint(name, ".", len(e.started)))}
+	c := &instance{workload: w, host: e.network.Host(fmt.Sprint(name, ".", len(e.started)))}
 	e.running[name] = c
 	names := "127.0.0.1 localhost\n"
 	for _, c := range e.running {
@@ -172,7 +172,7 @@ func (e *engine) kill(name string) {
 
 // unplug makes a container's address fall silent.
 func (e *engine) unplug(name string) {
-	e.land.ip("-n", e.running[name].host.ns, "link", "set", "eth0", "down")
+	e.network.ip("-n", e.running[name].host.ns, "link", "set", "eth0", "down")
 	delete(e.running, name)
 }
 

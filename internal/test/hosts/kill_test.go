@@ -23,17 +23,17 @@ func rounds(name string, n int) int {
 	return n
 }
 
-// three founds a cluster of three nodes.
-func three(t *testing.T, land *Land) (*Fleet, *Node) {
+// startThreeNodes founds a cluster of three nodes.
+func startThreeNodes(t *testing.T, network *Network) (*Fleet, *Node) {
 	t.Helper()
-	f := newFleet(t, land)
+	f := newFleet(t, network)
 	for _, long := range []string{"KILLS", "JOINS", "CHAOS_TIME"} {
 		if os.Getenv(long) != "" {
 			f.Shards = 16
 		}
 	}
-	f.More = os.Getenv("HOSTS_CONFIG") // for those who look for a fault: "log: { level: debug }"
-	n := f.Found("n1")
+	f.ExtraConfig = os.Getenv("HOSTS_CONFIG") // for those who look for a fault: "log: { level: debug }"
+	n := f.Bootstrap("n1")
 	f.Join(n, "n2", "n3")
 	f.AwaitSettled(3, time.Minute)
 	return f, n
@@ -44,13 +44,13 @@ func three(t *testing.T, land *Land) (*Fleet, *Node) {
 // all are restarted by somebody in a hurry.
 func TestWritesAreBackSoonAfterAKill(t *testing.T) {
 	t.Parallel() // most of the time it waits
-	f, n := three(t, nil)
+	f, n := startThreeNodes(t, nil)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	outage := f.NewOutage(f.Principal(n, "prober", workerGrant...), seed)
 	token := f.Principal(n, "worker", workerGrant...)
-	load := f.Work(token, 4, 50*time.Millisecond, f.Serving)
+	load := f.StartLoad(token, 4, 50*time.Millisecond, f.Serving)
 	calm := outage.Measure(f.Serving(), func() {})
 	var all []time.Duration
 	for range rounds("KILLS", 1) {
@@ -65,7 +65,7 @@ func TestWritesAreBackSoonAfterAKill(t *testing.T) {
 	tally := load.Stop()
 	slices.Sort(all)
 	t.Logf("without a kill %v; %d kills: every shard takes writes after %v (median), %v (worst); load: %d requests, %d failed, slowest %v",
-		calm[len(calm)-1], len(all), all[len(all)/2], all[len(all)-1], tally.Asked, len(tally.Failed), tally.Slowest)
+		calm[len(calm)-1], len(all), all[len(all)/2], all[len(all)-1], tally.Requests, len(tally.Failed), tally.Slowest)
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
 	if worst := all[len(all)-1]; worst > 10*time.Second {
 		t.Errorf("writes were back after %v", worst)

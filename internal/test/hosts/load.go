@@ -23,51 +23,51 @@ import (
 // each request to a random node, and to the next if it cannot connect. Each client has its own
 // subjects, remembers the answers about them, and checks every later answer against those.
 type Load struct {
-	t      testing.TB
-	token  string
-	client *http.Client
-	nodes  func() []*Node    // the nodes to send requests to
-	pace   time.Duration     // between two requests of a client
-	again  func(answer) bool // whether to try the next node
+	t           testing.TB
+	token       string
+	client      *http.Client
+	nodes       func() []*Node      // the nodes to send requests to
+	pace        time.Duration       // between two requests of a client
+	shouldRetry func(response) bool // whether to try the next node
 
 	stop    chan struct{}
 	running sync.WaitGroup
 
-	mu      sync.Mutex
-	asked   int
-	failed  []string // requests with an error or no answer
-	wrong   []string // answers that contradict earlier ones
-	slowest time.Duration
-	clients []*worker
+	mu       sync.Mutex
+	requests int
+	failed   []string // requests with an error or no answer
+	wrong    []string // answers that contradict earlier ones
+	slowest  time.Duration
+	clients  []*worker
 }
 
-// Work starts that many clients. Each sends at most one request per pace.
-func (f *Fleet) Work(token string, clients int, pace time.Duration, nodes func() []*Node) *Load {
-	return f.work(token, clients, pace, nodes, func(a answer) bool { return dialFailed(a.err) })
+// StartLoad starts that many clients. Each sends at most one request per pace.
+func (f *Fleet) StartLoad(token string, clients int, pace time.Duration, nodes func() []*Node) *Load {
+	return f.startLoad(token, clients, pace, nodes, func(a response) bool { return dialFailed(a.err) })
 }
 
-// WorkUnguided is Work for clients without a load balancer. They do not know which nodes are
+// StartLoadWithoutBalancer is Work for clients without a load balancer. They do not know which nodes are
 // ready, and try the next after a 503 or a broken connection. They try no node twice.
-func (f *Fleet) WorkUnguided(token string, clients int, pace time.Duration, nodes []*Node) *Load {
-	return f.work(token, clients, pace, func() []*Node { return slices.Clone(nodes) },
-		func(a answer) bool { return a.err != nil || a.code == http.StatusServiceUnavailable })
+func (f *Fleet) StartLoadWithoutBalancer(token string, clients int, pace time.Duration, nodes []*Node) *Load {
+	return f.startLoad(token, clients, pace, func() []*Node { return slices.Clone(nodes) },
+		func(a response) bool { return a.err != nil || a.code == http.StatusServiceUnavailable })
 }
 
-func (f *Fleet) work(token string, clients int, pace time.Duration, nodes func() []*Node, again func(answer) bool) *Load {
-	l := &Load{t: f.t, token: token, client: f.Client(), nodes: nodes, pace: pace, again: again, stop: make(chan struct{})}
+func (f *Fleet) startLoad(token string, clients int, pace time.Duration, nodes func() []*Node, again func(response) bool) *Load {
+	l := &Load{t: f.t, token: token, client: f.Client(), nodes: nodes, pace: pace, shouldRetry: again, stop: make(chan struct{})}
 	seed := rand.Uint64()
 	f.t.Logf("load: seed %d", seed)
 	for i := range clients {
 		w := &worker{Load: l, rng: rand.New(rand.NewPCG(seed, uint64(i))), subjects: map[string]*subject{}}
 		l.clients = append(l.clients, w)
-		l.running.Go(w.work) // ends with Stop
+		l.running.Go(w.run) // ends with Stop
 	}
 	f.t.Cleanup(func() { l.Stop() })
 	return l
 }
 
-// Serving returns the nodes that clients are sent to, for [Fleet.Work]: those that
-// run, have reported ready, and have had no [Node.SendAway].
+// Serving returns the nodes that clients are sent to, for [Fleet.StartLoad]: those that
+// run, have reported ready, and have had no [Node.Exclude].
 func (f *Fleet) Serving() []*Node {
 	var nodes []*Node
 	for _, name := range f.Names() {
@@ -78,20 +78,20 @@ func (f *Fleet) Serving() []*Node {
 	return nodes
 }
 
-// Tally sums up the outcomes of a load's requests.
-type Tally struct {
-	Asked    int
+// LoadStats sums up the outcomes of a load's requests.
+type LoadStats struct {
+	Requests int
 	Failed   []string // requests with an error or no answer
 	Wrong    []string // answers that contradict what was acknowledged
 	Slowest  time.Duration
 	Subjects int
 }
 
-// Tally returns the outcomes so far.
-func (l *Load) Tally() Tally {
+// Stats returns the outcomes so far.
+func (l *Load) Stats() LoadStats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t := Tally{Asked: l.asked, Failed: slices.Clone(l.failed), Wrong: slices.Clone(l.wrong), Slowest: l.slowest}
+	t := LoadStats{Requests: l.requests, Failed: slices.Clone(l.failed), Wrong: slices.Clone(l.wrong), Slowest: l.slowest}
 	for _, w := range l.clients {
 		w.mu.Lock()
 		t.Subjects += len(w.subjects)
@@ -101,7 +101,7 @@ func (l *Load) Tally() Tally {
 }
 
 // Stop ends the clients, and waits for their running requests.
-func (l *Load) Stop() Tally {
+func (l *Load) Stop() LoadStats {
 	select {
 	case <-l.stop:
 	default:
@@ -109,7 +109,7 @@ func (l *Load) Stop() Tally {
 	}
 	l.running.Wait()
 	l.client.CloseIdleConnections()
-	return l.Tally()
+	return l.Stats()
 }
 
 // Verify reads every subject linearizably at every node of the load. It lists the subjects that are
@@ -131,13 +131,13 @@ type subject struct {
 	erasureSent bool  // an erasure was sent
 }
 
-// fits reports whether the subject may have this value now.
-func (s *subject) fits(value int) bool {
+// mayHave reports whether the subject may have this value now.
+func (s *subject) mayHave(value int) bool {
 	return !s.erased && (value == s.value && value != 0 || slices.Contains(s.maybe, value))
 }
 
-// gone reports whether the subject can be gone.
-func (s *subject) gone() bool { return s.erased || s.erasureSent || s.value == 0 }
+// mayBeGone reports whether the subject can be gone.
+func (s *subject) mayBeGone() bool { return s.erased || s.erasureSent || s.value == 0 }
 
 type worker struct {
 	*Load
@@ -149,7 +149,7 @@ type worker struct {
 	subjects map[string]*subject
 }
 
-func (w *worker) work() {
+func (w *worker) run() {
 	var tick <-chan time.Time
 	if w.pace > 0 {
 		ticker := time.NewTicker(w.pace)
@@ -203,7 +203,7 @@ func (w *worker) write(id string) {
 	w.next++
 	value := w.next
 	s.maybe = append(s.maybe, value) // the outcome is unknown until the answer comes
-	a := w.ask("PUT", "/v1/subjects/"+id, fmt.Sprintf(`{"fields":{"display_name":"v%d"}}`, value))
+	a := w.send("PUT", "/v1/subjects/"+id, fmt.Sprintf(`{"fields":{"display_name":"v%d"}}`, value))
 	switch {
 	case a.code/100 == 2 && s.erased:
 		w.note(&w.wrong, a, "a write on a subject that was erased")
@@ -223,7 +223,7 @@ func (w *worker) write(id string) {
 func (w *worker) erase(id string) {
 	s := w.subjectOf(id)
 	s.erasureSent = true
-	a := w.ask("DELETE", "/v1/subjects/"+id, "")
+	a := w.send("DELETE", "/v1/subjects/"+id, "")
 	switch {
 	case a.code == 200:
 		s.erased, s.maybe = true, nil
@@ -245,7 +245,7 @@ func (w *worker) read() {
 	for _, id := range ids {
 		erased[id] = w.subjectOf(id).erased // acknowledged before the read began
 	}
-	a := w.ask("POST", "/v1/resolve", `{"ids":["`+strings.Join(ids, `","`)+`"],"fields":["display_name"]}`)
+	a := w.send("POST", "/v1/resolve", `{"ids":["`+strings.Join(ids, `","`)+`"],"fields":["display_name"]}`)
 	p, ok := w.page(a)
 	if !ok {
 		return
@@ -263,7 +263,7 @@ type page struct {
 	Missing, Unavailable []string
 }
 
-func (w *worker) page(a answer) (p page, ok bool) {
+func (w *worker) page(a response) (p page, ok bool) {
 	if a.code != 200 {
 		w.note(&w.failed, a, "")
 		return p, false
@@ -281,7 +281,7 @@ func (w *worker) page(a answer) (p page, ok bool) {
 // verify reads all subjects at a node, linearizably.
 func (w *worker) verify(n *Node) (wrong []string) {
 	for chunk := range slices.Chunk(w.ids, 500) {
-		a := w.askAt(n, "POST", "/v1/resolve", `{"ids":["`+strings.Join(chunk, `","`)+`"],"fields":["display_name"]}`, "Cloakroom-Consistency", "linearizable")
+		a := w.sendTo(n, "POST", "/v1/resolve", `{"ids":["`+strings.Join(chunk, `","`)+`"],"fields":["display_name"]}`, "Cloakroom-Consistency", "linearizable")
 		var p page
 		if a.code != 200 || json.Unmarshal(a.body, &p) != nil || len(p.Unavailable) > 0 {
 			return append(wrong, fmt.Sprintf("%s: not verified: %v, %d unavailable", n.Name, a, len(p.Unavailable)))
@@ -294,9 +294,9 @@ func (w *worker) verify(n *Node) (wrong []string) {
 			switch {
 			case there && s.erased:
 				wrong = append(wrong, fmt.Sprintf("%s: %s is back after its erasure", n.Name, id))
-			case there && !s.fits(value):
+			case there && !s.mayHave(value):
 				wrong = append(wrong, fmt.Sprintf("%s: %s is v%d, want v%d or one of %v", n.Name, id, value, s.value, s.maybe))
-			case !there && !s.gone():
+			case !there && !s.mayBeGone():
 				wrong = append(wrong, fmt.Sprintf("%s: %s is lost, want v%d or one of %v", n.Name, id, s.value, s.maybe))
 			}
 		}
@@ -304,8 +304,8 @@ func (w *worker) verify(n *Node) (wrong []string) {
 	return wrong
 }
 
-// answer is the outcome of a request.
-type answer struct {
+// response is the outcome of a request.
+type response struct {
 	node, what string
 	code       int // 0: none
 	body       []byte
@@ -313,16 +313,16 @@ type answer struct {
 }
 
 // hadNoEffect reports whether the answer promises that nothing was done.
-func (a answer) hadNoEffect() bool { return a.code == 503 || a.code == 429 || a.code == 412 }
+func (a response) hadNoEffect() bool { return a.code == 503 || a.code == 429 || a.code == 412 }
 
-func (a answer) String() string {
+func (a response) String() string {
 	if a.err != nil {
 		return fmt.Sprintf("%s at %s: %v", a.what, a.node, a.err)
 	}
 	return fmt.Sprintf("%s at %s: %d %.200s", a.what, a.node, a.code, a.body)
 }
 
-func (l *Load) note(list *[]string, a answer, what string) {
+func (l *Load) note(list *[]string, a response, what string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(*list) < 1000 {
@@ -330,20 +330,20 @@ func (l *Load) note(list *[]string, a answer, what string) {
 	}
 }
 
-// ask sends a request to one node after the other until one takes it.
-func (w *worker) ask(method, path, body string) (a answer) {
+// send sends a request to one node after the other until one takes it.
+func (w *worker) send(method, path, body string) (a response) {
 	begun := time.Now()
 	nodes := w.nodes()
 	w.rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
-	a = answer{what: method, err: errors.New("there is no node")}
+	a = response{what: method, err: errors.New("there is no node")}
 	for _, n := range nodes {
-		if a = w.askAt(n, method, path, body); !w.again(a) {
+		if a = w.sendTo(n, method, path, body); !w.shouldRetry(a) {
 			break
 		}
 	}
 	w.Load.mu.Lock()
 	defer w.Load.mu.Unlock()
-	w.asked++
+	w.requests++
 	w.slowest = max(w.slowest, time.Since(begun))
 	return a
 }
@@ -354,18 +354,18 @@ func dialFailed(err error) bool {
 	return errors.As(err, &op) && op.Op == "dial"
 }
 
-func (w *worker) askAt(n *Node, method, path, body string, headers ...string) answer {
-	return n.ask(w.client, w.token, method, path, body, headers...)
+func (w *worker) sendTo(n *Node, method, path, body string, headers ...string) response {
+	return n.send(w.client, w.token, method, path, body, headers...)
 }
 
-// ask sends one request to the node's API port.
-func (n *Node) ask(client *http.Client, token, method, path, body string, headers ...string) answer {
-	return ask(client, token, n.Name, method, n.URL()+path, body, headers...)
+// send sends one request to the node's API port.
+func (n *Node) send(client *http.Client, token, method, path, body string, headers ...string) response {
+	return send(client, token, n.Name, method, n.URL()+path, body, headers...)
 }
 
-// ask sends one request to url. node is the name to record in the answer.
-func ask(client *http.Client, token, node, method, url, body string, headers ...string) answer {
-	a := answer{node: node, what: method}
+// send sends one request to url. node is the name to record in the answer.
+func send(client *http.Client, token, node, method, url, body string, headers ...string) response {
+	a := response{node: node, what: method}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader([]byte(body)))

@@ -36,17 +36,17 @@ func (v localConsole) Dial(ctx context.Context, network, addr string) (net.Conn,
 	if err != nil {
 		return nil, err
 	}
-	return v.land.Host(name).Dial(ctx, network, net.JoinHostPort("127.0.0.1", port))
+	return v.network.Host(name).Dial(ctx, network, net.JoinHostPort("127.0.0.1", port))
 }
 
-// NewVillage returns a fleet of machines that are set up by a guide. Each machine has its own
+// NewFleetFromGuide returns a fleet of machines that are set up by a guide. Each machine has its own
 // home folder.
-func NewVillage(t testing.TB, program string, land *Land, g *Guide) *Fleet {
+func NewFleetFromGuide(t testing.TB, program string, network *Network, g *Guide) *Fleet {
 	t.Helper()
-	f := NewFleet(t, program, land)
+	f := NewFleet(t, program, network)
 	f.guide = g
-	f.place = func(name string) Place { return machine{land.Host(name)} }
-	f.console = localConsole{land.Host("console")}
+	f.place = func(name string) Place { return machine{network.Host(name)} }
+	f.console = localConsole{network.Host("console")}
 	return f
 }
 

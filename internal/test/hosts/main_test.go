@@ -39,18 +39,18 @@ func TestMain(m *testing.M) {
 
 // newFleet is [NewFleet] for the program, with memory that is not locked: all nodes of
 // a user may have to share one limit. Where only what takes root is to be tested, it skips without a land.
-func newFleet(t testing.TB, land *Land) *Fleet {
+func newFleet(t testing.TB, network *Network) *Fleet {
 	t.Helper()
-	if land == nil && os.Getenv("ROOT_ONLY") != "" {
+	if network == nil && os.Getenv("ROOT_ONLY") != "" {
 		t.Skip("it does not take root")
 	}
-	return fleetAsRoot(t, land)
+	return fleetAsRoot(t, network)
 }
 
 // fleetAsRoot is newFleet for a test that takes root for other reasons than a land.
-func fleetAsRoot(t testing.TB, land *Land) *Fleet {
+func fleetAsRoot(t testing.TB, network *Network) *Fleet {
 	t.Helper()
-	f := NewFleet(t, program(t, ""), land)
+	f := NewFleet(t, program(t, ""), network)
 	f.Memory += ", lock: off"
 	return f
 }

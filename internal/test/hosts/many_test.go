@@ -28,7 +28,7 @@ func (f *Fleet) deposit(t *testing.T, token string, subjects int) {
 					fmt.Fprintf(&body, `{"fields":{"display_name":"Person %d"}},`, i)
 				}
 				text := strings.TrimSuffix(body.String(), ",") + "]}"
-				if a := nodes[from/batch%len(nodes)].ask(client, token, "POST", "/v1/subjects/batch", text); a.code != 200 {
+				if a := nodes[from/batch%len(nodes)].send(client, token, "POST", "/v1/subjects/batch", text); a.code != 200 {
 					t.Errorf("deposit %d subjects: %v", batch, a)
 				}
 			}
@@ -50,22 +50,22 @@ func TestAFourthNodeJoinsUnderLoad(t *testing.T) {
 	}
 	f := newFleet(t, nil)
 	f.Memory, f.Shards = "limit: 1GiB, lock: off", 16
-	n1 := f.Found("n1")
+	n1 := f.Bootstrap("n1")
 	f.Join(n1, "n2", "n3")
 	f.AwaitSettled(3, time.Minute)
 	token := f.Principal(n1, "worker", workerGrant...)
 	begun := time.Now()
 	f.deposit(t, token, subjects)
 	t.Logf("%d subjects in %v", subjects, time.Since(begun))
-	load := f.Work(token, 4, 20*time.Millisecond, f.Serving)
+	load := f.StartLoad(token, 4, 20*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 50)
-	at := load.fine(t, "at rest", Tally{})
+	at := load.checkFailures(t, "at rest", LoadStats{})
 	begun = time.Now()
 	f.Join(n1, "n4")
 	t.Logf("the fourth is ready after %v", time.Since(begun))
 	Await(t, 3*time.Minute, func() error { return n1.Balanced("n1", "n2", "n3", "n4") })
 	t.Logf("balanced after %v", time.Since(begun))
-	load.fine(t, "a fourth node joins", at)
+	load.checkFailures(t, "a fourth node joins", at)
 	tally := load.Stop()
 	t.Logf("slowest request %v", tally.Slowest)
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))

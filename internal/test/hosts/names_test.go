@@ -15,17 +15,17 @@ import (
 	"time"
 )
 
-// zone is a name server in a land. It knows NODE.pods.test.
-type zone struct {
+// dnsServer is a name server in a land. It knows NODE.pods.test.
+type dnsServer struct {
 	mu      sync.Mutex
 	records map[string][]string
 	asked   map[string]int // since the record was set
 	broken  bool
 }
 
-// newZone starts a name server, and makes it the only one of a fleet's processes.
-func newZone(t *testing.T, land *Land, f *Fleet) *zone {
-	z, host := &zone{records: map[string][]string{}, asked: map[string]int{}}, land.Host("dns")
+// newDNSServer starts a name server, and makes it the only one of a fleet's processes.
+func newDNSServer(t *testing.T, network *Network, f *Fleet) *dnsServer {
+	z, host := &dnsServer{records: map[string][]string{}, asked: map[string]int{}}, network.Host("dns")
 	var conn net.PacketConn
 	if err := host.inside(func() (err error) { conn, err = net.ListenPacket("udp", host.IP+":53"); return err }); err != nil {
 		t.Fatal(err)
@@ -41,15 +41,15 @@ func newZone(t *testing.T, land *Land, f *Fleet) *zone {
 		}
 	})
 	t.Cleanup(func() { conn.Close(); serving.Wait() })
-	land.resolver = filepath.Join(f.Dir, "resolv.conf")
-	if err := os.WriteFile(land.resolver, []byte("nameserver "+host.IP+"\nsearch .\n"), 0o644); err != nil {
+	network.resolver = filepath.Join(f.Dir, "resolv.conf")
+	if err := os.WriteFile(network.resolver, []byte("nameserver "+host.IP+"\nsearch .\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	return z
 }
 
 // answer replies to a question for A or AAAA records.
-func (z *zone) answer(query []byte) []byte {
+func (z *dnsServer) answer(query []byte) []byte {
 	const header, typeA, serverFailure, noSuchName = 12, 1, 2, 3
 	end := header + bytes.IndexByte(query[header:], 0) + 5
 	node, kind := string(query[header+1:][:query[header]]), query[end-3]
@@ -73,21 +73,21 @@ func (z *zone) answer(query []byte) []byte {
 	return reply
 }
 
-func (z *zone) set(node string, ips ...string) {
+func (z *dnsServer) set(node string, ips ...string) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.records[node], z.asked[node] = ips, 0
 }
 
-func (z *zone) fail(broken bool) {
+func (z *dnsServer) fail(broken bool) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.broken = broken
 }
 
-// misleads waits until nodes have got the present answer for a name several times.
+// awaitLookups waits until nodes have got the present answer for a name several times.
 // STALE=30s makes that last as long.
-func (z *zone) misleads(t *testing.T, node string) {
+func (z *dnsServer) awaitLookups(t *testing.T, node string) {
 	t.Helper()
 	z.mu.Lock()
 	z.asked[node] = 0
@@ -104,8 +104,8 @@ func (z *zone) misleads(t *testing.T, node string) {
 	})
 }
 
-// rewrite replaces a text in the node's configuration file.
-func (n *Node) rewrite(old, text string) {
+// editConfig replaces a text in the node's configuration file.
+func (n *Node) editConfig(old, text string) {
 	n.fleet.t.Helper()
 	file, err := os.ReadFile(n.Config())
 	if err == nil {
@@ -116,8 +116,8 @@ func (n *Node) rewrite(old, text string) {
 	}
 }
 
-// giveShare unseals a node of a cluster that has one share.
-func (n *Node) giveShare() {
+// unseal unseals a node of a cluster that has one share.
+func (n *Node) unseal() {
 	f := n.fleet
 	f.t.Helper()
 	n.Process().AwaitLine(f.t, "stage=sealed", defaultTimeout)
@@ -128,58 +128,58 @@ func (n *Node) giveShare() {
 // Nodes advertise names, and get another IP address at every start, as pods do.
 func TestNodesFollowTheirNames(t *testing.T) {
 	t.Parallel()
-	land := NewLand(t)
-	f := newFleet(t, land)
+	network := NewNetwork(t)
+	f := newFleet(t, network)
 	f.Shards = 2
-	z, names, has := newZone(t, land, f), []string{"n1", "n2", "n3"}, map[string]string{}
+	z, names, has := newDNSServer(t, network, f), []string{"n1", "n2", "n3"}, map[string]string{}
 	move := func(name, ip string) {
-		ns, flags := land.Host(name).ns, []string{ip + "/16", "dev", "eth0"}
+		ns, flags := network.Host(name).ns, []string{ip + "/16", "dev", "eth0"}
 		if strings.Contains(ip, ":") {
 			flags = []string{ip + "/64", "dev", "eth0", "nodad"}
 		}
 		if has[name] != "" {
-			land.ip("-n", ns, "addr", "del", has[name], "dev", "eth0")
+			network.ip("-n", ns, "addr", "del", has[name], "dev", "eth0")
 		}
-		land.ip(append([]string{"-n", ns, "addr", "add"}, flags...)...)
+		network.ip(append([]string{"-n", ns, "addr", "add"}, flags...)...)
 		for _, other := range names { // as after a gratuitous ARP
-			land.ip("-n", land.Host(other).ns, "neigh", "flush", "all")
+			network.ip("-n", network.Host(other).ns, "neigh", "flush", "all")
 		}
 		has[name] = flags[0]
 	}
 	for i, name := range names {
 		n := f.Node(name)
-		n.rewrite(n.Place.Address(Cluster), `[::]:8202", advertise: "`+name+".pods.test:8202")
+		n.editConfig(n.Place.Address(Cluster), `[::]:8202", advertise: "`+name+".pods.test:8202")
 		move(name, fmt.Sprint("10.78.0.", i+1))
 	}
 	settle := func(after string) {
 		t.Helper()
 		begun := time.Now()
 		for _, name := range names {
-			f.Node(name).Process().AwaitLine(t, ready, defaultTimeout)
+			f.Node(name).Process().AwaitLine(t, readyLine, defaultTimeout)
 		}
 		f.AwaitSettled(3, defaultTimeout)
 		t.Logf("%s: settled %v after the names were right", after, time.Since(begun))
 	}
-	n1, n2, n3 := f.Found("n1"), f.Node("n2"), f.Node("n3") // no name resolves yet
+	n1, n2, n3 := f.Bootstrap("n1"), f.Node("n2"), f.Node("n3") // no name resolves yet
 	n2.Start(f.JoinToken(n1, "n2"))
 	n3.Start(f.JoinToken(n1, "n3"))
-	z.misleads(t, "n1")
+	z.awaitLookups(t, "n1")
 	z.set("n1", "10.78.0.1")
 	n2.Process().AwaitLine(t, "the name does not resolve", defaultTimeout)
 	z.set("n2", "10.78.0.2")
 	z.set("n3", "10.78.0.3")
 	settle("the first start")
-	load := f.Work(f.Principal(n1, "worker", workerGrant...), 2, 20*time.Millisecond, f.Serving)
+	load := f.StartLoad(f.Principal(n1, "worker", workerGrant...), 2, 20*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 50)
 	tally := load.Stop()
 
 	move("n2", "10.78.0.12") // first, so that no connection is closed
 	n2.Process().Kill()
 	n2.Start("")
-	z.misleads(t, "n2")
+	z.awaitLookups(t, "n2")
 	z.set("n2", "10.78.0.1")
 	n2.Process().AwaitLine(t, "does not get its keys yet", defaultTimeout)
-	z.misleads(t, "n2")
+	z.awaitLookups(t, "n2")
 	z.set("n2", "10.78.0.2", "10.78.0.12")
 	settle("the old address, a member's, then old and new")
 
@@ -205,8 +205,8 @@ func TestNodesFollowTheirNames(t *testing.T) {
 		for _, name := range names {
 			f.Node(name).Start("")
 		}
-		n1.giveShare()
-		z.misleads(t, "n1")
+		n1.unseal()
+		z.awaitLookups(t, "n1")
 		for i, name := range names {
 			z.set(name, ips[i])
 		}

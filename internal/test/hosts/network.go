@@ -21,9 +21,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Land is a network of hosts. Each host is a network namespace with one interface, on a bridge in
+// Network is a network of hosts. Each host is a network namespace with one interface, on a bridge in
 // a namespace of its own. A Land is invisible from outside, so several can exist at once.
-type Land struct {
+type Network struct {
 	t      testing.TB
 	prefix string
 	names  string // path of the hosts file that all hosts share
@@ -34,19 +34,19 @@ type Land struct {
 	hosts map[string]*Host
 }
 
-// Host is one host of a [Land].
+// Host is one host of a [Network].
 type Host struct {
-	land *Land
-	name string
-	ns   string
-	IP   string
+	network *Network
+	name    string
+	ns      string
+	IP      string
 }
 
 // namePrefix begins the name of every namespace. The id of the creating process follows it.
 const namePrefix = "cloakroom-"
 
-// NewLand creates a network without hosts. It skips the test if that is not possible here.
-func NewLand(t testing.TB) *Land {
+// NewNetwork creates a network without hosts. It skips the test if that is not possible here.
+func NewNetwork(t testing.TB) *Network {
 	t.Helper()
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
 		t.Skip("network namespaces take root on Linux")
@@ -54,12 +54,12 @@ func NewLand(t testing.TB) *Land {
 	if _, err := exec.LookPath("ip"); err != nil {
 		t.Skip("network namespaces take the program ip (iproute2)")
 	}
-	sweep(t)
+	removeStaleNamespaces(t)
 	var random [3]byte
 	if _, err := rand.Read(random[:]); err != nil {
 		t.Fatal(err)
 	}
-	l := &Land{t: t, names: filepath.Join(t.TempDir(), "hosts"), hosts: map[string]*Host{}}
+	l := &Network{t: t, names: filepath.Join(t.TempDir(), "hosts"), hosts: map[string]*Host{}}
 	l.prefix = fmt.Sprintf("%s%d-%s-", namePrefix, os.Getpid(), hex.EncodeToString(random[:]))
 	if out, err := exec.Command("ip", "netns", "add", l.bridge()).CombinedOutput(); err != nil {
 		t.Skipf("network namespaces can't be made here: %v: %s", err, out)
@@ -70,8 +70,8 @@ func NewLand(t testing.TB) *Land {
 	return l
 }
 
-// sweep removes the namespaces of test processes that no longer exist.
-func sweep(t testing.TB) {
+// removeStaleNamespaces removes the namespaces of test processes that no longer exist.
+func removeStaleNamespaces(t testing.TB) {
 	names, _ := filepath.Glob("/run/netns/" + namePrefix + "*")
 	for _, name := range names {
 		name = filepath.Base(name)
@@ -85,31 +85,31 @@ func sweep(t testing.TB) {
 	}
 }
 
-func (l *Land) bridge() string { return l.prefix + "bridge" }
+func (l *Network) bridge() string { return l.prefix + "bridge" }
 
 // ip runs the program of that name.
-func (l *Land) ip(args ...string) {
+func (l *Network) ip(args ...string) {
 	l.t.Helper()
 	if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
 		l.t.Fatalf("ip %s: %v: %s", strings.Join(args, " "), err, out)
 	}
 }
 
-func (l *Land) remove() {
+func (l *Network) remove() {
 	for _, h := range l.hosts {
 		l.drop(h.ns)
 	}
 	l.drop(l.bridge())
 }
 
-func (l *Land) drop(ns string) {
+func (l *Network) drop(ns string) {
 	if out, err := exec.Command("ip", "netns", "del", ns).CombinedOutput(); err != nil {
 		l.t.Errorf("remove namespace: %v: %s", err, out)
 	}
 }
 
 // Host returns the host with that name, and creates it if necessary.
-func (l *Land) Host(name string) *Host {
+func (l *Network) Host(name string) *Host {
 	l.t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -117,7 +117,7 @@ func (l *Land) Host(name string) *Host {
 		return h
 	}
 	n := len(l.hosts) + 1
-	h := &Host{land: l, name: name, ns: l.prefix + name, IP: fmt.Sprintf("10.77.%d.%d", n/250, 1+n%250)}
+	h := &Host{network: l, name: name, ns: l.prefix + name, IP: fmt.Sprintf("10.77.%d.%d", n/250, 1+n%250)}
 	l.hosts[name] = h // from here on, the cleanup removes it
 	port := fmt.Sprintf("v%d", n)
 	l.ip("netns", "add", h.ns)
@@ -131,7 +131,7 @@ func (l *Land) Host(name string) *Host {
 }
 
 // writeNames rewrites the hosts file in place, so that running programs see the change.
-func (l *Land) writeNames() {
+func (l *Network) writeNames() {
 	l.t.Helper()
 	text := "127.0.0.1 localhost\n"
 	for name, h := range l.hosts {
@@ -146,31 +146,31 @@ func (l *Land) writeNames() {
 const unusedMAC = "02:00:00:00:00:01"
 
 // CutOneWay silently drops every packet from one host to another. The other direction still works.
-func (l *Land) CutOneWay(from, to string) {
+func (l *Network) CutOneWay(from, to string) {
 	l.t.Helper()
 	l.ip("-n", l.Host(from).ns, "neigh", "replace", l.Host(to).IP, "lladdr", unusedMAC, "dev", "eth0", "nud", "permanent")
 }
 
 // HealOneWay undoes CutOneWay.
-func (l *Land) HealOneWay(from, to string) {
+func (l *Network) HealOneWay(from, to string) {
 	l.t.Helper()
 	l.ip("-n", l.Host(from).ns, "neigh", "del", l.Host(to).IP, "dev", "eth0")
 }
 
 // Cut cuts both ways between two hosts.
-func (l *Land) Cut(a, b string) { l.t.Helper(); l.CutOneWay(a, b); l.CutOneWay(b, a) }
+func (l *Network) Cut(a, b string) { l.t.Helper(); l.CutOneWay(a, b); l.CutOneWay(b, a) }
 
 // Heal undoes Cut.
-func (l *Land) Heal(a, b string) { l.t.Helper(); l.HealOneWay(a, b); l.HealOneWay(b, a) }
+func (l *Network) Heal(a, b string) { l.t.Helper(); l.HealOneWay(a, b); l.HealOneWay(b, a) }
 
 // Command prepares a program that runs on the host, where every host NAME is
 // known as NAME.example.org. (ip gives it mounts of its own.)
 func (h *Host) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	const named = `mount --bind "$0" /etc/hosts && exec "$@"`
-	if file := h.land.resolver; file != "" {
+	if file := h.network.resolver; file != "" {
 		program, args = "sh", append([]string{"-c", `mount --bind "$0" /etc/resolv.conf && exec "$@"`, file, program}, args...)
 	}
-	return exec.CommandContext(ctx, "ip", append([]string{"netns", "exec", h.ns, "sh", "-c", named, h.land.names, program}, args...)...)
+	return exec.CommandContext(ctx, "ip", append([]string{"netns", "exec", h.ns, "sh", "-c", named, h.network.names, program}, args...)...)
 }
 
 // Address returns the address of one of the host's ports.

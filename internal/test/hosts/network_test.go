@@ -36,8 +36,8 @@ func echo(t *testing.T, h *Host) {
 	}()
 }
 
-// talk sends a line from one host to another and returns what came back.
-func talk(from, to *Host, timeout time.Duration) error {
+// roundTrip sends a line from one host to another and returns what came back.
+func roundTrip(from, to *Host, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	c, err := from.Dial(ctx, "tcp", to.Address(API))
@@ -45,10 +45,10 @@ func talk(from, to *Host, timeout time.Duration) error {
 		return err
 	}
 	defer c.Close()
-	return say(c, timeout)
+	return sendLine(c, timeout)
 }
 
-func say(c net.Conn, timeout time.Duration) error {
+func sendLine(c net.Conn, timeout time.Duration) error {
 	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
@@ -62,16 +62,16 @@ func say(c net.Conn, timeout time.Duration) error {
 	return err
 }
 
-// silence is what a cut way says: nothing.
-func silence(err error) bool {
+// isTimeout is what a cut way says: nothing.
+func isTimeout(err error) bool {
 	var timeout net.Error
 	return errors.As(err, &timeout) && timeout.Timeout() || errors.Is(err, context.DeadlineExceeded)
 }
 
 func TestHostsReachEachOtherUntilTheyAreCut(t *testing.T) {
 	t.Parallel() // it waits for silence
-	land := NewLand(t)
-	a, b, c := land.Host("a"), land.Host("b"), land.Host("c")
+	network := NewNetwork(t)
+	a, b, c := network.Host("a"), network.Host("b"), network.Host("c")
 	for _, h := range []*Host{a, b, c} {
 		echo(t, h)
 	}
@@ -82,7 +82,7 @@ func TestHostsReachEachOtherUntilTheyAreCut(t *testing.T) {
 		if cut {
 			timeout = soon
 		}
-		if err := talk(from, to, timeout); cut && !silence(err) || !cut && err != nil {
+		if err := roundTrip(from, to, timeout); cut && !isTimeout(err) || !cut && err != nil {
 			t.Errorf("%s: %s to %s: %v", what, from.name, to.name, err)
 		}
 	}
@@ -96,15 +96,15 @@ func TestHostsReachEachOtherUntilTheyAreCut(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer standing.Close()
-	land.Cut("a", "b")
-	if err := say(standing, soon); !silence(err) {
+	network.Cut("a", "b")
+	if err := sendLine(standing, soon); !isTimeout(err) {
 		t.Error("a standing connection over a cut way:", err)
 	}
 	check("cut", a, b, true)
 	check("cut", b, a, true)
 	check("cut", a, c, false)
 	check("cut", c, b, false)
-	land.Heal("a", "b")
+	network.Heal("a", "b")
 	check("healed", a, b, false)
 	if err := standing.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
 		t.Fatal(err)
@@ -113,17 +113,17 @@ func TestHostsReachEachOtherUntilTheyAreCut(t *testing.T) {
 		t.Errorf("what was sent into the cut: %q, %v", got, err)
 	}
 
-	land.CutOneWay("a", "c")
+	network.CutOneWay("a", "c")
 	check("one way", a, c, true)
 	check("one way", c, a, true) // the answers are lost
 	check("one way", b, c, false)
-	land.HealOneWay("a", "c")
+	network.HealOneWay("a", "c")
 	check("healed", c, a, false)
 }
 
 func TestAProgramRunsOnItsHost(t *testing.T) {
-	land := NewLand(t)
-	h := land.Host("a")
+	network := NewNetwork(t)
+	h := network.Host("a")
 	out, err := h.Command(t.Context(), "ip", "-o", "addr", "show", "dev", "eth0").CombinedOutput()
 	if err != nil || !strings.Contains(string(out), h.IP) {
 		t.Errorf("on the host: %v: %s", err, out)

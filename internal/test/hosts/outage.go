@@ -50,7 +50,7 @@ func (o *Outage) Measure(nodes []*Node, happen func()) []time.Duration {
 	for i, id := range o.ids {
 		all.Go(func() { // ends when its subject is written, or after a minute
 			for n := i; time.Since(begun) < time.Minute; n++ {
-				a := nodes[n%len(nodes)].ask(o.client, o.token, "PUT", "/v1/subjects/"+id, fmt.Sprintf(`{"fields":{"display_name":"o%d"}}`, o.version))
+				a := nodes[n%len(nodes)].send(o.client, o.token, "PUT", "/v1/subjects/"+id, fmt.Sprintf(`{"fields":{"display_name":"o%d"}}`, o.version))
 				if a.code/100 == 2 {
 					break
 				}

@@ -15,17 +15,17 @@ import (
 // acknowledged. CUTS says how often.
 func TestAllAreKilledAtOnceAndLoseNobody(t *testing.T) {
 	t.Parallel()
-	f, n := three(t, nil)
+	f, n := startThreeNodes(t, nil)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	token := f.Principal(n, "worker", workerGrant...)
 	var back []time.Duration
 	for range rounds("CUTS", 2) {
-		load := f.Work(token, 4, 5*time.Millisecond, f.Serving)
+		load := f.StartLoad(token, 4, 5*time.Millisecond, f.Serving)
 		pause := time.NewTimer(time.Duration(500+rng.IntN(1500)) * time.Millisecond)
 		<-pause.C
-		back = append(back, f.cut(t))
+		back = append(back, f.powerCut(t))
 		tally := load.Stop()
 		if tally.Subjects == 0 {
 			t.Error("nobody was stored")
@@ -36,9 +36,9 @@ func TestAllAreKilledAtOnceAndLoseNobody(t *testing.T) {
 	t.Logf("%d times all were killed: ready after the last share in %v (median), %v (worst)", len(back), back[len(back)/2], back[len(back)-1])
 }
 
-// cut kills all nodes at the same moment, starts them again and brings the one share
+// powerCut kills all nodes at the same moment, starts them again and brings the one share
 // that it takes. It returns how long they were not ready after that.
-func (f *Fleet) cut(t *testing.T) time.Duration {
+func (f *Fleet) powerCut(t *testing.T) time.Duration {
 	t.Helper()
 	f.write("share", f.Shares[0])
 	names := f.Names()
@@ -56,7 +56,7 @@ func (f *Fleet) cut(t *testing.T) time.Duration {
 		t.Fatal(out)
 	}
 	for _, name := range names {
-		f.Node(name).Process().AwaitLine(t, ready, defaultTimeout)
+		f.Node(name).Process().AwaitLine(t, readyLine, defaultTimeout)
 	}
 	took := time.Since(begun)
 	f.AwaitSettled(3, time.Minute)

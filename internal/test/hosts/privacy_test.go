@@ -14,7 +14,7 @@ import (
 func TestThePageOnPrivacy(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, nil)
-	n1 := f.Found("n1")
+	n1 := f.Bootstrap("n1")
 	r := &guideReader{folder: f.Dir, local: strings.NewReplacer(), env: []string{
 		"PATH=" + filepath.Dir(f.Program) + ":" + os.Getenv("PATH"), "HOME=" + f.Dir,
 		"CLOAKROOM_ADDR=" + n1.URL(), "CLOAKROOM_OPERATOR_ADDR=" + n1.Place.Address(Operator), "CLOAKROOM_FINGERPRINT=" + f.Fingerprint,

@@ -21,46 +21,46 @@ var (
 // site is what a reader of docs/operate/production.md has: three fresh servers, and a fourth called
 // monitor. Each person has a home on that one.
 type site struct {
-	t       *testing.T
-	page    *Runbook
-	land    *Land
-	servers map[string]*Server
-	monitor *Server
-	blanks  map[string]string // what the reader puts in for a word in capitals
+	t            *testing.T
+	page         *Runbook
+	network      *Network
+	servers      map[string]*Server
+	monitor      *Server
+	placeholders map[string]string // what the reader puts in for a word in capitals
 }
 
 func newSite(t *testing.T, page *Runbook, debian string) *site {
-	s := &site{t: t, page: page, land: NewLand(t), servers: map[string]*Server{}, blanks: map[string]string{}}
+	s := &site{t: t, page: page, network: NewNetwork(t), servers: map[string]*Server{}, placeholders: map[string]string{}}
 	for _, name := range append([]string{"monitor"}, siteNodes...) {
-		s.servers[name] = NewServer(t, s.land.Host(name), debian)
+		s.servers[name] = NewServer(t, s.network.Host(name), debian)
 	}
 	s.monitor = s.servers["monitor"]
 	Boot(append(s.nodes(), s.monitor)...)
-	s.deliver(s.monitor)
+	s.copyPackage(s.monitor)
 	s.monitor.Do(`dpkg -i cloakroom_*.deb; mkdir -p .ssh; ssh-keygen -q -t ed25519 -N "" -f .ssh/id_ed25519; printf "User deploy\nStrictHostKeyChecking accept-new\n" >.ssh/config`)
 	for _, server := range s.nodes() {
-		s.provide(server)
+		s.provision(server)
 	}
 	return s
 }
 
 func (s *site) nodes() []*Server { return []*Server{s.servers["n1"], s.servers["n2"], s.servers["n3"]} }
 
-// provide lets the operator log in, and brings the package. The servers share a kernel, which counts
+// provision lets the operator log in, and brings the package. The servers share a kernel, which counts
 // locked memory by user id, so each takes the ids of its system users from another range.
-func (s *site) provide(server *Server) {
+func (s *site) provision(server *Server) {
 	server.Receive(s.monitor.Path(".ssh/id_ed25519.pub"), "authorized_keys")
 	server.Do(`useradd -m deploy; install -D -t ~deploy/.ssh authorized_keys; echo "deploy ALL=NOPASSWD: ALL" >/etc/sudoers.d/deploy
 		echo "SYS_UID_MAX $(hostname | tr -d n)90" >>/etc/login.defs`)
-	s.deliver(server)
+	s.copyPackage(server)
 }
 
-func (s *site) deliver(server *Server) {
+func (s *site) copyPackage(server *Server) {
 	debs, _ := filepath.Glob(filepath.Join(os.Getenv("DIST"), "cloakroom_*_"+runtime.GOARCH+".deb"))
 	if len(debs) != 1 {
 		s.t.Fatalf("DIST has %d packages for this machine, want one", len(debs))
 	}
-	s.blanks["VERSION_ARCH"] = strings.TrimSuffix(strings.TrimPrefix(filepath.Base(debs[0]), "cloakroom_"), ".deb")
+	s.placeholders["VERSION_ARCH"] = strings.TrimSuffix(strings.TrimPrefix(filepath.Base(debs[0]), "cloakroom_"), ".deb")
 	server.Receive(debs[0], filepath.Base(debs[0]))
 	server.Receive(filepath.Join(os.Getenv("DIST"), "SHA256SUMS"), "SHA256SUMS")
 }
@@ -86,9 +86,9 @@ var capitals = regexp.MustCompile(`[A-Z][A-Z0-9_-]*\b`)
 
 // try runs a script for an actor, whose exported variables last until the next.
 func (s *site) try(actor, script string) (stdout, stderr string, code int) {
-	s.blanks["ROLE"] = actor
+	s.placeholders["ROLE"] = actor
 	script = capitals.ReplaceAllStringFunc(script, func(word string) string {
-		if filled := s.blanks[word]; filled != "" {
+		if filled := s.placeholders[word]; filled != "" {
 			return filled
 		}
 		return word
@@ -168,11 +168,11 @@ func (s *site) find(out, pattern string) string {
 	return found[len(found)-1][len(found[0])-1]
 }
 
-// work starts clients with the token in the operator's worker.token.
-func (s *site) work() *Load {
-	f := NewFleet(s.t, "", s.land)
+// startLoad starts clients with the token in the operator's worker.token.
+func (s *site) startLoad() *Load {
+	f := NewFleet(s.t, "", s.network)
 	token := strings.TrimSpace(s.do("operator", "cat worker.token"))
-	load := f.WorkUnguided(token, 4, 20*time.Millisecond, []*Node{f.Node("n1"), f.Node("n2"), f.Node("n3")})
+	load := f.StartLoadWithoutBalancer(token, 4, 20*time.Millisecond, []*Node{f.Node("n1"), f.Node("n2"), f.Node("n3")})
 	load.awaitRequests(s.t, 100)
 	return load
 }
@@ -181,8 +181,8 @@ func (s *site) work() *Load {
 func (s *site) finish(load *Load) {
 	s.t.Helper()
 	tally := load.Stop()
-	s.t.Logf("%d requests about %d people, %d failed, the slowest took %v", tally.Asked, tally.Subjects, len(tally.Failed), tally.Slowest)
-	load.fine(s.t, "in all", Tally{})
+	s.t.Logf("%d requests about %d people, %d failed, the slowest took %v", tally.Requests, tally.Subjects, len(tally.Failed), tally.Slowest)
+	load.checkFailures(s.t, "in all", LoadStats{})
 	report(s.t, "wrong", append(tally.Wrong, load.Verify()...))
 }
 

@@ -24,7 +24,7 @@ func TestPackagedProduction(t *testing.T) {
 	stories := []struct {
 		name string
 		tell func(*site)
-	}{{"eight commands", eightCommands}, {"ordinary days", ordinaryDays}, {"upgrade", upgradeByPackage}}
+	}{{"eight commands", quickSetup}, {"ordinary days", dailyOperation}, {"upgrade", upgradeByPackage}}
 	for _, story := range stories {
 		t.Run(story.name, func(t *testing.T) {
 			s := newSite(t, page, debian)
@@ -40,7 +40,7 @@ func TestPackagedProduction(t *testing.T) {
 
 const printedHash = `(sha256:[\w+/=-]+)`
 
-func eightCommands(s *site) {
+func quickSetup(s *site) {
 	s.follow("Install", 1)
 	s.follow("Install", 2)
 	guide, commands := ReadRunbook(s.t, "../../../docs/operate/three-machines.md"), 0
@@ -50,7 +50,7 @@ func eightCommands(s *site) {
 		return s.enter(b)
 	}
 	enter(1)
-	s.bringJoinTokens()
+	s.copyJoinTokens()
 	enter(2)
 	s.find(enter(3), "Ada Lovelace")
 	if commands != 8 {
@@ -68,25 +68,25 @@ func eightCommands(s *site) {
 	s.find(s.do("n2", "journalctl -u cloakroom -p warning"), "SystemCallFilter")
 }
 
-func (s *site) bringJoinTokens() {
+func (s *site) copyJoinTokens() {
 	for i, name := range siteNodes[1:] {
 		s.send("n1", fmt.Sprint("join.token.", i+1), name)
 		s.do(name, "install -o cloakroom -m 600 join.token.* /etc/cloakroom/join.token")
 	}
 }
 
-func ordinaryDays(s *site) {
+func dailyOperation(s *site) {
 	s.firstStart()
 	s.connectServices()
 	s.connectPrometheus()
 	s.follow("CloakroomCanaryRead", 1) // after a node's death, a suspension would wait for its lease
 
-	load := s.work()
+	load := s.startLoad()
 	s.restartWithoutWarnings()
 	s.finish(load)
 	s.follow("Make a backup", 1)
 
-	s.answerAlerts()
+	s.resolveAlerts()
 	report(s.t, "wrong after the alerts", load.Verify())
 
 	for _, n := range []string{"1", "2"} {
@@ -125,19 +125,19 @@ func (s *site) restoreBackup() {
 	for _, server := range s.nodes() {
 		server.CutPower()
 	}
-	s.installAnew("n3")
+	s.reinstall("n3")
 	s.send("operator", "n3-backup.tar", "n3")
 	s.follow("Example with the Debian package", 1)
-	s.blanks["TICKET"] = s.find(s.follow("Example with the Debian package", 2), `--confirm (\S+)`)
+	s.placeholders["TICKET"] = s.find(s.follow("Example with the Debian package", 2), `--confirm (\S+)`)
 	s.follow("Example with the Debian package", 3)
 	s.follow("Example with the Debian package", 4)
 }
 
-// installAnew boots a server that is off from a fresh disk, and installs the package.
-func (s *site) installAnew(name string) {
+// reinstall boots a server that is off from a fresh disk, and installs the package.
+func (s *site) reinstall(name string) {
 	s.servers[name].ReplaceDisk()
 	Boot(s.servers[name])
-	s.provide(s.servers[name])
+	s.provision(s.servers[name])
 	s.do(name, s.page.Take(s.t, "Install", 1).Script+s.page.Take(s.t, "Install", 2).Script)
 }
 
@@ -148,7 +148,7 @@ func (s *site) firstStart() {
 	for _, role := range siteRoles {
 		s.send(role, "*.pub", "n1")
 	}
-	s.blanks["FINGERPRINT"] = s.find(s.follow("Found the cluster", 1), "fingerprint "+printedHash)
+	s.placeholders["FINGERPRINT"] = s.find(s.follow("Found the cluster", 1), "fingerprint "+printedHash)
 	for _, role := range siteRoles {
 		s.send("n1", "init/"+role+".*", role)
 	}
@@ -162,14 +162,14 @@ func (s *site) firstStart() {
 // noteFingerprints reads the output of status for nodes that join.
 func (s *site) noteFingerprints(out string, names ...string) {
 	for _, name := range names {
-		s.blanks["FINGERPRINT-OF-"+strings.ToUpper(name)] = s.find(out, `(?ms)^node\s+`+name+`\b.*?`+printedHash)
+		s.placeholders["FINGERPRINT-OF-"+strings.ToUpper(name)] = s.find(out, `(?ms)^node\s+`+name+`\b.*?`+printedHash)
 		s.await("operator", "cloakroom nodes list | grep '^"+name+" '")
 	}
 }
 
 func (s *site) connectServices() {
-	s.blanks["TOKEN-HASH"] = s.find(s.follow("Connect a service", 1), printedHash)
-	s.blanks["REQUEST-HASH"] = s.find(s.follow("Connect a service", 2), printedHash)
+	s.placeholders["TOKEN-HASH"] = s.find(s.follow("Connect a service", 1), printedHash)
+	s.placeholders["REQUEST-HASH"] = s.find(s.follow("Connect a service", 2), printedHash)
 	s.follow("Connect a service", 3)
 	s.send("operator", "cloakroom-ca.pem", "owner")
 	s.awaitToken("owner", "app.token")
@@ -202,8 +202,8 @@ func (s *site) awaitQuery(query string) {
 	s.await("monitor", "promtool query instant http://localhost:9090 '"+query+"' | grep '=>'")
 }
 
-// answer waits until the condition of an alert holds, applies the remedy, and waits until the alert is gone.
-func (s *site) answer(alert string, remedy func()) {
+// resolveAlert waits until the condition of an alert holds, applies the remedy, and waits until the alert is gone.
+func (s *site) resolveAlert(alert string, remedy func()) {
 	s.t.Helper()
 	series := `ALERTS{alertname="` + alert + `"}`
 	s.awaitQuery(series)
@@ -217,19 +217,19 @@ func (s *site) answer(alert string, remedy func()) {
 	s.awaitQuery("absent(" + series + ")")
 }
 
-func (s *site) answerAlerts() {
+func (s *site) resolveAlerts() {
 	s.do("n3", "systemctl stop cloakroom")
-	s.answer("CloakroomNodeDown", func() { s.follow("CloakroomNodeDown", 1) })
+	s.resolveAlert("CloakroomNodeDown", func() { s.follow("CloakroomNodeDown", 1) })
 
 	s.powerCut()
-	s.answer("CloakroomSealed", func() {
+	s.resolveAlert("CloakroomSealed", func() {
 		s.do("n1", "systemctl is-active cloakroom")
 		s.await("n1", "systemctl show -P StatusText cloakroom | grep -i sealed")
 		s.follow("CloakroomSealed", 1)
 	})
 
 	s.servers["n3"].CutPower()
-	s.answer("CloakroomToleratesNoLoss", s.replaceMachine)
+	s.resolveAlert("CloakroomToleratesNoLoss", s.replaceMachine)
 
 	for _, alert := range []string{"CloakroomCertificateEnds", "CloakroomDiskLow", "CloakroomAuditLogFails"} {
 		s.follow(alert, 1)
@@ -239,17 +239,17 @@ func (s *site) answerAlerts() {
 // replaceMachine puts a fresh server in the place of n3.
 func (s *site) replaceMachine() {
 	s.await("operator", s.page.Take(s.t, "CloakroomToleratesNoLoss", 1).Script) // the alert would fire only minutes later
-	s.installAnew("n3")
+	s.reinstall("n3")
 	join := s.page.Take(s.t, "Join the other nodes", 1)
 	join.Script = strings.Replace(join.Script, "n2 n3", "n3", 1)
 	s.noteFingerprints(s.enter(join), "n3")
-	s.answer("CloakroomWaitsForAdmission", func() { s.follow("CloakroomWaitsForAdmission", 1) })
+	s.resolveAlert("CloakroomWaitsForAdmission", func() { s.follow("CloakroomWaitsForAdmission", 1) })
 	s.do("operator", "cloakroom nodes wiped n3")
 }
 
 func upgradeByPackage(s *site) {
 	s.startFirstRelease()
-	load := s.work()
+	load := s.startLoad()
 	const processes = "for n in n1 n2 n3; do ssh -q $n.example.org systemctl show -P MainPID cloakroom; done"
 	before := s.do("operator", processes)
 	s.follow("1. Replace the program", 1)
@@ -280,12 +280,12 @@ func (s *site) startFirstRelease() {
 	}
 	s.follow("Install", 2)
 	// That program's init must run as the service's user, and its founder does not start if the unit names a join token.
-	s.blanks["FINGERPRINT"] = s.find(s.do("n1", `sudo -u cloakroom cloakroom node init --config /etc/cloakroom/node.yaml --single-person --print-secrets --out /tmp/init
+	s.placeholders["FINGERPRINT"] = s.find(s.do("n1", `sudo -u cloakroom cloakroom node init --config /etc/cloakroom/node.yaml --single-person --print-secrets --out /tmp/init
 		mv /tmp/init .
 		sed -i 's/ --join-token-file .*//' "$(systemctl show -P FragmentPath cloakroom)"
 		systemctl enable --now cloakroom`), "fingerprint "+printedHash)
 	s.do("n1", "cloakroom join-token create --fingerprint FINGERPRINT --token-file init/operator.token --count 2 --out join.token")
-	s.bringJoinTokens()
+	s.copyJoinTokens()
 	s.do("n2", "systemctl enable --now cloakroom")
 	s.do("n3", "systemctl enable --now cloakroom")
 	s.do("n1", "cloakroom principals create worker --token-file init/access.token --out worker.token "+strings.Join(workerGrant, " "))

@@ -71,15 +71,15 @@ func (p *recoveryPage) enter(line string) (printed string) {
 	return printed
 }
 
-// wants asks n1 about the subject of that number until it gets one of the codes.
-func (p *recoveryPage) wants(method string, subject int, codes string) {
+// awaitStatus asks n1 about the subject of that number until it gets one of the codes.
+func (p *recoveryPage) awaitStatus(method string, subject int, codes string) {
 	p.t.Helper()
 	body := ""
 	if method == "PUT" {
 		body = `{"fields":{"display_name":"Ada Lovelace"}}`
 	}
 	Await(p.t, time.Minute, func() error {
-		a := p.Node("n1").ask(p.operators, p.token, method, fmt.Sprintf("/v1/subjects/00000000-0000-4000-8000-%012d", subject), body)
+		a := p.Node("n1").send(p.operators, p.token, method, fmt.Sprintf("/v1/subjects/00000000-0000-4000-8000-%012d", subject), body)
 		switch {
 		case a.err == nil && strings.Contains(codes, fmt.Sprint(a.code)):
 			return nil
@@ -103,7 +103,7 @@ func (p *recoveryPage) lose(part string, names ...string) {
 func TestThePageOnRecovery(t *testing.T) {
 	t.Parallel()
 	const kept, erased, late = 1, 2, 3
-	f, n1 := three(t, nil)
+	f, n1 := startThreeNodes(t, nil)
 	text, err := os.ReadFile("../../../docs/operate/recovery.md")
 	if err == nil {
 		err = os.WriteFile(filepath.Join(f.Dir, "share"), []byte(f.Shares[0]+"\r\n"), 0o600)
@@ -119,8 +119,8 @@ func TestThePageOnRecovery(t *testing.T) {
 		}
 	}
 	limited := &recoveryPage{Fleet: f, token: f.Principal(n1, "limited", append([]string{"--budget", "9/24h"}, workerGrant...)...)}
-	p.wants("PUT", kept, "200 201")
-	p.wants("PUT", erased, "200 201")
+	p.awaitStatus("PUT", kept, "200 201")
+	p.awaitStatus("PUT", erased, "200 201")
 	p.awaitCopy(2)
 	p.follow("When the erased leave the disks")
 	if err := n1.Process().Stop(defaultTimeout); err != nil {
@@ -131,33 +131,33 @@ func TestThePageOnRecovery(t *testing.T) {
 	f.AwaitSettled(3, time.Minute)
 	p.lose("", "n3")
 	says(p.follow("One machine is gone"), "wipe it")
-	p.wants("DELETE", erased, "200") // of two nodes both have what is acknowledged
-	p.wants("PUT", late, "200 201")
+	p.awaitStatus("DELETE", erased, "200") // of two nodes both have what is acknowledged
+	p.awaitStatus("PUT", late, "200 201")
 	f.Join(n1, "n3")
 	f.AwaitSettled(3, time.Minute)
 
 	p.lose("", "n2", "n3")
 	begun := time.Now()
 	says(p.follow("Two of three machines are gone"), "only cut off")
-	p.wants("GET", late, "200")
+	p.awaitStatus("GET", late, "200")
 	t.Logf("from the loss to the first answer: %v", time.Since(begun))
 	says(p.enter("cloakroom status"), "n2, n3: keep each")
-	limited.wants("GET", late, "429")
+	limited.awaitStatus("GET", late, "429")
 	f.Node("n1").Do("access", "principals", "budget", "limited", "--unblock")
-	limited.wants("GET", late, "200")
+	limited.awaitStatus("GET", late, "200")
 
 	p.lose("shards", "n1")
 	p.enter("cloakroom node run --config n1.yaml")
 	says(p.follow("A shard has stopped"), "in the backup")
-	p.wants("GET", kept, "200")
-	p.wants("PUT", erased, "409")
-	p.wants("GET", late, "503")
+	p.awaitStatus("GET", kept, "200")
+	p.awaitStatus("PUT", erased, "409")
+	p.awaitStatus("GET", late, "503")
 	p.follow("Accept a loss")
-	p.wants("GET", late, "404")
+	p.awaitStatus("GET", late, "404")
 
 	p.lose("", "n1")
 	says(p.follow("All machines are gone"), "Later erasures and revocations may be missing")
-	p.wants("GET", kept, "200")
+	p.awaitStatus("GET", kept, "200")
 	if strings.Contains(p.text, "```") {
 		t.Error("the page has commands that were not entered")
 	}

@@ -12,7 +12,7 @@ import (
 func TestSharesReplaceALostAccessToken(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, nil)
-	n := f.Found("n1", "--shares", "3", "--threshold", "2")
+	n := f.Bootstrap("n1", "--shares", "3", "--threshold", "2")
 	n.Do("operator", "status") // the custodians have met the cluster
 	hash := strings.TrimSpace(f.Do("principals", "token", f.token("successor")))
 	for i, want := range []string{"Share 1 of 2 taken", "successor is reinstated. Revoked: access."} {

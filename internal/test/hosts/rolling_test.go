@@ -23,15 +23,15 @@ import (
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	next := program(t, "v0.0.0-next")
-	f, n1 := three(t, nil)
-	load := f.Work(f.Principal(n1, "worker", workerGrant...), 4, 40*time.Millisecond, f.Serving)
+	f, n1 := startThreeNodes(t, nil)
+	load := f.StartLoad(f.Principal(n1, "worker", workerGrant...), 4, 40*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 30)
-	at := load.fine(t, "at rest", Tally{})
+	at := load.checkFailures(t, "at rest", LoadStats{})
 	f.Program = next
 	stalled, read := watchStalls(t), map[*Process]int{}
 	for round := 1; ; round++ {
 		before := len(at.Failed)
-		processes := f.roll(t, n1, func(name string) { at = load.fine(t, name+" is restarted", at) })
+		processes := f.rollingRestart(t, n1, func(name string) { at = load.checkFailures(t, name+" is restarted", at) })
 		faults := append(newWarnings(processes, read), at.Failed[before:]...)
 		if len(faults) == 0 {
 			break
@@ -51,11 +51,11 @@ func TestRollingUpgrade(t *testing.T) {
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
 
 	f.Node("n3").Process().Kill()
-	n1.unwell(t, "node-down") // although it has heard n3 a moment ago
+	n1.wantProblem(t, "node-down") // although it has heard n3 a moment ago
 }
 
-// unwell fails the test unless `health` at that node reports the problem at the first try.
-func (n *Node) unwell(t *testing.T, problem string) {
+// wantProblem fails the test unless `health` at that node reports the problem at the first try.
+func (n *Node) wantProblem(t *testing.T, problem string) {
 	t.Helper()
 	if out, trouble, code := n.As("operator", "health", "--json"); code != 3 || !strings.Contains(out, `"code": "`+problem+`"`) {
 		t.Errorf("health at %s: exit code %d, want 3 and %s\n%s%s", n.Name, code, problem, out, trouble)
@@ -78,9 +78,9 @@ func rollingScript(t *testing.T) string {
 	return ""
 }
 
-// roll runs that loop against one node, calls done after each restart, and returns the old
+// rollingRestart runs that loop against one node, calls done after each restart, and returns the old
 // and the new processes. Its ssh asks the test, which does not wait until a node is ready.
-func (f *Fleet) roll(t *testing.T, at *Node, done func(name string)) (processes []*Process) {
+func (f *Fleet) rollingRestart(t *testing.T, at *Node, done func(name string)) (processes []*Process) {
 	t.Helper()
 	cmd := prepare(at.shell("exec 2>&1; ssh() { echo \"restart ${1%%.*}\"; read -r _; }\n"+rollingScript(t)), f.Dir)
 	cmd.Env = append(cmd.Env, "CLOAKROOM_OPERATOR_ADDR="+at.Place.Address(Operator), "CLOAKROOM_TOKEN_FILE="+f.token("operator"))

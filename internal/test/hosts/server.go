@@ -92,7 +92,7 @@ func Boot(servers ...*Server) {
 		cmd := exec.Command("sh", "-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, s.group, "nsenter", "--net=/run/netns/"+s.host.ns,
 			"unshare", "--cgroup", "--mount", "--pid", "--mount-proc", "--kill-child", "sh", "-c", bootScript)
 		cmd.Dir = s.disk
-		cmd.Env = []string{systemPath, "DEBIAN=" + s.debian, "NAME=" + s.host.name, "NAMES=" + s.host.land.names}
+		cmd.Env = []string{systemPath, "DEBIAN=" + s.debian, "NAME=" + s.host.name, "NAMES=" + s.host.network.names}
 		s.power = start(s.t, cmd)
 	}
 	for _, s := range servers {

@@ -19,7 +19,7 @@ func (n *Node) page(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := ask(n.fleet.operators, strings.TrimSpace(string(token)), n.Name, "GET", "https://"+n.Place.Address(Operator)+path, "")
+	a := send(n.fleet.operators, strings.TrimSpace(string(token)), n.Name, "GET", "https://"+n.Place.Address(Operator)+path, "")
 	if a.err != nil || a.code != http.StatusOK {
 		return nil, fmt.Errorf("%s: %v", path, a)
 	}
@@ -48,18 +48,18 @@ type Group struct {
 	}
 }
 
-// Sight is the state of all Raft groups as one node sees it.
-type Sight struct {
+// Groups is the state of all Raft groups as one node sees it.
+type Groups struct {
 	Directory Group
 	Shards    []Group
 }
 
-// groups are the directory and the shards.
-func (s *Sight) groups() []Group { return append([]Group{s.Directory}, s.Shards...) }
+// all are the directory and the shards.
+func (s *Groups) all() []Group { return append([]Group{s.Directory}, s.Shards...) }
 
-// Sight fetches the state of all Raft groups from the node.
-func (n *Node) Sight() (*Sight, error) {
-	var s Sight
+// Groups fetches the state of all Raft groups from the node.
+func (n *Node) Groups() (*Groups, error) {
+	var s Groups
 	err := n.getJSON("/v1/sys/shards", &s)
 	if err == nil && len(s.Shards) == 0 {
 		err = fmt.Errorf("%s names no shard", n.Name)
@@ -67,8 +67,8 @@ func (n *Node) Sight() (*Sight, error) {
 	return &s, err
 }
 
-// Listed is the entry of `nodes list` for one node.
-type Listed struct {
+// NodeInfo is the entry of `nodes list` for one node.
+type NodeInfo struct {
 	Name, State, Fingerprint string
 	Alive                    bool
 	Replicas, Leads          int
@@ -78,13 +78,13 @@ type Listed struct {
 	}
 }
 
-// List asks a node which nodes there are.
-func (n *Node) List() (map[string]Listed, error) {
-	var list struct{ Nodes []Listed }
+// ListNodes asks a node which nodes there are.
+func (n *Node) ListNodes() (map[string]NodeInfo, error) {
+	var list struct{ Nodes []NodeInfo }
 	if err := n.getJSON("/v1/sys/nodes", &list); err != nil {
 		return nil, err
 	}
-	byName := map[string]Listed{}
+	byName := map[string]NodeInfo{}
 	for _, l := range list.Nodes {
 		byName[l.Name] = l
 	}
@@ -94,12 +94,12 @@ func (n *Node) List() (map[string]Listed, error) {
 // Settled returns nil if, as the node sees it, every group has a leader and exactly that many
 // members, all of them live voters.
 func (n *Node) Settled(voters int) error {
-	s, err := n.Sight()
+	s, err := n.Groups()
 	if err != nil {
 		return err
 	}
 	var faults []string
-	for i, g := range s.groups() {
+	for i, g := range s.all() {
 		sound := 0
 		for _, m := range g.Members {
 			if m.State == "voter" && m.Alive {
@@ -119,7 +119,7 @@ func (n *Node) Settled(voters int) error {
 // Balanced returns nil if, as the node sees it, the shards' replicas and leaders are all on the
 // named nodes, and their numbers per node differ by at most one replica and two leaders.
 func (n *Node) Balanced(nodes ...string) error {
-	s, err := n.Sight()
+	s, err := n.Groups()
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 func TestAllStandStillAndComeBack(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, nil)
-	first := f.Found("n1", "--shares", "3", "--threshold", "2")
+	first := f.Bootstrap("n1", "--shares", "3", "--threshold", "2")
 	f.Join(first, "n2", "n3")
 	names := f.Names()
 	for _, name := range names {
@@ -28,7 +28,7 @@ func TestAllStandStillAndComeBack(t *testing.T) {
 		f.Node(name).Process().AwaitLine(t, "stage=sealed", defaultTimeout)
 	}
 	at := f.Node("n2")
-	at.unwell(t, "sealed")
+	at.wantProblem(t, "sealed")
 	if out := at.Do("operator", "status"); !strings.Contains(out, "cloakroom health") {
 		t.Errorf("status exits with 0 and does not point to health:\n%s", out)
 	}
@@ -50,7 +50,7 @@ func TestAllStandStillAndComeBack(t *testing.T) {
 		t.Errorf("second share: %d %s%s", code, out, complaint)
 	}
 	for _, name := range names {
-		f.Node(name).Process().AwaitLine(t, ready, defaultTimeout)
+		f.Node(name).Process().AwaitLine(t, readyLine, defaultTimeout)
 	}
 	for _, name := range names {
 		for _, share := range f.Shares {

@@ -35,11 +35,11 @@ func upgrade(t *testing.T, old, mode string) {
 	f := newFleet(t, nil)
 	f.Program, f.Mode = old, mode
 	withoutSecretPages(t)
-	n1 := f.Found("n1")
+	n1 := f.Bootstrap("n1")
 	f.Join(n1, "n2", "n3")
 	f.AwaitSettled(3, time.Minute)
 	worker := f.Principal(n1, "worker", workerGrant...)
-	load := f.Work(worker, 4, 40*time.Millisecond, f.Serving)
+	load := f.StartLoad(worker, 4, 40*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 30)
 	replace := func(name, by string) {
 		t.Helper()
@@ -55,7 +55,7 @@ func upgrade(t *testing.T, old, mode string) {
 			t.Fatalf("stop %s: %v\n%s", name, err, n.Process().Log())
 		}
 		f.Program = today // it asks old nodes and new ones
-		n1.unwell(t, map[bool]string{true: "unreachable", false: "node-down"}[n == n1])
+		n1.wantProblem(t, map[bool]string{true: "unreachable", false: "node-down"}[n == n1])
 		f.Program = by
 		n.Run("")
 		f.Program = today
@@ -65,13 +65,13 @@ func upgrade(t *testing.T, old, mode string) {
 	replace("n2", today)
 	n2 := f.Node("n2")
 	if mode == "none" { // only the first release cannot report on its health
-		n1.followStanding("ask an upgraded node for a full answer", func(string) { n2.never("older-node") })
+		n1.followStanding("ask an upgraded node for a full answer", func(string) { n2.wantNoFinding("older-node") })
 	}
 	if _, trouble, code := n2.As("operator", "settings", "set", "level", level); code == 0 || !strings.Contains(trouble, "update it first") {
 		t.Errorf("the level was raised beside old nodes: %d %s", code, trouble)
 	}
 	if mode != "none" {
-		auditBesideOlderNodes(t, f, worker)
+		auditWithOlderNodes(t, f, worker)
 	}
 	replace("n2", old) // the way back
 	for _, name := range []string{"n1", "n2", "n3"} {
@@ -88,7 +88,7 @@ func upgrade(t *testing.T, old, mode string) {
 	})
 	f.AwaitSettled(3, time.Minute)
 	tally := load.Stop()
-	f.cut(t)
+	f.powerCut(t)
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
 
 	n3 := f.Node("n3")
@@ -103,13 +103,13 @@ func upgrade(t *testing.T, old, mode string) {
 	f.AwaitSettled(3, time.Minute)
 }
 
-// auditBesideOlderNodes changes and reads a person at n2, the only node that knows actors.
-func auditBesideOlderNodes(t *testing.T, f *Fleet, token string) {
+// auditWithOlderNodes changes and reads a person at n2, the only node that knows actors.
+func auditWithOlderNodes(t *testing.T, f *Fleet, token string) {
 	const id = "00000000-0000-4000-8000-000000000001"
 	n1, n2 := f.Node("n1"), f.Node("n2")
 	for _, call := range [][2]string{{"PUT", `{"fields":{"display_name":"Ada"}}`}, {"GET", ""}} {
 		Await(t, defaultTimeout, func() error {
-			if a := n2.ask(f.Client(), token, call[0], "/v1/subjects/"+id, call[1], "Cloakroom-Actor", "staff-7"); a.code/100 != 2 {
+			if a := n2.send(f.Client(), token, call[0], "/v1/subjects/"+id, call[1], "Cloakroom-Actor", "staff-7"); a.code/100 != 2 {
 				return fmt.Errorf("%s: %d %s", call[0], a.code, a.body)
 			}
 			return nil

@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// fine fails a test for the requests that failed since the last look. Beside other
+// checkFailures fails a test for the requests that failed since the last look. Beside other
 // tests one in fifty may, and the one that each of four clients has open, since a machine that stands still for
 // seconds costs some.
 // STRICT=1 wants none, which is what there are on a quiet one.
-func (l *Load) fine(t *testing.T, during string, before Tally) Tally {
+func (l *Load) checkFailures(t *testing.T, during string, before LoadStats) LoadStats {
 	t.Helper()
-	now := l.Tally()
-	t.Logf("%s: %d requests, %d failed", during, now.Asked-before.Asked, len(now.Failed)-len(before.Failed))
+	now := l.Stats()
+	t.Logf("%s: %d requests, %d failed", during, now.Requests-before.Requests, len(now.Failed)-len(before.Failed))
 	failed := now.Failed[len(before.Failed):]
-	if os.Getenv("STRICT") != "" || len(failed) > max(4, (now.Asked-before.Asked)/50) {
+	if os.Getenv("STRICT") != "" || len(failed) > max(4, (now.Requests-before.Requests)/50) {
 		report(t, "failed: "+during, failed)
 	}
 	for _, f := range failed {
@@ -32,17 +32,17 @@ func (l *Load) fine(t *testing.T, during string, before Tally) Tally {
 func (l *Load) awaitRequests(t *testing.T, n int) {
 	t.Helper()
 	Await(t, 30*time.Second, func() error {
-		if got := l.Tally().Asked; got < n {
+		if got := l.Stats().Requests; got < n {
 			return fmt.Errorf("%d requests were made", got)
 		}
 		return nil
 	})
 }
 
-// told is Told for a command that must succeed.
-func (n *Node) told(t *testing.T, g *Guide, command, of string) string {
+// mustRunDocumented is Told for a command that must succeed.
+func (n *Node) mustRunDocumented(t *testing.T, g *Guide, command, of string) string {
 	t.Helper()
-	stdout, stderr, code := n.Told(g, command, of)
+	stdout, stderr, code := n.RunDocumented(g, command, of)
 	if code != 0 {
 		t.Fatalf("%s, of %s: exit code %d\n%s%s", command, of, code, stdout, stderr)
 	}
@@ -55,63 +55,63 @@ func (n *Node) told(t *testing.T, g *Guide, command, of string) string {
 func TestTheGuideToThreeMachines(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	needsLock(t)
-	land := NewLand(t)
+	network := NewNetwork(t)
 	g := ReadGuide(t, "../../../docs/operate/three-machines.md", "../../../docs/operate/routine.md")
-	f := NewVillage(t, program(t, ""), land, g)
+	f := NewFleetFromGuide(t, program(t, ""), network, g)
 	begun := time.Now()
 	if out := f.Follow(g); !strings.Contains(out, "Ada Lovelace") {
 		t.Errorf("resolved: %q", out)
 	}
-	t.Logf("%d commands to a first resolve, %v", len(g.Orders), time.Since(begun))
-	if len(g.Orders) > 8 {
-		t.Errorf("it takes %d commands, want 8 at most", len(g.Orders))
+	t.Logf("%d commands to a first resolve, %v", len(g.Steps), time.Since(begun))
+	if len(g.Steps) > 8 {
+		t.Errorf("it takes %d commands, want 8 at most", len(g.Steps))
 	}
 	n1 := f.Node("n1")
 	f.AwaitSettled(3, time.Minute)
 	for _, command := range []string{"status", "nodes list", "shards list"} {
-		if out := n1.told(t, g, command, "n2"); !strings.Contains(out, "n3") {
+		if out := n1.mustRunDocumented(t, g, command, "n2"); !strings.Contains(out, "n3") {
 			t.Errorf("%s does not tell of n3:\n%s", command, out)
 		}
 	}
-	load := f.Work(f.Principal(n1, "worker", workerGrant...), 4, 40*time.Millisecond, f.Serving)
+	load := f.StartLoad(f.Principal(n1, "worker", workerGrant...), 4, 40*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 30)
-	load.fine(t, "at rest", Tally{})
+	load.checkFailures(t, "at rest", LoadStats{})
 
 	f.Node("n2").Process().Kill()
 	f.Node("n2").Run("")
 	t.Logf("killed and back: settled after %v", f.AwaitSettled(3, time.Minute))
-	land.Cut("n3", "n1")
-	land.Cut("n3", "n2")
-	f.Node("n3").unwell(t, "no-majority")
+	network.Cut("n3", "n1")
+	network.Cut("n3", "n2")
+	f.Node("n3").wantProblem(t, "no-majority")
 	Await(t, 30*time.Second, func() error {
-		if list, err := n1.List(); err != nil || list["n3"].Alive {
+		if list, err := n1.ListNodes(); err != nil || list["n3"].Alive {
 			return fmt.Errorf("n3 is cut off: %v, %v", list["n3"], err)
 		}
 		return nil
 	})
-	land.Heal("n3", "n1")
-	land.Heal("n3", "n2")
+	network.Heal("n3", "n1")
+	network.Heal("n3", "n2")
 	t.Logf("cut off and back: settled after %v", f.AwaitSettled(3, time.Minute))
-	at := load.Tally() // what the kill and the cut cost is not counted
+	at := load.Stats() // what the kill and the cut cost is not counted
 
 	f.Join(n1, "n4")
 	n4 := f.Node("n4")
 	Await(t, time.Minute, func() error { return n4.Balanced("n1", "n2", "n3", "n4") })
-	at = load.fine(t, "a fourth node joins", at)
-	n4.told(t, g, "nodes drain n2", "n1")
-	n1.SendAway()
-	at = load.fine(t, "a node is drained", at)
-	n4.told(t, g, "nodes remove n2", "n1")
+	at = load.checkFailures(t, "a fourth node joins", at)
+	n4.mustRunDocumented(t, g, "nodes drain n2", "n1")
+	n1.Exclude()
+	at = load.checkFailures(t, "a node is drained", at)
+	n4.mustRunDocumented(t, g, "nodes remove n2", "n1")
 	n1.Process().AwaitEnd(t, 30*time.Second)
 	t.Logf("drained and removed: settled after %v", f.AwaitSettled(3, time.Minute))
-	load.fine(t, "a node is removed", at)
+	load.checkFailures(t, "a node is removed", at)
 
 	f.Node("n3").Process().Kill()
-	n4.told(t, g, "nodes remove n2 --dead", "n3")
+	n4.mustRunDocumented(t, g, "nodes remove n2 --dead", "n3")
 	f.Join(n4, "n5")
 	t.Logf("replaced: settled after %v", f.AwaitSettled(3, time.Minute))
 	tally := load.Stop()
-	t.Logf("%d requests of %d subjects, %d failed, slowest %v", tally.Asked, tally.Subjects, len(tally.Failed), tally.Slowest)
+	t.Logf("%d requests of %d subjects, %d failed, slowest %v", tally.Requests, tally.Subjects, len(tally.Failed), tally.Slowest)
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
 }
 
@@ -119,7 +119,7 @@ func TestTheGuideToThreeMachines(t *testing.T) {
 // says that it is ready: so does a supervisor who has never heard of safe-to-stop.
 // Nothing is lost, since a node stays until the others have what only it has.
 func restartsThatWaitForReadyOnly(t *testing.T, f *Fleet, token string) {
-	load := f.Work(token, 4, 5*time.Millisecond, f.Serving)
+	load := f.StartLoad(token, 4, 5*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 500)
 	tally := load.Stop()
 	for _, name := range []string{"n1", "n2", "n3"} {

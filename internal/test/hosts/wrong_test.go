@@ -17,12 +17,12 @@ import (
 // joins and leaves in order leaves nothing behind.
 func TestMistakesAreMetWithAdvice(t *testing.T) {
 	t.Parallel() // most of the time it waits
-	f, n1 := three(t, nil)
-	mistakes(t, f, n1)
+	f, n1 := startThreeNodes(t, nil)
+	checkMistakes(t, f, n1)
 	joinsAndLeaves(t, f, n1)
 }
 
-func mistakes(t *testing.T, f *Fleet, n1 *Node) {
+func checkMistakes(t *testing.T, f *Fleet, n1 *Node) {
 	says := func(code int, want, role string, args ...string) {
 		t.Helper()
 		if out, trouble, got := n1.As(role, args...); got != code || !strings.Contains(out+trouble, want) {
@@ -60,11 +60,11 @@ func mistakes(t *testing.T, f *Fleet, n1 *Node) {
 // nobody can say who may still read, and all is refused until one comes back.
 func TestADirectoryWithoutAMajority(t *testing.T) {
 	t.Parallel() // most of the time it waits
-	f, n1 := three(t, nil)
+	f, n1 := startThreeNodes(t, nil)
 	f.Join(n1, "n4")
 	Await(t, time.Minute, func() error { return n1.Balanced("n1", "n2", "n3", "n4") })
 	token := f.Principal(n1, "worker", workerGrant...)
-	sight, err := n1.Sight()
+	sight, err := n1.Groups()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,19 +80,19 @@ func TestADirectoryWithoutAMajority(t *testing.T) {
 	at := f.Serving()[0]
 	client := f.Client()
 	defer client.CloseIdleConnections()
-	served := f.served(at, token)
+	served := f.writeAndReadBack(at, token)
 	if len(served) == 0 {
 		t.Fatalf("%s serves nobody any more", at.Name)
 	}
-	get := func() answer { return at.ask(client, token, "GET", "/v1/subjects/"+served[0], "") }
-	stale := func(a answer) error {
+	get := func() response { return at.send(client, token, "GET", "/v1/subjects/"+served[0], "") }
+	stale := func(a response) error {
 		if a.code == 503 && strings.Contains(string(a.body), "/problems/directory-stale") {
 			return nil
 		}
 		return fmt.Errorf("the lease is over: %v", a)
 	}
 	t.Logf("%d subjects are served, for another %v", len(served), Await(t, time.Minute, func() error { return stale(get()) }))
-	if err := stale(at.ask(client, token, "PUT", "/v1/subjects/"+served[0], `{"fields":{"display_name":"late"}}`)); err != nil {
+	if err := stale(at.send(client, token, "PUT", "/v1/subjects/"+served[0], `{"fields":{"display_name":"late"}}`)); err != nil {
 		t.Error(err)
 	}
 	if out := at.Do("operator", "status"); !strings.Contains(out, "has no majority") {
@@ -107,9 +107,9 @@ func TestADirectoryWithoutAMajority(t *testing.T) {
 	})
 }
 
-// served writes many new subjects at one node, and returns those that it took and
+// writeAndReadBack writes many new subjects at one node, and returns those that it took and
 // read back immediately.
-func (f *Fleet) served(at *Node, token string) (ids []string) {
+func (f *Fleet) writeAndReadBack(at *Node, token string) (ids []string) {
 	client := f.Client()
 	defer client.CloseIdleConnections()
 	rng := rand.New(rand.NewPCG(rand.Uint64(), 1))
@@ -118,8 +118,8 @@ func (f *Fleet) served(at *Node, token string) (ids []string) {
 	for range 48 {
 		id := newID(rng)
 		all.Go(func() { // ends with its requests
-			if at.ask(client, token, "PUT", "/v1/subjects/"+id, `{"fields":{"display_name":"early"}}`).code == 201 &&
-				at.ask(client, token, "GET", "/v1/subjects/"+id, "").code == 200 {
+			if at.send(client, token, "PUT", "/v1/subjects/"+id, `{"fields":{"display_name":"early"}}`).code == 201 &&
+				at.send(client, token, "GET", "/v1/subjects/"+id, "").code == 200 {
 				mu.Lock()
 				defer mu.Unlock()
 				ids = append(ids, id)
@@ -134,8 +134,8 @@ func (f *Fleet) served(at *Node, token string) (ids []string) {
 func TestMakeCluster(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	needsLock(t)
-	land, folder := NewLand(t), t.TempDir()
-	host := land.Host("desk") // where all ports are free
+	network, folder := NewNetwork(t), t.TempDir()
+	host := network.Host("desk") // where all ports are free
 	script, err := filepath.Abs("../../../docs/cluster.sh")
 	if err != nil {
 		t.Fatal(err)
