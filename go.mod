@@ -28,7 +28,7 @@ require (
 	github.com/vbauerster/mpb/v8 v8.12.0 // the progress bar of an import
 	github.com/xuri/excelize/v2 v2.11.1 // tests write the workbooks that an import reads
 	go.uber.org/goleak v1.3.0 // tests fail when a goroutine is left behind
-	golang.org/x/crypto v0.58.0 // XChaCha20-Poly1305, for the log of the directory
+	golang.org/x/crypto v0.58.0 // XChaCha20-Poly1305, for the log of the directory; Argon2id and scrypt, for slow fields
 	golang.org/x/mod v0.41.0 // a test holds the tree to the rules by which the go command fetches modules
 	golang.org/x/sys v0.49.0 // memfd_secret, mlock, madvise and prctl
 	golang.org/x/text v0.43.0 // files in encodings other than UTF-8, and Unicode's decompositions for search

@@ -12,6 +12,8 @@ const (
 	MaxBatchSubjects = 10_000
 	// MaxSubjectBytes bounds the sum of a subject's values, in bytes.
 	MaxSubjectBytes = 64 << 10
+	// MaxSlowValues is the most values of slow fields that one call may read or write.
+	MaxSlowValues = 16
 	// MaxFields bounds the fields of a schema, retired ones included.
 	MaxFields = 64
 	// MaxNameBytes bounds the name of a field, purpose, domain, principal or node.

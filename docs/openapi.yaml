@@ -2080,7 +2080,22 @@ components:
       properties:
         number: { type: integer, minimum: 0, description: "The field's permanent id. If a PUT omits it, an existing name keeps its number and a new one gets the next." }
         name: { type: string, pattern: '^[a-z][a-z0-9_]{0,63}$' }
-        type: { type: string, enum: [text, email, phone, date, json], description: "Never changes." }
+        type: { type: string, enum: [text, email, phone, date, json, sealed], description: "Never changes. A value of the type `sealed` is the base64 that a client has encrypted (use/protection.md); it needs level 2." }
+        protection:
+          type: string
+          enum: [slow]
+          description: |
+            Each value gets a key of its own from a memory-hard derivation. One call then takes at most 16 such values, or
+            gets 422, and gets 503 `overloaded` if too many are waiting. Only for a new field without search, and it never
+            changes. Needs level 2.
+        kdf:
+          type: object
+          additionalProperties: false
+          description: "The derivation for the next values of a slow field. If you leave it out, a field keeps its own, and a new one gets Argon2id with 19 MiB and 2 passes."
+          properties:
+            algorithm: { type: string, enum: [argon2id, scrypt] }
+            memory_mib: { type: integer, minimum: 8, maximum: 64, description: "For scrypt a power of two, by default 32." }
+            passes: { type: integer, minimum: 1, maximum: 4, description: "For scrypt its parameter p, by default 1." }
         purposes: { type: array, minItems: 1, items: { type: string, pattern: '^[a-z][a-z0-9_.-]{0,63}$' } }
         retention_from:
           type: string

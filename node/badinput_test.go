@@ -79,7 +79,7 @@ func TestBadInput(t *testing.T) {
 		{"schema with another case of a member", "PUT", "/v1/schema", `{"epoch":1,"Fields":[],"fields":[]}`, nil, 400, "malformed"},
 		{"schema field with another case of a member", "PUT", "/v1/schema", `{"epoch":1,"fields":[{"NAME":"nick","type":"text","max_retention":"24h","purposes":["display"]}]}`, nil, 400, "malformed"},
 		{"schema without fields", "PUT", "/v1/schema", `{"epoch":1}`, nil, 400, "malformed"},
-		{"schema with a type that is not served yet", "PUT", "/v1/schema", `{"epoch":1,"fields":[{"name":"note","type":"sealed","max_retention":"24h","purposes":["display"]}]}`, nil, 422, "schema"},
+		{"schema with a sealed field that has search", "PUT", "/v1/schema", `{"epoch":1,"fields":[{"name":"note","type":"sealed","search":"exact","max_retention":"24h","purposes":["display"]}]}`, nil, 422, "schema"},
 		{"schema without purposes", "PUT", "/v1/schema", `{"epoch":1,"fields":[{"name":"nick","type":"text","max_retention":"24h","purposes":[]}]}`, nil, 422, "schema"},
 		{"schema of an old epoch", "PUT", "/v1/schema", `{"epoch":9,"fields":[{"name":"nick","type":"text","max_retention":"24h","purposes":["display"]}]}`, nil, 409, "conflict"},
 	}

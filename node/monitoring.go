@@ -33,6 +33,7 @@ func (n *Node) sample() *metrics.Sample {
 	s.Public = n.publicSample().Public
 	s.OperatorRefused, s.OperatorEvicted = n.shed.Refused.Load(), n.shed.Evicted.Load()
 	s.ExpiredSubjects, s.ExpiredValues = n.unsealed.Load().sweeper.Wiped()
+	s.SlowWaiting, s.SlowDerived, s.SlowRefused = n.unsealed.Load().subjects.SlowStats()
 	s.EventGaps, s.SnapshotsOpened, s.Certificate = n.feed.Gaps(), n.storage.SnapshotsOpened(), expiryOf(n.Certificate)
 	if first := dates.FirstToEnd(n.cfg.apiChain()); first != nil {
 		s.APICertificate = first.NotAfter.Unix()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/kdf"
 )
 
 // FieldType says what shape the values of a field have.
@@ -51,6 +52,10 @@ type Field struct {
 	Search    SearchKind `json:"search,omitempty"`
 	Unique    bool       `json:"unique,omitempty"`    // no write gives a value to a second person
 	Unchecked bool       `json:"unchecked,omitempty"` // older values of a unique field may still have duplicates
+
+	// Level 2. In a SetSchema an empty KDF keeps the old one, and a new slow field gets the default.
+	Protection Protection `json:"protection,omitempty"` // never changes
+	KDF        kdf.Cost   `json:"kdf,omitzero"`         // for the next values of a slow field
 
 	// RestoreUntil is the deadline for restoring a retired field, in Unix seconds; 0 means that it cannot
 	// be restored. The directory maintains it itself. Level 2.
@@ -191,6 +196,7 @@ func (s *Schema) declare(f Field) (declared Field, old *Field, reason string) {
 	if f.Unique && f.Search == "" {
 		f.Search = Exact
 	}
+	f.fillProtection(old)
 	if reason := f.fault(); reason != "" {
 		return f, old, reason
 	}
@@ -220,6 +226,8 @@ func (old *Field) incompatibility(f *Field) string {
 	switch {
 	case old.Type != f.Type:
 		return reasonType
+	case old.Protection != f.Protection:
+		return reasonProtection
 	case f.Retired:
 		return ""
 	case old.Retired && old.RestoreUntil == 0:
@@ -263,19 +271,26 @@ func (f *Field) fault() string {
 	case !allValid(f.Purposes):
 		return "has a malformed list of purposes"
 	}
-	return ""
+	return f.protectionFault()
 }
 
-// limitFaults returns a fault for each limit that the fields exceed together: purposes and field count.
+// limitFaults returns a fault for each limit that the fields exceed together.
 func limitFaults(fields []Field) (faults cloakroom.Faults) {
-	purposes := make(map[string]bool)
+	purposes, slow := make(map[string]bool), 0
 	for i := range fields {
+		if fields[i].Protection == Slow {
+			slow++
+		}
 		for _, p := range fields[i].Purposes {
 			purposes[p] = true
 		}
 	}
 	if len(purposes) > MaxPurposes {
 		reason := fmt.Sprintf("more than %d purposes, those of retired fields included", MaxPurposes)
+		faults = append(faults, cloakroom.Fault{Item: -1, Reason: reason})
+	}
+	if slow > cloakroom.MaxSlowValues { // a report reads them all in one call
+		reason := fmt.Sprintf("more than %d slow fields, retired ones included", cloakroom.MaxSlowValues)
 		faults = append(faults, cloakroom.Fault{Item: -1, Reason: reason})
 	}
 	if len(fields) > cloakroom.MaxFields {

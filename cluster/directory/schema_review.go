@@ -57,6 +57,9 @@ func (old *Field) risks(f *Field) (list []string) {
 	if f.RetentionFrom != "" && f.rule().Collection != old.rule().Collection {
 		list = append(list, "now counts its retention from "+string(f.RetentionFrom))
 	}
+	if f.KDF != old.KDF {
+		list = append(list, fmt.Sprintf("protects its next values by %s instead of %s", f.KDF, old.KDF))
+	}
 	if f.Name != old.Name { // a field with looser rules could take the name, and get its next values
 		list = append(list, "is renamed to "+f.Name+", so another field can take its name")
 	}

@@ -148,6 +148,9 @@ func (c *conn) idle() bool {
 	return until != 0 && until < c.socket.since(time.Now()) && !anyUnread(c.socket.Conn)
 }
 
+// Gone implements [Client].
+func (c *conn) Gone() bool { return hungUp(c.socket.Conn) }
+
 // count records the bytes of a Read, so that bodyRead knows whether net/http's buffer holds part of another
 // request.
 func (c *conn) count(p []byte, n int) {

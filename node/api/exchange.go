@@ -93,7 +93,7 @@ func (x *exchange) run(c *conn, r *http.Request, ctx *deadline) {
 	x.conn, x.r, x.ctx, x.start = c, r, ctx, time.Now()
 	binary.NativeEndian.PutUint64(x.req.ID[:8], rand.Uint64())
 	binary.NativeEndian.PutUint64(x.req.ID[8:], rand.Uint64())
-	x.req.Remote = r.RemoteAddr
+	x.req.Remote, x.req.Client = r.RemoteAddr, c
 	if x.echo, x.echoOK = httpspec.RequestID(r.Header); s.browser != nil {
 		x.echo = nil // the CORS headers need its space in the headroom
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"math"
 	"net"
 	"syscall"
@@ -42,6 +43,21 @@ func anyUnread(c net.Conn) bool {
 		return err
 	})
 	return err == nil && unread > 0
+}
+
+// hungUp reports whether the other end has closed its side, even if input is unread.
+func hungUp(c net.Conn) bool {
+	socket, ok := c.(syscall.Conn)
+	if !ok {
+		return false
+	}
+	events := []unix.PollFd{{Events: unix.POLLRDHUP}}
+	err := onSocket(socket, func(fd int) error {
+		events[0].Fd = int32(fd)
+		_, err := unix.Poll(events, 0)
+		return err
+	})
+	return errors.Is(err, net.ErrClosed) || err == nil && events[0].Revents != 0
 }
 
 func onSocket(c syscall.Conn, do func(fd int) error) error {

@@ -104,6 +104,13 @@ type Service interface {
 // caller cannot choose it.
 type RequestID [16]byte
 
+// Client is the other end of a request's connection. A request's context does not end when the client hangs up,
+// because watching for that costs every request a system call. Work that takes long asks instead.
+type Client interface {
+	// Gone reports whether the client has closed its side of the connection.
+	Gone() bool
+}
+
 // Request holds the caller, the headers and the raw body of a call.
 type Request struct {
 	Caller Caller
@@ -134,6 +141,8 @@ type Request struct {
 	BlockSource bool
 	// Body is the body as received; decoded values never overwrite it.
 	Body []byte
+	// Client is the connection of the request. It may be nil.
+	Client Client
 	// Recorded is set by the service if it audits the request itself. Refused is then not called.
 	Recorded bool
 	// ReplyIndex is the Cloakroom-Index header of the reply. The service appends visible ASCII to

@@ -205,6 +205,14 @@ var catalogue = []topic{
 		{counter, "cloakroom_expired_values_total", one(func(s *Sample) uint64 { return s.ExpiredValues }),
 			"Expired values that were wiped while this node led their shard, alone or with their subject."},
 	}},
+	{"Slow fields", []metric{
+		{gauge, "cloakroom_slow_waiting", one(func(s *Sample) int { return s.SlowWaiting }),
+			"Slow values whose key derivation is waiting or running."},
+		{counter, "cloakroom_slow_derivations_total", one(func(s *Sample) uint64 { return s.SlowDerived }),
+			"Keys of slow values that this node has derived."},
+		{counter, "cloakroom_slow_refused_total", one(func(s *Sample) uint64 { return s.SlowRefused }),
+			"Requests that got 503 because the queue of slow values was full, or their time ran out in it."},
+	}},
 	{"Events and audit", []metric{
 		{gauge, "cloakroom_event_streams", one(func(s *Sample) int { return s.API.Streams }),
 			"Open streams of events."},

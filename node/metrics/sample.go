@@ -64,6 +64,9 @@ type Sample struct {
 	ApprovalsWaiting      int
 	Entries, Handovers    map[string]uint64 // by verdict
 
+	SlowWaiting              int
+	SlowDerived, SlowRefused uint64
+
 	ExpiredSubjects             uint64
 	ExpiredValues               uint64
 	EventGaps, SnapshotsOpened  uint64

@@ -159,7 +159,9 @@ func TestCheckJSON(t *testing.T) {
 }
 
 func TestCheckSealedAndUnknown(t *testing.T) {
-	testCheck(t, Sealed, []checkCase{{"\x00\xff", ""}, {"", reasonEmpty}})
+	testCheck(t, Sealed, []checkCase{{strings.Repeat("Az9+/", 17) + "A==", ""}, {"", reasonEmpty}, {"Diabetes", reasonSealed},
+		{strings.Repeat("A", 89), reasonSealed}, {strings.Repeat("A", 85) + "===", reasonSealed}, {strings.Repeat("A-", 44), reasonSealed},
+		{strings.Repeat("A=", 44), reasonSealed}, {strings.Repeat("A@", 44), reasonSealed}, {strings.Repeat("A\xc1", 44), reasonSealed}})
 	testCheck(t, 0, []checkCase{{"x", reasonType}})
 	testCheck(t, 7, []checkCase{{"x", reasonType}})
 }

@@ -31,6 +31,7 @@ type Config struct {
 // Codec encrypts and decrypts records and derives storage tokens. It is safe for concurrent use.
 type Codec struct {
 	keys    *keyring.Keyring
+	memory  *securemem.Memory
 	cluster [16]byte
 	rand    io.Reader
 	pads    pads
@@ -63,7 +64,7 @@ func New(cfg Config) (*Codec, error) {
 	if err := errors.Join(faults...); err != nil {
 		return nil, fmt.Errorf("new record codec: %w", err)
 	}
-	r := &Codec{keys: cfg.Keyring, cluster: cfg.Cluster, rand: cfg.Rand}
+	r := &Codec{keys: cfg.Keyring, memory: cfg.Memory, cluster: cfg.Cluster, rand: cfg.Rand}
 	r.blocks.New = func() any { return new(block) }
 	r.buffers.New = func() any { return new(blockBuffer) }
 	r.openers.New = func() any { return newOpener(r) }

@@ -32,7 +32,6 @@ const (
 
 	flagDays    = 1 << 0
 	flagSeconds = 1 << 1
-	flagSlow    = 1 << 2 // reserved: encrypted a second time, under scrypt
 	flagsMask   = 0x0f
 
 	fixedHeader = 9

@@ -224,7 +224,7 @@ func TestHeaderRefuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, first := range []byte{0x00, 0x20, 0x10 | flagSlow, 0x18, 0x10 | flagDays | flagSeconds} {
+	for _, first := range []byte{0x00, 0x20, 0x10 | 1<<2, 0x18, 0x10 | flagDays | flagSeconds} {
 		changed := bytes.Clone(rec)
 		changed[0] = first
 		if _, err := ParseHeader(changed); !errors.Is(err, ErrRecord) {

@@ -98,30 +98,36 @@ func (r *Codec) Open(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, r
 	return value, h, err
 }
 
-// ValueLen returns the length of the value in a record. It decrypts the record into a pad, so the
-// caller needs no guarded memory.
+// ValueLen returns the length of the value in a record. The caller needs no guarded memory.
 func (r *Codec) ValueLen(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte) (length int, err error) {
+	err = r.inspect(tok, f, rec, func(value []byte) { length = len(value) })
+	return length, err
+}
+
+// inspect decrypts a record into a pad, and calls use with its value.
+func (r *Codec) inspect(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte, use func(value []byte)) error {
 	n := headerLen(rec)
 	if n == 0 {
-		return 0, ErrRecord
+		return ErrRecord
 	}
 	aead, err := r.keys.Opening(keyOf(rec))
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer runtime.KeepAlive(aead)
 	o := r.Opener(f)
 	defer o.Close()
-	sealed := rec[n+nonceBytes:]
+	sealed, err := rec[n+nonceBytes:], ErrRecord
 	r.pads.with(len(sealed)-tagBytes, func(pad []byte) {
-		if _, err = aead.Open(pad[:0], rec[n:n+nonceBytes], sealed, o.ad.of(rec[:n], &tok)); err == nil {
-			length = int(binary.BigEndian.Uint16(pad))
+		if _, failed := aead.Open(pad[:0], rec[n:n+nonceBytes], sealed, o.ad.of(rec[:n], &tok)); failed != nil {
+			return
+		}
+		if value, ok := unpad(pad); ok {
+			use(value)
+			err = nil
 		}
 	})
-	if err != nil {
-		return 0, ErrRecord
-	}
-	return length, nil
+	return err
 }
 
 // unpad returns the value in a plaintext. It accepts only the form that Seal writes: the

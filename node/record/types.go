@@ -11,7 +11,7 @@ const (
 	Phone  Type = 3 // an E.164 number with its plus sign
 	Date   Type = 4 // an RFC 3339 full-date: 2006-01-02
 	JSON   Type = 5 // any JSON value but null, strict, at most [MaxJSONDepth] deep
-	Sealed Type = 6 // encrypted by the client: opaque bytes, base64 in the API
+	Sealed Type = 6 // encrypted by the client, as base64
 
 	// Lines is text with line breaks. A schema declares it as text with lines: true.
 	Lines Type = 128
@@ -103,6 +103,7 @@ func Check(t Type, value []byte, maxBytes int) error {
 	case JSON:
 		why = checkJSON(value)
 	case Sealed:
+		why = checkSealed(value)
 	default:
 		why = reasonType
 	}

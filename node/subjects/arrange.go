@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"cloakroom"
-	"cloakroom/cluster/directory"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/policy"
@@ -23,11 +22,7 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 	if err := s.fetchGranted(ctx, r, req, q, policy.Resolve, a.IDs); err != nil {
 		return api.Arranged{}, err
 	}
-	f := r.fields[0]
-	if f.Type == directory.JSON {
-		return api.Arranged{}, s.access.Refuse(r.entry, cloakroom.Faults{{Item: -1, Field: f.Name, Reason: "has the type json, which has no order"}})
-	}
-	query, err := s.searcher.NewQuery(ctx, f.SearchField(true), 0)
+	query, err := s.searcher.NewQuery(ctx, r.fields[0].SearchField(true), 0)
 	if err != nil {
 		return api.Arranged{}, s.access.Refuse(r.entry, err)
 	}

@@ -56,3 +56,10 @@ func (s *Service) UpdateIndex(ctx context.Context) { s.searcher.UpdateIndex(ctx)
 
 // SearchStatus returns the size and build progress of this node's search index.
 func (s *Service) SearchStatus() sysapi.SearchStatus { return s.searcher.SearchStatus() }
+
+// SlowStats returns how many derivations for slow fields are waiting and were run, and how many requests the
+// queue has refused.
+func (s *Service) SlowStats() (waiting int, derived, refused uint64) {
+	stats := s.slow.Stats()
+	return stats.Waiting, stats.Derived, stats.Refused
+}

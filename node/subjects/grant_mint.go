@@ -57,12 +57,19 @@ func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Re
 	if len(g.Purpose)+len(g.Actor) > browsergrant.MaxText {
 		return g, errGrantText
 	}
+	var fields []*access.Field
 	for _, name := range want.Fields {
 		f := c.Rules.Field(name)
 		if f == nil {
 			return g, cloakroom.Faults{c.UnknownField(-1, name)}
 		}
+		if !g.Fields.Has(f.Number) {
+			fields = append(fields, f)
+		}
 		g.Fields.Add(f.Number)
+	}
+	if err := checkSlowCount(fields, len(want.IDs)); err != nil {
+		return g, err
 	}
 	request := policy.Request{Fields: g.Fields, Required: g.Fields}
 	var known bool

@@ -56,29 +56,62 @@ func (s *Service) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	return err
 }
 
-// fetchGranted authorizes a read, charges the budget and fetches the encrypted records. If the schema changes
-// meanwhile, it authorizes and fetches again. For policy.Read it also fetches the subject record, which has
-// the version. It audits a refusal.
+// fetchGranted authorizes a read, charges the budget, fetches the encrypted records, and derives the keys of slow
+// values. It audits a refusal.
 func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action, ids []cloakroom.Pseudonym) error {
 	if err := s.authorizeRead(ctx, r, req, q, action); err != nil {
 		return err
 	}
-	fit, err := s.charge(ctx, r, ids, q.PartialBudget)
+	fit, err := 0, r.checkFields(len(ids))
+	if err == nil {
+		fit, err = s.charge(ctx, r, ids, q.PartialBudget)
+	}
 	if err != nil {
 		r.entry.Asked = len(ids)
 		return s.access.Refuse(r.entry, err)
 	}
-	ids = ids[:fit]
-	err = s.fetchRecords(ctx, r, req, ids, action == policy.Read)
-	for try := 0; try < store.MaxRetries && errors.Is(err, cloakroom.ErrStaleSchema); try++ {
-		if err = s.reauthorizeRead(ctx, r, req, q, action); err == nil {
-			err = s.fetchRecords(ctx, r, req, ids, action == policy.Read)
-		}
+	if err = s.fetchCurrent(ctx, r, req, q, action, ids[:fit]); err == nil {
+		err = s.deriveKeys(ctx, r, req, func() error {
+			if err := s.decideRead(r, req, q, action); err != nil {
+				return err
+			}
+			return s.fetchCurrent(ctx, r, req, q, action, ids[:fit])
+		})
 	}
 	if err != nil {
 		return s.access.Refuse(r.entry, err)
 	}
 	return nil
+}
+
+// checkFields refuses a read of that many people if it has too many slow values, or sorts by a field that has no
+// order.
+func (r *read) checkFields(people int) error {
+	if r.scope.field == nil {
+		return checkSlowCount(r.fields, people)
+	}
+	f, reason := r.fields[0], ""
+	switch {
+	case f.Type == directory.JSON:
+		reason = "has the type json, which has no order"
+	case f.Slow || f.Type == directory.Sealed:
+		reason = "is slow or sealed, so a node cannot filter or sort by it"
+	default:
+		return nil
+	}
+	return cloakroom.Faults{{Item: -1, Field: f.Name, Reason: reason}}
+}
+
+// fetchCurrent fetches the encrypted records. If the schema changes meanwhile, it authorizes and fetches again.
+// For policy.Read it also fetches the subject record, which has the version.
+func (s *Service) fetchCurrent(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action, ids []cloakroom.Pseudonym) error {
+	err := s.fetchRecords(ctx, r, req, ids, action == policy.Read)
+	for try := 0; try < store.MaxRetries && errors.Is(err, cloakroom.ErrStaleSchema); try++ {
+		if err = s.reauthorizeRead(ctx, r, req, q, action); err == nil {
+			err = s.fetchRecords(ctx, r, req, ids, action == policy.Read)
+		}
+	}
+	return err
 }
 
 // charge charges ids to the caller's budget, and returns how many may be read. If some is true, that can be

@@ -8,7 +8,8 @@ import (
 	"cloakroom/node/record"
 )
 
-// decryptPage decrypts the fetched records into reply. It runs inside securemem.Do and allocates nothing.
+// decryptPage decrypts the fetched records into reply. It runs inside securemem.Do, and allocates nothing unless
+// a field is slow.
 func (r *read) decryptPage(ids []cloakroom.Pseudonym, reply *api.ResolveReply) error {
 	for i, id := range ids {
 		switch r.states[i] {
@@ -16,25 +17,12 @@ func (r *read) decryptPage(ids []cloakroom.Pseudonym, reply *api.ResolveReply) e
 			reply.Missing(id)
 		case unreachable:
 			reply.Unavailable(id)
-		case bare:
+		default:
 			reply.Begin(id)
-			reply.End()
-		case present:
-			reply.Begin(id)
-			if err := r.decryptFields(i, reply); err != nil {
-				return err
-			}
-			reply.End()
-		case late:
-			reply.Begin(id)
-			if err := r.second.decryptFields(r.second.position(i), reply); err != nil {
-				return err
-			}
-			reply.End()
-		case aliased:
-			reply.Begin(id)
-			if err := r.aliasTargets.decryptFields(r.alias.position(i), reply); err != nil {
-				return err
+			if from, at := r.recordsOf(i); from != nil {
+				if err := from.decryptFields(at, reply); err != nil {
+					return err
+				}
 			}
 			reply.End()
 		}
@@ -42,19 +30,27 @@ func (r *read) decryptPage(ids []cloakroom.Pseudonym, reply *api.ResolveReply) e
 	return nil
 }
 
-// value decrypts the first field of id i into the query's memory. It returns nil if no value is visible.
-func (r *read) value(i int, query *search.Query) ([]byte, error) {
-	from := r
+// recordsOf returns the read that holds the records of id i, and their position there. It returns nil if the id
+// has no visible value.
+func (r *read) recordsOf(i int) (*read, int) {
 	switch r.states[i] {
 	case present:
+		return r, i
 	case late:
-		from, i = r.second, r.second.position(i)
+		return r.second, r.second.position(i)
 	case aliased:
-		from, i = r.aliasTargets, r.alias.position(i)
-	default:
+		return r.aliasTargets, r.alias.position(i)
+	}
+	return nil, 0
+}
+
+// value decrypts the first field of id i into the query's memory. It returns nil if no value is visible.
+func (r *read) value(i int, query *search.Query) ([]byte, error) {
+	from, at := r.recordsOf(i)
+	if from == nil {
 		return nil, nil
 	}
-	return query.Open(from.token(i, 0), from.record(i, 0))
+	return query.Open(from.token(at, 0), from.record(at, 0))
 }
 
 // subjectFound returns the read that has the records of a single subject, and its version.
@@ -104,6 +100,9 @@ func (r *read) decryptFields(i int, reply valueWriter) error {
 			return cloakroom.ErrOverloaded
 		}
 		value, err := r.openers[c].Value(scratch, r.token(i, c), rec)
+		if err == nil && f.Slow {
+			value, err = r.openers[c].OpenSlow(value, r.slowKeys)
+		}
 		if err != nil {
 			return err
 		}

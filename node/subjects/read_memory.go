@@ -28,22 +28,23 @@ type read struct {
 
 	budgetWait time.Duration // until the ids that are over the budget may fit
 
-	ids     []cloakroom.Pseudonym
-	columns int // tokens per id: one per field, and the subject's own for a single read
-	slots   []cloakroom.Slot
-	order   []uint16 // position in shard order → position in ids
-	tokens  []cloakroom.Token
-	column  []cloakroom.Token // tokens of one field, in the order of ids
-	at      []uint16          // position in ids → position in shard order
-	bounds  [cloakroom.MaxShards + 1]uint16
-	parts   []cluster.Part
-	records command.Records
-	states  []idState
-	found   int
-	openers []*record.Opener // by field
-	single  [1]cloakroom.Pseudonym
-	domain  cloakroom.Domain      // of the id of a single read, or of the scope
-	shown   []cloakroom.Pseudonym // see auditRead
+	ids      []cloakroom.Pseudonym
+	columns  int // tokens per id: one per field, and the subject's own for a single read
+	slots    []cloakroom.Slot
+	order    []uint16 // position in shard order → position in ids
+	tokens   []cloakroom.Token
+	column   []cloakroom.Token // tokens of one field, in the order of ids
+	at       []uint16          // position in ids → position in shard order
+	bounds   [cloakroom.MaxShards + 1]uint16
+	parts    []cluster.Part
+	records  command.Records
+	states   []idState
+	found    int
+	openers  []*record.Opener // by field
+	slowKeys []record.SlowKey
+	single   [1]cloakroom.Pseudonym
+	domain   cloakroom.Domain      // of the id of a single read, or of the scope
+	shown    []cloakroom.Pseudonym // see auditRead
 
 	lapsed bool // a value that was fetched has expired
 
@@ -85,11 +86,13 @@ func (p *reads) get() *read {
 func (p *reads) put(r *read) {
 	r.scope, r.caller, r.entry = readScope{}, nil, gate.Entry{}
 	for _, b := range []*read{r.second, r.aliasTargets} {
-		b.caller, b.waits, b.fields, b.openers = nil, nil, nil, nil
+		b.caller, b.waits, b.fields, b.openers, b.slowKeys = nil, nil, nil, nil, nil
 		clear(b.ids)
 		b.ids = b.ids[:0]
 	}
 	clear(r.single[:])
+	clear(r.slowKeys)
+	r.slowKeys = r.slowKeys[:0]
 	r.closeOpeners()
 	p.pool.Put(r)
 }
@@ -176,7 +179,7 @@ func (r *read) subject(i, c int) (command.SubjectRecord, bool) {
 // inheritFrom makes b a follow-up read of r. It reads the same fields, and the subject records.
 func (b *read) inheritFrom(r *read) {
 	b.caller, b.waits, b.fields, b.openers, b.form = r.caller, r.waits, r.fields, r.openers, r.form
-	b.columns = len(b.fields) + 1
+	b.columns, b.slowKeys = len(b.fields)+1, r.slowKeys
 }
 
 // position maps position i of the request to a position in the follow-up read b.

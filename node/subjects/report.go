@@ -62,6 +62,19 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	// The audit search can take seconds, so read the values and check the caller again afterwards.
 	readers, gaps := r.seenBy(ctx, rd.caller, id)
 	p, err := r.fetchReport(ctx, rd, id)
+	if err == nil {
+		err = r.s.deriveKeys(ctx, rd, req, func() (err error) {
+			if _, err = rd.caller.Authorize(&rd.entry, &policy.Request{Action: policy.Rights}, r.s.now().Unix()); err != nil {
+				return err
+			}
+			if err = r.s.decideRead(rd, req, &api.Query{}, policy.Read); err != nil {
+				return err
+			}
+			r.addRetired(rd, string(req.Purpose))
+			p, err = r.fetchReport(ctx, rd, id)
+			return err
+		})
+	}
 	if rules := r.s.access.Rules(); rules.Callers[rd.caller.Credential] == nil {
 		err = cloakroom.ErrUnauthenticated
 	} else if err == nil {
@@ -111,6 +124,7 @@ func (r Rights) fetchReport(ctx context.Context, rd *read, id cloakroom.Pseudony
 		return p, err
 	}
 	rd.records.Reset()
+	rd.states = append(rd.states[:0], present)
 	view, domain := rd.caller.Rules.View, p.Record.Domain
 	if err := r.s.cluster.Read(ctx, view.ShardOf(p.Slot), cloakroom.Linearizable, cloakroom.Index{}, rd.tokens, &rd.records); err != nil {
 		return p, err

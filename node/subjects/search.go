@@ -83,6 +83,9 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 		return api.Found{}, err
 	}
 	defer query.Close()
+	if err := checkSlowCount(r.fields, q.Limit); err != nil {
+		return api.Found{}, err
+	}
 	x := pageSearch{Scan: s.searcher.NewScan(query, f.SearchField(q.Contains), [][]byte{q.Text}, store.Consistency{Level: req.Level, Waits: r.waits}),
 		s: s, waits: r.waits, req: req, read: s.reads.get(), domain: r.domain, ids: make([]cloakroom.Pseudonym, 0, q.Limit)}
 	defer s.reads.put(x.read)
@@ -123,6 +126,8 @@ func (s *Service) newQuery(ctx context.Context, f *access.Field, q *api.Search) 
 	switch {
 	case len(q.Text) == 0:
 		return nil, problem.Malformed("equals has only spaces")
+	case f.Slow || f.Type == directory.Sealed:
+		reason = "is slow or sealed, so it cannot have search"
 	case f.Search == "":
 		reason = reasonNoSearch
 	case q.Contains && f.Search != directory.Partial:
@@ -264,13 +269,25 @@ func (x *pageSearch) inDomain(ctx context.Context, names []store.Position) {
 // readValues fetches the requested fields into r, and removes from found the people who have gone since they
 // were verified. It reports whether a shard failed.
 func (s *Service) readValues(ctx context.Context, r *read, req *api.Request, q *api.Search, found *api.Found) (failed bool, err error) {
-	if !slices.ContainsFunc(q.Fields, func(name []byte) bool { return string(name) == string(q.Field) }) {
-		at := slices.Index(r.fields, r.caller.Rules.Field(q.Field))
-		r.openers[at].Close()
-		r.fields, r.openers = slices.Delete(r.fields, at, at+1), slices.Delete(r.openers, at, at+1)
-	}
 	r.shown = append(r.shown[:0], found.IDs...)
-	if err := s.fetchRecords(ctx, r, req, r.shown, false); err != nil {
+	fetch := func() error {
+		if !slices.ContainsFunc(q.Fields, func(name []byte) bool { return string(name) == string(q.Field) }) {
+			at := slices.Index(r.fields, r.caller.Rules.Field(q.Field))
+			r.openers[at].Close()
+			r.fields, r.openers = slices.Delete(r.fields, at, at+1), slices.Delete(r.openers, at, at+1)
+		}
+		return s.fetchRecords(ctx, r, req, r.shown, false)
+	}
+	if err := fetch(); err != nil {
+		return false, err
+	}
+	err = s.deriveKeys(ctx, r, req, func() error {
+		if err := s.decideRead(r, req, &api.Query{Fields: q.Fields}, policy.Search); err != nil {
+			return err
+		}
+		return fetch()
+	})
+	if err != nil {
 		return false, err
 	}
 	found.IDs = found.IDs[:0]

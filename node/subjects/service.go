@@ -35,6 +35,7 @@ import (
 	"cloakroom/node/subjects/internal/opaque"
 	"cloakroom/node/subjects/internal/scan"
 	"cloakroom/node/subjects/internal/schema"
+	"cloakroom/node/subjects/internal/slow"
 	"cloakroom/node/subjects/internal/store"
 	"cloakroom/node/subjects/internal/stream"
 	"cloakroom/node/subjects/internal/write"
@@ -66,6 +67,7 @@ type Service struct {
 	records *record.Codec
 	keys    *keyring.Keyring
 	opaque  opaque.Codec
+	log     *slog.Logger
 	now     func() time.Time
 	uptime  func() time.Duration
 	random  io.Reader
@@ -75,6 +77,7 @@ type Service struct {
 	store    *store.Store
 	flags    *flags.Manager
 	searcher *scan.Searcher
+	slow     *slow.Queue
 	writer   *write.Writer
 	schema   *schema.Manager
 	events   *stream.Server
@@ -89,7 +92,8 @@ type Service struct {
 func New(cfg Config) (_ *Service, err error) {
 	s := &Service{
 		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, opaque: opaque.Codec{Keys: cfg.Keys},
-		now: cfg.Now, uptime: cfg.Uptime, random: cfg.Random,
+		log: cfg.Logger, now: cfg.Now, uptime: cfg.Uptime, random: cfg.Random,
+		slow: slow.NewQueue(slow.Workers(), cfg.Memory.Pool().Stats().Total/4),
 		gate: &gate.Gate{Log: cfg.Audit, Trail: cfg.Trail, Budgets: cfg.Budgets, Records: cfg.Records},
 	}
 	if s.access, err = access.New(cfg.Cluster, cfg.Keys, s.gate, cfg.Now); err != nil {
@@ -104,7 +108,7 @@ func New(cfg Config) (_ *Service, err error) {
 	s.store = &store.Store{Cluster: cfg.Cluster, Records: cfg.Records, Access: s.access, Logger: cfg.Logger}
 	s.flags = &flags.Manager{Cluster: cfg.Cluster, Records: cfg.Records, Access: s.access, Store: s.store, Now: cfg.Now}
 	s.writer = &write.Writer{Cluster: cfg.Cluster, Records: cfg.Records, Keys: cfg.Keys, Access: s.access, Gate: s.gate,
-		Store: s.store, Flags: s.flags, Searcher: s.searcher, Logger: cfg.Logger, Now: cfg.Now, Random: cfg.Random}
+		Store: s.store, Flags: s.flags, Searcher: s.searcher, Slow: s.slow, Logger: cfg.Logger, Now: cfg.Now, Random: cfg.Random}
 	s.schema = &schema.Manager{Cluster: cfg.Cluster, Keys: cfg.Keys, Access: s.access, Gate: s.gate,
 		Store: s.store, Searcher: s.searcher, Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime}
 	s.events = &stream.Server{Cluster: cfg.Cluster, Records: cfg.Records, Access: s.access, Gate: s.gate, Opaque: s.opaque,

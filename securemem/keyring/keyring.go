@@ -67,6 +67,7 @@ type Keyring struct {
 	creds    *mac                             // under the newest credential key
 	source   *mac                             // under the source key, built up front
 	member   *mac                             // under the member key, built up front
+	pepper   *mac                             // under the pepper of slow fields, built up front
 	logs     *mac                             // under the log key, built up front
 	grants   *securemem.AEAD                  // of browser grants, built up front
 	grantIDs *securemem.Block                 // hashes the subjects of browser grants, built up front
@@ -158,26 +159,14 @@ func (k *Keyring) build(r *ring) (err error) {
 	if err != nil {
 		return err
 	}
-	err = k.derive(r.newest(indexKey).secret, "source", nil, func(key []byte) (err error) {
-		k.source, err = buildMAC(k.cfg.Memory, key)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	err = k.derive(r.newest(indexKey).secret, "member", nil, func(key []byte) (err error) {
-		k.member, err = buildMAC(k.cfg.Memory, key)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	err = k.derive(r.newest(indexKey).secret, "log", nil, func(key []byte) (err error) {
-		k.logs, err = buildMAC(k.cfg.Memory, key)
-		return err
-	})
-	if err != nil {
-		return err
+	for purpose, m := range map[string]**mac{"source": &k.source, "member": &k.member, "log": &k.logs, "pepper": &k.pepper} {
+		err = k.derive(r.newest(indexKey).secret, purpose, nil, func(key []byte) (err error) {
+			*m, err = buildMAC(k.cfg.Memory, key)
+			return err
+		})
+		if err != nil {
+			return err
+		}
 	}
 	err = k.derive(r.newest(requestKey).secret, "browser-grant", nil, func(key []byte) (err error) {
 		k.grants, err = k.cfg.Memory.NewXAEAD(key)
@@ -270,6 +259,7 @@ func (k *Keyring) destroyCiphers() {
 	k.request.destroy()
 	k.creds.destroy()
 	k.source.destroy()
+	k.pepper.destroy()
 	k.member.destroy()
 	k.logs.destroy()
 }

@@ -42,6 +42,12 @@ func (k *Keyring) LogMAC(dst *[32]byte, sum *[32]byte) {
 	k.logs.sum(dst, "log", [][]byte{sum[:]})
 }
 
+// PepperMAC writes to dst the HMAC-SHA-256 of context and message under the pepper of slow fields,
+// length-prefixed like [Keyring.RequestMAC]. The result is the same in every version of the keyring.
+func (k *Keyring) PepperMAC(dst *[32]byte, context string, message []byte) {
+	k.pepper.sum(dst, context, [][]byte{message})
+}
+
 // mac computes HMAC-SHA-256 under one key; see moveHMAC. Each lane serves one
 // caller at a time.
 type mac struct {

@@ -57,6 +57,7 @@ func (k *Keyring) RawKeysForTest() []RawKey {
 	derived("slot key", r.newest(indexKey), "slot")
 	derived("source key", r.newest(indexKey), "source")
 	derived("member key", r.newest(indexKey), "member")
+	derived("pepper", r.newest(indexKey), "pepper")
 	derived("log key", r.newest(indexKey), "log")
 	for f := range *k.tokens.Load() {
 		derived(fmt.Sprintf("token key of field %d", f), r.newest(indexKey), "token", byte(f>>8), byte(f))

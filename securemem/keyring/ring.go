@@ -16,7 +16,7 @@ import (
 type purpose uint8
 
 const (
-	indexKey      purpose = 1 // parent of the token, slot, source, member, log and audit keys
+	indexKey      purpose = 1 // parent of the token, slot, source, member, log and audit keys, and of the pepper
 	dataKey       purpose = 2 // parent of the sealing keys of an epoch
 	credentialKey purpose = 3
 	requestKey    purpose = 4

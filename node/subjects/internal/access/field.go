@@ -13,6 +13,7 @@ import (
 // Field is a declared field, with its name quoted for JSON replies.
 type Field struct {
 	directory.Field
+	Slow       bool
 	RecordType record.Type
 	QuotedName []byte // `"display_name":`
 }
@@ -65,4 +66,12 @@ func (f *Field) Inherit(h, old *record.Header, asked bool) {
 // SearchField describes the field to package search, for words or for whole values.
 func (f *Field) SearchField(words bool) search.Field {
 	return search.Field{Number: f.Number, Partial: words, Email: f.Type == directory.Email, MaxBytes: f.MaxBytes}
+}
+
+// StoredSize returns how much a value of n bytes counts towards the size of its subject.
+func (f *Field) StoredSize(n int) int {
+	if f.Slow && n > 0 {
+		return record.SlowSize(n)
+	}
+	return n
 }

@@ -40,7 +40,7 @@ func compile(view *directory.View) *Rules {
 	byPurpose := make(map[string]policy.Fields)
 	for i := range view.Schema.Fields {
 		f := &Field{Field: view.Schema.Fields[i]}
-		if f.Retired {
+		if f.Slow = f.Protection == directory.Slow; f.Retired {
 			f.Name = retiredName(view.Schema, &f.Field)
 		}
 		f.QuotedName = api.AppendName(nil, []byte(f.Name))
@@ -54,7 +54,7 @@ func compile(view *directory.View) *Rules {
 			r.Retired = append(r.Retired, f)
 			continue
 		}
-		r.Live, r.MaxBytes = append(r.Live, f.Number), r.MaxBytes+f.MaxBytes
+		r.Live, r.MaxBytes = append(r.Live, f.Number), r.MaxBytes+f.StoredSize(f.MaxBytes)
 		if f.Search != "" {
 			r.Indexed = append(r.Indexed, f.SearchField(f.Search == directory.Partial))
 		}

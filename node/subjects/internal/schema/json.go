@@ -9,6 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/duration"
+	"cloakroom/internal/kdf"
 )
 
 // schemaJSON is the schema on the wire.
@@ -31,6 +32,8 @@ type fieldJSON struct {
 	Retired       bool                    `json:"retired,omitempty"`
 	Search        directory.SearchKind    `json:"search,omitempty"`
 	Unique        bool                    `json:"unique,omitzero"`
+	Protection    directory.Protection    `json:"protection,omitempty"`
+	KDF           kdf.Cost                `json:"kdf,omitzero"`
 	Unchecked     bool                    `json:"unchecked,omitzero"` // PUT ignores it
 }
 
@@ -55,13 +58,10 @@ func Parse(body []byte) (*directory.SetSchema, error) {
 		if !f.Retired && len(f.Purposes) == 0 {
 			faults = append(faults, cloakroom.Fault{Item: i, Reason: "needs at least one purpose"})
 		}
-		if f.Type == directory.Sealed {
-			faults = append(faults, cloakroom.Fault{Item: i, Reason: "type sealed is not served yet"})
-		}
 		change.Fields = append(change.Fields, directory.Field{
 			Number: f.Number, Name: f.Name, Type: f.Type, Purposes: f.Purposes,
 			MaxRetention: retention, RetentionFrom: f.RetentionFrom, MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
-			Search: f.Search, Unique: f.Unique,
+			Search: f.Search, Unique: f.Unique, Protection: f.Protection, KDF: f.KDF,
 		})
 	}
 	if len(faults) > 0 {
@@ -76,7 +76,7 @@ func schemaText(s *directory.Schema) ([]byte, error) {
 		wire.Fields[i] = fieldJSON{
 			Number: f.Number, Name: f.Name, Type: f.Type, Purposes: f.Purposes,
 			MaxRetention: f.MaxRetention.String(), RetentionFrom: f.RetentionFrom, MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
-			Search: f.Search, Unique: f.Unique, Unchecked: f.Unchecked,
+			Search: f.Search, Unique: f.Unique, Protection: f.Protection, KDF: f.KDF, Unchecked: f.Unchecked,
 		}
 	}
 	return jsonv1.Marshal(wire)

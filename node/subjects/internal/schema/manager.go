@@ -16,6 +16,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/kdf"
 	"cloakroom/node/api"
 	"cloakroom/node/approval"
 	"cloakroom/node/internal/gate"
@@ -115,6 +116,12 @@ func (s *Manager) schemaFaults(change *directory.SetSchema) error {
 	searched := func(f directory.Field) bool { return f.Search != "" || f.Unique }
 	if at := slices.IndexFunc(change.Fields, searched); at >= 0 && view.Settings.Level < 2 {
 		return cloakroom.Faults{{Item: at, Reason: "has search or unique, which need level 2: an operator runs 'cloakroom settings set level 2'"}}
+	}
+	protected := func(f directory.Field) bool {
+		return f.Type == directory.Sealed || f.Protection != "" || f.KDF != kdf.Cost{}
+	}
+	if at := slices.IndexFunc(change.Fields, protected); at >= 0 && view.Settings.Level < 2 {
+		return cloakroom.Faults{{Item: at, Reason: "is slow or sealed, which needs level 2: an operator runs 'cloakroom settings set level 2'"}}
 	}
 	schema := view.Schema
 	if schema.Epoch != change.ExpectedEpoch {

@@ -121,7 +121,7 @@ func (w *write) draft(i int, now time.Time) {
 		}
 		kept.header = w.headerOf(item, kept, now)
 		kept.header.Domain = c.Domain
-		d.bytes += kept.header.SealedSize(len(v.Value))
+		d.bytes += kept.header.SealedSize(kept.field.StoredSize(len(v.Value)))
 		if kept.header.Written != 0 {
 			expiry.NoteDue(c, kept.field.ExpiryOfNew(kept.header), now)
 		}
@@ -199,7 +199,11 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 			continue
 		}
 		from := len(memory)
-		memory, err = w.Records.SealAs(memory, token, f.Number, d.values[j].header, v.Value)
+		if f.Slow {
+			memory, err = w.Records.SealSlow(memory, token, f.Number, d.values[j].header, w.slowKey(i, f), v.Value)
+		} else {
+			memory, err = w.Records.SealAs(memory, token, f.Number, d.values[j].header, v.Value)
+		}
 		if err != nil {
 			return memory, err
 		}

@@ -51,7 +51,7 @@ func (w *write) effect(i int) (kept policy.Fields, added int) {
 		if number := w.drafts[i].values[j].field.Number; !adds || !p.now.Has.Has(number) {
 			named.Add(number)
 			if item.Fields[j].Kind != api.Null {
-				added += len(item.Fields[j].Value)
+				added += w.drafts[i].values[j].field.StoredSize(len(item.Fields[j].Value))
 			}
 		}
 	}

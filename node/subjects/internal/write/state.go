@@ -40,6 +40,9 @@ type write struct {
 
 	unread map[cloakroom.ShardID]error // shards that did not answer a read before the proposal
 
+	slowKeys   []record.SlowKey
+	slowValues []slowValue // the value that each of slowKeys is for
+
 	drafts []draft
 	space  *workspace
 	named  policy.Fields     // fields that some item names
@@ -56,8 +59,9 @@ func (wr *Writer) begin(req *api.Request, op *Operation, items []api.Deposit, re
 	return w
 }
 
-// end wipes the pseudonyms of a write that is over.
+// end wipes the pseudonyms and keys of a write that is over.
 func (w *write) end() {
+	clear(w.slowKeys)
 	clear(w.entry.Subjects[:cap(w.entry.Subjects)])
 	if w.person != nil {
 		*w.person = person{}

@@ -11,6 +11,7 @@ import (
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/opaque"
+	"cloakroom/node/subjects/internal/slow"
 	"cloakroom/securemem"
 )
 
@@ -40,13 +41,29 @@ func (w *write) validate() (err error) {
 			faults = w.checkItem(i, faults)
 		}
 	})
-	if len(faults) > 0 {
+	if faults = w.checkSlowCount(faults); len(faults) > 0 {
 		return slices.Clone(faults) // copy them out of the memory that Do erases
 	}
 	if w.waits, err = (opaque.Codec{Keys: w.Keys}).OpenIndex(w.waits[:0], w.req.Index); err == nil && !w.audited {
 		_, w.entry.Purpose = w.rules.Purpose(w.req.Purpose)
 	}
 	return err
+}
+
+// checkSlowCount appends a fault if the request has too many slow values.
+func (w *write) checkSlowCount(faults cloakroom.Faults) cloakroom.Faults {
+	count := 0
+	for i := range w.items {
+		for j, v := range w.drafts[i].values {
+			if v.field == nil || !v.field.Slow || w.items[i].Fields[j].Kind == api.Null {
+				continue
+			}
+			if count++; count > cloakroom.MaxSlowValues {
+				return append(faults, slow.TooMany(v.field.Name))
+			}
+		}
+	}
+	return faults
 }
 
 // checkItem appends the faults of item i to faults.
@@ -65,7 +82,7 @@ func (w *write) checkItem(i int, faults cloakroom.Faults) cloakroom.Faults {
 		if f.Type == directory.JSON && v.Kind == api.String {
 			v.Kind, v.Value = api.JSON, v.Raw // a JSON string is a JSON value like any other
 		}
-		total += len(v.Value)
+		total += f.StoredSize(len(v.Value))
 		if reason := w.checkValue(item, f, v); reason != "" {
 			faults = append(faults, cloakroom.Fault{Item: at, Field: f.Name, Reason: reason})
 		}

@@ -4,6 +4,7 @@
 //	authorize  check every item against the caller's grant
 //	validate   check every value against the schema
 //	load       read the stored state that the write builds on, and draw pseudonyms
+//	derive     derive the keys of slow values, and then start again
 //	encrypt    turn every item into a command with encrypted records
 //	audit      record the intent
 //	replicate  reserve unique values, and propose the commands to their shards
@@ -30,6 +31,7 @@ import (
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/flags"
 	"cloakroom/node/subjects/internal/scan"
+	"cloakroom/node/subjects/internal/slow"
 	"cloakroom/node/subjects/internal/store"
 	"cloakroom/securemem/keyring"
 )
@@ -44,6 +46,7 @@ type Writer struct {
 	Store    *store.Store
 	Flags    *flags.Manager
 	Searcher *scan.Searcher
+	Slow     *slow.Queue
 	Logger   *slog.Logger
 	Now      func() time.Time
 	Random   io.Reader
@@ -89,6 +92,9 @@ func (w *write) attempt(ctx context.Context) error {
 	if err := w.load(ctx); err != nil {
 		return err
 	}
+	if err := w.derive(ctx); err != nil {
+		return err
+	}
 	if err := w.encrypt(); err != nil {
 		return err
 	}
@@ -112,8 +118,11 @@ func (w *write) audit(ctx context.Context) error {
 }
 
 // shouldRetry reports whether another attempt may succeed after err. Before the first proposal, that is so only
-// if the request needs a schema that this node has not seen yet.
+// after a derivation, or if the request needs a schema that this node has not seen yet.
 func (w *write) shouldRetry(ctx context.Context, err error, retries int) bool {
+	if errors.Is(err, errDerived) {
+		return true
+	}
 	if !w.audited {
 		return retries == 0 && w.Access.SchemaOutdated(ctx, w.rules, err)
 	}
@@ -124,7 +133,8 @@ func (w *write) shouldRetry(ctx context.Context, err error, retries int) bool {
 // refreshRules moves the write to the newest rules, after an attempt failed with cause. It looks the grant up
 // again too, because the numbers of its purposes and fields depend on the schema.
 func (w *write) refreshRules(ctx context.Context, cause error) error {
-	if w.retry = w.audited; !w.audited || errors.Is(cause, cloakroom.ErrStaleSchema) {
+	w.retry = w.audited
+	if errors.Is(cause, cloakroom.ErrStaleSchema) || !w.audited && !errors.Is(cause, errDerived) {
 		w.Access.AwaitSchema(ctx, w.rules)
 	}
 	c, known := w.caller.Under(w.Access.Rules())

@@ -1,0 +1,170 @@
+package record
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/internal/collector"
+	"cloakroom/internal/kdf"
+	"cloakroom/securemem"
+)
+
+// The value of a slow field is encrypted twice. The record is an ordinary one, so that changing its dates or
+// its key needs no derivation. Its value is this envelope, format 1:
+//
+//	offset  bytes  what
+//	     0      1  format, 1
+//	     1      1  algorithm: 1 Argon2id, 2 scrypt
+//	     2      1  memory in MiB
+//	     3      1  passes
+//	     4     16  salt, random
+//	    20     12  nonce, random
+//	    32      c  AES-256-GCM of the value, padded like a record's; additional data: the first 20 bytes
+//	     …     16  tag
+//
+// The slow function works on the Go heap, so it sees neither the pepper nor the key:
+//
+//	x   = HMAC(pepper, "in", the first 20 bytes)
+//	y   = Argon2id(x, salt) or scrypt(x, salt)
+//	key = HMAC(pepper, "out", y)
+const (
+	slowFormat = 1
+	saltOffset = 4
+	slowPrefix = len(SlowHeader{}) + nonceBytes
+)
+
+// slowAlgorithms maps the number in an envelope to its algorithm.
+var slowAlgorithms = []string{1: kdf.Argon2id, 2: kdf.Scrypt}
+
+// ErrSlowCost is the error for an envelope whose format or cost this program does not accept.
+var ErrSlowCost = errors.New("the slow value has an unknown format, or a cost beyond the limits")
+
+// SlowHeader is the cost and the salt of a slow value.
+type SlowHeader [20]byte
+
+// Cost returns what the derivation for h costs.
+func (h *SlowHeader) Cost() kdf.Cost {
+	cost := kdf.Cost{MemoryMiB: int(h[2]), Passes: int(h[3])}
+	if h[0] == slowFormat && int(h[1]) < len(slowAlgorithms) {
+		cost.Algorithm = slowAlgorithms[h[1]]
+	}
+	return cost
+}
+
+// SlowKey is the result of the derivation for one value. It decrypts nothing without the pepper. Clear it
+// after use.
+type SlowKey struct {
+	Header  SlowHeader
+	derived [32]byte
+}
+
+// SlowSize returns the length of the envelope for a value of n bytes.
+func SlowSize(n int) int { return slowPrefix + paddedLen(n) + tagBytes }
+
+// NewSlowHeader draws the salt for a new value.
+func (r *Codec) NewSlowHeader(cost kdf.Cost) (SlowHeader, error) {
+	if cost.Fault() != "" {
+		return SlowHeader{}, ErrSlowCost
+	}
+	h := SlowHeader{slowFormat, byte(slices.Index(slowAlgorithms, cost.Algorithm)), byte(cost.MemoryMiB), byte(cost.Passes)}
+	_, err := io.ReadFull(r.rand, h[saltOffset:])
+	return h, err
+}
+
+// SlowHeaderOf returns the header of the slow value in a record.
+func (r *Codec) SlowHeaderOf(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte) (h SlowHeader, err error) {
+	var fault error
+	err = r.inspect(tok, f, rec, func(envelope []byte) { h, fault = parseEnvelope(envelope) })
+	return h, cmp.Or(err, fault)
+}
+
+// parseEnvelope checks the length and the cost of an envelope, and returns its header.
+func parseEnvelope(envelope []byte) (SlowHeader, error) {
+	if !isPaddedLen(len(envelope) - slowPrefix - tagBytes) {
+		return SlowHeader{}, ErrSlowCost
+	}
+	h := SlowHeader(envelope)
+	if h.Cost().Fault() != "" {
+		return SlowHeader{}, ErrSlowCost
+	}
+	return h, nil
+}
+
+// DeriveSlow runs the slow function for key.Header, which must come from this package. Do not call it inside
+// securemem.Do.
+func (r *Codec) DeriveSlow(key *SlowKey) {
+	var x [32]byte
+	defer clear(x[:])
+	r.keys.PepperMAC(&x, "in", key.Header[:])
+	y := key.Header.Cost().Key(x[:], key.Header[saltOffset:])
+	key.derived = [32]byte(y)
+	clear(y)
+}
+
+// slowCipher returns the cipher of one slow value. The caller destroys it.
+func (r *Codec) slowCipher(key *SlowKey) (aead *securemem.AEAD, err error) {
+	securemem.Do(func() {
+		var raw [32]byte
+		defer clear(raw[:])
+		r.keys.PepperMAC(&raw, "out", key.derived[:])
+		aead, err = r.memory.NewAEAD(raw[:])
+	})
+	collector.Soon()
+	return aead, err
+}
+
+// SealSlow is [Codec.SealAs] for the value of a slow field.
+func (r *Codec) SealSlow(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, h Header, key *SlowKey, value []byte) ([]byte, error) {
+	size := SlowSize(len(value))
+	if size > MaxValueBytes {
+		return dst, fmt.Errorf("seal value of field %d: %w", f, cloakroom.ErrTooLarge)
+	}
+	aead, err := r.slowCipher(key)
+	if err != nil {
+		return dst, err
+	}
+	defer aead.Destroy()
+	return r.seal(dst, tok, f, h, size, func(pad []byte) error {
+		binary.BigEndian.PutUint16(pad, uint16(size))
+		envelope := pad[lengthBytes:][:size]
+		copy(envelope, key.Header[:])
+		nonce, plain := envelope[len(key.Header):slowPrefix], envelope[slowPrefix:size-tagBytes]
+		if _, err := io.ReadFull(r.rand, nonce); err != nil {
+			return fmt.Errorf("make nonce: %w", err)
+		}
+		binary.BigEndian.PutUint16(plain, uint16(len(value)))
+		copy(plain[lengthBytes:], value)
+		aead.Seal(plain[:0], nonce, plain, key.Header[:])
+		return nil
+	})
+}
+
+// OpenSlow decrypts an envelope in place, with the one of keys that has its header. The envelope is the value
+// that [Opener.Value] returned, so it is in guarded memory.
+func (o *Opener) OpenSlow(envelope []byte, keys []SlowKey) ([]byte, error) {
+	h, err := parseEnvelope(envelope)
+	i := slices.IndexFunc(keys, func(key SlowKey) bool { return key.Header == h })
+	if err != nil || i < 0 {
+		return nil, ErrRecord
+	}
+	aead, err := o.codec.slowCipher(&keys[i])
+	if err != nil {
+		return nil, err
+	}
+	defer aead.Destroy()
+	sealed := envelope[slowPrefix:]
+	plain, err := aead.Open(sealed[:0], envelope[len(h):slowPrefix], sealed, keys[i].Header[:])
+	if err != nil {
+		return nil, ErrRecord
+	}
+	value, ok := unpad(plain)
+	if !ok {
+		return nil, ErrRecord
+	}
+	return value, nil
+}

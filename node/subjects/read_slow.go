@@ -1,0 +1,99 @@
+package subjects
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/node/api"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/slow"
+)
+
+// maxDerivations is how often one read derives keys, because a value was replaced during the derivation.
+const maxDerivations = 3
+
+var (
+	errSlowChanges = cloakroom.Because(cloakroom.ErrUnavailable, "a slow value was replaced during every attempt to read it")
+	errSlowCost    = cloakroom.Because(cloakroom.ErrUnavailable, "a stored slow value has a cost that this node does not accept: write the value again, or read the other fields")
+)
+
+// checkSlowCount refuses to read too many slow values. It counts the people who were asked for, so the answer
+// does not depend on who has a value.
+func checkSlowCount(fields []*access.Field, people int) error {
+	count := 0
+	for _, f := range fields {
+		if !f.Slow {
+			continue
+		}
+		if count += people; count > cloakroom.MaxSlowValues {
+			return cloakroom.Faults{slow.TooMany(f.Name)}
+		}
+	}
+	return nil
+}
+
+// deriveKeys derives the keys of the slow values that r has fetched. That takes long enough for an erasure or a
+// revocation to pass. So it then moves the caller to the newest rules and calls refetch, which must authorize and
+// fetch again.
+func (s *Service) deriveKeys(ctx context.Context, r *read, req *api.Request, refetch func() error) error {
+	if !slices.ContainsFunc(r.fields, func(f *access.Field) bool { return f.Slow }) {
+		return nil
+	}
+	for round := 0; ; round++ {
+		keys, err := s.missingKeys(r)
+		switch {
+		case err != nil || len(keys) == 0:
+			return err
+		case round == maxDerivations:
+			return errSlowChanges
+		}
+		err = s.slow.Run(ctx, req, len(keys), func(i int) { s.records.DeriveSlow(&keys[i]) })
+		r.slowKeys = append(slices.Grow(r.slowKeys, maxDerivations*cloakroom.MaxSlowValues-len(r.slowKeys)), keys...) // never moves a key
+		if clear(keys); err != nil {
+			return err
+		}
+		current, known := r.caller.Under(s.access.Rules())
+		if !known {
+			return cloakroom.ErrUnauthenticated
+		}
+		r.caller = current
+		if err := refetch(); err != nil {
+			return err
+		}
+	}
+}
+
+// missingKeys returns a key, with only its header, for each fetched slow value that r has no key for. A person with
+// a value that cannot be derived becomes unavailable, so that the rest of the page is still answered.
+func (s *Service) missingKeys(r *read) (keys []record.SlowKey, err error) {
+	if err := checkSlowCount(r.fields, len(r.ids)); err != nil { // the grant may have grown meanwhile
+		return nil, err
+	}
+	for i := range r.ids {
+		from, at := r.recordsOf(i)
+		for c := 0; from != nil && c < len(r.fields); c++ {
+			f, rec := r.fields[c], from.record(at, c)
+			if !f.Slow || rec == nil {
+				continue
+			}
+			header, err := s.records.SlowHeaderOf(*from.token(at, c), f.Number, rec)
+			if errors.Is(err, record.ErrSlowCost) {
+				s.log.Warn("a stored slow value has a cost that this node does not accept", "field", f.Name)
+				if len(r.ids) == 1 {
+					return nil, errSlowCost
+				}
+				r.states[i], r.found = unreachable, r.found-1
+				break
+			} else if err != nil {
+				return nil, err
+			}
+			if !slices.ContainsFunc(r.slowKeys, func(key record.SlowKey) bool { return key.Header == header }) {
+				keys = append(keys, record.SlowKey{Header: header})
+			}
+		}
+	}
+	return keys, nil
+}
