@@ -42,7 +42,7 @@ func (s *simScene) lonely(n *simNode) func() {
 	return func() { s.back(n) }
 }
 
-// drawLateGrant is drawLonely where what the leader says arrives late before.
+// drawLateGrant is drawCutOffReplica where what the leader says arrives late before.
 func drawLateGrant(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "an erasure after late grants", 4200*time.Millisecond, func(s *simScene) func() {
 		n := s.slower()
@@ -58,7 +58,7 @@ func drawLateGrant(d *rand.Rand, _ int) simFault {
 	})
 }
 
-// drawSetBack is drawLonely where the node's wall clock is set back meanwhile.
+// drawSetBack is drawCutOffReplica where the node's wall clock is set back meanwhile.
 func drawSetBack(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "an erasure while a replica is alone and its clock is set back", 4200*time.Millisecond, func(s *simScene) func() {
 		n := s.others[s.d.IntN(2)]
@@ -107,7 +107,7 @@ func drawRemoval(d *rand.Rand, _ int) simFault {
 	})
 }
 
-// drawLearner is drawLonely with a replica that has no vote.
+// drawLearner is drawCutOffReplica with a replica that has no vote.
 func drawLearner(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "an erasure while a learner is alone", 4200*time.Millisecond, func(s *simScene) func() {
 		if len(s.away) == 0 || !s.learner(s.away[0], 2*time.Second) {

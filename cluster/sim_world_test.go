@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -31,7 +32,7 @@ type simWorld struct {
 	within   time.Duration // faults begin
 	sketched bool          // see sketch
 	net      *simnet.Net
-	ca       *peertest.CA
+	roots    *x509.CertPool // the CA and the nodes' own certificates; see newSimWorld
 	memory   *securemem.Memory
 	nodes    []*simNode
 	truth    *simInvariants
@@ -105,15 +106,19 @@ func newSimWorld(t testing.TB, seed uint64, n, shards int, memory *securemem.Mem
 	if err != nil {
 		t.Fatal(err)
 	}
+	ca := peertest.NewCA(t, [16]byte{9})
 	w := &simWorld{t: t, seed: seed, shards: shards, net: net, memory: memory,
-		ca: peertest.NewCA(t, [16]byte{9}), truth: newSimInvariants(), history: newSimHistory(), open: make(chan struct{})}
+		roots: ca.Roots(), truth: newSimInvariants(), history: newSimHistory(), open: make(chan struct{})}
 	w.log = newSimLog(w.truth)
 	w.logs = &simLogs{truth: w.truth, out: make(map[*byte][]byte)}
 	draw := rand.New(rand.NewPCG(seed, 1))
 	ups := drawUptimes(draw, n)
 	for i := range n {
-		w.nodes = append(w.nodes, &simNode{world: w, name: fmt.Sprintf("n%d", i+1), up: ups[i], cert: w.ca.Node(fmt.Sprintf("n%d", i+1)),
+		w.nodes = append(w.nodes, &simNode{world: w, name: fmt.Sprintf("n%d", i+1), up: ups[i], cert: ca.Node(fmt.Sprintf("n%d", i+1)),
 			clock: newSimClock(1 + (draw.Float64()-0.5)/500)}) // 0.1 % fast or slow
+		// Trusting each certificate directly spares every handshake two checks of the CA's signature.
+		// The tests on a testCluster and those of package peer verify chains.
+		w.roots.AddCert(w.nodes[i].cert.Leaf)
 		w.nodes[i].clock.step(time.Duration(draw.Int64N(int64(2*time.Second))) - time.Second)
 	}
 	return w
@@ -207,7 +212,7 @@ func (l *simIncarnation) config(found bool) nodeConfig {
 		OpenSnapshot: func(r io.Reader, _ SnapshotInfo) (io.Reader, error) { return simOpened{r}, nil },
 		SnapshotSize: func(n int64) int64 { return n },
 		OpenBatch:    unseal, MapLog: w.logs.take, UnmapLog: w.logs.give, LogBudget: 1 << 20,
-		Network: &Network{Listen: n.name + ":7000", Certificate: n.cert, Roots: w.ca.Roots(), Carrier: l.host,
+		Network: &Network{Listen: n.name + ":7000", Certificate: n.cert, Roots: w.roots, Carrier: l.host,
 			Gate: Gate{Prove: peertest.Keys("").Prove, Unregistered: true}},
 	}
 	if w.disks {
