@@ -40,7 +40,8 @@ func (r *run) verify(ctx context.Context, n *node) error {
 				return fmt.Errorf("the node runs without %s: %s", p.Name, p.Evidence)
 			}
 		}
-		if n.verified = true; r.part.Protections == nil {
+		n.verified = true
+		if r.part.Protections == nil {
 			r.part.Protections = all
 		}
 		return nil

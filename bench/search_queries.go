@@ -137,7 +137,8 @@ func (r *run) timeQueries(ctx context.Context, finders []finder, withHits bool, 
 			return best, errors.New("no query had the expected number of hits")
 		}
 		t := timesOf(took[i])
-		if r.logf("%s: %+v", append([]string{ours}, planners...)[i], t); i > 1 {
+		r.logf("%s: %+v", append([]string{ours}, planners...)[i], t)
+		if i > 1 {
 			t.Median, t.P95 = min(t.Median, best[1].Median), min(t.P95, best[1].P95)
 		}
 		best[min(i, 1)] = t

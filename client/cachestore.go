@@ -116,7 +116,8 @@ func (s *store) dropOldest() {
 		delete(s.slots, e.slot)
 	}
 	s.bytes -= e.cost()
-	if s.oldest = e.newer; s.oldest == nil {
+	s.oldest = e.newer
+	if s.oldest == nil {
 		s.newest, s.slots = nil, nil
 	}
 }

@@ -48,7 +48,8 @@ func postCandidates[T any](ctx context.Context, c *Client, verb, path, member st
 		page := candidates[:min(size, len(candidates))]
 		people := make([]person, len(page))
 		for i, candidate := range page {
-			if people[i].Subject = candidate.Subject; candidate.ID != (cloakroom.Pseudonym{}) {
+			people[i].Subject = candidate.Subject
+			if candidate.ID != (cloakroom.Pseudonym{}) {
 				people[i].ID = candidate.ID.String()
 			}
 		}

@@ -114,7 +114,8 @@ func (c *Client) SearchPages(ctx context.Context, s Search) iter.Seq2[*Hits, err
 			if !yield(hits, err) || err != nil {
 				return
 			}
-			if next.Cursor = hits.Cursor; next.Cursor == "" {
+			next.Cursor = hits.Cursor
+			if next.Cursor == "" {
 				if !hits.Complete {
 					yield(nil, ErrIncomplete)
 				}

@@ -186,7 +186,8 @@ func (ws *holderWaits) join(who *lease.Grant) *holderWait {
 func (ws *holderWaits) leave(at *holderWait) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if at.waiting--; at.waiting == 0 {
+	at.waiting--
+	if at.waiting == 0 {
 		delete(ws.all, at.replica)
 	}
 }

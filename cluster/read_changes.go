@@ -90,7 +90,8 @@ func (c *Cluster) askChanges(ctx context.Context, node string, asked []*ChangesP
 		}
 		a := &reply.Parts[i]
 		p.Changes, p.Reach, p.Gap, p.Complete, p.More = a.Changes, a.Reach, a.Gap, a.Complete, a.More
-		if p.Err = a.Code.Err(); p.Err != nil {
+		p.Err = a.Code.Err()
+		if p.Err != nil {
 			p.Err = fmt.Errorf("changes of shard %d: %w", p.Shard, p.Err)
 		}
 	}
@@ -110,7 +111,8 @@ func (c *Cluster) serveChanges(body []byte) ([]byte, error) {
 		if err == nil && c.local.Config.Changes == nil {
 			err = cloakroom.ErrUnavailable
 		}
-		if a.Code = wire.CodeOf(err); err != nil {
+		a.Code = wire.CodeOf(err)
+		if err != nil {
 			continue
 		}
 		// Fresh is called first, so the changes that are read next are at least that recent.

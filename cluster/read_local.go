@@ -34,7 +34,8 @@ func (l LocalReplica) use(f func(Machine)) error {
 	l.groups.MembersMu.RLock()
 	defer l.groups.MembersMu.RUnlock()
 	if l.shard.Member() == l.member {
-		if f(l.member.Machine); l.member.Replica.InService() {
+		f(l.member.Machine)
+		if l.member.Replica.InService() {
 			return nil
 		}
 	}

@@ -49,7 +49,8 @@ func (r *readOp) watch() (memberChanged, leaderChanged <-chan struct{}) {
 // immediately: for the rest of a part, a leader hint, or the next replica of a shard that is down.
 func (r *readOp) round(ctx context.Context, try int) bool {
 	if r.level == cloakroom.Lease {
-		if r.readLeased(r.pending); r.pending == 0 {
+		r.readLeased(r.pending)
+		if r.pending == 0 {
 			return false
 		}
 	}
@@ -174,7 +175,8 @@ func (r *readOp) callFor(node string) *readCall {
 // send makes the call, and stores the reply or the error in a.
 func (a *readCall) send(ctx context.Context, rd *reader) {
 	a.body = a.request.Append(a.body[:0])
-	if a.err = rd.net.Invoke(ctx, a.node, wire.Read, a.body, &a.reply); a.err != nil {
+	a.err = rd.net.Invoke(ctx, a.node, wire.Read, a.body, &a.reply)
+	if a.err != nil {
 		a.body = nil // the transport may still be using the buffer
 	} else if len(a.reply.Parts) != len(a.request.Parts) {
 		a.err = fmt.Errorf("%s answered %d parts of %d: %w", a.node, len(a.reply.Parts), len(a.request.Parts), cloakroom.ErrUnavailable)
@@ -209,7 +211,8 @@ func (r *readOp) merge(a *readCall) (more bool) {
 			if answer.Hint != "" {
 				r.shards[i].SawLeader(tick)
 			}
-			if r.hints[i] = r.reader.router.NodeOf(answer.Hint); r.hints[i] != "" && r.hints[i] != a.node && r.redirects < router.MaxRedirects {
+			r.hints[i] = r.reader.router.NodeOf(answer.Hint)
+			if r.hints[i] != "" && r.hints[i] != a.node && r.redirects < router.MaxRedirects {
 				more = true
 			}
 		default:

@@ -65,7 +65,8 @@ func (w *writer) rewindTime(s *groups.Shard, m *groups.Member, at, moment time.T
 		o.lasted = 0
 		return
 	}
-	if o.lasted += local.TickInterval; o.lasted < o.rewindDelay(at, voters, time.Duration(w.local.Ticks())*local.TickInterval) {
+	o.lasted += local.TickInterval
+	if o.lasted < o.rewindDelay(at, voters, time.Duration(w.local.Ticks())*local.TickInterval) {
 		return
 	}
 	o.lasted = 0 // if the entry is lost, the wait begins again

@@ -29,7 +29,8 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Origin:   cluster.Origin,
 		Random:   func(id []byte) { rand.Read(id) }, //nolint:errcheck // it never fails
 	}
-	if _, cfg.Open = listener.Addr().(*net.UnixAddr); !cfg.Open {
+	_, cfg.Open = listener.Addr().(*net.UnixAddr)
+	if !cfg.Open {
 		cfg.TLS = n.certs.TLS()
 	}
 	server, err := operator.New(cfg)

@@ -45,7 +45,8 @@ func (n *Node) watchMembership(ctx context.Context) {
 		select {
 		case <-n.retirement.asked:
 			level = slog.LevelInfo
-			if n.retirement.refused = n.retire(ctx); ctx.Err() != nil {
+			n.retirement.refused = n.retire(ctx)
+			if ctx.Err() != nil {
 				return
 			}
 			retired = true

@@ -141,7 +141,8 @@ func (r *arenaRegion) pick(fits func(taken uint16) bool) int {
 	found, chosen := 0, -1
 	for i := range r.groups {
 		if fits(r.taken[i]) {
-			if found++; rand.IntN(found) == 0 {
+			found++
+			if rand.IntN(found) == 0 {
 				chosen = i
 			}
 		}

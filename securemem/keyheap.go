@@ -76,7 +76,8 @@ func (h *keyHeap) findRun(from, to, want int) (int, bool) {
 			run = 0
 			continue
 		}
-		if run++; run == want {
+		run++
+		if run == want {
 			return i - want + 1, true
 		}
 	}

@@ -114,7 +114,8 @@ func (s *Reader) Read(p []byte) (n int, err error) {
 	} else {
 		err = s.stepError("age stream")
 	}
-	if s.err = io.EOF; err != nil {
+	s.err = io.EOF
+	if err != nil {
 		s.err = fmt.Errorf("read snapshot: %w", err)
 	}
 	return n, s.err

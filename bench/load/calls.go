@@ -27,7 +27,8 @@ func Calls(ctx context.Context, clients int, warmUp, d time.Duration, newClient 
 				call := newClient(id)
 				for n := id; faults[id] == nil && (!over.Load() || counted.Load() == 0 && ctx.Err() == nil); n++ {
 					var counts bool
-					if counts, faults[id] = call(n); counts {
+					counts, faults[id] = call(n)
+					if counts {
 						counted.Add(1)
 					}
 				}

@@ -40,7 +40,8 @@ func (w *waiter) answer(yes bool) {
 		return
 	}
 	c.ok[w.at] = yes
-	if c.left--; c.left == 0 {
+	c.left--
+	if c.left == 0 {
 		c.done <- struct{}{}
 	}
 }

@@ -73,7 +73,8 @@ func (s *Spending) chargeActor(v *View, p *Principal, c *Claim) Allowance {
 	a := s.accountOf(v, name, budgets)
 	s.storedHashes -= a.expire(now)
 	answer := a.decide(budgets, c.Want, 0, now)
-	if answer.Slice = 0; answer.Wait == 0 {
+	answer.Slice = 0
+	if answer.Wait == 0 {
 		for _, w := range a.windows {
 			s.storedHashes += w.add(c.Want, now+c.For, maxHashes-use.hashes-a.hashes())
 		}

@@ -72,7 +72,8 @@ func (i *spendingImage) sortHashes(inBinary bool) {
 		for _, people := range hashes {
 			slices.Sort(people)
 		}
-		if w.last = nil; inBinary {
+		w.last = nil
+		if inBinary {
 			w.hashes = hashes
 		} else {
 			w.People = hashes

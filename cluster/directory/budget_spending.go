@@ -103,7 +103,8 @@ func (s *Spending) claim(v *View, c *Claim) Result {
 
 func (s *Spending) expireAll() {
 	for name, a := range s.accounts {
-		if s.storedHashes -= a.expire(s.clock.Now); a.empty() {
+		s.storedHashes -= a.expire(s.clock.Now)
+		if a.empty() {
 			delete(s.accounts, name)
 		}
 	}
@@ -170,7 +171,8 @@ func (s *Spending) accountOf(v *View, name string, budgets []Budget) *account {
 		w := newWindow(b.Seconds * 1000)
 		if old != nil {
 			from := old.windowOf(b)
-			if w.counts = maps.Clone(from.counts); len(from.last) <= s.capacity(v, w) {
+			w.counts = maps.Clone(from.counts)
+			if len(from.last) <= s.capacity(v, w) {
 				w.last, w.peak = maps.Clone(from.last), from.peak
 			}
 		}

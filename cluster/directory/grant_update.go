@@ -37,7 +37,8 @@ func hashOf(value any) Digest {
 // Content returns the hash that a second person approves. It covers the principal's credential, so that
 // nobody can substitute their own bearer token after the approval.
 func (u UpdateGrant) Content(p *Principal) Digest {
-	if u.Grant = u.Grant.Normal(); u.LifeSec > 0 {
+	u.Grant = u.Grant.Normal()
+	if u.LifeSec > 0 {
 		u.Grant.Expires = 0
 	}
 	return hashOf([]any{u, p.Credential})

@@ -58,7 +58,8 @@ func putJoinToken(next *View, cmd *PutJoinToken) Result {
 		return invalid("join token: a new one is unused and ends in the future")
 	}
 	if known, there := next.JoinToken(token.Hash); there {
-		if token.UsedBy = known.UsedBy; token == known {
+		token.UsedBy = known.UsedBy
+		if token == known {
 			return already()
 		}
 		return conflict("the join token is there already")

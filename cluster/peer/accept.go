@@ -256,10 +256,12 @@ func (t tlsRefused) Unwrap() []error { return []error{refusedTLS, t.cause} }
 // recordRefusal counts and logs a failed handshake.
 func (p *Port) recordRefusal(l *link, err error) {
 	why := refusedGone
-	if errors.As(err, &why); p.ctx.Err() != nil {
+	errors.As(err, &why)
+	if p.ctx.Err() != nil {
 		return // the port is closing
 	}
-	if p.refused[why].Add(1); why == refusedEnding {
+	p.refused[why].Add(1)
+	if why == refusedEnding {
 		return // expected during a shutdown
 	}
 	p.logRefusal(l, why, err)

@@ -326,7 +326,8 @@ func (c *caller) handleFrame(f frame, body []byte) error {
 		c.abandonedCalls--
 		c.recycle(q)
 	} else {
-		if q.body = body; f.kind == failure {
+		q.body = body
+		if f.kind == failure {
 			q.err = fmt.Errorf("the peer: %w", outcome(f.detail).err())
 		}
 		q.done <- struct{}{}
@@ -359,7 +360,8 @@ func (c *caller) tick() error {
 	}
 	lastReads := c.link.raw.reads.Load()
 	c.out.mu.Lock()
-	if c.abandonedTicks++; c.abandonedCalls <= maxAbandonedCalls {
+	c.abandonedTicks++
+	if c.abandonedCalls <= maxAbandonedCalls {
 		c.abandonedTicks = 0
 	}
 	if c.abandonedTicks > ticksPerStall {

@@ -27,7 +27,8 @@ func (p *Port) acquireDialSlot(ctx context.Context, addr string) (release func(t
 	forget := func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if g.users--; g.users == 0 {
+		g.users--
+		if g.users == 0 {
 			delete(p.dialLimiters, addr)
 		}
 	}

@@ -236,7 +236,8 @@ func readHello(r io.Reader) (*hello, error) {
 	in.fixed(h.wantIncarnation[:])
 	h.boot = in.uint64()
 	h.node = in.node()
-	if h.wantNode = in.text(cert.MaxNodeName); h.wantNode != "" && cert.CheckNode(h.wantNode) != nil {
+	h.wantNode = in.text(cert.MaxNodeName)
+	if h.wantNode != "" && cert.CheckNode(h.wantNode) != nil {
 		in.bad = true
 	}
 	switch h.kind {

@@ -78,7 +78,8 @@ func (p *Port) track(raw net.Conn, accepted bool) *link {
 	var oldest *link
 	if accepted {
 		l.origin = Origin(raw.RemoteAddr())
-		if p.nonMembers = append(p.nonMembers, l); len(p.nonMembers) > maxNonMembers {
+		p.nonMembers = append(p.nonMembers, l)
+		if len(p.nonMembers) > maxNonMembers {
 			oldest = p.evictionCandidate()
 			p.removeNonMember(oldest)
 		}

@@ -144,7 +144,8 @@ func (s *sender) tick(progress uint64) error {
 		s.seen, s.stalledTicks = progress, 0
 		return nil
 	}
-	if s.stalledTicks++; s.stalledTicks >= ticksPerStall {
+	s.stalledTicks++
+	if s.stalledTicks >= ticksPerStall {
 		return errStalled
 	}
 	return nil

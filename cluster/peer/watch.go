@@ -75,7 +75,8 @@ func (c *logLimiter) first(about logKey) bool {
 func (c *logLimiter) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.age++; c.age >= logResetTicks {
+	c.age++
+	if c.age >= logResetTicks {
 		c.made, c.age = nil, 0
 	}
 }

@@ -64,7 +64,8 @@ func (w *trackedConn) Read(p []byte) (int, error) {
 		if !w.begun {
 			w.begun, w.kind, w.length = true, p[0], 0
 		}
-		if w.length += uint64(n); w.length > maxRequest && w.kind != snapshotRequest {
+		w.length += uint64(n)
+		if w.length > maxRequest && w.kind != snapshotRequest {
 			w.disconnect()
 			return 0, errLongRequest
 		}

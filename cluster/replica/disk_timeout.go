@@ -71,7 +71,8 @@ func (r *Replica) othersCanElect() bool {
 		if !m.Voter {
 			continue
 		}
-		if voters++; responded[raft.ServerID(m.ID)] {
+		voters++
+		if responded[raft.ServerID(m.ID)] {
 			reachable++
 		}
 	}

@@ -99,7 +99,8 @@ var routine = map[string]bool{
 func (s *logSink) tick() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ticks++; s.ticks%quietTicks == 0 {
+	s.ticks++
+	if s.ticks%quietTicks == 0 {
 		clear(s.seen)
 	}
 }

@@ -68,7 +68,8 @@ func (m *Machine) applyChunk(items *command.Batch, results []command.Result) ([]
 	var valid, unknown [commandsPerLock]bool
 	for i := range commands {
 		item, _ := items.Next()
-		if valid[i] = command.Decode(item, &commands[i]) == nil; valid[i] {
+		valid[i] = command.Decode(item, &commands[i]) == nil
+		if valid[i] {
 			m.index.prefetchCommand(&commands[i])
 		} else {
 			unknown[i] = command.Unknown(item)

@@ -69,7 +69,8 @@ func (h *heads) release(number uint8) {
 	if number == 0 {
 		return
 	}
-	if h.uses[number]--; h.uses[number] == 0 {
+	h.uses[number]--
+	if h.uses[number] == 0 {
 		delete(h.numbers, h.table[number])
 		h.table[number] = ""
 	}

@@ -252,7 +252,8 @@ func (x *index) newSegment(pages int, prefix uint32, depth uint8) (*segment, err
 
 // release drops one reference to a segment, and frees its pages when none is left.
 func (x *index) release(s *segment) {
-	if s.refCount--; s.refCount > 0 {
+	s.refCount--
+	if s.refCount > 0 {
 		return
 	}
 	for _, p := range s.pages {

@@ -78,7 +78,8 @@ func (p *plan) begin(m *Machine, c *command.Command) (b priorState) {
 // loadSubject decodes the record under the subject's token into b. If the record is a handle, it
 // sets kindMismatch instead. The record must have the subject flag.
 func (p *plan) loadSubject(record []byte, b *priorState) {
-	if p.kindMismatch = command.IsHandle(record); !p.kindMismatch {
+	p.kindMismatch = command.IsHandle(record)
+	if !p.kindMismatch {
 		b.subject, b.exists = decodeSubject(record), true
 	}
 }

@@ -126,7 +126,8 @@ func (r *pipeline) finish(dst *command.Records) {
 		r.lookups[i].candidate()
 	}
 	for i := range r.lookups[:r.n] {
-		if r.full = r.full || !r.lookups[i].copyRecord(dst, r.limit); r.full {
+		r.full = r.full || !r.lookups[i].copyRecord(dst, r.limit)
+		if r.full {
 			break
 		}
 		r.answered++

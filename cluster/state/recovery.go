@@ -45,7 +45,8 @@ func (m *Machine) applyUnlogged(kind command.Kind, subject cloakroom.Token, fiel
 	if m.failed != nil || m.plan.kindMismatch || b.subject.Erased || b.subject.Alias || d.refused {
 		return m.failed
 	}
-	if m.failed = m.plan.execute(m, c, &b, &d); m.failed == nil {
+	m.failed = m.plan.execute(m, c, &b, &d)
+	if m.failed == nil {
 		m.counts.add(m.plan.counts)
 	}
 	m.changes = m.changes[:0] // Rebase tells the watcher that anything may have changed

@@ -46,7 +46,8 @@ func (s *segment) first(hash uint64) uint32 {
 func (s *segment) second(hash uint64) uint32 {
 	b := uint32(hash >> 32 * uint64(s.buckets) >> 32)
 	if b == s.first(hash) {
-		if b++; b == s.buckets {
+		b++
+		if b == s.buckets {
 			b = 0
 		}
 	}

@@ -184,7 +184,8 @@ func (s *Store) open() error {
 	if err := label.validate(&s.cfg); err != nil {
 		return err
 	}
-	if s.signed.Store(label.Format == formatSigned); s.signed.Load() && s.cfg.Sign == nil {
+	s.signed.Store(label.Format == formatSigned)
+	if s.signed.Load() && s.cfg.Sign == nil {
 		return errNoSigner
 	}
 	s.self = label.Identity

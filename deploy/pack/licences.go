@@ -52,7 +52,8 @@ func (r *release) libraries(source, system, arch string, info *debug.BuildInfo) 
 	}
 	for i := range libraries {
 		l := &libraries[i]
-		if l.licences = recognize(l.texts); len(l.licences) == 0 {
+		l.licences = recognize(l.texts)
+		if len(l.licences) == 0 {
 			return nil, fmt.Errorf("%s has no known licence, so it cannot be distributed", l.Path)
 		}
 	}

@@ -64,7 +64,8 @@ func (g *Guard) Hide(p []byte) {
 			}
 		case (g.at == atLine || g.at == inName) && c > ' ' && c|0x20 == name[g.matched]:
 			g.at = inName
-			if g.matched++; g.matched == len(name) {
+			g.matched++
+			if g.matched == len(name) {
 				g.at = inValue
 			}
 		default:

@@ -159,7 +159,8 @@ func (m *Map) rebuild(i, buckets int, del func(value byte) bool) *table {
 func (t table) home(entry uint64) int { return int(entry >> 32 * uint64(len(t)) >> 32) }
 
 func (t table) next(at int) int {
-	if at++; at < len(t) {
+	at++
+	if at < len(t) {
 		return at
 	}
 	return 0

@@ -59,7 +59,8 @@ func (f *Framing) match(c byte) {
 		f.rest = ""
 		return
 	}
-	if f.rest = f.rest[1:]; f.rest == "" {
+	f.rest = f.rest[1:]
+	if f.rest == "" {
 		f.length = f.length || f.field == lengthField
 		f.encoding = f.encoding || f.field == encodingField
 		f.both = f.both || f.length && f.encoding

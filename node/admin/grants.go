@@ -50,18 +50,21 @@ func (s *Service) grantFrom(view *directory.View, want *sysapi.Grant) (directory
 		faults = append(faults, mixes)
 	}
 	budgets, err := budgetsFrom(view, &g, want.Budgets)
-	if g.Budgets = budgets; err != nil {
+	g.Budgets = budgets
+	if err != nil {
 		faults = append(faults, err.Error())
 	}
 	if g.ActorBudgets, err = directory.ParseBudgets(want.ActorBudgets); err != nil {
 		faults = append(faults, "for each actor: "+err.Error())
 	}
-	if g.RequireActor = want.RequireActor || len(g.ActorBudgets) > 0; g.RequireActor && view.Settings.Level < 2 {
+	g.RequireActor = want.RequireActor || len(g.ActorBudgets) > 0
+	if g.RequireActor && view.Settings.Level < 2 {
 		faults = append(faults, "a grant that requires an actor needs level 2: update every node, then run 'cloakroom settings set level 2'")
 	}
 	if want.Expires != "" {
 		at, err := s.expiryFrom(want.Expires)
-		if g.Expires = at; err != nil {
+		g.Expires = at
+		if err != nil {
 			faults = append(faults, err.Error())
 		}
 	}

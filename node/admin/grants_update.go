@@ -58,11 +58,13 @@ func (s *Service) changedGrant(view *directory.View, p *directory.Principal, c *
 	want.Actions, _ = changedSet(want.Actions, false, c.Actions, false, c.Add)
 	want.Fields, want.AllFields = changedSet(want.Fields, want.AllFields, c.Fields, c.AllFields, c.Add)
 	want.Domains, want.AllDomains = changedSet(want.Domains, want.AllDomains, c.Domains, c.AllDomains, c.Add)
-	if want.Issuers, want.AllIssuers = changedSet(want.Issuers, want.AllIssuers, c.Issuers, c.AllIssuers, c.Add); slices.Equal(want.Issuers, []string{"none"}) {
+	want.Issuers, want.AllIssuers = changedSet(want.Issuers, want.AllIssuers, c.Issuers, c.AllIssuers, c.Add)
+	if slices.Equal(want.Issuers, []string{"none"}) {
 		want.Issuers = nil
 	}
 	want.Purposes, want.AnyPurpose = changedSet(want.Purposes, want.AnyPurpose, c.Purposes, false, c.Add)
-	if want.Form, want.Expires, want.Budgets = cmp.Or(c.Form, want.Form), c.Expires, c.Budgets; c.Expires == "never" {
+	want.Form, want.Expires, want.Budgets = cmp.Or(c.Form, want.Form), c.Expires, c.Budgets
+	if c.Expires == "never" {
 		want.Expires = ""
 	}
 	if c.RequireActor != nil {

@@ -56,7 +56,8 @@ func (s *Service) acceptShare(ctx context.Context, request sysapi.Reinstatement,
 		return sysapi.ReinstateStatus{}, err
 	}
 	status := r.vote(number, request, s.cfg.Uptime())
-	if status.Needed = public.Threshold; status.Given < status.Needed {
+	status.Needed = public.Threshold
+	if status.Given < status.Needed {
 		return status, nil
 	}
 	if err := s.reinstate(ctx, approver, request.Revoke); err != nil {

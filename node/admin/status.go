@@ -34,7 +34,8 @@ func (m *Monitor) Public() sysapi.Public {
 		Fingerprint: m.cfg.Certs.Fingerprint(), Advice: m.cfg.Taker.Advice(),
 	}
 	p.Ready, p.Reason = m.readiness(at)
-	if p.OldFolders = m.oldFolders(); p.OldFolders != nil && !p.Ready {
+	p.OldFolders = m.oldFolders()
+	if p.OldFolders != nil && !p.Ready {
 		p.Reason = "a node runs on an old copy of its folder, and `cloakroom health` says what to do"
 	}
 	if p.Sealed {

@@ -113,7 +113,8 @@ func (s *Service) exchange(ctx context.Context, id api.RequestID, code []byte, h
 	entry := &audit.Entry{Request: []byte(id.String()), Action: "exchange-code"}
 	err = s.proposeExchange(ctx, cmd, entry)
 	reused := errors.Is(err, errCodeReused)
-	if entry.Outcome = problem.Outcome(err); reused {
+	entry.Outcome = problem.Outcome(err)
+	if reused {
 		entry.Outcome = "code-reused"
 	}
 	// A spent code is no longer secret, so the entries that its holders can cause are bounded.

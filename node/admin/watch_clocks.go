@@ -75,7 +75,8 @@ type wrongClocks map[string]int
 
 func (seen wrongClocks) update(log *slog.Logger, now clocks) {
 	for name, w := range now.wrong() {
-		if seen[name]++; seen[name] == wrongChecks {
+		seen[name]++
+		if seen[name] == wrongChecks {
 			log.Warn("a clock disagrees: check its time synchronization", "node", name, "reason", w.Text)
 		}
 	}

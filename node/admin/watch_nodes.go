@@ -37,7 +37,8 @@ func (a unheard) update(away []string) (missed, back []string) {
 		}
 	}
 	for _, name := range away {
-		if a[name]++; a[name] == missedAfter {
+		a[name]++
+		if a[name] == missedAfter {
 			missed = append(missed, name)
 		}
 	}

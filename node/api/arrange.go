@@ -30,7 +30,8 @@ var arrangeResource = resource{post: &call{name: "arrange", serve: handleArrange
 // handleArrange serves POST /v1/arrange.
 func handleArrange(x *exchange) (err error) {
 	a, purpose := Arrange{}, x.req.Purpose
-	if securemem.Do(func() { err = x.decoder.arrange(x.req.Body, &a, &purpose) }); err != nil {
+	securemem.Do(func() { err = x.decoder.arrange(x.req.Body, &a, &purpose) })
+	if err != nil {
 		return err
 	}
 	if err := x.setPurpose(purpose); err != nil {

@@ -161,7 +161,8 @@ func handleWriteGranted(x *exchange) error {
 	if err != nil {
 		return err
 	}
-	if securemem.Do(func() { err = x.decoder.patch(x.req.Body, &x.subject) }); err != nil {
+	securemem.Do(func() { err = x.decoder.patch(x.req.Body, &x.subject) })
+	if err != nil {
 		return err
 	}
 	if x.holder.Creates {

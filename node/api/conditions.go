@@ -29,7 +29,8 @@ func (x *exchange) readConditions() error {
 	if tag == "*" && (x.r.Method == http.MethodPatch || x.r.Method == http.MethodDelete) {
 		return nil // these change only a subject that exists
 	}
-	if x.req.IfMatch, x.req.HasIfMatch = versionOf(tag); !x.req.HasIfMatch {
+	x.req.IfMatch, x.req.HasIfMatch = versionOf(tag)
+	if !x.req.HasIfMatch {
 		return problem.Malformed("header If-Match must be one quoted version")
 	}
 	return nil

@@ -42,7 +42,8 @@ func (d *decoder) resolve(body []byte, q *Query, purpose *[]byte) error {
 	if err != nil {
 		return err
 	}
-	if q.Asked = len(d.ids) + p.rejected; q.Asked > MaxResolveEntries {
+	q.Asked = len(d.ids) + p.rejected
+	if q.Asked > MaxResolveEntries {
 		return tooMany(MaxResolveEntries, "entries in ids")
 	}
 	if p.asked {
@@ -296,7 +297,8 @@ func (d *decoder) subject(out *Deposit, source *Source, batch bool) error {
 // patch, null means "no value".
 func dropNulls(out *Deposit) {
 	isNull := func(f FieldValue) bool { return f.Kind == Null }
-	if out.HasNulls = slices.ContainsFunc(out.Fields, isNull); !out.HasNulls {
+	out.HasNulls = slices.ContainsFunc(out.Fields, isNull)
+	if !out.HasNulls {
 		return
 	}
 	out.TTLs = slices.DeleteFunc(out.TTLs, func(t FieldTTL) bool {

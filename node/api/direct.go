@@ -48,7 +48,8 @@ func (d *direct) serve() (int, error) {
 		}
 		// Yield if other requests are running. The client's next request usually arrives meanwhile, which saves
 		// an empty read and a wait. Also yield during a streak, so that no connection keeps the processor.
-		if c.socket.readAhead.streak++; s.inFlight.Load() > 0 || c.socket.readAhead.streak > 1 {
+		c.socket.readAhead.streak++
+		if s.inFlight.Load() > 0 || c.socket.readAhead.streak > 1 {
 			runtime.Gosched()
 		}
 		c.socket.SetWriteDeadline(time.Time{})             //nolint:errcheck // a socket never fails here
@@ -63,7 +64,8 @@ func (d *direct) await() error {
 		switch {
 		case len(d.unread) == 0:
 			n, err := d.receive(d.conn.reader)
-			if d.unread = d.conn.reader[:n]; err != nil {
+			d.unread = d.conn.reader[:n]
+			if err != nil {
 				return err
 			}
 		case d.stray > 0 && (d.unread[0] == '\r' || d.unread[0] == '\n'):
@@ -95,7 +97,8 @@ func (d *direct) run(x *exchange) {
 	d.consume(x.head.length)
 	r := &x.head.request
 	r.RemoteAddr, r.Body = d.remote, http.NoBody
-	if d.left = int(r.ContentLength); d.left > 0 {
+	d.left = int(r.ContentLength)
+	if d.left > 0 {
 		r.Body, d.stray = d, maxStray
 	}
 	x.arrived = d.left <= len(d.unread)

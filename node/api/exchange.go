@@ -94,7 +94,8 @@ func (x *exchange) run(c *conn, r *http.Request, ctx *deadline) {
 	binary.NativeEndian.PutUint64(x.req.ID[:8], rand.Uint64())
 	binary.NativeEndian.PutUint64(x.req.ID[8:], rand.Uint64())
 	x.req.Remote, x.req.Client = r.RemoteAddr, c
-	if x.echo, x.echoOK = httpspec.RequestID(r.Header); s.browser != nil {
+	x.echo, x.echoOK = httpspec.RequestID(r.Header)
+	if s.browser != nil {
 		x.echo = nil // the CORS headers need its space in the headroom
 	}
 	ctx.at = x.start.Add(s.limits.Request)

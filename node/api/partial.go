@@ -74,7 +74,8 @@ func (d *decoder) anyID(position int) (err error) {
 	if reason == "" {
 		return err
 	}
-	if d.partial.rejected++; d.partial.rejected <= MaxResolveEntries {
+	d.partial.rejected++
+	if d.partial.rejected <= MaxResolveEntries {
 		d.partial.invalid = append(d.partial.invalid, invalidID{position, reason})
 	}
 	return err

@@ -86,7 +86,8 @@ func (a *readAhead) once(fd uintptr) bool {
 // take copies unread bytes from the block to p, and drops the block when it is empty.
 func (a *readAhead) take(p []byte) int {
 	n := copy(p, a.block[a.from:a.to])
-	if a.from += n; a.from == a.to {
+	a.from += n
+	if a.from == a.to {
 		a.drop()
 	}
 	return n

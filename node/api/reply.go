@@ -83,7 +83,8 @@ func (r *reply) enlarge(n int) bool {
 		return false
 	}
 	if r.first == nil { // see prepare
-		if r.err = r.begin(r.ctx, r.pool, r.size, true); r.err == nil {
+		r.err = r.begin(r.ctx, r.pool, r.size, true)
+		if r.err == nil {
 			r.buf = append(r.buf, `{"subjects":{`...)
 		}
 		return r.reserve(n)
@@ -293,7 +294,8 @@ func (r *ResolveReply) OverBudget(ids []cloakroom.Pseudonym, wait time.Duration)
 // Content completes the JSON and returns it, in guarded memory that is valid until Release, or the error if the
 // reply could not grow. Call it only once.
 func (r *ResolveReply) Content() ([]byte, error) {
-	if r.finish(); r.err != nil {
+	r.finish()
+	if r.err != nil {
 		return nil, r.err
 	}
 	return r.buf[headroom:], nil

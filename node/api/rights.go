@@ -135,7 +135,8 @@ func (x *exchange) setBlock(blocked bool, answer string) (err error) {
 		return errFlagVersion
 	}
 	var source Source
-	if securemem.Do(func() { err = x.decoder.source(x.req.Body, &source, nil) }); err != nil {
+	securemem.Do(func() { err = x.decoder.source(x.req.Body, &source, nil) })
+	if err != nil {
 		return err
 	}
 	if err := x.server.service.BlockSource(x.ctx, &x.req, &source, blocked); err != nil {

@@ -41,7 +41,8 @@ var searchResource = resource{post: &call{name: "search", serve: handleSearch, b
 // handleSearch serves POST /v1/search. It is a POST because the search text must not appear in a URL.
 func handleSearch(x *exchange) (err error) {
 	s, purpose := Search{Limit: defaultHits}, x.req.Purpose
-	if securemem.Do(func() { err = x.decoder.search(x.req.Body, &s, &purpose) }); err != nil {
+	securemem.Do(func() { err = x.decoder.search(x.req.Body, &s, &purpose) })
+	if err != nil {
 		return err
 	}
 	if err := x.setPurpose(purpose); err != nil {
@@ -65,7 +66,8 @@ func handleSearch(x *exchange) (err error) {
 	if found.Cursor != nil {
 		reply.write(`,"cursor":"` + string(found.Cursor) + `"`)
 	}
-	if reply.write(`}`); reply.err != nil {
+	reply.write(`}`)
+	if reply.err != nil {
 		return reply.err
 	}
 	return x.send(http.StatusOK, typeJSON, reply.buf)
@@ -83,7 +85,8 @@ func (d *decoder) search(body []byte, s *Search, purpose *[]byte) error {
 			if s.Text != nil {
 				return problem.Malformed("give equals or contains, not both")
 			}
-			if s.Contains = string(name) == "contains"; s.Contains {
+			s.Contains = string(name) == "contains"
+			if s.Contains {
 				s.Text, err = d.someText("contains", MaxQueryBytes)
 			} else {
 				s.Text, err = d.someText("equals", MaxQueryBytes)

@@ -97,7 +97,8 @@ func New(cfg Config) (*Server, error) {
 		accepted: make(chan struct{}),
 	}
 	s.exchangeCode, s.publicMetrics = cfg.ExchangeCode, cfg.PublicMetrics
-	if s.grants = cfg.Grants; cfg.Browser != nil {
+	s.grants = cfg.Grants
+	if cfg.Browser != nil {
 		s.browser = &browser{script: newScript(cfg.Browser.Script), demo: cfg.Browser.Demo, maxBytes: int64(cfg.Pool.Stats().Total / 4)}
 	}
 	s.streams.named, s.maxConns = make(map[string]int), cfg.Limits.Connections

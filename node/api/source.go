@@ -44,7 +44,8 @@ func (x *exchange) writeBySource(write func(context.Context, *Request, *Source, 
 func handleLookUp(x *exchange) (err error) {
 	var source Source
 	var domain []byte
-	if securemem.Do(func() { err = x.decoder.source(x.req.Body, &source, &domain) }); err != nil {
+	securemem.Do(func() { err = x.decoder.source(x.req.Body, &source, &domain) })
+	if err != nil {
 		return err
 	}
 	found, err := x.server.service.LookUp(x.ctx, &x.req, &source, domain)
@@ -61,7 +62,8 @@ func handleTie(x *exchange) error {
 		return err
 	}
 	var source Source
-	if securemem.Do(func() { err = x.decoder.source(x.req.Body, &source, nil) }); err != nil {
+	securemem.Do(func() { err = x.decoder.source(x.req.Body, &source, nil) })
+	if err != nil {
 		return err
 	}
 	done, err := x.server.service.Tie(x.ctx, &x.req, id, &source)

@@ -47,7 +47,8 @@ func (s *streams) leave(principal string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.all--
-	if s.named[principal]--; s.named[principal] == 0 {
+	s.named[principal]--
+	if s.named[principal] == 0 {
 		delete(s.named, principal)
 	}
 }

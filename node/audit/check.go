@@ -64,7 +64,8 @@ func (c *Check) Read(r io.Reader) error {
 	lines.Buffer(make([]byte, 64<<10), maxLine)
 	c.opening = true
 	for lines.Scan() {
-		if c.lines++; !c.repeats.skip(&c.chain, lines.Bytes()) {
+		c.lines++
+		if !c.repeats.skip(&c.chain, lines.Bytes()) {
 			c.line(c.lines, lines.Bytes())
 		}
 	}
@@ -100,7 +101,8 @@ func (c *Check) line(number uint64, line []byte) {
 	default:
 		c.fault(number, "the entry, or the one before it, was changed")
 	}
-	if c.report.Entries++; c.report.Entries == 1 {
+	c.report.Entries++
+	if c.report.Entries == 1 {
 		c.report.First = stated.Seq
 	}
 	c.chain.head, c.opening = stated, false

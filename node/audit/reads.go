@@ -93,7 +93,8 @@ func (r *Reads) Write(ctx context.Context, e *Entry, people []cloakroom.Pseudony
 		return err
 	}
 	line := *e
-	if line.subjects = f.tokens; r.log.writeAt(ctx, f.at, &line) {
+	line.subjects = f.tokens
+	if r.log.writeAt(ctx, f.at, &line) {
 		return nil
 	}
 	return r.failed(f.at, len(people) > 0)

@@ -250,7 +250,8 @@ func (s *Search) match(covered []byte) error {
 	if err != nil || s.Actor != "" && line.Actor != s.Actor {
 		return err
 	}
-	if line.Call = !read; s.Lists() {
+	line.Call = !read
+	if s.Lists() {
 		line.People, err = s.open(people)
 	}
 	if err == nil {

@@ -62,7 +62,8 @@ func (s *syncer) sync() error {
 		}
 	}
 	err = s.file.Sync()
-	if s.failed = err != nil; err == nil {
+	s.failed = err != nil
+	if err == nil {
 		s.durable = info.Size()
 	}
 	return err

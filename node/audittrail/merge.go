@@ -95,7 +95,8 @@ func (t *merger) addCall(c sysapi.HistoryEntry) {
 	if old, there := t.calls[key]; there && old.Outcome != "intent" {
 		return
 	} else if !there {
-		if t.callBytes += readingBytes + 6*len(c.Actor) + len(strings.Join(c.Fields, `","`)); t.callBytes > extraBytes {
+		t.callBytes += readingBytes + 6*len(c.Actor) + len(strings.Join(c.Fields, `","`))
+		if t.callBytes > extraBytes {
 			t.moreCalls = true
 			return
 		}

@@ -62,7 +62,8 @@ func (t *Trail) follow(p *person, shard cloakroom.ShardID, token cloakroom.Token
 	switch {
 	case subject.Alias:
 		var id cloakroom.Pseudonym
-		if securemem.Do(func() { id, _, err = t.records.OpenPseudonym(token, subject.Sealed) }); err != nil {
+		securemem.Do(func() { id, _, err = t.records.OpenPseudonym(token, subject.Sealed) })
+		if err != nil {
 			return err
 		}
 		p.add(id)

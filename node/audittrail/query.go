@@ -129,7 +129,8 @@ func (t *Trail) askAll(ctx context.Context, q *request) (*response, *coverage) {
 			}
 			if q.Query.History && !a.History {
 				const older = "the node runs an older program, which records no actors and names nobody in changes"
-				if c.historyGap(n.Name, older); q.Query.Actor != "" {
+				c.historyGap(n.Name, older)
+				if q.Query.Actor != "" {
 					c.gap(n.Name, older)
 					a.Reads, a.People, a.More = nil, nil, false // the node has ignored the actor filter
 				}

@@ -112,7 +112,8 @@ func (a *account) count(ctx context.Context, budgets []directory.Budget, people 
 			_ = wait.For(ctx, retryPause) // the loop checks ctx
 			continue
 		}
-		if c.receive(budgets, &claim, now, answer); answer.Refused || answer.Slice < claim.Need {
+		c.receive(budgets, &claim, now, answer)
+		if answer.Refused || answer.Slice < claim.Need {
 			c.retryAt.Store(int64(uptime() + min(refusalBackoff, termOf(budgets)/4)))
 		}
 	}
@@ -204,7 +205,8 @@ func (a *account) maintain(ctx context.Context, report bool) {
 	}
 	counters := *a.counters.Load()
 	for _, c := range counters {
-		if a.sendCounts(ctx, c); c.lease.Load() == nil {
+		a.sendCounts(ctx, c)
+		if c.lease.Load() == nil {
 			a.sendCounts(ctx, c) // releases a lease that was not renewed
 		}
 	}

@@ -87,7 +87,8 @@ func (c *counter) count(budgets []directory.Budget, people directory.Persons, up
 	for _, w := range c.windows {
 		added = max(added, w.add(people))
 	}
-	if c.left = max(c.left-added, 0); !c.due && (c.left < c.refillAt || now >= c.renewAt) {
+	c.left = max(c.left-added, 0)
+	if !c.due && (c.left < c.refillAt || now >= c.renewAt) {
 		c.due = true
 		c.refill()
 	}
@@ -187,7 +188,8 @@ func (c *counter) receive(budgets []directory.Budget, claim *directory.Claim, se
 		c.endLocked()
 	default:
 		renewAt := c.renewAt
-		if c.slice.receive(claim, sent, answer.Slice); claim.For < termOf(budgets).Milliseconds() {
+		c.slice.receive(claim, sent, answer.Slice)
+		if claim.For < termOf(budgets).Milliseconds() {
 			c.renewAt = renewAt // a report does not extend the lease
 		}
 		c.lease.Store(&lease{budgets, c.renewAt})

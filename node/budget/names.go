@@ -102,7 +102,8 @@ func (n *names) pay(budgets []directory.Budget, people directory.Persons, uptime
 	for _, person := range unpaid {
 		p.put(person, steps-steps*int(person>>8&0xff)/512)
 	}
-	if n.left -= len(unpaid); len(unpaid) > 0 && n.refillAt > 0 && (n.left < n.refillAt || now >= n.renewAt) {
+	n.left -= len(unpaid)
+	if len(unpaid) > 0 && n.refillAt > 0 && (n.left < n.refillAt || now >= n.renewAt) {
 		n.refillAt = 0
 		n.refill()
 	}

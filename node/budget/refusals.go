@@ -27,7 +27,8 @@ func (a *account) note(err error) error {
 		}
 		return err
 	}
-	if a.refusals.Add(1); over.Oversized {
+	a.refusals.Add(1)
+	if over.Oversized {
 		return err // the budget may be unused
 	}
 	latest, message := &a.refused[0], "a principal is at its budget"

@@ -54,7 +54,8 @@ func (r *ring) append(index uint64, changes []Change) {
 			r.floor = r.changes[r.oldest].Index // that entry is no longer complete
 			r.changes[r.oldest] = c
 			r.begin++
-			if r.oldest++; r.oldest == r.limit {
+			r.oldest++
+			if r.oldest == r.limit {
 				r.oldest = 0
 			}
 		}

@@ -160,7 +160,8 @@ func (f *Folder) RaiseLevel(level uint32) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	next := f.node
-	if next.Format = Format + int(level); next.Format <= f.node.Format {
+	next.Format = Format + int(level)
+	if next.Format <= f.node.Format {
 		return nil
 	}
 	if err := next.check(); err != nil {

@@ -68,7 +68,8 @@ func (x *exchange) orderRecovery() (any, error) {
 			return nil, problem.Malformed("gone must be the name of a node")
 		}
 		if from := query["from"]; len(from) > 0 {
-			if order.From = filepath.Clean(from[0]); len(from) > 1 || !filepath.IsAbs(order.From) {
+			order.From = filepath.Clean(from[0])
+			if len(from) > 1 || !filepath.IsAbs(order.From) {
 				return nil, problem.Malformed("from must be one absolute path on the machine of the node")
 			}
 		}

@@ -73,7 +73,8 @@ func firstShown(value []byte) int {
 	for i := 0; i < len(value); {
 		r, n := utf8.DecodeRune(value[i:])
 		if !unicode.In(r, unicode.M, unicode.Cf) {
-			if count++; count == 2 {
+			count++
+			if count == 2 {
 				first = i
 			}
 			if count == minShown {

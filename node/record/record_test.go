@@ -166,7 +166,7 @@ func TestReadsDoNotAllocate(t *testing.T) {
 
 var checked = map[Type][]byte{
 	Text: []byte("Ada Lovelace"), Email: []byte("ada@example.org"), Phone: []byte("+14155550123"),
-	Date: []byte("1815-12-10"), JSON: []byte(`{"a":"b"}`), Sealed: []byte("\x00\x01"),
+	Date: []byte("1815-12-10"), JSON: []byte(`{"a":"b"}`), Sealed: bytes.Repeat([]byte("A"), 88),
 }
 
 // Pads hold a value only while it is sealed.

@@ -31,7 +31,8 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 		return api.Arranged{}, err
 	}
 	done, kept := api.Arranged{}, make([]int, 0, len(a.IDs))
-	if securemem.Do(func() { kept, err = r.filter(kept, query, a.Contains) }); err == nil && a.Order != 0 {
+	securemem.Do(func() { kept, err = r.filter(kept, query, a.Contains) })
+	if err == nil && a.Order != 0 {
 		err = query.Sort(ctx, kept, len(a.IDs), a.Order,
 			func(i int) ([]byte, error) { return r.value(i, query) },
 			func(i, j int) int { return bytes.Compare(a.IDs[i][:], a.IDs[j][:]) })

@@ -16,14 +16,16 @@ func (s *Service) authorizePerson(req *api.Request, call string, action policy.A
 	request, now := policy.Request{Action: action, NoFields: true}, s.now().Unix()
 	entry = access.NewEntry(req, call)
 	request.Purpose, entry.Purpose = c.Rules.Purpose(req.Purpose)
-	if entry.Asked = 1; source != nil {
+	entry.Asked = 1
+	if source != nil {
 		request.Issuer = source.Issuer
 	}
 	securemem.Do(func() { _, err = c.Authorize(&entry, &request, now) })
 	if err == nil {
 		err = s.access.CheckView(c.Rules, 0)
 	}
-	if how.Level = req.Level; err == nil {
+	how.Level = req.Level
+	if err == nil {
 		how.Waits, err = s.opaque.OpenIndex(nil, req.Index)
 	}
 	return entry, how, err

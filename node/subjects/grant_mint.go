@@ -80,7 +80,8 @@ func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Re
 		return g, access.ErrNoDomain
 	}
 	if want.Write {
-		if g.Kind = browsergrant.Update; len(want.IDs) == 0 {
+		g.Kind = browsergrant.Update
+		if len(want.IDs) == 0 {
 			g.Kind, g.Number = browsergrant.Create, uint16(request.Domain)
 		}
 	}

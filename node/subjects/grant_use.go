@@ -49,7 +49,8 @@ func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) 
 	if !known || now >= g.Expires() || g.Expires() > now+maxGrantLife || minter.Grant.Expires != 0 && now >= minter.Grant.Expires {
 		return holder, errGrantExpired
 	}
-	if holder.Caller, holder.MaxBody = minter.Narrow(g), maxFormBody; g.Kind == browsergrant.Read {
+	holder.Caller, holder.MaxBody = minter.Narrow(g), maxFormBody
+	if g.Kind == browsergrant.Read {
 		holder.MaxBody = 8<<10 + 48*int(g.Number) // for the fields, and indented ids
 	}
 	if !holder.ForOrigin {

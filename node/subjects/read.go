@@ -117,12 +117,14 @@ func (s *Service) fetchCurrent(ctx context.Context, r *read, req *api.Request, q
 // charge charges ids to the caller's budget, and returns how many may be read. If some is true, that can be
 // fewer than all, and the ids that fit are then at the front.
 func (s *Service) charge(ctx context.Context, r *read, ids []cloakroom.Pseudonym, some bool) (int, error) {
-	if r.budgetWait = 0; !some {
+	r.budgetWait = 0
+	if !some {
 		return len(ids), s.gate.Charge(ctx, &r.entry, ids...)
 	}
 	fit, over, err := s.gate.ChargeSome(ctx, &r.entry, ids)
 	if over != nil {
-		if r.entry.Withheld = len(ids) - fit; !over.Oversized {
+		r.entry.Withheld = len(ids) - fit
+		if !over.Oversized {
 			r.budgetWait = over.Wait
 		}
 	}
@@ -343,7 +345,8 @@ func (s *Service) markSubject(ctx context.Context, r *read, req *api.Request) er
 	}
 	r.dropHidden(0)
 	subject, there := r.subject(0, r.columns-1)
-	if r.domain = subject.Domain; there && subject.Alias {
+	r.domain = subject.Domain
+	if there && subject.Alias {
 		r.alias.begin()
 		r.alias.add(0, r.token(0, r.columns-1), subject.Sealed)
 		return s.readAliasTargets(ctx, r, req)
@@ -380,7 +383,8 @@ func (s *Service) fetchWithoutFields(ctx context.Context, r *read, req *api.Requ
 		} else if subject, there := b.subject(j, b.columns-1); there && subject.Alias {
 			r.alias.add(int(i), b.token(j, b.columns-1), subject.Sealed)
 		} else if there {
-			if r.states[i] = late; b.dropHidden(j) == 0 {
+			r.states[i] = late
+			if b.dropHidden(j) == 0 {
 				r.states[i] = bare
 			}
 			r.found++
@@ -413,7 +417,8 @@ func (s *Service) readAliasTargets(ctx context.Context, r *read, req *api.Reques
 		return err
 	}
 	for j, i := range r.alias.at {
-		if r.states[i] = b.targetState(j); r.states[i] == aliased || r.states[i] == bare {
+		r.states[i] = b.targetState(j)
+		if r.states[i] == aliased || r.states[i] == bare {
 			r.found++
 		} else {
 			clear(b.ids[j][:]) // not shown, so it must not count as a canary

@@ -52,7 +52,8 @@ func (s *Service) deriveKeys(ctx context.Context, r *read, req *api.Request, ref
 		}
 		err = s.slow.Run(ctx, req, len(keys), func(i int) { s.records.DeriveSlow(&keys[i]) })
 		r.slowKeys = append(slices.Grow(r.slowKeys, maxDerivations*cloakroom.MaxSlowValues-len(r.slowKeys)), keys...) // never moves a key
-		if clear(keys); err != nil {
+		clear(keys)
+		if err != nil {
 			return err
 		}
 		current, known := r.caller.Under(s.access.Rules())

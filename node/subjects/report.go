@@ -43,7 +43,8 @@ type fieldReport struct {
 // and read. It sees the fields that a read would show, and retired ones. Restrictions do not hide them here.
 func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, reply *api.SubjectReply) error {
 	_, entry, err := r.authorize(req, "report", id)
-	if clear(entry.Subjects); err != nil {
+	clear(entry.Subjects)
+	if err != nil {
 		return err
 	}
 	rd := r.s.reads.get()

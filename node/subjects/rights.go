@@ -93,7 +93,8 @@ func (r Rights) plan(p *flags.Person, changes []api.FlagChange, entry gate.Entry
 		member := flagMembers[change.Member]
 		flag := directory.Flag{Slot: p.Slot, Token: directory.ID(first), Kind: member.kind, Since: uint32(r.s.now().Unix())}
 		if member.kind != directory.LegalHold {
-			if flag.Purpose = r.purposeNamed(p, change.Purpose); flag.Purpose == "" {
+			flag.Purpose = r.purposeNamed(p, change.Purpose)
+			if flag.Purpose == "" {
 				return cmd, nil, cloakroom.Faults{{Item: -1, Reason: "names a purpose that the schema does not declare"}}
 			}
 		}

@@ -211,7 +211,8 @@ func (x *pageSearch) take(ctx context.Context, hits []store.Position, limit int)
 			if r.states[i] == unreachable {
 				x.Skip(hits[from[i]].Shard)
 			} else if value, err = r.value(i, x.Query); value != nil && x.Query.Matches(value) {
-				if x.ids = append(x.ids, ids[i]); len(x.ids) == limit {
+				x.ids = append(x.ids, ids[i])
+				if len(x.ids) == limit {
 					taken = from[i] + 1
 				}
 			}

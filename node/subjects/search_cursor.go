@@ -42,7 +42,8 @@ func (s *Service) openCursor(r *read, f *access.Field, q *api.Search) (c searchC
 	}
 	var sum [32]byte
 	securemem.Do(func() { s.keys.RequestMAC(&sum, "search/binding", []byte(r.caller.Principal), kind, q.Text) })
-	if c.binding = [16]byte(sum[:]); q.Cursor == nil {
+	c.binding = [16]byte(sum[:])
+	if q.Cursor == nil {
 		return c, nil
 	}
 	plain := s.opaque.Open(opaqueSearch, q.Cursor)

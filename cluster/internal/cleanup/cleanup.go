@@ -88,7 +88,8 @@ func (cl *cleaner) proposeNoops(shards []*groups.Shard, reached []uint64) {
 			continue
 		}
 		before := reached[i]
-		if reached[i] = m.Replica.AppliedIndex(); reached[i] == before {
+		reached[i] = m.Replica.AppliedIndex()
+		if reached[i] == before {
 			ctx, cancel := context.WithTimeout(cl.local.Ctx, rpc.StepTimeout)
 			cl.propose(ctx, s.ShardID, []command.Command{{Kind: command.Time, Value: 1}}) //nolint:errcheck // the next check tries again
 			cancel()

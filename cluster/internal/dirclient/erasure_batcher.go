@@ -68,7 +68,8 @@ func (b *erasureBatcher) abandon(n *pendingErasure) error {
 		b.waiting = slices.DeleteFunc(b.waiting, func(other *pendingErasure) bool { return other == n })
 		return cloakroom.ErrUnavailable
 	}
-	if n.batch.abandoned++; n.batch.abandoned == len(n.batch.erasures) {
+	n.batch.abandoned++
+	if n.batch.abandoned == len(n.batch.erasures) {
 		n.batch.cancel()
 	}
 	return cloakroom.ErrOutcomeUnknown

@@ -212,7 +212,8 @@ func (ad *Admitter) checkMajorityLost(node, replica string) error {
 		if r.Node == node {
 			g.ids[r.ID] = r.ID != replica
 		}
-		if voters++; !g.ids[r.ID] {
+		voters++
+		if !g.ids[r.ID] {
 			left++
 		}
 	}

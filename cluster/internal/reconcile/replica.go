@@ -299,7 +299,8 @@ func (gr *groupReconciler) findDirectoryLeader(ctx context.Context, m *groups.Me
 		gr.leaderlessTicks = 0
 		return onNextEvent
 	}
-	if gr.leaderlessTicks++; gr.leaderlessTicks >= maxLeaderlessTicks {
+	gr.leaderlessTicks++
+	if gr.leaderlessTicks >= maxLeaderlessTicks {
 		gr.leaderlessTicks = 0
 		if errors.Is(gr.requestJoinAtVoters(ctx, m.Self), replicas.ErrReplicaLeft) && m.Self.ID == gr.listedID {
 			gr.replicas.DestroyMember(gr.g, replicas.ErrReplicaLeft)

@@ -88,7 +88,8 @@ func (rec *Reconciler) transferees(m *groups.Member, given map[string]int) (all 
 			continue
 		}
 		all = append(all, transferee{other.Identity, r.Node})
-		if cost[r.Node] = given[r.Node]; node.State == directory.Draining {
+		cost[r.Node] = given[r.Node]
+		if node.State == directory.Draining {
 			cost[r.Node] += cloakroom.MaxShards + 1
 		}
 	}

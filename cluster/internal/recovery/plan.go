@@ -56,7 +56,8 @@ func (rc *Recoverer) Plan(ctx context.Context, order Order) (*Plan, error) {
 		return nil, err
 	}
 	p.view = p.dirState.Load()
-	if p.Schema = p.view.Schema.Epoch; !p.Alone && p.view.Settings.Level == 0 {
+	p.Schema = p.view.Schema.Epoch
+	if !p.Alone && p.view.Settings.Level == 0 {
 		return nil, ErrLevelFirst
 	}
 	if err := rc.checkGone(ctx, p); err != nil {
@@ -137,7 +138,8 @@ func (rc *Recoverer) checkGone(ctx context.Context, p *Plan) error {
 		}
 		asked.Go(func() { // ends with its pings
 			if moved := *n; rc.net.MovedAddr(n.Name) != "" {
-				if moved.Address = rc.net.MovedAddr(n.Name); rc.isReachable(ctx, &moved) {
+				moved.Address = rc.net.MovedAddr(n.Name)
+				if rc.isReachable(ctx, &moved) {
 					n = &moved
 				}
 			}
@@ -197,7 +199,8 @@ func (d directoryCopy) newer(than directoryCopy) bool {
 func (rc *Recoverer) planDirectory(p *Plan) error {
 	other, err := rc.bestDirectory(p, p.order.Directory)
 	chosen := directoryCopy{Machine: rc.groups.DirState()}
-	if p.Alone = chosen.Load().Epoch == 0 || !rc.local.IsRegisteredIn(rc.local.Directory()) || !rc.directoryAnswers(); p.Alone && err == nil {
+	p.Alone = chosen.Load().Epoch == 0 || !rc.local.IsRegisteredIn(rc.local.Directory()) || !rc.directoryAnswers()
+	if p.Alone && err == nil {
 		if chosen, err = rc.bestDirectory(p, rc.local.Config.Disk.Dir); other.newer(chosen) {
 			chosen, other = other, chosen
 		}

@@ -100,7 +100,8 @@ func (rc *Recoverer) survey(ctx context.Context, shard cloakroom.ShardID, nodes 
 		if err != nil {
 			return f, cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("%s cannot say what it has of %s: %v", node, g, err))
 		}
-		if f.add(node, "", &reply); f.led {
+		f.add(node, "", &reply)
+		if f.led {
 			break
 		}
 	}
@@ -109,13 +110,15 @@ func (rc *Recoverer) survey(ctx context.Context, shard cloakroom.ShardID, nodes 
 
 // add merges the reply from one node or backup into f.
 func (f *Finding) add(node, backup string, reply *wire.CopyReply) {
-	if f.read = append(f.read, reply.Replica); reply.Votes {
+	f.read = append(f.read, reply.Replica)
+	if reply.Votes {
 		f.votes++
 	}
 	if reply.Fault != "" {
 		f.Faults = append(f.Faults, node+": "+reply.Fault)
 	}
-	if f.led = f.led || reply.Led; replicas.Newer(reply, &f.Copy) {
+	f.led = f.led || reply.Led
+	if replicas.Newer(reply, &f.Copy) {
 		f.Copy, f.Node, f.Backup = *reply, node, backup
 	}
 }
@@ -133,7 +136,8 @@ func votesOf(view *directory.View, s *directory.ShardInfo) (all int, living []di
 		if r.State == directory.Preparing {
 			continue
 		}
-		if all++; view.LogSurvives(&r) {
+		all++
+		if view.LogSurvives(&r) {
 			living = append(living, r)
 		}
 	}

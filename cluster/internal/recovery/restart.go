@@ -161,7 +161,8 @@ func (rc *Recoverer) recoverStuckRemovals(ctx context.Context, view *directory.V
 		if err != nil || f.led || unread || len(f.Faults) > 0 || f.Copy.Generation != s.Generation {
 			continue
 		}
-		if rc.stuckAt[i] = s.Changed; before != s.Changed {
+		rc.stuckAt[i] = s.Changed
+		if before != s.Changed {
 			continue // wait for a second check: it may only be an election
 		}
 		rc.local.Logger.Warn("a removal cannot be committed: the shard goes on from the newest log of its majority", "shard", s.ID, "node", f.Node)

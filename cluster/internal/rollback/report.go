@@ -114,7 +114,8 @@ func (r *diskReporter) raiseBootIfDue(ctx context.Context) error {
 	}
 	term, decisions, now := m.Replica.Term(), m.DirState.Decisions(), r.local.Ticks()
 	step := int64(bootRaiseInterval / local.TickInterval)
-	if r.wrote = r.groups.Wrote.Swap(false) || r.wrote; r.wrote && r.local.Directory().Settings.RecoveryMode == directory.Continuous {
+	r.wrote = r.groups.Wrote.Swap(false) || r.wrote
+	if r.wrote && r.local.Directory().Settings.RecoveryMode == directory.Continuous {
 		step = bootRaiseTicks
 	}
 	if term == r.term && decisions == r.decisions && now-r.raisedAt < step {

@@ -279,7 +279,8 @@ func (cp *Comparer) stopIfFollowing(rollback *wire.Rollback) {
 // this node's participation in the directory.
 func (cp *Comparer) stop(reason func(*history.History) *wire.Rollback) {
 	cp.local.NoteInHistory(func(h *history.History) {
-		if h.Stopped = reason(h); h.Stopped != nil {
+		h.Stopped = reason(h)
+		if h.Stopped != nil {
 			cp.local.Logger.Error("this node does not serve: 'cloakroom health' says what to do", "reason", h.Stopped.String())
 		}
 	})

@@ -52,7 +52,8 @@ func (rt *Router) LiveHolder(g *groups.Group, n int) string {
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
 		if r.Node != rt.local.Name && r.State != directory.Leaving && rt.tracker.Alive(r.Node) {
-			if n--; n < 0 {
+			n--
+			if n < 0 {
 				return r.Node
 			}
 		}

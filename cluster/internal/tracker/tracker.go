@@ -71,7 +71,8 @@ func (tr *Tracker) RecordReply(node string, asked Usage, questions []confirm.Que
 	if said == nil {
 		return
 	}
-	if v.diskFull = said.DiskFull; said.Limit > 0 {
+	v.diskFull = said.DiskFull
+	if said.Limit > 0 {
 		v.free, v.limit, v.usageAtPoll = said.Free, said.Limit, asked
 	}
 	for i := range min(len(questions), len(said.Yes)) {

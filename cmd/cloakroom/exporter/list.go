@@ -51,7 +51,8 @@ func OpenList(src io.Reader) (*List, error) {
 		return l, nil
 	}
 	for _, name := range []string{rows.PseudonymColumn, "id"} {
-		if l.id = slices.IndexFunc(cells, func(cell []byte) bool { return rows.Fold(string(cell)) == name }); l.id < 0 {
+		l.id = slices.IndexFunc(cells, func(cell []byte) bool { return rows.Fold(string(cell)) == name })
+		if l.id < 0 {
 			continue
 		}
 		if l.width > 1 {

@@ -48,7 +48,8 @@ func (imp *Importer) identify(row *rows.Row, it *item) (reason string) {
 		if reason := checkKey(row.Key); reason != "" {
 			return reason
 		}
-		if d, it.id, it.inMap = j.find(row); !it.inMap {
+		d, it.id, it.inMap = j.find(row)
+		if !it.inMap {
 			it.id = j.derivePseudonym(row.Key)
 		}
 		if !it.inMap && rows.Rounded(row.Key) {

@@ -62,7 +62,8 @@ func (s *sender) screen(ctx context.Context, b *batch) ([]item, error) {
 		}
 		switch reason := refusedStates[state]; {
 		case reason != "":
-			if imp.reject(rows.Fault{Line: it.line, Reason: reason}); imp.cfg.Strict {
+			imp.reject(rows.Fault{Line: it.line, Reason: reason})
+			if imp.cfg.Strict {
 				return nil, ErrStrict
 			}
 		case it.inMap && state == cloakroom.StateErased:

@@ -40,7 +40,8 @@ func (t *table) setCell(s *slot, cell []byte) {
 	case cell[0] == '=' && n > 2 && cell[1] == '"' && bytes.IndexByte(cell[2:], '"') == n-3:
 		cell = cell[2 : n-1]
 	}
-	if t.setText(s, cell); len(s.value) == 0 {
+	t.setText(s, cell)
+	if len(s.value) == 0 {
 		return
 	}
 	if bytes.HasSuffix(cell, []byte(".0")) && !s.json && floated.Match(cell) {

@@ -26,7 +26,8 @@ func (f *File) examineJSON() error {
 	lines := path == nil && f.hasLines()
 	open := func(raw io.Reader) *objects {
 		c := f.jsonSplitter(raw)
-		if c.path = path; lines {
+		c.path = path
+		if lines {
 			return newObjects(&f.cfg, c.nextLine)
 		}
 		return newObjects(&f.cfg, c.nextValue)
@@ -74,7 +75,8 @@ func (f *File) findList() string {
 		}
 	}
 	if c.peek() == '}' {
-		if c.consume(1); c.peek() != 0 {
+		c.consume(1)
+		if c.peek() != 0 {
 			return ""
 		}
 	}

@@ -23,7 +23,8 @@ func (e *extent) scan(text []byte) (n int, ended bool) {
 		case e.escaped:
 			e.escaped = false
 		case e.inString:
-			if e.escaped, e.inString = c == '\\', c != '"'; !e.inString && e.depth == 0 {
+			e.escaped, e.inString = c == '\\', c != '"'
+			if !e.inString && e.depth == 0 {
 				return i + 1, true
 			}
 		case c == '"':
@@ -33,7 +34,8 @@ func (e *extent) scan(text []byte) (n int, ended bool) {
 		case e.depth == 0 && (c == '}' || c == ']' || isSeparator(c)):
 			return i, true
 		case c == '}' || c == ']':
-			if e.depth--; e.depth == 0 {
+			e.depth--
+			if e.depth == 0 {
 				return i + 1, true
 			}
 		}

@@ -16,7 +16,8 @@ type laterHeaders struct {
 func newLaterHeaders(names []string, needed string) *laterHeaders {
 	l := &laterHeaders{known: map[string]bool{}, needed: Fold(needed)}
 	for _, name := range names {
-		if l.names = append(l.names, Fold(name)); name != "" {
+		l.names = append(l.names, Fold(name))
+		if name != "" {
 			l.known[Fold(name)], l.ends[name[0]|0x20][name[len(name)-1]|0x20] = true, true
 		}
 	}

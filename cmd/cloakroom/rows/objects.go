@@ -190,7 +190,8 @@ func (r *objects) setJSON(s *slot, value []byte, row *Row) {
 		from := len(r.text)
 		r.text = slices.Grow(r.text, len(value))[:from+len(value)]
 		text := unquote(r.text[from:from], value)
-		if r.setText(s, trim(text)); s == r.key {
+		r.setText(s, trim(text))
+		if s == r.key {
 			row.WrittenKey = text
 		} else if s.json && len(s.value) > 0 {
 			s.value, s.raw = value, true

@@ -42,7 +42,8 @@ func (f *File) examineDelimited(slashes *backslashStats) error {
 		return errors.New("the file looks like JSON with other text before it: remove that text")
 	}
 	if f.cfg.Backslash == 0 {
-		if f.cfg.Backslash = slashes.meaning(f.cfg.Comma); f.cfg.Backslash == BackslashEscape {
+		f.cfg.Backslash = slashes.meaning(f.cfg.Comma)
+		if f.cfg.Backslash == BackslashEscape {
 			f.cfg.Note("Backslashes are read as the escapes of MySQL or PostgreSQL. --backslash text keeps them.")
 		}
 	}
@@ -123,7 +124,8 @@ func (t *table) Next(row *Row) error {
 	t.text = t.text[:0]
 	sheet, _ := t.src.(*sheet)
 	for i, s := range t.slots {
-		if t.setCell(s, cells[t.columns[i]]); sheet != nil && len(s.value) > 0 {
+		t.setCell(s, cells[t.columns[i]])
+		if sheet != nil && len(s.value) > 0 {
 			s.bad = cmp.Or(sheet.fault(t.columns[i]), s.bad)
 		}
 	}

@@ -64,7 +64,8 @@ func (r *Runbook) Take(t testing.TB, heading string, n int) Block {
 		if b.Heading != heading {
 			continue
 		}
-		if n--; n == 0 {
+		n--
+		if n == 0 {
 			b.taken = true
 			return *b
 		}

@@ -66,6 +66,37 @@ func noInit(t *Tree, report func(string, int, string)) {
 	}
 }
 
+// ifHeader reports an if statement whose header hides a change: it calls a function for its effect, or assigns to
+// a field or an element. A call whose last result goes to a variable, such as err, is the usual form and allowed.
+func ifHeader(t *Tree, report func(string, int, string)) {
+	for _, f := range t.goFiles(false) {
+		ast.Inspect(f.AST, func(n ast.Node) bool {
+			var list []ast.Stmt
+			switch n := n.(type) {
+			case *ast.BlockStmt:
+				list = n.List
+			case *ast.CaseClause:
+				list = n.Body
+			}
+			for _, stmt := range list {
+				if s, ok := stmt.(*ast.IfStmt); ok && s.Init != nil && hidesChange(s.Init) {
+					report(f.Path, t.line(s), "put the statement on its own line before the if")
+				}
+			}
+			return true
+		})
+	}
+}
+
+func hidesChange(init ast.Stmt) bool {
+	a, assigns := init.(*ast.AssignStmt)
+	if !assigns {
+		return true
+	}
+	isField := func(e ast.Expr) bool { _, variable := e.(*ast.Ident); return !variable }
+	return slices.ContainsFunc(a.Lhs, isField) && (len(a.Rhs) > 1 || isField(a.Lhs[len(a.Lhs)-1]))
+}
+
 func noSleep(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(true) {
 		if !f.Test {

@@ -152,6 +152,7 @@ func All() []Rule {
 		{"cluster-config", clusterConfig},
 		{"go-statement", goStatement},
 		{"init", noInit},
+		{"if-header", ifHeader},
 		{"sleep", noSleep},
 		{"seed-corpus", seedCorpus},
 		{"left-open", leftOpen},

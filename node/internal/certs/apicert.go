@@ -71,7 +71,8 @@ func (m *Manager) renewAPICertificate(ring *keyring.Keyring) error {
 	if err != nil {
 		return err
 	}
-	if m.api.Store(api); m.node.Folder == nil {
+	m.api.Store(api)
+	if m.node.Folder == nil {
 		return nil
 	}
 	if err := m.node.Folder.SaveAPICertificate(chainText(leaf, root.Raw)); err != nil {

@@ -63,7 +63,8 @@ const (
 func (e *Entry) Authorize(grant *policy.Grant, budgets []directory.Budget, r *policy.Request, now int64) (policy.Decision, error) {
 	r.HasActor = len(e.ActorText) > 0
 	decision, err := policy.Decide(grant, r, now)
-	if e.Denial = (policy.Denial{}); err != nil {
+	e.Denial = (policy.Denial{})
+	if err != nil {
 		e.Denial = policy.Explain(grant, r, now)
 	}
 	e.action, e.budgets = r.Action, budgets
@@ -83,7 +84,8 @@ func (g *Gate) Record(ctx context.Context, e *Entry, shown, targets []cloakroom.
 	if err := g.admit(ctx, e, shown); err != nil {
 		return err
 	}
-	if e.Outcome = outcomeOK; !e.fields {
+	e.Outcome = outcomeOK
+	if !e.fields {
 		return g.write(context.Background(), e)
 	}
 	if err := g.encryptActor(e); err != nil {

@@ -129,7 +129,8 @@ func (t *Taker) logWaiting(w *waitLog) {
 	switch r := t.refusal.Load(); {
 	case t.node.Stage.Get() != stage.Sealed:
 	case r == nil:
-		if w.alone++; w.alone == warnAfterRounds {
+		w.alone++
+		if w.alone == warnAfterRounds {
 			t.node.Logger.Warn("this node is sealed and waits for its keys: another node gives them as soon as it has them; if all nodes stood still, give one of them the shares with 'cloakroom unseal'",
 				"asked", strings.Join(t.book.Others(), ", "))
 		}

@@ -153,7 +153,8 @@ func (c *Client) PresentToken(ctx context.Context) error {
 		if refusal == nil && ctx.Err() != nil {
 			refusal = c.refusal.Load() // this round was cut short
 		}
-		if c.refusal.Store(refusal); refusal != nil {
+		c.refusal.Store(refusal)
+		if refusal != nil {
 			faults = []error{refusal} // a refusal says more than the failed dials
 		}
 		if why := withoutDigits(errors.Join(faults...)); why != logged {

@@ -103,7 +103,8 @@ func ParseToken(text []byte) (*Token, error) {
 	}
 	t := &Token{Cluster: [16]byte(body), Pin: [32]byte(body[16:]), Ticket: [SecretBytes]byte(body[56:]), Secret: [SecretBytes]byte(body[88:])}
 	expires := int64(binary.BigEndian.Uint64(body[48:]))
-	if t.Expires = time.Unix(expires, 0); expires < 0 {
+	t.Expires = time.Unix(expires, 0)
+	if expires < 0 {
 		return nil, ErrToken
 	}
 	if t.Addresses, err = parseAddresses(int(body[tokenHead-1]), body[tokenHead:]); err != nil {

@@ -119,7 +119,8 @@ func (q *Query) collect(s *shardIndex, field int, after cloakroom.Token, most in
 			q.candidates = append(q.candidates, g.token(row))
 		}
 	}
-	if q.candidates = sortedSet(q.candidates); bound != nil {
+	q.candidates = sortedSet(q.candidates)
+	if bound != nil {
 		last, _ := slices.BinarySearchFunc(q.candidates, *bound, compareTokens)
 		q.candidates = q.candidates[:last+1]
 	}
@@ -136,13 +137,15 @@ func (q *Query) collectRows(g *segment, f *fieldIndex, from, most int) (last int
 	store := &q.index.store
 	securemem.Do(func() {
 		if q.field.Partial {
-			if q.rows = store.appendContaining(q.rows, &f.columns, g.rows(), q.columns, from, most, &q.workspace); len(q.rows) == most {
+			q.rows = store.appendContaining(q.rows, &f.columns, g.rows(), q.columns, from, most, &q.workspace)
+			if len(q.rows) == most {
 				last = q.rows[most-1]
 			}
 		}
 		for _, hash := range q.hashes {
 			before := len(q.rows)
-			if q.rows = store.appendEqual(q.rows, &f.hashes, hash, from, most, &q.workspace); len(q.rows)-before == most {
+			q.rows = store.appendEqual(q.rows, &f.hashes, hash, from, most, &q.workspace)
+			if len(q.rows)-before == most {
 				if row := q.rows[len(q.rows)-1]; last < 0 || row < last {
 					last = row
 				}
@@ -164,7 +167,8 @@ func (q *Query) check(replica Replica, page *Page, limit int) error {
 		if err != nil {
 			return err
 		}
-		if page.Last = some[len(some)-1]; len(page.Hits) == limit {
+		page.Last = some[len(some)-1]
+		if len(page.Hits) == limit {
 			page.Last = page.Hits[limit-1]
 			page.Done = page.Done && page.Last == q.candidates[len(q.candidates)-1]
 			return nil

@@ -46,7 +46,8 @@ func (q *Queue) Reset() {
 }
 
 func (q *Queue) stop() {
-	if q.tokens = nil; q.Active() {
+	q.tokens = nil
+	if q.Active() {
 		q.epoch.Add(1)
 	}
 }

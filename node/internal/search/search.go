@@ -133,7 +133,8 @@ func (x *Index) Progress(f Field) (p Progress) {
 		}
 		s := &x.shards[id]
 		s.mu.RLock()
-		if p.Shards++; x.position(id, f) >= 0 {
+		p.Shards++
+		if x.position(id, f) >= 0 {
 			p.Indexed++
 		}
 		p.NoMemory = p.NoMemory || s.noMemory

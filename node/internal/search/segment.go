@@ -103,7 +103,8 @@ func (x *Index) buildField(ctx context.Context, replica Replica, f Field, subjec
 		first, end := b*shape.rows, min((b+1)*shape.rows, len(subjects))
 		for from := first; from < end; from += readBatch {
 			err := w.eachValue(replica, subjects[from:min(from+readBatch, end)], func(i int, value []byte) {
-				if entries[from+i] = entryOf(w.Hash(value), from+i); f.Partial {
+				entries[from+i] = entryOf(w.Hash(value), from+i)
+				if f.Partial {
 					block.add(from+i-first, w.LooseForm(value), x.grams)
 				}
 			})

@@ -118,7 +118,8 @@ func onlyLiving(replica Replica, tokens []cloakroom.Token) ([]cloakroom.Token, e
 func (x *Index) replace(s *shardIndex, keep int, built *segment, change func()) {
 	s.mu.Lock()
 	old := slices.Clone(s.segments[keep:])
-	if s.segments = slices.Delete(s.segments, keep, len(s.segments)); built != nil {
+	s.segments = slices.Delete(s.segments, keep, len(s.segments))
+	if built != nil {
 		s.segments = append(s.segments, built)
 	}
 	change()

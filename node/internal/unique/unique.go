@@ -111,7 +111,8 @@ func endRivals(ctx context.Context, store Store, claims []*Claim) error {
 // removed. The lower shard has priority, so two writers never wait for each other. first marks the first read,
 // and late a read after rivalTimeout.
 func (c *Claim) updateRivals(remove, found []Reservation, first, late bool) []Reservation {
-	if c.held = slices.Contains(found, c.Reservation); first {
+	c.held = slices.Contains(found, c.Reservation)
+	if first {
 		c.rivals = slices.Clone(found)
 	}
 	c.rivals = slices.DeleteFunc(c.rivals, func(r Reservation) bool {

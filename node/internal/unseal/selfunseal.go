@@ -65,7 +65,8 @@ func (u *Unsealer) readShareFiles() error {
 			return err
 		}
 		twice := slices.ContainsFunc(o.list, func(other ownShare) bool { return other.number == own.number })
-		if o.list = append(o.list, own); twice {
+		o.list = append(o.list, own)
+		if twice {
 			return &ShareFileError{path, fmt.Errorf("another file holds share %d too", own.number)}
 		}
 	}
@@ -129,7 +130,8 @@ func (u *Unsealer) UnsealWithFiles(ctx context.Context) bool {
 	if u.own.failed {
 		return false
 	}
-	if u.own.failed = u.node.Folder.Removed(); u.own.failed {
+	u.own.failed = u.node.Folder.Removed()
+	if u.own.failed {
 		u.node.Logger.Warn("this node was removed from the cluster, so it does not unseal itself")
 		return false
 	}
@@ -144,7 +146,8 @@ func (u *Unsealer) UnsealWithFiles(ctx context.Context) bool {
 		err = u.openWith(ctx, seed, "share files")
 	}
 	// The audit log reports its own trouble, and may recover. The next round tries again.
-	if u.own.failed = err != nil && !errors.Is(err, cloakroom.ErrAuditUnavailable); u.own.failed {
+	u.own.failed = err != nil && !errors.Is(err, cloakroom.ErrAuditUnavailable)
+	if u.own.failed {
 		u.node.Logger.Error("this node cannot unseal itself, and waits for the keys from another", "error", err)
 	}
 	return err == nil

@@ -157,7 +157,8 @@ a second person's approval. Principals list shows the budgets and what was used.
 func usedCell(used []client.BudgetUse) string {
 	cells := make([]string, len(used))
 	for i, u := range used {
-		if cells[i] = fmt.Sprint(u.People); u.Reserved > 0 {
+		cells[i] = fmt.Sprint(u.People)
+		if u.Reserved > 0 {
 			cells[i] += fmt.Sprintf("+%d reserved", u.Reserved)
 		}
 	}

@@ -157,7 +157,8 @@ func showSeen(ctx context.Context, env *cli.Env, server *client.Client, q client
 				gaps = append(gaps, gap)
 			}
 		}
-		if q.After = page.Next; q.After == "" {
+		q.After = page.Next
+		if q.After == "" {
 			return incomplete(gaps)
 		}
 	}

@@ -56,7 +56,8 @@ func (env *Env) UntilSignal() context.Context {
 	}
 	go func() { // ends with the process
 		first := <-env.signals
-		if cancel(); env.shortLived.Load() {
+		cancel()
+		if env.shortLived.Load() {
 			time.AfterFunc(stopTimeout, func() { die(first) })
 		}
 		second := <-env.signals

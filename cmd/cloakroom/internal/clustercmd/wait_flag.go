@@ -96,7 +96,8 @@ func (w *waitFlag) repeat(ctx context.Context, progress io.Writer, ask func(cont
 		}
 		inRow := map[string]int{}
 		for _, line := range open {
-			if inRow[line] = before[line] + 1; inRow[line] == showAfter {
+			inRow[line] = before[line] + 1
+			if inRow[line] == showAfter {
 				fmt.Fprintf(progress, "waiting: %s\n", output.Printable(line))
 			}
 		}

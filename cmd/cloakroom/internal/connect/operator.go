@@ -122,7 +122,8 @@ func (d *Dialer) pinAPIServer(cfg *client.Config) error {
 	if d.Fingerprint != "" {
 		return d.pinServer(context.Background(), cfg)
 	}
-	if cfg.Peer = known.LocalPeer(host); cfg.Peer != nil || cfg.Addr == host && address.IsLoopback(host) {
+	cfg.Peer = known.LocalPeer(host)
+	if cfg.Peer != nil || cfg.Addr == host && address.IsLoopback(host) {
 		return nil
 	}
 	servers, err := known.Read()

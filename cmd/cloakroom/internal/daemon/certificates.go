@@ -118,7 +118,8 @@ func (c *certReloader) reloadIfChanged(log *slog.Logger) {
 	if changed, err := c.replace(log); changed {
 		log.Info("the API uses a renewed certificate", "file", c.cert, "expires", dates.Stamp(c.now.Load().Leaf.NotAfter))
 	} else if err != nil {
-		if c.failures++; c.failures == maxCertFailures {
+		c.failures++
+		if c.failures == maxCertFailures {
 			log.Error(msgCertificateKept, "error", err)
 		}
 	}

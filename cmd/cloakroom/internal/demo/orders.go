@@ -120,7 +120,8 @@ func (s *Shop) arrange(r *http.Request, l *orderList, customers []cloakroom.Pseu
 	if len(found.Unavailable) > 0 {
 		return cloakroom.ErrUnavailable
 	}
-	if l.Searched = a.Contains != ""; l.Searched {
+	l.Searched = a.Contains != ""
+	if l.Searched {
 		l.Rows = slices.DeleteFunc(l.Rows, func(o order) bool { return !slices.Contains(found.IDs, o.Customer) })
 	}
 	if a.Order != "" {

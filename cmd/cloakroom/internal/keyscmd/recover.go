@@ -101,7 +101,8 @@ func requestRecovery(ctx context.Context, env *cli.Env, server *client.Client, f
 		return err
 	}
 	given, err := server.OrderRecovery(ctx, f.order, share)
-	if clear(share); err != nil {
+	clear(share)
+	if err != nil {
 		return err
 	}
 	if given.Anew {

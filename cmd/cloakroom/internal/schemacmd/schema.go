@@ -77,7 +77,8 @@ func runApply(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path st
 	if err != nil {
 		return err
 	}
-	if printPreview(env.Err, preview); uncounted != nil {
+	printPreview(env.Err, preview)
+	if uncounted != nil {
 		fmt.Fprintf(env.Err, "warning: the values that this change retires or ends early were not counted: %v\n", uncounted)
 	}
 	return printSchema(env, document)

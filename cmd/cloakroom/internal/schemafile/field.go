@@ -67,7 +67,8 @@ func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
 	text := scalar(value)
 	switch key {
 	case "name":
-		if f.Name = text; !cloakroom.ValidName(text) || strings.ContainsAny(text, ".-") {
+		f.Name = text
+		if !cloakroom.ValidName(text) || strings.ContainsAny(text, ".-") {
 			err = errors.New("want lower-case letters, digits and _, a letter first")
 		}
 	case "type":

@@ -80,7 +80,8 @@ func Replace(path string, mode fs.FileMode, content []byte) error {
 }
 
 func start(f *File, mode fs.FileMode) (_ *File, err error) {
-	if f.file = openUnnamed(folderOf(f.path)); f.file == nil {
+	f.file = openUnnamed(folderOf(f.path))
+	if f.file == nil {
 		f.temp = hiddenName(f.path)
 		if f.file, err = os.OpenFile(f.temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
 			return nil, pathError(f.path, err)

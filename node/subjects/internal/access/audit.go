@@ -21,7 +21,8 @@ func NewEntry(req *api.Request, name string) gate.Entry {
 	req.Recorded = true // the caller of NewEntry writes the entry before it answers
 	entry := gate.Entry{Entry: audit.Entry{RequestID: req.ID, Trace: req.Trace, Action: name}, ActorText: req.Actor}
 	if c, known := req.Caller.(*Caller); known {
-		if entry.Principal = c.Principal; c.Browser != nil {
+		entry.Principal = c.Principal
+		if c.Browser != nil {
 			entry.Target = targetBrowser
 		}
 	}

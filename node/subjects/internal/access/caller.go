@@ -50,7 +50,8 @@ func grantOf(g *directory.Grant, purposes map[string]int) policy.Grant {
 	if g.AllDomains {
 		grant.Domains = policy.AllDomains()
 	}
-	if grant.Issuers = policy.NewIssuers(g.Issuers...); g.AllIssuers {
+	grant.Issuers = policy.NewIssuers(g.Issuers...)
+	if g.AllIssuers {
 		grant.Issuers = policy.AllIssuers()
 	}
 	grant.Form, _ = policy.ParseForm([]byte(g.Form))
@@ -97,7 +98,8 @@ func (c *Caller) applyStrict(view *directory.View, p *directory.Principal) {
 	if !view.Settings.Strict {
 		return
 	}
-	if c.AddsOnly = view.MadeAlone(p); c.AddsOnly {
+	c.AddsOnly = view.MadeAlone(p)
+	if c.AddsOnly {
 		c.Grant.Actions &^= actions.NewSet(policy.Update, policy.Erase)
 		c.Grant.Issuers = policy.NewIssuers()
 	}
@@ -131,7 +133,8 @@ func (c *Caller) Narrow(g *browsergrant.Grant) *Caller {
 	narrowed := *c
 	narrowed.Browser = g
 	grant := &narrowed.Grant
-	if grant.Actions &= actions.NewSet(g.Kind.Action()); !c.Grant.Actions.Has(policy.Delegate) {
+	grant.Actions &= actions.NewSet(g.Kind.Action())
+	if !c.Grant.Actions.Has(policy.Delegate) {
 		grant.Actions = 0
 	}
 	grant.Fields, grant.Form = grant.Fields.And(g.Fields), min(grant.Form, g.Form)

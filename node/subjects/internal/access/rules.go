@@ -40,7 +40,8 @@ func compile(view *directory.View) *Rules {
 	byPurpose := make(map[string]policy.Fields)
 	for i := range view.Schema.Fields {
 		f := &Field{Field: view.Schema.Fields[i]}
-		if f.Slow = f.Protection == directory.Slow; f.Retired {
+		f.Slow = f.Protection == directory.Slow
+		if f.Retired {
 			f.Name = retiredName(view.Schema, &f.Field)
 		}
 		f.QuotedName = api.AppendName(nil, []byte(f.Name))

@@ -38,7 +38,8 @@ func (l *Limiter) Admit(grant [16]byte, cmd bool, now time.Duration) error {
 		l.newer, l.old, l.begun = map[[16]byte]time.Duration{}, l.newer, now
 	}
 	full := max(l.newer[grant], l.old[grant], now)
-	if l.newer[grant] = full; full+interval > now+burst*interval {
+	l.newer[grant] = full
+	if full+interval > now+burst*interval {
 		return refusal
 	}
 	l.newer[grant] = full + interval

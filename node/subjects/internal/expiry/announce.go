@@ -63,7 +63,8 @@ func (a *Announcer) round(ctx context.Context, shard cloakroom.ShardID) error {
 		}
 	}
 	if !walk.running {
-		if walk.from, walk.running = list.beginWalk(now); !walk.running {
+		walk.from, walk.running = list.beginWalk(now)
+		if !walk.running {
 			return nil
 		}
 	}

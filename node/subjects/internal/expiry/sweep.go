@@ -168,7 +168,8 @@ func (s *Sweeper) LinkShard(ctx context.Context, shard cloakroom.ShardID) error 
 	for some := range slices.Chunk(people, store.BatchSize) {
 		ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 		err := s.Flags.Link(ctx, some...)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return err
 		}
 	}

@@ -27,7 +27,8 @@ func (m *Manager) Held(p *Person) bool {
 func (m *Manager) CopyHold(ctx context.Context, p *Person) (command.Result, error) {
 	for range store.MaxRetries {
 		c := command.Command{Kind: command.Hold}
-		if p.Record.Held = m.Held(p); p.Record.Held {
+		p.Record.Held = m.Held(p)
+		if p.Record.Held {
 			c.Value = 1
 		}
 		result, err := m.proposeToAll(ctx, p, c)

@@ -88,7 +88,8 @@ func (s *Searcher) ServeSearch(ctx context.Context, body []byte) ([]byte, error)
 		return nil, err
 	}
 	defer query.Close()
-	if securemem.Do(func() { err = request.open(query) }); err != nil {
+	securemem.Do(func() { err = request.open(query) })
+	if err != nil {
 		return nil, err
 	}
 	var local []*searchPart

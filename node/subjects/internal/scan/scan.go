@@ -151,7 +151,8 @@ func findLocal(ctx context.Context, query *search.Query, parts []*searchPart, li
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
 	for _, p := range parts {
-		if p.Failed, p.Building = false, false; limit <= 0 {
+		p.Failed, p.Building = false, false
+		if limit <= 0 {
 			continue
 		}
 		page, err := query.Find(ctx, p.Shard, p.Last, limit)
@@ -159,7 +160,8 @@ func findLocal(ctx context.Context, query *search.Query, parts []*searchPart, li
 			p.Failed, p.Building = true, errors.Is(err, search.ErrBuilding)
 			continue
 		}
-		if p.Page, limit = page, limit-len(page.Hits); !page.Done {
+		p.Page, limit = page, limit-len(page.Hits)
+		if !page.Done {
 			limit = 0
 		}
 	}

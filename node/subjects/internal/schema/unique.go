@@ -36,7 +36,8 @@ func (s *Manager) refuseDuplicates(ctx context.Context, change *directory.SetSch
 		if int(f.Number) < len(rules.ByNumber) && f.Number != 0 {
 			old = rules.ByNumber[f.Number]
 		}
-		if f.Unchecked = f.Unique && !f.Retired && old != nil && (!old.Unique || old.Unchecked || old.Retired); !f.Unchecked {
+		f.Unchecked = f.Unique && !f.Retired && old != nil && (!old.Unique || old.Unchecked || old.Retired)
+		if !f.Unchecked {
 			continue
 		}
 		if reason, err := s.duplicates(ctx, rules, old); err != nil {
@@ -69,7 +70,8 @@ func (s *Manager) confirmUnique(ctx context.Context) error {
 		if err != nil {
 			return cloakroom.Because(cloakroom.ErrOutcomeUnknown, "the schema is in force, but a unique field is not checked for duplicates: send the schema again")
 		}
-		if f.Unchecked, f.Unique = false, reason == ""; reason != "" {
+		f.Unchecked, f.Unique = false, reason == ""
+		if reason != "" {
 			faults = append(faults, cloakroom.Fault{Item: -1, Field: f.Name, Reason: reason + "; the rest of the change is in force"})
 		}
 	}
@@ -96,7 +98,8 @@ func (s *Manager) duplicates(ctx context.Context, rules *access.Rules, f *access
 	values, people := 0, 0
 	for i := 1; i < len(hashes); i++ {
 		if hashes[i] == hashes[i-1] {
-			if people++; i == 1 || hashes[i] != hashes[i-2] {
+			people++
+			if i == 1 || hashes[i] != hashes[i-2] {
 				values, people = values+1, people+1
 			}
 		}
@@ -116,7 +119,8 @@ func (s *Manager) appendHashes(ctx context.Context, hashes []uint64, shard cloak
 		if err == nil && len(tokens) > 0 {
 			err = k.Read(step, s.Store, shard, cloakroom.Linearizable, tokens)
 		}
-		if cancel(); err != nil || len(tokens) == 0 {
+		cancel()
+		if err != nil || len(tokens) == 0 {
 			return hashes, err
 		}
 		after, hashes = tokens[len(tokens)-1], slices.Grow(hashes, len(tokens))

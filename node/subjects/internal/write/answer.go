@@ -38,13 +38,18 @@ func (w *write) answer(ctx context.Context, err error) error {
 	}
 	for i := range w.results {
 		result := &w.results[i]
-		if result.Version = w.Store.VersionIn(w.drafts[i].domain, result.Version); result.Err != nil {
+		result.Version = w.Store.VersionIn(w.drafts[i].domain, result.Version)
+		if result.Err != nil {
 			w.entry.Missing++
-		} else if w.entry.Found++; err == nil {
+			continue
+		}
+		w.entry.Found++
+		if err == nil {
 			w.entry.Subjects = append(w.entry.Subjects, result.ID)
 		}
 	}
-	if w.FieldNames = w.entry.Fields; w.retry {
+	w.FieldNames = w.entry.Fields
+	if w.retry {
 		w.FieldNames = w.rules.Names(w.named)
 	}
 	opaque.Codec{Keys: w.Keys}.SetReplyIndex(w.req, w.at)

@@ -48,7 +48,8 @@ func (w *write) renewal() (command.Command, error) {
 		}
 		v.header, v.replaces = old, true
 		h := w.headerOf(&w.items[0], &v, now)
-		if h.Domain = old.Domain; !worthRenewing(f, &h, &old) {
+		h.Domain = old.Domain
+		if !worthRenewing(f, &h, &old) {
 			continue
 		}
 		token, err := w.Records.Token(f.Number, d.id)

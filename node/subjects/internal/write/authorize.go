@@ -57,7 +57,8 @@ func (w *write) lookUpFields(i int) (named policy.Fields) {
 		if f == nil && v.Kind == api.Null && w.Action == policy.Update {
 			f = w.rules.RetiredField(v.Name)
 		}
-		if w.drafts[i].values[j].field = f; f != nil {
+		w.drafts[i].values[j].field = f
+		if f != nil {
 			named.Add(f.Number)
 			w.named.Add(f.Number)
 		}

@@ -53,7 +53,8 @@ func (w *write) readOldHeaders(ctx context.Context) error {
 	var next [cloakroom.MaxShards]int // position in the records
 	at := 0
 	for _, p := range m.parts {
-		if next[p.Shard], at = at, at+len(p.Tokens); p.Err != nil {
+		next[p.Shard], at = at, at+len(p.Tokens)
+		if p.Err != nil {
 			w.noteUnread(p.Shard, p.Err)
 		}
 	}
@@ -78,7 +79,8 @@ func (m *headerScratch) ask(w *write) error {
 	for i := range w.drafts {
 		d := &w.drafts[i]
 		for j := range d.values {
-			if d.values[j].replaces = false; !w.replaces(i) {
+			d.values[j].replaces = false
+			if !w.replaces(i) {
 				continue
 			}
 			token, err := w.space.token(w.Records, d.values[j].field.Number, i)

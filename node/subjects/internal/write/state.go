@@ -53,7 +53,8 @@ func (wr *Writer) begin(req *api.Request, op *Operation, items []api.Deposit, re
 	c := req.Caller.(*access.Caller)
 	w := &write{Writer: wr, Operation: op, req: req, caller: c, rules: c.Rules, entry: access.NewEntry(req, string(op.Action)),
 		items: items, results: results, space: wr.workspaces.get()}
-	if w.entry.Asked = len(items); op.Source != nil {
+	w.entry.Asked = len(items)
+	if op.Source != nil {
 		w.person = new(person)
 	}
 	return w
@@ -87,7 +88,7 @@ type draft struct {
 
 // value is the state of one field of an item.
 type value struct {
-	field    *access.Field // set by [Write.Authorize]
+	field    *access.Field // set by [write.authorize]
 	header   record.Header // first of the replaced value; after [write.draft], of the new one
 	replaces bool          // an unexpired value is being replaced
 }

@@ -101,7 +101,8 @@ func (x *reserver) eachField(ctx context.Context, visit func(f *access.Field, qu
 			return err
 		}
 		err = visit(f, query)
-		if query.Close(); err != nil {
+		query.Close()
+		if err != nil {
 			return err
 		}
 	}
@@ -164,7 +165,8 @@ func (x *reserver) keepIfUnchanged(v *uniqueValue, query *search.Query, head, se
 	if err != nil || x.w.Records.ValueToken(v.field.Number, query.ExactForm(value)) != v.token {
 		return err
 	}
-	if v.value = nil; !expects {
+	v.value = nil
+	if !expects {
 		d.command.Flags, d.command.Expected, d.guarded = d.command.Flags|command.HasExpected, subject.Version, true
 	}
 	return nil

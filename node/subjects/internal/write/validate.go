@@ -58,7 +58,8 @@ func (w *write) checkSlowCount(faults cloakroom.Faults) cloakroom.Faults {
 			if v.field == nil || !v.field.Slow || w.items[i].Fields[j].Kind == api.Null {
 				continue
 			}
-			if count++; count > cloakroom.MaxSlowValues {
+			count++
+			if count > cloakroom.MaxSlowValues {
 				return append(faults, slow.TooMany(v.field.Name))
 			}
 		}
