@@ -12,13 +12,13 @@ import (
 	"cloakroom/node"
 )
 
-// withActorBudget adds a service that must name its actors, who each get that many people in an hour.
-func withActorBudget(each, all int) func(*node.Config) {
+// withActorBudget adds a service that must name its actors. The budgets are in people per hour.
+func withActorBudget(perActor, total int) func(*node.Config) {
 	return func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "ward", Token: []byte("token-ward"), Grant: directory.Grant{
 			Actions: []directory.Action{directory.Resolve, directory.Read, directory.Deposit, directory.Update, directory.Erase, directory.Rights, directory.SchemaRead},
 			Form:    directory.FormPlain, AllFields: true, AllDomains: true, AllIssuers: true, RequireActor: true,
-			Budgets: []directory.Budget{{People: all, Seconds: 3600}}, ActorBudgets: []directory.Budget{{People: each, Seconds: 3600}}}})
+			Budgets: []directory.Budget{{People: total, Seconds: 3600}}, ActorBudgets: []directory.Budget{{People: perActor, Seconds: 3600}}}})
 	}
 }
 
@@ -26,7 +26,7 @@ func asActor(actor string) []string {
 	return []string{"Authorization", "Bearer token-ward", "Cloakroom-Actor", actor}
 }
 
-// resolvePartial resolves with partial_budget, and checks how many of the ids, from the first on, fit.
+// resolvePartial resolves with partial_budget, and checks that only the first fit ids are served.
 func (h *testNode) resolvePartial(fit int, ids []string, as ...string) response {
 	h.t.Helper()
 	var got struct {

@@ -15,8 +15,8 @@ import (
 	"cloakroom/node"
 )
 
-// bootstrapJoinCluster founds a cluster of several people, in which a node without a
-// life of a second ago needs a custodian.
+// bootstrapJoinCluster bootstraps a cluster with several operators. In it, a node that has been down
+// for more than a second needs a custodian to admit it.
 func bootstrapJoinCluster(t *testing.T) *joinCluster {
 	t.Helper()
 	return bootstrapJoinClusterAt(t, time.Now)
@@ -40,7 +40,7 @@ func bootstrapJoinClusterAt(t *testing.T, clock func() time.Time) *joinCluster {
 	return e
 }
 
-// admit has a custodian admit a node once it waits for it.
+// admit waits until the node asks for admission, and admits it as a custodian.
 func (e *joinCluster) admit(c *diskNode) {
 	e.t.Helper()
 	c.waitStage(node.Pending)
@@ -50,7 +50,7 @@ func (e *joinCluster) admit(c *diskNode) {
 	c.waitReady()
 }
 
-// waitStage waits until the node has come that far.
+// waitStage waits until the node has reached the stage.
 func (c *diskNode) waitStage(want node.Stage) {
 	c.t.Helper()
 	await(c.t, "stage "+want.String(), func() bool {
@@ -91,7 +91,7 @@ func TestANodeNeedsItsCustodian(t *testing.T) {
 			t.Errorf("%s: %v", name, test.err)
 		}
 	}
-	c = e.restart(c, nil) // it waits on in its next life
+	c = e.restart(c, nil) // it still waits after a restart
 	c.waitStage(node.Pending)
 	if caller, err := c.node.APIService().Authenticate([]byte("token")); !errors.Is(err, cloakroom.ErrSealed) {
 		t.Error("a pending node knows", caller, err)
@@ -120,9 +120,8 @@ func TestANodeNeedsItsCustodian(t *testing.T) {
 	}
 }
 
-// Two custodians admit a node. The one who came second, when it had just got the keys and
-// had not been heard yet, let its next start have them without a person, whenever
-// and whoever that would be.
+// Two custodians admit the same node. The second admission, given just after the node got the keys,
+// used to stay valid, so that any later start got the keys without a custodian.
 func TestTwoCustodiansAdmitOneStart(t *testing.T) {
 	t.Parallel()
 	e := bootstrapJoinCluster(t)
@@ -168,8 +167,8 @@ func TestAnUnusedAdmissionEnds(t *testing.T) {
 	e.admit(c)
 }
 
-// Too long after its end a node needs a person again, and the folder of one
-// that has moved on gets nothing at all.
+// A node that was down for too long needs a custodian again. An outdated copy of its folder gets no
+// keys at all.
 func TestANodeThatWasAwayTooLong(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -208,8 +207,7 @@ func TestANodeThatWasAwayTooLong(t *testing.T) {
 	e.admit(c)
 }
 
-// A node that was removed is told so, and joins anew with a token, in its old
-// folder.
+// A removed node learns of its removal, and joins again from its old folder with a token.
 func TestANodeComesBackAfterItsRemoval(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -231,8 +229,7 @@ func TestANodeComesBackAfterItsRemoval(t *testing.T) {
 	e.admit(c)
 }
 
-// A node that nobody admits can be taken out. It is told so, and its name is
-// free for another.
+// A node that nobody admits can be removed. It learns of that, and its name becomes free.
 func TestANodeThatNobodyAdmitsIsRemoved(t *testing.T) {
 	t.Parallel()
 	e := bootstrapJoinCluster(t)

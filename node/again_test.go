@@ -10,8 +10,8 @@ import (
 	"cloakroom/node/api"
 )
 
-// newerSchema declares the dev schema's display_name with other purposes, so that
-// requests authenticated before work by an old epoch.
+// newerSchema gives the dev schema's display_name other purposes, so that requests that were
+// authenticated earlier have an old schema epoch.
 const newerSchema = `{"epoch":1,"fields":[{"name":"display_name","type":"text","purposes":["analytics","display"],"max_retention":"8760h"}]}`
 
 // staleBatch deposits 64 people as a caller that was authenticated before the
@@ -38,9 +38,9 @@ func staleBatch(t *testing.T, h *testNode, token, purpose string) []api.Deposite
 	return results
 }
 
-// A batch of which some shards refused the old schema goes through its gates
-// again; what the others did in the first round must not be done twice, under
-// pseudonyms that nobody was told.
+// If some shards refuse a batch for its old schema, the batch is authorized and sent again. Items that
+// the other shards stored in the first round must not be stored twice, under pseudonyms that the
+// caller never sees.
 func TestBatchUnderAnOldSchemaLeavesNobodyBehind(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, nil)
@@ -55,8 +55,8 @@ func TestBatchUnderAnOldSchemaLeavesNobodyBehind(t *testing.T) {
 	}
 }
 
-// Numbers of purposes change with the schema: a grant is held against those of
-// its own time only.
+// Purpose numbers change with the schema, so a grant must be checked against the numbers of the same
+// schema epoch.
 func TestGrantIsReadAnewUnderANewSchema(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) {

@@ -52,7 +52,7 @@ func TestTheAPIServesCallersWithoutEd25519OrTLS13(t *testing.T) {
 		}
 	}
 
-	// Without a usable file the node signs a root of its own, as every other node does.
+	// Without a usable file, the node signs its own root certificate, as every other node does.
 	s.kill("n1")
 	if err := os.WriteFile(filepath.Join(s.configs["n1"].Folder, "api.crt"), []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)

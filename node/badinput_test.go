@@ -12,12 +12,11 @@ import (
 	"cloakroom/securemem"
 )
 
-// secretMark stands in every value a bad request carries: it must come back in
-// no answer and no log line.
+// secretMark is part of every value in a bad request. It must appear in no response and no log line.
 const secretMark = "Zq7Marker"
 
-// TestBadInput sends what the whole house must refuse (what the front door
-// refuses by itself is tested there) and proves that nothing changed.
+// TestBadInput sends requests that the node must refuse, and checks that nothing changed. Package api
+// tests the requests that the HTTP server refuses by itself.
 func TestBadInput(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) {
@@ -154,8 +153,8 @@ func TestArenaFullStillErases(t *testing.T) {
 	}
 }
 
-// What is let in must find room: records of many sizes take memory that those
-// of one size never did, and a shard that runs out of it stops for good.
+// An accepted write must find memory. Records of many sizes need more memory than records of one size,
+// and a shard that runs out of memory stops permanently.
 func TestManySizesStopNoShard(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) {

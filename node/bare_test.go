@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// A page that is read while subjects are made shows each as it was made or not
-// at all, never as one without fields: it was none at any time.
+// A resolve that runs during deposits shows each subject complete or not at all, and never without its
+// fields.
 func TestAPageShowsNoSubjectHalfMade(t *testing.T) {
 	h := sharedNode(t)
 	street := newID()[:24]

@@ -10,7 +10,7 @@ import (
 	"cloakroom/node/api"
 )
 
-// benchNode is a node, called without its front door.
+// benchNode is a node that is called directly, without the HTTP server.
 type benchNode struct {
 	*node.Node
 	caller api.Caller
@@ -32,7 +32,7 @@ func startBenchNode(b *testing.B) *benchNode {
 	return &benchNode{n, caller}
 }
 
-// deposit is the deposit of one name in a domain.
+// depositOf returns a deposit of one name in a domain.
 func depositOf(domain string) *api.Deposit {
 	name := []byte("Ada Augusta King-Lovelace")
 	return &api.Deposit{Domain: []byte(domain), Fields: []api.FieldValue{{Name: []byte("display_name"), Kind: api.String, Value: name}}}
@@ -47,8 +47,7 @@ func (n *benchNode) upsert(b *testing.B, person int, domain string) cloakroom.Ps
 	return done.ID
 }
 
-// BenchmarkResolve100 resolves a page without the front door: of pseudonyms
-// that people were made with, and of aliases.
+// BenchmarkResolve100 resolves a page without the HTTP server, by first pseudonyms and by aliases.
 func BenchmarkResolve100(b *testing.B) {
 	for _, domain := range []string{"default", "shop"} {
 		b.Run(map[string]string{"default": "own", "shop": "aliases"}[domain], func(b *testing.B) {
@@ -74,8 +73,8 @@ func BenchmarkResolve100(b *testing.B) {
 	}
 }
 
-// BenchmarkWrite compares what it takes to write one subject: an upsert of a
-// known person is to stay within a tenth of a deposit.
+// BenchmarkWrite compares the ways to write one subject. An upsert of a known person should cost at
+// most a tenth more than a deposit.
 func BenchmarkWrite(b *testing.B) {
 	for _, c := range []struct {
 		name  string

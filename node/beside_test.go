@@ -9,7 +9,7 @@ import (
 	"cloakroom/node"
 )
 
-// A node that is not ready any more gives no keys: its memory may be gone.
+// A killed node hands over no keys, because its memory may be unmapped.
 func TestADeadNodeGivesNoKeys(t *testing.T) {
 	t.Parallel()
 	first := mustStart(t, nil)

@@ -19,7 +19,7 @@ import (
 
 const shopOrigin = "https://shop.example"
 
-// browserListener opens the browser listener, and returns the node as it is reached there.
+// browserListener opens the browser listener, and returns a testNode that calls it.
 func (h *testNode) browserListener() *testNode {
 	h.t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -23,7 +23,7 @@ import (
 
 var asReception = []string{"Authorization", "Bearer token-reception"}
 
-// withReception adds a reader with a budget for each hour.
+// withReception adds a reader with an hourly budget.
 func withReception(people int) func(*node.Config) {
 	return func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "reception", Token: []byte("token-reception"), Grant: directory.Grant{

@@ -21,7 +21,7 @@ import (
 	"cloakroom/node/internal/join"
 )
 
-// leaf returns what a node presents now.
+// leaf returns the node's current certificate.
 func leaf(t *testing.T, n *node.Node) *x509.Certificate {
 	t.Helper()
 	presented, err := n.Certificate(nil)
@@ -38,8 +38,8 @@ func leaf(t *testing.T, n *node.Node) *x509.Certificate {
 	return c
 }
 
-// Certificates that are good for seconds are replaced in time, with the same
-// key, and nobody loses a connection or a request.
+// Certificates that last only seconds are renewed in time and keep their key. No connection or request
+// fails.
 func TestCertificatesAreRenewed(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -71,8 +71,8 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	})
 }
 
-// A node that was off until its certificate had expired comes back: for the
-// keys, and a new certificate, an expired one is good enough.
+// A node can return after its certificate has expired: an expired certificate is enough to get the
+// keys and a new certificate.
 func TestANodeComesBackWithAnExpiredCertificate(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -101,8 +101,8 @@ func (e *joinCluster) startAt(cfg node.Config, clock func() time.Time) *diskNode
 	return e.start(cfg)
 }
 
-// A start and the care for papers both renew a certificate that has expired: one
-// took the half-written file of the other away, and the start failed.
+// Start-up and the renewal loop both renew an expired certificate. One used to remove the other's
+// half-written file, and the start failed.
 func TestTwoRenewalsAtOnce(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
@@ -126,8 +126,8 @@ func TestTwoRenewalsAtOnce(t *testing.T) {
 	renewing.Wait()
 }
 
-// A sealed node can't renew its certificate. Once it has its keys it does so at
-// once: others would not talk to it until the next try, a minute later.
+// A sealed node cannot renew its certificate. It must do so as soon as it has the keys, or other nodes
+// would refuse it until the next attempt, a minute later.
 func TestAnExpiredCertificateIsRenewedWithTheKeys(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
@@ -173,8 +173,7 @@ func TestAPendingNodeRenewsItsCertificate(t *testing.T) {
 	}
 }
 
-// A node that was off for so long while it waited that its first certificate
-// has expired can still be admitted.
+// A pending node whose first certificate expired while it was down can still be admitted.
 func TestANodeIsAdmittedWithAnExpiredCertificate(t *testing.T) {
 	t.Parallel()
 	var ahead atomic.Int64
@@ -191,8 +190,8 @@ func TestANodeIsAdmittedWithAnExpiredCertificate(t *testing.T) {
 	}
 }
 
-// Whoever had a join token got a certificate of the cluster with the name of any
-// machine, and could pass for it.
+// The holder of a join token used to get a cluster certificate for any host name, and could
+// impersonate that host.
 func TestAJoinerGetsNobodysNames(t *testing.T) {
 	t.Parallel()
 	const victim = "n1.example.org"

@@ -49,7 +49,7 @@ type offsetClock struct{ ahead atomic.Int64 }
 func (c *offsetClock) set(ahead time.Duration) { c.ahead.Store(int64(ahead)) }
 func (c *offsetClock) now() time.Time          { return time.Now().Add(time.Duration(c.ahead.Load())) }
 
-// waitLog waits until the node's log has that text.
+// waitLog waits until the node's log contains text.
 func (c *diskNode) waitLog(text string) {
 	c.t.Helper()
 	if !wait.Until(c.t.Context(), time.Minute, func() bool { return strings.Contains(c.logs.String(), text) }) {
@@ -57,7 +57,7 @@ func (c *diskNode) waitLog(text string) {
 	}
 }
 
-// waitWarning waits until the node's status has that text, or until it lacks it.
+// waitWarning waits until the node's status contains text or, if want is false, no longer contains it.
 func (c *diskNode) waitWarning(want bool, text string) {
 	c.t.Helper()
 	var status []byte
@@ -106,7 +106,7 @@ func TestAClockThatDisagreesIsNamedUntilItIsRight(t *testing.T) {
 	first.waitWarning(false, `"warnings"`)
 }
 
-// With certificates from the future, each node had to be unsealed by itself.
+// When the certificates were not yet valid, each node used to need its own unseal.
 func TestOneUnsealIsEnoughAfterAllClocksWereWrongOrAllNodesWereOffForLong(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -11,7 +11,7 @@ import (
 	"cloakroom/node"
 )
 
-// logBuffer is a log that can be read while it is written.
+// logBuffer is a log buffer that is safe for concurrent use.
 type logBuffer struct {
 	mu  sync.Mutex
 	all bytes.Buffer
@@ -29,7 +29,7 @@ func (l *logBuffer) String() string {
 	return l.all.String()
 }
 
-// diskNode is one start of a node with a folder.
+// diskNode is one run of a node that has a data folder.
 type diskNode struct {
 	t      *testing.T
 	node   *node.Node
@@ -39,7 +39,7 @@ type diskNode struct {
 	cancel context.CancelFunc
 }
 
-// runDiskNode opens and runs a node. Its end is waited for.
+// runDiskNode opens a node and runs it in the background. The test's cleanup closes it.
 func runDiskNode(t *testing.T, cfg node.Config) *diskNode {
 	t.Helper()
 	c := &diskNode{t: t, cfg: cfg, logs: &logBuffer{}, runErr: make(chan error, 1)}
@@ -79,7 +79,7 @@ func (c *diskNode) waitReady() {
 	}
 }
 
-// waitFailed waits until the node gives up, and returns why.
+// waitFailed waits until the node's start fails, and returns the error.
 func (c *diskNode) waitFailed() error {
 	c.t.Helper()
 	select {

@@ -25,7 +25,7 @@ func startDualControl(t *testing.T) *testNode {
 	return h
 }
 
-// A founding that names only custodians gives one of them the token of access-1 too.
+// If init names only custodians, one of them also gets the token of access-1.
 func TestWithDualControlNoCustodianStandsIn(t *testing.T) {
 	h := startDualControl(t)
 	desk, ctx := h.node.Operators(), t.Context()

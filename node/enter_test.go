@@ -21,12 +21,11 @@ import (
 	"cloakroom/node/internal/join"
 )
 
-// joinCluster is a cluster of one node in memory, which others join with a folder
-// of their own, over real TCP.
+// joinCluster is a cluster of one in-memory node. Nodes with data folders join it over TCP.
 type joinCluster struct {
 	t     *testing.T
 	first *testNode
-	logs  *logBuffer // of the first
+	logs  *logBuffer // of the first node
 }
 
 func startJoinCluster(t *testing.T, change func(*node.Config)) *joinCluster {
@@ -43,7 +42,7 @@ func startJoinCluster(t *testing.T, change func(*node.Config)) *joinCluster {
 	return e
 }
 
-// token makes a join token.
+// token creates a join token.
 func (e *joinCluster) token() []byte {
 	e.t.Helper()
 	var token []byte
@@ -61,7 +60,7 @@ func (e *joinCluster) token() []byte {
 	return token
 }
 
-// freePort returns an address that nobody listens at.
+// freePort returns an unused address.
 func freePort(t *testing.T) string {
 	t.Helper()
 	addrs, err := ports.Free(1)
@@ -71,7 +70,7 @@ func freePort(t *testing.T) string {
 	return addrs[0]
 }
 
-// joinerConfig is that of a node with a folder.
+// joinerConfig returns the configuration of a joining node with a data folder.
 func (e *joinCluster) joinerConfig(name string, token []byte) node.Config {
 	cfg := node.Config{Name: name, Folder: filepath.Join(e.t.TempDir(), name), JoinToken: token, KeepDumpable: true,
 		Network: &node.Network{Listen: freePort(e.t)}}
@@ -158,8 +157,8 @@ func TestJoinTokensAreRefused(t *testing.T) {
 	}
 }
 
-// What can't be a way into a cluster is told before anything is on disk: a node
-// used to leave its folder behind, which the next attempt found.
+// An unusable join token is refused before anything is written to disk. The node used to leave a
+// folder behind, which the next attempt found.
 func TestUselessJoinTokensLeaveNothing(t *testing.T) {
 	t.Parallel()
 	token := func(cluster byte) []byte {
@@ -198,7 +197,7 @@ func TestUselessJoinTokensLeaveNothing(t *testing.T) {
 			t.Errorf("%s: the folder is there: %v", test.name, err)
 		}
 	}
-	// The folder of a node of some cluster stays as it is.
+	// The folder of an existing member is left unchanged.
 	made := initConfig(t)
 	mustInit(t, made)
 	before, err := os.ReadFile(filepath.Join(made.Folder, "node.json"))
@@ -212,8 +211,8 @@ func TestUselessJoinTokensLeaveNothing(t *testing.T) {
 	}
 }
 
-// Whoever runs a node that joins knows its key from the beginning: he could not
-// ask it what it waits for.
+// The operator of a joining node knows its key from the start. Without the key, the operator could not
+// ask the node what it waits for.
 func TestANewNodeHasItsKeyBeforeItJoins(t *testing.T) {
 	text, err := (&join.Token{Cluster: [16]byte{1}, Expires: time.Now().Add(time.Hour), Addresses: []string{"127.0.0.1:1"}}).Append(nil)
 	if err != nil {
@@ -249,7 +248,7 @@ func spliceToken(t *testing.T, secret, addresses []byte) []byte {
 	return text
 }
 
-// waitSettled waits until every group is on that many nodes.
+// waitSettled waits until every Raft group is on that many nodes.
 func (e *joinCluster) waitSettled(nodes int) {
 	e.t.Helper()
 	await(e.t, "every group is where it should be", func() bool {
@@ -262,7 +261,7 @@ func (e *joinCluster) waitSettled(nodes int) {
 	})
 }
 
-// restart ends a node and starts it again in its folder.
+// restart closes a node and starts it again from its folder.
 func (e *joinCluster) restart(c *diskNode, change func(*node.Config)) *diskNode {
 	e.t.Helper()
 	c.close()
@@ -274,7 +273,7 @@ func (e *joinCluster) restart(c *diskNode, change func(*node.Config)) *diskNode 
 	return e.start(cfg)
 }
 
-// forgetPeers has the folder of a node that has ended know nobody else.
+// forgetPeers stops the node, and removes the other nodes from its folder.
 func (c *diskNode) forgetPeers() {
 	c.t.Helper()
 	c.close()
@@ -288,8 +287,8 @@ func (c *diskNode) forgetPeers() {
 	}
 }
 
-// Soon after its end a node gets the keys by itself. A token it was given all
-// the same tells it where the others are, if it does not know, and no more.
+// A node that restarts soon after it stopped gets the keys without a custodian. If it is also given a
+// join token, it uses the token only to find the other nodes.
 func TestANodeComesBack(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

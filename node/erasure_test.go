@@ -11,7 +11,7 @@ import (
 	"cloakroom/node"
 )
 
-// ledgerSize returns how many erasures the directory's replica here knows.
+// ledgerSize returns the number of erasures in this node's replica of the directory.
 func (h *testNode) ledgerSize() int {
 	h.t.Helper()
 	var s struct{ Ledger int }
@@ -19,8 +19,8 @@ func (h *testNode) ledgerSize() int {
 	return s.Ledger
 }
 
-// Once an erasure is acknowledged no node serves the value, at any level,
-// whichever node served it a moment before and whichever erased it.
+// Once an erasure is acknowledged, no node serves the value at any consistency level. It does not
+// matter which node served the value last, or which node erased it.
 func TestAnErasedValueIsServedNowhere(t *testing.T) {
 	skipIfShort(t)
 	nodes := sharedCluster(t)
@@ -59,8 +59,8 @@ func TestAnErasedValueIsServedNowhere(t *testing.T) {
 	t.Logf("an erasure takes %v on average", sum/time.Duration(len(took)))
 }
 
-// The ledger is what a restore goes by: an erasure stands in it before it is
-// acknowledged, once, however often it is asked for.
+// A restore relies on the ledger. An erasure is recorded there before it is acknowledged, and only
+// once, however often it is requested.
 func TestErasuresStandInTheLedger(t *testing.T) {
 	nodes := sharedCluster(t)
 	before := countErasures(t, nodes)
@@ -88,15 +88,14 @@ func TestErasuresStandInTheLedger(t *testing.T) {
 	known(3) // one for each field
 	nodes[1].call("PATCH", "/v1/subjects/"+other.ID, patch, "Idempotency-Key", key).want(t, 200, "")
 	known(3)
-	// What is not an erasure leaves no trace there.
+	// Other writes add nothing to the ledger.
 	nodes[0].call("PUT", "/v1/subjects/"+other.ID, `{"fields":{"email":"a@example.org"}}`).want(t, 200, "")
 	nodes[0].call("PATCH", "/v1/subjects/"+other.ID, `{"fields":{"email":"b@example.org"}}`).want(t, 200, "")
 	nodes[0].call("DELETE", "/v1/subjects/00000000-0000-4000-8000-000000000001", "").want(t, 404, "not-found")
 	known(3)
 }
 
-// Whatever is written under an erased id on any node is refused, repetitions of
-// what was written before included.
+// Every node refuses writes to an erased id, including retries of earlier writes.
 func TestNothingIsWrittenUnderAnErasedID(t *testing.T) {
 	nodes := sharedCluster(t)
 	before, key := countSubjects(t, nodes), newKey()
@@ -131,8 +130,8 @@ func TestNothingIsWrittenUnderAnErasedID(t *testing.T) {
 	}
 }
 
-// An erasure races with every kind of write, from every node. Each write ends
-// before it or is refused: once it is acknowledged nothing is ever seen again.
+// An erasure races with every kind of write, from every node. Each write finishes before the erasure
+// or is refused, so no value is visible after the erasure is acknowledged.
 func TestAnErasureRacesWithWrites(t *testing.T) {
 	nodes := sharedCluster(t)
 	before, records := countSubjects(t, nodes), nodes[0].node.Records()
@@ -193,9 +192,9 @@ func TestAnErasureRacesWithWrites(t *testing.T) {
 	})
 }
 
-// An erasure that could not be made final in time is outcome-unknown, never
-// "nothing was done"; asking again completes it. The clock that leases are
-// counted by stands still until then, so those of the dead node are not over.
+// An erasure that is not confirmed in time returns outcome-unknown, never "nothing was done", and a
+// retry completes it. The test stops the lease clock until then, so that the dead node's leases do not
+// expire.
 func TestAnErasureThatIsNotConfirmedIsUnknown(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -247,7 +246,7 @@ func TestAnErasureThatIsNotConfirmedIsUnknown(t *testing.T) {
 	}
 }
 
-// follower returns the node that leads fewest shards.
+// follower returns the index of the node that leads the fewest shards.
 func follower(nodes []*testNode) int {
 	leads := make([]int, len(nodes))
 	for i, h := range nodes {

@@ -18,7 +18,7 @@ import (
 	"cloakroom/node"
 )
 
-// clientWith returns a client of a house with that token.
+// clientWith returns a client of the node that uses the token.
 func (h *testNode) clientWith(token string, change func(*client.Config)) *client.Client {
 	h.t.Helper()
 	text, err := client.NewToken([]byte(token))
@@ -37,7 +37,7 @@ func (h *testNode) clientWith(token string, change func(*client.Config)) *client
 	return c
 }
 
-// subscriber collects what a stream tells.
+// subscriber collects the events of a stream.
 type subscriber struct {
 	t      *testing.T
 	events chan client.Event
@@ -80,7 +80,7 @@ func TestAStreamCountsNoNegativeTime(t *testing.T) {
 	}
 }
 
-// readUntil takes events in until a condition holds, for half a minute at most.
+// readUntil reads events until the condition holds, for at most 30 seconds.
 func (s *subscriber) readUntil(what string, holds func() bool) {
 	s.t.Helper()
 	limit := time.After(30 * time.Second)
@@ -110,7 +110,7 @@ func (s *subscriber) take(e client.Event) {
 	}
 }
 
-// waitCaughtUp waits until all that was acknowledged by now has been told.
+// waitCaughtUp waits until the stream has delivered every change acknowledged so far.
 func (s *subscriber) waitCaughtUp() {
 	s.t.Helper()
 	now := time.Now()
@@ -179,7 +179,7 @@ func TestSubscribersAreToldOfTheirDomains(t *testing.T) {
 	}
 }
 
-// Each domain is told the pseudonym that it knows a person by.
+// Each domain receives its own pseudonym of the person.
 func TestSubscribersAreToldTheirOwnPseudonym(t *testing.T) {
 	t.Parallel()
 	h := sharedNode(t)
@@ -234,7 +234,7 @@ func TestCursorsThatAreRefusedOrBeginAnew(t *testing.T) {
 	if n := resets("token-shop", first.cursor); n != 1 {
 		t.Errorf("the cursor of another principal: %d resets, want 1", n)
 	}
-	// Whoever is told under new rules may hold what the old ones allowed.
+	// A subscriber under the new rules may still cache what the old rules allowed.
 	running := subscribe(t, h.clientWith(allToken, nil), first.cursor)
 	running.waitCaughtUp()
 	body := `{"epoch":1,"fields":[{"name":"display_name","type":"text","purposes":["display"],"max_retention":"87600h"}]}`
@@ -311,7 +311,7 @@ func TestACursorGoesOnAtAnotherNode(t *testing.T) {
 		t.Errorf("at another node: %d resets, %d erased; want 0 and %d", next.resets, len(next.erased), len(ids)-1)
 	}
 	next.stop()
-	// A node that comes back knows of no change before it did, or of all.
+	// A restarted node knows either all changes from before its restart or none.
 	nodes[0] = mustStart(t, joining(nodes[1:], "n1", address, nil))
 	waitSettled(t, nodes)
 	late := nodes[1].deposit(ada).ID
@@ -325,7 +325,7 @@ func TestACursorGoesOnAtAnotherNode(t *testing.T) {
 	back.stop()
 }
 
-// Of four nodes each lacks some shards; all are told everything.
+// With four nodes, each lacks some shards. Subscribers at every node still get all events.
 func TestNodesWithoutAShardAskOthers(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -363,8 +363,8 @@ func TestNodesWithoutAShardAskOthers(t *testing.T) {
 	}
 }
 
-// The cache of a client at one node never serves what was erased at another
-// for longer than it says, and mostly knows immediately.
+// A client's cache never serves a value that was erased at another node for longer than its documented
+// limit, and usually drops it at once.
 func TestTheClientsCacheForgetsTheErased(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -410,7 +410,7 @@ func TestTheClientsCacheForgetsTheErased(t *testing.T) {
 	})
 }
 
-// Streams that are open do not hold up a node that stops.
+// Open streams do not delay a node's shutdown.
 func TestANodeStopsUnderItsSubscribers(t *testing.T) {
 	t.Parallel()
 	for name, stop := range map[string]func(*node.Node) error{"close": (*node.Node).Close, "kill": (*node.Node).Kill} {

@@ -10,8 +10,8 @@ import (
 	"cloakroom/node"
 )
 
-// Each field expires by itself, the subject with the last of them; what has
-// expired is hidden immediately, on every node.
+// Each field expires separately, and the subject expires with its last field. Every node hides an
+// expired value immediately.
 func TestFieldsExpireByThemselves(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -59,7 +59,7 @@ func TestFieldsExpireByThemselves(t *testing.T) {
 	nodes[1].call("PATCH", "/v1/subjects/"+other.ID, ada).want(t, 404, "not-found")
 }
 
-// A time to live counts from the write: repeating it moves nothing.
+// A time to live counts from the first write, so a retry does not extend it.
 func TestARetryDoesNotProlong(t *testing.T) {
 	t.Parallel()
 	var c clock
@@ -74,7 +74,7 @@ func TestARetryDoesNotProlong(t *testing.T) {
 	await(t, "it has expired", func() bool { return len(nodes[2].resolve([]string{d.ID}, `["email"]`).Missing) == 1 })
 }
 
-// A field that a PATCH brings never outlives its subject.
+// A field that a PATCH adds never outlives its subject.
 func TestAPatchDoesNotOutliveItsSubject(t *testing.T) {
 	t.Parallel()
 	var c clock
@@ -85,8 +85,8 @@ func TestAPatchDoesNotOutliveItsSubject(t *testing.T) {
 	await(t, "it has expired", func() bool { return len(h.resolve([]string{d.ID}, `["email","phone"]`).Missing) == 1 })
 }
 
-// A node whose clock is behind must not lose what it takes: the shard knows
-// better how late it is.
+// A node whose clock is behind must not lose the writes that it accepts, because the shard's time
+// counts.
 func TestANodeWithASlowClockKeepsWhatItTakes(t *testing.T) {
 	t.Parallel()
 	var c clock
@@ -105,8 +105,7 @@ func TestANodeWithASlowClockKeepsWhatItTakes(t *testing.T) {
 	}
 }
 
-// A time to live that is over already, or longer than may be, is a fault like
-// any other, and nothing changes for it.
+// A time to live that has passed or exceeds the limit is a validation error, and changes nothing.
 func TestTTLsThatCannotBe(t *testing.T) {
 	nodes := sharedCluster(t)
 	there := countSubjects(t, nodes)
@@ -144,8 +143,8 @@ func TestTTLsThatCannotBe(t *testing.T) {
 	}
 }
 
-// A field that expired before its subject is wiped by itself, an hour later,
-// and nothing else of the subject changes.
+// A field that expires before its subject is wiped an hour later. The rest of the subject does not
+// change.
 func TestExpiredFieldsAreWiped(t *testing.T) {
 	t.Parallel()
 	var c clock
@@ -199,7 +198,7 @@ func TestExpiredFieldsAreWiped(t *testing.T) {
 	}
 }
 
-// A caller who may write only some fields can't end the life of the others.
+// A caller who may write only some fields cannot shorten the lifetime of the other fields.
 func TestAPutOfSomeFieldsLeavesTheOthersTheirTime(t *testing.T) {
 	t.Parallel()
 	var c clock

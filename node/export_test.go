@@ -23,7 +23,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// APIService is what the API port asks.
+// APIService returns the service behind the API server.
 func (n *Node) APIService() api.Service { return &n.apiService }
 
 // Gate returns a gate like that of the API.
@@ -62,7 +62,7 @@ func (n *Node) Membership() Membership { return Membership{n.certs, n.unsealer, 
 // ClusterPort returns the configuration of the cluster port.
 func (n *Node) ClusterPort() (*cluster.Network, error) { return n.port() }
 
-// Revoke revokes a principal as the directory would be told to.
+// Revoke proposes the revocation of a principal directly to the directory.
 func (n *Node) Revoke(ctx context.Context, name string) error {
 	result, err := n.cluster.ProposeDirectory(ctx, &directory.Command{RevokePrincipal: &directory.RevokePrincipal{Name: name}})
 	if err != nil {
@@ -80,26 +80,26 @@ func (n *Node) RemoveDead(ctx context.Context, name string) error {
 	return result.Err()
 }
 
-// SealSnapshot is the hook that package cluster is given.
+// SealSnapshot is the function with which package cluster encrypts snapshots.
 func (n *Node) SealSnapshot(w io.Writer, at cluster.SnapshotInfo) (io.WriteCloser, error) {
 	return n.storage.SealSnapshot(w, at)
 }
 
-// OpenSnapshot is its counterpart.
+// OpenSnapshot is the function with which package cluster decrypts snapshots.
 func (n *Node) OpenSnapshot(r io.Reader, at cluster.SnapshotInfo) (io.Reader, error) {
 	return n.storage.OpenSnapshot(r, at)
 }
 
-// Pool is the memory of requests.
+// Pool returns the memory pool for requests.
 func (n *Node) Pool() *securemem.Pool { return n.memory.Pool() }
 
 // AuditLines returns what the audit log keeps in memory.
 func (n *Node) AuditLines() string { return string(n.audit.Recent(nil)) }
 
-// Trail returns the record of reads.
+// Trail returns the audit trail of reads.
 func (n *Node) Trail() *audittrail.Trail { return n.unsealed.Load().trail }
 
-// AuditCipher is the node's audit.Keys.
+// AuditCipher implements audit.Keys with the node's keyring.
 func (n *Node) AuditCipher(year int, month time.Month) (audit.Cipher, error) {
 	return n.keys.Keyring().AuditCipher(year, month)
 }
@@ -114,7 +114,7 @@ func (n *Node) SweepOnce(ctx context.Context) error {
 	return nil
 }
 
-// ScrubOne looks for expired fields of one subject of a shard.
+// ScrubOne wipes the expired fields of one subject.
 func (n *Node) ScrubOne(ctx context.Context, shard cloakroom.ShardID, id cloakroom.Pseudonym) error {
 	token, err := n.storage.Records().Token(cloakroom.SubjectField, id)
 	if err != nil {
@@ -157,12 +157,12 @@ func DomainNumbers(numbers ...int) (list []cloakroom.Domain) {
 	return list
 }
 
-// SealIndex seals what a write answers as Cloakroom-Index.
+// SealIndex returns the Cloakroom-Index header for the indexes.
 func (n *Node) SealIndex(at ...cloakroom.Index) string {
 	return string(subjects.Opaque{Keys: n.keys.Keyring()}.SealIndex(nil, at))
 }
 
-// OpenIndex opens it.
+// OpenIndex decodes a Cloakroom-Index header.
 func (n *Node) OpenIndex(text string) ([]cloakroom.Index, error) {
 	return subjects.Opaque{Keys: n.keys.Keyring()}.OpenIndex(nil, []byte(text))
 }
@@ -188,7 +188,7 @@ func (n *Node) DirectoryView() *directory.View { return n.cluster.Directory() }
 // SetStage makes the node report a stage.
 func (n *Node) SetStage(s Stage) { n.stage.Set(s) }
 
-// SetSealed puts an opened node into the stage Sealed, as Run does on its way.
+// SetSealed puts an opened node into the stage Sealed, as Run does during a start.
 func (n *Node) SetSealed() { n.stage.Set(Sealed) }
 
 // RewriteKeyring writes the keyring file as each start does.
@@ -200,7 +200,7 @@ func (n *Node) Declare(ctx context.Context, domains []string, principals []Princ
 	return errors.Join(commit(ctx, n.cluster, "declare", declarations(domains, principals, service.CredentialOf)), service.Warm())
 }
 
-// SetForgetSeconds sets recovery.forget to less than an operator may.
+// SetForgetSeconds sets recovery.forget, even below the minimum that operators may set.
 func (n *Node) SetForgetSeconds(ctx context.Context, seconds uint32) error {
 	settings := n.cluster.Directory().Settings
 	settings.ForgetSec = seconds
@@ -212,7 +212,7 @@ func (n *Node) ShardTime(shard cloakroom.ShardID) time.Time {
 	return time.UnixMilli(int64(n.cluster.ShardTime(shard)))
 }
 
-// TakeUnsealedVersion takes the keys that custodians brought and returns their version.
+// TakeUnsealedVersion takes the keyring that custodians unsealed, closes it and returns its version.
 func (n *Node) TakeUnsealedVersion() (uint64, error) {
 	select {
 	case ring := <-n.unsealer.Unsealed():
@@ -223,8 +223,8 @@ func (n *Node) TakeUnsealedVersion() (uint64, error) {
 	}
 }
 
-// EraseInShard is an erasure whose node dies before the ledger has it. id is the
-// first pseudonym of the person.
+// EraseInShard erases a person in the shard only, as if the node died before it wrote to the ledger.
+// id is the person's first pseudonym.
 func (n *Node) EraseInShard(ctx context.Context, id string) error {
 	p, err := cloakroom.ParsePseudonym([]byte(id))
 	tokenOf := func(number cloakroom.FieldNumber) cloakroom.Token {
@@ -265,7 +265,7 @@ func (n *Node) RemoveForward(ctx context.Context, issuer, subject string) error 
 	return err
 }
 
-// ScrubAll walks through a shard once.
+// ScrubAll wipes the expired fields of up to 100 subjects of a shard.
 func (n *Node) ScrubAll(ctx context.Context, shard cloakroom.ShardID) error {
 	tokens, err := n.cluster.Living(shard, cloakroom.Token{}, 100)
 	if err != nil || len(tokens) == 0 {
@@ -274,7 +274,8 @@ func (n *Node) ScrubAll(ctx context.Context, shard cloakroom.ShardID) error {
 	return n.unsealed.Load().sweeper.Scrub(ctx, shard, 1, tokens)
 }
 
-// HoldInDirectory is a legal hold whose node dies before the shard has it.
+// HoldInDirectory places a legal hold in the directory only, as if the node died before it wrote to
+// the shard.
 func (n *Node) HoldInDirectory(ctx context.Context, id cloakroom.Pseudonym) error {
 	token, err := n.storage.Records().Token(cloakroom.SubjectField, id)
 	if err != nil {
@@ -287,7 +288,7 @@ func (n *Node) HoldInDirectory(ctx context.Context, id cloakroom.Pseudonym) erro
 // LatestNow returns the time against which this node checks approvals.
 func (n *Node) LatestNow() time.Time { return n.cluster.LatestNow() }
 
-// StoreUnchecked adds a value to a subject of the default domain, past all limits.
+// StoreUnchecked adds a value to a subject of the default domain, and bypasses all limits.
 func (n *Node) StoreUnchecked(ctx context.Context, text string, field cloakroom.FieldNumber, value string) error {
 	id, _ := cloakroom.ParsePseudonym([]byte(text))
 	subject, _ := n.storage.Records().Token(cloakroom.SubjectField, id)

@@ -13,8 +13,7 @@ import (
 	"cloakroom/node/internal/join"
 )
 
-// Anybody who reaches a port could have the audit log of a node grow without
-// end, and the log beside it.
+// Unauthenticated callers used to be able to grow the audit log and the node's log without limit.
 func TestStrangersDoNotFillTheLogs(t *testing.T) {
 	t.Parallel()
 	e := startJoinCluster(t, nil)
@@ -39,8 +38,7 @@ func TestStrangersDoNotFillTheLogs(t *testing.T) {
 	}
 }
 
-// The names in a call without a token are the caller's own words, and may be a
-// person's.
+// An unauthenticated caller chooses the names in its request, so they may be personal data.
 func TestStrangersHaveNothingWrittenDown(t *testing.T) {
 	t.Parallel()
 	e := startJoinCluster(t, nil)

@@ -13,7 +13,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// folderConfig runs the node that initConfig made.
+// folderConfig returns the configuration that runs an initialized node.
 func folderConfig(cfg node.InitConfig) node.Config {
 	return node.Config{
 		Name: cfg.Name, Folder: cfg.Folder, Network: &node.Network{Listen: "127.0.0.1:0"},
@@ -32,7 +32,7 @@ func openNode(t *testing.T, cfg node.Config) *node.Node {
 		if err := running.Close(); err != nil {
 			t.Error(err)
 		}
-		running = nil // as in open
+		running = nil // as in mustStart
 	})
 	return n
 }
@@ -69,7 +69,7 @@ func TestTheFirstStartFoundsTheCluster(t *testing.T) {
 		t.Errorf("unseal of a node that has its keys: %+v, %v", status, err)
 	}
 
-	// As if the founding had not reached a principal yet.
+	// Act as if the bootstrap had not yet created a principal.
 	n.SetStage(node.Starting)
 	if err := os.WriteFile(filepath.Join(cfg.Folder, "founding.json"), []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
@@ -124,7 +124,7 @@ func TestUnseal(t *testing.T) {
 	}
 }
 
-// A start that did not come to its end is begun anew, with keys of its own.
+// An interrupted bootstrap starts over with new keys.
 func TestFoundingBeginsAnewAfterACrash(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
@@ -197,8 +197,8 @@ func TestFoundingRefuses(t *testing.T) {
 	}
 }
 
-// A keyring file that was damaged, or is of another cluster, is told to the
-// custodians, and what they bring is not used up by it.
+// Unseal reports a keyring file that is damaged or belongs to another cluster, and does not consume
+// the custodians' shares.
 func TestUnsealNamesADamagedKeyring(t *testing.T) {
 	t.Parallel()
 	cfg, other := initConfig(t), initConfig(t)
@@ -244,7 +244,7 @@ func TestUnsealNamesADamagedKeyring(t *testing.T) {
 	}
 }
 
-// bootstrapAndStop has a node founded and stopped.
+// bootstrapAndStop runs an initialized node until it has bootstrapped its cluster, and stops it.
 func bootstrapAndStop(t *testing.T, cfg node.InitConfig) {
 	t.Helper()
 	n := openNode(t, folderConfig(cfg))
@@ -256,8 +256,8 @@ func bootstrapAndStop(t *testing.T, cfg node.InitConfig) {
 	}
 }
 
-// After a stop of the whole cluster the directory is there again once enough
-// custodians have come: tokens, schema, recovery recipient.
+// After the whole cluster has stopped, enough shares bring back the directory with its tokens, schema
+// and recovery recipient.
 func TestTheClusterComesBackWithItsShares(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
@@ -294,8 +294,8 @@ func TestTheClusterComesBackWithItsShares(t *testing.T) {
 	}
 }
 
-// The keyring file is written anew where it is cut short, or a byte of it has rotted:
-// custodians would learn of it when all nodes have stopped.
+// A node rewrites a truncated or corrupt keyring file. Otherwise custodians would find the damage only
+// after all nodes have stopped.
 func TestADamagedKeyringFileIsMended(t *testing.T) {
 	for name, damage := range map[string]func(file []byte) []byte{
 		"cut short": func(file []byte) []byte { return file[:100] },

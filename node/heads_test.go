@@ -11,8 +11,8 @@ import (
 	"cloakroom/node/audit"
 )
 
-// The directory remembers where a node's audit log ended, so that a file that
-// was changed while the node was down is told from one that was not.
+// The directory records the head of each node's audit log, so that a change to the file while the node
+// was down is detected.
 func TestTheDirectoryKnowsWhereAnAuditLogEnded(t *testing.T) {
 	t.Parallel()
 	s := newDiskClusterWithMode(t, 1, "none") // each start leaves entries: its shards begin anew

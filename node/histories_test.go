@@ -19,8 +19,8 @@ import (
 	"cloakroom/node"
 )
 
-// faultCluster is a cluster of real nodes with an end and new beginnings: all that a
-// history needs and that outlasts it.
+// faultCluster is a cluster whose nodes are killed and restarted. It is shared by all workloads of a
+// test.
 type faultCluster struct {
 	t      *testing.T
 	nodes  []atomic.Pointer[testNode]
@@ -31,12 +31,11 @@ type faultCluster struct {
 	dead    int    // which is, if there is an address
 	address string // of its cluster port
 	kills   int
-	keys    sync.RWMutex // held by whoever needs those of a node that lives
+	keys    sync.RWMutex // held while a client needs the keys of a live node
 }
 
-// startFaultCluster starts four nodes, of which every shard is on three: each forwards
-// for one shard or more. Their clocks go at different rates, less than ten per
-// cent apart.
+// startFaultCluster starts four nodes. Every shard is on three of them, so each node forwards requests
+// for at least one shard. The clock rates differ by less than ten percent.
 func startFaultCluster(t *testing.T, seed uint64) *faultCluster {
 	s := &faultCluster{t: t, nodes: make([]atomic.Pointer[testNode], 4), rng: rand.New(rand.NewPCG(seed, 1)),
 		client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 32}}}
@@ -65,7 +64,7 @@ func (s *faultCluster) alive() (nodes []*testNode) {
 	return nodes
 }
 
-// settled reports whether every group is where it should be.
+// settled reports whether every Raft group is fully replicated.
 func (s *faultCluster) settled() bool {
 	for _, h := range s.alive() {
 		for _, g := range h.node.Health().Groups {
@@ -77,8 +76,8 @@ func (s *faultCluster) settled() bool {
 	return true
 }
 
-// killOrRestart brings the dead node back or, if nothing is amiss, mostly kills one:
-// half of the time that which leads the shard of a subject.
+// killOrRestart restarts the dead node. If there is none and the cluster is settled, it usually kills
+// a node: half of the time the leader of the subject's shard.
 func (s *faultCluster) killOrRestart(id string) {
 	switch {
 	case s.address != "":
@@ -102,8 +101,7 @@ func (s *faultCluster) killOrRestart(id string) {
 	}
 }
 
-// workload is one history: a few subjects, and clients at all nodes that work on
-// them for a while.
+// workload records one history, in which clients at all nodes use a few subjects.
 type workload struct {
 	*faultCluster
 	*history.History
@@ -126,7 +124,7 @@ func (s *faultCluster) newWorkload() *workload {
 	return c
 }
 
-// run has the clients work until stop is closed, and what they began end.
+// run starts the clients. After stop is closed, they finish their current requests.
 func (c *workload) run(stop <-chan struct{}) *sync.WaitGroup {
 	var running sync.WaitGroup
 	for i := range 8 {
@@ -145,29 +143,29 @@ func (c *workload) run(stop <-chan struct{}) *sync.WaitGroup {
 	return &running
 }
 
-// historyClient is one client.
+// historyClient is one client of a workload.
 type historyClient struct {
 	*workload
 	name  string
 	rng   *rand.Rand
 	at    *testNode
 	known []observation
-	index string // the last that a write was answered with
+	index string // from the response to the last write
 }
 
-// observation is what a client saw of a subject last.
+// observation is the state of a subject that a client saw last.
 type observation struct {
 	version string
 	state   history.State
 }
 
-// requestResult is what became of a request.
+// requestResult is the outcome of a request.
 type requestResult struct {
 	response
 	lost bool // without an answer
 }
 
-// send asks a node that is thought to be alive.
+// send sends a request to a node that is believed to be alive.
 func (w *historyClient) send(method, path, body string, headers ...string) requestResult {
 	w.calls.Add(1)
 	ctx, cancel := context.WithTimeout(w.t.Context(), w.timeout)
@@ -193,7 +191,7 @@ func (w *historyClient) send(method, path, body string, headers ...string) reque
 	return requestResult{response{status: resp.StatusCode, header: resp.Header, body: string(b)}, err != nil}
 }
 
-// step does one thing at one node.
+// step performs one random operation at a random node.
 func (w *historyClient) step() {
 	nodes := w.alive()
 	w.at = nodes[w.rng.IntN(len(nodes))]
@@ -214,7 +212,7 @@ func (w *historyClient) step() {
 	}
 }
 
-// next makes a state, and the fields that stand for it.
+// next returns a new state and the fields that encode it.
 func (w *historyClient) next(bare bool) (history.State, string) {
 	state := history.State(w.states.Add(1))
 	if !bare {
@@ -231,14 +229,14 @@ func (w *historyClient) put(subject int) {
 	state, body := w.next(false)
 	op := history.Operation{Subject: subject, Verb: history.Write, State: state, Call: w.Now()}
 	a := w.send("PUT", w.path(subject), body)
-	if op.Swap = a.status == 201; op.Swap { // it created it: it was absent
+	if op.Swap = a.status == 201; op.Swap { // the write created the subject
 		op.From = history.Absent
 	}
 	w.recordWrite(op, a)
 }
 
-// patch changes a subject, onto the version that was seen last or onto any, and
-// removes a field or not.
+// patch updates a subject, either conditionally on the version seen last or unconditionally. It can
+// also remove a field.
 func (w *historyClient) patch(subject int, removes bool) {
 	state, body := w.next(removes)
 	var headers []string
@@ -251,7 +249,7 @@ func (w *historyClient) patch(subject int, removes bool) {
 	w.recordWrite(op, w.send("PATCH", w.path(subject), body, headers...))
 }
 
-// erase erases a subject; what has no answer is tried again at another node.
+// erase erases a subject. Without a response, it retries at another node.
 func (w *historyClient) erase(subject int) {
 	for range 2 {
 		op := history.Operation{Subject: subject, Verb: history.Write, State: history.Erased, Call: w.Now()}
@@ -264,7 +262,7 @@ func (w *historyClient) erase(subject int) {
 	}
 }
 
-// recordWrite notes what a write was answered with.
+// recordWrite adds the outcome of a write to the history.
 func (w *historyClient) recordWrite(op history.Operation, a requestResult) {
 	op.Return, op.Note = w.Now(), fmt.Sprintf("%s at %s: %d", w.name, w.at.url, a.status)
 	switch {
@@ -290,12 +288,12 @@ func (w *historyClient) recordWrite(op history.Operation, a requestResult) {
 	w.Add(op)
 }
 
-// indexOf returns where the last write of this client left the shard of a
-// subject, 0 if that was another shard.
+// indexOf returns the log index of this client's last write, or 0 if that write went to another shard
+// than the subject's.
 func (w *historyClient) indexOf(subject int) uint64 {
 	w.keys.RLock()
 	defer w.keys.RUnlock()
-	h := w.alive()[0] // who answered may have died since
+	h := w.alive()[0] // the node that answered may have died since
 	at, err := h.node.OpenIndex(w.index)
 	if err != nil {
 		w.t.Errorf("an index that was given out: %v", err)
@@ -308,7 +306,7 @@ func (w *historyClient) indexOf(subject int) uint64 {
 	return 0
 }
 
-// readHeaders makes the headers of a read, of either level, with an index or without.
+// readHeaders picks a consistency level and whether to send an index, and returns the headers.
 func (w *historyClient) readHeaders() (verb history.Verb, indexed bool, headers []string) {
 	verb, headers = history.LeaseRead, []string{"Cloakroom-Consistency", "lease"}
 	if w.rng.IntN(3) == 0 {
@@ -385,7 +383,7 @@ func (w *historyClient) resolveAll() {
 	}
 }
 
-// decode tells which write the fields are of, and whether they are of one.
+// decode returns the state that the fields encode, and checks that they come from a single write.
 func (w *historyClient) decode(fields map[string]string) history.State {
 	n, err := strconv.ParseUint(strings.TrimPrefix(fields["display_name"], "v"), 10, 64)
 	if err != nil {
@@ -398,7 +396,7 @@ func (w *historyClient) decode(fields map[string]string) history.State {
 	return history.State(n)
 }
 
-// await waits for so many requests, or for that time.
+// await waits for that many requests, or until the time has passed.
 func (c *workload) await(calls int64, atMost time.Duration) {
 	limit := time.After(atMost)
 	tick := time.NewTicker(time.Millisecond)
@@ -412,11 +410,12 @@ func (c *workload) await(calls int64, atMost time.Duration) {
 	}
 }
 
-// Clients at all nodes write, erase and read at both levels, with the index of
-// their last write and without, while nodes die and come back. What they were
-// told must have an order. HISTORIES says how many such histories there are to
-// be: each is half a second of eight clients, or until what they began has
-// ended where an erasure waits for the lease of a node that died.
+// Clients at all nodes write, erase and read while nodes die and restart. They read at both
+// consistency levels, with and without the index of their last write. The responses must have a valid
+// order.
+//
+// HISTORIES sets the number of histories. In each, eight clients run for half a second, or longer if
+// an erasure waits for a dead node's lease.
 func TestHistories(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Every write that carries a key is done once, whichever node its repetitions
-// reach, and another body under the key is refused.
+// A write with an idempotency key is applied once, whichever nodes its retries reach. Another body
+// with the same key is refused.
 func TestARepetitionOnAnotherNodeDoesNothing(t *testing.T) {
 	nodes := sharedCluster(t)
 	before, mine := countSubjects(t, nodes), newKey()
@@ -39,13 +39,14 @@ func TestARepetitionOnAnotherNodeDoesNothing(t *testing.T) {
 			}
 		}
 	}
-	// A key is the caller's and one request's: a DELETE under that of a PATCH is another.
+	// A key belongs to one caller and one request: a DELETE with the key of a PATCH is another
+	// request.
 	nodes[1].call("PATCH", put, ada, "Idempotency-Key", mine).want(t, 200, "")
 	nodes[2].call("DELETE", put, "", "Idempotency-Key", mine).want(t, 422, "idempotency")
 	await(t, "four subjects are stored", func() bool { return nodes[0].node.Subjects() == before+4 })
 }
 
-// A batch is repeated as a whole: what was done stays, under the same ids.
+// A retry of a whole batch keeps the items that were stored, with the same ids.
 func TestABatchIsRepeatedOnAnotherNode(t *testing.T) {
 	nodes := sharedCluster(t)
 	before, key := countSubjects(t, nodes), newKey()
@@ -61,7 +62,7 @@ func TestABatchIsRepeatedOnAnotherNode(t *testing.T) {
 			t.Errorf("node %d answers the repetition otherwise", k+1)
 		}
 	}
-	// Another body under the key: no item is written over.
+	// Another body with the same key overwrites no item.
 	var out struct {
 		Results []struct{ Problem struct{ Type string } }
 	}
@@ -75,8 +76,8 @@ func TestABatchIsRepeatedOnAnotherNode(t *testing.T) {
 	await(t, "each is stored once", func() bool { return nodes[0].node.Subjects() == before+len(items) })
 }
 
-// checkFailoverResponse is how a write that met a failover may end: done, or one of the two
-// refusals that tell a client what it may do.
+// checkFailoverResponse checks that a write during a failover either succeeded or got one of the two
+// errors that tell a client how to retry.
 func checkFailoverResponse(t *testing.T, what string, a response) (done bool) {
 	t.Helper()
 	switch {
@@ -89,8 +90,8 @@ func checkFailoverResponse(t *testing.T, what string, a response) (done bool) {
 	return false
 }
 
-// Leaders die while writes are on their way. Each is repeated on whichever
-// node until it is acknowledged, and was done exactly once.
+// Leaders die while writes are in flight. Each write is retried at any node until it is acknowledged,
+// and must be applied exactly once.
 func TestWritesAreDoneOnceWhenLeadersDie(t *testing.T) {
 	t.Parallel()
 	nodes := mustStartCluster(t, 3, nil)
@@ -152,8 +153,8 @@ func writeOnce(t *testing.T, nodes []*testNode, method, path, body, key string) 
 	return ""
 }
 
-// The other writes through a failover: each changes its subject once, which a
-// version shows, and an erasure leaves one mark.
+// Updates and erasures during a failover are applied once too. The version shows that for an update,
+// and an erasure leaves one record.
 func TestChangesAreDoneOnceWhenTheirLeaderDies(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -187,8 +188,8 @@ func TestChangesAreDoneOnceWhenTheirLeaderDies(t *testing.T) {
 	await(t, "no replica has it any more", func() bool { return rest[0].node.Subjects()+rest[1].node.Subjects() == 0 })
 }
 
-// A retry that comes after somebody else's writes must not undo them, nor bring
-// back what was erased.
+// A retry that arrives after another caller's writes must not undo them, or bring back an erased
+// subject.
 func TestALateRetryUndoesNothing(t *testing.T) {
 	nodes := sharedCluster(t)
 	key := newKey()

@@ -14,7 +14,7 @@ import (
 
 const indexHeader = "Cloakroom-Index"
 
-// indexOf returns the opened index of an answer.
+// indexOf decodes the index header of a response.
 func (h *testNode) indexOf(a response) []cloakroom.Index {
 	h.t.Helper()
 	at, err := h.node.OpenIndex(a.header.Get(indexHeader))
@@ -60,7 +60,7 @@ func TestEveryWriteAnswersAnIndexThatAnyNodeWaitsFor(t *testing.T) {
 	nodes[1].indexOf(post)
 }
 
-// A batch goes to many shards, and says of each how far it has come.
+// The response to a batch has an index for each shard that it wrote to.
 func TestABatchAnswersAnIndexOfEveryShard(t *testing.T) {
 	nodes := sharedCluster(t)
 	items := make([]string, 64)
@@ -89,8 +89,8 @@ func TestABatchAnswersAnIndexOfEveryShard(t *testing.T) {
 	}
 }
 
-// An index is as good as what it says: nobody makes one, alters one or brings
-// one of another cluster, and nothing changes for the try.
+// An index that is forged, altered or from another cluster is refused, and the request changes
+// nothing.
 func TestAForgedIndexIsRefused(t *testing.T) {
 	nodes := sharedCluster(t)
 	before := countSubjects(t, nodes)
@@ -135,7 +135,7 @@ func TestAForgedIndexIsRefused(t *testing.T) {
 	}
 }
 
-// A history that was begun anew never comes to an old index: it is ignored.
+// A shard of a new generation never reaches an index of an older one, so such an index is ignored.
 func TestAnIndexOfAnotherGenerationIsIgnored(t *testing.T) {
 	t.Parallel()
 	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.Limits.Read = time.Second })
@@ -153,7 +153,7 @@ func TestAnIndexOfAnotherGenerationIsIgnored(t *testing.T) {
 	}
 	for _, generation := range []uint32{0, 2, 1<<32 - 1} {
 		for _, h := range nodes {
-			// One that was waited for would never give an answer.
+			// If the node waited for this index, it would never respond.
 			h.callWithRetry("GET", path, "", indexHeader, all(generation)).want(t, 200, "")
 			h.callWithRetry("PATCH", path, ada, indexHeader, all(generation)).want(t, 200, "")
 			await(t, fmt.Sprintf("a page with generation %d", generation), func() bool {
@@ -161,9 +161,9 @@ func TestAnIndexOfAnotherGenerationIsIgnored(t *testing.T) {
 			})
 		}
 	}
-	// One of its own generation is waited for, which is what would happen above.
+	// The node does wait for an index of the current generation.
 	nodes[0].call("GET", path, "", indexHeader, all(1)).want(t, 503, "unavailable")
-	// One of a shard that there is not says nothing about those that there are.
+	// An index of a shard that does not exist has no effect on the other shards.
 	beyond := nodes[0].node.SealIndex(cloakroom.Index{Shard: 63, Generation: 1, Index: 1 << 40})
 	nodes[2].callWithRetry("GET", path, "", indexHeader, beyond).want(t, 200, "")
 }

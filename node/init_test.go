@@ -20,7 +20,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// initConfig founds a cluster of one person in a new folder.
+// initConfig returns the configuration for a single-person cluster in a new folder.
 func initConfig(t *testing.T) node.InitConfig {
 	t.Helper()
 	return node.InitConfig{
@@ -39,7 +39,7 @@ func mustInit(t *testing.T, cfg node.InitConfig) *node.Initialised {
 	return made
 }
 
-// secretText is what a secret holds.
+// secretText returns the content of a secret.
 func secretText(s *securemem.Secret) (secretText string) {
 	s.Use(func(b []byte) { secretText = string(bytes.Clone(b)) })
 	return secretText
@@ -98,8 +98,8 @@ func TestInitOfASinglePerson(t *testing.T) {
 	}
 }
 
-// Nothing in the folder is secret but the TLS key: no share, no token, and
-// nothing from which they come.
+// The TLS key is the only secret in the folder. It holds no share, no token, and nothing from which
+// they can be derived.
 func TestInitLeavesNoSecretOnDisk(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
@@ -175,7 +175,7 @@ func TestInitReportsEveryFault(t *testing.T) {
 	}
 }
 
-// Each custodian opens a share and a token, and nothing of the others.
+// Each custodian can decrypt their own share and token, and nobody else's.
 func TestInitDeliversToCustodians(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
@@ -231,7 +231,7 @@ func TestInitDeliversToCustodians(t *testing.T) {
 	}
 }
 
-// One recipient for both would be one person who asks and approves.
+// If one recipient got both tokens, one person could both request and approve.
 func TestInitGivesNobodyTheRightsOfTwo(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
@@ -266,7 +266,7 @@ func TestInitGivesNobodyTheRightsOfTwo(t *testing.T) {
 	mustInit(t, cfg)
 }
 
-// Where the files can't be put, no cluster is founded.
+// If the files cannot be written, no cluster is initialized.
 func TestInitWithoutDeliveryFoundsNothing(t *testing.T) {
 	cfg := initConfig(t)
 	id, err := age.GenerateX25519Identity()

@@ -15,12 +15,11 @@ import (
 	"cloakroom"
 )
 
-// reader asks one node for the same page without a pause, and notes what takes
-// longest.
+// reader resolves the same page at one node in a loop, and records the longest latency.
 type reader struct {
 	url, body string
 	client    *http.Client
-	from      atomic.Int64 // nanoseconds since begin: what was begun before does not count
+	from      atomic.Int64 // nanoseconds since begin; earlier requests do not count
 	begin     time.Time
 
 	pages         atomic.Int64 // answered so far
@@ -64,11 +63,11 @@ func (r *reader) ask() bool {
 	return err == nil && resp.StatusCode == 200 && !bytes.Contains(text, []byte(`"unavailable":["`)) && !bytes.Contains(text, []byte(`"missing":["`))
 }
 
-// minLeaseLeft is what is left at least of a read lease whose leader dies.
+// minLeaseLeft is the least time that a read lease has left when its leader dies.
 const minLeaseLeft = 2 * time.Second
 
-// A leader dies, and with it every third connection. A caller who reads at the replicas
-// that are left notices nothing: their leases outlast the election.
+// A leader dies, and a third of the connections with it. Callers at the remaining replicas notice
+// nothing, because the read leases outlast the election.
 func TestReadsGoOnWhileALeaderDies(t *testing.T) {
 	slow := ""
 	for range 3 { // the whole test may stand still just then
@@ -79,7 +78,7 @@ func TestReadsGoOnWhileALeaderDies(t *testing.T) {
 	t.Error(slow)
 }
 
-// readWhileALeaderDies plays it once and tells of a read that took too long.
+// readWhileALeaderDies runs the scenario once. If a read was too slow, it returns a description.
 func readWhileALeaderDies(t *testing.T) (slow string) {
 	nodes := mustStartCluster(t, 3, nil)
 	var ids []string

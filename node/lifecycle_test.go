@@ -19,7 +19,7 @@ type clock struct{ ahead atomic.Int64 }
 func (c *clock) now() time.Time          { return time.Now().Add(time.Duration(c.ahead.Load())) }
 func (c *clock) advance(d time.Duration) { c.ahead.Add(int64(d)) }
 
-// uptime is a clock that goes on when a test says so.
+// uptime is a monotonic clock that only the test advances.
 type uptime struct{ ahead atomic.Int64 }
 
 func (u *uptime) now() time.Duration      { return time.Hour + time.Duration(u.ahead.Load()) }
@@ -71,12 +71,11 @@ func sweep(t *testing.T, h *testNode) {
 	}
 }
 
-// sweepUntilExpired sets the clock three hours ahead and sweeps when the shard
-// has followed.
+// sweepUntilExpired sets the clock three hours ahead, and sweeps once the shard's time has caught up.
 func sweepUntilExpired(t *testing.T, h *testNode, c *clock, u *uptime, id string) {
 	t.Helper()
 	sweep(t, h)
-	u.advance(time.Hour) // an hour of the time before wipes nothing
+	u.advance(time.Hour) // an hour of uptime before the expiry wipes nothing
 	c.advance(3 * time.Hour)
 	await(t, "shard time has passed the expiry", func() bool {
 		return len(h.resolve([]string{id}, `["display_name"]`).Missing) == 1
@@ -85,7 +84,7 @@ func sweepUntilExpired(t *testing.T, h *testNode, c *clock, u *uptime, id string
 	sweep(t, h)
 }
 
-// One round wipes all there is: what expires faster than that is never gone.
+// One sweep wipes everything that has expired. Otherwise it could fall behind for ever.
 func TestSweepLeavesNothingForLater(t *testing.T) {
 	t.Parallel()
 	var c clock

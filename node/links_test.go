@@ -14,7 +14,7 @@ func TestFlagsReachEveryPseudonymAfterALoss(t *testing.T) {
 	pseudonyms := map[string]deposited{}
 	login := func(who, domain string) { pseudonyms[who+" "+domain] = l.post("", 201, upsertBody(who, domain, "Ada")) }
 	const flags = `{"hold":true,"restrictions":{"*":true}}`
-	// One person is flagged below level 2, one at it, and that one gets another pseudonym later.
+	// One person is flagged below level 2 and one at level 2. The second gets another pseudonym later.
 	login("old", "default")
 	login("old", "shop")
 	l.setFlags(pseudonyms["old shop"], flags)

@@ -18,8 +18,8 @@ import (
 	"cloakroom/node/operator"
 )
 
-// singleNode is a node with a folder that is a cluster by itself, with two shops as callers, and
-// three custodians of whom it takes two.
+// singleNode is a one-node cluster with a data folder. It has two shops as callers, and needs two of
+// its three shares to unseal.
 type singleNode struct {
 	*testNode
 	cluster *diskCluster
@@ -47,7 +47,7 @@ func newSingleNode(t *testing.T, mode string, prepare ...func(folder string) err
 	return l
 }
 
-// atLevel makes a folder found its cluster at an earlier level.
+// atLevel prepares a folder to bootstrap its cluster at an earlier level.
 func atLevel(level int) func(folder string) error {
 	return func(folder string) error {
 		path := filepath.Join(folder, "founding.json")
@@ -83,7 +83,7 @@ func (l *singleNode) startSealed() *diskNode {
 
 func (l *singleNode) share(i int) []byte { return []byte(secretText(l.cluster.initResult.Shares[i])) }
 
-// restart kills the node, lets something happen to its folder, and brings it up again.
+// restart kills the node, calls meanwhile to change its folder, and starts the node again.
 func (l *singleNode) restart(meanwhile func() error) {
 	l.cluster.kill("n1")
 	l.must(meanwhile())
@@ -97,7 +97,7 @@ func (l *singleNode) restart(meanwhile func() error) {
 
 func (l *singleNode) loseShards() error { return os.RemoveAll(filepath.Join(l.folder, "shards")) }
 
-// submitShare gives one share for a recovery from a backup.
+// submitShare submits one share for a recovery from a backup.
 func (l *singleNode) submitShare(share int, from string) operator.RecoveryShares {
 	l.t.Helper()
 	given, err := l.node.Operators().OrderRecovery(l.t.Context(), operator.RecoveryOrder{From: from}, l.share(share))
@@ -105,7 +105,7 @@ func (l *singleNode) submitShare(share int, from string) operator.RecoveryShares
 	return given
 }
 
-// recover takes a recovery to its end.
+// recover runs a recovery to completion.
 func (l *singleNode) recover(from string) (p operator.RecoveryProgress) {
 	l.submitShare(0, from)
 	ticket := l.submitShare(1, from).Ticket

@@ -19,14 +19,14 @@ import (
 	"cloakroom/securemem"
 )
 
-// TestMain has more tests run side by side than Go would on two cores: clusters wait
-// for elections, leases and hand-overs most of their time.
+// TestMain runs more tests in parallel than Go would on two cores, because clusters spend most of
+// their time waiting for elections, leases and handovers.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
 	if !given {
-		_ = flag.Set("test.parallel", "4") // there is such a flag
+		_ = flag.Set("test.parallel", "4") // the flag exists
 	}
 	collector.DisableForTest() // internal/test/dumptest checks what stays in memory
 	code := m.Run()
@@ -39,17 +39,18 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// sharedClusterNodes are the nodes of town, hermits that of hut, once there are any.
+// The nodes behind sharedCluster and sharedNode. They start on first use.
 var (
 	sharedMu                              sync.Mutex
 	sharedClusterNodes, sharedSingleNodes []*testNode
 )
 
-// sharedCluster is one cluster of three nodes for all tests that leave it as it was: with
-// all its nodes, its schema and its principals. They run one after the other, so
-// what a test counts is its own work; ids, keys and names it takes from newID and
-// newKey, since others were here before, and the same test with -count=2. One that
-// waits for long and counts nothing may run beside others.
+// sharedCluster returns a three-node cluster that tests share. A test must not change its nodes,
+// schema or principals.
+//
+// Tests that use it run sequentially, so that each can count its own writes. They take ids, keys and
+// names from newID and newKey, because earlier tests, or the same test with -count=2, have left data.
+// A slow test that counts nothing may run in parallel.
 func sharedCluster(t *testing.T) []*testNode {
 	t.Helper()
 	sharedMu.Lock()
@@ -65,8 +66,8 @@ func sharedCluster(t *testing.T) []*testNode {
 	return nodes
 }
 
-// sharedNode is the same with a node that is alone: what it acknowledged it answers at
-// once.
+// sharedNode is like sharedCluster, but returns a single node. Its reads see every acknowledged write
+// at once.
 func sharedNode(t *testing.T) *testNode {
 	t.Helper()
 	sharedMu.Lock()
@@ -86,7 +87,7 @@ func mustStartShared(t *testing.T, change func(*node.Config)) *testNode {
 	return h
 }
 
-// bindToTest has the faults of nodes told to a test.
+// bindToTest returns copies of the nodes that report their failures to t.
 func bindToTest(t *testing.T, nodes []*testNode) []*testNode {
 	visited := make([]*testNode, len(nodes))
 	for i, h := range nodes {
@@ -95,7 +96,7 @@ func bindToTest(t *testing.T, nodes []*testNode) []*testNode {
 	return visited
 }
 
-// newID is a pseudonym that nobody has.
+// newID returns an unused pseudonym.
 func newID() string {
 	var id cloakroom.Pseudonym
 	_, _ = rand.Read(id[:]) // never fails
@@ -103,12 +104,13 @@ func newID() string {
 	return id.String()
 }
 
-// newKey is a name that no test has used.
+// newKey returns a name that no test has used.
 func newKey() string { return fmt.Sprint("k", keyCounter.Add(1)) }
 
 var keyCounter atomic.Uint64
 
-// countSubjects returns how many there are by those who lead, once every node has them.
+// countSubjects waits until every node has as many subjects as the shards' leaders, and returns that
+// number.
 func countSubjects(t *testing.T, nodes []*testNode) (n int) {
 	t.Helper()
 	await(t, "every node has the same subjects", func() bool {
@@ -123,7 +125,7 @@ func countSubjects(t *testing.T, nodes []*testNode) (n int) {
 	return n
 }
 
-// countErasures returns how many erasures the ledger of every node holds.
+// countErasures waits until all three ledgers have the same size, and returns it.
 func countErasures(t *testing.T, nodes []*testNode) (n int) {
 	t.Helper()
 	await(t, "all know the same erasures", func() bool {
@@ -133,14 +135,14 @@ func countErasures(t *testing.T, nodes []*testNode) (n int) {
 	return n
 }
 
-// unlockedMemory is memory that counts towards no limit. Tests share the one limit of
-// their process, 8 MiB for an ordinary user, and few are about locked memory.
+// unlockedMemory configures memory that is not locked. All tests share the process's lock limit, which
+// is 8 MiB for an ordinary user, and few of them need locked memory.
 func unlockedMemory(limit int64) securemem.Config {
 	return securemem.Config{Lock: securemem.LockOff, Limit: limit}
 }
 
-// withLockedMemory has a node lock what it locks by itself, for the tests that are about it:
-// one at a time, since an ordinary user has just enough for three nodes.
+// withLockedMemory makes a node lock memory as it does by default, or skips the test. Such tests must
+// not run in parallel, because an ordinary user's limit is just enough for three nodes.
 func withLockedMemory(t *testing.T) func(*node.Config) {
 	t.Helper()
 	const need = 8 << 20
@@ -148,7 +150,7 @@ func withLockedMemory(t *testing.T) func(*node.Config) {
 	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil {
 		t.Fatal(err)
 	}
-	if limit.Cur < need { // who may lock without a limit can do it all the same
+	if limit.Cur < need { // a privileged process can lock memory despite the limit
 		room, err := unix.Mmap(-1, 0, need, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 		if err != nil {
 			t.Fatal(err)
@@ -162,7 +164,7 @@ func withLockedMemory(t *testing.T) func(*node.Config) {
 	return func(cfg *node.Config) { cfg.Memory.Lock = securemem.LockAuto }
 }
 
-// devConfig is that of a node with nothing on disk and one caller who may do all.
+// devConfig returns the configuration of an in-memory node with one caller who may do everything.
 func devConfig() node.Config {
 	cfg := node.DevConfig([]byte(allToken))
 	cfg.Memory = unlockedMemory(0)
@@ -170,7 +172,7 @@ func devConfig() node.Config {
 	return cfg
 }
 
-// skipIfShort leaves a test of several seconds to whole runs of the suite.
+// skipIfShort skips a slow test under -short.
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

@@ -20,8 +20,8 @@ import (
 	"cloakroom/node/api"
 )
 
-// mustStartCluster starts nodes of one cluster in this process and waits until each of
-// its groups is on as many as it should be.
+// mustStartCluster starts a cluster of n nodes in this process, and waits until every Raft group is
+// fully replicated.
 func mustStartCluster(t *testing.T, n int, change func(*node.Config)) []*testNode {
 	t.Helper()
 	var nodes []*testNode
@@ -32,7 +32,7 @@ func mustStartCluster(t *testing.T, n int, change func(*node.Config)) []*testNod
 	return nodes
 }
 
-// joining makes the configuration of a node that joins those of other houses.
+// joining configures a node to join the cluster of the other nodes.
 func joining(others []*testNode, name, listen string, change func(*node.Config)) func(*node.Config) {
 	return func(cfg *node.Config) {
 		cfg.Name, cfg.Network = name, &node.Network{Listen: listen}
@@ -65,7 +65,7 @@ func waitSettled(t *testing.T, nodes []*testNode) {
 	})
 }
 
-// await asks every few milliseconds, for a minute at most.
+// await polls a condition every few milliseconds, for at most a minute.
 func await(t *testing.T, what string, ask func() bool) {
 	t.Helper()
 	limit := time.After(time.Minute)
@@ -108,8 +108,8 @@ func TestThreeNodesAreOneStore(t *testing.T) {
 	}
 }
 
-// A schema that was put at one node is in force at all as soon as a shard has
-// heard of it, also for a caller that was authenticated before.
+// A schema that is set at one node applies at all nodes as soon as a shard has seen it, even for a
+// caller that was authenticated earlier.
 func TestASchemaIsInForceEverywhere(t *testing.T) {
 	t.Parallel()
 	nodes := mustStartCluster(t, 3, nil)
@@ -148,7 +148,7 @@ func TestANodeThatDiedComesBack(t *testing.T) {
 	if err := nodes[1].node.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	// Not a moment later, though everybody has heard of n2 lately.
+	// The answer must change at once, although all nodes have heard from n2 recently.
 	if safe, why, err := nodes[0].node.Operators().SafeToStop(t.Context(), "n3"); safe || err != nil || !strings.Contains(why[0], "n2 does not answer") {
 		t.Errorf("with n2 dead n3 is said to be safe to stop: %v %q %v", safe, why, err)
 	}
@@ -174,8 +174,8 @@ func TestANodeThatDiedComesBack(t *testing.T) {
 	await(t, "its own replicas hold every subject", func() bool { return nodes[1].node.Subjects() == len(ids) })
 }
 
-// Once the log is cut, a node that comes back gets its shards as snapshots,
-// and takes none that is not sealed and signed.
+// After the log is compacted, a returning node gets its shards as snapshots. It accepts only snapshots
+// that are sealed and signed.
 func TestANodeThatComesBackIsSentSealedSnapshots(t *testing.T) {
 	t.Parallel()
 	change := func(cfg *node.Config) { cfg.Shards, cfg.LogBudget = 1, 1<<20 }
@@ -210,7 +210,7 @@ func TestANodeThatComesBackIsSentSealedSnapshots(t *testing.T) {
 	}
 }
 
-// Two nodes of one name would count for one, and be two.
+// Two nodes with the same name would be counted as one.
 func TestTwoNodesOfOneName(t *testing.T) {
 	nodes := sharedCluster(t)
 	cfg := devConfig()
@@ -229,8 +229,7 @@ func TestTwoNodesOfOneName(t *testing.T) {
 	}
 }
 
-// Without a majority nothing is promised, and what can't be answered is said
-// to be: 503 means that nothing was done.
+// Without a majority, a node reports what it cannot serve. 503 means that nothing was done.
 func TestWithoutAMajority(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -281,8 +280,7 @@ func TestWithoutAMajority(t *testing.T) {
 	}
 }
 
-// A page of ids of which some shards lost their majority is answered for the
-// others.
+// If some shards have lost their majority, a resolve still serves the ids of the other shards.
 func TestSomeShardsCannotAnswer(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -320,8 +318,8 @@ func loseSomeShards(t *testing.T, readLimit time.Duration) (*testNode, []string)
 	for range 60 {
 		ids = append(ids, nodes[0].deposit(ada).ID)
 	}
-	// All shards are on the first three, which came first. What the first held
-	// is spread over the others when it dies and comes back.
+	// All shards are on the three nodes that started first. When the first node dies and returns, its
+	// replicas are spread over the others.
 	if err := nodes[0].node.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -419,8 +417,7 @@ func TestEveryDeclaredMetricIsExposed(t *testing.T) {
 	}
 }
 
-// A node that starts while its cluster can't take it in says so when its time
-// is over, and leaves nothing behind.
+// A node whose cluster cannot accept it fails after its timeout, and leaves nothing behind.
 func TestJoiningHasAnEnd(t *testing.T) {
 	t.Parallel()
 	nodes := mustStartCluster(t, 3, nil)

@@ -2,12 +2,13 @@ package node
 
 import "testing"
 
-// What a node may use together is never more than there is, however small the
-// machine, and records get most of a large one.
+// A node's memory budgets never add up to more than the machine has, however small it is. On a large
+// machine, records get most of the memory.
 func TestABudgetFits(t *testing.T) {
 	for _, total := range []int64{160 << 20, 256 << 20, 512 << 20, 1 << 30, 4 << 30, 64 << 30, 1 << 40} {
 		b := divide(total)
-		// A log takes twice its budget for a moment, and loading a part of what deposits leave.
+		// A log briefly needs twice its budget, and loading needs part of the reserve that deposits
+		// leave.
 		if used := b.Records + b.Records/(spareDivisor-1) + 2*defaultGroups*int64(b.Log) + b.Heap; used > total {
 			t.Errorf("of %d MiB, %d are given away: %+v", total>>20, used>>20, b)
 		}

@@ -26,8 +26,8 @@ func wantLines(t *testing.T, page string, lines ...string) {
 	}
 }
 
-// getFromBothPorts opens the operator port. The function that it returns asks that port and the API,
-// and verifies TLS by the authority.
+// getFromBothPorts opens the operator port. It returns a function that sends a GET to that port and to
+// the API, and verifies TLS against the authority.
 func (l *singleNode) getFromBothPorts(authority []byte) func(path, token string, status int) []string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	l.must(err)

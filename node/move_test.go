@@ -33,7 +33,7 @@ func TestAllNodesMoveToNewAddresses(t *testing.T) {
 	s.waitSettled()
 }
 
-// Right after its stop a node gets the keys without a person, but not at a new address.
+// A node that has just stopped gets the keys without a custodian, unless its address has changed.
 func TestAMovedNodeNeedsAnOperatorAndACustodian(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -68,7 +68,7 @@ func (c *diskNode) waitRefused(text string) {
 // refusals is more lines than one round of asking two nodes logs.
 const refusals = 4
 
-// setAddresses is a principal's set-address at a node. It returns who must still agree.
+// setAddresses calls set-address at a node as a principal. It returns whose approval is still missing.
 func setAddresses(t *testing.T, at *node.Node, caller string, addresses map[string]string) string {
 	t.Helper()
 	service := admin.Moves{Gate: at.Operators().Gate}
@@ -158,14 +158,15 @@ func TestNodesAreFoundByTheirKeys(t *testing.T) {
 	setAddresses(t, s.nodes["n1"].node, "operator", swapped)
 	up()
 
-	// Two with the keys know only where the third is, which is sealed and knows neither.
+	// Two unsealed nodes know only the address of the third, which is sealed and knows neither of
+	// theirs.
 	restart(map[string]string{"n1": freePort(t), "n2": freePort(t), "n3": at("n3")})
 	s.unseal(s.nodes["n1"])
 	s.unseal(s.nodes["n2"])
 	up()
 }
 
-// It joined under the name, asked for the keys under its IP address, and was refused.
+// The node used to join under its name, ask for the keys under its IP address, and be refused.
 func TestANameInListenIsAdvertised(t *testing.T) {
 	t.Parallel()
 	e := startJoinCluster(t, nil)

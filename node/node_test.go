@@ -19,7 +19,7 @@ import (
 	"cloakroom/node"
 )
 
-// testNode is a running node with the dev schema and a caller who may do all.
+// testNode is a running node with the dev schema and a caller who may do everything.
 type testNode struct {
 	t    *testing.T
 	node *node.Node
@@ -29,7 +29,8 @@ type testNode struct {
 
 const allToken = "token-of-the-one-who-may-do-all"
 
-// mustStart starts a node on a port of its own; change may alter its configuration.
+// mustStart starts a node on a free port, and closes it when the test ends. change may alter the
+// configuration.
 func mustStart(t *testing.T, change func(*node.Config)) *testNode {
 	t.Helper()
 	h, err := startNode(t.Context(), change)
@@ -49,7 +50,7 @@ func mustStart(t *testing.T, change func(*node.Config)) *testNode {
 	return h
 }
 
-// startNode is open for a node that outlives its test.
+// startNode is like mustStart, but the caller closes the node.
 func startNode(ctx context.Context, change func(*node.Config)) (*testNode, error) {
 	h := &testNode{logs: &logBuffer{}}
 	cfg := devConfig()
@@ -68,16 +69,16 @@ func startNode(ctx context.Context, change func(*node.Config)) (*testNode, error
 	return h, h.node.Serve(listener)
 }
 
-// response is what a call got.
+// response is an HTTP response with its body read.
 type response struct {
 	status int
 	header http.Header
 	body   string
 
-	retry func() response // sends the same once more; nil: that would not be the same
+	retry func() response // repeats the request; nil if that is not safe
 }
 
-// call sends a request; headers are pairs.
+// call sends a request. headers alternates names and values.
 func (h *testNode) call(method, path, body string, headers ...string) response {
 	h.t.Helper()
 	var reader io.Reader
@@ -111,9 +112,9 @@ func (h *testNode) call(method, path, body string, headers ...string) response {
 	return a
 }
 
-// want fails unless the answer has the status, and for errors the problem. Where a
-// machine stands still for half a second a shard loses its leader: a caller who is told
-// "not now" or "unknown" and wants something else asks again for some seconds.
+// want fails the test unless the response has the status and, if given, the problem type. It retries
+// an unexpected 503 or 504 for five seconds where that is safe, because a shard loses its leader when
+// the machine stalls for half a second.
 func (a response) want(t *testing.T, status int, problem string) response {
 	t.Helper()
 	for end := time.Now().Add(5 * time.Second); a.status != status && status < 500 && a.retry != nil && time.Now().Before(end); a = a.retry() {
@@ -143,10 +144,10 @@ func (a response) decode(t *testing.T, into any) {
 	}
 }
 
-// deposited is the answer to a deposit.
+// deposited is the response to a deposit.
 type deposited struct{ ID, Version string }
 
-// deposit makes one subject, also where a leader loses its office meanwhile.
+// deposit creates exactly one subject, even if the leader changes meanwhile.
 func (h *testNode) deposit(body string, headers ...string) deposited {
 	h.t.Helper()
 	if !slices.Contains(headers, "Idempotency-Key") {
@@ -157,10 +158,10 @@ func (h *testNode) deposit(body string, headers ...string) deposited {
 	return d
 }
 
-// depositCounter counts those of all tests, for their idempotency keys.
+// depositCounter makes the idempotency keys of deposits unique across tests.
 var depositCounter atomic.Uint64
 
-// page is the answer to a resolve.
+// page is the response to a resolve.
 type page struct {
 	Subjects    map[string]map[string]any
 	Missing     []string
@@ -175,13 +176,13 @@ func (h *testNode) resolve(ids []string, fields string, headers ...string) page 
 		p = page{}
 		h.call("POST", "/v1/resolve", `{"ids":`+string(list)+`,"fields":`+fields+`}`, headers...).
 			want(h.t, 200, "").decode(h.t, &p)
-		if len(p.Unavailable) == 0 || time.Now().After(end) { // as with answer.want
+		if len(p.Unavailable) == 0 || time.Now().After(end) { // as in response.want
 			return p
 		}
 	}
 }
 
-// resolveLatest resolves what other nodes may have written last, as soon as the shards
+// resolveLatest resolves linearizably, so it sees writes at other nodes. It retries until the shards
 // of all ids have leaders.
 func (h *testNode) resolveLatest(ids []string, fields string, headers ...string) (p page) {
 	h.t.Helper()
@@ -329,7 +330,7 @@ func TestMaskedGrantsSeeMasks(t *testing.T) {
 		t.Errorf("masked grant: got the value or nothing")
 	}
 	h.call("POST", "/v1/resolve", `{"ids":["`+d.ID+`"],"fields":["display_name"],"form":"plain"}`, auth...).want(t, 403, "denied")
-	// A lesser form that is not answered yet must not be answered in full.
+	// A lesser form that is not implemented must not return the full value.
 	h.call("POST", "/v1/resolve", `{"ids":["`+d.ID+`"],"fields":["display_name"],"form":"present"}`, auth...).want(t, 403, "denied")
 	h.call("DELETE", "/v1/subjects/"+d.ID, "", auth...).want(t, 403, "denied")
 }

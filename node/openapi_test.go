@@ -14,8 +14,8 @@ import (
 	"cloakroom/internal/test/described"
 )
 
-// TestDocumentsAreAsDescribed holds what this room writes itself to the
-// description; the front door is held to it in node/api.
+// TestDocumentsAreAsDescribed checks the documents that this package writes against the OpenAPI
+// description. Package api does the same for the HTTP server.
 func TestDocumentsAreAsDescribed(t *testing.T) {
 	t.Parallel()
 	doc := described.Load(t, "../docs/openapi.yaml")
@@ -44,8 +44,7 @@ func TestDocumentsAreAsDescribed(t *testing.T) {
 	}
 }
 
-// TestAReceiptCanBeVerified does what somebody with nothing but the
-// description does.
+// TestAReceiptCanBeVerified verifies a receipt with nothing but the OpenAPI description.
 func TestAReceiptCanBeVerified(t *testing.T) {
 	h := sharedNode(t)
 	d := h.deposit(ada)
@@ -74,8 +73,7 @@ func TestAReceiptCanBeVerified(t *testing.T) {
 	}
 }
 
-// TestOperatorPortIsAsDescribed makes every call there is to a node that one
-// person founded.
+// TestOperatorPortIsAsDescribed makes every operator call to a single-person cluster.
 func TestOperatorPortIsAsDescribed(t *testing.T) {
 	t.Parallel()
 	doc := described.Load(t, "../docs/operator.yaml")
@@ -130,13 +128,13 @@ func TestOperatorPortIsAsDescribed(t *testing.T) {
 	}
 }
 
-// operatorCall is a call on the operator port, and how it is answered.
+// operatorCall is a call to the operator port and its expected status.
 type operatorCall struct {
 	who, method, path, body string
 	status                  int
 }
 
-// operatorCalls are all that there are, in an order in which they can be made.
+// operatorCalls returns all operator calls, in an order in which they can be made.
 func operatorCalls(share string) []operatorCall {
 	const renderer = `{"name":"renderer","actions":["resolve"],"fields":["display_name"],"purposes":["display"],"expires":"720h"}`
 	stranger, none := "sha256:"+strings.Repeat("A", 43), "sha256:"+strings.Repeat("0", 64)

@@ -11,10 +11,9 @@ import (
 	"cloakroom/node"
 )
 
-// After a stop of the whole cluster custodians give shares on one node, and the
-// others get the keys from it: nobody has heard anybody, and the directory has
-// no majority before they have them. So it is after half a year, when no node
-// has a certificate that is still good.
+// After the whole cluster has stopped, custodians unseal one node and the others get the keys from it.
+// That must work although the directory has no majority until they have the keys, and even after half
+// a year, when all certificates have expired.
 func TestTheWholeClusterComesBack(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -66,8 +65,7 @@ func TestTheWholeClusterComesBack(t *testing.T) {
 	}
 }
 
-// What a node remembers of the others counts only if a node with the keys wrote
-// it.
+// A node trusts its record of the other nodes only if a node with the keys wrote it.
 func TestWhatWasWrittenByOthersIsForgotten(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)

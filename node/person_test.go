@@ -86,7 +86,7 @@ func TestARestrictionHoldsOnEveryNodeAndForEveryPseudonym(t *testing.T) {
 	everywhere(true, "")
 }
 
-// A resolve looks a second time for the ids that it found nothing of, restricted ones too.
+// A resolve looks up missing ids a second time, including restricted ones.
 func TestARestrictionHoldsWhenTheViewGoesStaleDuringARead(t *testing.T) {
 	t.Parallel()
 	var armed, lapsed atomic.Bool
@@ -191,7 +191,7 @@ func TestABlockedSourceStaysAway(t *testing.T) {
 	h.callWithRetry("PUT", bySource, upsertBody("s1", "", "Ada")).want(t, 409, "blocked")
 }
 
-// copyRunning copies the folder as it was at one moment: it reads until two looks agree.
+// copyRunning takes a consistent copy of a running node's folder. It reads until two passes agree.
 func (l *singleNode) copyRunning() string {
 	var files fstest.MapFS
 	await(l.t, "the folder stands still", func() bool {

@@ -15,7 +15,7 @@ import (
 	"cloakroom/node/operator"
 )
 
-// withOperators are the first principals of a cluster that several founded.
+// withOperators adds the first principals of a cluster that has several operators.
 func withOperators(cfg *node.Config) {
 	cfg.Approvals = true
 	for name, action := range map[string]directory.Action{"access-1": directory.Access, "access-2": directory.Access,
@@ -29,14 +29,14 @@ func rendererGrant() operator.Grant {
 	return operator.Grant{Name: "renderer", Actions: []string{"resolve"}, Fields: []string{"display_name"}}
 }
 
-// withTokenHash is a grant that is asked for with the hash of token.
+// withTokenHash returns the grant with the hash of token.
 func withTokenHash(g operator.Grant, token string) operator.Grant {
 	g.TokenHash = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(token)))
 	return g
 }
 
-// Whoever asks or approves would be two people with the token of another one
-// who may hand out rights, and with that of a reader would see values.
+// A requester or approver who got the new token could act as two people, if that token may grant
+// rights, or see values, if it may read.
 func TestNeitherWhoAsksNorWhoApprovesIsGivenTheToken(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, withOperators)
@@ -128,8 +128,7 @@ func TestARendererIsAskedForAndApproved(t *testing.T) {
 	}
 }
 
-// What leads to no value is there immediately, and in a cluster of one person so
-// is everything.
+// A grant that gives access to no values needs no approval. In a single-person cluster, no grant does.
 func TestWhatNeedsNoSecondPersonIsThereAtOnce(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, withOperators)
@@ -190,8 +189,7 @@ func TestGrantsThatAreRefused(t *testing.T) {
 	}
 }
 
-// When a revocation is acknowledged no node lets the token in any more, not
-// one, whichever was asked.
+// Once any node has acknowledged a revocation, no node accepts the token.
 func TestARevocationHoldsEverywhere(t *testing.T) {
 	nodes := sharedCluster(t)
 	d := nodes[0].deposit(ada)
@@ -219,14 +217,14 @@ func TestARevocationHoldsEverywhere(t *testing.T) {
 				t.Fatalf("round %d: node %d answers %d after the revocation", round, i+1, got.status)
 			}
 		}
-		if took > 10*time.Second { // the leases of views that nobody answers for last for 30 s
+		if took > 10*time.Second { // the view lease of an unresponsive node lasts 30 s
 			t.Errorf("round %d: the revocation took %v", round, took)
 		}
 	}
 }
 
-// retryCommand gives an order that can be given twice, until it is known to be carried
-// out: the directory's leader may change at any time.
+// retryCommand repeats an idempotent command until it is known to be applied, because the directory's
+// leader may change at any time.
 func retryCommand(t *testing.T, order func() error) {
 	t.Helper()
 	await(t, "the order is carried out", func() bool {

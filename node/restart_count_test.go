@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Nodes count on while they run. After a power cut of all of them
-// their logs are as good as before, and nobody is lost.
+// Nodes raise their start numbers while they run. After a power cut of all nodes, their logs must
+// still be accepted, and no subject is lost.
 func TestAllNodesComeBackAfterTheyCountedOn(t *testing.T) {
 	t.Parallel()
 	s := newDiskClusterWithMode(t, 3, "continuous")

@@ -15,8 +15,8 @@ import (
 	"cloakroom/node/folder"
 )
 
-// diskCluster is a cluster of nodes with folders in one process. They end like
-// crashed ones and come back.
+// diskCluster is a cluster of nodes with data folders, in one process. Tests crash and restart its
+// nodes.
 type diskCluster struct {
 	t          *testing.T
 	initResult *node.Initialised
@@ -26,13 +26,13 @@ type diskCluster struct {
 	nodes   map[string]*diskNode
 }
 
-// newDiskCluster founds a cluster of that many nodes.
+// newDiskCluster bootstraps a cluster of that many nodes.
 func newDiskCluster(t *testing.T, nodes int) *diskCluster {
 	t.Helper()
 	return newDiskClusterWithMode(t, nodes, "")
 }
 
-// newDiskClusterWithMode founds one with a recovery mode.
+// newDiskClusterWithMode is newDiskCluster with a recovery mode.
 func newDiskClusterWithMode(t *testing.T, nodes int, mode string) *diskCluster {
 	t.Helper()
 	cfg := initConfig(t)
@@ -55,7 +55,7 @@ func newDiskClusterWithMode(t *testing.T, nodes int, mode string) *diskCluster {
 	return s
 }
 
-// giveJoinToken gives a node a token of n1 to join with at its next start.
+// giveJoinToken creates a join token at n1 for the node's next start.
 func (s *diskCluster) giveJoinToken(name string) {
 	s.t.Helper()
 	s.await("a join token", func() bool { // a busy machine may lose a leader
@@ -69,7 +69,7 @@ func (s *diskCluster) giveJoinToken(name string) {
 	})
 }
 
-// start opens a node and has it run.
+// start opens a node and runs it in the background.
 func (s *diskCluster) start(name string) *diskNode {
 	s.t.Helper()
 	i := runDiskNode(s.t, s.configs[name])
@@ -113,7 +113,7 @@ func (s *diskCluster) waitSettled() {
 	})
 }
 
-// kill ends nodes like a crash, all together.
+// kill crashes the nodes at the same time.
 func (s *diskCluster) kill(names ...string) {
 	s.t.Helper()
 	var wg sync.WaitGroup
@@ -130,7 +130,7 @@ func (s *diskCluster) kill(names ...string) {
 	wg.Wait()
 }
 
-// unseal gives a node the one share there is.
+// unseal gives a node the cluster's only share.
 func (s *diskCluster) unseal(i *diskNode) {
 	s.t.Helper()
 	s.await("it is sealed", func() bool { return i.node.Stage() == node.Sealed })
@@ -149,8 +149,8 @@ func (s *diskCluster) wantPrincipals(i *diskNode) {
 	}
 }
 
-// After a stop of the whole cluster one share on one node brings back all, and
-// the shards with them if they are on disk.
+// After the whole cluster has stopped, one share at one node brings back all nodes, and the shards too
+// if they are on disk.
 func TestAllNodesComeBack(t *testing.T) {
 	skipIfShort(t)
 	for mode, begunAnew := range map[string]int{"continuous": 0, "none": 2} {
@@ -188,7 +188,7 @@ func allNodesComeBack(t *testing.T, mode string, begunAnew int) {
 	}
 }
 
-// One of three comes back without anybody's help, as the replica it was.
+// One of three nodes restarts without help, and keeps its replicas.
 func TestANodeComesBackByItself(t *testing.T) {
 	t.Parallel()
 	s := newDiskCluster(t, 3)
@@ -210,9 +210,8 @@ func TestANodeComesBackByItself(t *testing.T) {
 	}
 }
 
-// A node that was away while another one joined does not know it. After a stop of
-// the whole cluster it is the first that has the keys again: it must not send the
-// other away as one that was removed.
+// A node was down while another joined, so it does not know the new node. After a stop of the whole
+// cluster, it is unsealed first. It must not reject the new node as removed.
 func TestNobodyIsSentAwayByOldKnowledge(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -239,8 +238,7 @@ func TestNobodyIsSentAwayByOldKnowledge(t *testing.T) {
 	s.waitSettled()
 }
 
-// rollBackFolder puts back the folder of a node that stands still as it was before the
-// node's latest start.
+// rollBackFolder resets the folder of a stopped node to its state before the node's latest start.
 func (s *diskCluster) rollBackFolder(name string) {
 	s.t.Helper()
 	folder := s.configs[name].Folder
@@ -256,8 +254,8 @@ func (s *diskCluster) rollBackFolder(name string) {
 	}
 }
 
-// A folder that was put back from a copy, or copied, is found out, however often a
-// supervisor starts it. If there is no other, its node joins anew with it.
+// A restored or copied folder is detected, however often a supervisor restarts the node. If no other
+// copy exists, the node can join again with it.
 func TestAnOldCopyOfAFolderGetsNoKeys(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -278,7 +276,7 @@ func TestAnOldCopyOfAFolderGetsNoKeys(t *testing.T) {
 	s.waitSettled()
 }
 
-// A warning is something to act on. The restart of a node is none, for nobody.
+// A warning calls for action, so no node warns about a restart.
 func TestARestartIsNothingToWarnOf(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -295,7 +293,7 @@ func TestARestartIsNothingToWarnOf(t *testing.T) {
 	}
 }
 
-// Each node tells the version and the disk of all, until one is gone.
+// Each node reports the version and disk of every node, until that node is gone.
 func TestNodesSayHowTheyAre(t *testing.T) {
 	t.Parallel()
 	s := newDiskCluster(t, 2)
@@ -315,7 +313,7 @@ func TestNodesSayHowTheyAre(t *testing.T) {
 	}
 }
 
-// A node that waits for others to bring up the directory knows its cluster all the same.
+// A node knows its cluster's id even while it waits for the directory.
 func TestAStartingNodeNamesItsCluster(t *testing.T) {
 	t.Parallel()
 	s := newDiskCluster(t, 2)
@@ -339,8 +337,8 @@ func TestASealedNodeSaysWhatItWaitsFor(t *testing.T) {
 	i.waitReady()
 }
 
-// After a stop of all nodes nobody can tell a sealed node that its folder is an old
-// copy. It finds out when it has the keys, however often it was started before.
+// After all nodes have stopped, no peer can tell a sealed node that its folder is an old copy. The
+// node detects that once it has the keys, however often it was started before.
 func TestAnOldCopyThatIsUnsealedBeginsAnew(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -366,7 +364,7 @@ func TestAnOldCopyThatIsUnsealedBeginsAnew(t *testing.T) {
 	}
 }
 
-// Two processes on one folder would be one node twice.
+// Two processes on one folder would both act as the same node.
 func TestAFolderIsForOneProcess(t *testing.T) {
 	t.Parallel()
 	s := newDiskCluster(t, 1)
@@ -376,7 +374,7 @@ func TestAFolderIsForOneProcess(t *testing.T) {
 	s.wantPrincipals(s.nodes["n1"])
 }
 
-// A member takes what the cluster says, and tells where its file says otherwise.
+// A member uses the cluster's settings, and reports where its configuration file differs.
 func TestTheClusterOverridesANodesFile(t *testing.T) {
 	t.Parallel()
 	s := newDiskCluster(t, 1)
@@ -397,8 +395,7 @@ func TestTheClusterOverridesANodesFile(t *testing.T) {
 	}
 }
 
-// A node that is removed while it runs hears of it, answers nobody any more and
-// is told so when it comes back.
+// A running node learns of its removal and stops serving. Its next start reports the removal.
 func TestARemovedNodeEnds(t *testing.T) {
 	t.Parallel()
 	s := newDiskCluster(t, 3)
@@ -426,7 +423,7 @@ func TestARemovedNodeEnds(t *testing.T) {
 	}
 }
 
-// A call that takes no token must not reach for keys that are not there.
+// An unauthenticated route must not use the keys, which a sealed node lacks.
 func TestASealedNodeSaysSoOnEveryRoute(t *testing.T) {
 	l := newSingleNode(t, "none")
 	l.cluster.kill("n1")

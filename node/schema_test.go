@@ -27,8 +27,8 @@ func (h *testNode) getSchema() (epoch int, fields string) {
 	return s.Epoch, string(s.Fields)
 }
 
-// A change that would leave stored values behind is refused, says which field
-// it is about and how to get there all the same, and changes nothing.
+// A schema change that would strand stored values is refused and changes nothing. The error names the
+// field and a way to make the change.
 func TestASchemaChangeThatStrandsValuesIsRefused(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, nil)
@@ -61,8 +61,8 @@ func TestASchemaChangeThatStrandsValuesIsRefused(t *testing.T) {
 		t.Errorf("the schema changed to epoch %d: %s", now, fields)
 	}
 
-	// What the refusal says works: a wider limit, more purposes, then fewer; and
-	// a retired name is free for a new field, not for the old number.
+	// The error's advice works: a wider limit, more purposes, then fewer. A retired name is free for a
+	// new field, but not with the old number.
 	for i, fields := range []string{
 		keep(`{"name":"email","type":"email","purposes":["contact","marketing"],"max_retention":"24h","max_bytes":400}`),
 		keep(`{"name":"email","type":"email","purposes":["marketing"],"max_retention":"24h"}`), // keeps its 400 bytes
@@ -91,9 +91,8 @@ func TestASchemaOfAnotherEpochIsAConflict(t *testing.T) {
 	}
 }
 
-// callWithRetry calls again while the answer is "not now" or "unknown": on a busy
-// machine a leader may lose its office at any time. Only what may be done
-// twice is insisted on.
+// callWithRetry repeats a call while it is unavailable or its outcome is unknown, because on a busy
+// machine the leader may change at any time. Use it only for idempotent calls.
 func (h *testNode) callWithRetry(method, path, body string, headers ...string) (a response) {
 	h.t.Helper()
 	for range 100 {
@@ -105,8 +104,7 @@ func (h *testNode) callWithRetry(method, path, body string, headers ...string) (
 	return a
 }
 
-// putSchema declares fields. If the outcome is unknown it looks what became of
-// it, and puts the same once more.
+// putSchema declares fields. After a conflict or an unknown outcome, it retries with the current epoch.
 func (h *testNode) putSchema(epoch int, fields string) (response, int) {
 	h.t.Helper()
 	for try := 0; ; try++ {
@@ -120,8 +118,8 @@ func (h *testNode) putSchema(epoch int, fields string) (response, int) {
 
 const keptField = `{"name":"display_name","type":"text","purposes":["display"],"max_retention":"8760h"}`
 
-// What one node declared, another takes immediately, and a third erases with its
-// subject; what one node retired, no other answers any more.
+// A field that one node declares is accepted by a second at once, and erased with its subject by a
+// third. No node serves a field that another has retired.
 func TestASchemaChangeHoldsOnEveryNodeAtOnce(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -156,9 +154,8 @@ func TestASchemaChangeHoldsOnEveryNodeAtOnce(t *testing.T) {
 	}
 }
 
-// staleCaller is a caller who was authenticated before the schema changed, as a
-// request is that was on its way meanwhile, or came to a node that had not
-// heard of it.
+// staleCaller is a caller that was authenticated before the schema changed. That happens to a request
+// in flight, and at a node that has not yet seen the change.
 type staleCaller struct {
 	h      *testNode
 	caller api.Caller
@@ -178,8 +175,8 @@ func (h *testNode) newStaleCaller(pool *securemem.Pool) *staleCaller {
 	return s
 }
 
-// retry asks again while a node can't tell: on a busy machine a leader loses its
-// office, or a node the sight of the directory, and says so.
+// retry repeats a call while the node is unavailable. On a busy machine, the leader may change or the
+// node's view of the directory may expire.
 func (s *staleCaller) retry(ask func() error) (err error) {
 	s.h.t.Helper()
 	await(s.h.t, "a node can tell", func() bool {
@@ -226,7 +223,7 @@ func (s *staleCaller) resolve(id, field string) (string, error) {
 	return string(content), err
 }
 
-// deposit deposits somebody.
+// deposit deposits a subject.
 func (s *staleCaller) deposit(req *api.Request, fields []api.FieldValue) error {
 	s.h.t.Helper()
 	return s.retry(func() error {
@@ -244,9 +241,8 @@ func mustParseID(t *testing.T, id string) cloakroom.Pseudonym {
 	return p
 }
 
-// Once a change is acknowledged no node answers by the schema before it, from
-// whichever replica and whatever its own view says; and none refuses what the
-// new one declares.
+// Once a schema change is acknowledged, no node serves by the old schema, whatever its replica or its
+// view holds. No node refuses a field of the new schema.
 func TestNobodyWorksByAnOldSchema(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -303,7 +299,7 @@ func TestNobodyWorksByAnOldSchema(t *testing.T) {
 	}
 }
 
-// schemaModel is what clients know of a schema that changes under them.
+// schemaModel is the clients' knowledge of a schema that changes during the test.
 type schemaModel struct {
 	mu              sync.Mutex
 	live            string                 // declared, and acknowledged
@@ -313,7 +309,7 @@ type schemaModel struct {
 	unknownDeposits int                    // deposits that may have been done, and could not be asked for again
 }
 
-// wantSubject is what a subject must say.
+// wantSubject holds the values that a subject must have.
 type wantSubject struct{ name, note, value string }
 
 func (c *schemaModel) withLock(what func()) {
@@ -322,7 +318,7 @@ func (c *schemaModel) withLock(what func()) {
 	what()
 }
 
-// now returns the field to write, and what may be answered no more.
+// now returns the field to write, and the retired fields, which must no longer be served.
 func (c *schemaModel) now() (live string, retired map[string]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -345,8 +341,8 @@ func (c *schemaModel) change(t *testing.T, nodes []*testNode, changes int) {
 	}
 }
 
-// write deposits subjects, and renames them, until done. What is refused must
-// name a field that somebody began to retire.
+// write deposits and renames subjects until done is closed. A refusal must name a field whose
+// retirement has begun.
 func (c *schemaModel) write(t *testing.T, h *testNode, who string, done <-chan struct{}) {
 	for i := 0; ; i++ {
 		select {
@@ -386,8 +382,8 @@ func (c *schemaModel) write(t *testing.T, h *testNode, who string, done <-chan s
 	}
 }
 
-// read gets subjects until done: none is lost, and none shows a field whose
-// retirement was acknowledged before the question.
+// read gets subjects until done is closed. No subject may be lost, or show a field whose retirement
+// was acknowledged before the request.
 func (c *schemaModel) read(t *testing.T, h *testNode, done <-chan struct{}) {
 	for {
 		select {
@@ -421,9 +417,9 @@ func (c *schemaModel) read(t *testing.T, h *testNode, done <-chan struct{}) {
 	}
 }
 
-// The schema changes many times on all nodes while clients write and read on
-// all of them: nothing acknowledged is lost, nothing retired is answered,
-// nothing that is declared is refused, and in the end all of it is erased.
+// The schema changes repeatedly at all nodes while clients write and read. No acknowledged write is
+// lost, no retired field is served, and no declared field is refused. In the end, everything is
+// erased.
 func TestSchemaChangesUnderLoad(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

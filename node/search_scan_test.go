@@ -18,7 +18,7 @@ var scanQueries = flag.Int("search.queries", 120, "how many queries are compared
 
 var linearizable = []string{"Cloakroom-Consistency", "linearizable"}
 
-// plainTable is the names in clear, by id.
+// plainTable holds the names in plaintext, by id.
 type plainTable struct {
 	random *rand.Rand
 	names  map[string]string

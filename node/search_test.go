@@ -14,7 +14,7 @@ import (
 	"cloakroom/node"
 )
 
-// hits is the answer to a search.
+// hits is the response to a search.
 type hits struct {
 	IDs      []string
 	Complete bool
@@ -35,7 +35,7 @@ func contains(words string) string { return `"field":"display_name","contains":`
 func hasEmail(email string) string { return `"field":"email","equals":` + quoted(email) }
 func withName(name string) string  { return `{"fields":{"display_name":` + quoted(name) + `}}` }
 
-// search asks for one page. members are those of the body.
+// search requests one page. members are the JSON members of the body.
 func (h *testNode) search(members string, headers ...string) (page hits) {
 	h.t.Helper()
 	h.call("POST", "/v1/search", "{"+members+"}", headers...).want(h.t, 200, "").decode(h.t, &page)

@@ -10,7 +10,7 @@ import (
 	"cloakroom/snapshot"
 )
 
-// fakeView is a state of some bytes.
+// fakeView is a state that consists of some bytes.
 type fakeView struct{ state []byte }
 
 func (v fakeView) WriteTo(w io.Writer) (int64, error) {
@@ -19,8 +19,8 @@ func (v fakeView) WriteTo(w io.Writer) (int64, error) {
 }
 func (fakeView) Release() {}
 
-// What one node seals the others of its cluster open, as what it was, and
-// nobody else does.
+// A snapshot that one node seals can be opened by the other nodes of its cluster, only as the same
+// snapshot, and by nobody else.
 func TestSnapshotsPassBetweenNodesOfACluster(t *testing.T) {
 	nodes, stranger := sharedCluster(t), sharedNode(t)
 	state := bytes.Repeat([]byte("sealed records, "), 10_000)
@@ -85,7 +85,7 @@ func (v countingView) WriteTo(w io.Writer) (int64, error) {
 	return v.fakeView.WriteTo(w)
 }
 
-// Whoever hands a state over has counted it: sealing walks it no third time.
+// The caller has already measured the state, so sealing must not serialize it a third time.
 func TestSealingTakesTheLengthItIsGiven(t *testing.T) {
 	h, times := sharedNode(t), 0
 	for _, group := range []string{"directory", "shard 0"} {

@@ -10,9 +10,9 @@ import (
 	"cloakroom/node"
 )
 
-// A node whose view of the directory has run out says so to whoever touches
-// subjects, the schema or events, and to whom it does not know, since that may
-// be somebody new. It still says how it is. With a new lease it goes on.
+// A node whose view of the directory has expired refuses calls about subjects, the schema and events
+// as unavailable. It does the same for unknown tokens, which may be new. It still reports its status,
+// and recovers with a new lease.
 func TestANodeWithAnOldViewAnswersNobody(t *testing.T) {
 	t.Parallel()
 	var u [3]uptime
@@ -30,7 +30,7 @@ func TestANodeWithAnOldViewAnswersNobody(t *testing.T) {
 		{"GET", "/v1/schema", ""},
 	}
 	for _, c := range calls {
-		// It asks for a new lease immediately, so a call may come too late.
+		// The node asks for a new lease immediately, so a call may miss the expiry.
 		await(t, c.method+" "+c.path+" is refused", func() bool {
 			u[2].advance(28 * time.Second)
 			got := last.call(c.method, c.path, c.body, "Cloakroom-Consistency", "linearizable")
@@ -43,7 +43,7 @@ func TestANodeWithAnOldViewAnswersNobody(t *testing.T) {
 	}
 	await(t, "a stream of events is refused", func() bool {
 		u[2].advance(28 * time.Second)
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // one that is granted has no end
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // an accepted stream never ends
 		defer cancel()
 		req, err := http.NewRequestWithContext(ctx, "GET", last.url+"/v1/events", nil)
 		if err != nil {

@@ -12,7 +12,8 @@ import (
 	"cloakroom/node/operator"
 )
 
-// withApproval runs an action, which must be held back, has access-2 approve it, and runs it again.
+// withApproval runs an action, which must need approval. It approves the action as access-2, and runs
+// it again.
 func (h *testNode) withApproval(action func() error) {
 	h.t.Helper()
 	if err := action(); !errors.Is(err, cloakroom.ErrApproval) {

@@ -28,8 +28,8 @@ import (
 	"cloakroom/node/internal/join"
 )
 
-// openStolenPort opens a port with the TLS key and the certificate of a copied folder.
-// It says that it is that life of the node, and has no keys but made-up ones.
+// openStolenPort opens a cluster port with the TLS key and certificate of a copied folder. The port
+// claims to be that incarnation of the node, and has only fake keys.
 func openStolenPort(t *testing.T, of *node.Node, name, folder, life string, welcome func(context.Context, peer.AnonymousCaller, []byte) []byte) *peer.Port {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(filepath.Join(folder, "node.crt"), filepath.Join(folder, "node.key"))
@@ -57,9 +57,8 @@ func openStolenPort(t *testing.T, of *node.Node, name, folder, life string, welc
 	return port
 }
 
-// A copy of a node's folder and the life that the node tells everybody were
-// enough to be taken for it, and to change the directory: then the keys were a
-// question away.
+// A copy of a node's folder and the node's public incarnation used to be enough to impersonate it,
+// change the directory, and then ask for the keys.
 func TestACopiedFolderIsNotTheNode(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
@@ -105,8 +104,8 @@ func TestACopiedFolderIsNotTheNode(t *testing.T) {
 	}
 }
 
-// tcpProxy is an address whose visitors are sent on, and later elsewhere: those
-// who came before stay where they are.
+// tcpProxy forwards connections to a target that the test can change. Existing connections keep their
+// target.
 type tcpProxy struct {
 	net.Listener
 	to atomic.Pointer[string]
@@ -151,8 +150,8 @@ func (d *tcpProxy) forward(from net.Conn) {
 	<-back
 }
 
-// Somebody has a copy of a node's folder and has its address lead to him, while
-// the node runs: its life before has not ended, whoever answers there.
+// An attacker has a copy of a running node's folder, and redirects the node's address to the copy. The
+// running incarnation has not ended, whoever answers at that address.
 func TestACopyBesideItsNodeGetsNoKeys(t *testing.T) {
 	t.Parallel()
 	e := startJoinCluster(t, nil)
@@ -185,8 +184,8 @@ func TestACopyBesideItsNodeGetsNoKeys(t *testing.T) {
 	}
 }
 
-// A joiner knows a cluster by its CA, so a node's stolen TLS key passes for it:
-// the thief was shown the join token, and joined with it himself.
+// A joining node identifies the cluster by its CA, so a stolen TLS key of any node passes. The
+// attacker used to receive the join token, and could join with it.
 func TestAStolenKeyCollectsNoTokens(t *testing.T) {
 	t.Parallel()
 	e := startJoinCluster(t, nil)

@@ -13,7 +13,7 @@ import (
 
 const bySource = "/v1/subjects/by-source"
 
-// upsertBody is the body of an upsert of one person with that name.
+// upsertBody returns the body of an upsert of one person with that name.
 func upsertBody(subject, domain, name string) string {
 	if domain != "" {
 		domain = `"domain":"` + domain + `",`
@@ -21,14 +21,14 @@ func upsertBody(subject, domain, name string) string {
 	return `{"issuer":"https://login.example.org","subject":"` + subject + `",` + domain + `"fields":{"display_name":"` + name + `"}}`
 }
 
-// upsert calls with a status in mind.
+// upsert sends an upsert and checks its status.
 func (h *testNode) upsert(status int, body string, headers ...string) (d deposited) {
 	h.t.Helper()
 	h.call("PUT", bySource, body, headers...).want(h.t, status, "").decode(h.t, &d)
 	return d
 }
 
-// withTwoShops is a cluster with two domains, and a principal for each.
+// withTwoShops adds two domains, and a principal for each.
 func withTwoShops(cfg *node.Config) {
 	cfg.Domains = []string{"shop", "clinic"}
 	for i, name := range cfg.Domains {
@@ -110,7 +110,7 @@ func TestUpsertIsRefused(t *testing.T) {
 	}
 }
 
-// Issuer and subject are personal data: they stand in no log and no answer.
+// Issuer and subject are personal data, so they appear in no log and no response.
 func TestASourceIsShownNowhere(t *testing.T) {
 	h := sharedNode(t)
 	secret := "Marker-Of-A-Subject"
@@ -180,7 +180,7 @@ func TestDomainsHavePseudonymsOfTheirOwn(t *testing.T) {
 	}
 }
 
-// Whatever is asked of an alias is done to the person.
+// Every operation on an alias applies to the person.
 func TestAnAliasIsAsGoodAsAName(t *testing.T) {
 	h := sharedNode(t)
 	before, who := h.node.Subjects(), newKey()
@@ -213,8 +213,8 @@ func TestAnAliasIsAsGoodAsAName(t *testing.T) {
 	}
 }
 
-// To erase one pseudonym erases the person, with its handles and all others;
-// whom the issuer sends again is somebody new.
+// Erasing one pseudonym erases the person with all handles and pseudonyms. A later login from the same
+// source creates a new person.
 func TestErasingAnyPseudonymErasesThePerson(t *testing.T) {
 	h := sharedNode(t)
 	before, who := h.node.Subjects(), newKey()
@@ -251,7 +251,7 @@ func TestErasingAnyPseudonymErasesThePerson(t *testing.T) {
 	}
 }
 
-// Two logins of one new person at two nodes are one person.
+// Concurrent first logins of a person at two nodes create one person.
 func TestTwoLoginsAtOnceAreOnePerson(t *testing.T) {
 	nodes := sharedCluster(t)
 	before, people := countSubjects(t, nodes), newKey()
@@ -283,8 +283,8 @@ func TestTwoLoginsAtOnceAreOnePerson(t *testing.T) {
 	await(t, "every node has them", func() bool { return nodes[0].node.Subjects() == before+count })
 }
 
-// An erasure that races with logins leaves no half behind: a person who was erased is
-// gone with every pseudonym, and whoever logs in after it is one new person.
+// An erasure races with logins. The erased person is gone under every pseudonym, and all later logins
+// lead to one new person.
 func TestEraseRacesWithLogins(t *testing.T) {
 	nodes := sharedCluster(t)
 	before, people := countSubjects(t, nodes), newKey()
@@ -329,8 +329,7 @@ func TestEraseRacesWithLogins(t *testing.T) {
 	await(t, "there is one subject for each person", func() bool { return nodes[0].node.Subjects() == before+rounds })
 }
 
-// oneOldOneNew checks that ids are of at most two people: one who was erased,
-// and one who is there.
+// oneOldOneNew checks that ids belong to at most two people: an erased one and a living one.
 func oneOldOneNew(t *testing.T, h *testNode, ids []string, erased, alive string, auth []string) {
 	t.Helper()
 	if alive == erased {
@@ -357,8 +356,8 @@ func oneOldOneNew(t *testing.T, h *testNode, ids []string, erased, alive string,
 	}
 }
 
-// A person who expired is hidden under every pseudonym immediately, comes back under
-// the same ones until it is wiped, and is somebody new afterwards.
+// An expired person is hidden under every pseudonym at once. Until the wipe, a login brings back the
+// same pseudonyms. After the wipe, it creates a new person.
 func TestAPersonExpires(t *testing.T) {
 	t.Parallel()
 	var c clock
@@ -392,8 +391,7 @@ func TestAPersonExpires(t *testing.T) {
 	}
 }
 
-// A person has room for the pseudonyms of 32 domains; a caller who asks for one more is
-// told so, and nothing changes.
+// A person can have pseudonyms in 32 domains. A request for one more is refused and changes nothing.
 func TestAPersonHasSoManyPseudonyms(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) {
