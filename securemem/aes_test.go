@@ -18,7 +18,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// twins are our ciphers and the standard library's under one key.
+// twins holds our ciphers and the standard library's, with the same key.
 type twins struct {
 	aead      *AEAD
 	block     *Block

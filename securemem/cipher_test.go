@@ -161,7 +161,7 @@ func wantPanic(t *testing.T, what string, f func()) {
 	f()
 }
 
-// TestCiphersDoNotAllocate holds for the calls of the hot path.
+// TestCiphersDoNotAllocate covers the calls on the hot path.
 func TestCiphersDoNotAllocate(t *testing.T) {
 	m := openTest(t, Config{Limit: 1 << 20, Lock: LockOff})
 	a, err := m.NewAEAD(random(KeyBytes))

@@ -33,7 +33,7 @@ func TestEightMiB(t *testing.T) {
 		runChild(t, "small limit", true)
 	})
 	t.Run("namespace", func(t *testing.T) {
-		// As in a rootless container: all capabilities, honoured by nobody.
+		// As in a rootless container, the process has all capabilities, but the kernel ignores them.
 		cmd := childCommand(t, "small limit", true)
 		cmd.SysProcAttr = &syscall.SysProcAttr{
 			Cloneflags:  syscall.CLONE_NEWUSER,
@@ -166,7 +166,7 @@ func childThreeInOne() error {
 	return errors.Join(faults...)
 }
 
-// childExhaustedLimit loses the room to lock after Open has planned with it.
+// childExhaustedLimit loses its lockable memory after Open has counted on it.
 func childExhaustedLimit() error {
 	open := func(mode LockMode) (*Memory, *Slab, error) {
 		if err := withLimit(8 << 20); err != nil {

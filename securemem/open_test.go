@@ -14,9 +14,8 @@ func skipIfTaken(t testing.TB, failure string) {
 	}
 }
 
-// openTest opens guarded memory for a test, which is skipped where the limit has
-// no room for it. Room that another memory has taken does not count: it was to
-// be closed.
+// openTest opens guarded memory, and skips the test if the lock limit is too low. Memory that another
+// Memory still holds is no reason to skip, because it should have been closed.
 func openTest(t testing.TB, cfg Config) *Memory {
 	t.Helper()
 	if err := cfg.CheckLock(); err != nil && lockedNow() == 0 {

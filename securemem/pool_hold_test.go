@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// TestRequestsDoNotWaitForEachOthersFirstBuffer: requests take large first
-// buffers for as long as there are any, and then each wants another. Without
-// room kept for those they would all hold their first one and wait.
+// Requests take all the large first buffers, and then each wants a second one. Without a reserve for
+// second buffers, they would deadlock.
 func TestRequestsDoNotWaitForEachOthersFirstBuffer(t *testing.T) {
 	p := newPool(make([]byte, 2<<20))
 	now, cancel := context.WithCancel(t.Context())
@@ -37,8 +36,7 @@ func TestRequestsDoNotWaitForEachOthersFirstBuffer(t *testing.T) {
 	}
 }
 
-// TestWhoHoldsABufferIsServedFirst: a freed block goes to the request that can
-// end with it.
+// A freed block goes to the request that can finish with it.
 func TestWhoHoldsABufferIsServedFirst(t *testing.T) {
 	p := newPool(make([]byte, 64<<10))
 	size := p.MaxBuffer()

@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// Where secret pages are counted as they are touched, a node died of SIGBUS when its
-// requests came to a page above the limit. As root its pool alone was above it.
+// On kernels that count secret pages when they are touched, a node died of SIGBUS when a request
+// reached a page above the limit. As root, its pool alone exceeded the limit.
 func TestEveryPageThatWasMappedCanBeUsed(t *testing.T) {
 	if secretLimit() == math.MaxInt64 {
 		t.Skip("this kernel counts secret pages when they are mapped, or there is no limit")

@@ -81,8 +81,8 @@ func mustAlloc(t *testing.T, s *Slab, n int) (Ref, []byte) {
 	return ref, b
 }
 
-// TestPlaceDoesNotTellOrder looks at where slots of one chunk come to lie. A
-// right allocator fails it less often than once in 10^30 runs.
+// TestPlaceDoesNotTellOrder checks that the positions of slots in a chunk do not reveal their order. A
+// correct allocator fails less than once in 10^30 runs.
 func TestPlaceDoesNotTellOrder(t *testing.T) {
 	s, _ := testSlab(t, 4<<20)
 	const n = 1000

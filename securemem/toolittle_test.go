@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// What one of several nodes may lock is its share: the message must not pass
-// that off as the limit.
+// Each of several nodes may lock only its share. The error must not call that share the limit.
 func TestAShareIsNotTheLimit(t *testing.T) {
 	alone, one := newLimitError(1<<20, 2<<20, 1, "keys", "").Error(), newLimitError(1<<20, 2<<20, 3, "keys", "").Error()
 	if strings.Contains(alone, "node") {

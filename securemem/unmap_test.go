@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// What is given up costs no memory first: wiping 64 MiB that nobody had touched
-// stood in the way of every other goroutine, for up to a second.
+// Releasing memory must not touch it first. Wiping 64 MiB of untouched pages used to block all other
+// goroutines for up to a second.
 func TestGivingUpMemoryTakesNone(t *testing.T) {
 	m := openTest(t, Config{Lock: LockOff, Limit: 4 * regionBytes, Share: maxShare})
 	s := m.Arena().NewSlab("test")

@@ -20,9 +20,9 @@ import (
 	"cloakroom/securemem"
 )
 
-// The keys of one snapshot, which age makes and keeps on the heap while it
-// streams, are gone from memory when the stream is done with and the collector
-// has run: a child writes and reads some, waits, and is dumped.
+// age keeps the keys of a snapshot on the heap while it streams. They must be gone once the stream has
+// ended and the garbage collector has run. A child process writes and reads some snapshots, waits, and
+// is dumped.
 
 // childMode tells the test binary, run again, to be the child.
 const childMode = "CLOAKROOM_SNAPSHOT_CHILD"
@@ -54,7 +54,7 @@ func TestNoFileKeyInADump(t *testing.T) {
 	}
 }
 
-// readKeys reads what the child tells of its keys, up to "ready".
+// readKeys reads the keys that the child prints, up to "ready".
 func readKeys(t *testing.T, from io.Reader) *dumptest.Patterns {
 	t.Helper()
 	patterns, keys := new(dumptest.Patterns), 0
@@ -102,7 +102,7 @@ func (s *spy) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 	return fileKey, err
 }
 
-// leaked is where the child of the counter-test leaves a key.
+// leaked is where the child of the negative control leaves a key.
 var leaked []byte
 
 func beDumped(t *testing.T, leak bool) {

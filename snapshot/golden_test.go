@@ -17,8 +17,7 @@ const goldenFile = "testdata/snapshot-1.hex"
 
 var goldenState = []byte("the state of a replica, in the form of its own")
 
-// Format 1 is to be read for good. Every field differs from every other, so
-// that none can take another's place unnoticed.
+// Format 1 must stay readable. All fields have different values, so that a swap is noticed.
 func TestGoldenSnapshot(t *testing.T) {
 	if *update {
 		file := written(t, headerFor(goldenState), goldenState)
@@ -35,7 +34,7 @@ func TestGoldenSnapshot(t *testing.T) {
 	if err != nil || h != headerFor(goldenState) {
 		t.Errorf("header: %+v, %v", h, err)
 	}
-	// What of a file is not random is written as it was.
+	// The parts of the file that are not random are written as before.
 	again := written(t, h, goldenState)
 	if len(again) != len(file) || !bytes.Equal(again[:headerBytes], file[:headerBytes]) {
 		t.Errorf("written again: %d bytes, header\n%swant %d,\n%s",
@@ -69,8 +68,8 @@ func TestSize(t *testing.T) {
 	}
 }
 
-// Nothing but the golden file reads to the end under the cluster's key. Under
-// one that takes every signature, what does has the form drawn.
+// Only the golden file reads to the end under the cluster's key. Under a key that accepts every
+// signature, any file that does has the documented format.
 func FuzzRead(f *testing.F) {
 	golden := readHex(f, goldenFile)
 	f.Add(golden, false)

@@ -25,7 +25,7 @@ func newKeyring(t testing.TB, cluster [16]byte) *keyring.Keyring {
 	return keys
 }
 
-// How the two rooms fit, through a rotation and against another cluster's keys.
+// This test uses a real keyring, through a rotation and against another cluster's keys.
 func TestSealedByAKeyring(t *testing.T) {
 	keys, other := newKeyring(t, testHeader.Cluster), newKeyring(t, testHeader.Cluster)
 	state := noise(t, 100_000)

@@ -13,8 +13,7 @@ import (
 	"cloakroom"
 )
 
-// refused reads a whole file and fails unless the reading does, in one of the
-// ways wanted and without a clean end.
+// refused reads a whole file, and fails the test unless the read fails with one of the wanted errors.
 func refused(t *testing.T, what string, file []byte, cfg Open, want ...error) {
 	t.Helper()
 	_, err := readAll(file, cfg)
@@ -26,7 +25,7 @@ func refused(t *testing.T, what string, file []byte, cfg Open, want ...error) {
 	t.Errorf("%s: %v, want %v", what, err, want)
 }
 
-// Every bit counts: one turned in each byte of the file is noticed.
+// A flipped bit in any byte of the file is detected.
 func TestEveryFlippedByteIsRefused(t *testing.T) {
 	state := noise(t, 50)
 	file := written(t, headerFor(state), state)
@@ -61,8 +60,7 @@ func TestEveryCutIsRefused(t *testing.T) {
 	refused(t, "twice", append(bytes.Clone(file), file...), open(t), ErrDamaged)
 }
 
-// Chunks of age are authenticated one by one; what is missing or too much must
-// show all the same.
+// age authenticates each chunk separately. Missing or extra chunks must still be detected.
 func TestMissingAndSwappedChunksAreRefused(t *testing.T) {
 	state := noise(t, 4*chunkBytes)
 	file := written(t, headerFor(state), state)
@@ -104,8 +102,8 @@ func TestAnotherOriginIsRefused(t *testing.T) {
 	}
 }
 
-// A header of one snapshot over the state of another, and a state sealed by
-// somebody who knows the recipient, which is no secret.
+// The cases are one snapshot's header on another's state, and a state sealed by an attacker who knows
+// the recipient, which is public.
 func TestOnlyTheClusterCanSealASnapshot(t *testing.T) {
 	state := noise(t, 50)
 	file := written(t, headerFor(state), state)
@@ -152,8 +150,7 @@ func TestSealedToAnotherIdentityIsRefused(t *testing.T) {
 	refused(t, "another identity", written(t, headerFor(state), state), cfg, ErrDamaged)
 }
 
-// A length in the header that is not that of the state, all else being right:
-// only who holds the signing key could write it.
+// Only the length in the header is wrong. Such a file needs the signing key.
 func TestAnotherLengthIsRefused(t *testing.T) {
 	state := noise(t, 50)
 	for name, payload := range map[string]int64{"shorter": 49, "longer": 51, "much longer": maxPayload} {
@@ -165,8 +162,8 @@ func TestAnotherLengthIsRefused(t *testing.T) {
 	}
 }
 
-// age would read headers of many stanzas and of up to 2 MiB; format 1 has one
-// form, and a reader is never told a snapshot is whole that is not in it.
+// age accepts headers with many stanzas and of up to 2 MiB. Format 1 allows only one form, and the
+// reader refuses all others.
 func TestAnotherAgeHeaderIsRefused(t *testing.T) {
 	state := noise(t, 50)
 	h := headerFor(state)
@@ -200,7 +197,7 @@ func TestAnotherAgeHeaderIsRefused(t *testing.T) {
 	refused(t, "a header of 80 kB", resealed(many...), open(t), ErrDamaged)
 }
 
-// resigned is a file whose signature is good whatever stands in it.
+// resigned returns a file with a valid signature over any content.
 func resigned(t testing.TB, header, stream []byte) []byte {
 	t.Helper()
 	sha := newReadAhead(bytes.NewReader(nil)).sha
@@ -257,7 +254,7 @@ func TestErrorsOfTheSourceArePassedOn(t *testing.T) {
 	}
 }
 
-// The first error stays, and so does the end.
+// The reader keeps returning its first error, or EOF.
 func TestReaderStaysWhereItEnded(t *testing.T) {
 	state := noise(t, 50)
 	file := written(t, headerFor(state), state)

@@ -18,8 +18,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden file anew")
 
-// The identity of the tests, of age's own kind and never used elsewhere; the
-// keyring's is held to it where the two rooms meet (keyring_test.go).
+// The tests use this plain age identity, which is used nowhere else. keyring_test.go tests the
+// keyring's identity.
 const testIdentity = "AGE-SECRET-KEY-PQ-1QYPQXPQ9QCRSSZG2PVXQ6RS0ZQG3YYC5Z5TPWXQERGD3C8G7RUSQJ0Q9H3"
 
 var testHeader = Header{
@@ -97,8 +97,8 @@ func noise(t testing.TB, n int) []byte {
 	return b
 }
 
-// What is written is read again, has the size foretold and the header readable
-// by itself, for every length at which a chunk begins or ends.
+// A snapshot round-trips, has the predicted size, and has a header that can be read alone. The test
+// covers every length at a chunk boundary.
 func TestWhatIsWrittenIsRead(t *testing.T) {
 	state := noise(t, 3*chunkBytes+1)
 	for _, n := range []int{0, 1, 100, chunkBytes - 1, chunkBytes, chunkBytes + 1, 2 * chunkBytes, len(state)} {

@@ -10,7 +10,7 @@ import (
 	"filippo.io/age"
 )
 
-// tally counts what passes.
+// tally counts the bytes that are read.
 type tally struct {
 	io.Reader
 	n int
@@ -22,8 +22,7 @@ func (c *tally) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Neither direction gathers the state: what goes in comes out a few chunks
-// later.
+// Neither direction buffers the whole state: input comes out a few chunks later.
 func TestBothDirectionsStream(t *testing.T) {
 	const total, slack = 32 * chunkBytes, 3 * chunkBytes
 	h := headerFor(make([]byte, total))
@@ -183,8 +182,8 @@ func TestErrorsOfTheDestinationStay(t *testing.T) {
 	}
 }
 
-// Size holds for one kind of recipient; another would break a promise that was
-// made before the first byte, and a signature of another length would as well.
+// Size is right for only one kind of recipient and one signature length. The writer refuses others,
+// because the size is announced before the first byte.
 func TestWriterRefusesWhatWouldHaveAnotherSize(t *testing.T) {
 	classic, err := age.GenerateX25519Identity()
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// roundTrips sends one request over and over on a few connections and reads
-// the answers without parsing more of them than it must.
+// roundTrips repeats one request on a few connections, and parses as little of the responses as
+// possible.
 func roundTrips(b *testing.B, f *front, text string) {
 	b.Helper()
 	b.SetParallelism(4)

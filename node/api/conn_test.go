@@ -19,7 +19,7 @@ func limits(change func(*Limits)) func(*Config) {
 	return func(c *Config) { change(&c.Limits) }
 }
 
-// closed reports whether the server ended the connection without a word.
+// closed reports whether the server closed the connection without a response.
 func closed(c net.Conn) bool {
 	n, err := c.Read(make([]byte, 1))
 	return n == 0 && err != nil && !errors.Is(err, os.ErrDeadlineExceeded)
@@ -47,7 +47,7 @@ func TestSlowHandshakeIsCutOff(t *testing.T) {
 	until(t, "the connection to be closed", func() bool { return f.server.Stats().Connections == 0 })
 }
 
-// Whoever speaks plain HTTP where TLS is spoken is told so.
+// A plain HTTP request to a TLS port gets an explanation.
 func TestPlainHTTPIsToldToUseTLS(t *testing.T) {
 	f := startTLS(t, new(fakeService))
 	f.client = nil // speaks no TLS
@@ -242,8 +242,8 @@ func TestOldAndBroken(t *testing.T) {
 	}
 }
 
-// TestHeadIsAnswered: health checks like to ask with HEAD. They hear which
-// methods there are, without a body, and the connection goes on.
+// Health checks often use HEAD. They get the allowed methods without a body, and the connection stays
+// open.
 func TestHeadIsAnswered(t *testing.T) {
 	f := start(t, new(fakeService))
 	c := f.dial()
@@ -338,7 +338,7 @@ func TestCloseWaitsForRequests(t *testing.T) {
 	<-stopped
 }
 
-// A front door that is cut answers nobody, and its handlers can be waited for.
+// After Cut, the server sends no responses, and the caller can wait for its handlers.
 func TestCutAnswersNobody(t *testing.T) {
 	service := &fakeService{entered: make(chan struct{}), blocked: make(chan struct{})}
 	f := start(t, service)
@@ -377,8 +377,8 @@ func TestProtocolIsHTTP1(t *testing.T) {
 	}
 }
 
-// TestSocketDeadlines covers the deadlines that are armed late: an earlier one
-// in the poller must not end a later wait, and a later one not delay it.
+// TestSocketDeadlines covers deadlines that are armed lazily. An earlier deadline in the poller must
+// not end a later wait, and a later one must not delay it.
 func TestSocketDeadlines(t *testing.T) {
 	client, server := tcpPair(t)
 	s := newSocket(server)

@@ -15,16 +15,16 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// testDecoder is a decoder whose spare memory is on the heap, as long as was
-// asked for and asked for once.
+// testDecoder returns a decoder whose scratch memory is on the heap. It has exactly the requested
+// length, and may be requested only once.
 func testDecoder() *decoder {
 	d := new(decoder)
 	d.Spare = func(n int) ([]byte, error) { return make([]byte, n), nil }
 	return d
 }
 
-// reference decodes a resolve with jsontext, one obvious step at a time, and
-// reports what must come out of ours. ok is false for what must be refused.
+// reference decodes a resolve with jsontext in the obvious way, and returns what our decoder must
+// produce. ok is false for a body that must be refused.
 func reference(body []byte) (ids, names []string, form, purpose string, ok bool) {
 	raw := make(map[string]jsontext.Value)
 	if !splitObject(body, raw) {
@@ -141,8 +141,8 @@ func resolveSeeds() []string {
 	return seeds
 }
 
-// FuzzResolve holds the decoder to jsontext: both accept the same bodies, and
-// read the same from them.
+// FuzzResolve compares the decoder with jsontext. Both must accept the same bodies and read the same
+// values.
 func FuzzResolve(f *testing.F) {
 	for _, seed := range resolveSeeds() {
 		f.Add([]byte(seed))
@@ -184,7 +184,7 @@ func FuzzResolve(f *testing.F) {
 	})
 }
 
-// FuzzDeposit holds what is read of a deposit to jsontext.
+// FuzzDeposit compares the decoding of a deposit with jsontext.
 func FuzzDeposit(f *testing.F) {
 	for _, seed := range []string{
 		`{"fields":{"name":"Ada"},"domain":"default","ttl":"8760h"}`,
@@ -230,8 +230,7 @@ func FuzzDeposit(f *testing.F) {
 	})
 }
 
-// FuzzSyntax holds the bare scanner to jsontext: within our limits both accept
-// the same texts.
+// FuzzSyntax compares the scanner with jsontext. Within our limits, both must accept the same texts.
 func FuzzSyntax(f *testing.F) {
 	for _, seed := range []string{`{}`, `{"a":[1,-2.5E+3,0,true,false,null,"\u00e9\ud83d\ude00"],"b":{"c":{}}}`, `{"a":1,"a":2}`, `{"a":01}`, "{\"a\":\"\x1f\"}", `{"a":1e}`} {
 		f.Add([]byte(seed))
@@ -252,7 +251,7 @@ func FuzzSyntax(f *testing.F) {
 	})
 }
 
-// FuzzQuote holds our quoting to encoding/json and jsontext.
+// FuzzQuote compares our quoting with encoding/json and jsontext.
 func FuzzQuote(f *testing.F) {
 	f.Add("Ada Lovelace")
 	f.Add("a\"b\\c\n\r\t\x00\x1f\x7fé\u2028😀 and a tail that is longer")
@@ -272,8 +271,8 @@ func FuzzQuote(f *testing.F) {
 	})
 }
 
-// TestNothingIsQuoted puts a marker at every place of a body that is refused
-// for something else, and finds it in no error.
+// TestNothingIsQuoted puts a marker at every position of an invalid body, and checks that no error
+// contains it.
 func TestNothingIsQuoted(t *testing.T) {
 	for _, c := range bodyCases() {
 		for at := range len(c.body) {

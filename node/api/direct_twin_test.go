@@ -16,7 +16,7 @@ import (
 	"cloakroom"
 )
 
-// script is a connection whose input arrives in exact pieces, and then ends.
+// script is a connection that delivers its input in fixed pieces, and then ends.
 type script struct {
 	pieces []string
 	output bytes.Buffer
@@ -41,7 +41,7 @@ func (*script) SetDeadline(time.Time) error      { return nil }
 func (*script) SetReadDeadline(time.Time) error  { return nil }
 func (*script) SetWriteDeadline(time.Time) error { return nil }
 
-// scripted is a server that listens for scripts.
+// scripted is a server that accepts scripted connections.
 type scripted struct {
 	net.Listener
 	front    *front

@@ -19,7 +19,7 @@ import (
 
 type say = func(context.Context, *EventReply) error
 
-// talking is a service whose streams say what is sent to the channel.
+// talking returns a service whose streams deliver the events sent to the channel.
 func talking() *fakeService { return &fakeService{says: make(chan say)} }
 
 // watch opens a stream and returns its header and what follows.
@@ -50,7 +50,7 @@ func block(t testing.TB, r *bufio.Reader) string {
 	}
 }
 
-// naming says that n subjects are gone and n others changed.
+// naming returns an event with n erased and n changed subjects.
 func (f *front) naming(n int, at time.Duration) say {
 	return func(ctx context.Context, r *EventReply) error {
 		if err := r.Begin(ctx, f.server.pool, []byte("cur"), 2*n); err != nil {
@@ -212,7 +212,7 @@ func TestStreamsAreBounded(t *testing.T) {
 	service := talking()
 	service.others = make(chan say)
 	f := start(t, service, limits(func(l *Limits) { l.Streams, l.StreamsEach, l.Requests = 3, 2, 1 }))
-	// A request is answered a moment before its place is free.
+	// The response arrives just before the request's slot is released.
 	ended := func() {
 		until(t, "the request before to end", func() bool { return f.server.Stats().InFlight == 0 })
 	}
@@ -231,7 +231,7 @@ func TestStreamsAreBounded(t *testing.T) {
 		t.Error("no Retry-After")
 	}
 	ended()
-	// Streams take no place of a request.
+	// Streams do not use request slots.
 	if a := f.do("POST", "/v1/resolve", okIDs); a.status != 200 {
 		t.Errorf("a resolve beside %d streams: %d", f.server.Stats().Streams, a.status)
 	}
@@ -246,8 +246,8 @@ func TestStreamsAreBounded(t *testing.T) {
 	})
 }
 
-// A subscriber that does not read is dropped; another hears everything, and
-// never has to wait for the first.
+// A subscriber that does not read is dropped. Another one gets every event, and never waits for the
+// first.
 func TestASubscriberThatDoesNotReadIsDropped(t *testing.T) {
 	service := talking()
 	service.others = make(chan say)
@@ -298,8 +298,7 @@ func TestAStreamEndsInTime(t *testing.T) {
 	}
 }
 
-// A server that closes does not wait for streams, not even for one that is
-// being written to and does not read.
+// Close does not wait for streams, even if a write to one is blocked.
 func TestClosingEndsStreams(t *testing.T) {
 	for name, end := range map[string]func(*Server) error{
 		"close": func(s *Server) error {
@@ -358,7 +357,7 @@ func TestAPanicEndsAStream(t *testing.T) {
 	}
 }
 
-// The caller of a stream is past being told why; the operator is not.
+// The reason why a stream ended can no longer reach its caller, so it is logged for the operator.
 func TestWhyAStreamEndedIsLogged(t *testing.T) {
 	service := talking()
 	f := start(t, service)

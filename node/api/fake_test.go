@@ -27,8 +27,8 @@ import (
 const (
 	testToken = "t-0123456789"
 	testID    = "0b5d8a3e-8c3f-4a1e-9d7a-0f6f3c1b2a4d"
-	// marker is a value that must show up in no answer it was not asked for in
-	// and in no buffer.
+	// marker is a value that must not remain in any buffer, or appear in a response that did not ask
+	// for it.
 	marker = "Ada-Lovelace-marker-PII"
 )
 
@@ -82,8 +82,7 @@ func (f *fakeService) Authenticate(token []byte) (Caller, error) {
 	return theCaller, nil
 }
 
-// called copies what the request holds: the original dies with the call.
-// Refused counts refusals of the front door.
+// Refused counts the requests that the server refuses.
 func (f *fakeService) Refused(_ context.Context, req *Request, call string, why error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -91,6 +90,7 @@ func (f *fakeService) Refused(_ context.Context, req *Request, call string, why 
 	return nil
 }
 
+// called records a call. It copies the request, which is valid only during the call.
 func (f *fakeService) called(req *Request) error {
 	req.Recorded = true
 	f.mu.Lock()
@@ -140,7 +140,7 @@ func (f *fakeService) Events(_ context.Context, req *Request, cursor []byte) (Ev
 	return &fakeStream{service: f, says: says}, f.called(req)
 }
 
-// fakeStream says what the test sends, or a hello and then the end.
+// fakeStream delivers the events that the test sends, or else a hello and then the end.
 type fakeStream struct {
 	service *fakeService
 	says    chan func(context.Context, *EventReply) error
@@ -357,7 +357,7 @@ type front struct {
 	stop  func()
 }
 
-// start opens a front door; change may alter its config.
+// start starts a server. change may alter its configuration.
 func start(t testing.TB, service *fakeService, change ...func(*Config)) *front {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -398,17 +398,17 @@ func start(t testing.TB, service *fakeService, change ...func(*Config)) *front {
 		if err := <-done; err != nil {
 			t.Errorf("Serve: %v", err)
 		}
-		// Another front of the same test may just be answering its last request.
+		// Another server of the same test may still be answering its last request.
 		until(t, "all guarded memory to be given back", func() bool { return cfg.Pool.Stats().InUse == 0 })
 	})
 	t.Cleanup(f.stop)
 	return f
 }
 
-// patience is for machines that are busy with other things.
+// patience is long enough for a busy machine.
 const patience = time.Minute
 
-// until waits for a condition, and fails the test when patience ends.
+// until waits for a condition, and fails the test after waitTimeout.
 func until(t testing.TB, what string, condition func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
@@ -420,7 +420,7 @@ func until(t testing.TB, what string, condition func() bool) {
 	}
 }
 
-// dial opens a connection on which reads fail when patience ends.
+// dial opens a connection whose reads fail after waitTimeout.
 func (f *front) dial() net.Conn {
 	f.t.Helper()
 	c, err := net.Dial("tcp", f.addr)
@@ -435,7 +435,7 @@ func (f *front) dial() net.Conn {
 	return c
 }
 
-// answer is a response with its body read.
+// answer is an HTTP response with its body read.
 type answer struct {
 	status int
 	header http.Header
@@ -467,8 +467,8 @@ func (f *front) raw(text string) answer {
 	return readAnswer(f.t, bufio.NewReader(c), method)
 }
 
-// request is the text of a request with token and content type; headers are
-// lines that are added, "Name: value".
+// request returns the text of a request with a token and a content type. headers are extra lines of
+// the form "Name: value".
 func request(method, path, body string, headers ...string) string {
 	var b strings.Builder
 	b.WriteString(method + " " + path + " HTTP/1.1\r\nHost: test\r\n")
@@ -506,7 +506,7 @@ func (f *front) do(method, path, body string, headers ...string) answer {
 	return f.raw(request(method, path, body, headers...))
 }
 
-// testTLS makes a certificate for 127.0.0.1 and the client's trust in it.
+// testTLS creates a certificate for 127.0.0.1, and a client configuration that trusts it.
 func testTLS(t testing.TB) (server, client *tls.Config) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -529,7 +529,7 @@ func testTLS(t testing.TB) (server, client *tls.Config) {
 	return server, &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"}
 }
 
-// startTLS opens a front door with TLS.
+// startTLS starts a server with TLS.
 func startTLS(t testing.TB, service *fakeService, change ...func(*Config)) *front {
 	server, client := testTLS(t)
 	f := start(t, service, append(change, func(c *Config) { c.TLS = server })...)

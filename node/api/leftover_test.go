@@ -37,7 +37,7 @@ func (c *bufferConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// hold says whether text stands in one of the buffers.
+// hold reports whether one of the buffers contains text.
 func (l *bufferListener) hold(text string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -49,9 +49,8 @@ func (l *bufferListener) hold(text string) bool {
 	return false
 }
 
-// TestNoReplyIsLeftBehindByOldClients: crypto/tls has one pool of buffers for
-// all connections, and an answer in TLS 1.2 makes one of just its length. The
-// next in TLS 1.3 that was a little shorter stayed in it, in clear.
+// crypto/tls shares one pool of buffers among all connections, and a TLS 1.2 response adds a buffer of
+// exactly its length. A slightly shorter TLS 1.3 response used to stay in that buffer as plaintext.
 func TestNoReplyIsLeftBehindByOldClients(t *testing.T) {
 	l := &bufferListener{buffers: map[*byte][]byte{}}
 	f := startTLS(t, new(fakeService), func(c *Config) {

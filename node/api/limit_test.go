@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// Limits of a running front door change: what is over them goes on, what comes
-// next is turned away.
+// When the limits of a running server are lowered, work in progress continues and new work is refused.
 func TestLimitsChange(t *testing.T) {
 	f := start(t, &fakeService{})
 	c := f.dial()
@@ -45,8 +44,7 @@ func TestLimitsChange(t *testing.T) {
 	}
 }
 
-// After DisableKeepAlives every answer is the last of its connection, and new ones are
-// still served.
+// After DisableKeepAlives, every response closes its connection. New connections are still served.
 func TestFarewell(t *testing.T) {
 	f := start(t, &fakeService{})
 	if a := f.raw(request("GET", "/livez", "")); a.close {
@@ -58,8 +56,7 @@ func TestFarewell(t *testing.T) {
 	}
 }
 
-// Connections that say nothing, or ask what anybody may, kept callers out for as
-// long as somebody cared to hold them.
+// Idle or unauthenticated connections used to keep callers out for as long as they were held open.
 func TestStrangersGiveWayToCallers(t *testing.T) {
 	f := start(t, &fakeService{}, limits(func(l *Limits) { l.Connections = 2 }))
 	ask := func(c net.Conn, path string) {
@@ -91,7 +88,7 @@ func TestStrangersGiveWayToCallers(t *testing.T) {
 	}
 }
 
-// A handshake that stands still is no answer that somebody waits for.
+// A stalled handshake can be closed to make room for a caller.
 func TestAHandshakeGivesWayToCallers(t *testing.T) {
 	f := startTLS(t, &fakeService{}, limits(func(l *Limits) { l.Connections, l.Header = 1, time.Minute }))
 	raw, err := net.Dial("tcp", f.addr)
@@ -113,8 +110,8 @@ func TestAHandshakeGivesWayToCallers(t *testing.T) {
 	}
 }
 
-// A body that a stranger announced and did not send kept a place of a request
-// for five seconds: a few hundred a second of those shut everybody out.
+// A body that an unauthenticated client announced but never sent used to hold a request slot for five
+// seconds. A few hundred of those per second blocked all callers.
 func TestAStrangersBodyIsNotWaitedFor(t *testing.T) {
 	f := start(t, &fakeService{}, limits(func(l *Limits) { l.Requests, l.Stall = 1, time.Hour }))
 	c := f.dial()

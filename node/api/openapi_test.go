@@ -32,8 +32,7 @@ func exchangeOf(method, path, body string, headers []string, a answer) *describe
 	return e
 }
 
-// fakeReceipt has the shape of a receipt; a node's own is held to the
-// description in package node.
+// fakeReceipt has the shape of a receipt. Package node checks a real one against the description.
 const fakeReceipt = `{"receipt":{"format":1,"cluster":"00112233445566778899aabbccddeeff","id":"` + testID + `","erased":"2026-01-02T03:04:05Z",` +
 	`"version":"0011223344556677","statement":"no longer served"},"signed":"e30=","signature":"AA==","key":"0011223344556677"}`
 
@@ -98,8 +97,8 @@ func goodCalls() []goodCall {
 	}
 }
 
-// TestOpenAPI holds the server to its description: every operation with a good
-// request, every refusal, every problem.
+// TestOpenAPI checks the server against its description: every operation with a good request, every
+// refusal and every problem.
 func TestOpenAPI(t *testing.T) {
 	doc := loadAPI(t)
 	service := &fakeService{receipt: []byte(fakeReceipt), values: map[string]string{"name": "Ada"}}
@@ -135,8 +134,8 @@ func TestOpenAPI(t *testing.T) {
 	}
 }
 
-// TestOpenAPIOfRefusals holds every refused request to the description. Which
-// requests fit cannot be said for all: JSON Schema does not see duplicates.
+// TestOpenAPIOfRefusals checks the response to every refused request against the description. It
+// cannot check all the requests, because JSON Schema does not see duplicate members.
 func TestOpenAPIOfRefusals(t *testing.T) {
 	doc := loadAPI(t)
 	f := start(t, new(fakeService))

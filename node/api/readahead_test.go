@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// TestReadAhead reads in small bites what came in large ones, and finds the
-// block wiped and given back whenever it is used up.
+// TestReadAhead reads in small pieces what arrived in large ones, and checks that the block is wiped
+// and released whenever it is used up.
 func TestReadAhead(t *testing.T) {
 	client, server := tcpPair(t)
 	s := newSocket(server)

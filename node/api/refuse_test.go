@@ -194,7 +194,7 @@ func members(n int) string {
 	return strings.TrimSuffix(b.String(), ",")
 }
 
-// headerCases are requests that are refused for what is around the body.
+// headerCases are requests that are refused for their request line or headers.
 func headerCases() []refusalCase {
 	const resolve = "/v1/resolve"
 	h := func(lines ...string) []string { return lines }
@@ -300,7 +300,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestServiceErrors maps every error of the vocabulary to its problem.
+// TestServiceErrors maps every sentinel error to its problem.
 func TestServiceErrors(t *testing.T) {
 	service := new(fakeService)
 	f := start(t, service)

@@ -193,7 +193,7 @@ func TestDeadline(t *testing.T) {
 	<-ended.Done() // the parent has ended: a waiter after the request is let go
 }
 
-// A read ends before a write would: nobody waits long for a page.
+// A read times out sooner than a write, because nobody waits long for a page.
 func TestReadsHaveLessTime(t *testing.T) {
 	service := new(fakeService)
 	f := start(t, service, limits(func(l *Limits) { l.Request, l.Read = time.Hour, time.Minute }))
@@ -253,8 +253,8 @@ func TestFixedAnswers(t *testing.T) {
 	}
 }
 
-// TestTimesToLive reads one for all fields, one for each named, and those that
-// are well formed and for the schema to refuse.
+// TestTimesToLive decodes a TTL for all fields, TTLs for single fields, and well-formed TTLs that only
+// the schema can refuse.
 func TestTimesToLive(t *testing.T) {
 	service := new(fakeService)
 	f := start(t, service)

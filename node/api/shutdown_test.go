@@ -15,10 +15,9 @@ import (
 	"time"
 )
 
-// TestStopLosesWhoWasLetIn has callers at every stage of their first request
-// when the front door ends: the kernel alone knows of some, others have been
-// accepted and said nothing, or half of it. All are answered, for the last
-// time, while a later caller is refused and can go to another node immediately.
+// The server stops while callers are at every stage of their first request: in the kernel's backlog,
+// accepted but silent, or half sent. Each gets one last response. A later caller is refused, and can
+// go to another node at once.
 func TestStopLosesWhoWasLetIn(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("connections that were not accepted are reset on this system")
@@ -35,7 +34,7 @@ func TestStopLosesWhoWasLetIn(t *testing.T) {
 	}
 }
 
-// slowListener accepts while nobody holds it up.
+// slowListener is a listener whose Accept the test can delay.
 type slowListener struct {
 	*net.TCPListener
 	hold sync.Mutex
@@ -97,7 +96,7 @@ func testStop(t *testing.T, f *front, accepting *sync.Mutex) {
 	}
 }
 
-// halting writes the first half of what it is given, and keeps the rest.
+// halting writes the first half of its input, and holds back the rest.
 type halting struct {
 	net.Conn
 	on   bool
@@ -114,8 +113,8 @@ func (h *halting) Write(p []byte) (int, error) {
 	return len(p), err
 }
 
-// Half a record of TLS tells nothing of a request yet, and a stop took its
-// connection for one on which nobody says anything.
+// Half a TLS record yields no bytes of a request, so a stopping server used to treat the connection as
+// idle.
 func TestAStopWaitsForTheRestOfARecord(t *testing.T) {
 	f := startTLS(t, new(fakeService), limits(func(l *Limits) { l.Header = time.Minute }))
 	asks := func(c net.Conn) answer {
@@ -153,8 +152,8 @@ func TestAStopWaitsForTheRestOfARecord(t *testing.T) {
 	}
 }
 
-// A header has its time from the first byte on, also when the server ends:
-// somebody who says one byte and no more held that up for as long as it waited.
+// The header timeout runs from the first byte, also during a shutdown. A client that sent only one
+// byte used to delay the shutdown for as long as it liked.
 func TestAStopIsNotHeldUpByOneByte(t *testing.T) {
 	f := start(t, new(fakeService), limits(func(l *Limits) { l.Header = 50 * time.Millisecond }))
 	c := f.dial()

@@ -15,9 +15,9 @@ import (
 	"cloakroom/internal/tlsrecord"
 )
 
-// residue looks for the marker in what net/http and crypto/tls read into on
-// all connections of f, after the server has stopped: nobody writes there any
-// more, and the slices keep the memory from being reused by others.
+// residue looks for the marker in the read buffers of net/http and crypto/tls, on all connections of
+// f. The server must have stopped, so that nothing writes to them. The slices keep the memory from
+// being reused.
 func residue(f *front) int {
 	f.stop()
 	found := 0
@@ -38,8 +38,8 @@ func input(c *conn) []byte {
 	return c.records.Input()
 }
 
-// deposits are ways to send a value to a server, most of which end badly. Each
-// reads what the server says until it may stop.
+// deposits are ways to send a value to a server, most of which fail. Each reads the server's response
+// until it is safe to stop.
 var deposits = map[string]func(f *front, c net.Conn){
 	"a good deposit, kept": func(f *front, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody))
@@ -185,8 +185,8 @@ func TestNoResidue(t *testing.T) {
 	}
 }
 
-// TestResidueWhileIdle looks while the connection waits for its next request,
-// and checks that the look finds something when the wiping is left out.
+// TestResidueWhileIdle inspects the buffers of an idle connection, and checks that the inspection
+// finds the marker if wiping is turned off.
 func TestResidueWhileIdle(t *testing.T) {
 	for _, wiped := range []bool{true, false} {
 		spy := &spyConn{}

@@ -85,7 +85,7 @@ func TestWhatIsDoneToALogIsFound(t *testing.T) {
 			t.Errorf("%s: not found: %+v", name, r)
 		}
 	}
-	// Each single byte counts, of the entry in the middle and of its end.
+	// A change to any byte of an entry in the middle is detected.
 	for i := range lines[4][:len(lines[4])-1] {
 		all := clone()
 		all[4][i] ^= 1
@@ -128,7 +128,7 @@ func TestALogGoesOnAfterARestart(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 
-	// One whose file was taken away begins anew, and that shows.
+	// A log whose file was removed starts over, and the check detects that.
 	fresh, _ := record(t, 8)
 	if r := check(t, kept, data, slices.Concat(fresh...)); r.Begun != 1 || len(r.Faults) != 0 {
 		t.Errorf("begun anew: got %+v", r)
@@ -138,9 +138,8 @@ func TestALogGoesOnAfterARestart(t *testing.T) {
 	}
 }
 
-// The hashes take no key, so anybody can write a log of his own and put it in
-// front of the right one, or change the entry that a later file begins with:
-// both counted as proven by the heads behind them.
+// The hashes use no key, so anybody can put a forged log in front of the real one, or change the first
+// entry of a later file. Both used to count as proven by the heads that follow.
 func TestWhatNoHeadCoversIsNotProven(t *testing.T) {
 	lines, heads := record(t, 9)
 	log := slices.Concat(lines...)
@@ -158,8 +157,8 @@ func TestWhatNoHeadCoversIsNotProven(t *testing.T) {
 	}
 }
 
-// A disk that was full by the one byte at the end of a line had the number of
-// that entry given once more, which looked like a forgery.
+// If the disk had no room for just the last byte of a line, the entry's number was used again, which
+// looked like a forgery.
 func TestADiskThatIsFullByOneByteLeavesTheLogWhole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &faulty{room: -1}
@@ -187,7 +186,8 @@ func appendTo(path, text string) error {
 	return f.Close()
 }
 
-// What a crash may take back is no head yet: it would be missed for ever.
+// An entry becomes the head only after it is synced. Otherwise a crash could lose it, and it would be
+// reported missing for ever.
 func TestAHeadWaitsForTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &faulty{room: -1}

@@ -76,7 +76,7 @@ func TestLinesAreTheGoldenOnes(t *testing.T) {
 	}
 }
 
-// FuzzLine holds every line to be one line of JSON that says what was written.
+// FuzzLine checks that every entry is one line of JSON with the values that were written.
 func FuzzLine(f *testing.F) {
 	f.Add("renderer", "display_name", "support", []byte("id"), int64(1700000000), 3)
 	f.Fuzz(func(t *testing.T, principal, field, purpose string, request []byte, unix int64, count int) {

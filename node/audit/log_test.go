@@ -17,7 +17,7 @@ import (
 	"cloakroom/node/audit"
 )
 
-// faulty is a file in memory that can be full, broken or hang.
+// faulty is an in-memory file that can be full, fail or hang.
 type faulty struct {
 	mu      sync.Mutex
 	bytes   []byte
@@ -81,7 +81,7 @@ func (f *faulty) synced() int {
 	return f.syncs
 }
 
-// pass lets the bubble's clock go on by d, and everybody finish.
+// pass advances the synctest clock by d, and waits until all goroutines are idle.
 func pass(d time.Duration) {
 	<-time.NewTimer(d).C
 	synctest.Wait()
@@ -102,7 +102,7 @@ func (f *faulty) sequence() (whole []int, broken int) {
 	return whole, broken
 }
 
-// open makes a Log on f. What cfg leaves out is the default.
+// open creates a Log on f. Unset fields of cfg get their defaults.
 func open(t *testing.T, f *faulty, cfg audit.Config) *audit.Log {
 	t.Helper()
 	cfg.File = f
@@ -213,8 +213,8 @@ func TestFullDiskDeniesUntilThereIsRoom(t *testing.T) {
 	})
 }
 
-// Between two failing writes the file is synced, with nothing new to write. That
-// is no recovery, and was told as one twice a second.
+// Between two failing writes, the file is synced with nothing new in it. That used to be logged as a
+// recovery, twice a second.
 func TestAFullDiskIsToldOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, said := &faulty{room: 0}, &strings.Builder{}

@@ -67,7 +67,7 @@ func TestABusyCallerNeverWaitsForTheDirectory(t *testing.T) {
 	}
 }
 
-// Each node counts a person once, so the last part of the budget goes by name.
+// Each node counts a person separately, so the last part of the budget is tracked per person.
 func TestFewPeopleFitALargeBudgetAtAllNodes(t *testing.T) {
 	inWorld(t, "1048576/1h", func(t *testing.T, w *world) {
 		const people = 400_000

@@ -41,7 +41,8 @@ func TestNoPeriodShowsMorePeopleThanItsBudget(t *testing.T) {
 	}
 }
 
-// noteMost raises most to the people of the periods that end now. Each key of shown stands for so many.
+// noteMost raises most to the number of people shown in the periods that end now. Each key of shown
+// stands for a fixed number of people.
 func noteMost(most []int, budgets []directory.Budget, shown map[int]time.Time, each int) {
 	for i, b := range budgets {
 		people, from := 0, time.Now().Add(-b.Window())

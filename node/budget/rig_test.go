@@ -32,7 +32,7 @@ type world struct {
 	delay    time.Duration // of each claim and each answer
 }
 
-// life is one run of a node.
+// life is one incarnation of a node.
 type life struct {
 	*world
 	name   string
@@ -66,7 +66,7 @@ func (w *world) grant(budgets ...string) {
 	}
 }
 
-// restart kills a node. Its next life has another uptime, and leads from a snapshot.
+// restart kills a node. Its next incarnation has another uptime, and leads from a snapshot.
 func (w *world) restart(i int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

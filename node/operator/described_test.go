@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestEveryCallIsDescribed holds docs/reference/operator-api.md to the table of calls: which
-// there are, and what each needs.
+// TestEveryCallIsDescribed checks that docs/reference/operator-api.md lists every call and the action
+// that it needs.
 func TestEveryCallIsDescribed(t *testing.T) {
 	text, err := os.ReadFile("../../docs/reference/operator-api.md")
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fake is a node: its tokens are the names of the actions their owner may do.
+// fake is a fake node. Each token is the name of the action that it allows.
 type fake struct {
 	mu     sync.Mutex
 	record []string // "caller call target outcome"
@@ -131,14 +131,14 @@ func flag(name string, set bool) string {
 	return "-"
 }
 
-// open starts a door on a unix socket or with TLS and returns how to call it.
+// open starts a server on a unix socket or with TLS, and returns the means to call it.
 func open(t *testing.T, f *fake, change func(*operator.Config)) func(token, method, path, body string) (int, string) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Its certificate and the client that trusts it; its own server is not used.
+	// Only this server's certificate and client are used.
 	secure := httptest.NewTLSServer(http.NotFoundHandler())
 	t.Cleanup(secure.Close)
 	cfg := operator.Config{
@@ -288,8 +288,8 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// Every change stands in the record before it is made and after, a refusal of
-// a caller once, and what cannot be recorded is not done.
+// Every change is audited before and after it is made, and a refusal once. A change that cannot be
+// audited is not made.
 func TestRecord(t *testing.T) {
 	f := &fake{}
 	call := open(t, f, nil)
@@ -334,7 +334,7 @@ func TestAnUnknownOutcomeIsNeverNothingDone(t *testing.T) {
 	}
 }
 
-// Whoever is refused is told whose token it takes.
+// A refusal names the action that the call needs.
 func TestARefusalSaysWhichActionItTakes(t *testing.T) {
 	call := open(t, &fake{}, nil)
 	for path, want := range map[string]string{"/v1/sys/nodes/n2/drain": "the action operate", "/v1/sys/nodes/n2/admit": "the action custody"} {
@@ -347,7 +347,7 @@ func TestARefusalSaysWhichActionItTakes(t *testing.T) {
 	}
 }
 
-// The cause of an internal error stays with the operator of the node.
+// The cause of an internal error is logged, and not sent to the caller.
 func TestInternalErrorsTellNothing(t *testing.T) {
 	f := &fake{fail: errors.New("dial 10.1.2.3")}
 	call := open(t, f, nil)
@@ -390,7 +390,7 @@ func TestSharesAreWiped(t *testing.T) {
 	}
 }
 
-// tap notes the buffers that connections are read into.
+// tap records the buffers that connections are read into.
 type tap struct {
 	net.Listener
 	buffers [][]byte
@@ -423,8 +423,7 @@ func TestNewReportsAllFaults(t *testing.T) {
 	}
 }
 
-// Whoever speaks plain HTTP where TLS is spoken is told so, also after a long
-// request, and nothing is done.
+// A plain HTTP request to a TLS port gets an explanation, even if it is long, and has no effect.
 func TestPlainHTTPIsToldToUseTLS(t *testing.T) {
 	f := &fake{}
 	var addr string

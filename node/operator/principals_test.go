@@ -8,7 +8,7 @@ import (
 	"cloakroom/node/operator"
 )
 
-// rights is a fake that keeps who did what.
+// rights is a fake that records who did what.
 type rights struct{ *fake }
 
 func (r rights) Ask(_ context.Context, caller string, want operator.Grant) (operator.Asked, error) {

@@ -13,9 +13,9 @@ import (
 	"cloakroom/securemem/securememtest"
 )
 
-// The promise: a value that passes through this room leaves nothing behind on
-// the heap or on a stack. A child checks, seals, opens and masks values that
-// hold a marker; the parent dumps it and looks for the marker.
+// A value that passes through this package must leave no copy on the heap or on a stack. A child
+// process checks, seals, opens and masks values that contain a marker. The parent dumps it and
+// searches for the marker.
 
 // childMode tells the test binary, run again, to be the child.
 const childMode = "CLOAKROOM_RECORD_CHILD"
@@ -60,13 +60,13 @@ func TestNoValueInADump(t *testing.T) {
 	}
 }
 
-// leaked is where the child of the counter-test leaves a value.
+// leaked is where the child of the negative control leaves a value.
 var leaked []byte
 
 func beDumped(t *testing.T, leak bool) {
 	room, _ := newRoomIn(t, securememtest.Secret(t), false)
-	// Values and what they open to stay in guarded memory to the end: the large
-	// pad, which short values do not need.
+	// The values and their decrypted copies stay in guarded memory, in the large pad, which short
+	// values do not need.
 	guarded := <-room.pads.large
 	defer func() { room.pads.large <- guarded }()
 	rec := make([]byte, 0, 4096)

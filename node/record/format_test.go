@@ -17,7 +17,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// goldenCases are sealed in this order by a room whose keys and nonces count.
+// goldenCases are sealed in this order, with deterministic keys and nonces.
 var goldenCases = []struct {
 	name   string
 	tok    cloakroom.Token
@@ -39,8 +39,7 @@ const (
 	goldenBatch   = "testdata/batch-1.golden"
 )
 
-// TestGoldenRecords holds format 1: what was sealed once is sealed the same
-// today, and opens for good.
+// TestGoldenRecords pins format 1: the same input seals to the same bytes, and old records still open.
 func TestGoldenRecords(t *testing.T) {
 	room, _ := newTestRoom(t, true)
 	var got strings.Builder

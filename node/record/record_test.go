@@ -27,8 +27,7 @@ func (r *countingReader) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// newTestRoom returns a room and its keyring; with golden, both make the same
-// keys and nonces each time.
+// newTestRoom returns a codec and its keyring. With golden, keys and nonces are deterministic.
 func newTestRoom(t testing.TB, golden bool) (*Codec, *keyring.Keyring) {
 	t.Helper()
 	return newRoomIn(t, securememtest.Open(t), golden)

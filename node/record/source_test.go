@@ -13,8 +13,7 @@ import (
 	"cloakroom"
 )
 
-// A drawn pseudonym lies in the slot, has the one form that the front door
-// takes, and is another each time.
+// A drawn pseudonym is in the slot, has the only form that the API accepts, and is new each time.
 func TestDrawFallsIntoTheSlot(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
@@ -71,8 +70,8 @@ func TestDrawTellsThatRandomnessIsOut(t *testing.T) {
 	}
 }
 
-// Issuer and subject are framed: what moves from one to the other is somebody
-// else. Every domain has a handle of its own.
+// Issuer and subject are length-prefixed, so moving bytes from one to the other changes the handle.
+// Every domain has its own handle.
 func TestHandlesDiffer(t *testing.T) {
 	room, _ := newTestRoom(t, false)
 	seen := make(map[cloakroom.Token]string)

@@ -55,7 +55,7 @@ func open(file []byte, with age.Identity) (string, error) {
 	return string(text), err
 }
 
-// What either seals the other opens, and both write one text.
+// Each implementation opens what the other seals, and both encode the identity alike.
 func TestIdentityIsAges(t *testing.T) {
 	theirs, err := age.ParseHybridIdentity(theirIdentity)
 	if err != nil {
@@ -103,7 +103,7 @@ func TestTextIsBech32(t *testing.T) {
 	}
 }
 
-// Stanzas that are not ours in every way are passed over.
+// Stanzas that do not match ours exactly are skipped.
 func TestUnwrapPassesOver(t *testing.T) {
 	s := seed(t, 7)
 	good, err := NewRecipient(s).Wrap(bytes.Repeat([]byte{9}, 16))

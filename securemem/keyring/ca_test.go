@@ -43,7 +43,7 @@ func TestCASignsPlainEd25519(t *testing.T) {
 	}
 }
 
-// What it is there for: x509 takes the signer, and what it issued verifies.
+// x509 accepts the signer, and the certificates that it issues verify.
 func TestCAIssuesCertificates(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	now := time.Unix(1_800_000_000, 0)

@@ -54,7 +54,7 @@ func TestDirectoryEntryFormat1(t *testing.T) {
 	}
 }
 
-// The same by hand, with the libraries alone.
+// The test builds the same entry with the libraries alone.
 func TestDirectoryEntryIsXChaCha20Poly1305(t *testing.T) {
 	_, sealed := sealGolden(t)
 	data := make([]byte, 32)
@@ -116,8 +116,8 @@ func TestDirectoryEntryRefuses(t *testing.T) {
 	}
 }
 
-// Entries of all lengths about the padding come back; those of one class are of
-// one length.
+// Entries of all lengths around the padding boundaries round-trip. Entries of one size class have the
+// same sealed length.
 func TestDirectoryEntryPadding(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	for n, want := range map[int]int{0: 256, 1: 256, 252: 256, 253: 512, 508: 512, 509: 768, cloakroom.MaxEntryBytes: cloakroom.MaxEntryBytes + 256} {

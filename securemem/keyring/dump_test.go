@@ -24,9 +24,9 @@ import (
 	"cloakroom/securemem/securememtest"
 )
 
-// The promise: whoever dumps the process, as root, finds no key in its memory.
-// A child makes a keyring, uses every call of it and waits; the parent dumps it
-// and looks for every key raw, in hex, as AES and HMAC and SHA-256 make of it.
+// A dump of the process, even by root, must contain no key. A child process creates a keyring, calls
+// all its methods and waits. The parent dumps it, and searches for every key: raw, in hex, and as AES,
+// HMAC and SHA-256 states.
 
 // childMode tells the test binary, run again, to be the child.
 const childMode = "CLOAKROOM_KEYRING_CHILD"
@@ -58,7 +58,7 @@ func TestNoKeyInADump(t *testing.T) {
 	}
 }
 
-// readKeys reads what the child tells of its keys, up to "ready".
+// readKeys reads the keys that the child prints, up to "ready".
 func readKeys(t *testing.T, from io.Reader) *dumptest.Patterns {
 	t.Helper()
 	patterns := new(dumptest.Patterns)
@@ -102,7 +102,7 @@ func padded(key []byte, with byte) []byte {
 	return b
 }
 
-// leaked is where the child of the counter-test leaves a key.
+// leaked is where the child of the negative control leaves a key.
 var leaked []byte
 
 // beDumped is the child: it writes its keys with all bits inverted.
@@ -176,7 +176,7 @@ func useEverything(t *testing.T, k *Keyring) {
 	}
 }
 
-// useAPICA signs with the key on P-256, and tells it in both byte orders.
+// useAPICA signs with the P-256 key, and prints the key in both byte orders.
 func useAPICA(t *testing.T, k *Keyring) {
 	_ = k.derive(k.ring.Load().newest(caKey).secret, apiCAPurpose, []byte{0}, func(key []byte) error {
 		tell("key", apiCAPurpose, key)
@@ -194,8 +194,8 @@ func useAPICA(t *testing.T, k *Keyring) {
 	}
 }
 
-// useFile has a recovery secret made, the keyring sealed to it, and opened again
-// with enough shares. It tells shares, values and seed.
+// useFile creates a recovery secret, seals the keyring to it, and opens it with enough shares. It
+// prints the shares, their values and the seed.
 func useFile(t *testing.T, cfg Config, k *Keyring) {
 	public, shares, err := recovery.Make(cfg.Memory, cfg.Cluster, 2, 3)
 	if err != nil {
@@ -327,10 +327,9 @@ func tellKeys(k *Keyring) {
 	}
 }
 
-// tellIdentity tells what a seed of X-Wing (draft-connolly-cfrg-xwing-kem) is
-// expanded to: the two seeds of ML-KEM-768 (FIPS 203), the secret vector they
-// make, whose numbers the library keeps in two bytes each, and the scalar of
-// X25519.
+// tellIdentity prints the expansion of an X-Wing seed (draft-connolly-cfrg-xwing-kem): the two seeds
+// of ML-KEM-768 (FIPS 203), their secret vector with two bytes per number as in the library, and the
+// X25519 scalar.
 func tellIdentity(tell func(kind, name string, b []byte), seed []byte) {
 	parts := sha3.SumSHAKE256(seed, 96)
 	tell("key", "ML-KEM d", parts[:32])

@@ -118,8 +118,8 @@ func TestOpenFileRefuses(t *testing.T) {
 	refused("another identity", cfg, file, stranger)
 }
 
-// An attacker who can write to the disk can't have shares collected for another
-// secret, nor have an old keyring taken for a new one.
+// An attacker who can write to the disk cannot make the node collect shares for another secret, or
+// pass off an old keyring as a new one.
 func TestFileHeaderIsAuthenticated(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	file, id := sealFile(t, k)
@@ -140,8 +140,8 @@ func TestFileHeaderIsAuthenticated(t *testing.T) {
 	}
 }
 
-// A file that is well sealed and says another hash or version than that of what
-// is in it, as one that a faulty release wrote.
+// The file is sealed correctly, but its header has another hash or version than its content, as if a
+// faulty release had written it.
 func TestOpenFileHoldsTheBlobToTheHeader(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	public, id := goldenRecovery(t)

@@ -93,8 +93,8 @@ func TestConfigReportsEveryFault(t *testing.T) {
 	}
 }
 
-// The first key made is 00…1f, the index key; the second 20…3f, the data key of
-// epoch 1. What hangs on them is computed here anew with the standard library.
+// The first key is 00…1f, the index key. The second is 20…3f, the data key of epoch 1. The test
+// derives the other keys from them with the standard library.
 func TestDerivationsAreHKDF(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	index, data := make([]byte, 32), make([]byte, 32)
@@ -346,7 +346,7 @@ func TestEvictedCiphersAreReaped(t *testing.T) {
 	}
 }
 
-// leaveRoom takes all of the key region but room bytes until the test ends.
+// leaveRoom allocates all but room bytes of the key region until the test ends.
 func leaveRoom(t *testing.T, mem *securemem.Memory, buf int) {
 	t.Helper()
 	reserve, err := mem.NewSecret(buf)
@@ -412,8 +412,8 @@ func TestPrintsAsSecret(t *testing.T) {
 	}
 }
 
-// The golden file holds two versions: as made, and after a rotation. Format 1
-// is to be read for good.
+// The golden file holds two versions: the initial one, and one after a rotation. Format 1 must stay
+// readable.
 func TestGoldenBlobs(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	got := [][]byte{encoded(t, k)}

@@ -123,8 +123,7 @@ func TestMACDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// What a MAC leaves in its lane is the state before the first block: nothing of
-// the message.
+// After a MAC, its lane holds the state from before the first block, and nothing of the message.
 func TestMACForgetsTheMessage(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	marker := []byte("Ada Augusta King-Lovelace")

@@ -7,9 +7,8 @@ import (
 	"testing"
 )
 
-// The list must hold every key that the dump test in this room looks for: seven
-// of the ring, two of Ed25519 for each of two, three of X-Wing, and what was
-// derived.
+// The list must hold every key that this package's dump test searches for: seven of the ring, two for
+// each of the two Ed25519 keys, three of X-Wing, and the derived keys.
 func TestRawKeysForTest(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	if _, err := k.TokenCipher(2); err != nil {

@@ -41,7 +41,7 @@ func opened(file []byte, with age.Identity) (string, error) {
 	return string(text), err
 }
 
-// What either seals the other opens: a snapshot is a plain age file.
+// Each implementation opens what the other seals, so a snapshot is a plain age file.
 func TestSnapshotIdentityIsAges(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	theirs, err := age.ParseHybridIdentity(goldenIdentity)
@@ -73,7 +73,7 @@ func TestSnapshotIdentityIsAges(t *testing.T) {
 	}
 }
 
-// Each epoch has its own; the older ones go on opening.
+// Each epoch has its own identity, and the older ones still open their snapshots.
 func TestSnapshotIdentitiesFollowEpochs(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.Rand = nil
@@ -170,7 +170,7 @@ func TestForeignStanzasDoNotFit(t *testing.T) {
 	}
 }
 
-// Half an epoch would be no version: nothing of it may stay.
+// A failed rotation must leave no part of the new epoch behind.
 func TestFailedRotationChangesNothing(t *testing.T) {
 	cfg := testConfig(t)
 	limited := &io.LimitedReader{R: &countingReader{}, N: 7 * keyBytes}

@@ -114,7 +114,7 @@ func opened(t *testing.T, file []byte, seed *securemem.Secret) string {
 	return string(text)
 }
 
-// Shares of one secret are of that secret: a cluster id is part of it.
+// The cluster id is part of the secret, so shares work only for their cluster.
 func TestTheClusterIsPartOfTheSecret(t *testing.T) {
 	mem := securememtest.Open(t)
 	public, shares := texts(t, mem, 1, 1)
@@ -175,7 +175,7 @@ func TestOfferRefuses(t *testing.T) {
 	}
 }
 
-// forged is a share with a good checksum and a value of its maker.
+// forged returns a share with a valid checksum and a made-up value.
 func forged(public Public, index, threshold byte) string {
 	s := share{fingerprint: public.fingerprint(), threshold: threshold, index: index, value: make([]byte, valueBytes)}
 	to := make([]byte, TextBytes)
@@ -250,7 +250,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// The form of a share, with a value that is nobody's.
+// This share has the right form, but its value belongs to no secret.
 func TestShareFormat1(t *testing.T) {
 	value := bytes.Repeat([]byte{0x0a}, valueBytes)
 	s := share{fingerprint: fingerprint{1, 2, 3, 4, 5, 6, 7, 8}, threshold: 2, index: 3, value: value}

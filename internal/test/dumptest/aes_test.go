@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestExpandKey holds the schedule to the examples of FIPS 197, appendix A.
+// TestExpandKey checks the key schedule against the examples of FIPS 197, appendix A.
 func TestExpandKey(t *testing.T) {
 	for _, tc := range []struct{ key, last string }{
 		{"2b7e151628aed2a6abf7158809cf4f3c", "d014f9a8c9ee2589e13f0cc8b6630ca6"},

@@ -28,7 +28,7 @@ const holdCommand = "hold-for-dump"
 const (
 	heldSeed   = 0x5eed
 	heldPeople = 500
-	// copiedPeople stand where a thread is at work.
+	// copiedPeople are the people whose names a running thread is copying.
 	copiedPeople = 100
 )
 
@@ -88,8 +88,7 @@ func hold() {
 	fmt.Fprintln(os.Stderr, len(heap), len(shy), len(wide), gcm.NonceSize())
 }
 
-// copyOn copies other people's names from one place to another without end: a
-// thread at work.
+// copyOn keeps a thread busy copying names from one buffer to another.
 func copyOn(crowd *people.People) {
 	from := make([]byte, 0, 8<<10)
 	for i := uint64(heldPeople + 1); i <= heldPeople+copiedPeople; i++ {
@@ -146,8 +145,8 @@ func dumpOrSkip(t *testing.T, pid int, name string) string {
 	return core
 }
 
-// TestDumpFindsWhatAProcessHolds is the proof that the search can find: the
-// same tools, over a process that is careless in known ways.
+// TestDumpFindsWhatAProcessHolds is the positive control: it runs the same tools on a process that
+// leaks in known ways.
 func TestDumpFindsWhatAProcessHolds(t *testing.T) {
 	requireDump(t)
 	key := noise(t, 32)

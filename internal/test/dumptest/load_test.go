@@ -56,8 +56,8 @@ func (n *devNode) makeUnique(t *testing.T, field string) {
 	}
 }
 
-// store deposits a batch. Where a shard has no leader yet the same people are
-// sent again: they have their ids.
+// store deposits a batch. It retries while a shard has no leader, which is safe because the people
+// have ids.
 func (n *devNode) store(t *testing.T, batch string) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
@@ -116,15 +116,13 @@ func (n *devNode) call(ctx context.Context, method, path, body, token string, wa
 	return resp.StatusCode, nil
 }
 
-// errNotNow is what a request gets that is not answered in time. A dump stops
-// the process for many seconds, on a busy machine for a minute: requests of that
-// moment find their time over or their connection closed, and where there are
-// several nodes elections are under way.
+// errNotNow means that a request was not answered in time. A dump stops the process for many seconds,
+// or a minute on a busy machine. Requests then time out or lose their connection, and several nodes
+// hold elections.
 var errNotNow = errors.New("no answer in time")
 
-// loadRun is the load on one node. Each worker goes through all kinds of
-// requests, the refused and broken ones too: error paths leave bodies behind
-// that nobody thinks of.
+// loadRun is the load on one node. Each worker sends all kinds of requests, including refused and
+// malformed ones, because error paths easily leave bodies behind.
 type loadRun struct {
 	node    *devNode
 	crowd   *people.People
@@ -286,8 +284,7 @@ func (l *loadRun) unique(ctx context.Context, n uint64) (int, error) {
 		fmt.Sprintf(`{"fields":{"national_id":%q}}`, l.crowd.Infix(n%stored)), devToken, nil)
 }
 
-// next returns the number of somebody who was not deposited yet, or of the
-// last one again.
+// next returns the number of a person who has not been deposited yet, or repeats the last number.
 func (l *loadRun) next(count uint64) uint64 {
 	return stored + min(l.people.Add(count), deposited) - count
 }
@@ -306,7 +303,7 @@ func (l *loadRun) depositBatch(ctx context.Context, _ uint64) (int, error) {
 	return l.node.call(ctx, http.MethodPost, "/v1/subjects/batch", `{"subjects":[`+strings.Join(subjects, ",")+`]}`, devToken, []byte(`"version"`))
 }
 
-// upsert deposits somebody whom an issuer calls by name: that must stay nowhere
+// upsert deposits a person whose subject at the issuer is their name, which must not remain in memory
 // either.
 func (l *loadRun) upsert(ctx context.Context, _ uint64) (int, error) {
 	person := l.next(1)
@@ -335,7 +332,7 @@ func (l *loadRun) put(ctx context.Context, n uint64) (int, error) {
 	return l.node.call(ctx, http.MethodPut, "/v1/subjects/"+l.crowd.ID(n%stored).String(), `{"fields":`+fields(l.crowd, n%stored)+`}`, devToken, nil)
 }
 
-// nobody returns the number of somebody who will be refused.
+// nobody returns the number of a person whose deposit will be refused.
 func (l *loadRun) nobody() uint64 { return leftovers + l.refused.Add(1)%refusals }
 
 func (l *loadRun) brokenJSON(ctx context.Context, _ uint64) (int, error) {
@@ -351,7 +348,7 @@ func (l *loadRun) unknownCaller(ctx context.Context, _ uint64) (int, error) {
 	return l.node.call(ctx, http.MethodPost, "/v1/subjects", `{"fields":`+fields(l.crowd, l.nobody())+`}`, strangeToken, nil)
 }
 
-// halfBody promises more than it sends and hangs up.
+// halfBody announces a longer body than it sends, and closes the connection.
 func (l *loadRun) halfBody(ctx context.Context, _ uint64) (int, error) {
 	var conn net.Conn
 	var err error

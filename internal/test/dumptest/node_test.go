@@ -36,14 +36,13 @@ var (
 // nodeProgram is the package of the program that is dumped.
 const nodeProgram = "cloakroom/cmd/cloakroom"
 
-// programs is where the program of all tests is, once one of them has built it.
+// programs holds the path of the program, which the first test builds.
 var programs struct {
 	sync.Mutex
 	folder string
 }
 
-// buildNode builds the program with the hooks of this test, as it is released
-// otherwise, and returns where it is.
+// buildNode builds the release program with this test's hooks, and returns its path.
 func buildNode(t *testing.T) string {
 	t.Helper()
 	programs.Lock()
@@ -80,7 +79,7 @@ type devNode struct {
 	told    *bufio.Reader
 }
 
-// url is that of one node after the other.
+// url returns the URL of each node in turn.
 func (n *devNode) url() string { return n.urls[n.turn.Add(1)%uint64(len(n.urls))] }
 
 // devToken is on the command line of the node, so the measurement counts strangeToken,
@@ -138,7 +137,7 @@ func freeAddrs(t *testing.T, n int) []string {
 	return addrs
 }
 
-// order gives an order to a process of several nodes.
+// order sends a command to a process with several nodes.
 func (n *devNode) order(t *testing.T, args ...string) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), n.program, append([]string{"dev", "--control", n.socket}, args...)...).CombinedOutput()
@@ -229,7 +228,7 @@ const (
 	// deposited bounds the further people that the load deposits; all of
 	// them are searched for.
 	deposited = 20_000
-	// leftovers is from where on people come who are refused.
+	// leftovers is the number of the first person whose deposit is refused.
 	leftovers = stored + deposited
 	refusals  = 5_000
 )
@@ -266,15 +265,13 @@ const (
 // oneBody is how many names the 4 KiB of net/http's buffer can hold.
 const oneBody = 100
 
-// add takes what was found of one class. A name may belong to an answer that is
-// being sealed, or, where people are written about, to a body that came in:
-// net/http holds the first 4 KiB of it until it has all come, some microseconds
-// unless the client is slow.
+// add records the findings of one class. A name is excused if it belongs to a response that is being
+// encrypted or, during writes, to an incoming body. net/http holds the first 4 KiB of a body until all
+// of it has arrived, which takes microseconds unless the client is slow.
 //
-// An answer that is being sealed is in the hands of a thread, unless the runtime
-// has just taken the goroutine off its thread, between the copy and the seal:
-// that is rare enough for one record, never two. Had it been left behind, it
-// would be there in the dump after the load, too, which is taken next.
+// A thread normally holds the response that it encrypts, unless the runtime has just descheduled the
+// goroutine between the copy and the encryption. That is rare enough to excuse one record, but never
+// two. A record that was really left behind would also be in the next dump, after the load.
 func (v *verdict) add(found *Found, c Count, when string, secure bool) {
 	finding := when + ": " + c.String()
 	if !strings.HasPrefix(c.Class, "names") || when == afterLoad {
@@ -298,9 +295,8 @@ func (v *verdict) add(found *Found, c Count, when string, secure bool) {
 	}
 }
 
-// dumpUnderLoad dumps a node while it gets requests of all kinds, while it is
-// only read from, and when all is done. A dump is large and takes long, so of
-// several nodes in a process, and of one that leaks, there are fewer.
+// dumpUnderLoad dumps a node under mixed load, under reads only, and when idle. Dumps are large and
+// slow, so it takes fewer of a process with several nodes and of a leaky node.
 func dumpUnderLoad(t *testing.T, program string, mode nodeMode) (v verdict) {
 	t.Helper()
 	node := startNode(t, program, mode)
@@ -339,7 +335,7 @@ func dumpUnderLoad(t *testing.T, program string, mode nodeMode) (v verdict) {
 
 type dump struct{ when, core string }
 
-// judge adds what a dump holds, and removes it.
+// judge adds the findings of a dump to the verdict, and removes the dump.
 func (v *verdict) judge(t *testing.T, node *devNode, crowd *people.People, when, core string) {
 	t.Helper()
 	defer func() {
@@ -366,8 +362,8 @@ func (v *verdict) judge(t *testing.T, node *devNode, crowd *people.People, when,
 	v.judgeSchedules(t, node, core, when)
 }
 
-// judgeSchedules looks for AES keys whoever made them. Keys of TLS connections
-// are not defended, and AES-128 is nothing but TLS (tickets): ours are AES-256.
+// judgeSchedules searches for any AES key schedule. Keys of TLS connections are not protected, and
+// only TLS tickets use AES-128. Our keys are AES-256.
 func (v *verdict) judgeSchedules(t *testing.T, node *devNode, core, when string) {
 	t.Helper()
 	keys, err := FindSchedules(core)
@@ -375,8 +371,8 @@ func (v *verdict) judgeSchedules(t *testing.T, node *devNode, core, when string)
 		t.Fatal(err)
 	}
 	overTLS := node.socket != "" || strings.HasPrefix(node.urls[0], "https") // nodes speak it among themselves
-	// A second opinion, slow where TLS has left a thousand keys, and there it
-	// finds what our own search does.
+	// aeskeyfind is a second opinion. It is slow when TLS has left a thousand keys, and then finds the
+	// same as our own search.
 	if _, err := exec.LookPath("aeskeyfind"); err == nil && when == afterLoad && !overTLS {
 		more, err := FindAESKeys(t.Context(), core)
 		if err != nil {
@@ -398,7 +394,7 @@ func (v *verdict) judgeSchedules(t *testing.T, node *devNode, core, when string)
 	t.Logf("%s: %d key schedules, %d TLS keys known, %d other AES-128 keys", when, len(keys), len(ofTLS), tickets)
 }
 
-// maySeeAll says whether the test may dump a process that does not want it.
+// maySeeAll reports whether the test may dump a non-dumpable process.
 func maySeeAll(t *testing.T) bool {
 	t.Helper()
 	status, err := os.ReadFile("/proc/self/status")
@@ -422,7 +418,7 @@ func requireNodeDump(t *testing.T) {
 	requireDump(t)
 }
 
-// skipWithoutSecretPages skips if the log of a node says that it promises less.
+// skipWithoutSecretPages skips the test if the node's log says that it has no secret pages.
 func skipWithoutSecretPages(t *testing.T, log string) {
 	t.Helper()
 	if strings.Contains(log, "but root can read them") {
@@ -430,8 +426,8 @@ func skipWithoutSecretPages(t *testing.T, log string) {
 	}
 }
 
-// TestNodeKeepsItsPromise: no name and no key in any dump, over HTTP and TLS, of
-// one node and of three in one process, one of which died and came back.
+// No dump contains a name or a key. The test covers HTTP and TLS, one node, and three nodes in one
+// process, of which one has died and returned.
 func TestNodeKeepsItsPromise(t *testing.T) {
 	requireNodeDump(t)
 	program := buildNode(t)
@@ -452,8 +448,7 @@ func TestNodeKeepsItsPromise(t *testing.T) {
 	}
 }
 
-// TestLeakyNodeIsFound breaks the promise on purpose and wants it noticed: the
-// test above must be able to fail.
+// TestLeakyNodeIsFound leaks on purpose, to show that the test above can fail.
 func TestLeakyNodeIsFound(t *testing.T) {
 	requireNodeDump(t)
 	v := dumpUnderLoad(t, buildNode(t), nodeMode{leak: true})

@@ -24,8 +24,8 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// founded is a cluster that `node init` made: what was given away, and how its
-// node is run.
+// founded is a cluster that `node init` created, with its shares, its tokens and the means to run its
+// node.
 type founded struct {
 	program, folder, config string
 	api, operator           string
@@ -126,7 +126,7 @@ func (c *founded) unseal(t *testing.T, share string) {
 	}
 }
 
-// opened is what the custodians could bring out of the keyring file.
+// opened returns the keys that the shares recover from the keyring file.
 func (c *founded) opened(t *testing.T, mem *securemem.Memory) (blob, seed *securemem.Secret, control string) {
 	t.Helper()
 	number, err := hex.DecodeString(c.Cluster)
@@ -204,7 +204,7 @@ func (c *founded) mustNotBeFound(t *testing.T) *Patterns {
 
 const control = "control"
 
-// judge dumps the node and wants nothing found but the control.
+// judge dumps the node, and fails the test if the dump contains anything but the control.
 func (c *founded) judge(t *testing.T, node *exec.Cmd, when string, patterns *Patterns) {
 	t.Helper()
 	for _, count := range c.search(t, node, when, patterns) {

@@ -104,8 +104,7 @@ func TestHistoriesThatAreNot(t *testing.T) {
 	}
 }
 
-// The models are apart: what is fine under a lease is a lie if it was called
-// linearizable.
+// The two models differ: a read that is valid under a lease can violate linearizability.
 func TestALeaseExcusesNoOtherRead(t *testing.T) {
 	ops := []Operation{write(1, 2, 1, 1), write(3, 4, 2, 2), read(5, 6, 1)}
 	if len(Check(ops, Bounds{Lease: length})) == 0 {
@@ -166,8 +165,8 @@ func TestNoTwoMomentsAreEqual(t *testing.T) {
 	}
 }
 
-// world makes random short histories: of a register that keeps its promises,
-// or, if it lies, shows states of any time.
+// world generates short random histories of a register. The register is either correct or, if it lies,
+// returns states from any time.
 func world(rng *rand.Rand, lies bool) (ops []Operation) {
 	var states []State // by index
 	var since []time.Duration
@@ -213,7 +212,7 @@ func world(rng *rand.Rand, lies bool) (ops []Operation) {
 	return ops
 }
 
-// plainly asks porcupine without anything that shortens the search.
+// plainly runs porcupine without any of our shortcuts.
 func plainly(steps []porcupine.Operation) bool {
 	return porcupine.CheckOperations(porcupine.Model{
 		Init: func() any { return register{} },
@@ -254,7 +253,7 @@ func TestShortcutsChangeNothing(t *testing.T) {
 	}
 }
 
-// A lease of three seconds puts hundreds of operations beside each other.
+// A lease of three seconds makes hundreds of operations concurrent.
 func TestLongHistoriesTakeNoTime(t *testing.T) {
 	var ops []Operation
 	for i := range time.Duration(1000) {

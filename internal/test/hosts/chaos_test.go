@@ -14,8 +14,7 @@ import (
 	"cloakroom/internal/test/history"
 )
 
-// fault is a minority's: what happens to one of the nodes at a time. Each
-// undoes itself in the end.
+// fault is a failure of one node at a time. end undoes it.
 type fault struct {
 	name  string
 	begin func(network *Network, n *Node, others []string)
@@ -42,7 +41,7 @@ func faults() []fault {
 	}
 }
 
-// chaos is a cluster that gets into trouble, and what came of it.
+// chaos is a cluster that faults are injected into, and the results so far.
 type chaos struct {
 	t       *testing.T
 	network *Network
@@ -54,11 +53,11 @@ type chaos struct {
 	counts                map[string]int // of the troubles
 }
 
-// Each trouble sees so many clients at work on so many subjects.
+// The numbers of clients and subjects during each fault.
 const chaosClients, chaosSubjects = 16, 16
 
-// injectFault has one node be in trouble for a while, and checks what clients were
-// told before, meanwhile and afterwards.
+// injectFault applies a fault to one node for a while, and checks the clients' responses before,
+// during and after it.
 func (c *chaos) injectFault() {
 	hit, at, seed := faults()[c.rng.IntN(len(faults()))], c.rng.IntN(3), c.rng.Uint64()
 	names := []string{"n1", "n2", "n3"}
@@ -82,10 +81,9 @@ func (c *chaos) injectFault() {
 	c.fleet.AwaitSettled(3, time.Minute)
 }
 
-// One node at a time is killed, stopped, paused or cut off, both ways or one,
-// and comes back, while clients work. What was acknowledged stays, what was
-// erased stays away, and the history of every subject has an order that explains
-// it. CHAOS_TIME says for how long, CHAOS_SEED with which troubles.
+// One node at a time is killed, stopped, paused or cut off in one or both directions, and comes back,
+// while clients work. Acknowledged writes survive, erased subjects stay erased, and every subject's
+// history has a valid order. CHAOS_TIME sets the duration, and CHAOS_SEED the faults.
 func TestChaos(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	limit, err := time.ParseDuration(os.Getenv("CHAOS_TIME"))

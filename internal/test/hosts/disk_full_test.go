@@ -42,14 +42,14 @@ func newDiskCluster(t *testing.T) *diskCluster {
 	return v
 }
 
-// checkProgress has the clients make some requests.
+// checkProgress waits for the clients to make some requests.
 func (v *diskCluster) checkProgress(during string) {
 	v.t.Helper()
 	v.load.awaitRequests(v.t, v.stats.Requests+200)
 	v.stats = v.load.checkFailures(v.t, during, v.stats)
 }
 
-// awaitHealthy waits until the cluster is whole again, by the same replicas as before.
+// awaitHealthy waits until the cluster is healthy again, with the same replicas as before.
 func (v *diskCluster) awaitHealthy(after string) {
 	v.t.Helper()
 	took := v.AwaitSettled(3, time.Minute)
@@ -70,7 +70,7 @@ func (v *diskCluster) awaitHealthy(after string) {
 	v.stats = v.load.Stats() // what it cost is not counted
 }
 
-// verify checks everything that clients were told.
+// verify checks all responses that the clients got.
 func (v *diskCluster) verify() {
 	v.t.Helper()
 	v.load.awaitRequests(v.t, v.stats.Requests+50)
@@ -93,8 +93,8 @@ func (v *diskCluster) leader() (name string) {
 	return name
 }
 
-// One disk after the other is full to the last block, over quota, or fails. The others go
-// on, and so does the node once there is room. No replica is given up.
+// Each disk in turn is completely full, over quota, or failing. The other nodes keep working, and so
+// does the node once it has space. No replica is abandoned.
 func TestDisksOfEachKind(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	v := newDiskCluster(t)
@@ -116,9 +116,8 @@ func TestDisksOfEachKind(t *testing.T) {
 	v.verify()
 }
 
-// The node that leads the directory stops while another one's disk is full: the two that
-// are left are needed to elect its successor. btrfs, which copies what is written over,
-// has room for the vote as well.
+// stopLeader stops the directory's leader while another node's disk is full. Both remaining nodes are
+// needed to elect a successor, so even btrfs, which copies on write, must have space for the vote.
 func (v *diskCluster) stopLeader() {
 	v.t.Helper()
 	d := v.disks["n3"]
@@ -142,7 +141,7 @@ func (v *diskCluster) stopLeader() {
 	v.awaitHealthy("the leader is back, and btrfs has room")
 }
 
-// failDisk has the disk of a node fail until it is mounted again, which takes a restart.
+// failDisk makes a node's disk fail until it is remounted, which needs a restart.
 func (v *diskCluster) failDisk(name, how string) {
 	v.t.Helper()
 	d := v.disks[name]
@@ -161,7 +160,7 @@ func (v *diskCluster) restart(name string) {
 	v.AwaitSettled(3, time.Minute)
 }
 
-// fillAllDisks leaves no room on any disk, and writes until nothing is taken any more.
+// fillAllDisks fills every disk, and writes until deposits are refused.
 func (v *diskCluster) fillAllDisks() {
 	v.t.Helper()
 	for _, d := range v.disks {
@@ -185,7 +184,7 @@ func (v *diskCluster) fillAllDisks() {
 	for _, d := range v.disks {
 		d.freeSpace()
 	}
-	// Nodes ask each other for their room once a second, and refuse deposits until then.
+	// Nodes exchange their free space once a second, and refuse deposits until then.
 	Await(v.t, time.Minute, func() error {
 		a := v.Node("n1").send(client, v.token, "POST", "/v1/subjects/batch", batch)
 		if taken := strings.Count(string(a.body), `"version"`); taken < 500 {

@@ -21,11 +21,12 @@ type fsDisk struct {
 	kind, image string
 }
 
-// fsDiskSize is what every kind can be made on, and more than a node wants to see free.
+// fsDiskSize is large enough for every kind of file system, and exceeds the free space that a node
+// requires.
 const fsDiskSize = 1 << 30
 
-// newFSDisk makes a file system for a node that has no folder yet. The test is skipped
-// where that can't be.
+// newFSDisk creates a file system for a node that has no folder yet. It skips the test if that is not
+// possible here.
 func (n *Node) newFSDisk(t *testing.T, kind string) *fsDisk {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -86,8 +87,8 @@ func (m *fsDisk) device() string {
 	return ""
 }
 
-// injectError has the file system meet an error of its disk: ext4 is read-only from then
-// on, xfs answers every call with an error. Both until they are mounted again.
+// injectError triggers a disk error in the file system. Until it is remounted, ext4 is read-only, and
+// xfs fails every call.
 func (m *fsDisk) injectError() {
 	m.t.Helper()
 	switch m.kind {
@@ -102,7 +103,7 @@ func (m *fsDisk) injectError() {
 	}
 }
 
-// remount is what an operator does then, with the node stopped.
+// remount mounts the file system again. The node must be stopped.
 func (m *fsDisk) remount() {
 	m.t.Helper()
 	m.must("umount", m.folder)
@@ -115,8 +116,8 @@ func (m *fsDisk) remount() {
 	}
 }
 
-// fillCompletely leaves no room on the disk, for small files neither. btrfs keeps those with what it
-// writes about files: with no room for that it goes read-only by itself, so it is spared.
+// fillCompletely leaves no space, even for small files. btrfs is exempt from the latter: it stores
+// small files with its metadata, and turns read-only when that is full.
 func (m *fsDisk) fillCompletely() {
 	m.t.Helper()
 	m.Fill()
@@ -136,7 +137,7 @@ func (m *fsDisk) fillCompletely() {
 	m.t.Fatalf("%s takes small files without end", m.kind)
 }
 
-// freeSpace undoes brim.
+// freeSpace undoes fillCompletely.
 func (m *fsDisk) freeSpace() {
 	m.t.Helper()
 	m.Empty()
@@ -150,8 +151,8 @@ func (m *fsDisk) freeSpace() {
 	m.must("sync", "-f", m.folder) // else they are back after an error
 }
 
-// setQuota has a quota leave no more than a little room on btrfs. The reported free space
-// does not show the quota.
+// setQuota sets a btrfs quota that leaves little space. The reported free space does not show the
+// quota.
 func (m *fsDisk) setQuota(t *testing.T) {
 	t.Helper()
 	if out, err := exec.Command("btrfs", "quota", "enable", m.folder).CombinedOutput(); err != nil {
@@ -166,8 +167,7 @@ func (m *fsDisk) clearQuota() {
 	m.must("btrfs", "quota", "disable", m.folder)
 }
 
-// replicaIDs are the names of the replicas that have their logs in the node's folder,
-// those that were given up included.
+// replicaIDs lists the replicas that have logs in the node's folder, including abandoned ones.
 func (n *Node) replicaIDs(t *testing.T) (names []string) {
 	t.Helper()
 	for _, folder := range []string{"directory", "shards"} {

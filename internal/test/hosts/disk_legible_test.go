@@ -22,14 +22,14 @@ import (
 	"unicode/utf16"
 )
 
-// secretEncodings are the ways in which a secret could stand in a file.
+// secretEncodings holds the forms in which a secret could appear in a file.
 type secretEncodings struct {
 	what  string
 	forms map[string][]byte
 }
 
-// newSecretEncodings lists them for a text: as it is, in upper and in lower case, as UTF-8 and
-// UTF-16, each as it is, in hex and in base64.
+// newSecretEncodings returns the forms of a text: unchanged, in upper case and in lower case, as UTF-8
+// and UTF-16, and each of those raw, in hex and in base64.
 func newSecretEncodings(what, text string) secretEncodings {
 	l := secretEncodings{what, map[string][]byte{}}
 	for by, text := range map[string]string{"as it is": text, "in upper case": strings.ToUpper(text), "in lower case": strings.ToLower(text)} {
@@ -46,7 +46,7 @@ func newSecretEncodings(what, text string) secretEncodings {
 	return l
 }
 
-// add adds bytes: as they are, in hex and in base64, whatever stands before them there.
+// add adds raw, its hex, and its base64 at every alignment.
 func (l *secretEncodings) add(by string, raw []byte) {
 	l.forms[by] = raw
 	l.forms[by+", hex"] = hex.AppendEncode(nil, raw)
@@ -60,7 +60,7 @@ func (l *secretEncodings) add(by string, raw []byte) {
 	}
 }
 
-// findIn returns how the secret stands in a file, "" if it does not.
+// findIn returns the form in which content contains the secret, or "".
 func (l *secretEncodings) findIn(content []byte) string {
 	for by, form := range l.forms {
 		if bytes.Contains(content, form) {
@@ -70,8 +70,8 @@ func (l *secretEncodings) findIn(content []byte) string {
 	return ""
 }
 
-// depositPerson deposits somebody, and returns what nobody may read on a disk: the values and the
-// pseudonym.
+// depositPerson deposits a person, and returns the secrets that no disk may contain: the values and
+// the pseudonym.
 func (f *Fleet) depositPerson(t *testing.T, n *Node, token, name string) (id string, secrets []secretEncodings) {
 	t.Helper()
 	client := f.Client()
@@ -90,9 +90,9 @@ func (f *Fleet) depositPerson(t *testing.T, n *Node, token, name string) (id str
 	return d.ID, []secretEncodings{newSecretEncodings("a name", name), pseudonym}
 }
 
-// Whoever takes the disks of all nodes reads no name, pseudonym, token or field there,
-// however it is encoded: not after deposits, erasures, snapshots, a change of settings and
-// of the schema, and a restart. The audit log says which fields were asked for, and by whom.
+// No disk contains a name, pseudonym, token or field in any encoding, after deposits, erasures,
+// snapshots, changes of settings and schema, and a restart. Only the audit log names the requested
+// fields and the caller.
 func TestNothingIsLegibleOnTheDisks(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	seed := rand.Uint64()
@@ -189,7 +189,7 @@ func (f *Fleet) addField(t *testing.T, n *Node, token, name string) {
 	}
 }
 
-// awaitSnapshots waits until every node has its shards written down.
+// awaitSnapshots waits until every node has written snapshots of its shards.
 func (f *Fleet) awaitSnapshots(t *testing.T) {
 	t.Helper()
 	Await(t, time.Minute, func() error {
@@ -202,8 +202,8 @@ func (f *Fleet) awaitSnapshots(t *testing.T) {
 	})
 }
 
-// sendWithRetry repeats a request that was answered "not now" or "unknown", as one is that meets a
-// leader which was just killed.
+// sendWithRetry repeats a request while it is unavailable or its outcome is unknown, as happens just
+// after a leader is killed.
 func (n *Node) sendWithRetry(client *http.Client, token, method, path, body string) (a response) {
 	n.fleet.t.Helper()
 	Await(n.fleet.t, time.Minute, func() error {

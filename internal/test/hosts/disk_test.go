@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// The disk of the node that leads the directory stands still, and later it is
-// full, while clients work. Theirs goes on: data is in memory, and who is asked
-// for a change of the directory passes it to whoever can write it down.
+// The disk of the directory's leader freezes, and later fills up, while clients work. Their requests
+// still succeed, because data is in memory, and changes to the directory go to a node that can write
+// them.
 func TestADiskStandsStillAndIsFull(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	f := fleetAsRoot(t, nil)

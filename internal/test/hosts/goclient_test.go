@@ -59,8 +59,8 @@ func TestGoPagesWhileANodeVanishes(t *testing.T) {
 	}
 }
 
-// showGoPages asks for 50 pages a second and gives each one second. It returns
-// when those began that lack a name.
+// showGoPages requests 50 pages a second, each with a timeout of one second. It returns the start
+// times of the pages that lack a name.
 func showGoPages(t *testing.T, c *client.Client, ids []cloakroom.Pseudonym, n int) (bare []time.Duration, slow int, slowest time.Duration) {
 	var mu sync.Mutex
 	var pages sync.WaitGroup

@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// A script restarts the nodes one after the other, each as soon as the one before was
-// started: so does a supervisor that takes a process for a service. With shards in
-// memory only, the last that has a copy stays until another has it. HURRIES says how
-// often.
+// A script restarts each node as soon as the previous one's process has started, like a supervisor
+// without readiness checks. With shards in memory only, the node with the last copy keeps running
+// until another has it. HURRIES sets the number of rounds.
 func TestRestartsThatWaitForNothing(t *testing.T) {
 	t.Parallel()
 	for range rounds("HURRIES", 1) {

@@ -14,8 +14,7 @@ import (
 // workerGrant is what the clients of a load may do.
 var workerGrant = []string{"--action", "deposit,update,read,resolve,erase", "--all-fields"}
 
-// rounds returns how often a test does what it does: some times in `make test`,
-// more often where the environment says so.
+// rounds returns the number in the environment variable, or n if it is not set.
 func rounds(name string, n int) int {
 	if more, err := strconv.Atoi(os.Getenv(name)); err == nil {
 		return more
@@ -39,9 +38,8 @@ func startThreeNodes(t *testing.T, network *Network) (*Fleet, *Node) {
 	return f, n
 }
 
-// Nodes are killed, one after the other, and come back. Whatever was
-// acknowledged is there, and writes are taken again soon. KILLS says how often. Then
-// all are restarted by somebody in a hurry.
+// Each node in turn is killed and restarted. Acknowledged writes survive, and new writes succeed again
+// soon. KILLS sets the number of kills. Then all nodes are restarted in quick succession.
 func TestWritesAreBackSoonAfterAKill(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	f, n := startThreeNodes(t, nil)
@@ -73,7 +71,7 @@ func TestWritesAreBackSoonAfterAKill(t *testing.T) {
 	restartsThatWaitForReadyOnly(t, f, token)
 }
 
-// report fails a test by what should not have happened.
+// report fails the test if the list of errors is not empty.
 func report(t *testing.T, what string, list []string) {
 	t.Helper()
 	if len(list) > 0 {

@@ -37,8 +37,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// newFleet is [NewFleet] for the program, with memory that is not locked: all nodes of
-// a user may have to share one limit. Where only what takes root is to be tested, it skips without a land.
+// newFleet is [NewFleet] with unlocked memory, because all nodes of a user may share one lock limit.
+// If only tests that need root are to run, it skips a test without a network.
 func newFleet(t testing.TB, network *Network) *Fleet {
 	t.Helper()
 	if network == nil && os.Getenv("ROOT_ONLY") != "" {
@@ -47,7 +47,7 @@ func newFleet(t testing.TB, network *Network) *Fleet {
 	return fleetAsRoot(t, network)
 }
 
-// fleetAsRoot is newFleet for a test that takes root for other reasons than a land.
+// fleetAsRoot is newFleet for a test that needs root for another reason than a network.
 func fleetAsRoot(t testing.TB, network *Network) *Fleet {
 	t.Helper()
 	f := NewFleet(t, program(t, ""), network)
@@ -55,8 +55,8 @@ func fleetAsRoot(t testing.TB, network *Network) *Fleet {
 	return f
 }
 
-// needsLock skips a test whose nodes have the configuration that documents show,
-// where they would not start.
+// needsLock skips the test if nodes with the documented configuration could not lock their memory
+// here.
 func needsLock(t testing.TB) {
 	t.Helper()
 	if err := (securemem.Config{}).CheckLock(); err != nil {

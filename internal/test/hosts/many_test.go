@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// deposit has the nodes take so many subjects, in batches.
+// deposit stores that many subjects, in batches.
 func (f *Fleet) deposit(t *testing.T, token string, subjects int) {
 	t.Helper()
 	const batch = 5000
@@ -71,8 +71,8 @@ func TestAFourthNodeJoinsUnderLoad(t *testing.T) {
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
 }
 
-// joinsAndLeaves has nodes join and leave many times, in order or dead; what a node
-// that stayed has open, locked and running is what it was. JOINS says how often.
+// joinsAndLeaves repeatedly adds nodes and removes them, drained or dead. A remaining node's
+// descriptors, locked memory and goroutines must not grow. JOINS sets the number of rounds.
 func joinsAndLeaves(t *testing.T, f *Fleet, n1 *Node) {
 	f.deposit(t, f.Principal(n1, "worker", workerGrant...), 1000)
 	const warm = 1 // one died before: by then what is made once is made

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// dnsServer is a name server in a land. It knows NODE.pods.test.
+// dnsServer is a name server in a [Network]. It resolves NODE.pods.test.
 type dnsServer struct {
 	mu      sync.Mutex
 	records map[string][]string

@@ -62,7 +62,7 @@ func sendLine(c net.Conn, timeout time.Duration) error {
 	return err
 }
 
-// isTimeout is what a cut way says: nothing.
+// isTimeout reports whether err is a timeout, which is how a cut link fails.
 func isTimeout(err error) bool {
 	var timeout net.Error
 	return errors.As(err, &timeout) && timeout.Timeout() || errors.Is(err, context.DeadlineExceeded)
@@ -89,7 +89,7 @@ func TestHostsReachEachOtherUntilTheyAreCut(t *testing.T) {
 	check("at first", a, b, false)
 	check("at first", b, c, false)
 
-	// A connection that stands goes silent, and speaks again when the way is back.
+	// An open connection stalls, and resumes when the link is healed.
 	ctx := t.Context()
 	standing, err := a.Dial(ctx, "tcp", b.Address(API))
 	if err != nil {

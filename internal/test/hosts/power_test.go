@@ -10,9 +10,8 @@ import (
 	"time"
 )
 
-// All nodes are killed at the same moment, with clients at work, and start again
-// from their disks. One share later they answer for everybody who was
-// acknowledged. CUTS says how often.
+// All nodes are killed at once under load, and restart from their disks. After one share, they serve
+// every acknowledged subject. CUTS sets the number of rounds.
 func TestAllAreKilledAtOnceAndLoseNobody(t *testing.T) {
 	t.Parallel()
 	f, n := startThreeNodes(t, nil)
@@ -36,8 +35,8 @@ func TestAllAreKilledAtOnceAndLoseNobody(t *testing.T) {
 	t.Logf("%d times all were killed: ready after the last share in %v (median), %v (worst)", len(back), back[len(back)/2], back[len(back)-1])
 }
 
-// powerCut kills all nodes at the same moment, starts them again and brings the one share
-// that it takes. It returns how long they were not ready after that.
+// powerCut kills all nodes at once, restarts them, and submits the only share. It returns how long
+// they then took to become ready.
 func (f *Fleet) powerCut(t *testing.T) time.Duration {
 	t.Helper()
 	f.write("share", f.Shares[0])

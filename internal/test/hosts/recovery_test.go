@@ -57,7 +57,8 @@ func (p *recoveryPage) enter(line string) (printed string) {
 		cmd.Env = append(cmd.Env, "CLOAKROOM_OPERATOR_ADDR="+n.Place.Address(Operator), "CLOAKROOM_TOKEN_FILE="+p.Fleet.token("operator"))
 		stdout, stderr, code := run(p.t.Context(), cmd)
 		printed = stdout + stderr
-		// A person is slower than a dead node falls silent, and a busy machine may lose a leader.
+		// A person types more slowly than a dead node is detected, and a busy machine may lose a
+		// leader.
 		if code == 3 || code == 1 && !strings.Contains(line, " recover ") {
 			return fmt.Errorf("%s%s", line, printed)
 		}

@@ -9,9 +9,8 @@ import (
 	"testing"
 )
 
-// TestAllStandStillAndComeBack: three nodes are killed together, so nobody has
-// the keys any more. They come back sealed, say so, and are ready again after
-// two custodians went to one of them; the other two get the keys from it.
+// Three nodes are killed together, so none has the keys. They restart sealed and say so. Two
+// custodians unseal one node, and the other two get the keys from it.
 func TestAllStandStillAndComeBack(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, nil)

@@ -15,10 +15,9 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// A cluster of each release is updated node by node under load, its level is raised, and its
-// logs come onto the disks: what docs/operate/upgrade.md says. Old and new nodes serve side by side,
-// and until the level is raised the old program can be put back. Nobody is lost on the way,
-// nor by a power cut after it.
+// A cluster of each release is upgraded as docs/operate/upgrade.md says: node by node under load, then
+// its level is raised, and its logs move to disk. Old and new nodes serve together, and the upgrade
+// can be rolled back until the level is raised. No subject is lost, even by a power cut afterwards.
 func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	t.Parallel()
 	needsLock(t) // the first release locks at init, whatever its file says

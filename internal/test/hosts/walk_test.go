@@ -10,10 +10,9 @@ import (
 	"time"
 )
 
-// checkFailures fails a test for the requests that failed since the last look. Beside other
-// tests one in fifty may, and the one that each of four clients has open, since a machine that stands still for
-// seconds costs some.
-// STRICT=1 wants none, which is what there are on a quiet one.
+// checkFailures fails the test if too many requests have failed since before. Because other tests can
+// stall the machine for seconds, it allows one in fifty, and one open request for each of four
+// clients. STRICT=1 allows none, which a quiet machine achieves.
 func (l *Load) checkFailures(t *testing.T, during string, before LoadStats) LoadStats {
 	t.Helper()
 	now := l.Stats()
@@ -28,7 +27,7 @@ func (l *Load) checkFailures(t *testing.T, during string, before LoadStats) Load
 	return now
 }
 
-// awaitRequests waits until so many were made.
+// awaitRequests waits until the clients have made n requests.
 func (l *Load) awaitRequests(t *testing.T, n int) {
 	t.Helper()
 	Await(t, 30*time.Second, func() error {
@@ -39,7 +38,7 @@ func (l *Load) awaitRequests(t *testing.T, n int) {
 	})
 }
 
-// mustRunDocumented is Told for a command that must succeed.
+// mustRunDocumented is RunDocumented for a command that must succeed.
 func (n *Node) mustRunDocumented(t *testing.T, g *Guide, command, of string) string {
 	t.Helper()
 	stdout, stderr, code := n.RunDocumented(g, command, of)
@@ -49,9 +48,9 @@ func (n *Node) mustRunDocumented(t *testing.T, g *Guide, command, of string) str
 	return stdout
 }
 
-// Three machines become a cluster as the guide in docs says, are worked on, and
-// lose one after the other: killed, cut off, drained, removed, replaced. Nothing
-// that was acknowledged is lost, and what an operator does costs no request.
+// Three machines form a cluster as the guide says. Under load, nodes are then killed, cut off,
+// drained, removed and replaced. No acknowledged write is lost, and no operator action fails a
+// request.
 func TestTheGuideToThreeMachines(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	needsLock(t)
@@ -115,9 +114,9 @@ func TestTheGuideToThreeMachines(t *testing.T) {
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
 }
 
-// restartsThatWaitForReadyOnly restarts all nodes, each as soon as the one before
-// says that it is ready: so does a supervisor who has never heard of safe-to-stop.
-// Nothing is lost, since a node stays until the others have what only it has.
+// restartsThatWaitForReadyOnly restarts each node as soon as the previous one is ready, like a
+// supervisor that does not use safe-to-stop. Nothing is lost, because a node keeps running until the
+// others have copied the data that only it holds.
 func restartsThatWaitForReadyOnly(t *testing.T, f *Fleet, token string) {
 	load := f.StartLoad(token, 4, 5*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 500)

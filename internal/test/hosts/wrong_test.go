@@ -12,9 +12,8 @@ import (
 	"time"
 )
 
-// What an operator can get wrong with a cluster that works is refused at the
-// command line, which says what to do instead. Afterwards it is as it was, and what
-// joins and leaves in order leaves nothing behind.
+// The command line refuses an operator's mistakes, and says what to do instead. The cluster is
+// unchanged afterwards, and nodes that join and leave cleanly leak nothing.
 func TestMistakesAreMetWithAdvice(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	f, n1 := startThreeNodes(t, nil)
@@ -55,9 +54,9 @@ func checkMistakes(t *testing.T, f *Fleet, n1 *Node) {
 	refused(n4, "", "removed from the cluster")
 }
 
-// Two of the three nodes that decide about the cluster die together. Subjects that
-// the others hold are served until the lease of the directory is over; then
-// nobody can say who may still read, and all is refused until one comes back.
+// Two of the directory's three voters die together. The other nodes serve their subjects until the
+// directory lease expires. Then permissions cannot be checked, so all requests are refused until a
+// voter returns.
 func TestADirectoryWithoutAMajority(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	f, n1 := startThreeNodes(t, nil)

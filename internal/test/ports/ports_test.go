@@ -25,7 +25,8 @@ func TestFree(t *testing.T) {
 	}
 }
 
-// A server may take its port long after it was found. Nobody else is given it meanwhile.
+// A server may bind its port long after Free returned it. Free must not return the port again
+// meanwhile.
 func TestNoPortIsGivenTwice(t *testing.T) {
 	given := map[string]bool{}
 	for range 250 {

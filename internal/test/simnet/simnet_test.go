@@ -109,7 +109,7 @@ func TestBytesTravelInOrderAndTakeTime(t *testing.T) {
 	})
 }
 
-// moments returns when ten bytes arrive on each of two connections.
+// moments returns the arrival times of ten bytes on each of two connections.
 func moments(t *testing.T, seed uint64) (out []time.Duration) {
 	join(t, Config{Seed: seed}, func(t *testing.T, p *pair) {
 		begin := time.Now()
@@ -140,7 +140,7 @@ func TestDeadlines(t *testing.T) {
 		if d := time.Since(begin); d != time.Minute {
 			t.Errorf("took %v", d)
 		}
-		// A deadline set while somebody waits counts for him.
+		// A deadline also applies to a call that is already waiting.
 		go func() {
 			<-time.After(time.Minute)
 			p.ca.SetReadDeadline(time.Now())
@@ -326,7 +326,7 @@ func TestCanaryIsSeenAcrossWrites(t *testing.T) {
 	})
 }
 
-// certificate returns one that names b, valid in the bubble's year.
+// certificate returns a certificate for b that is valid at the synctest clock's time.
 func certificate(t *testing.T) (tls.Certificate, *x509.CertPool) {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
@@ -359,8 +359,8 @@ func TestTLSOverIt(t *testing.T) {
 			server.Close()
 			done <- err
 		}()
-		// By itself, or reader and writer would meet at the handshake's mutex, and a
-		// goroutine that waits for a mutex keeps the bubble's clock from moving.
+		// Shake hands first. Otherwise reader and writer would meet at the handshake's mutex, and a
+		// goroutine that waits for a mutex stops the synctest clock.
 		if err := client.HandshakeContext(t.Context()); err != nil {
 			t.Fatal(err)
 		}
