@@ -44,7 +44,7 @@ func (h *testNode) resolvePartial(fit int, ids []string, as ...string) response 
 	return a
 }
 
-func TestACallerOverItsBudgetCanAskForThePeopleWhoCount(t *testing.T) {
+func TestPartialBudgetServesPeopleAlreadyCounted(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	nodes := mustStartCluster(t, 2, func(cfg *node.Config) { withReception(3)(cfg); cfg.Shards = 1 })

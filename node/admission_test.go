@@ -63,7 +63,7 @@ func (c *diskNode) waitStage(want node.Stage) {
 	})
 }
 
-func TestANodeNeedsItsCustodian(t *testing.T) {
+func TestJoinNeedsAdmission(t *testing.T) {
 	t.Parallel()
 	e := bootstrapJoinCluster(t)
 	cfg := e.joinerConfig("n2", e.token())
@@ -145,7 +145,7 @@ func TestTwoCustodiansAdmitOneStart(t *testing.T) {
 	c.waitReady()
 }
 
-func TestAnUnusedAdmissionEnds(t *testing.T) {
+func TestUnusedAdmissionExpires(t *testing.T) {
 	t.Parallel()
 	var ahead atomic.Int64
 	clock := func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
@@ -169,7 +169,7 @@ func TestAnUnusedAdmissionEnds(t *testing.T) {
 
 // A node that was down for too long needs a custodian again. An outdated copy of its folder gets no
 // keys at all.
-func TestANodeThatWasAwayTooLong(t *testing.T) {
+func TestRestartAfterLongDowntimeNeedsAdmission(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	e := bootstrapJoinCluster(t)

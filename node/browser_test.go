@@ -66,7 +66,7 @@ func (a response) wantCORS(t *testing.T, want bool) response {
 	return a
 }
 
-func TestAGrantIsTheMintersResolveAtEveryNode(t *testing.T) {
+func TestBrowserGrantResolvesAsItsIssuerAtEveryNode(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.Shards, cfg.Domains = 2, []string{"shop"}; withOperators(cfg) })
@@ -259,7 +259,7 @@ func TestAFloodUnderOneGrantStopsNobodyElse(t *testing.T) {
 }
 
 // Browsers that send a header and then stall must not hold all guarded memory.
-func TestSlowBrowsersLeaveTheAPIItsMemory(t *testing.T) {
+func TestSlowBrowsersDoNotExhaustAPIMemory(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) { cfg.Limits.Body, cfg.Limits.Stall = time.Minute, time.Minute })
 	page, id := h.browserListener(), h.deposit(ada).ID

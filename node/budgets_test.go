@@ -96,7 +96,7 @@ func TestABudgetHoldsOverThreeNodesWhoseLeaderDies(t *testing.T) {
 	}
 }
 
-func TestANodeThatStopsLeavesNoPlacesReserved(t *testing.T) {
+func TestStoppedNodeReleasesItsReservedBudget(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { withReception(2_000_000)(cfg); cfg.Shards = 1 })

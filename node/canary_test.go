@@ -51,7 +51,7 @@ func TestReadersOfACanaryAreReportedOrSuspended(t *testing.T) {
 }
 
 // A restriction hides the person behind an alias as an expiry does, and needs no clock.
-func TestAnAliasThatShowsNobodySuspendsNobody(t *testing.T) {
+func TestHiddenAliasTriggersNoCanary(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, withTwoShops)
 	canary, alias := h.upsert(201, upsertBody("a", "shop", "Ada")), h.upsert(201, upsertBody("a", "clinic", "Ada"))

@@ -192,7 +192,7 @@ func TestANodeIsAdmittedWithAnExpiredCertificate(t *testing.T) {
 
 // The holder of a join token used to get a cluster certificate for any host name, and could
 // impersonate that host.
-func TestAJoinerGetsNobodysNames(t *testing.T) {
+func TestJoinerGetsNoCertificateForOtherHosts(t *testing.T) {
 	t.Parallel()
 	const victim = "n1.example.org"
 	for name, test := range map[string]struct {

@@ -14,7 +14,7 @@ import (
 
 const hundredDays = 100 * 24 * time.Hour
 
-func TestAClusterFoundedAheadTakesNodesOnceItsClockIsNearlyRight(t *testing.T) {
+func TestJoinAfterBootstrapWithAFastClock(t *testing.T) {
 	t.Parallel()
 	var ahead atomic.Int64
 	ahead.Store(int64(hundredDays))
@@ -69,7 +69,7 @@ func (c *diskNode) waitWarning(want bool, text string) {
 	}
 }
 
-func TestAJoinerWithAWrongClockIsToldByHowMuch(t *testing.T) {
+func TestJoinReportsClockSkew(t *testing.T) {
 	t.Parallel()
 	e := startJoinCluster(t, nil)
 	var clock offsetClock
@@ -82,7 +82,7 @@ func TestAJoinerWithAWrongClockIsToldByHowMuch(t *testing.T) {
 	c.waitReady()
 }
 
-func TestAClockThatDisagreesIsNamedUntilItIsRight(t *testing.T) {
+func TestClockSkewWarningLastsUntilCorrected(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := newDiskCluster(t, 3)
@@ -107,7 +107,7 @@ func TestAClockThatDisagreesIsNamedUntilItIsRight(t *testing.T) {
 }
 
 // When the certificates were not yet valid, each node used to need its own unseal.
-func TestOneUnsealIsEnoughAfterAllClocksWereWrongOrAllNodesWereOffForLong(t *testing.T) {
+func TestOneUnsealIsEnoughWithInvalidCertificates(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := newDiskClusterWithMode(t, 2, "continuous")
@@ -125,7 +125,7 @@ func TestOneUnsealIsEnoughAfterAllClocksWereWrongOrAllNodesWereOffForLong(t *tes
 	s.nodes["n1"].waitWarning(true, "expire by a time that is 800 days ahead of the clocks")
 }
 
-func TestTheCAOfAClusterFoundedAheadStaysValid(t *testing.T) {
+func TestCAStaysValidAfterBootstrapWithAFastClock(t *testing.T) {
 	t.Parallel()
 	var clock offsetClock
 	clock.set(4 * hundredDays)

@@ -91,7 +91,7 @@ func TestVersionsOfTheDefaultDomainOutliveLevel1(t *testing.T) {
 	l.callSubject("PATCH", d, "", ada, ifMatch(d.Version)...).want(t, 200, "")
 }
 
-func TestTheOfficerOfOneDomainSeesDaysInsteadOfTimes(t *testing.T) {
+func TestSingleDomainReportShowsDaysInsteadOfTimes(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) {
 		withTwoShops(cfg)

@@ -26,7 +26,7 @@ func startDualControl(t *testing.T) *testNode {
 }
 
 // If init names only custodians, one of them also gets the token of access-1.
-func TestWithDualControlNoCustodianStandsIn(t *testing.T) {
+func TestDualControlAcceptsNoCustodianAsApprover(t *testing.T) {
 	h := startDualControl(t)
 	desk, ctx := h.node.Operators(), t.Context()
 	if err := desk.ChangeSetting(ctx, "operator", "access.strict", "false"); !errors.Is(err, cloakroom.ErrState) {
@@ -128,7 +128,7 @@ func TestSharesReinstateAnApprover(t *testing.T) {
 	retryCommand(t, func() error { return desk.Suspend(ctx, "access-3", "operator", true) })
 }
 
-func TestANodeWithASlowClockHonoursNothingThatHasExpired(t *testing.T) {
+func TestSlowClockAcceptsNothingExpired(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	for _, size := range []int{2, 3} {

@@ -61,7 +61,7 @@ func TestAnErasedValueIsServedNowhere(t *testing.T) {
 
 // A restore relies on the ledger. An erasure is recorded there before it is acknowledged, and only
 // once, however often it is requested.
-func TestErasuresStandInTheLedger(t *testing.T) {
+func TestErasuresAreRecordedInTheLedger(t *testing.T) {
 	nodes := sharedCluster(t)
 	before := countErasures(t, nodes)
 	d, other := nodes[0].deposit(ada), nodes[1].deposit(ada)

@@ -126,7 +126,7 @@ func allowEvents(cfg *node.Config) {
 		Grant: directory.Grant{Actions: []directory.Action{directory.Resolve}, AllFields: true, AllDomains: true, Form: directory.FormPlain}})
 }
 
-func TestSubscribersAreToldOfTheirDomains(t *testing.T) {
+func TestSubscribersGetEventsOfTheirDomains(t *testing.T) {
 	t.Parallel()
 	secure := httptest.NewTLSServer(nil) // for its certificate
 	defer secure.Close()
@@ -180,7 +180,7 @@ func TestSubscribersAreToldOfTheirDomains(t *testing.T) {
 }
 
 // Each domain receives its own pseudonym of the person.
-func TestSubscribersAreToldTheirOwnPseudonym(t *testing.T) {
+func TestSubscribersGetTheirOwnPseudonym(t *testing.T) {
 	t.Parallel()
 	h := sharedNode(t)
 	who := newKey()
@@ -202,7 +202,7 @@ func TestSubscribersAreToldTheirOwnPseudonym(t *testing.T) {
 	clinic.stop()
 }
 
-func TestCursorsThatAreRefusedOrBeginAnew(t *testing.T) {
+func TestCursorsAreRefusedOrReset(t *testing.T) {
 	t.Parallel()
 	h, stranger := mustStart(t, allowEvents), mustStart(t, nil)
 	first := subscribe(t, h.clientWith(allToken, nil), "")
@@ -285,7 +285,7 @@ func TestTheAuditLogSaysWhyAStreamEnded(t *testing.T) {
 	})
 }
 
-func TestACursorGoesOnAtAnotherNode(t *testing.T) {
+func TestCursorResumesAtAnotherNode(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	nodes := mustStartCluster(t, 3, nil)
@@ -411,7 +411,7 @@ func TestTheClientsCacheForgetsTheErased(t *testing.T) {
 }
 
 // Open streams do not delay a node's shutdown.
-func TestANodeStopsUnderItsSubscribers(t *testing.T) {
+func TestOpenStreamsDoNotDelayShutdown(t *testing.T) {
 	t.Parallel()
 	for name, stop := range map[string]func(*node.Node) error{"close": (*node.Node).Close, "kill": (*node.Node).Kill} {
 		t.Run(name, func(t *testing.T) {

@@ -60,7 +60,7 @@ func TestFieldsExpireByThemselves(t *testing.T) {
 }
 
 // A time to live counts from the first write, so a retry does not extend it.
-func TestARetryDoesNotProlong(t *testing.T) {
+func TestRetryDoesNotExtendTTL(t *testing.T) {
 	t.Parallel()
 	var c clock
 	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.Now = c.now })
@@ -87,7 +87,7 @@ func TestAPatchDoesNotOutliveItsSubject(t *testing.T) {
 
 // A node whose clock is behind must not lose the writes that it accepts, because the shard's time
 // counts.
-func TestANodeWithASlowClockKeepsWhatItTakes(t *testing.T) {
+func TestSlowClockLosesNoWrite(t *testing.T) {
 	t.Parallel()
 	var c clock
 	n := 0
@@ -106,7 +106,7 @@ func TestANodeWithASlowClockKeepsWhatItTakes(t *testing.T) {
 }
 
 // A time to live that has passed or exceeds the limit is a validation error, and changes nothing.
-func TestTTLsThatCannotBe(t *testing.T) {
+func TestInvalidTTLs(t *testing.T) {
 	nodes := sharedCluster(t)
 	there := countSubjects(t, nodes)
 	kept := nodes[0].deposit(ada)
@@ -199,7 +199,7 @@ func TestExpiredFieldsAreWiped(t *testing.T) {
 }
 
 // A caller who may write only some fields cannot shorten the lifetime of the other fields.
-func TestAPutOfSomeFieldsLeavesTheOthersTheirTime(t *testing.T) {
+func TestPartialPutKeepsTTLsOfOtherFields(t *testing.T) {
 	t.Parallel()
 	var c clock
 	h := mustStart(t, func(cfg *node.Config) {

@@ -12,7 +12,7 @@ import (
 
 // A write with an idempotency key is applied once, whichever nodes its retries reach. Another body
 // with the same key is refused.
-func TestARepetitionOnAnotherNodeDoesNothing(t *testing.T) {
+func TestRetryOnAnotherNodeIsAppliedOnce(t *testing.T) {
 	nodes := sharedCluster(t)
 	before, mine := countSubjects(t, nodes), newKey()
 	put := "/v1/subjects/" + newID()

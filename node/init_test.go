@@ -232,7 +232,7 @@ func TestInitDeliversToCustodians(t *testing.T) {
 }
 
 // If one recipient got both tokens, one person could both request and approve.
-func TestInitGivesNobodyTheRightsOfTwo(t *testing.T) {
+func TestInitRefusesOneRecipientForTwoRoles(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	var people []string
@@ -267,7 +267,7 @@ func TestInitGivesNobodyTheRightsOfTwo(t *testing.T) {
 }
 
 // If the files cannot be written, no cluster is initialized.
-func TestInitWithoutDeliveryFoundsNothing(t *testing.T) {
+func TestInitCreatesNoClusterIfDeliveryFails(t *testing.T) {
 	cfg := initConfig(t)
 	id, err := age.GenerateX25519Identity()
 	if err != nil {

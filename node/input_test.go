@@ -37,7 +37,7 @@ func TestNullMeansNoValue(t *testing.T) {
 	}
 }
 
-func TestALoginWithOnlyNullsProlongsNobody(t *testing.T) {
+func TestLoginWithOnlyNullsExtendsNoExpiry(t *testing.T) {
 	t.Parallel()
 	var c clock
 	h := mustStart(t, func(cfg *node.Config) { withTwoShops(cfg); cfg.Now, cfg.Shards = c.now, 1 })

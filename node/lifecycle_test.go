@@ -156,7 +156,7 @@ func TestRetiredFieldsAreErasedToo(t *testing.T) {
 	}
 }
 
-func TestPatchesFromEverywhereAllLand(t *testing.T) {
+func TestConcurrentPatchesAreAllApplied(t *testing.T) {
 	h := sharedNode(t)
 	d := h.deposit(ada)
 	fields := []string{
@@ -274,7 +274,7 @@ func TestPutLeavesFieldsOutsideItsGrant(t *testing.T) {
 	}
 }
 
-func TestRefusalsOfTheFrontDoorAreAudited(t *testing.T) {
+func TestRefusalsOfTheHTTPServerAreAudited(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, nil)
 	h.call("POST", "/v1/resolve", `{"ids":[]}`, "Authorization", "Bearer nobody").want(t, 401, "unauthenticated")

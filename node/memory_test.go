@@ -4,7 +4,7 @@ import "testing"
 
 // A node's memory budgets never add up to more than the machine has, however small it is. On a large
 // machine, records get most of the memory.
-func TestABudgetFits(t *testing.T) {
+func TestMemoryBudgetsFitTheMachine(t *testing.T) {
 	for _, total := range []int64{160 << 20, 256 << 20, 512 << 20, 1 << 30, 4 << 30, 64 << 30, 1 << 40} {
 		b := divide(total)
 		// A log briefly needs twice its budget, and loading needs part of the reserve that deposits

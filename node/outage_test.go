@@ -66,7 +66,7 @@ func TestTheWholeClusterComesBack(t *testing.T) {
 }
 
 // A node trusts its record of the other nodes only if a node with the keys wrote it.
-func TestWhatWasWrittenByOthersIsForgotten(t *testing.T) {
+func TestUnauthenticatedPeerListIsIgnored(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Shards = 1

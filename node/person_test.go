@@ -167,7 +167,7 @@ func TestAHoldOnSomebodyWithAnExpiry(t *testing.T) {
 	sweepUntilGone(held)
 }
 
-func TestABlockedSourceStaysAway(t *testing.T) {
+func TestBlockedSourceStaysBlocked(t *testing.T) {
 	h := startShops(t)
 	d, alias := h.post("", 201, upsertBody("s1", "", "Ada")), h.post("", 201, upsertBody("s1", "shop", "Ada"))
 	h.tie(d, sourceMember("second", "x")).want(t, 200, "")

@@ -37,7 +37,7 @@ func withTokenHash(g operator.Grant, token string) operator.Grant {
 
 // A requester or approver who got the new token could act as two people, if that token may grant
 // rights, or see values, if it may read.
-func TestNeitherWhoAsksNorWhoApprovesIsGivenTheToken(t *testing.T) {
+func TestNeitherRequesterNorApproverGetsTheToken(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, withOperators)
 	rights := h.node.Operators()
@@ -64,7 +64,7 @@ func TestNeitherWhoAsksNorWhoApprovesIsGivenTheToken(t *testing.T) {
 	h.call("GET", "/v1/schema", "", "Authorization", "Bearer drawn-for-access").want(t, 403, "denied") // it is known, by its own token
 }
 
-func TestARendererIsAskedForAndApproved(t *testing.T) {
+func TestPrincipalIsRequestedAndApproved(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, withOperators)
 	d := h.deposit(ada)
@@ -129,7 +129,7 @@ func TestARendererIsAskedForAndApproved(t *testing.T) {
 }
 
 // A grant that gives access to no values needs no approval. In a single-person cluster, no grant does.
-func TestWhatNeedsNoSecondPersonIsThereAtOnce(t *testing.T) {
+func TestGrantWithoutApprovalAppliesAtOnce(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, withOperators)
 	asked, err := h.node.Operators().Ask(t.Context(), "access-1", operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true, Expires: "24h"})

@@ -212,7 +212,7 @@ func TestANodeComesBackByItself(t *testing.T) {
 
 // A node was down while another joined, so it does not know the new node. After a stop of the whole
 // cluster, it is unsealed first. It must not reject the new node as removed.
-func TestNobodyIsSentAwayByOldKnowledge(t *testing.T) {
+func TestStaleMembershipRejectsNoNode(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := newDiskCluster(t, 3)
@@ -277,7 +277,7 @@ func TestAnOldCopyOfAFolderGetsNoKeys(t *testing.T) {
 }
 
 // A warning calls for action, so no node warns about a restart.
-func TestARestartIsNothingToWarnOf(t *testing.T) {
+func TestRestartCausesNoWarning(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := newDiskClusterWithMode(t, 3, "continuous")
@@ -294,7 +294,7 @@ func TestARestartIsNothingToWarnOf(t *testing.T) {
 }
 
 // Each node reports the version and disk of every node, until that node is gone.
-func TestNodesSayHowTheyAre(t *testing.T) {
+func TestNodesReportVersionAndDisk(t *testing.T) {
 	t.Parallel()
 	s := newDiskCluster(t, 2)
 	for _, gone := range []string{"", "n2"} {
@@ -339,7 +339,7 @@ func TestASealedNodeSaysWhatItWaitsFor(t *testing.T) {
 
 // After all nodes have stopped, no peer can tell a sealed node that its folder is an old copy. The
 // node detects that once it has the keys, however often it was started before.
-func TestAnOldCopyThatIsUnsealedBeginsAnew(t *testing.T) {
+func TestUnsealedOldCopyStartsOver(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := newDiskClusterWithMode(t, 3, "continuous")
@@ -396,7 +396,7 @@ func TestTheClusterOverridesANodesFile(t *testing.T) {
 }
 
 // A running node learns of its removal and stops serving. Its next start reports the removal.
-func TestARemovedNodeEnds(t *testing.T) {
+func TestRemovedNodeStops(t *testing.T) {
 	t.Parallel()
 	s := newDiskCluster(t, 3)
 	i := s.nodes["n3"]

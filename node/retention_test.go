@@ -273,7 +273,7 @@ func TestRetentionUnderAHoldThatOnlyTheDirectoryHas(t *testing.T) {
 	}
 }
 
-func TestRetentionThatStillWaitsEndsNoSubject(t *testing.T) {
+func TestPendingRetentionExpiresNoSubject(t *testing.T) {
 	a := startRetentionNode(t)
 	d := a.deposit(`{` + nameAndEmail + `,"ttl":{"display_name":"2h"}}`)
 	a.callSubject("PATCH", d, "", `{"fields":{"email":null}}`).want(t, 200, "")

@@ -243,7 +243,7 @@ func mustParseID(t *testing.T, id string) cloakroom.Pseudonym {
 
 // Once a schema change is acknowledged, no node serves by the old schema, whatever its replica or its
 // view holds. No node refuses a field of the new schema.
-func TestNobodyWorksByAnOldSchema(t *testing.T) {
+func TestNoNodeServesByAnOldSchema(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 1 << 20})

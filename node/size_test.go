@@ -10,7 +10,7 @@ import (
 	"cloakroom/node"
 )
 
-func TestNoWritePassesTheSizeOfASubject(t *testing.T) {
+func TestNoWriteExceedsTheSubjectSizeLimit(t *testing.T) {
 	t.Parallel()
 	const most = 60_000
 	h := mustStart(t, func(cfg *node.Config) {

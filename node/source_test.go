@@ -80,7 +80,7 @@ func TestALoginKeepsWhatThePersonChose(t *testing.T) {
 	h.call("POST", bySource+"/lookup", `{"issuer":"other","subject":"s1","domain":"shop"}`, asShop...).want(t, 403, "denied")
 }
 
-func TestALoginProlongsAPersonOnlyForTheFieldsThatItAdds(t *testing.T) {
+func TestLoginExtendsExpiryOnlyForAddedFields(t *testing.T) {
 	t.Parallel()
 	var c clock
 	h := mustStart(t, func(cfg *node.Config) { withTwoShops(cfg); cfg.Now, cfg.Shards = c.now, 1 })

@@ -10,7 +10,7 @@ import (
 )
 
 // The sweep goes on with other shards when one has no leader any more.
-func TestAShardWithoutAMajorityHoldsNoSweepUp(t *testing.T) {
+func TestShardWithoutAMajorityDoesNotBlockTheSweep(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	nodes := mustStartCluster(t, 3, nil)

@@ -16,7 +16,7 @@ import (
 	"cloakroom/node"
 )
 
-func TestAnOldTokenEndsWithItsStreamAndLeavesItsKeys(t *testing.T) {
+func TestOldTokenLosesItsStreamButKeepsIdempotencyKeys(t *testing.T) {
 	t.Parallel()
 	var ahead atomic.Int64
 	h := mustStart(t, func(cfg *node.Config) {

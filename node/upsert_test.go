@@ -44,7 +44,7 @@ var (
 	asClinic = []string{"Authorization", "Bearer token-clinic"}
 )
 
-func TestUpsertMakesFindsAndReplaces(t *testing.T) {
+func TestUpsertCreatesFindsAndReplaces(t *testing.T) {
 	h := sharedNode(t)
 	before, who := h.node.Subjects(), newKey()
 	d := h.upsert(201, upsertBody(who, "", "Ada Lovelace"))
@@ -181,7 +181,7 @@ func TestDomainsHavePseudonymsOfTheirOwn(t *testing.T) {
 }
 
 // Every operation on an alias applies to the person.
-func TestAnAliasIsAsGoodAsAName(t *testing.T) {
+func TestOperationsOnAnAliasApplyToThePerson(t *testing.T) {
 	h := sharedNode(t)
 	before, who := h.node.Subjects(), newKey()
 	shop := h.upsert(201, upsertBody(who, "shop", "Ada Lovelace"), asShop...)
@@ -392,7 +392,7 @@ func TestAPersonExpires(t *testing.T) {
 }
 
 // A person can have pseudonyms in 32 domains. A request for one more is refused and changes nothing.
-func TestAPersonHasSoManyPseudonyms(t *testing.T) {
+func TestPseudonymsPerPersonAreLimited(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) {
 		for i := range 32 {

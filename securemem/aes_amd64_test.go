@@ -24,7 +24,7 @@ func TestAWrongTagWritesNothing(t *testing.T) {
 	}
 }
 
-func TestTheLibraryTakesOverFromTheAssembly(t *testing.T) {
+func TestFallbackToTheStandardLibrary(t *testing.T) {
 	const inChild = "SECUREMEM_TEST_LIBRARY"
 	if os.Getenv(inChild) != "" {
 		if err := keysOnly(64 << 10).testCiphers(); err != nil || haveOwnAES() {

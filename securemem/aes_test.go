@@ -18,17 +18,17 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// twins holds our ciphers and the standard library's, with the same key.
-type twins struct {
+// cipherPair holds our ciphers and the standard library's, with the same key.
+type cipherPair struct {
 	aead      *AEAD
 	block     *Block
 	wantAEAD  cipher.AEAD
 	wantBlock cipher.Block
 }
 
-func newTwins(key []byte) twins {
+func newCipherPair(key []byte) cipherPair {
 	m, block := keysOnly(8<<10), must(aes.NewCipher(key))
-	return twins{must(m.NewAEAD(key)), must(m.NewBlock(key)), must(cipher.NewGCM(block)), block}
+	return cipherPair{must(m.NewAEAD(key)), must(m.NewBlock(key)), must(cipher.NewGCM(block)), block}
 }
 
 // placer copies b into the i-th of four buffers.
@@ -51,7 +51,7 @@ func atGuardPages(t *testing.T) []placer {
 	}
 }
 
-func (w twins) compareGCM(t *testing.T, place placer, nonce, text, ad []byte) {
+func (w cipherPair) compareGCM(t *testing.T, place placer, nonce, text, ad []byte) {
 	want := w.wantAEAD.Seal(nil, nonce, text, ad)
 	nonce, ad = place(0, nonce), place(1, ad)
 	check := func(what string, got, want []byte) {
@@ -70,7 +70,7 @@ func (w twins) compareGCM(t *testing.T, place placer, nonce, text, ad []byte) {
 	check("Open in place", must(w.aead.Open(buf[:1], nonce, buf[1:], ad)), append([]byte("x"), text...))
 }
 
-func (w twins) compareBlocks(t *testing.T, place placer, text []byte) {
+func (w cipherPair) compareBlocks(t *testing.T, place placer, text []byte) {
 	want := make([]byte, len(text))
 	got := place(0, want)
 	for i := 0; i < len(text); i += 16 {
@@ -87,7 +87,7 @@ func (w twins) compareBlocks(t *testing.T, place placer, text []byte) {
 func TestEveryLengthAtGuardPages(t *testing.T) {
 	for _, place := range atGuardPages(t) {
 		for adLen := range maxShort + 18 {
-			w := newTwins(random(KeyBytes))
+			w := newCipherPair(random(KeyBytes))
 			w.compareBlocks(t, place, random(16*adLen))
 			for n := range maxShort + 18 {
 				w.compareGCM(t, place, random(NonceBytes), random(n), random(adLen))
@@ -100,7 +100,7 @@ func FuzzCiphersMatchTheLibrary(f *testing.F) {
 	f.Fuzz(func(t *testing.T, keyAndNonce, text, ad []byte) {
 		var both [KeyBytes + NonceBytes]byte
 		copy(both[:], keyAndNonce)
-		w, nonce, whole := newTwins(both[:KeyBytes]), both[KeyBytes:], text[:len(text)&^15]
+		w, nonce, whole := newCipherPair(both[:KeyBytes]), both[KeyBytes:], text[:len(text)&^15]
 		w.compareGCM(t, onHeap, nonce, text, ad)
 		w.compareGCM(t, onHeap, nonce, whole, ad)
 		w.compareBlocks(t, onHeap, whole)
@@ -125,20 +125,20 @@ func TestPublishedVectors(t *testing.T) {
 			"eadc3b8766a77ded1a58cb727eca2a9790496c298654cda78febf0da16b6903b3d49a5b32fde7eafcce90079217ffb57"},
 		{nistKey, nistNonce, nistText, nistAdditional, nistSealed},
 	} {
-		if !newTwins(fromHex(v.key)).aead.matchesVector(fromHex(v.sealed), fromHex(v.nonce), fromHex(v.text), fromHex(v.ad)) {
+		if !newCipherPair(fromHex(v.key)).aead.matchesVector(fromHex(v.sealed), fromHex(v.nonce), fromHex(v.text), fromHex(v.ad)) {
 			t.Errorf("GCM vector %d fails", i)
 		}
 	}
 	// FIPS 197, appendix C.3.
 	got := bytes.Repeat(fromHex("00112233445566778899aabbccddeeff"), 9)
-	newTwins(fromHex("000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f")).block.EncryptAll(got, got)
+	newCipherPair(fromHex("000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f")).block.EncryptAll(got, got)
 	if !bytes.Equal(got, bytes.Repeat(fromHex("8ea2b7ca516745bfeafc49904b496089"), 9)) {
 		t.Error("the AES vector fails")
 	}
 }
 
 func TestEveryBitOfAShortMessageCounts(t *testing.T) {
-	a := newTwins(random(KeyBytes)).aead
+	a := newCipherPair(random(KeyBytes)).aead
 	for n := 16; n <= maxShort; n += 16 {
 		for _, adLen := range []int{16, 17, 43, 48, 55, maxShort} {
 			nonce, ad := random(NonceBytes), random(adLen)
@@ -158,7 +158,7 @@ func TestEveryBitOfAShortMessageCounts(t *testing.T) {
 }
 
 func TestMisuseOfACipherPanics(t *testing.T) {
-	w, nonce, ad, buf := newTwins(random(KeyBytes)), random(NonceBytes), random(43), make([]byte, 256)
+	w, nonce, ad, buf := newCipherPair(random(KeyBytes)), random(NonceBytes), random(43), make([]byte, 256)
 	for what, f := range map[string]func(){
 		"Seal, short nonce":      func() { w.aead.Seal(buf[:0], nonce[:11], buf[:32], ad) },
 		"Open, long nonce":       func() { _, _ = w.aead.Open(buf[:0], ad[:13], buf[:48], ad) },

@@ -110,8 +110,8 @@ func TestEmptyGroupsGoBackToTheKernel(t *testing.T) {
 	}
 }
 
-// TestChunksComeFromBegunGroups keeps large pages few.
-func TestChunksComeFromBegunGroups(t *testing.T) {
+// TestChunksComeFromPartlyUsedGroups keeps large pages few.
+func TestChunksComeFromPartlyUsedGroups(t *testing.T) {
 	s, arena := testSlab(t, regionBytes)
 	for range 20 {
 		if _, err := s.AllocPages(chunkBytes); err != nil {

@@ -37,7 +37,7 @@ func TestRequestsDoNotWaitForEachOthersFirstBuffer(t *testing.T) {
 }
 
 // A freed block goes to the request that can finish with it.
-func TestWhoHoldsABufferIsServedFirst(t *testing.T) {
+func TestBufferHoldersAreServedFirst(t *testing.T) {
 	p := newPool(make([]byte, 64<<10))
 	size := p.MaxBuffer()
 	var all []*Buffer

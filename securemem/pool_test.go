@@ -158,7 +158,7 @@ func TestFirstComeFirstServed(t *testing.T) {
 	})
 }
 
-func TestLineIsLimited(t *testing.T) {
+func TestWaitQueueIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testPool()
 		for range 4 {
@@ -180,7 +180,7 @@ func TestLineIsLimited(t *testing.T) {
 	})
 }
 
-func TestCloseSendsWaitersAway(t *testing.T) {
+func TestCloseFailsWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testPool()
 		for range 4 {

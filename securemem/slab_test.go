@@ -81,9 +81,9 @@ func mustAlloc(t *testing.T, s *Slab, n int) (Ref, []byte) {
 	return ref, b
 }
 
-// TestPlaceDoesNotTellOrder checks that the positions of slots in a chunk do not reveal their order. A
+// TestSlotPositionHidesAllocationOrder checks that the positions of slots in a chunk do not reveal their order. A
 // correct allocator fails less than once in 10^30 runs.
-func TestPlaceDoesNotTellOrder(t *testing.T) {
+func TestSlotPositionHidesAllocationOrder(t *testing.T) {
 	s, _ := testSlab(t, 4<<20)
 	const n = 1000
 	for range 16384/100 + 32768/100 + 65536/100 { // the class's first, smaller chunks

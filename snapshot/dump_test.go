@@ -29,7 +29,7 @@ const childMode = "CLOAKROOM_SNAPSHOT_CHILD"
 
 func TestNoFileKeyInADump(t *testing.T) {
 	if mode := os.Getenv(childMode); mode != "" {
-		beDumped(t, mode == "leak")
+		runDumpChild(t, mode == "leak")
 		return
 	}
 	if testing.Short() {
@@ -83,20 +83,20 @@ func inverted(b []byte) []byte {
 
 const childRounds = 5
 
-// spy sees the file keys that age makes, and keeps them with every bit
+// spyIdentity sees the file keys that age makes, and keeps them with every bit
 // inverted.
-type spy struct {
+type spyIdentity struct {
 	age.Recipient
 	age.Identity
 	saw [][]byte
 }
 
-func (s *spy) WrapWithLabels(fileKey []byte) ([]*age.Stanza, []string, error) {
+func (s *spyIdentity) WrapWithLabels(fileKey []byte) ([]*age.Stanza, []string, error) {
 	s.saw = append(s.saw, inverted(fileKey))
 	return s.Recipient.(age.RecipientWithLabels).WrapWithLabels(fileKey)
 }
 
-func (s *spy) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
+func (s *spyIdentity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 	fileKey, err := s.Identity.Unwrap(stanzas)
 	s.saw = append(s.saw, inverted(fileKey))
 	return fileKey, err
@@ -105,11 +105,11 @@ func (s *spy) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 // leaked is where the child of the negative control leaves a key.
 var leaked []byte
 
-func beDumped(t *testing.T, leak bool) {
+func runDumpChild(t *testing.T, leak bool) {
 	id := hybrid(t)
 	state := noise(t, 3*chunkBytes)
 	for range childRounds {
-		eyes := &spy{Recipient: id.Recipient(), Identity: id}
+		eyes := &spyIdentity{Recipient: id.Recipient(), Identity: id}
 		to, from := seal(t), open(t)
 		to.Recipient = eyes
 		from.Identity = func(cloakroom.Epoch) (age.Identity, error) { return eyes, nil }

@@ -13,8 +13,8 @@ import (
 	"cloakroom"
 )
 
-// refused reads a whole file, and fails the test unless the read fails with one of the wanted errors.
-func refused(t *testing.T, what string, file []byte, cfg Open, want ...error) {
+// wantRefused reads a whole file, and fails the test unless the read fails with one of the wanted errors.
+func wantRefused(t *testing.T, what string, file []byte, cfg Open, want ...error) {
 	t.Helper()
 	_, err := readAll(file, cfg)
 	for _, w := range want {
@@ -35,13 +35,13 @@ func TestEveryFlippedByteIsRefused(t *testing.T) {
 		flipped[at] ^= 1 << (at % 8)
 		switch {
 		case at < 10:
-			refused(t, "magic or format", flipped, cfg, ErrFormat)
+			wantRefused(t, "magic or format", flipped, cfg, ErrFormat)
 		case at < 50:
-			refused(t, "origin", flipped, cfg, ErrOther, ErrFormat)
+			wantRefused(t, "origin", flipped, cfg, ErrOther, ErrFormat)
 		case at >= len(file)-trailerBytes:
-			refused(t, "trailer", flipped, cfg, ErrSignature)
+			wantRefused(t, "trailer", flipped, cfg, ErrSignature)
 		case at < headerBytes:
-			refused(t, "header", flipped, cfg, ErrSignature, ErrFormat, ErrDamaged, errNoSuchEpoch)
+			wantRefused(t, "header", flipped, cfg, ErrSignature, ErrFormat, ErrDamaged, errNoSuchEpoch)
 		default:
 			if _, err := readAll(flipped, cfg); err == nil {
 				t.Errorf("byte %d: read to the end", at)
@@ -50,14 +50,14 @@ func TestEveryFlippedByteIsRefused(t *testing.T) {
 	}
 }
 
-func TestEveryCutIsRefused(t *testing.T) {
+func TestEveryTruncationIsRefused(t *testing.T) {
 	state := noise(t, 50)
 	file := written(t, headerFor(state), state)
 	for n := range file {
-		refused(t, "cut", file[:n], open(t), ErrDamaged, ErrFormat)
+		wantRefused(t, "cut", file[:n], open(t), ErrDamaged, ErrFormat)
 	}
-	refused(t, "a byte more", append(bytes.Clone(file), 0), open(t), ErrDamaged)
-	refused(t, "twice", append(bytes.Clone(file), file...), open(t), ErrDamaged)
+	wantRefused(t, "a byte more", append(bytes.Clone(file), 0), open(t), ErrDamaged)
+	wantRefused(t, "twice", append(bytes.Clone(file), file...), open(t), ErrDamaged)
 }
 
 // age authenticates each chunk separately. Missing or extra chunks must still be detected.
@@ -78,7 +78,7 @@ func TestMissingAndSwappedChunksAreRefused(t *testing.T) {
 		for _, i := range chunks {
 			cut = append(cut, chunk(i)...)
 		}
-		refused(t, name, append(cut, file[len(file)-trailerBytes:]...), open(t), ErrDamaged)
+		wantRefused(t, name, append(cut, file[len(file)-trailerBytes:]...), open(t), ErrDamaged)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestAnotherOriginIsRefused(t *testing.T) {
 			t.Errorf("%s: asked for an identity", name)
 			return nil, errNoSuchEpoch
 		}
-		refused(t, name, file, cfg, ErrOther)
+		wantRefused(t, name, file, cfg, ErrOther)
 	}
 }
 
@@ -110,8 +110,8 @@ func TestOnlyTheClusterCanSealASnapshot(t *testing.T) {
 	later := headerFor(state)
 	later.Created++
 	other := written(t, later, state)
-	refused(t, "another's header", append(bytes.Clone(other[:headerBytes]), file[headerBytes:]...), open(t), ErrSignature)
-	refused(t, "another's trailer", append(bytes.Clone(file[:len(file)-trailerBytes]), other[len(other)-trailerBytes:]...), open(t), ErrSignature)
+	wantRefused(t, "another's header", append(bytes.Clone(other[:headerBytes]), file[headerBytes:]...), open(t), ErrSignature)
+	wantRefused(t, "another's trailer", append(bytes.Clone(file[:len(file)-trailerBytes]), other[len(other)-trailerBytes:]...), open(t), ErrSignature)
 
 	_, forger, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -132,14 +132,14 @@ func TestOnlyTheClusterCanSealASnapshot(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, "a forger's", forged.Bytes(), open(t), ErrSignature)
+	wantRefused(t, "a forger's", forged.Bytes(), open(t), ErrSignature)
 }
 
 func TestSealedToAnotherIdentityIsRefused(t *testing.T) {
 	state := noise(t, 50)
 	h := headerFor(state)
 	h.Epoch++
-	refused(t, "an unknown epoch", written(t, h, state), open(t), errNoSuchEpoch)
+	wantRefused(t, "an unknown epoch", written(t, h, state), open(t), errNoSuchEpoch)
 
 	stranger, err := age.GenerateHybridIdentity()
 	if err != nil {
@@ -147,7 +147,7 @@ func TestSealedToAnotherIdentityIsRefused(t *testing.T) {
 	}
 	cfg := open(t)
 	cfg.Identity = func(cloakroom.Epoch) (age.Identity, error) { return stranger, nil }
-	refused(t, "another identity", written(t, headerFor(state), state), cfg, ErrDamaged)
+	wantRefused(t, "another identity", written(t, headerFor(state), state), cfg, ErrDamaged)
 }
 
 // Only the length in the header is wrong. Such a file needs the signing key.
@@ -158,7 +158,7 @@ func TestAnotherLengthIsRefused(t *testing.T) {
 		h := headerFor(state)
 		h.Payload = payload
 		copy(file, h.append(nil))
-		refused(t, name, file, open(t), ErrDamaged)
+		wantRefused(t, name, file, open(t), ErrDamaged)
 	}
 }
 
@@ -189,12 +189,12 @@ func TestAnotherAgeHeaderIsRefused(t *testing.T) {
 	for i := range many {
 		many[i] = own
 	}
-	refused(t, "two recipients", resealed(two...), open(t), ErrDamaged)
+	wantRefused(t, "two recipients", resealed(two...), open(t), ErrDamaged)
 	stream, one := int64(len(resealed(two...))), int64(len(resealed(own)))
 	h.Payload += stream - one // so that the whole has the length it should
-	refused(t, "two recipients and a state as much shorter", resealed(two...), open(t), ErrDamaged)
+	wantRefused(t, "two recipients and a state as much shorter", resealed(two...), open(t), ErrDamaged)
 	h.Payload = int64(len(state))
-	refused(t, "a header of 80 kB", resealed(many...), open(t), ErrDamaged)
+	wantRefused(t, "a header of 80 kB", resealed(many...), open(t), ErrDamaged)
 }
 
 // resigned returns a file with a valid signature over any content.
@@ -207,7 +207,7 @@ func resigned(t testing.TB, header, stream []byte) []byte {
 	return append(append(file, key[:]...), sig...)
 }
 
-func TestHeadersThatCannotBe(t *testing.T) {
+func TestInvalidHeaders(t *testing.T) {
 	for name, change := range map[string]func(*Header){
 		"no cluster":           func(h *Header) { h.Cluster = [16]byte{} },
 		"generation 0":         func(h *Header) { h.Generation = 0 },
@@ -255,7 +255,7 @@ func TestErrorsOfTheSourceArePassedOn(t *testing.T) {
 }
 
 // The reader keeps returning its first error, or EOF.
-func TestReaderStaysWhereItEnded(t *testing.T) {
+func TestReaderErrorIsSticky(t *testing.T) {
 	state := noise(t, 50)
 	file := written(t, headerFor(state), state)
 	good, err := NewReader(bytes.NewReader(file), open(t))

@@ -10,13 +10,13 @@ import (
 	"filippo.io/age"
 )
 
-// tally counts the bytes that are read.
-type tally struct {
+// countingReader counts the bytes that are read.
+type countingReader struct {
 	io.Reader
 	n int
 }
 
-func (c *tally) Read(p []byte) (int, error) {
+func (c *countingReader) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
 	c.n += n
 	return n, err
@@ -44,7 +44,7 @@ func TestBothDirectionsStream(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	in := &tally{Reader: &out}
+	in := &countingReader{Reader: &out}
 	r, err := NewReader(in, open(t))
 	if err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func TestPiecesDoNotMatter(t *testing.T) {
 	}
 }
 
-func TestWriterWantsTheLengthItWasTold(t *testing.T) {
+func TestWriterEnforcesTheDeclaredLength(t *testing.T) {
 	state := noise(t, 50)
 	for name, c := range map[string]struct {
 		pieces [][]byte
@@ -116,7 +116,7 @@ func TestWriterWantsTheLengthItWasTold(t *testing.T) {
 		if failed != c.fails {
 			t.Errorf("%s: failed at %q, want %q", name, failed, c.fails)
 		}
-		refused(t, name, out.Bytes(), open(t), ErrDamaged)
+		wantRefused(t, name, out.Bytes(), open(t), ErrDamaged)
 	}
 }
 
@@ -141,23 +141,23 @@ func TestClosedWriterRefuses(t *testing.T) {
 	}
 }
 
-// failing fails after n bytes.
-type failing struct{ n int }
+// failingWriter fails after n bytes.
+type failingWriter struct{ n int }
 
 var errFull = errors.New("no space left")
 
-func (f *failing) Write(p []byte) (int, error) {
+func (f *failingWriter) Write(p []byte) (int, error) {
 	if f.n -= len(p); f.n < 0 {
 		return 0, errFull
 	}
 	return len(p), nil
 }
 
-func TestErrorsOfTheDestinationStay(t *testing.T) {
+func TestWriterErrorIsSticky(t *testing.T) {
 	state := noise(t, 3*chunkBytes)
 	size := int(Size(int64(len(state))))
 	for _, n := range []int{0, headerBytes, 2000, 100_000, size - trailerBytes, size - 1} {
-		w, err := NewWriter(&failing{n}, headerFor(state), seal(t))
+		w, err := NewWriter(&failingWriter{n}, headerFor(state), seal(t))
 		if err == nil {
 			_, err = w.Write(state)
 			if again := w.Close(); err != nil && again != err {
@@ -170,7 +170,7 @@ func TestErrorsOfTheDestinationStay(t *testing.T) {
 			t.Errorf("after %d bytes: %v, want errFull", n, err)
 		}
 	}
-	w, err := NewWriter(&failing{size}, headerFor(state), seal(t))
+	w, err := NewWriter(&failingWriter{size}, headerFor(state), seal(t))
 	if err != nil {
 		t.Fatal(err)
 	}

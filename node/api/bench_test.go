@@ -10,7 +10,7 @@ import (
 
 // roundTrips repeats one request on a few connections, and parses as little of the responses as
 // possible.
-func roundTrips(b *testing.B, f *front, text string) {
+func roundTrips(b *testing.B, f *testServer, text string) {
 	b.Helper()
 	b.SetParallelism(4)
 	b.ReportAllocs()
@@ -58,20 +58,20 @@ func fixedBytes(n int) func(*Config) {
 }
 
 func BenchmarkResolve1(b *testing.B) {
-	roundTrips(b, start(b, fastService()), request("POST", "/v1/resolve", okIDs))
+	roundTrips(b, startServer(b, fastService()), request("POST", "/v1/resolve", okIDs))
 }
 
 func BenchmarkResolve1WithRequestID(b *testing.B) {
-	roundTrips(b, start(b, fastService()), request("POST", "/v1/resolve", okIDs, "Cloakroom-Request-Id: "+testID))
+	roundTrips(b, startServer(b, fastService()), request("POST", "/v1/resolve", okIDs, "Cloakroom-Request-Id: "+testID))
 }
 
 func BenchmarkResolve100(b *testing.B) {
-	f := start(b, fastService())
+	f := startServer(b, fastService())
 	roundTrips(b, f, request("POST", "/v1/resolve", resolveBody(randomIDs(100), `"display_name"`)))
 }
 
 func BenchmarkResolve100Ceiling(b *testing.B) {
-	f := start(b, fastService(), fixedBytes(6700))
+	f := startServer(b, fastService(), fixedBytes(6700))
 	roundTrips(b, f, request("POST", "/v1/resolve", resolveBody(randomIDs(100), `"display_name"`)))
 }
 
@@ -81,24 +81,24 @@ func BenchmarkResolve100TLS(b *testing.B) {
 }
 
 func BenchmarkGet(b *testing.B) {
-	f := start(b, fastService())
+	f := startServer(b, fastService())
 	roundTrips(b, f, request("GET", "/v1/subjects/"+testID, ""))
 }
 
 func BenchmarkGetCeiling(b *testing.B) {
-	f := start(b, fastService(), fixedBytes(130))
+	f := startServer(b, fastService(), fixedBytes(130))
 	roundTrips(b, f, request("GET", "/v1/subjects/"+testID, ""))
 }
 
 func BenchmarkDecodeResolve100(b *testing.B) {
-	decodeOften(b, []byte(resolveBody(randomIDs(100), `"display_name"`)))
+	benchmarkDecode(b, []byte(resolveBody(randomIDs(100), `"display_name"`)))
 }
 
 func BenchmarkDecodeResolve100Partial(b *testing.B) {
-	decodeOften(b, []byte(partially(resolveBody(randomIDs(100), `"display_name"`))))
+	benchmarkDecode(b, []byte(withPartial(resolveBody(randomIDs(100), `"display_name"`))))
 }
 
-func decodeOften(b *testing.B, body []byte) {
+func benchmarkDecode(b *testing.B, body []byte) {
 	var d decoder
 	var q Query
 	var purpose []byte

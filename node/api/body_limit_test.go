@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestATooLargeBodyIsToldWhetherMemoryHelps(t *testing.T) {
+func TestTooLargeBodyErrorSaysWhetherMemoryHelps(t *testing.T) {
 	for _, c := range []struct {
 		limit, maxBuffer int
 		helps            bool

@@ -15,18 +15,18 @@ import (
 	"time"
 )
 
-func limits(change func(*Limits)) func(*Config) {
+func withLimits(change func(*Limits)) func(*Config) {
 	return func(c *Config) { change(&c.Limits) }
 }
 
-// closed reports whether the server closed the connection without a response.
-func closed(c net.Conn) bool {
+// closedSilently reports whether the server closed the connection without a response.
+func closedSilently(c net.Conn) bool {
 	n, err := c.Read(make([]byte, 1))
 	return n == 0 && err != nil && !errors.Is(err, os.ErrDeadlineExceeded)
 }
 
 func TestSlowHeaderIsCutOff(t *testing.T) {
-	f := start(t, new(fakeService), limits(func(l *Limits) { l.Header = 30 * time.Millisecond }))
+	f := startServer(t, new(fakeService), withLimits(func(l *Limits) { l.Header = 30 * time.Millisecond }))
 	for _, text := range []string{"", "POST /v1/res", "POST /v1/resolve HTTP/1.1\r\nHost: x\r\n"} {
 		c := f.dial()
 		io.WriteString(c, text)
@@ -39,12 +39,12 @@ func TestSlowHeaderIsCutOff(t *testing.T) {
 }
 
 func TestSlowHandshakeIsCutOff(t *testing.T) {
-	f := startTLS(t, new(fakeService), limits(func(l *Limits) { l.Header = 30 * time.Millisecond }))
+	f := startTLS(t, new(fakeService), withLimits(func(l *Limits) { l.Header = 30 * time.Millisecond }))
 	f.client = nil // speaks no TLS
 	c := f.dial()
 	io.WriteString(c, "\x16\x03\x01")
 	io.Copy(io.Discard, c) // an alert may come
-	until(t, "the connection to be closed", func() bool { return f.server.Stats().Connections == 0 })
+	waitFor(t, "the connection to be closed", func() bool { return f.server.Stats().Connections == 0 })
 }
 
 // A plain HTTP request to a TLS port gets an explanation.
@@ -55,24 +55,24 @@ func TestPlainHTTPIsToldToUseTLS(t *testing.T) {
 	if a.status != 400 || !strings.Contains(a.body, "use https://") {
 		t.Errorf("%d %s", a.status, a.body)
 	}
-	until(t, "the connection to be closed", func() bool { return f.server.Stats().Connections == 0 })
+	waitFor(t, "the connection to be closed", func() bool { return f.server.Stats().Connections == 0 })
 }
 
 func TestIdleConnectionIsClosed(t *testing.T) {
-	f := start(t, new(fakeService), limits(func(l *Limits) { l.Idle = 30 * time.Millisecond }))
+	f := startServer(t, new(fakeService), withLimits(func(l *Limits) { l.Idle = 30 * time.Millisecond }))
 	c := f.dial()
 	io.WriteString(c, request("POST", "/v1/resolve", okIDs))
-	if a := readAnswer(t, bufio.NewReader(c), "POST"); a.status != 200 {
+	if a := readTestResponse(t, bufio.NewReader(c), "POST"); a.status != 200 {
 		t.Fatalf("status %d", a.status)
 	}
-	if !closed(c) {
+	if !closedSilently(c) {
 		t.Error("an idle connection stays open")
 	}
 }
 
 func TestStalledBodyIsCutOff(t *testing.T) {
 	service := new(fakeService)
-	f := start(t, service, limits(func(l *Limits) { l.Stall = 30 * time.Millisecond }))
+	f := startServer(t, service, withLimits(func(l *Limits) { l.Stall = 30 * time.Millisecond }))
 	for _, framing := range []string{"Content-Length: 1000", "Transfer-Encoding: chunked"} {
 		a := f.do("POST", "/v1/resolve", "5\r\n{\"ids", framing)
 		checkProblem(t, a, 408, "slow-body")
@@ -85,7 +85,7 @@ func TestStalledBodyIsCutOff(t *testing.T) {
 // TestEndlessBodyIsCutOff trickles a body that never stalls and never ends.
 func TestEndlessBodyIsCutOff(t *testing.T) {
 	service := new(fakeService)
-	f := start(t, service, limits(func(l *Limits) { l.Body = 50 * time.Millisecond }))
+	f := startServer(t, service, withLimits(func(l *Limits) { l.Body = 50 * time.Millisecond }))
 	c := f.dial()
 	io.WriteString(c, request("POST", "/v1/subjects/batch", "1\r\n{\r\n", "Transfer-Encoding: chunked"))
 	go func() {
@@ -97,24 +97,24 @@ func TestEndlessBodyIsCutOff(t *testing.T) {
 			}
 		}
 	}()
-	checkProblem(t, readAnswer(t, bufio.NewReader(c), "POST"), 408, "slow-body")
+	checkProblem(t, readTestResponse(t, bufio.NewReader(c), "POST"), 408, "slow-body")
 	if service.calls != 0 {
 		t.Error("the service was called")
 	}
 }
 
 func TestSlowReaderIsCutOff(t *testing.T) {
-	f := start(t, new(fakeService), fixedBytes(8<<20), limits(func(l *Limits) { l.Write = 50 * time.Millisecond }))
+	f := startServer(t, new(fakeService), fixedBytes(8<<20), withLimits(func(l *Limits) { l.Write = 50 * time.Millisecond }))
 	c := f.dial()
 	c.(*net.TCPConn).SetReadBuffer(4 << 10)
 	io.WriteString(c, request("GET", sub, ""))
-	until(t, "the request to begin", func() bool { return f.server.Stats().Requests == 1 })
-	until(t, "the connection to be closed", func() bool { return f.server.Stats().Connections == 0 })
+	waitFor(t, "the request to begin", func() bool { return f.server.Stats().Requests == 1 })
+	waitFor(t, "the connection to be closed", func() bool { return f.server.Stats().Connections == 0 })
 }
 
 func TestFloodIsShed(t *testing.T) {
 	service := &fakeService{entered: make(chan struct{}), blocked: make(chan struct{})}
-	f := start(t, service, limits(func(l *Limits) { l.Requests = 2 }))
+	f := startServer(t, service, withLimits(func(l *Limits) { l.Requests = 2 }))
 	var waiting []net.Conn
 	for range 2 {
 		c := f.dial()
@@ -133,25 +133,25 @@ func TestFloodIsShed(t *testing.T) {
 	if now := f.server.pool.Stats().InUse; now != used {
 		t.Errorf("shedding took guarded memory: %d bytes, before %d", now, used)
 	}
-	until(t, "the last of them to end", func() bool { return f.server.Stats().InFlight == 2 }) // it is answered before
+	waitFor(t, "the last of them to end", func() bool { return f.server.Stats().InFlight == 2 }) // it is answered before
 	if stats := f.server.Stats(); stats.Shed != 10 {
 		t.Errorf("stats %+v", stats)
 	}
 	close(service.blocked)
 	for _, c := range waiting {
-		if a := readAnswer(t, bufio.NewReader(c), "POST"); a.status != 200 {
+		if a := readTestResponse(t, bufio.NewReader(c), "POST"); a.status != 200 {
 			t.Errorf("a request under way got %d", a.status)
 		}
 	}
 }
 
 func TestConnectionsAreBounded(t *testing.T) {
-	f := start(t, new(fakeService), limits(func(l *Limits) { l.Connections = 1 }))
+	f := startServer(t, new(fakeService), withLimits(func(l *Limits) { l.Connections = 1 }))
 	first := f.dial()
 	io.WriteString(first, request("GET", sub, ""))
 	answers := bufio.NewReader(first)
-	readAnswer(t, answers, "GET")
-	a := readAnswer(t, bufio.NewReader(f.dial()), "GET")
+	readTestResponse(t, answers, "GET")
+	a := readTestResponse(t, bufio.NewReader(f.dial()), "GET")
 	if a.status != 503 || a.header.Get("Retry-After") != "1" || !a.close {
 		t.Errorf("got %+v", a)
 	}
@@ -159,14 +159,14 @@ func TestConnectionsAreBounded(t *testing.T) {
 		t.Errorf("stats %+v", stats)
 	}
 	io.WriteString(first, request("GET", sub, ""))
-	if a := readAnswer(t, answers, "GET"); a.status != 200 {
+	if a := readTestResponse(t, answers, "GET"); a.status != 200 {
 		t.Errorf("the first connection got %d", a.status)
 	}
 }
 
 // TestConnectionIsKept sends good and refused requests on one connection.
 func TestConnectionIsKept(t *testing.T) {
-	for _, f := range []*front{start(t, new(fakeService)), startTLS(t, new(fakeService))} {
+	for _, f := range []*testServer{startServer(t, new(fakeService)), startTLS(t, new(fakeService))} {
 		c := f.dial()
 		r := bufio.NewReader(c)
 		for i, text := range []string{
@@ -180,7 +180,7 @@ func TestConnectionIsKept(t *testing.T) {
 		} {
 			io.WriteString(c, text)
 			want := []int{200, 400, 401, 413, 200, 200, 200}[i]
-			if a := readAnswer(t, r, "POST"); a.status != want || a.close {
+			if a := readTestResponse(t, r, "POST"); a.status != want || a.close {
 				t.Errorf("request %d: status %d, close %v; want %d", i, a.status, a.close, want)
 			}
 		}
@@ -188,13 +188,13 @@ func TestConnectionIsKept(t *testing.T) {
 }
 
 func TestPipelining(t *testing.T) {
-	for _, f := range []*front{start(t, new(fakeService)), startTLS(t, new(fakeService))} {
+	for _, f := range []*testServer{startServer(t, new(fakeService)), startTLS(t, new(fakeService))} {
 		c := f.dial()
 		one := request("POST", "/v1/resolve", manyIDs(50))
 		go io.WriteString(c, strings.Repeat(one, 20))
 		r := bufio.NewReader(c)
 		for i := range 20 {
-			if a := readAnswer(t, r, "POST"); a.status != 200 {
+			if a := readTestResponse(t, r, "POST"); a.status != 200 {
 				t.Fatalf("request %d: %d %s", i, a.status, a.body)
 			}
 		}
@@ -202,7 +202,7 @@ func TestPipelining(t *testing.T) {
 }
 
 func TestExpectContinue(t *testing.T) {
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	c := f.dial()
 	r := bufio.NewReader(c)
 	text := request("POST", "/v1/resolve", okIDs, "Expect: 100-continue")
@@ -213,7 +213,7 @@ func TestExpectContinue(t *testing.T) {
 		t.Fatalf("got %v, %v; want 100", resp, err)
 	}
 	io.WriteString(c, body)
-	if a := readAnswer(t, r, "POST"); a.status != 200 {
+	if a := readTestResponse(t, r, "POST"); a.status != 200 {
 		t.Errorf("status %d", a.status)
 	}
 	// Refused before the body was asked for: the connection ends.
@@ -223,8 +223,8 @@ func TestExpectContinue(t *testing.T) {
 	}
 }
 
-func TestOldAndBroken(t *testing.T) {
-	f := start(t, new(fakeService))
+func TestOldAndMalformedRequests(t *testing.T) {
+	f := startServer(t, new(fakeService))
 	for text, want := range map[string]int{
 		"GET /livez HTTP/1.0\r\n\r\n":                                                            200,
 		"GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n":                            200,
@@ -245,23 +245,23 @@ func TestOldAndBroken(t *testing.T) {
 // Health checks often use HEAD. They get the allowed methods without a body, and the connection stays
 // open.
 func TestHeadIsAnswered(t *testing.T) {
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	c := f.dial()
 	if _, err := io.WriteString(c, request("HEAD", "/v1/resolve", "")+request("GET", "/livez", "")); err != nil {
 		t.Fatal(err)
 	}
 	r := bufio.NewReader(c)
-	if a := readAnswer(t, r, "HEAD"); a.status != 405 || a.header.Get("Allow") != "OPTIONS, POST" || a.body != "" {
+	if a := readTestResponse(t, r, "HEAD"); a.status != 405 || a.header.Get("Allow") != "OPTIONS, POST" || a.body != "" {
 		t.Errorf("HEAD: %+v", a)
 	}
-	if a := readAnswer(t, r, "GET"); a.status != 200 || a.body != `{"live":true}` {
+	if a := readTestResponse(t, r, "GET"); a.status != 200 || a.body != `{"live":true}` {
 		t.Errorf("the GET behind it: %+v", a)
 	}
 }
 
 // TestLongHeader answers with a header that does not fit the headroom.
 func TestLongHeader(t *testing.T) {
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	c := &conn{Conn: discardConn{}, server: f.server, hold: true, serving: true}
 	if n, err := c.Write(make([]byte, headroom+1)); n != headroom+1 || err != nil || len(c.held) != 0 {
 		t.Errorf("a long header: %d, %v, held %d", n, err, len(c.held))
@@ -283,7 +283,7 @@ func (discardConn) Write(p []byte) (int, error) { return len(p), nil }
 
 // TestOneWrite checks that header and body of an answer leave together.
 func TestOneWrite(t *testing.T) {
-	f := start(t, fastService(), func(c *Config) { c.Listener = &countingListener{Listener: c.Listener} })
+	f := startServer(t, fastService(), func(c *Config) { c.Listener = &countingListener{Listener: c.Listener} })
 	l := f.server.listener.(*countingListener)
 	if a := f.do("POST", "/v1/resolve", manyIDs(100)); a.status != 200 {
 		t.Fatalf("status %d", a.status)
@@ -320,34 +320,34 @@ func (c *countingConn) Write(p []byte) (int, error) {
 
 func TestCloseWaitsForRequests(t *testing.T) {
 	service := &fakeService{entered: make(chan struct{}), blocked: make(chan struct{})}
-	f := start(t, service)
+	f := startServer(t, service)
 	fresh := f.dial()
-	until(t, "the connection to be accepted", func() bool { return f.server.Stats().Connections == 1 })
+	waitFor(t, "the connection to be accepted", func() bool { return f.server.Stats().Connections == 1 })
 	c := f.dial()
 	io.WriteString(c, request("POST", "/v1/resolve", okIDs))
 	<-service.entered
 	stopped := make(chan struct{})
 	go func() { f.stop(); close(stopped) }()
-	if !closed(fresh) {
+	if !closedSilently(fresh) {
 		t.Error("a connection that said nothing is still open")
 	}
 	close(service.blocked)
-	if a := readAnswer(t, bufio.NewReader(c), "POST"); a.status != 200 {
+	if a := readTestResponse(t, bufio.NewReader(c), "POST"); a.status != 200 {
 		t.Errorf("the request under way got %d", a.status)
 	}
 	<-stopped
 }
 
 // After Cut, the server sends no responses, and the caller can wait for its handlers.
-func TestCutAnswersNobody(t *testing.T) {
+func TestCutSendsNoResponse(t *testing.T) {
 	service := &fakeService{entered: make(chan struct{}), blocked: make(chan struct{})}
-	f := start(t, service)
+	f := startServer(t, service)
 	fresh, c := f.dial(), f.dial()
-	until(t, "both connections to be accepted", func() bool { return f.server.Stats().Connections == 2 })
+	waitFor(t, "both connections to be accepted", func() bool { return f.server.Stats().Connections == 2 })
 	io.WriteString(c, request("POST", "/v1/resolve", okIDs))
 	<-service.entered
 	f.server.Abort()
-	if !closed(fresh) || !closed(c) {
+	if !closedSilently(fresh) || !closedSilently(c) {
 		t.Error("a connection is still open, or was answered")
 	}
 	soon, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
@@ -369,7 +369,7 @@ func TestProtocolIsHTTP1(t *testing.T) {
 	f.client.NextProtos = []string{"h2", "http/1.1"}
 	c := f.dial().(*tls.Conn)
 	io.WriteString(c, request("GET", sub, ""))
-	if a := readAnswer(t, bufio.NewReader(c), "GET"); a.status != 200 {
+	if a := readTestResponse(t, bufio.NewReader(c), "GET"); a.status != 200 {
 		t.Errorf("status %d", a.status)
 	}
 	if got := c.ConnectionState().NegotiatedProtocol; got != "http/1.1" {

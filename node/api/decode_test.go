@@ -23,9 +23,9 @@ func testDecoder() *decoder {
 	return d
 }
 
-// reference decodes a resolve with jsontext in the obvious way, and returns what our decoder must
+// referenceResolve decodes a resolve with jsontext in the obvious way, and returns what our decoder must
 // produce. ok is false for a body that must be refused.
-func reference(body []byte) (ids, names []string, form, purpose string, ok bool) {
+func referenceResolve(body []byte) (ids, names []string, form, purpose string, ok bool) {
 	raw := make(map[string]jsontext.Value)
 	if !splitObject(body, raw) {
 		return
@@ -129,7 +129,7 @@ func stringsOf(value jsontext.Value, lax bool) (out []string, ok bool) {
 }
 
 func resolveSeeds() []string {
-	seeds := []string{okIDs, manyIDs(3), partially(pageOf()), partially(pageOf("null", `"x"`, strings.ToUpper(quotedID))),
+	seeds := []string{okIDs, manyIDs(3), withPartial(pageOf()), withPartial(pageOf("null", `"x"`, strings.ToUpper(quotedID))),
 		` {"fields" : [ "a" , "b" ] ,"form":"masked","purpose":"x","ids":` + oneID + "}\n",
 		`{"ids":["` + strings.ReplaceAll(testID, "0", `\u0030`) + `"],"fields":["na\u006de"]}`,
 		`{"ids":["` + testID + `","` + testID + `"],"fields":["name"]}`}
@@ -155,7 +155,7 @@ func FuzzResolve(f *testing.F) {
 		if !bytes.Equal(body, sent) {
 			t.Fatal("the body was changed")
 		}
-		ids, names, form, wantPurpose, ok := reference(body)
+		ids, names, form, wantPurpose, ok := referenceResolve(body)
 		if err != nil && bytes.Contains(body, []byte("true")) && (bytes.Count(body, []byte("["))+bytes.Count(body, []byte("{")) > MaxDepth || bytes.Count(body, []byte(",")) >= MaxMembers) {
 			return // a partial resolve may have met a limit that the reference does not know
 		}

@@ -18,15 +18,15 @@ import (
 	"cloakroom/securemem"
 )
 
-// By themselves, these tests send their reads down the direct path. [start] turns it off
+// By themselves, these tests send their reads down the direct path. [startServer] turns it off
 // for the subtests of this one.
 func TestWithoutTheDirectPath(t *testing.T) {
 	for _, test := range []func(*testing.T){
-		TestRefused, TestServiceErrors, TestPanicIsInternal, TestRequestReachesService, TestRequestForgetsTheOneBefore,
+		TestRefused, TestServiceErrors, TestPanicIsInternal, TestRequestReachesService, TestRequestKeepsNothingOfThePreviousOne,
 		TestReplyGrows, TestReadsHaveLessTime, TestNoMemoryIsOverloaded, TestOrdinaryRequestsAreServed, TestAConditionalRead,
 		TestChallengesSayWhatIsWrong, TestIdleConnectionIsClosed, TestStalledBodyIsCutOff, TestSlowReaderIsCutOff, TestFloodIsShed,
-		TestConnectionIsKept, TestPipelining, TestOneWrite, TestCloseWaitsForRequests, TestCutAnswersNobody, TestStopLosesWhoWasLetIn,
-		TestAStopWaitsForTheRestOfARecord, TestAStopIsNotHeldUpByOneByte, TestAStrangersBodyIsNotWaitedFor,
+		TestConnectionIsKept, TestPipelining, TestOneWrite, TestCloseWaitsForRequests, TestCutSendsNoResponse, TestStopAnswersAcceptedConnections,
+		TestAStopWaitsForTheRestOfARecord, TestAStopIsNotHeldUpByOneByte, TestUnauthenticatedBodyIsNotAwaited,
 		TestCloseReportsAReadThatItCutOff, TestASlowHeaderAfterAReadIsCutOff, TestATokenIsCheckedAgainAfterAWait,
 	} {
 		t.Run("", test)
@@ -34,7 +34,7 @@ func TestWithoutTheDirectPath(t *testing.T) {
 }
 
 func TestReadsBetweenWritesAreDirect(t *testing.T) {
-	for _, f := range []*front{start(t, new(fakeService)), startTLS(t, new(fakeService))} {
+	for _, f := range []*testServer{startServer(t, new(fakeService)), startTLS(t, new(fakeService))} {
 		if f.client != nil {
 			f.client.DynamicRecordSizingDisabled = true // or the longest header would take two records
 		}
@@ -44,7 +44,7 @@ func TestReadsBetweenWritesAreDirect(t *testing.T) {
 			for _, piece := range pieces {
 				io.WriteString(c, piece)
 			}
-			if a, got := readAnswer(t, r, "POST"), f.handled.Swap(0); a.status != status || got != handled {
+			if a, got := readTestResponse(t, r, "POST"), f.handled.Swap(0); a.status != status || got != handled {
 				t.Errorf("%s: status %d, and net/http served %d; want %d and %d", name, a.status, got, status, handled)
 			}
 		}
@@ -55,7 +55,7 @@ func TestReadsBetweenWritesAreDirect(t *testing.T) {
 			ask("chunks", 200, 1, request("POST", "/v1/resolve", chunked(okIDs, 7), "Transfer-Encoding: chunked"))
 		}
 		ask("the largest page", 200, 0, request("POST", "/v1/resolve", manyIDs(1000)))
-		until(t, "the idle connection to hold no guarded memory", func() bool { return f.server.pool.Stats().InUse == 0 })
+		waitFor(t, "the idle connection to hold no guarded memory", func() bool { return f.server.pool.Stats().InUse == 0 })
 	}
 }
 
@@ -63,7 +63,7 @@ func TestADirectReadAllocatesNothing(t *testing.T) {
 	if info, _ := debug.ReadBuildInfo(); slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		t.Skip("sync.Pool drops items under the race detector")
 	}
-	c := start(t, fastService()).dial()
+	c := startServer(t, fastService()).dial()
 	r := bufio.NewReader(c)
 	for _, text := range []string{request("POST", "/v1/resolve", manyIDs(200)), request("GET", sub+"?fields=a,b", "")} {
 		if n := testing.AllocsPerRun(200, func() { roundTrip(c, r, bytesOf(text)) }); n != 0 {
@@ -73,7 +73,7 @@ func TestADirectReadAllocatesNothing(t *testing.T) {
 }
 
 func TestAReadIsWipedFromTheBuffersBeforeItIsServed(t *testing.T) {
-	for _, open := range []func(testing.TB, *fakeService, ...func(*Config)) *front{start, startTLS} {
+	for _, open := range []func(testing.TB, *fakeService, ...func(*Config)) *testServer{startServer, startTLS} {
 		f := open(t, &fakeService{entered: make(chan struct{}), blocked: make(chan struct{})})
 		c := f.dial()
 		for _, text := range []string{request("GET", sub, ""), request("POST", "/v1/resolve", pageOf(slices.Repeat([]string{quotedID}, 150)...))} {
@@ -83,13 +83,13 @@ func TestAReadIsWipedFromTheBuffersBeforeItIsServed(t *testing.T) {
 				t.Errorf("%.4s: an id or the token is left", text)
 			}
 			f.service.blocked <- struct{}{}
-			readAnswer(t, bufio.NewReader(c), "GET")
+			readTestResponse(t, bufio.NewReader(c), "GET")
 		}
 	}
 }
 
 func TestASlowHeaderAfterAReadIsCutOff(t *testing.T) {
-	f := start(t, new(fakeService), limits(func(l *Limits) { l.Header = 50 * time.Millisecond }))
+	f := startServer(t, new(fakeService), withLimits(func(l *Limits) { l.Header = 50 * time.Millisecond }))
 	c := f.dial()
 	io.WriteString(c, request("GET", sub, "")+resolveLine)
 	if _, err := io.ReadAll(c); errors.Is(err, os.ErrDeadlineExceeded) {
@@ -98,11 +98,11 @@ func TestASlowHeaderAfterAReadIsCutOff(t *testing.T) {
 }
 
 func TestCloseReportsAReadThatItCutOff(t *testing.T) {
-	f := start(t, &fakeService{entered: make(chan struct{}), blocked: make(chan struct{})})
+	f := startServer(t, &fakeService{entered: make(chan struct{}), blocked: make(chan struct{})})
 	defer close(f.service.blocked)
 	c := f.dial()
 	io.WriteString(c, request("GET", "/livez", "")) // net/http now takes the connection for idle
-	readAnswer(t, bufio.NewReader(c), "GET")
+	readTestResponse(t, bufio.NewReader(c), "GET")
 	io.WriteString(c, request("GET", sub, ""))
 	<-f.service.entered
 	over, cancel := context.WithCancel(t.Context())
@@ -112,13 +112,13 @@ func TestCloseReportsAReadThatItCutOff(t *testing.T) {
 	}
 }
 
-// revoking accepts a token once.
-type revoking struct {
+// oneTimeTokenService accepts a token once.
+type oneTimeTokenService struct {
 	Service
 	used atomic.Bool
 }
 
-func (r *revoking) Authenticate(token []byte) (Caller, error) {
+func (r *oneTimeTokenService) Authenticate(token []byte) (Caller, error) {
 	if r.used.Swap(true) {
 		return nil, cloakroom.ErrUnauthenticated
 	}
@@ -126,15 +126,15 @@ func (r *revoking) Authenticate(token []byte) (Caller, error) {
 }
 
 func TestATokenIsCheckedAgainAfterAWait(t *testing.T) {
-	service := &revoking{Service: new(fakeService)}
-	f := start(t, nil, func(c *Config) {
-		c.Service, c.Limits = service, Limits{Stall: patience, Body: patience, Request: patience}
+	service := &oneTimeTokenService{Service: new(fakeService)}
+	f := startServer(t, nil, func(c *Config) {
+		c.Service, c.Limits = service, Limits{Stall: waitTimeout, Body: waitTimeout, Request: waitTimeout}
 	})
 	c, text := f.dial(), request("POST", "/v1/resolve", okIDs)
 	io.WriteString(c, strings.TrimSuffix(text, okIDs))
-	until(t, "the first check", service.used.Load)
+	waitFor(t, "the first check", service.used.Load)
 	io.WriteString(c, okIDs)
-	checkProblem(t, readAnswer(t, bufio.NewReader(c), "POST"), 401, "unauthenticated")
+	checkProblem(t, readTestResponse(t, bufio.NewReader(c), "POST"), 401, "unauthenticated")
 
 	service.used.Store(false)
 	pool := f.server.pool
@@ -147,14 +147,14 @@ func TestATokenIsCheckedAgainAfterAWait(t *testing.T) {
 		taken = append(taken, buf)
 	}
 	io.WriteString(c, text)
-	until(t, "the wait for memory", func() bool { return pool.Stats().Waiting == 1 })
+	waitFor(t, "the wait for memory", func() bool { return pool.Stats().Waiting == 1 })
 	for _, buf := range taken {
 		buf.Release()
 	}
-	checkProblem(t, readAnswer(t, bufio.NewReader(c), "POST"), 401, "unauthenticated")
+	checkProblem(t, readTestResponse(t, bufio.NewReader(c), "POST"), 401, "unauthenticated")
 }
 
-func TestTheDateMovesOn(t *testing.T) {
+func TestDateHeaderAdvances(t *testing.T) {
 	var d date
 	d.of(time.Unix(0, 0))
 	if got, want := string(d.of(time.Unix(1, 0))), "Thu, 01 Jan 1970 00:00:01 GMT"; got != want {

@@ -19,8 +19,8 @@ func TestPipelinedRequestsSurviveAnyRecordSize(t *testing.T) {
 	text = slices.Concat(text, []byte(request("POST", "/v1/subjects", depositBody)), text)
 	want = slices.Concat(want, []int{201}, want)
 
-	f := startTLS(t, new(fakeService), limits(func(l *Limits) {
-		*l = Limits{Header: patience, Stall: patience, Body: patience, Request: patience, Read: patience, Write: patience}
+	f := startTLS(t, new(fakeService), withLimits(func(l *Limits) {
+		*l = Limits{Header: waitTimeout, Stall: waitTimeout, Body: waitTimeout, Request: waitTimeout, Read: waitTimeout, Write: waitTimeout}
 	}))
 	f.client.DynamicRecordSizingDisabled = true
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
@@ -35,7 +35,7 @@ func TestPipelinedRequestsSurviveAnyRecordSize(t *testing.T) {
 			}()
 			r := bufio.NewReader(c)
 			for i, status := range want {
-				if got := readAnswer(t, r, "POST").status; got != status {
+				if got := readTestResponse(t, r, "POST").status; got != status {
 					t.Fatalf("%s, records of %d bytes, request %d: got %d, want %d", tls.VersionName(version), size, i, got, status)
 				}
 			}

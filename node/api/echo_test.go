@@ -30,16 +30,16 @@ func TestEveryAnswerRepeatsTheRequestID(t *testing.T) {
 }
 
 func TestARequestIDIsNotRepeatedToTheNextCaller(t *testing.T) {
-	both := startTwins(t)
+	both := startServerPair(t)
 	requests := []string{request("GET", sub, "", httpspec.RequestIDHeader+": first"), request("GET", sub, "", "X-Request-Id: proxy")}
 	both.compare(t, requests...)
-	if got := both[0].play(requests...); strings.Count(got, "Request-Id") != 1 || strings.Count(got, "200 OK") != 2 {
+	if got := both[0].exchange(requests...); strings.Count(got, "Request-Id") != 1 || strings.Count(got, "200 OK") != 2 {
 		t.Errorf("want two answers and one id, got\n%s", got)
 	}
 }
 
 func TestAMalformedRequestIDIsRefusedAndNotRepeated(t *testing.T) {
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	for _, id := range []string{" ", "a b", "a\tb", "é", "a\r\n Injected: 1", strings.Repeat("i", 65), "a\r\n" + httpspec.RequestIDHeader + ": a"} {
 		a := f.do("GET", sub, "", httpspec.RequestIDHeader+": "+id)
 		if a.status != http.StatusBadRequest || !strings.Contains(a.body, httpspec.RequestIDHeader) || a.header[httpspec.RequestIDHeader] != nil {

@@ -17,13 +17,13 @@ import (
 	"cloakroom/internal/tlsrecord"
 )
 
-type say = func(context.Context, *EventReply) error
+type eventFunc = func(context.Context, *EventReply) error
 
-// talking returns a service whose streams deliver the events sent to the channel.
-func talking() *fakeService { return &fakeService{says: make(chan say)} }
+// streamingService returns a service whose streams deliver the events sent to the channel.
+func streamingService() *fakeService { return &fakeService{says: make(chan eventFunc)} }
 
-// watch opens a stream and returns its header and what follows.
-func (f *front) watch(headers ...string) (*http.Response, *bufio.Reader, net.Conn) {
+// openStream opens a stream and returns its header and what follows.
+func (f *testServer) openStream(headers ...string) (*http.Response, *bufio.Reader, net.Conn) {
 	f.t.Helper()
 	c := f.dial()
 	io.WriteString(c, request("GET", "/v1/events", "", headers...))
@@ -34,8 +34,8 @@ func (f *front) watch(headers ...string) (*http.Response, *bufio.Reader, net.Con
 	return resp, bufio.NewReader(resp.Body), c
 }
 
-// block reads one event, up to its empty line.
-func block(t testing.TB, r *bufio.Reader) string {
+// readEventBlock reads one event, up to its empty line.
+func readEventBlock(t testing.TB, r *bufio.Reader) string {
 	t.Helper()
 	var b strings.Builder
 	for {
@@ -50,8 +50,8 @@ func block(t testing.TB, r *bufio.Reader) string {
 	}
 }
 
-// naming returns an event with n erased and n changed subjects.
-func (f *front) naming(n int, at time.Duration) say {
+// eventWith returns an event with n erased and n changed subjects.
+func (f *testServer) eventWith(n int, at time.Duration) eventFunc {
 	return func(ctx context.Context, r *EventReply) error {
 		if err := r.Begin(ctx, f.server.pool, []byte("cur"), 2*n); err != nil {
 			return err
@@ -67,12 +67,12 @@ func (f *front) naming(n int, at time.Duration) say {
 	}
 }
 
-func TestAStreamSaysWhatItIsTold(t *testing.T) {
-	for name, open := range map[string]func(testing.TB, *fakeService, ...func(*Config)) *front{"plain": start, "TLS": startTLS} {
+func TestStreamDeliversEvents(t *testing.T) {
+	for name, open := range map[string]func(testing.TB, *fakeService, ...func(*Config)) *testServer{"plain": startServer, "TLS": startTLS} {
 		t.Run(name, func(t *testing.T) {
-			service := talking()
+			service := streamingService()
 			f := open(t, service)
-			resp, stream, _ := f.watch("Last-Event-ID: here")
+			resp, stream, _ := f.openStream("Last-Event-ID: here")
 			if resp.StatusCode != 200 || resp.Header.Get("Content-Type") != "text/event-stream" || resp.ContentLength != -1 ||
 				!resp.Close || len(resp.TransferEncoding) != 0 || resp.Header.Get("Cache-Control") != "no-store" {
 				t.Errorf("header %+v", resp)
@@ -82,21 +82,21 @@ func TestAStreamSaysWhatItIsTold(t *testing.T) {
 			}
 			id := `"` + testID + `"`
 			for _, c := range []struct {
-				say  say
+				say  eventFunc
 				want string
 			}{
 				{nil, "event: hello\ndata: {\"lease_ms\":3000}\n\n"},
 				{func(_ context.Context, r *EventReply) error { r.Reset([]byte("c1")); return nil }, "event: reset\nid: c1\ndata: {}\n\n"},
 				{func(_ context.Context, r *EventReply) error { r.Alive(1500 * time.Millisecond); return nil }, "event: alive\ndata: {\"at_ms\":1500}\n\n"},
 				{func(_ context.Context, r *EventReply) error { r.Quiet(); return nil }, ":\n\n"},
-				{f.naming(1, 7*time.Second), "event: changes\nid: cur\ndata: {\"erased\":[" + id + "],\"changed\":[" + id + "],\"at_ms\":7000}\n\n"},
-				{f.naming(2, -1), "event: changes\nid: cur\ndata: {\"erased\":[" + id + "," + id + "],\"changed\":[" + id + "," + id + "]}\n\n"},
-				{f.naming(0, 0), "event: changes\nid: cur\ndata: {\"erased\":[],\"changed\":[],\"at_ms\":0}\n\n"},
+				{f.eventWith(1, 7*time.Second), "event: changes\nid: cur\ndata: {\"erased\":[" + id + "],\"changed\":[" + id + "],\"at_ms\":7000}\n\n"},
+				{f.eventWith(2, -1), "event: changes\nid: cur\ndata: {\"erased\":[" + id + "," + id + "],\"changed\":[" + id + "," + id + "]}\n\n"},
+				{f.eventWith(0, 0), "event: changes\nid: cur\ndata: {\"erased\":[],\"changed\":[],\"at_ms\":0}\n\n"},
 			} {
 				if c.say != nil {
 					service.says <- c.say
 				}
-				got := block(t, stream)
+				got := readEventBlock(t, stream)
 				for strings.HasPrefix(got, ":.") { // padding behind the event before
 					_, got, _ = strings.Cut(got, "\n")
 				}
@@ -104,35 +104,35 @@ func TestAStreamSaysWhatItIsTold(t *testing.T) {
 					t.Errorf("got %q, want %q", got, c.want)
 				}
 			}
-			until(t, "guarded memory to be given back", func() bool { return f.server.pool.Stats().InUse == 0 })
+			waitFor(t, "guarded memory to be given back", func() bool { return f.server.pool.Stats().InUse == 0 })
 			service.says <- func(context.Context, *EventReply) error { return io.EOF }
 			if rest, err := io.ReadAll(stream); err != nil || strings.Trim(string(rest), ".:\n") != "" {
 				t.Errorf("at the end %q, %v", rest, err)
 			}
-			until(t, "the stream to be closed", func() bool { return service.closed.Load() == 1 && f.server.Stats().Streams == 0 })
+			waitFor(t, "the stream to be closed", func() bool { return service.closed.Load() == 1 && f.server.Stats().Streams == 0 })
 		})
 	}
 }
 
 // Pseudonyms are personal data: none stays in a buffer of net/http or TLS.
 func TestAStreamLeavesNothingBehind(t *testing.T) {
-	for name, open := range map[string]func(testing.TB, *fakeService, ...func(*Config)) *front{"plain": start, "TLS": startTLS} {
+	for name, open := range map[string]func(testing.TB, *fakeService, ...func(*Config)) *testServer{"plain": startServer, "TLS": startTLS} {
 		t.Run(name, func(t *testing.T) {
-			service := talking()
+			service := streamingService()
 			f := open(t, service)
-			_, stream, c := f.watch()
-			block(t, stream)
+			_, stream, c := f.openStream()
+			readEventBlock(t, stream)
 			for n := 1; n <= 250; n++ { // all lengths that matter to TLS
-				service.says <- f.naming(n, 0)
-				block(t, stream)
+				service.says <- f.eventWith(n, 0)
+				readEventBlock(t, stream)
 			}
 			f.mu.Lock()
 			conn := f.conns[0]
 			f.mu.Unlock()
 			c.Close()
-			until(t, "the stream to be closed", func() bool {
+			waitFor(t, "the stream to be closed", func() bool {
 				select {
-				case service.says <- f.naming(1, 0):
+				case service.says <- f.eventWith(1, 0):
 				default:
 				}
 				return f.server.Stats().Streams == 0
@@ -176,9 +176,9 @@ func TestEventsArePaddedForTLS(t *testing.T) {
 	}
 }
 
-func TestARefusedStreamIsAnAnswer(t *testing.T) {
+func TestRefusedStreamGetsAnErrorResponse(t *testing.T) {
 	service := &fakeService{}
-	f := start(t, service)
+	f := startServer(t, service)
 	service.err = cloakroom.ErrDenied
 	checkProblem(t, f.do("GET", "/v1/events", ""), 403, "denied")
 	service.err = nil
@@ -209,21 +209,21 @@ func TestARefusedStreamIsAnAnswer(t *testing.T) {
 }
 
 func TestStreamsAreBounded(t *testing.T) {
-	service := talking()
-	service.others = make(chan say)
-	f := start(t, service, limits(func(l *Limits) { l.Streams, l.StreamsEach, l.Requests = 3, 2, 1 }))
+	service := streamingService()
+	service.others = make(chan eventFunc)
+	f := startServer(t, service, withLimits(func(l *Limits) { l.Streams, l.StreamsEach, l.Requests = 3, 2, 1 }))
 	// The response arrives just before the request's slot is released.
 	ended := func() {
-		until(t, "the request before to end", func() bool { return f.server.Stats().InFlight == 0 })
+		waitFor(t, "the request before to end", func() bool { return f.server.Stats().InFlight == 0 })
 	}
 	for range 2 {
-		_, stream, _ := f.watch()
-		block(t, stream)
+		_, stream, _ := f.openStream()
+		readEventBlock(t, stream)
 	}
 	checkProblem(t, f.do("GET", "/v1/events", ""), 429, "rate")
 	ended()
 	service.name = "another"
-	f.watch()
+	f.openStream()
 	ended()
 	a := f.do("GET", "/v1/events", "")
 	checkProblem(t, a, 503, "overloaded")
@@ -235,12 +235,12 @@ func TestStreamsAreBounded(t *testing.T) {
 	if a := f.do("POST", "/v1/resolve", okIDs); a.status != 200 {
 		t.Errorf("a resolve beside %d streams: %d", f.server.Stats().Streams, a.status)
 	}
-	for _, says := range []chan say{service.says, service.says, service.others} {
+	for _, says := range []chan eventFunc{service.says, service.says, service.others} {
 		says <- func(context.Context, *EventReply) error { return io.EOF }
 	}
-	until(t, "the places to be given back", func() bool { return f.server.Stats().Streams == 0 })
-	until(t, "a new stream", func() bool {
-		resp, _, c := f.watch()
+	waitFor(t, "the places to be given back", func() bool { return f.server.Stats().Streams == 0 })
+	waitFor(t, "a new stream", func() bool {
+		resp, _, c := f.openStream()
 		c.Close()
 		return resp.StatusCode == 200
 	})
@@ -249,30 +249,30 @@ func TestStreamsAreBounded(t *testing.T) {
 // A subscriber that does not read is dropped. Another one gets every event, and never waits for the
 // first.
 func TestASubscriberThatDoesNotReadIsDropped(t *testing.T) {
-	service := talking()
-	service.others = make(chan say)
-	f := start(t, service, limits(func(l *Limits) { l.Write = 2 * time.Second }))
+	service := streamingService()
+	service.others = make(chan eventFunc)
+	f := startServer(t, service, withLimits(func(l *Limits) { l.Write = 2 * time.Second }))
 	service.name = "another"
-	_, quick, _ := f.watch()
-	block(t, quick)
+	_, quick, _ := f.openStream()
+	readEventBlock(t, quick)
 	beside, slow := false, 0  // the other was served while the first stood still
 	for !beside && slow < 5 { // the whole test may stand still just then
 		slow++
 		service.name = ""
-		_, stream, c := f.watch()
-		block(t, stream)
+		_, stream, c := f.openStream()
+		readEventBlock(t, stream)
 		c.(*net.TCPConn).SetReadBuffer(4 << 10)
-		until(t, "it to be dropped", func() bool {
+		waitFor(t, "it to be dropped", func() bool {
 			still := true
 			for range 100 {
 				select {
-				case service.says <- f.naming(250, 0):
+				case service.says <- f.eventWith(250, 0):
 					still = false
 				case <-time.After(time.Millisecond):
 				}
 			}
-			service.others <- f.naming(3, 0)
-			block(t, quick)
+			service.others <- f.eventWith(3, 0)
+			readEventBlock(t, quick)
 			open := f.server.Stats().Streams
 			beside = beside || still && open == 2
 			return open == 1
@@ -284,15 +284,15 @@ func TestASubscriberThatDoesNotReadIsDropped(t *testing.T) {
 	if got := f.server.Stats(); int(got.Dropped) != slow {
 		t.Errorf("stats %+v, want %d dropped", got, slow)
 	}
-	until(t, "the service to hear of it", func() bool { return int(service.closed.Load()) == slow })
-	service.others <- f.naming(1, 0)
-	block(t, quick)
+	waitFor(t, "the service to hear of it", func() bool { return int(service.closed.Load()) == slow })
+	service.others <- f.eventWith(1, 0)
+	readEventBlock(t, quick)
 }
 
 func TestAStreamEndsInTime(t *testing.T) {
-	service := talking()
-	f := start(t, service, limits(func(l *Limits) { l.Stream = 50 * time.Millisecond }))
-	_, stream, _ := f.watch()
+	service := streamingService()
+	f := startServer(t, service, withLimits(func(l *Limits) { l.Stream = 50 * time.Millisecond }))
+	_, stream, _ := f.openStream()
 	if text, err := io.ReadAll(stream); err != nil || !strings.HasPrefix(string(text), "event: hello") {
 		t.Errorf("got %q, %v", text, err)
 	}
@@ -302,24 +302,24 @@ func TestAStreamEndsInTime(t *testing.T) {
 func TestClosingEndsStreams(t *testing.T) {
 	for name, end := range map[string]func(*Server) error{
 		"close": func(s *Server) error {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 			defer cancel()
 			return s.Close(ctx)
 		},
 		"cut": func(s *Server) error { s.Abort(); return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			service := talking()
-			f := start(t, service, limits(func(l *Limits) { l.Write = time.Hour }))
-			_, stream, _ := f.watch()
-			block(t, stream)
-			_, idle, c := f.watch()
-			block(t, idle)
+			service := streamingService()
+			f := startServer(t, service, withLimits(func(l *Limits) { l.Write = time.Hour }))
+			_, stream, _ := f.openStream()
+			readEventBlock(t, stream)
+			_, idle, c := f.openStream()
+			readEventBlock(t, idle)
 			c.(*net.TCPConn).SetReadBuffer(4 << 10)
 			stuck := false
 			for !stuck { // one of them reads, the other fills up
 				select {
-				case service.says <- f.naming(250, 0):
+				case service.says <- f.eventWith(250, 0):
 				case <-time.After(200 * time.Millisecond):
 					stuck = true
 				}
@@ -327,7 +327,7 @@ func TestClosingEndsStreams(t *testing.T) {
 			if err := end(f.server); err != nil {
 				t.Error(err)
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 			defer cancel()
 			if err := f.server.Quiesce(ctx); err != nil {
 				t.Error(err)
@@ -340,15 +340,15 @@ func TestClosingEndsStreams(t *testing.T) {
 }
 
 func TestAPanicEndsAStream(t *testing.T) {
-	service := talking()
-	f := start(t, service)
-	_, stream, _ := f.watch()
-	block(t, stream)
+	service := streamingService()
+	f := startServer(t, service)
+	_, stream, _ := f.openStream()
+	readEventBlock(t, stream)
 	service.says <- func(context.Context, *EventReply) error { panic("with " + marker) }
 	if rest, err := io.ReadAll(stream); err != nil || len(rest) != 0 {
 		t.Errorf("got %q, %v", rest, err)
 	}
-	until(t, "the stream to be gone", func() bool { return f.server.Stats().Streams == 0 && service.closed.Load() == 1 })
+	waitFor(t, "the stream to be gone", func() bool { return f.server.Stats().Streams == 0 && service.closed.Load() == 1 })
 	if strings.Contains(f.log.String(), marker) {
 		t.Error("the panic's text was logged")
 	}
@@ -359,19 +359,19 @@ func TestAPanicEndsAStream(t *testing.T) {
 
 // The reason why a stream ended can no longer reach its caller, so it is logged for the operator.
 func TestWhyAStreamEndedIsLogged(t *testing.T) {
-	service := talking()
-	f := start(t, service)
+	service := streamingService()
+	f := startServer(t, service)
 	for _, c := range []struct {
 		err    error
 		logged bool
 	}{{cloakroom.ErrDenied, false}, {context.Canceled, false}, {errors.New("a broken record"), true}} {
-		_, stream, _ := f.watch()
-		block(t, stream)
+		_, stream, _ := f.openStream()
+		readEventBlock(t, stream)
 		service.says <- func(context.Context, *EventReply) error { return c.err }
 		if rest, err := io.ReadAll(stream); err != nil || len(rest) != 0 {
 			t.Errorf("got %q, %v", rest, err)
 		}
-		until(t, "the stream to be gone", func() bool { return f.server.Stats().Streams == 0 })
+		waitFor(t, "the stream to be gone", func() bool { return f.server.Stats().Streams == 0 })
 		if got := strings.Contains(f.log.String(), c.err.Error()); got != c.logged {
 			t.Errorf("%v: logged: %v", c.err, got)
 		}
@@ -379,15 +379,15 @@ func TestWhyAStreamEndedIsLogged(t *testing.T) {
 }
 
 func TestAThousandStreamsLeaveNoGoroutine(t *testing.T) {
-	service := talking()
-	f := start(t, service, limits(func(l *Limits) { l.StreamsEach = 1024 }))
+	service := streamingService()
+	f := startServer(t, service, withLimits(func(l *Limits) { l.StreamsEach = 1024 }))
 	f.do("GET", sub, "")
 	before := runtime.NumGoroutine()
 	for range 10 {
 		var open []net.Conn
 		for range 100 {
-			_, stream, c := f.watch()
-			block(t, stream)
+			_, stream, c := f.openStream()
+			readEventBlock(t, stream)
 			open = append(open, c)
 		}
 		if n := f.server.Stats().Streams; n != 100 {
@@ -396,15 +396,15 @@ func TestAThousandStreamsLeaveNoGoroutine(t *testing.T) {
 		for _, c := range open {
 			c.Close()
 		}
-		until(t, "all to be found out, by writing", func() bool {
+		waitFor(t, "all to be found out, by writing", func() bool {
 			select {
-			case service.says <- f.naming(1, 0):
+			case service.says <- f.eventWith(1, 0):
 			case <-time.After(time.Millisecond):
 			}
 			return f.server.Stats().Streams == 0
 		})
 	}
-	until(t, "all goroutines to end", func() bool { return runtime.NumGoroutine() <= before })
+	waitFor(t, "all goroutines to end", func() bool { return runtime.NumGoroutine() <= before })
 	if n := service.closed.Load(); n != 1000 {
 		t.Errorf("%d streams were closed, want 1000", n)
 	}

@@ -111,7 +111,7 @@ func (f *fakeService) called(req *Request) error {
 	return f.err
 }
 
-func left(ctx context.Context) time.Duration {
+func timeLeft(ctx context.Context) time.Duration {
 	at, _ := ctx.Deadline()
 	return time.Until(at)
 }
@@ -167,7 +167,7 @@ func (s *fakeStream) Next(ctx context.Context, reply *EventReply) error {
 func (s *fakeStream) Close() { s.service.closed.Add(1) }
 
 func (f *fakeService) Deposit(ctx context.Context, req *Request, d *Deposit) (Deposited, error) {
-	f.left = left(ctx)
+	f.left = timeLeft(ctx)
 	f.deposit = cloneDeposit(d)
 	req.ReplyIndex = append(req.ReplyIndex[:0], "opaque-index"...)
 	return Deposited{ID: mustID(testID), Version: testVersion, Created: true}, f.called(req)
@@ -228,7 +228,7 @@ func cloneQuery(q *Query) Query {
 }
 
 func (f *fakeService) Resolve(ctx context.Context, req *Request, q *Query, reply *ResolveReply) error {
-	f.left = left(ctx)
+	f.left = timeLeft(ctx)
 	if f.fast {
 		for _, id := range q.IDs {
 			reply.Begin(id)
@@ -342,8 +342,8 @@ func testPool(t testing.TB) *securemem.Pool {
 	return memory.Pool()
 }
 
-// front is a server under test on a real socket.
-type front struct {
+// testServer is a server under test on a real socket.
+type testServer struct {
 	t       testing.TB
 	server  *Server
 	service *fakeService
@@ -357,14 +357,14 @@ type front struct {
 	stop  func()
 }
 
-// start starts a server. change may alter its configuration.
-func start(t testing.TB, service *fakeService, change ...func(*Config)) *front {
+// startServer starts a server. change may alter its configuration.
+func startServer(t testing.TB, service *fakeService, change ...func(*Config)) *testServer {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &front{t: t, service: service, addr: l.Addr().String(), log: new(bytes.Buffer)}
+	f := &testServer{t: t, service: service, addr: l.Addr().String(), log: new(bytes.Buffer)}
 	cfg := Config{Service: service, Grants: fakeGrants{}, Pool: testPool(t), Listener: l,
 		ExchangeCode: func(context.Context, RequestID, []byte, string) (string, error) { return "renderer", nil },
 		Logger:       slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
@@ -390,7 +390,7 @@ func start(t testing.TB, service *fakeService, change ...func(*Config)) *front {
 	done := make(chan error, 1)
 	go func() { done <- f.server.Serve() }()
 	f.stop = sync.OnceFunc(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		if err := f.server.Close(ctx); err != nil {
 			t.Errorf("Close: %v", err)
@@ -399,51 +399,51 @@ func start(t testing.TB, service *fakeService, change ...func(*Config)) *front {
 			t.Errorf("Serve: %v", err)
 		}
 		// Another server of the same test may still be answering its last request.
-		until(t, "all guarded memory to be given back", func() bool { return cfg.Pool.Stats().InUse == 0 })
+		waitFor(t, "all guarded memory to be given back", func() bool { return cfg.Pool.Stats().InUse == 0 })
 	})
 	t.Cleanup(f.stop)
 	return f
 }
 
-// patience is long enough for a busy machine.
-const patience = time.Minute
+// waitTimeout is long enough for a busy machine.
+const waitTimeout = time.Minute
 
-// until waits for a condition, and fails the test after waitTimeout.
-func until(t testing.TB, what string, condition func() bool) {
+// waitFor waits for a condition, and fails the test after waitTimeout.
+func waitFor(t testing.TB, what string, condition func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); !condition(); <-tick.C {
+	for end := time.Now().Add(waitTimeout); !condition(); <-tick.C {
 		if time.Now().After(end) {
-			t.Fatalf("waited %v for: %s", patience, what)
+			t.Fatalf("waited %v for: %s", waitTimeout, what)
 		}
 	}
 }
 
 // dial opens a connection whose reads fail after waitTimeout.
-func (f *front) dial() net.Conn {
+func (f *testServer) dial() net.Conn {
 	f.t.Helper()
 	c, err := net.Dial("tcp", f.addr)
 	if err != nil {
 		f.t.Fatal(err)
 	}
 	f.t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(waitTimeout))
 	if f.client != nil {
 		return tls.Client(c, f.client)
 	}
 	return c
 }
 
-// answer is an HTTP response with its body read.
-type answer struct {
+// testResponse is an HTTP response with its body read.
+type testResponse struct {
 	status int
 	header http.Header
 	body   string
 	close  bool
 }
 
-func readAnswer(t testing.TB, r *bufio.Reader, method string) answer {
+func readTestResponse(t testing.TB, r *bufio.Reader, method string) testResponse {
 	t.Helper()
 	resp, err := http.ReadResponse(r, &http.Request{Method: method})
 	if err != nil {
@@ -453,18 +453,18 @@ func readAnswer(t testing.TB, r *bufio.Reader, method string) answer {
 	if err != nil {
 		t.Fatalf("read response body: %v", err)
 	}
-	return answer{resp.StatusCode, resp.Header, string(body), resp.Close}
+	return testResponse{resp.StatusCode, resp.Header, string(body), resp.Close}
 }
 
 // raw sends text on a connection of its own and reads one answer.
-func (f *front) raw(text string) answer {
+func (f *testServer) raw(text string) testResponse {
 	f.t.Helper()
 	c := f.dial()
 	if _, err := io.WriteString(c, text); err != nil {
 		f.t.Fatal(err)
 	}
 	method, _, _ := strings.Cut(text, " ")
-	return readAnswer(f.t, bufio.NewReader(c), method)
+	return readTestResponse(f.t, bufio.NewReader(c), method)
 }
 
 // request returns the text of a request with a token and a content type. headers are extra lines of
@@ -501,7 +501,7 @@ func request(method, path, body string, headers ...string) string {
 func itoa(n int) string { return string(appendInt(nil, n)) }
 
 // do sends one request.
-func (f *front) do(method, path, body string, headers ...string) answer {
+func (f *testServer) do(method, path, body string, headers ...string) testResponse {
 	f.t.Helper()
 	return f.raw(request(method, path, body, headers...))
 }
@@ -530,9 +530,9 @@ func testTLS(t testing.TB) (server, client *tls.Config) {
 }
 
 // startTLS starts a server with TLS.
-func startTLS(t testing.TB, service *fakeService, change ...func(*Config)) *front {
+func startTLS(t testing.TB, service *fakeService, change ...func(*Config)) *testServer {
 	server, client := testTLS(t)
-	f := start(t, service, append(change, func(c *Config) { c.TLS = server })...)
+	f := startServer(t, service, append(change, func(c *Config) { c.TLS = server })...)
 	f.client = client
 	return f
 }

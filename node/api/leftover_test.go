@@ -37,8 +37,8 @@ func (c *bufferConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// hold reports whether one of the buffers contains text.
-func (l *bufferListener) hold(text string) bool {
+// contains reports whether one of the buffers contains text.
+func (l *bufferListener) contains(text string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, buffer := range l.buffers {
@@ -65,7 +65,7 @@ func TestNoReplyIsLeftBehindByOldClients(t *testing.T) {
 		if _, err := io.WriteString(c, request("GET", "/"+strconv.Itoa(n), "")); err != nil {
 			t.Fatal(err)
 		}
-		if a := readAnswer(t, r, "GET"); len(a.body) != n {
+		if a := readTestResponse(t, r, "GET"); len(a.body) != n {
 			t.Fatalf("%d bytes of %d", len(a.body), n)
 		}
 	}
@@ -77,7 +77,7 @@ func TestNoReplyIsLeftBehindByOldClients(t *testing.T) {
 	for n := 400; n < 17_000; n += 97 {
 		get(old, fromOld, n)
 		get(now, fromNow, n+10)
-		if l.hold(strings.Repeat("x", 64)) {
+		if l.contains(strings.Repeat("x", 64)) {
 			t.Fatalf("an answer of %d bytes was left behind in clear", n+10)
 		}
 	}

@@ -10,15 +10,15 @@ import (
 
 // When the limits of a running server are lowered, work in progress continues and new work is refused.
 func TestLimitsChange(t *testing.T) {
-	f := start(t, &fakeService{})
+	f := startServer(t, &fakeService{})
 	c := f.dial()
 	r := bufio.NewReader(c)
-	ask := func() answer {
+	ask := func() testResponse {
 		t.Helper()
 		if _, err := io.WriteString(c, request("GET", sub, "")); err != nil {
 			t.Fatal(err)
 		}
-		return readAnswer(t, r, "GET")
+		return readTestResponse(t, r, "GET")
 	}
 	if a := ask(); a.status != 200 {
 		t.Fatalf("before: %d", a.status)
@@ -45,8 +45,8 @@ func TestLimitsChange(t *testing.T) {
 }
 
 // After DisableKeepAlives, every response closes its connection. New connections are still served.
-func TestFarewell(t *testing.T) {
-	f := start(t, &fakeService{})
+func TestDisableKeepAlives(t *testing.T) {
+	f := startServer(t, &fakeService{})
 	if a := f.raw(request("GET", "/livez", "")); a.close {
 		t.Fatal("closed before")
 	}
@@ -57,30 +57,30 @@ func TestFarewell(t *testing.T) {
 }
 
 // Idle or unauthenticated connections used to keep callers out for as long as they were held open.
-func TestStrangersGiveWayToCallers(t *testing.T) {
-	f := start(t, &fakeService{}, limits(func(l *Limits) { l.Connections = 2 }))
+func TestUnauthenticatedConnectionsYieldToCallers(t *testing.T) {
+	f := startServer(t, &fakeService{}, withLimits(func(l *Limits) { l.Connections = 2 }))
 	ask := func(c net.Conn, path string) {
 		t.Helper()
 		io.WriteString(c, request("GET", path, ""))
-		if a := readAnswer(t, bufio.NewReader(c), "GET"); a.status != 200 {
+		if a := readTestResponse(t, bufio.NewReader(c), "GET"); a.status != 200 {
 			t.Errorf("%s: %d", path, a.status)
 		}
 	}
 	known, stranger := f.dial(), f.dial()
 	ask(known, sub)
 	ask(stranger, "/livez")
-	until(t, "the stranger to be idle", func() bool {
+	waitFor(t, "the stranger to be idle", func() bool {
 		f.server.mu.Lock()
 		defer f.server.mu.Unlock()
 		return f.server.evictable() != nil
 	})
 	another := f.dial()
 	ask(another, sub)
-	if !closed(stranger) {
+	if !closedSilently(stranger) {
 		t.Error("the stranger is still there")
 	}
 	ask(known, sub)
-	if a := readAnswer(t, bufio.NewReader(f.dial()), "GET"); a.status != 503 {
+	if a := readTestResponse(t, bufio.NewReader(f.dial()), "GET"); a.status != 503 {
 		t.Errorf("one more beside two callers: %d", a.status)
 	}
 	if stats := f.server.Stats(); stats.Evicted != 1 || stats.Refused != 1 {
@@ -89,15 +89,15 @@ func TestStrangersGiveWayToCallers(t *testing.T) {
 }
 
 // A stalled handshake can be closed to make room for a caller.
-func TestAHandshakeGivesWayToCallers(t *testing.T) {
-	f := startTLS(t, &fakeService{}, limits(func(l *Limits) { l.Connections, l.Header = 1, time.Minute }))
+func TestStalledHandshakeYieldsToCallers(t *testing.T) {
+	f := startTLS(t, &fakeService{}, withLimits(func(l *Limits) { l.Connections, l.Header = 1, time.Minute }))
 	raw, err := net.Dial("tcp", f.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer raw.Close()
 	raw.Write([]byte{22, 3, 1})
-	until(t, "it to be heard", func() bool {
+	waitFor(t, "it to be heard", func() bool {
 		f.server.mu.Lock()
 		defer f.server.mu.Unlock()
 		for c := range f.server.conns {
@@ -112,11 +112,11 @@ func TestAHandshakeGivesWayToCallers(t *testing.T) {
 
 // A body that an unauthenticated client announced but never sent used to hold a request slot for five
 // seconds. A few hundred of those per second blocked all callers.
-func TestAStrangersBodyIsNotWaitedFor(t *testing.T) {
-	f := start(t, &fakeService{}, limits(func(l *Limits) { l.Requests, l.Stall = 1, time.Hour }))
+func TestUnauthenticatedBodyIsNotAwaited(t *testing.T) {
+	f := startServer(t, &fakeService{}, withLimits(func(l *Limits) { l.Requests, l.Stall = 1, time.Hour }))
 	c := f.dial()
 	io.WriteString(c, "POST /v1/resolve HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n")
-	if a := readAnswer(t, bufio.NewReader(c), "POST"); a.status != 401 || !a.close {
+	if a := readTestResponse(t, bufio.NewReader(c), "POST"); a.status != 401 || !a.close {
 		t.Errorf("%d, close %v", a.status, a.close)
 	}
 }

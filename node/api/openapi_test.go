@@ -14,12 +14,12 @@ func loadAPI(t *testing.T) *described.Document { return described.Load(t, "../..
 
 // conform checks an exchange against the description: the answer always, the
 // request only as far as fits is concerned.
-func conform(t *testing.T, doc *described.Document, method, path, body string, headers []string, a answer, fits bool) {
+func conform(t *testing.T, doc *described.Document, method, path, body string, headers []string, a testResponse, fits bool) {
 	t.Helper()
 	doc.Check(t, exchangeOf(method, path, body, headers, a), fits)
 }
 
-func exchangeOf(method, path, body string, headers []string, a answer) *described.Exchange {
+func exchangeOf(method, path, body string, headers []string, a testResponse) *described.Exchange {
 	e := &described.Exchange{Method: method, Target: path, Body: body, Header: http.Header{"Authorization": {"Bearer " + testToken}},
 		Status: a.status, AnswerHeader: a.header, Answer: a.body}
 	if body != "" {
@@ -72,8 +72,8 @@ func goodCalls() []goodCall {
 		{"POST", bySource + "/unblock", `{"issuer":"i","subject":"s"}`, nil, 200},
 		{"POST", "/v1/resolve", `{"ids":["` + testID + `","` + testID + `"],"fields":["name"],"form":"masked","purpose":"support"}`, nil, 200},
 		{"POST", "/v1/resolve", manyIDs(1000), []string{"Cloakroom-Purpose: support"}, 200},
-		{"POST", "/v1/resolve", partially(pageOf(quotedID, "null", "17", `"guest"`)), nil, 200},
-		{"POST", "/v1/resolve", partially(pageOf()), nil, 200},
+		{"POST", "/v1/resolve", withPartial(pageOf(quotedID, "null", "17", `"guest"`)), nil, 200},
+		{"POST", "/v1/resolve", withPartial(pageOf()), nil, 200},
 		{"POST", "/v1/browser-grants", `{"ids":["` + testID + `"],"fields":["name"],"origin":"https://shop.example","ttl":"1m"}`, nil, 200},
 		{"POST", "/v1/browser-grants", `{"fields":["name"],"origin":"https://shop.example","write":true}`, nil, 200},
 		{"POST", "/v1/search", `{"field":"name","equals":"Ada"}`, nil, 200},
@@ -102,7 +102,7 @@ func goodCalls() []goodCall {
 func TestOpenAPI(t *testing.T) {
 	doc := loadAPI(t)
 	service := &fakeService{receipt: []byte(fakeReceipt), values: map[string]string{"name": "Ada"}}
-	f := start(t, service)
+	f := startServer(t, service)
 	called := make(map[string]bool)
 	for _, c := range goodCalls() {
 		a := f.do(c.method, c.path, c.body, c.headers...)
@@ -138,7 +138,7 @@ func TestOpenAPI(t *testing.T) {
 // cannot check all the requests, because JSON Schema does not see duplicate members.
 func TestOpenAPIOfRefusals(t *testing.T) {
 	doc := loadAPI(t)
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	for _, c := range append(bodyCases(), headerCases()...) {
 		if c.status == 404 || c.status == 405 || c.body == "" && c.method == "POST" {
 			continue
@@ -152,7 +152,7 @@ func TestOpenAPIOfRefusals(t *testing.T) {
 // server refuses, where JSON Schema can tell.
 func TestOpenAPIRefusesToo(t *testing.T) {
 	doc := loadAPI(t)
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	can := []string{"a malformed id", "an empty id", "the nil id", "a braced id", "an urn", "a version 1 id", "a version 7 id", "a foreign variant",
 		"1001 ids", "0 ids", "no ids", "no fields", "empty fields", "an unknown member", "a field twice", "an empty field name", "a long field name",
 		"ids of the wrong type", "a bad ttl", "an empty ttl", "a bad ttl of a field", "an id in a deposit", "an empty domain", "10001 subjects", "0 subjects",
@@ -190,7 +190,7 @@ func TestOpenAPIKnowsTheProblems(t *testing.T) {
 // TestOpenAPIKnowsTheResources checks that what is routed is described.
 func TestOpenAPIKnowsTheResources(t *testing.T) {
 	doc := loadAPI(t)
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	for path, item := range doc.Paths.Map() {
 		methods := []string{"OPTIONS"} // the introduction describes this and HEAD for all paths
 		if item.Get != nil && item.Head == nil {

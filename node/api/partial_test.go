@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// partially adds "partial":true as the last member of a resolve.
-func partially(body string) string { return strings.TrimSuffix(body, "}") + `,"partial":true}` }
+// withPartial adds "partial":true as the last member of a resolve.
+func withPartial(body string) string { return strings.TrimSuffix(body, "}") + `,"partial":true}` }
 
 func pageOf(entries ...string) string {
 	return `{"ids":[` + strings.Join(entries, ",") + `],"fields":["name"]}`
@@ -16,8 +16,8 @@ func pageOf(entries ...string) string {
 
 const quotedID = `"` + testID + `"`
 
-func TestAnOddIDLeavesTheOtherNames(t *testing.T) {
-	doc, f := loadAPI(t), start(t, &fakeService{values: map[string]string{"name": "Ada"}})
+func TestPartialResolveSkipsMalformedIDs(t *testing.T) {
+	doc, f := loadAPI(t), startServer(t, &fakeService{values: map[string]string{"name": "Ada"}})
 	for entry, reason := range map[string]string{
 		`"` + marker + `"`: "malformed-id", `""`: "malformed-id", `"{` + testID + `}"`: "malformed-id", `"\n` + marker + `"`: "malformed-id",
 		`"00000000-0000-0000-0000-000000000000"`: "malformed-id", `"0b5d8a3e-8c3f-7a1e-9d7a-0f6f3c1b2a4d"`: "not-random-id",
@@ -25,7 +25,7 @@ func TestAnOddIDLeavesTheOtherNames(t *testing.T) {
 	} {
 		page := pageOf(quotedID, quotedID, entry)
 		want := `{"subjects":{` + quotedID + `:{"name":"Ada"}},"missing":[],"invalid":[{"position":2,"reason":"` + reason + `"}]}`
-		for _, body := range []string{partially(page), `{"partial":true,` + page[1:]} {
+		for _, body := range []string{withPartial(page), `{"partial":true,` + page[1:]} {
 			a := f.do("POST", "/v1/resolve", body)
 			if a.body != want {
 				t.Errorf("%s: got %s", body, a.body)
@@ -39,10 +39,10 @@ func TestAnOddIDLeavesTheOtherNames(t *testing.T) {
 			}
 		}
 	}
-	if a := f.do("POST", "/v1/resolve", partially(pageOf())); a.body != `{"subjects":{},"missing":[],"invalid":[]}` {
+	if a := f.do("POST", "/v1/resolve", withPartial(pageOf())); a.body != `{"subjects":{},"missing":[],"invalid":[]}` {
 		t.Errorf("an empty page: %s", a.body)
 	}
-	for _, body := range []string{`{"partial":1,` + okIDs[1:], `{"partial":true,"fields":["name"]}`, partially(pageOf("nil"))} {
+	for _, body := range []string{`{"partial":1,` + okIDs[1:], `{"partial":true,"fields":["name"]}`, withPartial(pageOf("nil"))} {
 		checkProblem(t, f.do("POST", "/v1/resolve", body), 400, "malformed")
 	}
 }
@@ -58,26 +58,26 @@ func TestIDsAreNamedAsAsked(t *testing.T) {
 		`{"subjects":{},"missing":[` + list + `]`:                                                         {missing: true},
 		`{"subjects":{},"missing":[],"unavailable":[` + list + `]`:                                        {lost: true},
 	} {
-		f := start(t, service)
-		if a := f.do("POST", "/v1/resolve", partially(page)); a.body != want+`,"invalid":[]}` || len(service.query.IDs) != 1 {
+		f := startServer(t, service)
+		if a := f.do("POST", "/v1/resolve", withPartial(page)); a.body != want+`,"invalid":[]}` || len(service.query.IDs) != 1 {
 			t.Errorf("got %s", strings.ReplaceAll(a.body, long, "…"))
 		}
 		if a := f.do("POST", "/v1/resolve", page); strings.Contains(a.body, upper) || strings.Contains(a.body, "invalid") {
 			t.Errorf("without partial: %.200s", a.body)
 		}
 	}
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	const letters = `"aaaaaaaa-aaaa-4aaa-aaaa-aaaaaaaaaaaa"`
 	for i := range letters {
 		id := letters[:i] + strings.ToUpper(letters[i:i+1]) + letters[i+1:]
-		if a := f.do("POST", "/v1/resolve", partially(pageOf("0", quotedID, id))); !strings.Contains(a.body, quotedID+":{},"+id+":{}}") {
+		if a := f.do("POST", "/v1/resolve", withPartial(pageOf("0", quotedID, id))); !strings.Contains(a.body, quotedID+":{},"+id+":{}}") {
 			t.Errorf("%s: got %s", id, a.body)
 		}
 	}
 }
 
 func TestOnlyDistinctIDsCountTowardsTheLimit(t *testing.T) {
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	var entries []string
 	for _, id := range randomIDs(1000) {
 		text := `"` + id.String() + `"`
@@ -87,18 +87,18 @@ func TestOnlyDistinctIDsCountTowardsTheLimit(t *testing.T) {
 		Subjects map[string]any
 		Invalid  []any
 	}
-	a := f.do("POST", "/v1/resolve", partially(pageOf(entries...)))
+	a := f.do("POST", "/v1/resolve", withPartial(pageOf(entries...)))
 	if err := json.Unmarshal([]byte(a.body), &got); err != nil || len(got.Subjects) != 1000 || len(got.Invalid) != 1000 {
 		t.Errorf("got %d, %d subjects, %d invalid, %v", a.status, len(got.Subjects), len(got.Invalid), err)
 	}
-	for _, body := range []string{partially(manyIDs(1001)), pageOf(slices.Repeat([]string{quotedID}, 1001)...),
-		partially(pageOf(slices.Repeat([]string{"0"}, MaxResolveEntries+1)...))} {
+	for _, body := range []string{withPartial(manyIDs(1001)), pageOf(slices.Repeat([]string{quotedID}, 1001)...),
+		withPartial(pageOf(slices.Repeat([]string{"0"}, MaxResolveEntries+1)...))} {
 		checkProblem(t, f.do("POST", "/v1/resolve", body), 413, "too-large")
 	}
 }
 
 func TestAPartialResolveAllocatesNothing(t *testing.T) {
-	body := []byte(partially(pageOf(quotedID, "null", `"guest"`, strings.ToUpper(quotedID))))
+	body := []byte(withPartial(pageOf(quotedID, "null", `"guest"`, strings.ToUpper(quotedID))))
 	d, r := testDecoder(), new(ResolveReply)
 	room := make([]byte, 0, 4<<10)
 	if n := testing.AllocsPerRun(100, func() {

@@ -29,7 +29,7 @@ type problemBody struct {
 
 // checkProblem checks that a is a problem of this status and name, and that it
 // repeats nothing of what was sent.
-func checkProblem(t *testing.T, a answer, status int, name string) problemBody {
+func checkProblem(t *testing.T, a testResponse, status int, name string) problemBody {
 	t.Helper()
 	var p problemBody
 	if err := json.Unmarshal([]byte(a.body), &p); err != nil {
@@ -274,7 +274,7 @@ func chunked(body string, size int) string {
 // back, nothing of the request does, and the service is not asked.
 func TestRefused(t *testing.T) {
 	service := new(fakeService)
-	f := start(t, service)
+	f := startServer(t, service)
 	for _, c := range append(bodyCases(), headerCases()...) {
 		t.Run(c.what, func(t *testing.T) {
 			headers := c.headers
@@ -303,7 +303,7 @@ func TestRefused(t *testing.T) {
 // TestServiceErrors maps every sentinel error to its problem.
 func TestServiceErrors(t *testing.T) {
 	service := new(fakeService)
-	f := start(t, service)
+	f := startServer(t, service)
 	for _, p := range problem.Data.Kinds() {
 		service.err = fmt.Errorf("resolve: %w", p.Err)
 		a := f.do("POST", "/v1/resolve", okIDs)
@@ -350,7 +350,7 @@ func TestEverySentinelHasAProblem(t *testing.T) {
 func TestFaultsAreNamed(t *testing.T) {
 	service := &fakeService{err: fmt.Errorf("deposit: %w", cloakroom.Faults{
 		{Item: 3, Field: "email", Reason: "not an e-mail address"}, {Item: -1, Reason: "unknown field"}})}
-	f := start(t, service)
+	f := startServer(t, service)
 	p := checkProblem(t, f.do("POST", "/v1/subjects/batch", `{"subjects":[{"fields":{"email":"`+marker+`"}}]}`), 422, "schema")
 	if len(p.Faults) != 2 || *p.Faults[0].Item != 3 || p.Faults[0].Field != "email" || p.Faults[1].Item != nil {
 		t.Errorf("faults %+v", p.Faults)
@@ -359,7 +359,7 @@ func TestFaultsAreNamed(t *testing.T) {
 
 func TestPanicIsInternal(t *testing.T) {
 	service := &fakeService{panicNow: true}
-	f := start(t, service)
+	f := startServer(t, service)
 	a := f.do("POST", "/v1/resolve", okIDs)
 	checkProblem(t, a, 500, "internal")
 	if !a.close || strings.Contains(f.log.String(), marker) {

@@ -14,7 +14,7 @@ import (
 // TestRequestReachesService checks that everything a request carries arrives.
 func TestRequestReachesService(t *testing.T) {
 	service := new(fakeService)
-	f := start(t, service)
+	f := startServer(t, service)
 	const body = `{"fields":{"na\u006de":"Ada \ud83d\ude00 \"L\"\n","address":{"a" : [1]},"n":-1.5,"yes":true},"domain":"hr","ttl":"1h30m"}`
 	a := f.do("POST", "/v1/subjects", body, "Idempotency-Key: key-1", "Cloakroom-Purpose: support",
 		"Cloakroom-Consistency: linearizable", "Cloakroom-Index: opaque",
@@ -46,11 +46,11 @@ func TestRequestReachesService(t *testing.T) {
 	}
 }
 
-// TestRequestForgetsTheOneBefore sends a rich request and a plain one on the
+// TestRequestKeepsNothingOfThePreviousOne sends a rich request and a plain one on the
 // same server: nothing of the first may show in the second.
-func TestRequestForgetsTheOneBefore(t *testing.T) {
+func TestRequestKeepsNothingOfThePreviousOne(t *testing.T) {
 	service := new(fakeService)
-	f := start(t, service)
+	f := startServer(t, service)
 	for range 20 {
 		f.do("PUT", sub, `{"fields":{"a":"x","b":"y"},"domain":"hr","ttl":{"a":"1h"}}`, "Idempotency-Key: k", `If-Match: "fe01020304050607"`,
 			"Cloakroom-Purpose: p", "Cloakroom-Consistency: linearizable", "Cloakroom-Index: i", "traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
@@ -89,7 +89,7 @@ func TestTraceparentIsStrict(t *testing.T) {
 
 // TestBatchResults checks the order and the two forms of results.
 func TestBatchResults(t *testing.T) {
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	a := f.do("POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+testID+`","fields":{}},{"id":"`+testID+`","fields":{}}]}`)
 	want := `{"results":[{"id":"` + testID + `","version":"fe01020304050607"},{"id":"` + testID +
 		`","problem":{"type":"/problems/memory-full","title":"record memory is full","status":503}}]}`
@@ -196,7 +196,7 @@ func TestDeadline(t *testing.T) {
 // A read times out sooner than a write, because nobody waits long for a page.
 func TestReadsHaveLessTime(t *testing.T) {
 	service := new(fakeService)
-	f := start(t, service, limits(func(l *Limits) { l.Request, l.Read = time.Hour, time.Minute }))
+	f := startServer(t, service, withLimits(func(l *Limits) { l.Request, l.Read = time.Hour, time.Minute }))
 	f.do("POST", "/v1/resolve", okIDs)
 	if service.left > time.Minute || service.left < 50*time.Second {
 		t.Errorf("a read had %v", service.left)
@@ -209,7 +209,7 @@ func TestReadsHaveLessTime(t *testing.T) {
 
 // TestNoMemoryIsOverloaded takes all guarded memory away.
 func TestNoMemoryIsOverloaded(t *testing.T) {
-	f := start(t, new(fakeService), limits(func(l *Limits) { l.Request = 20 * time.Millisecond }))
+	f := startServer(t, new(fakeService), withLimits(func(l *Limits) { l.Request = 20 * time.Millisecond }))
 	pool := testPool(t)
 	var taken []interface{ Release() }
 	for size := pool.MaxBuffer(); size >= 4<<10; {
@@ -228,7 +228,7 @@ func TestNoMemoryIsOverloaded(t *testing.T) {
 	}
 	checkProblem(t, a, 503, "overloaded")
 	// On a busy machine 20 ms are short.
-	until(t, "an answer with memory again", func() bool { return f.do("POST", "/v1/resolve", okIDs).status == 200 })
+	waitFor(t, "an answer with memory again", func() bool { return f.do("POST", "/v1/resolve", okIDs).status == 200 })
 }
 
 func TestNewReportsAllFaults(t *testing.T) {
@@ -245,7 +245,7 @@ func TestNewReportsAllFaults(t *testing.T) {
 
 func TestFixedAnswers(t *testing.T) {
 	service := new(fakeService)
-	f := start(t, service, fixedBytes(6700))
+	f := startServer(t, service, fixedBytes(6700))
 	for _, text := range []string{request("POST", "/v1/resolve", "{not json", "Authorization:"), request("GET", sub, "")} {
 		if a := f.raw(text); a.status != 200 || a.body != strings.Repeat("x", 6700) || service.calls != 0 {
 			t.Errorf("got %d, %d bytes, %d calls", a.status, len(a.body), service.calls)
@@ -257,7 +257,7 @@ func TestFixedAnswers(t *testing.T) {
 // the schema can refuse.
 func TestTimesToLive(t *testing.T) {
 	service := new(fakeService)
-	f := start(t, service)
+	f := startServer(t, service)
 	for text, want := range map[string]time.Duration{
 		"1s": time.Second, "8760h": 8760 * time.Hour, "1h1m1s": time.Hour + time.Minute + time.Second, "876000h": MaxTTL,
 		"0s": 0, "-1h": -time.Hour, "-0h": 0, "876001h": MaxTTL + time.Second, "9999999999h9999999999m9999999999s": MaxTTL + time.Second,

@@ -43,7 +43,7 @@ func (f *fakeService) TieBatch(_ context.Context, req *Request, batch *Check) ([
 }
 
 func TestMalformedCheck(t *testing.T) {
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	for i, body := range []string{`{}`, `{"subjects":[{}]}`, `{"subjects":[{"subject":"s"}]}`, `{"subjects":[{"id":"17"}]}`,
 		`{"issuer":"i","subjects":[{"subject":"s","fields":{}}]}`} {
 		if a := f.do("POST", "/v1/subjects/check", body); a.status != 400 {
@@ -53,7 +53,7 @@ func TestMalformedCheck(t *testing.T) {
 }
 
 func TestMalformedCallsAboutRights(t *testing.T) {
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	many := `{"objections":{"p":true`
 	for i := range maxFlagChanges {
 		many += fmt.Sprintf(`,"p%d":true`, i)

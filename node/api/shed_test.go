@@ -10,7 +10,7 @@ import (
 
 func TestABusyNodeAnswersProbesAndScrapes(t *testing.T) {
 	refused := make(chan string, 8)
-	f := start(t, new(fakeService), func(cfg *Config) {
+	f := startServer(t, new(fakeService), func(cfg *Config) {
 		cfg.Limits.Requests = 1
 		cfg.Observe = func(call string, status int, _ time.Duration) {
 			if status == 503 {
@@ -26,7 +26,7 @@ func TestABusyNodeAnswersProbesAndScrapes(t *testing.T) {
 		}
 	}
 	checkProblem(t, f.do("POST", "/v1/resolve", okIDs), 503, "overloaded")
-	until(t, "the shed request to be observed", func() bool { return len(refused) > 0 })
+	waitFor(t, "the shed request to be observed", func() bool { return len(refused) > 0 })
 	if call := <-refused; call != "resolve" {
 		t.Errorf("observed %q, want resolve", call)
 	}
@@ -53,7 +53,7 @@ func (fullQueues) DepositBatch(_ context.Context, _ *Request, _ []Deposit, resul
 }
 
 func TestEachWayOfSheddingIsCountedOnce(t *testing.T) {
-	f := start(t, &fakeService{err: cloakroom.ErrOverloaded}, func(cfg *Config) {
+	f := startServer(t, &fakeService{err: cloakroom.ErrOverloaded}, func(cfg *Config) {
 		cfg.Service, cfg.Limits.Streams, cfg.Limits.StreamsEach = fullQueues{cfg.Service}, 2, 1
 	})
 	checkProblem(t, f.do("POST", "/v1/resolve", okIDs), 503, "overloaded")

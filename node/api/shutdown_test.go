@@ -18,18 +18,18 @@ import (
 // The server stops while callers are at every stage of their first request: in the kernel's backlog,
 // accepted but silent, or half sent. Each gets one last response. A later caller is refused, and can
 // go to another node at once.
-func TestStopLosesWhoWasLetIn(t *testing.T) {
+func TestStopAnswersAcceptedConnections(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("connections that were not accepted are reset on this system")
 	}
-	door := new(slowListener)
-	patient := limits(func(l *Limits) { l.First, l.Header = time.Minute, time.Minute }) // this machine may stand still
+	listener := new(slowListener)
+	patient := withLimits(func(l *Limits) { l.First, l.Header = time.Minute, time.Minute }) // this machine may stand still
 	for _, way := range []struct {
 		name  string
-		start func(testing.TB, *fakeService, ...func(*Config)) *front
-	}{{"plain", start}, {"TLS", startTLS}} {
+		start func(testing.TB, *fakeService, ...func(*Config)) *testServer
+	}{{"plain", startServer}, {"TLS", startTLS}} {
 		t.Run(way.name, func(t *testing.T) {
-			testStop(t, way.start(t, &fakeService{fast: true}, patient, door.replace), &door.hold)
+			testStop(t, way.start(t, &fakeService{fast: true}, patient, listener.replace), &listener.hold)
 		})
 	}
 }
@@ -52,15 +52,15 @@ func (l *slowListener) Accept() (net.Conn, error) {
 	return c, err
 }
 
-func testStop(t *testing.T, f *front, accepting *sync.Mutex) {
+func testStop(t *testing.T, f *testServer, accepting *sync.Mutex) {
 	ask := request("GET", sub, "")
 	idle, quiet, halfway := f.dial(), f.dial(), f.dial()
 	io.WriteString(idle, ask)
-	if a := readAnswer(t, bufio.NewReader(idle), "GET"); a.status != 200 || a.close {
+	if a := readTestResponse(t, bufio.NewReader(idle), "GET"); a.status != 200 || a.close {
 		t.Fatalf("before: %d, close %v", a.status, a.close)
 	}
 	io.WriteString(halfway, ask[:20])
-	until(t, "three connections", func() bool { return f.server.Stats().Connections == 3 })
+	waitFor(t, "three connections", func() bool { return f.server.Stats().Connections == 3 })
 
 	accepting.Lock()
 	release := sync.OnceFunc(accepting.Unlock)
@@ -68,7 +68,7 @@ func testStop(t *testing.T, f *front, accepting *sync.Mutex) {
 	callers := map[string]net.Conn{"first in the queue": f.dial(), "second": f.dial(), "third": f.dial()}
 	ended := make(chan error, 1)
 	go func() { ended <- f.server.Close(context.Background()) }()
-	until(t, "new callers to be refused", func() bool {
+	waitFor(t, "new callers to be refused", func() bool {
 		c, err := net.Dial("tcp", f.addr)
 		if err == nil {
 			c.Close()
@@ -84,11 +84,11 @@ func testStop(t *testing.T, f *front, accepting *sync.Mutex) {
 	}
 	callers["halfway"] = halfway
 	for who, c := range callers {
-		if a := readAnswer(t, bufio.NewReader(c), "GET"); a.status != 200 || !a.close {
+		if a := readTestResponse(t, bufio.NewReader(c), "GET"); a.status != 200 || !a.close {
 			t.Errorf("%s: %d, close %v", who, a.status, a.close)
 		}
 	}
-	if !closed(idle) {
+	if !closedSilently(idle) {
 		t.Error("a connection without a request is still open")
 	}
 	if err := <-ended; err != nil {
@@ -96,14 +96,14 @@ func testStop(t *testing.T, f *front, accepting *sync.Mutex) {
 	}
 }
 
-// halting writes the first half of its input, and holds back the rest.
-type halting struct {
+// splitWriteConn writes the first half of its input, and holds back the rest.
+type splitWriteConn struct {
 	net.Conn
 	on   bool
 	rest []byte
 }
 
-func (h *halting) Write(p []byte) (int, error) {
+func (h *splitWriteConn) Write(p []byte) (int, error) {
 	if !h.on {
 		return h.Conn.Write(p)
 	}
@@ -116,18 +116,18 @@ func (h *halting) Write(p []byte) (int, error) {
 // Half a TLS record yields no bytes of a request, so a stopping server used to treat the connection as
 // idle.
 func TestAStopWaitsForTheRestOfARecord(t *testing.T) {
-	f := startTLS(t, new(fakeService), limits(func(l *Limits) { l.Header = time.Minute }))
-	asks := func(c net.Conn) answer {
+	f := startTLS(t, new(fakeService), withLimits(func(l *Limits) { l.Header = time.Minute }))
+	asks := func(c net.Conn) testResponse {
 		t.Helper()
-		return readAnswer(t, bufio.NewReader(c), "GET")
+		return readTestResponse(t, bufio.NewReader(c), "GET")
 	}
 	raw, err := net.Dial("tcp", f.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer raw.Close()
-	raw.SetDeadline(time.Now().Add(patience))
-	way, idle := &halting{Conn: raw}, f.dial()
+	raw.SetDeadline(time.Now().Add(waitTimeout))
+	way, idle := &splitWriteConn{Conn: raw}, f.dial()
 	c := tls.Client(way, f.client)
 	ask := request("GET", sub, "")
 	for _, c := range []net.Conn{c, idle} {
@@ -140,7 +140,7 @@ func TestAStopWaitsForTheRestOfARecord(t *testing.T) {
 	io.WriteString(c, ask)
 	ended := make(chan error, 1)
 	go func() { ended <- f.server.Close(context.Background()) }()
-	if !closed(idle) {
+	if !closedSilently(idle) {
 		t.Error("a connection without a request is still open")
 	}
 	raw.Write(way.rest)
@@ -155,14 +155,14 @@ func TestAStopWaitsForTheRestOfARecord(t *testing.T) {
 // The header timeout runs from the first byte, also during a shutdown. A client that sent only one
 // byte used to delay the shutdown for as long as it liked.
 func TestAStopIsNotHeldUpByOneByte(t *testing.T) {
-	f := start(t, new(fakeService), limits(func(l *Limits) { l.Header = 50 * time.Millisecond }))
+	f := startServer(t, new(fakeService), withLimits(func(l *Limits) { l.Header = 50 * time.Millisecond }))
 	c := f.dial()
 	io.WriteString(c, request("GET", sub, ""))
-	if a := readAnswer(t, bufio.NewReader(c), "GET"); a.status != 200 {
+	if a := readTestResponse(t, bufio.NewReader(c), "GET"); a.status != 200 {
 		t.Fatalf("before: %d", a.status)
 	}
 	io.WriteString(c, "G")
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err := errors.Join(f.server.Close(ctx), ctx.Err()); err != nil {
 		t.Error(err)

@@ -32,7 +32,7 @@ func sourceCases() []refusalCase {
 // meant, in any place of the body, unescaped, up to their limits.
 func TestUpsertReadsItsSource(t *testing.T) {
 	service := new(fakeService)
-	f := start(t, service)
+	f := startServer(t, service)
 	long := strings.Repeat("i", 255)
 	for _, c := range []struct{ body, issuer, subject string }{
 		{`{"issuer":"https://login.example.org","subject":"248289761001","fields":{"name":"Ada"}}`, "https://login.example.org", "248289761001"},

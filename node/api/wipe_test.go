@@ -18,7 +18,7 @@ import (
 // residue looks for the marker in the read buffers of net/http and crypto/tls, on all connections of
 // f. The server must have stopped, so that nothing writes to them. The slices keep the memory from
 // being reused.
-func residue(f *front) int {
+func residue(f *testServer) int {
 	f.stop()
 	found := 0
 	f.mu.Lock()
@@ -40,97 +40,97 @@ func input(c *conn) []byte {
 
 // deposits are ways to send a value to a server, most of which fail. Each reads the server's response
 // until it is safe to stop.
-var deposits = map[string]func(f *front, c net.Conn){
-	"a good deposit, kept": func(f *front, c net.Conn) {
+var deposits = map[string]func(f *testServer, c net.Conn){
+	"a good deposit, kept": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody))
-		readAnswer(f.t, bufio.NewReader(c), "POST")
+		readTestResponse(f.t, bufio.NewReader(c), "POST")
 	},
-	"a good deposit, closed": func(f *front, c net.Conn) {
+	"a good deposit, closed": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody, "Connection: close"))
 		io.Copy(io.Discard, c)
 	},
-	"HTTP/1.0": func(f *front, c net.Conn) {
+	"HTTP/1.0": func(f *testServer, c net.Conn) {
 		io.WriteString(c, strings.Replace(request("POST", "/v1/subjects", depositBody), "HTTP/1.1", "HTTP/1.0", 1))
 		io.Copy(io.Discard, c)
 	},
-	"chunked": func(f *front, c net.Conn) {
+	"chunked": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/subjects", chunked(depositBody, 100), "Transfer-Encoding: chunked", "Connection: close"))
 		io.Copy(io.Discard, c)
 	},
-	"no token": func(f *front, c net.Conn) {
+	"no token": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody, "Authorization:", "Connection: close"))
 		io.Copy(io.Discard, c)
 	},
-	"no token, kept": func(f *front, c net.Conn) {
+	"no token, kept": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody, "Authorization:"))
-		readAnswer(f.t, bufio.NewReader(c), "POST")
+		readTestResponse(f.t, bufio.NewReader(c), "POST")
 	},
-	"malformed": func(f *front, c net.Conn) {
+	"malformed": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody+"x", "Connection: close"))
 		io.Copy(io.Discard, c)
 	},
-	"half a body": func(f *front, c net.Conn) {
+	"half a body": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody, "Content-Length: 100000"))
 		closeWrite(c)
 		io.Copy(io.Discard, c)
 	},
-	"a stalled body": func(f *front, c net.Conn) {
+	"a stalled body": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody, "Content-Length: 100000"))
 		io.Copy(io.Discard, c)
 	},
-	"a stalled body without token": func(f *front, c net.Conn) {
+	"a stalled body without token": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody, "Content-Length: 100000", "Authorization:"))
 		io.Copy(io.Discard, c)
 	},
-	"a body over the limit": func(f *front, c net.Conn) {
+	"a body over the limit": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody, "Content-Length: 100000000"))
 		io.Copy(io.Discard, c)
 	},
-	"a malformed header before it": func(f *front, c net.Conn) {
+	"a malformed header before it": func(f *testServer, c net.Conn) {
 		io.WriteString(c, "POST /v1/subjects HTTP/1.1\r\nHost: x\r\nbroken\r\n\r\n"+depositBody)
 		io.Copy(io.Discard, c)
 	},
-	"an unknown expectation": func(f *front, c net.Conn) {
+	"an unknown expectation": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody, "Expect: "+"miracles"))
 		io.Copy(io.Discard, c)
 	},
-	"a header that never ends": func(f *front, c net.Conn) {
+	"a header that never ends": func(f *testServer, c net.Conn) {
 		io.WriteString(c, "POST /v1/subjects HTTP/1.1\r\nHost: x\r\nX: "+depositBody)
 		io.Copy(io.Discard, c)
 	},
-	"two pipelined, the second cut off": func(f *front, c net.Conn) {
+	"two pipelined, the second cut off": func(f *testServer, c net.Conn) {
 		one := request("POST", "/v1/subjects", depositBody)
 		io.WriteString(c, one+one[:len(one)-10])
 		closeWrite(c)
 		io.Copy(io.Discard, c)
 	},
-	"the client goes away": func(f *front, c net.Conn) {
+	"the client goes away": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody))
 		c.Close()
-		until(f.t, "the connection to be served and closed", func() bool {
+		waitFor(f.t, "the connection to be served and closed", func() bool {
 			now := f.server.Stats()
 			return now.Requests > 0 && now.Connections == 0 // before it is accepted there is none either
 		})
 	},
-	"behind a direct read": func(f *front, c net.Conn) {
+	"behind a direct read": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("GET", sub, "")+request("POST", "/v1/subjects", depositBody, "Connection: close"))
 		io.Copy(io.Discard, c)
 	},
-	"behind a direct read that panics": func(f *front, c net.Conn) {
+	"behind a direct read that panics": func(f *testServer, c net.Conn) {
 		f.service.panicNow = true
 		io.WriteString(c, request("GET", sub, "")+request("POST", "/v1/subjects", depositBody))
 		io.Copy(io.Discard, c)
 	},
-	"as a direct read without token": func(f *front, c net.Conn) {
+	"as a direct read without token": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/resolve", depositBody, "Authorization:"))
-		readAnswer(f.t, bufio.NewReader(c), "POST")
+		readTestResponse(f.t, bufio.NewReader(c), "POST")
 	},
-	"as half a direct read": func(f *front, c net.Conn) {
+	"as half a direct read": func(f *testServer, c net.Conn) {
 		io.WriteString(c, request("POST", "/v1/resolve", depositBody, "Content-Length: 100000"))
 		closeWrite(c)
 		io.Copy(io.Discard, c)
 	},
-	"a panic": func(f *front, c net.Conn) {
+	"a panic": func(f *testServer, c net.Conn) {
 		f.service.panicNow = true
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody))
 		io.Copy(io.Discard, c)
@@ -156,8 +156,8 @@ func closeWrite(c net.Conn) {
 // them in the buffers of net/http and crypto/tls afterwards.
 func TestNoResidue(t *testing.T) {
 	for what, send := range deposits {
-		short := limits(func(l *Limits) {
-			l.Header, l.Stall = patience, patience
+		short := withLimits(func(l *Limits) {
+			l.Header, l.Stall = waitTimeout, waitTimeout
 			switch {
 			case strings.Contains(what, "never ends"):
 				l.Header = time.Second
@@ -167,11 +167,11 @@ func TestNoResidue(t *testing.T) {
 		})
 		for _, kind := range []string{"plain", "TLS"} {
 			t.Run(what+", "+kind, func(t *testing.T) {
-				f := (*front)(nil)
+				f := (*testServer)(nil)
 				if kind == "TLS" {
 					f = startTLS(t, new(fakeService), short)
 				} else {
-					f = start(t, new(fakeService), short)
+					f = startServer(t, new(fakeService), short)
 				}
 				send(f, f.dial())
 				if n := residue(f); n != 0 {

@@ -18,7 +18,7 @@ import (
 func record(t *testing.T, n int) (lines [][]byte, heads []audit.Head) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		f := &faulty{room: -1}
+		f := &faultyFile{free: -1}
 		log := open(t, f, audit.Config{Sync: audit.SyncEach})
 		for range n {
 			write(t, log, nil)
@@ -56,7 +56,7 @@ func TestAWholeLogIsProvenUpToItsLastHead(t *testing.T) {
 	}
 }
 
-func TestWhatIsDoneToALogIsFound(t *testing.T) {
+func TestTamperingIsDetected(t *testing.T) {
 	lines, heads := record(t, 9)
 	clone := func() [][]byte {
 		other := make([][]byte, len(lines))
@@ -161,12 +161,12 @@ func TestWhatNoHeadCoversIsNotProven(t *testing.T) {
 // looked like a forgery.
 func TestADiskThatIsFullByOneByteLeavesTheLogWhole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &faulty{room: -1}
+		f := &faultyFile{free: -1}
 		log := open(t, f, audit.Config{})
 		write(t, log, nil)
-		f.set(func(f *faulty) { f.room = len(f.bytes) - 1 }) // of the second line, which is as long
+		f.set(func(f *faultyFile) { f.free = len(f.bytes) - 1 }) // of the second line, which is as long
 		write(t, log, cloakroom.ErrAuditUnavailable)
-		f.set(func(f *faulty) { f.room = -1 })
+		f.set(func(f *faultyFile) { f.free = -1 })
 		write(t, log, nil)
 		closeLog(t, log)
 		if r := check(t, nil, f.bytes); r.Entries != 3 || len(r.Faults)+r.Torn != 0 {
@@ -190,13 +190,13 @@ func appendTo(path, text string) error {
 // reported missing for ever.
 func TestAHeadWaitsForTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &faulty{room: -1}
+		f := &faultyFile{free: -1}
 		log := open(t, f, audit.Config{})
 		write(t, log, nil)
 		if head, all := log.Head(); all || head != (audit.Head{}) {
 			t.Errorf("before the sync: head %d, all %v", head.Seq, all)
 		}
-		pass(time.Second)
+		advance(time.Second)
 		if head, all := log.Head(); !all || head.Seq != 1 {
 			t.Errorf("after it: head %d, all %v", head.Seq, all)
 		}
@@ -204,7 +204,7 @@ func TestAHeadWaitsForTheDisk(t *testing.T) {
 	})
 }
 
-func TestWhatIsNoLogIsRefused(t *testing.T) {
+func TestNonLogInputIsRefused(t *testing.T) {
 	c := audit.NewCheck(nil)
 	if err := c.Read(strings.NewReader(strings.Repeat("x", 2<<20))); err == nil {
 		t.Error("a line of 2 MiB was taken for an entry")

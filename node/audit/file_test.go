@@ -84,7 +84,7 @@ func TestNoLineGoesToAFileThatWasMovedAMomentAgo(t *testing.T) {
 	})
 }
 
-func TestFileThatWasMovedIsOpenedAnew(t *testing.T) { synctest.Test(t, syncReopensAMovedFile) }
+func TestMovedFileIsReopened(t *testing.T) { synctest.Test(t, syncReopensAMovedFile) }
 
 func syncReopensAMovedFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")

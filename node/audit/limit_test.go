@@ -11,9 +11,9 @@ import (
 
 // A caller that is refused a thousand times leaves eleven lines, and no refusal
 // is forgotten.
-func TestStrangersDoNotFillTheLog(t *testing.T) {
+func TestRefusalsDoNotFillTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		file := &faulty{room: -1}
+		file := &faultyFile{free: -1}
 		log, err := audit.New(audit.Config{File: file})
 		if err != nil {
 			t.Fatal(err)

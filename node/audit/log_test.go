@@ -17,18 +17,18 @@ import (
 	"cloakroom/node/audit"
 )
 
-// faulty is an in-memory file that can be full, fail or hang.
-type faulty struct {
+// faultyFile is an in-memory file that can be full, fail or hang.
+type faultyFile struct {
 	mu      sync.Mutex
 	bytes   []byte
-	room    int           // bytes that still fit; -1: any number
+	free    int           // bytes that still fit; -1: any number
 	syncErr error         // what Sync answers
 	hang    chan struct{} // Write and Sync wait for it to close; nil: they don't
 	syncs   int
 	closed  bool
 }
 
-func (f *faulty) wait() {
+func (f *faultyFile) wait() {
 	f.mu.Lock()
 	hang := f.hang
 	f.mu.Unlock()
@@ -37,24 +37,24 @@ func (f *faulty) wait() {
 	}
 }
 
-func (f *faulty) Write(p []byte) (int, error) {
+func (f *faultyFile) Write(p []byte) (int, error) {
 	f.wait()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.room >= 0 && len(p) > f.room {
-		n := f.room
+	if f.free >= 0 && len(p) > f.free {
+		n := f.free
 		f.bytes = append(f.bytes, p[:n]...)
-		f.room = 0
+		f.free = 0
 		return n, syscall.ENOSPC
 	}
-	if f.room >= 0 {
-		f.room -= len(p)
+	if f.free >= 0 {
+		f.free -= len(p)
 	}
 	f.bytes = append(f.bytes, p...)
 	return len(p), nil
 }
 
-func (f *faulty) Sync() error {
+func (f *faultyFile) Sync() error {
 	f.wait()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -62,33 +62,33 @@ func (f *faulty) Sync() error {
 	return f.syncErr
 }
 
-func (f *faulty) Close() error {
+func (f *faultyFile) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closed = true
 	return nil
 }
 
-func (f *faulty) set(change func(*faulty)) {
+func (f *faultyFile) set(change func(*faultyFile)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change(f)
 }
 
-func (f *faulty) synced() int {
+func (f *faultyFile) synced() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.syncs
 }
 
-// pass advances the synctest clock by d, and waits until all goroutines are idle.
-func pass(d time.Duration) {
+// advance advances the synctest clock by d, and waits until all goroutines are idle.
+func advance(d time.Duration) {
 	<-time.NewTimer(d).C
 	synctest.Wait()
 }
 
 // sequence returns the seq of each whole line, and how many lines are broken.
-func (f *faulty) sequence() (whole []int, broken int) {
+func (f *faultyFile) sequence() (whole []int, broken int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for line := range bytes.Lines(f.bytes) {
@@ -103,7 +103,7 @@ func (f *faulty) sequence() (whole []int, broken int) {
 }
 
 // open creates a Log on f. Unset fields of cfg get their defaults.
-func open(t *testing.T, f *faulty, cfg audit.Config) *audit.Log {
+func open(t *testing.T, f *faultyFile, cfg audit.Config) *audit.Log {
 	t.Helper()
 	cfg.File = f
 	log, err := audit.New(cfg)
@@ -130,7 +130,7 @@ func closeLog(t *testing.T, log *audit.Log) {
 
 func TestEveryLineIsInTheFileWhenWriteReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &faulty{room: -1}
+		f := &faultyFile{free: -1}
 		log := open(t, f, audit.Config{})
 		var group sync.WaitGroup
 		for range 16 {
@@ -161,13 +161,13 @@ func TestEveryLineIsInTheFileWhenWriteReturns(t *testing.T) {
 
 func TestLinesAreSyncedWithinASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &faulty{room: -1}
+		f := &faultyFile{free: -1}
 		log := open(t, f, audit.Config{})
 		write(t, log, nil)
 		if n := f.synced(); n != 0 {
 			t.Errorf("%d syncs right after the write", n)
 		}
-		pass(time.Second)
+		advance(time.Second)
 		if n := f.synced(); n == 0 || log.Stats().Unsynced != 0 {
 			t.Errorf("after a second: %d syncs, unsynced for %v", n, log.Stats().Unsynced)
 		}
@@ -177,7 +177,7 @@ func TestLinesAreSyncedWithinASecond(t *testing.T) {
 
 func TestSyncEachWaitsForTheSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &faulty{room: -1}
+		f := &faultyFile{free: -1}
 		log := open(t, f, audit.Config{Sync: audit.SyncEach})
 		for n := 1; n <= 3; n++ {
 			write(t, log, nil)
@@ -185,9 +185,9 @@ func TestSyncEachWaitsForTheSync(t *testing.T) {
 				t.Errorf("%d syncs after %d writes", got, n)
 			}
 		}
-		f.set(func(f *faulty) { f.syncErr = syscall.EIO })
+		f.set(func(f *faultyFile) { f.syncErr = syscall.EIO })
 		write(t, log, cloakroom.ErrAuditUnavailable)
-		f.set(func(f *faulty) { f.syncErr = nil })
+		f.set(func(f *faultyFile) { f.syncErr = nil })
 		write(t, log, nil)
 		closeLog(t, log)
 	})
@@ -195,12 +195,12 @@ func TestSyncEachWaitsForTheSync(t *testing.T) {
 
 func TestFullDiskDeniesUntilThereIsRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &faulty{room: 500} // one line and a part of the second
+		f := &faultyFile{free: 500} // one line and a part of the second
 		log := open(t, f, audit.Config{})
 		write(t, log, nil)
 		write(t, log, cloakroom.ErrAuditUnavailable)
 		write(t, log, cloakroom.ErrAuditUnavailable)
-		f.set(func(f *faulty) { f.room = -1 })
+		f.set(func(f *faultyFile) { f.free = -1 })
 		write(t, log, nil)
 		closeLog(t, log)
 		whole, broken := f.sequence()
@@ -215,23 +215,23 @@ func TestFullDiskDeniesUntilThereIsRoom(t *testing.T) {
 
 // Between two failing writes, the file is synced with nothing new in it. That used to be logged as a
 // recovery, twice a second.
-func TestAFullDiskIsToldOnce(t *testing.T) {
+func TestFullDiskIsLoggedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, said := &faulty{room: 0}, &strings.Builder{}
+		f, said := &faultyFile{free: 0}, &strings.Builder{}
 		log := open(t, f, audit.Config{Logger: slog.New(slog.NewTextHandler(said, nil))})
 		for range 5 {
 			write(t, log, cloakroom.ErrAuditUnavailable)
 			if !log.Denies() {
 				t.Error("it does not say that it denies")
 			}
-			pass(time.Second)
+			advance(time.Second)
 		}
-		pass(time.Minute)
+		advance(time.Minute)
 		if !log.Denies() {
 			t.Error("it forgets that the disk is full")
 		}
-		f.set(func(f *faulty) { f.room = -1 })
-		pass(10 * time.Second)
+		f.set(func(f *faultyFile) { f.free = -1 })
+		advance(10 * time.Second)
 		if log.Denies() || log.Trouble() != "" {
 			t.Error("without requests nobody would see that there is room again")
 		}
@@ -246,9 +246,9 @@ func TestAFullDiskIsToldOnce(t *testing.T) {
 	})
 }
 
-func TestFullDiskCountsWhenTold(t *testing.T) {
+func TestFullDiskCountsLostEntriesIfConfigured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &faulty{room: 0}
+		f := &faultyFile{free: 0}
 		log := open(t, f, audit.Config{OnFailure: audit.Count})
 		write(t, log, nil)
 		write(t, log, nil)
@@ -262,13 +262,13 @@ func TestFullDiskCountsWhenTold(t *testing.T) {
 
 func TestFailedSyncDeniesUntilOneSucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &faulty{room: -1, syncErr: syscall.EIO}
+		f := &faultyFile{free: -1, syncErr: syscall.EIO}
 		log := open(t, f, audit.Config{})
 		write(t, log, nil)
-		pass(time.Second)
+		advance(time.Second)
 		write(t, log, cloakroom.ErrAuditUnavailable)
-		f.set(func(f *faulty) { f.syncErr = nil })
-		pass(time.Second)
+		f.set(func(f *faultyFile) { f.syncErr = nil })
+		advance(time.Second)
 		write(t, log, nil)
 		if s := log.Stats(); s.SyncFailures == 0 || s.Denied != 1 {
 			t.Errorf("stats %+v", s)
@@ -280,7 +280,7 @@ func TestFailedSyncDeniesUntilOneSucceeds(t *testing.T) {
 func TestHangingWriteHoldsNoRequestForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
-		f := &faulty{room: -1, hang: release}
+		f := &faultyFile{free: -1, hang: release}
 		log := open(t, f, audit.Config{Deadline: time.Second})
 		start := time.Now()
 		write(t, log, cloakroom.ErrAuditUnavailable)
@@ -295,7 +295,7 @@ func TestHangingWriteHoldsNoRequestForEver(t *testing.T) {
 		if s := log.Stats(); s.Stalls != 1 || s.Denied != 2 {
 			t.Errorf("stats %+v", s)
 		}
-		f.set(func(f *faulty) { f.hang = nil })
+		f.set(func(f *faultyFile) { f.hang = nil })
 		close(release)
 		synctest.Wait()
 		write(t, log, nil)
@@ -303,10 +303,10 @@ func TestHangingWriteHoldsNoRequestForEver(t *testing.T) {
 	})
 }
 
-func TestRequestThatIsCalledOffStopsWaiting(t *testing.T) {
+func TestCanceledRequestStopsWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
-		f := &faulty{room: -1, hang: release}
+		f := &faultyFile{free: -1, hang: release}
 		log := open(t, f, audit.Config{})
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
@@ -315,7 +315,7 @@ func TestRequestThatIsCalledOffStopsWaiting(t *testing.T) {
 		if waited := time.Since(start); waited != 10*time.Millisecond || !errors.Is(err, cloakroom.ErrAuditUnavailable) {
 			t.Errorf("Write = %v after %v, want ErrAuditUnavailable after 10ms", err, waited)
 		}
-		f.set(func(f *faulty) { f.hang = nil })
+		f.set(func(f *faultyFile) { f.hang = nil })
 		close(release)
 		write(t, log, nil) // one who gave up early does not stop the others
 		closeLog(t, log)
@@ -325,17 +325,17 @@ func TestRequestThatIsCalledOffStopsWaiting(t *testing.T) {
 func TestHangingSyncIsNoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
-		f := &faulty{room: -1}
+		f := &faultyFile{free: -1}
 		log := open(t, f, audit.Config{Deadline: time.Second})
 		write(t, log, nil)
-		f.set(func(f *faulty) { f.hang = release })
-		pass(3 * time.Second)
+		f.set(func(f *faultyFile) { f.hang = release })
+		advance(3 * time.Second)
 		start := time.Now()
 		write(t, log, cloakroom.ErrAuditUnavailable)
 		if waited := time.Since(start); waited != 0 {
 			t.Errorf("waited %v, want 0", waited)
 		}
-		f.set(func(f *faulty) { f.hang = nil })
+		f.set(func(f *faultyFile) { f.hang = nil })
 		close(release)
 		synctest.Wait()
 		write(t, log, nil)
@@ -346,7 +346,7 @@ func TestHangingSyncIsNoticed(t *testing.T) {
 func TestCloseLeavesAHangingFileBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
-		log := open(t, &faulty{room: -1, hang: release}, audit.Config{})
+		log := open(t, &faultyFile{free: -1, hang: release}, audit.Config{})
 		if err := log.Close(); !errors.Is(err, cloakroom.ErrAuditUnavailable) {
 			t.Errorf("Close = %v, want ErrAuditUnavailable", err)
 		}
@@ -357,7 +357,7 @@ func TestCloseLeavesAHangingFileBehind(t *testing.T) {
 func TestPendingLinesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
-		f := &faulty{room: -1, hang: release}
+		f := &faultyFile{free: -1, hang: release}
 		log := open(t, f, audit.Config{MaxPending: 4096})
 		var group sync.WaitGroup
 		var mu sync.Mutex
@@ -376,7 +376,7 @@ func TestPendingLinesAreBounded(t *testing.T) {
 		if got := log.Stats().PendingBytes; got < 4096 || got > 4096+1024 {
 			t.Errorf("%d bytes pending, want 4096 and at most one line more", got)
 		}
-		f.set(func(f *faulty) { f.hang = nil })
+		f.set(func(f *faultyFile) { f.hang = nil })
 		close(release)
 		group.Wait()
 		whole, _ := f.sequence()
@@ -413,20 +413,20 @@ func TestOnFailureNames(t *testing.T) {
 func TestALineWhoseSyncFailedIsNeverTheDurableHead(t *testing.T) {
 	for mode, answer := range map[audit.SyncMode]error{audit.SyncWithin: nil, audit.SyncEach: cloakroom.ErrAuditUnavailable} {
 		synctest.Test(t, func(t *testing.T) {
-			f := &faulty{room: -1, syncErr: syscall.EIO}
+			f := &faultyFile{free: -1, syncErr: syscall.EIO}
 			log := open(t, f, audit.Config{Sync: mode})
 			defer closeLog(t, log)
 			write(t, log, answer)
-			pass(time.Second)
-			f.set(func(f *faulty) { f.syncErr, f.room = nil, 0 })
-			pass(time.Second)
+			advance(time.Second)
+			f.set(func(f *faultyFile) { f.syncErr, f.free = nil, 0 })
+			advance(time.Second)
 			write(t, log, cloakroom.ErrAuditUnavailable)
 			if head, all := log.Head(); head.Seq != 0 || all {
 				t.Errorf("mode %d: got entry %d as the head, want none", mode, head.Seq)
 			}
-			f.set(func(f *faulty) { f.room = -1 })
+			f.set(func(f *faultyFile) { f.free = -1 })
 			write(t, log, nil)
-			pass(time.Second)
+			advance(time.Second)
 			if head, all := log.Head(); head.Seq != 2 || !all {
 				t.Errorf("mode %d: got entry %d as the head, want 2", mode, head.Seq)
 			}
@@ -436,13 +436,13 @@ func TestALineWhoseSyncFailedIsNeverTheDurableHead(t *testing.T) {
 
 func TestEachRequestGetsTheWholeDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &faulty{room: -1}
+		f := &faultyFile{free: -1}
 		log := open(t, f, audit.Config{})
 		write(t, log, nil)
-		f.set(func(f *faulty) { f.hang = make(chan struct{}) })
+		f.set(func(f *faultyFile) { f.hang = make(chan struct{}) })
 		var group sync.WaitGroup
 		for range 3 {
-			pass(300 * time.Millisecond)
+			advance(300 * time.Millisecond)
 			group.Go(func() {
 				start := time.Now()
 				if write(t, log, cloakroom.ErrAuditUnavailable); time.Since(start) != 2*time.Second {

@@ -40,7 +40,7 @@ func ids(numbers ...int) []cloakroom.Pseudonym {
 	return list
 }
 
-func aRead() *audit.Entry {
+func sampleRead() *audit.Entry {
 	return &audit.Entry{Principal: "web", Address: "192.0.2.1", Action: "resolve", Fields: []string{"name"}, Asked: 1, Found: 1, Outcome: "ok"}
 }
 
@@ -60,7 +60,7 @@ func newReads(t testing.TB, cfg audit.Config) (*audit.Reads, *audit.Log) {
 
 func read(t *testing.T, reads *audit.Reads, want error, people ...int) {
 	t.Helper()
-	if err := reads.Record(aRead(), ids(people...)); !errors.Is(err, want) {
+	if err := reads.Record(sampleRead(), ids(people...)); !errors.Is(err, want) {
 		t.Fatalf("Record = %v, want %v", err, want)
 	}
 }
@@ -95,7 +95,7 @@ func TestAPersonIsNamedOnceAnHourForEachKindOfRead(t *testing.T) {
 		if got := log.Recent(nil); bytes.Count(got, []byte("\n")) != lines || bytes.Contains(got, []byte(`"times":2`)) != counting {
 			t.Errorf("counting %v: got\n%s", counting, got)
 		}
-		e := aRead()
+		e := sampleRead()
 		for i, change := range []func(){
 			func() {},
 			func() { e.Principal = "other" },
@@ -116,8 +116,8 @@ func TestAPersonIsNamedOnceAnHourForEachKindOfRead(t *testing.T) {
 }
 
 // pages records people, numbered from 0, for each of some addresses. It returns how many the log named.
-func pages(t *testing.T, reads *audit.Reads, f *faulty, addresses, people int) int {
-	before, e, page := len(f.bytes), aRead(), make([]int, min(people, 500))
+func pages(t *testing.T, reads *audit.Reads, f *faultyFile, addresses, people int) int {
+	before, e, page := len(f.bytes), sampleRead(), make([]int, min(people, 500))
 	for first := 0; first < people; first += len(page) {
 		for i := range page {
 			page[i] = first + i
@@ -138,7 +138,7 @@ func pages(t *testing.T, reads *audit.Reads, f *faulty, addresses, people int) i
 
 func TestManyCallersShareTheMemoryOfNamedPeople(t *testing.T) {
 	for _, test := range []struct{ addresses, people, bytes int }{{16, 5000, 256 << 10}, {5000, 2, 0}} {
-		f := &faulty{room: -1}
+		f := &faultyFile{free: -1}
 		reads, _ := newReads(t, audit.Config{File: f, Deadline: time.Hour, MaxNamedBytes: test.bytes, Now: func() time.Time { return time.Unix(1_800_000_000, 0) }})
 		for _, want := range []int{test.addresses * test.people, 0} {
 			if got := pages(t, reads, f, test.addresses, test.people); got != want {
@@ -149,7 +149,7 @@ func TestManyCallersShareTheMemoryOfNamedPeople(t *testing.T) {
 }
 
 func TestAFullMemoryMissesNoPerson(t *testing.T) {
-	f := &faulty{room: -1}
+	f := &faultyFile{free: -1}
 	reads, _ := newReads(t, audit.Config{File: f, Deadline: time.Hour, MaxNamedBytes: 1})
 	if got := pages(t, reads, f, 3, 10_000); got != 30_000 {
 		t.Errorf("the log named %d people, want 30000", got)
@@ -157,16 +157,16 @@ func TestAFullMemoryMissesNoPerson(t *testing.T) {
 }
 
 func TestAFullDiskLosesNoPerson(t *testing.T) {
-	f := &faulty{room: -1}
+	f := &faultyFile{free: -1}
 	reads, _ := newReads(t, audit.Config{File: f, CountRepeats: true, Deadline: time.Hour, Now: func() time.Time { return time.Unix(1_800_000_000, 0) }})
 	read(t, reads, nil, 1)
 	read(t, reads, nil, 1)
-	f.set(func(f *faulty) { f.room = 30 })
+	f.set(func(f *faultyFile) { f.free = 30 })
 	for _, person := range []int{2, 2, 1} {
 		read(t, reads, cloakroom.ErrAuditUnavailable, person)
 	}
 	reads.Flush()
-	f.set(func(f *faulty) { f.room = -1 })
+	f.set(func(f *faultyFile) { f.free = -1 })
 	read(t, reads, nil, 2)
 	reads.Close()
 	wantNamed(t, f.bytes, 2, 1, "")
@@ -177,11 +177,11 @@ func TestAFullDiskLosesNoPerson(t *testing.T) {
 
 func TestNoReadReliesOnALineThatASlowDiskStillHolds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &faulty{room: -1, hang: make(chan struct{})}
+		f := &faultyFile{free: -1, hang: make(chan struct{})}
 		reads, _ := newReads(t, audit.Config{File: f, CountRepeats: true})
 		defer close(f.hang)
 		first := make(chan error, 1)
-		go func() { first <- reads.Record(aRead(), ids(1)) }()
+		go func() { first <- reads.Record(sampleRead(), ids(1)) }()
 		synctest.Wait()
 		read(t, reads, cloakroom.ErrAuditUnavailable, 1)
 		if <-first == nil {
@@ -192,25 +192,25 @@ func TestNoReadReliesOnALineThatASlowDiskStillHolds(t *testing.T) {
 
 func TestPeopleAreNamedAgainAfterAFailedSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &faulty{room: -1, syncErr: syscall.EIO}
+		f := &faultyFile{free: -1, syncErr: syscall.EIO}
 		reads, _ := newReads(t, audit.Config{File: f, CountRepeats: true})
 		read(t, reads, nil, 1)
-		pass(time.Second)
-		f.set(func(f *faulty) { f.syncErr = nil })
-		pass(time.Second)
+		advance(time.Second)
+		f.set(func(f *faultyFile) { f.syncErr = nil })
+		advance(time.Second)
 		read(t, reads, nil, 1)
 		wantNamed(t, f.bytes, 1, 2, "")
 	})
 }
 
 func TestReadsWithoutARecordAreAGap(t *testing.T) {
-	f := &faulty{}
+	f := &faultyFile{}
 	reads, log := newReads(t, audit.Config{File: f, OnFailure: audit.Count, CountRepeats: true, Deadline: time.Hour})
 	read(t, reads, nil, 1)
 	reads.Flush()
 	read(t, reads, nil, 1)
 	wantGap(t, reads.Gaps(audit.Span{}), "2 reads")
-	f.set(func(f *faulty) { f.room = -1 })
+	f.set(func(f *faultyFile) { f.free = -1 })
 	read(t, reads, nil, 1)
 	reads.Flush()
 	wantGap(t, reads.Gaps(audit.Span{}), "")
@@ -225,7 +225,7 @@ func BenchmarkRecord100(b *testing.B) {
 	for name, people := range map[string]uint32{"named": 10_000, "new": 1 << 31} {
 		b.Run(name, func(b *testing.B) {
 			reads, _ := newReads(b, audit.Config{})
-			e, page, n := aRead(), make([]cloakroom.Pseudonym, 100), uint32(0)
+			e, page, n := sampleRead(), make([]cloakroom.Pseudonym, 100), uint32(0)
 			b.ReportAllocs()
 			for b.Loop() {
 				for i := range page {

@@ -99,8 +99,8 @@ func TestAfterOldFilesAreDeletedTheRestVerifiesAndASearchHasAGap(t *testing.T) {
 
 func TestAStartAfterLogrotateContinuesTheChain(t *testing.T) {
 	l := fiveDays(t)
-	for _, f := range []files{{"log.2.gz": packed(l[0]), "log.1.gz": packed(l[1] + l[2]), "log": ""}, {"log-20260201": l[2]}} {
-		file, head, err := audit.OpenFile(filepath.Join(f.shelf(t).Dir, "log"))
+	for _, f := range []files{{"log.2.gz": gzipped(l[0]), "log.1.gz": gzipped(l[1] + l[2]), "log": ""}, {"log-20260201": l[2]}} {
+		file, head, err := audit.OpenFile(filepath.Join(f.fileSet(t).Dir, "log"))
 		if err != nil || file.Close() != nil || head.Seq != 3 {
 			t.Errorf("goes on after entry %d, want 3: %v", head.Seq, err)
 		}
@@ -113,7 +113,7 @@ func TestOnlyAnExactRepeatIsSkipped(t *testing.T) {
 		"\n" + l[0] + l[1]: true, "\n": true, l[1]: false, "\n" + strings.Replace(l[1], "web", "bob", 1): false,
 		"\n" + l[1] + l[0]: false, "\n" + l[1] + l[1]: false, "\n" + l[0] + "\n" + l[0] + l[1]: true,
 	} {
-		r := checkAll(t, filepath.Join(files{"log": l[0] + l[1] + repeat + l[2]}.shelf(t).Dir, "log"))
+		r := checkAll(t, filepath.Join(files{"log": l[0] + l[1] + repeat + l[2]}.fileSet(t).Dir, "log"))
 		if sound != (len(r.Faults) == 0) || sound && (r.Entries != 3 || r.Torn != 0) {
 			t.Errorf("%q: %+v", repeat, r)
 		}

@@ -27,7 +27,7 @@ func fiveDays(t *testing.T) []string {
 	return slices.Collect(strings.Lines(string(log.Recent(nil))))
 }
 
-func packed(text string) string {
+func gzipped(text string) string {
 	var b bytes.Buffer
 	w := gzip.NewWriter(&b)
 	w.Write([]byte(text))
@@ -37,7 +37,7 @@ func packed(text string) string {
 
 type files map[string]string
 
-func (f files) shelf(t *testing.T) audit.FileSet {
+func (f files) fileSet(t *testing.T) audit.FileSet {
 	dir := t.TempDir()
 	for name, text := range f {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -54,7 +54,7 @@ func TestASearchFindsAllOrSaysWhatIsMissing(t *testing.T) {
 	if err := check.Read(strings.NewReader(l[0] + l[1] + rest)); err != nil || len(check.Report().Faults) > 0 {
 		t.Fatalf("the lines do not verify: %v", err)
 	}
-	daily := files{"log.10.gz": packed(l[0]), "log.9": l[1], "log-20260131.gz": packed(l[2]), "log.000000001": l[3], "log": l[4], "log.txt": "notes"}
+	daily := files{"log.10.gz": gzipped(l[0]), "log.9": l[1], "log-20260131.gz": gzipped(l[2]), "log.000000001": l[3], "log": l[4], "log.txt": "notes"}
 	for name, c := range map[string]struct {
 		files  files
 		span   audit.Span
@@ -65,9 +65,9 @@ func TestASearchFindsAllOrSaysWhatIsMissing(t *testing.T) {
 		"rotated":          {files: daily, want: all},
 		"one day":          {files: daily, span: audit.Span{From: day(2), To: day(3)}, want: []int{2}},
 		"late in the hour": {files: daily, span: audit.Span{From: day(4).Add(750 * time.Minute)}, want: []int{4}},
-		"being compressed": {files: files{"log.1": l[0] + l[1], "log.1.gz": packed(l[0]), "log": rest}, want: all},
-		"repeated":         {files: files{"log.1.gz": packed(l[0] + l[1] + l[2]), "log": "\n" + l[1] + rest}, want: all},
-		"all repeated":     {files: files{"log.1.gz": packed(l[0]), "log.2.gz": packed("\n" + l[0] + l[1]), "log": rest}, want: all},
+		"being compressed": {files: files{"log.1": l[0] + l[1], "log.1.gz": gzipped(l[0]), "log": rest}, want: all},
+		"repeated":         {files: files{"log.1.gz": gzipped(l[0] + l[1] + l[2]), "log": "\n" + l[1] + rest}, want: all},
+		"all repeated":     {files: files{"log.1.gz": gzipped(l[0]), "log.2.gz": gzipped("\n" + l[0] + l[1]), "log": rest}, want: all},
 		"torn":             {files: files{"log.1": l[0] + l[1] + l[2][:40], "log": rest}, want: all},
 		"start deleted":    {files: files{"log": rest}, want: all[2:], gap: "entries 1 to 2"},
 		"deleted long ago": {files: files{"log": rest}, span: audit.Span{From: day(3)}, want: all[3:]},
@@ -82,7 +82,7 @@ func TestASearchFindsAllOrSaysWhatIsMissing(t *testing.T) {
 			s := audit.Search{Query: audit.Query{Principal: "web", Span: c.span.WholeHours()}, Keys: monthly,
 				Anchors: []audit.Anchor{{Head: check.Report().Last, At: day(5)}},
 				Found:   func(l *audit.Line) { got = append(got, slices.Index(ids(all...), l.People[0])) }}
-			s.Files(t.Context(), c.files.shelf(t))
+			s.Files(t.Context(), c.files.fileSet(t))
 			if !slices.Equal(got, c.want) || len(s.Anchors) != c.absent {
 				t.Errorf("got %v and %d absent heads, want %v and %d", got, len(s.Anchors), c.want, c.absent)
 			}
@@ -95,7 +95,7 @@ func TestASearchThatRunsOutOfTimeSaysSo(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	s := audit.Search{Query: audit.Query{Principal: "web"}, Keys: monthly, Found: func(*audit.Line) { cancel() }}
-	s.Files(ctx, files{"log": strings.Join(fiveDays(t), "")}.shelf(t))
+	s.Files(ctx, files{"log": strings.Join(fiveDays(t), "")}.fileSet(t))
 	wantGap(t, s.Gaps, "ran out of time")
 }
 
@@ -109,12 +109,12 @@ func TestReadsOfTheFirstReleaseAreAGap(t *testing.T) {
 
 func TestAnExportFollowsARotationAndStaysInTheLog(t *testing.T) {
 	l := fiveDays(t)
-	shelf := files{"log": l[0], "node.key": "secret", "log.1.json": `{"no":"entry"}`}.shelf(t)
+	shelf := files{"log": l[0], "node.key": "secret", "log.1.json": `{"no":"entry"}`}.fileSet(t)
 	handles, err := shelf.Files(t.Context())
 	if err != nil || len(handles) != 1 {
 		t.Fatal(handles, err)
 	}
-	rotated := files{"log.1": l[0], "log": l[1]}.shelf(t)
+	rotated := files{"log.1": l[0], "log": l[1]}.fileSet(t)
 	if got, err := rotated.Piece(t.Context(), handles[0], 5, 50); err != nil || string(got) != l[0][5:55] {
 		t.Errorf("got %q, %v", got, err)
 	}
@@ -137,7 +137,7 @@ func TestAFileThatBeginsUnderAWrongClockIsSearched(t *testing.T) {
 	for _, f := range []files{{"log.1": l[0], "log": l[1] + l[2] + l[3]}, {"log.2": l[0], "log.1": l[1] + l[2], "log": l[3]}} {
 		found := 0
 		s := audit.Search{Query: audit.Query{Principal: "web", Span: audit.Span{To: day(5)}}, Keys: monthly, Now: day(5), Found: func(*audit.Line) { found++ }}
-		if s.Files(t.Context(), f.shelf(t)); found != 3 || len(s.Gaps) > 0 {
+		if s.Files(t.Context(), f.fileSet(t)); found != 3 || len(s.Gaps) > 0 {
 			t.Errorf("found %d of 3 reads, gaps %q", found, s.Gaps)
 		}
 	}

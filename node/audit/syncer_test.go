@@ -8,19 +8,19 @@ import (
 	"testing"
 )
 
-// losing is a page cache whose first fsync fails. The real file stands for the disk.
-type losing struct {
+// lossyFile is a page cache whose first fsync fails. The real file stands for the disk.
+type lossyFile struct {
 	*os.File
 	cached string
 	onDisk int64
 	failed bool
 }
 
-func (l *losing) ReadAt(p []byte, at int64) (int, error) {
+func (l *lossyFile) ReadAt(p []byte, at int64) (int, error) {
 	return strings.NewReader(l.cached).ReadAt(p, at)
 }
 
-func (l *losing) Sync() error {
+func (l *lossyFile) Sync() error {
 	if l.failed {
 		return nil
 	}
@@ -41,7 +41,7 @@ func TestLinesAreWrittenAgainAfterAFailedSync(t *testing.T) {
 			t.Fatal("the first line failed")
 		}
 		d := f.(*diskFile)
-		d.syncer.file = &losing{File: d.f, cached: "one\ntwo\n", onDisk: 4}
+		d.syncer.file = &lossyFile{File: d.f, cached: "one\ntwo\n", onDisk: 4}
 		if _, err := f.Write([]byte("two\n")); err != nil || f.Sync() == nil || next(f) != nil {
 			t.Fatal("want exactly one failure, of the fsync")
 		}

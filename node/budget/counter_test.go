@@ -17,14 +17,14 @@ import (
 )
 
 // readAll reads people in requests of 5,000, and returns how many it got before the first refusal.
-func (w *world) readAll(node, first, count int) (got int) {
+func (w *testCluster) readAll(node, first, count int) (got int) {
 	for got < count && w.read(node, first+got, min(5000, count-got)) == nil {
 		got += min(5000, count-got)
 	}
 	return got
 }
 
-func (w *world) wantUsed(people, reserved int) {
+func (w *testCluster) wantUsed(people, reserved int) {
 	w.t.Helper()
 	if p, r := w.Spending().Used("desk", w.budgets[0]); p != people || r != reserved {
 		w.t.Fatalf("got %d people and %d reserved places, want %d and %d", p, r, people, reserved)
@@ -32,20 +32,20 @@ func (w *world) wantUsed(people, reserved int) {
 }
 
 func TestALargeBudgetCostsTheDirectoryANumber(t *testing.T) {
-	inWorld(t, "1000000000/1h", func(t *testing.T, w *world) {
+	withCluster(t, "1000000000/1h", func(t *testing.T, w *testCluster) {
 		const people = 600_000 // more than a level-1 node or directory remembers
 		for range 3 {
 			w.readAll(0, 0, people)
-			w.pass(70 * time.Second)
+			w.advance(70 * time.Second)
 			w.wantUsed(people, 0)
 		}
 		var size int64
 		if w.locked(func() { size, _ = w.walk.Machine.Snapshot().WriteTo(io.Discard) }); size > 20_000 {
 			t.Errorf("the directory has %d bytes", size)
 		}
-		w.pass(58 * time.Minute)
+		w.advance(58 * time.Minute)
 		w.wantUsed(people, 0)
-		if w.pass(4 * time.Minute); !w.Spending().Idle() || len(*w.nodes[0].gate.accountOf("desk").counters.Load()) > 0 {
+		if w.advance(4 * time.Minute); !w.Spending().Idle() || len(*w.nodes[0].gate.accountOf("desk").counters.Load()) > 0 {
 			t.Error("people are remembered after the window")
 		}
 	})
@@ -53,7 +53,7 @@ func TestALargeBudgetCostsTheDirectoryANumber(t *testing.T) {
 
 func TestABusyCallerNeverWaitsForTheDirectory(t *testing.T) {
 	for _, budget := range []string{"5000000/1h", "2000000/1m", "500000/1h"} {
-		inWorld(t, budget, func(t *testing.T, w *world) {
+		withCluster(t, budget, func(t *testing.T, w *testCluster) {
 			w.want(nil, 0, 0, 100)
 			w.locked(func() { w.delay = 20 * time.Millisecond })
 			for page := range 3000 {
@@ -61,7 +61,7 @@ func TestABusyCallerNeverWaitsForTheDirectory(t *testing.T) {
 				if w.want(nil, 0, page%1000*100, 100); time.Since(start) > 0 {
 					t.Fatalf("%s: page %d waited", budget, page)
 				}
-				w.pass(50 * time.Millisecond)
+				w.advance(50 * time.Millisecond)
 			}
 		})
 	}
@@ -69,41 +69,41 @@ func TestABusyCallerNeverWaitsForTheDirectory(t *testing.T) {
 
 // Each node counts a person separately, so the last part of the budget is tracked per person.
 func TestFewPeopleFitALargeBudgetAtAllNodes(t *testing.T) {
-	inWorld(t, "1048576/1h", func(t *testing.T, w *world) {
+	withCluster(t, "1048576/1h", func(t *testing.T, w *testCluster) {
 		const people = 400_000
 		for node := range 4 {
 			if got := w.readAll(node, 0, people); got != people {
 				t.Fatalf("node %d showed %d people", node%3, got)
 			}
 		}
-		w.pass(70 * time.Second)
+		w.advance(70 * time.Second)
 		w.readAll(0, people, people)
 		over := w.want(cloakroom.ErrBudgetExceeded, 0, 2*people, 5000)
 		w.want(nil, 0, 0, 5000) // people who count can still be read
 		if over.Wait < 55*time.Minute || over.Wait > 63*time.Minute {
 			t.Errorf("got a wait of %v, want the rest of the window", over.Wait)
 		}
-		w.pass(over.Wait)
+		w.advance(over.Wait)
 		w.want(nil, 0, 2*people, 5000)
 	})
 }
 
 func TestTheCountOfADeadNodeStays(t *testing.T) {
-	inWorld(t, "1000000000/1h", func(t *testing.T, w *world) {
+	withCluster(t, "1000000000/1h", func(t *testing.T, w *testCluster) {
 		w.want(nil, 0, 0, 100)
-		w.pass(6 * time.Second)
+		w.advance(6 * time.Second)
 		w.want(nil, 0, 100, 100) // never reported
 		w.restart(0)
-		w.pass(60 * time.Minute)
+		w.advance(60 * time.Minute)
 		w.wantUsed(100, directory.MaxSpare)
-		w.pass(2 * time.Minute)
+		w.advance(2 * time.Minute)
 		w.wantUsed(0, 0)
 	})
 }
 
-func TestANodeThatStopsReturnsItsPlaces(t *testing.T) {
+func TestStoppedNodeReturnsItsReservation(t *testing.T) {
 	for _, budget := range []string{"20000/1h", "1100000/1h"} {
-		inWorld(t, budget, func(t *testing.T, w *world) {
+		withCluster(t, budget, func(t *testing.T, w *testCluster) {
 			w.want(nil, 0, 0, 100)
 			w.want(nil, 0, 100, 100)
 			w.nodes[0].gate.Release(t.Context())
@@ -117,11 +117,11 @@ func TestANodeThatStopsReturnsItsPlaces(t *testing.T) {
 }
 
 func TestWithoutAQuorumANodeCountsUntilItsLeaseEnds(t *testing.T) {
-	inWorld(t, "1000000000/1h", func(t *testing.T, w *world) {
+	withCluster(t, "1000000000/1h", func(t *testing.T, w *testCluster) {
 		w.want(nil, 0, 0, 100)
 		w.locked(func() { w.noQuorum = true })
 		w.want(nil, 0, 100, 100)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.want(cloakroom.ErrBudgetUnavailable, 0, 0, 1)
 		w.locked(func() { w.noQuorum = false })
 		w.want(nil, 0, 0, 1)
@@ -130,7 +130,7 @@ func TestWithoutAQuorumANodeCountsUntilItsLeaseEnds(t *testing.T) {
 }
 
 func TestChangesOfALargeBudgetKeepWhatWasUsed(t *testing.T) {
-	inWorld(t, "1000000000/1h", func(t *testing.T, w *world) {
+	withCluster(t, "1000000000/1h", func(t *testing.T, w *testCluster) {
 		w.want(nil, 0, 0, 60)
 		w.want(nil, 1, 60, 10)
 		w.grant("500000000/1h") // the same window goes on with the same people
@@ -138,12 +138,12 @@ func TestChangesOfALargeBudgetKeepWhatWasUsed(t *testing.T) {
 		w.grant("500000000/1h", "600000000/24h")
 		w.want(nil, 0, 70, 20)
 		w.grant("100/1h")
-		w.pass(6 * time.Second) // the other node returns its lease
+		w.advance(6 * time.Second) // the other node returns its lease
 		w.wantUsed(90, 0)
 		w.want(cloakroom.ErrBudgetExceeded, 0, 90, 11)
 		w.want(nil, 0, 90, 10)
 	})
-	inWorld(t, "1000000000/1h", func(t *testing.T, w *world) {
+	withCluster(t, "1000000000/1h", func(t *testing.T, w *testCluster) {
 		w.want(nil, 0, 0, 90)
 		w.grant("100/1h")
 		w.want(cloakroom.ErrBudgetExceeded, 0, 90, 11)
@@ -152,20 +152,20 @@ func TestChangesOfALargeBudgetKeepWhatWasUsed(t *testing.T) {
 }
 
 func TestAFullNodeCountsPeopleAgain(t *testing.T) {
-	inWorld(t, "1000000000/1h", func(t *testing.T, w *world) {
+	withCluster(t, "1000000000/1h", func(t *testing.T, w *testCluster) {
 		w.nodes[0].gate.MaxBytes = 64 << 10
 		w.readAll(0, 0, 20_000)
 		w.readAll(0, 0, 20_000)
-		w.pass(70 * time.Second)
+		w.advance(70 * time.Second)
 		if people, _ := w.Spending().Used("desk", w.budgets[0]); people < 30_000 || people > 40_000 {
 			t.Errorf("got %d people, want most of the 20,000 twice", people)
 		}
 	})
 }
 
-func TestALargeBudgetGoesByNameUntilLevel2(t *testing.T) {
+func TestLargeBudgetIsTrackedPerPersonUntilLevel2(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1, 1, "1000000000/1h")
+		w := newTestCluster(t, 1, 1, "1000000000/1h")
 		w.want(nil, 0, 0, 100)
 		w.want(nil, 1, 0, 100)
 		w.wantUsed(100, 2*directory.MaxSlice)
@@ -173,7 +173,7 @@ func TestALargeBudgetGoesByNameUntilLevel2(t *testing.T) {
 			w.walk.Apply(&directory.Command{RaiseLevel: &directory.RaiseLevel{Level: 2, Incarnations: w.walk.View().ActiveIncarnations()}})
 		})
 		w.want(nil, 0, 100, 50)
-		w.pass(70 * time.Second)
+		w.advance(70 * time.Second)
 		w.wantUsed(150, 0)
 	})
 }
@@ -204,7 +204,7 @@ func TestNoPeriodShowsMorePeopleThanALargeBudget(t *testing.T) {
 	for seed := range uint64(cmp.Or(runs, 1)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, seed, 2, [][]string{{"1100000/30s"}, {"1050000/20s", "1300000/30s"}}[seed%2]...)
+				w := newTestCluster(t, seed, 2, [][]string{{"1100000/30s"}, {"1050000/20s", "1300000/30s"}}[seed%2]...)
 				w.locked(func() { w.lossy = true })
 				shown, most := map[int]time.Time{}, make([]int, len(w.budgets))
 				var callers sync.WaitGroup
@@ -215,13 +215,13 @@ func TestNoPeriodShowsMorePeopleThanALargeBudget(t *testing.T) {
 						for time.Now().Before(end) {
 							n := w.draw(5000) >> (8 * (w.draw(4) / 3)) // a quarter of the reads go to few people
 							if w.read(max(w.draw(12)-9, 0), n*block, block) == nil {
-								w.locked(func() { shown[n] = time.Now(); noteMost(most, w.budgets, shown, block) })
+								w.locked(func() { shown[n] = time.Now(); updatePeak(most, w.budgets, shown, block) })
 							}
-							w.pass(time.Duration(w.draw(300)) * time.Millisecond)
+							w.advance(time.Duration(w.draw(300)) * time.Millisecond)
 						}
 					})
 				}
-				w.pass(length / 100 * time.Duration(w.draw(100)))
+				w.advance(length / 100 * time.Duration(w.draw(100)))
 				w.restart(w.draw(3))
 				callers.Wait()
 				for i, b := range w.budgets {

@@ -15,11 +15,11 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-func inWorld(t *testing.T, budget string, test func(*testing.T, *world)) {
-	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t, 1, directory.Level, budget)) })
+func withCluster(t *testing.T, budget string, test func(*testing.T, *testCluster)) {
+	synctest.Test(t, func(t *testing.T) { test(t, newTestCluster(t, 1, directory.Level, budget)) })
 }
 
-func (w *world) want(want error, node, first, count int) *Exceeded {
+func (w *testCluster) want(want error, node, first, count int) *Exceeded {
 	w.t.Helper()
 	err := w.read(node, first, count)
 	if !errors.Is(err, want) {
@@ -35,15 +35,15 @@ func TestNoPeriodShowsMorePeopleThanItsBudget(t *testing.T) {
 	for seed := range uint64(cmp.Or(runs, 4)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				race(t, newWorld(t, seed, 1+uint32(seed/2%2), [][]string{{"100/1m", "250/3m"}, {"1000/2m", "1500/4m"}}[seed%2]...))
+				runRacingCallers(t, newTestCluster(t, seed, 1+uint32(seed/2%2), [][]string{{"100/1m", "250/3m"}, {"1000/2m", "1500/4m"}}[seed%2]...))
 			})
 		})
 	}
 }
 
-// noteMost raises most to the number of people shown in the periods that end now. Each key of shown
+// updatePeak raises most to the number of people shown in the periods that end now. Each key of shown
 // stands for a fixed number of people.
-func noteMost(most []int, budgets []directory.Budget, shown map[int]time.Time, each int) {
+func updatePeak(most []int, budgets []directory.Budget, shown map[int]time.Time, each int) {
 	for i, b := range budgets {
 		people, from := 0, time.Now().Add(-b.Window())
 		for _, at := range shown {
@@ -55,9 +55,9 @@ func noteMost(most []int, budgets []directory.Budget, shown map[int]time.Time, e
 	}
 }
 
-// race has six callers read old and new people at random nodes, while nodes die. After
+// runRacingCallers has six callers read old and new people at random nodes, while nodes die. After
 // each answer it counts the people of the period that ends there.
-func race(t *testing.T, w *world) {
+func runRacingCallers(t *testing.T, w *testCluster) {
 	w.locked(func() { w.lossy = true })
 	shown, most := map[int]time.Time{}, make([]int, len(w.budgets))
 	note := func(first, count int) {
@@ -65,7 +65,7 @@ func race(t *testing.T, w *world) {
 		for i := range count {
 			shown[first+i] = now
 		}
-		noteMost(most, w.budgets, shown, 1)
+		updatePeak(most, w.budgets, shown, 1)
 	}
 	var callers sync.WaitGroup
 	end, size := time.Now().Add(5*time.Minute), w.budgets[0].People
@@ -79,13 +79,13 @@ func race(t *testing.T, w *world) {
 				if w.read(max(w.draw(60)-57, 0), first, count) == nil || w.read(w.draw(3), first, count) == nil {
 					w.locked(func() { note(first, count) })
 				} else {
-					w.pass(time.Duration(w.draw(4000)) * time.Millisecond)
+					w.advance(time.Duration(w.draw(4000)) * time.Millisecond)
 				}
 			}
 		})
 	}
 	for time.Now().Before(end) {
-		w.pass(time.Duration(w.draw(60_000)) * time.Millisecond)
+		w.advance(time.Duration(w.draw(60_000)) * time.Millisecond)
 		w.restart(w.draw(3))
 	}
 	callers.Wait()
@@ -98,7 +98,7 @@ func race(t *testing.T, w *world) {
 
 func TestACallerBehindALoadBalancerGetsItsBudget(t *testing.T) {
 	for _, budget := range []string{"100/1m", "2000/24h", "20000/1h"} {
-		inWorld(t, budget, func(t *testing.T, w *world) {
+		withCluster(t, budget, func(t *testing.T, w *testCluster) {
 			all, got := w.budgets[0].People, 0
 			// Every node shows each page.
 			for w.read(0, got, 10) == nil && w.read(1, got, 10) == nil && w.read(2, got, 10) == nil {
@@ -112,10 +112,10 @@ func TestACallerBehindALoadBalancerGetsItsBudget(t *testing.T) {
 }
 
 func TestTheSamePeopleFitForEver(t *testing.T) {
-	inWorld(t, "100/1m", func(t *testing.T, w *world) {
+	withCluster(t, "100/1m", func(t *testing.T, w *testCluster) {
 		for i := range 300 {
 			w.want(nil, i, 0, 100)
-			if w.pass(time.Second); i%100 == 0 {
+			if w.advance(time.Second); i%100 == 0 {
 				w.restart(i % 3)
 			}
 		}
@@ -124,11 +124,11 @@ func TestTheSamePeopleFitForEver(t *testing.T) {
 }
 
 func TestACallerThatObeysRetryAfterKeepsNearItsRate(t *testing.T) {
-	inWorld(t, "100/1m", func(t *testing.T, w *world) {
+	withCluster(t, "100/1m", func(t *testing.T, w *testCluster) {
 		got := 0
 		for end := time.Now().Add(time.Hour); time.Now().Before(end); got += 10 {
 			if over, refused := errors.AsType[*Exceeded](w.read(got, got, 10)); refused {
-				w.pass(over.RetryAfter())
+				w.advance(over.RetryAfter())
 				w.want(nil, got+1, got, 10)
 			}
 		}
@@ -139,7 +139,7 @@ func TestACallerThatObeysRetryAfterKeepsNearItsRate(t *testing.T) {
 }
 
 func TestIdleNodesReturnTheirSlicesAndAllIsForgotten(t *testing.T) {
-	inWorld(t, "1000/1h", func(t *testing.T, w *world) {
+	withCluster(t, "1000/1h", func(t *testing.T, w *testCluster) {
 		for node := range 3 {
 			w.want(nil, node, 0, 1)
 		}
@@ -147,23 +147,23 @@ func TestIdleNodesReturnTheirSlicesAndAllIsForgotten(t *testing.T) {
 		if over.Wait > 65*time.Second {
 			t.Errorf("got a wait of %v for slices that end in a minute", over.Wait)
 		}
-		w.pass(over.Wait)
+		w.advance(over.Wait)
 		w.want(nil, 0, 0, 1000)
-		if w.pass(63 * time.Minute); !w.Spending().Idle() || w.nodes[0].gate.accountOf("desk").names.paid.Load() != nil {
+		if w.advance(63 * time.Minute); !w.Spending().Idle() || w.nodes[0].gate.accountOf("desk").names.paid.Load() != nil {
 			t.Error("people are remembered after the window")
 		}
 	})
 }
 
 func TestWithoutAQuorumANodeSpendsWhatItHolds(t *testing.T) {
-	inWorld(t, "3300/1h", func(t *testing.T, w *world) {
+	withCluster(t, "3300/1h", func(t *testing.T, w *testCluster) {
 		w.want(nil, 0, 0, 100) // and a slice of 3200 / 32
 		w.locked(func() { w.noQuorum = true })
 		w.want(cloakroom.ErrBudgetUnavailable, 0, 100, 101)
 		w.want(nil, 0, 100, 100)
 		w.want(cloakroom.ErrBudgetUnavailable, 0, 200, 1)
 		w.want(nil, 0, 0, 200)
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		w.want(cloakroom.ErrBudgetUnavailable, 0, 0, 1)
 		w.locked(func() { w.noQuorum = false })
 		w.want(nil, 0, 0, 1)
@@ -174,18 +174,18 @@ func TestWithoutAQuorumANodeSpendsWhatItHolds(t *testing.T) {
 }
 
 func TestTheSliceOfADeadNodeStaysSpent(t *testing.T) {
-	inWorld(t, "3300/1h", func(t *testing.T, w *world) {
+	withCluster(t, "3300/1h", func(t *testing.T, w *testCluster) {
 		w.want(nil, 0, 0, 100)
 		w.want(nil, 0, 100, 100) // never reported
 		w.restart(0)
-		w.pass(59 * time.Minute)
+		w.advance(59 * time.Minute)
 		w.want(cloakroom.ErrBudgetExceeded, 0, 200, 3101)
 		w.want(nil, 0, 200, 3100)
 	})
 }
 
 func TestRefusalsCostNothingAndRarelyWrite(t *testing.T) {
-	inWorld(t, "100/1m", func(t *testing.T, w *world) {
+	withCluster(t, "100/1m", func(t *testing.T, w *testCluster) {
 		if !w.want(cloakroom.ErrBudgetExceeded, 0, 0, 101).Oversized {
 			t.Error("a request that can never fit is not told so")
 		}
@@ -201,11 +201,11 @@ func TestRefusalsCostNothingAndRarelyWrite(t *testing.T) {
 }
 
 func TestAChangedBudgetKeepsWhatWasUsed(t *testing.T) {
-	inWorld(t, "10000/1h", func(t *testing.T, w *world) {
+	withCluster(t, "10000/1h", func(t *testing.T, w *testCluster) {
 		w.want(nil, 0, 0, 90)
 		w.grant("100/1m", "150/24h")
 		w.want(cloakroom.ErrBudgetExceeded, 0, 90, 11) // the old slice would have covered them
-		w.pass(2 * time.Hour)
+		w.advance(2 * time.Hour)
 		w.want(cloakroom.ErrBudgetExceeded, 1, 90, 61)
 		w.want(nil, 1, 90, 60)
 	})
@@ -216,10 +216,10 @@ func TestAChangedBudgetKeepsWhatWasUsed(t *testing.T) {
 func BenchmarkNewPeople100(b *testing.B) {
 	for name, budget := range map[string]string{"names": "1000000/1h", "count": "1000000000/1h"} {
 		b.Run(name, func(b *testing.B) {
-			var w *world
+			var w *testCluster
 			for first := 0; b.Loop(); first = (first + 100) % 900_000 {
 				if first == 0 {
-					w = newWorld(b, 1, directory.Level, budget)
+					w = newTestCluster(b, 1, directory.Level, budget)
 				}
 				w.want(nil, 0, first, 100)
 			}
@@ -228,7 +228,7 @@ func BenchmarkNewPeople100(b *testing.B) {
 }
 
 func TestALargeSliceIsRefilledBeforeARequestHasToWait(t *testing.T) {
-	inWorld(t, "20000/1h", func(t *testing.T, w *world) {
+	withCluster(t, "20000/1h", func(t *testing.T, w *testCluster) {
 		w.want(nil, 0, 0, 100)
 		for first := 100; first < 5000; first += 100 {
 			w.want(nil, 0, first, 100)
@@ -241,7 +241,7 @@ func TestALargeSliceIsRefilledBeforeARequestHasToWait(t *testing.T) {
 				t.Fatalf("got a slice of %d after %d people, want room for two pages", left, first+100)
 			}
 		}
-		w.pass(2 * time.Minute)
+		w.advance(2 * time.Minute)
 		if used, reserved := w.Spending().Used("desk", w.budgets[0]); used != 5000 || reserved != 0 {
 			t.Errorf("got %d used and %d reserved, want 5000 and 0", used, reserved)
 		}
@@ -249,14 +249,14 @@ func TestALargeSliceIsRefilledBeforeARequestHasToWait(t *testing.T) {
 }
 
 func TestRefillsShowNoMorePeopleThanTheBudget(t *testing.T) {
-	inWorld(t, "50000/24h", func(t *testing.T, w *world) {
+	withCluster(t, "50000/24h", func(t *testing.T, w *testCluster) {
 		w.locked(func() { w.lossy = true })
 		shown := 0
 		for page := range 800 {
 			if w.read(page, 100*page, 100) == nil {
 				shown += 100
 			}
-			if w.pass(time.Millisecond); page%200 == 100 {
+			if w.advance(time.Millisecond); page%200 == 100 {
 				w.restart(w.draw(3))
 			}
 		}
@@ -267,7 +267,7 @@ func TestRefillsShowNoMorePeopleThanTheBudget(t *testing.T) {
 }
 
 func TestPeopleWhoCameTogetherDoNotExpireTogether(t *testing.T) {
-	inWorld(t, "500000/1h", func(t *testing.T, w *world) {
+	withCluster(t, "500000/1h", func(t *testing.T, w *testCluster) {
 		const people = 20_000
 		names, most := &w.nodes[0].gate.accountOf("desk").names, 0
 		for second := range 75 {
@@ -285,7 +285,7 @@ func TestPeopleWhoCameTogetherDoNotExpireTogether(t *testing.T) {
 				synctest.Wait()
 			}
 			most = max(most, expired)
-			w.pass(time.Second)
+			w.advance(time.Second)
 		}
 		if most == 0 || most > people/5 {
 			t.Errorf("up to %d of %d people expired in one second", most, people)

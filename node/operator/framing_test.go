@@ -9,11 +9,11 @@ import (
 	"cloakroom/node/operator"
 )
 
-// converse sends the requests, and after them one that ends the connection. It returns all answers.
-func converse(t *testing.T, requests string) string {
+// sendAll sends the requests, and after them one that ends the connection. It returns all answers.
+func sendAll(t *testing.T, requests string) string {
 	t.Helper()
 	var addr string
-	open(t, new(fake), func(cfg *operator.Config) { cfg.TLS, addr = nil, cfg.Listener.Addr().String() })
+	startServer(t, new(fakeNode), func(cfg *operator.Config) { cfg.TLS, addr = nil, cfg.Listener.Addr().String() })
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +36,7 @@ func TestARequestWithTwoLengthsEndsItsConnection(t *testing.T) {
 		"GET /livez HTTP/1.1\nHost: x\nTransfer-Encoding: chunked\nContent-Length: 4\n\n0\n\n": 1,
 		"GET /livez HTTP/1.0\nConnection: keep-alive\nTransfer-Encoding: chunked\n\n":          1,
 	} {
-		if got := strings.Count(converse(t, request), "200 OK"); got != want {
+		if got := strings.Count(sendAll(t, request), "200 OK"); got != want {
 			t.Errorf("%d answers, want %d, after\n%s", got, want, request)
 		}
 	}
@@ -48,7 +48,7 @@ func TestAnswersRepeatTheRequestID(t *testing.T) {
 		{"/v1/sys/nodes", "a2", "\r\nCloakroom-Request-Id: a2\r\n"},
 		{"/livez", "a 3", "visible ASCII"},
 	} {
-		got := converse(t, "GET "+c.path+" HTTP/1.1\nHost: x\nCloakroom-Request-Id: "+c.id+"\n\n")
+		got := sendAll(t, "GET "+c.path+" HTTP/1.1\nHost: x\nCloakroom-Request-Id: "+c.id+"\n\n")
 		if !strings.Contains(got, c.want) || strings.Count(got, "Cloakroom-Request-Id") != 1 {
 			t.Errorf("%s with the id %q: got\n%s", c.path, c.id, got)
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // Held connections keep no operator out, wherever they come from.
-func TestHeldConnectionsKeepNobodyOut(t *testing.T) {
+func TestHeldConnectionsBlockNoOperator(t *testing.T) {
 	for name, origin := range map[string]func(net.Addr) string{
 		"one host":   nil,
 		"many hosts": func(a net.Addr) string { return a.String() },
@@ -16,7 +16,7 @@ func TestHeldConnectionsKeepNobodyOut(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			addr := ""
 			var shed operator.Shed
-			call := open(t, &fake{}, func(cfg *operator.Config) {
+			call := startServer(t, &fakeNode{}, func(cfg *operator.Config) {
 				cfg.Limits.Connections, cfg.Limits.Each, cfg.Origin = 8, 4, origin
 				addr, cfg.Shed = cfg.Listener.Addr().String(), &shed
 			})
@@ -42,7 +42,7 @@ func TestHeldConnectionsKeepNobodyOut(t *testing.T) {
 func TestARefusedConnectionIsCounted(t *testing.T) {
 	addr := ""
 	var shed operator.Shed
-	call := open(t, &fake{}, func(cfg *operator.Config) {
+	call := startServer(t, &fakeNode{}, func(cfg *operator.Config) {
 		addr, cfg.Shed, cfg.Limits.Connections = cfg.Listener.Addr().String(), &shed, 1
 	})
 	call("operate", "GET", "/v1/sys/nodes", "") // its connection stays open

@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fake is a fake node. Each token is the name of the action that it allows.
-type fake struct {
+// fakeNode is a fake node. Each token is the name of the action that it allows.
+type fakeNode struct {
 	mu     sync.Mutex
 	record []string // "caller call target outcome"
 	did    []string
@@ -34,14 +34,14 @@ type fake struct {
 	buffer []byte // lent last
 }
 
-func (f *fake) Authenticate(token []byte) (string, error) {
+func (f *fakeNode) Authenticate(token []byte) (string, error) {
 	if strings.HasPrefix(string(token), "no") {
 		return "", cloakroom.ErrUnauthenticated
 	}
 	return string(token), nil
 }
 
-func (f *fake) Allow(call *operator.Call) error {
+func (f *fakeNode) Allow(call *operator.Call) error {
 	for _, may := range strings.Split(call.Caller, "+") {
 		if slices.Contains(call.Any, operator.Action(may)) {
 			return nil
@@ -50,7 +50,7 @@ func (f *fake) Allow(call *operator.Call) error {
 	return cloakroom.ErrDenied
 }
 
-func (f *fake) Record(_ context.Context, call *operator.Call, outcome string) error {
+func (f *fakeNode) Record(_ context.Context, call *operator.Call, outcome string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed != nil {
@@ -60,24 +60,24 @@ func (f *fake) Record(_ context.Context, call *operator.Call, outcome string) er
 	return nil
 }
 
-func (f *fake) do(parts ...string) error {
+func (f *fakeNode) do(parts ...string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.did = append(f.did, strings.Join(parts, " "))
 	return f.fail
 }
 
-func (f *fake) Public() operator.Public {
+func (f *fakeNode) Public() operator.Public {
 	return operator.Public{Node: "n1", Stage: "ready", Sealed: f.sealed, Ready: !f.sealed, Cluster: "c1", Fingerprint: "sha256:x"}
 }
 
-func (f *fake) Authority() ([]byte, error) { return []byte("-----BEGIN CERTIFICATE-----\n"), nil }
+func (f *fakeNode) Authority() ([]byte, error) { return []byte("-----BEGIN CERTIFICATE-----\n"), nil }
 
-func (f *fake) FullStatus(context.Context) ([]byte, error) {
+func (f *fakeNode) FullStatus(context.Context) ([]byte, error) {
 	return []byte(`{"node":"n1","directory":{"leader":"n1"},"shards":[{"shard":0}],"subjects":7}`), f.fail
 }
 
-func (f *fake) Ready(verbose bool) ([]byte, error) {
+func (f *fakeNode) Ready(verbose bool) ([]byte, error) {
 	if f.sealed {
 		return nil, cloakroom.ErrSealed
 	}
@@ -87,39 +87,39 @@ func (f *fake) Ready(verbose bool) ([]byte, error) {
 	return nil, nil
 }
 
-func (f *fake) MetricsPage() (http.Handler, error) {
+func (f *fakeNode) MetricsPage() (http.Handler, error) {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "cloakroom_up 1\n") }), f.fail
 }
 
-func (f *fake) Unseal(_ context.Context, share []byte) (operator.UnsealStatus, error) {
+func (f *fakeNode) Unseal(_ context.Context, share []byte) (operator.UnsealStatus, error) {
 	return operator.UnsealStatus{Sealed: true, Given: 1, Needed: 2}, f.do("unseal", string(share))
 }
 
-func (f *fake) Nodes(context.Context) ([]operator.Node, error) {
+func (f *fakeNode) Nodes(context.Context) ([]operator.Node, error) {
 	return []operator.Node{{Name: "n1", State: "member", Alive: true}, {Name: "n2", State: "draining", Drain: &operator.Drain{Left: 3}}}, f.fail
 }
 
-func (f *fake) Drain(_ context.Context, caller, name string, leadersOnly, cancel bool) error {
+func (f *fakeNode) Drain(_ context.Context, caller, name string, leadersOnly, cancel bool) error {
 	return f.do("drain", caller, name, flag("leaders", leadersOnly), flag("cancel", cancel))
 }
 
-func (f *fake) Remove(_ context.Context, caller, name string, dead bool) error {
+func (f *fakeNode) Remove(_ context.Context, caller, name string, dead bool) error {
 	return f.do("remove", caller, name, flag("dead", dead))
 }
 
-func (f *fake) SafeToStop(_ context.Context, name string) (bool, []string, error) {
+func (f *fakeNode) SafeToStop(_ context.Context, name string) (bool, []string, error) {
 	return name == "n1", map[string][]string{"n2": {"shard 3 would lose its majority"}}[name], f.fail
 }
 
-func (f *fake) Admit(_ context.Context, caller, name, fingerprint string) error {
+func (f *fakeNode) Admit(_ context.Context, caller, name, fingerprint string) error {
 	return f.do("admit", caller, name, fingerprint)
 }
 
-func (f *fake) CreateJoinTokens(_ context.Context, caller string, ttl time.Duration, count int) ([]string, error) {
+func (f *fakeNode) CreateJoinTokens(_ context.Context, caller string, ttl time.Duration, count int) ([]string, error) {
 	return make([]string, count), f.do("join", caller, ttl.String())
 }
 
-func (f *fake) lend(size int) ([]byte, func(), error) {
+func (f *fakeNode) allocBuffer(size int) ([]byte, func(), error) {
 	f.buffer = make([]byte, size)
 	return f.buffer, func() { clear(f.buffer) }, nil
 }
@@ -131,8 +131,8 @@ func flag(name string, set bool) string {
 	return "-"
 }
 
-// open starts a server on a unix socket or with TLS, and returns the means to call it.
-func open(t *testing.T, f *fake, change func(*operator.Config)) func(token, method, path, body string) (int, string) {
+// startServer starts a server on a unix socket or with TLS, and returns the means to call it.
+func startServer(t *testing.T, f *fakeNode, change func(*operator.Config)) func(token, method, path, body string) (int, string) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -144,7 +144,7 @@ func open(t *testing.T, f *fake, change func(*operator.Config)) func(token, meth
 	cfg := operator.Config{
 		Gate: f, Health: f, Keys: f, Members: f, Joins: f, Listener: listener, TLS: secure.TLS,
 		CaughtUp: func(context.Context) error { return cloakroom.ErrStarting },
-		Allocate: f.lend, Random: func(id []byte) { id[0]++ },
+		Allocate: f.allocBuffer, Random: func(id []byte) { id[0]++ },
 	}
 	if change != nil {
 		change(&cfg)
@@ -191,8 +191,8 @@ func open(t *testing.T, f *fake, change func(*operator.Config)) func(token, meth
 }
 
 func TestCalls(t *testing.T) {
-	f := &fake{}
-	call := open(t, f, nil)
+	f := &fakeNode{}
+	call := startServer(t, f, nil)
 	for _, test := range []struct {
 		token, method, path, body string
 		status                    int
@@ -230,8 +230,8 @@ func TestCalls(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	f := &fake{}
-	call := open(t, f, nil)
+	f := &fakeNode{}
+	call := startServer(t, f, nil)
 	for _, test := range []struct {
 		token, method, path, body string
 		status                    int
@@ -291,8 +291,8 @@ func TestRefusals(t *testing.T) {
 // Every change is audited before and after it is made, and a refusal once. A change that cannot be
 // audited is not made.
 func TestRecord(t *testing.T) {
-	f := &fake{}
-	call := open(t, f, nil)
+	f := &fakeNode{}
+	call := startServer(t, f, nil)
 	check := func(want ...string) {
 		t.Helper()
 		if !slices.Equal(f.record, want) {
@@ -324,8 +324,8 @@ func TestRecord(t *testing.T) {
 // An error can say that the outcome is unknown and why. 503 would promise that
 // nothing was done.
 func TestAnUnknownOutcomeIsNeverNothingDone(t *testing.T) {
-	f := &fake{}
-	call := open(t, f, nil)
+	f := &fakeNode{}
+	call := startServer(t, f, nil)
 	for _, why := range []error{cloakroom.ErrUnavailable, cloakroom.ErrStarting, cloakroom.ErrConflict, context.DeadlineExceeded} {
 		f.fail = fmt.Errorf("change directory: %w: %w", cloakroom.ErrOutcomeUnknown, why)
 		if status, body := call("operate", "POST", "/v1/sys/nodes/n2/drain", `{}`); status != 504 || !strings.Contains(body, "outcome-unknown") {
@@ -336,7 +336,7 @@ func TestAnUnknownOutcomeIsNeverNothingDone(t *testing.T) {
 
 // A refusal names the action that the call needs.
 func TestARefusalSaysWhichActionItTakes(t *testing.T) {
-	call := open(t, &fake{}, nil)
+	call := startServer(t, &fakeNode{}, nil)
 	for path, want := range map[string]string{"/v1/sys/nodes/n2/drain": "the action operate", "/v1/sys/nodes/n2/admit": "the action custody"} {
 		if _, body := call("access", "POST", path, `{}`); !strings.Contains(body, want) {
 			t.Errorf("%s: %s", path, body)
@@ -348,16 +348,16 @@ func TestARefusalSaysWhichActionItTakes(t *testing.T) {
 }
 
 // The cause of an internal error is logged, and not sent to the caller.
-func TestInternalErrorsTellNothing(t *testing.T) {
-	f := &fake{fail: errors.New("dial 10.1.2.3")}
-	call := open(t, f, nil)
+func TestInternalErrorsHideTheirCause(t *testing.T) {
+	f := &fakeNode{fail: errors.New("dial 10.1.2.3")}
+	call := startServer(t, f, nil)
 	if status, body := call("operate", "GET", "/v1/sys/nodes", ""); status != 500 || strings.Contains(body, "10.1") || !strings.Contains(body, "internal error") {
 		t.Errorf("%d %s", status, body)
 	}
 }
 
 func TestSealed(t *testing.T) {
-	call := open(t, &fake{sealed: true}, nil)
+	call := startServer(t, &fakeNode{sealed: true}, nil)
 	if status, body := call("operate", "GET", "/v1/sys/status", ""); status != 200 || !strings.Contains(body, `"sealed":true`) || strings.Contains(body, "subjects") {
 		t.Errorf("%d %s", status, body)
 	}
@@ -368,9 +368,9 @@ func TestSealed(t *testing.T) {
 
 // What net/http and crypto/tls read of a share is wiped before it is used.
 func TestSharesAreWiped(t *testing.T) {
-	f := &fake{}
-	var accepted tap
-	call := open(t, f, func(cfg *operator.Config) {
+	f := &fakeNode{}
+	var accepted recordingListener
+	call := startServer(t, f, func(cfg *operator.Config) {
 		accepted.Listener = cfg.Listener
 		cfg.Listener, cfg.TLS = &accepted, nil
 	})
@@ -390,23 +390,23 @@ func TestSharesAreWiped(t *testing.T) {
 	}
 }
 
-// tap records the buffers that connections are read into.
-type tap struct {
+// recordingListener records the buffers that connections are read into.
+type recordingListener struct {
 	net.Listener
 	buffers [][]byte
 }
 
-func (l *tap) Accept() (net.Conn, error) {
+func (l *recordingListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
-	return &tapped{c, l}, err
+	return &recordingConn{c, l}, err
 }
 
-type tapped struct {
+type recordingConn struct {
 	net.Conn
-	l *tap
+	l *recordingListener
 }
 
-func (c *tapped) Read(p []byte) (int, error) {
+func (c *recordingConn) Read(p []byte) (int, error) {
 	c.l.buffers = append(c.l.buffers, p[:cap(p)])
 	return c.Conn.Read(p)
 }
@@ -425,9 +425,9 @@ func TestNewReportsAllFaults(t *testing.T) {
 
 // A plain HTTP request to a TLS port gets an explanation, even if it is long, and has no effect.
 func TestPlainHTTPIsToldToUseTLS(t *testing.T) {
-	f := &fake{}
+	f := &fakeNode{}
 	var addr string
-	open(t, f, func(cfg *operator.Config) { addr = cfg.Listener.Addr().String() })
+	startServer(t, f, func(cfg *operator.Config) { addr = cfg.Listener.Addr().String() })
 	resp, err := http.Post("http://"+addr+"/v1/sys/nodes/n2/drain", "application/json", strings.NewReader(strings.Repeat(" ", 20<<10)+"{}"))
 	if err != nil {
 		t.Fatal(err)

@@ -8,35 +8,35 @@ import (
 	"cloakroom/node/operator"
 )
 
-// rights is a fake that records who did what.
-type rights struct{ *fake }
+// fakePrincipals is a fake that records who did what.
+type fakePrincipals struct{ *fakeNode }
 
-func (r rights) Ask(_ context.Context, caller string, want operator.Grant) (operator.Asked, error) {
+func (r fakePrincipals) Ask(_ context.Context, caller string, want operator.Grant) (operator.Asked, error) {
 	return operator.Asked{Name: want.Name, Hash: "sha256:aa", Expires: "2030-01-01T00:00:00Z"},
 		r.do("ask", caller, want.Name, strings.Join(want.Actions, "+"), strings.Join(want.Fields, "+"))
 }
 
-func (r rights) Approve(_ context.Context, caller, name, hash string) error {
+func (r fakePrincipals) Approve(_ context.Context, caller, name, hash string) error {
 	return r.do("approve", caller, name, hash)
 }
 
-func (r rights) Suspend(_ context.Context, caller, name string, resume bool) error {
+func (r fakePrincipals) Suspend(_ context.Context, caller, name string, resume bool) error {
 	return r.do("suspend", caller, name, flag("resume", resume))
 }
 
-func (r rights) Revoke(_ context.Context, caller, name string) error {
+func (r fakePrincipals) Revoke(_ context.Context, caller, name string) error {
 	return r.do("revoke", caller, name)
 }
 
-func (r rights) Principals(context.Context) ([]operator.Principal, error) {
+func (r fakePrincipals) Principals(context.Context) ([]operator.Principal, error) {
 	return []operator.Principal{{Grant: operator.Grant{Name: "renderer", Actions: []string{"resolve"}}, State: "live"}}, r.fail
 }
 
-func (r rights) Requests(context.Context) ([]operator.Request, error) { return nil, r.fail }
+func (r fakePrincipals) Requests(context.Context) ([]operator.Request, error) { return nil, r.fail }
 
 func TestCallsAboutPrincipals(t *testing.T) {
-	f := &fake{}
-	call := open(t, f, func(cfg *operator.Config) { cfg.Rights, cfg.PrincipalLister = rights{f}, rights{f} })
+	f := &fakeNode{}
+	call := startServer(t, f, func(cfg *operator.Config) { cfg.Rights, cfg.PrincipalLister = fakePrincipals{f}, fakePrincipals{f} })
 	grant := `{"name":"renderer","actions":["resolve"],"fields":["display_name"]}`
 	tests := []struct {
 		token, method, path, body string

@@ -10,7 +10,7 @@ import (
 )
 
 // benchRecords seals n names and returns what a resolve of them handles.
-func benchRecords(b testing.TB, room *Codec, n int) (ids []cloakroom.Pseudonym, toks []cloakroom.Token, recs [][]byte) {
+func benchRecords(b testing.TB, codec *Codec, n int) (ids []cloakroom.Pseudonym, toks []cloakroom.Token, recs [][]byte) {
 	b.Helper()
 	ids = make([]cloakroom.Pseudonym, n)
 	toks = make([]cloakroom.Token, n)
@@ -18,11 +18,11 @@ func benchRecords(b testing.TB, room *Codec, n int) (ids []cloakroom.Pseudonym, 
 		ids[i] = cloakroom.Pseudonym{byte(i), byte(i >> 8), 0xff}
 		ids[i].SetRandomForm()
 	}
-	if err := room.Tokens(2, ids, toks); err != nil {
+	if err := codec.Tokens(2, ids, toks); err != nil {
 		b.Fatal(err)
 	}
 	for i := range ids {
-		rec, err := room.Seal(nil, toks[i], 2, 0, 0, false, []byte("Ada Augusta King-Lovelace"))
+		rec, err := codec.Seal(nil, toks[i], 2, 0, 0, false, []byte("Ada Augusta King-Lovelace"))
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -32,22 +32,22 @@ func benchRecords(b testing.TB, room *Codec, n int) (ids []cloakroom.Pseudonym, 
 }
 
 func BenchmarkTokens100(b *testing.B) {
-	room, _ := newTestRoom(b, false)
-	ids, toks, _ := benchRecords(b, room, 100)
+	codec, _ := newTestCodec(b, false)
+	ids, toks, _ := benchRecords(b, codec, 100)
 	b.ReportAllocs()
 	for b.Loop() {
-		_ = room.Tokens(2, ids, toks)
+		_ = codec.Tokens(2, ids, toks)
 	}
 }
 
 func BenchmarkOpen100(b *testing.B) {
-	room, _ := newTestRoom(b, false)
-	_, toks, recs := benchRecords(b, room, 100)
+	codec, _ := newTestCodec(b, false)
+	_, toks, recs := benchRecords(b, codec, 100)
 	dst := make([]byte, 0, 1024)
 	b.ReportAllocs()
 	for b.Loop() {
 		securemem.Do(func() {
-			o := room.Opener(2)
+			o := codec.Opener(2)
 			for i := range recs {
 				if _, err := o.Value(dst, &toks[i], recs[i]); err != nil {
 					b.Fatal(err)
@@ -59,35 +59,35 @@ func BenchmarkOpen100(b *testing.B) {
 }
 
 func BenchmarkOpenSingle(b *testing.B) {
-	room, _ := newTestRoom(b, false)
-	_, toks, recs := benchRecords(b, room, 1)
+	codec, _ := newTestCodec(b, false)
+	_, toks, recs := benchRecords(b, codec, 1)
 	dst := make([]byte, 0, 1024)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, _, err := room.Open(dst, toks[0], 2, recs[0]); err != nil {
+		if _, _, err := codec.Open(dst, toks[0], 2, recs[0]); err != nil {
 			b.Fatal(err)
 		}
 	}
 }
 
 func BenchmarkSeal(b *testing.B) {
-	room, _ := newTestRoom(b, false)
+	codec, _ := newTestCodec(b, false)
 	dst := make([]byte, 0, 1024)
 	value := []byte("Ada Augusta King-Lovelace")
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := room.Seal(dst, cloakroom.Token{1}, 2, 0, 0, false, value); err != nil {
+		if _, err := codec.Seal(dst, cloakroom.Token{1}, 2, 0, 0, false, value); err != nil {
 			b.Fatal(err)
 		}
 	}
 }
 
 func BenchmarkSealBatch4K(b *testing.B) {
-	room, _ := newTestRoom(b, false)
+	codec, _ := newTestCodec(b, false)
 	dst, batch := make([]byte, 0, 8192), make([]byte, 4096)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := room.SealBatch(dst, 1, 1, batch); err != nil {
+		if _, err := codec.SealBatch(dst, 1, 1, batch); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -117,18 +117,18 @@ func BenchmarkCheck(b *testing.B) {
 }
 
 func BenchmarkSlots100(b *testing.B) {
-	room, _ := newTestRoom(b, false)
-	ids, _, _ := benchRecords(b, room, 100)
+	codec, _ := newTestCodec(b, false)
+	ids, _, _ := benchRecords(b, codec, 100)
 	slots := make([]cloakroom.Slot, len(ids))
 	for b.Loop() {
-		room.Slots(ids, slots)
+		codec.Slots(ids, slots)
 	}
 }
 
 // mixedRecords seals n values of 10 to 25 bytes under so many keys, and shuffles them.
 func mixedRecords(t testing.TB, n, keys int) (*Codec, [][]byte) {
 	t.Helper()
-	room, ring := newTestRoom(t, false)
+	codec, ring := newTestCodec(t, false)
 	random := rand.New(rand.NewPCG(1, 2))
 	recs := make([][]byte, n)
 	for i := range recs {
@@ -139,7 +139,7 @@ func mixedRecords(t testing.TB, n, keys int) (*Codec, [][]byte) {
 			}
 		}
 		value := []byte("Ada Augusta King-Lovelace")[:10+random.IntN(16)]
-		if recs[i], err = room.SealAs(nil, cloakroom.Token{}, 2, Header{Written: 2 * day0}, value); err != nil {
+		if recs[i], err = codec.SealAs(nil, cloakroom.Token{}, 2, Header{Written: 2 * day0}, value); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -147,17 +147,17 @@ func mixedRecords(t testing.TB, n, keys int) (*Codec, [][]byte) {
 	for i := range recs {
 		recs[i] = slices.Clone(recs[i]) // in order in memory, as in a page
 	}
-	return room, recs
+	return codec, recs
 }
 
 // BenchmarkMixedPage reads headers and opens values as a page of 100 does. There are too
 // many pages for the processor to learn their branches.
 func BenchmarkMixedPage(b *testing.B) {
-	room, recs := mixedRecords(b, 30_000, 6)
+	codec, recs := mixedRecords(b, 30_000, 6)
 	dst, at := make([]byte, 0, 1024), 0
 	var h Header
 	for b.Loop() {
-		o := room.Opener(2)
+		o := codec.Opener(2)
 		for _, rec := range recs[at : at+100] {
 			_ = h.Parse(rec)
 		}
@@ -173,13 +173,13 @@ func BenchmarkMixedPage(b *testing.B) {
 
 // BenchmarkSeal100 seals as a batch of deposits does: in one Do.
 func BenchmarkSeal100(b *testing.B) {
-	room, _ := newTestRoom(b, false)
+	codec, _ := newTestCodec(b, false)
 	dst, value := make([]byte, 0, 1024), []byte("Ada Augusta King-Lovelace")
 	b.ReportAllocs()
 	for b.Loop() {
 		securemem.Do(func() {
 			for range 100 {
-				if _, err := room.Seal(dst, cloakroom.Token{1}, 2, 0, 0, false, value); err != nil {
+				if _, err := codec.Seal(dst, cloakroom.Token{1}, 2, 0, 0, false, value); err != nil {
 					b.Fatal(err)
 				}
 			}

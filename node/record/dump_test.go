@@ -31,7 +31,7 @@ var inverted = func() (b [24]byte) {
 
 func TestNoValueInADump(t *testing.T) {
 	if mode := os.Getenv(childMode); mode != "" {
-		beDumped(t, mode == "leak")
+		runDumpChild(t, mode == "leak")
 		return
 	}
 	switch {
@@ -63,18 +63,18 @@ func TestNoValueInADump(t *testing.T) {
 // leaked is where the child of the negative control leaves a value.
 var leaked []byte
 
-func beDumped(t *testing.T, leak bool) {
-	room, _ := newRoomIn(t, securememtest.Secret(t), false)
+func runDumpChild(t *testing.T, leak bool) {
+	codec, _ := newCodecIn(t, securememtest.Secret(t), false)
 	// The values and their decrypted copies stay in guarded memory, in the large pad, which short
 	// values do not need.
-	guarded := <-room.pads.large
-	defer func() { room.pads.large <- guarded }()
+	guarded := <-codec.pads.large
+	defer func() { codec.pads.large <- guarded }()
 	rec := make([]byte, 0, 4096)
 	var err error
 	securemem.Do(func() {
 		mem := guarded.Bytes()
 		for range 200 {
-			err = errors.Join(err, passThrough(room, rec, mem))
+			err = errors.Join(err, passThrough(codec, rec, mem))
 		}
 		if leak {
 			leaked = append(make([]byte, 0, 64), mem[:len(inverted)]...)
@@ -91,7 +91,7 @@ func beDumped(t *testing.T, leak bool) {
 }
 
 // passThrough puts values with the marker into mem and through every call.
-func passThrough(room *Codec, rec, mem []byte) error {
+func passThrough(codec *Codec, rec, mem []byte) error {
 	for i, c := range inverted {
 		mem[i] = ^c
 	}
@@ -113,15 +113,15 @@ func passThrough(room *Codec, rec, mem []byte) error {
 			return fmt.Errorf("check %v: %w", Type(typ), err)
 		}
 		_ = Check(Date, value, 0)
-		rec, err := room.Seal(rec, cloakroom.Token{}, 2, 0, 0, false, value)
+		rec, err := codec.Seal(rec, cloakroom.Token{}, 2, 0, 0, false, value)
 		if err != nil {
 			return err
 		}
-		opened, _, err := room.Open(mem[2048:2048:4096], cloakroom.Token{}, 2, rec)
+		opened, _, err := codec.Open(mem[2048:2048:4096], cloakroom.Token{}, 2, rec)
 		if err != nil {
 			return err
 		}
-		room.Handle(value, marker)
+		codec.Handle(value, marker)
 		if _, err := Mask(mem[4096:4096:8192], Type(typ), opened); err != nil {
 			return err
 		}

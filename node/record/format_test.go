@@ -41,10 +41,10 @@ const (
 
 // TestGoldenRecords pins format 1: the same input seals to the same bytes, and old records still open.
 func TestGoldenRecords(t *testing.T) {
-	room, _ := newTestRoom(t, true)
+	codec, _ := newTestCodec(t, true)
 	var got strings.Builder
 	for _, c := range goldenCases {
-		rec, err := room.Seal(nil, c.tok, c.field, c.domain, c.expiry, c.fine, []byte(c.value))
+		rec, err := codec.Seal(nil, c.tok, c.field, c.domain, c.expiry, c.fine, []byte(c.value))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +54,7 @@ func TestGoldenRecords(t *testing.T) {
 	for i, line := range strings.Split(strings.TrimSpace(want), "\n") {
 		c := goldenCases[i]
 		rec := unhex(t, strings.TrimPrefix(line, c.name+" "))
-		value, h, err := room.Open(make([]byte, 0, len(rec)), c.tok, c.field, rec)
+		value, h, err := codec.Open(make([]byte, 0, len(rec)), c.tok, c.field, rec)
 		if err != nil || string(value) != c.value {
 			t.Errorf("%s: opens to %q, %v", c.name, value, err)
 		}
@@ -69,14 +69,14 @@ func TestGoldenRecords(t *testing.T) {
 }
 
 func TestGoldenBatch(t *testing.T) {
-	room, _ := newTestRoom(t, true)
+	codec, _ := newTestCodec(t, true)
 	batch := []byte("\x01\x00\x00\x00\x00 stands for a batch of commands")
-	sealed, err := room.SealBatch(nil, 3, 9, batch)
+	sealed, err := codec.SealBatch(nil, 3, 9, batch)
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := golden(t, goldenBatch, fmt.Sprintf("%x\n", sealed))
-	got, err := room.OpenBatch(nil, 3, 9, unhex(t, strings.TrimSpace(want)))
+	got, err := codec.OpenBatch(nil, 3, 9, unhex(t, strings.TrimSpace(want)))
 	if err != nil || !bytes.Equal(got, batch) {
 		t.Errorf("OpenBatch = %q, %v", got, err)
 	}
@@ -140,9 +140,9 @@ func TestClasses(t *testing.T) {
 
 // Every change of a record, of its token, field or cluster makes it unreadable.
 func TestOpenRefusesEveryChange(t *testing.T) {
-	room, _ := newTestRoom(t, false)
+	codec, _ := newTestCodec(t, false)
 	tok := cloakroom.Token{9, 8, 7}
-	rec, err := room.Seal(nil, tok, 5, 1, 1_800_000_000, true, []byte("Ada Lovelace"))
+	rec, err := codec.Seal(nil, tok, 5, 1, 1_800_000_000, true, []byte("Ada Lovelace"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -152,27 +152,27 @@ func TestOpenRefusesEveryChange(t *testing.T) {
 		for _, bit := range []byte{1, 0x80} {
 			changed := bytes.Clone(rec)
 			changed[i] ^= bit
-			if value, _, err := room.Open(dst, tok, 5, changed); !refused(err) || value != nil {
+			if value, _, err := codec.Open(dst, tok, 5, changed); !refused(err) || value != nil {
 				t.Fatalf("byte %d changed: %q, %v", i, value, err)
 			}
 		}
 	}
 	for n := range rec {
-		if _, _, err := room.Open(dst, tok, 5, rec[:n]); !refused(err) {
+		if _, _, err := codec.Open(dst, tok, 5, rec[:n]); !refused(err) {
 			t.Fatalf("cut to %d bytes: %v", n, err)
 		}
 	}
-	if _, _, err := room.Open(dst, tok, 5, append(bytes.Clone(rec), make([]byte, 64)...)); !refused(err) {
+	if _, _, err := codec.Open(dst, tok, 5, append(bytes.Clone(rec), make([]byte, 64)...)); !refused(err) {
 		t.Errorf("made longer: %v", err)
 	}
-	if _, _, err := room.Open(dst, tok, 6, rec); !errors.Is(err, ErrRecord) {
+	if _, _, err := codec.Open(dst, tok, 6, rec); !errors.Is(err, ErrRecord) {
 		t.Errorf("as another field: %v", err)
 	}
-	if _, _, err := room.Open(dst, cloakroom.Token{9, 8}, 5, rec); !errors.Is(err, ErrRecord) {
+	if _, _, err := codec.Open(dst, cloakroom.Token{9, 8}, 5, rec); !errors.Is(err, ErrRecord) {
 		t.Errorf("under another token: %v", err)
 	}
-	room.cluster[0] ^= 1
-	elsewhere := newOpener(room)
+	codec.cluster[0] ^= 1
+	elsewhere := newOpener(codec)
 	elsewhere.ad.setField(5)
 	if _, _, err := elsewhere.Open(dst, &tok, rec); !errors.Is(err, ErrRecord) {
 		t.Errorf("in another cluster: %v", err)
@@ -181,23 +181,23 @@ func TestOpenRefusesEveryChange(t *testing.T) {
 
 // Plaintext that outgrew dst would be moved to the heap.
 func TestOpenNeverMovesDst(t *testing.T) {
-	room, _ := newTestRoom(t, false)
-	rec, err := room.Seal(nil, cloakroom.Token{}, 2, 0, 0, false, []byte("Ada"))
+	codec, _ := newTestCodec(t, false)
+	rec, err := codec.Seal(nil, cloakroom.Token{}, 2, 0, 0, false, []byte("Ada"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := room.Open(make([]byte, 3, 3+len(rec)-1), cloakroom.Token{}, 2, rec); !errors.Is(err, cloakroom.ErrTooLarge) {
+	if _, _, err := codec.Open(make([]byte, 3, 3+len(rec)-1), cloakroom.Token{}, 2, rec); !errors.Is(err, cloakroom.ErrTooLarge) {
 		t.Errorf("Open into a short dst = %v, want ErrTooLarge", err)
 	}
 	dst := make([]byte, 3, 3+len(rec))
-	value, _, err := room.Open(dst, cloakroom.Token{}, 2, rec)
+	value, _, err := codec.Open(dst, cloakroom.Token{}, 2, rec)
 	if err != nil || &value[0] != &dst[:6][5] {
 		t.Errorf("Open = %q, %v, want it at dst[5]", value, err)
 	}
 }
 
 // A record that authenticates but is padded in another way was not made by Seal.
-func TestUnpadWantsTheOneForm(t *testing.T) {
+func TestUnpadAcceptsOnlyCanonicalPadding(t *testing.T) {
 	plain := func(length, padded int) []byte {
 		b := make([]byte, padded)
 		b[0], b[1] = byte(length>>8), byte(length)
@@ -218,8 +218,8 @@ func TestUnpadWantsTheOneForm(t *testing.T) {
 }
 
 func TestHeaderRefuses(t *testing.T) {
-	room, _ := newTestRoom(t, false)
-	rec, err := room.Seal(nil, cloakroom.Token{}, 2, 0, 0, false, []byte("Ada"))
+	codec, _ := newTestCodec(t, false)
+	rec, err := codec.Seal(nil, cloakroom.Token{}, 2, 0, 0, false, []byte("Ada"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -238,10 +238,10 @@ func TestHeaderRefuses(t *testing.T) {
 }
 
 func TestBatchOpensOnlyWhereItBelongs(t *testing.T) {
-	room, _ := newTestRoom(t, false)
+	codec, _ := newTestCodec(t, false)
 	for _, n := range []int{0, 1, 252, 253, 1000, 70_000, MaxBatchBytes} {
 		batch := bytes.Repeat([]byte{'b'}, n)
-		sealed, err := room.SealBatch([]byte("before"), 3, 9, batch)
+		sealed, err := codec.SealBatch([]byte("before"), 3, 9, batch)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -255,35 +255,35 @@ func TestBatchOpensOnlyWhereItBelongs(t *testing.T) {
 		if waste := len(sealed) - n - batchHeaderBytes - nonceBytes - tagBytes; n > 1000 && waste > n/4+batchLengthBytes {
 			t.Errorf("%d bytes: %d bytes of padding", n, waste)
 		}
-		got, err := room.OpenBatch([]byte("before"), 3, 9, sealed)
+		got, err := codec.OpenBatch([]byte("before"), 3, 9, sealed)
 		if err != nil || string(got[:6]) != "before" || !bytes.Equal(got[6:], batch) {
 			t.Fatalf("%d bytes: OpenBatch = %d bytes, %v", n, len(got), err)
 		}
-		if _, err := room.OpenBatch(nil, 4, 9, sealed); !errors.Is(err, ErrBatch) {
+		if _, err := codec.OpenBatch(nil, 4, 9, sealed); !errors.Is(err, ErrBatch) {
 			t.Errorf("another group: %v", err)
 		}
-		if _, err := room.OpenBatch(nil, 3, 10, sealed); !errors.Is(err, ErrBatch) {
+		if _, err := codec.OpenBatch(nil, 3, 10, sealed); !errors.Is(err, ErrBatch) {
 			t.Errorf("another generation: %v", err)
 		}
 		sealed[len(sealed)-1] ^= 1
-		if _, err := room.OpenBatch(nil, 3, 9, sealed); !errors.Is(err, ErrBatch) {
+		if _, err := codec.OpenBatch(nil, 3, 9, sealed); !errors.Is(err, ErrBatch) {
 			t.Errorf("a changed tag: %v", err)
 		}
 	}
-	if _, err := room.SealBatch(nil, 0, 0, make([]byte, MaxBatchBytes+1)); !errors.Is(err, cloakroom.ErrTooLarge) {
+	if _, err := codec.SealBatch(nil, 0, 0, make([]byte, MaxBatchBytes+1)); !errors.Is(err, cloakroom.ErrTooLarge) {
 		t.Errorf("a larger batch: %v, want ErrTooLarge", err)
 	}
-	if _, err := room.OpenBatch(nil, 0, 0, nil); !errors.Is(err, ErrBatch) {
+	if _, err := codec.OpenBatch(nil, 0, 0, nil); !errors.Is(err, ErrBatch) {
 		t.Errorf("nothing: %v, want ErrBatch", err)
 	}
 }
 
 // Two seals of one value share nothing but their header.
 func TestNoncesDiffer(t *testing.T) {
-	room, _ := newTestRoom(t, false)
+	codec, _ := newTestCodec(t, false)
 	seen := make(map[string]bool)
 	for range 1000 {
-		rec, err := room.Seal(nil, cloakroom.Token{}, 2, 0, 0, false, []byte("Ada"))
+		rec, err := codec.Seal(nil, cloakroom.Token{}, 2, 0, 0, false, []byte("Ada"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -28,7 +28,7 @@ func FuzzOpen(f *testing.F) {
 		_, rec, _ := strings.Cut(line, " ")
 		f.Add(unhex(f, rec))
 	}
-	room, _ := newTestRoom(f, true)
+	codec, _ := newTestCodec(f, true)
 	dst := make([]byte, 0, MaxRecordBytes)
 	f.Fuzz(func(t *testing.T, rec []byte) {
 		if len(rec) > MaxRecordBytes {
@@ -38,7 +38,7 @@ func FuzzOpen(f *testing.F) {
 			rec[1], rec[2], rec[3], rec[4], rec[5] = 0, 1, 0, 0, 0 // deriving keys takes milliseconds
 		}
 		for _, c := range goldenCases {
-			value, h, err := room.Open(dst, c.tok, c.field, rec)
+			value, h, err := codec.Open(dst, c.tok, c.field, rec)
 			if err != nil {
 				if !errors.Is(err, ErrRecord) && !errors.Is(err, keyring.ErrUnknownKey) {
 					t.Fatalf("Open: %v", err)
@@ -89,12 +89,12 @@ func FuzzOpenBatch(f *testing.F) {
 	}
 	f.Add(unhex(f, strings.TrimSpace(string(text))))
 	f.Add([]byte{batchFormat})
-	room, _ := newTestRoom(f, true)
+	codec, _ := newTestCodec(f, true)
 	f.Fuzz(func(t *testing.T, sealed []byte) {
 		if len(sealed) > 6 {
 			sealed[1], sealed[2], sealed[3], sealed[4], sealed[5] = 0, 1, 0, 0, 0
 		}
-		batch, err := room.OpenBatch(nil, 3, 9, sealed)
+		batch, err := codec.OpenBatch(nil, 3, 9, sealed)
 		if err != nil {
 			if !errors.Is(err, ErrBatch) && !errors.Is(err, keyring.ErrUnknownKey) {
 				t.Fatalf("OpenBatch: %v", err)

@@ -10,8 +10,8 @@ import (
 )
 
 func TestAnOpenerMeetsMoreKeysThanItKeeps(t *testing.T) {
-	room, recs := mixedRecords(t, 200, 20)
-	o := room.Opener(2)
+	codec, recs := mixedRecords(t, 200, 20)
+	o := codec.Opener(2)
 	numbers := map[cloakroom.SealingNumber]bool{}
 	dst := make([]byte, 0, 128)
 	for i, rec := range recs {
@@ -35,16 +35,16 @@ func TestAnOpenerMeetsMoreKeysThanItKeeps(t *testing.T) {
 }
 
 func TestPagesOfEverySizeMatchSingleIDs(t *testing.T) {
-	room, _ := newTestRoom(t, false)
-	ids, _, _ := benchRecords(t, room, 70)
+	codec, _ := newTestCodec(t, false)
+	ids, _, _ := benchRecords(t, codec, 70)
 	for n := range ids {
 		tokens, slots := make([]cloakroom.Token, n), make([]cloakroom.Slot, n)
-		room.Slots(ids[:n], slots)
-		if err := room.Tokens(2, ids[:n], tokens); err != nil {
+		codec.Slots(ids[:n], slots)
+		if err := codec.Tokens(2, ids[:n], tokens); err != nil {
 			t.Fatal(err)
 		}
 		for i, id := range ids[:n] {
-			if token, _ := room.Token(2, id); token != tokens[i] || room.Slot(id) != slots[i] {
+			if token, _ := codec.Token(2, id); token != tokens[i] || codec.Slot(id) != slots[i] {
 				t.Fatalf("id %d of %d has another token or slot alone", i, n)
 			}
 		}

@@ -27,13 +27,13 @@ func (r *countingReader) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// newTestRoom returns a codec and its keyring. With golden, keys and nonces are deterministic.
-func newTestRoom(t testing.TB, golden bool) (*Codec, *keyring.Keyring) {
+// newTestCodec returns a codec and its keyring. With golden, keys and nonces are deterministic.
+func newTestCodec(t testing.TB, golden bool) (*Codec, *keyring.Keyring) {
 	t.Helper()
-	return newRoomIn(t, securememtest.Open(t), golden)
+	return newCodecIn(t, securememtest.Open(t), golden)
 }
 
-func newRoomIn(t testing.TB, mem *securemem.Memory, golden bool) (*Codec, *keyring.Keyring) {
+func newCodecIn(t testing.TB, mem *securemem.Memory, golden bool) (*Codec, *keyring.Keyring) {
 	t.Helper()
 	number := cloakroom.SealingNumber(6)
 	kcfg := keyring.Config{Memory: mem, Cluster: testCluster, NextSealingNumber: func() (cloakroom.SealingNumber, error) {
@@ -51,20 +51,20 @@ func newRoomIn(t testing.TB, mem *securemem.Memory, golden bool) (*Codec, *keyri
 	}
 	t.Cleanup(keys.Close)
 	cfg.Keyring = keys
-	room, err := New(cfg)
+	codec, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(room.Close)
-	return room, keys
+	t.Cleanup(codec.Close)
+	return codec, keys
 }
 
 func TestSealThenOpen(t *testing.T) {
-	room, _ := newTestRoom(t, false)
+	codec, _ := newTestCodec(t, false)
 	tok := cloakroom.Token{1, 2, 3}
 	for _, n := range []int{0, 1, 13, 14, 15, 29, 30, 31, 62, 63, 1021, 1022, 1023, MaxValueBytes} {
 		value := bytes.Repeat([]byte{'x'}, n)
-		rec, err := room.Seal([]byte("before"), tok, 2, 7, 0, false, value)
+		rec, err := codec.Seal([]byte("before"), tok, 2, 7, 0, false, value)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +72,7 @@ func TestSealThenOpen(t *testing.T) {
 		if len(rec) != SealedSize(n, 0, false) {
 			t.Errorf("%d bytes: record has %d bytes, SealedSize says %d", n, len(rec), SealedSize(n, 0, false))
 		}
-		got, h, err := room.Open(make([]byte, 0, len(rec)), tok, 2, rec)
+		got, h, err := codec.Open(make([]byte, 0, len(rec)), tok, 2, rec)
 		if err != nil || !bytes.Equal(got, value) {
 			t.Fatalf("%d bytes: Open = %d bytes, %v", n, len(got), err)
 		}
@@ -80,7 +80,7 @@ func TestSealThenOpen(t *testing.T) {
 			t.Errorf("%d bytes: header = %+v", n, h)
 		}
 	}
-	if _, err := room.Seal(nil, tok, 2, 0, 0, false, make([]byte, MaxValueBytes+1)); !errors.Is(err, cloakroom.ErrTooLarge) {
+	if _, err := codec.Seal(nil, tok, 2, 0, 0, false, make([]byte, MaxValueBytes+1)); !errors.Is(err, cloakroom.ErrTooLarge) {
 		t.Errorf("a longer value: %v, want ErrTooLarge", err)
 	}
 }
@@ -92,26 +92,26 @@ func TestOneNameTakes69Bytes(t *testing.T) {
 }
 
 func TestTokens(t *testing.T) {
-	room, _ := newTestRoom(t, false)
-	ids, toks, _ := benchRecords(t, room, 300)
+	codec, _ := newTestCodec(t, false)
+	ids, toks, _ := benchRecords(t, codec, 300)
 	slots := make([]cloakroom.Slot, len(ids))
-	room.Slots(ids, slots)
+	codec.Slots(ids, slots)
 	seen := make(map[cloakroom.Token]bool)
 	different := 0
 	for i, id := range ids {
-		one, err := room.Token(2, id)
+		one, err := codec.Token(2, id)
 		if err != nil || one != toks[i] {
 			t.Fatalf("Token = %x, %v, Tokens gave %x", one, err, toks[i])
 		}
-		if back, err := room.IDOf(2, one); err != nil || back != id {
+		if back, err := codec.IDOf(2, one); err != nil || back != id {
 			t.Fatalf("IDOf = %x, %v, want %x", back, err, id)
 		}
-		other, err := room.Token(3, id)
+		other, err := codec.Token(3, id)
 		if err != nil || other == one || seen[one] || seen[other] {
 			t.Fatalf("tokens of two fields: %x, %x, %v", one, other, err)
 		}
 		seen[one], seen[other] = true, true
-		if s := room.Slot(id); s != slots[i] || s >= cloakroom.Slots {
+		if s := codec.Slot(id); s != slots[i] || s >= cloakroom.Slots {
 			t.Fatalf("Slot = %d, Slots gave %d", s, slots[i])
 		}
 		if slots[i] != slots[0] {
@@ -124,19 +124,19 @@ func TestTokens(t *testing.T) {
 }
 
 func TestReadsDoNotAllocate(t *testing.T) {
-	room, _ := newTestRoom(t, false)
-	ids, toks, recs := benchRecords(t, room, 10)
+	codec, _ := newTestCodec(t, false)
+	ids, toks, recs := benchRecords(t, codec, 10)
 	slots := make([]cloakroom.Slot, len(ids))
 	dst := make([]byte, 0, 512)
 	for name, f := range map[string]func(){
-		"Tokens": func() { _ = room.Tokens(2, ids, toks) },
-		"Slots":  func() { room.Slots(ids, slots) },
-		"Token":  func() { _, _ = room.Token(2, ids[0]) },
-		"Slot":   func() { _ = room.Slot(ids[0]) },
-		"Open":   func() { _, _, _ = room.Open(dst, toks[0], 2, recs[0]) },
+		"Tokens": func() { _ = codec.Tokens(2, ids, toks) },
+		"Slots":  func() { codec.Slots(ids, slots) },
+		"Token":  func() { _, _ = codec.Token(2, ids[0]) },
+		"Slot":   func() { _ = codec.Slot(ids[0]) },
+		"Open":   func() { _, _, _ = codec.Open(dst, toks[0], 2, recs[0]) },
 		"Opener": func() {
 			securemem.Do(func() {
-				o := room.Opener(2)
+				o := codec.Opener(2)
 				for i := range recs {
 					if _, _, err := o.Open(dst, &toks[i], recs[i]); err != nil {
 						t.Error(err)
@@ -145,7 +145,7 @@ func TestReadsDoNotAllocate(t *testing.T) {
 				o.Close()
 			})
 		},
-		"Seal": func() { _, _ = room.Seal(dst, toks[0], 2, 0, 0, false, ids[0][:]) },
+		"Seal": func() { _, _ = codec.Seal(dst, toks[0], 2, 0, 0, false, ids[0][:]) },
 		"Check": func() {
 			for typ, value := range checked {
 				_ = Check(typ, value, 100)
@@ -170,11 +170,11 @@ var checked = map[Type][]byte{
 
 // Pads hold a value only while it is sealed.
 func TestPadsAreWiped(t *testing.T) {
-	room, _ := newTestRoom(t, false)
+	codec, _ := newTestCodec(t, false)
 	value := bytes.Repeat([]byte("Ada Lovelace"), 200)
 	for _, n := range []int{12, 900, 2400} {
 		for range 8 {
-			if _, err := room.Seal(nil, cloakroom.Token{}, 2, 0, 0, false, value[:n]); err != nil {
+			if _, err := codec.Seal(nil, cloakroom.Token{}, 2, 0, 0, false, value[:n]); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -184,16 +184,16 @@ func TestPadsAreWiped(t *testing.T) {
 			t.Errorf("a pad of %d bytes is not wiped", len(pad))
 		}
 	}
-	for _, s := range room.pads.all {
+	for _, s := range codec.pads.all {
 		s.Use(wiped)
 	}
-	large := <-room.pads.large
+	large := <-codec.pads.large
 	wiped(large.Bytes())
-	room.pads.large <- large
+	codec.pads.large <- large
 }
 
 func TestManySealAndOpenAtOnce(t *testing.T) {
-	room, keys := newTestRoom(t, false)
+	codec, keys := newTestCodec(t, false)
 	var wg sync.WaitGroup
 	for g := range 8 {
 		wg.Go(func() {
@@ -201,12 +201,12 @@ func TestManySealAndOpenAtOnce(t *testing.T) {
 			tok := cloakroom.Token{byte(g)}
 			for i := range 200 {
 				value := bytes.Repeat([]byte{byte(g)}, 1+i*7)
-				rec, err := room.Seal(nil, tok, 2, 0, 0, false, value)
+				rec, err := codec.Seal(nil, tok, 2, 0, 0, false, value)
 				if err != nil {
 					t.Error(err)
 					return
 				}
-				if got, _, err := room.Open(dst, tok, 2, rec); err != nil || !bytes.Equal(got, value) {
+				if got, _, err := codec.Open(dst, tok, 2, rec); err != nil || !bytes.Equal(got, value) {
 					t.Errorf("Open = %d bytes, %v", len(got), err)
 					return
 				}

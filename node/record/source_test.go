@@ -18,15 +18,15 @@ func TestDrawFallsIntoTheSlot(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	rnd := mathrand.New(mathrand.NewPCG(seed, 0))
-	room, _ := newTestRoom(t, false)
+	codec, _ := newTestCodec(t, false)
 	seen := make(map[cloakroom.Pseudonym]bool)
 	for range 2000 {
 		slot := cloakroom.Slot(rnd.IntN(cloakroom.Slots))
-		id, err := room.Draw(slot, rand.Reader)
+		id, err := codec.Draw(slot, rand.Reader)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := room.Slot(id); got != slot {
+		if got := codec.Slot(id); got != slot {
 			t.Fatalf("slot of the pseudonym: got %d, want %d", got, slot)
 		}
 		formed := id
@@ -40,11 +40,11 @@ func TestDrawFallsIntoTheSlot(t *testing.T) {
 // Drawing backwards from the slot must be the same as drawing ids until one
 // falls into it: every bit of the id that is free is as often 0 as 1.
 func TestDrawnPseudonymsAreUniform(t *testing.T) {
-	room, _ := newTestRoom(t, false)
+	codec, _ := newTestCodec(t, false)
 	const n = 20_000
 	var ones [128]int
 	for range n {
-		id, err := room.Draw(77, rand.Reader)
+		id, err := codec.Draw(77, rand.Reader)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,9 +63,9 @@ func TestDrawnPseudonymsAreUniform(t *testing.T) {
 	}
 }
 
-func TestDrawTellsThatRandomnessIsOut(t *testing.T) {
-	room, _ := newTestRoom(t, false)
-	if _, err := room.Draw(1, iotest.ErrReader(io.ErrClosedPipe)); !errors.Is(err, io.ErrClosedPipe) {
+func TestDrawReportsRandomnessFailure(t *testing.T) {
+	codec, _ := newTestCodec(t, false)
+	if _, err := codec.Draw(1, iotest.ErrReader(io.ErrClosedPipe)); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("Draw = %v, want the reader's error", err)
 	}
 }
@@ -73,7 +73,7 @@ func TestDrawTellsThatRandomnessIsOut(t *testing.T) {
 // Issuer and subject are length-prefixed, so moving bytes from one to the other changes the handle.
 // Every domain has its own handle.
 func TestHandlesDiffer(t *testing.T) {
-	room, _ := newTestRoom(t, false)
+	codec, _ := newTestCodec(t, false)
 	seen := make(map[cloakroom.Token]string)
 	add := func(what string, handle cloakroom.Token) {
 		if other, there := seen[handle]; there {
@@ -82,34 +82,34 @@ func TestHandlesDiffer(t *testing.T) {
 		seen[handle] = what
 	}
 	for _, c := range [][2]string{{"a", "bc"}, {"ab", "c"}, {"abc", ""}, {"bc", "a"}} {
-		handle := room.Handle([]byte(c[0]), []byte(c[1]))
-		if again := room.Handle([]byte(c[0]), []byte(c[1])); again != handle {
+		handle := codec.Handle([]byte(c[0]), []byte(c[1]))
+		if again := codec.Handle([]byte(c[0]), []byte(c[1])); again != handle {
 			t.Errorf("%q: another handle the second time", c)
 		}
 		add(c[0]+"|"+c[1], handle)
 		for domain := range cloakroom.Domain(3) {
-			add(c[0]+"|"+c[1]+" in a domain", room.DomainHandle(handle, domain))
+			add(c[0]+"|"+c[1]+" in a domain", codec.DomainHandle(handle, domain))
 		}
 	}
 }
 
 func TestSealedPseudonymOpensOnlyUnderItsToken(t *testing.T) {
-	room, _ := newTestRoom(t, false)
-	tok := room.Handle([]byte("issuer"), []byte("subject"))
-	id, err := room.Draw(room.HandleSlot(tok), rand.Reader)
+	codec, _ := newTestCodec(t, false)
+	tok := codec.Handle([]byte("issuer"), []byte("subject"))
+	id, err := codec.Draw(codec.HandleSlot(tok), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	rec, err := room.SealReference(nil, tok, Reference{ID: id, Domain: 3})
+	rec, err := codec.SealReference(nil, tok, Reference{ID: id, Domain: 3})
 	if err != nil || len(rec) != SealedPseudonym {
 		t.Fatalf("sealed to %d bytes, want %d: %v", len(rec), SealedPseudonym, err)
 	}
-	if got, domain, err := room.OpenPseudonym(tok, rec); got != id || domain != 3 || err != nil {
+	if got, domain, err := codec.OpenPseudonym(tok, rec); got != id || domain != 3 || err != nil {
 		t.Errorf("OpenPseudonym = %x, %d, %v, want %x, 3", got, domain, err, id)
 	}
 	other := tok
 	other[0]++
-	value, err := room.Seal(nil, tok, cloakroom.AliasField, 3, 0, false, bytes.Repeat([]byte{1}, 17))
+	value, err := codec.Seal(nil, tok, cloakroom.AliasField, 3, 0, false, bytes.Repeat([]byte{1}, 17))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,27 +124,27 @@ func TestSealedPseudonymOpensOnlyUnderItsToken(t *testing.T) {
 		{"not 16 bytes", tok, value},
 		{"nothing", tok, nil},
 	} {
-		if _, _, err := room.OpenPseudonym(c.tok, c.rec); !errors.Is(err, ErrRecord) {
+		if _, _, err := codec.OpenPseudonym(c.tok, c.rec); !errors.Is(err, ErrRecord) {
 			t.Errorf("%s: OpenPseudonym = %v, want ErrRecord", c.name, err)
 		}
 	}
 }
 
 func BenchmarkDraw(b *testing.B) {
-	room, _ := newTestRoom(b, false)
+	codec, _ := newTestCodec(b, false)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := room.Draw(77, rand.Reader); err != nil {
+		if _, err := codec.Draw(77, rand.Reader); err != nil {
 			b.Fatal(err)
 		}
 	}
 }
 
 func BenchmarkHandle(b *testing.B) {
-	room, _ := newTestRoom(b, false)
+	codec, _ := newTestCodec(b, false)
 	issuer, subject := []byte("https://login.example.org"), []byte("248289761001")
 	b.ReportAllocs()
 	for b.Loop() {
-		room.DomainHandle(room.Handle(issuer, subject), 2)
+		codec.DomainHandle(codec.Handle(issuer, subject), 2)
 	}
 }

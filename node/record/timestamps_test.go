@@ -11,7 +11,7 @@ import (
 func TestGoldenRecordsWithDates(t *testing.T) {
 	const day, midnight = 86400, 20000 * 86400
 	const end, tonight = midnight + 9*day, midnight + day - 1
-	room, _ := newTestRoom(t, true)
+	codec, _ := newTestCodec(t, true)
 	var lines strings.Builder
 	for _, c := range []struct {
 		name               string
@@ -26,21 +26,21 @@ func TestGoldenRecordsWithDates(t *testing.T) {
 		{"two-seconds", Header{Expiry: end, Fine: true, Collected: midnight, Written: midnight + 5}, 65, midnight, midnight + 5},
 	} {
 		token := cloakroom.Token{1}
-		old, err := room.Seal(nil, token, 2, 0, 0, false, []byte("Ada"))
+		old, err := codec.Seal(nil, token, 2, 0, 0, false, []byte("Ada"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		rec, err := room.Reseal(token, 2, old, c.h)
+		rec, err := codec.Reseal(token, 2, old, c.h)
 		if err != nil || len(rec) != c.size || c.h.SealedSize(3) != c.size {
 			t.Fatalf("%s: %d bytes, want %d: %v", c.name, len(rec), c.size, err)
 		}
 		fmt.Fprintf(&lines, "%s %x\n", c.name, rec)
-		value, h, err := room.Open(make([]byte, 0, len(rec)), token, 2, rec)
+		value, h, err := codec.Open(make([]byte, 0, len(rec)), token, 2, rec)
 		if err != nil || string(value) != "Ada" || h.Collected != c.collected || h.Written != c.written || h.Expiry != c.h.Expiry {
 			t.Errorf("%s: opens with %+v, %v", c.name, h, err)
 		}
 		rec[len(rec)-tagBytes-minPaddedLen-nonceBytes-1]++
-		if _, err := room.Reseal(token, 2, rec, c.h); err == nil {
+		if _, err := codec.Reseal(token, 2, rec, c.h); err == nil {
 			t.Errorf("%s: opens with another date", c.name)
 		}
 	}

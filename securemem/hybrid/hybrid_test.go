@@ -56,7 +56,7 @@ func open(file []byte, with age.Identity) (string, error) {
 }
 
 // Each implementation opens what the other seals, and both encode the identity alike.
-func TestIdentityIsAges(t *testing.T) {
+func TestIdentityIsCompatibleWithAge(t *testing.T) {
 	theirs, err := age.ParseHybridIdentity(theirIdentity)
 	if err != nil {
 		t.Fatal(err)
@@ -104,7 +104,7 @@ func TestTextIsBech32(t *testing.T) {
 }
 
 // Stanzas that do not match ours exactly are skipped.
-func TestUnwrapPassesOver(t *testing.T) {
+func TestUnwrapSkipsForeignStanzas(t *testing.T) {
 	s := seed(t, 7)
 	good, err := NewRecipient(s).Wrap(bytes.Repeat([]byte{9}, 16))
 	if err != nil {

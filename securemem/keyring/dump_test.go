@@ -33,7 +33,7 @@ const childMode = "CLOAKROOM_KEYRING_CHILD"
 
 func TestNoKeyInADump(t *testing.T) {
 	if mode := os.Getenv(childMode); mode != "" {
-		beDumped(t, mode == "leak")
+		runDumpChild(t, mode == "leak")
 		return
 	}
 	if testing.Short() {
@@ -105,8 +105,8 @@ func padded(key []byte, with byte) []byte {
 // leaked is where the child of the negative control leaves a key.
 var leaked []byte
 
-// beDumped is the child: it writes its keys with all bits inverted.
-func beDumped(t *testing.T, leak bool) {
+// runDumpChild is the child: it writes its keys with all bits inverted.
+func runDumpChild(t *testing.T, leak bool) {
 	cfg := testConfig(t)
 	cfg.Memory, cfg.Rand, cfg.Now = securememtest.Secret(t), nil, nil
 	k := newTestKeyring(t, cfg)
@@ -126,7 +126,7 @@ func beDumped(t *testing.T, leak bool) {
 
 	useFile(t, cfg, k)
 
-	tellKeys(k)
+	printKeys(k)
 	useAPICA(t, k) // last: one collection must be enough
 	if leak {
 		k.ring.Load().newest(dataKey).secret.Use(func(b []byte) {
@@ -179,9 +179,9 @@ func useEverything(t *testing.T, k *Keyring) {
 // useAPICA signs with the P-256 key, and prints the key in both byte orders.
 func useAPICA(t *testing.T, k *Keyring) {
 	_ = k.derive(k.ring.Load().newest(caKey).secret, apiCAPurpose, []byte{0}, func(key []byte) error {
-		tell("key", apiCAPurpose, key)
+		printSecret("key", apiCAPurpose, key)
 		slices.Reverse(key)
-		tell("state", "words of a big number", key)
+		printSecret("state", "words of a big number", key)
 		return nil
 	})
 	signer, err := k.APICA()
@@ -214,10 +214,10 @@ func useFile(t *testing.T, cfg Config, k *Keyring) {
 		var seed *securemem.Secret
 		s.Use(func(text []byte) {
 			_, seed, err = g.Offer(text)
-			tell("state", "share", text[len("cloakroom-share-1."):])
+			printSecret("state", "share", text[len("cloakroom-share-1."):])
 			var raw [46]byte
 			if _, err := base64.RawURLEncoding.Decode(raw[:], text[len("cloakroom-share-1."):]); err == nil {
-				tell("key", "value of a share", raw[10:42])
+				printSecret("key", "value of a share", raw[10:42])
 			}
 			clear(raw[:])
 		})
@@ -234,8 +234,8 @@ func useFile(t *testing.T, cfg Config, k *Keyring) {
 		useEverything(t, opened)
 		opened.Close()
 		seed.Use(func(b []byte) {
-			tell("key", "recovery seed", b)
-			tellIdentity(tell, b)
+			printSecret("key", "recovery seed", b)
+			printIdentity(printSecret, b)
 		})
 		seed.Destroy()
 	}
@@ -275,8 +275,8 @@ func useSnapshots(t *testing.T, k *Keyring) {
 	}
 }
 
-// tell writes something secret, inverted, to stdout.
-func tell(kind, name string, b []byte) {
+// printSecret writes something secret, inverted, to stdout.
+func printSecret(kind, name string, b []byte) {
 	inverted := make([]byte, len(b))
 	for i, c := range b {
 		inverted[i] = ^c
@@ -284,25 +284,25 @@ func tell(kind, name string, b []byte) {
 	fmt.Printf("\n%s %x %s\n", kind, inverted, name)
 }
 
-// tellKeys writes every key, inverted, to stdout.
-func tellKeys(k *Keyring) {
+// printKeys writes every key, inverted, to stdout.
+func printKeys(k *Keyring) {
 	r := k.ring.Load()
 	for i, e := range r.entries {
 		e.secret.Use(func(b []byte) {
-			tell("key", fmt.Sprintf("key %d of purpose %d", i, e.purpose), b)
+			printSecret("key", fmt.Sprintf("key %d of purpose %d", i, e.purpose), b)
 			switch e.purpose {
 			case signingKey, caKey:
 				s, prefix := expandSeed(b)
-				tell("state", "scalar", s.Bytes())
-				tell("state", "prefix", prefix[:])
+				printSecret("state", "scalar", s.Bytes())
+				printSecret("state", "prefix", prefix[:])
 			case snapshotKey:
-				tellIdentity(tell, b)
+				printIdentity(printSecret, b)
 			}
 		})
 	}
 	derived := func(e *entry, purpose string, context ...byte) {
 		_ = k.derive(e.secret, purpose, context, func(key []byte) error {
-			tell("key", purpose, key)
+			printSecret("key", purpose, key)
 			return nil
 		})
 	}
@@ -321,16 +321,16 @@ func tellKeys(k *Keyring) {
 			// (112 each) lie behind the scratch; a hash begins with its eight
 			// words, a saved state with four bytes and the same, big-endian.
 			for _, at := range []int{96, 216, 336 + 4, 448 + 4} {
-				tell("state", "hash state", b[macScratch+at:macScratch+at+32])
+				printSecret("state", "hash state", b[macScratch+at:macScratch+at+32])
 			}
 		})
 	}
 }
 
-// tellIdentity prints the expansion of an X-Wing seed (draft-connolly-cfrg-xwing-kem): the two seeds
+// printIdentity prints the expansion of an X-Wing seed (draft-connolly-cfrg-xwing-kem): the two seeds
 // of ML-KEM-768 (FIPS 203), their secret vector with two bytes per number as in the library, and the
 // X25519 scalar.
-func tellIdentity(tell func(kind, name string, b []byte), seed []byte) {
+func printIdentity(tell func(kind, name string, b []byte), seed []byte) {
 	parts := sha3.SumSHAKE256(seed, 96)
 	tell("key", "ML-KEM d", parts[:32])
 	tell("key", "ML-KEM z", parts[32:64])

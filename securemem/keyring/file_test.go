@@ -142,7 +142,7 @@ func TestFileHeaderIsAuthenticated(t *testing.T) {
 
 // The file is sealed correctly, but its header has another hash or version than its content, as if a
 // faulty release had written it.
-func TestOpenFileHoldsTheBlobToTheHeader(t *testing.T) {
+func TestOpenFileChecksTheBlobAgainstTheHeader(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	public, id := goldenRecovery(t)
 	to, err := public.AgeRecipient()

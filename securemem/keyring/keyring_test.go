@@ -298,7 +298,7 @@ func TestRotateChainsVersionsAndKeepsOldKeys(t *testing.T) {
 }
 
 // A reader may use a cipher while the keyring drops it for others.
-func TestEvictedCipherWorksUntilItsReaderLetsGo(t *testing.T) {
+func TestEvictedCipherWorksUntilReleased(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.maxOpenings = 2
 	k := newTestKeyring(t, cfg)

@@ -42,7 +42,7 @@ func opened(file []byte, with age.Identity) (string, error) {
 }
 
 // Each implementation opens what the other seals, so a snapshot is a plain age file.
-func TestSnapshotIdentityIsAges(t *testing.T) {
+func TestSnapshotIdentityIsCompatibleWithAge(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	theirs, err := age.ParseHybridIdentity(goldenIdentity)
 	if err != nil {

@@ -185,7 +185,7 @@ func forged(public Public, index, threshold byte) string {
 
 // Shares are forgotten a quarter of an hour after the first, however many came
 // in between.
-func TestSharesLapse(t *testing.T) {
+func TestSharesExpire(t *testing.T) {
 	mem := securememtest.Open(t)
 	public, shares := texts(t, mem, 3, 3)
 	synctest.Test(t, func(t *testing.T) {

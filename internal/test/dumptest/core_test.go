@@ -89,7 +89,7 @@ func TestCoreTellsMemoryAndRegistersApart(t *testing.T) {
 	}
 }
 
-func TestCoreRefusesWhatIsNoCore(t *testing.T) {
+func TestCoreRefusesOtherFiles(t *testing.T) {
 	good := makeCore(t, []note{{"CORE", ntPrstatus, []byte("registers")}}, []segment{{0x1000, []byte("memory")}})
 	longNote := slices.Clone(good)
 	binary.LittleEndian.PutUint32(longNote[64+2*56+4:], 1<<30)

@@ -82,14 +82,14 @@ func hold() {
 	}
 	copy(shy, crowd.AppendName(nil, heldPeople))
 	wide := utf16.Encode([]rune(string(crowd.Infix(0))))
-	go copyOn(crowd) // until the process ends
+	go copyForever(crowd) // until the process ends
 	fmt.Println("ready")
 	in.ReadString('\n') // until the test is done with us
 	fmt.Fprintln(os.Stderr, len(heap), len(shy), len(wide), gcm.NonceSize())
 }
 
-// copyOn keeps a thread busy copying names from one buffer to another.
-func copyOn(crowd *people.People) {
+// copyForever keeps a thread busy copying names from one buffer to another.
+func copyForever(crowd *people.People) {
 	from := make([]byte, 0, 8<<10)
 	for i := uint64(heldPeople + 1); i <= heldPeople+copiedPeople; i++ {
 		from = append(crowd.AppendName(from, i), '\n')

@@ -21,8 +21,8 @@ import (
 	"cloakroom/internal/people"
 )
 
-// storeCrowd deposits the first people in batches, under their own ids.
-func storeCrowd(t *testing.T, node *devNode, crowd *people.People) {
+// storePeople deposits the first people in batches, under their own ids.
+func storePeople(t *testing.T, node *devNode, crowd *people.People) {
 	t.Helper()
 	const batch = 250 // fits the smallest request buffers, 256 KiB
 	for from := uint64(0); from < stored; from += batch {
@@ -67,7 +67,7 @@ func (n *devNode) store(t *testing.T, batch string) {
 		switch {
 		case err == nil && status == http.StatusOK:
 			return
-		case !errors.Is(err, errNotNow) || time.Now().After(end):
+		case !errors.Is(err, errUnavailable) || time.Now().After(end):
 			t.Fatalf("store people: status %d, %v", status, err)
 		}
 	}
@@ -95,19 +95,19 @@ func (n *devNode) call(ctx context.Context, method, path, body, token string, wa
 	}
 	resp, err := n.client.Do(req)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", errNotNow, err)
+		return 0, fmt.Errorf("%w: %w", errUnavailable, err)
 	}
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", errNotNow, err)
+		return 0, fmt.Errorf("%w: %w", errUnavailable, err)
 	}
 	if resp.StatusCode == http.StatusServiceUnavailable || resp.StatusCode == http.StatusGatewayTimeout {
-		return resp.StatusCode, errNotNow
+		return resp.StatusCode, errUnavailable
 	}
 	for _, sign := range []string{`"unavailable":[`, `/problems/unavailable"`, `/problems/overloaded"`, `/problems/outcome-unknown"`, `/problems/slow-body"`} {
 		if bytes.Contains(answer, []byte(sign)) {
-			return resp.StatusCode, errNotNow
+			return resp.StatusCode, errUnavailable
 		}
 	}
 	if !bytes.Contains(answer, want) {
@@ -116,10 +116,10 @@ func (n *devNode) call(ctx context.Context, method, path, body, token string, wa
 	return resp.StatusCode, nil
 }
 
-// errNotNow means that a request was not answered in time. A dump stops the process for many seconds,
+// errUnavailable means that a request was not answered in time. A dump stops the process for many seconds,
 // or a minute on a busy machine. Requests then time out or lose their connection, and several nodes
 // hold elections.
-var errNotNow = errors.New("no answer in time")
+var errUnavailable = errors.New("no answer in time")
 
 // loadRun is the load on one node. Each worker sends all kinds of requests, including refused and
 // malformed ones, because error paths easily leave bodies behind.
@@ -184,7 +184,7 @@ func (l *loadRun) work(ctx context.Context, w uint64) error {
 		at := n / loadWorkers % uint64(len(l.kinds))
 		kind := l.kinds[at]
 		status, err := kind.send(l, ctx, n)
-		if errors.Is(err, errNotNow) {
+		if errors.Is(err, errUnavailable) {
 			l.late.Add(1)
 			continue
 		}
@@ -332,20 +332,20 @@ func (l *loadRun) put(ctx context.Context, n uint64) (int, error) {
 	return l.node.call(ctx, http.MethodPut, "/v1/subjects/"+l.crowd.ID(n%stored).String(), `{"fields":`+fields(l.crowd, n%stored)+`}`, devToken, nil)
 }
 
-// nobody returns the number of a person whose deposit will be refused.
-func (l *loadRun) nobody() uint64 { return leftovers + l.refused.Add(1)%refusals }
+// nextRefused returns the number of a person whose deposit will be refused.
+func (l *loadRun) nextRefused() uint64 { return firstRefused + l.refused.Add(1)%refusals }
 
 func (l *loadRun) brokenJSON(ctx context.Context, _ uint64) (int, error) {
-	return l.node.call(ctx, http.MethodPost, "/v1/subjects", `{"fields":`+fields(l.crowd, l.nobody())+`]`, devToken, nil)
+	return l.node.call(ctx, http.MethodPost, "/v1/subjects", `{"fields":`+fields(l.crowd, l.nextRefused())+`]`, devToken, nil)
 }
 
 func (l *loadRun) badValue(ctx context.Context, _ uint64) (int, error) {
-	body := fmt.Sprintf(`{"fields":{"display_name":%q,"email":%q}}`, l.crowd.AppendName(nil, l.nobody()), l.crowd.AppendName(nil, l.nobody()))
+	body := fmt.Sprintf(`{"fields":{"display_name":%q,"email":%q}}`, l.crowd.AppendName(nil, l.nextRefused()), l.crowd.AppendName(nil, l.nextRefused()))
 	return l.node.call(ctx, http.MethodPost, "/v1/subjects", body, devToken, nil)
 }
 
 func (l *loadRun) unknownCaller(ctx context.Context, _ uint64) (int, error) {
-	return l.node.call(ctx, http.MethodPost, "/v1/subjects", `{"fields":`+fields(l.crowd, l.nobody())+`}`, strangeToken, nil)
+	return l.node.call(ctx, http.MethodPost, "/v1/subjects", `{"fields":`+fields(l.crowd, l.nextRefused())+`}`, strangeToken, nil)
 }
 
 // halfBody announces a longer body than it sends, and closes the connection.
@@ -359,14 +359,14 @@ func (l *loadRun) halfBody(ctx context.Context, _ uint64) (int, error) {
 		conn, err = (&net.Dialer{}).DialContext(ctx, "tcp", l.node.Addr())
 	}
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", errNotNow, err)
+		return 0, fmt.Errorf("%w: %w", errUnavailable, err)
 	}
 	defer conn.Close()
-	body := `{"fields":` + fields(l.crowd, l.nobody())
+	body := `{"fields":` + fields(l.crowd, l.nextRefused())
 	_, err = fmt.Fprintf(conn, "POST /v1/subjects HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
 		l.node.Addr(), devToken, len(body)+100, body)
 	if err != nil {
-		err = fmt.Errorf("%w: %w", errNotNow, err)
+		err = fmt.Errorf("%w: %w", errUnavailable, err)
 	}
 	return 0, err
 }

@@ -137,8 +137,8 @@ func freeAddrs(t *testing.T, n int) []string {
 	return addrs
 }
 
-// order sends a command to a process with several nodes.
-func (n *devNode) order(t *testing.T, args ...string) {
+// command sends a command to a process with several nodes.
+func (n *devNode) command(t *testing.T, args ...string) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), n.program, append([]string{"dev", "--control", n.socket}, args...)...).CombinedOutput()
 	if err != nil {
@@ -228,9 +228,9 @@ const (
 	// deposited bounds the further people that the load deposits; all of
 	// them are searched for.
 	deposited = 20_000
-	// leftovers is the number of the first person whose deposit is refused.
-	leftovers = stored + deposited
-	refusals  = 5_000
+	// firstRefused is the number of the first person whose deposit is refused.
+	firstRefused = stored + deposited
+	refusals     = 5_000
 )
 
 // searched returns the patterns for everybody who may have been in the node,
@@ -238,7 +238,7 @@ const (
 func searched(crowd *people.People, keys []Key) *Patterns {
 	p := new(Patterns)
 	names := p.Class("names", Window)
-	for i := range uint64(leftovers + refusals) {
+	for i := range uint64(firstRefused + refusals) {
 		p.Add(names, crowd.Infix(i))
 	}
 	p.Add(names, bytes.ToLower(crowd.Marker())) // as search folds it
@@ -247,8 +247,8 @@ func searched(crowd *people.People, keys []Key) *Patterns {
 	return p
 }
 
-// verdict is what the dumps of one node held.
-type verdict struct {
+// dumpResult is what the dumps of one node held.
+type dumpResult struct {
 	memory  []string // findings that break the promise
 	flight  []string // names while requests were under way
 	bodies  int      // how many names those are
@@ -272,7 +272,7 @@ const oneBody = 100
 // A thread normally holds the response that it encrypts, unless the runtime has just descheduled the
 // goroutine between the copy and the encryption. That is rare enough to excuse one record, but never
 // two. A record that was really left behind would also be in the next dump, after the load.
-func (v *verdict) add(found *Found, c Count, when string, secure bool) {
+func (v *dumpResult) add(found *Found, c Count, when string, secure bool) {
 	finding := when + ": " + c.String()
 	if !strings.HasPrefix(c.Class, "names") || when == afterLoad {
 		v.memory = append(v.memory, finding)
@@ -297,17 +297,17 @@ func (v *verdict) add(found *Found, c Count, when string, secure bool) {
 
 // dumpUnderLoad dumps a node under mixed load, under reads only, and when idle. Dumps are large and
 // slow, so it takes fewer of a process with several nodes and of a leaky node.
-func dumpUnderLoad(t *testing.T, program string, mode nodeMode) (v verdict) {
+func dumpUnderLoad(t *testing.T, program string, mode nodeMode) (v dumpResult) {
 	t.Helper()
 	node := startNode(t, program, mode)
 	crowd, err := people.New(people.Config{Seed: 77, Marked: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	storeCrowd(t, node, crowd)
+	storePeople(t, node, crowd)
 	if mode.nodes > 1 { // keys pass from node to node, and the state as a snapshot
-		node.order(t, "kill", "1")
-		node.order(t, "restart", "1")
+		node.command(t, "kill", "1")
+		node.command(t, "restart", "1")
 	}
 	skipWithoutSecretPages(t, node.Log())
 	var dumps []dump // searched in the end, or the load takes the time
@@ -336,7 +336,7 @@ func dumpUnderLoad(t *testing.T, program string, mode nodeMode) (v verdict) {
 type dump struct{ when, core string }
 
 // judge adds the findings of a dump to the verdict, and removes the dump.
-func (v *verdict) judge(t *testing.T, node *devNode, crowd *people.People, when, core string) {
+func (v *dumpResult) judge(t *testing.T, node *devNode, crowd *people.People, when, core string) {
 	t.Helper()
 	defer func() {
 		if *keepCores == "" {
@@ -364,7 +364,7 @@ func (v *verdict) judge(t *testing.T, node *devNode, crowd *people.People, when,
 
 // judgeSchedules searches for any AES key schedule. Keys of TLS connections are not protected, and
 // only TLS tickets use AES-128. Our keys are AES-256.
-func (v *verdict) judgeSchedules(t *testing.T, node *devNode, core, when string) {
+func (v *dumpResult) judgeSchedules(t *testing.T, node *devNode, core, when string) {
 	t.Helper()
 	keys, err := FindSchedules(core)
 	if err != nil {
@@ -394,8 +394,8 @@ func (v *verdict) judgeSchedules(t *testing.T, node *devNode, core, when string)
 	t.Logf("%s: %d key schedules, %d TLS keys known, %d other AES-128 keys", when, len(keys), len(ofTLS), tickets)
 }
 
-// maySeeAll reports whether the test may dump a non-dumpable process.
-func maySeeAll(t *testing.T) bool {
+// canDumpAnyProcess reports whether the test may dump a non-dumpable process.
+func canDumpAnyProcess(t *testing.T) bool {
 	t.Helper()
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {
@@ -412,7 +412,7 @@ func requireNodeDump(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds a node and dumps it several times")
 	}
-	if !maySeeAll(t) {
+	if !canDumpAnyProcess(t) {
 		t.Skip("a node makes itself undumpable: only root, with CAP_SYS_PTRACE, can dump it")
 	}
 	requireDump(t)
@@ -428,7 +428,7 @@ func skipWithoutSecretPages(t *testing.T, log string) {
 
 // No dump contains a name or a key. The test covers HTTP and TLS, one node, and three nodes in one
 // process, of which one has died and returned.
-func TestNodeKeepsItsPromise(t *testing.T) {
+func TestNodeDumpHoldsNoSecrets(t *testing.T) {
 	requireNodeDump(t)
 	program := buildNode(t)
 	for name, mode := range map[string]nodeMode{"http": {}, "tls": {tls: true}, "three nodes": {nodes: 3}} {

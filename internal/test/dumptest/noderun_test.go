@@ -24,9 +24,9 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// founded is a cluster that `node init` created, with its shares, its tokens and the means to run its
+// testCluster is a cluster that `node init` created, with its shares, its tokens and the means to run its
 // node.
-type founded struct {
+type testCluster struct {
 	program, folder, config string
 	api, operator           string
 	client                  *http.Client
@@ -37,9 +37,9 @@ type founded struct {
 	tokens  []string
 }
 
-func initCluster(t *testing.T, program string) *founded {
+func initCluster(t *testing.T, program string) *testCluster {
 	t.Helper()
-	c := &founded{program: program, folder: t.TempDir()}
+	c := &testCluster{program: program, folder: t.TempDir()}
 	c.config = filepath.Join(c.folder, "n1.yaml")
 	addrs := freeAddrs(t, 3)
 	c.api, c.operator = addrs[0], addrs[1]
@@ -71,7 +71,7 @@ func initCluster(t *testing.T, program string) *founded {
 }
 
 // run starts the node and waits until it is in a stage.
-func (c *founded) run(t *testing.T, stage string, flags ...string) *exec.Cmd {
+func (c *testCluster) run(t *testing.T, stage string, flags ...string) *exec.Cmd {
 	t.Helper()
 	node := exec.CommandContext(t.Context(), c.program, append([]string{"node", "run", "--config", c.config}, flags...)...)
 	node.Stderr = &lockedBuffer{}
@@ -90,7 +90,7 @@ func (c *founded) run(t *testing.T, stage string, flags ...string) *exec.Cmd {
 }
 
 // await asks the node for its stage until it is the one wanted.
-func (c *founded) await(t *testing.T, stage string) {
+func (c *testCluster) await(t *testing.T, stage string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -114,7 +114,7 @@ func (c *founded) await(t *testing.T, stage string) {
 }
 
 // unseal gives the node a share.
-func (c *founded) unseal(t *testing.T, share string) {
+func (c *testCluster) unseal(t *testing.T, share string) {
 	t.Helper()
 	answer, err := c.client.Post("https://"+c.operator+"/v1/sys/unseal", "application/json", strings.NewReader(`{"share":"`+share+`"}`))
 	if err != nil {
@@ -127,7 +127,7 @@ func (c *founded) unseal(t *testing.T, share string) {
 }
 
 // opened returns the keys that the shares recover from the keyring file.
-func (c *founded) opened(t *testing.T, mem *securemem.Memory) (blob, seed *securemem.Secret, control string) {
+func (c *testCluster) opened(t *testing.T, mem *securemem.Memory) (blob, seed *securemem.Secret, control string) {
 	t.Helper()
 	number, err := hex.DecodeString(c.Cluster)
 	if err != nil {
@@ -167,7 +167,7 @@ func (c *founded) opened(t *testing.T, mem *securemem.Memory) (blob, seed *secur
 // mustNotBeFound makes the patterns: shares, their values, the recovery seed,
 // tokens, and all keys. The class "control" is public and must be found, or the
 // search looks at the wrong place.
-func (c *founded) mustNotBeFound(t *testing.T) *Patterns {
+func (c *testCluster) mustNotBeFound(t *testing.T) *Patterns {
 	t.Helper()
 	mem, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 1 << 20})
 	if err != nil {
@@ -205,7 +205,7 @@ func (c *founded) mustNotBeFound(t *testing.T) *Patterns {
 const control = "control"
 
 // judge dumps the node, and fails the test if the dump contains anything but the control.
-func (c *founded) judge(t *testing.T, node *exec.Cmd, when string, patterns *Patterns) {
+func (c *testCluster) judge(t *testing.T, node *exec.Cmd, when string, patterns *Patterns) {
 	t.Helper()
 	for _, count := range c.search(t, node, when, patterns) {
 		t.Errorf("%s: %s", when, count)
@@ -213,7 +213,7 @@ func (c *founded) judge(t *testing.T, node *exec.Cmd, when string, patterns *Pat
 }
 
 // search dumps the node and returns what it holds beside the control.
-func (c *founded) search(t *testing.T, node *exec.Cmd, when string, patterns *Patterns) (left []Count) {
+func (c *testCluster) search(t *testing.T, node *exec.Cmd, when string, patterns *Patterns) (left []Count) {
 	t.Helper()
 	skipWithoutSecretPages(t, node.Stderr.(*lockedBuffer).String())
 	core := dumpOrSkip(t, node.Process.Pid, "node")
@@ -237,10 +237,10 @@ func (c *founded) search(t *testing.T, node *exec.Cmd, when string, patterns *Pa
 	return left
 }
 
-// TestNodeRunKeepsSharesAndKeys: after the first start, while custodians unseal,
+// TestNodeRunLeaksNoSharesOrKeys: after the first start, while custodians unseal,
 // and after they have, no dump of the node holds a share, the recovery secret,
 // a token that init made, or a key.
-func TestNodeRunKeepsSharesAndKeys(t *testing.T) {
+func TestNodeRunLeaksNoSharesOrKeys(t *testing.T) {
 	requireNodeDump(t)
 	c := initCluster(t, buildNode(t))
 	node := c.run(t, "ready")

@@ -32,7 +32,7 @@ func TestMeasureWhatIsLeft(t *testing.T) {
 	for name, mode := range map[string]nodeMode{"http": {}, "tls": {tls: true}} {
 		t.Run(name, func(t *testing.T) {
 			node := startNode(t, buildNode(t), mode)
-			storeCrowd(t, node, crowd)
+			storePeople(t, node, crowd)
 			ctx, stop := context.WithCancel(t.Context())
 			load := startLoad(ctx, node, crowd, allKinds)
 			load.await(t, 2000)

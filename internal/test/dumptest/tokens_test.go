@@ -41,8 +41,8 @@ func (p port) send(t *testing.T, pieces ...string) net.Conn {
 	return conn
 }
 
-// insist repeats a request until it gets 200, and returns the body.
-func (p port) insist(t *testing.T, request func() string) io.Reader {
+// sendWithRetry repeats a request until it gets 200, and returns the body.
+func (p port) sendWithRetry(t *testing.T, request func() string) io.Reader {
 	t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -63,9 +63,9 @@ func head(call, token string) string {
 	return call + " HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer " + token + "\r\n"
 }
 
-// showTokens sends tokens in all the ways in which a request can go. Each way has a token
+// sendTokens sends tokens in all the ways in which a request can go. Each way has a token
 // and a class of its own, so that a failure names it.
-func (p port) showTokens(t *testing.T, patterns *Patterns, call string) {
+func (p port) sendTokens(t *testing.T, patterns *Patterns, call string) {
 	t.Helper()
 	for way, shape := range map[string]string{ // @ is the head, and | separates writes
 		"kept alive":       "@\r\n",
@@ -99,21 +99,21 @@ func TestNoTokenStaysInANode(t *testing.T) {
 			node := c.run(t, "ready")
 			patterns := c.mustNotBeFound(t)
 			var made struct{ Token string }
-			if err := json.NewDecoder(operator.insist(t, func() string {
+			if err := json.NewDecoder(operator.sendWithRetry(t, func() string {
 				body := `{"name":"p` + strings.ToLower(rand.Text()) + `","actions":["status","events"]}`
 				return head("POST /v1/sys/principals", c.Access) + fmt.Sprintf("Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 			})).Decode(&made); err != nil || made.Token == "" {
 				t.Fatal("the node gave no token", err)
 			}
 			patterns.Add(patterns.Class("generated token", Window), []byte(made.Token))
-			api.insist(t, func() string { return head("GET /v1/events", made.Token) + "\r\n" })
+			api.sendWithRetry(t, func() string { return head("GET /v1/events", made.Token) + "\r\n" })
 			for _, p := range []port{api, operator} {
-				p.insist(t, func() string { return head("GET /v1/sys/status", made.Token) + "\r\n" })
-				p.showTokens(t, patterns, "GET /v1/sys/status")
+				p.sendWithRetry(t, func() string { return head("GET /v1/sys/status", made.Token) + "\r\n" })
+				p.sendTokens(t, patterns, "GET /v1/sys/status")
 			}
 			// The API parses these itself, and hands the odd ones over to net/http.
-			api.showTokens(t, patterns, "GET /v1/subjects/0b5d8a3e-8c3f-4a1e-9d7a-0f6f3c1b2a4d")
-			api.showTokens(t, patterns, "POST /v1/resolve")
+			api.sendTokens(t, patterns, "GET /v1/subjects/0b5d8a3e-8c3f-4a1e-9d7a-0f6f3c1b2a4d")
+			api.sendTokens(t, patterns, "POST /v1/resolve")
 			// The node wipes a token just after its answer, so a dump can come too early.
 			// What is really left behind is in the second dump too.
 			if len(c.search(t, node, "first dump", patterns)) > 0 {
@@ -124,7 +124,7 @@ func TestNoTokenStaysInANode(t *testing.T) {
 }
 
 // setPorts gives both ports TLS, or neither.
-func (c *founded) setPorts(t *testing.T, secure bool) (api, operator port) {
+func (c *testCluster) setPorts(t *testing.T, secure bool) (api, operator port) {
 	t.Helper()
 	api, operator = port{"API", "tcp", c.api, secure}, port{"operator port", "tcp", c.operator, secure}
 	from, to := "api: {", "api: { tls: internal,"

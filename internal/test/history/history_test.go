@@ -40,7 +40,7 @@ func lease(call, ret time.Duration, state State, index uint64) Operation {
 
 const length = 10
 
-func TestHistoriesThatAreFine(t *testing.T) {
+func TestValidHistories(t *testing.T) {
 	for name, ops := range map[string][]Operation{
 		"nothing":                          {},
 		"one after the other":              {write(1, 2, 1, 5), read(3, 4, 1), write(5, 6, 2, 6), read(7, 8, 2)},
@@ -70,7 +70,7 @@ func TestHistoriesThatAreFine(t *testing.T) {
 	}
 }
 
-func TestHistoriesThatAreNot(t *testing.T) {
+func TestInvalidHistories(t *testing.T) {
 	for name, c := range map[string]struct {
 		model Model
 		ops   []Operation
@@ -116,7 +116,7 @@ func TestALeaseExcusesNoOtherRead(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoHistory(t *testing.T) {
+func TestMalformedHistories(t *testing.T) {
 	for name, ops := range map[string][]Operation{
 		"no verb":                    {{State: 1}},
 		"ended before it began":      {read(3, 2, Absent)},
@@ -165,9 +165,9 @@ func TestNoTwoMomentsAreEqual(t *testing.T) {
 	}
 }
 
-// world generates short random histories of a register. The register is either correct or, if it lies,
+// generator generates short random histories of a register. The register is either correct or, if it lies,
 // returns states from any time.
-func world(rng *rand.Rand, lies bool) (ops []Operation) {
+func generator(rng *rand.Rand, lies bool) (ops []Operation) {
 	var states []State // by index
 	var since []time.Duration
 	states, since = append(states, Absent), append(since, -1000)
@@ -212,8 +212,8 @@ func world(rng *rand.Rand, lies bool) (ops []Operation) {
 	return ops
 }
 
-// plainly runs porcupine without any of our shortcuts.
-func plainly(steps []porcupine.Operation) bool {
+// checkWithoutShortcuts runs porcupine without any of our shortcuts.
+func checkWithoutShortcuts(steps []porcupine.Operation) bool {
 	return porcupine.CheckOperations(porcupine.Model{
 		Init: func() any { return register{} },
 		Step: func(state, input, _ any) (bool, any) {
@@ -233,10 +233,10 @@ func TestShortcutsChangeNothing(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	for range 5000 {
 		lies := rng.IntN(2) == 0
-		ops := world(rng, lies)
+		ops := generator(rng, lies)
 		for _, m := range []Model{Register, Lease} {
 			steps := m.steps(ops, Bounds{Lease: length})
-			whole := plainly(steps)
+			whole := checkWithoutShortcuts(steps)
 			if quick := decide(steps, time.Minute) == porcupine.Ok; quick != whole {
 				t.Fatalf("%v: %v, thinned %v:\n%s", m, whole, quick, formatOperations(ops))
 			}

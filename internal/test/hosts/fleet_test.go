@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestOneNodeStopsAndComesBackWithASharesHelp(t *testing.T) {
+func TestSingleNodeRestartsAndUnseals(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	f := newFleet(t, nil)
 	n := f.Bootstrap("n1", "--shares", "3", "--threshold", "2")

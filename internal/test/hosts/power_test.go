@@ -12,7 +12,7 @@ import (
 
 // All nodes are killed at once under load, and restart from their disks. After one share, they serve
 // every acknowledged subject. CUTS sets the number of rounds.
-func TestAllAreKilledAtOnceAndLoseNobody(t *testing.T) {
+func TestPowerCutLosesNoSubject(t *testing.T) {
 	t.Parallel()
 	f, n := startThreeNodes(t, nil)
 	seed := rand.Uint64()

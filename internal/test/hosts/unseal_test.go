@@ -11,7 +11,7 @@ import (
 
 // Three nodes are killed together, so none has the keys. They restart sealed and say so. Two
 // custodians unseal one node, and the other two get the keys from it.
-func TestAllStandStillAndComeBack(t *testing.T) {
+func TestUnsealAfterAllNodesAreKilled(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, nil)
 	first := f.Bootstrap("n1", "--shares", "3", "--threshold", "2")

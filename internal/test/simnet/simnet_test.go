@@ -26,8 +26,8 @@ type pair struct {
 	listener net.Listener
 }
 
-// join runs f in a bubble with a connection from a to b.
-func join(t *testing.T, cfg Config, f func(t *testing.T, p *pair)) {
+// withPair runs f in a bubble with a connection from a to b.
+func withPair(t *testing.T, cfg Config, f func(t *testing.T, p *pair)) {
 	synctest.Test(t, func(t *testing.T) {
 		n, err := New(cfg)
 		if err != nil {
@@ -56,8 +56,8 @@ func start(t *testing.T, n *Net, name string) *Host {
 	return h
 }
 
-// take reads exactly len(want) bytes and checks them.
-func take(t *testing.T, c net.Conn, want string) {
+// wantRead reads exactly len(want) bytes and checks them.
+func wantRead(t *testing.T, c net.Conn, want string) {
 	t.Helper()
 	got := make([]byte, len(want))
 	if _, err := io.ReadFull(c, got); err != nil || string(got) != want {
@@ -72,8 +72,8 @@ func give(t *testing.T, c net.Conn, p string) {
 	}
 }
 
-// silence checks that nothing can be read for d.
-func silence(t *testing.T, c net.Conn, d time.Duration) {
+// wantNoData checks that nothing can be read for d.
+func wantNoData(t *testing.T, c net.Conn, d time.Duration) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(d))
 	defer c.SetReadDeadline(time.Time{})
@@ -82,8 +82,8 @@ func silence(t *testing.T, c net.Conn, d time.Duration) {
 	}
 }
 
-// ends checks that reading ends with want.
-func ends(t *testing.T, c net.Conn, want error) {
+// wantReadError checks that reading ends with want.
+func wantReadError(t *testing.T, c net.Conn, want error) {
 	t.Helper()
 	if n, err := c.Read(make([]byte, 1)); n != 0 || !errors.Is(err, want) {
 		t.Fatalf("read %d bytes, %v; want %v", n, err, want)
@@ -91,31 +91,31 @@ func ends(t *testing.T, c net.Conn, want error) {
 }
 
 func TestBytesTravelInOrderAndTakeTime(t *testing.T) {
-	join(t, Config{Seed: 1, Delay: Delay{Base: time.Second, Jitter: time.Second}}, func(t *testing.T, p *pair) {
+	withPair(t, Config{Seed: 1, Delay: Delay{Base: time.Second, Jitter: time.Second}}, func(t *testing.T, p *pair) {
 		begin := time.Now()
 		for i := range 50 {
 			give(t, p.ca, fmt.Sprintf("%02d", i))
 		}
 		for i := range 50 {
-			take(t, p.cb, fmt.Sprintf("%02d", i))
+			wantRead(t, p.cb, fmt.Sprintf("%02d", i))
 		}
 		if d := time.Since(begin); d < time.Second || d > 2*time.Second {
 			t.Errorf("fifty writes took %v", d)
 		}
 		p.ca.Close()
-		ends(t, p.cb, io.EOF)
-		ends(t, p.cb, io.EOF)
-		ends(t, p.ca, net.ErrClosed)
+		wantReadError(t, p.cb, io.EOF)
+		wantReadError(t, p.cb, io.EOF)
+		wantReadError(t, p.ca, net.ErrClosed)
 	})
 }
 
-// moments returns the arrival times of ten bytes on each of two connections.
-func moments(t *testing.T, seed uint64) (out []time.Duration) {
-	join(t, Config{Seed: seed}, func(t *testing.T, p *pair) {
+// arrivalTimes returns the arrival times of ten bytes on each of two connections.
+func arrivalTimes(t *testing.T, seed uint64) (out []time.Duration) {
+	withPair(t, Config{Seed: seed}, func(t *testing.T, p *pair) {
 		begin := time.Now()
 		for range 10 {
 			give(t, p.ca, "x")
-			take(t, p.cb, "x")
+			wantRead(t, p.cb, "x")
 			out = append(out, time.Since(begin))
 		}
 	})
@@ -123,15 +123,15 @@ func moments(t *testing.T, seed uint64) (out []time.Duration) {
 }
 
 func TestDelaysFollowTheSeed(t *testing.T) {
-	a, b, other := fmt.Sprint(moments(t, 7)), fmt.Sprint(moments(t, 7)), fmt.Sprint(moments(t, 8))
+	a, b, other := fmt.Sprint(arrivalTimes(t, 7)), fmt.Sprint(arrivalTimes(t, 7)), fmt.Sprint(arrivalTimes(t, 8))
 	if a != b || a == other {
 		t.Errorf("seed 7: %s\nagain:  %s\nseed 8: %s", a, b, other)
 	}
 }
 
 func TestDeadlines(t *testing.T) {
-	join(t, Config{Window: 4}, func(t *testing.T, p *pair) {
-		silence(t, p.ca, time.Hour)
+	withPair(t, Config{Window: 4}, func(t *testing.T, p *pair) {
+		wantNoData(t, p.ca, time.Hour)
 		p.ca.SetWriteDeadline(time.Now().Add(time.Minute))
 		begin := time.Now()
 		if n, err := p.ca.Write(make([]byte, 9)); n != 4 || !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -145,7 +145,7 @@ func TestDeadlines(t *testing.T) {
 			<-time.After(time.Minute)
 			p.ca.SetReadDeadline(time.Now())
 		}()
-		ends(t, p.ca, os.ErrDeadlineExceeded)
+		wantReadError(t, p.ca, os.ErrDeadlineExceeded)
 		var timeout net.Error
 		if _, err := p.ca.Read(make([]byte, 1)); !errors.As(err, &timeout) || !timeout.Timeout() {
 			t.Errorf("not a timeout: %v", err)
@@ -154,7 +154,7 @@ func TestDeadlines(t *testing.T) {
 }
 
 func TestAFullWindowWaitsForTheReader(t *testing.T) {
-	join(t, Config{Window: 8}, func(t *testing.T, p *pair) {
+	withPair(t, Config{Window: 8}, func(t *testing.T, p *pair) {
 		done := make(chan error, 1)
 		go func() {
 			_, err := p.ca.Write([]byte("0123456789abcdef!"))
@@ -166,7 +166,7 @@ func TestAFullWindowWaitsForTheReader(t *testing.T) {
 			t.Fatalf("write did not wait: %v", err)
 		default:
 		}
-		take(t, p.cb, "0123456789abcdef!")
+		wantRead(t, p.cb, "0123456789abcdef!")
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
@@ -184,35 +184,35 @@ func TestAFullWindowWaitsForTheReader(t *testing.T) {
 }
 
 func TestOneWayCutHoldsAndReleases(t *testing.T) {
-	join(t, Config{}, func(t *testing.T, p *pair) {
+	withPair(t, Config{}, func(t *testing.T, p *pair) {
 		p.SetCut("b", "a", Hold)
 		give(t, p.ca, "question")
-		take(t, p.cb, "question")
+		wantRead(t, p.cb, "question")
 		give(t, p.cb, "answer")
-		silence(t, p.ca, time.Hour)
+		wantNoData(t, p.ca, time.Hour)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := p.a.Dial(ctx, "b:7000"); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("dial over a cut: %v", err)
 		}
 		p.SetCut("b", "a", Open)
-		take(t, p.ca, "answer")
+		wantRead(t, p.ca, "answer")
 	})
 }
 
 func TestSwallowedBytesEndAConnection(t *testing.T) {
-	join(t, Config{Window: 8}, func(t *testing.T, p *pair) {
+	withPair(t, Config{Window: 8}, func(t *testing.T, p *pair) {
 		p.SetCut("a", "b", Swallow)
 		p.Heal() // nothing was lost meanwhile
 		give(t, p.ca, "one")
-		take(t, p.cb, "one")
+		wantRead(t, p.cb, "one")
 		give(t, p.ca, "two") // on its way
 		p.SetCut("a", "b", Swallow)
 		p.Heal()
 		give(t, p.ca, "three")
-		silence(t, p.cb, time.Hour)
+		wantNoData(t, p.cb, time.Hour)
 		give(t, p.cb, "back") // the other direction lives
-		take(t, p.ca, "back")
+		wantRead(t, p.ca, "back")
 		p.ca.SetWriteDeadline(time.Now().Add(time.Second))
 		if _, err := p.ca.Write([]byte("more")); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("write beyond the window: %v", err)
@@ -221,10 +221,10 @@ func TestSwallowedBytesEndAConnection(t *testing.T) {
 }
 
 func TestCrashWithResets(t *testing.T) {
-	join(t, Config{}, func(t *testing.T, p *pair) {
+	withPair(t, Config{}, func(t *testing.T, p *pair) {
 		p.b.Crash(Reset)
-		ends(t, p.ca, syscall.ECONNRESET)
-		ends(t, p.cb, net.ErrClosed)
+		wantReadError(t, p.ca, syscall.ECONNRESET)
+		wantReadError(t, p.cb, net.ErrClosed)
 		if _, err := p.listener.Accept(); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("accept after the crash: %v", err)
 		}
@@ -240,11 +240,11 @@ func TestCrashWithResets(t *testing.T) {
 	})
 }
 
-func TestSilentCrashIsNoticedWhenTheNextLifeAnswers(t *testing.T) {
-	join(t, Config{}, func(t *testing.T, p *pair) {
+func TestSilentCrashIsNoticedAfterRestart(t *testing.T) {
+	withPair(t, Config{}, func(t *testing.T, p *pair) {
 		p.b.Crash(Silent)
 		give(t, p.ca, "anybody?")
-		silence(t, p.ca, time.Hour)
+		wantNoData(t, p.ca, time.Hour)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := p.a.Dial(ctx, "b:7000"); !errors.Is(err, context.DeadlineExceeded) {
@@ -254,9 +254,9 @@ func TestSilentCrashIsNoticedWhenTheNextLifeAnswers(t *testing.T) {
 		if _, err := next.Listen("b:7000"); err != nil {
 			t.Fatal(err)
 		}
-		silence(t, p.ca, time.Hour)
+		wantNoData(t, p.ca, time.Hour)
 		give(t, p.ca, "anybody?")
-		ends(t, p.ca, syscall.ECONNRESET)
+		wantReadError(t, p.ca, syscall.ECONNRESET)
 		if _, err := p.a.Dial(t.Context(), "b:7000"); err != nil {
 			t.Errorf("dial the next life: %v", err)
 		}
@@ -264,26 +264,26 @@ func TestSilentCrashIsNoticedWhenTheNextLifeAnswers(t *testing.T) {
 }
 
 func TestPause(t *testing.T) {
-	join(t, Config{}, func(t *testing.T, p *pair) {
+	withPair(t, Config{}, func(t *testing.T, p *pair) {
 		p.Pause("b")
 		give(t, p.ca, "hello")
-		silence(t, p.cb, time.Hour)
+		wantNoData(t, p.cb, time.Hour)
 		give(t, p.cb, "held")
-		silence(t, p.ca, time.Hour)
+		wantNoData(t, p.ca, time.Hour)
 		if _, err := p.a.Dial(t.Context(), "b:7000"); err != nil {
 			t.Errorf("dial: %v; the kernel of a paused process answers", err)
 		}
 		p.Resume("b")
-		take(t, p.cb, "hello")
-		take(t, p.ca, "held")
+		wantRead(t, p.cb, "hello")
+		wantRead(t, p.ca, "held")
 	})
 }
 
 func TestBreakAndLoss(t *testing.T) {
-	join(t, Config{Seed: 3}, func(t *testing.T, p *pair) {
+	withPair(t, Config{Seed: 3}, func(t *testing.T, p *pair) {
 		p.Break("a", "b")
-		ends(t, p.ca, syscall.ECONNRESET)
-		ends(t, p.cb, syscall.ECONNRESET)
+		wantReadError(t, p.ca, syscall.ECONNRESET)
+		wantReadError(t, p.cb, syscall.ECONNRESET)
 		p.SetLoss("a", "b", 1)
 		resets, silences := 0, 0
 		for range 20 {
@@ -296,7 +296,7 @@ func TestBreakAndLoss(t *testing.T) {
 				continue
 			}
 			silences++
-			silence(t, c, time.Second)
+			wantNoData(t, c, time.Second)
 		}
 		if resets == 0 || silences == 0 || p.Stats().Broken != 20 {
 			t.Errorf("%d resets, %d silences, %+v", resets, silences, p.Stats())
@@ -305,7 +305,7 @@ func TestBreakAndLoss(t *testing.T) {
 }
 
 func TestCanaryIsSeenAcrossWrites(t *testing.T) {
-	join(t, Config{Canary: []byte("canary")}, func(t *testing.T, p *pair) {
+	withPair(t, Config{Canary: []byte("canary")}, func(t *testing.T, p *pair) {
 		for _, s := range []string{"cana", "r", "i", "can", "nary", "ycanar"} {
 			give(t, p.ca, s)
 		}
@@ -349,7 +349,7 @@ func certificate(t *testing.T) (tls.Certificate, *x509.CertPool) {
 }
 
 func TestTLSOverIt(t *testing.T) {
-	join(t, Config{Window: 1 << 10, Canary: []byte("plain")}, func(t *testing.T, p *pair) {
+	withPair(t, Config{Window: 1 << 10, Canary: []byte("plain")}, func(t *testing.T, p *pair) {
 		cert, pool := certificate(t)
 		server := tls.Server(p.cb, &tls.Config{Certificates: []tls.Certificate{cert}})
 		client := tls.Client(p.ca, &tls.Config{RootCAs: pool, ServerName: "b"})
@@ -367,7 +367,7 @@ func TestTLSOverIt(t *testing.T) {
 		message := make([]byte, 100<<10) // many windows
 		copy(message, "plain")
 		go client.Write(message)
-		take(t, client, string(message))
+		wantRead(t, client, string(message))
 		client.CloseWrite()
 		if _, err := client.Read(make([]byte, 1)); err != io.EOF {
 			t.Errorf("end of the echo: %v", err)

@@ -41,7 +41,7 @@ func adviceIsFollowed(t *Tree, report func(string, int, string)) {
 	}
 	for _, a := range all {
 		if !followed[a.text] && !slices.Contains(quotes, strings.Trim(a.text, "…`")) && notFollowed[a.text] == "" {
-			report(a.path, a.line, "no test follows "+strconv.Quote(a.text)+": see internal/test/hosts/advice_rig_test.go")
+			report(a.path, a.line, "no test follows "+strconv.Quote(a.text)+": see internal/test/hosts/advice_test.go")
 		}
 	}
 }

@@ -18,7 +18,7 @@ const (
 )
 
 func TestOrdinaryRequestsAreServed(t *testing.T) {
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	for _, text := range []string{
 		request("POST", "/v1/resolve", okIDs, "Content-Type: application/json; charset=UTF8"),
 		request("POST", "/v1/resolve", okIDs, "Content-Type: application/json;odata.metadata=minimal;charset=utf-8"),
@@ -49,7 +49,7 @@ func TestOrdinaryRequestsAreServed(t *testing.T) {
 }
 
 func TestConditionsReachTheService(t *testing.T) {
-	doc, f := loadAPI(t), start(t, new(fakeService))
+	doc, f := loadAPI(t), startServer(t, new(fakeService))
 	for _, tag := range []string{"W/" + testTag, `"fe01020304050607-gzip"`} {
 		a := f.do("PUT", sub, noFields, "If-Match: "+tag)
 		if r := f.service.req; a.status != 200 || !r.HasIfMatch || r.IfMatch != testVersion || r.IfAbsent {
@@ -78,7 +78,7 @@ func TestAConditionalRead(t *testing.T) {
 	} {
 		for _, method := range []string{"HEAD", "GET"} {
 			io.WriteString(c, request(method, sub+test.query, "", "If-None-Match: "+test.tags))
-			if a := readAnswer(t, r, method); a.status != test.want || a.header.Get("Etag") != testTag {
+			if a := readTestResponse(t, r, method); a.status != test.want || a.header.Get("Etag") != testTag {
 				t.Errorf("%s %+v: %d %v", method, test, a.status, a.header)
 			}
 		}
@@ -86,7 +86,7 @@ func TestAConditionalRead(t *testing.T) {
 }
 
 func TestQuotedAndBareKeysAreAlike(t *testing.T) {
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	long := strings.Repeat("k", cloakroom.MaxIdempotencyKeyBytes)
 	for sent, want := range map[string]string{`k`: `k`, `"k"`: `k`, `"a b"`: `a b`, `"a\"\\"`: `a"\`, `"` + long + `"`: long,
 		`"k`: `"k`, `""`: `""`, `"a"b"`: `"a"b"`, `"a\"`: `"a\"`, `"\n"`: `"\n"`} {
@@ -98,7 +98,7 @@ func TestQuotedAndBareKeysAreAlike(t *testing.T) {
 }
 
 func TestHeadAndOptionsAreEverywhere(t *testing.T) {
-	f := start(t, &fakeService{values: map[string]string{"name": marker}})
+	f := startServer(t, &fakeService{values: map[string]string{"name": marker}})
 	for path, item := range loadAPI(t).Paths.Map() {
 		path = strings.Replace(path, "{id}", testID, 1)
 		if a := f.do("OPTIONS", path, "", "Authorization:"); a.status/100 != 2 || !strings.Contains(a.header.Get("Allow"), "OPTIONS") {
@@ -110,7 +110,7 @@ func TestHeadAndOptionsAreEverywhere(t *testing.T) {
 		get, c := f.do("GET", path, ""), f.dial()
 		io.WriteString(c, request("HEAD", path, "", "Connection: close"))
 		r := bufio.NewReader(c)
-		head := readAnswer(t, r, "HEAD")
+		head := readTestResponse(t, r, "HEAD")
 		rest, _ := io.ReadAll(r)
 		for _, name := range []string{"Content-Type", "Content-Length", "Etag"} {
 			if head.status != get.status || len(rest) > 0 || head.header.Get(name) != get.header.Get(name) {
@@ -122,7 +122,7 @@ func TestHeadAndOptionsAreEverywhere(t *testing.T) {
 
 func TestACheckWithOptionsSeesASealedNode(t *testing.T) {
 	for want, err := range map[int]error{200: nil, 503: cloakroom.ErrSealed} {
-		f := start(t, &fakeService{err: err})
+		f := startServer(t, &fakeService{err: err})
 		for _, target := range []string{"/", "*", "/readyz"} {
 			if a := f.raw("OPTIONS " + target + " HTTP/1.0\r\n\r\n"); a.status != want {
 				t.Errorf("%s: got %d, want %d", target, a.status, want)
@@ -132,7 +132,7 @@ func TestACheckWithOptionsSeesASealedNode(t *testing.T) {
 }
 
 func TestChallengesSayWhatIsWrong(t *testing.T) {
-	f := start(t, &fakeService{err: cloakroom.ErrDenied})
+	f := startServer(t, &fakeService{err: cloakroom.ErrDenied})
 	for sent, want := range map[string]string{"": "", " Basic eA==": "", " Bearer x": `, error="invalid_token"`, " Bearer " + testToken: `, error="insufficient_scope"`} {
 		if got := f.do("GET", sub, "", "Authorization:"+sent).header.Get("Www-Authenticate"); got != `Bearer realm="cloakroom"`+want {
 			t.Errorf("got %s, want …%s", got, want)
@@ -141,7 +141,7 @@ func TestChallengesSayWhatIsWrong(t *testing.T) {
 }
 
 func TestEveryProblemTypeHasAPage(t *testing.T) {
-	f := start(t, new(fakeService))
+	f := startServer(t, new(fakeService))
 	for _, kind := range append(problem.Data.Kinds(), problem.Data.Of(io.EOF)) {
 		if a := f.do("GET", "/problems/"+kind.Name, "", "Authorization:"); a.status != 200 || !strings.Contains(a.body, itoa(kind.Status)) {
 			t.Errorf("%s: %+v", kind.Name, a)
@@ -151,12 +151,12 @@ func TestEveryProblemTypeHasAPage(t *testing.T) {
 }
 
 // The client writes more than the socket buffers hold before it reads.
-func TestAHugeBodyIsTold413(t *testing.T) {
+func TestHugeBodyGets413(t *testing.T) {
 	body := strings.Repeat(marker, 1<<20)
 	patient := func(c *Config) {
-		c.Limits = Limits{Header: patience, Body: patience, Stall: patience, Request: patience, Write: patience}
+		c.Limits = Limits{Header: waitTimeout, Body: waitTimeout, Stall: waitTimeout, Request: waitTimeout, Write: waitTimeout}
 	}
-	for _, f := range []*front{start(t, new(fakeService), patient), startTLS(t, new(fakeService), patient)} {
+	for _, f := range []*testServer{startServer(t, new(fakeService), patient), startTLS(t, new(fakeService), patient)} {
 		checkProblem(t, f.do("POST", "/v1/subjects", body), 413, "too-large")
 		checkProblem(t, f.do("POST", "/v1/subjects", chunked(body, 1<<16), "Transfer-Encoding: chunked"), 413, "too-large")
 		if n := residue(f); n != 0 {

@@ -159,7 +159,7 @@ func TestALossDoesNotLookLikeAnErasure(t *testing.T) {
 
 // The first DELETE reaches the shard only, and the caller repeats it by a further pseudonym.
 // One of the person's pseudonyms is in the backup, and one is not.
-func TestNobodyErasedComesBackFromABackup(t *testing.T) {
+func TestRestoreKeepsErasures(t *testing.T) {
 	l := newSingleNode(t, "continuous")
 	kept, shop := l.deposit(ada), l.upsert(201, upsertBody("s1", "shop", "Ada"), asShop...)
 	clinic := l.upsert(201, upsertBody("s1", "clinic", "Ada"), asClinic...)
@@ -198,7 +198,7 @@ func TestNobodyErasedComesBackFromABackup(t *testing.T) {
 	}
 }
 
-func TestARecoveryTakesEnoughCustodiansForOneOrder(t *testing.T) {
+func TestRecoveryNeedsEnoughSharesForOneRequest(t *testing.T) {
 	l := newSingleNode(t, "continuous")
 	if given := l.submitShare(0, "/a"); given.Ticket != "" || given.Given != 1 || given.Needed != 2 {
 		t.Errorf("one share: %+v", given)

@@ -41,7 +41,7 @@ func staleBatch(t *testing.T, h *testNode, token, purpose string) []api.Deposite
 // If some shards refuse a batch for its old schema, the batch is authorized and sent again. Items that
 // the other shards stored in the first round must not be stored twice, under pseudonyms that the
 // caller never sees.
-func TestBatchUnderAnOldSchemaLeavesNobodyBehind(t *testing.T) {
+func TestBatchUnderAnOldSchemaLeavesNoOrphans(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, nil)
 	results := staleBatch(t, h, allToken, "")
@@ -57,7 +57,7 @@ func TestBatchUnderAnOldSchemaLeavesNobodyBehind(t *testing.T) {
 
 // Purpose numbers change with the schema, so a grant must be checked against the numbers of the same
 // schema epoch.
-func TestGrantIsReadAnewUnderANewSchema(t *testing.T) {
+func TestGrantIsRecheckedUnderANewSchema(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: "desk", Token: []byte("desk-token"), Grant: directory.Grant{

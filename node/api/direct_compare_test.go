@@ -16,14 +16,14 @@ import (
 	"cloakroom"
 )
 
-// script is a connection that delivers its input in fixed pieces, and then ends.
-type script struct {
+// scriptedConn is a connection that delivers its input in fixed pieces, and then ends.
+type scriptedConn struct {
 	pieces []string
 	output bytes.Buffer
 	closed chan struct{}
 }
 
-func (s *script) Read(p []byte) (int, error) {
+func (s *scriptedConn) Read(p []byte) (int, error) {
 	for ; len(s.pieces) > 0; s.pieces = s.pieces[1:] {
 		if n := copy(p, s.pieces[0]); n > 0 {
 			s.pieces[0] = s.pieces[0][n:]
@@ -33,36 +33,36 @@ func (s *script) Read(p []byte) (int, error) {
 	return 0, io.EOF
 }
 
-func (s *script) Write(p []byte) (int, error)    { return s.output.Write(p) }
-func (s *script) Close() error                   { close(s.closed); return nil }
-func (*script) LocalAddr() net.Addr              { return &net.TCPAddr{Port: 1} }
-func (*script) RemoteAddr() net.Addr             { return &net.TCPAddr{Port: 2} }
-func (*script) SetDeadline(time.Time) error      { return nil }
-func (*script) SetReadDeadline(time.Time) error  { return nil }
-func (*script) SetWriteDeadline(time.Time) error { return nil }
+func (s *scriptedConn) Write(p []byte) (int, error)    { return s.output.Write(p) }
+func (s *scriptedConn) Close() error                   { close(s.closed); return nil }
+func (*scriptedConn) LocalAddr() net.Addr              { return &net.TCPAddr{Port: 1} }
+func (*scriptedConn) RemoteAddr() net.Addr             { return &net.TCPAddr{Port: 2} }
+func (*scriptedConn) SetDeadline(time.Time) error      { return nil }
+func (*scriptedConn) SetReadDeadline(time.Time) error  { return nil }
+func (*scriptedConn) SetWriteDeadline(time.Time) error { return nil }
 
-// scripted is a server that accepts scripted connections.
-type scripted struct {
+// scriptedServer is a server that accepts scripted connections.
+type scriptedServer struct {
 	net.Listener
-	front    *front
-	scripts  chan *script
+	front    *testServer
+	scripts  chan *scriptedConn
 	observed []string
 }
 
-func (s *scripted) Accept() (net.Conn, error) {
+func (s *scriptedServer) Accept() (net.Conn, error) {
 	if c, ok := <-s.scripts; ok {
 		return c, nil
 	}
 	return s.Listener.Accept()
 }
 
-// twins are a server with the direct path and one without it.
-type twins [2]*scripted
+// serverPair are a server with the direct path and one without it.
+type serverPair [2]*scriptedServer
 
-func startTwins(t testing.TB) (both twins) {
+func startServerPair(t testing.TB) (both serverPair) {
 	for i := range both {
-		s := &scripted{scripts: make(chan *script)}
-		s.front = start(t, &fakeService{values: map[string]string{"name": marker}}, func(c *Config) {
+		s := &scriptedServer{scripts: make(chan *scriptedConn)}
+		s.front = startServer(t, &fakeService{values: map[string]string{"name": marker}}, func(c *Config) {
 			s.Listener, c.Listener = c.Listener, s
 			c.Observe = func(call string, status int, _ time.Duration) { s.observed = append(s.observed, call+itoa(status)) }
 		})
@@ -75,21 +75,21 @@ func startTwins(t testing.TB) (both twins) {
 
 var varying = regexp.MustCompile(`\w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT|[0-9a-f]{32}`)
 
-// play returns what the client, the service and the metrics see of a connection.
-func (s *scripted) play(pieces ...string) string {
+// exchange returns what the client, the service and the metrics see of a connection.
+func (s *scriptedServer) exchange(pieces ...string) string {
 	service := s.front.service
 	s.observed, s.front.conns = nil, nil
 	service.calls, service.refused, service.req, service.query = 0, nil, Request{}, Query{}
-	c := &script{pieces: slices.Clone(pieces), closed: make(chan struct{})}
+	c := &scriptedConn{pieces: slices.Clone(pieces), closed: make(chan struct{})}
 	s.scripts <- c
 	<-c.closed
 	service.req.ID = RequestID{}
 	return fmt.Sprintln(varying.ReplaceAllString(c.output.String(), "*"), s.observed, service.calls, service.refused, service.req, service.query)
 }
 
-func (both twins) compare(t *testing.T, pieces ...string) {
+func (both serverPair) compare(t *testing.T, pieces ...string) {
 	t.Helper()
-	if got, want := both[0].play(pieces...), both[1].play(pieces...); got != want {
+	if got, want := both[0].exchange(pieces...), both[1].exchange(pieces...); got != want {
 		t.Fatalf("with the direct path:\n%.2000s\nwithout it:\n%.2000s", got, want)
 	}
 }
@@ -110,18 +110,18 @@ func assortedRequests() []string {
 }
 
 func TestBothPathsAnswerAlike(t *testing.T) {
-	both, read := startTwins(t), request("POST", "/v1/resolve", okIDs)
+	both, read := startServerPair(t), request("POST", "/v1/resolve", okIDs)
 	for _, text := range assortedRequests() {
 		both.compare(t, read, text, read)
 		both.compare(t, read+text+read)
 	}
-	for _, change := range []func(*front){
-		func(f *front) { f.service.lost = true },
-		func(f *front) { f.service.err = cloakroom.ErrDenied },
-		func(f *front) { f.service.err = errors.New("unknown") },
-		func(f *front) { f.service.panicNow = true },
-		func(f *front) { f.service.panicNow, f.service.err = false, nil; f.server.DisableKeepAlives() },
-		func(f *front) { f.server.maxRequests.Store(0) },
+	for _, change := range []func(*testServer){
+		func(f *testServer) { f.service.lost = true },
+		func(f *testServer) { f.service.err = cloakroom.ErrDenied },
+		func(f *testServer) { f.service.err = errors.New("unknown") },
+		func(f *testServer) { f.service.panicNow = true },
+		func(f *testServer) { f.service.panicNow, f.service.err = false, nil; f.server.DisableKeepAlives() },
+		func(f *testServer) { f.server.maxRequests.Store(0) },
 	} {
 		change(both[0].front)
 		change(both[1].front)
@@ -133,7 +133,7 @@ func TestBothPathsAnswerAlike(t *testing.T) {
 // The text of a read inside a body or a header is no request, even where a packet starts
 // with it and net/http's buffer is empty.
 func TestBothPathsAnswerAlikeAtAnySplit(t *testing.T) {
-	both, get := startTwins(t), request("GET", sub, "")
+	both, get := startServerPair(t), request("GET", sub, "")
 	text := request("POST", "/v1/resolve", okIDs) + "\r\n" + request("POST", "/v1/subjects", get) + "GET /livez HTTP/1.1\r\n" + get
 	for i := range text {
 		both.compare(t, text[:i], text[i:])
@@ -146,7 +146,7 @@ func TestBothPathsAnswerAlikeAtAnySplit(t *testing.T) {
 // wiped with the first body.
 func TestARequestBehindBareLineFeedsIsNotWiped(t *testing.T) {
 	read := request("POST", "/v1/resolve", okIDs)
-	if got := strings.Count(startTwins(t)[0].play(strings.ReplaceAll(read, "\r\n", "\n")+read), "200 OK"); got != 2 {
+	if got := strings.Count(startServerPair(t)[0].exchange(strings.ReplaceAll(read, "\r\n", "\n")+read), "200 OK"); got != 2 {
 		t.Errorf("%d of 2 requests were answered", got)
 	}
 }
@@ -157,7 +157,7 @@ func FuzzBothPaths(f *testing.F) {
 	}
 	// The paths may differ in how many empty lines they ignore before a request.
 	emptyLines := regexp.MustCompile(`[\r\n]{5}`)
-	both := startTwins(f)
+	both := startServerPair(f)
 	f.Fuzz(func(t *testing.T, text string) {
 		if len(text) > 8<<10 || emptyLines.MatchString(strings.ReplaceAll(text, "|", "")) {
 			return

@@ -7,7 +7,7 @@ import (
 
 // Nodes raise their start numbers while they run. After a power cut of all nodes, their logs must
 // still be accepted, and no subject is lost.
-func TestAllNodesComeBackAfterTheyCountedOn(t *testing.T) {
+func TestAllNodesRestartAfterRaisingStartNumbers(t *testing.T) {
 	t.Parallel()
 	s := newDiskClusterWithMode(t, 3, "continuous")
 	s.await("all have counted on", func() bool {

@@ -93,7 +93,7 @@ func (f *Fleet) depositPerson(t *testing.T, n *Node, token, name string) (id str
 // No disk contains a name, pseudonym, token or field in any encoding, after deposits, erasures,
 // snapshots, changes of settings and schema, and a restart. Only the audit log names the requested
 // fields and the caller.
-func TestNothingIsLegibleOnTheDisks(t *testing.T) {
+func TestNoPlaintextOnDisk(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)

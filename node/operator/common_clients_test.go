@@ -47,7 +47,7 @@ func TestOrdinaryRequests(t *testing.T) {
 		// Copy the body before dialing, because the time for the header runs from then on.
 		request := append([]byte(strings.ReplaceAll(c.line+" HTTP/1.1\nHost: x\n"+c.header+"\n", "\n", "\r\n")), c.body...)
 		var addr string
-		open(t, &fake{sealed: c.status == 503}, func(cfg *operator.Config) { cfg.TLS, addr = nil, cfg.Listener.Addr().String() })
+		startServer(t, &fakeNode{sealed: c.status == 503}, func(cfg *operator.Config) { cfg.TLS, addr = nil, cfg.Listener.Addr().String() })
 		conn, err := net.Dial("tcp", addr)
 		if err != nil {
 			t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 
 // A resolve that runs during deposits shows each subject complete or not at all, and never without its
 // fields.
-func TestAPageShowsNoSubjectHalfMade(t *testing.T) {
+func TestResolveShowsNoPartialSubject(t *testing.T) {
 	h := sharedNode(t)
 	street := newID()[:24]
 	ids := make([]string, 400)

@@ -37,7 +37,7 @@ func openNode(t *testing.T, cfg node.Config) *node.Node {
 	return n
 }
 
-func TestTheFirstStartFoundsTheCluster(t *testing.T) {
+func TestFirstStartBootstrapsTheCluster(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Shards = 2
@@ -125,7 +125,7 @@ func TestUnseal(t *testing.T) {
 }
 
 // An interrupted bootstrap starts over with new keys.
-func TestFoundingBeginsAnewAfterACrash(t *testing.T) {
+func TestBootstrapRestartsAfterACrash(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Shards = 2
@@ -168,7 +168,7 @@ func TestFoundingBeginsAnewAfterACrash(t *testing.T) {
 	}
 }
 
-func TestFoundingRefuses(t *testing.T) {
+func TestBootstrapRefusals(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		change func(*node.Config, string)
@@ -296,7 +296,7 @@ func TestTheClusterComesBackWithItsShares(t *testing.T) {
 
 // A node rewrites a truncated or corrupt keyring file. Otherwise custodians would find the damage only
 // after all nodes have stopped.
-func TestADamagedKeyringFileIsMended(t *testing.T) {
+func TestDamagedKeyringFileIsRewritten(t *testing.T) {
 	for name, damage := range map[string]func(file []byte) []byte{
 		"cut short": func(file []byte) []byte { return file[:100] },
 		"a byte": func(file []byte) []byte {

@@ -10,7 +10,7 @@ import (
 )
 
 // A killed node hands over no keys, because its memory may be unmapped.
-func TestADeadNodeGivesNoKeys(t *testing.T) {
+func TestKilledNodeHandsOverNoKeys(t *testing.T) {
 	t.Parallel()
 	first := mustStart(t, nil)
 	if err := first.node.Kill(); err != nil {

@@ -159,7 +159,7 @@ func TestJoinTokensAreRefused(t *testing.T) {
 
 // An unusable join token is refused before anything is written to disk. The node used to leave a
 // folder behind, which the next attempt found.
-func TestUselessJoinTokensLeaveNothing(t *testing.T) {
+func TestUnusableJoinTokenWritesNothing(t *testing.T) {
 	t.Parallel()
 	token := func(cluster byte) []byte {
 		text, err := (&join.Token{Cluster: [16]byte{cluster}, Expires: time.Now().Add(time.Hour), Addresses: []string{"127.0.0.1:1"}}).Append(nil)
@@ -289,7 +289,7 @@ func (c *diskNode) forgetPeers() {
 
 // A node that restarts soon after it stopped gets the keys without a custodian. If it is also given a
 // join token, it uses the token only to find the other nodes.
-func TestANodeComesBack(t *testing.T) {
+func TestQuickRestartNeedsNoCustodian(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	e := startJoinCluster(t, nil)

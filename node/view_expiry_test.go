@@ -13,7 +13,7 @@ import (
 // A node whose view of the directory has expired refuses calls about subjects, the schema and events
 // as unavailable. It does the same for unknown tokens, which may be new. It still reports its status,
 // and recovers with a new lease.
-func TestANodeWithAnOldViewAnswersNobody(t *testing.T) {
+func TestNodeWithAnExpiredViewRefusesCalls(t *testing.T) {
 	t.Parallel()
 	var u [3]uptime
 	i := 0

@@ -14,7 +14,7 @@ import (
 
 // The command line refuses an operator's mistakes, and says what to do instead. The cluster is
 // unchanged afterwards, and nodes that join and leave cleanly leak nothing.
-func TestMistakesAreMetWithAdvice(t *testing.T) {
+func TestOperatorMistakesGetAdvice(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	f, n1 := startThreeNodes(t, nil)
 	checkMistakes(t, f, n1)

@@ -59,7 +59,7 @@ func openStolenPort(t *testing.T, of *node.Node, name, folder, life string, welc
 
 // A copy of a node's folder and the node's public incarnation used to be enough to impersonate it,
 // change the directory, and then ask for the keys.
-func TestACopiedFolderIsNotTheNode(t *testing.T) {
+func TestCopiedFolderCannotImpersonateTheNode(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Shards = 1
@@ -152,7 +152,7 @@ func (d *tcpProxy) forward(from net.Conn) {
 
 // An attacker has a copy of a running node's folder, and redirects the node's address to the copy. The
 // running incarnation has not ended, whoever answers at that address.
-func TestACopyBesideItsNodeGetsNoKeys(t *testing.T) {
+func TestCopyOfARunningNodeGetsNoKeys(t *testing.T) {
 	t.Parallel()
 	e := startJoinCluster(t, nil)
 	cfg := e.joinerConfig("n2", e.token())

@@ -15,16 +15,16 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// world is three gates and the directory's real state machine, inside a synctest bubble.
+// testCluster is three gates and the directory's real state machine, inside a synctest bubble.
 // A lock stands in for Raft.
-type world struct {
+type testCluster struct {
 	t       testing.TB
 	budgets []directory.Budget
 
 	mu       sync.Mutex
 	walk     *directorytest.Walk
-	nodes    [3]*life
-	leader   *life
+	nodes    [3]*incarnation
+	leader   *incarnation
 	random   *rand.Rand
 	lossy    bool              // claims and answers are delayed, lost and repeated
 	strays   []directory.Claim // may still arrive
@@ -32,17 +32,17 @@ type world struct {
 	delay    time.Duration // of each claim and each answer
 }
 
-// life is one incarnation of a node.
-type life struct {
-	*world
+// incarnation is one incarnation of a node.
+type incarnation struct {
+	*testCluster
 	name   string
 	booted time.Time
 	gate   *Gate
 	kill   context.CancelFunc
 }
 
-func newWorld(t testing.TB, seed uint64, level uint32, budgets ...string) *world {
-	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0))}
+func newTestCluster(t testing.TB, seed uint64, level uint32, budgets ...string) *testCluster {
+	w := &testCluster{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 	w.walk = directorytest.New(1, 1, w.random.IntN)
 	w.walk.Apply(&directory.Command{RaiseLevel: &directory.RaiseLevel{Level: level, Incarnations: w.walk.View().ActiveIncarnations()}})
 	w.grant(budgets...)
@@ -52,7 +52,7 @@ func newWorld(t testing.TB, seed uint64, level uint32, budgets ...string) *world
 	return w
 }
 
-func (w *world) grant(budgets ...string) {
+func (w *testCluster) grant(budgets ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var err error
@@ -67,7 +67,7 @@ func (w *world) grant(budgets ...string) {
 }
 
 // restart kills a node. Its next incarnation has another uptime, and leads from a snapshot.
-func (w *world) restart(i int) {
+func (w *testCluster) restart(i int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if old := w.nodes[i]; old != nil {
@@ -81,24 +81,24 @@ func (w *world) restart(i int) {
 		}
 	}
 	ctx, kill := context.WithCancel(w.t.Context())
-	l := &life{world: w, name: fmt.Sprint(w.random.Uint64()), kill: kill, booted: time.Now().Add(-time.Duration(w.random.IntN(1000)) * time.Hour)}
+	l := &incarnation{testCluster: w, name: fmt.Sprint(w.random.Uint64()), kill: kill, booted: time.Now().Add(-time.Duration(w.random.IntN(1000)) * time.Hour)}
 	l.gate = New(l, func() time.Duration { return time.Since(l.booted) })
 	w.nodes[i], w.leader = l, l
 	go l.gate.Run(ctx) // ends with the life or the test
 }
 
-func (w *world) locked(do func()) {
+func (w *testCluster) locked(do func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	do()
 }
 
-func (w *world) draw(n int) (drawn int) {
+func (w *testCluster) draw(n int) (drawn int) {
 	w.locked(func() { drawn = w.random.IntN(n) })
 	return drawn
 }
 
-func (w *world) pass(d time.Duration) { _ = wait.For(w.t.Context(), d) }
+func (w *testCluster) advance(d time.Duration) { _ = wait.For(w.t.Context(), d) }
 
 // hashes returns count people, numbered from first.
 func hashes(first, count int) directory.Persons {
@@ -110,7 +110,7 @@ func hashes(first, count int) directory.Persons {
 }
 
 // read charges count people, numbered from first, at a node.
-func (w *world) read(node, first, count int) error {
+func (w *testCluster) read(node, first, count int) error {
 	people := hashes(first, count)
 	var gate *Gate
 	w.locked(func() { gate = w.nodes[node%len(w.nodes)].gate })
@@ -119,18 +119,18 @@ func (w *world) read(node, first, count int) error {
 	return gate.Charge(ctx, "desk", w.budgets, people)
 }
 
-func (w *world) Spending() *directory.Spending { return w.walk.Machine.Spending() }
+func (w *testCluster) Spending() *directory.Spending { return w.walk.Machine.Spending() }
 
-func (w *world) Level() uint32 { return w.walk.View().Settings.Level }
+func (w *testCluster) Level() uint32 { return w.walk.View().Settings.Level }
 
-func (l *life) Leads() (leads bool) {
+func (l *incarnation) Leads() (leads bool) {
 	l.locked(func() { leads = l.leader == l })
 	return leads
 }
 
-func (l *life) Claim(_ context.Context, claim directory.Claim) (directory.Allowance, error) {
-	l.travel()
-	defer l.travel()
+func (l *incarnation) Claim(_ context.Context, claim directory.Claim) (directory.Allowance, error) {
+	l.networkDelay()
+	defer l.networkDelay()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	claim.Holder, claim.Binary = l.name, l.Level() >= 2
@@ -148,17 +148,17 @@ func (l *life) Claim(_ context.Context, claim directory.Claim) (directory.Allowa
 	return directory.Allowance{}, cloakroom.ErrOutcomeUnknown
 }
 
-func (w *world) travel() {
+func (w *testCluster) networkDelay() {
 	var delay time.Duration
 	w.locked(func() {
 		if delay = w.delay; w.lossy && w.random.IntN(10) == 0 {
 			delay = time.Millisecond << w.random.IntN(12)
 		}
 	})
-	w.pass(delay)
+	w.advance(delay)
 }
 
-func (w *world) commit(claim directory.Claim) *directory.Result {
+func (w *testCluster) commit(claim directory.Claim) *directory.Result {
 	claim.Leader, claim.Uptime = w.leader.name, time.Since(w.leader.booted).Milliseconds()
 	return new(w.walk.Apply(&directory.Command{Claim: &claim}))
 }

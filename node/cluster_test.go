@@ -418,7 +418,7 @@ func TestEveryDeclaredMetricIsExposed(t *testing.T) {
 }
 
 // A node whose cluster cannot accept it fails after its timeout, and leaves nothing behind.
-func TestJoiningHasAnEnd(t *testing.T) {
+func TestJoinTimesOut(t *testing.T) {
 	t.Parallel()
 	nodes := mustStartCluster(t, 3, nil)
 	for _, h := range nodes[:2] {

@@ -14,7 +14,7 @@ import (
 )
 
 // Unauthenticated callers used to be able to grow the audit log and the node's log without limit.
-func TestStrangersDoNotFillTheLogs(t *testing.T) {
+func TestUnauthenticatedCallsDoNotFillTheLogs(t *testing.T) {
 	t.Parallel()
 	e := startJoinCluster(t, nil)
 	token, err := join.ParseToken(e.token())
@@ -39,7 +39,7 @@ func TestStrangersDoNotFillTheLogs(t *testing.T) {
 }
 
 // An unauthenticated caller chooses the names in its request, so they may be personal data.
-func TestStrangersHaveNothingWrittenDown(t *testing.T) {
+func TestUnauthenticatedInputIsNotLogged(t *testing.T) {
 	t.Parallel()
 	e := startJoinCluster(t, nil)
 	door, err := net.Listen("unix", filepath.Join(t.TempDir(), "door"))
