@@ -28,31 +28,31 @@ func startDualControl(t *testing.T) *testNode {
 // If init names only custodians, one of them also gets the token of access-1.
 func TestDualControlAcceptsNoCustodianAsApprover(t *testing.T) {
 	h := startDualControl(t)
-	desk, ctx := h.node.Operators(), t.Context()
-	if err := desk.ChangeSetting(ctx, "operator", "access.strict", "false"); !errors.Is(err, cloakroom.ErrState) {
+	operators, ctx := h.node.Operators(), t.Context()
+	if err := operators.ChangeSetting(ctx, "operator", "access.strict", "false"); !errors.Is(err, cloakroom.ErrState) {
 		t.Errorf("turn access.strict off: got %v", err)
 	}
-	off := func() error { return desk.ChangeSetting(ctx, "operator", "access.dual_control", "false") }
+	off := func() error { return operators.ChangeSetting(ctx, "operator", "access.dual_control", "false") }
 	if err := off(); !errors.Is(err, cloakroom.ErrApproval) {
 		t.Fatalf("turn it off alone: got %v", err)
 	}
-	retryCommand(t, func() error { return desk.Suspend(ctx, "access-1", "access-2", false) })
-	retryCommand(t, func() error { return desk.Suspend(ctx, "access-1", "dev", false) })
+	retryCommand(t, func() error { return operators.Suspend(ctx, "access-1", "access-2", false) })
+	retryCommand(t, func() error { return operators.Suspend(ctx, "access-1", "dev", false) })
 	if !h.accessStatus().FewApprovers {
 		t.Error("status does not say that nobody can approve")
 	}
-	asked, err := desk.Ask(ctx, "access-1", withTokenHash(rendererGrant(), "mine"))
+	asked, err := operators.Ask(ctx, "access-1", withTokenHash(rendererGrant(), "mine"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := desk.Approve(ctx, "custodian-1", asked.Name, asked.Hash); !errors.Is(err, cloakroom.ErrDenied) {
+	if err := operators.Approve(ctx, "custodian-1", asked.Name, asked.Hash); !errors.Is(err, cloakroom.ErrDenied) {
 		t.Errorf("a custodian approves a reader: got %v", err)
 	}
-	list, _ := desk.Approvals(ctx)
-	if _, err := desk.Decide(ctx, "custodian-1", list[0].Hash, false); !errors.Is(err, cloakroom.ErrDenied) {
+	list, _ := operators.Approvals(ctx)
+	if _, err := operators.Decide(ctx, "custodian-1", list[0].Hash, false); !errors.Is(err, cloakroom.ErrDenied) {
 		t.Errorf("a custodian approves an action: got %v", err)
 	}
-	if _, err := desk.Decide(ctx, "access-1", list[0].Hash, false); err != nil || off() != nil {
+	if _, err := operators.Decide(ctx, "access-1", list[0].Hash, false); err != nil || off() != nil {
 		t.Errorf("the operator and an approver cannot turn it off: %v", err)
 	}
 }
@@ -87,14 +87,14 @@ func TestSharesReinstateAnApprover(t *testing.T) {
 	}
 	n := runDiskNode(t, folderConfig(cfg))
 	n.waitReady()
-	desk := n.node.Operators()
+	operators := n.node.Operators()
 	for _, name := range []string{"custodian-1", "custodian-2", "custodian-3", "operator"} {
-		retryCommand(t, func() error { return desk.Suspend(ctx, "access-1", name, false) })
+		retryCommand(t, func() error { return operators.Suspend(ctx, "access-1", name, false) })
 	}
-	retryCommand(t, func() error { return desk.Revoke(ctx, "access-1", "access-2") })
+	retryCommand(t, func() error { return operators.Revoke(ctx, "access-1", "access-2") })
 	give := func(share int, request sysapi.Reinstatement, want sysapi.ReinstateStatus, wantErr error) {
 		t.Helper()
-		got, err := desk.Reinstate(ctx, request, []byte(secretText(made.Shares[share])))
+		got, err := operators.Reinstate(ctx, request, []byte(secretText(made.Shares[share])))
 		if got.LapsesSec = 0; !errors.Is(err, wantErr) || got != want {
 			t.Fatalf("share %d for %s: got %+v, %v, want %+v, %v", share+1, request.Name, got, err, want, wantErr)
 		}
@@ -102,7 +102,7 @@ func TestSharesReinstateAnApprover(t *testing.T) {
 	hash := fmt.Sprintf("sha256:%x", sha256.Sum256([]byte("token-3")))
 	fresh := sysapi.Reinstatement{Name: "access-3", TokenHash: hash, Revoke: []string{"access-1"}}
 	foreign := mustInit(t, initConfig(t))
-	if _, err := desk.Reinstate(ctx, fresh, []byte(secretText(foreign.Shares[0]))); !errors.Is(err, cloakroom.ErrShare) {
+	if _, err := operators.Reinstate(ctx, fresh, []byte(secretText(foreign.Shares[0]))); !errors.Is(err, cloakroom.ErrShare) {
 		t.Errorf("a share of another cluster: got %v", err)
 	}
 	give(0, sysapi.Reinstatement{Name: "access-2"}, sysapi.ReinstateStatus{}, cloakroom.ErrConflict)
@@ -112,20 +112,20 @@ func TestSharesReinstateAnApprover(t *testing.T) {
 	give(0, fresh, sysapi.ReinstateStatus{Given: 1, Needed: 2}, nil)
 	give(1, sysapi.Reinstatement{Name: "access-3", TokenHash: hash}, sysapi.ReinstateStatus{Given: 1, Needed: 2, Others: 1}, nil)
 	give(2, fresh, sysapi.ReinstateStatus{Done: true, Given: 2, Needed: 2, Others: 1}, nil)
-	if name, err := desk.Authenticate([]byte("token-3")); name != "access-3" || !n.node.DirectoryView().PrincipalNamed("access-1").Revoked {
+	if name, err := operators.Authenticate([]byte("token-3")); name != "access-3" || !n.node.DirectoryView().PrincipalNamed("access-1").Revoked {
 		t.Fatalf("got %q, %v, want access-3 in the place of access-1", name, err)
 	}
 	give(0, sysapi.Reinstatement{Name: "custodian-1"}, sysapi.ReinstateStatus{Given: 1, Needed: 2}, nil)
 	give(1, sysapi.Reinstatement{Name: "custodian-1"}, sysapi.ReinstateStatus{Done: true, Given: 2, Needed: 2}, nil)
 
-	if err := desk.Suspend(ctx, "access-3", "operator", true); !errors.Is(err, cloakroom.ErrApproval) {
+	if err := operators.Suspend(ctx, "access-3", "operator", true); !errors.Is(err, cloakroom.ErrApproval) {
 		t.Fatalf("resume alone: got %v", err)
 	}
-	list, _ := desk.Approvals(ctx)
-	if _, err := desk.Decide(ctx, "custodian-1", list[0].Hash, false); err != nil {
+	list, _ := operators.Approvals(ctx)
+	if _, err := operators.Decide(ctx, "custodian-1", list[0].Hash, false); err != nil {
 		t.Fatal(err)
 	}
-	retryCommand(t, func() error { return desk.Suspend(ctx, "access-3", "operator", true) })
+	retryCommand(t, func() error { return operators.Suspend(ctx, "access-3", "operator", true) })
 }
 
 func TestSlowClockAcceptsNothingExpired(t *testing.T) {

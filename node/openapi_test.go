@@ -81,11 +81,11 @@ func TestOperatorPortIsAsDescribed(t *testing.T) {
 	cfg.Shards = 1
 	made := mustInit(t, cfg)
 	n := openNode(t, folderConfig(cfg))
-	door, err := net.Listen("unix", filepath.Join(t.TempDir(), "door"))
+	socket, err := net.Listen("unix", filepath.Join(t.TempDir(), "door"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := n.ServeOperators(door); err != nil {
+	if err := n.ServeOperators(socket); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.Run(t.Context()); err != nil {
@@ -96,7 +96,7 @@ func TestOperatorPortIsAsDescribed(t *testing.T) {
 		tokens[token.Principal] = secretText(token.Token)
 	}
 	way := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
-		return net.Dial("unix", door.Addr().String())
+		return net.Dial("unix", socket.Addr().String())
 	}}
 	defer way.CloseIdleConnections()
 	there, called := 0, map[string]bool{}

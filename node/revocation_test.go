@@ -50,8 +50,8 @@ func TestRevokedBeforeTheBody(t *testing.T) {
 		cfg.Limits.Stall, cfg.Limits.Body, cfg.Limits.Request = time.Minute, time.Minute, time.Minute
 	})
 	id := h.deposit(ada).ID
-	door, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
-	if err != nil || h.node.ServeOperators(door) != nil {
+	socket, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
+	if err != nil || h.node.ServeOperators(socket) != nil {
 		t.Fatal("no operator port", err)
 	}
 	held := map[string]func() int{}
@@ -65,7 +65,7 @@ func TestRevokedBeforeTheBody(t *testing.T) {
 	} {
 		var conn net.Conn
 		if strings.Contains(call, "/sys/") {
-			conn, err = net.Dial("unix", door.Addr().String())
+			conn, err = net.Dial("unix", socket.Addr().String())
 		} else {
 			conn, err = net.Dial("tcp", strings.TrimPrefix(h.url, "http://"))
 		}

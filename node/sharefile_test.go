@@ -131,15 +131,15 @@ func TestShareFilesCountTowardAnUnseal(t *testing.T) {
 
 	c = runDiskNode(t, cfg)
 	c.waitStage(node.Sealed)
-	door := c.node.Membership()
-	if _, err := door.Unseal(t.Context(), []byte(share)); !errors.Is(err, cloakroom.ErrShare) {
+	membership := c.node.Membership()
+	if _, err := membership.Unseal(t.Context(), []byte(share)); !errors.Is(err, cloakroom.ErrShare) {
 		t.Errorf("the share of the file counts twice: %v", err)
 	}
-	if got := door.Progress(); got.Given != 1 || got.LapsesSec != 0 {
+	if got := membership.Progress(); got.Given != 1 || got.LapsesSec != 0 {
 		t.Errorf("got %+v, want one share that does not lapse", got)
 	}
 	for i, share := range made.Shares[1:] {
-		if got, err := door.Unseal(t.Context(), []byte(secretText(share))); err != nil || got.Given != i+2 {
+		if got, err := membership.Unseal(t.Context(), []byte(secretText(share))); err != nil || got.Given != i+2 {
 			t.Fatalf("share %d: %+v, %v", i+2, got, err)
 		}
 	}

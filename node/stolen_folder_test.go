@@ -30,7 +30,7 @@ import (
 
 // openStolenPort opens a cluster port with the TLS key and certificate of a copied folder. The port
 // claims to be that incarnation of the node, and has only fake keys.
-func openStolenPort(t *testing.T, of *node.Node, name, folder, life string, welcome func(context.Context, peer.AnonymousCaller, []byte) []byte) *peer.Port {
+func openStolenPort(t *testing.T, of *node.Node, name, folder, incarnation string, welcome func(context.Context, peer.AnonymousCaller, []byte) []byte) *peer.Port {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(filepath.Join(folder, "node.crt"), filepath.Join(folder, "node.key"))
 	if err != nil {
@@ -44,7 +44,7 @@ func openStolenPort(t *testing.T, of *node.Node, name, folder, life string, welc
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(root)
 	port, err := peer.Open(peer.Config{
-		Cluster: of.DirectoryView().ClusterID, Node: name, Incarnation: life, Certificate: pair, Roots: roots, Listen: "127.0.0.1:0", Now: time.Now,
+		Cluster: of.DirectoryView().ClusterID, Node: name, Incarnation: incarnation, Certificate: pair, Roots: roots, Listen: "127.0.0.1:0", Now: time.Now,
 		Resolve: func(string) (string, string, bool) { return of.ClusterAddr(), of.Life(), true },
 		Admit:   func(string, string) error { return nil },
 		Handle:  func(context.Context, peer.Peer, uint8, []byte) ([]byte, error) { return nil, nil },

@@ -128,8 +128,8 @@ func TestErasingAPersonTakesAllFields(t *testing.T) {
 func TestALenientClusterBecomesStrict(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, withOperators)
-	desk := h.node.Operators()
-	h.withApproval(func() error { return desk.ChangeSetting(t.Context(), "operator", "access.strict", "false") })
+	operators := h.node.Operators()
+	h.withApproval(func() error { return operators.ChangeSetting(t.Context(), "operator", "access.strict", "false") })
 	sync := h.createWithApprovals(1, operator.Grant{Name: "sync", Actions: []string{"deposit", "update", "erase"}, AllFields: true, AllIssuers: true})
 	mail := h.createWithApprovals(1, operator.Grant{Name: "mail", Actions: []string{"erase"}, Fields: []string{"email"}})
 	works := func(want bool) {
@@ -151,11 +151,11 @@ func TestALenientClusterBecomesStrict(t *testing.T) {
 	if s := h.accessStatus(); s.Strict || !slices.Equal(s.NeedApproval, []string{"mail", "sync"}) || !slices.Equal(s.EraseSomeFields, []string{"mail"}) {
 		t.Errorf("status: %+v", s)
 	}
-	if err := desk.ChangeSetting(t.Context(), "operator", "access.strict", "true"); err != nil {
+	if err := operators.ChangeSetting(t.Context(), "operator", "access.strict", "true"); err != nil {
 		t.Fatal(err)
 	}
 	works(false)
-	h.withApproval(func() error { return desk.Confirm(t.Context(), "access-1", "sync") })
+	h.withApproval(func() error { return operators.Confirm(t.Context(), "access-1", "sync") })
 	works(true)
 	if s := h.accessStatus(); !s.Strict || !slices.Equal(s.NeedApproval, []string{"mail"}) {
 		t.Errorf("status: %+v", s)

@@ -107,10 +107,10 @@ func TestOnlyOneExchangeOfACodeWins(t *testing.T) {
 
 // BenchmarkAuthenticate is the check that a request with a body passes twice.
 func BenchmarkAuthenticate(b *testing.B) {
-	front, token := startBenchNode(b).APIService(), []byte(allToken)
+	service, token := startBenchNode(b).APIService(), []byte(allToken)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := front.Authenticate(token); err != nil {
+		if _, err := service.Authenticate(token); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -42,15 +42,15 @@ func TestUnauthenticatedCallsDoNotFillTheLogs(t *testing.T) {
 func TestUnauthenticatedInputIsNotLogged(t *testing.T) {
 	t.Parallel()
 	e := startJoinCluster(t, nil)
-	door, err := net.Listen("unix", filepath.Join(t.TempDir(), "door"))
+	socket, err := net.Listen("unix", filepath.Join(t.TempDir(), "door"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := e.first.node.ServeOperators(door); err != nil {
+	if err := e.first.node.ServeOperators(socket); err != nil {
 		t.Fatal(err)
 	}
 	way := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
-		return net.Dial("unix", door.Addr().String())
+		return net.Dial("unix", socket.Addr().String())
 	}}
 	defer way.CloseIdleConnections()
 	req, err := http.NewRequestWithContext(t.Context(), "DELETE", "http://node/v1/sys/nodes/ada.lovelace", nil)

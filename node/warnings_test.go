@@ -130,10 +130,10 @@ func TestNodesWithTheSameDiskFaultDoNotWaitForEachOther(t *testing.T) {
 		file.fails.Store(true)
 		defer file.fails.Store(false)
 	}
-	desk := s.nodes["n1"].node.Operators()
+	operators := s.nodes["n1"].node.Operators()
 	s.await("n2 may stop, and n1 may not", func() bool {
-		_, why, _ := desk.SafeToStop(t.Context(), "n1")
-		safe, _, _ := desk.SafeToStop(t.Context(), "n2")
+		_, why, _ := operators.SafeToStop(t.Context(), "n1")
+		safe, _, _ := operators.SafeToStop(t.Context(), "n2")
 		return safe && strings.Count(strings.Join(why, ""), "audit log") == 2
 	})
 }

@@ -207,8 +207,8 @@ func TestAESKeyFind(t *testing.T) {
 func keysInDump(t *testing.T, child string) [][]byte {
 	t.Helper()
 	cmd := childCommand(t, child, false)
-	var trouble bytes.Buffer
-	cmd.Stderr = &trouble
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -227,8 +227,8 @@ func keysInDump(t *testing.T, child string) [][]byte {
 	if line, err := bufio.NewReader(stdout).ReadString('\n'); err != nil || line != "ready\n" {
 		_ = stdin.Close()
 		_ = cmd.Wait()
-		skipIfTaken(t, trouble.String())
-		t.Fatalf("child says %q, %v: %s", line, err, &trouble)
+		skipIfTaken(t, stderr.String())
+		t.Fatalf("child says %q, %v: %s", line, err, &stderr)
 	}
 	core, err := dumptest.Dump(t.Context(), cmd.Process.Pid, t.TempDir(), "core")
 	if errors.Is(err, dumptest.ErrNoRights) {

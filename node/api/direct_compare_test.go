@@ -44,7 +44,7 @@ func (*scriptedConn) SetWriteDeadline(time.Time) error { return nil }
 // scriptedServer is a server that accepts scripted connections.
 type scriptedServer struct {
 	net.Listener
-	front    *testServer
+	srv      *testServer
 	scripts  chan *scriptedConn
 	observed []string
 }
@@ -62,11 +62,11 @@ type serverPair [2]*scriptedServer
 func startServerPair(t testing.TB) (both serverPair) {
 	for i := range both {
 		s := &scriptedServer{scripts: make(chan *scriptedConn)}
-		s.front = startServer(t, &fakeService{values: map[string]string{"name": marker}}, func(c *Config) {
+		s.srv = startServer(t, &fakeService{values: map[string]string{"name": marker}}, func(c *Config) {
 			s.Listener, c.Listener = c.Listener, s
 			c.Observe = func(call string, status int, _ time.Duration) { s.observed = append(s.observed, call+itoa(status)) }
 		})
-		s.front.server.direct = i == 0
+		s.srv.server.direct = i == 0
 		t.Cleanup(func() { close(s.scripts) })
 		both[i] = s
 	}
@@ -77,8 +77,8 @@ var varying = regexp.MustCompile(`\w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT|[0-9a-f]{
 
 // exchange returns what the client, the service and the metrics see of a connection.
 func (s *scriptedServer) exchange(pieces ...string) string {
-	service := s.front.service
-	s.observed, s.front.conns = nil, nil
+	service := s.srv.service
+	s.observed, s.srv.conns = nil, nil
 	service.calls, service.refused, service.req, service.query = 0, nil, Request{}, Query{}
 	c := &scriptedConn{pieces: slices.Clone(pieces), closed: make(chan struct{})}
 	s.scripts <- c
@@ -123,8 +123,8 @@ func TestBothPathsAnswerAlike(t *testing.T) {
 		func(f *testServer) { f.service.panicNow, f.service.err = false, nil; f.server.DisableKeepAlives() },
 		func(f *testServer) { f.server.maxRequests.Store(0) },
 	} {
-		change(both[0].front)
-		change(both[1].front)
+		change(both[0].srv)
+		change(both[1].srv)
 		both.compare(t, read, read)
 		both.compare(t, request("GET", sub, ""), read)
 	}

@@ -84,7 +84,7 @@ func (w *testCluster) restart(i int) {
 	l := &incarnation{testCluster: w, name: fmt.Sprint(w.random.Uint64()), kill: kill, booted: time.Now().Add(-time.Duration(w.random.IntN(1000)) * time.Hour)}
 	l.gate = New(l, func() time.Duration { return time.Since(l.booted) })
 	w.nodes[i], w.leader = l, l
-	go l.gate.Run(ctx) // ends with the life or the test
+	go l.gate.Run(ctx) // ends with the incarnation or the test
 }
 
 func (w *testCluster) locked(do func()) {

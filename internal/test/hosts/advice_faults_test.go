@@ -25,8 +25,8 @@ func TestAdviceAfterARecoveryOfFiveNodes(t *testing.T) {
 	}
 	n1.followStanding("keep it until no shard is stopped or has a loss", func(string) {
 		n1.wantNoFinding("wipe it", "wipe each", "accept-loss")
-		if _, trouble, _ := n1.As("operator", "shards", "accept-loss"); !strings.Contains(trouble, "may hold the last copy") {
-			t.Errorf("accept-loss does not warn:\n%s", trouble)
+		if _, stderr, _ := n1.As("operator", "shards", "accept-loss"); !strings.Contains(stderr, "may hold the last copy") {
+			t.Errorf("accept-loss does not warn:\n%s", stderr)
 		}
 		n1.followStanding("see to the stopped shards first", func(string) {
 			n1.follow("run it with --from for each old folder of ", func(string) {

@@ -34,13 +34,13 @@ func needsAdvice(t *testing.T) {
 type finding struct{ Code, Node, Text, Action string }
 
 func (n *Node) findings() (all []finding, printed string) {
-	out, trouble, _ := n.As("operator", "health", "--json")
-	if strings.Contains(trouble, "--fingerprint") { // no cluster has certified its key yet
-		out, trouble, _ = n.As("operator", "health", "--json", "--node")
+	out, stderr, _ := n.As("operator", "health", "--json")
+	if strings.Contains(stderr, "--fingerprint") { // no cluster has certified its key yet
+		out, stderr, _ = n.As("operator", "health", "--json", "--node")
 	}
 	var report struct{ Problems, Warnings []finding }
 	if json.Unmarshal([]byte(out), &report) != nil {
-		return nil, out + trouble
+		return nil, out + stderr
 	}
 	return append(append([]finding{}, report.Problems...), report.Warnings...), out
 }
@@ -123,8 +123,8 @@ func (n *Node) runAdvice(action string, more ...string) {
 	}
 	args := append(strings.Fields(quoted[len(quoted)-1][1]), more...)
 	Await(n.fleet.t, defaultTimeout, func() error {
-		if out, trouble, code := n.As("operator", args...); code != 0 {
-			return fmt.Errorf("%v: exit code %d\n%s%s", args, code, out, trouble)
+		if out, stderr, code := n.As("operator", args...); code != 0 {
+			return fmt.Errorf("%v: exit code %d\n%s%s", args, code, out, stderr)
 		}
 		return nil
 	})

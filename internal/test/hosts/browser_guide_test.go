@@ -40,8 +40,8 @@ func TestClientsShowANameOnOneMachine(t *testing.T) {
 		command, output, _ := strings.Cut(strings.TrimSpace(entry), "\n")
 		start(t, r.command("sh", "-c", "exec "+command)).AwaitLine(t, output, defaultTimeout)
 	}
-	if out, trouble, code := run(t.Context(), r.command("node", "visit-hello.js")); code != 0 {
-		t.Fatal(out, trouble)
+	if out, stderr, code := run(t.Context(), r.command("node", "visit-hello.js")); code != 0 {
+		t.Fatal(out, stderr)
 	}
 }
 
@@ -94,8 +94,8 @@ func TestClientsKeepNamesFromAShopsServer(t *testing.T) {
 		" -o /dev/null -w '%{http_code}' --data-binary @- https://names.shop.example/v1/resolve\n401")
 	f.AwaitSettled(3, defaultTimeout)
 	r.env = append(r.env, fmt.Sprint("NODE_PID=", f.Node("n3").Process().cmd.Process.Pid))
-	if out, trouble, code := run(t.Context(), r.command("node", "visit.js")); code != 0 {
-		t.Fatal(out, trouble)
+	if out, stderr, code := run(t.Context(), r.command("node", "visit.js")); code != 0 {
+		t.Fatal(out, stderr)
 	}
 	if strings.Contains(nginx.Log(), "temporary file") {
 		t.Error("the proxy has written a body to disk")

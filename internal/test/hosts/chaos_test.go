@@ -50,7 +50,7 @@ type chaos struct {
 	rng     *rand.Rand
 
 	histories, operations int
-	counts                map[string]int // of the troubles
+	counts                map[string]int // by fault
 }
 
 // The numbers of clients and subjects during each fault.
@@ -63,20 +63,20 @@ func (c *chaos) injectFault() {
 	names := []string{"n1", "n2", "n3"}
 	victim, others := c.fleet.Node(names[at]), slices.Delete(slices.Clone(names), at, at+1)
 	lasts := time.Duration(200+c.rng.IntN(3000)) * time.Millisecond
-	stop, told := make(chan struct{}), make(chan *Recording)
-	go func() { told <- c.fleet.RecordHistory(c.token, seed, chaosClients, chaosSubjects, stop) }() // ends when stop is closed
+	stop, recorded := make(chan struct{}), make(chan *Recording)
+	go func() { recorded <- c.fleet.RecordHistory(c.token, seed, chaosClients, chaosSubjects, stop) }() // ends when stop is closed
 	<-time.After(200 * time.Millisecond)
 	hit.begin(c.network, victim, others)
 	<-time.After(lasts)
 	hit.end(c.network, victim, others)
 	<-time.After(300 * time.Millisecond)
 	close(stop)
-	tale := <-told
-	if faults := tale.Check(history.Bounds{Lease: 3 * time.Second}); len(faults) > 0 {
+	recording := <-recorded
+	if faults := recording.Check(history.Bounds{Lease: 3 * time.Second}); len(faults) > 0 {
 		c.t.Fatalf("after %d histories, %s of %s for %v: %v", c.histories, hit.name, victim.Name, lasts, faults)
 	}
-	report(c.t, "strange answers", tale.Unexpected())
-	c.histories, c.operations = c.histories+tale.Histories(), c.operations+len(tale.Operations())
+	report(c.t, "unexpected responses", recording.Unexpected())
+	c.histories, c.operations = c.histories+recording.Histories(), c.operations+len(recording.Operations())
 	c.counts[hit.name]++
 	c.fleet.AwaitSettled(3, time.Minute)
 }
@@ -88,7 +88,7 @@ func TestChaos(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	limit, err := time.ParseDuration(os.Getenv("CHAOS_TIME"))
 	if err != nil {
-		limit = time.Second // one trouble
+		limit = time.Second // one fault
 	}
 	seed, err := strconv.ParseUint(os.Getenv("CHAOS_SEED"), 10, 64)
 	if err != nil {

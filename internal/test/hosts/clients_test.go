@@ -214,11 +214,11 @@ func (a *clientApp) example(l clientLanguage, heading, code string) {
 		a.t.Fatalf("%q has no example that prints something", heading)
 	}
 	Await(a.t, time.Minute, func() error {
-		got, trouble, exit := run(a.t.Context(), a.command(slices.Concat(l.eval, []string{code})))
+		got, stderr, exit := run(a.t.Context(), a.command(slices.Concat(l.eval, []string{code})))
 		if exit == 0 && got == want.String() {
 			return nil
 		}
-		a.t.Logf("%s: exit code %d, got\n%s%swant\n%s", heading, exit, got, trouble, &want)
+		a.t.Logf("%s: exit code %d, got\n%s%swant\n%s", heading, exit, got, stderr, &want)
 		return fmt.Errorf("the example %q fails", heading)
 	})
 }

@@ -55,8 +55,8 @@ func (v *diskCluster) awaitHealthy(after string) {
 	took := v.AwaitSettled(3, time.Minute)
 	for name := range v.disks {
 		took += Await(v.t, time.Minute, func() error {
-			if _, trouble, code := v.n1.As("operator", "nodes", "safe-to-stop", name); code != 0 {
-				return fmt.Errorf("%s can't be spared: %s", name, trouble)
+			if _, stderr, code := v.n1.As("operator", "nodes", "safe-to-stop", name); code != 0 {
+				return fmt.Errorf("%s can't be spared: %s", name, stderr)
 			}
 			return nil
 		})

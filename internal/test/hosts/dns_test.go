@@ -188,8 +188,8 @@ func TestNodesFollowTheirNames(t *testing.T) {
 	n1.follow("if the name is wrong, correct cluster.advertise", func(string) { z.set("n2", "10.78.0.12"); n2.Run("") })
 	z.fail(true)
 	Await(t, defaultTimeout, func() error { // it dials every node anew
-		if _, trouble, code := n1.As("operator", "nodes", "safe-to-stop", "n1"); code != 0 {
-			return fmt.Errorf("without a name server: %s", trouble)
+		if _, stderr, code := n1.As("operator", "nodes", "safe-to-stop", "n1"); code != 0 {
+			return fmt.Errorf("without a name server: %s", stderr)
 		}
 		return nil
 	})

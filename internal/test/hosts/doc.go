@@ -3,8 +3,8 @@
 // and fill or freeze disks. Only tests import this package.
 //
 // [Build] compiles the program, and [NewFleet] creates a cluster on loopback or in the network
-// namespaces of a [Network]. [Fleet.Bootstrap] and [Fleet.Join] start its nodes. [Fleet.StartLoad] puts them
-// under load, and [Load.Verify] checks afterwards that nothing acknowledged was lost.
+// namespaces of a [Network]. [Fleet.Bootstrap] and [Fleet.Join] start its nodes. [Fleet.StartLoad]
+// puts them under load, and [Load.Verify] checks afterwards that nothing acknowledged was lost.
 //
 // Namespaces need root and the program ip. Tests that use them are skipped if either is missing.
 // All processes, namespaces and mounts are removed when the test ends.

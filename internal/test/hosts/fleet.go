@@ -69,8 +69,8 @@ func (n *Node) serves() bool {
 	return !n.excluded && n.process != nil && n.process.printed(readyLine)
 }
 
-// NewFleet returns a fleet without nodes. They will run on the hosts of land, or on loopback if
-// land is nil.
+// NewFleet returns a fleet without nodes. They will run on the hosts of network, or on loopback if
+// network is nil.
 func NewFleet(t testing.TB, program string, network *Network) *Fleet {
 	t.Helper()
 	f := &Fleet{t: t, Program: program, Dir: t.TempDir(), nodes: map[string]*Node{}, Memory: "limit: 64MiB", Mode: "continuous", Shards: 4,

@@ -59,9 +59,9 @@ func (p *composeProject) upAll() {
 func (p *composeProject) awaitHealth(want string) {
 	for name, s := range p.services {
 		Await(p.t, defaultTimeout, func() error {
-			out, trouble, code := run(p.t.Context(), p.runc(append([]string{"exec", name}, s.Healthcheck.Test[1:]...)...))
+			out, stderr, code := run(p.t.Context(), p.runc(append([]string{"exec", name}, s.Healthcheck.Test[1:]...)...))
 			if !strings.Contains(out, want) || (code == 0) != (want == "is well") {
-				return fmt.Errorf("%s: exit code %d, %s%s, want %q", name, code, out, trouble, want)
+				return fmt.Errorf("%s: exit code %d, %s%s, want %q", name, code, out, stderr, want)
 			}
 			return nil
 		})

@@ -87,9 +87,9 @@ func (e *engine) must(err error) {
 
 func (e *engine) tool(name string, args ...string) string {
 	e.t.Helper()
-	out, trouble, code := run(e.t.Context(), exec.Command(name, args...))
+	out, stderr, code := run(e.t.Context(), exec.Command(name, args...))
 	if code != 0 {
-		e.t.Fatalf("%s %s: exit code %d: %s", name, args, code, trouble)
+		e.t.Fatalf("%s %s: exit code %d: %s", name, args, code, stderr)
 	}
 	return out
 }

@@ -46,7 +46,7 @@ func (f *Fleet) StartLoad(token string, clients int, pace time.Duration, nodes f
 	return f.startLoad(token, clients, pace, nodes, func(a response) bool { return dialFailed(a.err) })
 }
 
-// StartLoadWithoutBalancer is Work for clients without a load balancer. They do not know which nodes are
+// StartLoadWithoutBalancer is StartLoad for clients without a load balancer. They do not know which nodes are
 // ready, and try the next after a 503 or a broken connection. They try no node twice.
 func (f *Fleet) StartLoadWithoutBalancer(token string, clients int, pace time.Duration, nodes []*Node) *Load {
 	return f.startLoad(token, clients, pace, func() []*Node { return slices.Clone(nodes) },

@@ -24,8 +24,8 @@ func TestOperatorMistakesGetAdvice(t *testing.T) {
 func checkMistakes(t *testing.T, f *Fleet, n1 *Node) {
 	says := func(code int, want, role string, args ...string) {
 		t.Helper()
-		if out, trouble, got := n1.As(role, args...); got != code || !strings.Contains(out+trouble, want) {
-			t.Errorf("%s as %s: exit code %d, want %d and %q:\n%s%s", strings.Join(args, " "), role, got, code, want, out, trouble)
+		if out, stderr, got := n1.As(role, args...); got != code || !strings.Contains(out+stderr, want) {
+			t.Errorf("%s as %s: exit code %d, want %d and %q:\n%s%s", strings.Join(args, " "), role, got, code, want, out, stderr)
 		}
 	}
 	says(3, "Add a node and drain again", "operator", "nodes", "drain", "n3")
@@ -34,8 +34,8 @@ func checkMistakes(t *testing.T, f *Fleet, n1 *Node) {
 	says(0, "like the others again", "operator", "nodes", "drain", "n3", "--cancel")
 	says(1, "the action operate", "access", "nodes", "drain", "n3")
 	id := "00000000-0000-4000-8000-000000000000"
-	if _, trouble, code := f.Try("get", id, "--addr", n1.URL(), "--token-file", f.token("operator")); code != 1 || !strings.Contains(trouble, "the action read") {
-		t.Errorf("an operator reads: %d %s", code, trouble)
+	if _, stderr, code := f.Try("get", id, "--addr", n1.URL(), "--token-file", f.token("operator")); code != 1 || !strings.Contains(stderr, "the action read") {
+		t.Errorf("an operator reads: %d %s", code, stderr)
 	}
 
 	const anew = "cloakroom join-token create"
@@ -153,9 +153,9 @@ func TestMakeCluster(t *testing.T) {
 	const orders = `. "$0"/env && cloakroom status && cloakroom resolve --field display_name \
 		--addr http://127.0.0.1:8220 --token-file app.token \
 		"$(echo '{"display_name":"Ada Lovelace"}' | cloakroom deposit --addr http://127.0.0.1:8200 --token-file app.token)"`
-	out, trouble, code := run(t.Context(), prepare(host.Command(t.Context(), "sh", "-c", orders, left()[0]), home))
+	out, stderr, code := run(t.Context(), prepare(host.Command(t.Context(), "sh", "-c", orders, left()[0]), home))
 	if code != 0 || !strings.Contains(out, "Ada Lovelace") {
-		t.Errorf("exit code %d: %s%s", code, out, trouble)
+		t.Errorf("exit code %d: %s%s", code, out, stderr)
 	}
 	if err := p.Stop(defaultTimeout); err != nil || len(left()) > 0 {
 		t.Errorf("stopped: %v, left %v\n%s", err, left(), p.Log())

@@ -79,9 +79,9 @@ func TestClientsMoveAShop(t *testing.T) {
 			r.await(t, command, regexp.MustCompile("^"+output+"$"))
 		}
 	}
-	zoe, trouble, code := run(t.Context(), r.command("node", "use.js"))
+	zoe, stderr, code := run(t.Context(), r.command("node", "use.js"))
 	if code != 0 {
-		t.Fatal(trouble)
+		t.Fatal(stderr)
 	}
 	r.enter(t, "cloakroom audit query --token-file cloakroom-data/auditor.token --actor staff-7 --subject "+strings.TrimSpace(zoe)+" | grep -c staff-7\n4")
 	r.enter(t, `psql -qc CHECKPOINT && ! grep -rl shop.example $(psql -Atc "SELECT current_setting('data_directory') || '/' || pg_relation_filepath('users')") cloakroom-data`)

@@ -14,8 +14,8 @@ import (
 func (n *Node) awaitOutput(text string, args ...string) {
 	n.fleet.t.Helper()
 	Await(n.fleet.t, defaultTimeout, func() error {
-		if out, trouble, _ := n.As("operator", args...); !strings.Contains(out+trouble, text) {
-			return fmt.Errorf("%v at %s does not say %q:\n%s%s", args, n.Name, text, out, trouble)
+		if out, stderr, _ := n.As("operator", args...); !strings.Contains(out+stderr, text) {
+			return fmt.Errorf("%v at %s does not say %q:\n%s%s", args, n.Name, text, out, stderr)
 		}
 		return nil
 	})

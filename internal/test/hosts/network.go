@@ -22,7 +22,7 @@ import (
 )
 
 // Network is a network of hosts. Each host is a network namespace with one interface, on a bridge in
-// a namespace of its own. A Land is invisible from outside, so several can exist at once.
+// a namespace of its own. A Network is invisible from outside, so several can exist at once.
 type Network struct {
 	t      testing.TB
 	prefix string

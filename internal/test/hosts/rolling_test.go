@@ -57,8 +57,8 @@ func TestRollingUpgrade(t *testing.T) {
 // wantProblem fails the test unless `health` at that node reports the problem at the first try.
 func (n *Node) wantProblem(t *testing.T, problem string) {
 	t.Helper()
-	if out, trouble, code := n.As("operator", "health", "--json"); code != 3 || !strings.Contains(out, `"code": "`+problem+`"`) {
-		t.Errorf("health at %s: exit code %d, want 3 and %s\n%s%s", n.Name, code, problem, out, trouble)
+	if out, stderr, code := n.As("operator", "health", "--json"); code != 3 || !strings.Contains(out, `"code": "`+problem+`"`) {
+		t.Errorf("health at %s: exit code %d, want 3 and %s\n%s%s", n.Name, code, problem, out, stderr)
 	}
 }
 

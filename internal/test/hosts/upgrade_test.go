@@ -45,8 +45,8 @@ func upgrade(t *testing.T, old, mode string) {
 		f.Program = by
 		n := f.Node(name)
 		Await(t, time.Minute, func() error {
-			if _, trouble, code := n1.As("operator", "nodes", "safe-to-stop", name); code != 0 {
-				return fmt.Errorf("exit code %d: %s", code, trouble)
+			if _, stderr, code := n1.As("operator", "nodes", "safe-to-stop", name); code != 0 {
+				return fmt.Errorf("exit code %d: %s", code, stderr)
 			}
 			return nil
 		})
@@ -66,8 +66,8 @@ func upgrade(t *testing.T, old, mode string) {
 	if mode == "none" { // only the first release cannot report on its health
 		n1.followStanding("ask an upgraded node for a full answer", func(string) { n2.wantNoFinding("older-node") })
 	}
-	if _, trouble, code := n2.As("operator", "settings", "set", "level", level); code == 0 || !strings.Contains(trouble, "update it first") {
-		t.Errorf("the level was raised beside old nodes: %d %s", code, trouble)
+	if _, stderr, code := n2.As("operator", "settings", "set", "level", level); code == 0 || !strings.Contains(stderr, "update it first") {
+		t.Errorf("the level was raised beside old nodes: %d %s", code, stderr)
 	}
 	if mode != "none" {
 		auditWithOlderNodes(t, f, worker)
@@ -117,12 +117,12 @@ func auditWithOlderNodes(t *testing.T, f *Fleet, token string) {
 	if out, _, _ := n1.As("auditor", "audit", "query", "--subject", id); !strings.Contains(out, " read ") || strings.Contains(out, "deposit") {
 		t.Errorf("an older node misses the read, or lists the change as one:\n%s", out)
 	}
-	out, trouble, code := n2.As("auditor", "audit", "query", "--subject", id, "--actor", "staff-7")
-	if !strings.Contains(out, "deposit") || code != 1 || !strings.Contains(trouble, "n1: the node runs an older program") {
-		t.Errorf("by actor: %d\n%s%s", code, out, trouble)
+	out, stderr, code := n2.As("auditor", "audit", "query", "--subject", id, "--actor", "staff-7")
+	if !strings.Contains(out, "deposit") || code != 1 || !strings.Contains(stderr, "n1: the node runs an older program") {
+		t.Errorf("by actor: %d\n%s%s", code, out, stderr)
 	}
-	if out, trouble, code := n1.As("auditor", "audit", "query", "--subject", id, "--actor", "other"); code == 0 {
-		t.Errorf("an older node has ignored the actor:\n%s%s", out, trouble)
+	if out, stderr, code := n1.As("auditor", "audit", "query", "--subject", id, "--actor", "other"); code == 0 {
+		t.Errorf("an older node has ignored the actor:\n%s%s", out, stderr)
 	}
 }
 
