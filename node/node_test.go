@@ -330,7 +330,7 @@ func TestMaskedGrantsSeeMasks(t *testing.T) {
 		t.Errorf("masked grant: got the value or nothing")
 	}
 	h.call("POST", "/v1/resolve", `{"ids":["`+d.ID+`"],"fields":["display_name"],"form":"plain"}`, auth...).want(t, 403, "denied")
-	// A lesser form that is not implemented must not return the full value.
+	// A request for an unsupported lesser form must not return the full value.
 	h.call("POST", "/v1/resolve", `{"ids":["`+d.ID+`"],"fields":["display_name"],"form":"present"}`, auth...).want(t, 403, "denied")
 	h.call("DELETE", "/v1/subjects/"+d.ID, "", auth...).want(t, 403, "denied")
 }
