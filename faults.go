@@ -7,7 +7,7 @@ import "strconv"
 // that looks like a field's name. The reason repeats nothing from the request.
 type Fault struct {
 	Item   int    // position in a batch, from 0; -1 when the request has no items
-	Field  string // or empty
+	Field  string // name of the field; empty if the fault concerns none
 	Reason string // such as "not an E.164 number"
 }
 

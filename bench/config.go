@@ -21,11 +21,11 @@ type Config struct {
 	Limit     time.Duration // a scenario that takes longer has failed
 
 	// Tests make nodes cheaper with these.
-	unlocked bool // they lock no memory
+	unlocked bool // nodes lock no memory
 	shards   int  // 0: the default number
 
-	People      int // in the servers of the headline table
-	FewerPeople int // in three nodes, and in one file of an import
+	People      int // people stored in the servers of the headline table
+	FewerPeople int // people stored in three nodes, and people in one file of an import
 	Seed        uint64
 	Connections int
 
@@ -35,9 +35,9 @@ type Config struct {
 	Observe time.Duration // how long a server rests, and then answers, before its memory is read
 	Tail    time.Duration // length of one latency run of a node
 
-	Repeats      int // of measurements that are too slow for rounds: imports, restarts and crashes
+	Repeats      int // repetitions of measurements that are too slow for rounds: imports, restarts and crashes
 	Clients      int // concurrent writers to three nodes
-	SingleWrites int // in a round of the scenario "search"
+	SingleWrites int // single writes in a round of the scenario "search"
 	Queries      int // searches of one kind in a round
 }
 

@@ -42,10 +42,10 @@ type Row struct {
 	Server         string  `json:"server"`
 	Batch          int     `json:"batch"`
 	PerSecond      Spread  `json:"items_per_second"`
-	CPUMicros      float64 `json:"server_cpu_us_per_request"` // over all rounds, so that it includes occasional work
+	CPUMicros      float64 `json:"server_cpu_us_per_request"` // CPU time over all rounds, so that it includes occasional work
 	ServerCores    float64 `json:"server_cores"`
 	GeneratorCores float64 `json:"generator_cores"`
-	Ratio          float64 `json:"ratio,omitempty"` // to the last server that took turns with it
+	Ratio          float64 `json:"ratio,omitempty"` // median rate divided by that of the last server that took turns with this one
 	Checked        int64   `json:"replies_checked"`
 
 	rates    []float64

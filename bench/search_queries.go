@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	firstHits  = 20   // of a query
-	arrangeIDs = 5000 // in one list
+	firstHits  = 20   // hits that a query asks for
+	arrangeIDs = 5000 // ids in one list
 )
 
 // query has either a part of a name or an e-mail address.

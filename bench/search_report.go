@@ -11,7 +11,7 @@ const noPostgres = "PostgreSQL is not installed, or `-postgres` is empty: Cloakr
 // Search is the result of the scenario "search". Each pair has Cloakroom first, and then PostgreSQL.
 type Search struct {
 	People       int      `json:"people"`
-	Postgres     string   `json:"postgres"` // its version; "": it did not run
+	Postgres     string   `json:"postgres"` // version of PostgreSQL; "": it did not run
 	Contains     [2]Times `json:"contains"`
 	Miss         [2]Times `json:"contains_without_hit"`
 	Equals       [2]Times `json:"equals"`

@@ -16,7 +16,7 @@ type Setting struct {
 	Cores        int     `json:"cores"`
 	Kernel       string  `json:"kernel"`
 	Go           string  `json:"go"`
-	Peer         string  `json:"peer"` // name and version
+	Peer         string  `json:"peer"` // name and version of the server compared with, such as Redis
 	People       int     `json:"people"`
 	Connections  int     `json:"connections"`
 	Rounds       int     `json:"rounds"`

@@ -153,7 +153,7 @@ const pollRetryDelay = 20 * time.Millisecond
 // a time, on behalf of all barriers that wait for it.
 type holderWaits struct {
 	mu  sync.Mutex
-	all map[string]*holderWait // by replica ID; only holders that a barrier waits for
+	all map[string]*holderWait // waits by replica ID; only for holders that a barrier waits for
 }
 
 // holderWait is the shared state of the barriers that wait for one holder.

@@ -72,7 +72,7 @@ func (rl *readLeases) renewLeasesLoop() {
 
 // leaseCall is one request for leases to one node, for several local replicas.
 type leaseCall struct {
-	busy atomic.Bool // in flight: the node gets no second request meanwhile
+	busy atomic.Bool // a request is in flight, so the node gets no second one
 	// start is the uptime from which the leases count. It is taken before the request is sent,
 	// because the leader counts from its arrival. It is also taken before the terms are read: an
 	// earlier vote would not rule out a leader that was elected before start.
@@ -227,8 +227,9 @@ func (g *leaseGrants) add(p *wire.LeasePart, answer *wire.LeaseAnswer) {
 	g.unconfirmed = append(g.unconfirmed, answer)
 }
 
-// recordLease records a lease in the table of the leader m, and returns the lease's index. Both
-// happen in one atomic step, so that no barrier can run in between.
+// recordLease records that the leader m grants a read lease to a replica. It returns the log index that
+// the replica must apply before it uses the lease. The table reads that index and stores the lease under one
+// lock. So the barrier of an erasure either sees the lease and waits for it, or the index covers the erasure.
 func (rl *readLeases) recordLease(m *groups.Member, term uint64, replica, node string) uint64 {
 	return m.Granted.Record(term, replica, node, rl.local.Uptime(), rl.local.LeaseLength(), m.GrantIndex)
 }

@@ -53,7 +53,7 @@ func (m stateMachine) Read(tokens []cloakroom.Token, spans []command.Span, dst *
 	state.ReadShares(share[:], dst, 0)
 }
 
-// Count returns the numbers of living subjects, of erasure marks, and of all records, including fields.
+// Count returns the numbers of living subjects, of tombstones, and of all records, including fields.
 func (m stateMachine) Count() (subjects, erased, records int) {
 	stats := m.Stats()
 	return stats.Subjects, stats.Erased, stats.Records

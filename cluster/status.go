@@ -44,7 +44,7 @@ type (
 // The roles.
 const (
 	Absent     = monitor.Absent     // this node has no replica
-	CatchingUp = monitor.CatchingUp // it has no vote yet
+	CatchingUp = monitor.CatchingUp // the replica has no vote yet
 	Follower   = monitor.Follower
 	Leader     = monitor.Leader
 	Parked     = monitor.Parked // out of service, to be replaced
@@ -55,9 +55,9 @@ type ShardStatus struct {
 	GroupStatus
 	QueueBytes int // size of the commands queued on this node
 	Lease      LeaseStatus
-	Subjects   int // without erased ones
-	Erased     int // marks of erased subjects
-	Records    int // subject records, marks and field records
+	Subjects   int // number of subjects, without erased ones
+	Erased     int // tombstones of erased subjects
+	Records    int // subject records, tombstones and field records
 }
 
 // Status returns the state of every group.

@@ -22,12 +22,12 @@ type proposal struct {
 	// Set by the batcher.
 	taken   int // number of items that were put into entries
 	results []command.Result
-	index   uint64 // of the last entry
+	index   uint64 // log index of the proposal's last entry
 	err     error
 	done    chan struct{} // capacity 1; finish sends on it
 	onDone  func()        // if set, no caller waits, and finish calls it instead
 
-	claim     *claim // on record memory, nil for none
+	claim     *claim // reserved record memory, or nil
 	abandoned bool   // the caller gave up while the batcher had it, so it must not be reused
 }
 
@@ -82,7 +82,7 @@ type queue struct {
 
 	mu      sync.Mutex
 	waiting []*proposal
-	bytes   int // of items not yet taken
+	bytes   int // size of the items that the batcher has not taken yet
 	closed  bool
 	refusal error // if set, the batcher fails every proposal with it
 }
@@ -256,7 +256,7 @@ func (q *queue) size() int {
 // claim is record memory that is reserved for commands in flight. Config.RecordMemory counts
 // commands only once they are applied, and many can be in flight.
 type claim struct {
-	total *atomic.Int64 // of all claims
+	total *atomic.Int64 // bytes reserved by all claims together
 	bytes int64
 }
 

@@ -62,7 +62,7 @@ type Config struct {
 	AuditMaxSize int64
 	AuditKeep    int // rotated files that are kept; 0: all
 	Limits       api.Limits
-	TLS          *tls.Config // for the API server; nil: no TLS
+	TLS          *tls.Config // configuration for the API server; nil: no TLS
 	OwnTLS       bool        // the API server presents the node's cluster certificate
 	APINames     []string    // further hosts in that certificate
 	// Shards and Replication are fixed when a cluster is founded. With a folder, 0 means unspecified,
@@ -78,7 +78,7 @@ type Config struct {
 
 	Schema     []directory.Field
 	Principals []Principal
-	Domains    []string // in addition to "default", numbered from 1 in this order
+	Domains    []string // domains in addition to "default", numbered from 1 in this order
 	// Approvals requires a second principal to approve rights that give access to values, as in a
 	// cluster founded by several people. It applies only without a folder.
 	Approvals bool
@@ -91,7 +91,7 @@ type Config struct {
 
 	Logger *slog.Logger         // default discards
 	Now    func() time.Time     // default time.Now
-	Uptime func() time.Duration // since the machine was started, sleep included; default asks the kernel
+	Uptime func() time.Duration // time since the machine was started, sleep included; default asks the kernel
 	Random io.Reader            // default crypto/rand
 }
 

@@ -18,7 +18,7 @@ import (
 // recipients. Close wipes them.
 type Initialised struct {
 	Cluster     string // id
-	Fingerprint string // of the node's TLS key
+	Fingerprint string // fingerprint of the node's TLS key
 	Recovery    string // fingerprint of the shares
 	Shares      []*securemem.Secret
 	Tokens      []RoleToken

@@ -21,7 +21,7 @@ import (
 type InitConfig struct {
 	Folder string
 	FS     disk.FS // default: the operating system's
-	Name   string  // of the founding node
+	Name   string  // name of the founding node
 
 	// Cluster-wide configuration.
 	Settings directory.Settings // Replication and LeaseMillis: 0 is the default
@@ -54,7 +54,7 @@ type InitConfig struct {
 
 // Delivery is an age file for one person.
 type Delivery struct {
-	Name string // of the file
+	Name string // file name
 	For  string // the person who can decrypt it: "custodian-2", "operator"
 	What string // a description of the content
 	Data []byte

@@ -13,8 +13,8 @@ type Budget struct {
 	There   int64 // memory of the machine, or the limit of the process's control groups
 	Total   int64 // memory to divide: all of There if its own control group sets that limit, or else half
 	Bounded bool  // a control group sets the limit, so the kernel kills or stalls the process beyond it
-	Records int64 // for encrypted records; deposits are refused beyond it
-	Log     int   // for each group's log; a log may briefly take twice as much
+	Records int64 // bytes for encrypted records; deposits are refused beyond it
+	Log     int   // bytes for each group's log; a log may briefly take twice as much
 	Heap    int64 // everything else
 }
 

@@ -33,7 +33,7 @@ type Arena struct {
 	fallBack bool  // use unlocked pages when the kernel refuses to lock more
 
 	mu        sync.Mutex
-	prot      protection // of the next region
+	prot      protection // protection of the next region
 	regions   []*arenaRegion
 	allocated int64 // bytes of the chunks that slabs hold
 	slabs     map[*Slab]struct{}

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	keyBytesSmall    = 512 << 10 // if less than largeLockLimit can be locked
+	keyBytesSmall    = 512 << 10 // size of the key region if less than largeLockLimit can be locked
 	keyBytesLarge    = 960 << 10
 	minPoolBytes     = 256 << 10
 	smallPool        = 1 << 20
@@ -21,7 +21,7 @@ const (
 type plan struct {
 	backend    string
 	lockable   int64
-	small      protection // of the key region and the pool
+	small      protection // protection of the key region and the pool
 	arena      protection
 	keyBytes   int
 	poolBytes  int

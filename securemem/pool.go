@@ -33,7 +33,7 @@ func largestBlock(n int) int {
 // Pool is safe for concurrent use.
 type Pool struct {
 	mem   span
-	order int // of the largest buffer
+	order int // size class of the largest buffer
 
 	mu          sync.Mutex
 	blocks      *buddy

@@ -20,7 +20,7 @@ const (
 // slot, so that the table for a gigabyte of chunks stays in the CPU cache.
 type row struct {
 	base  unsafe.Pointer // first slot; nil: row is vacant
-	size  uint32         // of a slot, bytes
+	size  uint32         // size of a slot, in bytes
 	slots uint32
 }
 
@@ -47,7 +47,7 @@ type Slab struct {
 	purpose string
 
 	table   []row
-	slots   []slots             // as long as table
+	slots   []slots             // one element for each row of table
 	vacant  []uint32            // rows to use again
 	classes [classes]*sizeClass // nil: not in use yet
 	pages   pageRuns

@@ -75,9 +75,9 @@ var (
 type Origin struct {
 	Cluster    [16]byte
 	Group      uint32 // 0 the directory, 1+n shard n
-	Generation uint32 // of the group, from 1
-	Index      uint64 // of the last log entry in the state
-	Term       uint64 // of that entry
+	Generation uint32 // generation of the group, from 1
+	Index      uint64 // index of the last log entry in the state
+	Term       uint64 // term of that entry
 }
 
 // Header is the part of a snapshot that is readable without keys. Trust it only once the signature has
@@ -85,7 +85,7 @@ type Origin struct {
 type Header struct {
 	Origin
 	Created int64           // Unix milliseconds
-	Epoch   cloakroom.Epoch // of the snapshot identity that the state is encrypted to
+	Epoch   cloakroom.Epoch // epoch of the snapshot identity that the state is encrypted to
 	// Lowest and Highest bound the key epochs of the records in the state, and so the keys that a restore
 	// needs. Both are 0 if there are no encrypted records.
 	Lowest, Highest cloakroom.Epoch

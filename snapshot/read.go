@@ -153,7 +153,7 @@ func (s *Reader) stepError(step string) error {
 // That reader may allocate and block, which must not happen inside securemem.Do.
 type readAhead struct {
 	from  io.Reader
-	sha   hash.Hash // of all bytes read so far
+	sha   hash.Hash // hash of all bytes read so far
 	buf   []byte
 	next  []byte // the unread part of buf
 	ended bool   // no bytes follow next

@@ -33,7 +33,7 @@ type Writer struct {
 	sign   func(context string, message []byte) ([keyIDBytes]byte, []byte)
 	stream io.WriteCloser // encrypts into out
 	out    bytes.Buffer   // ciphertext not yet written to dst; at most one chunk
-	sha    hash.Hash      // of the age stream so far
+	sha    hash.Hash      // hash of the age stream so far
 	signed []byte         // the signed message: the header, and at the end also the hash
 	left   int64          // bytes of the payload still to come
 	err    error

@@ -21,10 +21,10 @@ type driver struct {
 type epollConn struct {
 	*socket
 	built    []byte    // buffer for Plan.Build
-	out      []byte    // what is left of the request
+	out      []byte    // the unsent part of the request
 	in       []byte    // the reply so far
 	request  int       // number of the request in flight; -1: idle
-	intended time.Time // its start
+	intended time.Time // when that request was due to start
 	writable bool      // waiting to write
 }
 

@@ -121,10 +121,10 @@ const drainTime = 10 * time.Second
 // schedule says when the requests of one run start.
 type schedule struct {
 	first    int           // number of the first request
-	start    time.Time     // of the run
+	start    time.Time     // when the run began
 	measure  time.Time     // end of the warm-up
 	stop     time.Time     // no request starts after it
-	interval time.Duration // between intended starts; 0: closed loop
+	interval time.Duration // time between intended starts; 0: closed loop
 	every    int           // check one in this many replies
 	limit    int           // requests to send at most; 0: until stop
 }

@@ -11,7 +11,7 @@ import (
 
 // socket is a non-blocking connection that Go's poller does not watch.
 type socket struct {
-	net.Conn // until the handshake is over, then nil
+	net.Conn // used until the handshake is over, then nil
 	fd       int
 	tls      *tls.Conn // reads and writes through this socket; nil without TLS
 	records  []byte    // the current request as TLS records

@@ -31,7 +31,7 @@ import (
 // Config says what to measure.
 type Config struct {
 	Nodes, Shards, Clients int
-	RecordBytes            int // of the one encrypted record in a deposit
+	RecordBytes            int // size of the one encrypted record in a deposit
 	WarmUp, Round          time.Duration
 }
 
@@ -209,7 +209,7 @@ type Spread bool
 // Where clients call.
 const (
 	First Spread = false // each deposit at the node that leads its shard, as for bare raft
-	Every Spread = true  // in turn at every node
+	Every Spread = true  // deposits go to every node in turn
 )
 
 // Round runs the clients for one round, and returns the acknowledged deposits per second. Each

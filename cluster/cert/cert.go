@@ -90,7 +90,7 @@ type Request struct {
 	Waiting   bool             // the node awaits admission: the certificate is for a client only, with no hosts
 	NotBefore time.Time
 	NotAfter  time.Time
-	Rand      io.Reader // for the serial number
+	Rand      io.Reader // source of the serial number
 }
 
 // Issue returns a certificate for a node, in DER, signed by root's key. It reports every fault of the

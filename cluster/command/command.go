@@ -52,8 +52,9 @@ const (
 	Level Kind = 9
 	// Time moves the shard's clock forward to Value, in unix milliseconds.
 	Time Kind = 10
-	// Forward stores its one link under a free handle token, or answers [Bound]. The link belongs to
-	// no subject. Its encrypted record names a handle that may be in another shard. Level 1.
+	// Forward stores a forward: an encrypted record that points from one handle to another, which may
+	// be in another shard. The command's only link gives the token and the record. If the token is
+	// taken, the result is [Bound]. No subject lists a forward among its links. Level 1.
 	Forward Kind = 11
 	// Unforward removes the forward with the same token and record, or answers [NotFound]. Level 1.
 	Unforward Kind = 12
@@ -119,9 +120,9 @@ type Command struct {
 	Kind        Kind
 	Flags       Flags
 	Domain      cloakroom.Domain
-	SchemaEpoch uint32 // of the schema that the proposer used
+	SchemaEpoch uint32 // epoch of the schema that the proposer used
 	Subject     cloakroom.Token
-	Version     cloakroom.Version // of the subject after this command
+	Version     cloakroom.Version // version of the subject after this command
 	Expected    cloakroom.Version // only with HasExpected
 	KeyTag      KeyTag
 	Expiry      uint32 // unix seconds; 0: none

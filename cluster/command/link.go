@@ -23,7 +23,7 @@ const (
 // with the subject.
 type Link struct {
 	Kind   LinkKind
-	Domain cloakroom.Domain // of an alias; zero for a handle
+	Domain cloakroom.Domain // domain of an alias; zero for a handle
 	Token  cloakroom.Token
 	Record []byte // encrypted; 1 to MaxLinkRecordBytes bytes
 }

@@ -16,13 +16,13 @@ import (
 type SubjectRecord struct {
 	Version cloakroom.Version
 	Domain  cloakroom.Domain
-	KeyTag  KeyTag // of the last request; zero: it carried no idempotency key
+	KeyTag  KeyTag // tag of the last request's idempotency key; zero: it carried none
 	Expiry  uint32 // unix seconds, 0: none; with Erased: when it was erased
 	Erased  bool
-	Held    bool // under a legal hold
+	Held    bool // the subject is under a legal hold
 	Alias   bool
 	Links   Links  // shares memory with the decoded bytes
-	Sealed  []byte // of an alias: the subject's encrypted pseudonym; shares memory like Links
+	Sealed  []byte // for an alias, the subject's encrypted pseudonym; shares memory like Links
 }
 
 // Format 1 of a subject record. Integers are big-endian. A subject without key tag, expiry and

@@ -12,7 +12,7 @@ var errNoAnswer = errors.New("confirm: no answer")
 // Reading is the latest reading of a node's wall clock.
 type Reading struct {
 	Node   string
-	Offset time.Duration // from this node's wall clock now, accurate to half a round trip
+	Offset time.Duration // difference from this node's wall clock now, accurate to half a round trip
 	Age    time.Duration // time since the answer
 }
 
@@ -22,7 +22,7 @@ type Reading struct {
 // It is not stored as an offset. If this node's wall clock were set wrong, an old offset would make the
 // other clock seem wrong too. With a third node silent, a majority would then agree on the wrong time.
 type reading struct {
-	at     time.Time // by this node's clock
+	at     time.Time // time of the reading, by this node's clock
 	remote time.Time
 }
 

@@ -29,7 +29,7 @@ type Voter struct {
 type Lead struct {
 	Term   uint64
 	Self   string  // the leading replica, which is on this node
-	Voters []Voter // of the latest configuration, committed or not; never changed afterwards
+	Voters []Voter // voters of the latest configuration, committed or not; never changed afterwards
 }
 
 // Question asks a node whether it has exactly this Replica, the replica is not parked (out of
@@ -97,12 +97,12 @@ type Rounds struct {
 	ctx     context.Context // the parent context of every Ask; Close cancels it
 	cancel  context.CancelFunc
 	running sync.WaitGroup // the goroutines of peers and of startLater; added to only under mu
-	callers *sync.Pool     // of *caller; holds only those that no round refers to
+	callers *sync.Pool     // pool of *caller; holds only those that no round refers to
 
 	mu     sync.Mutex
 	closed bool
 	groups map[uint32]*group // every group ever passed to Confirm
-	peers  map[string]*peer  // by node name; never removed
+	peers  map[string]*peer  // peers by node name; never removed
 }
 
 // New returns an idle Rounds.

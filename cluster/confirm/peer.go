@@ -21,7 +21,7 @@ type peer struct {
 	next      []*group
 
 	lastCall time.Time // when the last call began
-	reading            // of the last answer
+	reading            // clock reading in the last answer
 	heard    bool
 }
 

@@ -16,7 +16,7 @@ type AuditHead struct {
 	Incarnation string `json:"life"`
 	Seq         uint64 `json:"seq"`   // number of the latest entry, from 1
 	Hash        Digest `json:"hash"`  // covers that entry and all earlier ones
-	At          int64  `json:"at_ms"` // by the node's clock, unix milliseconds
+	At          int64  `json:"at_ms"` // time by the node's clock, unix milliseconds
 }
 
 // PutAuditHead stores the audit head of a node's current incarnation, replacing that incarnation's

@@ -16,13 +16,13 @@ const (
 // account records how much of its budgets one principal or actor has used.
 type account struct {
 	windows []*window            // one for each budget, the longest last; never empty
-	slices  map[string]slice     // by holder
-	counts  map[string]nodeCount // by holder and windows; from level 2 on
+	slices  map[string]slice     // slices by holder
+	counts  map[string]nodeCount // counts by holder and windows; from level 2 on
 }
 
 // slice reserves capacity in every window for people whom a node has not reported yet.
 type slice struct {
-	Seq    uint64 `json:"seq"` // of the holder's latest claim; 0: there is no holder
+	Seq    uint64 `json:"seq"` // sequence number of the holder's latest claim; 0: there is no holder
 	People int    `json:"people"`
 	Until  int64  `json:"until_ms"`
 }

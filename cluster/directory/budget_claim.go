@@ -29,7 +29,7 @@ type Claim struct {
 	Spent     Persons `json:"spent,omitempty"`  // people already shown and paid for from the slice
 	Keep      int     `json:"keep,omitempty"`   // the part of the slice that the node may still spend
 	Want      Persons `json:"want,omitempty"`   // distinct; all are granted, or none
-	For       int64   `json:"for_ms,omitempty"` // how long the node will show them and use the slice
+	For       int64   `json:"for_ms,omitempty"` // how long the node will show the people in Want and use the slice
 
 	// A node that counts large budgets itself sends Counts instead of people. Its slice is
 	// called its spare. It requests a lease of For milliseconds, or returns the lease with a For of 0.

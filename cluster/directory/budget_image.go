@@ -30,7 +30,7 @@ type windowImage struct {
 	People map[int64]Persons `json:"people,omitempty"` // sorted, keyed by their last-shown time; up to format 2
 
 	hashes map[int64]Persons // replaces People in format 3
-	last   map[uint64]int64  // as in window; set before sortHashes and after readHashes
+	last   map[uint64]int64  // same as window.last; set before sortHashes and after readHashes
 }
 
 // image returns a copy of the state, which is zero before the first claim.

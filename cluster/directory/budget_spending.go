@@ -11,9 +11,9 @@ import (
 type Spending struct {
 	mu           sync.RWMutex
 	clock        budgetClock
-	accounts     map[string]*account // by principal, or by [ActorAccount]
+	accounts     map[string]*account // keyed by principal, or by [ActorAccount]
 	storedHashes int                 // number of person hashes in all windows
-	actors       map[string]actorUse // by principal; derived from accounts
+	actors       map[string]actorUse // keyed by principal; derived from accounts
 }
 
 // budgetClock adds up the uptime of the directory's leaders, so setting a wall clock does

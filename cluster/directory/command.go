@@ -26,7 +26,7 @@ const MaxCommandBytes = cloakroom.MaxEntryBytes
 type Command struct {
 	Init            *Init            `json:"init,omitempty"`
 	SetSchema       *SetSchema       `json:"set_schema,omitempty"`
-	PutPrincipal    *Principal       `json:"put_principal,omitempty"` // by the founder, or by custodians with their shares
+	PutPrincipal    *Principal       `json:"put_principal,omitempty"` // proposed by the founder, or by custodians with their shares
 	RevokePrincipal *RevokePrincipal `json:"revoke_principal,omitempty"`
 	PutDomain       *PutDomain       `json:"put_domain,omitempty"`
 	SetSettings     *Settings        `json:"set_settings,omitempty"`
@@ -78,8 +78,8 @@ type Command struct {
 type Init struct {
 	ClusterID ID          `json:"cluster_id"`
 	Settings  Settings    `json:"settings"`
-	Nodes     []NodeInfo  `json:"nodes"`     // by name
-	Directory GroupInfo   `json:"directory"` // its replicas; the founder's is a voter
+	Nodes     []NodeInfo  `json:"nodes"`     // sorted by name
+	Directory GroupInfo   `json:"directory"` // the directory's replicas; the founder's is a voter
 	Shards    []ShardInfo `json:"shards"`    // IDs 0…n-1; slots are divided evenly among them
 }
 

@@ -25,14 +25,15 @@ type RecordErasures struct {
 // Erasure records that a subject or some of its fields were permanently removed at a position in the
 // shard's log. Values that an older copy of the shard still holds must not be served again.
 type Erasure struct {
-	Subject    cloakroom.Token         // of the subject record
+	Subject    cloakroom.Token         // token of the subject record
 	Fields     []cloakroom.FieldNumber // ascending; none: the whole subject
 	Shard      cloakroom.ShardID
-	Generation uint32 // of the shard, from 1
-	Index      uint64 // of the erasure in the shard
+	Generation uint32 // generation of the shard, from 1
+	Index      uint64 // log index of the erasure in the shard
 	At         int64  // shard time, unix milliseconds
-	// Version and Domain come from the mark that an erased subject leaves in its shard, from level 1 on.
-	// With them, a shard that has lost the mark can issue the same receipt again.
+	// Version and Domain are copied from the subject's tombstone, the record that replaces an erased
+	// subject in its shard. A receipt is built from them, so the same receipt can be issued again
+	// after the shard has lost the tombstone. They are recorded from cluster level 1 on.
 	Version cloakroom.Version
 	Domain  cloakroom.Domain
 }

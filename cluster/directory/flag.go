@@ -35,11 +35,11 @@ const (
 // the loss of a shard.
 type Flag struct {
 	Slot    cloakroom.Slot `json:"slot"`
-	Token   ID             `json:"token"` // of the person's subject record, or the source's handle
+	Token   ID             `json:"token"` // token of the person's subject record, or the source's handle
 	Kind    FlagKind       `json:"kind"`
 	Since   uint32         `json:"since,omitempty"`   // unix seconds
-	Purpose string         `json:"purpose,omitempty"` // of a restriction or an objection
-	First   ID             `json:"first,omitzero"`    // of a link: the token of the person's first pseudonym
+	Purpose string         `json:"purpose,omitempty"` // purpose of a restriction or an objection
+	First   ID             `json:"first,omitzero"`    // for a link, the token of the person's first pseudonym
 }
 
 func (f *Flag) valid() bool {

@@ -42,10 +42,10 @@ const MaxReplicas = 16
 
 // GroupInfo lists the replicas of one group. Every group of an initialised cluster has a voter.
 type GroupInfo struct {
-	Generation uint32 `json:"generation"` // from 1; a restore begins a new one
+	Generation uint32 `json:"generation"` // counted from 1; a restore begins a new generation
 	// Changed is the epoch that last changed the replicas; see [AddReplica].
 	Changed  uint64        `json:"changed,omitempty"`
-	Replicas []ReplicaInfo `json:"replicas"` // in the order they were added
+	Replicas []ReplicaInfo `json:"replicas"` // replicas in the order they were added
 }
 
 // ShardInfo describes one shard and its group.
@@ -61,9 +61,9 @@ type ReplicaState string
 
 // The states of a replica.
 const (
-	Preparing ReplicaState = "preparing" // to be started, joined as a non-voter, and caught up
+	Preparing ReplicaState = "preparing" // the replica must still be started, joined as a non-voter, and caught up
 	Voter     ReplicaState = "voter"     // counts towards the quorum
-	Leaving   ReplicaState = "leaving"   // to be removed from its group, then dropped here
+	Leaving   ReplicaState = "leaving"   // the replica must be removed from its Raft group, and then from the directory
 )
 
 // ReplicaInfo describes one replica of a group. ID and Address identify the replica's log: if the log

@@ -36,8 +36,8 @@ func (v *View) LedgerLimit() int {
 //	20      4      generation of the shard
 //	24      8      index in the shard
 //	32      6      shard time, unix milliseconds
-//	38      8      version of the mark; not in a snapshot of format 1
-//	46      2      domain of the mark; not in a snapshot of format 1
+//	38      8      version of the tombstone; not in a snapshot of format 1
+//	46      2      domain of the tombstone; not in a snapshot of format 1
 //
 // The first four columns are the row's key. The ledger has one row for each key.
 type row [markedBytes]byte

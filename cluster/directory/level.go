@@ -13,7 +13,7 @@ import (
 //
 //	0  the first release
 //	1  shard logs can be on disk; nodes report their log positions to the directory; a shard can
-//	   recover from one copy, and records its loss; the ledger keeps each mark's version and domain
+//	   recover from one copy, and records its loss; the ledger keeps each tombstone's version and domain
 //	2  a replica stops at a command that it does not know; docs/operate/upgrade.md has the other rules
 //
 // Levels 0 and 1 are released and never change. Level 2 can grow until the next release.

@@ -29,9 +29,9 @@ func (l *Lineage) Follows(other *Lineage) bool {
 
 // Survivor describes the single node from whose copy a directory is recovered.
 type Survivor struct {
-	Node    NodeInfo    // as the node describes itself
+	Node    NodeInfo    // the node's own description of itself
 	Replica ReplicaInfo // the node's new replica of the directory
-	ID      ID          // of the recovery
+	ID      ID          // identifies the recovery
 	At      int64       // unix milliseconds
 	Seen    uint64      // the newest epoch that the node has seen
 }

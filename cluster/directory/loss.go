@@ -24,7 +24,7 @@ type Loss struct {
 // that the old generation cannot continue.
 type ReviveGroup struct {
 	Group      GroupID     `json:"group"`
-	Seen       uint64      `json:"seen"`       // as in AddReplica
+	Seen       uint64      `json:"seen"`       // see [AddReplica.Seen]
 	Generation uint32      `json:"generation"` // above the shard's and the copy's
 	Replica    ReplicaInfo `json:"replica"`    // a voter, in its node's current incarnation
 	Seed       Seed        `json:"seed"`

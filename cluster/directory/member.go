@@ -32,7 +32,7 @@ func (s NodeState) String() string {
 // that was too long for an automatic hand-over.
 type AdmitNode struct {
 	Name string `json:"name"`
-	Key  Digest `json:"key"`   // as registered; SHA-256 of the SPKI
+	Key  Digest `json:"key"`   // SHA-256 of the SPKI of the node's registered TLS key
 	At   int64  `json:"at_ms"` // the proposer's clock, unix milliseconds; not 0
 }
 

@@ -13,7 +13,7 @@ type Position struct {
 	// Term and Index are the position of the replica's log on disk. A log that is behind them at a
 	// later start was restored from a copy.
 	Term  uint64 `json:"term"`
-	Index uint64 `json:"index"` // of a committed entry
+	Index uint64 `json:"index"` // index of a committed entry
 	// Forgotten is the index up to which removed data is gone from all of the replica's files.
 	Forgotten uint64 `json:"forgotten,omitempty"`
 	Subjects  int    `json:"subjects,omitempty"` // number of subjects that are not erased
@@ -38,9 +38,9 @@ type Holding struct {
 type NotePositions struct {
 	Node        string              `json:"node"`
 	Incarnation string              `json:"life"`
-	Positions   map[string]Position `json:"positions"`       // by Raft server ID
+	Positions   map[string]Position `json:"positions"`       // keyed by Raft server ID
 	Gone        []string            `json:"gone,omitempty"`  // replicas that have left and whose files are deleted
-	At          int64               `json:"at_ms,omitempty"` // by the node's clock
+	At          int64               `json:"at_ms,omitempty"` // time of the report, by the node's clock
 }
 
 // NoteWiped records an operator's confirmation that the disk of a removed node was wiped.

@@ -69,7 +69,7 @@ type Principal struct {
 	// Request is the hash of the approved request. It is zero for a principal created by PutPrincipal.
 	Request   Digest `json:"request,omitzero"`
 	Seconded  bool   `json:"seconded,omitempty"`  // two people approved it; recorded from level 1 on
-	Suspended bool   `json:"suspended,omitempty"` // until it is resumed
+	Suspended bool   `json:"suspended,omitempty"` // the principal is refused until it is resumed
 	Revoked   bool   `json:"revoked,omitempty"`   // permanently
 
 	Old  []OldToken `json:"old,omitempty"` // oldest first
@@ -95,7 +95,7 @@ type Grant struct {
 
 	// An actor is the person on whose behalf a service says that it calls.
 	RequireActor bool     `json:"require_actor,omitempty"`
-	ActorBudgets []Budget `json:"actor_budgets,omitempty"` // for each actor; they need RequireActor
+	ActorBudgets []Budget `json:"actor_budgets,omitempty"` // budgets that apply to each actor; they need RequireActor
 }
 
 // Normal returns g with its lists sorted and without duplicates.

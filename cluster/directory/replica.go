@@ -80,7 +80,7 @@ func addReplica(next *View, cmd *AddReplica) Result {
 // with its node's incarnation and can be replaced.
 type RefoundGroup struct {
 	Group   GroupID     `json:"group"`
-	Seen    uint64      `json:"seen"`    // as in AddReplica
+	Seen    uint64      `json:"seen"`    // see [AddReplica.Seen]
 	Replica ReplicaInfo `json:"replica"` // a voter, in its node's current incarnation
 }
 

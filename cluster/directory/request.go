@@ -35,7 +35,7 @@ type Request struct {
 // grant, the approver must not be the requester.
 type ApprovePrincipal struct {
 	Name string `json:"name"`
-	Hash Digest `json:"hash"` // of the request
+	Hash Digest `json:"hash"` // hash of the request
 	By   string `json:"by"`   // the principal that approves
 	At   int64  `json:"at"`   // unix seconds
 }

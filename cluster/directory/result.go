@@ -14,7 +14,7 @@ type Code uint8
 const (
 	Done      Code = 0
 	Malformed Code = 1 // the command can't be read
-	Invalid   Code = 2 // it breaks a rule; Detail says which
+	Invalid   Code = 2 // the command breaks a rule; Detail says which
 	Conflict  Code = 3 // the state is not the expected one, or a name, credential or identity is taken
 	NotFound  Code = 4 // the command names something that does not exist
 	Exhausted Code = 5 // a limit is reached
@@ -27,11 +27,11 @@ const (
 // Result is the answer to a command. Nothing changed unless Code is [Done].
 type Result struct {
 	Code          Code
-	Epoch         uint64 // of the view after the command
+	Epoch         uint64 // epoch of the view after the command
 	SchemaEpoch   uint32
-	SealingNumber cloakroom.SealingNumber // of NextSealing
-	Domain        cloakroom.Domain        // of PutDomain
-	Detail        string                  // for the operator: names of fields, principals and groups, nothing else
+	SealingNumber cloakroom.SealingNumber // the number that NextSealing assigned
+	Domain        cloakroom.Domain        // the number that PutDomain assigned
+	Detail        string                  // explanation for the operator; holds names of fields, principals and groups, nothing else
 }
 
 // Err returns nil for Done and Already, otherwise an error that wraps [cloakroom.ErrMalformed],

@@ -27,7 +27,7 @@ type Cut struct {
 	Keep       uint32 `json:"keep"` // seconds
 	Collection bool   `json:"collection,omitempty"`
 	From       uint32 `json:"from"`
-	Until      uint32 `json:"until,omitempty"` // its last second; 0: it still applies
+	Until      uint32 `json:"until,omitempty"` // last second in which the rule applied; 0: it still applies
 }
 
 // End returns when a stored value expires, given the times in its record. A date of 0 is

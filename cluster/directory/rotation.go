@@ -32,7 +32,7 @@ type RotateToken struct {
 	Name       string `json:"name"`
 	Credential Digest `json:"credential"`
 	OverlapSec int64  `json:"overlap_sec"`        // how long earlier tokens still work, at most
-	WrapSec    int64  `json:"wrap_sec,omitempty"` // as in [Request]
+	WrapSec    int64  `json:"wrap_sec,omitempty"` // see [Request.WrapSec]
 	By         string `json:"by"`
 	At         int64  `json:"at"` // unix seconds
 }

@@ -38,7 +38,7 @@ type Field struct {
 	Type         FieldType             `json:"type"`                    // never changes
 	Purposes     []string              `json:"purposes,omitempty"`      // sorted; none: any purpose
 	MaxRetention time.Duration         `json:"max_retention,omitempty"` // nanoseconds in JSON; 0: no bound
-	MaxBytes     int                   `json:"max_bytes,omitempty"`     // of one value; never shrinks. 0 in a SetSchema: the old limit, or the type's default
+	MaxBytes     int                   `json:"max_bytes,omitempty"`     // size limit of one value; never shrinks. 0 in a SetSchema: the old limit, or the type's default
 	Retired      bool                  `json:"retired,omitempty"`       // accepts no new values; erasures still cover it
 	Lines        bool                  `json:"lines,omitempty"`         // a text may hold line breaks; level 1
 
@@ -55,7 +55,7 @@ type Field struct {
 
 	// Level 2. In a SetSchema an empty KDF keeps the old one, and a new slow field gets the default.
 	Protection Protection `json:"protection,omitempty"` // never changes
-	KDF        kdf.Cost   `json:"kdf,omitzero"`         // for the next values of a slow field
+	KDF        kdf.Cost   `json:"kdf,omitzero"`         // cost for the next values of a slow field
 
 	// RestoreUntil is the deadline for restoring a retired field, in Unix seconds; 0 means that it cannot
 	// be restored. The directory maintains it itself. Level 2.
@@ -67,8 +67,8 @@ type SearchKind string
 
 // The kinds of search.
 const (
-	Exact   SearchKind = "exact"   // by the whole value
-	Partial SearchKind = "partial" // also by parts of it
+	Exact   SearchKind = "exact"   // a search matches the whole value
+	Partial SearchKind = "partial" // a search also matches parts of the value
 )
 
 // HasLines reports whether the values of a field may hold line breaks.
@@ -76,7 +76,7 @@ func HasLines(f Field) bool { return f.Lines }
 
 // Schema is the list of all fields ever declared.
 type Schema struct {
-	Epoch  uint32  `json:"epoch"`  // from 1 with the first SetSchema
+	Epoch  uint32  `json:"epoch"`  // counted from 1, starting with the first SetSchema
 	Fields []Field `json:"fields"` // ascending by number, retired ones included
 
 	byName map[string]*Field // live ones

@@ -49,11 +49,11 @@ type Image struct {
 	View  *View  `json:"view"`
 
 	AuditHeads []AuditHead        `json:"audit_heads,omitempty"`
-	Holdings   map[string]Holding `json:"holdings,omitempty"` // from level 1 on
-	Spending   spendingImage      `json:"spending,omitzero"`  // from level 1 on
+	Holdings   map[string]Holding `json:"holdings,omitempty"` // present from cluster level 1 on
+	Spending   spendingImage      `json:"spending,omitzero"`  // present from cluster level 1 on
 
 	ledger ledgerSnapshot
-	format byte      // as it was read
+	format byte      // format of the snapshot that the image was read from
 	sorted sync.Once // the first WriteTo sorts the people of budgets, so that Snapshot is quick
 }
 

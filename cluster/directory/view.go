@@ -18,17 +18,17 @@ type View struct {
 
 	Settings   Settings     `json:"settings"`
 	Schema     *Schema      `json:"schema"`
-	Domains    []DomainInfo `json:"domains"`             // by number; 0 is "default"
-	Principals []*Principal `json:"principals"`          // by name, revoked ones included
-	Requests   []*Request   `json:"requests,omitempty"`  // for principals, by name; some may have expired
-	Approvals  []*Approval  `json:"approvals,omitempty"` // of actions, oldest first; some may have expired
+	Domains    []DomainInfo `json:"domains"`             // indexed by number; 0 is "default"
+	Principals []*Principal `json:"principals"`          // sorted by name, revoked ones included
+	Requests   []*Request   `json:"requests,omitempty"`  // requests for new principals, sorted by name; some may have expired
+	Approvals  []*Approval  `json:"approvals,omitempty"` // approvals of actions, oldest first; some may have expired
 
-	Nodes     []NodeInfo                          `json:"nodes"`     // by name
-	Directory GroupInfo                           `json:"directory"` // its own group
-	Shards    []ShardInfo                         `json:"shards"`    // by ID
+	Nodes     []NodeInfo                          `json:"nodes"`     // sorted by name
+	Directory GroupInfo                           `json:"directory"` // the directory's own Raft group
+	Shards    []ShardInfo                         `json:"shards"`    // indexed by ID
 	SlotTable *[cloakroom.Slots]cloakroom.ShardID `json:"slot_table"`
 
-	JoinTokens []JoinToken `json:"join_tokens,omitempty"` // in the order they were made
+	JoinTokens []JoinToken `json:"join_tokens,omitempty"` // tokens in the order they were made
 	Canaries   []*Canary   `json:"canaries,omitempty"`
 
 	Flags Flags `json:"flags,omitzero"` // restrictions, holds and blocked sources; level 1
@@ -40,8 +40,8 @@ type View struct {
 
 	byCredential map[Digest]*Principal
 	byDomain     map[string]cloakroom.Domain
-	byReplica    map[string]replicaRef // by Raft server ID
-	byAddress    map[string]replicaRef // by virtual address
+	byReplica    map[string]replicaRef // keyed by Raft server ID
+	byAddress    map[string]replicaRef // keyed by virtual address
 }
 
 // Settings apply to the whole cluster. A node whose configuration file disagrees is refused.
@@ -49,7 +49,7 @@ type Settings struct {
 	Replication  int    `json:"replication"`   // voters per group: 1 or 3
 	RecoveryMode string `json:"recovery_mode"` // "continuous", "periodic" or "none"
 	LeaseMillis  uint32 `json:"lease_ms"`      // length of a read lease
-	RetentionSec uint64 `json:"retention_s"`   // of recovery files, seconds
+	RetentionSec uint64 `json:"retention_s"`   // how long recovery files are kept, in seconds
 	// DeadAfterSec is how many seconds a node may be silent before its replicas are rebuilt on other
 	// nodes; 0: [DefaultDeadAfter].
 	DeadAfterSec uint32 `json:"dead_after_s,omitempty"`
@@ -65,8 +65,9 @@ type Settings struct {
 	ForgetSec uint32 `json:"forget_s,omitempty"`
 	// Strict is access.strict: irreversible actions need two people. It needs level 1.
 	Strict bool `json:"strict,omitempty"`
-	// DualControl is access.dual_control: no custodian stands in for an approver, and a canary
-	// that suspends needs two people. It needs Strict and level 2.
+	// DualControl is the setting access.dual_control. It adds two rules. A custodian may not approve
+	// requests, even if fewer than two approvers are left. A second person must approve a new canary
+	// that suspends whoever reads it. DualControl needs Strict and level 2.
 	DualControl bool `json:"dual_control,omitempty"`
 }
 

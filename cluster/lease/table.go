@@ -123,7 +123,7 @@ func (t *Table) Applied(id string, index uint64) {
 // Grant is a replica whose lease lets it answer reads from a state before some index.
 type Grant struct {
 	Replica, Node string
-	Expires       time.Duration // when that lease expires, at the latest
+	Expires       time.Duration // latest time at which the replica's lease expires
 }
 
 // Before appends to dst the replicas that may, at the time now, answer reads from a state before index.

@@ -109,7 +109,7 @@ type caller struct {
 	slots chan struct{} // holds one value for each unanswered call
 
 	// Guarded by out.mu:
-	waiting        map[uint32]*call // by id; includes abandoned calls
+	waiting        map[uint32]*call // calls by id; includes abandoned calls
 	next           uint32
 	owed           int // total weight of the unanswered calls, in bytes
 	abandonedCalls int

@@ -20,7 +20,7 @@ import (
 type Peer struct {
 	Node, Incarnation string
 	Admitted          bool
-	Waiting           bool   // its certificate is that of a node awaiting admission, which cannot be called
+	Waiting           bool   // the peer has the certificate of a node awaiting admission, and cannot be called
 	Boot              uint64 // the boot number that it claims; 0: it has no data folder
 	// Key is the digest of its TLS key; see [KeyOf].
 	Key [32]byte
@@ -37,7 +37,7 @@ type AnonymousCaller struct {
 // Config configures a [Port].
 type Config struct {
 	Cluster     [16]byte
-	Node        string // as in the certificate
+	Node        string // this node's name, as in its certificate
 	Incarnation string // this incarnation's ID: 32 hex digits, new at every start
 	Boot        uint64 // boot number of the node's data folder; 0: it has none
 
@@ -173,8 +173,8 @@ func checkIncarnation(incarnation string) error {
 // StreamConfig configures the [Stream] of one raft replica.
 type StreamConfig struct {
 	Group, Generation uint32
-	Replica           string // its raft server ID
-	Address           string // its virtual address, which Stream.Addr returns
+	Replica           string // the replica's Raft server ID
+	Address           string // the replica's virtual address, which Stream.Addr returns
 	// Locate finds a replica of the group by its virtual address.
 	Locate func(virtualAddr string) (node, addr, replica string, ok bool)
 	// Admit returns the reason to refuse an incoming connection from the given replica, or nil.

@@ -72,8 +72,8 @@ const (
 	raft
 	gossip
 	expiredGuest
-	newcomer        // has the keys; its incarnation need not be registered
-	unauthenticated // has no certificate, and sends no hello
+	newcomer        // the caller has the keys; its incarnation need not be registered
+	unauthenticated // the caller has no certificate, and sends no hello
 )
 
 // member reports whether a connection of this kind is for members only.
@@ -154,7 +154,7 @@ type answer struct {
 	node        string
 	endpoint    endpoint
 	lineage     Lineage
-	proof       [proofBytes]byte // for guests: zeros
+	proof       [proofBytes]byte // all zeros in an answer to a guest
 }
 
 func (h *hello) append(dst []byte) []byte {

@@ -24,7 +24,7 @@ type link struct {
 	cancel   context.CancelFunc
 
 	once  sync.Once
-	cause atomic.Pointer[error] // why it was cut
+	cause atomic.Pointer[error] // why the link was cut
 
 	// Set once, under Port.mu, at the end of the handshake.
 	kind     kind // 0 during the handshake
@@ -32,12 +32,12 @@ type link struct {
 	endpoint endpoint // raft: the replica at the accepting side
 	source   string   // raft: the replica at the dialling side
 	question []byte   // the request of an unauthenticated caller
-	handling bool     // under Port.mu: an unauthenticated request is being handled
+	handling bool     // an unauthenticated request is being handled; guarded by Port.mu
 	admitSeq uint64   // accepted: the order of admission
-	server   *server  // under Port.mu: answers the calls of this link
+	server   *server  // answers the calls of this link; guarded by Port.mu
 
-	onClose func()       // under Port.mu: called by cut
-	watch   func() error // under Port.mu: called at every tick; an error cuts the link
+	onClose func()       // called by cut; guarded by Port.mu
+	watch   func() error // called at every tick, and an error cuts the link; guarded by Port.mu
 }
 
 // countingConn counts the reads and writes that transferred at least one byte.

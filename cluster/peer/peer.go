@@ -57,9 +57,9 @@ type Port struct {
 	shuttingDown bool // see GoAway
 	links        map[*link]struct{}
 	nonMembers   []*link                 // accepted links that have not proven the keys; oldest first
-	routes       map[string]*route       // by node
-	streams      map[string]*Stream      // by replica
-	dialLimiters map[string]*dialLimiter // by address
+	routes       map[string]*route       // keyed by node
+	streams      map[string]*Stream      // keyed by replica
+	dialLimiters map[string]*dialLimiter // keyed by address
 	admissions   uint64                  // number of accepted connections admitted so far
 
 	ticked       atomic.Pointer[time.Time] // time of watch's last tick, on the timers' clock

@@ -31,7 +31,7 @@ type resolver struct {
 // hostEntry holds the look-up state of one host name. resolver.mu guards it.
 type hostEntry struct {
 	ips     []string
-	err     error         // of the last look-up
+	err     error         // error of the last look-up
 	pending chan struct{} // closed when the running look-up ends; nil: none runs
 }
 

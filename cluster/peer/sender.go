@@ -20,7 +20,7 @@ type sender struct {
 	conn       io.Writer
 	fail       func(error) // cuts the connection
 	wake       chan struct{}
-	spaceFreed *sync.Cond // on mu: signalled when a batch was written, or failed
+	spaceFreed *sync.Cond // signalled when a batch was written or failed; its lock is mu
 
 	mu           sync.Mutex
 	queue        [][]byte // the batches that wait

@@ -35,7 +35,7 @@ type work struct {
 	id     uint32
 	method uint8
 	millis uint32
-	body   *[]byte // from Port.bodies
+	body   *[]byte // buffer from Port.bodies
 }
 
 // serve answers calls until the link is cut, and returns when all its workers have ended.

@@ -14,8 +14,8 @@ import (
 // tlsCredentials holds the port's TLS configurations, with its certificate and trusted roots.
 // It is immutable; [Port.Trust] replaces it as a whole.
 type tlsCredentials struct {
-	member, unauthenticated, late *tls.Config // for accepting, chosen by the dialler's ALPN offer
-	client, lateClient            *tls.Config // for dialling
+	member, unauthenticated, late *tls.Config // configurations for accepting, chosen by the dialler's ALPN offer
+	client, lateClient            *tls.Config // configurations for dialling
 	waiting                       bool        // see [cert.Waits]
 }
 

@@ -58,8 +58,8 @@ type Step struct {
 	Why   Reason
 	Seen  uint64 // epoch of the view; the directory refuses the step if the group has changed since
 
-	Node, Incarnation string // for Add: a node of the view and its incarnation
-	Replica           string // for Leave: the Raft server ID
+	Node, Incarnation string // a node of the view and its incarnation; Add only
+	Replica           string // the Raft server ID; Leave only
 }
 
 const (

@@ -26,7 +26,7 @@ type notices struct {
 	sending sync.WaitGroup
 
 	mu        sync.Mutex
-	term      uint64 // of commit and followers
+	term      uint64 // the term to which commit and followers belong
 	commit    uint64 // the commit index to announce
 	followers map[raft.ServerID]*follower
 	closed    bool
@@ -34,7 +34,7 @@ type notices struct {
 
 type follower struct {
 	at     raft.ServerAddress
-	notice raft.AppendEntriesRequest // has the highest commit index sent to this follower
+	notice raft.AppendEntriesRequest // the notice with the highest commit index sent to this follower
 	busy   bool                      // a notice is in flight
 }
 

@@ -20,7 +20,7 @@ var errParked = errors.New("the replica is parked")
 type fsm struct {
 	machine    Machine
 	park       func(error)
-	termAt     func(index uint64) uint64 // of an entry in the log
+	termAt     func(index uint64) uint64 // returns the term of an entry in the log
 	members    *membership
 	proposals  *proposals
 	applied    notify.Notifier // notified after each command and each restored snapshot
@@ -30,7 +30,7 @@ type fsm struct {
 
 	mu          sync.Mutex
 	failed      bool   // the machine has failed, and nothing more is applied
-	index, term uint64 // of the last command or configuration that raft applied
+	index, term uint64 // position of the last command or configuration that raft applied
 	config      raft.Configuration
 	configIndex uint64
 }

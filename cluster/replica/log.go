@@ -39,7 +39,7 @@ type memLog struct {
 
 	mu     sync.RWMutex
 	segs   []*segment
-	spare  [][]byte // of ordinary size
+	spare  [][]byte // unused segment buffers of ordinary size
 	used   int      // bytes of live entries and their offsets
 	mapped int      // bytes, spares included
 	closed bool

@@ -24,7 +24,7 @@ type diskLog struct {
 	mu         sync.RWMutex
 	limit      int         // bytes above which nothing is stored
 	first      uint64      // index of entries[0]
-	entries    []entryInfo // of the whole log
+	entries    []entryInfo // describes every entry of the log
 	end        int64       // the offset of the next entry
 	tail       []raft.Log  // the newest entries
 	unreadable uint64      // the highest index that the store could not read

@@ -58,8 +58,8 @@ type Identity struct {
 
 // Config configures a [Replica].
 type Config struct {
-	Group      string // for log lines: "directory", "shard 3"
-	Generation uint32 // of the group, from 1
+	Group      string // the group's name in log lines: "directory", "shard 3"
+	Generation uint32 // generation of the group, from 1
 	Identity   Identity
 	// Bootstrap makes the replica bootstrap a new group with itself as the only voter. Otherwise the
 	// replica waits until a leader has added it and sends it the log.
@@ -67,7 +67,7 @@ type Config struct {
 	// Seed, if not 0, makes a replica without a store bootstrap its group from the state that Machine
 	// already holds. Seed is the index of that state. For a replica with a store, see [WriteSeed].
 	Seed    uint64
-	Stream  Stream // to the other replicas; Close closes it. May be nil with Bootstrap, for a group of one
+	Stream  Stream // connects to the other replicas; Close closes it. May be nil with Bootstrap, for a group of one
 	Machine Machine
 
 	// SealSnapshot returns a writer that encrypts a snapshot into w; the replica closes it at the end.

@@ -11,7 +11,7 @@ import (
 type SnapshotInfo struct {
 	Group       string
 	Generation  uint32
-	Index, Term uint64 // of the last entry in it
+	Index, Term uint64 // position of the last entry in the snapshot
 	View        View   // the state being encrypted; nil when decrypting
 	Payload     int64  // bytes that View writes; 0 when decrypting
 }

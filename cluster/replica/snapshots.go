@@ -212,7 +212,7 @@ type sink struct {
 	local bool // taken from this replica's machine, not received
 	plain bool // not encrypted
 	spool spool
-	file  raft.SnapshotSink // on disk; nil without a store
+	file  raft.SnapshotSink // the snapshot's file; nil without a store
 }
 
 func (k *sink) ID() string { return k.meta.ID }

@@ -81,7 +81,7 @@ func (r *receivedReader) Close() error {
 // spoolReader reads a spool, and frees each piece after reading it.
 type spoolReader struct {
 	spool *spool
-	at    int // in the first piece
+	at    int // read offset in the first piece
 }
 
 func (r *spoolReader) Read(p []byte) (int, error) {

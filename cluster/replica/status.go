@@ -6,7 +6,7 @@ type Status struct {
 	Identity    Identity
 	Generation  uint32
 	Leading     bool
-	Leader      Identity // as far as this replica knows; zero if unknown
+	Leader      Identity // the leader that this replica knows of; zero if unknown
 	Term        uint64
 	LastIndex   uint64 // newest entry in the log
 	Commit      uint64

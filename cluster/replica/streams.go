@@ -40,7 +40,7 @@ type streams struct {
 	ended        chan struct{} // closed by disconnect
 	conns        map[*trackedConn]struct{}
 
-	blocked map[string]*time.Timer // by address; the timer fires when it may be dialled again
+	blocked map[string]*time.Timer // timers by address; each fires when its address may be dialled again
 }
 
 func newStreams(self string, inner Stream) *streams {

@@ -39,7 +39,7 @@ type Machine struct {
 	mu         sync.RWMutex
 	index      *index
 	applied    uint64   // index of the last entry applied
-	hash       [32]byte // over all entries applied
+	hash       [32]byte // running hash of all applied entries
 	time       uint64   // unix milliseconds
 	schema     uint32   // highest epoch seen
 	level      uint32   // 0 below [command.FirstLevel]; its writers also hold applyMu
@@ -76,11 +76,11 @@ type Stats struct {
 	Erased     int      // tombstones, including those of aliases
 	Linked     int      // handles and aliases
 	Records    int      // all index entries: subjects, tombstones, links and field records
-	Segments   int      // of the index
+	Segments   int      // segments of the index
 	IndexBytes int64    // pages of the index, except those that only views hold
 	Load       float64  // fraction of the index's positions in use
 	Applied    uint64   // log index
-	Hash       [32]byte // of the applied prefix
+	Hash       [32]byte // hash of all applied entries
 	Time       uint64   // shard time, unix milliseconds
 	Schema     uint32   // highest schema epoch seen
 	Views      int      // snapshots not yet released

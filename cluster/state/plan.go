@@ -10,7 +10,7 @@ import (
 // The first step allocates all slots and reserves capacity in the index. The second writes the index
 // entries. It fails only if the index can neither place an entry nor grow, which stops the machine.
 type plan struct {
-	changes      []change // of the subject, then of the fields, then of the links
+	changes      []change // the subject's change, then those of the fields, then those of the links
 	kindMismatch bool     // a token holds another kind of record than the command expects
 	counts       counts   // what the changes do to the counters
 	record       []byte   // scratch: the new subject record
@@ -23,7 +23,7 @@ type change struct {
 	key    key
 	record []byte // nil: remove
 	flags  flags  // subject, unless it is a field; prepare adds padded
-	expiry uint32 // of a living subject
+	expiry uint32 // expiry of a living subject
 	exists bool   // the token had a record before the command
 	ref    securemem.Ref
 }

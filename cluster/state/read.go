@@ -20,7 +20,7 @@ const readStage = 128
 type Share struct {
 	Machine *Machine
 	Tokens  []cloakroom.Token
-	Spans   []command.Span // as many as tokens
+	Spans   []command.Span // one span for each token
 }
 
 // Read appends to dst a span for each token, and the token's encrypted record if there is one.

@@ -11,7 +11,7 @@ import (
 type entry struct {
 	token  cloakroom.Token
 	ref    securemem.Ref
-	expiry uint32 // of a living subject that expires; only Restore sets it
+	expiry uint32 // expiry of a living subject that expires; only Restore sets it
 	flags  flags
 }
 

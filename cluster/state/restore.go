@@ -75,8 +75,8 @@ type loader struct {
 	index   *index
 	depth   uint8      // depth of a segment, unless it has too many tokens and must split
 	buffer  []entry    // reused
-	pending []entry    // of the segment that is being read
-	built   []*segment // in token order
+	pending []entry    // entries of the segment that is being read
+	built   []*segment // finished segments, in token order
 	in      *bufio.Reader
 	sha     hash.Hash
 	header  header
@@ -85,7 +85,7 @@ type loader struct {
 	last       cloakroom.Token
 	counts     counts
 	superseded superseded
-	links      [command.Alias + 1]int // by kind: links that subjects list, minus link records found
+	links      [command.Alias + 1]int // for each kind of link, the number that subjects list minus the records found
 }
 
 func (l *loader) loadHeader() error {

@@ -10,9 +10,9 @@ import (
 // sorter sorts the entries of a segment by token. It does a counting sort on the bits that follow the
 // segment's common prefix. Tokens are random, so few entries tie on those bits and must be compared.
 type sorter struct {
-	entries []entry // to be sorted
+	entries []entry // the unsorted input
 	sorted  []entry
-	ends    []int // for each value of those bits, where its entries end in sorted
+	ends    []int // for each value of the sorting bits, where its entries end in sorted
 }
 
 // sort returns the entries in token order. Their tokens must agree in the first shared bits. The result

@@ -16,7 +16,7 @@ const maxSuperseded = 4096
 // replicated state, so all replicas evict the same keys.
 type superseded struct {
 	limit  int
-	writes []supersededWrite     // at most limit; then the oldest is at next
+	writes []supersededWrite     // ring of at most limit writes; when it is full, the oldest is at next
 	next   int                   // position of the next write
 	newest map[supersededKey]int // position of the newest write with each key
 }

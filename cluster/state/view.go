@@ -5,7 +5,7 @@ package state
 // A View is not safe for concurrent use.
 type View struct {
 	machine    *Machine
-	segments   []*segment // in token order; the view holds a reference to each
+	segments   []*segment // segments in token order; the view holds a reference to each
 	header     header
 	superseded []supersededWrite
 }

@@ -17,8 +17,8 @@ type log struct {
 
 	// Guarded by writeMu.
 	toRemove  []string // files that are still to be removed, in this order
-	number    uint64   // of the newest segment
-	recovered []record // until Replay
+	number    uint64   // number of the newest segment
+	recovered []record // records read at the start, kept until Replay
 	buffer    []byte   // always empty; its capacity is reused for the records of a write
 
 	mu    sync.Mutex

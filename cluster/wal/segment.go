@@ -40,7 +40,7 @@ type segment struct {
 	sign   Signer   // nil: the checksums are not signed
 
 	f    disk.File // open only in the last segment
-	size int       // of the file
+	size int       // size of the file in bytes
 	// offsets holds the start of each record, followed by the end of the last one. It is guarded by
 	// log.mu, and its writers also hold log.writeMu.
 	offsets []uint32

@@ -62,7 +62,7 @@ type snapshotMeta struct {
 	Replica       []byte `json:"replica"` // hash of the identity, so that no other replica adopts the file
 	Index         uint64 `json:"index"`
 	Term          uint64 `json:"term"`
-	Configuration []byte `json:"configuration"` // as raft encodes it
+	Configuration []byte `json:"configuration"` // the Raft configuration, as raft encodes it
 	ConfigIndex   uint64 `json:"configuration_index"`
 }
 

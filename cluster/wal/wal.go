@@ -44,13 +44,13 @@ type Identity struct {
 
 // Snapshot identifies a snapshot by its position in the log.
 type Snapshot struct {
-	Index, Term uint64 // of the last entry in it
+	Index, Term uint64 // position of the last entry in the snapshot
 }
 
 // Position is a term and an index that a replica is known to have reached.
 type Position struct {
 	Term  uint64 // the replica's current term
-	Index uint64 // of a committed entry
+	Index uint64 // index of a committed entry
 }
 
 // Config configures a [Store].

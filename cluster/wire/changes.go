@@ -54,10 +54,10 @@ func (m *ChangesRequest) Decode(b []byte) error {
 
 // SubjectChange is one change of one pseudonym.
 type SubjectChange struct {
-	Index  uint64 // of the log entry that made it
+	Index  uint64 // index of the log entry that made the change
 	Token  cloakroom.Token
 	Domain cloakroom.Domain
-	Kind   uint8 // as in package node/events
+	Kind   uint8 // kind of change, as numbered in package node/events
 }
 
 // ChangesReply answers a [ChangesRequest], its parts in the same order.

@@ -23,7 +23,7 @@ type Question struct {
 //	0       1     format, 1
 //	1       4     number of questions, at most MaxQuestions
 //	5       …     questions: 4 group, 2+… replica ID, 8 term
-const questionBytes = 4 + 2 + 8 // at least
+const questionBytes = 4 + 2 + 8 // minimum size of an encoded Question
 
 // MaxQuestions bounds the questions of one request. It allows two per group, because a node may briefly
 // hold both an old and a new replica of a group.

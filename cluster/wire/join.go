@@ -71,7 +71,7 @@ type JoinReply struct {
 	Boot       uint64 // registered for the node
 	Text       string // explains a refusal; otherwise empty
 	Generation uint32
-	Epoch      uint64 // of the view that Members are taken from
+	Epoch      uint64 // epoch of the view that Members are taken from
 	Members    []Member
 }
 
@@ -81,15 +81,15 @@ type JoinReason uint8
 // The reasons.
 const (
 	NoReason    JoinReason = iota
-	RolledBack             // its boot number was used before
-	ReplicaLeft            // its directory replica has left the group
-	NodeRemoved            // it was removed from the cluster
+	RolledBack             // the caller's boot number was used before
+	ReplicaLeft            // the caller's directory replica has left the group
+	NodeRemoved            // the caller was removed from the cluster
 	joinReasons            // the number of reasons
 )
 
 // Member is one voter of the directory group, and the node that hosts it.
 type Member struct {
-	ID, Address                    string // of the replica
+	ID, Address                    string // the replica's Raft server ID and address
 	Node, Incarnation, NodeAddress string
 }
 

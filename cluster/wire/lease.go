@@ -21,12 +21,12 @@ type LeaseRequest struct{ Parts []LeasePart }
 // LeasePart is one replica of a [LeaseRequest].
 type LeasePart struct {
 	Group, Generation uint32
-	Term              uint64 // of Replica, when the request was made
+	Term              uint64 // Replica's term when the request was made
 	Applied           uint64 // Replica's applied index at that time
-	Replica           []byte // its ID; aliases the message
+	Replica           []byte // the replica's ID; aliases the message
 }
 
-const leasePartBytes = 4 + 4 + 8 + 8 + 2 // at least
+const leasePartBytes = 4 + 4 + 8 + 8 + 2 // minimum size of an encoded LeasePart
 
 // Append appends the message to dst.
 func (m *LeaseRequest) Append(dst []byte) []byte {

@@ -25,7 +25,7 @@ const MaxItems = cloakroom.MaxBatchSubjects
 type ProposeRequest struct {
 	Group, Generation uint32
 	Count             int
-	Items             []byte // as [command.AppendItem] writes them
+	Items             []byte // the commands, as [command.AppendItem] writes them
 }
 
 // Append appends the message to dst.

@@ -41,8 +41,8 @@ type ReadRequest struct {
 // ReadPart is one group's part of a [ReadRequest].
 type ReadPart struct {
 	Group, Generation uint32
-	Index             uint64 // to wait for; 0: none
-	Term              uint64 // of Replica, when the request was made
+	Index             uint64 // log index to wait for; 0: none
+	Term              uint64 // Replica's term when the request was made
 	Replica           []byte // ID of the caller's own replica of the group; aliases the message
 	Tokens            []cloakroom.Token
 }
@@ -131,7 +131,7 @@ type ReadReply struct {
 type ReadAnswer struct {
 	Code  Code
 	Hint  string
-	Spans []command.Span // in Buf of the reply; one for each token answered
+	Spans []command.Span // locations in the reply's Buf; one for each token answered
 }
 
 // Limit truncates the spans so that their records total at most [MaxReadBytes]. It drops the first record

@@ -17,7 +17,7 @@ import (
 type identity struct {
 	version string    // a semantic version without the v
 	commit  string    // empty if unknown
-	date    time.Time // of every file in the release
+	date    time.Time // modification time of every file in the release
 }
 
 // longestVersion leaves space for an architecture in an image's tag of 128 characters.

@@ -18,8 +18,8 @@ import (
 // A library is a module that is linked into the program.
 type library struct {
 	debug.Module
-	texts    folder   // its licences and notices
-	licences []string // their SPDX identifiers
+	texts    folder   // the library's licences and notices
+	licences []string // SPDX identifiers of the licences
 }
 
 var licenceName = regexp.MustCompile(`(?i)^((un)?licen[cs]e|copying|copyright|notice|patents)(-\w+)?(\.txt|\.md)?$`)

@@ -14,8 +14,8 @@ import (
 
 // The manual is what a release holds beside the program.
 type manual struct {
-	pages       folder // by their paths in the source tree, so that links work
-	examples    folder // by their paths in deploy
+	pages       folder // keyed by path in the source tree, so that links work
+	examples    folder // keyed by path in deploy
 	man         folder
 	completions folder
 }

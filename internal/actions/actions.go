@@ -34,14 +34,14 @@ type Trait uint16
 
 // The traits.
 const (
-	ReadsValues  Trait = 1 << iota // it is charged to budgets, and never granted with a duty
+	ReadsValues  Trait = 1 << iota // the action is charged to budgets, and never granted with a duty
 	WritesValues                   // the grant must have every field that is written
 	NeedsSecond                    // a second person approves the grant
 	Duty                           // a principal has at most one
 	NeedsPurpose                   // the purposes of the grant apply
 	NeedsPlain                     // a masked grant is denied
 	NamesDomain                    // the request names a domain, which the grant must have
-	Monitors                       // it is allowed even with an expired view of the directory
+	Monitors                       // the action is allowed even with an expired view of the directory
 )
 
 type row struct {

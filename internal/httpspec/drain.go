@@ -10,9 +10,9 @@ import (
 // The bounds of [Drain].
 const (
 	drainBytes = 256 << 20
-	drainStep  = 500 * time.Millisecond // as net/http's rstAvoidanceDelay
+	drainStep  = 500 * time.Millisecond // equals net/http's rstAvoidanceDelay
 	drainSteps = 60
-	stallSteps = 10 // in a row without a byte
+	stallSteps = 10 // steps in a row that may pass without a byte
 )
 
 // Drain reads and wipes what a client still sends after the answer. Closing with

@@ -7,12 +7,12 @@ type culture struct {
 	weight      int
 	country     string // ISO 3166-1
 	dial        string // country calling code
-	digits      int    // of the national number
+	digits      int    // length of the national phone number
 	familyFirst bool
 	joined      bool // no space between family and given name
 	second      int  // per cent of people with a second given name
 	double      int  // per cent of people with two family names
-	hyphen      byte // between two family names
+	hyphen      byte // separator between two family names
 	given       []name
 	family      []name
 	streets     []string

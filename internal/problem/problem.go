@@ -37,7 +37,7 @@ const (
 
 // Kind is one row of the table.
 type Kind struct {
-	Err    error // its text is the title of the problem
+	Err    error // the error's text is the title of the problem
 	Status int
 	Name   string // the problem's type is "/problems/" + Name
 

@@ -42,7 +42,7 @@ type HistoryEntry struct {
 	Time      time.Time `json:"time"`
 	Request   string    `json:"request"`
 	Principal string    `json:"principal"`
-	Actor     string    `json:"actor,omitempty"` // as the principal gave it
+	Actor     string    `json:"actor,omitempty"` // the actor that the principal named
 	Address   string    `json:"address"`
 	Action    string    `json:"action"`
 	Fields    []string  `json:"fields"` // for a batch, the fields of all its people
@@ -57,7 +57,7 @@ type Reading struct {
 	First     time.Time `json:"first"`
 	Hours     []int     `json:"hours"` // the hours of that day with a read, ascending
 	Principal string    `json:"principal"`
-	Actor     string    `json:"actor,omitempty"` // as the principal gave it
+	Actor     string    `json:"actor,omitempty"` // the actor that the principal named
 	Address   string    `json:"address"`
 	Action    string    `json:"action"`
 	Fields    []string  `json:"fields"`
@@ -76,7 +76,7 @@ type SeenQuery struct {
 
 // Seen is one page of the answer to a [SeenQuery].
 type Seen struct {
-	People []SeenPerson `json:"people"`         // by id
+	People []SeenPerson `json:"people"`         // sorted by id
 	Next   string       `json:"next,omitempty"` // empty on the last page
 	// RefusedActors lists up to 1,000 actors whom a budget has refused. It is set on the first
 	// page of a query by principal.
@@ -91,7 +91,7 @@ type SeenPerson struct {
 	Last   time.Time `json:"last"` // more reads may have followed in that hour
 	Fields []string  `json:"fields"`
 
-	Actions []string `json:"actions,omitempty"` // in a query by actor
+	Actions []string `json:"actions,omitempty"` // set only in a query by actor
 }
 
 // AuditExport asks for the list of a node's audit files or, with File, for a piece of one.
@@ -104,6 +104,6 @@ type AuditExport struct {
 // AuditPiece answers an [AuditExport].
 type AuditPiece struct {
 	Files []string `json:"files,omitempty"` // oldest first
-	Data  []byte   `json:"data,omitempty"`  // as stored, so it may be compressed
+	Data  []byte   `json:"data,omitempty"`  // the log's bytes as stored, so they may be compressed
 	More  bool     `json:"more,omitempty"`  // more of the file follows
 }

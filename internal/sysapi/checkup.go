@@ -17,9 +17,9 @@ type NodeCheckup struct {
 	Answers bool     `json:"answers"`
 	Refusal string   `json:"refusal,omitempty"` // the problem type of its /readyz
 	Unheard []string `json:"unheard,omitempty"` // nodes that it has not heard from
-	Behind  int      `json:"behind,omitempty"`  // its voters that are out of service or have not caught up
-	Stopped bool     `json:"stopped,omitempty"` // it shut down cleanly a short while ago
-	Missed  bool     `json:"missed,omitempty"`  // it has been away for longer than a restart takes
+	Behind  int      `json:"behind,omitempty"`  // number of the node's voters that are out of service or have not caught up
+	Stopped bool     `json:"stopped,omitempty"` // the node shut down cleanly a short while ago
+	Missed  bool     `json:"missed,omitempty"`  // the node has been away for longer than a restart takes
 
 	Unresolved bool `json:"unresolved,omitempty"` // the host name in its address does not resolve
 }

@@ -9,9 +9,9 @@ type Public struct {
 	Sealed      bool          `json:"sealed"`
 	Ready       bool          `json:"ready"`
 	Cluster     string        `json:"cluster,omitempty"`     // id
-	Fingerprint string        `json:"fingerprint,omitempty"` // of this node's TLS key
-	Unseal      *UnsealStatus `json:"unseal,omitempty"`      // of a sealed node
-	Empty       bool          `json:"empty,omitempty"`       // it waits for `node init` or `node join`
+	Fingerprint string        `json:"fingerprint,omitempty"` // fingerprint of this node's TLS key
+	Unseal      *UnsealStatus `json:"unseal,omitempty"`      // progress of unsealing; set only by a sealed node
+	Empty       bool          `json:"empty,omitempty"`       // the node waits for `node init` or `node join`
 	// Advice says why this node or a moved one cannot reach the cluster, and which command helps.
 	Advice string `json:"advice,omitempty"`
 	// Reason says why a node that has its keys is not ready, if it knows.
@@ -47,12 +47,12 @@ type Node struct {
 	Boot        uint64 `json:"boot,omitempty"`
 	Replicas    int    `json:"replicas"`
 	Leads       int    `json:"leads"`
-	Waits       bool   `json:"waits,omitempty"`      // it waits for a custodian to admit it
+	Waits       bool   `json:"waits,omitempty"`      // the node waits for a custodian to admit it
 	AsksFrom    string `json:"asks_from,omitempty"`  // a new address that nobody has confirmed
 	MoveNeeds   string `json:"move_needs,omitempty"` // who has yet to confirm the move: "operator" or "custodian"
 	Drain       *Drain `json:"drain,omitempty"`
 
-	Version    string `json:"version,omitempty"`     // of its program; "" if it did not answer
+	Version    string `json:"version,omitempty"`     // version of the node's program; "" if it did not answer
 	Level      uint32 `json:"level,omitempty"`       // the newest cluster level that its program supports
 	DiskFree   int64  `json:"disk_free,omitempty"`   // bytes, in its folder
 	MemoryFree int64  `json:"memory_free,omitempty"` // bytes of record memory left for deposits

@@ -52,18 +52,18 @@ type GrantChange struct {
 	Form         string   `json:"form,omitempty"`
 	Domains      []string `json:"domains,omitempty"`
 	AllDomains   bool     `json:"all_domains,omitempty"`
-	Purposes     []string `json:"purposes,omitempty"` // or "any"
-	Issuers      []string `json:"issuers,omitempty"`  // or "none"
+	Purposes     []string `json:"purposes,omitempty"` // names of purposes, or "any"
+	Issuers      []string `json:"issuers,omitempty"`  // names of issuers, or "none"
 	AllIssuers   bool     `json:"all_issuers,omitempty"`
-	Expires      string   `json:"expires,omitempty"` // or "never"
+	Expires      string   `json:"expires,omitempty"` // the new expiry, or "never"
 	Budgets      []string `json:"budgets,omitempty"`
 	RequireActor *bool    `json:"require_actor,omitempty"`
-	ActorBudgets []string `json:"actor_budgets,omitempty"` // or "none"
+	ActorBudgets []string `json:"actor_budgets,omitempty"` // budgets, or "none"
 }
 
 // GrantUpdate answers a [GrantChange].
 type GrantUpdate struct {
-	Changes []string `json:"changes"` // in words; empty if nothing changed
+	Changes []string `json:"changes"` // the changes in words; empty if nothing changed
 }
 
 // BudgetChange is the body of POST /v1/sys/principals/{name}/budgets.
@@ -95,8 +95,8 @@ type Request struct {
 type Asked struct {
 	Name    string `json:"name"`
 	Token   string `json:"token,omitempty"`
-	Hash    string `json:"hash,omitempty"`    // of the request, to be approved
-	Expires string `json:"expires,omitempty"` // of the request, RFC 3339
+	Hash    string `json:"hash,omitempty"`    // hash of the request, which the approver confirms
+	Expires string `json:"expires,omitempty"` // when the request expires, RFC 3339
 }
 
 // ApprovePrincipal is the body of POST /v1/sys/principals/{name}/approve.
@@ -107,7 +107,7 @@ type ApprovePrincipal struct {
 // Reinstatement is a request to restore an approver. Custodians agree to it with their shares.
 type Reinstatement struct {
 	Name      string   // the approver to resume, or to create
-	TokenHash string   // of the approver's new token; "" keeps the current one
+	TokenHash string   // hash of the approver's new token; "" keeps the current one
 	Revoke    []string // principals to revoke at the same time
 }
 
@@ -117,5 +117,5 @@ type ReinstateStatus struct {
 	Given     int  `json:"given"`
 	Needed    int  `json:"needed"`
 	Others    int  `json:"others"`   // shares that were given for another request
-	LapsesSec int  `json:"lapses_s"` // until the oldest share stops counting
+	LapsesSec int  `json:"lapses_s"` // seconds until the oldest share stops counting
 }

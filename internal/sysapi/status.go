@@ -42,7 +42,7 @@ type SearchStatus struct {
 type FieldIndex struct {
 	Field   string `json:"field"`
 	Shards  int    `json:"shards"`  // shards with a replica on this node
-	Indexed int    `json:"indexed"` // how many of those are indexed
+	Indexed int    `json:"indexed"` // number of those shards that are indexed
 	State   string `json:"state"`   // ready, building or no-memory
 }
 
@@ -83,7 +83,7 @@ type GroupsStatus struct {
 // NodeStatus is one registered node.
 type NodeStatus struct {
 	Name    string `json:"name"`
-	Address string `json:"address,omitempty"` // of its cluster port
+	Address string `json:"address,omitempty"` // address of the node's cluster port
 	Alive   bool   `json:"alive"`             // heard from recently
 	Condition
 }
@@ -91,7 +91,7 @@ type NodeStatus struct {
 // GroupStatus is one Raft group.
 type GroupStatus struct {
 	Leader     string         `json:"leader,omitempty"` // the node's name; absent while no leader is known
-	Role       string         `json:"role"`             // of this node's replica
+	Role       string         `json:"role"`             // role of this node's replica
 	Leading    bool           `json:"leading"`
 	Majority   bool           `json:"majority"`  // a majority of the voters was heard from recently
 	Tolerates  int            `json:"tolerates"` // how many more replicas may fail
@@ -118,14 +118,14 @@ type ShardStatus struct {
 	QueueBytes int   `json:"queue_bytes"`
 	LeaseMS    int64 `json:"lease_ms"` // time left on this node's read lease
 	Leases     int   `json:"leases"`   // read leases that this node's replica has granted
-	Subjects   int   `json:"subjects"` // in this node's replica
+	Subjects   int   `json:"subjects"` // subjects in this node's replica
 	Erased     int   `json:"erased"`
 }
 
 // Condition is a node's report on itself. For a node that does not answer, it holds at most a
 // warning about that node's clock.
 type Condition struct {
-	Version    string `json:"version,omitempty"`     // of its program
+	Version    string `json:"version,omitempty"`     // version of the node's program
 	Level      uint32 `json:"level,omitempty"`       // the newest cluster level that its program supports
 	DiskFree   int64  `json:"disk_free,omitempty"`   // bytes, in its folder
 	MemoryFree int64  `json:"memory_free,omitempty"` // bytes of record memory left for deposits

@@ -21,7 +21,7 @@ type AuditHead struct {
 	Node string    `json:"node"`
 	Life string    `json:"life"`
 	Seq  uint64    `json:"seq"`  // number of the latest entry
-	Hash string    `json:"hash"` // in hex; covers that entry and all earlier ones
+	Hash string    `json:"hash"` // chain hash in hex; covers entry Seq and all earlier ones
 	At   time.Time `json:"at"`
 }
 

@@ -2,9 +2,9 @@ package sysapi
 
 // Rotation is the body of POST /v1/sys/principals/{name}/rotate.
 type Rotation struct {
-	TokenHash string `json:"token_hash"`        // as in [Grant]
+	TokenHash string `json:"token_hash"`        // see [Grant.TokenHash]
 	Overlap   string `json:"overlap,omitempty"` // how long earlier tokens still work; default "24h"
-	Wrap      string `json:"wrap,omitempty"`    // as in [Grant]
+	Wrap      string `json:"wrap,omitempty"`    // see [Grant.Wrap]
 }
 
 // Tokens describes a principal's earlier tokens and its single-use code.

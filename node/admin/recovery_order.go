@@ -25,7 +25,7 @@ type Recoverer struct {
 	collector *recovery.Collector // nil before the first share
 	file      []byte              // the keyring file that the shares must open
 	order     sysapi.RecoveryOrder
-	job       *recoveryJob // of the last order that received enough shares
+	job       *recoveryJob // job of the last order that received enough shares
 }
 
 // NewRecoverer returns a Recoverer. The caller must close it.

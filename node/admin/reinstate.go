@@ -22,7 +22,7 @@ import (
 // reinstatements holds the request that each share was last given for. It keeps no share.
 type reinstatements struct {
 	mu    sync.Mutex
-	votes map[int]shareVote // by the share's number
+	votes map[int]shareVote // keyed by the share's number
 }
 
 type shareVote struct {

@@ -81,7 +81,7 @@ func (m *Monitor) WatchDates(ctx context.Context) {
 // reminder repeats a warning once a day while there are reasons for it.
 type reminder struct {
 	message, over string
-	reasons       int           // at the last check
+	reasons       int           // number of reasons at the last check
 	told          time.Duration // uptime
 }
 

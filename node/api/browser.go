@@ -25,7 +25,7 @@ type Browser struct {
 type browser struct {
 	script   *cachedScript
 	demo     http.Handler
-	maxBytes int64        // of guarded memory that bodies and answers may take, so that slow browsers leave the API the rest
+	maxBytes int64        // bytes of guarded memory that bodies and answers may take, so that slow browsers leave the API the rest
 	bytes    atomic.Int64 // taken now
 }
 

@@ -13,13 +13,13 @@ const MaxChecked = 1000
 
 // Check is a request for the state that a deposit of each person would find.
 type Check struct {
-	Issuer []byte // of all subjects; nil if no person has one
+	Issuer []byte // issuer of all subjects; nil if no person has one
 	People []Checked
 }
 
 // Checked is a person of a [Check].
 type Checked struct {
-	ID      cloakroom.Pseudonym // or zero
+	ID      cloakroom.Pseudonym // the person's pseudonym, or zero
 	Subject []byte              // the issuer's name for the person, or nil
 }
 

@@ -14,7 +14,7 @@ import (
 // Config configures a [Server]. It has no clock, because socket deadlines use the system's.
 type Config struct {
 	Service  Service
-	Pool     *securemem.Pool // of request and reply buffers
+	Pool     *securemem.Pool // source of request and reply buffers
 	Listener net.Listener    // owned by the server from New on
 	TLS      *tls.Config     // nil: no TLS; cloned
 	Limits   Limits

@@ -23,7 +23,7 @@ var errNotGuarded = errors.New("only a guarded payload is written")
 // Only the goroutine that serves the connection may use it, except for Close and the atomic fields.
 type conn struct {
 	net.Conn                   // a socket, or a tls.Conn
-	records  *tlsrecord.Reader // between socket and TLS; nil without TLS
+	records  *tlsrecord.Reader // sits between socket and TLS; nil without TLS
 	tls12    bool              // the connection uses TLS 1.2
 	socket   *socket           // the lowest layer
 	server   *Server

@@ -26,7 +26,7 @@ type decoder struct {
 	seen   []uint16 // see distinct
 
 	partial  partial
-	ifAbsent bool // of a batch
+	ifAbsent bool // the batch asked for if-absent
 }
 
 // resolve decodes {"ids":[…],"fields":[…],"form"?,"purpose"?,"partial"?,"partial_budget"?} into q,

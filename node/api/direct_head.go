@@ -33,7 +33,7 @@ const (
 type head struct {
 	request http.Request
 	url     url.URL
-	length  int // of text
+	length  int // bytes of text in use
 	values  [maxHeadFields]string
 	text    [maxHeadBytes]byte
 }

@@ -90,7 +90,7 @@ func (x *exchange) cursor() ([]byte, error) {
 var (
 	typeEvents    = []string{"text/event-stream"}
 	unchunked     = []string{"identity"} // makes net/http send no chunks, and close at the end
-	noAccelBuffer = []string{"no"}       // for proxies that would hold events back
+	noAccelBuffer = []string{"no"}       // header value for proxies that would hold events back
 )
 
 // beginStream writes the header, and counts the exchange as a stream instead of a request in flight. Streams

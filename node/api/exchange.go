@@ -26,20 +26,20 @@ type exchange struct {
 	answer int   // status of the answer
 	ctx    *deadline
 	echo   []string // the caller's id of the request, which every answer repeats
-	echoOK bool     // that id is absent or well-formed
+	echoOK bool     // the id in echo is absent or well-formed
 
 	req     Request
-	id      string // of the path
+	id      string // the id in the request's path
 	query   Query
 	subject Deposit
 	decoder decoder
 
-	body  *securemem.Buffer // of the request
-	spare *securemem.Buffer // for strings that held escapes
+	body  *securemem.Buffer // body of the request
+	spare *securemem.Buffer // room for strings that held escapes
 	own   securemem.Buffer  // what body points to, if its length was known
 
-	holder   Holder // at the browser listener
-	reserved int64  // of the guarded memory that browsers share
+	holder   Holder // the holder of the grant; set only at the browser listener
+	reserved int64  // bytes reserved from the guarded memory that browsers share
 
 	subjectReply SubjectReply
 	resolveReply ResolveReply
@@ -56,11 +56,11 @@ type exchange struct {
 	tag       [1]string
 	location  [1]string
 	plain     []byte   // an answer without values, headroom in front
-	tagText   [80]byte // of tag and location
+	tagText   [80]byte // memory for the text of tag and location
 
 	// Reused on the direct path. net/http allocates these for each request.
 	directCtx    *deadline
-	directHeader http.Header // of the answer
+	directHeader http.Header // header of the answer
 	date         date
 	head         head
 

@@ -44,7 +44,7 @@ type GrantRequest struct {
 type Granted struct {
 	Grant   []byte
 	Expires time.Time
-	ID      cloakroom.Pseudonym // of a write
+	ID      cloakroom.Pseudonym // the subject of a grant to write
 }
 
 // Holder is the browser that has sent a grant.

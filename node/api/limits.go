@@ -52,18 +52,18 @@ type Limits struct {
 	Connections int // open at the same time, 4096; a further one evicts an unauthenticated one, or gets 503
 	Requests    int // served at the same time, 1024; more are answered 503
 
-	Header  time.Duration // from the first byte to the end of a header, TLS handshake included, 5 s
-	Body    time.Duration // for a whole body, 10 s, and a second more per 128 KiB that came
-	Stall   time.Duration // without a byte of a body, 5 s
-	Request time.Duration // for the service, waiting for memory included, 10 s
-	Read    time.Duration // for the service to answer a read, 5 s
-	Write   time.Duration // for writing an answer, 10 s
-	Idle    time.Duration // between two requests, 2 min
-	First   time.Duration // that Close waits for a connection's first request, after any TLS handshake, 1 s
+	Header  time.Duration // time from the first byte to the end of a header, TLS handshake included; default 5 s
+	Body    time.Duration // time for a whole body; default 10 s, plus a second per 128 KiB received
+	Stall   time.Duration // time without a byte of a body; default 5 s
+	Request time.Duration // time for the service, waiting for memory included; default 10 s
+	Read    time.Duration // time for the service to answer a read; default 5 s
+	Write   time.Duration // time to write an answer; default 10 s
+	Idle    time.Duration // time between two requests; default 2 min
+	First   time.Duration // time that Close waits for a connection's first request, after any TLS handshake; default 1 s
 
-	Streams     int           // of events, open at the same time, 1024; more are answered 503
-	StreamsEach int           // of these, of one principal, 64; more are answered 429
-	Stream      time.Duration // until a stream ends, to be resumed, 1 h
+	Streams     int           // event streams open at once; default 1024; more are answered 503
+	StreamsEach int           // event streams of one principal; default 64; more are answered 429
+	Stream      time.Duration // time after which a stream ends and must be resumed; default 1 h
 }
 
 func (l *Limits) fill() {

@@ -25,7 +25,7 @@ type reply struct {
 	ctx  context.Context
 	pool *securemem.Pool
 	err  error
-	size int // of the JSON that prepare expects
+	size int // size of the JSON that prepare expects
 
 	buf     []byte // headroom and what is written of the JSON
 	scratch []byte

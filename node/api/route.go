@@ -13,7 +13,7 @@ import (
 
 // call is one method of one resource.
 type call struct {
-	name    string // in metrics
+	name    string // the call's label in metrics
 	serve   func(*exchange) error
 	body    int  // largest body in bytes, 0: none
 	write   bool // takes Idempotency-Key and If-Match

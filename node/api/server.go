@@ -40,7 +40,7 @@ type Server struct {
 
 	listener  net.Listener
 	http      *http.Server
-	exchanges sync.Pool // of *exchange, which hold no plaintext
+	exchanges sync.Pool // pool of *exchange; they hold no plaintext
 
 	opened      atomic.Bool   // Serve or Close was called
 	leaving     atomic.Bool   // every answer is the last of its connection
@@ -68,7 +68,7 @@ type Stats struct {
 	Requests    uint64 // begun
 	Shed        uint64 // requests refused because too many were being served
 	Refused     uint64 // connections refused because too many were open
-	Streams     int    // of events, being served
+	Streams     int    // event streams being served
 	Dropped     uint64 // streams ended because the caller did not read
 
 	Congested        uint64 // requests that failed, in whole or in part, because guarded memory or a queue was full

@@ -169,17 +169,17 @@ type FieldValue struct {
 	Name  []byte
 	Kind  ValueKind
 	Value []byte
-	Raw   []byte // of a String: its text in the body, with quotes and escapes
+	Raw   []byte // for a String, its text in the body, with quotes and escapes
 }
 
 // Deposit is the content of a write for one subject. Names within Fields are distinct.
 type Deposit struct {
-	ID     cloakroom.Pseudonym // of a batch item, when HasID
+	ID     cloakroom.Pseudonym // pseudonym of a batch item, if HasID
 	HasID  bool
 	Domain []byte        // empty: the default domain
-	TTL    time.Duration // of every field, when HasTTL; may be over already, or above MaxTTL
+	TTL    time.Duration // lifetime of every field, if HasTTL; may be over already, or above MaxTTL
 	HasTTL bool
-	TTLs   []FieldTTL // of single fields, in the same range; none with HasTTL
+	TTLs   []FieldTTL // lifetimes of single fields, in the same range; none with HasTTL
 	Fields []FieldValue
 
 	HasNulls bool // fields that were null have been left out of Fields; never in a patch
@@ -213,7 +213,7 @@ type Deposited struct {
 	ID      cloakroom.Pseudonym
 	Version cloakroom.Version
 	Created bool  // false: replaced, merged or replayed
-	Err     error // of a batch item
+	Err     error // why this item of a batch failed, or nil
 }
 
 // Query says which fields of which subjects are asked for.

@@ -13,13 +13,13 @@ type streams struct {
 	limit, each int
 
 	open    atomic.Int64  // past their header
-	dropped atomic.Uint64 // since the start, because the caller did not read
+	dropped atomic.Uint64 // streams ended since the start because the caller did not read
 
 	overLimit, overEach atomic.Uint64 // refused since the start
 
 	mu    sync.Mutex
 	all   int
-	named map[string]int // by principal; zero counts are deleted
+	named map[string]int // open streams by principal; zero counts are deleted
 }
 
 var errNoStream = fmt.Errorf("open stream: %w", cloakroom.ErrOverloaded)

@@ -20,7 +20,7 @@ import (
 //	16     the tag
 type Actor struct {
 	text string
-	hash uint64 // the same for the same actor, in one process
+	hash uint64 // equal for equal actors within one process
 }
 
 const (

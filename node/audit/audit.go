@@ -122,8 +122,8 @@ func (c *Config) setDefaults() error {
 // Log records requests. See the package comment for its guarantees.
 type Log struct {
 	cfg     Config
-	started time.Time     // from time.Now and not cfg.Now, because timers measure from it
-	waiters sync.Pool     // of *waiter
+	started time.Time     // taken from time.Now and not cfg.Now, because timers measure from it
+	waiters sync.Pool     // pool of *waiter
 	wake    chan struct{} // capacity 1; signals the writer that lines are pending
 	stop    chan struct{} // closed by Close
 	stopped chan struct{} // closed when both goroutines ended and the file is closed
@@ -132,7 +132,7 @@ type Log struct {
 
 	mu            sync.Mutex
 	lines         encoder
-	chain         chain // of the lines in the ring; with a file, the writer has its own copy
+	chain         chain // hash chain of the lines in the ring; with a file, the writer has its own copy
 	lineBuf       []byte
 	ring          ring
 	pending       batch       // the lines that the writer takes next
@@ -151,8 +151,8 @@ type health struct {
 	syncFailed    bool      // the latest fsync failed
 	dirtySince    time.Time // when the oldest line not yet fsynced was written; zero: none
 	written       uint64    // bytes written so far
-	head          Head      // of the lines written
-	durable       Head      // of the lines that are certainly on disk
+	head          Head      // last line written
+	durable       Head      // last line that is certainly on disk
 	lastUnsafeSeq uint64    // the last entry that a failed fsync may have dropped
 	failing       bool      // a failure was logged, and no recovery since
 	writeFailedAt time.Time // time of the latest write if it failed; otherwise zero
@@ -160,7 +160,7 @@ type health struct {
 
 // Stats holds the counters of a Log since New.
 type Stats struct {
-	Entries       uint64        // recorded: in the file, or in memory
+	Entries       uint64        // entries recorded in the file or in memory
 	Denied        uint64        // requests answered with ErrAuditUnavailable
 	Lost          uint64        // requests that proceeded although their line may be missing
 	WriteFailures uint64        // writes of the file that failed or fell short

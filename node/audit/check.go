@@ -24,7 +24,7 @@ type Check struct {
 	report Report
 
 	repeats repeats
-	lines   uint64 // read so far
+	lines   uint64 // lines read so far
 	opening bool   // the file has had no entry yet
 }
 
@@ -32,11 +32,11 @@ type Check struct {
 type Report struct {
 	Entries uint64 // whole lines
 	First   uint64 // number of the first entry; if above 1, earlier files are missing
-	Last    Head   // the latest entry
+	Last    Head   // number and chain hash of the latest entry
 	Proven  uint64 // entries up to the latest head that was found
 	Torn    int    // lines cut short, by a crash or a full disk: never acknowledged
 	Begun   int    // times the chain restarted, because the node started without its file
-	Absent  []Head // stored heads that are not in the files
+	Absent  []Head // heads kept outside the log that match no entry in the files
 	Faults  []Fault
 	More    int // faults beyond those listed
 	Between int // faults that are only entries missing between two files
@@ -44,7 +44,7 @@ type Report struct {
 
 // Fault is a place where entries were changed, removed or inserted.
 type Fault struct {
-	Line uint64 // in all files together, from 1
+	Line uint64 // line number in all files together, from 1
 	Text string
 }
 

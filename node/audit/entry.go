@@ -32,7 +32,7 @@ type Entry struct {
 	Times     int    // the number of requests, if the line stands for several; see WriteBounded
 
 	// [Reads] sets these.
-	since    time.Time // of the first request that Times counts
+	since    time.Time // time of the first request that Times counts
 	people   []byte    // audit tokens of the people read; never nil for a read, even if it names nobody new
 	subjects []byte    // audit tokens of the people whom a call concerns without reading their values
 }
@@ -58,7 +58,7 @@ const (
 // once it is known which lines there are; seq counts from 1, across restarts.
 type encoder struct {
 	second int64  // unix time of prefix
-	prefix []byte // that second as text
+	prefix []byte // the time in second, as text
 	buf    []byte
 }
 

@@ -28,8 +28,8 @@ type diskFile struct {
 
 	mu       sync.RWMutex // read-locked by Write and Sync; write-locked to switch files
 	f        *os.File
-	info     fs.FileInfo           // of f, when it was opened
-	syncer   *syncer               // of f
+	info     fs.FileInfo           // result of Stat when f was opened
+	syncer   *syncer               // syncs f
 	refused  time.Time             // when a wait of ownerWait last timed out
 	unsynced atomic.Pointer[error] // why a previous file may not be on disk; the next Sync reports it
 }

@@ -27,7 +27,7 @@ type Reads struct {
 	log     *Log
 	started time.Time
 	seed    maphash.Seed
-	scratch sync.Pool                // of *newPeople
+	scratch sync.Pool                // pool of *newPeople
 	named   atomic.Pointer[namedSet] // replaced under mu
 
 	key sharedKey[Cipher]

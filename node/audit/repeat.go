@@ -68,7 +68,7 @@ const maxRepeated = 1 << 16
 
 // repeats recognises the lines that the writer has repeated.
 type repeats struct {
-	hashes   [][sha256.Size]byte // of the latest entries, up to the head of the chain
+	hashes   [][sha256.Size]byte // hashes of the latest entries, up to the head of the chain
 	expected bool                // no new entry has come since an empty line
 	last     uint64              // number of the last copy since that line; 0: none
 }

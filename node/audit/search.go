@@ -85,7 +85,7 @@ type Search struct {
 	actorKey monthKey[AEAD]
 	chain    chain
 	repeats  repeats
-	last     time.Time // of the previous line
+	last     time.Time // time of the previous line
 	anchored bool      // the previous line is an anchor
 	by       []byte    // the "principal" member, encoded as in a line
 	tokens   [][]byte  // the quoted audit tokens of People for the current month

@@ -9,7 +9,7 @@ import (
 // waiter is one request that waits for its line to be written.
 type waiter struct {
 	encoder encoder
-	line    []byte        // without number and hash
+	line    []byte        // the entry's line, without number and hash
 	since   time.Duration // when the wait began, measured from Log.started
 	overdue bool          // the waiter was sent errHangs; guarded by Log.mu
 	result  chan error    // capacity 1, so that the writer never blocks on a request

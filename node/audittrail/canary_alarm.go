@@ -13,7 +13,7 @@ import (
 const (
 	alarmEvery     = 100 * time.Millisecond
 	alarmRepeat    = time.Minute // the same alarm is raised at most this often
-	maxAlarms      = 10_000      // per alarmRepeat; further ones are only counted
+	maxAlarms      = 10_000      // alarms per alarmRepeat; further ones are only counted
 	suspendTimeout = 2 * time.Second
 )
 

@@ -22,7 +22,7 @@ type canaryTable struct {
 	canaries []*directory.Canary
 	seed     maphash.Seed
 	slots    [tableSlots]uint8             // index into canaries
-	hashes   [directory.MaxCanaries]uint64 // in the order of canaries
+	hashes   [directory.MaxCanaries]uint64 // hash of each canary, in the order of canaries
 	suspends map[string]canarySet          // caches the results of suspending, by principal
 }
 
@@ -73,10 +73,10 @@ type reader struct {
 // does not reveal a canary. [alarms] evaluates the notes later.
 type watch struct {
 	mu      sync.Mutex
-	epoch   uint64 // of the view that table comes from
+	epoch   uint64 // epoch of the view that table comes from
 	table   *canaryTable
 	matches map[reader]canarySet
-	blocked map[string]uint64 // by principal; not zero while its suspension is pending
+	blocked map[string]uint64 // keyed by principal; not zero while its suspension is pending
 }
 
 // note matches one read against the canaries of a view. See [Trail.Record] for shown and primaries.

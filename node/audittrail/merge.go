@@ -18,7 +18,7 @@ import (
 type merger struct {
 	q      *request
 	reads  map[string]sysapi.Reading
-	calls  map[[3]string]sysapi.HistoryEntry // by request, action and purpose
+	calls  map[[3]string]sysapi.HistoryEntry // keyed by request, action and purpose
 	people map[cloakroom.Pseudonym]seenPerson
 	last   *cloakroom.Pseudonym // people after this one belong to a later page
 	more   bool
@@ -37,7 +37,7 @@ type seenPerson struct {
 	ID          cloakroom.Pseudonym
 	First, Last int64 // unix microseconds
 	Fields      []string
-	Actions     []string `json:",omitempty"` // in a search by actor
+	Actions     []string `json:",omitempty"` // set only in a search by actor
 }
 
 func newMerger(q *request) *merger {

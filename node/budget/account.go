@@ -25,7 +25,7 @@ type account struct {
 	gate      *Gate
 	principal string
 	refusals  atomic.Uint64
-	refused   [2]atomic.Pointer[Refusal] // the latest: of the principal, and of one of its actors
+	refused   [2]atomic.Pointer[Refusal] // the latest refusal of the principal, and the latest of one of its actors
 	names     names
 	actors    actors
 	counters  atomic.Pointer[[]*counter] // one for each set of windows in which people count; never nil

@@ -18,7 +18,7 @@ import (
 type actors struct {
 	paid         atomic.Pointer[paid] // keyed by the sum of the person's and the actor's hash
 	backoffUntil atomic.Int64
-	mu           sync.Mutex // for changes of paid
+	mu           sync.Mutex // held while paid is replaced
 }
 
 // ChargeActor is [Gate.Charge] for the budgets of one actor, who is named by a keyed hash.

@@ -26,7 +26,7 @@ type counter struct {
 // lease lets a node show the people whom it has counted.
 type lease struct {
 	budgets []directory.Budget
-	renewAt time.Duration // until then, a request needs no lock
+	renewAt time.Duration // until this time, a request needs no lock
 }
 
 // window holds the people that count against one budget at this node.

@@ -26,7 +26,7 @@ func termOf(budgets []directory.Budget) time.Duration {
 type slice struct {
 	left     int
 	refillAt int           // fewer places than this trigger a refill; 0: no refill, or already requested
-	ends     time.Duration // by uptime
+	ends     time.Duration // uptime at which the slice expires
 	renewAt  time.Duration // a use after this uptime triggers a refill
 }
 

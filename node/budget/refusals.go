@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	logEvery      = time.Minute     // for each principal
+	logEvery      = time.Minute     // shortest time between two log lines about one principal
 	refusalMaxAge = 5 * time.Minute // how long a refusal is reported
 )
 

@@ -35,8 +35,8 @@ func (k Kind) Valid() bool { return k >= Changed && k <= Expired }
 
 // Change is one change of one pseudonym.
 type Change struct {
-	Index  uint64          // of the log entry that made it
-	Token  cloakroom.Token // of the pseudonym's subject record
+	Index  uint64          // index of the log entry that made the change
+	Token  cloakroom.Token // token of the pseudonym's subject record
 	Domain cloakroom.Domain
 	Kind   Kind
 }
@@ -110,7 +110,7 @@ func (f *Feed) Restored(shard cloakroom.ShardID, index uint64) { f.rings[shard].
 // Status holds the counters of a feed.
 type Status struct {
 	Subscribers int    // open subscriptions
-	Changes     int    // in all rings
+	Changes     int    // changes in all rings
 	Gaps        uint64 // how often a subscriber was told that it missed changes
 }
 

@@ -19,7 +19,7 @@ const changeBytes = 32
 type ring struct {
 	limit      int // changes held at most
 	mu         sync.Mutex
-	changes    []Change // at limit, each new change overwrites the oldest
+	changes    []Change // once there are limit changes, each new one overwrites the oldest
 	oldest     int      // position in changes of the change numbered begin
 	begin, end uint64
 	floor      uint64        // the ring holds all changes of the entries after floor, up to last

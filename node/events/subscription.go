@@ -5,14 +5,14 @@ import "cloakroom"
 // Subscription reads the changes of all shards, and keeps its position in each.
 type Subscription struct {
 	feed  *Feed
-	at    []position // by shard
+	at    []position // the position in each shard
 	first int        // the shard to read first; it rotates so that a busy shard cannot starve the others
 	batch [128]Change
 }
 
 // position is how far a subscription has read one shard.
 type position struct {
-	number   uint64 // of the next change in the ring
+	number   uint64 // number of the next change in the ring
 	readUpTo uint64 // all changes of the entries up to this index have been read
 	current  uint64 // index of the entry of the last change read
 }

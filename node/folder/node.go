@@ -12,7 +12,7 @@ import (
 // The number is the cluster's level plus one, and is all that differs. It keeps a program
 // from opening a folder whose logs have a level that the program does not know.
 const (
-	Format     = 1 // for cluster level 0, and before the node has joined
+	Format     = 1 // format for cluster level 0, and before the node has joined
 	lastFormat = 3
 )
 
@@ -43,7 +43,7 @@ func (c *Cluster) UnmarshalText(text []byte) error {
 type Node struct {
 	Format  int     `json:"format"`
 	Cluster Cluster `json:"cluster"` // zero: it has not joined one yet
-	Name    string  `json:"name"`    // of the node
+	Name    string  `json:"name"`
 	// Boot is the number of the latest start. It is on disk before the cluster port opens. The directory
 	// remembers the highest number it has seen, so a number that is not higher exposes a copied or
 	// rolled-back folder.

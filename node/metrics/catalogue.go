@@ -13,7 +13,7 @@ import (
 const (
 	gauge   = prometheus.GaugeValue
 	counter = prometheus.CounterValue
-	untyped = prometheus.UntypedValue // for a gauge that was released with the name of a counter
+	untyped = prometheus.UntypedValue // type of a gauge that was released with the name of a counter
 )
 
 // Page.Observe updates these two metrics at the end of each request.

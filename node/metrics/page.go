@@ -73,7 +73,7 @@ var requestBuckets = []float64{25e-6, 50e-6, 75e-6, 100e-6, 150e-6, 200e-6, 300e
 type sampler struct {
 	sample  func() *Sample
 	metrics []metric
-	descs   []*prometheus.Desc // in the order of metrics
+	descs   []*prometheus.Desc // one for each metric, in the same order
 }
 
 func newSampler(sample func() *Sample, topics ...topic) *sampler {

@@ -49,20 +49,20 @@ type Sample struct {
 	Traffic     cluster.Traffic
 	Losses      []cluster.Loss
 	Refounded   uint64
-	Flags       map[string]int // by kind
+	Flags       map[string]int // number of flags by kind
 	LedgerLimit int
 
 	Budgets     budget.Stats
-	BudgetsUsed map[string]float64 // by principal
+	BudgetsUsed map[string]float64 // keyed by principal
 
 	NodesAlive, NodesGone int
 	NodesWaiting          int
-	Principals            map[string]int   // by state
-	GrantEnds             map[string]int64 // by live principal, in unix seconds
+	Principals            map[string]int   // number of principals by state
+	GrantEnds             map[string]int64 // when each live principal's grant ends, in unix seconds
 	CodesReused           int
 	PrincipalRequests     int
 	ApprovalsWaiting      int
-	Entries, Handovers    map[string]uint64 // by verdict
+	Entries, Handovers    map[string]uint64 // requests to join, and requests for the keys, by verdict
 
 	SlowWaiting              int
 	SlowDerived, SlowRefused uint64

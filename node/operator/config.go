@@ -61,8 +61,8 @@ type Config struct {
 type Limits struct {
 	Connections int           // open connections; default 256
 	Each        int           // open connections of one origin; default a quarter of Connections
-	Request     time.Duration // per request; default 30 s, since a drain answers at once and an unseal in seconds
-	Idle        time.Duration // between two requests; default 1 min
+	Request     time.Duration // time per request; default 30 s, since a drain answers at once and an unseal in seconds
+	Idle        time.Duration // time between two requests; default 1 min
 }
 
 // maxBody bounds the body of a request.

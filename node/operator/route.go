@@ -12,7 +12,7 @@ import (
 // route describes one call. {name} in its path matches a well-formed name, such as a node's or a principal's.
 type route struct {
 	method, path string
-	name         string // in the audit log
+	name         string // the route's action in the audit log
 	any          []Action
 	change       bool // recorded before and after
 	body         bool

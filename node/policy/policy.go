@@ -31,7 +31,7 @@ type Grant struct {
 // Request describes one call. Members that do not apply to its action are ignored.
 type Request struct {
 	Action  Action
-	Fields  Fields           // asked for (reads) or written (deposits, updates)
+	Fields  Fields           // the fields that a read asks for, or that a deposit or update writes
 	Form    Form             // reads: [Unnamed] asks for the fullest form granted
 	Domain  cloakroom.Domain // deposits and searches
 	Purpose Purpose
@@ -100,7 +100,7 @@ const (
 // Denial explains a refusal.
 type Denial struct {
 	Reason Reason
-	Fields Fields // of NoField and NotForPurpose
+	Fields Fields // the refused fields, if Reason is NoField or NotForPurpose
 }
 
 // Explain returns why [Decide] refuses r.

@@ -35,9 +35,9 @@ type Codec struct {
 	cluster [16]byte
 	rand    io.Reader
 	pads    pads
-	openers sync.Pool // of *Opener, which hold nothing secret
-	blocks  sync.Pool // of *block
-	buffers sync.Pool // of *blockBuffer
+	openers sync.Pool // pool of *Opener; they hold nothing secret
+	blocks  sync.Pool // pool of *block
+	buffers sync.Pool // pool of *blockBuffer
 }
 
 // New returns a Codec that uses the keys of cfg.Keyring.

@@ -18,10 +18,10 @@ type Stage uint32
 const (
 	Opening  Stage = iota // nothing answers yet
 	Joining               // the node asks to join a cluster
-	Sealed                // its cluster port is open, but it has no keys
+	Sealed                // the node's cluster port is open, but it has no keys
 	Pending               // like Sealed, and a custodian must admit it first
-	Starting              // it has its keys, and brings up the directory and the shards
-	Ready                 // it answers requests
+	Starting              // the node has its keys, and brings up the directory and the shards
+	Ready                 // the node answers requests
 	Removed               // the cluster has removed it
 )
 

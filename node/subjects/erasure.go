@@ -105,14 +105,14 @@ type erasure struct {
 	id     cloakroom.Pseudonym
 
 	person     flags.Person
-	references []store.SourceReference // of the person's sources
+	references []store.SourceReference // one for each of the person's sources
 	blocks     []directory.Flag        // placed by this call; nil if it blocks no sources
 }
 
 // erased is the shard's result of an erasure.
 type erased struct {
 	command.Result
-	subject cloakroom.Token // the token under which the erasure mark is stored
+	subject cloakroom.Token // the token under which the tombstone is stored
 	at      cloakroom.Index
 }
 
@@ -184,7 +184,7 @@ func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 	return erased{Result: result, subject: c.Subject, at: at}, result.Err(command.Erase)
 }
 
-// eraseUnknown returns the commands that leave an erasure mark for an id without a record. The first creates
+// eraseUnknown returns the commands that leave a tombstone for an id without a record. The first creates
 // an empty subject, and the second erases exactly that version.
 func eraseUnknown(erase command.Command, domain cloakroom.Domain) []command.Command {
 	made := command.Command{Kind: command.Put, Flags: command.CreateOnly, Domain: domain,
@@ -195,7 +195,7 @@ func eraseUnknown(erase command.Command, domain cloakroom.Domain) []command.Comm
 }
 
 // ledgerRows returns a ledger row for each pseudonym of an erased subject. From cluster level 1 on, the
-// erasure marks of these pseudonyms link to each other.
+// tombstones of these pseudonyms link to each other.
 func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Erasure, error) {
 	rows := []directory.Erasure{{Subject: done.subject, At: int64(done.Expiry) * 1000}}
 	if s.cluster.Directory().Settings.Level == 0 {

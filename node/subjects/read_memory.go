@@ -21,12 +21,12 @@ type read struct {
 	scope  readScope
 	caller *access.Caller
 	entry  gate.Entry
-	fields []*access.Field // asked for and granted
-	names  []string        // of fields, for the audit entry
+	fields []*access.Field // the fields that were requested and are granted
+	names  []string        // names of fields, for the audit entry
 	form   policy.Form
 	waits  []cloakroom.Index // the writes that must be seen
 
-	budgetWait time.Duration // until the ids that are over the budget may fit
+	budgetWait time.Duration // time until the ids that are over the budget may fit
 
 	ids      []cloakroom.Pseudonym
 	columns  int // tokens per id: one per field, and the subject's own for a single read
@@ -40,10 +40,10 @@ type read struct {
 	records  command.Records
 	states   []idState
 	found    int
-	openers  []*record.Opener // by field
+	openers  []*record.Opener // one for each field
 	slowKeys []record.SlowKey
 	single   [1]cloakroom.Pseudonym
-	domain   cloakroom.Domain      // of the id of a single read, or of the scope
+	domain   cloakroom.Domain      // domain of the id of a single read, or of the scope
 	shown    []cloakroom.Pseudonym // see auditRead
 
 	lapsed bool // a value that was fetched has expired
@@ -51,14 +51,14 @@ type read struct {
 	second       *read // follow-up read for the ids that have none of the fields
 	aliasTargets *read // follow-up read for the subjects to which aliases point
 	alias        aliases
-	asked        []uint16 // of a second read: position among its ids → position in the request
+	asked        []uint16 // maps positions among the ids of a follow-up read to positions in the request
 }
 
 // readScope holds the parameters of a read besides its query. A handler sets it before it authorizes.
 type readScope struct {
 	name   string // the action in the audit log, if it differs from the policy action
 	field  []byte // a field that must be allowed; no other is read unless the query names it
-	domain []byte // for an action that names a domain
+	domain []byte // name of the domain, for an action that names one
 }
 
 // idState is the result of a read for one id.
@@ -66,11 +66,11 @@ type idState uint8
 
 const (
 	absent      idState = iota // does not exist, or the caller may not see it
-	present                    // has at least one record to decrypt
+	present                    // the id has at least one record to decrypt
 	bare                       // exists, but has none of the fields
 	late                       // like present, but the records are in [Read.second]
 	aliased                    // like present, but the records are in [Read.aliasTargets]
-	unreachable                // its shard could not answer in time, or may have lost it
+	unreachable                // the id's shard could not answer in time, or may have lost it
 )
 
 // reads is a pool of working memory.

@@ -17,7 +17,7 @@ const (
 	contextFields  = "fields-receipt"
 )
 
-// receiptBody is the statement in an erasure receipt. It depends only on the shard's erasure mark, so a
+// receiptBody is the statement in an erasure receipt. It depends only on the shard's tombstone, so a
 // repeated DELETE gives the same bytes and the same signature (Ed25519 is deterministic).
 type receiptBody struct {
 	Format    int    `json:"format"`

@@ -66,9 +66,9 @@ type pageSearch struct {
 	s      *Service
 	waits  []cloakroom.Index
 	req    *api.Request
-	read   *read // of the searched field alone
+	read   *read // reads only the searched field
 	domain cloakroom.Domain
-	ids    []cloakroom.Pseudonym // of the page so far
+	ids    []cloakroom.Pseudonym // ids of the page so far
 }
 
 // searchPage finds one page. If the caller asks for values, it leaves their records in r.

@@ -48,7 +48,7 @@ func (r Rights) BlockSource(ctx context.Context, req *api.Request, source *api.S
 	return r.s.gate.Finish(&entry, err)
 }
 
-// blockedVersion is the version of an erasure mark if the erasure blocked sources. Its last byte is replaced
+// blockedVersion is the version of a tombstone if the erasure blocked sources. Its last byte is replaced
 // by their number. Shard and ledger both keep the version, so every repetition gives the same receipt.
 const blockedVersion = "blocked\x00"
 

@@ -30,7 +30,7 @@ type tie struct {
 	id     cloakroom.Pseudonym
 	source *api.Source
 
-	version cloakroom.Version // of the person, as the domain of id sees it
+	version cloakroom.Version // the person's version, as the domain of id sees it
 	bound   bool              // this call has changed the person
 	at      []cloakroom.Index
 }

@@ -19,7 +19,7 @@ import (
 type firstTie struct {
 	item          int
 	bind, forward command.Command
-	slot          cloakroom.Slot // of the person
+	slot          cloakroom.Slot // the person's slot
 	personShard   cloakroom.ShardID
 	handleShard   cloakroom.ShardID
 }

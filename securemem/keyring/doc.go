@@ -10,5 +10,30 @@
 // sealing number (which key derived from the data key). Store both numbers with the message, and pass
 // them to [Keyring.Opening] to decrypt it.
 //
+// # The keys
+//
+// The roots of this tree are random, and the keyring stores them. Their children are derived with HKDF.
+//
+//	index key                 never rotates
+//	├── token key             one per field: turns a pseudonym into a storage token
+//	├── slot key              assigns pseudonyms to slots
+//	├── source key            turns a source into its handle
+//	├── member key            proves to other nodes that this one has the keys
+//	├── log key               signs the checksums of Raft logs
+//	├── pepper                keys the derivations of slow fields
+//	└── audit and actor keys  one each per month: hide people and actors in the audit log
+//	data key                  one per epoch
+//	├── sealing key           one per sealing number: encrypts messages
+//	└── directory key         encrypts the directory's log
+//	request key               keys the MACs of requests
+//	└── browser grant keys    one encrypts grants, and one hashes their subjects
+//	credential key            keys the MACs of credentials
+//	signing key               signs with Ed25519
+//	CA key                    signs the certificates of nodes
+//	└── API CA key            signs their P-256 certificates for the API port
+//	snapshot identity         one per epoch: decrypts snapshots
+//
+// DESIGN.md gives the exact derivations.
+//
 // A Keyring is safe for concurrent use and prints as "[secret]". Close it before its Memory.
 package keyring

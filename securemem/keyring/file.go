@@ -41,7 +41,7 @@ type FileHeader struct {
 	Format   int             `json:"format"`
 	Cluster  clusterID       `json:"cluster"`
 	Version  uint64          `json:"version"`
-	Hash     recovery.Hash   `json:"hash"` // of the blob
+	Hash     recovery.Hash   `json:"hash"` // hash of the keyring's blob
 	Recovery recovery.Public `json:"recovery"`
 }
 

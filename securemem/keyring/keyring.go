@@ -62,14 +62,14 @@ type Keyring struct {
 	tokens   atomic.Pointer[ciphers]          // token ciphers built so far
 	openings atomic.Pointer[keyCache]         // sealing keys cached for decryption
 	sealing  atomic.Pointer[sealingKey]       // the current key for encryption; nil at first
-	entries  atomic.Pointer[directoryCiphers] // of the directory's log
-	request  *mac                             // under the newest request key
-	creds    *mac                             // under the newest credential key
-	source   *mac                             // under the source key, built up front
-	member   *mac                             // under the member key, built up front
-	pepper   *mac                             // under the pepper of slow fields, built up front
-	logs     *mac                             // under the log key, built up front
-	grants   *securemem.AEAD                  // of browser grants, built up front
+	entries  atomic.Pointer[directoryCiphers] // ciphers of the directory's log
+	request  *mac                             // MAC under the newest request key
+	creds    *mac                             // MAC under the newest credential key
+	source   *mac                             // MAC under the source key, built up front
+	member   *mac                             // MAC under the member key, built up front
+	pepper   *mac                             // MAC under the pepper of slow fields, built up front
+	logs     *mac                             // MAC under the log key, built up front
+	grants   *securemem.AEAD                  // encrypts browser grants, built up front
 	grantIDs *securemem.Block                 // hashes the subjects of browser grants, built up front
 
 	// numberMu is held while a sealing number is fetched. That can be slow, so it is not done under

@@ -22,7 +22,7 @@ const (
 	requestKey    purpose = 4
 	signingKey    purpose = 5  // an Ed25519 seed
 	caKey         purpose = 7  // an Ed25519 seed
-	snapshotKey   purpose = 10 // of an epoch: the seed of an age identity
+	snapshotKey   purpose = 10 // the seed of an epoch's age identity
 )
 
 // purposes returns all purposes in ascending order. A keyring has keys of each.
@@ -37,19 +37,19 @@ const keyBytes = 32
 // versions of a ring share them.
 type entry struct {
 	purpose purpose
-	number  uint32 // of a data key and a snapshot identity: its epoch
+	number  uint32 // for a data key or a snapshot identity, its epoch
 	created int64  // Unix seconds
 	secret  *securemem.Secret
 
-	public    PublicKey         // of a signing key and a CA key
-	recipient *hybrid.Recipient // of a snapshot identity
+	public    PublicKey         // set for signing keys and CA keys
+	recipient *hybrid.Recipient // set for snapshot identities
 }
 
 // ring is one version of the keyring: immutable once it is in use.
 type ring struct {
 	version  uint64
 	prevHash [32]byte // hash of the previous version; zeros in version 1
-	hash     [32]byte // of this version
+	hash     [32]byte // hash of this version
 	entries  []*entry // ascending by purpose, then number
 }
 

@@ -57,7 +57,7 @@ type crash struct {
 	keep    Keep
 	names   *FS // durable names; the content of its files is not used
 	content map[int]*content
-	folders map[string][]Op // by folder: changes to names that are not durable yet
+	folders map[string][]Op // changes to names that are not durable yet, by folder
 }
 
 // content is a file's bytes.

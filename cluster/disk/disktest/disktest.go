@@ -24,7 +24,7 @@ type Kind string
 
 const (
 	Create   Kind = "create"
-	Read     Kind = "read" // of a file's content; not recorded
+	Read     Kind = "read" // a read of a file's content; not recorded
 	Write    Kind = "write"
 	Truncate Kind = "truncate" // Allocate too, which only lengthens
 	Sync     Kind = "sync"
@@ -38,10 +38,10 @@ const (
 type Op struct {
 	Kind Kind
 	Path string // the name the file was opened by
-	To   string // of a Rename
-	Off  int64  // of a Write
-	Data []byte // of a Write
-	Size int64  // of a Truncate; how many bytes a Read asks for
+	To   string // new path of a Rename
+	Off  int64  // offset of a Write
+	Data []byte // bytes of a Write
+	Size int64  // new size of a Truncate, or the bytes that a Read asks for
 
 	file   int  // identifies the file across renames
 	failed bool // a Sync that failed
@@ -54,7 +54,7 @@ type FS struct {
 	free   uint64
 	ops    []Op
 	serial int
-	files  map[string]*inode // by clean path
+	files  map[string]*inode // keyed by clean path
 	dirs   map[string]bool
 	locked map[string]bool
 }

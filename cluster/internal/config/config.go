@@ -27,10 +27,10 @@ type Clock interface {
 type Config struct {
 	Node       string             // this node's name
 	ClusterID  directory.ID       // random, not zero
-	Version    string             // of the program, for display
+	Version    string             // version of the program, for display
 	Refusal    func() string      // the problem type with which the node refuses callers, or ""; may be nil
 	Shards     int                // data shards, 1 to 64; default 16; fixed when the cluster is founded
-	Generation uint32             // of all groups; default 1
+	Generation uint32             // generation of all groups; default 1
 	Settings   directory.Settings // default: one voter, recovery mode none, lease 3 s
 
 	// Network connects this node to others. If it is nil, the cluster is this process alone.
@@ -55,7 +55,7 @@ type Config struct {
 	// set, and must keep running while the machine sleeps (CLOCK_BOOTTIME). Its rate must differ
 	// by less than 10 % between any two nodes.
 	Uptime func() time.Duration
-	Rand   io.Reader    // for replica identities
+	Rand   io.Reader    // source of replica identities
 	Logger *slog.Logger // default: none
 
 	// Machine creates the state machine of a shard; see cluster.StateMachine.

@@ -35,7 +35,7 @@ type Disk struct {
 	// without a damaged log of the directory, even if that is the only one. It may be nil.
 	Recovering func() bool
 
-	SegmentSize int // of a log segment, in bytes; 0 for the default
+	SegmentSize int // size of a log segment, in bytes; 0 for the default
 }
 
 // validate returns an error for each invalid setting.

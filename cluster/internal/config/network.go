@@ -23,7 +23,7 @@ type Network struct {
 	// It returns when they are finished or ctx ends. It may be nil.
 	Retire func(ctx context.Context) error
 
-	Certificate tls.Certificate // of this node
+	Certificate tls.Certificate // this node's TLS certificate
 	Roots       *x509.CertPool  // the cluster's CA
 	Carrier     peer.Carrier    // default: TCP
 

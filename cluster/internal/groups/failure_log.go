@@ -19,7 +19,7 @@ const warnRepeatTicks = 60
 // failureLog decides which failed steps of one group deserve a warning. Its times are ticks.
 type failureLog struct {
 	failing     bool
-	first, last int64 // of the current run of failures
+	first, last int64 // first and last tick of the current run of failures
 	warned      string
 	warnedAt    int64
 }

@@ -21,9 +21,9 @@ import (
 // Table is the table of Raft groups, in which the components find this node's replicas.
 type Table struct {
 	local  *local.Node
-	Dir    *Group                   // of the directory
+	Dir    *Group                   // the directory's group
 	Shards atomic.Pointer[[]*Shard] // nil before Start
-	Ready  atomic.Pointer[[]*Shard] // the same; nil before Start has returned
+	Ready  atomic.Pointer[[]*Shard] // same as Shards, but nil until Start has returned
 	Wrote  atomic.Bool              // a shard has stored a write since the last report to the directory
 
 	// MembersMu is read-locked while a replica's state is read, and write-locked while a member is
@@ -147,7 +147,7 @@ func (gs *Table) DiskNearlyFull() bool {
 	return m != nil && m.Replica.Full()
 }
 
-// Count returns the numbers of subjects, erasure marks and records in the local replica of s.
+// Count returns the numbers of subjects, tombstones and records in the local replica of s.
 func (gs *Table) Count(s *Shard) (subjects, erased, records int) {
 	gs.MembersMu.RLock()
 	defer gs.MembersMu.RUnlock()

@@ -22,11 +22,11 @@ import (
 // group while holding [Table.MembersMu] may use the state until it unlocks.
 type Member struct {
 	Self       replica.Identity
-	Generation uint32 // of its group
+	Generation uint32 // generation of the replica's group
 	WireID     []byte // Self.ID, for wire messages
 	Replica    *replica.Replica
-	Machine    config.Machine     // of a shard; nil for the directory
-	DirState   *directory.Machine // of the directory; nil for a shard
+	Machine    config.Machine     // state machine of a shard; nil for the directory
+	DirState   *directory.Machine // state machine of the directory; nil for a shard
 	State      io.Closer          // frees the state's memory; may be nil
 	Stream     io.Closer          // Raft transport; nil without a network
 	Store      *wal.Store         // the log on disk; nil if the log is in memory
@@ -38,7 +38,7 @@ type Member struct {
 	Written atomic.Uint64
 
 	Granted       lease.Table  // leases that it granted as the leader
-	Lease         lease.Holder // its own read lease
+	Lease         lease.Holder // the replica's own read lease
 	PendingLeases atomic.Int32 // granted leases whose index it has yet to apply
 	// The node that was last asked for this replica's lease, and the uptime then. Only the goroutine
 	// that renews leases uses them.
@@ -49,7 +49,7 @@ type Member struct {
 // voterCache holds the voters of one Raft configuration in the form that confirm rounds need.
 type voterCache struct {
 	latest *replica.Member // identifies the configuration, whose slice is replaced but never modified
-	epoch  uint64          // of the view that mapped replicas to nodes
+	epoch  uint64          // epoch of the view that mapped replicas to nodes
 	voters []confirm.Voter
 }
 

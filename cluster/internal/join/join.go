@@ -35,10 +35,10 @@ type Joiner struct {
 	replicas  *replicas.Manager
 	admitter  *Admitter
 
-	listedID       atomic.Pointer[string] // the local directory replica that this node's view has listed
-	diskReplicaID  string                 // the directory replica found on disk; set before the first join request
+	listedID       atomic.Pointer[string] // ID of this node's directory replica, once the directory has named it as a member
+	diskReplicaID  string                 // ID of the directory replica found on disk; set before the first join request
 	noDirectoryLog atomic.Bool            // this start found no usable log of the directory, or discarded it
-	registeredBoot atomic.Uint64          // a later boot number of this node, which the cluster knows
+	registeredBoot atomic.Uint64          // boot number that the cluster has for this node; the next one must exceed it
 	removed        atomic.Bool            // another node said that this one was removed
 }
 

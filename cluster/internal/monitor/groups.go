@@ -12,7 +12,7 @@ type Role string
 // The roles.
 const (
 	Absent     Role = "absent"      // this node has no replica
-	CatchingUp Role = "catching-up" // it has no vote yet
+	CatchingUp Role = "catching-up" // the replica has no vote yet
 	Follower   Role = "follower"
 	Leader     Role = "leader"
 	Parked     Role = "parked" // out of service, to be replaced
@@ -20,8 +20,8 @@ const (
 
 // GroupStatus is the state of one group, as this node sees it.
 type GroupStatus struct {
-	replica.Status        // of the local replica; zero if there is none
-	Role           Role   // of the local replica
+	replica.Status        // status of the local replica; zero if there is none
+	Role           Role   // role of the local replica
 	Leader         string // node that leads, "" if unknown
 	Members        []MemberStatus
 	// Majority means that a majority of the voters was heard recently. Without one, the group
@@ -40,7 +40,7 @@ type MemberStatus struct {
 	Node        string
 	Incarnation string                 // the node's incarnation when it got the replica
 	State       directory.ReplicaState // according to the directory
-	Alive       bool                   // its node was heard recently
+	Alive       bool                   // the replica's node was heard recently
 }
 
 // GroupStatus returns the state of a group, and whether the group has a known leader and the local

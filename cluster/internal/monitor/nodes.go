@@ -16,7 +16,7 @@ import (
 
 // State is a node's report about itself.
 type State struct {
-	Version  string // of its program
+	Version  string // version of the node's program
 	Level    uint32 // the highest cluster level that its program knows
 	FreeDisk uint64 // free bytes in its folder; math.MaxUint64 if unknown
 	// Memory is the record memory that deposits may still use on the node, and Limit is its total

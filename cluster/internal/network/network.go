@@ -100,7 +100,7 @@ func newcomerMethods() []uint8 {
 // before this node has one, and while the local replica has lost its leader. It is ignored once
 // the view has reached its epoch, because it may name incarnations that have ended.
 type voterList struct {
-	epoch   uint64 // of the view it was taken from
+	epoch   uint64 // epoch of the view that the list was taken from
 	members []wire.Member
 }
 

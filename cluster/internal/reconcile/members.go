@@ -31,7 +31,7 @@ const (
 	MoveRemove    MoveKind = iota // leaving and still a member: remove it from the Raft configuration
 	MoveDrop                      // leaving and no longer a member: drop it from the directory
 	MoveMarkVoter                 // votes: record that in the directory
-	MovePromote                   // has caught up: make it a voter
+	MovePromote                   // the replica has caught up: make it a voter
 	MoveAdd                       // waits to be contacted: add it as a non-voter
 )
 

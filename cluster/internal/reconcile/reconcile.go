@@ -41,7 +41,7 @@ type Reconciler struct {
 	// Only the directory's Run uses these; see reconcilePlacement.
 	missing      placement.Step // the step that would add a missing directory replica, if any
 	missingSince int64          // tick
-	ledTerm      uint64         // in which this node last led the directory
+	ledTerm      uint64         // term in which this node last led the directory
 	ledSince     int64          // the tick at which that leadership began
 }
 

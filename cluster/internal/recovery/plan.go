@@ -39,8 +39,8 @@ type Plan struct {
 
 	order    Order
 	dirState *directory.Machine // the directory from which the cluster continues
-	index    uint64             // of its last entry, if Alone is set
-	view     *directory.View    // on which the plan is based
+	index    uint64             // index of the last entry in dirState, if Alone is set
+	view     *directory.View    // the view on which the plan is based
 }
 
 // Plan finds the remaining copies, and changes nothing.

@@ -31,7 +31,7 @@ type Manager struct {
 
 	mu       sync.Mutex
 	used     map[string]bool // IDs of the replicas that this process has started
-	migrated map[string]bool // those whose logs it then moved to disk
+	migrated map[string]bool // replicas in used whose logs this process has moved to disk
 }
 
 // New returns a manager that has started no replica.

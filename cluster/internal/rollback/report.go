@@ -38,7 +38,7 @@ type diskReporter struct {
 	dirClient *dirclient.Client
 	replicas  *replicas.Manager
 
-	term, decisions uint64 // of the local directory replica, at the last raise
+	term, decisions uint64 // the local directory replica's values at the last raise
 	raisedAt        int64  // tick of the last raise
 	wrote           bool   // a shard has stored a write since then
 }

@@ -13,7 +13,7 @@ import (
 // only a part of it.
 const (
 	memoryReserve = 10      // the reserve is at least a tenth of the limit
-	shardSlack    = 2 << 20 // per shard: one block for each size of record
+	shardSlack    = 2 << 20 // spare bytes per shard: one block for each size of record
 )
 
 // Reserve returns how much record memory deposits must leave free. If limit is too small for the

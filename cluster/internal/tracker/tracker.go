@@ -37,16 +37,16 @@ func New(lo *local.Node, gs *groups.Table) *Tracker {
 
 // peerState is the tracker's record of one node.
 type peerState struct {
-	incarnation  string   // which this record describes
+	incarnation  string   // the node's incarnation that this record describes
 	firstSeen    int64    // the tick at which this node first knew that incarnation
-	answered     bool     // it has answered at least once
-	predatesLead bool     // it registered before this node became the directory's leader
+	answered     bool     // the node has answered at least once
+	predatesLead bool     // the node registered before this one became the directory's leader
 	lastHeard    int64    // a tick, which setting a clock does not affect, or neverHeard
 	free         int64    // record memory, bytes
 	limit        int64    // total record memory; 0 if unknown
 	usageAtPoll  Usage    // this node's usage when it asked for free
 	leads        []uint32 // the groups that it led at the last ping
-	diskFull     bool     // its disk is nearly full
+	diskFull     bool     // the node's disk is nearly full
 
 	stopped [wire.MaxGroups]bool // groups whose replica on that node did not confirm this node's leadership
 }

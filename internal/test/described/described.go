@@ -55,7 +55,7 @@ func Load(t testing.TB, file string) *Document {
 // Exchange is a request and its answer.
 type Exchange struct {
 	Method, Target, Body string
-	Header               http.Header // of the request
+	Header               http.Header // header of the request
 	Status               int
 	AnswerHeader         http.Header
 	Answer               string

@@ -69,7 +69,7 @@ func distinct(w []byte) int {
 const (
 	hashFactor = 0x9e3779b97f4a7c15
 	minSlots   = 1 << 10
-	filterBits = 8 // per slot of the table
+	filterBits = 8 // bits per slot of the table
 )
 
 func (p *Patterns) insert(w uint64, c Class) {

@@ -33,7 +33,7 @@ type Scan struct {
 	scanned  int64
 }
 
-type run struct{ from, to uint64 } // from == to: none
+type run struct{ from, to uint64 } // the run is empty if from == to
 
 // String returns the counts without the places.
 func (c Count) String() string {

@@ -23,7 +23,7 @@ const (
 // piece is a segment of the smaller core.
 type piece struct {
 	prog *elf.Prog
-	from uint64 // in prog, bytes
+	from uint64 // offset in prog, in bytes
 	size uint64
 }
 

@@ -24,7 +24,7 @@ type Bounds struct {
 type Fault struct {
 	Subject int
 	Model   Model
-	What    string // with every operation of the subject, in the order of their calls
+	What    string // description with every operation of the subject, in the order of their calls
 }
 
 func (f Fault) String() string { return fmt.Sprintf("subject %d, %v: %s", f.Subject, f.Model, f.What) }

@@ -27,7 +27,7 @@ type step struct {
 	write, known bool // known: the write was acknowledged
 	swap         bool
 	from, state  State
-	index        uint64 // of a write; 0: unknown
+	index        uint64 // log index of a write; 0: unknown
 	need         uint64 // a read must see the write of this index
 	reads        int    // how many reads saw the state that this step writes
 	op           int    // position among the subject's operations

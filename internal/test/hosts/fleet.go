@@ -31,7 +31,7 @@ type Fleet struct {
 	Mode        string // the setting recovery.mode
 	Shards      int    // the product's default is 16; fewer are balanced sooner
 
-	Fingerprint string // of the founder
+	Fingerprint string // fingerprint of the founder
 	founder     *Node
 	Shares      []string // all custodians' shares
 	place       func(name string) Place

@@ -27,7 +27,7 @@ type Load struct {
 	token       string
 	client      *http.Client
 	nodes       func() []*Node      // the nodes to send requests to
-	pace        time.Duration       // between two requests of a client
+	pace        time.Duration       // pause between two requests of a client
 	shouldRetry func(response) bool // whether to try the next node
 
 	stop    chan struct{}

@@ -30,7 +30,8 @@ type Place interface {
 	Dial(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// loopback is a place on this machine. Each one has its own ports, which were free when first requested.
+// loopback is a [Place] that runs processes directly on this machine. It picks a free port for a role
+// when that role's address is first requested, and returns the same address from then on.
 type loopback struct {
 	t     testing.TB
 	mu    sync.Mutex

@@ -40,7 +40,7 @@ type Server struct {
 	host   *Host
 	debian string
 	disk   string // folder of the overlay on debian
-	group  string // its control group
+	group  string // the server's control group
 
 	power *Process // nil: it is off
 	init  string   // the process id of its systemd

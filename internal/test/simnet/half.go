@@ -12,7 +12,7 @@ type half struct {
 	random *rand.Rand
 	window int
 	queue  []piece
-	bytes  int       // in queue
+	bytes  int       // size of the pieces in queue
 	last   time.Time // when the newest piece is due
 	dead   bool      // bytes were lost, so nothing arrives any more
 	tail   []byte    // the newest bytes, for the canary

@@ -26,7 +26,7 @@ type Delay struct{ Base, Jitter time.Duration }
 // Config configures a network.
 type Config struct {
 	Seed   uint64
-	Delay  Delay  // of every link until [Net.SetDelay]; default 100 to 300 µs
+	Delay  Delay  // delay of every link until [Net.SetDelay]; default 100 to 300 µs
 	Window int    // bytes in flight per direction before a write blocks; default 256 KiB
 	Canary []byte // must never cross the network in clear; see [Net.Leaks]
 }

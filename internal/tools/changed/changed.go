@@ -19,7 +19,7 @@ type goPackage struct {
 // touched lists the packages that a change can break, as sorted import paths.
 type touched struct {
 	changed []string // packages with a file that differs
-	reached []string // these, and all that import one of them, directly or not
+	reached []string // the changed packages, and all that import one of them, directly or not
 }
 
 // find returns the packages that the files affect. The paths are relative to the module's root.

@@ -20,15 +20,15 @@ import (
 
 // Tree holds the text files of the project, which the rules check.
 type Tree struct {
-	Files []*File // by path
+	Files []*File // sorted by path
 	fset  *token.FileSet
 	paths map[string]bool
 }
 
 // File is one file of the tree.
 type File struct {
-	Path    string // with slashes, from the root
-	Package string // its folder; "" is the root package
+	Path    string // path from the root, with slashes
+	Package string // the file's folder; "" is the root package
 	Text    string
 	AST     *ast.File // nil unless a Go file outside testdata
 	Test    bool      // a _test.go file
@@ -37,7 +37,7 @@ type File struct {
 // Finding is one place that breaks a rule.
 type Finding struct {
 	Path    string
-	Line    int // from 1; 0: the file or folder as a whole
+	Line    int // counted from 1; 0: the file or folder as a whole
 	Rule    string
 	Message string
 }

@@ -9,7 +9,7 @@ import (
 // required is one line of a go.mod.
 type required struct {
 	path    string
-	comment string // after the //
+	comment string // the text after the //
 	line    int
 }
 

@@ -10,7 +10,7 @@ import (
 // They must get clock, network, file system, randomness and logger through their Config, which
 // keeps simulation and fault injection possible.
 type restriction struct {
-	never []string // these names are forbidden, or
+	never []string // forbidden names
 	only  []string // all but these are; "Err*" matches every name with that prefix
 }
 

@@ -22,7 +22,7 @@ const findInterval = 2 * time.Second
 // claim is an address that a caller has given as its own. The caller has proven only a node's TLS key.
 type claim struct {
 	address string
-	at      time.Duration // of the uptime
+	at      time.Duration // uptime at which the claim was made
 }
 
 // claimTTL is how long a claim is valid. The claiming node repeats it, but may first wait for many

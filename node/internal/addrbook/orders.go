@@ -27,7 +27,7 @@ type moveOrder struct {
 	Address     string
 	key         directory.Digest
 	incarnation string        // the incarnation that was registered at the time
-	at          time.Duration // of the uptime
+	at          time.Duration // uptime at which the order was given
 }
 
 // lacks returns the role whose consent is missing: "operator", "custodian" or "".

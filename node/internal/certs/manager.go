@@ -31,7 +31,7 @@ import (
 type Config struct {
 	OwnTLS   bool          // the API server presents the cluster's certificates
 	APINames []string      // further hosts in those certificates
-	Lifetime time.Duration // of a certificate that this node signs; default 90 days
+	Lifetime time.Duration // lifetime of a certificate that this node signs; default 90 days
 }
 
 // Manager holds the node's TLS credentials.
@@ -47,7 +47,7 @@ type Manager struct {
 
 	installMu sync.Mutex            // held while a certificate is replaced, because a start and Run may both renew
 	own       atomic.Pointer[chain] // nil until the node has a certificate
-	api       atomic.Pointer[chain] // for the same key under the P-256 root; the cluster port never uses it
+	api       atomic.Pointer[chain] // certificate for the same key under the P-256 root; the cluster port never uses it
 
 	unsaved     atomic.Bool // own could not be saved to the folder
 	renewFailed atomic.Bool

@@ -29,7 +29,7 @@ type Gate struct {
 	Budgets *budget.Gate
 	Records *record.Codec
 
-	scratch sync.Pool // of *hashing
+	scratch sync.Pool // pool of *hashing
 }
 
 // Entry is the audit entry of one call, with the steps that the call has passed.
@@ -47,10 +47,10 @@ type Entry struct {
 	action     actions.Action
 	budgets    []directory.Budget
 	authorized bool
-	fields     bool // it may show fields, so the entry names its people
+	fields     bool // the call may show fields, so the entry names its people
 	charged    bool
-	people     int  // how many were charged
-	begun      bool // its intent is in the log
+	people     int  // number of people charged to the budget
+	begun      bool // the call's intent is in the log
 }
 
 const (

@@ -29,7 +29,7 @@ const giveTimeout = 8 * time.Second
 
 // Giver answers requests for the keys. It is safe for concurrent use.
 type Giver struct {
-	Verdicts verdicts.Counter // its answers
+	Verdicts verdicts.Counter // counts the answers to requests for the keys
 
 	node     *local.Node
 	keys     *keys.Manager

@@ -11,13 +11,13 @@ import (
 // logged only once, and can be shown as waiting.
 type refusalLog struct {
 	mu   sync.Mutex
-	last map[string]lastRefusal // by node
+	last map[string]lastRefusal // keyed by node
 }
 
 type lastRefusal struct {
 	incarnation string
 	verdict     wire.Verdict
-	at          time.Duration // by the uptime
+	at          time.Duration // uptime of the refusal
 }
 
 // maxTrackedNodes bounds the refusals that are remembered. Only a node with a certificate can get one.

@@ -21,7 +21,7 @@ import (
 
 // Server lets other nodes join the cluster. It is safe for concurrent use.
 type Server struct {
-	Verdicts verdicts.Counter // its answers to requests to join
+	Verdicts verdicts.Counter // counts the answers to requests to join
 
 	node    *local.Node
 	keys    *keys.Manager

@@ -19,9 +19,9 @@ import (
 type file struct {
 	Format  int                  `json:"format"`
 	Cluster directory.ID         `json:"cluster"`
-	Epoch   uint64               `json:"epoch"` // of the directory
+	Epoch   uint64               `json:"epoch"` // epoch of the directory's view that Nodes came from
 	Window  uint32               `json:"handover_s"`
-	Nodes   []directory.NodeInfo `json:"nodes"` // by name
+	Nodes   []directory.NodeInfo `json:"nodes"` // sorted by name
 	MAC     directory.Digest     `json:"mac"`
 
 	verified bool // MAC has been verified

@@ -82,7 +82,7 @@ type Reader struct {
 	node  *local.Node
 	book  *addrbook.Book
 	certs *certs.Manager
-	asked atomic.Pointer[[]reading] // of silent nodes
+	asked atomic.Pointer[[]reading] // clock readings requested from silent nodes
 }
 
 // NewReader returns a Reader without readings.

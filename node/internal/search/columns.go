@@ -13,8 +13,8 @@ import (
 // holds the same bit of every row, and is encrypted as one cell.
 const (
 	columnCount = 256
-	blockRows   = 4096 // at most, so that a block takes 128 KiB of guarded memory
-	maxColumns  = 24   // that a query decrypts per block; more would hardly reduce the candidates
+	blockRows   = 4096 // most rows in a block, so that it takes 128 KiB of guarded memory
+	maxColumns  = 24   // most columns that a query decrypts per block; more would hardly reduce the candidates
 )
 
 // shape divides rows into blocks of equal size, a multiple of 64.

@@ -14,7 +14,7 @@ import (
 type Query struct {
 	workspace
 	words, columns []byte   // guarded
-	hashes         []uint64 // of the values, sorted before a look-up
+	hashes         []uint64 // hashes of the values, sorted before a look-up
 	sorted         bool
 
 	queued, candidates []cloakroom.Token

@@ -51,7 +51,7 @@ type Config struct {
 	Records *record.Codec
 	Queues  *Queues
 
-	Fields        func() []Field                  // by the newest schema, ascending by number
+	Fields        func() []Field                  // returns the searchable fields of the newest schema, ascending by number
 	Replica       func(cloakroom.ShardID) Replica // nil if this node has none
 	HasFreeMemory func(bytes int) bool            // reports whether the index may take that much record memory
 
@@ -74,7 +74,7 @@ type Index struct {
 type shardIndex struct {
 	mu       sync.RWMutex
 	replica  Replica // nil: there is no index
-	epoch    uint64  // of the queue, when the first segment was built
+	epoch    uint64  // the queue's epoch when the first segment was built
 	fields   []Field
 	segments []*segment // oldest first
 	noMemory bool       // the last update failed for lack of memory
@@ -120,8 +120,8 @@ func (x *Index) Bytes() int64 { return x.store.slab.Stats().Used }
 
 // Progress says how much of one field's index this node has built.
 type Progress struct {
-	Shards   int  // that have a replica here
-	Indexed  int  // of those
+	Shards   int  // shards with a replica on this node
+	Indexed  int  // number of those shards that are indexed
 	NoMemory bool // record memory is too full to go on
 }
 

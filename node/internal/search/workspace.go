@@ -53,7 +53,7 @@ func (x *Index) newWorkspace(ctx context.Context, borrow Borrow, f Field, extra 
 }
 
 const (
-	blockBytes = 16            // of AES
+	blockBytes = 16            // AES block size
 	cellBytes  = blockRows / 8 // the largest plaintext of a cell
 )
 

@@ -33,7 +33,7 @@ type Reservation struct {
 
 // Claim is one value that a writer wants for one person.
 type Claim struct {
-	Reservation       // with an id that is drawn for this attempt
+	Reservation       // the reservation's id is drawn anew for this attempt
 	Err         error // nil if the writer may go on to step 4
 
 	held   bool          // the reservation was there at the last read

@@ -95,8 +95,8 @@ func (u *Unsealer) checkOwnShares(public *recovery.Public) (err error) {
 	return nil
 }
 
-// WipeShares wipes the shares that a node with keys no longer needs: those of custodians, and
-// its own once they are checked.
+// WipeShares wipes recovery shares from memory once the node has its keys. It always wipes the shares
+// that custodians submitted. It wipes those from the node's share files only if they were found valid.
 func (u *Unsealer) WipeShares() {
 	u.mu.Lock()
 	defer u.mu.Unlock()

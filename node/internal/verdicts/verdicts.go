@@ -22,7 +22,7 @@ import (
 type Refusal struct {
 	Verdict wire.Verdict
 	By      string // the node that refused, or its address
-	Text    string // what to do about it
+	Text    string // advice on what to do about the refusal
 }
 
 // Error says who refused and why.

@@ -18,7 +18,7 @@ type Caller struct {
 	Grant       policy.Grant
 	stored      *directory.Grant
 	AddsOnly    bool                // may create people, but not replace them
-	LacksFields bool                // has the action erase, but not for all fields
+	LacksFields bool                // the caller has the action erase, but not for all fields
 	Browser     *browsergrant.Grant // nil unless the call uses a browser grant
 	Rules       *Rules
 }

@@ -17,17 +17,17 @@ import (
 // immutable. Each attempt of a request uses a single rules, so it never sees half of a change.
 type Rules struct {
 	View     *directory.View
-	shown    *cluster.LeasedView // the same view, with its lease
+	shown    *cluster.LeasedView // View together with its lease
 	Callers  map[directory.Digest]*Caller
 	Minters  map[[16]byte]*Caller // the callers, by the half of the credential that a browser grant carries
 	purposes map[string]purpose
-	ByNumber [policy.MaxField + 1]*Field // by number, retired ones included
+	ByNumber [policy.MaxField + 1]*Field // fields by number, retired ones included
 	Declared []cloakroom.FieldNumber     // every number ever declared, ascending
 	Live     []cloakroom.FieldNumber
 	Retired  []*Field
 	Indexed  []search.Field // the live fields with search
 	Unique   []*Field
-	MaxBytes int // of the values of all live fields together
+	MaxBytes int // size limit of the values of all live fields together
 }
 
 // compile builds the rules of view.

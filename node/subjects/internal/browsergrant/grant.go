@@ -34,7 +34,7 @@ import (
 //	71+n    …     the actor
 type Grant struct {
 	Header
-	Nonce          [16]byte // its first bytes name the grant
+	Nonce          [16]byte // the nonce's first bytes identify the grant
 	Purpose, Actor []byte
 }
 
@@ -47,7 +47,7 @@ type Header struct {
 	Number         uint16
 	Kind           Kind
 	Form           policy.Form
-	Fresh          bool // its first reads are linearizable
+	Fresh          bool // the grant's first reads are linearizable
 }
 
 type Kind uint8

@@ -24,7 +24,7 @@ var errGrantWrites = cloakroom.Because(cloakroom.ErrRate, "the browser grant has
 type Limiter struct {
 	mu         sync.Mutex
 	newer, old map[[16]byte]time.Duration // the uptime at which a grant has its whole burst again
-	begun      time.Duration              // of newer
+	begun      time.Duration              // uptime at which newer was started
 }
 
 func (l *Limiter) Admit(grant [16]byte, cmd bool, now time.Duration) error {

@@ -18,13 +18,13 @@ const sweepGrace = time.Hour
 // grace is safe for concurrent use.
 type grace struct {
 	mu   sync.Mutex
-	seen [cloakroom.MaxShards][]clockSample // in the order of time
+	seen [cloakroom.MaxShards][]clockSample // each shard's samples, oldest first
 }
 
 // clockSample is a shard's time at one moment of this node's uptime.
 type clockSample struct {
-	at   time.Duration // since the machine was started
-	time uint32        // of the shard, unix seconds
+	at   time.Duration // this node's uptime
+	time uint32        // shard time, in unix seconds
 }
 
 // graceStep is the least time between two samples, so an hour has about 60 of them.

@@ -20,17 +20,17 @@ type searchRequest struct {
 	Values [][]byte              `json:"values"` // encrypted like values of the field, under the zero token
 	Level  cloakroom.Level       `json:"level,omitzero"`
 	Limit  int                   `json:"limit"`
-	Parts  []*searchPart         `json:"parts"` // in ascending order of shards
+	Parts  []*searchPart         `json:"parts"` // one part for each shard, in ascending order
 }
 
 // searchPart is the search of one shard. Before it is answered, Last says where to start.
 type searchPart struct {
 	Shard      cloakroom.ShardID `json:"shard"`
-	Index      uint64            `json:"index,omitzero"` // of a write that it must see
+	Index      uint64            `json:"index,omitzero"` // log index of a write that the search must see
 	Generation uint32            `json:"generation,omitzero"`
 	search.Page
 	Failed   bool `json:"failed,omitzero"`
-	Building bool `json:"building,omitzero"` // it failed because the index is still being built
+	Building bool `json:"building,omitzero"` // the search failed because the index is still being built
 }
 
 // encryptValues encrypts the values of the query into the request, unless that is already done.

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	findTimeout  = 500 * time.Millisecond // for one round on one node
-	retryTimeout = 2 * time.Second        // for a shard that does not answer; an election takes less
+	findTimeout  = 500 * time.Millisecond // time for one round on one node
+	retryTimeout = 2 * time.Second        // how long a shard that does not answer is retried; an election takes less
 	MaxRound     = 1024                   // hits that one round asks for
 )
 
@@ -26,12 +26,12 @@ type Scan struct {
 	s            *Searcher
 	Query        *search.Query
 	values       [][]byte      // the values of the query, in guarded memory
-	request      searchRequest // without parts
+	request      searchRequest // template of the requests, without parts
 	waits        []cloakroom.Index
-	BuildTimeout time.Duration // how long it waits for an index
+	BuildTimeout time.Duration // how long the scan waits for an index to be built
 
 	At     store.Position    // the scan is done up to here
-	shards cloakroom.ShardID // how many there are
+	shards cloakroom.ShardID // number of shards
 	gap    cloakroom.ShardID // the first shard with incomplete results, or shards
 	began  time.Duration
 }

@@ -23,8 +23,8 @@ import (
 // The limits of a queue. A principal without waiting requests may exceed maxValues, so that others cannot lock
 // it out.
 const (
-	maxValuesEach = 2 * cloakroom.MaxSlowValues // of one principal
-	maxValues     = 4 * cloakroom.MaxSlowValues // for each worker
+	maxValuesEach = 2 * cloakroom.MaxSlowValues // waiting values of one principal
+	maxValues     = 4 * cloakroom.MaxSlowValues // waiting values for each worker
 	maxRequests   = 128
 
 	// minRequestBytes is the smallest buffer of guarded memory.
@@ -65,7 +65,7 @@ type Queue struct {
 
 	mu      sync.Mutex
 	jobs    []*job            // oldest first
-	served  map[string]uint64 // by principal with a job: the clock at its last turn, or at its arrival
+	served  map[string]uint64 // for each principal with a job, the clock at its last turn or at its arrival
 	clock   uint64
 	running int
 	bytes   int

@@ -26,7 +26,7 @@ const (
 type Batch struct {
 	Rules   *access.Rules
 	Tokens  []cloakroom.Token // for each subject: its subject token, then one for each declared field
-	slots   []cloakroom.Slot  // by subject
+	slots   []cloakroom.Slot  // the slot of each subject
 	Records command.Records
 }
 

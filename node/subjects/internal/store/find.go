@@ -20,7 +20,7 @@ type Subject struct {
 	// in record does not matter.
 	Domain cloakroom.Domain
 	Record command.SubjectRecord // zero if there is no subject
-	Time   uint64                // of the shard, in unix milliseconds
+	Time   uint64                // shard time, in unix milliseconds
 }
 
 // VisibleTo reports whether the subject has a record, and c's grant covers its domain.

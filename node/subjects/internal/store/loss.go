@@ -3,7 +3,7 @@ package store
 import "cloakroom"
 
 // A loss must not look like an erasure. Until an operator accepts the loss, a shard that may have lost
-// subjects reports an id as missing only if it holds the id's erasure mark.
+// subjects reports an id as missing only if it holds the id's tombstone.
 
 // ErrMayBeLost is the error for an unknown id or source in a shard with an unaccepted loss.
 var ErrMayBeLost = cloakroom.Because(cloakroom.ErrUnavailable, "its shard has lost subjects, and this may be one of them: an operator has to accept the loss")

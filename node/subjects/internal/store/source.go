@@ -19,10 +19,10 @@ import (
 
 // SourcePath is the result of following the handle of a source.
 type SourcePath struct {
-	record.Reference // of the person, if known
+	record.Reference // the reference to the person, if Known
 	Known            bool
 	Handle           cloakroom.Token
-	Slot             cloakroom.Slot // of the last handle on the path
+	Slot             cloakroom.Slot // slot of the last handle on the path
 	Forward          []byte         // the encrypted forward under the handle, if there is one
 }
 
@@ -87,7 +87,7 @@ type PersonState struct {
 	Lives   bool // neither erased nor expired
 	Version cloakroom.Version
 	Expiry  uint32
-	Has     policy.Fields    // of the fields that were asked about
+	Has     policy.Fields    // the requested fields for which the person has a value
 	Records *command.Records // the subject's, then those of these fields
 }
 

@@ -28,7 +28,7 @@ var opaqueCursor = opaque.Kind{Tag: "cursor/tag", Stream: "cursor/stream"}
 // cursor is the position of a subscriber.
 type cursor struct {
 	fingerprint fingerprint
-	marks       []mark // by shard
+	marks       []mark // the position in each shard
 }
 
 // mark is a subscriber's position in the log of one shard.

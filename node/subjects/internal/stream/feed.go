@@ -18,8 +18,8 @@ type Feed struct {
 	rings     *events.Feed
 	cluster   func() *cluster.Cluster
 	uptime    func() time.Duration
-	Schedules [cloakroom.MaxShards]expiry.Schedule // for the [Announcer]
-	Queues    search.Queues                        // for the search index
+	Schedules [cloakroom.MaxShards]expiry.Schedule // each shard's upcoming expiries, for the [Announcer]
+	Queues    search.Queues                        // changes that wait for the search index
 }
 
 // NewFeed returns a feed. The feed must exist before the cluster is opened, so it takes a function that

@@ -57,7 +57,7 @@ type stream struct {
 	entry       gate.Entry
 	fingerprint fingerprint
 	sub         *events.Subscription
-	begun       time.Duration // on the node's clock
+	begun       time.Duration // when the stream began, by the node's clock
 	lastSent    time.Duration
 
 	helloSent bool

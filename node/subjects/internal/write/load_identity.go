@@ -106,7 +106,7 @@ func (w *write) identify() error {
 // HMAC-SHA-256 of the position, so that a retry finds the same again.
 type deriver struct {
 	ids, versions hash.Hash
-	buf           []byte // for a position, and then for its sum
+	buf           []byte // scratch: holds a position, and then its HMAC
 }
 
 func (k *idempotency) deriver() deriver {

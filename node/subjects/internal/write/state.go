@@ -20,20 +20,20 @@ type write struct {
 	rules  *access.Rules
 	entry  gate.Entry
 	key    idempotency
-	base   command.SubjectRecord // PATCH: what the change builds on
-	waits  []cloakroom.Index     // PATCH: the writes that it must build on
+	base   command.SubjectRecord // the subject record that the change builds on; PATCH only
+	waits  []cloakroom.Index     // log indexes of the writes that base must include; PATCH only
 
-	expected cloakroom.Version // with If-Match: the version that the shard must find
-	baseTime uint64            // PATCH: of the shard when base was read, unix milliseconds
+	expected cloakroom.Version // the version that the shard must find; If-Match only
+	baseTime uint64            // shard time in Unix ms when base was read; PATCH only
 
 	items   []api.Deposit
 	results []api.Deposited
 
 	audited  bool  // an attempt has reached the audit stage
-	auditErr error // of that stage
+	auditErr error // error of the audit stage
 	retry    bool  // an earlier attempt was proposed; see [write.pending]
 
-	person *person // of an upsert
+	person *person // the subject of an upsert; nil for other writes
 
 	// targets holds, by position, the subject of each item whose id is an alias.
 	targets map[int]store.Subject
@@ -72,18 +72,18 @@ func (w *write) end() {
 
 // draft is an item that is being turned into a command.
 type draft struct {
-	id      cloakroom.Pseudonym // under which the records are stored
+	id      cloakroom.Pseudonym // the pseudonym under which the records are stored
 	answer  cloakroom.Pseudonym // the pseudonym that the caller sees
-	domain  cloakroom.Domain    // of answer
+	domain  cloakroom.Domain    // domain of callerID
 	shard   cloakroom.ShardID
 	command command.Command
 	values  []value // one for each field of the item, in the same order
 	bytes   int     // size of the encrypted records
 
 	// For unique fields.
-	refused bool // this attempt does not propose it
-	guarded bool // it expects a version only because a unique value is unchanged
-	raced   bool // that version was wrong once, so it now reserves its values
+	refused bool // this attempt does not propose the item
+	guarded bool // the command expects a version only because a unique value is unchanged
+	raced   bool // that version was wrong once, so the item now reserves its values
 }
 
 // value is the state of one field of an item.
@@ -110,12 +110,12 @@ func (w *write) makeDrafts() {
 // person is the subject of an upsert, whom the caller names by a source. The source's handle is a storage token
 // derived from issuer and name (node/record). The encrypted pseudonym is stored under it.
 type person struct {
-	store.SourcePath                     // with the pseudonym that was drawn, if the person is new
-	now              store.PersonState   // of a known person; read only for KeepValues
-	domain           cloakroom.Domain    // asked for
-	answer           cloakroom.Pseudonym // in that domain
-	bound            bool                // that pseudonym is there already
-	links            [2]command.Link     // memory for those of the command
+	store.SourcePath                     // for a new person, holds the pseudonym that was drawn
+	now              store.PersonState   // stored state of a known person; read only for KeepValues
+	domain           cloakroom.Domain    // the domain that the caller asked for
+	answer           cloakroom.Pseudonym // the person's pseudonym in that domain
+	bound            bool                // callerID is already stored, and was not drawn by this write
+	links            [2]command.Link     // memory for the command's links
 }
 
 // pending reports whether item i must be proposed. A retry of a batch repeats only the items with a retryable

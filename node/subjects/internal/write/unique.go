@@ -21,16 +21,16 @@ type uniqueValue struct {
 	item   int
 	field  *access.Field
 	value  []byte          // guarded
-	stored cloakroom.Token // of its record
-	token  cloakroom.Token // of its reservations
+	stored cloakroom.Token // storage token of the field's record
+	token  cloakroom.Token // token under which the value is reserved
 }
 
 // reserver reserves the unique values for one attempt of a write. It implements [Unique.Store].
 type reserver struct {
 	w       *write
-	values  []uniqueValue // in the order of the items
+	values  []uniqueValue // the items' unique values, in the order of the items
 	claims  map[cloakroom.Token]*claim
-	holders map[cloakroom.Token][]holder // by the token of the value
+	holders map[cloakroom.Token][]holder // keyed by the token of the value
 }
 
 // claim is the claim on a value by the first item that wants it.

@@ -19,9 +19,9 @@ type workspace struct {
 	sealed   []byte
 	commands []command.Command
 
-	ids     []cloakroom.Pseudonym   // of the drafts
+	ids     []cloakroom.Pseudonym   // the pseudonym of each draft
 	columns []cloakroom.FieldNumber // the fields whose tokens are computed
-	tokens  []cloakroom.Token       // for each of these, one for each id
+	tokens  []cloakroom.Token       // for each of columns, one token for each id
 }
 
 // takeIDs notes the ids of the drafts, and forgets the tokens of an earlier try.
@@ -59,8 +59,8 @@ const (
 
 // workspaces is a pool of working memory.
 type workspaces struct {
-	idle    sync.Pool // of *workspace
-	headers sync.Pool // of *headerScratch
+	idle    sync.Pool // pool of *workspace
+	headers sync.Pool // pool of *headerScratch
 }
 
 func (p *workspaces) get() *workspace {
