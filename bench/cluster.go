@@ -24,7 +24,7 @@ type cluster struct {
 	options
 	run            *run
 	dir            string
-	reader, writer string // tokens
+	reader, writer string // bearer tokens
 	nodes          []*node
 }
 
@@ -40,7 +40,7 @@ type options struct {
 type node struct {
 	cluster  *cluster
 	name     string
-	api      string // addresses
+	api      string // address of the API port
 	peerAddr string
 	server   *server.Server // the last process
 	verified bool           // verify has found all its protections on

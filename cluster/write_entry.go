@@ -27,7 +27,7 @@ type batcher struct {
 	timePending   atomic.Bool   // a time command is in flight
 	levelPending  atomic.Bool   // a level command is in flight
 	lastTimeIndex atomic.Uint64 // index of the last time command; 0 if a write came with it or after it
-	pace          pace          // limits how fast the proposed shard times advance
+	pace          pace          // detects jumps of the clock between proposed shard times
 	overrun       overrun
 }
 

@@ -17,7 +17,7 @@ import (
 // Initialised is the result of [Init]. Shares and Tokens are set only if they were not encrypted to
 // recipients. Close wipes them.
 type Initialised struct {
-	Cluster     string // id
+	Cluster     string // the cluster's id
 	Fingerprint string // fingerprint of the node's TLS key
 	Recovery    string // fingerprint of the shares
 	Shares      []*securemem.Secret

@@ -70,7 +70,7 @@ type Principal struct {
 	Request   Digest `json:"request,omitzero"`
 	Seconded  bool   `json:"seconded,omitempty"`  // two people approved it; recorded from level 1 on
 	Suspended bool   `json:"suspended,omitempty"` // the principal is refused until it is resumed
-	Revoked   bool   `json:"revoked,omitempty"`   // permanently
+	Revoked   bool   `json:"revoked,omitempty"`   // the principal is permanently refused
 
 	Old  []OldToken `json:"old,omitempty"` // oldest first
 	Wrap Wrap       `json:"wrap,omitzero"`

@@ -12,7 +12,7 @@ type AddReplica struct {
 	// Seen is the epoch of the view in which the proposer found the replica missing. The command is refused
 	// if the group has changed since, so a delayed command cannot bring back a dropped identity.
 	Seen    uint64      `json:"seen"`
-	Replica ReplicaInfo `json:"replica"` // preparing
+	Replica ReplicaInfo `json:"replica"` // its state must be Preparing
 }
 
 // SetReplica moves a replica forward: preparing → voter → leaving, or

@@ -79,7 +79,7 @@ type Schema struct {
 	Epoch  uint32  `json:"epoch"`  // counted from 1, starting with the first SetSchema
 	Fields []Field `json:"fields"` // ascending by number, retired ones included
 
-	byName map[string]*Field // live ones
+	byName map[string]*Field // the fields that are not retired
 }
 
 // newSchema builds a schema with its look-up table. It takes over fields.

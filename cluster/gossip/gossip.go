@@ -258,7 +258,7 @@ func (g *Gossip) Close() {
 // Stats are the counters of a Gossip since it was made.
 type Stats struct {
 	Alive   int    // other members that are considered alive
-	Sent    uint64 // packets
+	Sent    uint64 // number of packets
 	Dropped uint64 // packets dropped because the member was unreachable or a queue was full
 }
 

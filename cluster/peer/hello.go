@@ -138,11 +138,11 @@ type hello struct {
 
 	wantIncarnation incarnation // zero: any
 	wantNode        string      // empty: any
-	want            endpoint    // raft only
+	want            endpoint    // set only for Raft connections
 	source          string      // raft only: replica
 
 	lineage Lineage
-	proof   [proofBytes]byte // guests: zeros
+	proof   [proofBytes]byte // all zeros in a guest's hello
 
 	anyKey bool // not sent: see [Port.AnnounceLineage]
 }

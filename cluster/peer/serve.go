@@ -23,7 +23,7 @@ type server struct {
 	workers sync.WaitGroup
 
 	// Guarded by out.mu; changes are signalled on out.spaceFreed:
-	calls  int // being answered
+	calls  int // calls being answered
 	bodies int // bytes of their requests
 	dead   bool
 	parted bool // a goAway was sent

@@ -10,7 +10,7 @@ import (
 // Transfer asks for the leadership of a group to move to another node.
 type Transfer struct {
 	Group    directory.GroupID
-	From, To string // nodes
+	From, To string // node names
 	Replica  string // Raft server ID of the replica on To
 }
 

@@ -111,7 +111,7 @@ type nodeState struct {
 	*directory.NodeInfo
 	load       int  // replicas of shards, except those that are leaving
 	installing int  // the part of load that has no vote yet
-	alive      bool // answered recently
+	alive      bool // the node answered recently
 	dead       bool
 	accepting  bool // the node may be given replicas
 }

@@ -35,7 +35,7 @@ type stored struct {
 	meta     raft.SnapshotMeta
 	received *spool // nil once read, and for local snapshots
 	unread   bool   // the snapshot is on disk and the machine has yet to read it
-	plain    bool   // received unencrypted
+	plain    bool   // the snapshot was received unencrypted
 }
 
 func newSnapshots(cfg *Config, fsm *fsm) *snapshots {

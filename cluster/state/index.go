@@ -20,7 +20,7 @@ type index struct {
 	slab      *securemem.Slab
 	directory []*segment // 2^depth references; a segment appears 2^(depth - its depth) times
 	depth     uint8
-	count     int // entries
+	count     int // number of entries
 	pages     int // held by the segments of the directory
 }
 

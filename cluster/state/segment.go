@@ -29,7 +29,7 @@ type page [pageBytes]byte
 type segment struct {
 	pages    []*page // off the Go heap
 	buckets  uint32  // 64 a page
-	count    int     // entries
+	count    int     // number of entries
 	prefix   uint32  // the first depth bits of its tokens, then zeros
 	depth    uint8
 	refCount int // the index and views; at 0 the pages are freed

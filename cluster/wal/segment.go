@@ -32,7 +32,7 @@ import (
 // A segment always overrides the entries of earlier segments from its base on. So the log is truncated
 // by creating a segment, which takes effect with one rename.
 type segment struct {
-	name   string // path
+	name   string // path of the file
 	number uint64
 	base   uint64
 	keep   bool

@@ -46,7 +46,7 @@ type Snapshots struct {
 
 // snapshotFile is a finished snapshot.
 type snapshotFile struct {
-	name string // path
+	name string // path of the file
 	meta raft.SnapshotMeta
 	from int64 // where the content begins
 }

@@ -100,7 +100,7 @@ type ConfirmReply struct {
 	Yes         []bool   // one for each question
 	Now         int64    // unix milliseconds
 	Free, Limit int64    // bytes, not negative
-	Leads       []uint32 // groups
+	Leads       []uint32 // IDs of groups
 	DiskFull    bool     // the disk is nearly full
 }
 

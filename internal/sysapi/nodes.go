@@ -8,7 +8,7 @@ type Public struct {
 	Stage       string        `json:"stage"` // joining, pending, sealed, starting, ready, removed
 	Sealed      bool          `json:"sealed"`
 	Ready       bool          `json:"ready"`
-	Cluster     string        `json:"cluster,omitempty"`     // id
+	Cluster     string        `json:"cluster,omitempty"`     // the cluster's id
 	Fingerprint string        `json:"fingerprint,omitempty"` // fingerprint of this node's TLS key
 	Unseal      *UnsealStatus `json:"unseal,omitempty"`      // progress of unsealing; set only by a sealed node
 	Empty       bool          `json:"empty,omitempty"`       // the node waits for `node init` or `node join`

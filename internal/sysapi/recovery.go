@@ -41,7 +41,7 @@ type ShardPlan struct {
 	Kept   int       `json:"kept"`             // subjects in the copy
 	Node   string    `json:"node,omitempty"`   // the node with the copy; "" if there is no copy
 	Backup bool      `json:"backup,omitempty"` // the copy is in the folder [RecoveryOrder.From]
-	Newest time.Time `json:"newest,omitzero"`  // time of the newest data in the copy
+	Newest time.Time `json:"newest,omitzero"`  // the copy has no changes after this time
 }
 
 // Loss describes a shard's loss of data that no operator has accepted yet.

@@ -26,7 +26,7 @@ type browser struct {
 	script   *cachedScript
 	demo     http.Handler
 	maxBytes int64        // bytes of guarded memory that bodies and answers may take, so that slow browsers leave the API the rest
-	bytes    atomic.Int64 // taken now
+	bytes    atomic.Int64 // bytes of maxBytes in use
 }
 
 // maxDemoBody bounds what a page of the demo is sent.

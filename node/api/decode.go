@@ -26,7 +26,7 @@ type decoder struct {
 	seen   []uint16 // see distinct
 
 	partial  partial
-	ifAbsent bool // the batch asked for if-absent
+	ifAbsent bool // the member "if_absent" of a batch
 }
 
 // resolve decodes {"ids":[…],"fields":[…],"form"?,"purpose"?,"partial"?,"partial_budget"?} into q,

@@ -57,15 +57,15 @@ type Server struct {
 	monitoring         atomic.Int64 // health checks and scrapes that are over the limit
 
 	mu       sync.Mutex
-	conns    map[*conn]struct{} // open
+	conns    map[*conn]struct{} // open connections
 	maxConns int                // Limits.Connections
 }
 
 // Stats are the server's counters.
 type Stats struct {
-	Connections int    // open
+	Connections int    // open connections
 	InFlight    int    // requests being served
-	Requests    uint64 // begun
+	Requests    uint64 // requests begun
 	Shed        uint64 // requests refused because too many were being served
 	Refused     uint64 // connections refused because too many were open
 	Streams     int    // event streams being served

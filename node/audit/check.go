@@ -30,7 +30,7 @@ type Check struct {
 
 // Report is the result of a [Check].
 type Report struct {
-	Entries uint64 // whole lines
+	Entries uint64 // number of whole lines
 	First   uint64 // number of the first entry; if above 1, earlier files are missing
 	Last    Head   // number and chain hash of the latest entry
 	Proven  uint64 // entries up to the latest head that was found

@@ -40,7 +40,7 @@ type Sample struct {
 	CanaryAlarms uint64
 	AuditDenies  bool
 
-	OperatorRefused, OperatorEvicted uint64 // connections
+	OperatorRefused, OperatorEvicted uint64 // numbers of connections
 
 	ClockOffset float64 // seconds
 

@@ -24,7 +24,7 @@ type Server struct {
 
 	ctx     context.Context // parent of all requests; canceled when Close stops waiting
 	cancel  context.CancelFunc
-	running sync.WaitGroup // requests
+	running sync.WaitGroup // requests in flight
 	started atomic.Bool
 	closing sync.Once
 }

@@ -40,7 +40,7 @@ type Reconciler struct {
 
 	// Only the directory's Run uses these; see reconcilePlacement.
 	missing      placement.Step // the step that would add a missing directory replica, if any
-	missingSince int64          // tick
+	missingSince int64          // a tick of this node
 	ledTerm      uint64         // term in which this node last led the directory
 	ledSince     int64          // the tick at which that leadership began
 }

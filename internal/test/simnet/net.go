@@ -51,7 +51,7 @@ type Net struct {
 // Stats counts what happened on a network.
 type Stats struct {
 	Dials, Connections, Broken int
-	Bytes                      int64 // written
+	Bytes                      int64 // bytes written
 }
 
 // route is one direction between two hosts.

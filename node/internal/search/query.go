@@ -13,7 +13,7 @@ import (
 // closed.
 type Query struct {
 	workspace
-	words, columns []byte   // guarded
+	words, columns []byte   // in guarded memory
 	hashes         []uint64 // hashes of the values, sorted before a look-up
 	sorted         bool
 

@@ -50,7 +50,7 @@ type Sweeper struct {
 	scrub   scrub
 	linkDue [cloakroom.MaxShards]atomic.Int64 // uptime of the next [Sweeper.LinkShard]
 
-	subjects, values atomic.Uint64 // wiped
+	subjects, values atomic.Uint64 // numbers of subjects and values wiped
 }
 
 // Run sweeps until ctx ends.
@@ -115,7 +115,7 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 		return after, err
 	}
 	var w wipeBatch
-	var linked []cloakroom.Token // of the people with several pseudonyms
+	var linked []cloakroom.Token // tokens of the people with several pseudonyms
 	for i, token := range tokens {
 		subject, there := k.Subject(i)
 		if !there || k.Held(i, &subject) || subject.Expiry == 0 || subject.Expiry > before {

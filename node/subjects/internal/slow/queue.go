@@ -145,7 +145,7 @@ func (q *Queue) add(j *job) bool {
 }
 
 func (q *Queue) fits(j *job) bool {
-	values, bytes := 0, 0 // of j's principal
+	values, bytes := 0, 0 // totals of j's principal
 	for _, other := range q.jobs {
 		if other.principal == j.principal {
 			values, bytes = values+other.left, bytes+other.bytes

@@ -20,7 +20,7 @@ import (
 type uniqueValue struct {
 	item   int
 	field  *access.Field
-	value  []byte          // guarded
+	value  []byte          // in guarded memory
 	stored cloakroom.Token // storage token of the field's record
 	token  cloakroom.Token // token under which the value is reserved
 }
