@@ -204,12 +204,14 @@ func newTransport(cfg *Config, bases []*url.URL, socket string) (http.RoundTripp
 			return nil, fmt.Errorf("read CA certificate: no PEM certificate in %s", cfg.CACert)
 		}
 	}
-	dial := (&net.Dialer{Timeout: 5 * time.Second, KeepAlive: 30 * time.Second}).DialContext
+	dialer := &net.Dialer{Timeout: 5 * time.Second, KeepAlive: 30 * time.Second}
+	dial := dialer.DialContext
 	proxy := http.ProxyFromEnvironment
 	if socket != "" {
 		proxy = nil
-		tcp := dial
-		dial = func(ctx context.Context, _, _ string) (net.Conn, error) { return tcp(ctx, "unix", socket) }
+		dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return dialer.DialContext(ctx, "unix", socket)
+		}
 	}
 	return &http.Transport{
 		Proxy:                 proxy,

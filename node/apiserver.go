@@ -34,14 +34,14 @@ type runningServer struct {
 }
 
 func serve(server *api.Server) *runningServer {
-	l := &runningServer{server, make(chan error, 1)}
-	go func() { l.ended <- server.Serve() }() // Close ends the server and waits
-	return l
+	running := &runningServer{server, make(chan error, 1)}
+	go func() { running.ended <- server.Serve() }() // Close ends the server and waits
+	return running
 }
 
 // servers returns the API server and the browser server, if they were started.
 func (n *Node) servers() []*runningServer {
-	return slices.DeleteFunc([]*runningServer{n.server, n.browser.Load()}, func(l *runningServer) bool { return l == nil })
+	return slices.DeleteFunc([]*runningServer{n.server, n.browser.Load()}, func(s *runningServer) bool { return s == nil })
 }
 
 func (n *Node) apiTLS() *tls.Config {
@@ -52,9 +52,9 @@ func (n *Node) apiTLS() *tls.Config {
 }
 
 // LimitCallers is like [Config.LimitCallers] for a running node.
-func (n *Node) LimitCallers(connections, requests, streams, each int) error {
+func (n *Node) LimitCallers(connections, requests, streams, streamsPerPrincipal int) error {
 	var cfg Config
-	cfg.LimitCallers(connections, requests, streams, each)
+	cfg.LimitCallers(connections, requests, streams, streamsPerPrincipal)
 	for _, server := range n.servers() {
 		if err := server.Limit(cfg.Limits); err != nil {
 			return err
@@ -72,41 +72,41 @@ type apiService struct {
 }
 
 // Authenticate implements api.Service.
-func (f *apiService) Authenticate(token []byte) (api.Caller, error) {
-	if err := f.node.Stage().Err(); err != nil {
+func (s *apiService) Authenticate(token []byte) (api.Caller, error) {
+	if err := s.node.Stage().Err(); err != nil {
 		return nil, err
 	}
-	return f.Service.Authenticate(token)
+	return s.Service.Authenticate(token)
 }
 
 // Refused implements api.Service.
-func (f *apiService) Refused(ctx context.Context, req *api.Request, call string, why error) error {
-	return subjects.Refused(ctx, f.node.audit, req, call, why)
+func (s *apiService) Refused(ctx context.Context, req *api.Request, call string, why error) error {
+	return subjects.Refused(ctx, s.node.audit, req, call, why)
 }
 
 // PublicKeys implements api.Service.
-func (f *apiService) PublicKeys() ([]byte, error) {
-	if err := f.node.stage.Unsealed(); err != nil {
+func (s *apiService) PublicKeys() ([]byte, error) {
+	if err := s.node.stage.Unsealed(); err != nil {
 		return nil, err
 	}
-	return f.Service.PublicKeys(), nil
+	return s.Service.PublicKeys(), nil
 }
 
 // Ready implements api.Service.
-func (f *apiService) Ready(verbose bool) ([]byte, error) { return f.node.monitor.Ready(verbose) }
+func (s *apiService) Ready(verbose bool) ([]byte, error) { return s.node.monitor.Ready(verbose) }
 
 // Status implements api.Service.
-func (f *apiService) Status(ctx context.Context, req *api.Request) ([]byte, error) {
-	if err := f.Permit(ctx, req, policy.Status); err != nil {
+func (s *apiService) Status(ctx context.Context, req *api.Request) ([]byte, error) {
+	if err := s.Permit(ctx, req, policy.Status); err != nil {
 		return nil, err
 	}
-	return f.node.monitor.Status()
+	return s.node.monitor.Status()
 }
 
 // Metrics implements api.Service.
-func (f *apiService) Metrics(ctx context.Context, req *api.Request) (http.Handler, error) {
-	if err := f.Permit(ctx, req, policy.Metrics); err != nil {
+func (s *apiService) Metrics(ctx context.Context, req *api.Request) (http.Handler, error) {
+	if err := s.Permit(ctx, req, policy.Metrics); err != nil {
 		return nil, err
 	}
-	return f.node.metrics, nil
+	return s.node.metrics, nil
 }

@@ -141,7 +141,7 @@ func (s *Service) AwaitOthers(ctx context.Context) (reasons []string) {
 			timeout = repairTimeout
 		} else if len(s.monitor.away()) > 0 || len(s.monitor.vanished(ctx)) > 0 {
 			timeout = awayTimeout // a node heard a moment ago may be restarting
-		} else if s.othersLag() {
+		} else if s.othersOnlyNeedToCatchUp() {
 			timeout = awayTimeout
 		}
 		if s.cfg.Uptime()-begun >= timeout || wait.For(ctx, 20*time.Millisecond) != nil {
@@ -151,9 +151,9 @@ func (s *Service) AwaitOthers(ctx context.Context) (reasons []string) {
 	}
 }
 
-// othersLag reports whether enough other voters are up and none is stopping. If this node is still
-// needed then, they only have to catch up.
-func (s *Service) othersLag() bool {
+// othersOnlyNeedToCatchUp reports whether enough other voters are up and none is restarting.
+// If this node is still needed then, the only cause is that their logs lag.
+func (s *Service) othersOnlyNeedToCatchUp() bool {
 	enough, _ := s.cluster.SafeToStop(s.cfg.Name)
 	return enough && !slices.ContainsFunc(s.cluster.Directory().Nodes, func(n directory.NodeInfo) bool { return s.cluster.ExpectedBack(n.Name) })
 }

@@ -113,7 +113,7 @@ func (w *write) renewHolds(ctx context.Context) error {
 // linkNewAlias links the pseudonym that a login has just added. The login stands even if
 // this fails, and the shard's leader adds the link later.
 func (w *write) linkNewAlias(ctx context.Context) {
-	if p := w.person; p == nil || !p.Known || p.bound {
+	if p := w.person; p == nil || !p.Known || p.idStored {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)

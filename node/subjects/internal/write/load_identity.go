@@ -85,12 +85,12 @@ func (w *write) identify() error {
 		if w.items[i].HasID {
 			d.id = w.items[i].ID
 		}
-		d.answer = d.id
+		d.callerID = d.id
 		if main, alias := w.targets[i]; alias {
 			d.id = main.ID
 		}
 		if w.person != nil {
-			d.id, d.answer = w.person.ID, w.person.answer
+			d.id, d.callerID = w.person.ID, w.person.callerID
 		}
 		ids[i] = d.id
 	}

@@ -111,7 +111,7 @@ func (w *write) proposeGroup(ctx context.Context, group []int, commands []comman
 	}
 	if err != nil {
 		for _, at := range group {
-			w.results[at] = api.Deposited{ID: w.drafts[at].answer, Err: err}
+			w.results[at] = api.Deposited{ID: w.drafts[at].callerID, Err: err}
 		}
 		return end, err
 	}
@@ -131,7 +131,7 @@ func (w *write) proposeGroup(ctx context.Context, group []int, commands []comman
 // setResult turns a shard's result into the result of the item at position at.
 func (w *write) setResult(at int, c *command.Command, result command.Result) {
 	out := api.Deposited{
-		ID:      w.drafts[at].answer,
+		ID:      w.drafts[at].callerID,
 		Version: result.Version,
 		Created: result.Code == command.Created || result.Code == command.Replayed && c.Flags&command.CreateOnly != 0,
 		Err:     result.Err(c.Kind),
@@ -146,7 +146,7 @@ func (w *write) setResult(at int, c *command.Command, result command.Result) {
 		out.Err = refusal
 	case result.Code == command.Unreserved:
 		out.Err = unique.ErrContended
-	case result.Code == command.VersionMismatch && w.drafts[at].guarded:
+	case result.Code == command.VersionMismatch && w.drafts[at].versionPinned:
 		out.Err, w.drafts[at].raced = unique.ErrContended, true
 	case w.person != nil:
 		w.person.setResult(c, result, &out)

@@ -72,18 +72,18 @@ func (w *write) end() {
 
 // draft is an item that is being turned into a command.
 type draft struct {
-	id      cloakroom.Pseudonym // the pseudonym under which the records are stored
-	answer  cloakroom.Pseudonym // the pseudonym that the caller sees
-	domain  cloakroom.Domain    // domain of callerID
-	shard   cloakroom.ShardID
-	command command.Command
-	values  []value // one for each field of the item, in the same order
-	bytes   int     // size of the encrypted records
+	id       cloakroom.Pseudonym // the pseudonym under which the records are stored
+	callerID cloakroom.Pseudonym // the pseudonym that the caller sees
+	domain   cloakroom.Domain    // domain of callerID
+	shard    cloakroom.ShardID
+	command  command.Command
+	values   []value // one for each field of the item, in the same order
+	bytes    int     // size of the encrypted records
 
 	// For unique fields.
-	refused bool // this attempt does not propose the item
-	guarded bool // the command expects a version only because a unique value is unchanged
-	raced   bool // that version was wrong once, so the item now reserves its values
+	refused       bool // this attempt does not propose the item
+	versionPinned bool // the command expects a version only because a unique value is unchanged
+	raced         bool // that version was wrong once, so the item now reserves its values
 }
 
 // value is the state of one field of an item.
@@ -113,8 +113,8 @@ type person struct {
 	store.SourcePath                     // for a new person, holds the pseudonym that was drawn
 	now              store.PersonState   // stored state of a known person; read only for KeepValues
 	domain           cloakroom.Domain    // the domain that the caller asked for
-	answer           cloakroom.Pseudonym // the person's pseudonym in that domain
-	bound            bool                // callerID is already stored, and was not drawn by this write
+	callerID         cloakroom.Pseudonym // the person's pseudonym in that domain
+	idStored         bool                // callerID is already stored, and was not drawn by this write
 	links            [2]command.Link     // memory for the command's links
 }
 

@@ -44,7 +44,7 @@ type claim struct {
 func (w *write) withReservations(ctx context.Context, propose func() error) error {
 	for i := range w.drafts {
 		d := &w.drafts[i]
-		d.refused, d.guarded, d.command.Reserved = false, false, nil
+		d.refused, d.versionPinned, d.command.Reserved = false, false, nil
 	}
 	x := reserver{w: w}
 	err := x.collect(ctx)
@@ -71,7 +71,7 @@ func (x *reserver) refuse(item int, err error) {
 		err = cloakroom.ErrUnavailable
 	}
 	if d := &x.w.drafts[item]; !d.refused {
-		d.refused, x.w.results[item] = true, api.Deposited{ID: d.answer, Err: err}
+		d.refused, x.w.results[item] = true, api.Deposited{ID: d.callerID, Err: err}
 	}
 }
 
@@ -167,7 +167,7 @@ func (x *reserver) keepIfUnchanged(v *uniqueValue, query *search.Query, head, se
 	}
 	v.value = nil
 	if !expects {
-		d.command.Flags, d.command.Expected, d.guarded = d.command.Flags|command.HasExpected, subject.Version, true
+		d.command.Flags, d.command.Expected, d.versionPinned = d.command.Flags|command.HasExpected, subject.Version, true
 	}
 	return nil
 }

@@ -29,11 +29,11 @@ func (w *write) findPerson(ctx context.Context) (err error) {
 	if err := w.Flags.CheckNotBlocked(&p.SourcePath); err != nil {
 		return err
 	}
-	if p.answer, p.bound, err = w.Store.PseudonymIn(ctx, how, &p.SourcePath, p.domain); err != nil {
+	if p.callerID, p.idStored, err = w.Store.PseudonymIn(ctx, how, &p.SourcePath, p.domain); err != nil {
 		return err
 	}
 	switch {
-	case !p.bound && w.Store.MayBeLost(&p.SourcePath):
+	case !p.idStored && w.Store.MayBeLost(&p.SourcePath):
 		return store.ErrMayBeLost // a new pseudonym would orphan every reference to the lost one
 	case !p.Known && w.req.HasIfMatch:
 		return cloakroom.ErrVersion
@@ -42,8 +42,8 @@ func (w *write) findPerson(ctx context.Context) (err error) {
 	case w.KeepValues:
 		err = w.readPersonState(ctx, how)
 	}
-	if err == nil && !p.bound {
-		p.answer, err = w.Records.Draw(p.Slot, w.Random)
+	if err == nil && !p.idStored {
+		p.callerID, err = w.Records.Draw(p.Slot, w.Random)
 	}
 	return err
 }
@@ -70,7 +70,7 @@ func (w *write) drawPerson(ctx context.Context) (err error) {
 		}
 	}
 	p.ID, err = w.Records.Draw(w.Records.HandleSlot(p.Handle), w.Random)
-	p.Domain, p.answer = p.domain, p.ID
+	p.Domain, p.callerID = p.domain, p.ID
 	if w.rules.View.Settings.Level > 0 { // the first release cannot read a reference with an issuer
 		securemem.Do(func() { p.Issuer = w.Records.IssuerTag(p.ID, w.Source.Issuer) })
 	}
@@ -80,11 +80,11 @@ func (w *write) drawPerson(ctx context.Context) (err error) {
 // answerKnown sets the result of an upsert that has nothing to change, and reports whether it did.
 func (w *write) answerKnown() bool {
 	p := w.person
-	if p == nil || !p.now.Lives || !p.bound {
+	if p == nil || !p.now.Lives || !p.idStored {
 		return false
 	}
 	repeated := w.key.given && p.now.Version == w.drafts[0].command.Version
-	w.results[0] = api.Deposited{ID: p.answer, Version: p.now.Version, Created: repeated}
+	w.results[0] = api.Deposited{ID: p.callerID, Version: p.now.Version, Created: repeated}
 	if w.req.IfAbsent && !repeated {
 		w.results[0].Err = cloakroom.ErrVersion
 	}
@@ -99,7 +99,7 @@ func (p *person) draft(c *command.Command) {
 	switch {
 	case !p.Known:
 		c.Kind, c.Flags = command.Bind, command.CreateOnly
-	case p.bound:
+	case p.idStored:
 		c.Kind, c.Flags = command.Put, command.ReplaceOnly
 	default:
 		c.Kind, c.Flags = command.Bind, command.ReplaceOnly
@@ -126,12 +126,12 @@ func (w *write) encryptLinks(p *person, c *command.Command, memory []byte) ([]by
 		return memory, err
 	}
 	handle := command.Link{Kind: command.Handle, Token: w.Records.DomainHandle(p.Root, p.domain)}
-	memory, err := w.Store.EncryptLink(&handle, record.Reference{ID: p.answer, Domain: p.domain}, memory)
+	memory, err := w.Store.EncryptLink(&handle, record.Reference{ID: p.callerID, Domain: p.domain}, memory)
 	if err != nil {
 		return memory, err
 	}
 	alias := command.Link{Kind: command.Alias, Domain: p.domain}
-	if alias.Token, err = w.Records.Token(cloakroom.SubjectField, p.answer); err != nil {
+	if alias.Token, err = w.Records.Token(cloakroom.SubjectField, p.callerID); err != nil {
 		return memory, err
 	}
 	memory, err = w.Store.EncryptLink(&alias, record.Reference{ID: p.ID, Domain: p.Domain}, memory)
@@ -141,7 +141,7 @@ func (w *write) encryptLinks(p *person, c *command.Command, memory []byte) ([]by
 
 // setResult adjusts out for the shard's result of an upsert.
 func (p *person) setResult(c *command.Command, result command.Result, out *api.Deposited) {
-	out.Created = !p.bound
+	out.Created = !p.idStored
 	switch result.Code {
 	case command.Bound, command.Exists, command.NotFound, command.Erased:
 		out.Err = store.ErrChanged

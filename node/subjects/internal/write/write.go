@@ -111,7 +111,7 @@ func (w *write) audit(ctx context.Context) error {
 	}
 	w.entry.Subjects = make([]cloakroom.Pseudonym, len(w.drafts))
 	for i := range w.drafts {
-		w.entry.Subjects[i] = w.drafts[i].answer
+		w.entry.Subjects[i] = w.drafts[i].callerID
 	}
 	w.audited, w.auditErr = true, w.Gate.Intent(ctx, &w.entry)
 	return w.auditErr
