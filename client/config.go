@@ -57,10 +57,10 @@ type Config struct {
 	Peer func(node, cluster string) error
 	// Timeout bounds one attempt, from the dial to the last byte. The default is 30 s.
 	//
-	// Several addresses share the time that is left of the context and of Total:
-	// if a node has not answered within its share, a call that is safe to repeat
-	// asks the next node too. Unless Timeout is set, they also share the 30 s, and
-	// the share for a resolve of up to 200 ids is 300 ms.
+	// With several addresses, the time left of the context and of Total is divided among the
+	// nodes. If a node has not answered in its part of that time, a call that is safe to repeat
+	// asks the next node too. If Timeout is zero, the default of 30 s is divided in the same way,
+	// and a resolve of up to 200 ids asks the next node after 300 ms.
 	Timeout time.Duration
 	// Total bounds one call with all its attempts. Zero sets no such bound. The client starts no
 	// retry that Total would probably cut off, because its outcome would be unknown.
@@ -91,7 +91,7 @@ func (cfg Config) withDefaults() (Config, []*url.URL, error) {
 		cfg.Timeout = 30 * time.Second
 	}
 	if cfg.Timeout < 0 || cfg.Total < 0 {
-		faults = append(faults, errors.New("the timeout is negative"))
+		faults = append(faults, fmt.Errorf("a timeout is negative: Timeout is %v, and Total is %v", cfg.Timeout, cfg.Total))
 	}
 	if cfg.Retries == 0 {
 		cfg.Retries = 4 + strings.Count(cfg.Addr, ",")
@@ -137,13 +137,16 @@ func (cfg Config) withDefaults() (Config, []*url.URL, error) {
 func parseAddrs(addrs string, secure bool) (bases []*url.URL, socket string, err error) {
 	if path, is := strings.CutPrefix(addrs, "unix:"); is {
 		if !strings.HasPrefix(path, "/") {
-			return nil, "", errors.New("the path of the socket has to begin with /")
+			return nil, "", fmt.Errorf("the path of the socket has to begin with /, but is %q", path)
 		}
 		return []*url.URL{{Scheme: "http", Host: "localhost"}}, path, nil
 	}
 	for addr := range strings.SplitSeq(addrs, ",") {
 		base, err := parseURL(strings.TrimSpace(addr), secure)
 		if err != nil {
+			if strings.Contains(addrs, ",") { // give the position, because a malformed address may hold a password
+				err = fmt.Errorf("address %d of the list: %w", len(bases)+1, err)
+			}
 			return nil, "", err
 		}
 		bases = append(bases, base)
@@ -169,9 +172,9 @@ func parseURL(addr string, secure bool) (*url.URL, error) {
 	switch {
 	case scheme == "https":
 	case scheme != "http":
-		return nil, errors.New("the address is neither http:// nor https://")
+		return nil, fmt.Errorf("the address is neither http:// nor https://, but %s", base)
 	case !isLoopback(base.Host):
-		return nil, errors.New("plain http beyond the loopback interface would send token and values in clear: use https://")
+		return nil, fmt.Errorf("plain http beyond the loopback interface would send token and values in clear: use https://%s", base.Host)
 	}
 	return base, nil
 }
