@@ -187,7 +187,7 @@ func TestSeventeenGroupsStartAtOnce(t *testing.T) {
 
 func TestTheOnlyNodeIsNotSafeToStop(t *testing.T) {
 	alone := open(t, nil)
-	if safe, why := alone.SafeToStop(alone.local.Config.Node); safe || len(why) != 1 {
+	if safe, why := alone.CanStop(alone.local.Config.Node); safe || len(why) != 1 {
 		t.Errorf("got %v, %v", safe, why)
 	}
 }

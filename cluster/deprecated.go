@@ -38,3 +38,21 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	}
 	return c, nil
 }
+
+// Deprecated: Use [Cluster.CanStop].
+func (c *Cluster) SafeToStop(node string) (safe bool, reasons []string) {
+	safe, blockers := c.CanStop(node)
+	return safe, blockerTexts(blockers)
+}
+
+// Deprecated: Use [Cluster.Lagging].
+func (c *Cluster) Behind(ctx context.Context, node string) []string {
+	return blockerTexts(c.Lagging(ctx, node))
+}
+
+func blockerTexts(blockers []Blocker) (texts []string) {
+	for _, b := range blockers {
+		texts = append(texts, b.String())
+	}
+	return texts
+}

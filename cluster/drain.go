@@ -153,29 +153,42 @@ func (c *Cluster) stuckGroups(view *directory.View, node string) (groups []strin
 	return groups
 }
 
-// SafeToStop reports whether every group with a voter on node has a majority of other voters
-// that this node heard recently. If not, reasons say what to wait for or to do. The answer holds
-// for this moment only: stopping two nodes together can still stop groups.
-func (c *Cluster) SafeToStop(node string) (safe bool, reasons []string) {
+// Blocker is one reason why a node cannot stop now.
+type Blocker struct {
+	Group  string // name of the group that needs the node; "" if the reason concerns the whole cluster
+	Reason string // what to wait for or to do
+}
+
+func (b Blocker) String() string {
+	if b.Group == "" {
+		return b.Reason
+	}
+	return b.Group + ": " + b.Reason
+}
+
+// CanStop reports whether every group with a voter on node has a majority of other voters
+// that this node heard recently, and if not, why. The answer holds for this moment only:
+// stopping two nodes together can still stop groups.
+func (c *Cluster) CanStop(node string) (safe bool, blockers []Blocker) {
 	view := c.Directory()
 	info, ok := view.Node(node)
 	if !ok || !info.Active() {
 		return ok, nil // the node runs no replicas
 	}
 	if c.local.Alone() {
-		return false, []string{"it is the only node: stopping it stops the service"}
+		return false, []Blocker{{Reason: "it is the only node: stopping it stops the service"}}
 	}
 	for g := range view.Groups() {
 		if reason := c.stopBlocker(view, g, node); reason != "" {
-			reasons = append(reasons, g.String()+": "+reason)
+			blockers = append(blockers, Blocker{g.String(), reason})
 		}
 	}
-	return len(reasons) == 0, reasons
+	return len(blockers) == 0, blockers
 }
 
-// Behind returns a reason for each group that would stall without node although enough voters
+// Lagging returns a blocker for each group that would stall without node although enough voters
 // answer, because some of them lag, for example on a full disk.
-func (c *Cluster) Behind(ctx context.Context, node string) (reasons []string) {
+func (c *Cluster) Lagging(ctx context.Context, node string) (blockers []Blocker) {
 	view := c.Directory()
 	if c.local.Alone() || c.groups.Shards.Load() == nil {
 		return nil // alone, or not started
@@ -193,10 +206,10 @@ func (c *Cluster) Behind(ctx context.Context, node string) (reasons []string) {
 	asking.Wait()
 	for g, reason := range found {
 		if reason != "" {
-			reasons = append(reasons, directory.GroupID(g).String()+": "+reason)
+			blockers = append(blockers, Blocker{directory.GroupID(g).String(), reason})
 		}
 	}
-	return reasons
+	return blockers
 }
 
 func (c *Cluster) behindReason(ctx context.Context, view *directory.View, g directory.GroupID, node string) string {

@@ -42,7 +42,7 @@ func TestTheDirectoryOfFiveNodesSurvivesAnyTwo(t *testing.T) {
 		n5 := h.node("n5")
 		advance(4 * time.Second)
 		n5.addDomain(t, "without-two")
-		if safe, _ := n5.SafeToStop("n3"); safe {
+		if safe, _ := n5.CanStop("n3"); safe {
 			t.Error("a third node is safe to stop")
 		}
 		h.await("the dead lose their votes", func() (bool, string) {

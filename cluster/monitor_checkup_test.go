@@ -24,7 +24,7 @@ func TestACheckupSeesNodesStopAndDie(t *testing.T) {
 		if got := n1.Checkups(t.Context())["n3"]; got == nil || got.Behind != 2 {
 			t.Errorf("a node that is stopping: %+v", got)
 		}
-		if len(n1.Behind(t.Context(), "n2")) == 0 {
+		if len(n1.Lagging(t.Context(), "n2")) == 0 {
 			t.Error("n2 is safe to stop while n3 is stopping")
 		}
 		h.end("n3", (*Cluster).Close)

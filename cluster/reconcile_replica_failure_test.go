@@ -55,8 +55,8 @@ func failInALoop(t *testing.T, mode string) {
 	})
 	n1, n3 := h.node("n1"), h.node("n3")
 	safe := func(at *testNode, node string) bool {
-		enough, _ := at.SafeToStop(node)
-		return enough && len(at.Behind(t.Context(), node)) == 0
+		enough, _ := at.CanStop(node)
+		return enough && len(at.Lagging(t.Context(), node)) == 0
 	}
 	full, other := cloakroom.ErrMemoryFull, errors.New("another fault")
 	fails.Store(&full)

@@ -153,11 +153,11 @@ func (s *script) sees(n *testNode, fact string, args []string) error {
 		got, err := n.DrainStatus(args[0])
 		return cmp.Or(err, expect(got.Done && got.Leads == 0 && got.Replicas == s.number(args[1]) && len(got.Stuck) == got.Replicas, got))
 	case "safe-to-stop": // NODE
-		safe, why := n.SafeToStop(args[0])
+		safe, why := n.CanStop(args[0])
 		return expect(safe && len(why) == 0, why)
 	case "unsafe-to-stop": // NODE reasons=N [TEXT of the first]
-		safe, why := n.SafeToStop(args[0])
-		return expect(!safe && len(why) == s.number(args[1]) && (len(why) == 0 || strings.Contains(why[0], strings.Join(args[2:], " "))), why)
+		safe, why := n.CanStop(args[0])
+		return expect(!safe && len(why) == s.number(args[1]) && (len(why) == 0 || strings.Contains(why[0].String(), strings.Join(args[2:], " "))), why)
 	}
 	return errNoStep
 }

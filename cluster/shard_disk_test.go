@@ -235,7 +235,7 @@ func TestWhoHasNotKeptUpIsTold(t *testing.T) {
 		c.settle(h)
 		leader, others := h.leaderOf(0)
 		n := h.node(leader)
-		if behind := n.Behind(t.Context(), leader); len(behind) > 0 {
+		if behind := n.Lagging(t.Context(), leader); len(behind) > 0 {
 			t.Errorf("at first: %q", behind)
 		}
 		c.disks[others[0]].Before(func(op disktest.Op) error {
@@ -249,13 +249,13 @@ func TestWhoHasNotKeptUpIsTold(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if behind := n.Behind(t.Context(), others[1]); len(behind) != 1 || !strings.Contains(behind[0], "on "+others[0]+" has not kept up") {
+		if behind := n.Lagging(t.Context(), others[1]); len(behind) != 1 || !strings.Contains(behind[0].Reason, "on "+others[0]+" has not kept up") {
 			t.Errorf("with a full disk on %s: %q", others[0], behind)
 		}
 		c.disks[others[0]].Before(nil)
 		h.await("all have kept up", func() (bool, string) {
-			behind := n.Behind(t.Context(), others[1])
-			return len(behind) == 0, strings.Join(behind, ", ")
+			behind := n.Lagging(t.Context(), others[1])
+			return len(behind) == 0, fmt.Sprint(behind)
 		})
 	})
 }

@@ -25,7 +25,7 @@ func TestTheNextNodeMayStopWhenOneHasCaughtUp(t *testing.T) {
 		h.kill("n3")
 		n := h.start("n3")
 		h.awaitCatchUp("n3")
-		if safe, why := n.SafeToStop("n2"); !safe {
+		if safe, why := n.CanStop("n2"); !safe {
 			t.Errorf("n3 has caught up, and n2 is still needed: %q", why)
 		}
 	})

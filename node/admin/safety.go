@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
@@ -19,37 +19,50 @@ func (s *Service) SafeToStop(ctx context.Context, name string) (safe bool, reaso
 	if safe, reasons, err = s.keepsMajorities(ctx, name); !safe {
 		return false, reasons, err
 	}
-	own := unfit(s.cluster.Ability(ctx, name))
+	own := faultOf(s.cluster.Ability(ctx, name))
 	for _, other := range coVoters(s.cluster.Directory(), name) {
-		if why := unfit(s.cluster.Ability(ctx, other.Name)); why != "" && !sameDiskFault(own, why) {
-			reasons = append(reasons, other.Name+" "+why)
+		fault := faultOf(s.cluster.Ability(ctx, other.Name))
+		// Equal disks fill up together and a repair may need a stop, so two nodes with the
+		// same disk fault must not wait for each other.
+		if fault.none() || fault == own && fault.onDisk() {
+			continue
 		}
+		reasons = append(reasons, other.Name+" "+fault.String())
 	}
 	return len(reasons) == 0, reasons, nil
 }
 
-const (
-	diskIsFull = "has a full disk: make room there first"
-	auditFails = "refuses requests because it cannot write its audit log: make room on that disk, or repair it"
-)
-
-// sameDiskFault reports whether two nodes have the same disk fault. Equal disks fill up together and a
-// repair may need a stop, so neither node must wait for the other.
-func sameDiskFault(own, other string) bool {
-	return own == other && (own == diskIsFull || own == auditFails)
+// nodeFault says why a running node cannot stand in for another. At most one field is set.
+type nodeFault struct {
+	diskFull   bool
+	auditFails bool
+	refusal    string // any other problem type with which the node refuses callers
 }
 
-// unfit returns the reason why a running node cannot stand in for another, or "".
-func unfit(refusal string, free uint64) string {
+// faultOf returns the fault of a node, given the problem type with which it refuses callers and the
+// free bytes on its disk.
+func faultOf(refusal string, free uint64) nodeFault {
 	switch {
 	case free < sysapi.FullDisk:
-		return diskIsFull
+		return nodeFault{diskFull: true}
 	case refusal == "audit-unavailable":
-		return auditFails
-	case refusal != "":
-		return "does not serve requests now (" + refusal + ")"
+		return nodeFault{auditFails: true}
 	}
-	return ""
+	return nodeFault{refusal: refusal}
+}
+
+func (f nodeFault) none() bool   { return f == nodeFault{} }
+func (f nodeFault) onDisk() bool { return f.diskFull || f.auditFails }
+
+// String completes a sentence that begins with the node's name.
+func (f nodeFault) String() string {
+	switch {
+	case f.diskFull:
+		return "has a full disk: make room there first"
+	case f.auditFails:
+		return "refuses requests because it cannot write its audit log: make room on that disk, or repair it"
+	}
+	return "does not serve requests now (" + f.refusal + ")"
 }
 
 // keepsMajorities reports whether every group keeps its majority without a node, and if not, why. It asks
@@ -62,11 +75,11 @@ func (s *Service) keepsMajorities(ctx context.Context, name string) (safe bool, 
 	for _, silent := range s.monitor.silent(ctx, coVoters(view, name)) {
 		reasons = append(reasons, silent+" does not answer now: start it, unless it is restarting")
 	}
-	_, needs := s.cluster.SafeToStop(name)
-	if len(reasons) == 0 && len(needs) == 0 {
-		needs = s.cluster.Behind(ctx, name)
+	_, blockers := s.cluster.CanStop(name)
+	if len(reasons) == 0 && len(blockers) == 0 {
+		blockers = s.cluster.Lagging(ctx, name)
 	}
-	reasons = append(reasons, mergeReasons(needs)...)
+	reasons = append(reasons, describeBlockers(blockers)...)
 	return len(reasons) == 0, reasons, nil
 }
 
@@ -89,29 +102,21 @@ func coVoters(view *directory.View, name string) (nodes []directory.NodeInfo) {
 	return nodes
 }
 
-// mergeReasons merges the reasons that differ only in their "group: " prefix.
-func mergeReasons(reasons []string) (lines []string) {
-	groups := make(map[string][]string) // by reason
-	var order []string
-	for _, reason := range reasons {
-		group, what, named := strings.Cut(reason, ": ")
-		if !named {
-			group, what = "", reason
+// describeBlockers returns one line for each distinct reason, in order of first appearance.
+func describeBlockers(blockers []cluster.Blocker) (lines []string) {
+	groups := make(map[string]int) // number of groups, by reason
+	var distinct []cluster.Blocker
+	for _, b := range blockers {
+		if groups[b.Reason] == 0 {
+			distinct = append(distinct, b)
 		}
-		if groups[what] == nil {
-			order = append(order, what)
-		}
-		groups[what] = append(groups[what], group)
+		groups[b.Reason]++
 	}
-	for _, what := range order {
-		switch of := groups[what]; {
-		case of[0] == "":
-			lines = append(lines, what)
-		case len(of) == 1:
-			lines = append(lines, of[0]+": "+what)
-		default:
-			lines = append(lines, fmt.Sprintf("%s and %d more groups: %s", of[0], len(of)-1, what))
+	for _, b := range distinct {
+		if more := groups[b.Reason] - 1; more > 0 {
+			b.Group = fmt.Sprintf("%s and %d more groups", b.Group, more)
 		}
+		lines = append(lines, b.String())
 	}
 	return lines
 }
@@ -147,13 +152,12 @@ func (s *Service) AwaitOthers(ctx context.Context) (reasons []string) {
 		if s.cfg.Uptime()-begun >= timeout || wait.For(ctx, 20*time.Millisecond) != nil {
 			return reasons
 		}
-
 	}
 }
 
 // othersOnlyNeedToCatchUp reports whether enough other voters are up and none is restarting.
 // If this node is still needed then, the only cause is that their logs lag.
 func (s *Service) othersOnlyNeedToCatchUp() bool {
-	enough, _ := s.cluster.SafeToStop(s.cfg.Name)
+	enough, _ := s.cluster.CanStop(s.cfg.Name)
 	return enough && !slices.ContainsFunc(s.cluster.Directory().Nodes, func(n directory.NodeInfo) bool { return s.cluster.ExpectedBack(n.Name) })
 }

@@ -13,8 +13,8 @@ func TestOnlyANodeThatServesAndWritesStandsInForAnother(t *testing.T) {
 		free    uint64
 		fit     bool
 	}{{"", math.MaxUint64, true}, {"", 100 << 20, true}, {"", 0, false}, {"audit-unavailable", 1 << 30, false}, {"starting", 1 << 30, false}} {
-		if why := unfit(tt.refusal, tt.free); (why == "") != tt.fit {
-			t.Errorf("%+v: %q", tt, why)
+		if fault := faultOf(tt.refusal, tt.free); fault.none() != tt.fit {
+			t.Errorf("%+v: %q", tt, fault)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func (s *Server) mayReplace(ctx context.Context, holder, newcomer *directory.Nod
 	}
 	taken := fmt.Sprintf("a node called %s is in the cluster, with another folder. ", name)
 	const mount = "If this is that node, see that its disk is mounted. "
-	switch safe, _ := s.node.Cluster.SafeToStop(name); {
+	switch safe, _ := s.node.Cluster.CanStop(name); {
 	case !safe || s.node.Cluster.Stale(s.node.Cluster.LeasedView(), 0):
 		return wire.NotNow, taken + mount + "The cluster cannot do without it now: start the other nodes, or see 'cloakroom recover'"
 	case !s.node.Cluster.Directory().Settings.SinglePerson || holder.Address != newcomer.Address:
