@@ -50,19 +50,25 @@ func (s *Service) UpdateGrant(ctx context.Context, caller, name string, change s
 	return update, s.proposeAndWait(ctx, &directory.Command{UpdateGrant: cmd})
 }
 
-// changedGrant applies a change to the grant of p.
+// changedGrant returns the grant of p after a change. It converts the grant to names, applies the change
+// to those, and converts the result back with grantFrom, so that the rules for a new grant also check a
+// changed one. Retired fields cannot be named, so they are left out first and restored at the end.
 func (s *Service) changedGrant(view *directory.View, p *directory.Principal, c *sysapi.GrantChange) (directory.Grant, error) {
 	old, live := &p.Grant, p.Grant
 	live.Fields = slices.DeleteFunc(slices.Clone(old.Fields), func(n cloakroom.FieldNumber) bool { return view.Schema.Number(n).Retired })
 	want := namedGrant(view, p.Name, &live)
-	want.Actions, _ = changedSet(want.Actions, false, c.Actions, false, c.Add)
-	want.Fields, want.AllFields = changedSet(want.Fields, want.AllFields, c.Fields, c.AllFields, c.Add)
-	want.Domains, want.AllDomains = changedSet(want.Domains, want.AllDomains, c.Domains, c.AllDomains, c.Add)
-	want.Issuers, want.AllIssuers = changedSet(want.Issuers, want.AllIssuers, c.Issuers, c.AllIssuers, c.Add)
+	apply := nameSet.replace
+	if c.Add {
+		apply = nameSet.add
+	}
+	want.Actions, _ = apply(nameSet{names: want.Actions}, nameSet{names: c.Actions})
+	want.Fields, want.AllFields = apply(nameSet{want.Fields, want.AllFields}, nameSet{c.Fields, c.AllFields})
+	want.Domains, want.AllDomains = apply(nameSet{want.Domains, want.AllDomains}, nameSet{c.Domains, c.AllDomains})
+	want.Issuers, want.AllIssuers = apply(nameSet{want.Issuers, want.AllIssuers}, nameSet{c.Issuers, c.AllIssuers})
 	if slices.Equal(want.Issuers, []string{"none"}) {
 		want.Issuers = nil
 	}
-	want.Purposes, want.AnyPurpose = changedSet(want.Purposes, want.AnyPurpose, c.Purposes, false, c.Add)
+	want.Purposes, want.AnyPurpose = apply(nameSet{want.Purposes, want.AnyPurpose}, nameSet{names: c.Purposes})
 	want.Form, want.Expires, want.Budgets = cmp.Or(c.Form, want.Form), c.Expires, c.Budgets
 	if c.Expires == "never" {
 		want.Expires = ""
@@ -90,15 +96,36 @@ func (s *Service) changedGrant(view *directory.View, p *directory.Principal, c *
 	return g.Normal(), err
 }
 
-// changedSet returns a set after a change. all means every member.
-func changedSet(old []string, oldAll bool, list []string, all, add bool) ([]string, bool) {
+// nameSet is a part of a grant that lists names, or covers all that exist.
+type nameSet struct {
+	names []string
+	all   bool
+}
+
+// add returns the union of s and more.
+func (s nameSet) add(more nameSet) (names []string, all bool) {
 	switch {
-	case all, len(list) > 0 && !add:
-		return list, all
-	case oldAll:
+	case more.all:
+		return more.names, true
+	case s.all:
 		return nil, true
 	}
-	return slices.Concat(old, list), false
+	return slices.Concat(s.names, more.names), false
+}
+
+// replace returns next, or s if next is empty: a change leaves the parts alone that it does not name.
+func (s nameSet) replace(next nameSet) (names []string, all bool) {
+	if len(next.names) == 0 {
+		return s.add(next)
+	}
+	return next.names, next.all
+}
+
+func (s nameSet) String() string {
+	if s.all {
+		return "all"
+	}
+	return cmp.Or(strings.Join(s.names, ", "), "none")
 }
 
 // grantChanges describes the differences between two grants, one line for each part that differs.
@@ -106,21 +133,27 @@ func grantChanges(old, g sysapi.Grant) []string {
 	changes, was := []string{}, grantParts(&old)
 	for i, part := range grantParts(&g) {
 		if part != was[i] {
-			changes = append(changes, fmt.Sprintf("%s: %s (was %s)", part[0], part[1], was[i][1]))
+			changes = append(changes, fmt.Sprintf("%s: %s (was %s)", part.name, part.value, was[i].value))
 		}
 	}
 	return changes
 }
 
-func grantParts(g *sysapi.Grant) [][2]string {
-	words := func(list []string, all bool) string {
-		if all {
-			return "all"
-		}
-		return cmp.Or(strings.Join(list, ", "), "none")
+// grantPart is one part of a grant, in words for an operator.
+type grantPart struct{ name, value string }
+
+// grantParts returns all parts of g, always in the same order.
+func grantParts(g *sysapi.Grant) []grantPart {
+	return []grantPart{
+		{"actions", nameSet{names: g.Actions}.String()},
+		{"fields", nameSet{g.Fields, g.AllFields}.String()},
+		{"form", g.Form},
+		{"domains", nameSet{g.Domains, g.AllDomains}.String()},
+		{"purposes", nameSet{names: g.Purposes, all: len(g.Purposes) == 0}.String()},
+		{"issuers", nameSet{g.Issuers, g.AllIssuers}.String()},
+		{"expires", cmp.Or(g.Expires, "never")},
+		{"budgets", nameSet{names: g.Budgets}.String()},
+		{"requires an actor", strconv.FormatBool(g.RequireActor)},
+		{"budgets for each actor", nameSet{names: g.ActorBudgets}.String()},
 	}
-	return [][2]string{{"actions", words(g.Actions, false)}, {"fields", words(g.Fields, g.AllFields)}, {"form", g.Form},
-		{"domains", words(g.Domains, g.AllDomains)}, {"purposes", words(g.Purposes, len(g.Purposes) == 0)}, {"issuers", words(g.Issuers, g.AllIssuers)},
-		{"expires", cmp.Or(g.Expires, "never")}, {"budgets", words(g.Budgets, false)},
-		{"requires an actor", strconv.FormatBool(g.RequireActor)}, {"budgets for each actor", words(g.ActorBudgets, false)}}
 }
