@@ -57,7 +57,8 @@ func (s *server) notifyLoop(ctx context.Context, describe func() string) {
 	}
 	var told string
 	var fed time.Time
-	for failing := false; ctx.Err() == nil; _ = wait.For(ctx, interval) {
+	var failing bool
+	for ctx.Err() == nil {
 		var news []string
 		if told == "" {
 			s.started.Store(true)
@@ -70,16 +71,16 @@ func (s *server) notifyLoop(ctx context.Context, describe func() string) {
 		if watchdog > 0 && time.Since(fed) >= watchdog/4 {
 			news, fed = append(news, "WATCHDOG=1"), time.Now()
 		}
-		if len(news) == 0 {
-			continue
+		if len(news) > 0 {
+			err := systemd.Notify(news...)
+			if err == nil {
+				told = state
+			} else if !failing {
+				s.log.Warn("the supervisor could not be told", "error", err)
+			}
+			failing = err != nil
 		}
-		err := systemd.Notify(news...)
-		if err == nil {
-			told = state
-		} else if !failing {
-			s.log.Warn("the supervisor could not be told", "error", err)
-		}
-		failing = err != nil
+		_ = wait.For(ctx, interval) // the loop's condition checks ctx
 	}
 }
 
