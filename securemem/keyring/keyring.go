@@ -147,42 +147,30 @@ func newKeyring(cfg Config, r *ring) (*Keyring, error) {
 	return k, nil
 }
 
+// build completes r, and builds the ciphers and MACs that exist from the start.
 func (k *Keyring) build(r *ring) (err error) {
 	if err = r.finish(k.cfg); err != nil {
 		return err
 	}
 	r.computePublicKeys()
-	err = k.derive(r.newest(indexKey).secret, "slot", nil, func(key []byte) (err error) {
-		k.slot, err = k.cfg.Memory.NewBlock(key)
-		return err
-	})
-	if err != nil {
+	index, request := r.newest(indexKey).secret, r.newest(requestKey).secret
+	if k.slot, err = deriveCipher(k, index, "slot", k.cfg.Memory.NewBlock); err != nil {
 		return err
 	}
+	makeMAC := func(key []byte) (*mac, error) { return buildMAC(k.cfg.Memory, key) }
 	for purpose, m := range map[string]**mac{"source": &k.source, "member": &k.member, "log": &k.logs, "pepper": &k.pepper} {
-		err = k.derive(r.newest(indexKey).secret, purpose, nil, func(key []byte) (err error) {
-			*m, err = buildMAC(k.cfg.Memory, key)
-			return err
-		})
-		if err != nil {
+		if *m, err = deriveCipher(k, index, purpose, makeMAC); err != nil {
 			return err
 		}
 	}
-	err = k.derive(r.newest(requestKey).secret, "browser-grant", nil, func(key []byte) (err error) {
-		k.grants, err = k.cfg.Memory.NewXAEAD(key)
-		return err
-	})
-	if err != nil {
+	if k.grants, err = deriveCipher(k, request, "browser-grant", k.cfg.Memory.NewXAEAD); err != nil {
 		return err
 	}
-	err = k.derive(r.newest(requestKey).secret, "browser-grant-ids", nil, func(key []byte) (err error) {
-		k.grantIDs, err = k.cfg.Memory.NewBlock(key)
-		return err
-	})
-	if err != nil {
+	if k.grantIDs, err = deriveCipher(k, request, "browser-grant-ids", k.cfg.Memory.NewBlock); err != nil {
 		return err
 	}
-	if k.request, err = newMAC(k.cfg.Memory, r.newest(requestKey).secret); err != nil {
+	// These two MACs use their stored keys directly.
+	if k.request, err = newMAC(k.cfg.Memory, request); err != nil {
 		return err
 	}
 	k.creds, err = newMAC(k.cfg.Memory, r.newest(credentialKey).secret)
