@@ -105,20 +105,21 @@ const (
 )
 
 // Open opens the cluster port, if cfg has a network, but starts no Raft group. A sealed node
-// can then identify itself and ask other nodes for the keys.
+// can then identify itself and ask other nodes for the keys. The callbacks in cfg may run before
+// Open returns. If they use the Cluster, call [Assemble] and [Cluster.Listen] instead.
 func Open(cfg Config) (*Cluster, error) {
-	c, err := assemble(cfg)
+	c, err := Assemble(cfg)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.listen(); err != nil {
+	if err := c.Listen(); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-// assemble builds the components and connects them.
-func assemble(cfg Config) (*Cluster, error) {
+// Assemble is the first half of [Open]. It builds the components and connects them, but answers no calls.
+func Assemble(cfg Config) (*Cluster, error) {
 	cfg, err := config.Validate(cfg)
 	if err != nil {
 		return nil, err
@@ -154,8 +155,9 @@ func assemble(cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// listen opens the cluster port and starts to answer RPCs. After an error, c is closed.
-func (c *Cluster) listen() error {
+// Listen is the second half of [Open], and must be called once, before any other method. It opens the
+// cluster port and starts to answer RPCs. After an error, c is closed and must not be used.
+func (c *Cluster) Listen() error {
 	if c.local.Alone() {
 		return nil
 	}

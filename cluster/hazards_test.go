@@ -60,14 +60,14 @@ type nodeConfig struct {
 
 // open is Open, with rewire called before the port opens.
 func (cfg nodeConfig) open() (*Cluster, error) {
-	c, err := assemble(cfg.Config)
+	c, err := Assemble(cfg.Config)
 	if err != nil {
 		return nil, err
 	}
 	if cfg.rewire != nil {
 		cfg.rewire(c)
 	}
-	return c, c.listen()
+	return c, c.Listen()
 }
 
 // enter is open and Enter.

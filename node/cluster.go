@@ -54,10 +54,14 @@ func (n *Node) openCluster(context.Context) (err error) {
 	if n.folder != nil {
 		cfg.Disk, cfg.PrepareLevel, cfg.SignLog = n.disk(), n.folder.RaiseLevel, n.storage.SignLog
 	}
-	if n.cluster, err = cluster.Open(cfg); err != nil {
+	if n.cluster, err = cluster.Assemble(cfg); err != nil {
 		return err
 	}
-	n.local.Cluster = n.cluster
+	n.local.Cluster = n.cluster // before the port opens, because the handlers in cfg use it
+	if err := n.cluster.Listen(); err != nil {
+		n.cluster, n.local.Cluster = nil, nil
+		return err
+	}
 	n.background(n.monitor.WatchDates)
 	if cfg.Network != nil {
 		n.background(n.clocks.Run, n.monitor.WatchClocks, n.certs.Run)

@@ -40,7 +40,7 @@ type Node struct {
 	// The goroutine that starts the node sets these before the stage is Sealed or Starting. The cluster
 	// cannot be a parameter of the constructors, because its port needs their certificate and handlers.
 	ClusterID directory.ID     // zero until the node has joined or founded a cluster
-	Cluster   *cluster.Cluster // nil until the cluster port is open
+	Cluster   *cluster.Cluster // nil until just before the cluster port opens
 }
 
 // OwnEntry returns an audit entry for an action that the node takes on its own initiative.
