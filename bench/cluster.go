@@ -163,7 +163,13 @@ func (c *cluster) cli(ctx context.Context, args ...string) ([]byte, error) {
 // start runs the node and returns when it is ready, or when it prints until.
 func (n *node) start(ctx context.Context, until string, more ...string) (err error) {
 	command := append([]string{n.cluster.program, "node", "run", "--config", n.config()}, more...)
-	n.server, err = n.cluster.run.launch(ctx, server.Config{Name: n.name, Command: command, Env: n.cluster.environment(), Until: until, ReadyTimeout: startTimeout})
+	n.server, err = n.cluster.run.launch(ctx, server.Config{
+		Name:         n.name,
+		Command:      command,
+		Env:          n.cluster.environment(),
+		Until:        until,
+		ReadyTimeout: startTimeout,
+	})
 	return err
 }
 

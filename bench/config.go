@@ -51,9 +51,20 @@ const page = 100
 // that a node runs every ten seconds, and Tail the renewal of a budget, which comes every minute.
 func Full() Config {
 	return Config{
-		Limit: 15 * time.Minute, Seed: 1, Connections: 32, People: 1_000_000, FewerPeople: 250_000,
-		Rounds: 7, Round: 500 * time.Millisecond, WarmUp: 100 * time.Millisecond, Observe: 10500 * time.Millisecond, Tail: 2 * time.Minute,
-		Repeats: 3, Clients: 256, SingleWrites: 1000, Queries: 50,
+		Limit:        15 * time.Minute,
+		Seed:         1,
+		Connections:  32,
+		People:       1_000_000,
+		FewerPeople:  250_000,
+		Rounds:       7,
+		Round:        500 * time.Millisecond,
+		WarmUp:       100 * time.Millisecond,
+		Observe:      10500 * time.Millisecond,
+		Tail:         2 * time.Minute,
+		Repeats:      3,
+		Clients:      256,
+		SingleWrites: 1000,
+		Queries:      50,
 	}
 }
 

@@ -59,16 +59,27 @@ func (r *run) startPostgres(ctx context.Context) (conns []*pgx.Conn, err error) 
 		return nil, err
 	}
 	// With the locale C, pg_trgm would ignore all letters beyond ASCII.
-	initdb, err := r.launch(ctx, server.Config{Name: "initdb", User: user, Until: "Success.", Env: []string{"LC_ALL=C"}, Command: []string{filepath.Join(r.Postgres, "initdb"),
-		"-D", data, "-U", "bench", "--pwfile", file, "--auth=scram-sha-256", "--no-sync", "--encoding=UTF8", "--locale=C", "--lc-ctype=C.UTF-8"}})
+	initdb, err := r.launch(ctx, server.Config{
+		Name:  "initdb",
+		User:  user,
+		Until: "Success.",
+		Env:   []string{"LC_ALL=C"},
+		Command: []string{filepath.Join(r.Postgres, "initdb"),
+			"-D", data, "-U", "bench", "--pwfile", file, "--auth=scram-sha-256", "--no-sync", "--encoding=UTF8", "--locale=C", "--lc-ctype=C.UTF-8"},
+	})
 	if err != nil {
 		return nil, err
 	}
 	initdb.Stop()
 	host, port, _ := net.SplitHostPort(addrs[0])
-	s, err := r.launch(ctx, server.Config{Name: "PostgreSQL", User: user, Until: "ready to accept connections", Command: []string{filepath.Join(r.Postgres, "postgres"),
-		"-D", data, "-h", host, "-p", port, "-k", "", "--shared_buffers=2GB", "--work_mem=64MB", "--maintenance_work_mem=1GB",
-		"--random_page_cost=1.1", "--jit=off", "--fsync=off", "--max_wal_size=8GB"}})
+	s, err := r.launch(ctx, server.Config{
+		Name:  "PostgreSQL",
+		User:  user,
+		Until: "ready to accept connections",
+		Command: []string{filepath.Join(r.Postgres, "postgres"),
+			"-D", data, "-h", host, "-p", port, "-k", "", "--shared_buffers=2GB", "--work_mem=64MB", "--maintenance_work_mem=1GB",
+			"--random_page_cost=1.1", "--jit=off", "--fsync=off", "--max_wal_size=8GB"},
+	})
 	if err != nil {
 		return nil, err
 	}

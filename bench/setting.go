@@ -29,8 +29,17 @@ func (s Setting) String() string {
 }
 
 func describe(ctx context.Context, cfg Config) Setting {
-	s := Setting{CPU: "an unknown processor", Cores: runtime.NumCPU(), Kernel: "unknown", Go: runtime.Version(), Peer: "no peer",
-		People: cfg.People, Connections: cfg.Connections, Rounds: cfg.Rounds, RoundSeconds: cfg.Round.Seconds()}
+	s := Setting{
+		CPU:          "an unknown processor",
+		Cores:        runtime.NumCPU(),
+		Kernel:       "unknown",
+		Go:           runtime.Version(),
+		Peer:         "no peer",
+		People:       cfg.People,
+		Connections:  cfg.Connections,
+		Rounds:       cfg.Rounds,
+		RoundSeconds: cfg.Round.Seconds(),
+	}
 	info, _ := os.ReadFile("/proc/cpuinfo")
 	if model := regexp.MustCompile(`model name\s*: (.*)`).FindSubmatch(info); model != nil {
 		s.CPU = string(model[1])

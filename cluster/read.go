@@ -33,8 +33,17 @@ type reader struct {
 }
 
 func newReader(c *Cluster) *reader {
-	return &reader{local: c.local, groups: c.groups, net: c.net, router: c.router, quorum: c.monitor,
-		agreedTime: c.writer.agreed.Load, timedCopy: (*readOp).copyThenReadClock, reads: readPool{new(sync.Pool)}, servedReads: new(sync.Pool)}
+	return &reader{
+		local:       c.local,
+		groups:      c.groups,
+		net:         c.net,
+		router:      c.router,
+		quorum:      c.monitor,
+		agreedTime:  c.writer.agreed.Load,
+		timedCopy:   (*readOp).copyThenReadClock,
+		reads:       readPool{new(sync.Pool)},
+		servedReads: new(sync.Pool),
+	}
 }
 
 // Part is one shard's part of a read.

@@ -37,7 +37,14 @@ type readLeases struct {
 }
 
 func newReadLeases(c *Cluster) *readLeases {
-	rl := &readLeases{local: c.local, groups: c.groups, net: c.net, router: c.router, quorum: c.monitor, startedLocally: c.replicas.IsUsed}
+	rl := &readLeases{
+		local:          c.local,
+		groups:         c.groups,
+		net:            c.net,
+		router:         c.router,
+		quorum:         c.monitor,
+		startedLocally: c.replicas.IsUsed,
+	}
 	rl.onGrant, rl.onLease = rl.recordLease, rl.acceptLease
 	rl.barrier = barrier{local: c.local, net: c.net, router: c.router, leases: rl}
 	return rl

@@ -43,7 +43,15 @@ type writer struct {
 }
 
 func newWriter(c *Cluster) *writer {
-	return &writer{local: c.local, groups: c.groups, tracker: c.tracker, net: c.net, router: c.router, monitor: c.monitor, proposals: new(sync.Pool)}
+	return &writer{
+		local:     c.local,
+		groups:    c.groups,
+		tracker:   c.tracker,
+		net:       c.net,
+		router:    c.router,
+		monitor:   c.monitor,
+		proposals: new(sync.Pool),
+	}
 }
 
 // Propose applies commands to a shard. It returns one result per command, in order, and the index

@@ -16,9 +16,17 @@ import (
 // listener. Close stops the server.
 func (n *Node) Serve(listener net.Listener) error {
 	server, err := api.New(api.Config{
-		Service: n.service, Grants: &n.apiService, Pool: n.memory.Pool(), Listener: listener, TLS: n.apiTLS(),
-		Limits: n.cfg.Limits, Logger: n.cfg.Logger, Fixed: n.cfg.Fixed,
-		Observe: n.metrics.Observe, PublicMetrics: n.publicMetrics, ExchangeCode: n.gate.Exchange,
+		Service:       n.service,
+		Grants:        &n.apiService,
+		Pool:          n.memory.Pool(),
+		Listener:      listener,
+		TLS:           n.apiTLS(),
+		Limits:        n.cfg.Limits,
+		Logger:        n.cfg.Logger,
+		Fixed:         n.cfg.Fixed,
+		Observe:       n.metrics.Observe,
+		PublicMetrics: n.publicMetrics,
+		ExchangeCode:  n.gate.Exchange,
 	})
 	if err != nil {
 		return err

@@ -22,9 +22,15 @@ func (n *Node) ServeBrowsers(listener net.Listener, b Browser) error {
 		b.TLS = n.apiTLS()
 	}
 	server, err := api.New(api.Config{
-		Service: n.service, Grants: &n.apiService, Pool: n.memory.Pool(), Listener: listener, TLS: b.TLS,
-		Browser: &api.Browser{Script: elements.Script, Demo: b.Demo},
-		Limits:  n.cfg.Limits, Logger: n.cfg.Logger, Observe: n.metrics.Observe,
+		Service:  n.service,
+		Grants:   &n.apiService,
+		Pool:     n.memory.Pool(),
+		Listener: listener,
+		TLS:      b.TLS,
+		Browser:  &api.Browser{Script: elements.Script, Demo: b.Demo},
+		Limits:   n.cfg.Limits,
+		Logger:   n.cfg.Logger,
+		Observe:  n.metrics.Observe,
 	})
 	if err != nil {
 		return err

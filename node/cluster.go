@@ -20,23 +20,37 @@ func (n *Node) openCluster(context.Context) (err error) {
 		return err
 	}
 	cfg := cluster.Config{
-		Node: n.cfg.Name, ClusterID: n.local.ClusterID, Shards: n.cfg.Shards, Version: Version(), Refusal: n.refusal,
-		Clock: wallClock{n.cfg.Now}, Uptime: n.cfg.Uptime, Rand: n.cfg.Random, Logger: n.cfg.Logger,
+		Node:      n.cfg.Name,
+		ClusterID: n.local.ClusterID,
+		Shards:    n.cfg.Shards,
+		Version:   Version(),
+		Refusal:   n.refusal,
+		Clock:     wallClock{n.cfg.Now},
+		Uptime:    n.cfg.Uptime,
+		Rand:      n.cfg.Random,
+		Logger:    n.cfg.Logger,
 		Machine: func(shard cloakroom.ShardID) (cluster.Machine, error) {
 			return cluster.StateMachine(cluster.StateConfig{
 				Slab: arena.NewSlab(fmt.Sprintf("shard %d", shard)), Watch: n.feed.Watcher(shard), SkipHash: true})
 		},
-		Changes: n.feed.Changes, Tokens: subjects.Tokens{Records: n.storage.Records},
-		SealBatch: n.storage.SealBatch, OpenBatch: n.storage.OpenBatch,
-		SealDirectory: n.storage.SealDirectory, OpenDirectory: n.storage.OpenDirectory,
-		Refounded:    n.recordRefounding,
-		Warnings:     n.monitor.OwnWarnings,
-		Audit:        n.serveAudit,
-		Search:       n.serveSearch,
-		SealSnapshot: n.storage.SealSnapshot, OpenSnapshot: n.storage.OpenSnapshot, SnapshotSize: snapshot.Size,
-		MapLog:    func(size int) ([]byte, error) { return n.memory.MapPlain("log", size) },
-		UnmapLog:  n.memory.UnmapPlain,
-		LogBudget: n.cfg.LogBudget, RecordMemory: n.recordMemory, Installs: n.cfg.Installs,
+		Changes:       n.feed.Changes,
+		Tokens:        subjects.Tokens{Records: n.storage.Records},
+		SealBatch:     n.storage.SealBatch,
+		OpenBatch:     n.storage.OpenBatch,
+		SealDirectory: n.storage.SealDirectory,
+		OpenDirectory: n.storage.OpenDirectory,
+		Refounded:     n.recordRefounding,
+		Warnings:      n.monitor.OwnWarnings,
+		Audit:         n.serveAudit,
+		Search:        n.serveSearch,
+		SealSnapshot:  n.storage.SealSnapshot,
+		OpenSnapshot:  n.storage.OpenSnapshot,
+		SnapshotSize:  snapshot.Size,
+		MapLog:        func(size int) ([]byte, error) { return n.memory.MapPlain("log", size) },
+		UnmapLog:      n.memory.UnmapPlain,
+		LogBudget:     n.cfg.LogBudget,
+		RecordMemory:  n.recordMemory,
+		Installs:      n.cfg.Installs,
 	}
 	cfg.Settings = directory.Settings{Replication: 1, RecoveryMode: "none", LeaseMillis: leaseMillis, SinglePerson: !n.cfg.Approvals}
 	if n.folder == nil { // all nodes share one process, so none runs an older release
@@ -80,8 +94,16 @@ func (n *Node) port() (*cluster.Network, error) {
 	}
 	network := n.cfg.Network
 	conf := &cluster.Network{
-		Listen: network.Listen, Advertise: n.members.Advertised(), Zone: network.Zone, API: network.API,
-		Certificate: own, Roots: roots, Gossip: true, Moved: n.book.FoundAt, Found: n.book.ContactAddresses, Retire: n.awaitRetirement,
+		Listen:      network.Listen,
+		Advertise:   n.members.Advertised(),
+		Zone:        network.Zone,
+		API:         network.API,
+		Certificate: own,
+		Roots:       roots,
+		Gossip:      true,
+		Moved:       n.book.FoundAt,
+		Found:       n.book.ContactAddresses,
+		Retire:      n.awaitRetirement,
 		Gate: cluster.Gate{
 			HandleAnonymous: n.joins.Serve, Keys: n.giver.Serve, Renew: n.certs.ServeRenew,
 			ExchangeAddresses: n.book.ServeExchange, OfferKeys: n.book.ServeOffer,
@@ -100,9 +122,17 @@ func (n *Node) port() (*cluster.Network, error) {
 // disk returns the storage configuration of a node with a folder.
 func (n *Node) disk() *cluster.Disk {
 	return &cluster.Disk{
-		FS: n.folder.FS(), Dir: n.folder.DirectoryDir(), Shards: n.folder.ShardsDir(), Boot: n.folder.Node().Boot,
-		Raise: n.folder.RaiseBoot, Count: n.folder.SaveCount, Returning: n.founding == nil, Recovering: n.recoverer.RecoveryOrdered,
-		Seen: n.folder.Node().DirectoryBoot, Opened: n.folder.SaveDirectoryBoot, History: n.folder.HistoryFile(),
+		FS:         n.folder.FS(),
+		Dir:        n.folder.DirectoryDir(),
+		Shards:     n.folder.ShardsDir(),
+		Boot:       n.folder.Node().Boot,
+		Raise:      n.folder.RaiseBoot,
+		Count:      n.folder.SaveCount,
+		Returning:  n.founding == nil,
+		Recovering: n.recoverer.RecoveryOrdered,
+		Seen:       n.folder.Node().DirectoryBoot,
+		Opened:     n.folder.SaveDirectoryBoot,
+		History:    n.folder.HistoryFile(),
 	}
 }
 

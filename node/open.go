@@ -91,8 +91,17 @@ func (n *Node) openAudit() (err error) {
 func (n *Node) openMembership() (err error) {
 	cfg := &n.cfg
 	n.local = &local.Node{
-		Name: cfg.Name, Network: cfg.Network, Folder: n.folder, Context: n.ctx, Stage: &n.stage, Memory: n.memory, Audit: n.audit,
-		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime, Random: cfg.Random,
+		Name:    cfg.Name,
+		Network: cfg.Network,
+		Folder:  n.folder,
+		Context: n.ctx,
+		Stage:   &n.stage,
+		Memory:  n.memory,
+		Audit:   n.audit,
+		Logger:  cfg.Logger,
+		Now:     cfg.Now,
+		Uptime:  cfg.Uptime,
+		Random:  cfg.Random,
 	}
 	if n.folder != nil {
 		n.local.ClusterID = directory.ID(n.folder.Node().Cluster)
@@ -119,10 +128,22 @@ func (n *Node) openMembership() (err error) {
 // openAdmin builds the parts that answer operators while the node is sealed.
 func (n *Node) openAdmin() error {
 	cfg := admin.Config{
-		Node: n.local, Version: Version(), SpareMemory: n.cfg.spareMemory,
-		Keys: n.keys, Unsealer: n.unsealer, Members: n.members, Book: n.book, Certs: n.certs, Clocks: n.clocks,
-		Joins: n.joins, Giver: n.giver, Taker: n.taker,
-		Ready: n.CheckReady, APIChain: n.cfg.apiChain, Exposed: n.cfg.exposures, Metrics: n.metrics,
+		Node:        n.local,
+		Version:     Version(),
+		SpareMemory: n.cfg.spareMemory,
+		Keys:        n.keys,
+		Unsealer:    n.unsealer,
+		Members:     n.members,
+		Book:        n.book,
+		Certs:       n.certs,
+		Clocks:      n.clocks,
+		Joins:       n.joins,
+		Giver:       n.giver,
+		Taker:       n.taker,
+		Ready:       n.CheckReady,
+		APIChain:    n.cfg.apiChain,
+		Exposed:     n.cfg.exposures,
+		Metrics:     n.metrics,
 		Service: func() *admin.Service {
 			if u := n.unsealed.Load(); u != nil {
 				return u.admin

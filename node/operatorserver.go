@@ -20,14 +20,33 @@ import (
 func (n *Node) ServeOperators(listener net.Listener) error {
 	service := &n.operatorService
 	cfg := operator.Config{
-		Gate: n.gate, Reinstater: n.gate, Moves: admin.Moves{Gate: n.gate}, Health: n.monitor, CaughtUp: n.monitor.CaughtUp,
-		Keys: n.unsealer, Joins: n.joins, Recovery: n.recoverer,
-		Members: service, Rights: service, PrincipalLister: service, Tokens: service, Grants: service, Budgets: service, Approvals: service,
-		Domains: service, Settings: service, Trail: service, Logs: service, Canaries: service,
-		Listener: listener, Logger: n.cfg.Logger, PublicMetrics: n.publicMetrics, Shed: &n.shed,
-		Allocate: n.lendGuarded,
-		Origin:   cluster.Origin,
-		Random:   func(id []byte) { rand.Read(id) }, //nolint:errcheck // it never fails
+		Gate:            n.gate,
+		Reinstater:      n.gate,
+		Moves:           admin.Moves{Gate: n.gate},
+		Health:          n.monitor,
+		CaughtUp:        n.monitor.CaughtUp,
+		Keys:            n.unsealer,
+		Joins:           n.joins,
+		Recovery:        n.recoverer,
+		Members:         service,
+		Rights:          service,
+		PrincipalLister: service,
+		Tokens:          service,
+		Grants:          service,
+		Budgets:         service,
+		Approvals:       service,
+		Domains:         service,
+		Settings:        service,
+		Trail:           service,
+		Logs:            service,
+		Canaries:        service,
+		Listener:        listener,
+		Logger:          n.cfg.Logger,
+		PublicMetrics:   n.publicMetrics,
+		Shed:            &n.shed,
+		Allocate:        n.lendGuarded,
+		Origin:          cluster.Origin,
+		Random:          func(id []byte) { rand.Read(id) }, //nolint:errcheck // it never fails
 	}
 	_, cfg.Open = listener.Addr().(*net.UnixAddr)
 	if !cfg.Open {

@@ -33,16 +33,34 @@ func newUnsealed(n *Node) (_ *unsealed, err error) {
 	u.budgets.MaxBytes, u.budgets.Logger = cfg.readersBytes(), cfg.Logger
 	u.ctx, u.cancel = context.WithCancel(n.ctx)
 	u.trail, err = audittrail.New(u.ctx, audittrail.Config{
-		Cluster: n.cluster, Records: records, Keys: ring,
-		Node: cfg.Name, Log: n.audit, File: cfg.AuditFile, Restarted: n.restarted(), Logger: cfg.Logger, Now: cfg.Now,
+		Cluster:   n.cluster,
+		Records:   records,
+		Keys:      ring,
+		Node:      cfg.Name,
+		Log:       n.audit,
+		File:      cfg.AuditFile,
+		Restarted: n.restarted(),
+		Logger:    cfg.Logger,
+		Now:       cfg.Now,
 	})
 	if err != nil {
 		u.cancel()
 		return nil, err
 	}
 	u.subjects, err = subjects.New(subjects.Config{
-		Cluster: n.cluster, Records: records, Keys: ring, Audit: n.audit, Trail: u.trail, Feed: n.feed, Memory: n.memory,
-		Budgets: u.budgets, Alone: cfg.Network == nil, Logger: cfg.Logger, Now: n.cluster.Now, Uptime: cfg.Uptime, Random: cfg.Random,
+		Cluster: n.cluster,
+		Records: records,
+		Keys:    ring,
+		Audit:   n.audit,
+		Trail:   u.trail,
+		Feed:    n.feed,
+		Memory:  n.memory,
+		Budgets: u.budgets,
+		Alone:   cfg.Network == nil,
+		Logger:  cfg.Logger,
+		Now:     n.cluster.Now,
+		Uptime:  cfg.Uptime,
+		Random:  cfg.Random,
 	})
 	if err != nil {
 		u.cancel()

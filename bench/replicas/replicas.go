@@ -169,14 +169,23 @@ func (b *Bench) openCluster(ctx context.Context, n *node) (*cluster.Cluster, err
 		network, replication = nil, 1
 	}
 	c, err := cluster.Open(cluster.Config{
-		Node: n.name, ClusterID: b.id, Shards: b.cfg.Shards, Clock: wallClock{}, Uptime: uptime(), Rand: rand.Reader, Network: network,
-		Settings: directory.Settings{Replication: replication, RecoveryMode: "none", LeaseMillis: 3000},
+		Node:      n.name,
+		ClusterID: b.id,
+		Shards:    b.cfg.Shards,
+		Clock:     wallClock{},
+		Uptime:    uptime(),
+		Rand:      rand.Reader,
+		Network:   network,
+		Settings:  directory.Settings{Replication: replication, RecoveryMode: "none", LeaseMillis: 3000},
 		Machine: func(id cloakroom.ShardID) (cluster.Machine, error) {
 			return cluster.StateMachine(cluster.StateConfig{Slab: n.memory.Arena().NewSlab(fmt.Sprintf("shard %d", id)), SkipHash: true})
 		},
-		SealBatch: n.records.SealBatch, OpenBatch: n.records.OpenBatch,
-		MapLog:   func(size int) ([]byte, error) { return n.memory.MapPlain("log", size) },
-		UnmapLog: n.memory.UnmapPlain, LogBudget: 8 << 20, RecordMemory: n.memory.Arena().Free,
+		SealBatch:    n.records.SealBatch,
+		OpenBatch:    n.records.OpenBatch,
+		MapLog:       func(size int) ([]byte, error) { return n.memory.MapPlain("log", size) },
+		UnmapLog:     n.memory.UnmapPlain,
+		LogBudget:    8 << 20,
+		RecordMemory: n.memory.Arena().Free,
 	})
 	if err != nil {
 		return nil, err

@@ -53,7 +53,14 @@ func (m *Machine) RecoverAlone(s *Survivor) error {
 	}
 	next.Epoch = max(next.Epoch, s.Seen) + epochGap
 	was := next.Lineage
-	next.Lineage = Lineage{Serial: was.Serial + 1, At: s.At, ID: s.ID, Epoch: next.Epoch, Before: append(slices.Clone(was.Before), was.ID), Left: slices.Clone(was.Left)}
+	next.Lineage = Lineage{
+		Serial: was.Serial + 1,
+		At:     s.At,
+		ID:     s.ID,
+		Epoch:  next.Epoch,
+		Before: append(slices.Clone(was.Before), was.ID),
+		Left:   slices.Clone(was.Left),
+	}
 	next.Settings.Level = max(next.Settings.Level, 1)
 	next.SealingNumber += min(sealingGap, math.MaxUint32-next.SealingNumber)
 	next.JoinTokens, next.Requests = nil, nil // lost commands may have used or withdrawn them

@@ -189,7 +189,16 @@ func removeNode(next *View, cmd *RemoveNode) Result {
 
 // tombstone returns the record that remains of n when it is removed in the given epoch.
 func (n *NodeInfo) tombstone(epoch uint64) NodeInfo {
-	return NodeInfo{Name: n.Name, Address: n.Address, Zone: n.Zone, API: n.API, Key: n.Key, State: Removed, Last: n.LastIncarnation(), Removed: epoch}
+	return NodeInfo{
+		Name:    n.Name,
+		Address: n.Address,
+		Zone:    n.Zone,
+		API:     n.API,
+		Key:     n.Key,
+		State:   Removed,
+		Last:    n.LastIncarnation(),
+		Removed: epoch,
+	}
 }
 
 // hasOtherJoined reports whether any node other than the named one has joined.

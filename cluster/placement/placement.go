@@ -125,7 +125,14 @@ type group struct {
 }
 
 func newPlanner(v *directory.View, s Health, installs int) *planner {
-	p := &planner{v: v, s: s, installs: installs, wanted: v.Wanted(), nodes: make(map[string]*nodeState), zoned: countZones(v) >= zonesNeeded}
+	p := &planner{
+		v:        v,
+		s:        s,
+		installs: installs,
+		wanted:   v.Wanted(),
+		nodes:    make(map[string]*nodeState),
+		zoned:    countZones(v) >= zonesNeeded,
+	}
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
 		if !n.Active() {

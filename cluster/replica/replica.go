@@ -191,15 +191,30 @@ func New(cfg Config) (*Replica, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
-	r := &Replica{cfg: cfg, inFlight: make(chan struct{}, 1), forgetTick: make(chan struct{}, 1),
-		started: make(chan struct{}), halted: make(chan struct{}), raftDown: make(chan struct{}), closeDone: make(chan struct{})}
+	r := &Replica{
+		cfg:        cfg,
+		inFlight:   make(chan struct{}, 1),
+		forgetTick: make(chan struct{}, 1),
+		started:    make(chan struct{}),
+		halted:     make(chan struct{}),
+		raftDown:   make(chan struct{}),
+		closeDone:  make(chan struct{}),
+	}
 	r.members = &membership{changed: r.changed.Notify}
 	if cfg.Store != nil {
 		r.log = newDiskLog(r)
 	} else {
 		r.log = newMemLog(cfg.MapLog, cfg.UnmapLog, cfg.LogBudget)
 	}
-	r.fsm = &fsm{applyMu: newChanMutex(), machine: cfg.Machine, park: r.park, termAt: r.log.term, members: r.members, proposals: &r.proposals, persistent: cfg.Store != nil}
+	r.fsm = &fsm{
+		applyMu:    newChanMutex(),
+		machine:    cfg.Machine,
+		park:       r.park,
+		termAt:     r.log.term,
+		members:    r.members,
+		proposals:  &r.proposals,
+		persistent: cfg.Store != nil,
+	}
 	r.snaps = newSnapshots(&r.cfg, r.fsm)
 	r.streams = newStreams(cfg.Identity.Addr, cfg.Stream)
 	err := r.start()

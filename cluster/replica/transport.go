@@ -40,13 +40,17 @@ type transport struct {
 }
 
 func newTransport(streams *streams, logger hclog.Logger) *transport {
-	return &transport{streams: streams,
-		connLocks: make(map[raft.ServerAddress]chan struct{}), snapshotTimers: make(map[raft.ServerAddress]*time.Timer), responded: make(map[raft.ServerID]bool),
+	return &transport{
+		streams:        streams,
+		connLocks:      make(map[raft.ServerAddress]chan struct{}),
+		snapshotTimers: make(map[raft.ServerAddress]*time.Timer),
+		responded:      make(map[raft.ServerID]bool),
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: streams, MaxPool: pooled, Timeout: rpcTimeout, Logger: logger,
 			// No pipelining: with one entry in flight there is nothing to overlap, and a pipeline costs
 			// two goroutines and a connection.
-			MaxRPCsInFlight: 1})}
+			MaxRPCsInFlight: 1}),
+	}
 }
 
 // SetHeartbeatHandler does nothing, so that heartbeats go through raft's main loop like other requests.

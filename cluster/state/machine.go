@@ -94,11 +94,20 @@ func (m *Machine) Stats() Stats {
 	defer m.mu.RUnlock()
 	x := m.index
 	return Stats{
-		Subjects: m.counts.living, Erased: m.counts.erased, Linked: m.counts.linked, Records: x.count,
-		Segments: len(x.segments(nil)), IndexBytes: int64(x.pages) * int64(pageBytes),
-		Load:    float64(x.count) / float64(x.pages*pageEntries),
-		Applied: m.applied, Hash: m.hash, Time: m.time, Schema: m.schema,
-		Views: m.views, Parked: len(m.deferred), Slab: m.slab.Stats(),
+		Subjects:   m.counts.living,
+		Erased:     m.counts.erased,
+		Linked:     m.counts.linked,
+		Records:    x.count,
+		Segments:   len(x.segments(nil)),
+		IndexBytes: int64(x.pages) * int64(pageBytes),
+		Load:       float64(x.count) / float64(x.pages*pageEntries),
+		Applied:    m.applied,
+		Hash:       m.hash,
+		Time:       m.time,
+		Schema:     m.schema,
+		Views:      m.views,
+		Parked:     len(m.deferred),
+		Slab:       m.slab.Stats(),
 	}
 }
 

@@ -59,9 +59,15 @@ type header struct {
 // header returns the header of the present state; the caller holds mu.
 func (m *Machine) header() header {
 	return header{
-		applied: m.applied, hash: m.hash, time: m.time, schema: m.schema,
-		records: uint64(m.index.count), living: uint64(m.counts.living), erased: uint64(m.counts.erased),
-		superseded: uint32(len(m.superseded.writes)), level: m.level,
+		applied:    m.applied,
+		hash:       m.hash,
+		time:       m.time,
+		schema:     m.schema,
+		records:    uint64(m.index.count),
+		living:     uint64(m.counts.living),
+		erased:     uint64(m.counts.erased),
+		superseded: uint32(len(m.superseded.writes)),
+		level:      m.level,
 	}
 }
 

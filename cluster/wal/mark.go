@@ -43,7 +43,14 @@ func openMark(s *Store) (*marker, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &marker{store: s, file: file, written: at, writeMu: make(chan struct{}, 1), kick: make(chan struct{}, 1), halted: make(chan struct{})}
+	m := &marker{
+		store:   s,
+		file:    file,
+		written: at,
+		writeMu: make(chan struct{}, 1),
+		kick:    make(chan struct{}, 1),
+		halted:  make(chan struct{}),
+	}
 	// Write the mark again. After a failed fsync, the value just read may be only in the page cache,
 	// and the disk may hold a mark that the log no longer reaches.
 	if file.serial > 1 {

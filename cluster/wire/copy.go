@@ -56,7 +56,17 @@ func (m *CopyReply) Append(dst []byte) []byte {
 // Decode reads one message.
 func (m *CopyReply) Decode(b []byte) error {
 	r := newReader(b)
-	*m = CopyReply{Votes: r.flag(), Led: r.flag(), Generation: r.uint32(), Term: r.uint64(), Index: r.uint64(),
-		Subjects: r.size(), Time: r.size(), Schema: r.uint32(), Replica: r.string(), Fault: r.string()}
+	*m = CopyReply{
+		Votes:      r.flag(),
+		Led:        r.flag(),
+		Generation: r.uint32(),
+		Term:       r.uint64(),
+		Index:      r.uint64(),
+		Subjects:   r.size(),
+		Time:       r.size(),
+		Schema:     r.uint32(),
+		Replica:    r.string(),
+		Fault:      r.string(),
+	}
 	return r.end()
 }

@@ -55,7 +55,14 @@ func (m *ProgressReply) Append(dst []byte) []byte {
 // Decode reads one message.
 func (m *ProgressReply) Decode(b []byte) error {
 	r := newReader(b)
-	*m = ProgressReply{Code: r.code(), Term: r.uint64(), Last: r.uint64(), Commit: r.uint64(), Applied: r.uint64(), Voter: r.flag()}
+	*m = ProgressReply{
+		Code:    r.code(),
+		Term:    r.uint64(),
+		Last:    r.uint64(),
+		Commit:  r.uint64(),
+		Applied: r.uint64(),
+		Voter:   r.flag(),
+	}
 	return r.end()
 }
 

@@ -57,8 +57,15 @@ func (r *release) deb(p *program, m *manual) ([]byte, error) {
 	}
 	var out bytes.Buffer
 	err = deb.Default.Package(&nfpm.Info{
-		Name: "cloakroom", Version: r.debianVersion(), Platform: "linux", Arch: p.arch, Section: "database",
-		Maintainer: r.maintainer, Description: description, MTime: r.date, DisableGlobbing: true,
+		Name:            "cloakroom",
+		Version:         r.debianVersion(),
+		Platform:        "linux",
+		Arch:            p.arch,
+		Section:         "database",
+		Maintainer:      r.maintainer,
+		Description:     description,
+		MTime:           r.date,
+		DisableGlobbing: true,
 		Overridables: nfpm.Overridables{
 			Depends:  []string{"passwd"},
 			Contents: contents,

@@ -86,5 +86,12 @@ type Service struct {
 
 // NewService returns the Service of the node that monitor watches. The cluster port must be open.
 func NewService(monitor *Monitor, subjects Subjects, trail *audittrail.Trail, budgets *budget.Gate) *Service {
-	return &Service{cfg: monitor.cfg, cluster: monitor.cfg.Cluster, monitor: monitor, subjects: subjects, trail: trail, budgets: budgets}
+	return &Service{
+		cfg:      monitor.cfg,
+		cluster:  monitor.cfg.Cluster,
+		monitor:  monitor,
+		subjects: subjects,
+		trail:    trail,
+		budgets:  budgets,
+	}
 }

@@ -15,8 +15,15 @@ func (s *Service) Approvals(context.Context) ([]sysapi.Approval, error) {
 	list := []sysapi.Approval{}
 	for _, a := range view.Approvals {
 		if view.ApprovalValid(a, now) {
-			list = append(list, sysapi.Approval{Hash: hashText(view.ApprovalHash(a)), Kind: a.Kind, Description: a.Description,
-				By: a.By, At: formatUnix(a.At), Expires: formatUnix(a.Expires), ApprovedBy: a.ApprovedBy})
+			list = append(list, sysapi.Approval{
+				Hash:        hashText(view.ApprovalHash(a)),
+				Kind:        a.Kind,
+				Description: a.Description,
+				By:          a.By,
+				At:          formatUnix(a.At),
+				Expires:     formatUnix(a.Expires),
+				ApprovedBy:  a.ApprovedBy,
+			})
 		}
 	}
 	return list, nil

@@ -20,10 +20,26 @@ func (s *Service) Nodes(ctx context.Context) ([]sysapi.Node, error) {
 	for i := range view.Nodes {
 		info := &view.Nodes[i]
 		c := conditions[info.Name]
-		node := sysapi.Node{Name: info.Name, State: info.State.String(), Address: info.Address, API: info.API, Zone: info.Zone,
-			Fingerprint: keyFingerprint(info.Key), Alive: s.cluster.Alive(info.Name), Here: info.Name == s.cfg.Name,
-			Boot: info.Started(), Replicas: view.Holds(info.Name), Leads: leads[info.Name], Waits: s.cfg.Giver.Waits(info),
-			Version: c.Version, Level: c.Level, DiskFree: c.DiskFree, DiskLow: c.DiskLow, MemoryFree: c.MemoryFree, MemoryLow: c.MemoryLow}
+		node := sysapi.Node{
+			Name:        info.Name,
+			State:       info.State.String(),
+			Address:     info.Address,
+			API:         info.API,
+			Zone:        info.Zone,
+			Fingerprint: keyFingerprint(info.Key),
+			Alive:       s.cluster.Alive(info.Name),
+			Here:        info.Name == s.cfg.Name,
+			Boot:        info.Started(),
+			Replicas:    view.Holds(info.Name),
+			Leads:       leads[info.Name],
+			Waits:       s.cfg.Giver.Waits(info),
+			Version:     c.Version,
+			Level:       c.Level,
+			DiskFree:    c.DiskFree,
+			DiskLow:     c.DiskLow,
+			MemoryFree:  c.MemoryFree,
+			MemoryLow:   c.MemoryLow,
+		}
 		node.AsksFrom, node.MoveNeeds = s.cfg.Book.AsksFrom(info), s.cfg.Book.MoveNeeds(info)
 		if info.State == directory.Draining {
 			status, err := s.cluster.DrainStatus(info.Name)

@@ -94,7 +94,12 @@ func (s *Service) Approve(ctx context.Context, caller, name, hash string) error 
 	if view, now := s.cluster.Directory(), s.cluster.Now().Unix(); view.RequestNamed(name) != nil && !view.Accessor(caller, now) && view.Officers(now) >= 2 {
 		return cloakroom.Because(cloakroom.ErrDenied, "two principals have the action access, so one of them must approve")
 	}
-	return s.proposeWithRetry(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{Name: name, Hash: digest, By: caller, At: s.cluster.Now().Unix()}})
+	return s.proposeWithRetry(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{
+		Name: name,
+		Hash: digest,
+		By:   caller,
+		At:   s.cluster.Now().Unix(),
+	}})
 }
 
 // proposeWithRetry proposes an idempotent command, and repeats it as long as its outcome is unknown.
@@ -217,8 +222,14 @@ func (s *Service) Requests(context.Context) ([]sysapi.Request, error) {
 		if q.Expires > now {
 			grant := namedGrant(view, q.Name, &q.Grant)
 			grant.TokenHash, grant.Wrap = hashText(q.Token), wrapText(q.WrapSec)
-			list = append(list, sysapi.Request{Principal: grant, Warnings: grantWarnings(view, &directory.Principal{Name: q.Name, Grant: q.Grant}),
-				Hash: hashText(view.RequestHash(q)), By: q.By, At: formatUnix(q.At), Expires: formatUnix(q.Expires)})
+			list = append(list, sysapi.Request{
+				Principal: grant,
+				Warnings:  grantWarnings(view, &directory.Principal{Name: q.Name, Grant: q.Grant}),
+				Hash:      hashText(view.RequestHash(q)),
+				By:        q.By,
+				At:        formatUnix(q.At),
+				Expires:   formatUnix(q.Expires),
+			})
 		}
 	}
 	return list, nil

@@ -152,7 +152,13 @@ func (r *Recoverer) recovered(plan *cluster.Plan) bool {
 
 // planOf converts a plan to the document for operators.
 func planOf(p *cluster.Plan, wait time.Duration) *sysapi.RecoveryPlan {
-	told := &sysapi.RecoveryPlan{Alone: p.Alone, Shards: []sysapi.ShardPlan{}, Newest: p.Newest.UTC(), WaitSec: int(wait.Round(time.Second).Seconds()), Warnings: slices.Clone(p.Warnings)}
+	told := &sysapi.RecoveryPlan{
+		Alone:    p.Alone,
+		Shards:   []sysapi.ShardPlan{},
+		Newest:   p.Newest.UTC(),
+		WaitSec:  int(wait.Round(time.Second).Seconds()),
+		Warnings: slices.Clone(p.Warnings),
+	}
 	for _, f := range p.Shards {
 		shard := sysapi.ShardPlan{Shard: int(f.Shard), Had: f.Had, Kept: int(f.Copy.Subjects), Node: f.Node, Backup: f.Backup != ""}
 		if f.Copy.Time > 0 {

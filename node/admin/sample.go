@@ -8,11 +8,20 @@ import (
 func (m *Monitor) Sample() *metrics.Sample {
 	view, memory, now := m.cfg.Cluster.Directory(), m.cfg.Memory, m.cfg.Now().Unix()
 	s := &metrics.Sample{
-		Version: m.cfg.Version, Audit: m.cfg.Audit.Stats(),
-		Memory: memory.Status(), Arena: memory.Arena().Stats(), Pool: memory.Pool().Stats(),
-		Cluster: m.cfg.Cluster.Status(), Traffic: m.cfg.Cluster.Traffic(), Losses: m.cfg.Cluster.Losses(), Refounded: m.cfg.Cluster.Refounded(),
-		LedgerLimit: view.LedgerLimit(), Principals: make(map[string]int), GrantEnds: make(map[string]int64),
-		Own: m.cfg.Cluster.OwnState(), AuditDenies: m.cfg.Audit.Denies(),
+		Version:     m.cfg.Version,
+		Audit:       m.cfg.Audit.Stats(),
+		Memory:      memory.Status(),
+		Arena:       memory.Arena().Stats(),
+		Pool:        memory.Pool().Stats(),
+		Cluster:     m.cfg.Cluster.Status(),
+		Traffic:     m.cfg.Cluster.Traffic(),
+		Losses:      m.cfg.Cluster.Losses(),
+		Refounded:   m.cfg.Cluster.Refounded(),
+		LedgerLimit: view.LedgerLimit(),
+		Principals:  make(map[string]int),
+		GrantEnds:   make(map[string]int64),
+		Own:         m.cfg.Cluster.OwnState(),
+		AuditDenies: m.cfg.Audit.Denies(),
 	}
 	s.Entries, s.Handovers = m.cfg.Joins.Verdicts.ByName(), m.cfg.Giver.Verdicts.ByName()
 	s.ClockOffset = m.clocks().offset(m.cfg.Name).Seconds()

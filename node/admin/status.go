@@ -133,20 +133,27 @@ func (m *Monitor) status() status {
 	view, all := m.cfg.Cluster.Directory(), m.cfg.Cluster.Status()
 	arena, pool, log := m.cfg.Memory.Arena().Stats(), m.cfg.Memory.Pool().Stats(), m.cfg.Audit.Stats()
 	s := status{
-		Version: m.cfg.Version, Go: runtime.Version(), Cluster: view.ClusterID.String(), Ready: m.cfg.Ready() == nil,
-		Nodes:    nodesOf(view, &all),
-		Recovery: view.Settings.RecoveryMode, Schema: view.Schema.Epoch, Keyring: m.cfg.Keys.Keyring().Version(),
-		Level: view.Settings.Level, NewestLevel: directory.Level,
-		Ledger:  all.Erasures,
-		Access:  accessStatus(view, m.cfg.Cluster.Now().Unix()),
-		Losses:  lossesOf(m.cfg.Cluster.Losses()),
-		Unwiped: m.cfg.Cluster.Unwiped(),
-		Memory:  m.cfg.Memory.Status(),
+		Version:     m.cfg.Version,
+		Go:          runtime.Version(),
+		Cluster:     view.ClusterID.String(),
+		Ready:       m.cfg.Ready() == nil,
+		Nodes:       nodesOf(view, &all),
+		Recovery:    view.Settings.RecoveryMode,
+		Schema:      view.Schema.Epoch,
+		Keyring:     m.cfg.Keys.Keyring().Version(),
+		Level:       view.Settings.Level,
+		NewestLevel: directory.Level,
+		Ledger:      all.Erasures,
+		Access:      accessStatus(view, m.cfg.Cluster.Now().Unix()),
+		Losses:      lossesOf(m.cfg.Cluster.Losses()),
+		Unwiped:     m.cfg.Cluster.Unwiped(),
+		Memory:      m.cfg.Memory.Status(),
 		Arena: sysapi.ArenaStatus{Limit: arena.Limit, Deposits: arena.Limit - m.cfg.SpareMemory,
 			Mapped: arena.Mapped, Used: arena.Used, Free: arena.Free, Fragmentation: arena.Fragmentation},
 		Pool:         sysapi.PoolStatus{Total: pool.Total, InUse: pool.InUse, Waiting: pool.Waiting, Refused: pool.Refused},
 		Audit:        sysapi.AuditStatus{Entries: log.Entries, Denied: log.Denied, Lost: log.Lost},
-		GroupsStatus: groups(&all), SearchStatus: m.cfg.Service().subjects.SearchStatus(),
+		GroupsStatus: groups(&all),
+		SearchStatus: m.cfg.Service().subjects.SearchStatus(),
 	}
 	s.NoBudget = withoutBudget(view, m.cfg.Cluster.Now().Unix())
 	for i := range s.Shards {

@@ -51,9 +51,18 @@ func nodesOf(view *directory.View, all *cluster.Status) []sysapi.NodeStatus {
 
 func groupOf(s *cluster.GroupStatus) sysapi.GroupStatus {
 	g := sysapi.GroupStatus{
-		Leader: s.Leader, Role: string(s.Role), Leading: s.Role == cluster.Leader, Majority: s.Majority, Tolerates: s.Tolerates,
-		Members: make([]sysapi.MemberStatus, len(s.Members)), Generation: s.Generation, Term: s.Term,
-		Applied: s.Applied, Lag: s.Lag, LogBytes: s.LogBytes, Parked: s.Parked,
+		Leader:     s.Leader,
+		Role:       string(s.Role),
+		Leading:    s.Role == cluster.Leader,
+		Majority:   s.Majority,
+		Tolerates:  s.Tolerates,
+		Members:    make([]sysapi.MemberStatus, len(s.Members)),
+		Generation: s.Generation,
+		Term:       s.Term,
+		Applied:    s.Applied,
+		Lag:        s.Lag,
+		LogBytes:   s.LogBytes,
+		Parked:     s.Parked,
 	}
 	for i, m := range s.Members {
 		g.Members[i] = sysapi.MemberStatus{Node: m.Node, State: string(m.State), Alive: m.Alive}

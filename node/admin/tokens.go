@@ -65,8 +65,14 @@ func (s *Service) rotationFrom(caller, name string, want *sysapi.Rotation) (*dir
 		return nil, malformedf("overlap is a time such as 24h, or 0")
 	}
 	wrap, err := wrapSeconds(view, want.Wrap, want.TokenHash)
-	return &directory.RotateToken{Name: name, Credential: credential, OverlapSec: int64(overlap / time.Second), WrapSec: wrap,
-		By: caller, At: s.cluster.Now().Unix()}, err
+	return &directory.RotateToken{
+		Name:       name,
+		Credential: credential,
+		OverlapSec: int64(overlap / time.Second),
+		WrapSec:    wrap,
+		By:         caller,
+		At:         s.cluster.Now().Unix(),
+	}, err
 }
 
 func (s *Service) credentialFrom(hash string) (directory.Digest, error) {

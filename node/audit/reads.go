@@ -185,8 +185,18 @@ func (r *Reads) count(kind uint64, e *Entry, since time.Time, times int) bool {
 		if len(r.repeats) >= maxCounted {
 			return false
 		}
-		sum = &Entry{Principal: e.Principal, Address: e.Address, Actor: e.Actor, Action: e.Action, Fields: slices.Clone(e.Fields),
-			Form: e.Form, Purpose: e.Purpose, Outcome: e.Outcome, since: since, people: []byte{}}
+		sum = &Entry{
+			Principal: e.Principal,
+			Address:   e.Address,
+			Actor:     e.Actor,
+			Action:    e.Action,
+			Fields:    slices.Clone(e.Fields),
+			Form:      e.Form,
+			Purpose:   e.Purpose,
+			Outcome:   e.Outcome,
+			since:     since,
+			people:    []byte{},
+		}
 		r.repeats[kind] = sum
 	}
 	if since.Before(sum.since) {

@@ -56,11 +56,29 @@ func (t *merger) addLine(l *audit.Line) {
 			t.addSeenPerson(s)
 		}
 	case !l.Call:
-		t.addReading(sysapi.Reading{First: l.Time, Hours: []int{l.Time.Hour()}, Principal: l.Principal, Actor: l.Actor, Address: l.Address,
-			Action: l.Action, Fields: fields, Form: l.Form, Purpose: l.Purpose})
+		t.addReading(sysapi.Reading{
+			First:     l.Time,
+			Hours:     []int{l.Time.Hour()},
+			Principal: l.Principal,
+			Actor:     l.Actor,
+			Address:   l.Address,
+			Action:    l.Action,
+			Fields:    fields,
+			Form:      l.Form,
+			Purpose:   l.Purpose,
+		})
 	default:
-		t.addCall(sysapi.HistoryEntry{Time: l.Time, Request: l.Request, Principal: l.Principal, Actor: l.Actor, Address: l.Address,
-			Action: l.Action, Fields: fields, Purpose: l.Purpose, Outcome: l.Outcome})
+		t.addCall(sysapi.HistoryEntry{
+			Time:      l.Time,
+			Request:   l.Request,
+			Principal: l.Principal,
+			Actor:     l.Actor,
+			Address:   l.Address,
+			Action:    l.Action,
+			Fields:    fields,
+			Purpose:   l.Purpose,
+			Outcome:   l.Outcome,
+		})
 	}
 }
 

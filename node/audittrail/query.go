@@ -83,7 +83,13 @@ func (t *Trail) list(ctx context.Context, q *request) sysapi.Seen {
 	}
 	seen := sysapi.Seen{People: make([]sysapi.SeenPerson, len(found.People)), RefusedActors: found.Refused, AuditCoverage: c.AuditCoverage}
 	for i, s := range found.People {
-		seen.People[i] = sysapi.SeenPerson{ID: s.ID.String(), First: time.UnixMicro(s.First).UTC(), Last: time.UnixMicro(s.Last).UTC(), Fields: s.Fields, Actions: s.Actions}
+		seen.People[i] = sysapi.SeenPerson{
+			ID:      s.ID.String(),
+			First:   time.UnixMicro(s.First).UTC(),
+			Last:    time.UnixMicro(s.Last).UTC(),
+			Fields:  s.Fields,
+			Actions: s.Actions,
+		}
 		if found.More {
 			seen.Next = seen.People[i].ID
 		}

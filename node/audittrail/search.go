@@ -25,7 +25,15 @@ func (t *Trail) search(ctx context.Context, q *request) *response {
 	found := newMerger(q)
 	of := func(node string) *audit.Search {
 		anchors := slices.DeleteFunc(slices.Clone(q.Anchors), func(a audit.Anchor) bool { return a.Node != node })
-		return &audit.Search{Query: q.Query, Keys: t.keys, ActorKeys: t.actorKeys, Now: t.cfg.Now(), Found: found.addLine, FoundRefused: found.addRefused, Anchors: anchors}
+		return &audit.Search{
+			Query:        q.Query,
+			Keys:         t.keys,
+			ActorKeys:    t.actorKeys,
+			Now:          t.cfg.Now(),
+			Found:        found.addLine,
+			FoundRefused: found.addRefused,
+			Anchors:      anchors,
+		}
 	}
 	logs := []logResult{t.searchOwn(ctx, of(t.cfg.Node))}
 	if t.cfg.File != "" {

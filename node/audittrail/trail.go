@@ -67,8 +67,14 @@ type Trail struct {
 
 // New returns the trail of an unsealed node. It uses the keys until Close. ctx ends the running searches.
 func New(ctx context.Context, cfg Config) (*Trail, error) {
-	t := &Trail{cfg: cfg, ctx: ctx, cluster: cfg.Cluster, records: cfg.Records, searches: make(chan struct{}, maxSearches),
-		watch: watch{matches: map[reader]canarySet{}, blocked: map[string]uint64{}}}
+	t := &Trail{
+		cfg:      cfg,
+		ctx:      ctx,
+		cluster:  cfg.Cluster,
+		records:  cfg.Records,
+		searches: make(chan struct{}, maxSearches),
+		watch:    watch{matches: map[reader]canarySet{}, blocked: map[string]uint64{}},
+	}
 	t.keys = func(year int, month time.Month) (audit.Cipher, error) { return cfg.Keys.AuditCipher(year, month) }
 	t.actorKeys = func(year int, month time.Month) (audit.AEAD, error) { return cfg.Keys.ActorCipher(year, month) }
 	reads, err := audit.NewReads(cfg.Log, t.keys)

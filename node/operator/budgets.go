@@ -15,7 +15,15 @@ type Budgets interface {
 }
 
 var budgetRoutes = [...]route{
-	{method: "POST", path: "/v1/sys/principals/{name}/budgets", name: "set-budgets", any: []Action{Access}, change: true, body: true, serve: (*exchange).setBudgets},
+	{
+		method: "POST",
+		path:   "/v1/sys/principals/{name}/budgets",
+		name:   "set-budgets",
+		any:    []Action{Access},
+		change: true,
+		body:   true,
+		serve:  (*exchange).setBudgets,
+	},
 }
 
 func (x *exchange) setBudgets() (any, error) {

@@ -16,7 +16,15 @@ type Domains interface {
 
 var domainRoutes = [...]route{
 	{method: "GET", path: "/v1/sys/domains", name: "list-domains", any: []Action{SchemaRead, SchemaWrite, Access, Audit}, serve: (*exchange).domains},
-	{method: "POST", path: "/v1/sys/domains", name: "create-domain", any: []Action{SchemaWrite}, change: true, body: true, serve: (*exchange).createDomain},
+	{
+		method: "POST",
+		path:   "/v1/sys/domains",
+		name:   "create-domain",
+		any:    []Action{SchemaWrite},
+		change: true,
+		body:   true,
+		serve:  (*exchange).createDomain,
+	},
 }
 
 func (x *exchange) domains() (any, error) {

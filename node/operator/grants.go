@@ -14,7 +14,15 @@ type Grants interface {
 }
 
 var grantRoutes = [...]route{
-	{method: "POST", path: "/v1/sys/principals/{name}/grant", name: "update-grant", any: []Action{Access}, change: true, body: true, serve: (*exchange).updateGrant},
+	{
+		method: "POST",
+		path:   "/v1/sys/principals/{name}/grant",
+		name:   "update-grant",
+		any:    []Action{Access},
+		change: true,
+		body:   true,
+		serve:  (*exchange).updateGrant,
+	},
 }
 
 func (x *exchange) updateGrant() (any, error) {

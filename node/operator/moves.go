@@ -20,7 +20,15 @@ const (
 )
 
 var moveRoutes = [...]route{
-	{method: "POST", path: "/v1/sys/addresses", name: setAddresses, any: []Action{Operate, Custody}, change: true, body: true, serve: (*exchange).setAddresses},
+	{
+		method: "POST",
+		path:   "/v1/sys/addresses",
+		name:   setAddresses,
+		any:    []Action{Operate, Custody},
+		change: true,
+		body:   true,
+		serve:  (*exchange).setAddresses,
+	},
 }
 
 func (x *exchange) setAddresses() (any, error) {

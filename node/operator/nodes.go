@@ -20,8 +20,24 @@ var memberRoutes = [...]route{
 }
 
 var joinRoutes = [...]route{
-	{method: "POST", path: "/v1/sys/nodes/{name}/admit", name: "admit-node", any: []Action{Custody}, change: true, body: true, serve: (*exchange).admit},
-	{method: "POST", path: "/v1/sys/join-tokens", name: "create-join-tokens", any: []Action{Operate}, change: true, body: true, serve: (*exchange).joinTokens},
+	{
+		method: "POST",
+		path:   "/v1/sys/nodes/{name}/admit",
+		name:   "admit-node",
+		any:    []Action{Custody},
+		change: true,
+		body:   true,
+		serve:  (*exchange).admit,
+	},
+	{
+		method: "POST",
+		path:   "/v1/sys/join-tokens",
+		name:   "create-join-tokens",
+		any:    []Action{Operate},
+		change: true,
+		body:   true,
+		serve:  (*exchange).joinTokens,
+	},
 }
 
 func (x *exchange) nodes() (any, error) {

@@ -17,7 +17,15 @@ type Reinstater interface {
 
 // The call takes no token, because every principal that could make it may be suspended.
 var reinstateRoutes = [...]route{
-	{method: "POST", path: "/v1/sys/principals/{name}/reinstate", name: "reinstate-share", change: true, body: true, query: true, serve: (*exchange).reinstate},
+	{
+		method: "POST",
+		path:   "/v1/sys/principals/{name}/reinstate",
+		name:   "reinstate-share",
+		change: true,
+		body:   true,
+		query:  true,
+		serve:  (*exchange).reinstate,
+	},
 }
 
 // reinstate reads the request from the query, so that the body holds only a share.

@@ -17,7 +17,15 @@ type Settings interface {
 
 var settingRoutes = [...]route{
 	{method: "GET", path: "/v1/sys/settings", name: "list-settings", any: []Action{Status, Operate}, serve: (*exchange).settings},
-	{method: "POST", path: "/v1/sys/settings/{name}", name: "change-setting", any: []Action{Operate}, change: true, body: true, serve: (*exchange).changeSetting},
+	{
+		method: "POST",
+		path:   "/v1/sys/settings/{name}",
+		name:   "change-setting",
+		any:    []Action{Operate},
+		change: true,
+		body:   true,
+		serve:  (*exchange).changeSetting,
+	},
 }
 
 func (x *exchange) settings() (any, error) {

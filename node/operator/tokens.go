@@ -14,8 +14,23 @@ type Tokens interface {
 }
 
 var tokenRoutes = [...]route{
-	{method: "POST", path: "/v1/sys/principals/{name}/rotate", name: "rotate-token", any: []Action{Access}, change: true, body: true, serve: (*exchange).rotate},
-	{method: "POST", path: "/v1/sys/principals/{name}/end-old-tokens", name: "end-old-tokens", any: []Action{Access}, change: true, serve: (*exchange).endOldTokens},
+	{
+		method: "POST",
+		path:   "/v1/sys/principals/{name}/rotate",
+		name:   "rotate-token",
+		any:    []Action{Access},
+		change: true,
+		body:   true,
+		serve:  (*exchange).rotate,
+	},
+	{
+		method: "POST",
+		path:   "/v1/sys/principals/{name}/end-old-tokens",
+		name:   "end-old-tokens",
+		any:    []Action{Access},
+		change: true,
+		serve:  (*exchange).endOldTokens,
+	},
 }
 
 func (x *exchange) rotate() (any, error) {

@@ -52,8 +52,14 @@ func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Re
 	if _, err := c.Authorize(entry, &policy.Request{Action: policy.Delegate}, now); err != nil {
 		return g, err
 	}
-	g = browsergrant.Grant{Purpose: req.Purpose, Actor: req.Actor, Header: browsergrant.Header{Minter: [16]byte(c.Credential[:]), Origin: browsergrant.HashOrigin(want.Origin),
-		Minted: now, Seconds: uint16(want.TTL / time.Second), Kind: browsergrant.Read, Fresh: req.Level == cloakroom.Linearizable || len(req.Index) > 0}}
+	g = browsergrant.Grant{Purpose: req.Purpose, Actor: req.Actor, Header: browsergrant.Header{
+		Minter:  [16]byte(c.Credential[:]),
+		Origin:  browsergrant.HashOrigin(want.Origin),
+		Minted:  now,
+		Seconds: uint16(want.TTL / time.Second),
+		Kind:    browsergrant.Read,
+		Fresh:   req.Level == cloakroom.Linearizable || len(req.Index) > 0,
+	}}
 	if len(g.Purpose)+len(g.Actor) > browsergrant.MaxText {
 		return g, errGrantText
 	}

@@ -86,8 +86,15 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	if err := checkSlowCount(r.fields, q.Limit); err != nil {
 		return api.Found{}, err
 	}
-	x := pageSearch{Scan: s.searcher.NewScan(query, f.SearchField(q.Contains), [][]byte{q.Text}, store.Consistency{Level: req.Level, Waits: r.waits}),
-		s: s, waits: r.waits, req: req, read: s.reads.get(), domain: r.domain, ids: make([]cloakroom.Pseudonym, 0, q.Limit)}
+	x := pageSearch{
+		Scan:   s.searcher.NewScan(query, f.SearchField(q.Contains), [][]byte{q.Text}, store.Consistency{Level: req.Level, Waits: r.waits}),
+		s:      s,
+		waits:  r.waits,
+		req:    req,
+		read:   s.reads.get(),
+		domain: r.domain,
+		ids:    make([]cloakroom.Pseudonym, 0, q.Limit),
+	}
 	defer s.reads.put(x.read)
 	x.read.caller, x.read.waits = r.caller, append(x.read.waits[:0], r.waits...)
 	x.read.fields = append(x.read.fields[:0], f)

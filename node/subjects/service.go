@@ -91,10 +91,16 @@ type Service struct {
 // New returns a service for a node that has its keys. Close it after the last request.
 func New(cfg Config) (_ *Service, err error) {
 	s := &Service{
-		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, opaque: opaque.Codec{Keys: cfg.Keys},
-		log: cfg.Logger, now: cfg.Now, uptime: cfg.Uptime, random: cfg.Random,
-		slow: slow.NewQueue(slow.Workers(), cfg.Memory.Pool().Stats().Total/4),
-		gate: &gate.Gate{Log: cfg.Audit, Trail: cfg.Trail, Budgets: cfg.Budgets, Records: cfg.Records},
+		cluster: cfg.Cluster,
+		records: cfg.Records,
+		keys:    cfg.Keys,
+		opaque:  opaque.Codec{Keys: cfg.Keys},
+		log:     cfg.Logger,
+		now:     cfg.Now,
+		uptime:  cfg.Uptime,
+		random:  cfg.Random,
+		slow:    slow.NewQueue(slow.Workers(), cfg.Memory.Pool().Stats().Total/4),
+		gate:    &gate.Gate{Log: cfg.Audit, Trail: cfg.Trail, Budgets: cfg.Budgets, Records: cfg.Records},
 	}
 	if s.access, err = access.New(cfg.Cluster, cfg.Keys, s.gate, cfg.Now); err != nil {
 		return nil, err
@@ -107,14 +113,46 @@ func New(cfg Config) (_ *Service, err error) {
 	}
 	s.store = &store.Store{Cluster: cfg.Cluster, Records: cfg.Records, Access: s.access, Logger: cfg.Logger}
 	s.flags = &flags.Manager{Cluster: cfg.Cluster, Records: cfg.Records, Access: s.access, Store: s.store, Now: cfg.Now}
-	s.writer = &write.Writer{Cluster: cfg.Cluster, Records: cfg.Records, Keys: cfg.Keys, Access: s.access, Gate: s.gate,
-		Store: s.store, Flags: s.flags, Searcher: s.searcher, Slow: s.slow, Logger: cfg.Logger, Now: cfg.Now, Random: cfg.Random}
+	s.writer = &write.Writer{
+		Cluster:  cfg.Cluster,
+		Records:  cfg.Records,
+		Keys:     cfg.Keys,
+		Access:   s.access,
+		Gate:     s.gate,
+		Store:    s.store,
+		Flags:    s.flags,
+		Searcher: s.searcher,
+		Slow:     s.slow,
+		Logger:   cfg.Logger,
+		Now:      cfg.Now,
+		Random:   cfg.Random,
+	}
 	s.schema = &schema.Manager{Cluster: cfg.Cluster, Keys: cfg.Keys, Access: s.access, Gate: s.gate,
 		Store: s.store, Searcher: s.searcher, Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime}
-	s.events = &stream.Server{Cluster: cfg.Cluster, Records: cfg.Records, Access: s.access, Gate: s.gate, Opaque: s.opaque,
-		Feed: cfg.Feed, Pool: cfg.Memory.Pool(), Alone: cfg.Alone, Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime}
-	s.expiry = expiry.Config{Cluster: cfg.Cluster, Records: cfg.Records, Access: s.access, Gate: s.gate,
-		Store: s.store, Flags: s.flags, Logger: cfg.Logger, Uptime: cfg.Uptime, Random: cfg.Random}
+	s.events = &stream.Server{
+		Cluster: cfg.Cluster,
+		Records: cfg.Records,
+		Access:  s.access,
+		Gate:    s.gate,
+		Opaque:  s.opaque,
+		Feed:    cfg.Feed,
+		Pool:    cfg.Memory.Pool(),
+		Alone:   cfg.Alone,
+		Logger:  cfg.Logger,
+		Now:     cfg.Now,
+		Uptime:  cfg.Uptime,
+	}
+	s.expiry = expiry.Config{
+		Cluster: cfg.Cluster,
+		Records: cfg.Records,
+		Access:  s.access,
+		Gate:    s.gate,
+		Store:   s.store,
+		Flags:   s.flags,
+		Logger:  cfg.Logger,
+		Uptime:  cfg.Uptime,
+		Random:  cfg.Random,
+	}
 	return s, nil
 }
 

@@ -87,8 +87,14 @@ func (s *Service) planTies(ctx context.Context, c *access.Caller, batch *api.Che
 			tied[i] = t.ID == p.ID && t.Issuer != record.IssuerTag{}
 		case head.Links.Len() == 0 && !t.DeadEnd() && !taken[t.Handle] && s.flags.CheckNotBlocked(t) == nil:
 			taken[t.Handle] = true
-			ties = append(ties, firstTie{item: i, slot: s.records.Slot(p.ID), personShard: at[i].Shard, handleShard: view.ShardOf(t.Slot),
-				bind: bindCommand(at[i].Token, &head, view.Schema.Epoch), forward: command.Command{Kind: command.Forward}})
+			ties = append(ties, firstTie{
+				item:        i,
+				slot:        s.records.Slot(p.ID),
+				personShard: at[i].Shard,
+				handleShard: view.ShardOf(t.Slot),
+				bind:        bindCommand(at[i].Token, &head, view.Schema.Epoch),
+				forward:     command.Command{Kind: command.Forward},
+			})
 		}
 	}
 	return ties, s.encryptTies(ties, batch, paths)

@@ -159,8 +159,16 @@ func (j *Joiner) RequestJoinAt(ctx context.Context, addr string, self replica.Id
 
 // joinRequest describes this node and its directory replica, self.
 func (j *Joiner) joinRequest(self replica.Identity) wire.JoinRequest {
-	return wire.JoinRequest{Node: j.local.Name, Incarnation: j.local.Incarnation, Address: j.net.Addr(), Zone: j.local.Config.Network.Zone,
-		API: j.local.Config.Network.API, Boot: j.local.Boot(), Replica: wire.Identity{ID: self.ID, Address: self.Addr}, Kept: j.wasListed(self.ID)}
+	return wire.JoinRequest{
+		Node:        j.local.Name,
+		Incarnation: j.local.Incarnation,
+		Address:     j.net.Addr(),
+		Zone:        j.local.Config.Network.Zone,
+		API:         j.local.Config.Network.API,
+		Boot:        j.local.Boot(),
+		Replica:     wire.Identity{ID: self.ID, Address: self.Addr},
+		Kept:        j.wasListed(self.ID),
+	}
 }
 
 // MarkListed records that the directory has listed the local directory replica id.

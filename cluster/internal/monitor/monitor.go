@@ -151,7 +151,12 @@ func (mo *Monitor) ServeConfirm(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	free, limit := mo.local.Config.RecordMemory()
-	reply := wire.ConfirmReply{Yes: make([]bool, 0, questions.Len()), Free: max(free, 0), Limit: max(limit, 0), DiskFull: mo.groups.DiskNearlyFull() && mo.local.Directory().Settings.Level > 0}
+	reply := wire.ConfirmReply{
+		Yes:      make([]bool, 0, questions.Len()),
+		Free:     max(free, 0),
+		Limit:    max(limit, 0),
+		DiskFull: mo.groups.DiskNearlyFull() && mo.local.Directory().Settings.Level > 0,
+	}
 	for q, more := questions.Next(); more; q, more = questions.Next() {
 		reply.Yes = append(reply.Yes, mo.replicaInTerm(q.Group, q.Replica, q.Term))
 	}

@@ -71,8 +71,14 @@ func (mo *Monitor) Ability(ctx context.Context, node string) (refusal string, fr
 func (mo *Monitor) State(ctx context.Context, node string) (s State, ok bool) {
 	if node == mo.local.Name {
 		free, limit := mo.local.Config.RecordMemory()
-		return State{Version: mo.local.Config.Version, Level: directory.Level, FreeDisk: mo.local.FreeDisk(), Memory: max(free-mo.tracker.Reserve(limit), 0), Limit: limit,
-			Warnings: mo.warnings()}, true
+		return State{
+			Version:  mo.local.Config.Version,
+			Level:    directory.Level,
+			FreeDisk: mo.local.FreeDisk(),
+			Memory:   max(free-mo.tracker.Reserve(limit), 0),
+			Limit:    limit,
+			Warnings: mo.warnings(),
+		}, true
 	}
 	if mo.local.Alone() {
 		return s, false

@@ -16,9 +16,12 @@ import (
 // newGossip creates n's gossip, and configures the port to pass gossip connections to it.
 func (n *Network) newGossip(conf *peer.Config) error {
 	g, err := gossip.New(gossip.Config{
-		Self: gossip.Member{Node: n.local.Name, Incarnation: n.local.Incarnation}, Cluster: [16]byte(n.local.Config.ClusterID),
-		Members: n.gossipMembers, Now: n.local.Config.Clock.Now, Logger: n.local.Logger,
-		Heard: n.tracker.RecordGossip,
+		Self:    gossip.Member{Node: n.local.Name, Incarnation: n.local.Incarnation},
+		Cluster: [16]byte(n.local.Config.ClusterID),
+		Members: n.gossipMembers,
+		Now:     n.local.Config.Clock.Now,
+		Logger:  n.local.Logger,
+		Heard:   n.tracker.RecordGossip,
 		Dial: func(ctx context.Context, node string) (net.Conn, error) {
 			return n.DialGossip(ctx, node) // the port is opened after this
 		},

@@ -47,13 +47,28 @@ func (n *Network) Open(handle func(context.Context, peer.Peer, uint8, []byte) ([
 	n.checkCompared = checkCompared
 	conf := n.local.Config.Network
 	at := peer.Config{
-		Cluster: [16]byte(n.local.Config.ClusterID), Node: n.local.Name, Incarnation: n.local.Incarnation, Boot: n.local.Boot(),
-		Certificate: conf.Certificate, Roots: conf.Roots,
-		Listen: conf.Listen, Advertise: conf.Advertise, Carrier: conf.Carrier,
-		Now: n.local.Config.Clock.Now, Logger: n.local.Logger,
-		Resolve: n.resolve, Admit: n.Admit, Handle: handle,
-		Prove: conf.Gate.Prove, Guests: guestMethods(), Newcomers: newcomerMethods(), LateMethods: guestMethods(),
-		Pin: n.pin, HandleAnonymous: conf.Gate.HandleAnonymous, Lineage: n.lineage, Superseded: n.supersede,
+		Cluster:         [16]byte(n.local.Config.ClusterID),
+		Node:            n.local.Name,
+		Incarnation:     n.local.Incarnation,
+		Boot:            n.local.Boot(),
+		Certificate:     conf.Certificate,
+		Roots:           conf.Roots,
+		Listen:          conf.Listen,
+		Advertise:       conf.Advertise,
+		Carrier:         conf.Carrier,
+		Now:             n.local.Config.Clock.Now,
+		Logger:          n.local.Logger,
+		Resolve:         n.resolve,
+		Admit:           n.Admit,
+		Handle:          handle,
+		Prove:           conf.Gate.Prove,
+		Guests:          guestMethods(),
+		Newcomers:       newcomerMethods(),
+		LateMethods:     guestMethods(),
+		Pin:             n.pin,
+		HandleAnonymous: conf.Gate.HandleAnonymous,
+		Lineage:         n.lineage,
+		Superseded:      n.supersede,
 	}
 	if conf.Gossip {
 		if err := n.newGossip(&at); err != nil {

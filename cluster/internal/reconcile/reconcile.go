@@ -56,8 +56,20 @@ type Policy struct {
 // replica changes.
 func New(lo *local.Node, gs *groups.Table, tr *tracker.Tracker, net *network.Network, rt *router.Router,
 	mo *monitor.Monitor, dc *dirclient.Client, rs *replicas.Manager, j *join.Joiner, rc *recovery.Recoverer, leaderChanged func()) *Reconciler {
-	return &Reconciler{local: lo, groups: gs, tracker: tr, net: net, router: rt, monitor: mo, dirClient: dc, replicas: rs, joiner: j, recoverer: rc, leaderChanged: leaderChanged,
-		Policy: Policy{Votes: placement.Votes, Moves: pendingMoves, NextLead: placement.NextLead}}
+	return &Reconciler{
+		local:         lo,
+		groups:        gs,
+		tracker:       tr,
+		net:           net,
+		router:        rt,
+		monitor:       mo,
+		dirClient:     dc,
+		replicas:      rs,
+		joiner:        j,
+		recoverer:     rc,
+		leaderChanged: leaderChanged,
+		Policy:        Policy{Votes: placement.Votes, Moves: pendingMoves, NextLead: placement.NextLead},
+	}
 }
 
 // Run reconciles one group until the cluster closes. It starts and stops the local

@@ -50,8 +50,19 @@ type Recoverer struct {
 // New returns a recoverer. directoryAnswers reports whether the directory has a working majority.
 func New(lo *local.Node, gs *groups.Table, tr *tracker.Tracker, net *network.Network, rt *router.Router,
 	mo *monitor.Monitor, dc *dirclient.Client, rs *replicas.Manager, directoryAnswers func() bool) *Recoverer {
-	return &Recoverer{local: lo, groups: gs, tracker: tr, net: net, router: rt, monitor: mo, dirClient: dc, replicas: rs, directoryAnswers: directoryAnswers,
-		opened: lo.Uptime(), directoryTasks: make(chan func() error)}
+	return &Recoverer{
+		local:            lo,
+		groups:           gs,
+		tracker:          tr,
+		net:              net,
+		router:           rt,
+		monitor:          mo,
+		dirClient:        dc,
+		replicas:         rs,
+		directoryAnswers: directoryAnswers,
+		opened:           lo.Uptime(),
+		directoryTasks:   make(chan func() error),
+	}
 }
 
 // DirectoryTasks delivers the steps of a recovery that replace the local directory replica. The
@@ -162,9 +173,13 @@ func (rc *Recoverer) reviveCommand(view *directory.View, f *Finding, loss *direc
 	}
 	node, _ := view.Node(f.Node)
 	return &directory.Command{ReviveGroup: &directory.ReviveGroup{
-		Group: directory.ShardGroup(f.Shard), Seen: view.Epoch, Generation: max(view.Shards[f.Shard].Generation, f.Copy.Generation) + 1,
-		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: node.Name, Incarnation: node.Incarnation, State: directory.Voter},
-		Seed:    directory.Seed{Copy: f.Copy.Replica, Backup: f.Backup}, Loss: loss}}, nil
+		Group:      directory.ShardGroup(f.Shard),
+		Seen:       view.Epoch,
+		Generation: max(view.Shards[f.Shard].Generation, f.Copy.Generation) + 1,
+		Replica:    directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: node.Name, Incarnation: node.Incarnation, State: directory.Voter},
+		Seed:       directory.Seed{Copy: f.Copy.Replica, Backup: f.Backup},
+		Loss:       loss,
+	}}, nil
 }
 
 // revive submits the reviveCommand.

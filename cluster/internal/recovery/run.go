@@ -106,7 +106,14 @@ func (rc *Recoverer) recoverDirectory(p *Plan) error {
 // the shards are revived. It returns the log index of the resulting state.
 func (rc *Recoverer) removeOtherNodes(p *Plan, self replica.Identity) (index uint64, err error) {
 	s := directory.Survivor{At: rc.local.Config.Clock.Now().UnixMilli(), Seen: rc.local.LatestView().Epoch,
-		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: rc.local.Name, Incarnation: rc.local.Incarnation, State: directory.Voter, Durable: true}}
+		Replica: directory.ReplicaInfo{
+			ID:          self.ID,
+			Address:     self.Addr,
+			Node:        rc.local.Name,
+			Incarnation: rc.local.Incarnation,
+			State:       directory.Voter,
+			Durable:     true,
+		}}
 	if _, err := io.ReadFull(rc.local.Config.Rand, s.ID[:]); err != nil {
 		return 0, fmt.Errorf("draw recovery id: %w", err)
 	}

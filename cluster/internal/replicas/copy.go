@@ -83,14 +83,27 @@ func (rs *Manager) ReadCopy(g directory.GroupID, dir string) (*Copy, error) {
 		return nil, err
 	}
 	shard, _ := g.Shard()
-	sealed := &sealedMachine{Machine: p, open: rs.local.Config.OpenBatch, group: uint32(shard), generation: id.Generation, written: new(atomic.Uint64), wrote: new(atomic.Bool)}
+	sealed := &sealedMachine{
+		Machine:    p,
+		open:       rs.local.Config.OpenBatch,
+		group:      uint32(shard),
+		generation: id.Generation,
+		written:    new(atomic.Uint64),
+		wrote:      new(atomic.Bool),
+	}
 	opening := &shardLogChecker{local: rs.local, group: g, generation: id.Generation, into: p}
 	p.replica, p.generation = filepath.Base(dir), id.Generation
-	p.last, err = wal.Read(wal.Config{FS: rs.local.Config.Disk.FS, Dir: dir, Sign: rs.local.Config.SignLog, Signed: rs.local.Config.SignLog != nil, CheckSnapshot: opening.snapshot,
+	p.last, err = wal.Read(wal.Config{
+		FS:            rs.local.Config.Disk.FS,
+		Dir:           dir,
+		Sign:          rs.local.Config.SignLog,
+		Signed:        rs.local.Config.SignLog != nil,
+		CheckSnapshot: opening.snapshot,
 		Check: func(index uint64, data []byte) error {
 			_, err := sealed.Apply(index, data)
 			return err
-		}})
+		},
+	})
 	if err != nil {
 		return nil, errors.Join(err, p.Close())
 	}

@@ -104,7 +104,12 @@ func (l *shardLogChecker) entry(_ uint64, sealed []byte) error {
 // snapshot reads a snapshot to its end.
 func (l *shardLogChecker) snapshot(from io.Reader, of wal.Snapshot) error {
 	if l.local.Config.OpenSnapshot != nil {
-		opened, err := l.local.Config.OpenSnapshot(from, replica.SnapshotInfo{Group: l.group.String(), Generation: l.generation, Index: of.Index, Term: of.Term})
+		opened, err := l.local.Config.OpenSnapshot(from, replica.SnapshotInfo{
+			Group:      l.group.String(),
+			Generation: l.generation,
+			Index:      of.Index,
+			Term:       of.Term,
+		})
 		if err != nil {
 			return err
 		}

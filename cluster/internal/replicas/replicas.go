@@ -79,9 +79,17 @@ func newMember(g *groups.Group, self replica.Identity) *groups.Member {
 // replicaConfig returns the configuration that all local replicas of g have in common.
 func (rs *Manager) replicaConfig(g *groups.Group, self replica.Identity, machine replica.Machine) replica.Config {
 	conf := replica.Config{
-		Group: g.ID.String(), Generation: g.Generation.Load(), Identity: self, Machine: machine,
-		MapLog: rs.local.Config.MapLog, UnmapLog: rs.local.Config.UnmapLog, LogBudget: rs.local.Config.LogBudget, Logger: rs.local.Logger,
-		SealSnapshot: rs.local.Config.SealSnapshot, OpenSnapshot: rs.local.Config.OpenSnapshot, SnapshotSize: rs.local.Config.SnapshotSize,
+		Group:         g.ID.String(),
+		Generation:    g.Generation.Load(),
+		Identity:      self,
+		Machine:       machine,
+		MapLog:        rs.local.Config.MapLog,
+		UnmapLog:      rs.local.Config.UnmapLog,
+		LogBudget:     rs.local.Config.LogBudget,
+		Logger:        rs.local.Logger,
+		SealSnapshot:  rs.local.Config.SealSnapshot,
+		OpenSnapshot:  rs.local.Config.OpenSnapshot,
+		SnapshotSize:  rs.local.Config.SnapshotSize,
 		SnapshotSlots: rs.snapshotSlot,
 	}
 	if shard, ok := machine.(*sealedMachine); ok {
@@ -181,7 +189,14 @@ func (rs *Manager) machineFor(g *groups.Group, m *groups.Member) (replica.Machin
 func (rs *Manager) attachMachine(g *groups.Group, m *groups.Member, machine config.Machine) replica.Machine {
 	shard, _ := g.ID.Shard()
 	m.Machine = machine
-	return &sealedMachine{Machine: machine, open: rs.local.Config.OpenBatch, group: uint32(shard), generation: m.Generation, written: &m.Written, wrote: &rs.groups.Wrote}
+	return &sealedMachine{
+		Machine:    machine,
+		open:       rs.local.Config.OpenBatch,
+		group:      uint32(shard),
+		generation: m.Generation,
+		written:    &m.Written,
+		wrote:      &rs.groups.Wrote,
+	}
 }
 
 // markMigrated records that a replica that ran in memory may now restart from its log on disk.

@@ -56,7 +56,14 @@ func (rt *Router) LocalProgress(req *wire.ProgressRequest) wire.ProgressReply {
 	if g := rt.groups.Group(directory.GroupID(req.Group)); g != nil {
 		if m := g.Member(); m != nil && m.Self.ID == req.Replica && g.Reliable(m) {
 			p := m.Replica.Progress()
-			reply = wire.ProgressReply{Code: wire.OK, Term: p.Term, Last: p.Last, Commit: p.Commit, Applied: p.Applied, Voter: m.IsVoter()}
+			reply = wire.ProgressReply{
+				Code:    wire.OK,
+				Term:    p.Term,
+				Last:    p.Last,
+				Commit:  p.Commit,
+				Applied: p.Applied,
+				Voter:   m.IsVoter(),
+			}
 			if rt.local.Leaving.Load() {
 				reply.Code = wire.Unavailable // a stopping node must get no leadership and no vote
 			}

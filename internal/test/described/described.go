@@ -89,7 +89,13 @@ func (d *Document) find(t testing.TB, e *Exchange) *openapi3filter.RequestValida
 	if err != nil {
 		t.Fatal(err)
 	}
-	req := &http.Request{Method: e.Method, URL: target, Header: e.Header.Clone(), Body: io.NopCloser(strings.NewReader(e.Body)), ContentLength: int64(len(e.Body))}
+	req := &http.Request{
+		Method:        e.Method,
+		URL:           target,
+		Header:        e.Header.Clone(),
+		Body:          io.NopCloser(strings.NewReader(e.Body)),
+		ContentLength: int64(len(e.Body)),
+	}
 	route, params, err := d.router.FindRoute(req)
 	if err != nil {
 		if e.Status != http.StatusNotFound && e.Status != http.StatusMethodNotAllowed {

@@ -73,8 +73,17 @@ func (n *Node) serves() bool {
 // network is nil.
 func NewFleet(t testing.TB, program string, network *Network) *Fleet {
 	t.Helper()
-	f := &Fleet{t: t, Program: program, Dir: t.TempDir(), nodes: map[string]*Node{}, Memory: "limit: 64MiB", Mode: "continuous", Shards: 4,
-		place: func(string) Place { return Loopback(t) }, console: Loopback(t)}
+	f := &Fleet{
+		t:       t,
+		Program: program,
+		Dir:     t.TempDir(),
+		nodes:   map[string]*Node{},
+		Memory:  "limit: 64MiB",
+		Mode:    "continuous",
+		Shards:  4,
+		place:   func(string) Place { return Loopback(t) },
+		console: Loopback(t),
+	}
 	t.Cleanup(f.logTails)
 	if network != nil {
 		f.place = func(name string) Place { return network.Host(name) }

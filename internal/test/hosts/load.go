@@ -54,7 +54,15 @@ func (f *Fleet) StartLoadWithoutBalancer(token string, clients int, pace time.Du
 }
 
 func (f *Fleet) startLoad(token string, clients int, pace time.Duration, nodes func() []*Node, again func(response) bool) *Load {
-	l := &Load{t: f.t, token: token, client: f.Client(), nodes: nodes, pace: pace, shouldRetry: again, stop: make(chan struct{})}
+	l := &Load{
+		t:           f.t,
+		token:       token,
+		client:      f.Client(),
+		nodes:       nodes,
+		pace:        pace,
+		shouldRetry: again,
+		stop:        make(chan struct{}),
+	}
 	seed := rand.Uint64()
 	f.t.Logf("load: seed %d", seed)
 	for i := range clients {

@@ -32,7 +32,14 @@ type Book struct {
 
 // New returns a Book. moved is the first argument of [Book.SetMoved].
 func New(node *local.Node, manager *keys.Manager, list *members.List, moved map[string]string) *Book {
-	b := &Book{node: node, keys: manager, members: list, claims: map[string]claim{}, contacts: map[string]contact{}, orders: map[string]moveOrder{}}
+	b := &Book{
+		node:     node,
+		keys:     manager,
+		members:  list,
+		claims:   map[string]claim{},
+		contacts: map[string]contact{},
+		orders:   map[string]moveOrder{},
+	}
 	b.SetMoved(moved)
 	return b
 }

@@ -69,9 +69,13 @@ func (m *Manager) ownCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, 
 	}
 	now := m.node.Now()
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(now.UnixNano()), Subject: pkix.Name{CommonName: m.node.Name}, DNSNames: []string{cert.ServerName},
-		NotBefore: now.Add(-backdate), NotAfter: now.Add(selfSignedLifetime), KeyUsage: x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		SerialNumber: big.NewInt(now.UnixNano()),
+		Subject:      pkix.Name{CommonName: m.node.Name},
+		DNSNames:     []string{cert.ServerName},
+		NotBefore:    now.Add(-backdate),
+		NotAfter:     now.Add(selfSignedLifetime),
+		KeyUsage:     x509.KeyUsageDigitalSignature,
+		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, m.key.Public(), m.key)
 	if err != nil {

@@ -183,8 +183,17 @@ func (c *Client) joinRequest(token *Token) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	req := wire.EnterRequest{Ticket: token.Ticket, Node: c.node.Name, Address: address, Zone: conf.Zone, API: conf.API,
-		RecoveryMode: c.settings.RecoveryMode, Shards: uint16(c.settings.Shards), Replication: uint16(c.settings.Replication), Certificate: csr}
+	req := wire.EnterRequest{
+		Ticket:       token.Ticket,
+		Node:         c.node.Name,
+		Address:      address,
+		Zone:         conf.Zone,
+		API:          conf.API,
+		RecoveryMode: c.settings.RecoveryMode,
+		Shards:       uint16(c.settings.Shards),
+		Replication:  uint16(c.settings.Replication),
+		Certificate:  csr,
+	}
 	defer clear(req.Ticket[:])
 	return req.Append(nil), nil
 }

@@ -100,7 +100,14 @@ func (l *List) save() error {
 	if view.Epoch == 0 || old != nil && (old.Epoch >= view.Epoch || old.verified && slices.Equal(old.Nodes, view.Nodes) && old.Window == view.Settings.HandoverSec) {
 		return nil
 	}
-	m := &file{Format: membersFormat, Cluster: l.node.ClusterID, Epoch: view.Epoch, Window: view.Settings.HandoverSec, Nodes: view.Nodes, verified: true}
+	m := &file{
+		Format:   membersFormat,
+		Cluster:  l.node.ClusterID,
+		Epoch:    view.Epoch,
+		Window:   view.Settings.HandoverSec,
+		Nodes:    view.Nodes,
+		verified: true,
+	}
 	err := l.keys.Use(func(ring *keyring.Keyring) (err error) {
 		m.MAC, err = m.mac(ring)
 		return err

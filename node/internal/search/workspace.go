@@ -48,8 +48,17 @@ func (x *Index) newWorkspace(ctx context.Context, borrow Borrow, f Field, extra 
 		part, rest = rest[:n:n], rest[n:]
 		return part
 	}
-	return workspace{index: x, field: f, opener: x.cfg.Records.Opener(f.Number), buffer: buffer,
-		block: cut(blockBytes), cell: cut(cellBytes), value: cut(sealed), form: cut(fold.Growth * longest), extra: cut(extra)}, nil
+	return workspace{
+		index:  x,
+		field:  f,
+		opener: x.cfg.Records.Opener(f.Number),
+		buffer: buffer,
+		block:  cut(blockBytes),
+		cell:   cut(cellBytes),
+		value:  cut(sealed),
+		form:   cut(fold.Growth * longest),
+		extra:  cut(extra),
+	}, nil
 }
 
 const (

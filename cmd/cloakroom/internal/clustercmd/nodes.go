@@ -22,13 +22,28 @@ import (
 
 // Commands returns the commands that operate a cluster.
 func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
-	return []*cobra.Command{healthCommand(env, dialer), statusCommand(env, dialer), nodesCommand(env, dialer), shardsCommand(env, dialer), joinTokenCommand(env, dialer), settingsCommand(env, dialer)}
+	return []*cobra.Command{
+		healthCommand(env, dialer),
+		statusCommand(env, dialer),
+		nodesCommand(env, dialer),
+		shardsCommand(env, dialer),
+		joinTokenCommand(env, dialer),
+		settingsCommand(env, dialer),
+	}
 }
 
 // nodesCommand returns the commands that manage the nodes of a cluster.
 func nodesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	return connect.UseOperatorPort(cli.Group(&cobra.Command{Use: "nodes", Short: "List, admit, drain and remove the nodes of a cluster"},
-		nodesListCommand(env, dialer), nodesAdmitCommand(env, dialer), nodesSetAddressCommand(env, dialer), nodesDrainCommand(env, dialer), nodesRemoveCommand(env, dialer), nodesWipedCommand(env, dialer), nodesSafeToStopCommand(env, dialer), nodesCACommand(env, dialer)))
+		nodesListCommand(env, dialer),
+		nodesAdmitCommand(env, dialer),
+		nodesSetAddressCommand(env, dialer),
+		nodesDrainCommand(env, dialer),
+		nodesRemoveCommand(env, dialer),
+		nodesWipedCommand(env, dialer),
+		nodesSafeToStopCommand(env, dialer),
+		nodesCACommand(env, dialer),
+	))
 }
 
 // errNoDrainTarget means that a drain has moved the leaders, but no node can take the replicas.

@@ -106,9 +106,17 @@ func Open(cipher *securemem.AEAD, text []byte) *Grant {
 	defer clear(b[:headerBytes])
 	be, rest := binary.BigEndian, b[headerBytes:]
 	return &Grant{Nonce: [16]byte(sealed), Purpose: rest[:b[70]], Actor: rest[b[70]:], Header: Header{
-		Minter: [16]byte(b), People: [16]byte(b[16:]), Origin: [8]byte(b[32:]), Fields: policy.Fields{be.Uint64(b[40:]), be.Uint64(b[48:])},
-		Minted: int64(be.Uint64(b[56:])), Seconds: be.Uint16(b[64:]), Number: be.Uint16(b[66:]),
-		Kind: Kind(b[68]), Form: policy.Form(b[69] & 127), Fresh: b[69]&128 != 0}}
+		Minter:  [16]byte(b),
+		People:  [16]byte(b[16:]),
+		Origin:  [8]byte(b[32:]),
+		Fields:  policy.Fields{be.Uint64(b[40:]), be.Uint64(b[48:])},
+		Minted:  int64(be.Uint64(b[56:])),
+		Seconds: be.Uint16(b[64:]),
+		Number:  be.Uint16(b[66:]),
+		Kind:    Kind(b[68]),
+		Form:    policy.Form(b[69] & 127),
+		Fresh:   b[69]&128 != 0,
+	}}
 }
 
 // HashIDs returns the XOR of the AES encryptions of distinct ids. That is a keyed hash of a set

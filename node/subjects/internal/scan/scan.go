@@ -39,8 +39,17 @@ type Scan struct {
 // NewScan starts a scan at the first shard. The caller remains responsible for closing query.
 func (s *Searcher) NewScan(query *search.Query, f search.Field, values [][]byte, how store.Consistency) *Scan {
 	shards := cloakroom.ShardID(len(s.Cluster.Directory().Shards))
-	return &Scan{s: s, Query: query, values: values, waits: how.Waits, BuildTimeout: retryTimeout / 8, shards: shards, gap: shards, began: s.Uptime(),
-		request: searchRequest{Field: f.Number, Words: f.Partial, Level: how.Level}}
+	return &Scan{
+		s:            s,
+		Query:        query,
+		values:       values,
+		waits:        how.Waits,
+		BuildTimeout: retryTimeout / 8,
+		shards:       shards,
+		gap:          shards,
+		began:        s.Uptime(),
+		request:      searchRequest{Field: f.Number, Words: f.Partial, Level: how.Level},
+	}
 }
 
 // Done reports whether the scan has passed the last shard.

@@ -59,9 +59,19 @@ func Parse(body []byte) (*directory.SetSchema, error) {
 			faults = append(faults, cloakroom.Fault{Item: i, Reason: "needs at least one purpose"})
 		}
 		change.Fields = append(change.Fields, directory.Field{
-			Number: f.Number, Name: f.Name, Type: f.Type, Purposes: f.Purposes,
-			MaxRetention: retention, RetentionFrom: f.RetentionFrom, MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
-			Search: f.Search, Unique: f.Unique, Protection: f.Protection, KDF: f.KDF,
+			Number:        f.Number,
+			Name:          f.Name,
+			Type:          f.Type,
+			Purposes:      f.Purposes,
+			MaxRetention:  retention,
+			RetentionFrom: f.RetentionFrom,
+			MaxBytes:      f.MaxBytes,
+			Lines:         f.Lines,
+			Retired:       f.Retired,
+			Search:        f.Search,
+			Unique:        f.Unique,
+			Protection:    f.Protection,
+			KDF:           f.KDF,
 		})
 	}
 	if len(faults) > 0 {
@@ -74,9 +84,20 @@ func schemaText(s *directory.Schema) ([]byte, error) {
 	wire := schemaJSON{Epoch: s.Epoch, Fields: make([]fieldJSON, len(s.Fields))}
 	for i, f := range s.Fields {
 		wire.Fields[i] = fieldJSON{
-			Number: f.Number, Name: f.Name, Type: f.Type, Purposes: f.Purposes,
-			MaxRetention: f.MaxRetention.String(), RetentionFrom: f.RetentionFrom, MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
-			Search: f.Search, Unique: f.Unique, Protection: f.Protection, KDF: f.KDF, Unchecked: f.Unchecked,
+			Number:        f.Number,
+			Name:          f.Name,
+			Type:          f.Type,
+			Purposes:      f.Purposes,
+			MaxRetention:  f.MaxRetention.String(),
+			RetentionFrom: f.RetentionFrom,
+			MaxBytes:      f.MaxBytes,
+			Lines:         f.Lines,
+			Retired:       f.Retired,
+			Search:        f.Search,
+			Unique:        f.Unique,
+			Protection:    f.Protection,
+			KDF:           f.KDF,
+			Unchecked:     f.Unchecked,
 		}
 	}
 	return jsonv1.Marshal(wire)

@@ -51,8 +51,17 @@ type write struct {
 
 func (wr *Writer) begin(req *api.Request, op *Operation, items []api.Deposit, results []api.Deposited) *write {
 	c := req.Caller.(*access.Caller)
-	w := &write{Writer: wr, Operation: op, req: req, caller: c, rules: c.Rules, entry: access.NewEntry(req, string(op.Action)),
-		items: items, results: results, space: wr.workspaces.get()}
+	w := &write{
+		Writer:    wr,
+		Operation: op,
+		req:       req,
+		caller:    c,
+		rules:     c.Rules,
+		entry:     access.NewEntry(req, string(op.Action)),
+		items:     items,
+		results:   results,
+		space:     wr.workspaces.get(),
+	}
 	w.entry.Asked = len(items)
 	if op.Source != nil {
 		w.person = new(person)

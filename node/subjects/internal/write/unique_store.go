@@ -170,8 +170,14 @@ func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapse
 	errs := make([]error, len(lapsed))
 	x.proposeEach(ctx, len(lapsed), func(k int) (cloakroom.ShardID, command.Command) {
 		subject, _ := command.DecodeSubject(records.At(2 * lapsed[k]))
-		c := command.Command{Kind: command.Expire, Flags: command.HasExpected, Expected: subject.Version, Value: command.NewVersion,
-			Subject: hits[lapsed[k]].Token, SchemaEpoch: x.w.rules.View.Schema.Epoch}
+		c := command.Command{
+			Kind:        command.Expire,
+			Flags:       command.HasExpected,
+			Expected:    subject.Version,
+			Value:       command.NewVersion,
+			Subject:     hits[lapsed[k]].Token,
+			SchemaEpoch: x.w.rules.View.Schema.Epoch,
+		}
 		_, _ = rand.Read(c.Version[:]) // never fails
 		return hits[lapsed[k]].Shard, c
 	}, func(k int, r command.Result, err error) {
