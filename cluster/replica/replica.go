@@ -1,7 +1,7 @@
 // Package replica runs one member of a Raft group, on top of hashicorp/raft. It proposes entries, applies
 // committed ones to the caller's [Machine], and keeps the log within a byte budget.
 //
-// [New] starts a replica. The first one of a group sets [Config.Found] and elects itself. The others
+// [New] starts a replica. The first one of a group sets [Config.Bootstrap] and elects itself. The others
 // wait until the leader calls [Replica.AddNonvoter] for them, and [Replica.Promote] once they have
 // caught up. To write, the leader calls [Replica.AwaitSpace] and then [Replica.Apply]. [Replica.Lead] and
 // [Replica.Changed] report leadership. [Replica.Close] stops the replica.

@@ -68,8 +68,8 @@ const (
 	absent      idState = iota // does not exist, or the caller may not see it
 	present                    // the id has at least one record to decrypt
 	bare                       // exists, but has none of the fields
-	late                       // like present, but the records are in [Read.second]
-	aliased                    // like present, but the records are in [Read.aliasTargets]
+	late                       // like present, but the records are in read.second
+	aliased                    // like present, but the records are in read.aliasTargets
 	unreachable                // the id's shard could not answer in time, or may have lost it
 )
 

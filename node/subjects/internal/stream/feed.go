@@ -18,7 +18,7 @@ type Feed struct {
 	rings     *events.Feed
 	cluster   func() *cluster.Cluster
 	uptime    func() time.Duration
-	Schedules [cloakroom.MaxShards]expiry.Schedule // each shard's upcoming expiries, for the [Announcer]
+	Schedules [cloakroom.MaxShards]expiry.Schedule // each shard's upcoming expiries, for the [expiry.Announcer]
 	Queues    search.Queues                        // changes that wait for the search index
 }
 

@@ -25,7 +25,7 @@ type uniqueValue struct {
 	token  cloakroom.Token // token under which the value is reserved
 }
 
-// reserver reserves the unique values for one attempt of a write. It implements [Unique.Store].
+// reserver reserves the unique values for one attempt of a write. It implements [unique.Store].
 type reserver struct {
 	w       *write
 	values  []uniqueValue // the items' unique values, in the order of the items

@@ -37,7 +37,7 @@ func (x *reserver) proposeEach(ctx context.Context, n int, item func(i int) (clo
 	x.w.Store.ProposeToShards(ctx, n, item, done)
 }
 
-// Reserve implements [Unique.Store]. If a shard has another reservation, the next step sees it.
+// Reserve implements [unique.Store]. If a shard has another reservation, the next step sees it.
 func (x *reserver) Reserve(ctx context.Context, claims []*unique.Claim) {
 	x.proposeEach(ctx, len(claims),
 		func(i int) (cloakroom.ShardID, command.Command) {
@@ -46,7 +46,7 @@ func (x *reserver) Reserve(ctx context.Context, claims []*unique.Claim) {
 		func(i int, _ command.Result, err error) { claims[i].Err = err })
 }
 
-// Remove implements [Unique.Store].
+// Remove implements [unique.Store].
 func (x *reserver) Remove(ctx context.Context, list []unique.Reservation) error {
 	errs := make([]error, len(list))
 	x.proposeEach(ctx, len(list),
@@ -68,7 +68,7 @@ func (x *reserver) readLinearizable(ctx context.Context, at []store.Position) (c
 	return records, nil
 }
 
-// Reservations implements [Unique.Store].
+// Reservations implements [unique.Store].
 func (x *reserver) Reservations(ctx context.Context, claims []*unique.Claim) ([][]unique.Reservation, error) {
 	var at []store.Position
 	for _, shard := range x.w.rules.View.Shards {
@@ -86,7 +86,7 @@ func (x *reserver) Reservations(ctx context.Context, claims []*unique.Claim) ([]
 	return found, err
 }
 
-// CheckHolders implements [Unique.Store].
+// CheckHolders implements [unique.Store].
 func (x *reserver) CheckHolders(ctx context.Context, claims []*unique.Claim) error {
 	x.holders = map[cloakroom.Token][]holder{}
 	err := x.eachField(ctx, func(f *access.Field, query *search.Query) error {
