@@ -24,7 +24,7 @@ type (
 	gcmKeys   struct {
 		enc roundKeys
 		//lint:ignore U1000 the assembly reads it
-		powers [2*maxShort/aes.BlockSize + 1][aes.BlockSize]byte // of the hash key, one for each hashed block
+		powers [2*maxShort/aes.BlockSize + 1][aes.BlockSize]byte // powers of the hash key, one for each hashed block
 	}
 )
 

@@ -91,7 +91,7 @@ func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *acce
 	s.opaque.SetReplyIndex(req, []cloakroom.Index{done.at})
 	s.store.RemoveForwards(ctx, e.references)
 	s.flags.Remove(ctx, &e.person)
-	done.Domain = e.person.Domain // of the pseudonym that the caller named
+	done.Domain = e.person.Domain // domain of the pseudonym that the caller named
 	if req.BlockSource && sourcesBlocked(done.Version) == nil {
 		return done.Result, errSourcesGone
 	}
