@@ -68,6 +68,7 @@ func (p *Part) write(b *bytes.Buffer) {
 		fmt.Fprintf(b, "\n**Failed after %.0f s:**\n\n```\n%s\n```\n", p.Seconds, p.Failure)
 	}
 	p.searchTable(b)
+	p.slowTable(b)
 	p.rowTable(b)
 	p.latencyTable(b)
 	p.importTable(b)

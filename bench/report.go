@@ -25,6 +25,7 @@ type Part struct {
 	Imports     []Import     `json:"imports,omitempty"`
 	Replicas    *Replicas    `json:"replicas,omitempty"`
 	Recovery    *Recovery    `json:"recovery,omitempty"`
+	Slow        *Slow        `json:"slow,omitempty"`
 	Search      *Search      `json:"search,omitempty"`
 }
 

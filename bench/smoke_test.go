@@ -56,6 +56,9 @@ func TestSmoke(t *testing.T) {
 	if s := report.part("search").Search; min(s.Contains[0].Median, s.Miss[0].Median, s.Equals[0].Median, s.ArrangeNew.Median) <= 0 || s.Name[0].Bytes <= 0 {
 		t.Errorf("search %+v", s)
 	}
+	if s := report.part("slow").Slow; min(s.Read.Median, s.Derivation.Median, s.QuietP99.Median, s.BusyP99.Median) <= 0 || s.BusyBytes <= 0 {
+		t.Errorf("slow %+v", s)
+	}
 	var saved Report
 	if err := json.Unmarshal(mustContain(t, filepath.Join(cfg.Out, "bench.json")), &saved); err != nil || !bytes.Equal(saved.Markdown(), report.Markdown()) {
 		t.Errorf("bench.json holds another report: %v", err)

@@ -19,8 +19,10 @@ import (
 	"cloakroom/node/internal/handover"
 	"cloakroom/node/internal/join"
 	"cloakroom/node/internal/unseal"
+	"cloakroom/node/record"
 	"cloakroom/node/subjects"
 	"cloakroom/securemem"
+	"cloakroom/securemem/keyring"
 )
 
 // APIService returns the service behind the API server.
@@ -311,4 +313,29 @@ func (n *Node) NewLinkedID(ctx context.Context, text string) (string, error) {
 	from, _ := n.storage.Records().Token(cloakroom.SubjectField, id)
 	link := directory.Flag{Slot: slot, Token: directory.ID(from), Kind: directory.Link, First: directory.ID(to)}
 	return id.String(), n.cluster.Order(ctx, &directory.Command{SetFlags: &directory.SetFlags{Place: []directory.Flag{link}}})
+}
+
+// Keyring returns the node's keys, as a thief with the shares gets them.
+func (n *Node) Keyring() *keyring.Keyring { return n.keys.Keyring() }
+
+// Codec returns the codec under the node's keys.
+func (n *Node) Codec() *record.Codec { return n.storage.Records() }
+
+// StoredRecords returns the token and the encrypted record of a field for every subject of shard 0 that has one.
+func (n *Node) StoredRecords(ctx context.Context, field cloakroom.FieldNumber) (tokens []cloakroom.Token, stored [][]byte, err error) {
+	subjects, err := n.cluster.Living(0, cloakroom.Token{}, 10_000)
+	for i := 0; i < len(subjects) && err == nil; i++ {
+		id, _ := n.Codec().IDOf(cloakroom.SubjectField, subjects[i])
+		token, _ := n.Codec().Token(field, id)
+		var records command.Records
+		if err = n.cluster.Read(ctx, 0, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.Token{token}, &records); records.At(0) != nil {
+			tokens, stored = append(tokens, token), append(stored, records.At(0))
+		}
+	}
+	return tokens, stored, err
+}
+
+// SlowStats returns the counters of the queue of slow values.
+func (n *Node) SlowStats() (waiting int, derived, refused uint64) {
+	return n.unsealed.Load().subjects.SlowStats()
 }

@@ -103,7 +103,7 @@ func passThrough(codec *Codec, rec, mem []byte) error {
 		Phone:  nil,
 		Date:   nil,
 		JSON:   append(append(append(at[256:256:512], `{"`...), marker...), `":1,"x":"y"}`...),
-		Sealed: marker,
+		Sealed: append(append(append(append(mem[512:512:1024], marker...), marker...), marker...), marker...),
 	}
 	for typ, value := range values {
 		if value == nil {

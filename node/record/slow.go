@@ -95,15 +95,18 @@ func parseEnvelope(envelope []byte) (SlowHeader, error) {
 	return h, nil
 }
 
-// DeriveSlow runs the slow function for key.Header, which must come from this package. Do not call it inside
-// securemem.Do.
+// DeriveSlow runs the slow function for key.Header, which must come from this package. The function's working
+// memory would give the result away, so it is allocated inside securemem.Do and wiped by the next collection.
 func (r *Codec) DeriveSlow(key *SlowKey) {
-	var x [32]byte
-	defer clear(x[:])
-	r.keys.PepperMAC(&x, "in", key.Header[:])
-	y := key.Header.Cost().Key(x[:], key.Header[saltOffset:])
-	key.derived = [32]byte(y)
-	clear(y)
+	securemem.Do(func() {
+		var x [32]byte
+		defer clear(x[:])
+		r.keys.PepperMAC(&x, "in", key.Header[:])
+		y := key.Header.Cost().Key(x[:], key.Header[saltOffset:])
+		key.derived = [32]byte(y)
+		clear(y)
+	})
+	collector.Soon()
 }
 
 // slowCipher returns the cipher of one slow value. The caller destroys it.
@@ -114,7 +117,6 @@ func (r *Codec) slowCipher(key *SlowKey) (aead *securemem.AEAD, err error) {
 		r.keys.PepperMAC(&raw, "out", key.derived[:])
 		aead, err = r.memory.NewAEAD(raw[:])
 	})
-	collector.Soon()
 	return aead, err
 }
 

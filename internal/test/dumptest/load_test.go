@@ -37,24 +37,10 @@ func storePeople(t *testing.T, node *devNode, crowd *people.People) {
 		body.WriteString("]}")
 		node.store(t, body.String())
 	}
-	node.makeUnique(t, "national_id")
+	node.editSchema(t, `"name":"national_id"`, `,"unique":true`)
+	node.editSchema(t, `"fields":[`, `{"name":"passport","type":"text","purposes":["display"],"max_retention":"1y","protection":"slow"},`)
 }
 
-func (n *devNode) makeUnique(t *testing.T, field string) {
-	t.Helper()
-	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, n.url()+"/v1/schema", nil)
-	req.Header.Set("Authorization", "Bearer "+devToken)
-	resp, err := n.client.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	schema, _ := io.ReadAll(resp.Body)
-	name := `"name":"` + field + `"`
-	if _, err := n.call(t.Context(), http.MethodPut, "/v1/schema", strings.Replace(string(schema), name, name+`,"unique":true`, 1), devToken, []byte(`"unique":true`)); err != nil {
-		t.Fatal(err)
-	}
-}
 
 // store deposits a batch. It retries while a shard has no leader, which is safe because the people
 // have ids.
@@ -392,4 +378,34 @@ func storeInRedis(ctx context.Context, addr string, crowd *people.People, n uint
 		}
 	}
 	return nil
+}
+
+// editSchema inserts text into the schema's JSON, after the first match of anchor.
+func (n *devNode) editSchema(t *testing.T, anchor, text string) {
+	t.Helper()
+	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, n.url()+"/v1/schema", nil)
+	req.Header.Set("Authorization", "Bearer "+devToken)
+	resp, err := n.client.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	schema, _ := io.ReadAll(resp.Body)
+	if _, err := n.call(t.Context(), http.MethodPut, "/v1/schema", strings.Replace(string(schema), anchor, anchor+text, 1), devToken, []byte(`"epoch"`)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// useSlowField stores the name of a person in the slow field, and reads it.
+func (n *devNode) useSlowField(t *testing.T, crowd *people.People) {
+	t.Helper()
+	n.store(t, fmt.Sprintf(`{"subjects":[{"id":"%v","fields":{"passport":%q}}]}`, crowd.ID(leftovers+refusals), crowd.Person(0).DisplayName))
+	for end := time.Now().Add(time.Minute); ; {
+		status, err := n.call(t.Context(), http.MethodGet, fmt.Sprint("/v1/subjects/", crowd.ID(leftovers+refusals)), "", devToken, crowd.Infix(0))
+		if err == nil && status == http.StatusOK {
+			return
+		} else if time.Now().After(end) {
+			t.Fatalf("read a slow value: status %d, %v", status, err)
+		}
+	}
 }

@@ -325,6 +325,7 @@ func dumpUnderLoad(t *testing.T, program string, mode nodeMode) (v dumpResult) {
 		stop()
 		t.Logf("%s: %v", phase.when, load.wait(t))
 	}
+	node.useSlowField(t, crowd)
 	node.client.CloseIdleConnections()
 	dumps = append(dumps, dump{afterLoad, dumpOrSkip(t, node.PID(), "node")})
 	for _, d := range dumps {

@@ -87,7 +87,9 @@ func upgrade(t *testing.T, old, mode string) {
 	})
 	f.AwaitSettled(3, time.Minute)
 	tally := load.Stop()
+	checkProtected := storeProtectedValues(t, f, worker)
 	f.powerCut(t)
+	checkProtected()
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
 
 	n3 := f.Node("n3")
@@ -144,5 +146,40 @@ func withoutSecretPages(t *testing.T) {
 	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	if _, _, errno := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&program))); errno != 0 {
 		t.Log("no filter for system calls:", errno)
+	}
+}
+
+// storeProtectedValues declares a slow and a sealed field, and stores a person with both. The function that it
+// returns checks the values at every node.
+func storeProtectedValues(t *testing.T, f *Fleet, token string) func() {
+	const path, rules = "/v1/subjects/00000000-0000-4000-8000-000000000002", `"purposes":["display"],"max_retention":"1y"`
+	values := `"passport":"C01X00T47","diagnosis":"` + strings.Repeat("AQID", 22) + `"`
+	n1 := f.Node("n1")
+	officer := f.Principal(n1, "schema-officer", "--action", "schema-read,schema-write")
+	call := func(n *Node, token, method, path, body, want string) {
+		t.Helper()
+		Await(t, defaultTimeout, func() error {
+			if a := n.send(f.Client(), token, method, path, body); a.code/100 != 2 || !strings.Contains(string(a.body), want) {
+				return fmt.Errorf("%s %s at %s: %d %s", method, path, n.Name, a.code, a.body)
+			}
+			return nil
+		})
+	}
+	Await(t, defaultTimeout, func() error {
+		schema := string(n1.send(f.Client(), officer, "GET", "/v1/schema", "").body)
+		if !strings.Contains(schema, "passport") {
+			schema = strings.Replace(schema, `"fields":[`, `"fields":[{"name":"passport","type":"text","protection":"slow",`+rules+
+				`},{"name":"diagnosis","type":"sealed",`+rules+`},`, 1)
+		}
+		if a := n1.send(f.Client(), officer, "PUT", "/v1/schema", schema); a.code != 200 {
+			return fmt.Errorf("declare the fields: %d %s", a.code, a.body)
+		}
+		return nil
+	})
+	call(n1, token, "PUT", path, `{"fields":{`+values+`}}`, "version")
+	return func() {
+		for _, name := range f.Names() {
+			call(f.Node(name), token, "GET", path, "", values)
+		}
 	}
 }

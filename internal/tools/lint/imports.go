@@ -264,7 +264,7 @@ var owners = map[string][]string{
 	"github.com/xuri/excelize/v2":              {"test"},
 	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/rows", "cmd/cloakroom/values", "node/internal/fold", "bench"},
 	"go.uber.org/goleak":                       {"test"},
-	"golang.org/x/crypto":                      {"securemem", "internal/kdf", "securemem/keyring"},
+	"golang.org/x/crypto":                      {"securemem", "internal/kdf", "securemem/keyring", "test"},
 	"golang.org/x/mod":                         {"deploy/pack", "test"},
 	"golang.org/x/sys":                         {"securemem", "cluster/disk", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/wholefile", "node", "node/api", "bench/load", "internal/test/dumptest", "internal/test/hosts", "internal/idtext", "internal/osfile", "test"},
 	"golang.org/x/time":                        {"node/api", "node"},

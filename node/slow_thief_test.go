@@ -1,0 +1,126 @@
+package node_test
+
+import (
+	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"encoding/binary"
+	"testing"
+
+	"golang.org/x/crypto/argon2"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node"
+	"cloakroom/node/api"
+	"cloakroom/node/record"
+)
+
+// thief has a copy of a node's folder, the shares and the source code. He starts a node of his own on the copy,
+// takes its keys and records, and decrypts them with no grant, budget or queue in his way.
+type thief struct {
+	node    *node.Node
+	field   cloakroom.FieldNumber
+	opener  *record.Opener
+	tokens  []cloakroom.Token
+	records [][]byte
+	scratch []byte
+}
+
+func newThief(t testing.TB, n *node.Node, field string) *thief {
+	t.Helper()
+	number := n.DirectoryView().Schema.Field([]byte(field)).Number
+	tokens, records, err := n.StoredRecords(t.Context(), number)
+	if err != nil || len(records) == 0 {
+		t.Fatalf("%d records: %v", len(records), err)
+	}
+	return &thief{n, number, n.Codec().Opener(number), tokens, records, make([]byte, 0, 1024)}
+}
+
+// ordinary returns what the keys of the cluster make of record i.
+func (th *thief) ordinary(i int) ([]byte, error) {
+	return th.opener.Value(th.scratch, &th.tokens[i], th.records[i])
+}
+
+// slow decrypts a slow value as node/record/slow.go describes it, with the given function in place of Argon2id.
+func (th *thief) slow(i int, derive func(secret, salt []byte, passes, kib uint32, lanes uint8, size uint32) []byte) ([]byte, error) {
+	envelope, err := th.ordinary(i)
+	if err != nil {
+		return nil, err
+	}
+	var x, key [32]byte
+	th.node.Keyring().PepperMAC(&x, "in", envelope[:20])
+	th.node.Keyring().PepperMAC(&key, "out", derive(x[:], envelope[4:20], uint32(envelope[3]), uint32(envelope[2])<<10, 1, 32))
+	block, _ := aes.NewCipher(key[:])
+	gcm, _ := cipher.NewGCM(block)
+	padded, err := gcm.Open(nil, envelope[20:32], envelope[32:], envelope[:20])
+	if err != nil {
+		return nil, err
+	}
+	return padded[2:][:binary.BigEndian.Uint16(padded)], nil
+}
+
+func TestAThiefPaysForEverySlowValue(t *testing.T) {
+	l := newSingleNode(t, "continuous")
+	l.addFields(slowField).want(t, 200, "")
+	for range 3 {
+		l.deposit(withPassport)
+	}
+	l.restart(func() error { return nil }) // from here on there are only the folder and the shares
+	l.resolveLatest([]string{newID()}, `["email"]`)
+	if name, err := newThief(t, l.node, "display_name").ordinary(0); string(name) != "Ada Lovelace" {
+		t.Errorf("an ordinary value: %q, %v", name, err)
+	}
+	th := newThief(t, l.node, "passport")
+	var last []byte
+	pay := func(secret, salt []byte, passes, kib uint32, lanes uint8, size uint32) []byte {
+		last = argon2.IDKey(secret, salt, passes, kib, lanes, size)
+		return last
+	}
+	reuse := func([]byte, []byte, uint32, uint32, uint8, uint32) []byte { return last }
+	for i := range 3 { // all have the same value
+		if envelope, err := th.ordinary(i); err != nil || bytes.Contains(envelope, []byte(passport)) {
+			t.Errorf("value %d shows without a derivation: %v", i, err)
+		}
+		if _, err := th.slow(i, reuse); err == nil {
+			t.Errorf("value %d opens with the derivation of another", i)
+		}
+		if value, err := th.slow(i, pay); string(value) != passport {
+			t.Errorf("value %d: %q, %v", i, value, err)
+		}
+	}
+}
+
+// BenchmarkThief measures how many values a thief decrypts on one core, at the default cost.
+func BenchmarkThief(b *testing.B) {
+	cfg := devConfig()
+	cfg.Shards = 1
+	cfg.Schema = append(cfg.Schema, directory.Field{Name: "passport", Type: directory.Text, Protection: directory.Slow})
+	n, err := node.New(b.Context(), cfg)
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer n.Close()
+	caller, _ := n.APIService().Authenticate([]byte(allToken))
+	for range 16 {
+		person := depositOf("")
+		person.Fields = append(person.Fields, api.FieldValue{Name: []byte("passport"), Kind: api.String, Value: []byte(passport)})
+		if _, err := n.APIService().Deposit(b.Context(), &api.Request{Caller: caller}, person); err != nil {
+			b.Fatal(err)
+		}
+	}
+	names, passports := newThief(b, n, "display_name"), newThief(b, n, "passport")
+	for name, open := range map[string]func(int) ([]byte, error){
+		"ordinary": names.ordinary,
+		"slow":     func(i int) ([]byte, error) { return passports.slow(i, argon2.IDKey) },
+	} {
+		b.Run(name, func(b *testing.B) {
+			for i := 0; b.Loop(); i++ {
+				if _, err := open(i % 16); err != nil {
+					b.Fatal(err)
+				}
+			}
+			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "values/s")
+		})
+	}
+}
