@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -97,9 +98,9 @@ func (r *run) slow(ctx context.Context) error {
 	}
 	defer reader.flood(ctx, min(slowCallers, r.People/10))()
 	for i := 0; i < 100 && err == nil; i++ {
-		var bytes int64
-		if bytes, err = t.servers[0].RSS(); err == nil {
-			v.BusyBytes, err = max(v.BusyBytes, bytes), wait.For(ctx, r.Tail/500)
+		var resident int64
+		if resident, err = t.servers[0].RSS(); err == nil {
+			v.BusyBytes, err = max(v.BusyBytes, resident), wait.For(ctx, r.Tail/500)
 		}
 	}
 	return err

@@ -25,7 +25,7 @@ func TestNoKeyOfASlowValueInADump(t *testing.T) {
 	case !securemem.ErasureOn():
 		t.Skip("the heap is wiped only in builds with GOEXPERIMENT=runtimesecret")
 	}
-	codec, keys := newRoomIn(t, securememtest.Secret(t), true)
+	codec, keys := newCodecIn(t, securememtest.Secret(t), true)
 	derived := []*SlowKey{newSlowKey(t, codec, cheapArgon2), newSlowKey(t, codec, cheapScrypt), newSlowKey(t, codec, cheapArgon2)}
 	kept := derived[2] // the search must find this one
 	if os.Getenv(slowChild) != "" {

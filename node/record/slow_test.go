@@ -55,7 +55,7 @@ func roundTrip(t *testing.T, codec *Codec, key *SlowKey, value, scratch []byte) 
 }
 
 func TestSlowValuesOfEveryLength(t *testing.T) {
-	codec, _ := newTestRoom(t, false)
+	codec, _ := newTestCodec(t, false)
 	key := newSlowKey(t, codec, cheapArgon2)
 	for _, n := range []int{1, 14, 15, 30, 31, 62, 63, 1000, 32 << 10} {
 		value := bytes.Repeat([]byte{'x'}, n)
@@ -69,7 +69,7 @@ func TestSlowValuesOfEveryLength(t *testing.T) {
 }
 
 func TestGoldenSlowRecords(t *testing.T) {
-	codec, _ := newTestRoom(t, true)
+	codec, _ := newTestCodec(t, true)
 	var got strings.Builder
 	for _, cost := range []kdf.Cost{cheapArgon2, cheapScrypt} {
 		rec, err := codec.SealSlow(nil, cloakroom.Token{1}, 2, Header{}, newSlowKey(t, codec, cost), []byte("AB123456C"))

@@ -399,9 +399,9 @@ func (n *devNode) editSchema(t *testing.T, anchor, text string) {
 // useSlowField stores the name of a person in the slow field, and reads it.
 func (n *devNode) useSlowField(t *testing.T, crowd *people.People) {
 	t.Helper()
-	n.store(t, fmt.Sprintf(`{"subjects":[{"id":"%v","fields":{"passport":%q}}]}`, crowd.ID(leftovers+refusals), crowd.Person(0).DisplayName))
+	n.store(t, fmt.Sprintf(`{"subjects":[{"id":"%v","fields":{"passport":%q}}]}`, crowd.ID(1<<30), crowd.Person(0).DisplayName))
 	for end := time.Now().Add(time.Minute); ; {
-		status, err := n.call(t.Context(), http.MethodGet, fmt.Sprint("/v1/subjects/", crowd.ID(leftovers+refusals)), "", devToken, crowd.Infix(0))
+		status, err := n.call(t.Context(), http.MethodGet, fmt.Sprint("/v1/subjects/", crowd.ID(1<<30)), "", devToken, crowd.Infix(0))
 		if err == nil && status == http.StatusOK {
 			return
 		} else if time.Now().After(end) {
