@@ -41,7 +41,6 @@ func storePeople(t *testing.T, node *devNode, crowd *people.People) {
 	node.editSchema(t, `"fields":[`, `{"name":"passport","type":"text","purposes":["display"],"max_retention":"1y","protection":"slow"},`)
 }
 
-
 // store deposits a batch. It retries while a shard has no leader, which is safe because the people
 // have ids.
 func (n *devNode) store(t *testing.T, batch string) {
