@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"cloakroom"
@@ -82,7 +83,8 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	if err != nil {
 		return api.Found{}, err
 	}
-	defer query.Close()
+	closeQuery := sync.OnceFunc(query.Close)
+	defer closeQuery()
 	if err := checkSlowCount(r.fields, q.Limit); err != nil {
 		return api.Found{}, err
 	}
@@ -106,6 +108,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	if err := x.fill(ctx, q.Limit); err != nil {
 		return api.Found{}, err
 	}
+	closeQuery() // it holds guarded memory, and a slow value may have to wait
 	c.after, c.incomplete = x.At, c.incomplete || x.leftOut()
 	found := api.Found{IDs: x.ids, Complete: !c.incomplete && (x.Done() || len(x.ids) == q.Limit)}
 	if len(q.Fields) > 0 && len(x.ids) > 0 {

@@ -27,8 +27,8 @@ const (
 	maxValues     = 4 * cloakroom.MaxSlowValues // waiting values for each worker
 	maxRequests   = 128
 
-	// minRequestBytes is the smallest buffer of guarded memory.
-	minRequestBytes = 4 << 10
+	// minRequestBytes is the guarded memory of a small request: one buffer for its body, and one for its reply.
+	minRequestBytes = 8 << 10
 	// reserve is the part of a request's time that is kept for the steps after the derivations.
 	reserve = 500 * time.Millisecond
 )
