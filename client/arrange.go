@@ -47,7 +47,7 @@ type Arranged struct {
 // budget. An id that cannot be a pseudonym, such as the zero value, is Missing.
 func (c *Client) Arrange(ctx context.Context, ids []cloakroom.Pseudonym, a Arrangement) (*Arranged, error) {
 	const verb = "arrange"
-	if err := checkQuery(a.Contains); err != nil {
+	if err := errors.Join(checkQuery(a.Contains), c.refuseQuery(a.Field)); err != nil {
 		return nil, fmt.Errorf("%s: %w", verb, err)
 	}
 	result := &Arranged{}

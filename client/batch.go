@@ -20,8 +20,15 @@ func (c *Client) DepositBatch(ctx context.Context, subjects []Subject) ([]Deposi
 	wire := struct {
 		Subjects []wireSubject `json:"subjects"`
 	}{make([]wireSubject, len(subjects))}
-	for i := range subjects {
-		wire.Subjects[i] = subjects[i].wire()
+	for i, s := range subjects {
+		if c.needsID(&s) {
+			s.ID = randomID()
+		}
+		var err error
+		if s.Fields, err = c.seal(s.Fields, s.ID, s.SealContext); err != nil {
+			return nil, fmt.Errorf("%s: item %d: %w", verb, i, err)
+		}
+		wire.Subjects[i] = s.wire()
 	}
 	body, err := encode(wire)
 	if err != nil {
@@ -37,7 +44,7 @@ func (c *Client) DepositBatch(ctx context.Context, subjects []Subject) ([]Deposi
 		return nil, fmt.Errorf("%s: %w", verb, err)
 	}
 	results := make([]Deposited, len(subjects))
-	err = c.DepositBatchJSON(ctx, key, body, len(subjects), func(i int, d Deposited) { results[i] = d })
+	err = c.postBatch(ctx, key, body, len(subjects), func(i int, d Deposited) { results[i] = d })
 	if err != nil {
 		return nil, err
 	}
@@ -46,8 +53,15 @@ func (c *Client) DepositBatch(ctx context.Context, subjects []Subject) ([]Deposi
 
 // DepositBatchJSON sends a batch of n subjects that the caller has encoded, as a bulk load does.
 // It calls each for every result, in order, or not at all if it returns an error. body must not
-// change until DepositBatchJSON returns.
+// change until DepositBatchJSON returns. It refuses a value for a field of [Config.Sealed].
 func (c *Client) DepositBatchJSON(ctx context.Context, idempotencyKey string, body []byte, n int, each func(i int, d Deposited)) error {
+	if err := c.refuseSealedIn(body); err != nil {
+		return fmt.Errorf("deposit batch: %w", err)
+	}
+	return c.postBatch(ctx, idempotencyKey, body, n, each)
+}
+
+func (c *Client) postBatch(ctx context.Context, idempotencyKey string, body []byte, n int, each func(i int, d Deposited)) error {
 	const verb = "deposit batch"
 	answer, err := c.do(ctx, &call{
 		verb: verb, method: http.MethodPost, path: "/v1/subjects/batch", body: body, repeat: true,

@@ -10,7 +10,7 @@ import (
 // TestTheCacheKeepsToItsBytes compares the sum with the real heap.
 const (
 	entryBytes = 80 + 64 // a cacheEntry, and its slot in a map that has just grown
-	fieldBytes = 56      // a cacheField
+	fieldBytes = 64      // a cacheField
 )
 
 // cacheEntry is the cached answer for one subject. Once it is stored, only the field newer changes.

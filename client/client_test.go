@@ -221,7 +221,7 @@ func TestGetSeveralFields(t *testing.T) {
 	sent := len(s.Requests())
 	for _, q := range []client.Query{{Form: "masked"}, {Fields: []string{"a b"}}, {Fields: []string{"a&b=c"}}, {Fields: []string{"a\r\nb"}}} {
 		if _, err := c.Get(ctx, made.ID, q); !errors.Is(err, cloakroom.ErrMalformed) {
-			t.Errorf("Get of %q: %v, want ErrMalformed", q, err)
+			t.Errorf("Get of %v: %v, want ErrMalformed", q, err)
 		}
 	}
 	if got := len(s.Requests()); got != sent {

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"cloakroom/client/sealed"
 	"cloakroom/internal/wait"
 )
 
@@ -73,6 +74,11 @@ type Config struct {
 	// Cache, if not nil, makes Resolve cache its answers. The token's grant then needs the
 	// action "events" besides "resolve".
 	Cache *CacheConfig
+	// Sealed names the fields that the client seals on every write and opens on every read. The
+	// client never takes this from the schema, which a node could change. Do not modify it after New.
+	Sealed map[string]SealedField
+	// PrivateKeys open sealed values. A value that none of them opens has a [Value.Err].
+	PrivateKeys []*sealed.PrivateKey
 	// Transport replaces the transport; CACert is ignored then.
 	Transport http.RoundTripper
 	// Rand is the source of idempotency keys and jitter. The default is crypto/rand.
@@ -86,7 +92,7 @@ type Config struct {
 // withDefaults returns cfg with the defaults filled in, the base URLs of the nodes, and an
 // error that lists all faults of cfg.
 func (cfg Config) withDefaults() (Config, []*url.URL, error) {
-	var faults []error
+	faults := []error{cfg.checkSealed()}
 	if cfg.Timeout == 0 {
 		cfg.Timeout = 30 * time.Second
 	}

@@ -65,10 +65,10 @@ func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page,
 	return page, err
 }
 
-// Name returns the text of a subject's field, or [Label] if the page lacks it.
+// Name returns the text of a subject's field, or [Label] if the page lacks it or could not open it.
 func (p *Page) Name(id, field, noun string) string {
-	if text := p.Subjects[id][field].Text(); text != "" {
-		return text
+	if v := p.Subjects[id][field]; v.Text() != "" && v.Err() == nil {
+		return v.Text()
 	}
 	return Label(noun, id)
 }

@@ -2,8 +2,10 @@ package client
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -95,6 +97,17 @@ func (p *Problem) Unwrap() error {
 		return err
 	}
 	return sentinelByStatus[p.Status]
+}
+
+// ErrTooManySlow means that a call has more than [cloakroom.MaxSlowValues] values of slow fields.
+// Its problem also matches [cloakroom.ErrSchema].
+var ErrTooManySlow = errors.New("too many slow values in one call")
+
+// Is reports whether target is [ErrTooManySlow], and a fault says so.
+func (p *Problem) Is(target error) bool {
+	return target == ErrTooManySlow && slices.ContainsFunc(p.Faults, func(f Fault) bool {
+		return strings.HasPrefix(f.Reason, "is slow, and one call takes at most")
+	})
 }
 
 // sentinelByStatus is the fallback for a problem of unknown type, such as a proxy's answer.

@@ -47,7 +47,13 @@ type SeenBy struct {
 // Report returns the report on a person, also on an erased one. It needs the actions "rights"
 // and "read". A purpose limits it to the fields of that purpose, and "" names none.
 func (c *Client) Report(ctx context.Context, id cloakroom.Pseudonym, purpose string) (report Report, err error) {
+	return c.ReportWith(ctx, id, Query{Purpose: purpose})
+}
+
+// ReportWith is [Client.Report] with q.Purpose and q.SealContext. It ignores the other members of q.
+func (c *Client) ReportWith(ctx context.Context, id cloakroom.Pseudonym, q Query) (report Report, err error) {
 	err = c.doInto(ctx, &call{verb: "get report", method: http.MethodGet, path: subjectPath(id) + "/report", repeat: true,
-		header: [][2]string{{"Cloakroom-Purpose", purpose}}}, &report)
+		header: [][2]string{{"Cloakroom-Purpose", q.Purpose}}}, &report)
+	c.openFields(id, report.Fields, q.SealContext)
 	return report, err
 }

@@ -39,6 +39,7 @@ func (c *Client) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q Query
 func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Query) (*Resolved, error) {
 	ids = distinct(ids)
 	result := &Resolved{Subjects: make(map[cloakroom.Pseudonym]Fields, len(ids))}
+	defer c.openAll(result.Subjects, q.SealContext) // last, so the cache holds only ciphertext
 	actor, err := c.actor(ctx)
 	if err != nil {
 		return result, fmt.Errorf("resolve: %w", err)

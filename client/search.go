@@ -32,6 +32,8 @@ type Search struct {
 	Purpose string   // "": [Config.Purpose]
 	After   string   // the Index of a write that the search must see
 	Level   cloakroom.Level
+
+	SealContext func(cloakroom.Pseudonym) string // as in [Query]
 }
 
 // String hides the query, which is personal data.
@@ -53,7 +55,7 @@ type Hits struct {
 // Search returns one page of hits. It needs the action "search", and never uses the cache.
 func (c *Client) Search(ctx context.Context, s Search) (*Hits, error) {
 	const verb = "search"
-	if err := checkQuery(s.Equals, s.Contains); err != nil {
+	if err := errors.Join(checkQuery(s.Equals, s.Contains), c.refuseQuery(s.Field)); err != nil {
 		return nil, fmt.Errorf("%s: %w", verb, err)
 	}
 	body, err := encode(struct {
@@ -92,6 +94,7 @@ func (c *Client) Search(ctx context.Context, s Search) (*Hits, error) {
 			hits.Subjects[id] = wire.Subjects[wire.IDs[i]]
 		}
 	}
+	c.openAll(hits.Subjects, s.SealContext)
 	return hits, nil
 }
 

@@ -70,11 +70,14 @@ func (c *Client) sendSource(ctx context.Context, call *call, source Source, doma
 	return c.write(ctx, call)
 }
 
-func (c *Client) writeBySource(ctx context.Context, verb, method string, source Source, s Subject) (Deposited, error) {
+func (c *Client) writeBySource(ctx context.Context, verb, method string, source Source, s Subject) (_ Deposited, err error) {
 	if s.ID != (cloakroom.Pseudonym{}) {
 		return Deposited{}, fmt.Errorf("%s: the subject has an id, use Put: %w", verb, cloakroom.ErrMalformed)
 	}
 	if err := source.check(); err != nil {
+		return Deposited{}, fmt.Errorf("%s: %w", verb, err)
+	}
+	if s.Fields, err = c.seal(s.Fields, s.ID, s.SealContext); err != nil {
 		return Deposited{}, fmt.Errorf("%s: %w", verb, err)
 	}
 	body, err := encodeWith(s.Fields, struct {

@@ -26,7 +26,13 @@ type Subject struct {
 	Fields Fields
 	// IdempotencyKey makes a repeated [Client.Deposit] or [Client.Put] have no further effect.
 	// Deposit generates a random key if it is "". A batch ignores it.
+	//
+	// A sealed value has other bytes in every call. A repeated Put or Change with one therefore
+	// gets [cloakroom.ErrIdempotency], and the first write stays.
 	IdempotencyKey string
+	// SealContext binds sealed values to the person, instead of the pseudonym. Readers need the
+	// same text. A login with a sealed value must have one.
+	SealContext string
 }
 
 // Change describes an update of an existing subject by [Client.Change].
@@ -44,6 +50,8 @@ type Change struct {
 	IdempotencyKey string
 	// After is the Index of a write that must be applied before this one.
 	After string
+	// SealContext is as in [Subject].
+	SealContext string
 }
 
 // Deposited is the result of a write.
@@ -62,6 +70,9 @@ type Query struct {
 	Purpose string // "": [Config.Purpose]
 	After   string // the Index of another client's write that the answer must include
 	Level   cloakroom.Level
+
+	// SealContext returns the [Subject.SealContext] of a person. nil and "" mean the pseudonym.
+	SealContext func(cloakroom.Pseudonym) string
 }
 
 // headers returns the headers of a read.
@@ -162,10 +173,17 @@ func decode(verb string, body []byte, v any) error {
 }
 
 // Deposit stores a new subject under a pseudonym that the server generates. s.ID must be zero.
+//
+// For a subject with sealed values the client derives the pseudonym from the IdempotencyKey, which
+// must then be a random UUID or "". A repeated call changes nothing, whatever its values, and returns
+// only the ID.
 func (c *Client) Deposit(ctx context.Context, s Subject) (Deposited, error) {
 	const verb = "deposit subject"
 	if s.ID != (cloakroom.Pseudonym{}) {
 		return Deposited{}, fmt.Errorf("%s: the subject has an id, use Put: %w", verb, cloakroom.ErrMalformed)
+	}
+	if c.needsID(&s) {
+		return c.depositSealed(ctx, verb, s)
 	}
 	body, err := encodeWith(s.Fields, s.wire())
 	if err != nil {
@@ -186,16 +204,27 @@ func (c *Client) Deposit(ctx context.Context, s Subject) (Deposited, error) {
 // Put creates or replaces the subject s.ID. After [cloakroom.ErrOutcomeUnknown] the write may
 // or may not have happened.
 func (c *Client) Put(ctx context.Context, s Subject) (Deposited, error) {
-	const verb = "put subject"
+	return c.put(ctx, "put subject", s, false)
+}
+
+// put seals s and writes it. A write that only creates is safe to repeat.
+func (c *Client) put(ctx context.Context, verb string, s Subject, onlyCreate bool) (_ Deposited, err error) {
+	if s.Fields, err = c.seal(s.Fields, s.ID, s.SealContext); err != nil {
+		return Deposited{}, fmt.Errorf("%s: %w", verb, err)
+	}
 	w := s.wire()
 	w.ID = "" // the id is in the path
 	body, err := encodeWith(s.Fields, w)
 	if err != nil {
 		return Deposited{}, fmt.Errorf("%s: %w", verb, err)
 	}
+	noneMatch := ""
+	if onlyCreate {
+		noneMatch = "*"
+	}
 	return c.write(ctx, &call{
-		verb: verb, method: http.MethodPut, path: subjectPath(s.ID), body: body, changes: &s.ID,
-		header: [][2]string{{"Idempotency-Key", s.IdempotencyKey}},
+		verb: verb, method: http.MethodPut, path: subjectPath(s.ID), body: body, changes: &s.ID, repeat: onlyCreate,
+		header: [][2]string{{"Idempotency-Key", s.IdempotencyKey}, {"If-None-Match", noneMatch}},
 	})
 }
 
@@ -207,8 +236,11 @@ func (c *Client) Patch(ctx context.Context, id cloakroom.Pseudonym, version stri
 }
 
 // Change is [Client.Patch] with all its options.
-func (c *Client) Change(ctx context.Context, id cloakroom.Pseudonym, change Change) (Deposited, error) {
+func (c *Client) Change(ctx context.Context, id cloakroom.Pseudonym, change Change) (_ Deposited, err error) {
 	const verb = "patch subject"
+	if change.Fields, err = c.seal(change.Fields, id, change.SealContext); err != nil {
+		return Deposited{}, fmt.Errorf("%s: %w", verb, err)
+	}
 	body, err := encodeWith(change.Fields, struct {
 		Fields Fields `json:"fields"`
 		TTL    any    `json:"ttl,omitempty"`
@@ -286,6 +318,7 @@ func (c *Client) Get(ctx context.Context, id cloakroom.Pseudonym, q Query) (Foun
 	if err := decode(verb, answer.body, &wire); err != nil {
 		return Found{}, err
 	}
+	c.openFields(id, wire.Fields, q.SealContext)
 	return Found{ID: id, Version: wire.Version, Fields: wire.Fields}, nil
 }
 

@@ -34,6 +34,18 @@ type SchemaField struct {
 	// Unchecked means that older values of a unique field may have duplicates. The next
 	// change of the schema checks them.
 	Unchecked bool `json:"unchecked,omitzero"`
+
+	// Protection is "slow" or "". It never changes.
+	Protection string `json:"protection,omitempty"`
+	// KDF is the derivation for the next values of a slow field. The zero value keeps the field's own.
+	KDF KDF `json:"kdf,omitzero"`
+}
+
+// KDF is a key derivation and its cost. A member that is zero gets its default.
+type KDF struct {
+	Algorithm string `json:"algorithm,omitempty"` // argon2id or scrypt
+	MemoryMiB int    `json:"memory_mib,omitzero"`
+	Passes    int    `json:"passes,omitzero"`
 }
 
 // Schema reads the schema.

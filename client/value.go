@@ -19,6 +19,7 @@ import (
 type Value struct {
 	text string
 	raw  json.RawMessage // set for everything but text
+	err  *error          // why a sealed value could not be opened; a pointer keeps Value small
 }
 
 // Fields are the values of a subject by field name.
@@ -38,6 +39,22 @@ func JSON(raw json.RawMessage) Value {
 
 // Null is the value that makes [Client.Patch] remove a field.
 func Null() Value { return Value{raw: json.RawMessage("null")} }
+
+// failedValue stands for a sealed value that could not be opened.
+func failedValue(err error) Value {
+	raw, _ := json.Marshal(map[string]string{"error": err.Error()}) // cannot fail
+	return Value{raw: raw, err: &err}
+}
+
+// Err returns why a sealed value could not be opened, or nil. The error names the field, and
+// matches a reason of package sealed. Such a value is the JSON object {"error":"…"}, so that a
+// program that does not check shows neither ciphertext nor an empty field.
+func (v Value) Err() error {
+	if v.err == nil {
+		return nil
+	}
+	return *v.err
+}
 
 // Text returns the text, or the JSON text of a value that is not text.
 func (v Value) Text() string {
@@ -79,10 +96,10 @@ var errNotUTF8 = errors.New("a value is not valid UTF-8")
 // UnmarshalJSON reads any JSON value.
 func (v *Value) UnmarshalJSON(raw []byte) error {
 	if len(raw) > 0 && raw[0] == '"' {
-		v.raw = nil
+		v.raw, v.err = nil, nil
 		return json.Unmarshal(raw, &v.text)
 	}
-	v.text, v.raw = "", append(json.RawMessage(nil), raw...)
+	*v = Value{raw: append(json.RawMessage(nil), raw...)}
 	return nil
 }
 

@@ -233,6 +233,10 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if old := s.subjects[id]; old != nil && !old.Erased && r.Header.Get("If-None-Match") == "*" {
+		Problem(w, http.StatusPreconditionFailed, "version")
+		return
+	}
 	status, version := s.store(id, &d)
 	if status == http.StatusConflict {
 		Problem(w, status, "erased")

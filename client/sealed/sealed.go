@@ -104,6 +104,12 @@ func Open(keys []*PrivateKey, label, context, text string) (string, error) {
 	return "", cause
 }
 
+// Valid reports whether text has the structure of a sealed value. It decrypts nothing.
+func Valid(text string) bool {
+	_, err := parse(text)
+	return err == nil
+}
+
 // HasReaders reports whether text is a sealed value that names exactly these readers, in any order.
 // It decrypts nothing.
 func HasReaders(text string, readers []*PublicKey) bool {

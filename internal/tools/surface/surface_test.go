@@ -24,6 +24,7 @@ var update = flag.Bool("update", false, "add what is new to the files in api/")
 var released = []surface.Package{
 	{Path: "cloakroom"},
 	{Path: "cloakroom/client"},
+	{Path: "cloakroom/client/sealed"},
 	{Path: "cloakroom/securemem"},
 	{Path: "cloakroom/snapshot"},
 	{Path: "cloakroom/node",
