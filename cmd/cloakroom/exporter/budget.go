@@ -22,8 +22,7 @@ type pacer struct {
 // a request for a single person is refused.
 func (p *pacer) resolve(ctx context.Context, ids []cloakroom.Pseudonym) (got *client.Resolved, n int, err error) {
 	for {
-		n = min(p.size, len(ids))
-		if got, err = p.cfg.Resolve(ctx, ids[:n], p.cfg.Query); err == nil {
+		if got, n, err = p.cfg.Resolve(ctx, ids[:min(p.size, len(ids))], p.cfg.Query); err == nil {
 			p.fitted = max(p.fitted, n)
 		}
 		var refusal *client.Problem

@@ -40,7 +40,7 @@ func TestAnExportWaitsForAShortBudgetAndStopsAtALongOne(t *testing.T) {
 				return got, nil
 			}
 			var out strings.Builder
-			summary, err := Run(t.Context(), Config{Resolve: resolve, MaxWait: time.Hour, Waiting: func(time.Duration) { waits++ }}, list, &out)
+			summary, err := Run(t.Context(), Config{Resolve: whole(resolve), MaxWait: time.Hour, Waiting: func(time.Duration) { waits++ }}, list, &out)
 			if !errors.Is(err, want.err) || summary.Exported != want.people || waits != want.waits ||
 				out.String() != "pseudonym\n"+ids.String()[:want.people*(cloakroom.PseudonymTextLen+1)] {
 				t.Errorf("100/%v: got %+v after %d waits, %v; want %+v", window, summary, waits, err, want)

@@ -14,9 +14,13 @@ import (
 	"cloakroom/client"
 )
 
+// ResolveFunc resolves the first n of the ids, at least one if there is any. With an error, n is the size of
+// the request that failed.
+type ResolveFunc func(context.Context, []cloakroom.Pseudonym, client.Query) (got *client.Resolved, n int, err error)
+
 // Config says what to export.
 type Config struct {
-	Resolve func(context.Context, []cloakroom.Pseudonym, client.Query) (*client.Resolved, error)
+	Resolve ResolveFunc
 	Query   client.Query
 	JSON    []string // the fields of type json
 	NDJSON  bool     // instead of CSV
@@ -37,12 +41,20 @@ func Run(ctx context.Context, cfg Config, list *List, out io.Writer) (Summary, e
 	var summary Summary
 	format := newFormat(&cfg, list.keyColumn)
 	paced := pacer{cfg: &cfg, size: cloakroom.MaxResolveIDs}
-	ids, keys, err := list.page(cloakroom.MaxResolveIDs)
-	last := len(ids) < cloakroom.MaxResolveIDs
-	for text := format.header(); err == nil; text = text[:0] {
-		var got *client.Resolved
-		var done int
-		got, done, err = paced.resolve(ctx, ids)
+	for text := format.header(); ; text = text[:0] {
+		people, err := list.Peek(cloakroom.MaxResolveIDs)
+		if err != nil {
+			return summary, err
+		}
+		ids, contexts := make([]cloakroom.Pseudonym, len(people)), map[cloakroom.Pseudonym]string{}
+		for i, p := range people {
+			ids[i] = p.ID
+			if p.Context != "" {
+				contexts[p.ID] = p.Context
+			}
+		}
+		cfg.Query.SealContext = func(id cloakroom.Pseudonym) string { return contexts[id] }
+		got, done, err := paced.resolve(ctx, ids)
 		if err != nil {
 			return summary, err
 		}
@@ -50,9 +62,9 @@ func Run(ctx context.Context, cfg Config, list *List, out io.Writer) (Summary, e
 			return summary, fmt.Errorf("resolve %d people: %w", n, cloakroom.ErrUnavailable)
 		}
 		before := summary
-		for i, id := range ids[:done] {
-			if fields, found := got.Subjects[id]; found {
-				text = format.appendPerson(text, keys[i], id, fields)
+		for _, p := range people[:done] {
+			if fields, found := got.Subjects[p.ID]; found {
+				text = format.appendPerson(text, p.Key, p.ID, fields)
 				summary.Exported++
 			} else {
 				summary.Missing++
@@ -60,13 +72,10 @@ func Run(ctx context.Context, cfg Config, list *List, out io.Writer) (Summary, e
 		}
 		if _, err := out.Write(text); err != nil {
 			return before, err
-		} else if last && done == len(ids) {
+		}
+		list.ahead = list.ahead[done:]
+		if list.ended && len(list.ahead) == 0 {
 			return summary, nil
 		}
-		if ids, keys = ids[done:], keys[done:]; len(ids) == 0 {
-			ids, keys, err = list.page(cloakroom.MaxResolveIDs)
-			last = len(ids) < cloakroom.MaxResolveIDs
-		}
 	}
-	return summary, err
 }

@@ -32,9 +32,17 @@ func TestPagesKeepTheirOrderAndNoneIsLeftOut(t *testing.T) {
 			return got, nil
 		}
 		var out strings.Builder
-		summary, err := Run(t.Context(), Config{Resolve: resolve}, list, &out)
+		summary, err := Run(t.Context(), Config{Resolve: whole(resolve)}, list, &out)
 		if !errors.Is(err, want) || err == nil && out.String() != "pseudonym\n"+ids.String() {
 			t.Errorf("got %+v, %v, want %v", summary, err, want)
 		}
+	}
+}
+
+// whole makes a ResolveFunc of a function that resolves all its ids.
+func whole(resolve func(context.Context, []cloakroom.Pseudonym, client.Query) (*client.Resolved, error)) ResolveFunc {
+	return func(ctx context.Context, ids []cloakroom.Pseudonym, q client.Query) (*client.Resolved, int, error) {
+		got, err := resolve(ctx, ids, q)
+		return got, len(ids), err
 	}
 }

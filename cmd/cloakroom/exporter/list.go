@@ -22,7 +22,17 @@ type List struct {
 	id, key   int    // columns; key is -1 if there is none
 	keyColumn string // its name
 	width     int
-	first     []cloakroom.Pseudonym // the pseudonym in the first line, if the list has no header
+	header    []string // folded names of the columns
+	context   int      // column, or -1
+	ahead     []Person // read, but not yet exported
+	ended     bool
+}
+
+// Person is one line of a list.
+type Person struct {
+	ID      cloakroom.Pseudonym
+	Key     string
+	Context string // of sealed values; "" means the pseudonym
 }
 
 // OpenList reads the first line of a list.
@@ -38,7 +48,7 @@ func OpenList(src io.Reader) (*List, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &List{csv: csv, key: -1}
+	l := &List{csv: csv, key: -1, context: -1}
 	cells, _, err := l.record()
 	if err == io.EOF {
 		return nil, rows.ErrEmpty
@@ -47,11 +57,14 @@ func OpenList(src io.Reader) (*List, error) {
 	}
 	l.width = len(cells)
 	if id, err := cloakroom.ParsePseudonym(bytes.TrimSpace(cells[0])); err == nil && l.width == 1 {
-		l.first = append(l.first, id)
+		l.ahead = []Person{{ID: id}}
 		return l, nil
 	}
+	for _, cell := range cells {
+		l.header = append(l.header, rows.Fold(string(cell)))
+	}
 	for _, name := range []string{rows.PseudonymColumn, "id"} {
-		l.id = slices.IndexFunc(cells, func(cell []byte) bool { return rows.Fold(string(cell)) == name })
+		l.id = slices.Index(l.header, name)
 		if l.id < 0 {
 			continue
 		}
@@ -72,28 +85,49 @@ func (l *List) record() (cells [][]byte, line int, err error) {
 	return cells, line, err
 }
 
-// page returns the next n people, or fewer at the end.
-func (l *List) page(n int) (ids []cloakroom.Pseudonym, keys []string, _ error) {
-	ids, keys, l.first = l.first, make([]string, n), nil
-	for len(ids) < n {
-		cells, line, err := l.record()
-		switch {
-		case err == io.EOF:
-			return ids, keys, nil
-		case err != nil:
-			return nil, nil, fmt.Errorf("read the list: %w", err)
-		case len(cells) != l.width:
-			return nil, nil, fmt.Errorf("line %d of the list has %d cells instead of %d", line, len(cells), l.width)
-		case l.key >= 0 && !utf8.Valid(cells[l.key]):
-			return nil, nil, fmt.Errorf("line %d of the list is not UTF-8", line)
-		case l.key >= 0:
-			keys[len(ids)] = string(cells[l.key])
-		}
-		id, err := cloakroom.ParsePseudonym(bytes.TrimSpace(cells[l.id]))
-		if err != nil {
-			return nil, nil, fmt.Errorf("line %d of the list: %w", line, err)
-		}
-		ids = append(ids, id)
+// UseContext names the column that has the context of each person's sealed values. Call it before Peek.
+func (l *List) UseContext(column string) error {
+	l.context = slices.Index(l.header, rows.Fold(column))
+	if l.context < 0 {
+		return fmt.Errorf("the list has no column %s", column)
 	}
-	return ids, keys, nil
+	return nil
+}
+
+// Peek returns the next n people, or fewer at the end. They stay in the list.
+func (l *List) Peek(n int) ([]Person, error) {
+	for len(l.ahead) < n && !l.ended {
+		p, err := l.read()
+		if err == io.EOF {
+			l.ended = true
+		} else if err != nil {
+			return nil, err
+		} else {
+			l.ahead = append(l.ahead, p)
+		}
+	}
+	return l.ahead[:min(n, len(l.ahead))], nil
+}
+
+func (l *List) read() (p Person, err error) {
+	cells, line, err := l.record()
+	switch {
+	case err == io.EOF:
+		return p, err
+	case err != nil:
+		return p, fmt.Errorf("read the list: %w", err)
+	case len(cells) != l.width:
+		return p, fmt.Errorf("line %d of the list has %d cells instead of %d", line, len(cells), l.width)
+	case l.key >= 0 && !utf8.Valid(cells[l.key]):
+		return p, fmt.Errorf("line %d of the list is not UTF-8", line)
+	case l.key >= 0:
+		p.Key = string(cells[l.key])
+	}
+	if l.context >= 0 {
+		p.Context = string(bytes.TrimSpace(cells[l.context]))
+	}
+	if p.ID, err = cloakroom.ParsePseudonym(bytes.TrimSpace(cells[l.id])); err != nil {
+		return p, fmt.Errorf("line %d of the list: %w", line, err)
+	}
+	return p, nil
 }

@@ -3,6 +3,7 @@ package importer
 import (
 	"encoding/json"
 	"maps"
+	"math/bits"
 	"slices"
 
 	"cloakroom"
@@ -21,6 +22,7 @@ type batch struct {
 	items  []item
 	keys   []byte // the keys of all items, concatenated
 	ties   []item // stored people whose source is not tied yet
+	slow   int    // values of slow fields
 	edited bool   // dropValues has appended rewritten items to body
 }
 
@@ -78,7 +80,7 @@ func (imp *Importer) appendItem(row *rows.Row, it *item, b *batch) {
 	}
 	it.from = len(body)
 	body = append(body, '{')
-	if imp.cfg.Key != "" {
+	if it.id != (cloakroom.Pseudonym{}) {
 		body = append(body, `"id":"`...)
 		body = it.id.AppendText(body)
 		body = append(body, `",`...)
@@ -98,6 +100,7 @@ func (imp *Importer) appendItem(row *rows.Row, it *item, b *batch) {
 		}
 		it.scope.fields |= 1 << cell.Field
 	}
+	b.slow += bits.OnesCount64(it.scope.fields & imp.slowFields)
 	if row.Domain != nil {
 		it.scope.domain = imp.hasher.sum(row.Domain)[1]
 	}

@@ -20,6 +20,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"math/bits"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -27,6 +28,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/client/sealed"
 	"cloakroom/cmd/cloakroom/rows"
 	"cloakroom/cmd/cloakroom/values"
 	"cloakroom/internal/wait"
@@ -49,11 +51,19 @@ type Field struct {
 	MaxBytes int              // of a value; 0: the server decides
 	Unique   bool             // the server refuses a value that another person has
 	Convert  values.Converter // or nil
+	Slow     bool             // each value costs the node a key derivation
+
+	// A sealed field's values are encrypted for Readers under Label. Without readers they are rejected.
+	Sealed  bool
+	Readers []*sealed.PublicKey
+	Label   string
 }
 
 // Config says what to import and how. Server, File and Fields must be set.
 type Config struct {
 	Server Server
+	// Nodes take turns at the batches that have slow values. The default is Server alone.
+	Nodes  []Server
 	File   *rows.File
 	Fields []Field
 	// Key is the name of the column that identifies a row, for messages. With a Journal the column holds
@@ -69,10 +79,13 @@ type Config struct {
 
 	Domain, TTL string // defaults for rows without their own; may be ""
 	Issuer      string // of the sources in the file
+	// Context is the name of the column that binds sealed values to each person. If it is "", the pseudonym does.
+	Context string
 
 	BatchRows  int // default 2000, at most cloakroom.MaxBatchSubjects
 	BatchBytes int // size of a body, default 256 KiB; halved after a 413
 	Parallel   int // batches in flight, default 4
+	SlowValues int // in one batch; the default and the most is cloakroom.MaxSlowValues
 
 	// Strict checks the whole file first, and writes nothing if a row is bad. It then stops at the
 	// first row that the server refuses.
@@ -85,6 +98,9 @@ type Config struct {
 	LeaveOut      func(rows.Fault)
 	// Note gets warnings about the map.
 	Note func(text string)
+	// Delivered, if not nil, is called after each batch with the rows that are deposited and those that are
+	// finished so far. It is never called concurrently with itself or Reject.
+	Delivered func(deposited, finished int)
 
 	Rand  io.Reader
 	Sleep func(ctx context.Context, d time.Duration) error
@@ -116,11 +132,12 @@ var ErrUnmapped = errors.New("some stored rows are missing from the map")
 
 // Importer is one import.
 type Importer struct {
-	cfg       Config
-	names     [][]byte // `"display_name":` for every field
-	hasher    hasher
-	seen      digestSet // keys of the rows so far
-	keysInMap int       // how many of those keys are in the map
+	cfg        Config
+	names      [][]byte // `"display_name":` for every field
+	hasher     hasher
+	seen       digestSet // keys of the rows so far
+	keysInMap  int       // how many of those keys are in the map
+	slowFields uint64    // a bit for each position in Config.Fields
 
 	limit atomic.Int64 // current size limit of a body, in bytes
 	fail  context.CancelCauseFunc
@@ -146,6 +163,10 @@ func New(cfg Config) (*Importer, error) {
 	// power of two. Only two larger ones would fit, and the node would idle during their fsyncs.
 	cfg.BatchBytes = cmp.Or(cfg.BatchBytes, 256<<10)
 	cfg.Parallel = cmp.Or(cfg.Parallel, 4)
+	cfg.SlowValues = cmp.Or(cfg.SlowValues, cloakroom.MaxSlowValues)
+	if cfg.Nodes == nil {
+		cfg.Nodes = []Server{cfg.Server}
+	}
 	if cfg.Rand == nil {
 		cfg.Rand = rand.Reader
 	}
@@ -183,7 +204,10 @@ func New(cfg Config) (*Importer, error) {
 	// replaced. For a new pseudonym, "if_absent" saves the node from reading old values and from
 	// listing the other fields for removal.
 	imp.createOnly.Store(cfg.Journal != nil)
-	for _, f := range cfg.Fields {
+	for i, f := range cfg.Fields {
+		if f.Slow {
+			imp.slowFields |= 1 << i
+		}
 		imp.names = append(imp.names, append(appendQuoted(nil, []byte(f.Name)), ':'))
 	}
 	return imp, nil
@@ -281,12 +305,16 @@ func (imp *Importer) run(ctx context.Context) error {
 		free <- &batch{items: make([]item, 0, imp.cfg.BatchRows)}
 	}
 	var senders sync.WaitGroup
-	for range imp.cfg.Parallel {
+	for i := range imp.cfg.Parallel {
 		senders.Go(func() { // ends when work is closed, below
-			s := sender{imp: imp}
+			s := sender{imp: imp, node: imp.cfg.Nodes[i%len(imp.cfg.Nodes)]}
 			for b := range work {
 				if !s.deliver(ctx, b) {
 					imp.markUnfinished(b, math.MaxInt)
+				} else if imp.cfg.Delivered != nil {
+					imp.rejectMu.Lock()
+					imp.cfg.Delivered(int(imp.deposited.Load()), int(imp.Progress()))
+					imp.rejectMu.Unlock()
 				}
 				free <- b
 			}
@@ -345,7 +373,8 @@ func (imp *Importer) readAll(ctx context.Context, source rows.Source, free, work
 	b := <-free
 	for n := 0; ; n++ {
 		err := imp.next(source, &row, b)
-		full := b.rows() >= imp.cfg.BatchRows || int64(len(b.body)) >= imp.limit.Load()*15/16
+		full := b.rows() >= imp.cfg.BatchRows || int64(len(b.body)) >= imp.limit.Load()*15/16 ||
+			b.slow > 0 && b.slow+bits.OnesCount64(imp.slowFields) > imp.cfg.SlowValues // the next row may not fit
 		if (full || err != nil) && b.rows() > 0 {
 			select {
 			case work <- b:

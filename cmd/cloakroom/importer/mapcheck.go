@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/bits"
 	"sync"
 
 	"cloakroom"
@@ -71,16 +72,25 @@ func (j *Journal) compareUnmatched(shared *digestSet, fresh *unmatchedKeys) erro
 	return err
 }
 
-// lookUp resolves ids to learn which people the cluster has. It reads only masked values.
+// lookUp resolves ids to learn which people the cluster has. It reads only masked values, and
+// a slow field only if all fields are slow.
 func (imp *Importer) lookUp(ctx context.Context, ids []cloakroom.Pseudonym) (*client.Resolved, error) {
 	q := client.Query{Form: "masked", Level: cloakroom.Linearizable}
 	for _, f := range imp.cfg.Fields { // the grant may cover any one of them
-		q.Fields = append(q.Fields, f.Name)
+		if !f.Slow {
+			q.Fields = append(q.Fields, f.Name)
+		}
+	}
+	if q.Fields == nil {
+		q.Fields = []string{imp.cfg.Fields[0].Name}
 	}
 	return imp.cfg.Server.Resolve(ctx, ids, q)
 }
 
 func (imp *Importer) checkSample(ctx context.Context, sample []cloakroom.Pseudonym) error {
+	if bits.OnesCount64(imp.slowFields) == len(imp.cfg.Fields) {
+		sample = sample[:min(len(sample), imp.cfg.SlowValues)]
+	}
 	got, err := imp.lookUp(ctx, sample)
 	if errors.Is(err, cloakroom.ErrDenied) || errors.Is(err, cloakroom.ErrPurpose) {
 		imp.cfg.Note("Not checked: whether the cluster still has the people of the map. That needs the action resolve.")

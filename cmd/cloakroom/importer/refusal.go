@@ -29,6 +29,7 @@ func (s *sender) handleRefusal(ctx context.Context, b *batch, items []item, refu
 		return s.send(ctx, b, left)
 	case errors.Is(p, cloakroom.ErrDenied):
 		return s.handleDenied(ctx, b, items, refusal)
+	case errors.Is(p, client.ErrTooManySlow) && len(items) > 1: // a field has become slow since the schema was read
 	case !tooLarge && !inItem:
 		return refusal
 	case len(items) == 1 && tooLarge:

@@ -1,11 +1,15 @@
 package importer
 
 import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
 	"fmt"
 	"regexp"
 	"slices"
 
 	"cloakroom"
+	"cloakroom/client/sealed"
 	"cloakroom/cmd/cloakroom/rows"
 	"cloakroom/internal/jsonscan"
 )
@@ -31,7 +35,7 @@ func (imp *Importer) addRow(row *rows.Row, unreadable *rows.Fault, b *batch) *ro
 		b.tieLater(&it)
 		return nil
 	}
-	if fault := imp.convert(row); fault != nil {
+	if fault := imp.convert(row, &it); fault != nil {
 		return fault
 	}
 	imp.appendItem(row, &it, b)
@@ -71,11 +75,34 @@ func (imp *Importer) identify(row *rows.Row, it *item) (reason string) {
 	return ""
 }
 
+// seal encrypts a value for the readers of its field. If the pseudonym is the context and the item
+// has none, seal draws it. A body is sealed once, so a retry sends the same bytes.
+func (imp *Importer) seal(f *Field, value []byte, row *rows.Row, it *item) (_ []byte, reason string) {
+	switch {
+	case len(f.Readers) == 0:
+		return nil, "is for a sealed field, whose readers were not given"
+	case sealed.Valid(string(value)):
+		return nil, "is ciphertext: export it with the private key"
+	case bytes.HasPrefix(value, []byte(`{"error":"open field `)):
+		return nil, "stands for a value that an export could not open"
+	case imp.cfg.Context != "" && len(row.Context) == 0:
+		return nil, "cannot be sealed, because the column " + imp.cfg.Context + " is empty"
+	case imp.cfg.Context == "" && it.id == cloakroom.Pseudonym{}:
+		rand.Read(it.id[:]) // not Config.Rand, which the senders use
+		it.id.SetRandomForm()
+	}
+	text, err := sealed.Seal(f.Readers, f.Label, cmp.Or(string(row.Context), it.id.String()), string(value))
+	if err != nil {
+		return nil, err.Error()
+	}
+	return []byte(text), ""
+}
+
 var duration = regexp.MustCompile(`^"(\d+[ywdhms])+"$`)
 
 // convert converts the cells of a row to their stored form, and moves the bad ones to row.Bad.
 // It returns a fault if the whole row must be rejected.
-func (imp *Importer) convert(row *rows.Row) *rows.Fault {
+func (imp *Importer) convert(row *rows.Row, it *item) *rows.Fault {
 	total := 0
 	for i := range row.Cells {
 		cell := &row.Cells[i]
@@ -83,8 +110,13 @@ func (imp *Importer) convert(row *rows.Row) *rows.Fault {
 		if field.Convert != nil {
 			cell.Value, reason = field.Convert(cell.Value)
 		}
+		if field.Sealed {
+			cell.Value, reason = imp.seal(field, cell.Value, row, it)
+		}
 		switch {
 		case reason != "":
+		case field.Sealed && field.MaxBytes > 0 && len(cell.Value) > field.MaxBytes:
+			reason = fmt.Sprintf("longer than %d bytes once it is sealed", field.MaxBytes)
 		case cell.Raw && jsonscan.Check(cell.Value) == jsonscan.TooDeep:
 			reason = fmt.Sprintf("has more than %d levels", jsonscan.MaxDepth)
 		case cell.Raw && len(cell.Value) > jsonscan.MaxOpenNames && jsonscan.Check(cell.Value) == jsonscan.TooMany:

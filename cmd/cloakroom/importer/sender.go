@@ -26,6 +26,7 @@ const maxAttempts = 6
 // sender delivers batches, one after the other.
 type sender struct {
 	imp     *Importer
+	node    Server // for batches with slow values
 	scratch []byte
 	size    int    // of the last body
 	out     []byte // rows of the map
@@ -115,11 +116,15 @@ func (s *sender) shrink(size int) {
 // post sends one body. While single items fail temporarily, it sends the same body again with the same
 // idempotency key. The server then replays the finished items, whichever side chose their pseudonyms.
 func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, items []item) error {
+	server := s.imp.cfg.Server
+	if b.slow > 0 {
+		server = s.node
+	}
 	for attempt := 1; ; attempt++ {
 		var later, fatal error
 		s.out = s.out[:0]
 		done := 0
-		err := s.imp.cfg.Server.DepositBatchJSON(ctx, key, body, len(items), func(i int, d client.Deposited) {
+		err := server.DepositBatchJSON(ctx, key, body, len(items), func(i int, d client.Deposited) {
 			it := &items[i]
 			switch {
 			case it.settled:
@@ -146,6 +151,9 @@ func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, it
 				}
 			}
 		})
+		if b.slow > 0 && errors.Is(err, cloakroom.ErrOverloaded) { // other callers fill the node's queue
+			later, err = err, nil
+		}
 		s.imp.deposited.Add(int64(done))
 		s.imp.inFlight.Add(-int64(done))
 		if err := errors.Join(err, fatal, s.writeOut()); err != nil || later == nil {

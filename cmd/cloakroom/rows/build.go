@@ -51,6 +51,12 @@ func (m *mapping) build(row *Row, noKey string) error {
 		}
 		row.Subject = s.value
 	}
+	if s := m.context; s != nil {
+		if s.bad != "" {
+			return &Fault{row.Line, s.name, s.bad}
+		}
+		row.Context = s.value
+	}
 	for i := range m.targets {
 		t := &m.targets[i]
 		var value []byte

@@ -33,6 +33,7 @@ type Row struct {
 	Key         []byte  // the key or the id; also set with a fault, if it could be read
 	WrittenKey  []byte  // the key before it was trimmed, as older maps have it
 	Subject     []byte  // an identity provider's name for the person
+	Context     []byte  // binds sealed values to the person
 	Cells       []Cell  // the good values; empty ones are left out
 	Bad         []Fault // the values that cannot be used
 	Domain, TTL []byte  // only from JSON: raw JSON, or nil

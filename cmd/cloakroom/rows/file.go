@@ -24,6 +24,8 @@ type Config struct {
 	// Key is the column that names a row. Subject is the column with an
 	// identity provider's name for the person.
 	Key, Subject string
+	// Context is the column that binds sealed values to the person, or "".
+	Context string
 	// IgnoreUnknown leaves out columns and members that are not used.
 	IgnoreUnknown bool
 	// Null lists the texts that mean no value, besides \N.

@@ -18,6 +18,7 @@ type mapping struct {
 	cfg          *Config
 	slots        []*slot
 	key, subject *slot // or nil
+	context      *slot // or nil
 	targets      []target
 	text         []byte // buffer for the row's values that differ from the file's bytes
 }
@@ -25,7 +26,7 @@ type mapping struct {
 // slot is one use of a column or member, with its value in the current record.
 type slot struct {
 	name  string // as the configuration has it
-	field string // "" for key and subject
+	field string // "" for key, subject and context
 	named bool   // the user asked for it, so the file must have it
 	json  bool   // it takes any JSON value
 
@@ -87,6 +88,9 @@ func newMapping(cfg *Config, header []string) *mapping {
 	}
 	if cfg.Subject != "" {
 		m.subject = m.add(slot{name: cfg.Subject, named: true})
+	}
+	if cfg.Context != "" {
+		m.context = m.add(slot{name: cfg.Context, named: true})
 	}
 	names := slices.Sorted(maps.Keys(cfg.Columns))
 	for i, field := range cfg.Fields {

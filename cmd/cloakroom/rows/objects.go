@@ -198,7 +198,7 @@ func (r *objects) setJSON(s *slot, value []byte, row *Row) {
 		}
 	case s.json:
 		s.value, s.raw = value, true
-	case kind == '0' && (s == r.key || (r.flat || s == r.subject) && !bytes.ContainsAny(value, ".eE")):
+	case kind == '0' && (s == r.key || (r.flat || s == r.subject || s == r.context) && !bytes.ContainsAny(value, ".eE")):
 		r.setText(s, value)
 	case s == r.key:
 		s.bad = "neither a string nor a number, and it must name the row"

@@ -108,7 +108,7 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/health":   {"internal/sysapi"},
 	"cmd/cloakroom/values":   {},
 	"cmd/cloakroom/rows":     {"", "cmd/cloakroom/charset", "cmd/cloakroom/internal/xlsx"},
-	"cmd/cloakroom/importer": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/values", "cmd/cloakroom/internal/wholefile", "internal/jsonscan"},
+	"cmd/cloakroom/importer": {"", "client", "client/sealed", "cmd/cloakroom/rows", "cmd/cloakroom/values", "cmd/cloakroom/internal/wholefile", "internal/jsonscan"},
 	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset"},
 
 	"cmd/cloakroom/internal/standalone": {"node", "securemem", "cmd/cloakroom/internal/wholefile"},
@@ -116,7 +116,7 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/wholefile":  {},
 	"cmd/cloakroom/internal/xlsx":       {},
 
-	"cmd/cloakroom/internal/schemafile": {"", "client", "cmd/cloakroom/charset"},
+	"cmd/cloakroom/internal/schemafile": {"", "client", "cmd/cloakroom/charset", "internal/kdf"},
 
 	"cmd/cloakroom/internal/exit":     {},
 	"cmd/cloakroom/internal/output":   {"client"},
@@ -127,8 +127,8 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/failure":  {"", "client", "cmd/cloakroom/importer", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/output", "cmd/cloakroom/nodefile", "internal/problem", "node"},
 	"cmd/cloakroom/internal/nodeproc": {"client", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/schemafile", "node"},
 
-	"cmd/cloakroom/internal/datacmd":    command("cmd/cloakroom/charset", "cmd/cloakroom/exporter", "cmd/cloakroom/importer", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/rows", "cmd/cloakroom/values"),
-	"cmd/cloakroom/internal/schemacmd":  command("cmd/cloakroom/charset", "cmd/cloakroom/internal/schemafile"),
+	"cmd/cloakroom/internal/datacmd":    command("client/sealed", "internal/kdf", "cmd/cloakroom/charset", "cmd/cloakroom/exporter", "cmd/cloakroom/importer", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/rows", "cmd/cloakroom/values"),
+	"cmd/cloakroom/internal/schemacmd":  command("cmd/cloakroom/charset", "cmd/cloakroom/internal/schemafile", "internal/kdf"),
 	"cmd/cloakroom/internal/privacycmd": command("cmd/cloakroom/charset", "cmd/cloakroom/internal/datacmd"),
 	"cmd/cloakroom/internal/accesscmd":  command("cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/internal/wholefile"),
 	"cmd/cloakroom/internal/auditcmd":   command("cmd/cloakroom/charset", "node/audit"),

@@ -10,6 +10,8 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -76,8 +78,18 @@ func (d *Dialer) PurposeFlag(c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// API returns a client for the API port, configured by the flags.
-func (d *Dialer) API() (*client.Client, error) {
+// API returns a client for the API port, configured by the flags and then by the options.
+func (d *Dialer) API(options ...func(*client.Config)) (*client.Client, error) {
+	nodes, err := d.APIForEachNode(options...)
+	if err != nil {
+		return nil, err
+	}
+	return nodes[0], nil
+}
+
+// APIForEachNode is like API, but returns a client for each address of --addr. Each calls its own
+// node first, and the others if that fails. A client connects only when it is used.
+func (d *Dialer) APIForEachNode(options ...func(*client.Config)) (nodes []*client.Client, _ error) {
 	cfg := client.Config{Addr: d.Addr, CACert: d.CACert, Purpose: d.purpose, Actor: d.actor, Timeout: d.Timeout, Total: d.Timeout}
 	if output.IsTerminal(d.env.Err) && !d.HasProgressBar {
 		var once sync.Once // per command, however many requests it sends
@@ -93,16 +105,27 @@ func (d *Dialer) API() (*client.Client, error) {
 	if err := d.pinAPIServer(&cfg); err != nil {
 		return nil, err
 	}
-	server, err := client.New(cfg)
-	if err != nil {
-		return nil, exit.UsageError(err)
+	for _, option := range options {
+		option(&cfg)
 	}
-	return server, nil
+	addrs := []string{cfg.Addr}
+	if !strings.HasPrefix(cfg.Addr, "unix:") {
+		addrs = strings.Split(cfg.Addr, ",")
+	}
+	for i := range addrs {
+		cfg.Addr = strings.Join(slices.Concat(addrs[i:], addrs[:i]), ",")
+		server, err := client.New(cfg)
+		if err != nil {
+			return nil, exit.UsageError(err)
+		}
+		nodes = append(nodes, server)
+	}
+	return nodes, nil
 }
 
 // WithAPI calls use with a client for the API port.
-func (d *Dialer) WithAPI(use func(*client.Client) error) error {
-	server, err := d.API()
+func (d *Dialer) WithAPI(use func(*client.Client) error, options ...func(*client.Config)) error {
+	server, err := d.API(options...)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,7 +22,6 @@ import (
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
-	"cloakroom/cmd/cloakroom/internal/schemacmd"
 )
 
 // exportFlags are the flags of export.
@@ -30,6 +30,7 @@ type exportFlags struct {
 	bom         bool
 	maxWait     time.Duration
 	query       client.Query
+	keys        KeyFlags
 }
 
 func exportCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -47,10 +48,14 @@ erased, restricted or unknown are left out and counted. You need the action reso
 and the audit log records every request.
 
 In CSV, a value that begins with =, +, - or @ gets an apostrophe in front, so that
-a spreadsheet keeps it as text. Import removes it again.`,
+a spreadsheet keeps it as text. Import removes it again.
+
+Sealed fields need --private-key FIELD=FILE. A value that cannot be opened is written
+as {"error":…}, and the exit code is 1. For slow fields, give --addr several nodes.`,
 		Args: cli.WantArgs(1, "want a map or a list of pseudonyms, - for standard input"),
 		RunE: func(c *cobra.Command, args []string) error { return runExport(c.Context(), env, dialer, args[0], &f) },
 	}
+	f.keys.Add(c, Opens|Table)
 	flags := c.Flags()
 	flags.StringSliceVar(&f.query.Fields, "field", nil, "field to export; may be given several times; all fields if not given")
 	flags.StringVar(&f.query.Purpose, "purpose", "", "what the values are for")
@@ -85,68 +90,126 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	if err := f.check(); err != nil {
 		return err
 	}
-	in, err := env.Open(path, "pseudonyms")
+	if err := f.keys.Load(env); err != nil {
+		return err
+	}
+	list, closeList, err := openList(env, path, f.keys.contextColumn)
 	if err != nil {
 		return err
 	}
-	defer in.Close()
-	list, err := exporter.OpenList(in)
-	if err != nil {
-		return fmt.Errorf("read pseudonyms: %w", err)
-	}
-	server, err := dialer.API()
+	defer closeList()
+	nodes, err := dialer.APIForEachNode(f.keys.Configure)
 	if err != nil {
 		return err
 	}
-	defer server.Close()
-	cfg, err := f.config(ctx, server)
+	defer closeAll(nodes)
+	schema, err := readableSchema(ctx, nodes[0])
 	if err != nil {
 		return err
 	}
+	cfg, err := f.config(schema)
+	if err != nil {
+		return err
+	}
+	notes := env.Err
+	if env.JSON && f.out == "" {
+		notes = io.Discard // standard error must stay JSON
+	}
+	closed := unopened{out: notes}
+	for _, field := range schema {
+		if _, opened := f.keys.fields[field.Name]; field.Type == "sealed" && !opened && f.query.Form != "masked" && slices.Contains(cfg.Query.Fields, field.Name) {
+			closed.noteCiphertext(field.Name)
+		}
+	}
+	cfg.Resolve = watchExport(newResolver(nodes, schema, cfg.Query.Fields), list, &closed)
 	cfg.MaxWait = f.maxWait
 	cfg.Waiting = func(pause time.Duration) {
 		if !env.JSON {
 			fmt.Fprintf(env.Err, "The budget is used up: waiting %v.\n", pause)
 		}
 	}
-	var summary exporter.Summary
+	var summary exportSummary
 	stream, err := writeExport(env, f.out, func(out io.Writer) (err error) {
 		if f.bom {
 			_, err = io.WriteString(out, charset.Mark)
 		}
 		if err == nil {
-			summary, err = exporter.Run(ctx, cfg, list, out)
+			summary.Summary, err = exporter.Run(ctx, cfg, list, out)
 		}
 		return err
 	})
+	summary.Ciphertext, summary.Unopened = closed.noted, closed.failed
 	switch {
 	case err != nil && stream && summary.Exported > 0:
 		return &exit.PartialError{Err: fmt.Errorf("the export is incomplete: it covers only the first %d people of the list: %w", summary.Exported+summary.Missing, err)}
 	case err != nil:
 		return err
 	case env.JSON && stream:
-		return output.JSON(env.Err, summary)
+		err = output.JSON(env.Err, summary)
 	case env.JSON:
-		return output.JSON(env.Out, summary)
+		err = output.JSON(env.Out, summary)
+	default:
+		fmt.Fprintf(env.Err, "%d exported, %d missing (erased, expired, restricted or unknown)\n", summary.Exported, summary.Missing)
 	}
-	fmt.Fprintf(env.Err, "%d exported, %d missing (erased, expired, restricted or unknown)\n", summary.Exported, summary.Missing)
-	return nil
+	return errors.Join(err, closed.err())
+}
+
+// exportSummary is what export --json prints.
+type exportSummary struct {
+	exporter.Summary
+	Ciphertext []string `json:"ciphertext,omitempty"` // sealed fields without a key
+	Unopened   int      `json:"unopened,omitempty"`   // values for which the keys have failed
+}
+
+// openList opens a map or a list of pseudonyms. contextColumn may be "".
+func openList(env *cli.Env, path, contextColumn string) (_ *exporter.List, closeList func() error, _ error) {
+	in, err := env.Open(path, "pseudonyms")
+	if err != nil {
+		return nil, nil, err
+	}
+	list, err := exporter.OpenList(in)
+	if err == nil && contextColumn != "" {
+		err = list.UseContext(contextColumn)
+	}
+	if err != nil {
+		in.Close()
+		return nil, nil, fmt.Errorf("read pseudonyms: %w", err)
+	}
+	return list, in.Close, nil
+}
+
+// watchExport returns the exporter's Resolve. It reports the values that stay closed, and the progress if a
+// field is slow. For that it reads the whole list into memory.
+func watchExport(r *resolver, list *exporter.List, closed *unopened) exporter.ResolveFunc {
+	eta, done := newEstimate(closed.out, "people"), 0
+	return func(ctx context.Context, ids []cloakroom.Pseudonym, q client.Query) (*client.Resolved, int, error) {
+		got, n, err := r.resolvePrefix(ctx, ids, q)
+		if err != nil {
+			return nil, n, err
+		}
+		for _, id := range ids[:n] {
+			closed.check(id, got.Subjects[id])
+		}
+		if r.isSlow() {
+			var rest []exporter.Person
+			rest, err = list.Peek(math.MaxInt)
+			eta.update(done+n, done+n, done+len(rest))
+		}
+		done += n
+		return got, n, err
+	}
 }
 
 // config builds the exporter's configuration. It checks --field against the schema, if the grant
 // allows reading the schema.
-func (f *exportFlags) config(ctx context.Context, server *client.Client) (exporter.Config, error) {
-	cfg := exporter.Config{Resolve: server.Resolve, Query: f.query, NDJSON: f.format == "ndjson"}
+func (f *exportFlags) config(schema []client.SchemaField) (exporter.Config, error) {
+	cfg := exporter.Config{Query: f.query, NDJSON: f.format == "ndjson"}
 	cfg.Query.Fields, cfg.Query.Level = nil, cloakroom.Linearizable // so that people imported a moment ago are included
-	schema, err := server.Schema(ctx)
-	switch denied := errors.Is(err, cloakroom.ErrDenied); {
-	case denied && len(f.query.Fields) == 0:
+	if schema == nil && len(f.query.Fields) == 0 {
 		return cfg, exit.Usagef("this token may not read the schema: name the fields with --field")
-	case err != nil && !denied:
-		return cfg, err
 	}
 	var all []string
-	for _, field := range schemacmd.LiveFields(schema) {
+	for _, field := range schema {
 		if all = append(all, field.Name); field.Type == "json" {
 			cfg.JSON = append(cfg.JSON, field.Name)
 		}
@@ -162,7 +225,7 @@ func (f *exportFlags) config(ctx context.Context, server *client.Client) (export
 	if cfg.Query.Fields == nil {
 		cfg.Query.Fields = all
 	}
-	return cfg, nil
+	return cfg, f.keys.checkNames(schema)
 }
 
 // writeExport calls write with a new file at path, or with standard output if path is empty. The file

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -55,12 +56,16 @@ underscores. An empty cell is no value. --field names other columns:
 A bad row is reported by line and column, never by content. The other rows are
 imported, and the exit code is 1. With --strict the file is checked first, and
 nothing is written if a row is bad. Only the server checks the types of values: a
-row that it refuses stops a strict import at that point.`,
+row that it refuses stops a strict import at that point.
+
+A sealed field needs --public-key FIELD=FILE for each reader, and with --issuer also
+--context-column. For slow fields, give --addr several nodes, separated by commas.`,
 		Args: cli.WantArgs(1, "want the file to import, - for standard input"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !c.Flags().Changed("delimiter") {
 				f.delimiter = ""
 			}
+			f.parallelGiven = c.Flags().Changed("parallel")
 			return runImport(c.Context(), env, dialer, args[0], &f)
 		},
 	}
@@ -72,13 +77,16 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	if err := f.check(path); err != nil {
 		return exit.UsageError(err)
 	}
+	if err := f.keys.Load(env); err != nil {
+		return err
+	}
 	dialer.HasProgressBar = true
-	server, err := dialer.API()
+	nodes, err := dialer.APIForEachNode() // without keys, because the importer seals
 	if err != nil {
 		return err
 	}
-	defer server.Close()
-	schema, err := server.Schema(ctx)
+	defer closeAll(nodes)
+	schema, err := nodes[0].Schema(ctx)
 	if err != nil {
 		return err
 	}
@@ -98,12 +106,15 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 		return fmt.Errorf("read %s: %w", path, err)
 	}
 	cfg := importer.Config{
-		Server: server, File: file, Fields: f.fields(fields, file), Key: reading.Key, Restore: f.restore, TrustMap: f.trustMap,
-		Domain: f.domain, Issuer: f.issuer, BatchRows: f.batch, Parallel: f.parallel,
+		Server: nodes[0], File: file, Fields: f.fields(fields, file), Key: reading.Key, Restore: f.restore, TrustMap: f.trustMap,
+		Domain: f.domain, Issuer: f.issuer, Context: f.keys.contextColumn, BatchRows: f.batch, Parallel: f.parallel,
 		Strict: f.strict, SkipBadValues: f.skipBadValues, Note: reading.Note,
 	}
 	if f.ttl != 0 {
 		cfg.TTL = f.ttl.String()
+	}
+	if err := f.protect(env, &cfg, fields, nodes); err != nil {
+		return err
 	}
 	report, err := newRejects(f.rejects)
 	if err != nil {
@@ -117,6 +128,54 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	}
 	cli.SurviveBrokenPipes()
 	return errors.Join(importRun(ctx, env, cfg, report), closeOut(), report.close())
+}
+
+// protect prepares an import for the sealed and slow fields that its file fills.
+func (f *importFlags) protect(env *cli.Env, cfg *importer.Config, schema []client.SchemaField, nodes []*client.Client) error {
+	if !slices.ContainsFunc(schema, func(s client.SchemaField) bool { return s.Type == "sealed" || s.Protection != "" }) {
+		return f.keys.checkNames(schema)
+	}
+	filled, total, seals := map[string]bool{}, 0, false
+	err := cfg.File.Preview(func(row *rows.Row) bool {
+		for _, cell := range row.Cells {
+			filled[schema[cell.Field].Name], seals = true, seals || cfg.Fields[cell.Field].Sealed
+		}
+		total++
+		return true
+	})
+	if err != nil { // a long pipe, or an error that the import reports when it gets there
+		total = 0
+	}
+	isFilled := func(field string) bool { return filled[field] }
+	if err := f.keys.checkReaders(schema, isFilled); err != nil {
+		return err
+	}
+	if f.issuer != "" && cfg.Context == "" && (seals || total == 0 && len(f.keys.fields) > 0) {
+		return exit.Usagef("with --issuer, a sealed field needs --context-column: a login cannot bind its values to the pseudonym")
+	}
+	slow, values := slowLimit(schema, isFilled)
+	if slow == 0 {
+		return nil
+	}
+	cfg.SlowValues = values
+	for _, node := range nodes {
+		cfg.Nodes = append(cfg.Nodes, node)
+	}
+	if most := min(slowCallsPerNode*len(nodes), 64); !f.parallelGiven || cfg.Parallel > most {
+		cfg.Parallel = most
+	}
+	out := env.Err
+	if env.JSON && f.key+f.id == "" && (f.out == "" || f.out == "-") {
+		out = io.Discard // standard error must stay JSON
+	}
+	eta, batches := newEstimate(out, "rows"), 0
+	cfg.Delivered = func(deposited, finished int) {
+		batches++
+		if batches >= cfg.Parallel { // earlier, the work in flight would not count
+			eta.update(deposited, finished, total)
+		}
+	}
+	return nil
 }
 
 // rowsName returns the name of the input for messages.
@@ -134,7 +193,10 @@ func importRun(ctx context.Context, env *cli.Env, cfg importer.Config, report *r
 		return err
 	}
 	began := time.Now()
-	stop := showProgress(env, imp, cfg.File)
+	stop := func() {}
+	if cfg.Delivered == nil { // the bar follows the reader, which is far ahead of slow writes
+		stop = showProgress(env, imp, cfg.File)
+	}
 	summary, err := imp.Run(ctx)
 	stop()
 	took := time.Since(began)
@@ -220,8 +282,10 @@ func (m *lineMap) close() error {
 // fields returns the importer's fields, each with the converter for its type.
 func (f *importFlags) fields(schema []client.SchemaField, file *rows.File) (fields []importer.Field) {
 	for i, s := range schema {
-		field := importer.Field{Name: s.Name, Column: cmp.Or(f.columns[s.Name], s.Name), MaxBytes: s.MaxBytes, Unique: s.Unique}
+		field := importer.Field{Name: s.Name, Column: cmp.Or(f.columns[s.Name], s.Name), MaxBytes: s.MaxBytes, Unique: s.Unique, Slow: s.Protection == "slow"}
 		switch s.Type {
+		case "sealed":
+			field.Sealed, field.Readers, field.Label = true, f.keys.fields[s.Name].Readers, f.keys.label(s.Name)
 		case "text":
 			field.Convert = values.Text(s.Lines)
 		case "phone":

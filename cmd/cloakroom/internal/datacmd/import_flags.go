@@ -33,6 +33,8 @@ type importFlags struct {
 	domain                                                  string
 	ttl                                                     time.Duration
 	batch, parallel                                         int
+	parallelGiven                                           bool
+	keys                                                    KeyFlags
 }
 
 // The values of --format, --backslash and --date-order. "" means detection from the file.
@@ -43,6 +45,7 @@ var (
 )
 
 func (f *importFlags) add(c *cobra.Command) {
+	f.keys.Add(c, Seals|Table)
 	flags := c.Flags()
 	flags.StringVar(&f.key, "key", "", "column with a unique key for each row; needs --out")
 	flags.StringVar(&f.id, "id", "", "column with the pseudonym of a row")
@@ -125,7 +128,7 @@ func sameFile(a, b string) bool {
 // rowsConfig returns the configuration for reading the import file.
 func (f *importFlags) rowsConfig(path string, fields []client.SchemaField) rows.Config {
 	cfg := rows.Config{
-		Columns: f.columns, Key: f.key + f.id, Subject: f.subject, IgnoreUnknown: f.ignoreUnknown, Null: f.null,
+		Columns: f.columns, Key: f.key + f.id, Subject: f.subject, Context: f.keys.contextColumn, IgnoreUnknown: f.ignoreUnknown, Null: f.null,
 		Format: importFormats[f.format], Encoding: charset.Named(f.encoding), Backslash: backslashes[f.backslash], Sheet: f.sheet, List: f.list,
 	}
 	if extension := strings.ToLower(filepath.Ext(path)); extension == ".ndjson" || extension == ".jsonl" {

@@ -27,6 +27,7 @@ const searchPage = 200
 func searchCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	s := client.Search{Level: cloakroom.Linearizable}
 	var all bool
+	var keys KeyFlags
 	c := &cobra.Command{
 		Use:   "search FIELD (--equals TEXT | --contains TEXT)",
 		Short: "Find people by a value",
@@ -61,9 +62,13 @@ everybody, the command prints the hits that it has and exits with 3.`,
 			if *query, err = readQuery(env, *query); err != nil {
 				return err
 			}
-			return dialer.WithAPI(func(server *client.Client) error { return runSearch(c.Context(), env, server, s) })
+			if err := keys.Load(env); err != nil {
+				return err
+			}
+			return dialer.WithAPI(func(server *client.Client) error { return runSearch(c.Context(), env, server, s) }, keys.Configure)
 		},
 	}
+	keys.Add(c, Opens)
 	flags := c.Flags()
 	flags.StringVar(&s.Equals, "equals", "", "the whole value, in any case; - for standard input")
 	flags.StringVar(&s.Contains, "contains", "", "words that must all occur, ignoring case and accents; - for standard input")
@@ -110,7 +115,7 @@ func runSearch(ctx context.Context, env *cli.Env, server *client.Client, s clien
 	case hits.Cursor != "" && !env.JSON:
 		fmt.Fprintln(env.Err, "More people may match: raise --limit, or use --all.")
 	}
-	return errors.Join(printHits(env, hits, s.Fields), err)
+	return errors.Join(printHits(env, hits, s.Fields), err, checkPage(env, hits.IDs, hits.Subjects))
 }
 
 // collectHits fetches pages until it has s.Limit hits. With an error it returns the hits so far.
@@ -121,6 +126,9 @@ func collectHits(ctx context.Context, server *client.Client, s client.Search) (*
 		page, err := server.Search(ctx, s)
 		if errors.Is(err, cloakroom.ErrTooLarge) && s.Limit > 1 { // the values do not fit the node's buffers
 			size = s.Limit / 2
+			continue
+		} else if errors.Is(err, client.ErrTooManySlow) && s.Limit > 1 {
+			size = min(s.Limit-1, cloakroom.MaxSlowValues)
 			continue
 		} else if err != nil {
 			all.Complete = false

@@ -1,5 +1,5 @@
 // Package datacmd has the commands for an application's data: deposit, resolve, get, search, import,
-// export and events. They call the API port.
+// export, events and sealed. They call the API port.
 package datacmd
 
 import (
@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -30,12 +31,13 @@ func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
 	return append(dialer.ActorFlag(
 		dialer.PurposeFlag(depositCommand(env, dialer)), resolveCommand(env, dialer), getCommand(env, dialer), searchCommand(env, dialer),
 		dialer.PurposeFlag(importCommand(env, dialer)), exportCommand(env, dialer),
-	), eventsCommand(env, dialer))
+	), eventsCommand(env, dialer), sealedCommand(env, dialer))
 }
 
 func depositCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var s client.Subject
 	var from SourceFlags
+	var keys KeyFlags
 	var id string
 	var each map[string]string
 	c := &cobra.Command{
@@ -50,6 +52,9 @@ With --id the subject is created or replaced under that pseudonym. With --issuer
 it is created or replaced under the name that this identity provider has for it,
 read from --subject-file. --subject takes the name directly, but every user of this
 machine can then see it. A person has a different pseudonym in each --domain.
+
+A sealed field needs --public-key FIELD=FILE for each reader, and with --issuer also
+a --context, which readers must give too.
 
 With --json the answer has an index, which get and resolve take as --after to see
 this deposit on whichever node they ask.`,
@@ -75,10 +80,15 @@ this deposit on whichever node they ask.`,
 			if err != nil {
 				return err
 			}
-			return runDeposit(c.Context(), env, dialer, args, source, s)
+			if err := keys.Load(env); err != nil {
+				return err
+			}
+			s.SealContext = keys.context
+			return runDeposit(c.Context(), env, dialer, args, source, s, &keys)
 		},
 	}
 	from.Add(c)
+	keys.Add(c, Seals|OnePerson)
 	c.Flags().StringVar(&id, "id", "", "pseudonym to create or replace; without it the server generates one")
 	c.Flags().StringVar(&s.Domain, "domain", "", "pseudonymisation domain")
 	c.Flags().DurationVar(&s.TTL, "ttl", 0, "how long the values are kept, as in 90d or 1y")
@@ -99,7 +109,7 @@ func fieldTTLs(texts map[string]string) (map[string]time.Duration, error) {
 	return ttls, nil
 }
 
-func runDeposit(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []string, source *client.Source, s client.Subject) error {
+func runDeposit(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []string, source *client.Source, s client.Subject, keys *KeyFlags) error {
 	path := ""
 	if len(args) > 0 {
 		path = args[0]
@@ -114,11 +124,22 @@ func runDeposit(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 	if json.Unmarshal(text, &s.Fields) != nil || len(s.Fields) == 0 {
 		return exit.Usagef("the fields are not a JSON object such as {\"display_name\":\"…\"}")
 	}
-	server, err := dialer.API()
+	server, err := dialer.API(keys.Configure)
 	if err != nil {
 		return err
 	}
 	defer server.Close()
+	schema, err := readableSchema(ctx, server)
+	if err != nil {
+		return err
+	}
+	err = keys.checkReaders(schema, func(field string) bool {
+		v, has := s.Fields[field]
+		return has && (v.IsText() || v.Text() != "null")
+	})
+	if err != nil {
+		return err
+	}
 	write := server.Deposit
 	switch {
 	case source != nil:
@@ -130,7 +151,9 @@ func runDeposit(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 	}
 	cli.SurviveBrokenPipes()
 	done, err := write(ctx, s)
-	if err != nil {
+	if errors.Is(err, client.ErrNoContext) {
+		return exit.Usagef("with --issuer, a sealed field needs --context: a text that names the person and that readers know")
+	} else if err != nil {
 		return err
 	}
 	if env.JSON {
@@ -157,20 +180,24 @@ func queryFlags(c *cobra.Command, q *client.Query) {
 
 func resolveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var q client.Query
+	var keys KeyFlags
 	c := &cobra.Command{
 		Use:   "resolve --field FIELD [ID…]",
 		Short: "Turn pseudonyms into values",
 		Long: `Resolve prints the values of the named fields for each pseudonym, given as
 arguments or one per line on standard input. It checks unknown ids with a majority
 of replicas and prints their number on standard error.`,
-		RunE: func(c *cobra.Command, args []string) error { return runResolve(c.Context(), env, dialer, args, q) },
+		RunE: func(c *cobra.Command, args []string) error {
+			return runResolve(c.Context(), env, dialer, args, q, &keys)
+		},
 	}
 	queryFlags(c, &q)
+	keys.Add(c, Opens)
 	c.Flags().StringVar(&q.Form, "form", "", "\"masked\" for masked values")
 	return env.JSONFlag(c)
 }
 
-func runResolve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []string, q client.Query) error {
+func runResolve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []string, q client.Query, keys *KeyFlags) error {
 	if len(q.Fields) == 0 {
 		return exit.Usagef("name the fields to read, as in --field display_name")
 	}
@@ -178,16 +205,20 @@ func runResolve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 	if err != nil {
 		return err
 	}
-	server, err := dialer.API()
+	if err := keys.Load(env); err != nil {
+		return err
+	}
+	nodes, err := dialer.APIForEachNode(keys.Configure)
 	if err != nil {
 		return err
 	}
-	defer server.Close()
-	got, err := server.Resolve(ctx, ids, q)
+	defer closeAll(nodes)
+	reader := newResolver(nodes, nil, q.Fields)
+	got, err := reader.resolveAll(ctx, distinct(ids), q, env.Err)
 	if err != nil {
 		return err
 	}
-	confirmMissing(ctx, server, got, q)
+	confirmMissing(ctx, reader, got, q)
 	if env.JSON {
 		err = output.JSON(env.Out, resolvedJSON(got))
 	} else {
@@ -199,17 +230,28 @@ func runResolve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 	if err == nil && len(got.Unavailable) > 0 {
 		return fmt.Errorf("%d of %d ids: %w", len(got.Unavailable), len(ids), cloakroom.ErrUnavailable)
 	}
-	return err
+	return errors.Join(err, checkPage(env, distinct(ids), got.Subjects))
+}
+
+// distinct returns ids without repetitions.
+func distinct(ids []cloakroom.Pseudonym) (kept []cloakroom.Pseudonym) {
+	seen := map[cloakroom.Pseudonym]bool{}
+	for _, id := range ids {
+		if !seen[id] {
+			seen[id], kept = true, append(kept, id)
+		}
+	}
+	return kept
 }
 
 // confirmMissing resolves the missing ids again with linearizable consistency, because the node may not
 // have seen a recent deposit through another node. If that fails, the ids become unavailable.
-func confirmMissing(ctx context.Context, server *client.Client, got *client.Resolved, q client.Query) {
+func confirmMissing(ctx context.Context, reader *resolver, got *client.Resolved, q client.Query) {
 	if len(got.Missing) == 0 || q.Level == cloakroom.Linearizable {
 		return
 	}
 	q.Level = cloakroom.Linearizable
-	again, err := server.Resolve(ctx, got.Missing, q)
+	again, err := reader.resolveAll(ctx, got.Missing, q, io.Discard)
 	if err != nil {
 		got.Missing, got.Unavailable = nil, append(got.Unavailable, got.Missing...)
 		return
@@ -244,7 +286,8 @@ func resolvedTable(ids []cloakroom.Pseudonym, got *client.Resolved, fields []str
 }
 
 func getCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	var q client.Query
+	var keys KeyFlags
+	q := client.Query{SealContext: keys.Context}
 	c := &cobra.Command{
 		Use:   "get ID",
 		Short: "Print one subject",
@@ -257,7 +300,10 @@ func getCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 			if len(ids) != 1 {
 				return exit.Usagef("want one id")
 			}
-			server, err := dialer.API()
+			if err := keys.Load(env); err != nil {
+				return err
+			}
+			server, err := dialer.API(keys.Configure)
 			if err != nil {
 				return err
 			}
@@ -270,9 +316,10 @@ func getCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printFound(env, found)
+			return errors.Join(printFound(env, found), CheckOpened(env, found.ID, found.Fields))
 		},
 	}
+	keys.Add(c, Opens|OnePerson)
 	queryFlags(c, &q)
 	return env.JSONFlag(c)
 }

@@ -114,7 +114,7 @@ func depositRange(ctx context.Context, server *client.Client, generator samples,
 	}
 	for until := time.Now().Add(peopleBatchTimeout); ; {
 		results, err := server.DepositBatch(ctx, batch)
-		if half := (from + to) / 2; errors.Is(err, cloakroom.ErrTooLarge) && half > from { // with five nodes, each has small buffers
+		if half := (from + to) / 2; (errors.Is(err, cloakroom.ErrTooLarge) || errors.Is(err, client.ErrTooManySlow)) && half > from { // small buffers, or slow fields
 			return errors.Join(depositRange(ctx, server, generator, from, half), depositRange(ctx, server, generator, half, to))
 		}
 		for i := range results {
@@ -122,7 +122,7 @@ func depositRange(ctx context.Context, server *client.Client, generator samples,
 				err = results[i].Err
 			}
 		}
-		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) && !errors.Is(err, cloakroom.ErrUnavailable) || time.Now().After(until) {
+		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) && !errors.Is(err, cloakroom.ErrUnavailable) && !errors.Is(err, cloakroom.ErrOverloaded) || time.Now().After(until) {
 			return err
 		}
 		if err := wait.For(ctx, 100*time.Millisecond); err != nil {

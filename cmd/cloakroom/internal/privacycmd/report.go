@@ -3,6 +3,7 @@ package privacycmd
 import (
 	_ "embed"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"html/template"
 	"io"
@@ -25,6 +26,7 @@ var reportPage string
 func reportCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var purpose string
 	var page bool
+	var keys datacmd.KeyFlags
 	c := &cobra.Command{
 		Use:   "report ID",
 		Short: "Print everything that is held about one person",
@@ -45,19 +47,25 @@ You need the actions rights and read. The output is personal data.`,
 			case page && env.JSON:
 				return exit.Usagef("give --html or --json, not both")
 			}
+			if err := keys.Load(env); err != nil {
+				return err
+			}
 			return dialer.WithAPI(func(server *client.Client) error {
-				report, err := server.Report(c.Context(), ids[0], purpose)
+				report, err := server.ReportWith(c.Context(), ids[0], client.Query{Purpose: purpose, SealContext: keys.Context})
 				if err != nil {
 					return err
 				}
 				warnOfGaps(env, &report)
 				if page {
-					return writeReportPage(env.Out, &report)
+					err = writeReportPage(env.Out, &report)
+				} else {
+					err = output.JSON(env.Out, report)
 				}
-				return output.JSON(env.Out, report)
-			})
+				return errors.Join(err, datacmd.CheckOpened(env, ids[0], report.Fields))
+			}, keys.Configure)
 		},
 	}
+	keys.Add(c, datacmd.Opens|datacmd.OnePerson)
 	c.Flags().BoolVar(&page, "html", false, "print a page for a browser or a printer")
 	c.Flags().StringVar(&purpose, "purpose", "", "purpose, if your grant needs one; it limits the report to its fields")
 	return env.JSONFlag(c)

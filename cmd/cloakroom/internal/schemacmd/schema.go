@@ -24,6 +24,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/schemafile"
+	"cloakroom/internal/kdf"
 )
 
 // Command returns `schema` with its subcommands.
@@ -99,6 +100,8 @@ func printSchema(env *cli.Env, document json.RawMessage) error {
 			Retired, Lines bool
 			Search         string
 			Unique         bool
+			Protection     string
+			KDF            kdf.Cost
 		}
 	}
 	if json.Unmarshal(document, &schema) != nil {
@@ -108,6 +111,9 @@ func printSchema(env *cli.Env, document json.RawMessage) error {
 	for _, f := range schema.Fields {
 		if f.Lines {
 			f.Type += " with lines"
+		}
+		if f.Protection != "" {
+			f.Type += fmt.Sprintf(", %s (%s)", f.Protection, f.KDF)
 		}
 		search := cmp.Or(f.Search, "no")
 		if f.Unique {

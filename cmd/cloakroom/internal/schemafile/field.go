@@ -13,18 +13,26 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/duration"
+	"cloakroom/internal/kdf"
 )
 
 // readField reads one entry of the list "fields". The server checks that its settings are consistent.
 func readField(node ast.Node) (f client.SchemaField, err error) {
-	var retention ast.Node
+	var retention, cost ast.Node
 	err = eachMember(node, func(key string, value ast.Node) error {
 		if key == "max_retention" {
 			retention = value // checked below, and not at all for a retired field
 			return nil
 		}
+		if key == "kdf" {
+			cost = value // read below, so that an error has only the line of its own member
+			return nil
+		}
 		return readMember(&f, key, value)
 	})
+	if err == nil && cost != nil {
+		f.KDF, err = readKDF(cost)
+	}
 	switch {
 	case err != nil || f.Retired:
 		return f, err
@@ -34,6 +42,8 @@ func readField(node ast.Node) (f client.SchemaField, err error) {
 		return f, errorAt(node, "the field %s needs a type, such as `type: text`", f.Name)
 	case len(f.Purposes) == 0:
 		return f, errorAt(node, "the field %s needs purposes, such as `purposes: [display]`", f.Name)
+	case cost != nil && f.Protection == "":
+		return f, errorAt(cost, "the field %s has kdf, which needs `protection: slow`", f.Name)
 	case retention == nil:
 		return f, errorAt(node, "the field %s needs max_retention, such as `max_retention: 2y`", f.Name)
 	}
@@ -72,7 +82,9 @@ func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
 			err = errors.New("want lower-case letters, digits and _, a letter first")
 		}
 	case "type":
-		f.Type, err = oneOf(text, "text", "email", "phone", "date", "json")
+		f.Type, err = oneOf(text, "text", "email", "phone", "date", "json", "sealed")
+	case "protection":
+		f.Protection, err = oneOf(text, "slow")
 	case "purposes":
 		f.Purposes, err = readPurposes(value)
 	case "retention_from":
@@ -91,9 +103,38 @@ func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
 		f.Retired, err = readBool(text)
 	case "number", "unchecked": // ignored, because they belong to one cluster
 	default:
-		err = errors.New("unknown key: want name, type, purposes, max_retention, retention_from, max_bytes, lines, search or unique")
+		err = errors.New("unknown key: want name, type, purposes, max_retention, retention_from, max_bytes, lines, search, unique, protection or kdf")
 	}
 	return err
+}
+
+// readKDF reads a key derivation. Members that are left out stay zero.
+func readKDF(node ast.Node) (k client.KDF, err error) {
+	if node.Type() != ast.MappingType {
+		return k, errorAt(node, "kdf: want keys with values, as in {algorithm: argon2id, memory_mib: 19, passes: 2}")
+	}
+	err = eachMember(node, func(key string, value ast.Node) (err error) {
+		switch text := scalar(value); key {
+		case "algorithm":
+			k.Algorithm, err = oneOf(text, kdf.Argon2id, kdf.Scrypt)
+		case "memory_mib":
+			k.MemoryMiB, err = readNumber(text, kdf.MinMemoryMiB, kdf.MaxMemoryMiB)
+		case "passes":
+			k.Passes, err = readNumber(text, 1, kdf.MaxPasses)
+		default:
+			err = errors.New("unknown key: want algorithm, memory_mib or passes")
+		}
+		return err
+	})
+	return k, err
+}
+
+func readNumber(text string, least, most int) (int, error) {
+	n, err := strconv.Atoi(text)
+	if err != nil || n < least || n > most {
+		return 0, fmt.Errorf("want a number from %d to %d", least, most)
+	}
+	return n, nil
 }
 
 func oneOf(text string, choices ...string) (string, error) {

@@ -9,6 +9,7 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/internal/duration"
+	"cloakroom/internal/kdf"
 )
 
 // Plan is the result of a merge.
@@ -23,7 +24,7 @@ type Plan struct {
 }
 
 // Merge adds the file's fields to the current schema, which is empty for a new cluster. It retires
-// only the fields named in retire. A field keeps its max_bytes and retention_from if the file leaves
+// only the fields named in retire. A field keeps its max_bytes, retention_from and kdf if the file leaves
 // them out. A retired field whose number is in restorable is restored if the file declares its name
 // and type.
 func (f *File) Merge(current client.Schema, retire []string, restorable ...uint16) (Plan, error) {
@@ -72,11 +73,18 @@ func mergeField(current client.Schema, field *client.SchemaField, restorable []u
 		return c.Name == field.Name && (!c.Retired || c.Type == field.Type && slices.Contains(restorable, c.Number))
 	})
 	if at < 0 {
-		return []string{fmt.Sprintf("add %s: %s, for %s, kept %s", field.Name, field.Type, strings.Join(field.Purposes, ", "), retentionOf(*field))}, nil
+		kind := field.Type
+		if field.Protection != "" {
+			kind += fmt.Sprintf(", slow (%s)", costOf(*field))
+		}
+		return []string{fmt.Sprintf("add %s: %s, for %s, kept %s", field.Name, kind, strings.Join(field.Purposes, ", "), retentionOf(*field))}, nil
 	}
 	old := current.Fields[at]
 	if old.Type != field.Type {
 		return nil, fmt.Errorf("%s has the type %s, which cannot change: declare a field with another name, move the values there, then retire this one", old.Name, old.Type)
+	}
+	if old.Protection != field.Protection {
+		return nil, fmt.Errorf("%s has the protection %s, which cannot change: declare a field with another name, move the values there, then retire this one", old.Name, cmp.Or(old.Protection, "of an ordinary field"))
 	}
 	if old.Retired {
 		changes = append(changes, "restore the retired field "+old.Name+" with its values")
@@ -97,8 +105,13 @@ func mergeField(current client.Schema, field *client.SchemaField, restorable []u
 	compare("lines", old.Lines, field.Lines)
 	compare("search", cmp.Or(old.Search, "none"), cmp.Or(field.Search, "none"))
 	compare("unique", old.Unique, field.Unique)
+	field.KDF = cmp.Or(field.KDF, old.KDF)
+	compare("kdf", costOf(old), costOf(*field))
 	return changes, nil
 }
+
+// costOf returns the derivation of a slow field with the defaults that a node fills in.
+func costOf(f client.SchemaField) kdf.Cost { return kdf.Cost(f.KDF).WithDefaults() }
 
 // retentionOf returns max_retention in a canonical form, so that equal durations have equal texts.
 func retentionOf(f client.SchemaField) string {

@@ -1,0 +1,235 @@
+package datacmd
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/client/sealed"
+	"cloakroom/cmd/cloakroom/exporter"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+// resealAttempts is how often a person is read again because somebody else has written meanwhile.
+const resealAttempts = 3
+
+// resealer moves sealed values to new readers.
+type resealer struct {
+	keys    KeyFlags
+	restart bool           // do not keep the expiries
+	server  *client.Client // it has no keys, so it passes ciphertext through
+}
+
+// resealSummary counts the people of a list.
+type resealSummary struct {
+	Moved     int        `json:"moved"`
+	Unchanged int        `json:"unchanged"` // they have the new readers already, or no value
+	NotMoved  []notMoved `json:"not_moved"`
+}
+
+// notMoved is a person who may still have a value for the old readers.
+type notMoved struct {
+	ID     string `json:"id"`
+	Reason string `json:"reason"`
+}
+
+func resealCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var r resealer
+	c := &cobra.Command{
+		Use:   "reseal MAP|LIST|-",
+		Short: "Move the sealed values of a list of people to new readers",
+		Long: `Reseal opens the values of the people in a map or a list, and seals them for
+exactly the readers that you name:
+
+  cloakroom sealed reseal map.csv --private-key diagnosis=old.key --public-key diagnosis=new.pub
+
+It overwrites no other write, and skips values that have these readers already, so
+you can repeat it. It prints each person whom it could not move, with the reason,
+and then exits with 1. Keep the old key until nobody who matters is left.
+
+You need the actions read, update and rights. Each value keeps its expiry, which
+only a person's report shows. --restart-retention needs no report.`,
+		Args: cli.WantArgs(1, "want a map or a list of pseudonyms, - for standard input"),
+		RunE: func(c *cobra.Command, args []string) error { return r.run(c.Context(), env, dialer, args[0]) },
+	}
+	r.keys.Add(c, Seals|Opens|Table)
+	c.Flags().BoolVar(&r.restart, "restart-retention", false, "keep each value as long as the schema allows for a new write, which drops its ttl")
+	return env.JSONFlag(c)
+}
+
+func (r *resealer) run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path string) error {
+	if err := r.keys.Load(env); err != nil {
+		return err
+	}
+	withoutReader := func(f client.SealedField) bool { return len(f.Readers) == 0 }
+	if len(r.keys.keys) == 0 || slices.ContainsFunc(slices.Collect(maps.Values(r.keys.fields)), withoutReader) {
+		return exit.Usagef("give --private-key FIELD=FILE for the old reader, and --public-key FIELD=FILE for each new reader of each field")
+	}
+	list, closeList, err := openList(env, path, r.keys.contextColumn)
+	if err != nil {
+		return err
+	}
+	defer closeList()
+	people, err := list.Peek(math.MaxInt)
+	if err != nil {
+		return err
+	}
+	if r.server, err = dialer.API(); err != nil {
+		return err
+	}
+	defer r.server.Close()
+	schema, err := readableSchema(ctx, r.server)
+	if err := cmp.Or(err, r.keys.checkNames(schema)); err != nil {
+		return err
+	}
+	cli.SurviveBrokenPipes()
+	summary, err := r.moveAll(ctx, env, people)
+	if env.JSON {
+		err = errors.Join(err, output.JSON(env.Out, summary))
+	} else {
+		fmt.Fprintf(env.Err, "%d moved, %d unchanged (new readers already, or no value), %d not moved\n", summary.Moved, summary.Unchanged, len(summary.NotMoved))
+	}
+	if err == nil && len(summary.NotMoved) > 0 {
+		return exit.WithHint(errors.New("some people were not moved"), "Those who still exist keep their old readers. Keep the old key, remove the causes, and run the same command again.")
+	}
+	return err
+}
+
+// moveAll moves the people in order. It stops at an error that is not about one person.
+func (r *resealer) moveAll(ctx context.Context, env *cli.Env, people []exporter.Person) (resealSummary, error) {
+	summary := resealSummary{NotMoved: []notMoved{}}
+	eta := newEstimate(env.Err, "people")
+	for i, p := range people {
+		moved, reason, err := r.move(ctx, p)
+		for attempt := 1; errors.Is(err, cloakroom.ErrVersion) && attempt < resealAttempts; attempt++ {
+			moved, reason, err = r.move(ctx, p)
+		}
+		if err != nil {
+			reason = r.explain(ctx, p.ID, err)
+		}
+		switch {
+		case reason != "":
+			summary.NotMoved = append(summary.NotMoved, notMoved{p.ID.String(), reason})
+			if !env.JSON {
+				fmt.Fprintf(env.Out, "%s: %s\n", p.ID, output.Printable(reason))
+			}
+		case err != nil:
+			return summary, &exit.PartialError{Err: fmt.Errorf("stopped after %d of %d people, and can be repeated: %w", i, len(people), err)}
+		case moved:
+			summary.Moved++
+		default:
+			summary.Unchanged++
+		}
+		if time.Since(eta.began) > time.Second {
+			eta.update(i+1, i+1, len(people))
+		}
+	}
+	return summary, nil
+}
+
+// move reseals the values of one person that can be opened. reason says why the others cannot.
+func (r *resealer) move(ctx context.Context, p exporter.Person) (moved bool, reason string, err error) {
+	names := slices.Sorted(maps.Keys(r.keys.fields))
+	found, err := r.server.Get(ctx, p.ID, client.Query{Fields: names, Level: cloakroom.Linearizable})
+	if err != nil {
+		return false, "", err
+	}
+	change := client.Change{Fields: client.Fields{}, Version: found.Version, IdempotencyKey: rand.Text()}
+	var faults []string
+	for _, name := range names {
+		old, has := found.Fields[name]
+		readers, label, binding := r.keys.fields[name].Readers, r.keys.label(name), cmp.Or(p.Context, p.ID.String())
+		if old.Text() == "***" {
+			return false, "", errors.New("the token reads only masked values, which cannot be opened")
+		}
+		if !has || sealed.HasReaders(old.Text(), readers) {
+			continue
+		}
+		text, err := sealed.Open(r.keys.keys, label, binding, old.Text())
+		if err == nil {
+			text, err = sealed.Seal(readers, label, binding, text)
+		}
+		if err != nil {
+			faults = append(faults, fmt.Sprintf("%s: %v", name, err))
+		} else {
+			change.Fields[name] = client.Text(text)
+		}
+	}
+	if len(change.Fields) > 0 && !r.restart {
+		err = r.keepExpiries(ctx, p.ID, &change)
+	}
+	if len(change.Fields) > 0 && err == nil {
+		_, err = r.server.Change(ctx, p.ID, change)
+	}
+	return len(change.Fields) > 0, strings.Join(faults, "; "), err
+}
+
+// keepExpiries gives each field of a change the time that its stored value has left. Without a ttl,
+// the node would keep the new value as long as the schema allows. It drops values that are about to expire.
+func (r *resealer) keepExpiries(ctx context.Context, id cloakroom.Pseudonym, change *client.Change) error {
+	asked := time.Now()
+	report, err := r.server.Report(ctx, id, "")
+	if errors.Is(err, cloakroom.ErrDenied) {
+		return exit.WithHint(err, "To keep each value's expiry, reseal needs the action rights. --restart-retention needs none, but may keep values longer.")
+	} else if err != nil {
+		return err
+	}
+	change.FieldTTL = map[string]time.Duration{}
+	for name := range change.Fields {
+		about, has := report.About[name]
+		left := about.Expires.Sub(report.Made) - time.Since(asked) - 2*time.Second // for the node's rounding, and the write
+		switch {
+		case !has || report.Version != change.Version:
+			return cloakroom.ErrVersion
+		case about.Expires.IsZero():
+		case left < time.Second:
+			delete(change.Fields, name)
+		default:
+			change.FieldTTL[name] = left
+		}
+	}
+	return nil
+}
+
+// explain returns why a call has failed for this person, or "" if it would fail for everybody.
+func (r *resealer) explain(ctx context.Context, id cloakroom.Pseudonym, err error) string {
+	p, _ := errors.AsType[*client.Problem](err)
+	switch {
+	case errors.Is(err, cloakroom.ErrVersion):
+		return "somebody else wrote during every attempt"
+	case errors.Is(err, cloakroom.ErrHeld):
+		return "under a legal hold"
+	case errors.Is(err, cloakroom.ErrErased):
+		return "erased"
+	case p != nil && len(p.Faults) > 0:
+		return p.Faults[0].Field + ": " + p.Faults[0].Reason
+	case errors.Is(err, cloakroom.ErrTooLarge):
+		return "too large with the new readers"
+	case !errors.Is(err, cloakroom.ErrNotFound):
+		return ""
+	}
+	report, err := r.server.Report(ctx, id, "")
+	switch {
+	case errors.Is(err, cloakroom.ErrNotFound):
+		return "unknown or expired"
+	case err != nil || report.State == "stored" && len(report.Flags.Restrictions)+len(report.Flags.Objections) == 0:
+		return "erased, expired, restricted or unknown"
+	case report.State == "stored":
+		return "restricted"
+	}
+	return report.State
+}

@@ -1,0 +1,59 @@
+package datacmd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client/sealed"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+func sealedCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	keygen := &cobra.Command{
+		Use:   "keygen NAME",
+		Short: "Make the key pair of a reader",
+		Long: `Keygen writes a private key to NAME.key, with mode 0600, and its public key to
+NAME.pub. It never overwrites a file, and calls no server.
+
+Writers get NAME.pub. Keep NAME.key away from the nodes, and keep a copy: nobody
+can open the values of a lost key.`,
+		Args: cli.WantArgs(1, "want a name for the two files, as in clinic"),
+		RunE: func(_ *cobra.Command, args []string) error { return runKeygen(env, args[0]) },
+	}
+	return cli.Group(&cobra.Command{Use: "sealed", Short: "Make keys for sealed fields, and change their readers"},
+		env.JSONFlag(keygen), dialer.ActorFlag(dialer.PurposeFlag(resealCommand(env, dialer)))[0])
+}
+
+func runKeygen(env *cli.Env, name string) error {
+	if name == "" || name == "-" || os.IsPathSeparator(name[len(name)-1]) {
+		return exit.Usagef("want a name for the two files, as in clinic")
+	}
+	key, err := sealed.GenerateKey()
+	if err != nil {
+		return err
+	}
+	privatePath, publicPath := name+".key", name+".pub"
+	for _, path := range []string{privatePath, publicPath} {
+		if _, err := os.Lstat(path); err == nil {
+			return fmt.Errorf("%s exists, and a key is never overwritten: choose another name", path)
+		}
+	}
+	if err := cli.WriteNew(privatePath, key.PEM()); err != nil {
+		return fmt.Errorf("write private key: %w", err)
+	}
+	if err := cli.WriteNew(publicPath, key.Public().PEM()); err != nil {
+		return errors.Join(fmt.Errorf("write public key: %w", err), os.Remove(privatePath))
+	}
+	_ = os.Chmod(publicPath, 0o644) // not every file system has modes
+	if env.JSON {
+		return output.JSON(env.Out, map[string]string{"private_key": privatePath, "public_key": publicPath, "key_id": key.Public().String()})
+	}
+	_, err = fmt.Fprintf(env.Out, "%s is the private key. Keep a copy: nobody can open the values of a lost key.\n%s is the public key, for writers.\n", privatePath, publicPath)
+	return err
+}
