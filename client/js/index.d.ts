@@ -1,6 +1,11 @@
+import type { Sealer } from "./sealed.js";
+
 export type Json = string | number | boolean | null | Json[] | { [member: string]: Json };
 
-/** A person's values by field name. A write rejects with a TypeError if one holds NaN, an invalid Date or a Map. */
+/**
+ * A person's values by field name. A write rejects with a TypeError if one holds NaN, an invalid Date or a Map.
+ * In a read, a CloakroomError stands in the place of a sealed value that cannot be opened.
+ */
 export type Fields = Record<string, Json>;
 
 /** All times are in milliseconds. */
@@ -23,6 +28,8 @@ export interface Options {
   cache?: boolean | CacheOptions;
   /** Over the budget, a resolve still returns the people who already count, and lists the others. Default: false. */
   partialBudget?: boolean;
+  /** Seals and opens the fields that it names. It comes from "cloakroom-client/sealed". */
+  sealed?: Sealer;
   /** Limits a read with all its attempts. Default: 6000. */
   readTimeout?: number;
   /** Limits a write with all its attempts. Default: 30000. */
@@ -71,7 +78,15 @@ export interface ResolveOptions extends ReadOptions {
   partialBudget?: boolean;
 }
 
-export interface NameOptions extends ResolveOptions {
+/** What the writer gave as `context`. Several people need a function, whose undefined means the default. */
+export type Context = string | ((id: string) => string | undefined);
+
+export interface OpenOptions {
+  /** For sealed values. Default: the pseudonym. */
+  context?: Context;
+}
+
+export interface NameOptions extends ResolveOptions, OpenOptions {
   /** Default: "display_name". */
   field?: string;
   noun?: string;
@@ -90,6 +105,8 @@ export interface PageOptions extends ReadOptions {
   /** Values to return with each hit. */
   fields?: readonly string[];
   domain?: string;
+  /** For sealed values among `fields`. Default: the pseudonym. */
+  context?: Exclude<Context, string>;
 }
 
 export interface FindOptions extends ReadOptions {
@@ -110,8 +127,13 @@ export interface ArrangeOptions extends ReadOptions {
 export interface WriteOptions {
   /** How long to keep the values, such as "8760h": for all fields, or by field name. */
   ttl?: string | Record<string, string>;
-  /** Lets you repeat the call yourself. Default: a random key, which covers the client's own retries. */
+  /**
+   * Lets you repeat the call yourself. Default: a random key, which covers the client's own retries.
+   * A deposit with a sealed value needs a random UUID, and its repetition has `created: false` and an empty version.
+   */
   idempotencyKey?: string;
+  /** Ties sealed values to their person, in 1 to 255 bytes. Default: the pseudonym. `findOrCreate` has no default. */
+  context?: string;
 }
 
 export interface MintOptions {
@@ -213,7 +235,7 @@ export interface Fault {
 export class CloakroomError extends Error {
   /**
    * The server's problem type, such as "denied" or "value-taken". The client adds "unreachable", "bad-answer",
-   * "closed", "no-token", "incomplete" and "ambiguous".
+   * "closed", "no-token", "incomplete", "ambiguous", "cannot-seal" and "cannot-open".
    */
   code: string;
   /** The HTTP status, or 0 if there was no answer. */
@@ -224,7 +246,7 @@ export class CloakroomError extends Error {
   retryAfter: number;
   /** The request's id, which an operator can look up. */
   instance: string | undefined;
-  /** The fields that do not fit the schema. */
+  /** The fields that do not fit the schema, or that cannot be sealed or opened. */
   faults: Fault[];
 }
 
@@ -241,9 +263,13 @@ export class Cloakroom {
   /** Does the same for each id. */
   names<Id>(ids: Iterable<Id>, options?: NameOptions): Promise<Map<Id, string>>;
   /** Turns ids into values. Calls of one tick share a request. Rejects on a refusal, or if no id was answered. */
-  resolve<Id>(ids: Iterable<Id>, fields: readonly string[], options?: ResolveOptions): Promise<Resolved<Id>>;
+  resolve<Id>(
+    ids: Iterable<Id>,
+    fields: readonly string[],
+    options?: ResolveOptions & OpenOptions,
+  ): Promise<Resolved<Id>>;
   /** Reads all granted fields and the version. Returns undefined if there is no such person. */
-  get(id: string, options?: ReadOptions): Promise<Person | undefined>;
+  get(id: string, options?: ReadOptions & OpenOptions): Promise<Person | undefined>;
   /** Returns one page of the people whose field matches. The grant needs the action `search`. Never cached. */
   search(field: string, options: SearchOptions): Promise<Hits>;
   /** Yields every page; some may be empty. Throws "incomplete" after the last one if that is not complete. */

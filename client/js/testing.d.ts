@@ -1,4 +1,5 @@
 import type { Cloakroom } from "./index.js";
+import type { Sealer } from "./sealed.js";
 
 export interface NodeOptions {
   /** The path of the program. Default: the variable CLOAKROOM_PROGRAM, or `cloakroom` on PATH. */
@@ -7,6 +8,8 @@ export interface NodeOptions {
   schema?: string;
   /** Budgets for the token, such as "100/1m". Default: none. */
   budget?: string | readonly string[];
+  /** The option `sealed` of the node's client. */
+  sealed?: Sealer;
 }
 
 export interface TestNode {

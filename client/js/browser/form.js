@@ -1,6 +1,6 @@
 /** @import { ErrorDetail } from "./types.js" */
 import { Field } from "./field.js";
-import { Grant } from "./grant.js";
+import { checkSealed, Grant } from "./grant.js";
 import { advise, describeFault } from "./messages.js";
 import { Base, now, pseudonymOf, report, settings, warn } from "./page.js";
 import { attach, detach, refresh } from "./reader.js";
@@ -175,6 +175,8 @@ export class CloakForm extends Base {
     const changed = [];
     for (const [input, field] of this.#fields) {
       if (input.form !== form || input.matches(":disabled")) continue;
+      const refusal = checkSealed(field);
+      if (refusal) return refusal;
       if (!field.sent && field.value === field.stored) continue;
       fields[field.field] = field.value || null;
       field.sent = true;

@@ -13,6 +13,24 @@ const RENEW_TIMEOUT = 10_000;
  * @property {string[]} [over_budget]
  */
 
+/** @typedef {[method: string, path: string, body: object]} Request */
+
+/**
+ * Only sealed.js changes these. A node's script lacks that module, and gives a page no way to reach them.
+ * @type {{ sealed?: string[], send: (...args: [...Parameters<typeof tryNodes>, scope: Element]) => Promise<Answer> }}
+ */
+export const hooks = { send: tryNodes };
+
+/**
+ * Returns an error if the element is marked as sealed, and nothing would seal or open its field.
+ * @param {{ element: Element, field: string }} view
+ */
+export function checkSealed({ element, field }) {
+  if (element.hasAttribute("cloak-sealed") && !hooks.sealed?.includes(field)) {
+    return { code: "no-keys", message: `${field} needs configureSealed` };
+  }
+}
+
 /** The node that answered last. Requests begin there, so a node that hangs delays only one of them. */
 let preferred = "";
 
@@ -25,7 +43,7 @@ export class Grant {
    * Tries each node once, and renews the grant at most once.
    * @param {Element} scope The element with `cloak-grant`.
    * @param {number} timeout For each node, in milliseconds.
-   * @param {() => [method: string, path: string, body: object]} request Called again after a renewal.
+   * @param {() => Request} request Called again after a renewal.
    * @returns {Promise<Answer>}
    */
   async send(scope, timeout, request) {
@@ -33,7 +51,7 @@ export class Grant {
     const expires = this.renewed ? this.renewed.expires : scope.getAttribute("cloak-expires");
     const nodes = words(closest(scope, "[cloak-nodes]")?.getAttribute("cloak-nodes") ?? settings.nodes?.toString());
     if (!nodes) return { error: { code: "no-nodes", message: "set cloak-nodes" } };
-    const attempt = () => tryNodes(nodes, this.renewed?.grant ?? token, timeout, ...request());
+    const attempt = () => hooks.send(nodes, this.renewed?.grant ?? token, timeout, request(), scope);
 
     const early = +new Date(expires ?? NaN) - Date.now() < RENEW_EARLY;
     let failure = early ? await this.#renew(scope) : undefined;
@@ -63,12 +81,10 @@ export class Grant {
  * @param {string[]} nodes
  * @param {string | null} token
  * @param {number} timeout
- * @param {string} method
- * @param {string} path
- * @param {object} body
+ * @param {Request} request
  * @returns {Promise<Answer>}
  */
-async function tryNodes(nodes, token, timeout, method, path, body) {
+export async function tryNodes(nodes, token, timeout, [method, path, body]) {
   // A browser hides the reason from scripts when an answer lacks CORS headers.
   /** @type {Answer} */
   let answer = {

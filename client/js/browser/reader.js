@@ -1,4 +1,4 @@
-import { Grant } from "./grant.js";
+import { checkSealed, Grant } from "./grant.js";
 import { closest, emit, hostOf, now, report, warn, words } from "./page.js";
 
 const TICK = 1000;
@@ -48,7 +48,9 @@ class Reader {
   /** @param {View} view */
   paint(view) {
     const value = this.people.get(view.id)?.values[view.field] ?? "";
-    view.show(typeof value === "string" ? value : JSON.stringify(value));
+    const refusal = value && checkSealed(view);
+    view.show(refusal ? "" : typeof value === "string" ? value : JSON.stringify(value));
+    if (refusal) report(view.element, refusal);
   }
 
   /** Drops the values that end before `time`. @param {number} time */

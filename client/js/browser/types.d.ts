@@ -26,11 +26,16 @@ export function refresh(): void;
 
 /** The detail of the event `cloak-error`. It holds no value and no grant. */
 export interface ErrorDetail {
-  /** `unreachable`, `no-nodes`, `expired`, `renewal`, `markup`, or a node's problem type such as `value-taken`. */
+  /**
+   * `unreachable`, `no-nodes`, `expired`, `renewal`, `markup`, `no-keys`, `cannot-seal`, `cannot-open`, or a node's
+   * problem type such as `value-taken`.
+   */
   code: string;
   /** For developers, in English. */
   message: string;
   faults?: { field?: string; reason: string }[];
+  /** With `cannot-open`: whose value it is. */
+  pseudonym?: string;
 }
 
 /** The attributes of an element that holds a grant. */
@@ -46,6 +51,8 @@ export interface NameAttributes extends GrantAttributes {
   pseudonym: string;
   /** The default is `display_name`. */
   field?: string;
+  /** Marks a sealed field, so that its ciphertext is never shown. */
+  "cloak-sealed"?: "";
 }
 
 export interface FormAttributes extends GrantAttributes {

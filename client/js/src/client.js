@@ -51,6 +51,7 @@ class Cloakroom {
     const names = new Map();
     for (const id of asked) {
       const name = result.subjects.get(id)?.[field];
+      if (name instanceof CloakroomError) this.#shared.report(name);
       names.set(id, name && typeof name === "string" ? name : label(id, noun));
     }
     return names;
@@ -67,17 +68,23 @@ class Cloakroom {
   /** @type {api.Cloakroom["get"]} */
   async get(id, options) {
     const headers = readHeaders(this.#withPurpose(options));
-    return this.#find({ method: "GET", path: pathOf(id), headers, about: [id.toLowerCase()] });
+    const person = await this.#find({ method: "GET", path: pathOf(id), headers, about: [id.toLowerCase()] });
+    if (person) await this.#shared.sealer?.openPeople([[id, person.fields]], options?.context, 1);
+    return person;
   }
 
   /** @type {api.Cloakroom["search"]} */
   async search(field, options) {
-    return search(this.#send, field, this.#withPurpose(options));
+    const { context, ...query } = this.#withPurpose(options);
+    this.#shared.sealer?.refuseQuery(field);
+    const hits = await search(this.#send, field, query);
+    await this.#shared.sealer?.openPeople(hits.subjects, context, Infinity);
+    return hits;
   }
 
   /** @type {api.Cloakroom["searchPages"]} */
   searchPages(field, options) {
-    return searchPages(this.#send, field, this.#withPurpose(options));
+    return searchPages((cursor) => this.search(field, { ...options, cursor }), options?.cursor);
   }
 
   /** @type {api.Cloakroom["findByEmail"]} */
@@ -88,20 +95,37 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["arrange"]} */
   async arrange(ids, field, options) {
+    this.#shared.sealer?.refuseQuery(field);
     return arrange(this.#send, list(ids), field, this.#withPurpose(options));
   }
 
   /** @type {api.Cloakroom["deposit"]} */
   async deposit(fields, options) {
-    const body = encode({ fields, domain: options?.domain, ttl: options?.ttl });
-    return this.#store({ method: "POST", path: "/v1/subjects", headers: keyHeader(options), body });
+    const { domain, ttl, context } = options ?? {};
+    const headers = keyHeader(options);
+    const id = this.#shared.sealer?.pseudonym(fields, headers["Idempotency-Key"]);
+    const body = await this.#encode({ fields, domain, ttl }, context ?? id);
+    if (!id) return this.#store({ method: "POST", path: "/v1/subjects", headers, body });
+    try {
+      return await this.#store({
+        method: "PUT",
+        path: pathOf(id),
+        headers: { ...headers, "If-None-Match": "*" },
+        body,
+      });
+    } catch (error) {
+      // Only this key leads to the pseudonym. So an earlier call has stored the person, in other bytes.
+      if (!(error instanceof CloakroomError && ["idempotency", "version"].includes(error.code))) throw error;
+      this.#shared.writes.add(id);
+      return { id, version: "", index: undefined, created: false };
+    }
   }
 
   /** @type {api.Cloakroom["update"]} */
   async update(id, fields, options) {
     const { version, ttl } = options ?? {};
     const headers = { ...keyHeader(options), "If-Match": version && `"${version}"` };
-    const body = encode({ fields, ttl });
+    const body = await this.#encode({ fields, ttl }, options?.context ?? checkId(id));
     return this.#store({ method: "PATCH", path: pathOf(id), headers, body, once: !version }, id);
   }
 
@@ -112,7 +136,8 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["findOrCreate"]} */
   async findOrCreate({ issuer, subject }, fields, options) {
-    const body = encode({ issuer, subject, fields, domain: options?.domain, ttl: options?.ttl });
+    const { domain, ttl, context } = options ?? {};
+    const body = await this.#encode({ issuer, subject, fields, domain, ttl }, context);
     const headers = keyHeader(options);
     return this.#store({ method: "POST", path: "/v1/subjects/by-source", headers, body });
   }
@@ -170,12 +195,24 @@ class Cloakroom {
    * @template Id
    * @param {Id[]} ids
    * @param {string[]} fields
-   * @param {api.ResolveOptions} [options]
+   * @param {api.ResolveOptions & api.OpenOptions} [options]
    */
-  #resolve(ids, fields, options) {
+  async #resolve(ids, fields, options) {
     const partialBudget = options?.partialBudget ?? this.#shared.defaults.partialBudget;
     const query = { ...this.#withPurpose(options), fields, partialBudget, actor: this.#actor };
-    return this.#shared.resolver.resolve(ids, query);
+    const answer = await this.#shared.resolver.resolve(ids, query);
+    await this.#shared.sealer?.openPeople(answer.result.subjects, options?.context, new Set(ids).size);
+    return answer;
+  }
+
+  /**
+   * Makes the body of a write. Every value that the client sends passes through here.
+   * @param {{ fields: api.Fields } & Record<string, unknown>} body
+   * @param {string | undefined} context
+   */
+  async #encode(body, context) {
+    const { sealer } = this.#shared;
+    return encode(sealer ? { ...body, fields: await sealer.sealFields(body.fields, context) } : body);
   }
 
   /**

@@ -157,7 +157,8 @@ class Resolver {
 
 /** @param {CloakroomError} [error] */
 function refusedForSize(error) {
-  return error?.code === "budget" || error?.status === 413;
+  const tooSlow = error?.faults.some(({ reason }) => reason.startsWith("is slow, and one call"));
+  return tooSlow || error?.code === "budget" || error?.status === 413;
 }
 
 /**

@@ -29,15 +29,13 @@ async function search(send, field, options) {
 }
 
 /**
- * @param {Send} send
- * @param {string} field
- * @param {api.SearchOptions} options
+ * @param {(cursor: string | undefined) => Promise<api.Hits>} search
+ * @param {string} [cursor]
  */
-async function* searchPages(send, field, options) {
-  let { cursor } = options;
+async function* searchPages(search, cursor) {
   let complete;
   do {
-    const page = await search(send, field, { ...options, cursor });
+    const page = await search(cursor);
     ({ cursor, complete } = page);
     yield page;
   } while (cursor);

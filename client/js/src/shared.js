@@ -19,6 +19,8 @@ class Shared {
     const { cache, purpose, noun, partialBudget, onError = warner() } = options;
     this.#cluster = new Cluster(options);
     this.#onError = onError;
+    this.sealer = /** @type {import("./sealed.js").Sealer | undefined} */ (options.sealed);
+    if (this.sealer && !this.sealer.sealFields) throw new TypeError("sealed must be a Sealer");
     this.defaults = { purpose, noun, partialBudget };
     this.cache = cache ? new Cache(cache === true ? {} : cache) : undefined;
     this.resolver = new Resolver(this, this.cache);

@@ -7,7 +7,7 @@ const START_TIMEOUT = 60_000;
 
 /** @type {typeof api.startNode} */
 async function startNode(options = {}) {
-  const { program = process.env.CLOAKROOM_PROGRAM || "cloakroom", schema, budget = [], ...others } = options;
+  const { program = process.env.CLOAKROOM_PROGRAM || "cloakroom", schema, budget = [], sealed, ...others } = options;
   for (const name in others) throw new TypeError(`startNode has no option "${name}"`);
   // The system closes the node's standard input when this process ends, however it ends.
   const args = ["dev", "--listen=127.0.0.1:0", "--watch-stdin"];
@@ -21,7 +21,7 @@ async function startNode(options = {}) {
   const handles = /** @type {{ ref(): void, unref(): void }[]} */ ([child, ...child.stdio]);
   for (const handle of handles) handle.unref();
 
-  const client = new Cloakroom({ addresses: address, token });
+  const client = new Cloakroom({ addresses: address, token, sealed });
   async function stop() {
     client.close();
     for (const handle of handles) handle.ref();

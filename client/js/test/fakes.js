@@ -1,4 +1,5 @@
 // Scripted servers, for the answers that real nodes do not give on demand.
+import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
@@ -43,3 +44,10 @@ export async function until(condition) {
   const signal = AbortSignal.timeout(60_000);
   while (!(await condition())) await setTimeout(20, undefined, { signal });
 }
+
+/** Returns an X25519 `publicKey` and `privateKey` in PEM. */
+export const keyPair = (type = "x25519") =>
+  generateKeyPairSync(type, {
+    publicKeyEncoding: { type: "spki", format: "pem" },
+    privateKeyEncoding: { type: "pkcs8", format: "pem" },
+  });

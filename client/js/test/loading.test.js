@@ -9,6 +9,7 @@ const required =
   'const { Cloakroom, label } = require("cloakroom-client"), { startNode } = require("cloakroom-client/testing");';
 const imported =
   'import { Cloakroom, label } from "cloakroom-client"; import { startNode } from "cloakroom-client/testing";';
+const sealed = 'import { Sealer } from "cloakroom-client/sealed";';
 // Jest and Node.js before 20.19 cannot require an ES module.
 const noRequireEsm = process.features.require_module ? ["--no-experimental-require-module"] : [];
 
@@ -19,19 +20,20 @@ for (const cwd of [".", "../from-git"]) {
 
   test(`require, import and a bundle work in ${cwd}`, () => {
     works("commonjs", required + use);
-    works("module", imported + use);
+    works("module", `${imported} ${sealed} new Sealer({ fields: { a: {} } }); ${use}`);
     if (process.getBuiltinModule)
       works("module", run("esbuild", ["--bundle", "--platform=node", "--format=esm"], imported + use));
   });
 
   test(`a server can import the elements, and a bundler keeps them, in ${cwd}`, () => {
-    const code = 'import "cloakroom-client/browser";';
-    assert.equal(run("node", ["--input-type=module"], code), "");
-    assert.match(run("esbuild", ["--bundle"], code), /customElements.define/);
+    for (const code of ['import "cloakroom-client/browser";', 'import "cloakroom-client/browser/sealed";']) {
+      assert.equal(run("node", ["--input-type=module"], code), "");
+      assert.match(run("esbuild", ["--bundle"], code), /customElements.define/);
+    }
   });
 
   test(`TypeScript finds the types for CommonJS in ${cwd}`, () => {
-    writeFileSync(`${cwd}/typed.cts`, `${imported} export const text: string = label(startNode);`);
+    writeFileSync(`${cwd}/typed.cts`, `${imported} ${sealed} export const text: string = label([startNode, Sealer]);`);
     for (const module of ["commonjs", "node16"]) {
       run("tsc", ["--noEmit", "--strict", "--skipLibCheck", "--lib", "es2022", "--module", module, "typed.cts"]);
     }

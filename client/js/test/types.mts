@@ -1,5 +1,6 @@
 // tsc checks that the declarations reach a user under the package's name.
-import { Cloakroom } from "cloakroom-client";
+import { Cloakroom, CloakroomError } from "cloakroom-client";
+import { Sealer } from "cloakroom-client/sealed";
 
 const cloakroom = new Cloakroom({ addresses: [], token: "", ca: Buffer.alloc(0), cache: { maxAge: 1000 } });
 export const names: Map<string | null, string> = await cloakroom.names(["", null]);
@@ -8,3 +9,9 @@ await cloakroom.lookUp({ subject: "" });
 export const sorted: (string | null)[] = (await cloakroom.arrange(["", null], "", { order: "ascending" })).ids;
 // @ts-expect-error: a search takes only one of the two
 await cloakroom.search("", { equals: "", contains: "" });
+
+const sealed = new Sealer({ fields: { diagnosis: { readers: [""] } }, keys: [Buffer.alloc(0), {} as CryptoKey] });
+const value = (await new Cloakroom({ addresses: [], sealed }).get("", { context: "" }))?.fields.diagnosis;
+export const code: string = value instanceof CloakroomError ? value.code : "";
+// @ts-expect-error: the hits of a search need a context each
+await cloakroom.search("", { equals: "", context: "" });

@@ -116,7 +116,7 @@ type clientApp struct {
 func newClientApp(t *testing.T) *clientApp {
 	f := newFleet(t, nil)
 	n1 := f.Bootstrap("n1")
-	n1.declareSearch()
+	n1.declareFields()
 	token := f.Principal(n1, "app", append(slices.Clone(clientGrant), "--action", "search,delegate")...)
 	ward := f.Principal(n1, "ward", append(slices.Clone(clientGrant), "--actor-budget", "1/1h")...)
 	var addresses []string
@@ -147,8 +147,9 @@ func newClientApp(t *testing.T) *clientApp {
 	return app
 }
 
-// declareSearch lets the clients find people by name and e-mail address, and makes the phone number unique.
-func (n *Node) declareSearch() {
+// declareFields lets the clients find people by name and e-mail address, makes the phone number unique, and adds
+// a sealed field.
+func (n *Node) declareFields() {
 	token := n.fleet.Principal(n, "schema", "--action", "schema-read,schema-write")
 	client := n.fleet.Client()
 	defer client.CloseIdleConnections()
@@ -156,9 +157,10 @@ func (n *Node) declareSearch() {
 		`"name":"display_name"`, `"name":"display_name","search":"partial"`,
 		`"name":"email"`, `"name":"email","search":"exact"`,
 		`"name":"phone"`, `"name":"phone","unique":true`,
+		`"fields":[`, `"fields":[{"name":"diagnosis","type":"sealed","purposes":["display"],"max_retention":"8760h"},`,
 	).Replace(string(n.sendWithRetry(client, token, "GET", "/v1/schema", "").body))
 	if a := n.sendWithRetry(client, token, "PUT", "/v1/schema", schema); a.code != http.StatusOK {
-		n.fleet.t.Fatalf("declare search: %v", a)
+		n.fleet.t.Fatalf("declare fields: %v", a)
 	}
 }
 

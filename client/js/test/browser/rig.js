@@ -121,3 +121,9 @@ export async function serve(t, routes = {}, headers = {}) {
   t.after(() => server.close().closeAllConnections());
   return { origin: `http://127.0.0.1:${server.address().port}`, routes, requests };
 }
+
+/** Returns the elements with the module for sealed fields, as a script that defines `Sealed`. */
+export function bundleSealed() {
+  const input = 'export * from "cloakroom-client/browser/sealed";';
+  return execFileSync("esbuild", ["--bundle", "--minify", "--global-name=Sealed"], { input, encoding: "utf8" });
+}
