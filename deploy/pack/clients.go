@@ -8,7 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/BurntSushi/toml"
@@ -43,6 +45,7 @@ type pyproject struct {
 		Name, Version, Description, Readme string
 		Python                             string `toml:"requires-python"`
 		Classifiers                        []string
+		Extras                             map[string][]string `toml:"optional-dependencies"`
 	}
 }
 
@@ -70,6 +73,12 @@ func (r *release) wheel(source fs.FS) (name string, data []byte, err error) {
 	metadata := fmt.Appendf(nil, "Metadata-Version: 2.1\nName: %s\nVersion: %s\nSummary: %s\nRequires-Python: %s\n", p.Name, p.Version, p.Description, p.Python)
 	for _, classifier := range p.Classifiers {
 		metadata = fmt.Appendf(metadata, "Classifier: %s\n", classifier)
+	}
+	for _, extra := range slices.Sorted(maps.Keys(p.Extras)) {
+		metadata = fmt.Appendf(metadata, "Provides-Extra: %s\n", extra)
+		for _, requirement := range p.Extras[extra] {
+			metadata = fmt.Appendf(metadata, "Requires-Dist: %s; extra == %q\n", requirement, extra)
+		}
 	}
 	name = strings.ReplaceAll(p.Name, "-", "_") + "-" + p.Version
 	info := name + ".dist-info"

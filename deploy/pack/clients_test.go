@@ -31,8 +31,8 @@ func TestTheWheelInstalls(t *testing.T) {
 		for python in $(which -a python3); do "$python" -c 'import pip' 2>/dev/null && break; done
 		"$python" -m pip install -qqq --disable-pip-version-check --no-index --no-compile --target site "$2"/cloakroom_client-*.whl
 		diff -r -x __pycache__ "$3" site/cloakroom
-		PYTHONPATH=site "$python" -c 'import cloakroom, importlib.metadata as m; print(cloakroom.Cloakroom.__name__, m.metadata("cloakroom-client")["Requires-Python"])'`,
-		t.TempDir(), d.dir, source), "Cloakroom >=3.10")
+		PYTHONPATH=site "$python" -c 'import cloakroom, importlib.metadata as m; print(cloakroom.Cloakroom.__name__, m.metadata("cloakroom-client")["Requires-Python"], *m.requires("cloakroom-client"))'`,
+		t.TempDir(), d.dir, source), `Cloakroom >=3.10 cryptography>=48; extra == "sealed"`)
 }
 
 func TestTheWheelLeavesOutNoMetadataInSilence(t *testing.T) {

@@ -65,7 +65,7 @@ class Handler(BaseHTTPRequestHandler):
         requests.append(SimpleNamespace(method=self.command, headers=self.headers, body=self.body, port=port))
         answers[min(len(requests), len(answers)) - 1](self)
 
-    do_POST = do_PATCH = do_DELETE = do_GET  # noqa: N815
+    do_POST = do_PUT = do_PATCH = do_DELETE = do_GET  # noqa: N815
 
 
 class Case(unittest.TestCase):

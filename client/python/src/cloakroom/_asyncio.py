@@ -13,8 +13,8 @@ from ._client import Cloakroom
 from ._options import check_at_least
 from ._pool import Pool
 from ._process import PerProcess
-from ._resolver import Fetched, Query, distinct, fetch_batch
-from ._types import Arranged, Form, Hits, Id, Order, Resolved
+from ._resolver import Fetched, Query, distinct, fetch_batch, names
+from ._types import Arranged, Context, Fields, Form, Hits, Id, Order, Resolved
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -69,12 +69,20 @@ class AsyncCloakroom:
         purpose: str | None = None,
         after: str | None = None,
         linearizable: bool = False,
+        context: Context | None = None,
     ) -> str:
         """Return the name, or the fallback label."""
-        names = await self.names(
-            [id], field=field, noun=noun, form=form, purpose=purpose, after=after, linearizable=linearizable
+        found = await self.names(
+            [id],
+            field=field,
+            noun=noun,
+            form=form,
+            purpose=purpose,
+            after=after,
+            linearizable=linearizable,
+            context=context,
         )
-        return names[id]
+        return found[id]
 
     async def names(
         self,
@@ -86,11 +94,14 @@ class AsyncCloakroom:
         purpose: str | None = None,
         after: str | None = None,
         linearizable: bool = False,
+        context: Context | None = None,
     ) -> dict[Id, str]:
         """See `Cloakroom.names`."""
         asked = distinct(ids)
         fetched = await self._join(asked, self._client._query([field], form, purpose, after, linearizable))
-        return fetched.names(asked, field, noun or self._client._noun, self._client._on_error)
+        subjects = fetched.subjects(asked, self._client._on_error)
+        await self._open(subjects, [field], context, several=len(asked) > 1)
+        return names(asked, subjects, field, noun or self._client._noun, self._client._on_error)
 
     async def resolve(
         self,
@@ -102,11 +113,14 @@ class AsyncCloakroom:
         after: str | None = None,
         linearizable: bool = False,
         partial_budget: bool | None = None,
+        context: Context | None = None,
     ) -> Resolved[Id]:
         """See `Cloakroom.resolve`."""
         asked = distinct(ids)
         query = self._client._query(fields, form, purpose, after, linearizable, partial_budget)
-        return (await self._join(asked, query)).resolved(asked)
+        result = (await self._join(asked, query)).resolved(asked)
+        await self._open(result.subjects, query.fields, context, several=len(asked) > 1)
+        return result
 
     async def arrange(
         self,
@@ -138,6 +152,14 @@ class AsyncCloakroom:
 
     async def __aexit__(self, *_: object) -> None:
         self.close()
+
+    async def _open(
+        self, people: dict[Id, Fields], fields: Iterable[str], context: Context | None, several: bool
+    ) -> None:
+        """Decrypt in a thread, because a page of values would hold up the loop."""
+        sealing = self._client._sealing
+        if sealing.among(fields):
+            await self._in_thread(lambda: sealing.open(people, context, several))()
 
     async def _join(self, asked: Iterable[object], query: Query) -> Fetched:
         """Never join a request that is under way: it may have begun before an erasure."""

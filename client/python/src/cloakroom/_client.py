@@ -5,7 +5,7 @@ import functools
 import os
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from uuid import UUID, uuid4
 
 from ._cache import CacheOptions, CacheStats
@@ -17,12 +17,31 @@ from ._mint import mint, pseudonyms
 from ._node import Node
 from ._options import check_at_least, parse_actor, parse_addresses
 from ._process import PerProcess
-from ._resolver import Query, distinct
+from ._resolver import Query, distinct, names
+from ._sealing import Sealing
 from ._search import arrange, only_hit, pages
 from ._session import Session
 from ._tls import Trust
 from ._token import Token
-from ._types import Arranged, BrowserGrant, Fields, Form, Found, Hits, Id, Order, Person, Resolved, Source, Ttl, Written
+from ._types import (
+    Arranged,
+    BrowserGrant,
+    Context,
+    Fields,
+    Form,
+    Found,
+    Hits,
+    Id,
+    Order,
+    Person,
+    Resolved,
+    Source,
+    Ttl,
+    Written,
+)
+
+if TYPE_CHECKING:
+    from .sealed import Sealer
 
 
 class Cloakroom:
@@ -39,6 +58,9 @@ class Cloakroom:
         noun: The first word of a fallback label.
         cache: Keeps resolved values in this process. The grant needs the action `events`.
         partial_budget: Over the budget, a resolve still returns the people who already count, and lists the others.
+        sealed: Seals and opens the fields that it names. It comes from `cloakroom.sealed`. The `context` of a call ties
+            sealed values to their person, in 1 to 255 bytes; the default is the pseudonym. A read of several people
+            takes a function of the id. A CloakroomError stands in the place of a value that cannot be opened.
         read_timeout: Limits a read with all its attempts, in seconds.
         write_timeout: Limits a write with all its attempts.
         attempt_timeout: How long a node may be silent before the next one is asked too. The default is 0.3
@@ -60,6 +82,7 @@ class Cloakroom:
         noun: str = "Customer",
         cache: bool | CacheOptions = False,
         partial_budget: bool = False,
+        sealed: "Sealer | None" = None,
         read_timeout: float = 6,
         write_timeout: float = 30,
         attempt_timeout: float | None = None,
@@ -74,6 +97,7 @@ class Cloakroom:
         self._purpose = purpose
         self._noun = noun
         self._partial_budget = partial_budget
+        self._sealing = Sealing(sealed)
         self._actor = None if actor is None else parse_actor(actor)
         self._owner: Cloakroom | None = None  # the client that this is a view of
         self._on_error = report = on_error or warner()
@@ -104,10 +128,18 @@ class Cloakroom:
         purpose: str | None = None,
         after: str | None = None,
         linearizable: bool = False,
+        context: Context | None = None,
     ) -> str:
         """Return the name, or the fallback label. For a page use `names`, which makes one request."""
         return self.names(
-            [id], field=field, noun=noun, form=form, purpose=purpose, after=after, linearizable=linearizable
+            [id],
+            field=field,
+            noun=noun,
+            form=form,
+            purpose=purpose,
+            after=after,
+            linearizable=linearizable,
+            context=context,
         )[id]
 
     def names(
@@ -120,11 +152,14 @@ class Cloakroom:
         purpose: str | None = None,
         after: str | None = None,
         linearizable: bool = False,
+        context: Context | None = None,
     ) -> dict[Id, str]:
         """Return each id's name, or its fallback label if there is none or the request fails."""
         asked = distinct(ids)
         query = self._query([field], form, purpose, after, linearizable)
-        return self._session.fetch(asked, query).names(asked, field, noun or self._noun, self._on_error)
+        subjects = self._session.fetch(asked, query).subjects(asked, self._on_error)
+        self._sealing.open(subjects, context, several=len(asked) > 1)
+        return names(asked, subjects, field, noun or self._noun, self._on_error)
 
     def resolve(
         self,
@@ -136,6 +171,7 @@ class Cloakroom:
         after: str | None = None,
         linearizable: bool = False,
         partial_budget: bool | None = None,
+        context: Context | None = None,
     ) -> Resolved[Id]:
         """Turn ids into values. Raise CloakroomError on a refusal, or if no id was answered.
 
@@ -144,15 +180,27 @@ class Cloakroom:
         """
         asked = distinct(ids)
         query = self._query(fields, form, purpose, after, linearizable, partial_budget)
-        return self._session.fetch(asked, query).resolved(asked)
+        result = self._session.fetch(asked, query).resolved(asked)
+        self._sealing.open(result.subjects, context, several=len(asked) > 1)
+        return result
 
     def get(
-        self, id: str | UUID, *, purpose: str | None = None, after: str | None = None, linearizable: bool = False
+        self,
+        id: str | UUID,
+        *,
+        purpose: str | None = None,
+        after: str | None = None,
+        linearizable: bool = False,
+        context: Context | None = None,
     ) -> Person | None:
         """Read all granted fields and the version. Return None if there is no such person."""
         headers = read_headers(purpose or self._purpose, after, linearizable)
         found = self._find(Call("GET", _path(id), headers, about=[str(id).lower()], reads=1))
-        return Person(found["id"], found["version"], found["fields"]) if found else None
+        if not found:
+            return None
+        people = {id: found["fields"]}
+        self._sealing.open(people, context, several=False)
+        return Person(found["id"], found["version"], people[id])
 
     def search(
         self,
@@ -167,6 +215,7 @@ class Cloakroom:
         purpose: str | None = None,
         after: str | None = None,
         linearizable: bool = False,
+        context: Callable[[str], str | None] | None = None,
     ) -> Hits:
         """Return one page of the people whose field matches. The grant needs the action `search`.
 
@@ -174,6 +223,7 @@ class Cloakroom:
         in the value. `limit` is at most 1,000. `fields` names values to return with each hit, and `cursor` comes
         from the previous page. A search is never cached.
         """
+        self._sealing.refuse_query(field)
         body = encode(
             field=field,
             equals=equals,
@@ -185,7 +235,9 @@ class Cloakroom:
         )
         headers = read_headers(purpose or self._purpose, after, linearizable)
         page = self._send(Call("POST", "/v1/search", headers, body, expect="ids", reads=max(limit, 1))).body
-        return Hits(page["ids"], page.get("subjects", {}), page.get("complete", False), page.get("cursor"))
+        hits = Hits(page["ids"], page.get("subjects", {}), page.get("complete", False), page.get("cursor"))
+        self._sealing.open(hits.subjects, context, several=True)
+        return hits
 
     def search_pages(
         self,
@@ -200,6 +252,7 @@ class Cloakroom:
         purpose: str | None = None,
         after: str | None = None,
         linearizable: bool = False,
+        context: Callable[[str], str | None] | None = None,
     ) -> Iterator[Hits]:
         """Yield every page of `search`; some may be empty. Raise "incomplete" after a last page that is incomplete."""
         search = functools.partial(
@@ -213,6 +266,7 @@ class Cloakroom:
             purpose=purpose,
             after=after,
             linearizable=linearizable,
+            context=context,
         )
         return pages(lambda cursor: search(cursor=cursor), cursor)
 
@@ -253,18 +307,37 @@ class Cloakroom:
         ignores case and accents, and puts people without a value last. Without `order` the given order stays.
         """
         headers = read_headers(purpose or self._purpose, after, linearizable)
+        self._sealing.refuse_query(field)
         return arrange(self._send, headers, distinct(ids), field, contains, order)
 
     def deposit(
-        self, fields: Fields, *, domain: str | None = None, ttl: Ttl | None = None, idempotency_key: str | None = None
+        self,
+        fields: Fields,
+        *,
+        domain: str | None = None,
+        ttl: Ttl | None = None,
+        idempotency_key: str | None = None,
+        context: str | None = None,
     ) -> Written:
         """Store a person under a new pseudonym.
 
         `ttl` says how long to keep the values, such as "8760h": for all fields, or by field name.
-        With your own `idempotency_key` you can repeat the call. The client's retries need none.
+        With your own `idempotency_key` you can repeat the call. The client's retries need none. With a sealed value the
+        key must be a random UUID, and a repetition has `created=False` and an empty version.
         """
-        body = encode(fields=dict(fields), domain=domain, ttl=ttl)
-        return self._store(Call("POST", "/v1/subjects", self._keyed(idempotency_key), body))
+        key = idempotency_key or str(uuid4())
+        id = self._sealing.pseudonym(fields, key)
+        body = encode(fields=self._sealing.seal(fields, id if context is None else context), domain=domain, ttl=ttl)
+        if not id:
+            return self._store(Call("POST", "/v1/subjects", self._keyed(key), body))
+        try:
+            return self._store(Call("PUT", _path(id), {**self._keyed(key), "If-None-Match": "*"}, body))
+        except CloakroomError as error:
+            if error.code not in ("idempotency", "version"):
+                raise
+        # Only this key leads to the pseudonym. So an earlier call has stored the person, in other bytes.
+        self._session.writes.add(id, None)
+        return Written(id, "", created=False, index=None)
 
     def update(
         self,
@@ -274,10 +347,12 @@ class Cloakroom:
         version: str | None = None,
         ttl: Ttl | None = None,
         idempotency_key: str | None = None,
+        context: str | None = None,
     ) -> Written:
         """Replace the named fields; None erases one. With `version`, fail if somebody else has written since."""
         headers = {**self._keyed(idempotency_key), "If-Match": version and f'"{version}"'}
-        call = Call("PATCH", _path(id), headers, encode(fields=dict(fields), ttl=ttl), once=not version)
+        sent = self._sealing.seal(fields, _check_id(id) if context is None else context)
+        call = Call("PATCH", _path(id), headers, encode(fields=sent, ttl=ttl), once=not version)
         return self._store(call, changes=str(id))
 
     def erase(self, id: str | UUID) -> dict[str, Any]:
@@ -293,9 +368,11 @@ class Cloakroom:
         domain: str | None = None,
         ttl: Ttl | None = None,
         idempotency_key: str | None = None,
+        context: str | None = None,
     ) -> Written:
-        """Return the pseudonym for a login. Store the fields only if the person is new."""
-        body = encode(issuer=source.issuer, subject=source.subject, fields=dict(fields), domain=domain, ttl=ttl)
+        """Return the pseudonym for a login. Store the fields only if the person is new. Sealed ones need `context`."""
+        sent = self._sealing.seal(fields, context)
+        body = encode(issuer=source.issuer, subject=source.subject, fields=sent, domain=domain, ttl=ttl)
         return self._store(Call("POST", "/v1/subjects/by-source", self._keyed(idempotency_key), body))
 
     def look_up(self, source: Source, *, domain: str | None = None) -> Found | None:

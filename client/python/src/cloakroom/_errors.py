@@ -16,7 +16,8 @@ class CloakroomError(Exception):
     code: str
     """The server's problem type, such as "denied" or "value-taken".
 
-    The client adds "unreachable", "bad-answer", "closed", "no-token", "incomplete" and "ambiguous".
+    The client adds "unreachable", "bad-answer", "closed", "no-token", "incomplete", "ambiguous", "cannot-seal"
+    and "cannot-open".
     """
     message: str
     status: int = 0
@@ -28,13 +29,17 @@ class CloakroomError(Exception):
     instance: str | None = None
     """The request's id, which an operator can look up."""
     faults: Sequence[Mapping[str, str]] = ()
-    """The `field` and `reason` of each value that does not fit the schema."""
+    """The `field` and `reason` of each value that does not fit the schema, or cannot be sealed or opened."""
 
     def __str__(self) -> str:
         return self.message
 
 
 OnError = Callable[[CloakroomError], object]
+
+
+def field_error(code: str, field: str, reason: str) -> CloakroomError:
+    return CloakroomError(code, f"{field} {reason}", faults=[{"field": field, "reason": reason}])
 
 
 def bad_answer(status: int) -> CloakroomError:

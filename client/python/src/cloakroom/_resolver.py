@@ -10,7 +10,7 @@ from ._cache import Cache
 from ._call import Answer, Call, encode, read_headers
 from ._errors import CloakroomError, OnError, is_outage
 from ._ids import canonical, label
-from ._types import Form, Id, Resolved
+from ._types import Fields, Form, Id, Resolved
 
 MAX_IDS = 1000
 
@@ -45,13 +45,13 @@ class Fetched:
         refusal = self._refusal(result)
         return replace(result, retry_after=refusal.retry_after) if refusal else result
 
-    def names(self, asked: tuple[Id, ...], field: str, noun: str, on_error: OnError) -> dict[Id, str]:
+    def subjects(self, asked: Iterable[Id], on_error: OnError) -> dict[Id, Fields]:
+        """Return the people who were found, and report an error instead of raising it."""
         result = self._sort(asked)
         if (error := self.error or self._refusal(result)) and not self.reported:
             self.reported = True
             on_error(error)
-        values = {id: result.subjects.get(id, {}).get(field) for id in asked}
-        return {id: value if value and isinstance(value, str) else label(id, noun) for id, value in values.items()}
+        return result.subjects
 
     def _refusal(self, result: Resolved[Id]) -> CloakroomError | None:
         return self.over_budget[str(canonical(result.over_budget[-1]))] if result.over_budget else None
@@ -69,6 +69,14 @@ class Fetched:
             else:
                 result.missing.append(given)
         return result
+
+
+def names(asked: Iterable[Id], subjects: dict[Id, Fields], field: str, noun: str, on_error: OnError) -> dict[Id, str]:
+    values = {id: subjects.get(id, {}).get(field) for id in asked}
+    for value in values.values():
+        if isinstance(value, CloakroomError):
+            on_error(value)
+    return {id: value if value and isinstance(value, str) else label(id, noun) for id, value in values.items()}
 
 
 def distinct(items: Iterable[Id]) -> tuple[Id, ...]:
@@ -129,7 +137,10 @@ def fetch_batch(
 
 
 def _refused_for_size(fetched: Fetched) -> bool:
-    return fetched.error is not None and (fetched.error.code == "budget" or fetched.error.status == 413)
+    if not (error := fetched.error):
+        return False
+    too_slow = any(fault.get("reason", "").startswith("is slow, and one call") for fault in error.faults)
+    return too_slow or error.code == "budget" or error.status == 413
 
 
 def _resolve_call(ids: list[str], query: Query) -> Call:

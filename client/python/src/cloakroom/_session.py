@@ -17,14 +17,14 @@ class Session:
 
     def __init__(self, nodes: list[Node], limits: Limits, cache: CacheOptions | None, on_error: OnError) -> None:
         self._cluster = Cluster(nodes, limits)
-        self._writes = Writes()
+        self.writes = Writes()
         self.cache = Cache(cache) if cache else None
         self._follower = Follower(nodes, self.cache, on_error) if self.cache else None
 
     def send(self, call: Call, changes: str | None = None) -> Answer:
         """Send the call. Drop the id `changes` from the cache, even if the call fails."""
         try:
-            return self._writes.send(call, self._cluster.send) if call.reads else self._cluster.send(call)
+            return self.writes.send(call, self._cluster.send) if call.reads else self._cluster.send(call)
         finally:
             if self.cache and changes:
                 self.cache.forget(changes)
@@ -35,10 +35,10 @@ class Session:
             answer = self.send(call, changes)
         except CloakroomError as error:
             if changes and error.outcome_unknown:
-                self._writes.add(changes.lower(), None)
+                self.writes.add(changes.lower(), None)
             raise
         if answer.index:
-            self._writes.add(answer.body["id"], answer.index)
+            self.writes.add(answer.body["id"], answer.index)
         return answer
 
     def fetch(self, ids: Iterable[object], query: Query) -> Fetched:

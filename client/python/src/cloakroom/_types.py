@@ -1,11 +1,14 @@
 """What the calls take and return. No repr shows personal data."""
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Generic, Literal, TypeVar
 
 Id = TypeVar("Id", bound=Hashable)
 Fields = Mapping[str, Any]
+"""In a read, a CloakroomError stands in the place of a sealed value that cannot be opened."""
+Context = str | Callable[[Any], str | None]
+"""What the writer gave as `context`. Several people need a function of the id, whose None means the default."""
 Form = Literal["plain", "masked"]
 Order = Literal["ascending", "descending"]
 Ttl = str | dict[str, str]

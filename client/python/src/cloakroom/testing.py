@@ -6,8 +6,12 @@ import subprocess
 import tempfile
 import threading
 from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
 from ._client import Cloakroom
+
+if TYPE_CHECKING:
+    from .sealed import Sealer
 
 __all__ = ["Node", "start_node"]
 
@@ -17,12 +21,14 @@ _START_TIMEOUT = 60
 class Node:
     """A running node. As a context manager, it stops at the end of the block."""
 
-    def __init__(self, process: "subprocess.Popen[bytes]", address: str, token: str) -> None:
+    def __init__(
+        self, process: "subprocess.Popen[bytes]", address: str, token: str, sealed: "Sealer | None" = None
+    ) -> None:
         self._process = process
         self.address = address
         self.token = token
         """May do everything."""
-        self.client = Cloakroom(address, token)
+        self.client = Cloakroom(address, token, sealed=sealed)
         """A client with the default options."""
 
     def stop(self) -> None:
@@ -42,6 +48,7 @@ def start_node(
     schema: str | os.PathLike[str] | None = None,
     budget: str | Iterable[str] = (),
     program: str | os.PathLike[str] | None = None,
+    sealed: "Sealer | None" = None,
 ) -> Node:
     """Start a real, empty node on a free port. It ends with this process at the latest.
 
@@ -49,6 +56,7 @@ def start_node(
         schema: The path of a schema file. The default is the fields of `cloakroom dev`.
         budget: Budgets for the token, such as "100/1m".
         program: The path of the program. The default is the variable CLOAKROOM_PROGRAM, or `cloakroom` on PATH.
+        sealed: The option `sealed` of the node's client.
     """
     program = os.fspath(program or os.environ.get("CLOAKROOM_PROGRAM") or "cloakroom")
     # The system closes the node's standard input when this process ends, however it ends.
@@ -64,7 +72,7 @@ def start_node(
             advice = "put cloakroom on PATH, or set CLOAKROOM_PROGRAM"
             raise RuntimeError(f'cannot run "{program}" ({error.strerror}): {advice}') from None
         if ready := re.fullmatch(r"ready (\S+)\ntoken (\S+)\n", _first_lines(process)):
-            return Node(process, ready[1], ready[2])
+            return Node(process, ready[1], ready[2], sealed)
         _end(process)
         log.seek(0)
         raise RuntimeError(f'"{program} dev" ended before it was ready: {log.read().decode(errors="replace").strip()}')
