@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -39,9 +40,16 @@ func (c *Client) moveOn(e *endpoint) { c.current.CompareAndSwap(e, e.next) }
 // A caller that cancels early says nothing about the node.
 func nodeFailed(ctx context.Context, err error, took time.Duration) bool {
 	if p, ok := errors.AsType[*Problem](err); ok {
-		return p.Status >= http.StatusInternalServerError
+		return p.Status >= http.StatusInternalServerError && !isSlowQueueFull(err)
 	}
 	return !errors.Is(ctx.Err(), context.Canceled) || took >= pageShare
+}
+
+// isSlowQueueFull reports whether a node has refused a call because too many slow values wait there. The call may
+// ask another node, but later calls stay. Otherwise clients that were spread over the nodes would gather at one.
+func isSlowQueueFull(err error) bool {
+	p, ok := errors.AsType[*Problem](err)
+	return ok && p.Name() == "overloaded" && strings.Contains(p.Detail, "slow values")
 }
 
 // share returns how long the call waits for one node before it also asks the next. It divides

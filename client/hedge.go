@@ -20,6 +20,7 @@ type hedged struct {
 	latest   *endpoint
 	busy     []*endpoint // nodes with a running attempt; each sends one outcome
 	attempts int
+	stay     bool // a node has only had a full slow queue, so later calls do not follow this one
 }
 
 // outcome is how one attempt ended.
@@ -96,7 +97,7 @@ func (h *hedged) attempt(ctx context.Context, to *endpoint, pause time.Duration)
 func (h *hedged) settle(ctx context.Context, o outcome) (done bool) {
 	c := h.client
 	if o.err == nil {
-		if h.attempts > 1 {
+		if h.attempts > 1 && !h.stay {
 			c.current.Store(o.from)
 		}
 		if h.call.page {
@@ -104,6 +105,7 @@ func (h *hedged) settle(ctx context.Context, o outcome) (done bool) {
 		}
 		return true
 	}
+	h.stay = h.stay || isSlowQueueFull(o.err)
 	if o.from == h.latest && nodeFailed(ctx, o.err, o.took) { // the client moved on from earlier nodes when they were overdue
 		c.moveOn(o.from)
 	}
