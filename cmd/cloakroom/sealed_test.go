@@ -26,7 +26,7 @@ import (
 const protectedSchema = `fields:
   - {name: display_name, type: text, purposes: [care], max_retention: 1y, search: exact}
   - {name: diagnosis, type: sealed, purposes: [care], max_retention: 1y, max_bytes: 400, retention_from: last_write}
-  - {name: notes, type: sealed, purposes: [care], max_retention: 1y}
+  - {name: notes, type: sealed, purposes: [research], max_retention: 1y}
   - {name: national_id, type: text, purposes: [care], max_retention: 1y, protection: slow, kdf: {memory_mib: 8, passes: 1}}
   - {name: passport, type: text, purposes: [care], max_retention: 1y, protection: slow, kdf: {memory_mib: 8, passes: 1}}
 `
@@ -276,6 +276,10 @@ func TestResealKeepsExpiriesAndOtherWrites(t *testing.T) {
 	})
 	n.write("list", ada.String()+"\n"+bo.String())
 	n.run(addr, 0, "sealed keygen @new")
+	_, stderr := n.run(addr, 1, "sealed reseal @list --purpose care --private-key diagnosis,notes=@reader.key --public-key diagnosis,notes=@new.pub")
+	if !strings.Contains(stderr, "notes") {
+		t.Errorf("a field outside the purpose: %s", stderr)
+	}
 	n.run(addr, 0, "sealed reseal @list --private-key diagnosis,notes=@reader.key --public-key diagnosis,notes=@new.pub")
 	for name, about := range got(c.Report(ctx, ada, "")).About {
 		if earlier := before[name].Expires.Sub(about.Expires); earlier < 0 || earlier > time.Minute {
@@ -295,7 +299,7 @@ func TestSlowFieldsAreSpreadInSmallCalls(t *testing.T) {
 	n := startProtected(t)
 	var running, calls [2]atomic.Int64
 	var oneNode sync.Mutex // both addresses lead to one queue, which takes only half of the calls
-	var noSchema atomic.Bool
+	var noSchema, full atomic.Bool
 	var addrs []string
 	for i := range 2 {
 		addrs = append(addrs, n.proxy(func(w http.ResponseWriter, r *http.Request, body string, forward http.Handler) {
@@ -306,6 +310,11 @@ func TestSlowFieldsAreSpreadInSmallCalls(t *testing.T) {
 				w.WriteHeader(http.StatusForbidden)
 				return
 			case !strings.Contains(body, "passport"):
+			case full.Swap(false):
+				w.Header().Set("Content-Type", "application/problem+json")
+				w.WriteHeader(http.StatusServiceUnavailable)
+				fmt.Fprint(w, `{"type":"/problems/overloaded","detail":"too many slow values are waiting at this node"}`)
+				return
 			case people > 8 && !noSchema.Load():
 				t.Errorf("a call has %d people with two slow fields", people)
 			case people <= 8:
@@ -333,10 +342,12 @@ func TestSlowFieldsAreSpreadInSmallCalls(t *testing.T) {
 		}
 		return stdout
 	}
+	full.Store(true)
 	spread("import @people.csv --key no --out @map.csv")
 	if _, stderr := n.run(both, 0, "import @people.csv --key no --out @map.csv"); !strings.Contains(stderr, "42 skipped") {
 		t.Error(stderr)
 	}
+	full.Store(true)
 	exported := spread("export @map.csv --field national_id,passport")
 	noSchema.Store(true)
 	if again := spread("export @map.csv --field national_id,passport"); again != exported || strings.Count(exported, ",P") != 42 {

@@ -96,6 +96,9 @@ func (r *resealer) run(ctx context.Context, env *cli.Env, dialer *connect.Dialer
 	if err := cmp.Or(err, r.keys.checkNames(schema)); err != nil {
 		return err
 	}
+	if err := r.checkGrant(ctx, people); err != nil {
+		return err
+	}
 	cli.SurviveBrokenPipes()
 	summary, err := r.moveAll(ctx, env, people)
 	if env.JSON {
@@ -107,6 +110,21 @@ func (r *resealer) run(ctx context.Context, env *cli.Env, dialer *connect.Dialer
 		return exit.WithHint(errors.New("some people were not moved"), "Those who still exist keep their old readers. Keep the old key, remove the causes, and run the same command again.")
 	}
 	return err
+}
+
+// checkGrant reads each field alone. A read of several fields leaves out those that the grant or the purpose
+// does not cover, and their values would seem to need no move.
+func (r *resealer) checkGrant(ctx context.Context, people []exporter.Person) error {
+	if len(people) == 0 {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.keys.fields)) {
+		_, err := r.server.Get(ctx, people[0].ID, client.Query{Fields: []string{name}})
+		if err != nil && !errors.Is(err, cloakroom.ErrNotFound) {
+			return fmt.Errorf("read %s: %w", name, err)
+		}
+	}
+	return nil
 }
 
 // moveAll moves the people in order. It stops at an error that is not about one person.
