@@ -41,7 +41,7 @@ var (
 	ErrFormat      = errors.New("the sealed value has an unknown format")
 	ErrNoKey       = errors.New("no private key was given")
 	ErrOtherReader = errors.New("the value is sealed for another reader")
-	ErrMismatch    = errors.New("the value was sealed for another person, field or context, or was altered")
+	ErrMismatch    = errors.New("the value was sealed for another person, field or context, or was altered; a renamed field needs its old name as the label")
 )
 
 // Seal encrypts value for each reader, and returns the text that a node stores. The label names

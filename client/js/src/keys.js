@@ -101,7 +101,8 @@ class Keys {
       if (plaintext) return unpad(new Uint8Array(plaintext), fail);
       reason =
         "it was altered, or sealed for another person, field or context; " +
-        "under a login or another domain's pseudonym, give the writer's context";
+        "under a login or another domain's pseudonym, give the writer's context; " +
+        "a renamed field needs its old name as the label";
     }
     throw fail(reason);
   }

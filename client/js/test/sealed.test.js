@@ -64,7 +64,7 @@ test("a bad value gets an error of its own, and hides nothing else", async (t) =
     [/unknown format/, async (id) => `B${(await sealed.seal("diagnosis", "asthma", id)).slice(1)}`],
     [/other readers/, (id) => strangers.seal("diagnosis", "asthma", id)],
     [/another person/, () => sealed.seal("diagnosis", "asthma", good)],
-    [/another person, field/, (id) => sealed.seal("notes", "asthma", id)],
+    [/another person, field.*label/, (id) => sealed.seal("notes", "asthma", id)],
   ];
   const ids = [];
   for (const [, make] of cases) {

@@ -85,7 +85,7 @@ class Sealed(Case):
             "unknown format": lambda id: "B" + SEALED.seal("diagnosis", "asthma", id)[1:],
             "other readers": lambda id: strangers.seal("diagnosis", "asthma", id),
             "another person": lambda _: SEALED.seal("diagnosis", "asthma", good),
-            "another person, field": lambda id: SEALED.seal("notes", "asthma", id),
+            "old name as the label": lambda id: SEALED.seal("notes", "asthma", id),
         }
         ids = [app.deposit({"display_name": "Ada", "notes": "fine"}).id for _ in cases]
         for id, make in zip(ids, cases.values(), strict=True):

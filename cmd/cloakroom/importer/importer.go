@@ -289,6 +289,11 @@ func (imp *Importer) run(ctx context.Context) error {
 	if err := imp.checkMap(ctx); err != nil {
 		return err
 	}
+	if imp.cfg.Journal != nil && slices.ContainsFunc(imp.cfg.Fields, func(f Field) bool { return len(f.Readers) > 0 }) {
+		if err := imp.cfg.Journal.pinContext(imp.cfg.Context); err != nil {
+			return err
+		}
+	}
 	if imp.cfg.Strict {
 		if err := imp.checkAllRows(ctx); err != nil {
 			return err

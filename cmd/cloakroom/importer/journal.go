@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"cloakroom"
+	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/cmd/cloakroom/rows"
 	"cloakroom/internal/osfile"
 )
@@ -175,6 +176,24 @@ func (j *Journal) seekEnd(good int64) error {
 	}
 	_, err := j.file.Write(text)
 	return err
+}
+
+// pinContext refuses another context than the one under which earlier runs have sealed. The file
+// <map>.context holds one line: the name of the context's column, or nothing for the pseudonym. It outlives
+// the seed, because a complete import is repeated too, for corrected or further rows.
+func (j *Journal) pinContext(column string) error {
+	path := j.path + ".context"
+	text, err := os.ReadFile(path)
+	first := strings.TrimSpace(string(text))
+	switch {
+	case errors.Is(err, fs.ErrNotExist), len(j.done) == 0 && !j.resumed:
+		return wholefile.Replace(path, 0o600, []byte(column+"\n"))
+	case err != nil || rows.Fold(first) == rows.Fold(strings.TrimSpace(column)):
+		return err
+	case first == "":
+		return fmt.Errorf("nothing was sent: %s says that the first run had no --context-column, so leave it out", path)
+	}
+	return fmt.Errorf("nothing was sent: %s says that the first run had --context-column %q, so give it again", path, first)
 }
 
 // find looks a row up in the map as it was when it was opened.

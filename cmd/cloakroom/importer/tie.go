@@ -35,6 +35,9 @@ func (imp *Importer) tie(ctx context.Context, items []item) error {
 			return nil
 		case errors.Is(err, cloakroom.ErrConflict):
 			reason = "it belongs to another person, or this person has another source of that issuer"
+			if imp.cfg.Journal != nil || imp.cfg.Key == "" {
+				reason += "; the row is stored as a separate person"
+			}
 		case errors.Is(err, cloakroom.ErrBlocked):
 			reason = "it was blocked when its person was erased: erase this row's new pseudonym too"
 		case errors.Is(err, cloakroom.ErrErased), errors.As(err, &p) && p.Name() == "not-found":

@@ -116,7 +116,8 @@ class Sealer:
                 return _unpad(_SUITE.decrypt(message, key, info))
         raise _ClosedError(
             "it was altered, or sealed for another person, field or context; "
-            "under a login or another domain's pseudonym, give the writer's context"
+            "under a login or another domain's pseudonym, give the writer's context; "
+            "a renamed field needs its old name as the label"
         )
 
     def _info(self, field: str, context: str | None) -> bytes | None:

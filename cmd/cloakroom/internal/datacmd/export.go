@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"path/filepath"
 	"slices"
@@ -121,7 +122,11 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 			closed.noteCiphertext(field.Name)
 		}
 	}
-	cfg.Resolve = watchExport(newResolver(nodes, schema, cfg.Query.Fields), list, &closed)
+	empty := map[string]bool{}
+	for _, name := range f.query.Fields {
+		empty[name] = true
+	}
+	cfg.Resolve = watchExport(newResolver(nodes, schema, cfg.Query.Fields), list, &closed, empty)
 	cfg.MaxWait = f.maxWait
 	cfg.Waiting = func(pause time.Duration) {
 		if !env.JSON {
@@ -139,6 +144,9 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 		return err
 	})
 	summary.Ciphertext, summary.Unopened = closed.noted, closed.failed
+	if err == nil && summary.Exported > 0 && len(empty) > 0 {
+		fmt.Fprintf(notes, "warning: empty for everybody: %s. Either nobody has a value, or your grant or purpose does not cover the field.\n", strings.Join(slices.Sorted(maps.Keys(empty)), ", "))
+	}
 	switch {
 	case err != nil && stream && summary.Exported > 0:
 		return &exit.PartialError{Err: fmt.Errorf("the export is incomplete: it covers only the first %d people of the list: %w", summary.Exported+summary.Missing, err)}
@@ -179,8 +187,8 @@ func openList(env *cli.Env, path, contextColumn string) (_ *exporter.List, close
 }
 
 // watchExport returns the exporter's Resolve. It reports the values that stay closed, and the progress if a
-// field is slow. For that it reads the whole list into memory.
-func watchExport(r *resolver, list *exporter.List, closed *unopened) exporter.ResolveFunc {
+// field is slow. For that it reads the whole list into memory. It deletes from empty each field that somebody has.
+func watchExport(r *resolver, list *exporter.List, closed *unopened, empty map[string]bool) exporter.ResolveFunc {
 	eta, done := newEstimate(closed.out, "people"), 0
 	return func(ctx context.Context, ids []cloakroom.Pseudonym, q client.Query) (*client.Resolved, int, error) {
 		got, n, err := r.resolvePrefix(ctx, ids, q)
@@ -189,6 +197,11 @@ func watchExport(r *resolver, list *exporter.List, closed *unopened) exporter.Re
 		}
 		for _, id := range ids[:n] {
 			closed.check(id, got.Subjects[id])
+			for name := range empty {
+				if _, has := got.Subjects[id][name]; has {
+					delete(empty, name)
+				}
+			}
 		}
 		if r.isSlow() {
 			var rest []exporter.Person

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -43,8 +44,9 @@ which changes keys such as 00017. After a loss, the same command with --restore
 puts people back under the pseudonyms of the map.
 
 With --id COLUMN the rows bring their pseudonyms, and existing subjects are
-replaced. With neither, the server generates pseudonyms, and line,pseudonym goes
-to --out or standard output. A second run then deposits every row again.
+replaced: they lose the fields that your grant covers and the file lacks. With
+neither, the server generates pseudonyms, and line,pseudonym goes to --out or
+standard output. A second run then deposits every row again.
 
 A column fills the field of the same name, whatever its case, spaces and
 underscores. An empty cell is no value. --field names other columns:
@@ -116,6 +118,9 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	if err := f.protect(env, &cfg, fields, nodes); err != nil {
 		return err
 	}
+	if f.id != "" {
+		warnOfAbsentFields(env.Err, file, fields)
+	}
 	report, err := newRejects(f.rejects)
 	if err != nil {
 		return err
@@ -128,6 +133,26 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	}
 	cli.SurviveBrokenPipes()
 	return errors.Join(importRun(ctx, env, cfg, report), closeOut(), report.close())
+}
+
+// warnOfAbsentFields names the fields that an import with --id deletes from everybody whom it replaces.
+func warnOfAbsentFields(w io.Writer, file *rows.File, schema []client.SchemaField) {
+	filled := map[int]bool{}
+	_ = file.Preview(func(row *rows.Row) bool { // the import reports a read error when it gets there
+		for _, cell := range row.Cells {
+			filled[cell.Field] = true
+		}
+		return len(filled) < len(schema)
+	})
+	var absent []string
+	for i, field := range schema {
+		if !filled[i] {
+			absent = append(absent, field.Name)
+		}
+	}
+	if len(absent) > 0 && len(filled) > 0 { // a file without values only ties sources
+		fmt.Fprintf(w, "warning: the file has no values for %s. --id replaces people, so they lose those of these fields that your grant covers, in all domains.\n", strings.Join(absent, ", "))
+	}
 }
 
 // protect prepares an import for the sealed and slow fields that its file fills.

@@ -205,7 +205,8 @@ func (u *unopened) err() error {
 		return nil
 	}
 	return exit.WithHint(fmt.Errorf("sealed values that could not be opened: %d", u.failed),
-		`The output has {"error":…} in their place, and all other values. Check --private-key, and the context and label of the writer.`)
+		`The output has {"error":…} in their place, and all other values. Check --private-key. A renamed field needs --label FIELD=OLD_NAME. `+
+			"A value with a context needs --context in get, resolve or report; for several people, use export with --context-column.")
 }
 
 // CheckOpened names the sealed values of a person that are not open, and returns an error if a key has failed.

@@ -32,14 +32,26 @@ type resealer struct {
 	keys    KeyFlags
 	restart bool           // do not keep the expiries
 	server  *client.Client // it has no keys, so it passes ciphertext through
+
+	keyFits bool // a private key is among the readers of some value
 }
 
 // resealSummary counts the people of a list.
 type resealSummary struct {
 	Moved     int        `json:"moved"`
-	Unchanged int        `json:"unchanged"` // they have the new readers already, or no value
+	Unchanged int        `json:"unchanged"` // they have the new readers already
+	NoValue   int        `json:"no_value"`
 	NotMoved  []notMoved `json:"not_moved"`
 }
+
+// resealOutcome is what a reseal has done for one person.
+type resealOutcome int
+
+const (
+	noValue resealOutcome = iota
+	unchanged
+	moved
+)
 
 // notMoved is a person who may still have a value for the old readers.
 type notMoved struct {
@@ -104,7 +116,11 @@ func (r *resealer) run(ctx context.Context, env *cli.Env, dialer *connect.Dialer
 	if env.JSON {
 		err = errors.Join(err, output.JSON(env.Out, summary))
 	} else {
-		fmt.Fprintf(env.Err, "%d moved, %d unchanged (new readers already, or no value), %d not moved\n", summary.Moved, summary.Unchanged, len(summary.NotMoved))
+		fmt.Fprintf(env.Err, "%d moved, %d unchanged (these readers already), %d without a value, %d not moved\n", summary.Moved, summary.Unchanged, summary.NoValue, len(summary.NotMoved))
+	}
+	if err == nil && summary.Unchanged > 0 && !r.keyFits {
+		fmt.Fprintf(env.Err, "warning: nothing was moved, and the private key opens none of the values. The unchanged ones are sealed for %s, so keep the private key that belongs to it. "+
+			"If that is the old reader, you have swapped the keys.\n", strings.Join(r.keys.public, " and "))
 	}
 	if err == nil && len(summary.NotMoved) > 0 {
 		return exit.WithHint(errors.New("some people were not moved"), "Those who still exist keep their old readers. Keep the old key, remove the causes, and run the same command again.")
@@ -132,9 +148,9 @@ func (r *resealer) moveAll(ctx context.Context, env *cli.Env, people []exporter.
 	summary := resealSummary{NotMoved: []notMoved{}}
 	eta := newEstimate(env.Err, "people")
 	for i, p := range people {
-		moved, reason, err := r.move(ctx, p)
+		outcome, reason, err := r.move(ctx, p)
 		for attempt := 1; errors.Is(err, cloakroom.ErrVersion) && attempt < resealAttempts; attempt++ {
-			moved, reason, err = r.move(ctx, p)
+			outcome, reason, err = r.move(ctx, p)
 		}
 		if err != nil {
 			reason = r.explain(ctx, p.ID, err)
@@ -147,10 +163,12 @@ func (r *resealer) moveAll(ctx context.Context, env *cli.Env, people []exporter.
 			}
 		case err != nil:
 			return summary, &exit.PartialError{Err: fmt.Errorf("stopped after %d of %d people, and can be repeated: %w", i, len(people), err)}
-		case moved:
+		case outcome == moved:
 			summary.Moved++
-		default:
+		case outcome == unchanged:
 			summary.Unchanged++
+		default:
+			summary.NoValue++
 		}
 		if time.Since(eta.began) > time.Second {
 			eta.update(i+1, i+1, len(people))
@@ -160,11 +178,11 @@ func (r *resealer) moveAll(ctx context.Context, env *cli.Env, people []exporter.
 }
 
 // move reseals the values of one person that can be opened. reason says why the others cannot.
-func (r *resealer) move(ctx context.Context, p exporter.Person) (moved bool, reason string, err error) {
+func (r *resealer) move(ctx context.Context, p exporter.Person) (outcome resealOutcome, reason string, err error) {
 	names := slices.Sorted(maps.Keys(r.keys.fields))
 	found, err := r.server.Get(ctx, p.ID, client.Query{Fields: names, Level: cloakroom.Linearizable})
 	if err != nil {
-		return false, "", err
+		return outcome, "", err
 	}
 	change := client.Change{Fields: client.Fields{}, Version: found.Version, IdempotencyKey: rand.Text()}
 	var faults []string
@@ -172,12 +190,17 @@ func (r *resealer) move(ctx context.Context, p exporter.Person) (moved bool, rea
 		old, has := found.Fields[name]
 		readers, label, binding := r.keys.fields[name].Readers, r.keys.label(name), cmp.Or(p.Context, p.ID.String())
 		if old.Text() == "***" {
-			return false, "", errors.New("the token reads only masked values, which cannot be opened")
+			return outcome, "", errors.New("the token reads only masked values, which cannot be opened")
 		}
-		if !has || sealed.HasReaders(old.Text(), readers) {
+		if !has {
 			continue
 		}
 		text, err := sealed.Open(r.keys.keys, label, binding, old.Text())
+		r.keyFits = r.keyFits || err == nil || errors.Is(err, sealed.ErrMismatch)
+		if sealed.HasReaders(old.Text(), readers) {
+			outcome = unchanged
+			continue
+		}
 		if err == nil {
 			text, err = sealed.Seal(readers, label, binding, text)
 		}
@@ -191,9 +214,10 @@ func (r *resealer) move(ctx context.Context, p exporter.Person) (moved bool, rea
 		err = r.keepExpiries(ctx, p.ID, &change)
 	}
 	if len(change.Fields) > 0 && err == nil {
+		outcome = moved
 		_, err = r.server.Change(ctx, p.ID, change)
 	}
-	return len(change.Fields) > 0, strings.Join(faults, "; "), err
+	return outcome, strings.Join(faults, "; "), err
 }
 
 // keepExpiries gives each field of a change the time that its stored value has left. Without a ttl,

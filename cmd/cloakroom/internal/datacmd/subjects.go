@@ -39,6 +39,7 @@ func depositCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var from SourceFlags
 	var keys KeyFlags
 	var id string
+	var keep bool
 	var each map[string]string
 	c := &cobra.Command{
 		Use:   "deposit [FILE]",
@@ -52,6 +53,10 @@ With --id the subject is created or replaced under that pseudonym. With --issuer
 it is created or replaced under the name that this identity provider has for it,
 read from --subject-file. --subject takes the name directly, but every user of this
 machine can then see it. A person has a different pseudonym in each --domain.
+
+All domains share a person's values. Replacing deletes every field that your grant
+covers and that you leave out, in all domains. To give a known person a pseudonym in
+a further domain, use --issuer with --keep-existing, which replaces no value.
 
 A sealed field needs --public-key FIELD=FILE for each reader, and with --issuer also
 a --context, which readers must give too.
@@ -80,16 +85,20 @@ this deposit on whichever node they ask.`,
 			if err != nil {
 				return err
 			}
+			if keep && source == nil {
+				return exit.Usagef("--keep-existing needs --issuer")
+			}
 			if err := keys.Load(env); err != nil {
 				return err
 			}
 			s.SealContext = keys.context
-			return runDeposit(c.Context(), env, dialer, args, source, s, &keys)
+			return runDeposit(c.Context(), env, dialer, args, source, keep, s, &keys)
 		},
 	}
 	from.Add(c)
 	keys.Add(c, Seals|OnePerson)
 	c.Flags().StringVar(&id, "id", "", "pseudonym to create or replace; without it the server generates one")
+	c.Flags().BoolVar(&keep, "keep-existing", false, "with --issuer: a known person keeps every value, as at a login")
 	c.Flags().StringVar(&s.Domain, "domain", "", "pseudonymisation domain")
 	c.Flags().DurationVar(&s.TTL, "ttl", 0, "how long the values are kept, as in 90d or 1y")
 	c.Flags().StringToStringVar(&each, "field-ttl", nil, "how long single fields are kept, as in email=24h,phone=48h")
@@ -109,7 +118,7 @@ func fieldTTLs(texts map[string]string) (map[string]time.Duration, error) {
 	return ttls, nil
 }
 
-func runDeposit(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []string, source *client.Source, s client.Subject, keys *KeyFlags) error {
+func runDeposit(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []string, source *client.Source, keep bool, s client.Subject, keys *KeyFlags) error {
 	path := ""
 	if len(args) > 0 {
 		path = args[0]
@@ -144,6 +153,9 @@ func runDeposit(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 	switch {
 	case source != nil:
 		write = func(ctx context.Context, s client.Subject) (client.Deposited, error) {
+			if keep {
+				return server.FindOrCreate(ctx, *source, s)
+			}
 			return server.Upsert(ctx, *source, s)
 		}
 	case s.ID != (cloakroom.Pseudonym{}):
@@ -179,8 +191,8 @@ func queryFlags(c *cobra.Command, q *client.Query) {
 }
 
 func resolveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	var q client.Query
 	var keys KeyFlags
+	q := client.Query{SealContext: keys.Context}
 	c := &cobra.Command{
 		Use:   "resolve --field FIELD [ID…]",
 		Short: "Turn pseudonyms into values",
@@ -192,7 +204,7 @@ of replicas and prints their number on standard error.`,
 		},
 	}
 	queryFlags(c, &q)
-	keys.Add(c, Opens)
+	keys.Add(c, Opens|OnePerson)
 	c.Flags().StringVar(&q.Form, "form", "", "\"masked\" for masked values")
 	return env.JSONFlag(c)
 }
@@ -204,6 +216,9 @@ func runResolve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 	ids, err := ReadIDs(env, args)
 	if err != nil {
 		return err
+	}
+	if keys.context != "" && len(distinct(ids)) > 1 {
+		return exit.Usagef("--context is for one person: for several, use export with --context-column")
 	}
 	if err := keys.Load(env); err != nil {
 		return err

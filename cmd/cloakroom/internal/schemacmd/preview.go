@@ -39,6 +39,7 @@ func runPreview(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path 
 	}
 	defer server.Close()
 	warnOfMinutes(env.Err, document)
+	warnOfSealedRenames(ctx, env.Err, server, document)
 	preview, err := server.PreviewSchema(ctx, document)
 	switch {
 	case err != nil:

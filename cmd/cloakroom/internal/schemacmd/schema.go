@@ -73,6 +73,7 @@ func runApply(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path st
 	warnOfMinutes(env.Err, document)
 	counting, cancel := context.WithTimeout(ctx, 10*time.Second) // a shard that is down must not hold up the change
 	defer cancel()
+	warnOfSealedRenames(counting, env.Err, server, document)
 	preview, uncounted := previewSchema(counting, server, document)
 	document, err = server.SetSchema(ctx, document)
 	if err != nil {
@@ -166,6 +167,24 @@ func warnOfMinutes(w io.Writer, document []byte) {
 	for _, f := range schema.Fields {
 		if err := schemafile.CheckMinutes(strings.Trim(string(f.MaxRetention), `"`)); err != nil {
 			fmt.Fprintf(w, "warning: max_retention of %s: %v\n", f.Name, err)
+		}
+	}
+}
+
+// warnOfSealedRenames warns of a new name for a sealed field, because its values are bound to the old name.
+func warnOfSealedRenames(ctx context.Context, w io.Writer, server *client.Client, document []byte) {
+	var next client.Schema
+	_ = json.Unmarshal(document, &next) // ReadJSON has checked it
+	if !slices.ContainsFunc(next.Fields, func(f client.SchemaField) bool { return f.Type == "sealed" }) {
+		return
+	}
+	current, _ := server.Schema(ctx) // a token that cannot read the schema gets no warning
+	for _, old := range current.Fields {
+		for _, f := range next.Fields {
+			if old.Type == "sealed" && f.Number == old.Number && f.Name != old.Name && !f.Retired {
+				fmt.Fprintf(w, "warning: this schema renames the sealed field %s to %s, but its values open only under their label. "+
+					"Unless the field has a label already, all readers and writers then need --label %[2]s=%[1]s, or that label in their client's configuration.\n", old.Name, f.Name)
+			}
 		}
 	}
 }
