@@ -6,7 +6,7 @@ import "bytes"
 // shorter is a value in clear that happens to be base64.
 const minSealedText = 88
 
-const reasonSealed = Reason("is a sealed field: it takes the base64 that a client makes with the readers' public keys, and no value in clear")
+const reasonSealed = Reason("is a sealed field: it takes the base64 that a client makes with the readers' public keys, and no value in clear; the node has seen this value, and has not stored it")
 
 // checkSealed accepts padded base64 of a plausible length. A node cannot check more, because it has no key.
 func checkSealed(value []byte) Reason {

@@ -9,7 +9,11 @@ const TIMEOUT = 8000;
 const DOUBLE_CLICK = 1000;
 
 /** @param {Element} input */
-const badMarkup = (input) => `cloak-field="${input.getAttribute("cloak-field")}" needs a text input in a form`;
+const fieldOf = (input) => input.getAttribute("cloak-field");
+
+/** @param {Element} input */
+const badMarkup = (input) =>
+  fieldOf(input) ? `cloak-field="${fieldOf(input)}" needs a text input in a form` : "cloak-sealed needs cloak-field";
 
 /** `<cloak-form>` stores the inputs that have `cloak-field`, and then submits the form with the pseudonym. */
 export class CloakForm extends Base {
@@ -93,13 +97,13 @@ export class CloakForm extends Base {
   };
 
   #inputs() {
-    return /** @type {HTMLInputElement[]} */ ([...this.querySelectorAll("[cloak-field]")]);
+    return /** @type {HTMLInputElement[]} */ ([...this.querySelectorAll("[cloak-field],[cloak-sealed]:not(cloak-name)")]);
   }
 
   /** Brings the fields up to date with the inputs. */
   #scan() {
     for (const [input, field] of this.#fields) {
-      if (!this.isConnected || !this.contains(input) || field.field !== input.getAttribute("cloak-field")) {
+      if (!this.isConnected || !this.contains(input) || field.field !== fieldOf(input)) {
         this.#release(field);
       }
     }
@@ -107,7 +111,7 @@ export class CloakForm extends Base {
     for (const input of this.#inputs()) {
       if (input.name) warn("an input with cloak-field must have no name");
       input.removeAttribute("name");
-      if (!this.contains(input.form) || /checkbox|radio|file|multiple/.test(input.type)) {
+      if (!fieldOf(input) || !this.contains(input.form) || /checkbox|radio|file|multiple/.test(input.type)) {
         warn(badMarkup(input));
       } else if (!this.#fields.has(input)) {
         const field = new Field(input);

@@ -210,6 +210,7 @@ test("nothing is submitted for an erased person or with an input that cannot be 
     ['type="radio" cloak-field="phone"', /"phone" needs a text input/],
     ['type="checkbox" checked cloak-field="phone"', /"phone" needs a text input/],
     ['value="x" cloak-field="emial"', /emial/],
+    ['name="diagnosis" value="x" cloak-sealed', /cloak-sealed needs cloak-field/],
   ]) {
     page.logged.length = 0;
     await open(form(minted, "", `${inputs}<input ${input}>`));

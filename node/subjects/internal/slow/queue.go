@@ -42,7 +42,7 @@ var (
 // belong to the named field.
 func TooMany(field string) cloakroom.Fault {
 	return cloakroom.Fault{Item: -1, Field: field,
-		Reason: fmt.Sprintf("is slow, and one call takes at most %d slow values: people times slow fields", cloakroom.MaxSlowValues)}
+		Reason: fmt.Sprintf("is slow, and one call takes at most %d slow values, which is people times slow fields: send fewer in each call", cloakroom.MaxSlowValues)}
 }
 
 // Workers returns how many derivations this process should run at once: one for every four processors, and for
