@@ -76,11 +76,15 @@ func (r *run) slow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	rows, err := r.compareResolves(ctx, ofRecurring, recurring(r.People), []*target{t}) // it verifies the only reader
+	if err != nil {
+		return err
+	}
 	reader, err := r.storeSlowValue(ctx, t.node)
 	if err != nil {
 		return err
 	}
-	v := new(Slow)
+	v := &Slow{PageRate: rows[0].PerSecond.Median / page / 4}
 	r.part.Slow = v
 	var reads, derivations []float64
 	for range max(r.Queries/5, 2) {
@@ -136,11 +140,7 @@ func (r *run) storeSlowValue(ctx context.Context, n *node) (*slowReader, error) 
 // full queue.
 func (r *run) pagesBesideSlowReads(ctx context.Context, t *target, reader *slowReader) error {
 	all, v := []*target{t}, r.part.Slow
-	rows, err := r.compareResolves(ctx, ofRecurring, recurring(r.People), all)
-	if err != nil {
-		return err
-	}
-	v.PageRate = rows[0].PerSecond.Median / page / 4
+	var err error
 	if v.QuietBytes, err = t.servers[0].RSS(); err != nil {
 		return err
 	}
