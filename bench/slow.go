@@ -169,5 +169,5 @@ func (p *Part) slowTable(b *bytes.Buffer) {
 	row := func(name string, a, base float64) { line(b, name, figure(a), figure(base), ratio(a, base)) }
 	row("reading one value, and the bare derivation, median ms", v.Read.Median, v.Derivation.Median)
 	row("p99 of "+thousands(v.PageRate)+" pages a second with a full queue, and without, ms", v.BusyP99.Median, v.QuietP99.Median)
-	row("most memory under "+thousands(slowCallers)+" callers, and before, MiB", float64(v.BusyBytes)/(1<<20), float64(v.QuietBytes)/(1<<20))
+	row("most memory of the node, without its worker, under "+thousands(slowCallers)+" callers, and before, MiB", float64(v.BusyBytes)/(1<<20), float64(v.QuietBytes)/(1<<20))
 }

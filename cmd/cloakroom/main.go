@@ -20,9 +20,11 @@ import (
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/failure"
 	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/internal/kdf"
 )
 
 func main() {
+	kdf.Main()
 	env := &cli.Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
 	os.Exit(run(env.UntilSignal(), env, os.Args[1:]))
 }

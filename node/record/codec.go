@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"sync"
 
 	"cloakroom"
@@ -26,12 +27,15 @@ type Config struct {
 	// Pads is how many values can be encrypted at the same time: 4 if 0, at most
 	// 64. Each pad takes 1 KiB of key memory.
 	Pads int
+	// Logger may be nil.
+	Logger *slog.Logger
 }
 
 // Codec encrypts and decrypts records and derives storage tokens. It is safe for concurrent use.
 type Codec struct {
 	keys    *keyring.Keyring
 	memory  *securemem.Memory
+	logger  *slog.Logger
 	cluster [16]byte
 	rand    io.Reader
 	pads    pads
@@ -64,7 +68,7 @@ func New(cfg Config) (*Codec, error) {
 	if err := errors.Join(faults...); err != nil {
 		return nil, fmt.Errorf("new record codec: %w", err)
 	}
-	r := &Codec{keys: cfg.Keyring, memory: cfg.Memory, cluster: cfg.Cluster, rand: cfg.Rand}
+	r := &Codec{keys: cfg.Keyring, memory: cfg.Memory, logger: cfg.Logger, cluster: cfg.Cluster, rand: cfg.Rand}
 	r.blocks.New = func() any { return new(block) }
 	r.buffers.New = func() any { return new(blockBuffer) }
 	r.openers.New = func() any { return newOpener(r) }

@@ -95,14 +95,23 @@ func parseEnvelope(envelope []byte) (SlowHeader, error) {
 	return h, nil
 }
 
-// DeriveSlow runs the slow function for key.Header, which must come from this package. The function's working
-// memory would give the result away, so it is allocated inside securemem.Do and wiped by the next collection.
+// DeriveSlow runs the slow function for key.Header, which must come from this package. It uses a worker process if it
+// can. Otherwise the working memory, which would give the result away, is wiped by the next collection.
 func (r *Codec) DeriveSlow(key *SlowKey) {
+	cost, salt := key.Header.Cost(), key.Header[saltOffset:]
+	var x [32]byte
+	defer clear(x[:])
+	r.keys.PepperMAC(&x, "in", key.Header[:])
+	var err error
+	securemem.Do(func() { err = cost.KeyInWorker(&x, [16]byte(salt), &key.derived) })
+	if err == nil {
+		return
+	}
+	if !errors.Is(err, kdf.ErrNoWorkers) && r.logger != nil {
+		r.logger.Warn("the key of a slow value is derived inside the node, which delays other requests", "error", err)
+	}
 	securemem.Do(func() {
-		var x [32]byte
-		defer clear(x[:])
-		r.keys.PepperMAC(&x, "in", key.Header[:])
-		y := key.Header.Cost().Key(x[:], key.Header[saltOffset:])
+		y := cost.Key(x[:], salt)
 		key.derived = [32]byte(y)
 		clear(y)
 	})

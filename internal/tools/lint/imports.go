@@ -62,7 +62,7 @@ var allowed = map[string][]string{
 	"bench/cmd":         {"bench"},
 	"bench/bareraft":    {"bench/load"},
 	"bench/replicas":    {"", "bench/load", "cluster", "cluster/*", "node/record", "securemem", "securemem/keyring"}, // three nodes without their API servers
-	"cmd/cloakroom":     {"node", "cmd/cloakroom/internal/*"},
+	"cmd/cloakroom":     {"node", "internal/kdf", "cmd/cloakroom/internal/*"},
 
 	// These get a node into its cluster. Each imports only those above it.
 	"node/internal/local":     {"cluster", "cluster/directory", "node/audit", "node/folder", "node/stage", "securemem"},
@@ -266,7 +266,7 @@ var owners = map[string][]string{
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "internal/kdf", "securemem/keyring", "test"},
 	"golang.org/x/mod":                         {"deploy/pack", "test"},
-	"golang.org/x/sys":                         {"securemem", "cluster/disk", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/wholefile", "node", "node/api", "bench/load", "internal/test/dumptest", "internal/test/hosts", "internal/idtext", "internal/osfile", "test"},
+	"golang.org/x/sys":                         {"securemem", "internal/kdf", "cluster/disk", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/wholefile", "node", "node/api", "bench/load", "internal/test/dumptest", "internal/test/hosts", "internal/idtext", "internal/osfile", "test"},
 	"golang.org/x/time":                        {"node/api", "node"},
 	"pgregory.net/rapid":                       {"test"},
 

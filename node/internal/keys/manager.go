@@ -84,7 +84,7 @@ func (m *Manager) AcquireSealingKey(ctx context.Context) error {
 // Install takes ownership of ring, also if it fails. byCustodians says that ring came from an unseal.
 // The Manager must have no keys.
 func (m *Manager) Install(ring *keyring.Keyring, byCustodians bool) error {
-	records, err := record.New(record.Config{Keyring: ring, Memory: m.node.Memory, Cluster: m.node.ClusterID})
+	records, err := record.New(record.Config{Keyring: ring, Memory: m.node.Memory, Cluster: m.node.ClusterID, Logger: m.node.Logger})
 	if err != nil {
 		ring.Close()
 		return err

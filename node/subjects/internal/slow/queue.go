@@ -1,6 +1,6 @@
 // Package slow runs the key derivations of slow fields, so that they cannot slow down other requests.
 //
-// A request passes its derivations to [Queue.Run], which runs them on the request's own goroutine, one at a
+// A request passes its derivations to [Queue.Run], which starts them from the request's own goroutine, one at a
 // time. Only a few run at once on a node, and principals take turns. A request that does not fit the queue is
 // refused at once, because it holds guarded memory and a connection while it waits.
 package slow
