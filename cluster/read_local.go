@@ -53,9 +53,9 @@ func (l LocalReplica) Read(tokens []cloakroom.Token, dst *command.Records) error
 	return l.use(func(m Machine) { m.Read(tokens, dst.Extend(len(tokens)), dst) })
 }
 
-// CheckLocal sets Err of each part whose shard this node could not read at that consistency
+// CheckLocal sets Err of each part whose shard this node could not read at the given level
 // without asking another node. For the other parts, the [Watcher] has received every change that
-// such a read would see. Parts are as for [Cluster.ReadParts], without tokens.
+// such a read would see. Parts are as for [Cluster.ReadParts], but need no Tokens.
 func (c *Cluster) CheckLocal(ctx context.Context, level cloakroom.Level, parts []Part) {
 	r := c.reader.reads.get()
 	defer c.reader.reads.put(r)

@@ -113,7 +113,8 @@ func (r *readOp) nodeFor(i, try int) string {
 	if hint := r.hints[i]; hint != "" && hint != r.reader.local.Name {
 		return hint
 	}
-	// A single part takes one call anyway, and only the leader is sure to have applied an index.
+	// Prefer the chosen node, so that several shards share one call. Skip it if only this part is pending, or if
+	// the part must see a write that only the leader is sure to have applied.
 	if try == 0 && r.level == cloakroom.Lease && r.pending != 1<<i && r.minIndex(i) == 0 {
 		if node := rt.Source(s); node != "" {
 			return node

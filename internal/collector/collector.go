@@ -58,7 +58,7 @@ func Run() {
 	runtime.GC()
 }
 
-// released is when Tidy last collected.
+// released is when ReleaseMemory last collected garbage.
 var released struct {
 	sync.Mutex
 	at time.Time

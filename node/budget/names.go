@@ -110,8 +110,9 @@ func (n *names) pay(budgets []directory.Budget, people directory.Persons, uptime
 	return true
 }
 
-// claimFor returns the claim for a request that the slice does not cover. The claim also lists the people who
-// are already paid for. That costs nothing, and the same request then needs no claim for a whole term.
+// claimFor returns what to ask of the directory when this node's allowance does not cover a request. The claim also
+// lists the people who are already charged. That costs nothing, and the same request then needs no new claim until
+// this one expires.
 func (n *names) claimFor(budgets []directory.Budget, people directory.Persons) directory.Claim {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -13,7 +13,8 @@ const (
 	// DownAfter is how many ticks a shard may be without a leader before it is down. An
 	// election takes two at worst, and a slow disk can make it need a second ballot.
 	DownAfter = 4
-	// LeaseAge is how many ticks ago a replica that answers under a lease may have lost its leader.
+	// LeaseAge is how many ticks to backdate the sign of a leader that a lease read gives. A lease can outlast
+	// its leader.
 	LeaseAge = 2
 )
 

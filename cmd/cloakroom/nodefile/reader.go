@@ -17,7 +17,7 @@ type reader struct {
 	file     *File
 	settings map[string]*setting
 	sections map[string]bool // keys that have others below them
-	order    []string        // the keys of settings, in the table's order
+	order    []string        // the keys of settings, in the order of func settings
 	faults   []Fault
 }
 
