@@ -83,7 +83,7 @@ func (s *scriptedServer) exchange(pieces ...string) string {
 	c := &scriptedConn{pieces: slices.Clone(pieces), closed: make(chan struct{})}
 	s.scripts <- c
 	<-c.closed
-	service.req.ID = RequestID{}
+	service.req.ID, service.req.Client = RequestID{}, nil
 	return fmt.Sprintln(varying.ReplaceAllString(c.output.String(), "*"), s.observed, service.calls, service.refused, service.req, service.query)
 }
 
