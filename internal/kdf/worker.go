@@ -52,7 +52,7 @@ var workers struct {
 }
 
 // Main must be the first call of a program's main function. In a worker it serves requests and exits.
-// Otherwise it enables [Cost.KeyInWorker], and returns.
+// Otherwise it enables [KeyInWorker], and returns.
 func Main() {
 	if len(os.Args) != 3 || os.Args[1] != workerArgument {
 		workers.Lock()
@@ -101,7 +101,7 @@ type worker struct {
 
 // KeyInWorker is [Cost.Key] in a worker, which it starts if none is idle. The caller limits how many calls run at
 // once.
-func (c Cost) KeyInWorker(secret *[32]byte, salt [16]byte, key *[32]byte) error {
+func KeyInWorker(c Cost, secret *[32]byte, salt [16]byte, key *[32]byte) error {
 	request := [requestBytes]byte{1: byte(c.MemoryMiB), 2: byte(c.Passes)}
 	defer clear(request[:])
 	if c.Algorithm == Scrypt {

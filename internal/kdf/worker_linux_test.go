@@ -23,7 +23,7 @@ var cheap = Cost{Argon2id, 8, 1}
 func wantKeyFromWorker(t *testing.T, cost Cost) {
 	t.Helper()
 	secret, salt, key := [32]byte{1, 31: 2}, [16]byte{3, 15: 4}, [32]byte{}
-	if err := cost.KeyInWorker(&secret, salt, &key); err != nil || !bytes.Equal(key[:], cost.Key(secret[:], salt[:])) {
+	if err := KeyInWorker(cost, &secret, salt, &key); err != nil || !bytes.Equal(key[:], cost.Key(secret[:], salt[:])) {
 		t.Errorf("%v: another key than in this process: %v", cost, err)
 	}
 }
@@ -81,7 +81,7 @@ func TestAWorkerThatWasKilledIsAnError(t *testing.T) {
 	await(t, "the worker has ended", func() bool {
 		return unix.Waitid(unix.P_PID, w.cmd.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil) == nil
 	})
-	if err := cheap.KeyInWorker(new([32]byte), [16]byte{}, new([32]byte)); err == nil {
+	if err := KeyInWorker(cheap, new([32]byte), [16]byte{}, new([32]byte)); err == nil {
 		t.Error("a dead worker has answered")
 	}
 	wantKeyFromWorker(t, cheap)

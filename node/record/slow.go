@@ -103,7 +103,7 @@ func (r *Codec) DeriveSlow(key *SlowKey) {
 	defer clear(x[:])
 	r.keys.PepperMAC(&x, "in", key.Header[:])
 	var err error
-	securemem.Do(func() { err = cost.KeyInWorker(&x, [16]byte(salt), &key.derived) })
+	securemem.Do(func() { err = kdf.KeyInWorker(cost, &x, [16]byte(salt), &key.derived) })
 	if err == nil {
 		return
 	}
