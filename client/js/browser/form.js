@@ -7,6 +7,7 @@ import { attach, detach, refresh } from "./reader.js";
 
 const TIMEOUT = 8000;
 const DOUBLE_CLICK = 1000;
+const MARKED = "[cloak-field],[cloak-sealed]:not(cloak-name)";
 
 /** @param {Element} input */
 const fieldOf = (input) => input.getAttribute("cloak-field");
@@ -97,7 +98,7 @@ export class CloakForm extends Base {
   };
 
   #inputs() {
-    return /** @type {HTMLInputElement[]} */ ([...this.querySelectorAll("[cloak-field],[cloak-sealed]:not(cloak-name)")]);
+    return /** @type {HTMLInputElement[]} */ ([...this.querySelectorAll(MARKED)]);
   }
 
   /** Brings the fields up to date with the inputs. */
