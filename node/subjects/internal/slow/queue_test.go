@@ -102,6 +102,8 @@ func TestOnlyTheWorkersRunAtOnce(t *testing.T) {
 		for range 5 {
 			q.start(t.Context(), from("a"), 1)
 		}
+		q.mu.Lock()
+		defer q.mu.Unlock()
 		if got := q.order.String(); got != "aa" {
 			t.Errorf("running: %q", got)
 		}
