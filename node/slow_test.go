@@ -118,6 +118,51 @@ func TestEveryCallWorksWithASlowField(t *testing.T) {
 	}
 }
 
+func TestProtectedValuesExpireAreHeldAndCountAgainstABudget(t *testing.T) {
+	t.Parallel()
+	var c clock
+	h := mustStart(t, func(cfg *node.Config) {
+		withReception(1)(cfg)
+		cfg.Shards, cfg.Now = 1, c.now
+	})
+	h.addFields(slowField, sealedField).want(t, 200, "")
+	const both = `{"fields":{"passport":"` + passport + `","diagnosis":"` + sealedValue + `"},"ttl":"2h"}`
+	expiring, held := h.deposit(both), h.deposit(both)
+
+	h.callSubject("GET", expiring, "", "", asReception...).want(t, 200, "").wantText(t, passport)
+	before := h.derivations()
+	h.callSubject("GET", held, "", "", asReception...).want(t, 429, "budget")
+
+	h.setFlags(held, `{"hold":true}`)
+	c.advance(3 * time.Hour)
+	await(t, "the shard's time has passed the expiry", func() bool {
+		return len(h.resolve([]string{expiring.ID}, `["diagnosis"]`).Missing) == 1
+	})
+	if p := h.resolve([]string{expiring.ID, held.ID}, passportOnly); len(p.Missing) != 2 || h.derivations() != before {
+		t.Errorf("got %+v, after %d derivations for people over the budget or expired", p, h.derivations()-before)
+	}
+	report := h.callSubject("GET", held, "/report", "").want(t, 200, "")
+	report.wantText(t, passport)
+	report.wantText(t, sealedValue)
+	h.callSubject("PUT", held, "", both).want(t, 409, "held")
+}
+
+func TestALostSlowValueDoesNotLookErased(t *testing.T) {
+	l := newSingleNode(t, "none")
+	l.addFields(slowField).want(t, 200, "")
+	lost := l.deposit(withPassport)
+	l.restart(l.loseShards)
+	kept := l.deposit(withPassport)
+	await(t, "the new person is answered, and the lost one is unavailable", func() bool {
+		var p page
+		l.callWithRetry("POST", "/v1/resolve", `{"ids":`+quoted([]string{lost.ID, kept.ID})+`,"fields":["passport"]}`).want(t, 200, "").decode(t, &p)
+		if len(p.Missing) > 0 {
+			t.Fatalf("got %+v", p)
+		}
+		return p.Subjects[kept.ID]["passport"] == passport && slices.Equal(p.Unavailable, []string{lost.ID})
+	})
+}
+
 func TestBadInputForProtectedFields(t *testing.T) {
 	h := startWithSlowField(t)
 	for members, want := range map[string]string{
