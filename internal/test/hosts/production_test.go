@@ -17,7 +17,7 @@ func TestPackagedProduction(t *testing.T) {
 		t.Skip("`make packages` runs this as root")
 	}
 	page, debian := ReadRunbook(t, "../../../docs/operate/production.md"), Debian(t)
-	for _, name := range []string{"routine", "keys-and-tls", "recovery", "upgrade", "alerts"} {
+	for _, name := range []string{"routine", "keys", "recovery", "upgrade", "alerts"} {
 		page.Include(t, "../../../docs/operate/"+name+".md")
 	}
 	finished := 0

@@ -103,7 +103,7 @@ func runInit(env *cli.Env, f *initFlags) error {
 	}
 	defer made.Close() //nolint:errcheck // the process ends
 	if shared := cfg.SharedRoles(); len(shared) > 0 {
-		fmt.Fprintf(env.Err, "Warning: one person gets two roles that should check each other: %s. See \"One person, one role\" in docs/operate/keys-and-tls.md.\n", strings.Join(shared, "; "))
+		fmt.Fprintf(env.Err, "Warning: one person gets two roles that should check each other: %s. See \"One person, one role\" in docs/operate/keys.md.\n", strings.Join(shared, "; "))
 	}
 	report := newInitReport(made)
 	if f.out != "" {
