@@ -47,7 +47,7 @@ tool = "$$($(GO) tool -modfile=tools.mod -n $(1))"
 
 help: ## list these targets
 	@echo 'usage: make [target]'
-	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "  %-9s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "  %-11s %s\n", $$1, $$2 }' Makefile
 
 # The commit goes into the binary where git will tell it.
 STAMP = $(shell git rev-parse HEAD >/dev/null 2>&1 && echo true || echo false)
@@ -115,6 +115,10 @@ root: ## run the tests that only root can run: dumps of a node, network namespac
 .PHONY: advice
 advice: ## follow the advice of health and of a node's exit messages with real nodes; two of the tests need root
 	ADVICE=1 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 -run '^TestAdvice' ./internal/test/hosts
+
+.PHONY: integration
+integration: ## test backups and keys with real nodes, and with SeaweedFS, SoftHSM and swtpm (needs the programs that .ci/run lists)
+	INTEGRATION=1 $(GO) test -count=1 -vet=off -timeout 15m -run '^TestIntegration' $(ARGS) ./internal/test/hosts
 
 .PHONY: generated
 generated: build ## generate Go and TypeScript clients from docs/openapi.yaml and call a node with them (needs Node.js)

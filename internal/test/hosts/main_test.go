@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"runtime"
 	"strconv"
 	"sync"
@@ -53,6 +54,19 @@ func fleetAsRoot(t testing.TB, network *Network) *Fleet {
 	f := NewFleet(t, program(t, ""), network)
 	f.Memory += ", lock: off"
 	return f
+}
+
+// integration skips the test unless `make integration` runs it, and the given programs are installed.
+func integration(t *testing.T, programs ...string) {
+	t.Helper()
+	if os.Getenv("INTEGRATION") == "" {
+		t.Skip("slow: `make integration` runs it")
+	}
+	for _, name := range programs {
+		if _, err := exec.LookPath(name); err != nil {
+			t.Skip(err)
+		}
+	}
 }
 
 // needsLock skips the test if nodes with the documented configuration could not lock their memory
