@@ -1085,8 +1085,8 @@ components:
           items: { type: string }
           description: |
             Some of `deposit`, `update`, `resolve`, `read`, `search`, `erase`, `schema-read`, `schema-write`, `status`,
-            `metrics`, `events`, `operate`, `access`, `custody`, `audit`, `rights` and `delegate`. `rights` needs level 1.
-            `search` and `delegate` need level 2, and `search` the form `plain`.
+            `metrics`, `events`, `operate`, `access`, `custody`, `audit`, `rights`, `delegate` and `backup`. `rights` needs
+            level 1. `search`, `delegate` and `backup` need level 2, and `search` the form `plain`.
         fields: { type: array, items: { $ref: "#/components/schemas/Name" } }
         all_fields: { type: boolean, description: "Includes fields that are declared later." }
         form: { type: string, enum: [plain, masked] }

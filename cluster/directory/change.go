@@ -60,6 +60,8 @@ func change(next *View, cmd *Command) Result {
 		return setBudgets(next, cmd.SetBudgets)
 	case cmd.SetFlags != nil:
 		return setFlags(next, cmd.SetFlags)
+	case cmd.NoteBackup != nil:
+		return noteBackup(next, cmd.NoteBackup)
 	case cmd.SetSlots != nil:
 		return setSlots(next, cmd.SetSlots)
 	case cmd.SetKeyring != nil:
@@ -103,6 +105,8 @@ func changeMembership(next *View, cmd *Command) Result {
 		return reviveGroup(next, cmd.ReviveGroup)
 	case cmd.Seeded != nil:
 		return seeded(next, cmd.Seeded)
+	case cmd.AcceptRestore != nil:
+		return acceptRestore(next, cmd.AcceptRestore)
 	case cmd.AcceptLoss != nil:
 		return acceptLoss(next, cmd.AcceptLoss)
 	default:

@@ -72,6 +72,9 @@ type Command struct {
 	ReviveGroup   *ReviveGroup   `json:"revive_group,omitempty"`
 	Seeded        *Seeded        `json:"seeded,omitempty"`
 	AcceptLoss    *AcceptLoss    `json:"accept_loss,omitempty"`
+
+	NoteBackup    *NoteBackup    `json:"note_backup,omitempty"`
+	AcceptRestore *AcceptRestore `json:"accept_restore,omitempty"`
 }
 
 // Init is the first command of a cluster. It is refused at any later time.
@@ -181,7 +184,7 @@ func (c *Command) members() int {
 		c.ApprovePrincipal != nil, c.PutDomain != nil, c.SetSettings != nil, c.SetFlags != nil,
 		c.AskApproval != nil, c.DecideApproval != nil, c.ConfirmPrincipal != nil, c.UpdateGrant != nil,
 		c.Claim != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
-		c.PutCanary != nil, c.DropCanary != nil,
+		c.PutCanary != nil, c.DropCanary != nil, c.NoteBackup != nil, c.AcceptRestore != nil,
 		c.RotateToken != nil, c.EndOldTokens != nil, c.ExchangeCode != nil,
 		c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,
 		c.DropReplica != nil, c.RefoundGroup != nil, c.SetKeyring != nil, c.SetRecovery != nil, c.NextSealing != nil,

@@ -114,6 +114,8 @@ type ledger struct {
 	chunks  []*chunk
 	count   int
 	buckets []uint32 // hash table, open addressing: 1 + position of a row, 0 if empty; 2^n entries
+
+	generations []uint32 // the generations of all rows, ascending
 }
 
 // add inserts all rows, or none if they would exceed limit. It reports whether the ledger changed,
@@ -149,6 +151,13 @@ func (l *ledger) covers(r *row) bool {
 	return at >= 0 && l.at(at).index() >= r.index()
 }
 
+// has is covers for a caller that does not hold l.mu.
+func (l *ledger) has(r row) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.covers(&r)
+}
+
 // put overwrites the row with r's key, or appends r.
 func (l *ledger) put(r *row) {
 	if at := l.find(r.key()); at >= 0 {
@@ -160,6 +169,10 @@ func (l *ledger) put(r *row) {
 	}
 	if 4*(l.count+1) > 3*len(l.buckets) {
 		l.grow()
+	}
+	generation := binary.BigEndian.Uint32(r[20:])
+	if at, there := slices.BinarySearch(l.generations, generation); !there {
+		l.generations = slices.Insert(l.generations, at, generation)
 	}
 	l.count++
 	*l.mutableRow(l.count - 1) = *r
@@ -241,7 +254,7 @@ func (l *ledger) replace(other *ledger) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.version++
-	l.chunks, l.count, l.buckets = other.chunks, other.count, other.buckets
+	l.chunks, l.count, l.buckets, l.generations = other.chunks, other.count, other.buckets, other.generations
 	for _, c := range l.chunks {
 		c.version = l.version
 	}
@@ -328,12 +341,11 @@ func (m *Machine) ErasureCount() int { return m.ledger.len() }
 // Erased returns the erasure of a whole subject, from the earliest generation that has one.
 // It is safe for concurrent use.
 func (m *Machine) Erased(shard cloakroom.ShardID, subject cloakroom.Token) (Erasure, bool) {
-	group, _ := m.Load().Group(ShardGroup(shard))
 	l := &m.ledger
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for before := range group.Generation {
-		r := (&Erasure{Subject: subject, Shard: shard, Generation: before + 1}).row(cloakroom.SubjectField)
+	for _, generation := range l.generations {
+		r := (&Erasure{Subject: subject, Shard: shard, Generation: generation}).row(cloakroom.SubjectField)
 		if at := l.find(r.key()); at >= 0 {
 			return l.at(at).erasure(), true
 		}

@@ -47,9 +47,20 @@ const (
 // survivor. It is not a command: the machine must not belong to a Raft group, and the resulting state
 // starts a new log.
 func (m *Machine) RecoverAlone(s *Survivor) error {
+	next, err := m.aloneView(s)
+	if err != nil {
+		return err
+	}
+	m.spending.exhaust(next)
+	m.publish(next)
+	return nil
+}
+
+// aloneView returns the first view of a new lineage, in which the survivor is the only node.
+func (m *Machine) aloneView(s *Survivor) (*View, error) {
 	next := *m.Load()
 	if next.Epoch == 0 {
-		return errors.New("recover directory: the copy is empty")
+		return nil, errors.New("recover directory: the copy is empty")
 	}
 	next.Epoch = max(next.Epoch, s.Seen) + epochGap
 	was := next.Lineage
@@ -83,11 +94,9 @@ func (m *Machine) RecoverAlone(s *Survivor) error {
 	next.setReplicas(DirectoryGroup, []ReplicaInfo{s.Replica})
 	next.retireAll()
 	if fault := next.fault(); fault != "" {
-		return fmt.Errorf("recover directory: %s", fault)
+		return nil, fmt.Errorf("recover directory: %s", fault)
 	}
-	m.spending.exhaust(&next)
-	m.publish(&next)
-	return nil
+	return &next, nil
 }
 
 // duplicateHoldings adds an orphaned duplicate of each of the node's holdings on disk. A restarted

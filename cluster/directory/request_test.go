@@ -112,7 +112,7 @@ func TestWhoNeedsASecondOne(t *testing.T) {
 			l.want(Invalid, ask(request("new", "access-1", a)))
 			l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: l.Load().ActiveIncarnations()}})
 		}
-		if a == Search || a == "delegate" {
+		if a == Search || a == "delegate" || a == "backup" {
 			for level := range uint32(2) {
 				if got := request("new", "access-1", a).fault(l.Load()); got != "unknown action" {
 					t.Errorf("%s at level %d: %q, want what an older node says", a, level, got)

@@ -38,6 +38,12 @@ type View struct {
 	Recovery       *Recovery               `json:"recovery,omitempty"`
 	SealingNumber  cloakroom.SealingNumber `json:"sealing_number"` // the last one handed out
 
+	// Backup and DirectoryBackup are the last backup of everything, and of the directory alone. These
+	// three members are nil if there was none. They need level 2.
+	Backup          *Backup  `json:"backup,omitempty"`
+	DirectoryBackup *Backup  `json:"directory_backup,omitempty"`
+	Restore         *Restore `json:"restore,omitempty"`
+
 	byCredential map[Digest]*Principal
 	byDomain     map[string]cloakroom.Domain
 	byReplica    map[string]replicaRef // keyed by Raft server ID

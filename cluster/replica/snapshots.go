@@ -136,6 +136,14 @@ func (s *snapshots) openReceived(from io.ReadCloser, plain bool, meta raft.Snaps
 	return r
 }
 
+// OpenSnapshot returns the current state as an encrypted snapshot, and its length. The stream holds a view
+// until it is closed. The caller must keep the machine's memory alive for that long.
+func (r *Replica) OpenSnapshot() (_ io.ReadCloser, size int64, _ error) {
+	var meta raft.SnapshotMeta
+	stream, err := r.snaps.openLive(&meta)
+	return stream, meta.Size, err
+}
+
 // openLive streams the current state, and updates meta to describe it.
 func (s *snapshots) openLive(meta *raft.SnapshotMeta) (io.ReadCloser, error) {
 	view, at, err := s.fsm.live()

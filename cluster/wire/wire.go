@@ -83,9 +83,11 @@ const (
 	// Search asks a node for the subjects of its replicas that have a value. Package
 	// node/subjects defines the messages. Level 2.
 	Search Method = 29
+	// Backup asks the leader of a group for a piece of an encrypted snapshot. Level 2.
+	Backup Method = 30
 
 	// Last is the highest method number.
-	Last = Search
+	Last = Backup
 )
 
 var methodNames = [...]string{
@@ -95,6 +97,7 @@ var methodNames = [...]string{
 	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit", Living: "living",
 	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",
 	ExchangeAddresses: "meet", OfferKeys: "beckon", Retire: "retire", Compare: "compare", Search: "search",
+	Backup: "backup",
 }
 
 // String returns the method's name, for logs and metrics.

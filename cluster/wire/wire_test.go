@@ -233,6 +233,8 @@ func laterSamples() []message {
 		&Addresses{Own: "n1.example.org:8202", Others: []string{"[fd00::2]:8202"}},
 		&Comparison{Address: "n1:8202", Epoch: 7, Registered: []Start{{Node: "n1", Incarnation: "00", Boot: 10_001}}, Serving: true},
 		&Comparison{Old: true, Stopped: &Rollback{Witness: "n1", Start: Start{Node: "n2", Incarnation: "01", Boot: 2}}},
+		&BackupRequest{Group: 3, Transfer: 1 << 60, Offset: 1 << 20},
+		&BackupReply{Code: OK, Size: 1 << 33, Epoch: 7, Data: []byte("piece")},
 	}
 }
 

@@ -27,6 +27,7 @@ const (
 	Audit       Action = "audit"
 	Rights      Action = "rights"
 	Delegate    Action = "delegate"
+	Backup      Action = "backup"
 )
 
 // Trait is a property of an action. Several can be joined with |.
@@ -72,6 +73,7 @@ var table = [...]row{
 	{Audit, 0, Duty | NeedsSecond, "see what others did and may do"},
 	{Rights, 1, NeedsSecond, "restrict, hold and report on a person"},
 	{Delegate, 2, NeedsSecond, "give a browser a short grant for what it may do itself"},
+	{Backup, 2, NeedsSecond, "take encrypted backups"},
 }
 
 // All returns every action, in the order of the table.

@@ -1,0 +1,114 @@
+package directory
+
+import (
+	"errors"
+	"math"
+
+	"cloakroom"
+)
+
+// Backup describes a backup that was written and read back.
+type Backup struct {
+	At    int64  `json:"at_ms"` // when it began, in Unix milliseconds
+	Began uint64 `json:"began"` // the view's epoch then; every part of the backup was taken later
+	Hash  Digest `json:"hash"`  // SHA-256 of its manifest
+	// KeyringVersion and Epoch are the version of its keyring, and the newest key epoch in it.
+	KeyringVersion uint64          `json:"keyring_version"`
+	Epoch          cloakroom.Epoch `json:"epoch"`
+}
+
+// NoteBackup sets [View.Backup] or [View.DirectoryBackup], unless a later backup is recorded.
+type NoteBackup struct {
+	Backup        Backup `json:"backup"`
+	DirectoryOnly bool   `json:"directory_only,omitempty"`
+	Lineage       ID     `json:"lineage,omitzero"` // the lineage in which the backup was taken
+}
+
+func noteBackup(next *View, cmd *NoteBackup) Result {
+	last := &next.Backup
+	if cmd.DirectoryOnly {
+		last = &next.DirectoryBackup
+	}
+	switch b := &cmd.Backup; {
+	case b.Hash == Digest{} || b.At <= 0 || b.Began == 0:
+		return invalid("the backup has no hash or no time")
+	case cmd.Lineage != next.Lineage.ID || b.Began >= next.Epoch:
+		return conflict("the backup was taken before a recovery, or after another restore")
+	case *last != nil && ((*last).Began > b.Began || (*last).Began == b.Began && (*last).At >= b.At):
+		return already()
+	}
+	*last = &cmd.Backup
+	return Result{}
+}
+
+// Restore describes the last restore of the cluster from backups. Times are Unix milliseconds.
+type Restore struct {
+	At int64 `json:"at_ms"`
+	// Known is the time of the newest backup. Later erasures, revocations and flags are unknown.
+	Known    int64 `json:"known_ms"`
+	Accepted bool  `json:"accepted,omitempty"` // custodians have accepted that
+}
+
+// AcceptRestore sets [Restore.Accepted].
+type AcceptRestore struct {
+	At int64 `json:"at_ms"` // the [Restore.At] that the custodians saw
+}
+
+// AwaitsAcceptance reports whether the cluster was restored, and may not show or store values yet.
+func (v *View) AwaitsAcceptance() bool { return v.Restore != nil && !v.Restore.Accepted }
+
+func acceptRestore(next *View, cmd *AcceptRestore) Result {
+	switch {
+	case next.Restore == nil || next.Restore.At != cmd.At:
+		return conflict("the cluster was not restored at that time")
+	case next.Restore.Accepted:
+		return already()
+	}
+	next.Restore = &Restore{At: cmd.At, Known: next.Restore.Known, Accepted: true}
+	return Result{}
+}
+
+// RestoreAlone is [Machine.RecoverAlone] for the state in a backup that was taken at known. The result is a
+// cluster of its own: it never calls the former nodes, which may still run. Budgets keep their usage.
+func (m *Machine) RestoreAlone(s *Survivor, known int64) error {
+	next, err := m.aloneView(s)
+	if err != nil {
+		return err
+	}
+	if next.AwaitsAcceptance() {
+		known = min(known, next.Restore.Known)
+	}
+	next.Lineage.Left, next.Restore = nil, &Restore{At: s.At, Known: known}
+	m.publish(next)
+	return nil
+}
+
+// RestoredGeneration returns the lowest generation for the shards of a restore at a time in Unix
+// milliseconds. It counts the seconds since 2026. The original cluster, and other restores of the same
+// backup, would all use the backup's next generation, and their cursors and indexes would be misread.
+func RestoredGeneration(at int64) uint32 {
+	const start = 1_767_225_600
+	return uint32(min(max(at/1000-start, 0), math.MaxInt32))
+}
+
+// MergeLedger adds the erasures that only other knows, which is the state of an earlier lineage. The
+// indexes of two lineages cannot be compared, so the erasure of a field applies to every older
+// generation. Like RestoreAlone it is not a command. Call it after the shards have their new generations.
+func (m *Machine) MergeLedger(other *Machine) error {
+	view := m.Load()
+	for e := range other.Erasures() {
+		if m.ledger.has(e.appendRows(nil)[0]) {
+			continue
+		}
+		if len(e.Fields) > 0 && int(e.Shard) < len(view.Shards) {
+			e.Generation, e.Index = view.Shards[e.Shard].Generation, 1
+		}
+		if e.Fault(view) != "" {
+			continue // a field that this schema never had
+		}
+		if _, full := m.ledger.add(e.appendRows(nil), view.LedgerLimit()); full {
+			return errors.New("the backups together have more erasures than the ledger holds")
+		}
+	}
+	return nil
+}
