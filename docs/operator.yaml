@@ -121,6 +121,29 @@ paths:
           content:
             application/json: { schema: { $ref: "#/components/schemas/Shards" } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/seal:
+    post:
+      operationId: seal
+      tags: [keys]
+      summary: "Wipe the keys on all nodes"
+      description: |
+        Needs the action `operate` or `custody`, but no majority. Check each node in the answer. The node restarts
+        sealed after it has answered, and its status then shows how far the order has come.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                destroy_data: { type: boolean, description: "Seal although `recovery.mode` is `none`, which loses all data." }
+      responses:
+        "200":
+          description: "This node is sealed."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Seal" } }
+        default: { $ref: "#/components/responses/Problem" }
   /v1/sys/unseal:
     post:
       operationId: unseal
@@ -890,6 +913,8 @@ components:
           additionalProperties: false
           required: [kind, text, action]
           properties: { kind: { type: string }, text: { type: string }, action: { type: string } }
+        seal: { $ref: "#/components/schemas/Seal" }
+        share_commands: { type: string, description: "Why share commands of a sealed node have given no share." }
         single_person: { type: boolean, description: "One person alone can read everything." }
     Shards:
       type: object
@@ -904,6 +929,24 @@ components:
       required: [share]
       properties:
         share: { type: string, pattern: '^[ !#-\[\]-~]+$', maxLength: 4096 }
+    Seal:
+      type: object
+      description: "An order to seal the cluster, and how far it has come."
+      additionalProperties: false
+      required: [at, nodes]
+      properties:
+        at: { type: string, format: date-time }
+        nodes:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [name, sealed, stored]
+            properties:
+              name: { $ref: "#/components/schemas/Name" }
+              sealed: { type: boolean, description: "It has stopped serving, and its keys are gone or about to go." }
+              stored: { type: boolean, description: "The order is on its disk." }
+              reason: { type: string, description: "Why it is not sealed." }
     Unseal:
       type: object
       additionalProperties: false

@@ -60,6 +60,9 @@ func (n *Node) Leave(linger time.Duration) {
 
 // Close waits for requests in flight, stops every component and wipes all memory.
 func (n *Node) Close() error {
+	if !n.ending.claim() {
+		return nil
+	}
 	faults := []error{n.Shut(), n.closeOperatorServer(operatorTimeout)}
 	if n.Stage() == Ready {
 		n.unsealed.Load().flush()
@@ -75,6 +78,13 @@ func (n *Node) Close() error {
 // Kill stops the node as a crash would: it answers no request in flight, tells no other node and
 // finishes no queued work. Unlike a crash, it wipes all memory before it returns.
 func (n *Node) Kill() error {
+	if !n.ending.claim() {
+		return nil
+	}
+	return n.kill()
+}
+
+func (n *Node) kill() error {
 	n.ready.Store(false)
 	n.cancel()
 	if servers := n.servers(); len(servers) > 0 && !n.shut.Swap(true) {

@@ -81,7 +81,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		n.background(n.clocks.Run, n.monitor.WatchClocks, n.certs.Run)
 	}
 	if n.folder != nil {
-		n.background(n.members.Run, n.book.Run)
+		n.background(n.members.Run, n.book.Run, n.sealer.Run)
 	}
 	return nil
 }
@@ -106,7 +106,7 @@ func (n *Node) port() (*cluster.Network, error) {
 		Retire:      n.awaitRetirement,
 		Gate: cluster.Gate{
 			HandleAnonymous: n.joins.Serve, Keys: n.giver.Serve, Renew: n.certs.ServeRenew,
-			ExchangeAddresses: n.book.ServeExchange, OfferKeys: n.book.ServeOffer,
+			ExchangeAddresses: n.book.ServeExchange, OfferKeys: n.book.ServeOffer, Seal: n.sealer.Serve,
 			Pin: n.members.Pinned, Prove: n.keys.Prove, Unregistered: n.folder == nil, // nodes of one process join without a token
 		},
 	}

@@ -42,6 +42,13 @@ type Config struct {
 	// ShareFiles hold one share each, in clear. They count toward every unseal of this
 	// node. With enough of them, it unseals itself when no other node gives it the keys.
 	ShareFiles []string
+	// ShareCommands are programs that print one share each, with their arguments separated by spaces.
+	// They count like ShareFiles, and run only when no other node gives the keys.
+	ShareCommands []string
+	// Restart is called when an order to seal has stopped the node and wiped its memory, and after three
+	// seconds at the latest. It should end the process, and start one with order in SealOrder. Default: nothing.
+	Restart   func(order []byte)
+	SealOrder []byte
 	// SecretFiles lists further files that the status warns about if other users can read them.
 	SecretFiles []string
 	// CertificateLife is the lifetime of the certificates that this node signs; default 90 days.
@@ -127,6 +134,9 @@ func (cfg Config) fill() (Config, error) {
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Restart == nil {
+		cfg.Restart = func([]byte) {}
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now

@@ -28,6 +28,7 @@
 //	unseal     shares and the keyring file
 //	members    the list of nodes
 //	addrbook   nodes that have moved
+//	seal       the order to wipe the keys on all nodes
 //	certs      the TLS key and certificates
 //	peerclock  the clocks of other nodes
 //	join       join tokens, registration, admission
@@ -53,6 +54,7 @@ import (
 	"cloakroom/node/internal/local"
 	"cloakroom/node/internal/members"
 	"cloakroom/node/internal/peerclock"
+	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/unseal"
 	"cloakroom/node/metrics"
 	"cloakroom/node/operator"
@@ -78,6 +80,7 @@ type Node struct {
 	members   *members.List
 	book      *addrbook.Book
 	certs     *certs.Manager
+	sealer    *seal.Sealer
 	unsealer  *unseal.Unsealer
 	clocks    *peerclock.Reader
 	joiner    *join.Client
@@ -109,6 +112,7 @@ type Node struct {
 	ready      atomic.Bool
 	shut       atomic.Bool
 	retirement retirement
+	ending     ending
 }
 
 // Stage returns how far the node has come.

@@ -19,6 +19,7 @@ import (
 	"cloakroom/node/internal/local"
 	"cloakroom/node/internal/members"
 	"cloakroom/node/internal/peerclock"
+	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/unseal"
 	"cloakroom/node/metrics"
 	"cloakroom/securemem"
@@ -34,6 +35,7 @@ func Open(_ context.Context, cfg Config) (*Node, error) {
 	}
 	n := &Node{cfg: cfg, gone: make(chan struct{})}
 	n.retirement.asked, n.retirement.done = make(chan struct{}), make(chan struct{})
+	n.ending.sealed = make(chan struct{})
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.apiService.node, n.service = n, &n.apiService
 	n.stage.Logger, n.metrics = cfg.Logger, metrics.New(n.sample, n.publicSample)
@@ -114,14 +116,16 @@ func (n *Node) openMembership() (err error) {
 	if err != nil {
 		return err
 	}
-	if n.unsealer, err = unseal.New(n.local, n.keys, cfg.ShareFiles); err != nil {
+	n.sealer = seal.New(seal.Config{Node: n.local, Keys: n.keys, Members: n.members, Book: n.book, Inherited: cfg.SealOrder, Stop: n.stopForSeal})
+	_, ordered := n.sealer.Epoch()
+	if n.unsealer, err = unseal.New(n.local, n.keys, unseal.Config{Files: cfg.ShareFiles, Commands: cfg.ShareCommands, Suspended: ordered}); err != nil {
 		return err
 	}
 	n.clocks = peerclock.NewReader(n.local, n.book, n.certs)
 	n.joiner = join.NewClient(n.local, n.members, n.certs, cfg.JoinToken, cfg.settings())
 	n.joins = join.NewServer(n.local, n.keys, n.members, n.certs)
-	n.taker = handover.NewTaker(n.local, n.keys, n.book, n.certs, n.unsealer, n.joiner)
-	n.giver = handover.NewGiver(n.local, n.keys, n.members, n.book)
+	n.taker = handover.NewTaker(n.local, n.keys, n.book, n.certs, n.unsealer, n.joiner, n.sealer)
+	n.giver = handover.NewGiver(n.local, n.keys, n.members, n.book, n.sealer)
 	return nil
 }
 
@@ -132,6 +136,7 @@ func (n *Node) openAdmin() error {
 		Version:     Version(),
 		SpareMemory: n.cfg.spareMemory,
 		Keys:        n.keys,
+		Sealer:      n.sealer,
 		Unsealer:    n.unsealer,
 		Members:     n.members,
 		Book:        n.book,

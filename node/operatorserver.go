@@ -23,6 +23,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Gate:            n.gate,
 		Reinstater:      n.gate,
 		Moves:           admin.Moves{Gate: n.gate},
+		Seals:           admin.Seals{Gate: n.gate},
 		Health:          n.monitor,
 		CaughtUp:        n.monitor.CaughtUp,
 		Keys:            n.unsealer,

@@ -18,7 +18,7 @@ const (
 //	offset  size  content
 //	0       1     format, 1
 //	1       8     boot number of the caller
-//	9       8     the highest seal epoch that the caller knows
+//	9       8     epoch of the order that has sealed the caller, or 0
 //	17      1216  public key, made for this one hand-over
 //	1233    2+…   address at which the caller can be dialled back
 type KeysRequest struct {

@@ -85,12 +85,16 @@ const (
 	Search Method = 29
 	// Backup asks the leader of a group for a piece of an encrypted snapshot. Level 2.
 	Backup Method = 30
+	// Seal shows a node the order to seal the cluster, or asks for it. Package node/internal/seal defines
+	// the messages.
+	Seal Method = 35
 
 	// Last is the highest method number.
-	Last = Backup
+	Last = Seal
 )
 
 var methodNames = [...]string{
+	Seal: "seal",
 	Join: "join", Propose: "propose", Change: "change", Read: "read",
 	Confirm: "confirm", Progress: "progress", Ping: "ping", Ready: "ready", Shutdown: "farewell",
 	Lease: "lease", Settle: "settle", Await: "await", Changes: "changes",

@@ -247,6 +247,19 @@ func TestUpRunsWithItsShareElsewhere(t *testing.T) {
 	u.resolves(id, "")
 }
 
+func TestUpStaysSealedDespiteItsShare(t *testing.T) {
+	t.Parallel()
+	u := newUpUser(t)
+	p := u.up()
+	id := u.deposit()
+	u.shell("cloakroom seal --token-file 'my shop/operator.token'")
+	u.await(p, "custodians open it with")
+	u.await(p, "this node is sealed")
+	u.shell("cloakroom unseal < 'my shop/share'")
+	until(t, "the second banner", func() bool { return strings.Count(p.out.String(), "In the same folder") == 2 })
+	u.resolves(id, "")
+}
+
 // The steps are those of docs/start/one-node.md. Other loopback addresses stand for the machines.
 func TestUpGrowsToThreeNodes(t *testing.T) {
 	t.Parallel()

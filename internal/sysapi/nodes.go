@@ -18,6 +18,10 @@ type Public struct {
 	Reason string `json:"reason,omitempty"`
 	// OldFolders names the outdated copies of folders that keep this node from serving, and the remedy.
 	OldFolders *Warning `json:"old_folders,omitempty"`
+	// Seal is the order that has sealed this node, until custodians have unsealed the cluster.
+	Seal *Seal `json:"seal,omitempty"`
+	// ShareCommands says why share commands of a sealed node have given no share.
+	ShareCommands string `json:"share_commands,omitempty"`
 	// SinglePerson says that one person alone can read everything.
 	SinglePerson bool `json:"single_person,omitempty"`
 }

@@ -32,6 +32,7 @@ import (
 	"cloakroom/node/internal/local"
 	"cloakroom/node/internal/members"
 	"cloakroom/node/internal/peerclock"
+	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/unseal"
 )
 
@@ -42,6 +43,7 @@ type Config struct {
 	SpareMemory int64 // the part of the record memory that deposits leave free
 
 	Keys     *keys.Manager
+	Sealer   *seal.Sealer
 	Unsealer *unseal.Unsealer
 	Members  *members.List
 	Book     *addrbook.Book

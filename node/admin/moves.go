@@ -23,19 +23,24 @@ func (m Moves) stranded() bool {
 	return m.cfg.Stage.Get() == stage.Starting && unsealedHere
 }
 
-// Authenticate returns the name of the principal that owns the bearer token. A stranded node accepts only
-// a principal's newest token.
+// Authenticate returns the name of the principal that owns the bearer token.
 func (m Moves) Authenticate(token []byte) (string, error) {
 	if !m.stranded() {
 		return m.Gate.Authenticate(token)
 	}
-	view := m.cfg.Cluster.Known()
+	return m.authenticateFromDisk(token)
+}
+
+// authenticateFromDisk is Authenticate for a node that has its keys and no majority yet. It accepts only a
+// principal's newest token.
+func (g *Gate) authenticateFromDisk(token []byte) (string, error) {
+	view := g.cfg.Cluster.Known()
 	if view.Epoch == 0 {
 		return "", cloakroom.Because(cloakroom.ErrStarting, "this node has not read the directory from its disk: try again, or unseal another node")
 	}
 	var sum [sha256.Size]byte
 	securemem.Do(func() { sum = sha256.Sum256(token) }) // Sum256 copies the token to the stack
-	credential := m.cfg.Service().subjects.CredentialOf(sum)
+	credential := g.cfg.Service().subjects.CredentialOf(sum)
 	for _, p := range view.Principals {
 		if p.Live() && !p.Wrapped() && subtle.ConstantTimeCompare(p.Credential[:], credential[:]) == 1 {
 			return p.Name, nil

@@ -39,7 +39,10 @@ func (m *Monitor) Public() sysapi.Public {
 		p.Reason = "a node runs on an old copy of its folder, and `cloakroom health` says what to do"
 	}
 	if p.Sealed {
-		p.Unseal = new(m.cfg.Unsealer.Progress())
+		p.Unseal, p.ShareCommands = new(m.cfg.Unsealer.Progress()), m.cfg.Unsealer.CommandFaults()
+	}
+	if at > stage.Joining {
+		p.Seal = m.cfg.Sealer.Status()
 	}
 	if m.cfg.Stage.Unsealed() == nil {
 		view := m.cfg.Cluster.Directory()

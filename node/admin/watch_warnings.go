@@ -101,9 +101,9 @@ func (r *reminder) update(log *slog.Logger, uptime time.Duration, reasons []sysa
 // fileWarnings warns about share files on this machine, and secret files that other users can read.
 func (m *Monitor) fileWarnings() (list []cluster.Warning) {
 	if have, needed := m.cfg.Unsealer.OwnShares(); have > 0 {
-		text := m.cfg.Name + " can open itself with its share files, without custodians"
+		text := m.cfg.Name + " can open itself with its share files or commands, without custodians"
 		if have < needed {
-			text = fmt.Sprintf("%s has %d of the %d shares of an unseal in files", m.cfg.Name, have, needed)
+			text = fmt.Sprintf("%s has %d of the %d shares of an unseal in files or commands", m.cfg.Name, have, needed)
 		}
 		list = append(list, cluster.Warning{Kind: sysapi.WarnShareFiles, Text: text, Action: "guard that machine as you would guard the shares"})
 	}

@@ -30,6 +30,7 @@ const (
 	foundingFile    = "founding.json"
 	membersFile     = "members.json"
 	removedFile     = "removed"
+	sealFile        = "seal.json"
 	countFile       = "count"
 	historyFile     = "history"
 	lockFile        = "lock"
@@ -235,6 +236,12 @@ func (f *Folder) Members() ([]byte, error) { return f.read(membersFile) }
 
 // SaveMembers replaces members.json.
 func (f *Folder) SaveMembers(data []byte) error { return f.write(membersFile, data) }
+
+// Seal returns the content of seal.json, the node's seal epoch and the order to seal that is in force.
+func (f *Folder) Seal() ([]byte, error) { return f.read(sealFile) }
+
+// SaveSeal replaces seal.json.
+func (f *Folder) SaveSeal(data []byte) error { return f.write(sealFile, data) }
 
 // Founding returns the content of founding.json, which 'node init' writes for the first start.
 func (f *Folder) Founding() ([]byte, error) { return f.read(foundingFile) }

@@ -52,7 +52,7 @@ type Node struct {
 	// before the directory learns of that start, and the next start has a higher number. A log that knows
 	// only lower numbers was restored from a copy.
 	DirectoryBoot uint64 `json:"directory_boot,omitempty"`
-	// SealEpoch is the highest seal epoch of the cluster that this node knows.
+	// SealEpoch is always 0, because older releases give no keys to a node with another. See seal.json.
 	SealEpoch uint64 `json:"seal_epoch"`
 	// Peers are the cluster addresses to try first. The directory is authoritative.
 	Peers []string `json:"peers,omitempty"`

@@ -15,7 +15,7 @@ func ownPath(name string) bool {
 	parts := strings.Split(name, "/")
 	switch len(parts) {
 	case 1:
-		own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, removedFile, countFile, historyFile, lockFile, directoryDir, shardsDir}
+		own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, removedFile, sealFile, countFile, historyFile, lockFile, directoryDir, shardsDir}
 		return slices.Contains(own, strings.TrimSuffix(name, disk.TempSuffix))
 	case 2:
 		return wal.IsFolderName(parts[1])

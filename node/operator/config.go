@@ -19,6 +19,7 @@ type Config struct {
 	Members         Members
 	Joins           Joins
 	Moves           Moves
+	Seals           Seals
 	Rights          Rights
 	Tokens          Tokens
 	PrincipalLister PrincipalLister

@@ -45,8 +45,11 @@ func (x *exchange) setAddresses() (any, error) {
 
 // gateOf returns the Gate that authorizes the callers of a route.
 func (s *Server) gateOf(r *route) Gate {
-	if r.name == setAddresses {
+	switch r.name {
+	case setAddresses:
 		return s.cfg.Moves
+	case seal:
+		return s.cfg.Seals
 	}
 	return s.cfg.Gate
 }

@@ -43,6 +43,9 @@ func (s *Server) routes() []route {
 	if s.cfg.Moves != nil {
 		list = append(list, moveRoutes[:]...)
 	}
+	if s.cfg.Seals != nil {
+		list = append(list, sealRoutes[:]...)
+	}
 	if s.cfg.Rights != nil {
 		list = append(list, rightsRoutes[:]...)
 	}

@@ -7,12 +7,14 @@ import (
 	"strings"
 
 	"filippo.io/age"
+	"filippo.io/age/tag"
 
 	"cloakroom/internal/collector"
 	"cloakroom/securemem"
 )
 
-// Holder is a person to whom a secret is sent: an X25519 or post-quantum age recipient.
+// Holder is a person to whom a secret is sent: an X25519, post-quantum or tagged age recipient.
+// The identity of a tagged one is on a hardware key, and encrypting to it runs no plugin.
 type Holder struct{ to age.Recipient }
 
 // ParseHolder reads "age1…". The error does not repeat the text.
@@ -25,8 +27,10 @@ func ParseHolder(text string) (Holder, error) {
 		return Holder{}, errors.New("it is an age identity, which is secret: give its public half, age1…, and make a new identity")
 	case strings.HasPrefix(text, "age1pq1"):
 		to, err = age.ParseHybridRecipient(text)
+	case strings.HasPrefix(text, "age1tag1") || strings.HasPrefix(text, "age1tagpq1"):
+		to, err = tag.ParseRecipient(text)
 	case strings.HasPrefix(text, "age1") && strings.Count(text, "1") > 1 && len(text) != x25519Letters:
-		return Holder{}, errors.New("it is a recipient of an age plugin, which this version can't encrypt to: give an ordinary age1… recipient")
+		return Holder{}, errors.New("it is a recipient of an age plugin, which this version can't encrypt to: give an ordinary age1… recipient, or the age1tag1… recipient of the hardware key")
 	default:
 		to, err = age.ParseX25519Recipient(text)
 	}

@@ -74,12 +74,17 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 	case p.Ready:
 	case p.Empty:
 		r.problem("empty", name, name+" is in no cluster yet", "run `cloakroom node join` there, or `cloakroom node init` for the first node of a new cluster")
+	case p.Seal != nil:
+		r.problem("sealed", name, name+" was sealed by order", "find out who ordered it in the log; then custodians run `cloakroom unseal`")
 	case p.Stage == "pending":
 		r.addWaiting(name)
 	case p.Sealed:
 		text := name + " is sealed"
 		if u := p.Unseal; u != nil && u.Given > 0 {
 			text += fmt.Sprintf(" and has %d of %d shares", u.Given, u.Needed)
+		}
+		if p.ShareCommands != "" {
+			text += " (" + p.ShareCommands + ")"
 		}
 		r.problem("sealed", name, text, "running nodes give it the keys; if most nodes have stopped, run `cloakroom unseal`")
 	case p.Stage == "removed":

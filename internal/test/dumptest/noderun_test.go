@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -31,10 +32,11 @@ type testCluster struct {
 	api, operator           string
 	client                  *http.Client
 
-	Cluster string   `json:"cluster_id"`
-	Shares  []string `json:"shares"`
-	Access  string   `json:"access_token"`
-	tokens  []string
+	Cluster  string   `json:"cluster_id"`
+	Shares   []string `json:"shares"`
+	Access   string   `json:"access_token"`
+	Operator string   `json:"operator_token"`
+	tokens   []string
 }
 
 func initCluster(t *testing.T, program string) *testCluster {
@@ -270,4 +272,55 @@ func TestNodeRunLeaksNoSharesOrKeys(t *testing.T) {
 		flags = append(flags, "--share-file", path)
 	}
 	c.judge(t, c.run(t, "ready", flags...), "after share files", patterns)
+}
+
+// After a seal, the node's process has no guarded memory of its former run, and a dump holds no key. The node has
+// unsealed itself with share commands before, which must not count afterwards.
+func TestASealLeavesNoKeys(t *testing.T) {
+	requireNodeDump(t)
+	c := initCluster(t, buildNode(t))
+	node := c.run(t, "ready")
+	patterns := c.mustNotBeFound(t)
+	_, _ = node.Process.Kill(), node.Wait()
+	var flags []string
+	for i, share := range c.Shares[:2] {
+		path := filepath.Join(c.folder, fmt.Sprint("share-", i))
+		if err := os.WriteFile(path, []byte(share), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		flags = append(flags, "--share-command", "cat "+path)
+	}
+	node = c.run(t, "ready", flags...)
+	c.judge(t, node, "after share commands", patterns)
+
+	// No dump shows the pages from memfd_secret, so compare their inodes.
+	secretPages := func() (inodes []string) {
+		maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", node.Process.Pid))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(maps)) {
+			if strings.Contains(line, "/secretmem") {
+				inodes = append(inodes, strings.Fields(line)[4])
+			}
+		}
+		return inodes
+	}
+	before := secretPages()
+	request, err := http.NewRequest("POST", "https://"+c.operator+"/v1/sys/seal", strings.NewReader(`{"destroy_data":true}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Header = http.Header{"Content-Type": {"application/json"}, "Authorization": {"Bearer " + c.Operator}}
+	answer, err := c.client.Do(request)
+	if err != nil || answer.StatusCode != http.StatusOK {
+		t.Fatalf("seal: %v, %v", answer, err)
+	}
+	answer.Body.Close()
+	c.await(t, "sealed")
+	c.judge(t, node, "after a seal", patterns)
+	if after := secretPages(); len(before) == 0 || slices.ContainsFunc(after, func(inode string) bool { return slices.Contains(before, inode) }) {
+		t.Errorf("guarded memory before the seal: %v, after it: %v", before, after)
+	}
+	c.await(t, "sealed")
 }

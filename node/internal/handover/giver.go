@@ -20,6 +20,7 @@ import (
 	"cloakroom/node/internal/keys"
 	"cloakroom/node/internal/local"
 	"cloakroom/node/internal/members"
+	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/verdicts"
 	"cloakroom/securemem/keyring"
 )
@@ -35,12 +36,13 @@ type Giver struct {
 	keys     *keys.Manager
 	members  *members.List
 	book     *addrbook.Book
+	sealer   *seal.Sealer
 	refusals refusalLog
 }
 
 // NewGiver returns a Giver. It asks callers to come back until manager may give the keys.
-func NewGiver(node *local.Node, manager *keys.Manager, list *members.List, book *addrbook.Book) *Giver {
-	return &Giver{node: node, keys: manager, members: list, book: book}
+func NewGiver(node *local.Node, manager *keys.Manager, list *members.List, book *addrbook.Book, sealer *seal.Sealer) *Giver {
+	return &Giver{node: node, keys: manager, members: list, book: book, sealer: sealer}
 }
 
 // Serve answers a starting node's request for the keys. It decides, writes the audit entry, and
@@ -100,7 +102,8 @@ func (g *Giver) recordHandover(ctx context.Context, from cluster.Peer, reply *wi
 // mayHaveKeys decides a request for the keys. The asker must be the registered node, at its registered
 // address. In addition, either a person has admitted it or its previous incarnation ended recently.
 func (g *Giver) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.KeysRequest) (wire.Verdict, string) {
-	if !g.keys.MayGive() {
+	sealEpoch, ordered := g.sealer.Epoch()
+	if !g.keys.MayGive() || ordered {
 		return wire.NotNow, verdicts.SealedText
 	}
 	info, there := g.members.Registered(from.Node)
@@ -118,7 +121,7 @@ func (g *Giver) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.Ke
 		return wire.Alive, "this life of the node is registered, so it has the keys"
 	case req.Boot <= info.Boot && info.Boot > 0:
 		return wire.Copied, fmt.Sprintf("the node's folder says that this is start %d, and start %d was registered: it is a copy, or was put back from a backup. If the right one is lost, remove the node and start it with a new join token", req.Boot, info.Boot)
-	case req.SealEpoch != sealEpoch(g.node):
+	case req.SealEpoch > sealEpoch:
 		return wire.NotNow, "the cluster was sealed since: unseal one of its nodes with shares"
 	case info.State == directory.Pending:
 		return wire.Unadmitted, admitText(&info)
@@ -233,23 +236,19 @@ func (g *Giver) Waits(info *directory.NodeInfo) bool {
 
 // sealKeys encrypts the keys for one taker and one connection.
 func (g *Giver) sealKeys(to cluster.Peer, public []byte, reply *wire.KeysReply) error {
+	sealEpoch, ordered := g.sealer.Epoch()
+	if ordered {
+		return seal.ErrOrdered
+	}
 	return g.keys.Use(func(ring *keyring.Keyring) error {
 		blob, err := ring.Encode()
 		if err != nil {
 			return err
 		}
 		defer blob.Destroy()
-		reply.Version, reply.Hash, reply.SealEpoch = ring.Version(), ring.Hash(), sealEpoch(g.node)
+		reply.Version, reply.Hash, reply.SealEpoch = ring.Version(), ring.Hash(), sealEpoch
 		parties := Parties{Cluster: g.node.ClusterID, Giver: g.node.Name, Taker: to.Node, Life: to.Incarnation, Bound: to.Bound}
 		reply.Encapsulated, reply.Sealed, err = Seal(g.node.Memory, public, parties, blob)
 		return err
 	})
-}
-
-// sealEpoch returns the highest seal epoch of the cluster that the node knows.
-func sealEpoch(n *local.Node) uint64 {
-	if n.Folder == nil {
-		return 0
-	}
-	return n.Folder.Node().SealEpoch
 }

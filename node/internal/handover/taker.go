@@ -17,6 +17,7 @@ import (
 	"cloakroom/node/internal/join"
 	"cloakroom/node/internal/keys"
 	"cloakroom/node/internal/local"
+	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/unseal"
 	"cloakroom/node/internal/verdicts"
 	"cloakroom/node/stage"
@@ -38,14 +39,15 @@ type Taker struct {
 	certs    *certs.Manager
 	unsealer *unseal.Unsealer
 	joiner   *join.Client
+	sealer   *seal.Sealer
 
 	refusal  atomic.Pointer[verdicts.Refusal] // why another node makes this one wait
 	rejoined bool                             // the node has used its join token after a removal
 }
 
 // NewTaker returns a Taker. It uses joiner if the cluster turns out to have removed the node.
-func NewTaker(node *local.Node, manager *keys.Manager, book *addrbook.Book, certificates *certs.Manager, unsealer *unseal.Unsealer, joiner *join.Client) *Taker {
-	return &Taker{node: node, keys: manager, book: book, certs: certificates, unsealer: unsealer, joiner: joiner}
+func NewTaker(node *local.Node, manager *keys.Manager, book *addrbook.Book, certificates *certs.Manager, unsealer *unseal.Unsealer, joiner *join.Client, sealer *seal.Sealer) *Taker {
+	return &Taker{node: node, keys: manager, book: book, certs: certificates, unsealer: unsealer, joiner: joiner, sealer: sealer}
 }
 
 // AwaitKeys waits until another node hands the keys over or this node is unsealed. byCustodians reports
@@ -71,13 +73,13 @@ func (t *Taker) AwaitKeys(ctx context.Context) (ring *keyring.Keyring, byCustodi
 		if ring != nil {
 			return ring, false, nil
 		}
-		if t.mayUnsealItself() && t.unsealer.UnsealWithFiles(ctx) {
-			return <-t.unsealer.Unsealed(), true, nil
+		if t.unsealItself(ctx) {
+			return t.unsealed(<-t.unsealer.Unsealed())
 		}
 		t.logWaiting(&waiting)
 		select {
 		case ring := <-t.unsealer.Unsealed():
-			return ring, true, nil
+			return t.unsealed(ring)
 		case <-pause.C:
 		case <-ctx.Done():
 			return nil, false, fmt.Errorf("wait for the keys: %w", ctx.Err())
@@ -85,7 +87,25 @@ func (t *Taker) AwaitKeys(ctx context.Context) (ring *keyring.Keyring, byCustodi
 	}
 }
 
-// mayUnsealItself reports whether the node may use its share files after a round without keys.
+// unsealed returns the results of AwaitKeys for the keyring of an unseal.
+func (t *Taker) unsealed(ring *keyring.Keyring) (*keyring.Keyring, bool, error) {
+	if err := t.sealer.Lift(0, !t.unsealer.UsedOwnShares()); err != nil {
+		ring.Close()
+		return nil, false, err
+	}
+	return ring, true, nil
+}
+
+// unsealItself tries the node's share files and commands, and reports whether they have opened its keyring.
+func (t *Taker) unsealItself(ctx context.Context) bool {
+	if have, _ := t.unsealer.OwnShares(); have == 0 || !t.sealer.NoOrder(ctx) {
+		return false
+	}
+	t.unsealer.StartCommands()
+	return t.mayUnsealItself() && t.unsealer.UnsealWithOwnShares(ctx)
+}
+
+// mayUnsealItself reports whether the node may use its own shares after a round without keys.
 func (t *Taker) mayUnsealItself() bool {
 	if t.rejoined || t.certs.Unadmitted() {
 		return false // it has rejoined, and its keyring file is from before its removal
@@ -200,7 +220,10 @@ func (t *Taker) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, e
 	if err != nil {
 		return nil, err
 	}
-	req := wire.KeysRequest{SealEpoch: sealEpoch(t.node), Key: mine.Public(), Address: t.node.Cluster.Addr()}
+	req := wire.KeysRequest{Key: mine.Public(), Address: t.node.Cluster.Addr()}
+	if epoch, ordered := t.sealer.Epoch(); ordered {
+		req.SealEpoch = epoch
+	}
 	if t.node.Folder != nil {
 		req.Boot = t.node.Folder.Node().Boot
 	}
@@ -227,6 +250,10 @@ func (t *Taker) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, e
 	if ring.Version() != reply.Version || ring.Hash() != reply.Hash || !t.certs.MatchesCA(ring) {
 		ring.Close()
 		return nil, fmt.Errorf("keys from %s: not the version that it says, or of another cluster's CA", who.Node)
+	}
+	if err := t.sealer.Lift(reply.SealEpoch, false); err != nil {
+		ring.Close()
+		return nil, fmt.Errorf("keys from %s: %w", who.Node, err)
 	}
 	t.node.Logger.Info("took the keys over", "from", who.Node, "version", reply.Version)
 	return ring, nil

@@ -16,10 +16,11 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// ownShares are the shares of the share files. Unsealer.mu guards them.
+// ownShares are the shares of the share files and commands. Unsealer.mu guards them.
 type ownShares struct {
 	list   []ownShare // nil once the node has its keys and has checked them
 	needed int        // the cluster's threshold; 0 until they are checked
+	used   bool       // they have taken part in the unseal
 	failed bool       // the node cannot unseal itself with them, and the log says why
 }
 
@@ -30,7 +31,14 @@ func (o *ownShares) wipe() {
 	o.list = nil
 }
 
-// has reports whether a file holds that share.
+// enough reports whether the shares open the keyring file without custodians.
+func (o *ownShares) enough() bool { return o.needed > 0 && len(o.list) >= o.needed }
+
+func (o *ownShares) hasNumber(number int) bool {
+	return slices.ContainsFunc(o.list, func(own ownShare) bool { return own.number == number })
+}
+
+// has reports whether the node has that share.
 func (o *ownShares) has(share []byte) (found bool) {
 	for _, own := range o.list {
 		own.text.Use(func(buf []byte) { found = subtle.ConstantTimeCompare(shareIn(buf), shareIn(share)) == 1 || found })
@@ -52,19 +60,19 @@ func (o *ownShares) addTo(g *recovery.Collector) (have recovery.Progress, seed *
 // readShareFiles reads the node's shares, and checks them against its keyring file. A new node
 // has no such file, and checks them when it writes one.
 func (u *Unsealer) readShareFiles() error {
-	if len(u.shareFiles) == 0 {
+	if u.ownCount() == 0 || u.cfg.Suspended {
 		return nil
 	}
 	if u.node.Folder == nil {
-		return errors.New("a node without a folder has no use for share files")
+		return errors.New("a node without a folder has no use for share files or commands")
 	}
 	o := &u.own // not shared yet
-	for _, path := range u.shareFiles {
+	for _, path := range u.cfg.Files {
 		own, err := readShareFile(u.node.Memory, path)
 		if err != nil {
 			return err
 		}
-		twice := slices.ContainsFunc(o.list, func(other ownShare) bool { return other.number == own.number })
+		twice := o.hasNumber(own.number)
 		o.list = append(o.list, own)
 		if twice {
 			return &ShareFileError{path, fmt.Errorf("another file holds share %d too", own.number)}
@@ -81,7 +89,7 @@ func (u *Unsealer) readShareFiles() error {
 func (u *Unsealer) checkOwnShares(public *recovery.Public) (err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if len(u.own.list) == 0 || u.own.needed > 0 {
+	if u.own.needed > 0 {
 		return nil
 	}
 	for _, own := range u.own.list {
@@ -91,7 +99,9 @@ func (u *Unsealer) checkOwnShares(public *recovery.Public) (err error) {
 		}
 	}
 	u.own.needed = public.Threshold
-	u.node.Logger.Info("the share files are valid", "shares", len(u.own.list), "needed", public.Threshold)
+	if len(u.own.list) > 0 {
+		u.node.Logger.Info("the share files are valid", "shares", len(u.own.list), "needed", public.Threshold)
+	}
 	return nil
 }
 
@@ -104,30 +114,39 @@ func (u *Unsealer) WipeShares() {
 		u.collector.Close()
 		u.collector = nil
 	}
+	if u.stopCommands != nil {
+		u.stopCommands()
+	}
 	if u.own.needed > 0 {
 		u.own.wipe()
 	}
 }
 
-// OwnShares returns how many valid share files the node had at its start, and how many shares an unseal takes.
+// OwnShares returns how many share files and commands the node has, and how many shares an unseal takes.
 func (u *Unsealer) OwnShares() (have, needed int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.own.needed == 0 {
 		return 0, 0
 	}
-	return len(u.shareFiles), u.own.needed
+	return u.ownCount(), u.own.needed
 }
 
-// UnsealWithFiles opens the keyring file if the share files are enough, and reports whether it did.
-// Call it after the other nodes were asked for the keys, so that their refusal counts.
-func (u *Unsealer) UnsealWithFiles(ctx context.Context) bool {
-	if have, needed := u.OwnShares(); have == 0 || have < needed {
-		return false
-	}
+func (u *Unsealer) ownCount() int { return len(u.cfg.Files) + len(u.cfg.Commands) }
+
+// UsedOwnShares reports whether a share file or command has taken part in the unseal.
+func (u *Unsealer) UsedOwnShares() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.own.failed {
+	return u.own.used
+}
+
+// UnsealWithOwnShares opens the keyring file if the node's own shares are enough, and reports whether it did.
+// Call it after the other nodes were asked for the keys, so that their refusal counts.
+func (u *Unsealer) UnsealWithOwnShares(ctx context.Context) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.own.failed || !u.own.enough() {
 		return false
 	}
 	u.own.failed = u.node.Folder.Removed()
@@ -143,7 +162,7 @@ func (u *Unsealer) UnsealWithFiles(ctx context.Context) bool {
 	if seed == nil {
 		err = cmp.Or(err, cloakroom.ErrShare)
 	} else {
-		err = u.openWith(ctx, seed, "share files")
+		err = u.openWith(ctx, seed, u.ownSource())
 	}
 	// The audit log reports its own trouble, and may recover. The next round tries again.
 	u.own.failed = err != nil && !errors.Is(err, cloakroom.ErrAuditUnavailable)
@@ -153,10 +172,18 @@ func (u *Unsealer) UnsealWithFiles(ctx context.Context) bool {
 	return err == nil
 }
 
+// ownSource names the node's own shares in the log.
+func (u *Unsealer) ownSource() string {
+	if len(u.cfg.Commands) > 0 {
+		return "share commands"
+	}
+	return "share files"
+}
+
 // NoteRemoval keeps this node from unsealing itself until it is a member again. Otherwise
 // the nodes that a recovery left out would serve their old data whenever the survivor is off.
 func (u *Unsealer) NoteRemoval() {
-	if len(u.shareFiles) == 0 {
+	if u.ownCount() == 0 {
 		return
 	}
 	if err := u.node.Folder.MarkRemoved(); err != nil {
@@ -164,7 +191,7 @@ func (u *Unsealer) NoteRemoval() {
 	}
 }
 
-// recordOwnShares writes an audit entry that names the share files about to be used.
+// recordOwnShares writes an audit entry that names the node's own shares that are about to be used.
 func (u *Unsealer) recordOwnShares(ctx context.Context) error {
 	var numbers []string
 	for _, own := range u.own.list {

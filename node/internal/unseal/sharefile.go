@@ -16,7 +16,7 @@ import (
 // maxShareFile is enough for a share with white space around it, and to recognise other files.
 const maxShareFile = 512
 
-// ownShare is a share that the node has read from a file.
+// ownShare is a share that the node has read from a file or a command.
 type ownShare struct {
 	path   string
 	number int
@@ -39,27 +39,35 @@ func (e *ShareFileError) Error() string {
 
 // readShareFile reads a file straight into guarded memory, and checks the form of its share.
 func readShareFile(memory *securemem.Memory, path string) (ownShare, error) {
-	text, err := memory.NewSecret(maxShareFile)
-	if err != nil {
-		return ownShare{}, err
-	}
-	own := ownShare{path: path, text: text}
-	text.Use(func(buf []byte) {
-		if err = fillFrom(path, buf); err == nil {
-			err = checkShareText(shareIn(buf))
-		}
-		if err == nil {
-			own.number, err = recovery.CheckShare(memory, nil, shareIn(buf))
-		}
-	})
-	if err == nil {
-		return own, nil
-	}
-	text.Destroy()
+	own, err := readShare(memory, nil, func(buf []byte) error { return fillFrom(path, buf) })
 	if named, ok := errors.AsType[*fs.PathError](err); ok {
 		err = named.Err
 	}
-	return ownShare{}, &ShareFileError{path, err}
+	if err != nil {
+		return ownShare{}, &ShareFileError{path, err}
+	}
+	own.path = path
+	return own, nil
+}
+
+// readShare passes guarded memory to fill, and checks the share in it. public may be nil.
+func readShare(memory *securemem.Memory, public *recovery.Public, fill func(buf []byte) error) (own ownShare, err error) {
+	if own.text, err = memory.NewSecret(maxShareFile); err != nil {
+		return ownShare{}, err
+	}
+	own.text.Use(func(buf []byte) {
+		if err = fill(buf); err == nil {
+			err = checkShareText(shareIn(buf))
+		}
+		if err == nil {
+			own.number, err = recovery.CheckShare(memory, public, shareIn(buf))
+		}
+	})
+	if err != nil {
+		own.text.Destroy()
+		return ownShare{}, err
+	}
+	return own, nil
 }
 
 // fillFrom reads as much of a file as fits into buf.

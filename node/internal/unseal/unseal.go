@@ -1,5 +1,5 @@
 // Package unseal gets the node's keyring from shares. It owns the keyring file, the shares that custodians
-// have given so far, and the node's share files.
+// have given so far, and those from the node's share files and share commands.
 //
 // Custodians call [Unsealer.Unseal] through the operator server, one share at a time. With the last share the
 // keyring arrives at [Unsealer.Unsealed]. Shares and keys stay in guarded memory. An [Unsealer] is safe for
@@ -21,23 +21,34 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
+// Config names the node's own shares.
+type Config struct {
+	Files     []string // paths of files that hold one share each
+	Commands  []string // programs, with their arguments, that print one share each
+	Suspended bool     // the cluster was sealed by order, so neither counts
+}
+
 // Unsealer turns shares into the node's keyring.
 type Unsealer struct {
-	node       *local.Node
-	keys       *keys.Manager
-	shareFiles []string
-	unsealed   chan *keyring.Keyring // holds the keyring of an unseal until the node takes it
+	node     *local.Node
+	keys     *keys.Manager
+	cfg      Config
+	unsealed chan *keyring.Keyring // holds the keyring of an unseal until the node takes it
+	commands sync.WaitGroup        // see StartCommands
 
 	mu        sync.Mutex
 	collector *recovery.Collector // nil before the first share
 	file      []byte              // the keyring file that the shares must open
 	own       ownShares
 	closed    bool
+
+	stopCommands context.CancelFunc // nil until the share commands have started
+	faults       []string           // why each share command has given no share, or ""
 }
 
 // New returns an Unsealer, and reads the share files into guarded memory. Harden the process first.
-func New(node *local.Node, manager *keys.Manager, shareFiles []string) (*Unsealer, error) {
-	u := &Unsealer{node: node, keys: manager, shareFiles: shareFiles, unsealed: make(chan *keyring.Keyring, 1)}
+func New(node *local.Node, manager *keys.Manager, cfg Config) (*Unsealer, error) {
+	u := &Unsealer{node: node, keys: manager, cfg: cfg, unsealed: make(chan *keyring.Keyring, 1)}
 	if err := u.readShareFiles(); err != nil {
 		u.Close()
 		return nil, err
@@ -50,9 +61,13 @@ func (u *Unsealer) Unsealed() <-chan *keyring.Keyring { return u.unsealed }
 
 // Close wipes the shares and a keyring that nobody has taken, and refuses further shares.
 func (u *Unsealer) Close() {
+	defer u.commands.Wait()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.closed = true
+	if u.stopCommands != nil {
+		u.stopCommands()
+	}
 	u.own.wipe()
 	if u.collector != nil {
 		u.collector.Close()
@@ -81,7 +96,7 @@ func (u *Unsealer) Unseal(ctx context.Context, share []byte) (sysapi.UnsealStatu
 		return sysapi.UnsealStatus{Sealed: true}, err
 	}
 	if len(u.own.list) < u.own.needed && u.own.has(share) {
-		return u.gathered(), cloakroom.Because(cloakroom.ErrShare, "this node has that share in a file: bring another one")
+		return u.gathered(), cloakroom.Because(cloakroom.ErrShare, "this node has that share in a file or from a command: bring another one")
 	}
 	have, seed, err := u.collector.Offer(share)
 	if err == nil && seed == nil {
@@ -110,6 +125,7 @@ func (u *Unsealer) openWith(ctx context.Context, seed *securemem.Secret, by stri
 		return err
 	}
 	version := ring.Version()
+	u.own.used = len(u.own.list) > 0
 	if !u.Deliver(ring) {
 		ring.Close()
 	}

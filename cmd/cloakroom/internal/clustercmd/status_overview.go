@@ -111,6 +111,17 @@ func publicRows(s *client.Public) [][]string {
 	if s.Stage == "starting" && s.Advice == "" {
 		rows = append(rows, []string{"waits for", "the other nodes, if this takes longer than some seconds: most of them have to run; if they are gone for good, see `recover`"})
 	}
+	if s.Seal != nil {
+		rows = append(rows, []string{"sealed by order", s.Seal.At.Format(time.RFC3339) + "; only custodians open the cluster again"})
+		for _, n := range s.Seal.Nodes {
+			if !n.Sealed {
+				rows = append(rows, []string{"not sealed", n.Name + ": " + n.Reason})
+			}
+		}
+	}
+	if s.ShareCommands != "" {
+		rows = append(rows, []string{"no share", s.ShareCommands})
+	}
 	if u := s.Unseal; s.Sealed && u != nil && u.Needed > 0 {
 		text := fmt.Sprintf("%d of %d shares given, needed if all nodes have stopped or too few run to admit this one", u.Given, u.Needed)
 		if u.LapsesSec > 0 {

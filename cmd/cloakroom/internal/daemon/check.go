@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/node"
@@ -44,6 +45,18 @@ func checkFilesAndFolders(f *nodefile.File) (faults []nodefile.Fault) {
 	}
 	if _, given := f.Given("audit.file"); given {
 		check("audit.file", cmp.Or(checkWritableFolder(filepath.Dir(f.Audit.File)), checkOpenable(f.Audit.File, os.O_RDWR)))
+	}
+	return faults
+}
+
+// checkShareCommands runs the share commands, and returns those that give no valid share.
+func checkShareCommands(ctx context.Context, env *cli.Env, f *nodefile.File, commands []string) (faults []nodefile.Fault) {
+	cfg := node.Config{Folder: f.Node.Data, ShareCommands: commands, KeepDumpable: env.KeepDumpable}
+	if len(commands) == 0 || cfg.LimitMemory(f.Memory.Lock, 1<<20) != nil { // nodefile has validated memory.lock
+		return nil
+	}
+	for _, err := range cfg.CheckShareCommands(ctx) {
+		faults = append(faults, nodefile.Fault{Text: err.Error()})
 	}
 	return faults
 }

@@ -58,7 +58,8 @@ func checkConfigCommand(env *cli.Env) *cobra.Command {
 		Long: `Check-config lists every fault in a configuration file, with its line. If there is
 none, it checks what the file names on this machine: the certificate and key, the
 node's folder, and the paths of the audit log and the socket. It changes nothing
-and opens no port, so you can use it while the node runs.
+and opens no port, so you can use it while the node runs. It runs each
+--share-command once, and checks the share against the node's keyring file.
 
 It warns if the folder holds no node yet, the disk is nearly full, memory is short,
 too little memory can be locked, a certificate ends soon, the name in
@@ -70,7 +71,7 @@ Warnings leave the exit code at 0.`,
 			if err != nil {
 				return err
 			}
-			if faults := checkFilesAndFolders(file); len(faults) > 0 {
+			if faults := append(checkFilesAndFolders(file), checkShareCommands(c.Context(), env, file, run.shareCommands)...); len(faults) > 0 {
 				return exit.UsageError(nodefile.Faults{Path: path, List: faults})
 			}
 			fmt.Fprintf(env.Out, "%s is fine: node %s, data in %s\n", output.Printable(path), file.Node.Name, output.Printable(file.Node.Data))
@@ -92,5 +93,6 @@ Warnings leave the exit code at 0.`,
 	}
 	c.Flags().StringVar(&run.joinToken, "join-token-file", "", "check who can read this file; join.token beside the configuration if not given")
 	c.Flags().StringArrayVar(&run.shares, "share-file", nil, "check who can read this file; once for each share")
+	c.Flags().StringArrayVar(&run.shareCommands, "share-command", nil, "run this program and check the share that it prints; once for each share")
 	return configFlag(c, &path)
 }

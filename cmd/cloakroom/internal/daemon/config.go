@@ -39,6 +39,7 @@ func (s *server) config() (node.Config, error) {
 		cfg.HandoverWindow = f.Cluster.HandoverWindow
 	}
 	cfg.ShareFiles, cfg.SecretFiles = s.flags.shares, []string{f.API.Key, f.Browser.Key, s.flags.joinToken}
+	cfg.ShareCommands = s.flags.shareCommands
 	cfg.Installs = f.Cluster.Installs
 	if err := cfg.LimitMemory(f.Memory.Lock, f.Memory.Limit); err != nil {
 		return cfg, err

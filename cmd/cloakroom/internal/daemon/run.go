@@ -26,9 +26,9 @@ import (
 
 // runFlags are the flags of node run.
 type runFlags struct {
-	config, joinToken string
-	shares            []string
-	quiet, wait       bool
+	config, joinToken     string
+	shares, shareCommands []string
+	quiet, wait           bool
 
 	// Only up sets these.
 	adjust func(*nodefile.File) error           // overrides settings of the configuration file
@@ -55,6 +55,8 @@ container, a node with an empty folder waits until you run node init or node joi
 
 With enough shares in --share-file, a node comes back from a power cut without
 people. Anybody who gets those files and the node's folder can read all its data.
+--share-command gets a share from a program instead, such as one that asks a TPM or
+an HSM. It runs without a shell, and only when no other node gives the keys.
 
 Once the node answers requests, "ready" and its addresses are printed. Until then
 its operator listener says what it waits for: cloakroom status.`,
@@ -63,6 +65,7 @@ its operator listener says what it waits for: cloakroom status.`,
 	}
 	c.Flags().StringVar(&f.joinToken, "join-token-file", "", "file with a token to join with, - for standard input")
 	c.Flags().StringArrayVar(&f.shares, "share-file", nil, "file with a share in clear, to unseal this node with; once for each share")
+	c.Flags().StringArrayVar(&f.shareCommands, "share-command", nil, "program, with its arguments, that prints a share; once for each share")
 	c.Flags().BoolVar(&f.quiet, "quiet", false, "print nothing on standard output, for logs that merge it with standard error")
 	c.Flags().BoolVar(&f.wait, "wait", false, "with an empty folder, wait for node init or node join instead of failing")
 	return configFlag(c, &f.config)
@@ -112,6 +115,7 @@ func runNode(ctx context.Context, env *cli.Env, flags runFlags) error {
 	if err != nil {
 		return err
 	}
+	s.restartWhenSealed(ctx, &cfg)
 	if err := s.awaitFolder(ctx, &cfg); err != nil || ctx.Err() != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ import (
 
 // Commands returns the commands for custodians.
 func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
-	return []*cobra.Command{unsealCommand(env, dialer), recoverCommand(env, dialer)}
+	return []*cobra.Command{sealCommand(env, dialer), unsealCommand(env, dialer), recoverCommand(env, dialer)}
 }
 
 func unsealCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -33,6 +33,12 @@ func Reexec() error {
 	if err := os.Setenv("GODEBUG", settings+noPreemption); err != nil {
 		return fmt.Errorf("start anew: %w", err)
 	}
+	return Restart()
+}
+
+// Restart replaces the process with a new run of this program. It keeps the process id, the arguments and the
+// environment, and returns only with an error.
+func Restart() error {
 	program, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("start anew: %w", err)

@@ -1,0 +1,30 @@
+package daemon
+
+import (
+	"context"
+	"os"
+
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/nodeproc"
+	"cloakroom/node"
+)
+
+// sealVariable carries an order to seal through the exec, in case the disk did not take it.
+const sealVariable = "CLOAKROOM_INTERNAL_SEAL"
+
+// restartWhenSealed makes the process replace itself after an order to seal, so that the node comes back sealed
+// under any supervisor or none. If ctx has ended, the node was told to stop, and the process exits.
+func (s *server) restartWhenSealed(ctx context.Context, cfg *node.Config) {
+	cfg.SealOrder = []byte(os.Getenv(sealVariable))
+	if s.env.KeepDumpable {
+		return // a test shares this process
+	}
+	cfg.Restart = func(order []byte) {
+		if ctx.Err() != nil {
+			os.Exit(exit.OK)
+		}
+		_ = os.Setenv(sealVariable, string(order)) // JSON has no zero byte
+		s.log.Error("the node is sealed and cannot restart itself: start it again", "error", nodeproc.Restart())
+		os.Exit(exit.Failed)
+	}
+}

@@ -1,0 +1,108 @@
+package keyscmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/internal/wait"
+)
+
+func sealCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var destroyData bool
+	c := &cobra.Command{
+		Use:   "seal",
+		Short: "Wipe the keys on all nodes at once, until custodians unseal them",
+		Long: `Seal stops the whole cluster in an emergency. Every node that the called node reaches
+stops serving, wipes its keys, and comes back sealed. It takes the token of one
+operator or custodian, and needs no majority.
+
+Only custodians open the cluster again, with 'cloakroom unseal'. Share files and
+share commands do not count until then.
+
+It lists every node, and exits with 1 unless all are sealed and have stored the
+order. Repeat it at the same node to see the list again.`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+				seal, err := orderSeal(c.Context(), server, destroyData)
+				if err != nil {
+					return err
+				}
+				return printSeal(env, seal)
+			})
+		},
+	}
+	c.Flags().BoolVar(&destroyData, "destroy-data", false, "seal although recovery.mode is none, which loses all stored data")
+	return env.JSONFlag(connect.UseOperatorPort(c))
+}
+
+// slowNodeTimeout is how long the command waits for nodes that have not answered the first call in time.
+const slowNodeTimeout = 4 * time.Second
+
+// orderSeal orders a seal. If the answer is incomplete or lost, or the node was sealed before, it reads the
+// outcome from the status of the node, which keeps calling the others after its restart.
+func orderSeal(ctx context.Context, server *client.Client, destroyData bool) (client.Seal, error) {
+	seal, err := server.SealCluster(ctx, destroyData)
+	if err == nil && complete(seal) || err != nil && !errors.Is(err, cloakroom.ErrSealed) && !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
+		return seal, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, slowNodeTimeout)
+	defer cancel()
+	for wait.For(ctx, 100*time.Millisecond) == nil {
+		if status, failed := server.PublicStatus(ctx); failed == nil && status.Seal != nil {
+			seal, err = mergeSeal(seal, *status.Seal), nil
+		}
+		if err == nil && complete(seal) {
+			break
+		}
+	}
+	return seal, err
+}
+
+// mergeSeal returns now, but keeps the nodes that were sealed before and may only be restarting.
+func mergeSeal(before, now client.Seal) client.Seal {
+	for i, n := range now.Nodes {
+		at := slices.IndexFunc(before.Nodes, func(b client.SealedNode) bool { return b.Name == n.Name && b.Sealed })
+		if at >= 0 && n.Reason == client.NotReached {
+			now.Nodes[i] = before.Nodes[at]
+		}
+	}
+	return now
+}
+
+func complete(seal client.Seal) bool {
+	return !slices.ContainsFunc(seal.Nodes, func(n client.SealedNode) bool { return !n.Sealed || !n.Stored })
+}
+
+func printSeal(env *cli.Env, seal client.Seal) (err error) {
+	var rows [][]string
+	var faults []error
+	for _, n := range seal.Nodes {
+		name, text := output.Printable(n.Name), "sealed"
+		switch {
+		case !n.Sealed:
+			text = "NOT SEALED: " + n.Reason
+			faults = append(faults, fmt.Errorf("%s may still have the keys and serve: stop its process or its machine", name))
+		case !n.Stored:
+			text = "sealed, but the order is not on its disk"
+			faults = append(faults, fmt.Errorf("%s may forget the order: take its share files and commands away before it starts again", name))
+		}
+		rows = append(rows, []string{n.Name, text})
+	}
+	if env.JSON {
+		err = output.JSON(env.Out, seal)
+	} else if err = output.Table(env.Out, rows); err == nil {
+		_, err = fmt.Fprintln(env.Out, "\nCustodians open the cluster again with `cloakroom unseal`.")
+	}
+	return errors.Join(append(faults, err)...)
+}

@@ -1,0 +1,57 @@
+package node
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// answerTimeout is how long the answer to an operator's seal may take to leave the node.
+	answerTimeout = 200 * time.Millisecond
+	// wipeTimeout is how long after an order to seal Config.Restart is called at the latest.
+	wipeTimeout = 3 * time.Second
+)
+
+// ending decides who stops the node: its owner with Close or Kill, or an order to seal.
+type ending struct {
+	by     atomic.Uint32 // 0, byOwner or bySeal
+	sealed chan struct{} // closed when a seal has stopped the node
+}
+
+const (
+	byOwner = iota + 1
+	bySeal
+)
+
+// claim reports whether the owner has to stop the node. If a seal does that, claim waits for it.
+func (e *ending) claim() bool {
+	if e.by.CompareAndSwap(0, byOwner) || e.by.Load() == byOwner {
+		return true
+	}
+	<-e.sealed
+	return false
+}
+
+// stopForSeal ends the node's service now. Once the order is answered, it wipes the keys and calls Config.Restart.
+func (n *Node) stopForSeal(answered context.Context) {
+	restart := sync.OnceFunc(func() { n.cfg.Restart(n.sealer.Encode()) })
+	late := time.AfterFunc(wipeTimeout, restart)
+	n.ready.Store(false)
+	for _, server := range n.servers() {
+		server.Abort()
+	}
+	if !n.ending.by.CompareAndSwap(0, bySeal) {
+		return // the owner is stopping the node already
+	}
+	context.AfterFunc(answered, func() {
+		defer close(n.ending.sealed)
+		n.closeOperatorServer(answerTimeout) //nolint:errcheck // other calls are cut off
+		if err := n.kill(); err != nil {
+			n.cfg.Logger.Error("the node has not stopped cleanly", "error", err)
+		}
+		late.Stop()
+		restart()
+	})
+}
