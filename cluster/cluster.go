@@ -84,6 +84,7 @@ type Cluster struct {
 	joiner     *join.Joiner
 	recoverer  *recovery.Recoverer
 	reconciler *reconcile.Reconciler
+	epochs     *Epochs
 
 	mu    sync.Mutex // guards stage; never held during a wait
 	stage stage
@@ -152,6 +153,7 @@ func Assemble(cfg Config) (*Cluster, error) {
 		c.viewLeases.requestViewLease)
 	c.reconciler = reconcile.New(lo, gs, c.tracker, c.net, c.router, c.monitor, c.dirClient, c.replicas,
 		c.joiner, c.recoverer, c.readLeases.renewNow.Notify)
+	c.epochs = &Epochs{Local: lo, Groups: gs, Propose: c.Propose, Order: c.Order}
 	return c, nil
 }
 
@@ -238,6 +240,10 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return c.replicas.ServeCopy(body)
 	case wire.Compare:
 		return c.comparer.ServeCompare(from, body)
+	case wire.Rotation:
+		return callGate(ctx, c.local.Config.Network.Gate.Rotation, from, body)
+	case wire.NewKeys:
+		return callGate(ctx, c.local.Config.Network.Gate.NewKeys, from, body)
 	case wire.Ping:
 		return (&wire.PingReply{Node: c.local.Name, Incarnation: c.local.Incarnation}).Append(nil), nil
 	default:

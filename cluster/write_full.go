@@ -39,6 +39,10 @@ func (w *writer) effect(s *groups.Shard, p *proposal) (stores, grows bool) {
 		if m == nil || command.Decode(p.items[p.start(i)+command.ItemOverhead:end], &c) != nil || len(c.Links) > 0 {
 			return true, true
 		}
+		if c.Kind == command.Rewrap {
+			stores = true
+			continue
+		}
 		size := 0
 		tokens = tokens[:0]
 		for _, f := range c.Fields {

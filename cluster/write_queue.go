@@ -60,7 +60,7 @@ func (p *proposal) growth() int64 {
 	for i, end := range p.ends {
 		item := p.items[p.start(i)+command.ItemOverhead : end]
 		switch command.KindOf(item) {
-		case command.Put, command.Merge, command.Bind, command.Forward:
+		case command.Put, command.Merge, command.Bind, command.Forward, command.Rewrap: // a snapshot keeps the old records
 			n += len(item)
 		}
 	}

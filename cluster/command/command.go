@@ -64,6 +64,14 @@ const (
 	Announce Kind = 14
 	// Rewind sets the shard's clock back to Value, in unix milliseconds. Level 1.
 	Rewind Kind = 15
+	// Rewrap replaces encrypted records by encryptions under a newer key epoch; see [AppendRewrap].
+	// It names no subject, changes no version and notifies no watcher. Level 2.
+	Rewrap Kind = 16
+	// RaiseEpoch makes Value the lowest key epoch of the shard, which then refuses older records. It
+	// answers [OldEpoch] while the shard holds one. Level 2.
+	RaiseEpoch Kind = 17
+
+	lastKind = RaiseEpoch
 )
 
 // The cluster levels that a [Level] command can name. Shards below FirstLevel store no level.
@@ -74,7 +82,7 @@ const (
 
 // String returns the kind's name, for logs and metrics.
 func (k Kind) String() string {
-	if k < Put || k > Rewind {
+	if k < Put || k > lastKind {
 		return "unknown"
 	}
 	return kindNames[k]
@@ -84,6 +92,7 @@ var kindNames = [...]string{
 	Put: "put", Merge: "merge", Erase: "erase", Expire: "expire", Touch: "touch",
 	Reseal: "reseal", Bind: "bind", Slice: "slice", Level: "level", Time: "time",
 	Forward: "forward", Unforward: "unforward", Hold: "hold", Announce: "announce", Rewind: "rewind",
+	Rewrap: "rewrap", RaiseEpoch: "raise-epoch",
 }
 
 // Flags refine a command.
@@ -128,6 +137,7 @@ type Command struct {
 	Expiry      uint32 // unix seconds; 0: none
 	// Value depends on Kind. Time and Rewind: unix milliseconds. Level: the cluster level. Hold: 0 or 1.
 	// Expire: 0 or NewVersion. Put, Merge, Bind and Reseal: an upcoming expiry, for watchers.
+	// RaiseEpoch: the key epoch.
 	Value  uint64
 	Fields []Field
 	Links  []Link // a bind has some, a forward or unforward one handle, others none

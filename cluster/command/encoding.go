@@ -146,7 +146,7 @@ func KindOf(encoded []byte) Kind {
 
 // Unknown reports whether an encoded command has a format or kind that this program does not know.
 func Unknown(encoded []byte) bool {
-	return len(encoded) > 1 && (!knownFormat(encoded[0]) || Kind(encoded[1]) > Rewind)
+	return len(encoded) > 1 && (!knownFormat(encoded[0]) || Kind(encoded[1]) > lastKind)
 }
 
 // Decode decodes one command into c, reusing c's slices. The records in c share memory with b.
@@ -177,7 +177,7 @@ func Decode(b []byte, c *Command) error {
 	if flags&hasValue != 0 {
 		c.Value = r.uint64()
 	}
-	if r.short || kind < Put || kind > Rewind || flags&LinkTombstones != 0 && kind != Erase || c.wireFlags() != flags {
+	if r.short || kind < Put || kind > lastKind || flags&LinkTombstones != 0 && kind != Erase || c.wireFlags() != flags {
 		return cloakroom.ErrMalformed
 	}
 	if err := c.decodeFields(&r); err != nil {

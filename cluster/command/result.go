@@ -48,6 +48,8 @@ const (
 	Held Code = 18
 	// Unreserved: a reservation of the command was missing; nothing was written. Level 2.
 	Unreserved Code = 19
+	// OldEpoch: a record is encrypted under a key epoch that is too old; nothing changed. Level 2.
+	OldEpoch Code = 20
 )
 
 var codeNames = [...]string{
@@ -56,10 +58,11 @@ var codeNames = [...]string{
 	VersionMismatch: "version-mismatch", TagConflict: "tag-conflict", Exists: "exists",
 	StaleSchema: "stale-schema", Malformed: "malformed", Unsupported: "unsupported", Done: "done",
 	Bound: "bound", Aliased: "aliased", TooManyLinks: "too-many-links", Held: "held", Unreserved: "unreserved",
+	OldEpoch: "old-epoch",
 }
 
 // Known reports whether c is one of the codes above.
-func (c Code) Known() bool { return c >= Created && c <= Unreserved }
+func (c Code) Known() bool { return c >= Created && c <= OldEpoch }
 
 // String returns the code's name, for logs and metrics.
 func (c Code) String() string {
@@ -101,6 +104,8 @@ func (r Result) Err(kind Kind) error {
 		return fmt.Errorf("%s: %w", r.Code, cloakroom.ErrConflict)
 	case Held:
 		return cloakroom.ErrHeld
+	case OldEpoch:
+		return ErrOldEpoch
 	case StaleSchema:
 		return cloakroom.ErrStaleSchema
 	default: // a bug in the proposer, which the API caller sees as an internal error

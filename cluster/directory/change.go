@@ -68,6 +68,12 @@ func change(next *View, cmd *Command) Result {
 		return setKeyring(next, cmd.SetKeyring)
 	case cmd.SetRecovery != nil:
 		return setRecovery(next, cmd.SetRecovery)
+	case cmd.StepRotation != nil:
+		return stepRotation(next, cmd.StepRotation)
+	case cmd.BeginRekey != nil:
+		return beginRekey(next, cmd.BeginRekey)
+	case cmd.ConfirmShare != nil:
+		return confirmShare(next, cmd.ConfirmShare)
 	case cmd.NextSealing != nil:
 		return nextSealing(next)
 	case cmd.RaiseLevel != nil:
@@ -297,6 +303,7 @@ func setKeyring(next *View, cmd *SetKeyring) Result {
 		return invalid("the keyring hash is empty")
 	}
 	next.KeyringVersion, next.KeyringHash = cmd.Version, cmd.Hash
+	next.Keys.restart(next.Epoch)
 	return Result{}
 }
 
@@ -304,7 +311,7 @@ func setRecovery(next *View, cmd *Recovery) Result {
 	if fault := cmd.fault(); fault != "" {
 		return invalid(fault)
 	}
-	next.Recovery = cmd
+	next.Recovery, next.Keys.Rekey = cmd, nil
 	return Result{}
 }
 

@@ -64,6 +64,10 @@ type Command struct {
 	EndOldTokens *EndOldTokens `json:"end_old_tokens,omitempty"`
 	ExchangeCode *ExchangeCode `json:"exchange_code,omitempty"`
 
+	StepRotation *StepRotation `json:"step_rotation,omitempty"`
+	BeginRekey   *Rekey        `json:"begin_rekey,omitempty"`
+	ConfirmShare *ConfirmShare `json:"confirm_share,omitempty"`
+
 	RaiseLevel    *RaiseLevel    `json:"raise_level,omitempty"`
 	KeepReplica   *KeepReplica   `json:"keep_replica,omitempty"`
 	RaiseBoot     *RaiseBoot     `json:"count_on,omitempty"`
@@ -111,7 +115,7 @@ type SetSlots struct {
 	Slots []cloakroom.ShardID `json:"slots"` // 4096 of them
 }
 
-// SetKeyring records which keyring is in force. Versions only go up, by one.
+// SetKeyring records which keyring is in force. Versions only go up, by one. It ends a rotation.
 type SetKeyring struct {
 	Version uint64 `json:"version"`
 	Hash    Digest `json:"hash"`
@@ -123,6 +127,8 @@ type Recovery struct {
 	Recipient string   `json:"recipient"` // an age recipient, "age1pq1…"
 	Threshold int      `json:"threshold"` // number of shares needed
 	Shares    []Digest `json:"shares"`    // SHA-256 of each, by index
+	// Others holds the fingerprints of the cluster's other sets of shares, oldest first. Level 2.
+	Others []string `json:"others,omitempty"`
 }
 
 // NextSealing takes the next sealing number. Every number is handed out once.
@@ -185,6 +191,7 @@ func (c *Command) members() int {
 		c.AskApproval != nil, c.DecideApproval != nil, c.ConfirmPrincipal != nil, c.UpdateGrant != nil,
 		c.Claim != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
 		c.PutCanary != nil, c.DropCanary != nil, c.NoteBackup != nil, c.AcceptRestore != nil,
+		c.StepRotation != nil, c.BeginRekey != nil, c.ConfirmShare != nil,
 		c.RotateToken != nil, c.EndOldTokens != nil, c.ExchangeCode != nil,
 		c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,
 		c.DropReplica != nil, c.RefoundGroup != nil, c.SetKeyring != nil, c.SetRecovery != nil, c.NextSealing != nil,

@@ -37,6 +37,7 @@ type View struct {
 	KeyringHash    Digest                  `json:"keyring_hash"`
 	Recovery       *Recovery               `json:"recovery,omitempty"`
 	SealingNumber  cloakroom.SealingNumber `json:"sealing_number"` // the last one handed out
+	Keys           Keys                    `json:"keys,omitzero"`
 
 	// Backup and DirectoryBackup are the last backup of everything, and of the directory alone. These
 	// three members are nil if there was none. They need level 2.
@@ -75,6 +76,8 @@ type Settings struct {
 	// requests, even if fewer than two approvers are left. A second person must approve a new canary
 	// that suspends whoever reads it. DualControl needs Strict and level 2.
 	DualControl bool `json:"dual_control,omitempty"`
+	// RotateSec is the setting keys.rotate_every in seconds; 0: never. It needs level 2.
+	RotateSec uint32 `json:"rotate_s,omitempty"`
 }
 
 const (

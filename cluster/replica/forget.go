@@ -1,11 +1,11 @@
 package replica
 
-// Forget asks a replica with a store to replace its files, so that none holds data that has been
-// removed from the state so far. It returns immediately; [Replica.Forgotten] reports the progress.
+// Forget asks a replica to replace its log, in files or in memory, so that it holds no data that has
+// been removed from the state so far. It returns immediately; [Replica.Forgotten] reports the progress.
 //
 // No file is deleted before the group has committed a later entry, so a group without a majority
 // keeps its files.
-func (r *Replica) Forget() { r.forgetting.Store(r.cfg.Store != nil) }
+func (r *Replica) Forget() { r.forgetting.Store(true) }
 
 // Forgotten returns an index such that no file holds data that was removed at or before it. It returns 0
 // if no Forget has completed since the replica started.
@@ -16,6 +16,8 @@ func (r *Replica) Forgotten() uint64 { return r.forgotten.Load() }
 func (r *Replica) forget() bool {
 	var err error
 	switch {
+	case r.cutIndex == 0 && r.cfg.Store == nil:
+		r.cutIndex = r.raft.LastIndex()
 	case r.cutIndex == 0:
 		r.cutIndex, err = r.cfg.Store.Cut()
 	case r.AppliedIndex() > r.cutIndex:
@@ -23,7 +25,12 @@ func (r *Replica) forget() bool {
 		if !r.compact(r.cutIndex) {
 			return false
 		}
-		if err = r.cfg.Store.Forgotten(r.cutIndex); err == nil {
+		if r.cfg.Store != nil {
+			err = r.cfg.Store.Forgotten(r.cutIndex)
+		} else if first, _ := r.log.FirstIndex(); first != 0 && first <= r.cutIndex {
+			return true // the snapshot failed; the next tick tries again
+		}
+		if err == nil {
 			r.forgetting.Store(false)
 			r.forgotten.Store(r.cutIndex)
 			r.cutIndex = 0

@@ -120,6 +120,10 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 		}
 		m.schema, m.level = max(m.schema, c.SchemaEpoch), max(m.level, uint32(c.Value))
 		return command.Result{Code: command.Done}, nil
+	case command.Rewrap:
+		return command.Result{Code: command.Done}, m.rewrap(c)
+	case command.RaiseEpoch:
+		return command.Result{Code: m.raiseEpoch(c)}, nil
 	case command.Hold, command.Announce:
 		c.SchemaEpoch = m.schema // they name no field, so no schema is too old
 	case command.Forward, command.Unforward:
@@ -135,6 +139,9 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 	}
 	if c.SchemaEpoch < m.schema {
 		return command.Result{Code: command.StaleSchema}, nil
+	}
+	if m.tooOld(c) {
+		return command.Result{Code: command.OldEpoch}, nil
 	}
 	m.schema = c.SchemaEpoch
 	b := m.plan.begin(m, c)

@@ -14,6 +14,8 @@ func (m *Machine) forward(c *command.Command) (command.Result, error) {
 	found, entry, exists := m.find(&change.key)
 	added := 1
 	switch {
+	case m.tooOld(c):
+		return command.Result{Code: command.OldEpoch}, nil
 	case c.Kind == command.Forward && exists:
 		return command.Result{Code: command.Bound}, nil
 	case c.Kind == command.Forward:

@@ -38,11 +38,13 @@ type Machine struct {
 	// mu guards the fields below and the slab. Apply holds it for at most commandsPerLock commands.
 	mu         sync.RWMutex
 	index      *index
-	applied    uint64   // index of the last entry applied
-	hash       [32]byte // running hash of all applied entries
-	time       uint64   // unix milliseconds
-	schema     uint32   // highest epoch seen
-	level      uint32   // 0 below [command.FirstLevel]; its writers also hold applyMu
+	applied    uint64          // index of the last entry applied
+	hash       [32]byte        // running hash of all applied entries
+	time       uint64          // unix milliseconds
+	schema     uint32          // highest epoch seen
+	level      uint32          // 0 below [command.FirstLevel]; its writers also hold applyMu
+	lowest     cloakroom.Epoch // no record has a lower key epoch
+	epochs     epochCounts
 	counts     counts
 	superseded superseded
 	views      int            // not yet released
@@ -62,7 +64,7 @@ func New(cfg Config) (*Machine, error) {
 	}
 	m := &Machine{
 		slab: cfg.Slab, watch: cfg.Watch, index: x, superseded: superseded{limit: maxSuperseded},
-		heads: heads{numbers: make(map[string]uint8)},
+		heads: heads{numbers: make(map[string]uint8)}, epochs: epochCounts{},
 	}
 	if !cfg.SkipHash {
 		m.digest = newDigest()

@@ -213,7 +213,7 @@ func (p *plan) prepare(m *Machine) error {
 		if err := c.prepare(m, fresh); err != nil {
 			for j := range p.changes[:i+1] {
 				if ref := p.changes[j].ref; ref != 0 {
-					m.wipe(ref, p.changes[j].flags)
+					m.free(ref, p.changes[j].flags)
 				}
 			}
 			return err

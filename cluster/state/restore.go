@@ -38,7 +38,7 @@ func (m *Machine) Restore(r io.Reader) error {
 	m.mu.Lock()
 	old, h := m.index, &l.header
 	m.index, m.applied, m.hash, m.time, m.schema = l.index, h.applied, h.hash, h.time, h.schema
-	m.level = h.level
+	m.level, m.lowest = h.level, h.lowest
 	m.counts, m.superseded = l.counts, l.superseded
 	m.mu.Unlock()
 	if m.watch != nil {
@@ -99,7 +99,7 @@ func (l *loader) loadHeader() error {
 		if err := l.read(more[:]); err != nil {
 			return err
 		}
-		l.header.level, ok = decodeLevel(&more)
+		ok = l.header.decodeLevel(&more)
 	}
 	if !ok {
 		return fmt.Errorf("%w: header", ErrStream)

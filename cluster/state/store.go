@@ -21,7 +21,9 @@ func (m *Machine) store(token *cloakroom.Token, record []byte, kind flags) (secu
 		m.heads.release(number)
 		return 0, 0, fmt.Errorf("store record: %w", err)
 	}
-	return ref, kind | fillSlot(slot, token, prefix, record), nil
+	kind |= fillSlot(slot, token, prefix, record)
+	m.epochs.add(m.epochOf(slot, kind), 1)
+	return ref, kind, nil
 }
 
 // deferredSlot is a slot that was freed while a view may still read it.
@@ -32,6 +34,7 @@ type deferredSlot struct {
 
 // free wipes a slot, or defers that until no view can read it.
 func (m *Machine) free(ref securemem.Ref, kind flags) {
+	m.epochs.add(m.epochOf(m.slab.Bytes(ref), kind), -1)
 	if m.views > 0 {
 		m.deferred = append(m.deferred, deferredSlot{ref, kind})
 		return

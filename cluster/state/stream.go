@@ -22,7 +22,7 @@ import (
 //	78      8     number of tombstones
 //	86      4     number of superseded writes
 //	90      4     [format 3: level, 2 or higher]
-//	94      4     [format 3: lowest key epoch that a record may have; 0, since keys never change]
+//	94      4     [format 3: lowest key epoch that a record may have, up to 65535; 0: any]
 //	        …     records, tokens strictly ascending:
 //	                16  token
 //	                4   bit 31: subject record, also of an alias or a handle;
@@ -54,6 +54,7 @@ type header struct {
 	erased     uint64
 	superseded uint32
 	level      uint32
+	lowest     cloakroom.Epoch
 }
 
 // header returns the header of the present state; the caller holds mu.
@@ -68,6 +69,7 @@ func (m *Machine) header() header {
 		erased:     uint64(m.counts.erased),
 		superseded: uint32(len(m.superseded.writes)),
 		level:      m.level,
+		lowest:     m.lowest,
 	}
 }
 
@@ -86,18 +88,18 @@ func (h *header) append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, h.erased)
 	dst = binary.BigEndian.AppendUint32(dst, h.superseded)
 	if h.level > 0 {
-		dst = append(binary.BigEndian.AppendUint32(dst, h.level), 0, 0, 0, 0)
+		dst = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(dst, h.level), uint32(h.lowest))
 	}
 	return dst
 }
 
-// hasLevel reports whether the bytes for [decodeLevel] follow a header.
+// hasLevel reports whether the bytes for [header.decodeLevel] follow a header.
 func hasLevel(b *[headerBytes]byte) bool { return binary.BigEndian.Uint16(b[8:]) == levelFormat }
 
 // decodeLevel decodes the fields that format 3 adds to the header.
-func decodeLevel(b *[levelBytes]byte) (level uint32, ok bool) {
-	level = binary.BigEndian.Uint32(b[:])
-	return level, level >= command.FirstLevel && level <= command.LastLevel && binary.BigEndian.Uint32(b[4:]) == 0
+func (h *header) decodeLevel(b *[levelBytes]byte) (ok bool) {
+	h.level, h.lowest = binary.BigEndian.Uint32(b[:]), cloakroom.Epoch(binary.BigEndian.Uint16(b[6:]))
+	return h.level >= command.FirstLevel && h.level <= command.LastLevel && binary.BigEndian.Uint16(b[4:]) == 0
 }
 
 // decodeHeader decodes a header. It rejects unknown formats and impossible counts.

@@ -88,3 +88,30 @@ func (m *KeysReply) Decode(b []byte) error {
 	}
 	return r.end()
 }
+
+// NewKeysRequest asks for the callee's keyring, if that is the wanted version. The reply is a [KeysReply].
+//
+//	offset  size  content
+//	0       1     format, 1
+//	1       8     version of the caller's keyring
+//	9       32    hash of the wanted version; zeros: any that is newer than the caller's
+//	41      1216  public key, made for this one hand-over
+type NewKeysRequest struct {
+	Version uint64
+	Hash    [32]byte
+	Key     []byte // SealKeyBytes long
+}
+
+// Append appends the message to dst.
+func (m *NewKeysRequest) Append(dst []byte) []byte {
+	return append(append(binary.BigEndian.AppendUint64(append(dst, format), m.Version), m.Hash[:]...), m.Key...)
+}
+
+// Decode reads one message; Key aliases b.
+func (m *NewKeysRequest) Decode(b []byte) error {
+	r := newReader(b)
+	m.Version = r.uint64()
+	copy(m.Hash[:], r.take(len(m.Hash)))
+	m.Key = r.take(SealKeyBytes)
+	return r.end()
+}

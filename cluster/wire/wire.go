@@ -85,6 +85,11 @@ const (
 	Search Method = 29
 	// Backup asks the leader of a group for a piece of an encrypted snapshot. Level 2.
 	Backup Method = 30
+	// Rotation asks a node how far it is in a rotation of the data key. The request is empty, and package
+	// node/internal/rotation defines the reply. Level 2.
+	Rotation Method = 32
+	// NewKeys asks for another version of the keyring. A node that has the keys calls it. Level 2.
+	NewKeys Method = 33
 	// Seal shows a node the order to seal the cluster, or asks for it. Package node/internal/seal defines
 	// the messages.
 	Seal Method = 35
@@ -101,7 +106,7 @@ var methodNames = [...]string{
 	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit", Living: "living",
 	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",
 	ExchangeAddresses: "meet", OfferKeys: "beckon", Retire: "retire", Compare: "compare", Search: "search",
-	Backup: "backup",
+	Backup: "backup", Rotation: "rotation", NewKeys: "new-keys",
 }
 
 // String returns the method's name, for logs and metrics.

@@ -113,6 +113,7 @@ var kinds = []func() message{
 	func() message { return &ClockReply{} },
 	func() message { return &Addresses{} },
 	func() message { return &Comparison{} },
+	func() message { return &NewKeysRequest{} },
 }
 
 func token(first byte) (t cloakroom.Token) {
@@ -235,6 +236,7 @@ func laterSamples() []message {
 		&Comparison{Old: true, Stopped: &Rollback{Witness: "n1", Start: Start{Node: "n2", Incarnation: "01", Boot: 2}}},
 		&BackupRequest{Group: 3, Transfer: 1 << 60, Offset: 1 << 20},
 		&BackupReply{Code: OK, Size: 1 << 33, Epoch: 7, Data: []byte("piece")},
+		&NewKeysRequest{Version: 3, Hash: [32]byte{5}, Key: bytes.Repeat([]byte{9}, SealKeyBytes)},
 	}
 }
 
@@ -384,7 +386,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"answer 2":              {&ConfirmReply{}, patch(&ConfirmReply{Yes: []bool{true}}, 29, 2)},
 		"too many questions":    {&confirmRequest{}, many.Append(nil)},
 		"a result without code": {&ProposeReply{}, (&ProposeReply{Code: OK, Results: make([]command.Result, 1)}).Append(nil)},
-		"a result unknown":      {&ProposeReply{}, (&ProposeReply{Code: OK, Results: []command.Result{{Code: command.Unreserved + 1}}}).Append(nil)},
+		"a result unknown":      {&ProposeReply{}, (&ProposeReply{Code: OK, Results: []command.Result{{Code: command.OldEpoch + 1}}}).Append(nil)},
 		"too many items":        {&ProposeRequest{}, (&ProposeRequest{Count: MaxItems + 1, Items: make([]byte, 4*(MaxItems+1))}).Append(nil)},
 		"no items":              {&ProposeRequest{}, (&ProposeRequest{Group: 1, Generation: 1}).Append(nil)},
 		"fewer items":           {&ProposeRequest{}, (&ProposeRequest{Count: 1, Items: items(2)}).Append(nil)},

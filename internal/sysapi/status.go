@@ -27,6 +27,8 @@ type Status[Memory any] struct {
 	GroupsStatus
 	SearchStatus
 
+	Keys *KeysStatus `json:"keys,omitempty"`
+
 	Access *AccessStatus `json:"access,omitempty"`
 
 	Checkup *Checkup `json:"checkup,omitempty"` // only at the operator port

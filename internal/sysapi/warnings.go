@@ -11,6 +11,8 @@ const (
 	WarnBudget = "budget"
 	// WarnOldFolders is the kind of [Public.OldFolders].
 	WarnOldFolders = "old-folders"
+	// WarnRotation says that a phase of the key rotation has lasted too long.
+	WarnRotation = "rotation-stuck"
 	// WarnMemoryFull says that the node has just refused a write. `health` counts it as a problem.
 	WarnMemoryFull = "memory-full"
 	// WarnReplicaStopped says that a replica has failed and not caught up since. That is a problem too.

@@ -87,6 +87,26 @@ func Decode(cfg Config, blob []byte) (*Keyring, error) {
 	return newKeyring(cfg, r)
 }
 
+// decodeSibling decodes a blob that may differ from old only in its epochs. The result shares the equal
+// entries with old, and is not finished.
+func (k *Keyring) decodeSibling(old *ring, blob []byte) (r *ring, err error) {
+	if securemem.Do(func() { r, err = decodeRing(k.cfg, blob) }); err != nil {
+		return nil, err
+	}
+	for i, e := range r.entries {
+		if own := old.find(e.purpose, e.number); e.equal(own) {
+			e.secret.Destroy()
+			r.entries[i] = own
+		}
+	}
+	permanent := func(of *ring) []*entry { return slices.DeleteFunc(slices.Clone(of.entries), (*entry).ofEpoch) }
+	if !slices.Equal(permanent(r), permanent(old)) {
+		r.destroyExcept(old)
+		return nil, errOtherKeys
+	}
+	return r, nil
+}
+
 func decodeRing(cfg Config, blob []byte) (*ring, error) {
 	count, err := checkBlob(cfg, blob)
 	if err != nil {

@@ -1,6 +1,7 @@
 package keyring
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"maps"
@@ -132,9 +133,9 @@ func (k *Keyring) buildSealingKey(e cloakroom.Epoch, n cloakroom.SealingNumber) 
 	if o := old[sealingID(e, n)]; o != nil {
 		return o.aead, nil
 	}
-	parent := k.ring.Load().find(dataKey, uint32(e))
+	parent := cmp.Or(k.ring.Load().find(dataKey, uint32(e)), k.retired.find(dataKey, uint32(e)))
 	if parent == nil {
-		return nil, ErrUnknownKey
+		return nil, k.ring.Load().missing(e)
 	}
 	next := maps.Clone(old)
 	defer collector.Soon()

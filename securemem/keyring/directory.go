@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"runtime"
 	"slices"
 
 	"cloakroom"
@@ -49,16 +50,17 @@ var ErrDirectoryEntry = errors.New("entry of the directory's log cannot be opene
 type directoryCiphers map[cloakroom.Epoch]*securemem.AEAD
 
 // SealDirectory encrypts an entry of the directory's log for one generation of a group, under the
-// newest epoch, and appends the result to dst.
+// active epoch, and appends the result to dst.
 func (k *Keyring) SealDirectory(dst []byte, group, generation uint32, entry []byte) ([]byte, error) {
 	if len(entry) > cloakroom.MaxEntryBytes {
 		return dst, fmt.Errorf("seal directory entry: %w", cloakroom.ErrTooLarge)
 	}
-	epoch := cloakroom.Epoch(k.ring.Load().newest(dataKey).number)
+	epoch := cloakroom.Epoch(k.ring.Load().active(dataKey).number)
 	aead, err := k.directoryCipher(epoch)
 	if err != nil {
 		return dst, fmt.Errorf("seal directory entry: %w", err)
 	}
+	defer runtime.KeepAlive(aead) // see evictEpoch
 	start := len(dst)
 	padded := (entryLengthBytes + len(entry) + entryPadding - 1) / entryPadding * entryPadding
 	dst = slices.Grow(dst, entrySealedAt+padded+securemem.TagBytes)
@@ -88,6 +90,7 @@ func (k *Keyring) OpenDirectory(dst []byte, group, generation uint32, sealed []b
 	if err != nil {
 		return dst, fmt.Errorf("open directory entry: %w", err)
 	}
+	defer runtime.KeepAlive(aead) // see evictEpoch
 	start := len(dst)
 	nonce, ad := sealed[entryHeaderBytes:entrySealedAt], k.entryAD(sealed[:entryHeaderBytes], group, generation)
 	plain, err := aead.Open(slices.Grow(dst, padded), nonce, sealed[entrySealedAt:], ad)
@@ -126,7 +129,7 @@ func (k *Keyring) directoryCipher(e cloakroom.Epoch) (*securemem.AEAD, error) {
 	}
 	parent := k.ring.Load().find(dataKey, uint32(e))
 	if parent == nil {
-		return nil, fmt.Errorf("epoch %d: %w", e, ErrUnknownKey)
+		return nil, fmt.Errorf("epoch %d: %w", e, k.ring.Load().missing(e))
 	}
 	defer collector.Soon()
 	var aead *securemem.AEAD

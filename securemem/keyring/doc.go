@@ -10,6 +10,9 @@
 // sealing number (which key derived from the data key). Store both numbers with the message, and pass
 // them to [Keyring.Opening] to decrypt it.
 //
+// [Keyring.Stage], [Keyring.Switch] and [Keyring.Retire] rotate the data key. The active epoch is the
+// one that encrypts.
+//
 // # The keys
 //
 // The roots of this tree are random, and the keyring stores them. Their children are derived with HKDF.

@@ -78,8 +78,9 @@ type Keyring struct {
 
 	// mu is held while any field above is replaced. Encryption and decryption do not take it
 	// if their cipher is cached.
-	mu     sync.Mutex
-	closed bool
+	mu      sync.Mutex
+	closed  bool
+	retired ring // data keys that wait for WipeRetired
 }
 
 // withDefaults returns cfg with its defaults filled in, and an error that lists every invalid field.
@@ -177,32 +178,6 @@ func (k *Keyring) build(r *ring) (err error) {
 	return err
 }
 
-// Rotate creates a new version of the keyring, with the data key and snapshot identity of the next
-// epoch. New messages and snapshots are encrypted under them, and the older keys still decrypt.
-// If several nodes hold the keyring, the caller must make sure that all have the new version before
-// any of them uses it.
-func (k *Keyring) Rotate() error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.closed {
-		return fmt.Errorf("rotate data key: %w", ErrClosed)
-	}
-	old := k.ring.Load()
-	epoch := old.newest(dataKey).number + 1
-	if epoch > lastEpoch {
-		return errors.New("rotate data key: all epochs are used up")
-	}
-	r := old.next()
-	if err := r.addEpoch(k.cfg, epoch); err != nil {
-		return fmt.Errorf("rotate data key: %w", err)
-	}
-	r.computePublicKeys()
-	collector.Soon()
-	k.ring.Store(r)
-	k.sealing.Store(nil)
-	return nil
-}
-
 // Version returns the number of the current version, counted from 1.
 func (k *Keyring) Version() uint64 { return k.ring.Load().version }
 
@@ -222,6 +197,8 @@ func (k *Keyring) Close() {
 	k.sealing.Store(nil)
 	k.destroyCiphers()
 	k.ring.Load().destroy()
+	k.retired.destroy()
+	k.retired.entries = nil
 	collector.Soon()
 }
 

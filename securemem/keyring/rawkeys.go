@@ -3,9 +3,11 @@
 package keyring
 
 import (
-	"cloakroom/internal/collector"
+	"cmp"
 	"crypto/sha3"
 	"fmt"
+
+	"cloakroom/internal/collector"
 )
 
 // RawKey is one key for the dump test. Every bit is inverted, so that the test does not find
@@ -67,7 +69,7 @@ func (k *Keyring) RawKeysForTest() []RawKey {
 	}
 	for id := range *k.openings.Load() {
 		epoch, n := uint32(id>>32), uint32(id)
-		derived(fmt.Sprintf("sealing key %d of epoch %d", n, epoch), r.find(dataKey, epoch), "sealing",
+		derived(fmt.Sprintf("sealing key %d of epoch %d", n, epoch), cmp.Or(r.find(dataKey, epoch), k.retired.find(dataKey, epoch)), "sealing",
 			byte(n>>24), byte(n>>16), byte(n>>8), byte(n))
 	}
 	collector.Run()

@@ -2,10 +2,12 @@ package keyring
 
 import (
 	"crypto/sha256"
+	"crypto/subtle"
 	"fmt"
 	"io"
 	"slices"
 
+	"cloakroom"
 	"cloakroom/securemem"
 	"cloakroom/securemem/hybrid"
 )
@@ -51,6 +53,7 @@ type ring struct {
 	prevHash [32]byte // hash of the previous version; zeros in version 1
 	hash     [32]byte // hash of this version
 	entries  []*entry // ascending by purpose, then number
+	staged   bool     // the newest epoch does not encrypt yet; this is not part of the blob
 }
 
 // addNew generates a random key and adds it to the ring.
@@ -151,4 +154,43 @@ func (r *ring) destroy() {
 	for _, e := range r.entries {
 		e.secret.Destroy()
 	}
+}
+
+// destroyExcept destroys the keys that r does not share with other.
+func (r *ring) destroyExcept(other *ring) {
+	for _, e := range r.entries {
+		if other.find(e.purpose, e.number) != e {
+			e.secret.Destroy()
+		}
+	}
+}
+
+// active returns the data key or snapshot identity of the epoch that encrypts.
+func (r *ring) active(p purpose) *entry {
+	newest := r.newest(p)
+	if before := r.entries[slices.Index(r.entries, newest)-1]; r.staged && before.purpose == p {
+		return before
+	}
+	return newest
+}
+
+// missing returns the error for an epoch that r lacks.
+func (r *ring) missing(epoch cloakroom.Epoch) error {
+	if epoch > 0 && uint32(epoch) < r.entries[slices.IndexFunc(r.entries, (*entry).ofEpoch)].number {
+		return ErrRetiredKey
+	}
+	return ErrUnknownKey
+}
+
+// ofEpoch reports whether e is one of the two keys of an epoch.
+func (e *entry) ofEpoch() bool { return e.purpose == dataKey || e.purpose == snapshotKey }
+
+// equal reports whether both entries encode to the same bytes. other may be nil.
+func (e *entry) equal(other *entry) (same bool) {
+	if other != nil && e.created == other.created {
+		e.secret.Use(func(a []byte) {
+			other.secret.Use(func(b []byte) { same = subtle.ConstantTimeCompare(a, b) == 1 })
+		})
+	}
+	return same
 }

@@ -60,7 +60,7 @@ func (k *Keyring) nextSealing(n int) (*sealingKey, error) {
 	if k.closed {
 		return nil, ErrClosed
 	}
-	epoch := cloakroom.Epoch(k.ring.Load().newest(dataKey).number)
+	epoch := cloakroom.Epoch(k.ring.Load().active(dataKey).number)
 	if old != nil && old.epoch == epoch && old.number == number {
 		return nil, errReusedNumber
 	}

@@ -7,14 +7,13 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/collector"
-	"cloakroom/securemem"
 	"cloakroom/securemem/hybrid"
 )
 
-// SnapshotRecipient returns the newest epoch and the post-quantum age recipient to which
+// SnapshotRecipient returns the active epoch and the post-quantum age recipient to which
 // snapshots of that epoch are encrypted.
 func (k *Keyring) SnapshotRecipient() (cloakroom.Epoch, age.Recipient) {
-	e := k.ring.Load().newest(snapshotKey)
+	e := k.ring.Load().active(snapshotKey)
 	return cloakroom.Epoch(e.number), e.recipient
 }
 
@@ -24,9 +23,9 @@ func (k *Keyring) SnapshotRecipient() (cloakroom.Epoch, age.Recipient) {
 func (k *Keyring) SnapshotIdentity(epoch cloakroom.Epoch) (age.Identity, error) {
 	e := k.ring.Load().find(snapshotKey, uint32(epoch))
 	if e == nil {
-		return nil, fmt.Errorf("snapshot identity of epoch %d: %w", epoch, ErrUnknownKey)
+		return nil, fmt.Errorf("snapshot identity of epoch %d: %w", epoch, k.ring.Load().missing(epoch))
 	}
-	return &snapshotIdentity{keyring: k, secret: e.secret}, nil
+	return &snapshotIdentity{keyring: k, entry: e}, nil
 }
 
 // Epochs returns the lowest and the highest epoch of this keyring. It cannot decrypt records of an
@@ -43,7 +42,7 @@ func (k *Keyring) Epochs() (lowest, highest cloakroom.Epoch) {
 
 type snapshotIdentity struct {
 	keyring *Keyring
-	secret  *securemem.Secret
+	entry   *entry
 }
 
 // Unwrap implements age.Identity.
@@ -53,8 +52,11 @@ func (i *snapshotIdentity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 	if i.keyring.closed {
 		return nil, ErrClosed
 	}
+	if i.keyring.ring.Load().find(snapshotKey, i.entry.number) != i.entry {
+		return nil, ErrRetiredKey
+	}
 	defer collector.Soon()
-	if fileKey := hybrid.Unwrap(i.secret, stanzas); fileKey != nil {
+	if fileKey := hybrid.Unwrap(i.entry.secret, stanzas); fileKey != nil {
 		return fileKey, nil
 	}
 	return nil, age.ErrIncorrectIdentity

@@ -1,11 +1,17 @@
 package recovery
 
 import (
+	"encoding/hex"
+	"errors"
 	"fmt"
+	"slices"
 
 	"cloakroom"
 	"cloakroom/securemem"
 )
+
+// ErrOtherSet is part of the error of [CheckShare] for a share of one of [Public.Others].
+var ErrOtherSet = errors.New("it is of shares that were replaced, or that are not in force here yet")
 
 // CheckShare returns the number of the share in text, which is in guarded memory. It returns
 // [cloakroom.ErrShare] if the share is malformed, or if public is not nil and does not list it.
@@ -21,6 +27,9 @@ func CheckShare(memory *securemem.Memory, public *Public, text []byte) (number i
 			err = public.checkIssued(&s, hash)
 		}
 	})
+	if errors.Is(err, ErrOtherSet) {
+		return 0, cloakroom.Because(errors.Join(cloakroom.ErrShare, ErrOtherSet), err.Error())
+	}
 	if err != nil {
 		return 0, cloakroom.Because(cloakroom.ErrShare, err.Error())
 	}
@@ -29,6 +38,9 @@ func CheckShare(memory *securemem.Memory, public *Public, text []byte) (number i
 
 // checkIssued returns an error unless s is one of the shares that p lists.
 func (p *Public) checkIssued(s *share, hash Hash) error {
+	if slices.Contains(p.Others, hex.EncodeToString(s.fingerprint[:])) {
+		return fmt.Errorf("%w: its fingerprint is %x, wanted is %s", ErrOtherSet, s.fingerprint, p.Fingerprint())
+	}
 	if s.fingerprint != p.fingerprint() {
 		return fmt.Errorf("it is of another cluster, or of shares that were replaced: its fingerprint is %x, wanted is %s",
 			s.fingerprint, p.Fingerprint())

@@ -40,6 +40,9 @@ type Public struct {
 	// Shares holds the SHA-256 of each share; share i is at index i-1. The hashes identify a wrong
 	// share and reveal nothing else, because a share has 252 random bits.
 	Shares []Hash `json:"shares"`
+	// Others holds the fingerprints of the cluster's other sets of shares: replaced ones, and new ones
+	// that are not in force.
+	Others []string `json:"others,omitempty"`
 }
 
 // Hash is a SHA-256; its text form is hex.

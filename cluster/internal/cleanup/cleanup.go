@@ -1,5 +1,6 @@
 // Package cleanup removes erased values from this node's disk: it has the shard replicas rewrite
 // their files, and deletes the logs that no replica needs. Call [Run] once, in its own goroutine.
+// [Epochs] does the same for old key epochs, when a rotation asks for it.
 package cleanup
 
 import (
@@ -14,6 +15,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/config"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/monitor"
@@ -101,14 +103,18 @@ func (cl *cleaner) proposeNoops(shards []*groups.Shard, reached []uint64) {
 // directory logs that were set aside, unless the directory has no leader: a recovery may need them.
 func (cl *cleaner) rewriteFiles(shards []*groups.Shard) error {
 	for _, s := range shards {
-		if m := s.Member(); m != nil {
+		if m := s.Member(); m != nil && m.Store != nil {
 			m.Replica.Forget()
 		}
 	}
 	if _, led := cl.groups.Dir.Leader(); !led {
 		return nil
 	}
-	d := cl.local.Config.Disk
+	return removeSetAside(cl.local.Config.Disk)
+}
+
+// removeSetAside removes the directory logs that were set aside.
+func removeSetAside(d *config.Disk) error {
 	entries, err := wal.Folders(d.FS, d.Dir)
 	for _, entry := range entries {
 		if strings.Contains(entry.Name(), wal.AsideMark) {

@@ -196,6 +196,12 @@ type Machine interface {
 	Restore(r io.Reader) error
 }
 
+// EpochMachine is a Machine whose records can be rewrapped; see [cloakroom/cluster/state.Machine].
+type EpochMachine interface {
+	Epochs(epoch cloakroom.Epoch) (lowest cloakroom.Epoch, below int)
+	Below(epoch cloakroom.Epoch, from cloakroom.Token, limit int) []command.Field
+}
+
 // Tokens derives storage tokens, which needs the keys. A shard that is recovered from an older
 // copy uses it to remove the subjects that were erased since.
 type Tokens interface {

@@ -65,6 +65,8 @@ type Gate struct {
 	// Prove returns a proof over statement that only a holder of the keys can compute; see
 	// [peer.Config]. It is required. A caller without such a proof may use only the guest methods.
 	Prove func(statement []byte) (proof [32]byte, ok bool)
+	// Rotation and NewKeys answer the RPCs of these names. The caller has proven that it has the keys.
+	Rotation, NewKeys func(ctx context.Context, from peer.Peer, request []byte) (reply []byte, err error)
 	// Unregistered admits nodes that have the keys but were never registered. It is for nodes in
 	// one process, which share the keys. Otherwise a node must register with a join token first.
 	Unregistered bool

@@ -108,7 +108,7 @@ func guestMethods() []uint8 {
 // is not registered. A node without the keys is never registered. Otherwise a node that was refused
 // the keys could be heard, restart, and ask for them as a member that has just restarted.
 func newcomerMethods() []uint8 {
-	return []uint8{uint8(wire.Join), uint8(wire.Ping), uint8(wire.Level), uint8(wire.ExchangeAddresses), uint8(wire.Compare)}
+	return []uint8{uint8(wire.Join), uint8(wire.Ping), uint8(wire.Level), uint8(wire.ExchangeAddresses), uint8(wire.Compare), uint8(wire.NewKeys)}
 }
 
 // voterList lists the directory's voters as another node reported them. It stands in for the view

@@ -12,6 +12,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/config"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/wal"
 	"cloakroom/cluster/wire"
@@ -104,10 +105,24 @@ func (rs *Manager) ReadCopy(g directory.GroupID, dir string) (*Copy, error) {
 			return err
 		},
 	})
+	if err == nil {
+		err = rs.checkEpochs(p)
+	}
 	if err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
 	return p, nil
+}
+
+// checkEpochs refuses a copy with records under a retired key. A copy that was made during a rewrap
+// opens under the new key, and yet holds such records.
+func (rs *Manager) checkEpochs(p *Copy) error {
+	if m, ok := p.SeedableMachine.(config.EpochMachine); ok {
+		if _, old := m.Epochs(rs.local.LatestView().Keys.Lowest); old > 0 {
+			return fmt.Errorf("%w: the key of %d of its records was retired", wal.ErrDamaged, old)
+		}
+	}
+	return nil
 }
 
 // NewestCopyIn returns the newest copy of g among the folders in dir, without the folder named

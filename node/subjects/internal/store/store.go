@@ -145,8 +145,8 @@ func (s *Store) ProposeToShards(ctx context.Context, n int, item func(i int) (cl
 // retried. A caller sees this error only after MaxRetries retries.
 var ErrChanged = fmt.Errorf("the subject is elsewhere: %w", cloakroom.ErrConflict)
 
-// Retryable reports whether a command was refused because the schema or the subject changed after the read that it
-// builds on. Nothing was written, and another attempt may succeed.
+// Retryable reports whether a command was refused because the schema, the subject or the data key changed after it
+// was built. Nothing was written, and another attempt may succeed.
 func Retryable(err error) bool {
-	return errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, ErrChanged)
+	return errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, ErrChanged) || errors.Is(err, command.ErrOldEpoch)
 }

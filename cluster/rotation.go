@@ -1,0 +1,19 @@
+package cluster
+
+import (
+	"context"
+
+	"cloakroom/cluster/internal/cleanup"
+	"cloakroom/cluster/wire"
+)
+
+// Epochs finds and removes what this node's replicas hold under old key epochs.
+type Epochs = cleanup.Epochs
+
+// Epochs returns this node's part in a rotation of the data key. Use it only after [Cluster.Start].
+func (c *Cluster) Epochs() *Epochs { return c.epochs }
+
+// AskRotation asks a member how far it is in a rotation. Its [Gate] answers.
+func (c *Cluster) AskRotation(ctx context.Context, node string) ([]byte, error) {
+	return c.net.Ask(ctx, node, wire.Rotation, nil)
+}

@@ -1,0 +1,59 @@
+package sysapi
+
+import "time"
+
+// PhaseIdle is the [KeysStatus.Phase] between two rotations.
+const PhaseIdle = "idle"
+
+// KeysStatus is the state of the data key and of the shares.
+type KeysStatus struct {
+	Version     uint64    `json:"version"`       // of the keyring
+	Epoch       int       `json:"epoch"`         // the epoch that encrypts
+	LowestEpoch int       `json:"lowest_epoch"`  // the oldest that is not retired
+	Rotated     time.Time `json:"rotated"`       // when the latest rotation began, or the cluster was founded
+	Next        time.Time `json:"next,omitzero"` // when keys.rotate_every starts the next one
+
+	Phase string    `json:"phase"` // idle, stage, switch, rewrap, forget or retire
+	Since time.Time `json:"since,omitzero"`
+	Stuck bool      `json:"stuck,omitempty"` // the phase has lasted too long
+	// Records and Waits are only in the answer of GET /v1/sys/keys, which asks all nodes.
+	Records int      `json:"records_left,omitempty"` // records that are not rewrapped yet
+	Waits   []string `json:"waits_for,omitempty"`    // what holds the phase back
+
+	Shares    *ShareSet `json:"shares,omitempty"`
+	NewShares *ShareSet `json:"new_shares,omitempty"` // they wait for their custodians
+}
+
+// ShareSet describes one set of shares.
+type ShareSet struct {
+	Fingerprint string    `json:"fingerprint"`
+	Threshold   int       `json:"threshold"`
+	Count       int       `json:"count"`
+	Since       time.Time `json:"since,omitzero"`        // when it replaced another set
+	Unconfirmed []int     `json:"unconfirmed,omitempty"` // numbers of the shares that keep it from being in force
+}
+
+// RekeyOrder asks for new shares.
+type RekeyOrder struct {
+	Custodians []string `json:"custodians"`          // age recipients, one for each share
+	Threshold  int      `json:"threshold,omitempty"` // 0: a majority
+	Revoke     []string `json:"revoke,omitempty"`    // principals of custodians who leave
+}
+
+// RekeyStatus is the state of a [RekeyOrder].
+type RekeyStatus struct {
+	Order     string `json:"order"` // identifies the order; shares are given for it
+	Given     int    `json:"given"` // shares of the current set that approve it
+	Needed    int    `json:"needed"`
+	LapsesSec int    `json:"lapses_s"`
+	Anew      bool   `json:"anew,omitempty"` // shares for another order were dropped
+	// Once it is approved, Deliveries holds each new share as an age file for its custodian.
+	NewShares  *ShareSet `json:"new_shares,omitempty"`
+	Deliveries [][]byte  `json:"deliveries,omitempty"`
+}
+
+// ConfirmedShare is the answer to a custodian who has shown a new share.
+type ConfirmedShare struct {
+	Number int      `json:"number"`
+	Shares ShareSet `json:"shares"` // the share's set; it is in force if none is unconfirmed
+}
