@@ -33,6 +33,9 @@ func (c *Client) OrderRecovery(ctx context.Context, order RecoveryOrder, share [
 	if order.From != "" {
 		query.Set("from", order.From)
 	}
+	if order.AcceptUnknownErasures {
+		query.Set("accept", "unknown-erasures")
+	}
 	err = c.giveShare(ctx, &call{verb: "order recovery", path: "/v1/sys/recovery/shares", query: query.Encode()}, share, &s)
 	return s, err
 }

@@ -58,6 +58,7 @@ import (
 	"cloakroom/cluster/internal/rollback"
 	"cloakroom/cluster/internal/router"
 	"cloakroom/cluster/internal/tracker"
+	"cloakroom/cluster/internal/transfers"
 	"cloakroom/cluster/peer"
 	"cloakroom/cluster/wire"
 )
@@ -74,6 +75,7 @@ type Cluster struct {
 	dirClient *dirclient.Client
 	comparer  *rollback.Comparer
 	replicas  *replicas.Manager
+	transfers *transfers.Manager
 
 	writer     *writer
 	reader     *reader
@@ -140,6 +142,7 @@ func Assemble(cfg Config) (*Cluster, error) {
 	c.dirClient = dirclient.New(lo, gs, c.tracker, c.net, c.router, c.monitor)
 	c.comparer = rollback.NewComparer(lo, gs, c.tracker, c.net)
 	c.replicas = replicas.New(lo, gs, c.net)
+	c.transfers = transfers.New(lo, gs, c.net, c.router, c.monitor)
 
 	c.writer = newWriter(c)
 	c.reader = newReader(c)
@@ -236,6 +239,8 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return c.monitor.ServeReady(body)
 	case wire.Shutdown:
 		return c.monitor.ServeShutdown(from, body)
+	case wire.Backup:
+		return c.transfers.Serve(ctx, body)
 	case wire.Copy:
 		return c.replicas.ServeCopy(body)
 	case wire.Compare:
@@ -324,6 +329,7 @@ func (c *Cluster) shutdown(crash bool) error {
 	if !c.local.Alone() {
 		c.net.Close()
 	}
+	c.transfers.Close()
 	c.stopShards(shards)
 	c.groups.StopMember(c.groups.Dir)
 	return nil

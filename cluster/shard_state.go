@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"fmt"
+	"sync"
+	"sync/atomic"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
@@ -23,18 +25,32 @@ func StateMachine(cfg StateConfig) (Machine, error) {
 		}
 		return nil, err
 	}
-	return stateMachine{m, cfg.Slab.Close}, nil
+	s := stateMachine{Machine: m, users: new(atomic.Int32), free: cfg.Slab.Close}
+	s.unpin = s.Pin()
+	return s, nil
 }
 
 // stateMachine adapts state.Machine to [Machine].
 type stateMachine struct {
 	*state.Machine
-	free func() // closes the slab
+	users *atomic.Int32 // the owner, and each pin
+	unpin func()        // ends the owner's use
+	free  func()        // closes the slab
 }
 
-// Close implements [io.Closer]. The machine and its snapshots must no longer be in use.
+// Pin keeps the machine's memory until unpin is called, even after Close. The machine must still be open.
+func (m stateMachine) Pin() (unpin func()) {
+	m.users.Add(1)
+	return sync.OnceFunc(func() {
+		if m.users.Add(-1) == 0 {
+			m.free()
+		}
+	})
+}
+
+// Close implements [io.Closer]. The machine and its snapshots must no longer be in use, except under a pin.
 func (m stateMachine) Close() error {
-	m.free()
+	m.unpin()
 	return nil
 }
 

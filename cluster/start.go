@@ -49,7 +49,11 @@ func (c *Cluster) enterDirectory(ctx context.Context) error {
 		c.comparer.MarkLoaded()
 		c.running.Go(func() { c.comparer.Run(c.joiner.PeerAddrs) }) // stopped by shutdown
 	}
-	err = c.unlessRecovered(ctx, func(ctx context.Context) error { return c.joiner.FoundOrJoin(ctx, m, kept) })
+	if d := c.local.Config.Disk; d != nil && d.Restore != nil {
+		err = c.recoverer.Restore(d.Restore)
+	} else {
+		err = c.unlessRecovered(ctx, func(ctx context.Context) error { return c.joiner.FoundOrJoin(ctx, m, kept) })
+	}
 	if err == nil {
 		err = c.dirClient.PrepareLevel(c.Directory().Settings.Level)
 	}
@@ -215,6 +219,7 @@ func (c *Cluster) tickLoop() {
 			c.local.Tick()
 			c.writer.advanceTime(now)
 			c.monitor.CheckClock()
+			c.transfers.Expire()
 		case <-c.local.Ctx.Done():
 			return
 		}

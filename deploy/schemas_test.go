@@ -68,7 +68,7 @@ func TestManifestsFitTheOldestSupportedKubernetes(t *testing.T) {
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft4)
 	must(t, c.AddResource("kubernetes.json", map[string]any{"definitions": definitions}))
-	for _, m := range documents(t, "kubernetes/*.yaml") {
+	for _, m := range append(documents(t, "kubernetes/*.yaml"), documents(t, "kubernetes/backup/*.yaml")...) {
 		validate(t, c, "kubernetes.json#/definitions/"+byKind[[2]any{m["apiVersion"], m["kind"]}], m, "metadata")
 	}
 }

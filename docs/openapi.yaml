@@ -2221,6 +2221,23 @@ components:
         unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }
         no_budget: { type: array, items: { type: string }, description: "Live principals that may read any number of people." }
         ledger: { type: integer, description: "Erasures of subjects and fields in this node's replica of the directory; 0 without such a replica." }
+        backup: { $ref: "#/components/schemas/LastBackup" }
+        directory_backup: { $ref: "#/components/schemas/LastBackup" }
+        restore:
+          type: object
+          description: "The last restore from backups; absent if there was none."
+          required: [time, unknown_since, accepted]
+          properties:
+            time: { type: string, format: date-time }
+            unknown_since: { type: string, format: date-time, description: "Later erasures, revocations and flags are unknown." }
+            accepted: { type: boolean, description: "Until custodians accept that, no value is shown or stored." }
+    LastBackup:
+      type: object
+      description: "The last backup of its kind that was read back; absent if there was none."
+      required: [time, hash]
+      properties:
+        time: { type: string, format: date-time }
+        hash: { type: string, description: "SHA-256 of its manifest, in hex." }
     Group:
       type: object
       additionalProperties: false

@@ -22,7 +22,7 @@ security:
   - token: []
 tags:
   - { name: system, description: "Health and status" }
-  - { name: keys, description: "Unsealing and recovery" }
+  - { name: keys, description: "Unsealing, backups and recovery" }
   - { name: nodes, description: "Members, settings and losses" }
   - { name: principals, description: "Callers and their grants" }
   - { name: domains, description: "Domains of pseudonyms" }
@@ -175,6 +175,10 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Gone" }
         - { $ref: "#/components/parameters/From" }
+        - name: accept
+          in: query
+          description: "Lets a restored cluster show and store values. It excludes `gone` and `from`, and needs no confirmation."
+          schema: { type: string, enum: [unknown-erasures] }
       requestBody:
         required: true
         content:
@@ -202,6 +206,54 @@ paths:
           description: "The answer."
           content:
             application/json: { schema: { $ref: "#/components/schemas/RecoveryProgress" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/backups:
+    post:
+      operationId: takeBackup
+      tags: [keys]
+      summary: "Stream an encrypted backup"
+      description: |
+        Needs the action `backup` or `operate`, and level 2. The status comes before the outcome is known, so check
+        the archive with `cloakroom backup verify`. If it ends early, the trailer `Cloakroom-Error` says why.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                directory_only: { type: boolean, description: "Leave out the people." }
+                audit: { type: boolean, description: "Add the audit logs of all nodes." }
+      responses:
+        "200":
+          description: "The backup."
+          content:
+            application/x-tar: { schema: { type: string, format: binary } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/backups/last:
+    put:
+      operationId: noteBackup
+      tags: [keys]
+      summary: "Record that a backup was stored and read back"
+      description: |
+        Needs the action `backup` or `operate`. The status and the metrics then show the backup, unless a later one is recorded.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [manifest, signature]
+              properties:
+                manifest: { type: string, format: byte, description: "The archive's `manifest.json`." }
+                signature: { type: string, format: byte, description: "The archive's `manifest.sig`." }
+      responses:
+        "200":
+          description: "The backup is recorded."
+          content:
+            application/json: { schema: { type: object } }
         default: { $ref: "#/components/responses/Problem" }
   /v1/sys/losses:
     get:
@@ -857,7 +909,7 @@ components:
     From:
       name: from
       in: query
-      description: "The absolute path of a backup (a node's copied folder) on this node's machine."
+      description: "The absolute path of a backup file, or of a node's copied folder, on this node's machine."
       schema: { type: string }
     Shard:
       name: shard
@@ -965,6 +1017,7 @@ components:
         needed: { type: integer }
         lapses_s: { type: integer, description: "Seconds until the given shares are forgotten." }
         anew: { type: boolean, description: "Shares given with a different query were dropped." }
+        unknown_since: { type: string, format: date-time, description: "With `accept`: erasures, revocations and flags are unknown from then on." }
         ticket: { type: string, description: "Identifies the recovery. It comes with the last share." }
     ReinstateStatus:
       type: object
@@ -1010,7 +1063,7 @@ components:
                   had: { type: integer, description: "The number of subjects last reported to the directory." }
                   kept: { type: integer, description: "The number of subjects in the copy, minus those erased since." }
                   node: { type: string, description: "The node that has the copy; absent if there is no copy." }
-                  backup: { type: boolean, description: "The copy is in the folder of `from`." }
+                  backup: { type: boolean, description: "The copy is in the backup of `from`." }
                   newest: { type: string, format: date-time, description: "The time of the copy. Later writes may be missing." }
     Losses:
       type: object

@@ -67,6 +67,10 @@ func (n *Node) openCluster(context.Context) (err error) {
 	}
 	if n.folder != nil {
 		cfg.Disk, cfg.PrepareLevel, cfg.SignLog = n.disk(), n.folder.RaiseLevel, n.storage.SignLog
+		cfg.OpenBackup = n.openBackup
+	}
+	if n.restoring != nil {
+		cfg.Disk.Restore = n.restoring.Restore(n.restoreCommands)
 	}
 	if n.cluster, err = cluster.Assemble(cfg); err != nil {
 		return err

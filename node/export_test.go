@@ -19,6 +19,7 @@ import (
 	"cloakroom/node/internal/handover"
 	"cloakroom/node/internal/join"
 	"cloakroom/node/internal/unseal"
+	"cloakroom/node/operator"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects"
 	"cloakroom/securemem"
@@ -339,3 +340,6 @@ func (n *Node) StoredRecords(ctx context.Context, field cloakroom.FieldNumber) (
 func (n *Node) SlowStats() (waiting int, derived, refused uint64) {
 	return n.unsealed.Load().subjects.SlowStats()
 }
+
+// Backups returns the service behind the operator port's calls for backups.
+func (n *Node) Backups() operator.Backups { return n.operatorService.Saver }

@@ -282,12 +282,17 @@ func (p *initPlan) addApp() error {
 		return errors.New("the principal app needs a second person's approval: create it when the cluster runs")
 	}
 	budgets, err := directory.ParseBudgets(p.cfg.AppBudgets)
+	p.roles = append(p.roles, appRole(budgets))
+	return err
+}
+
+// appRole returns the principal of an application.
+func appRole(budgets []directory.Budget) role {
 	app, _ := actions.RoleNamed("app")
-	p.roles = append(p.roles, role{app.Name, directory.Grant{
+	return role{app.Name, directory.Grant{
 		Actions: app.Actions, AllFields: app.AllFields, AllIssuers: app.AllIssuers,
 		Form: directory.FormPlain, Domains: []cloakroom.Domain{cloakroom.DefaultDomain}, Budgets: budgets,
-	}})
-	return err
+	}}
 }
 
 // roleNames returns the names of the roles of one kind: "access" matches access, access-1 and access-2.

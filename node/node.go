@@ -47,6 +47,7 @@ import (
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
 	"cloakroom/node/internal/addrbook"
+	"cloakroom/node/internal/backups"
 	"cloakroom/node/internal/certs"
 	"cloakroom/node/internal/handover"
 	"cloakroom/node/internal/join"
@@ -72,6 +73,7 @@ type Node struct {
 	metrics   *metrics.Page
 	folder    *folder.Folder // nil: nothing is on disk
 	owner     *folder.Owner  // the folder's owner, if root runs the node in another user's folder
+	restoring *backups.Set   // nil unless this start restores the cluster
 	memory    *securemem.Memory
 	audit     *audit.Log
 	local     *local.Node

@@ -118,7 +118,7 @@ func (n *Node) openMembership() (err error) {
 	}
 	n.sealer = seal.New(seal.Config{Node: n.local, Keys: n.keys, Members: n.members, Book: n.book, Inherited: cfg.SealOrder, Stop: n.stopForSeal})
 	_, ordered := n.sealer.Epoch()
-	if n.unsealer, err = unseal.New(n.local, n.keys, unseal.Config{Files: cfg.ShareFiles, Commands: cfg.ShareCommands, Suspended: ordered}); err != nil {
+	if n.unsealer, err = unseal.New(n.local, n.keys, unseal.Config{Files: cfg.ShareFiles, Commands: cfg.ShareCommands, Suspended: ordered, Older: n.olderKeyrings}); err != nil {
 		return err
 	}
 	n.clocks = peerclock.NewReader(n.local, n.book, n.certs)
@@ -146,6 +146,7 @@ func (n *Node) openAdmin() error {
 		Giver:       n.giver,
 		Taker:       n.taker,
 		Ready:       n.CheckReady,
+		Unaccepted:  n.UnacceptedRestore,
 		APIChain:    n.cfg.apiChain,
 		Exposed:     n.cfg.exposures,
 		Metrics:     n.metrics,

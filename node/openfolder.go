@@ -49,6 +49,9 @@ func (n *Node) openFolder() error {
 		return fmt.Errorf("%w: it is of the cluster %s, and the folder %s is of a node of %s: give the node that joins another folder",
 			cloakroom.ErrJoinToken, target, n.cfg.Folder, id)
 	}
+	if err := n.openRestore(); err != nil {
+		return err
+	}
 	return n.folder.NextBoot()
 }
 

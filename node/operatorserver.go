@@ -11,6 +11,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/node/admin"
 	"cloakroom/node/audittrail"
+	"cloakroom/node/internal/backups"
 	"cloakroom/node/operator"
 )
 
@@ -41,6 +42,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Trail:           service,
 		Logs:            service,
 		Canaries:        service,
+		Backups:         service,
 		Listener:        listener,
 		Logger:          n.cfg.Logger,
 		PublicMetrics:   n.publicMetrics,
@@ -67,6 +69,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 type operatorService struct {
 	*admin.Service
 	*audittrail.Trail
+	*backups.Saver
 }
 
 // operatorTimeout is how long operator calls have to finish at shutdown, or may wait for guarded memory.

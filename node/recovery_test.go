@@ -65,8 +65,10 @@ func (l *singleNode) must(err error) {
 	}
 }
 
-func (l *singleNode) start() *diskNode {
-	i := l.cluster.start("n1")
+func (l *singleNode) start() *diskNode { return l.serve(l.cluster.start("n1")) }
+
+// serve makes i the node that l calls.
+func (l *singleNode) serve(i *diskNode) *diskNode {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	l.must(err)
 	l.must(i.node.Serve(listener))
@@ -178,7 +180,7 @@ func TestRestoreKeepsErasures(t *testing.T) {
 	l.call("GET", "/readyz", "").want(t, 503, "unavailable")
 	foreign := initConfig(t)
 	mustInit(t, foreign)
-	for from, want := range map[string]string{foreign.Folder: "is of the cluster", filepath.Join(backup, "none"): "want the copied folder"} {
+	for from, want := range map[string]string{foreign.Folder: "is of the cluster", filepath.Join(backup, "none"): "the copied folder"} {
 		if p := l.recover(from); !strings.Contains(p.Error, want) {
 			t.Errorf("got %+v, want %q", p, want)
 		}

@@ -32,7 +32,7 @@ func (n *Node) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(n.ctx, cancel)()
-	for _, step := range append(n.firstSteps(), n.startShards, n.finish) {
+	for _, step := range append(n.firstSteps(), n.startShards, n.finishRestore, n.finish) {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("start node: %w", err)
 		}
@@ -49,6 +49,9 @@ func (n *Node) firstSteps() []func(context.Context) error {
 	}
 	if n.folder == nil {
 		return steps{n.generateKeys, n.openCluster, n.unseal, n.startDirectory, n.fillDirectory}
+	}
+	if n.restoring != nil {
+		return steps{n.openCluster, n.awaitKeys, n.certs.Refresh, n.restoreFiles, n.unseal, n.startDirectory, n.resume}
 	}
 	if _, err := n.folder.Founding(); err == nil {
 		return steps{n.foundKeys, n.openCluster, n.certs.Refresh, n.unseal, n.startDirectory, n.fillDirectory}

@@ -9,6 +9,7 @@ import (
 	"cloakroom/node/admin"
 	"cloakroom/node/audittrail"
 	"cloakroom/node/budget"
+	"cloakroom/node/internal/backups"
 	"cloakroom/node/subjects"
 )
 
@@ -113,7 +114,7 @@ func (n *Node) unseal(context.Context) error {
 		return err
 	}
 	n.apiService.Service, n.apiService.Rights = u.subjects, subjects.RightsOf(u.subjects)
-	n.operatorService = operatorService{u.admin, u.trail}
+	n.operatorService = operatorService{u.admin, u.trail, &backups.Saver{Node: n.local, Keys: n.keys, Trail: u.trail}}
 	n.unsealed.Store(u)
 	return nil
 }

@@ -79,6 +79,7 @@ func (m *Machine) RestoreAlone(s *Survivor, known int64) error {
 		known = min(known, next.Restore.Known)
 	}
 	next.Lineage.Left, next.Restore = nil, &Restore{At: s.At, Known: known}
+	next.Keys.restart(next.Epoch) // the shards may be from before a rewrap that this directory takes as finished
 	m.publish(next)
 	return nil
 }

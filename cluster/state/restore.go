@@ -48,6 +48,13 @@ func (m *Machine) Restore(r io.Reader) error {
 	return nil
 }
 
+// Scan checks a stream as [Machine.Restore] does, but passes each record to visit instead of keeping it.
+// isSubject marks the record of a subject, an alias or a handle. record is valid only during the call.
+func Scan(r io.Reader, visit func(token cloakroom.Token, record []byte, isSubject bool) error) error {
+	l := loader{visit: visit, in: bufio.NewReaderSize(r, 64<<10), sha: sha256.New()}
+	return l.load()
+}
+
 // drop frees an index and all its records.
 func (m *Machine) drop(x *index) { m.dropSegments(x, x.segments(nil)) }
 
@@ -71,6 +78,7 @@ func (m *Machine) dropSegments(x *index, segments []*segment) {
 // loader builds an index from a stream. Records arrive in token order, so it builds the segments one
 // after the other, each in its final size.
 type loader struct {
+	visit   func(cloakroom.Token, []byte, bool) error // if set, it gets the records, and nothing is built
 	machine *Machine
 	index   *index
 	depth   uint8      // depth of a segment, unless it has too many tokens and must split
@@ -135,7 +143,7 @@ func (l *loader) load() error {
 		}
 		l.superseded.add(w)
 	}
-	if err := l.checkEnd(); err != nil {
+	if err := l.checkEnd(); err != nil || l.visit != nil {
 		return err
 	}
 	return l.finish()
@@ -162,6 +170,9 @@ func (l *loader) loadRecord(first bool) error {
 		if expiry, err = l.countSubject(); err != nil {
 			return err
 		}
+	}
+	if l.visit != nil {
+		return l.visit(token, l.record, flags&subject != 0)
 	}
 	return l.add(&token, flags, expiry)
 }

@@ -10,6 +10,7 @@ import (
 
 	"cloakroom/cmd/cloakroom/internal/accesscmd"
 	"cloakroom/cmd/cloakroom/internal/auditcmd"
+	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/clustercmd"
 	"cloakroom/cmd/cloakroom/internal/connect"
@@ -46,7 +47,7 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 	}
 	dialer.AddFlags(root)
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", "{{if and .Runnable (not .Annotations.group)}}", 1))
-	root.AddCommand(dev.Command(env, dialer), schemacmd.Command(env, dialer), versionCommand(env), manCommand(root))
+	root.AddCommand(dev.Command(env, dialer), schemacmd.Command(env, dialer), backupcmd.Command(env, dialer), versionCommand(env), manCommand(root))
 	root.AddCommand(slices.Concat(
 		datacmd.Commands(env, dialer),
 		privacycmd.Commands(env, dialer),
@@ -83,7 +84,7 @@ func checkPlatform(system, command string) error {
 	switch {
 	case system == "linux":
 	case command == "cloakroom up", command == "cloakroom node init", command == "cloakroom node join", command == "cloakroom node run",
-		command == "cloakroom dev" && system == "windows":
+		command == "cloakroom backup restore", command == "cloakroom dev" && system == "windows":
 		return fmt.Errorf("`%s` needs Linux: run it in the container image, as docs/operate/containers.md shows, and use this program to call it", command)
 	}
 	return nil

@@ -304,7 +304,7 @@ func TestUpLeavesAForeignFolderAlone(t *testing.T) {
 	}
 }
 
-func TestUpStartsFromABackup(t *testing.T) {
+func TestUpStartsFromACopyOfItsFolder(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t)
 	p := u.up()
@@ -315,6 +315,32 @@ func TestUpStartsFromABackup(t *testing.T) {
 	u.shell("rm -r 'my shop'; tar -xzf backup.tar.gz; test ! -e 'my shop/share'")
 	u.up("--share-file", "kept")
 	u.resolves(id, "")
+}
+
+// The steps are those of docs/start/one-node.md.
+func TestUpRestoresABackup(t *testing.T) {
+	t.Parallel()
+	u := newUpUser(t)
+	p := u.up()
+	u.await(p, "another machine")
+	id, erased := u.deposit(), u.deposit()
+	u.shell(`mkdir backups; cp 'my shop/share' 'my shop/app.token' .
+		for i in 1 2; do cloakroom backup save backups --keep 1 --token-file 'my shop/operator.token'; done
+		test $(ls -A backups | wc -l) = 1; cloakroom backup verify backups --share-file share`)
+	p.end(syscall.SIGKILL)
+	restore := []string{"--restore", "backups", "--share-file", "share"}
+	u.refused(u.start(restore...), exit.Usage, "not empty")
+	u.shell("rm -r 'my shop'")
+	u.refused(u.start(restore[:2]...), exit.Usage, "--share-file")
+
+	p = u.up(restore...)
+	u.await(p, "are unknown from")
+	u.shell("if cloakroom resolve --field email " + id + "; then exit 1; fi; cloakroom erase --yes " + erased)
+	p.end(syscall.SIGTERM)
+	u.up("--share-file", "share", "--accept-unknown-erasures")
+	u.resolves(id, "")
+	u.resolves(id, "--token-file app.token")
+	u.shell("if cloakroom get " + erased + "; then exit 1; fi; cloakroom health --wait --token-file 'my shop/operator.token'")
 }
 
 func TestUpNeverFoundsOverMissingData(t *testing.T) {

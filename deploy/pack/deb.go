@@ -84,6 +84,9 @@ func (r *release) installed(p *program, m *manual) folder {
 		"usr/bin/cloakroom":                        {data: p.binary, mode: 0o755},
 		"usr/lib/systemd/system/cloakroom.service": m.pages[unitPath],
 
+		"usr/lib/systemd/system/cloakroom-backup.service": m.pages[backupUnit+".service"],
+		"usr/lib/systemd/system/cloakroom-backup.timer":   m.pages[backupUnit+".timer"],
+
 		"usr/share/bash-completion/completions/cloakroom":    m.completions["cloakroom.bash"],
 		"usr/share/fish/vendor_completions.d/cloakroom.fish": m.completions["cloakroom.fish"],
 		"usr/share/zsh/vendor-completions/_cloakroom":        m.completions["_cloakroom"],

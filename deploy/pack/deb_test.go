@@ -87,7 +87,7 @@ func TestRemovingStopsTheNodeAndPurgingKeepsItsData(t *testing.T) {
 	contains(t, stored, "node.key")
 
 	root(`dpkg --remove cloakroom; test ! -e /usr/bin/cloakroom; rm /run/active`)
-	equal(t, root(takeOrders), "stop cloakroom.service\ndaemon-reload")
+	equal(t, root(takeOrders), "stop cloakroom.service cloakroom-backup.timer\ndaemon-reload")
 	root(`dpkg -i /new.deb`)
 	equal(t, root(takeOrders), "daemon-reload")
 	equal(t, root(config), edited)
@@ -103,7 +103,7 @@ func TestSystemdAcceptsTheUnitAndFindsItHardened(t *testing.T) {
 	root := machine(t, built(t))
 	root(`dpkg -i /new.deb`)
 	const unit = " /usr/lib/systemd/system/cloakroom.service"
-	equal(t, root(`systemd-analyze verify --recursive-errors=no`+unit), "")
+	equal(t, root(`systemd-analyze verify --recursive-errors=no /usr/lib/systemd/system/cloakroom*`), "")
 	// The threshold is in tenths.
 	t.Log(root(`systemd-analyze security --offline=yes --threshold=20` + unit + ` >/tmp/report || { cat /tmp/report; false; }; tail -1 /tmp/report`))
 }

@@ -22,12 +22,13 @@ type manual struct {
 
 const (
 	unitPath   = "deploy/debian/cloakroom.service"
+	backupUnit = "deploy/debian/cloakroom-backup" // a service and a timer
 	configPath = "deploy/debian/node.yaml"
 )
 
 var (
 	// firstPages are packed with every file that they link to, directly or not.
-	firstPages = []string{"README.md", "SECURITY.md", "CHANGELOG.md", "LICENSE", "docs/*.md", "docs/*/*.md", "docs/*.yaml", "deploy/README.md", unitPath, configPath}
+	firstPages = []string{"README.md", "SECURITY.md", "CHANGELOG.md", "LICENSE", "docs/*.md", "docs/*/*.md", "docs/*.yaml", "deploy/README.md", unitPath, backupUnit + ".*", configPath}
 
 	exampleFolders = []string{"compose", "grafana", "kubernetes", "prometheus"}
 

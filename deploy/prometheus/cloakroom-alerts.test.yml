@@ -248,6 +248,22 @@ tests:
           - labels: '{alertname="CloakroomGrantEnds", cluster="a", principal="prometheus"}'
             value: 1
 
+  - name: only the directory has a recent backup, beside a cluster with a full one
+    interval: 1m
+    input_series:
+      - series: cloakroom_backup_timestamp_seconds{job="cloakroom", cluster="a", instance="n1", kind="full"}
+        values: -100000x15
+      - series: cloakroom_backup_timestamp_seconds{job="cloakroom", cluster="a", instance="n1", kind="directory"}
+        values: -3600x15
+      - series: cloakroom_backup_timestamp_seconds{job="cloakroom", cluster="b", instance="n1", kind="full"}
+        values: -86400x15
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="CloakroomBackupOld", cluster="a"}'
+            value: 1
+
   - name: clocks disagree
     interval: 1m
     input_series:

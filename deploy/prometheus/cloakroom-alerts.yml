@@ -157,6 +157,16 @@ groups:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends within 14 days, or has ended."
           runbook: docs/operate/alerts.md#cloakroomcertificateends
 
+      # This also fires for a cluster that has never had a backup.
+      - alert: CloakroomBackupOld
+        expr: time() - max by (job, cluster) (cloakroom_backup_timestamp_seconds{kind="full"}) > 26 * 3600
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has no backup from the last 26 hours."
+          runbook: docs/operate/alerts.md#cloakroombackupold
+
       # This covers Prometheus's own token too.
       - alert: CloakroomGrantEnds
         expr: max by (job, cluster, principal) (cloakroom_grant_expiry_timestamp_seconds > 0) - time() < 7 * 86400

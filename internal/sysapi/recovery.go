@@ -5,7 +5,10 @@ import "time"
 // RecoveryOrder is the recovery that custodians agree to with their shares.
 type RecoveryOrder struct {
 	Gone []string // nodes that will not come back
-	From string   // absolute path of a copied folder on the node's machine; "": none
+	From string   // absolute path of a backup file or a copied folder on the node's machine; "": none
+
+	// AcceptUnknownErasures lets a restored cluster show and store values. It excludes the other members.
+	AcceptUnknownErasures bool
 }
 
 // RecoveryShares counts the custodians who have agreed to an order.
@@ -15,6 +18,8 @@ type RecoveryShares struct {
 	LapsesSec int    `json:"lapses_s"`
 	Anew      bool   `json:"anew,omitempty"`   // shares for another order were dropped
 	Ticket    string `json:"ticket,omitempty"` // identifies the recovery; set in the answer to the last share
+	// UnknownSince is what the shares accept, for an order with AcceptUnknownErasures. A sealed node may not know it.
+	UnknownSince time.Time `json:"unknown_since,omitzero"`
 }
 
 // RecoveryProgress is the state of a recovery.

@@ -26,6 +26,7 @@ type Status[Memory any] struct {
 	Unwiped     []string     `json:"unwiped,omitempty"`   // removed nodes whose disks may hold files
 	GroupsStatus
 	SearchStatus
+	BackupStatus
 
 	Keys *KeysStatus `json:"keys,omitempty"`
 

@@ -16,6 +16,7 @@ package admin
 import (
 	"crypto/sha256"
 	"net/http"
+	"time"
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
@@ -57,6 +58,8 @@ type Config struct {
 	Service func() *Service
 	// Ready returns nil if the node can answer requests about subjects, and otherwise the reason.
 	Ready func() error
+	// Unaccepted returns the time from which on a restore does not know erasures, until that is accepted.
+	Unaccepted func() time.Time
 	// APIChain returns the operator's own certificate for the API and its issuers, in DER.
 	APIChain func() [][]byte
 	Exposed  func() []folder.Exposure // files that other users have access to

@@ -38,13 +38,14 @@ func (g *Gate) Authenticate(token []byte) (string, error) {
 	return c.Name(), nil
 }
 
-// founding reports whether the directory may still lack the first principals.
+// founding reports whether the directory may still lack the first principals, or is being restored. The next
+// start would begin again, and undo any change.
 func (g *Gate) founding() bool {
 	if g.cfg.Stage.Get() != stage.Starting || g.cfg.Folder == nil {
 		return false
 	}
 	_, err := g.cfg.Folder.Founding()
-	return err == nil
+	return err == nil || g.cfg.Folder.Node().Restoring
 }
 
 // Allow checks the call against the caller's current grant. In a single-person cluster, the operator also

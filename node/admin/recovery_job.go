@@ -95,6 +95,9 @@ func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysap
 	if keys != r.cfg.Keys.Keyring().Hash() {
 		return errors.New("the keyring file that the shares open does not hold the keys of this node")
 	}
+	if order.AcceptUnknownErasures {
+		return r.runAcceptance(ctx, j)
+	}
 	wait.Until(ctx, startTimeout, func() bool { return r.cfg.Stage.Get() == stage.Ready })
 	plan, err := r.planRecovery(ctx, order)
 	if err != nil {
@@ -126,9 +129,12 @@ func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysap
 func (r *Recoverer) planRecovery(ctx context.Context, order sysapi.RecoveryOrder) (*cluster.Plan, error) {
 	from := cluster.Recovery{Gone: order.Gone}
 	if order.From != "" {
+		if info, err := r.cfg.Folder.FS().Stat(order.From); err == nil && info.Mode().IsRegular() {
+			return r.planFromFile(ctx, order)
+		}
 		whose, err := folder.Inspect(r.cfg.Folder.FS(), order.From)
 		if err != nil {
-			return nil, fmt.Errorf("want the copied folder of a node, on the machine of %s: %w", r.cfg.Name, err)
+			return nil, fmt.Errorf("want a backup file or the copied folder of a node, on the machine of %s: %w", r.cfg.Name, err)
 		}
 		if id := directory.ID(whose.Cluster); id != r.cfg.ClusterID {
 			return nil, fmt.Errorf("%s is of the cluster %s, and this is %s", order.From, id, r.cfg.ClusterID)

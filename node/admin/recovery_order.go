@@ -4,7 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/subtle"
-	"slices"
+	"reflect"
 	"sync"
 	"sync/atomic"
 
@@ -46,6 +46,9 @@ func (r *Recoverer) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder,
 	}
 	status := r.cfg.Unsealer.StatusOf(have)
 	told := sysapi.RecoveryShares{Given: status.Given, Needed: status.Needed, LapsesSec: status.LapsesSec}
+	if order.AcceptUnknownErasures {
+		told.UnknownSince = r.cfg.Unaccepted()
+	}
 	if r.collector != nil && r.collector != collector {
 		told.Anew = r.collector.Progress().Have > 0
 		r.collector.Close()
@@ -59,7 +62,9 @@ func (r *Recoverer) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder,
 		return told, err
 	}
 	r.job.stop()
-	r.ordered.Store(true)
+	if !order.AcceptUnknownErasures {
+		r.ordered.Store(true)
+	}
 	r.job = r.startRecovery(order, rand.Text(), ring.Hash())
 	if r.cfg.Stage.Unsealed() == nil || !r.cfg.Unsealer.Deliver(ring) {
 		ring.Close()
@@ -76,9 +81,11 @@ func (r *Recoverer) collectorFor(order sysapi.RecoveryOrder) (*recovery.Collecto
 		return nil, nil, cloakroom.ErrStarting
 	case at == stage.Joining || at == stage.Removed:
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "this node is "+at.String()+": recover on a node of the cluster")
+	case r.cfg.Folder != nil && r.cfg.Folder.Node().Restoring && !order.AcceptUnknownErasures:
+		return nil, nil, errRestoring
 	case r.job != nil && r.job.progress().State == operator.Recovering:
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "a recovery is under way on this node")
-	case r.collector != nil && r.order.From == order.From && slices.Equal(r.order.Gone, order.Gone):
+	case r.collector != nil && reflect.DeepEqual(r.order, order):
 		return r.collector, r.file, nil
 	}
 	return r.cfg.Unsealer.NewCollector()

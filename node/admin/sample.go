@@ -40,7 +40,7 @@ func (m *Monitor) Sample() *metrics.Sample {
 	}
 	service := m.cfg.Service()
 	s.Budgets, s.CanaryAlarms = service.budgets.Stats(view.Principals), service.trail.Alarms()
-	s.Flags = view.Flags.Counts()
+	s.Flags, s.Backups = view.Flags.Counts(), backupStatus(view)
 	for _, state := range principalStates {
 		s.Principals[state] = 0
 	}

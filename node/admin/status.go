@@ -156,6 +156,7 @@ func (m *Monitor) status() status {
 		Pool:         sysapi.PoolStatus{Total: pool.Total, InUse: pool.InUse, Waiting: pool.Waiting, Refused: pool.Refused},
 		Audit:        sysapi.AuditStatus{Entries: log.Entries, Denied: log.Denied, Lost: log.Lost},
 		GroupsStatus: groups(&all),
+		BackupStatus: backupStatus(view),
 		SearchStatus: m.cfg.Service().subjects.SearchStatus(),
 	}
 	s.NoBudget = withoutBudget(view, m.cfg.Cluster.Now().Unix())

@@ -17,7 +17,8 @@ const callFormat = 1
 // request is a call from one node to another. It asks for a piece of a file if Export is set, and
 // otherwise for a search.
 type request struct {
-	Export *sysapi.AuditExport
+	Export  *sysapi.AuditExport
+	Removed string `json:",omitempty"` // export the log that the node keeps of this removed node; level 2
 
 	Query   audit.Query
 	Anchors []audit.Anchor
@@ -29,7 +30,8 @@ type request struct {
 // response is a node's reply to a request.
 type response struct {
 	Piece   sysapi.AuditPiece
-	Refusal string // why there is no piece
+	Refusal string   // why there is no piece
+	Removed []string `json:",omitempty"` // with a list of files: the removed nodes whose logs the node keeps
 
 	Reads  []sysapi.Reading
 	Calls  []sysapi.HistoryEntry
@@ -82,7 +84,7 @@ func (t *Trail) ask(ctx context.Context, node string, q *request) (*response, er
 // Serve answers the call of another node.
 func (t *Trail) Serve(ctx context.Context, body []byte) ([]byte, error) {
 	var q request
-	if decode(body, &q) != nil || q.Export == nil && (q.Limit < 1 || q.Limit > maxRows) {
+	if decode(body, &q) != nil || q.Removed != "" && !cloakroom.ValidName(q.Removed) || q.Export == nil && (q.Limit < 1 || q.Limit > maxRows) {
 		return nil, cloakroom.ErrMalformed
 	}
 	a, err := t.handle(ctx, &q)
@@ -111,7 +113,7 @@ func (t *Trail) handle(ctx context.Context, q *request) (*response, error) {
 	go func() { // ends when the context work does; Close waits for it
 		defer func() { <-t.searches }()
 		if q.Export != nil {
-			done <- t.piece(work, q.Export)
+			done <- t.piece(work, q.Export, q.Removed)
 		} else {
 			done <- t.search(work, q)
 		}

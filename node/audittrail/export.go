@@ -6,6 +6,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/audit"
 )
 
 // pieceBytes is how much of a file one call returns.
@@ -29,8 +30,12 @@ func (t *Trail) Export(ctx context.Context, want sysapi.AuditExport) (sysapi.Aud
 	return a.Piece, nil
 }
 
-// piece answers an export from this node's log.
-func (t *Trail) piece(ctx context.Context, want *sysapi.AuditExport) *response {
+// piece answers an export from this node's log, or from the log that it keeps of a removed node.
+func (t *Trail) piece(ctx context.Context, want *sysapi.AuditExport, removed string) *response {
+	files := t.files()
+	if removed != "" {
+		files = audit.FileSet{Dir: RemovedDir(t.cfg.File, removed)}
+	}
 	var a response
 	var err error
 	switch p := &a.Piece; {
@@ -41,9 +46,10 @@ func (t *Trail) piece(ctx context.Context, want *sysapi.AuditExport) *response {
 	case t.cfg.File == "":
 		a.Refusal = noPath
 	case want.File == "":
-		p.Files, err = t.files().Files(ctx)
+		p.Files, err = files.Files(ctx)
+		a.Removed = t.removedLogs()
 	default:
-		p.Data, err = t.files().Piece(ctx, want.File, want.Offset, pieceBytes)
+		p.Data, err = files.Piece(ctx, want.File, want.Offset, pieceBytes)
 		p.More = len(p.Data) == pieceBytes
 	}
 	if err != nil {

@@ -36,16 +36,10 @@ func (t *Trail) search(ctx context.Context, q *request) *response {
 		}
 	}
 	logs := []logResult{t.searchOwn(ctx, of(t.cfg.Node))}
-	if t.cfg.File != "" {
-		dir := filepath.Join(t.files().Dir, removedDir)
-		folders, _ := os.ReadDir(dir) // on an error, the requesting node reports the unread logs as gaps
-		for _, folder := range folders {
-			if node := folder.Name(); cloakroom.ValidName(node) {
-				s := of(node)
-				s.Files(ctx, audit.FileSet{Dir: filepath.Join(dir, node)})
-				logs = append(logs, logResult{node, s.Gaps, s.Anchors, s.Unnamed})
-			}
-		}
+	for _, node := range t.removedLogs() {
+		s := of(node)
+		s.Files(ctx, audit.FileSet{Dir: RemovedDir(t.cfg.File, node)})
+		logs = append(logs, logResult{node, s.Gaps, s.Anchors, s.Unnamed})
 	}
 	a := found.response()
 	a.Logs, a.History = logs, true
@@ -71,4 +65,18 @@ func (t *Trail) searchOwn(ctx context.Context, s *audit.Search) logResult {
 		}
 	}
 	return logResult{t.cfg.Node, append(gaps, s.Gaps...), s.Anchors, s.Unnamed}
+}
+
+// removedLogs returns the removed nodes whose logs this node keeps.
+func (t *Trail) removedLogs() (nodes []string) {
+	if t.cfg.File == "" {
+		return nil
+	}
+	folders, _ := os.ReadDir(RemovedDir(t.cfg.File, "")) // on an error, the requesting node reports the unread logs as gaps
+	for _, folder := range folders {
+		if cloakroom.ValidName(folder.Name()) {
+			nodes = append(nodes, folder.Name())
+		}
+	}
+	return nodes
 }

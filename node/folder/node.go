@@ -59,6 +59,8 @@ type Node struct {
 	// CA holds the cluster's root certificates in DER, concatenated, the current one first. It is empty if
 	// the node has not joined, or is founding a cluster.
 	CA []byte `json:"ca,omitempty"`
+	// Restoring says that the node has yet to load every shard from the backups in its folder.
+	Restoring bool `json:"restoring,omitempty"`
 }
 
 // Joined reports whether the node belongs to a cluster.

@@ -15,10 +15,10 @@ func ownPath(name string) bool {
 	parts := strings.Split(name, "/")
 	switch len(parts) {
 	case 1:
-		own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, removedFile, sealFile, countFile, historyFile, lockFile, directoryDir, shardsDir}
+		own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, removedFile, sealFile, countFile, historyFile, lockFile, directoryDir, shardsDir, restoreDir}
 		return slices.Contains(own, strings.TrimSuffix(name, disk.TempSuffix))
 	case 2:
-		return wal.IsFolderName(parts[1])
+		return parts[0] == restoreDir || wal.IsFolderName(parts[1])
 	}
 	return len(parts) == 3 && wal.IsFileName(parts[2])
 }

@@ -164,6 +164,10 @@ var catalogue = []topic{
 			"Shards that wait for an operator because they may have lost subjects. `cloakroom status` says what to do."},
 		{gauge, "cloakroom_subjects_lost", one(lost),
 			"Subjects that these shards have lost, as far as that is known."},
+		{gauge, "cloakroom_backup_timestamp_seconds", source{[]string{"kind"}, lastBackups},
+			"When the last backup began that was read back, in Unix time. full: with the people. directory: with or without them. 0: never."},
+		{gauge, "cloakroom_restore_unaccepted", one(func(s *Sample) int { return oneIf(s.Backups.Restore != nil && !s.Backups.Restore.Accepted) }),
+			"1 while a restored cluster shows and stores no value, until custodians accept that later erasures are unknown."},
 	}},
 	{"Other nodes", []metric{
 		{gauge, "cloakroom_nodes", by("alive", func(s *Sample) map[string]int { return map[string]int{"yes": s.NodesAlive, "no": s.NodesGone} }),
@@ -264,6 +268,18 @@ func diskFree(s *Sample) float64 {
 		return math.Inf(1)
 	}
 	return float64(s.Own.FreeDisk)
+}
+
+func lastBackups(s *Sample, put emit) {
+	var full, directory int64
+	if b := s.Backups.Backup; b != nil {
+		full = b.Time.Unix()
+	}
+	if b := s.Backups.DirectoryBackup; b != nil {
+		directory = b.Time.Unix()
+	}
+	put(float64(full), "full")
+	put(float64(max(full, directory)), "directory")
 }
 
 func certificates(s *Sample, put emit) {

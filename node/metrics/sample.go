@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"cloakroom/cluster"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/budget"
@@ -51,6 +52,7 @@ type Sample struct {
 	Refounded   uint64
 	Flags       map[string]int // number of flags by kind
 	LedgerLimit int
+	Backups     sysapi.BackupStatus
 
 	Budgets     budget.Stats
 	BudgetsUsed map[string]float64 // keyed by principal

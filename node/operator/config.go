@@ -29,6 +29,7 @@ type Config struct {
 	Logs            Logs
 	Canaries        Canaries
 	Recovery        Recovery
+	Backups         Backups
 	Reinstater      Reinstater
 
 	Approvals Approvals

@@ -22,7 +22,7 @@ func TestEveryCallIsDescribed(t *testing.T) {
 		}
 	}
 	routes := slices.Concat(healthRoutes[:], keyRoutes[:], sealRoutes[:], memberRoutes[:], joinRoutes[:], moveRoutes[:], rightsRoutes[:], principalListRoutes[:], budgetRoutes[:], grantRoutes[:], tokenRoutes[:], approvalRoutes[:], domainRoutes[:], trailRoutes[:], logRoutes[:], canaryRoutes[:], settingRoutes[:], recoveryRoutes[:], reinstateRoutes[:])
-	for _, r := range routes {
+	for _, r := range append(routes, backupRoutes[:]...) {
 		needs, there := described[r.method+" "+r.path]
 		var actions []string
 		for _, action := range r.any {

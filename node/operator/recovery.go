@@ -58,7 +58,7 @@ func (x *exchange) query(keys ...string) (url.Values, error) {
 // orderRecovery reads the order from the query, so that the body holds only a share.
 func (x *exchange) orderRecovery() (any, error) {
 	return x.withShare(func(share []byte) (any, error) {
-		query, err := x.query("gone", "from")
+		query, err := x.query("gone", "from", "accept")
 		if err != nil {
 			return nil, err
 		}
@@ -72,6 +72,10 @@ func (x *exchange) orderRecovery() (any, error) {
 			if len(from) > 1 || !filepath.IsAbs(order.From) {
 				return nil, problem.Malformed("from must be one absolute path on the machine of the node")
 			}
+		}
+		order.AcceptUnknownErasures = query.Has("accept")
+		if order.AcceptUnknownErasures && (len(query) > 1 || !slices.Equal(query["accept"], []string{"unknown-erasures"})) {
+			return nil, problem.Malformed("accept must be unknown-erasures, and stand alone")
 		}
 		return x.server.cfg.Recovery.OrderRecovery(x.ctx, order, share)
 	})

@@ -82,6 +82,9 @@ func (s *Server) routes() []route {
 	if s.cfg.Trail != nil {
 		list = append(list, trailRoutes[:]...)
 	}
+	if s.cfg.Backups != nil {
+		list = append(list, backupRoutes[:]...)
+	}
 	if s.cfg.Recovery != nil {
 		list = append(list, recoveryRoutes[:]...)
 	}

@@ -49,6 +49,9 @@ func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) 
 	if !known || now >= g.Expires() || g.Expires() > now+maxGrantLife || minter.Grant.Expires != 0 && now >= minter.Grant.Expires {
 		return holder, errGrantExpired
 	}
+	if restore := r.View.Restore; restore != nil && g.Minted < restore.At/1000 {
+		return holder, errGrantExpired // its numbers of fields and domains may mean something else now
+	}
 	holder.Caller, holder.MaxBody = minter.Narrow(g), maxFormBody
 	if g.Kind == browsergrant.Read {
 		holder.MaxBody = 8<<10 + 48*int(g.Number) // for the fields, and indented ids

@@ -71,6 +71,9 @@ type Config struct {
 	// are not encrypted.
 	SealSnapshot func(w io.Writer, at replica.SnapshotInfo) (io.WriteCloser, error)
 	OpenSnapshot func(r io.Reader, at replica.SnapshotInfo) (io.Reader, error)
+	// OpenBackup opens the snapshot of a group in a backup file. The error is [io/fs.ErrNotExist] if the
+	// file has none. OpenBackup is needed only to restore or recover from such a file.
+	OpenBackup func(file string, g directory.GroupID) (*BackupPart, error)
 	// SnapshotSize returns the length of SealSnapshot's output for a payload of the given
 	// length. By default the snapshot is encrypted an extra time to count the bytes.
 	SnapshotSize func(payload int64) int64

@@ -34,6 +34,8 @@ type Disk struct {
 	// Recovering reports whether custodians have ordered a recovery. The node then starts
 	// without a damaged log of the directory, even if that is the only one. It may be nil.
 	Recovering func() bool
+	// Restore makes the cluster from backup files. The node must have no logs. It is usually nil.
+	Restore *Restore
 
 	SegmentSize int // size of a log segment, in bytes; 0 for the default
 }

@@ -100,6 +100,8 @@ func (gr *groupReconciler) prepareSeed(view *directory.View) (index uint64, err 
 		gr.seeding.copy, err = gr.replicas.EmptyCopy(gr.g.ID)
 	case gr.local.Config.Disk == nil:
 		err = wal.ErrNone
+	case seed.Copy == replicas.BackupFile:
+		gr.seeding.copy, err = gr.replicas.ReadBackup(gr.g.ID, seed.Backup)
 	default:
 		gr.seeding.copy, err = gr.replicas.ReadCopy(gr.g.ID, filepath.Join(cmp.Or(seed.Backup, gr.local.Config.Disk.Shards), seed.Copy))
 	}

@@ -25,6 +25,7 @@ type Order struct {
 	Gone []string // nodes that will not come back
 	// Directory and Shards are the two folders of a backup, as in config.Disk, or "" without a backup.
 	Directory, Shards string
+	File              string // a backup file, instead of those folders
 }
 
 // Plan describes what a recovery would do.
@@ -117,6 +118,13 @@ func (rc *Recoverer) planShard(ctx context.Context, p *Plan, s *directory.ShardI
 		}
 		f.add(rc.local.Name, p.order.Shards, &kept)
 	}
+	if p.order.File != "" {
+		kept, err := rc.replicas.CopyInBackup(p.order.File, directory.ShardGroup(s.ID), p.dirState)
+		if err != nil {
+			return stateError("the backup cannot be read: %v", err)
+		}
+		f.add(rc.local.Name, p.order.File, &kept)
+	}
 	f.Had = subjectsBeforeLoss(p.dirState, s)
 	p.Shards = append(p.Shards, f)
 	return nil
@@ -198,6 +206,9 @@ func (d directoryCopy) newer(than directoryCopy) bool {
 // majority, and otherwise the newer of this node's copy and the backup's.
 func (rc *Recoverer) planDirectory(p *Plan) error {
 	other, err := rc.bestDirectory(p, p.order.Directory)
+	if p.order.File != "" {
+		other.Machine, other.last, err = rc.replicas.ReadBackupDirectory(p.order.File)
+	}
 	chosen := directoryCopy{Machine: rc.groups.DirState()}
 	p.Alone = chosen.Load().Epoch == 0 || !rc.local.IsRegisteredIn(rc.local.Directory()) || !rc.directoryAnswers()
 	if p.Alone && err == nil {

@@ -86,14 +86,25 @@ func (rc *Recoverer) recoverDirectory(p *Plan) error {
 	if err != nil {
 		return err
 	}
-	index, err := rc.removeOtherNodes(p, self)
+	s, err := rc.survivor(self)
 	if err != nil {
 		return err
 	}
+	if err := p.dirState.RecoverAlone(s); err != nil {
+		return err
+	}
+	if err := rc.reviveAll(p, p.dirState.Load(), p.apply); err != nil {
+		return err
+	}
+	return rc.install(p, self)
+}
+
+// install makes the plan's copy of the directory the state of the new local replica self.
+func (rc *Recoverer) install(p *Plan, self replica.Identity) error {
 	if err := rc.dirClient.PrepareLevel(p.dirState.Load().Settings.Level); err != nil {
 		return err
 	}
-	if err := rc.replicas.ReplaceDirectory(self, p.dirState, index); err != nil {
+	if err := rc.replicas.ReplaceDirectory(self, p.dirState, p.index+1); err != nil {
 		return err
 	}
 	rc.local.DiskView.Store(nil)
@@ -102,9 +113,8 @@ func (rc *Recoverer) recoverDirectory(p *Plan) error {
 	return nil
 }
 
-// removeOtherNodes changes the plan's copy of the directory: this node becomes the only member, and
-// the shards are revived. It returns the log index of the resulting state.
-func (rc *Recoverer) removeOtherNodes(p *Plan, self replica.Identity) (index uint64, err error) {
+// survivor describes this node as the only member of a cluster, with the directory replica self.
+func (rc *Recoverer) survivor(self replica.Identity) (_ *directory.Survivor, err error) {
 	s := directory.Survivor{At: rc.local.Config.Clock.Now().UnixMilli(), Seen: rc.local.LatestView().Epoch,
 		Replica: directory.ReplicaInfo{
 			ID:          self.ID,
@@ -115,26 +125,24 @@ func (rc *Recoverer) removeOtherNodes(p *Plan, self replica.Identity) (index uin
 			Durable:     true,
 		}}
 	if _, err := io.ReadFull(rc.local.Config.Rand, s.ID[:]); err != nil {
-		return 0, fmt.Errorf("draw recovery id: %w", err)
+		return nil, fmt.Errorf("draw recovery id: %w", err)
 	}
 	if s.Node, err = rc.net.NodeInfo(); err != nil {
-		return 0, err
+		return nil, err
 	}
 	s.Node.Boot = rc.local.Boot()
-	if err := p.dirState.RecoverAlone(&s); err != nil {
-		return 0, err
+	return &s, nil
+}
+
+// apply applies a command to the plan's private copy of the directory.
+func (p *Plan) apply(cmd *directory.Command) error {
+	data, err := cmd.Append(nil)
+	if err != nil {
+		return err
 	}
-	index = p.index + 1
-	err = rc.reviveAll(p, p.dirState.Load(), func(cmd *directory.Command) error {
-		data, err := cmd.Append(nil)
-		if err != nil {
-			return err
-		}
-		index++
-		result := p.dirState.Apply(index, data)
-		return result.Err()
-	})
-	return index, err
+	p.index++
+	result := p.dirState.Apply(p.index, data)
+	return result.Err()
 }
 
 const (

@@ -3,6 +3,7 @@ package health
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"cloakroom/internal/sysapi"
 )
@@ -11,6 +12,10 @@ import (
 // a folder may hold the last copy of a shard. `cloakroom status` prints the same advice.
 
 func (c *Cluster) judgeLosses(r *Report) {
+	if restore := c.Restore; restore != nil && !restore.Accepted {
+		r.problem("restored", "", "the cluster was restored, and shows no value because erasures from "+restore.UnknownSince.Format(time.RFC3339)+" on are unknown",
+			"repeat the later erasures, revocations and flags, then let custodians run `cloakroom recover --accept-unknown-erasures`")
+	}
 	var stopped, lost groups
 	for _, l := range c.Losses {
 		if l.Stopped {

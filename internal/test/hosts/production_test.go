@@ -17,7 +17,7 @@ func TestPackagedProduction(t *testing.T) {
 		t.Skip("`make packages` runs this as root")
 	}
 	page, debian := ReadRunbook(t, "../../../docs/operate/production.md"), Debian(t)
-	for _, name := range []string{"routine", "keys", "recovery", "upgrade", "alerts"} {
+	for _, name := range []string{"routine", "keys", "backups", "recovery", "upgrade", "alerts"} {
 		page.Include(t, "../../../docs/operate/"+name+".md")
 	}
 	finished := 0
@@ -84,7 +84,8 @@ func dailyOperation(s *site) {
 	load := s.startLoad()
 	s.restartWithoutWarnings()
 	s.finish(load)
-	s.follow("Make a backup", 1)
+	s.follow("Copy a folder", 1)
+	s.startBackupTimer()
 
 	s.resolveAlerts()
 	report(s.t, "wrong after the alerts", load.Verify())
@@ -119,6 +120,15 @@ func (s *site) restartWithoutWarnings() {
 			s.t.FailNow()
 		}
 	}
+}
+
+func (s *site) startBackupTimer() {
+	token := s.find(s.do("monitor", "cloakroom principals token backup.token"), printedHash)
+	request := s.find(s.do("access-1", "cloakroom principals create nightly --action backup --token-hash "+token), printedHash)
+	s.do("access-2", "cloakroom principals approve nightly "+request)
+	s.follow("With the Debian package", 1)
+	s.do("monitor", "systemctl is-active cloakroom-backup.timer; cloakroom backup verify /var/lib/cloakroom-backups")
+	s.awaitQuery(`absent(ALERTS{alertname="CloakroomBackupOld"})`)
 }
 
 func (s *site) restoreBackup() {

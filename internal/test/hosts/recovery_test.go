@@ -127,7 +127,7 @@ func TestThePageOnRecovery(t *testing.T) {
 	if err := n1.Process().Stop(defaultTimeout); err != nil {
 		t.Fatal(err)
 	}
-	p.follow("Make a backup")
+	p.follow("Copy a folder")
 	n1.Run("")
 	f.AwaitSettled(3, time.Minute)
 	p.lose("", "n3")

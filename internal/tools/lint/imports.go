@@ -46,14 +46,14 @@ var allowed = map[string][]string{
 	"node/record":       {"", "internal/collector", "internal/kdf", "securemem", "securemem/keyring", "internal/jsonscan"},
 	"node/api":          {"", "internal/plainhttp", "securemem", "internal/bearer", "internal/httpspec", "internal/idtext", "internal/jsonscan", "internal/problem", "internal/tlsrecord"},
 	"node/stage":        {""},
-	"node/metrics":      {"cluster", "node/api", "node/audit", "node/budget", "node/stage", "securemem"},
+	"node/metrics":      {"cluster", "internal/sysapi", "node/api", "node/audit", "node/budget", "node/stage", "securemem"},
 	"node/approval":     {"", "cluster/directory"},
 	"node/subjects":     {"", "internal/kdf", "node/subjects/internal/*", "node/internal/*", "internal/sysapi", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
 	"node/entry":        {"cluster/directory", "securemem", "node/internal/*"}, // deprecated names only
-	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/addrbook", "node/internal/certs", "node/internal/gate", "node/internal/handover", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/seal", "node/internal/unseal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/recovery"},
+	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/addrbook", "node/internal/backups", "node/internal/certs", "node/internal/gate", "node/internal/handover", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/seal", "node/internal/unseal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/recovery"},
 	"node/folder":       {"", "cluster/disk", "cluster/wal"},
 	"node/operator":     {"", "internal/plainhttp", "node/internal/gate", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
-	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/elements", "internal/problem", "internal/sysapi", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
+	"node":              {"", "internal/backup", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/elements", "internal/problem", "internal/sysapi", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
 	"client/sealed":     {""},
 	"client":            {"", "client/sealed", "internal/httpspec", "internal/problem", "internal/sysapi"},
 	"bench":             {"", "client", "internal/*", "bench/*"},
@@ -91,11 +91,14 @@ var allowed = map[string][]string{
 	"cluster/internal/monitor":   {"", "cluster/*"},
 	"cluster/internal/dirclient": {"", "cluster/*"},
 	"cluster/internal/replicas":  {"", "cluster/*"},
+	"cluster/internal/transfers": {"", "cluster/*"},
 	"cluster/internal/cleanup":   {"", "cluster/*"},
 	"cluster/internal/rollback":  {"", "cluster/*"},
 	"cluster/internal/join":      {"", "cluster/*"},
 	"cluster/internal/recovery":  {"", "cluster/*"},
 	"cluster/internal/reconcile": {"", "cluster/*"},
+
+	"node/internal/backups": {"", "cluster", "cluster/command", "cluster/directory", "cluster/disk", "cluster/state", "internal/backup", "internal/sysapi", "node/audittrail", "node/folder", "node/internal/keys", "node/internal/local", "node/internal/unseal", "node/record", "securemem", "securemem/*"},
 
 	"node/internal/search": {"", "cluster/command", "node/internal/fold", "node/record", "securemem"},
 	"node/internal/unique": {"", "cluster/command"},
@@ -117,6 +120,8 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/wholefile":  {},
 	"cmd/cloakroom/internal/xlsx":       {},
 
+	"cmd/cloakroom/internal/backupstore": {"cmd/cloakroom/internal/wholefile", "internal/backup", "node"},
+
 	"cmd/cloakroom/internal/schemafile": {"", "client", "cmd/cloakroom/charset", "internal/kdf"},
 
 	"cmd/cloakroom/internal/exit":     {},
@@ -133,14 +138,16 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/privacycmd": command("cmd/cloakroom/charset", "cmd/cloakroom/internal/datacmd"),
 	"cmd/cloakroom/internal/accesscmd":  command("cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/internal/wholefile"),
 	"cmd/cloakroom/internal/auditcmd":   command("cmd/cloakroom/charset", "node/audit"),
+	"cmd/cloakroom/internal/backupcmd":  command("cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/nodefile", "internal/backup", "node"),
 	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/health", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/problem", "internal/sysapi", "node"),
 	"cmd/cloakroom/internal/keyscmd":    command(),
-	"cmd/cloakroom/internal/daemon":     command("cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/standalone", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi", "node"),
+	"cmd/cloakroom/internal/daemon":     command("cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/standalone", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi", "node"),
 	"cmd/cloakroom/internal/dev":        command("cmd/cloakroom/internal/demo", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/wholefile", "internal/elements", "internal/people", "node"),
 
 	"deploy/pack": {}, // a module of its own
 
 	"internal/actions":        {},
+	"internal/backup":         {"", "cluster/cert", "cluster/directory", "securemem/keyring", "snapshot"},
 	"internal/bearer":         {"", "securemem"},
 	"internal/dates":          {},
 	"internal/test/described": {},
@@ -254,6 +261,7 @@ var owners = map[string][]string{
 	"github.com/jackc/pgx/v5":                  {"bench"},
 	"github.com/KimMachineGun/automemlimit":    {"node"},
 	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal", "bench/bareraft"}, // only these two know how replicas agree and what they store; bareraft is the baseline
+	"github.com/minio/minio-go/v7":             {"cmd/cloakroom/internal/backupstore"},               // no node calls S3
 	"github.com/nyaruka/phonenumbers":          {"cmd/cloakroom/values"},
 	"github.com/prometheus/client_golang":      {"node/metrics"},
 	"github.com/prometheus/procfs":             {"bench/server"},

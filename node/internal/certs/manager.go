@@ -75,10 +75,14 @@ func New(node *local.Node, manager *keys.Manager, list *members.List, book *addr
 // Open reads the certificate from the folder, and returns it with a pool that holds its root. A node
 // without one signs its own, which needs the cluster's keys.
 func (m *Manager) Open() (tls.Certificate, *x509.CertPool, error) {
-	if err := m.load(); err != nil {
+	err := m.load()
+	own := m.own.Load()
+	if errors.Is(err, errNoCertificate) && m.node.Folder != nil && m.node.Folder.Node().Restoring {
+		own, err = m.provisional()
+	}
+	if err != nil {
 		return tls.Certificate{}, nil, err
 	}
-	own := m.own.Load()
 	return own.withKey(m.key), own.roots(), nil
 }
 

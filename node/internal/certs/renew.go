@@ -66,7 +66,7 @@ func (m *Manager) hosts() []string {
 // one if not. After a repeated founding the old certificate is from discarded keys, and after a long
 // downtime it may have expired. The node must have its keys.
 func (m *Manager) Refresh(ctx context.Context) error {
-	if own := m.own.Load(); own.hasHosts(m.hosts()) && m.MatchesCA(m.keys.Keyring()) && !own.due(m.node.Now(), m.cfg.Lifetime) {
+	if own := m.own.Load(); own != nil && own.hasHosts(m.hosts()) && m.MatchesCA(m.keys.Keyring()) && !own.due(m.node.Now(), m.cfg.Lifetime) {
 		return m.keys.Use(m.renewAPICertificate)
 	}
 	return m.Renew(ctx)
@@ -87,6 +87,9 @@ func (m *Manager) Run(ctx context.Context) {
 			return
 		}
 		news = m.node.Cluster.ViewChanged()
+		if m.own.Load() == nil {
+			continue // the node restores a backup, and is still sealed
+		}
 		var err error
 		now := m.node.Now()
 		if m.keys.Present() && m.misdated(now) || (m.own.Load().due(now, lifetime) || m.unsaved.Load()) && !now.Before(next) {

@@ -57,7 +57,30 @@ func (u *Unsealer) OpenKeyring(file []byte, seed *securemem.Secret) (*keyring.Ke
 	if err != nil {
 		return nil, fmt.Errorf("unseal: %w", err)
 	}
+	if err := u.mergeOlder(ring, seed); err != nil {
+		ring.Close()
+		return nil, cloakroom.Because(cloakroom.ErrState, fmt.Sprintf("the keys of the backups do not fit together (%v): run 'cloakroom backup restore' again, with fewer backups", err))
+	}
 	return ring, nil
+}
+
+// mergeOlder adds the epochs of Config.Older to ring.
+func (u *Unsealer) mergeOlder(ring *keyring.Keyring, seed *securemem.Secret) error {
+	if u.cfg.Older == nil {
+		return nil
+	}
+	for _, file := range u.cfg.Older() {
+		older, _, err := keyring.OpenFile(u.keys.Config(), file, hybrid.NewIdentity(seed))
+		if err != nil {
+			return err
+		}
+		err = ring.Merge(older)
+		older.Close()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // NewCollector reads the keyring file, and returns it with an empty collector for the shares that its

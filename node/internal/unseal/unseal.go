@@ -26,6 +26,8 @@ type Config struct {
 	Files     []string // paths of files that hold one share each
 	Commands  []string // programs, with their arguments, that print one share each
 	Suspended bool     // the cluster was sealed by order, so neither counts
+	// Older returns further keyring files that the shares open. Their epochs are merged into the node's.
+	Older func() [][]byte
 }
 
 // Unsealer turns shares into the node's keyring.

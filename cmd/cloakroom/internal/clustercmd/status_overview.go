@@ -57,6 +57,7 @@ func overview(document []byte) ([][]string, error) {
 		{"register erasure", s.Memory.Erasure},
 	}
 	rows = append(rows, adviceRows(&public)...)
+	rows = append(rows, backupRows(&s.BackupStatus)...)
 	rows = append(rows, s.lossRows()...)
 	rows = append(rows, s.nearlyFull()...)
 	rows = append(rows, searchRows(&s.SearchStatus)...)
@@ -84,6 +85,20 @@ func overview(document []byte) ([][]string, error) {
 		rows = append(rows, []string{"hardening: " + check.Name, state + ": " + check.Detail})
 	}
 	return append(rows, healthRow), nil
+}
+
+// backupRows shows the last backups, and a restore that waits for the custodians.
+func backupRows(s *sysapi.BackupStatus) (rows [][]string) {
+	if b := s.Backup; b != nil {
+		rows = append(rows, []string{"last backup", b.Time.Format(time.RFC3339) + ", hash " + b.Hash})
+	}
+	if b := s.DirectoryBackup; b != nil {
+		rows = append(rows, []string{"last backup of the directory", b.Time.Format(time.RFC3339)})
+	}
+	if r := s.Restore; r != nil && !r.Accepted {
+		rows = append(rows, []string{"restored", "erasures from " + r.UnknownSince.Format(time.RFC3339) + " on are unknown, and no value is shown until `cloakroom recover --accept-unknown-erasures`"})
+	}
+	return rows
 }
 
 var healthRow = []string{"health", "`cloakroom health` says whether the cluster is well, also by its exit code"}

@@ -12,6 +12,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/internal/address"
+	"cloakroom/cmd/cloakroom/internal/backupcmd"
+	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/exit"
@@ -23,7 +25,13 @@ import (
 )
 
 // upFlags are the flags of up.
-type upFlags struct{ listen, browserListen, memoryLock, schema, share string }
+type upFlags struct {
+	listen, browserListen, memoryLock, schema, share string
+
+	restore []string
+	cluster string
+	accept  bool
+}
 
 func upCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var f upFlags
@@ -41,6 +49,8 @@ start it again with its data. It stays in the foreground, as 'node run' does.
   node.yaml       the configuration; data/ is the node's own folder
 
 Anybody who can read the folder can read all data, until you move the share away.
+A backup opens only with the share, so keep a copy of it on another machine. With
+both, --restore brings the node back in a new folder.
 docs/start/one-node.md shows that, a backup, and how to grow to three nodes.`,
 		Args: cli.WantArgs(1, "want the folder for the node's data, such as ./cloakroom-data"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -52,6 +62,9 @@ docs/start/one-node.md shows that, a backup, and how to grow to three nodes.`,
 	c.Flags().StringVar(&f.memoryLock, "memory-lock", "", "auto, required or off, as memory.lock; the first run saves it (default auto)")
 	c.Flags().StringVar(&f.schema, "schema", "", "YAML or JSON file with the fields, applied at each start as 'schema sync' does")
 	c.Flags().StringVar(&f.share, "share-file", "", "the share, if you have moved it out of the folder")
+	c.Flags().StringArrayVar(&f.restore, "restore", nil, "make the node from this backup, or the newest in this folder; needs --share-file; may be given several times")
+	c.Flags().StringVar(&f.cluster, "cluster", "", "with --restore: fingerprint of the cluster that must have signed the backup")
+	c.Flags().BoolVar(&f.accept, "accept-unknown-erasures", false, "let a restored node serve, although it lacks the erasures and the people since its backup")
 	return c
 }
 
@@ -78,6 +91,12 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	switch founded, err := folder.Founded(); {
 	case err != nil:
 		return exit.UsageError(err)
+	case len(f.restore) > 0:
+		if err := restoreStandalone(ctx, env, folder, config, f); err != nil {
+			return err
+		}
+	case !founded && (f.accept || f.cluster != ""):
+		return exit.Usagef("%s holds no node yet: name its backup with --restore", dir)
 	case !founded && f.share != "":
 		return exit.Usagef("--share-file: %s holds no node yet, and a new one gets a new share", dir)
 	case !founded:
@@ -98,7 +117,15 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 		}
 		return f.adjust(file)
 	}
-	run.ready = func(ctx context.Context, s *server) error { return finishUp(ctx, env, dialer, s, banner, schema) }
+	run.ready = func(ctx context.Context, s *server) error {
+		if f.accept {
+			if err := s.node.AcceptRestore(ctx); err != nil {
+				return err
+			}
+		}
+		banner.UnknownSince = s.node.UnacceptedRestore()
+		return finishUp(ctx, env, dialer, s, banner, schema)
+	}
 	return runNode(ctx, env, run)
 }
 
@@ -118,24 +145,54 @@ func (f upFlags) adjust(file *nodefile.File) error {
 	return nil
 }
 
-// foundStandalone founds the cluster, and returns its first field for the banner's example. It tries
-// the ports first, so that it never saves an address that is in use.
-func foundStandalone(env *cli.Env, folder *standalone.Folder, config []byte, schema *nodeproc.Schema) (*standalone.Field, error) {
+// standaloneConfig describes a new node. It tries the ports, so that no address is saved that is in use.
+func standaloneConfig(env *cli.Env, folder *standalone.Folder, config []byte) (cfg node.InitConfig, err error) {
 	file, err := nodefile.Parse(folder.Config(), config)
 	if err != nil {
-		return nil, exit.UsageError(err)
+		return cfg, exit.UsageError(err)
 	}
 	listeners, err := openListeners(file)
 	if err != nil {
-		return nil, fmt.Errorf("%w (up takes three ports in a row: name another first one with --listen)", errors.Unwrap(err))
+		return cfg, fmt.Errorf("%w (up takes three ports in a row: name another first one with --listen)", errors.Unwrap(err))
 	}
 	listeners.close()
-	cfg, err := initConfig(env, &initFlags{printing: true}, file)
-	if err != nil {
-		return nil, err
+	if cfg, err = initConfig(env, &initFlags{printing: true}, file); err != nil {
+		return cfg, err
 	}
 	if err := cfg.Memory.CheckLock(); err != nil {
-		return nil, fmt.Errorf("%w; on a machine without swap, add --memory-lock off", err)
+		return cfg, fmt.Errorf("%w; on a machine without swap, add --memory-lock off", err)
+	}
+	return cfg, nil
+}
+
+// restoreStandalone fills the folder from backups.
+func restoreStandalone(ctx context.Context, env *cli.Env, folder *standalone.Folder, config []byte, f upFlags) error {
+	if f.share == "" {
+		return exit.Usagef("--restore: a backup opens only with the share of its cluster: name it with --share-file")
+	}
+	first, err := standaloneConfig(env, folder, config)
+	if err != nil {
+		return err
+	}
+	cfg := node.RestoreConfig{Name: first.Name, Memory: first.Memory, Cluster: f.cluster}
+	if cfg.Backups, err = backupstore.Sources(ctx, f.restore, env.Stdin()); err != nil {
+		return err
+	}
+	made, err := folder.Restore(config, cfg)
+	if errors.Is(err, node.ErrNotEmpty) {
+		return exit.Usagef("--restore: %w; if the restore has finished, leave out --restore", err)
+	} else if err != nil {
+		return err
+	}
+	backupcmd.PrintRestore(env.Err, made)
+	return nil
+}
+
+// foundStandalone founds the cluster, and returns its first field for the banner's example.
+func foundStandalone(env *cli.Env, folder *standalone.Folder, config []byte, schema *nodeproc.Schema) (*standalone.Field, error) {
+	cfg, err := standaloneConfig(env, folder, config)
+	if err != nil {
+		return nil, err
 	}
 	first := node.DevConfig(nil) // only for the default schema, which every new cluster gets
 	if err := schema.DeclareIn(&first); err != nil {

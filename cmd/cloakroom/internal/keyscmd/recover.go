@@ -42,9 +42,12 @@ It needs no token, but as many shares as unseal, all with the same --gone and
 --from. With the last share it shows what would be kept and lost, and changes
 nothing. --confirm carries that plan out.
 
---from names a backup: the copied folder of a stopped node, on the machine of the
-node that is asked. Subjects that were erased since stay erased, as far as the
-newest copy of the directory knows.`,
+--from names a file of 'backup save' or the copied folder of a stopped node, on the
+machine of the node that is asked. Subjects that were erased since stay erased, as
+far as the newest copy of the directory knows.
+
+After 'backup restore', custodians give their shares with --accept-unknown-erasures
+alone. That unseals the node if necessary, and lets the cluster show values again.`,
 		Args: cli.WantArgs(0, "name each missing node with --gone, and give the share on standard input or with --share-file"),
 	}
 	flags := c.Flags()
@@ -52,6 +55,7 @@ newest copy of the directory knows.`,
 	flags.StringVar(&f.order.From, "from", "", "absolute path of a backup, on the machine of the node")
 	flags.StringVar(&f.shareFile, "share-file", "", "file with the share; standard input if not given")
 	flags.StringVar(&f.ticket, "confirm", "", "carry out the plan that was shown with this ticket")
+	flags.BoolVar(&f.order.AcceptUnknownErasures, "accept-unknown-erasures", false, "let a restored cluster serve, although it lacks the erasures since its backup")
 	flags.BoolVar(&f.yes, "yes", false, "carry out the plan without --confirm")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := f.check(); err != nil {
@@ -85,6 +89,8 @@ func (f *recoverFlags) check() error {
 		}
 	}
 	switch {
+	case f.order.AcceptUnknownErasures && (len(f.order.Gone) > 0 || f.order.From != "" || f.ticket != ""):
+		return exit.Usagef("--accept-unknown-erasures takes only a share: leave out --gone, --from and --confirm")
 	case f.order.From != "" && !path.IsAbs(f.order.From):
 		return exit.Usagef("--from: want an absolute path, since the node reads it")
 	case f.ticket != "" && (len(f.order.Gone) > 0 || f.order.From != "" || f.shareFile != ""):
@@ -108,6 +114,9 @@ func requestRecovery(ctx context.Context, env *cli.Env, server *client.Client, f
 	if given.Anew {
 		fmt.Fprintln(env.Err, "The shares before this one were given with other --gone or --from, and are forgotten.")
 	}
+	if !given.UnknownSince.IsZero() && !env.JSON {
+		fmt.Fprintf(env.Out, "This share accepts that erasures, revocations, restrictions, holds and blocks from %s on are unknown.\n", moment(given.UnknownSince))
+	}
 	if given.Ticket == "" && env.JSON {
 		return output.JSON(env.Out, given)
 	}
@@ -115,6 +124,9 @@ func requestRecovery(ctx context.Context, env *cli.Env, server *client.Client, f
 		return printUnseal(env, client.UnsealStatus{Sealed: true, Given: given.Given, Needed: given.Needed, LapsesSec: given.LapsesSec})
 	}
 	p, err := followRecovery(ctx, server, given.Ticket, false)
+	if err == nil && f.order.AcceptUnknownErasures {
+		return printAccepted(env, p)
+	}
 	if err == nil && !env.JSON {
 		err = printPlan(env, p.Plan)
 	}
@@ -127,6 +139,14 @@ func requestRecovery(ctx context.Context, env *cli.Env, server *client.Client, f
 		return output.JSON(env.Out, map[string]any{"state": p.State, "plan": p.Plan, "ticket": given.Ticket})
 	}
 	_, err = fmt.Fprintf(env.Out, "\nNothing is changed yet. To continue, run this against the same node within 15 minutes:\n\n  cloakroom recover --confirm %s\n", output.Printable(given.Ticket+f.connection))
+	return err
+}
+
+func printAccepted(env *cli.Env, p client.RecoveryProgress) error {
+	if env.JSON {
+		return output.JSON(env.Out, p)
+	}
+	_, err := fmt.Fprintf(env.Out, "The cluster serves again, as of %s.\n%s", moment(p.Plan.Newest), nextSteps)
 	return err
 }
 
@@ -158,9 +178,11 @@ func recoverySummary(plan *client.RecoveryPlan) string {
 			"Keep the folders of the other nodes, and run `cloakroom recover --from FOLDER` with each of them, or with a backup.\n" +
 			"If none is left, `cloakroom health` says what to do.\n"
 	}
-	return "Recovered. Join new nodes: until then each shard may have one copy only.\n" +
-		"Ids and sources that a shard does not know are unavailable until `cloakroom shards accept-loss`.\n"
+	return "Recovered. " + nextSteps
 }
+
+const nextSteps = "Join new nodes: until then each shard may have one copy only.\n" +
+	"Ids and sources that a shard does not know are unavailable until `cloakroom shards accept-loss`.\n"
 
 // followRecovery polls the node until the plan is ready, or the recovery has finished or failed.
 func followRecovery(ctx context.Context, server *client.Client, ticket string, confirm bool) (client.RecoveryProgress, error) {

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 )
 
 // Banner is the text that `cloakroom up` prints when its node is ready. The first line is for programs
@@ -17,6 +18,8 @@ type Banner struct {
 	CACert        string // the file with which callers verify the API, if they need one
 	HasShare      bool   // the share is still in the folder
 	Example       *Field // a field for the example commands; nil unless the cluster is new
+
+	UnknownSince time.Time // not zero while a restore is not accepted
 }
 
 // Field is a declared field.
@@ -42,7 +45,12 @@ func (b *Banner) Text() string {
 	}
 	if b.HasShare {
 		say("The file %s unlocks the data, so anybody who can read this folder or a copy of it can read everybody.", b.Folder.Share())
-		say("To prevent that, move the file to another disk and name it with --share-file, or give it to `cloakroom unseal` at each start.\n")
+		say("To prevent that, move the file to another disk and name it with --share-file, or give it to `cloakroom unseal` at each start.")
+		say("A backup opens only with that file, so keep a copy of it on another machine.\n")
+	}
+	if !b.UnknownSince.IsZero() {
+		say("This node was restored, and shows no value yet. Repeat the erasures, revocations, restrictions, holds and blocks")
+		say("from %s on. Then start it again with --accept-unknown-erasures.\n", b.UnknownSince.Format(time.RFC3339))
 	}
 	say("Next, in another terminal:\n")
 	say("  export CLOAKROOM_ADDR=%s CLOAKROOM_OPERATOR_ADDR=%s", quote(b.API), quote(b.Operator))

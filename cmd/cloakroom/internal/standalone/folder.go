@@ -10,6 +10,7 @@
 package standalone
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -122,18 +123,46 @@ func (f *Folder) Found(config []byte, cfg node.InitConfig) error {
 		return err
 	}
 	defer made.Close() //nolint:errcheck // it only wipes memory
-	errs := []error{
-		wholefile.Replace(f.path(".gitignore"), 0o600, []byte("*\n")), // the folder is often in an application's repository
-		wholefile.Replace(f.Config(), 0o600, config),
-		writeSecret(f.Share(), made.Shares[0]),
-	}
+	errs := []error{writeSecret(f.Share(), made.Shares[0])}
 	for _, t := range made.Tokens {
 		errs = append(errs, writeSecret(f.Token(t.Principal), t.Token))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	if err := os.Rename(cfg.Folder, f.path(dataDir)); err != nil {
+	return f.finish(config)
+}
+
+// Restore is [Folder.Found] from backups. The folder gets new tokens, and no share. Restore replaces a restore
+// that has not finished, and returns [node.ErrNotEmpty] for any other node.
+func (f *Folder) Restore(config []byte, cfg node.RestoreConfig) (*node.PreparedRestore, error) {
+	if node.Restoring(f.path(dataDir)) {
+		if err := errors.Join(os.Rename(f.path(dataDir), f.path(foundingDir)), osfile.SyncFolder(f.lock)); err != nil {
+			return nil, err
+		}
+	}
+	if founded, err := f.Founded(); founded || err != nil {
+		return nil, cmp.Or(err, fmt.Errorf("%s: %w", f.dir, node.ErrNotEmpty))
+	}
+	cfg.Folder = f.path(foundingDir)
+	cfg.SaveToken = func(t node.RoleToken) error { return writeSecret(f.Token(t.Principal), t.Token) }
+	if err := errors.Join(os.MkdirAll(cfg.Folder, 0o700), f.resetFounding()); err != nil {
+		return nil, err
+	}
+	made, err := node.PrepareRestore(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return made, f.finish(config)
+}
+
+// finish writes the configuration, and gives the node's data folder its name.
+func (f *Folder) finish(config []byte) error {
+	ignore := wholefile.Replace(f.path(".gitignore"), 0o600, []byte("*\n")) // the folder is often in an application's repository
+	if err := errors.Join(ignore, wholefile.Replace(f.Config(), 0o600, config)); err != nil {
+		return err
+	}
+	if err := os.Rename(f.path(foundingDir), f.path(dataDir)); err != nil {
 		return err
 	}
 	return osfile.SyncFolder(f.lock)
@@ -147,7 +176,7 @@ func (f *Folder) resetFounding() error {
 		return nil
 	}
 	for _, entry := range entries {
-		err = errors.Join(err, os.Remove(filepath.Join(f.path(foundingDir), entry.Name())))
+		err = errors.Join(err, os.RemoveAll(filepath.Join(f.path(foundingDir), entry.Name())))
 	}
 	return err
 }

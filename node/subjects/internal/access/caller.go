@@ -21,6 +21,7 @@ type Caller struct {
 	LacksFields bool                // the caller has the action erase, but not for all fields
 	Browser     *browsergrant.Grant // nil unless the call uses a browser grant
 	Rules       *Rules
+	withheld    actions.Set // granted actions that wait until a restore is accepted
 }
 
 // Under returns the same caller under the rules r. It returns false if r does not know c's bearer token.
@@ -125,7 +126,21 @@ func (c *Caller) SharesDomain(principal string) bool {
 // Authorize checks a request against c's grant.
 func (c *Caller) Authorize(entry *gate.Entry, r *policy.Request, now int64) (policy.Decision, error) {
 	entry.ActorBudgets = c.stored.ActorBudgets
-	return entry.Authorize(&c.Grant, c.stored.Budgets, r, now)
+	decision, err := entry.Authorize(&c.Grant, c.stored.Budgets, r, now)
+	if err != nil && c.withheld.Has(r.Action) {
+		err = errRestored
+	}
+	return decision, err
+}
+
+var errRestored = cloakroom.Because(cloakroom.ErrUnavailable,
+	"the cluster was restored from a backup, and shows or stores no value until custodians accept that later erasures are unknown")
+
+// withholdValues takes away the actions that show or store values. A person whose erasure the backup
+// lacks must not be read, and a blocked source must not make a new one.
+func (c *Caller) withholdValues() {
+	c.withheld = c.Grant.Actions & actions.NewSet(append(actions.With(actions.ReadsValues|actions.WritesValues), policy.Delegate)...)
+	c.Grant.Actions &^= c.withheld
 }
 
 // Narrow returns a caller that may do what both g and its minter c allow now.

@@ -76,6 +76,9 @@ func compile(view *directory.View) *Rules {
 		if p.Live() {
 			c := &Caller{Principal: p.Name, stored: &p.Grant, Credential: p.Credential, Grant: grantOf(&p.Grant, numbers), Rules: r}
 			c.applyStrict(view, p)
+			if view.AwaitsAcceptance() {
+				c.withholdValues()
+			}
 			r.addTokens(p, c)
 		}
 	}

@@ -82,7 +82,7 @@ func (s *Sweeper) Shard(ctx context.Context, shard cloakroom.ShardID) error {
 	now := s.Uptime()
 	s.grace.note(shard, now, time)
 	before := s.grace.before(shard, now, time)
-	if before == 0 {
+	if before == 0 || s.Cluster.Directory().AwaitsAcceptance() { // holds from after the backup may still be missing
 		return nil
 	}
 	var after cloakroom.Token

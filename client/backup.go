@@ -1,0 +1,87 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"cloakroom"
+	"cloakroom/internal/sysapi"
+)
+
+type (
+	// BackupOrder says what a backup holds.
+	BackupOrder = sysapi.BackupOrder
+	// SavedBackup is the manifest and the signature at the end of a backup.
+	SavedBackup = sysapi.SavedBackup
+)
+
+// backupSilence is how long a node may take to send the next bytes of a backup.
+const backupSilence = 2 * time.Minute
+
+// Backup streams an encrypted backup from the operator port. The caller must close the stream. A stream
+// that the node ends early returns [cloakroom.ErrUnavailable] with the reason, and can be taken again.
+func (c *Client) Backup(ctx context.Context, order BackupOrder) (io.ReadCloser, error) {
+	text, err := json.Marshal(order)
+	if err != nil {
+		return nil, err
+	}
+	s := &backupStream{client: c, to: c.current.Load()}
+	s.ctx, s.cancel = context.WithCancelCause(ctx)
+	s.silence = time.AfterFunc(backupSilence, func() { s.cancel(errSilent) })
+	defer s.silence.Stop()
+	s.resp, err = c.open(s.ctx, s.to, &call{method: http.MethodPost, path: "/v1/sys/backups", body: text}, new(sync.WaitGroup))
+	if err != nil {
+		err = c.transportError(s.ctx, s.to.base, backupSilence, err)
+		s.cancel(nil)
+		return nil, fmt.Errorf("take backup: %w", err)
+	}
+	if s.resp.StatusCode != http.StatusOK {
+		defer s.Close()
+		body, _ := readReply(s.resp) // the status is enough
+		return nil, fmt.Errorf("take backup: %w", parseProblem(s.resp.StatusCode, s.resp.Header, body, time.Now()))
+	}
+	return s, nil
+}
+
+type backupStream struct {
+	client  *Client
+	to      *endpoint
+	resp    *http.Response
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	silence *time.Timer // runs only during a Read
+}
+
+func (s *backupStream) Read(p []byte) (int, error) {
+	s.silence.Reset(backupSilence)
+	defer s.silence.Stop()
+	n, err := s.resp.Body.Read(p)
+	if err != nil && err != io.EOF {
+		return n, s.client.transportError(s.ctx, s.to.base, backupSilence, err)
+	}
+	if reason := s.resp.Trailer.Get(sysapi.BackupErrorTrailer); err == io.EOF && reason != "" {
+		_, detail, _ := strings.Cut(reason, ": ")
+		return n, cloakroom.Because(cloakroom.ErrUnavailable, "the node has ended the backup: "+detail)
+	}
+	return n, err
+}
+
+func (s *backupStream) Close() error {
+	defer s.cancel(nil)
+	return s.resp.Body.Close()
+}
+
+// NoteBackup tells the cluster that a backup was stored and read back. The status and the metrics show it.
+func (c *Client) NoteBackup(ctx context.Context, saved SavedBackup) error {
+	text, err := json.Marshal(saved)
+	if err == nil {
+		_, err = c.do(ctx, &call{verb: "record backup", method: http.MethodPut, path: "/v1/sys/backups/last", body: text, repeat: true})
+	}
+	return err
+}

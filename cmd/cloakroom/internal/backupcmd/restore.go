@@ -1,0 +1,106 @@
+package backupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/cmd/cloakroom/internal/backupstore"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/node"
+)
+
+func restoreCommand(env *cli.Env) *cobra.Command {
+	var config, cluster string
+	c := &cobra.Command{
+		Use:   "restore BACKUP...",
+		Short: "Make the first node of a cluster from backups, in an empty folder",
+		Long: `Restore checks backups and copies them into the empty folder of a new node. That
+node may have any name and address. Once it runs and has the custodians' shares, it
+is the cluster, and other nodes can join it.
+
+The people come from the newest backup that has them. Everything else comes from
+the newest of all, and every erasure in any of them holds. A folder or an S3 prefix
+stands for its newest backups, and - for standard input.
+
+  cloakroom backup restore /var/backups/cloakroom --config n1.yaml --cluster sha256:…
+
+The restored cluster does not call or stop the original one. You can repeat the
+command until the node has become ready. For one node, see 'cloakroom up --restore'.`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return exit.Usagef("want one or more backups: files, a folder, or s3://…")
+			}
+			return nil
+		},
+		RunE: func(c *cobra.Command, args []string) error {
+			return runRestore(c.Context(), env, args, config, cluster)
+		},
+	}
+	c.Flags().StringVar(&config, "config", "", "configuration file of the new node")
+	c.Flags().StringVar(&cluster, "cluster", "", "fingerprint of the cluster, as 'backup save' printed it")
+	return env.JSONFlag(c)
+}
+
+func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluster string) error {
+	switch {
+	case config == "":
+		return exit.Usagef("name the configuration file of the new node: --config FILE")
+	case cluster == "":
+		return exit.WithHint(exit.Usagef("name the cluster: --cluster FINGERPRINT"),
+			"Anybody can make a file that the shares open, and only the fingerprint tells it from yours. `backup save` and `backup verify` print it: compare it with the one that you noted.")
+	}
+	if err := checkClusterFlag(cluster); err != nil {
+		return err
+	}
+	file, err := nodefile.Read(config)
+	if errors.As(err, new(nodefile.Faults)) {
+		return exit.UsageError(err)
+	} else if err != nil {
+		return err
+	}
+	cfg := node.RestoreConfig{Folder: file.Node.Data, Name: file.Node.Name, Cluster: cluster, Progress: output.ProgressBar(env.Err, "parts copied")}
+	if cfg.Backups, err = backupstore.Sources(ctx, args, env.Stdin()); err != nil {
+		return err
+	}
+	made, err := node.PrepareRestore(cfg)
+	cfg.Progress(0, 0)
+	switch {
+	case errors.Is(err, node.ErrNotEmpty):
+		return exit.WithHint(exit.UsageError(err), "Nothing was changed. Name another folder in node.data, or move this one away.")
+	case err != nil:
+		return err
+	case env.JSON:
+		return output.JSON(env.Out, made)
+	}
+	PrintRestore(env.Out, made)
+	_, err = fmt.Fprintf(env.Out, `
+Start the node. Its fingerprint is %s.
+
+  cloakroom node run --config %s
+
+Then it needs %d of the custodians' shares. To repeat the later erasures before anybody can read, give
+them to `+"`cloakroom unseal`"+` first. The cluster shows and stores no value until they are given to:
+
+  cloakroom recover --accept-unknown-erasures
+`, made.Fingerprint, output.ShellQuote(config), made.Threshold)
+	return err
+}
+
+// PrintRestore says what a restore brings back, and what it cannot know.
+func PrintRestore(w io.Writer, made *node.PreparedRestore) {
+	fmt.Fprintf(w, "The backup of the cluster %s has %d people, as of %s. Later writes are lost.\n", made.Cluster, made.Subjects, made.ShardsTime.Format(time.RFC3339))
+	fmt.Fprintf(w, "Erasures, revocations, restrictions, holds and blocks are unknown from %s on.\n", made.UnknownSince.Format(time.RFC3339))
+	if made.AuditTime.IsZero() {
+		fmt.Fprintln(w, "No backup has audit logs, so audit queries will report a gap.")
+	} else {
+		fmt.Fprintf(w, "The audit logs end at %s.\n", made.AuditTime.Format(time.RFC3339))
+	}
+}

@@ -1,0 +1,208 @@
+// Package backupcmd has the commands `backup save`, `backup verify` and `backup restore`. Only save calls a node.
+package backupcmd
+
+import (
+	"bufio"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/backupstore"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/internal/backup"
+)
+
+// Command returns the command `backup`.
+func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	return cli.Group(&cobra.Command{Use: "backup", Short: "Save, check and restore backups of a running cluster"},
+		saveCommand(env, dialer), verifyCommand(env), restoreCommand(env))
+}
+
+func saveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	s := saver{env: env}
+	c := &cobra.Command{
+		Use:   "save FILE|FOLDER|s3://BUCKET/PREFIX/",
+		Short: "Write one encrypted, signed backup of a running cluster",
+		Long: `Save takes a backup while the cluster serves. It needs a token with the action
+backup or operate, and cannot read what it saves: only the custodians' shares open
+a backup. Exit code 0 means that the backup was stored and read back whole.
+
+In a folder the backup gets a name with its time, and --keep deletes older ones.
+
+  cloakroom backup save /var/backups/cloakroom --keep 14
+
+For S3, set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and
+if needed AWS_REGION, AWS_SESSION_TOKEN and AWS_CA_BUNDLE.`,
+		Args: cli.WantArgs(1, "want the place for the backup: a new file, a folder, or s3://BUCKET/PREFIX/"),
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if s.target, err = backupstore.Parse(args[0]); err != nil {
+				return exit.UsageError(err)
+			}
+			if c.Flags().Changed("keep") && (s.keep < 1 || !s.target.IsFolder()) {
+				return exit.Usagef("--keep: want 1 or more, and a folder that exists or an S3 prefix that ends with /")
+			}
+			return dialer.WithOperator(c.Context(), func(server *client.Client) error { return s.run(c.Context(), server) })
+		},
+	}
+	c.Flags().IntVar(&s.keep, "keep", 0, "afterwards, delete all but this many backups of this kind in the folder (default: delete none)")
+	c.Flags().BoolVar(&s.order.DirectoryOnly, "directory-only", false, "save only erasures, holds, principals and the schema, and no people")
+	c.Flags().BoolVar(&s.order.Audit, "audit", false, "add the audit logs of all nodes")
+	return env.JSONFlag(connect.UseOperatorPort(c))
+}
+
+type saver struct {
+	env    *cli.Env
+	target backupstore.Location
+	order  client.BackupOrder
+	keep   int
+}
+
+// saveAttempts is how often a backup is begun that the node ends early, as it does when the keys change.
+const saveAttempts = 3
+
+// run saves, reads back, records and prunes, in that order. So a failure leaves the older backups alone.
+func (s *saver) run(ctx context.Context, server *client.Client) error {
+	at, written, err := s.save(ctx, server)
+	for try := 1; try < saveAttempts && errors.As(err, new(*cloakroom.Refusal)); try++ {
+		fmt.Fprintf(s.env.Err, "Beginning again, because %s\n", output.Printable(output.ErrorText(err)))
+		at, written, err = s.save(ctx, server)
+	}
+	if err != nil {
+		return err
+	}
+	a, err := readBackup(ctx, s.env, at)
+	if err == nil && a.Hash != written.Hash {
+		err = errors.New("another backup has taken its place")
+	} else if err != nil {
+		err = errors.Join(err, at.Remove(ctx))
+	}
+	if err != nil {
+		return exit.WithHint(fmt.Errorf("read back: %w", err), "There is no new backup, and the older ones are untouched. Check the storage.")
+	}
+	saved := func(err error) error {
+		return exit.WithCode(exit.Failed, exit.WithHint(err, "The backup "+at.String()+" is complete."))
+	}
+	if err := server.NoteBackup(ctx, client.SavedBackup{Manifest: a.ManifestText, Signature: a.Signature}); err != nil {
+		return saved(err)
+	}
+	d := describe(at, a)
+	if s.keep > 0 {
+		if d.Deleted, d.Foreign, err = at.Prune(ctx, s.keep); err != nil {
+			return saved(fmt.Errorf("--keep: %w", err))
+		}
+	}
+	return d.print(s.env, "The backup is saved and was read back.")
+}
+
+// save stores one backup. It checks the stream on its way, so an incomplete one gets no name.
+func (s *saver) save(ctx context.Context, server *client.Client) (at backupstore.Location, a *backup.Archive, err error) {
+	stream, err := server.Backup(ctx, s.order)
+	if err != nil {
+		return at, nil, err
+	}
+	defer stream.Close()
+	in := bufio.NewReader(stream)
+	start, err := in.Peek(backup.HeaderBytes)
+	if err != nil {
+		return at, nil, fmt.Errorf("take backup: %w", err)
+	}
+	h, err := backup.ReadHeader(start)
+	if err != nil {
+		return at, nil, fmt.Errorf("the answer of the node: %w", err)
+	}
+	at = s.target.For(h)
+	progress := output.ProgressBar(s.env.Err, "parts saved")
+	defer progress(0, 0)
+	err = at.Create(ctx, func(w io.Writer) (err error) {
+		a, err = backup.Read(io.TeeReader(in, w), progress)
+		return err
+	})
+	if err != nil {
+		err = exit.WithHint(fmt.Errorf("save backup: %w", err), "There is no new backup, and the older ones are untouched.")
+	}
+	return at, a, err
+}
+
+// readBackup checks a stored backup without keys.
+func readBackup(ctx context.Context, env *cli.Env, at backupstore.Location) (*backup.Archive, error) {
+	file, err := at.Open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	progress := output.ProgressBar(env.Err, "parts read")
+	defer progress(0, 0)
+	a, err := backup.Read(file, progress)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", at, err)
+	}
+	return a, nil
+}
+
+// description is the output of save and verify.
+type description struct {
+	File          string    `json:"file"`
+	Bytes         int64     `json:"bytes"`
+	Time          time.Time `json:"time"`
+	Cluster       string    `json:"cluster"` // its fingerprint
+	Hash          string    `json:"hash"`
+	DirectoryOnly bool      `json:"directory_only"`
+	Subjects      uint64    `json:"subjects"`
+	Audit         bool      `json:"audit"`
+	AuditGaps     []string  `json:"audit_gaps,omitempty"`
+	Shares        string    `json:"shares"` // their fingerprint
+	Threshold     int       `json:"threshold"`
+
+	Opened  *opened  `json:"opened,omitempty"`
+	Deleted []string `json:"deleted,omitempty"`
+	Foreign int      `json:"foreign,omitempty"` // backups in the folder that --keep does not count
+}
+
+func describe(at backupstore.Location, a *backup.Archive) *description {
+	shares := a.KeyringHeader.Recovery
+	return &description{File: at.String(), Bytes: a.Size, Time: time.UnixMilli(a.Created).UTC(), Cluster: a.Fingerprint(), Hash: hex.EncodeToString(a.Hash[:]),
+		DirectoryOnly: a.Shards == 0, Subjects: a.Subjects, Audit: a.Audit, AuditGaps: a.AuditGaps, Shares: shares.Fingerprint(), Threshold: shares.Threshold}
+}
+
+func (d *description) print(env *cli.Env, verdict string) error {
+	for _, node := range d.AuditGaps {
+		fmt.Fprintf(env.Err, "warning: the backup lacks audit logs of %s, which did not give them\n", output.Printable(node))
+	}
+	if d.Foreign > 0 {
+		fmt.Fprintf(env.Err, "warning: --keep leaves %d backups alone that are of another cluster, or from before a recovery or restore: delete them yourself\n", d.Foreign)
+	}
+	if env.JSON {
+		return output.JSON(env.Out, d)
+	}
+	holds := fmt.Sprintf("%d people and the directory", d.Subjects)
+	if d.DirectoryOnly {
+		holds = "the directory, and no people"
+	}
+	if d.Audit {
+		holds += "; the audit logs"
+	}
+	rows := [][]string{{"file", d.File}, {"size", output.FormatBytes(d.Bytes)}, {"time", d.Time.Format(time.RFC3339)}, {"holds", holds},
+		{"cluster", d.Cluster}, {"hash", d.Hash}, {"opens with", fmt.Sprintf("%d of the shares %s", d.Threshold, d.Shares)}}
+	if o := d.Opened; o != nil {
+		rows = append(rows, []string{"opened", fmt.Sprintf("%d values, %d links, %d erasures, %d principals, %s of audit logs",
+			o.Values, o.Links, o.Erasures, o.Principals, output.FormatBytes(o.AuditBytes))})
+	}
+	for _, file := range d.Deleted {
+		rows = append(rows, []string{"deleted", file})
+	}
+	if err := output.Table(env.Out, rows); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(env.Out, "\n%s\n", verdict)
+	return err
+}

@@ -1,0 +1,77 @@
+# A nightly backup to S3. docs/operate/backups.md explains it. Fill in the image, the fingerprint and the
+# two addresses below, make the Secret, and apply this file:
+#
+#   kubectl -n cloakroom create secret generic cloakroom-backup --from-file=token=backup.token \
+#     --from-file=key-id --from-file=secret-key --from-file=ca.pem=/etc/ssl/certs/ca-certificates.crt
+#
+# The two files with the key must not end with a newline. The image has no CA certificates of its own.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: cloakroom-backup
+  namespace: cloakroom
+spec:
+  schedule: "30 3 * * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      activeDeadlineSeconds: 43200
+      template:
+        metadata:
+          # The label of the nodes would put this pod into their Services.
+          labels: { app.kubernetes.io/name: cloakroom-backup }
+        spec:
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          enableServiceLinks: false
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 65532
+            runAsGroup: 65532
+            fsGroup: 65532
+            seccompProfile: { type: RuntimeDefault }
+          containers:
+            - name: backup
+              image: cloakroom:VERSION # replace this with the image in your registry
+              args: [backup, save, "s3://backups/cloakroom/", --keep, "14", --token-file, /run/backup/token]
+              env:
+                - { name: CLOAKROOM_OPERATOR_ADDR, value: "cloakroom-nodes:8201" }
+                - { name: CLOAKROOM_FINGERPRINT, value: FINGERPRINT } # the cluster's
+                - { name: AWS_ENDPOINT_URL, value: "https://s3.example.org" }
+                - { name: AWS_CA_BUNDLE, value: /run/backup/ca.pem }
+                - { name: XDG_CONFIG_HOME, value: /tmp }
+                - name: AWS_ACCESS_KEY_ID
+                  valueFrom: { secretKeyRef: { name: cloakroom-backup, key: key-id } }
+                - name: AWS_SECRET_ACCESS_KEY
+                  valueFrom: { secretKeyRef: { name: cloakroom-backup, key: secret-key } }
+              resources:
+                requests: { cpu: 100m, memory: 128Mi }
+                limits: { memory: 256Mi }
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities: { drop: [ALL] }
+              volumeMounts:
+                - { name: secret, mountPath: /run/backup, readOnly: true }
+                - { name: tmp, mountPath: /tmp }
+          volumes:
+            - name: secret
+              secret: { secretName: cloakroom-backup, defaultMode: 288 } # 0440
+            - name: tmp
+              emptyDir: { medium: Memory, sizeLimit: 1Mi }
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: cloakroom-backup
+  namespace: cloakroom
+spec:
+  podSelector:
+    matchLabels: { app.kubernetes.io/name: cloakroom }
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: { app.kubernetes.io/name: cloakroom-backup }
+      ports: [{ port: 8201 }]

@@ -1,0 +1,138 @@
+// Package backup defines the file that holds a backup: encrypted snapshots, the keyring file, and a signed
+// manifest, in one tar archive.
+//
+// A node writes one with a [Writer]. [Read] checks a whole file without keys. [Find] and [WalkAudit] give access
+// to its parts, and [OpenPart] decrypts one. All of them stream, and none writes a file. DESIGN.md has the
+// reasons.
+package backup
+
+import (
+	"crypto/ed25519"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+
+	"cloakroom"
+	"cloakroom/cluster/cert"
+	"cloakroom/cluster/directory"
+	"cloakroom/securemem/keyring"
+)
+
+// Format 1 of a backup is a tar archive of regular files, in this order:
+//
+//	name                  content
+//	backup.json           the Header
+//	shard-N.snap          a snapshot of each shard, from 0 on; none in a backup of the directory alone
+//	directory.snap        a snapshot of the directory
+//	audit/NODE/F-P.snap   [piece P of file F of that node's audit log, in the format of a snapshot]
+//	keyring.age           the keyring file
+//	manifest.json         the Manifest
+//	manifest.sig          64 bytes: the signature of manifest.json, in the context "backup"
+//
+// Manifest.Content covers every byte up to the end of keyring.age. The rest has exactly one encoding,
+// and nothing may follow it.
+const Format = 1
+
+// The names of the parts.
+const (
+	headerName    = "backup.json"
+	directoryName = "directory.snap"
+	keyringName   = "keyring.age"
+	manifestName  = "manifest.json"
+	signatureName = "manifest.sig"
+)
+
+const (
+	signatureContext = "backup"
+	// signerName is the subject of the signer's certificate. No node can have a name with a space.
+	signerName = "cloakroom backups"
+	// auditGroup is the group in the snapshot header of a piece of an audit log.
+	auditGroup directory.GroupID = math.MaxUint32
+)
+
+// The errors for a file that cannot be used. Each says what to do.
+var (
+	ErrFormat    = errors.New("it is not a backup: name a file of `cloakroom backup save`")
+	ErrNewer     = errors.New("a newer version of Cloakroom wrote it: use that version")
+	ErrTruncated = errors.New("it is cut short: copy it again, or use another backup")
+	ErrDamaged   = errors.New("it is damaged or was changed: copy it again, or use another backup")
+)
+
+// Header is what is known when a backup begins. It is not encrypted.
+type Header struct {
+	Format       int          `json:"format"`
+	Level        uint32       `json:"level"`
+	Cluster      directory.ID `json:"cluster"`
+	Lineage      directory.ID `json:"lineage"`
+	Recoveries   uint32       `json:"recoveries"` // the lineage's serial number
+	Created      int64        `json:"created_ms"` // the backup has every change that was acknowledged before
+	Began        uint64       `json:"began"`      // the directory's epoch then
+	Shards       int          `json:"shards"`     // 0 in a backup of the directory alone
+	Audit        bool         `json:"audit"`
+	SinglePerson bool         `json:"single_person"`
+}
+
+// Manifest is the signed description of a backup.
+type Manifest struct {
+	Header
+	KeyringVersion uint64 `json:"keyring_version"`
+	// Oldest and Highest bound the key epochs in the keyring.
+	Oldest  cloakroom.Epoch `json:"oldest_epoch"`
+	Highest cloakroom.Epoch `json:"highest_epoch"`
+
+	AuditGaps []string         `json:"audit_gaps,omitempty"` // nodes whose audit logs are incomplete
+	Content   directory.Digest `json:"content"`              // SHA-256
+	CA        []byte           `json:"ca"`                   // the cluster's CA key, as a SubjectPublicKeyInfo
+	Signer    []byte           `json:"signer"`               // a certificate of the signing key under CA, in DER
+}
+
+// Fingerprint returns the fingerprint of the cluster that signed the manifest.
+func (m *Manifest) Fingerprint() string { return cert.Fingerprint(sha256.Sum256(m.CA)) }
+
+// SignedBy reports whether the manifest is signed under the CA key of ring.
+func (m *Manifest) SignedBy(ring *keyring.Keyring) bool {
+	ca, err := x509.ParsePKIXPublicKey(m.CA)
+	return err == nil && ring.CAPublicKey().Equal(ca)
+}
+
+// OpenManifest checks a manifest against the keys that it names itself. Anybody can make such a manifest,
+// so the caller must compare its fingerprint too.
+func OpenManifest(text, signature []byte) (*Manifest, error) {
+	var m Manifest
+	if json.Unmarshal(text, &m) != nil {
+		return nil, ErrDamaged
+	}
+	key, _ := x509.ParsePKIXPublicKey(m.CA)
+	ca, _ := key.(ed25519.PublicKey)
+	signer, err := x509.ParseCertificate(m.Signer)
+	if ca == nil || err != nil || signer.Subject.CommonName != signerName || !ed25519.Verify(ca, signer.RawTBSCertificate, signer.Signature) {
+		return nil, ErrDamaged
+	}
+	if public, _ := signer.PublicKey.(ed25519.PublicKey); !keyring.Verify(public, signatureContext, text, signature) {
+		return nil, ErrDamaged
+	}
+	return &m, nil
+}
+
+// PartName returns the name of the snapshot of a group.
+func PartName(g directory.GroupID) string {
+	if shard, ok := g.Shard(); ok {
+		return fmt.Sprintf("shard-%d.snap", shard)
+	}
+	return directoryName
+}
+
+func auditName(node string, file, piece int) string {
+	return fmt.Sprintf("audit/%s/%d-%d.snap", node, file, piece)
+}
+
+// ParseAuditName parses the name of a piece of an audit log. A valid node is safe to use in a path.
+func ParseAuditName(name string) (node string, file, piece int, ok bool) {
+	node, rest, _ := strings.Cut(strings.TrimPrefix(name, "audit/"), "/")
+	_, err := fmt.Sscanf(rest, "%d-%d.snap", &file, &piece)
+	return node, file, piece, err == nil && cloakroom.ValidName(node) && file >= 0 && piece >= 0 && name == auditName(node, file, piece)
+}

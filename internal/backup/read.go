@@ -1,0 +1,232 @@
+package backup
+
+import (
+	"archive/tar"
+	"bufio"
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"io/fs"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/securemem/keyring"
+	"cloakroom/snapshot"
+)
+
+// Archive describes a backup whose hash and signature are right.
+type Archive struct {
+	Manifest
+	ManifestText, Signature []byte
+	Hash                    directory.Digest // SHA-256 of ManifestText; it identifies the backup
+	Keyring                 []byte           // the keyring file
+	KeyringHeader           keyring.FileHeader
+	Size                    int64
+	Subjects                uint64          // people in the shards who are not erased
+	Index                   uint64          // log index of the directory's snapshot
+	Lowest                  cloakroom.Epoch // the lowest key epoch that any part needs
+}
+
+// Compare orders two backups of one cluster by the age of their directories, the older first.
+func (a *Archive) Compare(b *Archive) int {
+	return cmp.Or(cmp.Compare(a.Recoveries, b.Recoveries), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Created, b.Created))
+}
+
+const (
+	// HeaderBytes is how much of a backup's start [ReadHeader] needs.
+	HeaderBytes = 4 * blockBytes
+	maxEnding   = 64 << 10
+)
+
+// ReadHeader reads the header from the start of a backup. Only [Read] authenticates it.
+func ReadHeader(start []byte) (Header, error) {
+	return readHeader(tar.NewReader(bytes.NewReader(start)))
+}
+
+func readHeader(t *tar.Reader) (h Header, err error) {
+	if file, err := t.Next(); err != nil || file.Name != headerName {
+		return h, ErrFormat
+	}
+	text, err := io.ReadAll(io.LimitReader(t, HeaderBytes))
+	if err != nil {
+		return h, err
+	}
+	err = json.Unmarshal(text, &h) // sets the format even if another member has changed its type
+	switch {
+	case h.Format > Format || h.Level > directory.Level:
+		return h, ErrNewer
+	case err != nil || h.Format != Format || h.Shards < 0 || h.Shards > cloakroom.MaxShards:
+		return h, ErrDamaged
+	}
+	return h, nil
+}
+
+// source counts and hashes a stream, and remembers its failure.
+type source struct {
+	from io.Reader
+	sum  hash.Hash
+	size int64
+	err  error
+}
+
+func (s *source) Read(p []byte) (int, error) {
+	n, err := s.from.Read(p)
+	s.sum.Write(p[:n])
+	s.size += int64(n)
+	if err != nil && err != io.EOF {
+		s.err = err
+	}
+	return n, err
+}
+
+// Read reads a backup to its end, and checks every byte. It needs no keys. progress may be nil. It gets
+// the number of groups that were read, and their total. The error is one of this package, or that of r.
+func Read(r io.Reader, progress func(done, of int)) (*Archive, error) {
+	src, a := &source{from: bufio.NewReaderSize(r, 256<<10), sum: sha256.New()}, new(Archive)
+	if progress == nil {
+		progress = func(int, int) {}
+	}
+	h, err := a.readParts(tar.NewReader(src), progress)
+	if err == nil {
+		err = a.readEnding(src, h)
+	}
+	switch {
+	case src.err != nil:
+		return nil, src.err
+	case err == nil:
+		a.Size = src.size
+		return a, nil
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return nil, ErrTruncated
+	case errors.Is(err, ErrFormat), errors.Is(err, ErrNewer):
+		return nil, err
+	}
+	return nil, ErrDamaged
+}
+
+// readParts reads up to the end of the keyring file. It accepts only the names of the format, in their order.
+func (a *Archive) readParts(t *tar.Reader, progress func(done, of int)) (Header, error) {
+	h, err := readHeader(t)
+	for done := 0; err == nil; done++ {
+		progress(min(done, h.Shards+1), h.Shards+1)
+		var file *tar.Header
+		if file, err = t.Next(); err != nil {
+			break
+		}
+		g := directory.GroupID((done + 1) % (h.Shards + 1)) // the shards, and then the directory
+		switch _, _, _, audit := ParseAuditName(file.Name); {
+		case file.Typeflag != tar.TypeReg || len(file.PAXRecords) > 1: // only the size of a huge part needs a record
+			err = ErrDamaged
+		case done <= h.Shards && file.Name == PartName(g):
+			err = a.readSnapshot(t, g)
+		case done > h.Shards && audit:
+			err = a.readSnapshot(t, auditGroup)
+		case done > h.Shards && file.Name == keyringName && file.Size <= keyring.MaxFileBytes:
+			a.Keyring, err = io.ReadAll(t)
+			return h, err
+		default:
+			err = ErrDamaged
+		}
+	}
+	return h, err
+}
+
+func (a *Archive) readSnapshot(part io.Reader, g directory.GroupID) error {
+	start := make([]byte, blockBytes)
+	if _, err := io.ReadFull(part, start); err != nil {
+		return err
+	}
+	h, err := snapshot.ReadHeader(bytes.NewReader(start))
+	a.Subjects += h.Living
+	a.Lowest = min(cmp.Or(a.Lowest, h.Epoch), h.Epoch)
+	if g == directory.DirectoryGroup {
+		a.Index = h.Index
+	} else if h.Lowest != 0 {
+		a.Lowest = min(a.Lowest, h.Lowest)
+	}
+	return err
+}
+
+// readEnding reads the manifest and its signature, and compares the manifest with what came before.
+func (a *Archive) readEnding(src *source, h Header) error {
+	content := directory.Digest(src.sum.Sum(nil))
+	end, err := io.ReadAll(io.LimitReader(src, maxEnding))
+	if err != nil {
+		return err
+	}
+	t := tar.NewReader(bytes.NewReader(end[min(len(end), padding(len(a.Keyring))):]))
+	for _, into := range []*[]byte{&a.ManifestText, &a.Signature} {
+		if _, err := t.Next(); err != nil {
+			return err
+		}
+		if *into, err = io.ReadAll(io.LimitReader(t, maxEnding)); err != nil {
+			return err
+		}
+	}
+	want, err := ending(len(a.Keyring), a.ManifestText, a.Signature)
+	if len(end) < len(want) && bytes.HasPrefix(want, end) {
+		return io.ErrUnexpectedEOF
+	}
+	m, invalid := OpenManifest(a.ManifestText, a.Signature)
+	if err != nil || invalid != nil || !bytes.Equal(end, want) || m.Content != content || m.Header != h {
+		return ErrDamaged
+	}
+	a.Manifest, a.Hash = *m, sha256.Sum256(a.ManifestText)
+	a.KeyringHeader, err = keyring.ReadFileHeader(a.Keyring)
+	return err
+}
+
+// Find returns a reader of the snapshot of a group, or [fs.ErrNotExist]. It skips the parts before it
+// unread, if r can seek.
+func Find(r io.Reader, g directory.GroupID) (io.Reader, error) {
+	for t := tar.NewReader(r); ; {
+		switch file, err := t.Next(); {
+		case err == io.EOF:
+			return nil, fs.ErrNotExist
+		case err != nil:
+			return nil, err
+		case file.Name == PartName(g):
+			return t, nil
+		}
+	}
+}
+
+// OpenPart decrypts the snapshot of a group of that cluster. The reader returns io.EOF only after it has
+// checked the snapshot's own signature.
+func OpenPart(part io.Reader, cluster directory.ID, g directory.GroupID, ring *keyring.Keyring) (*snapshot.Reader, error) {
+	var start bytes.Buffer
+	h, err := snapshot.ReadHeader(io.TeeReader(part, &start))
+	if err != nil {
+		return nil, err
+	}
+	h.Cluster, h.Group = cluster, uint32(g)
+	return snapshot.NewReader(io.MultiReader(&start, part), snapshot.Open{Want: h.Origin, Identity: ring.SnapshotIdentity, Verify: ring.VerifyNamed})
+}
+
+// WalkAudit decrypts the pieces of the audit logs in a backup, and passes them to visit in order.
+func WalkAudit(r io.Reader, cluster directory.ID, ring *keyring.Keyring, visit func(node string, file, piece int, data io.Reader) error) error {
+	for t := tar.NewReader(r); ; {
+		entry, err := t.Next()
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		node, file, piece, ok := ParseAuditName(entry.Name)
+		if !ok {
+			continue
+		}
+		data, err := OpenPart(t, cluster, auditGroup, ring)
+		if err == nil {
+			err = visit(node, file, piece, data)
+		}
+		if err != nil {
+			return fmt.Errorf("audit log of %s: %w", node, err)
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package admin
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+	"cloakroom/internal/wait"
+	"cloakroom/node/internal/backups"
+	"cloakroom/node/operator"
+	"cloakroom/node/stage"
+)
+
+var errRestoring = cloakroom.Because(cloakroom.ErrState, "this node restores a backup: give the shares to 'cloakroom unseal', or to 'cloakroom recover --accept-unknown-erasures'")
+
+// runAcceptance is the job for an order that accepts a restore. It waits until the node has restored the cluster.
+func (r *Recoverer) runAcceptance(ctx context.Context, j *recoveryJob) error {
+	if !wait.Until(ctx, seedTimeout, func() bool { return r.cfg.Stage.Get() == stage.Ready }) {
+		return errors.New("this node does not get ready: its log says why")
+	}
+	if err := r.AcceptRestore(ctx); err != nil {
+		return err
+	}
+	known := time.UnixMilli(r.cfg.Cluster.Directory().Restore.Known).UTC()
+	j.setProgress(sysapi.RecoveryProgress{State: operator.Recovering, Plan: &sysapi.RecoveryPlan{Alone: true, Newest: known, Shards: []sysapi.ShardPlan{}}})
+	return nil
+}
+
+// AcceptRestore lets a restored cluster show and store values. The caller has checked the custodians' shares.
+func (r *Recoverer) AcceptRestore(ctx context.Context) error {
+	restore := r.cfg.Cluster.Directory().Restore
+	if restore == nil {
+		return errors.New("this cluster was not restored from a backup, so there is nothing to accept")
+	}
+	target := "unknown since " + time.UnixMilli(restore.Known).UTC().Format(time.RFC3339)
+	if err := r.cfg.RecordOwn("accept-restore", target, "intent"); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if err := r.cfg.Cluster.Order(ctx, &directory.Command{AcceptRestore: &directory.AcceptRestore{At: restore.At}}); err != nil {
+		return err
+	}
+	return r.cfg.RecordOwn("accept-restore", target, "ok")
+}
+
+// planFromFile asks the cluster for a plan with a backup file.
+func (r *Recoverer) planFromFile(ctx context.Context, order sysapi.RecoveryOrder) (*cluster.Plan, error) {
+	a, err := backups.ReadFile(r.cfg.Folder.FS(), order.From)
+	if err != nil {
+		return nil, err
+	}
+	ring := r.cfg.Keys.Keyring()
+	switch oldest, newest := ring.Epochs(); {
+	case a.Cluster != r.cfg.ClusterID:
+		return nil, fmt.Errorf("%s is of the cluster %s, and this is %s", order.From, a.Cluster, r.cfg.ClusterID)
+	case a.Lowest < oldest:
+		return nil, fmt.Errorf("%s needs a key that this cluster has retired: use a newer backup, or make a new cluster from it with 'cloakroom backup restore'", order.From)
+	case a.Highest > newest:
+		return nil, fmt.Errorf("%s has newer keys than this node: make a new cluster from it with 'cloakroom backup restore'", order.From)
+	}
+	return r.cfg.Cluster.PlanRecovery(ctx, cluster.Recovery{Gone: order.Gone, File: order.From})
+}
+
+// backupStatus returns the last backups and the last restore.
+func backupStatus(view *directory.View) (s sysapi.BackupStatus) {
+	last := func(b *directory.Backup) *sysapi.LastBackup {
+		if b == nil {
+			return nil
+		}
+		return &sysapi.LastBackup{Time: time.UnixMilli(b.At).UTC(), Hash: hex.EncodeToString(b.Hash[:])}
+	}
+	s.Backup, s.DirectoryBackup = last(view.Backup), last(view.DirectoryBackup)
+	if r := view.Restore; r != nil {
+		s.Restore = &sysapi.Restore{Time: time.UnixMilli(r.At).UTC(), UnknownSince: time.UnixMilli(r.Known).UTC(), Accepted: r.Accepted}
+	}
+	return s
+}

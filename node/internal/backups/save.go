@@ -1,0 +1,107 @@
+// Package backups takes, checks and restores the backups of a cluster. Package internal/backup defines
+// their format, and its DESIGN.md explains all three.
+//
+// An unsealed node writes backups with a [Saver]. [Verify] opens every record of one, without a node.
+// [Prepare] copies backups into an empty folder, and the node that starts there reads them with [Load].
+package backups
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/backup"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/audittrail"
+	"cloakroom/node/internal/keys"
+	"cloakroom/node/internal/local"
+	"cloakroom/node/internal/unseal"
+)
+
+// Saver implements operator.Backups. It borrows the keys, and is safe for concurrent use.
+type Saver struct {
+	Node  *local.Node
+	Keys  *keys.Manager
+	Trail *audittrail.Trail
+}
+
+// CheckBackup returns the reason why the cluster cannot give a backup, or nil.
+func (s *Saver) CheckBackup() error {
+	switch view := s.Node.Cluster.Directory(); {
+	case view.Recovery == nil:
+		return cloakroom.Because(cloakroom.ErrState, "this cluster has no shares, so nothing could open a backup")
+	case view.Settings.Level < 2:
+		return cloakroom.Because(cloakroom.ErrState, "a backup needs cluster level 2: upgrade every node, then run 'cloakroom settings set level 2'. Until then, copy the folder of a stopped node")
+	}
+	return s.Node.Stage.Get().Err()
+}
+
+var errChanged = cloakroom.Because(cloakroom.ErrUnavailable, "the keys or the shares changed meanwhile, or a shard was recovered")
+
+// WriteBackup streams a backup to dst. It takes the directory after the shards, so that its ledger and
+// its schema are at least as new as they are. A person lives in one shard, so the shards need no common moment.
+func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.BackupOrder) error {
+	c, ring := s.Node.Cluster, s.Keys.Keyring()
+	view := c.Directory()
+	h := backup.Header{Level: view.Settings.Level, Cluster: view.ClusterID, Lineage: view.Lineage.ID, Recoveries: view.Lineage.Serial,
+		Created: c.Now().UnixMilli(), Began: view.Epoch, Audit: order.Audit, SinglePerson: view.Settings.SinglePerson}
+	if !order.DirectoryOnly {
+		h.Shards = len(view.Shards)
+	}
+	w, err := backup.NewWriter(dst, h, ring)
+	for i := 1; err == nil && i <= h.Shards+1; i++ {
+		err = s.addGroup(ctx, w, directory.GroupID(i%(h.Shards+1)))
+	}
+	if err != nil {
+		return err
+	}
+	m := backup.Manifest{KeyringVersion: view.KeyringVersion}
+	if order.Audit { // after the directory, so that the logs reach the heads in it
+		if m.AuditGaps, err = s.Trail.Walk(ctx, w.AddAudit); err != nil {
+			return err
+		}
+	}
+	version := ring.Version()
+	m.Oldest, m.Highest = ring.Epochs()
+	file, err := ring.SealFile(*unseal.PublicRecovery(view.Recovery))
+	if err != nil {
+		return err
+	}
+	if changed(view, c.Directory()) || version < view.KeyringVersion || version != ring.Version() || s.Keys.Check(view) != nil {
+		return errChanged
+	}
+	return w.Finish(file, m)
+}
+
+func (s *Saver) addGroup(ctx context.Context, w *backup.Writer, g directory.GroupID) error {
+	snapshot, err := s.Node.Cluster.OpenSnapshot(ctx, g)
+	if err != nil {
+		return errors.Join(cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("no leader of %s gives a snapshot: 'cloakroom health' says why", g)), err)
+	}
+	defer snapshot.Close()
+	if err := w.AddSnapshot(g, snapshot.Size, snapshot); err != nil {
+		return errors.Join(cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("the snapshot of %s broke off", g)), err)
+	}
+	return nil
+}
+
+// changed reports whether the parts that were taken between two views may not fit together.
+func changed(before, after *directory.View) bool {
+	return before.KeyringHash != after.KeyringHash || before.Recovery.Recipient != after.Recovery.Recipient || before.Lineage.ID != after.Lineage.ID ||
+		!slices.EqualFunc(before.Shards, after.Shards, func(a, b directory.ShardInfo) bool { return a.Generation == b.Generation })
+}
+
+// NoteBackup records a backup in the directory. Only a caller who received all of it has its manifest.
+func (s *Saver) NoteBackup(ctx context.Context, saved sysapi.SavedBackup) error {
+	m, err := backup.OpenManifest(saved.Manifest, saved.Signature)
+	if err != nil || !m.SignedBy(s.Keys.Keyring()) {
+		return cloakroom.Because(cloakroom.ErrMalformed, "this cluster has not signed the manifest")
+	}
+	return s.Node.Cluster.Order(ctx, &directory.Command{NoteBackup: &directory.NoteBackup{DirectoryOnly: m.Shards == 0, Lineage: m.Lineage,
+		Backup: directory.Backup{At: m.Created, Began: m.Began, Hash: sha256.Sum256(saved.Manifest), KeyringVersion: m.KeyringVersion, Epoch: m.Highest}}})
+}

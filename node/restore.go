@@ -1,0 +1,245 @@
+package node
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/disk"
+	"cloakroom/internal/backup"
+	"cloakroom/internal/wait"
+	"cloakroom/node/admin"
+	"cloakroom/node/folder"
+	"cloakroom/node/internal/backups"
+	"cloakroom/node/internal/certs"
+	"cloakroom/securemem"
+)
+
+type (
+	// BackupSource is a backup to restore.
+	BackupSource = backups.Source
+	// BackupContents counts what [VerifyBackup] has opened.
+	BackupContents = backups.Contents
+)
+
+// ErrNotEmpty says that a folder holds files that a restore must not touch.
+var ErrNotEmpty = folder.ErrNotEmpty
+
+// VerifyBackup decrypts every record of the backup in file, which a describes. It needs no node.
+// keepDumpable is as in [InitConfig].
+func VerifyBackup(file io.ReadSeeker, a *backup.Archive, shares [][]byte, keepDumpable bool, progress func(done, of int)) (_ *BackupContents, err error) {
+	memory, err := securemem.Open(securemem.Config{Limit: 1 << 20})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, memory.Close()) }()
+	if !keepDumpable {
+		memory.Harden()
+	}
+	return backups.Verify(memory, file, a, shares, progress)
+}
+
+// RestoreConfig configures [PrepareRestore].
+type RestoreConfig struct {
+	Folder, Name string
+	Backups      []BackupSource
+	Cluster      string             // the fingerprint that the backups must have; "" accepts any
+	Progress     func(done, of int) // may be nil
+
+	// SaveToken, if set, gets a new token for each role of a single-person cluster and for its application.
+	// The restore adds principals for them. The node must then unseal itself with a share file.
+	SaveToken func(RoleToken) error
+	Memory    securemem.Config // for those tokens
+}
+
+// PreparedRestore is the result of [PrepareRestore].
+type PreparedRestore struct {
+	Cluster      string    `json:"cluster"`       // the cluster's fingerprint
+	Fingerprint  string    `json:"fingerprint"`   // of the new node's TLS key
+	Subjects     uint64    `json:"subjects"`      // before later erasures are applied
+	ShardsTime   time.Time `json:"shards_time"`   // later writes are lost
+	UnknownSince time.Time `json:"unknown_since"` // later erasures, revocations and flags are unknown
+	AuditTime    time.Time `json:"audit_time,omitzero"`
+	Threshold    int       `json:"threshold"`
+}
+
+// PrepareRestore checks backups, and makes the folder of a sealed node from them. Once that node has its keys, it
+// restores the cluster and is its only member. The folder must be empty, or hold an unfinished restore.
+func PrepareRestore(cfg RestoreConfig) (*PreparedRestore, error) {
+	if cfg.Folder == "" || !cloakroom.ValidName(cfg.Name) {
+		return nil, errors.New("restore: the node needs node.data and a valid node.name")
+	}
+	tokens, err := cfg.newTokens()
+	if err != nil {
+		return nil, err
+	}
+	owner := folder.ForeignOwner(cfg.Folder)
+	defer owner.Restore(cfg.Folder, "") //nolint:errcheck // without CAP_CHOWN, the owner's first start names the remedy
+	f, set, err := backups.Prepare(backups.Order{FS: disk.OS(), Folder: cfg.Folder, Name: cfg.Name, Sources: cfg.Backups,
+		Fingerprint: cfg.Cluster, TokenHashes: tokens, Progress: cfg.Progress})
+	if err != nil {
+		return nil, fmt.Errorf("restore: %w", folder.AddRemedy(cfg.Folder, err))
+	}
+	made := &PreparedRestore{Cluster: set.Shards.Fingerprint(), Subjects: set.Shards.Subjects, Threshold: set.Files[0].KeyringHeader.Recovery.Threshold,
+		ShardsTime: time.UnixMilli(set.Shards.Created).UTC(), UnknownSince: time.UnixMilli(set.Known()).UTC()}
+	if from, ok := set.Audit(); ok {
+		made.AuditTime = time.UnixMilli(from.Created).UTC()
+	}
+	made.Fingerprint, err = certs.EnsureKey(f, rand.Reader)
+	return made, errors.Join(err, f.Close())
+}
+
+// newTokens passes a new token for each standalone role to SaveToken, and returns their hashes.
+func (cfg *RestoreConfig) newTokens() (hashes map[string]directory.Digest, err error) {
+	if cfg.SaveToken == nil {
+		return nil, nil
+	}
+	memory, err := securemem.Open(cfg.Memory)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, memory.Close()) }()
+	hashes = map[string]directory.Digest{}
+	for _, r := range standaloneRoles() {
+		token, err := admin.GenerateToken(memory)
+		if err != nil {
+			return nil, err
+		}
+		token.Use(func(b []byte) { hashes[r.name] = sha256.Sum256(b) })
+		if err := cfg.SaveToken(RoleToken{r.name, token}); err != nil {
+			return nil, err
+		}
+	}
+	return hashes, nil
+}
+
+// standaloneRoles returns the first principals of a single-person cluster with an application.
+func standaloneRoles() []role { return append(rolesOf(true, 0), appRole(nil)) }
+
+// Restoring reports whether a folder holds a node that has not finished its restore.
+func Restoring(dir string) bool {
+	node, _ := folder.Inspect(disk.OS(), dir)
+	return node.Restoring
+}
+
+// openRestore reads the backups of an unfinished restore. A restore is atomic, like a founding: the node
+// acknowledges nothing until it has loaded every shard, and a start before that begins again.
+func (n *Node) openRestore() (err error) {
+	if err := n.folder.ResetRestore(); err != nil || !n.folder.Node().Restoring {
+		return err
+	}
+	if n.restoring, err = backups.Load(n.folder); err != nil {
+		return fmt.Errorf("%w: run 'cloakroom backup restore' again", err)
+	}
+	if len(n.restoring.TokenHashes) > 0 && len(n.cfg.ShareFiles) == 0 {
+		// Otherwise anybody who can write to the folder could add a token, and wait for an unseal.
+		return errors.New("this restore adds new tokens, so it needs the share: name it with --share-file")
+	}
+	n.cfg.Logger.Info("this node restores a cluster once it has its keys", "backup", time.UnixMilli(n.restoring.Known()).UTC())
+	return nil
+}
+
+// restoreFiles checks the backups against their keys, and writes their audit logs.
+func (n *Node) restoreFiles(context.Context) error {
+	ring := n.keys.Keyring()
+	if err := n.restoring.Check(ring); err != nil {
+		return err
+	}
+	if err := n.restoring.RestoreAudit(n.folder.FS(), n.cfg.AuditFile, ring); err != nil {
+		return fmt.Errorf("restore the audit logs: %w", err)
+	}
+	return n.local.RecordOwn("restore", "backup "+fmt.Sprintf("%x", n.restoring.Files[0].Hash[:]), "intent")
+}
+
+// olderKeyrings returns the keyring files with the retired epochs that an unfinished restore needs.
+func (n *Node) olderKeyrings() [][]byte {
+	if n.restoring == nil || !n.folder.Node().Restoring {
+		return nil
+	}
+	return n.restoring.OlderKeyrings
+}
+
+// restoreCommands returns the commands that complete a restored directory.
+func (n *Node) restoreCommands(view *directory.View) (list []directory.Command) {
+	ring := n.keys.Keyring()
+	for version := view.KeyringVersion + 1; version <= ring.Version(); version++ { // it was staged or merged
+		list = append(list, directory.Command{SetKeyring: &directory.SetKeyring{Version: version, Hash: ring.Hash()}})
+	}
+	for _, r := range standaloneRoles() {
+		hash, ok := n.restoring.TokenHashes[r.name]
+		if !ok || !view.Settings.SinglePerson {
+			continue
+		}
+		if former := view.PrincipalNamed(r.name); r.name == "app" && former != nil {
+			r.grant = former.Grant
+		} else if r.name == "app" {
+			continue // nobody has decided what an application may do
+		}
+		list = append(list, directory.Command{PutPrincipal: &directory.Principal{Name: fmt.Sprintf("%s-restored-%d", r.name, view.Lineage.Serial),
+			Credential: n.unsealed.Load().subjects.CredentialOf(hash), Grant: r.grant}})
+	}
+	return list
+}
+
+// openBackup implements cluster.Config.OpenBackup.
+func (n *Node) openBackup(path string, g directory.GroupID) (*cluster.BackupPart, error) {
+	return backups.OpenPart(n.folder.FS(), path, n.local.ClusterID, g, n.keys.Keyring())
+}
+
+// finishRestore waits until every shard has loaded its state, however long that takes. The log says why
+// a shard cannot.
+func (n *Node) finishRestore(ctx context.Context) error {
+	if n.restoring == nil {
+		return nil
+	}
+	loaded := func() bool {
+		return !slices.ContainsFunc(n.cluster.Directory().Shards, func(s directory.ShardInfo) bool { return s.Seed != nil || !n.cluster.Leads(s.ID) })
+	}
+	if !wait.Until(ctx, math.MaxInt64, loaded) {
+		return ctx.Err()
+	}
+	if err := n.local.RecordOwn("restore", "backup "+fmt.Sprintf("%x", n.restoring.Files[0].Hash[:]), "ok"); err != nil {
+		return err
+	}
+	n.cfg.Logger.Warn("the cluster is restored, and shows no value until custodians run 'cloakroom recover --accept-unknown-erasures'",
+		"unknown_since", time.UnixMilli(n.cluster.Directory().Restore.Known).UTC())
+	return n.folder.EndRestore()
+}
+
+// UnacceptedRestore returns the time from which on a restored cluster does not know erasures, until custodians
+// have accepted that. Otherwise it returns the zero time.
+func (n *Node) UnacceptedRestore() time.Time {
+	if n.restoring != nil && n.folder.Node().Restoring {
+		return time.UnixMilli(n.restoring.Known()).UTC()
+	}
+	if n.stage.Unsealed() == nil {
+		if view := n.cluster.Directory(); view.AwaitsAcceptance() {
+			return time.UnixMilli(view.Restore.Known).UTC()
+		}
+	}
+	return time.Time{}
+}
+
+// AcceptRestore accepts all that a restore has lost: the later erasures, and the later people. The node must
+// be ready, and its share files must be enough to unseal it, since they stand for the custodians.
+func (n *Node) AcceptRestore(ctx context.Context) error {
+	if n.UnacceptedRestore().IsZero() {
+		return nil
+	}
+	if have, needed := n.unsealer.OwnShares(); have == 0 || have < needed {
+		return errors.New("accepting a restore takes the share: name it with --share-file")
+	}
+	if _, err := n.cluster.AcceptLoss(ctx, nil, true); err != nil {
+		return err
+	}
+	return n.recoverer.AcceptRestore(ctx)
+}
