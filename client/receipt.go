@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
+	"strings"
 	"time"
 )
 
@@ -16,6 +17,8 @@ type Receipt struct {
 	Statement      string    `json:"statement"`
 	Fields         []string  `json:"fields,omitempty"` // none: the whole person
 	BlockedSources int       `json:"blocked_sources,omitempty"`
+	// Compromised says that the signing key was stolen later. The thief can sign such a receipt too, with any date.
+	Compromised bool `json:"-"`
 }
 
 // receiptContexts maps each statement to the prefix of its signed message.
@@ -25,16 +28,18 @@ var receiptContexts = map[string]string{
 	"gone from the files of the cluster": "cloakroom/v1/files-receipt\x00",
 }
 
-// ReceiptKeys are a cluster's public signing keys, by id.
+// ReceiptKeys are a cluster's public signing keys, by id. The id of a compromised key has the prefix "compromised:".
 type ReceiptKeys map[string]ed25519.PublicKey
+
+const compromisedPrefix = "compromised:"
 
 // ParseReceiptKeys parses the document that [Client.Keys] returns.
 func ParseReceiptKeys(document []byte) (ReceiptKeys, error) {
 	var list struct {
-		Keys []struct {
+		Keys, Compromised []struct {
 			ID  string `json:"id"`
 			Key []byte `json:"key"`
-		} `json:"keys"`
+		}
 	}
 	if json.Unmarshal(document, &list) != nil || len(list.Keys) == 0 {
 		return nil, errors.New("not a list of signing keys")
@@ -43,10 +48,13 @@ func ParseReceiptKeys(document []byte) (ReceiptKeys, error) {
 	for _, k := range list.Keys {
 		keys[k.ID] = k.Key
 	}
+	for _, k := range list.Compromised {
+		keys[compromisedPrefix+k.ID] = k.Key
+	}
 	return keys, nil
 }
 
-// Verify checks a receipt of any kind without a server, and returns what it states.
+// Verify checks a receipt of any kind without a server, and returns what it states. Check [Receipt.Compromised] too.
 func (keys ReceiptKeys) Verify(receipt []byte) (Receipt, error) {
 	var outer struct {
 		Signed    []byte `json:"signed"`
@@ -66,6 +74,10 @@ func (keys ReceiptKeys) Verify(receipt []byte) (Receipt, error) {
 			readable["erased"] = signed["erased"]
 		}
 	}
+	if keys[compromisedPrefix+outer.Key] != nil {
+		outer.Key = compromisedPrefix + outer.Key
+	}
+	stated.Compromised = strings.HasPrefix(outer.Key, compromisedPrefix)
 	context, known := receiptContexts[stated.Statement]
 	switch key := keys[outer.Key]; {
 	case len(key) != ed25519.PublicKeySize:

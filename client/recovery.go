@@ -24,6 +24,15 @@ type RecoveryPlan = sysapi.RecoveryPlan
 // ShardPlan names the copy from which one shard recovers.
 type ShardPlan = sysapi.ShardPlan
 
+// Recipients are the age recipients of new shares and first tokens.
+type Recipients = sysapi.Recipients
+
+// NewKeys describes the keys that a recovery puts in force once it is confirmed.
+type NewKeys = sysapi.NewKeys
+
+// Delivery is a share or a token, as an age file for one person.
+type Delivery = sysapi.Delivery
+
 // Loss is what a shard has lost, until an operator accepts it.
 type Loss = sysapi.Loss
 
@@ -35,6 +44,15 @@ func (c *Client) OrderRecovery(ctx context.Context, order RecoveryOrder, share [
 	}
 	if order.AcceptUnknownErasures {
 		query.Set("accept", "unknown-erasures")
+	}
+	if order.NewKeys != nil {
+		var named struct {
+			Hash string `json:"hash"`
+		}
+		if err := c.postJSON(ctx, "name recipients", "/v1/sys/recovery/recipients", order.NewKeys, &named); err != nil {
+			return s, err
+		}
+		query.Set("new_keys", named.Hash)
 	}
 	err = c.giveShare(ctx, &call{verb: "order recovery", path: "/v1/sys/recovery/shares", query: query.Encode()}, share, &s)
 	return s, err

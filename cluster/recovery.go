@@ -18,6 +18,8 @@ type (
 	Plan = recovery.Plan
 	// Finding describes the remaining copies of a shard that cannot continue by itself.
 	Finding = recovery.Finding
+	// Copies are the newest copies of all groups on one machine.
+	Copies = recovery.Copies
 	// Loss describes the subjects that a shard has lost, or would lose.
 	Loss = recovery.Loss
 	// OldFolders says which nodes run on old copies of their folders.
@@ -38,6 +40,12 @@ var (
 // answers, or if a node that is not in order.Gone does not.
 func (c *Cluster) PlanRecovery(ctx context.Context, order Recovery) (*Plan, error) {
 	return c.recoverer.Plan(ctx, order)
+}
+
+// ReadCopies finds a copy of every group on this machine, without a Cluster. It calls no other node and changes
+// no file. It uses only those members of cfg that read and decrypt.
+func ReadCopies(ctx context.Context, cfg Config, order Recovery) (*Copies, error) {
+	return recovery.ReadCopies(ctx, cfg, order)
 }
 
 // LeasesLeft returns how much longer the nodes that a plan treats as gone may answer under a lease,

@@ -2136,6 +2136,18 @@ components:
               algorithm: { type: string, const: Ed25519 }
               key: { type: string, contentEncoding: base64, description: "32 bytes." }
               not_before: { type: string, format: date-time }
+        compromised:
+          type: array
+          description: "Former keys that were stolen. Their thief can sign receipts too, with any date."
+          items:
+            type: object
+            additionalProperties: false
+            required: [id, algorithm, key, not_before]
+            properties:
+              id: { $ref: "#/components/schemas/KeyID" }
+              algorithm: { type: string, const: Ed25519 }
+              key: { type: string, contentEncoding: base64, description: "32 bytes." }
+              not_before: { type: string, format: date-time }
     KeyID: { type: string, pattern: '^[0-9a-f]{16}$' }
     Status:
       type: object

@@ -175,6 +175,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Gone" }
         - { $ref: "#/components/parameters/From" }
+        - { name: new_keys, in: query, description: "Replaces the keys, for the recipients with this hash.", schema: { type: string } }
         - name: accept
           in: query
           description: "Lets a restored cluster show and store values. It excludes `gone` and `from`, and needs no confirmation."
@@ -188,6 +189,35 @@ paths:
           description: "The answer."
           content:
             application/json: { schema: { $ref: "#/components/schemas/RecoveryShares" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/recovery/recipients:
+    post:
+      operationId: nameRecipients
+      tags: [keys]
+      summary: "Name the recipients of new shares and tokens"
+      description: |
+        The node remembers only the last list. Name it before each share that orders new keys.
+      security: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [custodians]
+              properties:
+                custodians: { type: array, items: { type: string }, description: "An age recipient for each share." }
+                threshold: { type: integer, description: "A majority if absent." }
+                operator: { type: string }
+                access: { type: array, items: { type: string } }
+                auditor: { type: string }
+      responses:
+        "200":
+          description: "The value for `new_keys`."
+          content:
+            application/json:
+              schema: { type: object, additionalProperties: false, required: [hash], properties: { hash: { type: string } } }
         default: { $ref: "#/components/responses/Problem" }
   /v1/sys/recovery:
     post:
@@ -1051,6 +1081,24 @@ components:
             alone: { type: boolean, description: "The directory recovers from one copy, and every other node is removed." }
             newest: { type: string, format: date-time, description: "The time of that copy. Later erasures and revocations may be missing." }
             wait_s: { type: integer, description: "Seconds until the leases of the missing nodes end." }
+            new_keys:
+              type: object
+              description: "The keys that the confirmation puts in force."
+              additionalProperties: false
+              required: [cluster, fingerprint, recovery, threshold, files]
+              properties:
+                cluster: { $ref: "#/components/schemas/Fingerprint" }
+                fingerprint: { $ref: "#/components/schemas/Fingerprint" }
+                recovery: { type: string, description: "The fingerprint of the new shares." }
+                threshold: { type: integer }
+                files:
+                  type: array
+                  description: "Each share and token, as an age file for one person."
+                  items:
+                    type: object
+                    additionalProperties: false
+                    required: [name, for, what, data]
+                    properties: { name: { type: string }, for: { type: string }, what: { type: string }, data: { type: string, contentEncoding: base64 } }
             warnings: { type: array, items: { type: string } }
             shards:
               type: array

@@ -45,8 +45,8 @@ type Config struct {
 	// ShareCommands are programs that print one share each, with their arguments separated by spaces.
 	// They count like ShareFiles, and run only when no other node gives the keys.
 	ShareCommands []string
-	// Restart is called when an order to seal has stopped the node and wiped its memory, and after three
-	// seconds at the latest. It should end the process, and start one with order in SealOrder. Default: nothing.
+	// Restart is called when an order to seal, or new keys, have stopped the node and wiped its memory, and after
+	// three seconds at the latest. It should end the process, and start one with order in SealOrder. Default: nothing.
 	Restart   func(order []byte)
 	SealOrder []byte
 	// SecretFiles lists further files that the status warns about if other users can read them.

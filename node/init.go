@@ -60,8 +60,18 @@ func Init(cfg InitConfig) (*Initialised, error) {
 	return made, nil
 }
 
-// run generates the secrets, delivers them and writes the folder.
-func (p *initPlan) run(made *Initialised) error {
+// destroy wipes the secrets, and leaves their memory open.
+func (i *Initialised) destroy() {
+	for _, share := range i.Shares {
+		share.Destroy()
+	}
+	for _, t := range i.Tokens {
+		t.Token.Destroy()
+	}
+}
+
+// generate makes the shares and the tokens, and puts their hashes into p.spec.
+func (p *initPlan) generate(made *Initialised) error {
 	public, shares, err := recovery.Make(made.memory, p.spec.Cluster, p.threshold, p.shares)
 	if err != nil {
 		return err
@@ -75,6 +85,14 @@ func (p *initPlan) run(made *Initialised) error {
 		who := &p.spec.Principals[i]
 		made.Tokens = append(made.Tokens, RoleToken{who.Name, token})
 		token.Use(func(b []byte) { who.TokenHash = sha256.Sum256(b) })
+	}
+	return nil
+}
+
+// run generates the secrets, delivers them and writes the folder.
+func (p *initPlan) run(made *Initialised) error {
+	if err := p.generate(made); err != nil {
+		return err
 	}
 	private, key, err := certs.NewTLSKey(rand.Reader)
 	if err != nil {

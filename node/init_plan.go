@@ -71,6 +71,10 @@ type initPlan struct {
 	roles      []role
 }
 
+func newInitPlan(cfg InitConfig) *initPlan {
+	return &initPlan{cfg: cfg, holders: map[string]recovery.Holder{}}
+}
+
 // role is one of the first principals.
 type role struct {
 	name  string
@@ -89,7 +93,7 @@ func (cfg InitConfig) plan() (*initPlan, error) {
 	if len(cfg.Schema) == 0 {
 		cfg.Schema = defaultSchema()
 	}
-	p := &initPlan{cfg: cfg, holders: map[string]recovery.Holder{}}
+	p := newInitPlan(cfg)
 	faults := p.countShares()
 	p.roles = rolesOf(cfg.SinglePerson, p.shares)
 	faults = append(faults, p.addApp())

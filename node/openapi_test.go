@@ -115,6 +115,7 @@ func TestOperatorPortIsAsDescribed(t *testing.T) {
 	if e := exchangeWith(t, way, tokens["operator"], "POST", "/v1/sys/nodes/n1/admit", `{"fingerprint":"x"}`); e.Status != 400 || !strings.Contains(e.Answer, "43 characters") {
 		t.Errorf("a malformed fingerprint: %d %s", e.Status, e.Answer)
 	}
+	doc.Check(t, exchangeWith(t, way, tokens["operator"], "POST", "/v1/sys/seal", `{}`), true) // last, since it stops the node
 	for path, item := range doc.Paths.Map() {
 		for method := range item.Operations() {
 			there++
@@ -151,6 +152,9 @@ func operatorCalls(share string) []operatorCall {
 		{"", "POST", "/v1/sys/principals/other/reinstate?revoke=access&token_hash=sha256:" + strings.Repeat("ab", 32), `{"share":"` + share + `"}`, 200},
 		{"", "POST", "/v1/sys/recovery/shares?gone=n2&from=/backup", `{"share":"` + share + `"}`, 200},
 		{"", "POST", "/v1/sys/recovery/shares?from=backup", `{"share":"` + share + `"}`, 400},
+		{"", "POST", "/v1/sys/recovery/recipients", `{"custodians":["age1"],"threshold":1}`, 200},
+		{"", "POST", "/v1/sys/recovery/shares?new_keys=00", `{"share":"` + share + `"}`, 409},
+		{"auditor", "POST", "/v1/sys/seal", `{}`, 403},
 		{"", "POST", "/v1/sys/recovery", `{"ticket":"guessed","confirm":true}`, 409},
 		{"operator", "POST", "/v1/sys/backups", `{"directory_only":true}`, 200},
 		{"auditor", "POST", "/v1/sys/backups", `{}`, 403},

@@ -134,6 +134,9 @@ func Restoring(dir string) bool {
 // openRestore reads the backups of an unfinished restore. A restore is atomic, like a founding: the node
 // acknowledges nothing until it has loaded every shard, and a start before that begins again.
 func (n *Node) openRestore() (err error) {
+	if err := n.folder.AdoptNewKeys(); err != nil {
+		return fmt.Errorf("adopt new keys: %w", err)
+	}
 	if err := n.folder.ResetRestore(); err != nil || !n.folder.Node().Restoring {
 		return err
 	}

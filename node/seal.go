@@ -34,9 +34,14 @@ func (e *ending) claim() bool {
 	return false
 }
 
-// stopForSeal ends the node's service now. Once the order is answered, it wipes the keys and calls Config.Restart.
 func (n *Node) stopForSeal(answered context.Context) {
-	restart := sync.OnceFunc(func() { n.cfg.Restart(n.sealer.Encode()) })
+	n.restart(answered, answerTimeout, n.sealer.Encode)
+}
+
+// restart ends the node's service now. Once answered has ended, it gives operator calls linger to finish, wipes the
+// keys and calls Config.Restart.
+func (n *Node) restart(answered context.Context, linger time.Duration, order func() []byte) {
+	restart := sync.OnceFunc(func() { n.cfg.Restart(order()) })
 	late := time.AfterFunc(wipeTimeout, restart)
 	n.ready.Store(false)
 	for _, server := range n.servers() {
@@ -47,7 +52,7 @@ func (n *Node) stopForSeal(answered context.Context) {
 	}
 	context.AfterFunc(answered, func() {
 		defer close(n.ending.sealed)
-		n.closeOperatorServer(answerTimeout) //nolint:errcheck // other calls are cut off
+		n.closeOperatorServer(linger) //nolint:errcheck // other calls are cut off
 		if err := n.kill(); err != nil {
 			n.cfg.Logger.Error("the node has not stopped cleanly", "error", err)
 		}

@@ -32,6 +32,13 @@ import (
 // claims to be that incarnation of the node, and has only fake keys.
 func openStolenPort(t *testing.T, of *node.Node, name, folder, incarnation string, welcome func(context.Context, peer.AnonymousCaller, []byte) []byte) *peer.Port {
 	t.Helper()
+	return openPortWith(t, of, name, folder, incarnation, welcome, peertest.Keys("made up").Prove)
+}
+
+// openPortWith is openStolenPort with a proof of the keys.
+func openPortWith(t *testing.T, of *node.Node, name, folder, incarnation string, welcome func(context.Context, peer.AnonymousCaller, []byte) []byte,
+	prove func([]byte) ([32]byte, bool)) *peer.Port {
+	t.Helper()
 	pair, err := tls.LoadX509KeyPair(filepath.Join(folder, "node.crt"), filepath.Join(folder, "node.key"))
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +55,7 @@ func openStolenPort(t *testing.T, of *node.Node, name, folder, incarnation strin
 		Resolve: func(string) (string, string, bool) { return of.ClusterAddr(), of.Life(), true },
 		Admit:   func(string, string) error { return nil },
 		Handle:  func(context.Context, peer.Peer, uint8, []byte) ([]byte, error) { return nil, nil },
-		Prove:   peertest.Keys("made up").Prove, HandleAnonymous: welcome,
+		Prove:   prove, HandleAnonymous: welcome,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -63,6 +63,11 @@ func (w *Writer) AddSnapshot(g directory.GroupID, size int64, from io.Reader) er
 	return err
 }
 
+// CreateSnapshot is [Writer.AddSnapshot] for a caller that writes the size bytes itself.
+func (w *Writer) CreateSnapshot(g directory.GroupID, size int64) (io.Writer, error) {
+	return w.tar, beginFile(w.tar, PartName(g), size)
+}
+
 // AddAudit encrypts and adds a piece of a file of a node's audit log. Files and pieces count from 0.
 func (w *Writer) AddAudit(node string, file, piece int, data []byte) error {
 	if err := beginFile(w.tar, auditName(node, file, piece), snapshot.Size(int64(len(data)))); err != nil {

@@ -7,6 +7,8 @@ type RecoveryOrder struct {
 	Gone []string // nodes that will not come back
 	From string   // absolute path of a backup file or a copied folder on the node's machine; "": none
 
+	// NewKeys replaces the keys, the shares and all principals. It needs a sealed node, and excludes Gone.
+	NewKeys *Recipients
 	// AcceptUnknownErasures lets a restored cluster show and store values. It excludes the other members.
 	AcceptUnknownErasures bool
 }
@@ -37,6 +39,7 @@ type RecoveryPlan struct {
 	Shards   []ShardPlan `json:"shards"`
 	WaitSec  int         `json:"wait_s"` // seconds until the leases of the missing nodes expire
 	Warnings []string    `json:"warnings,omitempty"`
+	NewKeys  *NewKeys    `json:"new_keys,omitempty"`
 }
 
 // ShardPlan names the copy from which one shard recovers.
@@ -61,4 +64,30 @@ type Loss struct {
 type FollowRecovery struct {
 	Ticket  string `json:"ticket"`
 	Confirm bool   `json:"confirm"`
+}
+
+// Recipients are the age recipients of new shares and first tokens. A token without one goes to a custodian.
+type Recipients struct {
+	Custodians []string `json:"custodians"`
+	Threshold  int      `json:"threshold,omitempty"` // 0: a majority
+	Operator   string   `json:"operator,omitempty"`
+	Access     []string `json:"access,omitempty"`
+	Auditor    string   `json:"auditor,omitempty"`
+}
+
+// NewKeys describes the keys that a recovery puts in force once it is confirmed.
+type NewKeys struct {
+	Cluster     string     `json:"cluster"`     // the cluster's new fingerprint
+	Fingerprint string     `json:"fingerprint"` // of the node's new TLS key
+	Recovery    string     `json:"recovery"`    // fingerprint of the new shares
+	Threshold   int        `json:"threshold"`
+	Files       []Delivery `json:"files"`
+}
+
+// Delivery is a share or a token, as an age file for one person.
+type Delivery struct {
+	Name string `json:"name"`
+	For  string `json:"for"`
+	What string `json:"what"`
+	Data []byte `json:"data"`
 }

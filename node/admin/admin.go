@@ -14,6 +14,7 @@
 package admin
 
 import (
+	"context"
 	"crypto/sha256"
 	"net/http"
 	"time"
@@ -35,6 +36,7 @@ import (
 	"cloakroom/node/internal/peerclock"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/unseal"
+	"cloakroom/securemem/keyring"
 )
 
 // Config holds the dependencies that exist before the node has keys.
@@ -60,6 +62,10 @@ type Config struct {
 	Ready func() error
 	// Unaccepted returns the time from which on a restore does not know erasures, until that is accepted.
 	Unaccepted func() time.Time
+	// StageNewKeys prepares a recovery with new keys in the node's folder, and closes old.
+	StageNewKeys func(ctx context.Context, from cluster.Recovery, to *sysapi.Recipients, old *keyring.Keyring) (*cluster.Plan, *sysapi.NewKeys, error)
+	// Restart stops the node once its operator calls have ended, and has it started again.
+	Restart func()
 	// APIChain returns the operator's own certificate for the API and its issuers, in DER.
 	APIChain func() [][]byte
 	Exposed  func() []folder.Exposure // files that other users have access to

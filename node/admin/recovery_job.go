@@ -17,6 +17,7 @@ import (
 	"cloakroom/node/folder"
 	"cloakroom/node/operator"
 	"cloakroom/node/stage"
+	"cloakroom/securemem/keyring"
 	"cloakroom/securemem/recovery"
 )
 
@@ -27,6 +28,7 @@ type recoveryJob struct {
 	cancel    context.CancelFunc
 	running   sync.WaitGroup
 	confirmed chan struct{}
+	restarts  bool // the node restarts as soon as the plan is confirmed
 
 	mu    sync.Mutex
 	state sysapi.RecoveryProgress
@@ -62,12 +64,24 @@ func (j *recoveryJob) stop() {
 	}
 }
 
-// startRecovery starts a job. keys is the hash of the keyring that the custodians' shares decrypted.
-func (r *Recoverer) startRecovery(order sysapi.RecoveryOrder, ticket string, keys [32]byte) *recoveryJob {
+// awaitConfirmation waits until somebody confirms the plan.
+func (j *recoveryJob) awaitConfirmation(ctx context.Context) error {
+	select {
+	case <-j.confirmed:
+		return nil
+	case <-time.After(recovery.ShareTimeout):
+		return fmt.Errorf("nobody confirmed the plan within %v: give the shares again", recovery.ShareTimeout)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// startJob runs a recovery in the background.
+func (r *Recoverer) startJob(ticket string, run func(context.Context, *recoveryJob) error) *recoveryJob {
 	ctx, cancel := context.WithCancel(r.cfg.Context)
 	j := &recoveryJob{ticket: ticket, cancel: cancel, confirmed: make(chan struct{}), state: sysapi.RecoveryProgress{State: operator.Planning}}
 	j.running.Go(func() { // ends with ctx
-		err := r.runRecovery(ctx, j, order, keys)
+		err := run(ctx, j)
 		end := sysapi.RecoveryProgress{State: operator.Recovered, Plan: j.progress().Plan}
 		if err != nil {
 			end.State, end.Error = operator.Failed, err.Error()
@@ -88,6 +102,7 @@ const (
 	seedTimeout = 15 * time.Minute
 )
 
+// runRecovery is the job for an order. keys is the hash of the keyring that the custodians' shares decrypted.
 func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.RecoveryOrder, keys [32]byte) error {
 	if !wait.Until(ctx, time.Minute, func() bool { return r.cfg.Stage.Unsealed() == nil }) {
 		return errors.New("this node does not come up: its log says why")
@@ -99,17 +114,17 @@ func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysap
 		return r.runAcceptance(ctx, j)
 	}
 	wait.Until(ctx, startTimeout, func() bool { return r.cfg.Stage.Get() == stage.Ready })
-	plan, err := r.planRecovery(ctx, order)
+	from, err := r.sourceOf(order, r.cfg.Keys.Keyring())
+	if err != nil {
+		return err
+	}
+	plan, err := r.cfg.Cluster.PlanRecovery(ctx, from)
 	if err != nil {
 		return err
 	}
 	j.setProgress(sysapi.RecoveryProgress{State: operator.Planned, Plan: planOf(plan, r.cfg.Cluster.LeasesLeft(plan))})
-	select {
-	case <-j.confirmed:
-	case <-time.After(recovery.ShareTimeout):
-		return fmt.Errorf("nobody confirmed the plan within %v: give the shares again", recovery.ShareTimeout)
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := j.awaitConfirmation(ctx); err != nil {
+		return err
 	}
 	target := "gone: " + strings.Join(order.Gone, " ")
 	if err := r.cfg.RecordOwn("recover", target, "intent"); err != nil {
@@ -125,23 +140,24 @@ func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysap
 	return err
 }
 
-// planRecovery locates the backup, if the order names one, and asks the cluster for a plan.
-func (r *Recoverer) planRecovery(ctx context.Context, order sysapi.RecoveryOrder) (*cluster.Plan, error) {
+// sourceOf checks the backup, if the order names one, against the keys, and returns the order for the cluster.
+func (r *Recoverer) sourceOf(order sysapi.RecoveryOrder, ring *keyring.Keyring) (cluster.Recovery, error) {
 	from := cluster.Recovery{Gone: order.Gone}
 	if order.From != "" {
 		if info, err := r.cfg.Folder.FS().Stat(order.From); err == nil && info.Mode().IsRegular() {
-			return r.planFromFile(ctx, order)
+			from.File = order.From
+			return from, r.checkFile(order, ring)
 		}
 		whose, err := folder.Inspect(r.cfg.Folder.FS(), order.From)
 		if err != nil {
-			return nil, fmt.Errorf("want a backup file or the copied folder of a node, on the machine of %s: %w", r.cfg.Name, err)
+			return from, fmt.Errorf("want a backup file or the copied folder of a node, on the machine of %s: %w", r.cfg.Name, err)
 		}
 		if id := directory.ID(whose.Cluster); id != r.cfg.ClusterID {
-			return nil, fmt.Errorf("%s is of the cluster %s, and this is %s", order.From, id, r.cfg.ClusterID)
+			return from, fmt.Errorf("%s is of the cluster %s, and this is %s", order.From, id, r.cfg.ClusterID)
 		}
 		from.Directory, from.Shards = folder.Logs(order.From)
 	}
-	return r.cfg.Cluster.PlanRecovery(ctx, from)
+	return from, nil
 }
 
 // recovered reports whether this node is ready, and every shard for which the plan found a copy has loaded

@@ -37,6 +37,9 @@ func (r *Recoverer) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder,
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	collector, file, err := r.collectorFor(order)
+	if err == nil && order.NewKeys != nil {
+		err = r.checkNewKeys(order)
+	}
 	if err != nil {
 		return sysapi.RecoveryShares{}, err
 	}
@@ -62,14 +65,20 @@ func (r *Recoverer) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder,
 		return told, err
 	}
 	r.job.stop()
+	told.Ticket = rand.Text()
+	if order.NewKeys != nil {
+		r.job = r.startJob(told.Ticket, func(ctx context.Context, j *recoveryJob) error { return r.runNewKeys(ctx, j, order, ring) })
+		r.job.restarts = true
+		return told, nil
+	}
 	if !order.AcceptUnknownErasures {
 		r.ordered.Store(true)
 	}
-	r.job = r.startRecovery(order, rand.Text(), ring.Hash())
+	hash := ring.Hash()
+	r.job = r.startJob(told.Ticket, func(ctx context.Context, j *recoveryJob) error { return r.runRecovery(ctx, j, order, hash) })
 	if r.cfg.Stage.Unsealed() == nil || !r.cfg.Unsealer.Deliver(ring) {
 		ring.Close()
 	}
-	told.Ticket = r.job.ticket
 	return told, nil
 }
 
@@ -81,7 +90,7 @@ func (r *Recoverer) collectorFor(order sysapi.RecoveryOrder) (*recovery.Collecto
 		return nil, nil, cloakroom.ErrStarting
 	case at == stage.Joining || at == stage.Removed:
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "this node is "+at.String()+": recover on a node of the cluster")
-	case r.cfg.Folder != nil && r.cfg.Folder.Node().Restoring && !order.AcceptUnknownErasures:
+	case r.cfg.Folder != nil && r.cfg.Folder.Node().Restoring && !order.AcceptUnknownErasures && order.NewKeys == nil:
 		return nil, nil, errRestoring
 	case r.job != nil && r.job.progress().State == operator.Recovering:
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "a recovery is under way on this node")
@@ -103,6 +112,9 @@ func (r *Recoverer) FollowRecovery(ticket string, confirm bool) (sysapi.Recovery
 	}
 	if confirm {
 		r.job.confirm()
+	}
+	if r.job.restarts && r.job.progress().State == operator.Recovering {
+		r.job.running.Wait() // the caller cannot ask again
 	}
 	return r.job.progress(), nil
 }

@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/internal/backups"
 	"cloakroom/node/operator"
 	"cloakroom/node/stage"
+	"cloakroom/securemem/keyring"
 )
 
 var errRestoring = cloakroom.Because(cloakroom.ErrState, "this node restores a backup: give the shares to 'cloakroom unseal', or to 'cloakroom recover --accept-unknown-erasures'")
@@ -50,22 +50,23 @@ func (r *Recoverer) AcceptRestore(ctx context.Context) error {
 	return r.cfg.RecordOwn("accept-restore", target, "ok")
 }
 
-// planFromFile asks the cluster for a plan with a backup file.
-func (r *Recoverer) planFromFile(ctx context.Context, order sysapi.RecoveryOrder) (*cluster.Plan, error) {
+// checkFile returns an error unless the keys open the backup file of an order.
+func (r *Recoverer) checkFile(order sysapi.RecoveryOrder, ring *keyring.Keyring) error {
 	a, err := backups.ReadFile(r.cfg.Folder.FS(), order.From)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	ring := r.cfg.Keys.Keyring()
 	switch oldest, newest := ring.Epochs(); {
 	case a.Cluster != r.cfg.ClusterID:
-		return nil, fmt.Errorf("%s is of the cluster %s, and this is %s", order.From, a.Cluster, r.cfg.ClusterID)
+		return fmt.Errorf("%s is of the cluster %s, and this is %s", order.From, a.Cluster, r.cfg.ClusterID)
+	case !a.SignedBy(ring):
+		return fmt.Errorf("%s is signed by other keys than the cluster has now: use a backup from after 'recover --new-keys'", order.From)
 	case a.Lowest < oldest:
-		return nil, fmt.Errorf("%s needs a key that this cluster has retired: use a newer backup, or make a new cluster from it with 'cloakroom backup restore'", order.From)
+		return fmt.Errorf("%s needs a key that this cluster has retired: use a newer backup, or make a new cluster from it with 'cloakroom backup restore'", order.From)
 	case a.Highest > newest:
-		return nil, fmt.Errorf("%s has newer keys than this node: make a new cluster from it with 'cloakroom backup restore'", order.From)
+		return fmt.Errorf("%s has newer keys than this node: make a new cluster from it with 'cloakroom backup restore'", order.From)
 	}
-	return r.cfg.Cluster.PlanRecovery(ctx, cluster.Recovery{Gone: order.Gone, File: order.From})
+	return nil
 }
 
 // backupStatus returns the last backups and the last restore.

@@ -47,8 +47,10 @@ type Actors struct {
 }
 
 // NewActors returns an Actors that derives its key on first use. Close it before the keyring behind keys.
-func NewActors(keys ActorKeys) *Actors {
-	return &Actors{seed: maphash.MakeSeed(), key: sharedKey[AEAD]{key: monthKey[AEAD]{keys: keys}}}
+func NewActors(keys ActorKeys, replaced ...Replacement) *Actors {
+	a := &Actors{seed: maphash.MakeSeed(), key: sharedKey[AEAD]{key: monthKey[AEAD]{keys: keys}}}
+	replaceActorKeys(&a.key.key, replaced)
+	return a
 }
 
 // Encrypt encrypts an actor under the key for the month of now. actor must contain no zero byte.
@@ -70,15 +72,15 @@ func (a *Actors) Encrypt(actor []byte, now time.Time) (Actor, error) {
 // Close destroys the key.
 func (a *Actors) Close() { a.key.close() }
 
-// decryptActor decrypts the "actor" member of a line.
-func decryptActor(key *monthKey[AEAD], text string) (string, error) {
+// decryptActor decrypts the "actor" member of a line that was written at that time.
+func decryptActor(key *monthKey[AEAD], at time.Time, text string) (string, error) {
 	const start = actorHeader + actorNonce
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(b) < start || b[0] != actorFormat {
 		return "", errLine
 	}
 	months := int(binary.BigEndian.Uint16(b[1:]))
-	if _, err := key.switchTo(time.Date(months/12, time.Month(months%12+1), 1, 0, 0, 0, 0, time.UTC)); err != nil {
+	if _, err := key.load(keyID{months / 12, time.Month(months%12 + 1), key.idAt(at).replacements}); err != nil {
 		return "", err
 	}
 	actor, err := key.cipher.Open(b[start:start], b[actorHeader:start], b[start:], b[:actorHeader])

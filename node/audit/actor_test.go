@@ -19,7 +19,7 @@ func TestActorsOpenUnderTheKeyOfTheirMonth(t *testing.T) {
 	actors, key, texts := NewActors(actorKeys(t)), &monthKey[AEAD]{keys: actorKeys(t)}, map[string]bool{}
 	for i, actor := range []string{"a", "a", "Müller", strings.Repeat("x", 32), strings.Repeat("x", 256)} {
 		sealed, err := actors.Encrypt([]byte(actor), time.Date(2026, 12, 31, 23, 59, 58+i, 0, time.UTC))
-		if got, opened := decryptActor(key, sealed.text); err != nil || opened != nil || got != actor {
+		if got, opened := decryptActor(key, time.Time{}, sealed.text); err != nil || opened != nil || got != actor {
 			t.Errorf("got %q, %v, %v, want %q", got, err, opened, actor)
 		}
 		if texts[sealed.text] || len(actor) <= actorPadding && len(sealed.text) != 100 {
@@ -32,7 +32,7 @@ func TestActorsOpenUnderTheKeyOfTheirMonth(t *testing.T) {
 const goldenActor = "AV8DAYnOGDWI3_jTvPoCVCsPh_1b8gNWee5XKl62rqZYkfn9Y2q4aPj5kE2RGvQVf8tbqD1IRhES-I7Ospt7rS4X-GMdeg4lucr7"
 
 func TestTheFormatOfAnActorStays(t *testing.T) {
-	if got, err := decryptActor(&monthKey[AEAD]{keys: actorKeys(t)}, goldenActor); got != "staff-4711" {
+	if got, err := decryptActor(&monthKey[AEAD]{keys: actorKeys(t)}, time.Time{}, goldenActor); got != "staff-4711" {
 		t.Errorf("got %q, %v", got, err)
 	}
 }
@@ -40,7 +40,7 @@ func TestTheFormatOfAnActorStays(t *testing.T) {
 func FuzzActor(f *testing.F) {
 	key := &monthKey[AEAD]{keys: actorKeys(f)}
 	f.Fuzz(func(t *testing.T, text string) {
-		if got, err := decryptActor(key, text); err == nil && got != "staff-4711" {
+		if got, err := decryptActor(key, time.Time{}, text); err == nil && got != "staff-4711" {
 			t.Errorf("a changed actor opens as %q", got)
 		}
 	})

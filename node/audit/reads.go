@@ -45,9 +45,10 @@ type newPeople struct {
 }
 
 // NewReads returns a recorder that writes to log. Close it before the log and the keys.
-func NewReads(log *Log, keys Keys) (*Reads, error) {
+func NewReads(log *Log, keys Keys, replaced ...Replacement) (*Reads, error) {
 	r := &Reads{log: log, started: log.cfg.Now(), seed: maphash.MakeSeed(), repeats: map[uint64]*Entry{}}
 	r.key.key.keys = keys
+	replaceKeys(&r.key.key, replaced)
 	r.scratch.New = func() any { return &newPeople{tokens: []byte{}} }
 	if _, err := r.key.key.switchTo(r.started); err != nil {
 		return nil, fmt.Errorf("make audit key: %w", err)

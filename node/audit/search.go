@@ -69,8 +69,9 @@ type Line struct {
 type Search struct {
 	Query
 	Keys         Keys
-	ActorKeys    ActorKeys // required if History or Refused is set
-	Now          time.Time // zero: not known
+	ActorKeys    ActorKeys     // required if History or Refused is set
+	Replaced     []Replacement // oldest first
+	Now          time.Time     // zero: not known
 	Found        func(*Line)
 	FoundRefused func(actor string)
 	// Anchors holds the heads to look for. The search removes those that it finds, and those that lie
@@ -143,6 +144,8 @@ func (s *Search) Memory(ctx context.Context, lines []byte) {
 
 func (s *Search) begin() {
 	s.key.keys, s.actorKey.keys, s.chain, s.buffer = s.Keys, s.ActorKeys, newChain(Head{}), make([]byte, 128<<10)
+	replaceKeys(&s.key, s.Replaced)
+	replaceActorKeys(&s.actorKey, s.Replaced)
 	s.by = appendMember(nil, `,"principal":`, s.Principal)
 }
 
@@ -271,7 +274,7 @@ func (s *Search) matchRefused(front []byte) error {
 		return nil
 	}
 	actor, _, _ = bytes.Cut(actor, []byte(`"`))
-	name, err := decryptActor(&s.actorKey, string(actor))
+	name, err := decryptActor(&s.actorKey, s.last, string(actor))
 	if err == nil {
 		s.FoundRefused(name)
 	}
@@ -289,7 +292,7 @@ func (s *Search) decode(front []byte) (line *Line, err error) {
 	if !s.History {
 		line.Actor = ""
 	} else if line.Actor != "" {
-		line.Actor, err = decryptActor(&s.actorKey, line.Actor)
+		line.Actor, err = decryptActor(&s.actorKey, s.last, line.Actor)
 	}
 	return line, err
 }

@@ -52,35 +52,77 @@ type Cipher interface {
 // Keys returns a new cipher for a month in UTC.
 type Keys func(year int, month time.Month) (Cipher, error)
 
+// Replacement holds the keys for the lines from a time on, after the earlier keys were stolen.
+type Replacement struct {
+	At        time.Time
+	Keys      Keys
+	ActorKeys ActorKeys
+}
+
+// replaceKeys makes k follow a list of replacements, oldest first.
+func replaceKeys(k *monthKey[Cipher], list []Replacement) {
+	for _, r := range list {
+		k.replaced, k.later = append(k.replaced, r.At), append(k.later, r.Keys)
+	}
+}
+
+// replaceActorKeys is replaceKeys for the keys of actors.
+func replaceActorKeys(k *monthKey[AEAD], list []Replacement) {
+	for _, r := range list {
+		k.replaced, k.later = append(k.replaced, r.At), append(k.later, r.ActorKeys)
+	}
+}
+
 // monthKey holds the cipher of one month at a time.
 type monthKey[C interface {
 	comparable
 	Destroy()
 }] struct {
-	keys   func(year int, month time.Month) (C, error)
-	cipher C
-	year   int
-	month  time.Month
+	keys     func(year int, month time.Month) (C, error)
+	later    []func(year int, month time.Month) (C, error) // these take the place of keys,
+	replaced []time.Time                                   // from these times on
+	cipher   C
+	id       keyID
 }
 
-// isFor reports whether k holds the cipher for the month of t.
-func (k *monthKey[C]) isFor(t time.Time) bool {
-	year, month, _ := t.UTC().Date()
-	return k.cipher != *new(C) && year == k.year && month == k.month
+// keyID names one cipher of a monthKey.
+type keyID struct {
+	year         int
+	month        time.Month
+	replacements int
 }
 
-// switchTo loads the cipher for the month of t, and reports whether it had to replace the current one.
-func (k *monthKey[C]) switchTo(t time.Time) (changed bool, err error) {
-	if k.isFor(t) {
+// idAt returns the key for a line at time t.
+func (k *monthKey[C]) idAt(t time.Time) (id keyID) {
+	id.year, id.month, _ = t.UTC().Date()
+	for i, at := range k.replaced {
+		if !t.Before(at) {
+			id.replacements = i + 1
+		}
+	}
+	return id
+}
+
+// isFor reports whether k holds the cipher for a line at time t.
+func (k *monthKey[C]) isFor(t time.Time) bool { return k.cipher != *new(C) && k.id == k.idAt(t) }
+
+// switchTo loads the cipher for a line at time t, and reports whether it had to replace the current one.
+func (k *monthKey[C]) switchTo(t time.Time) (changed bool, err error) { return k.load(k.idAt(t)) }
+
+func (k *monthKey[C]) load(id keyID) (changed bool, err error) {
+	if k.cipher != *new(C) && k.id == id {
 		return false, nil
 	}
 	k.close()
-	year, month, _ := t.UTC().Date()
-	cipher, err := k.keys(year, month)
+	keys := k.keys
+	if id.replacements > 0 {
+		keys = k.later[id.replacements-1]
+	}
+	cipher, err := keys(id.year, id.month)
 	if err != nil {
 		return false, err
 	}
-	k.cipher, k.year, k.month = cipher, year, month
+	k.cipher, k.id = cipher, id
 	return true, nil
 }
 

@@ -29,6 +29,7 @@ func (t *Trail) search(ctx context.Context, q *request) *response {
 			Query:        q.Query,
 			Keys:         t.keys,
 			ActorKeys:    t.actorKeys,
+			Replaced:     t.replaced,
 			Now:          t.cfg.Now(),
 			Found:        found.addLine,
 			FoundRefused: found.addRefused,

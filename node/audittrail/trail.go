@@ -63,6 +63,7 @@ type Trail struct {
 
 	actorKeys audit.ActorKeys
 	actors    *audit.Actors
+	replaced  []audit.Replacement
 }
 
 // New returns the trail of an unsealed node. It uses the keys until Close. ctx ends the running searches.
@@ -77,11 +78,16 @@ func New(ctx context.Context, cfg Config) (*Trail, error) {
 	}
 	t.keys = func(year int, month time.Month) (audit.Cipher, error) { return cfg.Keys.AuditCipher(year, month) }
 	t.actorKeys = func(year int, month time.Month) (audit.AEAD, error) { return cfg.Keys.ActorCipher(year, month) }
-	reads, err := audit.NewReads(cfg.Log, t.keys)
+	for _, r := range cfg.Keys.Replacements() {
+		t.replaced = append(t.replaced, audit.Replacement{At: r.At,
+			Keys:      func(year int, month time.Month) (audit.Cipher, error) { return r.AuditCipher(year, month) },
+			ActorKeys: func(year int, month time.Month) (audit.AEAD, error) { return r.ActorCipher(year, month) }})
+	}
+	reads, err := audit.NewReads(cfg.Log, t.keys, t.replaced...)
 	if err != nil {
 		return nil, err
 	}
-	t.reads, t.actors = reads, audit.NewActors(t.actorKeys)
+	t.reads, t.actors = reads, audit.NewActors(t.actorKeys, t.replaced...)
 	return t, nil
 }
 

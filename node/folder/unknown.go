@@ -15,10 +15,10 @@ func ownPath(name string) bool {
 	parts := strings.Split(name, "/")
 	switch len(parts) {
 	case 1:
-		own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, removedFile, sealFile, countFile, historyFile, lockFile, directoryDir, shardsDir, restoreDir}
+		own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, removedFile, sealFile, countFile, historyFile, lockFile, directoryDir, shardsDir, restoreDir, newKeysDir}
 		return slices.Contains(own, strings.TrimSuffix(name, disk.TempSuffix))
 	case 2:
-		return parts[0] == restoreDir || wal.IsFolderName(parts[1])
+		return parts[0] == restoreDir || strings.HasPrefix(parts[0], newKeysDir) || wal.IsFolderName(parts[1])
 	}
 	return len(parts) == 3 && wal.IsFileName(parts[2])
 }

@@ -35,6 +35,7 @@ const (
 // A recovery needs no token, because the directory that knows the principals may be lost.
 var recoveryRoutes = [...]route{
 	{method: "POST", path: "/v1/sys/recovery/shares", name: "order-recovery", change: true, body: true, query: true, serve: (*exchange).orderRecovery},
+	{method: "POST", path: "/v1/sys/recovery/recipients", name: "name-recipients", body: true, serve: (*exchange).nameRecipients},
 	{method: "POST", path: "/v1/sys/recovery", name: "follow-recovery", body: true, serve: (*exchange).followRecovery},
 	{method: "GET", path: "/v1/sys/losses", name: "list-losses", any: []Action{Operate}, query: true, serve: (*exchange).losses},
 	{method: "DELETE", path: "/v1/sys/losses", name: "accept-loss", any: []Action{Operate}, change: true, query: true, serve: (*exchange).losses},
@@ -58,7 +59,7 @@ func (x *exchange) query(keys ...string) (url.Values, error) {
 // orderRecovery reads the order from the query, so that the body holds only a share.
 func (x *exchange) orderRecovery() (any, error) {
 	return x.withShare(func(share []byte) (any, error) {
-		query, err := x.query("gone", "from", "accept")
+		query, err := x.query("gone", "from", "accept", "new_keys")
 		if err != nil {
 			return nil, err
 		}
@@ -76,6 +77,11 @@ func (x *exchange) orderRecovery() (any, error) {
 		order.AcceptUnknownErasures = query.Has("accept")
 		if order.AcceptUnknownErasures && (len(query) > 1 || !slices.Equal(query["accept"], []string{"unknown-erasures"})) {
 			return nil, problem.Malformed("accept must be unknown-erasures, and stand alone")
+		}
+		if query.Has("new_keys") {
+			if order.NewKeys, err = x.server.recipientsOf(query.Get("new_keys")); err != nil {
+				return nil, err
+			}
 		}
 		return x.server.cfg.Recovery.OrderRecovery(x.ctx, order, share)
 	})

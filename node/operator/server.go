@@ -16,11 +16,12 @@ import (
 
 // Server serves the operator API on one listener.
 type Server struct {
-	cfg   Config
-	log   *slog.Logger
-	table []route
-	http  *http.Server
-	ended chan error // receives the result of Serve
+	cfg        Config
+	log        *slog.Logger
+	table      []route
+	http       *http.Server
+	ended      chan error // receives the result of Serve
+	recipients atomic.Pointer[namedRecipients]
 
 	ctx     context.Context // parent of all requests; canceled when Close stops waiting
 	cancel  context.CancelFunc

@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/node/subjects/internal/access"
+	"cloakroom/securemem/keyring"
 )
 
 // The signing contexts of receipts; docs/openapi.yaml says what is signed.
@@ -89,7 +90,8 @@ func (s *Service) sign(purpose string, body receiptBody) []byte {
 	})
 }
 
-// PublicKeys returns the public signing keys, present and past.
+// PublicKeys returns the public signing keys, present and past. Compromised ones have a list of their own, so that
+// a program that does not know the difference refuses their signatures.
 func (s *Service) PublicKeys() []byte {
 	type key struct {
 		ID        string    `json:"id"`
@@ -97,13 +99,16 @@ func (s *Service) PublicKeys() []byte {
 		Key       []byte    `json:"key"` // base64
 		NotBefore time.Time `json:"not_before"`
 	}
-	list := []key{}
-	for _, k := range s.keys.PublicKeys() {
-		list = append(list, key{k.ID, k.Algorithm, k.Key, k.NotBefore.UTC()})
+	listOf := func(keys []keyring.PublicKey) (list []key) {
+		for _, k := range keys {
+			list = append(list, key(k))
+		}
+		return list
 	}
 	return mustJSON(struct {
-		Keys []key `json:"keys"`
-	}{list})
+		Keys        []key `json:"keys"`
+		Compromised []key `json:"compromised,omitempty"`
+	}{listOf(s.keys.PublicKeys()), listOf(s.keys.CompromisedKeys())})
 }
 
 // mustJSON marshals a value of this package, which cannot fail.

@@ -9,11 +9,11 @@ import (
 	"cloakroom/securemem"
 )
 
-// Keyring blob, format 1, all numbers big-endian:
+// Keyring blob, all numbers big-endian:
 //
 //	offset  bytes  what
 //	     0      4  "ckrg"
-//	     4      1  format, 1
+//	     4      1  format: 1, or 2 if the keys were replaced
 //	     5      8  version, from 1
 //	    13     32  SHA-256 of the blob of the previous version; zeros in version 1
 //	    45     16  cluster id
@@ -25,9 +25,12 @@ import (
 // epoch, up to 65535, is a data key and a snapshot identity with the same number; neither exists
 // without the other. A keyring of 30 epochs has 2,988 bytes. The blob has no checksum: it is stored
 // encrypted and authenticated, and a node that receives one compares its hash with the directory's.
+//
+// Only format 2 has cluster keys and compromised keys. A cluster key has the number of the epoch that came with it.
 const (
 	blobMagic       = "ckrg"
 	blobFormat      = 1
+	blobReplaced    = 2
 	blobHeaderBytes = 63
 	blobEntryBytes  = 1 + 4 + 8 + keyBytes
 	maxBlobEntries  = (securemem.MaxSecret - blobHeaderBytes) / blobEntryBytes
@@ -54,9 +57,13 @@ func (r *ring) encode(cfg Config) (*securemem.Secret, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode keyring: %w", err)
 	}
+	format := byte(blobFormat)
+	if r.replaced() {
+		format = blobReplaced
+	}
 	blob.Use(func(b []byte) {
 		b = append(b[:0], blobMagic...)
-		b = append(b, blobFormat)
+		b = append(b, format)
 		b = binary.BigEndian.AppendUint64(b, r.version)
 		b = append(b, r.prevHash[:]...)
 		b = append(b, cfg.Cluster[:]...)
@@ -137,7 +144,7 @@ func decodeRing(cfg Config, blob []byte) (*ring, error) {
 // checkBlob checks the form of a whole blob before any key is taken from it,
 // and returns the number of keys.
 func checkBlob(cfg Config, blob []byte) (count int, err error) {
-	if len(blob) < blobHeaderBytes || string(blob[:4]) != blobMagic || blob[4] != blobFormat ||
+	if len(blob) < blobHeaderBytes || string(blob[:4]) != blobMagic || blob[4] != blobFormat && blob[4] != blobReplaced ||
 		[16]byte(blob[45:61]) != cfg.Cluster {
 		return 0, ErrBlob
 	}
@@ -149,17 +156,17 @@ func checkBlob(cfg Config, blob []byte) (count int, err error) {
 	if count > maxBlobEntries || len(blob) != blobHeaderBytes+count*blobEntryBytes {
 		return 0, ErrBlob
 	}
-	have := make(map[purpose]int)
+	have, known := make(map[purpose]int), purposesOf(blob[4])
 	before := int64(-1)
 	for rest := blob[blobHeaderBytes:]; len(rest) > 0; rest = rest[blobEntryBytes:] {
 		p, number := purpose(rest[0]), binary.BigEndian.Uint32(rest[1:])
 		order := int64(p)<<32 | int64(number)
-		if !slices.Contains(purposes(), p) || order <= before || !validNumber(p, number) {
+		if !slices.Contains(known, p) || order <= before || !validNumber(p, number) {
 			return 0, ErrBlob
 		}
 		have[p], before = have[p]+1, order
 	}
-	for _, p := range purposes() {
+	for _, p := range known {
 		if have[p] == 0 {
 			return 0, ErrBlob
 		}

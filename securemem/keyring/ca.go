@@ -14,7 +14,7 @@ func (k *Keyring) CAPublicKey() ed25519.PublicKey {
 	return slices.Clone(k.ring.Load().newest(caKey).public.Key)
 }
 
-// CA returns the newest cluster CA key as a signer for crypto/x509. Use it only for node certificates:
+// CA returns the newest cluster CA key as a signer for crypto/x509. Use it only for certificates and orders to seal:
 // it signs with plain Ed25519, without the context by which [Keyring.Sign] separates kinds of messages.
 func (k *Keyring) CA() crypto.Signer {
 	return &caSigner{keyring: k, entry: k.ring.Load().newest(caKey)}

@@ -21,9 +21,10 @@
 //	├── token key             one per field: turns a pseudonym into a storage token
 //	├── slot key              assigns pseudonyms to slots
 //	├── source key            turns a source into its handle
+//	└── pepper                keys the derivations of slow fields
+//	cluster key               comes with [Keyring.Replace]; until then the index key is the parent
 //	├── member key            proves to other nodes that this one has the keys
 //	├── log key               signs the checksums of Raft logs
-//	├── pepper                keys the derivations of slow fields
 //	└── audit and actor keys  one each per month: hide people and actors in the audit log
 //	data key                  one per epoch
 //	├── sealing key           one per sealing number: encrypts messages

@@ -22,7 +22,7 @@ import (
 //	one JSON object (FileHeader, canonical) and a line feed
 //	an age file (age-encryption.org/v1) of
 //	  32 bytes  SHA-256 of the header, its line feed included
-//	  …         the blob, format 1
+//	  …         the blob
 //
 // The header can be read without a key. It gives the version and says which shares decrypt the file.
 // The encrypted hash binds the header to the content, so an attacker who can write to the disk cannot

@@ -160,7 +160,11 @@ func (k *Keyring) build(r *ring) (err error) {
 	}
 	makeMAC := func(key []byte) (*mac, error) { return buildMAC(k.cfg.Memory, key) }
 	for purpose, m := range map[string]**mac{"source": &k.source, "member": &k.member, "log": &k.logs, "pepper": &k.pepper} {
-		if *m, err = deriveCipher(k, index, purpose, makeMAC); err != nil {
+		parent := index
+		if m == &k.member || m == &k.logs {
+			parent = r.parent().secret
+		}
+		if *m, err = deriveCipher(k, parent, purpose, makeMAC); err != nil {
 			return err
 		}
 	}

@@ -30,16 +30,26 @@ func (k *Keyring) SourceMAC(dst *[32]byte, context string, parts ...[]byte) {
 }
 
 // MemberMAC writes to dst the HMAC-SHA-256 of statement under the member key, length-prefixed like
-// [Keyring.RequestMAC]. The result is the same in every version of the keyring. A node uses it to
+// [Keyring.RequestMAC]. Only [Keyring.Replace] changes the result. A node uses it to
 // prove that it has the keys, and not just a certificate.
 func (k *Keyring) MemberMAC(dst *[32]byte, statement []byte) {
 	k.member.sum(dst, "connection", [][]byte{statement})
 }
 
-// LogMAC writes to dst the HMAC-SHA-256 of a log checksum under the log key. The result is the same
-// in every version of the keyring.
+// LogMAC writes to dst the HMAC-SHA-256 of a log checksum under the log key. Only [Keyring.Replace]
+// changes the result.
 func (k *Keyring) LogMAC(dst *[32]byte, sum *[32]byte) {
 	k.logs.sum(dst, "log", [][]byte{sum[:]})
+}
+
+// MembersMAC writes to dst the HMAC-SHA-256 of a node's saved list of members. It uses the member key if the
+// keys were replaced, and otherwise the source key, as older releases do.
+func (k *Keyring) MembersMAC(dst *[32]byte, list []byte) {
+	m := k.source
+	if k.ring.Load().replaced() {
+		m = k.member
+	}
+	m.sum(dst, "members", [][]byte{list})
 }
 
 // PepperMAC writes to dst the HMAC-SHA-256 of context and message under the pepper of slow fields,

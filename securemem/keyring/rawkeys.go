@@ -33,6 +33,9 @@ func (k *Keyring) RawKeysForTest() []RawKey {
 	}
 	r := k.ring.Load()
 	for _, e := range r.entries {
+		if e.purpose == compromisedKey {
+			continue // it is public
+		}
 		e.secret.Use(func(b []byte) {
 			add(fmt.Sprintf("key of purpose %d, number %d", e.purpose, e.number), b)
 			switch e.purpose {
@@ -58,9 +61,9 @@ func (k *Keyring) RawKeysForTest() []RawKey {
 	derived("key of the API's CA", r.newest(caKey), apiCAPurpose, 0)
 	derived("slot key", r.newest(indexKey), "slot")
 	derived("source key", r.newest(indexKey), "source")
-	derived("member key", r.newest(indexKey), "member")
+	derived("member key", r.parent(), "member")
 	derived("pepper", r.newest(indexKey), "pepper")
-	derived("log key", r.newest(indexKey), "log")
+	derived("log key", r.parent(), "log")
 	for f := range *k.tokens.Load() {
 		derived(fmt.Sprintf("token key of field %d", f), r.newest(indexKey), "token", byte(f>>8), byte(f))
 	}

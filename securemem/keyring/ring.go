@@ -13,23 +13,32 @@ import (
 )
 
 // purpose says what a key of the ring is for. The numbers are stored in the blob
-// and never change. 6, 8 and 9 are reserved for former signing keys (public
-// halves), audit keys and slow peppers.
+// and never change. 9 is reserved for slow peppers.
 type purpose uint8
 
 const (
-	indexKey      purpose = 1 // parent of the token, slot, source, member, log and audit keys, and of the pepper
-	dataKey       purpose = 2 // parent of the sealing keys of an epoch
-	credentialKey purpose = 3
-	requestKey    purpose = 4
-	signingKey    purpose = 5  // an Ed25519 seed
-	caKey         purpose = 7  // an Ed25519 seed
-	snapshotKey   purpose = 10 // the seed of an epoch's age identity
+	indexKey       purpose = 1 // parent of the token, slot and source keys, and of the pepper
+	dataKey        purpose = 2 // parent of the sealing keys of an epoch
+	credentialKey  purpose = 3
+	requestKey     purpose = 4
+	signingKey     purpose = 5  // an Ed25519 seed
+	compromisedKey purpose = 6  // the public half of a former signing key
+	caKey          purpose = 7  // an Ed25519 seed
+	clusterKey     purpose = 8  // parent of the member, log and audit keys; until there is one, the index key is
+	snapshotKey    purpose = 10 // the seed of an epoch's age identity
 )
 
 // purposes returns all purposes in ascending order. A keyring has keys of each.
 func purposes() []purpose {
 	return []purpose{indexKey, dataKey, credentialKey, requestKey, signingKey, caKey, snapshotKey}
+}
+
+// purposesOf is like purposes for a format of the blob.
+func purposesOf(format byte) []purpose {
+	if format == blobReplaced {
+		return slices.Sorted(slices.Values(append(purposes(), compromisedKey, clusterKey)))
+	}
+	return purposes()
 }
 
 // keyBytes is the length of every key of the ring.
@@ -168,7 +177,7 @@ func (r *ring) destroyExcept(other *ring) {
 // active returns the data key or snapshot identity of the epoch that encrypts.
 func (r *ring) active(p purpose) *entry {
 	newest := r.newest(p)
-	if before := r.entries[slices.Index(r.entries, newest)-1]; r.staged && before.purpose == p {
+	if before := r.entries[slices.Index(r.entries, newest)-1]; r.staged && before.purpose == p && before.number >= r.parent().number {
 		return before
 	}
 	return newest

@@ -98,15 +98,17 @@ func signedBytes(context string, message []byte) []byte {
 
 // publicKey computes the public half of a signing key.
 func publicKey(e *entry) PublicKey {
-	p := PublicKey{Algorithm: "Ed25519", NotBefore: time.Unix(e.created, 0).UTC()}
+	var key []byte
 	e.secret.Use(func(seed []byte) {
 		s, _ := expandSeed(seed)
-		p.Key = new(edwards25519.Point).ScalarBaseMult(&s).Bytes()
+		key = new(edwards25519.Point).ScalarBaseMult(&s).Bytes()
 	})
-	p.Key = slices.Clone(p.Key) // copy it out of the memory that securemem.Do wipes
-	id := KeyID(p.Key)
-	p.ID = hex.EncodeToString(id[:])
-	return p
+	return describeKey(slices.Clone(key), e.created) // copy it out of the memory that securemem.Do wipes
+}
+
+func describeKey(key []byte, created int64) PublicKey {
+	id := KeyID(key)
+	return PublicKey{ID: hex.EncodeToString(id[:]), Algorithm: "Ed25519", Key: key, NotBefore: time.Unix(created, 0).UTC()}
 }
 
 // expandSeed returns the scalar and the prefix of RFC 8032, section 5.1.5.

@@ -50,7 +50,7 @@ var allowed = map[string][]string{
 	"node/approval":     {"", "cluster/directory"},
 	"node/subjects":     {"", "internal/kdf", "node/subjects/internal/*", "node/internal/*", "internal/sysapi", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
 	"node/entry":        {"cluster/directory", "securemem", "node/internal/*"}, // deprecated names only
-	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/addrbook", "node/internal/backups", "node/internal/certs", "node/internal/gate", "node/internal/handover", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/seal", "node/internal/unseal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/recovery"},
+	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/addrbook", "node/internal/backups", "node/internal/certs", "node/internal/gate", "node/internal/handover", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/seal", "node/internal/unseal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"},
 	"node/folder":       {"", "cluster/disk", "cluster/wal"},
 	"node/operator":     {"", "internal/plainhttp", "node/internal/gate", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
 	"node":              {"", "internal/backup", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/elements", "internal/problem", "internal/sysapi", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
@@ -98,7 +98,7 @@ var allowed = map[string][]string{
 	"cluster/internal/recovery":  {"", "cluster/*"},
 	"cluster/internal/reconcile": {"", "cluster/*"},
 
-	"node/internal/backups": {"", "cluster", "cluster/command", "cluster/directory", "cluster/disk", "cluster/state", "internal/backup", "internal/sysapi", "node/audittrail", "node/folder", "node/internal/keys", "node/internal/local", "node/internal/unseal", "node/record", "securemem", "securemem/*"},
+	"node/internal/backups": {"", "cluster", "cluster/command", "cluster/directory", "cluster/disk", "cluster/state", "internal/backup", "internal/sysapi", "node/audittrail", "node/folder", "node/internal/keys", "node/internal/local", "node/internal/unseal", "node/record", "securemem", "securemem/*", "snapshot"},
 
 	"node/internal/search": {"", "cluster/command", "node/internal/fold", "node/record", "securemem"},
 	"node/internal/unique": {"", "cluster/command"},

@@ -14,7 +14,7 @@ import (
 // directory's nodes. It tells a node which nodes to ask for the keys, and which may have them, before the
 // directory is up.
 //
-// mac is the HMAC-SHA-256 of the other fields under the source key, so the list cannot be forged without the
+// mac is the [keyring.Keyring.MembersMAC] of the other fields, so the list cannot be forged without the
 // keys. Until a node has the keys to verify it, the node uses the list only to find and recognise its peers.
 type file struct {
 	Format  int                  `json:"format"`
@@ -33,9 +33,6 @@ const (
 	maxMembersBytes = 1 << 20
 )
 
-// membersContext keeps this MAC apart from others under the source key.
-const membersContext = "members"
-
 func (m *file) node(name string) (directory.NodeInfo, bool) {
 	at := slices.IndexFunc(m.Nodes, func(info directory.NodeInfo) bool { return info.Name == name })
 	if at < 0 {
@@ -50,7 +47,7 @@ func (m *file) mac(ring *keyring.Keyring) (mac directory.Digest, err error) {
 	bare.MAC = directory.Digest{}
 	body, err := json.Marshal(&bare)
 	if err == nil {
-		ring.SourceMAC((*[32]byte)(&mac), membersContext, body)
+		ring.MembersMAC((*[32]byte)(&mac), body)
 	}
 	return mac, err
 }

@@ -24,6 +24,7 @@ type recoverFlags struct {
 	order             client.RecoveryOrder
 	shareFile, ticket string
 	yes               bool
+	newKeys           newKeysFlags
 	connection        string // from connectionFlags
 }
 
@@ -47,7 +48,11 @@ machine of the node that is asked. Subjects that were erased since stay erased, 
 far as the newest copy of the directory knows.
 
 After 'backup restore', custodians give their shares with --accept-unknown-erasures
-alone. That unseals the node if necessary, and lets the cluster show values again.`,
+alone. That unseals the node if necessary, and lets the cluster show values again.
+
+--new-keys is for a sealed node, after another one was compromised. It replaces the
+keys, the shares and all tokens, and leaves all other nodes behind. Every custodian
+names the same recipients, as for 'node init'. Read docs/operate/keys.md first.`,
 		Args: cli.WantArgs(0, "name each missing node with --gone, and give the share on standard input or with --share-file"),
 	}
 	flags := c.Flags()
@@ -57,6 +62,7 @@ alone. That unseals the node if necessary, and lets the cluster show values agai
 	flags.StringVar(&f.ticket, "confirm", "", "carry out the plan that was shown with this ticket")
 	flags.BoolVar(&f.order.AcceptUnknownErasures, "accept-unknown-erasures", false, "let a restored cluster serve, although it lacks the erasures since its backup")
 	flags.BoolVar(&f.yes, "yes", false, "carry out the plan without --confirm")
+	f.newKeys.addTo(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := f.check(); err != nil {
 			return err
@@ -96,7 +102,7 @@ func (f *recoverFlags) check() error {
 	case f.ticket != "" && (len(f.order.Gone) > 0 || f.order.From != "" || f.shareFile != ""):
 		return exit.Usagef("--confirm carries out a plan as it was shown: leave out --gone, --from and --share-file")
 	}
-	return nil
+	return f.newKeys.apply(&f.order, f.ticket)
 }
 
 // requestRecovery submits one share. If that was the last share needed, it prints the plan, and
@@ -112,7 +118,7 @@ func requestRecovery(ctx context.Context, env *cli.Env, server *client.Client, f
 		return err
 	}
 	if given.Anew {
-		fmt.Fprintln(env.Err, "The shares before this one were given with other --gone or --from, and are forgotten.")
+		fmt.Fprintln(env.Err, "The shares before this one were given with other --gone, --from or recipients, and are forgotten.")
 	}
 	if !given.UnknownSince.IsZero() && !env.JSON {
 		fmt.Fprintf(env.Out, "This share accepts that erasures, revocations, restrictions, holds and blocks from %s on are unknown.\n", moment(given.UnknownSince))
@@ -127,8 +133,14 @@ func requestRecovery(ctx context.Context, env *cli.Env, server *client.Client, f
 	if err == nil && f.order.AcceptUnknownErasures {
 		return printAccepted(env, p)
 	}
+	if err == nil && p.Plan.NewKeys != nil {
+		err = f.newKeys.save(p.Plan.NewKeys)
+	}
 	if err == nil && !env.JSON {
 		err = printPlan(env, p.Plan)
+	}
+	if err == nil && !env.JSON && p.Plan.NewKeys != nil {
+		err = printNewKeys(env, p.Plan.NewKeys, f.newKeys.out)
 	}
 	switch {
 	case err != nil:
@@ -167,6 +179,9 @@ func confirmRecovery(ctx context.Context, env *cli.Env, server *client.Client, t
 
 // recoverySummary describes the result of a recovery and the next steps.
 func recoverySummary(plan *client.RecoveryPlan) string {
+	if plan.NewKeys != nil {
+		return newKeysSummary(plan.NewKeys)
+	}
 	var stopped []string
 	for _, s := range plan.Shards {
 		if s.Node == "" {

@@ -133,7 +133,11 @@ func verifyEach(env *cli.Env, keys client.ReceiptKeys, receipts []json.RawMessag
 	for i, text := range receipts {
 		stated, err := keys.Verify(text)
 		if err == nil {
-			fmt.Fprintln(out, "valid:", output.Printable(statementOf(stated)))
+			verdict := "valid:"
+			if stated.Compromised {
+				verdict = "signed by a COMPROMISED key, so trust it only if you had it before the theft:"
+			}
+			fmt.Fprintln(out, verdict, output.Printable(statementOf(stated)))
 			continue
 		}
 		var refusal client.Problem

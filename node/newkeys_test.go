@@ -1,0 +1,251 @@
+package node_test
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cluster/peer"
+	"cloakroom/cluster/wire"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node"
+	"cloakroom/node/operator"
+	"cloakroom/node/record"
+	"cloakroom/securemem"
+	"cloakroom/securemem/keyring"
+)
+
+// planNewKeys gives the old shares for new keys, and returns the ticket and the outcome of the planning.
+func (l *singleNode) planNewKeys(to *sysapi.Recipients) (ticket string, p operator.RecoveryProgress) {
+	l.t.Helper()
+	for k := range 2 {
+		given, err := l.node.Operators().OrderRecovery(l.t.Context(), operator.RecoveryOrder{NewKeys: to}, l.share(k))
+		l.must(err)
+		ticket = given.Ticket
+	}
+	await(l.t, "the plan is made", func() bool {
+		p, _ = l.node.Operators().FollowRecovery(ticket, false)
+		return p.State != operator.Planning
+	})
+	return ticket, p
+}
+
+// copyKeys returns a copy of the node's keyring that outlives the node, and a codec under it.
+func (l *singleNode) copyKeys() (ring *keyring.Keyring, codec *record.Codec) {
+	memory, err := securemem.Open(unlockedMemory(1 << 20))
+	l.must(err)
+	blob, err := l.node.Keyring().Encode()
+	l.must(err)
+	defer blob.Destroy()
+	id := l.node.DirectoryView().ClusterID
+	blob.Use(func(b []byte) {
+		ring, err = keyring.Decode(keyring.Config{Memory: memory, Cluster: id, NextSealingNumber: func() (cloakroom.SealingNumber, error) { return 1, nil }}, b)
+	})
+	l.must(err)
+	codec, err = record.New(record.Config{Keyring: ring, Memory: memory, Cluster: id})
+	l.must(err)
+	l.t.Cleanup(func() { codec.Close(); ring.Close(); memory.Close() })
+	return ring, codec
+}
+
+// readable counts the stored names that a codec decrypts.
+func (l *singleNode) readable(codec *record.Codec) (count int) {
+	field := l.node.DirectoryView().Schema.Field([]byte("display_name")).Number
+	tokens, records, err := l.node.StoredRecords(l.t.Context(), field)
+	l.must(err)
+	for i := range records {
+		if _, err := codec.ValueLen(tokens[i], field, records[i]); err == nil {
+			count++
+		}
+	}
+	return count
+}
+
+// replaceKeys takes a running node through all steps, with wrong ones between them. It returns the new shares and
+// tokens by the names of their files. stopped gets the calls of Config.Restart.
+func (l *singleNode) replaceKeys(stopped <-chan []byte) (secrets map[string][]byte) {
+	t, before := l.t, l.node.Fingerprint()
+	identity, err := age.GenerateX25519Identity()
+	l.must(err)
+	to := &sysapi.Recipients{Custodians: []string{identity.Recipient().String()}}
+	if _, err := l.node.Operators().OrderRecovery(t.Context(), operator.RecoveryOrder{NewKeys: to}, l.share(0)); !errors.Is(err, cloakroom.ErrState) {
+		t.Errorf("new keys for a node that serves: %v", err)
+	}
+	l.cluster.kill("n1")
+	l.startSealed()
+	for _, wrong := range []sysapi.Recipients{{}, {Custodians: []string{"age1"}}, {Custodians: to.Custodians, Threshold: 2}, {Custodians: to.Custodians, Auditor: "x"}} {
+		if _, err := l.node.Operators().OrderRecovery(t.Context(), operator.RecoveryOrder{NewKeys: &wrong}, l.share(0)); !errors.Is(err, cloakroom.ErrMalformed) {
+			t.Errorf("%+v: %v", wrong, err)
+		}
+	}
+	l.planNewKeys(to)
+	l.restart(func() error { return nil }) // a plan that nobody confirms changes nothing
+	l.cluster.kill("n1")
+	l.startSealed()
+	ticket, p := l.planNewKeys(to)
+	if p.State != operator.Planned || l.node.Stage() != node.Sealed {
+		t.Fatalf("got %+v, and the node is %s", p, l.node.Stage())
+	}
+	secrets = map[string][]byte{}
+	for _, f := range p.Plan.NewKeys.Files {
+		stream, err := age.Decrypt(bytes.NewReader(f.Data), identity)
+		l.must(err)
+		secrets[f.Name], err = io.ReadAll(stream)
+		l.must(err)
+	}
+	if p, err := l.node.Operators().FollowRecovery(ticket, true); err != nil || p.State != operator.Recovered {
+		t.Fatalf("got %+v, %v", p, err)
+	}
+	<-stopped
+	l.cluster.kill("n1")
+	l.startSealed()
+	l.cluster.kill("n1") // a crash before the new shares arrive
+	started := l.startSealed()
+	if _, err := l.node.Membership().Unseal(t.Context(), l.share(0)); !errors.Is(err, cloakroom.ErrShare) {
+		t.Errorf("an old share: %v", err)
+	}
+	_, err = l.node.Membership().Unseal(t.Context(), secrets["custodian-1.share.age"])
+	l.must(err)
+	started.waitReady()
+	l.must(l.node.Operators().AcceptRestore(t.Context()))
+	_, err = l.node.Operators().AcceptLoss(t.Context(), "operator", nil, true)
+	l.must(err)
+	if made := p.Plan.NewKeys; l.node.Fingerprint() != made.Fingerprint || made.Fingerprint == before || l.node.ClusterFingerprint() != made.Cluster {
+		t.Errorf("the node does not have the new fingerprints of %+v", made)
+	}
+	return secrets
+}
+
+func TestNewKeysKeepTheDataAndEndAllOldRights(t *testing.T) {
+	l := newSingleNode(t, "continuous")
+	stopped, auditFile := make(chan []byte, 1), filepath.Join(l.folder, "audit.log")
+	l.cluster.reconfigure("n1", func(cfg *node.Config) {
+		cfg.AuditFile, cfg.Restart = auditFile, func(order []byte) { stopped <- order }
+	})
+	l.addFields(slowField).want(t, 200, "")
+	l.changeField("display_name", map[string]any{"search": "partial"}).want(t, 200, "")
+	login, held, erased := l.upsert(201, upsertBody("s1", "shop", "Grace Hopper")), l.deposit(withPassport), l.deposit(ada)
+	l.setFlags(held, `{"hold":true}`)
+	receipt := l.callByID("DELETE", erased, "").want(t, 200, "").body
+	l.restart(func() error { return nil }) // with the audit log in a file
+	l.resolveLatest([]string{login.ID}, `["display_name"]`, "Cloakroom-Actor", "before")
+	grant := l.mint(toRead(held.ID))
+	l.cluster.giveJoinToken("n1")
+	oldKeys, oldCodec := l.copyKeys()
+	oldFolder := l.copyRunning()
+	secrets := l.replaceKeys(stopped)
+
+	// No old token, grant, certificate or proof of the keys counts.
+	l.callByID("GET", held, "").want(t, 401, "unauthenticated")
+	for _, token := range l.cluster.initResult.Tokens {
+		if _, err := l.node.Operators().Authenticate([]byte(secretText(token.Token))); !errors.Is(err, cloakroom.ErrUnauthenticated) {
+			t.Errorf("the old token of %s: %v", token.Principal, err)
+		}
+		if name, err := l.node.Operators().Authenticate(secrets[token.Principal+".token.age"]); name != token.Principal {
+			t.Errorf("the new token of %s: %v", token.Principal, err)
+		}
+	}
+	l.browserListener().browserResolve(grant, held.ID).want(t, 401, "unauthenticated")
+	if view := l.node.DirectoryView(); len(view.JoinTokens) > 0 || !view.PrincipalNamed("shop").Revoked {
+		t.Error("a join token or a principal is left")
+	}
+	l.wantClusterPortRefuses(oldFolder, oldKeys)
+
+	// The data is all there.
+	app := devConfig().Principals
+	app[0].Name = "app-2"
+	l.must(l.node.Declare(t.Context(), nil, app))
+	await(t, "the new audit key is in force", func() bool { return time.Now().After(l.node.Keyring().Replacements()[0].At) })
+	before, err := os.ReadFile(auditFile)
+	l.must(err)
+	l.resolveLatest([]string{login.ID}, `["display_name"]`, "Cloakroom-Actor", "after")
+	if again := l.upsert(200, upsertBody("s1", "shop", "Grace Hopper")); again.ID != login.ID {
+		t.Error("the login has another pseudonym")
+	}
+	l.wantFound(contains("lovelace"), only(held))
+	l.callByID("GET", held, "").wantText(t, passport)
+	l.callByID("DELETE", held, "").want(t, 409, "held")
+	l.callByID("GET", erased, "").want(t, 404, "not-found")
+	if reads := l.node.Trail().History(t.Context(), idOf(t, login.ID), sysapi.ReadersQuery{}).Reads; len(reads) != 2 || reads[0].Actor != "before" || reads[1].Actor != "after" {
+		t.Errorf("the audit log has %+v", reads)
+	}
+	keys, err := client.ParseReceiptKeys([]byte(l.call("GET", "/v1/keys", "").body))
+	l.must(err)
+	for text, compromised := range map[string]bool{receipt: true, l.callByID("DELETE", erased, "").want(t, 200, "").body: false} {
+		if stated, err := keys.Verify([]byte(text)); err != nil || stated.Compromised != compromised {
+			t.Errorf("got %+v, %v; want compromised: %t", stated, err, compromised)
+		}
+	}
+
+	// The old keys open nothing that is written now, and no record once the rewrap has ended.
+	now, id := time.Now().UTC(), idOf(t, login.ID)
+	cipher, err := oldKeys.AuditCipher(now.Year(), now.Month())
+	l.must(err)
+	defer cipher.Destroy()
+	cipher.Encrypt(id[:], id[:])
+	if log, _ := os.ReadFile(auditFile); strings.Contains(string(log[len(before):]), base64.RawURLEncoding.EncodeToString(id[:])) {
+		t.Error("the old audit key opens a new line")
+	}
+	if l.readable(oldCodec) > 1 || l.readable(l.node.Codec()) != 2 {
+		t.Error("the old keys open a new record")
+	}
+}
+
+// wantClusterPortRefuses checks that neither an old certificate nor a proof under the old keys opens the cluster port.
+func (l *singleNode) wantClusterPortRefuses(oldFolder string, oldKeys *keyring.Keyring) {
+	t := l.t
+	chain, err := os.ReadFile(filepath.Join(oldFolder, "node.crt"))
+	l.must(err)
+	leaf, _ := pem.Decode(chain)
+	roots, err := l.node.Authority()
+	l.must(err)
+	l.must(os.WriteFile(filepath.Join(oldFolder, "node.crt"), append(pem.EncodeToMemory(leaf), roots...), 0o600)) // so that the caller accepts the node
+	ping := (&wire.PingRequest{}).Append(nil)
+	open := func(folder string, ring *keyring.Keyring) *peer.Port {
+		return openPortWith(t, l.node, "n1", folder, l.node.Life(), nil, func(statement []byte) (proof [32]byte, ok bool) {
+			ring.MemberMAC(&proof, statement)
+			return proof, true
+		})
+	}
+	if _, _, err := open(oldFolder, oldKeys).CallAt(t.Context(), l.node.ClusterAddr(), uint8(wire.Ping), ping); err == nil {
+		t.Error("an old certificate may make the calls of a guest, and so ask for the keys")
+	}
+	if _, _, err := open(l.folder, oldKeys).CallNew(t.Context(), l.node.ClusterAddr(), uint8(wire.Ping), ping); !errors.Is(err, peer.ErrRefused) {
+		t.Errorf("a new certificate with the old keys: %v", err)
+	}
+	await(t, "a new certificate with the new keys passes", func() bool {
+		_, _, err := open(l.folder, l.node.Keyring()).CallNew(t.Context(), l.node.ClusterAddr(), uint8(wire.Ping), ping)
+		return err == nil
+	})
+}
+
+func TestNewKeysSayWhatTheyLack(t *testing.T) {
+	identity, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, prepare := range map[string]func(*testing.T) *singleNode{
+		"no copy of shard 0": func(t *testing.T) *singleNode { return newSingleNode(t, "none") },
+		"level 2":            func(t *testing.T) *singleNode { return newSingleNode(t, "continuous", atLevel(1)) },
+	} {
+		t.Run(want, func(t *testing.T) {
+			l := prepare(t)
+			l.cluster.kill("n1")
+			l.startSealed()
+			if _, p := l.planNewKeys(&sysapi.Recipients{Custodians: []string{identity.Recipient().String()}}); !strings.Contains(p.Error, want) {
+				t.Errorf("got %+v", p)
+			}
+		})
+	}
+}
