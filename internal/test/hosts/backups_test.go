@@ -126,6 +126,7 @@ func TestIntegrationThePageOnBackups(t *testing.T) {
 	}
 	n1.awaitStatus(token, "DELETE", erased, 200)
 	p.enter("Take a backup", 2)
+	n1.Do("operator", "seal")
 	for _, name := range f.Names() {
 		f.Node(name).Process().Kill()
 		must(t, os.RemoveAll(f.Node(name).Data()))

@@ -90,7 +90,7 @@ func (o *Order) copy(source Source, to *File) error {
 	case unusable != nil:
 		return unusable
 	case err == nil && o.Fingerprint != "" && to.Fingerprint() != o.Fingerprint:
-		return fmt.Errorf("it is of another cluster, whose fingerprint is %s", to.Fingerprint())
+		return fmt.Errorf("it is of another cluster, whose fingerprint is %s; --cluster wants the one that 'backup save' printed, and not a node's", to.Fingerprint())
 	}
 	return err
 }

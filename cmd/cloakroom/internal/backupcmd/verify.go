@@ -66,7 +66,7 @@ func runVerify(ctx context.Context, env *cli.Env, arg, cluster string, shareFile
 		return err
 	}
 	if cluster != "" && cluster != a.Fingerprint() {
-		return fmt.Errorf("%s: it is of another cluster, whose fingerprint is %s", at, a.Fingerprint())
+		return fmt.Errorf("%s: it is of another cluster, whose fingerprint is %s; --cluster wants the one that 'backup save' printed, and not a node's", at, a.Fingerprint())
 	}
 	d, verdict := describe(at, a), "The backup is whole. With --share-file, every record is opened too."
 	if len(shareFiles) > 0 {
