@@ -2191,6 +2191,7 @@ components:
         erased: { type: integer, description: "Marks that keep erased pseudonyms from being used again." }
         schema_epoch: { type: integer }
         keyring_version: { type: integer }
+        keys: { type: object, additionalProperties: true, description: "The data key, its rotation and the shares, as in `GET /v1/sys/keys` of the operator listener." }
         memory: { type: object, additionalProperties: true, description: "The memory backend, locking, and the result of each hardening step." }
         arena: { type: object, additionalProperties: true, description: "Record memory: limit, deposits (the use at which deposits are refused), mapped, used, free, fragmentation." }
         pool: { type: object, additionalProperties: true, description: "Guarded request and reply buffers: total, in_use, waiting, refused." }

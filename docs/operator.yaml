@@ -121,6 +121,99 @@ paths:
           content:
             application/json: { schema: { $ref: "#/components/schemas/Shards" } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/keys:
+    get:
+      operationId: getKeys
+      tags: [keys]
+      summary: "Show the data key, its rotation and the shares"
+      description: |
+        Needs one of the actions `status`, `operate`, `custody`. During a rotation it asks all nodes.
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Keys" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/keys/rotate:
+    post:
+      operationId: rotateKeys
+      tags: [keys]
+      summary: "Start a rotation of the data key"
+      description: |
+        Needs the action `operate`. 409 means that a rotation is under way, or that the level is below 2.
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Keys" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/keys/rekey:
+    post:
+      operationId: openRekey
+      tags: [keys]
+      summary: "Open an order for new shares, or fetch its result again"
+      description: |
+        Needs the action `custody`. The order replaces one at this node that lacks shares, and lapses after 15 minutes.
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/RekeyOrder" } }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/RekeyStatus" } }
+        default: { $ref: "#/components/responses/Problem" }
+    delete:
+      operationId: cancelRekey
+      tags: [keys]
+      summary: "Drop new shares that are not in force"
+      description: |
+        Needs the action `custody`.
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Empty" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/keys/rekey/shares:
+    post:
+      operationId: approveRekey
+      tags: [keys]
+      summary: "Give one current share for an open order"
+      description: |
+        No token is needed. With the last share needed, the node makes the new shares.
+      security: []
+      parameters:
+        - { name: order, in: query, required: true, schema: { type: string } }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Share" } }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/RekeyStatus" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/keys/confirm:
+    post:
+      operationId: confirmShare
+      tags: [keys]
+      summary: "Show that a custodian has a new share"
+      description: |
+        No token is needed. The new shares come into force when all are confirmed. A share that is in force is accepted too.
+      security: []
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Share" } }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/ConfirmedShare" } }
+        default: { $ref: "#/components/responses/Problem" }
   /v1/sys/seal:
     post:
       operationId: seal
@@ -1049,6 +1142,60 @@ components:
         anew: { type: boolean, description: "Shares given with a different query were dropped." }
         unknown_since: { type: string, format: date-time, description: "With `accept`: erasures, revocations and flags are unknown from then on." }
         ticket: { type: string, description: "Identifies the recovery. It comes with the last share." }
+    Keys:
+      type: object
+      additionalProperties: false
+      required: [version, epoch, lowest_epoch, rotated, phase]
+      properties:
+        version: { type: integer, description: "The version of the keyring." }
+        epoch: { type: integer, description: "The number of the data key that encrypts." }
+        lowest_epoch: { type: integer, description: "The oldest that is not retired." }
+        rotated: { type: string, format: date-time, description: "When the latest rotation began, or the cluster was founded." }
+        next: { type: string, format: date-time, description: "When `keys.rotate_every` starts the next one." }
+        phase: { type: string, enum: [idle, stage, switch, rewrap, forget, retire] }
+        since: { type: string, format: date-time }
+        stuck: { type: boolean }
+        records_left: { type: integer }
+        waits_for: { type: array, items: { type: string }, description: "What holds the phase back, for people to read." }
+        shares: { $ref: "#/components/schemas/ShareSet" }
+        new_shares: { $ref: "#/components/schemas/ShareSet" }
+    ShareSet:
+      type: object
+      additionalProperties: false
+      required: [fingerprint, threshold, count]
+      properties:
+        fingerprint: { type: string }
+        threshold: { type: integer }
+        count: { type: integer }
+        since: { type: string, format: date-time, description: "When it replaced another set." }
+        unconfirmed: { type: array, items: { type: integer }, description: "The shares that keep it from being in force." }
+    RekeyOrder:
+      type: object
+      additionalProperties: false
+      required: [custodians]
+      properties:
+        custodians: { type: array, items: { type: string }, description: "One age recipient for each share." }
+        threshold: { type: integer, description: "A majority if it is left out." }
+        revoke: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "Custodians to revoke with the old shares." }
+    RekeyStatus:
+      type: object
+      additionalProperties: false
+      required: [order, given, needed, lapses_s]
+      properties:
+        order: { type: string }
+        given: { type: integer }
+        needed: { type: integer }
+        lapses_s: { type: integer }
+        anew: { type: boolean, description: "Shares for another order were dropped." }
+        new_shares: { $ref: "#/components/schemas/ShareSet" }
+        deliveries: { type: array, items: { type: string, format: byte }, description: "Each new share, as an age file for its custodian." }
+    ConfirmedShare:
+      type: object
+      additionalProperties: false
+      required: [number, shares]
+      properties:
+        number: { type: integer }
+        shares: { $ref: "#/components/schemas/ShareSet" }
     ReinstateStatus:
       type: object
       additionalProperties: false

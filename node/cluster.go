@@ -111,6 +111,7 @@ func (n *Node) port() (*cluster.Network, error) {
 		Gate: cluster.Gate{
 			HandleAnonymous: n.joins.Serve, Keys: n.giver.Serve, Renew: n.certs.ServeRenew,
 			ExchangeAddresses: n.book.ServeExchange, OfferKeys: n.book.ServeOffer, Seal: n.sealer.Serve,
+			Rotation: n.rotator.Serve, NewKeys: n.giver.ServeNewKeys,
 			Pin: n.members.Pinned, Prove: n.keys.Prove, Unregistered: n.folder == nil, // nodes of one process join without a token
 		},
 	}

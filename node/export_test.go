@@ -18,6 +18,8 @@ import (
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/handover"
 	"cloakroom/node/internal/join"
+	"cloakroom/node/internal/rekey"
+	"cloakroom/node/internal/rotation"
 	"cloakroom/node/internal/unseal"
 	"cloakroom/node/operator"
 	"cloakroom/node/record"
@@ -343,3 +345,37 @@ func (n *Node) SlowStats() (waiting int, derived, refused uint64) {
 
 // Backups returns the service behind the operator port's calls for backups.
 func (n *Node) Backups() operator.Backups { return n.operatorService.Saver }
+
+// KeyChanges combines the parts that rotate the data key and replace the shares.
+type KeyChanges struct {
+	*rotation.Rotator
+	*rekey.Manager
+}
+
+// Keys returns the parts that rotate the data key and replace the shares.
+func (n *Node) Keys() KeyChanges { return KeyChanges{n.rotator, n.rekeyer} }
+
+// NoteBackup tells the directory of a backup that began just now.
+func (n *Node) NoteBackup(ctx context.Context) error {
+	view := n.cluster.Directory()
+	backup := directory.Backup{At: n.cluster.Now().Unix(), Began: view.Epoch, Hash: directory.Digest{1}}
+	return n.cluster.Order(ctx, &directory.Command{NoteBackup: &directory.NoteBackup{Backup: backup, Lineage: view.Lineage.ID}})
+}
+
+// RecordsBelow counts the records of this node's replicas that have an older epoch.
+func (n *Node) RecordsBelow(epoch cloakroom.Epoch) (total int) {
+	for _, s := range n.cluster.Directory().Shards {
+		_, left := n.cluster.Epochs().Count(s.ID, epoch)
+		total += left
+	}
+	return total
+}
+
+// AwaitNextView returns when the directory changes, or after a moment.
+func (n *Node) AwaitNextView(ctx context.Context) {
+	select {
+	case <-n.cluster.ViewChanged():
+	case <-time.After(10 * time.Millisecond):
+	case <-ctx.Done():
+	}
+}

@@ -33,6 +33,8 @@
 //	peerclock  the clocks of other nodes
 //	join       join tokens, registration, admission
 //	handover   passing the keys to a node that starts
+//	rekey      new shares
+//	rotation   a new data key
 package node
 
 import (
@@ -55,6 +57,8 @@ import (
 	"cloakroom/node/internal/local"
 	"cloakroom/node/internal/members"
 	"cloakroom/node/internal/peerclock"
+	"cloakroom/node/internal/rekey"
+	"cloakroom/node/internal/rotation"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/unseal"
 	"cloakroom/node/metrics"
@@ -89,6 +93,8 @@ type Node struct {
 	joins     *join.Server
 	taker     *handover.Taker
 	giver     *handover.Giver
+	rotator   *rotation.Rotator
+	rekeyer   *rekey.Manager
 	gate      *admin.Gate
 	monitor   *admin.Monitor
 	recoverer *admin.Recoverer

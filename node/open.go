@@ -19,6 +19,8 @@ import (
 	"cloakroom/node/internal/local"
 	"cloakroom/node/internal/members"
 	"cloakroom/node/internal/peerclock"
+	"cloakroom/node/internal/rekey"
+	"cloakroom/node/internal/rotation"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/unseal"
 	"cloakroom/node/metrics"
@@ -126,6 +128,8 @@ func (n *Node) openMembership() (err error) {
 	n.joins = join.NewServer(n.local, n.keys, n.members, n.certs)
 	n.taker = handover.NewTaker(n.local, n.keys, n.book, n.certs, n.unsealer, n.joiner, n.sealer)
 	n.giver = handover.NewGiver(n.local, n.keys, n.members, n.book, n.sealer)
+	n.rotator = rotation.New(n.local, n.keys, n.storage, n.unsealer, n.book)
+	n.storage.CatchUp, n.rekeyer = n.rotator.CatchUp, rekey.New(n.local, n.rotator.Sync)
 	return nil
 }
 
@@ -145,6 +149,7 @@ func (n *Node) openAdmin() error {
 		Joins:        n.joins,
 		Giver:        n.giver,
 		Taker:        n.taker,
+		Rotator:      n.rotator,
 		Ready:        n.CheckReady,
 		Unaccepted:   n.UnacceptedRestore,
 		StageNewKeys: n.stageNewKeys,

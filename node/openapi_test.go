@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"filippo.io/age"
+
 	"cloakroom/internal/test/described"
 )
 
@@ -100,7 +102,7 @@ func TestOperatorPortIsAsDescribed(t *testing.T) {
 	}}
 	defer way.CloseIdleConnections()
 	there, called := 0, map[string]bool{}
-	for _, call := range operatorCalls(secretText(made.Shares[0])) {
+	for _, call := range operatorCalls(t, secretText(made.Shares[0])) {
 		e := exchangeWith(t, way, tokens[call.who], call.method, call.path, call.body)
 		if e.Status != call.status {
 			t.Errorf("%s %s: %d %s; want %d", call.method, call.path, e.Status, e.Answer, call.status)
@@ -136,7 +138,7 @@ type operatorCall struct {
 }
 
 // operatorCalls returns all operator calls, in an order in which they can be made.
-func operatorCalls(share string) []operatorCall {
+func operatorCalls(t *testing.T, share string) []operatorCall {
 	const renderer = `{"name":"renderer","actions":["resolve"],"fields":["display_name"],"purposes":["display"],"expires":"720h"}`
 	stranger, none := "sha256:"+strings.Repeat("A", 43), "sha256:"+strings.Repeat("0", 64)
 	return []operatorCall{
@@ -212,6 +214,14 @@ func operatorCalls(share string) []operatorCall {
 		{"auditor", "POST", "/v1/sys/canaries", `{"name":"other","subject":"` + newID() + `"}`, 409},
 		{"auditor", "DELETE", "/v1/sys/canaries/other", "", 409},
 		{"", "GET", "/v1/sys/nodes", "", 401},
+		{"operator", "POST", "/v1/sys/keys/rekey", `{"custodians":["` + must[*age.X25519Identity](t)(age.GenerateX25519Identity()).Recipient().String() + `"]}`, 200},
+		{"auditor", "DELETE", "/v1/sys/keys/rekey", "", 403},
+		{"", "POST", "/v1/sys/keys/rekey/shares?order=" + strings.Repeat("0", 64), `{"share":"` + share + `"}`, 409},
+		{"operator", "DELETE", "/v1/sys/keys/rekey", "", 200},
+		{"", "POST", "/v1/sys/keys/confirm", `{"share":"` + share + `"}`, 200},
+		{"auditor", "POST", "/v1/sys/keys/rotate", "", 403},
+		{"operator", "POST", "/v1/sys/keys/rotate", "", 200},
+		{"operator", "GET", "/v1/sys/keys", "", 200},
 	}
 }
 

@@ -30,6 +30,8 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Keys:            n.unsealer,
 		Joins:           n.joins,
 		Recovery:        n.recoverer,
+		Rotations:       n.rotator,
+		Rekeys:          n.rekeyer,
 		Members:         service,
 		Rights:          service,
 		PrincipalLister: service,

@@ -33,7 +33,7 @@ func newDiskCluster(t *testing.T, nodes int) *diskCluster {
 }
 
 // newDiskClusterWithMode is newDiskCluster with a recovery mode.
-func newDiskClusterWithMode(t *testing.T, nodes int, mode string) *diskCluster {
+func newDiskClusterWithMode(t *testing.T, nodes int, mode string, changes ...func(*node.Config)) *diskCluster {
 	t.Helper()
 	cfg := initConfig(t)
 	cfg.Settings.RecoveryMode = mode
@@ -42,10 +42,13 @@ func newDiskClusterWithMode(t *testing.T, nodes int, mode string) *diskCluster {
 	s.configs[cfg.Name] = folderConfig(cfg)
 	first := s.configs[cfg.Name]
 	first.Network = &node.Network{Listen: freePort(t)}
+	for _, change := range changes {
+		change(&first)
+	}
 	s.configs[cfg.Name] = first
 	s.start(cfg.Name).waitReady()
 	for _, name := range []string{"n2", "n3"}[:nodes-1] {
-		c := folderConfig(cfg)
+		c := first
 		c.Name, c.Folder, c.Network = name, filepath.Join(t.TempDir(), name), &node.Network{Listen: freePort(t)}
 		s.configs[name] = c
 		s.giveJoinToken(name)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/internal/collector"
 	"cloakroom/node/subjects"
@@ -54,7 +55,7 @@ func (n *Node) firstSteps() []func(context.Context) error {
 		return steps{n.openCluster, n.awaitKeys, n.certs.Refresh, n.restoreFiles, n.unseal, n.startDirectory, n.resume}
 	}
 	if _, err := n.folder.Founding(); err == nil {
-		return steps{n.foundKeys, n.openCluster, n.certs.Refresh, n.unseal, n.startDirectory, n.fillDirectory}
+		return steps{n.foundKeys, n.openCluster, n.certs.Refresh, n.unseal, n.startDirectory, n.fillDirectory, n.rotator.Sync}
 	}
 	return steps{n.joiner.Join, n.openCluster, n.awaitKeys, n.certs.Refresh, n.unseal, n.startDirectory, n.resume}
 }
@@ -68,20 +69,23 @@ func (n *Node) startDirectory(ctx context.Context) error {
 		n.unsealer.NoteRemoval()
 		n.stage.Set(Removed)
 	}
+	if errors.Is(err, cloakroom.ErrNoKey) {
+		return fmt.Errorf("%w; the keys are from a keyring.age that is older than this node's logs: stop the nodes that have them, and unseal another", err)
+	}
 	return err
 }
 
 // resume checks the node's keys and settings against the directory. With a folder, it also rewrites the
 // keyring file and marks the folder as a member's.
-func (n *Node) resume(context.Context) error {
-	view := n.cluster.Directory()
-	if err := n.keys.Check(view); err != nil || n.folder == nil {
+func (n *Node) resume(ctx context.Context) error {
+	if err := n.rotator.Sync(ctx); err != nil || n.folder == nil {
 		return err
 	}
+	view := n.cluster.Directory()
 	if err := n.cfg.settings().Against(len(view.Shards), &view.Settings); err != nil {
 		n.cfg.Logger.Warn("this node's configuration differs from the cluster's settings, which apply", "differences", err)
 	}
-	return errors.Join(n.unsealer.RewriteKeyring(view), n.folder.MarkMember())
+	return n.folder.MarkMember()
 }
 
 // startShards starts the shards, and completes a founding.
@@ -105,6 +109,7 @@ func (n *Node) finish(context.Context) error {
 	u := n.unsealed.Load()
 	u.background(u.sweeper.Run, u.budgets.Run, u.trail.WriteCounts, u.trail.RaiseAlarms)
 	u.background(subjects.NewAnnouncer(u.subjects, n.feed).Run, u.subjects.UpdateIndex, n.monitor.WatchReadiness)
+	u.background(n.rotator.Run, n.rotator.Rewrap)
 	if n.cfg.Network != nil {
 		u.background(n.monitor.WatchOthers, n.feed.Poll)
 	}

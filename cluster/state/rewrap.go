@@ -16,7 +16,8 @@ func (c epochCounts) add(epoch cloakroom.Epoch, n int) {
 	if epoch == 0 {
 		return
 	}
-	if c[epoch] += n; c[epoch] == 0 {
+	c[epoch] += n
+	if c[epoch] == 0 {
 		delete(c, epoch)
 	}
 }

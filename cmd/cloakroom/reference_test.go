@@ -25,7 +25,7 @@ var audiences = []struct{ title, commands string }{
 	{"Audit", "audit canaries"},
 	{"Running a node", "up node"},
 	{"Operating a cluster", "health status nodes shards join-token settings backup"},
-	{"Custodians", "seal unseal recover"},
+	{"Custodians", "seal unseal recover keys"},
 	{"Other", "version"},
 }
 

@@ -34,6 +34,7 @@ import (
 	"cloakroom/node/internal/local"
 	"cloakroom/node/internal/members"
 	"cloakroom/node/internal/peerclock"
+	"cloakroom/node/internal/rotation"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/unseal"
 	"cloakroom/securemem/keyring"
@@ -55,6 +56,7 @@ type Config struct {
 	Joins    *join.Server
 	Giver    *handover.Giver
 	Taker    *handover.Taker
+	Rotator  *rotation.Rotator
 
 	// Service returns the node's Service, or nil while the node is sealed.
 	Service func() *Service

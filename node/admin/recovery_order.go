@@ -10,6 +10,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/internal/unseal"
 	"cloakroom/node/operator"
 	"cloakroom/node/stage"
 	"cloakroom/securemem/recovery"
@@ -94,10 +95,12 @@ func (r *Recoverer) collectorFor(order sysapi.RecoveryOrder) (*recovery.Collecto
 		return nil, nil, errRestoring
 	case r.job != nil && r.job.progress().State == operator.Recovering:
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "a recovery is under way on this node")
-	case r.collector != nil && reflect.DeepEqual(r.order, order):
-		return r.collector, r.file, nil
 	}
-	return r.cfg.Unsealer.NewCollector()
+	fresh, file, err := r.cfg.Unsealer.NewCollector()
+	if err == nil && r.collector != nil && reflect.DeepEqual(r.order, order) && unseal.SameShares(r.file, file) {
+		return r.collector, file, nil
+	}
+	return fresh, file, err
 }
 
 // RecoveryOrdered reports whether custodians have given this node all shares for a recovery.

@@ -22,6 +22,7 @@ import (
 // reinstatements holds the request that each share was last given for. It keeps no share.
 type reinstatements struct {
 	mu    sync.Mutex
+	set   string            // fingerprint of the shares that have voted
 	votes map[int]shareVote // keyed by the share's number
 }
 
@@ -54,6 +55,9 @@ func (s *Service) acceptShare(ctx context.Context, request sysapi.Reinstatement,
 	approver, err := s.reinstated(&request)
 	if err != nil {
 		return sysapi.ReinstateStatus{}, err
+	}
+	if set := public.Fingerprint(); r.set != set { // replaced shares no longer count
+		r.set, r.votes = set, nil
 	}
 	status := r.vote(number, request, s.cfg.Uptime())
 	status.Needed = public.Threshold

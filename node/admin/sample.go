@@ -24,6 +24,7 @@ func (m *Monitor) Sample() *metrics.Sample {
 		AuditDenies: m.cfg.Audit.Denies(),
 	}
 	s.Entries, s.Handovers = m.cfg.Joins.Verdicts.ByName(), m.cfg.Giver.Verdicts.ByName()
+	s.Keys = m.cfg.Rotator.Status()
 	s.ClockOffset = m.clocks().offset(m.cfg.Name).Seconds()
 	s.BudgetsUsed = fullestBudgets(m.cfg.Cluster.Budgets().Spending(), view)
 	for _, node := range nodesOf(view, &s.Cluster) {

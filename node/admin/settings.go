@@ -41,6 +41,7 @@ func clusterSettings() []clusterSetting {
 		{name: "cluster.handover_window", text: func(v *directory.View) string { return v.Settings.Handover().String() }, change: setHandover},
 		{name: "recovery.mode", text: func(v *directory.View) string { return v.Settings.RecoveryMode }, change: setRecoveryMode, final: logsOnDisk},
 		{name: "recovery.forget", text: func(v *directory.View) string { return v.Settings.Forget().String() }, change: setForget},
+		{name: "keys.rotate_every", text: rotateEvery, change: setRotateEvery},
 		{name: "access.strict", text: func(v *directory.View) string { return strconv.FormatBool(v.Settings.Strict) }, change: setStrict},
 		{name: "access.dual_control", text: func(v *directory.View) string { return strconv.FormatBool(v.Settings.DualControl) }, change: setDualControl, final: onePerson},
 	}
@@ -127,6 +128,28 @@ func setForget(s *directory.Settings, value string) error {
 		return cluster.ErrLevelFirst
 	}
 	s.ForgetSec = uint32(d.Seconds())
+	return nil
+}
+
+func rotateEvery(v *directory.View) string {
+	if v.Settings.RotateSec == 0 {
+		return "off"
+	}
+	return (time.Duration(v.Settings.RotateSec) * time.Second).String()
+}
+
+func setRotateEvery(s *directory.Settings, value string) error {
+	const day = 24 * time.Hour
+	d, err := duration.Parse(value)
+	switch {
+	case value == "off":
+		d = 0
+	case err != nil || d < day || d > 3650*day:
+		return malformedf("want off, or a time such as 90d, from 1d to 3650d")
+	case s.Level < 2:
+		return cloakroom.Because(cloakroom.ErrState, "this needs level 2: update every node, then run 'cloakroom settings set level 2'")
+	}
+	s.RotateSec = uint32(d.Seconds())
 	return nil
 }
 

@@ -159,6 +159,7 @@ func (m *Monitor) status() status {
 		BackupStatus: backupStatus(view),
 		SearchStatus: m.cfg.Service().subjects.SearchStatus(),
 	}
+	s.Keys = new(m.cfg.Rotator.Status())
 	s.NoBudget = withoutBudget(view, m.cfg.Cluster.Now().Unix())
 	for i := range s.Shards {
 		s.Subjects += s.Shards[i].Subjects

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
@@ -23,7 +24,20 @@ func (m *Monitor) OwnWarnings() (list []cluster.Warning) {
 	if trouble := m.cfg.Audit.Trouble(); trouble != "" {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnAudit, Text: "the audit log of " + m.cfg.Name + " " + trouble, Action: "make room on its disk, or repair it"})
 	}
-	return slices.Concat(list, m.fileWarnings(), m.refusedWrites(), m.budgetWarnings())
+	return slices.Concat(list, m.fileWarnings(), m.refusedWrites(), m.budgetWarnings(), m.stuckRotation())
+}
+
+// stuckRotation reports a rotation that has been in one phase for too long. Only the node that drives it does.
+func (m *Monitor) stuckRotation() []cluster.Warning {
+	if m.cfg.Stage.Get() != stage.Ready || !m.cfg.Cluster.Budgets().Leads() || m.cfg.Cluster.Directory().Keys.Phase == directory.Idle {
+		return nil
+	}
+	s := m.cfg.Rotator.Status()
+	if !s.Stuck {
+		return nil
+	}
+	return []cluster.Warning{{Kind: sysapi.WarnRotation, Text: fmt.Sprintf("the key rotation has been in the phase %s since %s", s.Phase, dates.Stamp(s.Since)),
+		Action: "`cloakroom keys show` says what it waits for"}}
 }
 
 // refusedWrites reports a write that this node has just refused for lack of memory.
@@ -106,6 +120,10 @@ func (m *Monitor) fileWarnings() (list []cluster.Warning) {
 			text = fmt.Sprintf("%s has %d of the %d shares of an unseal in files or commands", m.cfg.Name, have, needed)
 		}
 		list = append(list, cluster.Warning{Kind: sysapi.WarnShareFiles, Text: text, Action: "guard that machine as you would guard the shares"})
+	}
+	if m.cfg.Unsealer.HasStaleShares() {
+		list = append(list, cluster.Warning{Kind: sysapi.WarnShareFiles, Text: m.cfg.Name + " was started with share files or commands of other shares than the current ones",
+			Action: "give it the current shares, and restart it"})
 	}
 	for _, e := range m.cfg.Exposed() {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnPermissions, Text: "on " + m.cfg.Name + ", " + e.Text, Action: e.Action})

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"cloakroom/cluster"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/stage"
 )
 
@@ -192,6 +193,14 @@ var catalogue = []topic{
 			"Gossip packets that did not reach their node."},
 	}},
 	{"Keys and certificates", []metric{
+		{gauge, "cloakroom_key_epoch", one(func(s *Sample) int { return s.Keys.Epoch }),
+			"The epoch of the data key that this node encrypts under."},
+		{gauge, "cloakroom_key_rotation_running", one(func(s *Sample) int { return oneIf(s.Keys.Phase != sysapi.PhaseIdle) }),
+			"1 while the data key is being rotated."},
+		{gauge, "cloakroom_key_rotation_stuck", one(func(s *Sample) int { return oneIf(s.Keys.Stuck) }),
+			"1 if a phase of the rotation has lasted for an hour, or its wait for a backup for two days. `cloakroom keys show` says why."},
+		{gauge, "cloakroom_key_rotation_timestamp_seconds", one(func(s *Sample) int64 { return s.Keys.Rotated.Unix() }),
+			"When the latest rotation began, or the cluster was founded, in Unix time."},
 		{counter, "cloakroom_entries_total", by("verdict", func(s *Sample) map[string]uint64 { return s.Entries }),
 			"Requests to join with a token. The verdict used-token means that somebody has a token who should not."},
 		{counter, "cloakroom_key_handovers_total", by("verdict", func(s *Sample) map[string]uint64 { return s.Handovers }),

@@ -66,6 +66,8 @@ type Sample struct {
 	ApprovalsWaiting      int
 	Entries, Handovers    map[string]uint64 // requests to join, and requests for the keys, by verdict
 
+	Keys sysapi.KeysStatus
+
 	SlowWaiting              int
 	SlowDerived, SlowRefused uint64
 

@@ -31,6 +31,8 @@ type Config struct {
 	Recovery        Recovery
 	Backups         Backups
 	Reinstater      Reinstater
+	Rotations       Rotations
+	Rekeys          Rekeys
 
 	Approvals Approvals
 	Budgets   Budgets

@@ -21,7 +21,7 @@ func TestEveryCallIsDescribed(t *testing.T) {
 			described[strings.Trim(cells[1], " `")] = strings.TrimSpace(cells[2])
 		}
 	}
-	routes := slices.Concat(healthRoutes[:], keyRoutes[:], sealRoutes[:], memberRoutes[:], joinRoutes[:], moveRoutes[:], rightsRoutes[:], principalListRoutes[:], budgetRoutes[:], grantRoutes[:], tokenRoutes[:], approvalRoutes[:], domainRoutes[:], trailRoutes[:], logRoutes[:], canaryRoutes[:], settingRoutes[:], recoveryRoutes[:], reinstateRoutes[:])
+	routes := slices.Concat(healthRoutes[:], keyRoutes[:], sealRoutes[:], memberRoutes[:], rotationRoutes[:], rekeyRoutes[:], joinRoutes[:], moveRoutes[:], rightsRoutes[:], principalListRoutes[:], budgetRoutes[:], grantRoutes[:], tokenRoutes[:], approvalRoutes[:], domainRoutes[:], trailRoutes[:], logRoutes[:], canaryRoutes[:], settingRoutes[:], recoveryRoutes[:], reinstateRoutes[:])
 	for _, r := range append(routes, backupRoutes[:]...) {
 		needs, there := described[r.method+" "+r.path]
 		var actions []string

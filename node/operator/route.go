@@ -34,6 +34,12 @@ func (s *Server) routes() []route {
 	if s.cfg.Keys != nil {
 		list = append(list, keyRoutes[:]...)
 	}
+	if s.cfg.Rotations != nil {
+		list = append(list, rotationRoutes[:]...)
+	}
+	if s.cfg.Rekeys != nil {
+		list = append(list, rekeyRoutes[:]...)
+	}
 	if s.cfg.Members != nil {
 		list = append(list, memberRoutes[:]...)
 	}

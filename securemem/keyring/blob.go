@@ -97,7 +97,8 @@ func Decode(cfg Config, blob []byte) (*Keyring, error) {
 // decodeSibling decodes a blob that may differ from old only in its epochs. The result shares the equal
 // entries with old, and is not finished.
 func (k *Keyring) decodeSibling(old *ring, blob []byte) (r *ring, err error) {
-	if securemem.Do(func() { r, err = decodeRing(k.cfg, blob) }); err != nil {
+	securemem.Do(func() { r, err = decodeRing(k.cfg, blob) })
+	if err != nil {
 		return nil, err
 	}
 	for i, e := range r.entries {

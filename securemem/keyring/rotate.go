@@ -34,20 +34,26 @@ func (k *Keyring) Stage() error {
 	})
 }
 
-// Switch makes the keyring encrypt under its newest epoch. It takes no lock if that is so already.
-func (k *Keyring) Switch() { k.setStaged(false) }
+// Switch makes the keyring encrypt under its newest epoch.
+func (k *Keyring) Switch() { k.SwitchVersion(k.Hash()) }
+
+// SwitchVersion is [Keyring.Switch] if the current version has that hash. It takes no lock unless it
+// changes something.
+func (k *Keyring) SwitchVersion(hash [32]byte) { k.setStaged(hash, false) }
 
 // Unswitch makes the keyring encrypt under the epoch before its newest, if it has one. A decoded
 // keyring does not know whether its cluster has switched.
-func (k *Keyring) Unswitch() { k.setStaged(true) }
+func (k *Keyring) Unswitch() { k.setStaged(k.Hash(), true) }
 
-func (k *Keyring) setStaged(staged bool) {
+func (k *Keyring) setStaged(hash [32]byte, staged bool) {
 	if k.ring.Load().staged == staged {
 		return
 	}
 	_ = k.change("switch data key", func(old *ring) (*ring, error) { // fails only after Close
 		r := *old
-		r.staged = staged
+		if r.hash == hash { // another goroutine may have staged a version that nobody else has yet
+			r.staged = staged
+		}
 		return &r, nil
 	})
 }
@@ -112,7 +118,8 @@ func (k *Keyring) Merge(other *Keyring) error {
 	defer blob.Destroy()
 	return k.change("merge keyrings", func(old *ring) (_ *ring, err error) {
 		var from *ring
-		if blob.Use(func(b []byte) { from, err = k.decodeSibling(old, b) }); err != nil {
+		blob.Use(func(b []byte) { from, err = k.decodeSibling(old, b) })
+		if err != nil {
 			return nil, err
 		}
 		r := old.next()

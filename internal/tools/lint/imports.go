@@ -50,7 +50,7 @@ var allowed = map[string][]string{
 	"node/approval":     {"", "cluster/directory"},
 	"node/subjects":     {"", "internal/kdf", "node/subjects/internal/*", "node/internal/*", "internal/sysapi", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
 	"node/entry":        {"cluster/directory", "securemem", "node/internal/*"}, // deprecated names only
-	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/addrbook", "node/internal/backups", "node/internal/certs", "node/internal/gate", "node/internal/handover", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/seal", "node/internal/unseal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"},
+	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/addrbook", "node/internal/backups", "node/internal/certs", "node/internal/gate", "node/internal/handover", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/rotation", "node/internal/seal", "node/internal/unseal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"},
 	"node/folder":       {"", "cluster/disk", "cluster/wal"},
 	"node/operator":     {"", "internal/plainhttp", "node/internal/gate", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
 	"node":              {"", "internal/backup", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/elements", "internal/problem", "internal/sysapi", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
@@ -75,7 +75,9 @@ var allowed = map[string][]string{
 	"node/internal/certs":     {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/sysapi", "node/folder", "node/internal/addrbook", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/verdicts", "securemem/keyring"},
 	"node/internal/peerclock": {"cluster", "cluster/cert", "cluster/wire", "node/internal/addrbook", "node/internal/certs", "node/internal/local"},
 	"node/internal/join":      {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "node/folder", "node/internal/certs", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/verdicts", "node/stage", "securemem/keyring"},
-	"node/internal/handover":  {"cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/internal/addrbook", "node/internal/certs", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/seal", "node/internal/unseal", "node/internal/verdicts", "node/stage", "securemem", "securemem/keyring"},
+	"node/internal/handover":  {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/internal/addrbook", "node/internal/certs", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/seal", "node/internal/unseal", "node/internal/verdicts", "node/stage", "securemem", "securemem/keyring"},
+	"node/internal/rekey":     {"", "cluster/directory", "internal/sysapi", "node/internal/local", "node/internal/unseal", "securemem", "securemem/recovery"},
+	"node/internal/rotation":  {"", "cluster", "cluster/command", "cluster/directory", "internal/sysapi", "node/internal/addrbook", "node/internal/handover", "node/internal/keys", "node/internal/local", "node/internal/rekey", "node/internal/unseal", "node/record", "securemem"},
 
 	"node/internal/fold":         {},
 	"cluster/internal/notify":    {},
@@ -131,6 +133,7 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/known":    {"client", "cmd/cloakroom/internal/address", "cmd/cloakroom/internal/wholefile"},
 	"cmd/cloakroom/internal/connect":  {"", "client", "cmd/cloakroom/charset", "cmd/cloakroom/internal/address", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/output"},
 	"cmd/cloakroom/internal/failure":  {"", "client", "cmd/cloakroom/importer", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/output", "cmd/cloakroom/nodefile", "internal/problem", "node"},
+	"cmd/cloakroom/internal/waitflag": command(),
 	"cmd/cloakroom/internal/nodeproc": {"client", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/schemafile", "node"},
 
 	"cmd/cloakroom/internal/datacmd":    command("client/sealed", "internal/kdf", "cmd/cloakroom/charset", "cmd/cloakroom/exporter", "cmd/cloakroom/importer", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/rows", "cmd/cloakroom/values"),
@@ -139,8 +142,8 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/accesscmd":  command("cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/internal/wholefile"),
 	"cmd/cloakroom/internal/auditcmd":   command("cmd/cloakroom/charset", "node/audit"),
 	"cmd/cloakroom/internal/backupcmd":  command("cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/nodefile", "internal/backup", "node"),
-	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/health", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/problem", "internal/sysapi", "node"),
-	"cmd/cloakroom/internal/keyscmd":    command(),
+	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/health", "cmd/cloakroom/internal/waitflag", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/problem", "internal/sysapi", "node"),
+	"cmd/cloakroom/internal/keyscmd":    command("cmd/cloakroom/internal/waitflag", "cmd/cloakroom/internal/wholefile", "internal/sysapi"),
 	"cmd/cloakroom/internal/daemon":     command("cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/standalone", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi", "node"),
 	"cmd/cloakroom/internal/dev":        command("cmd/cloakroom/internal/demo", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/wholefile", "internal/elements", "internal/people", "node"),
 
@@ -245,7 +248,7 @@ func importPath(spec *ast.ImportSpec) string {
 // owners says which packages may import each external module. "test" stands for the test files
 // of any package. No package may import a module that is not listed.
 var owners = map[string][]string{
-	"filippo.io/age":                           {"snapshot", "securemem/hybrid", "securemem/keyring", "securemem/recovery", "test"},
+	"filippo.io/age":                           {"cmd/cloakroom/internal/keyscmd", "node/internal/keys", "snapshot", "securemem/hybrid", "securemem/keyring", "securemem/recovery", "test"},
 	"filippo.io/edwards25519":                  {"securemem/keyring"},
 	"github.com/HdrHistogram/hdrhistogram-go":  {"bench", "bench/load"},
 	"github.com/anishathalye/porcupine":        {"internal/test/history"},

@@ -89,6 +89,9 @@ func (m *Manager) Install(ring *keyring.Keyring, byCustodians bool) error {
 		ring.Close()
 		return err
 	}
+	if lowest, highest := ring.Epochs(); lowest < highest {
+		ring.Unswitch() // other nodes may lack the newest epoch; see Follow
+	}
 	m.current.Store(&installed{ring: ring, records: records, at: m.node.Uptime(), byCustodians: byCustodians})
 	return nil
 }
@@ -120,14 +123,24 @@ func (m *Manager) Use(f func(*keyring.Keyring) error) error {
 // Keyring lends the keyring until Close. The node must have its keys.
 func (m *Manager) Keyring() *keyring.Keyring { return m.current.Load().ring }
 
-// Check returns an error unless the keys have the version and hash that the directory has committed.
-// Other nodes could not decrypt records that were encrypted with different keys.
+// Check returns an error unless the keys have the version that the directory has committed, or its
+// successor. Other nodes could not decrypt records that were encrypted with different keys.
 func (m *Manager) Check(view *directory.View) error {
-	if ring := m.Keyring(); view.KeyringVersion != ring.Version() || view.KeyringHash != directory.Digest(ring.Hash()) {
+	if ring := m.Keyring(); view.KeyringHash != ring.Hash() && (view.KeyringHash != ring.Previous() || view.KeyringVersion == 0) {
 		return fmt.Errorf("the keys taken over are version %d, and not what the directory has committed as version %d",
 			ring.Version(), view.KeyringVersion)
 	}
 	return nil
+}
+
+// Follow makes the node encrypt under the keyring's newest epoch, if the directory has committed that version.
+func (m *Manager) Follow() {
+	if ring, c := m.Keyring(), m.node.Cluster; c != nil {
+		hash, version := ring.Hash(), ring.Version() // in this order, so that version is not older than hash
+		if view := c.Directory(); view.KeyringVersion > version || view.KeyringHash == hash {
+			ring.SwitchVersion(hash)
+		}
+	}
 }
 
 // Confirm allows the node to give the keys to other nodes. Call it once they match the directory.

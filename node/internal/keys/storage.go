@@ -1,14 +1,18 @@
 package keys
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"sync/atomic"
+
+	"filippo.io/age"
 
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/record"
+	"cloakroom/securemem/keyring"
 	"cloakroom/snapshot"
 )
 
@@ -16,6 +20,9 @@ import (
 // It looks the keys up at each call, because the cluster port opens before the node has them. Call its
 // methods only while the [Manager] has keys.
 type StorageCipher struct {
+	// CatchUp, if it is set, tries to get a newer keyring. It is called for an unknown epoch.
+	CatchUp func()
+
 	keys   *Manager
 	opened atomic.Uint64
 }
@@ -31,6 +38,7 @@ func (c *StorageCipher) SnapshotsOpened() uint64 { return c.opened.Load() }
 
 // SealBatch encrypts an entry of a shard's log.
 func (c *StorageCipher) SealBatch(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
+	c.keys.Follow()
 	return c.Records().SealBatch(dst, group, generation, batch)
 }
 
@@ -41,12 +49,35 @@ func (c *StorageCipher) OpenBatch(dst []byte, group, generation uint32, sealed [
 
 // SealDirectory encrypts an entry of the directory's log.
 func (c *StorageCipher) SealDirectory(dst []byte, group, generation uint32, command []byte) ([]byte, error) {
+	c.keys.Follow() // so every entry after the switch has the new epoch
 	return c.keys.Keyring().SealDirectory(dst, group, generation, command)
 }
 
 // OpenDirectory decrypts an entry of the directory's log.
 func (c *StorageCipher) OpenDirectory(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
-	return c.keys.Keyring().OpenDirectory(dst, group, generation, sealed)
+	opened, err := c.keys.Keyring().OpenDirectory(dst, group, generation, sealed)
+	if c.caughtUp(err) {
+		return c.keys.Keyring().OpenDirectory(dst, group, generation, sealed)
+	}
+	return opened, err
+}
+
+// caughtUp tries to get a newer keyring if err is about an unknown epoch, and reports whether it tried. Only
+// the directory can meet one: shards start after the keys were compared with it.
+func (c *StorageCipher) caughtUp(err error) bool {
+	if c.CatchUp == nil || !errors.Is(err, keyring.ErrUnknownKey) {
+		return false
+	}
+	c.CatchUp()
+	return true
+}
+
+func (c *StorageCipher) snapshotIdentity(epoch cloakroom.Epoch) (age.Identity, error) {
+	identity, err := c.keys.Keyring().SnapshotIdentity(epoch)
+	if c.caughtUp(err) {
+		return c.keys.Keyring().SnapshotIdentity(epoch)
+	}
+	return identity, err
 }
 
 // SignLog returns the MAC of a log checksum.
@@ -65,11 +96,15 @@ func (c *StorageCipher) SealSnapshot(w io.Writer, at cluster.SnapshotInfo) (io.W
 	if err != nil {
 		return nil, err
 	}
+	c.keys.Follow()
 	ring := c.keys.Keyring()
 	epoch, recipient := ring.SnapshotRecipient()
 	h := snapshot.Header{Origin: origin, Created: c.keys.node.Now().UnixMilli(), Epoch: epoch, Payload: at.Payload}
 	if origin.Group != 0 { // the directory holds no records
 		h.Lowest, h.Highest = ring.Epochs()
+	}
+	if state, ok := at.View.(interface{ LowestEpoch() cloakroom.Epoch }); ok {
+		h.Lowest = max(h.Lowest, state.LowestEpoch())
 	}
 	if counted, ok := at.View.(interface {
 		Counts() (records, living, erased uint64)
@@ -91,7 +126,7 @@ func (c *StorageCipher) OpenSnapshot(r io.Reader, at cluster.SnapshotInfo) (io.R
 		return nil, err
 	}
 	ring := c.keys.Keyring()
-	opened, err := snapshot.NewReader(r, snapshot.Open{Want: origin, Identity: ring.SnapshotIdentity, Verify: ring.VerifyNamed})
+	opened, err := snapshot.NewReader(r, snapshot.Open{Want: origin, Identity: c.snapshotIdentity, Verify: ring.VerifyNamed})
 	if err != nil {
 		return nil, err
 	}

@@ -40,7 +40,7 @@ func PublicRecovery(r *directory.Recovery) *recovery.Public {
 	if r == nil {
 		return nil
 	}
-	p := &recovery.Public{Recipient: r.Recipient, Threshold: r.Threshold}
+	p := &recovery.Public{Recipient: r.Recipient, Threshold: r.Threshold, Others: r.Others}
 	for _, hash := range r.Shares {
 		p.Shares = append(p.Shares, recovery.Hash(hash))
 	}
@@ -111,4 +111,11 @@ func (u *Unsealer) NewCollector() (*recovery.Collector, []byte, error) {
 func (u *Unsealer) damagedKeyring(err error) error {
 	u.node.Logger.Error("keyring file cannot be used", "error", err)
 	return cloakroom.Because(cloakroom.ErrState, "the keyring file of this node is damaged: unseal another node, it hands the keys over. If there is none, copy keyring.age from a backup into its folder")
+}
+
+// SameShares reports whether the same shares open two files that [Unsealer.NewCollector] has returned.
+func SameShares(a, b []byte) bool {
+	first, _ := keyring.ReadFileHeader(a) // NewCollector has checked both
+	second, _ := keyring.ReadFileHeader(b)
+	return first.Recovery.Recipient == second.Recovery.Recipient
 }

@@ -20,6 +20,8 @@ import (
 type ownShares struct {
 	list   []ownShare // nil once the node has its keys and has checked them
 	needed int        // the cluster's threshold; 0 until they are checked
+	set    string     // fingerprint of the shares that they were checked against
+	stale  int        // files and commands whose shares are not, or no longer, those of the keyring file
 	used   bool       // they have taken part in the unseal
 	failed bool       // the node cannot unseal itself with them, and the log says why
 }
@@ -72,11 +74,7 @@ func (u *Unsealer) readShareFiles() error {
 		if err != nil {
 			return err
 		}
-		twice := o.hasNumber(own.number)
 		o.list = append(o.list, own)
-		if twice {
-			return &ShareFileError{path, fmt.Errorf("another file holds share %d too", own.number)}
-		}
 	}
 	file, missing := u.node.Folder.Keyring()
 	if header, damaged := keyring.ReadFileHeader(file); missing == nil && damaged == nil {
@@ -85,20 +83,32 @@ func (u *Unsealer) readShareFiles() error {
 	return nil
 }
 
-// checkOwnShares returns an error unless the shares are those of the cluster.
+// checkOwnShares returns an error unless the shares are those of the cluster. It drops those of another of
+// its sets, because a rekey must not keep a node from starting.
 func (u *Unsealer) checkOwnShares(public *recovery.Public) (err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.own.needed > 0 {
+		if u.own.set != public.Fingerprint() {
+			u.own.stale = u.ownCount()
+		}
 		return nil
 	}
-	for _, own := range u.own.list {
+	for i := 0; i < len(u.own.list); i++ {
+		own := u.own.list[i]
 		own.text.Use(func(buf []byte) { _, err = recovery.CheckShare(u.node.Memory, public, shareIn(buf)) })
-		if err != nil {
-			return &ShareFileError{own.path, err}
+		switch {
+		case errors.Is(err, recovery.ErrOtherSet):
+			u.node.Logger.Warn("a share file is ignored", "error", &ShareFileError{own.path, err})
+			own.text.Destroy()
+			u.own.list, u.own.stale, i = slices.Delete(u.own.list, i, i+1), u.own.stale+1, i-1
+		case err != nil:
+			return &ShareFileError{own.path, fmt.Errorf("%w; if the shares were replaced while this node was off, start it once without the file", err)}
+		case (&ownShares{list: u.own.list[:i]}).hasNumber(own.number):
+			return &ShareFileError{own.path, fmt.Errorf("another file holds share %d too", own.number)}
 		}
 	}
-	u.own.needed = public.Threshold
+	u.own.needed, u.own.set = public.Threshold, public.Fingerprint()
 	if len(u.own.list) > 0 {
 		u.node.Logger.Info("the share files are valid", "shares", len(u.own.list), "needed", public.Threshold)
 	}
@@ -129,7 +139,14 @@ func (u *Unsealer) OwnShares() (have, needed int) {
 	if u.own.needed == 0 {
 		return 0, 0
 	}
-	return u.ownCount(), u.own.needed
+	return u.ownCount() - u.own.stale, u.own.needed
+}
+
+// HasStaleShares reports whether a share file or command was left out of [Unsealer.OwnShares] because of a rekey.
+func (u *Unsealer) HasStaleShares() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.own.stale > 0
 }
 
 func (u *Unsealer) ownCount() int { return len(u.cfg.Files) + len(u.cfg.Commands) }

@@ -16,6 +16,9 @@ import (
 	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
+// NewShareSuffix makes the name of the file in which a share waits to replace the one in another file.
+const NewShareSuffix = ".new"
+
 // ReadFile returns the content of a file of at most 1 MiB, or of standard input for "-" and "".
 // what names the content in messages.
 func (env *Env) ReadFile(path, what string) ([]byte, error) { return env.ReadFileUpTo(path, what, 1) }

@@ -19,6 +19,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/waitflag"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/wait"
 	"cloakroom/node"
@@ -48,14 +49,14 @@ With --node it only asks whether that one node serves requests. This needs no
 token and no fingerprint, so it suits the health check of a container.`,
 	}
 	alone := c.Flags().Bool("node", false, "ask only about the node at --addr, without a token")
-	return env.JSONFlag(connect.UseOperatorOrDevPort(waitable(dialer, c, 0, "health takes no arguments: choose the node with --addr", func(ctx context.Context, w *waitFlag, _ []string) error {
+	return env.JSONFlag(connect.UseOperatorOrDevPort(waitflag.Add(dialer, c, 0, "health takes no arguments: choose the node with --addr", func(ctx context.Context, w *waitflag.Flag, _ []string) error {
 		return runHealth(ctx, env, dialer, w, *alone)
 	})))
 }
 
-func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *waitFlag, alone bool) error {
+func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *waitflag.Flag, alone bool) error {
 	lacksToken := !alone && dialer.TokenFile == ""
-	if lacksToken && w.limit > 0 {
+	if lacksToken && w.Limit > 0 {
 		return errHealthToken
 	}
 	p, err := newProbe(ctx, env, dialer, !alone && !lacksToken)
@@ -64,7 +65,7 @@ func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *wai
 	}
 	defer p.close()
 	report := health.Unreachable(dialer.Addr, "timeout")
-	err = w.repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
+	err = w.Repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
 		now, err := p.check(ctx)
 		if err == nil {
 			report = now
@@ -160,7 +161,7 @@ const failureDetectionTime = 4 * time.Second
 // check returns a health report. It returns an error only if waiting would not help.
 func (p *probe) check(ctx context.Context) (health.Report, error) {
 	report, cluster, err := p.checkOnce(ctx)
-	for try := 0; try < 3 && report.OnlyElecting() && wait.For(ctx, waitPause/2) == nil; try++ {
+	for try := 0; try < 3 && report.OnlyElecting() && wait.For(ctx, waitflag.Pause/2) == nil; try++ {
 		report, cluster, err = p.checkOnce(ctx)
 	}
 	if err == nil && report.Well && cluster != nil && !cluster.Certain() {

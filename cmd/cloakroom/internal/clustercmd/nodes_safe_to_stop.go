@@ -14,6 +14,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/waitflag"
 )
 
 // errNotSafe means that a node cannot be stopped now. errNeeded adds that this will not change until
@@ -50,11 +51,11 @@ is well: "cloakroom health" does. In a rolling restart, run for each node:
 If waiting cannot help, as in a cluster of two nodes, --wait ends immediately and
 says what would.`,
 	}
-	return env.JSONFlag(waitable(dialer, c, 1, cli.WantNodeName, func(ctx context.Context, w *waitFlag, args []string) error {
+	return env.JSONFlag(waitflag.Add(dialer, c, 1, cli.WantNodeName, func(ctx context.Context, w *waitflag.Flag, args []string) error {
 		if !cloakroom.ValidName(args[0]) {
 			return exit.Usagef(cli.WantNodeName)
 		}
-		if w.limit > 0 {
+		if w.Limit > 0 {
 			return awaitSafe(ctx, env, dialer, w, args[0])
 		}
 		return dialer.WithOperator(ctx, func(server *client.Client) error {
@@ -86,14 +87,14 @@ func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswe
 	return answer, ctx.Err()
 }
 
-func awaitSafe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *waitFlag, name string) error {
+func awaitSafe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *waitflag.Flag, name string) error {
 	p, err := newProbe(ctx, env, dialer, true)
 	if err != nil {
 		return err
 	}
 	defer p.close()
 	answer := stopAnswer{Node: name, Reasons: findingLines(health.Unreachable(dialer.Addr, "timeout").Problems)}
-	err = w.repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
+	err = w.Repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
 		now, err := p.safe(ctx, name)
 		if err != nil {
 			return nil, err

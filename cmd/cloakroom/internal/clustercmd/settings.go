@@ -74,6 +74,9 @@ off again needs a second person.
 approver, and makes a canary that suspends need two people. It needs level 2 and
 access.strict. Turning it off again needs a second person.
 
+"settings set keys.rotate_every 90d" rotates the data key by schedule, and "off"
+ends that. It needs level 2.
+
 cluster.handover_window can only be made shorter. A node that is away for longer needs a
 custodian when it comes back.`,
 		Args: cli.WantArgs(2, "want the name of a setting and its new value; `cloakroom settings show` lists them"),

@@ -58,6 +58,9 @@ func overview(document []byte) ([][]string, error) {
 	}
 	rows = append(rows, adviceRows(&public)...)
 	rows = append(rows, backupRows(&s.BackupStatus)...)
+	if k := s.Keys; k != nil && k.Phase != sysapi.PhaseIdle {
+		rows = append(rows, []string{"key rotation", output.Printable("in the phase " + k.Phase + ": see `cloakroom keys show`")})
+	}
 	rows = append(rows, s.lossRows()...)
 	rows = append(rows, s.nearlyFull()...)
 	rows = append(rows, searchRows(&s.SearchStatus)...)

@@ -110,6 +110,9 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	}
 	if f.share != "" {
 		run.shares = []string{f.share}
+		if _, err := os.Stat(f.share + cli.NewShareSuffix); err == nil { // `keys rekey --replace` was interrupted
+			run.shares = append(run.shares, f.share+cli.NewShareSuffix)
+		}
 	}
 	run.adjust = func(file *nodefile.File) error {
 		if f.share == "" {

@@ -1,5 +1,5 @@
-// Package keyscmd has the commands to which custodians give their shares: unseal and recover. They
-// call the operator port, and need no token.
+// Package keyscmd has the commands about keys and shares: seal, unseal, recover and keys. They call the
+// operator port.
 package keyscmd
 
 import (
@@ -19,7 +19,7 @@ import (
 
 // Commands returns the commands for custodians.
 func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
-	return []*cobra.Command{sealCommand(env, dialer), unsealCommand(env, dialer), recoverCommand(env, dialer)}
+	return []*cobra.Command{sealCommand(env, dialer), unsealCommand(env, dialer), recoverCommand(env, dialer), keysCommand(env, dialer)}
 }
 
 func unsealCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -1,4 +1,4 @@
-package clustercmd
+package waitflag
 
 import (
 	"context"
@@ -21,8 +21,8 @@ func TestTheWaysToWriteWait(t *testing.T) {
 		"n1 --wait 120": "", "n1 --wait=-1s": "", "n1 2m": "", "--wait": "",
 	} {
 		dialer, got := new(connect.Dialer), ""
-		c := waitable(dialer, &cobra.Command{SilenceErrors: true, SilenceUsage: true}, 1, "want a name", func(_ context.Context, w *waitFlag, args []string) error {
-			got = fmt.Sprint(args[0], " ", w.limit)
+		c := Add(dialer, &cobra.Command{SilenceErrors: true, SilenceUsage: true}, 1, "want a name", func(_ context.Context, w *Flag, args []string) error {
+			got = fmt.Sprint(args[0], " ", w.Limit)
 			return nil
 		})
 		c.Flags().DurationVar(&dialer.Timeout, "timeout", time.Second, "")
@@ -37,7 +37,7 @@ func TestWaitPrintsOnlyChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		asked := 0
-		err := (&waitFlag{limit: time.Minute}).repeat(t.Context(), &out, func(context.Context) ([]string, error) {
+		err := (&Flag{Limit: time.Minute}).Repeat(t.Context(), &out, func(context.Context) ([]string, error) {
 			asked++
 			return []string{strings.Repeat("passing", asked/2), "a", "b"}[:min(3, 2+asked/5)], nil
 		})

@@ -1,4 +1,5 @@
-package clustercmd
+// Package waitflag is the flag --wait of the commands that ask a node until something holds.
+package waitflag
 
 import (
 	"context"
@@ -20,24 +21,31 @@ import (
 
 const (
 	defaultWait = 5 * time.Minute
-	waitPause   = 500 * time.Millisecond // between two attempts
+	// Pause is the time between two attempts.
+	Pause = 500 * time.Millisecond
 	// showAfter is how many answers in a row must contain a line before it is printed. A normal
 	// start passes through a dozen short states, and their advice would only be noise.
 	showAfter = 6
 )
 
-// waitFlag is the value of --wait. Its time limit can be given in three ways: --wait=2m, --wait 2m and
+// Flag is the value of --wait. Its time limit can be given in three ways: --wait=2m, --wait 2m and
 // --wait --timeout 2m.
-type waitFlag struct {
-	limit time.Duration // 0: ask once
+type Flag struct {
+	Limit time.Duration // 0: ask once
 	bare  bool          // the flag was given without a time
 }
 
-func (w *waitFlag) String() string   { return fmt.Sprint(w.limit > 0) }
-func (w *waitFlag) Type() string     { return "bool" }
-func (w *waitFlag) IsBoolFlag() bool { return true }
+// String implements pflag.Value.
+func (w *Flag) String() string { return fmt.Sprint(w.Limit > 0) }
 
-func (w *waitFlag) Set(text string) error {
+// Type implements pflag.Value.
+func (w *Flag) Type() string { return "bool" }
+
+// IsBoolFlag lets the flag stand without a value.
+func (w *Flag) IsBoolFlag() bool { return true }
+
+// Set implements pflag.Value.
+func (w *Flag) Set(text string) error {
 	limit, err := duration.Parse(text)
 	switch {
 	case text == "true":
@@ -45,14 +53,14 @@ func (w *waitFlag) Set(text string) error {
 	case text != "false" && (err != nil || limit < 0):
 		return errors.New("want a time such as 90s or 2m")
 	}
-	*w = waitFlag{limit, text == "true"}
+	*w = Flag{limit, text == "true"}
 	return nil
 }
 
-// waitable adds --wait to c, and sets c.RunE to call run. want is the error message if the number
+// Add adds --wait to c, and sets c.RunE to call run. want is the error message if the number
 // of arguments is not n.
-func waitable(dialer *connect.Dialer, c *cobra.Command, n int, want string, run func(ctx context.Context, w *waitFlag, args []string) error) *cobra.Command {
-	w := &waitFlag{}
+func Add(dialer *connect.Dialer, c *cobra.Command, n int, want string, run func(ctx context.Context, w *Flag, args []string) error) *cobra.Command {
+	w := &Flag{}
 	c.Flags().VarPF(w, "wait", "", "ask until the answer is yes, for 5 minutes or as in --wait=2m").NoOptDefVal = "true"
 	c.RunE = func(c *cobra.Command, args []string) error {
 		for i := len(args) - 1; i >= 0 && len(args) > n && w.bare; i-- {
@@ -66,7 +74,7 @@ func waitable(dialer *connect.Dialer, c *cobra.Command, n int, want string, run 
 		case len(args) != n:
 			return exit.UsageError(errors.New(want))
 		case w.bare && c.Flags().Changed("timeout"):
-			w.limit, dialer.Timeout = dialer.Timeout, min(dialer.Timeout, 30*time.Second)
+			w.Limit, dialer.Timeout = dialer.Timeout, min(dialer.Timeout, 30*time.Second)
 		}
 		return run(c.Context(), w, args)
 	}
@@ -76,14 +84,14 @@ func waitable(dialer *connect.Dialer, c *cobra.Command, n int, want string, run 
 // errWaitOver is the context's cause when the time of --wait has run out.
 var errWaitOver = errors.New("the time of --wait is over")
 
-// repeat calls ask until it fails, returns no lines, or the time runs out, which is no error. Each line
+// Repeat calls ask until it fails, returns no lines, or the time runs out, which is no error. Each line
 // is a reason to keep waiting. It is printed to progress after showAfter answers in a row contain it.
-func (w *waitFlag) repeat(ctx context.Context, progress io.Writer, ask func(context.Context) (open []string, err error)) error {
-	if w.limit == 0 {
+func (w *Flag) Repeat(ctx context.Context, progress io.Writer, ask func(context.Context) (open []string, err error)) error {
+	if w.Limit == 0 {
 		_, err := ask(ctx)
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, w.limit, errWaitOver)
+	ctx, cancel := context.WithTimeoutCause(ctx, w.Limit, errWaitOver)
 	defer cancel()
 	var before map[string]int
 	for ctx.Err() == nil {
@@ -102,11 +110,11 @@ func (w *waitFlag) repeat(ctx context.Context, progress io.Writer, ask func(cont
 			}
 		}
 		before = inRow
-		wait.For(ctx, waitPause) //nolint:errcheck // the loop checks ctx
+		wait.For(ctx, Pause) //nolint:errcheck // the loop checks ctx
 	}
 	if context.Cause(ctx) != errWaitOver {
 		return cli.ErrInterrupted
 	}
-	fmt.Fprintf(progress, "gave up after %v\n", w.limit)
+	fmt.Fprintf(progress, "gave up after %v\n", w.Limit)
 	return nil
 }

@@ -1,0 +1,144 @@
+package keyscmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/waitflag"
+	"cloakroom/internal/sysapi"
+)
+
+func keysCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{Use: "keys", Short: "Rotate the data key, and replace the shares",
+		Long: `These commands call the operator listener of a node. "cloakroom dev" has none, and
+makes new keys at every start.`}
+	return connect.UseOperatorPort(cli.Group(c, showCommand(env, dialer), rotateCommand(env, dialer), rekeyCommand(env, dialer), confirmShareCommand(env, dialer)))
+}
+
+func showCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "show",
+		Short: "Show the data key and the shares, and what holds a rotation back",
+		Long: `Show prints the epoch of the data key, the phase of a rotation and what it waits
+for, and the shares that are in force. With --wait it asks until no rotation is
+under way, and exits with 3 if the time runs out first.`,
+	}
+	return env.JSONFlag(waitflag.Add(dialer, c, 0, "keys show takes no arguments", func(ctx context.Context, w *waitflag.Flag, _ []string) error {
+		return dialer.WithOperator(ctx, func(server *client.Client) error { return showKeys(ctx, env, server, w) })
+	}))
+}
+
+func rotateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "rotate",
+		Short: "Encrypt everything under a new data key, while the cluster serves",
+		Long: `Rotate makes a new data key, encrypts every record under it, replaces all logs and
+snapshots, and then destroys the old key. Pseudonyms and versions stay the same.
+
+The cluster does this by itself, also across restarts. It needs every node, and
+waits for one that is down. If the cluster makes backups, it keeps the old key
+until the next one. --wait follows the rotation, and exits with 3 if the time runs
+out first. "settings set keys.rotate_every 90d" rotates by schedule.`,
+	}
+	return env.JSONFlag(waitflag.Add(dialer, c, 0, "keys rotate takes no arguments", func(ctx context.Context, w *waitflag.Flag, _ []string) error {
+		return dialer.WithOperator(ctx, func(server *client.Client) error {
+			s, err := server.RotateKeys(ctx)
+			switch {
+			case err != nil:
+				return err
+			case w.Limit > 0:
+				return showKeys(ctx, env, server, w)
+			case env.JSON:
+				return output.JSON(env.Out, s)
+			}
+			_, err = fmt.Fprintln(env.Out, "The rotation has begun. `cloakroom keys show --wait` follows it.")
+			return err
+		})
+	}))
+}
+
+var errUnderWay = exit.WithCode(exit.NotNow, errors.New("the rotation is not finished, and goes on"))
+
+// showKeys prints the state of the keys, with --wait once no rotation is under way.
+func showKeys(ctx context.Context, env *cli.Env, server *client.Client, w *waitflag.Flag) error {
+	var s client.KeysStatus
+	err := w.Repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
+		now, err := server.KeysStatus(ctx)
+		if w.Limit > 0 && (errors.Is(err, cloakroom.ErrUnavailable) || errors.Is(err, cloakroom.ErrStarting) || errors.Is(err, cloakroom.ErrDirectoryStale)) {
+			return []string{err.Error()}, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		if s = now; s.Phase == sysapi.PhaseIdle {
+			return nil, nil
+		}
+		return append([]string{"phase " + s.Phase}, s.Waits...), nil
+	})
+	switch {
+	case err != nil:
+		return err
+	case s.Phase == "":
+		return exit.WithCode(exit.NotNow, errors.New("the node has not answered"))
+	case env.JSON:
+		err = output.JSON(env.Out, s)
+	default:
+		err = output.Table(env.Out, keysRows(&s))
+	}
+	if err == nil && w.Limit > 0 && s.Phase != sysapi.PhaseIdle {
+		return errUnderWay
+	}
+	return err
+}
+
+func keysRows(s *client.KeysStatus) [][]string {
+	rows := [][]string{{"data key", fmt.Sprintf("epoch %d, in version %d of the keyring", s.Epoch, s.Version)}}
+	add := func(name, format string, args ...any) {
+		rows = append(rows, []string{name, output.Printable(fmt.Sprintf(format, args...))})
+	}
+	if s.Phase == sysapi.PhaseIdle {
+		add("rotation", "none is under way; the key is from %s", moment(s.Rotated))
+	} else {
+		add("rotation", "in the phase %s (of stage, switch, rewrap, forget, retire)", s.Phase)
+	}
+	if !s.Since.IsZero() {
+		add("since", "%s", moment(s.Since))
+	}
+	if s.Records > 0 {
+		add("records left", "%d", s.Records)
+	}
+	for _, reason := range s.Waits {
+		add("waits for", "%s", reason)
+	}
+	if !s.Next.IsZero() {
+		add("next rotation", "%s", moment(s.Next))
+	}
+	if set := s.Shares; set != nil {
+		add("shares", "%d of %d, fingerprint %s", set.Threshold, set.Count, set.Fingerprint)
+		switch {
+		case set.Since.IsZero():
+		case s.Phase == sysapi.PhaseIdle:
+			add("old shares", "were replaced at %s; destroy them, unless you need a backup from before then", moment(set.Since))
+		default:
+			add("old shares", "were replaced at %s; keep them until one rotation has ended since", moment(set.Since))
+		}
+	}
+	if set := s.NewShares; set != nil {
+		add("new shares", "%d of %d, fingerprint %s; not in force until `keys confirm-share` has seen share %s", set.Threshold, set.Count, set.Fingerprint, numbers(set.Unconfirmed))
+	}
+	return rows
+}
+
+func numbers(list []int) string {
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint(list), "[]"), " ", ", ")
+}

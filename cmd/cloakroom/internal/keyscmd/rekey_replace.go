@@ -1,0 +1,105 @@
+package keyscmd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"filippo.io/age"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/wholefile"
+)
+
+// replaceShareFile replaces the only share of a cluster, which is in a file. The new share waits beside it
+// until the node's keyring file is encrypted to it. `cloakroom up` reads both files, so it starts after a
+// crash at any moment, and the same command then finishes the work.
+func replaceShareFile(ctx context.Context, env *cli.Env, server *client.Client, path string) error {
+	pending := path + cli.NewShareSuffix
+	old, err := ReadShare(env, path)
+	if err != nil {
+		return err
+	}
+	defer clear(old)
+	if _, err := os.Stat(pending); err != nil {
+		if err := fetchOnlyShare(ctx, env, server, path, pending); err != nil {
+			return err
+		}
+	}
+	told, err := confirmShare(ctx, env, server, pending)
+	if errors.Is(err, cloakroom.ErrShare) {
+		return exit.WithHint(err, pending+" is left from an earlier attempt. Remove it, and repeat the command.")
+	}
+	if err != nil {
+		return err
+	}
+	// Older backups need the old share. Its name says until which new share it was in force.
+	kept := path + ".before-" + told.Shares.Fingerprint
+	if _, err := os.Stat(kept); err != nil {
+		if err := cli.WriteNew(kept, old, []byte("\n")); err != nil {
+			return err
+		}
+	}
+	fresh, err := os.ReadFile(pending)
+	defer clear(fresh)
+	if err == nil {
+		err = wholefile.Replace(path, 0o600, fresh)
+	}
+	if err == nil {
+		err = os.Remove(pending)
+	}
+	switch {
+	case err != nil:
+	case env.JSON:
+		err = output.JSON(env.Out, map[string]any{"shares": told.Shares, "file": path, "old_file": kept})
+	default:
+		_, err = fmt.Fprintf(env.Out, "%s holds the new share: replace your copies of it. The data key is being rotated.\n"+
+			"%s holds the old share, which older backups need. Delete it after the next backup.\n", output.Printable(path), output.Printable(kept))
+	}
+	return err
+}
+
+// fetchOnlyShare orders one new share with the one in path, and writes it to pending. The share travels
+// encrypted to a key that exists only in this process.
+func fetchOnlyShare(ctx context.Context, env *cli.Env, server *client.Client, path, pending string) error {
+	keys, err := server.KeysStatus(ctx)
+	if err != nil {
+		return err
+	}
+	if keys.Shares != nil && keys.Shares.Count > 1 {
+		return exit.Usagef("--replace: the cluster has %d shares; name the holder of each new one with --custodian", keys.Shares.Count)
+	}
+	identity, err := age.GenerateHybridIdentity()
+	if err != nil {
+		return err
+	}
+	out, err := wholefile.Create(pending) // first, so that a folder without room or rights changes nothing
+	if err != nil {
+		return err
+	}
+	defer out.Discard()
+	status, err := orderShares(ctx, env, server, client.RekeyOrder{Custodians: []string{identity.Recipient().String()}}, path)
+	if err != nil {
+		return err
+	}
+	if len(status.Deliveries) != 1 {
+		return errors.New("the node has made no new share")
+	}
+	plain, err := age.Decrypt(bytes.NewReader(status.Deliveries[0]), identity)
+	if err != nil {
+		return fmt.Errorf("decrypt the new share: %w", err)
+	}
+	share, err := io.ReadAll(plain)
+	defer clear(share)
+	if err != nil {
+		return fmt.Errorf("decrypt the new share: %w", err)
+	}
+	return out.CommitWith(share, []byte("\n"))
+}

@@ -1,0 +1,212 @@
+// Package rekey replaces the cluster's shares. A custodian opens an order at one node, and as many current
+// shares as an unseal takes approve it there. That node makes the new shares, and the directory keeps them,
+// encrypted to their custodians. They come into force when each has been shown to any node.
+//
+// Shares stay in guarded memory and are only compared with their hashes, so no node combines the old secret.
+// A [Manager] is safe for concurrent use.
+package rekey
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/internal/local"
+	"cloakroom/node/internal/unseal"
+	"cloakroom/securemem/recovery"
+)
+
+// Manager answers the calls of custodians.
+type Manager struct {
+	node *local.Node
+	save func(context.Context) error
+
+	mu   sync.Mutex
+	open *openOrder // nil: none
+}
+
+// openOrder is an order that waits for shares.
+type openOrder struct {
+	sysapi.RekeyOrder
+	hash  directory.Digest
+	given map[int]bool  // numbers of the shares that approve it
+	ends  time.Duration // uptime
+}
+
+// New returns a Manager. save writes this node's keyring file as the directory demands.
+func New(node *local.Node, save func(context.Context) error) *Manager {
+	return &Manager{node: node, save: save}
+}
+
+// view returns the directory, or why this node cannot change the shares.
+func (m *Manager) view() (*directory.View, error) {
+	if err := m.node.Stage.Get().Err(); err != nil {
+		return nil, err
+	}
+	view := m.node.Cluster.Directory()
+	if view.Recovery == nil {
+		return nil, cloakroom.Because(cloakroom.ErrState, "this cluster keeps nothing on disk, and has no shares")
+	}
+	return view, CheckLevel(view)
+}
+
+// hashOf identifies an order for the replacement of the current shares.
+func hashOf(order *sysapi.RekeyOrder, view *directory.View) directory.Digest {
+	return sha256.Sum256(fmt.Appendf(nil, "%q %q %d %q", view.Recovery.Recipient, order.Custodians, order.Threshold, order.Revoke))
+}
+
+// OpenRekey opens an order, in place of another that lacks shares. If that order is approved already, the
+// answer has its deliveries again.
+func (m *Manager) OpenRekey(ctx context.Context, order sysapi.RekeyOrder) (sysapi.RekeyStatus, error) {
+	view, err := m.view()
+	if err == nil {
+		order, err = Check(order, view)
+	}
+	if err != nil {
+		return sysapi.RekeyStatus{}, err
+	}
+	hash := hashOf(&order, view)
+	if view.Keys.Rekey != nil {
+		return m.approved(ctx, hash)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	was := m.current()
+	if was == nil || was.hash != hash {
+		m.open = &openOrder{RekeyOrder: order, hash: hash, given: map[int]bool{}, ends: m.node.Uptime() + recovery.ShareTimeout}
+	}
+	status := m.statusOf(m.open, view)
+	status.Anew = was != nil && was != m.open && len(was.given) > 0
+	return status, nil
+}
+
+// current returns the open order, unless it has lapsed. m.mu is held.
+func (m *Manager) current() *openOrder {
+	if m.open != nil && m.node.Uptime() >= m.open.ends {
+		m.open = nil
+	}
+	return m.open
+}
+
+func (m *Manager) statusOf(o *openOrder, view *directory.View) sysapi.RekeyStatus {
+	return sysapi.RekeyStatus{Order: hex.EncodeToString(o.hash[:]), Given: len(o.given), Needed: view.Recovery.Threshold,
+		LapsesSec: int((o.ends - m.node.Uptime()).Seconds())}
+}
+
+// ApproveRekey counts a current share, which is in guarded memory, for the open order. With the last share
+// needed it makes the new ones.
+func (m *Manager) ApproveRekey(ctx context.Context, order string, share []byte) (sysapi.RekeyStatus, error) {
+	view, err := m.view()
+	if err != nil {
+		return sysapi.RekeyStatus{}, err
+	}
+	public := unseal.PublicRecovery(view.Recovery)
+	number, err := recovery.CheckShare(m.node.Memory, public, share)
+	if err != nil {
+		return sysapi.RekeyStatus{}, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	o := m.current()
+	if o == nil || hex.EncodeToString(o.hash[:]) != order || o.hash != hashOf(&o.RekeyOrder, view) {
+		return sysapi.RekeyStatus{}, cloakroom.Because(cloakroom.ErrState, "that order is not open at this node: repeat `cloakroom keys rekey`")
+	}
+	o.given[number] = true
+	if len(o.given) < public.Threshold {
+		return m.statusOf(o, view), nil
+	}
+	made, err := Make(m.node.Memory, m.node.ClusterID, o.RekeyOrder)
+	if err != nil {
+		return sysapi.RekeyStatus{}, err
+	}
+	made.Order, made.Replaces = o.hash, public.Fingerprint()
+	if err := m.commit(ctx, "rekey", made.Fingerprint, &directory.Command{BeginRekey: made}); err != nil {
+		return sysapi.RekeyStatus{}, err // the shares still count, so one custodian can repeat the call
+	}
+	m.open = nil
+	return m.approved(ctx, o.hash)
+}
+
+// approved returns the deliveries of an approved order. It first writes the keyring file, whose header tells
+// a start that a file with a new share is no mistake.
+func (m *Manager) approved(ctx context.Context, order directory.Digest) (sysapi.RekeyStatus, error) {
+	view := m.node.Cluster.Directory()
+	if view.Keys.Rekey == nil || view.Keys.Rekey.Order != order {
+		return sysapi.RekeyStatus{}, cloakroom.Because(cloakroom.ErrState, "other new shares wait for their custodians: confirm them, or run `cloakroom keys rekey --cancel`")
+	}
+	status := sysapi.RekeyStatus{Order: hex.EncodeToString(order[:]), Given: view.Recovery.Threshold, Needed: view.Recovery.Threshold,
+		Deliveries: view.Keys.Rekey.Deliveries}
+	_, status.NewShares = Sets(view)
+	return status, m.save(ctx)
+}
+
+// CancelRekey drops the open order, and new shares that are not in force yet.
+func (m *Manager) CancelRekey(ctx context.Context) error {
+	view, err := m.view()
+	if err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	was := m.current()
+	m.open = nil
+	if rekey := view.Keys.Rekey; rekey != nil {
+		return m.commit(ctx, "rekey-cancel", rekey.Fingerprint, &directory.Command{ConfirmShare: &directory.ConfirmShare{Fingerprint: rekey.Fingerprint, Cancel: true}})
+	}
+	if was == nil {
+		return cloakroom.Because(cloakroom.ErrState, "no new shares wait, and this node has no open order")
+	}
+	return nil
+}
+
+// ConfirmShare records that a custodian has a new share, which is in guarded memory. It also accepts a share
+// that is in force, so that a call can be repeated. If the share is in force afterwards, it opens this node's
+// keyring file.
+func (m *Manager) ConfirmShare(ctx context.Context, share []byte) (told sysapi.ConfirmedShare, err error) {
+	view, err := m.view()
+	if err != nil {
+		return told, err
+	}
+	public, rekey := unseal.PublicRecovery(view.Recovery), view.Keys.Rekey
+	told.Number, err = recovery.CheckShare(m.node.Memory, public, share)
+	if err == nil && rekey != nil {
+		return told, cloakroom.Because(cloakroom.ErrShare, "it is one of the old shares: give the new one")
+	}
+	if rekey != nil && errors.Is(err, recovery.ErrOtherSet) {
+		public = unseal.PublicRecovery(&rekey.Recovery)
+		if told.Number, err = recovery.CheckShare(m.node.Memory, public, share); err == nil {
+			confirm := &directory.ConfirmShare{Fingerprint: rekey.Fingerprint, Number: told.Number, At: m.node.Cluster.Now().Unix()}
+			err = m.commit(ctx, "rekey-confirm", fmt.Sprintf("%s, share %d", rekey.Fingerprint, told.Number), &directory.Command{ConfirmShare: confirm})
+		}
+	}
+	if err != nil {
+		return told, err
+	}
+	view = m.node.Cluster.Directory()
+	current, pending := Sets(view)
+	told.Shares = *cmp.Or(pending, current)
+	if told.Shares.Fingerprint != public.Fingerprint() {
+		return told, cloakroom.Because(cloakroom.ErrState, "these new shares were cancelled")
+	}
+	err = m.save(ctx)
+	if pending == nil && rekey != nil && len(rekey.Revoke) > 0 {
+		err = errors.Join(err, m.node.Cluster.SettleView(ctx, view.Epoch))
+	}
+	return told, err
+}
+
+// commit writes an audit entry, and then changes the directory.
+func (m *Manager) commit(ctx context.Context, action, target string, cmd *directory.Command) error {
+	if err := m.node.RecordOwn(action, target, "intent"); err != nil {
+		return err
+	}
+	return m.node.Cluster.Order(ctx, cmd)
+}

@@ -1,0 +1,187 @@
+package node_test
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"reflect"
+	"strings"
+	"testing"
+
+	"filippo.io/age"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node"
+)
+
+// newCustodians are the holders of new shares.
+type newCustodians struct {
+	t          *testing.T
+	order      sysapi.RekeyOrder
+	identities []age.Identity
+}
+
+func custodiansFor(t *testing.T, threshold, count int) *newCustodians {
+	c := &newCustodians{t: t, order: sysapi.RekeyOrder{Threshold: threshold}}
+	for range count {
+		identity := must[*age.HybridIdentity](t)(age.GenerateHybridIdentity())
+		c.identities, c.order.Custodians = append(c.identities, identity), append(c.order.Custodians, identity.Recipient().String())
+	}
+	return c
+}
+
+// approve opens the order, and gives one share for it unless it is approved.
+func (c *newCustodians) approve(n *node.Node, share []byte) (sysapi.RekeyStatus, error) {
+	status, err := n.Keys().OpenRekey(c.t.Context(), c.order)
+	if err != nil || status.NewShares != nil {
+		return status, err
+	}
+	return n.Keys().ApproveRekey(c.t.Context(), status.Order, share)
+}
+
+// get approves the order with the old shares, and decrypts the new ones.
+func (c *newCustodians) get(n *node.Node, old ...[]byte) (shares [][]byte) {
+	c.t.Helper()
+	var status sysapi.RekeyStatus
+	for _, share := range old {
+		retryCommand(c.t, func() (err error) { status, err = c.approve(n, share); return err })
+	}
+	for i, identity := range c.identities {
+		plain := must[io.Reader](c.t)(age.Decrypt(bytes.NewReader(status.Deliveries[i]), identity))
+		shares = append(shares, bytes.TrimSpace(must[[]byte](c.t)(io.ReadAll(plain))))
+	}
+	return shares
+}
+
+func confirm(t *testing.T, n *node.Node, shares ...[]byte) {
+	t.Helper()
+	for _, share := range shares {
+		retryCommand(t, func() error { _, err := n.Keys().ConfirmShare(t.Context(), share); return err })
+	}
+}
+
+func wantRefusal(t *testing.T, what string, err, want error, text string) {
+	t.Helper()
+	if !errors.Is(err, want) || !strings.Contains(err.Error(), text) {
+		t.Errorf("%s: got %v, want %v with %q", what, err, want, text)
+	}
+}
+
+func TestRekeyReplacesTheSharesOnceAllAreConfirmed(t *testing.T) {
+	l := newSingleNode(t, "continuous")
+	ctx, d := t.Context(), l.deposit(ada)
+	c, others := custodiansFor(t, 3, 4), custodiansFor(t, 1, 1)
+	_, err := custodiansFor(t, 3, 2).approve(l.node, l.share(0))
+	wantRefusal(t, "a threshold above the count", err, cloakroom.ErrMalformed, "threshold")
+	for _, custodians := range []*newCustodians{others, c, c} { // shares for another order, and the same share twice
+		share := l.share(0)
+		if custodians == others {
+			share = l.share(1)
+		}
+		if status, err := custodians.approve(l.node, share); err != nil || status.Given != 1 || status.NewShares != nil {
+			t.Fatalf("with too few shares: %+v, %v", status, err)
+		}
+	}
+	cancelled := c.get(l.node, l.share(2))
+	_, err = others.approve(l.node, l.share(0))
+	wantRefusal(t, "a second rekey", err, cloakroom.ErrState, "--cancel")
+	l.must(l.node.Keys().CancelRekey(ctx))
+
+	shares := c.get(l.node, l.share(0), l.share(1))
+	_, err = l.node.Keys().ConfirmShare(ctx, cancelled[0])
+	wantRefusal(t, "a cancelled share", err, cloakroom.ErrShare, "")
+	_, err = l.node.Keys().ConfirmShare(ctx, l.share(0))
+	wantRefusal(t, "an old share as confirmation", err, cloakroom.ErrShare, "old shares")
+	confirm(t, l.node, shares[:3]...)
+	l.restart(func() error { return nil }) // with the old shares
+	if again := c.get(l.node, nil); !reflect.DeepEqual(again, shares) || !hasOnlyEpoch(l.node, 1) {
+		t.Error("the same order gives other shares, or the rekey has taken effect")
+	}
+	confirm(t, l.node, shares[3], shares[3])
+	_, err = others.approve(l.node, l.share(0))
+	wantRefusal(t, "a rekey with a replaced share", err, cloakroom.ErrShare, "replaced")
+
+	l.cluster.kill("n1")
+	l.cluster.reconfigure("n1", func(cfg *node.Config) { cfg.ShareFiles = shareFiles(t, string(l.share(0)), string(shares[0])) })
+	i := l.startSealed()
+	_, err = i.node.Membership().Unseal(ctx, l.share(1))
+	wantRefusal(t, "an unseal with a replaced share", err, cloakroom.ErrShare, "replaced")
+	for _, share := range shares[2:] {
+		must[sysapi.UnsealStatus](t)(i.node.Membership().Unseal(ctx, share))
+	}
+	i.waitReady()
+	i.waitLog("a share file is ignored")
+	l.awaitEpoch(2)
+	l.wantValues(d, "Ada Lovelace")
+
+	const advice = "give it the current shares, and restart it"
+	followStanding(t, l.node, "give it the current shares, and restart it", func() {
+		l.cluster.kill("n1")
+		l.cluster.reconfigure("n1", func(cfg *node.Config) {
+			cfg.ShareFiles = shareFiles(t, string(shares[0]), string(shares[1]), string(shares[2]))
+		})
+		l.start().waitReady()
+	})
+	if advises(t, l.node, advice) {
+		t.Error("the current shares count as replaced")
+	}
+}
+
+// A node that has missed the last confirmation has a file that only the old shares open.
+func TestRekeySurvivesAPowerCutWithEitherSetOfShares(t *testing.T) {
+	s := newRotatingCluster(t, "continuous")
+	old := []byte(secretText(s.initResult.Shares[0]))
+	shares := custodiansFor(t, 1, 2).get(s.nodes["n1"].node, old)
+	confirm(t, s.nodes["n1"].node, shares[0])
+	s.kill("n3")
+	confirm(t, s.nodes["n1"].node, shares[1])
+	s.powerCut("n3", func() {})
+	s.awaitEpoch(2)
+
+	s.kill(threeNodes...)
+	for _, name := range threeNodes {
+		i := s.start(name)
+		i.waitStage(node.Sealed)
+		_, err := i.node.Membership().Unseal(t.Context(), old)
+		wantRefusal(t, "the old share at "+name, err, cloakroom.ErrShare, "replaced")
+	}
+	must[sysapi.UnsealStatus](t)(s.nodes["n3"].node.Membership().Unseal(t.Context(), shares[1]))
+	for _, i := range s.nodes {
+		i.waitReady()
+	}
+	s.wantNames(s.api("n2"))
+}
+
+func TestABackupOpensWithTheSharesOfItsTime(t *testing.T) {
+	l := newSingleNode(t, "continuous")
+	d, before := l.deposit(ada), takeBackup(t, l.node, full)
+	shares := custodiansFor(t, 1, 1).get(l.node, l.share(0), l.share(1))
+	confirm(t, l.node, shares...)
+	await(t, "the rotation waits for a backup", func() bool { return waitsFor(t, l.node, "forget", "backup save") })
+	after := takeBackup(t, l.node, full)
+	must[*node.BackupContents](t)(after.verify(shares...))
+	_, withNew := before.verify(shares...)
+	if _, withOld := after.verify(l.share(0), l.share(1)); withNew == nil || withOld == nil {
+		t.Errorf("backups with the other shares: %v, %v", withNew, withOld)
+	}
+	l.restore(before).accept().wantValues(d, "Ada Lovelace")
+}
+
+func TestRekeyRevokesTheCustodianWhoLeaves(t *testing.T) {
+	l, c := newSingleNode(t, "none"), custodiansFor(t, 1, 2)
+	l.must(l.node.Declare(t.Context(), nil, []node.Principal{{Name: "leaver", Token: []byte("token-leaver"),
+		Grant: directory.Grant{Actions: []directory.Action{directory.Custody}, Form: directory.FormMasked}}}))
+	c.order.Revoke = []string{"access"}
+	_, err := c.approve(l.node, l.share(0))
+	wantRefusal(t, "another principal", err, cloakroom.ErrMalformed, "no custodian")
+	c.order.Revoke = []string{"leaver"}
+	for i, share := range c.get(l.node, l.share(0), l.share(1)) {
+		confirm(t, l.node, share)
+		if _, err := l.node.Operators().Gate.Authenticate([]byte("token-leaver")); (err != nil) != (i == 1) {
+			t.Errorf("after %d confirmations: %v", i+1, err)
+		}
+	}
+	l.awaitEpoch(2)
+}
