@@ -22,7 +22,6 @@ import (
 	"cloakroom/node"
 	"cloakroom/node/operator"
 	"cloakroom/node/record"
-	"cloakroom/securemem"
 	"cloakroom/securemem/keyring"
 )
 
@@ -39,24 +38,6 @@ func (l *singleNode) planNewKeys(to *sysapi.Recipients) (ticket string, p operat
 		return p.State != operator.Planning
 	})
 	return ticket, p
-}
-
-// copyKeys returns a copy of the node's keyring that outlives the node, and a codec under it.
-func (l *singleNode) copyKeys() (ring *keyring.Keyring, codec *record.Codec) {
-	memory, err := securemem.Open(unlockedMemory(1 << 20))
-	l.must(err)
-	blob, err := l.node.Keyring().Encode()
-	l.must(err)
-	defer blob.Destroy()
-	id := l.node.DirectoryView().ClusterID
-	blob.Use(func(b []byte) {
-		ring, err = keyring.Decode(keyring.Config{Memory: memory, Cluster: id, NextSealingNumber: func() (cloakroom.SealingNumber, error) { return 1, nil }}, b)
-	})
-	l.must(err)
-	codec, err = record.New(record.Config{Keyring: ring, Memory: memory, Cluster: id})
-	l.must(err)
-	l.t.Cleanup(func() { codec.Close(); ring.Close(); memory.Close() })
-	return ring, codec
 }
 
 // readable counts the stored names that a codec decrypts.
@@ -142,9 +123,13 @@ func TestNewKeysKeepTheDataAndEndAllOldRights(t *testing.T) {
 	l.resolveLatest([]string{login.ID}, `["display_name"]`, "Cloakroom-Actor", "before")
 	grant := l.mint(toRead(held.ID))
 	l.cluster.giveJoinToken("n1")
-	oldKeys, oldCodec := l.copyKeys()
+	old := copyKeys(t, l.node)
 	oldFolder := l.copyRunning()
+	old.wantFound(oldFolder, "directory entries")
 	secrets := l.replaceKeys(stopped)
+	if found := old.search(l.folder); len(found) > 0 {
+		t.Errorf("the old keys open %v", found)
+	}
 
 	// No old token, grant, certificate or proof of the keys counts.
 	l.callByID("GET", held, "").want(t, 401, "unauthenticated")
@@ -160,7 +145,7 @@ func TestNewKeysKeepTheDataAndEndAllOldRights(t *testing.T) {
 	if view := l.node.DirectoryView(); len(view.JoinTokens) > 0 || !view.PrincipalNamed("shop").Revoked {
 		t.Error("a join token or a principal is left")
 	}
-	l.wantClusterPortRefuses(oldFolder, oldKeys)
+	l.wantClusterPortRefuses(oldFolder, old.ring)
 
 	// The data is all there.
 	app := devConfig().Principals
@@ -190,20 +175,23 @@ func TestNewKeysKeepTheDataAndEndAllOldRights(t *testing.T) {
 
 	// The old keys open nothing that is written now, and no record once the rewrap has ended.
 	now, id := time.Now().UTC(), idOf(t, login.ID)
-	cipher, err := oldKeys.AuditCipher(now.Year(), now.Month())
+	cipher, err := old.ring.AuditCipher(now.Year(), now.Month())
 	l.must(err)
 	defer cipher.Destroy()
 	cipher.Encrypt(id[:], id[:])
 	if log, _ := os.ReadFile(auditFile); strings.Contains(string(log[len(before):]), base64.RawURLEncoding.EncodeToString(id[:])) {
 		t.Error("the old audit key opens a new line")
 	}
-	if l.readable(oldCodec) > 1 || l.readable(l.node.Codec()) != 2 {
+	if l.readable(old.codec) > 1 || l.readable(l.node.Codec()) != 2 {
 		t.Error("the old keys open a new record")
 	}
+	l.awaitEpoch(2)
+	old.wantNothing(l.folder, l.node)
+	l.callByID("GET", held, "").wantText(t, passport)
 }
 
 // wantClusterPortRefuses checks that neither an old certificate nor a proof under the old keys opens the cluster port.
-func (l *singleNode) wantClusterPortRefuses(oldFolder string, oldKeys *keyring.Keyring) {
+func (l *singleNode) wantClusterPortRefuses(oldFolder string, stolen *keyring.Keyring) {
 	t := l.t
 	chain, err := os.ReadFile(filepath.Join(oldFolder, "node.crt"))
 	l.must(err)
@@ -218,10 +206,10 @@ func (l *singleNode) wantClusterPortRefuses(oldFolder string, oldKeys *keyring.K
 			return proof, true
 		})
 	}
-	if _, _, err := open(oldFolder, oldKeys).CallAt(t.Context(), l.node.ClusterAddr(), uint8(wire.Ping), ping); err == nil {
+	if _, _, err := open(oldFolder, stolen).CallAt(t.Context(), l.node.ClusterAddr(), uint8(wire.Ping), ping); err == nil {
 		t.Error("an old certificate may make the calls of a guest, and so ask for the keys")
 	}
-	if _, _, err := open(l.folder, oldKeys).CallNew(t.Context(), l.node.ClusterAddr(), uint8(wire.Ping), ping); !errors.Is(err, peer.ErrRefused) {
+	if _, _, err := open(l.folder, stolen).CallNew(t.Context(), l.node.ClusterAddr(), uint8(wire.Ping), ping); !errors.Is(err, peer.ErrRefused) {
 		t.Errorf("a new certificate with the old keys: %v", err)
 	}
 	await(t, "a new certificate with the new keys passes", func() bool {
