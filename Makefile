@@ -118,7 +118,7 @@ advice: ## follow the advice of health and of a node's exit messages with real n
 
 .PHONY: integration
 integration: ## test backups and keys with real nodes, and with SeaweedFS, SoftHSM and swtpm (needs the programs that .ci/run lists)
-	INTEGRATION=1 $(GO) test -count=1 -vet=off -timeout 15m -run '^TestIntegration' $(ARGS) ./internal/test/hosts
+	INTEGRATION=1 $(GO) test -count=1 -vet=off -timeout 15m -run '^TestIntegration' $(ARGS) ./internal/test/hosts ./bench
 
 .PHONY: generated
 generated: build ## generate Go and TypeScript clients from docs/openapi.yaml and call a node with them (needs Node.js)

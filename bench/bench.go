@@ -33,11 +33,12 @@ var scenarios = []scenario{
 	{"reads", (*run).reads}, {"large", (*run).large}, {"latency", (*run).latency}, {"memory", (*run).memory},
 	{"import", (*run).imports}, {"five", (*run).five},
 	{"three", (*run).three}, {"replicas", (*run).replicated}, {"recovery", (*run).recovery},
+	{"backups", (*run).backups}, {"keys", (*run).keys}, {"largebackup", (*run).largeBackup},
 	{"search", (*run).search}, {"slow", (*run).slow}, {"against", (*run).against},
 }
 
 // optionalScenarios are the scenarios that a default run leaves out.
-var optionalScenarios = []string{"search", "slow", "against"}
+var optionalScenarios = []string{"largebackup", "search", "slow", "against"}
 
 // Scenarios returns the names that Config.Only may hold.
 func Scenarios() (names []string) {

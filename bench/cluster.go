@@ -143,19 +143,33 @@ func (c *cluster) environment() []string {
 	return []string{"XDG_CONFIG_HOME=" + c.dir, "GOGC=", "GOMEMLIMIT=", "GOMAXPROCS="}
 }
 
-// cliAs runs a command against the node's operator socket, with the token of an initial role.
+// as returns the flags for the node's operator socket and the token of an initial role.
+func (n *node) as(role string) []string {
+	return []string{"--addr", n.operator(), "--token-file", n.cluster.path("init/" + role + ".token")}
+}
+
+// cliAs runs a command against the node, as an initial role.
 func (n *node) cliAs(ctx context.Context, role string, args ...string) ([]byte, error) {
-	return n.cluster.cli(ctx, append(args, "--addr", n.operator(), "--token-file", n.cluster.path("init/"+role+".token"))...)
+	return n.cluster.cli(ctx, append(args, n.as(role)...)...)
 }
 
 // cli runs the command line and returns its standard output.
 func (c *cluster) cli(ctx context.Context, args ...string) ([]byte, error) {
+	return output(c.command(ctx, args...))
+}
+
+func (c *cluster) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, c.program, args...)
 	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CLOAKROOM_") }), c.environment()...)
+	return cmd
+}
+
+// output runs a command and returns its standard output. The error holds its standard error.
+func output(cmd *exec.Cmd) ([]byte, error) {
 	var out, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Run(); err != nil {
-		return nil, fmt.Errorf("cloakroom %s: %w: %s", strings.Join(args[:2], " "), err, bytes.TrimSpace(stderr.Bytes()))
+		return nil, fmt.Errorf("cloakroom %s: %w: %s", strings.Join(cmd.Args[1:3], " "), err, bytes.TrimSpace(stderr.Bytes()))
 	}
 	return out.Bytes(), nil
 }

@@ -17,7 +17,7 @@ type Config struct {
 	Postgres  string // folder with initdb and postgres, for the scenario "search"; "" leaves it out
 	Out       string // folder for the parts and the report; required
 	Log       io.Writer
-	Only      []string      // scenarios; default: all but "search" and "slow", or only "against" if there is another build
+	Only      []string      // scenarios; default: all but the optional ones, or only "against" if there is another build
 	Limit     time.Duration // a scenario that takes longer has failed
 
 	// Tests make nodes cheaper with these.

@@ -74,6 +74,8 @@ func (p *Part) write(b *bytes.Buffer) {
 	p.importTable(b)
 	p.replicasTable(b)
 	p.recoveryTable(b)
+	p.backupsTable(b)
+	p.keysTable(b)
 	if p.Repeated > 0 {
 		fmt.Fprintf(b, "\nSteps that were repeated because a server was busy: %d.\n", p.Repeated)
 	}

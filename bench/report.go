@@ -25,6 +25,8 @@ type Part struct {
 	Imports     []Import     `json:"imports,omitempty"`
 	Replicas    *Replicas    `json:"replicas,omitempty"`
 	Recovery    *Recovery    `json:"recovery,omitempty"`
+	Backups     *Backups     `json:"backups,omitempty"`
+	Keys        *Keys        `json:"keys,omitempty"`
 	Slow        *Slow        `json:"slow,omitempty"`
 	Search      *Search      `json:"search,omitempty"`
 }

@@ -6,7 +6,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,13 +17,18 @@ import (
 	"cloakroom/internal/test/hosts"
 )
 
+// slowScenarios are tested by `make integration`.
+var slowScenarios = []string{"backups", "keys", "largebackup"}
+
 // smallConfig returns a configuration small enough for a test.
 func smallConfig(t *testing.T) Config {
 	cfg := Quick()
 	cfg.Cloakroom, cfg.Peer, cfg.Out, cfg.Log, cfg.unlocked = hosts.Build(t, ""), FindPeer(), t.TempDir(), t.Output(), true
 	cfg.People, cfg.FewerPeople, cfg.Connections, cfg.SingleWrites = 1000, 500, 4, 5
 	cfg.Observe, cfg.Tail = 50*time.Millisecond, 50*time.Millisecond
-	cfg.Only = slices.DeleteFunc(Scenarios(), func(name string) bool { return name == "against" })
+	cfg.Only = slices.DeleteFunc(Scenarios(), func(name string) bool {
+		return name == "against" || slices.Contains(slowScenarios, name)
+	})
 	cfg.shards, cfg.Round = 2, 20*time.Millisecond
 	return cfg
 }
@@ -66,11 +73,34 @@ func TestSmoke(t *testing.T) {
 	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", noPostgres, "| a killed node with 1,000 people")
 	for page, place := range map[string]string{"README.md": "bench:headline", "../README.md": "bench:summary"} {
 		copied := filepath.Join(t.TempDir(), "README.md")
-		if err := errors.Join(writeFile(copied, mustContain(t, page, place)), Publish(cfg.Out, copied)); err != nil {
+		text := regexp.MustCompile("bench:("+strings.Join(slowScenarios, "|")+")").ReplaceAll(mustContain(t, page, place), nil)
+		if err := errors.Join(writeFile(copied, text), Publish(cfg.Out, copied)); err != nil {
 			t.Error(err)
 		}
 		mustContain(t, copied, place+" -->\n\n| what | Cloakroom | "+report[0].Setting.Peer+" | ratio |\n|---|--:|--:|--:|\n| pages of 100 from everybody")
 	}
+}
+
+func TestIntegrationBackupsAndKeys(t *testing.T) {
+	if os.Getenv("INTEGRATION") == "" {
+		t.Skip("slow: `make integration` runs it")
+	}
+	cfg := smallConfig(t)
+	cfg.Only = slowScenarios
+	report, err := Run(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if v := report.part("backups").Backups; min(v.Beside.Quiet, v.Beside.Busy, v.Restore, v.Saves[0].Seconds.Min) <= 0 {
+		t.Errorf("backups %+v", v)
+	}
+	if v := report.part("keys").Keys; min(v.Beside.Busy, v.Quiet.Whole, v.Seal) <= 0 {
+		t.Errorf("keys %+v", v)
+	}
+	if saves := report.part("largebackup").Backups.Saves; saves[1].Bytes < 5*saves[0].Bytes {
+		t.Errorf("ten times the people: %+v", saves)
+	}
+	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| 10,000 people, one node |", "resolves during a rotation")
 }
 
 func checkHeadlineRow(t *testing.T, c headlineRow, figures int) {

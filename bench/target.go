@@ -104,10 +104,10 @@ const (
 	storeConnections = 20   // divided by the number of nodes; more would make them lose leadership
 )
 
-// store loads people 0 to to-1 under their own ids, and returns the people per second.
-func (r *run) store(ctx context.Context, t *target, to int) (float64, error) {
-	total := load.Result{Items: int64(to)}
-	for from := 0; from < to; {
+// store loads the people from first to to-1 under their own ids, and returns the people per second.
+func (r *run) store(ctx context.Context, t *target, first, to int) (float64, error) {
+	total := load.Result{Items: int64(to - first)}
+	for from := first; from < to; {
 		plan := &load.Plan{Frame: t.writer.frame, Check: func(_ int, reply []byte) error { return t.writer.checkDeposit(0, reply) }}
 		for ; len(plan.Requests) < storeChunk && from < to; from += storeBatch {
 			plan.Requests = append(plan.Requests, t.writer.store(nil, from, min(storeBatch, to-from)))
@@ -124,7 +124,7 @@ func (r *run) store(ctx context.Context, t *target, to int) (float64, error) {
 // fill stores the first people in each target.
 func (r *run) fill(ctx context.Context, people int, all ...*target) error {
 	for _, t := range all {
-		rate, err := r.store(ctx, t, people)
+		rate, err := r.store(ctx, t, 0, people)
 		if err != nil {
 			return err
 		}

@@ -1,0 +1,185 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+	"time"
+
+	"cloakroom/internal/wait"
+)
+
+// Backups is the result of the scenarios "backups" and "largebackup".
+type Backups struct {
+	Saves   []Save  `json:"saves"`
+	Beside  *Beside `json:"resolves_beside,omitempty"`
+	Restore float64 `json:"restore_seconds,omitempty"` // from an empty folder to the first page
+}
+
+// Save holds the figures of `backup save` to a file, which include reading it back.
+type Save struct {
+	People       int    `json:"people"`
+	Nodes        int    `json:"nodes"`
+	Seconds      Spread `json:"seconds"`
+	Bytes        int64  `json:"bytes"`
+	RecordBytes  int64  `json:"record_bytes"`  // record memory of one node
+	CommandBytes int64  `json:"command_bytes"` // the most resident memory of the command
+	NodeGrowth   int64  `json:"node_growth"`   // the most that the called node's resident memory grew
+}
+
+// backups measures backups of three nodes, and a restore after all three are gone.
+func (r *run) backups(ctx context.Context) error {
+	t, err := r.startFilled(ctx, ours, options{nodes: defaultNodes}, r.People)
+	if err != nil {
+		return err
+	}
+	out := new(Backups)
+	r.part.Backups = out
+	file, err := r.measureSaves(ctx, t.node, r.People)
+	if err != nil {
+		return err
+	}
+	out.Beside, err = r.resolveBeside(ctx, t, func() (err error) {
+		for i := 0; i < r.Repeats && err == nil; i++ {
+			_, _, err = t.node.saveBackup(ctx)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, s := range t.servers {
+		s.Kill()
+	}
+	return r.restore(ctx, t.node.cluster, file)
+}
+
+// largeBackup compares the backups of a single node before and after it has grown tenfold.
+func (r *run) largeBackup(ctx context.Context) error {
+	t, err := r.startFilled(ctx, ours, options{}, r.People)
+	if err != nil {
+		return err
+	}
+	r.part.Backups = new(Backups)
+	if _, err := r.measureSaves(ctx, t.node, r.People); err != nil {
+		return err
+	}
+	if _, err := r.store(ctx, t, r.People, largeFactor*r.People); err != nil {
+		return err
+	}
+	_, err = r.measureSaves(ctx, t.node, largeFactor*r.People)
+	return err
+}
+
+// backupFile is a part of the output of `backup save --json`.
+type backupFile struct {
+	File, Cluster string
+	Bytes         int64
+	Subjects      int
+}
+
+// saveBackup replaces the cluster's backup, and returns the new one and the command's peak memory.
+func (n *node) saveBackup(ctx context.Context) (file backupFile, peak int64, err error) {
+	c := n.cluster
+	if err := os.MkdirAll(c.path("backups"), 0o700); err != nil {
+		return file, 0, err
+	}
+	cmd := c.command(ctx, append([]string{"backup", "save", c.path("backups"), "--keep", "1", "--json"}, n.as("operator")...)...)
+	out, err := output(cmd)
+	if err != nil {
+		return file, 0, err
+	}
+	err = json.Unmarshal(out, &file)
+	return file, cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss << 10, err
+}
+
+// measureSaves takes backups of an idle cluster, and returns the last one.
+func (r *run) measureSaves(ctx context.Context, n *node, people int) (file backupFile, err error) {
+	if err := wait.For(ctx, r.Observe); err != nil { // the node releases the memory of the deposits
+		return file, err
+	}
+	status, err := n.status(ctx)
+	if err != nil {
+		return file, err
+	}
+	before, err := n.server.RSS()
+	if err != nil {
+		return file, err
+	}
+	save := Save{People: people, Nodes: len(n.cluster.nodes), RecordBytes: status.Arena.Used}
+	var took []float64
+	for range r.Repeats {
+		begin := time.Now()
+		err := whileRunning(func() (err error) {
+			var peak int64
+			file, peak, err = n.saveBackup(ctx)
+			took, save.CommandBytes = append(took, time.Since(begin).Seconds()), max(save.CommandBytes, peak)
+			return err
+		}, func() error {
+			resident, err := n.server.RSS()
+			save.NodeGrowth = max(save.NodeGrowth, resident-before)
+			return errors.Join(err, wait.For(ctx, diskPollInterval))
+		})
+		if err != nil {
+			return file, err
+		}
+		if file.Subjects != people {
+			return file, fmt.Errorf("the backup has %d of %d people", file.Subjects, people)
+		}
+	}
+	save.Seconds, save.Bytes = *spreadOf(took), file.Bytes
+	r.part.Backups.Saves = append(r.part.Backups.Saves, save)
+	r.logf("backup of %s people: %.2f s, %.0f MiB", thousands(people), took, mib(file.Bytes))
+	return file, nil
+}
+
+// restore measures the three commands that lead from a backup to the first page, at a node with another name.
+func (r *run) restore(ctx context.Context, lost *cluster, file backupFile) error {
+	n, err := lost.add()
+	if err != nil {
+		return err
+	}
+	lost.nodes = []*node{n}
+	begin := time.Now()
+	if _, err := lost.cli(ctx, "backup", "restore", lost.path("backups"), "--config", n.config(), "--cluster", file.Cluster); err != nil {
+		return err
+	}
+	if err := n.start(ctx, "stage=sealed"); err != nil {
+		return err
+	}
+	if _, err := lost.cli(ctx, "recover", "--accept-unknown-erasures", "--addr", n.operator(), "--share-file", lost.path("init/share-1")); err != nil {
+		return err
+	}
+	t := n.target(ours)
+	if _, err := r.once(ctx, t, resolvePlan(t, eachOnce(r.shuffled(group{page, r.People / page})))); err != nil {
+		return err
+	}
+	r.part.Backups.Restore = time.Since(begin).Seconds()
+	r.logf("restored and answering after %.1f s", r.part.Backups.Restore)
+	return r.resolveAll(ctx, everybody(r.People), t) // nobody was lost
+}
+
+func (p *Part) backupsTable(b *bytes.Buffer) {
+	v := p.Backups
+	if v == nil {
+		return
+	}
+	head(b, "`backup save` to a file", "seconds", "lowest–highest", "MiB", "× the records", "MiB of memory: command, more in the node")
+	for _, s := range v.Saves {
+		nodes := "one node"
+		if s.Nodes > 1 {
+			nodes = fmt.Sprint(s.Nodes, " nodes")
+		}
+		line(b, thousands(s.People)+" people, "+nodes, figure(s.Seconds.Median), s.Seconds.span(), figure(mib(s.Bytes)),
+			ratio(float64(s.Bytes), float64(s.RecordBytes)), fmt.Sprintf("%.0f, %.0f", mib(s.CommandBytes), mib(s.NodeGrowth)))
+	}
+	if v.Restore > 0 {
+		head(b, "what", "measured")
+		line(b, "resolves during backups", v.Beside.String())
+		line(b, "from an empty folder and the file to the first page, with three commands", fmt.Sprintf("%.1f s", v.Restore))
+	}
+}
