@@ -14,11 +14,11 @@ import (
 	"cloakroom/securemem"
 )
 
-// A node rewraps batchBytes of records in each batchInterval: about 28,000 names a second. With its
+// A node rewraps batchBytes of records in each batchInterval: about 15,000 names a second. With its
 // tokens and tags, a batch fits into one log entry.
 const (
 	batchBytes    = 96 << 10
-	batchInterval = 50 * time.Millisecond
+	batchInterval = 90 * time.Millisecond
 	// recordsPerCommand keeps readers from waiting, since a shard applies 32 commands under its lock.
 	recordsPerCommand = 8
 	proposeTimeout    = 10 * time.Second
