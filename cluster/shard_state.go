@@ -25,9 +25,13 @@ func StateMachine(cfg StateConfig) (Machine, error) {
 		}
 		return nil, err
 	}
-	s := stateMachine{Machine: m, users: new(atomic.Int32), free: cfg.Slab.Close}
+	return newStateMachine(m, cfg.Slab.Close), nil
+}
+
+func newStateMachine(m *state.Machine, free func()) stateMachine {
+	s := stateMachine{Machine: m, users: new(atomic.Int32), free: free}
 	s.unpin = s.Pin()
-	return s, nil
+	return s
 }
 
 // stateMachine adapts state.Machine to [Machine].

@@ -29,7 +29,7 @@ func openReal(t testing.TB, limit int64, change ...func(*Config)) (*rig, []*stat
 		c.Machine = func(id cloakroom.ShardID) (Machine, error) {
 			m, err := state.New(state.Config{Slab: memory.Arena().NewSlab(fmt.Sprintf("shard %d", id))})
 			machines[id] = m
-			return stateMachine{m, func() {}}, err
+			return newStateMachine(m, func() {}), err
 		}
 		c.RecordMemory = memory.Arena().Free
 		for _, f := range change {

@@ -255,7 +255,7 @@ func (l *simIncarnation) machine(shard cloakroom.ShardID) (Machine, error) {
 		slab.Close()
 		return nil, err
 	}
-	sim := &simMachine{stateMachine: stateMachine{m, slab.Close}, incarnation: l, shard: shard}
+	sim := &simMachine{stateMachine: newStateMachine(m, slab.Close), incarnation: l, shard: shard}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.machines[shard] = sim
