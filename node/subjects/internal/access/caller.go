@@ -143,6 +143,17 @@ func (c *Caller) withholdValues() {
 	c.Grant.Actions &^= c.withheld
 }
 
+// ForRemoval returns the caller for an update that only removes values. A restore does not withhold that, because
+// it repeats the erasure of a field.
+func (c *Caller) ForRemoval() *Caller {
+	if !c.withheld.Has(policy.Update) {
+		return c
+	}
+	remover, update := *c, actions.NewSet(policy.Update)
+	remover.Grant.Actions, remover.withheld = c.Grant.Actions|update, c.withheld&^update
+	return &remover
+}
+
 // Narrow returns a caller that may do what both g and its minter c allow now.
 func (c *Caller) Narrow(g *browsergrant.Grant) *Caller {
 	narrowed := *c

@@ -1,6 +1,8 @@
 package write
 
 import (
+	"slices"
+
 	"cloakroom"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
@@ -40,7 +42,11 @@ func (w *write) authorizeItems() error {
 			return access.ErrNoDomain
 		}
 		request := policy.Request{Action: w.Action, Fields: w.lookUpFields(i), Domain: domain, Purpose: purpose, Issuer: w.issuer()}
-		if _, err := w.caller.Authorize(&w.entry, &request, now); err != nil {
+		caller := w.caller
+		if w.Action == policy.Update && !slices.ContainsFunc(w.items[i].Fields, func(v api.FieldValue) bool { return v.Kind != api.Null }) {
+			caller = caller.ForRemoval()
+		}
+		if _, err := caller.Authorize(&w.entry, &request, now); err != nil {
 			return err
 		}
 		w.drafts[i].domain, w.drafts[i].command.Domain = domain, domain
