@@ -161,6 +161,8 @@ func TestARestoreBringsBackEverythingButTheErased(t *testing.T) {
 			r.call("PUT", bySource, upsertBody("s1", "", "Ada")).want(t, 503, "unavailable")
 			r.call("POST", "/v1/search", "{"+hasEmail("ada@example.org")+"}").want(t, 503, "unavailable")
 			r.callByID("DELETE", erasedByHand, "").want(t, 200, "")
+			r.callByID("PATCH", held, `{"fields":{"email":"eve@example.org"}}`).want(t, 503, "unavailable")
+			r.callByID("PATCH", login, `{"fields":{"display_name":null}}`).want(t, 200, "")
 			r.restart(func() error { return nil })
 			r.callByID("GET", kept, "").want(t, 503, "unavailable")
 			if mode == "none" { // the restart has lost the people, as always
@@ -315,6 +317,20 @@ func TestAuditQueriesAfterARestore(t *testing.T) {
 			l.must(os.WriteFile("../internal/backup/testdata/backup-1.golden", b.data, 0o600))
 			l.must(os.WriteFile("../internal/backup/testdata/backup-1.shares", bytes.Join([][]byte{l.share(0), l.share(1), nil}, []byte("\n")), 0o600))
 		}
+	}
+}
+
+// A node that has served nobody has an empty log.
+func TestAnEmptyAuditLogIsNotMissingAfterARestore(t *testing.T) {
+	l := newSingleNode(t, "continuous")
+	cfg := l.cluster.configs["n1"]
+	cfg.AuditFile = filepath.Join(t.TempDir(), "audit.log")
+	l.cluster.configs["n1"] = cfg
+	l.restart(func() error { return nil })
+	l.must(os.Truncate(cfg.AuditFile, 0))
+	got := l.restore(takeBackup(t, l.node, sysapi.BackupOrder{Audit: true})).node.Trail().Readers(t.Context(), cloakroom.Pseudonym{1}, time.Time{}, time.Time{})
+	if !slices.Contains(got.Logs, "n1") {
+		t.Errorf("got %+v", got)
 	}
 }
 

@@ -87,7 +87,7 @@ func (c *coverage) close(view *directory.View) {
 	}
 	if at := time.UnixMilli(view.Lineage.At); view.Lineage.Serial > 0 && c.From.Before(at) {
 		if r := view.Restore; r != nil && r.At == view.Lineage.At {
-			c.gap("", "the cluster was restored from a backup at %s, so no log has the calls from %s until then", at.UTC().Format(time.RFC3339), time.UnixMilli(r.Known).UTC().Format(time.RFC3339))
+			c.gap("", "the cluster was restored from a backup at %s, so the calls between the last backup with audit logs and then may be missing", at.UTC().Format(time.RFC3339))
 		}
 		c.gap("", "the directory was recovered from a copy at %s, so it may not know all earlier nodes and where their logs end", at.UTC().Format(time.RFC3339))
 	}

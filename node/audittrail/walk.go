@@ -68,6 +68,10 @@ func (w *walk) log(ctx context.Context, node, removed string) (kept []string, wh
 	if removed != "" {
 		writer = removed
 	}
+	if len(list.Piece.Files) == 0 && w.files[writer] == 0 { // an empty log is not a missing one
+		w.files[writer]++
+		w.err = w.visit(writer, 0, 0, nil)
+	}
 	for _, handle := range list.Piece.Files {
 		want, file := sysapi.AuditExport{File: handle}, w.files[writer]
 		w.files[writer]++
