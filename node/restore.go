@@ -70,6 +70,8 @@ type PreparedRestore struct {
 	UnknownSince time.Time `json:"unknown_since"` // later erasures, revocations and flags are unknown
 	AuditTime    time.Time `json:"audit_time,omitzero"`
 	Threshold    int       `json:"threshold"`
+	Shares       string    `json:"shares"` // the fingerprint of those that open it
+	Files        []string  `json:"files"`  // the newest first
 }
 
 // PrepareRestore checks backups, and makes the folder of a sealed node from them. Once that node has its keys, it
@@ -89,8 +91,12 @@ func PrepareRestore(cfg RestoreConfig) (*PreparedRestore, error) {
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", folder.AddRemedy(cfg.Folder, err))
 	}
-	made := &PreparedRestore{Cluster: set.Shards.Fingerprint(), Subjects: set.Shards.Subjects, Threshold: set.Files[0].KeyringHeader.Recovery.Threshold,
+	shares := set.Files[0].KeyringHeader.Recovery
+	made := &PreparedRestore{Cluster: set.Shards.Fingerprint(), Subjects: set.Shards.Subjects, Threshold: shares.Threshold, Shares: shares.Fingerprint(),
 		ShardsTime: time.UnixMilli(set.Shards.Created).UTC(), UnknownSince: time.UnixMilli(set.Known()).UTC()}
+	for _, file := range set.Files {
+		made.Files = append(made.Files, file.Name)
+	}
 	if from, ok := set.Audit(); ok {
 		made.AuditTime = time.UnixMilli(from.Created).UTC()
 	}

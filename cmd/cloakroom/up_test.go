@@ -326,7 +326,11 @@ func TestUpRestoresABackup(t *testing.T) {
 	id, erased := u.deposit(), u.deposit()
 	u.shell(`mkdir backups; cp 'my shop/share' 'my shop/app.token' .
 		for i in 1 2; do cloakroom backup save backups --keep 1 --token-file 'my shop/operator.token'; done
-		test $(ls -A backups | wc -l) = 1; cloakroom backup verify backups --share-file share`)
+		test $(ls -A backups | wc -l) = 1; cloakroom backup verify backups --share-file share
+		cloakroom backup save backups/later.tar --directory-only --token-file 'my shop/operator.token'
+		cloakroom backup verify backups --share-file share | grep later.tar
+		cp -R backups cut; truncate -s -2000 cut/later.tar
+		if cloakroom backup verify cut; then exit 1; fi`)
 	p.end(syscall.SIGKILL)
 	restore := []string{"--restore", "backups", "--share-file", "share"}
 	u.refused(u.start(restore...), exit.Usage, "not empty")
@@ -334,6 +338,7 @@ func TestUpRestoresABackup(t *testing.T) {
 	u.refused(u.start(restore[:2]...), exit.Usage, "--share-file")
 
 	p = u.up(restore...)
+	u.await(p, "Copied backups/later.tar")
 	u.await(p, "are unknown from")
 	u.shell("if cloakroom resolve --field email " + id + "; then exit 1; fi; cloakroom erase --yes " + erased)
 	p.end(syscall.SIGTERM)

@@ -86,16 +86,19 @@ Start the node. Its fingerprint is %s.
 
   cloakroom node run --config %s
 
-Then it needs %d of the custodians' shares. To repeat the later erasures before anybody can read, give
-them to `+"`cloakroom unseal`"+` first. The cluster shows and stores no value until they are given to:
+Then it needs %d of the shares %s. To repeat the later erasures before anybody can read,
+give them to `+"`cloakroom unseal`"+` first. The cluster shows and stores no value until they are given to:
 
   cloakroom recover --accept-unknown-erasures
-`, made.Fingerprint, output.ShellQuote(config), made.Threshold)
+`, made.Fingerprint, output.ShellQuote(config), made.Threshold, made.Shares)
 	return err
 }
 
 // PrintRestore says what a restore brings back, and what it cannot know.
 func PrintRestore(w io.Writer, made *node.PreparedRestore) {
+	for _, file := range made.Files {
+		fmt.Fprintf(w, "Copied %s\n", output.Printable(file))
+	}
 	fmt.Fprintf(w, "The backup of the cluster %s has %d people, as of %s. Later writes are lost.\n", made.Cluster, made.Subjects, made.ShardsTime.Format(time.RFC3339))
 	fmt.Fprintf(w, "Erasures, revocations, restrictions, holds and blocks are unknown from %s on.\n", made.UnknownSince.Format(time.RFC3339))
 	if made.AuditTime.IsZero() {

@@ -36,6 +36,7 @@ func saveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Long: `Save takes a backup while the cluster serves. It needs a token with the action
 backup or operate, and cannot read what it saves: only the custodians' shares open
 a backup. Exit code 0 means that the backup was stored and read back whole.
+--timeout does not limit a backup. If a shard has no leader, save fails in a minute.
 
 In a folder the backup gets a name with its time, and --keep deletes older ones.
 
@@ -70,6 +71,8 @@ type saver struct {
 // saveAttempts is how often a backup is begun that the node ends early, as it does when the keys change.
 const saveAttempts = 3
 
+const untouched = "There is no new backup, and the older ones are untouched."
+
 // run saves, reads back, records and prunes, in that order. So a failure leaves the older backups alone.
 func (s *saver) run(ctx context.Context, server *client.Client) error {
 	at, written, err := s.save(ctx, server)
@@ -77,7 +80,9 @@ func (s *saver) run(ctx context.Context, server *client.Client) error {
 		fmt.Fprintf(s.env.Err, "Beginning again, because %s\n", output.Printable(output.ErrorText(err)))
 		at, written, err = s.save(ctx, server)
 	}
-	if err != nil {
+	if errors.Is(err, context.Canceled) {
+		return exit.WithHint(err, untouched)
+	} else if err != nil {
 		return err
 	}
 	a, err := readBackup(ctx, s.env, at)
@@ -87,7 +92,7 @@ func (s *saver) run(ctx context.Context, server *client.Client) error {
 		err = errors.Join(err, at.Remove(ctx))
 	}
 	if err != nil {
-		return exit.WithHint(fmt.Errorf("read back: %w", err), "There is no new backup, and the older ones are untouched. Check the storage.")
+		return exit.WithHint(fmt.Errorf("read back: %w", err), untouched+" Check the storage.")
 	}
 	saved := func(err error) error {
 		return exit.WithCode(exit.Failed, exit.WithHint(err, "The backup "+at.String()+" is complete."))
@@ -128,7 +133,7 @@ func (s *saver) save(ctx context.Context, server *client.Client) (at backupstore
 		return err
 	})
 	if err != nil {
-		err = exit.WithHint(fmt.Errorf("save backup: %w", err), "There is no new backup, and the older ones are untouched.")
+		err = exit.WithHint(fmt.Errorf("save backup: %w", err), untouched)
 	}
 	return at, a, err
 }
@@ -163,9 +168,10 @@ type description struct {
 	Shares        string    `json:"shares"` // their fingerprint
 	Threshold     int       `json:"threshold"`
 
-	Opened  *opened  `json:"opened,omitempty"`
-	Deleted []string `json:"deleted,omitempty"`
-	Foreign int      `json:"foreign,omitempty"` // backups in the folder that --keep does not count
+	Newer   *description `json:"newer,omitempty"` // a backup of the directory that a restore would add
+	Opened  *opened      `json:"opened,omitempty"`
+	Deleted []string     `json:"deleted,omitempty"`
+	Foreign int          `json:"foreign,omitempty"` // backups in the folder that --keep does not count
 }
 
 func describe(at backupstore.Location, a *backup.Archive) *description {
@@ -196,6 +202,9 @@ func (d *description) print(env *cli.Env, verdict string) error {
 	if o := d.Opened; o != nil {
 		rows = append(rows, []string{"opened", fmt.Sprintf("%d values, %d links, %d erasures, %d principals, %s of audit logs",
 			o.Values, o.Links, o.Erasures, o.Principals, output.FormatBytes(o.AuditBytes))})
+	}
+	if d.Newer != nil {
+		rows = append(rows, []string{"newer directory", d.Newer.File + ", also whole"})
 	}
 	for _, file := range d.Deleted {
 		rows = append(rows, []string{"deleted", file})

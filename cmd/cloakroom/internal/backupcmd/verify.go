@@ -3,6 +3,7 @@ package backupcmd
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -25,7 +26,7 @@ func verifyCommand(env *cli.Env) *cobra.Command {
 		Use:   "verify BACKUP",
 		Short: "Check a backup; with shares, open every record",
 		Long: `Verify checks every byte of a backup against its signed manifest. That needs no keys
-and no node. For a folder or an S3 prefix it checks the newest backup with people.
+and no node. For a folder or an S3 prefix it checks the backups that restore would use.
 
 With enough shares it also decrypts every record, and shows none. Run that on a
 machine that you trust with the keys:
@@ -60,20 +61,42 @@ func runVerify(ctx context.Context, env *cli.Env, arg, cluster string, shareFile
 	if err != nil {
 		return err
 	}
-	at = found[len(found)-1]
-	a, err := readBackup(ctx, env, at)
-	if err != nil {
-		return err
-	}
-	if cluster != "" && cluster != a.Fingerprint() {
-		return fmt.Errorf("%s: it is of another cluster, whose fingerprint is %s; --cluster wants the one that 'backup save' printed, and not a node's", at, a.Fingerprint())
-	}
-	d, verdict := describe(at, a), "The backup is whole. With --share-file, every record is opened too."
-	if len(shareFiles) > 0 {
-		if d.Opened, err = openRecords(ctx, env, at, a, shareFiles); err != nil {
+	var shares [][]byte
+	for _, path := range shareFiles {
+		share, err := keyscmd.ReadShare(env, path)
+		if err != nil {
 			return err
 		}
+		defer clear(share)
+		shares = append(shares, share)
+	}
+	var d *description
+	for _, at := range slices.Backward(found) { // the one with people, and then a newer one of the directory
+		a, err := readBackup(ctx, env, at)
+		if err != nil {
+			return err
+		}
+		if cluster != "" && cluster != a.Fingerprint() {
+			return fmt.Errorf("%s: it is of another cluster, whose fingerprint is %s; --cluster wants the one that 'backup save' printed, and not a node's", at, a.Fingerprint())
+		}
+		next := describe(at, a)
+		if d == nil {
+			d = next
+		} else {
+			d.Newer = next
+		}
+		if len(shares) > 0 && next.Shares == d.Shares {
+			if next.Opened, err = openRecords(ctx, env, at, a, shares); err != nil {
+				return err
+			}
+		}
+	}
+	verdict := "The backup is whole. With --share-file, every record is opened too."
+	if len(shares) > 0 {
 		verdict = "The backup is whole, and the shares open every record."
+	}
+	if d.Newer != nil && d.Newer.Shares != d.Shares {
+		verdict += "\nThe newer backup opens with other shares, and a restore of both needs those: verify that file with them."
 	}
 	if cluster == "" {
 		verdict += "\nAnybody can sign a file: compare the cluster's fingerprint, or give it with --cluster."
@@ -81,16 +104,7 @@ func runVerify(ctx context.Context, env *cli.Env, arg, cluster string, shareFile
 	return d.print(env, verdict)
 }
 
-func openRecords(ctx context.Context, env *cli.Env, at backupstore.Location, a *backup.Archive, shareFiles []string) (*opened, error) {
-	var shares [][]byte
-	for _, path := range shareFiles {
-		share, err := keyscmd.ReadShare(env, path)
-		if err != nil {
-			return nil, err
-		}
-		defer clear(share)
-		shares = append(shares, share)
-	}
+func openRecords(ctx context.Context, env *cli.Env, at backupstore.Location, a *backup.Archive, shares [][]byte) (*opened, error) {
 	file, err := at.Open(ctx)
 	if err != nil {
 		return nil, err

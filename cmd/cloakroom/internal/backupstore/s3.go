@@ -111,6 +111,9 @@ func (b *bucket) open(ctx context.Context, name string) (io.ReadSeekCloser, erro
 	}
 	if _, err := object.Stat(); err != nil {
 		object.Close()
+		if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+			err = fmt.Errorf("%w (a prefix ends with /)", err)
+		}
 		return nil, b.failed("read", name, err)
 	}
 	return object, nil

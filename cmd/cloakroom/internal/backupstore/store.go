@@ -1,5 +1,5 @@
 // Package backupstore keeps backups in a folder or in an S3 bucket, behind one interface. It names the backups
-// in a folder, so that it can find the newest and delete the oldest. It does not look into them.
+// in a folder, so that it can find the newest and delete the oldest.
 package backupstore
 
 import (
@@ -90,25 +90,51 @@ func (l Location) For(h backup.Header) Location {
 // entry is a backup in a folder.
 type entry struct {
 	Location
+	usual        string // the name that [Location.For] gives it, which sorts by time
 	origin, kind string
 }
 
-// entries lists the backups in l's folder, the newest first.
-func (l Location) entries(ctx context.Context) (list []entry, err error) {
+// entries lists the backups in l's folder, the newest first. With renamed, it also reads the header of each
+// other tar file, and lists those that are backups.
+func (l Location) entries(ctx context.Context, renamed bool) (list []entry, err error) {
 	all, err := l.store.list(ctx)
-	slices.Sort(all)
-	for _, name := range slices.Backward(all) {
-		if parts := names.FindStringSubmatch(name); parts != nil {
-			list = append(list, entry{Location{l.store, l.folder, name}, parts[1], parts[2]})
+	for _, name := range all {
+		at, usual := Location{l.store, l.folder, name}, name
+		if renamed && strings.HasSuffix(name, ".tar") && !names.MatchString(name) {
+			if usual, err = at.usualName(ctx); err != nil {
+				return nil, fmt.Errorf("%s: %w", at, err)
+			}
+		}
+		if parts := names.FindStringSubmatch(usual); parts != nil {
+			list = append(list, entry{at, usual, parts[1], parts[2]})
 		}
 	}
+	slices.SortFunc(list, func(a, b entry) int { return strings.Compare(b.usual, a.usual) })
 	return list, err
+}
+
+// usualName returns the name that the backup at l would get in a folder, or "" if l is no backup.
+func (l Location) usualName(ctx context.Context) (string, error) {
+	file, err := l.Open(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	start, err := io.ReadAll(io.LimitReader(file, backup.HeaderBytes))
+	if err != nil {
+		return "", err
+	}
+	h, err := backup.ReadHeader(start)
+	if errors.Is(err, backup.ErrFormat) {
+		return "", nil
+	}
+	return Location{}.For(h).name, err
 }
 
 // Prune deletes the oldest backups of l's origin and kind in its folder, until keep are left. l always stays.
 // foreign counts the backups of other origins, which it leaves alone.
 func (l Location) Prune(ctx context.Context, keep int) (removed []string, foreign int, err error) {
-	list, err := l.entries(ctx)
+	list, err := l.entries(ctx, false) // somebody who renames a backup wants to keep it
 	if err != nil {
 		return nil, 0, err
 	}
@@ -136,18 +162,19 @@ func (l Location) Newest(ctx context.Context) (found []Location, err error) {
 	if !l.IsFolder() {
 		return []Location{l}, nil
 	}
-	list, err := l.entries(ctx)
+	list, err := l.entries(ctx, true)
 	switch {
 	case err != nil:
 		return nil, err
 	case len(list) == 0:
-		return nil, fmt.Errorf("%s holds no backup that `cloakroom backup save` has named: name the file itself", l)
-	case slices.ContainsFunc(list, func(e entry) bool { return e.origin != list[0].origin }):
-		return nil, fmt.Errorf("%s holds backups of several clusters, or from before and after a recovery: name the files; the newest is %s", l, list[0].name)
+		return nil, fmt.Errorf("%s holds no backup whose name ends in .tar: name the file itself", l)
 	}
 	found = []Location{list[0].Location}
-	if at := slices.IndexFunc(list, func(e entry) bool { return e.kind == "" }); at > 0 {
+	if at := slices.IndexFunc(list, func(e entry) bool { return e.kind == "" && e.origin == list[0].origin }); at > 0 {
 		found = append(found, list[at].Location)
+	}
+	if slices.ContainsFunc(list, func(e entry) bool { return e.origin != list[0].origin }) {
+		return nil, fmt.Errorf("%s holds backups of several clusters, or from before and after a recovery: name the files; the newest of one cluster are %s", l, found)
 	}
 	return found, nil
 }

@@ -61,6 +61,25 @@ func TestKeepCountsOnlyItsOwnKindAndCluster(t *testing.T) {
 	}
 }
 
+func TestARenamedBackupIsRestoredAndNeverDeleted(t *testing.T) {
+	dir, err := Parse(t.TempDir())
+	must(t, err)
+	golden, err := os.ReadFile("../../../../internal/backup/testdata/backup-1.golden")
+	must(t, err)
+	h, err := backup.ReadHeader(golden)
+	must(t, err)
+	renamed := dir.String() + "a-latest.tar"
+	must(t, os.WriteFile(renamed, golden, 0o600))
+	h.Created--
+	older := add(t, dir, h)
+	if found, err := dir.Newest(t.Context()); err != nil || len(found) != 1 || found[0].String() != renamed {
+		t.Errorf("got %v, %v", found, err)
+	}
+	if removed, _, err := older.Prune(t.Context(), 1); err != nil || len(removed) > 0 {
+		t.Errorf("deleted %v, %v", removed, err)
+	}
+}
+
 func TestAFailedWriteLeavesTheFolderAsItWas(t *testing.T) {
 	dir, err := Parse(t.TempDir())
 	must(t, err)

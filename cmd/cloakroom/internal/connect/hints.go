@@ -58,14 +58,14 @@ func (d *Dialer) FingerprintHint(e *client.FingerprintError) string {
 		return d.port.portHint(e.Host)
 	}
 	if e.Want == "" {
-		return "Nothing was sent. Compare that fingerprint with the one that `node init` printed, or that the node's log shows; if they are the same, give it once: --fingerprint " + e.Node
+		return "Nothing was sent. Compare that fingerprint with the one that `node init` or `backup restore` printed, or that the node's log shows; if they are the same, give it once: --fingerprint " + e.Node
 	}
 	if servers, err := known.Read(); err == nil && servers.Replaced(e) {
 		return "Nothing was sent. The node seems to have been replaced: the same cluster has certified the new key for this address. " +
 			"Check that `cloakroom nodes list`, asked at another node, shows the new fingerprint for it. " +
 			"If not, somebody may be intercepting the connection. If it does, give it once: --fingerprint " + e.Node
 	}
-	return "Nothing was sent. Somebody may be intercepting the connection. If the node at this address was set up again, give its new fingerprint once with --fingerprint: `node init` printed it, its own log shows it, and so does `cloakroom nodes list`, asked at another node."
+	return "Nothing was sent. Somebody may be intercepting the connection. If the node at this address was set up again, give its new fingerprint once with --fingerprint: `node init` or `backup restore` printed it, its own log shows it, and so does `cloakroom nodes list`, asked at another node."
 }
 
 // unreachableHint returns advice for a server that does not answer.
