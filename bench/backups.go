@@ -4,12 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
-	"syscall"
 	"time"
 
+	"cloakroom/bench/server"
 	"cloakroom/internal/wait"
 )
 
@@ -45,7 +44,7 @@ func (r *run) backups(ctx context.Context) error {
 	}
 	out.Beside, err = r.resolveBeside(ctx, t, func() (err error) {
 		for i := 0; i < r.Repeats && err == nil; i++ {
-			_, _, err = t.node.saveBackup(ctx)
+			_, err = t.node.saveBackup(ctx, func(int) {})
 		}
 		return err
 	})
@@ -82,19 +81,27 @@ type backupFile struct {
 	Subjects      int
 }
 
-// saveBackup replaces the cluster's backup, and returns the new one and the command's peak memory.
-func (n *node) saveBackup(ctx context.Context) (file backupFile, peak int64, err error) {
+// saveBackup replaces the cluster's backup. It calls watch with the command's process id while that runs.
+func (n *node) saveBackup(ctx context.Context, watch func(pid int)) (file backupFile, err error) {
 	c := n.cluster
 	if err := os.MkdirAll(c.path("backups"), 0o700); err != nil {
-		return file, 0, err
+		return file, err
 	}
+	var out, stderr bytes.Buffer
 	cmd := c.command(ctx, append([]string{"backup", "save", c.path("backups"), "--keep", "1", "--json"}, n.as("operator")...)...)
-	out, err := output(cmd)
-	if err != nil {
-		return file, 0, err
+	cmd.Stdout, cmd.Stderr = &out, &stderr
+	if err := cmd.Start(); err != nil {
+		return file, err
 	}
-	err = json.Unmarshal(out, &file)
-	return file, cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss << 10, err
+	err = whileRunning(cmd.Wait, func() error {
+		watch(cmd.Process.Pid)
+		return wait.For(ctx, diskPollInterval)
+	})
+	if err != nil {
+		return file, fmt.Errorf("cloakroom backup save: %w: %s", err, &stderr)
+	}
+	err = json.Unmarshal(out.Bytes(), &file)
+	return file, err
 }
 
 // measureSaves takes backups of an idle cluster, and returns the last one.
@@ -114,16 +121,12 @@ func (r *run) measureSaves(ctx context.Context, n *node, people int) (file backu
 	var took []float64
 	for range r.Repeats {
 		begin := time.Now()
-		err := whileRunning(func() (err error) {
-			var peak int64
-			file, peak, err = n.saveBackup(ctx)
-			took, save.CommandBytes = append(took, time.Since(begin).Seconds()), max(save.CommandBytes, peak)
-			return err
-		}, func() error {
-			resident, err := n.server.RSS()
-			save.NodeGrowth = max(save.NodeGrowth, resident-before)
-			return errors.Join(err, wait.For(ctx, diskPollInterval))
+		file, err = n.saveBackup(ctx, func(pid int) {
+			command, _ := server.RSSOf(pid) // it may have ended
+			node, _ := n.server.RSS()
+			save.CommandBytes, save.NodeGrowth = max(save.CommandBytes, command), max(save.NodeGrowth, node-before)
 		})
+		took = append(took, time.Since(begin).Seconds())
 		if err != nil {
 			return file, err
 		}

@@ -155,23 +155,19 @@ func (n *node) cliAs(ctx context.Context, role string, args ...string) ([]byte, 
 
 // cli runs the command line and returns its standard output.
 func (c *cluster) cli(ctx context.Context, args ...string) ([]byte, error) {
-	return output(c.command(ctx, args...))
+	cmd := c.command(ctx, args...)
+	var out, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &stderr
+	if err := cmd.Run(); err != nil {
+		return nil, fmt.Errorf("cloakroom %s: %w: %s", strings.Join(args[:2], " "), err, bytes.TrimSpace(stderr.Bytes()))
+	}
+	return out.Bytes(), nil
 }
 
 func (c *cluster) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, c.program, args...)
 	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CLOAKROOM_") }), c.environment()...)
 	return cmd
-}
-
-// output runs a command and returns its standard output. The error holds its standard error.
-func output(cmd *exec.Cmd) ([]byte, error) {
-	var out, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &stderr
-	if err := cmd.Run(); err != nil {
-		return nil, fmt.Errorf("cloakroom %s: %w: %s", strings.Join(cmd.Args[1:3], " "), err, bytes.TrimSpace(stderr.Bytes()))
-	}
-	return out.Bytes(), nil
 }
 
 // start runs the node and returns when it is ready, or when it prints until.

@@ -168,10 +168,10 @@ type description struct {
 	Shares        string    `json:"shares"` // their fingerprint
 	Threshold     int       `json:"threshold"`
 
-	Newer   *description `json:"newer,omitempty"` // a backup of the directory that a restore would add
-	Opened  *opened      `json:"opened,omitempty"`
-	Deleted []string     `json:"deleted,omitempty"`
-	Foreign int          `json:"foreign,omitempty"` // backups in the folder that --keep does not count
+	Newer   string   `json:"newer,omitempty"` // a backup of the directory that a restore would add
+	Opened  *opened  `json:"opened,omitempty"`
+	Deleted []string `json:"deleted,omitempty"`
+	Foreign int      `json:"foreign,omitempty"` // backups in the folder that --keep does not count
 }
 
 func describe(at backupstore.Location, a *backup.Archive) *description {
@@ -203,8 +203,8 @@ func (d *description) print(env *cli.Env, verdict string) error {
 		rows = append(rows, []string{"opened", fmt.Sprintf("%d values, %d links, %d erasures, %d principals, %s of audit logs",
 			o.Values, o.Links, o.Erasures, o.Principals, output.FormatBytes(o.AuditBytes))})
 	}
-	if d.Newer != nil {
-		rows = append(rows, []string{"newer directory", d.Newer.File + ", also whole"})
+	if d.Newer != "" {
+		rows = append(rows, []string{"newer directory", d.Newer + ", also whole"})
 	}
 	for _, file := range d.Deleted {
 		rows = append(rows, []string{"deleted", file})

@@ -70,7 +70,7 @@ func runVerify(ctx context.Context, env *cli.Env, arg, cluster string, shareFile
 		defer clear(share)
 		shares = append(shares, share)
 	}
-	var d *description
+	var d, next *description
 	for _, at := range slices.Backward(found) { // the one with people, and then a newer one of the directory
 		a, err := readBackup(ctx, env, at)
 		if err != nil {
@@ -79,11 +79,11 @@ func runVerify(ctx context.Context, env *cli.Env, arg, cluster string, shareFile
 		if cluster != "" && cluster != a.Fingerprint() {
 			return fmt.Errorf("%s: it is of another cluster, whose fingerprint is %s; --cluster wants the one that 'backup save' printed, and not a node's", at, a.Fingerprint())
 		}
-		next := describe(at, a)
+		next = describe(at, a)
 		if d == nil {
 			d = next
 		} else {
-			d.Newer = next
+			d.Newer = next.File
 		}
 		if len(shares) > 0 && next.Shares == d.Shares {
 			if next.Opened, err = openRecords(ctx, env, at, a, shares); err != nil {
@@ -95,7 +95,7 @@ func runVerify(ctx context.Context, env *cli.Env, arg, cluster string, shareFile
 	if len(shares) > 0 {
 		verdict = "The backup is whole, and the shares open every record."
 	}
-	if d.Newer != nil && d.Newer.Shares != d.Shares {
+	if next.Shares != d.Shares {
 		verdict += "\nThe newer backup opens with other shares, and a restore of both needs those: verify that file with them."
 	}
 	if cluster == "" {
