@@ -153,7 +153,7 @@ paths:
       tags: [keys]
       summary: "Open an order for new shares, or fetch its result again"
       description: |
-        Needs the action `custody`. The order replaces one at this node that lacks shares, and lapses after 15 minutes.
+        Needs the action `custody`. The order lapses after 15 minutes. With its first share, it replaces another one at this node.
       requestBody:
         required: true
         content:
@@ -1141,6 +1141,7 @@ components:
         lapses_s: { type: integer, description: "Seconds until the given shares are forgotten." }
         anew: { type: boolean, description: "Shares given with a different query were dropped." }
         unknown_since: { type: string, format: date-time, description: "With `accept`: erasures, revocations and flags are unknown from then on." }
+        accepted: { type: boolean, description: "With `accept`: the restore was accepted before, and the share was not needed." }
         ticket: { type: string, description: "Identifies the recovery. It comes with the last share." }
     Keys:
       type: object
@@ -1196,6 +1197,7 @@ components:
       properties:
         number: { type: integer }
         shares: { $ref: "#/components/schemas/ShareSet" }
+        completed: { type: boolean, description: "This confirmation has put the shares in force." }
     ReinstateStatus:
       type: object
       additionalProperties: false

@@ -116,6 +116,9 @@ func (n *Node) newSecrets(view *directory.View, to *sysapi.Recipients, made *sys
 			return nil
 		},
 	})
+	if shared := p.cfg.SharedRoles(); view.Settings.DualControl && len(shared) > 0 {
+		return nil, fmt.Errorf("this cluster has dual control, but %s: give the shares again, with a different recipient for each of --operator, --access (twice) and --auditor", strings.Join(shared, "; "))
+	}
 	faults := p.countShares()
 	p.roles = rolesOf(view.Settings.SinglePerson, p.shares)
 	if err := errors.Join(append(faults, p.parseRecipients()...)...); err != nil {

@@ -93,6 +93,8 @@ func (l *singleNode) replaceKeys(stopped <-chan []byte) (secrets map[string][]by
 	l.startSealed()
 	l.cluster.kill("n1") // a crash before the new shares arrive
 	started := l.startSealed()
+	_, err = l.node.Operators().FollowRecovery(ticket, true)
+	wantRefusal(t, "a second confirmation", err, cloakroom.ErrState, "--accept-unknown-erasures")
 	if _, err := l.node.Membership().Unseal(t.Context(), l.share(0)); !errors.Is(err, cloakroom.ErrShare) {
 		t.Errorf("an old share: %v", err)
 	}
@@ -236,4 +238,53 @@ func TestNewKeysSayWhatTheyLack(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestNewKeysKeepTheRolesApartUnderDualControl(t *testing.T) {
+	t.Parallel()
+	cfg := initConfig(t)
+	cfg.Settings.RecoveryMode, cfg.Settings.DualControl = "continuous", true
+	cfg.Shards, cfg.SinglePerson, cfg.Shares, cfg.Threshold = 1, false, 3, 2
+	run := folderConfig(cfg)
+	run.Network.Listen = freePort(t)
+	l := &singleNode{folder: cfg.Folder, cluster: &diskCluster{t: t, initResult: mustInit(t, cfg), configs: map[string]node.Config{"n1": run}, nodes: map[string]*diskNode{}}}
+	l.start().waitReady()
+	l.cluster.kill("n1")
+	l.startSealed()
+	people := custodiansFor(t, 0, 6)
+	keys := people.order.Custodians
+	if _, p := l.planNewKeys(&sysapi.Recipients{Custodians: keys[:2]}); !strings.Contains(p.Error, "has dual control") || strings.Contains(p.Error, "--dual-control") {
+		t.Errorf("without recipients for the roles: %+v", p)
+	}
+	_, p := l.planNewKeys(&sysapi.Recipients{Custodians: keys[:2], Operator: keys[2], Access: keys[3:5], Auditor: keys[5]})
+	if p.State != operator.Planned {
+		t.Fatalf("got %+v", p)
+	}
+	holders, opened := []string{"custodian-1", "custodian-2", "operator", "access-1", "access-2", "auditor"}, 0
+	for _, f := range p.Plan.NewKeys.Files {
+		for i, identity := range people.identities {
+			_, err := age.Decrypt(bytes.NewReader(f.Data), identity)
+			if (err == nil) != strings.HasPrefix(f.Name, holders[i]+".") {
+				t.Errorf("%s decrypts %s: %v", holders[i], f.Name, err)
+			}
+			if err == nil {
+				opened++
+			}
+		}
+	}
+	if opened != 8 {
+		t.Errorf("got %d files, want two shares and six tokens", opened)
+	}
+}
+
+func TestAShareWithNothingToAccept(t *testing.T) {
+	l, order := newSingleNode(t, "continuous"), operator.RecoveryOrder{AcceptUnknownErasures: true}
+	_, err := l.node.Operators().OrderRecovery(t.Context(), order, l.share(0))
+	wantRefusal(t, "without a restore", err, cloakroom.ErrState, "not restored")
+	r := l.restore(takeBackup(t, l.node, full)).accept()
+	if told, err := r.node.Operators().OrderRecovery(t.Context(), order, l.share(2)); err != nil || !told.Accepted {
+		t.Errorf("after the acceptance: %+v, %v", told, err)
+	}
+	_, err = r.node.Operators().OrderRecovery(t.Context(), order, []byte("no share"))
+	wantRefusal(t, "a wrong share", err, cloakroom.ErrShare, "")
 }

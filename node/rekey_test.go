@@ -2,11 +2,16 @@ package node_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"filippo.io/age"
 
@@ -75,15 +80,17 @@ func TestRekeyReplacesTheSharesOnceAllAreConfirmed(t *testing.T) {
 	c, others := custodiansFor(t, 3, 4), custodiansFor(t, 1, 1)
 	_, err := custodiansFor(t, 3, 2).approve(l.node, l.share(0))
 	wantRefusal(t, "a threshold above the count", err, cloakroom.ErrMalformed, "threshold")
-	for _, custodians := range []*newCustodians{others, c, c} { // shares for another order, and the same share twice
+	for i, custodians := range []*newCustodians{others, c, c} { // shares for another order, and the same share twice
 		share := l.share(0)
 		if custodians == others {
 			share = l.share(1)
 		}
-		if status, err := custodians.approve(l.node, share); err != nil || status.Given != 1 || status.NewShares != nil {
+		if status, err := custodians.approve(l.node, share); err != nil || status.Given != 1 || status.NewShares != nil || status.Anew != (i == 1) {
 			t.Fatalf("with too few shares: %+v, %v", status, err)
 		}
 	}
+	_, err = others.approve(l.node, []byte("no share")) // c keeps its share
+	wantRefusal(t, "another order without a share", err, cloakroom.ErrShare, "")
 	cancelled := c.get(l.node, l.share(2))
 	_, err = others.approve(l.node, l.share(0))
 	wantRefusal(t, "a second rekey", err, cloakroom.ErrState, "--cancel")
@@ -102,6 +109,9 @@ func TestRekeyReplacesTheSharesOnceAllAreConfirmed(t *testing.T) {
 	confirm(t, l.node, shares[3], shares[3])
 	_, err = others.approve(l.node, l.share(0))
 	wantRefusal(t, "a rekey with a replaced share", err, cloakroom.ErrShare, "replaced")
+	if strings.Count(err.Error(), "replaced") != 1 {
+		t.Errorf("the error repeats itself: %v", err)
+	}
 
 	l.cluster.kill("n1")
 	l.cluster.reconfigure("n1", func(cfg *node.Config) { cfg.ShareFiles = shareFiles(t, string(l.share(0)), string(shares[0])) })
@@ -133,10 +143,18 @@ func TestRekeyReplacesTheSharesOnceAllAreConfirmed(t *testing.T) {
 func TestRekeySurvivesAPowerCutWithEitherSetOfShares(t *testing.T) {
 	s := newRotatingCluster(t, "continuous")
 	old := []byte(secretText(s.initResult.Shares[0]))
-	shares := custodiansFor(t, 1, 2).get(s.nodes["n1"].node, old)
-	confirm(t, s.nodes["n1"].node, shares[0])
+	n, c := s.nodes["n1"].node, custodiansFor(t, 1, 2)
+	retryCommand(t, func() error { return n.Declare(t.Context(), nil, leaver()) })
+	c.order.Revoke = []string{"leaver"}
+	shares := c.get(n, old)
 	s.kill("n3")
-	confirm(t, s.nodes["n1"].node, shares[1])
+	confirm(t, n, shares[0])
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // it ends before the lease of n3 does
+	defer cancel()
+	retryCommand(t, func() error { _, err := n.Keys().ConfirmShare(ctx, shares[1]); return err })
+	if ctx.Err() != nil {
+		t.Error("the last confirmation waits for a node that is off")
+	}
 	s.powerCut("n3", func() {})
 	s.awaitEpoch(2)
 
@@ -169,10 +187,17 @@ func TestABackupOpensWithTheSharesOfItsTime(t *testing.T) {
 	l.restore(before).accept().wantValues(d, "Ada Lovelace")
 }
 
+func leaver() []node.Principal {
+	return []node.Principal{{Name: "leaver", Token: []byte("token-leaver"),
+		Grant: directory.Grant{Actions: []directory.Action{directory.Custody}, Form: directory.FormMasked}}}
+}
+
 func TestRekeyRevokesTheCustodianWhoLeaves(t *testing.T) {
 	l, c := newSingleNode(t, "none"), custodiansFor(t, 1, 2)
-	l.must(l.node.Declare(t.Context(), nil, []node.Principal{{Name: "leaver", Token: []byte("token-leaver"),
-		Grant: directory.Grant{Actions: []directory.Action{directory.Custody}, Form: directory.FormMasked}}}))
+	l.must(l.node.Declare(t.Context(), nil, leaver()))
+	auditFile := filepath.Join(t.TempDir(), "audit.log")
+	l.cluster.reconfigure("n1", func(cfg *node.Config) { cfg.AuditFile = auditFile })
+	l.restart(func() error { return nil })
 	c.order.Revoke = []string{"access"}
 	_, err := c.approve(l.node, l.share(0))
 	wantRefusal(t, "another principal", err, cloakroom.ErrMalformed, "no custodian")
@@ -181,6 +206,11 @@ func TestRekeyRevokesTheCustodianWhoLeaves(t *testing.T) {
 		confirm(t, l.node, share)
 		if _, err := l.node.Operators().Gate.Authenticate([]byte("token-leaver")); (err != nil) != (i == 1) {
 			t.Errorf("after %d confirmations: %v", i+1, err)
+		}
+	}
+	for _, action := range []string{"rekey", "rekey-confirm"} {
+		if log := must[[]byte](t)(os.ReadFile(auditFile)); !regexp.MustCompile(`"` + action + `".*"outcome":"ok"`).Match(log) {
+			t.Errorf("no outcome of %s in:\n%s", action, log)
 		}
 	}
 	l.awaitEpoch(2)

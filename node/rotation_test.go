@@ -404,3 +404,39 @@ func TestBackupsFromBeforeAndDuringARotation(t *testing.T) {
 	}
 	wantPeople(l)
 }
+
+func TestRotationWaitsForAStoppedShard(t *testing.T) {
+	l := newSingleNode(t, "continuous")
+	l.deposit(ada)
+	l.restart(l.loseShards)
+	rotate(t, l.node)
+	await(t, "the shard counts as stopped, and the rotation waits for it", func() bool {
+		losses, _ := l.node.Operators().AcceptLoss(t.Context(), "operator", nil, false)
+		return len(losses) == 1 && losses[0].Stopped && waitsFor(t, l.node, "rewrap", "shard")
+	})
+	await(t, "the loss is accepted", func() bool {
+		_, err := l.node.Operators().AcceptLoss(t.Context(), "operator", nil, true)
+		return err == nil
+	})
+	l.awaitEpoch(2)
+}
+
+func TestSimultaneousOrdersStartOneRotation(t *testing.T) {
+	l := newSingleNode(t, "continuous")
+	takeBackup(t, l.node, full) // so that the rotation cannot end before the slower order
+	begin, results := make(chan struct{}), make(chan error)
+	for range 2 {
+		go func() {
+			<-begin
+			_, err := l.node.Keys().Rotate(t.Context())
+			results <- err
+		}()
+	}
+	close(begin)
+	if a, b := <-results, <-results; (a == nil) == (b == nil) || !errors.Is(errors.Join(a, b), cloakroom.ErrState) {
+		t.Errorf("got %v and %v, want one refusal", a, b)
+	}
+	await(t, "it waits for a backup", func() bool { return waitsFor(t, l.node, "forget", "backup save") })
+	takeBackup(t, l.node, full)
+	l.awaitEpoch(2)
+}

@@ -56,4 +56,6 @@ type RekeyStatus struct {
 type ConfirmedShare struct {
 	Number int      `json:"number"`
 	Shares ShareSet `json:"shares"` // the share's set; it is in force if none is unconfirmed
+	// Completed says that this confirmation was the last one, and has put the set in force.
+	Completed bool `json:"completed,omitempty"`
 }

@@ -22,6 +22,8 @@ type RecoveryShares struct {
 	Ticket    string `json:"ticket,omitempty"` // identifies the recovery; set in the answer to the last share
 	// UnknownSince is what the shares accept, for an order with AcceptUnknownErasures. A sealed node may not know it.
 	UnknownSince time.Time `json:"unknown_since,omitzero"`
+	// Accepted says that the restore was accepted before, so that the share was not needed.
+	Accepted bool `json:"accepted,omitempty"`
 }
 
 // RecoveryProgress is the state of a recovery.

@@ -44,6 +44,11 @@ func (r *Recoverer) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder,
 	if err != nil {
 		return sysapi.RecoveryShares{}, err
 	}
+	if order.AcceptUnknownErasures && r.cfg.Stage.Get() == stage.Ready { // before that, the node does not know
+		if view := r.cfg.Cluster.Directory(); !view.AwaitsAcceptance() {
+			return r.nothingToAccept(view, share)
+		}
+	}
 	have, seed, err := collector.Offer(share)
 	if err != nil {
 		return sysapi.RecoveryShares{}, err // a new collector is empty and needs no Close
@@ -111,7 +116,11 @@ func (r *Recoverer) FollowRecovery(ticket string, confirm bool) (sysapi.Recovery
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.job == nil || subtle.ConstantTimeCompare([]byte(ticket), []byte(r.job.ticket)) != 1 {
-		return sysapi.RecoveryProgress{}, cloakroom.Because(cloakroom.ErrState, "this node knows no recovery of that ticket: give it the shares again")
+		next := "give it the shares again"
+		if r.cfg.Stage.Get() != stage.Opening && !r.cfg.Unaccepted().IsZero() {
+			next = "if new keys were confirmed, go on with the new shares and 'cloakroom recover --accept-unknown-erasures'; otherwise " + next
+		}
+		return sysapi.RecoveryProgress{}, cloakroom.Because(cloakroom.ErrState, "this node knows no recovery of that ticket: "+next)
 	}
 	if confirm {
 		r.job.confirm()

@@ -12,12 +12,25 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/internal/backups"
+	"cloakroom/node/internal/unseal"
 	"cloakroom/node/operator"
 	"cloakroom/node/stage"
 	"cloakroom/securemem/keyring"
+	"cloakroom/securemem/recovery"
 )
 
 var errRestoring = cloakroom.Because(cloakroom.ErrState, "this node restores a backup: give the shares to 'cloakroom unseal', or to 'cloakroom recover --accept-unknown-erasures'")
+
+var errNotRestored = cloakroom.Because(cloakroom.ErrState, "this cluster was not restored from a backup, so there is nothing to accept")
+
+// nothingToAccept answers a share for an acceptance that the cluster does not wait for. A repetition succeeds.
+func (r *Recoverer) nothingToAccept(view *directory.View, share []byte) (sysapi.RecoveryShares, error) {
+	if view.Restore == nil {
+		return sysapi.RecoveryShares{}, errNotRestored
+	}
+	_, err := recovery.CheckShare(r.cfg.Memory, unseal.PublicRecovery(view.Recovery), share)
+	return sysapi.RecoveryShares{Accepted: err == nil}, err
+}
 
 // runAcceptance is the job for an order that accepts a restore. It waits until the node has restored the cluster.
 func (r *Recoverer) runAcceptance(ctx context.Context, j *recoveryJob) error {
@@ -36,7 +49,7 @@ func (r *Recoverer) runAcceptance(ctx context.Context, j *recoveryJob) error {
 func (r *Recoverer) AcceptRestore(ctx context.Context) error {
 	restore := r.cfg.Cluster.Directory().Restore
 	if restore == nil {
-		return errors.New("this cluster was not restored from a backup, so there is nothing to accept")
+		return errNotRestored
 	}
 	target := "unknown since " + time.UnixMilli(restore.Known).UTC().Format(time.RFC3339)
 	if err := r.cfg.RecordOwn("accept-restore", target, "intent"); err != nil {

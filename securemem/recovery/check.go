@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -12,6 +13,25 @@ import (
 
 // ErrOtherSet is part of the error of [CheckShare] for a share of one of [Public.Others].
 var ErrOtherSet = errors.New("it is of shares that were replaced, or that are not in force here yet")
+
+// otherSetError reads as [cloakroom.ErrShare], and also matches [ErrOtherSet].
+type otherSetError struct{}
+
+func (otherSetError) Error() string   { return cloakroom.ErrShare.Error() }
+func (otherSetError) Unwrap() []error { return []error{cloakroom.ErrShare, ErrOtherSet} }
+
+// FingerprintOf returns the fingerprint of the set that a share names. It does not decode the share's secret part.
+func FingerprintOf(text []byte) (string, error) {
+	var head [9]byte // the fingerprint and k, which are 12 characters
+	text = trim(text)
+	if len(text) != TextBytes {
+		return "", errShareForm
+	}
+	if _, err := base64.RawURLEncoding.Decode(head[:], text[len(sharePrefix):][:12]); err != nil {
+		return "", errShareForm
+	}
+	return hex.EncodeToString(head[:len(fingerprint{})]), nil
+}
 
 // CheckShare returns the number of the share in text, which is in guarded memory. It returns
 // [cloakroom.ErrShare] if the share is malformed, or if public is not nil and does not list it.
@@ -28,7 +48,7 @@ func CheckShare(memory *securemem.Memory, public *Public, text []byte) (number i
 		}
 	})
 	if errors.Is(err, ErrOtherSet) {
-		return 0, cloakroom.Because(errors.Join(cloakroom.ErrShare, ErrOtherSet), err.Error())
+		return 0, cloakroom.Because(otherSetError{}, err.Error())
 	}
 	if err != nil {
 		return 0, cloakroom.Because(cloakroom.ErrShare, err.Error())

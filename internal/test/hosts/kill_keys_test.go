@@ -180,7 +180,7 @@ func (k *killer) awaitRotation(ctx context.Context) error {
 	for ctx.Err() == nil {
 		_, err := k.operate(ctx, "keys", "show", "--wait=300ms")
 		if err == nil {
-			old, err := filepath.Glob(k.token("share") + ".before-*")
+			old, err := filepath.Glob(k.token("share") + ".old-*")
 			for _, path := range old {
 				err = errors.Join(err, os.Remove(path))
 			}

@@ -15,13 +15,17 @@ func (n *Node) replaceKeys() {
 	blocks := keysBlocks(t, "Replace stolen keys")
 	recipient := strings.TrimSpace(n.mustRun(`rm -rf new key.txt; age-keygen -o key.txt; age-keygen -y key.txt | tee to.txt; age -R to.txt -o custodian-1.share.age share.token`))
 	starts := strings.Count(n.Process().Log(), "stage=sealed")
-	plan := n.mustRun(strings.ReplaceAll(blocks[0], "age1…", recipient))
+	order := strings.Replace(blocks[0], " --access age1…", "", 1) // a single person has one access token
+	plan := n.mustRun(strings.ReplaceAll(order, "age1…", recipient))
 	done := n.mustRun(strings.ReplaceAll(blocks[1], "TICKET", regexp.MustCompile(`--confirm (\w+)\n`).FindStringSubmatch(plan)[1]))
 	t.Logf("%s%s", plan, done)
 	f.founder, f.Fingerprint = n, regexp.MustCompile(`--fingerprint (\S+)`).FindStringSubmatch(done)[1]
 	n.awaitCount("stage=sealed", starts+1)
 	accept := strings.ReplaceAll(blocks[2], "sha256:…", f.Fingerprint)
 	n.mustRun(accept + strings.ReplaceAll(accept, "custodian-1", "custodian-2"))
+	if again := n.mustRun(accept); !strings.Contains(again, "nothing is left to accept") {
+		t.Errorf("one more share: %s", again)
+	}
 	n.mustRun(`for role in operator access auditor; do age -d -i key.txt new/$role.token.age > $role.token; done`)
 }
 

@@ -76,7 +76,7 @@ var allowed = map[string][]string{
 	"node/internal/peerclock": {"cluster", "cluster/cert", "cluster/wire", "node/internal/addrbook", "node/internal/certs", "node/internal/local"},
 	"node/internal/join":      {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "node/folder", "node/internal/certs", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/verdicts", "node/stage", "securemem/keyring"},
 	"node/internal/handover":  {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/internal/addrbook", "node/internal/certs", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/seal", "node/internal/unseal", "node/internal/verdicts", "node/stage", "securemem", "securemem/keyring"},
-	"node/internal/rekey":     {"", "cluster/directory", "internal/sysapi", "node/internal/local", "node/internal/unseal", "securemem", "securemem/recovery"},
+	"node/internal/rekey":     {"", "cluster/directory", "internal/problem", "internal/sysapi", "node/internal/local", "node/internal/unseal", "securemem", "securemem/recovery"},
 	"node/internal/rotation":  {"", "cluster", "cluster/command", "cluster/directory", "internal/sysapi", "node/internal/addrbook", "node/internal/handover", "node/internal/keys", "node/internal/local", "node/internal/rekey", "node/internal/unseal", "node/record", "securemem"},
 
 	"node/internal/fold":         {},
@@ -143,7 +143,7 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/auditcmd":   command("cmd/cloakroom/charset", "node/audit"),
 	"cmd/cloakroom/internal/backupcmd":  command("cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/nodefile", "internal/backup", "node"),
 	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/health", "cmd/cloakroom/internal/waitflag", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/problem", "internal/sysapi", "node"),
-	"cmd/cloakroom/internal/keyscmd":    command("cmd/cloakroom/internal/waitflag", "cmd/cloakroom/internal/wholefile", "internal/sysapi"),
+	"cmd/cloakroom/internal/keyscmd":    command("cmd/cloakroom/internal/waitflag", "cmd/cloakroom/internal/wholefile", "internal/sysapi", "securemem/recovery"),
 	"cmd/cloakroom/internal/daemon":     command("cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/standalone", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi", "node"),
 	"cmd/cloakroom/internal/dev":        command("cmd/cloakroom/internal/demo", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/wholefile", "internal/elements", "internal/people", "node"),
 

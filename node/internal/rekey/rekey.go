@@ -18,6 +18,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/local"
 	"cloakroom/node/internal/unseal"
@@ -29,9 +30,13 @@ type Manager struct {
 	node *local.Node
 	save func(context.Context) error
 
-	mu   sync.Mutex
-	open *openOrder // nil: none
+	mu    sync.Mutex
+	open  *openOrder // the order that has shares, or nil
+	asked *openOrder // the latest order without a share, or nil; its first share makes it the open one
 }
+
+// settleTimeout is how long the last confirmation waits for all nodes to learn of a revocation.
+const settleTimeout = 2 * time.Second
 
 // openOrder is an order that waits for shares.
 type openOrder struct {
@@ -63,8 +68,8 @@ func hashOf(order *sysapi.RekeyOrder, view *directory.View) directory.Digest {
 	return sha256.Sum256(fmt.Appendf(nil, "%q %q %d %q", view.Recovery.Recipient, order.Custodians, order.Threshold, order.Revoke))
 }
 
-// OpenRekey opens an order, in place of another that lacks shares. If that order is approved already, the
-// answer has its deliveries again.
+// OpenRekey lets an order receive shares. Another order keeps its shares until this one gets its first. If the
+// order is approved already, the answer has its deliveries again.
 func (m *Manager) OpenRekey(ctx context.Context, order sysapi.RekeyOrder) (sysapi.RekeyStatus, error) {
 	view, err := m.view()
 	if err == nil {
@@ -79,22 +84,15 @@ func (m *Manager) OpenRekey(ctx context.Context, order sysapi.RekeyOrder) (sysap
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	was := m.current()
-	if was == nil || was.hash != hash {
-		m.open = &openOrder{RekeyOrder: order, hash: hash, given: map[int]bool{}, ends: m.node.Uptime() + recovery.ShareTimeout}
+	if m.live(m.open) && m.open.hash == hash {
+		return m.statusOf(m.open, view), nil
 	}
-	status := m.statusOf(m.open, view)
-	status.Anew = was != nil && was != m.open && len(was.given) > 0
-	return status, nil
+	m.asked = &openOrder{RekeyOrder: order, hash: hash, given: map[int]bool{}, ends: m.node.Uptime() + recovery.ShareTimeout}
+	return m.statusOf(m.asked, view), nil
 }
 
-// current returns the open order, unless it has lapsed. m.mu is held.
-func (m *Manager) current() *openOrder {
-	if m.open != nil && m.node.Uptime() >= m.open.ends {
-		m.open = nil
-	}
-	return m.open
-}
+// live reports whether o is an order that has not lapsed.
+func (m *Manager) live(o *openOrder) bool { return o != nil && m.node.Uptime() < o.ends }
 
 func (m *Manager) statusOf(o *openOrder, view *directory.View) sysapi.RekeyStatus {
 	return sysapi.RekeyStatus{Order: hex.EncodeToString(o.hash[:]), Given: len(o.given), Needed: view.Recovery.Threshold,
@@ -115,13 +113,23 @@ func (m *Manager) ApproveRekey(ctx context.Context, order string, share []byte) 
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	o := m.current()
-	if o == nil || hex.EncodeToString(o.hash[:]) != order || o.hash != hashOf(&o.RekeyOrder, view) {
+	meant := func(o *openOrder) bool {
+		return m.live(o) && hex.EncodeToString(o.hash[:]) == order && o.hash == hashOf(&o.RekeyOrder, view)
+	}
+	anew := false
+	if meant(m.asked) {
+		anew = m.live(m.open)
+		m.open, m.asked = m.asked, nil
+	}
+	o := m.open
+	if !meant(o) {
 		return sysapi.RekeyStatus{}, cloakroom.Because(cloakroom.ErrState, "that order is not open at this node: repeat `cloakroom keys rekey`")
 	}
 	o.given[number] = true
 	if len(o.given) < public.Threshold {
-		return m.statusOf(o, view), nil
+		status := m.statusOf(o, view)
+		status.Anew = anew
+		return status, nil
 	}
 	made, err := Make(m.node.Memory, m.node.ClusterID, o.RekeyOrder)
 	if err != nil {
@@ -156,12 +164,12 @@ func (m *Manager) CancelRekey(ctx context.Context) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	was := m.current()
-	m.open = nil
+	wasOpen := m.live(m.open) || m.live(m.asked)
+	m.open, m.asked = nil, nil
 	if rekey := view.Keys.Rekey; rekey != nil {
 		return m.commit(ctx, "rekey-cancel", rekey.Fingerprint, &directory.Command{ConfirmShare: &directory.ConfirmShare{Fingerprint: rekey.Fingerprint, Cancel: true}})
 	}
-	if was == nil {
+	if !wasOpen {
 		return cloakroom.Because(cloakroom.ErrState, "no new shares wait, and this node has no open order")
 	}
 	return nil
@@ -197,16 +205,23 @@ func (m *Manager) ConfirmShare(ctx context.Context, share []byte) (told sysapi.C
 		return told, cloakroom.Because(cloakroom.ErrState, "these new shares were cancelled")
 	}
 	err = m.save(ctx)
-	if pending == nil && rekey != nil && len(rekey.Revoke) > 0 {
-		err = errors.Join(err, m.node.Cluster.SettleView(ctx, view.Epoch))
+	told.Completed = pending == nil && rekey != nil
+	if told.Completed && len(rekey.Revoke) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+		defer cancel()
+		m.node.Cluster.SettleView(ctx, view.Epoch) //nolint:errcheck // the shares are in force, and a silent node's view expires by itself
 	}
 	return told, err
 }
 
-// commit writes an audit entry, and then changes the directory.
+// commit changes the directory, and audits the intent before that and the outcome after it.
 func (m *Manager) commit(ctx context.Context, action, target string, cmd *directory.Command) error {
 	if err := m.node.RecordOwn(action, target, "intent"); err != nil {
 		return err
 	}
-	return m.node.Cluster.Order(ctx, cmd)
+	err := m.node.Cluster.Order(ctx, cmd)
+	if failed := m.node.RecordOwn(action, target, problem.Outcome(err)); failed != nil {
+		m.node.Logger.Error("the outcome of a change of the shares cannot be written to the audit log", "error", failed)
+	}
+	return err
 }

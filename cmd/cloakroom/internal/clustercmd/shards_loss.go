@@ -112,7 +112,11 @@ func (s *nodeStatus) lossRows() (rows [][]string) {
 		rows = append(rows, []string{"stopped", fmt.Sprintf("shard %s, with %d subjects: %s", shards, had, health.StoppedShardAdvice(s.Unwiped))})
 	}
 	if shards, had, kept := sumLosses(s.Losses, false); shards != "" {
-		rows = append(rows, []string{"loss", fmt.Sprintf("shard %s had %d subjects and kept %d: later writes may be lost too, and unknown ids are unavailable: %s", shards, had, kept, health.LossAdvice(s.Losses))})
+		fact := fmt.Sprintf("had %d subjects and kept %d: later writes may be lost too", had, kept)
+		if kept >= had { // the copy is newer than the last count
+			fact = fmt.Sprintf("went on from a copy with %d subjects: later writes may be lost", kept)
+		}
+		rows = append(rows, []string{"loss", fmt.Sprintf("shard %s %s, and unknown ids are unavailable: %s", shards, fact, health.LossAdvice(s.Losses))})
 	}
 	var held []string
 	for i := range s.Shards {

@@ -133,7 +133,7 @@ func publicRows(s *client.Public) [][]string {
 		rows = append(rows, []string{"sealed by order", s.Seal.At.Format(time.RFC3339) + "; only custodians open the cluster again"})
 		for _, n := range s.Seal.Nodes {
 			if !n.Sealed {
-				rows = append(rows, []string{"not sealed", n.Name + ": " + n.Reason})
+				rows = append(rows, []string{"not known to be sealed", n.Name + ": " + n.Reason})
 			}
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"cloakroom/client"
 )
 
 func TestOverviewShowsFailures(t *testing.T) {
@@ -46,5 +48,16 @@ func TestStatusShowsALostMajority(t *testing.T) {
 	}
 	if rows, err = shardRows(document); err != nil || rows[1][3] != "no majority" || rows[3][3] != "no node" || rows[4][3] != "not known" {
 		t.Errorf("shards list: %v %v", rows, err)
+	}
+}
+
+func TestStatusSaysOnlyWhatTheNodeKnows(t *testing.T) {
+	rows, err := overview([]byte(`{"node":"n1","shards":[{"majority":true}],"losses":[{"shard":0,"had":2998,"kept":2999}]}`))
+	if text := fmt.Sprint(rows); err != nil || !strings.Contains(text, "a copy with 2999 subjects") || strings.Contains(text, "2998") {
+		t.Errorf("a copy that is newer than the last count: %s, %v", text, err)
+	}
+	silent := &client.Public{Seal: &client.Seal{Nodes: []client.SealedNode{{Name: "n2", Reason: client.NotReached}}}}
+	if text := fmt.Sprint(publicRows(silent)); !strings.Contains(text, "not known to be sealed n2") {
+		t.Errorf("a node that does not answer: %s", text)
 	}
 }

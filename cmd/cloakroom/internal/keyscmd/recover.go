@@ -126,7 +126,12 @@ func requestRecovery(ctx context.Context, env *cli.Env, server *client.Client, f
 	if given.Ticket == "" && env.JSON {
 		return output.JSON(env.Out, given)
 	}
+	if given.Accepted {
+		_, err = fmt.Fprintln(env.Out, "The restore is accepted already: nothing is left to accept, and the share was not needed.")
+		return err
+	}
 	if given.Ticket == "" {
+		f.newKeys.warnOfMissingRoles(env)
 		return printUnseal(env, client.UnsealStatus{Sealed: true, Given: given.Given, Needed: given.Needed, LapsesSec: given.LapsesSec})
 	}
 	p, err := followRecovery(ctx, server, given.Ticket, false)

@@ -105,15 +105,16 @@ func orderShares(ctx context.Context, env *cli.Env, server *client.Client, order
 	if err != nil || status.NewShares != nil {
 		return status, err
 	}
-	if status.Anew {
-		fmt.Fprintln(env.Err, "The shares before this one were given with other flags, and are forgotten.")
-	}
 	share, err := ReadShare(env, shareFile)
 	if err != nil {
 		return status, err
 	}
 	defer clear(share)
-	return server.ApproveRekey(ctx, status.Order, share)
+	status, err = server.ApproveRekey(ctx, status.Order, share)
+	if status.Anew {
+		fmt.Fprintln(env.Err, "The shares before this one were given with other flags, and are forgotten.")
+	}
+	return status, err
 }
 
 func runRekey(ctx context.Context, env *cli.Env, server *client.Client, f *rekeyFlags) error {
@@ -184,8 +185,15 @@ It needs no token. At other times it checks that a share is still in force.`,
 			err = output.JSON(env.Out, told)
 		case len(told.Shares.Unconfirmed) > 0:
 			_, err = fmt.Fprintf(env.Out, "Share %d is confirmed. The old shares hold until share %s is confirmed too.\n", told.Number, numbers(told.Shares.Unconfirmed))
+		case told.Completed:
+			_, err = fmt.Fprintf(env.Out, "Share %d is in force, as are all new shares. `cloakroom keys show` says when the old shares can be destroyed.\n", told.Number)
 		default:
-			_, err = fmt.Fprintf(env.Out, "Share %d is in force. `cloakroom keys show` says when the old shares can be destroyed.\n", told.Number)
+			since := "the cluster was founded"
+			if !told.Shares.Since.IsZero() {
+				since = moment(told.Shares.Since)
+			}
+			_, err = fmt.Fprintf(env.Out, "No new shares wait, so nothing has changed. Share %d is of the set %s, which has been in force since %s.\n",
+				told.Number, output.Printable(told.Shares.Fingerprint), since)
 		}
 		return err
 	})

@@ -16,6 +16,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/wholefile"
+	"cloakroom/securemem/recovery"
 )
 
 // replaceShareFile replaces the only share of a cluster, which is in a file. The new share waits beside it
@@ -28,6 +29,10 @@ func replaceShareFile(ctx context.Context, env *cli.Env, server *client.Client, 
 		return err
 	}
 	defer clear(old)
+	fingerprint, err := recovery.FingerprintOf(old)
+	if err != nil {
+		return exit.Usagef("--share-file: %w", err)
+	}
 	if _, err := os.Stat(pending); err != nil {
 		if err := fetchOnlyShare(ctx, env, server, path, pending); err != nil {
 			return err
@@ -40,28 +45,21 @@ func replaceShareFile(ctx context.Context, env *cli.Env, server *client.Client, 
 	if err != nil {
 		return err
 	}
-	// Older backups need the old share. Its name says until which new share it was in force.
-	kept := path + ".before-" + told.Shares.Fingerprint
+	// Older backups need the old share. Its name has the fingerprint that they ask for.
+	kept := path + ".old-" + fingerprint
 	if _, err := os.Stat(kept); err != nil {
 		if err := cli.WriteNew(kept, old, []byte("\n")); err != nil {
 			return err
 		}
 	}
-	fresh, err := os.ReadFile(pending)
-	defer clear(fresh)
-	if err == nil {
-		err = wholefile.Replace(path, 0o600, fresh)
-	}
-	if err == nil {
-		err = os.Remove(pending)
-	}
+	err = os.Rename(pending, path) // one step, so that path holds the old share for as long as pending exists
 	switch {
 	case err != nil:
 	case env.JSON:
 		err = output.JSON(env.Out, map[string]any{"shares": told.Shares, "file": path, "old_file": kept})
 	default:
 		_, err = fmt.Fprintf(env.Out, "%s holds the new share: replace your copies of it. The data key is being rotated.\n"+
-			"%s holds the old share, which older backups need. Delete it after the next backup.\n", output.Printable(path), output.Printable(kept))
+			"%s holds the old share. Keep it for as long as you keep backups from before now: only it opens them.\n", output.Printable(path), output.Printable(kept))
 	}
 	return err
 }

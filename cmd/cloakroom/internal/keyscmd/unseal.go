@@ -63,7 +63,7 @@ func ReadShare(env *cli.Env, path string) ([]byte, error) {
 	}
 	share := cli.TrimSecret(all)
 	if bytes.HasPrefix(share, []byte("age-encryption.org/")) || bytes.HasPrefix(share, []byte("-----BEGIN AGE ENCRYPTED FILE")) {
-		return nil, exit.Usagef("that share is still encrypted: pipe the output of `age -d -i KEY FILE` into this command, without --share-file")
+		return nil, exit.Usagef("that share is still encrypted: decrypt it with `age -d -i KEY FILE`; `--share-file -` reads the output from a pipe")
 	}
 	if len(share) == 0 || len(share) > 200 || bytes.ContainsFunc(share, invalidInShare) {
 		clear(all)

@@ -8,6 +8,17 @@ import (
 	"cloakroom/cmd/cloakroom/internal/cli"
 )
 
+func TestNewKeysWarnOfMissingRoles(t *testing.T) {
+	var out strings.Builder
+	f := newKeysFlags{set: true, to: client.Recipients{Operator: "a", Auditor: "b", Access: []string{"c", "d"}}}
+	f.warnOfMissingRoles(&cli.Env{Err: &out})
+	f.to.Auditor = ""
+	f.warnOfMissingRoles(&cli.Env{Err: &out})
+	if strings.Count(out.String(), "dual control") != 1 {
+		t.Errorf("got %q, want one warning", &out)
+	}
+}
+
 func TestUnsealPrintsEveryMember(t *testing.T) {
 	var out strings.Builder
 	err := printUnseal(&cli.Env{Out: &out, JSON: true}, client.UnsealStatus{})
