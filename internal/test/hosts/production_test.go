@@ -97,6 +97,7 @@ func dailyOperation(s *site) {
 	s.powerCut()
 	s.do("operator", "cloakroom health --wait=2m")
 	s.find(s.do("operator", "cloakroom status"), "open itself")
+	s.sealAndUnseal()
 	report(s.t, "wrong after the night", load.Verify())
 
 	s.restoreBackup()
@@ -120,6 +121,17 @@ func (s *site) restartWithoutWarnings() {
 			s.t.FailNow()
 		}
 	}
+}
+
+// sealAndUnseal checks that a node restarts itself under systemd's restrictions, and ignores its shares then.
+func (s *site) sealAndUnseal() {
+	s.try("operator", "cloakroom seal") // a slow node is sealed a moment later
+	for _, name := range siteNodes {
+		s.await(name, "systemctl show -P StatusText cloakroom | grep -i sealed")
+		s.find(s.do(name, "systemctl show -P NRestarts cloakroom"), `(?m)^0$`)
+	}
+	s.follow("CloakroomSealed", 1)
+	s.do("operator", "cloakroom health --wait=2m")
 }
 
 func (s *site) startBackupTimer() {
