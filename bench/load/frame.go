@@ -22,7 +22,7 @@ func HTTP(b []byte) (int, error) {
 	}
 	if len(b) < 12 || string(b[9:12]) != "200" && string(b[9:12]) != "201" {
 		if bytes.HasPrefix(b, []byte("HTTP/1.1 503")) || bytes.HasPrefix(b, []byte("HTTP/1.1 504")) {
-			return 0, fmt.Errorf("reply: %s: %w", firstLine(b), ErrBusy)
+			return 0, fmt.Errorf("reply: %s %.200q: %w", firstLine(b), b[head+len(headEnd):], ErrBusy)
 		}
 		return 0, fmt.Errorf("reply: %s", firstLine(b))
 	}
