@@ -412,7 +412,7 @@ func TestRotationWaitsForAStoppedShard(t *testing.T) {
 	rotate(t, l.node)
 	await(t, "the shard counts as stopped, and the rotation waits for it", func() bool {
 		losses, _ := l.node.Operators().AcceptLoss(t.Context(), "operator", nil, false)
-		return len(losses) == 1 && losses[0].Stopped && waitsFor(t, l.node, "rewrap", "shard")
+		return len(losses) == 1 && losses[0].Stopped && waitsFor(t, l.node, "rewrap", "has stopped")
 	})
 	await(t, "the loss is accepted", func() bool {
 		_, err := l.node.Operators().AcceptLoss(t.Context(), "operator", nil, true)

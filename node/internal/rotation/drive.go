@@ -88,10 +88,11 @@ func (r *Rotator) survey(ctx context.Context, view *directory.View) progress {
 		}
 	}
 	if phase := view.Keys.Phase; phase == directory.Rewrap || phase == directory.Forget {
+		leaders := r.node.Cluster.Leaders()
 		for _, s := range view.Shards {
 			holds := func(n directory.NodeInfo) bool { return n.Active() && view.Lists(directory.ShardGroup(s.ID), n.Name) }
-			if s.Seed != nil || !slices.ContainsFunc(view.Nodes, holds) {
-				p.waits = append(p.waits, fmt.Sprintf("shard %d has stopped, and its last copy may need the old key: see `cloakroom health`", s.ID))
+			if s.Seed != nil || leaders[directory.ShardGroup(s.ID)] == "" || !slices.ContainsFunc(view.Nodes, holds) {
+				p.waits = append(p.waits, fmt.Sprintf("shard %d has no leader or has stopped, and its last copy may need the old key: see `cloakroom health`", s.ID))
 			}
 		}
 	}
