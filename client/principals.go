@@ -50,6 +50,12 @@ func (c *Client) ApprovePrincipal(ctx context.Context, name, hash string) error 
 	return c.postJSON(ctx, "approve principal", principalPath(name, "/approve"), sysapi.ApprovePrincipal{Hash: hash}, nil)
 }
 
+// Caller returns the grant of the client's own token. Every valid token may ask, at the operator port.
+func (c *Client) Caller(ctx context.Context) (grant Grant, err error) {
+	err = c.getJSON(ctx, "read own grant", "/v1/sys/caller", &grant)
+	return grant, err
+}
+
 // Principals lists the principals, revoked ones included.
 func (c *Client) Principals(ctx context.Context) ([]Principal, error) {
 	var list struct{ Principals []Principal }

@@ -235,6 +235,8 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return c.dirClient.ServeLevel(body)
 	case wire.State:
 		return c.monitor.ServeState(body)
+	case wire.Usage:
+		return c.monitor.ServeUsage(body)
 	case wire.Ready:
 		return c.monitor.ServeReady(body)
 	case wire.Shutdown:

@@ -2173,6 +2173,10 @@ components:
               level: { type: integer, description: "The highest level that its program supports; absent for 0." }
               disk_free: { type: integer, description: "Bytes that are free in its folder." }
               memory_free: { type: integer, description: "Bytes of record memory left for deposits." }
+              memory_used: { type: integer, description: "Bytes of record memory in use." }
+              people: { type: integer, description: "The people in the shards that it leads." }
+              reads: { type: integer, description: "Successful requests that have read people since it started." }
+              writes: { type: integer, description: "Successful requests that have changed people since it started." }
               disk_low: { type: boolean, description: "Its disk is nearly full." }
               memory_low: { type: boolean, description: "Its record memory is nearly full." }
               warnings:

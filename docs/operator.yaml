@@ -108,6 +108,19 @@ paths:
           content:
             application/x-pem-file: { schema: { type: string } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/caller:
+    get:
+      operationId: getCaller
+      tags: [system]
+      summary: "Get the grant of the caller's own token"
+      description: |
+        Needs a valid token, but no action. It answers without a majority, too.
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Grant" } }
+        default: { $ref: "#/components/responses/Problem" }
   /v1/sys/shards:
     get:
       operationId: listShards

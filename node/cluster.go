@@ -41,6 +41,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		OpenDirectory: n.storage.OpenDirectory,
 		Refounded:     n.recordRefounding,
 		Warnings:      n.monitor.OwnWarnings,
+		Usage:         n.usage,
 		Audit:         n.serveAudit,
 		Search:        n.serveSearch,
 		SealSnapshot:  n.storage.SealSnapshot,

@@ -114,7 +114,7 @@ func TestEveryRouteOfTheOperatorPortPassesTheGate(t *testing.T) {
 	defer transport.CloseIdleConnections()
 	for path, item := range described.Load(t, "../docs/operator.yaml").Paths.Map() {
 		for method, operation := range item.Operations() {
-			if operation.Security != nil { // open to all, or authorized by shares
+			if operation.Security != nil || operation.OperationID == "getCaller" { // needs no action
 				continue
 			}
 			before := entriesOf(h, "idle", "denied")

@@ -44,6 +44,12 @@ func (n *Node) sample() *metrics.Sample {
 	return s
 }
 
+// usage returns the counts that this node adds to the status of the cluster.
+func (n *Node) usage() (reads, writes, memory uint64) {
+	reads, writes = n.metrics.Requests()
+	return reads, writes, uint64(n.memory.Arena().Stats().Used)
+}
+
 // expiryOf returns when a certificate expires, in unix seconds, or 0 if there is none.
 func expiryOf(get func(*tls.ClientHelloInfo) (*tls.Certificate, error)) int64 {
 	shown, err := get(&tls.ClientHelloInfo{})

@@ -149,6 +149,8 @@ func operatorCalls(t *testing.T, share string) []operatorCall {
 		{"", "GET", "/v1/sys/status", "", 200},
 		{"operator", "GET", "/v1/sys/status", "", 200},
 		{"", "GET", "/v1/sys/ca", "", 200},
+		{"auditor", "GET", "/v1/sys/caller", "", 200},
+		{"", "GET", "/v1/sys/caller", "", 401},
 		{"operator", "GET", "/v1/sys/shards", "", 200},
 		{"", "POST", "/v1/sys/unseal", `{"share":"` + share + `"}`, 200},
 		{"", "POST", "/v1/sys/principals/other/reinstate?revoke=access&token_hash=sha256:" + strings.Repeat("ab", 32), `{"share":"` + share + `"}`, 200},

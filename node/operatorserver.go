@@ -22,6 +22,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 	service := &n.operatorService
 	cfg := operator.Config{
 		Gate:            n.gate,
+		Callers:         n.gate,
 		Reinstater:      n.gate,
 		Moves:           admin.Moves{Gate: n.gate},
 		Seals:           admin.Seals{Gate: n.gate},

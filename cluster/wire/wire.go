@@ -93,9 +93,11 @@ const (
 	// Seal shows a node the order to seal the cluster, or asks for it. Package node/internal/seal defines
 	// the messages.
 	Seal Method = 35
+	// Usage asks a node for its counts of requests, subjects and memory. The request is [Empty].
+	Usage Method = 36
 
 	// Last is the highest method number.
-	Last = Seal
+	Last = Usage
 )
 
 var methodNames = [...]string{
@@ -106,7 +108,7 @@ var methodNames = [...]string{
 	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit", Living: "living",
 	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",
 	ExchangeAddresses: "meet", OfferKeys: "beckon", Retire: "retire", Compare: "compare", Search: "search",
-	Backup: "backup", Rotation: "rotation", NewKeys: "new-keys",
+	Backup: "backup", Rotation: "rotation", NewKeys: "new-keys", Usage: "usage",
 }
 
 // String returns the method's name, for logs and metrics.

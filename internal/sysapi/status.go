@@ -135,5 +135,11 @@ type Condition struct {
 	DiskLow    bool   `json:"disk_low,omitempty"`    // the disk is nearly full
 	MemoryLow  bool   `json:"memory_low,omitempty"`  // the record memory is nearly full
 
+	// Earlier releases do not report these.
+	Reads      uint64 `json:"reads,omitempty"`       // successful requests that have read people since the node started
+	Writes     uint64 `json:"writes,omitempty"`      // those that have changed people
+	People     int    `json:"people,omitempty"`      // subjects in the shards that it leads
+	MemoryUsed int64  `json:"memory_used,omitempty"` // bytes of record memory
+
 	Warnings []Warning `json:"warnings,omitempty"`
 }

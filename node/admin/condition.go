@@ -31,7 +31,8 @@ func (m *Monitor) conditions(ctx context.Context) map[string]sysapi.Condition {
 }
 
 func conditionOf(s *cluster.State) sysapi.Condition {
-	c := sysapi.Condition{Version: s.Version, Level: s.Level}
+	c := sysapi.Condition{Version: s.Version, Level: s.Level,
+		Reads: s.Usage.Reads, Writes: s.Usage.Writes, People: int(s.Usage.Subjects), MemoryUsed: int64(s.Usage.Memory)}
 	if s.FreeDisk < math.MaxInt64 {
 		c.DiskFree, c.DiskLow = int64(s.FreeDisk), s.FreeDisk < lowDiskFactor*wal.DefaultFloor
 	}

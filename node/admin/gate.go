@@ -84,6 +84,16 @@ func (g *Gate) granted(call *operator.Call, view *directory.View) error {
 	return cloakroom.ErrDenied
 }
 
+// GrantOf returns the grant of an authenticated caller. Like the status, it answers even from a stale view.
+func (g *Gate) GrantOf(caller string) (operator.Grant, error) {
+	view := g.cfg.Cluster.Directory()
+	p := view.PrincipalNamed(caller)
+	if p == nil || !p.Live() {
+		return operator.Grant{}, cloakroom.ErrUnauthenticated
+	}
+	return namedGrant(view, p.Name, &p.Grant), nil
+}
+
 // Record writes one entry of the audit log.
 func (g *Gate) Record(ctx context.Context, call *operator.Call, outcome string) error {
 	call.Entry.Entry = audit.Entry{Request: hex.AppendEncode(nil, call.ID[:]), Principal: call.Caller, Action: call.Name, Address: call.Address}

@@ -15,6 +15,7 @@ import (
 type Config struct {
 	Gate            Gate
 	Health          Health
+	Callers         Callers
 	Keys            Keys
 	Members         Members
 	Joins           Joins

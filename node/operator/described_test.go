@@ -21,12 +21,15 @@ func TestEveryCallIsDescribed(t *testing.T) {
 			described[strings.Trim(cells[1], " `")] = strings.TrimSpace(cells[2])
 		}
 	}
-	routes := slices.Concat(healthRoutes[:], keyRoutes[:], sealRoutes[:], memberRoutes[:], rotationRoutes[:], rekeyRoutes[:], joinRoutes[:], moveRoutes[:], rightsRoutes[:], principalListRoutes[:], budgetRoutes[:], grantRoutes[:], tokenRoutes[:], approvalRoutes[:], domainRoutes[:], trailRoutes[:], logRoutes[:], canaryRoutes[:], settingRoutes[:], recoveryRoutes[:], reinstateRoutes[:])
+	routes := slices.Concat(healthRoutes[:], callerRoutes[:], keyRoutes[:], sealRoutes[:], memberRoutes[:], rotationRoutes[:], rekeyRoutes[:], joinRoutes[:], moveRoutes[:], rightsRoutes[:], principalListRoutes[:], budgetRoutes[:], grantRoutes[:], tokenRoutes[:], approvalRoutes[:], domainRoutes[:], trailRoutes[:], logRoutes[:], canaryRoutes[:], settingRoutes[:], recoveryRoutes[:], reinstateRoutes[:])
 	for _, r := range append(routes, backupRoutes[:]...) {
 		needs, there := described[r.method+" "+r.path]
 		var actions []string
 		for _, action := range r.any {
 			actions = append(actions, string(action))
+		}
+		if r.anyToken {
+			actions = []string{"any token"}
 		}
 		if want := strings.Join(actions, ", "); !there || !strings.HasPrefix(needs, want) || want == "" && needs != "" {
 			t.Errorf("%s %s: described %v, needs %q, want %q", r.method, r.path, there, needs, want)

@@ -79,7 +79,7 @@ func (x *exchange) run(found *route, name string) {
 	if page := x.publicMetrics(err); page != nil {
 		answer, err = page, nil
 	}
-	if x.intent || err != nil && len(found.any) > 0 {
+	if x.intent || err != nil && found.needsToken() {
 		err = x.record(err)
 	}
 	if err != nil {
@@ -110,7 +110,7 @@ func (x *exchange) serve(found *route) (any, error) {
 // authorize authenticates the caller and checks its grant. It runs again after the body has arrived,
 // because the client controls how long that takes and may have been revoked meanwhile.
 func (x *exchange) authorize(found *route) error {
-	if len(found.any) == 0 || found.name == "metrics" && x.server.cfg.Open {
+	if !found.needsToken() || found.name == "metrics" && x.server.cfg.Open {
 		return nil
 	}
 	token, err := bearer.Token(x.r.Header)
@@ -123,6 +123,9 @@ func (x *exchange) authorize(found *route) error {
 	}
 	x.call.Caller = caller
 	x.conn.slot.markAuthenticated()
+	if found.anyToken {
+		return nil
+	}
 	err = x.server.gateOf(found).Allow(&x.call)
 	if errors.Is(err, cloakroom.ErrDenied) {
 		return cloakroom.Because(err, "this takes the token of a principal with "+wanted(found.any))

@@ -14,6 +14,7 @@ type route struct {
 	method, path string
 	name         string // the route's action in the audit log
 	any          []Action
+	anyToken     bool // takes the token of every principal, whatever its actions
 	change       bool // recorded before and after
 	body         bool
 	query        bool
@@ -31,6 +32,9 @@ type reply struct {
 // routes returns the routes of every interface that the Config has.
 func (s *Server) routes() []route {
 	list := slices.Clone(healthRoutes[:])
+	if s.cfg.Callers != nil {
+		list = append(list, callerRoutes[:]...)
+	}
 	if s.cfg.Keys != nil {
 		list = append(list, keyRoutes[:]...)
 	}
@@ -113,6 +117,8 @@ func (s *Server) find(r *http.Request) (found *route, name string, allow []strin
 	}
 	return found, name, allow
 }
+
+func (r *route) needsToken() bool { return len(r.any) > 0 || r.anyToken }
 
 func (r *route) takes(method string) bool {
 	return method == r.method || method == http.MethodHead && r.method == http.MethodGet || method == http.MethodOptions && r.probe

@@ -41,7 +41,7 @@ type Call struct {
 	ID     [16]byte // random, of this request
 	Caller string   // name of the principal; "" for a call without a token
 	Name   string   // "drain-node"
-	Any    []Action // the caller needs one of them; empty: no token is needed
+	Any    []Action // the caller needs one of them; empty: no action is needed
 	Target string   // the node or principal concerned, if its name is well-formed
 
 	Address  string                // the caller's IP address; "" on a unix socket

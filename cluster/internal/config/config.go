@@ -49,6 +49,8 @@ type Config struct {
 
 	// Warnings returns further warnings for this node's cluster.State. It may be nil.
 	Warnings func() []wire.Warning
+	// Usage returns the counts of requests and the record memory for that State. It may be nil.
+	Usage func() (reads, writes, memory uint64)
 
 	Clock Clock
 	// Uptime returns the time since the machine booted, and measures leases. It must never be

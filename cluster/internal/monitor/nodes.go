@@ -23,6 +23,7 @@ type State struct {
 	// record memory, in bytes. Both are 0 if unknown.
 	Memory, Limit int64
 	Warnings      []wire.Warning
+	Usage         wire.UsageReply // only States fills it; zero if unknown
 }
 
 func (mo *Monitor) warnings() []wire.Warning {
@@ -46,6 +47,9 @@ func (mo *Monitor) States(ctx context.Context) map[string]State {
 		}
 		asked.Go(func() { // ends with ctx
 			if state, ok := mo.State(ctx, nodes[i].Name); ok {
+				if state.Level >= usageLevel {
+					state.Usage = mo.usageOf(ctx, nodes[i].Name)
+				}
 				mu.Lock()
 				defer mu.Unlock()
 				all[nodes[i].Name] = state
