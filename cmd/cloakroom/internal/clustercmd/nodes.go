@@ -17,6 +17,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/failure"
 	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/probe"
 	"cloakroom/internal/wait"
 )
 
@@ -269,7 +270,7 @@ var errDrainStuck = exit.WithHint(exit.WithCode(exit.NotNow, errors.New("the dra
 
 // checkDrainStuck returns errDrainStuck if waiting for the drain cannot help.
 func checkDrainStuck(ctx context.Context, server *client.Client, name string) error {
-	if cluster, err := readCluster(ctx, server); err == nil && cluster.Stuck(name) {
+	if cluster, err := probe.ReadCluster(ctx, server); err == nil && cluster.Stuck(name) {
 		return errDrainStuck
 	}
 	return nil

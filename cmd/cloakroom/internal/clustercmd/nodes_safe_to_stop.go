@@ -14,6 +14,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/probe"
 	"cloakroom/cmd/cloakroom/internal/waitflag"
 )
 
@@ -75,7 +76,7 @@ func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswe
 		return stopAnswer{}, err
 	}
 	answer := stopAnswer{Node: name, Safe: safe, Reasons: append([]string{}, reasons...)}
-	if cluster, err := readCluster(ctx, server); err == nil {
+	if cluster, err := probe.ReadCluster(ctx, server); err == nil {
 		answer.Down = cluster.Down(name)
 		if report := cluster.Judge(); !report.OnlyElecting() {
 			answer.problems = report.Problems
@@ -92,10 +93,10 @@ func awaitSafe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *wai
 	if err != nil {
 		return err
 	}
-	defer p.close()
+	defer p.Close()
 	answer := stopAnswer{Node: name, Reasons: findingLines(health.Unreachable(dialer.Addr, "timeout").Problems)}
 	err = w.Repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
-		now, err := p.safe(ctx, name)
+		now, err := probeSafe(ctx, p, name)
 		if err != nil {
 			return nil, err
 		}
@@ -110,17 +111,17 @@ func awaitSafe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *wai
 	return printSafe(env, answer)
 }
 
-// safe is askSafe at a node that may be down or starting.
-func (p *probe) safe(ctx context.Context, name string) (answer stopAnswer, err error) {
-	public, err := p.public.PublicStatus(ctx)
+// probeSafe is askSafe at a node that may be down or starting.
+func probeSafe(ctx context.Context, p *probe.Probe, name string) (answer stopAnswer, err error) {
+	public, err := p.Public.PublicStatus(ctx)
 	if err == nil && public.Stage == "ready" {
-		if answer, err = askSafe(ctx, p.operator, name); err == nil {
+		if answer, err = askSafe(ctx, p.Operator, name); err == nil {
 			return answer, nil
 		}
 	}
 	report := health.OfNode(&public, "")
 	if err != nil {
-		report, err = p.explain(ctx, err)
+		report, err = p.Explain(ctx, err)
 	}
 	return stopAnswer{Node: name, Reasons: findingLines(report.Problems)}, err
 }

@@ -16,6 +16,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/probe"
 )
 
 func acceptLossCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -75,7 +76,7 @@ func warnOfLastCopies(ctx context.Context, env *cli.Env, server *client.Client, 
 	if stopped == "" {
 		return
 	}
-	if cluster, err := readCluster(ctx, server); err == nil && len(cluster.Unwiped) > 0 {
+	if cluster, err := probe.ReadCluster(ctx, server); err == nil && len(cluster.Unwiped) > 0 {
 		fmt.Fprintf(env.Err, "Warning: the old folders of %s may hold the last copy of shard %s. `cloakroom recover --from` can use one only before the loss is accepted.\n",
 			output.Printable(strings.Join(cluster.Unwiped, ", ")), stopped)
 	}
