@@ -14,6 +14,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/clustercmd"
 	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/console"
 	"cloakroom/cmd/cloakroom/internal/daemon"
 	"cloakroom/cmd/cloakroom/internal/datacmd"
 	"cloakroom/cmd/cloakroom/internal/dev"
@@ -47,7 +48,8 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 	}
 	dialer.AddFlags(root)
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", "{{if and .Runnable (not .Annotations.group)}}", 1))
-	root.AddCommand(dev.Command(env, dialer), schemacmd.Command(env, dialer), backupcmd.Command(env, dialer), versionCommand(env), manCommand(root))
+	root.AddCommand(dev.Command(env, dialer), schemacmd.Command(env, dialer), backupcmd.Command(env, dialer), console.Command(env, dialer),
+		versionCommand(env), manCommand(root))
 	root.AddCommand(slices.Concat(
 		datacmd.Commands(env, dialer),
 		privacycmd.Commands(env, dialer),

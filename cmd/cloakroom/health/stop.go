@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -64,3 +65,27 @@ func (c *Cluster) Stuck(name string) bool {
 
 // absent reports whether a node will not come back by itself.
 func (c *Cluster) absent(name string) bool { return c.checkup(name).Missed || c.listed(name).Waits }
+
+// RemovalObstacle returns why the named node must not be drained, or with dead why it must not be removed
+// as dead. It returns "" if that costs no majority.
+func (c *Cluster) RemovalObstacle(name string, dead bool) string {
+	var stopped groups
+	for shard, g := range c.groups() {
+		if !g.Majority && (shard == directoryGroup || slices.Contains(voters(g), name)) {
+			stopped.add(shard)
+		}
+	}
+	others := 0
+	for _, n := range c.Nodes {
+		if n.Name != name && !c.Down(n.Name) && !c.draining(n.Name) && c.listed(n.Name).State != "pending" {
+			others++
+		}
+	}
+	switch {
+	case stopped.some():
+		return "There is no majority for " + stopped.String() + ", and " + name + " may be needed to get it back. Start the nodes that are down. If they are gone for good, see `cloakroom recover --help`."
+	case !dead && others < c.replication():
+		return fmt.Sprintf("Each shard needs %d nodes, and without %s only %d would be up. Add a node first.", c.replication(), name, others)
+	}
+	return ""
+}

@@ -134,6 +134,8 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/connect":  {"", "client", "cmd/cloakroom/charset", "cmd/cloakroom/internal/address", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/output"},
 	"cmd/cloakroom/internal/failure":  {"", "client", "cmd/cloakroom/importer", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/output", "cmd/cloakroom/nodefile", "internal/problem", "node"},
 	"cmd/cloakroom/internal/waitflag": command(),
+	"cmd/cloakroom/internal/probe":    command("cmd/cloakroom/health", "cmd/cloakroom/internal/waitflag", "internal/problem", "node"),
+	"cmd/cloakroom/internal/console":  command("cmd/cloakroom/health", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/privacycmd", "cmd/cloakroom/internal/probe", "internal/actions", "internal/problem"),
 	"cmd/cloakroom/internal/nodeproc": {"client", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/schemafile", "node"},
 
 	"cmd/cloakroom/internal/datacmd":    command("client/sealed", "internal/kdf", "cmd/cloakroom/charset", "cmd/cloakroom/exporter", "cmd/cloakroom/importer", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/rows", "cmd/cloakroom/values"),
@@ -142,7 +144,7 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/accesscmd":  command("cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/internal/wholefile"),
 	"cmd/cloakroom/internal/auditcmd":   command("cmd/cloakroom/charset", "node/audit"),
 	"cmd/cloakroom/internal/backupcmd":  command("cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/nodefile", "internal/backup", "node"),
-	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/health", "cmd/cloakroom/internal/waitflag", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/problem", "internal/sysapi", "node"),
+	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/internal/probe", "cmd/cloakroom/health", "cmd/cloakroom/internal/waitflag", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/problem", "internal/sysapi", "node"),
 	"cmd/cloakroom/internal/keyscmd":    command("cmd/cloakroom/internal/waitflag", "cmd/cloakroom/internal/wholefile", "internal/sysapi", "securemem/recovery"),
 	"cmd/cloakroom/internal/daemon":     command("cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/standalone", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi", "node"),
 	"cmd/cloakroom/internal/dev":        command("cmd/cloakroom/internal/demo", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/wholefile", "internal/elements", "internal/people", "node"),

@@ -87,23 +87,31 @@ func (d *Dialer) API(options ...func(*client.Config)) (*client.Client, error) {
 	return nodes[0], nil
 }
 
+// APIConfig returns the configuration of a client for the API port, without the token.
+func (d *Dialer) APIConfig() (client.Config, error) {
+	cfg := client.Config{Addr: d.Addr, CACert: d.CACert, Purpose: d.purpose, Actor: d.actor, Timeout: d.Timeout, Total: d.Timeout}
+	err := d.pinAPIServer(&cfg)
+	return cfg, err
+}
+
 // APIForEachNode is like API, but returns a client for each address of --addr. Each calls its own
 // node first, and the others if that fails. A client connects only when it is used.
 func (d *Dialer) APIForEachNode(options ...func(*client.Config)) (nodes []*client.Client, _ error) {
-	cfg := client.Config{Addr: d.Addr, CACert: d.CACert, Purpose: d.purpose, Actor: d.actor, Timeout: d.Timeout, Total: d.Timeout}
+	var token client.Token
+	if d.TokenFile != "" {
+		var err error
+		if token, err = d.env.ReadToken(d.TokenFile); err != nil {
+			return nil, err
+		}
+	}
+	cfg, err := d.APIConfig()
+	if err != nil {
+		return nil, err
+	}
+	cfg.Token = token
 	if output.IsTerminal(d.env.Err) && !d.HasProgressBar {
 		var once sync.Once // per command, however many requests it sends
 		cfg.Slow = func() { once.Do(func() { fmt.Fprintln(d.env.Err, "No answer yet: waiting for a leader…") }) }
-	}
-	if d.TokenFile != "" {
-		token, err := d.env.ReadToken(d.TokenFile)
-		if err != nil {
-			return nil, err
-		}
-		cfg.Token = token
-	}
-	if err := d.pinAPIServer(&cfg); err != nil {
-		return nil, err
 	}
 	for _, option := range options {
 		option(&cfg)

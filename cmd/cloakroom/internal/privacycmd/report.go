@@ -57,7 +57,7 @@ You need the actions rights and read. The output is personal data.`,
 				}
 				warnOfGaps(env, &report)
 				if page {
-					err = writeReportPage(env.Out, &report)
+					err = WriteReportPage(env.Out, &report)
 				} else {
 					err = output.JSON(env.Out, report)
 				}
@@ -80,8 +80,8 @@ func warnOfGaps(env *cli.Env, report *client.Report) {
 	}
 }
 
-// writeReportPage writes the report as an HTML page without scripts or external resources.
-func writeReportPage(w io.Writer, report *client.Report) error {
+// WriteReportPage writes the report as an HTML page without scripts or external resources.
+func WriteReportPage(w io.Writer, report *client.Report) error {
 	page, err := template.New("report").Funcs(template.FuncMap{"when": minuteOf, "day": dayOf, "join": strings.Join, "value": readableValue}).Parse(reportPage)
 	if err != nil {
 		return err

@@ -1,0 +1,119 @@
+// Real nodes and `cloakroom ui`, for the tests of the console. With PICTURES=DIR, `checkLooks` saves screenshots.
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import axe from "axe-core";
+import { openPage, PROGRAM, until } from "./rig.js";
+
+/** Returns a folder, and functions that run the program there. */
+export function workplace(t) {
+  const dir = mkdtempSync(join(tmpdir(), "console-"));
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("CLOAKROOM_")));
+  const options = { cwd: dir, env: { ...env, XDG_CONFIG_HOME: dir } };
+  const children = [];
+  t.after(async () => {
+    await Promise.all(children.map((child) => child.end()));
+    rmSync(dir, { recursive: true });
+  });
+  return {
+    write: (name, text) => writeFileSync(join(dir, name), text, { mode: 0o600 }),
+    read: (name) => readFileSync(join(dir, name), "utf8"),
+    path: (name) => join(dir, name),
+    /** Runs a command line whose words have no spaces, and returns its output. */
+    run: async (line) => (await promisify(execFile)(PROGRAM, line.split(" "), options)).stdout,
+    /** Starts a process. `printed` waits for a pattern in its output, and returns the first group of the last match. */
+    start(line) {
+      const child = spawn(PROGRAM, line.split(" "), options);
+      const ended = once(child, "close");
+      child.output = "";
+      for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (child.output += text));
+      child.end = () => child.kill("SIGKILL") && ended;
+      child.printed = async (pattern) => {
+        await until(() => pattern.test(child.output) || child.exitCode !== null);
+        assert.match(child.output, pattern);
+        return [...child.output.matchAll(new RegExp(pattern, "gm"))].at(-1)[1];
+      };
+      children.push(child);
+      return child;
+    },
+  };
+}
+
+/** The kernel gives ports from 32768 on to other programs, so these come from below. */
+let nextPort = 20_000 + (process.pid % 200) * 50;
+
+export async function freeAddress() {
+  for (let tries = 0; tries < 1000; tries++) {
+    const server = createServer().listen(nextPort++, "127.0.0.1");
+    const [port] = await once(server, "listening").then(
+      () => [server.address().port],
+      () => [],
+    );
+    if (port) return once(server.close(), "close").then(() => `127.0.0.1:${port}`);
+  }
+  assert.fail("no port is free");
+}
+
+/** Starts the console, and opens a page that has signed in. */
+export async function openConsole(t, browser, place, flags) {
+  const ui = place.start(`ui ${flags}`);
+  const url = await ui.printed(/console (\S+)/);
+  const page = await openPage(t, browser, { viewport: { width: 1280, height: 800 }, reducedMotion: "reduce" });
+  await page.goto(url);
+  await page.getByRole("navigation").waitFor();
+  return Object.assign(page, { ui, signInURL: url });
+}
+
+/** Moves to a control with the Tab key, and presses Enter. So every action of a test works by keyboard. */
+export async function press(page, name, role = "button") {
+  const inDialog = await page.locator("dialog").count();
+  const control = (inDialog ? page.locator("dialog") : page).getByRole(role, { name, exact: true });
+  await tabTo(page, control);
+  await page.keyboard.press(role === "checkbox" ? "Space" : "Enter");
+}
+
+/** Moves to a labelled input with the Tab key, and replaces its text. */
+export async function type(page, label, text) {
+  await tabTo(page, page.getByLabel(label));
+  await page.keyboard.press("Control+A");
+  await page.keyboard.insertText(text);
+}
+
+async function tabTo(page, control) {
+  for (let presses = 0; !(await control.evaluate((element) => element === document.activeElement)); presses++) {
+    assert.ok(presses < 200, `the Tab key does not reach ${control}`);
+    await page.keyboard.press("Tab");
+  }
+}
+
+export const sees = (page, text) => page.getByText(text).first().waitFor();
+
+/** Checks the page with axe-core in both themes, and that it fits a narrow window. */
+export async function checkLooks(page, name) {
+  if (!(await page.evaluate(() => "axe" in globalThis))) await page.evaluate(axe.source);
+  for (const colorScheme of ["dark", "light"]) {
+    await page.emulateMedia({ colorScheme });
+    const path = process.env.PICTURES && join(process.env.PICTURES, `${name}-${colorScheme}.png`);
+    if (path) await page.screenshot({ path, fullPage: !(await page.locator("dialog").count()), caret: "initial" });
+    const { violations } = await page.evaluate(() => globalThis.axe.run({ preload: false }));
+    const found = violations.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.target)}`);
+    assert.deepEqual(found, [], `${name}, ${colorScheme}`);
+  }
+  await page.setViewportSize({ width: 400, height: 800 });
+  assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 400, `${name} is too wide`);
+  await page.setViewportSize({ width: 1280, height: 800 });
+}
+
+/** Presses a button that saves a file, and returns the file's text. */
+export async function saved(page, name) {
+  const [download] = await Promise.all([page.waitForEvent("download"), press(page, name)]);
+  return readFileSync(await download.path(), "utf8");
+}
+
+/** Returns what the page has logged, apart from the calls that were refused. */
+export const complaints = (page) => page.logged.filter((line) => !/^Failed to load resource/.test(line));

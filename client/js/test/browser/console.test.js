@@ -1,0 +1,340 @@
+// The console against a real cluster with separate roles. The tests follow each other, like the days of its staff.
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import {
+  checkLooks,
+  complaints,
+  freeAddress,
+  openConsole,
+  press,
+  saved,
+  sees,
+  type,
+  workplace,
+} from "./console-rig.js";
+import { startBrowser, until } from "./rig.js";
+
+const place = workplace({ after });
+const browser = await startBrowser({ after });
+const nodes = {};
+const SMALL = 'memory: { lock: "off", limit: 64MiB }\n';
+
+async function addressesOf(name) {
+  nodes[name] = { api: await freeAddress(), operator: await freeAddress(), cluster: await freeAddress() };
+  return nodes[name];
+}
+
+async function configure(name) {
+  const { api, operator, cluster } = await addressesOf(name);
+  const ports = `api: { listen: "${api}" }\noperator: { listen: "${operator}" }\ncluster: { listen: "${cluster}", shards: 8 }\n`;
+  place.write(`${name}.yaml`, `node: { name: ${name}, data: ${name} }\n${ports}${SMALL}`);
+}
+
+function start(name, flags = "") {
+  nodes[name].process = place.start(`node run --config ${name}.yaml${flags}`);
+  return nodes[name].process;
+}
+
+const READY = /\noperator /;
+const tokenOf = (role) => (role === "officer" || role === "shop" ? `${role}.token` : `init/${role}.token`);
+const as = (role, line, at = "n1") => place.run(`${line} --addr ${nodes[at].operator} --token-file ${tokenOf(role)}`);
+const succeeds = (promise) => promise.then(() => true).catch((error) => error.stderr);
+const fingerprintOf = (name) => nodes[name].process.printed(/ fingerprint=(sha256:[\w-]+)/);
+
+async function request(name, grant) {
+  const [hash] = (await place.run(`principals token ${name}.token`)).match(/sha256:\w+/);
+  return (await as("access-1", `principals create ${name} ${grant} --token-hash ${hash}`)).match(/sha256:\w+/)[0];
+}
+
+async function api(role, method, path, body) {
+  const headers = { Authorization: `Bearer ${place.read(tokenOf(role)).trim()}`, "Content-Type": "application/json" };
+  const response = await fetch(`http://${nodes.n1.api}/v1/${path}`, { method, headers, body: JSON.stringify(body) });
+  return { status: response.status, ...(await response.json()) };
+}
+
+const field = (name, type, more) => ({ name, type, purposes: ["display", "support"], max_retention: "2y", ...more });
+place.write(
+  "schema.json",
+  JSON.stringify({ fields: [field("display_name", "text"), field("email", "email", { search: "exact" })] }),
+);
+await configure("n1");
+await place.run("node init --config n1.yaml --print-secrets --out init --schema schema.json");
+await start("n1").printed(READY);
+await as("operator", `status --fingerprint ${await fingerprintOf("n1")}`);
+for (const name of ["n2", "n3"]) {
+  await configure(name);
+  await as("operator", `join-token create --out ${name}.join`);
+  start(name, ` --join-token-file ${name}.join`);
+  const fingerprint = await fingerprintOf(name);
+  await until(() => succeeds(as("custodian-1", `nodes admit ${name} ${fingerprint}`)));
+}
+await as("operator", "health --wait");
+
+const addresses = ["n1", "n2", "n3"].map((name) => nodes[name].operator).join(",");
+const open = (t, ...roles) =>
+  openConsole(t, browser, place, `--addr ${addresses}${roles.map((r) => ` --token-file ${tokenOf(r)}`).join("")}`);
+const row = (page, name) => page.getByRole("row").filter({ has: page.getByRole("rowheader", { name, exact: true }) });
+const rowSays = (page, name, text) => row(page, name).getByText(text, { exact: true }).waitFor();
+const ada = {};
+
+test("a second access manager reads requests in words, and approves them", async (t) => {
+  await request("shop", "--role app --budget 500/1h");
+  await request("officer", "--action rights,read,search,erase --all-fields");
+  const asker = await open(t, "access-1");
+  await sees(asker, "Watching the whole cluster is the job of an operator");
+  await press(asker, "Access", "link");
+  await sees(asker, "An access manager other than access-1 approves this");
+
+  const page = await open(t, "access-2");
+  await press(page, "Access", "link");
+  await sees(page, "turn many pseudonyms into values");
+  await sees(page, "500 people in 1 hour");
+  await checkLooks(page, "access-requests");
+  for (const name of ["shop", "officer"]) {
+    await press(page, `Approve ${name}`);
+    await sees(page, `cloakroom principals approve ${name} sha256:`);
+    if (name === "shop") await checkLooks(page, "approve");
+    await press(
+      page,
+      "The future holder has told me this hash. access-1 could have named a token of their own.",
+      "checkbox",
+    );
+    await press(page, "Approve");
+    await rowSays(page, name, "live");
+  }
+  await until(
+    async () =>
+      Object.assign(
+        ada,
+        await api("shop", "POST", "subjects", { fields: { display_name: "Ada Lovelace", email: "ada@example.org" } }),
+      ).status,
+    201,
+  );
+  await until(async () => (await api("shop", "GET", `subjects/${ada.id}`)).status, 200);
+  await sees(page, "1 of 500 people in 1 hour");
+  await checkLooks(page, "access");
+
+  await press(page, "Suspend shop");
+  await press(page, "Suspend");
+  await sees(page, "shop is suspended");
+  assert.equal((await api("shop", "GET", `subjects/${ada.id}`)).status, 401);
+  await press(page, "Resume shop");
+  await press(page, "Resume");
+  await sees(page, "A second person approves it");
+  await press(asker, "Approve the request of access-2");
+  await press(asker, "Approve");
+  await sees(asker, "Approved by access-1");
+  await press(page, "Resume");
+  await rowSays(page, "shop", "live");
+  assert.deepEqual(complaints(page), []);
+});
+
+test("an officer finds a person, sees who has read them, and erases them", async (t) => {
+  const page = await open(t, "auditor", "officer");
+  const answers = [];
+  page.on("response", (response) =>
+    answers.push(
+      response.text().then(
+        (text) => [response.url(), text],
+        () => [],
+      ),
+    ),
+  );
+  await press(page, "Privacy", "link");
+  await sees(page, "2 years from collection");
+  await type(page, "E-mail address or pseudonym", "nobody@example.org");
+  await press(page, "Find");
+  await sees(page, "Nobody was found");
+  await type(page, "E-mail address or pseudonym", "Ada@example.org");
+  await press(page, "Find");
+  await sees(page, ada.id);
+  await sees(page, /read this person: .*shop/);
+  await checkLooks(page, "privacy");
+
+  await press(page, "Restrict");
+  await press(page, "Restrict");
+  await sees(page, "restricted for all purposes");
+  assert.equal((await api("shop", "GET", `subjects/${ada.id}`)).status, 404);
+  await press(page, "Place hold");
+  await press(page, "Place hold");
+  await sees(page, "The person is under a legal hold");
+  await press(page, "Download report");
+  assert.match(await saved(page, "Download"), /Ada Lovelace/);
+
+  const erase = async () => {
+    await press(page, "Erase");
+    await type(page, "Type erase to confirm", "erase");
+    await press(page, "Erase");
+  };
+  await erase();
+  await page.locator("dialog").getByRole("alert").getByText(/hold/).first().waitFor();
+  await checkLooks(page, "erase-refused");
+  await page.keyboard.press("Escape");
+  await press(page, "Lift hold");
+  await press(page, "Lift hold");
+  await sees(page, "The legal hold is lifted");
+  await erase();
+  await sees(page, "The person is erased");
+  const receipt = await saved(page, "Save the receipt");
+  assert.equal((await api("officer", "GET", `subjects/${ada.id}/report`)).state, "erased");
+  const verify = (text) =>
+    page
+      .getByLabel("The receipt of an erasure")
+      .setInputFiles({ name: "r.json", mimeType: "application/json", buffer: Buffer.from(text) });
+  await verify(receipt.replace(ada.id, ada.id.replace(/.$/, "x")));
+  await sees(page, "The receipt is not valid");
+  await verify(`\ufeff${receipt}`);
+  await sees(page, "This cluster has signed that");
+
+  await type(page, "Principal", "shop");
+  await press(page, "List people");
+  await sees(page, "A second person approves it");
+  const [{ hash }] = JSON.parse(await as("access-1", "approvals list --json")).approvals.filter(
+    (a) => a.by === "auditor",
+  );
+  await as("access-1", `approvals approve ${hash}`);
+  await press(page, "List people");
+  await page.getByRole("button", { name: ada.id }).waitFor();
+  await checkLooks(page, "privacy-erased");
+
+  assert.doesNotMatch(await page.content(), /Lovelace|ada@/i);
+  const secrets = new RegExp(
+    ["Lovelace", "ada@", place.read("officer.token").trim(), place.read("init/auditor.token").trim()].join("|"),
+    "i",
+  );
+  for (const [url = "", text = ""] of await Promise.all(answers))
+    if (!url.endsWith("/report")) assert.doesNotMatch(url + text, secrets);
+  assert.doesNotMatch(page.ui.output, secrets);
+  assert.deepEqual(complaints(page), []);
+});
+
+test("a token that is revoked while the page is open loses its buttons", async (t) => {
+  const [page, manager] = [await open(t, "officer"), await open(t, "access-1")];
+  await press(page, "Privacy", "link");
+  await sees(page, "E-mail address or pseudonym");
+  await press(manager, "Access", "link");
+  await press(manager, "Revoke officer");
+  await type(manager, "Type officer to confirm", "officer");
+  await press(manager, "Revoke");
+  await sees(page, "The token of officer is refused");
+  await sees(page, "Finding a person by e-mail address is the job of");
+  await checkLooks(page, "revoked");
+});
+
+/** Adds a node with the files that the page gives. Only its ports and its folder are changed. */
+async function add(page, name) {
+  const { api, operator, cluster } = await addressesOf(name);
+  await press(page, "Add a node");
+  await type(page, "Name", name);
+  await type(page, "Address at which", cluster);
+  await press(page, "Create join token");
+  await sees(page, "This page shows when it arrives");
+  if (name === "n4") await checkLooks(page, "join");
+  const config = (await saved(page, "Save node.yaml"))
+    .replace("/var/lib/cloakroom", name)
+    .replace("0.0.0.0:8200\n  tls: internal", api);
+  place.write(
+    `${name}.yaml`,
+    config.replace("0.0.0.0:8201", operator).replace("cluster:", `cluster:\n  listen: ${cluster}`) + SMALL,
+  );
+  place.write(`${name}.join`, await saved(page, "Save join.token"));
+  start(name, ` --join-token-file ${name}.join`);
+  await sees(page, `${name} has arrived`);
+  await press(page, `Admit ${name}`);
+  await type(page, "Fingerprint on that machine", await fingerprintOf("n1"));
+  await press(page, "Admit");
+  await sees(page, "has another fingerprint, and got no keys");
+  await type(page, "Fingerprint on that machine", ` ${await fingerprintOf(name)} `);
+  await press(page, "Admit");
+  await sees(page, `${name} has the keys, and is a member`);
+  await press(page, "Done");
+}
+
+test("an operator joins, drains and removes a node, and replaces the one that the console was asking", async (t) => {
+  const page = await open(t, "operator", "custodian-1");
+  await sees(page, "The cluster is well");
+  await sees(page, "any 1 node may fail");
+  await until(
+    async () =>
+      (await api("shop", "POST", "subjects", { fields: { display_name: "Grace" } })) &&
+      /peak [1-9]/.test(await page.locator("figure").last().textContent()),
+  );
+  await checkLooks(page, "cluster");
+  await press(page, "Nodes", "link");
+  await press(page, "Drain n2");
+  await press(page, "Drain");
+  await sees(page, "Each shard needs 3 nodes, and without n2 only 2 would be up");
+  await press(page, "Cancel");
+
+  await add(page, "n4");
+  await as("operator", "health --wait");
+  await press(page, "Drain n4");
+  await press(page, "Drain");
+  await rowSays(page, "n4", "drained");
+  await checkLooks(page, "nodes");
+  const removals = [];
+  page.on("request", (request) => request.url().endsWith("/remove") && removals.push(request));
+  await page.getByRole("button", { name: "Remove n4" }).dblclick();
+  await type(page, "Type n4 to confirm", "n4");
+  assert.equal(removals.length, 0);
+  await page.locator("dialog").getByRole("button", { name: "Remove" }).dblclick();
+  await sees(page, "n4 is removed");
+  assert.equal(removals.length, 1);
+
+  await press(page, "Cluster", "link");
+  await sees(page, "asked at n1");
+  await nodes.n1.process.end();
+  const shown = rowSays(page, "n1", "down").then(Date.now);
+  await until(
+    async () => JSON.parse(await as("operator", "nodes list --json", "n2")).nodes.find((n) => n.name === "n1").alive,
+    false,
+  );
+  const known = Date.now();
+  t.diagnostic(`the page showed the killed node ${(await shown) - known} ms after the cluster knew`);
+  await sees(page, "cloakroom nodes remove n1 --dead");
+  await checkLooks(page, "node-down");
+  await press(page, "Nodes", "link");
+  await press(page, "Remove as dead n1");
+  await type(page, "Type n1 to confirm", "n1");
+  await until(() => succeeds(as("operator", "join-token create", "n2"))); // the directory has a leader again
+  await press(page, "Remove");
+  await sees(page, "n1 is removed");
+  await add(page, "n5");
+  await as("operator", "health --wait", "n2");
+  await press(page, "Old disk is wiped n1");
+  await press(page, "It is wiped");
+  await row(page, "n1").waitFor({ state: "detached" });
+  await press(page, "Cluster", "link");
+  await sees(page, "The cluster is well");
+  assert.deepEqual(complaints(page), []);
+});
+
+test("the page stays useful without a majority, when sealed, and when nobody answers", async (t) => {
+  const page = await open(t, "operator");
+  await sees(page, "The cluster is well");
+  await Promise.all([nodes.n3.process.end(), nodes.n5.process.end()]);
+  await page.getByRole("heading", { name: /majority/ }).waitFor();
+  await rowSays(page, "n5", "down");
+  await checkLooks(page, "no-majority");
+  await press(page, "Nodes", "link");
+  await press(page, "Remove as dead n3");
+  await type(page, "Type n3 to confirm", "n3");
+  await press(page, "Remove");
+  await sees(page, "There is no majority for the directory");
+  await press(page, "Cancel");
+
+  await press(page, "Cluster", "link");
+  await succeeds(as("operator", "seal", "n2"));
+  await sees(page, "n2 was sealed by order");
+  await sees(page, "The figures on this page are old");
+  await place.run(`unseal --addr ${nodes.n2.operator} --share-file init/share-1`);
+  await sees(page, "1 of 2 given");
+  await checkLooks(page, "sealed");
+
+  await nodes.n2.process.end();
+  await page.getByRole("heading", { name: /No answer from/ }).waitFor();
+  await page.ui.end();
+  await sees(page, "The state of the cluster is unknown");
+  await checkLooks(page, "console-ended");
+  assert.deepEqual(complaints(page), []);
+});

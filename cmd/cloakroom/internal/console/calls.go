@@ -1,0 +1,208 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/privacycmd"
+	"cloakroom/internal/actions"
+)
+
+// request holds the arguments of any call. Each call reads the few that it needs.
+type request struct {
+	As int // the number of the token
+
+	Name, Hash, Fingerprint string // of a node, a principal or an approval
+	Dead, Cancel            bool
+
+	ID                     string
+	Purpose, Field, Domain string
+	Text                   string // an e-mail address, or a receipt
+	BlockSource            bool
+	Flags                  client.FlagChange
+	Seen                   client.SeenQuery
+
+	id cloakroom.Pseudonym // ID, parsed
+}
+
+// call is one thing that the page can ask of a node.
+type call struct {
+	api    bool // it goes to the API port instead of the operator port
+	change bool
+	run    func(context.Context, *client.Client, *request) (any, error)
+}
+
+// read and change make calls to the operator port, and onAPI moves one to the API port.
+func read[T any](run func(context.Context, *client.Client, *request) (T, error)) call {
+	return call{run: func(ctx context.Context, c *client.Client, r *request) (any, error) { return run(ctx, c, r) }}
+}
+
+func change(run func(context.Context, *client.Client, *request) error) call {
+	return call{change: true, run: func(ctx context.Context, c *client.Client, r *request) (any, error) { return nil, run(ctx, c, r) }}
+}
+
+func onAPI(c call) call {
+	c.api = true
+	return c
+}
+
+// list and byName make calls from methods of the client.
+func list[T any](method func(*client.Client, context.Context) (T, error)) call {
+	return read(func(ctx context.Context, c *client.Client, _ *request) (T, error) { return method(c, ctx) })
+}
+
+func byName(method func(*client.Client, context.Context, string) error) call {
+	return change(func(ctx context.Context, c *client.Client, r *request) error { return method(c, ctx, r.Name) })
+}
+
+// calls lists all that the page can ask. Only "report" returns personal values.
+var calls = map[string]call{
+	"join-token": {change: true, run: createJoinToken},
+	"admit":      change(admitNode),
+	"drain":      change(drainNode),
+	"remove":     change(removeNode),
+	"wiped":      byName((*client.Client).NoteWiped),
+
+	"principals": list((*client.Client).Principals),
+	"requests":   list((*client.Client).Requests),
+	"approvals":  list((*client.Client).Approvals),
+	"suspend":    byName((*client.Client).SuspendPrincipal),
+	"resume":     byName((*client.Client).ResumePrincipal),
+	"revoke":     byName((*client.Client).RevokePrincipal),
+	"approve-principal": change(func(ctx context.Context, c *client.Client, r *request) error {
+		return c.ApprovePrincipal(ctx, r.Name, r.Hash)
+	}),
+	"approve": change(func(ctx context.Context, c *client.Client, r *request) error { return c.Approve(ctx, r.Hash) }),
+	"reject":  change(func(ctx context.Context, c *client.Client, r *request) error { return c.Reject(ctx, r.Hash) }),
+
+	"readers": read(func(ctx context.Context, c *client.Client, r *request) (client.Readers, error) {
+		return c.AuditReaders(ctx, client.ReadersQuery{Subject: r.ID})
+	}),
+	"seen": read(func(ctx context.Context, c *client.Client, r *request) (client.Seen, error) {
+		return c.AuditSeen(ctx, r.Seen)
+	}),
+	"schema": onAPI(list((*client.Client).Schema)),
+	"find":   onAPI(read(find)),
+	"flags": onAPI(read(func(ctx context.Context, c *client.Client, r *request) (client.Flags, error) {
+		return c.Flags(ctx, r.id)
+	})),
+	"set-flags": {api: true, change: true, run: func(ctx context.Context, c *client.Client, r *request) (any, error) {
+		return c.SetFlags(ctx, r.id, r.Flags)
+	}},
+	"erase":  {api: true, change: true, run: erase},
+	"report": onAPI(read(report)),
+	"verify": onAPI(read(verifyReceipt)),
+}
+
+// changeError marks the error of a change, whose outcome may be unknown.
+type changeError struct{ error }
+
+func (e changeError) Unwrap() error { return e.error }
+
+// call makes the named call with the token that the request names. The node decides whether that token may.
+func (s *Server) call(ctx context.Context, name string, r *request) (result any, err error) {
+	switch name {
+	case "snapshot":
+		return s.snapshot(ctx), nil
+	case "actions":
+		return actionTexts(), nil
+	}
+	c, known := calls[name]
+	if !known || r.As < 0 || r.As >= len(s.cfg.Tokens) || r.Name != "" && !cloakroom.ValidName(r.Name) {
+		return nil, errors.New("the console has no such call, token or name")
+	}
+	if r.id, err = cloakroom.ParsePseudonym([]byte(r.ID)); err != nil && r.ID != "" {
+		return nil, errors.New("that is no pseudonym: want a UUID of version 4")
+	}
+	nodes := s.operators
+	if c.api {
+		if nodes, err = s.api.get(); err != nil {
+			return nil, err
+		}
+	}
+	if c.change {
+		ctx = context.WithoutCancel(ctx) // a page that closes must not leave it half done
+	}
+	err = nodes.do(s.cfg.Tokens[r.As].Token, c.change, func(node *client.Client) (err error) {
+		result, err = c.run(ctx, node, r)
+		return err
+	})
+	if err != nil && c.change {
+		err = changeError{err}
+	}
+	return result, err
+}
+
+func actionTexts() map[actions.Action]string {
+	texts := map[actions.Action]string{}
+	for _, a := range actions.All() {
+		texts[a] = actions.Help(a)
+	}
+	return texts
+}
+
+func createJoinToken(ctx context.Context, c *client.Client, _ *request) (any, error) {
+	tokens, err := c.CreateJoinTokens(ctx, time.Hour, 1)
+	if err != nil {
+		return nil, err
+	}
+	return string(tokens[0]), nil
+}
+
+func admitNode(ctx context.Context, c *client.Client, r *request) error {
+	if err := client.CheckFingerprint(r.Fingerprint); err != nil {
+		return err
+	}
+	return c.AdmitNode(ctx, r.Name, r.Fingerprint)
+}
+
+// find returns the pseudonyms of those who have a value, and no value.
+func find(ctx context.Context, c *client.Client, r *request) (any, error) {
+	hits, err := c.Search(ctx, client.Search{Field: r.Field, Equals: r.Text, Domain: r.Domain, Purpose: r.Purpose, Level: cloakroom.Linearizable})
+	if err != nil {
+		return nil, err
+	}
+	ids := []string{}
+	for _, id := range hits.IDs {
+		ids = append(ids, id.String())
+	}
+	return map[string]any{"ids": ids, "complete": hits.Complete && hits.Cursor == ""}, nil
+}
+
+// erase returns the receipt as text, so that the page saves it unchanged.
+func erase(ctx context.Context, c *client.Client, r *request) (any, error) {
+	receipt, err := c.EraseWith(ctx, r.id, client.Erasure{Purpose: r.Purpose, BlockSource: r.BlockSource})
+	return string(receipt), err
+}
+
+// report returns a page that the browser saves and does not show.
+func report(ctx context.Context, c *client.Client, r *request) (string, error) {
+	made, err := c.Report(ctx, r.id, r.Purpose)
+	if err != nil {
+		return "", err
+	}
+	var page strings.Builder
+	err = privacycmd.WriteReportPage(&page, &made)
+	return page.String(), err
+}
+
+func verifyReceipt(ctx context.Context, c *client.Client, r *request) (any, error) {
+	document, err := c.Keys(ctx)
+	if err != nil {
+		return nil, err
+	}
+	keys, err := client.ParseReceiptKeys(document)
+	if err != nil {
+		return nil, err
+	}
+	stated, err := keys.Verify([]byte(r.Text))
+	if err != nil {
+		return nil, fmt.Errorf("the receipt is not valid: %w", err)
+	}
+	return map[string]any{"receipt": stated, "compromised": stated.Compromised}, nil
+}

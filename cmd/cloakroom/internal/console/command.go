@@ -1,0 +1,152 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/address"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/failure"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+// options are the flags of ui.
+type options struct {
+	listen, api string
+	tokenFiles  []string
+}
+
+// Command returns the command `ui`.
+func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var opts options
+	c := &cobra.Command{
+		Use:   "ui",
+		Short: "Serve the web console on this machine",
+		Long: `Ui serves the console on loopback, and prints its address. The console shows the
+cluster, joins and removes nodes, approves requests, and answers who has read whom.
+
+It calls the nodes as the other commands do, and the browser gets no token. Give
+--token-file once for each of your tokens. The page offers what they may do.
+
+  cloakroom ui --token-file operator.token --token-file auditor.token
+
+If --addr lists several nodes, separated by commas, the console goes on when one
+of them is down. The address signs in one page, and the command then prints the next.`,
+		Args: cli.WantArgs(0, "ui takes no arguments: name each token with --token-file"),
+		RunE: func(c *cobra.Command, _ []string) error { return run(c.Context(), env, dialer, &opts) },
+	}
+	c.Flags().StringVar(&opts.listen, "listen", "127.0.0.1:0", "loopback address of the console; port 0 takes a free one")
+	c.Flags().StringArrayVar(&opts.tokenFiles, "token-file", nil, "file with a token; may be given several times (CLOAKROOM_TOKEN_FILE)")
+	c.Flags().StringVar(&opts.api, "api-addr", os.Getenv("CLOAKROOM_ADDR"), "addresses of the API, if not those that the nodes advertise (CLOAKROOM_ADDR)")
+	return dialer.ActorFlag(connect.UseOperatorPort(c))[0]
+}
+
+func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *options) error {
+	cli.SurviveBrokenPipes()
+	if len(opts.tokenFiles) == 0 && dialer.TokenFile != "" {
+		opts.tokenFiles = []string{dialer.TokenFile}
+	}
+	if len(opts.tokenFiles) == 0 {
+		return exit.Usagef("name the file of each token with --token-file")
+	}
+	dialer.Timeout = max(dialer.Timeout, minTimeout)
+	cfg := Config{
+		Listen: opts.listen,
+		API:    func(advertised []string) ([]client.Config, error) { return apiConfigs(dialer, opts.api, advertised) },
+		Hint:   func(err error) string { return failure.Hint(dialer, err, exit.Failed) },
+		SignedIn: func(next string) {
+			fmt.Fprintf(env.Out, "A page has signed in. To replace it, open:\n\n  %s\n\n", next)
+		},
+	}
+	if dialer.CACert != "" {
+		cfg.Flags = "--cacert " + output.ShellQuote(dialer.CACert)
+	}
+	for _, file := range opts.tokenFiles {
+		token, err := env.ReadToken(file)
+		if err != nil {
+			return err
+		}
+		cfg.Tokens = append(cfg.Tokens, Token{file, token})
+	}
+	var err error
+	if cfg.Operators, err = operatorConfigs(ctx, dialer); err != nil {
+		return err
+	}
+	server, err := Start(cfg)
+	if errors.Is(err, ErrNotLoopback) {
+		return exit.Usagef("--listen: %w", err)
+	} else if err != nil {
+		return err
+	}
+	fmt.Fprintf(env.Out, "console %s\n\nOpen that address in a browser. It works once. Ctrl-C ends the console.\n\n", server.URL())
+	<-ctx.Done()
+	return server.Close()
+}
+
+// minTimeout is longer than a revocation waits for a node that is down.
+const minTimeout = 45 * time.Second
+
+func split(addresses string) []string {
+	if strings.HasPrefix(addresses, "unix:") && !strings.Contains(addresses, ",unix:") {
+		return []string{addresses}
+	}
+	return strings.Split(addresses, ",")
+}
+
+// operatorConfigs verifies each node that answers, and may ask the user about its fingerprint. A node that is
+// down does not stop the console.
+func operatorConfigs(ctx context.Context, dialer *connect.Dialer) (configs []client.Config, _ error) {
+	one := *dialer
+	for _, addr := range split(dialer.Addr) {
+		one.Addr = strings.TrimSpace(addr)
+		cfg, err := one.ProbeConfig(ctx, true)
+		if err != nil {
+			return nil, err
+		}
+		c, err := client.New(cfg)
+		if err != nil {
+			return nil, exit.UsageError(err)
+		}
+		first, cancel := context.WithTimeout(ctx, askTimeout)
+		_, err = c.PublicStatus(first)
+		cancel()
+		c.Close()
+		if errors.As(err, new(*client.FingerprintError)) {
+			return nil, err
+		}
+		if err == nil {
+			one.Fingerprint = "" // it may be that node's own; its cluster is known now, and certifies the others
+		}
+		configs = append(configs, cfg)
+	}
+	return configs, nil
+}
+
+// apiConfigs returns the API ports that the user has named, or else those of the nodes, or else the default.
+func apiConfigs(dialer *connect.Dialer, named string, advertised []string) (configs []client.Config, _ error) {
+	one := *dialer
+	one.Fingerprint = "" // operatorConfigs has made the cluster known
+	if named != "" || len(advertised) == 0 {
+		advertised = split(cmp.Or(named, address.Default))
+	}
+	for _, addr := range slices.Compact(slices.Clone(advertised)) {
+		one.Addr = strings.TrimSpace(addr)
+		cfg, err := one.APIConfig()
+		if err != nil {
+			return nil, err
+		}
+		configs = append(configs, cfg)
+	}
+	return configs, nil
+}

@@ -1,0 +1,192 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/health"
+	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/probe"
+	"cloakroom/internal/actions"
+)
+
+// snapshot is what the page asks for every second.
+type snapshot struct {
+	Report  health.Report   `json:"report"`
+	Status  *health.Cluster `json:"status,omitempty"` // nil if no node gave it, or no token may see it
+	Nodes   []client.Node   `json:"nodes,omitempty"`
+	Asked   []asked         `json:"asked"`
+	Callers []caller        `json:"callers"`
+
+	// These are for the commands that the page shows.
+	Addr    string `json:"addr"`
+	APIAddr string `json:"api_addr"`
+	Flags   string `json:"flags"`
+}
+
+// asked is the answer of one operator port without a token.
+type asked struct {
+	Addr string `json:"addr"`
+	client.Public
+}
+
+// caller is what is known of one token.
+type caller struct {
+	File    string        `json:"file"`
+	Grant   *client.Grant `json:"grant,omitempty"` // nil until a node has told it
+	Refused string        `json:"refused,omitempty"`
+	next    time.Time     // when to ask again
+}
+
+// A refused token is tried seldom, because each refusal is audited.
+const (
+	callerInterval  = 3 * time.Second
+	refusedInterval = 20 * time.Second
+	// askTimeout is longer than a node waits for silent others, once for the nodes and once for the status.
+	askTimeout = 4 * time.Second
+	// electionTime is how long a missing leader is not reported. A healthy cluster moves its leaders too.
+	electionTime = 2 * time.Second
+)
+
+// watcher holds what one snapshot leaves for the next.
+type watcher struct {
+	mu      sync.Mutex // held during a snapshot
+	callers []caller
+	settled time.Time // when a report last had no election as its only problem
+}
+
+// snapshot asks one node after the other, until one is ready.
+func (s *Server) snapshot(ctx context.Context) *snapshot {
+	w := &s.watcher
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	out, best := &snapshot{Flags: s.cfg.Flags}, -1
+	for _, address := range s.operators.order() {
+		result, nodes := s.ask(ctx, address)
+		out.Asked = append(out.Asked, asked{s.operators.configs[address].Addr, result.Public})
+		if rank := rankOf(&result); rank > best {
+			best, out.Report, out.Status, out.Nodes = rank, result.Report, result.Cluster, nodes
+			s.operators.prefer(address)
+		}
+		if result.Public.Ready && !result.Report.Has("unreachable") || ctx.Err() != nil {
+			break
+		}
+	}
+	if !out.Report.OnlyElecting() {
+		w.settled = time.Now()
+	} else if time.Since(w.settled) < electionTime {
+		out.Report.Well, out.Report.Problems = true, []health.Finding{}
+	}
+	if len(out.Nodes) > 0 {
+		s.api.advertise(advertised(out.Nodes))
+	}
+	if api, err := s.api.get(); err == nil {
+		out.APIAddr = api.current()
+	}
+	out.Addr, out.Callers = s.operators.current(), slices.Clone(w.callers)
+	return out
+}
+
+// rankOf orders the answers of nodes by how much they tell.
+func rankOf(r *probe.Result) int {
+	switch {
+	case r.Report.Has("unreachable"):
+		return 0
+	case r.Public.Ready:
+		return 3
+	case r.Cluster != nil:
+		return 2
+	}
+	return 1
+}
+
+// advertised returns the API addresses of the members. That of the asked node comes first.
+func advertised(nodes []client.Node) (list []string) {
+	for _, n := range nodes {
+		switch {
+		case n.API == "" || n.State == "removed" || n.State == "pending":
+		case n.Here:
+			list = slices.Insert(list, 0, n.API)
+		default:
+			list = append(list, n.API)
+		}
+	}
+	return list
+}
+
+// ask learns from one node what the tokens may do, and then all that they may see of the cluster.
+func (s *Server) ask(ctx context.Context, address int) (probe.Result, []client.Node) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	p := probe.Probe{Addr: s.operators.configs[address].Addr}
+	unreachable := func(err error) (probe.Result, []client.Node) {
+		return probe.Result{Report: health.Unreachable(p.Addr, output.ErrorText(err))}, nil
+	}
+	var err error
+	if p.Public, err = s.operators.client(address, client.Token{}); err != nil {
+		return unreachable(err)
+	}
+	result, err := p.Once(ctx)
+	if err != nil {
+		return unreachable(err)
+	}
+	if result.Public.Stage != "ready" { // a starting node may refuse a valid token
+		return result, nil
+	}
+	s.askCallers(ctx, address, false)
+	if p.Operator = s.clientWith(address, actions.Status, actions.Operate); p.Operator == nil {
+		var nodes []client.Node
+		if custodian := s.clientWith(address, actions.Custody); custodian != nil {
+			nodes, _ = custodian.Nodes(ctx) // the report says if the node is in trouble
+		}
+		return result, nodes
+	}
+	switch full, err := p.Once(ctx); {
+	case errors.Is(err, cloakroom.ErrUnauthenticated), errors.Is(err, cloakroom.ErrDenied):
+		s.askCallers(ctx, address, true)
+		return result, nil
+	case err != nil:
+		return unreachable(err)
+	case full.Cluster == nil:
+		return full, nil
+	default:
+		return full, full.Cluster.List
+	}
+}
+
+// askCallers renews the grants that are due, or with now all that are valid. Without an answer, a grant stays.
+func (s *Server) askCallers(ctx context.Context, address int, now bool) {
+	for i, token := range s.cfg.Tokens {
+		known := &s.watcher.callers[i]
+		c, err := s.operators.client(address, token.Token)
+		if err != nil || time.Now().Before(known.next) && (!now || known.Refused != "") {
+			continue
+		}
+		grant, err := c.Caller(ctx)
+		known.next = time.Now().Add(callerInterval)
+		switch p, _ := errors.AsType[*client.Problem](err); {
+		case err == nil:
+			known.Grant, known.Refused = &grant, ""
+		case errors.Is(err, cloakroom.ErrUnauthenticated):
+			known.Refused, known.next = "it is revoked, suspended, expired, or of another cluster", time.Now().Add(refusedInterval)
+		case p != nil && p.Name() == "no-route":
+			known.Refused, known.next = "the node is older than the console, so update it first", time.Now().Add(refusedInterval)
+		}
+	}
+}
+
+// clientWith returns a client whose token has one of the actions, or nil.
+func (s *Server) clientWith(address int, wanted ...actions.Action) *client.Client {
+	for i, known := range s.watcher.callers {
+		if known.Grant != nil && known.Refused == "" && slices.ContainsFunc(wanted, func(a actions.Action) bool { return slices.Contains(known.Grant.Actions, string(a)) }) {
+			c, _ := s.operators.client(address, s.cfg.Tokens[i].Token) // askCallers has made it
+			return c
+		}
+	}
+	return nil
+}

@@ -1,0 +1,55 @@
+// Calls to the console's server. The page holds its secret, and no token of the cluster.
+
+const HEADER = "Cloakroom-Console";
+const SECRET = "secret";
+
+/** A failed call. `kind` is "signed-out", "outcome-unknown", "no-console", or the name of a node's problem. */
+export class CallError extends Error {
+  /** @param {{ kind?: string, text: string, hint?: string }} refusal */
+  constructor({ kind = "", text, hint = "" }) {
+    super(text);
+    this.kind = kind;
+    this.hint = hint;
+  }
+}
+
+/**
+ * @param {string} path
+ * @param {string} secret
+ * @param {object} body
+ */
+async function post(path, secret, body) {
+  let response;
+  let answer;
+  try {
+    response = await fetch(path, { method: "POST", headers: { [HEADER]: secret }, body: JSON.stringify(body) });
+    answer = await response.json();
+  } catch {
+    throw new CallError({ kind: "no-console", text: "`cloakroom ui` does not answer. Has it ended?" });
+  }
+  if (!response.ok) throw new CallError(answer);
+  return answer;
+}
+
+/** Exchanges the code in the address, if it has one, for the secret. The secret lasts as long as the tab. */
+export async function signIn() {
+  const code = location.hash.match(/^#code=(\w+)/)?.[1];
+  if (!code) return;
+  history.replaceState(null, "", "/");
+  sessionStorage.setItem(SECRET, await post("/sign-in", code, {}));
+}
+
+/**
+ * Makes one of the calls of calls.go.
+ * @param {string} name
+ * @param {object} [args]
+ * @returns {Promise<any>}
+ */
+export async function call(name, args = {}) {
+  const secret = sessionStorage.getItem(SECRET);
+  if (!secret) throw new CallError({ kind: "signed-out", text: "This page is not signed in." });
+  return post(`/calls/${name}`, secret, args);
+}
+
+/** @param {unknown} error */
+export const kindOf = (error) => (error instanceof CallError ? error.kind : "");

@@ -1,0 +1,111 @@
+// The frame of the page: the sign-in, the navigation, and the loop that keeps the views current.
+
+/** @import { View } from "./types.js" */
+import { access } from "./access.js";
+import { call, kindOf, signIn } from "./api.js";
+import { cluster } from "./cluster.js";
+import { html, render } from "./lit-html.js";
+import { nodes } from "./nodes.js";
+import { ago, badge, problem, prose } from "./parts.js";
+import { privacy } from "./privacy.js";
+import { isOld, loadSnapshot, state } from "./state.js";
+
+/** @type {Record<string, View>} */
+const views = { "#cluster": cluster, "#nodes": nodes, "#access": access, "#privacy": privacy };
+const INTERVAL = 1000;
+
+const currentView = () => views[location.hash] ?? cluster;
+const signedOut = () => kindOf(state.snapshot.error) === "signed-out";
+
+function header() {
+  const { value, error } = state.snapshot;
+  const callers = value?.callers ?? [];
+  const health =
+    error || value?.report.problems[0]?.code === "unreachable"
+      ? badge("no answer", "warn")
+      : value?.report.well
+        ? badge("well", "good")
+        : badge("not well", "bad");
+  return html`<header class="top">
+    <span class="brand"><img src="icon.svg" alt="" width="24" height="24">Cloakroom</span>
+    <nav aria-label="Views">${Object.entries(views).map(
+      ([hash, view]) =>
+        html`<a href=${hash} aria-current=${view === currentView() ? "page" : "false"}>${view.title}</a>`,
+    )}</nav>
+    <span class="tokens">${callers.flatMap((c) => (c.grant && !c.refused ? c.grant.name : [])).join(", ")}</span>
+    ${value && health}
+  </header>`;
+}
+
+/** Says what makes the page less true than it looks. */
+function banners() {
+  const refused = (state.snapshot.value?.callers ?? []).filter((c) => c.refused);
+  return [
+    problem(state.snapshot.error),
+    refused.map(
+      (c) =>
+        html`<p class="banner" role="alert">The token ${c.grant ? `of ${c.grant.name}` : `in ${c.file}`} is refused: ${c.refused}.</p>`,
+    ),
+    state.known && isOld()
+      ? html`<p class="banner">The figures on this page are old: a node last gave them ${ago(state.known.at)}.</p>`
+      : "",
+  ];
+}
+
+function page() {
+  if (signedOut()) {
+    return html`<main class="signed-out"><img src="icon.svg" alt="" width="48" height="48"><h1>Not signed in</h1>
+      ${problem(state.snapshot.error)}
+      <p>${prose("Open the last address that `cloakroom ui` has printed. Each address signs in one page.")}</p></main>`;
+  }
+  return html`${header()}<main>
+    ${banners()}
+    <p class="notice" role="status">${prose(state.notice)}</p>
+    ${state.snapshot.value ? currentView().render() : html`<h1>Asking the cluster…</h1>`}
+  </main>`;
+}
+
+function draw() {
+  document.title = `${currentView().title} – Cloakroom`;
+  const focused = document.activeElement;
+  render(page(), document.body);
+  // A row may go, and take the focused button with it.
+  if (focused && !focused.isConnected) document.querySelector("main")?.querySelector("h1")?.focus();
+}
+
+let wake = () => {};
+
+async function poll() {
+  for (;;) {
+    const pause = new Promise((resolve) => {
+      wake = () => resolve(undefined);
+      setTimeout(wake, INTERVAL);
+    });
+    if (!signedOut()) await loadSnapshot();
+    if (!state.snapshot.error) currentView().refresh?.();
+    await pause;
+  }
+}
+
+async function start() {
+  try {
+    await signIn();
+    state.actions = await call("actions");
+    state.snapshot.error = undefined;
+  } catch (error) {
+    state.snapshot.error = error;
+  }
+  draw();
+}
+
+addEventListener("redraw", draw);
+addEventListener("refresh", () => wake());
+addEventListener("hashchange", async () => {
+  state.notice = "";
+  if (location.hash.startsWith("#code=")) await start();
+  draw();
+  wake();
+});
+setInterval(draw, INTERVAL); // the age of the figures grows also while a call hangs
+await start();
+poll();

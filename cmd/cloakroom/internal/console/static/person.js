@@ -1,0 +1,253 @@
+// One person in the view "Privacy": who has read them, their flags, and what staff can do.
+
+/** @import { AuditedCall, Content, Coverage, Flags, Holder, Loaded, Readers } from "./types.js" */
+import { call } from "./api.js";
+import { confirm, typeToConfirm } from "./dialog.js";
+import { html } from "./lit-html.js";
+import {
+  badge,
+  button,
+  card,
+  choice,
+  command,
+  count,
+  download,
+  listOf,
+  problem,
+  table,
+  time,
+  whoseJob,
+} from "./parts.js";
+import { holder, holders, load, redraw } from "./state.js";
+
+/** @typedef {{ id: string, flags: Loaded<Flags>, readers: Loaded<Readers>, receipt?: string }} Person */
+
+/** @type {Person | undefined} */
+let open;
+
+/**
+ * Shows the person with that pseudonym, or nobody for "".
+ * @param {string} id
+ */
+export async function openPerson(id) {
+  open = id ? { id, flags: {}, readers: {} } : undefined;
+  redraw();
+  if (!open) return;
+  /** @type {HTMLElement | null} */ (document.querySelector("#person"))?.focus();
+  await reload(open);
+}
+
+/**
+ * These calls are audited, so the page makes them only when the user has asked or changed something.
+ * @param {Person} person
+ */
+async function reload({ id, flags, readers, receipt }) {
+  const [officer, auditor] = [holder("rights"), holder("audit")];
+  if (officer && !receipt) await load(flags, "flags", { as: officer.as, id });
+  if (auditor) await load(readers, "readers", { as: auditor.as, id });
+}
+
+/** @param {string[]} purposes those of the schema, as far as they are known */
+export function person(purposes) {
+  if (!open) return "";
+  const [p, auditor] = [open, holder("audit")];
+  return html`<div id="person" tabindex="-1">${card(
+    "Person",
+    html`<p class="pseudonym"><code>${p.id}</code> ${p.receipt ? badge("erased", "bad") : flagsOf(p.flags.value)}</p>
+      ${p.receipt ? receiptOf(p.id, p.receipt) : [problem(p.flags.error), actionsOf(p, [...new Set(purposes)])]}
+      <h3>Who has seen this person?</h3>
+      ${auditor ? [readersOf(p.readers), command(["audit", "query", "--subject", p.id], auditor)] : whoseJob("Answering that", "audit")}`,
+    button("Close", () => openPerson("")),
+  )}</div>`;
+}
+
+/** @param {string} purpose */
+const purposeName = (purpose) => (purpose === "*" ? "all purposes" : purpose);
+
+/** @param {Flags | undefined} flags */
+function flagsOf(flags) {
+  if (!flags) return "";
+  const badges = [
+    ...Object.keys(flags.restrictions).map((p) => badge(`restricted for ${purposeName(p)}`, "warn")),
+    ...Object.keys(flags.objections).map((p) => badge(`objects to ${purposeName(p)}`, "warn")),
+    ...(flags.hold ? [badge("legal hold", "warn")] : []),
+  ];
+  return badges.length > 0 ? badges : badge("no restriction or hold");
+}
+
+/**
+ * @param {string} id
+ * @param {string} receipt
+ */
+const receiptOf = (id, receipt) =>
+  html`<p>No node serves this person any more. Keep the signed receipt as proof.</p>
+    <div class="actions start">${button("Save the receipt", () => download(`receipt-${id}.json`, receipt), { style: "primary" })}</div>`;
+
+/** @param {Coverage["gaps"]} gaps */
+export function gapsOf(gaps) {
+  if (gaps.length === 0) return "";
+  return html`<div class="banner"><p><b>This answer may be incomplete.</b></p><ul>${gaps.map((g) => html`<li>${g.node && `${g.node}: `}${g.detail}</li>`)}</ul></div>`;
+}
+
+/** @param {AuditedCall} entry */
+const who = ({ principal, actor }) => html`${principal}${actor && html` <small>for ${actor}</small>`}`;
+
+/** @param {Loaded<Readers>} readers */
+function readersOf({ value, error }) {
+  if (error) return problem(error);
+  if (!value) return html`<p class="empty">Searching the audit logs…</p>`;
+  const names = [...new Set(value.reads.map((r) => r.principal))];
+  const hours = (/** @type {number[]} */ list) =>
+    list.length > 1 ? html` <small>in ${list.length} hours of that day</small>` : "";
+  const reads = value.reads
+    .toReversed()
+    .map((r) => [[time(r.first), hours(r.hours)], who(r), r.action, r.fields?.join(", "), r.purpose, r.form]);
+  const calls = value.history
+    .toReversed()
+    .map((c) => [time(c.time), who(c), c.action, c.fields?.join(", "), c.purpose, c.outcome]);
+  return html`${gapsOf([...value.gaps, ...value.history_gaps])}
+    <p>${names.length > 0 ? `${count(names.length, "principal has", "principals have")} read this person: ${listOf(names)}.` : `${value.complete ? "Nobody has" : "The logs show nobody who has"} read this person.`}</p>
+    ${reads.length > 0 ? html`<div class="long">${table("Reads", ["First read of the day", "Who", "Action", "Fields", "Purpose", "Form"], reads)}</div>` : ""}
+    ${calls.length > 0 ? html`<h3>Changes and other calls</h3><div class="long">${table("Changes", ["Time", "Who", "Action", "Fields", "Purpose", "Outcome"], calls)}</div>` : ""}`;
+}
+
+/**
+ * @param {Person} person
+ * @param {string[]} purposes
+ */
+function actionsOf(person, purposes) {
+  const [officer, eraser, flags] = [
+    holder("rights"),
+    holders("erase").find((h) => h.grant.all_fields) ?? holder("erase"),
+    person.flags.value,
+  ];
+  const reporter = holders("rights").find((h) => h.grant.actions.includes("read"));
+  /** @type {Content[]} */
+  const list = [];
+  if (reporter) list.push(button("Download report", () => report(reporter, person)));
+  if (officer && flags) {
+    list.push(button("Restrict", () => restrict(officer, person, ["*", ...purposes], true)));
+    const restricted = Object.keys(flags.restrictions);
+    if (restricted.length > 0)
+      list.push(button("Lift restriction", () => restrict(officer, person, restricted, false)));
+    list.push(button(flags.hold ? "Lift hold" : "Place hold", () => hold(officer, person, !flags.hold)));
+  }
+  if (eraser) list.push(button("Erase", () => erase(eraser, person), { style: "danger" }));
+  return html`<div class="actions start">${list}</div>
+    ${officer ? "" : whoseJob("Restricting and holding", "rights")}
+    ${reporter ? "" : whoseJob("Making a person's report", "rights", "read")}
+    ${eraser ? "" : whoseJob("Erasing", "erase")}`;
+}
+
+/**
+ * @param {Holder} holder
+ * @param {Person} person
+ * @param {object} flags
+ */
+async function setFlags(holder, person, flags) {
+  person.flags.value = await call("set-flags", { as: holder.as, id: person.id, flags });
+  reload(person);
+}
+
+/**
+ * @param {Holder} holder
+ * @param {Person} person
+ * @param {string[]} purposes
+ * @param {boolean} place
+ */
+function restrict(holder, person, purposes, place) {
+  const effect = place
+    ? "The values stay. Readers with that purpose, and those who name none, find the person missing."
+    : "Readers with that purpose find the person again.";
+  confirm({
+    title: place ? "Restrict this person?" : "Lift the restriction?",
+    verb: place ? "Restrict" : "Lift",
+    api: true,
+    holder,
+    body: html`<p>${effect}</p><label>For<select name="purpose">${purposes.map((p) => html`<option value=${p}>${purposeName(p)}</option>`)}</select></label>`,
+    command: ({ purpose = "*" }) => [
+      "restrict",
+      person.id,
+      ...(purpose === "*" ? ["--all"] : ["--purpose", purpose]),
+      ...(place ? [] : ["--lift"]),
+    ],
+    async run({ purpose }) {
+      await setFlags(holder, person, { restrictions: { [purpose]: place } });
+      return `The restriction for ${purposeName(purpose)} ${place ? "holds" : "is lifted"} on every node.`;
+    },
+  });
+}
+
+/**
+ * @param {Holder} holder
+ * @param {Person} person
+ * @param {boolean} place
+ */
+function hold(holder, person, place) {
+  confirm({
+    title: place ? "Place a legal hold?" : "Lift the legal hold?",
+    verb: place ? "Place hold" : "Lift hold",
+    danger: !place,
+    api: true,
+    holder,
+    body: html`<p>${place ? "Nobody can erase the person, and their values are kept beyond their retention." : "The person can be erased again. Values that have expired meanwhile are wiped for good."}</p>`,
+    command: () => ["hold", person.id, ...(place ? [] : ["--lift"])],
+    run: () =>
+      setFlags(holder, person, { hold: place }).then(() =>
+        place ? "The person is under a legal hold." : "The legal hold is lifted.",
+      ),
+  });
+}
+
+/** @param {string | undefined} purpose */
+const purposeFlag = (purpose) => (purpose ? ["--purpose", purpose] : []);
+
+/**
+ * @param {Holder} holder
+ * @param {Person} person
+ */
+function erase(holder, person) {
+  confirm({
+    title: "Erase this person?",
+    verb: "Erase",
+    danger: true,
+    api: true,
+    holder,
+    body: html`<p>Every value of <code>${person.id}</code> is removed for good, under all of the person's pseudonyms. You get a signed receipt.</p>
+      ${choice("Purpose", "purpose", holder.grant.purposes)}
+      <label class="check"><input type="checkbox" name="block">Also block their logins, so that no sync or sign-in brings them back</label>
+      ${typeToConfirm("erase")}`,
+    command: ({ purpose, block }) => [
+      "erase",
+      person.id,
+      ...purposeFlag(purpose),
+      ...(block ? ["--block-source"] : []),
+    ],
+    async run({ purpose, block }) {
+      person.receipt = await call("erase", { as: holder.as, id: person.id, purpose, blockSource: Boolean(block) });
+      reload(person);
+      return "The person is erased. Save the receipt below.";
+    },
+  });
+}
+
+/**
+ * @param {Holder} holder
+ * @param {Person} person
+ */
+function report(holder, person) {
+  confirm({
+    title: "Download this person's report?",
+    verb: "Download",
+    api: true,
+    holder,
+    body: html`<p><b>The file holds personal data</b>: the person's values, their purposes and expiry, and who has read them.
+      The download is audited. Send it to the person, and then delete it.</p>${choice("Only the fields for the purpose", "purpose", holder.grant.purposes)}`,
+    command: ({ purpose }) => ["report", person.id, "--html", ...purposeFlag(purpose)],
+    async run({ purpose }) {
+      download(`report-${person.id}.html`, await call("report", { as: holder.as, id: person.id, purpose }));
+      reload(person);
+      return "The report is saved as a file.";
+    },
+  });
+}

@@ -1,0 +1,191 @@
+// The view "Privacy": finding a person, whom a principal has read, receipts, and the schema.
+
+/** @import { Field, Inputs, Loaded, Seen, Verified, View } from "./types.js" */
+import { html } from "./lit-html.js";
+import {
+  badge,
+  button,
+  card,
+  choice,
+  command,
+  count,
+  listOf,
+  problem,
+  submit,
+  table,
+  time,
+  whoseJob,
+} from "./parts.js";
+import { gapsOf, openPerson, person } from "./person.js";
+import { holder, load, redraw } from "./state.js";
+
+/** @type {Loaded<{ fields: Field[] }>} */
+const schema = {};
+let schemaLoaded = 0;
+/** @type {Loaded<{ ids: string[], complete: boolean }> & { args?: string[] }} */
+let found = {};
+/** @type {Loaded<Seen> & { query?: Inputs }} */
+let seen = {};
+/** @type {Loaded<Verified>} */
+let verified = {};
+
+/** @type {View} */
+export const privacy = {
+  title: "Privacy",
+  async refresh() {
+    const reader = holder("schema-read");
+    if (!reader || Date.now() - schemaLoaded < (schema.error ? 10_000 : 600_000)) return; // each call is audited
+    schemaLoaded = Date.now();
+    await load(schema, "schema", { as: reader.as });
+  },
+  render:
+    () => html`<header class="title"><h1 tabindex="-1">Privacy</h1><p>This page shows pseudonyms, and never a personal value.</p></header>
+    ${card("Find a person", finder())}
+    ${person(liveFields().flatMap((f) => f.purposes ?? []))}
+    ${card("Whom has a principal read?", seenBy())}
+    ${card("Verify a receipt", verifier())}
+    ${card("Schema", holder("schema-read") ? fieldList() : whoseJob("Reviewing the schema", "schema-read"))}`,
+};
+
+const liveFields = () => schema.value?.fields.filter((f) => !f.retired) ?? [];
+
+const PSEUDONYM = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
+
+function finder() {
+  const searcher = holder("search");
+  const granted = (/** @type {Field} */ f) => searcher?.grant.all_fields || searcher?.grant.fields?.includes(f.name);
+  const fields = liveFields().flatMap((f) =>
+    f.type === "email" && (f.search || f.unique) && granted(f) ? f.name : [],
+  );
+  /**
+   * @param {Inputs} inputs
+   * @param {HTMLFormElement} form
+   */
+  async function find({ text, field, domain, purpose }, form) {
+    const query = text.trim();
+    found = {};
+    const mine = found; // a later search must not get this one's answer
+    await openPerson(PSEUDONYM.test(query) ? query.toLowerCase() : "");
+    if (!PSEUDONYM.test(query)) {
+      if (!searcher || !query.includes("@")) {
+        found.error = new Error(`That is no pseudonym${searcher ? " and no e-mail address" : ", which is a UUID"}.`);
+        return redraw();
+      }
+      found.args = [
+        "search",
+        field,
+        "--equals",
+        "-",
+        ...(domain && domain !== "default" ? ["--domain", domain] : []),
+        ...(purpose ? ["--purpose", purpose] : []),
+      ];
+      await load(mine, "find", { as: searcher.as, text: query, field, domain, purpose });
+    }
+    if (mine !== found || found.error) return;
+    /** @type {HTMLInputElement} */ (form.elements.namedItem("text")).value = ""; // the address is a personal value
+    if (found.value?.ids.length === 1) await openPerson(found.value.ids[0]);
+  }
+  const { ids = [], complete } = found.value ?? {};
+  return html`<form class="row" @submit=${submit(find)}>
+      <label class="wide">${searcher ? "E-mail address or pseudonym" : "Pseudonym"}<input name="text" required autocomplete="off" spellcheck="false"></label>
+      ${searcher ? [choice("Field", "field", fields.length > 0 ? fields : ["email"]), choice("Domain", "domain", searcher.grant.domains), choice("Purpose", "purpose", searcher.grant.purposes)] : ""}
+      <button class="primary">Find</button>
+    </form>
+    ${searcher ? "" : whoseJob("Finding a person by e-mail address", "search")}
+    ${problem(found.error)}
+    <div role="status">${
+      found.value
+        ? html`<p>${ids.length === 0 ? "Nobody was found. A person who is restricted or erased can only be opened by pseudonym." : `${count(ids.length, "person has", "people have")} that address.`}
+          ${complete ? "" : html`<b>The search was incomplete, so more people may have it.</b>`}</p>`
+        : ""
+    }</div>
+    ${ids.length > 1 ? html`<div class="actions start">${ids.map((id) => button(id, () => openPerson(id), { style: "link" }))}</div>` : ""}
+    ${searcher && found.args ? command(found.args, searcher, true) : ""}`;
+}
+
+const DAY = 86_400_000;
+const day = (/** @type {number} */ at) => new Date(at).toISOString().slice(0, 10);
+
+function seenBy() {
+  const auditor = holder("audit");
+  if (!auditor) return whoseJob("Listing whom a principal has read", "audit");
+  /**
+   * @param {Inputs} query
+   * @param {string} [after]
+   */
+  const ask = (query, after) => {
+    seen = { query, busy: true };
+    redraw();
+    const [from, to] = [new Date(query.from), new Date(Date.parse(query.to) + DAY)];
+    return load(seen, "seen", { as: auditor.as, seen: { principal: query.principal.trim(), from, to, after } });
+  };
+  const { value, query } = seen;
+  const rows = value?.people.map((p) => [
+    button(p.id, () => openPerson(p.id), { style: "link" }),
+    time(p.first),
+    time(p.last),
+    p.fields?.join(", "),
+  ]);
+  return html`<form class="row" @submit=${submit((inputs) => ask(inputs))}>
+      <label class="wide">Principal<input name="principal" required autocomplete="off" spellcheck="false"></label>
+      <label>From<input name="from" type="date" required value=${day(Date.now() - 7 * DAY)}></label>
+      <label>To<input name="to" type="date" required value=${day(Date.now())}></label>
+      <button>${seen.busy ? "Searching…" : "List people"}</button>
+    </form>
+    ${problem(seen.error)}
+    ${value ? gapsOf(value.gaps) : ""}
+    ${rows?.length ? html`<div class="long">${table("People who were read", ["Pseudonym", "First read", "Last read", "Fields"], rows)}</div>` : ""}
+    ${value && query ? html`<p role="status">${count(value.people.length, "person", "people")}${value.next ? [" on this page ", button("Next page", () => ask(query, value.next))] : ""}</p>` : ""}
+    ${query ? command(["audit", "query", "--principal", query.principal.trim(), "--from", query.from, "--to", query.to], auditor) : ""}`;
+}
+
+function verifier() {
+  /** @param {Event} event */
+  async function verify(event) {
+    const input = /** @type {HTMLInputElement} */ (event.target);
+    const file = input.files?.[0];
+    if (!file) return;
+    verified = {};
+    const bytes = new Uint8Array(await file.slice(0, 70_000).arrayBuffer());
+    input.value = ""; // so that the same file can be chosen again
+    await load(verified, "verify", { text: new TextDecoder(bytes[0] === 0xff ? "utf-16le" : "utf-8").decode(bytes) });
+  }
+  const { receipt, compromised } = verified.value ?? {};
+  return html`<label>The receipt of an erasure, as a file<input type="file" @change=${verify}></label>
+    ${problem(verified.error)}
+    <div role="status">${
+      receipt
+        ? html`<p>${compromised ? badge("signed by a stolen key", "warn") : badge("valid", "good")}
+          This cluster has signed that ${receipt.fields ? `${listOf(receipt.fields)} of ` : ""}<code>${receipt.id}</code> was erased on ${time(receipt.erased)}: ${receipt.statement}.
+          ${compromised ? "The thief could have made this receipt too. Erase the person again for a new one." : ""}</p>
+          <div class="command"><p>The same in a terminal</p><pre>cloakroom receipts keys > keys.json\ncloakroom receipts verify --keys keys.json FILE</pre></div>`
+        : ""
+    }</div>`;
+}
+
+/**
+ * Turns whole days of a Go duration, such as "87600h0m0s", into years or days.
+ * @param {string} duration
+ */
+function retention(duration) {
+  const days = Number(duration.match(/^(\d+)h(0m0s)?$/)?.[1]) / 24;
+  if (!Number.isInteger(days)) return duration;
+  return days % 365 === 0 ? count(days / 365, "year") : count(days, "day");
+}
+
+function fieldList() {
+  const rows = (schema.value?.fields ?? []).map((f) => [
+    f.name,
+    f.type,
+    f.purposes?.join(", "),
+    f.max_retention &&
+      `${retention(f.max_retention)} from ${f.retention_from === "collection" ? "collection" : "the last write"}`,
+    [
+      f.retired && badge("retired", "warn"),
+      f.unique && badge("unique"),
+      f.search && badge(`${f.search} search`),
+      f.protection && badge(f.protection),
+    ].filter(Boolean),
+  ]);
+  return html`${problem(schema.error)}${table("Fields", ["Field", "Type", "Purposes", "Kept for at most", "Notes"], rows)}`;
+}

@@ -1,0 +1,102 @@
+// What all views share: the last snapshot of the cluster, and the tokens.
+
+/** @import { Holder, Loaded, Node, Sample, Snapshot, Status } from "./types.js" */
+import { call } from "./api.js";
+
+/** The charts cover this many milliseconds. */
+export const CHART_SPAN = 5 * 60_000;
+
+export const state = {
+  /** @type {Loaded<Snapshot>} */
+  snapshot: {},
+  /**
+   * The last figures that a node gave. They stay when no node answers any more.
+   * @type {{ at: number, status?: Status, nodes: Node[] } | undefined}
+   */
+  known: undefined,
+  /** @type {Sample[]} */
+  samples: [],
+  /** @type {Record<string, string>} What each action allows. */
+  actions: {},
+  /** The result of the last change. */
+  notice: "",
+};
+
+/** Asks main.js to render the page. */
+export const redraw = () => dispatchEvent(new Event("redraw"));
+
+/** Asks main.js to load everything now. */
+export const refreshNow = () => dispatchEvent(new Event("refresh"));
+
+/**
+ * Makes a call, and keeps its answer or its error in `into`.
+ * @template T
+ * @param {Loaded<T>} into
+ * @param {string} name
+ * @param {object} [args]
+ */
+export async function load(into, name, args) {
+  into.busy = true;
+  try {
+    into.value = await call(name, args);
+    into.error = undefined;
+  } catch (error) {
+    into.error = error;
+  }
+  into.busy = false;
+  redraw();
+}
+
+export async function loadSnapshot() {
+  await load(state.snapshot, "snapshot");
+  const { status, nodes } = state.snapshot.value ?? {};
+  if (state.snapshot.error || !(status || nodes)) return;
+  const before = state.known;
+  state.known = { at: Date.now(), status, nodes: nodes ?? before?.nodes ?? [] };
+  if (before?.status && status) addSample(before.status, status, state.known.at - before.at);
+  redraw();
+}
+
+/**
+ * Adds the rates between two statuses. A node that was silent in either, or has restarted, counts as idle.
+ * @param {Status} before
+ * @param {Status} now
+ * @param {number} elapsed
+ */
+function addSample(before, now, elapsed) {
+  const sample = { at: Date.now(), reads: 0, writes: 0 };
+  for (const node of now.nodes) {
+    const was = before.nodes.find((n) => n.name === node.name);
+    if (!was?.version || !node.version) continue;
+    for (const kind of /** @type {const} */ (["reads", "writes"])) {
+      sample[kind] += (Math.max((node[kind] ?? 0) - (was[kind] ?? 0), 0) * 1000) / Math.max(elapsed, 1);
+    }
+  }
+  state.samples = [...state.samples.filter((s) => s.at > sample.at - CHART_SPAN), sample];
+}
+
+/** Reports whether a node that the console calls serves requests. */
+export const isReady = () => Boolean(state.snapshot.value?.asked.some((a) => a.ready));
+
+/** Reports whether the figures are from an earlier snapshot than the last, or that is overdue. */
+export function isOld() {
+  const { value, error } = state.snapshot;
+  return Boolean(state.known && (error || !(value?.status || value?.nodes) || Date.now() - state.known.at > 6000));
+}
+
+/**
+ * Returns the valid tokens that have one of the actions.
+ * @param {...string} actions
+ * @returns {Holder[]}
+ */
+export function holders(...actions) {
+  return (state.snapshot.value?.callers ?? []).flatMap(({ file, grant, refused }, as) =>
+    grant && !refused && actions.some((a) => grant.actions.includes(a)) ? [{ as, file, grant }] : [],
+  );
+}
+
+/**
+ * @param {...string} actions
+ * @returns {Holder | undefined}
+ */
+export const holder = (...actions) => holders(...actions)[0];

@@ -1,0 +1,222 @@
+// The members of the server's answers that the page reads. internal/sysapi defines them.
+
+export type Content = import("lit-html").TemplateResult | string | number | false | null | undefined | Content[];
+
+export interface Finding {
+  code: string;
+  text: string;
+  action: string;
+}
+
+export interface Grant {
+  name: string;
+  actions: string[];
+  fields?: string[];
+  all_fields?: boolean;
+  form?: string;
+  domains?: string[];
+  all_domains?: boolean;
+  purposes?: string[];
+  issuers?: string[];
+  all_issuers?: boolean;
+  expires?: string;
+  budgets?: string[];
+  require_actor?: boolean;
+  actor_budgets?: string[];
+  token_hash?: string;
+  wrap?: string;
+}
+
+export interface Principal extends Grant {
+  state: "live" | "suspended" | "expired" | "revoked";
+  used?: { budget: string; people: number }[];
+  warnings?: string[];
+}
+
+export interface PrincipalRequest {
+  principal: Grant;
+  hash: string;
+  by: string;
+  at: string;
+  warnings?: string[];
+}
+
+export interface Approval {
+  hash: string;
+  description: string;
+  by: string;
+  at: string;
+  expires: string;
+  approved_by?: string;
+}
+
+/** One of the console's tokens. `as` is its number. */
+export interface Holder {
+  as: number;
+  file: string;
+  grant: Grant;
+}
+
+export interface Group {
+  shard?: number;
+  leader?: string;
+  majority: boolean;
+  tolerates: number;
+  members: { node: string; state: string; alive: boolean }[] | null;
+}
+
+export interface NodeStatus {
+  name: string;
+  alive: boolean;
+  version?: string;
+  disk_free?: number;
+  disk_low?: boolean;
+  memory_free?: number;
+  memory_used?: number;
+  memory_low?: boolean;
+  people?: number;
+  reads?: number;
+  writes?: number;
+}
+
+export interface Status {
+  node: string;
+  level: number;
+  recovery: string;
+  nodes: NodeStatus[];
+  directory: Group;
+  shards: Group[];
+  ledger: number;
+  unwiped?: string[];
+  backup?: { time: string };
+  keys?: {
+    epoch: number;
+    phase: string;
+    rotated: string;
+    stuck?: boolean;
+    shares?: { threshold: number; count: number };
+  };
+  checkup?: { nodes: { name: string; answers: boolean }[] };
+}
+
+export interface Node {
+  name: string;
+  state: "pending" | "member" | "draining" | "removed";
+  address?: string;
+  zone?: string;
+  fingerprint?: string;
+  version?: string;
+  alive: boolean;
+  waits?: boolean;
+  replicas: number;
+  leads: number;
+  drain?: { done: boolean; left: number; nowhere?: boolean; leaders_only?: boolean; detail?: string };
+}
+
+export interface Asked {
+  addr: string;
+  node: string;
+  stage: string;
+  ready: boolean;
+  sealed: boolean;
+  single_person?: boolean;
+  unseal?: { given: number; needed: number };
+}
+
+export interface Snapshot {
+  report: { well: boolean; node?: string; problems: Finding[]; warnings: Finding[] };
+  status?: Status;
+  nodes?: Node[];
+  asked: Asked[];
+  callers: { file: string; grant?: Grant; refused?: string }[];
+  addr: string;
+  api_addr: string;
+  flags: string;
+}
+
+/** Requests a second, in the whole cluster. */
+export interface Sample {
+  at: number;
+  reads: number;
+  writes: number;
+}
+
+export interface Field {
+  name: string;
+  type: string;
+  purposes?: string[];
+  max_retention?: string;
+  retention_from?: string;
+  retired?: boolean;
+  search?: string;
+  unique?: boolean;
+  protection?: string;
+}
+
+export interface Flags {
+  restrictions: Record<string, string>;
+  objections: Record<string, string>;
+  hold: boolean;
+}
+
+export interface Coverage {
+  complete: boolean;
+  gaps: { node?: string; detail: string }[];
+}
+
+export interface AuditedCall {
+  principal: string;
+  actor?: string;
+  action: string;
+  fields: string[] | null;
+  purpose: string;
+}
+
+export interface Readers extends Coverage {
+  reads: (AuditedCall & { first: string; form: string; hours: number[] })[];
+  history: (AuditedCall & { time: string; outcome: string })[];
+  history_gaps: Coverage["gaps"];
+}
+
+export interface Seen extends Coverage {
+  people: { id: string; first: string; last: string; fields: string[] | null }[];
+  next?: string;
+}
+
+export interface Verified {
+  receipt: { id: string; erased: string; statement: string; fields?: string[] };
+  compromised: boolean;
+}
+
+/** The last answer to a call, and the error of a later attempt. */
+export interface Loaded<T> {
+  value?: T;
+  error?: unknown;
+  busy?: boolean;
+}
+
+export type Inputs = Record<string, string>;
+
+/** A change that the user confirms in a dialog. */
+export interface Action {
+  title: string;
+  /** The text of the button. */
+  verb: string;
+  holder: Holder;
+  /** Explanations and inputs. */
+  body: Content;
+  danger?: boolean;
+  /** The command calls the API port. */
+  api?: boolean;
+  /** The arguments of the command that does the same. */
+  command(inputs: Inputs): string[];
+  /** Makes the change, and returns a sentence about it. */
+  run(inputs: Inputs): Promise<string>;
+}
+
+export interface View {
+  title: string;
+  render(): Content;
+  /** Loads what the view shows, beyond the snapshot. */
+  refresh?(): Promise<unknown>;
+}
