@@ -53,6 +53,7 @@ function answersOf({ nodes, shards, principals, text = (usual) => usual }) {
     },
     "/v1/sys/status": {
       node: name(0),
+      version: sizes.version,
       stage: "ready",
       ready: true,
       ledger: 4321,

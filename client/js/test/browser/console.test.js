@@ -233,10 +233,7 @@ async function add(page, name) {
   const config = (await saved(page, "Save node.yaml"))
     .replace("/var/lib/cloakroom", name)
     .replace("0.0.0.0:8200\n  tls: internal", api);
-  place.write(
-    `${name}.yaml`,
-    config.replace("0.0.0.0:8201", operator).replace("cluster:", `cluster:\n  listen: ${cluster}`) + SMALL,
-  );
+  place.write(`${name}.yaml`, config.replace("0.0.0.0:8201", operator).replace("0.0.0.0", "127.0.0.1") + SMALL);
   place.write(`${name}.join`, await saved(page, "Save join.token"));
   start(name, ` --join-token-file ${name}.join`);
   await sees(page, `${name} has arrived`);
@@ -253,7 +250,7 @@ async function add(page, name) {
 test("an operator joins, drains and removes a node, and replaces the one that the console was asking", async (t) => {
   const page = await open(t, "operator", "custodian-1");
   await sees(page, "The cluster is well");
-  await sees(page, "any 1 node may fail");
+  await sees(page, "any one node may fail");
   await until(
     async () =>
       (await api("shop", "POST", "subjects", { fields: { display_name: "Grace" } })) &&

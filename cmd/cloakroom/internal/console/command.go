@@ -24,8 +24,15 @@ import (
 // options are the flags of ui.
 type options struct {
 	listen, api string
-	tokenFiles  []string
+	tokenFiles  fileList
 }
+
+// fileList is the value of --token-file. It has the type that this flag has in every command, and can be repeated.
+type fileList []string
+
+func (l *fileList) Set(path string) error { *l = append(*l, path); return nil }
+func (l *fileList) String() string        { return "" } // users may put the token itself there
+func (l *fileList) Type() string          { return "string" }
 
 // Command returns the command `ui`.
 func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -47,7 +54,7 @@ of them is down. The address signs in one page, and the command then prints the 
 		RunE: func(c *cobra.Command, _ []string) error { return run(c.Context(), env, dialer, &opts) },
 	}
 	c.Flags().StringVar(&opts.listen, "listen", "127.0.0.1:0", "loopback address of the console; port 0 takes a free one")
-	c.Flags().StringArrayVar(&opts.tokenFiles, "token-file", nil, "file with a token; may be given several times (CLOAKROOM_TOKEN_FILE)")
+	c.Flags().Var(&opts.tokenFiles, "token-file", "file with a token; may be given several times (CLOAKROOM_TOKEN_FILE)")
 	c.Flags().StringVar(&opts.api, "api-addr", os.Getenv("CLOAKROOM_ADDR"), "addresses of the API, if not those that the nodes advertise (CLOAKROOM_ADDR)")
 	return dialer.ActorFlag(connect.UseOperatorPort(c))[0]
 }

@@ -192,11 +192,14 @@ type refusal struct {
 	Hint string `json:"hint,omitempty"`
 }
 
-// describe words an error as the command line does.
+// describe words an error for the page.
 func (s *Server) describe(err error) refusal {
 	f := refusal{Text: output.ErrorText(err)}
 	if p, ok := errors.AsType[*client.Problem](err); ok {
 		f.Kind = p.Name()
+		if p.Detail != "" && len(p.Faults) == 0 {
+			f.Text = p.Detail // without the status and the request's id
+		}
 	}
 	if errors.As(err, new(changeError)) && connect.MayBeDone(err) {
 		f.Kind = "outcome-unknown"

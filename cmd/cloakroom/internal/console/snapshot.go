@@ -139,7 +139,8 @@ func (s *Server) ask(ctx context.Context, address int) (probe.Result, []client.N
 		return result, nil
 	}
 	s.askCallers(ctx, address, false)
-	if p.Operator = s.clientWith(address, actions.Status, actions.Operate); p.Operator == nil {
+	p.Operator = s.clientWith(address, actions.Status, actions.Operate)
+	if p.Operator == nil {
 		var nodes []client.Node
 		if custodian := s.clientWith(address, actions.Custody); custodian != nil {
 			nodes, _ = custodian.Nodes(ctx) // the report says if the node is in trouble

@@ -203,7 +203,7 @@ function budgetUse({ name, used = [], budgets }) {
   if (used.length === 0) return budgets?.includes("none") && badge("no limit", "warn");
   return used.map(({ budget, people }) => {
     const part = people / Number.parseInt(budget, 10);
-    return html`<div><meter class=${part >= 0.8 ? "low" : ""} value=${part} aria-label="Budget of ${name}"></meter> ${number(people)} of ${budgetInWords(budget)}</div>`;
+    return html`<div class="budget"><meter class=${part >= 0.8 ? "low" : ""} value=${part} aria-label="Budget of ${name}"></meter> ${number(people)} of ${budgetInWords(budget)}</div>`;
   });
 }
 

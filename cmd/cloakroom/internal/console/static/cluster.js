@@ -95,7 +95,9 @@ function figures(status) {
         : tile(
             "Failures tolerated",
             tolerates || "none",
-            tolerates ? `any ${count(tolerates, "node")} may fail` : "the next failure stops shards",
+            tolerates
+              ? `any ${tolerates > 1 ? `${tolerates} nodes` : "one node"} may fail`
+              : "the next failure stops shards",
             tolerates ? "" : "warn",
           )
     }
@@ -108,8 +110,8 @@ function figures(status) {
 
 /** @param {NonNullable<Status["keys"]>} keys */
 function keysTile(keys) {
-  const shares = keys.shares ? `; ${keys.shares.threshold} of ${count(keys.shares.count, "share")}` : "";
-  if (keys.phase === "idle") return tile("Data key", `epoch ${keys.epoch}`, `made ${ago(keys.rotated)}${shares}`);
+  const shares = keys.shares ? html`<br>${keys.shares.threshold} of ${count(keys.shares.count, "share")} open it` : "";
+  if (keys.phase === "idle") return tile("Data key", `epoch ${keys.epoch}`, html`made ${ago(keys.rotated)}${shares}`);
   return tile("Data key", "rotating", html`phase ${keys.phase}: <code>keys show</code>`, keys.stuck ? "warn" : "");
 }
 

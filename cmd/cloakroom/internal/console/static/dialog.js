@@ -6,6 +6,8 @@ import { html, render } from "./lit-html.js";
 import { command, inputsOf, problem, submit } from "./parts.js";
 import { redraw, refreshNow, state } from "./state.js";
 
+const NOTICE_TIME = 20_000;
+
 /**
  * Asks the user to type a name before something that cannot be undone. A double click cannot do that.
  * @param {string} name
@@ -34,7 +36,7 @@ export function confirm(action) {
     [busy, error] = [true, undefined];
     draw();
     try {
-      state.notice = await action.run(given);
+      state.notice = { text: await action.run(given), until: Date.now() + NOTICE_TIME };
       dialog.close();
     } catch (failed) {
       // The console may have passed the change on before it ended.
@@ -79,7 +81,7 @@ export function confirm(action) {
     dialog.remove();
     redraw();
   });
-  state.notice = "";
+  state.notice.until = 0;
   draw();
   readInputs();
   dialog.showModal();

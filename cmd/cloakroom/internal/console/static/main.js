@@ -24,7 +24,7 @@ function header() {
     error || value?.report.problems[0]?.code === "unreachable"
       ? badge("no answer", "warn")
       : value?.report.well
-        ? badge("well", "good")
+        ? badge(value.status ? "well" : "node is well", "good")
         : badge("not well", "bad");
   return html`<header class="top">
     <span class="brand"><img src="icon.svg" alt="" width="24" height="24">Cloakroom</span>
@@ -60,7 +60,7 @@ function page() {
   }
   return html`${header()}<main>
     ${banners()}
-    <p class="notice" role="status">${prose(state.notice)}</p>
+    <p class="notice" role="status">${Date.now() < state.notice.until ? prose(state.notice.text) : ""}</p>
     ${state.snapshot.value ? currentView().render() : html`<h1>Asking the cluster…</h1>`}
   </main>`;
 }
@@ -101,7 +101,6 @@ async function start() {
 addEventListener("redraw", draw);
 addEventListener("refresh", () => wake());
 addEventListener("hashchange", async () => {
-  state.notice = "";
   if (location.hash.startsWith("#code=")) await start();
   draw();
   wake();

@@ -108,6 +108,7 @@ function configOf({ name, address, zone }) {
   data: /var/lib/cloakroom
 cluster:
   advertise: ${JSON.stringify(address)}
+  listen: 0.0.0.0:${address.split(":").at(-1)}
 api:
   listen: 0.0.0.0:8200
   tls: internal

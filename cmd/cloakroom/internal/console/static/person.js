@@ -34,16 +34,17 @@ export async function openPerson(id) {
   redraw();
   if (!open) return;
   /** @type {HTMLElement | null} */ (document.querySelector("#person"))?.focus();
-  await reload(open);
+  const [person, officer] = [open, holder("rights")];
+  if (officer) await load(person.flags, "flags", { as: officer.as, id });
+  await loadReaders(person);
 }
 
 /**
- * These calls are audited, so the page makes them only when the user has asked or changed something.
+ * This call is audited, so the page makes it only when the user has asked or changed something.
  * @param {Person} person
  */
-async function reload({ id, flags, readers, receipt }) {
-  const [officer, auditor] = [holder("rights"), holder("audit")];
-  if (officer && !receipt) await load(flags, "flags", { as: officer.as, id });
+async function loadReaders({ id, readers }) {
+  const auditor = holder("audit");
   if (auditor) await load(readers, "readers", { as: auditor.as, id });
 }
 
@@ -146,7 +147,7 @@ function actionsOf(person, purposes) {
  */
 async function setFlags(holder, person, flags) {
   person.flags.value = await call("set-flags", { as: holder.as, id: person.id, flags });
-  reload(person);
+  loadReaders(person);
 }
 
 /**
@@ -225,8 +226,8 @@ function erase(holder, person) {
     ],
     async run({ purpose, block }) {
       person.receipt = await call("erase", { as: holder.as, id: person.id, purpose, blockSource: Boolean(block) });
-      reload(person);
-      return "The person is erased. Save the receipt below.";
+      loadReaders(person);
+      return "The person is erased. Save the receipt before you close them.";
     },
   });
 }
@@ -246,7 +247,7 @@ function report(holder, person) {
     command: ({ purpose }) => ["report", person.id, "--html", ...purposeFlag(purpose)],
     async run({ purpose }) {
       download(`report-${person.id}.html`, await call("report", { as: holder.as, id: person.id, purpose }));
-      reload(person);
+      loadReaders(person);
       return "The report is saved as a file.";
     },
   });

@@ -18,8 +18,8 @@ export const state = {
   samples: [],
   /** @type {Record<string, string>} What each action allows. */
   actions: {},
-  /** The result of the last change. */
-  notice: "",
+  /** The result of the last change, and until when the page shows it. */
+  notice: { text: "", until: 0 },
 };
 
 /** Asks main.js to render the page. */
