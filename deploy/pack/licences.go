@@ -3,8 +3,10 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"os"
 	"path"
 	"regexp"
@@ -15,17 +17,18 @@ import (
 	"github.com/google/licensecheck"
 )
 
-// A library is a module that is linked into the program.
+// A library is a module that is linked into the program, or an npm package that it embeds.
 type library struct {
 	debug.Module
+	npm      bool
 	texts    folder   // the library's licences and notices
 	licences []string // SPDX identifiers of the licences
 }
 
 var licenceName = regexp.MustCompile(`(?i)^((un)?licen[cs]e|copying|copyright|notice|patents)(-\w+)?(\.txt|\.md)?$`)
 
-// libraries returns Go's standard library and the modules that the binary names. It
-// fails if one of them has no known licence.
+// libraries returns Go's standard library, the modules that the binary names, and the scripts that it
+// embeds. It fails if one of them has no known licence.
 func (r *release) libraries(source, system, arch string, info *debug.BuildInfo) ([]library, error) {
 	list, err := output(source, buildEnvironment(system, arch), r.goCommand, "list", "-deps",
 		"-f", "{{if .Module}}{{.ImportPath}} {{.Module.Path}} {{.Module.Dir}}{{end}}", mainPackage)
@@ -50,6 +53,11 @@ func (r *release) libraries(source, system, arch string, info *debug.BuildInfo) 
 	for _, module := range info.Deps {
 		libraries = append(libraries, library{Module: *cmp.Or(module.Replace, module), texts: texts[module.Path]})
 	}
+	scripts, err := embeddedScripts(os.DirFS(source))
+	if err != nil {
+		return nil, err
+	}
+	libraries = append(libraries, scripts...)
 	for i := range libraries {
 		l := &libraries[i]
 		l.licences = recognize(l.texts)
@@ -58,6 +66,40 @@ func (r *release) libraries(source, system, arch string, info *debug.BuildInfo) 
 		}
 	}
 	return libraries, nil
+}
+
+const consoleFolder = "cmd/cloakroom/internal/console"
+
+// litVersion finds the version under which lit-html registers itself in a page.
+var litVersion = regexp.MustCompile(`litHtmlVersions[^"]{0,40}"(\d+\.\d+\.\d+)"`)
+
+// embeddedScripts returns the npm packages in the console. Earlier releases have no console.
+func embeddedScripts(source fs.FS) ([]library, error) {
+	if _, err := fs.Stat(source, consoleFolder); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	script, err := fs.ReadFile(source, consoleFolder+"/static/lit-html.js")
+	if err != nil {
+		return nil, err
+	}
+	version := litVersion.FindSubmatch(script)
+	if version == nil {
+		return nil, errors.New("lit-html.js does not name its version")
+	}
+	licence, err := fs.ReadFile(source, consoleFolder+"/LICENSE.lit-html")
+	if err != nil {
+		return nil, err
+	}
+	return []library{{Module: debug.Module{Path: "lit-html", Version: string(version[1])}, npm: true, texts: folder{"LICENSE": {data: licence}}}}, nil
+}
+
+// purl returns the library's package URL.
+func (l *library) purl() string {
+	kind := "golang"
+	if l.npm {
+		kind = "npm"
+	}
+	return "pkg:" + kind + "/" + l.Path + "@" + url.QueryEscape(l.Version)
 }
 
 // readLicences reads the licence files in a package's folder and in every folder above it.
@@ -99,6 +141,11 @@ func notices(libraries []library) []byte {
 	out := []byte(`The program cloakroom contains Go's standard library and the Go modules below,
 unchanged. "go mod download MODULE@VERSION" fetches the source code of a module.
 `)
+	for _, l := range libraries {
+		if l.npm {
+			out = fmt.Appendf(out, "Its console contains the npm package %s.\n", l.Path)
+		}
+	}
 	for _, l := range libraries {
 		for _, name := range l.texts.names() {
 			out = fmt.Appendf(out, "\n%s\n%s@%s: %s\n%[1]s\n\n%[5]s\n",

@@ -72,6 +72,8 @@ func TestEveryFormatHasTheStaticProgramThatTheSBOMDescribes(t *testing.T) {
 		equal(t, licences["stdlib"]+" "+licences["github.com/hashicorp/raft"], "BSD-3-Clause MPL-2.0")
 		notices := read(t, archive, "THIRD-PARTY-NOTICES")
 		contains(t, notices, ": NOTICE\n", ": z/LICENSE\n") // the second is of one package in a module
+		contains(t, notices, "lit-html@")
+		equal(t, licences["lit-html"], "BSD-3-Clause")
 		for _, module := range info.Deps {
 			contains(t, notices, module.Path+"@"+module.Version)
 			contains(t, read(t, sbom), "pkg:golang/"+module.Path+"@", module.Sum)

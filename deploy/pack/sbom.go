@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"fmt"
-	"net/url"
 	"runtime/debug"
 	"time"
 
@@ -27,7 +26,7 @@ func (r *release) sbom(p *program, info *debug.BuildInfo, libraries []library) (
 	var components []cdx.Component
 	var refs []string
 	for _, l := range libraries {
-		purl := "pkg:golang/" + l.Path + "@" + url.QueryEscape(l.Version)
+		purl := l.purl()
 		c := cdx.Component{
 			BOMRef: purl, PackageURL: purl, Type: cdx.ComponentTypeLibrary,
 			Name: l.Path, Version: l.Version, Licenses: spdx(l.licences...),
