@@ -82,8 +82,8 @@ packages: dist released-deb ## test what dist builds and the rest of deploy (nee
 # A cluster on other API ports may run beside the usual one, so it takes free ports for browsers.
 BROWSER_PORT = $(if $(findstring --listen,$(ARGS)),0,8700)
 
-run: build ## start a throw-away cluster of three nodes with PEOPLE=1000 sample people and the demo; ARGS="--listen …" goes along
-	./bin/cloakroom dev --nodes 3 --people $(PEOPLE) --browser-listen 127.0.0.1:$(BROWSER_PORT) $(ARGS)
+run: build ## start a throw-away cluster of three nodes with PEOPLE=1000 sample people, the demo and the console; ARGS="--listen …" goes along
+	./bin/cloakroom dev --nodes 3 --people $(PEOPLE) --browser-listen 127.0.0.1:$(BROWSER_PORT) --ui $(ARGS)
 
 cluster: build ## start three nodes as processes in a temporary folder, ports from FIRST=8200 on, and say what to try
 	@./docs/cluster.sh bin/cloakroom $(FIRST)

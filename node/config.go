@@ -60,6 +60,8 @@ type Config struct {
 	// Beside lists running nodes of this process whose cluster this node joins. It copies the keys
 	// from the first one that still has them. If Beside is empty, a node without a folder founds a cluster.
 	Beside []*Node
+	// Development makes the operator server refuse changes to nodes, keys, backups and settings.
+	Development bool
 
 	Memory securemem.Config
 	Audit  audit.Config

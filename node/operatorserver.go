@@ -47,6 +47,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Canaries:        service,
 		Backups:         service,
 		Listener:        listener,
+		Development:     n.cfg.Development,
 		Logger:          n.cfg.Logger,
 		PublicMetrics:   n.publicMetrics,
 		Shed:            &n.shed,

@@ -46,6 +46,8 @@ type Config struct {
 	// Open serves the metrics without a token. It is meant for a unix socket, whose file mode restricts
 	// the callers.
 	Open bool
+	// Development refuses the changes that a cluster in one process cannot make.
+	Development bool
 	// PublicMetrics returns the page to serve instead of a refusal at /metrics, or nil to keep the refusal.
 	// The field may be nil.
 	PublicMetrics func(refusal error) http.Handler

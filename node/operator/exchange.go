@@ -95,6 +95,11 @@ func (x *exchange) serve(found *route) (any, error) {
 	if err := x.authorize(found); err != nil {
 		return nil, err
 	}
+	if x.server.cfg.Development {
+		if err := found.developmentRefusal(); err != nil {
+			return nil, err
+		}
+	}
 	if err := x.checkShape(found); err != nil {
 		return nil, err
 	}

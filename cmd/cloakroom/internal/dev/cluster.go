@@ -36,6 +36,7 @@ type nodeSlot struct {
 	name    string
 	listen  string // API address; port 0 is replaced once the port is open
 	cluster string // cluster address, likewise; empty if there is only one node
+	socket  string // path of the operator listener; empty without --ui
 	node    *node.Node
 	state   slotState
 }
@@ -157,6 +158,11 @@ func (c *cluster) startNode(ctx context.Context, s *nodeSlot, listener net.Liste
 func (c *cluster) open(ctx context.Context, s *nodeSlot, n *node.Node, listener net.Listener) error {
 	if err := c.hooks.apply(n); err != nil {
 		return err
+	}
+	if s.socket != "" {
+		if err := serveOperators(n, s.socket); err != nil {
+			return err
+		}
 	}
 	if listener != nil {
 		return n.Serve(listener)

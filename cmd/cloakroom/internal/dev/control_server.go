@@ -97,16 +97,26 @@ type controlServer struct {
 	serving  sync.WaitGroup
 }
 
+// prepareControlPath returns path. If that is empty, it derives one from addr, and creates its folder.
+func prepareControlPath(path, addr string) (string, error) {
+	if path != "" {
+		return path, nil
+	}
+	path, err := controlPath(addr)
+	if err != nil {
+		return "", err
+	}
+	if err := makePrivateFolder(filepath.Dir(path)); err != nil {
+		return "", fmt.Errorf("open control socket: %w (another place: --control)", err)
+	}
+	return path, nil
+}
+
 // startControl opens the socket at path, or the one derived from addr.
 func startControl(nodes *cluster, urlOf func(string) string, path, addr string) (*controlServer, error) {
-	if path == "" {
-		var err error
-		if path, err = controlPath(addr); err != nil {
-			return nil, err
-		}
-		if err := makePrivateFolder(filepath.Dir(path)); err != nil {
-			return nil, fmt.Errorf("open control socket: %w (another place: --control)", err)
-		}
+	path, err := prepareControlPath(path, addr)
+	if err != nil {
+		return nil, err
 	}
 	listener, err := nodeproc.ListenSocket(path)
 	if err != nil {

@@ -42,7 +42,7 @@ type options struct {
 	nodes                        nodeCount
 	people                       int
 	domains, budgets             []string
-	tls, noTLS, watchStdin       bool
+	tls, noTLS, watchStdin, ui   bool
 	ceiling                      int
 	hooks                        hooks
 }
@@ -77,6 +77,10 @@ With --browser-listen the nodes also serve browsers, on that port and those afte
 it. The output then has a line "browser URL" for each node. On loopback they also
 serve a demo shop, and the line "demo URL" has its address.
 
+With --ui it serves the console on loopback, and the line "console URL" has its
+address. Each node then has an operator listener, on the unix socket of its line
+"operator ADDR". It refuses changes to nodes, keys, backups and settings.
+
 A person has a different pseudonym in each --domain; deposit --issuer shows that.
 
 A token given with --token can be seen by every user of this machine;
@@ -91,6 +95,7 @@ standard input open. The first two lines of output are "ready URL" and "token TO
 	flags := c.Flags()
 	flags.StringVar(&opts.listen, "listen", address.Default, "address to listen on; port 0 takes any free one")
 	flags.StringVar(&opts.browserListen, "browser-listen", "", "address on which to serve browsers; port 0 takes any free one; off if not given")
+	flags.BoolVar(&opts.ui, "ui", false, "serve the console, on a free port of the loopback interface")
 	opts.nodes = 1
 	flags.Var(&opts.nodes, "nodes", fmt.Sprintf("number of nodes, 1 to %d", maxNodes))
 	flags.StringVar(&opts.token, "token", "", "token of the one principal")
@@ -200,11 +205,19 @@ func untilClosed(ctx context.Context, in io.Reader) context.Context {
 	return ctx
 }
 
-// serve starts the demo, the browser ports and the control socket, deposits the sample people,
+// serve starts the console, the demo, the browser ports and the control socket, deposits the sample people,
 // and prints the addresses. It then blocks until ctx ends.
 func serve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *options, nodes *cluster, token []byte) error {
 	urlOf := func(addr string) string { return baseURL(addr, opts.tls) }
-	demoURL := ""
+	consoleURL, demoURL := "", ""
+	if opts.ui {
+		ui, err := startConsole(env, opts, nodes, token, dialer.TokenFile)
+		if err != nil {
+			return err
+		}
+		defer ui.Close() //nolint:errcheck // the process is stopping
+		consoleURL = ui.URL()
+	}
 	if nodes.browsers.onLoopback() {
 		shop, err := startDemo(opts, nodes, token)
 		if err != nil {
@@ -236,7 +249,16 @@ func serve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *opti
 	if demoURL != "" {
 		fmt.Fprintf(env.Out, "demo %s\n", demoURL)
 	}
+	if opts.ui {
+		for _, s := range nodes.slots {
+			fmt.Fprintf(env.Out, "operator unix:%s\n", s.socket)
+		}
+		fmt.Fprintf(env.Out, "console %s\n", consoleURL)
+	}
 	printHints(env, dialer, opts, list, token)
+	if opts.ui {
+		fmt.Fprintf(env.Out, "To see the nodes, the principals and who has read whom, open the console:\n\n  %s\n\n", consoleURL)
+	}
 	if demoURL != "" {
 		fmt.Fprintf(env.Out, "To see it all in a browser, open the demo:\n\n  %s\n\n", demoURL)
 	} else if opts.browserListen != "" {
@@ -249,7 +271,7 @@ func serve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *opti
 // nodeConfig builds a node configuration from the flags. The error lists every invalid flag.
 func nodeConfig(env *cli.Env, opts *options, token []byte) (node.Config, error) {
 	cfg := node.DevConfig(token)
-	cfg.KeepDumpable, cfg.Domains = env.KeepDumpable, opts.domains
+	cfg.KeepDumpable, cfg.Domains, cfg.Development = env.KeepDumpable, opts.domains, true
 	for i, field := range cfg.Schema {
 		switch field.Name {
 		case "display_name":

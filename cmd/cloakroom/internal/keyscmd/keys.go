@@ -20,8 +20,8 @@ import (
 
 func keysCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{Use: "keys", Short: "Rotate the data key, and replace the shares",
-		Long: `These commands call the operator listener of a node. "cloakroom dev" has none, and
-makes new keys at every start.`}
+		Long: `These commands call the operator listener of a node. "cloakroom dev" cannot change
+its keys, and makes new ones at every start.`}
 	return connect.UseOperatorPort(cli.Group(c, showCommand(env, dialer), rotateCommand(env, dialer), rekeyCommand(env, dialer), confirmShareCommand(env, dialer)))
 }
 
