@@ -273,7 +273,7 @@ var owners = map[string][]string{
 	"github.com/rogpeppe/go-internal":          {"test"},
 	"github.com/santhosh-tekuri/jsonschema/v6": {"client", "test"},
 	"github.com/spf13/cobra":                   {"cmd/cloakroom", "cmd/cloakroom/internal/*"},
-	"github.com/spf13/pflag":                   {"cmd/cloakroom/internal/auditcmd", "cmd/cloakroom/internal/cli"},
+	"github.com/spf13/pflag":                   {"cmd/cloakroom/internal/auditcmd", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/console"},
 	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/output", "bench"},
 	"github.com/xuri/excelize/v2":              {"test"},
 	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/rows", "cmd/cloakroom/values", "node/internal/fold", "bench"},

@@ -26,7 +26,7 @@ async function addressesOf(name) {
 
 async function configure(name) {
   const { api, operator, cluster } = await addressesOf(name);
-  const ports = `api: { listen: "${api}" }\noperator: { listen: "${operator}" }\ncluster: { listen: "${cluster}", shards: 8 }\n`;
+  const ports = `api: { listen: "${api}"${name === "n3" ? ", tls: internal" : ""} }\noperator: { listen: "${operator}" }\ncluster: { listen: "${cluster}", shards: 8 }\n`;
   place.write(`${name}.yaml`, `node: { name: ${name}, data: ${name} }\n${ports}${SMALL}`);
 }
 
@@ -69,6 +69,7 @@ for (const name of ["n2", "n3"]) {
   await until(() => succeeds(as("custodian-1", `nodes admit ${name} ${fingerprint}`)));
 }
 await as("operator", "health --wait");
+await as("auditor", "domains create clinic");
 
 const addresses = ["n1", "n2", "n3"].map((name) => nodes[name].operator).join(",");
 const open = (t, ...roles) =>
@@ -79,7 +80,7 @@ const ada = {};
 
 test("a second access manager reads requests in words, and approves them", async (t) => {
   await request("shop", "--role app --budget 500/1h");
-  await request("officer", "--action rights,read,search,erase --all-fields");
+  await request("officer", "--action rights,read,search,erase --all-fields --all-domains");
   const asker = await open(t, "access-1");
   await sees(asker, "Watching the whole cluster is the job of an operator");
   await press(asker, "Access", "link");
@@ -144,7 +145,7 @@ test("an officer finds a person, sees who has read them, and erases them", async
   await sees(page, "2 years from collection");
   await type(page, "E-mail address or pseudonym", "nobody@example.org");
   await press(page, "Find");
-  await sees(page, "Nobody was found");
+  await sees(page, "Nobody was found in the domains default and clinic");
   await type(page, "E-mail address or pseudonym", "Ada@example.org");
   await press(page, "Find");
   await sees(page, ada.id);
@@ -206,6 +207,26 @@ test("an officer finds a person, sees who has read them, and erases them", async
     if (!url.endsWith("/report")) assert.doesNotMatch(url + text, secrets);
   assert.doesNotMatch(page.ui.output, secrets);
   assert.deepEqual(complaints(page), []);
+});
+
+test("the console finds out that an API speaks TLS, and its commands work as they are shown", async (t) => {
+  const page = await openConsole(
+    t,
+    browser,
+    place,
+    `--addr ${nodes.n3.operator} --token-file init/operator.token --token-file officer.token`,
+  );
+  await press(page, "Privacy", "link");
+  await type(
+    page,
+    "E-mail address or pseudonym",
+    (await api("shop", "POST", "subjects", { fields: { display_name: "Alan" } })).id,
+  );
+  await press(page, "Find");
+  await press(page, "Place hold");
+  const shown = await page.locator("dialog pre").textContent();
+  assert.ok(shown.includes(`https://${nodes.n3.api}`), shown);
+  assert.match(await place.run(shown.replace("cloakroom ", "")), /"hold": ?true|legal hold/);
 });
 
 test("a token that is revoked while the page is open loses its buttons", async (t) => {

@@ -87,8 +87,8 @@ func (d *Dialer) API(options ...func(*client.Config)) (*client.Client, error) {
 	return nodes[0], nil
 }
 
-// APIConfig returns the configuration of a client for the API port, without the token.
-func (d *Dialer) APIConfig() (client.Config, error) {
+// apiConfig returns the configuration of a client for the API port, without the token.
+func (d *Dialer) apiConfig() (client.Config, error) {
 	cfg := client.Config{Addr: d.Addr, CACert: d.CACert, Purpose: d.purpose, Actor: d.actor, Timeout: d.Timeout, Total: d.Timeout}
 	err := d.pinAPIServer(&cfg)
 	return cfg, err
@@ -104,7 +104,7 @@ func (d *Dialer) APIForEachNode(options ...func(*client.Config)) (nodes []*clien
 			return nil, err
 		}
 	}
-	cfg, err := d.APIConfig()
+	cfg, err := d.apiConfig()
 	if err != nil {
 		return nil, err
 	}

@@ -136,6 +136,26 @@ func (d *Dialer) pinAPIServer(cfg *client.Config) error {
 	return nil // an unknown server is verified by host name and CA
 }
 
+// DetectAPI returns the configuration, without the token, for an API port that the user has not named. A node
+// advertises only host and port, so DetectAPI tries whether a known cluster has certified the server there.
+func (d *Dialer) DetectAPI(ctx context.Context) (client.Config, error) {
+	cfg, err := d.apiConfig()
+	if err != nil || cfg.Peer != nil || cfg.CACert != "" || address.IsPlain(cfg.Addr) {
+		return cfg, err
+	}
+	servers, err := known.Read()
+	if err != nil {
+		return cfg, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	host := address.Host(cfg.Addr)
+	if peer := servers.Peer(host, ""); handshake(ctx, host, peer) == nil {
+		cfg.Addr, cfg.Peer = "https://"+host, peer
+	}
+	return cfg, nil
+}
+
 // noTLSError returns the error for a server that does not speak TLS, and so is not an operator port.
 func noTLSError(host string) error {
 	return exit.WithHint(errors.New(host+" speaks no TLS, so it is not the operator listener of a node"),

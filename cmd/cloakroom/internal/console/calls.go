@@ -20,12 +20,13 @@ type request struct {
 	Name, Hash, Fingerprint string // of a node, a principal or an approval
 	Dead, Cancel            bool
 
-	ID                     string
-	Purpose, Field, Domain string
-	Text                   string // an e-mail address, or a receipt
-	BlockSource            bool
-	Flags                  client.FlagChange
-	Seen                   client.SeenQuery
+	ID             string
+	Purpose, Field string
+	Domains        []string
+	Text           string // an e-mail address, or a receipt
+	BlockSource    bool
+	Flags          client.FlagChange
+	Seen           client.SeenQuery
 
 	id cloakroom.Pseudonym // ID, parsed
 }
@@ -86,8 +87,9 @@ var calls = map[string]call{
 	"seen": read(func(ctx context.Context, c *client.Client, r *request) (client.Seen, error) {
 		return c.AuditSeen(ctx, r.Seen)
 	}),
-	"schema": onAPI(list((*client.Client).Schema)),
-	"find":   onAPI(read(find)),
+	"domains": list((*client.Client).Domains),
+	"schema":  onAPI(list((*client.Client).Schema)),
+	"find":    onAPI(read(find)),
 	"flags": onAPI(read(func(ctx context.Context, c *client.Client, r *request) (client.Flags, error) {
 		return c.Flags(ctx, r.id)
 	})),
@@ -161,17 +163,31 @@ func admitNode(ctx context.Context, c *client.Client, r *request) error {
 	return c.AdmitNode(ctx, r.Name, r.Fingerprint)
 }
 
-// find returns the pseudonyms of those who have a value, and no value.
-func find(ctx context.Context, c *client.Client, r *request) (any, error) {
-	hits, err := c.Search(ctx, client.Search{Field: r.Field, Equals: r.Text, Domain: r.Domain, Purpose: r.Purpose, Level: cloakroom.Linearizable})
-	if err != nil {
-		return nil, err
+// found is the result of a search. It has no value.
+type found struct {
+	Hits     []hit `json:"hits"`
+	Complete bool  `json:"complete"`
+}
+
+type hit struct {
+	ID     string `json:"id"`
+	Domain string `json:"domain"`
+}
+
+// find searches each domain, because a person may have a pseudonym in only one.
+func find(ctx context.Context, c *client.Client, r *request) (found, error) {
+	all := found{Hits: []hit{}, Complete: true}
+	for _, domain := range r.Domains {
+		hits, err := c.Search(ctx, client.Search{Field: r.Field, Equals: r.Text, Domain: domain, Purpose: r.Purpose, Level: cloakroom.Linearizable})
+		if err != nil {
+			return all, err
+		}
+		for _, id := range hits.IDs {
+			all.Hits = append(all.Hits, hit{id.String(), domain})
+		}
+		all.Complete = all.Complete && hits.Complete && hits.Cursor == ""
 	}
-	ids := []string{}
-	for _, id := range hits.IDs {
-		ids = append(ids, id.String())
-	}
-	return map[string]any{"ids": ids, "complete": hits.Complete && hits.Cursor == ""}, nil
+	return all, nil
 }
 
 // erase returns the receipt as text, so that the page saves it unchanged.

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/address"
@@ -30,9 +30,18 @@ type options struct {
 // fileList is the value of --token-file. It has the type that this flag has in every command, and can be repeated.
 type fileList []string
 
-func (l *fileList) Set(path string) error { *l = append(*l, path); return nil }
-func (l *fileList) String() string        { return "" } // users may put the token itself there
-func (l *fileList) Type() string          { return "string" }
+var _ pflag.SliceValue = (*fileList)(nil)
+
+func (l *fileList) Type() string             { return "string" }
+func (l *fileList) String() string           { return "" } // users may put the token itself there
+func (l *fileList) GetSlice() []string       { return *l }
+func (l *fileList) Set(path string) error    { return l.Append(path) }
+func (l *fileList) Append(path string) error { return l.Replace(append(*l, path)) }
+
+func (l *fileList) Replace(paths []string) error {
+	*l = paths
+	return nil
+}
 
 // Command returns the command `ui`.
 func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -70,8 +79,10 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 	dialer.Timeout = max(dialer.Timeout, minTimeout)
 	cfg := Config{
 		Listen: opts.listen,
-		API:    func(advertised []string) ([]client.Config, error) { return apiConfigs(dialer, opts.api, advertised) },
-		Hint:   func(err error) string { return failure.Hint(dialer, err, exit.Failed) },
+		API: func(advertised []string) ([]client.Config, error) {
+			return apiConfigs(ctx, dialer, opts.api, advertised)
+		},
+		Hint: func(err error) string { return failure.Hint(dialer, err, exit.Failed) },
 		SignedIn: func(next string) {
 			fmt.Fprintf(env.Out, "A page has signed in. To replace it, open:\n\n  %s\n\n", next)
 		},
@@ -141,15 +152,15 @@ func operatorConfigs(ctx context.Context, dialer *connect.Dialer) (configs []cli
 }
 
 // apiConfigs returns the API ports that the user has named, or else those of the nodes, or else the default.
-func apiConfigs(dialer *connect.Dialer, named string, advertised []string) (configs []client.Config, _ error) {
+func apiConfigs(ctx context.Context, dialer *connect.Dialer, named string, advertised []string) (configs []client.Config, _ error) {
 	one := *dialer
 	one.Fingerprint = "" // operatorConfigs has made the cluster known
 	if named != "" || len(advertised) == 0 {
 		advertised = split(cmp.Or(named, address.Default))
 	}
-	for _, addr := range slices.Compact(slices.Clone(advertised)) {
+	for _, addr := range advertised {
 		one.Addr = strings.TrimSpace(addr)
-		cfg, err := one.APIConfig()
+		cfg, err := one.DetectAPI(ctx)
 		if err != nil {
 			return nil, err
 		}

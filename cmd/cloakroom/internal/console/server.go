@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/output"
@@ -203,6 +204,9 @@ func (s *Server) describe(err error) refusal {
 	}
 	if errors.As(err, new(changeError)) && connect.MayBeDone(err) {
 		f.Kind = "outcome-unknown"
+		if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
+			f.Text = "The cluster has not confirmed the change in time. That can take half a minute after a node has failed."
+		}
 	} else if s.cfg.Hint != nil {
 		f.Hint = s.cfg.Hint(err)
 	}

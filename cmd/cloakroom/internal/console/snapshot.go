@@ -105,18 +105,18 @@ func rankOf(r *probe.Result) int {
 	return 1
 }
 
-// advertised returns the API addresses of the members. That of the asked node comes first.
+// advertised returns the API addresses of up to three members that are up. That of the asked node comes first.
 func advertised(nodes []client.Node) (list []string) {
 	for _, n := range nodes {
 		switch {
-		case n.API == "" || n.State == "removed" || n.State == "pending":
+		case n.API == "" || !n.Alive || n.State == "removed" || n.State == "pending":
 		case n.Here:
 			list = slices.Insert(list, 0, n.API)
 		default:
 			list = append(list, n.API)
 		}
 	}
-	return list
+	return list[:min(len(list), 3)]
 }
 
 // ask learns from one node what the tokens may do, and then all that they may see of the cluster.

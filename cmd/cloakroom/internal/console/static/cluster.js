@@ -45,8 +45,9 @@ function verdict({ report, status, asked }) {
   const more = [...others.map((f) => item(f, true)), ...report.warnings.map((f) => item(f, false))];
   const silent = first?.code === "unreachable";
   return html`<section class="verdict ${report.well ? "good" : silent ? "warn" : "bad"}">
-    <h1 tabindex="-1">${first ? prose(capital(first.text)) : status ? "The cluster is well" : `The node ${report.node} is well`}</h1>
+    <h1 tabindex="-1">${first ? prose(capital(first.text.replace(/(does not answer) \S+$/, "$1"))) : status ? "The cluster is well" : `The node ${report.node} is well`}</h1>
     <p>${first ? prose(`${capital(first.action)}.`) : status ? `${count(status.nodes.length, "node is", "nodes are")} up, and every shard has a leader.` : ""}
+      ${/nodes (remove|admit)/.test(first?.action ?? "") ? html`The view <a href="#nodes">Nodes</a> can do that.` : ""}
       ${silent && asked.length === 1 ? prose("If `--addr` lists several nodes, the console asks the next one by itself.") : ""}</p>
     ${more.length > 0 ? html`<ul>${more.slice(0, 3)}</ul>` : ""}
     ${more.length > 3 ? html`<details><summary>${more.length - 3} more</summary><ul>${more.slice(3)}</ul></details>` : ""}
@@ -110,7 +111,7 @@ function figures(status) {
 
 /** @param {NonNullable<Status["keys"]>} keys */
 function keysTile(keys) {
-  const shares = keys.shares ? html`<br>${keys.shares.threshold} of ${count(keys.shares.count, "share")} open it` : "";
+  const shares = keys.shares ? html`<br>unsealing takes ${count(keys.shares.threshold, "share")}` : "";
   if (keys.phase === "idle") return tile("Data key", `epoch ${keys.epoch}`, html`made ${ago(keys.rotated)}${shares}`);
   return tile("Data key", "rotating", html`phase ${keys.phase}: <code>keys show</code>`, keys.stuck ? "warn" : "");
 }
@@ -129,11 +130,11 @@ function chart(title, kind) {
   const now = number(samples.at(-1)?.[kind] ?? 0);
   const since = span < 120_000 ? `${Math.round(span / 1000)} s` : `${Math.round(span / 60_000)} min`;
   return html`<figure class="card chart">
-    <figcaption><b>${title}</b><span><b>${now}</b> requests/s</span></figcaption>
+    <figcaption><b>${title}</b><span><b>${now}</b> requests/s <small>peak ${number(peak)}</small></span></figcaption>
     <svg viewBox="0 0 300 50" preserveAspectRatio="none" role="img" aria-label="${title} of the last ${since}, at most ${number(peak)} a second">
       ${samples.length > 1 ? svg`<polygon points="${x(samples[0].at)},50 ${line} 300,50"/><polyline points=${line}/>` : ""}
     </svg>
-    <p><span>${since} ago</span><span>peak ${number(peak)}</span><span>now</span></p>
+    <p><span>${since} ago</span><span>now</span></p>
   </figure>`;
 }
 

@@ -4,9 +4,7 @@
 import { CallError, kindOf } from "./api.js";
 import { html, render } from "./lit-html.js";
 import { command, inputsOf, problem, submit } from "./parts.js";
-import { redraw, refreshNow, state } from "./state.js";
-
-const NOTICE_TIME = 20_000;
+import { notify, redraw, refreshNow, state } from "./state.js";
 
 /**
  * Asks the user to type a name before something that cannot be undone. A double click cannot do that.
@@ -36,7 +34,7 @@ export function confirm(action) {
     [busy, error] = [true, undefined];
     draw();
     try {
-      state.notice = { text: await action.run(given), until: Date.now() + NOTICE_TIME };
+      notify(await action.run(given));
       dialog.close();
     } catch (failed) {
       // The console may have passed the change on before it ended.
@@ -85,6 +83,7 @@ export function confirm(action) {
   draw();
   readInputs();
   dialog.showModal();
+  /** @type {HTMLElement} */ (dialog.querySelector('input:not([type="hidden"]), select, footer button')).focus();
 }
 
 /** @param {MouseEvent} event */

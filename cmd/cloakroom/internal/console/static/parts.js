@@ -3,7 +3,7 @@
 /** @import { Content, Holder, Inputs } from "./types.js" */
 import { CallError } from "./api.js";
 import { html } from "./lit-html.js";
-import { state } from "./state.js";
+import { notify, state } from "./state.js";
 
 /** @param {number} n */
 export const number = (n) => n.toLocaleString("en", { maximumFractionDigits: n < 10 ? 1 : 0 });
@@ -132,7 +132,13 @@ const quote = (word) => (/^[\w./:@,=+-]+$/.test(word) ? word : `'${word.replaceA
 export function command(args, { file }, api) {
   const { addr = "", api_addr = "", flags = "" } = state.snapshot.value ?? {};
   const words = ["cloakroom", ...args, "--addr", api ? api_addr : addr, ...(file ? ["--token-file", file] : [])];
-  return html`<div class="command"><p>The same in a terminal</p><pre>${`${words.map(quote).join(" ")} ${flags}`.trim()}</pre></div>`;
+  return terminal(`${words.map(quote).join(" ")} ${flags}`.trim());
+}
+
+/** @param {string} text */
+export function terminal(text) {
+  const copy = () => navigator.clipboard.writeText(text).then(() => notify("The command is copied."));
+  return html`<div class="command"><p>The same in a terminal ${button("Copy", copy, { of: "the command" })}</p><pre>${text}</pre></div>`;
 }
 
 /**

@@ -102,13 +102,20 @@ function readersOf({ value, error }) {
     list.length > 1 ? html` <small>in ${list.length} hours of that day</small>` : "";
   const reads = value.reads
     .toReversed()
-    .map((r) => [[time(r.first), hours(r.hours)], who(r), r.action, r.fields?.join(", "), r.purpose, r.form]);
+    .map((r) => [
+      [time(r.first), hours(r.hours)],
+      who(r),
+      r.action,
+      r.fields?.join(", "),
+      r.purpose || "none named",
+      r.form === "plain" ? "in full" : r.form,
+    ]);
   const calls = value.history
     .toReversed()
     .map((c) => [time(c.time), who(c), c.action, c.fields?.join(", "), c.purpose, c.outcome]);
   return html`${gapsOf([...value.gaps, ...value.history_gaps])}
-    <p>${names.length > 0 ? `${count(names.length, "principal has", "principals have")} read this person: ${listOf(names)}.` : `${value.complete ? "Nobody has" : "The logs show nobody who has"} read this person.`}</p>
-    ${reads.length > 0 ? html`<div class="long">${table("Reads", ["First read of the day", "Who", "Action", "Fields", "Purpose", "Form"], reads)}</div>` : ""}
+    <p>${names.length > 0 ? `${count(names.length, "service or person has", "services or people have")} read this person: ${listOf(names)}. A search counts as a read, also yours.` : `${value.complete ? "Nobody has" : "The logs show nobody who has"} read this person.`}</p>
+    ${reads.length > 0 ? html`<div class="long">${table("Reads", ["First read of the day", "Who", "Action", "Fields", "Purpose", "Shown"], reads)}</div>` : ""}
     ${calls.length > 0 ? html`<h3>Changes and other calls</h3><div class="long">${table("Changes", ["Time", "Who", "Action", "Fields", "Purpose", "Outcome"], calls)}</div>` : ""}`;
 }
 

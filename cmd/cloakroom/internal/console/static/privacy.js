@@ -1,6 +1,6 @@
 // The view "Privacy": finding a person, whom a principal has read, receipts, and the schema.
 
-/** @import { Field, Inputs, Loaded, Seen, Verified, View } from "./types.js" */
+/** @import { Field, Found, Inputs, Loaded, Seen, Verified, View } from "./types.js" */
 import { html } from "./lit-html.js";
 import {
   badge,
@@ -13,6 +13,7 @@ import {
   problem,
   submit,
   table,
+  terminal,
   time,
   whoseJob,
 } from "./parts.js";
@@ -22,7 +23,7 @@ import { holder, load, redraw } from "./state.js";
 /** @type {Loaded<{ fields: Field[] }>} */
 const schema = {};
 let schemaLoaded = 0;
-/** @type {Loaded<{ ids: string[], complete: boolean }> & { args?: string[] }} */
+/** @type {Loaded<Found> & { args?: string[], scope?: string, everywhere?: boolean }} */
 let found = {};
 /** @type {Loaded<Seen> & { query?: Inputs }} */
 let seen = {};
@@ -57,50 +58,71 @@ function finder() {
   const fields = liveFields().flatMap((f) =>
     f.type === "email" && (f.search || f.unique) && granted(f) ? f.name : [],
   );
-  /**
-   * @param {Inputs} inputs
-   * @param {HTMLFormElement} form
-   */
-  async function find({ text, field, domain, purpose }, form) {
-    const query = text.trim();
-    found = {};
-    const mine = found; // a later search must not get this one's answer
-    await openPerson(PSEUDONYM.test(query) ? query.toLowerCase() : "");
-    if (!PSEUDONYM.test(query)) {
-      if (!searcher || !query.includes("@")) {
-        found.error = new Error(`That is no pseudonym${searcher ? " and no e-mail address" : ", which is a UUID"}.`);
-        return redraw();
-      }
-      found.args = [
-        "search",
-        field,
-        "--equals",
-        "-",
-        ...(domain && domain !== "default" ? ["--domain", domain] : []),
-        ...(purpose ? ["--purpose", purpose] : []),
-      ];
-      await load(mine, "find", { as: searcher.as, text: query, field, domain, purpose });
-    }
-    if (mine !== found || found.error) return;
-    /** @type {HTMLInputElement} */ (form.elements.namedItem("text")).value = ""; // the address is a personal value
-    if (found.value?.ids.length === 1) await openPerson(found.value.ids[0]);
-  }
-  const { ids = [], complete } = found.value ?? {};
   return html`<form class="row" @submit=${submit(find)}>
       <label class="wide">${searcher ? "E-mail address or pseudonym" : "Pseudonym"}<input name="text" required autocomplete="off" spellcheck="false"></label>
-      ${searcher ? [choice("Field", "field", fields.length > 0 ? fields : ["email"]), choice("Domain", "domain", searcher.grant.domains), choice("Purpose", "purpose", searcher.grant.purposes)] : ""}
-      <button class="primary">Find</button>
+      ${searcher ? [choice("Field", "field", fields.length > 0 ? fields : ["email"]), choice("Purpose", "purpose", searcher.grant.purposes)] : ""}
+      <button class="primary">${found.busy ? "Searching…" : "Find"}</button>
     </form>
     ${searcher ? "" : whoseJob("Finding a person by e-mail address", "search")}
     ${problem(found.error)}
-    <div role="status">${
-      found.value
-        ? html`<p>${ids.length === 0 ? "Nobody was found. A person who is restricted or erased can only be opened by pseudonym." : `${count(ids.length, "person has", "people have")} that address.`}
-          ${complete ? "" : html`<b>The search was incomplete, so more people may have it.</b>`}</p>`
-        : ""
-    }</div>
-    ${ids.length > 1 ? html`<div class="actions start">${ids.map((id) => button(id, () => openPerson(id), { style: "link" }))}</div>` : ""}
+    <div role="status">${hitList()}</div>
     ${searcher && found.args ? command(found.args, searcher, true) : ""}`;
+}
+
+/**
+ * @param {Inputs} inputs
+ * @param {HTMLFormElement} form
+ */
+async function find({ text, field, purpose }, form) {
+  const [query, searcher, lister] = [text.trim(), holder("search"), holder("schema-read", "audit", "access")];
+  const clear = () => {
+    /** @type {HTMLInputElement} */ (form.elements.namedItem("text")).value = ""; // an address is a personal value
+  };
+  found = {};
+  if (PSEUDONYM.test(query)) {
+    clear();
+    return openPerson(query.toLowerCase());
+  }
+  openPerson("");
+  if (!searcher || !query.includes("@")) {
+    found.error = new Error(`That is no pseudonym${searcher ? " and no e-mail address" : ", which is a UUID"}.`);
+    return redraw();
+  }
+  const mine = found; // a later search must not get this one's answer
+  const { all_domains, domains: granted = ["default"] } = searcher.grant;
+  /** @type {Loaded<string[]>} */
+  const existing = {};
+  if (lister) await load(existing, "domains", { as: lister.as });
+  const domains = (all_domains && existing.value) || granted;
+  mine.scope = `the ${domains.length > 1 ? "domains" : "domain"} ${listOf(domains)}`;
+  mine.everywhere = existing.value?.every((d) => domains.includes(d));
+  await load(mine, "find", { as: searcher.as, text: query, field, domains, purpose });
+  if (mine !== found || !mine.value) return;
+  const domain = mine.value.hits[0]?.domain ?? domains[0];
+  mine.args = [
+    "search",
+    field,
+    "--equals",
+    "-",
+    ...(domain === "default" ? [] : ["--domain", domain]),
+    ...(purpose ? ["--purpose", purpose] : []),
+  ];
+  clear();
+  await openPerson(mine.value.hits.length === 1 ? mine.value.hits[0].id : "");
+}
+
+function hitList() {
+  if (!found.value) return "";
+  const { hits, complete } = found.value;
+  const links = hits.map(
+    (h) => html`<li>${button(h.id, () => openPerson(h.id), { style: "link" })} <small>in ${h.domain}</small></li>`,
+  );
+  return html`<p>${hits.length === 0 ? "Nobody was found" : `${count(hits.length, "pseudonym was", "pseudonyms were")} found`} in ${found.scope}.
+      ${found.everywhere ? "" : "Other domains were not searched."}
+      ${hits.length === 0 ? html`<b>That does not prove that nothing is stored:</b> a search never finds a restricted person. Their pseudonym still opens them.` : ""}
+      ${hits.length > 1 ? "One person has another pseudonym in each domain." : ""}
+      ${complete ? "" : html`<b>The search was incomplete, so more people may have that address.</b>`}</p>
+    ${hits.length > 1 ? html`<ul>${links}</ul>` : ""}`;
 }
 
 const DAY = 86_400_000;
@@ -158,7 +180,7 @@ function verifier() {
         ? html`<p>${compromised ? badge("signed by a stolen key", "warn") : badge("valid", "good")}
           This cluster has signed that ${receipt.fields ? `${listOf(receipt.fields)} of ` : ""}<code>${receipt.id}</code> was erased on ${time(receipt.erased)}: ${receipt.statement}.
           ${compromised ? "The thief could have made this receipt too. Erase the person again for a new one." : ""}</p>
-          <div class="command"><p>The same in a terminal</p><pre>cloakroom receipts keys > keys.json\ncloakroom receipts verify --keys keys.json FILE</pre></div>`
+          ${terminal("cloakroom receipts keys > keys.json\ncloakroom receipts verify --keys keys.json FILE")}`
         : ""
     }</div>`;
 }

@@ -25,6 +25,15 @@ export const state = {
 /** Asks main.js to render the page. */
 export const redraw = () => dispatchEvent(new Event("redraw"));
 
+/**
+ * Shows a sentence for a while.
+ * @param {string} text
+ */
+export function notify(text) {
+  state.notice = { text, until: Date.now() + 20_000 };
+  redraw();
+}
+
 /** Asks main.js to load everything now. */
 export const refreshNow = () => dispatchEvent(new Event("refresh"));
 

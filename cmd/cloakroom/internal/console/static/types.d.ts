@@ -153,6 +153,11 @@ export interface Field {
   protection?: string;
 }
 
+export interface Found {
+  hits: { id: string; domain: string }[];
+  complete: boolean;
+}
+
 export interface Flags {
   restrictions: Record<string, string>;
   objections: Record<string, string>;
