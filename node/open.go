@@ -41,7 +41,7 @@ func Open(_ context.Context, cfg Config) (*Node, error) {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.apiService.node, n.service = n, &n.apiService
 	n.stage.Logger, n.metrics = cfg.Logger, metrics.New(n.sample, n.publicSample)
-	for _, open := range []func() error{n.openFolder, n.openMemory, n.openAudit, n.openMembership, n.openAdmin} {
+	for _, open := range []func() error{n.openFolder, n.openMemory, n.openAudit, n.openMembership, n.checkRestoreShare, n.openAdmin} {
 		if err := open(); err != nil {
 			return nil, errors.Join(fmt.Errorf("start node: %w", err), n.Close())
 		}

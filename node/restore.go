@@ -149,11 +149,20 @@ func (n *Node) openRestore() (err error) {
 	if n.restoring, err = backups.Load(n.folder); err != nil {
 		return fmt.Errorf("%w: run 'cloakroom backup restore' again", err)
 	}
-	if len(n.restoring.TokenHashes) > 0 && len(n.cfg.ShareFiles) == 0 {
-		// Otherwise anybody who can write to the folder could add a token, and wait for an unseal.
-		return errors.New("this restore adds new tokens, so it needs the share: name it with --share-file")
-	}
 	n.cfg.Logger.Info("this node restores a cluster once it has its keys", "backup", time.UnixMilli(n.restoring.Known()).UTC())
+	return nil
+}
+
+// checkRestoreShare refuses a restore that adds tokens, unless a share file opens it. Otherwise anybody who can
+// write to the folder could add a token, and wait for an unseal.
+func (n *Node) checkRestoreShare() error {
+	if n.restoring == nil || len(n.restoring.TokenHashes) == 0 {
+		return nil
+	}
+	if have, _ := n.unsealer.OwnShares(); have == 0 || len(n.cfg.ShareFiles) == 0 {
+		return fmt.Errorf("this restore needs the share that the cluster had when the backup was taken, of the set %s: name it with --share-file",
+			n.restoring.Files[0].KeyringHeader.Recovery.Fingerprint())
+	}
 	return nil
 }
 
@@ -219,7 +228,7 @@ func (n *Node) finishRestore(ctx context.Context) error {
 	if err := n.local.RecordOwn("restore", "backup "+fmt.Sprintf("%x", n.restoring.Files[0].Hash[:]), "ok"); err != nil {
 		return err
 	}
-	n.cfg.Logger.Warn("the cluster is restored, and shows no value until custodians run 'cloakroom recover --accept-unknown-erasures'",
+	n.cfg.Logger.Warn("the cluster is restored, and does not know later erasures; it shows values once that is accepted, with --accept-unknown-erasures",
 		"unknown_since", time.UnixMilli(n.cluster.Directory().Restore.Known).UTC())
 	return n.folder.EndRestore()
 }

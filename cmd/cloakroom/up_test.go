@@ -324,7 +324,10 @@ func TestUpRestoresABackup(t *testing.T) {
 	p := u.up()
 	u.await(p, "another machine")
 	id, erased := u.deposit(), u.deposit()
-	u.shell(`mkdir backups; cp 'my shop/share' 'my shop/app.token' .
+	u.shell(`mkdir backups; cp 'my shop/share' replaced
+		cloakroom keys rekey --replace --share-file 'my shop/share' --token-file 'my shop/operator.token'
+		cloakroom keys show --wait --token-file 'my shop/operator.token'
+		cp 'my shop/share' 'my shop/app.token' .
 		for i in 1 2; do cloakroom backup save backups --keep 1 --token-file 'my shop/operator.token'; done
 		test $(ls -A backups | wc -l) = 1; cloakroom backup verify backups --share-file share
 		cloakroom backup save backups/later.tar --directory-only --token-file 'my shop/operator.token'
@@ -336,6 +339,7 @@ func TestUpRestoresABackup(t *testing.T) {
 	u.refused(u.start(restore...), exit.Usage, "not empty")
 	u.shell("rm -r 'my shop'")
 	u.refused(u.start(restore[:2]...), exit.Usage, "--share-file")
+	u.refused(u.start("--restore", "backups", "--share-file", "replaced"), exit.Failed, "when the backup was taken")
 
 	p = u.up(restore...)
 	u.await(p, "Copied backups/later.tar")
