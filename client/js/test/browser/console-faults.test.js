@@ -1,10 +1,10 @@
 // The console against recorded answers, for what real nodes cannot give: 48 of them, markup in every text,
-// and an answer that gets lost.
+// and an answer that gets lost. The last test has the development cluster.
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { checkLooks, complaints, openConsole, press, sees, type, workplace } from "./console-rig.js";
-import { openPage, serve, startBrowser } from "./rig.js";
+import { openPage, serve, startBrowser, startCluster, until } from "./rig.js";
 
 const browser = await startBrowser({ after });
 const range = (n) => Array.from({ length: n }, (_, i) => i);
@@ -233,4 +233,19 @@ test("the code works once, and another site gets nothing", async (t) => {
   await second.goto(await page.ui.printed(/open:\s+(\S+)/));
   await sees(second, "The cluster is well");
   await sees(page, "Another page has signed in");
+});
+
+test("the development cluster has a console, whose advice it can follow", async (t) => {
+  const cluster = await startCluster(t, { nodes: 3, args: ["--ui", "--people=20"] });
+  const line = () => cluster.output.find((line) => line.startsWith("console "));
+  await until(() => Boolean(line()));
+  const page = await openPage(t, browser);
+  await page.goto(line().split(" ")[1]);
+  await sees(page, "The cluster is well");
+  cluster.dev("kill", "1");
+  await sees(page, "cloakroom dev restart 1");
+  await press(page, "Nodes", "link");
+  await sees(page, "The development cluster has fixed nodes");
+  assert.equal(await page.getByRole("button").count(), 0);
+  assert.deepEqual(complaints(page), []);
 });

@@ -34,10 +34,12 @@ type Config struct {
 	Tokens    []Token
 	Operators []client.Config // the operator ports, without tokens
 	// API returns the API ports, without tokens. advertised are the addresses that the nodes name, if they are known.
-	API      func(advertised []string) ([]client.Config, error)
-	Flags    string // is appended to each command that the page shows
-	Hint     func(error) string
-	SignedIn func(nextURL string) // a page has used the code, and nextURL has a new one
+	API   func(advertised []string) ([]client.Config, error)
+	Flags string // is appended to each command that the page shows
+	// Development says that this is `cloakroom dev`, whose nodes are killed and restarted instead of replaced.
+	Development bool
+	Hint        func(error) string
+	SignedIn    func(nextURL string) // a page has used the code, and nextURL has a new one
 }
 
 // Token is a bearer token, and the name of its file for the commands that the page shows.

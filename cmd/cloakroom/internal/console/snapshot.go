@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,6 +23,8 @@ type snapshot struct {
 	Nodes   []client.Node   `json:"nodes,omitempty"`
 	Asked   []asked         `json:"asked"`
 	Callers []caller        `json:"callers"`
+
+	Development bool `json:"development,omitempty"`
 
 	// These are for the commands that the page shows.
 	Addr    string `json:"addr"`
@@ -65,7 +68,7 @@ func (s *Server) snapshot(ctx context.Context) *snapshot {
 	w := &s.watcher
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	out, best := &snapshot{Flags: s.cfg.Flags}, -1
+	out, best := &snapshot{Flags: s.cfg.Flags, Development: s.cfg.Development}, -1
 	for _, address := range s.operators.order() {
 		result, nodes := s.ask(ctx, address)
 		out.Asked = append(out.Asked, asked{s.operators.configs[address].Addr, result.Public})
@@ -82,6 +85,9 @@ func (s *Server) snapshot(ctx context.Context) *snapshot {
 	} else if time.Since(w.settled) < electionTime {
 		out.Report.Well, out.Report.Problems = true, []health.Finding{}
 	}
+	if s.cfg.Development {
+		adviseForDevelopment(&out.Report)
+	}
 	if len(out.Nodes) > 0 {
 		s.api.advertise(advertised(out.Nodes))
 	}
@@ -90,6 +96,16 @@ func (s *Server) snapshot(ctx context.Context) *snapshot {
 	}
 	out.Addr, out.Callers = s.operators.current(), slices.Clone(w.callers)
 	return out
+}
+
+// adviseForDevelopment replaces the advice that the development cluster cannot follow.
+func adviseForDevelopment(r *health.Report) {
+	r.Warnings = slices.DeleteFunc(r.Warnings, func(f health.Finding) bool { return f.Code == "memory-only" || f.Code == "no-redundancy" })
+	for i, f := range r.Problems {
+		if f.Code == "node-down" {
+			r.Problems[i].Action = "bring it back in the demo, or with `cloakroom dev restart " + strings.TrimPrefix(f.Node, "n") + "`"
+		}
+	}
 }
 
 // rankOf orders the answers of nodes by how much they tell.

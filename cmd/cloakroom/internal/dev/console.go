@@ -41,10 +41,11 @@ func startConsole(env *cli.Env, opts *options, nodes *cluster, token []byte, tok
 		apis = append(apis, client.Config{Addr: baseURL(s.listen, opts.tls), CACert: caCert})
 	}
 	return console.Start(console.Config{
-		Tokens:    []console.Token{{File: tokenFile, Token: bearer}},
-		Operators: operators,
-		API:       func([]string) ([]client.Config, error) { return apis, nil },
-		Flags:     flags,
+		Tokens:      []console.Token{{File: tokenFile, Token: bearer}},
+		Operators:   operators,
+		API:         func([]string) ([]client.Config, error) { return apis, nil },
+		Flags:       flags,
+		Development: true,
 		SignedIn: func(next string) {
 			fmt.Fprintf(env.Err, "A page has signed in to the console. To open another: %s\n", next)
 		},

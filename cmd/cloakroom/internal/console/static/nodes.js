@@ -21,7 +21,7 @@ const drainedFrom = /** @type {Map<string, number>} */ (new Map());
 export const nodes = {
   title: "Nodes",
   render() {
-    const operator = holder("operate");
+    const operator = operatorOf();
     const unwiped = state.known?.status?.unwiped ?? [];
     const list = (state.known?.nodes ?? [])
       .filter((n) => n.state !== "removed" || unwiped.includes(n.name))
@@ -38,10 +38,14 @@ export const nodes = {
     return html`<header class="title"><h1 tabindex="-1">Nodes</h1>${operator ? button("Add a node", () => add(operator), { style: "primary" }) : ""}</header>
       ${joining ? joinSteps(joining) : ""}
       ${list.length > 0 ? html`<div class=${isOld() ? "old" : ""}>${card("Members", table("Nodes", ["Node", "State", "Cluster port", "Version", ">Replicas", ">Leads", ">Actions"], rows))}</div>` : ""}
-      ${operator ? "" : whoseJob("Adding, draining and removing nodes", "operate")}
+      ${holder("operate") ? "" : whoseJob("Adding, draining and removing nodes", "operate")}
+      ${isDevelopment() ? html`<p class="job">${prose("The development cluster has fixed nodes. `cloakroom dev kill 2` ends one, and `make cluster` starts real ones.")}</p>` : ""}
       ${list.some((n) => n.waits) && !admitter() ? whoseJob("Admitting a node", "custody") : ""}`;
   },
 };
+
+const isDevelopment = () => state.snapshot.value?.development;
+const operatorOf = () => (isDevelopment() ? undefined : holder("operate"));
 
 /** In a cluster of a single person there are no custodians, and the operator admits. */
 const admitter = () =>
@@ -79,7 +83,7 @@ function stateOf(node) {
  * @returns {Content[]}
  */
 function actionsOf(node, unwiped) {
-  const [operator, custodian, { name, drain }] = [holder("operate"), admitter(), node];
+  const [operator, custodian, { name, drain }] = [operatorOf(), admitter(), node];
   /** @type {Content[]} */
   const list = [];
   const offer = (/** @type {string} */ text, /** @type {() => void} */ click, style = "") =>

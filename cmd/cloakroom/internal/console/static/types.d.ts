@@ -129,6 +129,7 @@ export interface Snapshot {
   nodes?: Node[];
   asked: Asked[];
   callers: { file: string; grant?: Grant; refused?: string }[];
+  development?: boolean;
   addr: string;
   api_addr: string;
   flags: string;
