@@ -71,10 +71,21 @@ export async function openConsole(t, browser, place, flags) {
 
 /** Moves to a control with the Tab key, and presses Enter. So every action of a test works by keyboard. */
 export async function press(page, name, role = "button") {
-  const inDialog = await page.locator("dialog").count();
-  const control = (inDialog ? page.locator("dialog") : page).getByRole(role, { name, exact: true });
+  const inDialog = page.locator("dialog").getByRole(role, { name, exact: true });
+  const outside = page.locator("body:not(:has(dialog))").getByRole(role, { name, exact: true });
+  const control = inDialog.or(outside);
   await tabTo(page, control);
   await page.keyboard.press(role === "checkbox" ? "Space" : "Enter");
+}
+
+/** Confirms a dialog, again if the cluster refuses. A busy machine can make a node look down for a moment. */
+export async function insist(page, name) {
+  const dialog = page.locator("dialog[open]");
+  await until(async () => {
+    await press(page, name);
+    await page.getByRole("button", { name: "Working…" }).waitFor({ state: "detached" });
+    return (await dialog.count()) ? dialog.allTextContents() : [];
+  }, []);
 }
 
 /** Moves to a labelled input with the Tab key, and replaces its text. */

@@ -9,6 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/privacycmd"
 	"cloakroom/internal/actions"
 )
@@ -97,6 +98,7 @@ var calls = map[string]call{
 		return c.SetFlags(ctx, r.id, r.Flags)
 	}},
 	"erase":  {api: true, change: true, run: erase},
+	"erased": onAPI(read(erased)),
 	"report": onAPI(read(report)),
 	"verify": onAPI(read(verifyReceipt)),
 }
@@ -134,6 +136,9 @@ func (s *Server) call(ctx context.Context, name string, r *request) (result any,
 		result, err = c.run(ctx, node, r)
 		return err
 	})
+	if c.api && errors.As(err, new(*client.UnreachableError)) {
+		err = exit.WithHint(err, "That is the address of the API. If the nodes run, start the console again with the right one in `--api-addr`.")
+	}
 	if err != nil && c.change {
 		err = changeError{err}
 	}
@@ -194,6 +199,15 @@ func find(ctx context.Context, c *client.Client, r *request) (found, error) {
 func erase(ctx context.Context, c *client.Client, r *request) (any, error) {
 	receipt, err := c.EraseWith(ctx, r.id, client.Erasure{Purpose: r.Purpose, BlockSource: r.BlockSource})
 	return string(receipt), err
+}
+
+// erased reports whether a person was erased. Only then is there a receipt about files, or one to wait for.
+func erased(ctx context.Context, c *client.Client, r *request) (bool, error) {
+	_, _, err := c.FilesReceipt(ctx, r.id)
+	if errors.Is(err, cloakroom.ErrConflict) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // report returns a page that the browser saves and does not show.

@@ -22,6 +22,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
 )
 
@@ -209,6 +210,8 @@ func (s *Server) describe(err error) refusal {
 		if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 			f.Text = "The cluster has not confirmed the change in time. That can take half a minute after a node has failed."
 		}
+	} else if hint, given := exit.HintOf(err); given {
+		f.Hint = hint
 	} else if s.cfg.Hint != nil {
 		f.Hint = s.cfg.Hint(err)
 	}

@@ -47,7 +47,7 @@ function verdict({ report, status, asked }) {
   return html`<section class="verdict ${report.well ? "good" : silent ? "warn" : "bad"}">
     <h1 tabindex="-1">${first ? prose(capital(first.text.replace(/(does not answer) \S+$/, "$1"))) : status ? "The cluster is well" : `The node ${report.node} is well`}</h1>
     <p>${first ? prose(`${capital(first.action)}.`) : status ? `${count(status.nodes.length, "node is", "nodes are")} up, and every shard has a leader.` : ""}
-      ${/nodes (remove|admit)/.test(first?.action ?? "") ? html`The view <a href="#nodes">Nodes</a> can do that.` : ""}
+      ${/nodes (remove|admit)/.test(first?.action ?? "") ? html`You can <a href="#nodes">do that here</a>.` : ""}
       ${silent && asked.length === 1 ? prose("If `--addr` lists several nodes, the console asks the next one by itself.") : ""}</p>
     ${more.length > 0 ? html`<ul>${more.slice(0, 3)}</ul>` : ""}
     ${more.length > 3 ? html`<details><summary>${more.length - 3} more</summary><ul>${more.slice(3)}</ul></details>` : ""}

@@ -8,13 +8,23 @@ import { html, render } from "./lit-html.js";
 import { nodes } from "./nodes.js";
 import { ago, badge, problem, prose } from "./parts.js";
 import { privacy } from "./privacy.js";
-import { isOld, loadSnapshot, state } from "./state.js";
+import { holder, isOld, loadSnapshot, state } from "./state.js";
 
 /** @type {Record<string, View>} */
 const views = { "#cluster": cluster, "#nodes": nodes, "#access": access, "#privacy": privacy };
 const INTERVAL = 1000;
 
-const currentView = () => views[location.hash] ?? cluster;
+/** Without a choice, the page opens where the tokens have work. */
+function home() {
+  if (holder("operate")) return cluster;
+  if (holder("audit", "rights", "search", "erase")) return privacy;
+  if (holder("custody")) return nodes;
+  return holder("access") ? access : cluster;
+}
+
+/** @type {View | undefined} */
+let first;
+const currentView = () => views[location.hash] ?? first ?? cluster;
 const signedOut = () => kindOf(state.snapshot.error) === "signed-out";
 
 function header() {
@@ -24,7 +34,10 @@ function header() {
     error || value?.report.problems[0]?.code === "unreachable"
       ? badge("no answer", "warn")
       : value?.report.well
-        ? badge(value.status ? "well" : "node is well", "good")
+        ? badge(
+            !value.status ? "node is well" : value.report.warnings.length > 0 ? "well, with warnings" : "well",
+            "good",
+          )
         : badge("not well", "bad");
   return html`<header class="top">
     <span class="brand"><img src="icon.svg" alt="" width="24" height="24">Cloakroom</span>
@@ -66,6 +79,7 @@ function page() {
 }
 
 function draw() {
+  if (state.snapshot.value) first ??= home();
   document.title = `${currentView().title} – Cloakroom`;
   const focused = document.activeElement;
   render(page(), document.body);
@@ -101,6 +115,7 @@ async function start() {
 addEventListener("redraw", draw);
 addEventListener("refresh", () => wake());
 addEventListener("hashchange", async () => {
+  document.querySelector("dialog")?.close();
   if (location.hash.startsWith("#code=")) await start();
   draw();
   wake();

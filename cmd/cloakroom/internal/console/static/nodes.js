@@ -44,12 +44,12 @@ export const nodes = {
   },
 };
 
+const isSinglePerson = () => state.snapshot.value?.asked.some((a) => a.single_person);
 const isDevelopment = () => state.snapshot.value?.development;
 const operatorOf = () => (isDevelopment() ? undefined : holder("operate"));
 
 /** In a cluster of a single person there are no custodians, and the operator admits. */
-const admitter = () =>
-  holder("custody") ?? (state.snapshot.value?.asked.some((a) => a.single_person) ? holder("operate") : undefined);
+const admitter = () => holder("custody") ?? (isSinglePerson() ? holder("operate") : undefined);
 
 /** @param {Node} node */
 function answers(node) {
@@ -105,6 +105,11 @@ function actionsOf(node, unwiped) {
 const NAME = "[a-z][a-z0-9._\\-]{0,63}";
 const NAME_RULE = "Lower-case letters, digits, _, - and ., with a letter first";
 
+/** @param {string} name */
+const saveAuditLog = (name) =>
+  html`<p class="banner">Before anybody wipes its disk, copy its <code>audit.log</code> files into <code>audit-removed/${name}/</code>,
+    beside another node's log. Otherwise nobody can say any more who has read people at ${name}.</p>`;
+
 /** @param {Inputs} inputs */
 function configOf({ name, address, zone }) {
   return `node:
@@ -131,7 +136,7 @@ function add(holder) {
         The cluster then moves replicas to the node by itself.</p>
       <label>Name<input name="name" required pattern=${NAME} title=${NAME_RULE} placeholder="n4" autocomplete="off"></label>
       <label>Address at which the other nodes reach it
-        <input name="address" required pattern="\\S+:\\d+" placeholder="n4.example.org:8202" autocomplete="off"></label>
+        <input name="address" required pattern="\\S+:\\d+" title="A host and a port, such as n4.example.org:8202" placeholder="n4.example.org:8202" autocomplete="off"></label>
       <label>Zone, if your nodes have zones<input name="zone" pattern=${NAME} title=${NAME_RULE} autocomplete="off"></label>`,
     command: () => ["join-token", "create", "--out", "join.token"],
     async run(inputs) {
@@ -184,7 +189,9 @@ function joinSteps({ name, config, token }) {
             ? `${name} has the keys, and is a member.`
             : node?.waits
               ? `A custodian compares its fingerprint, and admits ${name} below.`
-              : `${name} gets the keys.`
+              : isSinglePerson()
+                ? `${name} gets the keys by itself.`
+                : "A custodian then compares its fingerprint, and admits it."
         }</p>`,
       )}
     </ol>`,
@@ -266,7 +273,7 @@ function remove(holder, name, dead) {
     verb: "Remove",
     danger: true,
     holder,
-    body: html`<p>${effect}</p>${typeToConfirm(name)}`,
+    body: html`<p>${effect}</p>${saveAuditLog(name)}${typeToConfirm(name)}`,
     command: () => ["nodes", "remove", name, ...(dead ? ["--dead"] : [])],
     run: () => call("remove", { as: holder.as, name, dead }).then(() => `${name} is removed. ${next}`),
   });
@@ -282,7 +289,7 @@ function noteWiped(holder, name) {
     verb: "It is wiped",
     holder,
     body: html`<p>The audit log records your word that the disk is wiped or destroyed. Receipts for erasures rely on it.
-      If a running node has the same name, this means its earlier disk.</p>`,
+      If a running node has the same name, this means its earlier disk.</p>${saveAuditLog(name)}`,
     command: () => ["nodes", "wiped", name],
     run: () => call("wiped", { as: holder.as, name }).then(() => `The old disk of ${name} counts as wiped.`),
   });

@@ -108,6 +108,8 @@ export function whoseJob(what, ...actions) {
 const HINTS = {
   "outcome-unknown":
     "Nobody knows yet whether this was done. Close this, and look at the current state before you repeat it.",
+  held: "Nothing was changed. Data-protection staff must lift the legal hold first.",
+  "not-found": "The pseudonym is mistyped, has expired, or is of a domain that your token does not cover.",
   unauthenticated: "That token is no longer valid. Start the console again with a new one.",
   "approval-needed": "A second person approves it in their console, under Access. Then repeat exactly this.",
 };

@@ -1,7 +1,7 @@
 // One person in the view "Privacy": who has read them, their flags, and what staff can do.
 
 /** @import { AuditedCall, Content, Coverage, Flags, Holder, Loaded, Readers } from "./types.js" */
-import { call } from "./api.js";
+import { call, kindOf } from "./api.js";
 import { confirm, typeToConfirm } from "./dialog.js";
 import { html } from "./lit-html.js";
 import {
@@ -20,7 +20,7 @@ import {
 } from "./parts.js";
 import { holder, holders, load, redraw } from "./state.js";
 
-/** @typedef {{ id: string, flags: Loaded<Flags>, readers: Loaded<Readers>, receipt?: string }} Person */
+/** @typedef {{ id: string, flags: Loaded<Flags>, erased: Loaded<boolean>, readers: Loaded<Readers>, receipt?: string }} Person */
 
 /** @type {Person | undefined} */
 let open;
@@ -30,14 +30,17 @@ let open;
  * @param {string} id
  */
 export async function openPerson(id) {
-  open = id ? { id, flags: {}, readers: {} } : undefined;
+  open = id ? { id, flags: {}, erased: {}, readers: {} } : undefined;
   redraw();
   if (!open) return;
   /** @type {HTMLElement | null} */ (document.querySelector("#person"))?.focus();
-  const [person, officer] = [open, holder("rights")];
+  const [person, officer, eraser] = [open, holder("rights"), eraserOf()];
+  if (eraser) await load(person.erased, "erased", { as: eraser.as, id });
   if (officer) await load(person.flags, "flags", { as: officer.as, id });
   await loadReaders(person);
 }
+
+const eraserOf = () => holders("erase").find((h) => h.grant.all_fields) ?? holder("erase");
 
 /**
  * This call is audited, so the page makes it only when the user has asked or changed something.
@@ -52,10 +55,11 @@ async function loadReaders({ id, readers }) {
 export function person(purposes) {
   if (!open) return "";
   const [p, auditor] = [open, holder("audit")];
+  const erased = p.erased.value;
   return html`<div id="person" tabindex="-1">${card(
     "Person",
-    html`<p class="pseudonym"><code>${p.id}</code> ${p.receipt ? badge("erased", "bad") : flagsOf(p.flags.value)}</p>
-      ${p.receipt ? receiptOf(p.id, p.receipt) : [problem(p.flags.error), actionsOf(p, [...new Set(purposes)])]}
+    html`<p class="pseudonym"><code>${p.id}</code> ${erased ? badge("erased", "bad") : flagsOf(p.flags.value)}</p>
+      ${erased ? receiptOf(p) : [problem(p.flags.error ?? (kindOf(p.erased.error) === "not-found" && p.erased.error)), actionsOf(p, [...new Set(purposes)])]}
       <h3>Who has seen this person?</h3>
       ${auditor ? [readersOf(p.readers), command(["audit", "query", "--subject", p.id], auditor)] : whoseJob("Answering that", "audit")}`,
     button("Close", () => openPerson("")),
@@ -76,13 +80,15 @@ function flagsOf(flags) {
   return badges.length > 0 ? badges : badge("no restriction or hold");
 }
 
-/**
- * @param {string} id
- * @param {string} receipt
- */
-const receiptOf = (id, receipt) =>
-  html`<p>No node serves this person any more. Keep the signed receipt as proof.</p>
-    <div class="actions start">${button("Save the receipt", () => download(`receipt-${id}.json`, receipt), { style: "primary" })}</div>`;
+/** @param {Person} person */
+function receiptOf(person) {
+  const { id, receipt } = person;
+  const eraser = eraserOf();
+  const offer = receipt
+    ? button("Save the receipt", () => download(`receipt-${id}.json`, receipt), { style: "primary" })
+    : eraser && button("Get the receipt again", () => renewReceipt(eraser, person));
+  return html`<p>No node serves this person any more. A signed receipt proves that.</p><div class="actions start">${offer}</div>`;
+}
 
 /** @param {Coverage["gaps"]} gaps */
 export function gapsOf(gaps) {
@@ -91,7 +97,11 @@ export function gapsOf(gaps) {
 }
 
 /** @param {AuditedCall} entry */
-const who = ({ principal, actor }) => html`${principal}${actor && html` <small>for ${actor}</small>`}`;
+const who = ({ principal, actor }) =>
+  html`${principal}${actor && html` <small title="The service has named this employee. Cloakroom cannot check that.">says: for ${actor}</small>`}`;
+
+/** @type {Record<string, string>} The calls that this page makes when it opens a person. */
+const LOOKUPS = { flags: "looked at restrictions", receipt: "asked if erased", "query-readers": "asked who has read" };
 
 /** @param {Loaded<Readers>} readers */
 function readersOf({ value, error }) {
@@ -112,7 +122,7 @@ function readersOf({ value, error }) {
     ]);
   const calls = value.history
     .toReversed()
-    .map((c) => [time(c.time), who(c), c.action, c.fields?.join(", "), c.purpose, c.outcome]);
+    .map((c) => [time(c.time), who(c), LOOKUPS[c.action] ?? c.action, c.fields?.join(", "), c.purpose, c.outcome]);
   return html`${gapsOf([...value.gaps, ...value.history_gaps])}
     <p>${names.length > 0 ? `${count(names.length, "service or person has", "services or people have")} read this person: ${listOf(names)}. A search counts as a read, also yours.` : `${value.complete ? "Nobody has" : "The logs show nobody who has"} read this person.`}</p>
     ${reads.length > 0 ? html`<div class="long">${table("Reads", ["First read of the day", "Who", "Action", "Fields", "Purpose", "Shown"], reads)}</div>` : ""}
@@ -124,11 +134,7 @@ function readersOf({ value, error }) {
  * @param {string[]} purposes
  */
 function actionsOf(person, purposes) {
-  const [officer, eraser, flags] = [
-    holder("rights"),
-    holders("erase").find((h) => h.grant.all_fields) ?? holder("erase"),
-    person.flags.value,
-  ];
+  const [officer, eraser, flags] = [holder("rights"), eraserOf(), person.flags.value];
   const reporter = holders("rights").find((h) => h.grant.actions.includes("read"));
   /** @type {Content[]} */
   const list = [];
@@ -233,8 +239,28 @@ function erase(holder, person) {
     ],
     async run({ purpose, block }) {
       person.receipt = await call("erase", { as: holder.as, id: person.id, purpose, blockSource: Boolean(block) });
+      person.erased.value = true;
       loadReaders(person);
-      return "The person is erased. Save the receipt before you close them.";
+      return "The person is erased. Save the receipt as proof.";
+    },
+  });
+}
+
+/**
+ * @param {Holder} holder
+ * @param {Person} person
+ */
+function renewReceipt(holder, person) {
+  confirm({
+    title: "Get the receipt again?",
+    verb: "Get receipt",
+    api: true,
+    holder,
+    body: html`<p>This repeats the erasure, which changes nothing.</p>${choice("Purpose", "purpose", holder.grant.purposes)}`,
+    command: ({ purpose }) => ["erase", person.id, ...purposeFlag(purpose)],
+    async run({ purpose }) {
+      person.receipt = await call("erase", { as: holder.as, id: person.id, purpose });
+      return "";
     },
   });
 }

@@ -1,6 +1,6 @@
 // The view "Privacy": finding a person, whom a principal has read, receipts, and the schema.
 
-/** @import { Field, Found, Inputs, Loaded, Seen, Verified, View } from "./types.js" */
+/** @import { Field, Found, Inputs, Loaded, Principal, Seen, Verified, View } from "./types.js" */
 import { html } from "./lit-html.js";
 import {
   badge,
@@ -18,7 +18,7 @@ import {
   whoseJob,
 } from "./parts.js";
 import { gapsOf, openPerson, person } from "./person.js";
-import { holder, load, redraw } from "./state.js";
+import { holder, load, redraw, state } from "./state.js";
 
 /** @type {Loaded<{ fields: Field[] }>} */
 const schema = {};
@@ -135,9 +135,15 @@ function seenBy() {
    * @param {Inputs} query
    * @param {string} [after]
    */
-  const ask = (query, after) => {
+  const ask = async (query, after) => {
+    /** @type {Loaded<Principal[]>} */
+    const known = {};
     seen = { query, busy: true };
-    redraw();
+    await load(known, "principals", { as: auditor.as });
+    if (known.value?.every((p) => p.name !== query.principal.trim())) {
+      seen = { error: new Error("No principal has that name. The view Access lists them.") }; // nobody should approve a typing error
+      return redraw();
+    }
     const [from, to] = [new Date(query.from), new Date(Date.parse(query.to) + DAY)];
     return load(seen, "seen", { as: auditor.as, seen: { principal: query.principal.trim(), from, to, after } });
   };
@@ -148,7 +154,8 @@ function seenBy() {
     time(p.last),
     p.fields?.join(", "),
   ]);
-  return html`<form class="row" @submit=${submit((inputs) => ask(inputs))}>
+  return html`<p class="job">A principal is a service or a member of staff. Unless one person runs the cluster, a second person must approve this list.</p>
+    <form class="row" @submit=${submit((inputs) => ask(inputs))}>
       <label class="wide">Principal<input name="principal" required autocomplete="off" spellcheck="false"></label>
       <label>From<input name="from" type="date" required value=${day(Date.now() - 7 * DAY)}></label>
       <label>To<input name="to" type="date" required value=${day(Date.now())}></label>
@@ -180,7 +187,7 @@ function verifier() {
         ? html`<p>${compromised ? badge("signed by a stolen key", "warn") : badge("valid", "good")}
           This cluster has signed that ${receipt.fields ? `${listOf(receipt.fields)} of ` : ""}<code>${receipt.id}</code> was erased on ${time(receipt.erased)}: ${receipt.statement}.
           ${compromised ? "The thief could have made this receipt too. Erase the person again for a new one." : ""}</p>
-          ${terminal("cloakroom receipts keys > keys.json\ncloakroom receipts verify --keys keys.json FILE")}`
+          ${terminal(`cloakroom receipts keys --addr ${state.snapshot.value?.api_addr} ${state.snapshot.value?.flags} > keys.json\ncloakroom receipts verify --keys keys.json FILE`)}`
         : ""
     }</div>`;
 }
