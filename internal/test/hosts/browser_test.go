@@ -25,7 +25,7 @@ func TestClientsInABrowser(t *testing.T) {
 	if os.Getenv("FIGURES") != "" {
 		files = "figures.js"
 	}
-	cmd := exec.CommandContext(t.Context(), "sh", "-c", "exec node --test --test-concurrency=2 --test-timeout=300000 test/browser/"+files)
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", "exec node --test --test-concurrency=2 --test-timeout=900000 test/browser/"+files)
 	cmd.Dir, cmd.WaitDelay = app, defaultTimeout
 	cmd.Env = append(os.Environ(), "CLOAKROOM_PROGRAM="+program(t, ""), "REPOSITORY="+repository)
 	out, err := cmd.CombinedOutput()

@@ -44,8 +44,8 @@ export function workplace(t) {
   };
 }
 
-/** The kernel gives ports from 32768 on to other programs, so these come from below. */
-let nextPort = 20_000 + (process.pid % 200) * 50;
+/** The Go tests take ports from 12000 on, and the kernel from 32768 on. */
+let nextPort = 11_000 + (process.pid % 30) * 30;
 
 export async function freeAddress() {
   for (let tries = 0; tries < 1000; tries++) {

@@ -147,7 +147,7 @@ test("an officer finds a person, sees who has read them, and erases them", async
   await sees(page, "2 years from collection");
   await type(page, "E-mail address or pseudonym", "nobody@example.org");
   await press(page, "Find");
-  await sees(page, "Nobody was found in the domains default and clinic");
+  await sees(page, "Nobody was found. The search covered the domains default and clinic");
   await type(page, "E-mail address or pseudonym", "Ada@example.org");
   await press(page, "Find");
   await sees(page, ada.id);

@@ -122,7 +122,14 @@ function readersOf({ value, error }) {
     ]);
   const calls = value.history
     .toReversed()
-    .map((c) => [time(c.time), who(c), LOOKUPS[c.action] ?? c.action, c.fields?.join(", "), c.purpose, c.outcome]);
+    .map((c) => [
+      time(c.time),
+      who(c),
+      LOOKUPS[c.action] ?? c.action,
+      c.fields?.join(", "),
+      c.purpose,
+      c.action === "receipt" && c.outcome === "conflict" ? "not erased" : c.outcome,
+    ]);
   return html`${gapsOf([...value.gaps, ...value.history_gaps])}
     <p>${names.length > 0 ? `${count(names.length, "service or person has", "services or people have")} read this person: ${listOf(names)}. A search counts as a read, also yours.` : `${value.complete ? "Nobody has" : "The logs show nobody who has"} read this person.`}</p>
     ${reads.length > 0 ? html`<div class="long">${table("Reads", ["First read of the day", "Who", "Action", "Fields", "Purpose", "Shown"], reads)}</div>` : ""}
