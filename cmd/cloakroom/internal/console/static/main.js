@@ -27,18 +27,17 @@ let first;
 const currentView = () => views[location.hash] ?? first ?? cluster;
 const signedOut = () => kindOf(state.snapshot.error) === "signed-out";
 
-function header() {
+function healthBadge() {
   const { value, error } = state.snapshot;
-  const callers = value?.callers ?? [];
-  const health =
-    error || value?.report.problems[0]?.code === "unreachable"
-      ? badge("no answer", "warn")
-      : value?.report.well
-        ? badge(
-            !value.status ? "node is well" : value.report.warnings.length > 0 ? "well, with warnings" : "well",
-            "good",
-          )
-        : badge("not well", "bad");
+  if (!value) return "";
+  if (error || value.report.problems[0]?.code === "unreachable") return badge("no answer", "warn");
+  if (!value.report.well) return badge("not well", "bad");
+  if (!value.status) return badge("node is well", "good");
+  return badge(value.report.warnings.length > 0 ? "well, with warnings" : "well", "good");
+}
+
+function header() {
+  const callers = state.snapshot.value?.callers ?? [];
   return html`<header class="top">
     <span class="brand"><img src="icon.svg" alt="" width="24" height="24">Cloakroom</span>
     <nav aria-label="Views">${Object.entries(views).map(
@@ -46,7 +45,7 @@ function header() {
         html`<a href=${hash} aria-current=${view === currentView() ? "page" : "false"}>${view.title}</a>`,
     )}</nav>
     <span class="tokens">${callers.flatMap((c) => (c.grant && !c.refused ? c.grant.name : [])).join(", ")}</span>
-    ${value && health}
+    ${healthBadge()}
   </header>`;
 }
 
