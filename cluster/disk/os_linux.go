@@ -43,13 +43,21 @@ func (osFS) Lock(name string) (io.Closer, error) {
 	}
 	err = retry(func() error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) })
 	if err == nil {
-		return f, nil
+		return lockedFile{f}, nil
 	}
 	f.Close()
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		err = ErrLocked
 	}
 	return nil, &os.PathError{Op: "lock", Path: name, Err: err}
+}
+
+// lockedFile unlocks before it closes. A child that is being started shares the lock until its exec.
+type lockedFile struct{ *os.File }
+
+func (f lockedFile) Close() error {
+	_ = unix.Flock(int(f.Fd()), unix.LOCK_UN) // it fails only for a closed file, which Close reports
+	return f.File.Close()
 }
 
 // Free implements FS. It returns the space that is available to an unprivileged process.
