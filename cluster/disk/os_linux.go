@@ -43,7 +43,7 @@ func (osFS) Lock(name string) (io.Closer, error) {
 	}
 	err = retry(func() error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) })
 	if err == nil {
-		return lockedFile{f}, nil
+		return lockedFile{osFile{f}}, nil
 	}
 	f.Close()
 	if errors.Is(err, unix.EWOULDBLOCK) {
@@ -53,7 +53,7 @@ func (osFS) Lock(name string) (io.Closer, error) {
 }
 
 // lockedFile unlocks before it closes. A child that is being started shares the lock until its exec.
-type lockedFile struct{ *os.File }
+type lockedFile struct{ osFile }
 
 func (f lockedFile) Close() error {
 	_ = unix.Flock(int(f.Fd()), unix.LOCK_UN) // it fails only for a closed file, which Close reports
