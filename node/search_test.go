@@ -157,7 +157,9 @@ func TestSearchRefusesBadInput(t *testing.T) {
 	}
 	cursor := h.search(contains("zyxwv")).Cursor
 	altered := []byte(cursor)
-	altered[30] ^= 'a' ^ 'b'
+	if altered[30] = 'A'; cursor[30] == 'A' {
+		altered[30] = 'B'
+	}
 	for _, c := range []struct {
 		members, caller, says string
 		status                int
