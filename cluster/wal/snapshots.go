@@ -309,7 +309,11 @@ type snapshotWriter struct {
 	sign  Signer
 	name  string
 	meta  raft.SnapshotMeta
+	dirty int // bytes since the last fsync
 }
+
+// snapshotSyncBytes limits the data of a snapshot that other fsyncs on the same disk may have to wait for.
+const snapshotSyncBytes = 4 << 20
 
 // ID implements raft.SnapshotSink.
 func (w *snapshotWriter) ID() string { return w.meta.ID }
@@ -317,6 +321,9 @@ func (w *snapshotWriter) ID() string { return w.meta.ID }
 func (w *snapshotWriter) Write(p []byte) (int, error) {
 	n, err := w.f.Write(p)
 	w.sum.Write(p[:n])
+	if w.dirty += n; err == nil && w.dirty >= snapshotSyncBytes {
+		w.dirty, err = 0, w.f.Sync()
+	}
 	if err != nil {
 		return n, w.store.store.failed("write snapshot", err)
 	}

@@ -1,0 +1,61 @@
+package wal
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"cloakroom/cluster/disk/disktest"
+)
+
+// An older snapshot that the disk did not give up counts no more. Damage to it costs nothing.
+func TestDamageToAnOlderSnapshotCostsNothing(t *testing.T) {
+	fsys := newFS(t)
+	s := made(t, fsys)
+	must(t, s.StoreLogs(entries(1, 40, 1)))
+	must(t, snap(t, s, 10, 1))
+	old := s.snaps.latest.name
+	fsys.Before(func(op disktest.Op) error {
+		if op.Kind == disktest.Remove && strings.HasSuffix(op.Path, snapshotSuffix) {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	must(t, snap(t, s, 20, 1))
+	must(t, s.Close())
+	fsys.Before(nil)
+	fsys.Poke(old, 100, []byte("damage"))
+	must(t, opened(t, fsys).Close())
+}
+
+// If a snapshot were synced only at its end, the fsyncs of the logs and of the audit file could wait for all of it.
+func TestALargeSnapshotIsSyncedInPieces(t *testing.T) {
+	fsys := newFS(t)
+	s := made(t, fsys)
+	defer s.Close()
+	w, err := s.Snapshots().Create(1, 1, 1, rigConfiguration(), 1, nil)
+	must(t, err)
+	defer w.Cancel()
+	piece := make([]byte, 64<<10)
+	for range 2 * snapshotSyncBytes / len(piece) {
+		_, err := w.Write(piece)
+		must(t, err)
+	}
+	unsynced := 0
+	for _, op := range fsys.Ops() {
+		if unsynced += len(op.Data); op.Kind == disktest.Sync {
+			unsynced = 0
+		} else if unsynced > snapshotSyncBytes+len(piece) {
+			t.Fatalf("%d bytes wait for an fsync", unsynced)
+		}
+	}
+	fsys.Before(func(op disktest.Op) error {
+		if op.Kind == disktest.Sync {
+			return syscall.EIO
+		}
+		return nil
+	})
+	if _, err := w.Write(make([]byte, snapshotSyncBytes)); err == nil {
+		t.Error("a failed fsync gave no error, and a later one would not report it")
+	}
+}
