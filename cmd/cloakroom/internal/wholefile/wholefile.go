@@ -29,7 +29,12 @@ type File struct {
 	replace bool
 	stream  bool
 	keep    bool // temp stays if the commit fails
+	dirty   int  // bytes since the last fsync
 }
+
+// syncBytes limits the data that other fsyncs on the same disk may have to wait for. A node denies
+// requests while the fsync of its audit log takes seconds.
+const syncBytes = 4 << 20
 
 // Create starts a new file with mode 0600. The error matches [fs.ErrExist] if the path is
 // taken. A pipe, a device or /dev/stdout is written directly.
@@ -109,6 +114,9 @@ func (f *File) Fd() uintptr { return f.file.Fd() }
 // Write appends to the file.
 func (f *File) Write(p []byte) (int, error) {
 	n, err := f.file.Write(p)
+	if f.dirty += n; err == nil && f.dirty >= syncBytes && !f.stream {
+		f.dirty, err = 0, f.file.Sync()
+	}
 	return n, pathError(f.path, err)
 }
 
@@ -124,12 +132,14 @@ func (f *File) CommitWith(parts ...[]byte) error {
 }
 
 // Commit gives the file its name and closes it. Content and name are on disk when it returns.
+// On Linux, the next reader gets the content from there, and not from the page cache.
 func (f *File) Commit() error {
 	defer f.Discard()
 	if f.stream {
 		return nil
 	}
 	err := f.file.Sync()
+	dropCache(f.file)
 	if err == nil && f.temp != "" {
 		err = f.file.Close() // Windows cannot rename an open file
 	}

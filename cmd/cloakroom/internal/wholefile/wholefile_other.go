@@ -10,3 +10,5 @@ import (
 func openUnnamed(string) *os.File { return nil }
 
 func linkUnnamed(*os.File, string) error { return errors.ErrUnsupported }
+
+func dropCache(*os.File) {}
