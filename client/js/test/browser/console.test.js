@@ -37,7 +37,7 @@ function start(name, flags = "") {
 }
 
 const READY = /\noperator /;
-const tokenOf = (role) => (role === "officer" || role === "shop" ? `${role}.token` : `init/${role}.token`);
+const tokenOf = (role) => (["officer", "shop", "stray"].includes(role) ? `${role}.token` : `init/${role}.token`);
 const as = (role, line, at = "n1") => place.run(`${line} --addr ${nodes[at].operator} --token-file ${tokenOf(role)}`);
 const succeeds = (promise) => promise.then(() => true).catch((error) => error.stderr);
 const fingerprintOf = (name) => nodes[name].process.printed(/ fingerprint=(sha256:[\w-]+)/);
@@ -82,6 +82,7 @@ const ada = {};
 test("a second access manager reads requests in words, and approves them", async (t) => {
   await request("shop", "--role app --budget 500/1h");
   await request("officer", "--action rights,read,search,erase --all-fields --all-domains");
+  await request("stray", "--role app");
   const asker = await open(t, "access-1");
   await press(asker, "Cluster", "link");
   await sees(asker, "Watching the whole cluster is the job of an operator");
@@ -105,6 +106,11 @@ test("a second access manager reads requests in words, and approves them", async
     await press(page, "Approve");
     await rowSays(page, name, "live");
   }
+  await press(page, "Reject stray");
+  await press(page, "Reject");
+  await sees(page, "The request for stray is withdrawn");
+  await sees(page, "Nothing waits");
+  assert.equal((await api("stray", "GET", "schema")).status, 401);
   await until(
     async () =>
       Object.assign(
@@ -124,6 +130,10 @@ test("a second access manager reads requests in words, and approves them", async
   await press(page, "Resume shop");
   await press(page, "Resume");
   await sees(page, "A second person approves it");
+  await press(asker, "Reject the request of access-2");
+  await press(asker, "Reject");
+  await sees(asker, "Nothing waits");
+  await press(page, "Resume"); // the dialog is still open, and asks anew
   await press(asker, "Approve the request of access-2");
   await press(asker, "Approve");
   await sees(asker, "Approved by access-1");
@@ -158,6 +168,10 @@ test("an officer finds a person, sees who has read them, and erases them", async
   await press(page, "Restrict");
   await sees(page, "restricted for all purposes");
   assert.equal((await api("shop", "GET", `subjects/${ada.id}`)).status, 404);
+  await press(page, "Lift restriction");
+  await press(page, "Lift");
+  await sees(page, "no restriction or hold");
+  assert.equal((await api("shop", "GET", `subjects/${ada.id}`)).status, 200);
   await press(page, "Place hold");
   await press(page, "Place hold");
   await sees(page, "The person is under a legal hold");
@@ -295,6 +309,15 @@ test("an operator joins, drains and removes a node, and replaces the one that th
   await press(page, "Cancel");
 
   await add(page, "n4");
+  await as("operator", "health --wait");
+  await press(page, "Drain n4");
+  await insist(page, "Drain");
+  await rowSays(page, "n4", "drained");
+  await press(page, "Cancel drain n4");
+  await insist(page, "Keep node");
+  await until(
+    async () => JSON.parse(await as("operator", "nodes list --json")).nodes.find((n) => n.name === "n4").replicas > 0,
+  );
   await as("operator", "health --wait");
   await press(page, "Drain n4");
   await insist(page, "Drain");
