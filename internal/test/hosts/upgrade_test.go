@@ -69,6 +69,7 @@ func upgrade(t *testing.T, old, mode string) {
 	if _, stderr, code := n2.As("operator", "settings", "set", "level", level); code == 0 || !strings.Contains(stderr, "update it first") {
 		t.Errorf("the level was raised beside old nodes: %d %s", code, stderr)
 	}
+	consoleWithOlderNodes(t, f)
 	if mode != "none" {
 		auditWithOlderNodes(t, f, worker)
 	}
@@ -125,6 +126,27 @@ func auditWithOlderNodes(t *testing.T, f *Fleet, token string) {
 	}
 	if out, stderr, code := n1.As("auditor", "audit", "query", "--subject", id, "--actor", "other"); code == 0 {
 		t.Errorf("an older node has ignored the actor:\n%s%s", out, stderr)
+	}
+}
+
+// consoleWithOlderNodes asks for the console's first view at an older node, and at n2, which is upgraded.
+func consoleWithOlderNodes(t *testing.T, f *Fleet) {
+	for name, want := range map[string]string{"n1": "the node is older than the console", "n2": `"name":"n3"`} {
+		args := append([]string{"ui"}, f.Node(name).At("operator")...)
+		ui := start(t, prepare(f.console.Command(t.Context(), f.Program, args...), f.Dir))
+		ui.AwaitLine(t, "Open that address", defaultTimeout)
+		origin, code, _ := strings.Cut(strings.Fields(ui.Log()[strings.Index(ui.Log(), "http://"):])[0], "/#code=")
+		post := func(path, secret string) string {
+			return string(send(f.Client(), "", name, "POST", origin+path, "{}", "Origin", origin, "Cloakroom-Console", secret).body)
+		}
+		secret := strings.Trim(post("/sign-in", code), "\"\n")
+		Await(t, defaultTimeout, func() error {
+			if shown := post("/calls/snapshot", secret); !strings.Contains(shown, want) {
+				return fmt.Errorf("the console at %s lacks %s: %s", name, want, shown)
+			}
+			return nil
+		})
+		ui.Kill()
 	}
 }
 
