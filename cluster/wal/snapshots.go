@@ -321,7 +321,8 @@ func (w *snapshotWriter) ID() string { return w.meta.ID }
 func (w *snapshotWriter) Write(p []byte) (int, error) {
 	n, err := w.f.Write(p)
 	w.sum.Write(p[:n])
-	if w.dirty += n; err == nil && w.dirty >= snapshotSyncBytes {
+	w.dirty += n
+	if err == nil && w.dirty >= snapshotSyncBytes {
 		w.dirty, err = 0, w.f.Sync()
 	}
 	if err != nil {

@@ -114,7 +114,8 @@ func (f *File) Fd() uintptr { return f.file.Fd() }
 // Write appends to the file.
 func (f *File) Write(p []byte) (int, error) {
 	n, err := f.file.Write(p)
-	if f.dirty += n; err == nil && f.dirty >= syncBytes && !f.stream {
+	f.dirty += n
+	if err == nil && f.dirty >= syncBytes && !f.stream {
 		f.dirty, err = 0, f.file.Sync()
 	}
 	return n, pathError(f.path, err)
