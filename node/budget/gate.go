@@ -74,10 +74,16 @@ func (g *Gate) Charge(ctx context.Context, principal string, budgets []directory
 // Counted reports for each person whether they already count against the budget in over, as far as this node
 // knows. actor is used only if over came from [Gate.ChargeActor].
 func (g *Gate) Counted(principal string, actor uint64, over *Exceeded, people directory.Persons) []bool {
+	a := g.accountOf(principal)
 	if over.Actor {
-		return g.directory.Spending().Counted(directory.ActorAccount(principal, actorText(actor)), over.Budget, people)
+		counted := g.directory.Spending().Counted(directory.ActorAccount(principal, actorText(actor)), over.Budget, people)
+		p := a.actors.paid.Load() // the replica may not have this node's last claims yet
+		for i, person := range people {
+			counted[i] = counted[i] || p != nil && p.left(person+actor, p.step.Load()) > 0
+		}
+		return counted
 	}
-	a, counted := g.accountOf(principal), g.directory.Spending().Counted(principal, over.Budget, people)
+	counted := g.directory.Spending().Counted(principal, over.Budget, people)
 	for i, person := range people {
 		p := a.names.paid.Load()
 		counted[i] = counted[i] || p != nil && p.left(person, p.step.Load()) > 0 ||
