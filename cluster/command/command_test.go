@@ -91,6 +91,21 @@ func TestForwardGolden(t *testing.T) {
 	})
 }
 
+func TestLevel2Golden(t *testing.T) {
+	reserved := Reservation{token(1), token(2)}
+	var lines [][]byte
+	for _, c := range []Command{
+		reserved.Command(Forward),
+		{Kind: Merge, SchemaEpoch: 8, Subject: token(5), Fields: []Field{{token(3), []byte("x")}}, Reserved: []Reservation{reserved}},
+		{Kind: Level, SchemaEpoch: 8, Value: 2},
+		{Kind: Rewrap, Fields: []Field{{token(3), append(AppendRewrap(nil, []byte("the old record and its tag")), "the new record and its tag"...)}}},
+		{Kind: RaiseEpoch, Value: 3},
+	} {
+		lines = append(lines, c.Append(nil))
+	}
+	golden(t, "command-2.golden", lines)
+}
+
 func TestSubjectGolden(t *testing.T) {
 	links := samples()[5].Links
 	golden(t, "subject-1.golden", [][]byte{

@@ -60,8 +60,26 @@ func TestLinesAreTheGoldenOnes(t *testing.T) {
 		}
 		c.at = c.at.Add(999_999 * time.Microsecond)
 	}
-	got := log.Recent(nil)
-	const golden = "testdata/lines-v2.ndjson"
+	compareGolden(t, "testdata/lines-v2.ndjson", log.Recent(nil))
+}
+
+func TestLinesWithActorsAndPeopleAreTheGoldenOnes(t *testing.T) {
+	c := &clock{time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
+	reads, log := newReads(t, audit.Config{Now: c.now})
+	entry := sampleRead()
+	entry.Actor = audit.GoldenActor
+	if err := reads.Record(entry, ids(1, 2)); err != nil {
+		t.Fatal(err)
+	}
+	entry.Action = "update"
+	if err := reads.Write(t.Context(), entry, ids(1)); err != nil {
+		t.Fatal(err)
+	}
+	compareGolden(t, "testdata/lines-v2-people.ndjson", log.Recent(nil))
+}
+
+func compareGolden(t *testing.T, golden string, got []byte) {
+	t.Helper()
 	if *update {
 		if err := os.WriteFile(golden, got, 0o600); err != nil {
 			t.Fatal(err)

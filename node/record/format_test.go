@@ -82,6 +82,13 @@ func TestGoldenBatch(t *testing.T) {
 	}
 }
 
+// Nodes of two versions must reserve a unique value under one token, charge one actor, and show one version.
+func TestGoldenHashes(t *testing.T) {
+	codec, _ := newTestCodec(t, true)
+	token, version := codec.ValueToken(3, []byte("ada@example.org")), codec.DomainVersion(513, cloakroom.Version{1})
+	golden(t, "testdata/hashes-1.golden", fmt.Sprintf("unique %x\nactor %x\nversion %x\n", token[:], codec.ActorHash([]byte("staff-7")), version[:]))
+}
+
 func golden(t *testing.T, path, got string) (want string) {
 	t.Helper()
 	if *update {

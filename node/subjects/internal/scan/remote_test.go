@@ -1,11 +1,27 @@
 package scan
 
 import (
+	"bytes"
+	"os"
 	"testing"
+
+	"github.com/go-json-experiment/json"
 
 	"cloakroom"
 	"cloakroom/node/subjects/internal/access"
 )
+
+// Nodes of two versions search together. A reply is the request's parts.
+func TestTheGoldenRequest(t *testing.T) {
+	golden, err := os.ReadFile("testdata/search-1.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := decodeSearchRequest(golden)
+	if got, _ := json.Marshal(&r); err != nil || !bytes.Equal(got, golden) {
+		t.Errorf("got %s, %v", got, err)
+	}
+}
 
 // FuzzSearchRequest checks what ServeSearch relies on.
 func FuzzSearchRequest(f *testing.F) {
