@@ -117,7 +117,7 @@ advice: ## follow the advice of health and of a node's exit messages with real n
 	ADVICE=1 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 -run '^TestAdvice' ./internal/test/hosts
 
 .PHONY: integration
-integration: ## test backups and keys with real nodes, and with SeaweedFS, SoftHSM and swtpm (needs the programs that .ci/run lists)
+integration: ## test upgrades, backups and keys with real nodes, and with SeaweedFS, SoftHSM and swtpm (needs the programs that .ci/run lists)
 	INTEGRATION=1 $(GO) test -count=1 -vet=off -timeout 15m -run '^TestIntegration' $(ARGS) ./internal/test/hosts ./bench
 
 .PHONY: generated

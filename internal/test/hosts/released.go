@@ -12,8 +12,9 @@ import (
 
 // The commits of the releases that run beside the current program in upgrade tests.
 const (
-	firstRelease  = "ddb4a28" // cluster level 0
-	secondRelease = "e43c20e" // cluster level 1
+	firstRelease  = "ddb4a28"  // cluster level 0
+	secondRelease = "e43c20e"  // cluster level 1
+	thirdRelease  = "00dea4a8" // cluster level 2
 )
 
 // Released builds the program of the first release and returns its path. Its source

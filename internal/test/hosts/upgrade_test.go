@@ -3,7 +3,9 @@
 package hosts
 
 import (
+	"encoding/json"
 	"fmt"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -13,31 +15,52 @@ import (
 	"golang.org/x/sys/unix"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/test/ports"
 )
 
 // A cluster of each release is upgraded as docs/operate/upgrade.md says: node by node under load, then
 // its level is raised, and its logs move to disk. Old and new nodes serve together, and the upgrade
 // can be rolled back until the level is raised. No subject is lost, even by a power cut afterwards.
-func TestUpgradeFromTheFirstRelease(t *testing.T) {
+func TestIntegrationUpgradeFromTheFirstRelease(t *testing.T) {
+	integration(t)
 	t.Parallel()
 	needsLock(t) // the first release locks at init, whatever its file says
-	upgrade(t, Released(t), "none")
+	upgrade(t, Released(t), 0)
 }
 
-func TestUpgradeFromTheSecondRelease(t *testing.T) {
+func TestIntegrationUpgradeFromTheSecondRelease(t *testing.T) {
+	integration(t)
 	t.Parallel()
-	upgrade(t, buildRelease(t, secondRelease, "SECOND_RELEASE"), "continuous")
+	upgrade(t, buildRelease(t, secondRelease, "SECOND_RELEASE"), 1)
 }
 
-func upgrade(t *testing.T, old, mode string) {
+func TestIntegrationUpgradeFromTheThirdRelease(t *testing.T) {
+	integration(t)
+	t.Parallel()
+	upgrade(t, buildRelease(t, thirdRelease, "THIRD_RELEASE"), 2)
+}
+
+// upgrade begins with the program old, whose highest level is from.
+func upgrade(t *testing.T, old string, from int) {
 	today, level := program(t, ""), fmt.Sprint(directory.Level)
 	f := newFleet(t, nil)
-	f.Program, f.Mode = old, mode
+	f.Program = old
+	if from == 0 {
+		f.Mode = "none"
+	}
+	var browsers []string
+	if from >= 2 {
+		browsers = listenForBrowsers(t, f, "n1", "n2", "n3")
+	}
 	withoutSecretPages(t)
 	n1 := f.Bootstrap("n1")
 	f.Join(n1, "n2", "n3")
 	f.AwaitSettled(3, time.Minute)
 	worker := f.Principal(n1, "worker", workerGrant...)
+	check, restore := func() {}, func() {}
+	if from >= 2 {
+		check, restore = storeAtLevel2(t, f, worker, browsers)
+	}
 	load := f.StartLoad(worker, 4, 40*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 30)
 	replace := func(name, by string) {
@@ -63,16 +86,19 @@ func upgrade(t *testing.T, old, mode string) {
 	}
 	replace("n2", today)
 	n2 := f.Node("n2")
-	if mode == "none" { // only the first release cannot report on its health
+	if from == 0 { // only the first release cannot report on its health
 		n1.followStanding("ask an upgraded node for a full answer", func(string) { n2.wantNoFinding("older-node") })
 	}
 	if _, stderr, code := n2.As("operator", "settings", "set", "level", level); code == 0 || !strings.Contains(stderr, "update it first") {
 		t.Errorf("the level was raised beside old nodes: %d %s", code, stderr)
 	}
-	consoleWithOlderNodes(t, f)
-	if mode != "none" {
+	if from < 2 {
+		consoleWithOlderNodes(t, f)
+	}
+	if from == 1 {
 		auditWithOlderNodes(t, f, worker)
 	}
+	check()
 	replace("n2", old) // the way back
 	for _, name := range []string{"n1", "n2", "n3"} {
 		replace(name, today)
@@ -88,12 +114,19 @@ func upgrade(t *testing.T, old, mode string) {
 	})
 	f.AwaitSettled(3, time.Minute)
 	tally := load.Stop()
-	checkProtected := storeProtectedValues(t, f, worker)
+	if from < 2 {
+		check = storeProtectedValues(t, f, worker)
+	}
 	f.powerCut(t)
-	checkProtected()
+	check()
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
+	refuseOlderProgram(t, f, old)
+	restore()
+}
 
-	n3 := f.Node("n3")
+// refuseOlderProgram checks that a node's folder no longer opens with the program old.
+func refuseOlderProgram(t *testing.T, f *Fleet, old string) {
+	n3, today := f.Node("n3"), f.Program
 	n3.Process().Kill()
 	f.Program = old
 	p := n3.Start("")
@@ -103,6 +136,55 @@ func upgrade(t *testing.T, old, mode string) {
 	f.Program = today
 	n3.Run("")
 	f.AwaitSettled(3, time.Minute)
+}
+
+// listenForBrowsers gives each node a browser listener, and returns the addresses.
+func listenForBrowsers(t *testing.T, f *Fleet, names ...string) []string {
+	addrs, err := ports.Free(len(names))
+	must(t, err)
+	for i, name := range names {
+		f.Node(name).Configure(fmt.Sprintf("browser: { listen: %q }", addrs[i]))
+	}
+	return addrs
+}
+
+// storeAtLevel2 stores protected and unique values, mints a browser grant and takes a backup. check uses the values,
+// that grant and new ones at every node. restore reads the values from the backup.
+func storeAtLevel2(t *testing.T, f *Fleet, token string, browsers []string) (check, restore func()) {
+	const origin, people = "https://shop.example", `"ids":["` + protectedID + `"],"fields":["badge"]`
+	checkValues := storeProtectedValues(t, f, token)
+	minter := f.Principal(f.Node("n1"), "shop", "--action", "resolve,delegate", "--all-fields")
+	mint := func(name string) string {
+		var minted struct{ Grant string }
+		a := f.Node(name).sendWithRetry(f.Client(), minter, "POST", "/v1/browser-grants", `{"origin":"`+origin+`","ttl":"10m",`+people+`}`)
+		must(t, json.Unmarshal(a.body, &minted))
+		return minted.Grant
+	}
+	first := mint("n1")
+	cluster := regexp.MustCompile(`cluster +(\S+)`).FindStringSubmatch(f.Node("n1").Do("operator", "backup", "save", "old.tar"))[1]
+	check = func() {
+		checkValues()
+		for _, grant := range []string{first, mint("n1"), mint("n2")} {
+			for _, addr := range browsers {
+				Await(t, defaultTimeout, func() error {
+					a := send(f.Client(), grant, addr, "POST", "http://"+addr+"/v1/resolve", "{"+people+"}", "Origin", origin)
+					if !strings.Contains(string(a.body), "Größe-7") {
+						return fmt.Errorf("the browser grant at %s: %d %s", addr, a.code, a.body)
+					}
+					return nil
+				})
+			}
+		}
+	}
+	return check, func() {
+		n := f.Node("restored")
+		restored := f.Do("backup", "restore", "old.tar", "--config", n.Config(), "--cluster", cluster)
+		own := regexp.MustCompile(`Its fingerprint is (\S+)\.`).FindStringSubmatch(restored)[1]
+		n.Start("").AwaitLine(t, "stage=sealed", defaultTimeout)
+		f.Do("recover", "--accept-unknown-erasures", "--share-file", f.token("share"), "--addr", n.Place.Address(Operator), "--fingerprint", own)
+		n.Process().AwaitLine(t, readyLine, defaultTimeout)
+		checkValues()
+	}
 }
 
 // auditWithOlderNodes changes and reads a person at n2, the only node that knows actors.
@@ -171,11 +253,13 @@ func withoutSecretPages(t *testing.T) {
 	}
 }
 
-// storeProtectedValues declares a slow and a sealed field, and stores a person with both. The function that it
-// returns checks the values at every node.
+const protectedID = "00000000-0000-4000-8000-000000000002"
+
+// storeProtectedValues declares a slow, a sealed and a unique field, and stores a person with all three. The
+// function that it returns checks the values at every node.
 func storeProtectedValues(t *testing.T, f *Fleet, token string) func() {
-	const path, rules = "/v1/subjects/00000000-0000-4000-8000-000000000002", `"purposes":["display"],"max_retention":"1y"`
-	values := `"passport":"C01X00T47","diagnosis":"` + strings.Repeat("AQID", 22) + `"`
+	const path, rules = "/v1/subjects/" + protectedID, `"purposes":["display"],"max_retention":"1y"`
+	values := `"passport":"C01X00T47","diagnosis":"` + strings.Repeat("AQID", 22) + `","badge":"Größe-7"`
 	n1 := f.Node("n1")
 	officer := f.Principal(n1, "schema-officer", "--action", "schema-read,schema-write")
 	call := func(n *Node, token, method, path, body, want string) {
@@ -191,7 +275,7 @@ func storeProtectedValues(t *testing.T, f *Fleet, token string) func() {
 		schema := string(n1.send(f.Client(), officer, "GET", "/v1/schema", "").body)
 		if !strings.Contains(schema, "passport") {
 			schema = strings.Replace(schema, `"fields":[`, `"fields":[{"name":"passport","type":"text","protection":"slow",`+rules+
-				`},{"name":"diagnosis","type":"sealed",`+rules+`},`, 1)
+				`},{"name":"diagnosis","type":"sealed",`+rules+`},{"name":"badge","type":"text","unique":true,`+rules+`},`, 1)
 		}
 		if a := n1.send(f.Client(), officer, "PUT", "/v1/schema", schema); a.code != 200 {
 			return fmt.Errorf("declare the fields: %d %s", a.code, a.body)
@@ -202,6 +286,9 @@ func storeProtectedValues(t *testing.T, f *Fleet, token string) func() {
 	return func() {
 		for _, name := range f.Names() {
 			call(f.Node(name), token, "GET", path, "", values)
+			if a := f.Node(name).sendWithRetry(f.Client(), token, "POST", "/v1/subjects", `{"fields":{"badge":"GRÖSSE-7"}}`); a.code != 409 {
+				t.Errorf("a taken value at %s: %d %s", name, a.code, a.body)
+			}
 		}
 	}
 }
