@@ -15,9 +15,10 @@ import (
 //	1  shard logs can be on disk; nodes report their log positions to the directory; a shard can
 //	   recover from one copy, and records its loss; the ledger keeps each tombstone's version and domain
 //	2  a replica stops at a command that it does not know; docs/operate/upgrade.md has the other rules
+//	3  browser grants that have ended stay ended
 //
-// Levels 0 and 1 are released and never change. Level 2 can grow until the next release.
-const Level = 2
+// Levels 0 to 2 are released and never change. Level 3 can grow until the next release.
+const Level = 3
 
 // Continuous is the recovery mode in which shards keep their logs on disk.
 const Continuous = "continuous"

@@ -14,6 +14,7 @@ func TestGolden(t *testing.T) {
 	compareGolden(t, 1, "node-1.golden")
 	compareGolden(t, 2, "node-2.golden")
 	compareGolden(t, 3, "node-3.golden")
+	compareGolden(t, 4, "node-4.golden")
 }
 
 func compareGolden(t *testing.T, format int, name string) {

@@ -12,8 +12,9 @@ import (
 // The number is the cluster's level plus one, and is all that differs. It keeps a program
 // from opening a folder whose logs have a level that the program does not know.
 const (
-	Format     = 1 // format for cluster level 0, and before the node has joined
-	lastFormat = 3
+	Format        = 1 // format for cluster level 0, and before the node has joined
+	restoreFormat = 3 // the first that has [Node.Restoring]
+	lastFormat    = 4
 )
 
 // maxNodeBytes bounds node.json.

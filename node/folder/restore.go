@@ -64,7 +64,7 @@ func (f *Folder) fillForRestore(fill func(dir string) (Node, error)) error {
 	if err != nil {
 		return errors.Join(err, f.emptyRestoreDir())
 	}
-	node.Format, node.Restoring = lastFormat, true
+	node.Format, node.Restoring = restoreFormat, true
 	return f.save(node)
 }
 
