@@ -190,7 +190,7 @@ func setSchema(next *View, cmd *SetSchema) Result {
 	if len(faults) > 0 {
 		return invalid(describe(faults))
 	}
-	if lines, content := next.Review(cmd); len(lines) > 0 && !next.consumeApproval(KindSchema, content) {
+	if needs, content := next.schemaNeedsSecond(cmd); needs && !next.consumeApproval(KindSchema, content) {
 		return denied("this change of the schema needs a second person: repeat the call")
 	}
 	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindSchema }) // they refer to the old schema

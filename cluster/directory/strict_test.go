@@ -77,7 +77,7 @@ func TestNoCustodianStandsInForAnOfficerWhoseGrantEndsLater(t *testing.T) {
 
 func TestWhichSchemaChangesTakeTwo(t *testing.T) {
 	for says, edit := range map[string]func(*Field){
-		"read for: ads":   func(f *Field) { f.Purposes = []string{"ads", "care"} },
+		"read for: ads":   func(f *Field) { f.Purposes = []string{"ads", "bills", "care"} },
 		"for 1000 days":   func(f *Field) { f.MaxRetention = 24000 * time.Hour },
 		"for 1s":          func(f *Field) { f.MaxRetention = time.Second },
 		"without a limit": func(f *Field) { f.MaxRetention = 0 },

@@ -225,7 +225,11 @@ func fromCollection(f directory.Field) bool { return f.RetentionFrom == director
 // again.
 func (s *Manager) approveSchema(ctx context.Context, c *access.Caller, change *directory.SetSchema) error {
 	s.Access.AwaitEpoch(ctx, change.ExpectedEpoch)
-	lines, content := s.Cluster.Directory().Review(change)
+	view := s.Cluster.Directory()
+	if view.Settings.Strict && view.Settings.Level < 3 && change.ExpectedEpoch != view.Schema.Epoch {
+		return errOtherEpoch // this node cannot review the change, and the directory would check only a part
+	}
+	lines, content := view.Review(change)
 	if len(lines) == 0 {
 		return nil
 	}
