@@ -1875,7 +1875,7 @@ components:
         fields: { type: array, minItems: 1, maxItems: 64, items: { $ref: "#/components/schemas/Name" } }
         origin: { type: string, maxLength: 128, description: "The page's origin as a browser sends it, such as `https://shop.example`." }
         form: { type: string, enum: [plain, masked], description: "Only to read. Default: the fullest that the caller's grant allows." }
-        ttl: { type: string, default: 2m, description: "From `1s` to `10m`." }
+        ttl: { type: string, default: 2m, description: "From `1s` to `10m`. The grant expires sooner if the caller's token does." }
         write: { type: boolean, description: "Store the fields of one person, and read nothing." }
         domain: { $ref: "#/components/schemas/Name" }
         purpose: { $ref: "#/components/schemas/Name" }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
@@ -167,5 +168,60 @@ func TestRefusalsAndWarningsNameWhatAGrantLacks(t *testing.T) {
 	h.callWithRetry("DELETE", "/v1/subjects/"+id, "", as...).want(t, 200, "")
 	if warnings := h.principal("shop").Warnings; warnings != nil {
 		t.Errorf("after the remedy: %q", warnings)
+	}
+}
+
+// wantRequest runs an action that must need an approval, and checks what the approver reads.
+func (h *testNode) wantRequest(action func() error, says ...string) {
+	h.t.Helper()
+	err := action()
+	for _, want := range says {
+		if !errors.Is(err, cloakroom.ErrApproval) || !strings.Contains(err.Error(), want) {
+			h.t.Errorf("got %v, want a request that says %q", err, want)
+		}
+	}
+}
+
+func TestAnApproverLearnsWhatElseChangesAndWhoMayKnowTheToken(t *testing.T) {
+	h := startStrict(t)
+	h.createWithApprovals(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true})
+	widen := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"delegate"}, Expires: "90d"})
+	h.wantRequest(widen, "can replace and change stored people", "90d after the command is repeated")
+	h.withApproval(widen)
+	read := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"resolve"}})
+	h.wantRequest(read, "may know its token")
+
+	rotate := func() error {
+		_, err := h.node.Operators().Rotate(t.Context(), "access-1", "sign-up", sysapi.Rotation{TokenHash: withTokenHash(rendererGrant(), "code").TokenHash, Wrap: "1h"})
+		return err
+	}
+	h.wantRequest(rotate, `"all_fields":true`)
+	h.withApproval(rotate)
+	h.wantRequest(read, "single-use code", "Earlier tokens of it work until")
+	if err := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"schema-write"}})(); !errors.Is(err, cloakroom.ErrSchema) {
+		t.Errorf("schema-write for a code that the approver may know: got %v", err)
+	}
+}
+
+func TestAnUpdateLeavesTheOtherPartsAlone(t *testing.T) {
+	t.Parallel()
+	h := mustStart(t, func(cfg *node.Config) {
+		withOperators(cfg)
+		for name, g := range map[string]directory.Grant{
+			"no-domain":   {Actions: []directory.Action{directory.Custody}},
+			"no-field":    {Actions: []directory.Action{directory.Erase}},
+			"old-purpose": {Actions: []directory.Action{directory.Resolve}, AllFields: true, Purposes: []string{"gone"}},
+			"named-any":   {Actions: []directory.Action{directory.Resolve}, AllFields: true, Purposes: []string{"any"}},
+		} {
+			grantTo(cfg, name)
+			g.Form = directory.FormPlain
+			cfg.Principals[len(cfg.Principals)-1].Grant = g
+		}
+	})
+	for _, name := range []string{"no-domain", "no-field", "old-purpose", "named-any"} {
+		update, err := h.node.Operators().UpdateGrant(t.Context(), "access-1", name, sysapi.GrantChange{Expires: "300d"})
+		if err != nil || len(update.Changes) != 1 {
+			t.Errorf("%s: got %q, %v", name, update.Changes, err)
+		}
 	}
 }

@@ -196,6 +196,7 @@ func setSchema(next *View, cmd *SetSchema) Result {
 	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindSchema }) // they refer to the old schema
 	next.carryRetention(schema, cmd)
 	next.carryRestore(schema, cmd)
+	next.Minting.note(next, schema.showsMore(next.Schema), next.Schema.showsMore(schema))
 	next.Schema = schema
 	return Result{}
 }
@@ -227,10 +228,13 @@ func putPrincipal(next *View, put *Principal) Result {
 	case there && next.Principals[at].Revoked:
 		return conflict("the principal was revoked; choose another name")
 	case there:
-		next.Principals[at] = &p
+		next.replacePrincipal(at, &p)
 	case len(next.Principals) >= MaxPrincipals:
 		return invalid(fmt.Sprintf("more than %d principals", MaxPrincipals))
 	default:
+		if next.Settings.Level >= 3 {
+			p.Minting = Minting{From: next.Epoch} // another principal may once have had the token
+		}
 		next.Principals = slices.Insert(next.Principals, at, &p)
 	}
 	next.indexPrincipals()

@@ -108,22 +108,30 @@ func (v *View) CheckUpdate(cmd *UpdateGrant) Result {
 	return Result{}
 }
 
+// Updated returns the principal that old becomes with the grant g.
+func (v *View) Updated(old *Principal, g *Grant) *Principal {
+	p := old.withGrant(*g)
+	if v.UpdateNeedsSecond(old, &p.Grant) {
+		p.Seconded = p.Seconded || v.NeedsSecond(&p.Grant)
+	} else if p.Grant.Widens(&old.Grant) && !v.Settings.SinglePerson {
+		p.Seconded, p.Request = false, cmp.Or(p.Request, old.Grant.Hash()) // as if one person had created it
+	}
+	return p
+}
+
 func updateGrant(next *View, cmd *UpdateGrant) Result {
 	if result := next.CheckUpdate(cmd); result.Code != Done {
 		return result
 	}
 	at, _ := next.principalAt(cmd.Name)
 	old := next.Principals[at]
-	p := old.withGrant(cmd.Grant)
+	p := next.Updated(old, &cmd.Grant)
 	if next.UpdateNeedsSecond(old, &p.Grant) {
 		if !next.consumeApproval(KindGrant, cmd.Content(old)) {
 			return denied("a wider grant needs a second person: repeat the command")
 		}
-		p.Seconded = p.Seconded || next.NeedsSecond(&p.Grant)
 		// A new token that was approved for the old grant must not get this one. Its approval does not show the principal.
 		next.dropApprovals(func(a *Approval) bool { return a.Kind == KindToken })
-	} else if p.Grant.Widens(&old.Grant) && !next.Settings.SinglePerson {
-		p.Seconded, p.Request = false, cmp.Or(p.Request, cmd.Was) // as if one person had created it
 	}
 	// Drop approvals whose descriptions showed the old grant.
 	next.dropApprovals(func(a *Approval) bool {

@@ -74,6 +74,10 @@ type Principal struct {
 
 	Old  []OldToken `json:"old,omitempty"` // oldest first
 	Wrap Wrap       `json:"wrap,omitzero"`
+
+	// The directory maintains these from level 3 on.
+	Minting    Minting `json:"minting,omitzero"`
+	TokenKnown bool    `json:"token_known,omitempty"` // it had its present token while [View.MadeAlone] was true
 }
 
 // Live reports whether the principal is neither revoked nor suspended. It does not check the expiry.

@@ -264,7 +264,11 @@ func revokePrincipal(next *View, cmd *RevokePrincipal) Result {
 	return Result{}
 }
 
+// replacePrincipal stores p in place of the principal at that index, and maintains what p remembers of it.
 func (v *View) replacePrincipal(at int, p *Principal) {
+	old := v.Principals[at]
+	v.carryMinting(old, p)
+	p.TokenKnown = v.Settings.Level >= 3 && (v.MadeAlone(old) || old.TokenKnown && p.Credential == old.Credential)
 	v.Principals = slices.Clone(v.Principals)
 	v.Principals[at] = p
 	v.indexPrincipals()

@@ -33,6 +33,8 @@ type View struct {
 
 	Flags Flags `json:"flags,omitzero"` // restrictions, holds and blocked sources; level 1
 
+	Minting Minting `json:"minting,omitzero"` // follows the schema, and applies to all principals
+
 	KeyringVersion uint64                  `json:"keyring_version"`
 	KeyringHash    Digest                  `json:"keyring_hash"`
 	Recovery       *Recovery               `json:"recovery,omitempty"`

@@ -35,13 +35,21 @@ func (s *Service) UpdateGrant(ctx context.Context, caller, name string, change s
 	if err := refusalOf(view.CheckUpdate(cmd)); err != nil {
 		return update, err
 	}
+	if p.Wrap != (directory.Wrap{}) && hasOne(cmd.Grant.Actions, directory.SchemaWrite) && !hasOne(p.Grant.Actions, directory.SchemaWrite) && !view.Settings.SinglePerson {
+		return update, cloakroom.Because(cloakroom.ErrSchema, "a principal with a single-use code cannot get schema-write, because its asker could approve their own schema: rotate it to a token first")
+	}
+	after := view.Updated(p, &cmd.Grant)
 	update.Changes = grantChanges(namedGrant(view, name, &p.Grant), namedGrant(view, name, &cmd.Grant))
+	if view.Settings.Strict && view.MadeAlone(p) && !view.MadeAlone(after) {
+		update.Changes = append(update.Changes, "confirmed: yes, so it can replace and change stored people as far as its grant allows, "+
+			"also after this update is taken back (was limited to adding people)")
+	}
 	if view.UpdateNeedsSecond(p, &cmd.Grant) {
 		what := "Widen the grant of " + name + ", which keeps its token.\n" + strings.Join(update.Changes, "\n")
-		if view.MadeAlone(p) {
-			what += "\nOne person made this principal, and may know its token."
+		if cmd.LifeSec > 0 {
+			what += "\nThe grant expires " + change.Expires + " after the command is repeated, which is later than shown here."
 		}
-		action := actionOn(view, &directory.Principal{Name: name, Grant: cmd.Grant}, directory.KindGrant, caller, what)
+		action := s.actionOn(view, p, &cmd.Grant, directory.KindGrant, caller, what)
 		action.Content = cmd.Content(p)
 		if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
 			return update, err
@@ -57,6 +65,12 @@ func (s *Service) changedGrant(view *directory.View, p *directory.Principal, c *
 	old, live := &p.Grant, p.Grant
 	live.Fields = slices.DeleteFunc(slices.Clone(old.Fields), func(n cloakroom.FieldNumber) bool { return view.Schema.Number(n).Retired })
 	want := namedGrant(view, p.Name, &live)
+	unchanged := want
+	unchanged.Expires = ""
+	_, oldFaults := s.grantFrom(view, &unchanged)
+	addsAction := slices.ContainsFunc(c.Actions, func(a string) bool { // that concerns people
+		return !slices.Contains(want.Actions, a) && !slices.Contains([]string{"schema-read", "schema-write", "status", "metrics", "backup"}, a)
+	})
 	apply := nameSet.replace
 	if c.Add {
 		apply = nameSet.add
@@ -80,6 +94,9 @@ func (s *Service) changedGrant(view *directory.View, p *directory.Principal, c *
 		want.ActorBudgets = c.ActorBudgets
 	}
 	g, err := s.grantFrom(view, &want)
+	if err != nil && oldFaults != nil && err.Error() == oldFaults.Error() && !addsAction {
+		err = nil // the schema has changed under the grant, which must not keep anybody from narrowing it
+	}
 	if err == nil && c.RequireActor != nil && g.RequireActor != *c.RequireActor {
 		err = cloakroom.Because(cloakroom.ErrSchema, "a budget for each actor requires the actor: set that budget to none too")
 	}
@@ -89,6 +106,16 @@ func (s *Service) changedGrant(view *directory.View, p *directory.Principal, c *
 	}
 	if len(c.Budgets) == 0 && (len(old.Budgets) > 0 || old.ReadsValues()) {
 		g.Budgets = old.Budgets
+	}
+	if len(c.Purposes) == 0 {
+		g.Purposes = old.Purposes
+	}
+	// Only a new action brings the defaults of a new grant.
+	if !addsAction && len(c.Domains) == 0 && !c.AllDomains {
+		g.Domains = old.Domains
+	}
+	if !addsAction && len(c.Fields) == 0 && !c.AllFields {
+		g.AllFields = old.AllFields
 	}
 	if !g.AllFields && (len(c.Fields) == 0 || c.Add) {
 		g.Fields = append(g.Fields, old.Fields...)
@@ -122,10 +149,14 @@ func (s nameSet) replace(next nameSet) (names []string, all bool) {
 }
 
 func (s nameSet) String() string {
-	if s.all {
+	switch text := strings.Join(s.names, ", "); {
+	case s.all:
 		return "all"
+	case text == "all":
+		return `only "all"`
+	default:
+		return cmp.Or(text, "none")
 	}
-	return cmp.Or(strings.Join(s.names, ", "), "none")
 }
 
 // grantChanges describes the differences between two grants, one line for each part that differs.

@@ -116,7 +116,7 @@ func (s *Service) proposeWithRetry(ctx context.Context, cmd *directory.Command) 
 func (s *Service) Suspend(ctx context.Context, caller, name string, resume bool) error {
 	view := s.cluster.Directory()
 	if p := view.PrincipalNamed(name); resume && p != nil && p.Suspended && !p.Revoked && view.Settings.Strict && view.RegrantNeedsSecond(p) {
-		action := actionOn(view, p, directory.KindResume, caller, "Resume "+name+", with the token that it has.")
+		action := s.actionOn(view, p, &p.Grant, directory.KindResume, caller, "Resume "+name+", with the token that it has.")
 		if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
 )
@@ -18,7 +19,7 @@ func (s *Service) Confirm(ctx context.Context, caller, name string) error {
 		return cluster.ErrLevelFirst
 	}
 	if p := view.PrincipalNamed(name); p != nil && !p.Revoked && view.MadeAlone(p) {
-		action := actionOn(view, p, directory.KindConfirm, caller, "Let "+name+" change stored people, as far as its grant allows.")
+		action := s.actionOn(view, p, &p.Grant, directory.KindConfirm, caller, "Let "+name+" change stored people, as far as its grant allows.")
 		if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
 			return err
 		}
@@ -26,11 +27,24 @@ func (s *Service) Confirm(ctx context.Context, caller, name string) error {
 	return s.proposeWithRetry(ctx, &directory.Command{ConfirmPrincipal: &directory.ConfirmPrincipal{Name: name}})
 }
 
-// actionOn returns an action on p for approval. Its description includes p's whole grant.
-func actionOn(view *directory.View, p *directory.Principal, kind, caller, what string) approval.Action {
-	grant, err := json.Marshal(namedGrant(view, p.Name, &p.Grant))
+// actionOn returns an action on p for approval. Its description includes g, the whole grant that p then has, and
+// says who else may be able to use it.
+func (s *Service) actionOn(view *directory.View, p *directory.Principal, g *directory.Grant, kind, caller, what string) approval.Action {
+	grant, err := json.Marshal(namedGrant(view, p.Name, g))
 	if err != nil {
 		panic("a grant that can't be written") // it holds only strings and numbers
+	}
+	if view.MadeAlone(p) || p.TokenKnown {
+		what += "\nOne person made this principal, and may know its token."
+	}
+	if p.Wrap != (directory.Wrap{}) {
+		what += "\nIt was given a single-use code, which the requester of that code knew."
+	}
+	if ends := p.OldEnds(); ends > s.cluster.Now().Unix() {
+		what += "\nEarlier tokens of it work until " + formatUnix(ends) + "."
+	}
+	if view.Settings.Level < 3 && (kind == directory.KindResume || kind == directory.KindGrant) && slices.Contains(g.Actions, actions.Delegate) {
+		what += "\nBelow level 3, its browser grants of the last ten minutes get back the rights that this gives back."
 	}
 	return approval.Action{Kind: kind, By: caller, Content: directory.PrincipalContent(p.Name), Description: what + "\nIts grant: " + string(grant)}
 }

@@ -42,8 +42,9 @@ func (s *Service) Rotate(ctx context.Context, caller, name string, want sysapi.R
 		return sysapi.Tokens{}, err
 	}
 	if p := view.PrincipalNamed(name); checked.Code == directory.Done && view.TokenNeedsSecond(p) {
-		err = approval.Require(ctx, s.cluster, s.cluster.LatestNow(), approval.Action{
-			Kind: directory.KindToken, By: caller, Content: cmd.Content(), Description: describeRotation(p, cmd, want.TokenHash)})
+		action := s.actionOn(view, p, &p.Grant, directory.KindToken, caller, describeRotation(p, cmd, want.TokenHash))
+		action.Content = cmd.Content()
+		err = approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action)
 	}
 	if err == nil {
 		err = s.proposeAndWait(ctx, &directory.Command{RotateToken: cmd})

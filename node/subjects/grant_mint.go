@@ -53,13 +53,16 @@ func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Re
 		return g, err
 	}
 	g = browsergrant.Grant{Purpose: req.Purpose, Actor: req.Actor, Header: browsergrant.Header{
-		Minter:  [16]byte(c.Credential[:]),
+		Minter:  browsergrant.MinterOf(c.Credential, c.Rules.View),
 		Origin:  browsergrant.HashOrigin(want.Origin),
 		Minted:  now,
 		Seconds: uint16(want.TTL / time.Second),
 		Kind:    browsergrant.Read,
 		Fresh:   req.Level == cloakroom.Linearizable || len(req.Index) > 0,
 	}}
+	if end := c.Grant.Expires; end != 0 && end < g.Expires() {
+		g.Seconds = uint16(end - now) // or a later expiry of the minter would bring the grant back
+	}
 	if len(g.Purpose)+len(g.Actor) > browsergrant.MaxText {
 		return g, errGrantText
 	}

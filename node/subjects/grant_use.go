@@ -42,11 +42,11 @@ func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) 
 	}()
 	holder.ForOrigin, holder.Creates = g.Origin == browsergrant.HashOrigin(origin), g.Kind == browsergrant.Create
 	r, now := s.access.Rules(), s.now().Unix()
-	minter, known := r.Minters[g.Minter]
+	minter, known := r.Minters[[8]byte(g.Minter[:])]
 	if !known && s.access.CheckView(r, 0) != nil {
 		return holder, cloakroom.ErrDirectoryStale // it may be a new one
 	}
-	if !known || now >= g.Expires() || g.Expires() > now+maxGrantLife || minter.Grant.Expires != 0 && now >= minter.Grant.Expires {
+	if !known || minter.HasEnded(g) || now >= g.Expires() || g.Expires() > now+maxGrantLife || minter.Grant.Expires != 0 && now >= minter.Grant.Expires {
 		return holder, errGrantExpired
 	}
 	if restore := r.View.Restore; restore != nil && g.Minted < restore.At/1000 {

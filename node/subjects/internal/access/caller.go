@@ -22,13 +22,15 @@ type Caller struct {
 	Browser     *browsergrant.Grant // nil unless the call uses a browser grant
 	Rules       *Rules
 	withheld    actions.Set // granted actions that wait until a restore is accepted
+	mintedFrom  uint64      // browser grants from earlier epochs have ended
 }
 
-// Under returns the same caller under the rules r. It returns false if r does not know c's bearer token.
+// Under returns the same caller under the rules r. It returns false if r does not know c's bearer token,
+// or if c's browser grant has ended.
 func (c *Caller) Under(r *Rules) (*Caller, bool) {
 	updated, known := r.Callers[c.Credential]
 	if known && c.Browser != nil {
-		updated = updated.Narrow(c.Browser)
+		return updated.Narrow(c.Browser), !updated.HasEnded(c.Browser)
 	}
 	return updated, known
 }
@@ -153,6 +155,9 @@ func (c *Caller) ForRemoval() *Caller {
 	remover.Grant.Actions, remover.withheld = c.Grant.Actions|update, c.withheld&^update
 	return &remover
 }
+
+// HasEnded reports whether g, which c has minted, has ended for good; see [directory.Minting].
+func (c *Caller) HasEnded(g *browsergrant.Grant) bool { return g.Epoch(c.Credential) < c.mintedFrom }
 
 // Narrow returns a caller that may do what both g and its minter c allow now.
 func (c *Caller) Narrow(g *browsergrant.Grant) *Caller {

@@ -19,7 +19,7 @@ type Rules struct {
 	View     *directory.View
 	shown    *cluster.LeasedView // View together with its lease
 	Callers  map[directory.Digest]*Caller
-	Minters  map[[16]byte]*Caller // the callers, by the half of the credential that a browser grant carries
+	Minters  map[[8]byte]*Caller // the callers, by the start of the credential that a browser grant carries
 	purposes map[string]purpose
 	ByNumber [policy.MaxField + 1]*Field // fields by number, retired ones included
 	Declared []cloakroom.FieldNumber     // every number ever declared, ascending
@@ -75,6 +75,7 @@ func compile(view *directory.View) *Rules {
 	for _, p := range view.Principals {
 		if p.Live() {
 			c := &Caller{Principal: p.Name, stored: &p.Grant, Credential: p.Credential, Grant: grantOf(&p.Grant, numbers), Rules: r}
+			c.mintedFrom = max(p.Minting.From, view.Minting.From)
 			c.applyStrict(view, p)
 			if view.AwaitsAcceptance() {
 				c.withholdValues()
@@ -82,9 +83,9 @@ func compile(view *directory.View) *Rules {
 			r.addTokens(p, c)
 		}
 	}
-	r.Minters = make(map[[16]byte]*Caller, len(r.Callers))
+	r.Minters = make(map[[8]byte]*Caller, len(r.Callers))
 	for credential, c := range r.Callers {
-		r.Minters[[16]byte(credential[:])] = c
+		r.Minters[[8]byte(credential[:])] = c
 	}
 	return r
 }

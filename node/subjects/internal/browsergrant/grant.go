@@ -11,6 +11,7 @@ import (
 	"encoding/binary"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/securemem"
@@ -20,7 +21,7 @@ import (
 // is Prefix and the base64url of a nonce and this, under XChaCha20-Poly1305:
 //
 //	offset  size  content; numbers are big-endian
-//	0       16    the first half of the minter's credential
+//	0       16    the first half of the minter's credential; see [MinterOf]
 //	16      16    to read: HashIDs of the people; to write: the pseudonym
 //	32      8     HashOrigin
 //	40      16    the fields, as two words of bits
@@ -66,6 +67,20 @@ const (
 )
 
 func (g *Header) Expires() int64 { return g.Minted + int64(g.Seconds) }
+
+// MinterOf returns the Minter of a grant that is minted in view. From cluster level 3 on, its second half is XORed
+// with the view's epoch.
+func MinterOf(credential directory.Digest, view *directory.View) [16]byte {
+	if view.Settings.Level >= 3 {
+		binary.BigEndian.PutUint64(credential[8:], binary.BigEndian.Uint64(credential[8:])^view.Epoch)
+	}
+	return [16]byte(credential[:])
+}
+
+// Epoch returns the epoch of the view in which credential minted the grant, or 0 if that was below level 3.
+func (g *Header) Epoch(credential directory.Digest) uint64 {
+	return binary.BigEndian.Uint64(g.Minter[8:]) ^ binary.BigEndian.Uint64(credential[8:])
+}
 
 // Seal returns the text of the grant.
 func (g *Grant) Seal(cipher *securemem.AEAD) []byte {

@@ -64,13 +64,14 @@ function grantInWords(grant) {
     all ? "all, also future ones" : names && listOf(names);
   const budgets = grant.budgets?.filter((b) => b !== "none") ?? [];
   const fields = some(grant.all_fields, grant.fields);
+  const ofPeople = fields || grant.actions.some((a) => ["events", "erase", "rights"].includes(a));
   /** @type {[string, Content][]} */
   const parts = [
     ["May", html`<ul>${grant.actions.map((a) => html`<li>${state.actions[a] ?? a} <small>${a}</small></li>`)}</ul>`],
     ["Fields", fields],
     ["Values", reads && (grant.form === "masked" ? "masked" : "in full")],
-    ["Purposes", fields && (grant.purposes ? listOf(grant.purposes) : "any")],
-    ["Domains", fields && some(grant.all_domains, grant.domains)],
+    ["Purposes", ofPeople && (grant.purposes ? listOf(grant.purposes) : "any")],
+    ["Domains", ofPeople && some(grant.all_domains, grant.domains)],
     ["Logins of", some(grant.all_issuers, grant.issuers)],
     [
       "Reads at most",
@@ -83,6 +84,7 @@ function grantInWords(grant) {
         : grant.require_actor && "must be named",
     ],
     ["Ends", grant.expires ? time(grant.expires) : "never"],
+    ["Single-use code", grant.wrap && `lasts ${grant.wrap}, and its requester knows it`],
     [grant.wrap ? "Hash of its code" : "Hash of its token", grant.token_hash && html`<code>${grant.token_hash}</code>`],
   ];
   return html`<dl class="grant">${parts.map(([name, value]) => (value ? html`<dt>${name}</dt><dd>${value}</dd>` : ""))}</dl>`;

@@ -1,0 +1,42 @@
+package directory
+
+import "slices"
+
+// Minting decides which browser grants have ended for good. A browser grant carries the epoch of the view in which it
+// was minted, and each use gets only the rights that remain. This keeps it from regaining the others. Level 3.
+type Minting struct {
+	Lost uint64 `json:"lost,omitempty"` // the epoch at which a right was last taken away
+	From uint64 `json:"from,omitempty"` // browser grants from earlier epochs have ended
+}
+
+// note records a change of rights in v. A gain ends the browser grants from before the last loss, and those from
+// below level 3, whose epoch is 0.
+func (m *Minting) note(v *View, gains, loses bool) {
+	if v.Settings.Level < 3 {
+		return
+	}
+	if gains {
+		m.From = max(m.From, m.Lost, 1)
+	}
+	if loses {
+		m.Lost = v.Epoch
+	}
+}
+
+// carryMinting sets the Minting of p, which replaces old.
+func (v *View) carryMinting(old, p *Principal) {
+	// The directory forgets an old token here, so a later rotation could bring it back.
+	forgets := p.Credential != old.Credential && len(old.Old) >= MaxOldTokens
+	p.Minting = old.Minting
+	p.Minting.note(v, forgets || p.Grant.Widens(&old.Grant) || old.Suspended && !p.Suspended,
+		forgets || old.Grant.Widens(&p.Grant) || !old.Suspended && p.Suspended)
+}
+
+// showsMore reports whether s has a live field, or a purpose of one, that is retired or missing in other.
+// A field that other does not know yet does not count.
+func (s *Schema) showsMore(other *Schema) bool {
+	return slices.ContainsFunc(s.Fields, func(f Field) bool {
+		was := other.Number(f.Number)
+		return was != nil && !f.Retired && (was.Retired || exceeds(f.Purposes, false, was.Purposes, false))
+	})
+}
