@@ -104,7 +104,7 @@ test("the example of elements.md seals and opens", async () => {
   shop.app.routes["/app.js"] = execFileSync("esbuild", ["--bundle"], { input, encoding: "utf8" });
   const { grant, id } = await shop.mint(undefined, WRITE);
   const read = await shop.mint([id], READ);
-  const html = block("html").replace("WRITE GRANT", grant).replace("READ GRANT", read.grant).replaceAll("ID", id);
+  const html = block("html").replaceAll("ID", id).replace("WRITE GRANT", grant).replace("READ GRANT", read.grant);
   await shop.open(html.replace("<form ", '<form action="/done" '), "");
   await shop.submit("asthma");
   await shop.page.waitForURL("**/done");
