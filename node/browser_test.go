@@ -210,7 +210,9 @@ func TestAGrantToWriteStoresOneForm(t *testing.T) {
 	page.browserDeposit(h.mint(`"write":true,"fields":["email"]`), `{"fields":{"email":null}}`).want(t, 422, "schema") // nobody without a value
 	page.browserDeposit(g, `{"fields":{"display_name":"Zo","email":"zoe@example.org"}}`).want(t, 201, "")
 	h.callSubject("PATCH", me, "", `{"fields":{"phone":"+493012345"}}`).want(t, 200, "")
-	page.browserDeposit(g, `{"fields":{"display_name":"Zoë","email":null}}`).want(t, 200, "")
+	if a := page.browserDeposit(g, `{"fields":{"display_name":"Zoë","email":null}}`); a.status != 200 || !strings.HasSuffix(a.body, `,"deposit":true}`) {
+		t.Errorf("a repeated deposit does not say that it is one: %d %s", a.status, a.body)
+	}
 	has(`{"display_name":"Zoë","phone":"+493012345"}`)
 	page.browserDeposit(g, `{"fields":{"phone":"+4930999"}}`).want(t, 403, "denied")
 	page.browserDeposit(g, `{"fields":{"display_name":"Zoë"},"ttl":"1s"}`).want(t, 403, "denied")
@@ -218,7 +220,9 @@ func TestAGrantToWriteStoresOneForm(t *testing.T) {
 	page.browserResolve(g, g.ID).want(t, 403, "denied")
 
 	profile := h.mint(`"write":true,"ids":["` + g.ID + `"],"fields":["display_name","phone"]`)
-	page.browserDeposit(profile, `{"fields":{"phone":null}}`).want(t, 200, "")
+	if a := page.browserDeposit(profile, `{"fields":{"phone":null}}`); a.status != 200 || strings.Contains(a.body, "deposit") {
+		t.Errorf("an update: %d %s", a.status, a.body)
+	}
 	has(`{"display_name":"Zoë"}`)
 	page.call("PUT", "/v1/subjects/"+g.ID, withName("Zoe"), profile.headers()...).want(t, 403, "denied")
 	h.setFlags(me, `{"hold":true}`)

@@ -143,7 +143,11 @@ func (x *exchange) sendDeposited(status int, done *Deposited) error {
 	}
 	x.setTag(done.Version, created)
 	x.setIndex()
-	return x.sendPlain(status, typeJSON, appendDeposited(x.begin(), done))
+	body := appendDeposited(x.begin(), done)
+	if x.holder.Creates { // a form must know that, also if the answer with 201 was lost
+		body = append(body[:len(body)-1], `,"deposit":true}`...)
+	}
+	return x.sendPlain(status, typeJSON, body)
 }
 
 // setIndex sets the Cloakroom-Index header, if the service has supplied one.
