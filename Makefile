@@ -101,7 +101,7 @@ test: ## run every test, and some once more in a build that erases nothing
 	$(GO) test $(TESTS)
 	$(GO) test -vet=off -tags noerasure,stdaes $(ERASING)
 
-clients: ## lint, install and test client/js and client/python (needs Node.js, Python, Chromium, and micromamba)
+clients: ## lint, install and test client/js and client/python (needs Node.js, Python, Chromium, Firefox and micromamba)
 	GO='$(GO)' .ci/clients/run $(ARGS)
 
 .PHONY: elements

@@ -16,6 +16,27 @@ const fieldOf = (input) => input.getAttribute("cloak-field");
 const badMarkup = (input) =>
   fieldOf(input) ? `cloak-field="${fieldOf(input)}" needs a text input in a form` : "cloak-sealed needs cloak-field";
 
+/** @type {WeakMap<Element, string>} The person for whom an input's text was typed. */
+const owners = new WeakMap();
+
+/** @type {Set<string>} */
+const spent = new Set();
+
+/**
+ * Reports whether a sign-up under this grant has reached the application, and with `spend` records that. Routers and
+ * caches bring old grants back, so the tab remembers the end of each one. That part grants nothing.
+ * @param {string} token
+ */
+function isSpent(token, spend = false) {
+  const key = `cloak-spent-${token.slice(-16)}`;
+  if (spend) spent.add(key);
+  try {
+    if (spend) sessionStorage[key] = "1";
+    if (sessionStorage[key]) return true;
+  } catch {} // a page may have no storage
+  return spent.has(key);
+}
+
 /** `<cloak-form>` stores the inputs that have `cloak-field`, and then submits the form with the pseudonym. */
 export class CloakForm extends Base {
   static observedAttributes = ["pseudonym", "cloak-grant", "prefill"];
@@ -24,9 +45,19 @@ export class CloakForm extends Base {
   /** @type {Map<HTMLInputElement, Field>} */
   #fields = new Map();
   #message = document.createElement("div");
-  /** The values of the last successful write, until the user edits the form. */
+  #hidden = Object.assign(document.createElement("input"), { type: "hidden", name: "pseudonym" });
+  /** The last pseudonym that the element had. */
+  #person = "";
+  /** The values of the last successful update, until the user edits the form. */
   #written = "";
-  #busy = false;
+  /** @type {{ token: string, id: string, values: string } | undefined} The last write of a new person. */
+  #signUp;
+  /** Whether the inputs still describe the person of that write. */
+  #correcting = false;
+  /** A submission is dropped if this changed during its write. */
+  #generation = 0;
+  /** @type {HTMLFormElement | undefined} */
+  #busy;
   #resubmitting = false;
   #quietUntil = 0;
 
@@ -38,19 +69,26 @@ export class CloakForm extends Base {
     new MutationObserver(() => this.#scan()).observe(this, {
       subtree: true,
       childList: true,
-      attributeFilter: ["cloak-field", "name"],
+      attributeFilter: ["cloak-field", "name", "type"],
     });
     // The window does not see the submit events of a shadow tree.
     this.addEventListener("submit", this.#onSubmit, true);
     this.addEventListener("input", ({ target }) => {
-      this.#fields.get(/** @type {HTMLInputElement} */ (target))?.element.setCustomValidity("");
+      const field = this.#fields.get(/** @type {HTMLInputElement} */ (target));
+      field?.element.setCustomValidity("");
+      field?.restoreRules("type");
       this.#written = "";
       this.#quietUntil = 0;
     });
+    this.addEventListener("change", this.#keepFromHistory);
+    // A script can empty the inputs without an event.
+    this.addEventListener("focusin", this.#checkCorrecting);
+    this.addEventListener("beforeinput", this.#checkCorrecting);
     // A reset empties the inputs after its event. That is no wish to erase their values.
     this.addEventListener("reset", (event) =>
       setTimeout(() => {
         if (event.defaultPrevented) return;
+        this.#generation++;
         this.#fields.forEach(this.#release);
         this.#scan();
       }),
@@ -73,9 +111,18 @@ export class CloakForm extends Base {
   /** @param {string} name @param {string | null} before @param {string | null} after */
   attributeChangedCallback(name, before, after) {
     if (before === after) return;
-    this.#grant = new Grant();
-    this.#written = "";
+    if (name !== "prefill") this.#grant = new Grant();
     if (name !== "cloak-grant") this.#fields.forEach(this.#release);
+    const person = pseudonymOf(this);
+    if (person && person !== this.#person) {
+      this.#person = person;
+      this.#generation++;
+      this.#setBusy();
+      this.#signUp = undefined;
+      this.#written = this.#message.textContent = "";
+      this.#quietUntil = 0;
+      this.#hidden.remove();
+    }
     this.#scan();
   }
 
@@ -83,8 +130,14 @@ export class CloakForm extends Base {
   #release = (field) => {
     detach(field);
     field.show("");
+    field.restoreRules();
+    field.keepFromHistory("");
     field.element.setCustomValidity("");
     this.#fields.delete(field.element);
+  };
+
+  #keepFromHistory = () => {
+    for (const field of this.#fields.values()) field.keepFromHistory();
   };
 
   /** Empties the inputs that may hold a stored value, so that the back button cannot show it. */
@@ -94,8 +147,25 @@ export class CloakForm extends Base {
       input.value = field.stored = "";
       field.show("");
     }
+    this.#keepFromHistory();
     this.#written = "";
+    this.#correcting = false;
+    this.#generation++;
   };
+
+  /** A correction changes at most one value of a sign-up, and keeps another. Other text is for a new person. */
+  #checkCorrecting = () => {
+    const saved = [...this.#fields.values()].filter((field) => field.signedUp);
+    const kept = saved.filter((field) => field.value === field.signedUp).length;
+    this.#correcting &&= kept > 0 && kept >= saved.length - 1;
+  };
+
+  /** @param {HTMLFormElement} [form] */
+  #setBusy(form) {
+    if (this.#busy) this.#busy.ariaBusy = null;
+    if (form) form.ariaBusy = "true";
+    this.#busy = form;
+  }
 
   #inputs() {
     return /** @type {HTMLInputElement[]} */ ([...this.querySelectorAll(MARKED)]);
@@ -115,10 +185,14 @@ export class CloakForm extends Base {
       if (!fieldOf(input) || !this.contains(input.form) || /checkbox|radio|file|multiple/.test(input.type)) {
         warn(badMarkup(input));
       } else if (!this.#fields.has(input)) {
+        const owner = owners.get(input);
+        if (owner && owner !== this.#person && input.value !== input.defaultValue) input.value = "";
+        owners.set(input, this.#person);
         const field = new Field(input);
         this.#fields.set(input, field);
         if (this.hasAttribute("prefill")) attach(field, pseudonymOf(this));
       }
+      this.#fields.get(input)?.liftRules(); // React sets the type again whenever it renders
     }
   }
 
@@ -134,9 +208,11 @@ export class CloakForm extends Base {
       input.value = "";
       if (!input.reportValidity()) return;
     }
-    this.#busy = true;
+    this.#message.textContent = "";
+    this.#setBusy(form);
+    const [person, button] = [this.#person, /** @type {HTMLButtonElement | null} */ (event.submitter)];
     // A form ignores requestSubmit until this event is over.
-    setTimeout(() => this.#submit(form, /** @type {HTMLButtonElement | null} */ (event.submitter)));
+    setTimeout(() => person === this.#person && this.#submit(form, button));
   };
 
   /**
@@ -144,23 +220,25 @@ export class CloakForm extends Base {
    * @param {HTMLButtonElement | null} button
    */
   async #submit(form, button) {
-    const grant = this.#grant;
-    const given = pseudonymOf(this);
-    // The renewed grant for a new person has a new pseudonym.
-    const id = () => grant.renewed?.id ?? given;
-    this.#message.textContent = "";
-    form.ariaBusy = "true";
+    const [generation, person] = [this.#generation, this.#person];
+    const typed = this.#inputs().map((input) => ({ input, text: input.value }));
     // An input that the form cannot store must not be lost in silence.
     const unusable = this.#inputs().find((input) => !this.#fields.has(input));
-    const error = unusable ? { code: "markup", message: badMarkup(unusable) } : await this.#store(form, grant, id);
-    form.ariaBusy = null;
-    this.#busy = false;
+    const { id = person, error } = unusable
+      ? { error: { code: "markup", message: badMarkup(unusable) } }
+      : await this.#store(form);
+    if (person === this.#person) this.#setBusy();
+    if (id !== person && id === this.#person) {
+      // The page has taken over the pseudonym of the renewal, so the text is still for this person.
+      for (const { input, text } of typed) input.value = text;
+    } else if (generation !== this.#generation || !form.isConnected) {
+      return void (error && report(this, error));
+    }
     if (error) return this.#fail(error);
 
-    const hidden =
-      /** @type {HTMLInputElement | null} */ (form.querySelector("input[name=pseudonym]")) ??
-      form.appendChild(Object.assign(document.createElement("input"), { type: "hidden", name: "pseudonym" }));
-    hidden.value = id();
+    const hidden = /** @type {HTMLInputElement | null} */ (form.querySelector("input[name=pseudonym]"));
+    (hidden ?? form.appendChild(this.#hidden)).value = id;
+    if (this.#signUp) isSpent(this.#signUp.token, true);
     this.#quietUntil = now() + DOUBLE_CLICK;
     this.#resubmitting = true;
     form.requestSubmit(button?.form === form ? button : null);
@@ -168,38 +246,71 @@ export class CloakForm extends Base {
   }
 
   /**
+   * Returns the person that the write was for. It reads the inputs and attributes before it first waits.
    * @param {HTMLFormElement} form
-   * @param {Grant} grant
-   * @param {() => string} id
-   * @returns {Promise<ErrorDetail | undefined>}
+   * @returns {Promise<{ id?: string, error?: ErrorDetail }>}
    */
-  async #store(form, grant, id) {
-    /** @type {Record<string, string | null>} */
-    const fields = {};
-    /** @type {Field[]} */
-    const changed = [];
+  async #store(form) {
+    this.#checkCorrecting();
+    const [grant, given, correcting] = [this.#grant, pseudonymOf(this), this.#correcting];
+    let earlier = this.#signUp;
+    /** @type {Record<string, unknown>[]} */
+    const [all, edits] = [{}, {}];
+    /** @type {Map<Field, string>} */
+    const changed = new Map();
     for (const [input, field] of this.#fields) {
       if (input.form !== form || input.matches(":disabled")) continue;
-      const refusal = checkSealed(field);
-      if (refusal) return refusal;
-      if (!field.sent && field.value === field.stored) continue;
-      fields[field.field] = field.value || null;
+      const { field: name, value } = field;
+      const error = checkSealed(field);
+      if (error) return { error };
+      try {
+        if (value) all[name] = field.structured ? JSON.parse(value) : value;
+      } catch {
+        return {
+          error: { code: "schema", message: "a value is not valid", faults: [{ field: name, reason: "is not JSON" }] },
+        };
+      }
+      if (!field.sent && value === field.stored) continue;
+      edits[name] = all[name] ?? null;
       field.sent = true;
-      changed.push(field);
+      changed.set(field, value);
     }
-    const values = JSON.stringify(fields);
-    if (!changed.length || values === this.#written) return;
+    const values = JSON.stringify(all);
+    let [id, token] = [given, this.getAttribute("cloak-grant") ?? ""];
+    if (JSON.stringify(edits) === this.#written || !(changed.size || earlier || isSpent(token))) return { id };
 
-    const { error } = await grant.send(this, TIMEOUT, () => ["PATCH", `subjects/${id()}`, { fields }]);
-    if (error?.code === "denied") error.message += `; it has the fields ${Object.keys(fields)}`;
-    if (error) return error;
-    this.#written = values;
-    for (const field of changed) {
-      const value = fields[field.field] ?? "";
-      if (field.id) field.stored = value;
-      field.keepFromHistory(value);
+    const { error, deposit } = await grant.send(this, TIMEOUT, async (send, current) => {
+      [id, token] = [grant.renewed?.id ?? given, current];
+      const ended = { error: { code: "unauthenticated", message: "the grant has served for a sign-up" } };
+      if (isSpent(token) && !(correcting && token === earlier?.token)) return ended;
+      // Only a grant for a new person may change the pseudonym. A node refuses PUT under every other.
+      const isNew = earlier?.token === token || (given && id !== given);
+      const answer = await send([
+        isNew ? "PUT" : "PATCH",
+        `subjects/${id}`,
+        { fields: { ...(isNew && all), ...edits } },
+      ]);
+      if (answer.error?.code !== "erased" || token !== earlier?.token) return answer;
+      earlier = this.#signUp = undefined; // the application has refused the sign-up
+      return ended;
+    });
+    // The application may have refused the same sign-up, and kept its person.
+    if (values === earlier?.values && /value-taken|expired|rate/.test(error?.code ?? "")) return { id: earlier.id };
+    if (error?.code === "denied") error.message += `; it has the fields ${Object.keys(edits)}`;
+    if (error) return { id, error };
+
+    if (this.#person === given || this.#person === id) {
+      this.#signUp = deposit ? { token, id, values } : undefined;
+      this.#written = deposit ? "" : JSON.stringify(edits);
+      this.#correcting = true;
     }
+    for (const [field, value] of changed) {
+      if (field.id) field.stored = value;
+      field.signedUp = value;
+    }
+    this.#keepFromHistory();
     refresh();
+    return { id };
   }
 
   /** @param {ErrorDetail} error */

@@ -11,6 +11,7 @@ const RENEW_TIMEOUT = 10_000;
  * @property {Record<string, Record<string, unknown>>} [subjects]
  * @property {string[]} [unavailable]
  * @property {string[]} [over_budget]
+ * @property {boolean} [deposit] Whether the write was under a grant for a new person.
  */
 
 /** @typedef {[method: string, path: string, body: object]} Request */
@@ -41,33 +42,35 @@ export class Grant {
 
   /**
    * Tries each node once, and renews the grant at most once.
-   * @param {Element} scope The element with `cloak-grant`.
+   * @param {Element} scope The element with `cloak-grant`. It may stand for other people before the answer comes.
    * @param {number} timeout For each node, in milliseconds.
-   * @param {() => Request} request Called again after a renewal.
+   * @param {(send: (request: Request) => Promise<Answer>, token: string) => Promise<Answer>} use Called again after a
+   * renewal, which the error `unauthenticated` asks for.
    * @returns {Promise<Answer>}
    */
-  async send(scope, timeout, request) {
-    const token = scope.getAttribute("cloak-grant");
+  async send(scope, timeout, use) {
+    const [given, url] = [scope.getAttribute("cloak-grant") ?? "", scope.getAttribute("cloak-renew")];
     const expires = this.renewed ? this.renewed.expires : scope.getAttribute("cloak-expires");
     const nodes = words(closest(scope, "[cloak-nodes]")?.getAttribute("cloak-nodes") ?? settings.nodes?.toString());
     if (!nodes) return { error: { code: "no-nodes", message: "set cloak-nodes" } };
-    const attempt = () => hooks.send(nodes, this.renewed?.grant ?? token, timeout, request(), scope);
+    const attempt = (token = this.renewed?.grant ?? given) =>
+      use((request) => hooks.send(nodes, token, timeout, request, scope), token);
 
     const early = +new Date(expires ?? NaN) - Date.now() < RENEW_EARLY;
-    let failure = early ? await this.#renew(scope) : undefined;
+    let failure = early ? await this.#renew(scope, url) : undefined;
     // The browser's clock may be wrong, so only a node can say that a grant has expired.
     const answer = await attempt();
     if (answer.error?.code !== "unauthenticated") return answer;
-    if (!early) failure = await this.#renew(scope);
+    if (!early) failure = await this.#renew(scope, url);
     return failure ? { error: failure } : early ? answer : attempt();
   }
 
   /**
    * @param {Element} scope
+   * @param {string | null} url
    * @returns {Promise<ErrorDetail | undefined>}
    */
-  async #renew(scope) {
-    const url = scope.getAttribute("cloak-renew");
+  async #renew(scope, url) {
     if (!url && !settings.renew) return { code: "expired", message: "the grant has ended; set cloak-renew" };
     const renewed = await within(RENEW_TIMEOUT, async (signal) =>
       url ? (await fetch(url, { method: "POST", signal })).json() : settings.renew?.(scope, signal),
@@ -85,14 +88,8 @@ export class Grant {
  * @returns {Promise<Answer>}
  */
 export async function tryNodes(nodes, token, timeout, [method, path, body]) {
-  // A browser hides the reason from scripts when an answer lacks CORS headers.
-  /** @type {Answer} */
-  let answer = {
-    error: {
-      code: "unreachable",
-      message: `no node answers at ${nodes}, or the grant is not valid for ${location.origin}`,
-    },
-  };
+  /** @type {Answer | undefined} */
+  let answer;
   for (const node of new Set(nodes.includes(preferred) ? [preferred, ...nodes] : nodes)) {
     const final = await within(timeout, async (signal) => {
       const response = await fetch(`${node.replace(/\/$/, "")}/v1/${path}`, {
@@ -105,7 +102,7 @@ export async function tryNodes(nodes, token, timeout, [method, path, body]) {
       const json = await response.json();
       // An answer that is neither a success nor a problem throws here, and the next node gets its turn.
       answer = response.ok
-        ? json
+        ? { deposit: response.status === 201, ...json } // older nodes lack the member
         : {
             error: { code: json.type.split("/").pop(), message: json.detail ?? json.title, faults: json.faults },
             retryAfter: Number(response.headers.get("Retry-After")) * 1000,
@@ -117,7 +114,23 @@ export async function tryNodes(nodes, token, timeout, [method, path, body]) {
       break;
     }
   }
-  return answer;
+  return answer ?? { error: { code: "unreachable", message: await whyUnreachable(nodes) } };
+}
+
+/**
+ * A browser hides the reason from scripts when it blocks a request, or when an answer lacks CORS headers.
+ * @param {string[]} nodes
+ */
+async function whyUnreachable(nodes) {
+  const others = `no node answers at ${nodes}, or the grant is not valid for ${location.origin}`;
+  for (const name of ["local-network", "loopback-network", "local-network-access"]) {
+    const permission = await navigator.permissions
+      ?.query(/** @type {PermissionDescriptor} */ ({ name }))
+      .catch(() => {});
+    if (permission?.state === "denied")
+      return `the browser denies Local Network Access; if the nodes are public, ${others}`;
+  }
+  return `${others}, or the browser is asking for Local Network Access`;
 }
 
 /**

@@ -11,7 +11,7 @@ export function describeFault(reason) {
 /** @param {string} code */
 export function advise(code) {
   if (/erased/.test(code)) return "This profile is erased";
-  if (/expired|renewal|rate/.test(code)) return "Please reload the page";
+  if (/expired|renewal|rate|unauthenticated/.test(code)) return "Please reload the page";
   if (/markup|denied|schema|malformed|no-nodes|held/.test(code)) return "Please contact us";
   return "Please try again later";
 }

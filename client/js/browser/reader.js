@@ -11,7 +11,7 @@ const MAX_BACKOFF = 30_000;
  * A view shows one field of one person.
  * @typedef {object} View
  * @property {Element} element
- * @property {(text: string) => void} show Gets "" if there is no value.
+ * @property {(text: string, structured?: boolean) => void} show Gets "" if there is no value.
  * @property {string} id
  * @property {string} field
  * @property {Reader} [reader]
@@ -49,7 +49,8 @@ class Reader {
   paint(view) {
     const value = this.people.get(view.id)?.values[view.field] ?? "";
     const refusal = value && checkSealed(view);
-    view.show(refusal ? "" : typeof value === "string" ? value : JSON.stringify(value));
+    const structured = typeof value !== "string";
+    view.show(refusal ? "" : structured ? JSON.stringify(value) : value, structured);
     if (refusal) report(view.element, refusal);
   }
 
@@ -90,11 +91,9 @@ class Reader {
     // A user waits for the first request, so it gives up on a node early. Later ones allow for a slow network.
     const timeout = this.due || this.failures ? 10_000 : 3000;
     this.due = started + REFRESH;
-    const answer = await this.#grant.send(scope, timeout, () => [
-      "POST",
-      "resolve",
-      { ids: this.#grant.renewed?.ids ?? ids, fields, partial_budget: true },
-    ]);
+    const answer = await this.#grant.send(scope, timeout, (send) =>
+      send(["POST", "resolve", { ids: this.#grant.renewed?.ids ?? ids, fields, partial_budget: true }]),
+    );
     this.#busy = false;
     schedule();
     if (sentIn !== generation) return;

@@ -23,7 +23,7 @@ export function configureSealed(options) {
 
   hooks.sealed = Object.keys(options.fields);
   hooks.send = async (nodes, token, timeout, [method, path, body], scope) => {
-    if (method === "PATCH") {
+    if (method !== "POST") {
       // The form keeps its fields in clear: after a renewal it sends them again, under another pseudonym.
       const fields = { .../** @type {{ fields: Record<string, string | null> }} */ (body).fields };
       try {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Each file of client/js/test/browser starts its own nodes and its own Chromium.
+// Each file of client/js/test/browser starts its own nodes and its own browsers.
 // With FIGURES set, it measures a page instead.
 func TestClientsInABrowser(t *testing.T) {
 	app := os.Getenv("CLIENTS")

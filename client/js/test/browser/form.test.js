@@ -6,6 +6,7 @@ import { accessibilityTree, fakeNode, name, startShop, strictPolicy, under } fro
 const { cluster, node, script, add, erase, visit } = await startShop();
 const schema = await cluster.call("GET", "schema");
 schema.fields.find((field) => field.name === "email").unique = true;
+schema.fields.push({ name: "extra", type: "json", purposes: ["display"], max_retention: "1y" });
 await cluster.call("PUT", "schema", schema);
 
 const fields = ["display_name", "email", "phone"];
@@ -32,6 +33,24 @@ async function visitForm(policy) {
     ...shop,
     saved,
     fill,
+    /** Gives the element the attributes of another grant. */
+    assign: ({ grant, id }) =>
+      page.$eval(
+        "cloak-form",
+        (element, attributes) => {
+          for (const [name, value] of attributes) element.setAttribute(name, value);
+        },
+        [
+          ["pseudonym", id],
+          ["cloak-grant", grant],
+        ],
+      ),
+    /** Lets the application mint a grant for a new person at /renew. */
+    renewable() {
+      app.routes["/renew"] = () => shop.mint(undefined, write);
+      return 'cloak-renew="/renew"';
+    },
+    last: () => new URLSearchParams(saved().at(-1)).get("pseudonym"),
     values: () => page.$$eval("[cloak-field]", (inputs) => inputs.map((input) => input.value)),
     async save(values) {
       const before = saved().length;
@@ -118,20 +137,22 @@ test("a double submit writes and submits once, and a later edit replaces the val
   await pass(2);
   assert.deepEqual([sent.length, saved().length], [1, 1]);
   await save({});
-  assert.equal(sent.length, 1, "unchanged values used up one of the grant's writes");
   await save({ phone: "" });
   assert.deepEqual(await stored(minted.id), { display_name: "Ada" });
   assert.equal(saved()[2], saved()[0]);
 });
 
 test("a profile form without prefill leaves empty inputs unchanged", async () => {
-  const { open, mint, save, sent } = await visitForm();
+  const { open, mint, save, sent, pass } = await visitForm();
   const id = await add("Ada", { phone: "+493012345678" });
   await open(form(await mint([id], write)));
   await save({});
   assert.equal(sent.length, 0);
   await save({ display_name: "Eve" });
   assert.deepEqual(await stored(id), { display_name: "Eve", phone: "+493012345678" });
+  await pass(2);
+  await save({});
+  assert.equal(sent.length, 1, "unchanged values used up one of the grant's writes");
 });
 
 test("a prefilled form sends only edits, and erases what the user emptied", async () => {
@@ -249,7 +270,7 @@ test("a page replaces the sentences", async () => {
 });
 
 for (const cached of [true, false]) {
-  test(`the back button shows no stored value, ${cached ? "with" : "without"} the back/forward cache`, async (t) => {
+  test(`the back button shows no stored value and keeps the sign-up, ${cached ? "with" : "without"} the back/forward cache`, async (t) => {
     const shop = await visitForm();
     const page = cached ? shop.page : await openPage(t, await startBrowser(t));
     const minted = await shop.mint(undefined, write);
@@ -258,18 +279,169 @@ for (const cached of [true, false]) {
     shop.app.routes["/save"] = "Welcome";
     await page.goto(`${shop.app.origin}/?again`);
     // Playwright's locators do not work in a page from that cache.
-    const signUp = async () => {
+    const signUp = async (name) => {
       await page.evaluate("display_name.focus()");
-      await page.keyboard.type("Ada\n");
+      await page.keyboard.type(`${name}\n`);
     };
-    await signUp();
+    await signUp("Ada");
     await page.waitForURL("**/save");
-    await erase(minted.id);
     await page.evaluate("history.back()");
     await until(() => page.evaluate("globalThis.cached"), cached);
     assert.deepEqual(await page.evaluate("[display_name.value, display_name.autocomplete]"), ["", "name"]);
-    await signUp();
-    await until(() => page.evaluate('/erased/.test(document.querySelector("cloak-form").shadowRoot.textContent)'));
-    assert.equal(shop.saved().length, 1);
+    await signUp("Bob");
+    await until(() => page.evaluate('/reload/.test(document.querySelector("cloak-form").shadowRoot.textContent)'));
+    assert.deepEqual([shop.saved().length, await stored(minted.id)], [1, { display_name: "Ada" }]);
   });
 }
+
+/** Starts a proxy for the node. `before` gets a function that sends the request, and returns the answer. */
+const proxy = (t, before) =>
+  fakeNode(t, ({ method, url, body, headers: { authorization, origin } }, response) =>
+    before(async () => {
+      const headers = { authorization, origin, "Content-Type": "application/json" };
+      const answer = await fetch(node + url, { method, body, headers });
+      response.statusCode = answer.status;
+      return answer.text();
+    }),
+  );
+
+for (const [how, change] of Object.entries({
+  "the pseudonym comes first": "set('pseudonym', id); set('cloak-grant', grant)",
+  "the grant comes first": "set('cloak-grant', grant); set('pseudonym', id)",
+  "the pseudonym is missing for a while": "set('pseudonym', ''); set('cloak-grant', grant); set('pseudonym', id)",
+  "the element is out of the page": "form.remove(); set('pseudonym', id); set('cloak-grant', grant); main.append(form)",
+  "the inputs move to another element":
+    "const old = form; form = old.cloneNode(); set('pseudonym', id); set('cloak-grant', grant); main.append(form); form.append(old.firstChild); old.remove()",
+})) {
+  test(`typed text does not reach the next person if ${how}`, async () => {
+    const { page, open, mint, fill, save, values, last } = await visitForm();
+    const [ada, bob] = [await add("Ada"), await add("Bob")];
+    await open(form(await mint([ada], write)));
+    await save({ display_name: "Ada Quell" });
+    await fill({ phone: "+493012345678" });
+    await page.evaluate(`{ const { id, grant } = ${JSON.stringify(await mint([bob], write))};
+      let form = document.querySelector("cloak-form");
+      const main = form.parentNode, set = (name, value) => form.setAttribute(name, value);
+      ${change} }`);
+    assert.deepEqual(await values(), ["", "", ""]);
+    await save({});
+    assert.deepEqual([last(), await stored(bob)], [bob, { display_name: "Bob" }]);
+  });
+}
+
+test("typed text stays through the first pseudonym, a new grant and a move in the page", async () => {
+  const { page, open, mint, fill, save, assign } = await visitForm();
+  const id = await add("Ada");
+  await open(form({ grant: "", id: "" }));
+  await fill({ display_name: "Eve" });
+  await assign(await mint([id], write));
+  await assign({ ...(await mint([id], write)), id: id.toUpperCase() });
+  await page.$eval("cloak-form", (element) => document.body.append(element));
+  await save({});
+  assert.deepEqual(await stored(id), { display_name: "Eve" });
+});
+
+test("a write that ends after the person changed submits nothing, and does not delay the next", async (t) => {
+  const { page, open, mint, fill, save, saved, assign, pass, values } = await visitForm();
+  const [ada, bob] = [await add("Ada"), await add("Bob")];
+  const held = [];
+  const slow = await proxy(t, (send) => (held.length ? send() : new Promise((go) => held.push(go)).then(send)));
+  await open(form(await mint([ada], write), `cloak-nodes="${slow.origin}"`));
+  await fill({ display_name: "Ada Quell" });
+  await page.click("button");
+  await until(() => held.length, 1);
+  await assign(await mint([bob], write));
+  await save({ phone: "+493012345678" });
+  held[0]();
+  await pass(2);
+  assert.deepEqual([saved(), await values()], [[`plan=gold&go=now&pseudonym=${bob}`], ["", "", "+493012345678"]]);
+  assert.deepEqual(await stored(ada), { display_name: "Ada Quell" });
+  assert.deepEqual(await stored(bob), { display_name: "Bob", phone: "+493012345678" });
+});
+
+test("a renewal for another person who exists stores nothing", async () => {
+  const { app, open, mint, refused, saved } = await visitForm();
+  const [ada, bob] = [await add("Ada"), await add("Bob")];
+  app.routes["/renew"] = await mint([bob], write); // Bob has logged in, in another tab
+  await open(form(await mint([ada], write), 'cloak-renew="/renew" cloak-expires="2000-01-01"'));
+  await refused({ display_name: "Ada Quell" }, /could not be saved/);
+  assert.deepEqual([saved(), await stored(bob)], [[], { display_name: "Bob" }]);
+});
+
+test("a page may give the element the pseudonym of its renewal", async () => {
+  const { page, open, mint, save, last } = await visitForm();
+  const renewed = await mint(undefined, write);
+  await open(
+    form(await mint(undefined, write), 'cloak-expires="2000-01-01"', inputs.replace("<input", "<input required")),
+  );
+  await page.evaluate((renewed) => {
+    function renew(element) {
+      element.setAttribute("cloak-grant", renewed.grant);
+      element.setAttribute("pseudonym", renewed.id);
+      return renewed;
+    }
+    Cloakroom.configure({ renew });
+  }, renewed);
+  await save({ display_name: "Ada" });
+  assert.deepEqual([last(), await stored(renewed.id)], [renewed.id, { display_name: "Ada" }]);
+});
+
+for (const [how, again, second] of [
+  ["a reset", (page) => page.evaluate("document.forms[0].reset(), clock.pass(0)"), { phone: "+49301111111" }],
+  ["a script emptied it", (page) => page.evaluate("display_name.value = phone.value = ''"), { phone: "+49301111111" }],
+  ["the page came again", (page) => page.goto(`${page.url()}?again`), { phone: "+49301111111" }],
+  ["all text was replaced", () => {}, { phone: "+49302222222" }],
+]) {
+  test(`a second sign-up is a new person after ${how}, also if the first answer was lost`, async (t) => {
+    const { page, open, mint, save, last, renewable } = await visitForm();
+    const minted = await mint(undefined, write);
+    const lossy = await proxy(t, (send) => send().then(() => "no JSON"));
+    await open(form(minted, `${renewable()} cloak-nodes="${lossy.origin} ${node}"`));
+    await save({ display_name: "Alma", phone: "+49301111111" });
+    await again(page);
+    await save({ ...second, display_name: "Boris" });
+    assert.deepEqual(await stored(minted.id), { display_name: "Alma", phone: "+49301111111" });
+    assert.deepEqual(await stored(last()), { ...second, display_name: "Boris" });
+  });
+}
+
+test("a second sign-up with the address of the first is refused, and an empty one is not the first", async () => {
+  const { page, open, mint, save, saved, refused, renewable, pass } = await visitForm();
+  const minted = await mint(undefined, write);
+  await open(form(minted, renewable()));
+  await save({ display_name: "Alma", email: "family@example.org" });
+  await page.evaluate("document.forms[0].reset()");
+  await pass(2);
+  await refused({}, /could not be saved/);
+  await refused({ display_name: "Boris", email: "family@example.org" }, /correct the marked fields/);
+  assert.deepEqual([saved().length, (await stored(minted.id)).display_name], [1, "Alma"]);
+});
+
+test("a sign-up that the application erased is stored again without an edit", async () => {
+  const { open, mint, save, last, renewable, pass } = await visitForm();
+  const minted = await mint(undefined, write);
+  await open(form(minted, renewable()));
+  await save({ display_name: "Olga", email: "again@example.org" });
+  await erase(minted.id);
+  await pass(2);
+  await save({});
+  assert.deepEqual(await stored(last()), { display_name: "Olga", email: "again@example.org" });
+});
+
+test("a prefilled value never blocks the form, and JSON stays JSON", async () => {
+  const { page, open, mint, save, values, refused, fill } = await visitForm();
+  const id = await add("Ada", { phone: "+493012345678", extra: { city: "Ulm" } });
+  const all = ["display_name", "phone", "extra"];
+  const body = `<select cloak-field="display_name" required><option><option>Eve</select>
+    <input id="phone" cloak-field="phone" pattern="[+]44.*"> <textarea id="extra" cloak-field="extra"></textarea>`;
+  await open(
+    under(await mint([id], { fields: all }), form(await mint([id], { ...write, fields: all }), "prefill", body)),
+  );
+  await until(values, ["", "+493012345678", '{"city":"Ulm"}']);
+  await refused({ extra: '{"city":' }, /correct the marked fields/);
+  await save({ extra: '{"city":"Hof"}' });
+  const { fields } = await cluster.call("GET", `subjects/${id}`);
+  assert.deepEqual(fields, { display_name: "Ada", phone: "+493012345678", extra: { city: "Hof" } });
+  await fill({ phone: "+49301" });
+  assert.ok(await page.evaluate("phone.validity.patternMismatch"), "the rule does not hold for an edit");
+});

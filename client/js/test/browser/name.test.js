@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { test } from "node:test";
 import { inflateSync } from "node:zlib";
-import { serve, shown, startCluster, until } from "./rig.js";
+import { openPage, serve, shown, startBrowser, startCluster, until } from "./rig.js";
 import { accessibilityTree, fakeNode, name, startShop, strictPolicy, under } from "./shop.js";
 
 const { cluster, browser, node, script, add, erase, visit } = await startShop({ nodes: 3 });
@@ -338,4 +338,41 @@ test("each mistake of a developer gives one warning without a name or a grant", 
     assert.equal(detail?.code, code);
     assert.doesNotMatch(JSON.stringify([page.logged, detail]), /Ada|ckg1/);
   }
+});
+
+test("a late answer is not shown for the next person", async (t) => {
+  const { page, open, shows, pass } = await visit();
+  const held = [];
+  const slow = await fakeNode(t, async ({ body }) => {
+    const [id] = JSON.parse(body).ids;
+    if (id === ada) await new Promise((go) => held.push(go));
+    return { subjects: { [id]: { display_name: id === ada ? "Ada" : "Bob" } } };
+  });
+  await open(under({ grant: "first" }, name(ada), `cloak-nodes="${slow.origin}"`));
+  await until(() => held.length, 1);
+  await page.$eval(
+    "cloak-name",
+    (element, id) => {
+      element.setAttribute("pseudonym", id);
+      element.parentNode.setAttribute("cloak-grant", "second");
+    },
+    bob,
+  );
+  await shows("Bob");
+  held[0]();
+  await pass(1);
+  await shows("Bob");
+});
+
+test("the error names Local Network Access, and the permission lets the page read", async (t) => {
+  const app = await serve(t, { "/cloakroom.js": await (await fetch(`${node}/cloakroom.js`)).text() });
+  const minted = await cluster.call("POST", "browser-grants", { ids: [ada], fields: both, origin: app.origin });
+  app.routes["/"] = `<script src="/cloakroom.js" defer></script>${under(minted, name(ada), `cloak-nodes="${node}"`)}`;
+  // The page counts as public, and a headless browser denies what it would ask the user for.
+  const args = [`--ip-address-space-overrides=${new URL(app.origin).host}=public`];
+  const page = await openPage(t, await startBrowser(t, { args }));
+  await page.goto(app.origin);
+  await until(() => page.logged.some((line) => line.startsWith("Cloakroom: the browser denies Local Network Access")));
+  await page.context().grantPermissions(["local-network-access"]);
+  await until(() => shown(page), ["Ada"]);
 });

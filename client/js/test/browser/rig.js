@@ -15,14 +15,18 @@ import { chromium } from "playwright-core";
 export const PROGRAM = process.env.CLOAKROOM_PROGRAM || "cloakroom";
 const TIMEOUT = 60_000;
 
+export function findProgram(name) {
+  const path = process.env.PATH.split(delimiter)
+    .map((folder) => join(folder, name))
+    .find(existsSync);
+  assert.ok(path, `the browser tests need ${name} on PATH`);
+  return path;
+}
+
 /** Starts Chromium from PATH, and returns Playwright's Browser. */
 export async function startBrowser(t, options) {
-  const executablePath = process.env.PATH.split(delimiter)
-    .map((folder) => join(folder, "chromium"))
-    .find(existsSync);
-  assert.ok(executablePath, "the browser tests need chromium on PATH");
   // Playwright turns the sandbox off, which would need user namespaces and refuses root.
-  const browser = await chromium.launch({ executablePath, ...options });
+  const browser = await chromium.launch({ executablePath: findProgram("chromium"), ...options });
   t.after(() => browser.close());
   return browser;
 }

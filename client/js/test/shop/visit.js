@@ -86,6 +86,20 @@ test("a visitor can claim neither somebody else nor a person who was never store
   assert.equal(await post(page, "/profile/write"), 403);
 });
 
+test("a refusal frees the address, and never erases a finished account", async (t) => {
+  const page = await visit(t, "/sign-up");
+  const joan = { Name: "Joan Clarke", "E-mail": "joan@people.example" };
+  await submit(page, { ...joan, Password: "short" });
+  await page.getByText("needs 8 characters").waitFor();
+  await page.goto(`${SHOP}/sign-up`);
+  const pseudonym = await page.getAttribute("cloak-form", "pseudonym");
+  await submit(page, { ...joan, Password: "long enough" });
+  await page.waitForURL(`${SHOP}/profile`);
+  assert.equal(await post(page, "/sign-up", { pseudonym, password: "short" }), 200);
+  await page.reload();
+  await until(() => profile(page), Object.values(joan));
+});
+
 test("the proxy leaves a dead node", async (t) => {
   process.kill(Number(NODE_PID), "SIGKILL");
   for (let i = 0; i < 3; i++) {
