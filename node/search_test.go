@@ -234,20 +234,57 @@ func TestSearchShowsOnlyWhomAReadWouldShow(t *testing.T) {
 
 func TestHitsAndMissesCountAgainstABudget(t *testing.T) {
 	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) {
-		withSearch(cfg)
-		withReception(3)(cfg)
-		cfg.Principals[len(cfg.Principals)-1].Grant.Actions = []directory.Action{actions.Search}
-	})
-	two := only(h.deposit(withName("Ada A")), h.deposit(withName("Ada B")))
-	h.deposit(withName("Grace"))
+	h := mustStart(t, withSearchingReception(6))
+	two := only(h.deposit(ada), h.deposit(withName("Ada B")))
+	h.deposit(`{"fields":{"display_name":"Grace","email":"grace@example.org"}}`)
 	h.wantFound(contains("ada"), two)
-	for range 2 { // a repetition costs nothing
+	for range 3 { // two people, and two queries that find nobody new
 		h.wantFound(contains("ada"), two, asReception...)
 		h.wantFound(contains("nobody"), nil, asReception...)
+		h.wantFound(hasEmail("ada@example.org"), two[:1], asReception...)
 	}
-	h.call("POST", "/v1/search", "{"+contains("grace")+"}", asReception...).want(t, 429, "budget")
-	h.call("POST", "/v1/search", "{"+contains("no one")+"}", asReception...).want(t, 429, "budget")
+	h.wantFound(contains("ad"), two, asReception...)
+	h.wantFound(contains("da"), two, asReception...)
+	for _, query := range []string{contains("grace"), contains("no one"), contains("nobody"), contains("ada"), hasEmail("grace@example.org"), hasEmail("x@example.org")} {
+		h.call("POST", "/v1/search", "{"+query+"}", asReception...).want(t, 429, "budget")
+	}
+	h.wantFound(hasEmail("ada@example.org"), two[:1], asReception...) // a login of somebody who counts
+}
+
+func withSearchingReception(people int) func(*node.Config) {
+	return func(cfg *node.Config) {
+		withSearch(cfg)
+		withUniqueEmail(cfg)
+		withReception(people)(cfg)
+		grant := &cfg.Principals[len(cfg.Principals)-1].Grant
+		grant.Actions = append(grant.Actions, actions.Search)
+	}
+}
+
+// A refusal would tell, for free, that more people match than the budget has room for.
+func TestASearchShowsAndRecordsTheHitsThatFitTheBudget(t *testing.T) {
+	t.Parallel()
+	for _, people := range []int{5, 6, 40} {
+		h := mustStart(t, withSearchingReception(5))
+		h.depositAll(slices.Repeat([]string{withName("Ada")}, people))
+		h.searchAll(contains("ada"))
+		page := h.search(contains("ada"), asReception...)
+		if len(page.IDs) != 5 || !page.Complete || page.Cursor == "" || !seenBy(h.reportOn(deposited{ID: page.IDs[4]}), "reception") {
+			t.Fatalf("%d people match: got %+v, want five who are on the record, and a cursor", people, page)
+		}
+		h.call("POST", "/v1/search", "{"+contains("ada")+`,"cursor":"`+page.Cursor+`"}`, asReception...).want(t, 429, "budget")
+	}
+}
+
+func TestASpentBudgetHidesWhetherAMissedSourceHasCome(t *testing.T) {
+	t.Parallel()
+	h := mustStart(t, withReception(2))
+	for _, who := range []string{"a", "a", "b"} {
+		h.post("/lookup", 404, sourceMember(issuer, who), asReception...)
+	}
+	h.post("", 201, upsertBody("a", "", "Ada"))
+	h.post("/lookup", 429, sourceMember(issuer, "a"), asReception...)
+	h.post("/lookup", 429, sourceMember(issuer, "b"), asReception...)
 }
 
 func TestSearchIsTurnedOnAndOffWhileRunning(t *testing.T) {

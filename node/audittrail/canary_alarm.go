@@ -21,6 +21,7 @@ const (
 type alarm struct {
 	canary, principal, address string
 	suspends                   bool
+	found                      bool // the caller found the canary by a value, and did not get it
 }
 
 // alarms raises the alarms for the reads that the watch has noted. Only one goroutine uses it.
@@ -51,7 +52,7 @@ func (a *alarms) round() {
 		t.alarms.Add(1)
 		if len(a.recorded) < maxAlarms {
 			a.recorded[one] = time.Time{}
-			t.cfg.Logger.Error("a canary was read", "canary", one.canary, "principal", one.principal, "suspends", one.suspends)
+			t.cfg.Logger.Error("a canary was read", "canary", one.canary, "principal", one.principal, "suspends", one.suspends, "by_value", one.found)
 		}
 	}
 	if len(suspend) > 0 {
@@ -87,6 +88,8 @@ func (a *alarms) record() {
 		e := &audit.Entry{Principal: one.principal, Address: one.address, Action: "canary", Target: one.canary, Outcome: "report"}
 		if one.suspends {
 			e.Outcome = "suspend"
+		} else if one.found {
+			e.Outcome = "found"
 		}
 		if !cfg.Log.Note(e) {
 			return

@@ -2,6 +2,7 @@ package audittrail
 
 import (
 	"hash/maphash"
+	"maps"
 	"slices"
 	"sync"
 
@@ -77,6 +78,7 @@ type watch struct {
 	table   *canaryTable
 	matches map[reader]canarySet
 	blocked map[string]uint64 // keyed by principal; not zero while its suspension is pending
+	found   map[alarm]bool    // see [Trail.ReportCanary]
 }
 
 // note matches one read against the canaries of a view. See [Trail.Record] for shown and primaries.
@@ -99,6 +101,20 @@ func (w *watch) note(view *directory.View, records *record.Codec, e *audit.Entry
 	w.matches[who] = found
 	w.blocked[e.Principal] |= suspend
 	return nil
+}
+
+// ReportCanary reports whether a subject is a canary, and raises the alarm if so. It is for a call that has found the
+// subject by a value, and does not show it. It suspends nobody, because an honest caller can type part of any name.
+func (t *Trail) ReportCanary(e *audit.Entry, subject cloakroom.Token) (is bool) {
+	for _, c := range t.cluster.Directory().Canaries {
+		if c.Subject == directory.ID(subject) {
+			t.watch.mu.Lock()
+			t.watch.found[alarm{canary: c.Name, principal: e.Principal, address: e.Address, found: true}] = true
+			t.watch.mu.Unlock()
+			is = true
+		}
+	}
+	return is
 }
 
 // updateTable rebuilds the table if the view has other canaries. w.mu is held.
@@ -138,11 +154,13 @@ func (w *watch) drain() (raised []alarm, suspend []string) {
 	for who, found := range w.matches {
 		for i, c := range who.table.canaries {
 			if found[i/64]>>(i%64)&1 != 0 {
-				raised = append(raised, alarm{c.Name, who.principal, who.address, c.Suspends(who.principal)})
+				raised = append(raised, alarm{canary: c.Name, principal: who.principal, address: who.address, suspends: c.Suspends(who.principal)})
 			}
 		}
 	}
+	raised = slices.AppendSeq(raised, maps.Keys(w.found))
 	clear(w.matches)
+	clear(w.found)
 	for principal, blocked := range w.blocked {
 		if blocked != 0 {
 			suspend = append(suspend, principal)

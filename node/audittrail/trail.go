@@ -74,7 +74,7 @@ func New(ctx context.Context, cfg Config) (*Trail, error) {
 		cluster:  cfg.Cluster,
 		records:  cfg.Records,
 		searches: make(chan struct{}, maxSearches),
-		watch:    watch{matches: map[reader]canarySet{}, blocked: map[string]uint64{}},
+		watch:    watch{matches: map[reader]canarySet{}, blocked: map[string]uint64{}, found: map[alarm]bool{}},
 	}
 	t.keys = func(year int, month time.Month) (audit.Cipher, error) { return cfg.Keys.AuditCipher(year, month) }
 	t.actorKeys = func(year int, month time.Month) (audit.AEAD, error) { return cfg.Keys.ActorCipher(year, month) }

@@ -92,6 +92,14 @@ func (g *Gate) Counted(principal string, actor uint64, over *Exceeded, people di
 	return counted
 }
 
+// HasRoom reports whether the budgets of a principal and of one of its actors have room for a new person, by this
+// node's replica. It charges nobody.
+func (g *Gate) HasRoom(principal string, budgets []directory.Budget, actor uint64, actorBudgets []directory.Budget) bool {
+	spending, somebody := g.directory.Spending(), directory.Persons{0}
+	return spending.Predict(principal, budgets, somebody).Wait == 0 &&
+		(len(actorBudgets) == 0 || spending.PredictActor(principal, actorText(actor), actorBudgets, somebody).Wait == 0)
+}
+
 func (g *Gate) accountOf(principal string) *account {
 	a, known := g.accounts.Load(principal)
 	if !known {

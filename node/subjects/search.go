@@ -13,6 +13,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/problem"
 	"cloakroom/node/api"
+	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
@@ -52,7 +53,7 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 		return api.Found{}, s.access.Refuse(r.entry, err)
 	}
 	r.entry.Asked, r.entry.Found = len(found.IDs), len(found.IDs)
-	if err := s.gate.Record(ctx, &r.entry, found.IDs, nil); err != nil { // Record also charges the hits
+	if err := s.gate.Record(ctx, &r.entry, found.IDs, nil); err != nil {
 		return api.Found{}, err
 	}
 	if len(q.Fields) > 0 && len(found.IDs) > 0 {
@@ -69,7 +70,9 @@ type pageSearch struct {
 	req    *api.Request
 	read   *read // reads only the searched field
 	domain cloakroom.Domain
+	entry  *gate.Entry
 	ids    []cloakroom.Pseudonym // ids of the page so far
+	at     []store.Position      // the position of each id
 }
 
 // searchPage finds one page. If the caller asks for values, it leaves their records in r.
@@ -95,7 +98,9 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 		req:    req,
 		read:   s.reads.get(),
 		domain: r.domain,
+		entry:  &r.entry,
 		ids:    make([]cloakroom.Pseudonym, 0, q.Limit),
+		at:     make([]store.Position, 0, q.Limit),
 	}
 	defer s.reads.put(x.read)
 	x.read.caller, x.read.waits = r.caller, append(x.read.waits[:0], r.waits...)
@@ -109,8 +114,17 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 		return api.Found{}, err
 	}
 	closeQuery() // it holds guarded memory, and a slow value may have to wait
+	cut, err := x.charge(ctx, c.binding, f.Unique && !q.Contains)
+	if err != nil {
+		return api.Found{}, err
+	}
+	// A page that ends at a hit always has a cursor. Otherwise it would tell whether hidden people match too.
+	full := cut || len(x.ids) == q.Limit
+	if full {
+		x.At = x.at[len(x.ids)-1]
+	}
 	c.after, c.incomplete = x.At, c.incomplete || x.leftOut()
-	found := api.Found{IDs: x.ids, Complete: !c.incomplete && (x.Done() || len(x.ids) == q.Limit)}
+	found := api.Found{IDs: x.ids, Complete: !c.incomplete && (x.Done() || full)}
 	if len(q.Fields) > 0 && len(x.ids) > 0 {
 		lost, err := s.readValues(ctx, r, req, q, &found)
 		if err != nil {
@@ -121,10 +135,20 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	if !x.Done() {
 		found.Cursor = s.sealCursor(&c)
 	}
-	if err = s.access.CheckView(r.caller.Rules, 0); err == nil && len(found.IDs) == 0 {
-		err = s.gate.Charge(ctx, &r.entry, c.binding) // a miss costs one person, and none if it is repeated
+	return found, s.access.CheckView(r.caller.Rules, 0)
+}
+
+// charge charges the page, and drops the hits that do not fit the budget. It reports whether the page must end as if
+// more hits followed. unique says that at most one person can match.
+func (x *pageSearch) charge(ctx context.Context, query cloakroom.Pseudonym, unique bool) (cut bool, err error) {
+	n := len(x.ids)
+	if unique {
+		err = x.s.gate.ChargeMatch(ctx, x.entry, query, x.ids...)
+	} else {
+		n, cut, err = x.s.gate.ChargeHits(ctx, x.entry, query, x.ids)
 	}
-	return found, err
+	x.ids = slices.Delete(x.ids, n, len(x.ids))
+	return cut, err
 }
 
 // newQuery checks that the field supports the search, and builds the query.
@@ -174,13 +198,8 @@ func (s *Service) newQuery(ctx context.Context, f *access.Field, q *api.Search) 
 func (x *pageSearch) fill(ctx context.Context, limit int) error {
 	// If the caller may see few of the hits, later rounds ask for more.
 	for want := limit; !x.Done() && len(x.ids) < limit; want = min(4*want, scan.MaxRound) {
-		hits := x.Next(ctx, want)
-		taken, err := x.take(ctx, hits, limit)
-		if err != nil {
+		if err := x.take(ctx, x.Next(ctx, want), limit); err != nil {
 			return err
-		}
-		if taken < len(hits) {
-			x.At = hits[taken-1]
 		}
 		if x.Elapsed() > pageTimeout || ctx.Err() != nil {
 			break
@@ -199,49 +218,45 @@ func (x *pageSearch) leftOut() bool {
 	return x.SkippedAny()
 }
 
-// take adds the hits that the caller may see to the page, until the page is full. It returns how many hits
-// it has examined.
-func (x *pageSearch) take(ctx context.Context, hits []store.Position, limit int) (int, error) {
+// take adds the hits that the caller may see to the page, until the page is full. It reports canaries and leaves them
+// out, because a read of one could get an honest caller suspended.
+func (x *pageSearch) take(ctx context.Context, hits []store.Position, limit int) error {
 	ids, from, err := x.pseudonyms(ctx, hits)
 	defer clear(ids)
 	if err != nil || len(ids) == 0 {
-		return len(hits), err
+		return err
 	}
 	r := x.read
 	if err := x.s.fetchRecords(ctx, r, x.req, ids, false); errors.Is(err, cloakroom.ErrUnavailable) {
 		x.Skip(hits[0].Shard)
-		return len(hits), nil
+		return nil
 	} else if err != nil {
-		return 0, err
+		return err
 	}
-	taken := len(hits)
 	securemem.Do(func() {
 		for i := 0; i < len(ids) && len(x.ids) < limit && err == nil; i++ {
+			hit := hits[from[i]]
 			var value []byte
 			if r.states[i] == unreachable {
-				x.Skip(hits[from[i]].Shard)
-			} else if value, err = r.value(i, x.Query); value != nil && x.Query.Matches(value) {
-				x.ids = append(x.ids, ids[i])
-				if len(x.ids) == limit {
-					taken = from[i] + 1
-				}
+				x.Skip(hit.Shard)
+			} else if value, err = r.value(i, x.Query); value != nil && x.Query.Matches(value) && !x.s.gate.Trail.ReportCanary(&x.entry.Entry, hit.Token) {
+				x.ids, x.at = append(x.ids, ids[i]), append(x.at, hit)
 			}
 		}
 	})
-	return taken, err
+	return err
 }
 
 // pseudonyms returns the pseudonyms of the hits in the domain of the search, and for each its position in
-// hits. It leaves canaries out, because they would get an honest caller suspended.
+// hits.
 func (x *pageSearch) pseudonyms(ctx context.Context, hits []store.Position) (ids []cloakroom.Pseudonym, from []int, err error) {
-	view, names := x.s.cluster.Directory(), slices.Clone(hits)
-	if len(view.Domains) > 1 {
+	names := slices.Clone(hits)
+	if len(x.s.cluster.Directory().Domains) > 1 {
 		x.inDomain(ctx, names)
 	}
 	var tokens []cloakroom.Token
-	for i, hit := range hits {
-		canary := func(c *directory.Canary) bool { return c.Subject == directory.ID(hit.Token) }
-		if names[i].Token != (cloakroom.Token{}) && !slices.ContainsFunc(view.Canaries, canary) {
+	for i := range names {
+		if names[i].Token != (cloakroom.Token{}) {
 			tokens, from = append(tokens, names[i].Token), append(from, i)
 		}
 	}

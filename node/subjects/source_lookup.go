@@ -26,13 +26,12 @@ func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Sour
 	var answer api.Deposited
 	if err == nil {
 		answer, err = s.lookUp(ctx, how, source, number)
-		// A look-up and a read of the same person count once. A miss counts too, or a
-		// caller over its budget could still learn who exists.
-		counted := answer.ID
+		match := []cloakroom.Pseudonym{answer.ID}
+		defer clear(match)
 		if err != nil {
-			counted = cloakroom.Pseudonym(s.store.HandleOf(source))
+			match = nil
 		}
-		err = cmp.Or(s.gate.Charge(ctx, &entry, counted), err)
+		err = cmp.Or(s.gate.ChargeMatch(ctx, &entry, cloakroom.Pseudonym(s.store.HandleOf(source)), match...), err)
 	}
 	if err != nil {
 		return api.Deposited{}, s.access.Refuse(entry, err)

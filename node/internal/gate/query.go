@@ -1,0 +1,94 @@
+package gate
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/node/budget"
+)
+
+// A query finds people by a value or a source. If only its hits counted, a caller could tell from a refusal, and for
+// free, that somebody matches. So every query needs room for one new person, whatever it finds.
+
+// ChargeMatch charges a query that at most one person can match. query is a keyed hash that names it.
+func (g *Gate) ChargeMatch(ctx context.Context, e *Entry, query cloakroom.Pseudonym, match ...cloakroom.Pseudonym) error {
+	if len(match) > 0 {
+		return g.Charge(ctx, e, match...)
+	}
+	_, _, err := g.ChargeHits(ctx, e, query, nil)
+	return err
+}
+
+// ChargeHits charges a query and as many of its hits as fit, and returns how many the answer may show. cut means that
+// the answer must end there as if more hits followed.
+func (g *Gate) ChargeHits(ctx context.Context, e *Entry, query cloakroom.Pseudonym, hits []cloakroom.Pseudonym) (n int, cut bool, err error) {
+	if len(e.budgets)+len(e.ActorBudgets) == 0 {
+		return len(hits), false, g.Charge(ctx, e, hits...)
+	}
+	ids := append(append(make([]cloakroom.Pseudonym, 0, len(hits)+1), hits...), query)
+	defer clear(ids)
+	fresh, err := g.uncounted(e, ids)
+	if err != nil {
+		return 0, false, err
+	}
+	// Charge one new id alone, so that a refusal is the same for any number of hits.
+	switch first := slices.Index(fresh, true); {
+	case first >= 0:
+		err = g.Charge(ctx, e, ids[first])
+	case g.hasRoom(e):
+		err = g.Charge(ctx, e, query)
+	default:
+		err = g.Charge(ctx, e, e.RequestID)
+	}
+	if err == nil {
+		n, err = g.chargePrefix(ctx, e, hits)
+	}
+	if err != nil || !slices.Contains(fresh[:n], true) || g.hasRoom(e) {
+		return n, n < len(hits), err
+	}
+	// The budget is spent. What follows the last new hit would tell whether another new one matches.
+	for !fresh[n-1] {
+		n--
+	}
+	return n, true, nil
+}
+
+// chargePrefix charges the longest prefix of ids that fits, and returns its length. It fails if none fits.
+func (g *Gate) chargePrefix(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym) (n int, err error) {
+	for step := len(ids); step > 0; step = min(step, len(ids)-n) {
+		switch err = g.Charge(ctx, e, ids[:n+step]...); {
+		case err == nil:
+			n += step
+		case errors.Is(err, cloakroom.ErrBudgetExceeded):
+			step /= 2
+		default:
+			return 0, err
+		}
+	}
+	if n > 0 {
+		return n, nil
+	}
+	return 0, err
+}
+
+// uncounted reports for each id whether it is new to all budgets of a call, as far as this node knows.
+func (g *Gate) uncounted(e *Entry, ids []cloakroom.Pseudonym) ([]bool, error) {
+	var h chargeScratch
+	if err := g.hash(&h, ids); err != nil {
+		return nil, err
+	}
+	fresh, actor := slices.Repeat([]bool{true}, len(ids)), g.Records.ActorHash(e.ActorText)
+	for i, b := range slices.Concat(e.budgets, e.ActorBudgets) {
+		for k, counted := range g.Budgets.Counted(e.Principal, actor, &budget.Exceeded{Budget: b, Actor: i >= len(e.budgets)}, h.people) {
+			fresh[k] = fresh[k] && !counted
+		}
+	}
+	return fresh, nil
+}
+
+// hasRoom reports whether all budgets of a call have room for a new person, as far as this node knows.
+func (g *Gate) hasRoom(e *Entry) bool {
+	return g.Budgets.HasRoom(e.Principal, e.budgets, g.Records.ActorHash(e.ActorText), e.ActorBudgets)
+}
