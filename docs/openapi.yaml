@@ -926,7 +926,7 @@ paths:
       description: |
         Needs level 2, and the action `search` with the plain form. use/search.md has the matching rules. A search never
         returns a person who is erased, expired, restricted or in another domain. Each hit counts against the budget,
-        and an answer without a hit counts as one person.
+        and a query that finds nobody new counts as one person. A page ends early, with a cursor, when the budget is spent.
 
         A bad query or cursor gets 400. A field whose schema entry does not allow this search gets 422. So does an
         `equals` on a phone or date field that is not in the stored form.
@@ -1616,8 +1616,8 @@ components:
         are kept as long as the schema allows. A ttl gets 422 if it exceeds `max_retention` or a hundred years, or
         is not positive (0s, -1h). It counts from the shard's clock if that is ahead of the node's.
 
-        A subject lives as long as the longest-lived field of its latest PUT or POST, and a PATCH cannot extend
-        that. An expired value is hidden immediately, by the shard's clock, and wiped at least an hour later.
+        A subject lives as long as its longest-lived value. A PATCH extends that, unless it has no ttl and only corrects
+        values whose retention counts from collection. An expired value is hidden immediately, by the shard's clock, and wiped at least an hour later.
         Repeating a write with the same Idempotency-Key does not move the expiry.
       oneOf:
         - { $ref: "#/components/schemas/Duration" }
@@ -1837,7 +1837,7 @@ components:
           description: |
             False if a shard was unreachable, still being indexed or possibly lost. It then stays false on the later
             pages. Also false if the time for this page ran out; then there is a cursor.
-        cursor: { type: string, description: "Present if more hits may follow." }
+        cursor: { type: string, description: "Present if more hits may follow, and on every full page." }
         subjects:
           type: object
           description: "Present if the request has `fields`."

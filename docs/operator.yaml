@@ -1588,6 +1588,7 @@ components:
         address: { type: string }
         action: { type: string }
         fields: { type: array, items: { type: string }, description: "For a batch, the fields of all its people." }
+        cleared: { type: array, items: { type: string }, description: "The fields that a write left without a value, whether they had one or not." }
         purpose: { type: string }
         outcome: { type: string, description: "`ok`, the name of a problem, or `intent` if the log shows no success for this person." }
     Reading:

@@ -50,6 +50,31 @@ func TestReadersOfACanaryAreReportedOrSuspended(t *testing.T) {
 	}
 }
 
+func TestFindingACanaryByValueRaisesTheAlarmAndSuspendsNobody(t *testing.T) {
+	t.Parallel()
+	h := mustStart(t, withSearchingReception(100))
+	for _, name := range []string{"by-name", "by-address", "by-write", "restricted", "unasked"} {
+		d := h.deposit(`{"fields":{"display_name":"` + name + `","email":"` + name + `@example.org"}}`)
+		h.addCanary(d.ID, sysapi.Canary{Name: name, Suspend: true})
+		if name == "restricted" {
+			h.setFlags(d, `{"restrictions":{"*":true}}`)
+		}
+	}
+	for _, query := range []string{contains("restricted"), contains("by-na"), hasEmail("by-address@example.org")} {
+		h.wantFound(query, nil, asReception...)
+	}
+	h.call("POST", "/v1/subjects", withEmail("by-write@example.org")).want(t, 409, "value-taken")
+	for _, name := range []string{"by-name", "by-address", "by-write"} {
+		await(t, "the alarm for "+name+" is recorded", func() bool {
+			return strings.Contains(h.node.AuditLines(), `"action":"canary","target":"`+name+`","asked":0,"found":0,"missing":0,"outcome":"found"`)
+		})
+	}
+	h.wantFound(contains("nobody"), nil, asReception...)
+	if got := h.node.Trail().Alarms(); got != 3 {
+		t.Errorf("got %d alarms, want 3", got)
+	}
+}
+
 // A restriction hides the person behind an alias as an expiry does, and needs no clock.
 func TestHiddenAliasTriggersNoCanary(t *testing.T) {
 	t.Parallel()

@@ -74,17 +74,6 @@ func TestRetryDoesNotExtendTTL(t *testing.T) {
 	await(t, "it has expired", func() bool { return len(nodes[2].resolve([]string{d.ID}, `["email"]`).Missing) == 1 })
 }
 
-// A field that a PATCH adds never outlives its subject.
-func TestAPatchDoesNotOutliveItsSubject(t *testing.T) {
-	t.Parallel()
-	var c clock
-	h := mustStart(t, func(cfg *node.Config) { cfg.Now = c.now })
-	d := h.deposit(`{"fields":{"display_name":"Ada Lovelace"},"ttl":"2h"}`)
-	h.call("PATCH", "/v1/subjects/"+d.ID, `{"fields":{"email":"ada@example.org","phone":"+4930123456"},"ttl":{"email":"5h"}}`).want(t, 200, "")
-	c.advance(2*time.Hour + time.Second)
-	await(t, "it has expired", func() bool { return len(h.resolve([]string{d.ID}, `["email","phone"]`).Missing) == 1 })
-}
-
 // A node whose clock is behind must not lose the writes that it accepts, because the shard's time
 // counts.
 func TestSlowClockLosesNoWrite(t *testing.T) {

@@ -111,6 +111,39 @@ func TestRetentionIsRenewedOnlyForLastWrite(t *testing.T) {
 	a.wantValues(user, "Ada")
 }
 
+func TestAPatchKeepsItsValuesForTheirRetention(t *testing.T) {
+	a := startRetentionNode(t)
+	patched := func(d deposited, body string) deposited {
+		a.callSubject("PATCH", d, "", body).want(t, 200, "")
+		return d
+	}
+	const body, guest = "{" + nameAndEmail + "}", `{"ttl":"7h",` + nameAndEmail + "}"
+	people := only(a.deposit(body), a.deposit(body), a.deposit(body), a.deposit(guest), a.deposit(guest), a.deposit(withName("Ada")))
+	a.post("", 201, loginOf("twice", nameAndEmail))
+	alias := a.post("", 201, loginOf("twice", fmt.Sprintf(`"domain":%q,`, a.node.DirectoryView().Domains[1].Name)+nameAndEmail))
+
+	a.advance(6)
+	renamed, lasting := patched(people[0], withName("Grace")), patched(people[1], `{"fields":{"phone":"+4930123456"}}`)
+	shortened := patched(people[2], `{"fields":{"display_name":"Grace"},"ttl":"1h"}`)
+	corrected, prolonged := patched(people[3], withEmail("b@example.org")), patched(people[4], `{"fields":{"email":"b@example.org"},"ttl":"3h"}`)
+	collected := patched(people[5], withEmail("b@example.org"))
+	patched(alias, withName("Grace"))
+	a.advance(2)
+	a.wantFields(shortened, "email")
+	a.wantFields(prolonged, "email")
+	a.callSubject("GET", corrected, "", "").want(t, 404, "")
+	a.advance(4)
+	a.wipe()
+	a.wantFields(renamed, "display_name")
+	a.wantFields(alias, "display_name")
+	a.wantFields(collected, "email")
+	a.advance(5)
+	for _, d := range only(renamed, alias, collected, shortened, prolonged) {
+		a.callSubject("GET", d, "", "").want(t, 404, "")
+	}
+	a.wantFields(lasting, "phone")
+}
+
 func TestRetentionEndsWithAnEventAndIsCounted(t *testing.T) {
 	a := startRetentionNode(t)
 	part := a.deposit(`{` + nameAndEmail + `,"ttl":{"email":"2h"}}`)

@@ -90,3 +90,37 @@ func TestReadersAreFoundOnAllNodesUnderAllPseudonyms(t *testing.T) {
 	}
 	h.wantReaders(first, "", both...)
 }
+
+func (h *testNode) historyOf(d deposited) []sysapi.HistoryEntry {
+	return h.node.Trail().History(h.t.Context(), idOf(h.t, d.ID), sysapi.ReadersQuery{}).History
+}
+
+func TestTheHistoryListsTheFieldsThatAWriteClears(t *testing.T) {
+	t.Parallel()
+	h := mustStart(t, func(cfg *node.Config) { cfg.Schema = cfg.Schema[:3] })
+	g, browser := h.mint(`"write":true,"fields":["display_name","email"]`), h.browserListener()
+	d := deposited{ID: g.ID}
+	want := func(cleared string) {
+		t.Helper()
+		if history := h.historyOf(d); strings.Join(history[len(history)-1].Cleared, " ") != cleared {
+			t.Errorf("the history ends with %+v, want it to clear %q", history[len(history)-1], cleared)
+		}
+	}
+	browser.browserDeposit(g, withEmail("ada@example.org")).want(t, 201, "")
+	want("")
+	browser.browserDeposit(g, withName("Ada")).want(t, 200, "")
+	want("email")
+	h.callSubject("PUT", d, "", ada).want(t, 200, "")
+	want("phone")
+	h.callSubject("PATCH", d, "", withName("Grace")).want(t, 200, "")
+	want("")
+	h.callSubject("PATCH", d, "", `{"fields":{"email":null}}`).want(t, 200, "")
+	want("email")
+	h.depositAll([]string{withEmail("new@example.org"), `{"id":"` + d.ID + `",` + withName("Ada")[1:]})
+	want("email phone")
+	h.tie(d, sourceMember(issuer, "a")).want(t, 200, "")
+	h.post("", 200, upsertBody("a", "", "Ada"))
+	want("")
+	h.upsert(200, upsertBody("a", "", "Ada"))
+	want("email phone")
+}

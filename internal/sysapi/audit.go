@@ -46,7 +46,9 @@ type HistoryEntry struct {
 	Address   string    `json:"address"`
 	Action    string    `json:"action"`
 	Fields    []string  `json:"fields"` // for a batch, the fields of all its people
-	Purpose   string    `json:"purpose"`
+	// Cleared lists the fields that a write left without a value, whether they had one or not.
+	Cleared []string `json:"cleared,omitempty"`
+	Purpose string   `json:"purpose"`
 	// Outcome is "ok" or the name of a problem. It is "intent" if the call began, and the
 	// log does not show that it succeeded for this person.
 	Outcome string `json:"outcome"`

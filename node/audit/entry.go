@@ -22,6 +22,7 @@ type Entry struct {
 	Value     string   // the new value of a setting or a budget
 	Key       string   // fingerprint of a node's TLS key when it joined, or got the keys or a certificate
 	Fields    []string // names of the fields asked for or written
+	Cleared   []string // names of the fields that a write leaves without a value, whether they had one or not
 	Form      string
 	Purpose   string
 	Asked     int // ids in the request
@@ -47,7 +48,7 @@ const (
 //
 //	{"v":2,"time":"2026-01-02T03:04:05.000006Z","request":"…",
 //	 "trace":"32 hex digits","principal":"…","action":"…","target":"…","value":"…","key":"…","fields":["…"],
-//	 "form":"…","purpose":"…","asked":2,"found":1,"missing":1,"over_budget":5,"outcome":"…","times":300,
+//	 "cleared":["…"],"form":"…","purpose":"…","asked":2,"found":1,"missing":1,"over_budget":5,"outcome":"…","times":300,
 //	 "since":"2026-01-02T03:03:05Z","address":"…","actor":"see [Actor]",
 //	 "people":["22 characters"],"subjects":["22 characters"],
 //	 "seq":7,"hash":"64 hex digits"}
@@ -82,7 +83,8 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 	b = appendMember(b, `,"target":`, e.Target)
 	b = appendMember(b, `,"value":`, e.Value)
 	b = appendMember(b, `,"key":`, e.Key)
-	b = appendFields(b, e.Fields)
+	b = appendNames(b, `,"fields":[`, e.Fields)
+	b = appendNames(b, `,"cleared":[`, e.Cleared)
 	b = appendMember(b, `,"form":`, e.Form)
 	b = appendMember(b, `,"purpose":`, e.Purpose)
 	b = append(b, `,"asked":`...)
@@ -150,11 +152,11 @@ func appendMember(b []byte, key, value string) []byte {
 	return appendQuoted(append(b, key...), value)
 }
 
-func appendFields(b []byte, names []string) []byte {
+func appendNames(b []byte, key string, names []string) []byte {
 	if len(names) == 0 {
 		return b
 	}
-	b = append(b, `,"fields":[`...)
+	b = append(b, key...)
 	for i, name := range names {
 		if i > 0 {
 			b = append(b, ',')

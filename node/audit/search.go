@@ -57,7 +57,7 @@ type Line struct {
 	Time, Since                               time.Time
 	Principal, Address, Action, Form, Purpose string
 	Request, Actor, Outcome                   string
-	Fields                                    []string
+	Fields, Cleared                           []string
 	Times                                     int
 	Call                                      bool `json:"-"` // the line comes from [Reads.Write], not from a read
 	// People is set unless the query names people. It is valid until the next line.

@@ -48,7 +48,7 @@ func (t *merger) addLine(l *audit.Line) {
 	fields := union([]string{}, l.Fields)
 	switch {
 	case t.q.Query.Lists():
-		s := seenPerson{First: l.Time.UnixMicro(), Last: l.Time.UnixMicro(), Fields: fields}
+		s := seenPerson{First: l.Time.UnixMicro(), Last: l.Time.UnixMicro(), Fields: union(fields, l.Cleared)}
 		if t.q.Query.Actor != "" {
 			s.Actions = []string{l.Action}
 		}
@@ -76,6 +76,7 @@ func (t *merger) addLine(l *audit.Line) {
 			Address:   l.Address,
 			Action:    l.Action,
 			Fields:    fields,
+			Cleared:   union(nil, l.Cleared),
 			Purpose:   l.Purpose,
 			Outcome:   l.Outcome,
 		})
@@ -113,7 +114,7 @@ func (t *merger) addCall(c sysapi.HistoryEntry) {
 	if old, there := t.calls[key]; there && old.Outcome != "intent" {
 		return
 	} else if !there {
-		t.callBytes += readingBytes + 6*len(c.Actor) + len(strings.Join(c.Fields, `","`))
+		t.callBytes += readingBytes + 6*len(c.Actor) + len(strings.Join(slices.Concat(c.Fields, c.Cleared), `","`))
 		if t.callBytes > extraBytes {
 			t.moreCalls = true
 			return

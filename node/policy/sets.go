@@ -54,6 +54,9 @@ func (s Fields) Has(f cloakroom.FieldNumber) bool {
 // And returns the intersection of s and t.
 func (s Fields) And(t Fields) Fields { return Fields{s[0] & t[0], s[1] & t[1]} }
 
+// Or returns the fields that are in s or in t.
+func (s Fields) Or(t Fields) Fields { return Fields{s[0] | t[0], s[1] | t[1]} }
+
 // Without returns the fields of s that are not in t.
 func (s Fields) Without(t Fields) Fields { return Fields{s[0] &^ t[0], s[1] &^ t[1]} }
 

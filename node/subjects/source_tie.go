@@ -184,9 +184,10 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject,
 	return second, result.Err(command.Bind)
 }
 
-// bindCommand returns a command, still without links, that adds a handle if the person has head's version.
+// bindCommand returns a command, still without links, that adds a handle if the person has head's version. A
+// renewal keeps the version, so the command must keep a later expiry.
 func bindCommand(subject cloakroom.Token, head *command.SubjectRecord, epoch uint32) command.Command {
-	return command.Command{Kind: command.Bind, Flags: command.ReplaceOnly | command.HasExpected, Expected: head.Version,
+	return command.Command{Kind: command.Bind, Flags: command.ReplaceOnly | command.HasExpected | command.LaterExpiry, Expected: head.Version,
 		Subject: subject, Domain: head.Domain, Expiry: head.Expiry, SchemaEpoch: epoch}
 }
 

@@ -112,8 +112,12 @@ func printHistory(env *cli.Env, found *client.Readers) (err error) {
 	}
 	calls := [][]string{{"TIME", "PRINCIPAL", "ACTOR*", "ADDRESS", "ACTION", "PURPOSE", "FIELDS", "OUTCOME"}}
 	for _, c := range found.History {
+		fields := cmp.Or(strings.Join(c.Fields, ","), "-")
+		if len(c.Cleared) > 0 {
+			fields += " (cleared: " + strings.Join(c.Cleared, ",") + ")"
+		}
 		calls = append(calls, []string{c.Time.Format(time.RFC3339), c.Principal, cmp.Or(c.Actor, "-"), cmp.Or(c.Address, "-"), c.Action, cmp.Or(c.Purpose, "-"),
-			cmp.Or(strings.Join(c.Fields, ","), "-"), c.Outcome})
+			fields, c.Outcome})
 	}
 	actors := slices.ContainsFunc(found.Reads, func(r client.Reading) bool { return r.Actor != "" }) ||
 		slices.ContainsFunc(found.History, func(c client.HistoryEntry) bool { return c.Actor != "" })

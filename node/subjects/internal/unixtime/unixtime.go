@@ -15,6 +15,9 @@ func Passed(expiry uint32, now uint64) bool {
 	return expiry != 0 && uint64(expiry)*1000 <= now
 }
 
+// Outlasts reports whether expiry a is later than expiry b.
+func Outlasts(a, b uint32) bool { return b != 0 && (a == 0 || a > b) }
+
 // After returns the time d after now, or the latest time that fits.
 func After(now time.Time, d time.Duration) uint32 {
 	return uint32(min(now.Add(d).Unix(), math.MaxUint32))

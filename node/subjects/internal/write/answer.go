@@ -35,6 +35,7 @@ func (w *write) answer(ctx context.Context, err error) error {
 	}
 	if err == nil { // the outcome names only the people who were written, and a retry may have changed their ids
 		w.entry.Subjects = w.entry.Subjects[:0]
+		w.entry.Cleared = w.clearedNames(func(i int) bool { return w.results[i].Err == nil && (!w.results[i].Created || w.person != nil) })
 	}
 	for i := range w.results {
 		result := &w.results[i]

@@ -5,6 +5,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
@@ -43,7 +44,7 @@ func (w *write) draftItems() (memory []byte) {
 			times[d.shard] = w.timeOf(d.shard)
 		}
 		w.draft(i, times[d.shard])
-		if d.replacesAll() && granted < len(w.rules.Declared) {
+		if d.replacesAll && granted < len(w.rules.Declared) {
 			// The fields outside the grant keep their expiry, and the subject lives as long as its last field.
 			d.command.Flags |= command.LaterExpiry
 		}
@@ -57,14 +58,9 @@ func (w *write) draftItems() (memory []byte) {
 	return resize(&w.space.sealed, sealed)[:0:sealed]
 }
 
-// replacesAll reports whether the command removes the granted fields that it does not write.
-func (d *draft) replacesAll() bool {
-	return d.command.Kind != command.Merge && d.command.Flags&command.CreateOnly == 0
-}
-
 // lists returns how many fields the command lists at most.
 func (d *draft) lists(granted int) int {
-	if d.replacesAll() {
+	if d.replacesAll {
 		return granted
 	}
 	return len(d.values)
@@ -93,7 +89,7 @@ func (w *write) draft(i int, now time.Time) {
 	switch {
 	case w.Action == policy.Update:
 		c.Kind, c.Flags = command.Merge, command.HasExpected
-		c.Expected, c.Expiry, c.Domain = w.base.Version, w.base.Expiry, w.base.Domain
+		c.Expected, c.Domain = w.base.Version, w.base.Domain
 	case w.person != nil:
 		w.person.draft(c)
 	case w.Creates && !item.HasID, w.req.IfAbsent, w.caller.AddsOnly:
@@ -105,7 +101,7 @@ func (w *write) draft(i int, now time.Time) {
 		c.Flags |= command.HasExpected
 		c.Expected = w.expected
 	}
-	d.bytes = 0
+	d.bytes, d.replacesAll = 0, w.Action != policy.Update && c.Flags&command.CreateOnly == 0
 	if c.Kind == command.Bind {
 		d.bytes = linkBytes
 	}
@@ -129,14 +125,30 @@ func (w *write) draft(i int, now time.Time) {
 	switch {
 	case len(d.values) == 0 && w.person != nil:
 		c.Expiry = w.person.now.Expiry
-	case c.Kind != command.Merge:
+	case w.Action == policy.Update:
+		w.extendSubject(item, d)
+	default:
 		c.Expiry = d.subjectExpiry()
 	}
 }
 
+// extendSubject makes the subject of a patch live as long as the patch's values. A merge would overwrite the later
+// expiry of a concurrent renewal, so a put of the same fields replaces it.
+func (w *write) extendSubject(item *api.Deposit, d *draft) {
+	c, end := &d.command, w.base.Expiry
+	for j, v := range d.values {
+		if item.Fields[j].Kind != api.Null && unixtime.Outlasts(v.header.Expiry, end) {
+			end = v.header.Expiry
+		}
+	}
+	if c.Expiry = 0; end != w.base.Expiry {
+		c.Kind, c.Flags, c.Expiry = command.Put, c.Flags|command.LaterExpiry, end
+	}
+}
+
 // headerOf returns the expiry and the dates of a value. The value is kept for its ttl, or as long as the schema
-// allows, and in a PATCH no longer than the subject. The expiry is in whole days, unless there is a ttl, the
-// retention is under two days, or the subject's expiry limits it.
+// allows. The expiry is in whole days, unless there is a ttl, the retention is under two days, or the subject's
+// expiry limits it.
 func (w *write) headerOf(item *api.Deposit, v *value, now time.Time) (h record.Header) {
 	keep, asked := item.TTLOf(v.field.Name)
 	if !asked {
@@ -152,8 +164,9 @@ func (w *write) headerOf(item *api.Deposit, v *value, now time.Time) (h record.H
 	if v.replaces {
 		v.field.Inherit(&h, &v.header, asked)
 	}
-	if bound := w.base.Expiry; bound != 0 && (h.Expiry == 0 || bound < h.Expiry) {
-		h.Expiry, h.Fine = bound, true
+	corrects := v.replaces && !asked && v.field.RetentionFrom == directory.Collection
+	if corrects && unixtime.Outlasts(h.Expiry, w.base.Expiry) { // a correcting PATCH must not undo the subject's ttl
+		h.Expiry, h.Fine = w.base.Expiry, true
 	}
 	return h
 }
@@ -180,7 +193,7 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 	if err != nil {
 		return memory, err
 	}
-	c.Subject, c.Fields = subject, c.Fields[:0]
+	c.Subject, c.Fields, d.cleared = subject, c.Fields[:0], policy.Fields{}
 	var written policy.Fields
 	adds := w.person != nil && w.person.now.Lives
 	for j := range item.Fields {
@@ -196,6 +209,7 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 		}
 		if v.Kind == api.Null {
 			c.Fields = append(c.Fields, command.Field{Token: token})
+			d.cleared.Add(f.Number)
 			continue
 		}
 		from := len(memory)
@@ -209,7 +223,7 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 		}
 		c.Fields = append(c.Fields, command.Field{Token: token, Record: memory[from:len(memory):len(memory)]})
 	}
-	if d.replacesAll() && !adds {
+	if d.replacesAll && !adds {
 		for _, number := range w.rules.Declared { // a put replaces only the fields that its grant covers
 			if written.Has(number) || !w.caller.Grant.Fields.Has(number) {
 				continue
@@ -219,6 +233,7 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 				return memory, err
 			}
 			c.Fields = append(c.Fields, command.Field{Token: token})
+			d.cleared.Add(number)
 		}
 	}
 	if w.person != nil {

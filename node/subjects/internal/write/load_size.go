@@ -82,9 +82,11 @@ func (w *write) growsTooLarge(ctx context.Context, i int, kept policy.Fields, ad
 	if err != nil || added+len(records.Buf) <= cloakroom.MaxSubjectBytes {
 		return false, err
 	}
-	before, after := 0, added
+	_, alias := w.targets[i]
+	before, after, checked := 0, added, alias || w.person != nil
 	for k, number := range live {
-		if _, lives := w.rules.ByNumber[number].LiveHeader(records.At(k), records.Time); !lives {
+		// The size of a person whom the shard will not let this write change must not show.
+		if h, lives := w.rules.ByNumber[number].LiveHeader(records.At(k), records.Time); !lives || !checked && h.Domain != w.drafts[i].domain {
 			continue
 		}
 		n, err := w.Records.ValueLen(tokens[k], number, records.At(k))

@@ -1,6 +1,7 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/unique"
+	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/store"
 )
 
@@ -34,7 +36,7 @@ func (w *write) proposeAll(ctx context.Context) error {
 	}
 	order := w.pendingByShard()
 	if len(order) == 0 {
-		return nil // all pending items were refused
+		return nil
 	}
 	var wait sync.WaitGroup
 	var errs [cloakroom.MaxShards]error
@@ -62,7 +64,7 @@ func (w *write) proposeAll(ctx context.Context) error {
 func (w *write) pendingByShard() []int {
 	var next [cloakroom.MaxShards + 1]int
 	for i := range w.drafts {
-		if w.pending(i) && !w.drafts[i].refused {
+		if w.pending(i) {
 			next[w.drafts[i].shard+1]++
 		}
 	}
@@ -71,7 +73,7 @@ func (w *write) pendingByShard() []int {
 	}
 	order := make([]int, next[cloakroom.MaxShards])
 	for i := range w.drafts {
-		if shard := w.drafts[i].shard; w.pending(i) && !w.drafts[i].refused {
+		if shard := w.drafts[i].shard; w.pending(i) {
 			order[next[shard]] = i
 			next[shard]++
 		}
@@ -112,6 +114,9 @@ func (w *write) proposeGroup(ctx context.Context, group []int, commands []comman
 	if err != nil {
 		for _, at := range group {
 			w.results[at] = api.Deposited{ID: w.drafts[at].callerID, Err: err}
+			if w.drafts[at].refusal != nil {
+				w.results[at].Err = unwritten(err)
+			}
 		}
 		return end, err
 	}
@@ -136,16 +141,16 @@ func (w *write) setResult(at int, c *command.Command, result command.Result) {
 		Created: result.Code == command.Created || result.Code == command.Replayed && c.Flags&command.CreateOnly != 0,
 		Err:     result.Err(c.Kind),
 	}
-	if result.Code == command.Exists && w.key.given && c.Flags&command.CreateOnly != 0 {
+	if result.Code == command.Exists && w.key.given && c.Flags&command.CreateOnly != 0 && !w.items[at].HasID {
 		// The id derives from the idempotency key, so this is the caller's own earlier deposit, which has
-		// changed since. Report success without writing again.
-		out.Err = nil
+		// changed since. Repeat its answer without writing again.
+		out.Version, out.Created, out.Err = c.Version, true, nil
 	}
 	switch refusal := w.outOfBounds(at, result); {
 	case refusal != nil:
 		out.Err = refusal
 	case result.Code == command.Unreserved:
-		out.Err = unique.ErrContended
+		out.Err, w.drafts[at].existing = cmp.Or(w.drafts[at].refusal, unique.ErrContended), result.Version != cloakroom.Version{}
 	case result.Code == command.VersionMismatch && w.drafts[at].versionPinned:
 		out.Err, w.drafts[at].raced = unique.ErrContended, true
 	case w.person != nil:
@@ -163,16 +168,16 @@ func (w *write) setResult(at int, c *command.Command, result command.Result) {
 func (w *write) outOfBounds(at int, result command.Result) error {
 	_, followed := w.targets[at] // the caller came by an alias of its own domain
 	met := result.Code == command.Erased || result.Code == command.Aliased || result.Code == command.Exists
-	if !met || followed || w.person != nil || !w.items[at].HasID || w.drafts[at].command.Kind != command.Put {
+	if !met || followed || w.person != nil || !w.items[at].HasID || w.Action == policy.Update {
 		return nil
 	}
 	switch foreign := !w.caller.Grant.Domains.Has(result.Domain); {
 	case foreign && (w.req.HasIfMatch || w.req.IfAbsent):
 		return cloakroom.ErrVersion
+	case w.caller.AddsOnly && (foreign || result.Code != command.Erased) && !w.req.IfAbsent:
+		return errAddsOnlyTaken
 	case foreign:
 		return cloakroom.ErrConflict
-	case w.caller.AddsOnly && result.Code != command.Erased && !w.req.IfAbsent:
-		return errAddsOnlyTaken
 	}
 	return nil
 }

@@ -89,10 +89,14 @@ type draft struct {
 	values   []value // one for each field of the item, in the same order
 	bytes    int     // size of the encrypted records
 
+	replacesAll bool          // the command removes the granted fields that it does not write
+	cleared     policy.Fields // the fields that the command removes
+
 	// For unique fields.
-	refused       bool // this attempt does not propose the item
-	versionPinned bool // the command expects a version only because a unique value is unchanged
-	raced         bool // that version was wrong once, so the item now reserves its values
+	refusal       error // why this attempt could not reserve the item's values; see [draft.refuse]
+	existing      bool  // the refused item is for a person who exists
+	versionPinned bool  // the command expects a version only because a unique value is unchanged
+	raced         bool  // that version was wrong once, so the item now reserves its values
 }
 
 // value is the state of one field of an item.

@@ -2,15 +2,19 @@ package write
 
 import (
 	"context"
+	"crypto/subtle"
 	"errors"
 	"io"
+	"maps"
 	"slices"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/problem"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/internal/unique"
+	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/store"
 	"cloakroom/securemem"
@@ -39,40 +43,52 @@ type claim struct {
 	value *uniqueValue
 }
 
-// withReservations reserves the unique values of a write and calls propose. An item whose value cannot be
-// reserved gets its error here, and is marked as refused.
+// withReservations reserves the unique values of a write and calls propose.
 func (w *write) withReservations(ctx context.Context, propose func() error) error {
 	for i := range w.drafts {
 		d := &w.drafts[i]
-		d.refused, d.versionPinned, d.command.Reserved = false, false, nil
+		d.refusal, d.versionPinned, d.command.Reserved = nil, false, nil
 	}
 	x := reserver{w: w}
 	err := x.collect(ctx)
 	if err != nil {
-		for i := range x.values {
-			x.refuse(x.values[i].item, err)
+		for _, v := range x.values {
+			w.drafts[v.item].refuse(err)
 		}
 	} else if len(x.values) > 0 {
 		defer x.release(ctx)
 		x.acquire(ctx)
 	}
-	if !w.Batch && w.drafts[0].refused {
+	err = propose()
+	x.reportTaken(ctx)
+	if !w.Batch {
 		return w.results[0].Err
 	}
-	err = propose()
 	if i := slices.IndexFunc(w.results, func(r api.Deposited) bool { return retryable(r.Err) }); i >= 0 && !retryable(err) {
 		return w.results[i].Err
 	}
 	return err
 }
 
-func (x *reserver) refuse(item int, err error) {
-	if errors.Is(err, cloakroom.ErrOutcomeUnknown) { // only a reservation is in doubt, and no person was changed
-		err = cloakroom.ErrUnavailable
+// refuse notes why an item's values are not reserved. Its command is still proposed, without values and with a
+// reservation that nobody has, so it changes nothing. The shard checks reservations last. A repeated write thus gets
+// its first answer, and a write that is refused anyway tells nothing about who has the value.
+func (d *draft) refuse(err error) {
+	if d.refusal != nil {
+		return
 	}
-	if d := &x.w.drafts[item]; !d.refused {
-		d.refused, x.w.results[item] = true, api.Deposited{ID: d.callerID, Err: err}
+	d.refusal, d.command.Reserved = unwritten(err), []command.Reservation{{}}
+	for i := range d.command.Fields {
+		d.command.Fields[i].Record = nil
 	}
+}
+
+// unwritten returns err for a step that changes no person, and whose outcome therefore does not matter.
+func unwritten(err error) error {
+	if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
+		return cloakroom.ErrUnavailable
+	}
+	return err
 }
 
 // collect lists the unique values that the write gives to people who do not have them yet.
@@ -185,60 +201,86 @@ func (x *reserver) acquire(ctx context.Context) {
 			c := &claim{value: &x.values[k]}
 			c.Shard, c.Token = x.w.drafts[item].shard, x.values[k].token
 			if _, err := io.ReadFull(x.w.Random, c.ID[:]); err != nil {
-				x.refuse(item, err)
+				x.w.drafts[item].refuse(err)
 			}
 			x.claims[c.Token], claims = c, append(claims, &c.Claim)
 		}
 	}
 	unique.Acquire(ctx, x, claims)
-	x.refuseTaken(ctx)
 	for k := range x.values {
-		switch v, c := &x.values[k], x.claims[x.values[k].token]; {
+		if v := &x.values[k]; x.taken(v) {
+			x.w.drafts[v.item].refuse(takenError{v})
+		}
+	}
+	for k := range x.values {
+		v := &x.values[k]
+		switch d, c := &x.w.drafts[v.item], x.claims[v.token]; {
 		case c == nil || c.value != v:
-			x.refuse(v.item, unique.ErrContended)
+			d.refuse(unique.ErrContended)
 		case c.Err != nil:
-			x.refuse(v.item, c.Err)
-		default:
-			cmd := &x.w.drafts[v.item].command
-			cmd.Reserved = append(cmd.Reserved, c.Reservation.Reservation)
-			cmd.SortFields()
+			d.refuse(c.Err)
+		case d.refusal == nil:
+			d.command.Reserved = append(d.command.Reserved, c.Reservation.Reservation)
+			d.command.SortFields()
 		}
 	}
 }
 
-// refuseTaken refuses the items whose value another person has. That tells the caller that
-// somebody has the value, so it costs one person of a budget.
-func (x *reserver) refuseTaken(ctx context.Context) {
-	var taken []*uniqueValue
+// reportTaken charges and audits the items that were refused only because another person has their value. Such a
+// refusal says that somebody has the value, and that the item's person has not.
+func (x *reserver) reportTaken(ctx context.Context) {
+	w, entry := x.w, x.w.entry
+	var items []int
 	var counted []cloakroom.Pseudonym
+	var fields policy.Fields
+	holders := map[cloakroom.Token]bool{}
 	for k := range x.values {
-		if v := &x.values[k]; x.taken(v) {
-			taken, counted = append(taken, v), append(counted, cloakroom.Pseudonym(v.token))
+		v := &x.values[k]
+		if w.results[v.item].Err != (takenError{v}) {
+			continue
+		}
+		question := v.token
+		if d := &w.drafts[v.item]; d.existing {
+			subtle.XORBytes(question[:], question[:], d.command.Subject[:])
+		}
+		items, counted = append(items, v.item), append(counted, cloakroom.Pseudonym(question))
+		fields.Add(v.field.Number)
+		for _, h := range x.holders[v.token] {
+			holders[h.token] = true
 		}
 	}
-	if len(taken) == 0 {
+	if len(items) == 0 {
 		return
 	}
-	over := x.w.Gate.Charge(ctx, &x.w.entry, counted...)
-	for _, v := range taken {
-		if over != nil {
-			x.refuse(v.item, over)
-		}
-		x.refuse(v.item, takenError{v.field.Name})
+	for token := range holders {
+		w.Gate.Trail.ReportCanary(&entry.Entry, token)
+	}
+	entry.Action, entry.Fields, entry.Cleared = "unique-check", w.rules.Names(fields), nil
+	entry.Asked, entry.Found, entry.Subjects = len(items), len(holders), make([]cloakroom.Pseudonym, len(holders))
+	defer clear(entry.Subjects)
+	err := w.Records.IDsOf(cloakroom.SubjectField, slices.Collect(maps.Keys(holders)), entry.Subjects)
+	if err == nil {
+		err = w.Gate.Write(context.Background(), &entry, problem.Outcome(cloakroom.ErrValueTaken))
+	}
+	if err == nil {
+		err = w.Gate.Charge(ctx, &w.entry, counted...)
+	}
+	for i := 0; i < len(items) && err != nil; i++ {
+		w.results[items[i]].Err = err
 	}
 }
 
 // takenError refuses a value of a unique field. It names the field, so a form can mark its input.
-type takenError struct{ field string }
+type takenError struct{ *uniqueValue }
 
 func (e takenError) Error() string { return e.Unwrap().Error() }
 
 func (e takenError) Unwrap() error {
-	return cloakroom.Because(cloakroom.ErrValueTaken, "the field "+e.field+" is unique")
+	return cloakroom.Because(cloakroom.ErrValueTaken, "the field "+e.field.Name+" is unique")
 }
 
 func (e takenError) Faults() cloakroom.Faults {
-	return cloakroom.Faults{{Item: -1, Field: e.field, Reason: "is already in use"}}
+	return cloakroom.Faults{{Item: -1, Field: e.field.Name, Reason: "is already in use"}}
 }
 
 // release removes the reservations of the items that were not written. If that fails,
@@ -246,7 +288,7 @@ func (e takenError) Faults() cloakroom.Faults {
 func (x *reserver) release(ctx context.Context) {
 	var left []unique.Reservation
 	for _, c := range x.claims {
-		if x.w.results[c.value.item].Err != nil {
+		if item := c.value.item; x.w.results[item].Err != nil || x.w.drafts[item].refusal != nil {
 			left = append(left, c.Reservation)
 		}
 	}

@@ -44,6 +44,11 @@ func (x *reserver) Reserve(ctx context.Context, claims []*unique.Claim) {
 			return claims[i].Shard, claims[i].Command(command.Forward)
 		},
 		func(i int, _ command.Result, err error) { claims[i].Err = err })
+	for _, c := range claims {
+		if c.Err != nil {
+			x.w.noteUnread(c.Shard, unwritten(c.Err)) // do not wait for that shard again
+		}
+	}
 }
 
 // Remove implements [unique.Store].

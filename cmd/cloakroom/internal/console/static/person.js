@@ -100,8 +100,13 @@ export function gapsOf(gaps) {
 const who = ({ principal, actor }) =>
   html`${principal}${actor && html` <small title="The service has named this employee. Cloakroom cannot check that.">says: for ${actor}</small>`}`;
 
-/** @type {Record<string, string>} The calls that this page makes when it opens a person. */
-const LOOKUPS = { flags: "looked at restrictions", receipt: "asked if erased", "query-readers": "asked who has read" };
+/** @type {Record<string, string>} Words for the calls that change nothing. */
+const LOOKUPS = {
+  flags: "looked at restrictions",
+  receipt: "asked if erased",
+  "query-readers": "asked who has read",
+  "unique-check": "tried to give their value to somebody else",
+};
 
 /** @param {Loaded<Readers>} readers */
 function readersOf({ value, error }) {
@@ -126,7 +131,7 @@ function readersOf({ value, error }) {
       time(c.time),
       who(c),
       LOOKUPS[c.action] ?? c.action,
-      c.fields?.join(", "),
+      [c.fields?.join(", "), c.cleared && `(cleared: ${c.cleared.join(", ")})`].filter(Boolean).join(" "),
       c.purpose,
       c.action === "receipt" && c.outcome === "conflict" ? "not erased" : c.outcome,
     ]);

@@ -180,7 +180,7 @@ export interface AuditedCall {
 
 export interface Readers extends Coverage {
   reads: (AuditedCall & { first: string; form: string; hours: number[] })[];
-  history: (AuditedCall & { time: string; outcome: string })[];
+  history: (AuditedCall & { time: string; outcome: string; cleared?: string[] })[];
   history_gaps: Coverage["gaps"];
 }
 
