@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
 
@@ -59,6 +61,56 @@ func TestAUniqueValueHasOnePerson(t *testing.T) {
 	h.call("POST", "/v1/subjects/batch", `{"subjects":[`+strings.Join(items, ",")+`]}`).want(t, 200, "").decode(t, &batch)
 	if got := strings.ReplaceAll(fmt.Sprint(batch.Results), "/problems/value-", ""); got != "[{{}} {{taken}} {{taken}} {{}} {{taken}}]" {
 		t.Errorf("a batch: %s", got)
+	}
+}
+
+func TestARepeatedWriteGetsItsFirstAnswerWhenItsValueIsTaken(t *testing.T) {
+	t.Parallel()
+	h := mustStart(t, withUniqueEmail)
+	for i, route := range []string{"POST /v1/subjects", "POST /v1/subjects/batch", "PUT /v1/subjects/", "PATCH /v1/subjects/", "PUT " + bySource} {
+		method, path, _ := strings.Cut(route, " ")
+		email := fmt.Sprint(i, "@example.org")
+		body := withEmail(email)
+		switch {
+		case path == bySource:
+			body = sourceWithEmail("s", "", email)
+			h.upsert(201, body)
+		case strings.HasSuffix(path, "batch"):
+			body = `{"subjects":[` + body + `]}`
+		case strings.HasSuffix(path, "/"):
+			path += h.deposit(withName("Ada")).ID
+		}
+		first := h.callWithRetry(method, path, body, "Idempotency-Key", email)
+		d := deposited{ID: anyID.FindString(first.body)}
+		h.callSubject("PATCH", d, "", withEmail("new-"+email)).want(t, 200, "")
+		other := h.deposit(withEmail(email))
+		if again := h.callWithRetry(method, path, body, "Idempotency-Key", email); again.status != first.status || again.body != first.body {
+			t.Errorf("%s: got %d %s, want %d %s", route, again.status, again.body, first.status, first.body)
+		}
+		h.wantFound(hasEmail(email), only(other))
+		h.wantFound(hasEmail("new-"+email), only(d))
+	}
+}
+
+func TestATakenValueCostsForEachPersonAndIsInItsOwnersHistory(t *testing.T) {
+	t.Parallel()
+	h := mustStart(t, func(cfg *node.Config) {
+		withSearchingReception(3)(cfg)
+		cfg.Principals[len(cfg.Principals)-1].Grant.Actions = []directory.Action{directory.Deposit, directory.Update}
+	})
+	owner, others := h.deposit(ada), h.depositAll(slices.Repeat([]string{withName("Bea")}, 3))
+	for range 3 { // one person in all
+		h.call("PUT", "/v1/subjects/"+newID(), ada, asReception...).want(t, 409, "value-taken")
+	}
+	for i, problem := range []string{"value-taken", "value-taken", "budget"} {
+		if a := h.callWithRetry("PATCH", "/v1/subjects/"+others[i], ada, asReception...); a.problem() != "/problems/"+problem {
+			t.Errorf("attempt %d: got %s, want %s", i, a.problem(), problem)
+		}
+		h.wantValues(deposited{ID: others[i]}, "Bea")
+	}
+	checks := slices.DeleteFunc(h.historyOf(owner), func(c sysapi.HistoryEntry) bool { return c.Principal != "reception" })
+	if len(checks) != 6 || checks[5].Action != "unique-check" || checks[5].Outcome != "value-taken" || !slices.Equal(checks[5].Fields, []string{"email"}) {
+		t.Errorf("the owner's history has %+v, want six checks of the address", checks)
 	}
 }
 
