@@ -48,7 +48,7 @@ func execute(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []s
 		cli.NormalizeArguments(c, args)
 		if servers := []string{"cloakroom node run", "cloakroom dev", "cloakroom up"}; !slices.Contains(servers, c.CommandPath()) {
 			env.StopOnHangup()
-			env.Out, env.Err = output.EscapeIfTerminal(env.Out), output.EscapeIfTerminal(env.Err)
+			env.Out, env.Err = output.EscapeIfTerminal(env.Out), output.Escape(env.Err)
 			c.SetErr(env.Err)
 		}
 		dialer.Configure(c)

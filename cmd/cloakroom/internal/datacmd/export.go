@@ -135,6 +135,9 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	}
 	var summary exportSummary
 	stream, err := writeExport(env, f.out, func(out io.Writer) (err error) {
+		if f.format == "ndjson" {
+			out = output.Escape(out)
+		}
 		if f.bom {
 			_, err = io.WriteString(out, charset.Mark)
 		}

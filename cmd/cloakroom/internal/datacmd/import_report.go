@@ -79,7 +79,7 @@ func newRejects(path string) (*rejects, error) {
 	if r.file, err = wholefile.Overwrite(path, 0o600); err != nil {
 		return nil, fmt.Errorf("--rejects: %w", err)
 	}
-	r.lines = bufio.NewWriter(output.EscapeIfTerminal(r.file))
+	r.lines = bufio.NewWriter(output.Escape(r.file))
 	_, err = r.lines.WriteString("line,column,reason\n")
 	return r, err
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 	"text/tabwriter"
+	"unicode"
 )
 
 // Table prints rows of cells in columns.
@@ -31,12 +32,29 @@ func controlToSpace(r rune) rune {
 	return r
 }
 
-// JSON prints v, indented.
+// JSON prints v, indented, and with its control characters escaped.
 func JSON(w io.Writer, v any) error {
-	encoder := json.NewEncoder(w)
+	encoder := json.NewEncoder(Escape(w))
 	encoder.SetEscapeHTML(false)
 	encoder.SetIndent("", "  ")
 	return encoder.Encode(v)
+}
+
+// EscapeHTML returns a page without control characters. A browser shows direction marks and line breaks as before,
+// and the other characters as escapes.
+func EscapeHTML(page string) string {
+	var safe strings.Builder
+	for _, r := range page {
+		switch {
+		case !isControl(r) || r == '\n' || r == '\t':
+			safe.WriteRune(r)
+		case unicode.IsControl(r) && r != '\r':
+			fmt.Fprintf(&safe, `\u%04x`, r)
+		default:
+			fmt.Fprintf(&safe, "&#x%x;", r)
+		}
+	}
+	return safe.String()
 }
 
 // FormatBytes formats n with a binary unit, as in "1.5 MiB".

@@ -14,8 +14,8 @@ import (
 
 // IsTerminal reports whether a stream is a terminal.
 func IsTerminal(stream any) bool {
-	if _, guarded := stream.(*terminalWriter); guarded {
-		return true
+	if t, guarded := stream.(*terminalWriter); guarded {
+		stream = t.terminal
 	}
 	f, ok := stream.(interface{ Fd() uintptr })
 	return ok && cwriter.IsTerminal(int(f.Fd()))
@@ -23,6 +23,9 @@ func IsTerminal(stream any) bool {
 
 // isControl reports whether r can control a terminal or reorder the text on it.
 func isControl(r rune) bool {
+	if r < unicode.MaxLatin1 {
+		return unicode.IsControl(r)
+	}
 	return unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }
 
@@ -45,15 +48,19 @@ type terminalWriter struct {
 	partial  []byte // the incomplete character at the end of the last write
 }
 
-// EscapeIfTerminal wraps w in a terminalWriter if it is a terminal. Pipes and files get the exact bytes.
+// Escape wraps w in a terminalWriter. It is for JSON and messages, which can reach a terminal
+// through a pipe or a file.
+func Escape(w io.Writer) io.Writer { return &terminalWriter{terminal: Raw(w)} }
+
+// EscapeIfTerminal is [Escape] if w is a terminal. Pipes and files get the exact bytes.
 func EscapeIfTerminal(w io.Writer) io.Writer {
 	if !IsTerminal(w) {
 		return w
 	}
-	return &terminalWriter{terminal: Raw(w)}
+	return Escape(w)
 }
 
-// Raw undoes EscapeIfTerminal, for example for a progress bar that moves the cursor.
+// Raw undoes Escape, for example for a progress bar that moves the cursor.
 func Raw(w io.Writer) io.Writer {
 	if t, ok := w.(*terminalWriter); ok {
 		return t.terminal

@@ -20,18 +20,18 @@ func FuzzTerminalWriter(f *testing.F) {
 	})
 }
 
-func TestJSONAtATerminalKeepsItsValue(t *testing.T) {
+func TestJSONHasNoControlCharactersAndKeepsItsValue(t *testing.T) {
 	const value = "Zo\u00eb\x1b[2J\x7f\u009b\u202e\u2066\u200c"
-	var exact, shown strings.Builder
-	must(t, JSON(EscapeIfTerminal(&exact), value))
+	var piped, shown strings.Builder
+	must(t, JSON(&piped, value))
 	terminal := &terminalWriter{terminal: &shown}
-	for _, b := range []byte(exact.String()) { // a buffer may end inside a character
+	for _, b := range []byte(`"` + strings.ReplaceAll(value, "\x1b", `\u001b`) + "\"\n") { // a buffer may end inside a character
 		terminal.Write([]byte{b})
 	}
 	var back string
 	must(t, json.Unmarshal([]byte(shown.String()), &back))
-	if back != value || strings.ContainsAny(shown.String(), "\x1b\x7f\u009b\u202e\u2066") || !strings.Contains(exact.String(), "\u009b\u202e") {
-		t.Errorf("got %q at a terminal and %q in a pipe", shown.String(), exact.String())
+	if back != value || strings.ContainsAny(shown.String(), "\x1b\x7f\u009b\u202e\u2066") || piped.String() != shown.String() {
+		t.Errorf("got %q at a terminal and %q in a pipe", shown.String(), piped.String())
 	}
 }
 

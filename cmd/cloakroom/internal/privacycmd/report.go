@@ -86,7 +86,12 @@ func WriteReportPage(w io.Writer, report *client.Report) error {
 	if err != nil {
 		return err
 	}
-	return page.Execute(w, report)
+	var text strings.Builder
+	if err := page.Execute(&text, report); err != nil {
+		return err
+	}
+	_, err = io.WriteString(w, output.EscapeHTML(text.String()))
+	return err
 }
 
 // readableValue returns a text as it is, and JSON as an outline without quotes and escapes.
