@@ -14,6 +14,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"cloakroom/cmd/cloakroom/charset"
 )
 
 // MaxBytes bounds a configuration file.
@@ -73,6 +75,9 @@ type File struct {
 		Format string // "text" or "json"
 	}
 
+	// Warnings name texts that are valid, but probably not meant literally, such as ~/ in a path.
+	Warnings []Fault
+
 	lines map[string]int // the line of each key that the file sets
 }
 
@@ -114,10 +119,13 @@ func Parse(path string, text []byte) (*File, error) {
 	for _, s := range settings(f) {
 		p.add(&s)
 	}
+	text = charset.Decode(text)
+	f.Warnings = hints(string(text))
 	if p.document(text) {
 		p.check()
 	}
 	if len(p.faults) > 0 {
+		p.faults = append(p.faults, f.Warnings...)
 		return nil, Faults{Path: path, List: p.sorted(), LogFormat: f.Log.Format}
 	}
 	if err := f.resolvePaths(); err != nil {

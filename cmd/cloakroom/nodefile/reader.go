@@ -8,8 +8,6 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
-
-	"cloakroom/cmd/cloakroom/charset"
 )
 
 // reader walks a YAML document, fills in a File, and collects the faults.
@@ -38,11 +36,9 @@ func (p *reader) fault(line int, key, text string) {
 
 // document reads the whole text, and reports whether it is YAML.
 func (p *reader) document(text []byte) bool {
-	text = charset.Decode(text)
 	tree, err := parser.ParseBytes(text, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
 		p.syntax(err)
-		p.checkSpaces(string(text))
 		return false
 	}
 	var root ast.Node
@@ -60,17 +56,6 @@ func (p *reader) document(text []byte) bool {
 		p.section("", root)
 	}
 	return true
-}
-
-// checkSpaces records the first line with a character that looks like a space but breaks YAML.
-func (p *reader) checkSpaces(text string) {
-	for i, line := range strings.Split(text, "\n") {
-		line, _, _ = strings.Cut(line, "#")
-		if strings.HasPrefix(strings.TrimLeft(line, " "), "\t") || strings.Contains(line, "\u00a0") {
-			p.fault(i+1, "", "has a tab or a no-break space: use ordinary spaces")
-			return
-		}
-	}
 }
 
 // syntax records a YAML syntax error. It avoids the library's full message, which quotes the file.

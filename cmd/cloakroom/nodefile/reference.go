@@ -39,7 +39,7 @@ recovery: { mode: continuous }
 
 Several nodes can share one file. In a value with the tag ` + "`!env`, each `${NAME}`" + ` is replaced by that environment
 variable: ` + "`advertise: !env \"${POD_NAME}.example.org:8202\"`" + `. A variable that is empty or not set is a fault. Values
-without the tag are taken literally, and there are no other tags.
+without the tag are taken literally, and there are no other tags. So is a ` + "`~`" + ` in a path. Both get a warning.
 
 **shared** keys are the same on all nodes of a cluster: ` + "`cloakroom node init`" + ` takes them from the founder's file, and a node that
 joins with other values is refused. One that leaves them out takes them from the cluster. After that, the cluster's values apply:

@@ -26,3 +26,31 @@ func TestFileAsEditorsSaveIt(t *testing.T) {
 		t.Errorf("a path in Windows-1252: got %s", got)
 	}
 }
+
+func TestHintsForWhatIsTakenLiterally(t *testing.T) {
+	const space, home, variable = "no-break space", "home folder", "only after the tag !env"
+	t.Setenv("DIR", "/srv")
+	for text, want := range map[string]string{
+		"node:\n\u00a0\u00a0name: n1\n\u00a0\u00a0data: d":                         space,
+		"node:\u00a0{ name: n1, data: d }":                                         space,
+		"node:\n  name: n1\u202f\n  data: d":                                       space,
+		"node:\n  name: n1\n  data: d\u00a0":                                       space,
+		"node: { name: n1, data: ~/d }":                                            home,
+		`node: { name: n1, data: "~ada/d" }`:                                       home,
+		"node: { name: n1, data: ${DIR} }":                                         variable,
+		"node:\n  name: ${NAME}\n  data: d":                                        variable,
+		"node:\n  name: n1\n  data: $DIR/d":                                        variable,
+		`node: { name: "${N}", data: !env "${DIR}" }`:                              variable,
+		"node: { name: n1, data: !env \"${DIR}/a~/b\" } # not ~/d,\u00a0or ${DIR}": "",
+	} {
+		var got string
+		if f, err := Parse("node.yaml", []byte(text+"\ncluster: { listen: 127.0.0.1:8202 }")); err != nil {
+			got = fmt.Sprint(err.(Faults).Lines())
+		} else {
+			got = fmt.Sprint(f.Warnings)
+		}
+		if !strings.Contains(got, want) || want == "" && got != "[]" {
+			t.Errorf("%q: got %s, want %q", text, got, want)
+		}
+	}
+}

@@ -66,6 +66,9 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluste
 	} else if err != nil {
 		return err
 	}
+	for _, warning := range file.Warnings {
+		fmt.Fprintf(env.Err, "warning: %s\n", warning)
+	}
 	cfg := node.RestoreConfig{Folder: file.Node.Data, Name: file.Node.Name, Cluster: cluster, Progress: output.ProgressBar(env.Err, "parts copied")}
 	if cfg.Backups, err = backupstore.Sources(ctx, args, env.Stdin()); err != nil {
 		return err

@@ -49,6 +49,18 @@ func readConfig(path string) (*nodefile.File, error) {
 	return file, err
 }
 
+// readConfigAndWarn is readConfig for a command without a log.
+func readConfigAndWarn(env *cli.Env, path string) (*nodefile.File, error) {
+	file, err := readConfig(path)
+	if err != nil {
+		return nil, err
+	}
+	for _, warning := range file.Warnings {
+		fmt.Fprintf(env.Err, "warning: %s\n", warning)
+	}
+	return file, nil
+}
+
 func checkConfigCommand(env *cli.Env) *cobra.Command {
 	var run runFlags
 	var path string
@@ -67,7 +79,7 @@ cluster.advertise does not resolve, or other users can read a secret file.
 Warnings leave the exit code at 0.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			file, err := readConfig(path)
+			file, err := readConfigAndWarn(env, path)
 			if err != nil {
 				return err
 			}

@@ -87,7 +87,7 @@ own command, whose output is logged:
 }
 
 func runInit(env *cli.Env, f *initFlags) error {
-	file, err := readConfig(f.config)
+	file, err := readConfigAndWarn(env, f.config)
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ Join tries for as long as --timeout says. If it fails, you can run it again.`,
 }
 
 func runJoin(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path, joinToken string) error {
-	file, err := readConfig(path)
+	file, err := readConfigAndWarn(env, path)
 	if err != nil {
 		return err
 	}

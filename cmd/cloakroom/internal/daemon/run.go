@@ -111,6 +111,9 @@ func runNode(ctx context.Context, env *cli.Env, flags runFlags) error {
 			return err
 		}
 	}
+	for _, warning := range file.Warnings {
+		s.log.Warn("check the configuration file", "line", warning.Line, "hint", warning.Text)
+	}
 	cfg, err := s.config()
 	if err != nil {
 		return err

@@ -1,0 +1,39 @@
+package nodefile
+
+import (
+	"regexp"
+	"strings"
+)
+
+var (
+	comment  = regexp.MustCompile(`(^|\s)#.*`)
+	envValue = regexp.MustCompile(envTag + ` +("[^"]*"|'[^']*'|\S+)`)
+)
+
+// pitfalls are texts that mean something else than their writer probably thinks.
+var pitfalls = []struct {
+	pattern *regexp.Regexp
+	hint    string
+}{
+	{regexp.MustCompile(`^ *\t\s*\S|[\x{a0}\x{1680}\x{2000}-\x{200b}\x{202f}\x{205f}\x{2060}\x{3000}\x{feff}]`), "has a tab or a no-break space, or another unusual space: use ordinary spaces"},
+	{regexp.MustCompile(`[\s"':]~[\w.-]*/|["']~["']`), `~ does not stand for a home folder here: write the whole path, or !env "${HOME}/…"`},
+	{regexp.MustCompile(`\$[{A-Za-z_]|%[A-Za-z_]{2,}%`), `a variable is replaced only after the tag !env, as in !env "${NAME}"`},
+}
+
+// hints returns a hint for the first line of the text that has each pitfall.
+func hints(text string) (list []Fault) {
+	for _, pitfall := range pitfalls {
+		for i, line := range strings.Split(text, "\n") {
+			if pitfall.pattern.MatchString(withoutVariables(comment.ReplaceAllString(line, ""))) {
+				list = append(list, Fault{Line: i + 1, Text: pitfall.hint})
+				break
+			}
+		}
+	}
+	return list
+}
+
+// withoutVariables removes the dollar signs from the values that have the tag !env.
+func withoutVariables(line string) string {
+	return envValue.ReplaceAllStringFunc(line, func(value string) string { return strings.ReplaceAll(value, "$", "") })
+}
