@@ -559,7 +559,7 @@ paths:
         - { $ref: "#/components/parameters/IfMatch" }
         - name: block_source
           in: query
-          description: "Also block every login identity of the person. Upserts and ties then get 409 `blocked`."
+          description: "Also block every login identity of the person. Upserts and ties then get 409 `blocked`. For an erased person it gets 409 `conflict`, unless the sources are still blocked."
           schema: { type: boolean }
         - { $ref: "#/components/parameters/RequestId" }
       responses:

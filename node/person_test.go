@@ -182,13 +182,27 @@ func TestBlockedSourceStaysBlocked(t *testing.T) {
 	}
 	h.tie(h.deposit(ada), sourceMember(issuer, "s1")).want(t, 409, "blocked")
 	h.callWithRetry("POST", bySource+"/unblock", sourceMember(issuer, "s1"), asShop...).want(t, 403, "denied")
+	other := h.post("", 201, upsertBody("s2", "", "Bea"))
+	h.callSubject("DELETE", other, "?block_source=true", "").want(t, 200, "")
+	h.callSubject("DELETE", d, "?block_source=true", "").want(t, 200, "")
 	h.post("/unblock", 200, sourceMember(issuer, "s1"))
+	h.callSubject("DELETE", alias, "?block_source=true", "").want(t, 409, "conflict").wantText(t, "unblocked since")
+	h.callSubject("DELETE", other, "?block_source=true", "").want(t, 200, "")
 
 	d = h.post("", 201, upsertBody("s1", "", "Ada"))
 	h.callSubject("DELETE", d, "", "").want(t, 200, "")
 	h.callSubject("DELETE", d, "?block_source=true", "").want(t, 409, "conflict")
 	h.post("/block", 200, sourceMember(issuer, "s1"))
 	h.callWithRetry("PUT", bySource, upsertBody("s1", "", "Ada")).want(t, 409, "blocked")
+}
+
+func TestABlockFromLevel2CountsForARepeatedErasure(t *testing.T) {
+	l := newSingleNode(t, "continuous", atLevel(2))
+	d := l.post("", 201, upsertBody("s1", "", "Ada"))
+	l.callSubject("DELETE", d, "?block_source=true", "").want(t, 200, "")
+	l.callSubject("DELETE", d, "?block_source=true", "").want(t, 200, "")
+	l.post("/unblock", 200, sourceMember(issuer, "s1"))
+	l.callSubject("DELETE", d, "?block_source=true", "").want(t, 409, "conflict")
 }
 
 // copyRunning takes a consistent copy of a running node's folder. It reads until two passes agree.

@@ -39,12 +39,14 @@ type Flag struct {
 	Kind    FlagKind       `json:"kind"`
 	Since   uint32         `json:"since,omitempty"`   // unix seconds
 	Purpose string         `json:"purpose,omitempty"` // purpose of a restriction or an objection
-	First   ID             `json:"first,omitzero"`    // for a link, the token of the person's first pseudonym
+	// First is the token of a person's first pseudonym. A link has one. From level 3 on, so has a block that was
+	// placed with the person's erasure.
+	First ID `json:"first,omitzero"`
 }
 
 func (f *Flag) valid() bool {
 	switch {
-	case int(f.Slot) >= cloakroom.Slots, (f.Kind == Link) != (f.First != ID{}):
+	case int(f.Slot) >= cloakroom.Slots, f.Kind != SourceBlock && (f.Kind == Link) != (f.First != ID{}):
 		return false
 	case f.Kind == Restriction, f.Kind == Objection:
 		return f.Purpose == AnyPurpose || cloakroom.ValidName(f.Purpose)
@@ -164,7 +166,7 @@ func setFlags(next *View, cmd *SetFlags) Result {
 	}
 	changed := false
 	for i, f := range slices.Concat(cmd.Lift, cmd.Place) {
-		if !f.valid() {
+		if !f.valid() || f.Kind == SourceBlock && f.First != (ID{}) && next.Settings.Level < 3 {
 			return invalid("a malformed flag")
 		}
 		changed = next.Flags.set(f, i >= len(cmd.Lift)) || changed

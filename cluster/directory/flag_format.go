@@ -15,7 +15,7 @@ import (
 //	18      1      kind
 //	19      4      since, unix seconds
 //	23      1      length of the rest
-//	24      …      purpose; of a link, the first token
+//	24      …      purpose; of a link or a block, the first token if it has one
 const flagBytes = 24
 
 // IsZero keeps an empty set out of a snapshot, where level 0 would refuse it.
@@ -29,7 +29,7 @@ func (s *Flags) MarshalText() ([]byte, error) {
 		b = append(append(b, f.Token[:]...), byte(f.Kind))
 		b = binary.BigEndian.AppendUint32(b, f.Since)
 		rest := f.Purpose
-		if f.Kind == Link {
+		if f.First != (ID{}) {
 			rest = string(f.First[:])
 		}
 		b = append(append(b, byte(len(rest))), rest...)
@@ -51,7 +51,7 @@ func (s *Flags) UnmarshalText(text []byte) error {
 		}
 		f := Flag{Slot: cloakroom.Slot(binary.BigEndian.Uint16(b)), Token: ID(b[2:]), Kind: FlagKind(b[18]),
 			Since: binary.BigEndian.Uint32(b[19:]), Purpose: string(b[flagBytes:][:b[23]])}
-		if f.Kind == Link && len(f.Purpose) == len(f.First) {
+		if (f.Kind == Link || f.Kind == SourceBlock) && len(f.Purpose) == len(f.First) {
 			f.First, f.Purpose = ID([]byte(f.Purpose)), ""
 		}
 		if !f.valid() || compareFlags(last, f) >= 0 || s.Len() == MaxFlags {

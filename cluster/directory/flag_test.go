@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"reflect"
@@ -55,5 +56,15 @@ func TestBadFlagsAreRefused(t *testing.T) {
 	}
 	if (&Command{SetFlags: &SetFlags{}}).needsLevel() != 1 {
 		t.Error("level 0 takes flags")
+	}
+}
+
+func TestABlockNamesItsPersonFromLevel3On(t *testing.T) {
+	block := &Command{SetFlags: &SetFlags{Place: []Flag{{Slot: 1, Token: ID{1}, Kind: SourceBlock, First: ID{2}}}}}
+	atLevel(t, 2, false).want(Invalid, block)
+	l, back := atLevel(t, 3, false), New()
+	l.want(Done, block)
+	if err := back.Restore(bytes.NewReader(image(t, l.Machine))); err != nil || back.Load().Flags.In(1)[0] != block.SetFlags.Place[0] {
+		t.Errorf("after a snapshot: %v", err)
 	}
 }

@@ -92,8 +92,8 @@ func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *acce
 	s.store.RemoveForwards(ctx, e.references)
 	s.flags.Remove(ctx, &e.person)
 	done.Domain = e.person.Domain // domain of the pseudonym that the caller named
-	if req.BlockSource && sourcesBlocked(done.Version) == nil {
-		return done.Result, errSourcesGone
+	if req.BlockSource && (e.blocks == nil || sourcesBlocked(done.Version) == nil) {
+		return done.Result, s.checkStillBlocked(&done, rows)
 	}
 	return done.Result, nil
 }

@@ -15,6 +15,8 @@ import (
 var (
 	errSourcesGone = cloakroom.Because(cloakroom.ErrConflict,
 		"the person was erased earlier without a block, and their sources are no longer known: name each one to 'cloakroom sources block'")
+	errBlockLifted = cloakroom.Because(cloakroom.ErrConflict,
+		"the person was erased earlier, a source was unblocked since, and their sources are no longer known: name it to 'cloakroom sources block'")
 	errSourceInUse   = cloakroom.Because(cloakroom.ErrConflict, "the source leads to a person: use 'cloakroom erase --block-source'")
 	errKeepsChanging = cloakroom.Because(cloakroom.ErrUnavailable, "the person changed during every attempt to erase them")
 )
@@ -66,6 +68,26 @@ func sourcesBlocked(mark cloakroom.Version) *int {
 	return nil
 }
 
+// checkStillBlocked returns an error unless an earlier erasure has blocked the person's sources, and they still are.
+// rows are its rows in the ledger. A block from below level 3 names no person, so only its time tells.
+func (s *Service) checkStillBlocked(done *erased, rows []directory.Erasure) error {
+	const sameErasure = 600 // seconds
+	blocked := sourcesBlocked(done.Version)
+	if blocked == nil {
+		return errSourcesGone
+	}
+	for f := range s.cluster.Directory().Flags.All() {
+		own := slices.ContainsFunc(rows, func(row directory.Erasure) bool { return directory.ID(row.Subject) == f.First })
+		if f.Kind == directory.SourceBlock && (own || f.First == directory.ID{} && max(f.Since, done.Expiry)-min(f.Since, done.Expiry) < sameErasure) {
+			*blocked--
+		}
+	}
+	if *blocked > 0 {
+		return errBlockLifted
+	}
+	return nil
+}
+
 // eraseAndBlock blocks a person's sources and then erases the person. The blocks come first, because the
 // sources cannot be found afterwards. The erasure expects the version whose sources were blocked, so it
 // cannot miss a concurrent tie.
@@ -81,6 +103,11 @@ func (s *Service) eraseAndBlock(ctx context.Context, e *erasure) (done erased, e
 	blocks, err := s.flags.BlocksOf(ctx, &e.person.Subject)
 	if err != nil {
 		return done, err
+	}
+	if s.cluster.Directory().Settings.Level >= 3 {
+		for i := range blocks {
+			blocks[i].First = directory.ID(e.person.Token)
+		}
 	}
 	if e.blocks == nil || !slices.EqualFunc(blocks, e.blocks, func(a, b directory.Flag) bool { return a.Token == b.Token }) {
 		if err := s.flags.Commit(ctx, directory.SetFlags{Place: blocks}); err != nil {
