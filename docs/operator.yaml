@@ -1675,6 +1675,10 @@ components:
         name: { $ref: "#/components/schemas/Name" }
         suspend: { type: boolean }
         spare: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "Principals that are reported but not suspended." }
+        state:
+          type: string
+          enum: [erased, expired, missing, unknown]
+          description: "Why the canary raises no alarm; absent if it works. A missing person was wiped after expiring, or was lost. It is unknown if the shard does not answer."
     AddCanary:
       type: object
       additionalProperties: false

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -130,5 +131,20 @@ func TestACanaryLooksLikeAPerson(t *testing.T) {
 	t.Logf("medians %v and %v; distance %.4f, limit %.4f", times[0][answers/4], times[1][answers/4], distance, limit)
 	if distance > limit {
 		t.Error("the times differ")
+	}
+}
+
+func TestTheListSaysWhichCanariesAreGone(t *testing.T) {
+	a := startRetentionNode(t)
+	erased := a.deposit(ada)
+	for name, d := range map[string]deposited{"erased": erased, "expired": a.deposit(`{"ttl":"1h",` + ada[1:]), "active": a.deposit(ada)} {
+		a.addCanary(d.ID, sysapi.Canary{Name: name})
+	}
+	a.callSubject("DELETE", erased, "", "").want(t, 200, "")
+	a.advance(2)
+	for _, c := range a.node.Trail().Canaries() {
+		if cmp.Or(c.State, "active") != c.Name && (c.Name != "expired" || c.State != "missing") { // the sweep may have wiped it
+			t.Errorf("%s is listed as %q", c.Name, c.State)
+		}
 	}
 }

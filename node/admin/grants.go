@@ -129,7 +129,8 @@ func (s *Service) expiryFrom(text string) (int64, error) {
 	if err != nil || at.Unix() <= s.cluster.Now().Unix() {
 		return 0, errors.New("expires is a moment to come such as 2030-01-31T00:00:00Z, or a time from now such as 720h or 90d")
 	}
-	return at.Unix(), nil
+	const lastSecond = 253402300799 // of the year 9999 in UTC, beyond which RFC 3339 has no text
+	return min(at.Unix(), lastSecond), nil
 }
 
 // namedGrant converts a grant from numbers to names. It marks retired fields, because another field may

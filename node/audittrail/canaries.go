@@ -4,17 +4,43 @@ import (
 	"context"
 
 	"cloakroom"
+	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 )
 
 // Canaries lists the canaries, without their pseudonyms.
 func (t *Trail) Canaries() []sysapi.Canary {
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+	defer cancel()
 	list := []sysapi.Canary{}
 	for _, c := range t.cluster.Directory().Canaries {
-		list = append(list, sysapi.Canary{Name: c.Name, Suspend: c.Suspend, Spare: c.Spare})
+		list = append(list, sysapi.Canary{Name: c.Name, Suspend: c.Suspend, Spare: c.Spare, State: t.stateOf(ctx, c)})
 	}
 	return list
+}
+
+// stateOf returns the [sysapi.Canary.State] of c.
+func (t *Trail) stateOf(ctx context.Context, c *directory.Canary) string {
+	token := cloakroom.Token(c.Subject)
+	var records command.Records
+	id, err := t.records.IDOf(cloakroom.SubjectField, token)
+	if err == nil {
+		shard := t.cluster.Directory().ShardOf(t.records.Slot(id))
+		err = t.cluster.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.Token{token}, &records)
+	}
+	if err != nil {
+		return "unknown"
+	}
+	switch subject, err := command.DecodeSubject(records.At(0)); {
+	case err != nil:
+		return "missing" // wiped after its expiry, or lost
+	case subject.Erased:
+		return "erased"
+	case subject.Expiry != 0 && uint64(subject.Expiry) <= records.Time/1000:
+		return "expired"
+	}
+	return ""
 }
 
 // AddCanary marks a stored person as a canary, under all present and future pseudonyms.

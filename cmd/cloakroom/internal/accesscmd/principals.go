@@ -167,7 +167,7 @@ func listCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		if env.JSON {
 			return output.JSON(env.Out, map[string][]client.Principal{"principals": list})
 		}
-		rows := [][]string{{"principal", "state", "actions", "fields", "form", "domains", "purposes", "expires", "budgets", "used"}}
+		rows := [][]string{{"principal", "state", "actions", "fields", "form", "domains", "purposes", "issuers", "expires", "budgets", "used"}}
 		for i := range list {
 			rows = append(rows, slices.Concat([]string{list[i].Name, list[i].State + tokenNotes(list[i].Tokens)}, grantCells(&list[i].Grant), []string{usedCell(list[i].Used)}))
 		}
@@ -209,7 +209,7 @@ func printRequests(env *cli.Env, list []client.Request) error {
 	for i := range list {
 		q := &list[i]
 		rows := [][]string{{q.Principal.Name, "asked for by " + q.By + ", waits until " + q.Expires}}
-		for j, cell := range append(grantCells(&q.Principal), orAll(q.Principal.Issuers, q.Principal.AllIssuers), tokenCell(&q.Principal)) {
+		for j, cell := range append(grantCells(&q.Principal), tokenCell(&q.Principal)) {
 			if cell != "" {
 				rows = append(rows, []string{"  " + requestLabels[j], cell})
 			}
@@ -225,12 +225,12 @@ func printRequests(env *cli.Env, list []client.Request) error {
 }
 
 // requestLabels are the labels of the lines that printRequests prints.
-var requestLabels = [...]string{"may", "fields", "form", "domains", "purposes", "ends", "budgets", "issuers", "token"}
+var requestLabels = [...]string{"may", "fields", "form", "domains", "purposes", "issuers", "ends", "budgets", "token"}
 
 // grantCells returns a grant as table cells.
 func grantCells(g *client.Grant) []string {
 	return []string{strings.Join(g.Actions, ","), orAll(g.Fields, g.AllFields), g.Form, orAll(g.Domains, g.AllDomains),
-		purposesCell(g), g.Expires, budgetsCell(g)}
+		purposesCell(g), orAll(g.Issuers, g.AllIssuers), g.Expires, budgetsCell(g)}
 }
 
 // budgetsCell returns a table cell with a grant's budgets and its rules for actors.
@@ -256,10 +256,14 @@ func purposesCell(g *client.Grant) string {
 }
 
 func orAll(list []string, all bool) string {
-	if all {
+	switch text := strings.Join(list, ","); {
+	case all:
 		return "all"
+	case text == "all":
+		return `only "all"`
+	default:
+		return text
 	}
-	return strings.Join(list, ",")
 }
 
 // allowPropagation raises the default timeout for a change that every node must apply, because the

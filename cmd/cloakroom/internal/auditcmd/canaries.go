@@ -54,6 +54,11 @@ func canariesAddCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 
 func describeCanaryAction(c client.Canary) string {
 	switch {
+	case c.State == "unknown":
+		c.State = ""
+		return describeCanaryAction(c) + ", if the person is still stored: their shard does not answer"
+	case c.State != "":
+		return "not noticed, because the person is " + c.State + ": remove this canary, and add another"
 	case !c.Suspend:
 		return "reported"
 	case len(c.Spare) == 0:

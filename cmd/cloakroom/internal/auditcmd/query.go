@@ -62,6 +62,12 @@ is missing, and exits with 1.`,
 		if last.Day {
 			to = to.AddDate(0, 0, 1)
 		}
+		if fromText != "" {
+			from = withinYears(from)
+		}
+		if toText != "" {
+			to = withinYears(to)
+		}
 		switch {
 		case subject != "" && principal != "", subject+principal+actor == "":
 			return exit.Usagef("want either --subject or --principal, or --actor")
@@ -82,6 +88,18 @@ is missing, and exits with 1.`,
 		})
 	}
 	return env.JSONFlag(c)
+}
+
+// withinYears moves a time into the years that a node accepts. No log reaches beyond them.
+func withinYears(t time.Time) time.Time {
+	first, last := time.Date(1900, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2999, 12, 31, 0, 0, 0, 0, time.UTC)
+	switch {
+	case t.Before(first):
+		return first
+	case t.After(last):
+		return last
+	}
+	return t.UTC()
 }
 
 func isPseudonym(text string) bool {
