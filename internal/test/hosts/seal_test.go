@@ -121,8 +121,8 @@ func TestIntegrationSealNamesAnOlderNode(t *testing.T) {
 }
 
 // sharesInHardware follows a recipe of the page on keys, with the software that env names in place of the device.
-// fail makes the device fail.
-func sharesInHardware(t *testing.T, heading string, env []string, fail func()) {
+// fail makes the device fail. Before that, it may check that the device still gives the share.
+func sharesInHardware(t *testing.T, heading string, env []string, fail func(check func())) {
 	f := newFleet(t, nil)
 	n := f.Bootstrap("n1")
 	n.Process().Kill()
@@ -146,7 +146,7 @@ func sharesInHardware(t *testing.T, heading string, env []string, fail func()) {
 	started().AwaitLine(t, readyLine, defaultTimeout)
 	n.Process().Kill()
 
-	fail()
+	fail(func() { n.mustRun(check, env...) })
 	if _, complaint, code := run(t.Context(), n.asOperator(check, env...)); code == 0 || !strings.Contains(complaint, "share command 1: it failed") {
 		t.Errorf("check-config without the device: exit code %d, %s", code, complaint)
 	}
@@ -169,7 +169,7 @@ func TestIntegrationShareInAnHSM(t *testing.T) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	sharesInHardware(t, "With PKCS#11", env, func() { _ = os.RemoveAll(tokens) })
+	sharesInHardware(t, "With PKCS#11", env, func(func()) { _ = os.RemoveAll(tokens) })
 }
 
 func TestIntegrationShareInATPM(t *testing.T) {
@@ -177,12 +177,43 @@ func TestIntegrationShareInATPM(t *testing.T) {
 	t.Parallel()
 	state := t.TempDir()
 	socket := filepath.Join(state, "s")
-	tpm := start(t, exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+state, "--flags", "not-need-init,startup-clear",
-		"--server", "type=unixio,path="+socket, "--ctrl", "type=unixio,path="+socket+".ctrl"))
-	Await(t, defaultTimeout, func() error {
-		_, first := os.Stat(socket)
-		_, second := os.Stat(socket + ".ctrl")
-		return errors.Join(first, second)
+	var tpm *Process
+	powerOn := func() {
+		_, _ = os.Remove(socket), os.Remove(socket+".ctrl") // a kill leaves them behind
+		tpm = start(t, exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+state, "--flags", "not-need-init,startup-clear",
+			"--server", "type=unixio,path="+socket, "--ctrl", "type=unixio,path="+socket+".ctrl"))
+		Await(t, defaultTimeout, func() error {
+			_, first := os.Stat(socket)
+			_, second := os.Stat(socket + ".ctrl")
+			return errors.Join(first, second)
+		})
+	}
+	powerOn()
+	sharesInHardware(t, "With a TPM", []string{"TPM2TOOLS_TCTI=swtpm:path=" + socket}, func(check func()) {
+		for range 6 { // swtpm locks out after three
+			tpm.Kill()
+			powerOn()
+			check()
+		}
+		tpm.Kill()
 	})
-	sharesInHardware(t, "With a TPM", []string{"TPM2TOOLS_TCTI=swtpm:path=" + socket}, tpm.Kill)
+}
+
+// An upgrade replaces the program on disk long before the operator restarts a node.
+func TestIntegrationSealKeepsTheRunningProgram(t *testing.T) {
+	integration(t)
+	t.Parallel()
+	f := newFleet(t, nil)
+	original, installed := f.Program, filepath.Join(f.Dir, "installed")
+	must(t, exec.Command("cp", original, installed).Run())
+	f.Program = installed
+	n := f.Bootstrap("n1")
+	f.Program = original
+	must(t, os.WriteFile(installed+".new", []byte("#!/bin/sh\nexit 1\n"), 0o755))
+	must(t, os.Rename(installed+".new", installed))
+	n.As("operator", "seal")
+	n.awaitCount(sealedByOrder, 1)
+	if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", n.Process().cmd.Process.Pid)); string(name) != "installed\n" {
+		t.Errorf("ps shows the node as %q: %v", name, err)
+	}
 }

@@ -5,6 +5,8 @@ package nodeproc
 import (
 	"fmt"
 	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 )
@@ -25,6 +27,7 @@ const noPreemption = "asyncpreemptoff=1"
 func Reexec() error {
 	settings, set := os.LookupEnv("GODEBUG")
 	if strings.Contains(settings, noPreemption) {
+		restoreName()
 		return nil
 	}
 	if set && settings != "" {
@@ -38,10 +41,21 @@ func Reexec() error {
 
 // Restart replaces the process with a new run of this program. It keeps the process id, the arguments and the
 // environment, and returns only with an error.
-func Restart() error {
-	program, err := os.Executable()
-	if err != nil {
-		return fmt.Errorf("start anew: %w", err)
+func Restart() (err error) {
+	program := "/proc/self/exe" // names the running program even after an upgrade has replaced its file
+	if runtime.GOOS != "linux" {
+		program, err = os.Executable()
 	}
-	return fmt.Errorf("start anew: %w", syscall.Exec(program, os.Args, os.Environ()))
+	if err == nil {
+		err = syscall.Exec(program, os.Args, os.Environ())
+	}
+	return fmt.Errorf("start anew: %w", err)
+}
+
+// restoreName gives the process the name under which it was started. After [Restart], Linux calls it "exe", and ps,
+// pgrep and the journal would too.
+func restoreName() {
+	if runtime.GOOS == "linux" {
+		_ = os.WriteFile("/proc/self/comm", []byte(filepath.Base(os.Args[0])), 0) // the node works under any name
+	}
 }
