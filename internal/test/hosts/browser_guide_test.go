@@ -78,10 +78,9 @@ func TestClientsKeepNamesFromAShopsServer(t *testing.T) {
 	f.Principal(n1, "app", "--role", "app")
 	r.enter(t, "psql -q -v ON_ERROR_STOP=1 -f before.sql -f rows.sql")
 	for _, entry := range move[1:] { // the first one starts a single node
-		if strings.HasPrefix(entry, "npm install") {
-			break
+		if strings.HasPrefix(entry, "export") || strings.HasPrefix(entry, "psql") || strings.HasPrefix(entry, "cloakroom import") {
+			r.enter(t, entry)
 		}
-		r.enter(t, entry)
 	}
 	for _, entry := range commands[quickStartEntries:] {
 		r.enter(t, entry)

@@ -52,6 +52,13 @@ assert.equal(sent, 19995);
 assert.ok(await shop.userByEmail(cloakroom, "kundin3@shop.example"));
 console.log(zoe.pseudonym);`
 
+// The logins of the shop before and after its switch.
+const (
+	oldLogin = `psql -Atc "SELECT id FROM users WHERE email = 'kundin7@shop.example'"` + "\n7"
+	newLogin = `node --input-type=module -e 'import { cloakroom } from "./connect.js"; import { userByEmail } from "./people.js";
+  console.log((await userByEmail(cloakroom, "kundin7@shop.example")).id)'` + "\n7"
+)
+
 // The guide is entered as written. Only the ports differ.
 func TestClientsMoveAShop(t *testing.T) {
 	if os.Getenv("CLIENTS") == "" {
@@ -71,6 +78,7 @@ func TestClientsMoveAShop(t *testing.T) {
 		r.save(t, name, text)
 	}
 	r.enter(t, "psql -q -v ON_ERROR_STOP=1 -f before.sql -f rows.sql")
+	login := oldLogin
 	for _, entry := range entries {
 		command, output := splitEntry(entry)
 		if strings.HasPrefix(command, "cloakroom up") {
@@ -78,6 +86,11 @@ func TestClientsMoveAShop(t *testing.T) {
 		} else {
 			r.await(t, command, regexp.MustCompile("^"+output+"$"))
 		}
+		if strings.HasPrefix(command, "npm install") { // both versions run during the deployment
+			r.enter(t, oldLogin)
+			login = newLogin
+		}
+		r.enter(t, login)
 	}
 	zoe, stderr, code := run(t.Context(), r.command("node", "use.js"))
 	if code != 0 {
