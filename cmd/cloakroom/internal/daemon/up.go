@@ -44,7 +44,7 @@ start it again with its data. It stays in the foreground, as 'node run' does.
   app.token       does all that an application needs, within the budget ` + standalone.AppBudget + `
   operator.token  for health, nodes and join-token
   access.token    for principals
-  auditor.token   for audit and for changes to the schema
+  auditor.token   for audit and for changes to the schema; it can erase anybody
   share           unlocks the data at each start
   node.yaml       the configuration; data/ is the node's own folder
 
