@@ -145,7 +145,16 @@ func (n *Node) disk() *cluster.Disk {
 // recordMemory returns the free and total bytes of the record memory that deposits may use.
 func (n *Node) recordMemory() (free, limit int64) {
 	free, limit = n.memory.Arena().Free()
-	return max(free-n.cfg.spareMemory, 0), limit - n.cfg.spareMemory
+	spare := n.cfg.spareMemory + n.workerMemory()
+	return max(free-spare, 0), limit - spare
+}
+
+// workerMemory is [Config.workerMemory] for the current schema.
+func (n *Node) workerMemory() int64 {
+	if n.cfg.slowWorkers == 0 {
+		return 0
+	}
+	return n.cfg.workerMemory(n.cluster.Directory().Schema.Fields)
 }
 
 // wallClock adapts Config.Now to the clock interface of package cluster.

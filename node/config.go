@@ -79,6 +79,7 @@ type Config struct {
 	Shards      int   // data shards, 1 to 64, default 16
 	Replication int   // voters per group, 1 or 3
 	spareMemory int64 // the part of Memory.Limit that deposits leave free; see FitMemory
+	slowWorkers int   // the workers of slow fields whose memory deposits leave free too
 	LogBudget   int   // bytes of log for each group, in memory or on disk, default 64 MiB
 	Installs    int   // replicas that one node takes over at the same time, default 2
 	// DeadAfter and HandoverWindow are cluster settings. 0 means unspecified, and any other value is

@@ -6,6 +6,9 @@ import (
 	"runtime/debug"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/kdf"
 )
 
 // Budget is how a node divides the memory it may use.
@@ -86,6 +89,19 @@ func (cfg *Config) FitMemory(b Budget) {
 	cfg.spareMemory = b.Records / (spareDivisor - 1)
 	cfg.Memory.Limit, cfg.LogBudget = b.Records+cfg.spareMemory, b.Log
 	debug.SetMemoryLimit(min(b.Heap, debug.SetMemoryLimit(-1))) // a lower GOMEMLIMIT stays in force
+	cfg.slowWorkers = kdf.Workers()
+}
+
+// workerMemory returns the record memory that deposits leave to the workers of slow fields, but at most half of it.
+// Memory.Limit stays as it is, so a node still loads all that it stored before the schema had such a field.
+func (cfg *Config) workerMemory(fields []directory.Field) int64 {
+	var each int64
+	for i := range fields {
+		if f := &fields[i]; f.Protection != "" && !f.Retired {
+			each = max(each, kdf.WorkerBytes(f.KDF))
+		}
+	}
+	return min(each*int64(cfg.slowWorkers), (cfg.Memory.Limit-cfg.spareMemory)/2)
 }
 
 // readersBytes bounds the memory in which the audit log, and each budget, remembers the subjects read.

@@ -1,6 +1,11 @@
 package node
 
-import "testing"
+import (
+	"testing"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/kdf"
+)
 
 // A node's memory budgets never add up to more than the machine has, however small it is. On a large
 // machine, records get most of the memory.
@@ -18,5 +23,19 @@ func TestMemoryBudgetsFitTheMachine(t *testing.T) {
 	}
 	if b := divide(64 << 20); b.Records != minRecords-minRecords/spareDivisor || b.Log != minLog {
 		t.Errorf("a tiny machine: %+v", b)
+	}
+}
+
+func TestWorkersTakeAtMostHalfOfTheRecordMemory(t *testing.T) {
+	slow := func(mib int, retired bool) directory.Field {
+		return directory.Field{Protection: directory.Slow, KDF: kdf.Cost{MemoryMiB: mib}, Retired: retired}
+	}
+	fields := []directory.Field{{}, slow(32, false), slow(8, false), slow(64, true)}
+	for limit, want := range map[int64]int64{1 << 30: 2 * 57 << 20, 8 << 20: 4 << 20} {
+		cfg := Config{slowWorkers: 2}
+		cfg.Memory.Limit = limit
+		if got, without := cfg.workerMemory(fields), cfg.workerMemory(fields[:1]); got != want || without != 0 {
+			t.Errorf("of %d bytes, workers get %d, and %d without a slow field", limit, got, without)
+		}
 	}
 }

@@ -139,6 +139,7 @@ func (n *Node) openAdmin() error {
 		Node:         n.local,
 		Version:      Version(),
 		SpareMemory:  n.cfg.spareMemory,
+		WorkerMemory: n.workerMemory,
 		Keys:         n.keys,
 		Sealer:       n.sealer,
 		Unsealer:     n.unsealer,

@@ -7,6 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -423,5 +425,22 @@ func TestUpKilledWhileItFounds(t *testing.T) {
 				t.Errorf("want only the warnings of one node and its share:\n%s", got)
 			}
 		})
+	}
+}
+
+func TestUpLeavesMemoryToTheWorkersOfASlowField(t *testing.T) {
+	t.Parallel()
+	u := newUpUser(t)
+	u.up()
+	writeText(t, u.home, "slow.yaml", "fields: [{name: passport, type: text, purposes: [tax], max_retention: 1y, protection: slow}]")
+	deposits := func() int {
+		status := u.shell(`cloakroom status --json --token-file 'my shop/operator.token'`)
+		bytes, _ := strconv.Atoi(regexp.MustCompile(`"deposits": *(\d+)`).FindStringSubmatch(status)[1])
+		return bytes
+	}
+	before := deposits()
+	u.shell(`cloakroom schema sync slow.yaml --token-file 'my shop/auditor.token'`)
+	if left := before - deposits(); left < 19<<20 {
+		t.Errorf("deposits leave %d bytes to the workers", left)
 	}
 }

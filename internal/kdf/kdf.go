@@ -52,6 +52,15 @@ func (c Cost) Fault() string {
 	return ""
 }
 
+// Weak reports whether c is below the minimum of OWASP's Password Storage Cheat Sheet.
+func Weak(c Cost) bool {
+	leastMiB := [...]int{1: 46, 2: 19, 3: 12, 4: 9} // by passes
+	if c.Algorithm == Scrypt {
+		leastMiB = [...]int{1: 128, 2: 64, 3: 32, 4: 32}
+	}
+	return c.Fault() == "" && c.MemoryMiB < leastMiB[c.Passes]
+}
+
 // String describes c for people.
 func (c Cost) String() string {
 	return fmt.Sprintf("%s with %d MiB × %d", c.Algorithm, c.MemoryMiB, c.Passes)

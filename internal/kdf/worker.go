@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -30,6 +31,9 @@ const (
 
 	requestBytes = 3 + 32 + 16
 
+	// workerOverheadMiB is the memory that a worker needs besides that of its derivation.
+	workerOverheadMiB = 25
+
 	// idleTimeout is how long a worker waits for the next request. Its working memory goes with it.
 	idleTimeout = 2 * time.Second
 	// lowTimeout is how long a worker of low priority may take for each MiB and pass: several times what it needs.
@@ -50,6 +54,15 @@ var workers struct {
 	idle      []*worker
 	busyUntil time.Time
 }
+
+// Workers returns how many derivations this process should run at once: one for every four processors, and for
+// every 256 MiB of its heap limit, but at least one and at most eight.
+func Workers() int {
+	return max(1, int(min(int64(runtime.GOMAXPROCS(0)/4), debug.SetMemoryLimit(-1)/(4*MaxMemoryMiB<<20), 8)))
+}
+
+// WorkerBytes returns the memory of a worker that derives at this cost.
+func WorkerBytes(c Cost) int64 { return int64(c.MemoryMiB+workerOverheadMiB) << 20 }
 
 // Main must be the first call of a program's main function. In a worker it serves requests and exits.
 // Otherwise it enables [KeyInWorker], and returns.
@@ -158,6 +171,11 @@ func getWorker(priority string) (*worker, error) {
 			w.expiry.Stop()
 			return w, nil
 		}
+	}
+	if len(workers.idle) > 0 { // it has the other priority, and the memory budget has no room for both
+		workers.idle[0].expiry.Stop()
+		workers.idle[0].stop()
+		workers.idle = slices.Delete(workers.idle, 0, 1)
 	}
 	// This path names the running program even after an upgrade has replaced its file.
 	cmd := &exec.Cmd{Path: "/proc/self/exe", Args: []string{os.Args[0], workerArgument, priority}, Env: []string{"GOMAXPROCS=1"}}

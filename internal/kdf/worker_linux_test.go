@@ -93,3 +93,19 @@ func TestAWorkerRefusesACostBeyondTheLimits(t *testing.T) {
 		t.Errorf("%d bytes, %v", reply.Len(), err)
 	}
 }
+
+func TestAWorkerOfAnotherPriorityReplacesAnIdleOne(t *testing.T) {
+	for range 2 { // the first call leaves no worker of the usual priority from another test
+		idle := nextWorker(t)
+		w, err := getWorker(usualPriority)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.stop()
+		if w.expiry == nil { // it is new
+			await(t, "the idle worker has ended", func() bool { return idle.cmd.Process.Signal(syscall.Signal(0)) != nil })
+			return
+		}
+	}
+	t.Error("no worker was started")
+}

@@ -52,7 +52,7 @@ type FieldIndex struct {
 // ArenaStatus is the memory of the encrypted records.
 type ArenaStatus struct {
 	Limit         int64   `json:"limit"`
-	Deposits      int64   `json:"deposits"` // the limit for deposits; the rest is for replicas that catch up
+	Deposits      int64   `json:"deposits"` // the limit for deposits; the rest is for replicas that catch up, and for slow fields
 	Mapped        int64   `json:"mapped"`
 	Used          int64   `json:"used"`
 	Free          int64   `json:"free"`

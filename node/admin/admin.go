@@ -43,8 +43,9 @@ import (
 // Config holds the dependencies that exist before the node has keys.
 type Config struct {
 	*local.Node
-	Version     string
-	SpareMemory int64 // the part of the record memory that deposits leave free
+	Version      string
+	SpareMemory  int64        // the part of the record memory that deposits leave free
+	WorkerMemory func() int64 // the further part that they leave to the workers of slow fields
 
 	Keys     *keys.Manager
 	Sealer   *seal.Sealer

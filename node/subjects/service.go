@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"cloakroom/cluster"
+	"cloakroom/internal/kdf"
 	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
 	"cloakroom/node/budget"
@@ -99,7 +100,7 @@ func New(cfg Config) (_ *Service, err error) {
 		now:     cfg.Now,
 		uptime:  cfg.Uptime,
 		random:  cfg.Random,
-		slow:    slow.NewQueue(slow.Workers(), cfg.Memory.Pool().Stats().Total/4),
+		slow:    slow.NewQueue(kdf.Workers(), cfg.Memory.Pool().Stats().Total/4),
 		gate:    &gate.Gate{Log: cfg.Audit, Trail: cfg.Trail, Budgets: cfg.Budgets, Records: cfg.Records},
 	}
 	if s.access, err = access.New(cfg.Cluster, cfg.Keys, s.gate, cfg.Now); err != nil {

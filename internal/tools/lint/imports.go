@@ -53,7 +53,7 @@ var allowed = map[string][]string{
 	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/addrbook", "node/internal/backups", "node/internal/certs", "node/internal/gate", "node/internal/handover", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/rotation", "node/internal/seal", "node/internal/unseal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"},
 	"node/folder":       {"", "cluster/disk", "cluster/wal"},
 	"node/operator":     {"", "internal/plainhttp", "node/internal/gate", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
-	"node":              {"", "internal/backup", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/elements", "internal/problem", "internal/sysapi", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
+	"node":              {"", "internal/backup", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/elements", "internal/kdf", "internal/problem", "internal/sysapi", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
 	"client/sealed":     {""},
 	"client":            {"", "client/sealed", "internal/httpspec", "internal/problem", "internal/sysapi"},
 	"bench":             {"", "client", "internal/*", "bench/*"},

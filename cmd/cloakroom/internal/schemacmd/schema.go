@@ -156,6 +156,7 @@ func ReadJSON(env *cli.Env, path string) ([]byte, error) {
 	case schema.Fields == nil:
 		return nil, errors.New(`the schema is not an object with the list "fields"`)
 	}
+	schemafile.WarnOfCosts(env.Err, schema.Fields)
 	return text, nil
 }
 

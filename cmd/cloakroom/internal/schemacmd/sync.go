@@ -75,6 +75,7 @@ func runSync(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path str
 	if err != nil {
 		return exit.Usagef("read schema: %w", err)
 	}
+	schemafile.WarnOfCosts(env.Err, file.Fields())
 	server, err := dialer.API()
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -112,6 +113,19 @@ func mergeField(current client.Schema, field *client.SchemaField, restorable []u
 
 // costOf returns the derivation of a slow field with the defaults that a node fills in.
 func costOf(f client.SchemaField) kdf.Cost { return kdf.Cost(f.KDF).WithDefaults() }
+
+// WarnOfCosts warns of each slow field whose derivation is cheaper than OWASP advises for passwords.
+func WarnOfCosts(w io.Writer, fields []client.SchemaField) {
+	for _, f := range fields {
+		if cost := costOf(f); kdf.Weak(cost) && !f.Retired {
+			fmt.Fprintf(w, "warning: the cost of the slow field %q, %s, is below OWASP's minimum: "+
+				"use argon2id with memory_mib 19 and passes 2, scrypt with 32 and 3, or more\n", f.Name, cost)
+		}
+	}
+}
+
+// Fields returns the fields as the file declares them.
+func (f *File) Fields() []client.SchemaField { return f.fields }
 
 // retentionOf returns max_retention in a canonical form, so that equal durations have equal texts.
 func retentionOf(f client.SchemaField) string {

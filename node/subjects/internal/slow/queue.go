@@ -8,14 +8,11 @@ package slow
 import (
 	"context"
 	"fmt"
-	"runtime"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/kdf"
 	"cloakroom/internal/problem"
 	"cloakroom/node/api"
 )
@@ -43,12 +40,6 @@ var (
 func TooMany(field string) cloakroom.Fault {
 	return cloakroom.Fault{Item: -1, Field: field,
 		Reason: fmt.Sprintf("is slow, and one call takes at most %d slow values, which is people times slow fields: send fewer in each call", cloakroom.MaxSlowValues)}
-}
-
-// Workers returns how many derivations this process should run at once: one for every four processors, and for
-// every 256 MiB of its heap limit, but at least one and at most eight.
-func Workers() int {
-	return max(1, int(min(int64(runtime.GOMAXPROCS(0)/4), debug.SetMemoryLimit(-1)/(4*kdf.MaxMemoryMiB<<20), 8)))
 }
 
 // Stats are the counters of a queue.
