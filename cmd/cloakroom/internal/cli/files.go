@@ -45,7 +45,7 @@ func (env *Env) Open(path, what string) (io.ReadCloser, error) {
 	if path != "" && path != "-" {
 		f, err := env.OpenFile(path)
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENAMETOOLONG) {
-			return nil, fmt.Errorf("read %s: there is no such file%s; want the name of a file, - for standard input", what, output.PathHint(path))
+			return nil, fmt.Errorf("read %s: there is no such file; want the name of a file, - for standard input", what)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", what, err)
@@ -188,7 +188,7 @@ func (env *Env) TokenText(path string) ([]byte, error) {
 	if path != "-" {
 		var err error
 		if in, err = env.OpenFile(path); errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("read token: there is no such file%s; want the name of the file that holds the token", output.PathHint(path))
+			return nil, errors.New("read token: there is no such file; want the name of the file that holds the token")
 		} else if err != nil {
 			return nil, fmt.Errorf("read token from its file: %w", err)
 		}

@@ -109,23 +109,12 @@ var errorWords = []struct {
 	{syscall.EBADF, "it is not open for that"},
 }
 
-// PathHint returns an addition to the error about a missing file, if a shell should have expanded its path.
-func PathHint(path string) string {
-	if strings.HasPrefix(path, "~") || strings.HasPrefix(path, "$") {
-		return " (only a shell replaces ~ and variables: write the whole path)"
-	}
-	return ""
-}
-
 func pathWords(e *fs.PathError) string {
 	switch e.Path {
 	case os.Stdin.Name():
 		return "standard input: " + ErrorText(e.Err)
 	case os.Stdout.Name():
 		return "standard output: " + ErrorText(e.Err)
-	}
-	if hint := PathHint(e.Path); e.Err == syscall.ENOENT && hint != "" {
-		return e.Path + ": no such file" + hint
 	}
 	if _, err := os.Stat(filepath.Dir(e.Path)); e.Err == syscall.ENOENT && err != nil {
 		return fmt.Sprintf("%s: there is no folder %s", e.Path, filepath.Dir(e.Path))
