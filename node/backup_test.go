@@ -6,6 +6,7 @@ import (
 	"flag"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -62,7 +63,20 @@ func takeBackup(t *testing.T, n *node.Node, order sysapi.BackupOrder) (s saved) 
 }
 
 func (s saved) verify(shares ...[]byte) (*node.BackupContents, error) {
-	return node.VerifyBackup(bytes.NewReader(s.data), s.Archive, shares, true, func(int, int) {})
+	return verifyAll([]saved{s}, shares...)
+}
+
+func verifyAll(list []saved, shares ...[]byte) (*node.BackupContents, error) {
+	data := map[*backup.Archive][]byte{}
+	for _, s := range list {
+		data[s.Archive] = s.data
+	}
+	set, err := backup.NewSet(slices.Collect(maps.Keys(data)))
+	if err != nil {
+		return nil, err
+	}
+	open := func(a *backup.Archive) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data[a])), nil }
+	return node.VerifyBackup(set, open, shares, true, func(int, int) {})
 }
 
 func restoreConfig(folder string, backups ...saved) node.RestoreConfig {

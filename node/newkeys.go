@@ -11,6 +11,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/backup"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/backups"
 	"cloakroom/node/internal/certs"
@@ -87,7 +88,7 @@ func (n *Node) readCopies(ctx context.Context, from cluster.Recovery, old *keys.
 	if set == nil {
 		return cluster.ReadCopies(ctx, cfg, from)
 	}
-	if slices.ContainsFunc(set.Files, func(f backups.File) bool { return f.Lineage != set.Shards.Lineage }) {
+	if slices.ContainsFunc(set.Files, func(f *backup.Archive) bool { return f.Lineage != set.People.Lineage }) {
 		return nil, errors.New("the cluster was recovered between these backups: restore only those from before that, or only those from after it")
 	}
 	if err := set.Check(old.Keyring()); err != nil {

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"slices"
 	"time"
@@ -34,9 +33,9 @@ type (
 // ErrNotEmpty says that a folder holds files that a restore must not touch.
 var ErrNotEmpty = folder.ErrNotEmpty
 
-// VerifyBackup decrypts every record of the backup in file, which a describes. It needs no node.
+// VerifyBackup decrypts every record that a restore of the set would read. It needs no node.
 // keepDumpable is as in [InitConfig].
-func VerifyBackup(file io.ReadSeeker, a *backup.Archive, shares [][]byte, keepDumpable bool, progress func(done, of int)) (_ *BackupContents, err error) {
+func VerifyBackup(set *backup.Set, open backups.Opener, shares [][]byte, keepDumpable bool, progress func(done, of int)) (_ *BackupContents, err error) {
 	memory, err := securemem.Open(securemem.Config{Limit: 1 << 20})
 	if err != nil {
 		return nil, err
@@ -45,7 +44,7 @@ func VerifyBackup(file io.ReadSeeker, a *backup.Archive, shares [][]byte, keepDu
 	if !keepDumpable {
 		memory.Harden()
 	}
-	return backups.Verify(memory, file, a, shares, progress)
+	return backups.Verify(memory, set, open, shares, progress)
 }
 
 // RestoreConfig configures [PrepareRestore].
@@ -72,6 +71,7 @@ type PreparedRestore struct {
 	Threshold    int       `json:"threshold"`
 	Shares       string    `json:"shares"` // the fingerprint of those that open it
 	Files        []string  `json:"files"`  // the newest first
+	Warnings     []string  `json:"warnings,omitempty"`
 }
 
 // PrepareRestore checks backups, and makes the folder of a sealed node from them. Once that node has its keys, it
@@ -92,12 +92,12 @@ func PrepareRestore(cfg RestoreConfig) (*PreparedRestore, error) {
 		return nil, fmt.Errorf("restore: %w", folder.AddRemedy(cfg.Folder, err))
 	}
 	shares := set.Files[0].KeyringHeader.Recovery
-	made := &PreparedRestore{Cluster: set.Shards.Fingerprint(), Subjects: set.Shards.Subjects, Threshold: shares.Threshold, Shares: shares.Fingerprint(),
-		ShardsTime: time.UnixMilli(set.Shards.Created).UTC(), UnknownSince: time.UnixMilli(set.Known()).UTC()}
+	made := &PreparedRestore{Cluster: set.People.Fingerprint(), Subjects: set.People.Subjects, Threshold: shares.Threshold, Shares: shares.Fingerprint(),
+		ShardsTime: time.UnixMilli(set.People.Created).UTC(), UnknownSince: time.UnixMilli(set.Known()).UTC(), Warnings: set.Warnings}
 	for _, file := range set.Files {
 		made.Files = append(made.Files, file.Name)
 	}
-	if from, ok := set.Audit(); ok {
+	if from := set.Audit(); from != nil {
 		made.AuditTime = time.UnixMilli(from.Created).UTC()
 	}
 	made.Fingerprint, err = certs.EnsureKey(f, rand.Reader)
@@ -183,7 +183,7 @@ func (n *Node) olderKeyrings() [][]byte {
 	if n.restoring == nil || !n.folder.Node().Restoring {
 		return nil
 	}
-	return n.restoring.OlderKeyrings
+	return n.restoring.OlderKeyrings()
 }
 
 // restoreCommands returns the commands that complete a restored directory.

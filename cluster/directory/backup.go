@@ -49,6 +49,14 @@ type Restore struct {
 	Accepted bool  `json:"accepted,omitempty"` // custodians have accepted that
 }
 
+// Restarts sums the shards' generations after the first. It grows with each loss, recovery and restore.
+func (v *View) Restarts() (n uint64) {
+	for i := range v.Shards {
+		n += uint64(v.Shards[i].Generation) - 1
+	}
+	return n
+}
+
 // AcceptRestore sets [Restore.Accepted].
 type AcceptRestore struct {
 	At int64 `json:"at_ms"` // the [Restore.At] that the custodians saw

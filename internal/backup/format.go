@@ -2,8 +2,8 @@
 // manifest, in one tar archive.
 //
 // A node writes one with a [Writer]. [Read] checks a whole file without keys. [Find] and [WalkAudit] give access
-// to its parts, and [OpenPart] decrypts one. All of them stream, and none writes a file. DESIGN.md has the
-// reasons.
+// to its parts, and [OpenPart] decrypts one. All of them stream, and none writes a file. [NewSet] decides what
+// a restore takes from several backups. DESIGN.md has the reasons.
 package backup
 
 import (
@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"cloakroom"
@@ -74,6 +75,23 @@ type Header struct {
 	Shards       int          `json:"shards"`     // 0 in a backup of the directory alone
 	Audit        bool         `json:"audit"`
 	SinglePerson bool         `json:"single_person"`
+
+	// 0.3.0 neither writes nor reads the members below.
+
+	Restarts     uint64 `json:"restarts,omitempty"`   // [directory.View.Restarts]
+	Loss         bool   `json:"loss,omitempty"`       // a shard has a loss that nobody has accepted
+	UnknownSince int64  `json:"unknown_ms,omitempty"` // [directory.Restore.Known] of a restore that nobody has accepted
+}
+
+// NewHeader describes a backup with shards that begins at a time in Unix milliseconds.
+func NewHeader(view *directory.View, at int64) Header {
+	h := Header{Level: view.Settings.Level, Cluster: view.ClusterID, Lineage: view.Lineage.ID, Recoveries: view.Lineage.Serial,
+		Created: at, Began: view.Epoch, Shards: len(view.Shards), SinglePerson: view.Settings.SinglePerson, Restarts: view.Restarts()}
+	h.Loss = slices.ContainsFunc(view.Shards, func(s directory.ShardInfo) bool { return s.Loss != nil })
+	if view.AwaitsAcceptance() {
+		h.UnknownSince = view.Restore.Known
+	}
+	return h
 }
 
 // Manifest is the signed description of a backup.

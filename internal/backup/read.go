@@ -30,11 +30,9 @@ type Archive struct {
 	Subjects                uint64          // people in the shards who are not erased
 	Index                   uint64          // log index of the directory's snapshot
 	Lowest                  cloakroom.Epoch // the lowest key epoch that any part needs
-}
+	Name                    string          // for messages; the caller sets it
 
-// Compare orders two backups of one cluster by the age of their directories, the older first.
-func (a *Archive) Compare(b *Archive) int {
-	return cmp.Or(cmp.Compare(a.Recoveries, b.Recoveries), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Created, b.Created))
+	shards []snapshot.Header
 }
 
 const (
@@ -69,14 +67,16 @@ func readHeader(t *tar.Reader) (h Header, err error) {
 // source counts and hashes a stream, and remembers its failure.
 type source struct {
 	from io.Reader
-	sum  hash.Hash
+	sum  hash.Hash // may be nil
 	size int64
 	err  error
 }
 
 func (s *source) Read(p []byte) (int, error) {
 	n, err := s.from.Read(p)
-	s.sum.Write(p[:n])
+	if s.sum != nil {
+		s.sum.Write(p[:n])
+	}
 	s.size += int64(n)
 	if err != nil && err != io.EOF {
 		s.err = err
@@ -95,11 +95,31 @@ func Read(r io.Reader, progress func(done, of int)) (*Archive, error) {
 	if err == nil {
 		err = a.readEnding(src, h)
 	}
+	a.Size = src.size
+	return a.result(src.err, err)
+}
+
+// Skim is [Read] that seeks past the content of the parts. It finds a file that is cut short or unsigned, but not
+// every damage.
+func Skim(r io.ReadSeeker) (*Archive, error) {
+	src, a := &source{from: r}, new(Archive)
+	t := tar.NewReader(struct {
+		io.Reader
+		io.Seeker
+	}{src, r})
+	h, err := a.readParts(t, func(int, int) {})
+	if err == nil {
+		err = a.readManifest(t, h)
+	}
+	return a.result(src.err, err)
+}
+
+// result returns a, or the failure of the source, or the error of this package that err stands for.
+func (a *Archive) result(failure, err error) (*Archive, error) {
 	switch {
-	case src.err != nil:
-		return nil, src.err
+	case failure != nil:
+		return nil, failure
 	case err == nil:
-		a.Size = src.size
 		return a, nil
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, ErrTruncated
@@ -144,6 +164,9 @@ func (a *Archive) readSnapshot(part io.Reader, g directory.GroupID) error {
 	h, err := snapshot.ReadHeader(bytes.NewReader(start))
 	a.Subjects += h.Living
 	a.Lowest = min(cmp.Or(a.Lowest, h.Epoch), h.Epoch)
+	if g != directory.DirectoryGroup && g != auditGroup {
+		a.shards = append(a.shards, h)
+	}
 	if g == directory.DirectoryGroup {
 		a.Index = h.Index
 	} else if h.Lowest != 0 {
@@ -159,7 +182,21 @@ func (a *Archive) readEnding(src *source, h Header) error {
 	if err != nil {
 		return err
 	}
-	t := tar.NewReader(bytes.NewReader(end[min(len(end), padding(len(a.Keyring))):]))
+	if err := a.readManifest(tar.NewReader(bytes.NewReader(end[min(len(end), padding(len(a.Keyring))):])), h); err != nil {
+		return err
+	}
+	want, err := ending(len(a.Keyring), a.ManifestText, a.Signature)
+	if len(end) < len(want) && bytes.HasPrefix(want, end) {
+		return io.ErrUnexpectedEOF
+	}
+	if err != nil || !bytes.Equal(end, want) || a.Content != content {
+		return ErrDamaged
+	}
+	return nil
+}
+
+// readManifest reads the last two files, and checks the signature.
+func (a *Archive) readManifest(t *tar.Reader, h Header) (err error) {
 	for _, into := range []*[]byte{&a.ManifestText, &a.Signature} {
 		if _, err := t.Next(); err != nil {
 			return err
@@ -168,12 +205,8 @@ func (a *Archive) readEnding(src *source, h Header) error {
 			return err
 		}
 	}
-	want, err := ending(len(a.Keyring), a.ManifestText, a.Signature)
-	if len(end) < len(want) && bytes.HasPrefix(want, end) {
-		return io.ErrUnexpectedEOF
-	}
-	m, invalid := OpenManifest(a.ManifestText, a.Signature)
-	if err != nil || invalid != nil || !bytes.Equal(end, want) || m.Content != content || m.Header != h {
+	m, err := OpenManifest(a.ManifestText, a.Signature)
+	if err != nil || m.Header != h {
 		return ErrDamaged
 	}
 	a.Manifest, a.Hash = *m, sha256.Sum256(a.ManifestText)

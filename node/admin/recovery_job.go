@@ -103,7 +103,7 @@ const (
 )
 
 // runRecovery is the job for an order. keys is the hash of the keyring that the custodians' shares decrypted.
-func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.RecoveryOrder, keys [32]byte) error {
+func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.RecoveryOrder, keys [32]byte, shown time.Time) error {
 	if !wait.Until(ctx, time.Minute, func() bool { return r.cfg.Stage.Unsealed() == nil }) {
 		return errors.New("this node does not come up: its log says why")
 	}
@@ -111,7 +111,7 @@ func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysap
 		return errors.New("the keyring file that the shares open does not hold the keys of this node")
 	}
 	if order.AcceptUnknownErasures {
-		return r.runAcceptance(ctx, j)
+		return r.runAcceptance(ctx, j, shown)
 	}
 	wait.Until(ctx, startTimeout, func() bool { return r.cfg.Stage.Get() == stage.Ready })
 	from, err := r.sourceOf(order, r.cfg.Keys.Keyring())

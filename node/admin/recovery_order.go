@@ -81,7 +81,9 @@ func (r *Recoverer) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder,
 		r.ordered.Store(true)
 	}
 	hash := ring.Hash()
-	r.job = r.startJob(told.Ticket, func(ctx context.Context, j *recoveryJob) error { return r.runRecovery(ctx, j, order, hash) })
+	r.job = r.startJob(told.Ticket, func(ctx context.Context, j *recoveryJob) error {
+		return r.runRecovery(ctx, j, order, hash, told.UnknownSince)
+	})
 	if r.cfg.Stage.Unsealed() == nil || !r.cfg.Unsealer.Deliver(ring) {
 		ring.Close()
 	}

@@ -33,9 +33,15 @@ func (r *Recoverer) nothingToAccept(view *directory.View, share []byte) (sysapi.
 }
 
 // runAcceptance is the job for an order that accepts a restore. It waits until the node has restored the cluster.
-func (r *Recoverer) runAcceptance(ctx context.Context, j *recoveryJob) error {
+// shown is the time that the custodians saw. A sealed node has it from the backup's header, where 0.3.0 leaves out an
+// earlier restore.
+func (r *Recoverer) runAcceptance(ctx context.Context, j *recoveryJob, shown time.Time) error {
 	if !wait.Until(ctx, seedTimeout, func() bool { return r.cfg.Stage.Get() == stage.Ready }) {
 		return errors.New("this node does not get ready: its log says why")
+	}
+	if since := r.cfg.Unaccepted(); !since.IsZero() && since.Before(shown) {
+		return fmt.Errorf("the cluster is restored, but nothing is accepted: its backup was taken after another restore, so erasures are unknown from %s on. "+
+			"Repeat those, and give the shares again", since.Format(time.RFC3339))
 	}
 	if err := r.AcceptRestore(ctx); err != nil {
 		return err

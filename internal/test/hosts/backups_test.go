@@ -3,6 +3,7 @@
 package hosts
 
 import (
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
@@ -105,6 +106,9 @@ func TestIntegrationThePageOnBackups(t *testing.T) {
 		words:   []string{"/var/backups/", f.Dir + "/backups/", "https://s3.example.org", s3, "new1.example.org:8201", new1.Place.Address(Operator), "CLOAKROOM_FINGERPRINT", "CLOAKROOM_FINGERPRINT"},
 		exports: "unset AWS_ENDPOINT_URL_S3 AWS_SESSION_TOKEN AWS_REGION\nexport CLOAKROOM_OPERATOR_ADDR=" + n1.Place.Address(Operator) + " CLOAKROOM_TOKEN_FILE=operator.token\n"}
 	p.page.Take(t, "With the Debian package", 1) // TestPackagedProduction runs it
+	if !json.Valid([]byte(p.page.Take(t, "Save to S3", 2).Script)) {
+		t.Error("the lifecycle rule is not JSON")
+	}
 
 	p.words = append(p.words, " FINGERPRINT", " "+p.find(p.enter("Take a backup", 1), `cluster +(\S+)`))
 	p.find(n1.Do("operator", "status"), `backup +20`)

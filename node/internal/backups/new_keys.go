@@ -28,8 +28,7 @@ func WriteCopies(ctx context.Context, fsys disk.FS, dir string, copies *cluster.
 
 func writeCopies(ctx context.Context, dst io.Writer, copies *cluster.Copies, manager *keys.Manager) error {
 	view, ring, cipher := copies.Directory().Load(), manager.Keyring(), keys.NewStorageCipher(manager)
-	w, err := backup.NewWriter(dst, backup.Header{Level: view.Settings.Level, Cluster: view.ClusterID, Lineage: view.Lineage.ID, Recoveries: view.Lineage.Serial,
-		Created: max(copies.Newest.UnixMilli(), 1), Began: view.Epoch, Shards: len(view.Shards), SinglePerson: view.Settings.SinglePerson}, ring)
+	w, err := backup.NewWriter(dst, backup.NewHeader(view, max(copies.Newest.UnixMilli(), 1)), ring)
 	if err != nil {
 		return err
 	}

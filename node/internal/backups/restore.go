@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,7 +9,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"cloakroom/cluster"
@@ -26,19 +26,9 @@ type Source struct {
 	Open func() (io.ReadCloser, error)
 }
 
-// File is a backup in a node's folder.
-type File struct {
-	*backup.Archive
-	Name string // as given to Prepare, or the path
-	path string
-}
-
-// Set is the backups of one restore.
+// Set is the backups of one restore, in a node's folder. The name of each is its path, except in [Prepare].
 type Set struct {
-	Files  []File // the newest first
-	Shards File   // the newest that has shards
-	// OlderKeyrings are the keyring files of the backups that need an epoch which the newest lacks.
-	OlderKeyrings [][]byte
+	*backup.Set
 	// TokenHashes has the SHA-256 of a new token for some of the roles of `cloakroom up`.
 	TokenHashes map[string]directory.Digest
 }
@@ -59,10 +49,9 @@ type Order struct {
 // Prepare checks backups and copies them into the empty folder of a new node. The caller closes the folder.
 func Prepare(o Order) (f *folder.Folder, set *Set, err error) {
 	f, err = folder.CreateForRestore(o.FS, o.Folder, func(dir string) (folder.Node, error) {
-		files := make([]File, len(o.Sources))
+		files := make([]*backup.Archive, len(o.Sources))
 		for i, source := range o.Sources {
-			files[i] = File{Name: source.Name, path: filepath.Join(dir, fmt.Sprintf("%d.tar", i))}
-			if err := o.copy(source, &files[i]); err != nil {
+			if files[i], err = o.copy(source, filepath.Join(dir, fmt.Sprintf("%d.tar", i))); err != nil {
 				return folder.Node{}, fmt.Errorf("%s: %w", source.Name, err)
 			}
 		}
@@ -70,76 +59,41 @@ func Prepare(o Order) (f *folder.Folder, set *Set, err error) {
 			return folder.Node{}, err
 		}
 		text, _ := json.Marshal(o.TokenHashes) // these types cannot fail
-		return folder.Node{Name: o.Name, Cluster: folder.Cluster(set.Shards.Cluster)}, disk.Replace(o.FS, filepath.Join(dir, tokensFile), text)
+		return folder.Node{Name: o.Name, Cluster: folder.Cluster(set.People.Cluster)}, disk.Replace(o.FS, filepath.Join(dir, tokensFile), text)
 	})
 	return f, set, err
 }
 
-func (o *Order) copy(source Source, to *File) error {
+func (o *Order) copy(source Source, path string) (a *backup.Archive, err error) {
 	in, err := source.Open()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer in.Close() //nolint:errcheck // it was only read
 	var unusable error
-	err = disk.ReplaceBy(o.FS, to.path, func(w io.Writer) error {
-		to.Archive, unusable = backup.Read(io.TeeReader(in, w), o.Progress)
+	err = disk.ReplaceBy(o.FS, path, func(w io.Writer) error {
+		a, unusable = backup.Read(io.TeeReader(in, w), o.Progress)
 		return unusable
 	})
-	switch {
-	case unusable != nil:
-		return unusable
-	case err == nil && o.Fingerprint != "" && to.Fingerprint() != o.Fingerprint:
-		return fmt.Errorf("it is of another cluster, whose fingerprint is %s; --cluster wants the one that 'backup save' printed, and not a node's", to.Fingerprint())
+	if err != nil {
+		return nil, cmp.Or(unusable, err)
 	}
-	return err
+	a.Name = source.Name
+	return a, a.CheckCluster(o.Fingerprint)
 }
 
-// newSet orders backups, and checks that they fit together.
-func newSet(files []File, tokens map[string]directory.Digest) (*Set, error) {
-	slices.SortFunc(files, func(a, b File) int { return b.Compare(a.Archive) })
-	at := slices.IndexFunc(files, func(f File) bool { return f.Shards > 0 })
-	if at < 0 {
-		return nil, errors.New("no backup has shards: add one that was taken without --directory-only")
+func newSet(files []*backup.Archive, tokens map[string]directory.Digest) (*Set, error) {
+	if len(files) == 0 {
+		return nil, backup.ErrNoPeople
 	}
-	s, newest := &Set{Files: files, Shards: files[at], TokenHashes: tokens}, files[0]
-	for i, f := range files[1:] {
-		switch before := files[i]; {
-		case f.Cluster != newest.Cluster || f.Fingerprint() != newest.Fingerprint():
-			return nil, fmt.Errorf("%s and %s are of different clusters: name the backups of one", newest.Name, f.Name)
-		case f.Recoveries == before.Recoveries && f.Lineage != before.Lineage:
-			return nil, fmt.Errorf("%s and %s are of clusters that went on from different recoveries or restores, such as a drill: name the backups of one", before.Name, f.Name)
-		}
-	}
-	if err := s.findOlderKeyrings(); err != nil {
+	s, err := backup.NewSet(files)
+	if err != nil {
 		return nil, err
 	}
-	if len(tokens) > 0 && !newest.SinglePerson {
+	if len(tokens) > 0 && !s.Files[0].SinglePerson {
 		return nil, errors.New("the backup is of a cluster with custodians: use 'cloakroom backup restore'")
 	}
-	return s, nil
-}
-
-// directories returns the newest backup of each lineage. Its ledger has every row of the older ones.
-func (s *Set) directories() []File {
-	return slices.CompactFunc(slices.Clone(s.Files), func(a, b File) bool { return a.Lineage == b.Lineage })
-}
-
-func (s *Set) findOlderKeyrings() error {
-	newest, read := s.Files[0], append(s.directories(), s.Shards)
-	if audit, ok := s.Audit(); ok {
-		read = append(read, audit)
-	}
-	for _, f := range read {
-		if f.Lowest >= newest.Oldest && f.Highest <= newest.Highest {
-			continue
-		}
-		if f.KeyringHeader.Recovery.Recipient != newest.KeyringHeader.Recovery.Recipient {
-			return fmt.Errorf("%s needs a key that %s no longer has, and opens with other shares: leave out one of them", f.Name, newest.Name)
-		}
-		s.OlderKeyrings = append(s.OlderKeyrings, f.Keyring)
-	}
-	return nil
+	return &Set{s, tokens}, nil
 }
 
 // Load checks the backups in the folder of a node that has not finished its restore, and makes the newest
@@ -149,14 +103,14 @@ func Load(f *folder.Folder) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	var files []File
+	var files []*backup.Archive
 	for _, entry := range entries {
 		if path := filepath.Join(f.RestoreDir(), entry.Name()); strings.HasSuffix(path, ".tar") {
 			a, err := ReadFile(f.FS(), path)
 			if err != nil {
 				return nil, err
 			}
-			files = append(files, File{a, path, path})
+			files = append(files, a)
 		}
 	}
 	var tokens map[string]directory.Digest
@@ -185,15 +139,13 @@ func ReadFile(fsys disk.FS, path string) (*backup.Archive, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	a.Name = path
 	return a, nil
 }
 
-// Known returns the time of the newest backup, in Unix milliseconds.
-func (s *Set) Known() int64 { return s.Files[0].Created }
-
 // Check returns an error unless the keys in the backups have signed them.
 func (s *Set) Check(ring *keyring.Keyring) error {
-	if !s.Shards.SignedBy(ring) {
+	if !s.People.SignedBy(ring) {
 		return errForged
 	}
 	return nil
@@ -201,9 +153,9 @@ func (s *Set) Check(ring *keyring.Keyring) error {
 
 // Restore describes the set to package cluster.
 func (s *Set) Restore(commands func(*directory.View) []directory.Command) *cluster.Restore {
-	r := &cluster.Restore{Shards: s.Shards.path, Known: s.Known(), Commands: commands}
-	for _, f := range s.directories() {
-		r.Files = append(r.Files, f.path)
+	r := &cluster.Restore{Shards: s.People.Name, Known: s.Known(), Commands: commands}
+	for _, f := range s.Directories() {
+		r.Files = append(r.Files, f.Name)
 	}
 	return r
 }
@@ -229,21 +181,13 @@ func OpenPart(fsys disk.FS, path string, id directory.ID, g directory.GroupID, r
 	return &cluster.BackupPart{Reader: r, Closer: file, Generation: h.Generation, Index: h.Index, Term: h.Term, Subjects: int(h.Living)}, nil
 }
 
-// Audit returns the newest backup that has audit logs.
-func (s *Set) Audit() (File, bool) {
-	if at := slices.IndexFunc(s.Files, func(f File) bool { return f.Audit }); at >= 0 {
-		return s.Files[at], true
-	}
-	return File{}, false
-}
-
 // RestoreAudit writes the audit logs beside the node's own, as the logs of removed nodes. It can be repeated.
 func (s *Set) RestoreAudit(fsys disk.FS, auditFile string, ring *keyring.Keyring) error {
-	from, ok := s.Audit()
-	if !ok || auditFile == "" {
+	from := s.Audit()
+	if from == nil || auditFile == "" {
 		return nil
 	}
-	file, err := fsys.Open(from.path)
+	file, err := fsys.Open(from.Name)
 	if err != nil {
 		return err
 	}

@@ -48,10 +48,10 @@ var errChanged = cloakroom.Because(cloakroom.ErrUnavailable, "the keys or the sh
 func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.BackupOrder) error {
 	c, ring := s.Node.Cluster, s.Keys.Keyring()
 	view := c.Directory()
-	h := backup.Header{Level: view.Settings.Level, Cluster: view.ClusterID, Lineage: view.Lineage.ID, Recoveries: view.Lineage.Serial,
-		Created: c.Now().UnixMilli(), Began: view.Epoch, Audit: order.Audit, SinglePerson: view.Settings.SinglePerson}
-	if !order.DirectoryOnly {
-		h.Shards = len(view.Shards)
+	h := backup.NewHeader(view, c.Now().UnixMilli())
+	h.Audit = order.Audit
+	if order.DirectoryOnly {
+		h.Shards = 0
 	}
 	w, err := backup.NewWriter(dst, h, ring)
 	for i := 1; err == nil && i <= h.Shards+1; i++ {

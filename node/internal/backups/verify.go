@@ -10,6 +10,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/state"
 	"cloakroom/internal/backup"
+	"cloakroom/node/internal/unseal"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
 	"cloakroom/securemem/hybrid"
@@ -26,42 +27,57 @@ type Contents struct {
 	AuditBytes int64 `json:"audit_bytes"`
 }
 
-// Verify decrypts every record of the backup in file, which a describes. It needs no node, and keeps no
-// shard in memory. Each value is in guarded memory for a moment. progress gets the number of finished shards.
-func Verify(memory *securemem.Memory, file io.ReadSeeker, a *backup.Archive, shares [][]byte, progress func(done, of int)) (*Contents, error) {
-	ring, err := openKeyring(memory, a, shares)
+// Opener opens a backup of a set. A file that can seek is read faster.
+type Opener func(*backup.Archive) (io.ReadCloser, error)
+
+// Verify decrypts every record that a restore of the set would read, with the keys that it would have. It needs no
+// node, and keeps no shard in memory. Each value is in guarded memory for a moment. progress gets the number of
+// finished shards.
+func Verify(memory *securemem.Memory, set *backup.Set, open Opener, shares [][]byte, progress func(done, of int)) (*Contents, error) {
+	newest := set.Files[0]
+	ring, err := openKeyring(memory, set, shares)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s: %w", newest.Name, err)
 	}
 	defer ring.Close()
-	v := &verifier{file: file, cluster: a.Cluster, ring: ring}
-	if v.records, err = record.New(record.Config{Keyring: ring, Memory: memory, Cluster: a.Cluster}); err != nil {
+	v := &verifier{openFile: open, ring: ring}
+	if v.records, err = record.New(record.Config{Keyring: ring, Memory: memory, Cluster: newest.Cluster}); err != nil {
 		return nil, err
 	}
 	defer v.records.Close()
-	dir := directory.New()
-	if err := v.read(directory.DirectoryGroup, dir.Restore); err != nil {
-		return nil, err
+	var lineage directory.Lineage
+	for _, a := range set.Directories() {
+		dir := directory.New()
+		if err := v.readPart(a, directory.DirectoryGroup, dir.Restore); err != nil {
+			return nil, err
+		}
+		if view := dir.Load(); a == newest {
+			lineage, v.fields, v.Erasures, v.Principals = view.Lineage, view.Schema.Fields, dir.ErasureCount(), len(view.Principals)
+		} else if !lineage.Follows(&view.Lineage) {
+			return nil, fmt.Errorf("%s and %s are of clusters that went on from different recoveries or restores: name the backups of one", newest.Name, a.Name)
+		}
 	}
-	v.fields, v.Erasures, v.Principals = dir.Load().Schema.Fields, dir.ErasureCount(), len(dir.Load().Principals)
-	for shard := range a.Shards {
-		progress(shard, a.Shards)
-		if err := v.read(directory.ShardGroup(cloakroom.ShardID(shard)), func(r io.Reader) error { return state.Scan(r, v.open) }); err != nil {
+	for shard := 0; set.People != nil && shard < set.People.Shards; shard++ {
+		progress(shard, set.People.Shards)
+		if err := v.readPart(set.People, directory.ShardGroup(cloakroom.ShardID(shard)), func(r io.Reader) error { return state.Scan(r, v.open) }); err != nil {
 			return nil, err
 		}
 	}
-	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return nil, err
+	if a := set.Audit(); a != nil {
+		err = v.read(a, func(file io.Reader) error {
+			return backup.WalkAudit(file, a.Cluster, ring, func(_ string, _, _ int, data io.Reader) error {
+				n, err := io.Copy(io.Discard, data)
+				v.AuditBytes += n
+				return err
+			})
+		})
 	}
-	return &v.Contents, backup.WalkAudit(file, a.Cluster, ring, func(_ string, _, _ int, data io.Reader) error {
-		n, err := io.Copy(io.Discard, data)
-		v.AuditBytes += n
-		return err
-	})
+	return &v.Contents, err
 }
 
-// openKeyring opens the keyring file of a backup. The keyring cannot encrypt records.
-func openKeyring(memory *securemem.Memory, a *backup.Archive, shares [][]byte) (*keyring.Keyring, error) {
+// openKeyring opens the keyring file of the newest backup, and adds the older keys. The keyring cannot encrypt records.
+func openKeyring(memory *securemem.Memory, set *backup.Set, shares [][]byte) (*keyring.Keyring, error) {
+	a := set.Files[0]
 	public := a.KeyringHeader.Recovery
 	collector, err := recovery.NewCollector(recovery.Config{Memory: memory, Cluster: a.Cluster, Public: public})
 	if err != nil {
@@ -77,13 +93,19 @@ func openKeyring(memory *securemem.Memory, a *backup.Archive, shares [][]byte) (
 			continue
 		}
 		defer seed.Destroy()
-		ring, _, err := keyring.OpenFile(keyring.Config{Memory: memory, Cluster: a.Cluster,
-			NextSealingNumber: func() (cloakroom.SealingNumber, error) { return 0, errors.ErrUnsupported }}, a.Keyring, hybrid.NewIdentity(seed))
-		if err == nil && !a.SignedBy(ring) {
-			ring.Close()
-			return nil, errForged
+		cfg := keyring.Config{Memory: memory, Cluster: a.Cluster, NextSealingNumber: func() (cloakroom.SealingNumber, error) { return 0, errors.ErrUnsupported }}
+		ring, _, err := keyring.OpenFile(cfg, a.Keyring, hybrid.NewIdentity(seed))
+		if err != nil {
+			return nil, err
 		}
-		return ring, err
+		if err = unseal.MergeOlder(cfg, ring, set.OlderKeyrings(), seed); err == nil && !a.SignedBy(ring) {
+			err = errForged
+		}
+		if err != nil {
+			ring.Close()
+			return nil, err
+		}
+		return ring, nil
 	}
 	return nil, fmt.Errorf("too few shares: the backup needs %d, and has %d: give each with --share-file", public.Threshold, len(shares))
 }
@@ -92,30 +114,39 @@ var errForged = errors.New("the keys in the backup have not signed it: somebody 
 
 type verifier struct {
 	Contents
-	file    io.ReadSeeker
-	cluster directory.ID
-	ring    *keyring.Keyring
-	records *record.Codec
-	fields  []directory.Field
+	openFile Opener
+	ring     *keyring.Keyring
+	records  *record.Codec
+	fields   []directory.Field
 }
 
-// read passes the decrypted snapshot of a group to use, which must read it to its end.
-func (v *verifier) read(g directory.GroupID, use func(io.Reader) error) error {
-	_, err := v.file.Seek(0, io.SeekStart)
-	var part io.Reader
-	if err == nil {
-		part, err = backup.Find(v.file, g)
-	}
-	if err == nil {
-		part, err = backup.OpenPart(part, v.cluster, g, v.ring)
-	}
-	if err == nil {
-		err = use(part)
-	}
+func (v *verifier) read(a *backup.Archive, use func(io.Reader) error) error {
+	file, err := v.openFile(a)
 	if err != nil {
-		return fmt.Errorf("%s: %w", g, err)
+		return err
+	}
+	defer file.Close() //nolint:errcheck // it was only read
+	if err := use(file); err != nil {
+		return fmt.Errorf("%s: %w", a.Name, err)
 	}
 	return nil
+}
+
+// readPart passes the decrypted snapshot of a group to use, which must read it to its end.
+func (v *verifier) readPart(a *backup.Archive, g directory.GroupID, use func(io.Reader) error) error {
+	return v.read(a, func(file io.Reader) error {
+		part, err := backup.Find(file, g)
+		if err == nil {
+			part, err = backup.OpenPart(part, a.Cluster, g, v.ring)
+		}
+		if err == nil {
+			err = use(part)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", g, err)
+		}
+		return nil
+	})
 }
 
 // open decrypts one record of a shard.

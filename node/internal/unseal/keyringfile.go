@@ -57,20 +57,20 @@ func (u *Unsealer) OpenKeyring(file []byte, seed *securemem.Secret) (*keyring.Ke
 	if err != nil {
 		return nil, fmt.Errorf("unseal: %w", err)
 	}
-	if err := u.mergeOlder(ring, seed); err != nil {
+	if u.cfg.Older == nil {
+		return ring, nil
+	}
+	if err := MergeOlder(u.keys.Config(), ring, u.cfg.Older(), seed); err != nil {
 		ring.Close()
 		return nil, cloakroom.Because(cloakroom.ErrState, fmt.Sprintf("the keys of the backups do not fit together (%v): run 'cloakroom backup restore' again, with fewer backups", err))
 	}
 	return ring, nil
 }
 
-// mergeOlder adds the epochs of Config.Older to ring.
-func (u *Unsealer) mergeOlder(ring *keyring.Keyring, seed *securemem.Secret) error {
-	if u.cfg.Older == nil {
-		return nil
-	}
-	for _, file := range u.cfg.Older() {
-		older, _, err := keyring.OpenFile(u.keys.Config(), file, hybrid.NewIdentity(seed))
+// MergeOlder adds the epochs of keyring files to ring.
+func MergeOlder(cfg keyring.Config, ring *keyring.Keyring, files [][]byte, seed *securemem.Secret) error {
+	for _, file := range files {
+		older, _, err := keyring.OpenFile(cfg, file, hybrid.NewIdentity(seed))
 		if err != nil {
 			return err
 		}

@@ -26,20 +26,16 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 node may have any name and address. Once it runs and has the custodians' shares, it
 is the cluster, and other nodes can join it.
 
-The people come from the newest backup that has them. Everything else comes from
-the newest of all, and every erasure in any of them holds. A folder or an S3 prefix
-stands for its newest backups, and - for standard input.
+The people come from the newest backup that has them, unless it has lost some that
+an older one has. Everything else comes from the newest of all, and every erasure in
+any of them holds. A folder or an S3 prefix stands for its newest backups, and - for
+standard input.
 
   cloakroom backup restore /var/backups/cloakroom --config n1.yaml --cluster sha256:…
 
 The restored cluster does not call or stop the original one. You can repeat the
 command until the node has become ready. For one node, see 'cloakroom up --restore'.`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return exit.Usagef("want one or more backups: files, a folder, or s3://…")
-			}
-			return nil
-		},
+		Args: wantBackups,
 		RunE: func(c *cobra.Command, args []string) error {
 			return runRestore(c.Context(), env, args, config, cluster)
 		},
@@ -47,6 +43,13 @@ command until the node has become ready. For one node, see 'cloakroom up --resto
 	c.Flags().StringVar(&config, "config", "", "configuration file of the new node")
 	c.Flags().StringVar(&cluster, "cluster", "", "fingerprint of the cluster, as 'backup save' printed it")
 	return env.JSONFlag(c)
+}
+
+func wantBackups(_ *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return exit.Usagef("want one or more backups: files, a folder, or s3://…")
+	}
+	return nil
 }
 
 func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluster string) error {
@@ -70,7 +73,7 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluste
 		fmt.Fprintf(env.Err, "warning: %s\n", warning)
 	}
 	cfg := node.RestoreConfig{Folder: file.Node.Data, Name: file.Node.Name, Cluster: cluster, Progress: output.ProgressBar(env.Err, "parts copied")}
-	if cfg.Backups, err = backupstore.Sources(ctx, args, env.Stdin()); err != nil {
+	if cfg.Backups, err = backupstore.Sources(ctx, args, env.Stdin(), Warner(env)); err != nil {
 		return err
 	}
 	made, err := node.PrepareRestore(cfg)
@@ -99,6 +102,9 @@ give them to `+"`cloakroom unseal`"+` first. The cluster shows and stores no val
 
 // PrintRestore says what a restore brings back, and what it cannot know.
 func PrintRestore(w io.Writer, made *node.PreparedRestore) {
+	for _, text := range made.Warnings {
+		fmt.Fprintf(w, "warning: %s\n", output.Printable(text))
+	}
 	for _, file := range made.Files {
 		fmt.Fprintf(w, "Copied %s\n", output.Printable(file))
 	}

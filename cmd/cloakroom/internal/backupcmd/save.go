@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -38,7 +39,8 @@ backup or operate, and cannot read what it saves: only the custodians' shares op
 a backup. Exit code 0 means that the backup was stored and read back whole.
 --timeout does not limit a backup. If a shard has no leader, save fails in a minute.
 
-In a folder the backup gets a name with its time, and --keep deletes older ones.
+In a folder the backup gets a name with its time, and --keep deletes older ones. It
+spares those from before a loss, a recovery or a restore.
 
   cloakroom backup save /var/backups/cloakroom --keep 14
 
@@ -68,31 +70,33 @@ type saver struct {
 	keep   int
 }
 
-// saveAttempts is how often a backup is begun that the node ends early, as it does when the keys change.
+// saveAttempts is how often a backup is begun. The node ends one early when the keys change, and another
+// command with the same folder may take its name or delete it.
 const saveAttempts = 3
 
 const untouched = "There is no new backup, and the older ones are untouched."
 
+var errDisplaced = errors.New("another command has replaced or deleted the file")
+
 // run saves, reads back, records and prunes, in that order. So a failure leaves the older backups alone.
 func (s *saver) run(ctx context.Context, server *client.Client) error {
-	at, written, err := s.save(ctx, server)
-	for try := 1; try < saveAttempts && errors.As(err, new(*cloakroom.Refusal)); try++ {
+	var at backupstore.Location
+	var a *backup.Archive
+	var err error
+	for try := 1; ; try++ {
+		if at, a, err = s.save(ctx, server); err == nil {
+			err = s.readBack(ctx, at, a)
+		}
+		raced := s.target.IsFolder() && (errors.Is(err, errDisplaced) || errors.Is(err, fs.ErrExist))
+		if try == saveAttempts || !raced && !errors.As(err, new(*cloakroom.Refusal)) {
+			break
+		}
 		fmt.Fprintf(s.env.Err, "Beginning again, because %s\n", output.Printable(output.ErrorText(err)))
-		at, written, err = s.save(ctx, server)
 	}
-	if errors.Is(err, context.Canceled) {
+	if _, hinted := exit.HintOf(err); errors.Is(err, context.Canceled) && !hinted {
 		return exit.WithHint(err, untouched)
 	} else if err != nil {
 		return err
-	}
-	a, err := readBackup(ctx, s.env, at)
-	if err == nil && a.Hash != written.Hash {
-		err = errors.New("another backup has taken its place")
-	} else if err != nil {
-		err = errors.Join(err, at.Remove(ctx))
-	}
-	if err != nil {
-		return exit.WithHint(fmt.Errorf("read back: %w", err), untouched+" Check the storage.")
 	}
 	saved := func(err error) error {
 		return exit.WithCode(exit.Failed, exit.WithHint(err, "The backup "+at.String()+" is complete."))
@@ -100,13 +104,33 @@ func (s *saver) run(ctx context.Context, server *client.Client) error {
 	if err := server.NoteBackup(ctx, client.SavedBackup{Manifest: a.ManifestText, Signature: a.Signature}); err != nil {
 		return saved(err)
 	}
-	d := describe(at, a)
+	a.Name = at.String()
+	d := describe(a)
+	if a.Loss && a.Shards > 0 {
+		d.Warnings = append(d.Warnings, "the cluster has a loss that nobody has accepted, so this backup may lack people: keep the earlier ones, and see `cloakroom health`")
+	}
 	if s.keep > 0 {
-		if d.Deleted, d.Foreign, err = at.Prune(ctx, s.keep); err != nil {
+		if d.Pruned, err = at.Prune(ctx, a, s.keep); err != nil {
 			return saved(fmt.Errorf("--keep: %w", err))
 		}
 	}
 	return d.print(s.env, "The backup is saved and was read back.")
+}
+
+// readBack compares a stored backup with what was written. It deletes the file only if its bytes are wrong.
+func (s *saver) readBack(ctx context.Context, at backupstore.Location, written *backup.Archive) error {
+	a, err := readBackup(ctx, s.env, at)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), err == nil && a.Hash != written.Hash:
+		err = errDisplaced
+	case err == nil:
+		return nil
+	case errors.Is(err, backup.ErrDamaged), errors.Is(err, backup.ErrTruncated), errors.Is(err, backup.ErrFormat):
+		err = errors.Join(err, at.Remove(ctx))
+	default:
+		return exit.WithHint(fmt.Errorf("read back: %w", err), "The file stays, and the older ones are untouched. Check it with `cloakroom backup verify "+output.ShellQuote(at.String())+"`.")
+	}
+	return exit.WithHint(fmt.Errorf("read back: %w", err), untouched+" Check the storage.")
 }
 
 // save stores one backup. It checks the stream on its way, so an incomplete one gets no name.
@@ -151,6 +175,7 @@ func readBackup(ctx context.Context, env *cli.Env, at backupstore.Location) (*ba
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", at, err)
 	}
+	a.Name = at.String()
 	return a, nil
 }
 
@@ -168,24 +193,34 @@ type description struct {
 	Shares        string    `json:"shares"` // their fingerprint
 	Threshold     int       `json:"threshold"`
 
-	Newer   string   `json:"newer,omitempty"` // a backup of the directory that a restore would add
-	Opened  *opened  `json:"opened,omitempty"`
-	Deleted []string `json:"deleted,omitempty"`
-	Foreign int      `json:"foreign,omitempty"` // backups in the folder that --keep does not count
+	Newer    string   `json:"newer,omitempty"` // a backup of the directory that a restore would add
+	Opened   *opened  `json:"opened,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+	backupstore.Pruned
 }
 
-func describe(at backupstore.Location, a *backup.Archive) *description {
+func describe(a *backup.Archive) *description {
 	shares := a.KeyringHeader.Recovery
-	return &description{File: at.String(), Bytes: a.Size, Time: time.UnixMilli(a.Created).UTC(), Cluster: a.Fingerprint(), Hash: hex.EncodeToString(a.Hash[:]),
+	return &description{File: a.Name, Bytes: a.Size, Time: time.UnixMilli(a.Created).UTC(), Cluster: a.Fingerprint(), Hash: hex.EncodeToString(a.Hash[:]),
 		DirectoryOnly: a.Shards == 0, Subjects: a.Subjects, Audit: a.Audit, AuditGaps: a.AuditGaps, Shares: shares.Fingerprint(), Threshold: shares.Threshold}
 }
 
 func (d *description) print(env *cli.Env, verdict string) error {
+	warn := Warner(env)
+	for _, text := range d.Warnings {
+		warn(text)
+	}
 	for _, node := range d.AuditGaps {
-		fmt.Fprintf(env.Err, "warning: the backup lacks audit logs of %s, which did not give them\n", output.Printable(node))
+		warn("the backup lacks audit logs of " + node + ", which did not give them")
 	}
 	if d.Foreign > 0 {
-		fmt.Fprintf(env.Err, "warning: --keep leaves %d backups alone that are of another cluster, or from before a recovery or restore: delete them yourself\n", d.Foreign)
+		warn(fmt.Sprintf("--keep leaves %d backups alone that are of another cluster, or from before a loss, a recovery or a restore: delete them once no restore will need them", d.Foreign))
+	}
+	for _, text := range d.Spared {
+		warn("--keep neither counts nor deletes " + text)
+	}
+	if d.Versioned {
+		warn("the bucket keeps versions, so --keep only hides a backup, and erased people stay in it until a lifecycle rule deletes old versions (docs/operate/backups.md)")
 	}
 	if env.JSON {
 		return output.JSON(env.Out, d)
@@ -206,12 +241,21 @@ func (d *description) print(env *cli.Env, verdict string) error {
 	if d.Newer != "" {
 		rows = append(rows, []string{"newer directory", d.Newer + ", also whole"})
 	}
+	deleted := "deleted"
+	if d.Versioned {
+		deleted = "hidden"
+	}
 	for _, file := range d.Deleted {
-		rows = append(rows, []string{"deleted", file})
+		rows = append(rows, []string{deleted, file})
 	}
 	if err := output.Table(env.Out, rows); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(env.Out, "\n%s\n", verdict)
 	return err
+}
+
+// Warner returns a function that prints a warning.
+func Warner(env *cli.Env) func(string) {
+	return func(text string) { fmt.Fprintf(env.Err, "warning: %s\n", output.Printable(text)) }
 }

@@ -1,8 +1,12 @@
 package backupcmd
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -23,18 +27,19 @@ func verifyCommand(env *cli.Env) *cobra.Command {
 	var cluster string
 	var shareFiles []string
 	c := &cobra.Command{
-		Use:   "verify BACKUP",
+		Use:   "verify BACKUP...",
 		Short: "Check a backup; with shares, open every record",
 		Long: `Verify checks every byte of a backup against its signed manifest. That needs no keys
-and no node. For a folder or an S3 prefix it checks the backups that restore would use.
+and no node. It chooses among several backups, or those of a folder or an S3 prefix,
+as restore does, and refuses what restore would refuse.
 
 With enough shares it also decrypts every record, and shows none. Run that on a
 machine that you trust with the keys:
 
   cloakroom backup verify backup.tar --share-file <(age -d -i key.txt custodian-1.share.age) --share-file -`,
-		Args: cli.WantArgs(1, "want a backup: a file, a folder, or s3://…"),
+		Args: wantBackups,
 		RunE: func(c *cobra.Command, args []string) error {
-			return runVerify(c.Context(), env, args[0], cluster, shareFiles)
+			return runVerify(c.Context(), env, args, cluster, shareFiles)
 		},
 	}
 	c.Flags().StringVar(&cluster, "cluster", "", "fingerprint of the cluster that must have signed the backup")
@@ -49,16 +54,8 @@ func checkClusterFlag(fingerprint string) error {
 	return nil
 }
 
-func runVerify(ctx context.Context, env *cli.Env, arg, cluster string, shareFiles []string) error {
+func runVerify(ctx context.Context, env *cli.Env, args []string, cluster string, shareFiles []string) error {
 	if err := checkClusterFlag(cluster); err != nil {
-		return err
-	}
-	at, err := backupstore.Parse(arg)
-	if err != nil {
-		return exit.UsageError(err)
-	}
-	found, err := at.Newest(ctx)
-	if err != nil {
 		return err
 	}
 	var shares [][]byte
@@ -70,33 +67,33 @@ func runVerify(ctx context.Context, env *cli.Env, arg, cluster string, shareFile
 		defer clear(share)
 		shares = append(shares, share)
 	}
-	var d, next *description
-	for _, at := range slices.Backward(found) { // the one with people, and then a newer one of the directory
-		a, err := readBackup(ctx, env, at)
-		if err != nil {
-			return err
-		}
-		if cluster != "" && cluster != a.Fingerprint() {
-			return fmt.Errorf("%s: it is of another cluster, whose fingerprint is %s; --cluster wants the one that 'backup save' printed, and not a node's", at, a.Fingerprint())
-		}
-		next = describe(at, a)
-		if d == nil {
-			d = next
-		} else {
-			d.Newer = next.File
-		}
-		if len(shares) > 0 && next.Shares == d.Shares {
-			if next.Opened, err = openRecords(ctx, env, at, a, shares); err != nil {
-				return err
-			}
-		}
+	places, err := readBackups(ctx, env, args, cluster)
+	if err != nil {
+		return err
+	}
+	set, err := backup.NewSet(slices.Collect(maps.Keys(places)))
+	if err != nil && !(errors.Is(err, backup.ErrNoPeople) && len(args) == 1 && set.Files[0].Name == args[0]) { // one file may be checked alone
+		return err
+	}
+	newest := set.Files[0]
+	d := describe(cmp.Or(set.People, newest))
+	d.Warnings, d.Shares, d.Threshold = set.Warnings, newest.KeyringHeader.Recovery.Fingerprint(), newest.KeyringHeader.Recovery.Threshold
+	if d.File != newest.Name {
+		d.Newer = newest.Name
 	}
 	verdict := "The backup is whole. With --share-file, every record is opened too."
 	if len(shares) > 0 {
+		progress := output.ProgressBar(env.Err, "shards opened")
+		open := func(a *backup.Archive) (io.ReadCloser, error) { return places[a].Open(ctx) }
+		d.Opened, err = node.VerifyBackup(set, open, shares, env.KeepDumpable, progress)
+		progress(0, 0)
+		if err != nil {
+			return fmt.Errorf("open %v", err) // not wrapped: the hints for a failed request do not fit
+		}
 		verdict = "The backup is whole, and the shares open every record."
 	}
-	if next.Shares != d.Shares {
-		verdict += "\nThe newer backup opens with other shares, and a restore of both needs those: verify that file with them."
+	if set.People == nil {
+		verdict += "\nA restore also needs a backup with people."
 	}
 	if cluster == "" {
 		verdict += "\nAnybody can sign a file: compare the cluster's fingerprint, or give it with --cluster."
@@ -104,18 +101,28 @@ func runVerify(ctx context.Context, env *cli.Env, arg, cluster string, shareFile
 	return d.print(env, verdict)
 }
 
-func openRecords(ctx context.Context, env *cli.Env, at backupstore.Location, a *backup.Archive, shares [][]byte) (*opened, error) {
-	file, err := at.Open(ctx)
-	if err != nil {
-		return nil, err
+// readBackups checks the backups that the arguments name, each by itself.
+func readBackups(ctx context.Context, env *cli.Env, args []string, cluster string) (map[*backup.Archive]backupstore.Location, error) {
+	places := map[*backup.Archive]backupstore.Location{}
+	for _, arg := range args {
+		at, err := backupstore.Parse(arg)
+		if err != nil {
+			return nil, exit.UsageError(err)
+		}
+		found, err := at.Newest(ctx, Warner(env))
+		if err != nil {
+			return nil, err
+		}
+		for _, at := range found {
+			a, err := readBackup(ctx, env, at)
+			if err != nil {
+				return nil, err
+			}
+			if err := a.CheckCluster(cluster); err != nil {
+				return nil, fmt.Errorf("%s: %w", at, err)
+			}
+			places[a] = at
+		}
 	}
-	defer file.Close()
-	defer context.AfterFunc(ctx, func() { file.Close() })() // ends the work after Ctrl-C
-	progress := output.ProgressBar(env.Err, "shards opened")
-	defer progress(0, 0)
-	contents, err := node.VerifyBackup(file, a, shares, env.KeepDumpable, progress)
-	if err != nil {
-		return nil, fmt.Errorf("open %s: %v", at, err) // not wrapped: the hints for a failed request do not fit
-	}
-	return contents, nil
+	return places, nil
 }

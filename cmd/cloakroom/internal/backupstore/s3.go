@@ -1,13 +1,20 @@
 package backupstore
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"crypto/md5"
+	"crypto/sha256"
+	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -17,31 +24,44 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"cloakroom/internal/wait"
 )
 
-// partBytes is the memory of an upload. S3 allows 10,000 parts, so a backup may have 156 GiB. Without a
-// size the library would allocate over 500 MiB.
-const partBytes = 16 << 20
+const (
+	// partBytes is the memory of an upload. S3 allows 10,000 parts, so a backup may have 156 GiB.
+	partBytes = 16 << 20
+	// retryTime is how long a request is repeated. A node waits two minutes for the reader of a backup.
+	retryTime = time.Minute
+	// stallTimeout ends a connection on which nothing moves.
+	stallTimeout = 30 * time.Second
+	// abortTimeout is how long an interrupted upload has to delete its parts.
+	abortTimeout = 10 * time.Second
+)
 
 // bucket is a store in S3.
 type bucket struct {
-	client       *minio.Client
+	client       *minio.Core
 	name, prefix string
+	versioned    bool // an object that was read has a version
 }
 
-func parseS3(text string) (Location, error) {
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
+func parseS3(text string, dial dialFunc) (Location, error) {
 	name, key, _ := strings.Cut(text, "/")
 	prefix, file := path.Split(key)
 	if name == "" {
 		return Location{}, errors.New("want s3://BUCKET/PREFIX/ or s3://BUCKET/FILE")
 	}
-	client, err := newS3Client()
-	return Location{&bucket{client, name, prefix}, "s3://" + name + "/" + prefix, file}, err
+	client, err := newS3Client(dial)
+	return Location{&bucket{client: client, name: name, prefix: prefix}, "s3://" + name + "/" + prefix, file}, err
 }
 
 // newS3Client reads the usual environment variables, and nothing else. It calls only the endpoint that they name:
 // no default one, and no metadata service for credentials.
-func newS3Client() (*minio.Client, error) {
+func newS3Client(dial dialFunc) (*minio.Core, error) {
 	endpoint, err := url.Parse(cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")))
 	if err != nil || endpoint.Scheme != "https" && endpoint.Scheme != "http" || endpoint.Host == "" || endpoint.User != nil || strings.Trim(endpoint.Path, "/") != "" {
 		return nil, errors.New("set AWS_ENDPOINT_URL to the address of the S3 service, such as https://s3.example.org")
@@ -62,73 +82,245 @@ func newS3Client() (*minio.Client, error) {
 			return nil, errors.New("AWS_CA_BUNDLE: want a readable file with certificates in PEM")
 		}
 	}
-	return minio.New(endpoint.Host, &minio.Options{Secure: secure, Transport: transport, MaxRetries: 4,
-		Region: cmp.Or(os.Getenv("AWS_REGION"), "us-east-1"), Creds: credentials.NewStaticV4(id, secret, os.Getenv("AWS_SESSION_TOKEN"))})
-}
-
-func (b *bucket) failed(verb, name string, err error) error {
-	if err == nil {
-		return nil
+	transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return stallConn{conn}, nil
 	}
-	return fmt.Errorf("%s s3://%s/%s%s: %w", verb, b.name, b.prefix, name, err)
+	// The library pauses for a second at most between attempts, so bucket.do repeats the requests instead.
+	return minio.NewCore(endpoint.Host, &minio.Options{Secure: secure, Transport: transport, MaxRetries: 1,
+		Region: cmp.Or(os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*endpoint), "us-east-1"),
+		Creds:  credentials.NewStaticV4(id, secret, os.Getenv("AWS_SESSION_TOKEN"))})
 }
 
-// errAborted ends an upload. The library would take io.ErrUnexpectedEOF for the end of the data, and complete it.
-var errAborted = errors.New("the upload was aborted")
+// stallConn fails once no read or write has begun for stallTimeout.
+type stallConn struct{ net.Conn }
 
-// abortTimeout is how long an interrupted upload has to delete its parts.
-const abortTimeout = 10 * time.Second
+func (c stallConn) Read(p []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(stallTimeout)) // if it fails, so does the read
+	return c.Conn.Read(p)
+}
 
+func (c stallConn) Write(p []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(stallTimeout)) // if it fails, so does the write
+	return c.Conn.Write(p)
+}
+
+// errNoAnswer is part of the error of a request that has failed for retryTime.
+var errNoAnswer = errors.New("the storage has failed for a minute")
+
+// do repeats a request about an object while its failure may pass.
+func (b *bucket) do(ctx context.Context, verb, name string, request func(key string) error) error {
+	for end, pause := time.Now().Add(retryTime), time.Second/4; ; pause = min(2*pause, 8*time.Second) {
+		err := request(b.prefix + name)
+		switch {
+		case err == nil:
+			return nil
+		case ctx.Err() != nil:
+			err = ctx.Err()
+		case minio.ToErrorResponse(err).Code == minio.NoSuchKey:
+			err = fs.ErrNotExist
+		case !mayPass(err):
+		case time.Now().After(end):
+			err = fmt.Errorf("%w: %v", errNoAnswer, err) // not wrapped: the hints for a node that does not answer do not fit
+		default:
+			if err = wait.For(ctx, pause); err == nil {
+				continue
+			}
+		}
+		return fmt.Errorf("%s s3://%s/%s%s: %w", verb, b.name, b.prefix, name, err)
+	}
+}
+
+// mayPass reports whether the server was busy or broken, or the network has failed. Wrong settings do not pass.
+func mayPass(err error) bool {
+	if answer := minio.ToErrorResponse(err); answer.StatusCode != 0 {
+		status := answer.StatusCode // is 200 for an error in the body of a late answer
+		return status == http.StatusOK || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests ||
+			status >= 500 && status != http.StatusNotImplemented || answer.Code == "RequestTimeout"
+	}
+	lookup, _ := errors.AsType[*net.DNSError](err)
+	wrong := lookup != nil && lookup.IsNotFound || errors.As(err, new(*tls.CertificateVerificationError)) || errors.Is(err, http.ErrSchemeMismatch)
+	return !wrong && (errors.As(err, new(net.Error)) || errors.Is(err, io.ErrUnexpectedEOF))
+}
+
+// create sends the parts itself, because the library refuses a stream of unknown size for Google's endpoint.
 func (b *bucket) create(ctx context.Context, name string, write func(io.Writer) error) error {
-	_, err := b.client.StatObject(ctx, b.name, b.prefix+name, minio.StatObjectOptions{})
-	if minio.ToErrorResponse(err).StatusCode != http.StatusNotFound {
-		return b.failed("write", name, cmp.Or(err, fs.ErrExist))
-	}
-	upload, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(abortTimeout, cancel) })()
-	r, w := io.Pipe()
-	uploaded := make(chan error, 1)
-	go func() { // ends when the pipe is closed
-		_, err := b.client.PutObject(upload, b.name, b.prefix+name, r, -1, minio.PutObjectOptions{PartSize: partBytes, ContentType: "application/x-tar", SendContentMd5: true})
-		err = b.failed("write", name, err)
-		r.CloseWithError(err)
-		uploaded <- err
-	}()
-	if err := write(w); err != nil {
-		w.CloseWithError(errAborted)
-		<-uploaded
+	u := &upload{bucket: b, ctx: ctx, name: name, buffer: make([]byte, 0, partBytes)}
+	err := b.do(ctx, "write", name, func(key string) error {
+		_, err := b.client.StatObject(ctx, b.name, key, minio.StatObjectOptions{})
+		if minio.ToErrorResponse(err).StatusCode != http.StatusNotFound {
+			return cmp.Or(err, fs.ErrExist)
+		}
+		u.id, err = b.client.NewMultipartUpload(ctx, b.name, key, minio.PutObjectOptions{ContentType: "application/x-tar"})
+		return err
+	})
+	if err != nil {
 		return err
 	}
-	w.Close()
-	return <-uploaded
+	if err = write(u); err == nil {
+		err = u.complete()
+	}
+	if err != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+		defer cancel()
+		_ = b.do(ctx, "abort", name, func(key string) error { return b.client.AbortMultipartUpload(ctx, b.name, key, u.id) }) // the first error says more
+	}
+	return err
+}
+
+// upload writes an object in parts of partBytes.
+type upload struct {
+	*bucket
+	ctx      context.Context
+	name, id string
+	buffer   []byte
+	parts    []minio.CompletePart
+}
+
+func (u *upload) Write(p []byte) (n int, err error) {
+	for n < len(p) && err == nil {
+		if len(u.buffer) == partBytes {
+			err = u.sendPart()
+		}
+		more := min(len(p)-n, partBytes-len(u.buffer))
+		u.buffer, n = append(u.buffer, p[n:n+more]...), n+more
+	}
+	return n, err
+}
+
+func (u *upload) sendPart() error {
+	checksum, signed := md5.Sum(u.buffer), sha256.Sum256(u.buffer)
+	options := minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(checksum[:]), Sha256Hex: hex.EncodeToString(signed[:]), DisableContentSha256: true}
+	return u.do(u.ctx, "write", u.name, func(key string) error {
+		part, err := u.client.PutObjectPart(u.ctx, u.bucket.name, key, u.id, len(u.parts)+1, bytes.NewReader(u.buffer), int64(len(u.buffer)), options)
+		if err == nil {
+			u.parts, u.buffer = append(u.parts, minio.CompletePart{PartNumber: part.PartNumber, ETag: part.ETag}), u.buffer[:0]
+		}
+		return err
+	})
+}
+
+func (u *upload) complete() error {
+	if err := u.sendPart(); err != nil {
+		return err
+	}
+	return u.do(u.ctx, "write", u.name, func(key string) error {
+		_, err := u.client.CompleteMultipartUpload(u.ctx, u.bucket.name, key, u.id, u.parts, minio.PutObjectOptions{})
+		if minio.ToErrorResponse(err).Code == minio.NoSuchUpload { // an earlier attempt may have lost only its answer
+			_, err = u.client.StatObject(u.ctx, u.bucket.name, key, minio.StatObjectOptions{})
+		}
+		return err
+	})
 }
 
 func (b *bucket) open(ctx context.Context, name string) (io.ReadSeekCloser, error) {
-	object, err := b.client.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
+	o := &object{bucket: b, ctx: ctx, name: name}
+	err := b.do(ctx, "read", name, o.get)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w (a prefix ends with /)", err)
+	}
+	return o, err
+}
+
+// object reads from S3. After a broken connection, it goes on where it was.
+type object struct {
+	*bucket
+	ctx        context.Context
+	name, etag string
+	at, size   int64         // size is -1 while it is unknown
+	body       io.ReadCloser // is at o.at; nil if no request is open
+}
+
+func (o *object) get(key string) error {
+	var options minio.GetObjectOptions
+	if o.at > 0 {
+		options.Set("Range", fmt.Sprintf("bytes=%d-", o.at))
+	}
+	body, info, header, err := o.client.GetObject(o.ctx, o.bucket.name, key, options)
 	if err != nil {
-		return nil, b.failed("read", name, err)
+		return err
 	}
-	if _, err := object.Stat(); err != nil {
-		object.Close()
-		if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
-			err = fmt.Errorf("%w (a prefix ends with /)", err)
+	if o.at > 0 && (info.ETag != o.etag || header.Get("Content-Range") == "") {
+		body.Close()
+		return errors.New("the object has changed meanwhile, or the server ignores ranges")
+	}
+	o.body = body
+	if o.at == 0 {
+		o.etag, o.size = info.ETag, info.Size
+	}
+	o.versioned = o.versioned || info.VersionID != "" && info.VersionID != "null"
+	return nil
+}
+
+func (o *object) Read(p []byte) (n int, err error) {
+	if o.at >= o.size && o.size >= 0 {
+		return 0, io.EOF
+	}
+	err = o.do(o.ctx, "read", o.name, func(key string) (err error) {
+		if o.body == nil {
+			if err := o.get(key); err != nil {
+				return err
+			}
 		}
-		return nil, b.failed("read", name, err)
+		if n, err = o.body.Read(p); err == io.EOF && o.size < 0 {
+			o.size, err = o.at+int64(n), nil
+		} else if err != nil {
+			o.Close()
+			err = fmt.Errorf("%w: %v", io.ErrUnexpectedEOF, err)
+		}
+		if n > 0 {
+			return nil
+		}
+		return err
+	})
+	o.at += int64(n)
+	return n, err
+}
+
+// skipBytes is how much Seek reads and drops, to save a request.
+const skipBytes = 1 << 20
+
+// Seek goes only forward from the current offset, which is all that a tar reader needs.
+func (o *object) Seek(offset int64, whence int) (int64, error) {
+	if whence != io.SeekCurrent || offset < 0 {
+		return o.at, errors.ErrUnsupported
 	}
-	return object, nil
+	if o.body != nil {
+		if offset > skipBytes {
+			o.Close()
+		} else if _, err := io.CopyN(io.Discard, o.body, offset); err != nil {
+			o.Close()
+		}
+	}
+	o.at += offset
+	return o.at, nil
+}
+
+func (o *object) Close() error {
+	if o.body != nil {
+		o.body.Close()
+		o.body = nil
+	}
+	return nil
 }
 
 func (b *bucket) list(ctx context.Context) (names []string, err error) {
-	for object := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix}) {
-		if object.Err != nil {
-			return nil, b.failed("list", "", object.Err)
+	err = b.do(ctx, "list", "", func(prefix string) error {
+		names = nil
+		for object := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: prefix}) {
+			if object.Err != nil {
+				return object.Err
+			}
+			names = append(names, strings.TrimPrefix(object.Key, prefix))
 		}
-		names = append(names, strings.TrimPrefix(object.Key, b.prefix))
-	}
-	return names, ctx.Err() // the iterator ends silently with ctx
+		return ctx.Err() // the iterator ends silently with ctx
+	})
+	return names, err
 }
 
 func (b *bucket) remove(ctx context.Context, name string) error {
-	return b.failed("delete", name, b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{}))
+	return b.do(ctx, "delete", name, func(key string) error { return b.client.RemoveObject(ctx, b.name, key, minio.RemoveObjectOptions{}) })
 }

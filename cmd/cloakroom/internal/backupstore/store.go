@@ -3,10 +3,13 @@
 package backupstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -38,7 +41,7 @@ type Location struct {
 // Parse parses a path or an s3:// URL. It names a folder if it is one, or ends with a slash.
 func Parse(text string) (Location, error) {
 	if rest, ok := strings.CutPrefix(text, "s3://"); ok {
-		return parseS3(rest)
+		return parseS3(rest, (&net.Dialer{Timeout: stallTimeout}).DialContext)
 	}
 	if text == "" || text == "-" || strings.Contains(text, "://") {
 		return Location{}, errors.New("want a file, a folder, or s3://BUCKET/PREFIX/")
@@ -71,9 +74,9 @@ func (l Location) Open(ctx context.Context) (io.ReadSeekCloser, error) {
 // Remove deletes the backup.
 func (l Location) Remove(ctx context.Context) error { return l.store.remove(ctx, l.name) }
 
-// names matches the name of a backup in a folder: its time, its origin and its kind. The origin is the start of
-// the IDs of the cluster and of its lineage, so a drill never deletes the backups of the original.
-var names = regexp.MustCompile(`^cloakroom-\d{8}T\d{6}\.\d{3}Z-([0-9a-f]{8}-[0-9a-f]{8})(\.directory)?\.tar$`)
+// names matches the name of a backup in a folder: its time, the start of the IDs of the cluster and of its lineage,
+// and its kind.
+var names = regexp.MustCompile(`^cloakroom-\d{8}T\d{6}\.\d{3}Z-[0-9a-f]{8}-[0-9a-f]{8}(\.directory)?\.tar$`)
 
 // For returns the location of a new backup: l itself, or a new name in the folder l.
 func (l Location) For(h backup.Header) Location {
@@ -90,27 +93,52 @@ func (l Location) For(h backup.Header) Location {
 // entry is a backup in a folder.
 type entry struct {
 	Location
-	usual        string // the name that [Location.For] gives it, which sorts by time
-	origin, kind string
+	usual   string          // the name that [Location.For] gives it, which sorts by time
+	archive *backup.Archive // from [backup.Skim]
+	fault   error           // why there is no archive
 }
 
-// entries lists the backups in l's folder, the newest first. With renamed, it also reads the header of each
-// other tar file, and lists those that are backups.
-func (l Location) entries(ctx context.Context, renamed bool) (list []entry, err error) {
+// entries skims the backups in l's folder whose usual names are wanted, the latest time first. With renamed, it also
+// lists the other tar files that are backups.
+func (l Location) entries(ctx context.Context, renamed bool, wanted func(usual string) bool) (list []entry, err error) {
 	all, err := l.store.list(ctx)
+	if err != nil {
+		return nil, err
+	}
 	for _, name := range all {
-		at, usual := Location{l.store, l.folder, name}, name
+		e := entry{Location: Location{l.store, l.folder, name}, usual: name}
 		if renamed && strings.HasSuffix(name, ".tar") && !names.MatchString(name) {
-			if usual, err = at.usualName(ctx); err != nil {
-				return nil, fmt.Errorf("%s: %w", at, err)
+			if e.usual, err = e.usualName(ctx); err != nil {
+				return nil, fmt.Errorf("%s: %w", e, err)
 			}
 		}
-		if parts := names.FindStringSubmatch(usual); parts != nil {
-			list = append(list, entry{at, usual, parts[1], parts[2]})
+		if !names.MatchString(e.usual) || !wanted(e.usual) {
+			continue
+		}
+		e.archive, e.fault = e.skim(ctx)
+		if errors.Is(e.fault, errNoAnswer) || ctx.Err() != nil {
+			return nil, cmp.Or(ctx.Err(), e.fault)
+		}
+		if !errors.Is(e.fault, fs.ErrNotExist) { // otherwise another command has just deleted it
+			list = append(list, e)
 		}
 	}
 	slices.SortFunc(list, func(a, b entry) int { return strings.Compare(b.usual, a.usual) })
-	return list, err
+	return list, nil
+}
+
+func (l Location) skim(ctx context.Context) (*backup.Archive, error) {
+	file, err := l.Open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	a, err := backup.Skim(file)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", l, err)
+	}
+	a.Name = l.String()
+	return a, nil
 }
 
 // usualName returns the name that the backup at l would get in a folder, or "" if l is no backup.
@@ -131,56 +159,106 @@ func (l Location) usualName(ctx context.Context) (string, error) {
 	return Location{}.For(h).name, err
 }
 
-// Prune deletes the oldest backups of l's origin and kind in its folder, until keep are left. l always stays.
-// foreign counts the backups of other origins, which it leaves alone.
-func (l Location) Prune(ctx context.Context, keep int) (removed []string, foreign int, err error) {
-	list, err := l.entries(ctx, false) // somebody who renames a backup wants to keep it
-	if err != nil {
-		return nil, 0, err
-	}
-	own := names.FindStringSubmatch(l.name)
+// Pruned is the result of [Location.Prune].
+type Pruned struct {
+	Deleted   []string `json:"deleted,omitempty"`
+	Versioned bool     `json:"versioned,omitempty"` // the bucket keeps what was deleted
+	// Foreign counts the backups of another cluster, or from before a loss, a recovery or a restore.
+	Foreign int      `json:"foreign,omitempty"`
+	Spared  []string `json:"spared,omitempty"` // the other backups that were not counted, each with the reason
+}
+
+// Prune deletes the backups that own, which is at l, has replaced, except for the newest keep-1. It neither counts nor
+// deletes a backup that may hold something that own lacks. So commands that run at once leave the newest backup.
+func (l Location) Prune(ctx context.Context, own *backup.Archive, keep int) (p Pruned, err error) {
+	kind := names.FindStringSubmatch(l.name)[1]
+	// Somebody who renames a backup wants to keep it.
+	list, err := l.entries(ctx, false, func(name string) bool { return name != l.name && names.FindStringSubmatch(name)[1] == kind })
 	for _, e := range list {
-		switch {
-		case e.origin != own[1]:
-			foreign++
-		case e.kind != own[2] || e.name == l.name:
+		switch a := e.archive; {
+		case e.fault != nil:
+			p.Spared = append(p.Spared, e.fault.Error())
+		case !own.SameHistory(a):
+			p.Foreign++
+		case e.name > l.name || a.Began > own.Began || a.Index > own.Index:
+			p.Spared = append(p.Spared, a.Name+": it is newer, by its time or its content")
+		case a.Audit && !own.Audit:
+			p.Spared = append(p.Spared, a.Name+": it has audit logs")
 		case keep > 1:
 			keep--
 		default:
-			if err := e.Remove(ctx); err != nil {
-				return removed, foreign, err
+			if err := e.Remove(ctx); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return p, err
 			}
-			removed = append(removed, e.String())
+			p.Deleted = append(p.Deleted, a.Name)
 		}
 	}
-	return removed, foreign, nil
+	b, inS3 := l.store.(*bucket)
+	p.Versioned = inS3 && b.versioned
+	return p, err
 }
 
-// Newest returns the backups that l stands for. For a folder those are the newest backup with shards, and the
-// newest of the directory alone if that is newer.
-func (l Location) Newest(ctx context.Context) (found []Location, err error) {
+// Newest returns the backups that l stands for. For a folder those are the newest with shards, and the one
+// with the newest directory. Where the newest may not be the best, it leaves the choice to a person.
+func (l Location) Newest(ctx context.Context, warn func(string)) (found []Location, err error) {
 	if !l.IsFolder() {
 		return []Location{l}, nil
 	}
-	list, err := l.entries(ctx, true)
-	switch {
-	case err != nil:
+	list, err := l.entries(ctx, true, func(string) bool { return true })
+	if err != nil {
 		return nil, err
-	case len(list) == 0:
+	}
+	var whole []*backup.Archive
+	hasPeople := false
+	for _, e := range list {
+		switch {
+		case e.fault == nil:
+			whole, hasPeople = append(whole, e.archive), hasPeople || e.archive.Shards > 0
+		case hasPeople || len(whole) > 0 && names.FindStringSubmatch(e.usual)[1] != "":
+			warn("an older backup cannot be used: " + e.fault.Error())
+		default:
+			return nil, fmt.Errorf("%w; to use older backups of the folder, name them", e.fault)
+		}
+	}
+	if len(whole) == 0 {
 		return nil, fmt.Errorf("%s holds no backup whose name ends in .tar: name the file itself", l)
 	}
-	found = []Location{list[0].Location}
-	if at := slices.IndexFunc(list, func(e entry) bool { return e.kind == "" && e.origin == list[0].origin }); at > 0 {
-		found = append(found, list[at].Location)
+	set := backup.Choose(whole)
+	if slices.ContainsFunc(whole, func(a *backup.Archive) bool { return !a.SameLineage(whole[0]) }) {
+		return nil, fmt.Errorf("%s holds backups of several clusters, or from before and after a recovery, a restore or a rehearsal: name the files. The newest of each are:%s", l, choices(set.Files))
 	}
-	if slices.ContainsFunc(list, func(e entry) bool { return e.origin != list[0].origin }) {
-		return nil, fmt.Errorf("%s holds backups of several clusters, or from before and after a recovery: name the files; the newest of one cluster are %s", l, found)
+	if set.People != set.Newest {
+		return nil, fmt.Errorf("the newest backup in %s was taken after a loss, and lacks people: name the files. "+
+			"If you name a newer one too, the older gives the people, and the newer adds its erasures:%s", l, choices(set.Files))
+	}
+	for _, text := range set.Warnings {
+		warn(text)
+	}
+	for _, e := range list {
+		if e.fault == nil && (e.archive == set.Files[0] || e.archive == set.People) {
+			found = append(found, e.Location)
+		}
 	}
 	return found, nil
 }
 
+// choices lists the first backup of each history and kind, one on a line.
+func choices(files []*backup.Archive) (text string) {
+	for i, a := range files {
+		if slices.ContainsFunc(files[:i], func(b *backup.Archive) bool { return a.SameHistory(b) && a.Shards == b.Shards }) {
+			continue
+		}
+		holds := fmt.Sprintf("people: %d", a.Subjects)
+		if a.Shards == 0 {
+			holds = "only the directory"
+		}
+		text += fmt.Sprintf("\n  %s (%s; recoveries and restores before it: %d)", a.Name, holds, a.Recoveries)
+	}
+	return text
+}
+
 // Sources returns the backups that the arguments of a restore name. stdin is the backup "-".
-func Sources(ctx context.Context, args []string, stdin io.Reader) (sources []node.BackupSource, _ error) {
+func Sources(ctx context.Context, args []string, stdin io.Reader, warn func(string)) (sources []node.BackupSource, _ error) {
 	for _, arg := range args {
 		if arg == "-" {
 			sources = append(sources, node.BackupSource{Name: "standard input", Open: func() (io.ReadCloser, error) { return io.NopCloser(stdin), nil }})
@@ -190,7 +268,7 @@ func Sources(ctx context.Context, args []string, stdin io.Reader) (sources []nod
 		if err != nil {
 			return nil, err
 		}
-		found, err := l.Newest(ctx)
+		found, err := l.Newest(ctx, warn)
 		if err != nil {
 			return nil, err
 		}
@@ -219,8 +297,12 @@ func (f folder) create(_ context.Context, name string, write func(io.Writer) err
 	return file.Commit()
 }
 
-func (f folder) open(_ context.Context, name string) (io.ReadSeekCloser, error) {
-	return os.Open(string(f) + name)
+func (f folder) open(ctx context.Context, name string) (io.ReadSeekCloser, error) {
+	file, err := os.Open(string(f) + name)
+	if err == nil {
+		context.AfterFunc(ctx, func() { file.Close() }) // ends the work after Ctrl-C
+	}
+	return file, err
 }
 
 func (f folder) list(context.Context) (names []string, err error) {

@@ -178,7 +178,7 @@ func restoreStandalone(ctx context.Context, env *cli.Env, folder *standalone.Fol
 		return err
 	}
 	cfg := node.RestoreConfig{Name: first.Name, Memory: first.Memory, Cluster: f.cluster}
-	if cfg.Backups, err = backupstore.Sources(ctx, f.restore, env.Stdin()); err != nil {
+	if cfg.Backups, err = backupstore.Sources(ctx, f.restore, env.Stdin(), backupcmd.Warner(env)); err != nil {
 		return err
 	}
 	made, err := folder.Restore(config, cfg)

@@ -1,0 +1,154 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// Compare orders two backups of one cluster by the age of their directories, the older first.
+func (a *Archive) Compare(b *Archive) int {
+	return cmp.Or(cmp.Compare(a.Recoveries, b.Recoveries), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Created, b.Created))
+}
+
+// restarts is [Header.Restarts], which the files of 0.3.0 have only in their shards.
+func (a *Archive) restarts() (n uint64) {
+	for _, s := range a.shards {
+		n += uint64(s.Generation) - 1
+	}
+	return max(n, a.Restarts)
+}
+
+// SameLineage reports whether two backups are of one cluster, with no recovery of its directory and no restore between them.
+func (a *Archive) SameLineage(b *Archive) bool {
+	return a.Cluster == b.Cluster && a.Lineage == b.Lineage && a.Fingerprint() == b.Fingerprint()
+}
+
+// SameHistory reports whether, in addition, no shard was lost or recovered between them.
+func (a *Archive) SameHistory(b *Archive) bool {
+	return a.SameLineage(b) && a.restarts() == b.restarts()
+}
+
+// lacksPeopleOf reports whether a shard has restarted since the older backup, and now knows fewer people. Erased
+// people count, because a shard keeps their marks.
+func (a *Archive) lacksPeopleOf(older *Archive) bool {
+	for i, s := range a.shards[:min(len(a.shards), len(older.shards))] {
+		if was := older.shards[i]; s.Generation != was.Generation && s.Living+s.Erased < was.Living+was.Erased {
+			return a.SameLineage(older)
+		}
+	}
+	return false
+}
+
+// Set is the backups of one restore. Both a restore and a check use it, so they agree.
+type Set struct {
+	Files  []*Archive // the newest directory first
+	People *Archive   // gives the shards
+	// Newest is the newest backup with shards. It differs from People if it has lost people.
+	Newest   *Archive
+	Warnings []string
+}
+
+// ErrNoPeople says that all backups are of the directory alone.
+var ErrNoPeople = errors.New("no backup has shards: add one that was taken without --directory-only")
+
+// Choose orders backups, and chooses the one that gives the people. It leaves People nil if there is none.
+func Choose(files []*Archive) *Set {
+	s := &Set{Files: slices.SortedFunc(slices.Values(files), func(a, b *Archive) int { return b.Compare(a) })}
+	full := slices.DeleteFunc(slices.Clone(files), func(a *Archive) bool { return a.Shards == 0 })
+	if len(full) == 0 {
+		return s
+	}
+	slices.SortFunc(full, func(a, b *Archive) int {
+		return cmp.Or(cmp.Compare(b.Recoveries, a.Recoveries), cmp.Compare(b.Began, a.Began), b.Compare(a))
+	})
+	latest := slices.MaxFunc(full, func(a, b *Archive) int { return cmp.Compare(a.Created, b.Created) })
+	s.People, s.Newest = full[0], full[0]
+	for _, older := range slices.CompactFunc(full, (*Archive).SameHistory)[1:] {
+		if s.People.lacksPeopleOf(older) {
+			s.warn("%s was taken after a loss, and has only %d people, so the people come from %s: to prefer the newer backup, leave out the older",
+				s.People.Name, s.People.Subjects, older.Name)
+			s.People = older
+		} else {
+			s.warn("%s is from before a loss, a recovery or a restore, and may have people that %s lacks", older.Name, s.People.Name)
+		}
+	}
+	if latest.Created > s.Newest.Created {
+		s.warn("%s has a later time than %s, but an earlier state: a clock was wrong, the node ran on an old folder, or one is of a rehearsal", latest.Name, s.Newest.Name)
+	}
+	return s
+}
+
+func (s *Set) warn(format string, args ...any) {
+	s.Warnings = append(s.Warnings, fmt.Sprintf(format, args...))
+}
+
+// NewSet is [Choose] for backups that must fit together. It returns the set also with [ErrNoPeople].
+func NewSet(files []*Archive) (*Set, error) {
+	s := Choose(files)
+	newest := s.Files[0]
+	for i, f := range s.Files[1:] {
+		switch before := s.Files[i]; {
+		case f.Cluster != newest.Cluster || f.Fingerprint() != newest.Fingerprint():
+			return nil, fmt.Errorf("%s and %s are of different clusters: name the backups of one", newest.Name, f.Name)
+		case f.Recoveries == before.Recoveries && f.Lineage != before.Lineage:
+			return nil, fmt.Errorf("%s and %s are of clusters that went on from different recoveries or restores, such as a drill: name the backups of one", before.Name, f.Name)
+		}
+	}
+	if s.People == nil {
+		return s, ErrNoPeople
+	}
+	for _, f := range s.olderKeys() {
+		if f.KeyringHeader.Recovery.Recipient != newest.KeyringHeader.Recovery.Recipient {
+			return nil, fmt.Errorf("%s needs a key that %s no longer has, and opens with other shares: name the backup that ended the key rotation instead of the first, "+
+				"or leave out the second and repeat its erasures", f.Name, newest.Name)
+		}
+	}
+	if s.People.Loss {
+		s.warn("%s was taken while a loss was not accepted, so it may lack people", s.People.Name)
+	}
+	if newest.Recoveries > 0 && newest.Restarts == 0 { // 0.3.0 wrote it, without UnknownSince
+		s.warn("if %s was taken before a restore was accepted, erasures are unknown from an earlier time on: 'cloakroom health' names it after the unseal", newest.Name)
+	}
+	return s, nil
+}
+
+// Directories returns the newest backup of each lineage. Its ledger has every row of the older ones.
+func (s *Set) Directories() []*Archive {
+	return slices.CompactFunc(slices.Clone(s.Files), (*Archive).SameLineage)
+}
+
+// Audit returns the newest backup that has audit logs, or nil.
+func (s *Set) Audit() *Archive {
+	if at := slices.IndexFunc(s.Files, func(f *Archive) bool { return f.Audit }); at >= 0 {
+		return s.Files[at]
+	}
+	return nil
+}
+
+// OlderKeyrings returns the keyring files whose epochs a restore adds to the newest.
+func (s *Set) OlderKeyrings() (files [][]byte) {
+	for _, f := range s.olderKeys() {
+		files = append(files, f.Keyring)
+	}
+	return files
+}
+
+// olderKeys returns the backups that a restore reads, and that need an epoch which the newest lacks.
+func (s *Set) olderKeys() []*Archive {
+	return slices.DeleteFunc(append(s.Directories(), s.People, s.Audit()), func(f *Archive) bool {
+		return f == nil || f == s.Files[0] || f.Lowest >= s.Files[0].Oldest && f.Highest <= s.Files[0].Highest
+	})
+}
+
+// Known returns the time from which on erasures are unknown, in Unix milliseconds.
+func (s *Set) Known() int64 { return cmp.Or(s.Files[0].UnknownSince, s.Files[0].Created) }
+
+// CheckCluster returns an error unless the cluster with that fingerprint has signed a. "" accepts any.
+func (a *Archive) CheckCluster(fingerprint string) error {
+	if fingerprint != "" && a.Fingerprint() != fingerprint {
+		return fmt.Errorf("it is of another cluster, whose fingerprint is %s; --cluster wants the one that 'backup save' printed, and not a node's", a.Fingerprint())
+	}
+	return nil
+}
