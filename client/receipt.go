@@ -17,6 +17,8 @@ type Receipt struct {
 	Statement      string    `json:"statement"`
 	Fields         []string  `json:"fields,omitempty"` // none: the whole person
 	BlockedSources int       `json:"blocked_sources,omitempty"`
+	// Unknown says that the id led to nobody, after a loss or a restore. The person may remain under another pseudonym.
+	Unknown bool `json:"unknown,omitempty"`
 	// Compromised says that the signing key was stolen later. The thief can sign such a receipt too, with any date.
 	Compromised bool `json:"-"`
 }

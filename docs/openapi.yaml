@@ -694,6 +694,50 @@ paths:
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
         "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/duplicates:
+    get:
+      operationId: listDuplicates
+      tags: [subjects]
+      summary: "List the people who share the value of a unique field"
+      description: |
+        A restore or a recovery can give one value to two people. The answer has their first pseudonyms, restricted
+        people included, and no value. Needs the action `rights`, all domains and all unique fields. The node reads
+        every value of those fields, so the call can take longer than others.
+      parameters:
+        - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
+      responses:
+        "200":
+          description: "One item for each shared value."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [duplicates, more]
+                properties:
+                  duplicates:
+                    type: array
+                    items:
+                      type: object
+                      additionalProperties: false
+                      required: [field, ids]
+                      properties:
+                        field: { type: string }
+                        ids: { type: array, items: { type: string, format: uuid } }
+                  more: { type: boolean, description: "The list was cut off after about 1,000 people." }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
+
   /v1/subjects/{id}/flags:
     parameters:
       - { $ref: "#/components/parameters/Id" }
@@ -1918,6 +1962,7 @@ components:
             version: { $ref: "#/components/schemas/Version" }
             statement: { type: string, const: no longer served }
             blocked_sources: { type: integer, minimum: 0, description: "Only if the erasure had block_source." }
+            unknown: { type: boolean, description: "The id led to nobody, in a shard with an unaccepted loss. The person may remain under another pseudonym." }
         signed: { type: string, contentEncoding: base64 }
         signature: { type: string, contentEncoding: base64, description: "64 bytes." }
         key: { $ref: "#/components/schemas/KeyID" }
@@ -2214,6 +2259,18 @@ components:
             any_purpose: { type: integer, description: "Grants that reach people and name no purpose." }
             approvals_waiting: { type: integer }
         losses: { type: array, items: { $ref: "#/components/schemas/Loss" }, description: "Losses that no operator has accepted yet." }
+        duplicates:
+          type: array
+          description: "After a restore or a recovery: the unique fields that have duplicates, or are not counted yet. Only the operator port has it."
+          items:
+            type: object
+            additionalProperties: false
+            required: [field, counted, values, people]
+            properties:
+              field: { type: string }
+              counted: { type: boolean }
+              values: { type: integer, description: "Values that several people have." }
+              people: { type: integer }
         checkup:
           type: object
           description: "What the nodes answered during this request. Only the operator port has it."

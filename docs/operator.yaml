@@ -1102,6 +1102,7 @@ components:
           required: [kind, text, action]
           properties: { kind: { type: string }, text: { type: string }, action: { type: string } }
         seal: { $ref: "#/components/schemas/Seal" }
+        unknown_since: { type: string, format: date-time, description: "The cluster was restored, and custodians have not accepted that erasures from this time on are unknown. A sealed node may not know it." }
         share_commands: { type: string, description: "Why share commands of a sealed node have given no share." }
         single_person: { type: boolean, description: "One person alone can read everything." }
     Shards:

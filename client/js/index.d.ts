@@ -220,7 +220,16 @@ export interface Written extends Found {
 
 /** The signed proof of an erasure. */
 export interface Receipt {
-  receipt: { format: number; cluster: string; id: string; erased: string; version: string; statement: string };
+  receipt: {
+    format: number;
+    cluster: string;
+    id: string;
+    erased: string;
+    version: string;
+    statement: string;
+    /** The id led to nobody, after a loss or a restore. The person may remain under another pseudonym. */
+    unknown?: boolean;
+  };
   signed: string;
   signature: string;
   key: string;

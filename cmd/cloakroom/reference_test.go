@@ -20,7 +20,7 @@ var update = flag.Bool("update", false, "write docs/reference/commands.md")
 var audiences = []struct{ title, commands string }{
 	{"Trying it out", "dev"},
 	{"Application data", "deposit resolve get search events import export schema sealed"},
-	{"Privacy", "erase receipts report restrict object hold flags sources"},
+	{"Privacy", "erase receipts report restrict object hold flags duplicates sources"},
 	{"Access", "principals approvals domains"},
 	{"Audit", "audit canaries"},
 	{"Running a node", "up node"},

@@ -331,9 +331,14 @@ func TestUpRestoresABackup(t *testing.T) {
 		cloakroom keys show --wait --token-file 'my shop/operator.token'
 		cp 'my shop/share' 'my shop/app.token' .
 		for i in 1 2; do cloakroom backup save backups --keep 1 --token-file 'my shop/operator.token'; done
+		timers=; for i in 1 2 3; do cloakroom backup save backups --keep 1 --token-file 'my shop/operator.token' & timers="$timers $!"; done
+		for timer in $timers; do wait $timer || true; done; cloakroom backup verify backups
+		cloakroom backup save backups --keep 1 --token-file 'my shop/operator.token'
 		test $(ls -A backups | wc -l) = 1; cloakroom backup verify backups --share-file share
 		cloakroom backup save backups/later.tar --directory-only --token-file 'my shop/operator.token'
 		cloakroom backup verify backups --share-file share | grep later.tar
+		mkdir bare; cp backups/later.tar bare; cloakroom backup verify bare/later.tar; cloakroom backup verify bare backups
+		if cloakroom backup verify bare; then exit 1; fi
 		cp -R backups cut; truncate -s -2000 cut/later.tar
 		if cloakroom backup verify cut; then exit 1; fi`)
 	p.end(syscall.SIGKILL)
@@ -346,6 +351,8 @@ func TestUpRestoresABackup(t *testing.T) {
 	p = u.up(restore...)
 	u.await(p, "Copied backups/later.tar")
 	u.await(p, "are unknown from")
+	u.shell(`cloakroom status --token-file 'my shop/operator.token' | head -n 1 | grep restored
+		cloakroom erase --yes 00000000-0000-4000-8000-000000000001 2>&1 | grep 'found nobody'`)
 	u.shell("if cloakroom resolve --field email " + id + "; then exit 1; fi; cloakroom erase --yes " + erased)
 	p.end(syscall.SIGTERM)
 	u.up("--share-file", "share", "--accept-unknown-erasures")

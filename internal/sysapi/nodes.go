@@ -1,5 +1,7 @@
 package sysapi
 
+import "time"
+
 // Public is the status that a node gives without a token. It holds nothing about
 // subjects, only what is needed to recognise and unseal the node.
 type Public struct {
@@ -20,6 +22,8 @@ type Public struct {
 	OldFolders *Warning `json:"old_folders,omitempty"`
 	// Seal is the order that has sealed this node, until custodians have unsealed the cluster.
 	Seal *Seal `json:"seal,omitempty"`
+	// UnknownSince is [Restore.UnknownSince], until custodians accept the restore. A sealed node may not know it.
+	UnknownSince time.Time `json:"unknown_since,omitzero"`
 	// ShareCommands says why share commands of a sealed node have given no share.
 	ShareCommands string `json:"share_commands,omitempty"`
 	// SinglePerson says that one person alone can read everything.

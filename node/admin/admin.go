@@ -84,6 +84,7 @@ type Callers interface {
 // Subjects is the part of the request path that a Service needs. It cannot read a value.
 type Subjects interface {
 	Callers
+	DuplicateStatus(ctx context.Context) []sysapi.Duplicates
 	SearchStatus() sysapi.SearchStatus
 }
 

@@ -42,7 +42,7 @@ func (m *Monitor) Public() sysapi.Public {
 		p.Unseal, p.ShareCommands = new(m.cfg.Unsealer.Progress()), m.cfg.Unsealer.CommandFaults()
 	}
 	if at > stage.Joining {
-		p.Seal = m.cfg.Sealer.Status()
+		p.Seal, p.UnknownSince = m.cfg.Sealer.Status(), m.cfg.Unaccepted()
 	}
 	if m.cfg.Stage.Unsealed() == nil {
 		view := m.cfg.Cluster.Directory()
@@ -120,10 +120,12 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 	var asked sync.WaitGroup
 	asked.Go(func() { conditions = m.conditions(ctx) }) // bounded by its own timeout
 	asked.Go(func() { checkup = m.checkup(ctx) })       // bounded by its own timeout
+	var duplicates []sysapi.Duplicates
+	asked.Go(func() { duplicates = m.cfg.Service().subjects.DuplicateStatus(ctx) }) // bounded by its own timeout
 	gone := m.vanished(ctx)
 	asked.Wait()
 	s := m.status()
-	s.Checkup = checkup
+	s.Checkup, s.Duplicates = checkup, duplicates
 	s.setConditions(conditions)
 	s.markGone(gone)
 	return json.Marshal(s)

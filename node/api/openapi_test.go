@@ -67,6 +67,7 @@ func goodCalls() []goodCall {
 		{"DELETE", sub + "/fields?fields=name", "", nil, 200},
 		{"GET", sub + "/report", "", nil, 200},
 		{"GET", sub + "/flags", "", nil, 200},
+		{"GET", "/v1/duplicates", "", nil, 200},
 		{"PATCH", sub + "/flags", `{"restrictions":{"*":true},"objections":{"ads":false},"hold":true}`, nil, 200},
 		{"POST", bySource + "/block", `{"issuer":"i","subject":"s"}`, nil, 200},
 		{"POST", bySource + "/unblock", `{"issuer":"i","subject":"s"}`, nil, 200},

@@ -22,6 +22,8 @@ type Rights interface {
 	EraseFields(ctx context.Context, req *Request, id cloakroom.Pseudonym, names [][]byte) ([]byte, error)
 	// BlockSource forbids or allows a new person for a source.
 	BlockSource(ctx context.Context, req *Request, source *Source, blocked bool) error
+	// Duplicates lists the people who share the value of a unique field.
+	Duplicates(ctx context.Context, req *Request) ([]byte, error)
 	// Check returns the state of each person.
 	Check(ctx context.Context, req *Request, check *Check) ([]cloakroom.State, error)
 	// TieBatch ties the sources of people, who all have an id and a subject, and reports which ties hold.
@@ -47,6 +49,8 @@ var (
 	fieldsResource  = resource{delete: &call{name: "erase-fields", serve: handleEraseFields, write: true, query: true}}
 	blockResource   = resource{post: &call{name: "block-source", serve: handleBlock, body: MaxSubjectBody, write: true}}
 	unblockResource = resource{post: &call{name: "unblock-source", serve: handleUnblock, body: MaxSubjectBody, write: true}}
+
+	duplicatesResource = reader(&call{name: "duplicates", serve: handleDuplicates})
 
 	errFlagVersion = problem.Malformed("header If-Match is not allowed here: flags have no version")
 )
@@ -122,6 +126,15 @@ func (r *SubjectReply) EndWith(object []byte) {
 	if r.reserve(1 + len(object)) {
 		r.buf = append(append(r.buf, '}', ','), object[1:]...)
 	}
+}
+
+// handleDuplicates serves GET /v1/duplicates.
+func handleDuplicates(x *exchange) error {
+	document, err := x.server.service.Duplicates(x.ctx, &x.req)
+	if err != nil {
+		return err
+	}
+	return x.sendJSON(document)
 }
 
 // handleBlock serves POST /v1/subjects/by-source/block.

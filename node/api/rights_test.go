@@ -30,6 +30,10 @@ func (f *fakeService) EraseFields(_ context.Context, req *Request, _ cloakroom.P
 	return []byte(strings.Replace(fakeReceipt, `"statement":"`, `"fields":["name"],"statement":"fields `, 1)), f.called(req)
 }
 
+func (f *fakeService) Duplicates(_ context.Context, req *Request) ([]byte, error) {
+	return []byte(`{"duplicates":[],"more":false}`), f.called(req)
+}
+
 func (f *fakeService) BlockSource(_ context.Context, req *Request, _ *Source, _ bool) error {
 	return f.called(req)
 }

@@ -139,6 +139,8 @@ func (x *exchange) findResource(path string) *resource {
 		return &blockResource
 	case "/v1/subjects/by-source/unblock":
 		return &unblockResource
+	case "/v1/duplicates":
+		return &duplicatesResource
 	case "/v1/schema/preview":
 		return &previewResource
 	case "/v1/schema":

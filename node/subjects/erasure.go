@@ -46,7 +46,7 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 		return nil, err
 	}
 	body := s.receiptOf(id, result.Expiry, s.store.VersionIn(result.Domain, result.Version))
-	body.BlockedSources = sourcesBlocked(result.Version)
+	body.BlockedSources, body.Unknown = sourcesBlocked(result.Version), result.Version == unknownVersion
 	return s.sign(contextReceipt, body), nil
 }
 
@@ -184,9 +184,14 @@ func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 	return erased{Result: result, subject: c.Subject, at: at}, result.Err(command.Erase)
 }
 
+// unknownVersion is the version of the tombstone of an id that led to nobody. Shard and ledger both keep it, so
+// every repetition says so.
+var unknownVersion = cloakroom.Version([]byte("unknown\x00"))
+
 // eraseUnknown returns the commands that leave a tombstone for an id without a record. The first creates
 // an empty subject, and the second erases exactly that version.
 func eraseUnknown(erase command.Command, domain cloakroom.Domain) []command.Command {
+	erase.Version = unknownVersion
 	made := command.Command{Kind: command.Put, Flags: command.CreateOnly, Domain: domain,
 		SchemaEpoch: erase.SchemaEpoch, Subject: erase.Subject, Version: erase.Version}
 	made.Version[0]++

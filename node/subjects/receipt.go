@@ -31,6 +31,7 @@ type receiptBody struct {
 
 	Fields         []string `json:"fields,omitempty"` // only of the receipt about fields
 	BlockedSources *int     `json:"blocked_sources,omitempty"`
+	Unknown        bool     `json:"unknown,omitempty"` // the id led to nobody, in a shard that may have lost it
 }
 
 // signedReceipt is the reply to DELETE. Signed is the exact signed text in base64. Receipt is the same
@@ -75,6 +76,7 @@ func (s *Service) filesReceipt(ctx context.Context, c *access.Caller, id cloakro
 	}
 	body := s.receiptOf(id, mark.Record.Expiry, s.store.VersionIn(mark.Domain, mark.Record.Version))
 	body.Statement, body.Stated = "gone from the files of the cluster", s.now().UTC().Format(time.RFC3339)
+	body.Unknown = mark.Record.Version == unknownVersion
 	return s.sign(contextFiles, body), 0, nil
 }
 

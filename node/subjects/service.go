@@ -84,6 +84,8 @@ type Service struct {
 	events   *stream.Server
 	expiry   expiry.Config
 
+	duplicates *schema.DuplicateCounter
+
 	reads       reads
 	grantLimits browsergrant.Limiter
 	closing     sync.Once
@@ -130,6 +132,7 @@ func New(cfg Config) (_ *Service, err error) {
 	}
 	s.schema = &schema.Manager{Cluster: cfg.Cluster, Keys: cfg.Keys, Access: s.access, Gate: s.gate,
 		Store: s.store, Searcher: s.searcher, Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime}
+	s.duplicates = schema.NewDuplicateCounter(s.schema)
 	s.events = &stream.Server{
 		Cluster: cfg.Cluster,
 		Records: cfg.Records,

@@ -62,7 +62,7 @@ func (p *Public) checkIssued(s *share, hash Hash) error {
 		return fmt.Errorf("%w: its fingerprint is %x, wanted is %s", ErrOtherSet, s.fingerprint, p.Fingerprint())
 	}
 	if s.fingerprint != p.fingerprint() {
-		return fmt.Errorf("it is of another cluster, or of shares that were replaced: its fingerprint is %x, wanted is %s",
+		return fmt.Errorf("it is of another cluster, or of shares from before or after a rekey: its fingerprint is %x, wanted is %s",
 			s.fingerprint, p.Fingerprint())
 	}
 	at := int(s.index) - 1

@@ -21,6 +21,9 @@ type Cluster struct {
 // Judge returns the cluster's problems and warnings.
 func (c *Cluster) Judge() Report {
 	r := newReport(c.Node)
+	if c.Restore != nil && !c.Restore.Accepted {
+		r.addRestored(c.Restore.UnknownSince)
+	}
 	for i := range c.Nodes {
 		c.judgeNode(&r, &c.Nodes[i])
 	}
@@ -28,6 +31,7 @@ func (c *Cluster) Judge() Report {
 		r.addRefusal(c.Node, c.Refusal)
 	}
 	c.judgeLosses(&r)
+	c.judgeDuplicates(&r)
 	c.judgeGroups(&r)
 	c.judgeCapacity(&r)
 	c.judgeRefusedWrites(&r)

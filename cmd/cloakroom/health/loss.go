@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,11 +12,36 @@ import (
 // Wiping a disk and accepting a loss cannot be undone. The functions here advise neither while
 // a folder may hold the last copy of a shard. `cloakroom status` prints the same advice.
 
-func (c *Cluster) judgeLosses(r *Report) {
-	if restore := c.Restore; restore != nil && !restore.Accepted {
-		r.problem("restored", "", "the cluster was restored, and shows no value because erasures from "+restore.UnknownSince.Format(time.RFC3339)+" on are unknown",
-			"repeat the later erasures, revocations and flags, then let custodians run `cloakroom recover --accept-unknown-erasures`")
+func (r *Report) addRestored(since time.Time) {
+	r.problem("restored", "", "the cluster was restored, and shows no value because erasures from "+since.Format(time.RFC3339)+" on are unknown",
+		"repeat the later erasures, revocations and flags, then let custodians run `cloakroom recover --accept-unknown-erasures`")
+}
+
+func (c *Cluster) judgeDuplicates(r *Report) {
+	for _, d := range c.Duplicates {
+		if d.Counted {
+			r.problem("duplicates", "", DuplicatesText(d), "list them with `cloakroom duplicates`, which needs the action rights; then change or erase the field of all but one")
+		} else {
+			r.warn("uncounted", "", DuplicatesText(d), "ask again; the count needs every shard")
+		}
 	}
+}
+
+// DuplicatesText describes a unique field after a restore or a recovery.
+func DuplicatesText(d sysapi.Duplicates) string {
+	if !d.Counted {
+		return "after a restore or a recovery, the unique field " + d.Field + " is not checked yet"
+	}
+	return fmt.Sprintf("after a restore or a recovery, the unique field %s has duplicates (shared values: %d, people who have them: %d)", d.Field, d.Values, d.People)
+}
+
+// Counting reports whether the node still counts duplicates, and nothing keeps it from finishing.
+func (c *Cluster) Counting() bool {
+	return slices.ContainsFunc(c.Duplicates, func(d sysapi.Duplicates) bool { return !d.Counted }) &&
+		!slices.ContainsFunc(c.Shards, func(s sysapi.ShardStatus) bool { return !s.Majority })
+}
+
+func (c *Cluster) judgeLosses(r *Report) {
 	var stopped, lost groups
 	for _, l := range c.Losses {
 		if l.Stopped {

@@ -65,17 +65,21 @@ func Unreachable(addr, cause string) Report {
 // OfNode judges one node by its public status and the problem type of its /readyz.
 func OfNode(p *sysapi.Public, refusal string) Report {
 	r, name := newReport(p.Node), p.Node
+	if !p.Ready && !p.UnknownSince.IsZero() {
+		r.addRestored(p.UnknownSince)
+	}
+	if !p.Ready && p.Seal != nil && p.OldFolders == nil {
+		r.problem("sealed", name, "the cluster was sealed by order", "find out who ordered it in the log; then custodians run `cloakroom unseal`")
+	}
 	if !p.Ready && p.Advice != "" {
 		r.addKeptOut(name, p.Advice)
 	}
 	switch {
 	case p.OldFolders != nil:
 		r.problem(sysapi.WarnOldFolders, name, p.OldFolders.Text, p.OldFolders.Action)
-	case p.Ready:
+	case p.Ready, p.Seal != nil:
 	case p.Empty:
 		r.problem("empty", name, name+" is in no cluster yet", "run `cloakroom node join` there, or `cloakroom node init` for the first node of a new cluster")
-	case p.Seal != nil:
-		r.problem("sealed", name, name+" was sealed by order", "find out who ordered it in the log; then custodians run `cloakroom unseal`")
 	case p.Stage == "pending":
 		r.addWaiting(name)
 	case p.Sealed:
@@ -86,7 +90,7 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 		if p.ShareCommands != "" {
 			text += " (" + p.ShareCommands + ")"
 		}
-		r.problem("sealed", name, text, "running nodes give it the keys; if most nodes have stopped, run `cloakroom unseal`")
+		r.addSealed(name, text)
 	case p.Stage == "removed":
 		r.problem("removed", name, name+" was removed from the cluster", "ask another node")
 	case p.Stage == "ready" && refusal == "starting":
@@ -101,6 +105,10 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 		r.addRefusal(name, refusal)
 	}
 	return r
+}
+
+func (r *Report) addSealed(node, text string) {
+	r.problem("sealed", node, text, "running nodes give it the keys; if most nodes have stopped, run `cloakroom unseal`")
 }
 
 func (r *Report) addWaiting(node string) {
@@ -128,7 +136,9 @@ func (r *Report) addRefusal(node, refusal string) {
 		who = "the node"
 	}
 	switch refusal {
-	case "starting", "sealed":
+	case "sealed":
+		r.addSealed(node, who+" is sealed")
+	case "starting":
 		r.problem("starting", node, who+" is starting", "wait; if this lasts, check that most nodes run, and read its log")
 	case "audit-unavailable":
 		r.problem("audit-unavailable", node, who+" refuses requests because it cannot write its audit log", "make room on that disk, or repair it")

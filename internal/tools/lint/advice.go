@@ -12,6 +12,7 @@ import (
 var notFollowed = map[string]string{
 	"wait for the election":                            "it passes before a test can be sure to see it",
 	"wait; `cloakroom shards list` shows them":         "it passes before a test can be sure to see it",
+	"ask again; the count needs every shard":           "it passes before a test can be sure to see it",
 	"ask another node":                                 "the process of a removed node ends within a moment",
 	"if this lasts, read its log":                      "it is for refusals that no present node gives",
 	"`cloakroom shards list` says why":                 "it is for older nodes and the API port, and names no remedy",

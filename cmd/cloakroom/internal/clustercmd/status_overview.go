@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/health"
 	"cloakroom/cmd/cloakroom/internal/failure"
 	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/internal/sysapi"
@@ -56,12 +58,18 @@ func overview(document []byte) ([][]string, error) {
 		{"request buffers", fmt.Sprintf("%s of %s in use, %d requests refused", output.FormatBytes(int64(s.Pool.InUse)), output.FormatBytes(int64(s.Pool.Total)), s.Pool.Refused)},
 		{"register erasure", s.Memory.Erasure},
 	}
+	if r := s.Restore; r != nil && !r.Accepted {
+		rows = slices.Insert(rows, 0, restoredRow(r.UnknownSince))
+	}
 	rows = append(rows, adviceRows(&public)...)
 	rows = append(rows, backupRows(&s.BackupStatus)...)
 	if k := s.Keys; k != nil && k.Phase != sysapi.PhaseIdle {
 		rows = append(rows, []string{"key rotation", output.Printable("in the phase " + k.Phase + ": see `cloakroom keys show`")})
 	}
 	rows = append(rows, s.lossRows()...)
+	for _, d := range s.Duplicates {
+		rows = append(rows, []string{"unique", output.Printable(health.DuplicatesText(d))})
+	}
 	rows = append(rows, s.nearlyFull()...)
 	rows = append(rows, searchRows(&s.SearchStatus)...)
 	rows = append(rows, s.budgetRows()...)
@@ -90,7 +98,7 @@ func overview(document []byte) ([][]string, error) {
 	return append(rows, healthRow), nil
 }
 
-// backupRows shows the last backups, and a restore that waits for the custodians.
+// backupRows shows the last backups.
 func backupRows(s *sysapi.BackupStatus) (rows [][]string) {
 	if b := s.Backup; b != nil {
 		rows = append(rows, []string{"last backup", b.Time.Format(time.RFC3339) + ", hash " + b.Hash})
@@ -98,10 +106,11 @@ func backupRows(s *sysapi.BackupStatus) (rows [][]string) {
 	if b := s.DirectoryBackup; b != nil {
 		rows = append(rows, []string{"last backup of the directory", b.Time.Format(time.RFC3339)})
 	}
-	if r := s.Restore; r != nil && !r.Accepted {
-		rows = append(rows, []string{"restored", "erasures from " + r.UnknownSince.Format(time.RFC3339) + " on are unknown, and no value is shown until `cloakroom recover --accept-unknown-erasures`"})
-	}
 	return rows
+}
+
+func restoredRow(since time.Time) []string {
+	return []string{"restored", "erasures from " + since.Format(time.RFC3339) + " on are unknown, and no value is shown until `cloakroom recover --accept-unknown-erasures`"}
 }
 
 var healthRow = []string{"health", "`cloakroom health` says whether the cluster is well, also by its exit code"}
@@ -109,8 +118,22 @@ var healthRow = []string{"health", "`cloakroom health` says whether the cluster 
 var singlePerson = []string{"single person", "one person can read everything: no second approval, no custodian"}
 
 // publicRows returns the rows of the status that a node gives without a token.
-func publicRows(s *client.Public) [][]string {
-	rows := [][]string{{"node", s.Node}, {"stage", s.Stage}, {"ready", yesNo(s.Ready)}, {"version", s.Version}}
+func publicRows(s *client.Public) (rows [][]string) {
+	if !s.UnknownSince.IsZero() {
+		rows = append(rows, restoredRow(s.UnknownSince))
+	}
+	if s.Seal != nil {
+		rows = append(rows, []string{"sealed by order", s.Seal.At.Format(time.RFC3339) + "; only custodians open the cluster again"})
+		for _, n := range s.Seal.Nodes {
+			if !n.Sealed {
+				rows = append(rows, []string{"not known to be sealed", n.Name + ": " + n.Reason})
+			}
+		}
+	}
+	if s.Sealed && s.Seal == nil {
+		rows = append(rows, []string{"sealed", "this node has no keys, and serves nothing"})
+	}
+	rows = append(rows, [][]string{{"node", s.Node}, {"stage", s.Stage}, {"ready", yesNo(s.Ready)}, {"version", s.Version}}...)
 	for _, row := range [][]string{{"cluster", s.Cluster}, {"fingerprint", s.Fingerprint}} {
 		if row[1] != "" {
 			rows = append(rows, row)
@@ -128,14 +151,6 @@ func publicRows(s *client.Public) [][]string {
 	}
 	if s.Stage == "starting" && s.Advice == "" {
 		rows = append(rows, []string{"waits for", "the other nodes, if this takes longer than some seconds: most of them have to run; if they are gone for good, see `recover`"})
-	}
-	if s.Seal != nil {
-		rows = append(rows, []string{"sealed by order", s.Seal.At.Format(time.RFC3339) + "; only custodians open the cluster again"})
-		for _, n := range s.Seal.Nodes {
-			if !n.Sealed {
-				rows = append(rows, []string{"not known to be sealed", n.Name + ": " + n.Reason})
-			}
-		}
 	}
 	if s.ShareCommands != "" {
 		rows = append(rows, []string{"no share", s.ShareCommands})

@@ -158,6 +158,9 @@ func statementOf(r client.Receipt) string {
 	if len(r.Fields) > 0 {
 		text += " (" + strings.Join(r.Fields, ", ") + ")"
 	}
+	if r.Unknown {
+		text += ", but the id was unknown, so the person may remain under another pseudonym"
+	}
 	if r.BlockedSources > 0 {
 		text += fmt.Sprintf(", %d source(s) blocked", r.BlockedSources)
 	}

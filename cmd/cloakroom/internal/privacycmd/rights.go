@@ -1,5 +1,5 @@
 // Package privacycmd has the commands for the rights of a data subject: erase, receipts, report,
-// restrict, object, hold, flags and sources. They call the API port.
+// restrict, object, hold, flags, duplicates and sources. They call the API port.
 package privacycmd
 
 import (
@@ -24,7 +24,7 @@ import (
 // Commands returns the commands for the rights of a data subject.
 func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
 	return append(dialer.ActorFlag(
-		eraseCommand(env, dialer), reportCommand(env, dialer), holdCommand(env, dialer), flagsCommand(env, dialer),
+		eraseCommand(env, dialer), reportCommand(env, dialer), holdCommand(env, dialer), flagsCommand(env, dialer), duplicatesCommand(env, dialer),
 		restrictCommand(env, dialer, "restrict", "Stop serving people for some or all purposes", func(p map[string]bool) client.FlagChange { return client.FlagChange{Restrictions: p} }),
 		restrictCommand(env, dialer, "object", "Record that people object to some or all purposes", func(p map[string]bool) client.FlagChange { return client.FlagChange{Objections: p} }),
 		cli.Group(&cobra.Command{Use: "sources", Short: "Block and unblock the sources of erased people"},

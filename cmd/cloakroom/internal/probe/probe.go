@@ -44,11 +44,17 @@ type Result struct {
 // failureDetectionTime is longer than a node takes to notice that another is gone.
 const failureDetectionTime = 4 * time.Second
 
+// countTries limits how often Check asks again while the node counts duplicates.
+const countTries = 20
+
 // Check returns a health report. It asks again while the answer may be wrong for a moment.
 // It returns an error only if waiting would not help.
 func (p *Probe) Check(ctx context.Context) (health.Report, error) {
 	r, err := p.Once(ctx)
 	for try := 0; try < 3 && r.Report.OnlyElecting() && wait.For(ctx, waitflag.Pause/2) == nil; try++ {
+		r, err = p.Once(ctx)
+	}
+	for try := 0; try < countTries && err == nil && r.Cluster != nil && r.Cluster.Counting() && wait.For(ctx, waitflag.Pause) == nil; try++ {
 		r, err = p.Once(ctx)
 	}
 	if err == nil && r.Report.Well && r.Cluster != nil && !r.Cluster.Certain() {

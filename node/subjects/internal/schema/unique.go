@@ -40,7 +40,7 @@ func (s *Manager) refuseDuplicates(ctx context.Context, change *directory.SetSch
 		if !f.Unchecked {
 			continue
 		}
-		if reason, err := s.duplicates(ctx, rules, old); err != nil {
+		if reason, err := s.duplicates(ctx, old); err != nil {
 			return err
 		} else if reason != "" {
 			faults = append(faults, cloakroom.Fault{Item: i, Field: old.Name, Reason: reason})
@@ -66,7 +66,7 @@ func (s *Manager) confirmUnique(ctx context.Context) error {
 		if !f.Unchecked {
 			continue
 		}
-		reason, err := s.duplicates(ctx, rules, rules.ByNumber[f.Number])
+		reason, err := s.duplicates(ctx, rules.ByNumber[f.Number])
 		if err != nil {
 			return cloakroom.Because(cloakroom.ErrOutcomeUnknown, "the schema is in force, but a unique field is not checked for duplicates: send the schema again")
 		}
@@ -82,37 +82,31 @@ func (s *Manager) confirmUnique(ctx context.Context) error {
 }
 
 // duplicates describes how many unexpired values of a field are not unique, or returns "".
-func (s *Manager) duplicates(ctx context.Context, rules *access.Rules, f *access.Field) (string, error) {
-	query, err := s.Searcher.NewQuery(ctx, f.SearchField(false), 0)
-	if err != nil {
+func (s *Manager) duplicates(ctx context.Context, f *access.Field) (string, error) {
+	sharers, err := s.Sharers(ctx, f)
+	if err != nil || len(sharers) == 0 {
 		return "", err
 	}
-	defer query.Close()
-	var hashes []uint64
-	for _, shard := range rules.View.Shards {
-		if hashes, err = s.appendHashes(ctx, hashes, shard.ID, f, query); err != nil {
-			return "", err
-		}
-	}
-	slices.Sort(hashes)
-	values, people := 0, 0
-	for i := 1; i < len(hashes); i++ {
-		if hashes[i] == hashes[i-1] {
-			people++
-			if i == 1 || hashes[i] != hashes[i-2] {
-				values, people = values+1, people+1
-			}
-		}
-	}
-	if values == 0 {
-		return "", nil
-	}
-	return fmt.Sprintf("cannot be unique, because it has duplicates (shared values: %d, people who have them: %d)", values, people), nil
+	return fmt.Sprintf("cannot be unique, because it has duplicates (shared values: %d, people who have them: %d)", len(sharers), countPeople(sharers)), nil
 }
 
-// appendHashes appends the hashes of a field's living values in one shard.
-func (s *Manager) appendHashes(ctx context.Context, hashes []uint64, shard cloakroom.ShardID, f *access.Field, query *search.Query) ([]uint64, error) {
+// eachHash passes the hash of each living value of a field to visit, with the token of its subject.
+func (s *Manager) eachHash(ctx context.Context, f *access.Field, query *search.Query, visit func(cloakroom.Token, uint64)) error {
+	for _, shard := range s.Cluster.Directory().Shards {
+		if err := s.eachHashIn(ctx, shard.ID, f, query, visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Manager) eachHashIn(ctx context.Context, shard cloakroom.ShardID, f *access.Field, query *search.Query, visit func(cloakroom.Token, uint64)) error {
 	k := store.Batch{Rules: &access.Rules{Declared: []cloakroom.FieldNumber{f.Number}}}
+	type valueHash struct {
+		row  int
+		hash uint64
+	}
+	var hashed []valueHash
 	for after := (cloakroom.Token{}); ; {
 		step, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 		tokens, err := s.Cluster.ListLiving(step, shard, after)
@@ -121,9 +115,9 @@ func (s *Manager) appendHashes(ctx context.Context, hashes []uint64, shard cloak
 		}
 		cancel()
 		if err != nil || len(tokens) == 0 {
-			return hashes, err
+			return err
 		}
-		after, hashes = tokens[len(tokens)-1], slices.Grow(hashes, len(tokens))
+		after, hashed = tokens[len(tokens)-1], slices.Grow(hashed[:0], len(tokens))
 		securemem.Do(func() {
 			for i := 0; i < len(tokens) && err == nil; i++ {
 				var value []byte
@@ -131,12 +125,15 @@ func (s *Manager) appendHashes(ctx context.Context, hashes []uint64, shard cloak
 				if _, lives := f.LiveHeader(k.Records.At(at), k.Records.Time); !lives {
 					continue
 				} else if value, err = query.Open(&k.Tokens[at], k.Records.At(at)); err == nil {
-					hashes = append(hashes, query.Hash(value))
+					hashed = append(hashed, valueHash{i, query.Hash(value)})
 				}
 			}
 		})
 		if err != nil {
-			return nil, err
+			return err
+		}
+		for _, h := range hashed { // outside Do, which tracks every allocation
+			visit(tokens[h.row], h.hash)
 		}
 	}
 }

@@ -6,7 +6,7 @@ import "cloakroom"
 // subjects reports an id as missing only if it holds the id's tombstone.
 
 // ErrMayBeLost is the error for an unknown id or source in a shard with an unaccepted loss.
-var ErrMayBeLost = cloakroom.Because(cloakroom.ErrUnavailable, "its shard has lost subjects, and this may be one of them: an operator has to accept the loss")
+var ErrMayBeLost = cloakroom.Because(cloakroom.ErrUnavailable, "its shard has lost subjects in a restore or a failure, and this may be one of them: an operator has to accept the loss")
 
 // MayHaveLost reports whether the shard of a slot has an unaccepted loss. Call it after the read: it uses
 // the newest view, because the request's view may predate the loss.

@@ -1,0 +1,22 @@
+package client
+
+import (
+	"context"
+	"net/http"
+
+	"cloakroom/internal/sysapi"
+)
+
+type (
+	// DuplicateList is the result of [Client.Duplicates].
+	DuplicateList = sysapi.DuplicateList
+	// Duplicate names the people who share one value of a unique field.
+	Duplicate = sysapi.Duplicate
+)
+
+// Duplicates lists the people who share the value of a unique field, as they may after a restore or a recovery. It
+// needs the action rights, all domains and all unique fields. The node reads every value of those fields.
+func (c *Client) Duplicates(ctx context.Context) (list DuplicateList, err error) {
+	err = c.doInto(ctx, &call{verb: "list duplicates", method: http.MethodGet, path: "/v1/duplicates"}, &list)
+	return list, err
+}

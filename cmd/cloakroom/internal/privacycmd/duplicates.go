@@ -1,0 +1,52 @@
+package privacycmd
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/output"
+)
+
+func duplicatesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	return env.JSONFlag(&cobra.Command{
+		Use:   "duplicates",
+		Short: "List the people who share the value of a unique field",
+		Long: `A restore or a recovery can give the value of a unique field to two people.
+Duplicates prints one line for each such value: the field, and the first pseudonym
+of each person. It shows no value. Change or erase the field of all but one.
+
+You need the action rights, all domains and all unique fields. The audit log
+records whom you saw. A large cluster may need a longer --timeout.`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return dialer.WithAPI(func(server *client.Client) error {
+				list, err := server.Duplicates(c.Context())
+				if err != nil {
+					return err
+				}
+				return printDuplicates(env, list)
+			})
+		},
+	})
+}
+
+func printDuplicates(env *cli.Env, list client.DuplicateList) error {
+	if env.JSON {
+		return output.JSON(env.Out, list)
+	}
+	var rows [][]string
+	for _, d := range list.Duplicates {
+		rows = append(rows, []string{output.Printable(d.Field), output.Printable(strings.Join(d.IDs, " "))})
+	}
+	if list.More {
+		fmt.Fprintln(env.Err, "There are more: correct these, and run the command again.")
+	} else if len(rows) == 0 {
+		fmt.Fprintln(env.Err, "No two people share the value of a unique field.")
+	}
+	return output.Table(env.Out, rows)
+}

@@ -1,0 +1,87 @@
+package subjects
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/access"
+)
+
+// CountDuplicates does the work for [Service.DuplicateStatus], until ctx ends.
+func (s *Service) CountDuplicates(ctx context.Context) { s.duplicates.Run(ctx) }
+
+// DuplicateStatus counts the duplicates in the unique fields of a cluster that was restored or recovered.
+func (s *Service) DuplicateStatus(ctx context.Context) []sysapi.Duplicates {
+	return s.duplicates.Status(ctx)
+}
+
+// maxListed is the number of people after which a list of duplicates ends.
+const maxListed = 1000
+
+var errSeesTooFew = cloakroom.Because(cloakroom.ErrDenied, "listing duplicates takes a grant for all domains and all unique fields")
+
+// Duplicates lists the people who share the value of a unique field, by their first pseudonyms. The list reaches
+// every domain and restricted people, so it takes the action rights and all domains.
+func (r Rights) Duplicates(ctx context.Context, req *api.Request) ([]byte, error) {
+	c := req.Caller.(*access.Caller)
+	entry, err := r.s.access.AuthorizeAction(req, c, policy.Rights)
+	if err != nil {
+		return nil, err
+	}
+	entry.Action = "duplicates"
+	if !c.CoversAllDomains() || slices.ContainsFunc(c.Rules.Unique, func(f *access.Field) bool { return !c.Grant.Fields.Has(f.Number) }) {
+		return nil, r.s.access.Refuse(entry, errSeesTooFew)
+	}
+	ctx = context.WithoutCancel(ctx) // a count has its own timeout, which is longer
+	list := sysapi.DuplicateList{Duplicates: []sysapi.Duplicate{}}
+	defer func() { clear(entry.Subjects) }()
+	for _, f := range c.Rules.Unique {
+		groups, err := r.sharers(ctx, f)
+		if err != nil {
+			return nil, r.s.access.Refuse(entry, err)
+		}
+		for _, ids := range groups {
+			if len(entry.Subjects) >= maxListed {
+				list.More = true
+				break
+			}
+			d := sysapi.Duplicate{Field: f.Name}
+			for _, id := range ids {
+				d.IDs = append(d.IDs, id.String())
+			}
+			list.Duplicates, entry.Subjects = append(list.Duplicates, d), append(entry.Subjects, ids...)
+		}
+	}
+	if r.s.access.Rules().Callers[c.Credential] == nil { // it was revoked during the count
+		return nil, r.s.access.Refuse(entry, cloakroom.ErrUnauthenticated)
+	}
+	entry.Found = len(entry.Subjects)
+	return mustJSON(list), r.s.gate.Record(ctx, &entry, nil, nil)
+}
+
+// sharers returns the pseudonyms for each shared value. Their order says nothing about the values.
+func (r Rights) sharers(ctx context.Context, f *access.Field) ([][]cloakroom.Pseudonym, error) {
+	tokens, err := r.s.schema.Sharers(ctx, f)
+	if err != nil {
+		return nil, err
+	}
+	compare := func(a, b cloakroom.Pseudonym) int { return bytes.Compare(a[:], b[:]) }
+	groups := make([][]cloakroom.Pseudonym, len(tokens))
+	for i := range groups {
+		for _, token := range tokens[i] {
+			id, err := r.s.records.IDOf(cloakroom.SubjectField, token)
+			if err != nil {
+				return nil, err
+			}
+			groups[i] = append(groups[i], id)
+		}
+		slices.SortFunc(groups[i], compare)
+	}
+	slices.SortFunc(groups, func(a, b []cloakroom.Pseudonym) int { return compare(a[0], b[0]) })
+	return groups, nil
+}

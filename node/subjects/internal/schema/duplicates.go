@@ -1,0 +1,148 @@
+package schema
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+	"cloakroom/internal/wait"
+	"cloakroom/node/subjects/internal/access"
+)
+
+// Writes keep a unique field unique. But the shards of a backup are of different moments, and a recovered shard may
+// bring back a value that somebody else has taken since.
+
+// Sharers returns the people who share a value of a field, as one list of subject tokens for each value.
+func (s *Manager) Sharers(ctx context.Context, f *access.Field) ([][]cloakroom.Token, error) {
+	ctx, cancel := context.WithTimeout(ctx, countTimeout)
+	defer cancel()
+	query, err := s.Searcher.NewQuery(ctx, f.SearchField(false), 0)
+	if err != nil {
+		return nil, err
+	}
+	defer query.Close()
+	var hashes []uint64
+	if err := s.eachHash(ctx, f, query, func(_ cloakroom.Token, hash uint64) { hashes = append(hashes, hash) }); err != nil {
+		return nil, err
+	}
+	slices.Sort(hashes)
+	shared := map[uint64][]cloakroom.Token{}
+	for i := 1; i < len(hashes); i++ {
+		if hashes[i] == hashes[i-1] {
+			shared[hashes[i]] = nil
+		}
+	}
+	if len(shared) == 0 {
+		return nil, nil
+	}
+	// The second pass saves the memory for everybody's token, and drops a value that only moved during the first.
+	err = s.eachHash(ctx, f, query, func(subject cloakroom.Token, hash uint64) {
+		if list, is := shared[hash]; is {
+			shared[hash] = append(list, subject)
+		}
+	})
+	return slices.DeleteFunc(slices.Collect(maps.Values(shared)), func(list []cloakroom.Token) bool { return len(list) < 2 }), err
+}
+
+func countPeople(sharers [][]cloakroom.Token) (n int) {
+	for _, list := range sharers {
+		n += len(list)
+	}
+	return n
+}
+
+// DuplicateCounter counts the duplicates of a cluster whose shards were restored or recovered. It counts only when
+// somebody asks, and keeps a result without duplicates until a shard restarts again or the schema changes.
+type DuplicateCounter struct {
+	manager *Manager
+	asked   chan struct{}
+	last    atomic.Pointer[duplicateCount]
+}
+
+type duplicateCount struct {
+	of     countedState
+	fields []sysapi.Duplicates
+	ends   time.Duration // the uptime from which on duplicates are counted again
+}
+
+type countedState struct {
+	restarts uint64
+	schema   uint32
+}
+
+func stateOf(view *directory.View) countedState {
+	return countedState{view.Restarts(), view.Schema.Epoch}
+}
+
+// NewDuplicateCounter returns a counter, which works while Run does.
+func NewDuplicateCounter(m *Manager) *DuplicateCounter {
+	return &DuplicateCounter{manager: m, asked: make(chan struct{}, 1)}
+}
+
+// countWait is how long a status waits for a count.
+const countWait = time.Second / 2
+
+// Status returns the unique fields that have duplicates, or that are not counted yet.
+func (d *DuplicateCounter) Status(ctx context.Context) (fields []sysapi.Duplicates) {
+	rules, before := d.manager.Access.Rules(), d.last.Load()
+	if rules.View.Restarts() == 0 || len(rules.Unique) == 0 {
+		return nil
+	}
+	if d.due(rules) {
+		select {
+		case d.asked <- struct{}{}:
+			wait.Until(ctx, countWait, func() bool { return d.last.Load() != before })
+		default:
+		}
+	}
+	if last := d.last.Load(); last != nil && last.of == stateOf(rules.View) {
+		return last.fields
+	}
+	for _, f := range rules.Unique {
+		fields = append(fields, sysapi.Duplicates{Field: f.Name})
+	}
+	return fields
+}
+
+func (d *DuplicateCounter) due(rules *access.Rules) bool {
+	last := d.last.Load()
+	return last == nil || last.of != stateOf(rules.View) || len(last.fields) > 0 && d.manager.Uptime() >= last.ends
+}
+
+// Run counts on request, until ctx ends.
+func (d *DuplicateCounter) Run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.asked:
+		}
+		if rules := d.manager.Access.Rules(); d.due(rules) {
+			d.count(ctx, rules)
+		}
+	}
+}
+
+func (d *DuplicateCounter) count(ctx context.Context, rules *access.Rules) {
+	result, began := &duplicateCount{of: stateOf(rules.View)}, d.manager.Uptime()
+	for _, f := range rules.Unique {
+		sharers, err := d.manager.Sharers(ctx, f)
+		if err != nil {
+			return // a shard does not answer, which the status shows
+		}
+		if len(sharers) > 0 {
+			result.fields = append(result.fields, sysapi.Duplicates{Field: f.Name, Counted: true, Values: len(sharers), People: countPeople(sharers)})
+		}
+	}
+	// The console asks every second, so a slow count gets a tenth of the time.
+	now := d.manager.Uptime()
+	if took := now - began; took > countWait/2 {
+		result.ends = now + 9*took
+	}
+	d.last.Store(result)
+}
