@@ -360,6 +360,13 @@ test("an operator joins, drains and removes a node, and replaces the one that th
   assert.deepEqual(complaints(page), []);
 });
 
+/** Opens a view, and checks its first words. */
+async function startsWith(page, view, text) {
+  await press(page, view, "link");
+  await page.locator("nav [aria-current=page]", { hasText: view }).waitFor();
+  assert.equal((await page.locator("main").innerText()).trim().slice(0, text.length), text);
+}
+
 test("the page stays useful without a majority, when sealed, and when nobody answers", async (t) => {
   const page = await open(t, "operator");
   await sees(page, "The cluster is well");
@@ -376,7 +383,10 @@ test("the page stays useful without a majority, when sealed, and when nobody ans
 
   await press(page, "Cluster", "link");
   await succeeds(as("operator", "seal", "n2"));
-  await sees(page, "n2 was sealed by order");
+  await sees(page, "The cluster was sealed by order");
+  for (const view of ["Nodes", "Access", "Privacy", "Cluster"]) await startsWith(page, view, "The cluster was sealed");
+  const colour = (selector) => page.$eval(selector, (element) => getComputedStyle(element).color);
+  assert.notEqual(await colour(".old .value"), await colour("body"));
   await sees(page, "The figures on this page are old");
   await place.run(`unseal --addr ${nodes.n2.operator} --share-file init/share-1`);
   await sees(page, "1 of 2 given");
@@ -388,4 +398,34 @@ test("the page stays useful without a majority, when sealed, and when nobody ans
   await sees(page, "The state of the cluster is unknown");
   await checkLooks(page, "console-ended");
   assert.deepEqual(complaints(page), []);
+});
+
+test("every view of a restored cluster says so first, and an erasure that finds nobody says so", async (t) => {
+  const own = workplace(t);
+  const [api, operator, cluster] = [await freeAddress(), await freeAddress(), await freeAddress()];
+  const ports = `api: { listen: "${api}" }\noperator: { listen: "${operator}" }\ncluster: { listen: "${cluster}", shards: 1 }\n`;
+  for (const name of ["old", "new"])
+    own.write(`${name}.yaml`, `node: { name: ${name}, data: ${name} }\n${ports}${SMALL}`);
+  await own.run("node init --config old.yaml --single-person --print-secrets --out init");
+  const old = own.start("node run --config old.yaml");
+  await old.printed(READY);
+  const made = await own.run(`backup save b.tar --json --addr ${operator} --token-file init/operator.token`);
+  await old.end();
+  await own.run(`backup restore b.tar --config new.yaml --cluster ${JSON.parse(made).cluster}`);
+  const restored = own.start("node run --config new.yaml");
+  await restored.printed(/stage=sealed/);
+  const flags = `--addr ${operator} --fingerprint ${await restored.printed(/ fingerprint=(sha256:[\w-]+)/)}`;
+  const page = await openConsole(t, browser, own, `${flags} --token-file init/auditor.token`);
+  await page.getByRole("heading", { name: /^The cluster was restored/ }).waitFor();
+  assert.match(await own.run(`unseal ${flags} --share-file init/share-1`), /^The cluster was restored/);
+  await sees(page, "Nodes up");
+  for (const view of ["Cluster", "Nodes", "Access", "Privacy"])
+    await startsWith(page, view, "The cluster was restored");
+  await type(page, "Pseudonym", "00000000-0000-4000-8000-000000000001");
+  await press(page, "Find");
+  await press(page, "Erase");
+  await type(page, "Type erase to confirm", "erase");
+  await press(page, "Erase");
+  await sees(page, "The erasure found nobody");
+  await checkLooks(page, "restored");
 });

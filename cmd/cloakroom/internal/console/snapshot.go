@@ -85,6 +85,7 @@ func (s *Server) snapshot(ctx context.Context) *snapshot {
 	} else if time.Since(w.settled) < electionTime {
 		out.Report.Well, out.Report.Problems = true, []health.Finding{}
 	}
+	speakOfAllSealed(out)
 	if s.cfg.Development {
 		adviseForDevelopment(&out.Report)
 	}
@@ -96,6 +97,20 @@ func (s *Server) snapshot(ctx context.Context) *snapshot {
 	}
 	out.Addr, out.Callers = s.operators.current(), slices.Clone(w.callers)
 	return out
+}
+
+// speakOfAllSealed rewords the finding about one sealed node, if several nodes answer and all of them are sealed.
+func speakOfAllSealed(s *snapshot) {
+	answering := slices.DeleteFunc(slices.Clone(s.Asked), func(a asked) bool { return a.Stage == "" })
+	if len(answering) < 2 || slices.ContainsFunc(answering, func(a asked) bool { return !a.Sealed }) {
+		return
+	}
+	ordered := slices.IndexFunc(answering, func(a asked) bool { return a.Seal != nil })
+	if ordered >= 0 {
+		s.Report = health.OfNode(&answering[ordered].Public, "")
+	} else if at := slices.IndexFunc(s.Report.Problems, func(f health.Finding) bool { return f.Code == "sealed" }); at >= 0 {
+		s.Report.Problems[at].Text, s.Report.Problems[at].Action = "the cluster is sealed", "custodians run `cloakroom unseal` at one node"
+	}
 }
 
 // adviseForDevelopment replaces the advice that the development cluster cannot follow.

@@ -26,8 +26,8 @@ export const cluster = {
 export const isUp = (status, node) =>
   node.alive && status.checkup?.nodes.find((n) => n.name === node.name)?.answers !== false;
 
-/** These problems come first, because they matter more than the nodes that cause them. */
-const URGENT = ["no-majority", "shard-stopped", "restored"];
+/** These problems come first, the last of them before all, because they matter more than the nodes that cause them. */
+const URGENT = ["no-majority", "shard-stopped", "sealed", "restored"];
 
 /**
  * Says in one sentence how the cluster is, and what to do.
@@ -36,9 +36,7 @@ const URGENT = ["no-majority", "shard-stopped", "restored"];
 function verdict({ report, status, asked }) {
   if (state.snapshot.error)
     return html`<section class="verdict warn"><h1 tabindex="-1">The state of the cluster is unknown</h1></section>`;
-  const problems = [...report.problems].sort(
-    (a, b) => Number(URGENT.includes(b.code)) - Number(URGENT.includes(a.code)),
-  );
+  const problems = report.problems.toSorted((a, b) => URGENT.indexOf(b.code) - URGENT.indexOf(a.code));
   const [first, ...others] = problems;
   const item = (/** @type {Finding} */ f, /** @type {boolean} */ bad) =>
     html`<li>${badge(bad ? "problem" : "warning", bad ? "bad" : "warn")}<span>${prose(capital(f.text))}: ${prose(f.action)}.</span></li>`;

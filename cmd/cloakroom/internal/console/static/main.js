@@ -6,7 +6,7 @@ import { call, kindOf, signIn } from "./api.js";
 import { cluster } from "./cluster.js";
 import { html, render } from "./lit-html.js";
 import { nodes } from "./nodes.js";
-import { ago, badge, problem, prose } from "./parts.js";
+import { ago, badge, capital, problem, prose } from "./parts.js";
 import { privacy } from "./privacy.js";
 import { holder, isOld, loadSnapshot, state } from "./state.js";
 
@@ -27,10 +27,18 @@ let first;
 const currentView = () => views[location.hash] ?? first ?? cluster;
 const signedOut = () => kindOf(state.snapshot.error) === "signed-out";
 
+/** Returns the finding that the cluster is sealed or restored, which explains all else. */
+function closure() {
+  const { value, error } = state.snapshot;
+  return error ? undefined : value?.report.problems.find((f) => f.code === "sealed" || f.code === "restored");
+}
+
 function healthBadge() {
   const { value, error } = state.snapshot;
   if (!value) return "";
   if (error || value.report.problems[0]?.code === "unreachable") return badge("no answer", "warn");
+  const closed = closure();
+  if (closed) return badge(closed.code, "bad");
   if (!value.report.well) return badge("not well", "bad");
   if (!value.status) return badge("node is well", "good");
   return badge(value.report.warnings.length > 0 ? "well, with warnings" : "well", "good");
@@ -52,14 +60,18 @@ function header() {
 /** Says what makes the page less true than it looks. */
 function banners() {
   const refused = (state.snapshot.value?.callers ?? []).filter((c) => c.refused);
+  const closed = closure();
   return [
+    closed && currentView() !== cluster
+      ? html`<p class="problem" role="alert"><b>${capital(closed.text)}.</b> ${prose(capital(closed.action))}.</p>`
+      : "",
     problem(state.snapshot.error),
     refused.map(
       (c) =>
         html`<p class="banner" role="alert">The token ${c.grant ? `of ${c.grant.name}` : `in ${c.file}`} is refused: ${c.refused}.</p>`,
     ),
     state.known && isOld()
-      ? html`<p class="banner">The figures on this page are old: a node last gave them ${ago(state.known.at)}.</p>`
+      ? html`<p class="banner">${closed && currentView() === cluster ? `${capital(closed.text)}. ` : ""}The figures on this page are old: a node last gave them ${ago(state.known.at)}.</p>`
       : "",
   ];
 }

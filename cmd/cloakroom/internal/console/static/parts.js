@@ -122,6 +122,10 @@ export function problem(error) {
   return html`<div class="problem" role="alert"><p>${prose(capital(text))}</p>${hint && html`<p>${prose(hint)}</p>`}</div>`;
 }
 
+/** Explains a receipt for a pseudonym that was unknown. */
+export const NOBODY =
+  "The erasure found nobody under this pseudonym, which a restore or a loss may have dropped. The person may remain under other pseudonyms: erase those too.";
+
 /** @param {string} word */
 const quote = (word) => (/^[\w./:@,=+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 

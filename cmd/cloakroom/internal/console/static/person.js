@@ -13,6 +13,7 @@ import {
   count,
   download,
   listOf,
+  NOBODY,
   problem,
   table,
   time,
@@ -81,13 +82,17 @@ function flagsOf(flags) {
 }
 
 /** @param {Person} person */
+const foundNobody = ({ receipt }) => Boolean(receipt && JSON.parse(receipt).receipt.unknown);
+
+/** @param {Person} person */
 function receiptOf(person) {
   const { id, receipt } = person;
   const eraser = eraserOf();
   const offer = receipt
     ? button("Save the receipt", () => download(`receipt-${id}.json`, receipt), { style: "primary" })
     : eraser && button("Get the receipt again", () => renewReceipt(eraser, person));
-  return html`<p>No node serves this person any more. A signed receipt proves that.</p><div class="actions start">${offer}</div>`;
+  const text = foundNobody(person) ? NOBODY : "No node serves this person any more. A signed receipt proves that.";
+  return html`<p>${text}</p><div class="actions start">${offer}</div>`;
 }
 
 /** @param {Coverage["gaps"]} gaps */
@@ -253,6 +258,7 @@ function erase(holder, person) {
       person.receipt = await call("erase", { as: holder.as, id: person.id, purpose, blockSource: Boolean(block) });
       person.erased.value = true;
       loadReaders(person);
+      if (foundNobody(person)) return NOBODY;
       return "The person is erased. Save the receipt as proof.";
     },
   });

@@ -10,6 +10,7 @@ import {
   command,
   count,
   listOf,
+  NOBODY,
   problem,
   submit,
   table,
@@ -185,6 +186,7 @@ function verifier() {
       receipt
         ? html`<p>${compromised ? badge("signed by a stolen key", "warn") : badge("valid", "good")}
           This cluster has signed that ${receipt.fields ? `${listOf(receipt.fields)} of ` : ""}<code>${receipt.id}</code> was erased on ${time(receipt.erased)}: ${receipt.statement}.
+          ${receipt.unknown ? NOBODY : ""}
           ${compromised ? "The thief could have made this receipt too. Erase the person again for a new one." : ""}</p>
           ${terminal(`cloakroom receipts keys --addr ${state.snapshot.value?.api_addr} ${state.snapshot.value?.flags} > keys.json\ncloakroom receipts verify --keys keys.json FILE`)}`
         : ""

@@ -190,7 +190,7 @@ export interface Seen extends Coverage {
 }
 
 export interface Verified {
-  receipt: { id: string; erased: string; statement: string; fields?: string[] };
+  receipt: { id: string; erased: string; statement: string; fields?: string[]; unknown?: boolean };
   compromised: boolean;
 }
 
