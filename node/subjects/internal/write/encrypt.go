@@ -141,7 +141,8 @@ func (w *write) extendSubject(item *api.Deposit, d *draft) {
 			end = v.header.Expiry
 		}
 	}
-	if c.Expiry = 0; end != w.base.Expiry {
+	c.Expiry = 0 // a merge keeps the subject's
+	if end != w.base.Expiry {
 		c.Kind, c.Flags, c.Expiry = command.Put, c.Flags|command.LaterExpiry, end
 	}
 }
