@@ -121,8 +121,12 @@ func FuzzRead(f *testing.F) {
 	data := golden(f)
 	f.Add(data)
 	f.Fuzz(func(t *testing.T, changed []byte) {
-		if _, err := read(changed); err == nil && !bytes.Equal(changed, data) {
+		_, err := read(changed)
+		if err == nil && !bytes.Equal(changed, data) {
 			t.Error("a backup that nobody signed is accepted")
+		}
+		if _, skimmed := Skim(bytes.NewReader(changed)); skimmed != nil && err == nil {
+			t.Errorf("a whole backup cannot be skimmed: %v", skimmed)
 		}
 	})
 }

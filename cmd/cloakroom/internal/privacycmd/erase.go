@@ -67,7 +67,7 @@ func runErase(ctx context.Context, env *cli.Env, server *client.Client, ids []cl
 		}
 		if signed := (struct{ Receipt client.Receipt }{}); json.Unmarshal(receipt, &signed) == nil && signed.Receipt.Unknown {
 			fmt.Fprintf(env.Err, "warning: found nobody under %s, which a restore or a loss may have dropped. The id is now marked as erased, "+
-				"but the person may remain under other pseudonyms: erase those too, or find the person with `cloakroom lookup` or `cloakroom search`\n", id)
+				"but the person may remain under other pseudonyms: erase those too, or find the person with `cloakroom search`\n", id)
 		}
 		if _, err := fmt.Fprintf(env.Out, "%s\n", bytes.TrimSpace(receipt)); err != nil {
 			return outputError{fmt.Errorf("the erasure is done, but its receipt is not written; erase again to get one: %w", err)}
