@@ -150,7 +150,8 @@ for (const [program, launch] of Object.entries(launches)) {
       const [ida, jan] = [person("Ida"), person("Jan")];
       const [first, second] = [await add(ida), await add(jan)];
       let id = first;
-      const app = await serve(t, {}, { "Cache-Control": "no-store" });
+      const headers = {};
+      const app = await serve(t, {}, headers);
       // A new cookie, as after a login, takes the page out of the back/forward cache.
       app.routes["/away"] = (_, response) => response.setHeader("Set-Cookie", `user=${id}`) && "<h1>Away</h1>";
       const mint = (more) => cluster.call("POST", "browser-grants", { ids: [id], fields, origin: app.origin, ...more });
@@ -161,6 +162,7 @@ for (const [program, launch] of Object.entries(launches)) {
       };
       for (const leave of [true, false]) {
         id = first;
+        headers["Cache-Control"] = leave ? "no-store" : "no-cache"; // Firefox restores nothing after no-store
         await page.goto(app.origin);
         await type("#name", "Ida Quell");
         await type("#email", "quell@example.org");

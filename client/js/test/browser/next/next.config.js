@@ -1,4 +1,6 @@
 import { resolve } from "node:path";
 
-// `make clients` installs Next.js four folders above this one.
-export default { turbopack: { root: resolve("../../../..") }, experimental: { cpus: 1 } };
+export default {
+  turbopack: { root: resolve("../../../..") }, // `make clients` installs Next.js there
+  experimental: { cpus: 1, agentUpgrade: false }, // that check would ask the registry for newer versions
+};
