@@ -16,6 +16,11 @@ const fieldOf = (input) => input.getAttribute("cloak-field");
 const badMarkup = (input) =>
   fieldOf(input) ? `cloak-field="${fieldOf(input)}" needs a text input in a form` : "cloak-sealed needs cloak-field";
 
+/** @param {HTMLInputElement} input */
+function dropTyped(input) {
+  if (input.value !== input.defaultValue) input.value = "";
+}
+
 /** @type {WeakMap<Element, string>} The person for whom an input's text was typed. */
 const owners = new WeakMap();
 
@@ -141,8 +146,10 @@ export class CloakForm extends Base {
   };
 
   /** Empties the inputs that may hold a stored value, so that the back button cannot show it. */
-  #onPageHide = () => {
+  #onPageHide = (/** @type {PageTransitionEvent} */ { persisted }) => {
     for (const [input, field] of this.#fields) {
+      // Firefox ignores a later `autocomplete`, and would restore typed text into the next page at this address.
+      if (!persisted) dropTyped(input);
       if (!field.sent && !field.stored) continue;
       input.value = field.stored = "";
       field.show("");
@@ -186,7 +193,7 @@ export class CloakForm extends Base {
         warn(badMarkup(input));
       } else if (!this.#fields.has(input)) {
         const owner = owners.get(input);
-        if (owner && owner !== this.#person && input.value !== input.defaultValue) input.value = "";
+        if (owner && owner !== this.#person) dropTyped(input);
         owners.set(input, this.#person);
         const field = new Field(input);
         this.#fields.set(input, field);
