@@ -17,6 +17,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/wholefile"
+	"cloakroom/internal/duration"
 	"cloakroom/internal/actions"
 )
 
@@ -77,6 +78,10 @@ A depositor that one person made adds new people, but replaces nobody.
 // A date means the start of that day.
 func readExpiry(env *cli.Env, text *string) error {
 	if _, err := time.ParseDuration(*text); err == nil || *text == "" {
+		return nil
+	}
+	if life, err := duration.Parse(*text); err == nil { // a timestamp would differ when an approved command is repeated
+		*text = life.String() // an older node knows no days
 		return nil
 	}
 	end, err := env.TimeFlag("expires", *text, 1)
