@@ -118,7 +118,7 @@ func TestAPatchKeepsItsValuesForTheirRetention(t *testing.T) {
 		return d
 	}
 	const body, guest = "{" + nameAndEmail + "}", `{"ttl":"7h",` + nameAndEmail + "}"
-	people := only(a.deposit(body), a.deposit(body), a.deposit(body), a.deposit(guest), a.deposit(guest), a.deposit(withName("Ada")))
+	people := only(a.deposit(body), a.deposit(body), a.deposit(body), a.deposit(guest), a.deposit(guest), a.deposit(withName("Ada")), a.deposit(guest))
 	a.post("", 201, loginOf("twice", nameAndEmail))
 	alias := a.post("", 201, loginOf("twice", fmt.Sprintf(`"domain":%q,`, a.node.DirectoryView().Domains[1].Name)+nameAndEmail))
 
@@ -126,11 +126,12 @@ func TestAPatchKeepsItsValuesForTheirRetention(t *testing.T) {
 	renamed, lasting := patched(people[0], withName("Grace")), patched(people[1], `{"fields":{"phone":"+4930123456"}}`)
 	shortened := patched(people[2], `{"fields":{"display_name":"Grace"},"ttl":"1h"}`)
 	corrected, prolonged := patched(people[3], withEmail("b@example.org")), patched(people[4], `{"fields":{"email":"b@example.org"},"ttl":"3h"}`)
-	collected := patched(people[5], withEmail("b@example.org"))
+	collected, both := patched(people[5], withEmail("b@example.org")), patched(people[6], body)
 	patched(alias, withName("Grace"))
 	a.advance(2)
 	a.wantFields(shortened, "email")
 	a.wantFields(prolonged, "email")
+	a.wantFields(both, "display_name email")
 	a.callSubject("GET", corrected, "", "").want(t, 404, "")
 	a.advance(4)
 	a.wipe()

@@ -116,8 +116,13 @@ func TestTheHistoryListsTheFieldsThatAWriteClears(t *testing.T) {
 	want("")
 	h.callSubject("PATCH", d, "", `{"fields":{"email":null}}`).want(t, 200, "")
 	want("email")
-	h.depositAll([]string{withEmail("new@example.org"), `{"id":"` + d.ID + `",` + withName("Ada")[1:]})
-	want("email phone")
+	with := func(d deposited, body string) string { return `{"id":"` + d.ID + `",` + body[1:] }
+	people := only(deposited{ID: newID()}, h.deposit(ada), d)
+	h.depositAll([]string{with(people[0], withName("New")), with(people[1], ada), with(people[2], withName("Ada"))})
+	for i, cleared := range []string{"", "phone", "email phone"} {
+		d = people[i]
+		want(cleared)
+	}
 	h.tie(d, sourceMember(issuer, "a")).want(t, 200, "")
 	h.post("", 200, upsertBody("a", "", "Ada"))
 	want("")

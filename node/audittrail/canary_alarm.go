@@ -52,7 +52,7 @@ func (a *alarms) round() {
 		t.alarms.Add(1)
 		if len(a.recorded) < maxAlarms {
 			a.recorded[one] = time.Time{}
-			t.cfg.Logger.Error("a canary was read", "canary", one.canary, "principal", one.principal, "suspends", one.suspends, "by_value", one.found)
+			t.cfg.Logger.Error("a canary was read or found", "canary", one.canary, "principal", one.principal, "suspends", one.suspends, "by_value", one.found)
 		}
 	}
 	if len(suspend) > 0 {

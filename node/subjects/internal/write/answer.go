@@ -33,20 +33,13 @@ func (w *write) answer(ctx context.Context, err error) error {
 		w.linkNewAlias(ctx)
 		w.renew(ctx)
 	}
-	if err == nil { // the outcome names only the people who were written, and a retry may have changed their ids
-		w.entry.Subjects = w.entry.Subjects[:0]
-		w.entry.Cleared = w.clearedNames(func(i int) bool { return w.results[i].Err == nil && (!w.results[i].Created || w.person != nil) })
-	}
 	for i := range w.results {
 		result := &w.results[i]
 		result.Version = w.Store.VersionIn(w.drafts[i].domain, result.Version)
 		if result.Err != nil {
 			w.entry.Missing++
-			continue
-		}
-		w.entry.Found++
-		if err == nil {
-			w.entry.Subjects = append(w.entry.Subjects, result.ID)
+		} else {
+			w.entry.Found++
 		}
 	}
 	w.FieldNames = w.entry.Fields
@@ -54,7 +47,36 @@ func (w *write) answer(ctx context.Context, err error) error {
 		w.FieldNames = w.rules.Names(w.named)
 	}
 	opaque.Codec{Keys: w.Keys}.SetReplyIndex(w.req, w.at)
-	return w.Gate.Finish(&w.entry, err)
+	if err != nil {
+		return w.Gate.Finish(&w.entry, err)
+	}
+	return w.auditSuccess()
+}
+
+// auditSuccess audits the people who were written. A batch gets one entry for each set of fields that it has cleared.
+func (w *write) auditSuccess() error {
+	written := make([]*draft, 0, len(w.drafts))
+	for i := range w.results {
+		d, result := &w.drafts[i], &w.results[i]
+		if result.Created && w.person == nil {
+			d.cleared = policy.Fields{}
+		}
+		if result.Err == nil {
+			d.callerID, written = result.ID, append(written, d) // a retry may have drawn another id
+		}
+	}
+	slices.SortStableFunc(written, func(a, b *draft) int { return slices.Compare(a.cleared[:], b.cleared[:]) })
+	w.entry.Subjects, w.entry.Cleared = w.entry.Subjects[:0], nil
+	for k, d := range written {
+		if k == 0 || d.cleared != written[k-1].cleared {
+			if k > 0 && w.Gate.Finish(&w.entry, nil) != nil {
+				return cloakroom.ErrOutcomeUnknown
+			}
+			w.entry.Subjects, w.entry.Cleared = w.entry.Subjects[:0], w.rules.Names(d.cleared)
+		}
+		w.entry.Subjects = append(w.entry.Subjects, d.callerID)
+	}
+	return w.Gate.Finish(&w.entry, nil)
 }
 
 // begun reports whether some item was written, or may have been.

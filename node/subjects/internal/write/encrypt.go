@@ -86,10 +86,10 @@ func (w *write) draft(i int, now time.Time) {
 	c := &d.command
 	c.SchemaEpoch = w.rules.View.Schema.Epoch
 	c.Kind, c.Flags, c.Value = command.Put, 0, 0
+	var end uint32 // of the subject of a patch
 	switch {
 	case w.Action == policy.Update:
-		c.Kind, c.Flags = command.Merge, command.HasExpected
-		c.Expected, c.Domain = w.base.Version, w.base.Domain
+		end = w.draftPatch(item, d, now)
 	case w.person != nil:
 		w.person.draft(c)
 	case w.Creates && !item.HasID, w.req.IfAbsent, w.caller.AddsOnly:
@@ -117,6 +117,9 @@ func (w *write) draft(i int, now time.Time) {
 		}
 		kept.header = w.headerOf(item, kept, now)
 		kept.header.Domain = c.Domain
+		if unixtime.Outlasts(kept.header.Expiry, end) {
+			kept.header.Expiry, kept.header.Fine = end, true
+		}
 		d.bytes += kept.header.SealedSize(kept.field.StoredSize(len(v.Value)))
 		if kept.header.Written != 0 {
 			expiry.NoteDue(c, kept.field.ExpiryOfNew(kept.header), now)
@@ -125,31 +128,34 @@ func (w *write) draft(i int, now time.Time) {
 	switch {
 	case len(d.values) == 0 && w.person != nil:
 		c.Expiry = w.person.now.Expiry
-	case w.Action == policy.Update:
-		w.extendSubject(item, d)
-	default:
+	case w.Action != policy.Update:
 		c.Expiry = d.subjectExpiry()
 	}
 }
 
-// extendSubject makes the subject of a patch live as long as the patch's values. A merge would overwrite the later
-// expiry of a concurrent renewal, so a put of the same fields replaces it.
-func (w *write) extendSubject(item *api.Deposit, d *draft) {
+// draftPatch sets the kind of a patch's command, and returns the subject's expiry after it. The subject lives as long
+// as the patch's values. Only a correction does not prolong it, because that would undo the ttl of the deposit.
+func (w *write) draftPatch(item *api.Deposit, d *draft, now time.Time) (end uint32) {
 	c, end := &d.command, w.base.Expiry
-	for j, v := range d.values {
-		if item.Fields[j].Kind != api.Null && unixtime.Outlasts(v.header.Expiry, end) {
-			end = v.header.Expiry
+	for j := range d.values {
+		v := &d.values[j]
+		_, asked := item.TTLOf(v.field.Name)
+		if item.Fields[j].Kind == api.Null || v.replaces && !asked && v.field.RetentionFrom == directory.Collection {
+			continue
+		}
+		if h := w.headerOf(item, v, now); unixtime.Outlasts(h.Expiry, end) {
+			end = h.Expiry
 		}
 	}
-	c.Expiry = 0 // a merge keeps the subject's
-	if end != w.base.Expiry {
+	c.Kind, c.Flags, c.Expected, c.Expiry, c.Domain = command.Merge, command.HasExpected, w.base.Version, 0, w.base.Domain
+	if end != w.base.Expiry { // a merge would overwrite the later expiry of a concurrent renewal
 		c.Kind, c.Flags, c.Expiry = command.Put, c.Flags|command.LaterExpiry, end
 	}
+	return end
 }
 
 // headerOf returns the expiry and the dates of a value. The value is kept for its ttl, or as long as the schema
-// allows. The expiry is in whole days, unless there is a ttl, the retention is under two days, or the subject's
-// expiry limits it.
+// allows. The expiry is in whole days, unless there is a ttl or the retention is under two days.
 func (w *write) headerOf(item *api.Deposit, v *value, now time.Time) (h record.Header) {
 	keep, asked := item.TTLOf(v.field.Name)
 	if !asked {
@@ -164,10 +170,6 @@ func (w *write) headerOf(item *api.Deposit, v *value, now time.Time) (h record.H
 	}
 	if v.replaces {
 		v.field.Inherit(&h, &v.header, asked)
-	}
-	corrects := v.replaces && !asked && v.field.RetentionFrom == directory.Collection
-	if corrects && unixtime.Outlasts(h.Expiry, w.base.Expiry) { // a correcting PATCH must not undo the subject's ttl
-		h.Expiry, h.Fine = w.base.Expiry, true
 	}
 	return h
 }

@@ -110,23 +110,13 @@ func (w *write) audit(ctx context.Context) error {
 		return nil
 	}
 	w.entry.Subjects = make([]cloakroom.Pseudonym, len(w.drafts))
-	for i := range w.drafts {
-		w.entry.Subjects[i] = w.drafts[i].callerID
-	}
-	w.entry.Cleared = w.clearedNames(func(int) bool { return true })
-	w.audited, w.auditErr = true, w.Gate.Intent(ctx, &w.entry)
-	return w.auditErr
-}
-
-// clearedNames returns the fields that the chosen items leave without a value.
-func (w *write) clearedNames(chosen func(item int) bool) []string {
 	var cleared policy.Fields
 	for i := range w.drafts {
-		if chosen(i) {
-			cleared = cleared.Or(w.drafts[i].cleared)
-		}
+		w.entry.Subjects[i], cleared = w.drafts[i].callerID, cleared.Or(w.drafts[i].cleared)
 	}
-	return w.rules.Names(cleared)
+	w.entry.Cleared = w.rules.Names(cleared)
+	w.audited, w.auditErr = true, w.Gate.Intent(ctx, &w.entry)
+	return w.auditErr
 }
 
 // shouldRetry reports whether another attempt may succeed after err. Before the first proposal, that is so only
