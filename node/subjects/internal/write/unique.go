@@ -2,19 +2,15 @@ package write
 
 import (
 	"context"
-	"crypto/subtle"
 	"errors"
 	"io"
-	"maps"
 	"slices"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
-	"cloakroom/internal/problem"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/internal/unique"
-	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/store"
 	"cloakroom/securemem"
@@ -224,63 +220,6 @@ func (x *reserver) acquire(ctx context.Context) {
 			d.command.SortFields()
 		}
 	}
-}
-
-// reportTaken charges and audits the items that were refused only because another person has their value. Such a
-// refusal says that somebody has the value, and that the item's person has not.
-func (x *reserver) reportTaken(ctx context.Context) {
-	w, entry := x.w, x.w.entry
-	var items []int
-	var counted []cloakroom.Pseudonym
-	var fields policy.Fields
-	holders := map[cloakroom.Token]bool{}
-	for k := range x.values {
-		v := &x.values[k]
-		if w.results[v.item].Err != (takenError{v}) {
-			continue
-		}
-		question := v.token
-		if d := &w.drafts[v.item]; d.existing {
-			subtle.XORBytes(question[:], question[:], d.command.Subject[:])
-		}
-		items, counted = append(items, v.item), append(counted, cloakroom.Pseudonym(question))
-		fields.Add(v.field.Number)
-		for _, h := range x.holders[v.token] {
-			holders[h.token] = true
-		}
-	}
-	if len(items) == 0 {
-		return
-	}
-	for token := range holders {
-		w.Gate.Trail.ReportCanary(&entry.Entry, token)
-	}
-	entry.Action, entry.Fields, entry.Cleared = "unique-check", w.rules.Names(fields), nil
-	entry.Asked, entry.Found, entry.Subjects = len(items), len(holders), make([]cloakroom.Pseudonym, len(holders))
-	defer clear(entry.Subjects)
-	err := w.Records.IDsOf(cloakroom.SubjectField, slices.Collect(maps.Keys(holders)), entry.Subjects)
-	if err == nil {
-		err = w.Gate.Write(context.Background(), &entry, problem.Outcome(cloakroom.ErrValueTaken))
-	}
-	if err == nil {
-		err = w.Gate.Charge(ctx, &w.entry, counted...)
-	}
-	for i := 0; i < len(items) && err != nil; i++ {
-		w.results[items[i]].Err = err
-	}
-}
-
-// takenError refuses a value of a unique field. It names the field, so a form can mark its input.
-type takenError struct{ *uniqueValue }
-
-func (e takenError) Error() string { return e.Unwrap().Error() }
-
-func (e takenError) Unwrap() error {
-	return cloakroom.Because(cloakroom.ErrValueTaken, "the field "+e.field.Name+" is unique")
-}
-
-func (e takenError) Faults() cloakroom.Faults {
-	return cloakroom.Faults{{Item: -1, Field: e.field.Name, Reason: "is already in use"}}
 }
 
 // release removes the reservations of the items that were not written. If that fails,
