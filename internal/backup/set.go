@@ -35,7 +35,7 @@ func (a *Archive) SameHistory(b *Archive) bool {
 func (a *Archive) lacksPeopleOf(older *Archive) bool {
 	for i, s := range a.shards[:min(len(a.shards), len(older.shards))] {
 		if was := older.shards[i]; s.Generation != was.Generation && s.Living+s.Erased < was.Living+was.Erased {
-			return a.SameLineage(older)
+			return true
 		}
 	}
 	return false
@@ -71,7 +71,8 @@ func Choose(files []*Archive) *Set {
 				s.People.Name, s.People.Subjects, older.Name)
 			s.People = older
 		} else {
-			s.warn("%s is from before a loss, a recovery or a restore, and may have people that %s lacks", older.Name, s.People.Name)
+			s.warn("%s is from before a loss, a recovery or a restore, and may have people that %s lacks: to get those instead, leave out the second and repeat its erasures",
+				older.Name, s.People.Name)
 		}
 	}
 	if latest.Created > s.Newest.Created {
@@ -110,6 +111,8 @@ func NewSet(files []*Archive) (*Set, error) {
 	}
 	if newest.Recoveries > 0 && newest.Restarts == 0 { // 0.3.0 wrote it, without UnknownSince
 		s.warn("if %s was taken before a restore was accepted, erasures are unknown from an earlier time on: 'cloakroom health' names it after the unseal", newest.Name)
+	} else if newest.Recoveries > 0 && newest.Loss && newest.UnknownSince == 0 {
+		s.warn("%s was taken soon after a recovery or a restore: if you had not yet repeated the erasures since the time in its plan, repeat those too", newest.Name)
 	}
 	return s, nil
 }

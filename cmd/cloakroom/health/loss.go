@@ -20,7 +20,7 @@ func (r *Report) addRestored(since time.Time) {
 func (c *Cluster) judgeDuplicates(r *Report) {
 	for _, d := range c.Duplicates {
 		if d.Counted {
-			r.problem("duplicates", "", DuplicatesText(d), "list them with `cloakroom duplicates`, which needs the action rights; then change or erase the field of all but one")
+			r.problem("duplicates", "", DuplicatesText(d), "list them with `cloakroom duplicates`, which needs the action rights; then change or erase the field of all but one, which needs the action update")
 		} else {
 			r.warn("uncounted", "", DuplicatesText(d), "ask again; the count needs every shard")
 		}

@@ -106,6 +106,9 @@ func (s *saver) run(ctx context.Context, server *client.Client) error {
 	}
 	a.Name = at.String()
 	d := describe(a)
+	if a.UnknownSince != 0 {
+		d.Warnings = append(d.Warnings, "the cluster was restored, and custodians have not accepted that erasures from "+time.UnixMilli(a.UnknownSince).UTC().Format(time.RFC3339)+" on are unknown")
+	}
 	if a.Loss && a.Shards > 0 {
 		d.Warnings = append(d.Warnings, "the cluster has a loss that nobody has accepted, so this backup may lack people: keep the earlier ones, and see `cloakroom health`")
 	}

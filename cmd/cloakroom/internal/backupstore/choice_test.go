@@ -26,6 +26,7 @@ type state struct {
 	restarts      uint32 // of the second shard
 	lineage       byte
 	bare, audit   bool
+	loss          bool // nobody has accepted it
 	old           bool // 0.3.0 wrote it
 	cut, unusable bool
 }
@@ -63,7 +64,7 @@ func newShelf(t *testing.T, at Location, states []state) *shelf {
 
 func (s *shelf) add(b state) {
 	epoch := uint64(cmp.Or(b.epoch, b.time))
-	h := backup.Header{Cluster: directory.ID{1}, Lineage: directory.ID{b.lineage}, Recoveries: uint32(b.lineage), Created: int64(b.time), Began: epoch, Audit: b.audit}
+	h := backup.Header{Cluster: directory.ID{1}, Lineage: directory.ID{b.lineage}, Recoveries: uint32(b.lineage), Created: int64(b.time), Began: epoch, Audit: b.audit, Loss: b.loss}
 	if !b.bare {
 		h.Shards = 2
 	}
@@ -192,6 +193,23 @@ func TestAFolderNeverSilentlyStandsForAWorseBackup(t *testing.T) {
 				t.Errorf("got %v and %q, want %v and %q", numbers, said, test.found, test.says)
 			}
 		})
+	}
+}
+
+func TestNamedBackupsFromAroundARecoveryGiveThePeopleFromBeforeIt(t *testing.T) {
+	dir, err := Parse(t.TempDir())
+	must(t, err)
+	s := newShelf(t, dir, []state{{time: 1, people: [2]uint64{5, 5}}, {time: 2, people: [2]uint64{5, 3}, restarts: 1, lineage: 1, loss: true}})
+	var files []*backup.Archive
+	for _, at := range s.files {
+		a, err := at.skim(t.Context())
+		must(t, err)
+		files = append(files, a)
+	}
+	set, err := backup.NewSet(files)
+	must(t, err)
+	if set.People != files[0] || set.Files[0] != files[1] || !strings.Contains(fmt.Sprint(set.Warnings), "time in its plan") {
+		t.Errorf("the people come from %s, and the directory from %s: %q", set.People.Name, set.Files[0].Name, set.Warnings)
 	}
 }
 
