@@ -17,8 +17,8 @@ import (
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/wholefile"
-	"cloakroom/internal/duration"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/duration"
 )
 
 func createCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
