@@ -24,22 +24,24 @@ function dropTyped(input) {
 /** @type {WeakMap<Element, string>} The person for whom an input's text was typed. */
 const owners = new WeakMap();
 
-/** @type {Set<string>} */
-const spent = new Set();
+/** @type {Record<string, string>} Stands in for sessionStorage, which a page may lack. */
+const spent = {};
 
 /**
- * Reports whether a sign-up under this grant has reached the application, and with `spend` records that. Routers and
- * caches bring old grants back, so the tab remembers the end of each one. That part grants nothing.
+ * Reports whether a sign-up under this grant has reached the application, or a write under it may still arrive. With
+ * `spend` it sets that first. Routers and caches bring old grants back, so the tab remembers the end of each one. That
+ * part grants nothing.
  * @param {string} token
+ * @param {boolean} [spend]
  */
-function isSpent(token, spend = false) {
+function isSpent(token, spend) {
   const key = `cloak-spent-${token.slice(-16)}`;
-  if (spend) spent.add(key);
+  if (spend !== undefined) spent[key] = spend ? "1" : "";
   try {
-    if (spend) sessionStorage[key] = "1";
+    if (spend !== undefined) sessionStorage[key] = spent[key];
     if (sessionStorage[key]) return true;
-  } catch {} // a page may have no storage
-  return spent.has(key);
+  } catch {}
+  return !!spent[key];
 }
 
 /** `<cloak-form>` stores the inputs that have `cloak-field`, and then submits the form with the pseudonym. */
@@ -59,6 +61,8 @@ export class CloakForm extends Base {
   #signUp;
   /** Whether the inputs still describe the person of that write. */
   #correcting = false;
+  /** The generation and the grant of a write that has no answer. Only that visitor may use the grant again. */
+  #unanswered = "";
   /** A submission is dropped if this changed during its write. */
   #generation = 0;
   /** @type {HTMLFormElement | undefined} */
@@ -260,6 +264,7 @@ export class CloakForm extends Base {
   async #store(form) {
     this.#checkCorrecting();
     const [grant, given, correcting] = [this.#grant, pseudonymOf(this), this.#correcting];
+    const [generation, prefill] = [this.#generation, this.hasAttribute("prefill")];
     let earlier = this.#signUp;
     /** @type {Record<string, unknown>[]} */
     const [all, edits] = [{}, {}];
@@ -289,7 +294,13 @@ export class CloakForm extends Base {
     const { error, deposit } = await grant.send(this, TIMEOUT, async (send, current) => {
       [id, token] = [grant.renewed?.id ?? given, current];
       const ended = { error: { code: "unauthenticated", message: "the grant has served for a sign-up" } };
-      if (isSpent(token) && !(correcting && token === earlier?.token)) return ended;
+      const unused = !isSpent(token) || this.#unanswered === generation + token;
+      if (!unused && !(correcting && token === earlier?.token)) return ended;
+      // The write may arrive after the visitor has left. Only its answer tells whether it is a sign-up.
+      if (unused && !prefill) {
+        this.#unanswered = generation + token;
+        isSpent(token, true);
+      }
       // Only a grant for a new person may change the pseudonym. A node refuses PUT under every other.
       const isNew = earlier?.token === token || (given && id !== given);
       const answer = await send([
@@ -297,6 +308,10 @@ export class CloakForm extends Base {
         `subjects/${id}`,
         { fields: { ...(isNew && all), ...edits } },
       ]);
+      if (unused && !/unreachable|outcome/.test(answer.error?.code ?? "")) {
+        this.#unanswered = "";
+        isSpent(token, false);
+      }
       if (answer.error?.code !== "erased" || token !== earlier?.token) return answer;
       earlier = this.#signUp = undefined; // the application has refused the sign-up
       return ended;

@@ -405,6 +405,25 @@ for (const [how, again, second] of [
   });
 }
 
+for (const [how, again] of Object.entries({
+  "the element came again": (page) => page.evaluate("document.body.innerHTML += ''"),
+  "the page came again": (page) => page.goto(`${page.url()}?again`),
+})) {
+  test(`a write that arrives late does not replace the next sign-up after ${how}`, async (t) => {
+    const { page, open, mint, fill, save, last, renewable } = await visitForm();
+    const held = [];
+    const slow = await proxy(t, (send) => (held.length ? send() : new Promise(() => held.push(send))));
+    await open(form(await mint(undefined, write), `${renewable()} cloak-nodes="${slow.origin}"`));
+    await fill({ display_name: "Alma" });
+    await page.click("button");
+    await until(() => held.length, 1);
+    await again(page);
+    await save({ display_name: "Boris" });
+    await held[0]();
+    assert.deepEqual(await stored(last()), { display_name: "Boris" });
+  });
+}
+
 test("a second sign-up with the address of the first is refused, and an empty one is not the first", async () => {
   const { page, open, mint, save, saved, refused, renewable, pass } = await visitForm();
   const minted = await mint(undefined, write);
