@@ -1,0 +1,29 @@
+package cloakroom
+
+import "encoding/base32"
+
+// MarkerLen is the length of a marker.
+const MarkerLen = 28
+
+const markerPrefix = "ck"
+
+var markerEncoding = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
+
+// Marker returns the pseudonym as one word that fits where an application expects a name: "ck" and the 16 bytes in
+// base32 (RFC 4648, lower case, no padding). Applications store markers for ever, so this form never changes.
+func (p Pseudonym) Marker() string { return markerPrefix + markerEncoding.EncodeToString(p[:]) }
+
+// ParseMarker is the inverse of [Pseudonym.Marker]. It returns [ErrMalformedID] for any other text, so a pseudonym has
+// exactly one marker.
+func ParseMarker(text string) (Pseudonym, error) {
+	var id Pseudonym
+	if len(text) != MarkerLen {
+		return id, ErrMalformedID
+	}
+	_, err := markerEncoding.Decode(id[:], []byte(text[len(markerPrefix):]))
+	id.SetRandomForm() // the comparison then also checks the prefix, the version, the variant and the unused bits
+	if err != nil || id.Marker() != text {
+		return Pseudonym{}, ErrMalformedID
+	}
+	return id, nil
+}
