@@ -47,14 +47,26 @@ export function workplace(t) {
 /** The Go tests take ports from 12000 on, and the kernel from 32768 on. */
 let nextPort = 11_000 + (process.pid % 30) * 30;
 
-export async function freeAddress() {
-  for (let tries = 0; tries < 1000; tries++) {
-    const server = createServer().listen(nextPort++, "127.0.0.1");
-    const [port] = await once(server, "listening").then(
-      () => [server.address().port],
-      () => [],
-    );
-    if (port) return once(server.close(), "close").then(() => `127.0.0.1:${port}`);
+/** Returns a server that listens, or nothing if the address is in use. */
+function listen(...address) {
+  const server = createServer().listen(...address);
+  return once(server, "listening").then(
+    () => server.unref(),
+    () => undefined,
+  );
+}
+
+/**
+ * Returns the first of `count` free addresses in a row. An abstract socket reserves each until this process
+ * ends, because its server may start long after another test file has looked for a port.
+ */
+export async function freeAddress(count = 1) {
+  for (let tries = 0, found = 0; tries < 1000; tries++) {
+    const port = nextPort++;
+    const server = (await listen(`\0cloakroom-js-port-${port}`)) && (await listen(port, "127.0.0.1"));
+    if (server) await once(server.close(), "close");
+    found = server ? found + 1 : 0;
+    if (found === count) return `127.0.0.1:${port - count + 1}`;
   }
   assert.fail("no port is free");
 }
