@@ -105,8 +105,9 @@ clients: ## lint, install and test client/js and client/python (needs Node.js, P
 	GO='$(GO)' .ci/clients/run $(ARGS)
 
 .PHONY: elements
-elements: ## generate the script that the node serves from client/js/browser (needs Node.js)
+elements: ## generate the scripts that the node and the gateway serve from client/js/browser (needs Node.js)
 	script=$$(.ci/clients/elements) && printf '%s\n' "$$script" > internal/elements/cloakroom.js
+	script=$$(.ci/clients/elements gateway) && printf '%s\n' "$$script" > internal/elements/gateway.js
 
 root: ## run the tests that only root can run: dumps of a node, network namespaces, full disks
 	ROOT_ONLY=1 $(GO) test -p 1 -count=1 -vet=off -timeout 15m ./internal/test/dumptest ./internal/test/hosts

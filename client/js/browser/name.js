@@ -1,8 +1,5 @@
-import { Base, pseudonymOf } from "./page.js";
+import { Base, BIDI_CONTROLS, pseudonymOf } from "./page.js";
 import { attach, detach } from "./reader.js";
-
-/** Embeddings, overrides, isolates and the paragraph separator can end a `<bdi>` early, and turn the text after it. */
-const BIDI_CONTROLS = /[\u2029-\u202e\u2066-\u2069]/g;
 
 /** `<cloak-name>` shows one field of one person, or else its children. */
 export class CloakName extends Base {

@@ -4,6 +4,9 @@
 /** A server has no HTMLElement, and must still be able to import the elements. */
 export const Base = globalThis.HTMLElement ?? Object;
 
+/** Embeddings, overrides, isolates and the paragraph separator can end a `<bdi>` early, and turn the text after it. */
+export const BIDI_CONTROLS = /[\u2029-\u202e\u2066-\u2069]/g;
+
 /** @type {Options} */
 export const settings = {};
 

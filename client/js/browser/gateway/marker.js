@@ -1,0 +1,46 @@
+// Finds markers in text, and turns them into pseudonyms.
+
+/** The first two branches use up URLs, also those of git. The last one is a marker that the application has shortened. */
+const IN_TEXT = /\w:\/\/\S+|\w@[\w.-]+:\S+|(?<![\w/=?&.#%-]|[\w/]@)(ck[a-z2-7]{12,26})(?:(?![\w@]|\.\w)(…|\.\.\.)?)/g;
+const PSEUDONYM = /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/;
+const BASE32 = "abcdefghijklmnopqrstuvwxyz234567";
+
+/**
+ * Returns the pseudonym for a marker or a pseudonym, and "" for any other text.
+ * @param {string} text
+ */
+export function parse(text) {
+  let id = text.toLowerCase();
+  if (/^ck[a-z2-7]{25}[aeimquy4]$/.test(text)) {
+    let bits = 0n;
+    for (const letter of text.slice(2)) bits = bits * 32n + BigInt(BASE32.indexOf(letter));
+    const hex = (bits / 4n).toString(16).padStart(32, "0");
+    id = hex.replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+  }
+  return PSEUDONYM.test(id) ? id : "";
+}
+
+/** @typedef {{ before: string, marker: string, id: string }} Piece */
+
+/**
+ * Returns each marker with the text before it, and the text after the last one.
+ * @param {string} text
+ * @param {Element} element A link around it completes a shortened marker.
+ * @returns {[Piece[], string]}
+ */
+export function split(text, element) {
+  const pieces = [];
+  let end = 0;
+  for (const { 0: all, 1: letters, 2: dots, index } of text.matchAll(IN_TEXT)) {
+    if (!letters) continue;
+    const short = dots && letters.length < 28;
+    const link = (short && element.closest("a")?.getAttribute("href")) || "";
+    const start = link.indexOf(letters);
+    const id = parse(start < 0 ? letters : link.slice(start, start + 28));
+    if (!id) continue;
+    const marker = short ? all : letters;
+    pieces.push({ before: text.slice(end, index), marker, id });
+    end = index + marker.length;
+  }
+  return [pieces, text.slice(end)];
+}

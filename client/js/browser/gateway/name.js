@@ -1,0 +1,55 @@
+import { parse } from "./marker.js";
+import { attach, detach, labelOf, textOf } from "./reader.js";
+
+/**
+ * `<cloak-name>` shows one field of one person, or else its children. `<cloak-marker>` is the same for a marker in text.
+ * The value is in a closed shadow root, so whoever reads or copies the page's nodes gets only the children.
+ */
+export class Name extends HTMLElement {
+  static observedAttributes = ["pseudonym", "field"];
+
+  /** How many markers stand together with this one. */
+  markers = 1;
+  #root = this.attachShadow({ mode: "closed" });
+  /** @type {string | undefined} */
+  #shown;
+  /** @type {import("./reader.js").View | undefined} */
+  #view;
+
+  connectedCallback() {
+    detach(this.#view);
+    const id = parse(this.getAttribute("pseudonym") ?? "");
+    const field = this.getAttribute("field") || "display_name";
+    const paint = () => this.#show(textOf(id, field), id && labelOf(id));
+    this.#view = { element: this, ids: id ? [id] : [], field, markers: this.markers, paint };
+    attach(this.#view);
+  }
+
+  disconnectedCallback() {
+    detach(this.#view);
+    this.#view = undefined;
+    this.#show("", "");
+  }
+
+  attributeChangedCallback() {
+    if (this.#view) this.connectedCallback();
+  }
+
+  /**
+   * @param {string} text
+   * @param {string} label
+   */
+  #show(text, label) {
+    // A refresh must not disturb a selection or a screen reader.
+    if (this.#shown === `${text}\n${label}`) return;
+    this.#shown = `${text}\n${label}`;
+    // A slot shows its own text if the element has no children.
+    const child = document.createElement(text || this.localName === "cloak-marker" ? "bdi" : "slot");
+    child.part = text ? "name" : "fallback";
+    if (text) child.translate = false;
+    child.textContent = text || label;
+    // Only for long words, because this also lets a table squeeze its column.
+    if (/\S{40}/.test(text)) child.style.overflowWrap = "anywhere";
+    this.#root.replaceChildren(child);
+  }
+}

@@ -1,0 +1,219 @@
+// Follows the page, and puts names where it has markers.
+/** @import { Name } from "./name.js" */
+/** @import { View } from "./reader.js" */
+import { split } from "./marker.js";
+import { attach, detach, labelOf, textOf } from "./reader.js";
+
+/** What is in these is code, or goes back to the server. */
+const SKIP = `script,style,noscript,textarea,pre,code,kbd,samp,cloak-marker,[cloak-skip],[role=textbox],.CodeMirror,
+.monaco-editor,.ace_editor,[contenteditable]:not([contenteditable=false])`;
+const ATTRIBUTES = ["title", "aria-label", "label"];
+const FIELD = "display_name";
+
+/** @type {WeakMap<Node, { text: string, wrapper: Element, witness: Text, growing: boolean }>} By the emptied node. */
+const wrapped = new WeakMap();
+/** @type {WeakMap<Node, View & { written: string }>} Attributes and text that hold names. */
+const overwritten = new WeakMap();
+/** @type {WeakMap<Element, number>} How many markers the wrappers in an element hold. */
+const crowds = new WeakMap();
+/** @type {WeakSet<Element>} The options whose label follows their text. */
+const labelled = new WeakSet();
+/** @type {Map<string, string>} What was written for a marker and a name, */
+const stamps = new Map();
+/** @type {Map<string, string>} and the marker for what was written. */
+const markers = new Map();
+
+const observer = new MutationObserver((records) => {
+  /** @type {Set<Node>} */
+  const nodes = new Set();
+  for (const { type, target, oldValue, attributeName, addedNodes, removedNodes } of records) {
+    // This script empties a node only once. Any later change is the page's, and replaces the text.
+    if (type === "characterData" && !oldValue) unwrap(target);
+    if (attributeName?.startsWith("data-")) takeBack(/** @type {Element} */ (target), attributeName);
+    if (attributeName === "contenteditable" || attributeName === "cloak-skip") collect(target, nodes);
+    for (const node of [...removedNodes, ...addedNodes]) collect(node, nodes);
+  }
+  for (const { target } of records) nodes.add(target);
+  for (const node of nodes) visit(node);
+});
+
+export function watch() {
+  const attributeFilter = [...ATTRIBUTES, "contenteditable", "cloak-skip"];
+  observer.observe(document, { subtree: true, childList: true, characterDataOldValue: true, attributeFilter });
+  for (const node of collect(document, new Set())) visit(node);
+}
+
+/**
+ * Adds a node and all below it.
+ * @param {Node} root
+ * @param {Set<Node>} nodes
+ */
+function collect(root, nodes) {
+  if (nodes.has(root)) return nodes;
+  const walker = document.createTreeWalker(root);
+  for (let node = /** @type {Node | null} */ (root); node; node = walker.nextNode()) nodes.add(node);
+  return nodes;
+}
+
+/** Brings one node up to date, whether it came, changed or went. A second call changes nothing. @param {Node} node */
+function visit(node) {
+  if (node instanceof Element) {
+    if (node instanceof HTMLOptionElement) label(node);
+    for (const name of ATTRIBUTES) {
+      const attribute = node.getAttributeNode(name);
+      if (attribute && (name !== "label" || node.matches("option,optgroup"))) overwrite(attribute, node);
+    }
+  } else if (node instanceof Text) {
+    const parent = node.parentElement;
+    if (parent instanceof HTMLOptionElement) label(parent);
+    else if (overwritten.has(node) || (parent && !(parent instanceof HTMLElement && parent.localName !== "title"))) {
+      overwrite(node, parent);
+    } else wrap(node, parent);
+  }
+}
+
+/**
+ * @param {Element | null} element
+ * @returns {element is Element}
+ */
+function fillable(element) {
+  return !!element?.isConnected && !element.closest(SKIP);
+}
+
+/**
+ * Empties a text node, and adds a sibling that has the same text, with an element around each marker. The page still reads
+ * markers from its nodes, as for a quote, and a framework still finds its node where it left it.
+ * @param {Text} node
+ * @param {Element | null} parent
+ */
+function wrap(node, parent) {
+  const state = wrapped.get(node);
+  if (state) {
+    // normalize() drops all empty nodes, also the witness. The page did not mean to drop the text.
+    if (!parent && !state.witness.parentNode) state.wrapper.before(node);
+    if (!fillable(node.parentElement)) node.data = unwrap(node);
+    else if (node.nextSibling !== state.wrapper) node.after(state.wrapper);
+    if (!state.witness.parentNode) state.wrapper.append(state.witness);
+    return;
+  }
+  // The parser would have added this text to the emptied node, and may have stopped in the middle of a marker.
+  const first = node.previousSibling?.previousSibling;
+  if (first && wrapped.get(first)?.growing && document.readyState === "loading") {
+    node.data = unwrap(first) + node.data;
+    first.remove();
+  }
+  const text = withMarkers(node.data);
+  if (!text.includes("ck") || !parent) return;
+  const [pieces, rest] = split(text, parent);
+  if (!pieces.length || !fillable(parent) || parent.localName === "cloak-text") return;
+
+  const together = (crowds.get(parent) ?? 0) + pieces.length;
+  crowds.set(parent, together);
+  const wrapper = document.createElement("cloak-text");
+  for (const { before, marker, id } of pieces) {
+    const name = /** @type {Name} */ (document.createElement("cloak-marker"));
+    name.markers = together;
+    name.setAttribute("pseudonym", id);
+    name.append(marker);
+    wrapper.append(before, name);
+  }
+  const witness = new Text();
+  wrapper.append(rest, witness);
+  wrapped.set(node, { text, wrapper, witness, growing: !node.nextSibling });
+  node.data = "";
+  node.after(wrapper);
+}
+
+/** Removes the sibling of an emptied node, and returns the text. @param {Node} node */
+function unwrap(node) {
+  const state = wrapped.get(node);
+  wrapped.delete(node);
+  state?.wrapper.remove();
+  state?.wrapper.replaceChildren(); // The page may hold on to it.
+  return state?.text ?? "";
+}
+
+/** An option without a value submits its text, so its label gets the name. @param {HTMLOptionElement} option */
+function label(option) {
+  const { text } = option;
+  const attribute = option.getAttributeNode("label");
+  if (attribute && (!labelled.has(option) || withMarkers(attribute.value) === text)) return;
+  if (split(text, option)[0].length && fillable(option)) {
+    labelled.add(option);
+    option.label = text;
+  } else if (labelled.delete(option)) {
+    option.removeAttribute("label");
+  }
+}
+
+/**
+ * Writes names into an attribute, or into text where no element can stand: in a title and in SVG.
+ * @param {Attr | Text} node
+ * @param {Element | null} owner
+ */
+function overwrite(node, owner) {
+  const [value, old] = [node.nodeValue ?? "", overwritten.get(node)];
+  if (old?.written === value && fillable(owner)) return;
+  detach(old);
+  overwritten.delete(node);
+  const original = withMarkers(value);
+  const [pieces, rest] = owner ? split(original, owner) : [[], ""];
+  if (!pieces.length || !fillable(owner)) {
+    if (original !== value) node.nodeValue = original;
+    return;
+  }
+  // Options and titles have no box of their own.
+  const shownBy = owner.closest("select") ?? (owner.matches("title,desc") ? owner.parentElement : owner);
+  const view = {
+    element: !shownBy || shownBy === document.head ? document.documentElement : shownBy,
+    ids: pieces.map(({ id }) => id),
+    field: FIELD,
+    markers: pieces.length,
+    written: value,
+    paint() {
+      if (node instanceof Attr && !node.ownerElement) return detach(view);
+      // The page may have written since, and the observer has yet to hear of it.
+      if (node.nodeValue !== view.written) return;
+      view.written = pieces.map(({ before, marker, id }) => before + stamp(marker, id)).join("") + rest;
+      if (node.nodeValue !== view.written) node.nodeValue = view.written;
+    },
+  };
+  overwritten.set(node, view);
+  if (node instanceof Attr) observer.observe(owner, { attributes: true });
+  attach(view);
+}
+
+/**
+ * Returns the name or the label between bidi isolates. They keep it from turning its neighbours, and let withMarkers find
+ * it in a copy. Invisible characters tell two people of one name apart.
+ * @param {string} marker
+ * @param {string} id
+ */
+function stamp(marker, id) {
+  const text = textOf(id, FIELD) || labelOf(id);
+  let written = stamps.get(marker + text);
+  if (!written) {
+    written = `\u2068${text}\u2069`;
+    for (let n = markers.size; markers.has(written); n++) {
+      written = `\u2068${text}${n.toString(4).replace(/./g, (digit) => "\u2060\u2061\u2062\u2063"[+digit])}\u2069`;
+    }
+    stamps.set(marker + text, written);
+    markers.set(written, marker);
+  }
+  return written;
+}
+
+/** Puts the markers back into text that the page has copied from an attribute or a title. @param {string} text */
+function withMarkers(text) {
+  return text.replace(/\u2068[^\u2068\u2069]*\u2069/g, (written) => markers.get(written) ?? written);
+}
+
+/**
+ * A tooltip library moves a title into an attribute of its own. With the marker there, the tooltip is text like any other.
+ * @param {Element} element
+ * @param {string} name
+ */
+function takeBack(element, name) {
+  const value = element.getAttribute(name) ?? "";
+  if (withMarkers(value) !== value) element.setAttribute(name, withMarkers(value));
+}
