@@ -320,3 +320,9 @@ export class Cloakroom {
 
 /** Returns the fallback label, such as "Customer 63b6". An id that is no UUID gets the noun alone. */
 export function label(id: unknown, noun?: string): string;
+
+/** Returns the marker of a pseudonym: "ck" and 26 characters. Throws a TypeError if the id is no pseudonym. */
+export function toMarker(id: string): string;
+
+/** Returns the pseudonym of a marker. Throws a TypeError for any other text, also for capitals and for an alias. */
+export function fromMarker(marker: string): string;

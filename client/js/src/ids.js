@@ -15,4 +15,25 @@ function label(id, noun = "Customer") {
   return digits ? `${noun} ${digits.toLowerCase()}` : noun;
 }
 
-module.exports = { canonical, label };
+const BASE32 = "abcdefghijklmnopqrstuvwxyz234567";
+
+/** @param {unknown} id */
+function toMarker(id) {
+  const hex = canonical(id)?.replaceAll("-", "");
+  if (!hex) throw new TypeError("expected a pseudonym");
+  const digits = (BigInt(`0x${hex}`) << 2n).toString(32).padStart(26, "0"); // 26 digits have 130 bits
+  return `ck${digits.replace(/./g, (digit) => BASE32[Number.parseInt(digit, 32)])}`;
+}
+
+/** @param {unknown} marker */
+function fromMarker(marker) {
+  if (typeof marker === "string" && /^ck[a-z2-7]{26}$/.test(marker)) {
+    const bits = [...marker.slice(2)].reduce((sum, digit) => sum * 32n + BigInt(BASE32.indexOf(digit)), 0n);
+    const hex = (bits >> 2n).toString(16).padStart(32, "0");
+    const id = canonical(hex.replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-"));
+    if (id && toMarker(id) === marker) return id;
+  }
+  throw new TypeError("expected a marker");
+}
+
+module.exports = { canonical, fromMarker, label, toMarker };

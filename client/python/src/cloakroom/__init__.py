@@ -4,7 +4,7 @@ from ._asyncio import AsyncCloakroom
 from ._cache import CacheOptions, CacheStats
 from ._client import Cloakroom
 from ._errors import CloakroomError
-from ._ids import label
+from ._ids import from_marker, label, to_marker
 from ._types import Arranged, BrowserGrant, Fields, Found, Hits, Person, Resolved, Source, Written
 
 __all__ = [
@@ -22,5 +22,7 @@ __all__ = [
     "Resolved",
     "Source",
     "Written",
+    "from_marker",
     "label",
+    "to_marker",
 ]

@@ -1,8 +1,11 @@
-"""Pseudonyms and their fallback labels."""
+"""Pseudonyms, their markers and their fallback labels."""
 
 import re
+from base64 import b32decode, b32encode
+from uuid import UUID
 
 _PSEUDONYM = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")
+_MARKER = re.compile(r"ck[a-z2-7]{26}")
 _ANY_UUID = re.compile(r"\{?([0-9a-f]{4})[0-9a-f-]{28,32}\}?")
 
 
@@ -16,3 +19,20 @@ def label(id: object, noun: str = "Customer") -> str:
     """Return the fallback label, such as "Customer 63b6". An id that is no UUID gets the noun alone."""
     match = _ANY_UUID.fullmatch(str(id).lower())
     return f"{noun} {match[1]}" if match else noun
+
+
+def to_marker(id: str | UUID) -> str:
+    """Return the marker of a pseudonym: "ck" and 26 characters. Raise ValueError if the id is no pseudonym."""
+    text = canonical(id)
+    if text is None:
+        raise ValueError("expected a pseudonym")
+    return "ck" + b32encode(UUID(text).bytes).decode().rstrip("=").lower()
+
+
+def from_marker(marker: str) -> str:
+    """Return the pseudonym of a marker. Raise ValueError for any other text, also for capitals and for an alias."""
+    if _MARKER.fullmatch(marker):
+        id = canonical(UUID(bytes=b32decode(marker[2:].upper() + "======")))
+        if id and to_marker(id) == marker:
+            return id
+    raise ValueError("expected a marker")
