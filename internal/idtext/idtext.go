@@ -3,6 +3,8 @@
 //
 // On processors without SSE4.1 and in builds with the tag purego, it falls back to
 // [cloakroom.ParsePseudonym] and [cloakroom.Pseudonym.AppendText].
+//
+// [ParseTyped] reads what people type in place of a pseudonym.
 package idtext
 
 import "cloakroom"

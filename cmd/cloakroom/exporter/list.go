@@ -13,10 +13,11 @@ import (
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/idtext"
 )
 
-// List reads the people to export. Its input has one pseudonym on each line, or is a table with a
-// column "pseudonym" or "id". The first other column of a table is the user's key.
+// List reads the people to export. Its input has one pseudonym or marker on each line, or is a table with a
+// column "pseudonym", "id" or "marker". The first other column of a table is the user's key.
 type List struct {
 	csv       *rows.CSV
 	id, key   int    // columns; key is -1 if there is none
@@ -56,14 +57,18 @@ func OpenList(src io.Reader) (*List, error) {
 		return nil, err
 	}
 	l.width = len(cells)
-	if id, err := cloakroom.ParsePseudonym(bytes.TrimSpace(cells[0])); err == nil && l.width == 1 {
+	id, err := idtext.ParseTyped(bytes.TrimSpace(cells[0]))
+	if err == nil && l.width == 1 {
 		l.ahead = []Person{{ID: id}}
 		return l, nil
+	}
+	if errors.As(err, new(idtext.MarkerError)) && l.width == 1 {
+		return nil, fmt.Errorf("the first line of the list: %w", err)
 	}
 	for _, cell := range cells {
 		l.header = append(l.header, rows.Fold(string(cell)))
 	}
-	for _, name := range []string{rows.PseudonymColumn, "id"} {
+	for _, name := range []string{rows.PseudonymColumn, "id", "marker"} {
 		l.id = slices.Index(l.header, name)
 		if l.id < 0 {
 			continue
@@ -126,7 +131,7 @@ func (l *List) read() (p Person, err error) {
 	if l.context >= 0 {
 		p.Context = string(bytes.TrimSpace(cells[l.context]))
 	}
-	if p.ID, err = cloakroom.ParsePseudonym(bytes.TrimSpace(cells[l.id])); err != nil {
+	if p.ID, err = idtext.ParseTyped(bytes.TrimSpace(cells[l.id])); err != nil {
 		return p, fmt.Errorf("line %d of the list: %w", line, err)
 	}
 	return p, nil

@@ -11,6 +11,7 @@ import (
 	"cloakroom"
 	"cloakroom/client/sealed"
 	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/idtext"
 	"cloakroom/internal/jsonscan"
 )
 
@@ -61,7 +62,7 @@ func (imp *Importer) identify(row *rows.Row, it *item) (reason string) {
 		}
 	default:
 		var err error
-		if it.id, err = cloakroom.ParsePseudonym(row.Key); err != nil {
+		if it.id, err = idtext.ParseTyped(row.Key); err != nil {
 			return err.Error()
 		}
 		d = imp.hasher.sum(it.id[:])

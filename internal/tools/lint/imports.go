@@ -114,8 +114,8 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/health":   {"internal/sysapi"},
 	"cmd/cloakroom/values":   {},
 	"cmd/cloakroom/rows":     {"", "cmd/cloakroom/charset", "cmd/cloakroom/internal/xlsx"},
-	"cmd/cloakroom/importer": {"", "client", "client/sealed", "cmd/cloakroom/rows", "cmd/cloakroom/values", "cmd/cloakroom/internal/wholefile", "internal/jsonscan"},
-	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset"},
+	"cmd/cloakroom/importer": {"", "client", "client/sealed", "cmd/cloakroom/rows", "cmd/cloakroom/values", "cmd/cloakroom/internal/wholefile", "internal/idtext", "internal/jsonscan"},
+	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset", "internal/idtext"},
 
 	"cmd/cloakroom/internal/standalone": {"node", "securemem", "cmd/cloakroom/internal/wholefile"},
 	"cmd/cloakroom/internal/demo":       {"", "client"}, // an example, so only public packages
@@ -131,7 +131,7 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/cli":      {"", "client", "cmd/cloakroom/charset", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/output", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/values"},
 	"cmd/cloakroom/internal/address":  {},
 	"cmd/cloakroom/internal/known":    {"client", "cmd/cloakroom/internal/address", "cmd/cloakroom/internal/wholefile"},
-	"cmd/cloakroom/internal/connect":  {"", "client", "cmd/cloakroom/charset", "cmd/cloakroom/internal/address", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/output"},
+	"cmd/cloakroom/internal/connect":  {"", "client", "cmd/cloakroom/charset", "cmd/cloakroom/internal/address", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/output", "internal/idtext"},
 	"cmd/cloakroom/internal/failure":  {"", "client", "cmd/cloakroom/importer", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/output", "cmd/cloakroom/nodefile", "internal/problem", "node"},
 	"cmd/cloakroom/internal/waitflag": command(),
 	"cmd/cloakroom/internal/probe":    command("cmd/cloakroom/health", "cmd/cloakroom/internal/waitflag", "internal/problem", "node"),
@@ -185,7 +185,7 @@ var allowed = map[string][]string{
 // command returns what every package of commands may import, and more.
 func command(more ...string) []string {
 	return append(more, "", "client", "cmd/cloakroom/internal/address", "cmd/cloakroom/internal/cli",
-		"cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/output")
+		"cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/output", "internal/idtext")
 }
 
 // forAll are the packages that every other package may import.

@@ -183,10 +183,10 @@ test("markup in any text stays text", async (t) => {
   await check("service-1");
   await press(page, "Privacy", "link");
   await check("login");
-  await type(page, "E-mail address or pseudonym", `ada@${MARKUP}`);
+  await type(page, "E-mail address, pseudonym or marker", `ada@${MARKUP}`);
   await press(page, "Find");
   await check("refused");
-  await type(page, "E-mail address or pseudonym", ID);
+  await type(page, "E-mail address, pseudonym or marker", ID);
   await press(page, "Find");
   await check("kim");
   await check("restricted for display");

@@ -1,6 +1,7 @@
 // The console against a real cluster with separate roles. The tests follow each other, like the days of its staff.
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
+import { toMarker } from "cloakroom-client";
 import {
   checkLooks,
   complaints,
@@ -155,10 +156,20 @@ test("an officer finds a person, sees who has read them, and erases them", async
   );
   await press(page, "Privacy", "link");
   await sees(page, "2 years from collection");
-  await type(page, "E-mail address or pseudonym", "nobody@example.org");
+  const marker = toMarker(ada.id);
+  for (const text of [marker, `@${marker.toUpperCase()}`, `${marker}@people.invalid`]) {
+    await type(page, "E-mail address, pseudonym or marker", text);
+    await press(page, "Find");
+    await sees(page, ada.id);
+    await type(page, "E-mail address, pseudonym or marker", text.replace(/ck./i, "ck"));
+    await press(page, "Find");
+    await sees(page, "it has 27 characters");
+    assert.equal(await page.locator("#person").count(), 0);
+  }
+  await type(page, "E-mail address, pseudonym or marker", "ckent@example.org");
   await press(page, "Find");
   await sees(page, "Nobody was found. The search covered the domains default and clinic");
-  await type(page, "E-mail address or pseudonym", "Ada@example.org");
+  await type(page, "E-mail address, pseudonym or marker", "Ada@example.org");
   await press(page, "Find");
   await sees(page, ada.id);
   await sees(page, /read this person: .*shop/);
@@ -193,7 +204,7 @@ test("an officer finds a person, sees who has read them, and erases them", async
   await erase();
   await sees(page, "The person is erased");
   await page.reload();
-  await type(page, "E-mail address or pseudonym", ada.id);
+  await type(page, "E-mail address, pseudonym or marker", ada.id);
   await press(page, "Find");
   await press(page, "Get the receipt again");
   await press(page, "Get receipt");
@@ -243,7 +254,7 @@ test("the console finds out that an API speaks TLS, and its commands work as the
   await press(page, "Privacy", "link");
   await type(
     page,
-    "E-mail address or pseudonym",
+    "E-mail address, pseudonym or marker",
     (await api("shop", "POST", "subjects", { fields: { display_name: "Alan" } })).id,
   );
   await press(page, "Find");
@@ -256,7 +267,7 @@ test("the console finds out that an API speaks TLS, and its commands work as the
 test("a token that is revoked while the page is open loses its buttons", async (t) => {
   const [page, manager] = [await open(t, "officer"), await open(t, "access-1")];
   await press(page, "Privacy", "link");
-  await sees(page, "E-mail address or pseudonym");
+  await sees(page, "E-mail address, pseudonym or marker");
   await press(manager, "Access", "link");
   await press(manager, "Revoke officer");
   await type(manager, "Type officer to confirm", "officer");
@@ -421,7 +432,7 @@ test("every view of a restored cluster says so first, and an erasure that finds 
   await sees(page, "Nodes up");
   for (const view of ["Cluster", "Nodes", "Access", "Privacy"])
     await startsWith(page, view, "The cluster was restored");
-  await type(page, "Pseudonym", "00000000-0000-4000-8000-000000000001");
+  await type(page, "Pseudonym or marker", "00000000-0000-4000-8000-000000000001");
   await press(page, "Find");
   await press(page, "Erase");
   await type(page, "Type erase to confirm", "erase");

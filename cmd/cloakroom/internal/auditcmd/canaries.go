@@ -13,6 +13,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/internal/idtext"
 )
 
 // canariesCommand returns the commands that add, list and remove canaries.
@@ -28,21 +29,31 @@ With access.dual_control, a canary that suspends needs a second person too.`,
 	return connect.UseOperatorPort(cli.Group(c, canariesAddCommand(env, dialer), canariesListCommand(env, dialer), canariesRemoveCommand(env, dialer)))
 }
 
-func isCanaryName(text string) bool { return cloakroom.ValidName(text) && !isPseudonym(text) }
+// isCanaryName refuses pseudonyms and markers, because lists and alerts show the name.
+func isCanaryName(text string) bool {
+	_, err := idtext.ParseTyped([]byte(text))
+	return cloakroom.ValidName(text) && err != nil
+}
 
 func canariesAddCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	const want = "want a name for the canary (lower-case letters, digits, '_', '-' and '.'), then its pseudonym"
 	var canary client.Canary
-	c := &cobra.Command{Use: "add NAME ID", Short: "Mark a stored person as a canary, or change what it does", Args: cli.ValidArgs(want, isCanaryName, isPseudonym)}
+	c := &cobra.Command{Use: "add NAME ID", Short: "Mark a stored person as a canary, or change what it does", Args: cli.WantArgs(2, want)}
 	c.Flags().BoolVar(&canary.Suspend, "suspend", false, "also suspend a principal that reads it")
 	c.Flags().StringArrayVar(&canary.Spare, "spare", nil, "`principal` that is reported but not suspended; can be repeated")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		canary.Name = args[0]
-		if len(canary.Spare) > 0 && !canary.Suspend {
+		id, err := idtext.ParseTyped([]byte(args[1]))
+		switch {
+		case !isCanaryName(canary.Name):
+			return exit.Usagef(want)
+		case err != nil:
+			return exit.Usagef("%s: %w", want, err)
+		case len(canary.Spare) > 0 && !canary.Suspend:
 			return exit.Usagef("--spare needs --suspend")
 		}
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			if err := server.AddCanary(c.Context(), args[1], canary); err != nil {
+			if err := server.AddCanary(c.Context(), id.String(), canary); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(env.Out, "Readers of %s are %s.\n", canary.Name, describeCanaryAction(canary))

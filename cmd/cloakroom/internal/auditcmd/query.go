@@ -19,10 +19,12 @@ import (
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/internal/idtext"
 )
 
 func queryCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var subject, principal, actor, fromText, toText string
+	var exact bool
 	c := &cobra.Command{
 		Use:   "query (--subject ID | --principal NAME | --actor ACTOR) [--from TIME --to TIME]",
 		Short: "Show a person's history, or whom a principal or an actor has read",
@@ -37,7 +39,8 @@ actor has read or changed. They need --from and --to, and a second person's appr
 the first attempt says how. With --json, a long answer has several documents.
 
 An actor is the person on whose behalf a service says that it calls. Cloakroom cannot
-check that. The actor must match letter by letter.
+check that. The actor must match letter by letter. A marker stands for its pseudonym,
+because the gateway names a reader by that. If a service sends the marker itself, add --exact.
 
 A time is a day in UTC (2026-03-01), a moment (2026-03-01T09:30:00+01:00)
 or a duration before now (7d). A day in --to is included.
@@ -47,9 +50,10 @@ If a node does not answer or a log has a gap, query prints what it found, says w
 is missing, and exits with 1.`,
 		Args: cobra.NoArgs,
 	}
-	c.Flags().StringVar(&subject, "subject", "", "any `pseudonym` of the person")
+	c.Flags().StringVar(&subject, "subject", "", "any `pseudonym` or marker of the person")
 	c.Flags().StringVar(&principal, "principal", "", "`name` of the principal")
 	c.Flags().StringVar(&actor, "actor", "", "the `actor`, as the service names them")
+	c.Flags().BoolVar(&exact, "exact", false, "do not turn a marker in --actor into its pseudonym")
 	c.Flags().StringVar(&fromText, "from", "", "`time` at which the search starts")
 	c.Flags().StringVar(&toText, "to", "", "`time` at which the search ends")
 	c.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
@@ -68,11 +72,12 @@ is missing, and exits with 1.`,
 		if toText != "" {
 			to = withinYears(to)
 		}
+		id, badSubject := idtext.ParseTyped([]byte(subject))
 		switch {
 		case subject != "" && principal != "", subject+principal+actor == "":
 			return exit.Usagef("want either --subject or --principal, or --actor")
-		case subject != "" && !isPseudonym(subject):
-			return exit.Usagef("--subject: want a pseudonym, which is a UUID of version 4")
+		case subject != "" && badSubject != nil:
+			return exit.Usagef("--subject: %w", badSubject)
 		case badFrom != nil || badTo != nil:
 			return cmp.Or(badFrom, badTo)
 		case subject == "" && (from.IsZero() || to.IsZero()):
@@ -80,9 +85,12 @@ is missing, and exits with 1.`,
 		case !to.IsZero() && !from.Before(to):
 			return exit.Usagef("--from must be before --to")
 		}
+		if !exact {
+			actor = actorToFind(env, actor)
+		}
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
 			if subject != "" {
-				return showReaders(c.Context(), env, server, client.ReadersQuery{Subject: subject, Actor: actor, From: from, To: to})
+				return showReaders(c.Context(), env, server, client.ReadersQuery{Subject: id.String(), Actor: actor, From: from, To: to})
 			}
 			return showSeen(c.Context(), env, server, client.SeenQuery{Principal: principal, Actor: actor, From: from, To: to})
 		})
@@ -102,9 +110,13 @@ func withinYears(t time.Time) time.Time {
 	return t.UTC()
 }
 
-func isPseudonym(text string) bool {
-	_, err := cloakroom.ParsePseudonym([]byte(text))
-	return err == nil
+// actorToFind turns a marker into its pseudonym. A mistyped marker gets only a note, because any text can be an actor.
+func actorToFind(env *cli.Env, actor string) string {
+	_, err := idtext.ParseTyped([]byte(actor))
+	if errors.As(err, new(idtext.MarkerError)) && len(actor) >= cloakroom.MarkerLen-2 {
+		fmt.Fprintf(env.Err, "Note: the search takes --actor letter by letter: %v.\n", err)
+	}
+	return idtext.Actor(actor)
 }
 
 func showReaders(ctx context.Context, env *cli.Env, server *client.Client, q client.ReadersQuery) error {

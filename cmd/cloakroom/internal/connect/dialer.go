@@ -22,6 +22,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/internal/idtext"
 )
 
 // Dialer makes clients for the server that the common flags name. A command may change the exported
@@ -89,7 +90,7 @@ func (d *Dialer) API(options ...func(*client.Config)) (*client.Client, error) {
 
 // apiConfig returns the configuration of a client for the API port, without the token.
 func (d *Dialer) apiConfig() (client.Config, error) {
-	cfg := client.Config{Addr: d.Addr, CACert: d.CACert, Purpose: d.purpose, Actor: d.actor, Timeout: d.Timeout, Total: d.Timeout}
+	cfg := client.Config{Addr: d.Addr, CACert: d.CACert, Purpose: d.purpose, Actor: idtext.Actor(d.actor), Timeout: d.Timeout, Total: d.Timeout}
 	err := d.pinAPIServer(&cfg)
 	return cfg, err
 }

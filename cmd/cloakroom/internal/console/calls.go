@@ -12,6 +12,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/privacycmd"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/idtext"
 )
 
 // request holds the arguments of any call. Each call reads the few that it needs.
@@ -24,7 +25,7 @@ type request struct {
 	ID             string
 	Purpose, Field string
 	Domains        []string
-	Text           string // an e-mail address, or a receipt
+	Text           string // an e-mail address, a marker or a receipt
 	BlockSource    bool
 	Flags          client.FlagChange
 	Seen           client.SeenQuery
@@ -115,6 +116,8 @@ func (s *Server) call(ctx context.Context, name string, r *request) (result any,
 		return s.snapshot(ctx), nil
 	case "actions":
 		return actionTexts(), nil
+	case "pseudonym":
+		return idtext.ParseTyped([]byte(r.Text))
 	}
 	c, known := calls[name]
 	if !known || r.As < 0 || r.As >= len(s.cfg.Tokens) || r.Name != "" && !cloakroom.ValidName(r.Name) {

@@ -16,12 +16,13 @@ import (
 	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/internal/idtext"
 )
 
 // maxListMiB limits a list on standard input. It is enough for 1.7 million ids.
 const maxListMiB = 64
 
-// ReadIDs reads pseudonyms from the arguments, or from standard input if there are none or
+// ReadIDs reads pseudonyms or markers from the arguments, or from standard input if there are none or
 // the only one is "-".
 func ReadIDs(env *cli.Env, args []string) ([]cloakroom.Pseudonym, error) {
 	list := strings.Join(args, " ")
@@ -44,16 +45,21 @@ func ReadIDs(env *cli.Env, args []string) ([]cloakroom.Pseudonym, error) {
 
 var (
 	// listHeader matches a first line with a column name, and the dashes that a database prints below it.
-	listHeader = regexp.MustCompile(`^\s*"?(?i:\w*(id|pseudonym|subject)s?)"?[ \t]*\n([ \t]*-+[ \t]*\n)?`)
+	listHeader = regexp.MustCompile(`^\s*"?(?i:\w*(id|pseudonym|subject|marker)s?)"?[ \t]*\n([ \t]*-+[ \t]*\n)?`)
+	// longMarker matches a first line that is a marker, also a mistyped one that ends like a column name.
+	longMarker = regexp.MustCompile(`^\s*"?(?i:ck[a-z0-9]{20})`)
 	errTable   = errors.New("the list has several columns: give only the pseudonyms, as with `cut -d, -f2`")
 )
 
 // parseIDs reads pseudonyms separated by spaces, commas, quotes or brackets.
 func parseIDs(list string) (ids []cloakroom.Pseudonym, _ error) {
 	separates := func(r rune) bool {
-		return unicode.IsSpace(r) || strings.ContainsRune(",;\"'[]{}()\ufeff\u200b", r)
+		return unicode.IsSpace(r) || strings.ContainsRune(",;\"'[]{}()<>\ufeff\u200b", r)
 	}
-	list = strings.TrimSpace(listHeader.ReplaceAllString(list, ""))
+	if !longMarker.MatchString(list) {
+		list = listHeader.ReplaceAllString(list, "")
+	}
+	list = strings.TrimSpace(list)
 	for line := range strings.Lines(list) {
 		words := strings.FieldsFunc(line, separates)
 		// A second column may hold other people's pseudonyms, which must not be erased.
@@ -61,7 +67,7 @@ func parseIDs(list string) (ids []cloakroom.Pseudonym, _ error) {
 			return nil, errTable
 		}
 		for _, word := range words {
-			id, err := cloakroom.ParsePseudonym([]byte(strings.TrimPrefix(word, "urn:uuid:")))
+			id, err := idtext.ParseTyped([]byte(strings.TrimPrefix(word, "urn:uuid:")))
 			if err != nil {
 				return nil, fmt.Errorf("id number %d: %w", len(ids)+1, err)
 			}

@@ -24,6 +24,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/internal/duration"
+	"cloakroom/internal/idtext"
 )
 
 // Commands returns the commands that write, read, find and watch subjects.
@@ -71,7 +72,7 @@ this deposit on whichever node they ask.`,
 		},
 		RunE: func(c *cobra.Command, args []string) error {
 			if id != "" {
-				parsed, err := cloakroom.ParsePseudonym([]byte(id))
+				parsed, err := idtext.ParseTyped([]byte(id))
 				if err != nil {
 					return exit.Usagef("--id: %w", err)
 				}

@@ -52,6 +52,8 @@ export const privacy = {
 const liveFields = () => schema.value?.fields.filter((f) => !f.retired) ?? [];
 
 const PSEUDONYM = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
+/** What is meant as a marker, a mention or an alias, and not as somebody's address. The server reads it. */
+const MARKER = /^@?ck([^@]*$|[a-z0-9]{25,27}@)/i;
 
 function finder() {
   const searcher = holder("search");
@@ -60,7 +62,7 @@ function finder() {
     f.type === "email" && (f.search || f.unique) && granted(f) ? f.name : [],
   );
   return html`<form class="row" @submit=${submit(find)}>
-      <label class="wide">${searcher ? "E-mail address or pseudonym" : "Pseudonym"}<input name="text" required autocomplete="off" spellcheck="false"></label>
+      <label class="wide">${searcher ? "E-mail address, pseudonym or marker" : "Pseudonym or marker"}<input name="text" required autocomplete="off" spellcheck="false"></label>
       ${searcher ? [choice("Field", "field", fields.length > 0 ? fields : ["email"]), choice("Purpose", "purpose", searcher.grant.purposes)] : ""}
       <button class="primary">${found.busy ? "Searching…" : "Find"}</button>
     </form>
@@ -85,11 +87,20 @@ async function find({ text, field, purpose }, form) {
     return openPerson(query.toLowerCase());
   }
   openPerson("");
+  const mine = found; // a later search must not get this one's answer
+  if (MARKER.test(query)) {
+    /** @type {Loaded<string>} */
+    const id = {};
+    await load(id, "pseudonym", { text: query });
+    if (mine !== found) return;
+    mine.error = id.error;
+    if (id.value) clear();
+    return openPerson(id.value ?? "");
+  }
   if (!searcher || !query.includes("@")) {
-    found.error = new Error(`That is no pseudonym${searcher ? " and no e-mail address" : ", which is a UUID"}.`);
+    found.error = new Error(`That is no ${searcher ? "e-mail address, no " : ""}pseudonym and no marker.`);
     return redraw();
   }
-  const mine = found; // a later search must not get this one's answer
   const { all_domains, domains: granted = ["default"] } = searcher.grant;
   /** @type {Loaded<string[]>} */
   const existing = {};
