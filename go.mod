@@ -10,8 +10,10 @@ require (
 	github.com/anishathalye/porcupine v1.3.1 // tests decide whether there is an order that explains what clients saw
 	github.com/awnumar/memguard v0.23.0 // guarded buffers where memfd_secret is missing
 	github.com/cloudflare/circl v1.6.5 // k-of-n shares of the recovery secret
+	github.com/coreos/go-oidc/v3 v3.22.0 // the gateway verifies the ID tokens of providers
 	github.com/dgraph-io/ristretto/v2 v2.4.2 // the bounded cache of verified credentials
 	github.com/getkin/kin-openapi v0.152.0 // tests hold the server to its OpenAPI file
+	github.com/go-jose/go-jose/v4 v4.1.9 // the gateway signs ID tokens, and encrypts cookies and codes
 	github.com/go-json-experiment/json v0.0.0-20260820222146-c27c302e5fc3 // strict JSON: a schema, lines of an import, and what our own scanner is tested against
 	github.com/goccy/go-yaml v1.19.2 // configuration and schema files, with the lines of their faults
 	github.com/hashicorp/go-hclog v1.6.3 // the logger interface that raft asks for
@@ -29,8 +31,11 @@ require (
 	github.com/vbauerster/mpb/v8 v8.12.0 // the progress bar of an import
 	github.com/xuri/excelize/v2 v2.11.1 // tests write the workbooks that an import reads
 	go.uber.org/goleak v1.3.0 // tests fail when a goroutine is left behind
+	go.yaml.in/yaml/v3 v3.0.5 // the file of a gateway; goccy/go-yaml misreads { addresses: [http://host:8200] }
 	golang.org/x/crypto v0.58.0 // XChaCha20-Poly1305, for the log of the directory; Argon2id and scrypt, for slow fields
 	golang.org/x/mod v0.41.0 // a test holds the tree to the rules by which the go command fetches modules
+	golang.org/x/net v0.62.0 // the list of public suffixes, by which browsers send the gateway's cookie
+	golang.org/x/oauth2 v0.38.0 // the gateway exchanges codes with providers
 	golang.org/x/sys v0.49.0 // memfd_secret, mlock, madvise and prctl
 	golang.org/x/text v0.43.0 // files in encodings other than UTF-8, and Unicode's decompositions for search
 	pgregory.net/rapid v1.3.0 // property tests that shrink what fails
@@ -89,8 +94,6 @@ require (
 	github.com/xuri/efp v0.0.3-0.20260924042702-217b81952dec // indirect
 	github.com/xuri/nfp v0.0.2-0.20250530014748-2ddeb826f9a9 // indirect
 	github.com/zeebo/xxh3 v1.1.0 // indirect
-	go.yaml.in/yaml/v3 v3.0.5 // indirect
-	golang.org/x/net v0.62.0 // indirect
 	golang.org/x/term v0.47.0 // indirect
 	golang.org/x/tools v0.51.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect

@@ -46,7 +46,7 @@ func execute(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []s
 	root.PersistentPreRunE = func(c *cobra.Command, args []string) error {
 		parsed = true
 		cli.NormalizeArguments(c, args)
-		if servers := []string{"cloakroom node run", "cloakroom dev", "cloakroom up"}; !slices.Contains(servers, c.CommandPath()) {
+		if servers := []string{"cloakroom node run", "cloakroom dev", "cloakroom up", "cloakroom gateway run"}; !slices.Contains(servers, c.CommandPath()) {
 			env.StopOnHangup()
 			env.Out, env.Err = output.EscapeIfTerminal(env.Out), output.Escape(env.Err)
 			c.SetErr(env.Err)

@@ -18,6 +18,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/daemon"
 	"cloakroom/cmd/cloakroom/internal/datacmd"
 	"cloakroom/cmd/cloakroom/internal/dev"
+	"cloakroom/cmd/cloakroom/internal/gatewaycmd"
 	"cloakroom/cmd/cloakroom/internal/keyscmd"
 	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/privacycmd"
@@ -49,7 +50,7 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 	dialer.AddFlags(root)
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", "{{if and .Runnable (not .Annotations.group)}}", 1))
 	root.AddCommand(dev.Command(env, dialer), schemacmd.Command(env, dialer), backupcmd.Command(env, dialer), console.Command(env, dialer),
-		versionCommand(env), manCommand(root))
+		gatewaycmd.Command(env, dialer, daemon.GatewayCommand(env, dialer)), versionCommand(env), manCommand(root))
 	root.AddCommand(slices.Concat(
 		datacmd.Commands(env, dialer),
 		privacycmd.Commands(env, dialer),
@@ -86,7 +87,7 @@ func checkPlatform(system, command string) error {
 	switch {
 	case system == "linux":
 	case command == "cloakroom up", command == "cloakroom node init", command == "cloakroom node join", command == "cloakroom node run",
-		command == "cloakroom backup restore", command == "cloakroom dev" && system == "windows":
+		command == "cloakroom gateway run", command == "cloakroom backup restore", command == "cloakroom dev" && system == "windows":
 		return fmt.Errorf("`%s` needs Linux: run it in the container image, as docs/operate/containers.md shows, and use this program to call it", command)
 	}
 	return nil

@@ -32,6 +32,8 @@ type Faults struct {
 	List []Fault // sorted by line; faults without a line come last
 	// LogFormat is log.format, as far as the file could be read.
 	LogFormat string
+	// Hint says where the keys are described. It is "" for a node's file.
+	Hint string
 }
 
 // Error returns the number of faults. [Faults.Lines] lists them.

@@ -96,6 +96,15 @@ func (f *File) OperatorSocket() string { return socketOf(f.Operator.Listen) }
 
 // Read reads and parses the file at path. The error is [Faults] if the file is readable but invalid.
 func Read(path string) (*File, error) {
+	text, err := ReadText(path)
+	if err != nil {
+		return nil, err
+	}
+	return Parse(path, text)
+}
+
+// ReadText returns the content of a configuration file of at most [MaxBytes].
+func ReadText(path string) ([]byte, error) {
 	in, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
@@ -108,7 +117,7 @@ func Read(path string) (*File, error) {
 	if len(text) > MaxBytes {
 		return nil, fmt.Errorf("read configuration: %s has more than %d bytes", path, MaxBytes)
 	}
-	return Parse(path, text)
+	return text, nil
 }
 
 // Parse parses text as the content of the file at path. Relative paths in the text are resolved

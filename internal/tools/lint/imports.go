@@ -124,6 +124,7 @@ var allowed = map[string][]string{
 
 	"cmd/cloakroom/internal/backupstore": {"cmd/cloakroom/internal/wholefile", "internal/backup", "node"},
 
+	"cmd/cloakroom/internal/gateway":    {"", "client", "cluster/directory", "cmd/cloakroom/charset", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/elements", "internal/problem"}, // the directory only for the syntax of budgets
 	"cmd/cloakroom/internal/schemafile": {"", "client", "cmd/cloakroom/charset", "internal/kdf"},
 
 	"cmd/cloakroom/internal/exit":     {},
@@ -145,8 +146,9 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/auditcmd":   command("cmd/cloakroom/charset", "node/audit"),
 	"cmd/cloakroom/internal/backupcmd":  command("cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/nodefile", "internal/backup", "node"),
 	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/internal/probe", "cmd/cloakroom/health", "cmd/cloakroom/internal/waitflag", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/problem", "internal/sysapi", "node"),
+	"cmd/cloakroom/internal/gatewaycmd": command("cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/schemafile", "cmd/cloakroom/internal/wholefile"),
 	"cmd/cloakroom/internal/keyscmd":    command("cmd/cloakroom/internal/waitflag", "cmd/cloakroom/internal/wholefile", "internal/sysapi", "securemem/recovery"),
-	"cmd/cloakroom/internal/daemon":     command("cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/standalone", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi", "node"),
+	"cmd/cloakroom/internal/daemon":     command("cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/standalone", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi", "node"),
 	"cmd/cloakroom/internal/dev":        command("cmd/cloakroom/internal/console", "cmd/cloakroom/internal/demo", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/wholefile", "internal/elements", "internal/people", "node"),
 
 	"deploy/pack": {}, // a module of its own
@@ -257,9 +259,14 @@ var owners = map[string][]string{
 	"github.com/awnumar/memguard":              {"securemem"}, // one failed mlock purges every secret of the process
 	"github.com/brianvoe/gofakeit/v7":          {"internal/people", "bench"},
 	"github.com/cloudflare/circl":              {"securemem/recovery"},
+	"github.com/coreos/go-oidc/v3":             {"cmd/cloakroom/internal/gateway", "test"}, // no node parses what a provider or a visitor sends
+	"github.com/go-jose/go-jose/v4":            {"cmd/cloakroom/internal/gateway", "test"},
+	"golang.org/x/oauth2":                      {"cmd/cloakroom/internal/gateway", "test"},
+	"golang.org/x/net":                         {"cmd/cloakroom/internal/gateway"},
+	"go.yaml.in/yaml/v3":                       {"cmd/cloakroom/internal/gateway"},
 	"github.com/dgraph-io/ristretto/v2":        {"node/subjects/internal/access"},
 	"github.com/getkin/kin-openapi":            {"internal/test/described", "internal/tools/surface"},
-	"github.com/go-json-experiment/json":       {"node/subjects/internal/scan", "node/subjects/internal/schema", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
+	"github.com/go-json-experiment/json":       {"node/subjects/internal/scan", "node/subjects/internal/schema", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
 	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile", "cmd/cloakroom/internal/schemafile", "test"},
 	"github.com/hashicorp/go-hclog":            {"cluster/replica", "bench/bareraft"},
 	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // gossip gives only hints, and no other package may rely on it
@@ -268,7 +275,7 @@ var owners = map[string][]string{
 	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal", "bench/bareraft"}, // only these two know how replicas agree and what they store; bareraft is the baseline
 	"github.com/minio/minio-go/v7":             {"cmd/cloakroom/internal/backupstore"},               // no node calls S3
 	"github.com/nyaruka/phonenumbers":          {"cmd/cloakroom/values"},
-	"github.com/prometheus/client_golang":      {"node/metrics"},
+	"github.com/prometheus/client_golang":      {"node/metrics", "cmd/cloakroom/internal/gateway"},
 	"github.com/prometheus/procfs":             {"bench/server"},
 	"github.com/rogpeppe/go-internal":          {"test"},
 	"github.com/santhosh-tekuri/jsonschema/v6": {"client", "test"},
@@ -280,7 +287,7 @@ var owners = map[string][]string{
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "internal/kdf", "securemem/keyring", "test"},
 	"golang.org/x/mod":                         {"deploy/pack", "test"},
-	"golang.org/x/sys":                         {"securemem", "internal/kdf", "cluster/disk", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/wholefile", "node", "node/api", "bench/load", "internal/test/dumptest", "internal/test/hosts", "internal/idtext", "internal/osfile", "test"},
+	"golang.org/x/sys":                         {"securemem", "internal/kdf", "cluster/disk", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/daemon", "cmd/cloakroom/internal/wholefile", "node", "node/api", "bench/load", "internal/test/dumptest", "internal/test/hosts", "internal/idtext", "internal/osfile", "test"},
 	"golang.org/x/time":                        {"node/api", "node"},
 	"pgregory.net/rapid":                       {"test"},
 

@@ -1,5 +1,5 @@
 // Package daemon sets up and runs a real node on this machine: `node init`, `node join`, `node run`,
-// `node check-config` and `up`.
+// `node check-config` and `up`. It also runs a gateway.
 //
 // It connects package node to the operating system: the configuration file, listeners, certificate
 // files, signals, the log and systemd. Start reading at runNode.

@@ -5,6 +5,7 @@
 package failure
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -141,7 +142,7 @@ var hints = []struct {
 func Hint(dialer *connect.Dialer, err error, code int) string {
 	var file nodefile.Faults
 	if errors.As(err, &file) {
-		return "docs/reference/configuration.md describes every key; `cloakroom node check-config` checks a file and changes nothing."
+		return cmp.Or(file.Hint, "docs/reference/configuration.md describes every key; `cloakroom node check-config` checks a file and changes nothing.")
 	}
 	var start *StartError
 	if errors.As(err, &start) {

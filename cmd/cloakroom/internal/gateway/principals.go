@@ -1,0 +1,122 @@
+package gateway
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"cloakroom/client"
+)
+
+const (
+	defaultDomain = "default"
+
+	// signInField is the gateway's own field. Each sign-in renews its retention, and it lists the sessions that were signed out.
+	signInField   = "sign_in"
+	signInPurpose = "sign-in"
+)
+
+// The roles of the gateway's own principals. Each rule of readers is a further role.
+const (
+	roleSchema  = "schema"
+	roleCodes   = "codes"
+	roleSignIn  = "sign-in"
+	roleSession = "session"
+	roleErase   = "erase"
+)
+
+// Principal is one of the principals that the gateway calls the cluster as.
+type Principal struct {
+	Grant     client.Grant
+	TokenFile string
+
+	id  principalID
+	key string // the setting that gives it its name
+}
+
+// principalID identifies a principal. Each domain has its own, so that the cluster keeps the domains apart.
+type principalID struct{ role, domain string }
+
+// SchemaPrincipal returns the principal with which `gateway init` reads the schema.
+func (c *Config) SchemaPrincipal() Principal {
+	return c.principal(principalID{roleSchema, defaultDomain}, client.Grant{Actions: []string{"schema-read"}})
+}
+
+// Principals returns all principals that the configuration needs.
+func (c *Config) Principals() []Principal {
+	own := func(actions ...string) client.Grant { // reads no personal value, so it needs no budget
+		return client.Grant{Actions: actions, Fields: []string{signInField}, Purposes: []string{signInPurpose}, Budgets: []string{"none"}}
+	}
+	codes := own("resolve")
+	codes.ActorBudgets = []string{codeBudget}
+	list := []Principal{c.SchemaPrincipal(), c.principal(principalID{roleCodes, defaultDomain}, codes)}
+	for _, domain := range c.Domains() {
+		add := func(role string, grant client.Grant) {
+			list = append(list, c.principal(principalID{role, domain}, grant))
+		}
+		signIn := client.Grant{Actions: []string{"deposit", "update"}, Fields: []string{signInField}, Purposes: []string{signInPurpose}}
+		for _, a := range c.Applications {
+			if p := c.provider(a.Provider); a.Domain == domain {
+				signIn.Issuers = union(signIn.Issuers, p.Issuer)
+				signIn.Fields = union(signIn.Fields, slices.Collect(maps.Keys(p.Fields))...)
+			}
+		}
+		add(roleSignIn, signIn)
+		add(roleSession, own("read", "update"))
+		if c.SelfErasure == "true" {
+			add(roleErase, client.Grant{Actions: []string{"erase"}, AllFields: true, Purposes: []string{signInPurpose}})
+		}
+		for i, r := range c.Readers {
+			grant := client.Grant{Actions: []string{"resolve"}, Fields: union(nil, r.Fields...), Purposes: []string{r.Purpose}, Budgets: r.TotalBudget, RequireActor: true}
+			if !slices.Contains(r.Budget, "none") {
+				grant.ActorBudgets = r.Budget
+			}
+			add(r.Name, grant)
+			list[len(list)-1].key = fmt.Sprintf("readers[%d]", i)
+		}
+	}
+	return list
+}
+
+func (c *Config) principal(id principalID, grant client.Grant) Principal {
+	name := id.role
+	if id.domain != defaultDomain {
+		name += ".in." + id.domain
+	}
+	grant.Name, grant.Domains = c.Name+"-"+name, []string{id.domain}
+	return Principal{Grant: grant, TokenFile: filepath.Join(c.Data, name+".token"), id: id, key: "name"}
+}
+
+// Domains returns the domains of the applications.
+func (c *Config) Domains() (domains []string) {
+	for _, a := range c.Applications {
+		domains = union(domains, a.Domain)
+	}
+	return domains
+}
+
+// Fields returns the fields that the configuration uses, with the purposes that they need. A field has a type if the
+// gateway writes it. Any other must exist already.
+func (c *Config) Fields() (fields []client.SchemaField) {
+	needs := map[string]client.SchemaField{signInField: {Type: "text", Purposes: []string{signInPurpose}}}
+	for _, p := range c.Providers {
+		for name, claim := range p.Fields {
+			needs[name] = client.SchemaField{Type: claimType(claim)}
+		}
+	}
+	for _, r := range c.Readers {
+		for _, name := range r.Fields {
+			needs[name] = client.SchemaField{Type: needs[name].Type, Purposes: union(needs[name].Purposes, r.Purpose)}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(needs)) {
+		fields = append(fields, client.SchemaField{Name: name, Type: needs[name].Type, Purposes: needs[name].Purposes})
+	}
+	return fields
+}
+
+// union returns the items of both lists, sorted and each once.
+func union(list []string, more ...string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(list, more))))
+}

@@ -1,0 +1,239 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/internal/problem"
+)
+
+// staleSeconds is a little more than the time for which a node's usual read can miss a write.
+const staleSeconds = 5
+
+// resolveRequest is the request of a node's POST /v1/resolve. It has no member for an actor or a group.
+type resolveRequest struct {
+	IDs           []string `json:"ids"` // pseudonyms or markers
+	Fields        []string `json:"fields"`
+	Form          string   `json:"form"`
+	Purpose       string   `json:"purpose"` // if it is set, only rules with this purpose apply
+	Partial       bool     `json:"partial"`
+	PartialBudget bool     `json:"partial_budget"`
+	User          string   `json:"user"` // whom the application has signed in, if the page says so
+}
+
+type resolveAnswer struct {
+	Subjects    map[string]client.Fields `json:"subjects"`
+	Missing     []string                 `json:"missing"`
+	Unavailable []string                 `json:"unavailable,omitempty"`
+	OverBudget  []string                 `json:"over_budget,omitempty"`
+	Invalid     []client.InvalidID       `json:"invalid,omitzero"`
+}
+
+func (s *Server) resolve(w http.ResponseWriter, r *http.Request) {
+	app := s.allowOrigin(w, r)
+	if app == nil {
+		writeProblem(w, cloakroom.Because(cloakroom.ErrDenied, "the Origin is not among the origins of an application"))
+		return
+	}
+	if r.Method == http.MethodOptions {
+		w.Header().Set("Access-Control-Allow-Headers", "Content-Type")
+		w.Header().Set("Access-Control-Max-Age", "7200")
+		w.WriteHeader(http.StatusNoContent)
+		return
+	}
+	answer, err := s.answer(w, r, app)
+	if err != nil {
+		writeProblem(w, err)
+		return
+	}
+	writeJSON(w, http.StatusOK, answer)
+}
+
+func (s *Server) answer(w http.ResponseWriter, r *http.Request, app *Application) (*resolveAnswer, error) {
+	q, err := readResolve(r)
+	if err != nil {
+		return nil, err
+	}
+	session := s.readSession(r, app)
+	if user, _ := parseID(q.User); session != nil && q.User != "" && user != session.Person {
+		session = nil
+	}
+	if err := s.checkSession(r.Context(), session); err != nil {
+		return nil, err
+	}
+	answer := &resolveAnswer{Subjects: map[string]client.Fields{}, Missing: []string{}}
+	if q.Partial {
+		answer.Invalid = []client.InvalidID{}
+	}
+	people, spelled := map[cloakroom.Pseudonym]*reading{}, map[string]*reading{}
+	for i, text := range q.IDs {
+		id, err := parseID(text)
+		if err != nil && !q.Partial {
+			return nil, cloakroom.Because(err, fmt.Sprintf("ids[%d] is neither a pseudonym nor a marker", i))
+		} else if err != nil {
+			answer.Invalid = append(answer.Invalid, client.InvalidID{Position: i, Reason: "malformed-id"})
+			continue
+		}
+		if people[id] == nil {
+			people[id] = &reading{wanted: slices.Clone(q.Fields)}
+		}
+		spelled[text] = people[id]
+	}
+	retryAfter, err := s.read(r.Context(), session, people, q)
+	if err != nil {
+		return nil, err
+	}
+	for _, text := range slices.Sorted(maps.Keys(spelled)) {
+		answer.add(text, spelled[text])
+	}
+	if len(answer.OverBudget) > 0 && retryAfter > 0 {
+		w.Header().Set("Retry-After", strconv.Itoa(int(retryAfter.Seconds())))
+	}
+	if len(answer.OverBudget) > 0 && !q.PartialBudget {
+		return nil, cloakroom.ErrBudgetExceeded
+	}
+	return answer, nil
+}
+
+func readResolve(r *http.Request) (q resolveRequest, _ error) {
+	err := json.UnmarshalRead(r.Body, &q, json.RejectUnknownMembers(true))
+	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
+	switch {
+	case tooLarge || len(q.IDs) > cloakroom.MaxResolveIDs || len(q.Fields) > cloakroom.MaxFields:
+		return q, cloakroom.Because(cloakroom.ErrTooLarge, fmt.Sprintf("a request has at most %d ids and %d fields", cloakroom.MaxResolveIDs, cloakroom.MaxFields))
+	case err != nil:
+		return q, problem.Malformed("want JSON with ids and fields, and optionally form, purpose, partial, partial_budget and user")
+	case len(q.Fields) == 0 || len(q.IDs) == 0 && !q.Partial:
+		return q, problem.Malformed("want at least one id and one field")
+	case !slices.Contains([]string{"", "plain", "masked"}, q.Form):
+		return q, problem.Malformed("want the form plain or masked")
+	}
+	return q, nil
+}
+
+// parseID reads a marker or a pseudonym.
+func parseID(text string) (cloakroom.Pseudonym, error) {
+	if len(text) == cloakroom.MarkerLen {
+		return cloakroom.ParseMarker(text)
+	}
+	return cloakroom.ParsePseudonym([]byte(text))
+}
+
+// reading is the progress of a read of one person through the rules.
+type reading struct {
+	wanted []string      // the fields that no rule has answered yet
+	values client.Fields // nil until a rule has found the person
+	// These are the fields that a rule could not answer. They matter only while they are wanted.
+	overBudget, unavailable []string
+}
+
+func (a *resolveAnswer) add(id string, r *reading) {
+	if r.values != nil {
+		a.Subjects[id] = r.values
+	}
+	switch {
+	case len(common(r.wanted, r.unavailable)) > 0:
+		a.Unavailable = append(a.Unavailable, id)
+	case len(common(r.wanted, r.overBudget)) > 0:
+		a.OverBudget = append(a.OverBudget, id)
+	case r.values == nil:
+		a.Missing = append(a.Missing, id)
+	}
+}
+
+// rules returns the rules that apply to a session. The rules for oneself come first, because they cost no budget.
+func (c *Config) rules(session *session) (rules []*Reader) {
+	for _, self := range []bool{true, false} {
+		for _, r := range c.Readers {
+			inGroup := r.Who.Provider == session.Provider && (r.Who.Group == "" || slices.Contains(session.Groups, r.Who.Group))
+			if r.isSelf() == self && (r.Who.Word != "" || inGroup) {
+				rules = append(rules, r)
+			}
+		}
+	}
+	return rules
+}
+
+// read asks for each field under the first rule that gives it and has budget left. The reader is the actor.
+func (s *Server) read(ctx context.Context, session *session, people map[cloakroom.Pseudonym]*reading, q resolveRequest) (retryAfter time.Duration, _ error) {
+	ctx = client.WithActor(ctx, session.Person.String())
+	query := client.Query{Form: q.Form}
+	if s.now().Unix()-session.Started <= staleSeconds {
+		query.Level = cloakroom.Linearizable // so that the first page has the name of this sign-in
+	}
+	covered, answered, failed := false, false, false
+	for _, rule := range s.cfg.rules(session) {
+		if query.Fields = common(rule.Fields, q.Fields); len(query.Fields) == 0 || q.Purpose != "" && q.Purpose != rule.Purpose {
+			continue
+		}
+		var ids []cloakroom.Pseudonym
+		for id, r := range people {
+			if (id == session.Person || !rule.isSelf()) && len(common(r.wanted, query.Fields)) > 0 {
+				ids = append(ids, id)
+			}
+		}
+		covered = true
+		if len(ids) == 0 {
+			continue
+		}
+		result, err := s.cluster(rule.Name, s.cfg.application(session.App)).Resolve(ctx, ids, query)
+		if err != nil {
+			s.clusterFailed("resolve", fmt.Errorf("rule %s: %w", rule.Name, err))
+			result = &client.Resolved{Unavailable: ids}
+		}
+		if len(result.OverBudget) > 0 {
+			s.metrics.overBudget.WithLabelValues(rule.Name).Inc()
+		}
+		answered, failed, retryAfter = answered || err == nil, failed || err != nil, max(retryAfter, result.RetryAfter)
+		record(people, result, query.Fields)
+	}
+	switch {
+	case !covered:
+		return 0, cloakroom.Because(cloakroom.ErrDenied, "no rule of the gateway gives this reader any of these fields")
+	case failed && !answered:
+		return 0, errClusterAway
+	}
+	return retryAfter, nil
+}
+
+// record adds the answer for some fields to the readings.
+func record(people map[cloakroom.Pseudonym]*reading, result *client.Resolved, fields []string) {
+	for _, id := range slices.AppendSeq(result.Missing, maps.Keys(result.Subjects)) {
+		r := people[id]
+		r.wanted = slices.DeleteFunc(r.wanted, func(field string) bool { return slices.Contains(fields, field) })
+		if values, found := result.Subjects[id]; found {
+			if r.values == nil {
+				r.values = client.Fields{}
+			}
+			maps.Copy(r.values, values)
+		}
+	}
+	for _, id := range result.OverBudget {
+		people[id].overBudget = append(people[id].overBudget, fields...)
+	}
+	for _, id := range result.Unavailable {
+		people[id].unavailable = append(people[id].unavailable, fields...)
+	}
+}
+
+// common returns the items of a that b has too.
+func common(a, b []string) []string {
+	return slices.DeleteFunc(slices.Clone(a), func(item string) bool { return !slices.Contains(b, item) })
+}
+
+// writeProblem answers as a node does.
+func writeProblem(w http.ResponseWriter, err error) {
+	kind := problem.Data.Of(err)
+	w.Header().Set("Content-Type", "application/problem+json")
+	writeJSON(w, kind.Status, map[string]any{"type": problem.TypePrefix + kind.Name, "title": kind.Err.Error(), "status": kind.Status, "detail": kind.Detail(err)})
+}

@@ -1,0 +1,168 @@
+// Package gateway lets an application sign people in and show their names without a Cloakroom token.
+//
+// To applications, a [Server] is an OpenID Connect provider that hands out markers. To the real providers it is a client,
+// and to the cluster an ordinary caller. It keeps no state but its keys and tokens, so any gateway can answer any request.
+// It never logs a claim or a value. DESIGN.md has the reasons.
+package gateway
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strings"
+	"time"
+
+	"cloakroom/client"
+	"cloakroom/internal/elements"
+)
+
+const (
+	// maxBody fits a resolve of 1,000 ids with room to spare.
+	maxBody = 128 << 10
+	// clusterTimeout is a little more than the time for which a node waits for a shard.
+	clusterTimeout = 7 * time.Second
+)
+
+// Server answers the HTTP requests of browsers and applications. It is safe for concurrent use.
+type Server struct {
+	cfg       *Config
+	log       *slog.Logger
+	now       func() time.Time
+	keys      *keyring
+	clients   map[principalID]*client.Client
+	providers map[string]*provider
+	metrics   *metrics
+}
+
+// New reads the secrets, keys and tokens that cfg names. It calls neither the cluster nor a provider.
+func New(cfg *Config, log *slog.Logger, now func() time.Time) (*Server, error) {
+	s := &Server{cfg: cfg, log: log, now: now, keys: &keyring{cfg: cfg, now: now, log: log},
+		clients: map[principalID]*client.Client{}, providers: map[string]*provider{}, metrics: newMetrics()}
+	if err := s.keys.load(); err != nil {
+		return nil, err
+	}
+	if err := cfg.ReadSecrets(); err != nil {
+		return nil, err
+	}
+	for _, p := range cfg.Principals() {
+		options := cfg.ClientConfig()
+		options.TokenFile, options.PartialBudget = p.TokenFile, p.id.role != roleCodes
+		if len(p.Grant.Purposes) > 0 {
+			options.Purpose = p.Grant.Purposes[0]
+		}
+		var err error
+		if s.clients[p.id], err = client.New(options); err != nil {
+			return nil, fmt.Errorf("principal %s: %w", p.Grant.Name, err)
+		}
+	}
+	for _, p := range cfg.Providers {
+		s.providers[p.Name] = newProvider(p, cfg.URL, log, now)
+	}
+	return s, nil
+}
+
+// ClientConfig returns the configuration of a client for the cluster's API, without a token.
+func (c *Config) ClientConfig() client.Config {
+	return client.Config{Addr: strings.Join(c.Cloakroom.Addresses, ","), CACert: c.Cloakroom.CAFile, Total: clusterTimeout}
+}
+
+// Close closes the idle connections.
+func (s *Server) Close() {
+	for _, c := range s.clients {
+		c.Close()
+	}
+	for _, p := range s.providers {
+		p.transport.CloseIdleConnections()
+	}
+}
+
+// cluster returns the client that has a role in the domain of an application.
+func (s *Server) cluster(role string, app *Application) *client.Client {
+	return s.clients[principalID{role, app.Domain}]
+}
+
+// Handler returns the routes for browsers and applications.
+func (s *Server) Handler() http.Handler {
+	mux := s.probes()
+	for route, handler := range map[string]http.HandlerFunc{
+		"GET /.well-known/openid-configuration": s.discovery,
+
+		"GET /jwks":           s.jwks,
+		"GET POST /authorize": s.authorize,
+		"GET /sign-in":        s.signIn,
+		"GET /callback":       s.callback,
+		"GET /callback/{_}":   s.callback,
+		"POST /token":         s.token,
+		"GET POST /userinfo":  s.userinfo,
+
+		"GET /cloakroom.js":        script(elements.Script),
+		"POST OPTIONS /v1/resolve": s.resolve,
+		"GET POST /sign-out":       s.signOut,
+		"GET /me":                  s.me,
+		"POST /me/erase":           s.erase,
+		"GET /{$}":                 http.RedirectHandler("/me", http.StatusSeeOther).ServeHTTP,
+	} {
+		words := strings.Fields(route)
+		path := words[len(words)-1]
+		for _, method := range words[:len(words)-1] {
+			mux.Handle(method+" "+path, s.metrics.measure(path, handler))
+		}
+	}
+	return http.MaxBytesHandler(s.withHeaders(mux), maxBody)
+}
+
+// MetricsHandler returns the routes for monitoring.
+func (s *Server) MetricsHandler() http.Handler {
+	mux := s.probes()
+	mux.Handle("GET /metrics", s.metrics.handler())
+	return mux
+}
+
+// probes returns a new mux with the two health checks. A provider that is away does not fail them: names still work.
+func (s *Server) probes() *http.ServeMux {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, struct{}{}) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		if _, err := s.clients[s.cfg.SchemaPrincipal().id].Keys(r.Context()); err != nil { // also proves a token
+			s.clusterFailed("probe", err)
+			writeProblem(w, errClusterAway)
+			return
+		}
+		writeJSON(w, http.StatusOK, struct{}{})
+	})
+	return mux
+}
+
+func (s *Server) withHeaders(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Cache-Control", "no-store")
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; frame-ancestors 'none'")
+		h.Set("Referrer-Policy", "same-origin") // with no-referrer, the gateway's own forms would send the Origin null
+		next.ServeHTTP(w, r)
+	})
+}
+
+func script(text string) http.HandlerFunc {
+	etag := fmt.Sprintf(`"%.8x"`, sha256.Sum256([]byte(text)))
+	return func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Cache-Control", "public, max-age=300, stale-while-revalidate=86400, stale-if-error=86400")
+		h.Set("Content-Type", "text/javascript; charset=utf-8")
+		h.Set("Access-Control-Allow-Origin", "*") // for the attribute integrity
+		h.Set("Cross-Origin-Resource-Policy", "cross-origin")
+		h.Set("ETag", etag)
+		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(text))
+	}
+}
+
+func writeJSON(w http.ResponseWriter, status int, body any) {
+	if w.Header().Get("Content-Type") == "" {
+		w.Header().Set("Content-Type", "application/json")
+	}
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(body) // the caller has gone
+}

@@ -1,0 +1,178 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"cloakroom"
+	"cloakroom/client"
+)
+
+const (
+	sessionCookie = "session-" // and the application's id
+	sessionIDLen  = 10
+
+	// signInField holds noSignOuts, and then the ids of the last maxSignOuts sessions that were signed out.
+	noSignOuts  = "signed out:"
+	maxSignOuts = 20
+)
+
+// session is a person who has signed in to one application. It is in a cookie.
+type session struct {
+	ID       string              `json:"id"`
+	App      string              `json:"app"`
+	Provider string              `json:"provider"`
+	Person   cloakroom.Pseudonym `json:"person"`
+	Groups   []string            `json:"groups,omitempty"` // only those that rules name
+	Started  int64               `json:"started"`
+	AuthTime int64               `json:"auth_time,omitempty"` // when the provider checked the person, if it has said so
+}
+
+var (
+	errNoSession   = cloakroom.Because(cloakroom.ErrUnauthenticated, "sign in at the gateway")
+	errClusterAway = cloakroom.Because(cloakroom.ErrUnavailable, "the cluster does not answer the gateway; its log has the cause")
+)
+
+// cookieName has a prefix with which browsers refuse a cookie that a sibling host sets, such as the application.
+func (s *Server) cookieName(name string) string {
+	if s.cfg.url.Scheme == "https" {
+		return "__Host-cloakroom-" + name
+	}
+	return "cloakroom-" + name
+}
+
+// cookie returns a cookie that lasts for ttl, or one that deletes it if ttl is 0.
+func (s *Server) cookie(name, value string, ttl time.Duration) *http.Cookie {
+	return &http.Cookie{Name: s.cookieName(name), Value: value, Path: "/", MaxAge: cmp.Or(int(ttl.Seconds()), -1),
+		HttpOnly: true, Secure: s.cfg.url.Scheme == "https", SameSite: http.SameSiteLaxMode}
+}
+
+func (s *Server) readCookie(r *http.Request, name, use string, claims any) bool {
+	cookie, err := r.Cookie(s.cookieName(name))
+	return err == nil && s.keys.decrypt(use, cookie.Value, claims)
+}
+
+func (s *Server) setSession(w http.ResponseWriter, session *session) {
+	http.SetCookie(w, s.cookie(sessionCookie+session.App, s.keys.encrypt(useSession, s.cfg.sessionTTL, session), s.cfg.sessionTTL))
+}
+
+// readSession returns the session in an application's cookie, or nil. Only checkSession knows whether it has ended.
+func (s *Server) readSession(r *http.Request, app *Application) *session {
+	var session session
+	if !s.readCookie(r, sessionCookie+app.ID, useSession, &session) || session.App != app.ID {
+		return nil
+	}
+	return &session
+}
+
+// checkSession returns errNoSession if a session is nil or signed out, or if its person is erased, expired or restricted.
+func (s *Server) checkSession(ctx context.Context, session *session) error {
+	if session == nil {
+		return errNoSession
+	}
+	app := s.cfg.application(session.App)
+	if app == nil || app.Provider != session.Provider {
+		return errNoSession
+	}
+	stored, err := s.readSignOuts(ctx, app, session.Person)
+	if errors.Is(err, cloakroom.ErrNotFound) || err == nil && slices.Contains(signOuts(stored), session.ID) {
+		return errNoSession
+	} else if err != nil {
+		s.clusterFailed("session", err)
+		return errClusterAway // never the cluster's own 401, which is about the gateway's token
+	}
+	return nil
+}
+
+// readSignOuts reads linearizably, because another gateway may have just created the person or signed them out.
+func (s *Server) readSignOuts(ctx context.Context, app *Application, person cloakroom.Pseudonym) (client.Found, error) {
+	return s.cluster(roleSession, app).Get(ctx, person, client.Query{Fields: []string{signInField}, Level: cloakroom.Linearizable})
+}
+
+func signOuts(stored client.Found) []string {
+	return strings.Fields(strings.TrimPrefix(stored.Fields[signInField].Text(), noSignOuts))
+}
+
+// endSessions deletes the browser's session cookies, and makes copies of them useless as far as the cluster lets it.
+func (s *Server) endSessions(w http.ResponseWriter, r *http.Request, apps ...*Application) {
+	for _, app := range apps {
+		session := s.readSession(r, app)
+		if session == nil {
+			continue
+		}
+		http.SetCookie(w, s.cookie(sessionCookie+app.ID, "", 0))
+		err := s.revoke(context.WithoutCancel(r.Context()), app, session)
+		if err != nil && !errors.Is(err, cloakroom.ErrNotFound) && !errors.Is(err, cloakroom.ErrHeld) {
+			s.clusterFailed("sign-out", err)
+		}
+	}
+}
+
+func (s *Server) revoke(ctx context.Context, app *Application, session *session) error {
+	for tries := 1; ; tries++ {
+		stored, err := s.readSignOuts(ctx, app, session.Person)
+		ids := signOuts(stored)
+		if err != nil || slices.Contains(ids, session.ID) {
+			return err
+		}
+		ids = append(ids[max(0, len(ids)+1-maxSignOuts):], session.ID)
+		_, err = s.cluster(roleSession, app).Patch(ctx, session.Person, stored.Version, client.Fields{signInField: client.Text(noSignOuts + " " + strings.Join(ids, " "))})
+		if !errors.Is(err, cloakroom.ErrVersion) || tries == maxSignOuts {
+			return err
+		}
+	}
+}
+
+// signOut serves the button of /me, the script, and OpenID Connect RP-Initiated Logout.
+func (s *Server) signOut(w http.ResponseWriter, r *http.Request) {
+	if s.isOwnForm(r) {
+		s.endSessions(w, r, s.cfg.Applications...)
+		http.Redirect(w, r, "/me", http.StatusSeeOther)
+		return
+	}
+	if app := s.allowOrigin(w, r); app != nil && r.Method == http.MethodPost && r.ParseForm() == nil && len(r.Form) == 0 {
+		s.endSessions(w, r, app)
+		w.WriteHeader(http.StatusNoContent)
+		return
+	}
+	// Without an ID token of this person, any site could have sent the visitor. They must then press the button themselves.
+	hint, ok := s.keys.verify(r.FormValue("id_token_hint"))
+	var app *Application
+	if ok {
+		app = s.cfg.application(hint.Audience[0])
+	}
+	if app == nil || s.readSession(r, app) != nil && s.readSession(r, app).Person.String() != hint.Subject {
+		http.Redirect(w, r, "/me", http.StatusSeeOther)
+		return
+	}
+	s.endSessions(w, r, app)
+	if next := r.FormValue("post_logout_redirect_uri"); slices.Contains(app.LogoutURIs, next) {
+		redirect(w, r, next, map[string]string{"state": r.FormValue("state")})
+	} else if next != "" {
+		s.message(w, http.StatusOK, "You are signed out. The address to return to is not among the application's post_logout_redirect_uris.")
+	} else {
+		s.message(w, http.StatusOK, "You are signed out.")
+	}
+}
+
+// isOwnForm reports whether one of the gateway's pages has sent a request. SameSite does not keep out a sibling host.
+func (s *Server) isOwnForm(r *http.Request) bool {
+	return r.Method == http.MethodPost && r.Header.Get("Origin") == s.cfg.URL
+}
+
+// allowOrigin returns the application whose page has sent a request, or nil, and lets that page read the answer.
+func (s *Server) allowOrigin(w http.ResponseWriter, r *http.Request) *Application {
+	app := s.cfg.applicationAt(r.Header.Get("Origin"))
+	w.Header().Set("Vary", "Origin")
+	if app != nil {
+		w.Header().Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
+		w.Header().Set("Access-Control-Allow-Credentials", "true")
+		w.Header().Set("Access-Control-Expose-Headers", "Retry-After")
+	}
+	return app
+}
