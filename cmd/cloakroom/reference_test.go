@@ -24,6 +24,7 @@ var audiences = []struct{ title, commands string }{
 	{"Access", "principals approvals domains"},
 	{"Audit", "audit canaries"},
 	{"Running a node", "up node"},
+	{"Running a gateway", "gateway"},
 	{"Operating a cluster", "ui health status nodes shards join-token settings backup"},
 	{"Custodians", "seal unseal recover keys"},
 	{"Other", "version"},

@@ -97,7 +97,7 @@ func (s *Server) Handler() http.Handler {
 		"POST /token":         s.token,
 		"GET POST /userinfo":  s.userinfo,
 
-		"GET /cloakroom.js":        script(elements.Script),
+		"GET /cloakroom.js":        script(elements.GatewayScript),
 		"POST OPTIONS /v1/resolve": s.resolve,
 		"GET POST /sign-out":       s.signOut,
 		"GET /me":                  s.me,
