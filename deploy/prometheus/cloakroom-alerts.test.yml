@@ -403,3 +403,31 @@ tests:
       - expr: count_over_time(ALERTS{alertstate="firing"}[30m])
         eval_time: 29m
         exp_samples: []
+
+  - name: gateways are down, lose the cluster, lose the provider, and have a few errors
+    interval: 1m
+    input_series:
+      - series: up{job="gateway-cloakroom", cluster="a", instance="g1"}
+        values: 0x20
+      - series: cloakroom_gateway_cluster_errors_total{job="gateway-cloakroom", cluster="a", instance="g2", call="probe"}
+        values: 0+6x20
+      - series: cloakroom_gateway_sign_ins_total{job="gateway-cloakroom", cluster="a", instance="g3", outcome="provider-error"}
+        values: 0+1x20
+      - series: cloakroom_gateway_sign_ins_total{job="gateway-cloakroom", cluster="a", instance="g3", outcome="ok"}
+        values: 9x20
+      - series: cloakroom_gateway_sign_ins_total{job="gateway-cloakroom", cluster="a", instance="g4", outcome="provider-error"}
+        values: 0+1x20
+      - series: cloakroom_gateway_sign_ins_total{job="gateway-cloakroom", cluster="a", instance="g4", outcome="ok"}
+        values: 0+5x20
+      - series: cloakroom_gateway_cluster_errors_total{job="gateway-cloakroom", cluster="a", instance="g4", call="resolve"}
+        values: 0x7 3x12
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="CloakroomGatewayDown", cluster="a", instance="g1"}'
+            value: 1
+          - labels: '{alertname="CloakroomGatewayFails", cluster="a", instance="g2"}'
+            value: 1
+          - labels: '{alertname="CloakroomGatewayFails", cluster="a", instance="g3"}'
+            value: 1

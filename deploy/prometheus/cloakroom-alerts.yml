@@ -239,3 +239,30 @@ groups:
         annotations:
           summary: "The principal {{ $labels.principal }} of cluster {{ $labels.cluster }} asked for more people than its budget allows."
           runbook: docs/operate/alerts.md#cloakroombudgetexceeded
+
+  # A gateway's job does not begin with "cloakroom", or the rules above would take it for a node.
+  - name: cloakroom-gateway
+    rules:
+      - alert: CloakroomGatewayDown
+        expr: up{job=~"gateway-cloakroom.*"} == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The gateway {{ $labels.instance }} is down."
+          runbook: docs/operate/alerts.md#cloakroomgatewaydown
+
+      # Any visitor can cause a provider's error, so those count only while nobody signs in.
+      - alert: CloakroomGatewayFails
+        expr: |
+          sum by (job, cluster, instance) (rate(cloakroom_gateway_cluster_errors_total[5m])) > 0
+          or (
+            sum by (job, cluster, instance) (rate(cloakroom_gateway_sign_ins_total{outcome="provider-error"}[5m])) > 0
+            unless sum by (job, cluster, instance) (rate(cloakroom_gateway_sign_ins_total{outcome="ok"}[5m])) > 0
+          )
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The calls of the gateway {{ $labels.instance }} to the cluster or to a provider keep failing."
+          runbook: docs/operate/alerts.md#cloakroomgatewayfails

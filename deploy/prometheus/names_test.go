@@ -86,6 +86,7 @@ func dashboardQueries(t *testing.T) (all []query) {
 
 var (
 	referenceRow = regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (\\w+) \\|([^|]*)\\|")
+	gatewayRow   = regexp.MustCompile("(?m)^\\| `(\\w+_total)` \\|.*by `(\\w+)`")
 	standardName = regexp.MustCompile(`(?m)^(?:go|process)_\w+`)
 	word         = regexp.MustCompile(`\w+`)
 	grouping     = regexp.MustCompile(`\b(?:by|without|on|ignoring) *\(([^)]*)\)`)
@@ -101,7 +102,7 @@ type offer struct {
 	page   string              // of a node to which nothing has happened
 }
 
-// offered reads the reference, which is generated from the catalogue.
+// offered reads the reference, which is generated from the catalogue, and the gateway's page.
 func offered(t *testing.T) offer {
 	empty, page := func() *metrics.Sample { return new(metrics.Sample) }, httptest.NewRecorder()
 	metrics.New(empty, empty).ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
@@ -115,6 +116,9 @@ func offered(t *testing.T) offer {
 		} else {
 			o.labels[name] = labels
 		}
+	}
+	for _, row := range gatewayRow.FindAllStringSubmatch(read(t, "../../docs/operate/gateway.md"), -1) {
+		o.labels["cloakroom_gateway_"+row[1]] = row[2:]
 	}
 	return o
 }

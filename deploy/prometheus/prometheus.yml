@@ -30,3 +30,10 @@ scrape_configs:
           - n3.example.org:8201
         labels:
           cluster: production
+
+  # Enable this job if you have gateways. Its name must begin with "gateway-cloakroom".
+  # - job_name: gateway-cloakroom
+  #   static_configs:
+  #     - targets: [id.example.org:8301]
+  #       labels:
+  #         cluster: production
