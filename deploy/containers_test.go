@@ -120,3 +120,32 @@ func TestComposeFileConfinesEachNode(t *testing.T) {
 		})
 	}
 }
+
+func TestGatewaysAreConfined(t *testing.T) {
+	service := at(documents(t, "compose/compose.gateway.yaml")[0], "services gateway")
+	expect(t, service, map[string]any{
+		"read_only": true, "cap_drop": "[ALL]", "memswap_limit": at(service, "mem_limit"), "ulimits core": 0,
+		"ports": "[127.0.0.1:8300:8300]", "volumes": "[./gateway:/etc/cloakroom:ro,z]",
+	})
+
+	all := map[string]any{}
+	for _, m := range documents(t, "kubernetes/gateway/*.yaml") {
+		all[m["kind"].(string)] = m
+	}
+	labels, pod := at(all, "Deployment spec template metadata labels"), at(all, "Deployment spec template spec")
+	expect(t, all, map[string]any{
+		"Namespace metadata labels": "map[cloakroom/api:allow pod-security.kubernetes.io/enforce:restricted pod-security.kubernetes.io/warn:restricted]",
+
+		"Deployment spec replicas":                      2,
+		"Deployment spec selector matchLabels":          labels,
+		"Service spec selector":                         labels,
+		"PodDisruptionBudget spec selector matchLabels": labels,
+		"NetworkPolicy spec podSelector matchLabels":    labels,
+	})
+	expect(t, pod, map[string]any{
+		"automountServiceAccountToken":           false,
+		"securityContext":                        at(documents(t, "kubernetes/backup/cronjob.yaml")[0], "spec jobTemplate spec template spec securityContext"),
+		"containers 0 securityContext":           "map[allowPrivilegeEscalation:false capabilities:map[drop:[ALL]] readOnlyRootFilesystem:true]",
+		"containers 0 resources requests memory": at(pod, "containers 0 resources limits memory"),
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,6 +47,7 @@ func TestComposeFileFitsTheSpecification(t *testing.T) {
 	must(t, c.AddResource("compose.json", published(t, "github.com/compose-spec/compose-go/v2@v2.9.0",
 		"h1:UHSv/QHlo6QJtrT4igF1rdORgIUhDo1gWuyJUoiNNIM=", "schema/compose-spec.json")))
 	validate(t, c, "compose.json", documents(t, "compose/compose.yaml")[0], "services cloakroom-0")
+	validate(t, c, "compose.json", documents(t, "compose/compose.gateway.yaml")[0], "services gateway")
 }
 
 func TestManifestsFitTheOldestSupportedKubernetes(t *testing.T) {
@@ -68,7 +70,7 @@ func TestManifestsFitTheOldestSupportedKubernetes(t *testing.T) {
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft4)
 	must(t, c.AddResource("kubernetes.json", map[string]any{"definitions": definitions}))
-	for _, m := range append(documents(t, "kubernetes/*.yaml"), documents(t, "kubernetes/backup/*.yaml")...) {
+	for _, m := range slices.Concat(documents(t, "kubernetes/*.yaml"), documents(t, "kubernetes/backup/*.yaml"), documents(t, "kubernetes/gateway/*.yaml")) {
 		validate(t, c, "kubernetes.json#/definitions/"+byKind[[2]any{m["apiVersion"], m["kind"]}], m, "metadata")
 	}
 }

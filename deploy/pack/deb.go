@@ -87,6 +87,9 @@ func (r *release) installed(p *program, m *manual) folder {
 		"usr/lib/systemd/system/cloakroom-backup.service": m.pages[backupUnit+".service"],
 		"usr/lib/systemd/system/cloakroom-backup.timer":   m.pages[backupUnit+".timer"],
 
+		"usr/lib/systemd/system/cloakroom-gateway.service": m.pages[gatewayUnitPath],
+		shareFolder + "/gateway.yaml":                      m.pages[gatewayConfigPath],
+
 		"usr/share/bash-completion/completions/cloakroom":    m.completions["cloakroom.bash"],
 		"usr/share/fish/vendor_completions.d/cloakroom.fish": m.completions["cloakroom.fish"],
 		"usr/share/zsh/vendor-completions/_cloakroom":        m.completions["_cloakroom"],

@@ -30,7 +30,7 @@ func TestInstallingStartsNothing(t *testing.T) {
 	root := machine(t, d)
 	contains(t, root(`umask 077; dpkg -i /new.deb`), "not started")
 	equal(t, root(takeOrders), "daemon-reload")
-	equal(t, root(`systemctl is-enabled cloakroom || true`), "disabled")
+	equal(t, root(`systemctl is-enabled cloakroom cloakroom-gateway || true`), "disabled\ndisabled")
 	equal(t, root(`dpkg --verify cloakroom`), "")
 	contains(t, root(`getent passwd cloakroom`), ":/var/lib/cloakroom:/usr/sbin/nologin")
 	equal(t, root(`stat -c '%U:%G %a' /var/lib/cloakroom /etc/cloakroom /etc/cloakroom/node.yaml`),
@@ -87,7 +87,7 @@ func TestRemovingStopsTheNodeAndPurgingKeepsItsData(t *testing.T) {
 	contains(t, stored, "node.key")
 
 	root(`dpkg --remove cloakroom; test ! -e /usr/bin/cloakroom; rm /run/active`)
-	equal(t, root(takeOrders), "stop cloakroom.service cloakroom-backup.timer\ndaemon-reload")
+	equal(t, root(takeOrders), "stop cloakroom.service cloakroom-backup.timer cloakroom-gateway.service\ndaemon-reload")
 	root(`dpkg -i /new.deb`)
 	equal(t, root(takeOrders), "daemon-reload")
 	equal(t, root(config), edited)
@@ -102,8 +102,9 @@ func TestRemovingStopsTheNodeAndPurgingKeepsItsData(t *testing.T) {
 func TestSystemdAcceptsTheUnitAndFindsItHardened(t *testing.T) {
 	root := machine(t, built(t))
 	root(`dpkg -i /new.deb`)
-	const unit = " /usr/lib/systemd/system/cloakroom.service"
 	equal(t, root(`systemd-analyze verify --recursive-errors=no /usr/lib/systemd/system/cloakroom*`), "")
 	// The threshold is in tenths.
-	t.Log(root(`systemd-analyze security --offline=yes --threshold=20` + unit + ` >/tmp/report || { cat /tmp/report; false; }; tail -1 /tmp/report`))
+	for _, unit := range []string{"cloakroom", "cloakroom-gateway"} {
+		t.Log(root(`systemd-analyze security --offline=yes --threshold=20 /usr/lib/systemd/system/` + unit + `.service >/tmp/report || { cat /tmp/report; false; }; tail -1 /tmp/report`))
+	}
 }

@@ -24,11 +24,15 @@ const (
 	unitPath   = "deploy/debian/cloakroom.service"
 	backupUnit = "deploy/debian/cloakroom-backup" // a service and a timer
 	configPath = "deploy/debian/node.yaml"
+
+	gatewayUnitPath   = "deploy/debian/cloakroom-gateway.service"
+	gatewayConfigPath = "deploy/debian/gateway.yaml"
 )
 
 var (
 	// firstPages are packed with every file that they link to, directly or not.
-	firstPages = []string{"README.md", "SECURITY.md", "CHANGELOG.md", "LICENSE", "docs/*.md", "docs/*/*.md", "docs/*.yaml", "deploy/README.md", unitPath, backupUnit + ".*", configPath}
+	firstPages = []string{"README.md", "SECURITY.md", "CHANGELOG.md", "LICENSE", "docs/*.md", "docs/*/*.md", "docs/*.yaml", "deploy/README.md", unitPath, backupUnit + ".*", configPath,
+		gatewayUnitPath, gatewayConfigPath}
 
 	exampleFolders = []string{"compose", "grafana", "kubernetes", "prometheus"}
 

@@ -20,13 +20,31 @@ type composeProject struct {
 		User                    string
 		ReadOnly                bool   `yaml:"read_only"`
 		MemLimit                string `yaml:"mem_limit"`
+		WorkingDir              string `yaml:"working_dir"`
 		Healthcheck             struct{ Test []string }
 	}
 }
 
-func (p *composeProject) up(name string) {
+// load reads the services of a Compose file, in place of those before.
+func (p *composeProject) load(name string) {
+	var file map[string]any // resolves the anchors
+	p.must(yaml.Unmarshal([]byte(p.read("../../../deploy/compose/"+name)), &file))
+	services, err := yaml.Marshal(file["services"])
+	p.must(err)
+	clear(p.services)
+	p.must(yaml.Unmarshal(services, &p.services))
+}
+
+func (p *composeProject) up(name string) { p.launch(name, p.workload(name)) }
+
+func (p *composeProject) workload(name string) workload {
 	s := p.services[name]
-	w := workload{args: s.Command, readOnly: s.ReadOnly, memory: p.gibibytes(s.MemLimit, "g"), dnsNames: []string{name}}
+	w := workload{args: s.Command, dir: s.WorkingDir, readOnly: s.ReadOnly, memory: p.size(s.MemLimit), dnsNames: []string{name}}
+	if strings.HasPrefix(s.User, "${GATEWAY_USER:") {
+		_, s.User, _ = strings.Cut(p.read(p.path("home", ".env")), "\nGATEWAY_USER=")
+	} else {
+		w.dnsNames = append(w.dnsNames, "cloakroom")
+	}
 	_, err := fmt.Sscanf(s.User, "%d:%d", &w.uid, &w.gid)
 	p.must(err)
 	for key, value := range s.Environment {
@@ -39,14 +57,16 @@ func (p *composeProject) up(name string) {
 	for _, volume := range s.Volumes {
 		parts := strings.Split(volume, ":")
 		from := p.path(parts[0])
-		if strings.HasPrefix(volume, "./") {
+		if parts[0] == "./gateway" {
+			from = p.path("home", parts[0])
+		} else if strings.HasPrefix(volume, "./") {
 			p.write(from, p.read("../../../deploy/compose/"+parts[0]), 0o644)
 		} else if _, err := os.Stat(from); err != nil {
 			p.tool("cp", "-a", p.path("rootfs", parts[1]), from) // a new volume is a copy of the image's folder
 		}
 		w.mounts = append(w.mounts, bindMount(from, parts[1], strings.Contains(volume, ":ro")))
 	}
-	p.launch(name, w)
+	return w
 }
 
 func (p *composeProject) upAll() {
@@ -71,11 +91,7 @@ func (p *composeProject) awaitHealth(want string) {
 func TestPackagedComposeFollowsItsPage(t *testing.T) {
 	t.Parallel()
 	p := &composeProject{engine: newEngine(t)}
-	var file map[string]any // resolves the anchors
-	p.must(yaml.Unmarshal([]byte(p.read("../../../deploy/compose/compose.yaml")), &file))
-	services, err := yaml.Marshal(file["services"])
-	p.must(err)
-	p.must(yaml.Unmarshal(services, &p.services))
+	p.load("compose.yaml")
 	p.must(os.Mkdir(p.path("home"), 0o700))
 	r := newPageReader(p.engine, map[string]func(){
 		"docker load -i cloakroom_VERSION_oci.tar":     func() {},
@@ -92,9 +108,11 @@ func TestPackagedComposeFollowsItsPage(t *testing.T) {
 	p.awaitHealth("node join")
 	r.reachFirstResolve()
 	p.awaitHealth("is well")
+	p.addGateway(r)
+	before := len(p.started)
 	r.follow("containers", "Update")
-	if len(p.started) != 6 {
-		t.Fatalf("got %d starts after the update, want 6", len(p.started))
+	if got := len(p.started) - before; got != 3 {
+		t.Fatalf("got %d starts in the update, want 3", got)
 	}
 
 	p.cutPower()

@@ -22,8 +22,8 @@ type httpProbe struct {
 type podContainer struct {
 	Args []string
 	Env  []struct {
-		Name      string
-		ValueFrom struct{ FieldRef struct{ FieldPath string } }
+		Name, Value string
+		ValueFrom   struct{ FieldRef struct{ FieldPath string } }
 	}
 	Ports []struct {
 		Name          string
@@ -84,7 +84,8 @@ func newKubelet(t *testing.T) *kubelet {
 }
 
 func (k *kubelet) decode(file string, into any) {
-	text, err := yaml.YAMLToJSON([]byte(k.read("../../../deploy/kubernetes/" + file)))
+	first, _, _ := strings.Cut(k.read("../../../deploy/kubernetes/"+file), "\n---\n")
+	text, err := yaml.YAMLToJSON([]byte(first))
 	k.must(err)
 	k.must(json.Unmarshal(text, into))
 }
@@ -93,11 +94,11 @@ func (k *kubelet) create(name string) *instance {
 	c, user := k.pod.Containers[0], k.pod.SecurityContext
 	w := workload{
 		args: c.Args, uid: user.RunAsUser, gid: user.RunAsGroup, readOnly: c.SecurityContext.ReadOnlyRootFilesystem,
-		memory: k.gibibytes(c.Resources.Limits.Memory, "Gi"), dnsNames: []string{name + "." + k.service + "." + k.namespace + ".svc"},
+		memory: k.size(c.Resources.Limits.Memory), dnsNames: []string{name + "." + k.service + "." + k.namespace + ".svc", "cloakroom." + k.namespace + ".svc"},
 	}
 	fields := map[string]string{"metadata.name": name, "metadata.namespace": k.namespace}
 	for _, v := range c.Env {
-		w.env = append(w.env, v.Name+"="+fields[v.ValueFrom.FieldRef.FieldPath])
+		w.env = append(w.env, v.Name+"="+v.Value+fields[v.ValueFrom.FieldRef.FieldPath])
 	}
 	for _, m := range c.VolumeMounts {
 		w.mounts = append(w.mounts, bindMount(k.volume(name, m.Name), m.MountPath, m.ReadOnly))
@@ -219,6 +220,7 @@ func TestPackagedKubernetesFollowsItsPage(t *testing.T) {
 	r.follow("kubernetes", "Start the pods")
 	k.await(http.StatusServiceUnavailable, k.names...)
 	r.reachFirstResolve()
+	k.addGateways(r)
 	r.follow("kubernetes", "Update")
 
 	k.cutPower()

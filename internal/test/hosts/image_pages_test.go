@@ -17,13 +17,22 @@ import (
 	"time"
 )
 
-// fakeCommands replace the platform's programs. exec goes to runc, a Secret becomes a folder,
-// and the test gets the rest.
+// fakeCommands replace the platform's programs. exec and run go to runc, a Secret becomes a folder,
+// and the test gets the rest. The reader's own cloakroom runs in the network of node 0, as if its ports were forwarded.
 const fakeCommands = `set -o pipefail
 platform() { echo "$*" >&3 && read -u 4; }
 inside() { runc --root "$STATE" exec "$@" 3>&- 4<&-; }
 skopeo() { platform skopeo "$@"; }
-docker() { if [[ $* == "compose exec -T "* ]]; then inside "${@:4}"; else platform docker "$@"; fi; }
+docker() {
+	case $* in
+	"compose exec -T "*) inside "${@:4}" ;;
+	"compose run --rm -T "*)
+		jq --arg args "${*:6}" '.process.args += ($args | split(" "))' "../$5/service.json" > "../$5/config.json"
+		runc --root "$STATE" run --bundle "../$5" "$5" 3>&- 4<&- ;;
+	*) platform docker "$@" ;;
+	esac
+}
+cloakroom() { XDG_CONFIG_HOME=$STATE/.. nsenter --target "$(cat "$STATE/../cloakroom-0/pid")" --net "$STATE/../rootfs/usr/bin/cloakroom" "$@"; }
 kubectl() {
 	case $* in
 	"-n cloakroom exec -i $5 -- "*) inside "$5" "${@:7}" ;;
@@ -206,7 +215,7 @@ func (r *pageReader) finish(page string) {
 				r.t.Fatalf("%s has logged %s", c.host.name, what)
 			}
 		}
-		if !regexp.MustCompile(fmt.Sprintf(`of_mib\W+%d\b`, c.memory>>20)).MatchString(c.Log()) {
+		if c.args[0] == "node" && !regexp.MustCompile(fmt.Sprintf(`of_mib\W+%d\b`, c.memory>>20)).MatchString(c.Log()) {
 			r.t.Errorf("%s does not go by its memory limit", c.host.name)
 		}
 	}

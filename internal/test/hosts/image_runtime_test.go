@@ -17,6 +17,7 @@ import (
 // workload is what a manifest asks of a container runtime.
 type workload struct {
 	args, env []string
+	dir       string // the working directory
 	uid, gid  int
 	readOnly  bool
 	memory    int64
@@ -135,7 +136,7 @@ func (e *engine) runtimeSpec(c *instance) string {
 		"ociVersion": "1.0.2",
 		"root":       object{"path": e.path("rootfs"), "readonly": c.readOnly},
 		"process": object{
-			"args": slices.Concat(e.image.Entrypoint, c.args), "env": slices.Concat(e.image.Env, c.env), "cwd": "/",
+			"args": slices.Concat(e.image.Entrypoint, c.args), "env": slices.Concat(e.image.Env, c.env), "cwd": filepath.Join("/", c.dir),
 			"user": object{"uid": c.uid, "gid": c.gid}, "noNewPrivileges": true, "capabilities": object{},
 			"rlimits": []object{{"type": "RLIMIT_MEMLOCK", "soft": e.lockable, "hard": e.lockable}},
 		},
@@ -182,9 +183,10 @@ func (e *engine) cutPower() {
 	}
 }
 
-// gibibytes reads a size such as 2Gi or 1g.
-func (e *engine) gibibytes(text, unit string) (n int64) {
-	_, err := fmt.Sscanf(text, "%d"+unit, &n)
+// size reads a size such as 2Gi, 1g or 256Mi.
+func (e *engine) size(text string) (n int64) {
+	var unit string
+	_, err := fmt.Sscanf(text, "%d%s", &n, &unit)
 	e.must(err)
-	return n << 30
+	return n * map[string]int64{"Gi": 1 << 30, "g": 1 << 30, "Mi": 1 << 20}[unit]
 }

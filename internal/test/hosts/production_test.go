@@ -79,6 +79,7 @@ func dailyOperation(s *site) {
 	s.firstStart()
 	s.connectServices()
 	s.connectPrometheus()
+	s.addGateway()
 	s.follow("CloakroomCanaryRead", 1) // after a node's death, a suspension would wait for its lease
 
 	load := s.startLoad()
