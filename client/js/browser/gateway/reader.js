@@ -2,7 +2,7 @@
 import { BIDI_CONTROLS, emit, now, report, warn } from "../page.js";
 import { offerSignIn, options, post, signedOut, user } from "./session.js";
 
-export const TICK = 1000;
+const TICK = 1000;
 const REFRESH = 15_000;
 /** Counted from the start of the request. With one tick on top, an erased value is gone within 30 seconds. */
 const MAX_AGE = 28_000;
@@ -48,18 +48,17 @@ const far = new WeakMap();
 const sight = new IntersectionObserver(
   (entries) => {
     for (const { target, isIntersecting } of entries) {
+      unmeasured.delete(target);
       if (!isIntersecting) continue;
       for (const view of far.get(target) ?? []) readers.get(view.field)?.near.add(view);
-      far.delete(target);
-      sight.unobserve(target);
+      unobserve(target);
     }
-    measuring = false;
     tick();
   },
   { rootMargin: "200%" },
 );
-/** The browser has yet to say where new views are. A request waits for that, so that one is enough. */
-let measuring = false;
+/** @type {Set<Element>} The browser has yet to say where these are. A request waits for that, so that one is enough. */
+const unmeasured = new Set();
 /** An answer is dropped if this changed while it was on its way. */
 let generation = 0;
 
@@ -211,9 +210,9 @@ export function attach(view) {
   reader.views.add(view);
   // The title of the page is always in sight.
   if (view.element === document.documentElement) reader.near.add(view);
+  if (!far.has(view.element)) unmeasured.add(view.element);
   far.set(view.element, (far.get(view.element) ?? new Set()).add(view));
   sight.observe(view.element);
-  measuring = true;
   view.paint();
 }
 
@@ -223,13 +222,20 @@ export function detach(view) {
   readers.get(view.field)?.views.delete(view);
   readers.get(view.field)?.near.delete(view);
   const others = far.get(view.element);
-  if (others?.delete(view) && !others.size) sight.unobserve(view.element);
+  if (others?.delete(view) && !others.size) unobserve(view.element);
+}
+
+/** @param {Element} element */
+function unobserve(element) {
+  far.delete(element);
+  unmeasured.delete(element);
+  sight.unobserve(element);
 }
 
 /** @param {boolean} [timed] The timer waits neither for the parser nor for the layout. */
 export function tick(timed) {
-  if (timed) setTimeout(tick, TICK, true);
-  const wait = signedOut || document.hidden || (!timed && (measuring || document.readyState === "loading"));
+  if (timed) setTimeout(() => tick(true), TICK);
+  const wait = signedOut || document.hidden || (!timed && (unmeasured.size || document.readyState === "loading"));
   for (const reader of readers.values()) {
     reader.expire(now());
     if (!wait) reader.poll();

@@ -1,19 +1,19 @@
 // The entry of the classic script that a gateway serves as /cloakroom.js.
 import { Name } from "./name.js";
-import { forget, refresh, TICK, tick } from "./reader.js";
+import { forget, refresh, tick } from "./reader.js";
 import { followApplication } from "./session.js";
 import { watch } from "./watch.js";
 
 // A page may load the script twice. The first copy owns the page.
 if (!customElements.get("cloak-marker")) {
+  tick(true);
   customElements.define("cloak-marker", Name);
   // A node's script may have defined it for grants.
   if (!customElements.get("cloak-name")) customElements.define("cloak-name", class extends Name {});
   /** @type {{ Cloakroom?: object }} */ (globalThis).Cloakroom ??= { refresh };
+  watch();
   document.addEventListener("readystatechange", () => tick());
   document.addEventListener("visibilitychange", () => tick());
   addEventListener("pagehide", forget);
   followApplication();
-  watch();
-  setTimeout(tick, TICK, true);
 }

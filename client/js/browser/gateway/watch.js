@@ -23,7 +23,11 @@ const stamps = new Map();
 /** @type {Map<string, string>} and the marker for what was written. */
 const markers = new Map();
 
-const observer = new MutationObserver((records) => {
+const observer = new MutationObserver(follow);
+let parsing = document.readyState === "loading";
+
+/** @param {MutationRecord[]} records */
+function follow(records) {
   /** @type {Set<Node>} */
   const nodes = new Set();
   for (const { type, target, oldValue, attributeName, addedNodes, removedNodes } of records) {
@@ -35,12 +39,16 @@ const observer = new MutationObserver((records) => {
   }
   for (const { target } of records) nodes.add(target);
   for (const node of nodes) visit(node);
-});
+}
 
 export function watch() {
   const attributeFilter = [...ATTRIBUTES, "contenteditable", "cloak-skip"];
   observer.observe(document, { subtree: true, childList: true, characterDataOldValue: true, attributeFilter });
   for (const node of collect(document, new Set())) visit(node);
+  document.addEventListener("readystatechange", () => {
+    follow(observer.takeRecords());
+    parsing = false;
+  });
 }
 
 /**
@@ -98,7 +106,7 @@ function wrap(node, parent) {
   }
   // The parser would have added this text to the emptied node, and may have stopped in the middle of a marker.
   const first = node.previousSibling?.previousSibling;
-  if (first && wrapped.get(first)?.growing && document.readyState === "loading") {
+  if (first && wrapped.get(first)?.growing && parsing) {
     node.data = unwrap(first) + node.data;
     first.remove();
   }
