@@ -9,10 +9,14 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"cloakroom"
 	"cloakroom/cmd/cloakroom/internal/exit"
 )
 
@@ -102,4 +106,65 @@ func TestGatewayRun(t *testing.T) {
 	g.refused(start(), exit.Usage, "`cloakroom gateway init` makes the keys and the tokens")
 	g.edit("admit: { claim: groups, values: [employees] }", "")
 	g.refused(start(), exit.Usage, "line 8: providers[0].admit: say who may sign in")
+}
+
+func TestGatewayInitAsksForApprovals(t *testing.T) {
+	t.Parallel()
+	g := &gatewayRig{upUser: newUpUser(t)}
+	writeText(t, g.home, "n1.yaml", fmt.Sprintf("node: { name: n1, data: data }\napi: { listen: %s }\noperator: { listen: %s }\ncluster: { listen: %s, shards: 1 }\nmemory: { lock: off }\n",
+		g.addrs[0], g.addrs[1], g.addrs[2]))
+	writeText(t, g.home, "staff.secret", providerSecret)
+	writeText(t, g.home, "gateway.yaml", fmt.Sprintf(gatewayFile, g.addrs[0], "https://login.example.org"))
+	g.shell("cloakroom node init --config n1.yaml --print-secrets --out 'my shop'")
+	g.await(g.background("cloakroom", "node", "run", "--config", "n1.yaml"), "ready ")
+	g.exports = fmt.Sprintf("export CLOAKROOM_ADDR=%s CLOAKROOM_OPERATOR_ADDR=%s\n", g.addrs[0], g.addrs[1])
+	// asks runs init, and has somebody paste its commands into a shell.
+	asks := func(other string) {
+		t.Helper()
+		g.equal("the exit code", g.shell("cloakroom gateway init --config gateway.yaml --token-file 'my shop/access-1.token' > out || echo $?"), exit.NotNow)
+		g.shell(`sed -n '/^\(#\|cloakroom \)/,$p' out > commands; CLOAKROOM_TOKEN_FILE='my shop/` + other + `.token' sh commands > answer 2>&1 || grep -q approve answer`)
+		g.equal("text that is no command", strings.Contains(g.readFile("answer"), "not found"), false)
+		for _, command := range regexp.MustCompile(`approvals approve sha256:\w+`).FindAllString(g.readFile("answer")+g.readFile("out"), -1) {
+			g.as("access-2", command)
+		}
+	}
+	asks("auditor") // the schema, which needs an approval itself
+	asks("auditor")
+	asks("access-2") // the principals
+	g.as("access-1", "gateway init --config gateway.yaml")
+	g.edit("5/24h", "6/24h")
+	asks("access-2")
+	g.contains("a wider rule", g.as("access-1", "gateway init --config gateway.yaml"), "6/24h (was 5/24h)")
+}
+
+// TestGatewayFigures measures what bench/README.md says about the gateway.
+func TestGatewayFigures(t *testing.T) {
+	readers, _ := strconv.Atoi(os.Getenv("READERS"))
+	if readers < 1000 {
+		t.Skip("set READERS=10000 to measure the memory of a gateway")
+	}
+	g, listen := newGatewayRig(t), freePort(t)
+	g.edit("self_erasure", "listen: "+listen+"\nself_erasure")
+	g.edit("5/24h", "500/24h, total_budget: none")
+	g.as("access", "gateway init --config gateway.yaml")
+	p := g.background("cloakroom", "gateway", "run", "--config", "gateway.yaml")
+	g.await(p, "ready ")
+	g.proxyTo[0] = listen
+	var page []cloakroom.Pseudonym
+	var signIns, pages []time.Duration
+	for n := 1; n <= readers; n++ {
+		start := time.Now()
+		v := g.visitor("Ada").signIn()
+		signIns, start = append(signIns, time.Since(start)), time.Now()
+		if n <= 100 {
+			page = append(page, v.id)
+		}
+		g.equal("names", len(v.resolve("display_name", page...).json["subjects"].(object)), len(page))
+		pages = append(pages, time.Since(start))
+		if n == readers/10 || n == readers {
+			status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Process.Pid))
+			must(t, err)
+			t.Logf("%d readers: %s; median sign-in %v, page %v", n, regexp.MustCompile(`RssAnon.*`).Find(status), slices.Sorted(slices.Values(signIns))[n/2], slices.Sorted(slices.Values(pages))[n/2])
+		}
+	}
 }

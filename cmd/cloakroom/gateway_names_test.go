@@ -125,7 +125,9 @@ func readersDomains(g *gatewayRig) {
 func signingOut(g *gatewayRig) {
 	ada, bob := g.visitor("Ada").signIn(), g.visitor("Bob").signIn()
 	phone := ada.copy().signIn()
-	hint := func(v *browserUser) string { return fmt.Sprint("/sign-out?state=s&id_token_hint=", v.tokens["id_token"]) }
+	hint := func(v *browserUser) string {
+		return fmt.Sprint("/sign-out?state=s&id_token_hint=", v.tokens["id_token"])
+	}
 	for _, address := range []string{"/sign-out", hint(bob), hint(ada) + "x"} {
 		g.equal("a link that anybody can make", ada.call(address, "").location, "/me")
 	}

@@ -56,14 +56,15 @@ type gatewayRig struct {
 	*upUser
 	node     *upProcess
 	provider *testProvider
-	gateways [2]*httptest.Server
+	proxyTo  [2]string // the addresses of the gateways
+	proxy    *http.Transport
 	metrics  http.Handler // of the first gateway
 	log      *lockedBuffer
 	ahead    *atomic.Int64
 }
 
 func newGatewayRig(t *testing.T) *gatewayRig {
-	g := &gatewayRig{upUser: newUpUser(t), log: new(lockedBuffer), ahead: new(atomic.Int64)}
+	g := &gatewayRig{upUser: newUpUser(t), log: new(lockedBuffer), ahead: new(atomic.Int64), proxy: new(http.Transport)}
 	g.node = g.up("--schema", writeText(t, g.home, "schema.yaml", gatewaySchema))
 	g.provider = newTestProvider(t, g.now)
 	writeText(t, g.home, "staff.secret", providerSecret+"\r\n")
@@ -71,14 +72,15 @@ func newGatewayRig(t *testing.T) *gatewayRig {
 	writeText(t, g.home, "gateway.yaml", fmt.Sprintf(gatewayFile, g.addrs[0], g.provider.URL))
 	g.as("access", "gateway init --config gateway.yaml")
 	g.as("access", "principals create officer --action rights,erase,resolve,read,deposit,update --all-fields --all-domains --all-issuers --purpose any --out 'my shop/officer.token'")
-	for i := range g.gateways {
+	for i := range g.proxyTo {
 		cfg, err := gateway.ReadConfig(filepath.Join(g.home, "gateway.yaml"))
 		must(t, err)
 		server, err := gateway.New(cfg, slog.New(slog.NewTextHandler(g.log, nil)), g.now)
 		must(t, err)
-		g.gateways[i], g.metrics = httptest.NewServer(server.Handler()), cmp.Or(g.metrics, server.MetricsHandler())
+		listener := httptest.NewServer(server.Handler())
+		g.proxyTo[i], g.metrics = listener.Listener.Addr().String(), cmp.Or(g.metrics, server.MetricsHandler())
 		t.Cleanup(server.Close)
-		t.Cleanup(g.gateways[i].Close)
+		t.Cleanup(listener.Close)
 	}
 	t.Cleanup(func() {
 		for _, secret := range []string{"Quillfeather", "quillfeather", "subject-", "provider-code-", "eyJ", providerSecret, shopSecret} {
@@ -143,8 +145,8 @@ func (v *browserUser) copy() *browserUser {
 // RoundTrip is a proxy that ends TLS.
 func (v *browserUser) RoundTrip(r *http.Request) (*http.Response, error) {
 	inner := r.Clone(r.Context())
-	inner.URL.Scheme, inner.URL.Host = "http", v.gateways[v.at].Listener.Addr().String()
-	return v.gateways[v.at].Client().Transport.RoundTrip(inner)
+	inner.URL.Scheme, inner.URL.Host = "http", v.proxyTo[v.at]
+	return v.proxy.RoundTrip(inner)
 }
 
 type reply struct {

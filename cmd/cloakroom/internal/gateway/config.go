@@ -124,6 +124,7 @@ func (c *Config) setDefaults() {
 	c.Name, c.Listen = cmp.Or(c.Name, "gateway"), cmp.Or(c.Listen, "127.0.0.1:8300")
 	c.URL, c.Data = strings.TrimSuffix(c.URL, "/"), cmp.Or(c.Data, "gateway-data")
 	c.AliasDomain, c.SessionTTL = strings.ToLower(cmp.Or(c.AliasDomain, "people.invalid")), cmp.Or(c.SessionTTL, "12h")
+	c.SelfErasure = strings.ToLower(c.SelfErasure)
 	paths := []*string{&c.Data, &c.TLS.Cert, &c.TLS.Key, &c.Cloakroom.CAFile}
 	for _, p := range c.Providers {
 		p.SubjectClaim, p.GroupsClaim = cmp.Or(p.SubjectClaim, "sub"), cmp.Or(p.GroupsClaim, "groups")

@@ -38,6 +38,9 @@ func TestAFileIsReadAsEditorsSaveIt(t *testing.T) {
 	if err != nil || want.Providers[0].ClientID != "0123" || want.Readers[1].Name != "staff.support-level-1" {
 		t.Fatalf("got %+v, %s", want, faultsOf(err))
 	}
+	if c, _ := parseConfig("gateway.yaml", []byte(sample+"self_erasure: True")); c.SelfErasure != "true" {
+		t.Errorf("True became %q", c.SelfErasure)
+	}
 	utf16 := "\xff\xfe" + strings.Join(strings.Split(sample, ""), "\x00") + "\x00"
 	for _, text := range []string{strings.ReplaceAll(sample, "\n", "\r\n"), "\ufeff" + sample, utf16, strings.Replace(sample, ".example\n", ".example/\n", 1)} {
 		if got, err := parseConfig("gateway.yaml", []byte(text)); err != nil || !reflect.DeepEqual(got, want) {

@@ -107,7 +107,7 @@ func (s *setup) update(ctx context.Context, p gateway.Principal) error {
 	}
 	changes, err := s.access.UpdateGrant(ctx, g.Name, change)
 	if refusal, ok := errors.AsType[*client.Problem](err); ok && errors.Is(err, cloakroom.ErrApproval) {
-		s.waiting = append(s.waiting, fmt.Sprintf("# %s: %s", g.Name, refusal.Detail))
+		s.waiting = append(s.waiting, "# "+g.Name+": "+strings.ReplaceAll(refusal.Detail, "\n", "\n# "))
 		return nil
 	}
 	for _, text := range changes {
