@@ -16,20 +16,26 @@ export function workplace(t) {
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("CLOAKROOM_")));
   const options = { cwd: dir, env: { ...env, XDG_CONFIG_HOME: dir } };
   const children = [];
+  process.once("exit", () => children.map((child) => child.end())); // a failure outside a test skips the hooks
   t.after(async () => {
     await Promise.all(children.map((child) => child.end()));
     rmSync(dir, { recursive: true });
   });
   return {
-    write: (name, text) => writeFileSync(join(dir, name), text, { mode: 0o600 }),
+    write: (name, text, mode = 0o600) => writeFileSync(join(dir, name), text, { mode }),
     read: (name) => readFileSync(join(dir, name), "utf8"),
     path: (name) => join(dir, name),
     /** Runs a command line whose words have no spaces, and returns its output. */
     run: async (line) => (await promisify(execFile)(PROGRAM, line.split(" "), options)).stdout,
     /** Starts a process. `printed` waits for a pattern in its output, and returns the first group of the last match. */
     start(line) {
-      const child = spawn(PROGRAM, line.split(" "), options);
+      return this.spawn(PROGRAM, line.split(" "));
+    },
+    /** Starts any program in the same way, with further variables. */
+    spawn(program, args, env) {
+      const child = spawn(program, args, { ...options, env: { ...options.env, ...env } });
       const ended = once(child, "close");
+      child.ended = ended;
       child.output = "";
       for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (child.output += text));
       child.end = () => child.kill("SIGKILL") && ended;

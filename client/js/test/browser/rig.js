@@ -31,21 +31,23 @@ export async function startBrowser(t, options) {
   return browser;
 }
 
+/** Runs in a page. A test cannot see into closed shadow roots, so the page keeps them for `shown`. */
+export function keepShadowRoots() {
+  const roots = new WeakMap();
+  const { attachShadow } = Element.prototype;
+  Element.prototype.attachShadow = function (init) {
+    roots.set(this, attachShadow.call(this, init));
+    return roots.get(this);
+  };
+  globalThis.shownBy = (element) => roots.get(element)?.textContent || element.textContent;
+}
+
 /** Opens a page with storage of its own. `page.logged` collects warnings and errors. */
 export async function openPage(t, browser, options) {
   const context = await browser.newContext(options);
   t.after(() => browser.isConnected() && context.close());
   context.setDefaultTimeout(TIMEOUT);
-  // Playwright cannot see into closed shadow roots, so the page keeps them for `shown`.
-  await context.addInitScript(() => {
-    const roots = new WeakMap();
-    const { attachShadow } = Element.prototype;
-    Element.prototype.attachShadow = function (init) {
-      roots.set(this, attachShadow.call(this, init));
-      return roots.get(this);
-    };
-    globalThis.shownBy = (element) => roots.get(element)?.textContent || element.textContent;
-  });
+  await context.addInitScript(keepShadowRoots);
   const page = await context.newPage();
   page.logged = [];
   page.on("pageerror", (error) => page.logged.push(String(error)));
