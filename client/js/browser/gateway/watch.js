@@ -1,7 +1,7 @@
 // Follows the page, and puts names where it has markers.
-/** @import { Name } from "./name.js" */
 /** @import { View } from "./reader.js" */
 import { split } from "./marker.js";
+import { Name } from "./name.js";
 import { attach, detach, labelOf, textOf } from "./reader.js";
 
 /** What is in these is code, or goes back to the server. */
@@ -9,12 +9,24 @@ const SKIP = `script,style,noscript,textarea,pre,code,kbd,samp,cloak-marker,[clo
 .monaco-editor,.ace_editor,[contenteditable]:not([contenteditable=false])`;
 const ATTRIBUTES = ["title", "aria-label", "label"];
 const FIELD = "display_name";
+/** A text with more markers gets only labels. An element for each would take 0.1 ms, or seconds for one comment. */
+const MAX_IN_TEXT = 500;
 
-/** @type {WeakMap<Node, { text: string, wrapper: Element, witness: Text, growing: boolean }>} By the emptied node. */
+/**
+ * @typedef {object} Wrapped
+ * @property {string} text What the node held.
+ * @property {Element} wrapper
+ * @property {Text} witness An empty node in the wrapper.
+ * @property {boolean} growing The parser may have more text for the node.
+ * @property {{ size: number }} crowd
+ * @property {number} count Its part of the crowd.
+ */
+
+/** @type {WeakMap<Node, Wrapped>} By the emptied node. */
 const wrapped = new WeakMap();
 /** @type {WeakMap<Node, View & { written: string }>} Attributes and text that hold names. */
 const overwritten = new WeakMap();
-/** @type {WeakMap<Element, number>} How many markers the wrappers in an element hold. */
+/** @type {WeakMap<Element, { size: number }>} How many markers the wrappers in an element hold. */
 const crowds = new WeakMap();
 /** @type {WeakSet<Element>} The options whose label follows their text. */
 const labelled = new WeakSet();
@@ -115,19 +127,28 @@ function wrap(node, parent) {
   const [pieces, rest] = split(text, parent);
   if (!pieces.length || !fillable(parent) || parent.localName === "cloak-text") return;
 
-  const together = (crowds.get(parent) ?? 0) + pieces.length;
-  crowds.set(parent, together);
+  const crowd = crowds.get(parent) ?? { size: 0 };
+  crowds.set(parent, crowd);
+  crowd.size += pieces.length;
   const wrapper = document.createElement("cloak-text");
-  for (const { before, marker, id } of pieces) {
-    const name = /** @type {Name} */ (document.createElement("cloak-marker"));
-    name.markers = together;
-    name.setAttribute("pseudonym", id);
-    name.append(marker);
-    wrapper.append(before, name);
+  if (pieces.length > MAX_IN_TEXT) {
+    wrapper.append(text);
+    wrapper
+      .attachShadow({ mode: "closed" })
+      .append(pieces.map(({ before, id }) => before + labelOf(id)).join("") + rest);
+  } else {
+    for (const { before, marker, id } of pieces) {
+      const name = new Name();
+      name.markers = crowd.size;
+      name.setAttribute("pseudonym", id);
+      name.append(marker);
+      if (before) wrapper.append(before);
+      wrapper.append(name);
+    }
+    if (rest) wrapper.append(rest);
   }
-  const witness = new Text();
-  wrapper.append(rest, witness);
-  wrapped.set(node, { text, wrapper, witness, growing: !node.nextSibling });
+  const witness = wrapper.appendChild(new Text());
+  wrapped.set(node, { text, wrapper, witness, growing: !node.nextSibling, crowd, count: pieces.length });
   node.data = "";
   node.after(wrapper);
 }
@@ -135,10 +156,12 @@ function wrap(node, parent) {
 /** Removes the sibling of an emptied node, and returns the text. @param {Node} node */
 function unwrap(node) {
   const state = wrapped.get(node);
+  if (!state) return "";
   wrapped.delete(node);
-  state?.wrapper.remove();
-  state?.wrapper.replaceChildren(); // The page may hold on to it.
-  return state?.text ?? "";
+  state.crowd.size -= state.count;
+  state.wrapper.remove();
+  state.wrapper.replaceChildren(); // The page may hold on to it.
+  return state.text;
 }
 
 /** An option without a value submits its text, so its label gets the name. @param {HTMLOptionElement} option */
