@@ -1,6 +1,7 @@
-// Measures a page of 200 names: `FIGURES=1 make clients ARGS='-v -run InABrowser'`.
+// Measures a page of 200 names, and one of 100 markers: `FIGURES=1 make clients ARGS='-v -run InABrowser'`.
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
+import { invent, launches, startSite } from "./markers-rig.js";
 import { serve, startBrowser, startCluster } from "./rig.js";
 
 const RUNS = 11;
@@ -36,6 +37,31 @@ test("figures", async (t) => {
     console.log(`  at most ${sorted("requests").at(-1)} resolve, layout shift ${sorted("shift").at(-1)}`);
   }
   console.log(`script: ${gzipSync(await (await fetch(source)).text(), { level: 9 }).length} bytes with gzip`);
+});
+
+test("figures of the gateway's script", async () => {
+  const { add, startTab } = await startSite();
+  const people = await Promise.all(Array.from({ length: 100 }, (_, i) => add(`Someone ${i}`)));
+  const links = (people) => people.map((one) => `<a href="/${one}">${one}</a>`).join(" ");
+  for (const program in launches) {
+    const { browser, page, signInAnew, open } = await startTab(program, measure);
+    await signInAnew();
+    for (const [shown, count] of [
+      [people, RUNS],
+      [invent(5000), 1],
+      [invent(50_000), 1],
+    ]) {
+      const runs = [];
+      for (let run = 0; run < count; run++) {
+        await open(links(shown));
+        runs.push(await page.evaluate("measured"));
+      }
+      const names = runs.map((run) => Math.round(run.names)).sort((a, b) => a - b);
+      const requests = Math.max(...runs.map((run) => run.requests));
+      console.log(`${program}, ${shown.length} markers: first answer after ${names} ms; at most ${requests} resolve`);
+    }
+    await browser.close();
+  }
 });
 
 /** Runs in the page. Times count from the moment at which the script defines its first element. */

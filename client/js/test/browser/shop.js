@@ -57,7 +57,7 @@ export async function startShop(options) {
 }
 
 /** Runs in the page. It stops the date, and all timers of a second or more, so a slow machine causes no timeout. */
-function installClock() {
+export function installClock() {
   const { fetch, setTimeout, clearTimeout } = globalThis;
   const timers = new Map();
   let [date, elapsed, lastId, pending] = [Date.now(), 0, 0, 0];
