@@ -68,7 +68,11 @@ func readKeys(path string) ([]*key, error) {
 	ok := json.Unmarshal(text, &file) == nil && file.Format == 1 && len(file.Keys) > 0 // the error could quote a key
 	for _, k := range file.Keys {
 		if ok = ok && k != nil && len(k.Secret) == 32; ok {
-			_, ok = k.Signing.Key.(*rsa.PrivateKey)
+			var private *rsa.PrivateKey
+			private, ok = k.Signing.Key.(*rsa.PrivateKey)
+			if ok {
+				private.Precompute() // or each signature does that work again
+			}
 		}
 	}
 	if !ok {

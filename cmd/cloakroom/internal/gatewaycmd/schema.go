@@ -56,7 +56,7 @@ func (s *setup) completeSchema(ctx context.Context) error {
 	} else if single {
 		return s.changeSchema(ctx, document, len(fields) > 0, domains)
 	}
-	s.waiting = append(s.waiting, "# The cluster lacks something. Somebody with the action schema-write adds it:")
+	s.waiting = append(s.waiting, "# The cluster lacks something. Somebody with the action schema-write adds it, after an approval if the command asks for one:")
 	if len(fields) > 0 {
 		s.waiting = append(s.waiting, fmt.Sprintf("echo '%s' | cloakroom schema sync -", document))
 	}
