@@ -173,7 +173,8 @@ func (s *Server) read(ctx context.Context, session *session, people map[cloakroo
 	}
 	covered, answered, failed := false, false, false
 	for _, rule := range s.cfg.rules(session) {
-		if query.Fields = common(rule.Fields, q.Fields); len(query.Fields) == 0 || q.Purpose != "" && q.Purpose != rule.Purpose {
+		query.Fields = common(rule.Fields, q.Fields)
+		if len(query.Fields) == 0 || q.Purpose != "" && q.Purpose != rule.Purpose {
 			continue
 		}
 		var ids []cloakroom.Pseudonym
