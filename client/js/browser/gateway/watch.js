@@ -4,9 +4,10 @@ import { split } from "./marker.js";
 import { Name } from "./name.js";
 import { attach, detach, labelOf, textOf } from "./reader.js";
 
-/** What is in these is code, or goes back to the server. */
+/** What is in these is code, or goes back to the server. The last is the copy in which an editor measures its text. */
 const SKIP = `script,style,noscript,textarea,pre,code,kbd,samp,cloak-marker,[cloak-skip],[role=textbox],.CodeMirror,
-.monaco-editor,.ace_editor,[contenteditable]:not([contenteditable=false])`;
+.monaco-editor,.ace_editor,[contenteditable]:not([contenteditable=false]),
+:is(textarea,input)~[aria-hidden=true]>[style*="visibility: hidden"]`;
 const ATTRIBUTES = ["title", "aria-label", "label"];
 const FIELD = "display_name";
 /** A text with more markers gets only labels. An element for each would take 0.1 ms, or seconds for one comment. */

@@ -111,6 +111,21 @@ test("people open issues, mention and quote each other, and see names", async (t
   await editor(zoe).pressSequentially("found such a bug before.");
   await submit(zoe, "Comment");
 
+  // The editor measures a hidden copy of its text, which has a marker by the second mention.
+  await zoe.goto(`${repo}/issues/1`);
+  const errors = [];
+  zoe.on("pageerror", (error) => errors.push(error.message));
+  for (const [typed, { marker }] of [
+    ["Hi @", grace],
+    ["and @", ada],
+  ]) {
+    await editor(zoe).pressSequentially(typed);
+    await zoe.locator(".suggestions li", { hasText: marker }).click();
+    await until(async () => (await editor(zoe).inputValue()).endsWith(`${typed}${marker} `));
+  }
+  assert.deepEqual(errors, []);
+  await editor(zoe).fill("");
+
   await grace.goto(`${repo}/issues/1`);
   const comment = grace.locator(".timeline-item.comment:not(.form)").last();
   await shows(grace, /Zoë Müllerbach commented.*@Grace Hopper found such a bug/, ".timeline");
