@@ -63,10 +63,13 @@ func TestGatewayInit(t *testing.T) {
 	g.equal("the stolen token", g.readFile("gateway-data/session.token") == token, false)
 	until(t, "the gateway has the new tokens", func() bool { return strings.Contains(sam.sees(ada.id, "email"), "@") })
 
+	g.edit(g.provider.URL, g.provider.URL+"/")
+	g.contains("another issuer", g.as("access", command+" 2>&1"), "everybody from there becomes a new person")
+
 	must(t, os.Remove(filepath.Join(g.home, "gateway-data/codes.token")))
 	refused(exit.Failed, "does not hold its token")
 	g.edit("fields: [display_name], budget", "fields: [nickname], budget")
-	refused(exit.Usage, "the schema has no field nickname")
+	refused(exit.Usage, "line 12: readers[1].fields: the schema has no field nickname")
 }
 
 func TestGatewayRun(t *testing.T) {

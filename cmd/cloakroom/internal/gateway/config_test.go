@@ -76,7 +76,7 @@ func TestAFileThatCannotWorkOrIsUnsafeIsRefusedWithItsLine(t *testing.T) {
 		{first, first + first, "line 2: url: is there twice"},
 		{first, first + "readerz: []\n", "line 2: readerz: unknown key: did you mean readers?"},
 		{first, first + "name: !env x\n", "line 2: name: want a plain value"},
-		{first, first + "\tname: x\n", "this is not YAML: line 2"},
+		{first, first + "\tname: x\n", "this is not YAML: at or after line 2"},
 		{"readers:", "---\nreaders:", "a second document"},
 		{"127.0.0.1:8200", "10.0.0.1:8200", "line 2: cloakroom.addresses"},
 		{"https://login", "http://login", "line 4: providers[0].issuer: want an https address"},

@@ -31,7 +31,7 @@ func (d *document) parse(text []byte, target any) {
 	if err := decoder.Decode(&root); errors.Is(err, io.EOF) {
 		return
 	} else if err != nil {
-		d.fault("", "this is not YAML: %s", strings.TrimPrefix(err.Error(), "yaml: "))
+		d.fault("", "this is not YAML: %s", strings.NewReplacer("yaml: line", "at or after line", "yaml: ", "").Replace(err.Error())) // it names the start of the block
 	} else if !errors.Is(decoder.Decode(new(yaml.Node)), io.EOF) {
 		d.fault("", "a second document: want one")
 	} else {

@@ -116,6 +116,18 @@ func (c *Config) Fields() (fields []client.SchemaField) {
 	return fields
 }
 
+// FieldFault returns [nodefile.Faults] for each line that names a field.
+func (c *Config) FieldFault(field, format string, args ...any) error {
+	for i, p := range c.Providers {
+		c.require(p.Fields[field] == "", fmt.Sprintf("providers[%d].fields.%s", i, field), format, args...)
+	}
+	for i, r := range c.Readers {
+		c.require(!slices.Contains(r.Fields, field), fmt.Sprintf("readers[%d].fields", i), format, args...)
+	}
+	c.require(field != signInField, "", format, args...)
+	return c.err()
+}
+
 // union returns the items of both lists, sorted and each once.
 func union(list []string, more ...string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(list, more))))

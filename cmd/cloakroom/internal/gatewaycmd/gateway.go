@@ -149,7 +149,8 @@ the file by themselves. They publish the new keys at once, and use them after --
 Copy the file to all other gateways in that time. The old keys work until their last
 session has expired, so nobody is signed out.
 
-If the keys were stolen, --revoke ends the old ones at once, and signs everybody out.`,
+If the keys were stolen, --revoke ends the old ones at once, and with them all
+sessions of the gateway. End the applications' own sessions too, and restart them.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := readConfig(c)

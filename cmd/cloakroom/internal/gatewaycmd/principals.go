@@ -36,10 +36,10 @@ func (s *setup) ensureAll(ctx context.Context) error {
 
 // ensure creates or updates one principal. A revoked name is never free again, so its successor gets a number.
 func (s *setup) ensure(ctx context.Context, p gateway.Principal) (err error) {
-	base, state := p.Grant.Name, s.state(p.Grant.Name)
+	base, state := p.Grant.Name, s.principal(p.Grant.Name).State
 	for n := 2; state == "revoked"; n++ {
 		p.Grant.Name = fmt.Sprintf("%s.%d", base, n)
-		state = s.state(p.Grant.Name)
+		state = s.principal(p.Grant.Name).State
 	}
 	switch state {
 	case "":
@@ -55,11 +55,12 @@ func (s *setup) ensure(ctx context.Context, p gateway.Principal) (err error) {
 	return nil
 }
 
-func (s *setup) state(name string) string {
+// principal returns the zero value if the cluster has none of that name.
+func (s *setup) principal(name string) client.Principal {
 	if at := slices.IndexFunc(s.principals, func(p client.Principal) bool { return p.Name == name }); at >= 0 {
-		return s.principals[at].State
+		return s.principals[at]
 	}
-	return ""
+	return client.Principal{}
 }
 
 // create stores the token before it asks, so that a lost answer loses nothing. A successor never gets the token of the
@@ -99,6 +100,11 @@ func (s *setup) update(ctx context.Context, p gateway.Principal) error {
 	} else if holder != g.Name {
 		return exit.WithHint(fmt.Errorf("it exists, but %s does not hold its token", p.TokenFile),
 			"Copy the folder of the first `gateway init` here. If that is lost, revoke the principal. If it belongs to another gateway, give this one another `name`.")
+	}
+	for _, issuer := range s.principal(g.Name).Issuers {
+		if !slices.Contains(g.Issuers, issuer) {
+			fmt.Fprintf(s.env.Err, "Warning: the file no longer has the issuer %s. Under another issuer, everybody from there becomes a new person.\n", issuer)
+		}
 	}
 	change := client.GrantChange{Actions: g.Actions, Fields: g.Fields, AllFields: g.AllFields, Domains: g.Domains, Purposes: g.Purposes, Issuers: g.Issuers,
 		Budgets: g.Budgets, ActorBudgets: g.ActorBudgets}

@@ -13,6 +13,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/gateway"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/cmd/cloakroom/internal/schemafile"
 	"cloakroom/internal/duration"
@@ -38,7 +39,7 @@ func (s *setup) completeSchema(ctx context.Context) error {
 	}); err != nil {
 		return exit.WithHint(fmt.Errorf("read the schema at cloakroom.addresses: %w", err), "Check that cloakroom.addresses and cloakroom.ca_file name the API of the same cluster as --addr.")
 	}
-	fields, err := missingFields(schema, s.cfg.Fields())
+	fields, err := missingFields(schema, s.cfg)
 	if err != nil {
 		return exit.UsageError(err)
 	}
@@ -121,9 +122,9 @@ func (s *setup) changeSchema(ctx context.Context, document []byte, hasFields boo
 	return s.withAPI(ctx, token, func(api *client.Client) error { return schemacmd.Sync(ctx, api, file, s.env.Out) })
 }
 
-// missingFields returns the declarations that give the schema the wanted fields and purposes. They take nothing away.
-func missingFields(schema client.Schema, wanted []client.SchemaField) (fields []client.SchemaField, _ error) {
-	live := map[string]client.SchemaField{}
+// missingFields returns the declarations that give the schema the fields and purposes of cfg. They take nothing away.
+func missingFields(schema client.Schema, cfg *gateway.Config) (fields []client.SchemaField, _ error) {
+	wanted, live := cfg.Fields(), map[string]client.SchemaField{}
 	for _, f := range schema.Fields {
 		if !f.Retired {
 			live[f.Name] = f
@@ -133,11 +134,11 @@ func missingFields(schema client.Schema, wanted []client.SchemaField) (fields []
 		f, exists := live[want.Name]
 		switch {
 		case !exists && want.Type == "":
-			return nil, fmt.Errorf("readers: the schema has no field %s, and no provider fills it", want.Name)
+			return nil, cfg.FieldFault(want.Name, "the schema has no field %s, and no provider fills it", want.Name)
 		case !exists:
 			f = client.SchemaField{Name: want.Name, Type: want.Type, RetentionFrom: "last_write", MaxRetention: retention(live, wanted)}
 		case want.Type != "" && f.Type != want.Type && f.Type != "text" && want.Type != "text" || want.Type != "" && f.Type == "sealed":
-			return nil, fmt.Errorf("providers: the field %s has the type %s, which cannot hold its claim", f.Name, f.Type)
+			return nil, cfg.FieldFault(want.Name, "the field %s has the type %s, which cannot hold what the gateway writes", f.Name, f.Type)
 		}
 		before := len(f.Purposes)
 		for _, purpose := range want.Purposes {
