@@ -14,6 +14,7 @@ const [ADA, GRACE] = ["248289761001", "248289761002"];
 const accounts = {
   [ADA]: { name: "Ada Lovelace", email: "lovelace@staff.example", groups: ["employees", "support", "finance"] },
   [GRACE]: { name: "Grace Hopper", email: "hopper@staff.example", groups: ["employees"] },
+  guest: { name: "Alan Turing", email: "turing@guest.example", groups: [] },
 };
 const browser = await startBrowser({ after });
 
@@ -50,6 +51,13 @@ test("the guide's application", async (t) => {
     await page.getByRole("button", { name: "Sign out" }).click();
     await page.getByRole("link", { name: "Sign in" }).waitFor();
     assert.equal(await namesStatus(page, guide.url, adaID), 401);
+  });
+
+  await t.test("tells a visitor whom no rule admits why", async (t) => {
+    const page = await openPage(t, browser);
+    await page.goto(`${origin}/login`);
+    await logIn(page, "guest");
+    await shows(page, /^This account may not sign in here\.$/);
   });
 
   await t.test("signs in a person who got their sub later, in Firefox", async (t) => {
