@@ -164,7 +164,9 @@ func TestPrometheusAndHAProxyFollowAnOutage(t *testing.T) {
 	w.lint(n1)
 	for _, r := range rules(t) { // increase() needs a series before the first event
 		for _, name := range regexp.MustCompile(`cloakroom_\w+(\{\w+="[^"]*"\})?`).FindAllString(r.Expr, -1) {
-			w.awaitData(name)
+			if !strings.HasPrefix(name, "cloakroom_gateway_") { // TestPackaged has a gateway, and waits for these
+				w.awaitData(name)
+			}
 		}
 	}
 
