@@ -12,6 +12,9 @@ require (
 	github.com/cloudflare/circl v1.6.5 // k-of-n shares of the recovery secret
 	github.com/coreos/go-oidc/v3 v3.22.0 // the gateway verifies the ID tokens of providers
 	github.com/dgraph-io/ristretto/v2 v2.4.2 // the bounded cache of verified credentials
+	github.com/emersion/go-message v0.18.2 // the relay reads and writes MIME
+	github.com/emersion/go-sasl v0.0.0-20241020182733-b788ff22d5a6 // the logins of go-smtp
+	github.com/emersion/go-smtp v0.26.0 // the relay's server, and its client for the upstream
 	github.com/getkin/kin-openapi v0.152.0 // tests hold the server to its OpenAPI file
 	github.com/go-jose/go-jose/v4 v4.1.9 // the gateway signs ID tokens, and encrypts cookies and codes
 	github.com/go-json-experiment/json v0.0.0-20260820222146-c27c302e5fc3 // strict JSON: a schema, lines of an import, and what our own scanner is tested against
@@ -34,10 +37,11 @@ require (
 	go.yaml.in/yaml/v3 v3.0.5 // the file of a gateway; goccy/go-yaml misreads { addresses: [http://host:8200] }
 	golang.org/x/crypto v0.58.0 // XChaCha20-Poly1305, for the log of the directory; Argon2id and scrypt, for slow fields
 	golang.org/x/mod v0.41.0 // a test holds the tree to the rules by which the go command fetches modules
-	golang.org/x/net v0.62.0 // the list of public suffixes, by which browsers send the gateway's cookie
+	golang.org/x/net v0.62.0 // public suffixes, by which browsers send the gateway's cookie; HTML and Unicode domains in mail
 	golang.org/x/oauth2 v0.38.0 // the gateway exchanges codes with providers
 	golang.org/x/sys v0.49.0 // memfd_secret, mlock, madvise and prctl
 	golang.org/x/text v0.43.0 // files in encodings other than UTF-8, and Unicode's decompositions for search
+	golang.org/x/time v0.16.0 // the rate of a sender of mail
 	pgregory.net/rapid v1.3.0 // property tests that shrink what fails
 )
 

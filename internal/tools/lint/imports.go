@@ -124,8 +124,9 @@ var allowed = map[string][]string{
 
 	"cmd/cloakroom/internal/backupstore": {"cmd/cloakroom/internal/wholefile", "internal/backup", "node"},
 
-	"cmd/cloakroom/internal/gateway":    {"", "client", "cluster/directory", "cmd/cloakroom/charset", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/elements", "internal/problem"}, // the directory only for the syntax of budgets
-	"cmd/cloakroom/internal/schemafile": {"", "client", "cmd/cloakroom/charset", "internal/kdf"},
+	"cmd/cloakroom/internal/gateway":      {"", "client", "cluster/directory", "cmd/cloakroom/charset", "cmd/cloakroom/internal/mailtemplate", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/elements", "internal/problem"}, // the directory only for the syntax of budgets
+	"cmd/cloakroom/internal/mailtemplate": {""},
+	"cmd/cloakroom/internal/schemafile":   {"", "client", "cmd/cloakroom/charset", "internal/kdf"},
 
 	"cmd/cloakroom/internal/exit":     {},
 	"cmd/cloakroom/internal/output":   {"client"},
@@ -262,7 +263,10 @@ var owners = map[string][]string{
 	"github.com/coreos/go-oidc/v3":             {"cmd/cloakroom/internal/gateway", "test"}, // no node parses what a provider or a visitor sends
 	"github.com/go-jose/go-jose/v4":            {"cmd/cloakroom/internal/gateway", "test"},
 	"golang.org/x/oauth2":                      {"cmd/cloakroom/internal/gateway", "test"},
-	"golang.org/x/net":                         {"cmd/cloakroom/internal/gateway"},
+	"golang.org/x/net":                         {"cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/mailtemplate", "test"},
+	"github.com/emersion/go-message":           {"cmd/cloakroom/internal/mailtemplate", "test"},
+	"github.com/emersion/go-sasl":              {"cmd/cloakroom/internal/gateway", "test"},
+	"github.com/emersion/go-smtp":              {"cmd/cloakroom/internal/gateway", "test"},
 	"go.yaml.in/yaml/v3":                       {"cmd/cloakroom/internal/gateway"},
 	"github.com/dgraph-io/ristretto/v2":        {"node/subjects/internal/access"},
 	"github.com/getkin/kin-openapi":            {"internal/test/described", "internal/tools/surface"},
@@ -283,12 +287,12 @@ var owners = map[string][]string{
 	"github.com/spf13/pflag":                   {"cmd/cloakroom/internal/auditcmd", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/console"},
 	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/output", "bench"},
 	"github.com/xuri/excelize/v2":              {"test"},
-	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/rows", "cmd/cloakroom/values", "node/internal/fold", "bench"},
+	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/internal/mailtemplate", "cmd/cloakroom/rows", "cmd/cloakroom/values", "node/internal/fold", "bench"},
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "internal/kdf", "securemem/keyring", "test"},
 	"golang.org/x/mod":                         {"deploy/pack", "test"},
 	"golang.org/x/sys":                         {"securemem", "internal/kdf", "cluster/disk", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/daemon", "cmd/cloakroom/internal/wholefile", "node", "node/api", "bench/load", "internal/test/dumptest", "internal/test/hosts", "internal/idtext", "internal/osfile", "test"},
-	"golang.org/x/time":                        {"node/api", "node"},
+	"golang.org/x/time":                        {"cmd/cloakroom/internal/gateway"},
 	"pgregory.net/rapid":                       {"test"},
 
 	"github.com/BurntSushi/toml":             {"deploy/pack"},

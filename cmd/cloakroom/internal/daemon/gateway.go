@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -74,8 +75,15 @@ func runGateway(ctx context.Context, env *cli.Env, path string) error {
 			return err
 		}
 	}
-	_, _ = fmt.Fprintln(env.Out, "ready", cfg.URL) // the gateway keeps serving if standard output is closed
-	if err := systemd.Notify("READY=1", systemd.Status("Serving at "+cfg.URL)); err != nil {
+	address := cfg.URL
+	if cfg.Mail != nil {
+		address = cmp.Or(address, "smtp://"+cfg.Mail.Listen)
+		if err := ports.serveMail(server, cfg.Mail); err != nil {
+			return err
+		}
+	}
+	_, _ = fmt.Fprintln(env.Out, "ready", address) // the gateway keeps serving if standard output is closed
+	if err := systemd.Notify("READY=1", systemd.Status("Serving at "+address)); err != nil {
 		log.Warn("the supervisor could not be told", "error", err)
 	}
 	select {
@@ -125,6 +133,15 @@ func (p *gatewayPorts) serveHTTP(section, addr string, files gateway.TLS, handle
 		serve = func(l net.Listener) error { return server.ServeTLS(l, "", "") }
 	}
 	return p.serve(section, addr, serve, server)
+}
+
+func (p *gatewayPorts) serveMail(server *gateway.Server, cfg *gateway.Mail) error {
+	config, err := p.certificate("mail.", cfg.TLS)
+	if err != nil {
+		return err
+	}
+	relay := server.NewRelay(config)
+	return p.serve("mail.", cfg.Listen, relay.Serve, relay)
 }
 
 // drainer is a server that can wait for its requests, or cut them off.

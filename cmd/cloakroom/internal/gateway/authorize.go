@@ -123,7 +123,7 @@ func repeatsParameter(q url.Values) bool {
 // signIn starts a session without an application's help: for the script, which names a page, or for /me.
 func (s *Server) signIn(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	app := s.cfg.application(cmp.Or(q.Get("application"), s.cfg.Applications[0].ID))
+	app := s.cfg.application(cmp.Or(q.Get("application"), s.cfg.signInApplications()[0].ID))
 	a := &attempt{}
 	if q.Has("return_to") {
 		page, err := url.Parse(q.Get("return_to"))
@@ -134,7 +134,7 @@ func (s *Server) signIn(w http.ResponseWriter, r *http.Request) {
 			a.ReturnTo = originOf(page)
 		}
 	}
-	if app == nil {
+	if app == nil || app.Provider == "" {
 		s.message(w, http.StatusBadRequest, "The address to return to is not that of an application.")
 		return
 	}

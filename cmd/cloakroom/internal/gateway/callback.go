@@ -20,7 +20,7 @@ func (s *Server) callback(w http.ResponseWriter, r *http.Request) {
 	cookie := attemptCookie + answer.Get("state")
 	found := s.readCookie(r, cookie, useAttempt, &a)
 	app := s.cfg.application(a.App)
-	if !found || app == nil || a.RedirectURI != "" && !slices.Contains(app.RedirectURIs, a.RedirectURI) {
+	if !found || app == nil || app.Provider == "" || a.RedirectURI != "" && !slices.Contains(app.RedirectURIs, a.RedirectURI) {
 		s.message(w, http.StatusBadRequest, "This sign-in has ended, or began in another browser. Allow cookies, go back to the application, and sign in again.")
 		return
 	}

@@ -34,6 +34,7 @@ type Config struct {
 	Providers    []*Provider    `key:"providers"`
 	Applications []*Application `key:"applications"`
 	Readers      []*Reader      `key:"readers"`
+	Mail         *Mail          `key:"mail"` // nil without a relay
 
 	document
 	url        *url.URL
@@ -136,7 +137,7 @@ func (c *Config) setDefaults() {
 	}
 	for _, a := range c.Applications {
 		a.Domain = cmp.Or(a.Domain, defaultDomain)
-		if len(c.Providers) == 1 {
+		if len(c.Providers) == 1 && len(a.RedirectURIs) > 0 {
 			a.Provider = cmp.Or(a.Provider, c.Providers[0].Name)
 		}
 		paths = append(paths, &a.SecretFile)
@@ -151,6 +152,9 @@ func (c *Config) setDefaults() {
 		if len(r.TotalBudget) == 0 {
 			r.TotalBudget = []string{"500000/1h"}
 		}
+	}
+	if c.Mail != nil {
+		paths = append(paths, c.Mail.setDefaults()...)
 	}
 	for _, path := range paths {
 		if *path != "" && !filepath.IsAbs(*path) {
@@ -174,6 +178,11 @@ func (c *Config) ReadSecrets() error {
 			c.fault(key, "holds a provider's secret, with which the application could ask the provider for names")
 		}
 	}
+	if c.Mail != nil && c.Mail.Upstream.Username != "" {
+		c.Mail.Upstream.password = c.readSecret("mail.upstream.password_file", c.Mail.Upstream.PasswordFile, 1)
+		c.require(!slices.ContainsFunc(c.Applications, func(a *Application) bool { return a.secret == c.Mail.Upstream.password && a.secret != "" }),
+			"mail.upstream.password_file", "holds an application's secret, with which it could log in at the upstream")
+	}
 	return c.err()
 }
 
@@ -194,6 +203,11 @@ func (c *Config) provider(name string) *Provider {
 
 func (c *Config) application(id string) *Application {
 	return find(c.Applications, func(a *Application) bool { return a.ID == id })
+}
+
+// signInApplications leaves out the applications that only send mail.
+func (c *Config) signInApplications() []*Application {
+	return slices.DeleteFunc(slices.Clone(c.Applications), func(a *Application) bool { return a.Provider == "" })
 }
 
 func (c *Config) applicationAt(origin string) *Application {

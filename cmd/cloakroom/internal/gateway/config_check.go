@@ -66,6 +66,9 @@ func (c *Config) check() {
 		groupBytes += len(r.Who.Group) + 3
 	}
 	c.require(groupBytes <= maxGroupBytes, "readers", "the names of the groups must fit in %d bytes", maxGroupBytes)
+	if c.Mail != nil {
+		c.checkMail(c.Mail)
+	}
 	if c.err() != nil {
 		return
 	}
@@ -79,7 +82,7 @@ func (c *Config) check() {
 
 func (c *Config) checkListeners() {
 	c.url = parseURL(c.URL)
-	if c.require(c.url != nil, "url", wantURL) {
+	if (len(c.Providers) > 0 || c.URL != "") && c.require(c.url != nil, "url", wantURL) {
 		c.require(c.URL == originOf(c.url), "url", "want only the origin, as in %s", originOf(c.url))
 		c.require(c.TLS.Cert == "" || c.url.Scheme == "https", "url", "want https, because tls names a certificate")
 	}
@@ -117,6 +120,10 @@ func (c *Config) checkApplication(at string, a *Application) {
 	c.require(c.application(a.ID) == a, at+"id", "another application has this id")
 	c.require(a.SecretFile != "", at+"secret_file", "want the file with the application's secret, which `gateway init` can write")
 	c.require(cloakroom.ValidName(a.Domain), at+"domain", wantName)
+	sends := c.Mail != nil && slices.ContainsFunc(c.Mail.Senders, func(s *Sender) bool { return s.Application == a.ID })
+	if sends && a.Provider == "" && len(a.RedirectURIs)+len(a.LogoutURIs)+len(a.Origins)+len(a.Groups) == 0 {
+		return
+	}
 	c.require(c.provider(a.Provider) != nil, at+"provider", "want the name of one of the providers")
 	c.require(len(a.RedirectURIs) > 0, at+"redirect_uris", "want the addresses to which a visitor may return")
 	c.require(len(strings.Join(a.Groups, `","`)) <= maxGroupBytes, at+"groups", "the names must fit in %d bytes", maxGroupBytes)

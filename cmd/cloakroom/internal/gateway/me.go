@@ -49,8 +49,8 @@ func (s *Server) message(w http.ResponseWriter, status int, text string) {
 
 // me shows the person of the browser's first session, or of the session of the application that the query names.
 func (s *Server) me(w http.ResponseWriter, r *http.Request) {
-	apps := s.cfg.Applications
-	if app := s.cfg.application(r.FormValue("application")); app != nil {
+	apps := s.cfg.signInApplications()
+	if app := s.cfg.application(r.FormValue("application")); slices.Contains(apps, app) {
 		apps = []*Application{app}
 	}
 	for _, app := range apps {

@@ -50,13 +50,16 @@ func (c *Config) Principals() []Principal {
 	}
 	codes := own("resolve")
 	codes.ActorBudgets = []string{codeBudget}
-	list := []Principal{c.SchemaPrincipal(), c.principal(principalID{roleCodes, defaultDomain}, codes)}
-	for _, domain := range c.Domains() {
+	list := append([]Principal{c.SchemaPrincipal()}, c.mailPrincipals()...)
+	if len(c.signInApplications()) > 0 {
+		list = append(list, c.principal(principalID{roleCodes, defaultDomain}, codes))
+	}
+	for _, domain := range domainsOf(c.signInApplications()) {
 		add := func(role string, grant client.Grant) {
 			list = append(list, c.principal(principalID{role, domain}, grant))
 		}
 		signIn := client.Grant{Actions: []string{"deposit", "update"}, Fields: []string{signInField}, Purposes: []string{signInPurpose}}
-		for _, a := range c.Applications {
+		for _, a := range c.signInApplications() {
 			if p := c.provider(a.Provider); a.Domain == domain {
 				signIn.Issuers = union(signIn.Issuers, p.Issuer)
 				signIn.Fields = union(signIn.Fields, slices.Collect(maps.Keys(p.Fields))...)
@@ -68,15 +71,19 @@ func (c *Config) Principals() []Principal {
 			add(roleErase, client.Grant{Actions: []string{"erase"}, AllFields: true, Purposes: []string{signInPurpose}})
 		}
 		for i, r := range c.Readers {
-			grant := client.Grant{Actions: []string{"resolve"}, Fields: union(nil, r.Fields...), Purposes: []string{r.Purpose}, Budgets: r.TotalBudget, RequireActor: true}
-			if !slices.Contains(r.Budget, "none") {
-				grant.ActorBudgets = r.Budget
-			}
-			add(r.Name, grant)
+			add(r.Name, r.grant())
 			list[len(list)-1].key = fmt.Sprintf("readers[%d]", i)
 		}
 	}
 	return list
+}
+
+func (r *Reader) grant() client.Grant {
+	grant := client.Grant{Actions: []string{"resolve"}, Fields: union(r.Fields), Purposes: []string{r.Purpose}, Budgets: r.TotalBudget, RequireActor: true}
+	if !slices.Contains(r.Budget, "none") {
+		grant.ActorBudgets = r.Budget
+	}
+	return grant
 }
 
 func (c *Config) principal(id principalID, grant client.Grant) Principal {
@@ -89,8 +96,10 @@ func (c *Config) principal(id principalID, grant client.Grant) Principal {
 }
 
 // Domains returns the domains of the applications.
-func (c *Config) Domains() (domains []string) {
-	for _, a := range c.Applications {
+func (c *Config) Domains() []string { return domainsOf(c.Applications) }
+
+func domainsOf(apps []*Application) (domains []string) {
+	for _, a := range apps {
 		domains = union(domains, a.Domain)
 	}
 	return domains
@@ -99,15 +108,20 @@ func (c *Config) Domains() (domains []string) {
 // Fields returns the fields that the configuration uses, with the purposes that they need. A field has a type if the
 // gateway writes it. Any other must exist already.
 func (c *Config) Fields() (fields []client.SchemaField) {
-	needs := map[string]client.SchemaField{signInField: {Type: "text", Purposes: []string{signInPurpose}}}
+	needs := map[string]client.SchemaField{}
+	if len(c.signInApplications()) > 0 {
+		needs[signInField] = client.SchemaField{Type: "text"}
+	}
 	for _, p := range c.Providers {
 		for name, claim := range p.Fields {
 			needs[name] = client.SchemaField{Type: claimType(claim)}
 		}
 	}
-	for _, r := range c.Readers {
-		for _, name := range r.Fields {
-			needs[name] = client.SchemaField{Type: needs[name].Type, Purposes: union(needs[name].Purposes, r.Purpose)}
+	for _, p := range c.Principals() {
+		for _, name := range p.Grant.Fields {
+			if p.id.role != roleSignIn { // a purpose limits only reads
+				needs[name] = client.SchemaField{Type: needs[name].Type, Purposes: union(needs[name].Purposes, p.Grant.Purposes...)}
+			}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
@@ -123,6 +137,10 @@ func (c *Config) FieldFault(field, format string, args ...any) error {
 	}
 	for i, r := range c.Readers {
 		c.require(!slices.Contains(r.Fields, field), fmt.Sprintf("readers[%d].fields", i), format, args...)
+	}
+	if c.Mail != nil {
+		c.require(field != c.Mail.AddressField, "mail.address_field", format, args...)
+		c.require(field != c.Mail.NameField, "mail.name_field", format, args...)
 	}
 	c.require(field != signInField, "", format, args...)
 	return c.err()

@@ -86,6 +86,9 @@ func (s *Server) cluster(role string, app *Application) *client.Client {
 // Handler returns the routes for browsers and applications.
 func (s *Server) Handler() http.Handler {
 	mux := s.probes()
+	if len(s.cfg.signInApplications()) == 0 {
+		return mux
+	}
 	for route, handler := range map[string]http.HandlerFunc{
 		"GET /.well-known/openid-configuration": s.discovery,
 

@@ -64,7 +64,7 @@ func (s *Server) setSession(w http.ResponseWriter, session *session) {
 // readSession returns the session in an application's cookie, or nil. Only checkSession knows whether it has ended.
 func (s *Server) readSession(r *http.Request, app *Application) *session {
 	var session session
-	if !s.readCookie(r, sessionCookie+app.ID, useSession, &session) || session.App != app.ID {
+	if !s.readCookie(r, sessionCookie+app.ID, useSession, &session) || session.App != app.ID || session.Provider != app.Provider {
 		return nil
 	}
 	return &session

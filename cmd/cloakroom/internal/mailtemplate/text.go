@@ -1,0 +1,106 @@
+package mailtemplate
+
+import (
+	"io"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"cloakroom"
+)
+
+// text is a string with the markers that may be filled.
+type text struct {
+	source  string
+	markers []marker // in the order of source
+}
+
+type marker struct {
+	at        int // in bytes
+	id        cloakroom.Pseudonym
+	onlyLabel bool
+}
+
+// boundary stands for a tag in the visible text of HTML. It ends a word, but not a URL.
+const boundary = '\x00'
+
+var (
+	// continued matches what makes a marker the start of a longer word, of an address or of a host name.
+	continued = regexp.MustCompile(`^(\w|[\w+.\x00-]*@|[\w\x00-]*\.\x00*[\pL\pN])`)
+	urlLike   = regexp.MustCompile(`(/|[\pL\pN]\.\pL\pL)\S*$`)
+)
+
+// parseText finds the markers that stand by themselves. A name in a URL would reach the URL's host when the recipient follows it,
+// and mail programs make links of all that looks like one. So no marker counts in a word after "//" or a host name.
+func parseText(s string) text {
+	t := text{source: s}
+	var inURL, inBrackets bool
+	var last [3]rune // the characters before this one, newest first
+	for i, r := range s {
+		switch {
+		case r == boundary:
+			continue
+		case r == '<' || r == '>' || r == '\n':
+			inBrackets, inURL = r == '<', inURL && r != '\n'
+		case r == ' ' || r == '\t' || r == '\r':
+			inURL = inURL && inBrackets // <URL> may have spaces (RFC 3986, appendix C)
+		case r == '/' && last[0] == '/', last[1] == '.' && unicode.IsLetter(r) && unicode.IsLetter(last[0]) && (unicode.IsLetter(last[2]) || unicode.IsDigit(last[2])):
+			inURL = true
+		case r == 'c' && !inURL && strings.HasPrefix(s[i:], "ck") && (i == 0 || !joinsMarker(s[i-1])):
+			end := min(i+cloakroom.MarkerLen, len(s))
+			if id, err := cloakroom.ParseMarker(s[i:end]); err == nil && !continued.MatchString(s[end:min(end+256, len(s))]) {
+				t.markers = append(t.markers, marker{at: i, id: id})
+			}
+		}
+		last = [3]rune{r, last[0], last[1]}
+	}
+	return t
+}
+
+// joinsMarker reports whether a marker after c is part of a longer word, a path or a query.
+func joinsMarker(c byte) bool {
+	return c < utf8.RuneSelf && (unicode.IsLetter(rune(c)) || unicode.IsDigit(rune(c)) || strings.IndexByte("_/=?&.#%-", c) >= 0)
+}
+
+// write writes the text with a name for each marker. It never looks for markers in a name.
+func (t text) write(w io.Writer, c Copy, escape func(string) string) error {
+	from := 0
+	for _, m := range t.markers {
+		name, known := c.Names[m.id]
+		if !known || m.onlyLabel {
+			name = c.Label(m.id)
+		}
+		value, end := clean(name), m.at+cloakroom.MarkerLen
+		if urlLike.MatchString(value) && end < len(t.source) && t.source[end] > ' ' {
+			value += " " // or a name that is a URL would take in the next name
+		}
+		if _, err := io.WriteString(w, t.source[from:m.at]+escape(value)); err != nil {
+			return err
+		}
+		from = end
+	}
+	_, err := io.WriteString(w, t.source[from:])
+	return err
+}
+
+func (t text) fill(c Copy) string {
+	var b strings.Builder
+	_ = t.write(&b, c, asIs) // a Builder does not fail
+	return b.String()
+}
+
+func asIs(s string) string { return s }
+
+// clean keeps a name on its line, and keeps it from turning the text after it.
+func clean(name string) string {
+	return strings.Map(func(r rune) rune {
+		switch {
+		case unicode.IsControl(r) || r == '\u2028' || r == '\u2029':
+			return ' '
+		case r >= '\u202a' && r <= '\u202e' || r >= '\u2066' && r <= '\u2069':
+			return -1
+		}
+		return r
+	}, name)
+}
