@@ -15,11 +15,13 @@ func BenchmarkAEADOpen32(b *testing.B) {
 	sealed := a.Seal(nil, nonce, make([]byte, 32), ad)
 	dst := make([]byte, 0, 64)
 	b.ReportAllocs()
-	for b.Loop() {
-		if _, err := a.Open(dst, nonce, sealed, ad); err != nil {
-			b.Fatal(err)
+	Do(func() {
+		for b.Loop() {
+			if _, err := a.Open(dst, nonce, sealed, ad); err != nil {
+				b.Fatal(err)
+			}
 		}
-	}
+	})
 }
 
 func BenchmarkBlockEncrypt(b *testing.B) {
@@ -30,9 +32,11 @@ func BenchmarkBlockEncrypt(b *testing.B) {
 	}
 	buf := make([]byte, 16)
 	b.ReportAllocs()
-	for b.Loop() {
-		block.Encrypt(buf, buf)
-	}
+	Do(func() {
+		for b.Loop() {
+			block.Encrypt(buf, buf)
+		}
+	})
 }
 
 func BenchmarkPoolGetRelease(b *testing.B) {

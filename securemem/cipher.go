@@ -24,7 +24,8 @@ var errKeyLength = fmt.Errorf("key must have %d bytes", KeyBytes)
 // in the key region, and it prints as "[secret]".
 //
 // Seal and Open are safe for concurrent use, and do not allocate if dst has enough capacity. Their
-// arguments escape to the heap, so a hot loop should not pass local arrays as nonces or buffers.
+// arguments escape to the heap, so a hot loop should not pass local arrays as nonces or buffers. A call
+// outside [Do] enters it, because a cipher leaves round keys in registers. So put Do around a loop.
 type AEAD struct {
 	concealed
 	// The cipher state is hidden in closures, not behind an interface. Given a wrong verb and a struct with
@@ -80,15 +81,23 @@ func (m *Memory) moveAEAD(original cipher.AEAD) (*AEAD, error) {
 
 // Seal appends the ciphertext and tag of plaintext to dst. A nonce must never be used twice under
 // one key. Seal panics unless nonce has 12 bytes (XChaCha20: 24).
-func (a *AEAD) Seal(dst, nonce, plaintext, ad []byte) []byte {
-	return a.seal(dst, nonce, plaintext, ad)
+func (a *AEAD) Seal(dst, nonce, plaintext, ad []byte) (sealed []byte) {
+	if insideDo() {
+		return a.seal(dst, nonce, plaintext, ad)
+	}
+	Do(func() { sealed = a.seal(dst, nonce, plaintext, ad) })
+	return sealed
 }
 
 // Open authenticates and decrypts sealed, and appends the plaintext to dst. dst may be sealed[:0].
 // If authentication fails, Open wipes any bytes that it wrote to dst's spare capacity. It panics
 // on a nonce of the wrong length.
-func (a *AEAD) Open(dst, nonce, sealed, ad []byte) ([]byte, error) {
-	return a.open(dst, nonce, sealed, ad)
+func (a *AEAD) Open(dst, nonce, sealed, ad []byte) (plaintext []byte, err error) {
+	if insideDo() {
+		return a.open(dst, nonce, sealed, ad)
+	}
+	Do(func() { plaintext, err = a.open(dst, nonce, sealed, ad) })
+	return plaintext, err
 }
 
 // Destroy wipes the cipher state. No other call may be running, and a later Seal or Open panics.
@@ -102,7 +111,7 @@ func (a *AEAD) Destroy() {
 }
 
 // Block is the AES-256 block cipher. Its key schedule exists only in the key region. It is
-// safe for concurrent use and prints as "[secret]".
+// safe for concurrent use and prints as "[secret]". Like [AEAD], it always works inside [Do].
 type Block struct {
 	concealed
 	encrypt, decrypt func(dst, src []byte) // take whole blocks; closures for the same reason as in AEAD
@@ -156,21 +165,20 @@ func firstBlock(b []byte) []byte { return (*[aes.BlockSize]byte)(b)[:] }
 // EncryptAll encrypts each block of src on its own (ECB), which is safe only for ids that are random
 // and distinct. dst and src have the same length, a multiple of 16, and may be the same slice.
 // [ViewBlocks] turns a slice of ids into such bytes.
-func (b *Block) EncryptAll(dst, src []byte) {
-	checkBlocks(dst, src)
-	b.encrypt(dst, src)
-}
+func (b *Block) EncryptAll(dst, src []byte) { cryptBlocks(b.encrypt, dst, src) }
 
 // DecryptAll reverses [Block.EncryptAll].
-func (b *Block) DecryptAll(dst, src []byte) {
-	checkBlocks(dst, src)
-	b.decrypt(dst, src)
-}
+func (b *Block) DecryptAll(dst, src []byte) { cryptBlocks(b.decrypt, dst, src) }
 
-func checkBlocks(dst, src []byte) {
+func cryptBlocks(crypt func(dst, src []byte), dst, src []byte) {
 	if len(dst) != len(src) || len(src)%aes.BlockSize != 0 || shifted(dst, src) {
 		panic("securemem: want whole blocks, equal lengths, and buffers that are the same or apart")
 	}
+	if insideDo() {
+		crypt(dst, src)
+		return
+	}
+	Do(func() { crypt(dst, src) })
 }
 
 // Destroy wipes the cipher state. No other call may be running, and a later use panics.

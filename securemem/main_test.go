@@ -33,6 +33,7 @@ func children() map[string]child {
 		"harden":              {childHarden, little},
 		"harden, memguard":    {childHardenMemguard, little},
 		"keys on the heap":    {childKeysOnHeap, little},
+		"signal after a call": {childSignalAfterCall, little},
 		"planted key":         {childPlantedKey, 0},
 		"wait with keys":      {childWaitWithKeys, little},
 		"wait with heap keys": {childWaitWithHeapKeys, 0},

@@ -131,13 +131,22 @@ func heapCipher() cipher.AEAD {
 // and writable memory. The first half of an AES-256 key is round key 0, so a
 // schedule holds the key itself.
 func scanSelf(masked [KeyBytes]byte) (found, scanned int, err error) {
+	err = readSelf(func(b []byte) {
+		found += countMasked(b, masked)
+		scanned += len(b)
+	})
+	return found, scanned, err
+}
+
+// readSelf passes the process's readable and writable memory to visit, piece by piece.
+func readSelf(visit func([]byte)) error {
 	maps, err := os.ReadFile("/proc/self/maps")
 	if err != nil {
-		return 0, 0, err
+		return err
 	}
 	mem, err := os.Open("/proc/self/mem")
 	if err != nil {
-		return 0, 0, err
+		return err
 	}
 	defer func() { _ = mem.Close() }()
 	window := make([]byte, 1<<20)
@@ -147,18 +156,17 @@ func scanSelf(masked [KeyBytes]byte) (found, scanned int, err error) {
 		var from, to uint64
 		var flags string
 		if _, err := fmt.Sscanf(lines.Text(), "%x-%x %s", &from, &to, &flags); err != nil {
-			return 0, 0, err
+			return err
 		}
 		if !strings.HasPrefix(flags, "rw") {
 			continue
 		}
 		for at := from; at < to; at += uint64(len(window)) {
 			n, _ := mem.ReadAt(window[:min(uint64(len(window)), to-at)], int64(at))
-			found += countMasked(window[:n], masked)
-			scanned += n
+			visit(window[:n])
 		}
 	}
-	return found, scanned, nil
+	return nil
 }
 
 // countMasked counts the unmasked first halves; states are aligned to words.

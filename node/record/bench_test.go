@@ -35,9 +35,11 @@ func BenchmarkTokens100(b *testing.B) {
 	codec, _ := newTestCodec(b, false)
 	ids, toks, _ := benchRecords(b, codec, 100)
 	b.ReportAllocs()
-	for b.Loop() {
-		_ = codec.Tokens(2, ids, toks)
-	}
+	securemem.Do(func() {
+		for b.Loop() {
+			_ = codec.Tokens(2, ids, toks)
+		}
+	})
 }
 
 func BenchmarkOpen100(b *testing.B) {
@@ -156,19 +158,21 @@ func BenchmarkMixedPage(b *testing.B) {
 	codec, recs := mixedRecords(b, 30_000, 6)
 	dst, at := make([]byte, 0, 1024), 0
 	var h Header
-	for b.Loop() {
-		o := codec.Opener(2)
-		for _, rec := range recs[at : at+100] {
-			_ = h.Parse(rec)
-		}
-		for _, rec := range recs[at : at+100] {
-			if _, err := o.Value(dst, &cloakroom.Token{}, rec); err != nil {
-				b.Fatal(err)
+	securemem.Do(func() {
+		for b.Loop() {
+			o := codec.Opener(2)
+			for _, rec := range recs[at : at+100] {
+				_ = h.Parse(rec)
 			}
+			for _, rec := range recs[at : at+100] {
+				if _, err := o.Value(dst, &cloakroom.Token{}, rec); err != nil {
+					b.Fatal(err)
+				}
+			}
+			o.Close()
+			at = (at + 100) % len(recs)
 		}
-		o.Close()
-		at = (at + 100) % len(recs)
-	}
+	})
 }
 
 // BenchmarkSeal100 seals as a batch of deposits does: in one Do.

@@ -246,12 +246,17 @@ func (s *Service) fetchRecords(ctx context.Context, r *read, req *api.Request, i
 
 // computeTokens computes the slots and storage tokens of r.ids, and orders the tokens by shard. All fields of an id
 // are adjacent, so that one read lock covers them.
-func (s *Service) computeTokens(r *read) error {
+func (s *Service) computeTokens(r *read) (err error) {
 	size := len(r.ids)
 	r.slots = grow(r.slots, size)
 	r.order, r.at = grow(r.order, size), grow(r.at, size)
 	r.column = grow(r.column, size)
 	r.tokens = grow(r.tokens, size*r.columns)
+	securemem.Do(func() { err = s.fillTokens(r) }) // one for all calls of the ciphers
+	return err
+}
+
+func (s *Service) fillTokens(r *read) error {
 	s.records.Slots(r.ids, r.slots)
 	r.sortByShard(r.caller.Rules)
 	for c := range r.columns {
