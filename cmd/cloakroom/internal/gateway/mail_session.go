@@ -103,6 +103,8 @@ func (s *mailSession) Data(data io.Reader) error {
 		return s.count(reply(554, 6, 0, refusal.Error()))
 	} else if errors.Is(err, smtp.ErrDataTooLarge) {
 		return s.count(reply(552, 3, 4, "The mail is over 25 MiB"))
+	} else if errors.Is(err, smtp.ErrTooLongLine) {
+		return s.count(reply(554, 6, 0, "A line of the mail is over 256 KiB"))
 	} else if err != nil || len(s.recipients) == 0 {
 		return s.count(errBusy)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/emersion/go-message"
 	"github.com/emersion/go-message/textproto"
+	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/htmlindex"
 
 	"cloakroom"
@@ -208,11 +209,11 @@ func charsetReader(charset string, r io.Reader) (io.Reader, error) {
 	if slices.Contains([]string{"", "us-ascii", "utf-8"}, strings.ToLower(charset)) {
 		return r, nil
 	}
-	encoding, err := htmlindex.Get(charset)
-	if err != nil {
-		return nil, err
+	known, err := htmlindex.Get(charset)
+	if err != nil || known == encoding.Replacement { // which turns any text into one character
+		return nil, errEncoding
 	}
-	return encoding.NewDecoder().Reader(r), nil
+	return known.NewDecoder().Reader(r), nil
 }
 
 // input remembers its first error, which the parsers above it would hide. It limits headers, and refuses the bytes with
