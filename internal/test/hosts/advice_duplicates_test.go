@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -31,7 +33,9 @@ func TestIntegrationDuplicatesAfterARecovery(t *testing.T) {
 		}
 		return a.body
 	}
-	phone := func(i int) string { return fmt.Sprintf(`{"fields":{"display_name":"Ada","phone":"+4930123%04d"}}`, i) }
+	phone := func(i int) string {
+		return fmt.Sprintf(`{"fields":{"email":"ada@example.org","phone":"+4930123%04d"}}`, i)
+	}
 	for i := range people {
 		send(worker, "PUT", "/v1/subjects/"+id(i), phone(i), 201)
 	}
@@ -42,10 +46,20 @@ func TestIntegrationDuplicatesAfterARecovery(t *testing.T) {
 		send(worker, "PUT", "/v1/subjects/"+id(people+i), phone(i), 201)
 		send(officer, "PATCH", "/v1/subjects/"+id(i)+"/flags", `{"restrictions":{"*":true}}`, 200)
 	}
+	rcpt := startRelay(t, f, "n1")
 	n1.stop()
 	n1.corruptLog("shards")
 	n1.restart()
 	n1.awaitOutput("is lost for good", "health")
+	var answers [32]string
+	var all sync.WaitGroup
+	for i := range answers {
+		all.Go(func() { answers[i] = fmt.Sprint(rcpt(id(people + i)))[:3] })
+	}
+	all.Wait()
+	if !slices.Contains(answers[:], "451") || slices.Contains(answers[:], "550") {
+		t.Errorf("the relay answers %v for people of whom some are in a lost shard", answers)
+	}
 	n1.recover("--from", file)
 	n1.Do("operator", "shards", "accept-loss", "--yes")
 

@@ -149,7 +149,7 @@ func listenForBrowsers(t *testing.T, f *Fleet, names ...string) []string {
 }
 
 // storeAtLevel2 stores protected and unique values, mints a browser grant and takes a backup. check uses the values,
-// that grant and new ones at every node. restore reads the values from the backup.
+// that grant and new ones at every node, and the relay. restore reads the values from the backup.
 func storeAtLevel2(t *testing.T, f *Fleet, token string, browsers []string) (check, restore func()) {
 	const origin, people = "https://shop.example", `"ids":["` + protectedID + `"],"fields":["badge"]`
 	checkValues := storeProtectedValues(t, f, token)
@@ -161,9 +161,14 @@ func storeAtLevel2(t *testing.T, f *Fleet, token string, browsers []string) (che
 		return minted.Grant
 	}
 	first := mint("n1")
+	const recipient = "00000000-0000-4000-8000-000000000003"
+	f.Node("n1").sendWithRetry(f.Client(), token, "PUT", "/v1/subjects/"+recipient, `{"fields":{"email":"ada@example.org"}}`)
+	rcpt := startRelay(t, f, "n1", "n2", "n3", "restored")
+	checkRelay := func() { Await(t, defaultTimeout, func() error { return rcpt(recipient) }) }
 	cluster := regexp.MustCompile(`cluster +(\S+)`).FindStringSubmatch(f.Node("n1").Do("operator", "backup", "save", "old.tar"))[1]
 	check = func() {
 		checkValues()
+		checkRelay()
 		for _, grant := range []string{first, mint("n1"), mint("n2")} {
 			for _, addr := range browsers {
 				Await(t, defaultTimeout, func() error {
@@ -184,6 +189,10 @@ func storeAtLevel2(t *testing.T, f *Fleet, token string, browsers []string) (che
 		f.Do("recover", "--accept-unknown-erasures", "--share-file", f.token("share"), "--addr", n.Place.Address(Operator), "--fingerprint", own)
 		n.Process().AwaitLine(t, readyLine, defaultTimeout)
 		checkValues()
+		for _, name := range []string{"n1", "n2", "n3"} {
+			f.Node(name).Process().Kill()
+		}
+		checkRelay()
 	}
 }
 
