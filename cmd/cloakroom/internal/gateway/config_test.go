@@ -110,6 +110,40 @@ func TestAFileThatCannotWorkOrIsUnsafeIsRefusedWithItsLine(t *testing.T) {
 	}
 }
 
+const mailSample = `cloakroom: { addresses: [http://127.0.0.1:8200] }
+applications: [{ id: shop, secret_file: shop.secret }]
+mail:
+  upstream: { address: smtp.example.org:587, username: shop, password_file: smtp.password }
+  senders:
+    - { application: shop, from: Shop <shop@bücher.example> }
+`
+
+func TestTheSectionMailIsChecked(t *testing.T) {
+	c, err := parseConfig("gateway.yaml", []byte(strings.Replace(mailSample, ":587", ":465", 1)))
+	if err != nil || c.Mail.Upstream.TLS != "implicit" || c.Mail.Senders[0].bounces.Address != "shop@xn--bcher-kva.example" {
+		t.Fatalf("got %+v, %s", c, faultsOf(err))
+	}
+	for _, c := range []struct{ old, new, want string }{
+		{"mail:\n", "mail:\n  listen: :2525\n", "line 4: mail.listen: other machines reach this address"},
+		{"mail:\n", "mail:\n  name_field: email\n", "line 4: mail.name_field"},
+		{":587", "", "line 4: mail.upstream.address"},
+		{":587", ":587, tls: off", "line 4: mail.upstream.tls: want starttls or implicit; off is only for loopback"},
+		{"username: shop, ", "", "line 4: mail.upstream: want both"},
+		{"password_file: smtp.password", "password: hunter2", "line 4: mail.upstream.password: unknown key"},
+		{"application: shop", "application: wiki", "line 6: mail.senders[0].application"},
+		{"Shop <shop@bücher.example>", "shop", "line 6: mail.senders[0].from: want an address"},
+		{"from:", "rate: 10, from:", "line 6: mail.senders[0].rate"},
+		{"from:", "other_people: true, from:", "line 6: mail.senders[0].other_people: needs a rule in readers"},
+		{"senders:\n", "senders:\n    - { application: shop, from: news@shop.example }\n", "line 7: mail.senders[1]: the senders of one application must differ"},
+		{"senders:\n", "senders:\n    -\n", "mail.senders[0].application"},
+	} {
+		_, err := parseConfig("gateway.yaml", []byte(strings.Replace(mailSample, c.old, c.new, 1)))
+		if got := faultsOf(err); !strings.Contains(got, c.want) || strings.Contains(got, "hunter2") {
+			t.Errorf("%q: got %q, want %q", c.new, got, c.want)
+		}
+	}
+}
+
 func TestSecretsAreChecked(t *testing.T) {
 	for secret, want := range map[string]string{
 		"":                      "line 8: applications[0].secret_file: read the file: no such file",
@@ -145,6 +179,7 @@ func TestKeysAndCookiesOfFormat1Open(t *testing.T) {
 
 func FuzzParseConfig(f *testing.F) {
 	f.Add([]byte(sample))
+	f.Add([]byte(mailSample))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		c, err := parseConfig("gateway.yaml", text)
 		if err != nil && faultsOf(err) == "" {
