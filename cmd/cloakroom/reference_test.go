@@ -19,7 +19,7 @@ var update = flag.Bool("update", false, "write docs/reference/commands.md")
 // audiences are the sections of the list of commands. Each names its top-level commands.
 var audiences = []struct{ title, commands string }{
 	{"Trying it out", "dev"},
-	{"Application data", "deposit resolve get search events import export schema sealed"},
+	{"Application data", "deposit resolve get search reveal events import export schema sealed"},
 	{"Privacy", "erase receipts report restrict object hold flags duplicates sources"},
 	{"Access", "principals approvals domains"},
 	{"Audit", "audit canaries"},

@@ -1,5 +1,5 @@
 // Package datacmd has the commands for an application's data: deposit, resolve, get, search, import,
-// export, events and sealed. They call the API port.
+// export, reveal, events and sealed. They call the API port.
 package datacmd
 
 import (
@@ -31,7 +31,7 @@ import (
 func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
 	return append(dialer.ActorFlag(
 		dialer.PurposeFlag(depositCommand(env, dialer)), resolveCommand(env, dialer), getCommand(env, dialer), searchCommand(env, dialer),
-		dialer.PurposeFlag(importCommand(env, dialer)), exportCommand(env, dialer),
+		dialer.PurposeFlag(importCommand(env, dialer)), exportCommand(env, dialer), revealCommand(env, dialer),
 	), eventsCommand(env, dialer), sealedCommand(env, dialer))
 }
 

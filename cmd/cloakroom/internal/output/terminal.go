@@ -70,13 +70,20 @@ func Raw(w io.Writer) io.Writer {
 
 // Write writes p with its control characters escaped.
 func (t *terminalWriter) Write(p []byte) (int, error) {
+	if t.partial == nil && plainPrefix(p) == len(p) {
+		return t.terminal.Write(p)
+	}
 	text, safe := p, make([]byte, 0, len(p))
 	if t.partial != nil {
 		text, t.partial = append(t.partial, p...), nil
 	}
 	for utf8.FullRune(text) {
+		if n := plainPrefix(text); n > 0 {
+			safe, text = append(safe, text[:n]...), text[n:]
+			continue
+		}
 		r, size := utf8.DecodeRune(text)
-		if text = text[size:]; isControl(r) && r != '\n' && r != '\t' {
+		if text = text[size:]; isControl(r) {
 			safe = fmt.Appendf(safe, `\u%04x`, r)
 		} else {
 			safe = utf8.AppendRune(safe, r)
@@ -89,6 +96,17 @@ func (t *terminalWriter) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	return len(p), nil
+}
+
+// plainPrefix returns the length of the printable ASCII, tabs and newlines at the start of text.
+// Copying them in runs doubles the speed of a log.
+func plainPrefix(text []byte) int {
+	for i, b := range text {
+		if (b < ' ' || b > '~') && b != '\n' && b != '\t' {
+			return i
+		}
+	}
+	return len(text)
 }
 
 // ProgressBar returns a function that updates a progress bar, on a terminal only. A call with
