@@ -9,7 +9,7 @@ const required =
   'const { Cloakroom, label } = require("cloakroom-client"), { startNode } = require("cloakroom-client/testing");';
 const imported =
   'import { Cloakroom, label } from "cloakroom-client"; import { startNode } from "cloakroom-client/testing";';
-const sealed = 'import { Sealer } from "cloakroom-client/sealed";';
+const sealed = 'import { Sealer } from "cloakroom-client/sealed"; import { hide } from "cloakroom-client/text";';
 // Jest and Node.js before 20.19 cannot require an ES module.
 const noRequireEsm = process.features.require_module ? ["--no-experimental-require-module"] : [];
 

@@ -5,7 +5,20 @@ from ._cache import CacheOptions, CacheStats
 from ._client import Cloakroom
 from ._errors import CloakroomError
 from ._ids import from_marker, label, to_marker
-from ._types import Arranged, BrowserGrant, Fields, Found, Hits, Person, Resolved, Source, Written
+from ._types import (
+    Arranged,
+    BrowserGrant,
+    Fields,
+    Found,
+    Hidden,
+    Hits,
+    Person,
+    Placeholders,
+    Resolved,
+    Source,
+    Span,
+    Written,
+)
 
 __all__ = [
     "Arranged",
@@ -17,10 +30,13 @@ __all__ = [
     "CloakroomError",
     "Fields",
     "Found",
+    "Hidden",
     "Hits",
     "Person",
+    "Placeholders",
     "Resolved",
     "Source",
+    "Span",
     "Written",
     "from_marker",
     "label",

@@ -6,15 +6,16 @@
 import asyncio
 import copy
 import functools
-from collections.abc import AsyncIterator, Callable, Coroutine, Hashable, Iterable, Iterator
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Coroutine, Hashable, Iterable, Iterator
 from typing import Any, Concatenate, ParamSpec, TypeVar
+from uuid import UUID
 
 from ._client import Cloakroom
 from ._options import check_at_least
 from ._pool import Pool
 from ._process import PerProcess
 from ._resolver import Fetched, Query, distinct, fetch_batch, names
-from ._types import Arranged, Context, Fields, Form, Hits, Id, Order, Resolved
+from ._types import Arranged, Context, Fields, Form, Hidden, Hits, Id, Order, Placeholders, Resolved, Span, SpanUnit
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -57,6 +58,7 @@ class AsyncCloakroom:
         self.mint_read = self._ids_in_thread(client.mint_read)
         self.mint_deposit = self._in_thread(client.mint_deposit)
         self.mint_update = self._in_thread(client.mint_update)
+        self.reveal = self._in_thread(client.reveal)
         self.cache_stats = client.cache_stats
 
     async def name(
@@ -140,6 +142,34 @@ class AsyncCloakroom:
                 asked, field, contains=contains, order=order, purpose=purpose, after=after, linearizable=linearizable
             )
         )()
+
+    async def hide(
+        self,
+        text: str,
+        people: Iterable[str | UUID],
+        fields: Iterable[str],
+        *,
+        map: Placeholders | None = None,
+        spans: Iterable[Span] = (),
+        span_unit: SpanUnit = "code-point",
+        purpose: str | None = None,
+    ) -> Hidden:
+        """See `Cloakroom.hide`."""
+        ids = distinct(people)  # here, because a database cursor may belong to this thread
+        return await self._in_thread(self._client.hide)(
+            text, ids, fields, map=map, spans=spans, span_unit=span_unit, purpose=purpose
+        )
+
+    async def reveal_stream(
+        self, chunks: AsyncIterable[str], map: Placeholders, *, purpose: str | None = None
+    ) -> AsyncIterator[str]:
+        """See `Cloakroom.reveal_stream`."""
+        revealer = await self._in_thread(self._client._revealer)(map, purpose)
+        async for chunk in chunks:
+            if part := revealer.feed(chunk):
+                yield part
+        if rest := revealer.feed("", last=True):
+            yield rest
 
     def close(self) -> None:
         """Close the client too. This does not block. On a view, do nothing."""

@@ -3,7 +3,7 @@
 import copy
 import functools
 import os
-from collections.abc import Callable, Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 from uuid import UUID, uuid4
@@ -21,6 +21,7 @@ from ._resolver import Query, distinct, names
 from ._sealing import Sealing
 from ._search import arrange, only_hit, pages
 from ._session import Session
+from ._text import Read, Revealer, hide, used_in
 from ._tls import Trust
 from ._token import Token
 from ._types import (
@@ -30,12 +31,16 @@ from ._types import (
     Fields,
     Form,
     Found,
+    Hidden,
     Hits,
     Id,
     Order,
     Person,
+    Placeholders,
     Resolved,
     Source,
+    Span,
+    SpanUnit,
     Ttl,
     Written,
 )
@@ -437,6 +442,37 @@ class Cloakroom:
         headers = read_headers(purpose or self._purpose)
         return mint(self._send, headers, [_check_id(id)], fields, write=True, origin=origin, ttl=ttl)
 
+    def hide(
+        self,
+        text: str,
+        people: Iterable[str | UUID],
+        fields: Iterable[str],
+        *,
+        map: Placeholders | None = None,
+        spans: Iterable[Span] = (),
+        span_unit: SpanUnit = "code-point",
+        purpose: str | None = None,
+    ) -> Hidden:
+        """Replace the stored values of these people and fields by placeholders such as [EMAIL_1]. Detect nothing else.
+
+        Raise CloakroomError unless every field of everybody could be read: "not-found" if somebody is erased,
+        restricted or unknown, and "denied" or "purpose" if the token may not read a field in plain form.
+        The new map extends a copy of `map`, which comes from the earlier turns of a conversation.
+        """
+        ids = [_check_id(id) for id in distinct(people)]
+        return hide(self._reader(purpose, linearizable=True), text, ids, distinct(fields), map or {}, spans, span_unit)
+
+    def reveal(self, text: str, map: Placeholders, *, purpose: str | None = None) -> str:
+        """Replace the map's placeholders by the current values, except in URLs. An erased person gets the label."""
+        return self._revealer(used_in(text, map), purpose).feed(text, last=True)
+
+    def reveal_stream(self, chunks: Iterable[str], map: Placeholders, *, purpose: str | None = None) -> Iterator[str]:
+        """Do the same for a text in chunks, which may be cut anywhere. Read all people of the map once, at first."""
+        revealer = self._revealer(map, purpose)
+        yield from filter(None, (revealer.feed(chunk) for chunk in chunks))
+        if rest := revealer.feed("", last=True):
+            yield rest
+
     def cache_stats(self) -> CacheStats | None:
         """Return the state of the cache, or None without one."""
         return cache.stats() if (cache := self._session.cache) else None
@@ -471,6 +507,22 @@ class Cloakroom:
     ) -> Query:
         partial = self._partial_budget if partial_budget is None else partial_budget
         return Query(distinct(fields), form, purpose or self._purpose, after, linearizable, partial, self._actor)
+
+    def _revealer(self, map: Placeholders, purpose: str | None) -> Revealer:
+        return Revealer(self._reader(purpose, linearizable=False), map, self._noun)
+
+    def _reader(self, purpose: str | None, linearizable: bool) -> Read:
+        def read(ids: Sequence[str], fields: Sequence[str]) -> dict[str, Fields]:
+            result = self.resolve(
+                ids, fields, form="plain", purpose=purpose, linearizable=linearizable, partial_budget=False
+            )
+            if result.invalid:
+                raise CloakroomError("malformed-id", "an id is not a version-4 UUID")
+            if result.unavailable:
+                raise CloakroomError("unavailable", "a shard did not answer", 503)
+            return result.subjects
+
+        return read
 
     def _send(self, call: Call, changes: str | None = None) -> Answer:
         return self._session.send(replace(call, actor=self._actor), changes)

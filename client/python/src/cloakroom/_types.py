@@ -12,6 +12,9 @@ Context = str | Callable[[Any], str | None]
 Form = Literal["plain", "masked"]
 Order = Literal["ascending", "descending"]
 Ttl = str | dict[str, str]
+Placeholders = dict[str, dict[str, str]]
+"""The `id` and `field` that each placeholder stands for. It is plain JSON, and the Node.js client has the same form."""
+SpanUnit = Literal["code-point", "utf-16"]
 
 
 @dataclass(frozen=True, repr=False)
@@ -112,6 +115,23 @@ class BrowserGrant:
     """The people of a read. Join them with spaces for the attribute `cloak-ids`."""
     id: str = ""
     """The person of a write, for the attribute `pseudonym`."""
+
+
+@dataclass(frozen=True, repr=False)
+class Hidden:
+    """A text with placeholders, and the map that `reveal` needs."""
+
+    text: str
+    map: Placeholders
+
+
+@dataclass(frozen=True)
+class Span:
+    """`text[start:end]`, as your own detector found it. It becomes a label such as {PHONE}, and never comes back."""
+
+    start: int
+    end: int
+    label: str = "hidden"
 
 
 def _counts(result: object) -> str:
