@@ -59,7 +59,7 @@ func TestClients(t *testing.T) {
 			t.Parallel()
 			app := newClientApp(t)
 			app.env = append(app.env, old...)
-			examples := language.examples(t)
+			examples := language.examples(t, language.name)
 			const dies, down = "A node that dies", "Nothing reachable"
 			for heading, code := range examples {
 				if heading != dies && heading != down {
@@ -181,9 +181,9 @@ func (a *clientApp) command(args []string) *exec.Cmd {
 	return cmd
 }
 
-// examples returns the code of the language's page by heading. Each begins with the page's first block.
-func (l clientLanguage) examples(t *testing.T) map[string]string {
-	page, err := os.ReadFile("../../../docs/use/" + l.name + ".md")
+// examples returns the language's code on a page by heading. Each begins with the page's first block.
+func (l clientLanguage) examples(t *testing.T, name string) map[string]string {
+	page, err := os.ReadFile("../../../docs/use/" + name + ".md")
 	if err != nil {
 		t.Fatal(err)
 	}

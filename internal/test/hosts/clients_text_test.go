@@ -1,0 +1,55 @@
+//go:build linux
+
+package hosts
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// Every block of use/text.md prints what it shows. With a token that sees too little, hide fails.
+func TestClientsHideAndReveal(t *testing.T) {
+	if os.Getenv("CLIENTS") == "" {
+		t.Skip("make clients runs it")
+	}
+	t.Parallel()
+	f := newFleet(t, nil)
+	n := f.Bootstrap("n1")
+	token, file := f.Principal(n, "app", clientGrant...), filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(file, []byte(token), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	app := &clientApp{t: t, fleet: f, env: []string{
+		"PYTHONPATH=site", "PATH=" + filepath.Dir(f.Program) + ":" + os.Getenv("PATH"),
+		"CLOAKROOM_ADDR=" + n.URL(), "CLOAKROOM_TOKEN=" + token, "CLOAKROOM_TOKEN_FILE=" + file,
+	}}
+	narrow := []string{
+		f.Principal(n, "names", "--action", "deposit,resolve", "--field", "display_name", "--field", "phone"),
+		f.Principal(n, "masked", "--action", "deposit,resolve", "--all-fields", "--form", "masked"),
+	}
+	shell := clientLanguage{fence: "sh", eval: []string{"sh", "-ec"}}
+	for _, language := range append(slices.Clone(clientLanguages), shell) {
+		examples := language.examples(t, "text")
+		if len(examples) == 0 {
+			t.Fatalf("no example in %s", language.fence)
+		}
+		for heading, code := range examples {
+			app.example(language, heading, code)
+			for _, token := range narrow {
+				if language.fence == "sh" {
+					continue
+				}
+				// Only the client that hides gets the narrow token.
+				code := strings.NewReplacer("cloakroom.hide(", `Cloakroom(environ["CLOAKROOM_ADDR"], "`+token+`").hide(`,
+					"hide(cloakroom", `hide(new Cloakroom({ addresses: env.CLOAKROOM_ADDR, token: "`+token+`" })`).Replace(code)
+				out, stderr, exit := run(t.Context(), app.command(append(slices.Clone(language.eval), code)))
+				if exit == 0 || out != "" || !strings.Contains(stderr, "CloakroomError") || !strings.Contains(stderr, "grant") {
+					t.Errorf("%s with a narrow token: exit code %d\n%s%s", heading, exit, out, stderr)
+				}
+			}
+		}
+	}
+}
