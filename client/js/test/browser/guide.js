@@ -1,4 +1,4 @@
-// Follows a page of docs/ that begins with a running `up` and a provider. Only addresses differ from the page.
+// Follows a page of docs/. Only addresses differ from the page.
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -39,11 +39,34 @@ export function resolving(place) {
   };
 }
 
+/** Returns replacements for the ports of the relay, and of Mailpit's SMTP and pages. */
+export async function mailPorts() {
+  return { 2525: portOf(await freeAddress()), 1025: portOf(await freeAddress()), 8025: portOf(await freeAddress()) };
+}
+
 /**
- * Starts a node and a provider, and saves the page's files. `enter` runs one entry: it waits for its end, or for the
- * output of a command that matches `servers`. The page's application listens on `port`.
+ * Returns a function that runs one entry. It waits for its end, or for the output of a command that matches `servers`.
+ * Exported variables and functions stay for later entries.
  */
-export async function startGuide(t, page, { servers, accounts }) {
+export function terminal(place, env, servers) {
+  let state = "";
+  return async ({ command, output = /(?:)/ }) => {
+    if (/^export |^\w+\(\) /.test(command)) state += `${command}\n`;
+    const stays = servers.test(command);
+    const variables = { MP_DATABASE: place.path("mailpit.db"), ...env }; // a killed Mailpit would leave its own behind
+    const child = place.spawn("bash", ["-c", `${state}${stays ? "exec " : ""}${command}`], variables);
+    if (stays) await child.printed(output);
+    else assert.deepEqual(await child.ended, [0, null], `${command}\n${child.output}`);
+    assert.match(child.output, output);
+    return child;
+  };
+}
+
+/**
+ * Starts a node and a provider, and saves the page's files. `enter` is a `terminal` in their folder. The page's
+ * application listens on `port`, and `ports` has replacements for further ones.
+ */
+export async function startGuide(t, page, { servers, accounts, ports }) {
   const place = workplace(t);
   const [gatewayPort, port] = [portOf(await freeAddress()), portOf(await freeAddress())];
   const url = `http://id.shop.localhost:${gatewayPort}`;
@@ -53,6 +76,7 @@ export async function startGuide(t, page, { servers, accounts }) {
     "https://login.example.org": provider.issuer,
     8300: gatewayPort,
     3000: port,
+    ...ports,
   });
   for (const [name, text] of Object.entries({ ...files, "staff.secret": `${CLIENT.secret}\n` })) {
     mkdirSync(dirname(place.path(name)), { recursive: true });
@@ -64,16 +88,7 @@ export async function startGuide(t, page, { servers, accounts }) {
     CLOAKROOM_ADDR: node.api,
     CLOAKROOM_OPERATOR_ADDR: node.operator,
   };
-  let exports = "";
-  async function enter({ command, output = /(?:)/ }) {
-    if (command.startsWith("export ")) exports += `${command}\n`;
-    const stays = servers.test(command);
-    const child = place.spawn("bash", ["-c", `${exports}${stays ? "exec " : ""}${command}`], env);
-    if (stays) await child.printed(output);
-    else assert.deepEqual(await child.ended, [0, null], `${command}\n${child.output}`);
-    assert.match(child.output, output);
-    return child;
-  }
+  const enter = terminal(place, env, servers);
   return { url, local: `http://127.0.0.1:${gatewayPort}`, port, place, provider, node, files, entries, env, enter };
 }
 
