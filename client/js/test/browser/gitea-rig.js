@@ -3,7 +3,8 @@ import { execFileSync } from "node:child_process";
 import { appendFileSync, chmodSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { logIn } from "./gateway-rig.js";
-import { startGuide } from "./guide.js";
+import { mailPorts, startGuide } from "./guide.js";
+import { mailbox } from "./mail-rig.js";
 import { findProgram, openPage } from "./rig.js";
 
 /** Gitea calls nobody outside, and writes all the logs that it has. */
@@ -31,7 +32,8 @@ function prepareUser({ place, env }) {
 
 /** Follows the guide. The result is that of `startGuide`, with Gitea's `origin`, its `process`, and ways to look into it. */
 export async function startGitea(t) {
-  const guide = await startGuide(t, "start/gitea.md", { servers: /^cloakroom gateway run|^gitea web/ });
+  const ports = await mailPorts();
+  const guide = await startGuide(t, "start/gitea.md", { servers: /^mailpit|^cloakroom gateway run|^gitea web/, ports });
   const folder = guide.place.path("gitea");
   appendFileSync(join(folder, "custom/conf/app.ini"), TEST_SETTINGS);
   prepareUser(guide);
@@ -75,5 +77,5 @@ print(json.dumps(sqlite3.connect(f"file:{sys.argv[1]}?mode=ro", uri=True).execut
 
   /** Returns the page of a new browser in which `sub` has signed in. `page.marker` is the person's marker. */
   const visit = async (browser, sub, options) => signIn(await openPage(t, browser, options), sub);
-  return { ...guide, origin, process: started.at(-1), query, everything, signIn, visit };
+  return { ...guide, origin, process: started.at(-1), mails: mailbox(ports[8025]), query, everything, signIn, visit };
 }

@@ -163,6 +163,30 @@ test("one person makes a pull request, and another merges it", async () => {
   await shows(ada, /Ada Lovelace.*Grace Hopper/, "#commits-table");
 });
 
+test("notifications arrive at the real addresses, with names and in threads", async () => {
+  const mention = await gitea.mails.find("hopper@staff.example", /found such a bug/);
+  assert.equal(mention.Subject, "Re: [Ada Lovelace/engine] The mill stops at card 12 (#1)");
+  assert.deepEqual(mention.From, { Name: "Zoë Müllerbach", Address: "git@shop.example" });
+  assert.equal(mention.ReturnPath, "bounces@shop.example");
+  assert.match(mention.Text, /@Zoë Müllerbach\W* mentioned you.*@Grace Hopper/s);
+  assert.match(mention.HTML, new RegExp(`<a href="${origin}/${grace.marker}"[^>]*>@Grace Hopper</a> found`));
+  for (const body of [mention.Text, mention.HTML]) assert.ok(body.includes(`${repo}/issues/1#issuecomment-`), body);
+
+  const opened = await gitea.mails.find("lovelace@staff.example", /^\[Ada Lovelace\/engine\] .*\(#3\)/);
+  assert.equal(opened.From.Name, "Grace Hopper");
+  const merged = await gitea.mails.find("hopper@staff.example", /merged #3/);
+  assert.equal(merged.From.Name, "Ada Lovelace");
+  for (const header of ["In-Reply-To", "References"]) assert.equal(merged.headers[header][0], `<${opened.MessageID}>`);
+
+  for (const { to, From, Subject, Text, HTML, headers } of await gitea.mails.all()) {
+    assert.match(to, /@staff\.example$/);
+    const urls = /https?:[^\s"<>]+/g;
+    const all = [From.Name, Subject, Text, HTML].join("\n");
+    assert.doesNotMatch(all.replace(urls, ""), /ck[a-z2-7]{26}|Person \w{4}/);
+    assert.doesNotMatch(`${all.match(urls)} ${headers["List-Id"]} ${headers["Message-Id"]}`, PERSONAL);
+  }
+});
+
 test("the usual pages show no marker outside inputs, code, URLs and aliases", async () => {
   const [[merge]] = gitea.query("SELECT merged_commit_id FROM pull_request");
   const urls = `${repo} ${repo}/issues ${repo}/issues/1 ${repo}/pulls?state=closed ${repo}/pulls/3 ${repo}/pulls/3/files
