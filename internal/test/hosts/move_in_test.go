@@ -21,7 +21,7 @@ import (
 // shopRows fills the tables of the guide with 20,000 customers, as databases really have them.
 const shopRows = `
 INSERT INTO users (name, email, password_hash, newsletter)
-  SELECT 'Kundin Nr' || n, 'kundin' || n || '@shop.example', 'hash', true FROM generate_series(1, 19996) n;
+  SELECT 'Kundin Nr' || n, 'kundin' || n || '@shop.example', 'hash', n <= 20 FROM generate_series(1, 19996) n;
 INSERT INTO users (name, email) VALUES ('Zoë "Z" Müllerbach, Jr.', 'Zoe@shop.example'), ('émile Mullerbach', NULL), (NULL, 'x@shop.example'), ('=1+1', '');
 INSERT INTO orders (user_id, total) SELECT id, 9.99 FROM users ORDER BY id;`
 
@@ -46,11 +46,18 @@ assert.ok((await shop.ordersByName(staff, "kundin")).more);
 await shop.deleteAccount(staff, zoe);
 await shop.deleteAccount(cloakroom, await shop.userByEmail(cloakroom, "kundin2@shop.example"));
 assert.match(names(await shop.newestOrders(staff)).slice(0, 5).join("|"), /^=1\+1\|Customer ....\|émile Mullerbach\|Customer ....\|Kundin Nr19996$/);
-let sent = 0;
-await sendNewsletter(() => sent++);
-assert.equal(sent, 19995);
+await shop.db.query("UPDATE users SET newsletter = true WHERE id = $1", [zoe.id]); // the relay refuses her
+assert.deepEqual(await sendNewsletter("News", "We have moved."), []);
+const { messages } = await (await fetch(process.env.MAILPIT + "/api/v1/messages")).json();
+const subscribers = Array.from({ length: 20 }, (_, i) => i + 1).filter((n) => n !== 2);
+assert.deepEqual(messages.map((mail) => mail.To[0].Address + " " + mail.Snippet).sort(),
+  subscribers.map((n) => "kundin" + n + "@shop.example Dear Kundin Nr" + n + ", We have moved.").sort());
 assert.ok(await shop.userByEmail(cloakroom, "kundin3@shop.example"));
 console.log(zoe.pseudonym);`
+
+// newsletterAgain prints how many subscribers are left for later.
+const newsletterAgain = `node --input-type=module -e 'import { sendNewsletter } from "./newsletter.js";
+  console.log((await sendNewsletter("News", "Again.")).length)'`
 
 // The logins of the shop before and after its switch.
 const (
@@ -59,31 +66,40 @@ const (
   console.log((await userByEmail(cloakroom, "kundin7@shop.example")).id)'` + "\n7"
 )
 
-// The guide is entered as written. Only the ports differ.
+// The guide is entered as written. Only the ports differ, and the mail server is a Mailpit without TLS.
 func TestClientsMoveAShop(t *testing.T) {
 	if os.Getenv("CLIENTS") == "" {
 		t.Skip("make clients runs it")
 	}
 	t.Parallel()
-	addrs, err := ports.Free(4)
+	addrs, err := ports.Free(8)
 	must(t, err)
+	gateway, relay, upstream, mailbox := addrs[4], addrs[5], addrs[6], addrs[7]
 	cloakroom := program(t, "")
 	r := &guideReader{folder: filepath.Join(os.Getenv("CLIENTS"), "../shop"), env: append(startPostgres(t, addrs[3]),
-		"PATH="+filepath.Dir(cloakroom)+":"+os.Getenv("PATH"), "CLOAKROOM_ADDR="+addrs[0], "CLOAKROOM_OPERATOR_ADDR="+addrs[1], "npm_config_offline=true")}
+		"PATH="+filepath.Dir(cloakroom)+":"+os.Getenv("PATH"), "CLOAKROOM_ADDR="+addrs[0], "CLOAKROOM_OPERATOR_ADDR="+addrs[1], "npm_config_offline=true",
+		"MAILPIT=http://"+mailbox)}
 	must(t, os.Mkdir(r.folder, 0o700))
 	t.Cleanup(func() { os.RemoveAll(r.folder) })
-	r.local = strings.NewReplacer("127.0.0.1:8200", addrs[0])
+	_, relayPort, _ := net.SplitHostPort(relay)
+	r.local = strings.NewReplacer("127.0.0.1:8200", addrs[0], "127.0.0.1:8300", gateway, "2525", relayPort, "smtp.example.org:587", upstream+", tls: off")
+	mailpit := start(t, r.command("mailpit", "--smtp", upstream, "--listen", mailbox, "--database", "mailpit.db", "--disable-version-check",
+		"--smtp-auth-accept-any", "--smtp-auth-allow-insecure"))
+	mailpit.AwaitLine(t, "accessible via", defaultTimeout)
 	_, entries := r.saveFiles(t, "start/move-in.md")
-	for name, text := range map[string]string{"state": "", "package.json": `{"type":"module"}`, "rows.sql": shopRows, "use.js": shopUse} {
+	for name, text := range map[string]string{"state": "", "package.json": `{"type":"module"}`, "rows.sql": shopRows, "use.js": shopUse, "smtp.password": "password"} {
 		r.save(t, name, text)
 	}
 	r.enter(t, "psql -q -v ON_ERROR_STOP=1 -f before.sql -f rows.sql")
 	login := oldLogin
 	for _, entry := range entries {
 		command, output := splitEntry(entry)
-		if strings.HasPrefix(command, "cloakroom up") {
+		switch {
+		case strings.HasPrefix(command, "cloakroom up"):
 			start(t, r.command("bash", "-c", "exec "+command+" --listen "+addrs[0])).AwaitLine(t, "ready http", defaultTimeout)
-		} else {
+		case strings.HasPrefix(command, "cloakroom gateway run"):
+			start(t, r.command("bash", "-c", "exec "+command)).AwaitLine(t, "ready smtp", defaultTimeout)
+		default:
 			r.await(t, command, regexp.MustCompile("^"+output+"$"))
 		}
 		if strings.HasPrefix(command, "npm install") { // both versions run during the deployment
@@ -96,6 +112,8 @@ func TestClientsMoveAShop(t *testing.T) {
 	if code != 0 {
 		t.Fatal(stderr)
 	}
+	must(t, mailpit.Stop(defaultTimeout))
+	r.enter(t, newsletterAgain+"\n19")
 	r.enter(t, "cloakroom audit query --token-file cloakroom-data/auditor.token --actor staff-7 --subject "+strings.TrimSpace(zoe)+" | grep -c staff-7\n4")
 	r.enter(t, `psql -qc CHECKPOINT && ! grep -rl shop.example $(psql -Atc "SELECT current_setting('data_directory') || '/' || pg_relation_filepath('users')") cloakroom-data`)
 	r.enter(t, "! pg_dump | grep -i -e shop.example -e llerbach")
