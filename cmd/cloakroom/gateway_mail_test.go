@@ -82,6 +82,7 @@ func mailPurposes(m *mailRig) {
 	const overRate = "450 4.7.1 The sender is over its rate: try again later"
 	m.equal("the rate counts mails and refusals", []string{c.send("news", "\r\n1", bob), c.send("news", "\r\n2", bob), c.send("news", "\r\n3", bob)}, []string{accepted, accepted, overRate})
 	m.equal("the mails", m.upstream.take(), "bounces ada invoice | news bob 1 | news bob 2")
+	m.await(m.relay, "purpose=newsletter")
 	audit := m.as("auditor", "audit query --subject "+bob.Marker())
 	m.equal("the application in\n"+audit, regexp.MustCompile(`gateway-mail.shop.newsletter .*\bshop\b`).MatchString(audit), true)
 }

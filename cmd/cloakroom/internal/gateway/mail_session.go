@@ -207,7 +207,11 @@ func (s *mailSession) count(refusal *smtp.SMTPError) *smtp.SMTPError {
 		outcome = "deferred"
 	}
 	s.relay.metrics.mails.WithLabelValues(outcome).Inc()
-	s.relay.log.Info("a mail was "+outcome, "application", s.app.ID, "reason", refusal.Message)
+	purpose := ""
+	if s.sender != nil {
+		purpose = s.sender.Purpose
+	}
+	s.relay.log.Info("a mail was "+outcome, "application", s.app.ID, "purpose", purpose, "reason", refusal.Message)
 	return refusal
 }
 

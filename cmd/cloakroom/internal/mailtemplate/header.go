@@ -19,7 +19,7 @@ var (
 	mailHeaders = []string{"Date", "Message-Id", "In-Reply-To", "References", "Auto-Submitted", "Precedence", "Importance", "X-Priority", "List-Id"}
 	partHeaders = []string{"Content-Type", "Content-Transfer-Encoding", "Content-Disposition", "Content-Id", "Content-Description", "Content-Language"}
 
-	webAddress = regexp.MustCompile(`<https?://[^<>\s]+>`)
+	webAddress = regexp.MustCompile(`<https?://[!-;=?-~]+>`)
 	plainText  = regexp.MustCompile(`^[ -~]{0,900}$`)
 )
 
@@ -35,14 +35,18 @@ func keep(header textproto.Header, names []string) (kept textproto.Header) {
 
 func (p *parser) parseHeader(header textproto.Header) error {
 	p.header = keep(header, mailHeaders)
+	decoder := &mime.WordDecoder{CharsetReader: charsetReader}
+	unsubscribe, err := decoder.DecodeHeader(header.Get("List-Unsubscribe")) // Python encodes a long one
+	if err != nil {
+		return errEncoding
+	}
 	// Large mailbox providers demand List-Unsubscribe. A mailto in it would get a mail from the recipient's address.
-	if links := webAddress.FindAllString(header.Get("List-Unsubscribe"), -1); len(links) > 0 {
+	if links := webAddress.FindAllString(unsubscribe, -1); len(links) > 0 {
 		p.header.Set("List-Unsubscribe", strings.Join(links, ", "))
 		if header.Has("List-Unsubscribe-Post") {
 			p.header.Set("List-Unsubscribe-Post", "List-Unsubscribe=One-Click")
 		}
 	}
-	decoder := &mime.WordDecoder{CharsetReader: charsetReader}
 	subject, err := decoder.DecodeHeader(header.Get("Subject"))
 	if err != nil || !utf8.ValidString(subject) {
 		return errEncoding

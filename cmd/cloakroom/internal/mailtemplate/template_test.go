@@ -195,6 +195,12 @@ func TestHeadersThatLeadBackAreDropped(t *testing.T) {
 	}
 }
 
+// Python's EmailMessage encodes any header that is too long for a line.
+func TestLongHeadersThatPythonEncodesAreDecoded(t *testing.T) {
+	got := mustFill(t, "List-Unsubscribe: =?utf-8?q?=3Chttps=3A//shop=2Eexample/stop?=\r\n =?utf-8?q?=3Ftoken=3D1=3E?=\r\nList-Unsubscribe-Post: x\r\n\r\n", "Zoe")
+	equal(t, "the headers", []string{got.header.Get("List-Unsubscribe"), got.header.Get("List-Unsubscribe-Post")}, "[<https://shop.example/stop?token=1> List-Unsubscribe=One-Click]")
+}
+
 func TestAttachmentsPassUnchanged(t *testing.T) {
 	attachments := []string{
 		"Content-Disposition: attachment\r\n\r\n ADA \r\n",
