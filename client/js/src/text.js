@@ -126,6 +126,7 @@ function fold(text) {
   for (const char of text) {
     // Without the dot above, the Turkish İ equals i.
     let folded = char.toLowerCase().toUpperCase().toLowerCase().normalize("NFD").replace("\u0307", "");
+    if (char === "’") folded = "'"; // phones type this apostrophe
     if (/\s/.test(char)) folded = chars.at(-1) === " " ? "" : " ";
     for (const [index, part] of [...folded].entries()) {
       chars.push(part);

@@ -122,7 +122,9 @@ def _fold(text: str) -> tuple[str, dict[int, int]]:
     at: dict[int, int] = {}
     for offset, char in enumerate(text):
         at[len(chars)] = offset
-        if not char.isspace():  # without the dot above, the Turkish İ equals i
+        if char == "\u2019":  # phones type this apostrophe
+            chars.append("'")
+        elif not char.isspace():  # without the dot above, the Turkish İ equals i
             chars += unicodedata.normalize("NFD", char.lower().upper().lower()).replace("\u0307", "")
         elif chars[-1:] != [" "]:
             chars.append(" ")
