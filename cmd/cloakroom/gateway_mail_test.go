@@ -5,7 +5,12 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"regexp"
 	"strings"
@@ -33,6 +38,7 @@ func TestMail(t *testing.T) {
 	m.run("an upstream that fails", mailUpstreamFails)
 	m.run("stopping", mailWhileStopping)
 	m.run("TLS", mailWithTLS)
+	m.run("a shard that is away", mailAboutUnavailablePeople)
 	m.run("an upstream and a cluster that are away", mailWhileAway)
 }
 
@@ -187,6 +193,25 @@ func mailWithTLS(m *mailRig) {
 	must(m.T, c.Auth(sasl.NewPlainClient("", "shop", shopSecret)))
 	m.contains("an upstream without STARTTLS", fmt.Sprint(c.SendMail("orders@shop.example", []string{alias(ada)}, strings.NewReader("\r\nx"))), "451")
 	m.await(m.relay, "STARTTLS")
+}
+
+// One node cannot lose one of its shards, so a proxy changes its answer.
+func mailAboutUnavailablePeople(m *mailRig) {
+	ada, bob, away := m.person("Ada", ""), m.person("Bob", ""), invented(1)[0]
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: m.addrs[0]})
+	proxy.ModifyResponse = func(r *http.Response) error {
+		body, err := io.ReadAll(r.Body)
+		text := strings.Replace(string(body), `"missing":["`, `"missing":[],"unavailable":["`, 1)
+		r.Body = io.NopCloser(strings.NewReader(text))
+		r.Header.Del("Content-Length")
+		return err
+	}
+	server := httptest.NewServer(proxy)
+	defer server.Close()
+	m.edit("http://"+m.addrs[0], server.URL)
+	defer m.edit(server.URL, "http://"+m.addrs[0])
+	m.restart()
+	m.contains("the answer", m.connect("forum").send("forum", "\r\n"+bob.Marker()+" "+away.Marker(), ada), "451 4.4.3")
 }
 
 func mailWhileAway(m *mailRig) {

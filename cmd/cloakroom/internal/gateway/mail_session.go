@@ -154,13 +154,9 @@ func (s *mailSession) send(template *mailtemplate.Template, id cloakroom.Pseudon
 func (s *mailSession) lookUp(id cloakroom.Pseudonym) (to mail.Address, _ *smtp.SMTPError) {
 	cfg := s.relay.cfg.Mail
 	query := client.Query{Fields: []string{cfg.AddressField, cfg.NameField}, Level: cloakroom.Linearizable}
-	result, err := s.relay.cluster(s.sender.role(), s.app).Resolve(client.WithActor(context.Background(), s.app.ID), []cloakroom.Pseudonym{id}, query)
-	if err == nil && len(result.Unavailable) > 0 {
-		err = cloakroom.ErrUnavailable
-	}
-	if err != nil {
-		s.relay.clusterFailed("mail", err)
-		return to, errNoCluster
+	result, refusal := s.resolve(s.sender.role(), s.app.ID, []cloakroom.Pseudonym{id}, query)
+	if refusal != nil {
+		return to, refusal
 	} else if len(result.OverBudget) > 0 {
 		return to, errRate
 	}
@@ -183,11 +179,9 @@ func (s *mailSession) readOthers(template *mailtemplate.Template, recipient cloa
 	if len(people) == 0 {
 		return nil
 	}
-	result, err := s.relay.cluster(mailRole(s.app.ID), s.app).Resolve(client.WithActor(context.Background(), recipient.String()),
-		people[:min(len(people), maxOtherPeople)], client.Query{Fields: []string{field}})
-	if err != nil {
-		s.relay.clusterFailed("mail", err)
-		return errNoCluster
+	result, refusal := s.resolve(mailRole(s.app.ID), recipient.String(), people[:min(len(people), maxOtherPeople)], client.Query{Fields: []string{field}})
+	if refusal != nil {
+		return refusal
 	}
 	if len(result.OverBudget) > 0 {
 		s.relay.metrics.overBudget.WithLabelValues(mailRole(s.app.ID)).Inc()
@@ -198,6 +192,19 @@ func (s *mailSession) readOthers(template *mailtemplate.Template, recipient cloa
 		}
 	}
 	return nil
+}
+
+// resolve defers the mail unless every shard has answered, because a mail with a wrong label cannot be corrected.
+func (s *mailSession) resolve(role, actor string, ids []cloakroom.Pseudonym, query client.Query) (*client.Resolved, *smtp.SMTPError) {
+	result, err := s.relay.cluster(role, s.app).Resolve(client.WithActor(context.Background(), actor), ids, query)
+	if err == nil && len(result.Unavailable) > 0 {
+		err = cloakroom.ErrUnavailable
+	}
+	if err != nil {
+		s.relay.clusterFailed("mail", err)
+		return nil, errNoCluster
+	}
+	return result, nil
 }
 
 // count counts and logs a refusal, because many applications drop it.
