@@ -54,7 +54,8 @@ export function terminal(place, env, servers) {
     if (/^export |^\w+\(\) /.test(command)) state += `${command}\n`;
     const stays = servers.test(command);
     const variables = { MP_DATABASE: place.path("mailpit.db"), ...env }; // a killed Mailpit would leave its own behind
-    const child = place.spawn("bash", ["-c", `${state}${stays ? "exec " : ""}${command}`], variables);
+    // Bash reads the user's .bashrc if its input is a socket.
+    const child = place.spawn("bash", ["--norc", "-c", `${state}${stays ? "exec " : ""}${command}`], variables);
     if (stays) await child.printed(output);
     else assert.deepEqual(await child.ended, [0, null], `${command}\n${child.output}`);
     assert.match(child.output, output);
