@@ -271,6 +271,40 @@ paths:
         "429": { $ref: "#/components/responses/Rate" }
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
+  /v1/subjects/claim:
+    post:
+      operationId: claimSubjects
+      tags: [subjects]
+      summary: "Keep up to 1,000 provisional subjects"
+      description: |
+        Claimed subjects get the schema's retention, keep their unique values, and take no more writes from a sign-up grant.
+        Versions do not change. Repeating the call is safe. The grant needs the action `deposit`. Nodes up to version 0.3.0 answer 405.
+      parameters:
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/Traceparent" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Claim" } }
+      responses:
+        "200":
+          description: "Each id is in one of four lists."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Claimed" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "408": { $ref: "#/components/responses/SlowBody" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/MediaType" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
   /v1/subjects/sources:
     post:
       operationId: tieSources
@@ -1592,7 +1626,31 @@ components:
       properties:
         domain: { $ref: "#/components/schemas/Name" }
         ttl: { $ref: "#/components/schemas/TTL" }
+        provisional: { $ref: "#/components/schemas/Provisional" }
         fields: { $ref: "#/components/schemas/Values" }
+    Provisional:
+      description: |
+        The new person vanishes unless `POST /v1/subjects/claim` names them in time: within seven days for `true`, or within a
+        duration from `1s` to `90d`. Until then, any write in their domain can take over their unique values. It needs level 3,
+        and cannot be combined with `ttl`. A `PUT` with it gets 409 for a person who is not provisional, and one without it for a person who is.
+      oneOf:
+        - { type: boolean }
+        - { $ref: "#/components/schemas/Duration" }
+    Claim:
+      type: object
+      additionalProperties: false
+      required: [ids]
+      properties:
+        ids: { type: array, minItems: 1, maxItems: 1000, items: { $ref: "#/components/schemas/Pseudonym" } }
+    Claimed:
+      type: object
+      additionalProperties: false
+      required: [claimed, value_taken, missing, unavailable]
+      properties:
+        claimed: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Claimed now or earlier, or never provisional." }
+        value_taken: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Claimed too, but another write took over a unique value. Each claim says so, until the person gets a new one." }
+        missing: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Unknown, expired, erased or in another domain." }
+        unavailable: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Repeat the claim for these." }
     Source:
       type: object
       additionalProperties: false
@@ -1764,6 +1822,7 @@ components:
               id: { $ref: "#/components/schemas/Pseudonym" }
               domain: { $ref: "#/components/schemas/Name" }
               ttl: { $ref: "#/components/schemas/TTL" }
+              provisional: { $ref: "#/components/schemas/Provisional" }
               fields: { $ref: "#/components/schemas/Values" }
     Deposited:
       type: object
@@ -1921,6 +1980,7 @@ components:
         form: { type: string, enum: [plain, masked], description: "Only to read. Default: the fullest that the caller's grant allows." }
         ttl: { type: string, default: 2m, description: "From `1s` to `10m`. The grant expires sooner if the caller's token does." }
         write: { type: boolean, description: "Store the fields of one person, and read nothing." }
+        provisional: { $ref: "#/components/schemas/Provisional" }
         domain: { $ref: "#/components/schemas/Name" }
         purpose: { $ref: "#/components/schemas/Name" }
         partial_budget: { type: boolean, description: "Mint the grant even if a budget has no room for all ids. Its resolves are charged again." }

@@ -304,6 +304,7 @@ func TestNoReadWaitsForAShardThatIsDown(t *testing.T) {
 		resolved, got := somePage(t, h, ids), h.search(hasEmail("ada@example.org")+`,"limit":100`)
 		return !got.Complete && slices.Equal(slices.Sorted(slices.Values(got.IDs)), slices.Sorted(maps.Keys(resolved.Subjects)))
 	})
+	claimSome(t, h, ids)
 }
 
 // loseSomeShards kills two of five nodes. It returns one that is left, and the ids of all people.

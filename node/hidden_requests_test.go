@@ -61,7 +61,7 @@ type requestBuilder struct {
 
 func (p *clusterPair) newRequest() *request {
 	b := requestBuilder{p, &request{caller: pick(p.random, p.callers)}}
-	kinds := []func(){b.search, b.search, b.search, b.read, b.read, b.write, b.write, b.write, b.bySource, b.rights, b.browser}
+	kinds := []func(){b.search, b.search, b.search, b.read, b.read, b.write, b.write, b.write, b.bySource, b.rights, b.browser, b.claim}
 	if p.addsOnly {
 		kinds = []func(){b.write}
 	}
@@ -171,10 +171,10 @@ func (b requestBuilder) write() {
 	b.writer = true
 	switch b.random.IntN(5) {
 	case 0:
-		b.route, b.members = "POST /v1/subjects", map[string]any{"domain": "shop", "fields": b.fields(email)}
+		b.route, b.members = "POST /v1/subjects", map[string]any{"domain": "shop", "fields": b.fields(email), "provisional": b.oneIn(3)}
 		b.conditions()
 	case 1:
-		b.route, b.members, b.creates = "PUT /v1/subjects/{id}", map[string]any{"domain": "shop", "fields": b.fields(email)}, true
+		b.route, b.members, b.creates = "PUT /v1/subjects/{id}", map[string]any{"domain": "shop", "fields": b.fields(email), "provisional": b.oneIn(4)}, true
 		b.id()
 		b.conditions(wrongVersion, ifAbsent)
 	case 2:
@@ -189,6 +189,10 @@ func (b requestBuilder) write() {
 		b.route, b.members, b.creates = "POST /v1/subjects/batch", map[string]any{"subjects": items, "if_absent": b.oneIn(4)}, true
 		b.conditions()
 	}
+}
+
+func (b requestBuilder) claim() {
+	b.route, b.members, b.writer = "POST /v1/subjects/claim", map[string]any{"ids": b.ids()}, true
 }
 
 func (b requestBuilder) bySource() {

@@ -145,6 +145,10 @@ type Command struct {
 	// Reserved lists the reservations that a put, merge or bind needs. The shard removes them even
 	// if it refuses the command. Level 2.
 	Reserved []Reservation
+
+	// Provisional says that the subject is provisional, or that a put creates it so. A reseal then claims it, and
+	// an expire of fields takes unique values from it. Level 3.
+	Provisional bool
 }
 
 // Field is one field of a subject: its storage token and its new encrypted record. A nil Record

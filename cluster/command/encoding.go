@@ -36,9 +36,12 @@ import (
 //
 //	1     number of reservations, 1 to cloakroom.MaxFields
 //	32 ×  token and id, tokens strictly ascending
+//
+// Bit 4 of the format's byte marks a command for a provisional subject (level 3).
 const (
 	formatCommand  = 1
 	formatReserved = 2
+	forProvisional = 1 << 4
 	fixedBytes     = 33
 	fieldBytes     = 16 + 4
 
@@ -97,6 +100,9 @@ func (c *Command) Append(dst []byte) []byte {
 	if len(c.Reserved) > 0 {
 		format = formatReserved
 	}
+	if c.Provisional {
+		format |= forProvisional
+	}
 	dst = append(dst, format, byte(c.Kind), byte(f))
 	dst = binary.BigEndian.AppendUint16(dst, uint16(c.Domain))
 	dst = binary.BigEndian.AppendUint32(dst, c.SchemaEpoch)
@@ -127,13 +133,15 @@ func (c *Command) Append(dst []byte) []byte {
 			dst = c.Links[i].append(dst)
 		}
 	}
-	if format == formatReserved {
+	if len(c.Reserved) > 0 {
 		dst = c.appendReservations(dst)
 	}
 	return dst
 }
 
-func knownFormat(format byte) bool { return format == formatCommand || format == formatReserved }
+func knownFormat(format byte) bool {
+	return format&^forProvisional == formatCommand || format&^forProvisional == formatReserved
+}
 
 // KindOf returns the kind of an encoded command without checking the rest of it. It returns 0 if the
 // command is too short or has an unknown format.
@@ -161,6 +169,7 @@ func Decode(b []byte, c *Command) error {
 	}
 	kind, flags := Kind(r.take(1)[0]), Flags(r.take(1)[0])
 	*c = Command{Kind: kind, Flags: flags & callerFlags, Fields: c.Fields[:0], Links: c.Links[:0], Reserved: c.Reserved[:0]}
+	c.Provisional = format&forProvisional != 0
 	c.Domain = cloakroom.Domain(r.uint16())
 	c.SchemaEpoch = r.uint32()
 	c.Subject = cloakroom.Token(r.take(16))
@@ -191,7 +200,7 @@ func Decode(b []byte, c *Command) error {
 			return cloakroom.ErrMalformed
 		}
 	}
-	if format == formatReserved {
+	if format&^forProvisional == formatReserved {
 		if err := c.decodeReservations(&r); err != nil {
 			return err
 		}

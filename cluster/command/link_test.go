@@ -100,7 +100,7 @@ func TestLargestSubjectRecord(t *testing.T) {
 	for i := range many {
 		many[i] = Link{Kind: Alias, Token: cloakroom.Token{byte(i)}}
 	}
-	s := SubjectRecord{KeyTag: KeyTag{1}, Expiry: 1, Links: Links(nil).AppendMerged(nil, many)}
+	s := SubjectRecord{KeyTag: KeyTag{1}, Expiry: 1, SignUp: Provisional, Links: Links(nil).AppendMerged(nil, many)}
 	if got := s.Append(nil); len(got) != MaxSubjectRecord || s.Size() != MaxSubjectRecord {
 		t.Errorf("%d bytes, size %d, want %d", len(got), s.Size(), MaxSubjectRecord)
 	}

@@ -50,6 +50,10 @@ const (
 	Unreserved Code = 19
 	// OldEpoch: a record is encrypted under a key epoch that is too old; nothing changed. Level 2.
 	OldEpoch Code = 20
+	// Claimed: the command is for a provisional subject, but the subject is not; nothing changed. Level 3.
+	Claimed Code = 21
+	// Unclaimed: the subject is provisional, but the command is not for one; nothing changed. Level 3.
+	Unclaimed Code = 22
 )
 
 var codeNames = [...]string{
@@ -58,11 +62,11 @@ var codeNames = [...]string{
 	VersionMismatch: "version-mismatch", TagConflict: "tag-conflict", Exists: "exists",
 	StaleSchema: "stale-schema", Malformed: "malformed", Unsupported: "unsupported", Done: "done",
 	Bound: "bound", Aliased: "aliased", TooManyLinks: "too-many-links", Held: "held", Unreserved: "unreserved",
-	OldEpoch: "old-epoch",
+	OldEpoch: "old-epoch", Claimed: "claimed", Unclaimed: "unclaimed",
 }
 
 // Known reports whether c is one of the codes above.
-func (c Code) Known() bool { return c >= Created && c <= OldEpoch }
+func (c Code) Known() bool { return c >= Created && c <= Unclaimed }
 
 // String returns the code's name, for logs and metrics.
 func (c Code) String() string {
@@ -106,6 +110,10 @@ func (r Result) Err(kind Kind) error {
 		return cloakroom.ErrHeld
 	case OldEpoch:
 		return ErrOldEpoch
+	case Claimed:
+		return cloakroom.Because(cloakroom.ErrConflict, "the person is no longer provisional, so a sign-up cannot replace them")
+	case Unclaimed:
+		return cloakroom.Because(cloakroom.ErrConflict, "the person is provisional: claim them first")
 	case StaleSchema:
 		return cloakroom.ErrStaleSchema
 	default: // a bug in the proposer, which the API caller sees as an internal error

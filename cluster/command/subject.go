@@ -21,19 +21,34 @@ type SubjectRecord struct {
 	Erased  bool
 	Held    bool // the subject is under a legal hold
 	Alias   bool
+	SignUp  SignUp
 	Links   Links  // shares memory with the decoded bytes
 	Sealed  []byte // for an alias, the subject's encrypted pseudonym; shares memory like Links
 }
+
+// SignUp holds the state of a subject that was created provisional. It is zero for all others. Level 3.
+type SignUp uint8
+
+const (
+	// Provisional means that nobody has claimed the subject yet.
+	Provisional SignUp = 1 << 0
+	// ValueTaken means that another subject took over a unique value, and that the subject got no new one since.
+	ValueTaken SignUp = 1 << 1
+)
+
+// IsProvisional reports whether nobody has claimed the subject yet.
+func (s *SubjectRecord) IsProvisional() bool { return s.SignUp&Provisional != 0 }
 
 // Format 1 of a subject record. Integers are big-endian. A subject without key tag, expiry and
 // links takes 11 bytes.
 //
 //	offset  size  content
-//	0       1     bits 4–7: 1, or 9 if held (level 1); bit 0 erased, 1 key tag, 2 expiry, 3 links
+//	0       1     bits 4–5: 1; bit 0 erased, 1 key tag, 2 expiry, 3 links, 6 sign-up (level 3), 7 held (level 1)
 //	1       8     version
 //	9       2     domain
 //	11      8     [key tag, not zero]
 //	        4     [expiry or time of the erasure, unix seconds, not zero]
+//	        1     [sign-up, 1 to 3]
 //	       17 ×   [links, 1 to MaxLinks, tokens strictly ascending; no handle if erased]
 //	                1   kind: 1 handle, 2 alias
 //	                16  token
@@ -57,24 +72,25 @@ const (
 	subjectHasTag    = 1 << 1
 	subjectHasExpiry = 1 << 2
 	subjectHasLinks  = 1 << 3
+	subjectHasSignUp = 1 << 6
 	subjectHeld      = 1 << 7
 	subjectFixed     = 11
 	aliasFixed       = 3
 	// MaxSubjectRecord is the length of the longest subject record, those of
 	// aliases and handles included.
-	MaxSubjectRecord = subjectFixed + 8 + 4 + MaxLinks*storedLinkBytes
+	MaxSubjectRecord = subjectFixed + 8 + 4 + 1 + MaxLinks*storedLinkBytes
 )
 
 // IsZero reports whether s is the zero value, which stands for no subject.
 func (s *SubjectRecord) IsZero() bool {
 	return s.Version == cloakroom.Version{} && s.Domain == 0 && s.KeyTag == KeyTag{} && s.Expiry == 0 &&
-		!s.Erased && !s.Held && !s.Alias && len(s.Links) == 0 && len(s.Sealed) == 0
+		!s.Erased && !s.Held && !s.Alias && s.SignUp == 0 && len(s.Links) == 0 && len(s.Sealed) == 0
 }
 
 // Equal reports whether s and o have the same contents.
 func (s *SubjectRecord) Equal(o *SubjectRecord) bool {
 	return s.Version == o.Version && s.Domain == o.Domain && s.KeyTag == o.KeyTag && s.Expiry == o.Expiry &&
-		s.Erased == o.Erased && s.Held == o.Held && s.Alias == o.Alias && bytes.Equal(s.Links, o.Links) && bytes.Equal(s.Sealed, o.Sealed)
+		s.Erased == o.Erased && s.Held == o.Held && s.Alias == o.Alias && s.SignUp == o.SignUp && bytes.Equal(s.Links, o.Links) && bytes.Equal(s.Sealed, o.Sealed)
 }
 
 // Size returns the number of bytes [SubjectRecord.Append] appends.
@@ -88,6 +104,9 @@ func (s *SubjectRecord) Size() int {
 	}
 	if s.Expiry != 0 {
 		n += 4
+	}
+	if s.SignUp != 0 {
+		n++
 	}
 	return n
 }
@@ -115,6 +134,9 @@ func (s *SubjectRecord) Append(dst []byte) []byte {
 	if len(s.Links) != 0 {
 		head |= subjectHasLinks
 	}
+	if s.SignUp != 0 {
+		head |= subjectHasSignUp
+	}
 	dst = append(dst, head)
 	dst = append(dst, s.Version[:]...)
 	dst = binary.BigEndian.AppendUint16(dst, uint16(s.Domain))
@@ -123,6 +145,9 @@ func (s *SubjectRecord) Append(dst []byte) []byte {
 	}
 	if head&subjectHasExpiry != 0 {
 		dst = binary.BigEndian.AppendUint32(dst, s.Expiry)
+	}
+	if s.SignUp != 0 {
+		dst = append(dst, byte(s.SignUp))
 	}
 	return append(dst, s.Links...)
 }
@@ -145,10 +170,14 @@ func DecodeSubject(b []byte) (SubjectRecord, error) {
 	if head&subjectHasExpiry != 0 {
 		s.Expiry = r.uint32()
 	}
+	if head&subjectHasSignUp != 0 {
+		s.SignUp = SignUp(r.take(1)[0])
+	}
 	if len(r.rest) != 0 {
 		s.Links = Links(r.rest)
 	}
-	if r.short || (head&^subjectHeld)>>4 != formatSubject || s.Erased && s.Held || !s.Links.valid(s.Erased) ||
+	if r.short || (head&^(subjectHeld|subjectHasSignUp))>>4 != formatSubject || s.Erased && s.Held || !s.Links.valid(s.Erased) ||
+		(head&subjectHasSignUp != 0) != (s.SignUp != 0) || s.SignUp > Provisional|ValueTaken ||
 		(head&subjectHasTag != 0) != (s.KeyTag != KeyTag{}) ||
 		(head&subjectHasExpiry != 0) != (s.Expiry != 0) ||
 		(head&subjectHasLinks != 0) != (s.Links != nil) {

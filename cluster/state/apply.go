@@ -149,7 +149,7 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 		return command.Result{Code: command.Malformed}, nil
 	}
 	b.first, b.repeated = m.superseded.find(&c.Subject, c.KeyTag)
-	d := enforceHold(c, &b, decide(c, &b, m.seconds()))
+	d := enforceHold(c, &b, applySignUp(c, &b, decide(c, &b, m.seconds()), m.seconds()))
 	if unreserved && !d.refused {
 		d = refuse(command.Unreserved)
 	}

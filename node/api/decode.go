@@ -237,7 +237,7 @@ func hash(id *cloakroom.Pseudonym) uint64 {
 	return (h ^ h>>32 ^ b) * hashSeed
 }
 
-// deposit decodes {"domain"?,"fields":{…},"ttl"?}.
+// deposit decodes {"domain"?,"fields":{…},"ttl"?,"provisional"?}.
 func (d *decoder) deposit(body []byte, out *Deposit) error {
 	d.Reset(body)
 	d.fields, d.ttls = d.fields[:0], d.ttls[:0]
@@ -263,6 +263,11 @@ func (d *decoder) subject(out *Deposit, source *Source, batch bool) error {
 			return err
 		case "ttl":
 			return d.ttl(out)
+		case "provisional":
+			if source == nil { // a repeated login finds its person, so it leaves no orphan
+				out.Provisional, err = d.provisional()
+				return err
+			}
 		case "issuer":
 			if source != nil {
 				source.Issuer, err = d.someText("issuer", cloakroom.MaxIssuerBytes)

@@ -37,6 +37,7 @@ type GrantRequest struct {
 	Query
 	Origin, Domain []byte
 	TTL            time.Duration
+	Provisional    time.Duration // as in a [Deposit]
 	Write          bool
 }
 
@@ -79,7 +80,7 @@ func handleMintGrant(x *exchange) error {
 	return x.sendPlain(http.StatusOK, typeJSON, append(buf, `"}`...))
 }
 
-// grantRequest decodes {"ids"?,"fields","origin","form"?,"ttl"?,"write"?,"domain"?,"purpose"?,"partial_budget"?}.
+// grantRequest decodes {"ids"?,"fields","origin","form"?,"ttl"?,"write"?,"domain"?,"purpose"?,"partial_budget"?,"provisional"?}.
 func (d *decoder) grantRequest(body []byte, g *GrantRequest, purpose *[]byte) error {
 	d.Reset(body)
 	clear(d.ids)
@@ -104,6 +105,8 @@ func (d *decoder) grantRequest(body []byte, g *GrantRequest, purpose *[]byte) er
 			g.Write, err = d.boolean()
 		case "partial_budget":
 			g.PartialBudget, err = d.boolean()
+		case "provisional":
+			g.Provisional, err = d.provisional()
 		case "ttl":
 			g.TTL, err = d.grantTTL()
 		default:
@@ -148,6 +151,8 @@ func (g *GrantRequest) check(hasIDs bool) error {
 		return tooMany(cloakroom.MaxResolveIDs, "distinct ids")
 	case g.Write && g.Form != nil:
 		return problem.Malformed("a grant to write has no form")
+	case g.Provisional != 0 && (!g.Write || hasIDs):
+		return problem.Malformed("only a grant for a new person can be provisional")
 	case g.Domain != nil && (!g.Write || hasIDs):
 		return problem.Malformed("only a grant for a new person has a domain")
 	}

@@ -52,6 +52,8 @@ func goodCalls() []goodCall {
 		{"POST", bySource + "/lookup", `{"issuer":"i","subject":"s","domain":"shop"}`, nil, 200},
 		{"POST", "/v1/subjects/batch", `{"subjects":[{"id":"` + testID + `","fields":{"name":"Ada"}}],"if_absent":true}`, nil, 200},
 		{"POST", "/v1/subjects/sources", `{"issuer":"i","subjects":[{"id":"` + testID + `","subject":"s"}]}`, nil, 200},
+		{"POST", "/v1/subjects/claim", `{"ids":["` + testID + `"]}`, nil, 200},
+		{"POST", "/v1/subjects/batch", `{"subjects":[{"id":"` + testID + `","provisional":"1h","fields":{"name":"Ada"}}]}`, nil, 200},
 		{"POST", "/v1/subjects/check", `{"issuer":"i","subjects":[{"id":"` + testID + `"},{"subject":"s"}]}`, nil, 200},
 		{"PUT", sub + "/source", `{"issuer":"i","subject":"s"}`, nil, 200},
 		{"PATCH", sub, `{"fields":{"name":null,"email":"a@b.example"}}`, nil, 200},

@@ -46,6 +46,10 @@ func (f *fakeService) TieBatch(_ context.Context, req *Request, batch *Check) ([
 	return make([]bool, len(batch.People)), f.called(req)
 }
 
+func (f *fakeService) Claim(_ context.Context, req *Request, ids []cloakroom.Pseudonym) (Claimed, error) {
+	return Claimed{IDs: ids}, f.called(req)
+}
+
 func TestMalformedCheck(t *testing.T) {
 	f := startServer(t, new(fakeService))
 	for i, body := range []string{`{}`, `{"subjects":[{}]}`, `{"subjects":[{"subject":"s"}]}`, `{"subjects":[{"id":"17"}]}`,

@@ -125,6 +125,8 @@ func (x *exchange) findResource(path string) *resource {
 		return &subjectsResource
 	case "/v1/subjects/batch":
 		return &batchResource
+	case "/v1/subjects/claim":
+		return &claimResource
 	case "/v1/subjects/check":
 		return &checkResource
 	case "/v1/subjects/sources":

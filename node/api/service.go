@@ -54,6 +54,8 @@ type Service interface {
 	Tie(ctx context.Context, req *Request, id cloakroom.Pseudonym, source *Source) (Deposited, error)
 	// Patch changes the named fields; kind Null erases one. d has no domain.
 	Patch(ctx context.Context, req *Request, id cloakroom.Pseudonym, d *Deposit) (Deposited, error)
+	// Claim ends the provisional state of the subjects with these distinct ids.
+	Claim(ctx context.Context, req *Request, ids []cloakroom.Pseudonym) (Claimed, error)
 	// Get writes one subject into reply. An empty Query.Fields asks for every
 	// field the caller may have.
 	Get(ctx context.Context, req *Request, id cloakroom.Pseudonym, q *Query, reply *SubjectReply) error
@@ -181,6 +183,9 @@ type Deposit struct {
 	HasTTL bool
 	TTLs   []FieldTTL // lifetimes of single fields, in the same range; none with HasTTL
 	Fields []FieldValue
+
+	// Provisional is how long the subject waits for its claim, or 0 for an ordinary subject.
+	Provisional time.Duration
 
 	HasNulls bool // fields that were null have been left out of Fields; never in a patch
 }

@@ -16,7 +16,7 @@ func (p *Page) Requests() (reads, writes uint64) {
 			switch count := uint64(series.GetCounter().GetValue()); route {
 			case "resolve", "browser-resolve", "get", "lookup", "search", "arrange", "report":
 				reads += count
-			case "deposit", "deposit-batch", "put", "patch", "browser-write", "upsert", "find-or-create", "tie", "tie-batch",
+			case "deposit", "deposit-batch", "put", "patch", "browser-write", "upsert", "find-or-create", "tie", "tie-batch", "claim",
 				"erase", "erase-fields", "set-flags", "block-source", "unblock-source":
 				writes += count
 			}

@@ -13,9 +13,10 @@ import (
 	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/browsergrant"
+	"cloakroom/node/subjects/internal/write"
 )
 
-var errGrantText = problem.Malformed(fmt.Sprintf("a browser grant has room for %d bytes of actor and purpose together", browsergrant.MaxText))
+var errGrantText = problem.Malformed(fmt.Sprintf("a browser grant has room for %d bytes of actor and purpose together, and 4 fewer if it is provisional", browsergrant.MaxText))
 
 // MintGrant returns a browser grant for something that the caller may do itself. It looks
 // nobody up, so its answer does not show who exists.
@@ -63,7 +64,11 @@ func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Re
 	if end := c.Grant.Expires; end != 0 && end < g.Expires() {
 		g.Seconds = uint16(end - now) // or a later expiry of the minter would bring the grant back
 	}
-	if len(g.Purpose)+len(g.Actor) > browsergrant.MaxText {
+	g.Provisional = uint32(want.Provisional / time.Second)
+	if g.Provisional != 0 && c.Rules.View.Settings.Level < 3 {
+		return g, write.ErrProvisionalLevel
+	}
+	if g.TextBytes() > browsergrant.MaxText {
 		return g, errGrantText
 	}
 	var fields []*access.Field

@@ -116,7 +116,7 @@ func (s *Service) WriteGranted(ctx context.Context, req *api.Request, id cloakro
 	if int(g.Number) >= len(c.Rules.View.Domains) {
 		return done, cloakroom.ErrDirectoryStale
 	}
-	d.Domain = []byte(c.Rules.View.Domains[g.Number].Name)
+	d.Domain, d.Provisional = []byte(c.Rules.View.Domains[g.Number].Name), time.Duration(g.Provisional)*time.Second
 	return s.Put(ctx, req, id, d)
 }
 

@@ -33,6 +33,7 @@ import (
 //	70      1     n
 //	71      n     the purpose
 //	71+n    …     the actor
+//	        4     [only if the kind has bit 7 (level 3): seconds for which the new person is provisional]
 type Grant struct {
 	Header
 	Nonce          [16]byte // the nonce's first bytes identify the grant
@@ -46,6 +47,7 @@ type Header struct {
 	Minted         int64
 	Seconds        uint16
 	Number         uint16
+	Provisional    uint32 // seconds for which a new person waits for the claim; 0: an ordinary person
 	Kind           Kind
 	Form           policy.Form
 	Fresh          bool // the grant's first reads are linearizable
@@ -68,6 +70,9 @@ const (
 
 func (g *Header) Expires() int64 { return g.Minted + int64(g.Seconds) }
 
+// TextBytes returns how much of MaxText the grant takes.
+func (g *Grant) TextBytes() int { return len(g.Purpose) + len(g.Actor) + 4*int(min(g.Provisional, 1)) }
+
 // MinterOf returns the Minter of a grant that is minted in view. From cluster level 3 on, its second half is XORed
 // with the view's epoch.
 func MinterOf(credential directory.Digest, view *directory.View) [16]byte {
@@ -85,7 +90,7 @@ func (g *Header) Epoch(credential directory.Digest) uint64 {
 // Seal returns the text of the grant.
 func (g *Grant) Seal(cipher *securemem.AEAD) []byte {
 	const start = securemem.NonceXBytes
-	b := make([]byte, start, start+headerBytes+len(g.Purpose)+len(g.Actor)+securemem.TagBytes)
+	b := make([]byte, start, start+headerBytes+g.TextBytes()+securemem.TagBytes)
 	defer clear(b[:cap(b)])
 	rand.Read(b) //nolint:errcheck // it never fails
 	be, list := binary.BigEndian, byte(g.Form)
@@ -96,6 +101,10 @@ func (g *Grant) Seal(cipher *securemem.AEAD) []byte {
 	b = be.AppendUint64(be.AppendUint64(be.AppendUint64(b, g.Fields[0]), g.Fields[1]), uint64(g.Minted))
 	b = append(be.AppendUint16(be.AppendUint16(b, g.Seconds), g.Number), byte(g.Kind), list, byte(len(g.Purpose)))
 	b = append(append(b, g.Purpose...), g.Actor...)
+	if g.Provisional != 0 {
+		b[start+68] |= 128
+		b = be.AppendUint32(b, g.Provisional)
+	}
 	b = cipher.Seal(b[:start], b[:start], b[start:], []byte(Prefix))
 	return base64.RawURLEncoding.AppendEncode(append(make([]byte, 0, api.MaxTokenBytes), Prefix...), b)
 }
@@ -120,6 +129,10 @@ func Open(cipher *securemem.AEAD, text []byte) *Grant {
 	}
 	defer clear(b[:headerBytes])
 	be, rest := binary.BigEndian, b[headerBytes:]
+	var provisional uint32
+	if end := len(rest) - 4; b[68]&128 != 0 && end >= int(b[70]) {
+		rest, provisional = rest[:end], be.Uint32(rest[end:])
+	}
 	return &Grant{Nonce: [16]byte(sealed), Purpose: rest[:b[70]], Actor: rest[b[70]:], Header: Header{
 		Minter:  [16]byte(b),
 		People:  [16]byte(b[16:]),
@@ -128,9 +141,11 @@ func Open(cipher *securemem.AEAD, text []byte) *Grant {
 		Minted:  int64(be.Uint64(b[56:])),
 		Seconds: be.Uint16(b[64:]),
 		Number:  be.Uint16(b[66:]),
-		Kind:    Kind(b[68]),
+		Kind:    Kind(b[68] & 127),
 		Form:    policy.Form(b[69] & 127),
 		Fresh:   b[69]&128 != 0,
+
+		Provisional: provisional,
 	}}
 }
 

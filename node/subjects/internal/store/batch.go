@@ -77,6 +77,7 @@ func (k *Batch) Held(i int, head *command.SubjectRecord) bool {
 type Value struct {
 	Field  *access.Field
 	Token  cloakroom.Token
+	Sealed []byte
 	Header record.Header
 	end    uint32 // 0: never
 }
@@ -92,7 +93,7 @@ func (k *Batch) Values(i int) iter.Seq[Value] {
 			if sealed == nil {
 				continue
 			}
-			v := Value{Field: k.Rules.ByNumber[number], Token: k.Tokens[at]}
+			v := Value{Field: k.Rules.ByNumber[number], Token: k.Tokens[at], Sealed: sealed}
 			if header, err := record.ParseHeader(sealed); err == nil {
 				v.Header, v.end = header, v.Field.ExpiryOf(&header)
 			}

@@ -41,6 +41,9 @@ func (w *write) authorizeItems() error {
 		if !known {
 			return access.ErrNoDomain
 		}
+		if w.items[i].Provisional != 0 && w.rules.View.Settings.Level < 3 {
+			return ErrProvisionalLevel
+		}
 		request := policy.Request{Action: w.Action, Fields: w.lookUpFields(i), Domain: domain, Purpose: purpose, Issuer: w.issuer()}
 		caller := w.caller
 		if w.Action == policy.Update && !slices.ContainsFunc(w.items[i].Fields, func(v api.FieldValue) bool { return v.Kind != api.Null }) {

@@ -85,8 +85,11 @@ func (w *write) draft(i int, now time.Time) {
 	item, d := &w.items[i], &w.drafts[i]
 	c := &d.command
 	c.SchemaEpoch = w.rules.View.Schema.Epoch
-	c.Kind, c.Flags, c.Value = command.Put, 0, 0
-	var end uint32 // of the subject of a patch
+	c.Kind, c.Flags, c.Value, c.Provisional = command.Put, 0, 0, item.Provisional != 0
+	var end uint32 // of a provisional subject, or the subject of a patch
+	if c.Provisional {
+		end = unixtime.After(now, item.Provisional)
+	}
 	switch {
 	case w.Action == policy.Update:
 		end = w.draftPatch(item, d, now)
@@ -135,12 +138,14 @@ func (w *write) draft(i int, now time.Time) {
 
 // draftPatch sets the kind of a patch's command, and returns the subject's expiry after it. The subject lives as long
 // as the patch's values. Only a correction does not prolong it, because that would undo the ttl of the deposit.
+// Nothing but a claim prolongs a provisional subject.
 func (w *write) draftPatch(item *api.Deposit, d *draft, now time.Time) (end uint32) {
 	c, end := &d.command, w.base.Expiry
+	c.Provisional = w.base.IsProvisional()
 	for j := range d.values {
 		v := &d.values[j]
 		_, asked := item.TTLOf(v.field.Name)
-		if item.Fields[j].Kind == api.Null || v.replaces && !asked && v.field.RetentionFrom == directory.Collection {
+		if c.Provisional || item.Fields[j].Kind == api.Null || v.replaces && !asked && v.field.RetentionFrom == directory.Collection {
 			continue
 		}
 		if h := w.headerOf(item, v, now); unixtime.Outlasts(h.Expiry, end) {

@@ -44,6 +44,9 @@ func (w *write) readBase(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if base.Record.IsProvisional() && hasTTL(&w.items[0]) {
+		return cloakroom.Faults{{Item: -1, Reason: reasonTTLWaits}}
+	}
 	w.base, w.baseTime, w.drafts[0].domain = base.Record, base.Time, base.Domain
 	w.noteTarget(0, base)
 	return nil

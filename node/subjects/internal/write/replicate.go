@@ -153,6 +153,8 @@ func (w *write) setResult(at int, c *command.Command, result command.Result) {
 		out.Err, w.drafts[at].existing = cmp.Or(w.drafts[at].refusal, unique.ErrContended), result.Version != cloakroom.Version{}
 	case result.Code == command.VersionMismatch && w.drafts[at].versionPinned:
 		out.Err, w.drafts[at].raced = unique.ErrContended, true
+	case result.Code == command.Claimed && w.Action == policy.Update:
+		out.Err = store.ErrChanged
 	case w.person != nil:
 		w.person.setResult(c, result, &out)
 	case w.req.IfAbsent && w.items[at].HasID && (result.Code == command.Exists || result.Code == command.Aliased):

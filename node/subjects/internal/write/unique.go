@@ -56,6 +56,7 @@ func (w *write) withReservations(ctx context.Context, propose func() error) erro
 		x.acquire(ctx)
 	}
 	err = propose()
+	x.takeOver(ctx)
 	x.reportTaken(ctx)
 	if !w.Batch {
 		return w.results[0].Err

@@ -26,8 +26,9 @@ var (
 
 // holder is a person who has a unique value.
 type holder struct {
-	token cloakroom.Token
-	links command.Links
+	store.Position
+	record command.SubjectRecord
+	stored cloakroom.Token // storage token of the value
 }
 
 // proposeEach proposes n commands within uniqueTimeout. done gets each result.
@@ -159,7 +160,7 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 				lapsed = append(lapsed, i)
 			} else if value, err = query.Open(&at[2*i+1].Token, sealed); err == nil {
 				token := x.w.Records.ValueToken(f.Number, query.ExactForm(value))
-				x.holders[token] = append(x.holders[token], holder{hits[i].Token, subject.Links})
+				x.holders[token] = append(x.holders[token], holder{hits[i], subject, at[2*i+1].Token})
 			}
 		}
 	})
@@ -182,6 +183,7 @@ func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapse
 			Value:       command.NewVersion,
 			Subject:     hits[lapsed[k]].Token,
 			SchemaEpoch: x.w.rules.View.Schema.Epoch,
+			Provisional: subject.IsProvisional(), // a claim keeps the version
 		}
 		_, _ = rand.Read(c.Version[:]) // never fails
 		return hits[lapsed[k]].Shard, c
@@ -204,11 +206,11 @@ func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapse
 func (x *reserver) taken(v *uniqueValue) bool {
 	own := x.w.drafts[v.item].command.Subject
 	return slices.ContainsFunc(x.holders[v.token], func(h holder) bool {
-		for i := range h.links.Len() {
-			if _, link := h.links.At(i); link == own || x.w.person != nil && !x.w.person.Known && link == x.w.person.Handle {
+		for i := range h.record.Links.Len() {
+			if _, link := h.record.Links.At(i); link == own || x.w.person != nil && !x.w.person.Known && link == x.w.person.Handle {
 				return false
 			}
 		}
-		return h.token != own
+		return h.Token != own
 	})
 }

@@ -31,7 +31,7 @@ func (x *reserver) reportTaken(ctx context.Context) {
 		items, counted = append(items, v.item), append(counted, cloakroom.Pseudonym(question))
 		fields.Add(v.field.Number)
 		for _, h := range x.holders[v.token] {
-			holders[h.token] = true
+			holders[h.Token] = true
 		}
 	}
 	if len(items) == 0 {

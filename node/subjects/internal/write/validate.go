@@ -26,6 +26,7 @@ const (
 	reasonTTLPast    = "has a ttl that is over already"
 	reasonTTLCentury = "has a ttl of over a hundred years"
 	reasonTTLAlone   = "has a ttl for a field without a value"
+	reasonTTLWaits   = "has a ttl, which a provisional person cannot have: set it after the claim"
 )
 
 // explainedFaults is how many faults of one write may list the schema's fields. It keeps the reply to a large
@@ -98,6 +99,7 @@ func (w *write) checkItem(i int, faults cloakroom.Faults) cloakroom.Faults {
 		{item.HasTTL && item.TTL < time.Second, reasonTTLPast},
 		{item.HasTTL && item.TTL > api.MaxTTL, reasonTTLCentury},
 		{!ttlsUsed(item), reasonTTLAlone},
+		{item.Provisional != 0 && hasTTL(item), reasonTTLWaits},
 	} {
 		if rule.broken {
 			faults = append(faults, cloakroom.Fault{Item: at, Reason: rule.reason})
@@ -139,6 +141,8 @@ func checkTTL(item *api.Deposit, f *access.Field) string {
 	}
 	return ""
 }
+
+func hasTTL(item *api.Deposit) bool { return item.HasTTL || len(item.TTLs) > 0 }
 
 // ttlsUsed reports whether every field with a ttl of its own has a value.
 func ttlsUsed(item *api.Deposit) bool {

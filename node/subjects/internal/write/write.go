@@ -11,7 +11,8 @@
 //	answer     record the outcome
 //
 // If a shard refuses a command because the schema or the subject has changed, one loop repeats the stages up to
-// replicate. upsert.go and unique*.go hold what logins and unique fields add to the stages.
+// replicate. upsert.go and unique*.go hold what logins and unique fields add to the stages. claim.go ends the
+// provisional state of a subject.
 package write
 
 import (

@@ -1,0 +1,157 @@
+package write
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/api"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
+	"cloakroom/node/subjects/internal/unixtime"
+)
+
+// ErrProvisionalLevel refuses a provisional person below cluster level 3.
+var ErrProvisionalLevel = cloakroom.Because(cloakroom.ErrConflict, "a provisional person needs level 3: an operator runs 'cloakroom settings set level 3'")
+
+// claimant is one person of a claim.
+type claimant struct {
+	store.Position
+	id      cloakroom.Pseudonym
+	list    *[]cloakroom.Pseudonym // the list of the answer that gets id
+	command command.Command
+}
+
+// Claim gives provisional people the retention of the schema, and changes nothing about others. It checks only the
+// caller's domains, and audits nothing.
+func (wr *Writer) Claim(ctx context.Context, c *access.Caller, ids []cloakroom.Pseudonym) (done api.Claimed, err error) {
+	people := make([]claimant, len(ids))
+	defer clear(people)
+	var pending []*claimant
+	for i, id := range ids {
+		p := &people[i]
+		p.id, p.list, p.Shard = id, &done.Unavailable, c.Rules.View.ShardOf(wr.Records.Slot(id))
+		if p.Token, err = wr.Records.Token(cloakroom.SubjectField, id); err != nil {
+			return done, err
+		}
+		pending = append(pending, p)
+	}
+	for try := 0; try < store.MaxRetries && len(pending) > 0; try++ {
+		slices.SortFunc(pending, func(a, b *claimant) int { return cmp.Compare(a.Shard, b.Shard) })
+		if pending, err = wr.draftClaims(ctx, wr.findProvisional(ctx, c, pending, &done), &done); err != nil {
+			return done, err
+		}
+		wr.Store.ProposeToShards(ctx, len(pending),
+			func(i int) (cloakroom.ShardID, command.Command) { return pending[i].Shard, pending[i].command },
+			func(i int, r command.Result, err error) {
+				if err != nil || r.Code != command.Done {
+					pending[i].list = &done.Unavailable
+				}
+			})
+		pending = slices.DeleteFunc(pending, func(p *claimant) bool { return p.list != &done.Unavailable }) // the next round reads why
+	}
+	for _, p := range people {
+		*p.list = append(*p.list, p.id)
+	}
+	return done, nil
+}
+
+// findProvisional returns the people who need a command, and decides on the others.
+func (wr *Writer) findProvisional(ctx context.Context, c *access.Caller, people []*claimant, done *api.Claimed) (provisional []*claimant) {
+	ctx, cancel := context.WithTimeout(ctx, uniqueTimeout) // leaves time for the shards that answer
+	defer cancel()
+	at := make([]store.Position, len(people))
+	for i, p := range people {
+		at[i] = p.Position
+	}
+	records, failed := wr.Store.ReadPositions(ctx, store.Linearizable, at)
+	for i, p := range people {
+		head, err := command.DecodeSubject(records.At(i))
+		f := store.Subject{Domain: head.Domain, Record: head, Time: records.Time}
+		if head.Alias {
+			f, err = wr.Store.Find(ctx, c.Rules, nil, p.id)
+		}
+		switch {
+		case slices.Contains(failed, p.Shard), head.Alias && err != nil:
+		case !f.VisibleTo(c) || f.Record.Erased || unixtime.Passed(f.Record.Expiry, f.Time):
+			if f.VisibleTo(c) && f.Record.Erased || errors.Is(wr.Store.NotFoundError(p.id), cloakroom.ErrNotFound) {
+				p.list = &done.Missing
+			}
+		case f.Record.IsProvisional():
+			provisional = append(provisional, p)
+		default:
+			p.list = claimedList(&f.Record, done)
+		}
+	}
+	return provisional
+}
+
+func claimedList(head *command.SubjectRecord, done *api.Claimed) *[]cloakroom.Pseudonym {
+	if head.SignUp&command.ValueTaken != 0 {
+		return &done.ValueTaken
+	}
+	return &done.IDs
+}
+
+// draftClaims returns the people whose records it could read, each with their command, and the list for its success.
+func (wr *Writer) draftClaims(ctx context.Context, people []*claimant, done *api.Claimed) (drafted []*claimant, err error) {
+	for from, to := 0, 0; from < len(people); from = to {
+		var tokens []cloakroom.Token
+		for ; to < len(people) && people[to].Shard == people[from].Shard && len(tokens) < store.BatchSize; to++ {
+			tokens = append(tokens, people[to].Token)
+		}
+		k := store.Batch{Rules: wr.Access.Rules()}
+		if k.Read(ctx, wr.Store, people[from].Shard, cloakroom.Linearizable, tokens) != nil {
+			continue
+		}
+		for i, p := range people[from:to] {
+			head, _ := k.Subject(i) // the shard refuses the command if the person has gone
+			if p.command, err = wr.claimCommand(&k, i, &head); err != nil {
+				return nil, err
+			}
+			p.list, drafted = claimedList(&head, done), append(drafted, p)
+		}
+	}
+	return drafted, nil
+}
+
+// claimCommand encrypts the values of subject i again, with the expiries that an ordinary deposit would have given them.
+func (wr *Writer) claimCommand(k *store.Batch, i int, head *command.SubjectRecord) (command.Command, error) {
+	c := k.Command(command.Reseal, i, head)
+	c.Provisional, c.Expiry = true, head.Expiry
+	keepFrom := func(start uint32, f *access.Field) (end uint32) {
+		if f.MaxRetention > 0 {
+			end = unixtime.After(unixtime.Time(start), f.MaxRetention)
+		}
+		if unixtime.Outlasts(end, c.Expiry) {
+			c.Expiry = end
+		}
+		return end
+	}
+	for v := range k.Values(i) {
+		h, start := v.Header, v.Header.Written
+		if !h.Fine || v.EndedBy(k.Now()) { // an expiry in days is that of the schema
+			continue
+		}
+		if v.Field.RetentionFrom == directory.Collection {
+			start = h.Collected
+		}
+		h.Expiry, h.Fine = keepFrom(start, v.Field), v.Field.MaxRetention < 2*unixtime.Day
+		sealed, err := wr.Records.Reseal(v.Token, v.Field.Number, v.Sealed, h)
+		if err != nil {
+			return c, err
+		}
+		c.Fields = append(c.Fields, command.Field{Token: v.Token, Record: sealed})
+	}
+	for _, f := range k.Rules.Unique {
+		if head.SignUp&command.ValueTaken != 0 { // the person may have no value left, and must still be there for a new one
+			keepFrom(k.Now(), f)
+		}
+	}
+	c.SortFields()
+	return c, nil
+}

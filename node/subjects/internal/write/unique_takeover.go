@@ -1,0 +1,65 @@
+package write
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/internal/unique"
+)
+
+// takeOver frees the values of each item that was refused only because provisional people have them, and lets the item
+// try again. It runs after the shard's answer, so a write that is repeated, or refused anyway, takes nothing.
+func (x *reserver) takeOver(ctx context.Context) {
+	for from, to := 0, 0; from < len(x.values); from = to {
+		item := x.values[from].item
+		for to < len(x.values) && x.values[to].item == item {
+			to++
+		}
+		if _, refused := x.w.results[item].Err.(takenError); !refused {
+			continue
+		}
+		taken := slices.DeleteFunc(slices.Clone(x.values[from:to]), func(v uniqueValue) bool { return !x.taken(&v) })
+		if !slices.ContainsFunc(taken, func(v uniqueValue) bool { return slices.ContainsFunc(x.holders[v.token], x.keepsValue) }) {
+			x.w.results[item].Err = cmp.Or(unwritten(x.free(ctx, taken)), unique.ErrContended)
+		}
+	}
+}
+
+// keepsValue reports whether the caller cannot take over a value of h.
+func (x *reserver) keepsValue(h holder) bool {
+	return !h.record.IsProvisional() || h.record.Held || !x.w.caller.Grant.Domains.Has(h.record.Domain)
+}
+
+// free removes values from their holders, unless a holder was claimed or changed meanwhile. The next attempt sees that.
+func (x *reserver) free(ctx context.Context, values []uniqueValue) error {
+	for _, v := range values {
+		for _, h := range x.holders[v.token] {
+			entry := x.w.entry
+			id, err := x.w.Records.IDOf(cloakroom.SubjectField, h.Token)
+			if err != nil {
+				return err
+			}
+			entry.Action, entry.Fields, entry.Cleared = "unique-takeover", []string{v.field.Name}, []string{v.field.Name}
+			entry.Asked, entry.Subjects = 1, []cloakroom.Pseudonym{id}
+			defer clear(entry.Subjects)
+			if err := x.w.Gate.Intent(ctx, &entry); err != nil {
+				return err
+			}
+			c := command.Command{Kind: command.Expire, Provisional: true, Flags: command.HasExpected, Expected: h.record.Version, Value: command.NewVersion,
+				Subject: h.Token, SchemaEpoch: x.w.rules.View.Schema.Epoch, Fields: []command.Field{{Token: h.stored}}}
+			_, _ = rand.Read(c.Version[:]) // never fails
+			results, _, err := x.w.Cluster.Propose(ctx, h.Shard, []command.Command{c})
+			if err == nil && results[0].Code == command.Done {
+				err = x.w.Gate.Finish(&entry, nil)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
