@@ -20,7 +20,9 @@ type MintOptions struct {
 	TTL     time.Duration // 0: two minutes; at most ten
 	Purpose string        // "": [Config.Purpose]
 
-	Domain string // of the new person; only for [Client.MintDeposit]
+	// These are as in [Subject], and only for [Client.MintDeposit]. The claim also ends the grant.
+	Domain      string
+	Provisional time.Duration
 
 	// These are as in [Query], and only for [Client.MintRead].
 	Form  string
@@ -104,6 +106,7 @@ type mintRequest struct {
 	TTL           any      `json:"ttl,omitempty"`
 	Purpose       string   `json:"purpose,omitempty"`
 	Domain        string   `json:"domain,omitempty"`
+	Provisional   any      `json:"provisional,omitempty"`
 	Write         bool     `json:"write,omitempty"`
 	PartialBudget bool     `json:"partial_budget,omitempty"`
 }
@@ -115,7 +118,7 @@ func (c *Client) mint(ctx context.Context, people []cloakroom.Pseudonym, write b
 	ids := texts(people)
 	body, err := encode(mintRequest{
 		IDs: ids, Fields: o.Fields, Origin: o.Origin, Form: o.Form, TTL: wireTTL(o.TTL, nil, nil), Purpose: q.Purpose,
-		Domain: o.Domain, Write: write, PartialBudget: c.cfg.PartialBudget && !write,
+		Domain: o.Domain, Provisional: wireTTL(o.Provisional, nil, nil), Write: write, PartialBudget: c.cfg.PartialBudget && !write,
 	})
 	if err != nil {
 		return BrowserGrant{}, fmt.Errorf("%s: %w", mintVerb, err)

@@ -22,6 +22,9 @@ type Subject struct {
 	TTL time.Duration
 	// FieldTTL overrides TTL for single fields, by name.
 	FieldTTL map[string]time.Duration
+	// Provisional is the time within which [Client.Claim] must name the person, or else they vanish.
+	// [DefaultProvisional] suits most. Zero stores an ordinary person.
+	Provisional time.Duration
 	// Fields are the values, by field name.
 	Fields Fields
 	// IdempotencyKey makes a repeated [Client.Deposit] or [Client.Put] have no further effect.
@@ -101,10 +104,12 @@ type wireSubject struct {
 	Domain string `json:"domain,omitempty"`
 	Fields Fields `json:"fields"`
 	TTL    any    `json:"ttl,omitempty"` // text, or one for each field
+
+	Provisional any `json:"provisional,omitempty"`
 }
 
 func (s *Subject) wire() wireSubject {
-	w := wireSubject{Domain: s.Domain, Fields: s.Fields}
+	w := wireSubject{Domain: s.Domain, Fields: s.Fields, Provisional: wireTTL(s.Provisional, nil, nil)}
 	if s.ID != (cloakroom.Pseudonym{}) {
 		w.ID = s.ID.String()
 	}

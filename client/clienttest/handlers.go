@@ -16,12 +16,15 @@ type deposit struct {
 	Domain string                     `json:"domain"`
 	TTL    json.RawMessage            `json:"ttl"`
 	Fields map[string]json.RawMessage `json:"fields"`
+
+	Provisional string `json:"provisional"` // like TTL, it has no effect
 }
 
 func (s *Server) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/subjects", s.post)
 	mux.HandleFunc("POST /v1/subjects/batch", s.batch)
+	mux.HandleFunc("POST /v1/subjects/claim", s.claim)
 	mux.HandleFunc("PUT /v1/subjects/{id}", s.put)
 	mux.HandleFunc("PUT /v1/subjects/by-source", s.upsert)
 	mux.HandleFunc("PATCH /v1/subjects/{id}", s.patch)
@@ -358,6 +361,24 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request) {
 	}
 	subject.Erased, subject.Fields = true, nil
 	answer(w, http.StatusOK, map[string]any{"id": id.String(), "erased_at": "2026-01-01T00:00:00Z"})
+}
+
+func (s *Server) claim(w http.ResponseWriter, r *http.Request) {
+	var q struct{ IDs []cloakroom.Pseudonym }
+	if !decode(w, r, &q) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	lists := map[string][]cloakroom.Pseudonym{}
+	for _, id := range q.IDs {
+		name := "claimed"
+		if subject := s.subjects[id]; subject == nil || subject.Erased {
+			name = "missing"
+		}
+		lists[name] = append(lists[name], id)
+	}
+	answer(w, http.StatusOK, lists)
 }
 
 func (s *Server) resolve(w http.ResponseWriter, r *http.Request) {

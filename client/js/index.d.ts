@@ -196,6 +196,23 @@ export interface Arranged<Id = string> extends Pick<Resolved<Id>, "missing" | "u
   ids: Id[];
 }
 
+export interface NewPerson {
+  domain?: string;
+  /** The person vanishes unless you `claim` them: within seven days, or a time such as "24h". */
+  provisional?: boolean | string;
+}
+
+/** Each distinct id is in exactly one member, as you gave it. */
+export interface Claimed<Id = string> {
+  claimed: Id[];
+  /** Kept too, but another sign-up has taken over a unique value. Each claim says so until they get a new one. */
+  valueTaken: Id[];
+  /** Unknown, expired, erased, in another domain, or no pseudonym. */
+  missing: Id[];
+  /** The cluster could not answer. Claim them again later. */
+  unavailable: Id[];
+}
+
 /** A login identity: the identity provider's `iss` and `sub`. */
 export interface Source {
   issuer: string;
@@ -291,7 +308,15 @@ export class Cloakroom {
   /** Filters and sorts up to 5,000 ids by a field. Every id counts against the budget. Never cached. */
   arrange<Id>(ids: Iterable<Id>, field: string, options?: ArrangeOptions): Promise<Arranged<Id>>;
   /** Stores a person under a new pseudonym. */
-  deposit(fields: Fields, options?: WriteOptions & { domain?: string }): Promise<Written>;
+  deposit(fields: Fields, options?: WriteOptions & NewPerson): Promise<Written>;
+  /**
+   * Keeps a provisional person. Call it after your database has committed their pseudonym. You can repeat it.
+   * Rejects with "not-found" if the person is missing, and with "value-taken" if they are kept, but another sign-up
+   * has taken over a unique value.
+   */
+  claim(id: string): Promise<void>;
+  /** Claims any number of people, such as the newest rows of your table. Check the result's lists. */
+  claimAll<Id>(ids: Iterable<Id>): Promise<Claimed<Id>>;
   /** Replaces the named fields; null erases one. With `version`, it fails if somebody else has written since. */
   update(id: string, fields: Fields, options?: WriteOptions & { version?: string }): Promise<Written>;
   /** Erases a person permanently. Repeating it returns the same receipt. */
@@ -309,7 +334,7 @@ export class Cloakroom {
    */
   mintRead(ids: Iterable<unknown>, options: MintReadOptions): Promise<BrowserGrant>;
   /** Lets a browser store these fields of one new person. Keep the `id` in the session: the person does not exist yet. */
-  mintDeposit(fields: readonly string[], options: MintOptions & { domain?: string }): Promise<BrowserGrant>;
+  mintDeposit(fields: readonly string[], options: MintOptions & NewPerson): Promise<BrowserGrant>;
   /** Lets a browser replace or erase these fields of this person. */
   mintUpdate(id: string, fields: readonly string[], options: MintOptions): Promise<BrowserGrant>;
   /** Returns undefined without a cache. */

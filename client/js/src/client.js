@@ -1,6 +1,7 @@
 /** @import * as api from "../index.js" */
 /** @import { Call } from "./node.js" */
 const { crypto } = require("./builtins.js");
+const { checkClaim, claimAll } = require("./claim.js");
 const { encode } = require("./encode.js");
 const { CloakroomError, isOutage } = require("./errors.js");
 const { canonical, label } = require("./ids.js");
@@ -101,10 +102,10 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["deposit"]} */
   async deposit(fields, options) {
-    const { domain, ttl, context } = options ?? {};
+    const { domain, ttl, context, provisional } = options ?? {};
     const headers = keyHeader(options);
     const id = this.#shared.sealer?.pseudonym(fields, headers["Idempotency-Key"]);
-    const body = await this.#encode({ fields, domain, ttl }, context ?? id);
+    const body = await this.#encode({ fields, domain, ttl, provisional: provisional || undefined }, context ?? id);
     if (!id) return this.#store({ method: "POST", path: "/v1/subjects", headers, body });
     try {
       return await this.#store({
@@ -119,6 +120,16 @@ class Cloakroom {
       this.#shared.writes.add(id);
       return { id, version: "", index: undefined, created: false };
     }
+  }
+
+  /** @type {api.Cloakroom["claim"]} */
+  async claim(id) {
+    checkClaim(await this.claimAll([checkId(String(id))]));
+  }
+
+  /** @type {api.Cloakroom["claimAll"]} */
+  async claimAll(ids) {
+    return claimAll((call) => this.#write(call), list(ids));
   }
 
   /** @type {api.Cloakroom["update"]} */
@@ -170,7 +181,8 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["mintDeposit"]} */
   async mintDeposit(fields, options) {
-    return mint(this.#send, { write: true, fields: list(fields), domain: options.domain }, this.#withPurpose(options));
+    const members = { fields: list(fields), domain: options.domain, provisional: options.provisional || undefined };
+    return mint(this.#send, { write: true, ...members }, this.#withPurpose(options));
   }
 
   /** @type {api.Cloakroom["mintUpdate"]} */

@@ -8,6 +8,7 @@ from ._ids import from_marker, label, to_marker
 from ._types import (
     Arranged,
     BrowserGrant,
+    Claimed,
     Fields,
     Found,
     Hidden,
@@ -26,6 +27,7 @@ __all__ = [
     "BrowserGrant",
     "CacheOptions",
     "CacheStats",
+    "Claimed",
     "Cloakroom",
     "CloakroomError",
     "Fields",

@@ -50,6 +50,8 @@ class AsyncCloakroom:
         self.search_pages = self._pages_in_thread(client.search_pages)
         self.find_by_email = self._in_thread(client.find_by_email)
         self.deposit = self._in_thread(client.deposit)
+        self.claim = self._in_thread(client.claim)
+        self.claim_all = self._ids_in_thread(client.claim_all)
         self.update = self._in_thread(client.update)
         self.erase = self._in_thread(client.erase)
         self.find_or_create = self._in_thread(client.find_or_create)

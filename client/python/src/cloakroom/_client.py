@@ -10,6 +10,7 @@ from uuid import UUID, uuid4
 
 from ._cache import CacheOptions, CacheStats
 from ._call import Answer, Call, encode, read_headers
+from ._claim import check_claim, claim_all
 from ._cluster import Limits
 from ._errors import CloakroomError, OnError, warner
 from ._ids import canonical
@@ -27,6 +28,7 @@ from ._token import Token
 from ._types import (
     Arranged,
     BrowserGrant,
+    Claimed,
     Context,
     Fields,
     Form,
@@ -323,8 +325,11 @@ class Cloakroom:
         ttl: Ttl | None = None,
         idempotency_key: str | None = None,
         context: str | None = None,
+        provisional: bool | str = False,
     ) -> Written:
         """Store a person under a new pseudonym.
+
+        A `provisional` person vanishes unless you `claim` them: within seven days, or a time such as "24h".
 
         `ttl` says how long to keep the values, such as "8760h": for all fields, or by field name.
         With your own `idempotency_key` you can repeat the call. The client's retries need none. With a sealed value the
@@ -332,7 +337,8 @@ class Cloakroom:
         """
         key = idempotency_key or str(uuid4())
         id = self._sealing.pseudonym(fields, key)
-        body = encode(fields=self._sealing.seal(fields, id if context is None else context), domain=domain, ttl=ttl)
+        values = self._sealing.seal(fields, id if context is None else context)
+        body = encode(fields=values, domain=domain, ttl=ttl, provisional=provisional or None)
         if not id:
             return self._store(Call("POST", "/v1/subjects", self._keyed(key), body))
         try:
@@ -343,6 +349,18 @@ class Cloakroom:
         # Only this key leads to the pseudonym. So an earlier call has stored the person, in other bytes.
         self._session.writes.add(id, None)
         return Written(id, "", created=False, index=None)
+
+    def claim(self, id: str | UUID) -> None:
+        """Keep a provisional person. Call it after your database has committed their pseudonym. You can repeat it.
+
+        Raise "not-found" if the person is missing. Raise "value-taken" if they are kept, but another sign-up has
+        taken over a unique value.
+        """
+        check_claim(self.claim_all([_check_id(id)]))
+
+    def claim_all(self, ids: Iterable[Id]) -> Claimed[Id]:
+        """Claim any number of people, such as the newest rows of your table. Check the result's lists."""
+        return claim_all(self._send, self._headers(), distinct(ids))
 
     def update(
         self,
@@ -430,10 +448,14 @@ class Cloakroom:
         ttl: str | None = None,
         domain: str | None = None,
         purpose: str | None = None,
+        provisional: bool | str = False,
     ) -> BrowserGrant:
-        """Let a browser store these fields of one new person. Keep the `id` in the session: nobody exists yet."""
-        headers = read_headers(purpose or self._purpose)
-        return mint(self._send, headers, [], fields, write=True, origin=origin, ttl=ttl, domain=domain)
+        """Let a browser store these fields of one new person. Keep the `id` in the session: nobody exists yet.
+
+        `provisional` is as for `deposit`. The claim then also ends the grant.
+        """
+        headers, wait = read_headers(purpose or self._purpose), provisional or None
+        return mint(self._send, headers, [], fields, write=True, origin=origin, ttl=ttl, domain=domain, provisional=wait)
 
     def mint_update(
         self, id: str | UUID, fields: Iterable[str], *, origin: str, ttl: str | None = None, purpose: str | None = None

@@ -100,6 +100,22 @@ class Arranged(Generic[Id]):
         return _counts(self)
 
 
+@dataclass(frozen=True, repr=False)
+class Claimed(Generic[Id]):
+    """Each distinct id is in exactly one member, as you gave it."""
+
+    claimed: list[Id]
+    value_taken: list[Id]
+    """Kept too, but another sign-up has taken over a unique value. Each claim says so until they get a new one."""
+    missing: list[Id]
+    """Unknown, expired, erased, in another domain, or no pseudonym."""
+    unavailable: list[Id]
+    """The cluster could not answer. Claim them again later."""
+
+    def __repr__(self) -> str:
+        return _counts(self)
+
+
 @dataclass(frozen=True)
 class BrowserGrant:
     """What a page needs to read or write people itself. A member that does not apply is empty.
