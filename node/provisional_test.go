@@ -236,4 +236,3 @@ func TestNoCommittedPersonLosesAValueInSilence(t *testing.T) {
 		t.Errorf("the test met too few cases: %v", owners)
 	}
 }
-

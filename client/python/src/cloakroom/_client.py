@@ -455,7 +455,9 @@ class Cloakroom:
         `provisional` is as for `deposit`. The claim then also ends the grant.
         """
         headers, wait = read_headers(purpose or self._purpose), provisional or None
-        return mint(self._send, headers, [], fields, write=True, origin=origin, ttl=ttl, domain=domain, provisional=wait)
+        return mint(
+            self._send, headers, [], fields, write=True, origin=origin, ttl=ttl, domain=domain, provisional=wait
+        )
 
     def mint_update(
         self, id: str | UUID, fields: Iterable[str], *, origin: str, ttl: str | None = None, purpose: str | None = None
