@@ -32,15 +32,18 @@ export GOFLAGS     := $(strip $(GOFLAGS) -trimpath -buildvcs=false)
 
 # Compilers, checkers and tests collect garbage less often: a sixth of the time for
 # some memory. What `make run` and `make cluster` start keeps Go's own setting.
-build install dist packages test check steady lint vuln: export GOGC := $(or $(GOGC),400)
+build install dist packages test generated check steady lint vuln: export GOGC := $(or $(GOGC),400)
 
 # These packages differ in a build that erases nothing. The tag reuses what
 # is compiled already; a plain build would compile the standard library anew.
 # The same runs take the tag stdaes, which leaves out our own AES.
 ERASING = ./securemem/... ./node/record/...
 
-# Tools have a module file of their own.
-tool = "$$($(GO) tool -modfile=tools.mod -n $(1))"
+# Tools have a module file of their own. `go tool` ignores -trimpath, so it would compile
+# the standard library again.
+tool = "$$($(GO) build -modfile=tools.mod -o bin/ $(1) && echo '$(CURDIR)/bin/$(notdir $(1))')"
+STATICCHECK = $(call tool,honnef.co/go/tools/cmd/staticcheck)
+GOVULNCHECK = $(call tool,golang.org/x/vuln/cmd/govulncheck)
 
 .DEFAULT_GOAL := help
 .PHONY: help build install dist packages released-deb run cluster test clients root check steady race chaos histories fuzz lint vuln bench clean
@@ -130,7 +133,7 @@ check: ## lint and test what differs from BASE, and what imports that, without t
 	@set -e; lists=$$($(GO) run ./internal/tools/changed $(BASE)); \
 	changed=$$(echo "$$lists" | sed -n 1p) reached=$$(echo "$$lists" | sed -n 2p); \
 	if [ -z "$$reached" ]; then echo 'check: nothing differs that a test looks at'; \
-	else set -x; $(GO) vet $$reached; $(call tool,staticcheck) $$changed; $(GO) test -p $(AT_ONCE) -vet=off -short $$reached; fi
+	else set -x; $(GO) vet $$reached; $(STATICCHECK) $$changed; $(GO) test -p $(AT_ONCE) -vet=off -short $$reached; fi
 	$(GO) vet -tags dumptest $(HOOKED)
 	$(GO) vet -tags noerasure ./securemem
 	$(GO) test -vet=off ./internal/tools/lint
@@ -162,18 +165,18 @@ HOOKED = $(shell grep -rl --include='*.go' --exclude-dir=.cache '^//go:build dum
 lint: ## vet and staticcheck, in both build modes where they differ, a build for arm64, and the project's own rules
 	$(GO) vet ./...
 	$(GO) vet -tags dumptest $(HOOKED)
-	$(call tool,staticcheck) ./...
+	$(STATICCHECK) ./...
 	$(GO) vet -tags noerasure,stdaes $(ERASING)
-	$(call tool,staticcheck) -tags noerasure,stdaes $(ERASING)
+	$(STATICCHECK) -tags noerasure,stdaes $(ERASING)
 	$(GO) -C deploy/pack vet ./...
-	staticcheck=$(call tool,staticcheck) && cd deploy/pack && "$$staticcheck" ./...
+	staticcheck=$(STATICCHECK) && cd deploy/pack && "$$staticcheck" ./...
 	GOEXPERIMENT= $(GO) vet ./securemem
 	GOARCH=arm64 $(GO) build -o /dev/null ./cmd/cloakroom
 	$(GO) test ./internal/tools/lint
 	@$(MAKE) --no-print-directory vuln
 
 vuln: ## look for known vulnerabilities; skipped where the database cannot be reached
-	@out=$$($(call tool,govulncheck) ./... 2>&1) && rc=0 || rc=$$?; \
+	@out=$$($(GOVULNCHECK) ./... 2>&1) && rc=0 || rc=$$?; \
 	case "$$out" in \
 	*'fetching vulnerabilities'*) echo 'vuln: skipped, the vulnerability database cannot be reached' ;; \
 	*) printf '%s\n' "$$out"; exit $$rc ;; \

@@ -45,7 +45,7 @@ func buildRelease(t testing.TB, commit, variable string) string {
 	} {
 		cmd := exec.Command(args[0], args[1:]...) //nolint:gosec // both lists stand here
 		cmd.Dir = folder
-		cmd.Env = append(os.Environ(), "GOEXPERIMENT=runtimesecret", "GOWORK=off")
+		cmd.Env = append(os.Environ(), "GOEXPERIMENT=runtimesecret", "GOWORK=off", "GOGC=400") // GOGC makes the compiler faster
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", args[0], err, out)
 		}
