@@ -2,7 +2,9 @@ package main
 
 import (
 	"bufio"
+	"fmt"
 	"io"
+	"net/http"
 	"os/exec"
 	"strings"
 	"testing"
@@ -28,6 +30,40 @@ func TestDevEndsWhenItsInputCloses(t *testing.T) {
 	must(t, in.Close())
 	_, err = io.Copy(io.Discard, out)
 	must(t, err)
+	must(t, dev.Wait())
+}
+
+func TestDevIsEmptyAfterAReset(t *testing.T) {
+	t.Parallel()
+	dev := exec.CommandContext(t.Context(), "cloakroom", "dev", "--listen", "127.0.0.1:0", "--watch-stdin", "--token", "token", "--memory-lock", "off", "--memory-limit", "64MiB")
+	in, err := dev.StdinPipe()
+	must(t, err)
+	out, err := dev.StdoutPipe()
+	must(t, err)
+	must(t, dev.Start())
+	var url string
+	_, err = fmt.Fscanf(out, "ready %s\n", &url)
+	must(t, err)
+	lines := bufio.NewScanner(out)
+	for range 2 { // an erased id takes no value, unless the node has forgotten the erasure
+		for _, method := range []string{http.MethodPut, http.MethodDelete} {
+			body := map[string]string{http.MethodPut: `{"fields":{"display_name":"Ada"}}`}[method]
+			request, err := http.NewRequestWithContext(t.Context(), method, url+"/v1/subjects/0b5c1f3e-8a4d-4e6f-9b2a-7c8d9e0f1a2b", strings.NewReader(body))
+			must(t, err)
+			request.Header, request.Close = http.Header{"Authorization": {"Bearer token"}, "Content-Type": {"application/json"}}, true
+			answer, err := http.DefaultClient.Do(request)
+			must(t, err)
+			must(t, answer.Body.Close())
+			if answer.StatusCode >= http.StatusMultipleChoices {
+				t.Fatalf("%s got %s", method, answer.Status)
+			}
+		}
+		_, err = io.WriteString(in, "something else\nreset\n")
+		must(t, err)
+		for lines.Scan() && lines.Text() != "reset done" {
+		}
+	}
+	must(t, in.Close())
 	must(t, dev.Wait())
 }
 

@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 
 from fakes import Case, until
 
+from cloakroom import CloakroomError
 from cloakroom.testing import start_node
 
 
@@ -30,6 +31,17 @@ class StartNode(Case):
             with start_node(schema=schema) as node:
                 self.assertEqual(node.client.name(node.client.deposit({"pet": "Rex"}).id, field="pet"), "Rex")
         self.assertTrue(gone(node.address))
+
+    def test_a_reset_forgets_people_erasures_and_budgets(self):
+        with start_node(budget="2/1h") as node:
+            for _ in range(3):
+                self.assertIsNone(node.client.find_by_email("ada@example.org"))
+                ada = node.client.deposit({"display_name": "Ada", "email": "ada@example.org"}, idempotency_key="ada")
+                self.assertEqual(node.client.name(ada.id), "Ada")
+                node.reset()
+                with self.assertRaises(CloakroomError) as raised:
+                    node.client.update(ada.id, {"display_name": "Ada"})
+                self.assertEqual(raised.exception.code, "not-found")
 
     def test_a_node_that_cannot_start_says_why(self):
         with self.assertRaisesRegex(RuntimeError, "No such file.*CLOAKROOM_PROGRAM"):

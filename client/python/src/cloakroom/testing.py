@@ -5,7 +5,8 @@ import re
 import subprocess
 import tempfile
 import threading
-from collections.abc import Iterable
+from collections.abc import Generator, Iterable
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from ._client import Cloakroom
@@ -30,6 +31,15 @@ class Node:
         """May do everything."""
         self.client = Cloakroom(address, token, sealed=sealed)
         """A client with the default options."""
+
+    def reset(self) -> None:
+        """Empty the node, as if it had just started. The address, the token and all clients stay valid."""
+        assert self._process.stdin and self._process.stdout
+        self._process.stdin.write(b"reset\n")
+        self._process.stdin.flush()
+        with _limit(self._process):
+            if b"reset done\n" not in self._process.stdout:
+                raise RuntimeError("the node ended during the reset, or its program is too old for one")
 
     def stop(self) -> None:
         """End the node, and with it all its data."""
@@ -80,10 +90,17 @@ def start_node(
 
 def _first_lines(process: "subprocess.Popen[bytes]") -> str:
     assert process.stdout
+    with _limit(process):
+        return (process.stdout.readline() + process.stdout.readline()).decode(errors="replace")
+
+
+@contextmanager
+def _limit(process: "subprocess.Popen[bytes]") -> Generator[None]:
+    """Kill the process if the block takes too long."""
     timer = threading.Timer(_START_TIMEOUT, process.kill)
     timer.start()
     try:
-        return (process.stdout.readline() + process.stdout.readline()).decode(errors="replace")
+        yield
     finally:
         timer.cancel()
 

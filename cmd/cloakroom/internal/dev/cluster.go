@@ -26,6 +26,7 @@ type cluster struct {
 	hooks  *hooks
 
 	browsers *browserPorts
+	port     *sharedListener // the API port of the only node, which stays open during a reset; else nil
 
 	mu    sync.Mutex
 	slots []*nodeSlot
@@ -97,7 +98,9 @@ func (c *cluster) start(ctx context.Context) error {
 	}()
 	for i, s := range c.slots {
 		var err error
-		if listeners[i], err = listen(ctx, s.listen, 0); err != nil {
+		if c.port != nil {
+			listeners[i] = c.port.borrow()
+		} else if listeners[i], err = listen(ctx, s.listen, 0); err != nil {
 			return err
 		}
 		s.listen = listeners[i].Addr().String()

@@ -15,7 +15,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"strconv"
@@ -45,6 +44,7 @@ type options struct {
 	tls, noTLS, watchStdin, ui   bool
 	ceiling                      int
 	hooks                        hooks
+	resets                       <-chan struct{} // nil without watchStdin
 }
 
 // Flags that only builds with the tag dumptest have.
@@ -87,7 +87,9 @@ A token given with --token can be seen by every user of this machine;
 --token-file reads it from a file, and without either a random one is made.
 
 A test starts dev with --listen 127.0.0.1:0 --watch-stdin and keeps a pipe to its
-standard input open. The first two lines of output are "ready URL" and "token TOKEN".`,
+standard input open. The first two lines of output are "ready URL" and "token TOKEN".
+The input line "reset" replaces the node by a new one with the same address and
+token, and dev then prints "reset done". That needs one node, and no --control.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return run(c.Context(), env, dialer, &opts) },
 	}
@@ -156,7 +158,7 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 		return err
 	}
 	if opts.watchStdin {
-		ctx = untilClosed(ctx, env.In)
+		ctx, opts.resets = watchInput(ctx, env.In)
 	}
 	cfg, err := nodeConfig(env, opts, token)
 	if err != nil {
@@ -183,6 +185,14 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 	}
 	defer nodes.browsers.close()
 	nodes.config, nodes.hooks = func() node.Config { return cfg }, &opts.hooks
+	if opts.watchStdin && opts.nodes == 1 && opts.control == "" {
+		listener, err := listen(ctx, opts.listen, 0)
+		if err != nil {
+			return err
+		}
+		nodes.port = shareListener(listener)
+		defer nodes.port.close()
+	}
 	if err := nodes.start(ctx); err != nil {
 		return errors.Join(err, nodes.close())
 	}
@@ -192,17 +202,6 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 	}
 	fmt.Fprintln(env.Err, "Stopping; everything in memory is wiped.")
 	return nodes.close()
-}
-
-// untilClosed returns a context that is also canceled when in reaches its end. The kernel closes
-// a pipe whenever the writing process exits, even by SIGKILL.
-func untilClosed(ctx context.Context, in io.Reader) context.Context {
-	ctx, cancel := context.WithCancel(ctx)
-	go func() { // ends with the input, or with the process
-		defer cancel()
-		_, _ = io.Copy(io.Discard, in) // a read error counts as the end
-	}()
-	return ctx
 }
 
 // serve starts the console, the demo, the browser ports and the control socket, deposits the sample people,
@@ -264,8 +263,20 @@ func serve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *opti
 	} else if opts.browserListen != "" {
 		fmt.Fprint(env.Out, "There is no demo, because --browser-listen is not a loopback address.\n\n")
 	}
-	<-ctx.Done()
-	return nil
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-opts.resets:
+		}
+		if err := nodes.reset(ctx); err != nil {
+			return err
+		}
+		if err := addPeople(ctx, dialer, opts, list[0].URL, token); err != nil {
+			return err
+		}
+		fmt.Fprintln(env.Out, "reset done")
+	}
 }
 
 // nodeConfig builds a node configuration from the flags. The error lists every invalid flag.
