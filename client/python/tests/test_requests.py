@@ -1,7 +1,7 @@
 import asyncio
 import pickle
 import traceback
-from datetime import date, datetime
+from datetime import datetime
 from decimal import Decimal
 from unittest.mock import patch
 from uuid import UUID, uuid4
@@ -158,7 +158,7 @@ class Writes(Case):
         node = self.fake(stored)
         client = self.connect(node)
         numbers = float("nan"), float("-inf"), Decimal("1984")
-        for value in *numbers, date(1984, 7, 23), datetime(1984, 7, 23), b"1984", {1984}, "1984\udcfc":
+        for value in *numbers, datetime(1984, 7, 23), b"1984", {1984}, "1984\udcfc":
             for fields in {"email": None, "born": value}, {"born": {"in": [value]}}:
                 with self.assertRaisesRegex((TypeError, ValueError), "^'born' cannot be sent") as caught:
                     client.update(ID, fields)

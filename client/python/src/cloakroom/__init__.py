@@ -4,7 +4,7 @@ from ._asyncio import AsyncCloakroom
 from ._cache import CacheOptions, CacheStats
 from ._client import Cloakroom
 from ._errors import CloakroomError
-from ._ids import from_marker, label, to_marker
+from ._ids import Pseudonym, from_marker, label, to_marker
 from ._types import (
     Arranged,
     BrowserGrant,
@@ -36,6 +36,7 @@ __all__ = [
     "Hits",
     "Person",
     "Placeholders",
+    "Pseudonym",
     "Resolved",
     "Source",
     "Span",

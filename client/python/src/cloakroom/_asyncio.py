@@ -11,6 +11,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 from uuid import UUID
 
 from ._client import Cloakroom
+from ._dates import parse_dates
 from ._options import check_at_least
 from ._pool import Pool
 from ._process import PerProcess
@@ -124,6 +125,7 @@ class AsyncCloakroom:
         query = self._client._query(fields, form, purpose, after, linearizable, partial_budget)
         result = (await self._join(asked, query)).resolved(asked)
         await self._open(result.subjects, query.fields, context, several=len(asked) > 1)
+        parse_dates(result.subjects, self._client._dates)
         return result
 
     async def arrange(

@@ -64,7 +64,7 @@ def _dump(value: object) -> bytes | TypeError | ValueError:
     except UnicodeEncodeError:
         return ValueError("it holds a lone surrogate, so it was probably decoded with the wrong encoding")
     except TypeError:
-        return TypeError("it holds a type that JSON lacks; convert a date, Decimal or bytes to a string")
+        return TypeError("it holds a type that JSON lacks; convert a datetime, Decimal or bytes to a string")
     except (ValueError, RecursionError):
         return ValueError("it holds nan, infinity or a huge number, or is nested without end")
 

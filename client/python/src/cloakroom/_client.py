@@ -5,6 +5,7 @@ import functools
 import os
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from datetime import date
 from typing import TYPE_CHECKING, Any
 from uuid import UUID, uuid4
 
@@ -12,8 +13,9 @@ from ._cache import CacheOptions, CacheStats
 from ._call import Answer, Call, encode, read_headers
 from ._claim import check_claim, claim_all
 from ._cluster import Limits
+from ._dates import parse_dates, to_text
 from ._errors import CloakroomError, OnError, warner
-from ._ids import canonical
+from ._ids import Pseudonym, canonical
 from ._mint import mint, pseudonyms
 from ._node import Node
 from ._options import check_at_least, parse_actor, parse_addresses
@@ -65,6 +67,7 @@ class Cloakroom:
         noun: The first word of a fallback label.
         cache: Keeps resolved values in this process. The grant needs the action `events`.
         partial_budget: Over the budget, a resolve still returns the people who already count, and lists the others.
+        dates: The fields whose values `resolve`, `get` and `search` return as `date`. A write always takes a `date`.
         sealed: Seals and opens the fields that it names. It comes from `cloakroom.sealed`. The `context` of a call ties
             sealed values to their person, in 1 to 255 bytes; the default is the pseudonym. A read of several people
             takes a function of the id. A CloakroomError stands in the place of a value that cannot be opened.
@@ -89,6 +92,7 @@ class Cloakroom:
         noun: str = "Customer",
         cache: bool | CacheOptions = False,
         partial_budget: bool = False,
+        dates: Iterable[str] = (),
         sealed: "Sealer | None" = None,
         read_timeout: float = 6,
         write_timeout: float = 30,
@@ -104,6 +108,7 @@ class Cloakroom:
         self._purpose = purpose
         self._noun = noun
         self._partial_budget = partial_budget
+        self._dates = distinct(dates)
         self._sealing = Sealing(sealed)
         self._actor = None if actor is None else parse_actor(actor)
         self._owner: Cloakroom | None = None  # the client that this is a view of
@@ -189,6 +194,7 @@ class Cloakroom:
         query = self._query(fields, form, purpose, after, linearizable, partial_budget)
         result = self._session.fetch(asked, query).resolved(asked)
         self._sealing.open(result.subjects, context, several=len(asked) > 1)
+        parse_dates(result.subjects, self._dates)
         return result
 
     def get(
@@ -207,13 +213,14 @@ class Cloakroom:
             return None
         people = {id: found["fields"]}
         self._sealing.open(people, context, several=False)
-        return Person(found["id"], found["version"], people[id])
+        parse_dates(people, self._dates)
+        return Person(Pseudonym(found["id"]), found["version"], people[id])
 
     def search(
         self,
         field: str,
         *,
-        equals: str | None = None,
+        equals: str | date | None = None,
         contains: str | None = None,
         limit: int = 20,
         fields: Iterable[str] = (),
@@ -233,7 +240,7 @@ class Cloakroom:
         self._sealing.refuse_query(field)
         body = encode(
             field=field,
-            equals=equals,
+            equals=to_text(equals),
             contains=contains,
             limit=limit,
             fields=distinct(fields) or None,
@@ -242,15 +249,17 @@ class Cloakroom:
         )
         headers = read_headers(purpose or self._purpose, after, linearizable)
         page = self._send(Call("POST", "/v1/search", headers, body, expect="ids", reads=max(limit, 1))).body
-        hits = Hits(page["ids"], page.get("subjects", {}), page.get("complete", False), page.get("cursor"))
+        ids = list(map(Pseudonym, page["ids"]))
+        hits = Hits(ids, page.get("subjects", {}), page.get("complete", False), page.get("cursor"))
         self._sealing.open(hits.subjects, context, several=True)
+        parse_dates(hits.subjects, self._dates)
         return hits
 
     def search_pages(
         self,
         field: str,
         *,
-        equals: str | None = None,
+        equals: str | date | None = None,
         contains: str | None = None,
         limit: int = 20,
         fields: Iterable[str] = (),
@@ -286,11 +295,13 @@ class Cloakroom:
         purpose: str | None = None,
         after: str | None = None,
         linearizable: bool = True,
-    ) -> str | None:
+    ) -> Pseudonym | None:
         """Return the id of the person with this address, or None. A login right after a sign-up works.
 
         Raise "ambiguous" if it finds several people, and "incomplete" if it finds nobody but could not look everywhere.
         """
+        if not address.strip():
+            return None
         return only_hit(
             self.search_pages(
                 field, equals=address, limit=2, domain=domain, purpose=purpose, after=after, linearizable=linearizable
@@ -348,7 +359,7 @@ class Cloakroom:
                 raise
         # Only this key leads to the pseudonym. So an earlier call has stored the person, in other bytes.
         self._session.writes.add(id, None)
-        return Written(id, "", created=False, index=None)
+        return Written(Pseudonym(id), "", created=False, index=None)
 
     def claim(self, id: str | UUID) -> None:
         """Keep a provisional person. Call it after your database has committed their pseudonym. You can repeat it.
@@ -402,7 +413,7 @@ class Cloakroom:
         """Return the pseudonym for a login, or None. Change nothing."""
         body = encode(issuer=source.issuer, subject=source.subject, domain=domain)
         found = self._find(Call("POST", "/v1/subjects/by-source/lookup", self._headers(), body, reads=1))
-        return Found(found["id"], found["version"]) if found else None
+        return Found(Pseudonym(found["id"]), found["version"]) if found else None
 
     def tie_source(self, id: str | UUID, source: Source) -> Written:
         """Tie a login to an existing person."""
@@ -544,7 +555,7 @@ class Cloakroom:
                 raise CloakroomError("malformed-id", "an id is not a version-4 UUID")
             if result.unavailable:
                 raise CloakroomError("unavailable", "a shard did not answer", 503)
-            return result.subjects
+            return {id: {name: to_text(value) for name, value in one.items()} for id, one in result.subjects.items()}
 
         return read
 
@@ -553,7 +564,7 @@ class Cloakroom:
 
     def _store(self, call: Call, changes: str | None = None) -> Written:
         answer = self._session.store(replace(call, actor=self._actor), changes)
-        return Written(answer.body["id"], answer.body["version"], answer.status == 201, answer.index)
+        return Written(Pseudonym(answer.body["id"]), answer.body["version"], answer.status == 201, answer.index)
 
     def _headers(self) -> dict[str, str | None]:
         return {"Cloakroom-Purpose": self._purpose}

@@ -9,6 +9,27 @@ _MARKER = re.compile(r"ck[a-z2-7]{26}")
 _ANY_UUID = re.compile(r"\{?([0-9a-f]{4})[0-9a-f-]{28,32}\}?")
 
 
+class Pseudonym(str):
+    """An id from the cluster. It is a string that also equals its UUID. In a set or dict of UUIDs, look up `.uuid`."""
+
+    __slots__ = ()
+    __hash__ = str.__hash__
+
+    @property
+    def uuid(self) -> UUID:
+        """The id as a UUID."""
+        return UUID(self)
+
+    def __eq__(self, other: object) -> bool:
+        return str.__eq__(self, str(other) if isinstance(other, UUID) else other)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    def __reduce__(self) -> tuple[type[str], tuple[str]]:
+        return str, (str(self),)  # a program without this class may read the pickle
+
+
 def canonical(id: object) -> str | None:
     """Return the id in lower case, or None if it is no pseudonym."""
     text = str(id).lower()
@@ -29,10 +50,10 @@ def to_marker(id: str | UUID) -> str:
     return "ck" + b32encode(UUID(text).bytes).decode().rstrip("=").lower()
 
 
-def from_marker(marker: str) -> str:
+def from_marker(marker: str) -> Pseudonym:
     """Return the pseudonym of a marker. Raise ValueError for any other text, also for capitals and for an alias."""
     if _MARKER.fullmatch(marker):
         id = canonical(UUID(bytes=b32decode(marker[2:].upper() + "======")))
         if id and to_marker(id) == marker:
-            return id
+            return Pseudonym(id)
     raise ValueError("expected a marker")

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from ._call import Answer, Call, encode
-from ._ids import canonical
+from ._ids import Pseudonym, canonical
 from ._resolver import MAX_IDS, distinct
 from ._types import BrowserGrant
 
@@ -28,4 +28,4 @@ def mint(
     call = Call("POST", "/v1/browser-grants", headers, body, about=ids, expect="grant", reads=len(ids) or 1)
     answer = send(call).body
     read = [] if members.get("write") else list(ids)
-    return BrowserGrant(answer["grant"], answer.get("expires", ""), read, answer.get("id", ""))
+    return BrowserGrant(answer["grant"], answer.get("expires", ""), read, Pseudonym(answer.get("id", "")))

@@ -1,10 +1,11 @@
-"""Applies the option `sealed` to the fields of calls. Without that option, it changes nothing."""
+"""Applies the option `sealed` to the fields of calls. Without that option, it only converts dates."""
 
 import hashlib
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
+from ._dates import to_text
 from ._errors import CloakroomError, field_error
 from ._ids import canonical
 from ._types import Context, Fields, Id
@@ -25,7 +26,7 @@ class Sealing:
 
     def seal(self, fields: Fields, context: str | None) -> dict[str, Any]:
         """Return the fields as they may be sent."""
-        sent = dict(fields)
+        sent = {name: to_text(value) for name, value in dict(fields).items()}
         for name in self.among(sent):
             if self._sealer and sent[name] is not None:
                 sent[name] = self._sealer.seal(name, sent[name], context)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from ._call import Answer, Call, encode
 from ._errors import CloakroomError
-from ._ids import canonical
+from ._ids import Pseudonym, canonical
 from ._types import Arranged, Hits, Id, Order
 
 
@@ -19,8 +19,8 @@ def pages(search: Callable[[str | None], Hits], cursor: str | None) -> Iterator[
         raise CloakroomError("incomplete", "the search could not look at everybody")
 
 
-def only_hit(pages: Iterable[Hits]) -> str | None:
-    ids: list[str] = []
+def only_hit(pages: Iterable[Hits]) -> Pseudonym | None:
+    ids: list[Pseudonym] = []
     for page in pages:
         ids += page.ids
         if len(ids) > 1:

@@ -4,6 +4,8 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Generic, Literal, TypeVar
 
+from ._ids import Pseudonym
+
 Id = TypeVar("Id", bound=Hashable)
 Fields = Mapping[str, Any]
 """In a read, a CloakroomError stands in the place of a sealed value that cannot be opened."""
@@ -29,7 +31,7 @@ class Source:
 class Found:
     """A pseudonym, and the current version of its person."""
 
-    id: str
+    id: Pseudonym
     version: str
 
 
@@ -74,7 +76,7 @@ class Resolved(Generic[Id]):
 class Hits:
     """One page of a search."""
 
-    ids: list[str] = field(repr=False)
+    ids: list[Pseudonym] = field(repr=False)
     """In an arbitrary but stable order."""
     subjects: dict[str, Fields] = field(repr=False)
     """Empty if the search named no `fields`."""
