@@ -24,7 +24,7 @@ require (
 	github.com/hashicorp/raft v1.8.0 // consensus among the replicas of a shard
 	github.com/jackc/pgx/v5 v5.13.0 // the benchmark compares search with PostgreSQL
 	github.com/minio/minio-go/v7 v7.1.0 // backups in S3; later versions put a linter and its 200 modules into the module graph
-	github.com/nyaruka/phonenumbers v1.8.1 // phone numbers as E.164 when a file is imported
+	github.com/nyaruka/phonenumbers v1.8.1 // phone numbers in national form, in imports, writes and searches
 	github.com/prometheus/client_golang v1.25.0 // metrics in the form everybody scrapes
 	github.com/prometheus/procfs v0.22.0 // processor time and memory of the benchmark's servers
 	github.com/rogpeppe/go-internal v1.16.0 // tests as scripts and archives anyone can read

@@ -21,9 +21,10 @@ var (
 
 // Search asks for the people with a value. Set either Equals or Contains.
 type Search struct {
-	Field    string // its schema entry must have search or unique
-	Equals   string // the whole value; case is ignored, accents count
-	Contains string // words that must all occur; case and accents are ignored
+	Field    string   // its schema entry must have search or unique
+	In       []string // instead of Field: up to 4 fields, and every word of Contains must occur in one of them
+	Equals   string   // the whole value; case is ignored, accents count
+	Contains string   // words that must all occur; case, accents and punctuation are ignored
 
 	Limit   int      // hits on one page, at most 1,000; 0: 20
 	Cursor  string   // of the previous page
@@ -55,18 +56,19 @@ type Hits struct {
 // Search returns one page of hits. It needs the action "search", and never uses the cache.
 func (c *Client) Search(ctx context.Context, s Search) (*Hits, error) {
 	const verb = "search"
-	if err := errors.Join(checkQuery(s.Equals, s.Contains), c.refuseQuery(s.Field)); err != nil {
+	field, err := c.searched(s)
+	if err := errors.Join(checkQuery(s.Equals, s.Contains), err); err != nil {
 		return nil, fmt.Errorf("%s: %w", verb, err)
 	}
 	body, err := encode(struct {
-		Field    string   `json:"field"`
+		Field    any      `json:"field"`
 		Equals   string   `json:"equals,omitempty"`
 		Contains string   `json:"contains,omitempty"`
 		Limit    int      `json:"limit,omitempty"`
 		Cursor   string   `json:"cursor,omitempty"`
 		Fields   []string `json:"fields,omitempty"`
 		Domain   string   `json:"domain,omitempty"`
-	}{s.Field, s.Equals, s.Contains, s.Limit, s.Cursor, s.Fields, s.Domain})
+	}{field, s.Equals, s.Contains, s.Limit, s.Cursor, s.Fields, s.Domain})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", verb, err)
 	}
@@ -96,6 +98,20 @@ func (c *Client) Search(ctx context.Context, s Search) (*Hits, error) {
 	}
 	c.openAll(hits.Subjects, s.SealContext)
 	return hits, nil
+}
+
+// searched returns the member "field" of a search.
+func (c *Client) searched(s Search) (field any, err error) {
+	if len(s.In) == 0 {
+		return s.Field, c.refuseQuery(s.Field)
+	}
+	if s.Field != "" {
+		err = fmt.Errorf("set Field or In, not both: %w", cloakroom.ErrMalformed)
+	}
+	for _, name := range s.In {
+		err = errors.Join(err, c.refuseQuery(name))
+	}
+	return s.In, err
 }
 
 // checkQuery refuses invalid UTF-8. encoding/json would replace it, and so search for another text.

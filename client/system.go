@@ -34,6 +34,10 @@ type SchemaField struct {
 	// Unchecked means that older values of a unique field may have duplicates. The next
 	// change of the schema checks them.
 	Unchecked bool `json:"unchecked,omitzero"`
+	// Compare is "canonical" or "". It says which values are equal for Unique and [Search.Equals].
+	Compare string `json:"compare,omitempty"`
+	// Region is a country such as DE. A phone field with one takes numbers in national form.
+	Region string `json:"region,omitempty"`
 
 	// Protection is "slow" or "". It never changes.
 	Protection string `json:"protection,omitempty"`

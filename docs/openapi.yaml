@@ -738,6 +738,10 @@ paths:
         people included, and no value. Needs the action `rights`, all domains and all unique fields. The node reads
         every value of those fields, so the call can take longer than others.
       parameters:
+        - name: compare
+          in: query
+          description: "List the duplicates that the unique fields would have with `compare: canonical`."
+          schema: { type: string, enum: [canonical] }
         - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1006,8 +1010,8 @@ paths:
         returns a person who is erased, expired, restricted or in another domain. Each hit counts against the budget,
         and a query that finds nobody new counts as one person. A page ends early, with a cursor, when the budget is spent.
 
-        A bad query or cursor gets 400. A field whose schema entry does not allow this search gets 422. So does an
-        `equals` on a phone or date field that is not in the stored form.
+        A bad query or cursor gets 400. A field whose schema entry does not allow this search gets 422. So does a
+        date that is not in the stored form, and a phone number that the node cannot read. Several fields need level 3.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -1916,7 +1920,11 @@ components:
       then: { not: { required: [contains] } }
       else: { required: [contains] }
       properties:
-        field: { $ref: "#/components/schemas/Name" }
+        field:
+          description: "With `contains`, this can be a list. Every word must then occur in one of the fields."
+          oneOf:
+            - { $ref: "#/components/schemas/Name" }
+            - { type: array, minItems: 1, maxItems: 4, uniqueItems: true, items: { $ref: "#/components/schemas/Name" } }
         equals: { type: string, minLength: 1, description: "The whole value. Case is ignored, and accents count. The field needs `search` or `unique`." }
         contains: { $ref: "#/components/schemas/Words" }
         limit: { type: integer, minimum: 1, maximum: 1000, description: "The most hits on this page. The default is 20." }
@@ -1928,7 +1936,7 @@ components:
       type: string
       minLength: 1
       maxLength: 1024
-      description: "Every word must occur in the value. Case and accents are ignored. At most 1024 bytes. A search needs at least 2 characters, and a field with `search: partial`."
+      description: "Every word must occur in the value. Case and accents are ignored, and from level 3 on punctuation too. Punctuation alone gets 400. At most 1024 bytes. A search needs at least 2 characters, or one such as 王, and a field with `search: partial`."
     Found:
       type: object
       additionalProperties: false
@@ -2218,6 +2226,14 @@ components:
             A write of a value that another person has gets 409 `value-taken`. It is for text, email and phone, implies
             an exact search, and needs level 2. Turning it on over duplicates gets 422 with their number. Leaving it
             out turns it off.
+        compare:
+          type: string
+          enum: [canonical]
+          description: |
+            `unique` and `equals` also ignore invisible characters, widths, extra spaces, and whether a domain is in
+            Punycode. It is for text and email, and needs level 3. Turning it on gets 422 if a unique field would have
+            duplicates. Leaving it out turns it off.
+        region: { type: string, pattern: "^[A-Z]{2}$", description: "The country of a phone field, such as DE. Writes and searches then take the national form, and the node stores E.164. Needs level 3. Leaving it out turns it off." }
         retired: { type: boolean, description: "The field no longer takes values." }
     Exchanged:
       type: object

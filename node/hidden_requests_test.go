@@ -11,7 +11,7 @@ import (
 
 var (
 	someNames = []string{"Anna", "Hanna", "Anna Berg", "Ivo Berg", "Jan"}
-	someWords = []string{"an", "anna", "berg", "ivo", "jan", "nobody"}
+	someWords = []string{"an", "anna", "berg", "ivo", "jan", "nobody", "berg, an-na", "..."}
 )
 
 // request is one call, or a few that belong together.
@@ -123,6 +123,9 @@ func (b requestBuilder) search() {
 		b.members["equals"] = pick(b.random, someNames)
 	default:
 		b.members["contains"] = pick(b.random, someWords)
+		if b.oneIn(3) {
+			b.members["field"] = []string{"display_name", "email"}
+		}
 	}
 	if b.oneIn(3) {
 		b.members["fields"] = []string{"email"}

@@ -240,6 +240,7 @@ func (p *clusterPair) configure(cfg *node.Config) {
 	withOperators(cfg)
 	withSearch(cfg)
 	withUniqueEmail(cfg)
+	cfg.Schema[1].Search, cfg.Schema[1].Compare = directory.Partial, directory.Canonical
 	cfg.Shards, cfg.Domains = shards, []string{"shop", "clinic"}
 	cfg.Schema[4].MaxBytes, cfg.Schema[5].MaxBytes = 40_000, 40_000
 	p.callers = nil

@@ -78,7 +78,7 @@ func (p *plainTable) query() (members string, want []string) {
 		words := strings.Fields(withoutAccents.Replace(strings.ToLower(text)))
 		members, matches = contains(text), func(name string) bool {
 			plain := withoutAccents.Replace(strings.ToLower(name))
-			return !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(plain, w) })
+			return !slices.ContainsFunc(words, func(w string) bool { return !occursIn(plain, w) })
 		}
 	}
 	for id, name := range p.names {
@@ -88,6 +88,14 @@ func (p *plainTable) query() (members string, want []string) {
 	}
 	slices.Sort(want)
 	return members + fmt.Sprint(`,"limit":`, 10+p.random.IntN(200)), want
+}
+
+// occursIn reports whether a word occurs in a name of two words. It may span both from the start, or where an
+// ideograph follows the space.
+func occursIn(name, word string) bool {
+	joined := strings.Replace(name, " ", "", 1)
+	return strings.Contains(name, word) || strings.HasPrefix(joined, word) ||
+		(strings.Contains(name, " 山") || strings.Contains(name, " 田")) && strings.Contains(joined, word)
 }
 
 // keepWriting stores names that no query matches, so that segments are built and merged.

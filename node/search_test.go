@@ -118,7 +118,7 @@ func TestSearchFindsWhatPeopleType(t *testing.T) {
 	for query, names := range map[string][]string{
 		"muller": {"Jürgen Müller", "Anna Muller"}, "MÜLL  jur": {"Jürgen Müller"}, "strasse": {"Max Straße"}, "山田": {"山田太郎"},
 		"민수": {"김민수"}, "lukasz o'n": {"Łukasz O’Neil"}, "αλεξησ": {"Ἀλέξης"}, "ışık": {"IŞIK"}, "a m": {"Anna Muller", "Max Straße"},
-		"0%": {`100% _a_ "*"`}, `"*"`: {`100% _a_ "*"`}, "m%r": nil, "m_ller": nil, "m*": nil, "'; --": nil,
+		"0%": {`100% _a_ "*"`}, `_a_ "*"`: {`100% _a_ "*"`}, "m%r": nil, "m_ller": nil, "m*": nil,
 	} {
 		var want []deposited
 		for _, name := range names {
@@ -166,6 +166,16 @@ func TestSearchRefusesBadInput(t *testing.T) {
 	}{
 		{contains(""), "", "contains is empty", 400},
 		{contains("ü"), "", "at least 2 characters", 400},
+		{contains("'; --"), "", "only punctuation", 400},
+		{contains(`"*"`), "", "only punctuation", 400},
+		{contains("・、"), "", "only punctuation", 400},
+		{`"field":[],"contains":"zyxwv"`, "", "field is required", 400},
+		{`"field":["a","b","c","d","e"],"contains":"zyxwv"`, "", "more than 4", 400},
+		{`"field":["display_name","display_name"],"contains":"zyxwv"`, "", "twice", 400},
+		{`"field":["display_name","email"],"equals":"zyxwv"`, "", "need contains", 400},
+		{`"field":["display_name","email"],"contains":"zyxwv"`, "", "only search exact", 422},
+		{`"field":["display_name","zyxwv@example.org"],"contains":"zyxwv"`, "", "does not declare", 422},
+		{`"field":["display_name","email"],"contains":"zyxwv"`, "names", "not for these fields", 403},
 		{contains("   "), "", "at least 2 characters", 400},
 		{contains("\u0301\u0308\u0301"), "", "at least 2 characters", 400},
 		{contains(strings.Repeat("zyxwv", 2000)), "", "over 1024 bytes", 400},

@@ -92,7 +92,10 @@ export interface NameOptions extends ResolveOptions, OpenOptions {
   noun?: string;
 }
 
-/** `equals` ignores case. `contains` also ignores accents, and wants every word somewhere in the value. */
+/**
+ * `equals` ignores case. `contains` also ignores accents and punctuation, and wants every word somewhere in the value.
+ * With `contains`, a search takes a list of up to 4 fields.
+ */
 export type Match = { equals: string; contains?: undefined } | { contains: string; equals?: undefined };
 
 export type SearchOptions = Match & PageOptions;
@@ -297,9 +300,9 @@ export class Cloakroom {
   /** Reads all granted fields and the version. Returns undefined if there is no such person. */
   get(id: string, options?: ReadOptions & OpenOptions): Promise<Person | undefined>;
   /** Returns one page of the people whose field matches. The grant needs the action `search`. Never cached. */
-  search(field: string, options: SearchOptions): Promise<Hits>;
+  search(field: string | readonly string[], options: SearchOptions): Promise<Hits>;
   /** Yields every page; some may be empty. Throws "incomplete" after the last one if that is not complete. */
-  searchPages(field: string, options: SearchOptions): AsyncGenerator<Hits, void, undefined>;
+  searchPages(field: string | readonly string[], options: SearchOptions): AsyncGenerator<Hits, void, undefined>;
   /**
    * Returns the id of the person with this address, or undefined. Rejects with "ambiguous" if it finds several,
    * and with "incomplete" if it finds nobody but could not look everywhere.

@@ -43,7 +43,7 @@ var memberLevels = map[string]byLevel{
 	"EndOldTokens":     {1: "Name By"},
 	"Erasure":          {0: "Subject Fields Shard Generation Index At", 1: "Version Domain"},
 	"ExchangeCode":     {1: "Code Credential At"},
-	"Field":            {0: "Number Name Type Purposes MaxRetention MaxBytes Retired", 1: "Lines RetentionFrom Cuts Undated", 2: "Search Unique Unchecked RestoreUntil Protection KDF"},
+	"Field":            {0: "Number Name Type Purposes MaxRetention MaxBytes Retired", 1: "Lines RetentionFrom Cuts Undated", 2: "Search Unique Unchecked RestoreUntil Protection KDF", 3: "Compare Region"},
 	"Flag":             {1: "Slot Token Kind Since Purpose", 2: "First"},
 	"Grant":            {0: "Actions Fields AllFields Form Domains AllDomains Purposes Issuers AllIssuers Expires", 1: "Budgets", 2: "RequireActor ActorBudgets"},
 	"GroupInfo":        {0: "Generation Changed Replicas"},

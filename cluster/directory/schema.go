@@ -60,7 +60,17 @@ type Field struct {
 	// RestoreUntil is the deadline for restoring a retired field, in Unix seconds; 0 means that it cannot
 	// be restored. The directory maintains it itself. Level 2.
 	RestoreUntil uint32 `json:"restore_until,omitempty"`
+
+	// Level 3.
+	Compare Comparison `json:"compare,omitempty"`
+	Region  string     `json:"region,omitempty"` // the country of phone numbers without a country code, such as DE
 }
+
+// Comparison says which values of a field are equal. The empty one ignores case and little else.
+type Comparison string
+
+// Canonical also ignores invisible characters, widths, extra spaces, and whether a domain is in Punycode.
+const Canonical Comparison = "canonical"
 
 // SearchKind says how people can be found by a field. The empty one means not at all.
 type SearchKind string
@@ -262,6 +272,14 @@ func (f *Field) fault() string {
 		return "can be unique only with the type text, email or phone"
 	case f.Search != "" && (f.Type == JSON || f.Type == Sealed):
 		return "cannot have search with the type json or sealed"
+	case f.Compare != "" && f.Compare != Canonical:
+		return "compare must be canonical"
+	case f.Compare != "" && f.Type != Text && f.Type != Email:
+		return "can have compare only with the type text or email"
+	case f.Region != "" && f.Type != Phone:
+		return "can have a region only with the type phone"
+	case f.Region != "" && (len(f.Region) != 2 || strings.Trim(f.Region, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != ""):
+		return "needs a region of two capital letters, such as DE" // the proposing node knows the list, which may change
 	case f.Unchecked && !f.Unique:
 		return "can be unchecked only if it is unique"
 	case f.MaxRetention < 0:

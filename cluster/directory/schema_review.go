@@ -114,6 +114,9 @@ func (old *Field) risks(f *Field) (list []string) {
 	case old.Unique && !old.Unchecked && !f.Unique:
 		list = append(list, "is no longer unique")
 	}
+	if f.Compare != old.Compare {
+		list = append(list, fmt.Sprintf("has compare: %s instead of %s, so other values count as equal", cmp.Or(f.Compare, "none"), cmp.Or(old.Compare, "none")))
+	}
 	if added := without(f.Purposes, old.Purposes); added != "" {
 		list = append(list, "can also be read for: "+added)
 	}
@@ -130,6 +133,9 @@ func (old *Field) otherChanges(f *Field) (list []string) {
 	}
 	if old.Unchecked && !f.Unique {
 		list = append(list, "is no longer unique")
+	}
+	if f.Region != old.Region {
+		list = append(list, fmt.Sprintf("has the region %s instead of %s", cmp.Or(f.Region, "none"), cmp.Or(old.Region, "none")))
 	}
 	if f.MaxBytes > old.MaxBytes {
 		list = append(list, fmt.Sprintf("takes %d bytes instead of %d", f.MaxBytes, old.MaxBytes))
@@ -151,6 +157,8 @@ func (f *Field) rules() string {
 		{f.Lines, ", with line breaks"},
 		{f.Search != "", ", with search: " + string(f.Search)},
 		{f.Unique, ", unique"},
+		{f.Compare != "", ", with compare: " + string(f.Compare)},
+		{f.Region != "", ", with the region " + f.Region},
 		{f.Protection == Slow, fmt.Sprintf(", slow (%s)", f.KDF)},
 	} {
 		if part.applies {

@@ -50,7 +50,7 @@ var (
 	blockResource   = resource{post: &call{name: "block-source", serve: handleBlock, body: MaxSubjectBody, write: true}}
 	unblockResource = resource{post: &call{name: "unblock-source", serve: handleUnblock, body: MaxSubjectBody, write: true}}
 
-	duplicatesResource = reader(&call{name: "duplicates", serve: handleDuplicates})
+	duplicatesResource = reader(&call{name: "duplicates", serve: handleDuplicates, query: true})
 
 	errFlagVersion = problem.Malformed("header If-Match is not allowed here: flags have no version")
 )
@@ -130,6 +130,10 @@ func (r *SubjectReply) EndWith(object []byte) {
 
 // handleDuplicates serves GET /v1/duplicates.
 func handleDuplicates(x *exchange) error {
+	x.req.Canonical = x.r.URL.RawQuery == "compare=canonical"
+	if !x.req.Canonical && x.r.URL.RawQuery != "" {
+		return problem.Malformed("the only parameter is compare=canonical")
+	}
 	document, err := x.server.service.Duplicates(x.ctx, &x.req)
 	if err != nil {
 		return err

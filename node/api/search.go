@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"net/http"
 	"strconv"
 
@@ -14,6 +15,8 @@ const (
 	MaxQueryBytes = 1024
 	// MaxHits bounds the hits of one page.
 	MaxHits = 1000
+	// MaxSearchedFields bounds the fields of one search.
+	MaxSearchedFields = 4
 
 	defaultHits = 20
 )
@@ -21,9 +24,10 @@ const (
 // Search asks for the people who have a value.
 type Search struct {
 	Field    []byte
-	Text     []byte // personal data; never empty
-	Contains bool   // Text is words to look for, not the whole value
-	Limit    int    // 1 to MaxHits
+	Also     [][]byte // more fields in which the words may occur
+	Text     []byte   // personal data; never empty
+	Contains bool     // Text is words to look for, not the whole value
+	Limit    int      // 1 to MaxHits
 	Fields   [][]byte
 	Domain   []byte // empty: the default domain
 	Cursor   []byte
@@ -80,7 +84,7 @@ func (d *decoder) search(body []byte, s *Search, purpose *[]byte) error {
 	err := d.Object("an object", func(name []byte) (err error) {
 		switch string(name) {
 		case "field":
-			s.Field, err = d.word("a field name")
+			err = d.searchedFields(s)
 		case "equals", "contains":
 			if s.Text != nil {
 				return problem.Malformed("give equals or contains, not both")
@@ -114,8 +118,34 @@ func (d *decoder) search(body []byte, s *Search, purpose *[]byte) error {
 		return problem.Malformed("field is required")
 	case s.Text == nil:
 		return problem.Malformed("equals or contains is required")
+	case len(s.Also) > 0 && !s.Contains:
+		return problem.Malformed("several fields need contains")
 	}
 	return d.End()
+}
+
+// searchedFields decodes the name of a field, or a list of names.
+func (d *decoder) searchedFields(s *Search) (err error) {
+	d.Next()
+	if !bytes.HasPrefix(d.Rest(), []byte("[")) {
+		s.Field, err = d.word("a field name")
+		return err
+	}
+	var names [][]byte
+	err = d.Array("an array of field names", func(i int) error {
+		if i == MaxSearchedFields {
+			return problem.Malformed("field has more than " + strconv.Itoa(MaxSearchedFields) + " names")
+		}
+		name, err := d.word("a field name")
+		if err == nil {
+			names, err = addName(names, name)
+		}
+		return err
+	})
+	if len(names) > 0 {
+		s.Field, s.Also = names[0], names[1:]
+	}
+	return err
 }
 
 // limit decodes a number of hits. strconv would copy the text to the heap if it were no number.

@@ -150,6 +150,9 @@ type Request struct {
 	// ReplyIndex is the Cloakroom-Index header of the reply. The service appends visible ASCII to
 	// ReplyIndex[:0].
 	ReplyIndex []byte
+
+	// Canonical asks for the duplicates that compare: canonical would give.
+	Canonical bool
 }
 
 // ValueKind is the JSON kind of a field's value.

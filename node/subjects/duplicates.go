@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
@@ -41,7 +42,11 @@ func (r Rights) Duplicates(ctx context.Context, req *api.Request) ([]byte, error
 	list := sysapi.DuplicateList{Duplicates: []sysapi.Duplicate{}}
 	defer func() { clear(entry.Subjects) }()
 	for _, f := range c.Rules.Unique {
-		groups, err := r.sharers(ctx, f)
+		compared := *f
+		if req.Canonical {
+			compared.Compare = directory.Canonical // phone numbers are the same in both forms
+		}
+		groups, err := r.sharers(ctx, &compared)
 		if err != nil {
 			return nil, r.s.access.Refuse(entry, err)
 		}

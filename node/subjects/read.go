@@ -166,6 +166,14 @@ func (r *read) request(q *api.Query, action policy.Action) (policy.Request, erro
 	} else if len(q.Fields) == 0 {
 		want.Fields = policy.NewFields(rules.Live...)
 	}
+	for _, name := range r.scope.also {
+		f := rules.Field(name)
+		if f == nil {
+			return want, cloakroom.Faults{r.caller.UnknownField(-1, name)}
+		}
+		want.Fields.Add(f.Number)
+		want.Required.Add(f.Number)
+	}
 	for _, name := range q.Fields {
 		f := rules.Field(name)
 		if f == nil {

@@ -53,6 +53,15 @@ func (r *read) value(i int, query *search.Query) ([]byte, error) {
 	return query.Open(from.token(at, 0), from.record(at, 0))
 }
 
+// matches reports whether the visible values of id i match the query. The read and the query have the same fields.
+func (r *read) matches(i int, query *search.Query) (bool, error) {
+	from, at := r.recordsOf(i)
+	if from == nil {
+		return false, nil
+	}
+	return query.Test(func(k int) (*cloakroom.Token, []byte) { return from.token(at, k), from.record(at, k) })
+}
+
 // subjectFound returns the read that has the records of a single subject, and its version.
 func (r *read) subjectFound() (from *read, version cloakroom.Version, err error) {
 	from = r

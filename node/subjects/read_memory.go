@@ -56,9 +56,10 @@ type read struct {
 
 // readScope holds the parameters of a read besides its query. A handler sets it before it authorizes.
 type readScope struct {
-	name   string // the action in the audit log, if it differs from the policy action
-	field  []byte // a field that must be allowed; no other is read unless the query names it
-	domain []byte // name of the domain, for an action that names one
+	name   string   // the action in the audit log, if it differs from the policy action
+	field  []byte   // a field that must be allowed; no other is read unless the query names it
+	also   [][]byte // more such fields
+	domain []byte   // name of the domain, for an action that names one
 }
 
 // idState is the result of a read for one id.

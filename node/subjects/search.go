@@ -1,7 +1,6 @@
 package subjects
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -10,13 +9,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
-	"cloakroom/cluster/directory"
-	"cloakroom/internal/problem"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/gate"
-	"cloakroom/node/internal/search"
 	"cloakroom/node/policy"
-	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/scan"
 	"cloakroom/node/subjects/internal/store"
@@ -26,19 +21,12 @@ import (
 // pageTimeout is how long a search looks for the hits of one page.
 const pageTimeout = 2500 * time.Millisecond
 
-const (
-	reasonNoSearch  = "has no search: declare it with search exact or partial"
-	reasonNoPartial = "has only search exact: use equals, or declare it with search partial"
-)
-
-var errFewCharacters = problem.Malformed("contains needs at least 2 characters, without spaces and accents")
-
 // Search finds people by a value. The indexes only supply candidates, and an ordinary read verifies each one.
 func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, subjects *api.ResolveReply) (api.Found, error) {
 	r := s.reads.get()
 	defer s.reads.put(r)
 	defer func() { clear(r.shown) }()
-	r.scope = readScope{field: q.Field, domain: q.Domain}
+	r.scope = readScope{field: q.Field, also: q.Also, domain: q.Domain}
 	query := &api.Query{Fields: q.Fields}
 	if err := s.authorizeRead(ctx, r, req, query, policy.Search); err != nil {
 		return api.Found{}, err
@@ -68,7 +56,7 @@ type pageSearch struct {
 	s      *Service
 	waits  []cloakroom.Index
 	req    *api.Request
-	read   *read // reads only the searched field
+	read   *read // reads only the searched fields
 	domain cloakroom.Domain
 	entry  *gate.Entry
 	ids    []cloakroom.Pseudonym // ids of the page so far
@@ -77,12 +65,13 @@ type pageSearch struct {
 
 // searchPage finds one page. If the caller asks for values, it leaves their records in r.
 func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *api.Search) (api.Found, error) {
-	f := r.caller.Rules.Field(q.Field)
+	searched := searchedFields(r.caller.Rules, q)
+	f := searched[0]
 	granted := func(name []byte) bool { return slices.Contains(r.fields, r.caller.Rules.Field(name)) }
 	if len(q.Fields) > 0 && !slices.ContainsFunc(q.Fields, granted) {
 		return api.Found{}, cloakroom.Because(cloakroom.ErrDenied, access.NotForFields(policy.Search, "all of those to show, under this purpose")) // as for a resolve
 	}
-	query, err := s.newQuery(ctx, f, q)
+	query, text, err := s.newQuery(ctx, r.caller.Rules, searched, q)
 	if err != nil {
 		return api.Found{}, err
 	}
@@ -92,7 +81,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 		return api.Found{}, err
 	}
 	x := pageSearch{
-		Scan:   s.searcher.NewScan(query, f.SearchField(q.Contains), [][]byte{q.Text}, store.Consistency{Level: req.Level, Waits: r.waits}),
+		Scan:   s.searcher.NewScan(query, f.SearchField(q.Contains), [][]byte{text}, store.Consistency{Level: req.Level, Waits: r.waits}),
 		s:      s,
 		waits:  r.waits,
 		req:    req,
@@ -104,7 +93,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	}
 	defer s.reads.put(x.read)
 	x.read.caller, x.read.waits = r.caller, append(x.read.waits[:0], r.waits...)
-	x.read.fields = append(x.read.fields[:0], f)
+	x.read.fields = append(x.read.fields[:0], searched...)
 	c, err := s.openCursor(r, f, q)
 	if err != nil {
 		return api.Found{}, err
@@ -151,49 +140,6 @@ func (x *pageSearch) charge(ctx context.Context, query cloakroom.Pseudonym, uniq
 	return cut, err
 }
 
-// newQuery checks that the field supports the search, and builds the query.
-func (s *Service) newQuery(ctx context.Context, f *access.Field, q *api.Search) (*search.Query, error) {
-	if !q.Contains && f.Type != directory.Text { // no stored value has spaces around it, but a typed one may
-		securemem.Do(func() { q.Text = bytes.TrimSpace(q.Text) })
-	}
-	var reason string
-	switch {
-	case len(q.Text) == 0:
-		return nil, problem.Malformed("equals has only spaces")
-	case f.Slow || f.Type == directory.Sealed:
-		reason = "is slow or sealed, so it cannot have search"
-	case f.Search == "":
-		reason = reasonNoSearch
-	case q.Contains && f.Search != directory.Partial:
-		reason = reasonNoPartial
-	case !q.Contains && (f.Type == directory.Phone || f.Type == directory.Date): // another spelling would silently find nobody
-		securemem.Do(func() {
-			if err := record.Check(f.RecordType, q.Text, 0); err != nil {
-				reason = err.Error()
-			}
-		})
-	}
-	if reason != "" {
-		return nil, cloakroom.Faults{{Item: -1, Field: f.Name, Reason: reason}}
-	}
-	query, err := s.searcher.NewQuery(ctx, f.SearchField(q.Contains), 1)
-	if err != nil {
-		return nil, err
-	}
-	securemem.Do(func() {
-		if !q.Contains {
-			query.AddValue(q.Text)
-		} else if query.SetWords(q.Text) < 2 {
-			err = errFewCharacters
-		}
-	})
-	if err != nil {
-		query.Close()
-		return nil, err
-	}
-	return query, nil
-}
-
 // fill finds hits until the page is full, all shards are done, or the time is over.
 func (x *pageSearch) fill(ctx context.Context, limit int) error {
 	// If the caller may see few of the hits, later rounds ask for more.
@@ -236,10 +182,10 @@ func (x *pageSearch) take(ctx context.Context, hits []store.Position, limit int)
 	securemem.Do(func() {
 		for i := 0; i < len(ids) && len(x.ids) < limit && err == nil; i++ {
 			hit := hits[from[i]]
-			var value []byte
+			var matches bool
 			if r.states[i] == unreachable {
 				x.Skip(hit.Shard)
-			} else if value, err = r.value(i, x.Query); value != nil && x.Query.Matches(value) && !x.s.gate.Trail.ReportCanary(&x.entry.Entry, hit.Token) {
+			} else if matches, err = r.matches(i, x.Query); matches && !x.s.gate.Trail.ReportCanary(&x.entry.Entry, hit.Token) {
 				x.ids, x.at = append(x.ids, ids[i]), append(x.at, hit)
 			}
 		}
@@ -297,8 +243,11 @@ func (x *pageSearch) inDomain(ctx context.Context, names []store.Position) {
 func (s *Service) readValues(ctx context.Context, r *read, req *api.Request, q *api.Search, found *api.Found) (failed bool, err error) {
 	r.shown = append(r.shown[:0], found.IDs...)
 	fetch := func() error {
-		if !slices.ContainsFunc(q.Fields, func(name []byte) bool { return string(name) == string(q.Field) }) {
-			at := slices.Index(r.fields, r.caller.Rules.Field(q.Field))
+		for _, f := range searchedFields(r.caller.Rules, q) {
+			if slices.ContainsFunc(q.Fields, func(name []byte) bool { return string(name) == f.Name }) {
+				continue
+			}
+			at := slices.Index(r.fields, f)
 			r.openers[at].Close()
 			r.fields, r.openers = slices.Delete(r.fields, at, at+1), slices.Delete(r.openers, at, at+1)
 		}

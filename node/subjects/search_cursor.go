@@ -40,6 +40,9 @@ func (s *Service) openCursor(r *read, f *access.Field, q *api.Search) (c searchC
 	if q.Contains {
 		kind = append(kind, 1)
 	}
+	for _, name := range q.Also {
+		kind = binary.BigEndian.AppendUint16(kind, uint16(r.caller.Rules.Field(name).Number))
+	}
 	var sum [32]byte
 	securemem.Do(func() { s.keys.RequestMAC(&sum, "search/binding", []byte(r.caller.Principal), kind, q.Text) })
 	c.binding = [16]byte(sum[:])

@@ -77,7 +77,7 @@ class Cloakroom {
   /** @type {api.Cloakroom["search"]} */
   async search(field, options) {
     const { context, ...query } = this.#withPurpose(options);
-    this.#shared.sealer?.refuseQuery(field);
+    for (const name of [field].flat()) this.#shared.sealer?.refuseQuery(name);
     const hits = await search(this.#send, field, query);
     await this.#shared.sealer?.openPeople(hits.subjects, context, Infinity);
     return hits;

@@ -9,7 +9,7 @@ const { readHeaders } = require("./resolver.js");
 
 /**
  * @param {Send} send
- * @param {string} field
+ * @param {string | readonly string[]} field
  * @param {api.SearchOptions} options
  * @returns {Promise<api.Hits>}
  */

@@ -1,6 +1,6 @@
 // Package fold normalizes text into the forms in which search and unique fields compare it.
 //
-// [ASCII], [Exact] and [Loose] append a form to dst, which must have spare capacity for [Growth] times the length
+// The functions with a parameter dst append a form to it. It must have spare capacity for [Growth] times the length
 // of the text. They do not allocate, so text in guarded memory stays there. All functions are safe for
 // concurrent use.
 package fold
@@ -33,7 +33,8 @@ func Exact(dst, text []byte) []byte { return appendForm(dst, text, false) }
 // Loose ignores case, accents, widths and the kinds of spaces, quotes and dashes.
 func Loose(dst, text []byte) []byte { return appendForm(dst, text, true) }
 
-// HasWords reports whether each of the words occurs in text. Both are [Loose] forms.
+// HasWords reports whether each of the words occurs in text. Both are [Loose] forms. It is the rule below
+// cluster level 3, where [Match] replaces it.
 func HasWords(text, words []byte) bool {
 	for len(words) > 0 {
 		var word []byte
@@ -43,9 +44,6 @@ func HasWords(text, words []byte) bool {
 	}
 	return true
 }
-
-// Characters counts the characters of a [Loose] form, without its spaces.
-func Characters(form []byte) int { return utf8.RuneCount(form) - bytes.Count(form, []byte(" ")) }
 
 func appendForm(dst, text []byte, loose bool) []byte {
 	form, common := dst[len(dst):], commonLooseForms()
@@ -83,13 +81,20 @@ var commonLooseForms = sync.OnceValue(func() *[0x700]string {
 
 // appendCharacter appends the form of one encoded character.
 func appendCharacter(form, character []byte, loose bool) []byte {
-	decomposition, appendPart := norm.NFD, appendExact
-	if loose {
-		decomposition, appendPart = norm.NFKD, appendLoose
+	if !loose {
+		return appendParts(form, character, norm.NFD, appendExact)
 	}
+	if string(character) == "´" {
+		return append(form, '\'')
+	}
+	return appendParts(form, character, norm.NFKD, appendLoose)
+}
+
+// appendParts decomposes one encoded character, and calls appendPart for each part.
+func appendParts(form, character []byte, decomposition norm.Form, appendPart func([]byte, rune) []byte) []byte {
 	// Properties returns a piece of a static table, where Form.Append would allocate.
 	parts := decomposition.Properties(character).Decomposition()
-	if len(parts) == 0 || len(parts) > Growth*len(character) || loose && string(character) == "´" {
+	if len(parts) == 0 || len(parts) > Growth*len(character) {
 		parts = character
 	}
 	for len(parts) > 0 {

@@ -57,8 +57,12 @@ func TestTheExactFormIsFrozenAndFormsAreBounded(t *testing.T) {
 
 func TestFoldingAllocatesNothing(t *testing.T) {
 	text := []byte("Jürgen Straße 김민수 ｶﾞ Ἀλέξης")
-	dst := make([]byte, 0, Growth*len(text))
-	if n := testing.AllocsPerRun(10, func() { HasWords(Loose(Exact(dst, text)[:0], text), text) }); n != 0 {
+	dst, address := make([]byte, 0, Growth*len(text)), []byte("Zoë@xn--bcher-kva.Bücher")
+	if n := testing.AllocsPerRun(10, func() {
+		HasWords(Loose(Exact(dst, text)[:0], text), text)
+		Match(Value(Canonical(dst, text)[:0], text), text)
+		Measure(Words(Mailbox(dst, address)[:0], text))
+	}); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -5,11 +5,12 @@ import (
 	"math/bits"
 	"unicode/utf8"
 
+	"cloakroom/node/internal/fold"
 	"cloakroom/securemem"
 )
 
 // The columns of a segment find parts of values. Each row has a signature of 256 bits, in which every gram (two or
-// three characters of one word) sets two bits. The signatures of a block of rows are stored transposed: a column
+// three adjacent characters, or one that can be a name) sets two bits. The signatures of a block of rows are stored transposed: a column
 // holds the same bit of every row, and is encrypted as one cell.
 const (
 	columnCount = 256
@@ -30,7 +31,7 @@ func (s *store) newColumns(rows int) (array, error) {
 	return s.newArray(max(shape.rows/8, 0)+securemem.TagBytes, columnCount*shape.blocks)
 }
 
-// eachGram calls visit with the two columns of each gram of a loose form, and its length.
+// eachGram calls visit with the two columns of each gram of a joined form, and its length.
 func eachGram(form []byte, seed uint64, visit func(a, b byte, length int)) {
 	const runeBits = 21
 	mix := func(gram uint64, length int) {
@@ -41,8 +42,14 @@ func eachGram(form []byte, seed uint64, visit func(a, b byte, length int)) {
 	var last uint64 // three characters
 	for n := 0; len(form) > 0; {
 		r, size := utf8.DecodeRune(form)
-		if form, n = form[size:], n+1; r == ' ' {
+		if form = form[size:]; r == fold.Joint {
+			continue
+		}
+		n++
+		if r == fold.Gap {
 			n = 0
+		} else if fold.IsSyllable(r) {
+			mix(uint64(r), 1)
 		}
 		last = (last<<runeBits | uint64(r)) & (1<<(3*runeBits) - 1)
 		if n >= 2 {
@@ -82,7 +89,7 @@ func (s *store) sealBlock(columns *array, b int, block plainBlock, w *workspace)
 // come first, because they are rarer than pairs.
 func appendColumns(columns, words []byte, seed uint64) []byte {
 	var seen [columnCount]bool
-	for _, wanted := range [...]int{3, 2} {
+	for _, wanted := range [...]int{3, 2, 1} {
 		eachGram(words, seed, func(a, b byte, length int) {
 			for _, c := range [...]byte{a, b} {
 				if length == wanted && !seen[c] && len(columns) < maxColumns {
@@ -94,9 +101,10 @@ func appendColumns(columns, words []byte, seed uint64) []byte {
 	return columns
 }
 
-// appendContaining appends the rows whose signatures have all wanted columns: in order, starting at row from, and
-// at most limit.
-func (s *store) appendContaining(rows []int, columns *array, total int, wanted []byte, from, limit int, w *workspace) []int {
+// appendContaining appends the rows that have all columns of each term in one of the fields: in order, starting at row
+// from, and at most limit.
+func (s *store) appendContaining(rows []int, g *segment, fields []int, terms [][]byte, from, limit int, w *workspace) []int {
+	total := g.rows()
 	shape := shapeOf(total)
 	limit += len(rows)
 	var all [blockRows / 64]uint64
@@ -105,8 +113,8 @@ func (s *store) appendContaining(rows []int, columns *array, total int, wanted [
 		for i := range match {
 			match[i] = ^uint64(0)
 		}
-		for k := 0; k < len(wanted) && some; k++ {
-			some = intersect(match, s.open(columns, int(wanted[k])*shape.blocks+b, w))
+		for k := 0; k < len(terms) && some; k++ {
+			some = s.keepTerm(match, g, fields, terms[k], b, w)
 		}
 		for i := 0; i < len(match) && some; i++ {
 			for word := match[i]; word != 0; word &= word - 1 {
@@ -119,6 +127,23 @@ func (s *store) appendContaining(rows []int, columns *array, total int, wanted [
 		}
 	}
 	return rows
+}
+
+// keepTerm clears the bits of match whose rows in block b have the term in no field, and reports whether any is left.
+func (s *store) keepTerm(match []uint64, g *segment, fields []int, term []byte, b int, w *workspace) (left bool) {
+	var inField, inAny [blockRows / 64]uint64
+	for _, field := range fields {
+		columns, some := &g.fields[field].columns, true
+		copy(inField[:], match)
+		for k := 0; k < len(term) && some; k++ {
+			some = intersect(inField[:len(match)], s.open(columns, int(term[k])*(columns.count/columnCount)+b, w))
+		}
+		for i := 0; i < len(match) && some; i++ {
+			inAny[i], left = inAny[i]|inField[i], true
+		}
+	}
+	copy(match, inAny[:])
+	return left
 }
 
 // intersect clears the bits of match that a column lacks, and reports whether any is left.

@@ -9,37 +9,33 @@ import (
 	"cloakroom/securemem"
 )
 
-// Query searches one field, either for words or for whole values. It is not safe for concurrent use, and must be
-// closed.
+// Query searches one field for whole values, or up to [MaxFields] for words. It is not safe for concurrent use, and
+// must be closed.
 type Query struct {
 	workspace
-	words, columns []byte   // in guarded memory
-	hashes         []uint64 // hashes of the values, sorted before a look-up
-	sorted         bool
+	wordQuery
+	hashes []uint64 // hashes of the values, sorted before a look-up
+	sorted bool
 
+	positions          []int // of the fields, in the segments of the current shard
 	queued, candidates []cloakroom.Token
 	rows               []int
 }
 
-// NewQuery returns an empty query. values is the number of values that the caller will add.
-func (x *Index) NewQuery(ctx context.Context, borrow Borrow, f Field, values int) (*Query, error) {
-	extra := 0
+// NewQuery returns an empty query. values is the number of values that the caller will add. Only a query for words
+// can have more fields.
+func (x *Index) NewQuery(ctx context.Context, borrow Borrow, f Field, values int, more ...Field) (*Query, error) {
+	extra := keptBytes
 	if f.Partial {
-		extra = maxColumns + fold.Growth*MaxQueryBytes
+		extra += maxTerms*maxColumns + fold.Growth*MaxQueryBytes
 	}
-	w, err := x.newWorkspace(ctx, borrow, f, extra)
+	w, err := x.newWorkspace(ctx, borrow, append([]Field{f}, more...), extra)
 	if err != nil {
 		return nil, err
 	}
-	return &Query{workspace: w, hashes: make([]uint64, 0, values)}, nil
-}
-
-// SetWords makes a query of a partial field match the values that contain every word of text, which has at most
-// [MaxQueryBytes]. It returns the number of characters in the words, after folding.
-func (q *Query) SetWords(text []byte) int {
-	q.words = fold.Loose(q.extra[maxColumns:maxColumns], text)
-	q.columns = appendColumns(q.extra[:0:maxColumns], q.words, q.index.grams)
-	return fold.Characters(q.words)
+	q := &Query{workspace: w, hashes: make([]uint64, 0, values)}
+	q.kept, q.extra = q.extra[:0:keptBytes], q.extra[keptBytes:]
+	return q, nil
 }
 
 // AddValue makes a query of a field that is not partial match a value. It returns the value's hash.
@@ -51,7 +47,7 @@ func (q *Query) AddValue(value []byte) uint64 {
 // Matches reports whether the query matches a value.
 func (q *Query) Matches(value []byte) bool {
 	if q.field.Partial {
-		return fold.HasWords(q.LooseForm(value), q.words)
+		return q.hasWords(q.appendForm(q.form[:0], value))
 	}
 	if !q.sorted {
 		slices.Sort(q.hashes)
@@ -75,8 +71,12 @@ func (q *Query) Find(ctx context.Context, id cloakroom.ShardID, after cloakroom.
 	s := &x.shards[id]
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	field, whole := x.position(id, q.field), false
-	if q.queued, whole = x.cfg.Queues[id].appendTo(q.queued[:0], s.epoch); field < 0 || !whole {
+	q.positions = q.positions[:0]
+	for _, f := range q.fields {
+		q.positions = append(q.positions, x.position(id, f))
+	}
+	var whole bool
+	if q.queued, whole = x.cfg.Queues[id].appendTo(q.queued[:0], s.epoch); slices.Contains(q.positions, -1) || !whole {
 		select {
 		case x.wake <- struct{}{}:
 		default:
@@ -87,7 +87,7 @@ func (q *Query) Find(ctx context.Context, id cloakroom.ShardID, after cloakroom.
 	page := Page{Last: after}
 	// Start with few candidates, which are enough to fill the page for a common word.
 	for most := min(limit+limit/2, readBatch); ; most = min(4*most, 4*readBatch) {
-		page.Done = q.collect(s, field, page.Last, most)
+		page.Done = q.collect(s, page.Last, most)
 		if err := q.check(s.replica, &page, limit); err != nil {
 			return Page{}, err
 		}
@@ -99,7 +99,7 @@ func (q *Query) Find(ctx context.Context, id cloakroom.ShardID, after cloakroom.
 
 // collect fills q.candidates with the next subjects that may match, in order. It takes about most from each
 // segment, and reports whether no candidates remain.
-func (q *Query) collect(s *shardIndex, field int, after cloakroom.Token, most int) (all bool) {
+func (q *Query) collect(s *shardIndex, after cloakroom.Token, most int) (all bool) {
 	var bound *cloakroom.Token // the candidates are complete up to this token
 	cutAt := func(token cloakroom.Token) {
 		if bound == nil || compareTokens(token, *bound) < 0 {
@@ -112,7 +112,7 @@ func (q *Query) collect(s *shardIndex, field int, after cloakroom.Token, most in
 	}
 	q.candidates = append(q.candidates[:0], q.queued[from:]...)
 	for _, g := range s.segments {
-		if last := q.collectRows(g, &g.fields[field], g.rowAfter(after), most); last >= 0 {
+		if last := q.collectRows(g, g.rowAfter(after), most); last >= 0 {
 			cutAt(g.token(last))
 		}
 		for _, row := range q.rows {
@@ -129,7 +129,7 @@ func (q *Query) collect(s *shardIndex, field int, after cloakroom.Token, most in
 
 // collectRows fills q.rows with rows of a segment that may match. It returns the row up to which the list is
 // complete, or -1 if it is complete for the whole segment.
-func (q *Query) collectRows(g *segment, f *fieldIndex, from, most int) (last int) {
+func (q *Query) collectRows(g *segment, from, most int) (last int) {
 	q.rows, last = slices.Grow(q.rows[:0], most+len(q.hashes)), -1
 	if from == g.rows() {
 		return last
@@ -137,14 +137,14 @@ func (q *Query) collectRows(g *segment, f *fieldIndex, from, most int) (last int
 	store := &q.index.store
 	securemem.Do(func() {
 		if q.field.Partial {
-			q.rows = store.appendContaining(q.rows, &f.columns, g.rows(), q.columns, from, most, &q.workspace)
+			q.rows = store.appendContaining(q.rows, g, q.positions, q.terms[:q.termCount], from, most, &q.workspace)
 			if len(q.rows) == most {
 				last = q.rows[most-1]
 			}
 		}
 		for _, hash := range q.hashes {
 			before := len(q.rows)
-			q.rows = store.appendEqual(q.rows, &f.hashes, hash, from, most, &q.workspace)
+			q.rows = store.appendEqual(q.rows, &g.fields[q.positions[0]].hashes, hash, from, most, &q.workspace)
 			if len(q.rows)-before == most {
 				if row := q.rows[len(q.rows)-1]; last < 0 || row < last {
 					last = row
@@ -159,9 +159,14 @@ func (q *Query) collectRows(g *segment, f *fieldIndex, from, most int) (last int
 func (q *Query) check(replica Replica, page *Page, limit int) error {
 	for some := range slices.Chunk(q.candidates, readBatch) {
 		page.Hits = slices.Grow(page.Hits, min(len(some), limit-len(page.Hits)))
-		err := q.eachValue(replica, some, func(i int, value []byte) {
-			if len(page.Hits) < limit && q.Matches(value) {
-				page.Hits = append(page.Hits, some[i])
+		err := q.read(replica, some)
+		securemem.Do(func() {
+			for i := 0; i < len(some) && len(page.Hits) < limit && err == nil; i++ {
+				var hit bool
+				hit, err = q.Test(func(k int) (*cloakroom.Token, []byte) { return &q.tokens[k*len(some)+i], q.records.At(k*len(some) + i) })
+				if hit {
+					page.Hits = append(page.Hits, some[i])
+				}
 			}
 		})
 		if err != nil {

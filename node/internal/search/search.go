@@ -30,10 +30,11 @@ var ErrBuilding = cloakroom.Because(cloakroom.ErrUnavailable, "the search index 
 
 // Field is a field to index or to search.
 type Field struct {
-	Number   cloakroom.FieldNumber
-	Partial  bool // the index also serves [Query.SetWords]
-	Email    bool // equal values differ only in ASCII case
-	MaxBytes int
+	Number    cloakroom.FieldNumber
+	Partial   bool // the index also serves [Query.SetWords]
+	Email     bool // the values are e-mail addresses
+	Canonical bool // equal values have the same canonical form
+	MaxBytes  int
 }
 
 // Replica is this node's copy of a shard. Two Replica values must be == exactly if they are the same copy.
@@ -151,7 +152,7 @@ func (x *Index) position(id cloakroom.ShardID, f Field) int {
 		return -1
 	}
 	for i, has := range s.fields {
-		if has.Number == f.Number && (has.Partial || !f.Partial) {
+		if has.Number == f.Number && (f.Partial && has.Partial || !f.Partial && has.Canonical == f.Canonical) {
 			return i
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sort"
 
 	"cloakroom"
+	"cloakroom/node/internal/fold"
 )
 
 // segment indexes some subjects of a shard as they were at one time. It never changes.
@@ -79,7 +80,7 @@ func (x *Index) build(ctx context.Context, replica Replica, fields []Field, subj
 // buildField fills the hashes and columns of one field, block by block.
 func (x *Index) buildField(ctx context.Context, replica Replica, f Field, subjects []cloakroom.Token, to *fieldIndex) error {
 	pool := x.cfg.Memory.Pool()
-	w, err := x.newWorkspace(ctx, pool.Get, f, 0)
+	w, err := x.newWorkspace(ctx, pool.Get, []Field{f}, 0)
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (x *Index) buildField(ctx context.Context, replica Replica, f Field, subjec
 			err := w.eachValue(replica, subjects[from:min(from+readBatch, end)], func(i int, value []byte) {
 				entries[from+i] = entryOf(w.Hash(value), from+i)
 				if f.Partial {
-					block.add(from+i-first, w.LooseForm(value), x.grams)
+					block.add(from+i-first, fold.Value(w.form[:0], value), x.grams)
 				}
 			})
 			if err := cmp.Or(err, ctx.Err()); err != nil {

@@ -19,11 +19,12 @@ const MaxQueryBytes = 1024
 // Borrow takes guarded memory: it is [securemem.Pool.Get] or [securemem.Pool.More].
 type Borrow func(ctx context.Context, n int) (*securemem.Buffer, error)
 
-// workspace is the memory of one goroutine that works on the values of one field.
+// workspace is the memory of one goroutine that works on the values of one field, or on the words in several.
 type workspace struct {
-	index  *Index
-	field  Field
-	opener *record.Opener
+	index   *Index
+	field   Field // the first of fields
+	fields  []Field
+	openers []*record.Opener
 
 	// Guarded.
 	buffer             *securemem.Buffer
@@ -35,11 +36,18 @@ type workspace struct {
 	records command.Records
 }
 
-// newWorkspace borrows memory for the values of a field, and extra bytes more.
-func (x *Index) newWorkspace(ctx context.Context, borrow Borrow, f Field, extra int) (workspace, error) {
-	longest := max(f.MaxBytes, MaxQueryBytes)
+// newWorkspace borrows memory for the values of some fields, and extra bytes more.
+func (x *Index) newWorkspace(ctx context.Context, borrow Borrow, fields []Field, extra int) (workspace, error) {
+	longest, together := MaxQueryBytes, fields[0].MaxBytes+1 // see [Query.Test]
+	for _, f := range fields {
+		longest, together = max(longest, f.MaxBytes), together+f.MaxBytes+1
+	}
+	form := fold.Growth * longest
+	if len(fields) > 1 {
+		form = max(form, fold.Growth*together)
+	}
 	sealed := record.SealedSize(min(longest, record.MaxValueBytes), 0, false) + record.MaxHeaderBytes
-	buffer, err := borrow(ctx, blockBytes+cellBytes+sealed+fold.Growth*longest+extra)
+	buffer, err := borrow(ctx, blockBytes+cellBytes+sealed+form+extra)
 	if err != nil {
 		return workspace{}, err
 	}
@@ -48,16 +56,21 @@ func (x *Index) newWorkspace(ctx context.Context, borrow Borrow, f Field, extra 
 		part, rest = rest[:n:n], rest[n:]
 		return part
 	}
+	openers := make([]*record.Opener, len(fields))
+	for k, f := range fields {
+		openers[k] = x.cfg.Records.Opener(f.Number)
+	}
 	return workspace{
-		index:  x,
-		field:  f,
-		opener: x.cfg.Records.Opener(f.Number),
-		buffer: buffer,
-		block:  cut(blockBytes),
-		cell:   cut(cellBytes),
-		value:  cut(sealed),
-		form:   cut(fold.Growth * longest),
-		extra:  cut(extra),
+		index:   x,
+		field:   fields[0],
+		fields:  fields,
+		openers: openers,
+		buffer:  buffer,
+		block:   cut(blockBytes),
+		cell:    cut(cellBytes),
+		value:   cut(sealed),
+		form:    cut(form),
+		extra:   cut(extra),
 	}, nil
 }
 
@@ -68,7 +81,9 @@ const (
 
 // Close wipes the memory and gives it back.
 func (w *workspace) Close() {
-	w.opener.Close()
+	for _, opener := range w.openers {
+		opener.Close()
+	}
 	w.buffer.Release()
 	clear(w.ids[:cap(w.ids)])
 }
@@ -76,7 +91,11 @@ func (w *workspace) Close() {
 // Open decrypts a record of the field. The value is valid until the next call. Like all methods that see a
 // value, it must run inside [securemem.Do].
 func (w *workspace) Open(token *cloakroom.Token, sealed []byte) ([]byte, error) {
-	value, err := w.opener.Value(w.value[:0], token, sealed)
+	return w.open(0, token, sealed)
+}
+
+func (w *workspace) open(field int, token *cloakroom.Token, sealed []byte) ([]byte, error) {
+	value, err := w.openers[field].Value(w.value[:0], token, sealed)
 	if err == nil && fold.Growth*len(value) > len(w.form) {
 		return nil, cloakroom.ErrStaleSchema // max_bytes has grown since
 	}
@@ -86,8 +105,13 @@ func (w *workspace) Open(token *cloakroom.Token, sealed []byte) ([]byte, error) 
 // ExactForm returns the form in which values of the field are compared for equality. It is valid until the next
 // call.
 func (w *workspace) ExactForm(value []byte) []byte {
-	if w.field.Email {
+	switch f := &w.field; {
+	case f.Email && f.Canonical:
+		return fold.Mailbox(w.form[:0], value)
+	case f.Email:
 		return fold.ASCII(w.form[:0], value)
+	case f.Canonical:
+		return fold.Canonical(w.form[:0], value)
 	}
 	return fold.Exact(w.form[:0], value)
 }
@@ -104,19 +128,26 @@ func (w *workspace) Hash(value []byte) uint64 {
 	return binary.BigEndian.Uint64(w.block)
 }
 
-// eachValue calls visit for each of the subjects that has a value in the field.
-func (w *workspace) eachValue(replica Replica, subjects []cloakroom.Token, visit func(i int, value []byte)) (err error) {
-	records := w.index.cfg.Records
-	w.ids = slices.Grow(w.ids[:0], len(subjects))[:len(subjects)]
-	w.tokens = slices.Grow(w.tokens[:0], len(subjects))[:len(subjects)]
+// read fetches the records of the subjects into w.records and their tokens into w.tokens, field after field.
+func (w *workspace) read(replica Replica, subjects []cloakroom.Token) error {
+	records, n := w.index.cfg.Records, len(subjects)
+	w.ids = slices.Grow(w.ids[:0], n)[:n]
+	w.tokens = slices.Grow(w.tokens[:0], n*len(w.fields))[:n*len(w.fields)]
 	if err := records.IDsOf(cloakroom.SubjectField, subjects, w.ids); err != nil {
 		return err
 	}
-	if err := records.Tokens(w.field.Number, w.ids, w.tokens); err != nil {
-		return err
+	for k, f := range w.fields {
+		if err := records.Tokens(f.Number, w.ids, w.tokens[k*n:][:n]); err != nil {
+			return err
+		}
 	}
 	w.records.Reset()
-	if err := replica.Read(w.tokens, &w.records); err != nil {
+	return replica.Read(w.tokens, &w.records)
+}
+
+// eachValue calls visit for each of the subjects that has a value in the field.
+func (w *workspace) eachValue(replica Replica, subjects []cloakroom.Token, visit func(i int, value []byte)) (err error) {
+	if err := w.read(replica, subjects); err != nil {
 		return err
 	}
 	securemem.Do(func() {

@@ -218,7 +218,7 @@ class Cloakroom:
 
     def search(
         self,
-        field: str,
+        field: str | Sequence[str],
         *,
         equals: str | date | None = None,
         contains: str | None = None,
@@ -233,13 +233,16 @@ class Cloakroom:
     ) -> Hits:
         """Return one page of the people whose field matches. The grant needs the action `search`.
 
-        Give `equals`, which ignores case, or `contains`, which also ignores accents and wants every word somewhere
-        in the value. `limit` is at most 1,000. `fields` names values to return with each hit, and `cursor` comes
+        Give `equals`, which ignores case, or `contains`, which also ignores accents and punctuation, and wants every
+        word somewhere in the value. With `contains`, `field` may be a list of up to 4 names.
+
+        `limit` is at most 1,000. `fields` names values to return with each hit, and `cursor` comes
         from the previous page. A search is never cached.
         """
-        self._sealing.refuse_query(field)
+        for name in [field] if isinstance(field, str) else field:
+            self._sealing.refuse_query(name)
         body = encode(
-            field=field,
+            field=field if isinstance(field, str) else list(field),
             equals=to_text(equals),
             contains=contains,
             limit=limit,
@@ -257,7 +260,7 @@ class Cloakroom:
 
     def search_pages(
         self,
-        field: str,
+        field: str | Sequence[str],
         *,
         equals: str | date | None = None,
         contains: str | None = None,

@@ -314,7 +314,7 @@ func (f *importFlags) fields(schema []client.SchemaField, file *rows.File) (fiel
 		case "text":
 			field.Convert = values.Text(s.Lines)
 		case "phone":
-			field.Convert = values.Phone(f.phoneRegion)
+			field.Convert = values.Phone(cmp.Or(f.phoneRegion, s.Region))
 		case "date":
 			orders := map[string]values.Order{}
 			field.Convert = values.Date(func(separator string) values.Order {

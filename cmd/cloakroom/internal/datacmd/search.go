@@ -35,6 +35,7 @@ func searchCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 With --field it prints a table with their values. It sees every acknowledged write.
 
   cloakroom search display_name --contains muller --field display_name,email
+  cloakroom search first_name,last_name --contains "Voss, Edda"
   cloakroom search email --equals -
 
 With - as TEXT it reads the query from standard input. A query on the command line
@@ -45,6 +46,9 @@ everybody, the command prints the hits that it has and exits with 3.`,
 		Args: cli.WantArgs(1, "want the name of one field, and the query in quotes after --equals or --contains"),
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			s.Field = args[0]
+			if strings.Contains(s.Field, ",") {
+				s.Field, s.In = "", strings.Split(s.Field, ",")
+			}
 			switch {
 			case c.Flags().Changed("equals") == c.Flags().Changed("contains"):
 				return exit.Usagef("give either --equals or --contains")
@@ -71,7 +75,7 @@ everybody, the command prints the hits that it has and exits with 3.`,
 	keys.Add(c, Opens)
 	flags := c.Flags()
 	flags.StringVar(&s.Equals, "equals", "", "the whole value, in any case; - for standard input")
-	flags.StringVar(&s.Contains, "contains", "", "words that must all occur, ignoring case and accents; - for standard input")
+	flags.StringVar(&s.Contains, "contains", "", "words that must all occur, ignoring case, accents and punctuation; - for standard input")
 	flags.IntVar(&s.Limit, "limit", 20, "stop after this many hits")
 	flags.BoolVar(&all, "all", false, "print every hit; each counts against your budget")
 	flags.StringSliceVar(&s.Fields, "field", nil, "field to print with each hit; may be given several times")

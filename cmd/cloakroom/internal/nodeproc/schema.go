@@ -27,7 +27,7 @@ func ReadSchema(env *cli.Env, path string) (*Schema, error) {
 	if err != nil {
 		return nil, exit.Usagef("%s: %w", path, err)
 	}
-	schemafile.WarnOfCosts(env.Err, file.Fields())
+	schemafile.Warn(env.Err, file.Fields())
 	return &Schema{path, file}, nil
 }
 

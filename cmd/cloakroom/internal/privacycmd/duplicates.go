@@ -13,7 +13,8 @@ import (
 )
 
 func duplicatesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	return env.JSONFlag(&cobra.Command{
+	var canonical bool
+	c := &cobra.Command{
 		Use:   "duplicates",
 		Short: "List the people who share the value of a unique field",
 		Long: `A restore or a recovery can give the value of a unique field to two people.
@@ -25,14 +26,20 @@ records whom you saw. A large cluster may need a longer --timeout.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return dialer.WithAPI(func(server *client.Client) error {
-				list, err := server.Duplicates(c.Context())
+				find := server.Duplicates
+				if canonical {
+					find = server.CanonicalDuplicates
+				}
+				list, err := find(c.Context())
 				if err != nil {
 					return err
 				}
 				return printDuplicates(env, list)
 			})
 		},
-	})
+	}
+	c.Flags().BoolVar(&canonical, "canonical", false, "list the duplicates that compare: canonical would give")
+	return env.JSONFlag(c)
 }
 
 func printDuplicates(env *cli.Env, list client.DuplicateList) error {

@@ -51,8 +51,8 @@ output of schema show --json. A field that you leave out is retired; schema rest
 undoes that. To add or change fields without that risk, use schema sync.
 
 With access.strict, a second person must approve a change that adds a purpose to a
-field, changes its retention, gives it more search, turns unique on or off, renames
-it or retires it. See approvals --help.`,
+field, changes its retention, gives it more search, turns unique or compare on or off,
+renames it or retires it. See approvals --help.`,
 		Args: cli.WantArgs(1, "want the file with the schema, - for standard input"),
 		RunE: func(c *cobra.Command, args []string) error { return runApply(c.Context(), env, dialer, args[0]) },
 	}
@@ -93,16 +93,16 @@ func printSchema(env *cli.Env, document json.RawMessage) error {
 	var schema struct {
 		Epoch  uint32
 		Fields []struct {
-			Number         int
-			Name, Type     string
-			Purposes       []string
-			MaxRetention   string `json:"max_retention"`
-			RetentionFrom  string `json:"retention_from"`
-			Retired, Lines bool
-			Search         string
-			Unique         bool
-			Protection     string
-			KDF            kdf.Cost
+			Number                  int
+			Name, Type              string
+			Purposes                []string
+			MaxRetention            string `json:"max_retention"`
+			RetentionFrom           string `json:"retention_from"`
+			Retired, Lines          bool
+			Search, Compare, Region string
+			Unique                  bool
+			Protection              string
+			KDF                     kdf.Cost
 		}
 	}
 	if json.Unmarshal(document, &schema) != nil {
@@ -116,9 +116,15 @@ func printSchema(env *cli.Env, document json.RawMessage) error {
 		if f.Protection != "" {
 			f.Type += fmt.Sprintf(", %s (%s)", f.Protection, f.KDF)
 		}
+		if f.Region != "" {
+			f.Type += " of " + f.Region
+		}
 		search := cmp.Or(f.Search, "no")
 		if f.Unique {
 			search = cmp.Or(f.Search, "exact") + ", unique"
+		}
+		if f.Compare != "" {
+			search += ", " + f.Compare
 		}
 		retired := ""
 		if f.Retired {
@@ -156,7 +162,7 @@ func ReadJSON(env *cli.Env, path string) ([]byte, error) {
 	case schema.Fields == nil:
 		return nil, errors.New(`the schema is not an object with the list "fields"`)
 	}
-	schemafile.WarnOfCosts(env.Err, schema.Fields)
+	schemafile.Warn(env.Err, schema.Fields)
 	return text, nil
 }
 

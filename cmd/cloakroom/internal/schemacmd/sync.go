@@ -53,6 +53,7 @@ was retired in the last seven days is restored if the file names it.
       purposes: [login, newsletter]
       max_retention: 2y
       unique: true
+      compare: canonical
 
 The token needs schema-read and schema-write. With access.strict, some changes need
 a second person: run the same command again after the approval.`,
@@ -75,7 +76,7 @@ func runSync(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path str
 	if err != nil {
 		return exit.Usagef("read schema: %w", err)
 	}
-	schemafile.WarnOfCosts(env.Err, file.Fields())
+	schemafile.Warn(env.Err, file.Fields())
 	server, err := dialer.API()
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/internal/duration"
 	"cloakroom/internal/kdf"
+	"cloakroom/internal/phone"
 )
 
 // readField reads one entry of the list "fields". The server checks that its settings are consistent.
@@ -91,6 +92,13 @@ func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
 		f.RetentionFrom, err = oneOf(text, "collection", "last_write")
 	case "search":
 		f.Search, err = oneOf(text, "exact", "partial")
+	case "compare":
+		f.Compare, err = oneOf(text, "canonical")
+	case "region":
+		f.Region = text
+		if !phone.KnownRegion(text) {
+			err = errors.New("want a country's two capital letters, such as DE")
+		}
 	case "max_bytes":
 		if f.MaxBytes, err = strconv.Atoi(text); err != nil || f.MaxBytes < 0 || f.MaxBytes > cloakroom.MaxSubjectBytes {
 			err = fmt.Errorf("want a number from 1 to %d", cloakroom.MaxSubjectBytes)
@@ -103,7 +111,7 @@ func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
 		f.Retired, err = readBool(text)
 	case "number", "unchecked": // ignored, because they belong to one cluster
 	default:
-		err = errors.New("unknown key: want name, type, purposes, max_retention, retention_from, max_bytes, lines, search, unique, protection or kdf")
+		err = errors.New("unknown key: want name, type, purposes, max_retention, retention_from, max_bytes, lines, search, unique, compare, region, protection or kdf")
 	}
 	return err
 }

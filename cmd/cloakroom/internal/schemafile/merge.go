@@ -106,6 +106,8 @@ func mergeField(current client.Schema, field *client.SchemaField, restorable []u
 	compare("lines", old.Lines, field.Lines)
 	compare("search", cmp.Or(old.Search, "none"), cmp.Or(field.Search, "none"))
 	compare("unique", old.Unique, field.Unique)
+	compare("compare", cmp.Or(old.Compare, "none"), cmp.Or(field.Compare, "none"))
+	compare("region", cmp.Or(old.Region, "none"), cmp.Or(field.Region, "none"))
 	field.KDF = cmp.Or(field.KDF, old.KDF)
 	compare("kdf", costOf(old), costOf(*field))
 	return changes, nil
@@ -114,9 +116,13 @@ func mergeField(current client.Schema, field *client.SchemaField, restorable []u
 // costOf returns the derivation of a slow field with the defaults that a node fills in.
 func costOf(f client.SchemaField) kdf.Cost { return kdf.Cost(f.KDF).WithDefaults() }
 
-// WarnOfCosts warns of each slow field whose derivation is cheaper than OWASP advises for passwords.
-func WarnOfCosts(w io.Writer, fields []client.SchemaField) {
+// Warn warns of each slow field whose derivation is cheaper than OWASP advises for passwords, and of each unique field
+// that admits one value in several spellings.
+func Warn(w io.Writer, fields []client.SchemaField) {
 	for _, f := range fields {
+		if f.Unique && f.Compare == "" && f.Type != "phone" && !f.Retired {
+			fmt.Fprintf(w, "warning: the unique field %q admits values that look the same: add `compare: canonical`, which needs level 3\n", f.Name)
+		}
 		if cost := costOf(f); kdf.Weak(cost) && !f.Retired {
 			fmt.Fprintf(w, "warning: the cost of the slow field %q, %s, is below OWASP's minimum: "+
 				"use argon2id with memory_mib 19 and passes 2, scrypt with 32 and 3, or more\n", f.Name, cost)

@@ -21,6 +21,11 @@ type searchRequest struct {
 	Level  cloakroom.Level       `json:"level,omitzero"`
 	Limit  int                   `json:"limit"`
 	Parts  []*searchPart         `json:"parts"` // one part for each shard, in ascending order
+
+	// Level 3. The asking node names the rules, because the two may know different schemas and levels.
+	Canonical bool                    `json:"canonical,omitzero"`
+	Joined    bool                    `json:"joined,omitzero"`
+	More      []cloakroom.FieldNumber `json:"more,omitzero"` // more fields for words
 }
 
 // searchPart is the search of one shard. Before it is answered, Last says where to start.
@@ -79,11 +84,16 @@ func (s *Searcher) ServeSearch(ctx context.Context, body []byte) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	f := s.Access.Rules().ByNumber[request.Field]
-	if f == nil {
-		return nil, cloakroom.ErrStaleSchema
+	var fields []search.Field
+	for _, number := range append([]cloakroom.FieldNumber{request.Field}, request.More...) {
+		f := s.Access.Rules().ByNumber[number]
+		if f == nil {
+			return nil, cloakroom.ErrStaleSchema
+		}
+		fields = append(fields, f.SearchField(request.Words))
 	}
-	query, err := s.index.NewQuery(ctx, s.Memory.Pool().Get, f.SearchField(request.Words), len(request.Values))
+	fields[0].Canonical = request.Canonical
+	query, err := s.index.NewQuery(ctx, s.Memory.Pool().Get, fields[0], len(request.Values), fields[1:]...)
 	if err != nil {
 		return nil, err
 	}
@@ -103,8 +113,10 @@ func (s *Searcher) ServeSearch(ctx context.Context, body []byte) ([]byte, error)
 }
 
 func decodeSearchRequest(body []byte) (r searchRequest, err error) {
-	if json.Unmarshal(body, &r) != nil || int(r.Field) >= len(access.Rules{}.ByNumber) || r.Limit < 1 || r.Limit > MaxRound ||
-		len(r.Parts) > cloakroom.MaxShards || slices.Contains(r.Parts, nil) {
+	unknown := func(n cloakroom.FieldNumber) bool { return int(n) >= len(access.Rules{}.ByNumber) }
+	if json.Unmarshal(body, &r) != nil || unknown(r.Field) || r.Limit < 1 || r.Limit > MaxRound ||
+		len(r.Parts) > cloakroom.MaxShards || slices.Contains(r.Parts, nil) ||
+		len(r.More) >= search.MaxFields || len(r.More) > 0 && !r.Words || slices.ContainsFunc(r.More, unknown) {
 		return r, cloakroom.ErrMalformed
 	}
 	return r, nil
@@ -121,7 +133,7 @@ func (r *searchRequest) open(query *search.Query) error {
 		case len(value) > api.MaxQueryBytes:
 			return cloakroom.ErrMalformed
 		default:
-			query.SetWords(value)
+			query.SetWords(value, r.Joined)
 		}
 	}
 	return nil

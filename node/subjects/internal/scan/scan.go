@@ -48,7 +48,7 @@ func (s *Searcher) NewScan(query *search.Query, f search.Field, values [][]byte,
 		shards:       shards,
 		gap:          shards,
 		began:        s.Uptime(),
-		request:      searchRequest{Field: f.Number, Words: f.Partial, Level: how.Level},
+		request:      searchRequest{Field: f.Number, Words: f.Partial, Level: how.Level, Canonical: f.Canonical, Joined: query.Joined(), More: query.More()},
 	}
 }
 

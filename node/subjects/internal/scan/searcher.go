@@ -63,8 +63,8 @@ func (s *Searcher) Close() {
 }
 
 // NewQuery returns a query for up to n values, for a request that already holds guarded memory.
-func (s *Searcher) NewQuery(ctx context.Context, f search.Field, n int) (*search.Query, error) {
-	return s.index.NewQuery(ctx, s.Memory.Pool().More, f, n)
+func (s *Searcher) NewQuery(ctx context.Context, f search.Field, n int, more ...search.Field) (*search.Query, error) {
+	return s.index.NewQuery(ctx, s.Memory.Pool().More, f, n, more...)
 }
 
 // UpdateIndex keeps the search index up to date until ctx ends.

@@ -10,6 +10,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/duration"
 	"cloakroom/internal/kdf"
+	"cloakroom/internal/phone"
 )
 
 // schemaJSON is the schema on the wire.
@@ -32,6 +33,8 @@ type fieldJSON struct {
 	Retired       bool                    `json:"retired,omitempty"`
 	Search        directory.SearchKind    `json:"search,omitempty"`
 	Unique        bool                    `json:"unique,omitzero"`
+	Compare       directory.Comparison    `json:"compare,omitempty"`
+	Region        string                  `json:"region,omitempty"`
 	Protection    directory.Protection    `json:"protection,omitempty"`
 	KDF           kdf.Cost                `json:"kdf,omitzero"`
 	Unchecked     bool                    `json:"unchecked,omitzero"` // PUT ignores it
@@ -58,6 +61,9 @@ func Parse(body []byte) (*directory.SetSchema, error) {
 		if !f.Retired && len(f.Purposes) == 0 {
 			faults = append(faults, cloakroom.Fault{Item: i, Reason: "needs at least one purpose"})
 		}
+		if f.Region != "" && !f.Retired && !phone.KnownRegion(f.Region) {
+			faults = append(faults, cloakroom.Fault{Item: i, Reason: "has an unknown region: want a country's two capital letters, such as DE"})
+		}
 		change.Fields = append(change.Fields, directory.Field{
 			Number:        f.Number,
 			Name:          f.Name,
@@ -70,6 +76,8 @@ func Parse(body []byte) (*directory.SetSchema, error) {
 			Retired:       f.Retired,
 			Search:        f.Search,
 			Unique:        f.Unique,
+			Compare:       f.Compare,
+			Region:        f.Region,
 			Protection:    f.Protection,
 			KDF:           f.KDF,
 		})
@@ -95,6 +103,8 @@ func schemaText(s *directory.Schema) ([]byte, error) {
 			Retired:       f.Retired,
 			Search:        f.Search,
 			Unique:        f.Unique,
+			Compare:       f.Compare,
+			Region:        f.Region,
 			Protection:    f.Protection,
 			KDF:           f.KDF,
 			Unchecked:     f.Unchecked,

@@ -65,11 +65,12 @@ func (s *Manager) Set(ctx context.Context, req *api.Request, body []byte) ([]byt
 	if err == nil {
 		err = s.schemaFaults(change)
 	}
+	var compared []cloakroom.FieldNumber
 	if err == nil && slices.ContainsFunc(change.Fields, isUnique) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), countTimeout)
 		defer cancel()
-		err = s.refuseDuplicates(ctx, change)
+		compared, err = s.refuseDuplicates(ctx, change)
 	}
 	if err != nil {
 		return nil, s.Access.Refuse(entry, err)
@@ -82,6 +83,9 @@ func (s *Manager) Set(ctx context.Context, req *api.Request, body []byte) ([]byt
 	}
 	if err = s.applySchema(ctx, change); err == nil && slices.ContainsFunc(change.Fields, isUnchecked) {
 		err = s.confirmUnique(ctx)
+	}
+	if err == nil {
+		err = s.reportDuplicates(ctx, compared)
 	}
 	if err := s.Gate.Finish(&entry, err); err != nil {
 		return nil, err
@@ -122,6 +126,10 @@ func (s *Manager) schemaFaults(change *directory.SetSchema) error {
 	}
 	if at := slices.IndexFunc(change.Fields, protected); at >= 0 && view.Settings.Level < 2 {
 		return cloakroom.Faults{{Item: at, Reason: "is slow or sealed, which needs level 2: an operator runs 'cloakroom settings set level 2'"}}
+	}
+	matched := func(f directory.Field) bool { return f.Compare != "" || f.Region != "" }
+	if at := slices.IndexFunc(change.Fields, matched); at >= 0 && view.Settings.Level < 3 {
+		return cloakroom.Faults{{Item: at, Reason: "has compare or region, which need level 3: an operator runs 'cloakroom settings set level 3'"}}
 	}
 	schema := view.Schema
 	if schema.Epoch != change.ExpectedEpoch {

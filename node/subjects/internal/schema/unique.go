@@ -21,13 +21,13 @@ import (
 // countTimeout limits a schema change with unique fields. It replaces the request's shorter timeout.
 const countTimeout = 5 * time.Minute
 
-// refuseDuplicates marks the fields that a change makes unique as unchecked, and returns
-// faults for those that have duplicates.
-func (s *Manager) refuseDuplicates(ctx context.Context, change *directory.SetSchema) error {
+// refuseDuplicates marks the fields that a change makes unique as unchecked, and returns faults for those that have
+// duplicates. It counts the unique fields that get another comparison too, and returns their numbers.
+func (s *Manager) refuseDuplicates(ctx context.Context, change *directory.SetSchema) (compared []cloakroom.FieldNumber, _ error) {
 	s.Access.AwaitEpoch(ctx, change.ExpectedEpoch)
 	rules := s.Access.Rules()
 	if change.ExpectedEpoch != rules.View.Schema.Epoch {
-		return errOtherEpoch
+		return nil, errOtherEpoch
 	}
 	var faults cloakroom.Faults
 	for i := range change.Fields {
@@ -36,14 +36,44 @@ func (s *Manager) refuseDuplicates(ctx context.Context, change *directory.SetSch
 		if int(f.Number) < len(rules.ByNumber) && f.Number != 0 {
 			old = rules.ByNumber[f.Number]
 		}
-		f.Unchecked = f.Unique && !f.Retired && old != nil && (!old.Unique || old.Unchecked || old.Retired)
-		if !f.Unchecked {
+		stored := f.Unique && !f.Retired && old != nil
+		f.Unchecked = stored && (!old.Unique || old.Unchecked || old.Retired)
+		if !f.Unchecked && (!stored || f.Compare == old.Compare) {
 			continue
 		}
-		if reason, err := s.duplicates(ctx, old); err != nil {
-			return err
-		} else if reason != "" {
-			faults = append(faults, cloakroom.Fault{Item: i, Field: old.Name, Reason: reason})
+		next, reason := *old, reasonDuplicates
+		next.Compare = f.Compare
+		if !f.Unchecked {
+			compared = append(compared, old.Number)
+		}
+		if !f.Unchecked && f.Compare != "" {
+			reason = "cannot get compare: canonical, because it would have duplicates (%s): 'cloakroom duplicates --canonical' lists them"
+		}
+		if count, err := s.duplicates(ctx, &next); err != nil {
+			return nil, err
+		} else if count != "" {
+			faults = append(faults, cloakroom.Fault{Item: i, Field: old.Name, Reason: fmt.Sprintf(reason, count)})
+		}
+	}
+	if len(faults) > 0 {
+		return nil, faults
+	}
+	return compared, nil
+}
+
+const reasonDuplicates = "cannot be unique, because it has duplicates (%s)"
+
+// reportDuplicates counts the fields again whose comparison has changed. Until every shard knew of that, two writers
+// could reserve equal values in different forms. The fields stay unique, as after a restore.
+func (s *Manager) reportDuplicates(ctx context.Context, fields []cloakroom.FieldNumber) error {
+	var faults cloakroom.Faults
+	for _, number := range fields {
+		f := s.Access.Rules().ByNumber[number]
+		if count, err := s.duplicates(ctx, f); err != nil {
+			return cloakroom.Because(cloakroom.ErrOutcomeUnknown, "the schema is in force, but a unique field is not checked for duplicates: run 'cloakroom duplicates'")
+		} else if count != "" {
+			reason := "got duplicates during the change (" + count + "), which is in force: 'cloakroom duplicates' lists them"
+			faults = append(faults, cloakroom.Fault{Item: -1, Field: f.Name, Reason: reason})
 		}
 	}
 	if len(faults) > 0 {
@@ -66,13 +96,13 @@ func (s *Manager) confirmUnique(ctx context.Context) error {
 		if !f.Unchecked {
 			continue
 		}
-		reason, err := s.duplicates(ctx, rules.ByNumber[f.Number])
+		count, err := s.duplicates(ctx, rules.ByNumber[f.Number])
 		if err != nil {
 			return cloakroom.Because(cloakroom.ErrOutcomeUnknown, "the schema is in force, but a unique field is not checked for duplicates: send the schema again")
 		}
-		f.Unchecked, f.Unique = false, reason == ""
-		if reason != "" {
-			faults = append(faults, cloakroom.Fault{Item: -1, Field: f.Name, Reason: reason + "; the rest of the change is in force"})
+		f.Unchecked, f.Unique = false, count == ""
+		if count != "" {
+			faults = append(faults, cloakroom.Fault{Item: -1, Field: f.Name, Reason: fmt.Sprintf(reasonDuplicates, count) + "; the rest of the change is in force"})
 		}
 	}
 	if err := s.applySchema(ctx, change); err != nil || len(faults) == 0 {
@@ -87,7 +117,7 @@ func (s *Manager) duplicates(ctx context.Context, f *access.Field) (string, erro
 	if err != nil || len(sharers) == 0 {
 		return "", err
 	}
-	return fmt.Sprintf("cannot be unique, because it has duplicates (shared values: %d, people who have them: %d)", len(sharers), countPeople(sharers)), nil
+	return fmt.Sprintf("shared values: %d, people who have them: %d", len(sharers), countPeople(sharers)), nil
 }
 
 // eachHash passes the hash of each living value of a field to visit, with the token of its subject.

@@ -9,6 +9,7 @@ import (
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/store"
+	"cloakroom/securemem"
 )
 
 // write is the state of one write request, for one subject or many.
@@ -39,6 +40,8 @@ type write struct {
 	targets map[int]store.Subject
 
 	unread map[cloakroom.ShardID]error // shards that did not answer a read before the proposal
+
+	numbers []*securemem.Buffer // see [write.convertPhones]
 
 	slowKeys   []record.SlowKey
 	slowValues []slowValue // the value that each of slowKeys is for
@@ -71,6 +74,9 @@ func (wr *Writer) begin(req *api.Request, op *Operation, items []api.Deposit, re
 
 // end wipes the pseudonyms and keys of a write that is over.
 func (w *write) end() {
+	for _, buffer := range w.numbers {
+		buffer.Release()
+	}
 	clear(w.slowKeys)
 	clear(w.entry.Subjects[:cap(w.entry.Subjects)])
 	if w.person != nil {

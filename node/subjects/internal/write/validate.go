@@ -119,7 +119,9 @@ func (w *write) checkValue(item *api.Deposit, f *access.Field, v *api.FieldValue
 	if reason := checkTTL(item, f); reason != "" {
 		return reason
 	}
-	if err := record.Check(f.RecordType, v.Value, f.MaxBytes); err != nil {
+	if err := record.Check(f.RecordType, v.Value, f.MaxBytes); err != nil && f.Region != "" && len(v.Value) > 0 {
+		return "is not a valid phone number: want a whole number of " + f.Region + " with its area code, or + and the country code"
+	} else if err != nil {
 		return err.Error()
 	}
 	return ""

@@ -87,6 +87,9 @@ func (w *write) attempt(ctx context.Context) error {
 	if err := w.authorize(); err != nil {
 		return err
 	}
+	if err := w.convertPhones(ctx); err != nil {
+		return err
+	}
 	if err := w.validate(); err != nil {
 		return err
 	}

@@ -224,6 +224,8 @@ function fieldList() {
     [
       f.retired && badge("retired", "warn"),
       f.unique && badge("unique"),
+      f.compare && badge(f.compare),
+      f.region && badge(`region ${f.region}`),
       f.search && badge(`${f.search} search`),
       f.protection && badge(f.protection),
     ].filter(Boolean),

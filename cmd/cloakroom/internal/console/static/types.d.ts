@@ -150,6 +150,8 @@ export interface Field {
   retention_from?: string;
   retired?: boolean;
   search?: string;
+  compare?: string;
+  region?: string;
   unique?: boolean;
   protection?: string;
 }

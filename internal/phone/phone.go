@@ -1,0 +1,139 @@
+// Package phone reads phone numbers as people write them. Its functions copy the number to the heap, so a node
+// calls them inside securemem.Do. They keep no copy.
+package phone
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/nyaruka/phonenumbers"
+	"golang.org/x/text/width"
+)
+
+// The reasons why a text is no phone number, in the words of an import.
+const (
+	NotOneNumber = "is not one phone number: it has letters, an extension or a second number"
+	Fraction     = "is a decimal number, not a phone number: export the column as text"
+	NoRegion     = "has no country code: name the country with --phone-region, as in DE"
+	Invalid      = "is not a valid phone number of its region"
+	NoPrefix     = "lacks its + or its area code, so it could be several phone numbers"
+)
+
+// The phonenumbers library reads letters as digits and drops unknown characters, so these patterns
+// let only digits and punctuation through.
+var (
+	dialled  = regexp.MustCompile(`^\(?\+?[\d ().-]*/?[\d ().-]*\d$`)
+	fraction = regexp.MustCompile(`^[^.]*\.(\d\d?|0+)$|\.\d$`)
+)
+
+// KnownRegion reports whether region is a country code such as DE.
+func KnownRegion(region string) bool { return phonenumbers.GetSupportedRegions()[region] }
+
+const (
+	// MaxBytes is the length of the longest number in E.164.
+	MaxBytes = 16
+	maxText  = 64
+)
+
+// Parse returns one valid phone number in E.164, or a reason. A number without a country code belongs to region.
+func Parse(text, region string) (e164, reason string) {
+	text = normalize(text)
+	international := strings.Contains(text, "+")
+	switch {
+	case !dialled.MatchString(text):
+		return "", NotOneNumber
+	case strings.Contains(text, ".") && fraction.MatchString(text):
+		return "", Fraction
+	case region == "" && !international:
+		return "", NoRegion
+	}
+	number := valid(text, region)
+	switch {
+	case number == nil:
+		return "", Invalid
+	case isTwoNumbers(text, number):
+		return "", NotOneNumber
+	case !international && lacksPrefix(phonenumbers.NormalizeDigitsOnly(text), number):
+		return "", NoPrefix
+	}
+	return phonenumbers.Format(number, phonenumbers.E164), ""
+}
+
+// ParseTyped is [Parse] for a node. It also reads 00 as a plus sign, and returns at most [MaxBytes].
+func ParseTyped(text, region string) (e164, reason string) {
+	if text = normalize(text); len(text) > maxText {
+		return "", NotOneNumber
+	}
+	e164, reason = Parse(text, region)
+	if rest, abroad := strings.CutPrefix(text, "00"); abroad && reason != "" {
+		e164, reason = Parse("+"+rest, "")
+	}
+	if len(e164) > MaxBytes {
+		return "", Invalid
+	}
+	return e164, reason
+}
+
+func normalize(text string) string {
+	text = strings.Map(normalizeRune, width.Fold.String(text))
+	return strings.TrimSpace(strings.TrimPrefix(strings.TrimPrefix(text, "'"), "tel:"))
+}
+
+// normalizeRune maps typographic spaces and dashes, and Arabic digits, to ASCII. It drops the invisible
+// characters that word processors and address books add.
+func normalizeRune(r rune) rune {
+	switch {
+	case r <= unicode.MaxASCII:
+		return r
+	case unicode.Is(unicode.Cf, r):
+		return -1
+	case unicode.Is(unicode.Zs, r):
+		return ' '
+	case unicode.Is(unicode.Dash, r):
+		return '-'
+	case '٠' <= r && r <= '٩', '۰' <= r && r <= '۹':
+		return '0' + r&15
+	}
+	return r
+}
+
+func valid(text, region string) *phonenumbers.PhoneNumber {
+	number, err := phonenumbers.Parse(text, region)
+	if err != nil || number.GetExtension() != "" || !phonenumbers.IsValidNumber(number) {
+		return nil
+	}
+	return number
+}
+
+// isTwoNumbers reports whether text is two phone numbers. In countries where numbers vary in length,
+// two numbers can parse as one. A slash may only follow the area code.
+func isTwoNumbers(text string, number *phonenumbers.PhoneNumber) bool {
+	length := len(phonenumbers.GetNationalSignificantNumber(number))
+	if _, rest, slash := strings.Cut(text, "/"); slash {
+		before := length - len(phonenumbers.NormalizeDigitsOnly(rest))
+		if before > max(phonenumbers.GetLengthOfNationalDestinationCode(number), 4) {
+			return true
+		}
+	}
+	const usualLength = 11
+	if i := strings.LastIndex(text, " 0"); i > 0 && length > usualLength {
+		region := phonenumbers.GetRegionCodeForNumber(number)
+		return valid(text[:i], region) != nil && valid(text[i:], region) != nil
+	}
+	return false
+}
+
+// lacksPrefix reports whether digits may have lost a + or be a local number.
+func lacksPrefix(digits string, number *phonenumbers.PhoneNumber) bool {
+	if digits[0] == '0' || digits != phonenumbers.GetNationalSignificantNumber(number) {
+		return false
+	}
+	if strings.HasPrefix(digits, strconv.Itoa(int(number.GetCountryCode()))) && valid("+"+digits, "") != nil {
+		return true
+	}
+	const longestLocal = 8
+	unclear := len(digits) <= longestLocal || valid("+"+digits, "") != nil
+	return unclear && phonenumbers.NormalizeDigitsOnly(phonenumbers.Format(number, phonenumbers.NATIONAL))[0] == '0'
+}

@@ -1,0 +1,134 @@
+package fold
+
+import (
+	"bytes"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// A joined form is a [Loose] form in which each run of separators is one of these bytes.
+const (
+	Joint = '-' // the parts on both sides count as one word, and as two
+	Gap   = ' ' // separates the words of a query, and the fields of a person
+)
+
+// Value appends the joined form of a stored value. It has no [Gap].
+func Value(dst, text []byte) []byte { return appendJoined(dst, text, Joint) }
+
+// Words appends the joined form of a query. Spaces, commas and the like separate its words.
+func Words(dst, text []byte) []byte { return appendJoined(dst, text, Gap) }
+
+func appendJoined(dst, text []byte, gap byte) []byte {
+	form := Loose(dst, text)
+	end := len(dst)
+	for at, size := end, 0; at < len(form); at += size {
+		if c := form[at]; 'a' <= c && c <= 'z' {
+			form[end], end, size = c, end+1, 1
+			continue
+		}
+		var r rune
+		r, size = utf8.DecodeRune(form[at:])
+		if !isSeparator(r) {
+			end += copy(form[end:], form[at:at+size])
+			continue
+		}
+		if end == len(dst) || form[end-1] != Joint && form[end-1] != Gap {
+			form[end], end = Joint, end+1
+		}
+		if r == ' ' || gap == Gap && strings.ContainsRune(",;/、・·،", r) {
+			form[end-1] = gap
+		}
+	}
+	return form[:end]
+}
+
+// isSeparator reports whether people may type a character of a loose form or leave it out.
+func isSeparator(r rune) bool {
+	switch r {
+	case ' ', '`', '=', 'ʾ', 'ʿ': // Japanese writes a hyphen as =
+		return true
+	case '@', '_', '%', '*', '?', '#', '&', '\\':
+		return false
+	}
+	return (r < 0x4E00 || r > 0xD7A3) && unicode.IsPunct(r) // the range has the ideographs and Hangul
+}
+
+// IsSyllable reports whether one character can be a name. Such scripts need no spaces between words.
+func IsSyllable(r rune) bool {
+	return r >= 0x3005 && (0x4E00 <= r && r <= 0x9FFF || 0xAC00 <= r && r <= 0xD7A3 || unicode.In(r, unicode.Hiragana, unicode.Han, unicode.Yi))
+}
+
+func startsWithSyllable(form []byte) bool {
+	r, _ := utf8.DecodeRune(form)
+	return IsSyllable(r)
+}
+
+// Match reports whether each of the [Words] occurs in text, which is one [Value] or several with a [Gap] after each.
+func Match(text, words []byte) bool {
+	for len(words) > 0 {
+		var word []byte
+		if word, words, _ = bytes.Cut(words, []byte{Gap}); !hasWord(text, word) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasWord lets a word run over the joints of text only if it begins where a word of text does. So "vanderplas" occurs
+// in "van-der-plas", but "anna" does not occur in "jan-nagel".
+func hasWord(text, word []byte) bool {
+	word, anchored := bytes.CutPrefix(word, []byte{Joint})
+	if len(word) == 0 {
+		return true
+	}
+	for at := 0; ; at++ {
+		next := bytes.IndexByte(text[at:], word[0])
+		if next < 0 {
+			return false
+		}
+		at += next
+		begins := at == 0 || text[at-1] == Joint || text[at-1] == Gap
+		if (begins || !anchored) && startsWith(text[at:], word, begins) {
+			return true
+		}
+	}
+}
+
+func startsWith(text, word []byte, overJoints bool) bool {
+	at := 0
+	for i, c := range word {
+		if c == Joint {
+			continue
+		}
+		for ; at < len(text) && text[at] != c; at++ {
+			joint, gap := text[at] == Joint, text[at] == Gap
+			if !(joint && (overJoints || word[i-1] == Joint) || (joint || gap) && startsWithSyllable(word[i:])) {
+				return false
+			}
+		}
+		if at == len(text) {
+			return false
+		}
+		at++
+	}
+	return true
+}
+
+// Term returns the first piece of [Words] that [Match] finds within one field, and the rest.
+func Term(words []byte) (term, rest []byte) {
+	for at, size := 0, 0; at < len(words); at += size {
+		_, size = utf8.DecodeRune(words[at:])
+		if at > 0 && (words[at] == Gap || startsWithSyllable(words[at:])) {
+			return words[:at], words[at:]
+		}
+	}
+	return words, nil
+}
+
+// Measure describes a [Loose] form. It reports whether it has more than spaces and punctuation, and whether it is
+// long enough for a search: two characters, or one that can be a name.
+func Measure(form []byte) (meaningful, long bool) {
+	meaningful = bytes.ContainsFunc(form, func(r rune) bool { return !isSeparator(r) && !unicode.IsPunct(r) })
+	return meaningful, utf8.RuneCount(form)-bytes.Count(form, []byte(" ")) >= 2 || bytes.ContainsFunc(form, IsSyllable)
+}

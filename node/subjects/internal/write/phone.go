@@ -1,0 +1,47 @@
+package write
+
+import (
+	"context"
+
+	"cloakroom/internal/phone"
+	"cloakroom/node/api"
+	"cloakroom/node/record"
+	"cloakroom/securemem"
+)
+
+// convertPhones replaces the typed numbers of fields with a region by their E.164 forms. It leaves the others
+// for [write.validate] to refuse.
+func (w *write) convertPhones(ctx context.Context) error {
+	type typedNumber struct {
+		*api.FieldValue
+		region string
+	}
+	var typed []typedNumber
+	for i := range w.items {
+		for j, v := range w.drafts[i].values {
+			if value := &w.items[i].Fields[j]; v.field != nil && v.field.Region != "" && value.Kind == api.String {
+				typed = append(typed, typedNumber{value, v.field.Region})
+			}
+		}
+	}
+	if len(typed) == 0 {
+		return nil
+	}
+	// A number can grow, and the body must stay as it came.
+	buffer, err := w.Searcher.Memory.Pool().More(ctx, len(typed)*phone.MaxBytes)
+	if err != nil {
+		return err
+	}
+	w.numbers = append(w.numbers, buffer)
+	securemem.Do(func() {
+		for k, t := range typed {
+			if record.Check(record.Phone, t.Value, 0) == nil {
+				continue
+			}
+			if number, reason := phone.ParseTyped(string(t.Value), t.region); reason == "" {
+				t.Value = append(buffer.Bytes()[k*phone.MaxBytes:][:0], number...)
+			}
+		}
+	})
+	return nil
+}

@@ -1,0 +1,135 @@
+package subjects
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/phone"
+	"cloakroom/internal/problem"
+	"cloakroom/node/api"
+	"cloakroom/node/internal/search"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/securemem"
+)
+
+const (
+	reasonNoSearch  = "has no search: declare it with search exact or partial"
+	reasonNoPartial = "has only search exact: use equals, or declare it with search partial"
+	reasonNoRegion  = "has no region, so a number needs its country code: begin with +, as in E.164, or declare the field with a region such as DE"
+	reasonNoDigits  = "has phone numbers: search for the digits of one"
+	reasonNoNumber  = "has phone numbers, and equals needs a whole one: give it in E.164, or use contains for a part"
+)
+
+var (
+	errFewCharacters = problem.Malformed("contains needs at least 2 characters, without spaces and accents, or one such as 王 or 김")
+	errPunctuation   = problem.Malformed("contains has only punctuation")
+	errFieldsLevel   = cloakroom.Because(cloakroom.ErrConflict, "a search in several fields needs level 3: an operator runs 'cloakroom settings set level 3'")
+)
+
+func fieldFault(f *access.Field, reason string) error {
+	return cloakroom.Faults{{Item: -1, Field: f.Name, Reason: reason}}
+}
+
+// searchedFields returns the fields that q searches, in its order.
+func searchedFields(rules *access.Rules, q *api.Search) []*access.Field {
+	fields := []*access.Field{rules.Field(q.Field)}
+	for _, name := range q.Also {
+		fields = append(fields, rules.Field(name))
+	}
+	return fields
+}
+
+// newQuery checks that the fields support the search, and builds the query. It also returns the text for other
+// nodes, which is valid until the query is closed.
+func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*access.Field, q *api.Search) (query *search.Query, text []byte, err error) {
+	if !q.Contains && fields[0].Type != directory.Text { // no stored value has spaces around it, but a typed one may
+		securemem.Do(func() { q.Text = bytes.TrimSpace(q.Text) })
+	}
+	if len(q.Text) == 0 {
+		return nil, nil, problem.Malformed("equals has only spaces")
+	}
+	var searched []search.Field
+	for _, f := range fields {
+		switch {
+		case f.Slow || f.Type == directory.Sealed:
+			return nil, nil, fieldFault(f, "is slow or sealed, so it cannot have search")
+		case f.Search == "":
+			return nil, nil, fieldFault(f, reasonNoSearch)
+		case q.Contains && f.Search != directory.Partial:
+			return nil, nil, fieldFault(f, reasonNoPartial)
+		}
+		searched = append(searched, f.SearchField(q.Contains))
+	}
+	if len(fields) > 1 && !joinsWords(rules) {
+		return nil, nil, errFieldsLevel
+	}
+	if query, err = s.searcher.NewQuery(ctx, searched[0], 1, searched[1:]...); err != nil {
+		return nil, nil, err
+	}
+	securemem.Do(func() {
+		if !q.Contains {
+			text, err = setValue(query, fields[0], q.Text)
+		} else if _, long := query.Measure(q.Text); long {
+			text, err = setWords(query, rules, fields, q.Text)
+		} else {
+			err = errFewCharacters
+		}
+	})
+	if err != nil {
+		query.Close()
+		return nil, nil, err
+	}
+	return query, text, nil
+}
+
+// joinsWords reports whether contains ignores punctuation. An older node would miss people and call its part complete.
+func joinsWords(rules *access.Rules) bool { return rules.View.Settings.Level >= 3 }
+
+// setValue makes query find a whole value, and returns that in its stored form. It runs inside securemem.Do.
+func setValue(query *search.Query, f *access.Field, text []byte) ([]byte, error) {
+	err := record.Check(f.RecordType, text, 0)
+	switch { // another spelling would silently find nobody
+	case err != nil && f.Type == directory.Date:
+		return nil, fieldFault(f, err.Error())
+	case err != nil && f.Type == directory.Phone:
+		number, reason := phone.ParseTyped(string(text), f.Region)
+		if reason == phone.NoRegion {
+			return nil, fieldFault(f, reasonNoRegion)
+		} else if reason != "" {
+			return nil, fieldFault(f, reasonNoNumber)
+		}
+		text = query.Keep(number)
+	}
+	query.AddValue(text)
+	return text, nil
+}
+
+// setWords makes query find words, and returns those that the indexes must look up. If one of the fields has phone
+// numbers, it reads digits as a number. It runs inside securemem.Do.
+func setWords(query *search.Query, rules *access.Rules, fields []*access.Field, text []byte) ([]byte, error) {
+	if meaningful, _ := query.Measure(text); !meaningful {
+		return nil, errPunctuation
+	}
+	phones := slices.DeleteFunc(slices.Clone(fields), func(f *access.Field) bool { return f.Type != directory.Phone })
+	if len(phones) > 0 {
+		f := phones[0]
+		switch part, reason := phone.ParsePart(string(text), f.Region); {
+		case reason == phone.NoRegion:
+			return nil, fieldFault(f, reasonNoRegion)
+		case reason != "" && len(phones) == len(fields):
+			return nil, fieldFault(f, reasonNoDigits)
+		case reason != "":
+		case slices.ContainsFunc(phones, func(other *access.Field) bool { return other.Region != f.Region }):
+			return nil, fieldFault(f, "has another region than a second phone field: search them one by one")
+		default:
+			query.SetNumber(part.Groups, part.International)
+			text = query.Keep(part.Words)
+		}
+	}
+	query.SetWords(text, joinsWords(rules))
+	return text, nil
+}
