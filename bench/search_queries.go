@@ -15,6 +15,7 @@ import (
 
 const (
 	firstHits  = 20   // hits that a query asks for
+	sortedHits = 100  // people on a sorted page
 	arrangeIDs = 5000 // ids in one list
 )
 
@@ -59,7 +60,31 @@ func (r *run) queries(ctx context.Context, n *node) error {
 	if err := r.verify(ctx, n); err != nil {
 		return err
 	}
+	if err := r.sortedPages(ctx, c); err != nil {
+		return err
+	}
 	return r.arrange(ctx, n, rnd)
+}
+
+// sortedPages times the first two pages of everybody by name, in both directions.
+func (r *run) sortedPages(ctx context.Context, c *client.Client) error {
+	var took [2][]float64
+	for round := range 2 * r.Rounds {
+		s := client.Search{Field: "display_name", Order: []client.Order{client.Ascending, client.Descending}[round%2], Limit: sortedHits}
+		for i := range took {
+			began := time.Now()
+			page, err := c.Search(ctx, s)
+			if err != nil {
+				return err
+			} else if len(page.IDs) != sortedHits || !page.Complete {
+				return fmt.Errorf("a sorted page has %d of %d ids, or is incomplete", len(page.IDs), sortedHits)
+			}
+			took[i], s.Cursor = append(took[i], 1e3*time.Since(began).Seconds()), page.Cursor
+		}
+	}
+	r.part.Search.Sorted = [2]Times{timesOf(took[0]), timesOf(took[1])}
+	r.logf("sorted pages: %+v", r.part.Search.Sorted)
+	return nil
 }
 
 func nodeFinder(c *client.Client) finder {

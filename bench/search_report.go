@@ -16,6 +16,7 @@ type Search struct {
 	Miss         [2]Times `json:"contains_without_hit"`
 	Equals       [2]Times `json:"equals"`
 	Compared     int      `json:"short_answers_compared"`
+	Sorted       [2]Times `json:"sorted_pages"` // the first page and the next
 	ArrangeNew   Times    `json:"arrange_new_people"`
 	ArrangeAgain Times    `json:"arrange_again"`
 	Name         [2]Index `json:"name_index"`
@@ -55,6 +56,8 @@ func (p *Part) searchTable(b *bytes.Buffer) {
 	times("`contains`, first 20 hits", v.Contains)
 	times("`contains` without a hit", v.Miss)
 	times("`equals` on an e-mail address", v.Equals)
+	row("the first 100 of everybody by name, median ms", v.Sorted[0].Median, 0)
+	row("the next 100", v.Sorted[1].Median, 0)
 	row("`arrange` of 5,000 people who recur, median ms", v.ArrangeAgain.Median, 0)
 	row("the same for new people", v.ArrangeNew.Median, 0)
 	for i, x := range [][2]Index{v.Name, v.Email} {

@@ -9,10 +9,10 @@ import (
 	"cloakroom"
 )
 
-// Order is the direction in which [Client.Arrange] sorts.
+// Order is the direction in which [Client.Arrange] and [Client.Search] sort.
 type Order string
 
-// Both directions ignore case and accents, and put people without a value last.
+// Both directions follow the Unicode Collation Algorithm, and put people without a value last.
 const (
 	Ascending  Order = "ascending"
 	Descending Order = "descending"
@@ -23,6 +23,7 @@ type Arrangement struct {
 	Field    string // of any type but json
 	Contains string // words that must all occur; "" keeps everybody
 	Order    Order  // "" keeps the given order
+	Locale   string // the reader's language for Order, such as "sv-SE"
 
 	Purpose string // "": [Config.Purpose]
 	After   string // the Index of a write that the call must see
@@ -68,7 +69,8 @@ func (c *Client) Arrange(ctx context.Context, ids []cloakroom.Pseudonym, a Arran
 		Field    string   `json:"field"`
 		Contains string   `json:"contains,omitempty"`
 		Order    Order    `json:"order,omitempty"`
-	}{valid, a.Field, a.Contains, a.Order})
+		Locale   string   `json:"locale,omitempty"`
+	}{valid, a.Field, a.Contains, a.Order, a.Locale})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", verb, err)
 	}

@@ -19,12 +19,17 @@ var (
 	ErrAmbiguous = errors.New("several people have this value")
 )
 
-// Search asks for the people with a value. Set either Equals or Contains.
+// Search asks for the people with a value. Set either Equals or Contains. With an Order you may
+// set neither, which lists everybody who has a value in Field.
 type Search struct {
 	Field    string   // its schema entry must have search or unique
 	In       []string // instead of Field: up to 4 fields, and every word of Contains must occur in one of them
 	Equals   string   // the whole value; case is ignored, accents count
 	Contains string   // words that must all occur; case, accents and punctuation are ignored
+
+	Order   Order    // "": an arbitrary one
+	OrderBy []string // up to 4 fields to sort by; nil: the searched field
+	Locale  string   // the reader's language for Order, such as "sv-SE"
 
 	Limit   int      // hits on one page, at most 1,000; 0: 20
 	Cursor  string   // of the previous page
@@ -45,7 +50,7 @@ func (Search) GoString() string { return "client.Search" }
 
 // Hits is one page of a search.
 type Hits struct {
-	IDs      []cloakroom.Pseudonym          // in an arbitrary but stable order
+	IDs      []cloakroom.Pseudonym          // in the search's Order, or in an arbitrary but stable one
 	Subjects map[cloakroom.Pseudonym]Fields // nil without Search.Fields
 	Cursor   string                         // "": this is the last page
 	// Complete is false if the cluster could not look everywhere. The last page says
@@ -68,7 +73,10 @@ func (c *Client) Search(ctx context.Context, s Search) (*Hits, error) {
 		Cursor   string   `json:"cursor,omitempty"`
 		Fields   []string `json:"fields,omitempty"`
 		Domain   string   `json:"domain,omitempty"`
-	}{field, s.Equals, s.Contains, s.Limit, s.Cursor, s.Fields, s.Domain})
+		Order    Order    `json:"order,omitempty"`
+		OrderBy  []string `json:"order_by,omitempty"`
+		Locale   string   `json:"locale,omitempty"`
+	}{field, s.Equals, s.Contains, s.Limit, s.Cursor, s.Fields, s.Domain, s.Order, s.OrderBy, s.Locale})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", verb, err)
 	}
@@ -152,9 +160,10 @@ func (c *Client) FindByEmail(ctx context.Context, address string) (id cloakroom.
 
 // FindOne returns the one person who matches, or false if nobody does. It returns
 // [ErrAmbiguous] if it finds several, and [ErrIncomplete] if it finds nobody but could
-// not look everywhere. It ignores s.Limit, s.Cursor and s.Fields.
+// not look everywhere. It ignores s.Limit, s.Cursor, s.Fields and the order.
 func (c *Client) FindOne(ctx context.Context, s Search) (id cloakroom.Pseudonym, found bool, err error) {
 	s.Limit, s.Cursor, s.Fields = 2, "", nil
+	s.Order, s.OrderBy, s.Locale = "", nil, "" // an empty query must not match everybody
 	for hits, err := range c.SearchPages(ctx, s) {
 		if found && errors.Is(err, ErrIncomplete) {
 			break

@@ -1011,7 +1011,8 @@ paths:
         and a query that finds nobody new counts as one person. A page ends early, with a cursor, when the budget is spent.
 
         A bad query or cursor gets 400. A field whose schema entry does not allow this search gets 422. So does a
-        date that is not in the stored form, and a phone number that the node cannot read. Several fields need level 3.
+        date that is not in the stored form, and a phone number that the node cannot read. Several fields and `order`
+        get 409 below level 3. `order` gets 503 if the node cannot sort in time.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -1035,6 +1036,7 @@ paths:
         "403": { $ref: "#/components/responses/Denied" }
         "405": { $ref: "#/components/responses/MethodNotAllowed" }
         "408": { $ref: "#/components/responses/SlowBody" }
+        "409": { $ref: "#/components/responses/Conflict" }
         "413": { $ref: "#/components/responses/TooLarge" }
         "415": { $ref: "#/components/responses/MediaType" }
         "422": { $ref: "#/components/responses/Unprocessable" }
@@ -1913,25 +1915,37 @@ components:
         invalid: { type: array, items: { $ref: "#/components/schemas/InvalidId" }, description: "Present only with `partial`." }
     Search:
       type: object
-      description: "Give either `equals` or `contains`."
+      description: "Give either `equals` or `contains`. With `order` you may give neither, which lists everybody who has a value in `field`. That needs `search: partial`, as `contains` does."
       additionalProperties: false
       required: [field]
       if: { required: [equals] }
       then: { not: { required: [contains] } }
-      else: { required: [contains] }
+      else: { anyOf: [{ required: [contains] }, { required: [order] }] }
       properties:
         field:
-          description: "With `contains`, this can be a list. Every word must then occur in one of the fields."
+          description: "Without `equals`, this can be a list. Every word must then occur in one of the fields."
           oneOf:
             - { $ref: "#/components/schemas/Name" }
             - { type: array, minItems: 1, maxItems: 4, uniqueItems: true, items: { $ref: "#/components/schemas/Name" } }
         equals: { type: string, minLength: 1, description: "The whole value. Case is ignored, and accents count. The field needs `search` or `unique`." }
         contains: { $ref: "#/components/schemas/Words" }
+        order: { type: string, enum: [ascending, descending], description: "Sort the hits as `arrange` does, but break ties in an arbitrary, stable way. Needs level 3." }
+        order_by:
+          description: "The fields to sort by, which the grant must cover. The default is `field`. Needs `order`."
+          oneOf:
+            - { $ref: "#/components/schemas/Name" }
+            - { type: array, minItems: 1, maxItems: 4, uniqueItems: true, items: { $ref: "#/components/schemas/Name" } }
+        locale: { $ref: "#/components/schemas/Locale" }
         limit: { type: integer, minimum: 1, maximum: 1000, description: "The most hits on this page. The default is 20." }
         fields: { type: array, minItems: 1, maxItems: 64, uniqueItems: true, items: { $ref: "#/components/schemas/Name" }, description: "Also return these values of each hit." }
         cursor: { type: string, description: "From the previous page of the same search by the same caller. It works at any node." }
         domain: { $ref: "#/components/schemas/Name" }
         purpose: { $ref: "#/components/schemas/Name" }
+    Locale:
+      type: string
+      minLength: 1
+      maxLength: 64
+      description: "A BCP 47 tag such as `sv-SE` or `de-u-co-phonebk`. An unknown language gets 400. The default is Unicode's root order. Needs `order`."
     Words:
       type: string
       minLength: 1
@@ -1942,7 +1956,7 @@ components:
       additionalProperties: false
       required: [ids, complete]
       properties:
-        ids: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "In an arbitrary but stable order." }
+        ids: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "In the `order` of the request, or in an arbitrary but stable one." }
         complete:
           type: boolean
           description: |
@@ -1966,8 +1980,9 @@ components:
           type: string
           enum: [ascending, descending]
           description: |
-            Sorting ignores case and accents, compares the first 256 bytes, puts people without a value last, and
-            breaks ties by id. Without `order`, the given order stays.
+            Sorting follows the Unicode Collation Algorithm, compares the first 256 bytes, puts people without a value
+            last, and breaks ties by id. Without `order`, the given order stays.
+        locale: { $ref: "#/components/schemas/Locale" }
         purpose: { $ref: "#/components/schemas/Name" }
     Arranged:
       type: object

@@ -304,6 +304,9 @@ func TestNoReadWaitsForAShardThatIsDown(t *testing.T) {
 		resolved, got := somePage(t, h, ids), h.search(hasEmail("ada@example.org")+`,"limit":100`)
 		return !got.Complete && slices.Equal(slices.Sorted(slices.Values(got.IDs)), slices.Sorted(maps.Keys(resolved.Subjects)))
 	})
+	if got := h.search(byName + `,"limit":100`); got.Complete || len(got.IDs) == 0 || len(got.IDs) >= len(ids) {
+		t.Errorf("a sorted list: %+v", got)
+	}
 	claimSome(t, h, ids)
 }
 

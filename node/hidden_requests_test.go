@@ -127,6 +127,14 @@ func (b requestBuilder) search() {
 			b.members["field"] = []string{"display_name", "email"}
 		}
 	}
+	if b.oneIn(2) {
+		b.members["order"] = pick(b.random, []string{"ascending", "descending"})
+		b.members["order_by"] = pick(b.random, []any{"display_name", []string{"email", "display_name"}})
+		if b.oneIn(2) {
+			delete(b.members, "equals")
+			delete(b.members, "contains")
+		}
+	}
 	if b.oneIn(3) {
 		b.members["fields"] = []string{"email"}
 	}

@@ -169,7 +169,7 @@ func TestSearchRefusesBadInput(t *testing.T) {
 		{contains("'; --"), "", "only punctuation", 400},
 		{contains(`"*"`), "", "only punctuation", 400},
 		{contains("・、"), "", "only punctuation", 400},
-		{`"field":[],"contains":"zyxwv"`, "", "field is required", 400},
+		{`"field":[],"contains":"zyxwv"`, "", "field is empty", 400},
 		{`"field":["a","b","c","d","e"],"contains":"zyxwv"`, "", "more than 4", 400},
 		{`"field":["display_name","display_name"],"contains":"zyxwv"`, "", "twice", 400},
 		{`"field":["display_name","email"],"equals":"zyxwv"`, "", "need contains", 400},

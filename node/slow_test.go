@@ -200,6 +200,8 @@ func TestBadInputForProtectedFields(t *testing.T) {
 		{"/v1/browser-grants", mintBody(`"ids":` + quoted(ids) + `,"fields":["passport"]`), tooMany},
 		{"/v1/search", `{"field":"passport","equals":"x"}`, "cannot have search"},
 		{"/v1/search", `{"field":"diagnosis","equals":"x"}`, "cannot have search"},
+		{"/v1/search", `{` + byName + `,"order_by":"passport"}`, "cannot filter or sort"},
+		{"/v1/search", `{` + byName + `,"order_by":"diagnosis"}`, "cannot filter or sort"},
 		{"/v1/arrange", `{"ids":` + quoted(ids[:1]) + `,"field":"passport","order":"ascending"}`, "cannot filter or sort"},
 		{"/v1/arrange", `{"ids":` + quoted(ids[:1]) + `,"field":"diagnosis","order":"ascending"}`, "cannot filter or sort"},
 		{"/v1/subjects", `{"fields":{"diagnosis":"Diabetes"}}`, "no value in clear"},

@@ -98,9 +98,19 @@ export interface NameOptions extends ResolveOptions, OpenOptions {
  */
 export type Match = { equals: string; contains?: undefined } | { contains: string; equals?: undefined };
 
-export type SearchOptions = Match & PageOptions;
+/** With `order` and without a query, a search lists everybody who has a value in the field. */
+export type SearchOptions = (Match | { equals?: undefined; contains?: undefined; order: Order }) & PageOptions;
+
+/** Both follow the Unicode Collation Algorithm, and put people without a value last. */
+export type Order = "ascending" | "descending";
 
 export interface PageOptions extends ReadOptions {
+  /** Default: an arbitrary order. */
+  order?: Order;
+  /** Up to 4 fields to sort by. Default: the searched field. */
+  orderBy?: string | readonly string[];
+  /** The reader's language for `order`, such as "sv-SE". */
+  locale?: string;
   /** Hits on one page. Default: 20, at most 1000. */
   limit?: number;
   /** The `cursor` of the previous page. */
@@ -123,8 +133,10 @@ export interface FindOptions extends ReadOptions {
 export interface ArrangeOptions extends ReadOptions {
   /** Keeps only the people whose value has all these words. An empty string keeps everybody. */
   contains?: string;
-  /** Ignores case and accents, and puts people without a value last. Default: the given order. */
-  order?: "ascending" | "descending";
+  /** Default: the given order. */
+  order?: Order;
+  /** The reader's language for `order`, such as "sv-SE". */
+  locale?: string;
 }
 
 export interface WriteOptions {
@@ -184,7 +196,7 @@ export interface Resolved<Id = string> {
 
 /** One page of a search. */
 export interface Hits {
-  /** In an arbitrary but stable order. */
+  /** In the `order` of the search, or in an arbitrary but stable one. */
   ids: string[];
   /** Empty without the option `fields`. */
   subjects: Map<string, Fields>;

@@ -18,6 +18,7 @@ type Arrange struct {
 	Field    []byte
 	Contains []byte // personal data; nil: no filter
 	Order    int    // 1 ascending, -1 descending, 0 as given
+	Locale   []byte // a BCP 47 tag, not yet checked; nil: the root order
 }
 
 // Arranged is the result of an [Arrange]. People whom the filter rejects are in no list.
@@ -64,7 +65,7 @@ func appendIDs(buf []byte, member string, ids []cloakroom.Pseudonym) []byte {
 	return append(buf, ']')
 }
 
-// arrange decodes {"ids":[…],"field","contains"?,"order"?,"purpose"?}.
+// arrange decodes {"ids":[…],"field","contains"?,"order"?,"locale"?,"purpose"?}.
 func (d *decoder) arrange(body []byte, a *Arrange, purpose *[]byte) error {
 	d.Reset(body)
 	d.ids = d.ids[:0]
@@ -79,6 +80,8 @@ func (d *decoder) arrange(body []byte, a *Arrange, purpose *[]byte) error {
 			a.Contains, err = d.someText("contains", MaxQueryBytes)
 		case "order":
 			a.Order, err = d.order()
+		case "locale":
+			a.Locale, err = d.someText("locale", maxLocaleBytes)
 		case "purpose":
 			*purpose, err = d.word("a purpose")
 		default:
@@ -93,6 +96,8 @@ func (d *decoder) arrange(body []byte, a *Arrange, purpose *[]byte) error {
 		return problem.Malformed("ids is required")
 	case a.Field == nil:
 		return problem.Malformed("field is required")
+	case a.Locale != nil && a.Order == 0:
+		return problem.Malformed("locale needs order")
 	}
 	a.Asked, a.IDs = len(d.ids), d.distinct()
 	return d.End()

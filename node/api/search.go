@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"net/http"
 	"strconv"
 
@@ -15,22 +14,28 @@ const (
 	MaxQueryBytes = 1024
 	// MaxHits bounds the hits of one page.
 	MaxHits = 1000
-	// MaxSearchedFields bounds the fields of one search.
+	// MaxSearchedFields bounds the fields that one search looks in, and those that it sorts by.
 	MaxSearchedFields = 4
 
-	defaultHits = 20
+	defaultHits          = 20
+	maxLocaleBytes       = 64
+	maxSearchCursorBytes = 2048 // enough for the values of MaxSearchedFields
 )
 
 // Search asks for the people who have a value.
 type Search struct {
 	Field    []byte
 	Also     [][]byte // more fields in which the words may occur
-	Text     []byte   // personal data; never empty
-	Contains bool     // Text is words to look for, not the whole value
+	Text     []byte   // personal data; never empty, but nil asks for everybody, which needs an Order
+	Contains bool     // Text is words to look for, or none, and not the whole value
 	Limit    int      // 1 to MaxHits
 	Fields   [][]byte
 	Domain   []byte // empty: the default domain
 	Cursor   []byte
+
+	Order   int      // 1 ascending, -1 descending, 0 arbitrary
+	OrderBy [][]byte // the fields to sort by, if there is an Order
+	Locale  []byte   // a BCP 47 tag, not yet checked; nil: the root order
 }
 
 // Found is one page of a search.
@@ -77,14 +82,16 @@ func handleSearch(x *exchange) (err error) {
 	return x.send(http.StatusOK, typeJSON, reply.buf)
 }
 
-// search decodes {"field","equals"|"contains","limit"?,"fields"?,"domain"?,"cursor"?,"purpose"?}.
+// search decodes {"field","equals"|"contains","limit"?,"fields"?,"domain"?,"cursor"?,"purpose"?}, and
+// "order"?, "order_by"? and "locale"?.
 func (d *decoder) search(body []byte, s *Search, purpose *[]byte) error {
 	d.Reset(body)
 	d.names = d.names[:0]
+	var searched [][]byte
 	err := d.Object("an object", func(name []byte) (err error) {
 		switch string(name) {
 		case "field":
-			err = d.searchedFields(s)
+			searched, err = d.someFields("field")
 		case "equals", "contains":
 			if s.Text != nil {
 				return problem.Malformed("give equals or contains, not both")
@@ -103,7 +110,13 @@ func (d *decoder) search(body []byte, s *Search, purpose *[]byte) error {
 		case "domain":
 			s.Domain, err = d.word("a domain")
 		case "cursor":
-			s.Cursor, err = d.someText("cursor", MaxCursorBytes)
+			s.Cursor, err = d.someText("cursor", maxSearchCursorBytes)
+		case "order":
+			s.Order, err = d.order()
+		case "order_by":
+			s.OrderBy, err = d.someFields("order_by")
+		case "locale":
+			s.Locale, err = d.someText("locale", maxLocaleBytes)
 		case "purpose":
 			*purpose, err = d.word("a purpose")
 		default:
@@ -114,38 +127,39 @@ func (d *decoder) search(body []byte, s *Search, purpose *[]byte) error {
 	switch {
 	case err != nil:
 		return err
-	case s.Field == nil:
+	case searched == nil:
 		return problem.Malformed("field is required")
-	case s.Text == nil:
+	case s.Text == nil && s.Order == 0:
 		return problem.Malformed("equals or contains is required")
-	case len(s.Also) > 0 && !s.Contains:
+	case len(searched) > 1 && s.Text != nil && !s.Contains:
 		return problem.Malformed("several fields need contains")
+	case s.Order == 0 && (s.OrderBy != nil || s.Locale != nil):
+		return problem.Malformed("order_by and locale need order")
+	case s.Order != 0 && s.OrderBy == nil:
+		s.OrderBy = searched
 	}
+	s.Field, s.Also, s.Contains = searched[0], searched[1:], s.Contains || s.Text == nil
 	return d.End()
 }
 
-// searchedFields decodes the name of a field, or a list of names.
-func (d *decoder) searchedFields(s *Search) (err error) {
-	d.Next()
-	if !bytes.HasPrefix(d.Rest(), []byte("[")) {
-		s.Field, err = d.word("a field name")
-		return err
-	}
-	var names [][]byte
-	err = d.Array("an array of field names", func(i int) error {
+// someFields decodes a member that has the name of a field, or a list of names.
+func (d *decoder) someFields(member string) (names [][]byte, err error) {
+	add := func(i int) error {
 		if i == MaxSearchedFields {
-			return problem.Malformed("field has more than " + strconv.Itoa(MaxSearchedFields) + " names")
+			return problem.Malformed(member + " has more than " + strconv.Itoa(MaxSearchedFields) + " names")
 		}
 		name, err := d.word("a field name")
 		if err == nil {
 			names, err = addName(names, name)
 		}
 		return err
-	})
-	if len(names) > 0 {
-		s.Field, s.Also = names[0], names[1:]
 	}
-	return err
+	if d.Next() != '[' {
+		err = add(0)
+	} else if err = d.Array("an array of field names", add); err == nil && names == nil {
+		err = problem.Malformed(member + " is empty")
+	}
+	return names, err
 }
 
 // limit decodes a number of hits. strconv would copy the text to the heap if it were no number.

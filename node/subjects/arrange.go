@@ -19,6 +19,10 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 	defer s.reads.put(r)
 	r.scope = readScope{name: "arrange", field: a.Field}
 	q := &api.Query{Form: []byte(policy.Plain.String())}
+	locale, err := search.ParseLocale(string(a.Locale))
+	if err != nil {
+		return api.Arranged{}, err
+	}
 	if err := s.fetchGranted(ctx, r, req, q, policy.Resolve, a.IDs); err != nil {
 		return api.Arranged{}, err
 	}
@@ -39,7 +43,7 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 	done, kept := api.Arranged{}, make([]int, 0, len(a.IDs))
 	securemem.Do(func() { kept, err = r.filter(kept, query, a.Contains) })
 	if err == nil && a.Order != 0 {
-		err = query.Sort(ctx, kept, len(a.IDs), a.Order,
+		err = query.Sort(ctx, kept, len(a.IDs), locale, a.Order,
 			func(i int) ([]byte, error) { return r.value(i, query) },
 			func(i, j int) int { return bytes.Compare(a.IDs[i][:], a.IDs[j][:]) })
 	}

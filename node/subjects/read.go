@@ -90,7 +90,12 @@ func (r *read) checkFields(people int) error {
 	if r.scope.field == nil {
 		return checkSlowCount(r.fields, people)
 	}
-	f, reason := r.fields[0], ""
+	return checkSortable(r.fields[0])
+}
+
+// checkSortable refuses a field that has no order.
+func checkSortable(f *access.Field) error {
+	var reason string
 	switch {
 	case f.Type == directory.JSON:
 		reason = "has the type json, which has no order"

@@ -26,7 +26,7 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 	r := s.reads.get()
 	defer s.reads.put(r)
 	defer func() { clear(r.shown) }()
-	r.scope = readScope{field: q.Field, also: q.Also, domain: q.Domain}
+	r.scope = readScope{field: q.Field, also: slices.Concat(q.Also, q.OrderBy), domain: q.Domain}
 	query := &api.Query{Fields: q.Fields}
 	if err := s.authorizeRead(ctx, r, req, query, policy.Search); err != nil {
 		return api.Found{}, err
@@ -59,8 +59,9 @@ type pageSearch struct {
 	read   *read // reads only the searched fields
 	domain cloakroom.Domain
 	entry  *gate.Entry
-	ids    []cloakroom.Pseudonym // ids of the page so far
-	at     []store.Position      // the position of each id
+	ids    []cloakroom.Pseudonym        // ids of the page so far
+	at     []store.Position             // the position of each id
+	rows   map[store.Position]*scan.Row // in a sorted search, what each hit was sorted by
 }
 
 // searchPage finds one page. If the caller asks for values, it leaves their records in r.
@@ -70,6 +71,10 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	granted := func(name []byte) bool { return slices.Contains(r.fields, r.caller.Rules.Field(name)) }
 	if len(q.Fields) > 0 && !slices.ContainsFunc(q.Fields, granted) {
 		return api.Found{}, cloakroom.Because(cloakroom.ErrDenied, access.NotForFields(policy.Search, "all of those to show, under this purpose")) // as for a resolve
+	}
+	order, err := newOrder(r, req, q)
+	if err != nil {
+		return api.Found{}, err
 	}
 	query, text, err := s.newQuery(ctx, r.caller.Rules, searched, q)
 	if err != nil {
@@ -99,7 +104,13 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 		return api.Found{}, err
 	}
 	x.At = c.after
-	if err := x.fill(ctx, q.Limit); err != nil {
+	if order == nil {
+		err = x.fill(ctx, q.Limit)
+	} else {
+		order.After = c.row
+		err = x.fillInOrder(ctx, order, q.Limit)
+	}
+	if err != nil {
 		return api.Found{}, err
 	}
 	closeQuery() // it holds guarded memory, and a slow value may have to wait
@@ -112,7 +123,8 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	if full {
 		x.At = x.at[len(x.ids)-1]
 	}
-	c.after, c.incomplete = x.At, c.incomplete || x.leftOut()
+	c.after, c.row = x.At, x.rows[x.At]
+	c.incomplete = c.incomplete || x.leftOut()
 	found := api.Found{IDs: x.ids, Complete: !c.incomplete && (x.Done() || full)}
 	if len(q.Fields) > 0 && len(x.ids) > 0 {
 		lost, err := s.readValues(ctx, r, req, q, &found)
@@ -243,13 +255,11 @@ func (x *pageSearch) inDomain(ctx context.Context, names []store.Position) {
 func (s *Service) readValues(ctx context.Context, r *read, req *api.Request, q *api.Search, found *api.Found) (failed bool, err error) {
 	r.shown = append(r.shown[:0], found.IDs...)
 	fetch := func() error {
-		for _, f := range searchedFields(r.caller.Rules, q) {
-			if slices.ContainsFunc(q.Fields, func(name []byte) bool { return string(name) == f.Name }) {
-				continue
+		for at := len(r.fields) - 1; at >= 0; at-- { // leave out the fields that were only searched or sorted by
+			if !slices.ContainsFunc(q.Fields, func(name []byte) bool { return string(name) == r.fields[at].Name }) {
+				r.openers[at].Close()
+				r.fields, r.openers = slices.Delete(r.fields, at, at+1), slices.Delete(r.openers, at, at+1)
 			}
-			at := slices.Index(r.fields, f)
-			r.openers[at].Close()
-			r.fields, r.openers = slices.Delete(r.fields, at, at+1), slices.Delete(r.openers, at, at+1)
 		}
 		return s.fetchRecords(ctx, r, req, r.shown, false)
 	}

@@ -3,12 +3,14 @@ package subjects
 import (
 	"crypto/subtle"
 	"encoding/binary"
+	"fmt"
 
 	"cloakroom"
 	"cloakroom/internal/problem"
 	"cloakroom/node/api"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/opaque"
+	"cloakroom/node/subjects/internal/scan"
 	"cloakroom/node/subjects/internal/store"
 	"cloakroom/securemem"
 )
@@ -21,10 +23,15 @@ import (
 //	1       16    binding
 //	17      2     shard
 //	19      16    subject token
+//	35      n     only in a sorted search: the [scan.Row] of that subject
+//
+// The row is encrypted once more, under a data key. So it opens straight into guarded memory.
+// Its length depends only on the number of fields.
 type searchCursor struct {
-	binding    [16]byte // a keyed hash of caller, field, domain and query
+	binding    [16]byte // a keyed hash of caller, field, domain, query and order
 	after      store.Position
 	incomplete bool
+	row        *scan.Row
 }
 
 const searchCursorBytes = 35
@@ -43,18 +50,30 @@ func (s *Service) openCursor(r *read, f *access.Field, q *api.Search) (c searchC
 	for _, name := range q.Also {
 		kind = binary.BigEndian.AppendUint16(kind, uint16(r.caller.Rules.Field(name).Number))
 	}
+	context := "search/binding"
+	if q.Order != 0 {
+		context = "search/sorted"
+		kind = fmt.Appendf(kind, "%d %q", q.Order, q.Locale)
+		for _, name := range q.OrderBy {
+			kind = fmt.Appendf(kind, " %d", r.caller.Rules.Field(name).Number)
+		}
+	}
 	var sum [32]byte
-	securemem.Do(func() { s.keys.RequestMAC(&sum, "search/binding", []byte(r.caller.Principal), kind, q.Text) })
+	securemem.Do(func() { s.keys.RequestMAC(&sum, context, []byte(r.caller.Principal), kind, q.Text) })
 	c.binding = [16]byte(sum[:])
 	if q.Cursor == nil {
 		return c, nil
 	}
 	plain := s.opaque.Open(opaqueSearch, q.Cursor)
-	if len(plain) != searchCursorBytes || subtle.ConstantTimeCompare(plain[1:17], c.binding[:]) != 1 {
+	if len(plain) < searchCursorBytes || (len(plain) > searchCursorBytes) != (q.Order != 0) ||
+		subtle.ConstantTimeCompare(plain[1:17], c.binding[:]) != 1 {
 		return c, errSearchCursor
 	}
 	c.incomplete = plain[0] == 2
 	c.after = store.Position{Shard: cloakroom.ShardID(binary.BigEndian.Uint16(plain[17:])), Token: cloakroom.Token(plain[19:])}
+	if q.Order != 0 {
+		c.row = &scan.Row{Shard: c.after.Shard, Token: c.after.Token, Sealed: plain[searchCursorBytes:]}
+	}
 	return c, nil
 }
 
@@ -64,5 +83,9 @@ func (s *Service) sealCursor(c *searchCursor) []byte {
 		text[opaque.TagBytes] = 2
 	}
 	text = binary.BigEndian.AppendUint16(append(text, c.binding[:]...), uint16(c.after.Shard))
-	return s.opaque.Seal(nil, opaqueSearch, append(text, c.after.Token[:]...))
+	text = append(text, c.after.Token[:]...)
+	if c.row != nil {
+		text = append(text, c.row.Sealed...)
+	}
+	return s.opaque.Seal(nil, opaqueSearch, text)
 }

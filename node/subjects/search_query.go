@@ -19,6 +19,7 @@ import (
 const (
 	reasonNoSearch  = "has no search: declare it with search exact or partial"
 	reasonNoPartial = "has only search exact: use equals, or declare it with search partial"
+	reasonNoList    = "has only search exact, so it lists nobody without equals: list by a field with search partial, and name this one in order_by"
 	reasonNoRegion  = "has no region, so a number needs its country code: begin with +, as in E.164, or declare the field with a region such as DE"
 	reasonNoDigits  = "has phone numbers: search for the digits of one"
 	reasonNoNumber  = "has phone numbers, and equals needs a whole one: give it in E.164, or use contains for a part"
@@ -49,7 +50,7 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 	if !q.Contains && fields[0].Type != directory.Text { // no stored value has spaces around it, but a typed one may
 		securemem.Do(func() { q.Text = bytes.TrimSpace(q.Text) })
 	}
-	if len(q.Text) == 0 {
+	if len(q.Text) == 0 && !q.Contains {
 		return nil, nil, problem.Malformed("equals has only spaces")
 	}
 	var searched []search.Field
@@ -59,6 +60,8 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 			return nil, nil, fieldFault(f, "is slow or sealed, so it cannot have search")
 		case f.Search == "":
 			return nil, nil, fieldFault(f, reasonNoSearch)
+		case q.Text == nil && f.Search != directory.Partial: // or a grant for a login could list everybody
+			return nil, nil, fieldFault(f, reasonNoList)
 		case q.Contains && f.Search != directory.Partial:
 			return nil, nil, fieldFault(f, reasonNoPartial)
 		}
@@ -69,6 +72,9 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 	}
 	if query, err = s.searcher.NewQuery(ctx, searched[0], 1, searched[1:]...); err != nil {
 		return nil, nil, err
+	}
+	if q.Text == nil { // no words, so every value matches
+		return query, nil, nil
 	}
 	securemem.Do(func() {
 		if !q.Contains {

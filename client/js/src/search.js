@@ -14,11 +14,13 @@ const { readHeaders } = require("./resolver.js");
  * @returns {Promise<api.Hits>}
  */
 async function search(send, field, options) {
-  const { equals, contains, limit, fields, cursor, domain, purpose, after, linearizable, ...others } = options;
+  const { order, orderBy, locale, ...rest } = options;
+  const { equals, contains, limit, fields, cursor, domain, purpose, after, linearizable, ...others } = rest;
   const unknown = Object.entries(others).find(([, value]) => value !== undefined)?.[0];
-  if (unknown) throw new TypeError(`search has no option "${unknown}"${unknown === "order" ? ": arrange sorts" : ""}`);
+  if (unknown) throw new TypeError(`search has no option "${unknown}"`);
+  const sorted = { order, order_by: orderBy, locale };
   // A first page often has its cursor from an empty form field or query parameter.
-  const body = encode({ field, equals, contains, limit, fields, cursor: cursor || undefined, domain });
+  const body = encode({ field, equals, contains, limit, fields, cursor: cursor || undefined, domain, ...sorted });
   const page = await post(
     send,
     { path: "/v1/search", body, reads: Math.max(limit || 1, 1) },
@@ -74,7 +76,8 @@ async function arrange(send, asked, field, options) {
     else invalid.push(given);
   }
   const about = [...spellings.keys()];
-  const body = encode({ ids: about, field, contains: options.contains || undefined, order: options.order });
+  const { contains, order, locale } = options;
+  const body = encode({ ids: about, field, contains: contains || undefined, order, locale });
   const answer = about.length
     ? await post(send, { path: "/v1/arrange", body, reads: about.length, about }, options)
     : {};

@@ -56,6 +56,11 @@ test("a taken value is refused, and every page of a search comes", async (t) => 
   for await (const page of client.searchPages("display_name", query)) hits.push(...page.ids);
   const sorted = await client.arrange([...hits, ID], "display_name", { order: "ascending", linearizable: true });
   assert.deepEqual(sorted, { ids, missing: [ID], unavailable: [], invalid: [] });
+
+  const listed = [];
+  const order = { order: "descending", orderBy: ["email", "display_name"], locale: "sv" };
+  for await (const page of client.searchPages("display_name", { ...query, ...order })) listed.unshift(...page.ids);
+  assert.deepEqual(listed, ids);
 });
 
 for (const [kind, options] of Object.entries({ new: {}, old: { addresses: env.OLD_ADDR, token: env.OLD_TOKEN } })) {

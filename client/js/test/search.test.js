@@ -67,6 +67,20 @@ test("a query that cannot be sent is in no error", async (t) => {
 
 test("search refuses an option that it does not know", async (t) => {
   const client = connect(t, [await fake(t)]);
-  await assert.rejects(client.search("name", { contains: "ad", order: "ascending" }), /no option "order": arrange/);
+  await assert.rejects(client.search("name", { contains: "ad", sort: "ascending" }), /no option "sort"/);
   await assert.rejects(client.searchPages("name", { contains: "ad", limt: 5 }).next(), /no option "limt"/);
+});
+
+test("search and arrange send the order", async (t) => {
+  const node = await fake(t, page([ID], true), json(200, { ids: [ID], missing: [] }));
+  const client = connect(t, [node]);
+  await client.search("name", { order: "descending", orderBy: ["last", "first"], locale: "sv" });
+  await client.arrange([ID], "name", { order: "ascending", locale: "sv" });
+  assert.deepEqual(
+    node.requests.map(({ body }) => body),
+    [
+      { field: "name", order: "descending", order_by: ["last", "first"], locale: "sv" },
+      { ids: [ID], field: "name", order: "ascending", locale: "sv" },
+    ],
+  );
 });

@@ -6,6 +6,7 @@ const cloakroom = new Cloakroom({ addresses: [], token: "", ca: Buffer.alloc(0),
 export const names: Map<string | null, string> = await cloakroom.names(["", null]);
 // @ts-expect-error: a source needs an issuer
 await cloakroom.lookUp({ subject: "" });
+export const listed: string[] = (await cloakroom.search("", { order: "ascending", orderBy: [""], locale: "sv" })).ids;
 export const sorted: (string | null)[] = (await cloakroom.arrange(["", null], "", { order: "ascending" })).ids;
 // @ts-expect-error: a search takes only one of the two
 await cloakroom.search("", { equals: "", contains: "" });

@@ -57,6 +57,10 @@ class RealNodes(Case):
         arranged = client.arrange([*hits, ID], "display_name", order="ascending", linearizable=True)
         self.assertEqual(arranged, Arranged(ids, [ID], [], []))
 
+        order = {"order": "descending", "order_by": ["email", "display_name"], "locale": "sv"}
+        pages = client.search_pages("display_name", contains="strasse", limit=1, linearizable=True, **order)
+        self.assertEqual([id for page in pages for id in page.ids], ids[::-1])
+
     def test_each_actor_has_a_budget_of_their_own(self):
         client = self.real(token=lambda: environ["WARD_TOKEN"], partial_budget=True)
         self.assertEqual(self.failure(client.deposit, {"display_name": "Ada"}).code, "denied")

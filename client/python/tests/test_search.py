@@ -27,6 +27,16 @@ class Search(Case):
         self.assertEqual(request.body, want)
         self.assertEqual((request.headers["Cloakroom-Purpose"], request.headers["Cloakroom-Index"]), ("care", "i7"))
 
+    def test_search_and_arrange_send_the_order(self):
+        node = self.fake(page([ID], True, "c"), page([], True), page([], True), answer(200, {"ids": [ID]}))
+        client = self.connect(node)
+        list(client.search_pages("name", order="descending", order_by=iter(["last", "first"]), locale="sv"))
+        client.search("name", order="ascending", order_by="last")
+        client.arrange([ID], "name", order="ascending", locale="sv")
+        got = [(r.body["order"], r.body.get("order_by"), r.body.get("locale")) for r in node.requests]
+        want = [("descending", ["last", "first"], "sv")] * 2 + [("ascending", "last", None), ("ascending", None, "sv")]
+        self.assertEqual(got, want)
+
     def test_find_by_email_never_guesses(self):
         for want, *answers in [
             (ID, page([ID], True)),

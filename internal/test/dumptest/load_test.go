@@ -67,9 +67,15 @@ func fields(crowd *people.People, i uint64) string {
 
 // call sends one request; want, if not empty, must be in the answer.
 func (n *devNode) call(ctx context.Context, method, path, body, token string, want []byte) (status int, err error) {
+	status, _, err = n.exchange(ctx, method, path, body, token, want)
+	return status, err
+}
+
+// exchange is call, and returns the answer too.
+func (n *devNode) exchange(ctx context.Context, method, path, body, token string, want []byte) (status int, answer []byte, err error) {
 	req, err := http.NewRequestWithContext(ctx, method, n.url()+path, strings.NewReader(body))
 	if err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	req.Header.Set("Authorization", "Bearer "+token)
 	if body != "" {
@@ -80,25 +86,25 @@ func (n *devNode) call(ctx context.Context, method, path, body, token string, wa
 	}
 	resp, err := n.client.Do(req)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", errUnavailable, err)
+		return 0, nil, fmt.Errorf("%w: %w", errUnavailable, err)
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(resp.Body)
+	answer, err = io.ReadAll(resp.Body)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", errUnavailable, err)
+		return 0, nil, fmt.Errorf("%w: %w", errUnavailable, err)
 	}
 	if resp.StatusCode == http.StatusServiceUnavailable || resp.StatusCode == http.StatusGatewayTimeout {
-		return resp.StatusCode, errUnavailable
+		return resp.StatusCode, answer, errUnavailable
 	}
 	for _, sign := range []string{`"unavailable":[`, `/problems/unavailable"`, `/problems/overloaded"`, `/problems/outcome-unknown"`, `/problems/slow-body"`} {
 		if bytes.Contains(answer, []byte(sign)) {
-			return resp.StatusCode, errUnavailable
+			return resp.StatusCode, answer, errUnavailable
 		}
 	}
 	if !bytes.Contains(answer, want) {
-		return resp.StatusCode, fmt.Errorf("%s %s: status %d without what was stored", method, path, resp.StatusCode)
+		return resp.StatusCode, answer, fmt.Errorf("%s %s: status %d without what was stored", method, path, resp.StatusCode)
 	}
-	return resp.StatusCode, nil
+	return resp.StatusCode, answer, nil
 }
 
 // errUnavailable means that a request was not answered in time. A dump stops the process for many seconds,
@@ -144,6 +150,7 @@ var allKinds = append(slices.Clone(readKinds), []kind{
 	{"patch", http.StatusOK, (*loadRun).patch},
 	{"put", http.StatusOK, (*loadRun).put},
 	{"search", http.StatusOK, (*loadRun).search},
+	{"sorted list", http.StatusOK, (*loadRun).sortedList},
 	{"arrange", http.StatusOK, (*loadRun).arrange},
 	{"unique value", http.StatusOK, (*loadRun).unique},
 	{"broken JSON", http.StatusBadRequest, (*loadRun).brokenJSON},
@@ -253,6 +260,21 @@ func (l *loadRun) search(ctx context.Context, n uint64) (int, error) {
 		query = fmt.Sprintf(`{"field":"email","equals":%q}`, l.crowd.AppendEmail(nil, n%stored))
 	}
 	return l.node.call(ctx, http.MethodPost, "/v1/search", query, devToken, []byte(`"complete"`))
+}
+
+// sortedList asks for two pages of everybody, so that the node makes and opens a cursor. It sends nothing in most turns,
+// because a page reads all people, and the other kinds would get too little time.
+func (l *loadRun) sortedList(ctx context.Context, n uint64) (int, error) {
+	if n/loadWorkers/uint64(len(l.kinds))%16 != n%loadWorkers%16 {
+		return http.StatusOK, nil
+	}
+	const query = `{"field":"display_name","order":"ascending","order_by":["display_name","email"],"locale":"sv"`
+	status, answer, err := l.node.exchange(ctx, http.MethodPost, "/v1/search", query+"}", devToken, []byte(`"ids":[`))
+	_, cursor, found := strings.Cut(string(answer), `,"cursor":`)
+	if err != nil || !found {
+		return status, err
+	}
+	return l.node.call(ctx, http.MethodPost, "/v1/search", query+`,"cursor":`+cursor, devToken, []byte(`"ids":[`))
 }
 
 func (l *loadRun) arrange(ctx context.Context, n uint64) (int, error) {

@@ -288,7 +288,7 @@ var owners = map[string][]string{
 	"github.com/spf13/pflag":                   {"cmd/cloakroom/internal/auditcmd", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/console"},
 	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/output", "bench"},
 	"github.com/xuri/excelize/v2":              {"test"},
-	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/internal/mailtemplate", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/phone", "node/internal/fold", "bench"},
+	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/internal/mailtemplate", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/phone", "node/internal/fold", "node/internal/search", "bench"},
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "internal/kdf", "securemem/keyring", "test"},
 	"golang.org/x/mod":                         {"deploy/pack", "test"},

@@ -67,23 +67,12 @@ type Page struct {
 // Find returns at most limit subjects after the given one whose stored values match. If ctx ends, it returns the
 // hits so far. It returns [ErrBuilding] if the shard's index is not ready.
 func (q *Query) Find(ctx context.Context, id cloakroom.ShardID, after cloakroom.Token, limit int) (Page, error) {
-	x := q.index
-	s := &x.shards[id]
+	s := &q.index.shards[id]
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	q.positions = q.positions[:0]
-	for _, f := range q.fields {
-		q.positions = append(q.positions, x.position(id, f))
+	if err := q.prepare(id); err != nil {
+		return Page{}, err
 	}
-	var whole bool
-	if q.queued, whole = x.cfg.Queues[id].appendTo(q.queued[:0], s.epoch); slices.Contains(q.positions, -1) || !whole {
-		select {
-		case x.wake <- struct{}{}:
-		default:
-		}
-		return Page{}, ErrBuilding
-	}
-	q.queued = sortedSet(q.queued)
 	page := Page{Last: after}
 	// Start with few candidates, which are enough to fill the page for a common word.
 	for most := min(limit+limit/2, readBatch); ; most = min(4*most, 4*readBatch) {
@@ -95,6 +84,44 @@ func (q *Query) Find(ctx context.Context, id cloakroom.ShardID, after cloakroom.
 			return page, nil
 		}
 	}
+}
+
+// Everybody returns all subjects of a shard, without reading them. Some may come twice, have no value, or be gone.
+// It returns [ErrBuilding] if the shard's index is not ready.
+func (q *Query) Everybody(id cloakroom.ShardID) ([]cloakroom.Token, error) {
+	s := &q.index.shards[id]
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if err := q.prepare(id); err != nil {
+		return nil, err
+	}
+	all := slices.Clone(q.queued)
+	for _, g := range s.segments {
+		all = slices.Grow(all, g.rows())
+		for row := range g.rows() {
+			all = append(all, g.token(row))
+		}
+	}
+	return all, nil
+}
+
+// prepare sets q.positions and q.queued for a shard, whose lock is held.
+func (q *Query) prepare(id cloakroom.ShardID) error {
+	x := q.index
+	q.positions = q.positions[:0]
+	for _, f := range q.fields {
+		q.positions = append(q.positions, x.position(id, f))
+	}
+	var whole bool
+	if q.queued, whole = x.cfg.Queues[id].appendTo(q.queued[:0], x.shards[id].epoch); slices.Contains(q.positions, -1) || !whole {
+		select {
+		case x.wake <- struct{}{}:
+		default:
+		}
+		return ErrBuilding
+	}
+	q.queued = sortedSet(q.queued)
+	return nil
 }
 
 // collect fills q.candidates with the next subjects that may match, in order. It takes about most from each

@@ -135,6 +135,7 @@ class AsyncCloakroom:
         *,
         contains: str | None = None,
         order: Order | None = None,
+        locale: str | None = None,
         purpose: str | None = None,
         after: str | None = None,
         linearizable: bool = False,
@@ -143,7 +144,14 @@ class AsyncCloakroom:
         asked = distinct(ids)  # here, because a database cursor may belong to this thread
         return await self._in_thread(
             lambda: self._client.arrange(
-                asked, field, contains=contains, order=order, purpose=purpose, after=after, linearizable=linearizable
+                asked,
+                field,
+                contains=contains,
+                order=order,
+                locale=locale,
+                purpose=purpose,
+                after=after,
+                linearizable=linearizable,
             )
         )()
 

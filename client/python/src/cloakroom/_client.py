@@ -222,6 +222,9 @@ class Cloakroom:
         *,
         equals: str | date | None = None,
         contains: str | None = None,
+        order: Order | None = None,
+        order_by: str | Iterable[str] = (),
+        locale: str | None = None,
         limit: int = 20,
         fields: Iterable[str] = (),
         cursor: str | None = None,
@@ -238,6 +241,9 @@ class Cloakroom:
 
         `limit` is at most 1,000. `fields` names values to return with each hit, and `cursor` comes
         from the previous page. A search is never cached.
+
+        `order` sorts the hits by the field, or by up to 4 fields in `order_by`, as readers of a `locale` such as "sv"
+        expect. With `order` and without a query, the search lists everybody who has a value in the field.
         """
         for name in [field] if isinstance(field, str) else field:
             self._sealing.refuse_query(name)
@@ -245,6 +251,9 @@ class Cloakroom:
             field=field if isinstance(field, str) else list(field),
             equals=to_text(equals),
             contains=contains,
+            order=order,
+            order_by=(order_by if isinstance(order_by, str) else list(order_by)) or None,
+            locale=locale,
             limit=limit,
             fields=distinct(fields) or None,
             cursor=cursor or None,
@@ -264,6 +273,9 @@ class Cloakroom:
         *,
         equals: str | date | None = None,
         contains: str | None = None,
+        order: Order | None = None,
+        order_by: str | Iterable[str] = (),
+        locale: str | None = None,
         limit: int = 20,
         fields: Iterable[str] = (),
         cursor: str | None = None,
@@ -279,6 +291,9 @@ class Cloakroom:
             field,
             equals=equals,
             contains=contains,
+            order=order,
+            order_by=order_by if isinstance(order_by, str) else list(order_by),
+            locale=locale,
             limit=limit,
             fields=distinct(fields),
             domain=domain,
@@ -318,6 +333,7 @@ class Cloakroom:
         *,
         contains: str | None = None,
         order: Order | None = None,
+        locale: str | None = None,
         purpose: str | None = None,
         after: str | None = None,
         linearizable: bool = False,
@@ -325,11 +341,11 @@ class Cloakroom:
         """Filter and sort up to 5,000 ids by a field. Every id counts against the budget.
 
         `contains` keeps only the people whose value has all its words; an empty string keeps everybody. Sorting
-        ignores case and accents, and puts people without a value last. Without `order` the given order stays.
+        follows the alphabet of `locale`, and puts people without a value last. Without `order` the given order stays.
         """
         headers = read_headers(purpose or self._purpose, after, linearizable)
         self._sealing.refuse_query(field)
-        return arrange(self._send, headers, distinct(ids), field, contains, order)
+        return arrange(self._send, headers, distinct(ids), field, contains, order, locale)
 
     def deposit(
         self,

@@ -37,6 +37,7 @@ def arrange(
     field: str,
     contains: str | None,
     order: Order | None,
+    locale: str | None,
 ) -> Arranged[Id]:
     spellings: dict[str | None, list[Id]] = {}
     for given in asked:
@@ -45,7 +46,7 @@ def arrange(
     if not spellings:
         return Arranged([], [], [], invalid)
     about = list(filter(None, spellings))
-    body = encode(ids=about, field=field, contains=contains or None, order=order)
+    body = encode(ids=about, field=field, contains=contains or None, order=order, locale=locale)
     answer = send(Call("POST", "/v1/arrange", headers, body, about=about, expect="ids", reads=len(about))).body
 
     def as_given(member: str) -> list[Id]:

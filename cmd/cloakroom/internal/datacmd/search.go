@@ -29,7 +29,7 @@ func searchCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var all bool
 	var keys KeyFlags
 	c := &cobra.Command{
-		Use:   "search FIELD (--equals TEXT | --contains TEXT)",
+		Use:   "search FIELD [--equals TEXT | --contains TEXT]",
 		Short: "Find people by a value",
 		Long: `Search prints the pseudonyms of the people whose FIELD matches, one per line.
 With --field it prints a table with their values. It sees every acknowledged write.
@@ -37,6 +37,9 @@ With --field it prints a table with their values. It sees every acknowledged wri
   cloakroom search display_name --contains muller --field display_name,email
   cloakroom search first_name,last_name --contains "Voss, Edda"
   cloakroom search email --equals -
+  cloakroom search display_name --order ascending --locale sv --field display_name
+
+With --order and without a query, it lists everybody who has a value in FIELD.
 
 With - as TEXT it reads the query from standard input. A query on the command line
 stays in the shell's history, and every user of this machine can see it.
@@ -49,9 +52,14 @@ everybody, the command prints the hits that it has and exits with 3.`,
 			if strings.Contains(s.Field, ",") {
 				s.Field, s.In = "", strings.Split(s.Field, ",")
 			}
+			equals, contains := c.Flags().Changed("equals"), c.Flags().Changed("contains")
 			switch {
-			case c.Flags().Changed("equals") == c.Flags().Changed("contains"):
-				return exit.Usagef("give either --equals or --contains")
+			case equals && contains, !equals && !contains && s.Order == "":
+				return exit.Usagef("give either --equals or --contains, or --order to list everybody")
+			case s.Order != "" && s.Order != client.Ascending && s.Order != client.Descending:
+				return exit.Usagef("--order: want ascending or descending")
+			case s.Order == "" && (s.OrderBy != nil || s.Locale != ""):
+				return exit.Usagef("--order-by and --locale need --order")
 			case all && c.Flags().Changed("limit"):
 				return exit.Usagef("give --limit or --all, not both")
 			case s.Limit < 1:
@@ -59,11 +67,12 @@ everybody, the command prints the hits that it has and exits with 3.`,
 			case all:
 				s.Limit = math.MaxInt
 			}
-			query := &s.Contains
-			if c.Flags().Changed("equals") {
-				query = &s.Equals
+			if equals {
+				s.Equals, err = readQuery(env, s.Equals)
+			} else if contains {
+				s.Contains, err = readQuery(env, s.Contains)
 			}
-			if *query, err = readQuery(env, *query); err != nil {
+			if err != nil {
 				return err
 			}
 			if err := keys.Load(env); err != nil {
@@ -76,6 +85,9 @@ everybody, the command prints the hits that it has and exits with 3.`,
 	flags := c.Flags()
 	flags.StringVar(&s.Equals, "equals", "", "the whole value, in any case; - for standard input")
 	flags.StringVar(&s.Contains, "contains", "", "words that must all occur, ignoring case, accents and punctuation; - for standard input")
+	flags.StringVar((*string)(&s.Order), "order", "", "sort the hits: ascending or descending")
+	flags.StringSliceVar(&s.OrderBy, "order-by", nil, "up to 4 fields to sort by, in place of FIELD")
+	flags.StringVar(&s.Locale, "locale", "", "the language whose alphabet to sort by, such as sv or de-u-co-phonebk")
 	flags.IntVar(&s.Limit, "limit", 20, "stop after this many hits")
 	flags.BoolVar(&all, "all", false, "print every hit; each counts against your budget")
 	flags.StringSliceVar(&s.Fields, "field", nil, "field to print with each hit; may be given several times")

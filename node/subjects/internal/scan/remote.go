@@ -26,6 +26,7 @@ type searchRequest struct {
 	Canonical bool                    `json:"canonical,omitzero"`
 	Joined    bool                    `json:"joined,omitzero"`
 	More      []cloakroom.FieldNumber `json:"more,omitzero"` // more fields for words
+	Order     *Order                  `json:"order,omitzero"`
 }
 
 // searchPart is the search of one shard. Before it is answered, Last says where to start.
@@ -34,13 +35,14 @@ type searchPart struct {
 	Index      uint64            `json:"index,omitzero"` // log index of a write that the search must see
 	Generation uint32            `json:"generation,omitzero"`
 	search.Page
-	Failed   bool `json:"failed,omitzero"`
-	Building bool `json:"building,omitzero"` // the search failed because the index is still being built
+	Failed   bool  `json:"failed,omitzero"`
+	Building bool  `json:"building,omitzero"` // the search failed because the index is still being built
+	Rows     []Row `json:"rows,omitempty"`    // the answer to an Order; they may be of any shard
 }
 
 // encryptValues encrypts the values of the query into the request, unless that is already done.
 func (c *Scan) encryptValues() (err error) {
-	if c.request.Values != nil {
+	if c.request.Values != nil || c.request.Order != nil && c.request.Order.Everybody {
 		return nil
 	}
 	sealed := make([][]byte, len(c.values))
@@ -57,10 +59,18 @@ func (c *Scan) encryptValues() (err error) {
 
 // askNode sends parts to another node and stores the results in them. After a failure they are unchanged.
 func (c *Scan) askNode(ctx context.Context, node string, parts []*searchPart) {
-	ctx, cancel := context.WithTimeout(ctx, 3*findTimeout)
+	timeout := 3 * findTimeout
+	if c.request.Order != nil {
+		timeout = sortTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	request := c.request
-	request.Parts = parts
+	for _, p := range parts {
+		question := *p
+		question.Rows = nil
+		request.Parts = append(request.Parts, &question)
+	}
 	body, err := json.Marshal(&request)
 	if err == nil {
 		body, err = c.s.Cluster.AskSearch(ctx, node, body)
@@ -71,6 +81,7 @@ func (c *Scan) askNode(ctx context.Context, node string, parts []*searchPart) {
 	}
 	for i, p := range parts {
 		p.Page, p.Failed, p.Building = answered[i].Page, answered[i].Failed, answered[i].Building
+		p.Rows = append(p.Rows, answered[i].Rows...)
 	}
 }
 
@@ -108,7 +119,11 @@ func (s *Searcher) ServeSearch(ctx context.Context, body []byte) ([]byte, error)
 			local = append(local, request.Parts[i])
 		}
 	}
-	findLocal(ctx, query, local, request.Limit)
+	if request.Order == nil {
+		findLocal(ctx, query, local, request.Limit)
+	} else if err := s.sortLocal(ctx, &request, query, local); err != nil {
+		return nil, err
+	}
 	return json.Marshal(request.Parts)
 }
 
@@ -116,7 +131,8 @@ func decodeSearchRequest(body []byte) (r searchRequest, err error) {
 	unknown := func(n cloakroom.FieldNumber) bool { return int(n) >= len(access.Rules{}.ByNumber) }
 	if json.Unmarshal(body, &r) != nil || unknown(r.Field) || r.Limit < 1 || r.Limit > MaxRound ||
 		len(r.Parts) > cloakroom.MaxShards || slices.Contains(r.Parts, nil) ||
-		len(r.More) >= search.MaxFields || len(r.More) > 0 && !r.Words || slices.ContainsFunc(r.More, unknown) {
+		len(r.More) >= search.MaxFields || len(r.More) > 0 && !r.Words || slices.ContainsFunc(r.More, unknown) ||
+		r.Order != nil && (len(r.Order.By) == 0 || len(r.Order.By) > search.MaxFields || slices.ContainsFunc(r.Order.By, unknown)) {
 		return r, cloakroom.ErrMalformed
 	}
 	return r, nil

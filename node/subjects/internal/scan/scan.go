@@ -34,6 +34,7 @@ type Scan struct {
 	shards cloakroom.ShardID // number of shards
 	gap    cloakroom.ShardID // the first shard with incomplete results, or shards
 	began  time.Duration
+	err    error // why this node could not sort its shards
 }
 
 // NewScan starts a scan at the first shard. The caller remains responsible for closing query.
@@ -64,8 +65,8 @@ func (c *Scan) SkippedAny() bool { return c.gap < c.shards && c.gap <= c.At.Shar
 // Skip notes that the results of a shard are incomplete.
 func (c *Scan) Skip(shard cloakroom.ShardID) { c.gap = min(c.gap, shard) }
 
-// Next returns the next hits: about limit, or fewer if a round's time is over.
-func (c *Scan) Next(ctx context.Context, limit int) (hits []store.Position) {
+// round asks the remaining shards for hits, and repeats the question where it fails.
+func (c *Scan) round(ctx context.Context, limit int) []searchPart {
 	parts := make([]searchPart, c.shards-c.At.Shard)
 	for i := range parts {
 		shard := c.At.Shard + cloakroom.ShardID(i)
@@ -76,11 +77,17 @@ func (c *Scan) Next(ctx context.Context, limit int) (hits []store.Position) {
 	const quickTries = 6 // each replica, and the leader in between
 	for try := 0; ; try++ {
 		open := c.toRepeat(parts, try >= quickTries)
-		if len(open) == 0 || try >= quickTries && wait.For(ctx, 20*time.Millisecond) != nil {
+		if len(open) == 0 || c.err != nil || try >= quickTries && wait.For(ctx, 20*time.Millisecond) != nil {
 			break
 		}
 		c.ask(ctx, open, try)
 	}
+	return parts
+}
+
+// Next returns the next hits: about limit, or fewer if a round's time is over.
+func (c *Scan) Next(ctx context.Context, limit int) (hits []store.Position) {
+	parts := c.round(ctx, limit)
 	for i := 0; i < len(parts) && len(hits) < limit; i++ {
 		p := &parts[i]
 		for _, token := range p.Hits {
@@ -136,7 +143,11 @@ func (c *Scan) ask(ctx context.Context, parts []*searchPart, try int) {
 			asked.Go(func() { c.askNode(ctx, node, parts) }) // ends with askNode's timeout
 		}
 	}
-	findLocal(ctx, c.Query, local, c.request.Limit)
+	if c.request.Order == nil {
+		findLocal(ctx, c.Query, local, c.request.Limit)
+	} else if c.err == nil {
+		c.err = c.s.sortLocal(ctx, &c.request, c.Query, local)
+	}
 	asked.Wait()
 }
 

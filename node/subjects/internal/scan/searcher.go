@@ -34,7 +34,8 @@ type Config struct {
 type Searcher struct {
 	Config
 	index   *search.Index
-	serving sync.RWMutex // held for reading by the searches of other nodes
+	serving sync.RWMutex  // held for reading by the searches of other nodes
+	sorting chan struct{} // holds a value while a request sorts this node's shards
 }
 
 // New returns a Searcher with an empty index. Run [Searcher.UpdateIndex] to fill it.
@@ -53,7 +54,7 @@ func New(cfg Config) (*Searcher, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Searcher{Config: cfg, index: index}, nil
+	return &Searcher{Config: cfg, index: index, sorting: make(chan struct{}, 1)}, nil
 }
 
 // Close waits for the searches of other nodes, and wipes the index. Call it once.
