@@ -96,7 +96,7 @@ func (n *devNode) exchange(ctx context.Context, method, path, body, token string
 	if resp.StatusCode == http.StatusServiceUnavailable || resp.StatusCode == http.StatusGatewayTimeout {
 		return resp.StatusCode, answer, errUnavailable
 	}
-	for _, sign := range []string{`"unavailable":[`, `/problems/unavailable"`, `/problems/overloaded"`, `/problems/outcome-unknown"`, `/problems/slow-body"`} {
+	for _, sign := range []string{`"unavailable":["`, `/problems/unavailable"`, `/problems/overloaded"`, `/problems/outcome-unknown"`, `/problems/slow-body"`} {
 		if bytes.Contains(answer, []byte(sign)) {
 			return resp.StatusCode, answer, errUnavailable
 		}
@@ -153,6 +153,7 @@ var allKinds = append(slices.Clone(readKinds), []kind{
 	{"sorted list", http.StatusOK, (*loadRun).sortedList},
 	{"arrange", http.StatusOK, (*loadRun).arrange},
 	{"unique value", http.StatusOK, (*loadRun).unique},
+	{"sign-up", http.StatusOK, (*loadRun).signUp},
 	{"broken JSON", http.StatusBadRequest, (*loadRun).brokenJSON},
 	{"bad value", http.StatusUnprocessableEntity, (*loadRun).badValue},
 	{"unknown caller", http.StatusUnauthorized, (*loadRun).unknownCaller},
@@ -289,6 +290,19 @@ func (l *loadRun) arrange(ctx context.Context, n uint64) (int, error) {
 func (l *loadRun) unique(ctx context.Context, n uint64) (int, error) {
 	return l.node.call(ctx, http.MethodPatch, "/v1/subjects/"+l.crowd.ID(n%stored).String(),
 		fmt.Sprintf(`{"fields":{"national_id":%q}}`, l.crowd.Infix(n%stored)), devToken, nil)
+}
+
+// signUp deposits two provisional people, of whom the second takes over a unique value. Then it claims both.
+func (l *loadRun) signUp(ctx context.Context, n uint64) (int, error) {
+	person, first, second := l.next(1), l.crowd.ID(1<<31+2*n), l.crowd.ID(1<<31+2*n+1)
+	body := fmt.Sprintf(`{"provisional":true,"fields":{"display_name":%q,"national_id":"%s %d"}}`, l.crowd.AppendName(nil, person), l.crowd.Infix(person), n)
+	for _, id := range []string{first.String(), second.String()} {
+		if status, err := l.node.call(ctx, http.MethodPut, "/v1/subjects/"+id, body, devToken, []byte(`"version"`)); err != nil {
+			return status, err
+		}
+	}
+	return l.node.call(ctx, http.MethodPost, "/v1/subjects/claim", fmt.Sprintf(`{"ids":["%v","%v"]}`, first, second), devToken,
+		fmt.Appendf(nil, `{"claimed":["%v"],"value_taken":["%v"]`, second, first))
 }
 
 // next returns the number of a person who has not been deposited yet, or repeats the last number.
