@@ -54,6 +54,10 @@ func (v visitor) signUp(fields map[string]string) string {
 	grant, id := v.beginSignUp()
 	v.callNode("PATCH", "/v1/subjects/"+id, grant, map[string]any{"fields": fields})
 	v.post("/demo/sign-up", "code="+v.code+"&pseudonym="+id, 200)
+	if status, _ := v.send("PATCH", v.printed["browser"][0]+"/v1/subjects/"+id, `{"fields":{"display_name":"Mallory"}}`,
+		"Origin", v.shop, "Authorization", "Bearer "+grant, "Content-Type", "application/json"); status != 409 {
+		v.t.Errorf("a write after the claim got %d", status)
+	}
 	return id
 }
 

@@ -160,13 +160,13 @@ func sendGrant(w http.ResponseWriter, grant client.BrowserGrant) error {
 	return json.NewEncoder(w).Encode(grant)
 }
 
-// beginSignUp lets the browser store one new person, under a pseudonym that the shop remembers.
+// beginSignUp lets the browser store one provisional person, under a pseudonym that the shop remembers.
 func (s *Shop) beginSignUp(w http.ResponseWriter, r *http.Request) error {
 	fields, err := s.fields(r.Context())
 	if err != nil {
 		return err
 	}
-	grant, err := s.cfg.Client.MintDeposit(r.Context(), client.MintOptions{Origin: s.origin(r), Fields: fields})
+	grant, err := s.cfg.Client.MintDeposit(r.Context(), client.MintOptions{Origin: s.origin(r), Fields: fields, Provisional: client.DefaultProvisional})
 	if err != nil {
 		return err
 	}
@@ -180,29 +180,43 @@ func (s *Shop) beginSignUp(w http.ResponseWriter, r *http.Request) error {
 	return sendGrant(w, grant)
 }
 
-// finishSignUp gets the form without its personal fields, and gives the new customer an order.
+var errUnknownSignUp = statusError{http.StatusBadRequest, "This sign-up is unknown or already complete. Please try again."}
+
+// finishSignUp gets the form without its personal fields, gives the new customer an order, and then claims them.
 func (s *Shop) finishSignUp(w http.ResponseWriter, r *http.Request) error {
-	unknown := statusError{http.StatusBadRequest, "This sign-up is unknown or already complete. Please try again."}
 	id, err := cloakroom.ParsePseudonym([]byte(r.PostFormValue("pseudonym")))
 	if err != nil {
-		return unknown
+		return errUnknownSignUp
 	}
 	// Arrange tells whether the browser has stored the person, and returns no value.
 	stored, err := s.cfg.Client.Arrange(r.Context(), []cloakroom.Pseudonym{id}, client.Arrangement{Field: "display_name", Level: cloakroom.Linearizable})
 	if err != nil {
 		return err
 	}
+	if len(stored.IDs) == 0 {
+		return errUnknownSignUp
+	}
+	if err := s.commitSignUp(id); err != nil {
+		return err
+	}
+	if err := s.cfg.Client.Claim(r.Context(), id); err != nil {
+		return err
+	}
+	return s.render(w, "signed-up", id)
+}
+
+func (s *Shop) commitSignUp(id cloakroom.Pseudonym) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case !s.pending[id] || len(stored.IDs) == 0:
-		return unknown
+	case !s.pending[id]:
+		return errUnknownSignUp
 	case len(s.orders) >= maxOrders:
 		return statusError{http.StatusConflict, "The demo takes no more orders. Start dev again."}
 	}
 	delete(s.pending, id)
 	s.addOrder(id)
-	return s.render(w, "signed-up", id)
+	return nil
 }
 
 // erase erases a customer in Cloakroom and shows the receipt. The shop's rows do not change.
