@@ -20,14 +20,15 @@ import (
 
 // shopRows fills the tables of the guide with 20,000 customers, as databases really have them.
 const shopRows = `
-INSERT INTO users (name, email, password_hash, newsletter)
-  SELECT 'Kundin Nr' || n, 'kundin' || n || '@shop.example', 'hash', n <= 20 FROM generate_series(1, 19996) n;
+INSERT INTO users (name, email, password_hash, newsletter, created)
+  SELECT 'Kundin Nr' || n, 'kundin' || n || '@shop.example', 'hash', n <= 20, now() - n * interval '30 minutes' FROM generate_series(1, 19996) n;
 INSERT INTO users (name, email) VALUES ('Zoë "Z" Müllerbach, Jr.', 'Zoe@shop.example'), ('émile Mullerbach', NULL), (NULL, 'x@shop.example'), ('=1+1', '');
 INSERT INTO orders (user_id, total) SELECT id, 9.99 FROM users ORDER BY id;`
 
 // shopUse calls the functions of the guide as the shop's routes would.
 const shopUse = `
 import assert from "node:assert/strict";
+import { execSync } from "node:child_process";
 import { cloakroom } from "./connect.js";
 import { sendNewsletter } from "./newsletter.js";
 import * as shop from "./people.js";
@@ -36,8 +37,23 @@ const zoe = await shop.userByEmail(cloakroom, "zoe@shop.example"), staff = cloak
 const names = (orders) => orders.map((order) => order.name);
 assert.equal(zoe.id, "19997");
 assert.equal(await shop.userByEmail(cloakroom, "nobody@shop.example"), undefined);
-assert.equal(await shop.signUp(cloakroom, { name: "Other", email: "ZOE@shop.example", passwordHash: "h" }), undefined);
-assert.ok(await shop.signUp(cloakroom, { name: null, email: "new@shop.example", passwordHash: "h" }));
+const signUp = (email, passwordHash = "h") => shop.signUp(cloakroom, { name: null, email, passwordHash });
+const provisional = async (email) => (await cloakroom.deposit({ email }, { provisional: true })).id;
+const claimAgain = () => execSync("node claim.js", { encoding: "utf8" });
+await assert.rejects(signUp("ZOE@shop.example"), { code: "value-taken" });
+await assert.rejects(signUp("new@shop.example", "\0"), { code: "22021" }); // PostgreSQL refuses the row
+assert.equal((await signUp("new@shop.example")).id, (await shop.userByEmail(cloakroom, "new@shop.example")).id);
+await assert.rejects(provisional("new@shop.example"), { code: "value-taken" });
+
+// Three sign-ups die between their commit and their claim. A fourth loses its address before its commit.
+const [first, second, third, fourth] = await Promise.all([1, 2, 3, 4].map((n) => provisional(n + "@shop.example")));
+await shop.db.query("INSERT INTO users (pseudonym, password_hash) SELECT unnest($1::uuid[]), 'h'", [[first, second, third]]);
+await assert.rejects(signUp("1@shop.example"), { code: "value-taken" });
+await Promise.all([provisional("3@shop.example"), signUp("4@shop.example")]);
+await assert.rejects(shop.addUser(cloakroom, fourth, "h"), { code: "value-taken" });
+assert.deepEqual(claimAgain().match(/valueTaken|missing|[\w-]{36}/g), ["valueTaken", third, "missing"]);
+await assert.rejects(provisional("2@shop.example"), { code: "value-taken" });
+
 await assert.rejects(cloakroom.update(zoe.pseudonym, { email: "x@shop.example" }), { code: "value-taken" });
 await assert.rejects(cloakroom.update(zoe.pseudonym, { email: "no address" }), { code: "schema" });
 assert.deepEqual(names((await shop.ordersByName(staff, "mullerb")).orders), ["émile Mullerbach", 'Zoë "Z" Müllerbach, Jr.']);

@@ -81,21 +81,35 @@ test("a visitor can claim neither somebody else nor a person who was never store
   const page = await visit(t, "/sign-up");
   const [other] = (await db.query("SELECT pseudonym FROM users")).rows;
   const own = await page.getAttribute("cloak-form", "pseudonym");
-  assert.equal(await post(page, "/sign-up", { pseudonym: other.pseudonym, password: "x" }), 403);
-  assert.equal(await post(page, "/sign-up", { pseudonym: own, password: "x" }), 400);
+  assert.equal(await post(page, "/sign-up", { pseudonym: other.pseudonym, password: "long enough" }), 403);
+  assert.equal(await post(page, "/sign-up", { pseudonym: own, password: "long enough" }), 400);
   assert.equal(await post(page, "/profile/write"), 403);
 });
 
-test("a refusal frees the address, and never erases a finished account", async (t) => {
+test("neither a refusal nor a lost form blocks the address, and the claim ends the grant", async (t) => {
   const page = await visit(t, "/sign-up");
   const joan = { Name: "Joan Clarke", "E-mail": "joan@people.example" };
   await submit(page, { ...joan, Password: "short" });
   await page.getByText("needs 8 characters").waitFor();
   await page.goto(`${SHOP}/sign-up`);
+  const lost = await page.getAttribute("cloak-form", "pseudonym");
+  await page.route(`${SHOP}/sign-up`, (route) => route.fulfill({ status: 502, body: "Bad gateway" }), { times: 1 });
+  await submit(page, { ...joan, Password: "long enough" });
+  await page.getByText("Bad gateway").waitFor();
+  await page.goto(`${SHOP}/sign-up`);
   const pseudonym = await page.getAttribute("cloak-form", "pseudonym");
+  const written = page.waitForRequest((r) => r.method() === "PATCH");
   await submit(page, { ...joan, Password: "long enough" });
   await page.waitForURL(`${SHOP}/profile`);
-  assert.equal(await post(page, "/sign-up", { pseudonym, password: "short" }), 200);
+  const write = await written;
+  const again = async ([url, { authorization }]) => {
+    const headers = { authorization, "Content-Type": "application/json" };
+    return (await fetch(url, { method: "PATCH", headers, body: '{"fields":{"display_name":"Mallory"}}' })).status;
+  };
+  assert.equal(await page.evaluate(again, [write.url(), write.headers()]), 409);
+  assert.equal(await post(page, "/sign-up", { pseudonym: lost, password: "long enough" }), 409);
+  assert.equal(await post(page, "/sign-up", { pseudonym, password: "short" }), 400);
+  assert.equal(await post(page, "/sign-up", { pseudonym, password: "long enough" }), 200);
   await page.reload();
   await until(() => profile(page), Object.values(joan));
 });
