@@ -312,12 +312,16 @@ export class CloakForm extends Base {
         this.#unanswered = "";
         isSpent(token, false);
       }
-      if (answer.error?.code !== "erased" || token !== earlier?.token) return answer;
-      earlier = this.#signUp = undefined; // the application has refused the sign-up
+      // The application has erased the person, or has claimed them and these values are somebody else's.
+      const closed =
+        answer.error?.code === "erased" || (answer.error?.code === "conflict" && values !== earlier?.values);
+      if (!closed || token !== earlier?.token) return answer;
+      earlier = this.#signUp = undefined;
       return ended;
     });
-    // The application may have refused the same sign-up, and kept its person.
-    if (values === earlier?.values && /value-taken|expired|rate/.test(error?.code ?? "")) return { id: earlier.id };
+    // The application may have kept or claimed the person of the same sign-up.
+    if (values === earlier?.values && /value-taken|conflict|expired|rate/.test(error?.code ?? ""))
+      return { id: earlier.id };
     if (error?.code === "denied") error.message += `; it has the fields ${Object.keys(edits)}`;
     if (error) return { id, error };
 
