@@ -1,28 +1,49 @@
-// Runs the forms in a production build of Next.js, in Chromium and in Firefox. Playwright cannot drive Debian's Firefox.
+// Runs docs/start/nextjs.md and the elements' forms in a production build of Next.js, in Chromium and in Firefox.
+// Playwright cannot drive Debian's Firefox.
 import assert from "node:assert/strict";
-import { execFile, spawn } from "node:child_process";
+import { execFile, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
+import { dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import puppeteer from "puppeteer-core";
+import { readGuide } from "./guide.js";
 import { findProgram, serve, startCluster, until } from "./rig.js";
 
 const next = createRequire(import.meta.url).resolve("next/dist/bin/next");
 const cwd = fileURLToPath(new URL("next", import.meta.url));
-// Next.js would otherwise report the build, and may ask the registry about the lock file.
-const env = { ...process.env, NEXT_TELEMETRY_DISABLED: "1", NEXT_IGNORE_INCORRECT_LOCKFILE: "1" };
-const [cluster] = await Promise.all([
-  startCluster({ after }),
-  promisify(execFile)(process.execPath, [next, "build"], { cwd, env }),
-]);
+writeFileSync(join(cwd, "schema.yaml"), readGuide("start/move-in.md", { 8200: 8200 }).files["schema.yaml"]);
+const cluster = await startCluster({ after }, { args: [`--schema=${join(cwd, "schema.yaml")}`] });
 const [node] = cluster.browserUrls;
-const schema = await cluster.call("GET", "schema");
-schema.fields.find((field) => field.name === "email").unique = true;
-await cluster.call("PUT", "schema", schema);
 
-Object.assign(env, { API_URL: cluster.address, API_TOKEN: cluster.token, BROWSER_URL: node });
+// The application reaches the node through this proxy, which records the requests.
+async function forward({ method, url, headers, body }, response) {
+  const answer = await fetch(cluster.address + url, { method, headers, body });
+  response.writeHead(answer.status, { "Content-Type": answer.headers.get("Content-Type") });
+  return answer.text();
+}
+const api = await serve({ after }, new Proxy({}, { get: () => forward }));
+
+const subjects = Array.from({ length: 101 }, (_, i) => ({ fields: { display_name: i ? `Lovelace ${i}` : "Hopper" } }));
+const [prerendered, ...customers] = (await cluster.call("POST", "subjects/batch", { subjects })).results.map(
+  (r) => r.id,
+);
+const { files } = readGuide("start/nextjs.md", { "http://127.0.0.1:8200": api.origin });
+Object.assign(files, { "cloakroom-data/app.token": cluster.token, "customers.txt": customers.join(" ") });
+for (const [name, text] of Object.entries(files)) {
+  mkdirSync(dirname(join(cwd, name)), { recursive: true });
+  writeFileSync(join(cwd, name), text, { mode: 0o600 });
+}
+
+// Next.js would otherwise report the build, and may ask the registry about the lock file.
+const quiet = { NEXT_TELEMETRY_DISABLED: "1", NEXT_IGNORE_INCORRECT_LOCKFILE: "1" };
+const env = { ...process.env, ...quiet, BROWSER_URL: node, PRERENDERED: prerendered };
+delete env.CLOAKROOM_ADDR; // the variables would override the guide's .env.local
+delete env.CLOAKROOM_TOKEN_FILE;
+await promisify(execFile)(process.execPath, [next, "build"], { cwd, env });
 const server = spawn(process.execPath, [next, "start", "--hostname=127.0.0.1", "--port=0"], { cwd, env });
 const ended = once(server, "close");
 after(() => server.kill("SIGKILL") && ended);
@@ -40,6 +61,24 @@ async function stored(id) {
   const values = (await cluster.call("POST", "resolve", { ids: [id], fields })).subjects[id];
   return values && fields.map((field) => values[field]);
 }
+
+test("a page takes one request for its names, and shows an erasure at once", async () => {
+  async function names() {
+    api.requests.length = 0;
+    const response = await fetch(`${origin}/customers`);
+    assert.match(response.headers.get("Cache-Control"), /no-store/);
+    const html = await response.text();
+    assert.deepEqual(
+      api.requests.map(({ url }) => url),
+      ["/v1/resolve"],
+    );
+    return html.match(/(?<=<li>)[^<]+/g);
+  }
+  const want = customers.map((_, i) => `Lovelace ${i + 1}`);
+  assert.deepEqual(await names(), want);
+  await cluster.call("DELETE", `subjects/${customers[0]}`);
+  assert.deepEqual(await names(), want.with(0, `Customer ${customers[0].slice(0, 4)}`));
+});
 
 // Neither browser can resolve a name, so their background services reach nobody.
 const launches = {
@@ -120,7 +159,7 @@ for (const [program, launch] of Object.entries(launches)) {
 
     test("each sign-up is a new person, after React's reset and after the router's back button", async () => {
       const all = ["Alma", "Boris", "Cleo"].map(person);
-      await open("/sign-up");
+      await open("/new");
       const ids = [await signUp(all[0])];
       await shows(["", ""]);
       ids.push(await signUp(all[1]));
@@ -136,15 +175,47 @@ for (const [program, launch] of Object.entries(launches)) {
     for (const query of ["", "?keep=1"]) {
       test(`a refused sign-up works at the next try, ${query ? "without" : "with"} a reset`, async () => {
         const olga = person("Olga");
-        await open(`/sign-up${query}`);
+        await open(`/new${query}`);
         const erased = await signUp(olga, "erase");
         await shows(query ? olga : ["", ""]);
         const kept = await signUp(olga, "refuse, and keep the person");
         await shows(query ? olga : ["", ""]);
-        assert.equal(await signUp(olga), kept);
-        assert.deepEqual([await stored(erased), await stored(kept)], [undefined, olga]);
+        const id = await signUp(olga);
+        // After a reset, the form stores a new person, who takes the address over.
+        assert.deepEqual(await Promise.all([erased, kept, id].map(stored)), [
+          undefined,
+          query ? olga : ["Olga", undefined],
+          olga,
+        ]);
       });
     }
+
+    test("a form that is sent again after the claim changes nobody", async () => {
+      const [pia, [, other]] = [person("Pia"), person("Pia")];
+      await open("/new?keep=1");
+      const id = await signUp(pia);
+      await type("#password", "again");
+      assert.equal(await save(), id);
+      await type("#email", other);
+      assert.deepEqual([await stored(await save()), await stored(id)], [["Pia", other], pia]);
+    });
+
+    if (program === "chromium")
+      test("the guide's sign-up frees the address after a rollback, and keeps it after a commit", async () => {
+        const [[, ada], [, eve]] = [person(), person()];
+        async function submit(email, password, want) {
+          await open("/sign-up");
+          for (const [name, text] of Object.entries({ name: "Lovelace", email, password }))
+            await type(`[name=${name}]`, text);
+          await page.click("button");
+          await until(async () => (await page.evaluate("document.body.innerText")).includes(want));
+        }
+        await submit(ada, "rollback", "couldn’t load");
+        await submit(ada, "good", "Lovelace 100\nLovelace");
+        await submit(eve, "crash", "couldn’t load");
+        await submit(eve, "good", "This address has an account.");
+        for (const email of [ada, eve]) await assert.rejects(add(["Other", email]), /value-taken/);
+      });
 
     test("the browser does not restore typed text into a page for another person", async (t) => {
       const [ida, jan] = [person("Ida"), person("Jan")];
@@ -179,3 +250,15 @@ for (const [program, launch] of Object.entries(launches)) {
     });
   });
 }
+
+test("no name reaches Next's build, caches or log, unless a page leaves out connection()", async () => {
+  await fetch(`${origin}/cached?id=${customers[1]}`).then((response) => response.text());
+  await until(() => /connection\(\).*unstable_cache/.test(output) || output);
+  const filesWith = (text) => spawnSync("grep", ["-rlFe", text, ".next"], { cwd, encoding: "utf8" }).stdout;
+  assert.match(filesWith("Hopper"), /prerendered\.html/);
+  assert.equal(
+    filesWith(["Lovelace", ...Array.from({ length: people }, (_, i) => `person${i + 1}@`), cluster.token].join("\n")),
+    "",
+  );
+  assert.doesNotMatch(output, /Lovelace|@example\.org/);
+});

@@ -1,8 +1,6 @@
-// A shop for next.test.js. Its server mints grants, and its router keeps elements and pages in the browser.
+// A shop for next.test.js, which adds the files of the guide. The other pages use the elements.
 import Link from "next/link";
 import { Elements } from "./client.jsx";
-
-export const dynamic = "force-dynamic";
 
 export default function Layout({ children }) {
   return (

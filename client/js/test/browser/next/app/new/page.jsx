@@ -6,13 +6,14 @@ async function signUp(data) {
   "use server";
   const [pseudonym, password] = [data.get("pseudonym"), data.get("password")];
   if (password === "erase") await connect().erase(pseudonym);
+  if (password === "good") await connect().claim(pseudonym);
   return pseudonym;
 }
 
 export default async function SignUp({ searchParams }) {
-  const { grant, id } = await connect().mintDeposit(fields, await options());
+  const { grant, id } = await connect().mintDeposit(fields, { ...(await options()), provisional: true });
   return (
-    <cloak-form cloak-grant={grant} pseudonym={id} cloak-renew="/sign-up/grant">
+    <cloak-form cloak-grant={grant} pseudonym={id} cloak-renew="/new/grant">
       <Form action={signUp} reset={!(await searchParams).keep}>
         <input id="password" name="password" />
       </Form>
