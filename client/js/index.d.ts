@@ -3,10 +3,13 @@ import type { Sealer } from "./sealed.js";
 export type Json = string | number | boolean | null | Json[] | { [member: string]: Json };
 
 /**
- * A person's values by field name. A write rejects with a TypeError if one holds NaN, an invalid Date or a Map.
- * In a read, a CloakroomError stands in the place of a sealed value that cannot be opened.
+ * A person's values by field name. A CloakroomError stands in the place of a sealed value that cannot be opened, and a
+ * Date in the fields of the option `dates`. Check for both with `instanceof`.
  */
 export type Fields = Record<string, Json>;
+
+/** A write rejects with a TypeError if a value holds NaN, an invalid Date or a Map. */
+export type NewFields = Record<string, Json | Date>;
 
 /** All times are in milliseconds. */
 export interface Options {
@@ -28,6 +31,11 @@ export interface Options {
   cache?: boolean | CacheOptions;
   /** Over the budget, a resolve still returns the people who already count, and lists the others. Default: false. */
   partialBudget?: boolean;
+  /**
+   * The fields that hold a day. Reads return a Date at midnight in UTC for them. Writes take a Date at midnight, in UTC
+   * or in local time, and reject any other with a TypeError. Default: none.
+   */
+  dates?: readonly string[];
   /** Seals and opens the fields that it names. It comes from "cloakroom-client/sealed". */
   sealed?: Sealer;
   /** Limits a read with all its attempts. Default: 6000. */
@@ -96,7 +104,7 @@ export interface NameOptions extends ResolveOptions, OpenOptions {
  * `equals` ignores case. `contains` also ignores accents and punctuation, and wants every word somewhere in the value.
  * With `contains`, a search takes a list of up to 4 fields.
  */
-export type Match = { equals: string; contains?: undefined } | { contains: string; equals?: undefined };
+export type Match = { equals: string | Date; contains?: undefined } | { contains: string; equals?: undefined };
 
 /** With `order` and without a query, a search lists everybody who has a value in the field. */
 export type SearchOptions = (Match | { equals?: undefined; contains?: undefined; order: Order }) & PageOptions;
@@ -317,13 +325,13 @@ export class Cloakroom {
   searchPages(field: string | readonly string[], options: SearchOptions): AsyncGenerator<Hits, void, undefined>;
   /**
    * Returns the id of the person with this address, or undefined. Rejects with "ambiguous" if it finds several,
-   * and with "incomplete" if it finds nobody but could not look everywhere.
+   * and with "incomplete" if it finds nobody but could not look everywhere. An empty address finds nobody.
    */
-  findByEmail(address: string, options?: FindOptions): Promise<string | undefined>;
+  findByEmail(address: string | null | undefined, options?: FindOptions): Promise<string | undefined>;
   /** Filters and sorts up to 5,000 ids by a field. Every id counts against the budget. Never cached. */
   arrange<Id>(ids: Iterable<Id>, field: string, options?: ArrangeOptions): Promise<Arranged<Id>>;
   /** Stores a person under a new pseudonym. */
-  deposit(fields: Fields, options?: WriteOptions & NewPerson): Promise<Written>;
+  deposit(fields: NewFields, options?: WriteOptions & NewPerson): Promise<Written>;
   /**
    * Keeps a provisional person. Call it after your database has committed their pseudonym. You can repeat it.
    * Rejects with "not-found" if the person is missing, and with "value-taken" if they are kept, but another sign-up
@@ -333,11 +341,11 @@ export class Cloakroom {
   /** Claims any number of people, such as the newest rows of your table. Check the result's lists. */
   claimAll<Id>(ids: Iterable<Id>): Promise<Claimed<Id>>;
   /** Replaces the named fields; null erases one. With `version`, it fails if somebody else has written since. */
-  update(id: string, fields: Fields, options?: WriteOptions & { version?: string }): Promise<Written>;
+  update(id: string, fields: NewFields, options?: WriteOptions & { version?: string }): Promise<Written>;
   /** Erases a person permanently. Repeating it returns the same receipt. */
   erase(id: string): Promise<Receipt>;
   /** Returns the pseudonym for a login. It stores the fields only if the person is new. */
-  findOrCreate(source: Source, fields: Fields, options?: WriteOptions & { domain?: string }): Promise<Written>;
+  findOrCreate(source: Source, fields: NewFields, options?: WriteOptions & { domain?: string }): Promise<Written>;
   /** Returns the pseudonym for a login, or undefined. It changes nothing. */
   lookUp(source: Source, options?: { domain?: string }): Promise<Found | undefined>;
   /** Ties a login to an existing person. */

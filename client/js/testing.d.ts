@@ -10,6 +10,8 @@ export interface NodeOptions {
   budget?: string | readonly string[];
   /** The option `sealed` of the node's client. */
   sealed?: Sealer;
+  /** The option `dates` of the node's client. */
+  dates?: readonly string[];
 }
 
 export interface TestNode {
@@ -18,6 +20,8 @@ export interface TestNode {
   token: string;
   /** A client with the default options. */
   client: Cloakroom;
+  /** Empties the node. It keeps its address and token, and has the schema of its start again. */
+  reset(): Promise<void>;
   /** Ends the node, and with it all its data. */
   stop(): Promise<void>;
 }

@@ -17,12 +17,12 @@ async function claimAll(send, asked) {
   const distinct = [...new Set(asked)];
   for (let start = 0; start < distinct.length; start += MAX_IDS) {
     const page = distinct.slice(start, start + MAX_IDS);
-    const ids = page.flatMap((given) => canonical(String(given)) ?? []);
+    const ids = page.flatMap((given) => canonical(given) ?? []);
     const call = { method: "POST", path: "/v1/subjects/claim", body: encode({ ids }), expect: "claimed" };
     const answer = ids.length ? (await send(call)).body : {};
     const [claimed, taken, missing] = [answer.claimed, answer.value_taken, answer.missing].map((list) => new Set(list));
     for (const given of page) {
-      const id = canonical(String(given));
+      const id = canonical(given);
       if (!id || missing?.has(id)) result.missing.push(given);
       else result[claimed?.has(id) ? "claimed" : taken?.has(id) ? "valueTaken" : "unavailable"].push(given);
     }

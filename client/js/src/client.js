@@ -2,6 +2,7 @@
 /** @import { Call } from "./node.js" */
 const { crypto } = require("./builtins.js");
 const { checkClaim, claimAll } = require("./claim.js");
+const { formatDates, parseDates, toDay } = require("./dates.js");
 const { encode } = require("./encode.js");
 const { CloakroomError, isOutage } = require("./errors.js");
 const { canonical, label } = require("./ids.js");
@@ -63,14 +64,16 @@ class Cloakroom {
     const { result, error } = await this.#resolve(list(ids), list(fields), options);
     const answered = result.subjects.size + result.missing.length + (result.overBudget?.length ?? 0);
     if (error && result.unavailable.length && !(answered && isOutage(error))) throw error;
+    parseDates(result.subjects.values(), this.#shared.dates);
     return result;
   }
 
   /** @type {api.Cloakroom["get"]} */
   async get(id, options) {
     const headers = readHeaders(this.#withPurpose(options));
-    const person = await this.#find({ method: "GET", path: pathOf(id), headers, about: [id.toLowerCase()] });
+    const person = await this.#find({ method: "GET", path: pathOf(id), headers, about: [checkId(id)] });
     if (person) await this.#shared.sealer?.openPeople([[id, person.fields]], options?.context, 1);
+    if (person) parseDates([person.fields], this.#shared.dates);
     return person;
   }
 
@@ -78,8 +81,10 @@ class Cloakroom {
   async search(field, options) {
     const { context, ...query } = this.#withPurpose(options);
     for (const name of [field].flat()) this.#shared.sealer?.refuseQuery(name);
+    if (query.equals && this.#shared.dates.includes(`${field}`)) query.equals = toDay(query.equals, `${field}`);
     const hits = await search(this.#send, field, query);
     await this.#shared.sealer?.openPeople(hits.subjects, context, Infinity);
+    parseDates(hits.subjects.values(), this.#shared.dates);
     return hits;
   }
 
@@ -91,6 +96,7 @@ class Cloakroom {
   /** @type {api.Cloakroom["findByEmail"]} */
   async findByEmail(equals, options) {
     const { field = "email", linearizable = true, domain, purpose, after } = options ?? {};
+    if (equals === undefined || equals === null || !String(equals).trim()) return undefined;
     return onlyHit(this.searchPages(field, { equals, limit: 2, linearizable, domain, purpose, after }));
   }
 
@@ -124,7 +130,7 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["claim"]} */
   async claim(id) {
-    checkClaim(await this.claimAll([checkId(String(id))]));
+    checkClaim(await this.claimAll([checkId(id)]));
   }
 
   /** @type {api.Cloakroom["claimAll"]} */
@@ -137,12 +143,12 @@ class Cloakroom {
     const { version, ttl } = options ?? {};
     const headers = { ...keyHeader(options), "If-Match": version && `"${version}"` };
     const body = await this.#encode({ fields, ttl }, options?.context ?? checkId(id));
-    return this.#store({ method: "PATCH", path: pathOf(id), headers, body, once: !version }, id);
+    return this.#store({ method: "PATCH", path: pathOf(id), headers, body, once: !version }, checkId(id));
   }
 
   /** @type {api.Cloakroom["erase"]} */
   async erase(id) {
-    return (await this.#write({ method: "DELETE", path: pathOf(id), expect: "receipt" }, id)).body;
+    return (await this.#write({ method: "DELETE", path: pathOf(id), expect: "receipt" }, checkId(id))).body;
   }
 
   /** @type {api.Cloakroom["findOrCreate"]} */
@@ -163,7 +169,7 @@ class Cloakroom {
   /** @type {api.Cloakroom["tieSource"]} */
   async tieSource(id, { issuer, subject }) {
     const body = encode({ issuer, subject });
-    return this.#store({ method: "PUT", path: `${pathOf(id)}/source`, body }, id);
+    return this.#store({ method: "PUT", path: `${pathOf(id)}/source`, body }, checkId(id));
   }
 
   /** @type {api.Cloakroom["mintRead"]} */
@@ -187,7 +193,7 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["mintUpdate"]} */
   async mintUpdate(id, fields, options) {
-    const members = { ids: [checkId(String(id))], fields: list(fields) };
+    const members = { ids: [checkId(id)], fields: list(fields) };
     return mint(this.#send, { write: true, ...members }, this.#withPurpose(options));
   }
 
@@ -219,12 +225,13 @@ class Cloakroom {
 
   /**
    * Makes the body of a write. Every value that the client sends passes through here.
-   * @param {{ fields: api.Fields } & Record<string, unknown>} body
+   * @param {{ fields: api.NewFields } & Record<string, unknown>} body
    * @param {string | undefined} context
    */
   async #encode(body, context) {
-    const { sealer } = this.#shared;
-    return encode(sealer ? { ...body, fields: await sealer.sealFields(body.fields, context) } : body);
+    const { sealer, dates } = this.#shared;
+    const fields = formatDates(body.fields, dates);
+    return encode({ ...body, fields: sealer ? await sealer.sealFields(fields, context) : fields });
   }
 
   /**
@@ -256,8 +263,7 @@ class Cloakroom {
       if (index) this.#shared.writes.add(body.id, index);
       return { id: body.id, version: body.version, index, created: status === 201 };
     } catch (error) {
-      if (changes && error instanceof CloakroomError && error.outcomeUnknown)
-        this.#shared.writes.add(changes.toLowerCase());
+      if (changes && error instanceof CloakroomError && error.outcomeUnknown) this.#shared.writes.add(changes);
       throw error;
     }
   }

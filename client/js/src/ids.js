@@ -2,16 +2,24 @@ const PSEUDONYM = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a
 const ANY_UUID = /^\{?([0-9a-f]{4})[0-9a-f-]{28,32}\}?$/i;
 
 /**
+ * Returns the text of an id, which may be a database driver's UUID object.
+ * @param {unknown} id
+ */
+function textOf(id) {
+  return typeof id?.toString === "function" && !Array.isArray(id) ? String(id) : "";
+}
+
+/**
  * Returns the id in lower case, or undefined if it is no pseudonym.
  * @param {unknown} id
  */
 function canonical(id) {
-  return typeof id === "string" && PSEUDONYM.test(id) ? id.toLowerCase() : undefined;
+  return PSEUDONYM.test(textOf(id)) ? textOf(id).toLowerCase() : undefined;
 }
 
 /** @param {unknown} id */
 function label(id, noun = "Customer") {
-  const digits = typeof id === "string" && ANY_UUID.exec(id)?.[1];
+  const digits = ANY_UUID.exec(textOf(id))?.[1];
   return digits ? `${noun} ${digits.toLowerCase()}` : noun;
 }
 

@@ -21,11 +21,11 @@ class BrowserGrant {
 }
 
 /**
- * Returns the distinct pseudonyms among the ids, which may be a database driver's UUID objects.
+ * Returns the distinct pseudonyms among the ids.
  * @param {unknown[]} asked
  */
 function pseudonyms(asked) {
-  const ids = [...new Set(asked.flatMap((id) => canonical(String(id)) ?? []))];
+  const ids = [...new Set(asked.flatMap((id) => canonical(id) ?? []))];
   if (ids.length > MAX_IDS) throw new RangeError(`one grant covers at most ${MAX_IDS} people, not ${ids.length}`);
   return ids;
 }

@@ -30,7 +30,7 @@ class Sealer {
 
   /**
    * Returns the fields as they may be sent.
-   * @param {api.Fields} given
+   * @param {api.NewFields} given
    * @param {string | undefined} context
    */
   async sealFields(given, context) {
@@ -42,7 +42,7 @@ class Sealer {
   /**
    * Returns the pseudonym for a deposit, or undefined if it has no sealed value. A repeated key must give the same
    * pseudonym in every process, or it would create a second person. So the key must be as random as a pseudonym.
-   * @param {api.Fields} fields
+   * @param {api.NewFields} fields
    * @param {string} idempotencyKey
    */
   pseudonym(fields, idempotencyKey) {
@@ -83,7 +83,7 @@ class Sealer {
 
   /**
    * Returns the fields as JSON has them, so that a `toJSON` cannot add a value later, and the names to seal.
-   * @param {api.Fields} given
+   * @param {api.NewFields} given
    */
   #split(given) {
     /** @type {api.Fields} */

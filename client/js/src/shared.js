@@ -16,11 +16,13 @@ class Shared {
 
   /** @param {import("../index.js").Options} options */
   constructor(options) {
-    const { cache, purpose, noun, partialBudget, onError = warner() } = options;
+    const { cache, purpose, noun, partialBudget, dates = [], onError = warner() } = options;
     this.#cluster = new Cluster(options);
     this.#onError = onError;
     this.sealer = /** @type {import("./sealed.js").Sealer | undefined} */ (options.sealed);
     if (this.sealer && !this.sealer.sealFields) throw new TypeError("sealed must be a Sealer");
+    if (!Array.isArray(dates)) throw new TypeError("dates must be a list of fields");
+    this.dates = dates;
     this.defaults = { purpose, noun, partialBudget };
     this.cache = cache ? new Cache(cache === true ? {} : cache) : undefined;
     this.resolver = new Resolver(this, this.cache);

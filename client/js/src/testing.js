@@ -2,12 +2,20 @@
 const { Cloakroom } = require("./client.js");
 
 const { spawn } = process.getBuiltinModule?.("node:child_process") ?? require("node:child_process");
+const { createInterface } = process.getBuiltinModule?.("node:readline") ?? require("node:readline");
 
 const START_TIMEOUT = 60_000;
 
 /** @type {typeof api.startNode} */
 async function startNode(options = {}) {
-  const { program = process.env.CLOAKROOM_PROGRAM || "cloakroom", schema, budget = [], sealed, ...others } = options;
+  const {
+    program = process.env.CLOAKROOM_PROGRAM || "cloakroom",
+    schema,
+    budget = [],
+    sealed,
+    dates,
+    ...others
+  } = options;
   for (const name in others) throw new TypeError(`startNode has no option "${name}"`);
   // The system closes the node's standard input when this process ends, however it ends.
   const args = ["dev", "--listen=127.0.0.1:0", "--watch-stdin"];
@@ -21,14 +29,25 @@ async function startNode(options = {}) {
   const handles = /** @type {{ ref(): void, unref(): void }[]} */ ([child, ...child.stdio]);
   for (const handle of handles) handle.unref();
 
-  const client = new Cloakroom({ addresses: address, token, sealed });
+  const client = new Cloakroom({ addresses: address, token, sealed, dates });
+  /** @type {((done: boolean) => void)[]} */
+  const waiting = [];
+  createInterface(child.stdout).on("line", (line) => line === "reset done" && waiting.shift()?.(true));
+  child.stdin.on("error", () => {}); // the node has ended, which `reset` reports
+  async function reset() {
+    const timer = setTimeout(() => child.kill("SIGKILL"), START_TIMEOUT); // it also keeps this process alive
+    child.stdin.write("reset\n");
+    const done = await Promise.race([new Promise((resolve) => waiting.push(resolve)), ended]);
+    clearTimeout(timer);
+    if (done !== true) throw new Error(`"${program} dev" ended before it was empty`);
+  }
   async function stop() {
     client.close();
     for (const handle of handles) handle.ref();
     child.kill();
     await ended;
   }
-  return { address, token, client, stop };
+  return { address, token, client, reset, stop };
 }
 
 /**

@@ -109,6 +109,7 @@ async function read(client, ids, fields, options) {
  */
 function leaves(value, name = "") {
   if (value instanceof CloakroomError) throw value;
+  if (value instanceof Date) return [[name, value.toISOString().slice(0, 10)]];
   if (typeof value === "string" || Number.isSafeInteger(value)) return [[name, String(value).trim()]];
   const members = Object.entries(value ?? {}).sort(([a], [b]) => (a < b ? -1 : 1));
   return members.flatMap(([key, member]) => leaves(member, name ? `${name}.${key}` : key));

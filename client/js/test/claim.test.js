@@ -23,3 +23,20 @@ test("a claim says what became of each person", async (t) => {
   const result = await client.claimAll([lost, ...missing, ...claimed]);
   assert.deepEqual(result, { claimed, valueTaken: [lost], missing, unavailable: [] });
 });
+
+test("an id may be a driver's UUID object, and an empty address finds nobody", async (t) => {
+  const { client, stop } = await startNode();
+  t.after(stop);
+  const { id } = await client.deposit({ display_name: "Ada" });
+  const uuid = { toString: () => id.toUpperCase() };
+  const others = [[id], Object.create(null), { toString: 1 }];
+  await client.update(uuid, { display_name: "Ada King" });
+  const names = await client.names([uuid, ...others]);
+  assert.deepEqual([...names], [[uuid, "Ada King"], ...others.map((other) => [other, "Customer"])]);
+  assert.deepEqual((await client.arrange([uuid], "display_name")).ids, [uuid]);
+  assert.equal((await client.get(uuid)).id, id);
+  await client.erase(uuid);
+  assert.equal(await client.name(uuid), `Customer ${id.slice(0, 4)}`);
+  for (const address of ["", " \t", null, undefined]) assert.equal(await client.findByEmail(address), undefined);
+  await assert.rejects(client.deposit({ birth_date: new Date(0) }), { code: "schema" }); // without the option dates
+});

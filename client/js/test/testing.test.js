@@ -25,6 +25,18 @@ test("a node has the fields of its schema file", async (t) => {
   assert.equal(await client.name(id, { field: "pet" }), "Rex");
 });
 
+test("a reset empties the node, and fails once the node has ended", async (t) => {
+  const { client, reset, stop } = await startNode();
+  t.after(stop);
+  for (const resets of [1, 2]) {
+    const { id } = await client.deposit({ display_name: `Ada ${resets}` }, { idempotencyKey: "same" });
+    await Promise.all(Array.from({ length: resets }, reset));
+    assert.equal(await client.get(id), undefined);
+  }
+  await stop();
+  await assert.rejects(reset(), /ended before it was empty/);
+});
+
 test("a node that cannot start says why", async () => {
   await assert.rejects(startNode({ program: "/nowhere/cloakroom" }), /ENOENT.*CLOAKROOM_PROGRAM/);
   await assert.rejects(startNode({ schema: "nowhere.yaml" }), /before it was ready.*no such file/s);

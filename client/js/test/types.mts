@@ -10,6 +10,9 @@ export const listed: string[] = (await cloakroom.search("", { order: "ascending"
 export const sorted: (string | null)[] = (await cloakroom.arrange(["", null], "", { order: "ascending" })).ids;
 // @ts-expect-error: a search takes only one of the two
 await cloakroom.search("", { equals: "", contains: "" });
+await cloakroom.deposit({ birth_date: new Date(0) });
+const born = (await cloakroom.get(""))?.fields.birth_date;
+export const year: number = born instanceof Date ? born.getUTCFullYear() : 0;
 
 const sealed = new Sealer({ fields: { diagnosis: { readers: [""] } }, keys: [Buffer.alloc(0), {} as CryptoKey] });
 const value = (await new Cloakroom({ addresses: [], sealed }).get("", { context: "" }))?.fields.diagnosis;
