@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
+	"strings"
 	"unicode/utf8"
 
 	"cloakroom"
@@ -160,10 +161,13 @@ func (c *Client) FindByEmail(ctx context.Context, address string) (id cloakroom.
 
 // FindOne returns the one person who matches, or false if nobody does. It returns
 // [ErrAmbiguous] if it finds several, and [ErrIncomplete] if it finds nobody but could
-// not look everywhere. It ignores s.Limit, s.Cursor, s.Fields and the order.
+// not look everywhere. A blank query finds nobody. It ignores s.Limit, s.Cursor, s.Fields and the order.
 func (c *Client) FindOne(ctx context.Context, s Search) (id cloakroom.Pseudonym, found bool, err error) {
+	if strings.TrimSpace(s.Equals+s.Contains) == "" {
+		return id, false, nil
+	}
 	s.Limit, s.Cursor, s.Fields = 2, "", nil
-	s.Order, s.OrderBy, s.Locale = "", nil, "" // an empty query must not match everybody
+	s.Order, s.OrderBy, s.Locale = "", nil, ""
 	for hits, err := range c.SearchPages(ctx, s) {
 		if found && errors.Is(err, ErrIncomplete) {
 			break

@@ -73,6 +73,15 @@ func TestSearchPagesFollowsTheCursorAndReportsAGap(t *testing.T) {
 	}
 }
 
+func TestABlankAddressFindsNobody(t *testing.T) {
+	s, c, _ := start(t)
+	for _, address := range []string{"", " \t"} {
+		if _, found, err := c.FindByEmail(t.Context(), address); found || err != nil || len(s.Requests()) > 0 {
+			t.Errorf("%q: got %v, %v after %d requests", address, found, err, len(s.Requests()))
+		}
+	}
+}
+
 func TestFindByEmailNeverGuesses(t *testing.T) {
 	const timedOut, oneSoFar = `{"ids":[],"complete":false,"cursor":"c"}`, `{"ids":["ADA"],"complete":false,"cursor":"c"}`
 	for _, test := range []struct {

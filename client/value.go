@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"time"
 	"unicode/utf8"
 
 	"cloakroom"
@@ -15,7 +16,7 @@ import (
 
 // Value is the value of one field: text, a JSON value of a json field, or null. It prints as
 // [value] with every verb and in logs, so that no format string leaks it by accident. Create one
-// with [Text], [JSON] or [Null], and read it with [Value.Text]. encoding/json sees the value itself.
+// with [Text], [Date], [JSON] or [Null], and read it with [Value.Text]. encoding/json sees the value itself.
 type Value struct {
 	text string
 	raw  json.RawMessage // set for everything but text
@@ -27,6 +28,9 @@ type Fields map[string]Value
 
 // Text makes a value of text.
 func Text(text string) Value { return Value{text: text} }
+
+// Date makes a value for a field of type date. It takes the day that t has in its own location.
+func Date(t time.Time) Value { return Text(t.Format(time.DateOnly)) }
 
 // JSON makes a value of one JSON value, for fields of type json. raw is not
 // copied.
@@ -62,6 +66,12 @@ func (v Value) Text() string {
 		return string(v.raw)
 	}
 	return v.text
+}
+
+// Date returns midnight in UTC of a date. It returns false for any other value, such as a masked or a missing one.
+func (v Value) Date() (time.Time, bool) {
+	t, err := time.Parse(time.DateOnly, v.text) // the error would quote the value
+	return t, err == nil && v.IsText()
 }
 
 // IsText reports whether the value is text and no other JSON value.

@@ -1,9 +1,11 @@
 package clienttest
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"slices"
@@ -28,6 +30,10 @@ type Node struct {
 	Addr   string
 	Token  client.Token   // may do everything
 	Client *client.Client // with the default configuration
+
+	in   io.Writer
+	out  *bufio.Scanner
+	kill func()
 }
 
 // StartNode runs an empty node on a free port until the test ends. The node also ends
@@ -38,7 +44,8 @@ func StartNode(t testing.TB, cfg NodeConfig) *Node {
 	var log bytes.Buffer
 	cmd.Stderr = &log
 	// The system closes the node's standard input when this process ends, however it ends.
-	if _, err := cmd.StdinPipe(); err != nil {
+	in, err := cmd.StdinPipe()
+	if err != nil {
 		t.Fatal(err)
 	}
 	out, err := cmd.StdoutPipe()
@@ -53,7 +60,7 @@ func StartNode(t testing.TB, cfg NodeConfig) *Node {
 	t.Cleanup(stop)
 	defer time.AfterFunc(startTimeout, kill).Stop()
 
-	node, token := &Node{}, []byte(nil)
+	node, token := &Node{in: in, out: bufio.NewScanner(out), kill: kill}, []byte(nil)
 	if _, err := fmt.Fscanf(out, "ready %s\ntoken %s\n", &node.Addr, &token); err != nil {
 		stop()
 		t.Fatalf("%s dev ended before it was ready: %s", cmd.Path, bytes.TrimSpace(log.Bytes()))
@@ -66,6 +73,20 @@ func StartNode(t testing.TB, cfg NodeConfig) *Node {
 	}
 	t.Cleanup(node.Client.Close)
 	return node
+}
+
+// Reset empties the node. It keeps its address and token, and has the schema of its start again.
+// No other test may use the node meanwhile.
+func (n *Node) Reset(t testing.TB) {
+	t.Helper()
+	defer time.AfterFunc(startTimeout, n.kill).Stop()
+	_, _ = io.WriteString(n.in, "reset\n") // if the node has ended, so has its output
+	for n.out.Scan() {
+		if n.out.Text() == "reset done" {
+			return
+		}
+	}
+	t.Fatal("the node ended before it was empty")
 }
 
 func (cfg NodeConfig) command() *exec.Cmd {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"cloakroom"
 	"cloakroom/client"
@@ -39,6 +40,30 @@ func TestGoClientOverItsBudget(t *testing.T) {
 	page, err := c.ResolveText(t.Context(), []string{ada, bo}, byName)
 	if err != nil || page.Name(ada, "display_name", "Guest") != "Ada" || !slices.Equal(page.OverBudget, []string{bo}) || len(page.Missing) > 0 {
 		t.Errorf("got %+v, %v; want Ada, and Bo over the budget", page, err)
+	}
+}
+
+func TestGoClientKeepsTheDayOfADateUntilAReset(t *testing.T) {
+	t.Parallel()
+	node := clienttest.StartNode(t, clienttest.NodeConfig{})
+	for _, born := range []time.Time{
+		time.Date(1984, 7, 23, 0, 0, 0, 0, time.FixedZone("east", 14*3600)),
+		time.Date(1984, 7, 23, 23, 30, 0, 0, time.FixedZone("west", -11*3600)),
+	} {
+		ada, err := node.Client.Deposit(t.Context(), client.Subject{Fields: client.Fields{"birth_date": client.Date(born)}})
+		must(t, err)
+		read := func() (time.Time, bool) {
+			got, err := node.Client.Resolve(t.Context(), []cloakroom.Pseudonym{ada.ID}, client.Query{Fields: []string{"birth_date"}})
+			must(t, err)
+			return got.Subjects[ada.ID]["birth_date"].Date()
+		}
+		if got, ok := read(); !ok || got.Format(time.RFC3339) != "1984-07-23T00:00:00Z" {
+			t.Errorf("stored %v, and got %v", born, got)
+		}
+		node.Reset(t)
+		if _, ok := read(); ok {
+			t.Error("the person has outlived the reset")
+		}
 	}
 }
 
