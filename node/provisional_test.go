@@ -169,6 +169,32 @@ func TestAClaimIsRepeatedAfterARestore(t *testing.T) {
 	r.callSubject("PUT", before, "", ada).want(t, 200, "")
 }
 
+// A backup knows nothing of a later claim. After the deadline, the repeated claim must not report success.
+func TestAClaimAfterALateRestoreReportsTheLoss(t *testing.T) {
+	l := newSingleNode(t, "continuous")
+	late, inTime := l.deposit(`{"provisional":"1h",`+ada[1:]), l.deposit(signUp("a@example.org"))
+	saved := takeBackup(t, l.node, full)
+	l.wantClaim("claimed claimed", late, inTime)
+	r := l.prepareRestore(saved)
+	cfg := r.cluster.configs["n1"]
+	cfg.Now = func() time.Time { return time.Now().Add(2 * time.Hour) }
+	r.cluster.configs["n1"] = cfg
+	r.giveShares(r.startSealed()).waitReady()
+	r.accept()
+	await(t, "the shard has the time", func() bool { return r.node.ShardTime(0).After(time.Now().Add(90 * time.Minute)) })
+	r.wantClaim("unavailable claimed", late, inTime) // nobody has accepted the loss
+}
+
+func TestAClaimKeepsSlowAndSealedValues(t *testing.T) {
+	a := startRetentionNode(t)
+	a.addFields(slowField, sealedField).want(t, 200, "")
+	d := a.deposit(`{"provisional":"1h","fields":{"passport":"` + passport + `","diagnosis":"` + sealedValue + `"}}`)
+	a.wantClaim("claimed", d)
+	a.advance(2)
+	a.wantValues(d, passport)
+	a.wantValues(d, sealedValue)
+}
+
 // claimSome claims people of whom some are in shards that are down.
 func claimSome(t *testing.T, h *testNode, ids []string) {
 	var people []deposited
@@ -185,7 +211,7 @@ func claimSome(t *testing.T, h *testNode, ids []string) {
 }
 
 // Visitors with few addresses sign up at the same time, and some are rolled back. Each committed person has their address
-// in the end, or the claim has said that they have not.
+// in the end, or the claim has said that they have not. Nobody else is left.
 func TestNoCommittedPersonLosesAValueInSilence(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -193,21 +219,25 @@ func TestNoCommittedPersonLosesAValueInSilence(t *testing.T) {
 	h := mustStart(t, func(cfg *node.Config) { withUniqueEmail(cfg); cfg.Now, cfg.Shards = c.now, 4 })
 	var all sync.WaitGroup
 	var mu sync.Mutex
-	committed := map[deposited]string{}
+	committed, orphans := map[deposited]string{}, []string(nil)
 	for worker := range uint64(4) {
 		all.Go(func() {
 			random := rand.New(rand.NewPCG(1, worker))
-			for i := range 100 {
+			for i := range 250 {
 				email := fmt.Sprint(i/2, "@example.org")
 				a := h.callWithRetry("POST", "/v1/subjects", signUp(email), "Idempotency-Key", newKey())
-				if a.status != 201 || random.IntN(3) > 0 {
+				if a.status != 201 {
 					continue
 				}
-				d := deposited{ID: anyID.FindString(a.body)}
+				d, commits := deposited{ID: anyID.FindString(a.body)}, random.IntN(3) == 0
 				mu.Lock()
-				committed[d] = email
+				if commits {
+					committed[d] = email
+				} else {
+					orphans = append(orphans, d.ID)
+				}
 				mu.Unlock()
-				if random.IntN(2) == 0 { // or else the application dies first
+				if commits && random.IntN(2) == 0 { // or else the application dies first
 					h.claim([]deposited{d})
 				}
 			}
@@ -219,6 +249,8 @@ func TestNoCommittedPersonLosesAValueInSilence(t *testing.T) {
 		answers[d] = h.claim([]deposited{d})
 	}
 	c.advance(8 * 24 * time.Hour)
+	await(t, "the people without a row have vanished", func() bool { return len(h.resolveLatest(orphans, `["display_name"]`).Subjects) == 0 })
+	t.Logf("%d people were committed, and %d were not", len(committed), len(orphans))
 	owners := map[string]int{}
 	for d, email := range committed {
 		values := h.resolveLatest([]string{d.ID}, `["display_name","email"]`).Subjects[d.ID]
