@@ -19,8 +19,12 @@ import (
 // Locale is a result of [ParseLocale].
 type Locale = language.Tag
 
-// SortedBytes is how many bytes of a value count for its order.
-const SortedBytes = 256
+const (
+	// SortedBytes is how many bytes of a value count for its order.
+	SortedBytes = 256
+	// CollatorBytes is how much guarded memory a [Collator] needs: two values, in which a syllable becomes three letters.
+	CollatorBytes = 2 * 3 * SortedBytes
+)
 
 var (
 	errLocale    = cloakroom.Because(cloakroom.ErrMalformed, "locale is not the BCP 47 tag of a known language, such as sv or sv-SE")
@@ -68,11 +72,11 @@ func ParseLocale(tag string) (Locale, error) {
 // Collator compares values by the Unicode Collation Algorithm. Call its methods inside [securemem.Do], with values
 // from [Sortable]. It is not safe for concurrent use, and must be closed.
 //
-// It holds parts of the latest values. The library's types have pointers, so it cannot be in guarded memory.
+// It holds weights of the latest values. The library's types have pointers, so they cannot be in guarded memory.
 type Collator struct {
 	library *collate.Collator
 	keys    collate.Buffer
-	jamo    [2][3 * SortedBytes]byte
+	jamo    [2][]byte // guarded
 
 	// The library allocates for each letter that may begin a contraction, such as L and most of Cyrillic. That takes
 	// 0.5 µs inside Do, so the first weights of the latest pairs of letters are kept.
@@ -80,10 +84,11 @@ type Collator struct {
 	longLetters bool // a letter may have three characters, as the Hungarian dzs has
 }
 
-// NewCollator returns a collator for a locale.
-func NewCollator(locale Locale) (c *Collator) {
+// NewCollator returns a collator for a locale, which works in [CollatorBytes] of guarded memory.
+func NewCollator(locale Locale, guarded []byte) (c *Collator) {
 	base, _ := locale.Base()
 	securemem.Do(func() { c = &Collator{library: collate.New(locale), longLetters: base.String() == "hu"} })
+	c.jamo = [2][]byte{guarded[:0], guarded[CollatorBytes/2:][:0]}
 	return c
 }
 
@@ -106,7 +111,7 @@ func (c *Collator) Compare(a, b []byte, direction int) int {
 	if x, y := c.firstWeight(a), c.firstWeight(b); x != y && x != 0 && y != 0 {
 		return direction * cmp.Compare(x, y)
 	}
-	return direction * c.library.Compare(splitHangul(c.jamo[0][:0], a), splitHangul(c.jamo[1][:0], b))
+	return direction * c.library.Compare(splitHangul(c.jamo[0], a), splitHangul(c.jamo[1], b))
 }
 
 // firstWeight returns the first primary weight of a Latin or Cyrillic value, or 0 if two letters do not tell it.
@@ -128,7 +133,7 @@ func (c *Collator) firstWeight(value []byte) uint16 {
 // key returns bytes that are ordered as their values are. They are valid until the next call.
 func (c *Collator) key(value []byte) []byte {
 	c.keys.Reset()
-	return c.library.Key(&c.keys, splitHangul(c.jamo[0][:0], value))
+	return c.library.Key(&c.keys, splitHangul(c.jamo[0], value))
 }
 
 // splitHangul returns a value with its Korean syllables decomposed, in dst if it has any. The library would allocate

@@ -16,7 +16,7 @@ func newTestCollator(t testing.TB, tag string) *Collator {
 	if err != nil {
 		t.Fatal(tag, err)
 	}
-	c := NewCollator(locale)
+	c := NewCollator(locale, make([]byte, CollatorBytes))
 	t.Cleanup(c.Close)
 	return c
 }
@@ -77,7 +77,7 @@ func TestTwoLettersTellTheFirstWeightInEveryLocale(t *testing.T) {
 		if _, err := ParseLocale(locale.String()); err != nil {
 			continue // it has an option
 		}
-		c := NewCollator(locale)
+		c := NewCollator(locale, make([]byte, CollatorBytes))
 		for n := range len(letters) * len(letters) * len(letters) {
 			v := []byte{letters[n/len(letters)/len(letters)], letters[n/len(letters)%len(letters)], letters[n%len(letters)]}
 			if w := c.firstWeight(v); w != 0 && !bytes.HasPrefix(c.key(v), []byte{byte(w >> 8), byte(w)}) {

@@ -16,14 +16,14 @@ const pieceBytes = 32
 // Sort sorts items by their values, as [Collator.Compare] does, and items with equal values by tie. Each item must be
 // less than count. value is called inside [securemem.Do], and returns nil for an item without a value.
 func (q *Query) Sort(ctx context.Context, items []int, count int, locale Locale, direction int, value func(item int) ([]byte, error), tie func(a, b int) int) error {
-	buffer, err := q.index.cfg.Memory.Pool().More(ctx, SortedBytes+count*pieceBytes)
+	buffer, err := q.index.cfg.Memory.Pool().More(ctx, CollatorBytes+SortedBytes+count*pieceBytes)
 	if err != nil {
 		return err
 	}
 	defer buffer.Release()
-	collator := NewCollator(locale)
+	collator := NewCollator(locale, buffer.Bytes())
 	defer collator.Close()
-	held, pieces := buffer.Bytes()[:SortedBytes], buffer.Bytes()[SortedBytes:]
+	held, pieces := buffer.Bytes()[CollatorBytes:][:SortedBytes], buffer.Bytes()[CollatorBytes+SortedBytes:]
 	piece := func(item int) []byte { return pieces[item*pieceBytes:][:pieceBytes] }
 	open := func(item int) []byte {
 		v, failed := value(item)

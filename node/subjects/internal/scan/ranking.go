@@ -94,17 +94,17 @@ func (s *Searcher) newRanking(ctx context.Context, request *searchRequest) (_ *r
 		return record.SealedSize(min(n, record.MaxValueBytes), 0, false) + record.MaxHeaderBytes
 	}
 	rowBytes := size(len(order.By) * cellBytes)
-	if r.buffer, err = s.Memory.Pool().More(ctx, 4*rowBytes+size(max(longest, search.MaxQueryBytes))); err != nil {
+	if r.buffer, err = s.Memory.Pool().More(ctx, search.CollatorBytes+4*rowBytes+size(max(longest, search.MaxQueryBytes))); err != nil {
 		return nil, err
 	}
-	r.value = r.buffer.Bytes()
+	r.value = r.buffer.Bytes()[search.CollatorBytes:]
 	for _, row := range []*plainRow{&r.after, &r.last, &r.a, &r.b} {
 		row.memory, r.value = r.value[:rowBytes:rowBytes], r.value[rowBytes:]
 	}
 	for _, number := range order.By {
 		r.openers = append(r.openers, s.Records.Opener(number))
 	}
-	r.opener, r.collator = s.Records.Opener(cloakroom.SubjectField), search.NewCollator(locale)
+	r.opener, r.collator = s.Records.Opener(cloakroom.SubjectField), search.NewCollator(locale, r.buffer.Bytes())
 	if order.After != nil {
 		securemem.Do(func() { err = r.open(&r.after, *order.After) })
 	}
