@@ -23,6 +23,6 @@ func (c *Client) Duplicates(ctx context.Context) (list DuplicateList, err error)
 
 // CanonicalDuplicates is [Client.Duplicates] as if every unique field had compare: canonical.
 func (c *Client) CanonicalDuplicates(ctx context.Context) (list DuplicateList, err error) {
-	err = c.doInto(ctx, &call{verb: "list duplicates", method: http.MethodGet, path: "/v1/duplicates?compare=canonical"}, &list)
+	err = c.doInto(ctx, &call{verb: "list duplicates", method: http.MethodGet, path: "/v1/duplicates", query: "compare=canonical"}, &list)
 	return list, err
 }

@@ -40,7 +40,7 @@ test("every write seals, and every read opens", async (t) => {
   assert.equal(await app.name(id, { field: "diagnosis", form: "masked" }), "***");
   const query = { contains: "zebulon", fields: ["diagnosis"] };
   await until(async () => (await app.search("display_name", query)).ids.length);
-  assert.equal((await app.searchPages("display_name", query).next()).value.subjects.get(id).diagnosis, "gout");
+  assert.equal((await app.searchPages(["display_name"], query).next()).value.subjects.get(id).diagnosis, "gout");
   await app.update(id, { diagnosis: null });
   assert.deepEqual((await app.get(id)).fields, { display_name: "Zebulon" });
 });
@@ -114,6 +114,7 @@ test("what cannot be sealed is not sent", async (t) => {
     [/too large/, () => app.deposit({ diagnosis: "asthma".repeat(11_000) })],
     [/random UUID/, () => app.deposit(fields, { idempotencyKey: "signup-17" })],
     [/cannot search/, () => app.search("diagnosis", { equals: "asthma" })],
+    [/cannot search/, () => app.search(["display_name", "diagnosis"], { contains: "asthma" })],
     [/cannot search/, () => app.arrange([ID], "diagnosis", { contains: "asthma" })],
     [/not usable/, () => new Sealer({ fields: { diagnosis: { readers: [weak] } } }).seal("diagnosis", "asthma", ID)],
   ]) {

@@ -66,7 +66,7 @@ class Sealed(Case):
         self.assertEqual(app.name(id, field="diagnosis", form="masked"), "***")
         query = {"contains": "zebulon", "fields": ["diagnosis"]}
         until(lambda: app.search("display_name", **query).ids)
-        self.assertEqual(next(app.search_pages("display_name", **query)).subjects[id], {"diagnosis": "gout"})
+        self.assertEqual(next(app.search_pages(("display_name",), **query)).subjects[id], {"diagnosis": "gout"})
         app.update(id, {"diagnosis": None})
         self.assertEqual(app.get(id).fields, {"display_name": "Zebulon"})
 
@@ -137,6 +137,7 @@ class Sealed(Case):
             ("too large", lambda: app.deposit({"diagnosis": "asthma" * 11_000})),
             ("random UUID", lambda: app.deposit(fields, idempotency_key="signup-17")),
             ("cannot search", lambda: app.search("diagnosis", equals="asthma")),
+            ("cannot search", lambda: app.search(["display_name", "diagnosis"], contains="asthma")),
             ("cannot search", lambda: app.arrange([ID], "diagnosis", contains="asthma")),
             ("not usable", lambda: weak.seal("diagnosis", "asthma", ID)),
         ]:
