@@ -30,6 +30,7 @@ var gateRequests = map[string]struct {
 	"depositBatch":        {body: `{"subjects":[` + ada + `]}`},
 	"upsertSubject":       {body: upsertBody("s", "", "Ada")},
 	"findOrCreateSubject": {body: upsertBody("s", "", "Ada")},
+	"claimSubjects":       {body: `{"ids":["ID"]}`},
 	"checkSubjects":       {body: `{"subjects":[{"id":"ID"}]}`},
 	"lookUpSubject":       {body: sourceMember(issuer, "s"), charged: true},
 	"tieSources":          {body: `{"issuer":"` + issuer + `","subjects":[{"id":"ID","subject":"s"}]}`},
