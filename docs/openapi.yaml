@@ -1950,7 +1950,7 @@ components:
       type: string
       minLength: 1
       maxLength: 1024
-      description: "Every word must occur in the value. Case and accents are ignored, and from level 3 on punctuation too. Punctuation alone gets 400. At most 1024 bytes. A search needs at least 2 characters, or one such as 王, and a field with `search: partial`."
+      description: "Every word must occur in the value. Case and accents are ignored, and from level 3 on punctuation too. A search for punctuation alone gets 400 if it finds nobody. At most 1024 bytes. A search needs at least 2 characters, or one such as 王, and a field with `search: partial`."
     Found:
       type: object
       additionalProperties: false

@@ -10,8 +10,8 @@ import (
 // This file draws the requests of TestAnswersDoNotDependOnHiddenPeople.
 
 var (
-	someNames = []string{"Anna", "Hanna", "Anna Berg", "Ivo Berg", "Jan"}
-	someWords = []string{"an", "anna", "berg", "ivo", "jan", "nobody", "berg, an-na", "..."}
+	someNames = []string{"Anna", "Hanna", "Anna Berg", "Ivo Berg", "Jan..."}
+	someWords = []string{"an", "anna", "berg", "ivo", "jan", "nobody", "berg, an-na", "...", "030 123"}
 )
 
 // request is one call, or a few that belong together.
@@ -118,13 +118,13 @@ func (b requestBuilder) search() {
 	b.members = map[string]any{"domain": "shop", "field": "display_name", "limit": pick(b.random, []int{1, 2, 3, 20})}
 	switch b.random.IntN(4) {
 	case 0:
-		b.members["field"], b.members["equals"] = "email", b.email()
+		b.members["field"], b.members["equals"] = "email", strings.Replace(b.email(), "@e", pick(b.random, []string{"@e", "@ｅ"}), 1)
 	case 1:
 		b.members["equals"] = pick(b.random, someNames)
 	default:
 		b.members["contains"] = pick(b.random, someWords)
 		if b.oneIn(3) {
-			b.members["field"] = []string{"display_name", "email"}
+			b.members["field"] = []string{"display_name", pick(b.random, []string{"email", "phone"})}
 		}
 	}
 	if b.oneIn(2) {
@@ -211,7 +211,7 @@ func (b requestBuilder) bySource() {
 	b.members = map[string]any{"issuer": issuer, "subject": b.source.source}
 	switch b.random.IntN(10) {
 	case 0, 1: // the pseudonym of a new person is random, so no search may find them
-		b.route, b.members["domain"], b.members["fields"] = pick(b.random, []string{"PUT ", "POST "})+bySource, "shop", map[string]any{"phone": "+4930123456"}
+		b.route, b.members["domain"], b.members["fields"] = pick(b.random, []string{"PUT ", "POST "})+bySource, "shop", map[string]any{"phone": "030 123456"}
 		b.conditions()
 	case 2:
 		b.route = "POST " + bySource + pick(b.random, []string{"/block", "/unblock"})

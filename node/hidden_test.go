@@ -241,6 +241,7 @@ func (p *clusterPair) configure(cfg *node.Config) {
 	withSearch(cfg)
 	withUniqueEmail(cfg)
 	cfg.Schema[1].Search, cfg.Schema[1].Compare = directory.Partial, directory.Canonical
+	cfg.Schema[2].Search, cfg.Schema[2].Region = directory.Partial, "DE"
 	cfg.Shards, cfg.Domains = shards, []string{"shop", "clinic"}
 	cfg.Schema[4].MaxBytes, cfg.Schema[5].MaxBytes = 40_000, 40_000
 	p.callers = nil

@@ -39,6 +39,7 @@ func TestStaffFindNamesAndNumbersAtEveryNode(t *testing.T) {
 	queries := map[string][]deposited{
 		contains("OBrien"): {onlyFirst}, contains("maeve-anne"): {maeve}, contains("尋"): {chihiro}, contains("王"): nil,
 		inBothNames("OBrien, Maeve"): {maeve, onlyFirst}, inBothNames("edda vanderplas"): {edda}, inBothNames("edda brien"): nil,
+		`"field":["phone","display_name","national_id"],"contains":"森川千尋"`: {chihiro}, inBothNames("千尋千尋"): nil, inBothNames("plas.edda"): {edda},
 		inBothNames("森川千尋"): {chihiro}, inBothNames("千尋森川"): {chihiro}, inBothNames("森"): {chihiro}, inBothNames("川森"): nil,
 		inBothNames("a e d d a v a n d e r p l a s") + `,"limit":1`: {edda},
 		`"field":"phone","contains":"030 12345678"`:                 {maeve}, `"field":"phone","contains":"(040) 30"`: {edda},
@@ -106,8 +107,8 @@ func TestPhoneNumbersInNationalForm(t *testing.T) {
 	if a := arrange("phone", "040 12").want(t, 200, ""); !strings.Contains(a.body, `"ids":["`+ids[1]+`"]`) {
 		t.Errorf("arrange: %s", a.body)
 	}
-	arrange("display_name", "-").want(t, 400, "malformed")
-	h.call("POST", "/v1/search", `{"field":"phone","contains":"Ada"}`).want(t, 422, "schema")
+	arrange("display_name", "-").want(t, 200, "")
+	h.call("POST", "/v1/search", `{"field":"phone","contains":"Tel. 030 1234"}`).want(t, 422, "schema")
 	h.call("POST", "/v1/search", `{"field":"phone","equals":"030"}`).want(t, 422, "schema")
 
 	for _, region := range []string{"XX", "de", "Germany"} {
@@ -122,6 +123,40 @@ func TestPhoneNumbersInNationalForm(t *testing.T) {
 		}
 		h.wantFound(`"field":"phone","`+how+`":"0049 30 12345678"`, only(deposited{ID: ids[0]}))
 	}
+}
+
+// 0.3.0 took every query literally. Where that answer was right, it stays.
+func TestUnclearQueriesAreRefusedOnlyIfTheyFindNobody(t *testing.T) {
+	t.Parallel()
+	h := mustStart(t, func(cfg *node.Config) { withNamesAndPhones(cfg); cfg.Schema[2].Region = "" })
+	d := h.deposit(`{"fields":{"display_name":"--","phone":"+4930901234"}}`)
+	h.deposit(withName("Anne-Marie"))
+	for members, want := range map[string][]deposited{
+		contains("--"): {d}, `"field":"phone","contains":"01234"`: {d},
+		`"field":"phone","contains":"0999"`: nil, `"field":"phone","contains":"ada84@example.org"`: nil,
+	} {
+		h.wantFound(members, want)
+	}
+	h.setFlags(d, `{"restrictions":{"*":true}}`)
+	h.call("POST", "/v1/search", "{"+contains("--")+"}").want(t, 400, "malformed")
+	h.call("POST", "/v1/search", `{"field":"phone","contains":"01234"}`).want(t, 422, "schema")
+}
+
+func TestANewAttemptTakesOverAnAddressInAnotherSpelling(t *testing.T) {
+	t.Parallel()
+	h := mustStart(t, func(cfg *node.Config) { withUniqueEmail(cfg); cfg.Schema[2].Unique, cfg.Schema[2].Region = true, "DE" })
+	first, twin := h.deposit(signUp("kai@bücher.example")), h.deposit(signUp("kai@BÜCHER.example"))
+	h.changeField("email", canonical).want(t, 422, "schema") // provisional people count as duplicates
+	h.call("DELETE", "/v1/subjects/"+twin.ID, "").want(t, 200, "")
+	h.changeField("email", canonical).want(t, 200, "")
+	var second deposited
+	h.callWithRetry("POST", "/v1/subjects", signUp("kai@xn--bcher-kva.example")).want(t, 201, "").decode(t, &second)
+	h.wantFound(hasEmail("kai@bücher.example"), only(second))
+	h.wantClaim("value_taken claimed", first, second)
+	h.call("POST", "/v1/subjects", signUp("kai@bücher.example")).want(t, 409, "value-taken")
+
+	first, second = h.deposit(`{"provisional":true,"fields":{"phone":"+493012345678"}}`), h.deposit(withPhone("030 12345678"))
+	h.wantClaim("value_taken claimed", first, second)
 }
 
 var canonical = map[string]any{"compare": "canonical"}

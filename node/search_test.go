@@ -118,7 +118,7 @@ func TestSearchFindsWhatPeopleType(t *testing.T) {
 	for query, names := range map[string][]string{
 		"muller": {"Jürgen Müller", "Anna Muller"}, "MÜLL  jur": {"Jürgen Müller"}, "strasse": {"Max Straße"}, "山田": {"山田太郎"},
 		"민수": {"김민수"}, "lukasz o'n": {"Łukasz O’Neil"}, "αλεξησ": {"Ἀλέξης"}, "ışık": {"IŞIK"}, "a m": {"Anna Muller", "Max Straße"},
-		"0%": {`100% _a_ "*"`}, `_a_ "*"`: {`100% _a_ "*"`}, "m%r": nil, "m_ller": nil, "m*": nil,
+		"0%": {`100% _a_ "*"`}, `"*"`: {`100% _a_ "*"`}, "m%r": nil, "m_ller": nil, "m*": nil,
 	} {
 		var want []deposited
 		for _, name := range names {
@@ -168,6 +168,7 @@ func TestSearchRefusesBadInput(t *testing.T) {
 		{contains("ü"), "", "at least 2 characters", 400},
 		{contains("'; --"), "", "only punctuation", 400},
 		{contains(`"*"`), "", "only punctuation", 400},
+		{contains("++"), "", "only punctuation", 400},
 		{contains("・、"), "", "only punctuation", 400},
 		{`"field":[],"contains":"zyxwv"`, "", "field is empty", 400},
 		{`"field":["a","b","c","d","e"],"contains":"zyxwv"`, "", "more than 4", 400},

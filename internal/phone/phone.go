@@ -1,139 +1,215 @@
-// Package phone reads phone numbers as people write them. Its functions copy the number to the heap, so a node
-// calls them inside securemem.Do. They keep no copy.
+// Package phone reads phone numbers as people type them. It takes only the numbering plans from the phonenumbers
+// library, whose parser would copy each number to the heap. The functions here work in a buffer of [Space] bytes.
 package phone
 
 import (
+	"bytes"
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/nyaruka/phonenumbers"
-	"golang.org/x/text/width"
 )
 
-// The reasons why a text is no phone number, in the words of an import.
 const (
-	NotOneNumber = "is not one phone number: it has letters, an extension or a second number"
-	Fraction     = "is a decimal number, not a phone number: export the column as text"
-	NoRegion     = "has no country code: name the country with --phone-region, as in DE"
-	Invalid      = "is not a valid phone number of its region"
-	NoPrefix     = "lacks its + or its area code, so it could be several phone numbers"
-)
+	// MaxBytes is the length of the longest number in E.164.
+	MaxBytes = 16
+	// Space is the size of the buffer that the functions need.
+	Space = 4 * piece
 
-// The phonenumbers library reads letters as digits and drops unknown characters, so these patterns
-// let only digits and punctuation through.
-var (
-	dialled  = regexp.MustCompile(`^\(?\+?[\d ().-]*/?[\d ().-]*\d$`)
-	fraction = regexp.MustCompile(`^[^.]*\.(\d\d?|0+)$|\.\d$`)
+	piece   = 64
+	maxText = piece - MaxBytes // leaves room for a country code and an area code
 )
 
 // KnownRegion reports whether region is a country code such as DE.
 func KnownRegion(region string) bool { return phonenumbers.GetSupportedRegions()[region] }
 
-const (
-	// MaxBytes is the length of the longest number in E.164.
-	MaxBytes = 16
-	maxText  = 64
-)
-
-// Parse returns one valid phone number in E.164, or a reason. A number without a country code belongs to region.
-func Parse(text, region string) (e164, reason string) {
-	text = normalize(text)
-	international := strings.Contains(text, "+")
-	switch {
-	case !dialled.MatchString(text):
-		return "", NotOneNumber
-	case strings.Contains(text, ".") && fraction.MatchString(text):
-		return "", Fraction
-	case region == "" && !international:
-		return "", NoRegion
-	}
-	number := valid(text, region)
-	switch {
-	case number == nil:
-		return "", Invalid
-	case isTwoNumbers(text, number):
-		return "", NotOneNumber
-	case !international && lacksPrefix(phonenumbers.NormalizeDigitsOnly(text), number):
-		return "", NoPrefix
-	}
-	return phonenumbers.Format(number, phonenumbers.E164), ""
+// plan says how a region dials. The plan of an unknown region has only exit.
+type plan struct {
+	code, trunk   string         // such as 49 and 0
+	exit          *regexp.Regexp // what people dial instead of the plus sign; 00 counts everywhere
+	prefix        *regexp.Regexp // the trunk prefix, and what else the international form replaces
+	replacement   []byte
+	valid, noZero *regexp.Regexp // the numbers after the country code, and those that people write without prefix
 }
 
-// ParseTyped is [Parse] for a node. It also reads 00 as a plus sign, and returns at most [MaxBytes].
-func ParseTyped(text, region string) (e164, reason string) {
-	if text = normalize(text); len(text) > maxText {
-		return "", NotOneNumber
-	}
-	e164, reason = Parse(text, region)
-	if rest, abroad := strings.CutPrefix(text, "00"); abroad && reason != "" {
-		e164, reason = Parse("+"+rest, "")
-	}
-	if len(e164) > MaxBytes {
-		return "", Invalid
-	}
-	return e164, reason
-}
-
-func normalize(text string) string {
-	text = strings.Map(normalizeRune, width.Fold.String(text))
-	return strings.TrimSpace(strings.TrimPrefix(strings.TrimPrefix(text, "'"), "tel:"))
-}
-
-// normalizeRune maps typographic spaces and dashes, and Arabic digits, to ASCII. It drops the invisible
-// characters that word processors and address books add.
-func normalizeRune(r rune) rune {
-	switch {
-	case r <= unicode.MaxASCII:
-		return r
-	case unicode.Is(unicode.Cf, r):
-		return -1
-	case unicode.Is(unicode.Zs, r):
-		return ' '
-	case unicode.Is(unicode.Dash, r):
-		return '-'
-	case '٠' <= r && r <= '٩', '۰' <= r && r <= '۹':
-		return '0' + r&15
-	}
-	return r
-}
-
-func valid(text, region string) *phonenumbers.PhoneNumber {
-	number, err := phonenumbers.Parse(text, region)
-	if err != nil || number.GetExtension() != "" || !phonenumbers.IsValidNumber(number) {
-		return nil
-	}
-	return number
-}
-
-// isTwoNumbers reports whether text is two phone numbers. In countries where numbers vary in length,
-// two numbers can parse as one. A slash may only follow the area code.
-func isTwoNumbers(text string, number *phonenumbers.PhoneNumber) bool {
-	length := len(phonenumbers.GetNationalSignificantNumber(number))
-	if _, rest, slash := strings.Cut(text, "/"); slash {
-		before := length - len(phonenumbers.NormalizeDigitsOnly(rest))
-		if before > max(phonenumbers.GetLengthOfNationalDestinationCode(number), 4) {
-			return true
+var plans = sync.OnceValue(func() map[string]func() *plan {
+	all, _ := phonenumbers.MetadataCollection() // the library has loaded it at its start
+	byRegion := map[string]func() *plan{"": sync.OnceValue(func() *plan { return newPlan(nil, nil) })}
+	for _, m := range all.GetMetadata() {
+		if KnownRegion(m.GetId()) {
+			byRegion[m.GetId()] = sync.OnceValue(func() *plan { return newPlan(m, all.GetMetadata()) })
 		}
 	}
-	const usualLength = 11
-	if i := strings.LastIndex(text, " 0"); i > 0 && length > usualLength {
-		region := phonenumbers.GetRegionCodeForNumber(number)
-		return valid(text[:i], region) != nil && valid(text[i:], region) != nil
+	return byRegion
+})
+
+func planOf(region string) *plan {
+	if get := plans()[region]; get != nil {
+		return get()
 	}
-	return false
+	return plans()[""]()
 }
 
-// lacksPrefix reports whether digits may have lost a + or be a local number.
-func lacksPrefix(digits string, number *phonenumbers.PhoneNumber) bool {
-	if digits[0] == '0' || digits != phonenumbers.GetNationalSignificantNumber(number) {
-		return false
+func newPlan(m *phonenumbers.PhoneMetadata, all []*phonenumbers.PhoneMetadata) *plan {
+	compile := func(pattern, end string) *regexp.Regexp { return regexp.MustCompile("^(?:" + pattern + ")" + end) }
+	p := &plan{exit: compile(strings.TrimPrefix(m.GetInternationalPrefix()+"|00", "|"), "")}
+	if m == nil {
+		return p
 	}
-	if strings.HasPrefix(digits, strconv.Itoa(int(number.GetCountryCode()))) && valid("+"+digits, "") != nil {
-		return true
+	var valid []string
+	for _, o := range all {
+		for _, kind := range []*phonenumbers.PhoneNumberDesc{o.FixedLine, o.Mobile, o.TollFree, o.PremiumRate, o.SharedCost, o.PersonalNumber, o.Voip, o.Pager, o.Uan} {
+			if o.GetCountryCode() == m.GetCountryCode() && kind.GetNationalNumberPattern() != "" {
+				valid = append(valid, kind.GetNationalNumberPattern())
+			}
+		}
 	}
-	const longestLocal = 8
-	unclear := len(digits) <= longestLocal || valid("+"+digits, "") != nil
-	return unclear && phonenumbers.NormalizeDigitsOnly(phonenumbers.Format(number, phonenumbers.NATIONAL))[0] == '0'
+	p.code, p.trunk = strconv.Itoa(int(m.GetCountryCode())), m.GetNationalPrefix()
+	p.prefix, p.replacement = compile(m.GetNationalPrefixForParsing(), ""), []byte(m.GetNationalPrefixTransformRule())
+	p.valid = compile(strings.Join(valid, "|"), "$")
+	p.noZero = p.valid
+	if usual := phonenumbers.Format(phonenumbers.GetExampleNumber(m.GetId()), phonenumbers.NATIONAL); p.trunk != "" && strings.TrimPrefix(usual, "(")[0] == '0' {
+		p.noZero = compile(m.GetMobile().GetNationalNumberPattern(), "$") // other digits may lack their area code or their +
+	}
+	return p
+}
+
+// appendGroups appends the groups of digits in text, with spaces between them and perhaps a plus sign in front. It
+// returns nil if text has no digit, or anything that does not belong in a number.
+func appendGroups(dst, text []byte) []byte {
+	text = bytes.TrimPrefix(bytes.TrimSpace(text), []byte("tel:"))
+	for size, digits := 0, false; len(text) > 0; text = text[size:] {
+		var r rune
+		switch r, size = utf8.DecodeRune(text); {
+		case len(dst) == maxText:
+			return nil
+		case unicode.IsDigit(r):
+			zero := r
+			for unicode.IsDigit(zero - 1) { // Unicode has the digits of each script in a row
+				zero--
+			}
+			dst, digits = append(dst, '0'+byte((r-zero)%10)), true
+		case (r == '+' || r == '＋') && len(dst) == 0:
+			dst = append(dst, '+')
+		case unicode.In(r, unicode.Zs, unicode.Dash) || strings.ContainsRune("()./（）．／ー", r):
+			if digits {
+				dst, digits = append(dst, ' '), false
+			}
+		case !unicode.Is(unicode.Cf, r): // address books add invisible characters
+			return nil
+		}
+	}
+	if dst = bytes.TrimSuffix(dst, []byte(" ")); len(bytes.TrimPrefix(dst, []byte("+"))) == 0 {
+		return nil
+	}
+	return dst
+}
+
+// dialled is a number or its beginning, without its country code.
+type dialled struct {
+	*plan
+	digits []byte
+	abroad bool
+}
+
+func dial(dst, groups []byte, region string) dialled {
+	for group := range bytes.SplitSeq(groups, []byte(" ")) {
+		dst = append(dst, group...)
+	}
+	d := dialled{plan: planOf(region)}
+	d.digits, d.abroad = bytes.CutPrefix(dst, []byte("+"))
+	if at := d.exit.FindIndex(dst); at != nil && at[1] < len(dst) {
+		d.digits, d.abroad = dst[at[1]:], true
+	}
+	if !d.abroad {
+		return d
+	}
+	for n, code := 0, 0; n < min(3, len(d.digits)) && d.digits[0] != '0'; n++ {
+		code = 10*code + int(d.digits[n]-'0')
+		if p := planOf(phonenumbers.GetRegionCodeForCountryCode(code)); p.code != "" {
+			return dialled{p, d.digits[n+1:], true}
+		}
+	}
+	return dialled{planOf(""), d.digits, true}
+}
+
+// appendWhole appends the E.164 form of a valid number, or returns nil.
+func (d dialled) appendWhole(dst []byte) []byte {
+	if d.code == "" {
+		return nil
+	}
+	dst = append(append(dst, '+'), d.code...)
+	if at := d.prefix.FindSubmatchIndex(d.digits); at != nil && at[1] > 0 && !(d.abroad && d.valid.Match(d.digits)) {
+		number := dst
+		if at[len(at)-1] >= 0 {
+			number = d.prefix.Expand(number, d.replacement, d.digits, at)
+		}
+		if number = append(number, d.digits[at[1]:]...); d.valid.Match(number[len(dst):]) {
+			return number
+		}
+	}
+	if d.noZero.Match(d.digits) || d.abroad && d.valid.Match(d.digits) {
+		return append(dst, d.digits...)
+	}
+	return nil
+}
+
+// Parse returns one whole and valid number in E.164, or nil. A number without a country code belongs to region.
+func Parse(space, text []byte, region string) []byte {
+	const longestAreaCode = 6
+	d := dial(space[piece:piece], appendGroups(space[:0], text), region)
+	if slash := bytes.LastIndexByte(text, '/'); slash >= 0 { // a later slash begins a second number
+		if rest := appendGroups(space[:0], text[slash:]); len(d.digits)-len(rest)+bytes.Count(rest, []byte(" ")) > longestAreaCode {
+			return nil
+		}
+	}
+	if number := d.appendWhole(space[:0]); len(number) <= MaxBytes {
+		return number
+	}
+	return nil
+}
+
+// Part is a number or a piece of one, as a search reads it. A stored number matches if it has all Groups, or
+// International.
+type Part struct {
+	Groups        []byte // the groups of digits as typed, with spaces between them; nil if the text is no number
+	International []byte // how a stored number begins if the digits begin with a prefix, or nil
+	Words         []byte // groups of digits that occur under both readings
+	Unclear       bool   // the text has a number that may be stored in another form
+}
+
+// someNumber matches a prefix, or a long number, in other text.
+var someNumber = regexp.MustCompile(`(^|[ (:.])[+0]\d|(^|[ (])\d[\d ()./-]{6}`)
+
+// ParsePart reads a number or a piece of one.
+func ParsePart(space, text []byte, region string) (p Part) {
+	const lastDigits = 4 // people name so many to tell numbers apart
+	p.Groups = appendGroups(space[:0], text)
+	if p.Groups == nil {
+		return Part{Unclear: someNumber.Match(text)}
+	}
+	d := dial(space[piece:piece], p.Groups, region)
+	if region == "" && p.Groups[0] != '+' && len(p.Groups) == lastDigits {
+		return Part{Groups: p.Groups, Words: p.Groups}
+	}
+	rest, trunk := bytes.CutPrefix(d.digits, []byte(d.trunk))
+	if d.abroad && d.trunk != "0" { // only the form +49 (0)30 is usual
+		rest = d.digits
+	}
+	p.International, p.Unclear = d.appendWhole(space[2*piece:][:0]), d.code == "" && !d.abroad && d.digits[0] == '0'
+	if p.International == nil && (d.abroad || trunk && d.trunk != "" && len(rest) > 0) {
+		p.International = append(append(append(space[2*piece:][:0], '+'), d.code...), rest...)
+	}
+	p.Words = space[3*piece:][:0]
+	for group := range bytes.SplitSeq(p.Groups, []byte(" ")) {
+		for p.International != nil && !bytes.Contains(p.International, group) {
+			group = group[1:]
+		}
+		p.Words = append(append(p.Words, group...), ' ')
+	}
+	return p
 }

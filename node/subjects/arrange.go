@@ -31,12 +31,6 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 		return api.Arranged{}, s.access.Refuse(r.entry, err)
 	}
 	defer query.Close()
-	if a.Contains != nil {
-		securemem.Do(func() { err = r.setFilter(query, a.Contains) })
-		if err != nil {
-			return api.Arranged{}, s.access.Refuse(r.entry, err)
-		}
-	}
 	if err := s.auditRead(ctx, r, a.Asked); err != nil {
 		return api.Arranged{}, err
 	}
@@ -62,17 +56,10 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 	return done, err
 }
 
-// setFilter gives query the words of an arrange. Spaces alone keep everybody who has a value.
-func (r *read) setFilter(query *search.Query, words []byte) (err error) {
-	if len(bytes.TrimSpace(words)) > 0 {
-		_, err = setWords(query, r.caller.Rules, r.fields, words)
-	}
-	return err
-}
-
 // filter appends to kept the positions of the people who were found. If words is not nil, their value must
 // also match the words.
 func (r *read) filter(kept []int, query *search.Query, words []byte) ([]int, error) {
+	setWords(query, r.caller.Rules, r.fields, words)
 	for i := range r.ids {
 		keep := r.states[i] != absent && r.states[i] != unreachable
 		if keep && words != nil {

@@ -133,6 +133,9 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 		}
 		found.Complete, c.incomplete = found.Complete && !lost, c.incomplete || lost
 	}
+	if found.Complete && len(x.ids) == 0 && len(q.Cursor) == 0 && query.Unclear != nil {
+		return api.Found{}, query.Unclear
+	}
 	if !x.Done() {
 		found.Cursor = s.sealCursor(&c)
 	}

@@ -21,8 +21,8 @@ const (
 	reasonNoPartial = "has only search exact: use equals, or declare it with search partial"
 	reasonNoList    = "has only search exact, so it lists nobody without equals: list by a field with search partial, and name this one in order_by"
 	reasonNoRegion  = "has no region, so a number needs its country code: begin with +, as in E.164, or declare the field with a region such as DE"
-	reasonNoDigits  = "has phone numbers: search for the digits of one"
-	reasonNoNumber  = "has phone numbers, and equals needs a whole one: give it in E.164, or use contains for a part"
+	reasonNoDigits  = "has phone numbers: search for the digits of one, without other words"
+	reasonNoNumber  = "has phone numbers, and equals needs a whole and valid one: give it in E.164, or use contains for a part"
 )
 
 var (
@@ -54,6 +54,7 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 		return nil, nil, problem.Malformed("equals has only spaces")
 	}
 	var searched []search.Field
+	first := phoneField(fields)
 	for _, f := range fields {
 		switch {
 		case f.Slow || f.Type == directory.Sealed:
@@ -64,6 +65,8 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 			return nil, nil, fieldFault(f, reasonNoList)
 		case q.Contains && f.Search != directory.Partial:
 			return nil, nil, fieldFault(f, reasonNoPartial)
+		case f.Type == directory.Phone && f.Region != first.Region:
+			return nil, nil, fieldFault(f, "has another region than the first phone field: search them one by one")
 		}
 		searched = append(searched, f.SearchField(q.Contains))
 	}
@@ -80,7 +83,7 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 		if !q.Contains {
 			text, err = setValue(query, fields[0], q.Text)
 		} else if _, long := query.Measure(q.Text); long {
-			text, err = setWords(query, rules, fields, q.Text)
+			text = setWords(query, rules, fields, q.Text)
 		} else {
 			err = errFewCharacters
 		}
@@ -102,40 +105,41 @@ func setValue(query *search.Query, f *access.Field, text []byte) ([]byte, error)
 	case err != nil && f.Type == directory.Date:
 		return nil, fieldFault(f, err.Error())
 	case err != nil && f.Type == directory.Phone:
-		number, reason := phone.ParseTyped(string(text), f.Region)
-		if reason == phone.NoRegion {
+		text = phone.Parse(query.NumberSpace, text, f.Region)
+		if text == nil && f.Region == "" {
 			return nil, fieldFault(f, reasonNoRegion)
-		} else if reason != "" {
+		} else if text == nil {
 			return nil, fieldFault(f, reasonNoNumber)
 		}
-		text = query.Keep(number)
 	}
 	query.AddValue(text)
 	return text, nil
 }
 
+// phoneField returns the first field with phone numbers, or nil.
+func phoneField(fields []*access.Field) *access.Field {
+	if at := slices.IndexFunc(fields, func(f *access.Field) bool { return f.Type == directory.Phone }); at >= 0 {
+		return fields[at]
+	}
+	return nil
+}
+
 // setWords makes query find words, and returns those that the indexes must look up. If one of the fields has phone
 // numbers, it reads digits as a number. It runs inside securemem.Do.
-func setWords(query *search.Query, rules *access.Rules, fields []*access.Field, text []byte) ([]byte, error) {
-	if meaningful, _ := query.Measure(text); !meaningful {
-		return nil, errPunctuation
-	}
-	phones := slices.DeleteFunc(slices.Clone(fields), func(f *access.Field) bool { return f.Type != directory.Phone })
-	if len(phones) > 0 {
-		f := phones[0]
-		switch part, reason := phone.ParsePart(string(text), f.Region); {
-		case reason == phone.NoRegion:
-			return nil, fieldFault(f, reasonNoRegion)
-		case reason != "" && len(phones) == len(fields):
-			return nil, fieldFault(f, reasonNoDigits)
-		case reason != "":
-		case slices.ContainsFunc(phones, func(other *access.Field) bool { return other.Region != f.Region }):
-			return nil, fieldFault(f, "has another region than a second phone field: search them one by one")
-		default:
-			query.SetNumber(part.Groups, part.International)
-			text = query.Keep(part.Words)
+func setWords(query *search.Query, rules *access.Rules, fields []*access.Field, text []byte) []byte {
+	meaningful, _ := query.Measure(text)
+	if f := phoneField(fields); !meaningful {
+		query.Unclear = errPunctuation
+	} else if f != nil {
+		query.Number = phone.ParsePart(query.NumberSpace, text, f.Region)
+		reason := reasonNoDigits
+		if query.Number.Groups != nil {
+			text, reason = query.Number.Words, reasonNoRegion
+		}
+		if query.Number.Unclear {
+			query.Unclear = fieldFault(f, reason)
 		}
 	}
-	query.SetWords(text, joinsWords(rules))
-	return text, nil
+	query.SetWords(text, meaningful && joinsWords(rules))
+	return text
 }

@@ -37,8 +37,10 @@ func storePeople(t *testing.T, node *devNode, crowd *people.People) {
 		body.WriteString("]}")
 		node.store(t, body.String())
 	}
-	node.editSchema(t, `"name":"national_id"`, `,"unique":true`)
-	node.editSchema(t, `"fields":[`, `{"name":"passport","type":"text","purposes":["display"],"max_retention":"1y","protection":"slow"},`)
+	node.editSchema(t, `"name":"national_id"`, `,"unique":true,"compare":"canonical","search":"partial"`)
+	node.editSchema(t, `"name":"email"`, `,"compare":"canonical"`)
+	node.editSchema(t, `"fields":[`, `{"name":"passport","type":"text","purposes":["display"],"max_retention":"1y","protection":"slow"},
+		{"name":"office","type":"phone","purposes":["display"],"max_retention":"1y","search":"partial","region":"DE"},`)
 }
 
 // store deposits a batch. It retries while a shard has no leader, which is safe because the people
@@ -254,12 +256,21 @@ func (l *loadRun) get(ctx context.Context, n uint64) (int, error) {
 	return l.node.call(ctx, http.MethodGet, "/v1/subjects/"+l.crowd.ID(n%stored).String(), "", devToken, l.crowd.Infix(n%stored))
 }
 
-// search looks for a whole address or a part of a name, in turns. The index may not be ready.
+// localNumber is the part of a phone number that all its forms have.
+const localNumber = "7391582604"
+
+// search looks for a whole value or a part, in one of the forms. The index may not be ready.
 func (l *loadRun) search(ctx context.Context, n uint64) (int, error) {
-	query := fmt.Sprintf(`{"field":"display_name","contains":%q,"fields":["email"]}`, l.crowd.Infix(n%stored))
-	if rand.N(2) == 0 {
-		query = fmt.Sprintf(`{"field":"email","equals":%q}`, l.crowd.AppendEmail(nil, n%stored))
+	infix := l.crowd.Infix(n % stored)
+	queries := []string{
+		fmt.Sprintf(`{"field":"display_name","contains":%q,"fields":["email"]}`, infix),
+		fmt.Sprintf(`{"field":["display_name","national_id"],"contains":"%s, O'%[1]s"}`, infix),
+		fmt.Sprintf(`{"field":"email","equals":%q}`, l.crowd.AppendEmail(nil, n%stored)),
+		fmt.Sprintf(`{"field":"email","equals":"%s@xn--bcher-kva.%[1]s"}`, infix),
+		`{"field":"office","equals":"(030) ` + localNumber + `"}`,
+		`{"field":"office","contains":"030/` + localNumber + `"}`,
 	}
+	query := queries[rand.N(len(queries))]
 	return l.node.call(ctx, http.MethodPost, "/v1/search", query, devToken, []byte(`"complete"`))
 }
 
@@ -289,7 +300,7 @@ func (l *loadRun) arrange(ctx context.Context, n uint64) (int, error) {
 
 func (l *loadRun) unique(ctx context.Context, n uint64) (int, error) {
 	return l.node.call(ctx, http.MethodPatch, "/v1/subjects/"+l.crowd.ID(n%stored).String(),
-		fmt.Sprintf(`{"fields":{"national_id":%q}}`, l.crowd.Infix(n%stored)), devToken, nil)
+		fmt.Sprintf(`{"fields":{"national_id":%q,"office":"030 %s"}}`, l.crowd.Infix(n%stored), localNumber), devToken, nil)
 }
 
 // signUp deposits two provisional people, of whom the second takes over a unique value. Then it claims both.

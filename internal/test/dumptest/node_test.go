@@ -242,6 +242,7 @@ func searched(crowd *people.People, keys []Key) *Patterns {
 		p.Add(names, crowd.Infix(i))
 	}
 	p.Add(names, bytes.ToLower(crowd.Marker())) // as search folds it
+	p.Add(p.Class("names: a phone number", len(localNumber)), []byte(localNumber))
 	AddForms(p, "names", crowd.Marker())
 	AddKeys(p, keys)
 	return p
@@ -300,6 +301,7 @@ func (v *dumpResult) add(found *Found, c Count, when string, secure bool) {
 func dumpUnderLoad(t *testing.T, program string, mode nodeMode) (v dumpResult) {
 	t.Helper()
 	node := startNode(t, program, mode)
+	skipWithoutSecretPages(t, node.Log()) // the log keeps only its end
 	crowd, err := people.New(people.Config{Seed: 77, Marked: true})
 	if err != nil {
 		t.Fatal(err)

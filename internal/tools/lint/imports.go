@@ -279,7 +279,7 @@ var owners = map[string][]string{
 	"github.com/KimMachineGun/automemlimit":    {"node"},
 	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal", "bench/bareraft"}, // only these two know how replicas agree and what they store; bareraft is the baseline
 	"github.com/minio/minio-go/v7":             {"cmd/cloakroom/internal/backupstore"},               // no node calls S3
-	"github.com/nyaruka/phonenumbers":          {"internal/phone"},
+	"github.com/nyaruka/phonenumbers":          {"cmd/cloakroom/values", "internal/phone"},
 	"github.com/prometheus/client_golang":      {"node/metrics", "cmd/cloakroom/internal/gateway"},
 	"github.com/prometheus/procfs":             {"bench/server"},
 	"github.com/rogpeppe/go-internal":          {"test"},
@@ -288,7 +288,7 @@ var owners = map[string][]string{
 	"github.com/spf13/pflag":                   {"cmd/cloakroom/internal/auditcmd", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/console"},
 	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/output", "bench"},
 	"github.com/xuri/excelize/v2":              {"test"},
-	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/internal/mailtemplate", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/phone", "node/internal/fold", "node/internal/search", "bench"},
+	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/internal/mailtemplate", "cmd/cloakroom/rows", "cmd/cloakroom/values", "node/internal/fold", "node/internal/search", "bench"},
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "internal/kdf", "securemem/keyring", "test"},
 	"golang.org/x/mod":                         {"deploy/pack", "test"},

@@ -25,7 +25,7 @@ func Canonical(dst, text []byte) []byte {
 }
 
 func appendCanonical(form []byte, r rune) []byte {
-	switch space := unicode.IsSpace(r); {
+	switch space := unicode.IsSpace(r) || r == '\u2800'; { // the blank of Braille
 	case isInvisible(r), space && (len(form) == 0 || form[len(form)-1] == ' '):
 		return form
 	case space:

@@ -30,7 +30,7 @@ func wantClasses(t *testing.T, form func(dst, text []byte) []byte, classes [][]s
 
 func TestCanonicalTexts(t *testing.T) {
 	wantClasses(t, Canonical, [][]string{
-		{"admin", "ADMIN", "ad\u200bmin", "ａｄｍｉｎ", " admin\u00a0", "\ufeffad\u00admin\ufe0f", "admin\u3164", "𝐀dmin", "admin\U000e0041"},
+		{"admin", "ADMIN", "ad\u200bmin", "ａｄｍｉｎ", " admin\u00a0", "\ufeffad\u00admin\ufe0f", "admin\u3164", "admin\u2800", "𝐀dmin", "admin\U000e0041"},
 		{"ad min", "ad  min", "ad \u200b\u3000min", "ad\nmin"}, {"ádmin", "a\u200d\u0301dmin"}, {"аdmin"}, {"ad-min"},
 		{"fin", "ﬁn"}, {"ガ", "ｶﾞ"}, {"カ"}, {"か"}, {"김", "\u1100\u1175\u11b7"}, {"ı"}, {"i"}, {"", " \u200b "},
 	})
@@ -83,7 +83,7 @@ func TestTheCanonicalFormsAreFrozen(t *testing.T) {
 			fmt.Fprintf(digest, "%U %s %s\n", r, canonical, mailbox)
 		}
 	}
-	if got := fmt.Sprintf("%x", digest.Sum(nil)[:8]); got != "2750bb99d6cf1d02" {
+	if got := fmt.Sprintf("%x", digest.Sum(nil)[:8]); got != "ee84ab138f574838" {
 		t.Errorf("the digest is %s", got)
 	}
 }

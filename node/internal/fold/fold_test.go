@@ -58,9 +58,11 @@ func TestTheExactFormIsFrozenAndFormsAreBounded(t *testing.T) {
 func TestFoldingAllocatesNothing(t *testing.T) {
 	text := []byte("Jürgen Straße 김민수 ｶﾞ Ἀλέξης")
 	dst, address := make([]byte, 0, Growth*len(text)), []byte("Zoë@xn--bcher-kva.Bücher")
+	fields, name := []byte("伟 王 "), []byte("王伟")
 	if n := testing.AllocsPerRun(10, func() {
 		HasWords(Loose(Exact(dst, text)[:0], text), text)
 		Match(Value(Canonical(dst, text)[:0], text), text)
+		Match(fields, name)
 		Measure(Words(Mailbox(dst, address)[:0], text))
 	}); n != 0 {
 		t.Errorf("%v allocations", n)

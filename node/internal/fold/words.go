@@ -89,21 +89,28 @@ func hasWord(text, word []byte) bool {
 		}
 		at += next
 		begins := at == 0 || text[at-1] == Joint || text[at-1] == Gap
-		if (begins || !anchored) && startsWith(text[at:], word, begins) {
+		if (begins || !anchored) && startsWith(text[at:], word, begins, text) {
 			return true
 		}
 	}
 }
 
-func startsWith(text, word []byte, overJoints bool) bool {
+// startsWith reports whether text, which is the end of fields, begins with word. Where the word has a joint or a
+// syllable, it can go on once at the start of another field.
+func startsWith(text, word []byte, overJoints bool, fields []byte) bool {
 	at := 0
 	for i, c := range word {
 		if c == Joint {
 			continue
 		}
 		for ; at < len(text) && text[at] != c; at++ {
-			joint, gap := text[at] == Joint, text[at] == Gap
-			if !(joint && (overJoints || word[i-1] == Joint) || (joint || gap) && startsWithSyllable(word[i:])) {
+			if text[at] != Joint && text[at] != Gap {
+				return false
+			}
+			divides := word[i-1] == Joint || startsWithSyllable(word[i:])
+			if text[at] == Gap {
+				return divides && startsAnother(fields, len(fields)-len(text)+at, word[i:])
+			} else if !divides && !overJoints {
 				return false
 			}
 		}
@@ -115,11 +122,22 @@ func startsWith(text, word []byte, overJoints bool) bool {
 	return true
 }
 
+// startsAnother reports whether word begins one of the fields, other than that before the gap.
+func startsAnother(fields []byte, gap int, word []byte) bool {
+	for field := range bytes.SplitSeq(fields, []byte{Gap}) {
+		if len(field) != gap && startsWith(bytes.TrimPrefix(field, []byte{Joint}), word, true, nil) {
+			return true
+		}
+		gap -= len(field) + 1
+	}
+	return false
+}
+
 // Term returns the first piece of [Words] that [Match] finds within one field, and the rest.
 func Term(words []byte) (term, rest []byte) {
 	for at, size := 0, 0; at < len(words); at += size {
 		_, size = utf8.DecodeRune(words[at:])
-		if at > 0 && (words[at] == Gap || startsWithSyllable(words[at:])) {
+		if at > 0 && (words[at] == Gap || words[at] == Joint || startsWithSyllable(words[at:])) {
 			return words[:at], words[at:]
 		}
 	}
@@ -129,6 +147,8 @@ func Term(words []byte) (term, rest []byte) {
 // Measure describes a [Loose] form. It reports whether it has more than spaces and punctuation, and whether it is
 // long enough for a search: two characters, or one that can be a name.
 func Measure(form []byte) (meaningful, long bool) {
-	meaningful = bytes.ContainsFunc(form, func(r rune) bool { return !isSeparator(r) && !unicode.IsPunct(r) })
+	meaningful = bytes.ContainsFunc(form, func(r rune) bool {
+		return !isSeparator(r) && !unicode.IsPunct(r) && (r >= utf8.RuneSelf || !unicode.IsSymbol(r))
+	})
 	return meaningful, utf8.RuneCount(form)-bytes.Count(form, []byte(" ")) >= 2 || bytes.ContainsFunc(form, IsSyllable)
 }

@@ -1,6 +1,7 @@
 package fold
 
 import (
+	"strings"
 	"testing"
 	"unicode/utf8"
 )
@@ -47,6 +48,7 @@ func FuzzMatch(f *testing.F) {
 		runes := []rune(value)
 		runes = runes[min(int(from), len(runes)):]
 		query := string(runes[:min(int(length), len(runes))])
+		Match([]byte(strings.Repeat(formOf(Value, value)+" ", 2)), []byte(formOf(Words, query+"-"+value))) // must not panic
 		if utf8.ValidString(value) && HasWords([]byte(formOf(Loose, value)), []byte(formOf(Loose, query))) && !matches(value, query) {
 			t.Fatalf("%+q does not find %+q", query, value)
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/internal/phone"
 	"cloakroom/node/internal/fold"
 	"cloakroom/securemem"
 )
@@ -25,7 +26,7 @@ type Query struct {
 // NewQuery returns an empty query. values is the number of values that the caller will add. Only a query for words
 // can have more fields.
 func (x *Index) NewQuery(ctx context.Context, borrow Borrow, f Field, values int, more ...Field) (*Query, error) {
-	extra := keptBytes
+	extra := phone.Space
 	if f.Partial {
 		extra += maxTerms*maxColumns + fold.Growth*MaxQueryBytes
 	}
@@ -34,7 +35,7 @@ func (x *Index) NewQuery(ctx context.Context, borrow Borrow, f Field, values int
 		return nil, err
 	}
 	q := &Query{workspace: w, hashes: make([]uint64, 0, values)}
-	q.kept, q.extra = q.extra[:0:keptBytes], q.extra[keptBytes:]
+	q.NumberSpace, q.extra = q.extra[:phone.Space], q.extra[phone.Space:]
 	return q, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"cloakroom"
+	"cloakroom/internal/phone"
 	"cloakroom/node/internal/fold"
 )
 
@@ -11,8 +12,7 @@ const (
 	// MaxFields is the most fields that one query searches.
 	MaxFields = 4
 
-	maxTerms  = 8   // most pieces of a query that the index looks up in several fields
-	keptBytes = 512 // see [Query.Keep]
+	maxTerms = 8 // most pieces of a query that the index looks up in several fields
 )
 
 // wordQuery is the part of a query that finds words. Its slices point into guarded memory.
@@ -22,8 +22,12 @@ type wordQuery struct {
 	terms     [maxTerms][]byte // a value must have all columns of a term, in one field
 	termCount int
 
-	groups, international []byte // see [Query.SetNumber]
-	kept                  []byte
+	// Number narrows the hits of the words, if they are a phone number. Other nodes get only the words.
+	Number phone.Part
+	// NumberSpace is where the caller reads a phone number.
+	NumberSpace []byte
+	// Unclear refuses a query that was taken literally, if it finds nobody.
+	Unclear error
 }
 
 // Measure reports whether text has more than spaces and punctuation, and whether it is long enough for a search.
@@ -48,12 +52,6 @@ func (q *Query) SetWords(text []byte, joined bool) {
 	}
 }
 
-// SetNumber narrows the hits of the words to the values that have all groups of digits, or the international form
-// unless that is empty. Other nodes get only the words.
-func (q *Query) SetNumber(groups, international string) {
-	q.groups, q.international = q.Keep(groups), q.Keep(international)
-}
-
 // Joined reports whether the query ignores punctuation and spaces.
 func (q *Query) Joined() bool { return q.joined }
 
@@ -65,18 +63,10 @@ func (q *Query) More() (numbers []cloakroom.FieldNumber) {
 	return numbers
 }
 
-// Keep copies a phone number into guarded memory, where it stays until the query is closed.
-func (q *Query) Keep(number string) []byte {
-	from := len(q.kept)
-	q.kept = q.kept[:from+len(number)]
-	copy(q.kept[from:], number)
-	return q.kept[from:]
-}
-
 // Test reports whether the query matches a person. record returns the person's record of the query's field k with
 // its token, or nil.
 func (q *Query) Test(record func(k int) (*cloakroom.Token, []byte)) (bool, error) {
-	text, first := q.form[:0], 0
+	text := q.form[:0]
 	for k := range q.fields {
 		token, sealed := record(k)
 		if sealed == nil {
@@ -91,12 +81,9 @@ func (q *Query) Test(record func(k int) (*cloakroom.Token, []byte)) (bool, error
 		case len(value) > q.fields[k].MaxBytes:
 			return false, cloakroom.ErrStaleSchema // max_bytes has grown since
 		}
-		if text = append(q.appendForm(text, value), fold.Gap); k == 0 {
-			first = len(text)
-		}
+		text = append(q.appendForm(text, value), fold.Gap)
 	}
-	// The first field comes again, so that a name without spaces is found in both orders.
-	return len(text) > 0 && q.hasWords(append(text, text[:first]...)), nil
+	return len(text) > 0 && q.hasWords(text), nil
 }
 
 func (q *Query) appendForm(dst, value []byte) []byte {
@@ -108,8 +95,8 @@ func (q *Query) appendForm(dst, value []byte) []byte {
 
 func (q *Query) hasWords(text []byte) bool {
 	switch {
-	case q.groups != nil:
-		return fold.Match(text, q.groups) || len(q.international) > 0 && bytes.Contains(text, q.international)
+	case q.Number.Groups != nil:
+		return fold.Match(text, q.Number.Groups) || q.Number.International != nil && bytes.Contains(text, q.Number.International)
 	case q.joined:
 		return fold.Match(text, q.words)
 	}

@@ -38,7 +38,7 @@ type workspace struct {
 
 // newWorkspace borrows memory for the values of some fields, and extra bytes more.
 func (x *Index) newWorkspace(ctx context.Context, borrow Borrow, fields []Field, extra int) (workspace, error) {
-	longest, together := MaxQueryBytes, fields[0].MaxBytes+1 // see [Query.Test]
+	longest, together := MaxQueryBytes, 0 // see [Query.Test]
 	for _, f := range fields {
 		longest, together = max(longest, f.MaxBytes), together+f.MaxBytes+1
 	}

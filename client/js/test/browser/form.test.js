@@ -261,6 +261,24 @@ test("values are trimmed, and phone numbers lose their separators", async () => 
   }
 });
 
+test("a field with a region takes a national phone number", async (t) => {
+  const setRegion = async (region) => {
+    const schema = await cluster.call("GET", "schema");
+    schema.fields.find((field) => field.name === "phone").region = region;
+    await cluster.call("PUT", "schema", schema);
+  };
+  await setRegion("DE");
+  t.after(() => setRegion(undefined));
+  const { open, mint, save, refused } = await visitForm();
+  for (const body of [inputs, inputs.replace('id="phone"', '$& type="tel"')]) {
+    const minted = await mint(undefined, write);
+    await open(form(minted, "", body));
+    await refused({ phone: "123-4567" }, /./);
+    await save({ phone: "(030) 123-4567" });
+    assert.deepEqual(await stored(minted.id), { phone: "+49301234567" });
+  }
+});
+
 test("a page replaces the sentences", async () => {
   const { page, open, mint, refused } = await visitForm();
   await open(form(await mint(undefined, write)));

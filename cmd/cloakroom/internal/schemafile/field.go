@@ -14,7 +14,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/internal/duration"
 	"cloakroom/internal/kdf"
-	"cloakroom/internal/phone"
 )
 
 // readField reads one entry of the list "fields". The server checks that its settings are consistent.
@@ -96,9 +95,6 @@ func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
 		f.Compare, err = oneOf(text, "canonical")
 	case "region":
 		f.Region = text
-		if !phone.KnownRegion(text) {
-			err = errors.New("want a country's two capital letters, such as DE")
-		}
 	case "max_bytes":
 		if f.MaxBytes, err = strconv.Atoi(text); err != nil || f.MaxBytes < 0 || f.MaxBytes > cloakroom.MaxSubjectBytes {
 			err = fmt.Errorf("want a number from 1 to %d", cloakroom.MaxSubjectBytes)

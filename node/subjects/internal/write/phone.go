@@ -28,18 +28,19 @@ func (w *write) convertPhones(ctx context.Context) error {
 		return nil
 	}
 	// A number can grow, and the body must stay as it came.
-	buffer, err := w.Searcher.Memory.Pool().More(ctx, len(typed)*phone.MaxBytes)
+	buffer, err := w.Searcher.Memory.Pool().More(ctx, phone.Space+len(typed)*phone.MaxBytes)
 	if err != nil {
 		return err
 	}
 	w.numbers = append(w.numbers, buffer)
 	securemem.Do(func() {
+		space, numbers := buffer.Bytes()[:phone.Space], buffer.Bytes()[phone.Space:]
 		for k, t := range typed {
 			if record.Check(record.Phone, t.Value, 0) == nil {
 				continue
 			}
-			if number, reason := phone.ParseTyped(string(t.Value), t.region); reason == "" {
-				t.Value = append(buffer.Bytes()[k*phone.MaxBytes:][:0], number...)
+			if number := phone.Parse(space, t.Value, t.region); number != nil {
+				t.Value = append(numbers[k*phone.MaxBytes:][:0], number...)
 			}
 		}
 	})
