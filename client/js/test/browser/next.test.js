@@ -205,8 +205,8 @@ for (const [program, launch] of Object.entries(launches)) {
         const [[, ada], [, eve]] = [person(), person()];
         async function submit(email, password, want) {
           await open("/sign-up");
-          for (const [name, text] of Object.entries({ name: "Lovelace", email, password }))
-            await type(`[name=${name}]`, text);
+          const fill = (inputs, texts) => inputs.map((input, i) => (input.value = texts[i]));
+          await page.$$eval("label input", fill, ["Lovelace", email, password]);
           await page.click("button");
           await until(async () => (await page.evaluate("document.body.innerText")).includes(want));
         }
