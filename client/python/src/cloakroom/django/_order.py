@@ -1,0 +1,105 @@
+"""Ranks the people of a query by a personal field. Equal values get equal ranks, so later keys still count."""
+
+import weakref
+from collections.abc import Sequence
+from itertools import takewhile
+from typing import Any
+from uuid import UUID
+
+from django.db import connections, models
+from django.utils.translation import get_language
+
+from .. import CloakroomError, Fields
+from . import _connection, _pending
+from ._connection import check_answered, check_count, client, search
+
+_MAX_ARRANGED = 5000
+_Ranks = dict[UUID, int]
+_Values = dict[UUID, Fields]
+
+
+def rank(compiler: Any, keys: list[Any], position: int, earlier: dict[Any, _Ranks]) -> dict[Any, _Ranks]:
+    """Return the ranks for the column of one key, and maybe for those of the next keys."""
+    query, db, key = compiler.query, compiler.connection.alias, keys[position]
+    column, order = key.expression, "descending" if key.descending else "ascending"
+    people, first = _people_of(query, db, column), keys[0].expression
+    if query.high_mark and first in earlier and first.alias == column.alias:  # the first key has chosen the page
+        people = people.filter(models.lookups.In(column.pseudonym(), list(earlier[first])))
+    wanted = query.high_mark if position == 0 else None
+    some = None
+    # A list costs only the page. But it would take long to find the few people whom a filter may leave.
+    if not wanted or query.where or column.alias != query.base_table or _pending.uncommitted(db):
+        some = list(people[: (_MAX_ARRANGED if wanted else _connection.MAX_PEOPLE) + 1])
+        check_count(len(some), "would be sorted")
+
+    def follows(other: Any) -> bool:
+        same_table = isinstance(other.expression, type(column)) and other.expression.alias == column.alias
+        return same_table and other.descending == key.descending
+
+    if some is not None and len(some) <= _MAX_ARRANGED:
+        columns = [column]
+        ranks, values = _arrange(db, some, column, order, ties=key is not keys[-1])
+    else:
+        columns = list(dict.fromkeys(other.expression for other in takewhile(follows, keys[position:])))[:4]
+        ranks, values = _list(people, columns, order, wanted)
+    if not earlier and not _pending.uncommitted(db):
+        compiler.cloakroom_values = column.target.model, values
+        compiler.connection.cloakroom_sorted = weakref.ref(compiler)  # the values end with the query
+    return dict.fromkeys(columns, ranks)
+
+
+def take_values(db: str, model: type) -> _Values:
+    """Return the values that the running query read while it sorted, so that its rows need no further request."""
+    compiler = vars(connections[db]).pop("cloakroom_sorted", lambda: None)()
+    return compiler.cloakroom_values[1] if compiler and issubclass(model, compiler.cloakroom_values[0]) else {}
+
+
+def _people_of(query: Any, db: str, column: Any) -> Any:
+    """Return a queryset of the distinct pseudonyms in the query's rows, without its order and its slice."""
+    query = query.clone()
+    query.clear_ordering(force=True)
+    query.clear_limits()
+    query.clear_select_clause()
+    query.select, query.distinct, query.select_for_update = (column.pseudonym(),), True, False
+    people = models.QuerySet(query.model, query, db)
+    people._iterable_class = models.query.FlatValuesListIterable
+    return people.filter(models.lookups.IsNull(column.pseudonym(), False))
+
+
+def _all_fields(column: Any) -> list[str]:
+    return [field.cloakroom_field for field in column.target.model._meta.fields if hasattr(field, "cloakroom_field")]
+
+
+def _arrange(db: str, people: list[UUID], column: Any, order: Any, ties: bool) -> tuple[_Ranks, _Values]:
+    if len(people) < 2:
+        return dict.fromkeys(people, 0), {}
+    field = column.target.cloakroom_field
+    changed = _pending.drafts(db, [field], people)
+    owners = {id: person for person in people if (id := changed.get((person, field), person))}
+    arranged = client().arrange(owners, field, order=order, locale=get_language(), linearizable=True)
+    check_answered(arranged.unavailable)
+    ranks = {owners[id]: place for place, id in enumerate(arranged.ids)}
+    if not ties:
+        return ranks, {}
+    values, first = _pending.read_current(db, people, _all_fields(column)), dict[Any, int]()
+    return {p: first.setdefault(v, place) for p, place in ranks.items() if (v := values.get(p, {}).get(field))}, values
+
+
+def _list(people: Any, columns: Sequence[Any], order: Any, wanted: int | None) -> tuple[_Ranks, _Values]:
+    """Page through everybody, until `wanted` of the query's people are ranked and the last value has ended."""
+    fields = [column.target.cloakroom_field for column in columns]
+    limit = min(wanted + 10, 1000) if wanted else 1000  # some hits have no row, and the last value may go on
+    ranks, values, first, seen = _Ranks(), _Values(), dict[Any, int](), 0
+    for page in search(fields, order=order, locale=get_language(), fields=_all_fields(columns[0]), limit=limit):
+        if not page.complete:
+            raise CloakroomError("incomplete", "the search could not look at everybody")
+        ours = set(people.filter(models.lookups.In(columns[0].pseudonym(), [id.uuid for id in page.ids])))
+        for id in page.ids:
+            value = tuple(map(page.subjects[id].get, fields))
+            if wanted and len(ranks) >= wanted and value not in first:
+                return ranks, values
+            if (person := id.uuid) in ours:
+                ranks[person], values[person] = first.setdefault(value, len(ranks)), page.subjects[id]
+        seen += len(page.ids)
+        check_count(seen, "come before the end of this page")
+    return ranks, values

@@ -1,0 +1,199 @@
+"""These tests commit, and have a node that enforces unique values."""
+
+import io
+import os
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from unittest import mock
+
+from django.core.management import CommandError, call_command
+from django.db import IntegrityError, connection, transaction
+from django.test import TransactionTestCase, override_settings, skipUnlessDBFeature
+from django.utils import timezone
+
+from cloakroom import CloakroomError
+from cloakroom._call import Call, encode
+from cloakroom.django._connection import TEST_NODE
+from cloakroom.django._pending import PendingWrite
+from cloakroom.testing import start_node
+
+from .helpers import customer, fresh, usernames
+from .models import Customer, Guest, Member, Staff
+
+
+@contextmanager
+def rolled_back():
+    with transaction.atomic():
+        yield
+        transaction.set_rollback(True)
+
+
+def crash_after_commit():
+    return mock.patch("cloakroom.django._pending._after_commit")
+
+
+def sync():
+    out = io.StringIO()
+    try:
+        call_command("cloakroom_sync", stdout=out)
+    except CommandError as error:
+        return f"{out.getvalue()}{error}"
+    return "ok"
+
+
+class Transactions(TransactionTestCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.node = cls.enterClassContext(start_node(schema="schema.yaml"))
+        cls.enterClassContext(mock.patch.dict(os.environ))
+        del os.environ[TEST_NODE]
+        cls.options = {"addresses": cls.node.address, "token": cls.node.token, "purpose": "shop"}
+        cls.enterClassContext(override_settings(CLOAKROOM=cls.options))
+
+    def setUp(self):
+        self.node.reset()
+
+    def away(self):
+        closed = self.enterContext(socket.socket())
+        closed.bind(("127.0.0.1", 0))
+        address = f"http://127.0.0.1:{closed.getsockname()[1]}"
+        return override_settings(CLOAKROOM={**self.options, "addresses": address, "retries": 0})
+
+    def stored(self, row):
+        person = self.node.client.get(row.pseudonym, purpose="shop")
+        return person and person.fields
+
+    def assert_claimed(self, row):
+        with self.assertRaisesRegex(CloakroomError, "already in use"):
+            self.node.client.deposit({"username": row.username})
+
+    def flag(self, row, **flags):
+        self.node.client._send(Call("PATCH", f"/v1/subjects/{row.pseudonym}/flags", {}, encode(**flags), expect="hold"))
+
+    def test_a_rollback_frees_the_address_and_a_commit_keeps_it(self):
+        with rolled_back():
+            customer("ada")
+        with transaction.atomic():
+            with rolled_back():
+                customer("ada")
+            ada = customer("ada")
+        self.assert_claimed(ada)
+        self.assertRaises(IntegrityError, customer, "ada")
+        self.assertEqual((usernames(Customer.objects.all()), sync()), (["ada"], "ok"))
+
+    def test_changes_and_deletions_wait_for_the_commit(self):
+        ada = customer("ada", "Lovelace", "Ada")
+        before = self.stored(ada)
+        with rolled_back():
+            ada.email, ada.last_name, ada.first_name = "king@example.org", "King", ""
+            ada.save()
+            self.assertEqual((fresh(ada).last_name, fresh(ada).first_name, self.stored(ada)), ("King", "", before))
+            fresh(ada).delete()
+        self.assertEqual(self.stored(ada), before)
+        ada.save()
+        self.assertEqual(self.stored(ada), {"username": "ada", "email": "king@example.org", "last_name": "King"})
+        self.assertEqual(self.node.client.search("email", equals="king@example.org").ids, [ada.pseudonym])
+        customer("other", email="ada@example.org")
+
+    def test_a_committed_change_leaves_no_copy(self):
+        ada = customer("ada")
+        ada.last_name, ada.email = "King", "ADA@example.org"
+        ada.save()
+        self.assertEqual(self.stored(ada), {"username": "ada", "email": "ADA@example.org", "last_name": "King"})
+        self.assertEqual(self.node.client.search("last_name", equals="King").ids, [ada.pseudonym])
+
+    def test_a_new_row_is_saved_again_after_a_rollback(self):
+        with rolled_back():
+            ada = customer("ada")
+        ada.save()
+        self.assert_claimed(fresh(ada))
+
+    def test_every_kind_of_deletion_erases(self):
+        rows = [customer(name) for name in "abc"] + [Member.objects.create(username="d")]
+        rows.append(Guest.objects.create(host=rows[0]))
+        Member.objects.get().delete(keep_parents=True)
+        self.assertTrue(self.stored(rows[3]))
+        Staff.objects.get(username="b").delete()
+        Customer.objects.only("points").delete()
+        self.assertEqual([self.stored(row) for row in rows], [None] * 5)
+        customer("a")
+
+    def test_bulk_create_needs_a_transaction(self):
+        self.assertRaisesRegex(Exception, "atomic", Customer.objects.bulk_create, [Customer(username="ada")])
+        with transaction.atomic():
+            Customer.objects.bulk_create([Customer(username="ada")])
+        self.assert_claimed(Customer.objects.get())
+
+    def test_a_crash_after_the_commit_loses_nothing(self):
+        bob, eve = customer("bob"), customer("eve")
+        with crash_after_commit():
+            ada = customer("ada")
+            bob.email = "robert@example.org"
+            bob.save()
+            fresh(eve).delete()
+        for address in "ada@example.org", "robert@example.org":
+            self.assertRaises(IntegrityError, customer, "other", email=address)
+        PendingWrite.objects.update(retry_at=timezone.now())
+        customer("next")
+        self.assert_claimed(ada)
+        self.assertEqual((fresh(bob).email, self.stored(eve), PendingWrite.objects.count()), (bob.email, None, 0))
+
+    def test_a_loss_is_reported(self):
+        with crash_after_commit():
+            ada, bob = customer("ada"), customer("bob")
+        self.node.client.deposit({"email": "ada@example.org"})  # by another application
+        self.node.client.erase(bob.pseudonym)
+        with self.assertLogs("cloakroom", "ERROR") as logs:
+            self.assertRegex(sync(), f"{bob.pk}: the person is erased.*\n.* {ada.pk}: the person lost a unique value")
+        self.assertEqual(len(logs.output), 2)
+        ada.email = "king@example.org"
+        ada.save()
+        bob.delete()
+        self.assertEqual(sync(), "ok")
+
+    def test_a_cluster_that_is_away_during_a_save(self):
+        ada, away = customer("ada", "Lovelace"), self.away()
+        with away:
+            self.assertRaises(CloakroomError, customer, "bob")
+            ada.last_name, ada.points = "King", 3
+            self.assertRaises(CloakroomError, ada.save)
+            self.assertRaises(CloakroomError, lambda: fresh(ada).last_name)
+            with self.assertLogs("cloakroom"):
+                self.assertEqual(fresh(ada).get_display_name(), str(ada))
+        self.assertEqual([(row.last_name, row.points) for row in Customer.objects.all()], [("Lovelace", 0)])
+        with self.assertLogs("cloakroom", "ERROR"), transaction.atomic():
+            ada.save()
+            bob = customer("bob")
+            away.enable()
+        self.assertIn("no answer", sync())
+        away.disable()
+        self.assertEqual((sync(), fresh(ada).last_name), ("ok", "King"))
+        self.assert_claimed(bob)
+
+    def test_a_held_person_is_erased_after_the_hold(self):
+        ada = customer("ada")
+        self.flag(ada, hold=True)
+        with self.assertLogs("cloakroom", "ERROR"):
+            fresh(ada).delete()
+            self.assertIn("1 writes are pending", sync())
+        self.flag(ada, hold=False)
+        self.assertEqual((sync(), self.stored(ada)), ("ok", None))
+
+    @skipUnlessDBFeature("has_select_for_update")
+    def test_of_two_simultaneous_sign_ups_one_wins(self):
+        def sign_up(spelling):
+            start.wait()
+            with suppress(IntegrityError), transaction.atomic():
+                customer(f"{spelling[:1] == 'A'}{number}", email=spelling)
+            connection.close()
+
+        for number in range(10):
+            start = threading.Barrier(2)
+            with ThreadPoolExecutor(2) as pool:
+                list(pool.map(sign_up, [f"Ada{number}@example.org", f"ada{number}@example.org"]))
+        self.assertEqual(
+            sorted(row.email.lower() for row in Customer.objects.all()), [f"ada{n}@example.org" for n in range(10)]
+        )

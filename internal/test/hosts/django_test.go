@@ -1,0 +1,43 @@
+//go:build linux
+
+package hosts
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"cloakroom/internal/test/ports"
+)
+
+// The tests are in client/python/tests_django. SQLite gets a smaller shop.
+func TestClientsDjango(t *testing.T) {
+	if os.Getenv("CLIENTS") == "" {
+		t.Skip("make clients runs it")
+	}
+	t.Parallel()
+	admin, err := exec.LookPath("django-admin")
+	must(t, err)
+	repository, err := filepath.Abs("../../..")
+	must(t, err)
+	cloakroom := program(t, "")
+	for engine, settings := range map[string]string{"postgresql": "DATABASE=postgres", "sqlite3": "DATABASE=db.sqlite3 PEOPLE=400"} {
+		t.Run(engine, func(t *testing.T) {
+			addrs, err := ports.Free(4) // the node takes three
+			must(t, err)
+			r := &guideReader{folder: filepath.Join(os.Getenv("CLIENTS"), "tests_django"), env: append(strings.Fields(settings),
+				"ENGINE="+engine, "APP=features", "REPOSITORY="+repository, "PYTHONPATH="+filepath.Join(os.Getenv("CLIENTS"), "site"),
+				"CLOAKROOM_ADDR="+addrs[0], "PATH="+filepath.Dir(cloakroom)+":"+filepath.Dir(admin)+":"+os.Getenv("PATH"))}
+			if engine == "postgresql" {
+				r.env = append(r.env, startPostgres(t, addrs[3])...)
+			}
+			for _, args := range []string{"manage.py test features --settings features.settings --parallel 2", "-m unittest test_guide"} {
+				if out, err := r.command(filepath.Join(filepath.Dir(admin), "python"), strings.Fields(args)...).CombinedOutput(); err != nil {
+					t.Errorf("%s: %v\n%s", args, err, out)
+				}
+			}
+		})
+	}
+}
