@@ -60,15 +60,16 @@ func (r *run) queries(ctx context.Context, n *node) error {
 	if err := r.verify(ctx, n); err != nil {
 		return err
 	}
-	if err := r.sortedPages(ctx, c); err != nil {
+	if err := r.sortedPages(ctx, n, c); err != nil {
 		return err
 	}
 	return r.arrange(ctx, n, rnd)
 }
 
 // sortedPages times the first two pages of everybody by name, in both directions.
-func (r *run) sortedPages(ctx context.Context, c *client.Client) error {
+func (r *run) sortedPages(ctx context.Context, n *node, c *client.Client) error {
 	var took [2][]float64
+	before, failed := n.server.CPU()
 	for round := range 2 * r.Rounds {
 		s := client.Search{Field: "display_name", Order: []client.Order{client.Ascending, client.Descending}[round%2], Limit: sortedHits}
 		for i := range took {
@@ -82,9 +83,11 @@ func (r *run) sortedPages(ctx context.Context, c *client.Client) error {
 			took[i], s.Cursor = append(took[i], 1e3*time.Since(began).Seconds()), page.Cursor
 		}
 	}
-	r.part.Search.Sorted = [2]Times{timesOf(took[0]), timesOf(took[1])}
-	r.logf("sorted pages: %+v", r.part.Search.Sorted)
-	return nil
+	after, err := n.server.CPU()
+	v := r.part.Search
+	v.Sorted, v.SortedCPU = [2]Times{timesOf(took[0]), timesOf(took[1])}, 1e3*(after-before).Seconds()/float64(2*len(took[0]))
+	r.logf("sorted pages: %+v, %s ms of CPU each", v.Sorted, figure(v.SortedCPU))
+	return errors.Join(failed, err)
 }
 
 func nodeFinder(c *client.Client) finder {

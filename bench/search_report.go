@@ -17,6 +17,7 @@ type Search struct {
 	Equals       [2]Times `json:"equals"`
 	Compared     int      `json:"short_answers_compared"`
 	Sorted       [2]Times `json:"sorted_pages"` // the first page and the next
+	SortedCPU    float64  `json:"sorted_page_cpu_ms"`
 	ArrangeNew   Times    `json:"arrange_new_people"`
 	ArrangeAgain Times    `json:"arrange_again"`
 	Name         [2]Index `json:"name_index"`
@@ -58,6 +59,7 @@ func (p *Part) searchTable(b *bytes.Buffer) {
 	times("`equals` on an e-mail address", v.Equals)
 	row("the first 100 of everybody by name, median ms", v.Sorted[0].Median, 0)
 	row("the next 100", v.Sorted[1].Median, 0)
+	row("CPU time of the node for either, mean ms", v.SortedCPU, 0)
 	row("`arrange` of 5,000 people who recur, median ms", v.ArrangeAgain.Median, 0)
 	row("the same for new people", v.ArrangeNew.Median, 0)
 	for i, x := range [][2]Index{v.Name, v.Email} {

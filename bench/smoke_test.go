@@ -60,7 +60,7 @@ func TestSmoke(t *testing.T) {
 		}
 	}
 	checkClusters(t, report)
-	if s := report.part("search").Search; min(s.Contains[0].Median, s.Miss[0].Median, s.Equals[0].Median, s.ArrangeNew.Median) <= 0 || s.Name[0].Bytes <= 0 {
+	if s := report.part("search").Search; min(s.Contains[0].Median, s.Miss[0].Median, s.Equals[0].Median, s.Sorted[1].Median, s.ArrangeNew.Median) <= 0 || s.Name[0].Bytes <= 0 {
 		t.Errorf("search %+v", s)
 	}
 	if s := report.part("slow").Slow; min(s.Read.Median, s.Derivation.Median, s.QuietP99.Median, s.BusyP99.Median) <= 0 || s.BusyBytes <= 0 {

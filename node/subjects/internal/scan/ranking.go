@@ -198,11 +198,10 @@ func (r *ranking) offer(shard cloakroom.ShardID, replica search.Replica, subject
 	err := replica.Read(r.tokens[:n*len(r.fields)], &r.records)
 	securemem.Do(func() {
 		for i := 0; i < n && err == nil; i++ {
-			if r.listed != nil && !slices.ContainsFunc(r.listed, func(k int) bool { return r.live(k, k*n+i) != nil }) {
-				continue
-			}
+			has := func(k int) bool { return r.live(k, k*n+i) != nil }
 			var shown bool
-			if err = r.load(subjects, i); err == nil && r.early() {
+			err = r.load(subjects, i)
+			if err == nil && r.early() && (r.listed == nil || slices.ContainsFunc(r.listed, has)) {
 				shown, err = r.shows(replica, subjects[i:i+1], r.ids[i])
 			}
 			if shown {
