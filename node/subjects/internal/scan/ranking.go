@@ -273,9 +273,7 @@ func (r *ranking) shows(replica search.Replica, subject []cloakroom.Token, id cl
 			if err == nil && record.Domain == r.order.Domain {
 				return true, nil
 			} else if err == nil && !record.Alias && !record.Erased {
-				for _, alias := range record.Links.Aliases() {
-					tokens = append(tokens, alias)
-				}
+				tokens = append(tokens, record.Links.Aliases()...)
 			}
 		}
 	}
