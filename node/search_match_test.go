@@ -118,7 +118,7 @@ func TestPhoneNumbersInNationalForm(t *testing.T) {
 	h.changeField("phone", map[string]any{"region": nil}).want(t, 200, "")
 	h.call("POST", "/v1/subjects", withPhone("030 7654321")).want(t, 422, "schema")
 	for _, how := range []string{"contains", "equals"} {
-		if a := h.call("POST", "/v1/search", `{"field":"phone","`+how+`":"030 12345678"}`).want(t, 422, "schema"); !strings.Contains(a.body, "has no region") {
+		if a := h.call("POST", "/v1/search", `{"field":"phone","`+how+`":"030 87654321"}`).want(t, 422, "schema"); !strings.Contains(a.body, "has no region") {
 			t.Errorf("%s: %s", how, a.body)
 		}
 		h.wantFound(`"field":"phone","`+how+`":"0049 30 12345678"`, only(deposited{ID: ids[0]}))
@@ -132,7 +132,7 @@ func TestUnclearQueriesAreRefusedOnlyIfTheyFindNobody(t *testing.T) {
 	d := h.deposit(`{"fields":{"display_name":"--","phone":"+4930901234"}}`)
 	h.deposit(withName("Anne-Marie"))
 	for members, want := range map[string][]deposited{
-		contains("--"): {d}, `"field":"phone","contains":"01234"`: {d},
+		contains("--"): {d}, `"field":"phone","contains":"01234"`: {d}, `"field":"phone","contains":"030 9012"`: {d},
 		`"field":"phone","contains":"0999"`: nil, `"field":"phone","contains":"ada84@example.org"`: nil,
 	} {
 		h.wantFound(members, want)

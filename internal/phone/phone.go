@@ -177,7 +177,7 @@ func Parse(space, text []byte, region string) []byte {
 // International.
 type Part struct {
 	Groups        []byte // the groups of digits as typed, with spaces between them; nil if the text is no number
-	International []byte // how a stored number begins if the digits begin with a prefix, or nil
+	International []byte // how a stored number has the digits if they begin with a prefix, or nil
 	Words         []byte // groups of digits that occur under both readings
 	Unclear       bool   // the text has a number that may be stored in another form
 }
@@ -203,6 +203,8 @@ func ParsePart(space, text []byte, region string) (p Part) {
 	p.International, p.Unclear = d.appendWhole(space[2*piece:][:0]), d.code == "" && !d.abroad && d.digits[0] == '0'
 	if p.International == nil && (d.abroad || trunk && d.trunk != "" && len(rest) > 0) {
 		p.International = append(append(append(space[2*piece:][:0], '+'), d.code...), rest...)
+	} else if p.Unclear && len(p.Groups) > lastDigits+2 { // or chance hits would stand in for the person
+		p.International = d.digits[1:]
 	}
 	p.Words = space[3*piece:][:0]
 	for group := range bytes.SplitSeq(p.Groups, []byte(" ")) {
