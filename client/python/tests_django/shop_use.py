@@ -24,7 +24,9 @@ def fill(people):
     ]
     Customer.objects.bulk_create([root, *rows])
     Order.objects.bulk_create(Order(customer=row, total=1) for row in rows[:200])
-    LogEntry.objects.log_actions(root.pk, rows[:3], ADDITION)
+    LogEntry.objects.log_actions(root.pk, rows[:3], ADDITION, [{"added": {"name": "order", "object": rows[6].name}}])
+    LogEntry.objects.log_actions(root.pk, Order.objects.all()[:1], ADDITION)
+    LogEntry.objects.filter(content_type__model="order").update(object_repr="Order of Müller")
 
 
 def rows():

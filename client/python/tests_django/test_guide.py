@@ -35,9 +35,6 @@ class Guide(unittest.TestCase):
                 (self.folder / name).write_text((Path(name).read_text() if name == "settings.py" else "") + text)
 
     def enter(self, command, code=0):
-        import time
-
-        print(time.strftime("%M:%S"), command[:90])
         options = {"cwd": self.folder, "env": self.env, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
         done = subprocess.run(["sh", "-c", command], text=True, timeout=600, **options)
         self.assertIn(done.returncode, code if isinstance(code, tuple) else [code], done.stdout)
@@ -69,15 +66,20 @@ class Guide(unittest.TestCase):
 
         self.enter("python manage.py makemigrations --check")
         self.assertEqual(self.shell("rows()"), before)
-        self.assertNotRegex(self.shell("tables()"), "shop.example|Müller|030 2")
+        self.assertNotRegex(self.shell("tables()"), "shop.example|Müller|030 2|=1")
         self.assertEqual(self.shell("admin()"), f"1 1 1 {PEOPLE // 1000 + 1 + (PEOPLE <= 5000)} 3 2")
         self.check_sign_ups()
 
         before = self.shell("rows()")
         self.enter("python manage.py migrate shop 0001")
         search = "--token-file cloakroom-data/app.token --purpose shop search email --contains shop.example"
-        self.assertNotRegex(self.enter(f"cloakroom {search}", (0, 1, 4)), "[0-9a-f]{8}-")
+        self.assertRegex(self.enter("python manage.py migrate", 1), "--erase-moved first")
+        self.assertRegex(self.enter(f"cloakroom {search}"), "[0-9a-f]{8}-")
         self.write_files(without="+")
+        with (self.folder / "settings.py").open("a") as settings:
+            settings.write(next(text for _, text in BLOCKS if "settings.py" in text).replace("\n+", "\n").strip())
+        self.enter("python manage.py cloakroom_sync --erase-moved")
+        self.assertNotRegex(self.enter(f"cloakroom {search}", (0, 1, 4)), "[0-9a-f]{8}-")
         self.assertEqual(self.shell("rows()"), before)
 
     def check_bad_rows_stop_the_migration(self):

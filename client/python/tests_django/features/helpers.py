@@ -1,9 +1,30 @@
+import os
 from contextlib import contextmanager
 from unittest import mock
 
+from django.test import override_settings
+
 from cloakroom._cluster import Cluster
+from cloakroom.django._connection import TEST_NODE
+from cloakroom.testing import start_node
 
 from .models import Customer
+
+
+class OwnNode:
+    """Gives each test an empty node that enforces unique values."""
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.node = cls.enterClassContext(start_node(schema="schema.yaml"))
+        cls.enterClassContext(mock.patch.dict(os.environ))
+        del os.environ[TEST_NODE]
+        cls.options = {"addresses": cls.node.address, "token": cls.node.token, "purpose": "shop"}
+        cls.enterClassContext(override_settings(CLOAKROOM=cls.options))
+
+    def setUp(self):
+        self.node.reset()
 
 
 def customer(username, last_name="", first_name="", **fields):

@@ -1,9 +1,9 @@
 from datetime import date
 from unittest import mock
 
-from django.core.exceptions import FieldError
+from django.core.exceptions import BadRequest, FieldError
 from django.db import transaction
-from django.db.models import Count, F, Max, Q
+from django.db.models import Count, F, Max, OuterRef, Q, Subquery
 from django.db.models.functions import Lower
 from django.test import TestCase, TransactionTestCase
 from django.utils import translation
@@ -39,6 +39,16 @@ class Queries:
             for end in 1, 2, 3, 9, None:
                 self.assertEqual(usernames(rows[:end]), want[:end], (keys, end))
             self.assertEqual(usernames(rows.exclude(pk=0).distinct()[1:3]), want[1:3], keys)
+
+    def test_a_default_order_breaks_no_other_query(self):
+        for name, host in ("Noether", "z"), ("Abel", "a"), ("Germain", "z"):
+            Guest.objects.create(last_name=name, host=self.rows[host])
+        self.assertEqual(Guest.objects.filter(host__points=0).update(host=self.rows["b"]), 2)
+        first = Subquery(Guest.objects.filter(host=OuterRef("pk")).values("pk")[:1])
+        for most in 5000, 1:
+            with mock.patch("cloakroom.django._order._MAX_ARRANGED", most):
+                host = Customer.objects.annotate(first=first).get(username="b")
+            self.assertEqual(Guest.objects.get(pk=host.first).last_name, "Germain")
 
     def test_order_in_the_active_language(self):
         with translation.override("sv"):
@@ -88,6 +98,7 @@ class InTransaction(Queries, TestCase):
         for query in (
             lambda: rows.values("last_name"),
             lambda: rows.annotate(lower=Lower("last_name")),
+            lambda: rows.alias(lower=Lower("last_name")).filter(lower="zander"),
             lambda: rows.order_by(Lower("last_name")),
             lambda: rows.aggregate(Max("last_name")),
             lambda: rows.filter(last_name__startswith="Z"),
@@ -98,13 +109,16 @@ class InTransaction(Queries, TestCase):
             lambda: rows.filter(last_name__in=Guest.objects.values("last_name")),
             lambda: rows.exclude(email=""),
             lambda: rows.filter(born=None),
+            lambda: rows.filter(guest__last_name=""),
             lambda: rows.update(last_name="King"),
             lambda: rows.update(password=F("last_name")),
         ):
             with self.assertRaisesRegex(FieldError, "last_name|born|email|address"), transaction.atomic():
                 list(query())
 
-    def test_too_many_people_are_refused(self):
+    def test_a_query_that_cannot_be_searched_is_a_bad_request(self):
+        for typed in "w", "--":
+            self.assertRaises(BadRequest, self.found, last_name__icontains=typed)
         with mock.patch("cloakroom.django._connection.MAX_PEOPLE", 1), self.assertRaisesRegex(CloakroomError, "narrow"):
             self.found(last_name="O'Brien")
 

@@ -1,7 +1,4 @@
-"""These tests commit, and have a node that enforces unique values."""
-
 import io
-import os
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -15,11 +12,9 @@ from django.utils import timezone
 
 from cloakroom import CloakroomError
 from cloakroom._call import Call, encode
-from cloakroom.django._connection import TEST_NODE
 from cloakroom.django._pending import PendingWrite
-from cloakroom.testing import start_node
 
-from .helpers import customer, fresh, usernames
+from .helpers import OwnNode, customer, fresh, usernames
 from .models import Customer, Guest, Member, Staff
 
 
@@ -43,19 +38,7 @@ def sync():
     return "ok"
 
 
-class Transactions(TransactionTestCase):
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
-        cls.node = cls.enterClassContext(start_node(schema="schema.yaml"))
-        cls.enterClassContext(mock.patch.dict(os.environ))
-        del os.environ[TEST_NODE]
-        cls.options = {"addresses": cls.node.address, "token": cls.node.token, "purpose": "shop"}
-        cls.enterClassContext(override_settings(CLOAKROOM=cls.options))
-
-    def setUp(self):
-        self.node.reset()
-
+class Transactions(OwnNode, TransactionTestCase):
     def away(self):
         closed = self.enterContext(socket.socket())
         closed.bind(("127.0.0.1", 0))
@@ -120,6 +103,11 @@ class Transactions(TransactionTestCase):
         Customer.objects.only("points").delete()
         self.assertEqual([self.stored(row) for row in rows], [None] * 5)
         customer("a")
+
+    def test_a_deleted_instance_keeps_its_values(self):
+        ada = fresh(customer("ada"))
+        ada.delete()
+        self.assertEqual(ada.email, "ada@example.org")
 
     def test_bulk_create_needs_a_transaction(self):
         self.assertRaisesRegex(Exception, "atomic", Customer.objects.bulk_create, [Customer(username="ada")])

@@ -23,9 +23,10 @@ def rank(compiler: Any, keys: list[Any], position: int, earlier: dict[Any, _Rank
     query, db, key = compiler.query, compiler.connection.alias, keys[position]
     column, order = key.expression, "descending" if key.descending else "ascending"
     people, first = _people_of(query, db, column), keys[0].expression
-    if query.high_mark and first in earlier and first.alias == column.alias:  # the first key has chosen the page
-        people = people.filter(models.lookups.In(column.pseudonym(), list(earlier[first])))
-    wanted = query.high_mark if position == 0 else None
+    end = None if query.get_external_cols() else query.high_mark
+    if end and first in earlier and first.alias == column.alias:  # the first key has chosen the page
+        people = _among(people, list(earlier[first]))
+    wanted = end if position == 0 else None
     some = None
     # A list costs only the page. But it would take long to find the few people whom a filter may leave.
     if not wanted or query.where or column.alias != query.base_table or _pending.uncommitted(db):
@@ -56,6 +57,13 @@ def take_values(db: str, model: type) -> _Values:
 
 def _people_of(query: Any, db: str, column: Any) -> Any:
     """Return a queryset of the distinct pseudonyms in the query's rows, without its order and its slice."""
+    if query.get_external_cols():  # a subquery with OuterRef cannot run alone, so rank the whole table
+        return (
+            column.target.model._base_manager.using(db)
+            .order_by()
+            .exclude(pseudonym=None)
+            .values_list("pseudonym", flat=True)
+        )
     query = query.clone()
     query.clear_ordering(force=True)
     query.clear_limits()
@@ -64,6 +72,10 @@ def _people_of(query: Any, db: str, column: Any) -> Any:
     people = models.QuerySet(query.model, query, db)
     people._iterable_class = models.query.FlatValuesListIterable
     return people.filter(models.lookups.IsNull(column.pseudonym(), False))
+
+
+def _among(people: Any, ids: list[UUID]) -> Any:
+    return people.filter(models.lookups.In(people.query.select[0], ids))
 
 
 def _all_fields(column: Any) -> list[str]:
@@ -93,7 +105,7 @@ def _list(people: Any, columns: Sequence[Any], order: Any, wanted: int | None) -
     for page in search(fields, order=order, locale=get_language(), fields=_all_fields(columns[0]), limit=limit):
         if not page.complete:
             raise CloakroomError("incomplete", "the search could not look at everybody")
-        ours = set(people.filter(models.lookups.In(columns[0].pseudonym(), [id.uuid for id in page.ids])))
+        ours = set(_among(people, [id.uuid for id in page.ids]))
         for id in page.ids:
             value = tuple(map(page.subjects[id].get, fields))
             if wanted and len(ranks) >= wanted and value not in first:

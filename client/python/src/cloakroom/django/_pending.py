@@ -19,6 +19,7 @@ from .._errors import is_outage
 from ._connection import batched, check_answered, client, read
 
 UPDATE, CLAIM, ERASE = "update", "claim", "erase"
+MOVED_OUT = "moved"  # becomes an update without a draft when an operator says so
 
 _RETRY = timedelta(minutes=5)
 _RETRIES_PER_COMMIT = 100
@@ -79,7 +80,7 @@ def read_current(db: str, people: Sequence[UUID], fields: Sequence[str]) -> dict
 
 
 def finish_all(db: str) -> None:
-    rows = PendingWrite.objects.using(db).order_by("pk")
+    rows = PendingWrite.objects.using(db).exclude(action=MOVED_OUT).order_by("pk")
     for people in batched(dict.fromkeys(rows.values_list("person", flat=True)), 1000):
         if not _finish(db, rows.filter(person__in=people)):
             return
@@ -89,7 +90,10 @@ def _after_commit(db: str) -> None:
     """The first callback of a transaction finishes all its writes."""
     if connections[db].in_atomic_block:  # a TestCase has run the callback, and will roll back
         return
-    people, rows = vars(connections[db]).pop("cloakroom_people", ()), PendingWrite.objects.using(db)
+    people, rows = (
+        vars(connections[db]).pop("cloakroom_people", ()),
+        PendingWrite.objects.using(db).exclude(action=MOVED_OUT),
+    )
     if people and all(_finish(db, rows.filter(person__in=some)) for some in batched(people, 1000)):
         _finish(db, rows.filter(retry_at__lte=timezone.now()).order_by("retry_at")[:_RETRIES_PER_COMMIT])
 

@@ -5,23 +5,33 @@ from collections.abc import Sequence
 from typing import Any
 from uuid import UUID
 
-from django.core.exceptions import EmptyResultSet, FieldError
+from django.core.exceptions import BadRequest, EmptyResultSet, FieldError
 from django.db import models
 from django.db.models.expressions import Col
-from django.db.models.sql import Query
+from django.db.models.sql import UpdateQuery
 
+from .. import CloakroomError
 from .._dates import to_text
 from . import _pending
 from ._connection import check_count, search
 from ._order import rank
 
 
+class _BadQueryError(CloakroomError, BadRequest):
+    """What a visitor has typed cannot be searched, so Django answers 400."""
+
+
 def find(db: str, fields: Sequence[str], **query: Any) -> list[UUID]:
     """Return the people who match, as the open transaction has changed them."""
     hits: list[UUID] = []
-    for page in search(fields, **query):
-        hits += map(UUID, page.ids)
-        check_count(len(hits), "match")
+    try:
+        for page in search(fields, **query):
+            hits += map(UUID, page.ids)
+            check_count(len(hits), "match")
+    except CloakroomError as error:
+        if error.code in ("malformed", "too-many"):
+            raise _BadQueryError(error.code, error.message, error.status) from None
+        raise
     changed, found = _pending.drafts(db, fields, hits), set(hits)
     unchanged = [hit for hit in hits if any((hit, field) not in changed for field in fields)]
     return unchanged + [person for (person, _), draft in changed.items() if draft in found]
@@ -39,8 +49,8 @@ class _Exact(models.Lookup):
         if self.lookup_name == "contains" and self.rhs == "":
             return "1 = 1", ()
         if self.lookup_name == "isnull" or "" in values:
-            # Everybody has a value unless the field is optional. Then only a list of everybody could tell.
-            if field.blank or field.null:
+            # Only a list of everybody could tell who has no value. But a login with an empty name must not fail.
+            if field.blank or field.null or not field.unique:
                 raise self.lhs.refusal("be tested for an empty value")
             if self.lookup_name == "isnull":
                 return "1 = 0" if self.rhs else "1 = 1", ()
@@ -96,11 +106,14 @@ class PersonalColumn(Col):
 
     def as_sql(self, compiler: Any, connection: Any) -> Any:
         query = compiler.query
-        elsewhere = [*query.select, *query.annotations.values(), query.where]
-        keys = [] if type(query) is not Query or any(map(self._occurs_in, elsewhere)) else _order_keys(compiler)
+        assigned = [value for *_, value in query.values] if isinstance(query, UpdateQuery) else []
+        elsewhere = [*query.select, *query.annotations.values(), query.where, *assigned]
+        keys = [] if any(map(self._occurs_in, elsewhere)) else _order_keys(compiler)
         position = next((i for i, key in enumerate(keys) if key.expression == self), None)
         if position is None or query.distinct_fields or query.combinator:
-            raise self.refusal("be used in SQL, such as values(), F() or a function. Read it from the instances")
+            raise self.refusal("be used in SQL, such as values(), F(), a function, or the order of a sliced Prefetch")
+        if isinstance(query, UpdateQuery):  # Django compiles Meta.ordering, and does not use it
+            return compiler.compile(self.pseudonym())
         ranked = vars(compiler).setdefault("cloakroom_ranks", {})
         if self not in ranked:
             ranked.update(rank(compiler, keys, position, ranked))
@@ -116,8 +129,8 @@ class PersonalColumn(Col):
         return f"CASE {column} WHEN NULL THEN 0{cases} ELSE {last} END", tuple(prepare(p, connection) for p in ranks)
 
     def _occurs_in(self, expression: Any) -> bool:
-        parts = getattr(expression, "get_source_expressions", list)()
-        return expression is self or any(map(self._occurs_in, parts))
+        parts = [] if isinstance(expression, _Exact) else getattr(expression, "get_source_expressions", list)()
+        return expression == self or any(map(self._occurs_in, parts))
 
 
 def _order_keys(compiler: Any) -> list[Any]:

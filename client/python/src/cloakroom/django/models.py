@@ -291,6 +291,7 @@ def _indexed(model: Any) -> set[str]:
 
 def _erase(instance: PersonModel, using: str, **_: Any) -> None:
     if person := instance._person():
+        instance._read()  # a deleted instance keeps its values, such as the address for a last mail
         _pending.add(using, person, _pending.ERASE)
 
 

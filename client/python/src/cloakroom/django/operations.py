@@ -1,6 +1,7 @@
 """Moves columns into Cloakroom, and back out."""
 
 import functools
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
@@ -9,15 +10,15 @@ from django.core.management import CommandError
 from django.db import connections, migrations, models
 from django.db.migrations.operations.base import Operation
 from django.db.models.functions import Concat
-from django.utils.text import capfirst
 
 from .. import CloakroomError, Fields
 from ._connection import batched, client, deposit_all, faults, read
-from ._pending import CLAIM, UPDATE, PendingWrite, finish_all
+from ._pending import CLAIM, MOVED_OUT, PendingWrite, finish_all
 from .fields import PersonalField, to_cloakroom
 
 _BATCH_SIZE = 250  # a node with little locked memory takes bodies of 512 KiB
 _MAX_PROBLEMS = 50
+_Moves = dict[str, dict[str, str]]  # by model and field, the name in Cloakroom
 
 
 class MoveMigration(migrations.Migration):
@@ -50,39 +51,45 @@ class _Move(Operation):
             change.state_forwards(app_label, state)
 
     def database_forwards(self, app_label: str, schema_editor: Any, from_state: Any, to_state: Any) -> None:
-        steps: list[Any] = []
-        for model in dict.fromkeys(change.model_name_lower for change in self.changes):
-            old, new = (state.models[app_label, model].fields for state in (from_state, to_state))
-            names = [change.name for change in self.changes if change.model_name_lower == model]
-            entering = {n: new[n].cloakroom_field for n in names if isinstance(new[n], PersonalField)}
-            leaving = {n: old[n].cloakroom_field for n in names if isinstance(old[n], PersonalField)}
-            if renamed := entering.keys() & leaving.keys():
-                raise CommandError(f"{model}.{min(renamed)} has another name in Cloakroom. Move it out, and in again.")
-            for name in leaving:
-                empty = new[name].clone()
+        entering: _Moves = {}
+        leaving: _Moves = {}
+        before, after = list[Any](), list[Any]()
+        for model, name in dict.fromkeys((change.model_name_lower, change.name) for change in self.changes):
+            old, new = (state.models[app_label, model].fields[name].clone() for state in (from_state, to_state))
+            if isinstance(new, PersonalField):
+                if isinstance(old, PersonalField):
+                    raise CommandError(f"{model}.{name} has another name in Cloakroom. Move it out, and in again.")
+                entering.setdefault(model, {})[name] = new.cloakroom_field
+                after.append(migrations.RemoveField(model, name))
+                continue
+            if isinstance(old, PersonalField):
+                leaving.setdefault(model, {})[name] = old.cloakroom_field
+                empty = new.clone()
                 empty.null, empty._unique, empty.db_index = True, False, False
-                steps += [migrations.RemoveField(model, name), migrations.AddField(model, name, empty)]
-            for move, fields in (_move_out, leaving), (_check, entering), (_move_in, entering):
-                if fields:
-                    steps.append(migrations.RunPython(functools.partial(_run, move, (app_label, model), fields)))
-            steps += [migrations.RemoveField(model, name) for name in entering]
-            for name in (name for name in names if name not in entering):
-                final = new[name].clone()
-                if name in leaving and final.empty_strings_allowed and not final.null:
-                    final.default = ""  # for the rows without a value
-                steps.append(migrations.AlterField(model, name, final))
-        migrations.SeparateDatabaseAndState(steps).database_forwards(app_label, schema_editor, from_state, to_state)
+                before += [migrations.RemoveField(model, name), migrations.AddField(model, name, empty)]
+                if new.empty_strings_allowed and not new.null:
+                    new.default = ""  # for the rows without a value
+            after.append(migrations.AlterField(model, name, new))
+        copy = migrations.RunPython(functools.partial(_copy, app_label, entering, leaving))
+        steps = migrations.SeparateDatabaseAndState([*before, copy, *after])
+        steps.database_forwards(app_label, schema_editor, from_state, to_state)
 
     database_backwards = database_forwards
 
 
-def _run(move: Any, model: tuple[str, str], fields: Mapping[str, str], apps: Any, editor: Any) -> None:
-    """Stop the migration if a row has a problem. Nothing is lost, because the transaction has not dropped anything."""
+def _copy(app_label: str, entering: _Moves, leaving: _Moves, apps: Any, editor: Any) -> None:
+    """Stop the migration if a row has a problem. Nothing is lost, because no column is dropped yet."""
     db = editor.connection.alias
-    rows = apps.get_model(*model)._base_manager.using(db).order_by("pk")
     finish_all(db)
-    if problems := next(batched(move(rows, fields), _MAX_PROBLEMS), None):
-        raise CommandError("\n".join([f"Nothing was moved. Correct these rows of {'.'.join(model)} first:", *problems]))
+    if entering and PendingWrite.objects.using(db).filter(action=MOVED_OUT).exists():
+        raise CommandError("Cloakroom still has values that have moved out. Run cloakroom_sync --erase-moved first.")
+    for step, moves in (_move_out, leaving), (_check, entering), (_move_in, entering), (_verify, entering):
+        for model, fields in moves.items():
+            rows = apps.get_model(app_label, model)._base_manager.using(db).order_by("pk")
+            if problems := next(batched(step(rows, fields), _MAX_PROBLEMS), None):
+                raise CommandError("\n".join([f"Nothing was moved. Correct these rows of {model} first:", *problems]))
+    for model in entering:
+        _remove_names_from_admin_log(apps.get_model(app_label, model)._meta, db)
     editor.connection.check_constraints()  # PostgreSQL alters no table that has deferred checks
 
 
@@ -121,34 +128,25 @@ def _move_in(rows: Any, fields: Mapping[str, str]) -> Iterator[str]:
         results = deposit_all(values for _, values in batch)
         for (row, _), result in zip(batch, results, strict=True):
             if "problem" in result:
-                yield f"{row.pk}: {result['problem']['title']}"
+                yield f"{row.pk}: {result['problem']['title']}; a row of another table counts too"
             else:
                 row.pseudonym = result["id"]
         stored = [row for row, _ in batch if row.pseudonym]
         rows.bulk_update(stored, ["pseudonym"])
         PendingWrite.objects.using(rows.db).bulk_create(PendingWrite(person=r.pseudonym, action=CLAIM) for r in stored)
-    # A later row takes over the unique value of an earlier one without an error, so read everybody back.
+
+
+def _verify(rows: Any, fields: Mapping[str, str]) -> Iterator[str]:
+    """Read everybody back, because a later row takes over the unique value of an earlier one without an error."""
     for batch in _with_values(rows.exclude(pseudonym=None), fields):
         found = read((row.pseudonym for row, _ in batch), fields.values())
         for row, values in batch:
             for field in values.keys() - found.get(row.pseudonym, {}).keys():
-                yield f"{row.pk}: another row has the same {field}, or the token or the purpose cannot read that field"
-    _remove_names_from_admin_log(rows.model._meta, rows.db)
-
-
-def _remove_names_from_admin_log(meta: Any, db: str) -> None:
-    if not installed.is_installed("django.contrib.admin"):
-        return
-    entries = installed.get_model("admin", "LogEntry").objects.using(db)
-    if entries.model._meta.db_table in connections[db].introspection.table_names():
-        text = Concat(models.Value(f"{capfirst(meta.verbose_name)} "), "object_id", output_field=models.TextField())
-        entries.filter(content_type__app_label=meta.app_label, content_type__model=meta.model_name).update(
-            object_repr=text
-        )
+                yield f"{row.pk}: a row of this or another table has the same {field}, or the purpose does not cover it"
 
 
 def _move_out(rows: Any, fields: Mapping[str, str]) -> Iterator[str]:
-    """Fill the columns, and erase the values in Cloakroom after the commit."""
+    """Fill the columns. Only note the values for erasure, because this database may be a copy of the real one."""
     for batch in batched(rows.iterator(), _BATCH_SIZE):
         found = read((row.pseudonym for row in batch if row.pseudonym), fields.values())
         for row in batch:
@@ -157,5 +155,22 @@ def _move_out(rows: Any, fields: Mapping[str, str]) -> Iterator[str]:
             for name, stored in fields.items():
                 setattr(row, name, found.get(row.pseudonym, {}).get(stored))
         rows.bulk_update(batch, fields)
-        erasures = (PendingWrite(person=one, action=UPDATE, field=name) for one in found for name in found[one])
+        erasures = (PendingWrite(person=one, action=MOVED_OUT, field=name) for one in found for name in found[one])
         PendingWrite.objects.using(rows.db).bulk_create(erasures)
+
+
+def _remove_names_from_admin_log(meta: Any, db: str) -> None:
+    """The entries of related models can name a person too, and so can the messages about inlines."""
+    if not installed.is_installed("django.contrib.admin"):
+        return
+    entries = installed.get_model("admin", "LogEntry").objects.using(db).order_by()
+    if entries.model._meta.db_table not in connections[db].introspection.table_names():
+        return
+    for one in {meta, *(field.related_model._meta for field in meta.get_fields() if field.related_model)}:
+        its = entries.filter(content_type__app_label=one.app_label, content_type__model=one.model_name)
+        its.update(
+            object_repr=Concat(models.Value(f"{one.object_name} "), "object_id", output_field=models.TextField())
+        )
+        for entry in its.filter(change_message__contains='"object": '):
+            entry.change_message = re.sub(r'"object": "(\\.|[^"\\])*"', '"object": ""', entry.change_message)
+            entry.save(update_fields=["change_message"])

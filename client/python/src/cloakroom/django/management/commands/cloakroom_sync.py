@@ -8,7 +8,7 @@ from django.db import DEFAULT_DB_ALIAS, router
 
 from .... import CloakroomError
 from ..._connection import batched, check_answered, client
-from ..._pending import PendingWrite, finish_all
+from ..._pending import MOVED_OUT, UPDATE, PendingWrite, finish_all
 from ...models import PersonModel
 
 
@@ -17,8 +17,16 @@ class Command(BaseCommand):
 
     def add_arguments(self, parser: Any) -> None:
         parser.add_argument("--database", default=DEFAULT_DB_ALIAS)
+        parser.add_argument(
+            "--erase-moved", action="store_true", help="Erase the values that migrations have moved out."
+        )
 
-    def handle(self, *_: Any, database: str, **options: Any) -> None:
+    def handle(self, *_: Any, database: str, erase_moved: bool, **options: Any) -> None:
+        moved = PendingWrite.objects.using(database).filter(action=MOVED_OUT)
+        if erase_moved:
+            moved.update(action=UPDATE)
+        elif moved.exists():
+            self.stdout.write("Cloakroom still has values that have moved out. Erase them with --erase-moved.")
         finish_all(database)
         tables = {m._meta.get_field("pseudonym").model for m in apps.get_models() if issubclass(m, PersonModel)}
         try:
