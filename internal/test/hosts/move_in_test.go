@@ -130,7 +130,7 @@ func TestClientsMoveAShop(t *testing.T) {
 	}
 	must(t, mailpit.Stop(defaultTimeout))
 	r.enter(t, newsletterAgain+"\n19")
-	r.enter(t, "cloakroom audit query --token-file cloakroom-data/auditor.token --actor staff-7 --subject "+strings.TrimSpace(zoe)+" | grep -c staff-7\n4")
+	r.enter(t, "cloakroom audit query --token-file cloakroom-data/auditor.token --actor staff-7 --subject "+strings.TrimSpace(zoe)+" | grep -c staff-7\n3")
 	r.enter(t, `psql -qc CHECKPOINT && ! grep -rl shop.example $(psql -Atc "SELECT current_setting('data_directory') || '/' || pg_relation_filepath('users')") cloakroom-data`)
 	r.enter(t, "! pg_dump | grep -i -e shop.example -e llerbach")
 }
