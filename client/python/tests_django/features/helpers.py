@@ -4,6 +4,7 @@ from unittest import mock
 
 from django.test import override_settings
 
+from cloakroom._call import Call, encode
 from cloakroom._cluster import Cluster
 from cloakroom.django._connection import TEST_NODE
 from cloakroom.testing import start_node
@@ -25,6 +26,9 @@ class OwnNode:
 
     def setUp(self):
         self.node.reset()
+
+    def flag(self, row, **flags):
+        self.node.client._send(Call("PATCH", f"/v1/subjects/{row.pseudonym}/flags", {}, encode(**flags), expect="hold"))
 
 
 def customer(username, last_name="", first_name="", **fields):

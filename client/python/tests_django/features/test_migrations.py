@@ -17,7 +17,11 @@ def migration(base, *operations):
 
 
 def columns():
-    return [("id", models.AutoField(primary_key=True)), ("mail", models.EmailField()), ("tel", models.TextField())]
+    return [
+        ("id", models.AutoField(primary_key=True)),
+        ("mail", models.EmailField()),
+        ("tel", models.CharField(max_length=13)),
+    ]
 
 
 class TwoTables(OwnNode, TransactionTestCase):
@@ -55,5 +59,16 @@ class TwoTables(OwnNode, TransactionTestCase):
         self.assertEqual(stored, [{"email": "ada@example.org", "phone": "+493012345678"}, {"email": "bob@example.org"}])
 
         out = [migrations.AlterField("teacher", *column) for column in columns()[1:]]
-        self.apply(migration(MoveMigration, migrations.RemoveField("teacher", "pseudonym"), *out))
-        self.assertEqual(list(self.rows("teacher").values_list("mail", "tel")), [("ada@example.org", "+493012345678")])
+        move = migration(MoveMigration, migrations.RemoveField("teacher", "pseudonym"), *out)
+        ada, erased = self.rows("teacher").get(), client().deposit({"email": "eve@example.org"}).id
+        self.rows("teacher").create(pseudonym=erased)
+        client().erase(erased)
+        self.flag(ada, restrictions={"*": True})
+        self.assertRaisesRegex(CommandError, "first:\n1: .* restriction$", self.apply, move)
+        self.flag(ada, restrictions={"*": False})
+        client().update(ada.pseudonym, {"phone": "+4930123456789"})
+        self.assertRaisesRegex(CommandError, "1: tel is longer", self.apply, move)
+        client().update(ada.pseudonym, {"phone": "+493012345678"})
+        self.apply(move)
+        rows = self.rows("teacher").order_by("pk").values_list("mail", "tel")
+        self.assertEqual(list(rows), [("ada@example.org", "+493012345678"), ("", "")])

@@ -3,12 +3,14 @@ import io
 import json
 import pickle
 from datetime import date
+from unittest import mock
 
 from django.core.exceptions import ImproperlyConfigured, ValidationError
 from django.core.management import call_command
-from django.db import IntegrityError, connection, models, transaction
+from django.db import DataError, IntegrityError, connection, models, transaction
 from django.db.models import F
 from django.db.models.functions import Lower
+from django.db.models.signals import post_save
 from django.forms import modelform_factory
 from django.test import SimpleTestCase, TestCase
 from django.test.utils import isolate_apps
@@ -129,6 +131,21 @@ class Values(TestCase):
         self.assertEqual(Member.objects.order_by("last_name").get(last_name="King").level, 2)
         self.assertEqual(Customer.objects.get().last_name, "King")
 
+    def test_a_copy_of_a_row_is_a_new_person(self):
+        first = Guest.objects.create(last_name="Noether")
+        for changes in {}, {"pseudonym": None}:
+            row = fresh(first)
+            vars(row).update(id=None, **changes)
+            row.save()
+        self.assertEqual([row.last_name for row in Guest.objects.all()], ["Noether"] * 3)
+
+    def test_signals_see_the_personal_fields(self):
+        ada, receiver = customer("ada"), mock.Mock()
+        post_save.connect(lambda update_fields, **_: receiver(update_fields), Customer, weak=False, dispatch_uid="t")
+        self.addCleanup(post_save.disconnect, sender=Customer, dispatch_uid="t")
+        ada.save(update_fields=["last_name", "points"])
+        receiver.assert_called_once_with({"last_name", "points", "pseudonym"})
+
     def test_a_fixture_loads_twice(self):
         for _ in range(2):
             call_command("loaddata", "people", verbosity=0)
@@ -140,6 +157,7 @@ class Values(TestCase):
         ada = fresh(ada)
         self.assertEqual((ada.last_name, ada.born, ada.get_display_name()), ("", None, str(ada)))
         ada.save()
+        self.assertIn("erased or restricted", str(Form({"username": "ada"}, instance=fresh(ada)).errors))
         ada.last_name = "King"
         self.assertRaisesRegex(CloakroomError, "erased, expired or restricted", ada.save)
 
@@ -176,6 +194,7 @@ class Validation(TestCase):
         customer("ada")
         for error, fields in (
             (IntegrityError, {"email": "ADA@example.org"}),
+            (DataError, {"last_name": "y" * 151}),
             (CloakroomError, {"phone": "call me"}),
             (ValidationError, {"born": "soon"}),
         ):

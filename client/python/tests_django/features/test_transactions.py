@@ -11,7 +11,6 @@ from django.test import TransactionTestCase, override_settings, skipUnlessDBFeat
 from django.utils import timezone
 
 from cloakroom import CloakroomError
-from cloakroom._call import Call, encode
 from cloakroom.django._pending import PendingWrite
 
 from .helpers import OwnNode, customer, fresh, usernames
@@ -52,9 +51,6 @@ class Transactions(OwnNode, TransactionTestCase):
     def assert_claimed(self, row):
         with self.assertRaisesRegex(CloakroomError, "already in use"):
             self.node.client.deposit({"username": row.username})
-
-    def flag(self, row, **flags):
-        self.node.client._send(Call("PATCH", f"/v1/subjects/{row.pseudonym}/flags", {}, encode(**flags), expect="hold"))
 
     def test_a_rollback_frees_the_address_and_a_commit_keeps_it(self):
         with rolled_back():

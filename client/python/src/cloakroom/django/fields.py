@@ -2,6 +2,7 @@
 
 import copy
 import functools
+import math
 from typing import Any
 
 from django.core.exceptions import FieldError
@@ -54,6 +55,11 @@ def to_cloakroom(field: models.Field, value: Any) -> Any:
         raise FieldError(f"{field} is in Cloakroom, so it takes a value and no expression.")
     value = None if value is None or value == "" else field.get_prep_value(value)
     return copy.deepcopy(to_text(value))
+
+
+def too_long(field: models.Field, value: Any) -> bool:
+    """Report whether the field's column would refuse the value."""
+    return isinstance(field, models.CharField) and len(value or "") > (field.max_length or math.inf)
 
 
 def make_personal(field: Any, cloakroom_field: str) -> None:

@@ -7,7 +7,7 @@ from uuid import UUID
 from weakref import WeakValueDictionary
 
 from django.core.exceptions import ImproperlyConfigured, ValidationError
-from django.db import models, router, transaction
+from django.db import DataError, models, router, transaction
 from django.db.models import signals
 from django.db.models.options import Options
 from django.utils.text import capfirst
@@ -16,7 +16,7 @@ from .. import CloakroomError, Fields, label
 from . import _pending, _save
 from ._connection import faults
 from ._order import take_values
-from .fields import PersonalField, make_personal, personal_fields, to_cloakroom
+from .fields import PersonalField, make_personal, personal_fields, to_cloakroom, too_long
 
 _BATCH_SIZE = 1000
 
@@ -94,6 +94,7 @@ class PersonModel(models.Model):
     _stored: Fields = MappingProxyType({})  # what Cloakroom is known to have, by attribute
     _update_fields: frozenset[str] | None = None
     _saving = False
+    _origin: UUID | None = None  # the person of the row that this instance was read from or saved to
 
     class Meta:
         abstract = True
@@ -125,7 +126,7 @@ class PersonModel(models.Model):
                 values = batch.values if batch else take_values(db, cls)
                 batch = _batches[id(field_names)] = _Batch(field_names, values)
             batch.people.append(person)
-            row._batch = batch
+            row._batch, row._origin = batch, person
         return row
 
     def refresh_from_db(
@@ -158,6 +159,11 @@ class PersonModel(models.Model):
         changes = {f: value for f, value in self._changes().items() if value is not None and f.name not in skipped}
         found = faults([{field.cloakroom_field: value for field, value in changes.items()}]) if changes else []
         reasons = {field: reason for _, field, reason in found}
+        if changes and self.pseudonym and self._read() is None:
+            reasons = {
+                field.cloakroom_field: "cannot be saved, because the person is erased or restricted"
+                for field in changes
+            }
         for field in changes:
             if reason := reasons.get(field.cloakroom_field):
                 errors[field.name] = [ValidationError(f"This value {reason}.", code="invalid")]
@@ -178,6 +184,12 @@ class PersonModel(models.Model):
         finally:
             self._update_fields = None
 
+    def save_base(self, *args: Any, update_fields: Any = None, **kwargs: Any) -> None:
+        """Let the receivers of signals see the personal fields too."""
+        super().save_base(
+            *args, update_fields=update_fields and update_fields | (self._update_fields or set()), **kwargs
+        )
+
     def _save_table(
         self,
         raw: bool = False,
@@ -190,6 +202,12 @@ class PersonModel(models.Model):
         """Unlike `save`, this also runs for fixtures, and after the receivers of `pre_save`."""
         if cls is not self._meta.get_field("pseudonym").model:
             return super()._save_table(raw, cls, force_insert, force_update, using, update_fields)
+        copied = self._origin and (self.pk is None or self._state.adding)
+        if copied and self._person() in (None, self._origin):  # a copy of a row is a new person
+            self.pseudonym = self._origin
+            for field in personal_fields(self):
+                getattr(self, field.name)
+            self.pseudonym = None
         with transaction.atomic(using, savepoint=False):
             if not self.pseudonym and self.pk is not None:  # a fixture or an old instance must not replace a person
                 rows = cls._base_manager.using(using).select_for_update().filter(pk=self.pk).order_by()
@@ -201,6 +219,7 @@ class PersonModel(models.Model):
                 self._saving = False
             if not updated and not created and (person := self._person()):  # after a rollback or a browser's sign-up
                 _pending.add(using, person, _pending.CLAIM)
+        self._origin = self._person()
         return updated
 
     def _store(self, db: str) -> bool:
@@ -213,6 +232,8 @@ class PersonModel(models.Model):
             changes = {field: value for field, value in changes.items() if field.name in self._update_fields}
         if not changes:
             return False
+        if long := [field for field, value in changes.items() if too_long(field, value)]:
+            raise DataError(f"The value of {long[0]} is longer than its max_length.")
         values = {field.cloakroom_field: value for field, value in changes.items()}
         model = self._meta.get_field("pseudonym").model
         if person:

@@ -14,7 +14,7 @@ from django.db.models.functions import Concat
 from .. import CloakroomError, Fields
 from ._connection import batched, client, deposit_all, faults, read
 from ._pending import CLAIM, MOVED_OUT, PendingWrite, finish_all
-from .fields import PersonalField, to_cloakroom
+from .fields import PersonalField, to_cloakroom, too_long
 
 _BATCH_SIZE = 250  # a node with little locked memory takes bodies of 512 KiB
 _MAX_PROBLEMS = 50
@@ -149,11 +149,15 @@ def _move_out(rows: Any, fields: Mapping[str, str]) -> Iterator[str]:
     """Fill the columns. Only note the values for erasure, because this database may be a copy of the real one."""
     for batch in batched(rows.iterator(), _BATCH_SIZE):
         found = read((row.pseudonym for row in batch if row.pseudonym), fields.values())
+        # Only a claim tells a restricted person, whose values still exist, from an erased one.
+        gone = client().claim_all(row.pseudonym for row in batch if row.pseudonym not in found).missing
         for row in batch:
-            if row.pseudonym and row.pseudonym not in found:
-                yield f"{row.pk}: the person is erased, expired or restricted: delete the row, or empty its pseudonym"
+            if row.pseudonym not in found and row.pseudonym not in gone:
+                yield f"{row.pk}: the person cannot be read: lift their restriction"
             for name, stored in fields.items():
-                setattr(row, name, found.get(row.pseudonym, {}).get(stored))
+                setattr(row, name, value := found.get(row.pseudonym, {}).get(stored))
+                if too_long(row._meta.get_field(name), value):
+                    yield f"{row.pk}: {name} is longer than its max_length"
         rows.bulk_update(batch, fields)
         erasures = (PendingWrite(person=one, action=MOVED_OUT, field=name) for one in found for name in found[one])
         PendingWrite.objects.using(rows.db).bulk_create(erasures)
