@@ -188,7 +188,7 @@ func TestGoClientRefusesBeforeSending(t *testing.T) {
 		"a context":    failure(c.Upsert(ctx, source, patient("flu"))),
 		"a login":      failure(c.FindOrCreate(ctx, source, patient("flu"))),
 		"search":       failure(c.Search(ctx, client.Search{Field: "diagnosis", Equals: "flu"})),
-		"two fields":   failure(c.Search(ctx, client.Search{In: []string{"display_name", "diagnosis"}, Contains: "flu"})),
+		"node cannot":  failure(c.Search(ctx, client.Search{In: []string{"display_name", "diagnosis"}, Contains: "flu"})),
 		"sort":         failure(c.Arrange(ctx, nil, client.Arrangement{Field: "diagnosis", Contains: "flu"})),
 		"DepositBatch": c.DepositBatchJSON(ctx, "k", []byte(`{"subjects":[{"fields":{"diagnosis":"flu"}}]}`), 1, nil),
 	} {
