@@ -90,10 +90,8 @@ def _after_commit(db: str) -> None:
     """The first callback of a transaction finishes all its writes."""
     if connections[db].in_atomic_block:  # a TestCase has run the callback, and will roll back
         return
-    people, rows = (
-        vars(connections[db]).pop("cloakroom_people", ()),
-        PendingWrite.objects.using(db).exclude(action=MOVED_OUT),
-    )
+    people = vars(connections[db]).pop("cloakroom_people", ())
+    rows = PendingWrite.objects.using(db).exclude(action=MOVED_OUT)
     if people and all(_finish(db, rows.filter(person__in=some)) for some in batched(people, 1000)):
         _finish(db, rows.filter(retry_at__lte=timezone.now()).order_by("retry_at")[:_RETRIES_PER_COMMIT])
 

@@ -4,7 +4,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, ClassVar
 from uuid import UUID
-from weakref import WeakValueDictionary
 
 from django.core.exceptions import ImproperlyConfigured, ValidationError
 from django.db import DataError, models, router, transaction
@@ -14,34 +13,9 @@ from django.utils.text import capfirst
 
 from .. import CloakroomError, Fields, label
 from . import _pending, _save
+from ._batch import Batch, join
 from ._connection import faults
-from ._order import take_values
 from .fields import PersonalField, make_personal, personal_fields, to_cloakroom, too_long
-
-_BATCH_SIZE = 1000
-
-
-class _Batch:
-    """The people in consecutive rows of one query. The first access to a value reads them all."""
-
-    def __init__(self, query: object = None, values: Any = None) -> None:
-        self.query = query
-        self.people: list[UUID] = []
-        self.values: dict[UUID, Fields | None] = values or {}
-        self.failed = False
-
-    def get(self, row: "PersonModel") -> Fields | None:
-        if not (person := row._person()):
-            return None
-        if person not in self.values:
-            unread = [person, *(one for one in self.people if one not in self.values)]
-            fields = [field.cloakroom_field for field in personal_fields(row)]
-            found = _pending.read_current(row._state.db or router.db_for_read(type(row)), unread, fields)
-            self.values.update({one: found.get(one) for one in unread})
-        return self.values[person]
-
-
-_batches: "WeakValueDictionary[int, _Batch]" = WeakValueDictionary()
 
 
 class _Attribute:
@@ -90,7 +64,7 @@ class PersonModel(models.Model):
 
     pseudonym = _PseudonymField(null=True, blank=True, unique=True, editable=False)
 
-    _batch: _Batch | None = None
+    _batch: Batch | None = None
     _stored: Fields = MappingProxyType({})  # what Cloakroom is known to have, by attribute
     _update_fields: frozenset[str] | None = None
     _saving = False
@@ -121,12 +95,7 @@ class PersonModel(models.Model):
     def from_db(cls, db: Any, field_names: Any, values: Any) -> Any:
         row = super().from_db(db, field_names, values)
         if person := vars(row).get("pseudonym"):
-            batch = _batches.get(id(field_names))  # Django passes the same list for all rows of a query
-            if not batch or len(batch.people) == _BATCH_SIZE:
-                values = batch.values if batch else take_values(db, cls)
-                batch = _batches[id(field_names)] = _Batch(field_names, values)
-            batch.people.append(person)
-            row._batch, row._origin = batch, person
+            row._batch, row._origin = join(db, cls, field_names, person), person
         return row
 
     def refresh_from_db(
@@ -157,13 +126,10 @@ class PersonModel(models.Model):
             errors = error.update_error_dict(errors)
         skipped = {*errors, *(exclude or ())}
         changes = {f: value for f, value in self._changes().items() if value is not None and f.name not in skipped}
-        found = faults([{field.cloakroom_field: value for field, value in changes.items()}]) if changes else []
-        reasons = {field: reason for _, field, reason in found}
+        values = {field.cloakroom_field: value for field, value in changes.items()}
+        reasons = {name: reason for _, name, reason in faults([values])} if values else {}
         if changes and self.pseudonym and self._read() is None:
-            reasons = {
-                field.cloakroom_field: "cannot be saved, because the person is erased or restricted"
-                for field in changes
-            }
+            reasons = dict.fromkeys(values, "cannot be saved, because the person is erased or restricted")
         for field in changes:
             if reason := reasons.get(field.cloakroom_field):
                 errors[field.name] = [ValidationError(f"This value {reason}.", code="invalid")]
@@ -254,8 +220,9 @@ class PersonModel(models.Model):
         return UUID(str(self.pseudonym)) if self.pseudonym else None
 
     def _read(self) -> Fields | None:
-        self._batch = self._batch or _Batch()
-        return self._batch.get(self)
+        self._batch = self._batch or Batch()
+        person, db = self._person(), self._state.db or router.db_for_read(type(self))
+        return self._batch.get(db, type(self), person) if person else None
 
 
 del PersonModel.Meta  # so that a model without a Meta still inherits that of its other bases
