@@ -36,7 +36,6 @@ build install dist packages test generated check steady lint vuln: export GOGC :
 
 # These packages differ in a build that erases nothing. The tag reuses what
 # is compiled already; a plain build would compile the standard library anew.
-# The same runs take the tag stdaes, which leaves out our own AES.
 ERASING = ./securemem/... ./node/record/...
 
 # Tools have a module file of their own. `go tool` ignores -trimpath, so it would compile
@@ -102,7 +101,7 @@ TESTS = -p $(AT_ONCE) -vet=off -timeout 15m ./node ./cluster ./internal/test/hos
 test: ## run every test, and some once more in a build that erases nothing
 	$(GO) test -vet=off -timeout 15m ./securemem
 	$(GO) test $(TESTS)
-	$(GO) test -vet=off -tags noerasure,stdaes $(ERASING)
+	$(GO) test -vet=off -tags noerasure $(ERASING)
 
 clients: ## lint, install and test client/js and client/python (needs Node.js, Python, Chromium, Firefox and micromamba)
 	GO='$(GO)' .ci/clients/run $(ARGS)
@@ -166,8 +165,8 @@ lint: ## vet and staticcheck, in both build modes where they differ, a build for
 	$(GO) vet ./...
 	$(GO) vet -tags dumptest $(HOOKED)
 	$(STATICCHECK) ./...
-	$(GO) vet -tags noerasure,stdaes $(ERASING)
-	$(STATICCHECK) -tags noerasure,stdaes $(ERASING)
+	$(GO) vet -tags noerasure $(ERASING)
+	$(STATICCHECK) -tags noerasure $(ERASING)
 	$(GO) -C deploy/pack vet ./...
 	staticcheck=$(STATICCHECK) && cd deploy/pack && "$$staticcheck" ./...
 	GOEXPERIMENT= $(GO) vet ./securemem

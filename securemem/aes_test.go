@@ -2,9 +2,9 @@ package securemem
 
 import (
 	"bytes"
-	"crypto/aes"
-	"crypto/cipher"
+	"encoding/hex"
 	"os"
+	"os/exec"
 	"testing"
 )
 
@@ -18,97 +18,29 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// cipherPair holds our ciphers and the standard library's, with the same key.
-type cipherPair struct {
-	aead      *AEAD
-	block     *Block
-	wantAEAD  cipher.AEAD
-	wantBlock cipher.Block
+func fromHex(text string) []byte { return must(hex.DecodeString(text)) }
+
+func newCiphers(key []byte) (*AEAD, *Block) {
+	m := keysOnly(8 << 10)
+	return must(m.NewAEAD(key)), must(m.NewBlock(key))
 }
 
-func newCipherPair(key []byte) cipherPair {
-	m, block := keysOnly(8<<10), must(aes.NewCipher(key))
-	return cipherPair{must(m.NewAEAD(key)), must(m.NewBlock(key)), must(cipher.NewGCM(block)), block}
-}
-
-// placer copies b into the i-th of four buffers.
-type placer func(i int, b []byte) []byte
-
-func onHeap(_ int, b []byte) []byte { return bytes.Clone(b) }
-
-// atGuardPages returns placers whose copies begin and end at a page that faults.
-func atGuardPages(t *testing.T) []placer {
-	var pages [4][]byte
-	size := os.Getpagesize()
-	for i := range pages {
-		reg := must(mapRegion("test", size, size, plainPages))
-		t.Cleanup(func() { _ = reg.close() })
-		pages[i] = reg.mem.bytes()
+// The standard library has another state for each of these settings, and each must survive the move.
+func TestCiphersWorkOnOtherProcessors(t *testing.T) {
+	const inChild = "SECUREMEM_TEST_LIBRARY"
+	if os.Getenv(inChild) != "" {
+		if err := keysOnly(64 << 10).testCiphers(); err != nil {
+			t.Fatal(err)
+		}
+		return
 	}
-	return []placer{
-		func(i int, b []byte) []byte { return append(pages[i][:0:len(b)], b...) },
-		func(i int, b []byte) []byte { return append(pages[i][size-len(b):][:0], b...) },
-	}
-}
-
-func (w cipherPair) compareGCM(t *testing.T, place placer, nonce, text, ad []byte) {
-	want := w.wantAEAD.Seal(nil, nonce, text, ad)
-	nonce, ad = place(0, nonce), place(1, ad)
-	check := func(what string, got, want []byte) {
-		if !bytes.Equal(got, want) {
-			t.Fatalf("%s differs for %d bytes of text and %d of additional data", what, len(text), len(ad))
+	for _, setting := range []string{"fips140=on", "cpu.aes=off", "cpu.pclmulqdq=off"} {
+		cmd := exec.CommandContext(t.Context(), must(os.Executable()), "-test.run=^"+t.Name()+"$")
+		cmd.Env = append(os.Environ(), inChild+"=1", "GODEBUG="+setting)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%s: %v: %s", setting, err, out)
 		}
 	}
-	room := func(n int) []byte { return place(2, make([]byte, n))[:0] }
-	check("Seal", w.aead.Seal(room(len(want)), nonce, place(3, text), ad), want)
-	check("Open", must(w.aead.Open(room(len(text)), nonce, place(3, want), ad)), text)
-	check("Seal with too little room", w.aead.Seal(room(len(want)-1), nonce, text, ad), want)
-	check("Open with too little room", must(w.aead.Open(room(max(len(text)-1, 0)), nonce, want, ad)), text)
-	buf := append(append(room(1+len(want)), 'x'), text...)
-	buf = w.aead.Seal(buf[:1], nonce, buf[1:], ad)
-	check("Seal in place", buf, append([]byte("x"), want...))
-	check("Open in place", must(w.aead.Open(buf[:1], nonce, buf[1:], ad)), append([]byte("x"), text...))
-}
-
-func (w cipherPair) compareBlocks(t *testing.T, place placer, text []byte) {
-	want := make([]byte, len(text))
-	got := place(0, want)
-	for i := 0; i < len(text); i += 16 {
-		w.wantBlock.Encrypt(want[i:], text[i:])
-	}
-	if w.block.EncryptAll(got, place(1, text)); !bytes.Equal(got, want) {
-		t.Fatalf("EncryptAll differs for %d bytes", len(text))
-	}
-	if w.block.DecryptAll(got, got); !bytes.Equal(got, text) {
-		t.Fatalf("DecryptAll differs for %d bytes", len(text))
-	}
-}
-
-func TestEveryLengthAtGuardPages(t *testing.T) {
-	for _, place := range atGuardPages(t) {
-		for adLen := range maxShort + 18 {
-			w := newCipherPair(random(KeyBytes))
-			w.compareBlocks(t, place, random(16*adLen))
-			for n := range maxShort + 18 {
-				w.compareGCM(t, place, random(NonceBytes), random(n), random(adLen))
-			}
-		}
-	}
-}
-
-func FuzzCiphersMatchTheLibrary(f *testing.F) {
-	f.Fuzz(func(t *testing.T, keyAndNonce, text, ad []byte) {
-		var both [KeyBytes + NonceBytes]byte
-		copy(both[:], keyAndNonce)
-		w, nonce, whole := newCipherPair(both[:KeyBytes]), both[KeyBytes:], text[:len(text)&^15]
-		w.compareGCM(t, onHeap, nonce, text, ad)
-		w.compareGCM(t, onHeap, nonce, whole, ad)
-		w.compareBlocks(t, onHeap, whole)
-		_, got := w.aead.Open(make([]byte, 0, len(whole)), nonce, whole, ad)
-		if _, want := w.wantAEAD.Open(nil, nonce, whole, ad); (got == nil) != (want == nil) {
-			t.Fatalf("Open of arbitrary bytes: got %v, want %v", got, want)
-		}
-	})
 }
 
 func TestPublishedVectors(t *testing.T) {
@@ -123,53 +55,46 @@ func TestPublishedVectors(t *testing.T) {
 		{"5853c020946b35f2c58ec427152b840420c40029636adcbb027471378cfdde0f", "eec313dd07cc1b3e6b068a47",
 			"ce7458e56aef9061cb0c42ec2315565e6168f5a6249ffd31610b6d17ab64935e", "1389b522c24a774181700553f0246bbabdd38d6f",
 			"eadc3b8766a77ded1a58cb727eca2a9790496c298654cda78febf0da16b6903b3d49a5b32fde7eafcce90079217ffb57"},
-		{nistKey, nistNonce, nistText, nistAdditional, nistSealed},
 	} {
-		if !newCipherPair(fromHex(v.key)).aead.matchesVector(fromHex(v.sealed), fromHex(v.nonce), fromHex(v.text), fromHex(v.ad)) {
+		aead, _ := newCiphers(fromHex(v.key))
+		nonce, text, ad, sealed := fromHex(v.nonce), fromHex(v.text), fromHex(v.ad), fromHex(v.sealed)
+		if !bytes.Equal(aead.Seal(nil, nonce, text, ad), sealed) || !bytes.Equal(must(aead.Open(nil, nonce, sealed, ad)), text) {
 			t.Errorf("GCM vector %d fails", i)
 		}
 	}
 	// FIPS 197, appendix C.3.
 	got := bytes.Repeat(fromHex("00112233445566778899aabbccddeeff"), 9)
-	newCipherPair(fromHex("000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f")).block.EncryptAll(got, got)
+	_, block := newCiphers(fromHex("000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"))
+	block.EncryptAll(got, got)
 	if !bytes.Equal(got, bytes.Repeat(fromHex("8ea2b7ca516745bfeafc49904b496089"), 9)) {
 		t.Error("the AES vector fails")
 	}
 }
 
-func TestEveryBitOfAShortMessageCounts(t *testing.T) {
-	a := newCipherPair(random(KeyBytes)).aead
-	for n := 16; n <= maxShort; n += 16 {
-		for _, adLen := range []int{16, 17, 43, 48, 55, maxShort} {
-			nonce, ad := random(NonceBytes), random(adLen)
-			sealed := a.Seal(nil, nonce, random(n), ad)
-			for p, part := range [][]byte{nonce, ad, sealed} {
-				for bit := range 8 * len(part) {
-					dst := bytes.Repeat([]byte{1}, n)
-					part[bit/8] ^= 1 << (bit % 8)
-					if got, err := a.Open(dst[:0], nonce, sealed, ad); err == nil || got != nil || !bytes.Equal(dst, make([]byte, n)) {
-						t.Fatalf("%d and %d bytes, bit %d of part %d changed: opens, or leaves bytes", n, adLen, bit, p)
-					}
-					part[bit/8] ^= 1 << (bit % 8)
-				}
-			}
-		}
+func TestAFailedOpenLeavesNoPlaintext(t *testing.T) {
+	aead, _ := newCiphers(random(KeyBytes))
+	nonce, ad, dst := random(NonceBytes), random(43), bytes.Repeat([]byte{1}, 32)
+	sealed := aead.Seal(nil, nonce, random(len(dst)), ad)
+	sealed[len(sealed)-1] ^= 1
+	if got, err := aead.Open(dst[:0], nonce, sealed, ad); err == nil || got != nil || !bytes.Equal(dst, make([]byte, len(dst))) {
+		t.Error("a wrong tag opens, or leaves bytes")
 	}
 }
 
 func TestMisuseOfACipherPanics(t *testing.T) {
-	w, nonce, ad, buf := newCipherPair(random(KeyBytes)), random(NonceBytes), random(43), make([]byte, 256)
+	aead, block := newCiphers(random(KeyBytes))
+	nonce, ad, buf := random(NonceBytes), random(43), make([]byte, 256)
 	for what, f := range map[string]func(){
-		"Seal, short nonce":      func() { w.aead.Seal(buf[:0], nonce[:11], buf[:32], ad) },
-		"Open, long nonce":       func() { _, _ = w.aead.Open(buf[:0], ad[:13], buf[:48], ad) },
-		"Seal, shifted":          func() { w.aead.Seal(buf[:1], nonce, buf[:32], ad) },
-		"Open, shifted":          func() { _, _ = w.aead.Open(buf[:0], nonce, buf[31:79], ad) },
-		"Seal over its data":     func() { w.aead.Seal(buf[:0], nonce, buf[:32], buf[47:90]) },
-		"Open over its data":     func() { _, _ = w.aead.Open(buf[:0], nonce, buf[:48], buf[:43]) },
-		"Encrypt, short block":   func() { w.block.Encrypt(buf[:15], ad) },
-		"EncryptAll, shifted":    func() { w.block.EncryptAll(buf[16:48], buf[:32]) },
-		"EncryptAll, half block": func() { w.block.EncryptAll(buf[:24], buf[:24]) },
-		"DecryptAll, short dst":  func() { w.block.DecryptAll(buf[:16], buf[:32]) },
+		"Seal, short nonce":      func() { aead.Seal(buf[:0], nonce[:11], buf[:32], ad) },
+		"Open, long nonce":       func() { _, _ = aead.Open(buf[:0], ad[:13], buf[:48], ad) },
+		"Seal, shifted":          func() { aead.Seal(buf[:1], nonce, buf[:32], ad) },
+		"Open, shifted":          func() { _, _ = aead.Open(buf[:0], nonce, buf[31:79], ad) },
+		"Seal over its data":     func() { aead.Seal(buf[:0], nonce, buf[:32], buf[47:90]) },
+		"Open over its data":     func() { _, _ = aead.Open(buf[:0], nonce, buf[:48], buf[:43]) },
+		"Encrypt, short block":   func() { block.Encrypt(buf[:15], ad) },
+		"EncryptAll, shifted":    func() { block.EncryptAll(buf[16:48], buf[:32]) },
+		"EncryptAll, half block": func() { block.EncryptAll(buf[:24], buf[:24]) },
+		"DecryptAll, short dst":  func() { block.DecryptAll(buf[:16], buf[:32]) },
 	} {
 		wantPanic(t, what, f)
 	}

@@ -13,9 +13,6 @@ const (
 	NonceBytes = 12
 	// TagBytes is the length of the authentication tag that Seal appends.
 	TagBytes = 16
-
-	// maxShort is the most bytes of text, and of additional data, that the GCM assembly handles.
-	maxShort = 64
 )
 
 var errKeyLength = fmt.Errorf("key must have %d bytes", KeyBytes)
@@ -43,16 +40,16 @@ func (m *Memory) NewAEAD(key []byte) (a *AEAD, err error) {
 	if len(key) != KeyBytes {
 		return nil, fmt.Errorf("new aead: %w", errKeyLength)
 	}
-	Do(func() { a, err = m.fastestAEAD((*[KeyBytes]byte)(key)) })
+	Do(func() { a, err = m.newGCM(key) })
 	if err != nil {
 		return nil, fmt.Errorf("new aead: %w", err)
 	}
 	return a, nil
 }
 
-// libraryAEAD is the standard library's cipher, moved into the key region.
-func (m *Memory) libraryAEAD(key *[KeyBytes]byte) (*AEAD, error) {
-	block, err := aes.NewCipher(key[:])
+// newGCM returns the standard library's cipher, moved into the key region.
+func (m *Memory) newGCM(key []byte) (*AEAD, error) {
+	block, err := aes.NewCipher(key)
 	if err != nil {
 		return nil, err
 	}
@@ -123,16 +120,16 @@ func (m *Memory) NewBlock(key []byte) (b *Block, err error) {
 	if len(key) != KeyBytes {
 		return nil, fmt.Errorf("new block cipher: %w", errKeyLength)
 	}
-	Do(func() { b, err = m.fastestBlock((*[KeyBytes]byte)(key)) })
+	Do(func() { b, err = m.newBlock(key) })
 	if err != nil {
 		return nil, fmt.Errorf("new block cipher: %w", err)
 	}
 	return b, nil
 }
 
-// libraryBlock is the standard library's cipher, moved into the key region.
-func (m *Memory) libraryBlock(key *[KeyBytes]byte) (*Block, error) {
-	block, err := aes.NewCipher(key[:])
+// newBlock returns the standard library's cipher, moved into the key region.
+func (m *Memory) newBlock(key []byte) (*Block, error) {
+	block, err := aes.NewCipher(key)
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package securemem
 
 import (
 	"bytes"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"reflect"
@@ -54,86 +53,7 @@ func (m *Memory) testCiphers() error {
 	if _, err := aead.Open(nil, zeros[:NonceBytes], sealed, nil); err == nil {
 		return errKnownAnswer
 	}
-	return errors.Join(m.testShortMessages(), m.testManyBlocks(), m.testXCipher())
-}
-
-// The first vector with 256 bits of text and 384 of additional data in NIST's
-// gcmEncryptExtIV256.rsp. It has the shape of a record.
-const (
-	nistKey        = "dc776f0156c15d032623854b625c61868e5db84b7b6f9fbd3672f12f0025e0f6"
-	nistNonce      = "67130951c4a57f6ae7f13241"
-	nistText       = "9378a727a5119595ad631b12a5a6bc8a91756ef09c8d6eaa2b718fe86876da20"
-	nistAdditional = "fd0920faeb7b212932280a009bac969145e5c316cf3922622c3705c3457c4e9f124b2076994323fbcfb523f8ed16d241"
-	nistSealed     = "6d958c20870d401a3c1f7a0ac092c97774d451c09f7aae992a8841ff0ab9d60db876831b4ecd7242963b040aa45c4114"
-)
-
-func fromHex(constant string) []byte {
-	b, err := hex.DecodeString(constant)
-	if err != nil {
-		panic(err)
-	}
-	return b
-}
-
-// testShortMessages compares our own GCM with NIST's answer, and with the standard library for
-// each number of blocks.
-func (m *Memory) testShortMessages() error {
-	key, nonce := fromHex(nistKey), fromHex(nistNonce)
-	own, err := m.NewAEAD(key)
-	if err != nil {
-		return err
-	}
-	defer own.Destroy()
-	library, err := m.libraryAEAD((*[KeyBytes]byte)(key))
-	if err != nil {
-		return err
-	}
-	defer library.Destroy()
-	ok := own.matchesVector(fromHex(nistSealed), nonce, fromHex(nistText), fromHex(nistAdditional))
-	for n := 16; n <= maxShort; n += 16 {
-		text, ad := []byte(xText[:n]), []byte(xText[1:][:max(n-3, 16)])
-		ok = ok && own.matchesVector(library.Seal(nil, nonce, text, ad), nonce, text, ad)
-	}
-	if !ok {
-		return errKnownAnswer
-	}
-	return nil
-}
-
-// matchesVector reports whether a encrypts text to want, decrypts want to text, and refuses a wrong tag.
-func (a *AEAD) matchesVector(want, nonce, text, ad []byte) bool {
-	sealed := a.Seal(make([]byte, 0, len(want)), nonce, text, ad)
-	opened, err := a.Open(make([]byte, 0, len(text)), nonce, want, ad)
-	if err != nil || !bytes.Equal(sealed, want) || !bytes.Equal(opened, text) {
-		return false
-	}
-	sealed[len(sealed)-1] ^= 1
-	_, err = a.Open(opened[:0], nonce, sealed, ad)
-	return err != nil
-}
-
-// testManyBlocks compares our own AES with the standard library on nine blocks: a group of eight and one.
-func (m *Memory) testManyBlocks() error {
-	key := fromHex(nistKey)
-	own, err := m.NewBlock(key)
-	if err != nil {
-		return err
-	}
-	defer own.Destroy()
-	library, err := m.libraryBlock((*[KeyBytes]byte)(key))
-	if err != nil {
-		return err
-	}
-	defer library.Destroy()
-	text := []byte(xText + xText)[:9*16]
-	got, want, back := make([]byte, len(text)), make([]byte, len(text)), make([]byte, len(text))
-	library.EncryptAll(want, text)
-	own.EncryptAll(got, text)
-	own.DecryptAll(back, want)
-	if !bytes.Equal(got, want) || !bytes.Equal(back, text) {
-		return errKnownAnswer
-	}
-	return nil
+	return m.testXCipher()
 }
 
 // testXCipher checks XChaCha20-Poly1305 against the example in draft-irtf-cfrg-xchacha-03, appendix A.3.1.
