@@ -34,10 +34,10 @@ class WarmCache(unittest.TestCase):
             self.cache.apply(event)
 
     def keep(self, begun, id=ID):
-        self.cache.keep({id: json.dumps({"display_name": "Ada"})}, "q", begun)
+        self.cache.keep({id: {"display_name": "Ada"}}, "q", begun)
 
     def serves(self):
-        return self.cache.get(ID, "q") is not None
+        return bool(self.cache.get([ID], "q"))
 
     def test_an_event_voids_the_reads_of_the_next_two_leases(self):
         for at, name, data in (11, "changes", {"erased": [ID]}), (19, "changes", {"changed": [ID]}), (27, "reset", {}):
@@ -69,7 +69,7 @@ class WarmCache(unittest.TestCase):
         self.assertFalse(self.cache.stats().live)
 
     def test_the_cache_keeps_to_its_query_memory_and_age(self):
-        self.assertIsNone(self.cache.get(ID, "other"))
+        self.assertFalse(self.cache.get([ID], "other"))
         tracemalloc.start()
         self.addCleanup(tracemalloc.stop)
         for _ in range(2000):

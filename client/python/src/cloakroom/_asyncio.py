@@ -15,12 +15,12 @@ from ._dates import parse_dates
 from ._options import check_at_least
 from ._pool import Pool
 from ._process import PerProcess
-from ._resolver import Fetched, Query, distinct, fetch_batch, names
+from ._resolver import Fetched, Query, distinct, fetch_batch, names, parse_ids
 from ._types import Arranged, Context, Fields, Form, Hidden, Hits, Id, Order, Placeholders, Resolved, Span, SpanUnit
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
-_Batch = tuple[list[Iterable[object]], asyncio.Task[list[Fetched]]]
+_Batch = tuple[list[Iterable[str | None]], asyncio.Task[list[Fetched]]]
 
 
 class AsyncCloakroom:
@@ -102,8 +102,8 @@ class AsyncCloakroom:
         context: Context | None = None,
     ) -> dict[Id, str]:
         """See `Cloakroom.names`."""
-        asked = distinct(ids)
-        fetched = await self._join(asked, self._client._query([field], form, purpose, after, linearizable))
+        asked = parse_ids(ids)
+        fetched = await self._join(asked.values(), self._client._query([field], form, purpose, after, linearizable))
         subjects = fetched.subjects(asked, self._client._on_error)
         await self._open(subjects, [field], context, several=len(asked) > 1)
         return names(asked, subjects, field, noun or self._client._noun, self._client._on_error)
@@ -121,9 +121,9 @@ class AsyncCloakroom:
         context: Context | None = None,
     ) -> Resolved[Id]:
         """See `Cloakroom.resolve`."""
-        asked = distinct(ids)
+        asked = parse_ids(ids)
         query = self._client._query(fields, form, purpose, after, linearizable, partial_budget)
-        result = (await self._join(asked, query)).resolved(asked)
+        result = (await self._join(asked.values(), query)).resolved(asked)
         await self._open(result.subjects, query.fields, context, several=len(asked) > 1)
         parse_dates(result.subjects, self._client._dates)
         return result
@@ -203,7 +203,7 @@ class AsyncCloakroom:
         if sealing.among(fields):
             await self._in_thread(lambda: sealing.open(people, context, several))()
 
-    async def _join(self, asked: Iterable[object], query: Query) -> Fetched:
+    async def _join(self, asked: Iterable[str | None], query: Query) -> Fetched:
         """Never join a request that is under way: it may have begun before an erasure."""
         key = asyncio.get_running_loop(), query  # a forked process has a new loop, and leaves the parent's batches
         if key not in self._batches or self._batches[key][1].done():

@@ -5,6 +5,7 @@ import queue
 from ._abort import Abort
 from ._call import Answer, Call
 from ._errors import CloakroomError
+from ._exchange import Exchange
 from ._node import Node
 from ._process import start_thread
 
@@ -26,12 +27,14 @@ class Attempts:
     def has_outcome(self) -> bool:
         return not self._outcomes.empty()
 
-    def start(self, node: Node, call: Call, connect_timeout: float, timeout: float, share: float) -> None:
+    def start(
+        self, node: Node, call: Call, connect_timeout: float, timeout: float, share: float, begun: Exchange | None
+    ) -> None:
         """Where no thread can start, as at exit, make the request here and give it `share` seconds."""
 
         def run(connect_timeout: float = connect_timeout, timeout: float = timeout) -> None:
             try:
-                self._outcomes.put((node, node.ask(call, self._abort, connect_timeout, timeout)))
+                self._outcomes.put((node, node.ask(call, self._abort, connect_timeout, timeout, begun)))
             except Exception as error:
                 self._outcomes.put((node, error))
 

@@ -1,19 +1,21 @@
 """Keeps answers as JSON text. Times alone decide whether one is valid: client/DESIGN.md has the argument."""
 
+import json
 import math
 import threading
 import time
 from array import array
 from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from ._options import check_at_least
 from ._stream import Event, Moment
+from ._types import Fields
 
 _BUCKETS = 1 << 14
-_ENTRY_BYTES = 400  # beside the texts, which are ASCII
+_ENTRY_BYTES = 500  # beside the texts, which are ASCII
 _NEVER = Moment(-math.inf, -math.inf)
 
 
@@ -46,13 +48,14 @@ class _Entry(NamedTuple):
     text: str
     begun: float
     bytes: int
+    bucket: int
 
 
 class Cache:
     def __init__(self, options: CacheOptions) -> None:
         self.options = options
         self._lock = threading.RLock()
-        self._entries: OrderedDict[str, _Entry] = OrderedDict()  # oldest first
+        self._entries: OrderedDict[tuple[str, str], _Entry] = OrderedDict()  # oldest first
         self._last_event = array("d", [-math.inf]) * _BUCKETS
         self._last_reset = -math.inf
         self._hold = 0.0  # how long after an event another node may still serve the old value
@@ -63,24 +66,28 @@ class Cache:
         with self._lock:
             return CacheStats(self._hits, self._misses, self._bytes, self._live())
 
-    def get(self, id: str, query: str) -> str | None:
+    def get(self, ids: Sequence[str], query: str) -> dict[str, Fields]:
+        """Return the people whose answers are valid, as new objects."""
         with self._lock:
-            entry = self._entries.get(id + query)
-            if entry and self._valid(id, entry.begun):
-                self._hits += 1
-                return entry.text
-            self._misses += 1
-            return None
+            get = self._entries.get
+            entries = {id: entry for id in ids if (entry := get((id, query)))} if self._live() else {}
+            since, events, hold = self._valid_since(), self._last_event, self._hold
+            texts = {
+                id: text for id, (text, begun, _, bucket) in entries.items() if since < begun > events[bucket] + hold
+            }
+            self._hits += len(texts)
+            self._misses += len(ids) - len(texts)
+        return dict(zip(texts, json.loads(f"[{','.join(texts.values())}]"), strict=True))
 
-    def keep(self, texts: Mapping[str, str], query: str, begun: float) -> None:
+    def keep(self, people: Mapping[str, Fields], query: str, begun: float) -> None:
         """Store the answers of a read that began at `begun`."""
         with self._lock:
-            for id, text in texts.items():
-                key = id + query
-                size = _ENTRY_BYTES + len(key) + len(text)
-                if self._valid(id, begun) and size <= self.options.max_bytes:
+            for id, fields in people.items() if self._live() and begun > self._valid_since() else ():
+                key, text, bucket = (id, query), json.dumps(fields), _bucket(id)
+                size = _ENTRY_BYTES + len(id) + len(query) + len(text)
+                if begun > self._last_event[bucket] + self._hold and size <= self.options.max_bytes:
                     self._delete(key)
-                    self._entries[key] = _Entry(text, begun, size)
+                    self._entries[key] = _Entry(text, begun, size, bucket)
                     self._bytes += size
             self.trim()
 
@@ -117,11 +124,11 @@ class Cache:
     def _live(self) -> bool:
         return max(time.monotonic() - self._known.monotonic, time.time() - self._known.wall) < self.options.silence
 
-    def _valid(self, id: str, begun: float) -> bool:
-        settled = max(self._last_reset, self._last_event[_bucket(id)]) + self._hold
-        return self._live() and begun > settled and time.monotonic() - begun < self.options.max_age
+    def _valid_since(self) -> float:
+        """Return the time after which a read must have begun. An event for its person makes that later."""
+        return max(self._last_reset + self._hold, time.monotonic() - self.options.max_age)
 
-    def _delete(self, key: str) -> None:
+    def _delete(self, key: tuple[str, str]) -> None:
         if entry := self._entries.pop(key, None):
             self._bytes -= entry.bytes
 

@@ -78,7 +78,7 @@ def read_headers(purpose: str | None, after: str | None = None, linearizable: bo
 
 
 def read_answer(response: HTTPResponse, call: Call) -> Answer:
-    body = _decode(response.read(_MAX_ANSWER_BYTES))
+    body = decode(response.read(_MAX_ANSWER_BYTES))
     wait = response.getheader("Retry-After", "")
     retry_after = float(wait) if wait.isdecimal() else 0
     if response.status >= 300:
@@ -88,7 +88,7 @@ def read_answer(response: HTTPResponse, call: Call) -> Answer:
     return Answer(response.status, response.getheader("Cloakroom-Index"), body, retry_after)
 
 
-def _decode(text: bytes) -> dict[str, Any]:
+def decode(text: bytes) -> dict[str, Any]:
     try:
         body = json.loads(text)
     except (ValueError, RecursionError):

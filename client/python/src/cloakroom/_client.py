@@ -20,7 +20,7 @@ from ._mint import mint, pseudonyms
 from ._node import Node
 from ._options import check_at_least, parse_actor, parse_addresses
 from ._process import PerProcess
-from ._resolver import Query, distinct, names
+from ._resolver import Query, distinct, names, parse_ids
 from ._sealing import Sealing
 from ._search import arrange, only_hit, pages
 from ._session import Session
@@ -167,9 +167,9 @@ class Cloakroom:
         context: Context | None = None,
     ) -> dict[Id, str]:
         """Return each id's name, or its fallback label if there is none or the request fails."""
-        asked = distinct(ids)
+        asked = parse_ids(ids)
         query = self._query([field], form, purpose, after, linearizable)
-        subjects = self._session.fetch(asked, query).subjects(asked, self._on_error)
+        subjects = self._session.fetch(asked.values(), query).subjects(asked, self._on_error)
         self._sealing.open(subjects, context, several=len(asked) > 1)
         return names(asked, subjects, field, noun or self._noun, self._on_error)
 
@@ -190,9 +190,9 @@ class Cloakroom:
         `after` is the `index` of another client's write that this read must see. With `linearizable` it sees every
         acknowledged write. Both bypass the cache. `partial_budget` replaces the client's option.
         """
-        asked = distinct(ids)
+        asked = parse_ids(ids)
         query = self._query(fields, form, purpose, after, linearizable, partial_budget)
-        result = self._session.fetch(asked, query).resolved(asked)
+        result = self._session.fetch(asked.values(), query).resolved(asked)
         self._sealing.open(result.subjects, context, several=len(asked) > 1)
         parse_dates(result.subjects, self._dates)
         return result

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from ._attempts import Attempts
 from ._call import Answer, Call
 from ._errors import CloakroomError, is_outage
+from ._exchange import Exchange
 from ._node import Node
 
 
@@ -28,9 +29,13 @@ class Cluster:
         self._closed = False
 
     def send(self, call: Call) -> Answer:
+        started, first = time.monotonic(), self._preferred
+        begun = self._nodes[first].begin(call, min(self._times(call))) if call.reads and not self._closed else None
+        if isinstance(begun, Answer):
+            return begun
         attempts = Attempts()
         try:
-            return self._send(call, attempts)
+            return self._send(call, attempts, started, first, begun)
         except CloakroomError as error:
             error.outcome_unknown = not call.reads and attempts.may_have_arrived
             raise
@@ -42,13 +47,15 @@ class Cluster:
         for node in self._nodes:
             node.close()
 
-    def _send(self, call: Call, attempts: Attempts) -> Answer:
+    def _send(self, call: Call, attempts: Attempts, started: float, first: int, begun: Exchange | None) -> Answer:
         """Ask the next node when one fails or is silent. The silent one may only be slow, so its answer counts."""
         timeout, patience = self._times(call)
-        next_start = time.monotonic()
-        deadline = next_start + timeout
+        next_start, deadline = started, started + timeout
         queue = deque((next_start, node) for node in self._nodes)  # with the earliest time to ask each
-        queue.rotate(-self._preferred)
+        queue.rotate(-first)
+        if begun:
+            attempts.start(queue.popleft()[1], call, timeout, timeout, timeout / len(self._nodes), begun)
+            next_start = started + patience
         retries = 0
         failure = None
         while (queue or attempts.running) and (now := time.monotonic()) < deadline:
@@ -58,7 +65,7 @@ class Cluster:
             if start <= now and not attempts.has_outcome:
                 self._avoid(*attempts.running)
                 share = (deadline - now) / (1 if call.once else len(queue))
-                attempts.start(queue.popleft()[1], call, patience if call.once else timeout, timeout, share)
+                attempts.start(queue.popleft()[1], call, patience if call.once else timeout, timeout, share, None)
                 next_start = deadline if call.once else now + patience
             elif ended := attempts.next(max(min(start, deadline) - now, 0)):
                 node, outcome = ended

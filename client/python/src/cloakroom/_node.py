@@ -14,6 +14,7 @@ from urllib.parse import SplitResult
 from ._abort import Abort
 from ._call import Answer, Call, read_answer
 from ._errors import CloakroomError
+from ._exchange import Exchange
 from ._response import OwnResponse
 from ._tls import Trust
 from ._token import Token
@@ -36,14 +37,35 @@ class Node:
         self._idle: list[tuple[HTTPConnection, float]] = []  # with the time of the last use, newest last
         self._closed = False
 
-    def ask(self, call: Call, abort: Abort, connect_timeout: float, timeout: float) -> Answer:
+    def begin(self, call: Call, seconds: float) -> Answer | Exchange | None:
+        """Make a read in this thread, for at most `seconds`. Return its answer, or the exchange for `ask` to finish.
+
+        Return None, having sent nothing, if something could block: a new connection, or the caller's token function.
+        """
+        usual = os.getpid() == self._pid and time.monotonic() >= self._old[1]
+        if not usual or not (token := self._token.at_hand()) or not (connection := self._take()):
+            return None
+        exchange, answer = Exchange(connection, token), None
+        start = f"{call.method} {self._url.path}{call.path} HTTP/1.1\r\nHost: {self._url.netloc}\r\n"
+        try:
+            answer = exchange.run(call, start, _headers(call, token, exchange.request_id), seconds)
+        except BaseException:
+            connection.close()
+            raise
+        if answer:
+            self._release(connection, True)
+        return answer or exchange
+
+    def ask(self, call: Call, abort: Abort, connect_timeout: float, timeout: float, begun: Exchange | None) -> Answer:
         def send(body: bytes | None) -> Answer:
-            with self.open(replace(call, body=body), abort, connect_timeout, timeout) as response:
+            nonlocal begun
+            first, begun = begun, None
+            with self.open(replace(call, body=body), abort, connect_timeout, timeout, first) as response:
                 return read_answer(response, call)
 
         bodies = [call.body, *call.older_bodies]
         taken, until = self._old
-        if time.monotonic() < until:
+        if time.monotonic() < until and not begun:
             bodies = bodies[-taken:]
         refused = 0
         while True:
@@ -60,27 +82,27 @@ class Node:
 
     @contextmanager
     def open(
-        self, call: Call, abort: Abort, connect_timeout: float, timeout: float
+        self, call: Call, abort: Abort, connect_timeout: float, timeout: float, begun: Exchange | None = None
     ) -> Generator[HTTPResponse, None, None]:
         """Repeat a request once if the token has changed. That is always safe: a 401 means that nothing was done."""
-        token = self._token.get()
-        with self._request(call, token, abort, connect_timeout, timeout) as response:
+        token = begun.token if begun else self._token.get()
+        with self._request(call, token, abort, connect_timeout, timeout, begun) as response:
             if response.status != 401 or (newer := self._token.get(refused=True)) == token:
                 yield response
                 return
-        with self._request(call, newer, abort, connect_timeout, timeout) as response:
+        with self._request(call, newer, abort, connect_timeout, timeout, None) as response:
             yield response
 
     @contextmanager
     def _request(
-        self, call: Call, token: str, abort: Abort, connect_timeout: float, timeout: float
+        self, call: Call, token: str, abort: Abort, connect_timeout: float, timeout: float, begun: Exchange | None
     ) -> Generator[HTTPResponse, None, None]:
         """Send the call, and yield the response.
 
         A `once` call gets a new connection. If that cannot be made, nothing was sent, and another node may be asked.
         """
-        connection = (None if call.once else self._take()) or self._new(connect_timeout)
-        request_id = os.urandom(16).hex()  # `random` may repeat itself after a fork
+        connection = begun.connection if begun else (None if call.once else self._take()) or self._new(connect_timeout)
+        request_id = begun.request_id if begun else os.urandom(16).hex()  # `random` may repeat itself after a fork
         sent = reusable = False
         try:
             if not connection.sock:
@@ -90,9 +112,11 @@ class Node:
                 if os.getpid() != self._pid:
                     raise ConnectionAbortedError("the process has forked")  # during this call
                 sent = True
-                headers = _headers(call, token, request_id)
-                connection.request(call.method, self._url.path + call.path, call.body, headers)
-                with connection.getresponse() as response:
+                if not begun:
+                    connection.request(
+                        call.method, self._url.path + call.path, call.body, _headers(call, token, request_id)
+                    )
+                with begun.response(call) if begun else connection.getresponse() as response:
                     if response.getheader(_REQUEST_ID, request_id) != request_id:  # older nodes repeat none
                         raise ConnectionError("the answer belongs to another request")
                     try:

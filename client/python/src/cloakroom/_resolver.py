@@ -4,15 +4,18 @@ import json
 import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from ._cache import Cache
 from ._call import Answer, Call, encode, read_headers
 from ._errors import CloakroomError, OnError, is_outage
-from ._ids import canonical, label
+from ._ids import canonical, canonical_all, label
 from ._types import Fields, Form, Id, Resolved
 
 MAX_IDS = 1000
+
+Asked = dict[Id, str | None]
+"""The distinct ids as the caller gave them, each with its pseudonym."""
 
 
 class Query(NamedTuple):
@@ -30,23 +33,28 @@ class Query(NamedTuple):
 class Fetched:
     """What is known about some ids. The calls of a batch share it."""
 
-    texts: dict[str, str | None]
-    """Fields as JSON, so that callers share no object. None means missing."""
+    found: dict[str, Fields | None]
+    """None means missing."""
     over_budget: dict[str, CloakroomError]
     error: CloakroomError | None = None
     """Why the other ids are unavailable."""
     reported: bool = False
+    shared: bool = False
 
-    def resolved(self, asked: Iterable[Id]) -> Resolved[Id]:
+    def resolved(self, asked: Asked[Id]) -> Resolved[Id]:
         result = self._sort(asked)
         answered = result.subjects or result.missing or result.over_budget
         if self.error and result.unavailable and not (answered and is_outage(self.error)):
             raise self.error
+        if self.shared or len(asked) > len(self.found):  # no two callers or spellings may get the same object
+            result.subjects.update(
+                zip(result.subjects, json.loads(json.dumps([*result.subjects.values()])), strict=True)
+            )
         refusal = self._refusal(result)
         return replace(result, retry_after=refusal.retry_after) if refusal else result
 
-    def subjects(self, asked: Iterable[Id], on_error: OnError) -> dict[Id, Fields]:
-        """Return the people who were found, and report an error instead of raising it."""
+    def subjects(self, asked: Asked[Id], on_error: OnError) -> dict[Id, Fields]:
+        """Return the people who were found, and report an error instead of raising it. Do not change their fields."""
         result = self._sort(asked)
         if (error := self.error or self._refusal(result)) and not self.reported:
             self.reported = True
@@ -56,27 +64,28 @@ class Fetched:
     def _refusal(self, result: Resolved[Id]) -> CloakroomError | None:
         return self.over_budget[str(canonical(result.over_budget[-1]))] if result.over_budget else None
 
-    def _sort(self, asked: Iterable[Id]) -> Resolved[Id]:
-        result: Resolved[Id] = Resolved({}, [], [], [])
-        for given in asked:
-            id = canonical(given)
+    def _sort(self, asked: Asked[Id]) -> Resolved[Id]:
+        get = self.found.get
+        subjects = {given: fields for given, id in asked.items() if id and (fields := get(id)) is not None}
+        result = Resolved(subjects, [], [], [])
+        for given, id in asked.items() if len(subjects) < len(asked) else ():
             if not id:
                 result.invalid.append(given)
-            elif id not in self.texts:
+            elif id not in self.found:
                 (result.over_budget if id in self.over_budget else result.unavailable).append(given)
-            elif text := self.texts[id]:
-                result.subjects[given] = json.loads(text)
-            else:
+            elif given not in subjects:
                 result.missing.append(given)
         return result
 
 
 def names(asked: Iterable[Id], subjects: dict[Id, Fields], field: str, noun: str, on_error: OnError) -> dict[Id, str]:
-    values = {id: subjects.get(id, {}).get(field) for id in asked}
-    for value in values.values():
+    def fallback(id: Id, value: object) -> str:
         if isinstance(value, CloakroomError):
             on_error(value)
-    return {id: value if value and isinstance(value, str) else label(id, noun) for id, value in values.items()}
+        return label(id, noun)
+
+    get, nothing = subjects.get, dict[str, Any]()
+    return {id: v if (v := get(id, nothing).get(field)) and isinstance(v, str) else fallback(id, v) for id in asked}
 
 
 def distinct(items: Iterable[Id]) -> tuple[Id, ...]:
@@ -85,13 +94,18 @@ def distinct(items: Iterable[Id]) -> tuple[Id, ...]:
     return tuple(dict.fromkeys(items))
 
 
-def fetch(send: Callable[[Call], Answer], cache: Cache | None, asked: Iterable[object], query: Query) -> Fetched:
+def parse_ids(ids: Iterable[Id]) -> Asked[Id]:
+    given = distinct(ids)
+    return dict(zip(given, canonical_all(given), strict=True))
+
+
+def fetch(send: Callable[[Call], Answer], cache: Cache | None, asked: Iterable[str | None], query: Query) -> Fetched:
     if query.after or query.linearizable:
         cache = None
-    key = json.dumps(query)
-    ids = distinct(filter(None, map(canonical, asked)))
-    texts: dict[str, str | None] = {id: text for id in ids if cache and (text := cache.get(id, key))}
-    wanted = [id for id in ids if id not in texts]
+    ids = list(dict.fromkeys(filter(None, asked)))
+    key = json.dumps(query) if cache else ""
+    found: dict[str, Fields | None] = {**cache.get(ids, key)} if cache else {}
+    wanted = [id for id in ids if id not in found] if found else ids
     over_budget: dict[str, CloakroomError] = {}
     for start in range(0, len(wanted), MAX_IDS):
         part = wanted[start : start + MAX_IDS]
@@ -100,38 +114,39 @@ def fetch(send: Callable[[Call], Answer], cache: Cache | None, asked: Iterable[o
             answer = send(_resolve_call(part, query))
         except CloakroomError as error:
             if not query.partial_budget or error.code != "budget":
-                return Fetched(texts, over_budget, error)
+                return Fetched(found, over_budget, error)
             over_budget.update(dict.fromkeys(part, error))  # an older node refuses the whole request
             continue
         body = answer.body
-        found = {id: json.dumps(body["subjects"][id]) for id in part if id in body["subjects"]}
+        subjects = {id: fields for id in part if (fields := body["subjects"].get(id)) is not None}
         if cache:
-            cache.keep(found, key, begun)
-        texts.update(found)
-        texts.update(dict.fromkeys(body.get("missing", ())))
+            cache.keep(subjects, key, begun)
+        found.update(subjects)
+        found.update(dict.fromkeys(body.get("missing", ())))
         if refused := body.get("over_budget"):
             refusal = CloakroomError("budget", "some people are over the budget", 429, retry_after=answer.retry_after)
             over_budget.update(dict.fromkeys(refused, refusal))
-    if len(texts) + len(over_budget) < len(ids):
-        return Fetched(texts, over_budget, CloakroomError("unavailable", "a shard did not answer", 503))
-    return Fetched(texts, over_budget)
+    if len(found) + len(over_budget) < len(ids):
+        return Fetched(found, over_budget, CloakroomError("unavailable", "a shard did not answer", 503))
+    return Fetched(found, over_budget)
 
 
 def fetch_batch(
-    fetch_ids: Callable[[Iterable[object], Query], Fetched], calls: Sequence[Iterable[object]], query: Query
+    fetch_ids: Callable[[Iterable[str], Query], Fetched], calls: Sequence[Iterable[str | None]], query: Query
 ) -> list[Fetched]:
     """Answer several calls with one request. If it is refused for its size, let each ask alone, the smallest first."""
-    wanted = [distinct(filter(None, map(canonical, ids))) for ids in calls]
+    wanted = [distinct(filter(None, ids)) for ids in calls]
     shared = fetch_ids([id for ids in wanted for id in ids], query)
+    shared.shared = len(calls) > 1
     results = [shared] * len(calls)
     if len(set(wanted)) == 1 or not (shared.over_budget or _refused_for_size(shared)):
         return results
     last = shared
     for number in sorted(range(len(calls)), key=lambda number: len(wanted[number])):
         if not last.error or _refused_for_size(last):  # any other error holds for the remaining calls too
-            last = fetch_ids([id for id in wanted[number] if id not in shared.texts], query)
-            shared.texts.update(last.texts)
-            last.texts = shared.texts
+            last = fetch_ids([id for id in wanted[number] if id not in shared.found], query)
+            shared.found.update(last.found)
+            last.found, last.shared = shared.found, True
         results[number] = last
     return results
 
@@ -144,10 +159,13 @@ def _refused_for_size(fetched: Fetched) -> bool:
 
 
 def _resolve_call(ids: list[str], query: Query) -> Call:
-    body = {"ids": ids, "fields": query.fields, "form": query.form, "purpose": query.purpose}
-    bodies = [encode(**body, partial=True), encode(**body)]
-    if query.partial_budget:
-        bodies.insert(0, encode(**body, partial=True, partial_budget=True))
+    # The ids need no escapes, and the encoder would take 10 µs for each body.
+    start = (
+        b'{"ids":["%b"],' % '","'.join(ids).encode()
+        + encode(fields=query.fields, form=query.form, purpose=query.purpose)[1:-1]
+    )
+    ends = [b',"partial":true,"partial_budget":true}'] if query.partial_budget else []
+    bodies = [start + end for end in (*ends, b',"partial":true}', b"}")]
     return Call(
         "POST",
         "/v1/resolve",

@@ -11,36 +11,41 @@ from typing import Any
 class OwnResponse(HTTPResponse):
     """Greenlets survive a fork. In the child, one that waits here would take the parent's answer or events."""
 
-    def __init__(self, sock: socket.socket, *args: Any, **kwargs: Any) -> None:
+    def __init__(self, sock: socket.socket, *args: Any, received: bytes = b"", **kwargs: Any) -> None:
+        """`received` is the beginning of the response, which the caller has already read."""
         super().__init__(sock, *args, **kwargs)
-        self.fp = io.BufferedReader(_Reader(sock, self.fp.detach()))
+        self.fp = io.BufferedReader(_Reader(sock, self.fp.detach(), received))
+
+
+def wait_for_data(sock: socket.socket, timeout: float | None, pid: int) -> bool:
+    """Wait without reading, so that the process can be checked before the read."""
+    ready = getattr(sock, "pending", int)()  # TLS has decrypted more than was read
+    if not ready:
+        with getattr(selectors, "PollSelector", selectors.DefaultSelector)() as selector:
+            selector.register(sock, selectors.EVENT_READ)
+            ready = selector.select(timeout)
+    if os.getpid() != pid:
+        raise ConnectionAbortedError("the process has forked")
+    return bool(ready)
 
 
 class _Reader(io.RawIOBase):
-    def __init__(self, sock: socket.socket, raw: io.RawIOBase) -> None:
+    def __init__(self, sock: socket.socket, raw: io.RawIOBase, received: bytes) -> None:
         self._sock = sock
         self._raw = raw
+        self._received = io.BytesIO(received)
         self._pid = os.getpid()
 
     def readable(self) -> bool:
         return True
 
     def readinto(self, buffer: Any) -> int | None:
-        """Wait first and read afterwards, so that the process can be checked in between."""
-        ready = self._wait()
-        if os.getpid() != self._pid:
-            raise ConnectionAbortedError("the process has forked")
-        if not ready:
+        if count := self._received.readinto(buffer):
+            return count
+        if not wait_for_data(self._sock, self._sock.gettimeout(), self._pid):
             raise TimeoutError("timed out")
         return self._raw.readinto(buffer)
 
     def close(self) -> None:
         self._raw.close()
         super().close()
-
-    def _wait(self) -> bool:
-        if getattr(self._sock, "pending", int)():  # TLS has decrypted more than was read
-            return True
-        with selectors.DefaultSelector() as selector:
-            selector.register(self._sock, selectors.EVENT_READ)
-            return bool(selector.select(self._sock.gettimeout()))

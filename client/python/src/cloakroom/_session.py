@@ -41,7 +41,7 @@ class Session:
             self.writes.add(answer.body["id"], answer.index)
         return answer
 
-    def fetch(self, ids: Iterable[object], query: Query) -> Fetched:
+    def fetch(self, ids: Iterable[str | None], query: Query) -> Fetched:
         if self._follower:
             self._follower.start()  # only now, so that a server can create the client and fork without a thread
         return fetch(self.send, self.cache, ids, query)

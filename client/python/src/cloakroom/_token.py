@@ -19,7 +19,7 @@ class Token:
         if token and file:
             raise ValueError("give token or token_file, not both")
         self._read: Callable[[], object] = token if callable(token) else lambda: token
-        self._keep_for = 0
+        self._keep_for = 0 if callable(token) else math.inf
         self._read_at = -math.inf
         self._last = ""
         if file:
@@ -35,6 +35,10 @@ class Token:
         if due and (fault := self._load()) and not self._last:
             raise CloakroomError("no-token", f"the token function failed: {fault}")
         return self._last
+
+    def at_hand(self) -> str | None:
+        """Return the token, unless that needs the file or the function, which may block."""
+        return self._last if time.monotonic() - self._read_at < self._keep_for else None
 
     def _load(self) -> str | None:
         """Return what is wrong, if anything. The message of a foreign error may quote the token."""

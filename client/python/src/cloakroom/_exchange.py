@@ -1,0 +1,87 @@
+"""Makes a read on an open connection, in the caller's thread.
+
+A thread and http.client take 400 µs for each request. So the caller itself sends a read, and takes the answer if it is
+the usual one and comes soon. In every other case, a thread and http.client continue with the bytes so far.
+"""
+
+import os
+import re
+import time
+from collections.abc import Mapping
+from http.client import HTTPConnection, HTTPResponse
+
+from ._call import Answer, Call, decode
+from ._response import OwnResponse, wait_for_data
+
+_MAX_REQUEST_BYTES = 8 << 10  # fits the socket's buffer, so sending does not wait
+_MAX_ANSWER_BYTES = 256 << 10
+_HEAD_END = b"\r\n\r\n"
+_HEADERS = re.compile(rb"\r\n(content-length|cloakroom-request-id|transfer-encoding|connection|retry-after): *([^\r]*)")
+
+
+class Exchange:
+    def __init__(self, connection: HTTPConnection, token: str) -> None:
+        self.connection = connection
+        self.token = token
+        self.request_id = os.urandom(16).hex()  # `random` may repeat itself after a fork
+        self._unsent = self._received = b""
+        self._error: OSError | None = None
+
+    def run(self, call: Call, start: str, headers: Mapping[str, str], seconds: float) -> Answer | None:
+        """Send the request, and return its answer. Return None if `response` must continue."""
+        lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
+        body = call.body or b""
+        head = f"{start}{lines}Accept-Encoding: identity\r\nContent-Length: {len(body)}\r\n\r\n"
+        self._unsent = head.encode("latin-1") + body
+        if len(self._unsent) > _MAX_REQUEST_BYTES:
+            return None
+        sock, pid, deadline = self.connection.sock, os.getpid(), time.monotonic() + seconds
+        try:
+            sock.settimeout(seconds)
+            sock.sendall(self._unsent)
+            self._unsent = b""
+            while (left := deadline - time.monotonic()) > 0 and wait_for_data(sock, left, pid):
+                sock.settimeout(left)  # TLS may wait for the rest of a record
+                if not (chunk := sock.recv(64 << 10)):
+                    break
+                self._received += chunk
+                if (answer := self._parse(call)) is not _MORE:
+                    return answer
+        except TimeoutError as error:
+            self._error = error if self._unsent else None
+        except OSError as error:
+            self._error = error
+        return None
+
+    def response(self, call: Call) -> HTTPResponse:
+        if self._error:
+            raise self._error
+        if self._unsent:
+            self.connection.sock.sendall(self._unsent)
+        response = OwnResponse(self.connection.sock, method=call.method, received=self._received)
+        try:
+            response.begin()
+        except BaseException:
+            response.close()
+            raise
+        return response
+
+    def _parse(self, call: Call) -> Answer | None:
+        """Return the answer if it is whole and usual, `_MORE` if it may become that, and otherwise None."""
+        head, end, body = self._received.partition(_HEAD_END)
+        if not end:
+            return _MORE if len(head) < _MAX_REQUEST_BYTES else None
+        headers = sorted(_HEADERS.findall(head.lower()))
+        if not head.startswith(b"HTTP/1.1 200 ") or len(headers) != 2:
+            return None
+        name, length = headers[1]
+        usual = headers[0] == (b"cloakroom-request-id", self.request_id.encode()) and name == b"content-length"
+        if not usual or not length.isdigit() or len(length) > 9 or not len(body) <= int(length) <= _MAX_ANSWER_BYTES:
+            return None
+        if len(body) < int(length):
+            return _MORE
+        members = decode(body)
+        return None if members.get(call.expect) is None else Answer(200, None, members, 0)
+
+
+_MORE = Answer(0, None, {}, 0)

@@ -1,0 +1,84 @@
+"""A client's second read has an open connection, and so begins in the caller's thread."""
+
+import json
+import random
+import threading
+from unittest.mock import patch
+from uuid import UUID
+
+from fakes import ID, Case, everyone_is_ada, hang_up, problem, silent
+
+from cloakroom._ids import canonical, canonical_all
+
+
+def whole(handler, name, headers="", request_id=None):
+    body = json.dumps({"subjects": {ID: {"display_name": name}}})
+    request_id = request_id or handler.headers["Cloakroom-Request-Id"]
+    head = f"HTTP/1.1 200 OK\r\nCloakroom-Request-Id: {request_id}\r\n{headers}"
+    if "chunked" in headers:
+        return f"{head}\r\n{len(body):x}\r\n{body}\r\n0\r\n\r\n".encode()
+    return f"{head}Content-Length: {len(body)}\r\n\r\n{body}".encode()
+
+
+def says(name, end=None, **options):
+    return lambda handler: handler.wfile.write(whole(handler, name, **options)[:end])
+
+
+class Exchange(Case):
+    def test_the_usual_answer_needs_no_thread(self):
+        def bytewise(handler):
+            for byte in whole(handler, "Cy"):
+                handler.wfile.write(bytes([byte]))
+
+        node = self.fake(says("Ada"), says("Bo"), bytewise)
+        client = self.connect(node, actor="zoë")
+        client.name(ID)
+        with patch("cloakroom._attempts.start_thread", side_effect=AssertionError):
+            self.assertEqual([client.name(ID), client.name(ID)], ["Bo", "Cy"])
+        first, second = ({**request.headers, "Cloakroom-Request-Id": ""} for request in node.requests[:2])
+        self.assertEqual((first, node.requests[0].body), (second, node.requests[1].body))
+
+    def test_other_answers_are_read_once(self):
+        chunked, closing = (
+            says("Bo", headers="Transfer-Encoding: chunked\r\n"),
+            says("Cy", headers="Connection: close\r\n"),
+        )
+        node = self.fake(says("Ada"), chunked, says("D" * 300_000), problem(403, "denied"), closing, says("Eve"))
+        client = self.connect(node, on_error=id)
+        names = [client.name(ID)[:3] for _ in range(6)]
+        self.assertEqual(names, ["Ada", "Bo", "DDD", "Cus", "Cy", "Eve"])
+        self.assertEqual([request.port == node.requests[0].port for request in node.requests], [True] * 5 + [False])
+
+    def test_the_next_node_is_asked_after_a_fault(self):
+        for fault in silent, hang_up, says("Eve", end=10), says("Eve", end=-3), says("Eve", request_id="other"):
+            other = self.fake(everyone_is_ada)
+            client = self.connect(self.fake(says("Bo"), fault), other)
+            self.assertEqual(client.name(ID), "Bo")
+            with patch.object(client._session._cluster, "_times", return_value=(60, 0.05)):
+                self.assertEqual((client.name(ID), len(other.requests)), ("Ada", 1))
+
+    def test_an_answer_counts_that_ends_after_the_next_node_was_asked(self):
+        asked = threading.Event()
+
+        def slow(handler):
+            handler.wfile.write(whole(handler, "Cy")[:-3])
+            asked.wait(60)
+            handler.wfile.write(whole(handler, "Cy")[-3:])
+
+        client = self.connect(self.fake(says("Bo"), slow), self.fake(lambda _: asked.set()))
+        client.name(ID)
+        with patch.object(client._session._cluster, "_times", return_value=(60, 0.05)):
+            self.assertEqual(client.name(ID), "Cy")
+
+    def test_two_spellings_share_no_object(self):
+        subjects = self.connect(self.fake(everyone_is_ada)).resolve([ID, UUID(ID), None], ["display_name"]).subjects
+        self.assertIsNot(subjects[ID], subjects[UUID(ID)])
+
+    def test_a_list_of_ids_is_checked_like_each(self):
+        chance = random.Random(1)
+        for _ in range(20_000):
+            text = list(f"{ID}|{ID}|{ID}")
+            for _ in range(chance.randrange(3)):
+                text[chance.randrange(len(text))] = chance.choice(["", "\ud800", *"048bcA- |?ä"])
+            ids = "".join(text).split("|")
+            self.assertEqual(canonical_all(ids), [canonical(id) for id in ids])
