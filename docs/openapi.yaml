@@ -1924,6 +1924,7 @@ components:
       properties:
         field:
           description: "Without `equals`, this can be a list. Every word must then occur in one of the fields."
+          x-go-type: any # a union type would refuse a plain string
           oneOf:
             - { $ref: "#/components/schemas/Name" }
             - { type: array, minItems: 1, maxItems: 4, uniqueItems: true, items: { $ref: "#/components/schemas/Name" } }
@@ -1932,6 +1933,7 @@ components:
         order: { type: string, enum: [ascending, descending], description: "Sort the hits as `arrange` does, but break ties in an arbitrary, stable way. Needs level 3." }
         order_by:
           description: "The fields to sort by, which the grant must cover. The default is `field`. Needs `order`."
+          x-go-type: any
           oneOf:
             - { $ref: "#/components/schemas/Name" }
             - { type: array, minItems: 1, maxItems: 4, uniqueItems: true, items: { $ref: "#/components/schemas/Name" } }
