@@ -34,6 +34,7 @@ type options struct {
 	nodes   int
 	email   bool // the schema has only display_name and email, and writes fill both
 	tls     bool
+	budget  string // of the reader; default: maxBudget
 }
 
 // node is one member of a cluster, across restarts of its process.
@@ -74,7 +75,7 @@ func (r *run) startCluster(ctx context.Context, o options) (_ *cluster, err erro
 	if err := first.start(ctx, ""); err != nil {
 		return nil, err
 	}
-	if c.reader, err = c.createReader(ctx, "reader", "--budget", maxBudget); err != nil {
+	if c.reader, err = c.createReader(ctx, "reader", "--budget", cmp.Or(o.budget, maxBudget)); err != nil {
 		return nil, err
 	}
 	if c.writer, err = c.createPrincipal(ctx, "writer", "--all-fields", "--all-issuers", "--action", "deposit,update,erase,schema-read"); err != nil {
@@ -183,7 +184,7 @@ func (n *node) start(ctx context.Context, until string, more ...string) (err err
 	return err
 }
 
-// maxBudget is the largest budget there is. The default would last for a few milliseconds.
+// maxBudget is the largest budget there is, for more people than the budget of `up` allows.
 const maxBudget = "1000000000/1h"
 
 // createReader creates a principal with one action, one purpose and one field.
@@ -210,8 +211,10 @@ func (n *node) target(name string) *target {
 		t.servers = append(t.servers, member.server)
 	}
 	if c.tls {
-		// The node is a child process on loopback, so its new certificate need not be verified.
-		t.dial.TLS = &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"http/1.1"}, DynamicRecordSizingDisabled: true}
+		t.dial.TLS = clientTLS
 	}
 	return t
 }
+
+// clientTLS verifies no certificate, because the servers are child processes on loopback.
+var clientTLS = &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"http/1.1"}, DynamicRecordSizingDisabled: true}

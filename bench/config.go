@@ -24,7 +24,7 @@ type Config struct {
 	unlocked bool // nodes lock no memory
 	shards   int  // 0: the default number
 
-	People      int // people stored in the servers of the headline table
+	People      int // people stored in a single node; two fifths of them under the budget of `up`
 	FewerPeople int // people stored in three nodes, and people in one file of an import
 	Seed        uint64
 	Connections int
@@ -33,7 +33,7 @@ type Config struct {
 	Round   time.Duration
 	WarmUp  time.Duration
 	Observe time.Duration // how long a server rests, and then answers, before its memory is read
-	Tail    time.Duration // length of one latency run of a node
+	Tail    time.Duration // how long the latency of a server is measured, over all rounds
 
 	Repeats      int // repetitions of measurements that are too slow for rounds: imports, restarts and crashes
 	Clients      int // concurrent writers to three nodes
@@ -60,7 +60,7 @@ func Full() Config {
 		Round:        500 * time.Millisecond,
 		WarmUp:       100 * time.Millisecond,
 		Observe:      10500 * time.Millisecond,
-		Tail:         2 * time.Minute,
+		Tail:         90 * time.Second,
 		Repeats:      3,
 		Clients:      256,
 		SingleWrites: 1000,
@@ -96,7 +96,7 @@ func (c *Config) complete() error {
 	need(c.Cloakroom != "", "no program to measure")
 	need(c.Out != "", "no folder for the report")
 	need(min(c.Connections, c.Rounds, c.Repeats, c.Clients, c.SingleWrites, c.Queries) > 0, "counts must be above zero")
-	need(min(c.People/recurringStep, c.People/max(c.Rounds, 1), c.FewerPeople) >= page, "too few people for pages of %d", page)
+	need(min(c.People/recurringStep, budgetPeople(c.People)/max(c.Rounds, 1), c.FewerPeople) >= page, "too few people for pages of %d", page)
 	need(min(c.Round, c.WarmUp, c.Observe, c.Tail, c.Limit) > 0, "times must be above zero")
 	need((c.Against != "") == slices.Contains(c.Only, "against"), "another build and the scenario \"against\" need each other")
 	for _, name := range c.Only {

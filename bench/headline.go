@@ -23,10 +23,9 @@ func (r Report) headline(b *bytes.Buffer) {
 	}
 }
 
-// summary writes the three figures that the project's README repeats.
+// summary writes the figures that the project's README repeats.
 func (r Report) summary(b *bytes.Buffer) {
-	rows := r.comparedWithPeer()
-	headlineTable(b, []headlineRow{rows[0], rows[4], rows[len(rows)-1]}, ours, r[0].Setting.Peer)
+	headlineTable(b, r.comparedWithPeer(), ours, r[0].Setting.Peer)
 }
 
 func headlineTable(b *bytes.Buffer, rows []headlineRow, first, second string) {
@@ -42,23 +41,15 @@ func headlineTable(b *bytes.Buffer, rows []headlineRow, first, second string) {
 
 func (r Report) comparedWithPeer() []headlineRow {
 	reads, large, memory := r.part("reads"), r.part("large"), r.part("memory").Memory
-	rates := func(p *Part, title string, batch int) []float64 {
-		return each(slices.DeleteFunc(p.rows(title, batch), func(row Row) bool { return row.Server == withTLS }), Row.rate)
-	}
-	p99 := func(title string) []float64 {
-		runs := slices.DeleteFunc(slices.Clone(r.part("latency").Latencies), func(l Latency) bool { return l.Title != title })
-		return each(runs, func(l Latency) float64 { return l.P99 })
+	rates := func(p *Part, batch int) []float64 {
+		return each(p.rows(ofEverybody, batch), func(row Row) float64 { return row.rate() / float64(batch) })
 	}
 	return []headlineRow{
-		{"pages of 100 from everybody, ids/s", rates(reads, ofEverybody, page)},
-		{"the same with " + thousands(largeFactor*large.Setting.People) + " people", rates(large, ofEverybody, page)},
-		{"pages of recurring people", rates(reads, ofRecurring, page)},
-		{"pages under the default budget", rates(reads, ofDefaultBudget, page)},
-		{"one id a request, ids/s", rates(reads, ofEverybody, 1)},
-		{"10 ids", rates(reads, ofEverybody, 10)},
-		{"1,000 ids", rates(reads, ofEverybody, 1000)},
-		{"p99 of a page at half load, everybody, ms", p99(ofEverybody)},
-		{"the same, recurring people", p99(ofRecurring)},
+		{"pages of 100 a second, with TLS and " + thousands(budgetPeople(reads.Setting.People)) + " people under the budget `" + asUsersRun.budget + "`", rates(reads, page)},
+		{"the same for requests of ten ids", rates(reads, 10)},
+		{"the same for requests of one id", rates(reads, 1)},
+		{"p99 of these pages at half load, ms", each(r.part("latency").Latencies, func(l Latency) float64 { return l.P99 })},
+		{"pages a second, without TLS and with " + thousands(largeFactor*large.Setting.People) + " people under the largest budget", rates(large, page)},
 		{"bytes a person after the import, whole process", each(memory, func(m Memory) float64 { return m.Imported })},
 		{"bytes a person after reading everybody, whole process", each(memory, func(m Memory) float64 { return m.Read })},
 	}
@@ -66,14 +57,9 @@ func (r Report) comparedWithPeer() []headlineRow {
 
 func (r Report) comparedWithItself() []headlineRow {
 	reads, five := r.part("reads"), r.part("five").rows(ofEverybody, page)
-	var secure []float64
-	if rows := reads.rows(ofEverybody, page); len(rows) > 1 {
-		secure = []float64{rows[1].rate(), rows[0].rate()}
-	}
 	imports := each(r.part("import").Imports, func(i Import) float64 { return i.PerSecond.Median })
 	slices.Reverse(imports)
 	return []headlineRow{
-		{"pages with TLS, and without, ids/s", secure},
 		{"processor µs for a page of never-seen people, and of recurring ones", each(reads.rows(ofNeverSeen, page), Row.micros)},
 		{"pages at one of five nodes, and at a node that holds all, ids/s", each(five, Row.rate)},
 		{"processor µs of all nodes for these pages", each(five, Row.micros)},

@@ -5,43 +5,47 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/HdrHistogram/hdrhistogram-go"
+
 	"cloakroom/bench/load"
 )
 
-// latency sends pages at half of the rate that the node can take, first of recurring
-// people and then of everybody. The peer then gets the same pages from everybody, for a
-// quarter of the time: it has no periodic work to wait for.
+// latency sends pages as users do, at half of the rate that the node can take. The node and the peer take turns.
 func (r *run) latency(ctx context.Context) error {
-	all, err := r.startWithPeer(ctx, r.People)
+	people := everybody(budgetPeople(r.People))
+	all, err := r.startBoth(ctx, asUsersRun, people.size)
 	if err != nil {
 		return err
 	}
-	for _, kind := range []struct {
-		title   string
-		people  group
-		servers []*target
-	}{{ofRecurring, recurring(r.People), all[:1]}, {ofEverybody, everybody(r.People), all}} {
-		rows, err := r.compareResolves(ctx, kind.title, kind.people, all[:1])
+	rows, err := r.compareResolves(ctx, ofEverybody, people, all)
+	if err != nil {
+		return err
+	}
+	r.part.Rows = nil // the scenario "reads" reports these rates
+	length := r.Tail / time.Duration(r.Rounds)
+	jobs, sums := resolveJobs(r.random(people, page), all), make([]*hdrhistogram.Histogram, len(all))
+	l := Latency{Title: ofEverybody, Seconds: length.Seconds(), RequestsPerSecond: rows[0].rate() / page / 2}
+	for round, i := range turns(r.Rounds, len(all)) {
+		one, err := r.openLoop(ctx, all[i], all, jobs[i].plan, l)
 		if err != nil {
 			return err
 		}
-		for _, t := range kind.servers {
-			l := Latency{Title: kind.title, Server: t.name, Seconds: r.Tail.Seconds(), RequestsPerSecond: rows[0].PerSecond.Median / page / 2}
-			if t.node == nil {
-				l.Seconds /= 4
-			}
-			if err := r.openLoop(ctx, t, all, resolvePlan(t, r.random(kind.people, page)), l); err != nil {
-				return err
-			}
+		if round > 0 {
+			one.Merge(sums[i])
 		}
+		sums[i] = one
 	}
-	r.part.Rows = nil // the scenario "reads" reports these rates
+	for i, t := range all {
+		l.Server, l.Seconds = t.name, r.Tail.Seconds()
+		l.fill(sums[i])
+		r.part.Latencies = append(r.part.Latencies, l)
+	}
 	return nil
 }
 
-// openLoop sends requests at the rate of l, whether or not the server keeps up, and adds l to the report.
-func (r *run) openLoop(ctx context.Context, t *target, all []*target, plan *load.Plan, l Latency) error {
-	return r.driveAlone(ctx, t, all, func(gen *load.Generator) error {
+// openLoop sends requests for the time and at the rate of l, whether or not the server keeps up. It returns their latencies.
+func (r *run) openLoop(ctx context.Context, t *target, all []*target, plan *load.Plan, l Latency) (times *hdrhistogram.Histogram, err error) {
+	err = r.driveAlone(ctx, t, all, func(gen *load.Generator) error {
 		// This uses every connection. Half load may leave one silent until the node closes it.
 		if _, err := gen.Closed(ctx, plan, 0, r.WarmUp); err != nil {
 			return err
@@ -50,9 +54,10 @@ func (r *run) openLoop(ctx context.Context, t *target, all []*target, plan *load
 		if err != nil {
 			return fmt.Errorf("latency: %w", err)
 		}
-		l.fill(res.Latency)
-		r.part.Latencies = append(r.part.Latencies, l)
+		times = res.Latency
+		l.fill(times)
 		r.logf("%s, %s at %.0f/s: p50 %.2f ms, p99 %.2f ms, max %.2f ms", l.Title, t.name, l.RequestsPerSecond, l.P50, l.P99, l.Max)
 		return nil
 	})
+	return times, err
 }

@@ -8,47 +8,37 @@ import (
 
 // The titles of the rows that the headline table shows.
 const (
-	ofEverybody     = "Resolves of everybody"
-	ofRecurring     = "Resolves of recurring people"
-	ofNeverSeen     = "Resolves of never-seen people, beside recurring ones"
-	ofDefaultBudget = "Resolves under the default budget"
+	ofEverybody = "Resolves of everybody"
+	ofNeverSeen = "Resolves of never-seen people, beside recurring ones"
 )
 
-// defaultBudgetPeople fit into the default budget, with a margin for the quota that a node reserves.
-const defaultBudgetPeople = 15_000
+// asUsersRun has TLS, and the budget that `cloakroom up` gives an application.
+var asUsersRun = options{tls: true, budget: "500000/1h"}
 
-// reads measures resolves beside the peer.
+// budgetPeople returns how many people the scenarios under that budget store: 400,000 in a full run.
+func budgetPeople(people int) int { return min(people*2/5, 400_000) }
+
+// reads measures resolves as users run them, beside the peer.
 func (r *run) reads(ctx context.Context) error {
-	all, err := r.startWithPeer(ctx, r.People)
+	all, err := r.startBoth(ctx, asUsersRun, budgetPeople(r.People))
 	if err != nil {
 		return err
 	}
-	if _, err := r.compareResolves(ctx, ofRecurring, recurring(r.People), all); err != nil {
+	if err := r.compareSizes(ctx, all); err != nil {
 		return err
 	}
-	if err := r.compareNeverSeen(ctx, all); err != nil {
-		return err
-	}
-	secure, err := r.startFilled(ctx, withTLS, options{tls: true}, r.People)
-	if err != nil {
-		return err
-	}
-	if _, err := r.compareResolves(ctx, ofEverybody, everybody(r.People), slices.Insert(slices.Clone(all), 1, secure)); err != nil {
-		return err
-	}
-	secure.servers[0].Kill()
-	for _, batch := range []int{1, 10, 1000} {
-		if _, err := r.compare(ctx, ofEverybody, resolveJobs(r.random(everybody(r.People), batch), all)); err != nil {
-			return err
+	return r.compareNeverSeen(ctx, all)
+}
+
+// compareSizes compares resolves of a page, of ten ids and of one id.
+func (r *run) compareSizes(ctx context.Context, all []*target) error {
+	people := everybody(budgetPeople(r.People))
+	_, err := r.compareResolves(ctx, ofEverybody, people, all)
+	for _, batch := range []int{10, 1} {
+		if err == nil {
+			_, err = r.compare(ctx, ofEverybody, resolveJobs(r.random(people, batch), all))
 		}
 	}
-	token, err := all[0].node.cluster.createReader(ctx, "default-budget")
-	if err != nil {
-		return err
-	}
-	all[0] = all[0].withReader(ours, func(p *cloakroomProtocol) { p.token = token })
-	few := min(r.People, defaultBudgetPeople)
-	_, err = r.compareResolves(ctx, ofDefaultBudget, group{few, r.People / few}, all)
 	return err
 }
 
@@ -56,23 +46,24 @@ func (r *run) reads(ctx context.Context) error {
 // people at all[0]. It starts a second node, which gets a new share of its people in each round. On
 // one node, the deferred work for new people would be charged to the recurring ones.
 func (r *run) compareNeverSeen(ctx context.Context, all []*target) error {
-	t, err := r.startFilled(ctx, ours+", never seen", options{}, r.People)
+	people := everybody(budgetPeople(r.People))
+	t, err := r.startFilled(ctx, ours+", never seen", asUsersRun, people.size)
 	if err != nil {
 		return err
 	}
 	defer t.servers[0].Kill()
 	first := job{target: t}
-	for share := range slices.Chunk(r.shuffled(everybody(r.People)), r.People/r.Rounds/page*page) {
+	for share := range slices.Chunk(r.shuffled(people), people.size/r.Rounds/page*page) {
 		first.fresh = append(first.fresh, resolvePlan(t, eachOnce(share)))
 	}
-	jobs := append([]job{first}, resolveJobs(r.random(recurring(r.People), page), all[:1])...)
+	jobs := append([]job{first}, resolveJobs(r.random(people, page), all[:1])...)
 	if _, err := r.compare(ctx, ofNeverSeen, jobs, all...); err != nil {
 		return err
 	}
 	return r.verify(ctx, t.node)
 }
 
-// large measures pages from everybody with ten times the people.
+// large measures pages from everybody with ten times the people, without TLS.
 func (r *run) large(ctx context.Context) error {
 	all, err := r.startWithPeer(ctx, largeFactor*r.People)
 	if err != nil {
@@ -87,19 +78,15 @@ func (r *run) against(ctx context.Context) error {
 	builds := []build{{r.Cloakroom, r.Cloakroom}, {r.Against, r.Against}}
 	var all []*target
 	for _, b := range builds {
-		t, err := r.startFilled(ctx, b.name, options{program: b.program}, r.People)
+		o := asUsersRun
+		o.program = b.program
+		t, err := r.startFilled(ctx, b.name, o, budgetPeople(r.People))
 		if err != nil {
 			return err
 		}
 		all = append(all, t)
 	}
-	if _, err := r.compareResolves(ctx, ofRecurring, recurring(r.People), all); err != nil {
-		return err
-	}
-	if _, err := r.compareResolves(ctx, ofEverybody, everybody(r.People), all); err != nil {
-		return err
-	}
-	if _, err := r.compare(ctx, ofEverybody, resolveJobs(r.random(everybody(r.People), 1), all)); err != nil {
+	if err := r.compareSizes(ctx, all); err != nil {
 		return err
 	}
 	r.stopServers()

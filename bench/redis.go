@@ -3,10 +3,17 @@ package bench
 import (
 	"bytes"
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"strconv"
+	"time"
 
 	"cloakroom/bench/load"
 	"cloakroom/bench/server"
@@ -94,7 +101,7 @@ func appendBulk(dst, b []byte) []byte {
 }
 
 // startPeer starts an empty peer without persistence.
-func (r *run) startPeer(ctx context.Context) (*target, error) {
+func (r *run) startPeer(ctx context.Context, secure bool) (*target, error) {
 	addrs, err := ports.Free(1)
 	if err != nil {
 		return nil, err
@@ -105,11 +112,29 @@ func (r *run) startPeer(ctx context.Context) (*target, error) {
 	}
 	host, port, _ := net.SplitHostPort(addrs[0])
 	command := []string{r.Peer, "--bind", host, "--port", port, "--dir", dir, "--save", "", "--appendonly", "no"}
+	dial := load.Config{Addr: addrs[0], Connections: r.Connections}
+	if secure {
+		file := filepath.Join(dir, "tls.pem")
+		if err := writeCertificate(file); err != nil {
+			return nil, err
+		}
+		command = append(command, "--port", "0", "--tls-port", port, "--tls-cert-file", file, "--tls-key-file", file, "--tls-auth-clients", "no")
+		dial.TLS = clientTLS
+	}
 	s, err := r.launch(ctx, server.Config{Name: r.part.Setting.Peer, Command: command})
 	if err != nil {
 		return nil, err
 	}
 	p := &redisProtocol{population: r.population}
-	return &target{name: s.Name(), reader: p, writer: p, servers: []*server.Server{s},
-		dial: load.Config{Addr: addrs[0], Connections: r.Connections}}, nil
+	return &target{name: s.Name(), reader: p, writer: p, servers: []*server.Server{s}, dial: dial}, nil
+}
+
+// writeCertificate writes a new key and its self-signed certificate.
+func writeCertificate(file string) error {
+	public, key, _ := ed25519.GenerateKey(nil) // crypto/rand never fails
+	template := &x509.Certificate{NotAfter: time.Now().Add(24 * time.Hour)}
+	certificate, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
+	private, keyErr := x509.MarshalPKCS8PrivateKey(key)
+	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
+	return errors.Join(err, keyErr, os.WriteFile(file, text, 0o600))
 }

@@ -76,7 +76,7 @@ func (r *run) slow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	rows, err := r.compareResolves(ctx, ofRecurring, recurring(r.People), []*target{t}) // it verifies the only reader
+	rows, err := r.compareResolves(ctx, "Resolves of recurring people", recurring(r.People), []*target{t}) // it verifies the only reader
 	if err != nil {
 		return err
 	}
@@ -148,15 +148,16 @@ func (r *run) pagesBesideSlowReads(ctx context.Context, t *target, reader *slowR
 	for _, busy := range turns(r.Rounds, 2) {
 		stop := reader.flood(ctx, 40*busy)
 		l := Latency{Title: []string{"quiet", "full queue"}[busy], Server: t.name, Seconds: r.Tail.Seconds() / 10, RequestsPerSecond: v.PageRate}
-		err := r.openLoop(ctx, t, all, resolvePlan(t, r.random(recurring(r.People), page)), l)
+		times, err := r.openLoop(ctx, t, all, resolvePlan(t, r.random(recurring(r.People), page)), l)
 		stop()
 		if err != nil {
 			return err
 		}
-		p99[busy] = append(p99[busy], r.part.Latencies[len(r.part.Latencies)-1].P99)
+		l.fill(times)
+		p99[busy] = append(p99[busy], l.P99)
 	}
 	v.QuietP99, v.BusyP99 = *spreadOf(p99[0]), *spreadOf(p99[1])
-	r.part.Rows, r.part.Latencies = nil, nil
+	r.part.Rows = nil
 	return nil
 }
 

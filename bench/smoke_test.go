@@ -46,7 +46,7 @@ func TestSmoke(t *testing.T) {
 	}
 	for _, c := range report.comparedWithPeer() {
 		want := 2
-		if cfg.Peer == "" || strings.HasPrefix(c.name, "the same, recurring") {
+		if cfg.Peer == "" {
 			want = 1
 		}
 		checkHeadlineRow(t, c, want)
@@ -77,7 +77,7 @@ func TestSmoke(t *testing.T) {
 		if err := errors.Join(writeFile(copied, text), Publish(cfg.Out, copied)); err != nil {
 			t.Error(err)
 		}
-		mustContain(t, copied, place+" -->\n\n| what | Cloakroom | "+report[0].Setting.Peer+" | ratio |\n|---|--:|--:|--:|\n| pages of 100 from everybody")
+		mustContain(t, copied, place+" -->\n\n| what | Cloakroom | "+report[0].Setting.Peer+" | ratio |\n|---|--:|--:|--:|\n| pages of 100 a second, with TLS")
 	}
 }
 

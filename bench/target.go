@@ -143,21 +143,23 @@ func (r *run) startFilled(ctx context.Context, name string, o options, people in
 	return t, r.fill(ctx, people, t)
 }
 
-// The names of Cloakroom's nodes in the tables.
-const (
-	ours    = "Cloakroom"
-	withTLS = ours + " with TLS"
-)
+// ours is the name of Cloakroom's node in the tables.
+const ours = "Cloakroom"
 
-// startWithPeer starts a node and, if one is configured, the peer. It stores that many people in each.
+// startWithPeer is startBoth without TLS, and with the largest budget.
 func (r *run) startWithPeer(ctx context.Context, people int) ([]*target, error) {
-	c, err := r.startCluster(ctx, options{})
+	return r.startBoth(ctx, options{}, people)
+}
+
+// startBoth starts a node and, if one is configured, the peer. It stores that many people in each.
+func (r *run) startBoth(ctx context.Context, o options, people int) ([]*target, error) {
+	c, err := r.startCluster(ctx, o)
 	if err != nil {
 		return nil, err
 	}
 	all := []*target{c.nodes[0].target(ours)}
 	if r.Peer != "" {
-		peer, err := r.startPeer(ctx)
+		peer, err := r.startPeer(ctx, o.tls)
 		if err != nil {
 			return nil, err
 		}
