@@ -45,7 +45,7 @@ var restricted = map[string]restriction{
 var systemFiles = map[string][]string{
 	"cluster/peer/carrier.go":  {"Dialer", "ListenConfig", "DefaultResolver"},
 	"cluster/disk/os.go":       {"File", "O_*", "OpenFile", "ReadFile", "Rename", "Remove", "RemoveAll", "MkdirAll", "ReadDir", "Stat", "Open"},
-	"cluster/disk/os_linux.go": {"OpenFile", "O_*"},
+	"cluster/disk/os_linux.go": {"OpenFile", "O_*", "EINTR", "RawSyscall6", "SYS_FSYNC"},
 }
 
 // whole reports whether the package may not be imported at all.
