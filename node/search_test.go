@@ -138,6 +138,20 @@ func TestSearchFindsWhatPeopleType(t *testing.T) {
 	}
 }
 
+// Queries remember the hashes of people who are not in a segment yet.
+func TestEqualsFollowsEachChangeAtOnce(t *testing.T) {
+	t.Parallel()
+	h := mustStart(t, func(cfg *node.Config) { withSearch(cfg); cfg.Shards = 1 })
+	address := func(i int) string { return fmt.Sprintf("ada%d@example.org", i) }
+	people := only(h.deposit(ada), h.deposit(withName("Grace")), h.deposit(ada))
+	for i := range 100 {
+		d := people[i%len(people)]
+		h.callSubject("PUT", d, "", `{"fields":{"email":`+quoted(address(i))+`}}`).want(t, 200, "")
+		h.wantFound(hasEmail(address(i)), only(d), linearizable...)
+		h.wantFound(hasEmail(address(i-len(people))), nil, linearizable...)
+	}
+}
+
 func TestSearchRefusesBadInput(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) {

@@ -17,6 +17,7 @@ type Query struct {
 	wordQuery
 	hashes []uint64 // hashes of the values, sorted before a look-up
 	sorted bool
+	likely []uint64 // those that pass the filter of the current segment
 
 	positions          []int // of the fields, in the segments of the current shard
 	queued, candidates []cloakroom.Token
@@ -50,11 +51,15 @@ func (q *Query) Matches(value []byte) bool {
 	if q.field.Partial {
 		return q.hasWords(q.appendForm(q.form[:0], value))
 	}
+	return q.hasHash(q.Hash(value))
+}
+
+func (q *Query) hasHash(hash uint64) bool {
 	if !q.sorted {
 		slices.Sort(q.hashes)
 		q.sorted = true
 	}
-	_, found := slices.BinarySearch(q.hashes, q.Hash(value))
+	_, found := slices.BinarySearch(q.hashes, hash)
 	return found
 }
 
@@ -113,13 +118,40 @@ func (q *Query) prepare(id cloakroom.ShardID) error {
 	for _, f := range q.fields {
 		q.positions = append(q.positions, x.position(id, f))
 	}
-	var whole bool
-	if q.queued, whole = x.cfg.Queues[id].appendTo(q.queued[:0], x.shards[id].epoch); slices.Contains(q.positions, -1) || !whole {
+	queued, whole := x.cfg.Queues[id].all(x.shards[id].epoch)
+	if slices.Contains(q.positions, -1) || !whole {
 		select {
 		case x.wake <- struct{}{}:
 		default:
 		}
 		return ErrBuilding
+	}
+	if len(q.hashes) > 0 {
+		return q.queuedEqual(&x.shards[id], queued)
+	}
+	q.queued = sortedSet(append(q.queued[:0], queued...))
+	return nil
+}
+
+// queuedEqual sets q.queued to the queued subjects that may have one of the values. Queries share the hashes, so a
+// subject is decrypted once and not by each. A subject that changes again is queued, and hashed, again.
+func (q *Query) queuedEqual(s *shardIndex, queued []cloakroom.Token) error {
+	s.recentMu.Lock()
+	defer s.recentMu.Unlock()
+	known := &s.recent[q.positions[0]]
+	for len(*known) < len(queued) {
+		some := queued[len(*known):min(len(*known)+readBatch, len(queued))]
+		hashes := append(*known, make([]uint64, len(some))...)
+		if err := q.eachValue(s.replica, some, func(i int, value []byte) { hashes[len(*known)+i] = q.Hash(value) }); err != nil {
+			return err
+		}
+		*known = hashes
+	}
+	q.queued = q.queued[:0]
+	for i, token := range queued {
+		if q.hasHash((*known)[i]) {
+			q.queued = append(q.queued, token)
+		}
 	}
 	q.queued = sortedSet(q.queued)
 	return nil
@@ -158,10 +190,16 @@ func (q *Query) collect(s *shardIndex, after cloakroom.Token, most int) (all boo
 // collectRows fills q.rows with rows of a segment that may match. It returns the row up to which the list is
 // complete, or -1 if it is complete for the whole segment.
 func (q *Query) collectRows(g *segment, from, most int) (last int) {
-	q.rows, last = slices.Grow(q.rows[:0], most+len(q.hashes)), -1
-	if from == g.rows() {
+	q.rows, q.likely, last = q.rows[:0], q.likely[:0], -1
+	for _, hash := range q.hashes {
+		if g.fields[q.positions[0]].filter.mayHave(hash) {
+			q.likely = append(q.likely, hash)
+		}
+	}
+	if from == g.rows() || !q.field.Partial && len(q.likely) == 0 {
 		return last
 	}
+	q.rows = slices.Grow(q.rows, most+len(q.likely))
 	store := &q.index.store
 	securemem.Do(func() {
 		if q.field.Partial {
@@ -170,7 +208,7 @@ func (q *Query) collectRows(g *segment, from, most int) (last int) {
 				last = q.rows[most-1]
 			}
 		}
-		for _, hash := range q.hashes {
+		for _, hash := range q.likely {
 			before := len(q.rows)
 			q.rows = store.appendEqual(q.rows, &g.fields[q.positions[0]].hashes, hash, from, most, &q.workspace)
 			if len(q.rows)-before == most {

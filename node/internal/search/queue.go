@@ -62,11 +62,11 @@ func (q *Queue) start() uint64 {
 	return q.epoch.Load()
 }
 
-// appendTo appends the queued tokens to dst. It reports false if the epoch is over.
-func (q *Queue) appendTo(dst []cloakroom.Token, epoch uint64) ([]cloakroom.Token, bool) {
+// all returns the queued tokens, which stay as they are until the next drop. It reports false if the epoch is over.
+func (q *Queue) all(epoch uint64) ([]cloakroom.Token, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return append(dst, q.tokens...), q.epoch.Load() == epoch
+	return q.tokens, q.epoch.Load() == epoch
 }
 
 // drop removes the oldest n tokens, unless the epoch is over.

@@ -71,7 +71,7 @@ type Index struct {
 	shards [cloakroom.MaxShards]shardIndex
 }
 
-// shardIndex is the index of one replica. Only [Index.Run] changes it.
+// shardIndex is the index of one replica. Only [Index.Run] changes it, except for recent.
 type shardIndex struct {
 	mu       sync.RWMutex
 	replica  Replica // nil: there is no index
@@ -79,6 +79,9 @@ type shardIndex struct {
 	fields   []Field
 	segments []*segment // oldest first
 	noMemory bool       // the last update failed for lack of memory
+
+	recentMu sync.Mutex // lets a query, which holds mu for reading, extend recent
+	recent   [][]uint64 // for each field, the hashes of the first queued subjects; see [Query.queuedEqual]
 
 	staleSince  time.Duration // uptime of the first change since the first segment was built; 0: none
 	pausedUntil time.Duration // uptime

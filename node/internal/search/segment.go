@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"math/rand/v2"
 	"slices"
 	"sort"
 
@@ -20,6 +21,7 @@ type segment struct {
 // fieldIndex is the part of a segment for one field.
 type fieldIndex struct {
 	hashes  array // see hashes.go
+	filter  filter
 	columns array // see columns.go; empty unless the field is partial
 }
 
@@ -59,6 +61,9 @@ func (x *Index) build(ctx context.Context, replica Replica, fields []Field, subj
 		return nil, err
 	}
 	for i, f := range fields {
+		if g.fields[i].filter, err = x.store.newFilter(len(subjects)); err != nil {
+			return nil, err
+		}
 		if g.fields[i].hashes, err = x.store.newHashes(len(subjects)); err == nil && f.Partial {
 			g.fields[i].columns, err = x.store.newColumns(len(subjects))
 		}
@@ -98,13 +103,13 @@ func (x *Index) buildField(ctx context.Context, replica Replica, f Field, subjec
 	entries := make([]uint64, len(subjects))
 	defer clear(entries)
 	for row := range entries { // a subject without a value keeps this random hash, so that sizes reveal nothing
-		entries[row] = entryOf(binary.BigEndian.Uint64(subjects[row][8:]), row)
+		entries[row] = rand.Uint64()
 	}
 	for b := range shape.blocks {
 		first, end := b*shape.rows, min((b+1)*shape.rows, len(subjects))
 		for from := first; from < end; from += readBatch {
 			err := w.eachValue(replica, subjects[from:min(from+readBatch, end)], func(i int, value []byte) {
-				entries[from+i] = entryOf(w.Hash(value), from+i)
+				entries[from+i] = w.Hash(value)
 				if f.Partial {
 					block.add(from+i-first, fold.Value(w.form[:0], value), x.grams)
 				}
@@ -117,6 +122,10 @@ func (x *Index) buildField(ctx context.Context, replica Replica, f Field, subjec
 			x.store.sealBlock(&to.columns, b, block, &w)
 		}
 	}
+	for row, hash := range entries {
+		to.filter.add(hash)
+		entries[row] = entryOf(hash, row)
+	}
 	x.store.sealHashes(&to.hashes, entries, &w)
 	return nil
 }
@@ -125,6 +134,7 @@ func (x *Index) free(g *segment) {
 	x.store.free(&g.tokens)
 	for i := range g.fields {
 		x.store.free(&g.fields[i].hashes)
+		x.store.free(&g.fields[i].filter.words)
 		x.store.free(&g.fields[i].columns)
 	}
 }

@@ -30,7 +30,7 @@ func (x *Index) update(ctx context.Context, id cloakroom.ShardID, fields []Field
 		return nil
 	}
 	epoch := queue.start()
-	tokens, _ := queue.appendTo(nil, epoch)
+	tokens, _ := queue.all(epoch)
 	queued := len(tokens)
 	if queued > 0 && s.staleSince == 0 {
 		s.staleSince = x.cfg.Uptime()
@@ -39,7 +39,7 @@ func (x *Index) update(ctx context.Context, id cloakroom.ShardID, fields []Field
 	if keep == len(s.segments) && keep > 0 && queued == 0 {
 		return nil
 	}
-	tokens, err := s.subjects(replica, keep, tokens)
+	tokens, err := s.subjects(replica, keep, slices.Clone(tokens))
 	if err != nil {
 		return err
 	}
@@ -125,6 +125,10 @@ func (x *Index) replace(s *shardIndex, keep int, built *segment, change func()) 
 		s.segments = append(s.segments, built)
 	}
 	change()
+	for _, hashes := range s.recent {
+		clear(hashes)
+	}
+	s.recent = make([][]uint64, len(s.fields))
 	s.mu.Unlock()
 	for _, g := range old {
 		x.free(g)

@@ -1,0 +1,46 @@
+package search
+
+import (
+	"hash/maphash"
+	"math/bits"
+	"testing"
+)
+
+const filterRows = 16000
+
+// filled returns a filter with the hash of each row, and the number of its bits that are set.
+func filled(hashOf func(row uint64) uint64) (f filter, set int) {
+	const words = filterRows / 4
+	f = filter{array{size: 8, perPage: words, count: words, pages: [][]byte{make([]byte, 8*words)}}, maphash.MakeSeed()}
+	for row := range uint64(filterRows) {
+		f.add(hashOf(row))
+	}
+	for _, b := range f.words.pages[0] {
+		set += bits.OnesCount8(b)
+	}
+	return f, set
+}
+
+func TestAFilterHasEveryHashAndFewOthers(t *testing.T) {
+	f, _ := filled(func(row uint64) uint64 { return row })
+	others := 0
+	for row := range uint64(filterRows) {
+		if !f.mayHave(row) {
+			t.Fatalf("hash %d is missing", row)
+		}
+		if f.mayHave(filterRows + row) {
+			others++
+		}
+	}
+	if others > filterRows/50 {
+		t.Errorf("%d of %d absent hashes pass", others, filterRows)
+	}
+}
+
+func TestAFilterDoesNotShowEqualValues(t *testing.T) {
+	_, different := filled(func(row uint64) uint64 { return row })
+	f, equal := filled(func(uint64) uint64 { return 7 })
+	if !f.mayHave(7) || equal < different*95/100 || equal > different*105/100 {
+		t.Errorf("%d bits for equal values, and %d for different ones", equal, different)
+	}
+}
