@@ -62,7 +62,9 @@ func (r *Codec) DomainVersion(domain cloakroom.Domain, version cloakroom.Version
 // value as it is compared, in guarded memory.
 func (r *Codec) ValueToken(f cloakroom.FieldNumber, form []byte) cloakroom.Token {
 	var sum [32]byte
-	r.keys.SourceMAC(&sum, contextUnique, []byte{byte(f >> 8), byte(f)}, form)
+	b := r.blocks.Get().(*block) // this runs inside securemem.Do, where allocating two bytes took 2 µs
+	defer r.release(b)
+	r.keys.SourceMAC(&sum, contextUnique, binary.BigEndian.AppendUint16(b.in[:0], uint16(f)), form)
 	return cloakroom.Token(sum[:16])
 }
 

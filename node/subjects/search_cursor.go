@@ -59,7 +59,8 @@ func (s *Service) openCursor(r *read, f *access.Field, q *api.Search) (c searchC
 		}
 	}
 	var sum [32]byte
-	securemem.Do(func() { s.keys.RequestMAC(&sum, context, []byte(r.caller.Principal), kind, q.Text) })
+	principal := []byte(r.caller.Principal) // allocating it inside Do took a tenth of an equals query
+	securemem.Do(func() { s.keys.RequestMAC(&sum, context, principal, kind, q.Text) })
 	c.binding = [16]byte(sum[:])
 	if q.Cursor == nil {
 		return c, nil

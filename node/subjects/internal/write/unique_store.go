@@ -76,7 +76,7 @@ func (x *reserver) readLinearizable(ctx context.Context, at []store.Position) (c
 
 // Reservations implements [unique.Store].
 func (x *reserver) Reservations(ctx context.Context, claims []*unique.Claim) ([][]unique.Reservation, error) {
-	var at []store.Position
+	at := make([]store.Position, 0, len(x.w.rules.View.Shards)*len(claims))
 	for _, shard := range x.w.rules.View.Shards {
 		for _, c := range claims {
 			at = append(at, store.Position{Shard: shard.ID, Token: c.Token})
@@ -134,6 +134,9 @@ func (x *reserver) restores(item int) bool {
 
 // noteHolders reads the hits, and adds those with an unexpired value to x.holders.
 func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *search.Query, hits []store.Position) error {
+	if len(hits) == 0 {
+		return nil
+	}
 	var at []store.Position
 	for _, hit := range hits {
 		id, err := x.w.Records.IDOf(cloakroom.SubjectField, hit.Token)
