@@ -68,7 +68,7 @@ func (a *account) decide(budgets []Budget, want Persons, keep int, now int64) Al
 			continue
 		}
 		if wait := a.wait(w, want, -free, now); wait > answer.Wait {
-			answer.Wait, answer.Over = wait, b
+			answer.Wait, answer.Over, answer.Room = wait, b, max(b.People-people-reserved, 0)
 		}
 	}
 	if answer.Wait > 0 || answer.Slice < minSlice {

@@ -3,8 +3,10 @@ package directory
 import "strings"
 
 const (
-	// MaxActors bounds the actors of one principal who have people counting against a budget.
+	// MaxActors bounds the actors of one principal who have people counting against a budget, at level 2.
 	MaxActors = 20_000
+	// MaxPackedActors replaces MaxActors from level 3 on.
+	MaxPackedActors = 500_000
 
 	maxActorHash = 32
 )
@@ -12,7 +14,7 @@ const (
 // ActorAccount returns the name of an actor's account. No principal has such a name.
 func ActorAccount(principal, actor string) string { return principal + "/" + actor }
 
-// actorUse counts the accounts and stored hashes of one principal's actors. A service can invent
+// actorUse counts the unpacked accounts and stored hashes of one principal's actors. A service can invent
 // actors, so both numbers have a limit.
 type actorUse struct{ accounts, hashes int }
 
@@ -38,15 +40,28 @@ func (a *account) hashes() (n int) {
 func (s *Spending) PredictActor(principal, actor string, budgets []Budget, want Persons) Allowance {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if a := s.accounts[ActorAccount(principal, actor)]; a != nil {
+	if a := s.find(ActorAccount(principal, actor)); a != nil {
 		return a.decide(budgets, want, 0, s.clock.Now)
 	}
 	return s.admitActor(principal, budgets)
 }
 
-// admitActor refuses a new actor if the principal already has MaxActors.
+// find returns an account, or nil. Of a packed one it returns a copy, without the people who have expired.
+func (s *Spending) find(name string) *account {
+	principal, actor, _ := strings.Cut(name, "/")
+	if t := s.packed[principal]; t != nil && t.accounts[actor].words != nil {
+		return unpack(t.accounts[actor].words, s.clock.Now)
+	}
+	return s.accounts[name]
+}
+
+// admitActor refuses a new actor if the principal has too many.
 func (s *Spending) admitActor(principal string, budgets []Budget) Allowance {
-	if s.actors[principal].accounts < MaxActors {
+	actors, limit := s.actors[principal].accounts, MaxActors
+	if t := s.packed[principal]; t != nil {
+		actors, limit = actors+len(t.accounts), MaxPackedActors
+	}
+	if actors < limit {
 		return Allowance{}
 	}
 	longest := budgets[len(budgets)-1]
@@ -54,7 +69,7 @@ func (s *Spending) admitActor(principal string, budgets []Budget) Allowance {
 }
 
 // chargeActor grants all people of a claim or none. Repeating a claim changes nothing.
-func (s *Spending) chargeActor(v *View, p *Principal, c *Claim) Allowance {
+func (s *Spending) chargeActor(v *View, p *Principal, c ActorWant, term int64) Allowance {
 	budgets, name, now := p.Grant.ActorBudgets, ActorAccount(p.Name, c.Actor), s.clock.Now
 	if len(budgets) == 0 {
 		return Allowance{}
@@ -62,23 +77,37 @@ func (s *Spending) chargeActor(v *View, p *Principal, c *Claim) Allowance {
 	if s.actors == nil {
 		s.countActors()
 	}
-	use := s.actors[p.Name]
+	if s.packed[p.Name] == nil && v.Settings.Level >= 3 {
+		s.packed[p.Name] = &packedActors{accounts: map[string]packedAccount{}}
+	}
+	packed, use := s.packed[p.Name], s.actors[p.Name] // below, use leaves out this actor
 	if old := s.accounts[name]; old != nil {
-		use.hashes -= old.hashes()
+		use = actorUse{use.accounts - 1, use.hashes - old.hashes()}
+	} else if old := s.find(name); old != nil {
+		packed.remove(c.Actor)
+		s.accounts[name], s.storedHashes = old, s.storedHashes+old.hashes()
 	} else if answer := s.admitActor(p.Name, budgets); answer.Full {
 		return answer
-	} else {
-		use.accounts++
 	}
 	a := s.accountOf(v, name, budgets)
 	s.storedHashes -= a.expire(now)
-	answer := a.decide(budgets, c.Want, 0, now)
+	answer, capacity := a.decide(budgets, c.Want, 0, now), maxHashes-use.hashes
 	answer.Slice = 0
+	if packed != nil { // actors who read very many people take nothing from the others
+		capacity = min(max(capacity, maxPackedHashes), maxPackedWords-packed.words)
+	}
 	if answer.Wait == 0 {
 		for _, w := range a.windows {
-			s.storedHashes += w.add(c.Want, now+c.For, maxHashes-use.hashes-a.hashes())
+			s.storedHashes += w.add(c.Want, now+term, capacity-a.hashes())
 		}
 	}
-	s.actors[p.Name] = actorUse{use.accounts, use.hashes + a.hashes()}
+	if packed != nil && a.hashes() <= maxPackedHashes {
+		packed.accounts[c.Actor] = a.pack()
+		packed.words, s.storedHashes = packed.words+len(packed.accounts[c.Actor].words), s.storedHashes-a.hashes()
+		delete(s.accounts, name)
+	} else {
+		use = actorUse{use.accounts + 1, use.hashes + a.hashes()}
+	}
+	s.actors[p.Name] = use
 	return answer
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"cloakroom"
@@ -37,7 +38,8 @@ type Claim struct {
 	Need   int     `json:"need,omitempty"`   // the smallest spare that the node can use
 
 	// Actor is a keyed hash. The claim then charges Want to the budgets of that actor, who has no slices.
-	Actor string `json:"actor_hash,omitempty"`
+	Actor  string      `json:"actor_hash,omitempty"`
+	Actors []ActorWant `json:"actors,omitempty"` // replaces Actor and Want in a claim for several actors
 
 	Binary bool `json:"-"` // encode the claim in claimFormat
 
@@ -46,14 +48,22 @@ type Claim struct {
 	Uptime int64  `json:"uptime_ms,omitempty"`
 }
 
+// ActorWant is one actor's part of a [Claim].
+type ActorWant struct {
+	Actor string  `json:"hash"`
+	Want  Persons `json:"want"`
+}
+
 // Allowance answers a [Claim]. It travels as JSON in the detail of the result.
 type Allowance struct {
-	Slice int    `json:"slice,omitempty"`   // replaces Keep, if people were wanted
-	Wait  int64  `json:"wait_ms,omitempty"` // above 0: refused, and the people may fit after this time
-	Over  Budget `json:"over,omitzero"`     // the budget that refused
+	Slice  int         `json:"slice,omitempty"`   // replaces Keep, if people were wanted
+	Wait   int64       `json:"wait_ms,omitempty"` // above 0: refused, and the people may fit after this time
+	Over   Budget      `json:"over,omitzero"`     // the budget that refused
+	Room   int         `json:"room,omitempty"`    // how many new people would fit Over
+	Actors []Allowance `json:"actors,omitempty"`  // one for each of the claim's Actors
 
 	Refused bool `json:"refused,omitempty"` // a node that sent Counts gets no lease
-	Full    bool `json:"full,omitempty"`    // the actor is new, and the principal has MaxActors
+	Full    bool `json:"full,omitempty"`    // the actor is new, and the principal has too many
 }
 
 // Allowance returns the answer to a claim.
@@ -93,7 +103,8 @@ func (c *Claim) valid() bool {
 			return false
 		}
 	}
-	if c.Actor != "" && (len(c.Actor) > maxActorHash || c.Counts != nil || len(c.Spent)+c.Keep > 0) {
+	if c.Actor != "" && (len(c.Actor) > maxActorHash || c.Counts != nil || len(c.Spent)+c.Keep > 0) ||
+		slices.ContainsFunc(c.Actors, func(a ActorWant) bool { return a.Actor == "" || len(a.Actor) > maxActorHash }) {
 		return false
 	}
 	return c.Leader != "" && c.Keep >= 0 && c.Keep <= keep && c.For >= 0 && c.For <= MaxTerm.Milliseconds() &&

@@ -14,8 +14,10 @@ import (
 type spendingImage struct {
 	Clock    budgetClock             `json:"clock"`
 	Accounts map[string]accountImage `json:"accounts,omitempty"`
+	Packed   map[string]uint         `json:"packed_actors,omitempty"` // the number of each principal's packed accounts
 
 	hashCount int // number of person hashes in all windows
+	packed    map[string]*packedActors
 }
 
 type accountImage struct {
@@ -38,6 +40,12 @@ func (s *Spending) image() spendingImage {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	image := spendingImage{Clock: s.clock, hashCount: s.storedHashes}
+	if len(s.packed) > 0 {
+		image.Packed, image.packed = map[string]uint{}, map[string]*packedActors{}
+	}
+	for principal, t := range s.packed {
+		image.Packed[principal], image.packed[principal] = uint(len(t.accounts)), &packedActors{accounts: maps.Clone(t.accounts)}
+	}
 	if len(s.accounts) > 0 {
 		image.Accounts = make(map[string]accountImage, len(s.accounts))
 	}
@@ -65,13 +73,7 @@ func (i *spendingImage) windows() (all []*windowImage) {
 // result for appendHashes if inBinary is set, and otherwise for the JSON object.
 func (i *spendingImage) sortHashes(inBinary bool) {
 	for _, w := range i.windows() {
-		hashes := map[int64]Persons{}
-		for person, until := range w.last {
-			hashes[until] = append(hashes[until], person)
-		}
-		for _, people := range hashes {
-			slices.Sort(people)
-		}
+		hashes := byTime(w.last)
 		w.last = nil
 		if inBinary {
 			w.hashes = hashes
@@ -79,6 +81,17 @@ func (i *spendingImage) sortHashes(inBinary bool) {
 			w.People = hashes
 		}
 	}
+}
+
+func byTime(last map[uint64]int64) map[int64]Persons {
+	hashes := map[int64]Persons{}
+	for person, until := range last {
+		hashes[until] = append(hashes[until], person)
+	}
+	for _, people := range hashes {
+		slices.Sort(people)
+	}
+	return hashes
 }
 
 // appendHashes appends the person hashes of all windows. Numbers are big-endian. For each window,
@@ -119,7 +132,7 @@ func (i *spendingImage) readHashes(r *bufio.Reader) error {
 		}
 		i.hashCount += len(w.last)
 	}
-	if i.hashCount == 0 {
+	if i.hashCount+len(i.Packed) == 0 {
 		return cloakroom.ErrMalformed
 	}
 	return nil
@@ -143,7 +156,7 @@ func (i *spendingImage) valid() bool {
 func (s *Spending) restore(image *spendingImage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.clock, s.accounts, s.storedHashes = image.Clock, make(map[string]*account), 0
+	s.clock, s.accounts, s.storedHashes, s.packed = image.Clock, make(map[string]*account), 0, maps.Collect(maps.All(image.packed))
 	for name, from := range image.Accounts {
 		a := &account{slices: maps.Collect(maps.All(from.Slices)), counts: maps.Collect(maps.All(from.Counts))}
 		for i := range from.Windows {

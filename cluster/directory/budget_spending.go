@@ -11,9 +11,10 @@ import (
 type Spending struct {
 	mu           sync.RWMutex
 	clock        budgetClock
-	accounts     map[string]*account // keyed by principal, or by [ActorAccount]
-	storedHashes int                 // number of person hashes in all windows
-	actors       map[string]actorUse // keyed by principal; derived from accounts
+	accounts     map[string]*account      // keyed by principal, or by [ActorAccount]
+	storedHashes int                      // number of person hashes in all windows
+	actors       map[string]actorUse      // keyed by principal; derived from accounts
+	packed       map[string]*packedActors // keyed by principal; their actors are not in accounts
 }
 
 // budgetClock adds up the uptime of the directory's leaders, so setting a wall clock does
@@ -40,7 +41,7 @@ func (m *Machine) Spending() *Spending { return &m.spending }
 func (s *Spending) Idle() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return len(s.accounts) == 0
+	return len(s.accounts)+len(s.packed) == 0
 }
 
 // Used returns how many people count against a budget, and how much further capacity is reserved.
@@ -70,7 +71,7 @@ func (s *Spending) Counted(name string, b Budget, people Persons) []bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	counted := make([]bool, len(people))
-	if a := s.accounts[name]; a != nil {
+	if a := s.find(name); a != nil {
 		for i, person := range people {
 			_, counted[i] = a.windowOf(b).last[person]
 		}
@@ -91,7 +92,13 @@ func (s *Spending) claim(v *View, c *Claim) Result {
 	case p == nil:
 		return notFound("no such principal")
 	case c.Actor != "":
-		return s.chargeActor(v, p, c).result()
+		return s.chargeActor(v, p, ActorWant{c.Actor, c.Want}, c.For).result()
+	case c.Actors != nil:
+		var answer Allowance
+		for _, one := range c.Actors {
+			answer.Actors = append(answer.Actors, s.chargeActor(v, p, one, c.For))
+		}
+		return answer.result()
 	case len(p.Grant.Budgets) == 0:
 	case c.Counts != nil:
 		return s.accountOf(v, p.Name, p.Grant.Budgets).count(p.Grant.Budgets, c, s.clock.Now)
@@ -108,6 +115,7 @@ func (s *Spending) expireAll() {
 			delete(s.accounts, name)
 		}
 	}
+	maps.DeleteFunc(s.packed, func(_ string, t *packedActors) bool { return t.expire(s.clock.Now) == 0 })
 	s.countActors()
 }
 

@@ -47,7 +47,7 @@ type Machine struct {
 // New returns a machine before its first command: the view of epoch 0, with an
 // empty schema and no shards.
 func New() *Machine {
-	m := &Machine{}
+	m := &Machine{spending: Spending{packed: map[string]*packedActors{}}}
 	m.view.Store((&View{
 		Schema:    newSchema(0, nil),
 		SlotTable: new([cloakroom.Slots]cloakroom.ShardID),

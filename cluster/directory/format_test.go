@@ -78,6 +78,7 @@ func samples() map[string]*Command {
 		"begin-rekey": {BeginRekey: &Rekey{Order: Digest{1}, Replaces: "old", Fingerprint: "new", Deliveries: [][]byte{{7}}, Revoke: []string{"custodian-1"},
 			Recovery: Recovery{Recipient: "age1pq1xyz", Threshold: 1, Shares: []Digest{{1}}, Others: []string{"older"}}}},
 		"confirm-share":   {ConfirmShare: &ConfirmShare{Fingerprint: "new", Number: 1, Cancel: true, At: asked}},
+		"claim-actors":    {Claim: &Claim{Principal: "renderer", Holder: "h", Seq: 1, For: 1000, Actors: []ActorWant{{"1f", Persons{7}}}, Leader: "l", Uptime: 9000}},
 		"claim-actor":     {Claim: &Claim{Principal: "renderer", Holder: "h", Seq: 1, Want: []uint64{7}, For: 1000, Actor: "1f", Leader: "l", Uptime: 9000}},
 		"rotate-token":    {RotateToken: &RotateToken{Name: "renderer", Credential: Digest{8}, OverlapSec: 3600, WrapSec: 60, By: "access-1", At: asked}},
 		"end-old-tokens":  {EndOldTokens: &EndOldTokens{Name: "renderer", By: "access-1"}},
@@ -271,6 +272,11 @@ func FuzzDecodeResult(f *testing.F) {
 // FuzzRestore: no bytes make Restore panic, and what it accepts it writes back.
 func FuzzRestore(f *testing.F) {
 	f.Add(image(f, New()))
+	packed, err := os.ReadFile("testdata/snapshot-4.golden")
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(packed)
 	l := newFeeder(f)
 	history(l)
 	f.Add(image(f, l.Machine))

@@ -15,7 +15,8 @@ import (
 //	1  shard logs can be on disk; nodes report their log positions to the directory; a shard can
 //	   recover from one copy, and records its loss; the ledger keeps each tombstone's version and domain
 //	2  a replica stops at a command that it does not know; docs/operate/upgrade.md has the other rules
-//	3  browser grants that have ended stay ended; the machine reviews changes of retired fields
+//	3  browser grants that have ended stay ended; the machine reviews changes of retired fields;
+//	   the accounts of actors are packed, and one claim can charge many
 //
 // Levels 0 to 2 are released and never change. Level 3 can grow until the next release.
 const Level = 3

@@ -3,6 +3,7 @@ package directory
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -23,11 +24,13 @@ import (
 //	9+n     38 …   the rows, in insertion order; see row
 //
 // From level 1 on, snapshots have format 2, whose rows have 48 bytes. From level 2 on, they have format 3
-// if any budget stores person hashes. The hashes then follow the JSON object; see appendHashes.
+// if any budget stores person hashes. The hashes then follow the JSON object; see appendHashes. From level 3 on,
+// they have format 4 if there are packed accounts, which follow the hashes; see writePacked.
 const (
 	SnapshotFormat = 1
 	snapshotMarked = 2
 	snapshotHashes = 3
+	snapshotPacked = 4
 )
 
 // rowWidth returns the bytes of a row in a snapshot of that format.
@@ -67,28 +70,33 @@ func (m *Machine) Snapshot() *Image {
 // WriteTo writes the image; the same state gives the same bytes.
 func (i *Image) WriteTo(w io.Writer) (int64, error) {
 	format := byte(SnapshotFormat)
-	if level := i.View.Settings.Level; level >= 2 && i.Spending.hashCount > 0 {
+	if level := i.View.Settings.Level; len(i.Spending.Packed) > 0 {
+		format = snapshotPacked
+	} else if level >= 2 && i.Spending.hashCount > 0 {
 		format = snapshotHashes
 	} else if level > 0 {
 		format = snapshotMarked
 	}
-	i.sorted.Do(func() { i.Spending.sortHashes(format == snapshotHashes) })
+	i.sorted.Do(func() { i.Spending.sortHashes(format >= snapshotHashes) })
 	data, err := i.appendHead([]byte{format})
 	if err != nil {
 		return 0, fmt.Errorf("write directory snapshot: %w", err)
 	}
-	if format == snapshotHashes {
+	if format >= snapshotHashes {
 		data = i.Spending.appendHashes(data)
 	}
 	n, err := w.Write(data)
-	if err != nil {
-		return int64(n), fmt.Errorf("write directory snapshot: %w", err)
+	var packed, rows int64
+	if err == nil {
+		packed, err = i.Spending.writePacked(w)
 	}
-	rows, err := i.ledger.writeTo(w, rowWidth(format))
-	if err != nil {
-		return int64(n) + rows, fmt.Errorf("write directory snapshot: %w", err)
+	if err == nil {
+		rows, err = i.ledger.writeTo(w, rowWidth(format))
 	}
-	return int64(n) + rows, nil
+	if err != nil {
+		err = fmt.Errorf("write directory snapshot: %w", err)
+	}
+	return int64(n) + packed + rows, err
 }
 
 // appendHead appends the JSON object and its length to dst.
@@ -111,8 +119,8 @@ func (m *Machine) Restore(r io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("restore directory: %w", err)
 	}
-	if image.format == snapshotHashes {
-		if err := image.Spending.readHashes(in); err != nil {
+	if image.format >= snapshotHashes {
+		if err := cmp.Or(image.Spending.readHashes(in), image.Spending.readPacked(in)); err != nil {
 			return fmt.Errorf("restore directory: people of budgets: %w", err)
 		}
 	}
@@ -138,7 +146,7 @@ func readHead(r io.Reader) (*Image, error) {
 	}
 	size := binary.BigEndian.Uint32(head[1:])
 	switch {
-	case head[0] < SnapshotFormat || head[0] > snapshotHashes:
+	case head[0] < SnapshotFormat || head[0] > snapshotPacked:
 		return nil, fmt.Errorf("unknown format %d", head[0])
 	case size > MaxSnapshotBytes && head[0] == SnapshotFormat:
 		return nil, cloakroom.ErrTooLarge
@@ -149,7 +157,7 @@ func readHead(r io.Reader) (*Image, error) {
 		return nil, fmt.Errorf("cut short: %w", cloakroom.ErrMalformed)
 	}
 	image := &Image{format: head[0]}
-	if err := json.Unmarshal(body, image); err != nil || !image.Spending.valid() {
+	if err := json.Unmarshal(body, image); err != nil || !image.Spending.valid() || (len(image.Spending.Packed) > 0) != (image.format == snapshotPacked) {
 		return nil, cloakroom.ErrMalformed
 	}
 	if fault := image.View.fault(); fault != "" {

@@ -31,7 +31,11 @@ func (m *Monitor) budgetWarnings() (list []cluster.Warning) {
 				full = append(full, r.Budget)
 				continue
 			}
-			list = append(list, cluster.Warning{Kind: sysapi.WarnBudget, Text: fmt.Sprintf("%s has refused an actor of %s at the budget %v", m.cfg.Name, p.Name, r.Budget),
+			text := fmt.Sprintf("%s has refused an actor of %s at the budget %v", m.cfg.Name, p.Name, r.Budget)
+			if r.Full {
+				text += ", because " + r.Detail()
+			}
+			list = append(list, cluster.Warning{Kind: sysapi.WarnBudget, Text: text,
 				Action: "`audit query --principal " + p.Name + "` names the actor; if each actor needs more, run `cloakroom principals update " + p.Name + " --actor-budget PEOPLE/WINDOW`"})
 		}
 		for _, b := range p.Grant.Budgets {

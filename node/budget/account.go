@@ -39,6 +39,7 @@ type account struct {
 func newAccount(g *Gate, principal string) *account {
 	a := &account{gate: g, principal: principal, turn: make(chan struct{}, 1)}
 	a.names.maxBytes, a.names.refill = g.MaxBytes, a.askForRefill
+	a.actors.turn, a.actors.waiting = make(chan struct{}, 1), make(chan *waitingClaim)
 	a.counters.Store(new([]*counter))
 	return a
 }

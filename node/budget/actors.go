@@ -19,6 +19,16 @@ type actors struct {
 	paid         atomic.Pointer[paid] // keyed by the sum of the person's and the actor's hash
 	backoffUntil atomic.Int64
 	mu           sync.Mutex // held while paid is replaced
+
+	turn    chan struct{}      // a lock that allows one claim for many actors at a time
+	waiting chan *waitingClaim // unbuffered; the holder of turn receives the claims that go with its own
+}
+
+// waitingClaim is an actor's claim that another request may send.
+type waitingClaim struct {
+	directory.Claim
+	answer directory.Allowance
+	done   chan error // capacity 1; answer is set before
 }
 
 // ChargeActor is [Gate.Charge] for the budgets of one actor, who is named by a keyed hash.
@@ -67,8 +77,7 @@ func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []direc
 				return refusal(answer)
 			}
 		}
-		g.claims.Add(1)
-		switch answer, err := g.directory.Claim(ctx, claim); {
+		switch answer, err := a.sendActor(ctx, claim); {
 		case err != nil:
 			_ = wait.For(ctx, retryPause) // the loop checks ctx
 		case answer.Wait > 0:
@@ -80,6 +89,53 @@ func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []direc
 		}
 	}
 	return cloakroom.ErrBudgetUnavailable
+}
+
+// sendActor sends an actor's claim. From level 3 on, the claims that arrive during one commit share the next.
+func (a *account) sendActor(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
+	if a.gate.directory.Level() < 3 || len(claim.Want) > cloakroom.MaxResolveIDs {
+		a.gate.claims.Add(1)
+		return a.gate.directory.Claim(ctx, claim)
+	}
+	own := &waitingClaim{Claim: claim, done: make(chan error, 1)}
+	select {
+	case a.actors.waiting <- own:
+	case a.actors.turn <- struct{}{}:
+		a.sendTogether(ctx, own)
+		<-a.actors.turn
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-own.done:
+		return own.answer, err
+	case <-ctx.Done():
+		return directory.Allowance{}, ctx.Err()
+	}
+}
+
+// sendTogether sends one claim for next and for those that wait.
+func (a *account) sendTogether(ctx context.Context, next *waitingClaim) {
+	const maxActors, maxPeople = 64, 8192 // so that the answer fits a result, and the claim a log entry
+	var all []*waitingClaim
+	claim := directory.Claim{Principal: a.principal, Seq: 1}
+	for people := 0; next != nil; {
+		claim.Actors, claim.For = append(claim.Actors, directory.ActorWant{Actor: next.Actor, Want: next.Want}), max(claim.For, next.For)
+		all, people, next = append(all, next), people+len(next.Want), nil
+		if len(all) < maxActors && people < maxPeople {
+			select {
+			case next = <-a.actors.waiting:
+			default:
+			}
+		}
+	}
+	a.gate.claims.Add(1)
+	answer, err := a.gate.directory.Claim(ctx, claim)
+	for i, c := range all {
+		if err == nil {
+			c.answer = answer.Actors[i]
+		}
+		c.done <- err
+	}
 }
 
 func (a *actors) hasPaid(actor uint64, budgets []directory.Budget, people directory.Persons, now time.Duration) bool {

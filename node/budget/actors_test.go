@@ -1,10 +1,15 @@
 package budget
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"os"
 	"slices"
+	"strconv"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"cloakroom/cluster/directory"
@@ -30,5 +35,98 @@ func TestAnActorsPeopleCountBeforeTheReplicaKnowsThem(t *testing.T) {
 		if got := g.Counted("desk", actor, over, directory.Persons{1, 2}); !slices.Equal(got, want) {
 			t.Errorf("actor %d: counted %v, want %v", actor, got, want)
 		}
+	}
+}
+
+func (laggingDirectory) Level() uint32 { return 2 }
+
+func newActorsCluster(t *testing.T, seed uint64, level uint32, budgets ...string) *testCluster {
+	w := newTestCluster(t, seed, level, budgets...)
+	w.locked(func() {
+		result := w.walk.Apply(&directory.Command{PutPrincipal: &directory.Principal{Name: "ward", Credential: directory.Digest{78},
+			Grant: directory.Grant{Actions: []directory.Action{directory.Resolve}, Form: directory.FormPlain, RequireActor: true, ActorBudgets: w.budgets}}})
+		if err := result.Err(); err != nil {
+			t.Fatal(err)
+		}
+	})
+	return w
+}
+
+func (w *testCluster) readAs(actor, node, first, count int) error {
+	var gate *Gate
+	w.locked(func() { gate = w.nodes[node].gate })
+	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
+	defer cancel()
+	return gate.ChargeActor(ctx, "ward", hashes(-1-actor, 1)[0], w.budgets, hashes(first, count))
+}
+
+// Callers race at all nodes, while claims get lost or repeated, and leaders die and restart from snapshots.
+func TestNoPeriodShowsAnActorMorePeopleThanTheirBudget(t *testing.T) {
+	runs, _ := strconv.Atoi(os.Getenv("RUNS"))
+	for seed := range uint64(cmp.Or(runs, 3)) {
+		synctest.Test(t, func(t *testing.T) {
+			w := newActorsCluster(t, seed, 3-uint32(seed%3/2), "20/1m", "40/3m")
+			w.locked(func() { w.lossy, w.delay = true, 20*time.Millisecond })
+			var callers sync.WaitGroup
+			end := time.Now().Add(4 * time.Minute)
+			for actor := range 5 {
+				shown, most := map[int]time.Time{}, make([]int, len(w.budgets))
+				for range 4 {
+					callers.Go(func() {
+						for time.Now().Before(end) {
+							first, count := w.draw(100), 1+w.draw(4)
+							if w.readAs(actor, w.draw(3), first, count) == nil {
+								w.locked(func() {
+									for i := range count {
+										shown[first+i] = time.Now()
+									}
+									updatePeak(most, w.budgets, shown, 1)
+								})
+							}
+							w.advance(time.Until(time.Now().Truncate(2 * time.Second).Add(2 * time.Second))) // so that claims meet
+						}
+					})
+				}
+				defer func() {
+					for i, b := range w.budgets {
+						if most[i] > b.People || most[i] < b.People/4 {
+							t.Errorf("seed %d: actor %d saw %d people under %v", seed, actor, most[i], b)
+						}
+					}
+				}()
+			}
+			for time.Now().Before(end) {
+				w.advance(time.Duration(w.draw(40_000)) * time.Millisecond)
+				w.restart(w.draw(3))
+			}
+			callers.Wait()
+		})
+	}
+}
+
+func TestActorsShareClaimsFromLevel3On(t *testing.T) {
+	for level, most := range map[uint32]uint64{2: 200, 3: 12} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newActorsCluster(t, 1, level, "1000/1h")
+			w.locked(func() { w.delay = time.Millisecond })
+			for actor := 0; actor < 200; actor += 2 {
+				if err := w.readAs(actor, 1, 5000, 999); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var callers sync.WaitGroup
+			for actor := range 200 {
+				callers.Go(func() {
+					over, refused := errors.AsType[*Exceeded](w.readAs(actor, 0, 0, 2+actor/180*998))
+					if refused != (actor%2 == 0) || refused && over.Room != 1 {
+						t.Errorf("actor %d: got %+v", actor, over)
+					}
+				})
+			}
+			callers.Wait()
+			if claims := w.nodes[0].gate.claims.Load(); claims > most {
+				t.Errorf("level %d: %d claims", level, claims)
+			}
+		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 type Exceeded struct {
 	Budget    directory.Budget
 	Wait      time.Duration // whole seconds
+	Room      int           // how many new people would fit, at most
 	Oversized bool          // the request alone is larger than the budget
 	Actor     bool          // the budget is that of one actor
 	Full      bool          // the actor is new, and the principal has too many
@@ -21,14 +22,14 @@ type Exceeded struct {
 func oversized(budgets []directory.Budget, people directory.Persons) error {
 	for _, b := range budgets {
 		if len(people) > b.People {
-			return &Exceeded{Budget: b, Wait: b.Window(), Oversized: true}
+			return &Exceeded{Budget: b, Wait: b.Window(), Oversized: true, Room: b.People}
 		}
 	}
 	return nil
 }
 
 func refusal(answer directory.Allowance) *Exceeded {
-	return &Exceeded{Budget: answer.Over, Full: answer.Full, Wait: time.Duration((answer.Wait+999)/1000) * time.Second}
+	return &Exceeded{Budget: answer.Over, Full: answer.Full, Room: answer.Room, Wait: time.Duration((answer.Wait+999)/1000) * time.Second}
 }
 
 // Error returns the detail.
@@ -48,7 +49,7 @@ func (e *Exceeded) Detail() string {
 	}
 	switch {
 	case e.Full:
-		return fmt.Sprintf("%d other actors count against the budgets of this principal, which is the limit: try again in %v", directory.MaxActors, e.Wait)
+		return fmt.Sprintf("this principal has reached its limit of %d actors who count against a budget (%d below level 3): try again in %v", directory.MaxPackedActors, directory.MaxActors, e.Wait)
 	case e.Oversized:
 		return fmt.Sprintf("the request names more people than the whole budget %s allows: ask for fewer", budget)
 	}
