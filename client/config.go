@@ -43,8 +43,8 @@ type Config struct {
 	// Actor says on whose behalf the client calls, for a program that serves one person.
 	// A server uses [WithActor].
 	Actor string
-	// PartialBudget makes a resolve that exceeds the budget return the people who have been
-	// counted already, and list the others in OverBudget. Otherwise the resolve fails as a whole.
+	// PartialBudget makes a resolve that exceeds the budget return the people who
+	// fit, and list the others in OverBudget. Otherwise the resolve fails as a whole.
 	PartialBudget bool
 	// Purpose says why the client calls. A grant that lists purposes needs one for
 	// writes and erasures too. [Query.Purpose] overrides it for one read.

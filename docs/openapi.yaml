@@ -1894,7 +1894,7 @@ components:
         purpose: { $ref: "#/components/schemas/Name" }
         partial_budget:
           type: boolean
-          description: "If a budget has no room for all ids, answer for those that count already and list the others in `over_budget`, instead of 429."
+          description: "If a budget has no room for all ids, answer for those that count already and for the first new ones that fit, and list the others in `over_budget`, instead of 429."
         partial:
           type: boolean
           description: |

@@ -72,6 +72,32 @@ func TestPartialBudgetServesPeopleAlreadyCounted(t *testing.T) {
 	}
 }
 
+func TestPartialBudgetServesTheFirstNewPeopleThatFit(t *testing.T) {
+	t.Parallel()
+	h := mustStart(t, withActorBudget(4, 9))
+	ids := h.depositAll(slices.Repeat([]string{ada}, 12))
+	pick := func(at ...int) (picked []string) {
+		for _, i := range at {
+			picked = append(picked, ids[i])
+		}
+		return picked
+	}
+	served := func(actor string, at ...int) (got []int) {
+		body := h.callWithRetry("POST", "/v1/resolve", `{"partial_budget":true,`+resolveBody(`"display_name"`, pick(at...)...)[1:], asActor(actor)...).want(t, 200, "").body
+		return slices.DeleteFunc(at, func(i int) bool { return !strings.Contains(body, ids[i]+`":`) })
+	}
+	got := fmt.Sprint(served("anna", 0, 1), served("anna", 2, 3, 4, 0), served("anna", 4, 1), // her own budget
+		served("bert", 4, 5, 6, 7, 8, 9),                      // more than a whole budget
+		served("cleo", 9, 10, 11, 0), served("dora", 8, 9, 1)) // the service's budget
+	if want := "[0 1] [2 3 0] [1] [4 5 6 7] [9 0] [9 1]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	h.wantReaders(ids[10], "")
+	if lines := h.node.AuditLines(); strings.Count(lines, `"over_budget":1`) != 3 || strings.Count(lines, `"over_budget":2`) != 2 {
+		t.Errorf("the audit log does not count the people who were left out:\n%s", lines)
+	}
+}
+
 func TestEachActorHasABudgetOverAllNodes(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -85,9 +111,9 @@ func TestEachActorHasABudgetOverAllNodes(t *testing.T) {
 		}
 	}
 	nodes[1].resolvePartial(1, ids[1:3], asActor("anna")...)
-	nodes[1].resolvePartial(2, ids[2:4], asActor("bert")...) // her refusals have cost the service nothing
-	nodes[1].resolvePartial(0, ids[4:6], asActor("cleo")...) // the service has room for one
-	nodes[1].resolvePartial(0, ids[6:8], asActor("dora")...)
+	nodes[1].resolvePartial(2, ids[2:4], asActor("bert")...)                                                                             // her refusals have cost the service nothing
+	nodes[1].callWithRetry("POST", "/v1/resolve", resolveBody(`"display_name"`, ids[4:6]...), asActor("cleo")...).want(t, 429, "budget") // the service has room for one
+	nodes[1].callWithRetry("POST", "/v1/resolve", resolveBody(`"display_name"`, ids[6:8]...), asActor("dora")...).want(t, 429, "budget")
 	nodes[1].resolvePartial(2, ids[:2], asActor("dora")...) // she has not paid for that refusal
 	nodes[1].resolvePartial(0, ids[6:7], asActor("bert")...)
 	nodes[1].resolvePartial(1, ids[7:8], asActor("emil")...) // bert's refusal has left the last place free

@@ -99,7 +99,7 @@ func TestBrowserGrantResolvesAsItsIssuerAtEveryNode(t *testing.T) {
 	h.callWithRetry("POST", "/v1/browser-grants", mintBody(toRead(more...)), as...).want(t, 429, "budget")
 	gentle := h.mint(toRead(more...)+`,"partial_budget":true`, as...)
 	pages[0].browserResolve(gentle, more...).want(t, 429, "budget").wantCORS(t, true)
-	pages[0].resolvePartial(1, more, gentle.headers()...)
+	pages[0].resolvePartial(2, more, gentle.headers()...)
 
 	if err := h.updateGrant("pages", sysapi.GrantChange{Actions: []string{"resolve"}})(); err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ export interface Options {
   noun?: string;
   /** Keeps resolved values in this process. The grant needs the action `events`. Default: off. */
   cache?: boolean | CacheOptions;
-  /** Over the budget, a resolve still returns the people who already count, and lists the others. Default: false. */
+  /** Over the budget, a resolve still returns the people who count or fit, and lists the others. Default: false. */
   partialBudget?: boolean;
   /**
    * The fields that hold a day. Reads return a Date at midnight in UTC for them. Writes take a Date at midnight, in UTC

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"html"
 	"net/http/httptest"
@@ -55,9 +56,10 @@ func readersRules(g *gatewayRig) {
 func readersBudgets(g *gatewayRig) {
 	ada, bob, eve, sam := g.visitor("Ada").signIn(), g.visitor("Bob").signIn(), g.visitor("Eve").signIn(), g.visitor("Sam", "support").signIn()
 	g.equal("5,000 invented ids", eve.resolve("display_name", invented(5000)...).status, 413)
-	g.equal("1,000 invented ids", len(eve.resolve("display_name", invented(1000)...).json["over_budget"].([]any)), 1000)
+	six, _ := json.Marshal(object{"ids": invented(6), "fields": []string{"display_name"}})
+	g.equal("too many, without partial_budget", eve.call("/v1/resolve", string(six), "Origin", shopOrigin).status, 429)
 	g.equal("a refusal costs nothing", eve.sees(ada.id, "display_name"), "Ada Quillfeather")
-	eve.resolve("display_name", invented(4)...)
+	g.equal("1,000 invented ids", len(eve.resolve("display_name", invented(1000)...).json["over_budget"].([]any)), 996)
 	eve.at = 1
 	eve.signIn()
 	g.equal("over the budget, with a new session at another gateway", []string{eve.sees(bob.id, "display_name"), eve.sees(invented(1)[0], "display_name")}, "[over_budget over_budget]")

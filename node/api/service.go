@@ -231,6 +231,6 @@ type Query struct {
 	Fields [][]byte              // distinct names, as the caller wrote them
 	Form   []byte                // empty: the form of the grant
 
-	// PartialBudget asks for the people who are already counted, if not all fit the budget.
+	// PartialBudget asks for the people who fit the budget, if not all do.
 	PartialBudget bool
 }

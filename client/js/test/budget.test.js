@@ -15,8 +15,8 @@ test("over the budget, the people who count keep their names", async (t) => {
   const [ada, bo, cy, di] = ids;
   assert.deepEqual((await client.resolve([ada], ["display_name"])).overBudget, []);
 
-  // Together they do not fit, but the smaller call does.
-  const [large, small] = await Promise.all([client.names([ada, cy, di]), client.name(bo)]);
+  // The first new person fits, and the others do not.
+  const [small, large] = await Promise.all([client.name(bo), client.names([ada, cy, di])]);
   assert.deepEqual([...large.values(), small], ["Ada", label(cy), label(di), "Bo"]);
   assert.deepEqual(
     errors.map(({ code }) => code),

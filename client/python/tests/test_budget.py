@@ -16,11 +16,11 @@ class PartialBudget(Case):
         ada, bo, cy, di = (client.deposit({"display_name": name}).id for name in ("Ada", "Bo", "Cy", "Di"))
         self.assertEqual(client.resolve([ada], ["display_name"]).over_budget, [])
 
-        async def page():  # together they do not fit, but the smaller call does
+        async def page():  # the first new person fits, and the others do not
             shared = AsyncCloakroom(client)
-            return await asyncio.gather(shared.names([ada, cy, di]), shared.name(bo))
+            return await asyncio.gather(shared.name(bo), shared.names([ada, cy, di]))
 
-        large, small = asyncio.run(page())
+        small, large = asyncio.run(page())
         self.assertEqual([*large.values(), small], ["Ada", label(cy), label(di), "Bo"])
         self.assertEqual([error.code for error in errors], ["budget"])
 

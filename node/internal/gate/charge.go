@@ -24,8 +24,8 @@ func (g *Gate) Charge(ctx context.Context, e *Entry, ids ...cloakroom.Pseudonym)
 	return err
 }
 
-// ChargeSome is like [Gate.Charge], but if a budget is used up, it charges only the ids that already count against
-// it. It moves those to the front and returns their number, and the refusal for the others.
+// ChargeSome is like [Gate.Charge], but if a budget is used up, it charges the ids that already count against it, and
+// the first new ones that fit. It moves those to the front and returns their number, and the refusal for the others.
 func (g *Gate) ChargeSome(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym) (int, *budget.Exceeded, error) {
 	return g.charge(ctx, e, ids, true)
 }
@@ -84,7 +84,7 @@ func (g *Gate) spend(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, p
 			if !refused || !some {
 				return 0, nil, err
 			}
-			kept := moveToFront(ids, people, g.Budgets.Counted(e.Principal, actor, refusal, people))
+			kept := moveToFront(ids, people, fitting(g.Budgets.Counted(e.Principal, actor, refusal, people), refusal))
 			if kept == len(people) { // the budget was tightened or blocked
 				kept = 0
 			}
@@ -94,7 +94,19 @@ func (g *Gate) spend(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, p
 	return len(people), over, nil
 }
 
-// moveToFront moves the marked people and their ids to the front, and returns their number.
+// fitting adds the first new people that fit a budget to the marks of those who count against it.
+func fitting(counted []bool, refusal *budget.Exceeded) []bool {
+	uncounted := len(slices.DeleteFunc(slices.Clone(counted), func(counts bool) bool { return counts }))
+	room := min(refusal.Room, refusal.Budget.People-len(counted)+uncounted)
+	for i := range counted {
+		if !counted[i] && room > 0 {
+			counted[i], room = true, room-1
+		}
+	}
+	return counted
+}
+
+// moveToFront moves the marked people and their ids to the front, and returns their number. They keep their order.
 func moveToFront(ids []cloakroom.Pseudonym, people directory.Persons, marked []bool) (n int) {
 	for i := range people {
 		if marked[i] {

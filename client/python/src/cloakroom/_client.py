@@ -66,7 +66,7 @@ class Cloakroom:
         actor: On whose behalf all calls are made, in a program that serves one person. A server uses `as_actor`.
         noun: The first word of a fallback label.
         cache: Keeps resolved values in this process. The grant needs the action `events`.
-        partial_budget: Over the budget, a resolve still returns the people who already count, and lists the others.
+        partial_budget: Over the budget, a resolve still returns the people who count or fit, and lists the others.
         dates: The fields whose values `resolve`, `get` and `search` return as `date`. A write always takes a `date`.
         sealed: Seals and opens the fields that it names. It comes from `cloakroom.sealed`. The `context` of a call ties
             sealed values to their person, in 1 to 255 bytes; the default is the pseudonym. A read of several people

@@ -24,6 +24,8 @@ const (
 	roleSignIn  = "sign-in"
 	roleSession = "session"
 	roleErase   = "erase"
+
+	whole = " whole" // after a role, it names the client that asks without partial_budget
 )
 
 // Principal is one of the principals that the gateway calls the cluster as.

@@ -171,7 +171,10 @@ func (s *Server) read(ctx context.Context, session *session, people map[cloakroo
 	if s.now().Unix()-session.Started <= staleSeconds {
 		query.Level = cloakroom.Linearizable // so that the first page has the name of this sign-in
 	}
-	covered, answered, failed := false, false, false
+	covered, answered, failed, suffix := false, false, false, ""
+	if !q.PartialBudget { // a refused request must not use up the budget
+		suffix = whole
+	}
 	for _, rule := range s.cfg.rules(session) {
 		query.Fields = common(rule.Fields, q.Fields)
 		if len(query.Fields) == 0 || q.Purpose != "" && q.Purpose != rule.Purpose {
@@ -187,8 +190,10 @@ func (s *Server) read(ctx context.Context, session *session, people map[cloakroo
 		if len(ids) == 0 {
 			continue
 		}
-		result, err := s.cluster(rule.Name, s.cfg.application(session.App)).Resolve(ctx, ids, query)
-		if err != nil {
+		result, err := s.cluster(rule.Name+suffix, s.cfg.application(session.App)).Resolve(ctx, ids, query)
+		if p, ok := errors.AsType[*client.Problem](err); ok && errors.Is(err, cloakroom.ErrBudgetExceeded) {
+			result, err = &client.Resolved{OverBudget: ids, RetryAfter: p.RetryAfter}, nil
+		} else if err != nil {
 			s.clusterFailed("resolve", fmt.Errorf("rule %s: %w", rule.Name, err))
 			result = &client.Resolved{Unavailable: ids}
 		}

@@ -48,13 +48,17 @@ func New(cfg *Config, log *slog.Logger, now func() time.Time) (*Server, error) {
 	}
 	for _, p := range cfg.Principals() {
 		options := cfg.ClientConfig()
-		options.TokenFile, options.PartialBudget = p.TokenFile, p.id.role != roleCodes
+		options.TokenFile = p.TokenFile
 		if len(p.Grant.Purposes) > 0 {
 			options.Purpose = p.Grant.Purposes[0]
 		}
-		var err error
-		if s.clients[p.id], err = client.New(options); err != nil {
-			return nil, fmt.Errorf("principal %s: %w", p.Grant.Name, err)
+		for _, suffix := range []string{"", whole} {
+			options.PartialBudget = suffix != whole
+			c, err := client.New(options)
+			if err != nil {
+				return nil, fmt.Errorf("principal %s: %w", p.Grant.Name, err)
+			}
+			s.clients[principalID{p.id.role + suffix, p.id.domain}] = c
 		}
 	}
 	for _, p := range cfg.Providers {

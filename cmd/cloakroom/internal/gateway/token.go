@@ -117,7 +117,7 @@ func (s *Server) redeem(r *http.Request) (c code, _ *oauthError) {
 	case errors.Is(err, errNoSession):
 		return c, badRequest("invalid_grant", "The session has ended.")
 	case errors.Is(err, cloakroom.ErrBudgetExceeded):
-		s.log.Warn("a code was used twice, or 20,000 others were used in two minutes", "application", app.ID)
+		s.log.Warn("a code was used twice, or too many others were used in two minutes", "application", app.ID)
 		return c, badRequest("invalid_grant", "The code was used already.")
 	case err != nil:
 		return c, errTryLater
@@ -131,7 +131,7 @@ func (s *Server) spend(ctx context.Context, code string) error {
 	var nobody cloakroom.Pseudonym
 	rand.Read(nobody[:])
 	nobody.SetRandomForm()
-	_, err := s.clients[principalID{roleCodes, defaultDomain}].Resolve(client.WithActor(ctx, code), []cloakroom.Pseudonym{nobody}, client.Query{Fields: []string{signInField}})
+	_, err := s.clients[principalID{roleCodes + whole, defaultDomain}].Resolve(client.WithActor(ctx, code), []cloakroom.Pseudonym{nobody}, client.Query{Fields: []string{signInField}})
 	if err != nil && !errors.Is(err, cloakroom.ErrBudgetExceeded) {
 		s.clusterFailed("code", err)
 	}
