@@ -13,6 +13,7 @@ import (
 
 const (
 	resolveLine   = "POST /v1/resolve" + lineEnd
+	searchLine    = "POST /v1/search" + lineEnd
 	subjectPrefix = "GET /v1/subjects/"
 	lineEnd       = " HTTP/1.1\r\n"
 	headerEnd     = "\r\n\r\n"
@@ -26,7 +27,7 @@ const (
 //
 // The parser refuses no request. It accepts this grammar and leaves the rest to net/http:
 //
-//	head  = ("POST /v1/resolve" / "GET /v1/subjects/" id ["?" query]) " HTTP/1.1" CRLF *field CRLF
+//	head  = ("POST /v1/resolve" / "POST /v1/search" / "GET /v1/subjects/" id ["?" query]) " HTTP/1.1" CRLF *field CRLF
 //	field = 1*(letter / digit / "-" / "_") ":" *(visible ASCII / SP) CRLF
 //
 // No name may occur twice, and [head.add] has the rules for single fields.
@@ -41,7 +42,7 @@ type head struct {
 // parse reports whether input starts with a whole head. It does not change input.
 // The caller calls wipe in either case.
 func (h *head) parse(input []byte) bool {
-	if !bytes.HasPrefix(input, bytesOf(resolveLine)) && !bytes.HasPrefix(input, bytesOf(subjectPrefix)) {
+	if !bytes.HasPrefix(input, bytesOf(resolveLine)) && !bytes.HasPrefix(input, bytesOf(subjectPrefix)) && !bytes.HasPrefix(input, bytesOf(searchLine)) {
 		return false
 	}
 	end := bytes.Index(input[:min(len(input), maxHeadBytes)], bytesOf(headerEnd))
@@ -62,7 +63,7 @@ func (h *head) parse(input []byte) bool {
 
 // requestLine reads the first line, whose start parse has checked.
 func (h *head) requestLine(text []byte) (rest []byte, ok bool) {
-	r, end := &h.request, len(resolveLine)-len(lineEnd)
+	r, end := &h.request, bytes.Index(text, bytesOf(lineEnd))
 	r.Method = http.MethodPost
 	if text[0] == 'G' {
 		r.Method, end = http.MethodGet, skip(text, len(subjectPrefix), inID)

@@ -24,6 +24,7 @@ func usualReads() map[string]string {
 	for name, fields := range reads {
 		reads[name] = resolveLine + fill.Replace(fields+"||") + okIDs
 	}
+	reads["a search"] = request("POST", "/v1/search", `{"field":"name","equals":"Ada"}`)
 	reads["a subject"] = request("GET", sub, "")
 	reads["some fields"] = request("GET", sub+"?fields=name%2Cemail", "", "Cloakroom-Purpose: support", "Cloakroom-Index: "+strings.Repeat("i", MaxIndexBytes))
 	return reads
@@ -45,7 +46,8 @@ func oddReads() (odd []string) {
 	}
 	for _, change := range [][2]string{{"1.1", "1.0"}, {"1.1", "1.1 "}, {"\r\n", "\n"}, {"Host: test\r\n", ""}, {"Host: test", "Host:"},
 		{"Host: test", "Host: a b"}, {" /v1", " //v1"}, {" /v1", " http://test/v1"}, {" HTTP", "? HTTP"}, {" HTTP", "?a#b HTTP"}, {" HTTP", "/report HTTP"}} {
-		odd = append(odd, strings.ReplaceAll(post, change[0], change[1]), strings.ReplaceAll(get, change[0], change[1]))
+		odd = append(odd, strings.ReplaceAll(post, change[0], change[1]), strings.ReplaceAll(get, change[0], change[1]),
+			strings.ReplaceAll(usualReads()["a search"], change[0], change[1]))
 	}
 	var many []string
 	for i := range maxHeadFields {

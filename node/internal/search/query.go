@@ -3,6 +3,7 @@ package search
 import (
 	"context"
 	"slices"
+	"time"
 
 	"cloakroom"
 	"cloakroom/internal/phone"
@@ -15,6 +16,8 @@ import (
 type Query struct {
 	workspace
 	wordQuery
+	Until time.Duration // if not 0, the uptime after which [Query.Find] returns the hits so far
+
 	hashes []uint64 // hashes of the values, sorted before a look-up
 	sorted bool
 	likely []uint64 // those that pass the filter of the current segment
@@ -86,7 +89,7 @@ func (q *Query) Find(ctx context.Context, id cloakroom.ShardID, after cloakroom.
 		if err := q.check(s.replica, &page, limit); err != nil {
 			return Page{}, err
 		}
-		if page.Done || len(page.Hits) == limit || ctx.Err() != nil {
+		if page.Done || len(page.Hits) == limit || ctx.Err() != nil || q.Until != 0 && q.index.cfg.Uptime() > q.Until {
 			return page, nil
 		}
 	}

@@ -120,7 +120,7 @@ func (s *Searcher) ServeSearch(ctx context.Context, body []byte) ([]byte, error)
 		}
 	}
 	if request.Order == nil {
-		findLocal(ctx, query, local, request.Limit)
+		s.findLocal(ctx, query, local, request.Limit)
 	} else if err := s.sortLocal(ctx, &request, query, local); err != nil {
 		return nil, err
 	}

@@ -144,7 +144,7 @@ func (c *Scan) ask(ctx context.Context, parts []*searchPart, try int) {
 		}
 	}
 	if c.request.Order == nil {
-		findLocal(ctx, c.Query, local, c.request.Limit)
+		c.s.findLocal(ctx, c.Query, local, c.request.Limit)
 	} else if c.err == nil {
 		c.err = c.s.sortLocal(ctx, &c.request, c.Query, local)
 	}
@@ -153,13 +153,19 @@ func (c *Scan) ask(ctx context.Context, parts []*searchPart, try int) {
 
 // checkLocal reports for each part whether this node's replica is new enough to answer it.
 func (s *Searcher) checkLocal(ctx context.Context, level cloakroom.Level, parts []*searchPart) []bool {
-	ctx, cancel := context.WithTimeout(ctx, findTimeout)
-	defer cancel()
 	checks, current := make([]cluster.Part, len(parts)), make([]bool, len(parts))
 	for i, p := range parts {
 		checks[i] = cluster.Part{Shard: p.Shard, Index: p.Index, Generation: p.Generation}
 	}
-	s.Cluster.CheckLocal(ctx, level, checks)
+	// Try without waiting first. Leases usually suffice, and a timer wakes another thread.
+	over, cancel := context.WithCancel(context.Background())
+	cancel()
+	s.Cluster.CheckLocal(over, level, checks)
+	if slices.ContainsFunc(checks, func(p cluster.Part) bool { return p.Err != nil }) {
+		ctx, cancel := context.WithTimeout(ctx, findTimeout)
+		defer cancel()
+		s.Cluster.CheckLocal(ctx, level, checks)
+	}
 	for i := range checks {
 		current[i] = checks[i].Err == nil
 	}
@@ -167,9 +173,8 @@ func (s *Searcher) checkLocal(ctx context.Context, level cloakroom.Level, parts 
 }
 
 // findLocal searches parts in order, until it has limit hits. The remaining parts keep their start position.
-func findLocal(ctx context.Context, query *search.Query, parts []*searchPart, limit int) {
-	ctx, cancel := context.WithTimeout(ctx, findTimeout)
-	defer cancel()
+func (s *Searcher) findLocal(ctx context.Context, query *search.Query, parts []*searchPart, limit int) {
+	query.Until = s.Uptime() + findTimeout
 	for _, p := range parts {
 		p.Failed, p.Building = false, false
 		if limit <= 0 {
