@@ -64,9 +64,21 @@ func TestManyReadersFigures(t *testing.T) {
 		}
 		return nil
 	}
-	rate := func(pages int, read func(n int) error) float64 {
+	pids := []int{g.node.Process.Pid, p.Process.Pid}
+	cpu := func() (used time.Duration) {
+		for _, pid := range pids {
+			stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+			must(t, err)
+			for _, field := range strings.Fields(string(stat))[13:15] {
+				ticks, _ := strconv.Atoi(field)
+				used += time.Duration(ticks) * 10 * time.Millisecond
+			}
+		}
+		return used
+	}
+	rate := func(pages int, read func(n int) error) (perSecond float64, cpuPerPage time.Duration) {
 		var next atomic.Int64
-		start := time.Now()
+		start, before := time.Now(), cpu()
 		inParallel(slices.Repeat([]func(){func() {
 			for n := int(next.Add(1)); n <= pages && !t.Failed(); n = int(next.Add(1)) {
 				if err := read(n); err != nil {
@@ -74,11 +86,11 @@ func TestManyReadersFigures(t *testing.T) {
 				}
 			}
 		}}, callers)...)
-		return float64(pages) / time.Since(start).Seconds()
+		return float64(pages) / time.Since(start).Seconds(), (cpu() - before) / time.Duration(pages)
 	}
 	memory := func() string {
 		var sizes [][]byte
-		for _, pid := range []int{g.node.Process.Pid, p.Process.Pid} {
+		for _, pid := range pids {
 			status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 			must(t, err)
 			sizes = append(sizes, regexp.MustCompile(`RssAnon:\s*(.*)`).FindSubmatch(status)[1])
@@ -88,10 +100,10 @@ func TestManyReadersFigures(t *testing.T) {
 	t.Log(memory())
 	var ratios []float64
 	for round, each := 0, readers/rounds; round < rounds && !t.Failed(); round++ {
-		one := rate(min(each, 4000), func(int) error { return page(0, people[:500]) })
-		many := rate(each, func(n int) error { return page(round*each+n, people) })
+		one, oneCPU := rate(min(each, 4000), func(int) error { return page(0, people[:500]) })
+		many, manyCPU := rate(each, func(n int) error { return page(round*each+n, people) })
 		ratios = append(ratios, many/one)
-		t.Logf("%d readers: %.0f pages/s; one reader: %.0f; %s", (round+1)*each, many, one, memory())
+		t.Logf("%d readers: %.0f pages/s, %v of processor time each; one reader: %.0f, %v; %s", (round+1)*each, many, manyCPU, one, oneCPU, memory())
 	}
 	slices.Sort(ratios)
 	t.Logf("beside one reader: %.2f (%.2f to %.2f)", ratios[len(ratios)/2], ratios[0], ratios[len(ratios)-1])
