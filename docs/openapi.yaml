@@ -934,6 +934,12 @@ paths:
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
+        - name: Prefer
+          in: header
+          description: |
+            `ordered` asks for `values` in place of `subjects`, which is quicker to write and to parse. Be ready for both
+            forms. A node answers with `subjects` if an id is repeated, invalid or over the budget, and so do nodes up to 0.3.0.
+          schema: { type: string }
       requestBody:
         required: true
         content:
@@ -1909,6 +1915,11 @@ components:
           type: object
           propertyNames: { $ref: "#/components/schemas/Pseudonym" }
           additionalProperties: { $ref: "#/components/schemas/Values" }
+        values:
+          type: array
+          description: "Only with `Prefer: ordered`. It has one element for each id of the request, and `subjects` is empty. The element is `null` if the id is `missing` or `unavailable`."
+          x-go-type: "[]map[string]any"
+          items: { oneOf: [{ $ref: "#/components/schemas/Values" }, { type: "null" }] }
         missing: { type: array, items: { $ref: "#/components/schemas/Pseudonym" } }
         unavailable: { type: array, minItems: 1, items: { $ref: "#/components/schemas/Pseudonym" } }
         over_budget: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Present only with `partial_budget`. If it is not empty, `Retry-After` says when these may fit. A request that can never fit gets no such header." }

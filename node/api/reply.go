@@ -214,7 +214,7 @@ func (r *SubjectReply) Content() ([]byte, error) { return r.buf[headroom:], r.er
 // Release wipes the answer.
 func (r *SubjectReply) Release() { r.release() }
 
-// ResolveReply is the reply to POST /v1/resolve. For each id of the query, in any order, call either Missing, or
+// ResolveReply is the reply to POST /v1/resolve. For each id of the query, in their order, call either Missing, or
 // Unavailable, or Begin, then Value for each field, then End.
 type ResolveReply struct {
 	reply
@@ -223,6 +223,7 @@ type ResolveReply struct {
 	begun       int // where the last subject starts in buf
 	missing     []cloakroom.Pseudonym
 	unavailable []cloakroom.Pseudonym
+	order       order
 
 	listsBudget bool // the query has PartialBudget
 	overBudget  []cloakroom.Pseudonym
@@ -252,7 +253,7 @@ func (r *ResolveReply) prepare(ctx context.Context, pool *securemem.Pool, q *Que
 
 // Begin starts the subject id.
 func (r *ResolveReply) Begin(id cloakroom.Pseudonym) {
-	if !r.reserve(cloakroom.PseudonymTextLen + len(`,"":{`)) {
+	if r.nextInOrder(`{`) || !r.reserve(cloakroom.PseudonymTextLen+len(`,"":{`)) {
 		return
 	}
 	buf := r.buf
@@ -272,16 +273,20 @@ func (r *ResolveReply) End() {
 		return
 	}
 	r.buf = append(r.buf, '}')
-	if len(r.partial.spellings) > 0 {
+	if len(r.partial.spellings) > 0 && !r.order.used {
 		r.respell(r.begun)
 	}
 }
 
 // Missing lists id as one that does not exist or that the caller may not see.
-func (r *ResolveReply) Missing(id cloakroom.Pseudonym) { r.missing = appendWiping(r.missing, id) }
+func (r *ResolveReply) Missing(id cloakroom.Pseudonym) {
+	r.nextInOrder(`null`)
+	r.missing = appendWiping(r.missing, id)
+}
 
 // Unavailable lists id as one whose shard could not answer in time.
 func (r *ResolveReply) Unavailable(id cloakroom.Pseudonym) {
+	r.nextInOrder(`null`)
 	r.unavailable = appendWiping(r.unavailable, id)
 }
 
@@ -305,6 +310,7 @@ func (r *ResolveReply) Content() ([]byte, error) {
 func (r *ResolveReply) Release() {
 	r.release()
 	r.partial = partial{}
+	r.order.reset()
 	r.listsBudget, r.overBudget, r.budgetWait = false, nil, 0
 	clear(r.missing)
 	clear(r.unavailable)
@@ -313,7 +319,11 @@ func (r *ResolveReply) Release() {
 
 // finish writes the members that follow the subjects.
 func (r *ResolveReply) finish() {
-	r.write(`},"missing":[`)
+	if r.order.used {
+		r.write(`],"missing":[`)
+	} else {
+		r.write(`},"missing":[`)
+	}
 	r.listIDs(r.missing)
 	if len(r.unavailable) > 0 {
 		r.write(`],"unavailable":[`)

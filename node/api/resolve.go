@@ -21,6 +21,9 @@ func handleResolve(x *exchange) error {
 	reply := &x.resolveReply
 	reply.prepare(x.ctx, x.server.pool, &x.query)
 	reply.partial = x.decoder.partial
+	if prefersOrder(x.r.Header) {
+		reply.order.remember(&x.query)
+	}
 	var err error
 	if x.server.browser != nil {
 		err = x.server.grants.ResolveGranted(x.ctx, &x.req, &x.query, reply)
