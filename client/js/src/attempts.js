@@ -1,17 +1,24 @@
 /** @import { Answer, Call, Node } from "./node.js" */
 /** @typedef {{ node: Node } & ({ answer: Answer } | { error: import("./errors.js").CloakroomError })} Outcome */
-const { events } = require("./builtins.js");
+
+/** Ends requests. An AbortController would take 25 µs for each call. */
+class Abort {
+  fired = false;
+  /** @type {Set<() => void>} */
+  listeners = new Set();
+
+  fire() {
+    this.fired = true;
+    for (const listener of this.listeners) listener();
+  }
+}
 
 /** The requests that one call has under way, at most one for each node. */
 class Attempts {
   /** @type {Map<Node, Promise<Outcome>>} */
   running = new Map();
-  #controller = new AbortController();
+  #abort = new Abort();
   #lostAnswer = false;
-
-  constructor() {
-    events.setMaxListeners(Infinity, this.#controller.signal);
-  }
 
   get mayHaveArrived() {
     return this.#lostAnswer || this.running.size > 0;
@@ -23,7 +30,7 @@ class Attempts {
    * @param {number} connectTimeout
    */
   start(node, call, connectTimeout) {
-    const outcome = node.ask(call, this.#controller.signal, connectTimeout).then(
+    const outcome = node.ask(call, this.#abort, connectTimeout).then(
       (answer) => ({ node, answer }),
       (error) => ({ node, error }),
     );
@@ -50,8 +57,8 @@ class Attempts {
   }
 
   abort() {
-    if (this.running.size) this.#controller.abort();
+    if (this.running.size) this.#abort.fire();
   }
 }
 
-module.exports = { Attempts };
+module.exports = { Abort, Attempts };

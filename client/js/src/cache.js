@@ -1,15 +1,20 @@
+/** @import { Packed } from "./resolver.js" */
 const { checkAtLeast } = require("./options.js");
 
 const BUCKETS = 1 << 14;
-const ENTRY_BYTES = 300; // beside the texts
+const ENTRY_BYTES = 380; // beside the texts
 
 /** @param {string} id */
 const bucket = (id) => Number.parseInt(id.slice(0, 4), 16) % BUCKETS;
 
-/** Keeps answers as JSON text. Times alone decide whether one is valid: client/DESIGN.md has the argument. */
+/** @typedef {{ id: string, query: string, packed: Packed, begun: number, bucket: number, bytes: number }} Entry */
+
+/** Keeps answers. Times alone decide whether one is valid: client/DESIGN.md has the argument. */
 class Cache {
-  /** @type {Map<string, { text: string, begun: number, bytes: number }>} Oldest first. */
-  #entries = new Map();
+  /** @type {Set<Entry>} Oldest first. */
+  #entries = new Set();
+  /** @type {Map<string, Map<string, Entry>>} One key of query and id would have to be built and hashed for each id. */
+  #byQuery = new Map();
   #lastEvent = new Float64Array(BUCKETS).fill(-Infinity);
   #lastReset = -Infinity;
   /** How long after an event another node may still serve the old value. */
@@ -37,29 +42,49 @@ class Cache {
   }
 
   /**
-   * @param {string} id
+   * Returns the valid answer for each id, or undefined.
+   * @param {(string | undefined)[]} ids
    * @param {string} query
    */
-  get(id, query) {
-    const entry = this.#entries.get(id + query);
-    const text = entry && this.#valid(id, entry.begun) ? entry.text : undefined;
-    this.#counts[text ? "hits" : "misses"]++;
-    return text;
+  get(ids, query) {
+    const entries = this.#byQuery.get(query);
+    const since = this.#validSince();
+    return ids.map((id) => {
+      if (!id) return undefined;
+      const entry = entries?.get(id);
+      if (entry && this.#valid(entry, since)) {
+        this.#counts.hits++;
+        return entry.packed;
+      }
+      this.#counts.misses++;
+      return undefined;
+    });
   }
 
   /**
-   * @param {Map<string, string>} texts
+   * @param {string[]} ids
+   * @param {import("./resolver.js").People} people
    * @param {string} query
    * @param {number} begun When the read began.
    */
-  keep(texts, query, begun) {
-    for (const [id, text] of texts) {
-      const key = id + query;
-      const bytes = ENTRY_BYTES + 2 * (key.length + text.length);
-      if (!this.#valid(id, begun) || bytes > this.maxBytes) continue;
-      this.#delete(key);
-      this.#entries.set(key, { text, begun, bytes });
-      this.#counts.bytes += bytes;
+  keep(ids, people, query, begun) {
+    const since = this.#validSince();
+    for (const id of ids) {
+      const packed = people.get(id);
+      if (!packed) continue;
+      const entry = {
+        id,
+        query,
+        packed,
+        begun,
+        bucket: bucket(id),
+        bytes: ENTRY_BYTES + 2 * (query.length + JSON.stringify(packed).length),
+      };
+      if (!this.#valid(entry, since) || entry.bytes > this.maxBytes) continue;
+      this.#delete(this.#byQuery.get(query)?.get(id));
+      this.#byQuery.set(query, (this.#byQuery.get(query) ?? new Map()).set(id, entry));
+      this.#entries.add(entry);
+      this.#counts.bytes += entry.bytes;
     }
     this.trim();
   }
@@ -87,25 +112,33 @@ class Cache {
 
   trim() {
     const oldest = this.#live ? performance.now() - this.maxAge : Infinity;
-    for (const [key, { begun }] of this.#entries) {
-      if (begun > oldest && this.#counts.bytes <= this.maxBytes) break;
-      this.#delete(key);
+    for (const entry of this.#entries) {
+      if (entry.begun > oldest && this.#counts.bytes <= this.maxBytes) break;
+      this.#delete(entry);
     }
   }
 
-  /**
-   * @param {string} id
-   * @param {number} begun
-   */
-  #valid(id, begun) {
-    const settled = Math.max(this.#lastReset, this.#lastEvent[bucket(id)]) + this.#hold;
-    return this.#live && begun > settled && performance.now() - begun < this.maxAge;
+  /** Returns the time after which a read must have begun. An event for its person makes that later. */
+  #validSince() {
+    return this.#live ? Math.max(this.#lastReset + this.#hold, performance.now() - this.maxAge) : Infinity;
   }
 
-  /** @param {string} key */
-  #delete(key) {
-    this.#counts.bytes -= this.#entries.get(key)?.bytes ?? 0;
-    this.#entries.delete(key);
+  /**
+   * @param {Entry} entry
+   * @param {number} since
+   */
+  #valid({ begun, bucket }, since) {
+    return begun > since && begun > this.#lastEvent[bucket] + this.#hold;
+  }
+
+  /** @param {Entry} [entry] */
+  #delete(entry) {
+    if (!entry) return;
+    const entries = this.#byQuery.get(entry.query);
+    entries?.delete(entry.id);
+    if (!entries?.size) this.#byQuery.delete(entry.query);
+    this.#entries.delete(entry);
+    this.#counts.bytes -= entry.bytes;
   }
 }
 

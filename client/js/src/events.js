@@ -14,21 +14,21 @@ const now = () => ({ monotonic: performance.now(), wall: Date.now() });
  * Feeds the cache from /v1/events until the signal aborts. It does not keep the process alive.
  * @param {import("./node.js").Node[]} nodes
  * @param {import("./cache.js").Cache} cache
- * @param {AbortSignal} signal
+ * @param {import("./attempts.js").Abort} closing
  * @param {(error: CloakroomError) => void} onError
  */
-async function follow(nodes, cache, signal, onError) {
+async function follow(nodes, cache, closing, onError) {
   let cursor = "";
   let pause = 100;
-  for (let turn = 0; !signal.aborted; turn++) {
+  for (let turn = 0; !closing.fired; turn++) {
     try {
       const begun = now();
       const headers = { Accept: "text/event-stream", "Last-Event-ID": cursor };
       const call = { method: "GET", path: "/v1/events", headers, silence: cache.silence };
-      const response = await nodes[turn % nodes.length].open(call, signal);
+      const response = await nodes[turn % nodes.length].open(call, closing);
       if (response.statusCode !== 200) await read(response);
       for await (const message of messages(response.setEncoding("utf8"))) {
-        signal.throwIfAborted();
+        if (closing.fired) return;
         // After a late start, every event of this stream would seem too old.
         if (message.event === "hello" && performance.now() - begun.monotonic > cache.silence / 2) break;
         const event = toEvent(message, begun);

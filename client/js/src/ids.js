@@ -1,4 +1,4 @@
-const PSEUDONYM = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/i;
+const PSEUDONYM = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
 const ANY_UUID = /^\{?([0-9a-f]{4})[0-9a-f-]{28,32}\}?$/i;
 
 /**
@@ -14,7 +14,9 @@ function textOf(id) {
  * @param {unknown} id
  */
 function canonical(id) {
-  return PSEUDONYM.test(textOf(id)) ? textOf(id).toLowerCase() : undefined;
+  if (typeof id === "string" && PSEUDONYM.test(id)) return id;
+  const text = textOf(id).toLowerCase();
+  return PSEUDONYM.test(text) ? text : undefined;
 }
 
 /** @param {unknown} id */

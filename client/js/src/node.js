@@ -1,4 +1,5 @@
 /** @import { IncomingMessage } from "node:http" */
+/** @import { Abort } from "./attempts.js" */
 const { crypto, http, https } = require("./builtins.js");
 const { badAnswer, CloakroomError, problem, retryAfter } = require("./errors.js");
 
@@ -22,9 +23,11 @@ const { badAnswer, CloakroomError, problem, retryAfter } = require("./errors.js"
 const MAX_ANSWER_BYTES = 80 << 20; // above 1,000 people of 64 KiB
 const REQUEST_ID = "cloakroom-request-id";
 
-/** Speaks HTTP to one address. It uses node:http because `fetch` takes no private CA. */
+/** Speaks HTTP to one address. It uses node:http because `fetch` takes no private CA, and tracers would miss a bare socket. */
 class Node {
   #url;
+  #hostname;
+  #prefix;
   #token;
   #http;
   #agent;
@@ -39,6 +42,8 @@ class Node {
    */
   constructor(url, token, ca) {
     this.#url = url;
+    this.#hostname = url.hostname.replace(/^\[|]$/g, "");
+    this.#prefix = url.pathname.replace(/\/$/, "");
     this.#token = token;
     this.#ca = ca && Buffer.from(ca).toString();
     this.#http = url.protocol === "https:" ? https : http;
@@ -47,15 +52,15 @@ class Node {
 
   /**
    * @param {Call} call
-   * @param {AbortSignal} signal
+   * @param {Abort} abort
    * @param {number} connectTimeout
    */
-  async ask(call, signal, connectTimeout) {
+  async ask(call, abort, connectTimeout) {
     const all = [call.body, ...(call.olderBodies ?? [])];
     const bodies = performance.now() < this.#old.until ? all.slice(-this.#old.bodies) : all;
     for (let i = 0; ; i++) {
       try {
-        const answer = await read(await this.open({ ...call, body: bodies[i] }, signal, connectTimeout), call.expect);
+        const answer = await read(await this.open({ ...call, body: bodies[i] }, abort, connectTimeout), call.expect);
         if (i) this.#old = { bodies: bodies.length - i, until: performance.now() + 60_000 };
         return answer;
       } catch (error) {
@@ -67,41 +72,41 @@ class Node {
   /**
    * Repeats a request once if the token has changed. That is safe for every call: a 401 means that nothing was done.
    * @param {Call} call
-   * @param {AbortSignal} signal
+   * @param {Abort} abort
    * @param {number} [connectTimeout]
    */
-  async open(call, signal, connectTimeout) {
+  async open(call, abort, connectTimeout) {
     const token = await this.#token.get();
-    const response = await this.#request(call, token, signal, connectTimeout);
+    const response = await this.#request(call, token, abort, connectTimeout);
     const next = response.statusCode === 401 ? await this.#token.get(true) : token;
     if (next === token) return response;
     response.resume();
-    return this.#request(call, next, signal, connectTimeout);
+    return this.#request(call, next, abort, connectTimeout);
   }
 
   /**
    * A `once` call gets a new connection. If that cannot be made, nothing was sent, and another node may be asked.
    * @param {Call} call
    * @param {string} token
-   * @param {AbortSignal} signal
+   * @param {Abort} abort
    * @param {number} [connectTimeout] Applies to a `once` call.
    * @returns {Promise<IncomingMessage>}
    */
-  #request({ method, path, headers = {}, body, actor, once, silence }, token, signal, connectTimeout) {
-    const url = this.#url.href.replace(/\/$/, "") + path;
+  #request({ method, path, headers = {}, body, actor, once, silence }, token, abort, connectTimeout) {
     const id = crypto.randomUUID();
-    const all = {
-      ...headers,
-      Authorization: `Bearer ${token}`,
-      "Cloakroom-Actor": actor,
-      "Content-Type": body && "application/json",
-      [REQUEST_ID]: id,
-    };
+    /** @type {Record<string, string>} */
+    const all = { Authorization: `Bearer ${token}`, [REQUEST_ID]: id };
+    if (actor) all["Cloakroom-Actor"] = actor;
+    if (body) all["Content-Type"] = "application/json";
+    for (const name in headers) if (headers[name]) all[name] = headers[name];
     return new Promise((resolve, reject) => {
-      signal.throwIfAborted();
-      const request = this.#http.request(url, {
+      if (abort.fired) throw new CloakroomError("closed", "the call has ended");
+      const request = this.#http.request({
+        hostname: this.#hostname,
+        port: this.#url.port,
+        path: this.#prefix + path,
         method,
-        headers: Object.fromEntries(Object.entries(all).filter(([, value]) => value)),
+        headers: all,
         agent: once || silence ? false : this.#agent,
         timeout: silence,
         ca: this.#ca,
@@ -111,8 +116,7 @@ class Node {
         // They are probably broken too, and each would cost another call its time.
         for (const idle of Object.values(this.#agent.freeSockets).flat()) idle?.destroy();
       };
-      // The option `signal` would stay on the socket, and close it under a later request.
-      signal.addEventListener("abort", drop);
+      abort.listeners.add(drop);
       const timer = once ? setTimeout(drop, connectTimeout) : undefined;
       let sent = false;
       const connected = () => {
@@ -125,7 +129,7 @@ class Node {
         else socket.once(this.#http === https ? "secureConnect" : "connect", connected);
       });
       request.on("close", () => {
-        signal.removeEventListener("abort", drop);
+        abort.listeners.delete(drop);
         clearTimeout(timer);
       });
       /** @param {string} reason */
@@ -165,13 +169,19 @@ async function read(response, expect = "id") {
 
 /** @param {IncomingMessage} response */
 async function readJson(response) {
+  /** @type {Buffer[]} */
   const chunks = [];
   let bytes = 0;
-  for await (const chunk of response) {
-    bytes += chunk.length;
-    if (bytes > MAX_ANSWER_BYTES) return undefined;
-    chunks.push(chunk);
-  }
+  await new Promise((resolve, reject) => {
+    response
+      .on("end", resolve)
+      .on("error", reject)
+      .on("data", (chunk) => {
+        bytes += chunk.length;
+        if (bytes > MAX_ANSWER_BYTES) response.destroy(new Error());
+        else chunks.push(chunk);
+      });
+  });
   return JSON.parse(Buffer.concat(chunks).toString());
 }
 

@@ -1,12 +1,13 @@
 /** @import * as api from "../index.js" */
 const { timers } = require("./builtins.js");
-const { CloakroomError } = require("./errors.js");
+const { badAnswer, CloakroomError } = require("./errors.js");
 const { canonical } = require("./ids.js");
 
 /**
  * @typedef {api.ResolveOptions & { fields: readonly string[], actor?: string }} Query
- * @typedef {Map<string, string | null>} Texts Fields as JSON, so that callers share no object. Null means missing.
- * @typedef {{ texts: Texts, overBudget: Map<string, CloakroomError>, error?: CloakroomError }} Fetched
+ * @typedef {string | api.Fields} Packed Fields that `unpack` copies, so that callers share no object.
+ * @typedef {Map<string, Packed | null>} People Null means missing.
+ * @typedef {{ people: People, overBudget: Map<string, CloakroomError>, error?: CloakroomError }} Fetched
  */
 
 const MAX_IDS = 1000;
@@ -46,26 +47,23 @@ class Resolver {
     const { fields, form, purpose, after, linearizable, partialBudget, actor } = query;
     // With the actor in the key, two actors share neither a request nor a cached value.
     const key = JSON.stringify([fields, form, purpose, after, !!linearizable, !!partialBudget, actor]);
-    const ids = new Map(asked.map((given) => [given, canonical(given)]));
-    const cached = new Map();
-    const wanted = [];
-    for (const id of ids.values()) {
-      if (!id) continue;
-      const text = this.#cacheFor(query)?.get(id, key);
-      if (text) cached.set(id, text);
-      else wanted.push(id);
-    }
+    const distinct = [...new Set(asked)];
+    const ids = distinct.map(canonical);
+    const cached = this.#cacheFor(query)?.get(ids, key) ?? [];
+    const wanted = /** @type {string[]} */ (ids.filter((id, i) => id && !cached[i]));
     const fetched = wanted.length ? await this.#join(wanted, query, key) : undefined;
 
     /** @type {api.Resolved<Id>} */
     const result = { subjects: new Map(), missing: [], unavailable: [], invalid: [] };
     if (partialBudget) result.overBudget = [];
     let refusal;
-    for (const [given, id] of ids) {
-      const text = id && (cached.get(id) ?? fetched?.texts.get(id));
-      if (text) result.subjects.set(given, JSON.parse(text));
+    for (let i = 0; i < ids.length; i++) {
+      const given = distinct[i];
+      const id = ids[i];
+      const packed = id && (cached[i] ?? fetched?.people.get(id));
+      if (packed) result.subjects.set(given, unpack(packed));
       else if (!id) result.invalid.push(given);
-      else if (text === null) result.missing.push(given);
+      else if (packed === null) result.missing.push(given);
       else if (fetched?.overBudget.has(id)) {
         result.overBudget?.push(given);
         refusal = fetched.overBudget.get(id);
@@ -109,14 +107,14 @@ class Resolver {
    * @param {string} key
    */
   async #fetchBatch(calls, query, key) {
-    let fetched = await this.#fetch(calls.flat(), query, key);
+    let fetched = await this.#fetch(calls.length > 1 ? calls.flat() : calls[0], query, key);
     const alone = (fetched.overBudget.size || refusedForSize(fetched.error)) && new Set(calls.map(String)).size > 1;
     /** @type {Map<string[], Fetched>} */
     const results = new Map();
     for (const ids of calls.sort((a, b) => a.length - b.length)) {
       // Any other error holds for the remaining calls too.
-      const { texts, error } = fetched;
-      if (alone && (!error || refusedForSize(error))) fetched = await this.#fetch(ids, query, key, texts);
+      const { people, error } = fetched;
+      if (alone && (!error || refusedForSize(error))) fetched = await this.#fetch(ids, query, key, people);
       results.set(ids, fetched);
     }
     return results;
@@ -126,33 +124,49 @@ class Resolver {
    * @param {string[]} wanted
    * @param {Query} query
    * @param {string} key
-   * @param {Texts} texts What is known already. The answers are added to it.
+   * @param {People} people What is known already. The answers are added to it.
    * @returns {Promise<Fetched>}
    */
-  async #fetch(wanted, query, key, texts = new Map()) {
-    const ids = [...new Set(wanted)].filter((id) => !texts.has(id));
+  async #fetch(wanted, query, key, people = new Map()) {
+    const ids = [...new Set(wanted)].filter((id) => !people.has(id));
     const overBudget = new Map();
     for (let from = 0; from < ids.length; from += MAX_IDS) {
       const part = ids.slice(from, from + MAX_IDS);
       try {
         const begun = performance.now();
         const { body, retryAfter } = await this.#cluster.send(resolveCall(part, query));
-        const found = new Map(Object.entries(body.subjects).map(([id, fields]) => [id, JSON.stringify(fields)]));
-        this.#cacheFor(query)?.keep(found, key, begun);
-        for (const [id, text] of found) texts.set(id, text);
-        for (const id of body.missing ?? []) texts.set(id, null);
+        const values = body.values ?? part.map((id) => body.subjects[id]);
+        if (values.length !== part.length) throw badAnswer(200);
+        for (let i = 0; i < part.length; i++) if (values[i]) people.set(part[i], pack(values[i]));
+        this.#cacheFor(query)?.keep(part, people, key, begun);
+        for (const id of body.missing ?? []) people.set(id, null);
         if (!body.over_budget?.length) continue;
         const refusal = new CloakroomError("budget", "some people are over the budget", { status: 429, retryAfter });
         for (const id of body.over_budget) overBudget.set(id, refusal);
       } catch (error) {
         if (!(error instanceof CloakroomError)) throw error;
-        if (!query.partialBudget || error.code !== "budget") return { texts, overBudget, error };
+        if (!query.partialBudget || error.code !== "budget") return { people, overBudget, error };
         for (const id of part) overBudget.set(id, error); // an older node refuses the whole request
       }
     }
-    if (ids.every((id) => texts.has(id) || overBudget.has(id))) return { texts, overBudget };
-    return { texts, overBudget, error: new CloakroomError("unavailable", "a shard did not answer", { status: 503 }) };
+    if (ids.every((id) => people.has(id) || overBudget.has(id))) return { people, overBudget };
+    return { people, overBudget, error: new CloakroomError("unavailable", "a shard did not answer", { status: 503 }) };
   }
+}
+
+/**
+ * Keeps fields of text as they are, because a copy of them takes a tenth of the time of JSON.
+ * @param {api.Fields} fields
+ * @returns {Packed}
+ */
+function pack(fields) {
+  for (const name in fields) if (typeof fields[name] !== "string") return JSON.stringify(fields);
+  return fields;
+}
+
+/** @param {Packed} packed */
+function unpack(packed) {
+  return typeof packed === "string" ? JSON.parse(packed) : { ...packed };
 }
 
 /** @param {CloakroomError} [error] */
@@ -167,11 +181,14 @@ function refusedForSize(error) {
  */
 function resolveCall(ids, { fields, form, purpose, after, linearizable, partialBudget, actor }) {
   const members = [{ partial: true, partial_budget: true }, { partial: true }, {}].slice(partialBudget ? 0 : 1);
-  const [body, ...olderBodies] = members.map((newer) => JSON.stringify({ ids, fields, form, purpose, ...newer }));
+  const start = `{"ids":["${ids.join('","')}"],`; // they need no escapes
+  const [body, ...olderBodies] = members.map(
+    (newer) => start + JSON.stringify({ fields, form, purpose, ...newer }).slice(1),
+  );
   return {
     method: "POST",
     path: "/v1/resolve",
-    headers: readHeaders({ after, linearizable }),
+    headers: { ...readHeaders({ after, linearizable }), Prefer: "ordered" },
     body,
     olderBodies,
     actor,

@@ -1,4 +1,5 @@
 /** @import { Call } from "./node.js" */
+const { Abort } = require("./attempts.js");
 const { Cache } = require("./cache.js");
 const { Cluster } = require("./cluster.js");
 const { warner } = require("./errors.js");
@@ -11,7 +12,7 @@ class Shared {
   #cluster;
   #onError;
   #reported = new WeakSet();
-  #closing = new AbortController();
+  #closing = new Abort();
   writes = new Writes();
 
   /** @param {import("../index.js").Options} options */
@@ -26,7 +27,7 @@ class Shared {
     this.defaults = { purpose, noun, partialBudget };
     this.cache = cache ? new Cache(cache === true ? {} : cache) : undefined;
     this.resolver = new Resolver(this, this.cache);
-    if (this.cache) follow(this.#cluster.nodes, this.cache, this.#closing.signal, onError);
+    if (this.cache) follow(this.#cluster.nodes, this.cache, this.#closing, onError);
   }
 
   /** @param {Call} call */
@@ -45,7 +46,7 @@ class Shared {
   }
 
   close() {
-    this.#closing.abort();
+    this.#closing.fire();
     this.cache?.reset();
     this.#cluster.close();
   }

@@ -45,6 +45,7 @@ class Writes {
    */
   async send(call, send) {
     const now = performance.now();
+    if (!this.#all || this.#all.until <= now) return send(call);
     const writes = call.about ? [this.#overflow, ...call.about.map((id) => this.#byId.get(id))] : [this.#all];
     const indexes = new Set(writes.flatMap((write) => (write && write.until > now ? [write.index] : [])));
     if (!indexes.size || call.headers?.["Cloakroom-Consistency"]) return send(call);

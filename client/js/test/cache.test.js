@@ -15,8 +15,8 @@ function warm(t, options = {}) {
     clock.now = now;
     cache.apply(toEvent({ event, data: JSON.stringify(data) }, { monotonic: 0, wall: 0 }));
   };
-  const keep = (begun, id = ID) => cache.keep(new Map([[id, "{}"]]), "q", begun);
-  const serves = () => cache.get(ID, "q") !== undefined;
+  const keep = (begun, id = ID) => cache.keep([id], new Map([[id, "{}"]]), "q", begun);
+  const serves = () => cache.get([ID], "q")[0] !== undefined;
   hear(0, "hello", { lease_ms: 3000 });
   hear(10_000, "alive");
   keep(10_000);
@@ -61,7 +61,7 @@ test("a sleep stops the cache and ends the stream", (t) => {
 
 test("the cache keeps to its query, size and age", (t) => {
   const { cache, hear, keep, serves } = warm(t, { maxBytes: 2000 });
-  assert.equal(cache.get(ID, "other"), undefined);
+  assert.equal(cache.get([ID], "other")[0], undefined);
   for (let i = 0; i < 100; i++) keep(10_000, randomUUID());
   assert.ok(!serves() && cache.stats().bytes <= 2000);
   hear(70_000, "alive");

@@ -237,3 +237,17 @@ test("a stream that began late is replaced", async (t) => {
   connect(t, [node], { cache: { silence: 600_000 } });
   await until(() => node.requests.length > 1);
 });
+
+test("values belong to the ids by position, and a list of another length is refused", async (t) => {
+  const ids = [ID, randomUUID(), randomUUID()];
+  const values = [{ display_name: "Ada" }, null, { address: { lines: [] } }];
+  const answer = (values) => json(200, { subjects: {}, values, missing: [ids[1]] });
+  const node = await fake(t, answer(values), answer(values.slice(1)));
+  const client = connect(t, [node]);
+  const [one, other] = await Promise.all([0, 1].map(() => client.resolve(ids, ["display_name", "address"])));
+  assert.deepEqual([ids.map((id) => one.subjects.get(id) ?? null), one.missing], [values, [ids[1]]]);
+  assert.notEqual(one.subjects.get(ID), other.subjects.get(ID));
+  assert.notEqual(one.subjects.get(ids[2]).address.lines, other.subjects.get(ids[2]).address.lines);
+  assert.equal(node.requests[0].headers.prefer, "ordered");
+  await assert.rejects(client.resolve(ids, ["display_name"]), { code: "bad-answer" });
+});
