@@ -1,3 +1,4 @@
+import copy
 import io
 import json
 import tracemalloc
@@ -8,6 +9,7 @@ from uuid import uuid4
 from fakes import ID
 
 from cloakroom._cache import Cache, CacheOptions
+from cloakroom._resolver import Query, fetch
 from cloakroom._stream import Moment, read_events
 
 MAX_BYTES = 200_000
@@ -63,6 +65,15 @@ class WarmCache(unittest.TestCase):
         self.assertFalse(self.serves())
         with self.assertRaisesRegex(ValueError, "slept"):
             self.hear(11, "alive", at_ms=11_000)
+
+    def test_a_caller_cannot_change_a_cached_value(self):
+        query = Query(("a",), None, None, None, False, False, None)
+        for fields in {"a": "text"}, {"a": [1]}:
+            self.cache.keep({ID: copy.deepcopy(fields)}, query, 10)
+            for _ in range(2):
+                got = fetch(None, self.cache, [ID], query).resolved({ID: ID}).subjects[ID]
+                self.assertEqual(got, fields)
+                got["a"] *= 2
 
     def test_a_line_over_the_limit_proves_nothing(self):
         self.hear(16, "changes", at_ms=16_000, changed=["0000"] * 200_000)

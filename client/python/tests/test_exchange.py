@@ -1,13 +1,18 @@
 """A client's second read has an open connection, and so begins in the caller's thread."""
 
+import io
 import json
 import random
 import threading
+from http.client import HTTPResponse
+from types import SimpleNamespace
 from unittest.mock import patch
 from uuid import UUID
 
-from fakes import ID, Case, everyone_is_ada, hang_up, problem, silent
+from fakes import ID, Case, answer, everyone_is_ada, hang_up, problem, silent
 
+from cloakroom import CloakroomError, _exchange
+from cloakroom._call import Call
 from cloakroom._ids import canonical, canonical_all
 
 
@@ -73,6 +78,33 @@ class Exchange(Case):
     def test_two_spellings_share_no_object(self):
         subjects = self.connect(self.fake(everyone_is_ada)).resolve([ID, UUID(ID), None], ["display_name"]).subjects
         self.assertIsNot(subjects[ID], subjects[UUID(ID)])
+
+    def test_values_belong_to_the_ids_by_position(self):
+        ids, values = [ID, ID[:-1] + "0", ID[:-1] + "1"], [{}, None, {"display_name": "Ada"}]
+        node = self.fake(*(answer(200, {"subjects": {}, "values": v, "missing": ids[1:2]}) for v in (values, [{}])))
+        client = self.connect(node)
+        result = client.resolve(ids, ["display_name"])
+        self.assertEqual((list(map(result.subjects.get, ids)), result.missing), (values, ids[1:2]))
+        self.assertEqual(node.requests[0].headers["Prefer"], "ordered")
+        with self.assertRaisesRegex(CloakroomError, "not Cloakroom's"):
+            client.resolve(ids, ["display_name"])
+
+    def test_damaged_answers_are_left_to_http_client(self):
+        chance, exchange, call = (
+            random.Random(1),
+            _exchange.Exchange(None, ""),
+            Call("POST", "/", {}, expect="subjects"),
+        )
+        good = whole(None, "Ada", request_id=exchange.request_id)
+        for _ in range(20_000):
+            text = bytearray(good)
+            at = chance.randrange(len(text))
+            text[at : at + chance.randrange(3)] = chance.choice([b"", b"\r\n", b"\n", b" ", b":", b"0", b"\xff"])
+            exchange._received = bytes(text)
+            if (parsed := exchange._parse(call)) and parsed is not _exchange._MORE:
+                response = HTTPResponse(SimpleNamespace(makefile=lambda _, text=text: io.BytesIO(text)))
+                response.begin()
+                self.assertEqual(json.loads(response.read()), parsed.body)
 
     def test_a_list_of_ids_is_checked_like_each(self):
         chance = random.Random(1)

@@ -4,11 +4,12 @@ import json
 import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 from ._cache import Cache
 from ._call import Answer, Call, encode, read_headers
-from ._errors import CloakroomError, OnError, is_outage
+from ._errors import CloakroomError, OnError, bad_answer, is_outage
 from ._ids import canonical, canonical_all, label
 from ._types import Fields, Form, Id, Resolved
 
@@ -40,6 +41,7 @@ class Fetched:
     """Why the other ids are unavailable."""
     reported: bool = False
     shared: bool = False
+    """Other calls or the cache hold the same objects."""
 
     def resolved(self, asked: Asked[Id]) -> Resolved[Id]:
         result = self._sort(asked)
@@ -47,9 +49,7 @@ class Fetched:
         if self.error and result.unavailable and not (answered and is_outage(self.error)):
             raise self.error
         if self.shared or len(asked) > len(self.found):  # no two callers or spellings may get the same object
-            result.subjects.update(
-                zip(result.subjects, json.loads(json.dumps([*result.subjects.values()])), strict=True)
-            )
+            result.subjects.update(zip(result.subjects, _copies([*result.subjects.values()]), strict=True))
         refusal = self._refusal(result)
         return replace(result, retry_after=refusal.retry_after) if refusal else result
 
@@ -78,6 +78,11 @@ class Fetched:
         return result
 
 
+def _copies(people: list[Fields]) -> Iterable[Fields]:
+    only_text = {type(value) for fields in people for value in fields.values()} <= {str}
+    return map(dict, people) if only_text else json.loads(json.dumps(people))
+
+
 def names(asked: Iterable[Id], subjects: dict[Id, Fields], field: str, noun: str, on_error: OnError) -> dict[Id, str]:
     def fallback(id: Id, value: object) -> str:
         if isinstance(value, CloakroomError):
@@ -103,10 +108,12 @@ def fetch(send: Callable[[Call], Answer], cache: Cache | None, asked: Iterable[s
     if query.after or query.linearizable:
         cache = None
     ids = list(dict.fromkeys(filter(None, asked)))
-    key = json.dumps(query) if cache else ""
-    found: dict[str, Fields | None] = {**cache.get(ids, key)} if cache else {}
+    found: dict[str, Any] = cache.get(ids, query) if cache else {}
+    fetched = Fetched(found, {}, shared=bool(cache))
+    if len(found) == len(ids):
+        return fetched
     wanted = [id for id in ids if id not in found] if found else ids
-    over_budget: dict[str, CloakroomError] = {}
+    over_budget = fetched.over_budget
     for start in range(0, len(wanted), MAX_IDS):
         part = wanted[start : start + MAX_IDS]
         begun = time.monotonic()
@@ -114,21 +121,26 @@ def fetch(send: Callable[[Call], Answer], cache: Cache | None, asked: Iterable[s
             answer = send(_resolve_call(part, query))
         except CloakroomError as error:
             if not query.partial_budget or error.code != "budget":
-                return Fetched(found, over_budget, error)
+                return replace(fetched, error=error)
             over_budget.update(dict.fromkeys(part, error))  # an older node refuses the whole request
             continue
         body = answer.body
-        subjects = {id: fields for id in part if (fields := body["subjects"].get(id)) is not None}
+        values: list[Any] = body.get("values") or list(map(body["subjects"].get, part))
+        if len(values) != len(part):
+            return replace(fetched, error=bad_answer(answer.status))
+        subjects = dict(zip(part, values, strict=True))
+        if not all(values):
+            subjects = {id: fields for id, fields in subjects.items() if fields is not None}
         if cache:
-            cache.keep(subjects, key, begun)
+            cache.keep(subjects, query, begun)
         found.update(subjects)
         found.update(dict.fromkeys(body.get("missing", ())))
         if refused := body.get("over_budget"):
             refusal = CloakroomError("budget", "some people are over the budget", 429, retry_after=answer.retry_after)
             over_budget.update(dict.fromkeys(refused, refusal))
     if len(found) + len(over_budget) < len(ids):
-        return Fetched(found, over_budget, CloakroomError("unavailable", "a shard did not answer", 503))
-    return Fetched(found, over_budget)
+        fetched.error = CloakroomError("unavailable", "a shard did not answer", 503)
+    return fetched
 
 
 def fetch_batch(
@@ -137,7 +149,7 @@ def fetch_batch(
     """Answer several calls with one request. If it is refused for its size, let each ask alone, the smallest first."""
     wanted = [distinct(filter(None, ids)) for ids in calls]
     shared = fetch_ids([id for ids in wanted for id in ids], query)
-    shared.shared = len(calls) > 1
+    shared.shared |= len(calls) > 1
     results = [shared] * len(calls)
     if len(set(wanted)) == 1 or not (shared.over_budget or _refused_for_size(shared)):
         return results
@@ -158,18 +170,20 @@ def _refused_for_size(fetched: Fetched) -> bool:
     return too_slow or error.code == "budget" or error.status == 413
 
 
+@lru_cache(maxsize=64)
+def _members(fields: tuple[str, ...], form: Form | None, purpose: str | None) -> bytes:
+    return encode(fields=fields, form=form, purpose=purpose)[1:-1]
+
+
 def _resolve_call(ids: list[str], query: Query) -> Call:
     # The ids need no escapes, and the encoder would take 10 µs for each body.
-    start = (
-        b'{"ids":["%b"],' % '","'.join(ids).encode()
-        + encode(fields=query.fields, form=query.form, purpose=query.purpose)[1:-1]
-    )
+    start = b'{"ids":["%b"],%b' % ('","'.join(ids).encode(), _members(query.fields, query.form, query.purpose))
     ends = [b',"partial":true,"partial_budget":true}'] if query.partial_budget else []
     bodies = [start + end for end in (*ends, b',"partial":true}', b"}")]
     return Call(
         "POST",
         "/v1/resolve",
-        read_headers(None, query.after, query.linearizable),
+        {**read_headers(None, query.after, query.linearizable), "Prefer": "ordered"},
         body=bodies[0],
         older_bodies=bodies[1:],
         actor=query.actor,

@@ -2,6 +2,7 @@
 
 import io
 import os
+import select
 import selectors
 import socket
 from http.client import HTTPResponse
@@ -20,8 +21,12 @@ class OwnResponse(HTTPResponse):
 def wait_for_data(sock: socket.socket, timeout: float | None, pid: int) -> bool:
     """Wait without reading, so that the process can be checked before the read."""
     ready = getattr(sock, "pending", int)()  # TLS has decrypted more than was read
-    if not ready:
-        with getattr(selectors, "PollSelector", selectors.DefaultSelector)() as selector:
+    if not ready and hasattr(select, "poll"):  # a selector would take 10 µs more
+        poller = select.poll()
+        poller.register(sock, select.POLLIN)
+        ready = poller.poll(None if timeout is None else timeout * 1000)
+    elif not ready:
+        with selectors.DefaultSelector() as selector:
             selector.register(sock, selectors.EVENT_READ)
             ready = selector.select(timeout)
     if os.getpid() != pid:

@@ -50,6 +50,8 @@ class Writes:
 
     def send(self, call: Call, send: Callable[[Call], Answer]) -> Answer:
         """Send the call so that it sees the recent writes of the people in `call.about`, or of everybody."""
+        if self._all.until <= time.monotonic():
+            return send(call)
         with self._lock:
             now = time.monotonic()
             writes = [self._overflow, *(self._by_id.get(id, _NONE) for id in call.about)] if call.about else [self._all]
