@@ -37,7 +37,10 @@ type fakeCluster struct {
 }
 
 func (f *fakeCluster) RoundTrip(req *http.Request) (*http.Response, error) {
-	var q resolveRequest
+	var q struct {
+		IDs     []string
+		Partial bool
+	}
 	if req.Body != nil {
 		json.NewDecoder(req.Body).Decode(&q)
 		req.Body.Close()

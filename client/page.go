@@ -35,19 +35,17 @@ type InvalidID struct {
 func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page, error) {
 	page := &Page{Subjects: make(map[string]Fields, len(ids))}
 	valid, spelled := make([]cloakroom.Pseudonym, 0, len(ids)), make([]string, 0, len(ids))
-	seen := make(map[string]bool, len(ids))
 	for i, text := range ids {
 		id, err := cloakroom.ParsePseudonym([]byte(text))
 		if err != nil {
 			page.Invalid = append(page.Invalid, InvalidID{i, err.Error()})
-		} else if !seen[text] {
-			seen[text] = true
+		} else {
 			valid, spelled = append(valid, id), append(spelled, text)
 		}
 	}
 	result, err := c.resolve(ctx, valid, &q)
 	page.RetryAfter = result.RetryAfter
-	listOf := make(map[cloakroom.Pseudonym]*[]string, len(result.Missing)+len(result.OverBudget))
+	listOf, listed := map[cloakroom.Pseudonym]*[]string{}, map[string]bool{}
 	for _, id := range result.Missing {
 		listOf[id] = &page.Missing
 	}
@@ -57,7 +55,8 @@ func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page,
 	for i, id := range valid {
 		if fields, found := result.Subjects[id]; found {
 			page.Subjects[spelled[i]] = fields
-		} else {
+		} else if !listed[spelled[i]] {
+			listed[spelled[i]] = true
 			list := cmp.Or(listOf[id], &page.Unavailable)
 			*list = append(*list, spelled[i])
 		}

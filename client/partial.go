@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"time"
@@ -15,13 +16,27 @@ const unsupportedFor = time.Minute
 
 // resolveRequest is the body of a resolve.
 type resolveRequest struct {
-	IDs     []string `json:"ids"`
+	ids     []cloakroom.Pseudonym
 	Fields  []string `json:"fields"`
 	Form    string   `json:"form,omitempty"`
 	Purpose string   `json:"purpose,omitempty"`
 	Partial bool     `json:"partial,omitempty"`
 
 	PartialBudget bool `json:"partial_budget,omitempty"`
+}
+
+// encode writes the ids itself, because they need no escapes.
+func (r *resolveRequest) encode() []byte {
+	rest, _ := json.Marshal(r) // cannot fail
+	body := make([]byte, 0, len(`{"ids":[]`)+len(r.ids)*(cloakroom.PseudonymTextLen+len(`"",`))+len(rest))
+	body = append(body, `{"ids":[`...)
+	for i, id := range r.ids {
+		if i > 0 {
+			body = append(body, ',')
+		}
+		body = append(id.AppendText(append(body, '"')), '"')
+	}
+	return append(append(body, "],"...), rest[len("{"):]...)
 }
 
 // sendResolve asks with "partial_budget" if the caller wants it. A node up to 0.2.0
@@ -38,9 +53,7 @@ func (c *Client) sendResolve(ctx context.Context, to *endpoint, call *call) (ans
 	}
 	older, request := *call, *call.resolve
 	older.resolve, request.PartialBudget = &request, false
-	if older.body, err = encode(request); err != nil {
-		return nil, err
-	}
+	older.body = request.encode()
 	if answer, err = c.sendPartial(ctx, to, &older); err == nil && !known { // so the member was the cause
 		to.noBudgetSince.Store(new(time.Now()))
 	}
@@ -71,21 +84,19 @@ func (c *Client) sendPartial(ctx context.Context, to *endpoint, call *call) (*re
 // of them would fail the whole request.
 func (c *Client) sendStrict(ctx context.Context, to *endpoint, call call) (answer *reply, err error) {
 	request := *call.resolve
-	request.IDs, request.Partial = make([]string, 0, len(request.IDs)), false
+	request.ids, request.Partial = nil, false
 	var invalid []InvalidID
-	for i, id := range call.resolve.IDs {
-		if _, err := cloakroom.ParsePseudonym([]byte(id)); err != nil {
+	for i, id := range call.resolve.ids {
+		if _, err := cloakroom.ParsePseudonym(id.AppendText(nil)); err != nil {
 			invalid = append(invalid, InvalidID{i, err.Error()})
 		} else {
-			request.IDs = append(request.IDs, id)
+			request.ids = append(request.ids, id)
 		}
 	}
-	if len(request.IDs) == 0 {
+	if len(request.ids) == 0 {
 		return &reply{body: []byte("{}"), leftOut: invalid}, nil
 	}
-	if call.body, err = encode(request); err != nil {
-		return nil, err
-	}
+	call.body = request.encode()
 	if answer, err = c.exchange(ctx, to, &call); err == nil {
 		answer.leftOut = invalid
 	}

@@ -95,15 +95,11 @@ func distinct(ids []cloakroom.Pseudonym) []cloakroom.Pseudonym {
 // resolvePart requests at most MaxResolveIDs ids and adds the answer to result.
 func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) error {
 	const verb = "resolve"
-	request := &resolveRequest{texts(ids), q.Fields, q.Form, cmp.Or(q.Purpose, c.cfg.Purpose), true, c.cfg.PartialBudget}
-	body, err := encode(request)
-	if err != nil {
-		return fmt.Errorf("%s: %w", verb, err)
-	}
+	request := &resolveRequest{ids, q.Fields, q.Form, cmp.Or(q.Purpose, c.cfg.Purpose), true, c.cfg.PartialBudget}
 	headers := q.headers()
-	headers[0][1] = "" // the purpose is in the body
+	headers[0] = [2]string{"Prefer", "ordered"} // in place of the purpose, which is in the body
 	answer, err := c.do(ctx, &call{
-		verb: verb, method: http.MethodPost, path: "/v1/resolve", body: body, header: headers, repeat: true,
+		verb: verb, method: http.MethodPost, path: "/v1/resolve", body: request.encode(), header: headers, repeat: true,
 		resolve: request, page: len(ids) <= pageIDs, about: ids,
 	})
 	if err != nil {
@@ -124,13 +120,23 @@ func texts(ids []cloakroom.Pseudonym) []string {
 func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) error {
 	var wire struct {
 		Subjects    map[string]Fields `json:"subjects"`
+		Values      []Fields          `json:"values"`
 		Missing     []string          `json:"missing"`
 		Unavailable []string          `json:"unavailable"`
 		OverBudget  []string          `json:"over_budget"`
 		Invalid     []InvalidID       `json:"invalid"`
 	}
-	if err := decode(verb, answer.body, &wire); err != nil {
-		return err
+	wire.Values = plainValues(answer.body, len(asked))
+	if wire.Values == nil {
+		if err := decode(verb, answer.body, &wire); err != nil {
+			return err
+		}
+	}
+	found := len(wire.Subjects)
+	for _, fields := range wire.Values {
+		if fields != nil {
+			found++
+		}
 	}
 	for _, invalid := range append(wire.Invalid, answer.leftOut...) {
 		if invalid.Position < 0 || invalid.Position >= len(asked) {
@@ -138,8 +144,14 @@ func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) 
 		}
 		r.Missing = append(r.Missing, asked[invalid.Position])
 	}
-	if len(wire.Subjects)+len(wire.Missing)+len(wire.Unavailable)+len(wire.OverBudget)+len(wire.Invalid)+len(answer.leftOut) != len(asked) {
+	others := len(wire.Missing) + len(wire.Unavailable) + len(wire.OverBudget) + len(wire.Invalid) + len(answer.leftOut)
+	if found+others != len(asked) || wire.Values != nil && len(wire.Values) != len(asked) {
 		return fmt.Errorf("%s: %w", verb, errReply)
+	}
+	for i, fields := range wire.Values {
+		if fields != nil {
+			r.Subjects[asked[i]] = fields
+		}
 	}
 	for text, fields := range wire.Subjects {
 		id, err := cloakroom.ParsePseudonym([]byte(text))

@@ -1,0 +1,50 @@
+package client
+
+import (
+	"encoding/json"
+	"errors"
+	"reflect"
+	"testing"
+
+	"cloakroom"
+)
+
+// FuzzPlainValues holds the fast path to encoding/json.
+func FuzzPlainValues(f *testing.F) {
+	for _, values := range []string{`{"a":"Zoë","b":""},{},{"b":"x"}`, `{"a":"\u0041"},{},{}`, `{"a":1},null,{}`, `{"a":"x",},{},{}`} {
+		f.Add([]byte(`{"subjects":{},"values":[`+values+`],"missing":[],"invalid":[]}`), uint8(3))
+	}
+	f.Fuzz(func(t *testing.T, body []byte, n uint8) {
+		got := plainValues(body, int(n))
+		var want struct{ Values []Fields }
+		if err := json.Unmarshal(body, &want); got != nil && (err != nil || !reflect.DeepEqual(got, want.Values)) {
+			t.Errorf("the fast path differs for %q: %v", body, err)
+		}
+	})
+}
+
+func TestValuesBelongToTheIDsByPosition(t *testing.T) {
+	var ids [2]cloakroom.Pseudonym
+	for i := range ids {
+		ids[i][0] = byte(i)
+		ids[i].SetRandomForm()
+	}
+	read := func(values, missing string) (*Resolved, error) {
+		r := &Resolved{Subjects: map[cloakroom.Pseudonym]Fields{}}
+		return r, r.add("resolve", &reply{body: []byte(`{"subjects":{},"values":[` + values + `],"missing":[` + missing + `],"invalid":[]}`)}, ids[:])
+	}
+	first := `"` + ids[0].String() + `"`
+	for values, missing := range map[string]string{`{},{"a":"Bo"}`: "", `{"a":[1]},{"a":"\u0042o"}`: "", `null,{"a":"Bo"}`: first} {
+		if r, err := read(values, missing); err != nil || r.Subjects[ids[1]]["a"].Text() != "Bo" || len(r.Subjects)+len(r.Missing) != 2 {
+			t.Errorf("%s: got %+v, %v", values, r, err)
+		}
+	}
+	for values, missing := range map[string]string{`{}`: first, `{},{},{}`: "", `null,{}`: "", `{},{},null`: ""} {
+		if _, err := read(values, missing); !errors.Is(err, errReply) {
+			t.Errorf("%s: got %v", values, err)
+		}
+	}
+	if plainValues([]byte(`{"subjects":{},"values":[{"a":"Zoë"}],"missing":[],"invalid":[]}`), 1) == nil {
+		t.Error("the usual answer misses the fast path")
+	}
+}
