@@ -31,6 +31,7 @@ require (
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // tests check the manifests against their published schemas
 	github.com/spf13/cobra v1.10.2 // commands, flags, help and shell completion
 	github.com/spf13/pflag v1.0.9 // the flags of cobra, whose values and errors the command adjusts
+	github.com/valkey-io/valkey-go v1.0.79 // the benchmark compares the Go client with it
 	github.com/vbauerster/mpb/v8 v8.12.0 // the progress bar of an import
 	github.com/xuri/excelize/v2 v2.11.1 // tests write the workbooks that an import reads
 	go.uber.org/goleak v1.3.0 // tests fail when a goroutine is left behind

@@ -30,6 +30,7 @@ type scenario struct {
 
 // scenarios are in the order of a run.
 var scenarios = []scenario{
+	{"clients", (*run).clients},
 	{"reads", (*run).reads}, {"large", (*run).large}, {"latency", (*run).latency}, {"memory", (*run).memory},
 	{"import", (*run).imports}, {"five", (*run).five},
 	{"three", (*run).three}, {"replicas", (*run).replicated}, {"recovery", (*run).recovery},

@@ -15,6 +15,7 @@ type Config struct {
 	Against   string // another build, for the scenario "against"
 	Peer      string // valkey-server or redis-server; "" leaves it out
 	Postgres  string // folder with initdb and postgres, for the scenario "search"; "" leaves it out
+	Source    string // the project's root, for the scenario "clients"; "" is the current folder
 	Out       string // folder for the parts and the report; required
 	Log       io.Writer
 	Only      []string      // scenarios; default: all but the optional ones, or only "against" if there is another build
@@ -39,6 +40,8 @@ type Config struct {
 	Clients      int // concurrent writers to three nodes
 	SingleWrites int // single writes in a round of the scenario "search"
 	Queries      int // searches of one kind in a round
+	ClientRounds int // rounds of the scenario "clients"
+	ClientPages  int // pages in each of them
 }
 
 // largeFactor multiplies People for the scenario "large".
@@ -65,6 +68,8 @@ func Full() Config {
 		Clients:      256,
 		SingleWrites: 1000,
 		Queries:      50,
+		ClientRounds: 25,
+		ClientPages:  200,
 	}
 }
 
@@ -75,6 +80,7 @@ func Quick() Config {
 	c.Rounds, c.Round, c.WarmUp = 1, 50*time.Millisecond, 10*time.Millisecond
 	c.Observe, c.Tail = 200*time.Millisecond, 200*time.Millisecond
 	c.Repeats, c.Clients, c.SingleWrites, c.Queries = 1, 16, 20, 20
+	c.ClientRounds, c.ClientPages = 1, 10
 	return c
 }
 
@@ -95,7 +101,7 @@ func (c *Config) complete() error {
 	}
 	need(c.Cloakroom != "", "no program to measure")
 	need(c.Out != "", "no folder for the report")
-	need(min(c.Connections, c.Rounds, c.Repeats, c.Clients, c.SingleWrites, c.Queries) > 0, "counts must be above zero")
+	need(min(c.Connections, c.Rounds, c.Repeats, c.Clients, c.SingleWrites, c.Queries, c.ClientRounds, c.ClientPages) > 0, "counts must be above zero")
 	need(min(c.People/recurringStep, budgetPeople(c.People)/max(c.Rounds, 1), c.FewerPeople) >= page, "too few people for pages of %d", page)
 	need(min(c.Round, c.WarmUp, c.Observe, c.Tail, c.Limit) > 0, "times must be above zero")
 	need((c.Against != "") == slices.Contains(c.Only, "against"), "another build and the scenario \"against\" need each other")

@@ -67,6 +67,7 @@ func (p *Part) write(b *bytes.Buffer) {
 	if p.Failure != "" {
 		fmt.Fprintf(b, "\n**Failed after %.0f s:**\n\n```\n%s\n```\n", p.Seconds, p.Failure)
 	}
+	p.clientsTable(b)
 	p.searchTable(b)
 	p.slowTable(b)
 	p.rowTable(b)
@@ -78,6 +79,15 @@ func (p *Part) write(b *bytes.Buffer) {
 	p.keysTable(b)
 	if p.Repeated > 0 {
 		fmt.Fprintf(b, "\nSteps that were repeated because a server was busy: %d.\n", p.Repeated)
+	}
+}
+
+func (p *Part) clientsTable(b *bytes.Buffer) {
+	if len(p.Clients) > 0 {
+		head(b, "µs for a page of 100 names, one call after the other", ours, "from the client's cache", p.Setting.Peer, "ratio", "ratio, cached")
+	}
+	for _, c := range p.Clients {
+		line(b, c.Language, figure(c.Node.Median), figure(c.Cache.Median), figure(c.Peer.Median), ratio(c.Node.Median, c.Peer.Median), ratio(c.Cache.Median, c.Peer.Median))
 	}
 }
 

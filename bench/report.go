@@ -29,6 +29,8 @@ type Part struct {
 	Keys        *Keys        `json:"keys,omitempty"`
 	Slow        *Slow        `json:"slow,omitempty"`
 	Search      *Search      `json:"search,omitempty"`
+
+	Clients []ClientPages `json:"clients,omitempty"`
 }
 
 // Spread is the median and range of a figure over the rounds.

@@ -27,7 +27,7 @@ func smallConfig(t *testing.T) Config {
 	cfg.People, cfg.FewerPeople, cfg.Connections, cfg.SingleWrites = 1000, 500, 4, 5
 	cfg.Observe, cfg.Tail = 50*time.Millisecond, 50*time.Millisecond
 	cfg.Only = slices.DeleteFunc(Scenarios(), func(name string) bool {
-		return name == "against" || slices.Contains(slowScenarios, name)
+		return name == "against" || name == "clients" || slices.Contains(slowScenarios, name)
 	})
 	cfg.shards, cfg.Round = 2, 20*time.Millisecond
 	return cfg
@@ -73,7 +73,7 @@ func TestSmoke(t *testing.T) {
 	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", noPostgres, "| a killed node with 1,000 people")
 	for page, place := range map[string]string{"README.md": "bench:headline", "../README.md": "bench:summary"} {
 		copied := filepath.Join(t.TempDir(), "README.md")
-		text := regexp.MustCompile("bench:("+strings.Join(slowScenarios, "|")+")").ReplaceAll(mustContain(t, page, place), nil)
+		text := regexp.MustCompile("bench:(clients|"+strings.Join(slowScenarios, "|")+")").ReplaceAll(mustContain(t, page, place), nil)
 		if err := errors.Join(writeFile(copied, text), Publish(cfg.Out, copied)); err != nil {
 			t.Error(err)
 		}
@@ -101,6 +101,24 @@ func TestIntegrationBackupsAndKeys(t *testing.T) {
 		t.Errorf("ten times the people: %+v", saves)
 	}
 	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| 10,000 people, one node |", "resolves during a rotation")
+}
+
+func TestClientsBesideThePeer(t *testing.T) {
+	if os.Getenv("CLIENTS") == "" {
+		t.Skip("needs Python, Node.js and Valkey's clients: `make clients` runs it")
+	}
+	cfg := smallConfig(t)
+	cfg.Only, cfg.Source, cfg.People = []string{"clients"}, "..", 20_000
+	report, err := Run(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range report[0].Clients {
+		if min(c.Node.Min, c.Cache.Min, c.Peer.Min) <= 0 {
+			t.Errorf("got %+v", c)
+		}
+	}
+	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| Python, ", "| Node.js, ", "| Go, ")
 }
 
 func checkHeadlineRow(t *testing.T, c headlineRow, figures int) {

@@ -276,6 +276,7 @@ var owners = map[string][]string{
 	"github.com/hashicorp/go-hclog":            {"cluster/replica", "bench/bareraft"},
 	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // gossip gives only hints, and no other package may rely on it
 	"github.com/jackc/pgx/v5":                  {"bench"},
+	"github.com/valkey-io/valkey-go":           {"bench"},
 	"github.com/KimMachineGun/automemlimit":    {"node"},
 	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal", "bench/bareraft"}, // only these two know how replicas agree and what they store; bareraft is the baseline
 	"github.com/minio/minio-go/v7":             {"cmd/cloakroom/internal/backupstore"},               // no node calls S3
