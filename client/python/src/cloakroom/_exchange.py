@@ -72,7 +72,7 @@ class Exchange:
         if not end:
             return _MORE if len(head) < _MAX_REQUEST_BYTES else None
         headers = sorted(_HEADERS.findall(head.lower()))
-        if not head.startswith(b"HTTP/1.1 200 ") or len(headers) != 2:
+        if not head.startswith(b"HTTP/1.1 200 ") or len(headers) != 2 or head.count(b"\n") != head.count(b"\r\n"):
             return None
         name, length = headers[1]
         usual = headers[0] == (b"cloakroom-request-id", self.request_id.encode()) and name == b"content-length"
