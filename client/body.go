@@ -15,7 +15,7 @@ type body struct {
 }
 
 func newBody(call *call, inUse *sync.WaitGroup) io.ReadCloser {
-	if call.path == "/v1/resolve" {
+	if call.path == "/v1/resolve" || call.path == "/v1/search" {
 		// net/http sends header and body in one write only for the reader types that it knows.
 		// Those do not report when they are closed, so the reader gets a copy of the body.
 		return io.NopCloser(bytes.NewReader(bytes.Clone(call.body)))
