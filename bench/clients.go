@@ -121,7 +121,7 @@ func (r *run) drawPages(g group, round int) (pages [][]string, names []string) {
 func (r *run) startScript(ctx context.Context, at clientAddresses, program, script string) (pageReader, error) {
 	cmd := exec.CommandContext(ctx, program, filepath.Join(r.Source, "bench/clients", script))
 	cmd.Env = append(os.Environ(), "NODE_URL="+at.url, "NODE_TOKEN="+at.token, "PEER_ADDRESS="+at.peer,
-		"PYTHONPATH="+filepath.Join(r.Source, "client/python/src"), "PYTHONDONTWRITEBYTECODE=1")
+		"PYTHONPATH="+filepath.Join(r.Source, "client/python/src")+":"+os.Getenv("PYTHONPATH"), "PYTHONDONTWRITEBYTECODE=1")
 	cmd.Stderr = r.Log
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
