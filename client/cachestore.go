@@ -10,7 +10,8 @@ import (
 // TestTheCacheKeepsToItsBytes compares the sum with the real heap.
 const (
 	entryBytes = 80 + 64 // a cacheEntry, and its slot in a map that has just grown
-	fieldBytes = 64      // a cacheField
+	fieldBytes = 40      // a cacheField
+	otherBytes = 48      // an otherValue
 )
 
 // cacheEntry is the cached answer for one subject. Once it is stored, only the field newer changes.
@@ -48,7 +49,10 @@ func (e *cacheEntry) unpack() Fields {
 func (e *cacheEntry) cost() int64 {
 	n := entryBytes + allocated(len(e.query)) + allocated(fieldBytes*len(e.fields))
 	for _, f := range e.fields {
-		n += allocated(len(f.name)) + allocated(len(f.value.text)) + cap(f.value.raw)
+		n += allocated(len(f.name)) + allocated(len(f.value.text))
+		if other := f.value.other; other != nil {
+			n += otherBytes + cap(other.raw)
+		}
 	}
 	return int64(n)
 }

@@ -53,7 +53,7 @@ func (cfg *Config) checkSealed() error {
 // toSeal returns the names of the fields whose values must be sealed, in order.
 func (c *Client) toSeal(fields Fields) (names []string) {
 	for name := range c.cfg.Sealed {
-		if v, has := fields[name]; has && string(v.raw) != "null" {
+		if v, has := fields[name]; has && (v.IsText() || v.Text() != "null") {
 			names = append(names, name)
 		}
 	}

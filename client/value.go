@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,9 +19,15 @@ import (
 // [value] with every verb and in logs, so that no format string leaks it by accident. Create one
 // with [Text], [Date], [JSON] or [Null], and read it with [Value.Text]. encoding/json sees the value itself.
 type Value struct {
-	text string
-	raw  json.RawMessage // set for everything but text
-	err  *error          // why a sealed value could not be opened; a pointer keeps Value small
+	_     [0]func() // == would compare the pointer, so it must not compile
+	text  string
+	other *otherValue // nil for text; the pointer takes a third off the memory of Fields
+}
+
+// otherValue is a value that is not text.
+type otherValue struct {
+	raw json.RawMessage
+	err error // why a sealed value could not be opened
 }
 
 // Fields are the values of a subject by field name.
@@ -36,34 +43,34 @@ func Date(t time.Time) Value { return Text(t.Format(time.DateOnly)) }
 // copied.
 func JSON(raw json.RawMessage) Value {
 	if raw == nil {
-		raw = json.RawMessage{} // a write refuses this, whereas nil would mean the empty text
+		raw = json.RawMessage{} // a write refuses this, whereas nil would mean null
 	}
-	return Value{raw: raw}
+	return Value{other: &otherValue{raw: raw}}
 }
 
 // Null is the value that makes [Client.Patch] remove a field.
-func Null() Value { return Value{raw: json.RawMessage("null")} }
+func Null() Value { return JSON(json.RawMessage("null")) }
 
 // failedValue stands for a sealed value that could not be opened.
 func failedValue(err error) Value {
 	raw, _ := json.Marshal(map[string]string{"error": err.Error()}) // cannot fail
-	return Value{raw: raw, err: &err}
+	return Value{other: &otherValue{raw, err}}
 }
 
 // Err returns why a sealed value could not be opened, or nil. The error names the field, and
 // matches a reason of package sealed. Such a value is the JSON object {"error":"…"}, so that a
 // program that does not check shows neither ciphertext nor an empty field.
 func (v Value) Err() error {
-	if v.err == nil {
+	if v.IsText() {
 		return nil
 	}
-	return *v.err
+	return v.other.err
 }
 
 // Text returns the text, or the JSON text of a value that is not text.
 func (v Value) Text() string {
-	if v.raw != nil {
-		return string(v.raw)
+	if !v.IsText() {
+		return string(v.other.raw)
 	}
 	return v.text
 }
@@ -75,12 +82,12 @@ func (v Value) Date() (time.Time, bool) {
 }
 
 // IsText reports whether the value is text and no other JSON value.
-func (v Value) IsText() bool { return v.raw == nil }
+func (v Value) IsText() bool { return v.other == nil }
 
 // MarshalJSON returns the value itself.
 func (v Value) MarshalJSON() ([]byte, error) {
-	if v.raw != nil {
-		return v.raw, nil
+	if !v.IsText() {
+		return v.other.raw, nil
 	}
 	if !utf8.ValidString(v.text) {
 		return nil, errNotUTF8 // json.Marshal would store another value
@@ -94,7 +101,7 @@ func (f Fields) explain() error {
 		switch v := f[name]; {
 		case v.IsText() && !utf8.ValidString(v.text):
 			return fmt.Errorf("field %q is not valid UTF-8: %w", name, cloakroom.ErrMalformed)
-		case !v.IsText() && !json.Valid(v.raw):
+		case !v.IsText() && !json.Valid(v.other.raw):
 			return fmt.Errorf("field %q is not valid JSON: %w", name, cloakroom.ErrMalformed)
 		}
 	}
@@ -106,10 +113,10 @@ var errNotUTF8 = errors.New("a value is not valid UTF-8")
 // UnmarshalJSON reads any JSON value.
 func (v *Value) UnmarshalJSON(raw []byte) error {
 	if len(raw) > 0 && raw[0] == '"' {
-		v.raw, v.err = nil, nil
+		v.other = nil
 		return json.Unmarshal(raw, &v.text)
 	}
-	*v = Value{raw: append(json.RawMessage(nil), raw...)}
+	*v = JSON(bytes.Clone(raw))
 	return nil
 }
 
