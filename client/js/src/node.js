@@ -173,6 +173,7 @@ async function readJson(response) {
   const chunks = [];
   let bytes = 0;
   await new Promise((resolve, reject) => {
+    if (response.destroyed) reject(new Error()); // it would emit nothing more
     response
       .on("end", resolve)
       .on("error", reject)
