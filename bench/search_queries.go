@@ -134,9 +134,10 @@ func (r *run) address(rnd *rand.Rand) query {
 // times the queries that have hits, or those that have none. It returns the times of the
 // first finder, and the best median and the best p95 among the others.
 func (r *run) timeQueries(ctx context.Context, finders []finder, withHits bool, draw func() query) (best [2]Times, err error) {
-	queries, answers := make([]query, (1+r.Rounds)*r.Queries), map[query][]cloakroom.Pseudonym{}
+	queries, answers := make([]query, (1+r.Rounds)*r.Queries), map[query][][]cloakroom.Pseudonym{}
 	for i := range queries {
 		queries[i] = draw()
+		answers[queries[i]] = make([][]cloakroom.Pseudonym, len(finders))
 	}
 	took := make([][]float64, len(finders))
 	for round, i := range turns(1+r.Rounds, len(finders)) { // the first round is the warm-up
@@ -149,14 +150,16 @@ func (r *run) timeQueries(ctx context.Context, finders []finder, withHits bool, 
 			if round > 0 && withHits == (len(ids) > 0) {
 				took[i] = append(took[i], 1e3*time.Since(began).Seconds())
 			}
-			if other, asked := answers[q]; asked && !sameHits(ids, other) {
-				return best, fmt.Errorf("the servers disagree about the made-up query %+v: %d and %d hits", q, len(ids), len(other))
-			}
-			answers[q] = ids
+			answers[q][i] = ids
 		}
 	}
-	for _, ids := range answers {
-		if len(finders) > 1 && 0 < len(ids) && len(ids) < firstHits {
+	for q, ids := range answers {
+		for _, other := range ids[1:] {
+			if !agree(q, ids[0], other) {
+				return best, fmt.Errorf("the servers disagree about the made-up query %+v: %d and %d hits", q, len(ids[0]), len(other))
+			}
+		}
+		if len(finders) > 1 && 0 < len(ids[0]) && len(ids[0]) < firstHits {
 			r.part.Search.Compared++
 		}
 	}
@@ -174,9 +177,11 @@ func (r *run) timeQueries(ctx context.Context, finders []finder, withHits bool, 
 	return best, nil
 }
 
-// sameHits reports whether two answers agree. Full pages may hold different people.
-func sameHits(a, b []cloakroom.Pseudonym) bool {
-	return len(a) == len(b) && (len(a) == firstHits || !slices.ContainsFunc(a, func(id cloakroom.Pseudonym) bool { return !slices.Contains(b, id) }))
+// agree reports whether the node found whom PostgreSQL found. A full page may hold different people. With contains
+// the node may find more, because it ignores spaces and punctuation.
+func agree(q query, node, postgres []cloakroom.Pseudonym) bool {
+	missed := slices.ContainsFunc(postgres, func(id cloakroom.Pseudonym) bool { return !slices.Contains(node, id) })
+	return (!missed || len(node) == firstHits) && (q.contains != "" || len(node) == len(postgres))
 }
 
 // arrange sorts each list twice. The second time, the budget and the audit log know its people.

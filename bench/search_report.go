@@ -70,6 +70,6 @@ func (p *Part) searchTable(b *bytes.Buffer) {
 	if v.Postgres == "" {
 		fmt.Fprintf(b, "\n%s\n", noPostgres)
 	} else {
-		fmt.Fprintf(b, "\nBoth found the same people for all %s queries with 1 to 19 hits, and the same number for all others.\n", thousands(v.Compared))
+		fmt.Fprintf(b, "\nThe node found everybody whom PostgreSQL found, in all %s queries with 1 to 19 hits.\n", thousands(v.Compared))
 	}
 }
