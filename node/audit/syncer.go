@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+
+	"cloakroom/internal/osfile"
 )
 
 // syncer makes one open file durable. After an fsync has failed, the kernel treats the pages
@@ -28,9 +30,14 @@ type syncable interface {
 	Sync() error
 }
 
+// osFile leaves all processors to the requests while it syncs, which takes milliseconds twice a second.
+type osFile struct{ *os.File }
+
+func (f osFile) Sync() error { return osfile.Sync(f.File) }
+
 // newSyncer takes ownership of f. It opens the second descriptor now, before the file can be renamed.
 func newSyncer(f *os.File, info fs.FileInfo) *syncer {
-	s := &syncer{file: f, durable: info.Size()}
+	s := &syncer{file: osFile{f}, durable: info.Size()}
 	if !info.Mode().IsRegular() {
 		return s
 	}

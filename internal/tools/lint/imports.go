@@ -339,7 +339,7 @@ func ownedModule(imported string) string {
 // packageOwners says which packages may import certain packages of the standard library.
 // Tests are exempt, because some inspect freed memory.
 var packageOwners = map[string][]string{
-	"unsafe": {"securemem", "securemem/keyring", "internal/prefetch", "cluster/disk"}, // where state is moved into guarded memory, to pass an address as a hint, and to tell the runtime that fsync blocks
+	"unsafe": {"securemem", "securemem/keyring", "internal/prefetch", "internal/osfile"}, // where state is moved into guarded memory, to pass an address as a hint, and to tell the runtime that fsync blocks
 	"C":      {},
 }
 
