@@ -61,7 +61,8 @@ func Run() {
 // released is when ReleaseMemory last collected garbage.
 var released struct {
 	sync.Mutex
-	at time.Time
+	at     time.Time
+	cycles int64 // cycles of the process up to then
 }
 
 // ReleaseMemory collects garbage and returns free memory to the system, unless it has done so
@@ -71,9 +72,21 @@ func ReleaseMemory(period time.Duration) {
 	defer released.Unlock()
 	if time.Since(released.at) >= period {
 		released.at = time.Now()
-		runtime.GC() // a sync.Pool keeps idle buffers for one cycle: 10 MiB after an import
+		// A sync.Pool keeps idle buffers for one cycle: 10 MiB after an import. But a cycle delays requests
+		// for 10 ms, and a node that only reads has no such buffers and allocates too little to start one.
+		if finished() != released.cycles {
+			runtime.GC()
+		}
 		debug.FreeOSMemory()
+		released.cycles = finished()
 	}
+}
+
+// finished returns the number of cycles that the process has had.
+func finished() int64 {
+	var stats debug.GCStats
+	debug.ReadGCStats(&stats)
+	return stats.NumGC
 }
 
 // DisableForTest turns [Run] and [Soon] off for the rest of the process. It is for tests that run dozens of nodes

@@ -2,6 +2,7 @@ package collector
 
 import (
 	"runtime"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"time"
@@ -48,6 +49,19 @@ func dropWith(end func()) {
 
 //go:noinline
 func drop() weak.Pointer[[64]byte] { return weak.Make(new([64]byte)) }
+
+func TestReleaseMemoryAddsACycleOnlyAfterOthers(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	cycles.Lock() // another test's Soon may be pending
+	defer cycles.Unlock()
+	runtime.GC()
+	for _, want := range []int64{2, 1, 1} {
+		before := finished()
+		if ReleaseMemory(0); finished()-before != want {
+			t.Errorf("got %d cycles, want %d", finished()-before, want)
+		}
+	}
+}
 
 func TestCallersOfTidyShareARound(t *testing.T) {
 	dropped := drop()
