@@ -47,15 +47,17 @@ func (p *cloakroomProtocol) resolve(dst []byte, who []uint32) []byte {
 	return append(dst[:len(dst)-len(between)], after...)
 }
 
-// checkResolve first searches for each id followed by its name, in the requested order, which is
-// fast. It parses the answer only if that fails.
+// checkResolve first searches for each name in the requested order, which is fast. The name follows its id,
+// unless the node has granted `Prefer: ordered`. It parses the answer only if that fails.
 func (p *cloakroomProtocol) checkResolve(who []uint32, reply []byte) error {
 	body := load.Body(reply)
 	rest, want := body, []byte(nil)
+	ordered := bytes.HasPrefix(body, []byte(`{"subjects":{},"values":[`))
 	for _, one := range who {
-		want = append(want[:0], '"')
-		want = p.population.ID(uint64(one)).AppendText(want)
-		want = p.appendFields(append(want, `":`...), uint64(one))
+		if want = want[:0]; !ordered {
+			want = append(p.population.ID(uint64(one)).AppendText(append(want, '"')), `":`...)
+		}
+		want = p.appendFields(want, uint64(one))
 		at := bytes.Index(rest, want)
 		if at < 0 {
 			return p.parseResolve(who, body)

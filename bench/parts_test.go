@@ -94,6 +94,8 @@ func TestCheckResolve(t *testing.T) {
 		{"one missing", `{"subjects":{` + subject(1, name(1)) + `},"missing":["` + p.population.ID(2).String() + `"]}`, false},
 		{"one left out", `{"subjects":{` + subject(1, name(1)) + `},"missing":[]}`, false},
 		{"one unavailable", `{"subjects":{` + subject(1, name(1)) + `},"unavailable":["` + p.population.ID(2).String() + `"]}`, false},
+		{"by position", `{"subjects":{},"values":[{"display_name":"` + name(1) + `"},{"display_name":"` + name(2) + `"}],"missing":[]}`, true},
+		{"swapped by position", `{"subjects":{},"values":[{"display_name":"` + name(2) + `"},{"display_name":"` + name(1) + `"}],"missing":[]}`, false},
 		{"no JSON", `<html>`, false},
 	} {
 		if err := p.checkResolve([]uint32{1, 2}, []byte("HTTP/1.1 200 OK\r\n\r\n"+tc.body)); (err == nil) != tc.ok {
