@@ -29,17 +29,24 @@ func (b batch) link(dst []byte, c *chain) []byte {
 	return dst
 }
 
+// yieldEvery is after how many batches of one line the writer waits for further lines again.
+const yieldEvery = 8
+
 // writeLoop writes batches until Close. Then it writes the remaining lines, and syncs and closes the file.
 func (l *Log) writeLoop(synced <-chan struct{}) {
 	defer close(l.stopped)
 	var current batch
 	out := output{chain: l.chain}
-	for open := true; open; {
+	for open, round := true, 0; open; round++ {
 		select {
 		case <-l.wake:
 			// Go runs a goroutine that was just woken before all others, so nearly every line
 			// would get a write of its own. Let the requests that are ready add theirs first.
-			runtime.Gosched()
+			// That wakes another thread, which costs a lone caller a tenth of its time. So after
+			// a single line, only yield now and then to find out whether there are more callers.
+			if len(current) > 1 || round%yieldEvery == 0 {
+				runtime.Gosched()
+			}
 		case <-l.stop:
 			open = false
 		}
