@@ -87,7 +87,7 @@ func (v Value) IsText() bool { return v.other == nil }
 // MarshalJSON returns the value itself.
 func (v Value) MarshalJSON() ([]byte, error) {
 	if !v.IsText() {
-		return v.other.raw, nil
+		return bytes.Clone(v.other.raw), nil // the cache may share it
 	}
 	if !utf8.ValidString(v.text) {
 		return nil, errNotUTF8 // json.Marshal would store another value

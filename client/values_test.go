@@ -48,3 +48,12 @@ func TestValuesBelongToTheIDsByPosition(t *testing.T) {
 		t.Error("the usual answer misses the fast path")
 	}
 }
+
+func TestACallerCannotChangeAValueThatTheCacheShares(t *testing.T) {
+	v := JSON(json.RawMessage(`{"a":1}`))
+	raw, _ := v.MarshalJSON()
+	clear(raw)
+	if v.Text() != `{"a":1}` {
+		t.Errorf("got %q", v.Text())
+	}
+}
