@@ -69,7 +69,8 @@ class Cache {
    */
   keep(ids, people, query, begun) {
     const since = this.#validSince();
-    for (const id of ids) {
+    // The caller's ids may be slices of a large text, which V8 would keep with them.
+    for (const id of JSON.parse(JSON.stringify(ids))) {
       const packed = people.get(id);
       if (!packed) continue;
       const entry = {

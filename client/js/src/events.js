@@ -11,7 +11,7 @@ const MAX_LINE = 1 << 20;
 const now = () => ({ monotonic: performance.now(), wall: Date.now() });
 
 /**
- * Feeds the cache from /v1/events until the signal aborts. It does not keep the process alive.
+ * Feeds the cache from /v1/events until the client closes. It does not keep the process alive.
  * @param {import("./node.js").Node[]} nodes
  * @param {import("./cache.js").Cache} cache
  * @param {import("./attempts.js").Abort} closing

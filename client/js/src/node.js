@@ -23,7 +23,7 @@ const { badAnswer, CloakroomError, problem, retryAfter } = require("./errors.js"
 const MAX_ANSWER_BYTES = 80 << 20; // above 1,000 people of 64 KiB
 const REQUEST_ID = "cloakroom-request-id";
 
-/** Speaks HTTP to one address. It uses node:http because `fetch` takes no private CA, and tracers would miss a bare socket. */
+/** Speaks HTTP to one address. It uses node:http because `fetch` takes no private CA. */
 class Node {
   #url;
   #hostname;
