@@ -63,10 +63,11 @@ install: ## build the same program into GOBIN, by default ~/go/bin
 # deploy/pack is a module of its own, and runs in its own folder.
 PACK         = $(GO) -C deploy/pack run . -go '$(GO)'
 DIST_PATH    = $(if $(filter /%,$(firstword $(DIST))),,$(CURDIR)/)$(or $(DIST),dist)
+KEY_PATH     = $(if $(SIGNING_KEY),$(if $(filter /%,$(firstword $(SIGNING_KEY))),,$(CURDIR)/)$(SIGNING_KEY))
 RELEASED_DEB = bin/cloakroom_first-release.deb
 
-dist: ## build packages, archives, the image, the clients and SBOMs into DIST=dist; ARCHES=amd64 DESKTOPS= builds fewer, VERSION=1.2.3 names them
-	$(PACK) -out '$(DIST_PATH)' -arches '$(ARCHES)' -desktops '$(DESKTOPS)'
+dist: ## build packages, archives, the image, the clients and SBOMs into DIST=dist; ARCHES=amd64 DESKTOPS= builds fewer, VERSION=1.2.3 names them, SIGNING_KEY=FILE signs them
+	$(PACK) -out '$(DIST_PATH)' -arches '$(ARCHES)' -desktops '$(DESKTOPS)' -key '$(KEY_PATH)'
 
 # The first release as a package, for tests of upgrades. There is none without its source.
 released-deb:

@@ -42,6 +42,7 @@ func run() (err error) {
 	list := flag.String("arches", "amd64 arm64", "the architectures")
 	desktopList := flag.String("desktops", strings.Join(allDesktops, " "), "the other systems that get the command line")
 	first := flag.String("first-release", "", "write only the package of the first release, to this `file`")
+	key := flag.String("key", "", "the `file` of the SSH key that signs the checksums")
 	flag.Parse()
 
 	arches, err := parseArches(*list)
@@ -66,7 +67,10 @@ func run() (err error) {
 	if err != nil {
 		return err
 	}
-	return publish(*out, files)
+	if err := publish(*out, files); err != nil || *key == "" {
+		return err
+	}
+	return sign(*out, *key)
 }
 
 func parseArches(list string) ([]string, error) {

@@ -41,14 +41,14 @@ func publish(out string, files map[string][]byte) error {
 	return nil
 }
 
-// removePrevious deletes the files that the checksums in out list, and no others.
+// removePrevious deletes the files that the checksums in out list, and their signature.
 func removePrevious(out string) error {
 	list := filepath.Join(out, sumsName)
 	sums, err := os.ReadFile(list)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	var names []string
+	names := []string{signatureName}
 	for line := range strings.Lines(string(sums)) {
 		_, name, _ := strings.Cut(strings.TrimSpace(line), "  ")
 		if !strings.HasPrefix(name, "cloakroom_") && !strings.HasPrefix(name, "cloakroom-client-") || name != filepath.Base(name) {
