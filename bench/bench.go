@@ -33,7 +33,7 @@ var scenarios = []scenario{
 	{"clients", (*run).clients},
 	{"reads", (*run).reads}, {"large", (*run).large}, {"latency", (*run).latency}, {"memory", (*run).memory},
 	{"import", (*run).imports}, {"five", (*run).five},
-	{"three", (*run).three}, {"replicas", (*run).replicated}, {"recovery", (*run).recovery},
+	{"three", (*run).three}, {"recovery", (*run).recovery},
 	{"backups", (*run).backups}, {"keys", (*run).keys}, {"largebackup", (*run).largeBackup},
 	{"search", (*run).search}, {"slow", (*run).slow}, {"against", (*run).against},
 }

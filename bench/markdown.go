@@ -73,7 +73,6 @@ func (p *Part) write(b *bytes.Buffer) {
 	p.rowTable(b)
 	p.latencyTable(b)
 	p.importTable(b)
-	p.replicasTable(b)
 	p.recoveryTable(b)
 	p.backupsTable(b)
 	p.keysTable(b)
@@ -103,22 +102,6 @@ func (p *Part) importTable(b *bytes.Buffer) {
 		}
 		line(b, one.Server, thousands(one.Nodes), figure(one.PerSecond.Median), one.PerSecond.span(), ratio(one.PerSecond.Median, other))
 	}
-}
-
-func (p *Part) replicasTable(b *bytes.Buffer) {
-	v := p.Replicas
-	if v == nil {
-		return
-	}
-	fmt.Fprintf(b, "\n| single writes: %d groups, %d clients, %d bytes | a second | lowest–highest | of bare raft |\n|---|--:|--:|--:|\n", v.Groups, v.Clients, v.EntryBytes)
-	for _, row := range []struct {
-		name string
-		Spread
-	}{{"deposits at the leader", v.AtLeader}, {"deposits at every node", v.AtEveryNode}, {"hashicorp/raft by itself, TCP without TLS", v.BareRaft}} {
-		fmt.Fprintf(b, "| %s | %s | %s–%s | %.2f |\n", row.name, thousands(row.Median), thousands(row.Min), thousands(row.Max), row.Median/v.BareRaft.Median)
-	}
-	fmt.Fprintf(b, "\nAfter the death of a node, over %d deaths and %d shards they led: writes back after %.2f s (median), %.2f s at worst; all replicas back %.1f s after the death.\n",
-		v.Deaths, v.ShardsLed, v.BackAfter.Median, v.BackAfter.Max, v.RejoinedWithin.Median)
 }
 
 func (p *Part) recoveryTable(b *bytes.Buffer) {

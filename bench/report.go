@@ -23,7 +23,6 @@ type Part struct {
 	Latencies   []Latency    `json:"latencies"`
 	Memory      []Memory     `json:"memory"`
 	Imports     []Import     `json:"imports,omitempty"`
-	Replicas    *Replicas    `json:"replicas,omitempty"`
 	Recovery    *Recovery    `json:"recovery,omitempty"`
 	Backups     *Backups     `json:"backups,omitempty"`
 	Keys        *Keys        `json:"keys,omitempty"`
@@ -85,23 +84,6 @@ type Import struct {
 	Nodes     int    `json:"nodes"`
 	Rows      int    `json:"rows"`
 	PerSecond Spread `json:"rows_per_second"`
-}
-
-// Replicas compares three nodes without HTTP with bare Raft. Its rates are acknowledged single
-// deposits per second.
-type Replicas struct {
-	Groups      int    `json:"groups"`
-	Clients     int    `json:"clients"`
-	EntryBytes  int    `json:"entry_bytes"`
-	AtLeader    Spread `json:"deposits_at_the_leader"`
-	AtEveryNode Spread `json:"deposits_at_every_node"`
-	BareRaft    Spread `json:"bare_raft"`
-
-	Deaths         int    `json:"deaths"`
-	ShardsLed      int    `json:"shards_led"`
-	BackAfter      Spread `json:"writes_back_after_seconds"`
-	WorstOfADeath  Spread `json:"slowest_shard_of_a_death_seconds"`
-	RejoinedWithin Spread `json:"whole_again_after_seconds"`
 }
 
 // Recovery holds the disk use of the logs, and the time that a node needs to restart from them.

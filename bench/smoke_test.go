@@ -35,7 +35,6 @@ func smallConfig(t *testing.T) Config {
 
 // TestSmoke runs the scenarios of one build with real nodes, and with a peer if there is one.
 func TestSmoke(t *testing.T) {
-	needsLock(t) // the nodes without HTTP do
 	cfg := smallConfig(t)
 	report, err := Run(t.Context(), cfg)
 	if err != nil {
@@ -59,7 +58,7 @@ func TestSmoke(t *testing.T) {
 			t.Errorf("a node that locks nothing shows %+v", p)
 		}
 	}
-	checkClusters(t, report)
+	checkRecovery(t, report)
 	if s := report.part("search").Search; min(s.Contains[0].Median, s.Miss[0].Median, s.Equals[0].Median, s.Sorted[1].Median, s.ArrangeNew.Median) <= 0 || s.Name[0].Bytes <= 0 {
 		t.Errorf("search %+v", s)
 	}
@@ -140,10 +139,7 @@ func checkFigures(t *testing.T, p Part) {
 	}
 }
 
-func checkClusters(t *testing.T, report Report) {
-	if p := report.part("replicas").Replicas; p == nil || p.AtLeader.Min <= 0 || p.AtEveryNode.Min <= 0 || p.BareRaft.Min <= 0 || p.BackAfter.Max <= 0 {
-		t.Errorf("replicas %+v", p)
-	}
+func checkRecovery(t *testing.T, report Report) {
 	if v := report.part("recovery").Recovery; v.Memory <= 0 || v.MostOnDisk <= v.Memory || v.ReadyAfter.Min <= 0 {
 		t.Errorf("recovery %+v", v)
 	}

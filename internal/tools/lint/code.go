@@ -38,7 +38,7 @@ var mayStartGoroutines = []string{
 	"node/audit", "node/audittrail", "node/api", "node/operator",
 	"node/subjects/internal/scan", "node/subjects/internal/schema", "node/subjects/internal/store", "node/subjects/internal/write",
 	"node", "node/admin", "node/internal/addrbook", "node/internal/peerclock", "node/internal/seal", "node/internal/unseal",
-	"internal/kdf", "client", "bench", "bench/load", "bench/server", "bench/bareraft", "bench/replicas", "internal/test/dumptest", "internal/test/hosts",
+	"internal/kdf", "client", "bench", "bench/load", "bench/server", "internal/test/dumptest", "internal/test/hosts",
 	"cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/console", "cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/daemon", "cmd/cloakroom/internal/dev",
 }
 

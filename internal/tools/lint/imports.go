@@ -60,8 +60,6 @@ var allowed = map[string][]string{
 	"bench/load":        {},
 	"bench/server":      {},
 	"bench/cmd":         {"bench"},
-	"bench/bareraft":    {"bench/load"},
-	"bench/replicas":    {"", "bench/load", "cluster", "cluster/*", "node/record", "securemem", "securemem/keyring"}, // three nodes without their API servers
 	"cmd/cloakroom":     {"node", "internal/kdf", "cmd/cloakroom/internal/*"},
 
 	// These get a node into its cluster. Each imports only those above it.
@@ -273,13 +271,13 @@ var owners = map[string][]string{
 	"github.com/getkin/kin-openapi":            {"internal/test/described", "internal/tools/surface"},
 	"github.com/go-json-experiment/json":       {"node/subjects/internal/scan", "node/subjects/internal/schema", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
 	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile", "cmd/cloakroom/internal/schemafile", "test"},
-	"github.com/hashicorp/go-hclog":            {"cluster/replica", "bench/bareraft"},
+	"github.com/hashicorp/go-hclog":            {"cluster/replica"},
 	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // gossip gives only hints, and no other package may rely on it
 	"github.com/jackc/pgx/v5":                  {"bench"},
 	"github.com/valkey-io/valkey-go":           {"bench"},
 	"github.com/KimMachineGun/automemlimit":    {"node"},
-	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal", "bench/bareraft"}, // only these two know how replicas agree and what they store; bareraft is the baseline
-	"github.com/minio/minio-go/v7":             {"cmd/cloakroom/internal/backupstore"},               // no node calls S3
+	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal"},     // only these two know how replicas agree and what they store
+	"github.com/minio/minio-go/v7":             {"cmd/cloakroom/internal/backupstore"}, // no node calls S3
 	"github.com/nyaruka/phonenumbers":          {"cmd/cloakroom/values", "internal/phone"},
 	"github.com/prometheus/client_golang":      {"node/metrics", "cmd/cloakroom/internal/gateway"},
 	"github.com/prometheus/procfs":             {"bench/server"},
