@@ -153,8 +153,8 @@ func (n *Node) openRestore() (err error) {
 	return nil
 }
 
-// checkRestoreShare refuses a restore that adds tokens, unless a share file opens it. Otherwise anybody who can
-// write to the folder could add a token, and wait for an unseal.
+// checkRestoreShare requires a valid share at the start of a restore that adds tokens. Without that proof, anybody
+// who can write to the folder could prepare such a restore, and wait until the custodians unseal the node.
 func (n *Node) checkRestoreShare() error {
 	if n.restoring == nil || len(n.restoring.TokenHashes) == 0 {
 		return nil

@@ -63,15 +63,15 @@ func (s *Service) Ask(ctx context.Context, caller string, want sysapi.Grant) (sy
 }
 
 // tokenOf parses the hash of a bearer token that its future holder has generated. Without a hash it generates
-// a token itself, but only if alone is set: neither of the two people behind a grant may get its token.
-func (s *Service) tokenOf(hash string, alone bool) (digest directory.Digest, token string, err error) {
+// a token, if mayGenerate is set. A grant that needs two people gets none, because neither of them may see its token.
+func (s *Service) tokenOf(hash string, mayGenerate bool) (digest directory.Digest, token string, err error) {
 	switch {
 	case hash != "":
 		if digest.UnmarshalText([]byte(strings.TrimPrefix(hash, hashPrefix))) != nil {
 			return digest, "", cloakroom.Because(cloakroom.ErrMalformed, "token_hash is sha256: and 64 hex digits, the SHA-256 of a token")
 		}
 		return digest, "", nil
-	case !alone:
+	case !mayGenerate:
 		return digest, "", cloakroom.Because(cloakroom.ErrSchema,
 			"the hash of its token is missing (token_hash, --token-hash): such a grant takes two people, and neither may have its token. Its future holder draws it, with 'cloakroom principals token FILE', and tells you its hash")
 	}

@@ -66,10 +66,10 @@ func (a *account) chargeLarge(ctx context.Context, budgets []directory.Budget, p
 			others = append(others, person)
 		}
 	}
-	if err := a.chargeByName(ctx, budgets, others); err != nil || len(known) == 0 || a.count(ctx, budgets, known) {
+	if err := a.chargeByHash(ctx, budgets, others); err != nil || len(known) == 0 || a.count(ctx, budgets, known) {
 		return err
 	}
-	return a.chargeByName(ctx, budgets, known)
+	return a.chargeByHash(ctx, budgets, known)
 }
 
 func (a *account) counterFor(budgets []directory.Budget) *counter {
@@ -121,8 +121,8 @@ func (a *account) count(ctx context.Context, budgets []directory.Budget, people 
 	return true
 }
 
-// chargeByName asks the directory until it has granted or refused the people, or ctx ends.
-func (a *account) chargeByName(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
+// chargeByHash asks the directory until it has granted or refused the people, or ctx ends.
+func (a *account) chargeByHash(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
 	uptime := a.gate.uptime
 	if a.names.hasPaid(budgets, people, uptime) || a.names.pay(budgets, people, uptime) {
 		return nil

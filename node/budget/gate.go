@@ -66,7 +66,7 @@ func (g *Gate) Charge(ctx context.Context, principal string, budgets []directory
 	if directory.AllLarge(budgets) && g.directory.Level() >= 2 {
 		err = a.chargeLarge(ctx, budgets, people)
 	} else {
-		err = a.chargeByName(ctx, budgets, people)
+		err = a.chargeByHash(ctx, budgets, people)
 	}
 	return a.note(err)
 }
