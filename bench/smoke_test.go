@@ -106,6 +106,7 @@ func TestClientsBesideThePeer(t *testing.T) {
 	if os.Getenv("CLIENTS") == "" {
 		t.Skip("needs Python, Node.js and Valkey's clients: `make clients` runs it")
 	}
+	t.Setenv("NODE_PATH", filepath.Join(os.Getenv("CLIENTS"), "../node_modules")) // for iovalkey
 	cfg := smallConfig(t)
 	cfg.Only, cfg.Source, cfg.People = []string{"clients"}, "..", 20_000
 	report, err := Run(t.Context(), cfg)
