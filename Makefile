@@ -32,7 +32,7 @@ export GOFLAGS     := $(strip $(GOFLAGS) -trimpath -buildvcs=false)
 
 # Compilers, checkers and tests collect garbage less often: a sixth of the time for
 # some memory. What `make run` and `make cluster` start keeps Go's own setting.
-build install dist packages test generated check steady lint vuln: export GOGC := $(or $(GOGC),400)
+build install dist packages test test-all generated check steady lint vuln: export GOGC := $(or $(GOGC),400)
 
 # These packages differ in a build that erases nothing. The tag reuses what
 # is compiled already; a plain build would compile the standard library anew.
@@ -45,11 +45,11 @@ STATICCHECK = $(call tool,honnef.co/go/tools/cmd/staticcheck)
 GOVULNCHECK = $(call tool,golang.org/x/vuln/cmd/govulncheck)
 
 .DEFAULT_GOAL := help
-.PHONY: help build install dist packages released-deb run cluster test clients root check steady race chaos histories fuzz lint vuln bench clean
+.PHONY: help build install dist packages released-deb run cluster test test-all test-long clients root check steady race chaos histories fuzz lint vuln bench clean
 
 help: ## list these targets
 	@echo 'usage: make [target]'
-	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "  %-11s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-11s %s\n", $$1, $$2 }' Makefile
 
 # The commit goes into the binary where git will tell it.
 STAMP = $(shell git rev-parse HEAD >/dev/null 2>&1 && echo true || echo false)
@@ -91,18 +91,28 @@ run: build ## start a throw-away cluster of three nodes with PEOPLE=1000 sample 
 cluster: build ## start three nodes as processes in a temporary folder, ports from FIRST=8200 on, and say what to try
 	@./docs/cluster.sh bin/cloakroom $(FIRST)
 
-# The long ones begin first, so that the end does not wait for one of them alone.
-# Many wait for a while, so half as many again run at a time as there are processors.
+# Many packages wait for a while, so half as many again run at a time as there are processors.
 # Vet is for lint.
 AT_ONCE = $(shell expr $$(getconf _NPROCESSORS_ONLN) \* 3 / 2)
-TESTS = -p $(AT_ONCE) -vet=off -timeout 15m ./node ./cluster ./internal/test/hosts ./cmd/cloakroom ./...
+TEST    = $(GO) test -p $(AT_ONCE) -vet=off -timeout 15m
 
-# Some kernels give all processes of a user one allowance of secret pages, so what needs
-# them runs alone.
-test: ## run every test, and some once more in a build that erases nothing
-	$(GO) test -vet=off -timeout 15m ./securemem
-	$(GO) test $(TESTS)
-	$(GO) test -vet=off -tags noerasure $(ERASING)
+# The slowest packages begin first, so that the end does not wait for one of them alone.
+SLOWEST = ./node ./cmd/cloakroom ./cluster ./internal/test/hosts
+TESTED  = ./...
+
+# Some kernels give all processes of a user one allowance of secret pages, so securemem runs alone.
+test: ## run the quick tests, in about three minutes
+	$(TEST) -short ./securemem
+	$(TEST) -short $(SLOWEST) $(TESTED)
+
+test-all: ## run the long tests too, and some tests once more in a build that erases nothing
+	$(TEST) ./securemem
+	$(TEST) $(SLOWEST) $(TESTED)
+	$(TEST) -tags noerasure $(ERASING)
+
+# What `make test` leaves to do: test-all for only the packages in which -short makes a difference.
+test-long: TESTED = $(shell grep -rlF --include='*_test.go' --exclude-dir=.cache 'testing.Short()' . | xargs -n1 dirname | sort -u)
+test-long: test-all
 
 clients: ## lint, install and test client/js and client/python (needs Node.js, Python, Chromium, Firefox and micromamba)
 	GO='$(GO)' .ci/clients/run $(ARGS)
@@ -138,8 +148,8 @@ check: ## lint and test what differs from BASE, and what imports that, without t
 	$(GO) vet -tags noerasure ./securemem
 	$(GO) test -vet=off ./internal/tools/lint
 
-steady: ## run every test RUNS=20 times in random order, half of them beside a load; SEED=… repeats an order, LOAD=1 loads every run
-	@TEST='$(GO) test -p $(AT_ONCE)' LOAD='$(LOAD)' .ci/steady $(RUNS) $(SEED)
+steady: ## run the quick tests RUNS=20 times in random order, half of them beside a load; ALL=1 adds the long tests, SEED=… repeats an order, LOAD=1 loads every run
+	@TEST='$(TEST) $(if $(ALL),,-short)' LOAD='$(LOAD)' .ci/steady $(RUNS) $(SEED)
 
 race: ## run every test under the race detector (needs a C compiler)
 	CGO_ENABLED=1 $(GO) test -race ./...
