@@ -38,7 +38,7 @@ func TestBreaks(t *testing.T) {
 		{"an interface asks for more", goNames, goText, "Read()", "Read(); Seek()",
 			[]string{"pkg client, type Store interface { Read }"},
 			[]string{"pkg client, type Store interface { Read, Seek }", "pkg client, type Store interface, Seek()"}},
-		{"a type of another room loses a field", goNames, goText, "Sync bool", "",
+		{"a type of another package loses a field", goNames, goText, "Sync bool", "",
 			[]string{"pkg node/audit, type Options struct, Sync bool"}, nil},
 
 		{"a flag has another default", commands, helpText, `"auto"`, `"off"`,
@@ -120,10 +120,9 @@ func New(cfg Config) (*Client, error) { return nil, nil }
 ---
 package audit
 type Options struct { Sync bool }
-type Unrelated struct{}
 `
 
-// goNames lists the names of a package client and of what it leads to.
+// goNames lists the names of the two packages in text.
 func goNames(t *testing.T, text string) []string {
 	t.Helper()
 	client, audit, _ := strings.Cut(text, "---\n")
@@ -142,7 +141,7 @@ func goNames(t *testing.T, text string) []string {
 		loaded[path], err = (&types.Config{Importer: load}).Check(path, fset, []*ast.File{file}, nil)
 		return loaded[path], err
 	}
-	lines, err := surface.GoNames([]surface.Package{{Path: "cloakroom/client"}}, load)
+	lines, err := surface.GoNames([]string{"cloakroom/client", "cloakroom/node/audit"}, load)
 	if err != nil {
 		t.Fatal(err)
 	}

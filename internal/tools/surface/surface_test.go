@@ -19,20 +19,12 @@ const root = "../../.."
 
 var update = flag.Bool("update", false, "add what is new to the files in api/")
 
-// released are the packages whose names programs use. Of node it is what a
-// program needs that runs one; the other methods of a Node serve its ports.
-var released = []surface.Package{
-	{Path: "cloakroom"},
-	{Path: "cloakroom/client"},
-	{Path: "cloakroom/client/sealed"},
-	{Path: "cloakroom/securemem"},
-	{Path: "cloakroom/snapshot"},
-	{Path: "cloakroom/node",
-		Names: []string{"Config", "DevConfig", "New", "Open", "Init", "ParseSchema", "Version", "ErrTaken",
-			"Network", "Stage", "Joining", "Sealed", "Pending", "Starting", "Ready", "Removed"},
-		Methods: map[string][]string{"Node": {"Run", "Serve", "ServeOperators", "LimitCallers", "AwaitOthers", "Leave", "Shut", "Close", "Kill",
-			"Name", "Stage", "Health", "Gone", "Life", "ClusterAddr", "ClusterFingerprint", "Fingerprint", "Certificate"}}},
-}
+// public are the packages that users import. api/go.txt has all their names.
+var public = []string{"cloakroom", "cloakroom/client", "cloakroom/client/sealed"}
+
+// frozen are the packages of which earlier releases listed some names. Those lines stay true, and no line is added.
+var frozen = []string{"cloakroom/securemem", "cloakroom/snapshot", "cloakroom/node", "cloakroom/node/api", "cloakroom/node/audit",
+	"cloakroom/cluster/directory", "cloakroom/cluster/disk", "cloakroom/internal/kdf", "cloakroom/internal/sysapi"}
 
 func TestGoNames(t *testing.T) {
 	t.Parallel()
@@ -41,11 +33,15 @@ func TestGoNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines, err := surface.GoNames(released, load)
+	lines, err := surface.GoNames(slices.Concat(public, frozen), load)
 	if err != nil {
 		t.Fatal(err)
 	}
-	hold(t, "go.txt", lines)
+	released := surface.Lines(readList(t, "go.txt"))
+	hold(t, "go.txt", slices.DeleteFunc(lines, func(line string) bool {
+		pkg, _, _ := strings.Cut(strings.TrimPrefix(line, "pkg "), ",")
+		return slices.Contains(frozen, "cloakroom/"+pkg) && !slices.Contains(released, line)
+	}))
 }
 
 func TestSettings(t *testing.T) {
@@ -90,17 +86,23 @@ func source(t *testing.T) *surface.Source {
 	return s
 }
 
-// hold compares what there is with a file in api/.
-func hold(t *testing.T, name string, present []string) {
+// readList returns the text of a file in api/.
+func readList(t *testing.T, name string) string {
 	t.Helper()
-	file := filepath.Join(root, "api", name)
-	text, err := os.ReadFile(file)
+	text, err := os.ReadFile(filepath.Join(root, "api", name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	gone, added := surface.Compare(surface.Lines(string(text)), present)
+	return string(text)
+}
+
+// hold compares what there is with a file in api/.
+func hold(t *testing.T, name string, present []string) {
+	t.Helper()
+	text := readList(t, name)
+	gone, added := surface.Compare(surface.Lines(text), present)
 	if *update && len(added) > 0 {
-		if err := os.WriteFile(file, []byte(surface.Add(string(text), added)), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(root, "api", name), []byte(surface.Add(text, added)), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		added = nil

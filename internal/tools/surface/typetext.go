@@ -7,9 +7,8 @@ import (
 	"strings"
 )
 
-// text writes a type as in Go, without the names of parameters, and remembers
-// the types of this module that it leads to. Names of another package carry its
-// whole path: two packages may be called the same.
+// text writes a type as in Go, without the names of parameters. Names of another package
+// carry its whole path: two packages may be called the same.
 func (l *lister) text(t types.Type) string {
 	switch t := t.(type) {
 	case *types.Alias:
@@ -82,11 +81,8 @@ func (l *lister) name(of *types.TypeName) string {
 	aliases := l.aliases[of]
 	if own := slices.IndexFunc(aliases, func(alias *types.TypeName) bool { return alias.Pkg() == l.pkg }); own >= 0 {
 		of = aliases[own]
-	} else if !l.public(of) && len(aliases) > 0 {
+	} else if strings.Contains(of.Pkg().Path(), "/internal/") && len(aliases) > 0 {
 		of = aliases[0]
-	}
-	if ours := strings.HasPrefix(of.Pkg().Path()+"/", module+"/"); ours && !l.seen[of] && !slices.Contains(l.waiting, of) {
-		l.waiting = append(l.waiting, of)
 	}
 	if of.Pkg() == l.pkg {
 		return of.Name()
