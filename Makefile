@@ -111,7 +111,8 @@ test-all: ## run the long tests too, and some tests once more in a build that er
 	$(TEST) -tags noerasure $(ERASING)
 
 # What `make test` leaves to do: test-all for only the packages in which -short makes a difference.
-test-long: TESTED = $(shell grep -rlF --include='*_test.go' --exclude-dir=.cache 'testing.Short()' . | xargs -n1 dirname | sort -u)
+# The library rapid runs fewer cases under -short.
+test-long: TESTED = $(shell grep -rlF --include='*_test.go' --exclude-dir=.cache -e 'testing.Short()' -e pgregory.net/rapid . | xargs -n1 dirname | sort -u)
 test-long: test-all
 
 clients: ## lint, install and test client/js and client/python (needs Node.js, Python, Chromium, Firefox and micromamba)
