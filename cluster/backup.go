@@ -4,17 +4,17 @@ import (
 	"context"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/config"
-	"cloakroom/cluster/internal/transfers"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/replicas"
 )
 
 type (
 	// Snapshot reads the encrypted snapshot of a group from its leader.
-	Snapshot = transfers.Snapshot
+	Snapshot = replicas.Snapshot
 	// BackupPart is the decrypted snapshot of a group in a backup file.
-	BackupPart = config.BackupPart
+	BackupPart = local.BackupPart
 	// Restore names the backup files from which a node makes a cluster.
-	Restore = config.Restore
+	Restore = local.Restore
 )
 
 // OpenSnapshot takes a snapshot of a group with every write that was acknowledged before. When it returns,

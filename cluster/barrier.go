@@ -11,8 +11,6 @@ import (
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/internal/notify"
-	"cloakroom/cluster/internal/router"
-	"cloakroom/cluster/internal/rpc"
 	"cloakroom/cluster/lease"
 	"cloakroom/cluster/wire"
 )
@@ -22,7 +20,7 @@ import (
 type barrier struct {
 	local  *local.Node
 	net    *network.Network
-	router *router.Router
+	router *network.Router
 	leases leaseKind
 	waits  holderWaits
 }
@@ -45,7 +43,7 @@ func (b *barrier) settle(ctx context.Context, g *groups.Group, at uint64) error 
 	return b.router.SendToLeader(ctx, g, &settleRequest{b, g, at})
 }
 
-// settleRequest is the router.LeaderRequest of a barrier. It is idempotent, so every failure is retried.
+// settleRequest is the network.LeaderRequest of a barrier. It is idempotent, so every failure is retried.
 type settleRequest struct {
 	b  *barrier
 	g  *groups.Group
@@ -55,22 +53,22 @@ type settleRequest struct {
 func (e *settleRequest) RunLocal(ctx context.Context) error { return e.b.runAsLeader(ctx, e.g, e.at) }
 
 func (e *settleRequest) RunRemote(ctx context.Context, node string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, rpc.AttemptTimeout)
+	ctx, cancel := context.WithTimeout(ctx, local.AttemptTimeout)
 	defer cancel()
 	var reply wire.SettleReply
 	method, request := e.b.leases.settleCall(e.g, e.at)
 	if err := e.b.net.Invoke(ctx, node, method, request, &reply); err != nil {
-		return "", fmt.Errorf("%w: %v", rpc.ErrNotLeader, err)
+		return "", fmt.Errorf("%w: %v", local.ErrNotLeader, err)
 	}
 	if reply.Code != wire.OK {
-		return e.b.router.NodeOf(reply.Hint), fmt.Errorf("%w: %v", rpc.ErrNotLeader, reply.Code.Err())
+		return e.b.router.NodeOf(reply.Hint), fmt.Errorf("%w: %v", local.ErrNotLeader, reply.Code.Err())
 	}
 	return "", nil
 }
 
 // settleServeTimeout is how long a leader runs a barrier for another node before it tells
 // that node to ask again. The caller thus notices a silent leader quickly.
-const settleServeTimeout = rpc.AttemptTimeout - 500*time.Millisecond
+const settleServeTimeout = local.AttemptTimeout - 500*time.Millisecond
 
 // serve runs the barrier for another node and returns the encoded reply.
 func (b *barrier) serve(ctx context.Context, g *groups.Group, at uint64) []byte {
@@ -91,7 +89,7 @@ func (b *barrier) runAsLeader(ctx context.Context, g *groups.Group, at uint64) e
 		// A leader has applied every acknowledged write, unless a newer leader acknowledged it.
 		// Leadership is checked again because at may have come from a newer leader in the
 		// meantime, whose leases are not in m's table.
-		return rpc.ErrNotLeader
+		return local.ErrNotLeader
 	}
 	poll, waitUntil, err := b.leases.holders(ctx, m, term, at)
 	if err != nil {
@@ -130,7 +128,7 @@ func (b *barrier) awaitHolder(ctx context.Context, g *groups.Group, m *groups.Me
 			}
 			continue
 		}
-		asking, cancel := context.WithTimeout(ctx, min(max(left, time.Millisecond), rpc.AttemptTimeout))
+		asking, cancel := context.WithTimeout(ctx, min(max(left, time.Millisecond), local.AttemptTimeout))
 		reached := b.leases.pollHolder(asking, g, who, upTo)
 		cancel()
 		if reached {

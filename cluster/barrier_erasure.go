@@ -8,7 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/lease"
 	"cloakroom/cluster/wire"
 )
@@ -102,7 +102,7 @@ func (rl *readLeases) serveAwait(ctx context.Context, body []byte) ([]byte, erro
 	}
 	reply := wire.AwaitReply{Code: wire.Unavailable}
 	if s, err := rl.groups.ShardOf(directory.GroupID(request.Group), request.Generation); err == nil {
-		ctx, cancel := rpc.WithReplyMargin(ctx)
+		ctx, cancel := local.WithReplyMargin(ctx)
 		defer cancel()
 		if rl.awaitReplica(ctx, s, request.Replica, request.Index) {
 			reply.Code = wire.OK

@@ -8,7 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/lease"
 	"cloakroom/cluster/wire"
 )
@@ -90,7 +90,7 @@ func (vl *viewLeases) serveViewAwait(ctx context.Context, body []byte) ([]byte, 
 	if err := request.Decode(body); err != nil {
 		return nil, err
 	}
-	ctx, cancel := rpc.WithReplyMargin(ctx)
+	ctx, cancel := local.WithReplyMargin(ctx)
 	defer cancel()
 	reply := wire.AwaitReply{Code: wire.Unavailable}
 	if request.Incarnation == vl.local.Incarnation && vl.local.AwaitEpoch(ctx, request.Epoch) == nil {

@@ -11,7 +11,7 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
-	"cloakroom/cluster/internal/cleanup"
+	"cloakroom/cluster/internal/replicas"
 )
 
 // holders returns the nodes that have the value of the erased subject in a file, in a snapshot
@@ -42,7 +42,7 @@ func (w *recoveryCluster) heldBy(want ...string) {
 
 // forgetTime is half of recovery.forget, and the longest that an idle shard takes for its next
 // entry. That fits into the other half of what an operator can set.
-const forgetTime = time.Duration(forgetSeconds/2+2*cleanup.NoopTicks) * time.Second
+const forgetTime = time.Duration(forgetSeconds/2+2*replicas.NoopTicks) * time.Second
 
 func TestWhatWasErasedLeavesTheFiles(t *testing.T) {
 	t.Parallel()

@@ -45,20 +45,13 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster/internal/config"
+	"cloakroom/cluster/internal/bootstrap"
 	"cloakroom/cluster/internal/dirclient"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/join"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/monitor"
 	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/internal/reconcile"
-	"cloakroom/cluster/internal/recovery"
 	"cloakroom/cluster/internal/replicas"
-	"cloakroom/cluster/internal/rollback"
-	"cloakroom/cluster/internal/router"
-	"cloakroom/cluster/internal/tracker"
-	"cloakroom/cluster/internal/transfers"
 	"cloakroom/cluster/peer"
 	"cloakroom/cluster/wire"
 )
@@ -68,23 +61,23 @@ import (
 type Cluster struct {
 	local     *local.Node
 	groups    *groups.Table
-	tracker   *tracker.Tracker
+	tracker   *network.Tracker
 	net       *network.Network
-	router    *router.Router
-	monitor   *monitor.Monitor
+	router    *network.Router
+	monitor   *network.Monitor
 	dirClient *dirclient.Client
-	comparer  *rollback.Comparer
+	comparer  *bootstrap.Comparer
 	replicas  *replicas.Manager
-	transfers *transfers.Manager
+	transfers *replicas.Transfers
 
 	writer     *writer
 	reader     *reader
 	readLeases *readLeases
 	viewLeases *viewLeases
 
-	admitter   *join.Admitter
-	joiner     *join.Joiner
-	recoverer  *recovery.Recoverer
+	admitter   *bootstrap.Admitter
+	joiner     *bootstrap.Joiner
+	recoverer  *bootstrap.Recoverer
 	reconciler *reconcile.Reconciler
 	epochs     *Epochs
 
@@ -123,7 +116,7 @@ func Open(cfg Config) (*Cluster, error) {
 
 // Assemble is the first half of [Open]. It builds the components and connects them, but answers no calls.
 func Assemble(cfg Config) (*Cluster, error) {
-	cfg, err := config.Validate(cfg)
+	cfg, err := local.ValidateConfig(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -133,16 +126,16 @@ func Assemble(cfg Config) (*Cluster, error) {
 	}
 	gs := groups.New(lo)
 	c := &Cluster{local: lo, groups: gs, open: make(chan struct{}), done: make(chan struct{})}
-	c.tracker = tracker.New(lo, gs)
+	c.tracker = network.NewTracker(lo, gs)
 	c.net = network.New(lo, c.tracker)
-	c.router = router.New(lo, gs, c.tracker, c.net)
-	if c.monitor, err = monitor.New(lo, gs, c.tracker, c.net, c.router); err != nil {
+	c.router = network.NewRouter(lo, gs, c.tracker, c.net)
+	if c.monitor, err = network.NewMonitor(lo, gs, c.tracker, c.net, c.router); err != nil {
 		return nil, fmt.Errorf("start cluster: %w", err)
 	}
 	c.dirClient = dirclient.New(lo, gs, c.tracker, c.net, c.router, c.monitor)
-	c.comparer = rollback.NewComparer(lo, gs, c.tracker, c.net)
+	c.comparer = bootstrap.NewComparer(lo, gs, c.tracker, c.net)
 	c.replicas = replicas.New(lo, gs, c.net)
-	c.transfers = transfers.New(lo, gs, c.net, c.router, c.monitor)
+	c.transfers = replicas.NewTransfers(lo, gs, c.net, c.router, c.monitor)
 
 	c.writer = newWriter(c)
 	c.reader = newReader(c)
@@ -150,9 +143,9 @@ func Assemble(cfg Config) (*Cluster, error) {
 	c.viewLeases = newViewLeases(c)
 
 	stale := func() bool { return c.Stale(c.LeasedView(), 0) }
-	c.admitter = join.NewAdmitter(lo, gs, c.tracker, c.net, c.comparer, c.dirClient, stale)
-	c.joiner = join.NewJoiner(lo, gs, c.net, c.comparer, c.dirClient, c.replicas, c.admitter)
-	c.recoverer = recovery.New(lo, gs, c.tracker, c.net, c.router, c.monitor, c.dirClient, c.replicas,
+	c.admitter = bootstrap.NewAdmitter(lo, gs, c.tracker, c.net, c.comparer, c.dirClient, stale)
+	c.joiner = bootstrap.NewJoiner(lo, gs, c.net, c.comparer, c.dirClient, c.replicas, c.admitter)
+	c.recoverer = bootstrap.NewRecoverer(lo, gs, c.tracker, c.net, c.router, c.monitor, c.dirClient, c.replicas,
 		c.viewLeases.requestViewLease)
 	c.reconciler = reconcile.New(lo, gs, c.tracker, c.net, c.router, c.monitor, c.dirClient, c.replicas,
 		c.joiner, c.recoverer, c.readLeases.renewNow.Notify)

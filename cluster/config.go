@@ -3,28 +3,28 @@ package cluster
 import (
 	"net"
 
-	"cloakroom/cluster/internal/config"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/peer"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wire"
 )
 
-// These types configure a [Cluster]. The internal package config describes their fields.
+// These types configure a [Cluster]. The internal package local describes their fields.
 type (
 	// Config is the argument of [Open].
-	Config = config.Config
+	Config = local.Config
 	// Network configures how a node connects to the other nodes.
-	Network = config.Network
+	Network = local.Network
 	// Gate holds the handlers for callers that are not members.
-	Gate = config.Gate
+	Gate = local.Gate
 	// Disk says where this node's replicas store their logs.
-	Disk = config.Disk
+	Disk = local.Disk
 	// Clock is the source of wall time.
-	Clock = config.Clock
+	Clock = local.Clock
 	// Machine is the state machine of one shard; see [StateMachine].
-	Machine = config.Machine
+	Machine = local.Machine
 	// Tokens derives storage tokens for the recovery of a shard.
-	Tokens = config.Tokens
+	Tokens = local.Tokens
 )
 
 // SnapshotInfo identifies the group and log position of a snapshot.

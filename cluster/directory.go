@@ -6,11 +6,11 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/views"
+	"cloakroom/cluster/internal/local"
 )
 
 // LeasedView is an immutable view of the directory, together with its lease.
-type LeasedView = views.Leased
+type LeasedView = local.LeasedView
 
 // Incarnation returns the ID of this incarnation, which is new at every start of the node.
 func (c *Cluster) Incarnation() string { return c.local.Incarnation }

@@ -9,7 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/router"
+	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/wire"
 )
 
@@ -236,7 +236,7 @@ func (c *Cluster) behindReason(ctx context.Context, view *directory.View, g dire
 			continue
 		}
 		switch p, err := c.router.ProgressOf(ctx, g, r); { // asked after known was taken, so a healthy replica has reached it
-		case err == nil && p.Last+router.MaxLag >= known:
+		case err == nil && p.Last+network.MaxLag >= known:
 			ready++
 		default: // includes a replica that is still loading its log, or whose node is stopping
 			late = r.Node

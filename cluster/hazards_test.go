@@ -11,7 +11,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/monitor"
+	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/internal/reconcile"
 	"cloakroom/cluster/lease"
 	"cloakroom/cluster/placement"
@@ -213,7 +213,7 @@ func (h hazards) rewireLeases(rl *readLeases) {
 // alwaysConfirmed takes every leader at its word, and so never needs a round.
 type alwaysConfirmed struct{ quorum }
 
-func (alwaysConfirmed) HasMajority(*groups.Member, uint64, monitor.Vote) bool { return true }
+func (alwaysConfirmed) HasMajority(*groups.Member, uint64, network.Vote) bool { return true }
 
 // faultyBarrier waits for too few holders, or asks the wrong ones.
 type faultyBarrier struct {

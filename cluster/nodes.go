@@ -8,19 +8,19 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/monitor"
+	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/wire"
 )
 
 type (
 	// State is a node's report about itself.
-	State = monitor.State
+	State = network.State
 	// Checkup is the current health of a node and its replicas.
-	Checkup = monitor.Checkup
+	Checkup = network.Checkup
 )
 
 // WarnReplicaStopped is the kind of the [Warning] about a replica that has failed.
-const WarnReplicaStopped = monitor.WarnReplicaStopped
+const WarnReplicaStopped = network.WarnReplicaStopped
 
 // AskAt calls the node at an address, and returns its reply and its identity. This node need not be
 // a member. If TLS fails, AskAt retries with the handshake for expired certificates, which only some

@@ -12,9 +12,7 @@ import (
 	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/monitor"
 	"cloakroom/cluster/internal/network"
-	"cloakroom/cluster/internal/router"
 	"cloakroom/cluster/state"
 )
 
@@ -23,7 +21,7 @@ type reader struct {
 	local      *local.Node
 	groups     *groups.Table
 	net        *network.Network
-	router     *router.Router
+	router     *network.Router
 	quorum     quorum
 	agreedTime func() int64                         // the time on which the clocks agree, in Unix milliseconds
 	timedCopy  func(*readOp, partSet) time.Duration // copyThenReadClock; tests replace it
@@ -130,7 +128,7 @@ type readOp struct {
 	done      [cloakroom.MaxShards]int // number of answered tokens, per part
 
 	// For the parts that are read locally.
-	votes     [cloakroom.MaxShards]monitor.Vote
+	votes     [cloakroom.MaxShards]network.Vote
 	members   [cloakroom.MaxShards]*groups.Member
 	terms     [cloakroom.MaxShards]uint64
 	leaseEnds [cloakroom.MaxShards]time.Duration // end of the lease that was last tried, or 0
@@ -178,7 +176,7 @@ func (r *readOp) init(rd *reader, table *[]*groups.Shard, level cloakroom.Level,
 			p.Err = fmt.Errorf("read shard %d: unknown level: %w", p.Shard, cloakroom.ErrMalformed)
 		default:
 			p.Err = nil
-			r.shards[i], r.done[i], r.votes[i], r.leaseEnds[i], r.probes[i] = (*table)[p.Shard], 0, monitor.Vote{}, 0, 0
+			r.shards[i], r.done[i], r.votes[i], r.leaseEnds[i], r.probes[i] = (*table)[p.Shard], 0, network.Vote{}, 0, 0
 			r.pending |= 1 << i
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/state"
 	"cloakroom/cluster/wire"
 )
@@ -58,7 +58,7 @@ func (c *Cluster) Changes(ctx context.Context, parts []ChangesPart, try int) {
 			byNode[node] = append(byNode[node], p)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, rpc.AttemptTimeout)
+	ctx, cancel := context.WithTimeout(ctx, local.AttemptTimeout)
 	defer cancel()
 	var others sync.WaitGroup
 	for node, asked := range byNode {

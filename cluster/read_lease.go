@@ -10,10 +10,8 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/monitor"
 	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/internal/notify"
-	"cloakroom/cluster/internal/router"
 	"cloakroom/cluster/lease"
 	"cloakroom/cluster/wire"
 )
@@ -24,7 +22,7 @@ type readLeases struct {
 	local          *local.Node
 	groups         *groups.Table
 	net            *network.Network
-	router         *router.Router
+	router         *network.Router
 	quorum         quorum
 	startedLocally func(replica string) bool                                         // reports whether this process has started the replica
 	onGrant        func(m *groups.Member, term uint64, replica, node string) uint64  // recordLease; tests replace it
@@ -227,7 +225,7 @@ func (g *leaseGrants) add(p *wire.LeasePart, answer *wire.LeaseAnswer) {
 		return
 	}
 	*answer = wire.LeaseAnswer{Code: wire.OK, Index: g.leases.onGrant(m, term, string(p.Replica), g.node)}
-	if g.leases.quorum.HasMajority(m, term, monitor.Vote{Replica: p.Replica, Term: p.Term}) {
+	if g.leases.quorum.HasMajority(m, term, network.Vote{Replica: p.Replica, Term: p.Term}) {
 		return
 	}
 	g.wants = append(g.wants, confirm.Want{Group: p.Group, Term: term})
@@ -267,6 +265,6 @@ func (rl *readLeases) leaseStatus(s *groups.Shard) (l LeaseStatus) {
 // quorum proves that no newer leader of a group has been elected: by the votes at hand, or else
 // by a confirm round. The monitor implements it.
 type quorum interface {
-	HasMajority(m *groups.Member, term uint64, v monitor.Vote) bool
+	HasMajority(m *groups.Member, term uint64, v network.Vote) bool
 	Confirm(ctx context.Context, wants []confirm.Want, confirmed []bool)
 }

@@ -7,7 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/wire"
 	"cloakroom/internal/wait"
 )
@@ -26,7 +26,7 @@ func (c *Cluster) ListLiving(ctx context.Context, id cloakroom.ShardID, after cl
 		if node := c.router.GuessLeader(s.Group, "", try); node != "" {
 			request := wire.LivingRequest{Group: uint32(s.ID), Generation: s.Generation.Load(), After: after}
 			var reply wire.LivingReply
-			attempt, cancel := context.WithTimeout(ctx, rpc.AttemptTimeout)
+			attempt, cancel := context.WithTimeout(ctx, local.AttemptTimeout)
 			err := c.net.Invoke(attempt, node, wire.Living, request.Append(nil), &reply)
 			cancel()
 			if err == nil && reply.Code == wire.OK {

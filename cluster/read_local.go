@@ -7,7 +7,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 )
 
 // LocalReplica is this node's copy of a shard, read without a lease. Two values are equal if
@@ -65,7 +65,7 @@ func (c *Cluster) CheckLocal(ctx context.Context, level cloakroom.Level, parts [
 	}
 	r.readAsLeader(ctx, r.pending)
 	for i := range r.pending.each {
-		parts[i].Err = rpc.ErrNotLeader
+		parts[i].Err = local.ErrNotLeader
 	}
 	for i := range parts {
 		if l, ok := c.LocalReplica(parts[i].Shard); ok && level == cloakroom.Linearizable && parts[i].Err == nil {

@@ -10,8 +10,8 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/router"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/wire"
 )
 
@@ -54,10 +54,10 @@ func (r *readOp) round(ctx context.Context, try int) bool {
 			return false
 		}
 	}
-	local, more := r.route(try)
+	here, more := r.route(try)
 	calls, cancel := ctx, context.CancelFunc(func() {})
 	if len(r.calls) > 0 {
-		limit := rpc.AttemptTimeout
+		limit := local.AttemptTimeout
 		if r.level == cloakroom.Lease && try == 0 {
 			limit = leaseAttemptTimeout
 		}
@@ -66,7 +66,7 @@ func (r *readOp) round(ctx context.Context, try int) bool {
 	defer cancel()
 	var others sync.WaitGroup
 	own := len(r.calls)
-	if local == 0 && own > 0 {
+	if here == 0 && own > 0 {
 		own-- // this goroutine makes the last call itself
 	}
 	for _, a := range r.calls[:own] {
@@ -75,8 +75,8 @@ func (r *readOp) round(ctx context.Context, try int) bool {
 	for _, a := range r.calls[own:] {
 		a.send(calls, r.reader)
 	}
-	if local != 0 {
-		r.readAsLeader(ctx, local)
+	if here != 0 {
+		r.readAsLeader(ctx, here)
 	}
 	others.Wait()
 	for _, a := range r.calls {
@@ -88,13 +88,13 @@ func (r *readOp) round(ctx context.Context, try int) bool {
 // route splits the pending parts into those that this node leads, which it returns, and one
 // readCall for each other node. For a shard that is down, each live replica is asked once before
 // the part fails, so that the shard is used as soon as it is back. probing reports such a call.
-func (r *readOp) route(try int) (local partSet, probing bool) {
+func (r *readOp) route(try int) (here partSet, probing bool) {
 	r.calls = r.calls[:0]
 	rt := r.reader.router
 	for i := range r.pending.each {
 		s := r.shards[i]
 		if m, _ := s.Lead(); m != nil {
-			local |= 1 << i
+			here |= 1 << i
 		} else if r.waitIfDown || !rt.Down(s.Group) {
 			r.add(i, r.nodeFor(i, try))
 		} else if node := rt.LiveHolder(s.Group, int(r.probes[i])); node == "" {
@@ -104,7 +104,7 @@ func (r *readOp) route(try int) (local partSet, probing bool) {
 		}
 		r.hints[i] = ""
 	}
-	return local, probing
+	return here, probing
 }
 
 // nodeFor returns the node to ask for part i, or "".
@@ -206,14 +206,14 @@ func (r *readOp) merge(a *readCall) (more bool) {
 				r.shards[i].SetLeaderHint(a.node)
 				r.shards[i].SawLeader(tick)
 			} else { // any replica with a lease may have answered
-				r.shards[i].SawLeader(tick - router.LeaseAge)
+				r.shards[i].SawLeader(tick - network.LeaseAge)
 			}
 		case wire.NotLeader, wire.Unavailable, wire.Starting, wire.Unknown:
 			if answer.Hint != "" {
 				r.shards[i].SawLeader(tick)
 			}
 			r.hints[i] = r.reader.router.NodeOf(answer.Hint)
-			if r.hints[i] != "" && r.hints[i] != a.node && r.redirects < router.MaxRedirects {
+			if r.hints[i] != "" && r.hints[i] != a.node && r.redirects < network.MaxRedirects {
 				more = true
 			}
 		default:

@@ -8,8 +8,8 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/monitor"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/wire"
 )
 
@@ -42,13 +42,13 @@ func (rd *reader) serveRead(ctx context.Context, body []byte) ([]byte, error) {
 	r.limit = wire.MaxReadBytes
 	for i, at := range s.asked {
 		p := &s.request.Parts[at]
-		r.votes[i] = monitor.Vote{Replica: p.Replica, Term: p.Term}
+		r.votes[i] = network.Vote{Replica: p.Replica, Term: p.Term}
 	}
 	if r.level == cloakroom.Lease {
 		r.readLeased(r.pending)
 	}
 	r.readAsLeader(ctx, r.pending)
-	r.fail(r.pending, rpc.ErrNotLeader)
+	r.fail(r.pending, local.ErrNotLeader)
 	for i, at := range s.asked {
 		s.answer(&s.reply.Parts[at], &s.parts[i], r.shards[i])
 	}
@@ -89,7 +89,7 @@ func (s *servedRead) answer(to *wire.ReadAnswer, p *Part, shard *groups.Shard) {
 	switch {
 	case p.Err == nil:
 		*to = wire.ReadAnswer{Code: wire.OK, Spans: p.Spans}
-	case errors.Is(p.Err, rpc.ErrNotLeader):
+	case errors.Is(p.Err, local.ErrNotLeader):
 		*to = wire.ReadAnswer{Code: wire.NotLeader, Hint: shard.LeaderHint()}
 	default:
 		*to = wire.ReadAnswer{Code: wire.CodeOf(p.Err)}

@@ -7,7 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wire"
 )
@@ -56,10 +56,10 @@ func TestAHandOverThatFailsFailsNoRequest(t *testing.T) {
 		t.Fatal("alone, and does not lead")
 	}
 	refusal := fmt.Errorf("propose: %w", replica.ErrTransferring)
-	if err := groups.RedirectIfDeposed(m, refusal); !errors.Is(err, rpc.ErrNotLeader) {
+	if err := groups.RedirectIfDeposed(m, refusal); !errors.Is(err, local.ErrNotLeader) {
 		t.Errorf("got %v, want it tried again", err)
 	}
-	if err := groups.RedirectIfDeposed(m, cloakroom.ErrUnavailable); errors.Is(err, rpc.ErrNotLeader) {
+	if err := groups.RedirectIfDeposed(m, cloakroom.ErrUnavailable); errors.Is(err, local.ErrNotLeader) {
 		t.Errorf("any other refusal of a leader: %v", err)
 	}
 }

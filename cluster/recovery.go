@@ -5,35 +5,33 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster/internal/join"
-	"cloakroom/cluster/internal/recovery"
+	"cloakroom/cluster/internal/bootstrap"
 	"cloakroom/cluster/internal/replicas"
-	"cloakroom/cluster/internal/rollback"
 )
 
 type (
 	// Recovery is an operator's order to continue from the remaining copies.
-	Recovery = recovery.Order
+	Recovery = bootstrap.Order
 	// Plan describes what a recovery would do.
-	Plan = recovery.Plan
+	Plan = bootstrap.Plan
 	// Finding describes the remaining copies of a shard that cannot continue by itself.
-	Finding = recovery.Finding
+	Finding = bootstrap.Finding
 	// Copies are the newest copies of all groups on one machine.
-	Copies = recovery.Copies
+	Copies = bootstrap.Copies
 	// Loss describes the subjects that a shard has lost, or would lose.
-	Loss = recovery.Loss
+	Loss = bootstrap.Loss
 	// OldFolders says which nodes run on old copies of their folders.
-	OldFolders = rollback.OldFolders
+	OldFolders = bootstrap.OldFolders
 )
 
 var (
 	// ErrRemoved means that the node is no longer a member of the cluster.
-	ErrRemoved = join.ErrRemoved
+	ErrRemoved = bootstrap.ErrRemoved
 	// ErrDamaged means that this node's log of the directory cannot be trusted, and that no other node
 	// is known to have one.
 	ErrDamaged = replicas.ErrDamaged
 	// ErrLevelFirst refuses an operation that needs cluster level 1.
-	ErrLevelFirst = recovery.ErrLevelFirst
+	ErrLevelFirst = bootstrap.ErrLevelFirst
 )
 
 // PlanRecovery finds the remaining copies, and changes nothing. It fails if a node in order.Gone
@@ -45,7 +43,7 @@ func (c *Cluster) PlanRecovery(ctx context.Context, order Recovery) (*Plan, erro
 // ReadCopies finds a copy of every group on this machine, without a Cluster. It calls no other node and changes
 // no file. It uses only those members of cfg that read and decrypt.
 func ReadCopies(ctx context.Context, cfg Config, order Recovery) (*Copies, error) {
-	return recovery.ReadCopies(ctx, cfg, order)
+	return bootstrap.ReadCopies(ctx, cfg, order)
 }
 
 // LeasesLeft returns how much longer the nodes that a plan treats as gone may answer under a lease,

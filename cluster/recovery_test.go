@@ -14,8 +14,8 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
+	"cloakroom/cluster/internal/bootstrap"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/recovery"
 )
 
 func TestOneSurvivorIsEnough(t *testing.T) {
@@ -225,7 +225,7 @@ func TestOfTwoRecoveriesOneGivesWay(t *testing.T) {
 		w.copyBackup(w.cellar.copyOf(w.node("n2")).disk, "n1")
 		w.refuses("n1", backup, "different recoveries")
 		w.net.Heal()
-		advance(6 * recovery.AnnounceInterval)
+		advance(6 * bootstrap.AnnounceInterval)
 		if one, other := w.node("n1").Superseded(), w.node("n2").Superseded(); one == other {
 			t.Errorf("gave way: %v and %v", one, other)
 		}

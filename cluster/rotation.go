@@ -3,12 +3,12 @@ package cluster
 import (
 	"context"
 
-	"cloakroom/cluster/internal/cleanup"
+	"cloakroom/cluster/internal/replicas"
 	"cloakroom/cluster/wire"
 )
 
 // Epochs finds and removes what this node's replicas hold under old key epochs.
-type Epochs = cleanup.Epochs
+type Epochs = replicas.Epochs
 
 // Epochs returns this node's part in a rotation of the data key. Use it only after [Cluster.Start].
 func (c *Cluster) Epochs() *Epochs { return c.epochs }

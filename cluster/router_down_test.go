@@ -11,7 +11,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/router"
+	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/wire"
 	"cloakroom/internal/test/simnet"
 )
@@ -112,7 +112,7 @@ func TestAPageDoesNotWaitForAShardOfKilledNodes(t *testing.T) {
 		for _, node := range lost {
 			h.kill(node)
 		}
-		<-time.After((router.DownAfter + 2) * local.TickInterval) // no read has to find it out
+		<-time.After((network.DownAfter + 2) * local.TickInterval) // no read has to find it out
 		h.wantPages(h.names(), down)
 	})
 }

@@ -15,7 +15,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
-	"cloakroom/cluster/internal/router"
+	"cloakroom/cluster/internal/network"
 )
 
 // writers deposit through all nodes until the function that it returns is called,
@@ -244,7 +244,7 @@ func TestWhoHasNotKeptUpIsTold(t *testing.T) {
 			}
 			return nil
 		})
-		for serial := range uint64(2 * router.MaxLag) {
+		for serial := range uint64(2 * network.MaxLag) {
 			if err := n.depositWithRetry(t.Context(), 0, serial, "written"); err != nil {
 				t.Fatal(err)
 			}

@@ -7,7 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/state"
 )
@@ -110,7 +110,7 @@ func (c *Cluster) sweep(shard cloakroom.ShardID, look func(sweepableMachine)) er
 	defer c.groups.MembersMu.RUnlock()
 	member, _ := s.Lead()
 	if member == nil {
-		return fmt.Errorf("sweep shard %d: %w", shard, rpc.ErrNotLeader)
+		return fmt.Errorf("sweep shard %d: %w", shard, local.ErrNotLeader)
 	}
 	m, ok := member.Machine.(sweepableMachine)
 	if !ok {

@@ -12,11 +12,10 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/cleanup"
+	"cloakroom/cluster/internal/bootstrap"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/history"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/rollback"
+	"cloakroom/cluster/internal/replicas"
 	"cloakroom/cluster/replica"
 )
 
@@ -60,17 +59,17 @@ func (c *Cluster) enterDirectory(ctx context.Context) error {
 	if err != nil || c.local.Alone() {
 		return err
 	}
-	if c.local.History().Since == history.NotJoined {
-		c.local.NoteInHistory(func(h *history.History) { h.Since = c.Directory().Epoch })
+	if c.local.History().Since == local.NotJoined {
+		c.local.NoteInHistory(func(h *local.History) { h.Since = c.Directory().Epoch })
 	}
 	c.local.DiskView.Store(nil)                             // this node's view is now more recent
 	c.running.Go(func() { c.reconciler.Run(c.groups.Dir) }) // stopped by shutdown
 	c.running.Go(c.tickLoop)                                // stopped by shutdown
 	c.running.Go(c.viewLeases.renewViewLoop)                // stopped by shutdown
 	if c.local.Config.Disk != nil {
-		c.running.Go(func() { rollback.Report(c.local, c.groups, c.net, c.dirClient, c.replicas) }) // stopped by shutdown
-		c.running.Go(func() { cleanup.Run(c.local, c.groups, c.monitor, c.replicas, c.Propose) })   // stopped by shutdown
-		c.running.Go(c.recoverer.AnnounceRecoveryLoop)                                              // stopped by shutdown
+		c.running.Go(func() { bootstrap.ReportPosition(c.local, c.groups, c.net, c.dirClient, c.replicas) }) // stopped by shutdown
+		c.running.Go(func() { replicas.RunCleanup(c.local, c.groups, c.monitor, c.replicas, c.Propose) })    // stopped by shutdown
+		c.running.Go(c.recoverer.AnnounceRecoveryLoop)                                                       // stopped by shutdown
 	}
 	if c.local.Config.Network.Gossip {
 		c.running.Go(c.net.RunGossip) // stopped by shutdown

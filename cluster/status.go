@@ -7,8 +7,7 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/monitor"
-	"cloakroom/cluster/internal/router"
+	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/wire"
 )
 
@@ -34,20 +33,20 @@ type Status struct {
 
 type (
 	// GroupStatus is the state of one group, as this node sees it.
-	GroupStatus = monitor.GroupStatus
+	GroupStatus = network.GroupStatus
 	// MemberStatus is one replica of a group.
-	MemberStatus = monitor.MemberStatus
+	MemberStatus = network.MemberStatus
 	// Role is the role of this node's replica in a group.
-	Role = monitor.Role
+	Role = network.Role
 )
 
 // The roles.
 const (
-	Absent     = monitor.Absent     // this node has no replica
-	CatchingUp = monitor.CatchingUp // the replica has no vote yet
-	Follower   = monitor.Follower
-	Leader     = monitor.Leader
-	Parked     = monitor.Parked // out of service, to be replaced
+	Absent     = network.Absent     // this node has no replica
+	CatchingUp = network.CatchingUp // the replica has no vote yet
+	Follower   = network.Follower
+	Leader     = network.Leader
+	Parked     = network.Parked // out of service, to be replaced
 )
 
 // ShardStatus is the state of one shard on this node.
@@ -208,7 +207,7 @@ func (c *Cluster) lagReason(ctx context.Context, view *directory.View, g directo
 			commit, answers = max(commit, p.Commit), answers+1
 		}
 	}
-	if p, err := c.router.ProgressOf(ctx, g, own); err != nil || answers <= voters/2 || p.Last+router.MaxLag < commit {
+	if p, err := c.router.ProgressOf(ctx, g, own); err != nil || answers <= voters/2 || p.Last+network.MaxLag < commit {
 		return "the replica here is behind"
 	}
 	return ""

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/disk/disktest"
-	"cloakroom/cluster/internal/router"
+	"cloakroom/cluster/internal/network"
 )
 
 func (h *testCluster) awaitCatchUp(name string) {
@@ -44,7 +44,7 @@ func TestANodeLagsByItsOwnReplicasOnly(t *testing.T) {
 			}
 			return nil
 		})
-		for serial := range uint64(2 * router.MaxLag) {
+		for serial := range uint64(2 * network.MaxLag) {
 			if err := h.node(leader).depositWithRetry(t.Context(), 0, serial, "written"); err != nil {
 				t.Fatal(err)
 			}

@@ -10,12 +10,8 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/monitor"
 	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/internal/notify"
-	"cloakroom/cluster/internal/router"
-	"cloakroom/cluster/internal/rpc"
-	"cloakroom/cluster/internal/views"
 	"cloakroom/cluster/lease"
 	"cloakroom/cluster/wire"
 )
@@ -26,7 +22,7 @@ type viewLeases struct {
 	local  *local.Node
 	groups *groups.Table
 	net    *network.Network
-	router *router.Router
+	router *network.Router
 	quorum quorum
 
 	barrier  barrier
@@ -52,7 +48,7 @@ const (
 // returns it. If it is 0, Stale reads the clock itself.
 func (c *Cluster) Stale(s *LeasedView, checkedAt time.Duration) bool {
 	until := s.Until()
-	if until == views.Forever {
+	if until == local.Forever {
 		return false
 	}
 	if checkedAt == 0 {
@@ -83,7 +79,7 @@ func (vl *viewLeases) renewViewLoop() {
 // requestViewLease requests one view lease, and waits until the view has reached the lease's epoch.
 // It reports whether it succeeded.
 func (vl *viewLeases) requestViewLease() bool {
-	ctx, cancel := context.WithTimeout(vl.local.Ctx, max(min(vl.local.ViewLength()/renewalsPerViewLease, rpc.AttemptTimeout), time.Millisecond))
+	ctx, cancel := context.WithTimeout(vl.local.Ctx, max(min(vl.local.ViewLength()/renewalsPerViewLease, local.AttemptTimeout), time.Millisecond))
 	defer cancel()
 	e := &viewLeaseRequest{leases: vl}
 	if err := vl.router.SendToLeader(ctx, vl.groups.Dir, e); err != nil {
@@ -96,7 +92,7 @@ func (vl *viewLeases) requestViewLease() bool {
 	return true
 }
 
-// viewLeaseRequest is the router.LeaderRequest of requestViewLease.
+// viewLeaseRequest is the network.LeaderRequest of requestViewLease.
 type viewLeaseRequest struct {
 	leases *viewLeases
 	// start is the uptime from which the lease counts. It is taken before the term is read and the
@@ -124,15 +120,15 @@ func (e *viewLeaseRequest) RunLocal(ctx context.Context) error {
 func (e *viewLeaseRequest) RunRemote(ctx context.Context, node string) (string, error) {
 	e.begin()
 	if err := e.leases.net.Invoke(ctx, node, wire.ViewLease, e.request.Append(nil), &e.reply); err != nil {
-		return "", fmt.Errorf("%w: %v", rpc.ErrNotLeader, err)
+		return "", fmt.Errorf("%w: %v", local.ErrNotLeader, err)
 	}
 	return e.leases.router.NodeOf(e.reply.Hint), e.replyErr()
 }
 
-// replyErr returns rpc.ErrNotLeader for every refusal, because asking again is harmless.
+// replyErr returns local.ErrNotLeader for every refusal, because asking again is harmless.
 func (e *viewLeaseRequest) replyErr() error {
 	if e.reply.Code != wire.OK {
-		return fmt.Errorf("%w: %v", rpc.ErrNotLeader, e.reply.Code.Err())
+		return fmt.Errorf("%w: %v", local.ErrNotLeader, e.reply.Code.Err())
 	}
 	return nil
 }
@@ -143,7 +139,7 @@ func (vl *viewLeases) serveViewLease(ctx context.Context, node, incarnation stri
 	if err := request.Decode(body); err != nil {
 		return nil, err
 	}
-	ctx, cancel := rpc.WithReplyMargin(ctx)
+	ctx, cancel := local.WithReplyMargin(ctx)
 	defer cancel()
 	reply := vl.grantView(ctx, node, incarnation, &request)
 	return reply.Append(nil), nil
@@ -165,7 +161,7 @@ func (vl *viewLeases) grantView(ctx context.Context, node, incarnation string, r
 	}
 	reply := wire.ViewLeaseReply{Code: wire.OK, Length: vl.local.ViewLength()}
 	reply.Epoch = m.Granted.Record(term, incarnation, node, vl.local.Uptime(), reply.Length, func() uint64 { return m.DirState.Load().Epoch })
-	if vl.quorum.HasMajority(m, term, monitor.Vote{Replica: request.Replica, Term: request.Term}) {
+	if vl.quorum.HasMajority(m, term, network.Vote{Replica: request.Replica, Term: request.Term}) {
 		return reply
 	}
 	confirmed := make([]bool, 1)

@@ -12,11 +12,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/monitor"
 	"cloakroom/cluster/internal/network"
-	"cloakroom/cluster/internal/router"
-	"cloakroom/cluster/internal/rpc"
-	"cloakroom/cluster/internal/tracker"
 	"cloakroom/cluster/wire"
 )
 
@@ -25,10 +21,10 @@ import (
 type writer struct {
 	local   *local.Node
 	groups  *groups.Table
-	tracker *tracker.Tracker
+	tracker *network.Tracker
 	net     *network.Network
-	router  *router.Router
-	monitor *monitor.Monitor
+	router  *network.Router
+	monitor *network.Monitor
 
 	batchers [cloakroom.MaxShards]*batcher // set before the table of shards is published
 	// The pool is allocated separately, because the runtime keeps a pool, and so the struct that
@@ -80,7 +76,7 @@ func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID, commands
 	return p.results, s.Index(p.index), nil
 }
 
-// proposeRequest is the router.LeaderRequest of Propose.
+// proposeRequest is the network.LeaderRequest of Propose.
 type proposeRequest struct {
 	writer *writer
 	s      *groups.Shard
@@ -142,10 +138,10 @@ func (w *writer) forward(ctx context.Context, node string, s *groups.Shard, p *p
 		reply.Results = p.results // it has capacity for all results
 	}
 	if err := w.net.Invoke(ctx, node, wire.Propose, req.Append(nil), &reply); err != nil {
-		return "", rpc.RedirectIfUnapplied(err)
+		return "", local.RedirectIfUnapplied(err)
 	}
 	if reply.Code != wire.OK {
-		return w.router.NodeOf(reply.Hint), rpc.RedirectIfUnapplied(reply.Code.Err())
+		return w.router.NodeOf(reply.Hint), local.RedirectIfUnapplied(reply.Code.Err())
 	}
 	if len(reply.Results) != to-from {
 		return "", fmt.Errorf("%s answered %d of %d commands: %w", node, len(reply.Results), to-from, cloakroom.ErrOutcomeUnknown)
@@ -168,7 +164,7 @@ func (w *writer) servePropose(ctx context.Context, body []byte) ([]byte, error) 
 	reply := wire.ProposeReply{}
 	s, err := w.groups.ShardOf(directory.GroupID(req.Group), req.Generation)
 	if err == nil {
-		ctx, cancel := rpc.WithReplyMargin(ctx)
+		ctx, cancel := local.WithReplyMargin(ctx)
 		defer cancel()
 		p := w.getProposal()
 		defer w.putProposal(p)
@@ -204,7 +200,7 @@ func (w *writer) claim(s *groups.Shard, bytes int64) (*claim, error) {
 // memory limit must stay free.
 func (w *writer) claimMemory(s *groups.Shard, bytes int64, reserve func(limit int64) int64) (*claim, error) {
 	free, limit := w.local.Config.RecordMemory()
-	now := tracker.Usage{Granted: w.tracker.Granted.Add(bytes), Free: free - w.claimed.Add(bytes)}
+	now := network.Usage{Granted: w.tracker.Granted.Add(bytes), Free: free - w.claimed.Add(bytes)}
 	full := ""
 	if limit > 0 && now.Free < reserve(limit) {
 		full = w.local.Name
@@ -273,7 +269,7 @@ func (w *writer) queued(s *groups.Shard) int { return w.batchers[s.ShardID].queu
 // abandon fails the queued writes of shards, and stops waiting for the outcomes of those in flight.
 func (w *writer) abandon(shards []*groups.Shard) {
 	for _, s := range shards {
-		w.batchers[s.ShardID].queue.refuse(rpc.ErrClosing)
+		w.batchers[s.ShardID].queue.refuse(local.ErrClosing)
 		s.CancelOutcomes()
 	}
 }

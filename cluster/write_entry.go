@@ -11,7 +11,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/replica"
 )
 
@@ -67,7 +67,7 @@ func (b *batcher) run() {
 		}
 		m, _ := b.Lead()
 		if m == nil {
-			b.failQueued(rpc.ErrNotLeader)
+			b.failQueued(local.ErrNotLeader)
 			continue
 		}
 		if err := m.Replica.AwaitSpace(context.Background()); err != nil {

@@ -8,7 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/tracker"
+	"cloakroom/cluster/internal/network"
 )
 
 // An update was counted as growth of each follower until that follower answered again.
@@ -64,7 +64,7 @@ func TestAFullFollowerStopsDepositsOnlyWhileItServes(t *testing.T) {
 				fault(w, small)
 				advance(4 * time.Second)
 				w.must(w.node(leader).depositWithRetry(t.Context(), 0, 100, "taken"))
-				advance(tracker.RefusalTicks * local.TickInterval)
+				advance(network.RefusalTicks * local.TickInterval)
 				if err := w.node(leader).MemoryRefusal(); err != nil {
 					t.Errorf("the leader still reports %v", err)
 				}

@@ -10,7 +10,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 )
 
 // proposal is the state of one call of Propose. From push until finish it belongs to the queue
@@ -99,7 +99,7 @@ func (q *queue) push(p *proposal) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
-		return rpc.ErrClosing
+		return local.ErrClosing
 	}
 	if q.bytes > 0 && q.bytes+len(p.items) > q.limit {
 		return fmt.Errorf("%d bytes are waiting: %w", q.bytes, cloakroom.ErrOverloaded)

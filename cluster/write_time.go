@@ -9,7 +9,7 @@ import (
 	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/monitor"
+	"cloakroom/cluster/internal/network"
 	"cloakroom/internal/wait"
 )
 
@@ -83,11 +83,11 @@ func (w *writer) storeAgreedTime(at time.Time) {
 	}
 }
 
-// awaitTime waits up to monitor.MaxClockAge for the clocks to agree on a time, because values that expired
+// awaitTime waits up to network.MaxClockAge for the clocks to agree on a time, because values that expired
 // while the nodes were down must not be shown. If the clocks disagree, nothing expires.
 func (w *writer) awaitTime(ctx context.Context, shards []*groups.Shard) {
 	const pause = 50 * time.Millisecond
-	for range int(monitor.MaxClockAge / pause) {
+	for range int(network.MaxClockAge / pause) {
 		now, clocks := w.local.Config.Clock.Now(), w.monitor.Clocks()
 		for _, s := range shards { // the next tick may be a second away
 			if m := s.Member(); m != nil && m.Store != nil {
@@ -127,7 +127,7 @@ func (w *writer) shardTime(m *groups.Member, now time.Time, clocks []confirm.Rea
 		voters++
 		node := w.router.NodeOf(members[i].ID)
 		for _, reading := range clocks {
-			if node != w.local.Name && reading.Node == node && reading.Age >= 0 && reading.Age < monitor.MaxClockAge {
+			if node != w.local.Name && reading.Node == node && reading.Age >= 0 && reading.Age < network.MaxClockAge {
 				others = append(others, now.Add(reading.Offset))
 			}
 		}

@@ -8,7 +8,6 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/rpc"
 	"cloakroom/cluster/wire"
 	"cloakroom/internal/dates"
 )
@@ -86,7 +85,7 @@ func (w *writer) proposeRewind(b *batcher, at time.Time, ahead time.Duration) {
 		if !n.Active() || n.Name == w.local.Name || w.local.Alone() {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(w.local.Ctx, rpc.StateTimeout)
+		ctx, cancel := context.WithTimeout(w.local.Ctx, local.StateTimeout)
 		err := w.net.Invoke(ctx, n.Name, wire.Ready, new(wire.Empty).Append(nil), new(wire.ReadyReply))
 		cancel()
 		if err != nil {

@@ -4,9 +4,9 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/folder"
-	"cloakroom/node/internal/join"
-	"cloakroom/node/internal/local"
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/membership"
+	"cloakroom/node/internal/seal"
+	"cloakroom/node/internal/self"
 	"cloakroom/node/stage"
 	"cloakroom/node/subjects"
 )
@@ -15,9 +15,9 @@ import (
 
 type (
 	// Network configures the cluster port.
-	Network = local.Network
+	Network = self.Network
 	// ShareFileError says why one of Config.ShareFiles is unusable.
-	ShareFileError = unseal.ShareFileError
+	ShareFileError = seal.ShareFileError
 	// Stage is how far a node has come since it started.
 	Stage = stage.Stage
 )
@@ -40,7 +40,7 @@ var (
 	// ErrDamagedFile says that a file in the node's folder cannot be parsed.
 	ErrDamagedFile = folder.ErrDamagedFile
 	// ErrNotJoined says that the node has joined no cluster and has no join token.
-	ErrNotJoined = join.ErrNotJoined
+	ErrNotJoined = membership.ErrNotJoined
 	// ErrSuperseded says that the cluster was recovered without this node.
 	ErrSuperseded = cluster.ErrSuperseded
 	// ErrDamaged says that the only log of the directory is damaged. A recovery needs a backup.

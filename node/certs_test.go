@@ -18,7 +18,7 @@ import (
 	"cloakroom/cluster/cert"
 	"cloakroom/cluster/wire"
 	"cloakroom/node"
-	"cloakroom/node/internal/join"
+	"cloakroom/node/internal/membership"
 )
 
 // leaf returns the node's current certificate.
@@ -203,7 +203,7 @@ func TestJoinerGetsNoCertificateForOtherHosts(t *testing.T) {
 		"several people": {bootstrapJoinCluster, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			token, err := join.ParseToken(test.open(t).token())
+			token, err := membership.ParseJoinToken(test.open(t).token())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -16,7 +16,7 @@ import (
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
-	"cloakroom/node/internal/join"
+	"cloakroom/node/internal/membership"
 	"cloakroom/node/subjects"
 	"cloakroom/securemem"
 )
@@ -222,8 +222,8 @@ func (cfg *Config) LimitCallers(connections, requests, streams, each int) {
 }
 
 // settings returns the cluster-wide settings in cfg.
-func (cfg *Config) settings() join.Settings {
-	return join.Settings{Shards: cfg.Shards, Replication: cfg.Replication, RecoveryMode: cfg.RecoveryMode,
+func (cfg *Config) settings() membership.JoinSettings {
+	return membership.JoinSettings{Shards: cfg.Shards, Replication: cfg.Replication, RecoveryMode: cfg.RecoveryMode,
 		DeadAfter: cfg.DeadAfter, Handover: cfg.HandoverWindow}
 }
 

@@ -14,13 +14,11 @@ import (
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
-	"cloakroom/node/internal/certs"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/handover"
-	"cloakroom/node/internal/join"
-	"cloakroom/node/internal/rekey"
+	"cloakroom/node/internal/membership"
 	"cloakroom/node/internal/rotation"
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/seal"
 	"cloakroom/node/operator"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects"
@@ -55,9 +53,9 @@ func (n *Node) Operators() Operators {
 
 // Membership combines the parts that get a node into its cluster.
 type Membership struct {
-	*certs.Manager
-	*unseal.Unsealer
-	*join.Server
+	*membership.Certificates
+	*seal.Unsealer
+	*membership.JoinServer
 	*handover.Giver
 }
 
@@ -349,7 +347,7 @@ func (n *Node) Backups() operator.Backups { return n.operatorService.Saver }
 // KeyChanges combines the parts that rotate the data key and replace the shares.
 type KeyChanges struct {
 	*rotation.Rotator
-	*rekey.Manager
+	*rotation.Rekeyer
 }
 
 // Keys returns the parts that rotate the data key and replace the shares.

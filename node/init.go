@@ -9,7 +9,7 @@ import (
 
 	"cloakroom/node/admin"
 	"cloakroom/node/folder"
-	"cloakroom/node/internal/certs"
+	"cloakroom/node/internal/membership"
 	"cloakroom/securemem"
 	"cloakroom/securemem/recovery"
 )
@@ -94,11 +94,11 @@ func (p *initPlan) run(made *Initialised) error {
 	if err := p.generate(made); err != nil {
 		return err
 	}
-	private, key, err := certs.NewTLSKey(rand.Reader)
+	private, key, err := membership.NewTLSKey(rand.Reader)
 	if err != nil {
 		return err
 	}
-	made.Fingerprint = certs.FingerprintOf(&private.PublicKey)
+	made.Fingerprint = membership.FingerprintOf(&private.PublicKey)
 	founding, err := p.spec.encode()
 	if err == nil {
 		_, err = decodeFounding(founding) // never write a file that cannot be read back

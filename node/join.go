@@ -7,7 +7,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/node/folder"
-	"cloakroom/node/internal/join"
+	"cloakroom/node/internal/membership"
 )
 
 // Join creates a node's folder, registers the node in the cluster of cfg.JoinToken, and returns the
@@ -43,8 +43,8 @@ func Prepared(dir, name string) (bool, error) {
 // joinTarget returns the id of the join token's cluster. A node that has already joined ignores a
 // malformed token.
 func (cfg *Config) joinTarget() (directory.ID, error) {
-	target, err := join.ClusterOf(cfg.JoinToken, cfg.Network)
-	if !errors.Is(err, join.ErrToken) {
+	target, err := membership.ClusterOf(cfg.JoinToken, cfg.Network)
+	if !errors.Is(err, membership.ErrToken) {
 		return target, err
 	}
 	if node, unknown := folder.Inspect(cfg.FS, cfg.Folder); unknown != nil || !node.Joined() {

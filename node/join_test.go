@@ -18,7 +18,7 @@ import (
 	"cloakroom/internal/test/ports"
 	"cloakroom/node"
 	"cloakroom/node/folder"
-	"cloakroom/node/internal/join"
+	"cloakroom/node/internal/membership"
 )
 
 // joinCluster is a cluster of one in-memory node. Nodes with data folders join it over TCP.
@@ -162,7 +162,7 @@ func TestJoinTokensAreRefused(t *testing.T) {
 func TestUnusableJoinTokenWritesNothing(t *testing.T) {
 	t.Parallel()
 	token := func(cluster byte) []byte {
-		text, err := (&join.Token{Cluster: [16]byte{cluster}, Expires: time.Now().Add(time.Hour), Addresses: []string{"127.0.0.1:1"}}).Append(nil)
+		text, err := (&membership.JoinToken{Cluster: [16]byte{cluster}, Expires: time.Now().Add(time.Hour), Addresses: []string{"127.0.0.1:1"}}).Append(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -214,7 +214,7 @@ func TestUnusableJoinTokenWritesNothing(t *testing.T) {
 // The operator of a joining node knows its key from the start. Without the key, the operator could not
 // ask the node what it waits for.
 func TestANewNodeHasItsKeyBeforeItJoins(t *testing.T) {
-	text, err := (&join.Token{Cluster: [16]byte{1}, Expires: time.Now().Add(time.Hour), Addresses: []string{"127.0.0.1:1"}}).Append(nil)
+	text, err := (&membership.JoinToken{Cluster: [16]byte{1}, Expires: time.Now().Add(time.Hour), Addresses: []string{"127.0.0.1:1"}}).Append(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -232,11 +232,11 @@ func TestANewNodeHasItsKeyBeforeItJoins(t *testing.T) {
 // spliceToken returns the token of one cluster with the addresses of another's.
 func spliceToken(t *testing.T, secret, addresses []byte) []byte {
 	t.Helper()
-	a, err := join.ParseToken(secret)
+	a, err := membership.ParseJoinToken(secret)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := join.ParseToken(addresses)
+	b, err := membership.ParseJoinToken(addresses)
 	if err != nil {
 		t.Fatal(err)
 	}

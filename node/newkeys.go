@@ -14,9 +14,9 @@ import (
 	"cloakroom/internal/backup"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/backups"
-	"cloakroom/node/internal/certs"
 	"cloakroom/node/internal/keys"
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/membership"
+	"cloakroom/node/internal/seal"
 	"cloakroom/securemem/keyring"
 )
 
@@ -55,12 +55,12 @@ func (n *Node) stageNewKeys(ctx context.Context, from cluster.Recovery, to *sysa
 	if err != nil {
 		return nil, nil, err
 	}
-	private, tlsKey, err := certs.NewTLSKey(n.cfg.Random) // the thief may have this folder's
+	private, tlsKey, err := membership.NewTLSKey(n.cfg.Random) // the thief may have this folder's
 	if err != nil {
 		return nil, nil, err
 	}
 	defer clear(tlsKey)
-	made.Fingerprint = certs.FingerprintOf(&private.PublicKey)
+	made.Fingerprint = membership.FingerprintOf(&private.PublicKey)
 	return copies.Plan, made, n.folder.StageNewKeys(tlsKey, func(dir string) error {
 		archive, err := backups.WriteCopies(ctx, n.folder.FS(), dir, copies, after)
 		if err == nil {
@@ -141,7 +141,7 @@ func (n *Node) newSecrets(view *directory.View, to *sysapi.Recipients, made *sys
 // newKeysOf describes a new keyring, and the shares and principals of spec, to the directory.
 func newKeysOf(ring *keyring.Keyring, spec *foundingSpec, view *directory.View, now time.Time) *directory.NewKeys {
 	k := &directory.NewKeys{Keyring: directory.SetKeyring{Version: ring.Version(), Hash: ring.Hash()}, Recovery: directoryRecovery(&spec.Recovery), At: now.Unix()}
-	k.Recovery.Others = []string{unseal.PublicRecovery(view.Recovery).Fingerprint()} // so that an old share file only causes a warning
+	k.Recovery.Others = []string{seal.PublicRecovery(view.Recovery).Fingerprint()} // so that an old share file only causes a warning
 	for _, p := range spec.Principals {
 		first := directory.Principal{Name: p.Name, Grant: p.Grant}
 		ring.CredentialMAC((*[32]byte)(&first.Credential), (*[32]byte)(&p.TokenHash))

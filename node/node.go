@@ -48,19 +48,13 @@ import (
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
-	"cloakroom/node/internal/addrbook"
 	"cloakroom/node/internal/backups"
-	"cloakroom/node/internal/certs"
 	"cloakroom/node/internal/handover"
-	"cloakroom/node/internal/join"
 	"cloakroom/node/internal/keys"
-	"cloakroom/node/internal/local"
-	"cloakroom/node/internal/members"
-	"cloakroom/node/internal/peerclock"
-	"cloakroom/node/internal/rekey"
+	"cloakroom/node/internal/membership"
 	"cloakroom/node/internal/rotation"
 	"cloakroom/node/internal/seal"
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/self"
 	"cloakroom/node/metrics"
 	"cloakroom/node/operator"
 	"cloakroom/node/stage"
@@ -80,21 +74,21 @@ type Node struct {
 	restoring *backups.Set   // nil unless this start restores the cluster
 	memory    *securemem.Memory
 	audit     *audit.Log
-	local     *local.Node
+	local     *self.Node
 	keys      *keys.Manager
 	storage   *keys.StorageCipher
-	members   *members.List
-	book      *addrbook.Book
-	certs     *certs.Manager
+	members   *membership.List
+	book      *membership.AddressBook
+	certs     *membership.Certificates
 	sealer    *seal.Sealer
-	unsealer  *unseal.Unsealer
-	clocks    *peerclock.Reader
-	joiner    *join.Client
-	joins     *join.Server
+	unsealer  *seal.Unsealer
+	clocks    *membership.ClockReader
+	joiner    *membership.JoinClient
+	joins     *membership.JoinServer
 	taker     *handover.Taker
 	giver     *handover.Giver
 	rotator   *rotation.Rotator
-	rekeyer   *rekey.Manager
+	rekeyer   *rotation.Rekeyer
 	gate      *admin.Gate
 	monitor   *admin.Monitor
 	recoverer *admin.Recoverer

@@ -11,18 +11,12 @@ import (
 	"cloakroom/node/admin"
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
-	"cloakroom/node/internal/addrbook"
-	"cloakroom/node/internal/certs"
 	"cloakroom/node/internal/handover"
-	"cloakroom/node/internal/join"
 	"cloakroom/node/internal/keys"
-	"cloakroom/node/internal/local"
-	"cloakroom/node/internal/members"
-	"cloakroom/node/internal/peerclock"
-	"cloakroom/node/internal/rekey"
+	"cloakroom/node/internal/membership"
 	"cloakroom/node/internal/rotation"
 	"cloakroom/node/internal/seal"
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/self"
 	"cloakroom/node/metrics"
 	"cloakroom/securemem"
 )
@@ -94,7 +88,7 @@ func (n *Node) openAudit() (err error) {
 // openMembership builds the parts that get the node into its cluster, and let other nodes in.
 func (n *Node) openMembership() (err error) {
 	cfg := &n.cfg
-	n.local = &local.Node{
+	n.local = &self.Node{
 		Name:    cfg.Name,
 		Network: cfg.Network,
 		Folder:  n.folder,
@@ -112,24 +106,24 @@ func (n *Node) openMembership() (err error) {
 	}
 	n.keys = keys.NewManager(n.local)
 	n.storage = keys.NewStorageCipher(n.keys)
-	n.members = members.NewList(n.local, n.keys)
-	n.book = addrbook.New(n.local, n.keys, n.members, cfg.Moved)
-	n.certs, err = certs.New(n.local, n.keys, n.members, n.book, certs.Config{OwnTLS: cfg.OwnTLS, APINames: cfg.APINames, Lifetime: cfg.CertificateLife})
+	n.members = membership.NewList(n.local, n.keys)
+	n.book = membership.NewAddressBook(n.local, n.keys, n.members, cfg.Moved)
+	n.certs, err = membership.NewCertificates(n.local, n.keys, n.members, n.book, membership.CertificatesConfig{OwnTLS: cfg.OwnTLS, APINames: cfg.APINames, Lifetime: cfg.CertificateLife})
 	if err != nil {
 		return err
 	}
-	n.sealer = seal.New(seal.Config{Node: n.local, Keys: n.keys, Members: n.members, Book: n.book, Inherited: cfg.SealOrder, Stop: n.stopForSeal})
+	n.sealer = seal.NewSealer(seal.SealerConfig{Node: n.local, Keys: n.keys, Members: n.members, Book: n.book, Inherited: cfg.SealOrder, Stop: n.stopForSeal})
 	_, ordered := n.sealer.Epoch()
-	if n.unsealer, err = unseal.New(n.local, n.keys, unseal.Config{Files: cfg.ShareFiles, Commands: cfg.ShareCommands, Suspended: ordered, Older: n.olderKeyrings}); err != nil {
+	if n.unsealer, err = seal.NewUnsealer(n.local, n.keys, seal.UnsealerConfig{Files: cfg.ShareFiles, Commands: cfg.ShareCommands, Suspended: ordered, Older: n.olderKeyrings}); err != nil {
 		return err
 	}
-	n.clocks = peerclock.NewReader(n.local, n.book, n.certs)
-	n.joiner = join.NewClient(n.local, n.members, n.certs, cfg.JoinToken, cfg.settings())
-	n.joins = join.NewServer(n.local, n.keys, n.members, n.certs)
+	n.clocks = membership.NewClockReader(n.local, n.book, n.certs)
+	n.joiner = membership.NewJoinClient(n.local, n.members, n.certs, cfg.JoinToken, cfg.settings())
+	n.joins = membership.NewJoinServer(n.local, n.keys, n.members, n.certs)
 	n.taker = handover.NewTaker(n.local, n.keys, n.book, n.certs, n.unsealer, n.joiner, n.sealer)
 	n.giver = handover.NewGiver(n.local, n.keys, n.members, n.book, n.sealer)
 	n.rotator = rotation.New(n.local, n.keys, n.storage, n.unsealer, n.book)
-	n.storage.CatchUp, n.rekeyer = n.rotator.CatchUp, rekey.New(n.local, n.rotator.Sync)
+	n.storage.CatchUp, n.rekeyer = n.rotator.CatchUp, rotation.NewRekeyer(n.local, n.rotator.Sync)
 	return nil
 }
 

@@ -19,7 +19,7 @@ import (
 	"cloakroom/node/admin"
 	"cloakroom/node/folder"
 	"cloakroom/node/internal/backups"
-	"cloakroom/node/internal/certs"
+	"cloakroom/node/internal/membership"
 	"cloakroom/securemem"
 )
 
@@ -100,7 +100,7 @@ func PrepareRestore(cfg RestoreConfig) (*PreparedRestore, error) {
 	if from := set.Audit(); from != nil {
 		made.AuditTime = time.UnixMilli(from.Created).UTC()
 	}
-	made.Fingerprint, err = certs.EnsureKey(f, rand.Reader)
+	made.Fingerprint, err = membership.EnsureKey(f, rand.Reader)
 	return made, errors.Join(err, f.Close())
 }
 

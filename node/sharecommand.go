@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/seal"
 	"cloakroom/securemem"
 )
 
@@ -21,5 +21,5 @@ func (cfg *Config) CheckShareCommands(ctx context.Context) []error {
 		memory.Harden() // the running node reports failures
 	}
 	file, _ := os.ReadFile(filepath.Join(cfg.Folder, "keyring.age")) // a new node has none
-	return unseal.CheckCommands(ctx, memory, file, cfg.ShareCommands)
+	return seal.CheckCommands(ctx, memory, file, cfg.ShareCommands)
 }

@@ -25,7 +25,7 @@ import (
 	"cloakroom/cluster/wire"
 	"cloakroom/node"
 	"cloakroom/node/folder"
-	"cloakroom/node/internal/join"
+	"cloakroom/node/internal/membership"
 )
 
 // openStolenPort opens a cluster port with the TLS key and certificate of a copied folder. The port
@@ -206,7 +206,7 @@ func TestAStolenKeyCollectsNoTokens(t *testing.T) {
 		}
 		return nil
 	})
-	token, err := join.ParseToken(e.token())
+	token, err := membership.ParseJoinToken(e.token())
 	if err != nil {
 		t.Fatal(err)
 	}

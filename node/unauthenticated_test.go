@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"cloakroom/cluster"
-	"cloakroom/node/internal/join"
+	"cloakroom/node/internal/membership"
 )
 
 // Unauthenticated callers used to be able to grow the audit log and the node's log without limit.
 func TestUnauthenticatedCallsDoNotFillTheLogs(t *testing.T) {
 	t.Parallel()
 	e := startJoinCluster(t, nil)
-	token, err := join.ParseToken(e.token())
+	token, err := membership.ParseJoinToken(e.token())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"cloakroom/internal/actions"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 )
 
 // The limits of a grant's budgets.
@@ -72,7 +72,7 @@ func ParseBudgets(texts []string) ([]Budget, error) {
 }
 
 func parseWindow(text string) (seconds int64, ok bool) {
-	window, err := duration.Parse(text)
+	window, err := dates.ParseDuration(text)
 	return int64(window / time.Second), err == nil && window%time.Second == 0
 }
 

@@ -89,7 +89,7 @@ const (
 //	        2     shards of its configuration; 0: not set
 //	        2     replication of its configuration; 0: not set
 //	        4+…   PKCS #10 request in DER, at most MaxDER; the name in it is ignored
-//	        32    proof of the token's secret (node/internal/join); it covers the preceding
+//	        32    proof of the token's secret (node/internal/membership); it covers the preceding
 //	              bytes, and is valid only on this connection
 type EnterRequest struct {
 	Ticket                   [TicketBytes]byte

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/cli"
 )
 
 func (g *gatewayRig) edit(old, new string) {
@@ -57,7 +57,7 @@ func TestGatewayInit(t *testing.T) {
 
 	token = g.readFile("gateway-data/session.token")
 	g.as("access", "principals suspend gateway-session")
-	refused(exit.NotNow, "principals resume gateway-session")
+	refused(cli.ExitNotNow, "principals resume gateway-session")
 	g.as("access", "principals revoke gateway-session")
 	g.as("access", command)
 	g.equal("the stolen token", g.readFile("gateway-data/session.token") == token, false)
@@ -67,9 +67,9 @@ func TestGatewayInit(t *testing.T) {
 	g.contains("another issuer", g.as("access", command+" 2>&1"), "everybody from there becomes a new person")
 
 	must(t, os.Remove(filepath.Join(g.home, "gateway-data/codes.token")))
-	refused(exit.Failed, "does not hold its token")
+	refused(cli.ExitFailed, "does not hold its token")
 	g.edit("fields: [display_name], budget", "fields: [nickname], budget")
-	refused(exit.Usage, "line 12: readers[1].fields: the schema has no field nickname")
+	refused(cli.ExitUsage, "line 12: readers[1].fields: the schema has no field nickname")
 }
 
 func TestGatewayRun(t *testing.T) {
@@ -102,13 +102,13 @@ func TestGatewayRun(t *testing.T) {
 	must(t, err)
 	g.equal("who owns its memory", memory.Sys().(*syscall.Stat_t).Uid, 0)
 
-	g.refused(start(), exit.Failed, "address already in use")
+	g.refused(start(), cli.ExitFailed, "address already in use")
 	p.end(syscall.SIGTERM)
 	g.equal("the exit code", p.ProcessState.ExitCode(), 0)
 	g.edit("readers:\n", "readers:\n  - { who: { provider: staff }, fields: [email] }\n")
-	g.refused(start(), exit.Usage, "`cloakroom gateway init` makes the keys and the tokens")
+	g.refused(start(), cli.ExitUsage, "`cloakroom gateway init` makes the keys and the tokens")
 	g.edit("admit: { claim: groups, values: [employees] }", "")
-	g.refused(start(), exit.Usage, "line 8: providers[0].admit: say who may sign in")
+	g.refused(start(), cli.ExitUsage, "line 8: providers[0].admit: say who may sign in")
 }
 
 func TestGatewayInitAsksForApprovals(t *testing.T) {
@@ -124,7 +124,7 @@ func TestGatewayInitAsksForApprovals(t *testing.T) {
 	// asks runs init, and has somebody paste its commands into a shell.
 	asks := func(other string) {
 		t.Helper()
-		g.equal("the exit code", g.shell("cloakroom gateway init --config gateway.yaml --token-file 'my shop/access-1.token' > out || echo $?"), exit.NotNow)
+		g.equal("the exit code", g.shell("cloakroom gateway init --config gateway.yaml --token-file 'my shop/access-1.token' > out || echo $?"), cli.ExitNotNow)
 		g.shell(`sed -n '/^\(#\|cloakroom \)/,$p' out > commands; CLOAKROOM_TOKEN_FILE='my shop/` + other + `.token' sh commands > answer 2>&1 || grep -q approve answer`)
 		g.equal("text that is no command", strings.Contains(g.readFile("answer"), "not found"), false)
 		for _, command := range regexp.MustCompile(`approvals approve sha256:\w+`).FindAllString(g.readFile("answer")+g.readFile("out"), -1) {

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"cloakroom/cmd/cloakroom/internal/standalone"
+	"cloakroom/cmd/cloakroom/internal/daemon"
 )
 
 func TestUpRotatesItsKeyAndReplacesItsShare(t *testing.T) {
@@ -79,7 +79,7 @@ func TestUpGetsNewKeysAsTheManualSays(t *testing.T) {
 	u.shell(blocks[3][1])
 	u.resolves(id, "")
 	u.shell("cloakroom health --wait --token-file 'my shop/operator.token'")
-	if list := u.shell("cloakroom principals list --token-file 'my shop/access.token' | grep app-2"); !strings.Contains(list, standalone.AppBudget) || u.shell("cat share.old") != old {
+	if list := u.shell("cloakroom principals list --token-file 'my shop/access.token' | grep app-2"); !strings.Contains(list, daemon.AppBudget) || u.shell("cat share.old") != old {
 		t.Errorf("the budget or the old share is lost: %s", list)
 	}
 }

@@ -17,9 +17,7 @@ import (
 
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/failure"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/internal/kdf"
 )
 
@@ -48,7 +46,7 @@ func execute(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []s
 		cli.NormalizeArguments(c, args)
 		if servers := []string{"cloakroom node run", "cloakroom dev", "cloakroom up", "cloakroom gateway run"}; !slices.Contains(servers, c.CommandPath()) {
 			env.StopOnHangup()
-			env.Out, env.Err = output.EscapeIfTerminal(env.Out), output.Escape(env.Err)
+			env.Out, env.Err = cli.EscapeIfTerminal(env.Out), cli.Escape(env.Err)
 			c.SetErr(env.Err)
 		}
 		dialer.Configure(c)
@@ -56,7 +54,7 @@ func execute(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []s
 	}
 	err := root.ExecuteContext(ctx)
 	if err != nil && !parsed {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	}
 	return err
 }

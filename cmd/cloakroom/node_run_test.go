@@ -19,8 +19,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/known"
 	"cloakroom/internal/test/ports"
 	"cloakroom/node"
 	"cloakroom/node/folder"
@@ -123,11 +121,11 @@ func (f *testNode) start(t *testing.T) (log *lockedBuffer, stop func() int) {
 // pinAnotherNode pins f's address to another node of the same cluster.
 func (f *testNode) pinAnotherNode(t *testing.T) {
 	t.Helper()
-	servers, err := known.Read()
+	servers, err := connect.ReadKnown()
 	if err != nil {
 		t.Fatal(err)
 	}
-	var file struct{ Servers map[string]known.Identity }
+	var file struct{ Servers map[string]connect.Identity }
 	text, err := os.ReadFile(filepath.Join(os.Getenv("XDG_CONFIG_HOME"), "cloakroom", "known.json"))
 	must(t, errors.Join(err, json.Unmarshal(text, &file)))
 	cluster := file.Servers[f.operator].Cluster
@@ -271,7 +269,7 @@ func TestAMalformedJoinToken(t *testing.T) {
 	env := &cli.Env{In: strings.NewReader(""), Out: io.Discard, Err: log, KeepDumpable: true}
 	args := []string{"node", "run", "--config", f.config, "--join-token-file", token}
 	code := run(t.Context(), env, args)
-	if text := log.String(); code != exit.Usage || !strings.Contains(text, "cloakroom join-token create") || strings.Contains(text, "c2VjcmV0") {
+	if text := log.String(); code != cli.ExitUsage || !strings.Contains(text, "cloakroom join-token create") || strings.Contains(text, "c2VjcmV0") {
 		t.Errorf("%d %s", code, text)
 	}
 	if _, err := os.Stat(filepath.Join(folder, "data")); !errors.Is(err, os.ErrNotExist) {

@@ -17,8 +17,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/known"
-	"cloakroom/cmd/cloakroom/internal/nodeproc"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/daemon"
 	"cloakroom/node/operator"
 )
 
@@ -44,7 +44,7 @@ func TestOperatorScripts(t *testing.T) {
 // testCertificate returns a new certificate, as `dev --tls` makes it.
 func testCertificate(t *testing.T) tls.Certificate {
 	t.Helper()
-	conf, err := nodeproc.SelfSigned("cloakroom dev")
+	conf, err := daemon.SelfSigned("cloakroom dev")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,7 +180,7 @@ func TestAnImpostorGetsNothing(t *testing.T) {
 	asked := false
 	impostor := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { asked = true }))
 	defer impostor.Close()
-	servers, err := known.Read()
+	servers, err := connect.ReadKnown()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,6 @@ import (
 	"cloakroom/cmd/cloakroom/internal/dev"
 	"cloakroom/cmd/cloakroom/internal/gatewaycmd"
 	"cloakroom/cmd/cloakroom/internal/keyscmd"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/privacycmd"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/node"
@@ -72,7 +71,7 @@ func versionCommand(env *cli.Env) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if env.JSON {
-				return output.JSON(env.Out, map[string]string{"version": node.Version(), "go": runtime.Version()})
+				return cli.PrintJSON(env.Out, map[string]string{"version": node.Version(), "go": runtime.Version()})
 			}
 			_, err := fmt.Fprintf(env.Out, "cloakroom %s (%s)\n", node.Version(), runtime.Version())
 			return err

@@ -11,7 +11,6 @@ import (
 
 	"cloakroom/client/clienttest"
 	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/exit"
 )
 
 // Real nodes do not give these answers on demand.
@@ -23,9 +22,9 @@ func TestASearchThatMayHaveMissedSomebodySaysSo(t *testing.T) {
 		code    int
 		said    string
 	}{
-		{[]string{timedOut, `{"ids":[],"complete":true}`}, exit.OK, ""},
-		{[]string{timedOut, `{"ids":[],"complete":false}`}, exit.NotNow, "the search is incomplete"},
-		{[]string{timedOut}, exit.NotNow, "the list of hits ends early"},
+		{[]string{timedOut, `{"ids":[],"complete":true}`}, cli.ExitOK, ""},
+		{[]string{timedOut, `{"ids":[],"complete":false}`}, cli.ExitNotNow, "the search is incomplete"},
+		{[]string{timedOut}, cli.ExitNotNow, "the list of hits ends early"},
 	} {
 		var calls atomic.Int32
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/internal/osfile"
 )
 
@@ -53,7 +53,7 @@ func TestSudoLeavesAFolderThatTheServiceCanUse(t *testing.T) {
 	for _, name := range []string{"audit.log", "shards", "."} {
 		must(t, os.Chown(filepath.Join(data, name), 0, 0))
 		s = asUser()
-		s.ends(exit.Permanent)
+		s.ends(cli.ExitPermanent)
 		wantParts(t, s.log.String(), "sudo chown -R ")
 		must(t, os.Chown(filepath.Join(data, name), user, user))
 	}

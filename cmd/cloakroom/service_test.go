@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/known"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/internal/wait"
 )
 
@@ -114,7 +114,7 @@ func TestASealedNodeCountsAsStarted(t *testing.T) {
 	succeeds(t, "schema", "show", "--addr", f.api, "--token-file", f.tokens["auditor"])
 	s.stop()
 	wantJSONLines(t, s.out.String()+s.log.String(), "node stopped")
-	if known.LocalPeer(f.api) != nil {
+	if connect.LocalPeer(f.api) != nil {
 		t.Error("the notice outlives the node")
 	}
 
@@ -140,17 +140,17 @@ func TestAFailedStartIsJSONToo(t *testing.T) {
 	token := []string{"--join-token-file", filepath.Join(f.folder, "gone")}
 	s := f.service(t, token...).start()
 	s.await("join-token create")
-	s.ends(exit.Permanent)
+	s.ends(cli.ExitPermanent)
 	wantJSONLines(t, s.log.String(), `"hint":`, "node init")
 	if strings.Contains(s.heard, "READY") {
 		t.Errorf("systemd heard %s", s.heard)
 	}
-	f.service(t, token...).start("NOTIFY_SOCKET=").ends(exit.Failed)
+	f.service(t, token...).start("NOTIFY_SOCKET=").ends(cli.ExitFailed)
 	f.service(t, append(token, "--wait")...).start().await("READY=1\nSTATUS=Empty")
 
 	f.write(t, "colour: red\nlog: { format: json }\n")
 	s = f.service(t).start()
-	s.ends(exit.Permanent)
+	s.ends(cli.ExitPermanent)
 	wantJSONLines(t, s.log.String(), "configuration fault", "colour")
 }
 
@@ -165,7 +165,7 @@ func TestFilesThatOthersCanReadAreNamed(t *testing.T) {
 	}
 	_, _, stderr := runInProcess("", "node", "check-config", "--config", f.config, "--share-file", f.share)
 	wantParts(t, stderr, remedies...)
-	f.service(t, "--share-file", token).start("CLOAKROOM_EXIT_78=").ends(exit.Usage)
+	f.service(t, "--share-file", token).start("CLOAKROOM_EXIT_78=").ends(cli.ExitUsage)
 	s := f.service(t, "--share-file", f.share, "--join-token-file", token).start()
 	s.await("STATUS=Serving")
 	wantParts(t, succeeds(t, "status", "--addr", f.operator, "--token-file", f.tokens["operator"]), append(remedies, "n1 can open itself")...)
@@ -191,11 +191,11 @@ func TestASecondSignalIsLogged(t *testing.T) {
 func TestTheUnitRestartsANodeThatCrashes(t *testing.T) {
 	unit, err := os.ReadFile("../../deploy/debian/cloakroom.service")
 	must(t, err)
-	wantParts(t, string(unit), fmt.Sprintf("\nEnvironment=CLOAKROOM_EXIT_78=1\nRestartPreventExitStatus=%d\n", exit.Permanent))
+	wantParts(t, string(unit), fmt.Sprintf("\nEnvironment=CLOAKROOM_EXIT_78=1\nRestartPreventExitStatus=%d\n", cli.ExitPermanent))
 	s := initNode(t, "").service(t).start("GOTRACEBACK=none")
 	s.await("READY=1")
 	must(t, s.cmd.Process.Signal(syscall.SIGABRT)) // as the watchdog does
-	if err := s.cmd.Wait(); err == nil || s.cmd.ProcessState.ExitCode() == exit.Permanent {
+	if err := s.cmd.Wait(); err == nil || s.cmd.ProcessState.ExitCode() == cli.ExitPermanent {
 		t.Errorf("the unit would not restart after %v", err)
 	}
 }

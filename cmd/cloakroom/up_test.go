@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/internal/test/ports"
 )
 
@@ -217,7 +217,7 @@ func TestUpKeepsItsDataAndSyncsTheSchema(t *testing.T) {
 	p.end(syscall.SIGKILL)
 
 	writeText(t, u.home, "schema.yaml", strings.Replace(shopSchema, "type: email", "type: text", 1))
-	u.refused(u.start("--schema", "schema.yaml"), exit.Failed, "cannot change")
+	u.refused(u.start("--schema", "schema.yaml"), cli.ExitFailed, "cannot change")
 
 	writeText(t, u.home, "schema.yaml", "fields:\n  - {name: phone, type: phone, purposes: [contact], max_retention: 1y}\n")
 	p = u.up("--schema", "schema.yaml", "--listen", freePort(t))
@@ -299,7 +299,7 @@ func TestUpLeavesAForeignFolderAlone(t *testing.T) {
 		u := newUpUser(t)
 		must(t, os.Mkdir(u.dir, 0o755))
 		writeText(t, u.dir, name, "mine: yes\n")
-		u.refused(u.start(), exit.Usage, want)
+		u.refused(u.start(), cli.ExitUsage, want)
 		if got := u.shell("cd 'my shop'; ls -A; cat *"); got != name+"\nmine: yes" {
 			t.Errorf("the folder now holds:\n%s", got)
 		}
@@ -343,10 +343,10 @@ func TestUpRestoresABackup(t *testing.T) {
 		if cloakroom backup verify cut; then exit 1; fi`)
 	p.end(syscall.SIGKILL)
 	restore := []string{"--restore", "backups", "--share-file", "share"}
-	u.refused(u.start(restore...), exit.Usage, "not empty")
+	u.refused(u.start(restore...), cli.ExitUsage, "not empty")
 	u.shell("rm -r 'my shop'")
-	u.refused(u.start(restore[:2]...), exit.Usage, "--share-file")
-	u.refused(u.start("--restore", "backups", "--share-file", "replaced"), exit.Failed, "when the backup was taken")
+	u.refused(u.start(restore[:2]...), cli.ExitUsage, "--share-file")
+	u.refused(u.start("--restore", "backups", "--share-file", "replaced"), cli.ExitFailed, "when the backup was taken")
 
 	p = u.up(restore...)
 	u.await(p, "Copied backups/later.tar")
@@ -366,7 +366,7 @@ func TestUpNeverFoundsOverMissingData(t *testing.T) {
 	u := newUpUser(t)
 	u.up().end(syscall.SIGTERM)
 	before := u.shell("mv 'my shop/data' elsewhere; cat 'my shop/share'")
-	u.refused(u.start(), exit.Failed, "there is no folder")
+	u.refused(u.start(), cli.ExitFailed, "there is no folder")
 	if u.shell("cat 'my shop/share'") != before {
 		t.Error("the share was replaced")
 	}
@@ -380,7 +380,7 @@ func TestUpTwiceAtOnce(t *testing.T) {
 	if winner.hasEnded() {
 		winner, loser = loser, winner
 	}
-	u.refused(loser, exit.NotNow, "another process runs on this folder")
+	u.refused(loser, cli.ExitNotNow, "another process runs on this folder")
 	u.ready(winner)
 	u.resolves(u.deposit(), "")
 }
@@ -391,7 +391,7 @@ func TestUpOnATakenPort(t *testing.T) {
 	for _, addr := range u.addrs {
 		taken, err := net.Listen("tcp", addr)
 		must(t, err)
-		u.refused(u.start(), exit.Failed, "name another first one with --listen")
+		u.refused(u.start(), cli.ExitFailed, "name another first one with --listen")
 		u.isEmpty()
 		must(t, taken.Close())
 	}
@@ -408,10 +408,10 @@ func TestUpRefusesBadFlagsBeforeItFounds(t *testing.T) {
 		"--listen 8200": "want HOST:PORT", "--listen 127.0.0.1:0": "from 1 to 65533", "--memory-lock maybe": "want auto",
 		"--schema empty.yaml": "is empty", "--schema half.yaml": "line 2", "--schema json.yaml": "search", "--share-file share": "no node yet",
 	} {
-		u.refused(u.start(strings.Fields(args)...), exit.Usage, want)
+		u.refused(u.start(strings.Fields(args)...), cli.ExitUsage, want)
 		u.isEmpty()
 	}
-	u.refused(u.background("locking", "0", "cloakroom", "up", "my shop", "--listen", u.addrs[0]), exit.Failed, "--memory-lock off")
+	u.refused(u.background("locking", "0", "cloakroom", "up", "my shop", "--listen", u.addrs[0]), cli.ExitFailed, "--memory-lock off")
 	u.isEmpty()
 }
 

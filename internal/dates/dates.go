@@ -1,5 +1,3 @@
-// Package dates formats messages about wrong clocks and expiring certificates, so that logs,
-// errors and the status all say the same. It reads no clock.
 package dates
 
 import (

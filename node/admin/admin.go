@@ -26,35 +26,30 @@ import (
 	"cloakroom/node/audittrail"
 	"cloakroom/node/budget"
 	"cloakroom/node/folder"
-	"cloakroom/node/internal/addrbook"
-	"cloakroom/node/internal/certs"
 	"cloakroom/node/internal/handover"
-	"cloakroom/node/internal/join"
 	"cloakroom/node/internal/keys"
-	"cloakroom/node/internal/local"
-	"cloakroom/node/internal/members"
-	"cloakroom/node/internal/peerclock"
+	"cloakroom/node/internal/membership"
 	"cloakroom/node/internal/rotation"
 	"cloakroom/node/internal/seal"
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/self"
 	"cloakroom/securemem/keyring"
 )
 
 // Config holds the dependencies that exist before the node has keys.
 type Config struct {
-	*local.Node
+	*self.Node
 	Version      string
 	SpareMemory  int64        // the part of the record memory that deposits leave free
 	WorkerMemory func() int64 // the further part that they leave to the workers of slow fields
 
 	Keys     *keys.Manager
 	Sealer   *seal.Sealer
-	Unsealer *unseal.Unsealer
-	Members  *members.List
-	Book     *addrbook.Book
-	Certs    *certs.Manager
-	Clocks   *peerclock.Reader
-	Joins    *join.Server
+	Unsealer *seal.Unsealer
+	Members  *membership.List
+	Book     *membership.AddressBook
+	Certs    *membership.Certificates
+	Clocks   *membership.ClockReader
+	Joins    *membership.JoinServer
 	Giver    *handover.Giver
 	Taker    *handover.Taker
 	Rotator  *rotation.Rotator

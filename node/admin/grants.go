@@ -9,7 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/sysapi"
 )
 
@@ -122,7 +122,7 @@ func quoted(name string) string {
 
 // expiryFrom parses a grant's expiry, either a timestamp or a duration from now, into unix seconds.
 func (s *Service) expiryFrom(text string) (int64, error) {
-	if life, err := duration.Parse(text); err == nil && life > 0 {
+	if life, err := dates.ParseDuration(text); err == nil && life > 0 {
 		return s.cluster.Now().Add(life).Unix(), nil
 	}
 	at, err := time.Parse(time.RFC3339, text)

@@ -10,7 +10,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
 )
@@ -29,7 +29,7 @@ func (s *Service) UpdateGrant(ctx context.Context, caller, name string, change s
 	if cmd.Grant, err = s.changedGrant(view, p, &change); err != nil {
 		return update, err
 	}
-	if life, err := duration.Parse(change.Expires); err == nil {
+	if life, err := dates.ParseDuration(change.Expires); err == nil {
 		cmd.LifeSec = int64(life.Seconds())
 	}
 	if err := refusalOf(view.CheckUpdate(cmd)); err != nil {

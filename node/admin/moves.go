@@ -7,7 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/internal/addrbook"
+	"cloakroom/node/internal/membership"
 	"cloakroom/node/operator"
 	"cloakroom/node/stage"
 	"cloakroom/securemem"
@@ -61,7 +61,7 @@ func (m Moves) Allow(call *operator.Call) error {
 // custodian only in a single-person cluster.
 func (m Moves) SetAddresses(ctx context.Context, call operator.Call, addresses map[string]string) ([]sysapi.Move, error) {
 	view, caller := m.cfg.Cluster.Known(), call.Caller
-	var by addrbook.Consent
+	var by membership.Consent
 	switch {
 	case view.Settings.SinglePerson:
 		by.Operator, by.Custodian = caller, caller

@@ -10,7 +10,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/seal"
 	"cloakroom/node/operator"
 	"cloakroom/node/stage"
 	"cloakroom/securemem/recovery"
@@ -104,7 +104,7 @@ func (r *Recoverer) collectorFor(order sysapi.RecoveryOrder) (*recovery.Collecto
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "a recovery is under way on this node")
 	}
 	fresh, file, err := r.cfg.Unsealer.NewCollector()
-	if err == nil && r.collector != nil && reflect.DeepEqual(r.order, order) && unseal.SameShares(r.file, file) {
+	if err == nil && r.collector != nil && reflect.DeepEqual(r.order, order) && seal.SameShares(r.file, file) {
 		return r.collector, file, nil
 	}
 	return fresh, file, err

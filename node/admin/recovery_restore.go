@@ -12,7 +12,7 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/internal/backups"
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/seal"
 	"cloakroom/node/operator"
 	"cloakroom/node/stage"
 	"cloakroom/securemem/keyring"
@@ -28,7 +28,7 @@ func (r *Recoverer) nothingToAccept(view *directory.View, share []byte) (sysapi.
 	if view.Restore == nil {
 		return sysapi.RecoveryShares{}, errNotRestored
 	}
-	_, err := recovery.CheckShare(r.cfg.Memory, unseal.PublicRecovery(view.Recovery), share)
+	_, err := recovery.CheckShare(r.cfg.Memory, seal.PublicRecovery(view.Recovery), share)
 	return sysapi.RecoveryShares{Accepted: err == nil}, err
 }
 

@@ -12,7 +12,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/seal"
 	"cloakroom/securemem/recovery"
 )
 
@@ -40,7 +40,7 @@ func (g *Gate) Reinstate(ctx context.Context, request sysapi.Reinstatement, shar
 }
 
 func (s *Service) acceptShare(ctx context.Context, request sysapi.Reinstatement, share []byte) (sysapi.ReinstateStatus, error) {
-	public := unseal.PublicRecovery(s.cluster.Directory().Recovery)
+	public := seal.PublicRecovery(s.cluster.Directory().Recovery)
 	if public == nil {
 		return sysapi.ReinstateStatus{}, cloakroom.Because(cloakroom.ErrState, "this cluster has no shares")
 	}

@@ -9,7 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
 )
@@ -82,7 +82,7 @@ func malformedf(format string, args ...any) error {
 
 // setDeadAfter accepts the same range as a node's configuration file.
 func setDeadAfter(s *directory.Settings, value string) error {
-	d, err := duration.Parse(value)
+	d, err := dates.ParseDuration(value)
 	if err != nil || d < 5*time.Second || d > 24*time.Hour {
 		return malformedf("want a time such as 90s or 10m, from 5s to 24h")
 	}
@@ -93,7 +93,7 @@ func setDeadAfter(s *directory.Settings, value string) error {
 // setHandover can only shorten the window. Within it a node gets the keys without an admission, so one
 // operator alone must not lengthen it.
 func setHandover(s *directory.Settings, value string) error {
-	d, err := duration.Parse(value)
+	d, err := dates.ParseDuration(value)
 	if err != nil || d < time.Second || d > 24*time.Hour {
 		return malformedf("want a time such as 90s or 10m, from 1s to 24h")
 	}
@@ -120,7 +120,7 @@ func setRecoveryMode(s *directory.Settings, value string) error {
 }
 
 func setForget(s *directory.Settings, value string) error {
-	d, err := duration.Parse(value)
+	d, err := dates.ParseDuration(value)
 	if err != nil || d < 10*time.Minute || d > 720*time.Hour {
 		return malformedf("want a time such as 6h, from 10m to 720h")
 	}
@@ -140,7 +140,7 @@ func rotateEvery(v *directory.View) string {
 
 func setRotateEvery(s *directory.Settings, value string) error {
 	const day = 24 * time.Hour
-	d, err := duration.Parse(value)
+	d, err := dates.ParseDuration(value)
 	switch {
 	case value == "off":
 		d = 0

@@ -11,7 +11,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/api"
@@ -61,7 +61,7 @@ func (s *Service) rotationFrom(caller, name string, want *sysapi.Rotation) (*dir
 	if err != nil {
 		return nil, err
 	}
-	overlap, err := duration.Parse(cmp.Or(want.Overlap, defaultOverlap))
+	overlap, err := dates.ParseDuration(cmp.Or(want.Overlap, defaultOverlap))
 	if err != nil || overlap < 0 {
 		return nil, malformedf("overlap is a time such as 24h, or 0")
 	}
@@ -169,7 +169,7 @@ func (s *Service) proposeExchange(ctx context.Context, cmd *directory.ExchangeCo
 
 // wrapSeconds parses the lifetime of a single-use code. It returns 0 if no code is wanted.
 func wrapSeconds(view *directory.View, text, hash string) (int64, error) {
-	life, err := duration.Parse(text)
+	life, err := dates.ParseDuration(text)
 	switch {
 	case text == "":
 		return 0, nil

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/idtext"
 	"cloakroom/internal/jsonscan"
 	"cloakroom/internal/problem"
@@ -483,14 +483,14 @@ func (d *decoder) ttl(out *Deposit) (err error) {
 	return err
 }
 
-const wantDuration = "a duration as a string, such as " + duration.Examples
+const wantDuration = "a duration as a string, such as " + dates.DurationExamples
 
 // MaxTTL is the longest time to live, a century: longer ones do not fit a
 // record's expiry.
 const MaxTTL = 100 * 365 * 24 * time.Hour
 
 // duration decodes a time to live: whole years, weeks, days, hours, minutes and seconds, each at most once and
-// in this order, as in "30d" or "1h30m". It does not use package duration, which needs a string. It accepts
+// in this order, as in "30d" or "1h30m". It does not use package dates, which needs a string. It accepts
 // "0s" and "-1h", and caps a long duration just above [MaxTTL]. The service reports those with the other faults.
 func (d *decoder) duration() (time.Duration, error) {
 	text, err := d.Text(wantDuration)
@@ -537,11 +537,11 @@ func (d *decoder) duration() (time.Duration, error) {
 func unitOf(c byte) time.Duration {
 	switch c {
 	case 'y':
-		return duration.Year
+		return dates.Year
 	case 'w':
-		return duration.Week
+		return dates.Week
 	case 'd':
-		return duration.Day
+		return dates.Day
 	case 'h':
 		return time.Hour
 	case 'm':

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 )
@@ -130,7 +130,7 @@ func (d *decoder) grantTTL() (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	ttl, err := duration.Parse(string(text))
+	ttl, err := dates.ParseDuration(string(text))
 	if err != nil || ttl < time.Second || ttl > MaxGrantTTL {
 		return 0, problem.Malformed("ttl is a duration from 1s to 10m")
 	}

@@ -8,65 +8,64 @@ import (
 	"io"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/node/internal/addrbook"
-	"cloakroom/node/internal/certs"
 	"cloakroom/node/internal/handover"
-	"cloakroom/node/internal/join"
-	"cloakroom/node/internal/local"
-	"cloakroom/node/internal/unseal"
-	"cloakroom/node/internal/verdicts"
+	"cloakroom/node/internal/membership"
+	"cloakroom/node/internal/seal"
+	"cloakroom/node/internal/self"
 	"cloakroom/securemem"
 )
 
 // Deprecated: use the names in package node.
 type (
-	Network        = local.Network
-	ShareFileError = unseal.ShareFileError
+	Network        = self.Network
+	ShareFileError = seal.ShareFileError
 )
 
 // Deprecated: these types are internal to a node.
 type (
-	Consent  = addrbook.Consent
+	Consent  = membership.Consent
 	Parties  = handover.Parties
-	Refusal  = verdicts.Refusal
+	Refusal  = membership.Refusal
 	Request  = handover.Request
-	Settings = join.Settings
-	Token    = join.Token
+	Settings = membership.JoinSettings
+	Token    = membership.JoinToken
 )
 
 // Deprecated: these limits are internal to a node.
 const (
-	MaxAddresses = join.MaxAddresses
-	MaxTokenText = join.MaxTokenText
-	SecretBytes  = join.SecretBytes
+	MaxAddresses = membership.MaxAddresses
+	MaxTokenText = membership.MaxTokenText
+	SecretBytes  = membership.JoinSecretBytes
 )
 
 // Deprecated: these errors are internal to a node.
 var (
-	ErrNotJoined = join.ErrNotJoined
+	ErrNotJoined = membership.ErrNotJoined
 	ErrSealed    = handover.ErrSealed
-	ErrToken     = join.ErrToken
+	ErrToken     = membership.ErrToken
 )
 
 // Deprecated: Digest is internal to a node.
-func Digest(ticket *[SecretBytes]byte) [32]byte { return join.Digest(ticket) }
+func Digest(ticket *[SecretBytes]byte) [32]byte { return membership.JoinDigest(ticket) }
 
 // Deprecated: FingerprintOf is internal to a node.
-func FingerprintOf(key *ecdsa.PublicKey) string { return certs.FingerprintOf(key) }
+func FingerprintOf(key *ecdsa.PublicKey) string { return membership.FingerprintOf(key) }
 
 // Deprecated: Goal is internal to a node.
 func Goal(token []byte, network *Network) (directory.ID, error) {
-	return join.ClusterOf(token, network)
+	return membership.ClusterOf(token, network)
 }
 
 // Deprecated: NewRequest is internal to a node.
 func NewRequest() (*Request, error) { return handover.NewRequest() }
 
 // Deprecated: NewTLSKey is internal to a node.
-func NewTLSKey(random io.Reader) (*ecdsa.PrivateKey, []byte, error) { return certs.NewTLSKey(random) }
+func NewTLSKey(random io.Reader) (*ecdsa.PrivateKey, []byte, error) {
+	return membership.NewTLSKey(random)
+}
 
 // Deprecated: ParseToken is internal to a node.
-func ParseToken(text []byte) (*Token, error) { return join.ParseToken(text) }
+func ParseToken(text []byte) (*Token, error) { return membership.ParseJoinToken(text) }
 
 // Deprecated: Seal is internal to a node.
 func Seal(mem *securemem.Memory, public []byte, parties Parties, blob *securemem.Secret) (encapsulated, sealed []byte, err error) {
@@ -75,5 +74,5 @@ func Seal(mem *securemem.Memory, public []byte, parties Parties, blob *securemem
 
 // Deprecated: Signed is internal to a node.
 func Signed(secret *[SecretBytes]byte, bound [32]byte, request []byte) bool {
-	return join.Signed(secret, bound, request)
+	return membership.JoinSigned(secret, bound, request)
 }

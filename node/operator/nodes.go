@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 )
@@ -127,7 +127,7 @@ func (x *exchange) joinTokens() (any, error) {
 	ttl := joinTTL
 	if body.TTL != "" {
 		var err error
-		if ttl, err = duration.Parse(body.TTL); err != nil {
+		if ttl, err = dates.ParseDuration(body.TTL); err != nil {
 			return nil, problem.Malformed("ttl must be a time such as 1h")
 		}
 	}

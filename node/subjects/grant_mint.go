@@ -12,11 +12,10 @@ import (
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/access"
-	"cloakroom/node/subjects/internal/browsergrant"
 	"cloakroom/node/subjects/internal/write"
 )
 
-var errGrantText = problem.Malformed(fmt.Sprintf("a browser grant has room for %d bytes of actor and purpose together, and 4 fewer if it is provisional", browsergrant.MaxText))
+var errGrantText = problem.Malformed(fmt.Sprintf("a browser grant has room for %d bytes of actor and purpose together, and 4 fewer if it is provisional", access.MaxText))
 
 // MintGrant returns a browser grant for something that the caller may do itself. It looks
 // nobody up, so its answer does not show who exists.
@@ -48,17 +47,17 @@ func (s *Service) MintGrant(ctx context.Context, req *api.Request, want *api.Gra
 }
 
 // authorizeMint decides on the action delegate and on what is delegated. It returns the grant without its people.
-func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Request, want *api.GrantRequest) (g browsergrant.Grant, err error) {
+func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Request, want *api.GrantRequest) (g access.BrowserGrant, err error) {
 	now := s.now().Unix()
 	if _, err := c.Authorize(entry, &policy.Request{Action: policy.Delegate}, now); err != nil {
 		return g, err
 	}
-	g = browsergrant.Grant{Purpose: req.Purpose, Actor: req.Actor, Header: browsergrant.Header{
-		Minter:  browsergrant.MinterOf(c.Credential, c.Rules.View),
-		Origin:  browsergrant.HashOrigin(want.Origin),
+	g = access.BrowserGrant{Purpose: req.Purpose, Actor: req.Actor, GrantHeader: access.GrantHeader{
+		Minter:  access.MinterOf(c.Credential, c.Rules.View),
+		Origin:  access.HashOrigin(want.Origin),
 		Minted:  now,
 		Seconds: uint16(want.TTL / time.Second),
-		Kind:    browsergrant.Read,
+		Kind:    access.Read,
 		Fresh:   req.Level == cloakroom.Linearizable || len(req.Index) > 0,
 	}}
 	if end := c.Grant.Expires; end != 0 && end < g.Expires() {
@@ -68,7 +67,7 @@ func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Re
 	if g.Provisional != 0 && c.Rules.View.Settings.Level < 3 {
 		return g, write.ErrProvisionalLevel
 	}
-	if g.TextBytes() > browsergrant.MaxText {
+	if g.TextBytes() > access.MaxText {
 		return g, errGrantText
 	}
 	var fields []*access.Field
@@ -94,9 +93,9 @@ func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Re
 		return g, access.ErrNoDomain
 	}
 	if want.Write {
-		g.Kind = browsergrant.Update
+		g.Kind = access.Update
 		if len(want.IDs) == 0 {
-			g.Kind, g.Number = browsergrant.Create, uint16(request.Domain)
+			g.Kind, g.Number = access.Create, uint16(request.Domain)
 		}
 	}
 	request.Action, entry.Fields = g.Kind.Action(), c.Rules.Names(g.Fields)
@@ -110,20 +109,20 @@ func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Re
 }
 
 // bindGrant puts the people into a grant. It charges those who will be read.
-func (s *Service) bindGrant(ctx context.Context, g *browsergrant.Grant, entry *gate.Entry, want *api.GrantRequest) (err error) {
+func (s *Service) bindGrant(ctx context.Context, g *access.BrowserGrant, entry *gate.Entry, want *api.GrantRequest) (err error) {
 	switch g.Kind {
-	case browsergrant.Read:
-		g.People, g.Number = browsergrant.HashIDs(s.keys.GrantIDCipher(), want.IDs), uint16(len(want.IDs))
+	case access.Read:
+		g.People, g.Number = access.HashIDs(s.keys.GrantIDCipher(), want.IDs), uint16(len(want.IDs))
 		if !want.PartialBudget {
 			return s.gate.Charge(ctx, entry, want.IDs...)
 		}
 		fit, _, err := s.gate.ChargeSome(ctx, entry, want.IDs) // each use charges again, and leaves out the others
 		entry.Withheld = len(want.IDs) - fit
 		return err
-	case browsergrant.Create:
+	case access.Create:
 		_, err = io.ReadFull(s.random, g.People[:])
 		(*cloakroom.Pseudonym)(&g.People).SetRandomForm()
-	case browsergrant.Update:
+	case access.Update:
 		g.People = want.IDs[0]
 	}
 	entry.Subjects = []cloakroom.Pseudonym{g.People}

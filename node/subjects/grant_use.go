@@ -8,7 +8,6 @@ import (
 	"cloakroom"
 	"cloakroom/node/api"
 	"cloakroom/node/subjects/internal/access"
-	"cloakroom/node/subjects/internal/browsergrant"
 )
 
 const (
@@ -31,7 +30,7 @@ func notGranted(what string) error {
 
 // OpenGrant returns the minter of a grant, with only the rights that the grant passes on.
 func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) {
-	g := browsergrant.Open(s.keys.GrantCipher(), text)
+	g := access.OpenBrowserGrant(s.keys.GrantCipher(), text)
 	if g == nil {
 		return holder, errNoGrant
 	}
@@ -40,7 +39,7 @@ func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) 
 			clear(g.People[:])
 		}
 	}()
-	holder.ForOrigin, holder.Creates = g.Origin == browsergrant.HashOrigin(origin), g.Kind == browsergrant.Create
+	holder.ForOrigin, holder.Creates = g.Origin == access.HashOrigin(origin), g.Kind == access.Create
 	r, now := s.access.Rules(), s.now().Unix()
 	minter, known := r.Minters[[8]byte(g.Minter[:])]
 	if !known && s.access.CheckView(r, 0) != nil {
@@ -53,7 +52,7 @@ func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) 
 		return holder, errGrantExpired // its numbers of fields and domains may mean something else now
 	}
 	holder.Caller, holder.MaxBody = minter.Narrow(g), maxFormBody
-	if g.Kind == browsergrant.Read {
+	if g.Kind == access.Read {
 		holder.MaxBody = 8<<10 + 48*int(g.Number) // for the fields, and indented ids
 	}
 	if !holder.ForOrigin {
@@ -68,16 +67,16 @@ func (s *Service) CloseGrant(holder api.Caller) { clear(holder.(*access.Caller).
 // AdmitGrant counts a request against the limit of its grant.
 func (s *Service) AdmitGrant(holder api.Caller) error {
 	g := holder.(*access.Caller).Browser
-	return s.grantLimits.Admit(g.Nonce, g.Kind != browsergrant.Read, s.uptime())
+	return s.grantLimits.Admit(g.Nonce, g.Kind != access.Read, s.uptime())
 }
 
 // ResolveGranted is the minter's resolve of exactly the people of a grant.
 func (s *Service) ResolveGranted(ctx context.Context, req *api.Request, q *api.Query, reply *api.ResolveReply) error {
 	c := req.Caller.(*access.Caller)
 	switch g := c.Browser; {
-	case g.Kind != browsergrant.Read:
+	case g.Kind != access.Read:
 		return notGranted("writing, and reads nothing")
-	case len(q.IDs) != int(g.Number) || browsergrant.HashIDs(s.keys.GrantIDCipher(), q.IDs) != g.People:
+	case len(q.IDs) != int(g.Number) || access.HashIDs(s.keys.GrantIDCipher(), q.IDs) != g.People:
 		return notGranted("other people: send all of its ids, and no others")
 	case g.Fresh && s.now().Unix() <= g.Minted+freshSeconds:
 		req.Level = cloakroom.Linearizable
@@ -96,11 +95,11 @@ func (s *Service) WriteGranted(ctx context.Context, req *api.Request, id cloakro
 		names[i] = d.Fields[i].Name
 	}
 	switch {
-	case g.Kind == browsergrant.Read:
+	case g.Kind == access.Read:
 		err = notGranted("reading, and writes nothing")
 	case id != g.People:
 		err = notGranted("another person")
-	case put && g.Kind != browsergrant.Create:
+	case put && g.Kind != access.Create:
 		err = notGranted("a person who exists: use PATCH")
 	case d.HasTTL || len(d.TTLs) > 0:
 		err = notGranted("values, and not for their ttl")
@@ -110,7 +109,7 @@ func (s *Service) WriteGranted(ctx context.Context, req *api.Request, id cloakro
 	if err != nil {
 		return done, err
 	}
-	if g.Kind == browsergrant.Update {
+	if g.Kind == access.Update {
 		return s.Patch(ctx, req, id, d)
 	}
 	if int(g.Number) >= len(c.Rules.View.Domains) {

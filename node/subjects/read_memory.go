@@ -8,11 +8,11 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/dates"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
-	"cloakroom/node/subjects/internal/unixtime"
 )
 
 // read is the working memory of one read. It holds pseudonyms, storage tokens and encrypted records, never a
@@ -156,7 +156,7 @@ func (r *read) visible(f *access.Field, rec []byte) bool {
 	if header.Parse(rec) != nil {
 		return true // let decryption report the error
 	}
-	if unixtime.Passed(f.ExpiryOf(&header), r.records.Time) {
+	if dates.Passed(f.ExpiryOf(&header), r.records.Time) {
 		r.lapsed = true
 		return false
 	}
@@ -171,7 +171,7 @@ func (r *read) subject(i, c int) (command.SubjectRecord, bool) {
 		return command.SubjectRecord{}, false
 	}
 	subject, err := command.DecodeSubject(rec)
-	if err != nil || subject.Erased || unixtime.Passed(subject.Expiry, r.records.Time) || !r.covers(subject.Domain) {
+	if err != nil || subject.Erased || dates.Passed(subject.Expiry, r.records.Time) || !r.covers(subject.Domain) {
 		return command.SubjectRecord{}, false
 	}
 	return subject, true

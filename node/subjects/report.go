@@ -8,12 +8,12 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/dates"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/flags"
-	"cloakroom/node/subjects/internal/unixtime"
 	"cloakroom/securemem"
 )
 
@@ -142,13 +142,13 @@ func (r Rights) fetchReport(ctx context.Context, rd *read, id cloakroom.Pseudony
 
 // buildReport describes the fetched records. It drops expired values, unless the person is under a hold.
 func (r Rights) buildReport(rd *read, p *flags.Person) report {
-	doc := report{Made: unixtime.Time(uint32(r.s.now().Unix())), State: "stored", Form: rd.form.String(),
+	doc := report{Made: dates.FromUnix(uint32(r.s.now().Unix())), State: "stored", Form: rd.form.String(),
 		About: map[string]fieldReport{}, Withheld: []string{}, Flags: r.describe(p)}
 	switch {
 	case p.Record.Erased:
-		doc.State, doc.Erased = "erased", unixtime.Time(p.Record.Expiry)
+		doc.State, doc.Erased = "erased", dates.FromUnix(p.Record.Expiry)
 		return doc
-	case unixtime.Passed(p.Record.Expiry, rd.records.Time):
+	case dates.Passed(p.Record.Expiry, rd.records.Time):
 		doc.State = "expired"
 	}
 	for _, number := range rd.caller.Rules.Declared {
@@ -162,8 +162,8 @@ func (r Rights) buildReport(rd *read, p *flags.Person) report {
 			continue // there is no record, or decryption will report the error
 		}
 		end := f.ExpiryOf(&header)
-		about := fieldReport{Purposes: append([]string{}, f.Purposes...), Since: unixtime.Time(header.Collected).Truncate(unixtime.Day),
-			Expires: unixtime.Time(end), Expired: unixtime.Passed(end, rd.records.Time), Retired: f.Retired}
+		about := fieldReport{Purposes: append([]string{}, f.Purposes...), Since: dates.FromUnix(header.Collected).Truncate(dates.Day),
+			Expires: dates.FromUnix(end), Expired: dates.Passed(end, rd.records.Time), Retired: f.Retired}
 		if about.Expired && !doc.Flags.Hold || header.Domain != p.Record.Domain {
 			rd.records.Spans[c] = command.Span{}
 			continue
@@ -182,23 +182,23 @@ func seesOnlyDays(c *access.Caller, p *flags.Person) bool {
 }
 
 func (d *flagsDocument) keepOnlyDays() {
-	d.HoldSince = d.HoldSince.Truncate(unixtime.Day)
+	d.HoldSince = d.HoldSince.Truncate(dates.Day)
 	for _, list := range []map[string]time.Time{d.Restrictions, d.Objections} {
 		for purpose, since := range list {
-			list[purpose] = since.Truncate(unixtime.Day)
+			list[purpose] = since.Truncate(dates.Day)
 		}
 	}
 }
 
 func (d *report) keepOnlyDays() {
 	d.Flags.keepOnlyDays()
-	d.Erased = d.Erased.Truncate(unixtime.Day)
+	d.Erased = d.Erased.Truncate(dates.Day)
 	for name, about := range d.About {
-		about.Expires = about.Expires.Truncate(unixtime.Day)
+		about.Expires = about.Expires.Truncate(dates.Day)
 		d.About[name] = about
 	}
 	for i := range d.SeenBy {
 		row := &d.SeenBy[i]
-		row.First, row.Last = row.First.Truncate(unixtime.Day), row.Last.Truncate(unixtime.Day)
+		row.First, row.Last = row.First.Truncate(dates.Day), row.Last.Truncate(dates.Day)
 	}
 }

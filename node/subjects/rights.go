@@ -8,12 +8,12 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/flags"
-	"cloakroom/node/subjects/internal/unixtime"
 )
 
 // Rights serves the requests about a person's rights. It implements [api.Rights] and is safe for concurrent use.
@@ -156,11 +156,11 @@ func (r Rights) describe(p *flags.Person) flagsDocument {
 	for _, f := range r.s.flags.Of(p) {
 		switch f.Kind {
 		case directory.Restriction:
-			d.Restrictions[f.Purpose] = unixtime.Time(f.Since)
+			d.Restrictions[f.Purpose] = dates.FromUnix(f.Since)
 		case directory.Objection:
-			d.Objections[f.Purpose] = unixtime.Time(f.Since)
+			d.Objections[f.Purpose] = dates.FromUnix(f.Since)
 		case directory.LegalHold:
-			d.Hold, d.HoldSince = true, unixtime.Time(f.Since)
+			d.Hold, d.HoldSince = true, dates.FromUnix(f.Since)
 		}
 	}
 	return d

@@ -30,7 +30,6 @@ import (
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
-	"cloakroom/node/subjects/internal/browsergrant"
 	"cloakroom/node/subjects/internal/expiry"
 	"cloakroom/node/subjects/internal/flags"
 	"cloakroom/node/subjects/internal/opaque"
@@ -87,7 +86,7 @@ type Service struct {
 	duplicates *schema.DuplicateCounter
 
 	reads       reads
-	grantLimits browsergrant.Limiter
+	grantLimits access.BrowserGrantLimiter
 	closing     sync.Once
 }
 

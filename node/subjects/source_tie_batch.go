@@ -6,12 +6,12 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/dates"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/store"
-	"cloakroom/node/subjects/internal/unixtime"
 	"cloakroom/securemem"
 )
 
@@ -82,7 +82,7 @@ func (s *Service) planTies(ctx context.Context, c *access.Caller, batch *api.Che
 	for i, p := range batch.People {
 		t := &paths[i]
 		switch head, err := command.DecodeSubject(heads.At(i)); {
-		case err != nil || head.Erased || head.Alias || unixtime.Passed(head.Expiry, heads.Time) || !c.Grant.Domains.Has(head.Domain):
+		case err != nil || head.Erased || head.Alias || dates.Passed(head.Expiry, heads.Time) || !c.Grant.Domains.Has(head.Domain):
 		case t.Known:
 			tied[i] = t.ID == p.ID && t.Issuer != record.IssuerTag{}
 		case head.Links.Len() == 0 && !t.DeadEnd() && !taken[t.Handle] && s.flags.CheckNotBlocked(t) == nil:

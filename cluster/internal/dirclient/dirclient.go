@@ -12,11 +12,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/monitor"
 	"cloakroom/cluster/internal/network"
-	"cloakroom/cluster/internal/router"
-	"cloakroom/cluster/internal/rpc"
-	"cloakroom/cluster/internal/tracker"
 	"cloakroom/cluster/wal"
 	"cloakroom/cluster/wire"
 )
@@ -25,18 +21,18 @@ import (
 type Client struct {
 	local   *local.Node
 	groups  *groups.Table
-	tracker *tracker.Tracker
+	tracker *network.Tracker
 	net     *network.Network
-	router  *router.Router
-	monitor *monitor.Monitor
+	router  *network.Router
+	monitor *network.Monitor
 
 	proposer *proposer       // applies changes while this node leads the directory
 	erasures *erasureBatcher // erasures that wait to be recorded in the ledger
 }
 
 // New returns a client, and starts its proposer. The caller must call Close.
-func New(lo *local.Node, gs *groups.Table, tr *tracker.Tracker, net *network.Network, rt *router.Router,
-	mo *monitor.Monitor) *Client {
+func New(lo *local.Node, gs *groups.Table, tr *network.Tracker, net *network.Network, rt *network.Router,
+	mo *network.Monitor) *Client {
 	dc := &Client{local: lo, groups: gs, tracker: tr, net: net, router: rt, monitor: mo, erasures: newErasureBatcher()}
 	dc.proposer = newProposer(gs.Dir, dc.stampAndSeal)
 	return dc
@@ -88,7 +84,7 @@ func (dc *Client) ChangeEncoded(ctx context.Context, data []byte) (directory.Res
 	return e.result, err
 }
 
-// changeRequest is the router.LeaderRequest of a directory change.
+// changeRequest is the network.LeaderRequest of a directory change.
 type changeRequest struct {
 	dirClient *Client
 	data      []byte
@@ -107,7 +103,7 @@ func (e *changeRequest) RunRemote(ctx context.Context, node string) (string, err
 	var reply wire.ChangeReply
 	req := wire.ChangeRequest{Data: e.data}
 	if err := e.dirClient.net.Invoke(ctx, node, wire.Change, req.Append(nil), &reply); err != nil {
-		return "", rpc.RedirectIfUnapplied(err)
+		return "", local.RedirectIfUnapplied(err)
 	}
 	if reply.Code == wire.Unavailable {
 		if full := e.dirClient.checkLeaderDisk(ctx, node); full != nil {
@@ -115,7 +111,7 @@ func (e *changeRequest) RunRemote(ctx context.Context, node string) (string, err
 		}
 	}
 	if reply.Code != wire.OK {
-		return e.dirClient.router.NodeOf(reply.Hint), rpc.RedirectIfUnapplied(reply.Code.Err())
+		return e.dirClient.router.NodeOf(reply.Hint), local.RedirectIfUnapplied(reply.Code.Err())
 	}
 	var err error
 	if e.result, err = directory.DecodeResult(reply.Result); err != nil {
@@ -131,7 +127,7 @@ func (dc *Client) ServeChange(ctx context.Context, body []byte) ([]byte, error) 
 		return nil, err
 	}
 	reply := wire.ChangeReply{}
-	ctx, cancel := rpc.WithReplyMargin(ctx)
+	ctx, cancel := local.WithReplyMargin(ctx)
 	defer cancel()
 	// The data is copied because the proposer retains it, and body is valid only during this call.
 	result, err := dc.proposer.propose(ctx, append([]byte(nil), req.Data...))
@@ -144,9 +140,9 @@ func (dc *Client) ServeChange(ctx context.Context, body []byte) ([]byte, error) 
 	return reply.Append(nil), nil
 }
 
-// OrderWithTimeout is Order, limited to rpc.StepTimeout.
+// OrderWithTimeout is Order, limited to local.StepTimeout.
 func (dc *Client) OrderWithTimeout(ctx context.Context, cmd *directory.Command) error {
-	ctx, cancel := context.WithTimeout(ctx, rpc.StepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, local.StepTimeout)
 	defer cancel()
 	return dc.Order(ctx, cmd)
 }
@@ -177,7 +173,7 @@ func (dc *Client) RetryOnConflict(ctx context.Context, next func() (*directory.C
 // checkLeaderDisk is called after the directory's leader, node, has refused a change. It returns
 // errDiskFull if that node's disk is nearly full. An earlier release does not report its free space.
 func (dc *Client) checkLeaderDisk(ctx context.Context, node string) error {
-	ctx, cancel := context.WithTimeout(ctx, rpc.StateTimeout)
+	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
 	defer cancel()
 	if s, ok := dc.monitor.State(ctx, node); ok && s.FreeDisk < wal.DefaultFloor {
 		return diskFullError(node, s.FreeDisk)

@@ -8,7 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 )
 
 // maxPendingErasures limits the queue of erasures that wait to be recorded.
@@ -47,7 +47,7 @@ func (b *erasureBatcher) push(n *pendingErasure) error {
 	defer b.mu.Unlock()
 	switch {
 	case b.closed:
-		return rpc.ErrClosing
+		return local.ErrClosing
 	case len(b.waiting) >= maxPendingErasures:
 		return fmt.Errorf("%d erasures wait: %w", maxPendingErasures, cloakroom.ErrOverloaded)
 	}
@@ -98,7 +98,7 @@ func (b *erasureBatcher) close() {
 	defer b.mu.Unlock()
 	b.closed = true
 	for _, n := range b.waiting {
-		n.finish(rpc.ErrClosing)
+		n.finish(local.ErrClosing)
 	}
 	b.waiting = nil
 }

@@ -8,8 +8,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/monitor"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/wire"
 )
 
@@ -75,7 +75,7 @@ func (dc *Client) RaiseLevel(ctx context.Context, level uint32) error {
 // askLevels checks that all active nodes know level. Unless prepare is 0, they also prepare
 // their folders for it.
 func (dc *Client) askLevels(ctx context.Context, view *directory.View, level, prepare uint32) error {
-	ctx, cancel := context.WithTimeout(ctx, rpc.StepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, local.StepTimeout)
 	defer cancel()
 	reasons := make([]string, len(view.Nodes))
 	var asked sync.WaitGroup
@@ -107,7 +107,7 @@ func (dc *Client) askLevels(ctx context.Context, view *directory.View, level, pr
 
 // askLevel returns the reason why a node cannot use level, or "".
 func (dc *Client) askLevel(ctx context.Context, node string, level, prepare uint32) string {
-	reply, err := monitor.DecodeLevelReply(dc.net.Ask(ctx, node, wire.Level, (&wire.LevelRequest{Prepare: prepare}).Append(nil)))
+	reply, err := network.DecodeLevelReply(dc.net.Ask(ctx, node, wire.Level, (&wire.LevelRequest{Prepare: prepare}).Append(nil)))
 	switch {
 	case err != nil:
 		return fmt.Sprintf("%s does not answer, or cannot write its folder: start it, or remove it", node)
@@ -125,10 +125,10 @@ func (dc *Client) CheckJoinerLevel(ctx context.Context, node, addr string, level
 	if level == 0 || node == dc.local.Name {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, rpc.PingTimeout)
+	ctx, cancel := context.WithTimeout(ctx, local.PingTimeout)
 	defer cancel()
 	body, who, err := dc.net.AskKeyHolder(ctx, addr, wire.Level, (&wire.LevelRequest{}).Append(nil))
-	reply, err := monitor.DecodeLevelReply(body, err)
+	reply, err := network.DecodeLevelReply(body, err)
 	switch {
 	case err != nil:
 		return fmt.Errorf("ask %s which level it knows: %w: %w", node, cloakroom.ErrUnavailable, err)

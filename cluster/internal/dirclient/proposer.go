@@ -10,7 +10,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wal"
 )
@@ -60,7 +60,7 @@ func (pr *proposer) run() {
 func (pr *proposer) apply(c *change) error {
 	m, _ := pr.Lead()
 	if m == nil {
-		return rpc.ErrNotLeader
+		return local.ErrNotLeader
 	}
 	if m.Replica.Full() && !isUrgent(c.data) {
 		return errDiskFull
@@ -105,7 +105,7 @@ func isUrgent(data []byte) bool {
 	return false
 }
 
-// propose queues one encoded command and waits for its result. It returns rpc.ErrNotLeader if this
+// propose queues one encoded command and waits for its result. It returns local.ErrNotLeader if this
 // node does not lead the directory.
 func (pr *proposer) propose(ctx context.Context, data []byte) (directory.Result, error) {
 	c := &change{data: data, done: make(chan struct{})}
@@ -127,7 +127,7 @@ func (pr *proposer) push(c *change) error {
 	pr.mu.RLock()
 	defer pr.mu.RUnlock()
 	if pr.closed {
-		return rpc.ErrClosing
+		return local.ErrClosing
 	}
 	select {
 	case pr.changes <- c:

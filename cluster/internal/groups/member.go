@@ -11,8 +11,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/config"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/lease"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wal"
@@ -25,7 +24,7 @@ type Member struct {
 	Generation uint32 // generation of the replica's group
 	WireID     []byte // Self.ID, for wire messages
 	Replica    *replica.Replica
-	Machine    config.Machine     // state machine of a shard; nil for the directory
+	Machine    local.Machine      // state machine of a shard; nil for the directory
 	DirState   *directory.Machine // state machine of the directory; nil for a shard
 	State      io.Closer          // frees the state's memory; may be nil
 	Stream     io.Closer          // Raft transport; nil without a network
@@ -120,14 +119,14 @@ func (m *Member) Release() error {
 	return nil
 }
 
-// RedirectIfDeposed wraps an error of m's replica in rpc.ErrNotLeader if the request had no effect
+// RedirectIfDeposed wraps an error of m's replica in local.ErrNotLeader if the request had no effect
 // because m no longer leads or is transferring its leadership.
 func RedirectIfDeposed(m *Member, err error) error {
 	if errors.Is(err, replica.ErrTransferring) {
-		return fmt.Errorf("%w: %w", rpc.ErrNotLeader, err) // if the transfer fails, m accepts entries again
+		return fmt.Errorf("%w: %w", local.ErrNotLeader, err) // if the transfer fails, m accepts entries again
 	}
 	if !errors.Is(err, cloakroom.ErrUnavailable) || errors.Is(err, cloakroom.ErrOutcomeUnknown) || m.Replica.Leads() {
 		return err
 	}
-	return fmt.Errorf("%w: %w", rpc.ErrNotLeader, err)
+	return fmt.Errorf("%w: %w", local.ErrNotLeader, err)
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/replica"
 )
 
@@ -21,14 +21,14 @@ const (
 )
 
 // AwaitOutcome waits for the outcome of an entry whose leader was deposed. It returns the entry's
-// index and result if it was applied. rpc.ErrNotLeader means that another entry replaced it, so it
+// index and result if it was applied. local.ErrNotLeader means that another entry replaced it, so it
 // can be sent to the next leader.
 func AwaitOutcome(ctx context.Context, lost *replica.Undecided, timeout time.Duration) (uint64, any, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	index, answer, err := lost.Await(ctx)
 	if err != nil && !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
-		err = fmt.Errorf("%w: %w", rpc.ErrNotLeader, err)
+		err = fmt.Errorf("%w: %w", local.ErrNotLeader, err)
 	}
 	return index, answer, err
 }

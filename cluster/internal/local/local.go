@@ -1,6 +1,3 @@
-// Package local describes the running incarnation of this node: its configuration, its clocks and
-// ticks, its view of the directory, and its folder's history. Every other component gets the same
-// [Node]. It makes no calls, starts no goroutine, and is safe for concurrent use.
 package local
 
 import (
@@ -14,27 +11,24 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/config"
-	"cloakroom/cluster/internal/history"
 	"cloakroom/cluster/internal/notify"
-	"cloakroom/cluster/internal/views"
 	"cloakroom/cluster/replica"
 )
 
 // Node holds the facts about this node that every component needs: its configuration,
 // incarnation, clocks and view of the directory.
 type Node struct {
-	Config      config.Config
+	Config      Config
 	Name        string        // Config.Node
 	Incarnation string        // random, and new at every start
 	Logger      *slog.Logger  // Config.Logger
 	bootNumber  atomic.Uint64 // see Boot
 
-	Views    *views.Store
+	Views    *Views
 	DiskView atomic.Pointer[directory.View] // see LatestView; nil if there is none or it is no longer needed
 
-	history     atomic.Pointer[history.History] // never nil
-	historyLock chan struct{}                   // capacity 1; held during a change of the history
+	history     atomic.Pointer[History] // never nil
+	historyLock chan struct{}           // capacity 1; held during a change of the history
 
 	ticks     notify.Notifier // notified once a second
 	tickCount atomic.Int64    // ticks since the start
@@ -47,7 +41,7 @@ type Node struct {
 }
 
 // New begins a new incarnation of the node.
-func New(cfg config.Config) (*Node, error) {
+func New(cfg Config) (*Node, error) {
 	incarnation, err := newIncarnation(cfg.Rand)
 	if err != nil {
 		return nil, err
@@ -58,12 +52,12 @@ func New(cfg config.Config) (*Node, error) {
 		cfg.Network = &network
 	}
 	lo := &Node{Config: cfg, Name: cfg.Node, Incarnation: incarnation, Logger: cfg.Logger, historyLock: make(chan struct{}, 1)}
-	lo.history.Store(history.New(0))
+	lo.history.Store(NewHistory(0))
 	lo.loadHistory()
 	if lo.Alone() {
-		lo.Views = views.New(views.Forever)
+		lo.Views = newViews(Forever)
 	} else {
-		lo.Views = views.New(0)
+		lo.Views = newViews(0)
 		lo.bootNumber.Store(cfg.Network.Boot)
 	}
 	lo.Ctx, lo.Cancel = context.WithCancel(context.Background())

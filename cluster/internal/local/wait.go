@@ -3,8 +3,6 @@ package local
 import (
 	"context"
 	"time"
-
-	"cloakroom/cluster/internal/rpc"
 )
 
 // Tick counts a tick, and wakes those who wait for it. The owner calls it every TickInterval.
@@ -38,9 +36,9 @@ func (lo *Node) Sleep(ctx context.Context, wake <-chan struct{}, longest time.Du
 	case <-wake:
 	case <-timer.C:
 	case <-ctx.Done():
-		return rpc.NotSettled(ctx.Err())
+		return NotSettled(ctx.Err())
 	case <-lo.Ctx.Done():
-		return rpc.ErrClosing
+		return ErrClosing
 	}
 	return nil
 }
@@ -76,7 +74,7 @@ func (lo *Node) Backoff(ctx context.Context, memberChanged, leaderChanged <-chan
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-lo.Ctx.Done():
-		return rpc.ErrClosing
+		return ErrClosing
 	}
 	return nil
 }

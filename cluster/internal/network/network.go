@@ -1,6 +1,3 @@
-// Package network opens the cluster port. It finds the address of a node or a replica in the
-// directory, and decides who may connect. Call [Network.Open] once, and then [Network.Invoke] to call
-// a member. A Network is safe for concurrent use.
 package network
 
 import (
@@ -16,7 +13,6 @@ import (
 	"cloakroom/cluster/gossip"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/tracker"
 	"cloakroom/cluster/peer"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wire"
@@ -26,7 +22,7 @@ import (
 type Network struct {
 	local         *local.Node
 	*peer.Port    // nil if the node is alone
-	tracker       *tracker.Tracker
+	tracker       *Tracker
 	checkCompared func(peer.Peer) error // see Open
 
 	gossip    *gossip.Gossip // nil if gossip is off
@@ -35,7 +31,7 @@ type Network struct {
 }
 
 // New returns a network whose port is not open yet.
-func New(lo *local.Node, tr *tracker.Tracker) *Network {
+func New(lo *local.Node, tr *Tracker) *Network {
 	n := &Network{local: lo, tracker: tr}
 	n.voterList.Store(&voterList{})
 	return n

@@ -7,7 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/peer"
 	"cloakroom/cluster/wire"
 )
@@ -43,13 +43,13 @@ func (n *Network) Reach(ctx context.Context, addr string) (peer.Peer, error) {
 	return who, nil
 }
 
-// Answers reports whether the registered incarnation of a node answers one of rpc.PingAttempts pings.
+// Answers reports whether the registered incarnation of a node answers one of local.PingAttempts pings.
 // If nothing listens at its address, answers returns immediately.
 func (n *Network) Answers(ctx context.Context, info *directory.NodeInfo) bool {
 	if info.Address == "" {
 		return false
 	}
-	for range rpc.PingAttempts {
+	for range local.PingAttempts {
 		if alive, certain := n.answersOnce(ctx, info); certain {
 			return alive
 		}
@@ -61,7 +61,7 @@ func (n *Network) Answers(ctx context.Context, info *directory.NodeInfo) bool {
 // incarnation or as another. A reply without proof of the keys does not count: a registered
 // incarnation has them, and a process that took over the address must not block the node's name.
 func (n *Network) answersOnce(ctx context.Context, info *directory.NodeInfo) (alive, certain bool) {
-	ctx, cancel := context.WithTimeout(ctx, rpc.PingTimeout)
+	ctx, cancel := context.WithTimeout(ctx, local.PingTimeout)
 	defer cancel()
 	body, _, err := n.CallNew(ctx, info.Address, uint8(wire.Ping), (&wire.PingRequest{}).Append(nil))
 	var reply wire.PingReply

@@ -10,7 +10,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/placement"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wire"
@@ -100,7 +100,7 @@ func (rec *Reconciler) ServeGiveLead(ctx context.Context, body []byte) ([]byte, 
 	if err := req.Decode(body); err != nil {
 		return nil, err
 	}
-	ctx, cancel := rpc.WithReplyMargin(ctx)
+	ctx, cancel := local.WithReplyMargin(ctx)
 	defer cancel()
 	err := fmt.Errorf("no group %d of that generation: %w", req.Group, cloakroom.ErrUnavailable)
 	if g := rec.groups.Group(directory.GroupID(req.Group)); g != nil && g.Generation.Load() == req.Generation {

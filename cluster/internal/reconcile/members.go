@@ -8,8 +8,8 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/router"
-	"cloakroom/cluster/internal/rpc"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/placement"
 	"cloakroom/cluster/replica"
 )
@@ -106,7 +106,7 @@ func (rec *Reconciler) reconcileMembers(ctx context.Context, g *groups.Group) ti
 	for _, next := range rec.Policy.Moves(&info, members, committed, limit, fits) {
 		done, err := rec.applyMove(ctx, g, m, next, prev)
 		switch {
-		case errors.Is(err, router.ErrNoAnswer):
+		case errors.Is(err, network.ErrNoAnswer):
 			// The replica may still start, or its node may register a new incarnation.
 		case err != nil:
 			rec.groups.LogFailure(g, next.Kind.String()+" of a replica failed", err)
@@ -131,7 +131,7 @@ func (rec *Reconciler) livenessForVotes(view *directory.View, g *groups.Group) p
 
 // applyMove takes one step. It returns false if it is too early for that step.
 func (rec *Reconciler) applyMove(ctx context.Context, g *groups.Group, m *groups.Member, next Move, prev uint64) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, rpc.StepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, local.StepTimeout)
 	defer cancel()
 	switch next.Kind {
 	case MoveRemove:
@@ -160,7 +160,7 @@ func (rec *Reconciler) applyMove(ctx context.Context, g *groups.Group, m *groups
 	if next.Kind == MoveAdd {
 		return true, m.Replica.AddNonvoter(ctx, next.id, prev)
 	}
-	if !theirs.CaughtUp(own, router.MaxLag) {
+	if !theirs.CaughtUp(own, network.MaxLag) {
 		return false, nil
 	}
 	return true, m.Replica.Promote(ctx, next.id, prev)

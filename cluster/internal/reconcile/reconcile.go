@@ -8,16 +8,12 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/bootstrap"
 	"cloakroom/cluster/internal/dirclient"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/join"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/monitor"
 	"cloakroom/cluster/internal/network"
-	"cloakroom/cluster/internal/recovery"
 	"cloakroom/cluster/internal/replicas"
-	"cloakroom/cluster/internal/router"
-	"cloakroom/cluster/internal/tracker"
 	"cloakroom/cluster/placement"
 	"cloakroom/cluster/replica"
 )
@@ -26,14 +22,14 @@ import (
 type Reconciler struct {
 	local         *local.Node
 	groups        *groups.Table
-	tracker       *tracker.Tracker
+	tracker       *network.Tracker
 	net           *network.Network
-	router        *router.Router
-	monitor       *monitor.Monitor
+	router        *network.Router
+	monitor       *network.Monitor
 	dirClient     *dirclient.Client
 	replicas      *replicas.Manager
-	joiner        *join.Joiner
-	recoverer     *recovery.Recoverer
+	joiner        *bootstrap.Joiner
+	recoverer     *bootstrap.Recoverer
 	leaderChanged func()
 
 	Policy Policy
@@ -54,8 +50,8 @@ type Policy struct {
 
 // New returns a reconciler. It calls leaderChanged when the leader of a shard with a local
 // replica changes.
-func New(lo *local.Node, gs *groups.Table, tr *tracker.Tracker, net *network.Network, rt *router.Router,
-	mo *monitor.Monitor, dc *dirclient.Client, rs *replicas.Manager, j *join.Joiner, rc *recovery.Recoverer, leaderChanged func()) *Reconciler {
+func New(lo *local.Node, gs *groups.Table, tr *network.Tracker, net *network.Network, rt *network.Router,
+	mo *network.Monitor, dc *dirclient.Client, rs *replicas.Manager, j *bootstrap.Joiner, rc *bootstrap.Recoverer, leaderChanged func()) *Reconciler {
 	return &Reconciler{
 		local:         lo,
 		groups:        gs,

@@ -10,7 +10,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
-	"cloakroom/cluster/internal/router"
+	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/replica"
 )
 
@@ -59,7 +59,7 @@ func (rec *Reconciler) transferToAny(ctx context.Context, g *groups.Group, m *gr
 func (rec *Reconciler) transferTo(ctx context.Context, g *groups.Group, m *groups.Member, to transferee) error {
 	own := m.Replica.Progress() // read first: the target only has to reach this position
 	theirs, err := rec.router.Progress(ctx, g, to.node, to.ID)
-	if err != nil || !theirs.CaughtUp(own, router.MaxLag) {
+	if err != nil || !theirs.CaughtUp(own, network.MaxLag) {
 		return fmt.Errorf("hand %s over to %s: %w", g.ID, to.node, errTransferRefused)
 	}
 	return m.Replica.TransferLead(ctx, to.Identity)

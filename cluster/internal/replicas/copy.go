@@ -12,8 +12,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/config"
 	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/wal"
 	"cloakroom/cluster/wire"
 )
@@ -117,7 +117,7 @@ func (rs *Manager) ReadCopy(g directory.GroupID, dir string) (*Copy, error) {
 // checkEpochs refuses a copy with records under a retired key. A copy that was made during a rewrap
 // opens under the new key, and yet holds such records.
 func (rs *Manager) checkEpochs(p *Copy) error {
-	if m, ok := p.SeedableMachine.(config.EpochMachine); ok {
+	if m, ok := p.SeedableMachine.(local.EpochMachine); ok {
 		if _, old := m.Epochs(rs.local.LatestView().Keys.Lowest); old > 0 {
 			return fmt.Errorf("%w: the key of %d of its records was retired", wal.ErrDamaged, old)
 		}

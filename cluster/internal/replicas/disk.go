@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/config"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/replica"
@@ -88,8 +87,8 @@ type shardLogChecker struct {
 	local      *local.Node
 	group      directory.GroupID
 	generation uint32
-	into       config.Machine // if set, the snapshot is restored into it
-	opened     []byte         // reused; one caller at a time
+	into       local.Machine // if set, the snapshot is restored into it
+	opened     []byte        // reused; one caller at a time
 }
 
 func (l *shardLogChecker) entry(_ uint64, sealed []byte) error {

@@ -8,14 +8,14 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/config"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/state"
 )
 
 // sealedMachine decrypts log entries before it passes them to its Machine.
 type sealedMachine struct {
-	config.Machine
+	local.Machine
 	open              func(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
 	group, generation uint32
 	batch             []byte         // reused; Apply has one caller at a time
@@ -75,7 +75,7 @@ func isTimeOnly(batch []byte) bool {
 
 // SeedableMachine is a Machine from which a new generation of a shard can start.
 type SeedableMachine interface {
-	config.Machine
+	local.Machine
 	io.Closer
 	Stats() state.Stats
 	Subject(cloakroom.Token) (command.SubjectRecord, bool)

@@ -7,8 +7,8 @@ import (
 
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/command/commandtest"
-	"cloakroom/cluster/internal/config"
 	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
 )
 
 // A lease names the last entry that somebody was told of: a time only when the
@@ -36,7 +36,7 @@ func TestGrantsLeaveTheLastTimeOut(t *testing.T) {
 }
 
 // keepsNothing is the state of a shard that is told and forgets.
-type keepsNothing struct{ config.Machine }
+type keepsNothing struct{ local.Machine }
 
 func (keepsNothing) Apply(_ uint64, _ []byte, r []command.Result) ([]command.Result, error) {
 	return r, nil

@@ -1,7 +1,3 @@
-// Package replicas starts this node's replicas, and owns their logs on disk. Its callers decide when a
-// replica runs. The [Manager] guarantees that no identity starts empty twice. For recoveries it also
-// reads a log outside of any group, as a [Copy]. A Manager is safe for concurrent use, but only one
-// goroutine at a time may start and stop the replicas of a group.
 package replicas
 
 import (
@@ -12,7 +8,6 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/config"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/network"
@@ -186,7 +181,7 @@ func (rs *Manager) machineFor(g *groups.Group, m *groups.Member) (replica.Machin
 }
 
 // attachMachine makes machine the member's state, and wraps it so that entries are decrypted first.
-func (rs *Manager) attachMachine(g *groups.Group, m *groups.Member, machine config.Machine) replica.Machine {
+func (rs *Manager) attachMachine(g *groups.Group, m *groups.Member, machine local.Machine) replica.Machine {
 	shard, _ := g.ID.Shard()
 	m.Machine = machine
 	return &sealedMachine{

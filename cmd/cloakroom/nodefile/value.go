@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 )
 
 // value parses the text of one key into a field of File.
@@ -127,7 +127,7 @@ func oneOf(into *int, of ...int) value {
 func timeSpan(into *time.Duration, from, to time.Duration) value {
 	want := fmt.Sprintf("a time such as 90s or 10m, from %s to %s", formatDuration(from), formatDuration(to))
 	return bind(into, want, func(text string) (time.Duration, error) {
-		d, err := duration.Parse(text)
+		d, err := dates.ParseDuration(text)
 		if err != nil || d < from || d > to {
 			return 0, errWant
 		}

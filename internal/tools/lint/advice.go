@@ -68,7 +68,7 @@ func (t *Tree) adviceIn(f *File) (found []advice) {
 	ast.Inspect(f.AST, func(node ast.Node) bool {
 		switch n := node.(type) {
 		case *ast.CallExpr:
-			if name := calledName(n); (health || f.Package == "node/internal/certs") && (name == "problem" || name == "warn") && len(n.Args) > 0 {
+			if name := calledName(n); (health || f.Package == "node/internal/membership") && (name == "problem" || name == "warn") && len(n.Args) > 0 {
 				add(n.Args[len(n.Args)-1])
 			}
 		case *ast.CompositeLit:

@@ -34,10 +34,10 @@ func (t *Tree) eachUse(f *File, visit func(sel *ast.SelectorExpr, imported strin
 // mayStartGoroutines are the packages that may start goroutines. Each go statement says what stops it.
 var mayStartGoroutines = []string{
 	"securemem", "cluster/replica", "cluster/wal", "cluster/confirm", "cluster/peer", "cluster/gossip", "cluster",
-	"cluster/internal/dirclient", "cluster/internal/monitor", "cluster/internal/reconcile", "cluster/internal/recovery", "cluster/internal/rollback",
+	"cluster/internal/dirclient", "cluster/internal/network", "cluster/internal/reconcile", "cluster/internal/bootstrap",
 	"node/audit", "node/audittrail", "node/api", "node/operator",
 	"node/subjects/internal/scan", "node/subjects/internal/schema", "node/subjects/internal/store", "node/subjects/internal/write",
-	"node", "node/admin", "node/internal/addrbook", "node/internal/peerclock", "node/internal/seal", "node/internal/unseal",
+	"node", "node/admin", "node/internal/membership", "node/internal/seal",
 	"internal/kdf", "client", "bench", "bench/load", "bench/server", "internal/test/dumptest", "internal/test/hosts",
 	"cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/console", "cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/daemon", "cmd/cloakroom/internal/dev",
 }

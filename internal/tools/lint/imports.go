@@ -50,7 +50,7 @@ var allowed = map[string][]string{
 	"node/approval":     {"", "cluster/directory"},
 	"node/subjects":     {"", "internal/kdf", "node/subjects/internal/*", "node/internal/*", "internal/sysapi", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
 	"node/entry":        {"cluster/directory", "securemem", "node/internal/*"}, // deprecated names only
-	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/addrbook", "node/internal/backups", "node/internal/certs", "node/internal/gate", "node/internal/handover", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/rotation", "node/internal/seal", "node/internal/unseal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"},
+	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/membership", "node/internal/backups", "node/internal/gate", "node/internal/handover", "node/internal/keys", "node/internal/self", "node/internal/rotation", "node/internal/seal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"},
 	"node/folder":       {"", "cluster/disk", "cluster/wal"},
 	"node/operator":     {"", "internal/plainhttp", "node/internal/gate", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
 	"node":              {"", "internal/backup", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/elements", "internal/kdf", "internal/problem", "internal/sysapi", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
@@ -63,42 +63,24 @@ var allowed = map[string][]string{
 	"cmd/cloakroom":     {"node", "internal/kdf", "cmd/cloakroom/internal/*"},
 
 	// These get a node into its cluster. Each imports only those above it.
-	"node/internal/local":     {"cluster", "cluster/directory", "node/audit", "node/folder", "node/stage", "securemem"},
-	"node/internal/verdicts":  {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "node/audit", "node/internal/local"},
-	"node/internal/keys":      {"", "cluster", "cluster/directory", "node/internal/local", "node/record", "securemem/keyring", "snapshot"},
-	"node/internal/unseal":    {"", "cluster/directory", "internal/sysapi", "node/folder", "node/internal/keys", "node/internal/local", "node/stage", "securemem", "securemem/hybrid", "securemem/keyring", "securemem/recovery"},
-	"node/internal/members":   {"cluster/directory", "node/folder", "node/internal/keys", "node/internal/local", "securemem/keyring"},
-	"node/internal/addrbook":  {"", "cluster", "cluster/directory", "cluster/wire", "internal/sysapi", "node/internal/keys", "node/internal/local", "node/internal/members", "node/stage"},
-	"node/internal/seal":      {"", "cluster", "cluster/directory", "cluster/wire", "internal/sysapi", "node/folder", "node/internal/addrbook", "node/internal/keys", "node/internal/local", "node/internal/members", "securemem/keyring"},
-	"node/internal/certs":     {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/sysapi", "node/folder", "node/internal/addrbook", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/verdicts", "securemem/keyring"},
-	"node/internal/peerclock": {"cluster", "cluster/cert", "cluster/wire", "node/internal/addrbook", "node/internal/certs", "node/internal/local"},
-	"node/internal/join":      {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "node/folder", "node/internal/certs", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/peerclock", "node/internal/verdicts", "node/stage", "securemem/keyring"},
-	"node/internal/handover":  {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/internal/addrbook", "node/internal/certs", "node/internal/join", "node/internal/keys", "node/internal/local", "node/internal/members", "node/internal/seal", "node/internal/unseal", "node/internal/verdicts", "node/stage", "securemem", "securemem/keyring"},
-	"node/internal/rekey":     {"", "cluster/directory", "internal/problem", "internal/sysapi", "node/internal/local", "node/internal/unseal", "securemem", "securemem/recovery"},
-	"node/internal/rotation":  {"", "cluster", "cluster/command", "cluster/directory", "internal/sysapi", "node/internal/addrbook", "node/internal/handover", "node/internal/keys", "node/internal/local", "node/internal/rekey", "node/internal/unseal", "node/record", "securemem"},
+	"node/internal/self":       {"cluster", "cluster/directory", "node/audit", "node/folder", "node/stage", "securemem"},
+	"node/internal/membership": {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "node/audit", "node/internal/self", "node/folder", "node/internal/keys", "securemem/keyring", "internal/sysapi", "node/stage"},
+	"node/internal/keys":       {"", "cluster", "cluster/directory", "node/internal/self", "node/record", "securemem/keyring", "snapshot"},
+	"node/internal/seal":       {"", "cluster/directory", "internal/sysapi", "node/folder", "node/internal/keys", "node/internal/self", "node/stage", "securemem", "securemem/hybrid", "securemem/keyring", "securemem/recovery", "cluster", "cluster/wire", "node/internal/membership"},
+	"node/internal/handover":   {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/internal/membership", "node/internal/keys", "node/internal/self", "node/internal/seal", "node/stage", "securemem", "securemem/keyring"},
+	"node/internal/rotation":   {"", "cluster/directory", "internal/problem", "internal/sysapi", "node/internal/self", "node/internal/seal", "securemem", "securemem/recovery", "cluster", "cluster/command", "node/internal/membership", "node/internal/handover", "node/internal/keys", "node/record"},
 
 	"node/internal/fold":         {},
 	"cluster/internal/notify":    {},
-	"cluster/internal/rpc":       {"", "cluster/wire"},
-	"cluster/internal/config":    {"", "cluster/command", "cluster/directory", "cluster/disk", "cluster/peer", "cluster/replica", "cluster/wire"},
-	"cluster/internal/views":     {"cluster/directory", "cluster/internal/notify", "cluster/lease"},
-	"cluster/internal/history":   {"cluster/disk", "cluster/wal", "cluster/wire"},
-	"cluster/internal/local":     {"cluster/directory", "cluster/disk", "cluster/internal/config", "cluster/internal/history", "cluster/internal/notify", "cluster/internal/rpc", "cluster/internal/views", "cluster/replica"},
+	"cluster/internal/local":     {"", "cluster/wire", "cluster/command", "cluster/directory", "cluster/disk", "cluster/peer", "cluster/replica", "cluster/internal/notify", "cluster/lease", "cluster/wal"},
 	"cluster/internal/groups":    {"", "cluster/*"},
-	"cluster/internal/tracker":   {"", "cluster/*"},
 	"cluster/internal/network":   {"", "cluster/*"},
-	"cluster/internal/router":    {"", "cluster/*"},
-	"cluster/internal/monitor":   {"", "cluster/*"},
 	"cluster/internal/dirclient": {"", "cluster/*"},
 	"cluster/internal/replicas":  {"", "cluster/*"},
-	"cluster/internal/transfers": {"", "cluster/*"},
-	"cluster/internal/cleanup":   {"", "cluster/*"},
-	"cluster/internal/rollback":  {"", "cluster/*"},
-	"cluster/internal/join":      {"", "cluster/*"},
-	"cluster/internal/recovery":  {"", "cluster/*"},
+	"cluster/internal/bootstrap": {"", "cluster/*"},
 	"cluster/internal/reconcile": {"", "cluster/*"},
 
-	"node/internal/backups": {"", "cluster", "cluster/command", "cluster/directory", "cluster/disk", "cluster/state", "internal/backup", "internal/sysapi", "node/audittrail", "node/folder", "node/internal/keys", "node/internal/local", "node/internal/unseal", "node/record", "securemem", "securemem/*", "snapshot"},
+	"node/internal/backups": {"", "cluster", "cluster/command", "cluster/directory", "cluster/disk", "cluster/state", "internal/backup", "internal/sysapi", "node/audittrail", "node/folder", "node/internal/keys", "node/internal/self", "node/internal/seal", "node/record", "securemem", "securemem/*", "snapshot"},
 
 	"node/internal/search": {"", "cluster/command", "node/internal/fold", "node/record", "securemem"},
 	"node/internal/unique": {"", "cluster/command"},
@@ -115,10 +97,10 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/importer": {"", "client", "client/sealed", "cmd/cloakroom/rows", "cmd/cloakroom/values", "cmd/cloakroom/internal/wholefile", "internal/idtext", "internal/jsonscan"},
 	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset", "internal/idtext"},
 
-	"cmd/cloakroom/internal/standalone": {"node", "securemem", "cmd/cloakroom/internal/wholefile"},
-	"cmd/cloakroom/internal/demo":       {"", "client"}, // an example, so only public packages
-	"cmd/cloakroom/internal/wholefile":  {},
-	"cmd/cloakroom/internal/xlsx":       {},
+	"cmd/cloakroom/internal/daemon":    command("node", "securemem", "cmd/cloakroom/internal/wholefile", "client", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/schemafile", "cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi"),
+	"cmd/cloakroom/internal/demo":      {"", "client"}, // an example, so only public packages
+	"cmd/cloakroom/internal/wholefile": {},
+	"cmd/cloakroom/internal/xlsx":      {},
 
 	"cmd/cloakroom/internal/backupstore": {"cmd/cloakroom/internal/wholefile", "internal/backup", "node"},
 
@@ -126,17 +108,11 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/mailtemplate": {""},
 	"cmd/cloakroom/internal/schemafile":   {"", "client", "cmd/cloakroom/charset", "internal/kdf"},
 
-	"cmd/cloakroom/internal/exit":     {},
-	"cmd/cloakroom/internal/output":   {"client"},
-	"cmd/cloakroom/internal/cli":      {"", "client", "cmd/cloakroom/charset", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/output", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/values"},
-	"cmd/cloakroom/internal/address":  {},
-	"cmd/cloakroom/internal/known":    {"client", "cmd/cloakroom/internal/address", "cmd/cloakroom/internal/wholefile"},
-	"cmd/cloakroom/internal/connect":  {"", "client", "cmd/cloakroom/charset", "cmd/cloakroom/internal/address", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/output", "internal/idtext"},
-	"cmd/cloakroom/internal/failure":  {"", "client", "cmd/cloakroom/importer", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/output", "cmd/cloakroom/nodefile", "internal/problem", "node"},
-	"cmd/cloakroom/internal/waitflag": command(),
-	"cmd/cloakroom/internal/probe":    command("cmd/cloakroom/health", "cmd/cloakroom/internal/waitflag", "internal/problem", "node"),
-	"cmd/cloakroom/internal/console":  command("cmd/cloakroom/health", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/privacycmd", "cmd/cloakroom/internal/probe", "internal/actions", "internal/problem"),
-	"cmd/cloakroom/internal/nodeproc": {"client", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/schemafile", "node"},
+	"cmd/cloakroom/internal/cli":        {"client", "", "cmd/cloakroom/charset", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/values"},
+	"cmd/cloakroom/internal/connect":    command("client", "cmd/cloakroom/internal/wholefile", "", "cmd/cloakroom/charset", "cmd/cloakroom/internal/cli", "internal/idtext"),
+	"cmd/cloakroom/internal/failure":    {"", "client", "cmd/cloakroom/importer", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/connect", "cmd/cloakroom/nodefile", "internal/problem", "node"},
+	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/health", "cmd/cloakroom/internal/connect", "internal/problem", "node", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/sysapi"),
+	"cmd/cloakroom/internal/console":    command("cmd/cloakroom/health", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/privacycmd", "cmd/cloakroom/internal/clustercmd", "internal/actions", "internal/problem"),
 
 	"cmd/cloakroom/internal/datacmd":    command("client/sealed", "internal/kdf", "internal/problem", "cmd/cloakroom/charset", "cmd/cloakroom/exporter", "cmd/cloakroom/importer", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/rows", "cmd/cloakroom/values"),
 	"cmd/cloakroom/internal/schemacmd":  command("cmd/cloakroom/charset", "cmd/cloakroom/internal/schemafile", "internal/kdf"),
@@ -144,11 +120,9 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/accesscmd":  command("cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/internal/wholefile"),
 	"cmd/cloakroom/internal/auditcmd":   command("cmd/cloakroom/charset", "node/audit"),
 	"cmd/cloakroom/internal/backupcmd":  command("cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/nodefile", "internal/backup", "node"),
-	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/internal/probe", "cmd/cloakroom/health", "cmd/cloakroom/internal/waitflag", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/problem", "internal/sysapi", "node"),
 	"cmd/cloakroom/internal/gatewaycmd": command("cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/schemafile", "cmd/cloakroom/internal/wholefile"),
-	"cmd/cloakroom/internal/keyscmd":    command("cmd/cloakroom/internal/waitflag", "cmd/cloakroom/internal/wholefile", "internal/sysapi", "securemem/recovery"),
-	"cmd/cloakroom/internal/daemon":     command("cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/known", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/standalone", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi", "node"),
-	"cmd/cloakroom/internal/dev":        command("cmd/cloakroom/internal/console", "cmd/cloakroom/internal/demo", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/nodeproc", "cmd/cloakroom/internal/wholefile", "internal/elements", "internal/people", "node"),
+	"cmd/cloakroom/internal/keyscmd":    command("cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/wholefile", "internal/sysapi", "securemem/recovery"),
+	"cmd/cloakroom/internal/dev":        command("cmd/cloakroom/internal/console", "cmd/cloakroom/internal/demo", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/daemon", "cmd/cloakroom/internal/wholefile", "internal/elements", "internal/people", "node"),
 
 	"deploy/pack": {}, // a module of its own
 
@@ -157,7 +131,6 @@ var allowed = map[string][]string{
 	"internal/bearer":         {"", "securemem"},
 	"internal/dates":          {},
 	"internal/test/described": {},
-	"internal/duration":       {},
 	"internal/phone":          {},
 	"internal/elements":       {},
 	"internal/test/history":   {},
@@ -186,12 +159,11 @@ var allowed = map[string][]string{
 
 // command returns what every package of commands may import, and more.
 func command(more ...string) []string {
-	return append(more, "", "client", "cmd/cloakroom/internal/address", "cmd/cloakroom/internal/cli",
-		"cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/exit", "cmd/cloakroom/internal/output", "internal/idtext")
+	return append(more, "", "client", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/connect", "internal/idtext")
 }
 
 // forAll are the packages that every other package may import.
-var forAll = []string{"internal/actions", "internal/dates", "internal/duration", "internal/osfile", "internal/phone", "internal/wait"}
+var forAll = []string{"internal/actions", "internal/dates", "internal/osfile", "internal/phone", "internal/wait"}
 
 func checkImports(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {
@@ -285,7 +257,7 @@ var owners = map[string][]string{
 	"github.com/santhosh-tekuri/jsonschema/v6": {"client", "test"},
 	"github.com/spf13/cobra":                   {"cmd/cloakroom", "cmd/cloakroom/internal/*"},
 	"github.com/spf13/pflag":                   {"cmd/cloakroom/internal/auditcmd", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/console"},
-	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/output", "bench"},
+	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/cli", "bench"},
 	"github.com/xuri/excelize/v2":              {"test"},
 	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/internal/mailtemplate", "cmd/cloakroom/rows", "cmd/cloakroom/values", "node/internal/fold", "node/internal/search", "bench"},
 	"go.uber.org/goleak":                       {"test"},

@@ -11,7 +11,7 @@ import (
 	"cloakroom/cluster/disk"
 	"cloakroom/internal/backup"
 	"cloakroom/node/internal/keys"
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/seal"
 	"cloakroom/snapshot"
 )
 
@@ -49,7 +49,7 @@ func writeCopies(ctx context.Context, dst io.Writer, copies *cluster.Copies, man
 	if err != nil {
 		return err
 	}
-	file, err := ring.SealFile(*unseal.PublicRecovery(view.Recovery))
+	file, err := ring.SealFile(*seal.PublicRecovery(view.Recovery))
 	if err != nil {
 		return err
 	}

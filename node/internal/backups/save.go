@@ -19,13 +19,13 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/audittrail"
 	"cloakroom/node/internal/keys"
-	"cloakroom/node/internal/local"
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/seal"
+	"cloakroom/node/internal/self"
 )
 
 // Saver implements operator.Backups. It borrows the keys, and is safe for concurrent use.
 type Saver struct {
-	Node  *local.Node
+	Node  *self.Node
 	Keys  *keys.Manager
 	Trail *audittrail.Trail
 }
@@ -68,7 +68,7 @@ func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.Bac
 	}
 	version := ring.Version()
 	m.Oldest, m.Highest = ring.Epochs()
-	file, err := ring.SealFile(*unseal.PublicRecovery(view.Recovery))
+	file, err := ring.SealFile(*seal.PublicRecovery(view.Recovery))
 	if err != nil {
 		return err
 	}

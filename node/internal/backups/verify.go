@@ -10,7 +10,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/state"
 	"cloakroom/internal/backup"
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/seal"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
 	"cloakroom/securemem/hybrid"
@@ -98,7 +98,7 @@ func openKeyring(memory *securemem.Memory, set *backup.Set, shares [][]byte) (*k
 		if err != nil {
 			return nil, err
 		}
-		if err = unseal.MergeOlder(cfg, ring, set.OlderKeyrings(), seed); err == nil && !a.SignedBy(ring) {
+		if err = seal.MergeOlder(cfg, ring, set.OlderKeyrings(), seed); err == nil && !a.SignedBy(ring) {
 			err = errForged
 		}
 		if err != nil {

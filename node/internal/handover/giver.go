@@ -16,12 +16,10 @@ import (
 	"cloakroom/cluster/cert"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/wire"
-	"cloakroom/node/internal/addrbook"
 	"cloakroom/node/internal/keys"
-	"cloakroom/node/internal/local"
-	"cloakroom/node/internal/members"
+	"cloakroom/node/internal/membership"
 	"cloakroom/node/internal/seal"
-	"cloakroom/node/internal/verdicts"
+	"cloakroom/node/internal/self"
 	"cloakroom/securemem/keyring"
 )
 
@@ -30,18 +28,18 @@ const giveTimeout = 8 * time.Second
 
 // Giver answers requests for the keys. It is safe for concurrent use.
 type Giver struct {
-	Verdicts verdicts.Counter // counts the answers to requests for the keys
+	Verdicts membership.VerdictCounter // counts the answers to requests for the keys
 
-	node     *local.Node
+	node     *self.Node
 	keys     *keys.Manager
-	members  *members.List
-	book     *addrbook.Book
+	members  *membership.List
+	book     *membership.AddressBook
 	sealer   *seal.Sealer
 	refusals refusalLog
 }
 
 // NewGiver returns a Giver. It asks callers to come back until manager may give the keys.
-func NewGiver(node *local.Node, manager *keys.Manager, list *members.List, book *addrbook.Book, sealer *seal.Sealer) *Giver {
+func NewGiver(node *self.Node, manager *keys.Manager, list *membership.List, book *membership.AddressBook, sealer *seal.Sealer) *Giver {
 	return &Giver{node: node, keys: manager, members: list, book: book, sealer: sealer}
 }
 
@@ -96,7 +94,7 @@ func (g *Giver) recordHandover(ctx context.Context, from cluster.Peer, reply *wi
 		}
 		g.node.Logger.Warn("the keys were not handed over", "node", from.Node, "verdict", reply.Verdict.String(), "reason", reply.Text)
 	}
-	return verdicts.AuditPeer(ctx, g.node, from, "keys-give", reply.Verdict)
+	return membership.AuditPeer(ctx, g.node, from, "keys-give", reply.Verdict)
 }
 
 // mayHaveKeys decides a request for the keys. The asker must be the registered node, at its registered
@@ -104,7 +102,7 @@ func (g *Giver) recordHandover(ctx context.Context, from cluster.Peer, reply *wi
 func (g *Giver) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.KeysRequest) (wire.Verdict, string) {
 	sealEpoch, ordered := g.sealer.Epoch()
 	if !g.keys.MayGive() || ordered {
-		return wire.NotNow, verdicts.SealedText
+		return wire.NotNow, membership.SealedText
 	}
 	info, there := g.members.Registered(from.Node)
 	_, saved := g.members.Saved()
@@ -114,7 +112,7 @@ func (g *Giver) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.Ke
 	case !there && g.node.Cluster.Directory().Epoch == 0 && !saved:
 		return wire.NotNow, "this node does not see the directory yet"
 	case !there || info.State == directory.Removed:
-		return wire.UnknownNode, verdicts.NonMemberText(g.node.Cluster.Known(), &info)
+		return wire.UnknownNode, membership.NonMemberText(g.node.Cluster.Known(), &info)
 	case info.Key != directory.Digest(from.Key) || from.Key == [32]byte{}:
 		return wire.Differs, "another TLS key is registered for the node: another folder has taken its place, so stop this one"
 	case info.Incarnation == from.Incarnation:
@@ -148,7 +146,7 @@ func (g *Giver) mayMove(ctx context.Context, from cluster.Peer, info directory.N
 	}
 	agreed := g.book.Agreed(&info, to)
 	if !agreed && to != g.book.MovedTo(info.Name) {
-		return wire.Differs, fmt.Sprintf("the node is registered at %s and says it is at %s. If you moved it, run at a node that has the keys: %s%s=%s", info.Address, to, addrbook.SetAddressCommand, info.Name, to)
+		return wire.Differs, fmt.Sprintf("the node is registered at %s and says it is at %s. If you moved it, run at a node that has the keys: %s%s=%s", info.Address, to, membership.SetAddressCommand, info.Name, to)
 	}
 	if incarnation, there := g.members.Probe(ctx, &info); there && incarnation != from.Incarnation {
 		return wire.Alive, fmt.Sprintf("a node called %s still runs at %s: has its folder been copied?", info.Name, info.Address)

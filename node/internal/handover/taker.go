@@ -12,14 +12,10 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/wire"
-	"cloakroom/node/internal/addrbook"
-	"cloakroom/node/internal/certs"
-	"cloakroom/node/internal/join"
 	"cloakroom/node/internal/keys"
-	"cloakroom/node/internal/local"
+	"cloakroom/node/internal/membership"
 	"cloakroom/node/internal/seal"
-	"cloakroom/node/internal/unseal"
-	"cloakroom/node/internal/verdicts"
+	"cloakroom/node/internal/self"
 	"cloakroom/node/stage"
 	"cloakroom/securemem/keyring"
 )
@@ -33,20 +29,20 @@ const (
 
 // Taker gets the keys for a sealed node. Only [Taker.Advice] may be called concurrently.
 type Taker struct {
-	node     *local.Node
+	node     *self.Node
 	keys     *keys.Manager
-	book     *addrbook.Book
-	certs    *certs.Manager
-	unsealer *unseal.Unsealer
-	joiner   *join.Client
+	book     *membership.AddressBook
+	certs    *membership.Certificates
+	unsealer *seal.Unsealer
+	joiner   *membership.JoinClient
 	sealer   *seal.Sealer
 
-	refusal  atomic.Pointer[verdicts.Refusal] // why another node makes this one wait
-	rejoined bool                             // the node has used its join token after a removal
+	refusal  atomic.Pointer[membership.Refusal] // why another node makes this one wait
+	rejoined bool                               // the node has used its join token after a removal
 }
 
 // NewTaker returns a Taker. It uses joiner if the cluster turns out to have removed the node.
-func NewTaker(node *local.Node, manager *keys.Manager, book *addrbook.Book, certificates *certs.Manager, unsealer *unseal.Unsealer, joiner *join.Client, sealer *seal.Sealer) *Taker {
+func NewTaker(node *self.Node, manager *keys.Manager, book *membership.AddressBook, certificates *membership.Certificates, unsealer *seal.Unsealer, joiner *membership.JoinClient, sealer *seal.Sealer) *Taker {
 	return &Taker{node: node, keys: manager, book: book, certs: certificates, unsealer: unsealer, joiner: joiner, sealer: sealer}
 }
 
@@ -169,7 +165,7 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 	if len(t.unsealer.Unsealed()) > 0 {
 		return nil, nil
 	}
-	var pending, final, other, explained *verdicts.Refusal
+	var pending, final, other, explained *membership.Refusal
 	others := t.book.Others()
 	for _, addr := range t.book.Givers(others) {
 		if len(t.unsealer.Unsealed()) > 0 {
@@ -180,14 +176,14 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 			return ring, nil
 		}
 		t.node.Logger.Debug("no keys yet", "at", addr, "error", err)
-		var refusal *verdicts.Refusal
+		var refusal *membership.Refusal
 		switch {
 		case !errors.As(err, &refusal):
 		case refusal.Verdict == wire.Unadmitted:
 			pending = refusal
 		case refusal.Verdict.Final() && refusal.Verdict != wire.Differs && slices.Contains(others, addr):
 			final = refusal // Differs can be resolved by people, and a claimed address is not trusted
-		case refusal.Text == verdicts.SealedText:
+		case refusal.Text == membership.SealedText:
 			other = refusal
 		default:
 			other, explained = refusal, cmp.Or(explained, refusal)
@@ -236,7 +232,7 @@ func (t *Taker) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, e
 		return nil, fmt.Errorf("ask %s for the keys: %w", who.Node, err)
 	}
 	if reply.Verdict != wire.Granted {
-		return nil, &verdicts.Refusal{Verdict: reply.Verdict, By: who.Node, Text: reply.Text}
+		return nil, &membership.Refusal{Verdict: reply.Verdict, By: who.Node, Text: reply.Text}
 	}
 	var ring *keyring.Keyring
 	parties := Parties{Cluster: t.node.ClusterID, Giver: who.Node, Taker: t.node.Name, Life: t.node.Cluster.Incarnation(), Bound: who.Bound}
@@ -261,9 +257,9 @@ func (t *Taker) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, e
 
 // handleRemoval handles the answer that the cluster has removed this node. With a new join token, the node
 // joins again in its old folder.
-func (t *Taker) handleRemoval(ctx context.Context, why *verdicts.Refusal) error {
+func (t *Taker) handleRemoval(ctx context.Context, why *membership.Refusal) error {
 	t.unsealer.NoteRemoval()
-	if why.Text == verdicts.LeftOutText {
+	if why.Text == membership.LeftOutText {
 		return cluster.ErrSuperseded // keep the join token for a start with an empty folder
 	}
 	if !t.joiner.HasToken() || t.rejoined {

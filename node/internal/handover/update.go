@@ -9,9 +9,8 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/wire"
-	"cloakroom/node/internal/local"
-	"cloakroom/node/internal/members"
-	"cloakroom/node/internal/verdicts"
+	"cloakroom/node/internal/membership"
+	"cloakroom/node/internal/self"
 	"cloakroom/securemem/keyring"
 )
 
@@ -32,7 +31,7 @@ func (g *Giver) ServeNewKeys(ctx context.Context, from cluster.Peer, body []byte
 	reply := wire.KeysReply{Verdict: wire.NotNow}
 	if ring := g.keys.Keyring(); wants(&req, ring.Version(), ring.Hash()) {
 		reply.Verdict = wire.Granted
-		if err := verdicts.AuditPeer(ctx, g.node, from, "keys-give", reply.Verdict); err != nil {
+		if err := membership.AuditPeer(ctx, g.node, from, "keys-give", reply.Verdict); err != nil {
 			return nil, err
 		}
 		if err := g.sealKeys(from, req.Key, &reply); err != nil {
@@ -52,7 +51,7 @@ var ErrNoSuchVersion = errors.New("no other node has given it that version of th
 
 // Update asks the nodes at addrs for the version of the keyring that has hash, or for any newer one if hash
 // is zero. ring adopts the first that it gets.
-func Update(ctx context.Context, node *local.Node, addrs []string, ring *keyring.Keyring, hash [32]byte) error {
+func Update(ctx context.Context, node *self.Node, addrs []string, ring *keyring.Keyring, hash [32]byte) error {
 	for _, addr := range addrs {
 		err := updateFrom(ctx, node, addr, ring, hash)
 		if err == nil {
@@ -64,8 +63,8 @@ func Update(ctx context.Context, node *local.Node, addrs []string, ring *keyring
 	return ErrNoSuchVersion
 }
 
-func updateFrom(ctx context.Context, node *local.Node, addr string, ring *keyring.Keyring, hash [32]byte) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*members.AnswerTimeout)
+func updateFrom(ctx context.Context, node *self.Node, addr string, ring *keyring.Keyring, hash [32]byte) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*membership.AnswerTimeout)
 	defer cancel()
 	mine, err := NewRequest()
 	if err != nil {

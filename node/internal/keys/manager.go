@@ -19,14 +19,14 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/wait"
-	"cloakroom/node/internal/local"
+	"cloakroom/node/internal/self"
 	"cloakroom/node/record"
 	"cloakroom/securemem/keyring"
 )
 
 // Manager owns the keyring, and knows how far the node may trust it.
 type Manager struct {
-	node *local.Node
+	node *self.Node
 
 	mu      sync.RWMutex              // read-locked by Use, so that Close waits
 	current atomic.Pointer[installed] // nil while the node is sealed
@@ -45,7 +45,7 @@ type installed struct {
 var ErrNoKeys = errors.New("this node has no keys")
 
 // NewManager returns a Manager without keys.
-func NewManager(node *local.Node) *Manager { return &Manager{node: node} }
+func NewManager(node *self.Node) *Manager { return &Manager{node: node} }
 
 // Config returns the configuration for every keyring of this node.
 func (m *Manager) Config() keyring.Config {

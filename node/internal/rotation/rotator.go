@@ -1,9 +1,3 @@
-// Package rotation replaces the cluster's data key while it serves. The directory holds the phase. On every
-// node a [Rotator] does that node's part of the phase, and the one on the directory's leader starts the next
-// phase when all nodes are done. DESIGN.md says why each phase is safe.
-//
-// Call [Rotator.Sync] once the directory is up, and then run [Rotator.Run] and [Rotator.Rewrap]. Values pass
-// only through the record codec's guarded memory. A Rotator is safe for concurrent use.
 package rotation
 
 import (
@@ -16,11 +10,11 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/internal/addrbook"
 	"cloakroom/node/internal/handover"
 	"cloakroom/node/internal/keys"
-	"cloakroom/node/internal/local"
-	"cloakroom/node/internal/unseal"
+	"cloakroom/node/internal/membership"
+	"cloakroom/node/internal/seal"
+	"cloakroom/node/internal/self"
 )
 
 const (
@@ -32,11 +26,11 @@ const (
 
 // Rotator is one node's part in rotations.
 type Rotator struct {
-	node     *local.Node
+	node     *self.Node
 	keys     *keys.Manager
 	storage  *keys.StorageCipher
-	unsealer *unseal.Unsealer
-	book     *addrbook.Book
+	unsealer *seal.Unsealer
+	book     *membership.AddressBook
 
 	report      atomic.Pointer[report] // the result of the last round
 	rewrapFault atomic.Pointer[error]  // why the last pass over the led shards failed
@@ -49,7 +43,7 @@ type Rotator struct {
 }
 
 // New returns a Rotator.
-func New(node *local.Node, manager *keys.Manager, storage *keys.StorageCipher, unsealer *unseal.Unsealer, book *addrbook.Book) *Rotator {
+func New(node *self.Node, manager *keys.Manager, storage *keys.StorageCipher, unsealer *seal.Unsealer, book *membership.AddressBook) *Rotator {
 	r := &Rotator{node: node, keys: manager, storage: storage, unsealer: unsealer, book: book}
 	r.report.Store(&report{Waits: "it is starting"})
 	return r

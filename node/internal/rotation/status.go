@@ -9,7 +9,6 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/internal/rekey"
 )
 
 // A phase that lasts longer than stuckAfter counts as stuck. Backups are usually daily, so the wait for
@@ -22,7 +21,7 @@ const (
 // Rotate starts a rotation. It returns [cloakroom.ErrState] if one is under way.
 func (r *Rotator) Rotate(ctx context.Context) (sysapi.KeysStatus, error) {
 	view := r.node.Cluster.Directory()
-	if err := cmp.Or(r.node.Stage.Get().Err(), rekey.CheckLevel(view)); err != nil {
+	if err := cmp.Or(r.node.Stage.Get().Err(), CheckRekeyLevel(view)); err != nil {
 		return sysapi.KeysStatus{}, err
 	}
 	err := cloakroom.ErrConflict
@@ -57,7 +56,7 @@ func (r *Rotator) status(view *directory.View) sysapi.KeysStatus {
 	lowest, _ := ring.Epochs()
 	s := sysapi.KeysStatus{Version: ring.Version(), Epoch: int(r.activeEpoch()), LowestEpoch: int(lowest), Phase: phaseName(view.Keys.Phase)}
 	s.Rotated, s.Next = r.schedule(view)
-	s.Shares, s.NewShares = rekey.Sets(view)
+	s.Shares, s.NewShares = ShareSets(view)
 	if view.Keys.Phase != directory.Idle {
 		limit := stuckAfter
 		if view.AwaitsBackup() {

@@ -1,9 +1,3 @@
-// Package seal carries out the order to wipe the keys on all nodes, and keeps a node sealed until custodians
-// have unsealed the cluster. DESIGN.md explains the epochs that put orders and unseals in sequence.
-//
-// [Sealer.Seal] signs an order and sends it to all nodes, where [Sealer.Serve] takes it. Each node stores the
-// order and stops. After its restart, [Sealer.Run] shows the order to the others until [Sealer.Lift] ends it.
-// A [Sealer] is safe for concurrent use.
 package seal
 
 import (
@@ -17,19 +11,18 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/folder"
-	"cloakroom/node/internal/addrbook"
 	"cloakroom/node/internal/keys"
-	"cloakroom/node/internal/local"
-	"cloakroom/node/internal/members"
+	"cloakroom/node/internal/membership"
+	"cloakroom/node/internal/self"
 	"cloakroom/securemem/keyring"
 )
 
-// Config configures a Sealer.
-type Config struct {
-	Node    *local.Node
+// SealerConfig configures a Sealer.
+type SealerConfig struct {
+	Node    *self.Node
 	Keys    *keys.Manager
-	Members *members.List
-	Book    *addrbook.Book
+	Members *membership.List
+	Book    *membership.AddressBook
 	// Inherited is the result of [Sealer.Encode] in the process before this one, or nil.
 	Inherited []byte
 	// Stop is called once, for the first new order. It must end the node's service before it returns, and wipe
@@ -39,18 +32,18 @@ type Config struct {
 
 // Sealer holds this node's seal epoch and order.
 type Sealer struct {
-	cfg    Config
-	node   *local.Node
+	cfg    SealerConfig
+	node   *self.Node
 	saving sync.Mutex // held while seal.json is written; lock it before mu
 
 	mu       sync.Mutex
 	state    state
-	stopping bool                         // Config.Stop was called
+	stopping bool                         // SealerConfig.Stop was called
 	others   map[string]sysapi.SealedNode // what the other nodes have answered, by name
 }
 
-// New returns a Sealer, and reads seal.json. A node whose file cannot be read counts as sealed by an order.
-func New(cfg Config) *Sealer {
+// NewSealer returns a Sealer, and reads seal.json. A node whose file cannot be read counts as sealed by an order.
+func NewSealer(cfg SealerConfig) *Sealer {
 	s := &Sealer{cfg: cfg, node: cfg.Node, others: map[string]sysapi.SealedNode{}}
 	if s.node.Folder == nil {
 		return s

@@ -17,7 +17,7 @@ import (
 	"cloakroom/cluster/disk"
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
-	"cloakroom/node/internal/local"
+	"cloakroom/node/internal/self"
 	"cloakroom/securemem"
 	"cloakroom/securemem/keyring"
 )
@@ -64,7 +64,7 @@ func TestOnlyASignedNewerOrderSeals(t *testing.T) {
 	}
 	root, err := cert.NewRoot(rings[0].CA(), id, time.Now(), time.Now().Add(time.Hour), rand.Reader)
 	must(err)
-	n := &local.Node{Name: "n1", ClusterID: id, Logger: slog.New(slog.DiscardHandler), Random: rand.Reader, Now: func() time.Time { return time.UnixMilli(1000) }}
+	n := &self.Node{Name: "n1", ClusterID: id, Logger: slog.New(slog.DiscardHandler), Random: rand.Reader, Now: func() time.Time { return time.UnixMilli(1000) }}
 	n.Folder, err = folder.Create(disk.OS(), t.TempDir(), folder.Node{Name: "n1", CA: root})
 	must(err)
 	defer n.Folder.Close()
@@ -72,8 +72,8 @@ func TestOnlyASignedNewerOrderSeals(t *testing.T) {
 	must(err)
 	defer n.Audit.Close()
 	stops := 0
-	cfg := Config{Node: n, Stop: func(context.Context) { stops++ }}
-	s := New(cfg)
+	cfg := SealerConfig{Node: n, Stop: func(context.Context) { stops++ }}
+	s := NewSealer(cfg)
 	show := func(ring *keyring.Keyring, signed, shown uint64) error {
 		o := state{Epoch: signed, Order: &order{By: "operator", Node: "n2"}}
 		must(o.sign(id, ring))
@@ -82,7 +82,7 @@ func TestOnlyASignedNewerOrderSeals(t *testing.T) {
 		return err
 	}
 	must(s.Lift(0, true))
-	s = New(cfg) // the epoch of the unseal outlasts a restart
+	s = NewSealer(cfg) // the epoch of the unseal outlasts a restart
 	must(show(rings[0], 1000, 1000))
 	if a, b := show(rings[1], 1001, 1001), show(rings[0], 1000, 1001); !errors.Is(a, cloakroom.ErrDenied) || !errors.Is(b, cloakroom.ErrDenied) || stops > 0 {
 		t.Fatalf("another key: %v; a changed epoch: %v; %d stops", a, b, stops)
@@ -93,7 +93,7 @@ func TestOnlyASignedNewerOrderSeals(t *testing.T) {
 		t.Fatalf("%d stops, and an unseal before the restart: %v", stops, err)
 	}
 	s.save()
-	s = New(cfg)
+	s = NewSealer(cfg)
 	if err := s.Lift(1001, false); !errors.Is(err, ErrOrdered) {
 		t.Errorf("keys from before the order: %v", err)
 	}

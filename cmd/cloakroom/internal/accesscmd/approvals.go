@@ -11,7 +11,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 // approvalsCommand returns the commands for actions that need a second person.
@@ -40,7 +39,7 @@ func approvalsListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		case err != nil:
 			return err
 		case env.JSON:
-			return output.JSON(env.Out, map[string][]client.Approval{"approvals": list})
+			return cli.PrintJSON(env.Out, map[string][]client.Approval{"approvals": list})
 		case len(list) == 0:
 			fmt.Fprintln(env.Out, "No action waits to be approved.")
 		}
@@ -57,11 +56,11 @@ func printApproval(env *cli.Env, q *client.Approval) {
 	if q.ApprovedBy != "" {
 		state, next = "approved by "+q.ApprovedBy, "reject"
 	}
-	fmt.Fprintln(env.Out, output.Printable(fmt.Sprintf("%s: asked for by %s, %s until %s", q.Kind, q.By, state, q.Expires)))
+	fmt.Fprintln(env.Out, cli.Printable(fmt.Sprintf("%s: asked for by %s, %s until %s", q.Kind, q.By, state, q.Expires)))
 	for line := range strings.SplitSeq(q.Description, "\n") {
-		fmt.Fprintln(env.Out, "  "+output.Printable(line))
+		fmt.Fprintln(env.Out, "  "+cli.Printable(line))
 	}
-	fmt.Fprintf(env.Out, "\n  cloakroom approvals %s %s\n\n", next, output.Printable(q.Hash))
+	fmt.Fprintf(env.Out, "\n  cloakroom approvals %s %s\n\n", next, cli.Printable(q.Hash))
 }
 
 func approvalsDecideCommand(env *cli.Env, dialer *connect.Dialer, verb, short, done string, run func(*client.Client, context.Context, string) error) *cobra.Command {

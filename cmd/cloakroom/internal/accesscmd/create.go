@@ -14,11 +14,9 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/internal/actions"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 )
 
 func createCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -55,13 +53,13 @@ A depositor that one person made adds new people, but replaces nobody.
 		case err != nil:
 			return err
 		case len(grant.Actions) == 0:
-			return exit.Usagef("name what it may do: --action resolve or --role renderer, for instance")
+			return cli.Usagef("name what it may do: --action resolve or --role renderer, for instance")
 		case len(grant.Fields) == 0 && !grant.AllFields && actions.Any(grant.Actions, actions.ReadsValues|actions.WritesValues):
-			return exit.Usagef("name what it may read or write: --field display_name, for instance, or --all-fields")
+			return cli.Usagef("name what it may read or write: --field display_name, for instance, or --all-fields")
 		case grant.TokenHash != "" && !isHash(grant.TokenHash):
-			return exit.Usagef("--token-hash: want sha256: and 64 hex digits, as `principals token FILE` prints it")
+			return cli.Usagef("--token-hash: want sha256: and 64 hex digits, as `principals token FILE` prints it")
 		case grant.TokenHash != "" && out != "":
-			return exit.Usagef("--out and --token-hash: there is no token to write, because its holder generated it")
+			return cli.Usagef("--out and --token-hash: there is no token to write, because its holder generated it")
 		}
 		if err := readExpiry(env, &grant.Expires); err != nil {
 			return err
@@ -80,7 +78,7 @@ func readExpiry(env *cli.Env, text *string) error {
 	if _, err := time.ParseDuration(*text); err == nil || *text == "" {
 		return nil
 	}
-	if life, err := duration.Parse(*text); err == nil { // a timestamp would differ when an approved command is repeated
+	if life, err := dates.ParseDuration(*text); err == nil { // a timestamp would differ when an approved command is repeated
 		*text = life.String() // an older node knows no days
 		return nil
 	}
@@ -102,7 +100,7 @@ func createPrincipal(ctx context.Context, env *cli.Env, server *client.Client, g
 	asked, err := server.CreatePrincipal(ctx, grant)
 	var p *client.Problem
 	if errors.As(err, &p) && (p.Status == http.StatusBadRequest || p.Status == http.StatusUnprocessableEntity) {
-		return exit.UsageError(err) // only the server can validate actions, fields and purposes
+		return cli.UsageError(err) // only the server can validate actions, fields and purposes
 	}
 	if err != nil {
 		return err
@@ -141,7 +139,7 @@ func outputPrincipalToken(env *cli.Env, name string, token []byte, file *wholefi
 	case file != nil:
 		err = file.CommitWith(token, []byte("\n"))
 	case env.JSON:
-		err = output.JSON(env.Out, map[string]string{"name": name, "token": string(token)})
+		err = cli.PrintJSON(env.Out, map[string]string{"name": name, "token": string(token)})
 	default:
 		_, err = fmt.Fprintln(env.Out, string(token))
 	}
@@ -152,8 +150,8 @@ func outputPrincipalToken(env *cli.Env, name string, token []byte, file *wholefi
 		return nil
 	}
 	if env.JSON {
-		return output.JSON(env.Out, map[string]string{"name": name, "file": out})
+		return cli.PrintJSON(env.Out, map[string]string{"name": name, "file": out})
 	}
-	_, err = fmt.Fprintf(env.Out, "%s: the token of %s\n", out, output.Printable(name))
+	_, err = fmt.Fprintf(env.Out, "%s: the token of %s\n", out, cli.Printable(name))
 	return err
 }

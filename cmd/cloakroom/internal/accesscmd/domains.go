@@ -10,7 +10,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 // domainsCommand returns the commands that list and create domains.
@@ -33,10 +32,10 @@ func domainsListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 			return err
 		}
 		if env.JSON {
-			return output.JSON(env.Out, map[string][]string{"domains": list})
+			return cli.PrintJSON(env.Out, map[string][]string{"domains": list})
 		}
 		for _, name := range list {
-			fmt.Fprintln(env.Out, output.Printable(name))
+			fmt.Fprintln(env.Out, cli.Printable(name))
 		}
 		return nil
 	})

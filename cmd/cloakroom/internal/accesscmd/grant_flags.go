@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/internal/actions"
 )
 
@@ -33,7 +33,7 @@ func grantFlags(c *cobra.Command, grant *client.Grant) (applyRoles func(defaults
 		for _, name := range *names {
 			role, known := actions.RoleNamed(name)
 			if !known {
-				return exit.Usagef("--role: want %s", roleNames())
+				return cli.Usagef("--role: want %s", roleNames())
 			}
 			for _, action := range role.Actions {
 				grant.Actions = append(grant.Actions, string(action))

@@ -17,8 +17,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 // Commands returns the commands that decide who may do what.
@@ -55,7 +53,7 @@ const wantPrincipal = "want the name of a principal: lower-case letters, digits,
 
 func checkPrincipalName(name string) error {
 	if !cloakroom.ValidName(name) {
-		return exit.Usagef(wantPrincipal)
+		return cli.Usagef(wantPrincipal)
 	}
 	return nil
 }
@@ -73,7 +71,7 @@ principal is approved. If FILE already holds a token, its hash is printed.`,
 	}
 	c.RunE = func(_ *cobra.Command, args []string) error {
 		if args[0] == "-" {
-			return exit.Usagef(want)
+			return cli.Usagef(want)
 		}
 		text := client.DrawToken()
 		defer clear(text)
@@ -88,7 +86,7 @@ principal is approved. If FILE already holds a token, its hash is printed.`,
 			return err
 		}
 		if env.JSON {
-			return output.JSON(env.Out, map[string]string{"file": args[0], "token_hash": token.Hash()})
+			return cli.PrintJSON(env.Out, map[string]string{"file": args[0], "token_hash": token.Hash()})
 		}
 		_, err = fmt.Fprintln(env.Out, token.Hash())
 		return err
@@ -100,19 +98,19 @@ principal is approved. If FILE already holds a token, its hash is printed.`,
 func printRequestResult(env *cli.Env, asked client.Asked) error {
 	switch {
 	case env.JSON && asked.Hash == "":
-		return output.JSON(env.Out, map[string]string{"name": asked.Name})
+		return cli.PrintJSON(env.Out, map[string]string{"name": asked.Name})
 	case env.JSON:
-		return output.JSON(env.Out, map[string]string{"name": asked.Name, "hash": asked.Hash, "expires": asked.Expires})
+		return cli.PrintJSON(env.Out, map[string]string{"name": asked.Name, "hash": asked.Hash, "expires": asked.Expires})
 	case asked.Hash == "":
 		return printInForce(env, asked.Name)
 	}
 	_, err := fmt.Fprintf(env.Out, "%s waits for somebody else with the action access, until %s:\n\n  cloakroom principals approve %s %s\n",
-		output.Printable(asked.Name), output.Printable(asked.Expires), output.Printable(asked.Name), output.Printable(asked.Hash))
+		cli.Printable(asked.Name), cli.Printable(asked.Expires), cli.Printable(asked.Name), cli.Printable(asked.Hash))
 	return err
 }
 
 func printInForce(env *cli.Env, name string) error {
-	_, err := fmt.Fprintf(env.Out, "%s is in force: its token works now\n", output.Printable(name))
+	_, err := fmt.Fprintf(env.Out, "%s is in force: its token works now\n", cli.Printable(name))
 	return err
 }
 
@@ -134,7 +132,7 @@ named a token of their own could act as two people.`,
 			return err
 		}
 		if !isHash(args[1]) {
-			return exit.Usagef(want)
+			return cli.Usagef(want)
 		}
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
 			if err := server.ApprovePrincipal(c.Context(), args[0], args[1]); err != nil {
@@ -165,7 +163,7 @@ func listCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 			return err
 		}
 		if env.JSON {
-			return output.JSON(env.Out, map[string][]client.Principal{"principals": list})
+			return cli.PrintJSON(env.Out, map[string][]client.Principal{"principals": list})
 		}
 		rows := [][]string{{"principal", "state", "actions", "fields", "form", "domains", "purposes", "issuers", "expires", "budgets", "used"}}
 		for i := range list {
@@ -176,7 +174,7 @@ func listCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 				printWarnings(env, list[i].Name, list[i].Warnings)
 			}
 		}()
-		return output.Table(env.Out, rows)
+		return cli.PrintTable(env.Out, rows)
 	})
 	return env.JSONFlag(c)
 }
@@ -193,7 +191,7 @@ func requestsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 			return err
 		}
 		if env.JSON {
-			return output.JSON(env.Out, map[string][]client.Request{"requests": list})
+			return cli.PrintJSON(env.Out, map[string][]client.Request{"requests": list})
 		}
 		return printRequests(env, list)
 	})
@@ -214,11 +212,11 @@ func printRequests(env *cli.Env, list []client.Request) error {
 				rows = append(rows, []string{"  " + requestLabels[j], cell})
 			}
 		}
-		if err := output.Table(env.Out, rows); err != nil {
+		if err := cli.PrintTable(env.Out, rows); err != nil {
 			return err
 		}
 		printWarnings(env, q.Principal.Name, q.Warnings)
-		fmt.Fprintf(env.Out, "\n  cloakroom principals approve %s %s\n\n", output.Printable(q.Principal.Name), output.Printable(q.Hash))
+		fmt.Fprintf(env.Out, "\n  cloakroom principals approve %s %s\n\n", cli.Printable(q.Principal.Name), cli.Printable(q.Hash))
 	}
 	_, err := fmt.Fprintln(env.Err, "Before you approve, confirm the token's hash with its future holder.")
 	return err
@@ -289,7 +287,7 @@ caught up.`,
 	c.RunE = func(c *cobra.Command, args []string) error {
 		allowPropagation(dialer, c)
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			if output.IsTerminal(env.Err) {
+			if cli.IsTerminal(env.Err) {
 				defer time.AfterFunc(2*time.Second, func() {
 					fmt.Fprintln(env.Err, "Waiting for every node to apply the change. This takes up to 30 s if a node does not answer.")
 				}).Stop()

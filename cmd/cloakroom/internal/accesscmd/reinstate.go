@@ -11,7 +11,6 @@ import (
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/keyscmd"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 func reinstateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -61,7 +60,7 @@ for the hash yourself.`,
 
 func printReinstated(env *cli.Env, request *client.Reinstatement, s client.ReinstateStatus) error {
 	if env.JSON {
-		return output.JSON(env.Out, s)
+		return cli.PrintJSON(env.Out, s)
 	}
 	text := fmt.Sprintf("Share %d of %d taken. %d more must reach this node within %s, with the same arguments.\n",
 		s.Given, s.Needed, s.Needed-s.Given, time.Duration(s.LapsesSec)*time.Second)

@@ -13,11 +13,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/address"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 // tokenCommands returns the subcommands of `principals` that replace bearer tokens.
@@ -46,11 +43,11 @@ func wrapFlags(c *cobra.Command) *wrapOptions {
 func (w *wrapOptions) prepare(c *cobra.Command, out string, hash, lifetime *string) error {
 	switch {
 	case !w.wanted && c.Flags().Changed("wrap-ttl"):
-		return exit.Usagef("--wrap-ttl needs --wrap")
+		return cli.Usagef("--wrap-ttl needs --wrap")
 	case !w.wanted:
 		return nil
 	case out == "" || cli.IsPipe(out) || *hash != "":
-		return exit.Usagef("--wrap needs --out FILE for the code, and takes no --token-hash")
+		return cli.Usagef("--wrap needs --out FILE for the code, and takes no --token-hash")
 	}
 	if err := cli.WriteNew(out, []byte(codePrefix), client.DrawToken(), []byte("\n")); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("write code: %w", err)
@@ -60,7 +57,7 @@ func (w *wrapOptions) prepare(c *cobra.Command, out string, hash, lifetime *stri
 		return err
 	}
 	if text, err := os.ReadFile(out); err != nil || !strings.HasPrefix(string(text), codePrefix) {
-		return exit.Usagef("--out: the file exists and holds no code")
+		return cli.Usagef("--out: the file exists and holds no code")
 	}
 	*hash, *lifetime = code.Hash(), w.ttl.String()
 	return nil
@@ -83,7 +80,7 @@ func printWrapResult(env *cli.Env, asked client.Asked, file string) error {
 		}
 		fmt.Fprintln(env.Out)
 	}
-	return explainCode(env, output.Printable(asked.Name), file)
+	return explainCode(env, cli.Printable(asked.Name), file)
 }
 
 func rotateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -110,14 +107,14 @@ for the approver. Run it again after the approval.`,
 			return err
 		}
 		if !isHash(rotation.TokenHash) || *out != "" && !wrap.wanted {
-			return exit.Usagef("give --token-hash with the hash that `principals token FILE` prints, or --wrap --out FILE")
+			return cli.Usagef("give --token-hash with the hash that `principals token FILE` prints, or --wrap --out FILE")
 		}
 		rotation.Overlap = overlap.String()
 		allowPropagation(dialer, c)
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
 			tokens, err := server.RotateToken(c.Context(), args[0], rotation)
 			if errors.Is(err, cloakroom.ErrMalformed) || errors.Is(err, cloakroom.ErrSchema) {
-				return exit.UsageError(err)
+				return cli.UsageError(err)
 			}
 			if err != nil {
 				return err
@@ -130,12 +127,12 @@ for the approver. Run it again after the approval.`,
 
 func printRotated(env *cli.Env, name string, tokens client.Tokens, codeFile string) error {
 	if env.JSON {
-		return output.JSON(env.Out, tokens)
+		return cli.PrintJSON(env.Out, tokens)
 	}
 	if tokens.OldEnds == "" {
 		fmt.Fprintf(env.Out, "The earlier tokens of %s have ended.\n", name)
 	} else {
-		fmt.Fprintf(env.Out, "The earlier tokens of %s end by %s.\n", name, output.Printable(tokens.OldEnds))
+		fmt.Fprintf(env.Out, "The earlier tokens of %s end by %s.\n", name, cli.Printable(tokens.OldEnds))
 	}
 	if codeFile != "" {
 		return explainCode(env, name, codeFile)
@@ -156,10 +153,10 @@ exists it does nothing, so you can run it before every start of the service.
 A code works once. A second exchange fails and alerts the operators.`,
 		Args: cli.WantArgs(2, want),
 	}
-	c.Flags().String("addr", cmp.Or(os.Getenv("CLOAKROOM_ADDR"), address.Default), "address of the server (CLOAKROOM_ADDR)")
+	c.Flags().String("addr", cmp.Or(os.Getenv("CLOAKROOM_ADDR"), connect.DefaultAddress), "address of the server (CLOAKROOM_ADDR)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if args[1] == "-" || args[0] == args[1] {
-			return exit.Usagef(want)
+			return cli.Usagef(want)
 		}
 		dialer.TokenFile = "" // it may name the file that this command creates
 		server, err := dialer.API()

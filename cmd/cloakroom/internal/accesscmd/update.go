@@ -13,8 +13,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 func updateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -58,7 +56,7 @@ The command returns when every node has applied the change. It needs level 2.`,
 			change.RequireActor = &g.RequireActor
 		}
 		if reflect.ValueOf(change).IsZero() {
-			return exit.Usagef("name what changes: --add --field phone, for instance")
+			return cli.Usagef("name what changes: --add --field phone, for instance")
 		}
 		change.Add = *add
 		allowPropagation(dialer, c)
@@ -70,21 +68,21 @@ The command returns when every node has applied the change. It needs level 2.`,
 func updateGrant(ctx context.Context, env *cli.Env, server *client.Client, name string, change client.GrantChange) error {
 	changes, err := server.UpdateGrant(ctx, name, change)
 	if errors.Is(err, cloakroom.ErrSchema) {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	}
 	if err != nil {
 		return err
 	}
 	defer warnOfGrant(ctx, env, server, name)
 	if env.JSON {
-		return output.JSON(env.Out, map[string]any{"name": name, "changes": changes})
+		return cli.PrintJSON(env.Out, map[string]any{"name": name, "changes": changes})
 	}
 	result := "The new grant of " + name + " is in force, with the same token."
 	if len(changes) == 0 {
 		result = name + " has that grant already."
 	}
 	for _, line := range changes {
-		fmt.Fprintln(env.Out, output.Printable(line))
+		fmt.Fprintln(env.Out, cli.Printable(line))
 	}
 	_, err = fmt.Fprintln(env.Out, result)
 	return err
@@ -110,7 +108,7 @@ func warnOfGrant(ctx context.Context, env *cli.Env, server *client.Client, name 
 
 func printWarnings(env *cli.Env, principal string, warnings []string) {
 	for _, warning := range warnings {
-		fmt.Fprintf(env.Err, "Warning: %s: %s\n", output.Printable(principal), output.Printable(warning))
+		fmt.Fprintf(env.Err, "Warning: %s: %s\n", cli.Printable(principal), cli.Printable(warning))
 	}
 }
 
@@ -131,7 +129,7 @@ a second person's approval. Principals list shows the budgets and what was used.
 	c.Flags().BoolVar(&change.Unblock, "unblock", false, "let it read again after a recovery has counted its budgets as used up")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 || len(args) == 1 && !change.Unblock {
-			return exit.Usagef("want the name of a principal and its budgets, such as 100/1m, or none")
+			return cli.Usagef("want the name of a principal and its budgets, such as 100/1m, or none")
 		}
 		if err := checkPrincipalName(args[0]); err != nil {
 			return err
@@ -141,7 +139,7 @@ a second person's approval. Principals list shows the budgets and what was used.
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
 			err := server.SetBudgets(c.Context(), args[0], change)
 			if errors.Is(err, cloakroom.ErrSchema) {
-				return exit.UsageError(err)
+				return cli.UsageError(err)
 			}
 			if err == nil {
 				defer warnOfGrant(c.Context(), env, server, args[0])

@@ -20,8 +20,6 @@ import (
 	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/node/audit"
 )
 
@@ -58,13 +56,13 @@ elsewhere and pass it to 'audit verify --heads' later.`,
 			return err
 		}
 		if env.JSON {
-			return output.JSON(env.Out, map[string][]client.AuditHead{"heads": heads})
+			return cli.PrintJSON(env.Out, map[string][]client.AuditHead{"heads": heads})
 		}
 		rows := [][]string{{"NODE", "ENTRIES", "AT", "HASH"}}
 		for _, h := range heads {
 			rows = append(rows, []string{h.Node, strconv.FormatUint(h.Seq, 10), h.At.Format(time.RFC3339), h.Hash})
 		}
-		return output.Table(env.Out, rows)
+		return cli.PrintTable(env.Out, rows)
 	}
 	return env.JSONFlag(c)
 }
@@ -100,7 +98,7 @@ then neither contacts nor trusts the cluster.`,
 	c.Flags().StringVar(&recorded, "heads", "", "`file` with the heads, instead of the cluster's")
 	c.RunE = func(c *cobra.Command, files []string) error {
 		if node == "" {
-			return exit.Usagef("want --node with the name of the node that wrote the log")
+			return cli.Usagef("want --node with the name of the node that wrote the log")
 		}
 		heads, err := loadHeads(c.Context(), env, dialer, recorded)
 		if err != nil {
@@ -197,7 +195,7 @@ func printAuditReport(env *cli.Env, r audit.Report) error {
 	}
 	slices.SortFunc(r.Absent, func(x, y audit.Head) int { return cmp.Compare(x.Seq, y.Seq) })
 	if env.JSON {
-		if err := output.JSON(env.Out, reportJSON(r)); err != nil {
+		if err := cli.PrintJSON(env.Out, reportJSON(r)); err != nil {
 			return err
 		}
 	} else {
@@ -285,13 +283,13 @@ Run 'audit verify' on the output to learn whether entries are missing.`,
 	c.Flags().StringVar(&node, "node", "", "`name` of the node whose log it is")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if node == "" {
-			return exit.Usagef("want --node with the name of the node that wrote the log")
+			return cli.Usagef("want --node with the name of the node that wrote the log")
 		}
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
 			files, err := server.AuditFiles(c.Context(), node)
 			for i := 0; i < len(files) && err == nil; i++ {
 				if err = printLog(env.Out, files[i]); err != nil {
-					err = &exit.PartialError{Err: fmt.Errorf("the export is incomplete, and ends in file %d of %d: %w", i+1, len(files), err)}
+					err = &cli.PartialError{Err: fmt.Errorf("the export is incomplete, and ends in file %d of %d: %w", i+1, len(files), err)}
 				}
 			}
 			return err

@@ -11,8 +11,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/internal/idtext"
 )
 
@@ -46,11 +44,11 @@ func canariesAddCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		id, err := idtext.ParseTyped([]byte(args[1]))
 		switch {
 		case !isCanaryName(canary.Name):
-			return exit.Usagef(want)
+			return cli.Usagef(want)
 		case err != nil:
-			return exit.Usagef("%s: %w", want, err)
+			return cli.Usagef("%s: %w", want, err)
 		case len(canary.Spare) > 0 && !canary.Suspend:
-			return exit.Usagef("--spare needs --suspend")
+			return cli.Usagef("--spare needs --suspend")
 		}
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
 			if err := server.AddCanary(c.Context(), id.String(), canary); err != nil {
@@ -86,13 +84,13 @@ func canariesListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 			return err
 		}
 		if env.JSON {
-			return output.JSON(env.Out, map[string][]client.Canary{"canaries": list})
+			return cli.PrintJSON(env.Out, map[string][]client.Canary{"canaries": list})
 		}
 		rows := [][]string{{"NAME", "READERS ARE"}}
 		for _, canary := range list {
 			rows = append(rows, []string{canary.Name, describeCanaryAction(canary)})
 		}
-		return output.Table(env.Out, rows)
+		return cli.PrintTable(env.Out, rows)
 	})
 	return env.JSONFlag(c)
 }

@@ -17,8 +17,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/internal/idtext"
 )
 
@@ -75,15 +73,15 @@ is missing, and exits with 1.`,
 		id, badSubject := idtext.ParseTyped([]byte(subject))
 		switch {
 		case subject != "" && principal != "", subject+principal+actor == "":
-			return exit.Usagef("want either --subject or --principal, or --actor")
+			return cli.Usagef("want either --subject or --principal, or --actor")
 		case subject != "" && badSubject != nil:
-			return exit.Usagef("--subject: %w", badSubject)
+			return cli.Usagef("--subject: %w", badSubject)
 		case badFrom != nil || badTo != nil:
 			return cmp.Or(badFrom, badTo)
 		case subject == "" && (from.IsZero() || to.IsZero()):
-			return exit.Usagef("--principal needs --from and --to, and so does --actor without --subject")
+			return cli.Usagef("--principal needs --from and --to, and so does --actor without --subject")
 		case !to.IsZero() && !from.Before(to):
-			return exit.Usagef("--from must be before --to")
+			return cli.Usagef("--from must be before --to")
 		}
 		if !exact {
 			actor = actorToFind(env, actor)
@@ -125,7 +123,7 @@ func showReaders(ctx context.Context, env *cli.Env, server *client.Client, q cli
 	case err != nil:
 		return err
 	case env.JSON:
-		err = output.JSON(env.Out, found)
+		err = cli.PrintJSON(env.Out, found)
 	default:
 		err = printHistory(env, &found)
 	}
@@ -159,17 +157,17 @@ func printHistory(env *cli.Env, found *client.Readers) (err error) {
 	if len(found.Reads) == 0 {
 		_, err = fmt.Fprintln(env.Out, "No read was found.")
 	} else {
-		err = output.Table(env.Out, reads)
+		err = cli.PrintTable(env.Out, reads)
 	}
 	if len(found.History) > 0 {
 		fmt.Fprintln(env.Out, "\nChanges and other calls:")
-		err = errors.Join(err, output.Table(env.Out, calls))
+		err = errors.Join(err, cli.PrintTable(env.Out, calls))
 	}
 	if actors {
 		fmt.Fprintln(env.Out, "\n* "+actorNote)
 	}
 	for _, gap := range found.HistoryGaps {
-		fmt.Fprintf(env.Err, "Note: %s: %s\n", output.Printable(cmp.Or(gap.Node, "cluster")), output.Printable(gap.Detail))
+		fmt.Fprintf(env.Err, "Note: %s: %s\n", cli.Printable(cmp.Or(gap.Node, "cluster")), cli.Printable(gap.Detail))
 	}
 	return err
 }
@@ -200,14 +198,14 @@ func showSeen(ctx context.Context, env *cli.Env, server *client.Client, q client
 
 func printSeen(env *cli.Env, page *client.Seen, q *client.SeenQuery) error {
 	if env.JSON {
-		return output.JSON(env.Out, page)
+		return cli.PrintJSON(env.Out, page)
 	}
 	w := bufio.NewWriter(env.Out)
 	row := func(id, first, last, actions, fields string) {
 		if q.Actor != "" {
 			fields = fmt.Sprintf("%-20s  %s", actions, fields)
 		}
-		fmt.Fprintf(w, "%-36s  %-20s  %-20s  %s\n", output.Printable(id), first, last, output.Printable(fields))
+		fmt.Fprintf(w, "%-36s  %-20s  %-20s  %s\n", cli.Printable(id), first, last, cli.Printable(fields))
 	}
 	if q.After == "" {
 		row("ID", "FIRST", "LAST", "ACTIONS", "FIELDS")
@@ -216,7 +214,7 @@ func printSeen(env *cli.Env, page *client.Seen, q *client.SeenQuery) error {
 		row(p.ID, p.First.Format(time.RFC3339), p.Last.Format(time.RFC3339), strings.Join(p.Actions, ","), strings.Join(p.Fields, ","))
 	}
 	for _, actor := range page.RefusedActors {
-		defer fmt.Fprintf(env.Err, "A budget has refused the actor %s, as the service names them.\n", output.Printable(actor))
+		defer fmt.Fprintf(env.Err, "A budget has refused the actor %s, as the service names them.\n", cli.Printable(actor))
 	}
 	if q.Actor != "" && page.Next == "" {
 		defer fmt.Fprintln(env.Err, actorNote)

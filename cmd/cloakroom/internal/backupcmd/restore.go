@@ -11,8 +11,6 @@ import (
 
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/node"
 )
@@ -47,7 +45,7 @@ command until the node has become ready. For one node, see 'cloakroom up --resto
 
 func wantBackups(_ *cobra.Command, args []string) error {
 	if len(args) == 0 {
-		return exit.Usagef("want one or more backups: files, a folder, or s3://…")
+		return cli.Usagef("want one or more backups: files, a folder, or s3://…")
 	}
 	return nil
 }
@@ -55,9 +53,9 @@ func wantBackups(_ *cobra.Command, args []string) error {
 func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluster string) error {
 	switch {
 	case config == "":
-		return exit.Usagef("name the configuration file of the new node: --config FILE")
+		return cli.Usagef("name the configuration file of the new node: --config FILE")
 	case cluster == "":
-		return exit.WithHint(exit.Usagef("name the cluster: --cluster FINGERPRINT"),
+		return cli.WithHint(cli.Usagef("name the cluster: --cluster FINGERPRINT"),
 			"Anybody can make a file that the shares open, and only the fingerprint tells it from yours. `backup save` and `backup verify` print it: compare it with the one that you noted.")
 	}
 	if err := checkClusterFlag(cluster); err != nil {
@@ -65,14 +63,14 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluste
 	}
 	file, err := nodefile.Read(config)
 	if errors.As(err, new(nodefile.Faults)) {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	} else if err != nil {
 		return err
 	}
 	for _, warning := range file.Warnings {
 		fmt.Fprintf(env.Err, "warning: %s\n", warning)
 	}
-	cfg := node.RestoreConfig{Folder: file.Node.Data, Name: file.Node.Name, Cluster: cluster, Progress: output.ProgressBar(env.Err, "parts copied")}
+	cfg := node.RestoreConfig{Folder: file.Node.Data, Name: file.Node.Name, Cluster: cluster, Progress: cli.ProgressBar(env.Err, "parts copied")}
 	if cfg.Backups, err = backupstore.Sources(ctx, args, env.Stdin(), Warner(env)); err != nil {
 		return err
 	}
@@ -80,11 +78,11 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluste
 	cfg.Progress(0, 0)
 	switch {
 	case errors.Is(err, node.ErrNotEmpty):
-		return exit.WithHint(exit.UsageError(err), "Nothing was changed. Name another folder in node.data, or move this one away.")
+		return cli.WithHint(cli.UsageError(err), "Nothing was changed. Name another folder in node.data, or move this one away.")
 	case err != nil:
 		return err
 	case env.JSON:
-		return output.JSON(env.Out, made)
+		return cli.PrintJSON(env.Out, made)
 	}
 	PrintRestore(env.Out, made)
 	_, err = fmt.Fprintf(env.Out, `
@@ -96,17 +94,17 @@ Then it needs %d of the shares %s. To repeat the later erasures before anybody c
 give them to `+"`cloakroom unseal`"+` first. The cluster shows and stores no value until they are given to:
 
   cloakroom recover --accept-unknown-erasures
-`, made.Fingerprint, output.ShellQuote(config), made.Threshold, made.Shares)
+`, made.Fingerprint, cli.ShellQuote(config), made.Threshold, made.Shares)
 	return err
 }
 
 // PrintRestore says what a restore brings back, and what it cannot know.
 func PrintRestore(w io.Writer, made *node.PreparedRestore) {
 	for _, text := range made.Warnings {
-		fmt.Fprintf(w, "warning: %s\n", output.Printable(text))
+		fmt.Fprintf(w, "warning: %s\n", cli.Printable(text))
 	}
 	for _, file := range made.Files {
-		fmt.Fprintf(w, "Copied %s\n", output.Printable(file))
+		fmt.Fprintf(w, "Copied %s\n", cli.Printable(file))
 	}
 	fmt.Fprintf(w, "The backup of the cluster %s has %d people, as of %s. Later writes are lost.\n", made.Cluster, made.Subjects, made.ShardsTime.Format(time.RFC3339))
 	fmt.Fprintf(w, "Erasures, revocations, restrictions, holds and blocks are unknown from %s on.\n", made.UnknownSince.Format(time.RFC3339))

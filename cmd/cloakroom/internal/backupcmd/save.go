@@ -18,8 +18,6 @@ import (
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/internal/backup"
 )
 
@@ -49,10 +47,10 @@ if needed AWS_REGION, AWS_SESSION_TOKEN and AWS_CA_BUNDLE.`,
 		Args: cli.WantArgs(1, "want the place for the backup: a new file, a folder, or s3://BUCKET/PREFIX/"),
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if s.target, err = backupstore.Parse(args[0]); err != nil {
-				return exit.UsageError(err)
+				return cli.UsageError(err)
 			}
 			if c.Flags().Changed("keep") && (s.keep < 1 || !s.target.IsFolder()) {
-				return exit.Usagef("--keep: want 1 or more, and a folder that exists or an S3 prefix that ends with /")
+				return cli.Usagef("--keep: want 1 or more, and a folder that exists or an S3 prefix that ends with /")
 			}
 			return dialer.WithOperator(c.Context(), func(server *client.Client) error { return s.run(c.Context(), server) })
 		},
@@ -91,15 +89,15 @@ func (s *saver) run(ctx context.Context, server *client.Client) error {
 		if try == saveAttempts || !raced && !errors.As(err, new(*cloakroom.Refusal)) {
 			break
 		}
-		fmt.Fprintf(s.env.Err, "Beginning again, because %s\n", output.Printable(output.ErrorText(err)))
+		fmt.Fprintf(s.env.Err, "Beginning again, because %s\n", cli.Printable(cli.ErrorText(err)))
 	}
-	if _, hinted := exit.HintOf(err); errors.Is(err, context.Canceled) && !hinted {
-		return exit.WithHint(err, untouched)
+	if _, hinted := cli.HintOf(err); errors.Is(err, context.Canceled) && !hinted {
+		return cli.WithHint(err, untouched)
 	} else if err != nil {
 		return err
 	}
 	saved := func(err error) error {
-		return exit.WithCode(exit.Failed, exit.WithHint(err, "The backup "+at.String()+" is complete."))
+		return cli.WithCode(cli.ExitFailed, cli.WithHint(err, "The backup "+at.String()+" is complete."))
 	}
 	if err := server.NoteBackup(ctx, client.SavedBackup{Manifest: a.ManifestText, Signature: a.Signature}); err != nil {
 		return saved(err)
@@ -131,9 +129,9 @@ func (s *saver) readBack(ctx context.Context, at backupstore.Location, written *
 	case errors.Is(err, backup.ErrDamaged), errors.Is(err, backup.ErrTruncated), errors.Is(err, backup.ErrFormat):
 		err = errors.Join(err, at.Remove(ctx))
 	default:
-		return exit.WithHint(fmt.Errorf("read back: %w", err), "The file stays, and the older ones are untouched. Check it with `cloakroom backup verify "+output.ShellQuote(at.String())+"`.")
+		return cli.WithHint(fmt.Errorf("read back: %w", err), "The file stays, and the older ones are untouched. Check it with `cloakroom backup verify "+cli.ShellQuote(at.String())+"`.")
 	}
-	return exit.WithHint(fmt.Errorf("read back: %w", err), untouched+" Check the storage.")
+	return cli.WithHint(fmt.Errorf("read back: %w", err), untouched+" Check the storage.")
 }
 
 // save stores one backup. It checks the stream on its way, so an incomplete one gets no name.
@@ -153,14 +151,14 @@ func (s *saver) save(ctx context.Context, server *client.Client) (at backupstore
 		return at, nil, fmt.Errorf("the answer of the node: %w", err)
 	}
 	at = s.target.For(h)
-	progress := output.ProgressBar(s.env.Err, "parts saved")
+	progress := cli.ProgressBar(s.env.Err, "parts saved")
 	defer progress(0, 0)
 	err = at.Create(ctx, func(w io.Writer) (err error) {
 		a, err = backup.Read(io.TeeReader(in, w), progress)
 		return err
 	})
 	if err != nil {
-		err = exit.WithHint(fmt.Errorf("save backup: %w", err), untouched)
+		err = cli.WithHint(fmt.Errorf("save backup: %w", err), untouched)
 	}
 	return at, a, err
 }
@@ -172,7 +170,7 @@ func readBackup(ctx context.Context, env *cli.Env, at backupstore.Location) (*ba
 		return nil, err
 	}
 	defer file.Close()
-	progress := output.ProgressBar(env.Err, "parts read")
+	progress := cli.ProgressBar(env.Err, "parts read")
 	defer progress(0, 0)
 	a, err := backup.Read(file, progress)
 	if err != nil {
@@ -226,7 +224,7 @@ func (d *description) print(env *cli.Env, verdict string) error {
 		warn("the bucket keeps versions, so --keep only hides a backup, and erased people stay in it until a lifecycle rule deletes old versions (docs/operate/backups.md)")
 	}
 	if env.JSON {
-		return output.JSON(env.Out, d)
+		return cli.PrintJSON(env.Out, d)
 	}
 	holds := fmt.Sprintf("%d people and the directory", d.Subjects)
 	if d.DirectoryOnly {
@@ -235,11 +233,11 @@ func (d *description) print(env *cli.Env, verdict string) error {
 	if d.Audit {
 		holds += "; the audit logs"
 	}
-	rows := [][]string{{"file", d.File}, {"size", output.FormatBytes(d.Bytes)}, {"time", d.Time.Format(time.RFC3339)}, {"holds", holds},
+	rows := [][]string{{"file", d.File}, {"size", cli.FormatBytes(d.Bytes)}, {"time", d.Time.Format(time.RFC3339)}, {"holds", holds},
 		{"cluster", d.Cluster}, {"hash", d.Hash}, {"opens with", fmt.Sprintf("%d of the shares %s", d.Threshold, d.Shares)}}
 	if o := d.Opened; o != nil {
 		rows = append(rows, []string{"opened", fmt.Sprintf("%d values, %d links, %d erasures, %d principals, %s of audit logs",
-			o.Values, o.Links, o.Erasures, o.Principals, output.FormatBytes(o.AuditBytes))})
+			o.Values, o.Links, o.Erasures, o.Principals, cli.FormatBytes(o.AuditBytes))})
 	}
 	if d.Newer != "" {
 		rows = append(rows, []string{"newer directory", d.Newer + ", also whole"})
@@ -251,7 +249,7 @@ func (d *description) print(env *cli.Env, verdict string) error {
 	for _, file := range d.Deleted {
 		rows = append(rows, []string{deleted, file})
 	}
-	if err := output.Table(env.Out, rows); err != nil {
+	if err := cli.PrintTable(env.Out, rows); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(env.Out, "\n%s\n", verdict)
@@ -260,5 +258,5 @@ func (d *description) print(env *cli.Env, verdict string) error {
 
 // Warner returns a function that prints a warning.
 func Warner(env *cli.Env) func(string) {
-	return func(text string) { fmt.Fprintf(env.Err, "warning: %s\n", output.Printable(text)) }
+	return func(text string) { fmt.Fprintf(env.Err, "warning: %s\n", cli.Printable(text)) }
 }

@@ -14,9 +14,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/keyscmd"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/internal/backup"
 	"cloakroom/node"
 )
@@ -49,7 +47,7 @@ machine that you trust with the keys:
 
 func checkClusterFlag(fingerprint string) error {
 	if err := client.CheckFingerprint(fingerprint); err != nil && fingerprint != "" {
-		return exit.Usagef("--cluster: %w", err)
+		return cli.Usagef("--cluster: %w", err)
 	}
 	return nil
 }
@@ -83,7 +81,7 @@ func runVerify(ctx context.Context, env *cli.Env, args []string, cluster string,
 	}
 	verdict := "The backup is whole. With --share-file, every record is opened too."
 	if len(shares) > 0 {
-		progress := output.ProgressBar(env.Err, "shards opened")
+		progress := cli.ProgressBar(env.Err, "shards opened")
 		open := func(a *backup.Archive) (io.ReadCloser, error) { return places[a].Open(ctx) }
 		d.Opened, err = node.VerifyBackup(set, open, shares, env.KeepDumpable, progress)
 		progress(0, 0)
@@ -107,7 +105,7 @@ func readBackups(ctx context.Context, env *cli.Env, args []string, cluster strin
 	for _, arg := range args {
 		at, err := backupstore.Parse(arg)
 		if err != nil {
-			return nil, exit.UsageError(err)
+			return nil, cli.UsageError(err)
 		}
 		found, err := at.Newest(ctx, Warner(env))
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 )
 
 // isPathFlag reports whether a flag names a file or folder on this machine.
@@ -87,9 +87,9 @@ func AcceptDays(c *cobra.Command) {
 
 type durationValue struct{ pflag.Value }
 
-// Set reads the text with [duration.Parse].
+// Set reads the text with [dates.ParseDuration].
 func (v durationValue) Set(text string) error {
-	d, err := duration.Parse(text)
+	d, err := dates.ParseDuration(text)
 	if err != nil {
 		return err
 	}

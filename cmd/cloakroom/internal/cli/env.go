@@ -1,9 +1,3 @@
-// Package cli gives a command its streams and signals, reads its input files, and parses the kinds of
-// arguments that several commands share.
-//
-// Read files with [Env.Open] or [Env.ReadFile], and create them with [Env.CreateOut]. Ctrl-C
-// interrupts those calls, and errors in reading omit the path, which may be a secret that was typed by
-// mistake.
 package cli
 
 import (
@@ -15,8 +9,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-
-	"cloakroom/cmd/cloakroom/internal/exit"
 )
 
 // Env is the process as a command sees it. Set In, Out and Err before you use it. Its fields change
@@ -51,7 +43,7 @@ func (env *Env) UntilSignal() context.Context {
 		signal.Stop(env.signals)
 		// Resend the signal, so that the parent sees it as the cause. Windows cannot send signals.
 		if self, err := os.FindProcess(os.Getpid()); err != nil || self.Signal(cause) != nil {
-			os.Exit(exit.Failed)
+			os.Exit(ExitFailed)
 		}
 	}
 	go func() { // ends with the process

@@ -11,8 +11,6 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/charset"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
@@ -53,9 +51,9 @@ func (env *Env) Open(path, what string) (io.ReadCloser, error) {
 		return f, nil
 	}
 	if env.TokenOnStdin {
-		return nil, exit.Usagef("standard input can't be both the token and the %s: put the token into a file", what)
+		return nil, Usagef("standard input can't be both the token and the %s: put the token into a file", what)
 	}
-	if output.IsTerminal(env.In) {
+	if IsTerminal(env.In) {
 		fmt.Fprintf(env.Err, "Reading %s from standard input; end with Ctrl-D.\n", what)
 	}
 	return io.NopCloser(env.Stdin()), nil
@@ -125,7 +123,7 @@ func unlessInterrupted[T any](interrupted <-chan struct{}, call func() (T, error
 }
 
 // Interactive reports whether standard input and standard error are terminals.
-func (env *Env) Interactive() bool { return output.IsTerminal(env.In) && output.IsTerminal(env.Err) }
+func (env *Env) Interactive() bool { return IsTerminal(env.In) && IsTerminal(env.Err) }
 
 // Confirm asks the user a question, and reports whether the answer is "yes".
 func (env *Env) Confirm(question string) bool {

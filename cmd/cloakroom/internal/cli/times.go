@@ -7,9 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/values"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 )
 
 var (
@@ -30,7 +29,7 @@ type Time struct {
 // direction is -1.
 func parseTime(text string, now time.Time, direction int) (Time, error) {
 	text = strings.TrimSpace(text)
-	if d, err := duration.Parse(strings.TrimSuffix(text, " ago")); err == nil && d != 0 {
+	if d, err := dates.ParseDuration(strings.TrimSuffix(text, " ago")); err == nil && d != 0 {
 		if strings.HasSuffix(text, " ago") || d < 0 {
 			direction = -1
 		}
@@ -84,7 +83,7 @@ func (env *Env) TimeFlag(name, text string, direction int) (Time, error) {
 	}
 	t, err := parseTime(text, time.Now(), direction)
 	if err != nil {
-		return t, exit.Usagef("--%s: %w", name, err)
+		return t, Usagef("--%s: %w", name, err)
 	}
 	if t.assumed {
 		fmt.Fprintf(env.Err, "--%s names no time zone, and is read as UTC.\n", name)

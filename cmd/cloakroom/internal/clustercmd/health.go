@@ -12,16 +12,12 @@ import (
 	"cloakroom/cmd/cloakroom/health"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
-	"cloakroom/cmd/cloakroom/internal/probe"
-	"cloakroom/cmd/cloakroom/internal/waitflag"
 )
 
 // errUnhealthy makes the command exit with 3. The findings are already printed.
-var errUnhealthy = exit.WithCode(exit.NotNow, exit.ErrReported)
+var errUnhealthy = cli.WithCode(cli.ExitNotNow, cli.ErrReported)
 
-var errHealthToken = exit.WithHint(errors.New("a question about the whole cluster needs a token with the action status or operate"),
+var errHealthToken = cli.WithHint(errors.New("a question about the whole cluster needs a token with the action status or operate"),
 	"Name its file with --token-file or CLOAKROOM_TOKEN_FILE. `cloakroom health --node` asks about one node and needs no token.")
 
 func healthCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -42,12 +38,12 @@ With --node it only asks whether that one node serves requests. This needs no
 token and no fingerprint, so it suits the health check of a container.`,
 	}
 	alone := c.Flags().Bool("node", false, "ask only about the node at --addr, without a token")
-	return env.JSONFlag(connect.UseOperatorOrDevPort(waitflag.Add(dialer, c, 0, "health takes no arguments: choose the node with --addr", func(ctx context.Context, w *waitflag.Flag, _ []string) error {
+	return env.JSONFlag(connect.UseOperatorOrDevPort(connect.AddWaitFlag(dialer, c, 0, "health takes no arguments: choose the node with --addr", func(ctx context.Context, w *connect.WaitFlag, _ []string) error {
 		return runHealth(ctx, env, dialer, w, *alone)
 	})))
 }
 
-func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *waitflag.Flag, alone bool) error {
+func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *connect.WaitFlag, alone bool) error {
 	lacksToken := !alone && dialer.TokenFile == ""
 	if lacksToken && w.Limit > 0 {
 		return errHealthToken
@@ -82,7 +78,7 @@ func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *wai
 
 func printHealth(env *cli.Env, subject string, r health.Report) error {
 	if env.JSON {
-		return output.JSON(env.Out, r)
+		return cli.PrintJSON(env.Out, r)
 	}
 	text := subject + " is not well\n"
 	if r.Well {
@@ -96,7 +92,7 @@ func printHealth(env *cli.Env, subject string, r health.Report) error {
 	for _, f := range r.Warnings {
 		text += "warning: " + f.String() + "\n"
 	}
-	_, err := fmt.Fprint(env.Out, output.Printable(text))
+	_, err := fmt.Fprint(env.Out, cli.Printable(text))
 	return err
 }
 
@@ -108,14 +104,14 @@ func findingLines(findings []health.Finding) (lines []string) {
 }
 
 // newProbe returns a probe for --addr.
-func newProbe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, withToken bool) (*probe.Probe, error) {
+func newProbe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, withToken bool) (*Probe, error) {
 	cfg, err := dialer.ProbeConfig(ctx, withToken)
 	if err != nil {
 		return nil, err
 	}
-	p := &probe.Probe{Addr: dialer.Addr}
+	p := &Probe{Addr: dialer.Addr}
 	if p.Public, err = client.New(cfg); err != nil {
-		return nil, exit.UsageError(err)
+		return nil, cli.UsageError(err)
 	}
 	if !withToken {
 		return p, nil

@@ -11,7 +11,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
@@ -51,7 +50,7 @@ can read: NAME for one, NAME.1, NAME.2 and so on for several.`,
 
 func printTokens(env *cli.Env, tokens [][]byte) error {
 	if env.JSON {
-		return output.JSON(env.Out, map[string][]string{"tokens": tokenTexts(tokens)})
+		return cli.PrintJSON(env.Out, map[string][]string{"tokens": tokenTexts(tokens)})
 	}
 	_, err := fmt.Fprintln(env.Out, strings.Join(tokenTexts(tokens), "\n"))
 	return err
@@ -85,7 +84,7 @@ func writeJoinTokens(ctx context.Context, env *cli.Env, server *client.Client, t
 		}
 	}
 	if env.JSON {
-		return output.JSON(env.Out, map[string][]string{"files": names})
+		return cli.PrintJSON(env.Out, map[string][]string{"files": names})
 	}
 	fmt.Fprintf(env.Out, "%s: good for one node each, for %s\n", strings.Join(names, ", "), ttl)
 	return nil

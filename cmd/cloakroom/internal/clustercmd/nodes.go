@@ -14,10 +14,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/failure"
-	"cloakroom/cmd/cloakroom/internal/output"
-	"cloakroom/cmd/cloakroom/internal/probe"
 	"cloakroom/internal/wait"
 )
 
@@ -48,7 +45,7 @@ func nodesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 }
 
 // errNoDrainTarget means that a drain has moved the leaders, but no node can take the replicas.
-var errNoDrainTarget = exit.WithHint(exit.WithCode(exit.NotNow, errors.New("there is no other node for the replicas: only its leaders were moved")),
+var errNoDrainTarget = cli.WithHint(cli.WithCode(cli.ExitNotNow, errors.New("there is no other node for the replicas: only its leaders were moved")),
 	"Add a node and drain again, or move only the leaders with --leaders-only; `nodes drain NAME --cancel` ends it.")
 
 func nodesListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -71,7 +68,7 @@ func printNodeList(env *cli.Env, list []client.Node) error {
 		if list == nil {
 			list = []client.Node{}
 		}
-		return output.JSON(env.Out, map[string][]client.Node{"nodes": list})
+		return cli.PrintJSON(env.Out, map[string][]client.Node{"nodes": list})
 	}
 	rows := [][]string{{"node", "state", "heard", "zone", "cluster port", "api", "replicas", "leads", "fingerprint", "version", "level"}}
 	var waiting []client.Node
@@ -86,7 +83,7 @@ func printNodeList(env *cli.Env, list []client.Node) error {
 			waiting = append(waiting, n)
 		}
 	}
-	if err := output.Table(env.Out, rows); err != nil {
+	if err := cli.PrintTable(env.Out, rows); err != nil {
 		return err
 	}
 	printMoveRequests(env, list)
@@ -95,7 +92,7 @@ func printNodeList(env *cli.Env, list []client.Node) error {
 	}
 	fmt.Fprint(env.Out, "\nWaiting for a custodian, who compares the fingerprint with the one that the node itself logs:\n\n")
 	for _, n := range waiting {
-		fmt.Fprintf(env.Out, "  cloakroom nodes admit %s %s\n", output.Printable(n.Name), output.Printable(n.Fingerprint))
+		fmt.Fprintf(env.Out, "  cloakroom nodes admit %s %s\n", cli.Printable(n.Name), cli.Printable(n.Fingerprint))
 	}
 	return nil
 }
@@ -113,11 +110,11 @@ You need a custodian's token, or the operator's in a single-person cluster.`,
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := client.CheckFingerprint(args[1]); err != nil {
-			return exit.UsageError(err)
+			return cli.UsageError(err)
 		}
 		name := args[0]
 		if !cloakroom.ValidName(name) {
-			return exit.Usagef(cli.WantNodeName)
+			return cli.Usagef(cli.WantNodeName)
 		}
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
 			if err := server.AdmitNode(c.Context(), name, args[1]); err != nil {
@@ -194,11 +191,11 @@ this command; --cancel ends it.`,
 	flags.BoolVar(&noWait, "no-wait", false, "do not wait until it is done")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if leadersOnly && cancel {
-			return exit.Usagef("give --leaders-only or --cancel, not both")
+			return cli.Usagef("give --leaders-only or --cancel, not both")
 		}
 		ctx, name := c.Context(), args[0]
 		if !cloakroom.ValidName(name) {
-			return exit.Usagef(cli.WantNodeName)
+			return cli.Usagef(cli.WantNodeName)
 		}
 		return dialer.WithOperator(ctx, func(server *client.Client) error {
 			if err := server.DrainNode(ctx, name, leadersOnly, cancel); err != nil {
@@ -231,7 +228,7 @@ func waitForDrain(ctx context.Context, env *cli.Env, server *client.Client, name
 	if leadersOnly {
 		what = "leaders"
 	}
-	show := output.ProgressBar(env.Err, what+" moved")
+	show := cli.ProgressBar(env.Err, what+" moved")
 	defer show(0, 0)
 	most, answered, checked := 0, time.Now(), time.Now()
 	for {
@@ -239,7 +236,7 @@ func waitForDrain(ctx context.Context, env *cli.Env, server *client.Client, name
 		switch {
 		case ctx.Err() != nil:
 			return fmt.Errorf("%w: the drain of %s goes on; `nodes drain %s --cancel` ends it", context.Canceled, name, name)
-		case err != nil && (failure.ExitCode(err) != exit.NotNow || time.Since(answered) > drainTimeout):
+		case err != nil && (failure.ExitCode(err) != cli.ExitNotNow || time.Since(answered) > drainTimeout):
 			return err
 		case err != nil: // temporary, perhaps an election
 		case n.Drain == nil:
@@ -265,12 +262,12 @@ func waitForDrain(ctx context.Context, env *cli.Env, server *client.Client, name
 }
 
 // errDrainStuck means that a drain cannot finish until an operator acts.
-var errDrainStuck = exit.WithHint(exit.WithCode(exit.NotNow, errors.New("the drain cannot finish")),
+var errDrainStuck = cli.WithHint(cli.WithCode(cli.ExitNotNow, errors.New("the drain cannot finish")),
 	"A shard without a majority cannot move: `cloakroom health` says what to do. The drain then continues by itself, unless you run `nodes drain NAME --cancel`.")
 
 // checkDrainStuck returns errDrainStuck if waiting for the drain cannot help.
 func checkDrainStuck(ctx context.Context, server *client.Client, name string) error {
-	if cluster, err := probe.ReadCluster(ctx, server); err == nil && cluster.Stuck(name) {
+	if cluster, err := ReadCluster(ctx, server); err == nil && cluster.Stuck(name) {
 		return errDrainStuck
 	}
 	return nil

@@ -12,8 +12,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 func nodesSetAddressCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -51,7 +49,7 @@ the registered address.`,
 func parseAddresses(args []string) (map[string]string, error) {
 	const want = "want NAME=HOST:PORT for each node that has moved, such as n2=10.1.0.2:8202 or n2=[fd00::2]:8202"
 	if len(args) == 0 {
-		return nil, exit.Usagef(want)
+		return nil, cli.Usagef(want)
 	}
 	if len(args) == 2 && !strings.Contains(args[0]+args[1], "=") {
 		args = []string{args[0] + "=" + args[1]}
@@ -61,10 +59,10 @@ func parseAddresses(args []string) (map[string]string, error) {
 		name, address, _ := strings.Cut(arg, "=")
 		host, port, _ := net.SplitHostPort(address)
 		if _, err := strconv.ParseUint(port, 10, 16); err != nil || host == "" || !cloakroom.ValidName(name) {
-			return nil, exit.Usagef(want)
+			return nil, cli.Usagef(want)
 		}
 		if addresses[name] != "" {
-			return nil, exit.Usagef("%s is named twice", name)
+			return nil, cli.Usagef("%s is named twice", name)
 		}
 		addresses[name] = address
 	}
@@ -73,7 +71,7 @@ func parseAddresses(args []string) (map[string]string, error) {
 
 func printMoves(env *cli.Env, moves []client.Move) error {
 	if env.JSON {
-		return output.JSON(env.Out, map[string][]client.Move{"moves": moves})
+		return cli.PrintJSON(env.Out, map[string][]client.Move{"moves": moves})
 	}
 	for _, m := range moves {
 		line := fmt.Sprintf("%s may move from %s to %s", m.Node, m.Registered, m.Address)
@@ -85,7 +83,7 @@ func printMoves(env *cli.Env, moves []client.Move) error {
 		case m.Needs != "":
 			line += " once a custodian has run the same command at this node"
 		}
-		fmt.Fprintln(env.Out, output.Printable(line))
+		fmt.Fprintln(env.Out, cli.Printable(line))
 	}
 	return nil
 }
@@ -99,11 +97,11 @@ func printMoveRequests(env *cli.Env, list []client.Node) {
 		}
 	}
 	if pairs != "" {
-		fmt.Fprintf(env.Out, "\nThese nodes ask for the keys from a new address. If you moved them, run:\n\n  cloakroom nodes set-address%s\n", output.Printable(pairs))
+		fmt.Fprintf(env.Out, "\nThese nodes ask for the keys from a new address. If you moved them, run:\n\n  cloakroom nodes set-address%s\n", cli.Printable(pairs))
 	}
 	for _, n := range list {
 		if n.MoveNeeds != "" {
-			fmt.Fprintln(env.Out, output.Printable("\nFor "+n.Name+", only the "+n.MoveNeeds+" has yet to run it."))
+			fmt.Fprintln(env.Out, cli.Printable("\nFor "+n.Name+", only the "+n.MoveNeeds+" has yet to run it."))
 		}
 	}
 }

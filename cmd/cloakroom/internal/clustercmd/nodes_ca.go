@@ -13,7 +13,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 func nodesCACommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -68,10 +67,10 @@ func printCA(env *cli.Env, text []byte, p256 bool) error {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Raw})...)
 	}
 	if env.JSON {
-		return output.JSON(env.Out, map[string]any{"certificate": string(text), "fingerprint": client.Fingerprint(roots[0]), "expires": roots[0].NotAfter.UTC()})
+		return cli.PrintJSON(env.Out, map[string]any{"certificate": string(text), "fingerprint": client.Fingerprint(roots[0]), "expires": roots[0].NotAfter.UTC()})
 	}
 	for _, root := range roots {
-		fmt.Fprintf(env.Err, "%s, fingerprint %s, valid until %s\n", output.Printable(root.Subject.CommonName), client.Fingerprint(root), root.NotAfter.Format(time.DateOnly))
+		fmt.Fprintf(env.Err, "%s, fingerprint %s, valid until %s\n", cli.Printable(root.Subject.CommonName), client.Fingerprint(root), root.NotAfter.Format(time.DateOnly))
 	}
 	_, err := env.Out.Write(text)
 	return err

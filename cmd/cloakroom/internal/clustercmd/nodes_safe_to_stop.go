@@ -12,18 +12,14 @@ import (
 	"cloakroom/cmd/cloakroom/health"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
-	"cloakroom/cmd/cloakroom/internal/probe"
-	"cloakroom/cmd/cloakroom/internal/waitflag"
 )
 
 // errNotSafe means that a node cannot be stopped now. errNeeded adds that this will not change until
 // an operator acts.
 var (
-	errNotSafe = exit.WithHint(exit.WithCode(exit.NotNow, errors.New("not safe to stop now")),
+	errNotSafe = cli.WithHint(cli.WithCode(cli.ExitNotNow, errors.New("not safe to stop now")),
 		"`cloakroom health` says what is missing. If a node is restarting or replicas are catching up, --wait waits for that.")
-	errNeeded = exit.WithHint(fmt.Errorf("%w, and waiting will not change that", errNotSafe), "")
+	errNeeded = cli.WithHint(fmt.Errorf("%w, and waiting will not change that", errNotSafe), "")
 )
 
 // stopAnswer says whether one node is safe to stop.
@@ -52,9 +48,9 @@ is well: "cloakroom health" does. In a rolling restart, run for each node:
 If waiting cannot help, as in a cluster of two nodes, --wait ends immediately and
 says what would.`,
 	}
-	return env.JSONFlag(waitflag.Add(dialer, c, 1, cli.WantNodeName, func(ctx context.Context, w *waitflag.Flag, args []string) error {
+	return env.JSONFlag(connect.AddWaitFlag(dialer, c, 1, cli.WantNodeName, func(ctx context.Context, w *connect.WaitFlag, args []string) error {
 		if !cloakroom.ValidName(args[0]) {
-			return exit.Usagef(cli.WantNodeName)
+			return cli.Usagef(cli.WantNodeName)
 		}
 		if w.Limit > 0 {
 			return awaitSafe(ctx, env, dialer, w, args[0])
@@ -76,7 +72,7 @@ func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswe
 		return stopAnswer{}, err
 	}
 	answer := stopAnswer{Node: name, Safe: safe, Reasons: append([]string{}, reasons...)}
-	if cluster, err := probe.ReadCluster(ctx, server); err == nil {
+	if cluster, err := ReadCluster(ctx, server); err == nil {
 		answer.Down = cluster.Down(name)
 		if report := cluster.Judge(); !report.OnlyElecting() {
 			answer.problems = report.Problems
@@ -88,7 +84,7 @@ func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswe
 	return answer, ctx.Err()
 }
 
-func awaitSafe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *waitflag.Flag, name string) error {
+func awaitSafe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *connect.WaitFlag, name string) error {
 	p, err := newProbe(ctx, env, dialer, true)
 	if err != nil {
 		return err
@@ -112,7 +108,7 @@ func awaitSafe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *wai
 }
 
 // probeSafe is askSafe at a node that may be down or starting.
-func probeSafe(ctx context.Context, p *probe.Probe, name string) (answer stopAnswer, err error) {
+func probeSafe(ctx context.Context, p *Probe, name string) (answer stopAnswer, err error) {
 	public, err := p.Public.PublicStatus(ctx)
 	if err == nil && public.Stage == "ready" {
 		if answer, err = askSafe(ctx, p.Operator, name); err == nil {
@@ -128,7 +124,7 @@ func probeSafe(ctx context.Context, p *probe.Probe, name string) (answer stopAns
 
 func printSafe(env *cli.Env, answer stopAnswer) error {
 	if env.JSON {
-		if err := output.JSON(env.Out, answer); err != nil {
+		if err := cli.PrintJSON(env.Out, answer); err != nil {
 			return err
 		}
 	} else if answer.Safe {
@@ -138,7 +134,7 @@ func printSafe(env *cli.Env, answer stopAnswer) error {
 		fmt.Fprintf(env.Err, "%s is down already, or cut off.\n", answer.Node)
 	}
 	for _, reason := range answer.Reasons {
-		fmt.Fprintln(env.Err, output.Printable(reason))
+		fmt.Fprintln(env.Err, cli.Printable(reason))
 	}
 	switch {
 	case answer.Action != "":
@@ -146,7 +142,7 @@ func printSafe(env *cli.Env, answer stopAnswer) error {
 	case !answer.Safe:
 		return fmt.Errorf("%s: %w", answer.Node, errNotSafe)
 	case len(answer.problems) > 0:
-		fmt.Fprintf(env.Err, "The cluster is not well: %s. `cloakroom health` says more.\n", output.Printable(answer.problems[0].Text))
+		fmt.Fprintf(env.Err, "The cluster is not well: %s. `cloakroom health` says more.\n", cli.Printable(answer.problems[0].Text))
 	}
 	return nil
 }

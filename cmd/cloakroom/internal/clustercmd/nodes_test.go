@@ -13,7 +13,6 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/failure"
 )
 
@@ -43,7 +42,7 @@ func TestADrainDoesNotWaitForAStoppedShard(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*drainTimeout)
 		defer cancel()
 		env := &cli.Env{Out: io.Discard, Err: io.Discard}
-		if err := waitForDrain(ctx, env, server, "n1", false); !errors.Is(err, errDrainStuck) || failure.ExitCode(err) != exit.NotNow {
+		if err := waitForDrain(ctx, env, server, "n1", false); !errors.Is(err, errDrainStuck) || failure.ExitCode(err) != cli.ExitNotNow {
 			t.Errorf("got %v, want %v", err, errDrainStuck)
 		}
 	})

@@ -14,8 +14,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/nodefile"
 )
 
@@ -38,7 +36,7 @@ func settingsShowCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 			return err
 		}
 		if env.JSON {
-			return output.JSON(env.Out, map[string][]client.Setting{"settings": list})
+			return cli.PrintJSON(env.Out, map[string][]client.Setting{"settings": list})
 		}
 		rows := [][]string{{"SETTING", "VALUE", "CAN BE CHANGED"}}
 		for _, s := range list {
@@ -48,7 +46,7 @@ func settingsShowCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 			}
 			rows = append(rows, []string{s.Name, s.Value, change})
 		}
-		return output.Table(env.Out, rows)
+		return cli.PrintTable(env.Out, rows)
 	})
 	return env.JSONFlag(c)
 }
@@ -99,17 +97,17 @@ func setSetting(ctx context.Context, env *cli.Env, server *client.Client, to cli
 	}
 	if !slices.Contains(names, to.Name) {
 		meant := nodefile.Meant(strings.ToLower(to.Name), names)
-		return exit.Usagef("there is no setting called %q%s", to.Name, cmp.Or(meant, ": `cloakroom settings show` lists them"))
+		return cli.Usagef("there is no setting called %q%s", to.Name, cmp.Or(meant, ": `cloakroom settings show` lists them"))
 	}
 	if err := server.ChangeSetting(ctx, to.Name, to.Value); err != nil {
 		if errors.Is(err, cloakroom.ErrMalformed) {
-			return exit.UsageError(err) // the request held only the user's input
+			return cli.UsageError(err) // the request held only the user's input
 		}
 		return err
 	}
 	if env.JSON {
-		return output.JSON(env.Out, to)
+		return cli.PrintJSON(env.Out, to)
 	}
-	_, err = fmt.Fprintf(env.Out, "%s is %s\n", output.Printable(to.Name), output.Printable(to.Value))
+	_, err = fmt.Fprintf(env.Out, "%s is %s\n", cli.Printable(to.Name), cli.Printable(to.Value))
 	return err
 }

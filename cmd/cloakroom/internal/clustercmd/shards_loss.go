@@ -14,9 +14,6 @@ import (
 	"cloakroom/cmd/cloakroom/health"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
-	"cloakroom/cmd/cloakroom/internal/probe"
 )
 
 func acceptLossCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -37,7 +34,7 @@ many subjects each had and asks for confirmation. Scripts must pass --yes.`,
 		for _, arg := range args {
 			shard, err := strconv.Atoi(arg)
 			if err != nil || shard < 0 || shard >= cloakroom.MaxShards {
-				return exit.Usagef("want the numbers of shards, as `shards list` shows them")
+				return cli.Usagef("want the numbers of shards, as `shards list` shows them")
 			}
 			shards = append(shards, shard)
 		}
@@ -76,9 +73,9 @@ func warnOfLastCopies(ctx context.Context, env *cli.Env, server *client.Client, 
 	if stopped == "" {
 		return
 	}
-	if cluster, err := probe.ReadCluster(ctx, server); err == nil && len(cluster.Unwiped) > 0 {
+	if cluster, err := ReadCluster(ctx, server); err == nil && len(cluster.Unwiped) > 0 {
 		fmt.Fprintf(env.Err, "Warning: the old folders of %s may hold the last copy of shard %s. `cloakroom recover --from` can use one only before the loss is accepted.\n",
-			output.Printable(strings.Join(cluster.Unwiped, ", ")), stopped)
+			cli.Printable(strings.Join(cluster.Unwiped, ", ")), stopped)
 	}
 }
 
@@ -86,7 +83,7 @@ const uncounted = "Equal numbers do not mean that nothing was lost: writes after
 
 func printLosses(env *cli.Env, losses []client.Loss) error {
 	if env.JSON {
-		return output.JSON(env.Out, map[string][]client.Loss{"losses": losses})
+		return cli.PrintJSON(env.Out, map[string][]client.Loss{"losses": losses})
 	}
 	if len(losses) == 0 {
 		_, err := fmt.Fprintln(env.Out, "No shard has a loss to accept.")
@@ -100,7 +97,7 @@ func printLosses(env *cli.Env, losses []client.Loss) error {
 		}
 		rows = append(rows, []string{fmt.Sprint(l.Shard), fmt.Sprint(l.Had), fmt.Sprint(l.Kept), then})
 	}
-	if err := output.Table(env.Out, rows); err != nil {
+	if err := cli.PrintTable(env.Out, rows); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintln(env.Out, "\n"+uncounted)

@@ -13,7 +13,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/internal/problem"
 )
 
@@ -26,7 +25,7 @@ sealed. If an unsealed node cannot check your token yet, it shows what is public
 exits with 3. Scripts that need a verdict use "cloakroom health".`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			err := showStatus(c.Context(), env, dialer, func(out io.Writer, document json.RawMessage) error { return output.JSON(out, document) }, overview)
+			err := showStatus(c.Context(), env, dialer, func(out io.Writer, document json.RawMessage) error { return cli.PrintJSON(out, document) }, overview)
 			if problem.Temporary(err) && !env.JSON && showPublic(c.Context(), env, dialer) {
 				return fmt.Errorf("the node shows only its public status now: %w", err)
 			}
@@ -44,7 +43,7 @@ func showPublic(ctx context.Context, env *cli.Env, dialer *connect.Dialer) bool 
 	}
 	defer server.Close()
 	public, err := server.PublicStatus(ctx)
-	return err == nil && public.Stage != "" && output.Table(env.Out, publicRows(&public)) == nil
+	return err == nil && public.Stage != "" && cli.PrintTable(env.Out, publicRows(&public)) == nil
 }
 
 // showStatus fetches the status document. With --json it passes the document to asJSON. Otherwise it
@@ -69,7 +68,7 @@ func showStatus(ctx context.Context, env *cli.Env, dialer *connect.Dialer, asJSO
 	if err != nil {
 		return errors.New("read status: not valid JSON")
 	}
-	return output.Table(env.Out, lines)
+	return cli.PrintTable(env.Out, lines)
 }
 
 func shardsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -100,5 +99,5 @@ func printShards(out io.Writer, document json.RawMessage) error {
 	if all.Sealed {
 		return cloakroom.ErrSealed
 	}
-	return output.JSON(out, part)
+	return cli.PrintJSON(out, part)
 }

@@ -12,8 +12,8 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/health"
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/failure"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
@@ -53,9 +53,9 @@ func overview(document []byte) ([][]string, error) {
 		{"nodes", s.nodes()},
 		{"directory", fmt.Sprintf("led by %s, %s", cmp.Or(s.Directory.Leader, "nobody"), tolerance(&s.Directory))},
 		{"shards", s.shards()},
-		{"keys and buffers", fmt.Sprintf("%s, lock %s, %s locked", s.Memory.Backend, s.Memory.Lock, output.FormatBytes(s.Memory.Locked["keys"]+s.Memory.Locked["pool"]))},
-		{"record memory", fmt.Sprintf("%s of %s used, locked: %s", output.FormatBytes(s.Arena.Used), output.FormatBytes(cmp.Or(s.Arena.Deposits, s.Arena.Limit)), yesNo(s.Memory.ArenaLocked))},
-		{"request buffers", fmt.Sprintf("%s of %s in use, %d requests refused", output.FormatBytes(int64(s.Pool.InUse)), output.FormatBytes(int64(s.Pool.Total)), s.Pool.Refused)},
+		{"keys and buffers", fmt.Sprintf("%s, lock %s, %s locked", s.Memory.Backend, s.Memory.Lock, cli.FormatBytes(s.Memory.Locked["keys"]+s.Memory.Locked["pool"]))},
+		{"record memory", fmt.Sprintf("%s of %s used, locked: %s", cli.FormatBytes(s.Arena.Used), cli.FormatBytes(cmp.Or(s.Arena.Deposits, s.Arena.Limit)), yesNo(s.Memory.ArenaLocked))},
+		{"request buffers", fmt.Sprintf("%s of %s in use, %d requests refused", cli.FormatBytes(int64(s.Pool.InUse)), cli.FormatBytes(int64(s.Pool.Total)), s.Pool.Refused)},
 		{"register erasure", s.Memory.Erasure},
 	}
 	if r := s.Restore; r != nil && !r.Accepted {
@@ -64,11 +64,11 @@ func overview(document []byte) ([][]string, error) {
 	rows = append(rows, adviceRows(&public)...)
 	rows = append(rows, backupRows(&s.BackupStatus)...)
 	if k := s.Keys; k != nil && k.Phase != sysapi.PhaseIdle {
-		rows = append(rows, []string{"key rotation", output.Printable("in the phase " + k.Phase + ": see `cloakroom keys show`")})
+		rows = append(rows, []string{"key rotation", cli.Printable("in the phase " + k.Phase + ": see `cloakroom keys show`")})
 	}
 	rows = append(rows, s.lossRows()...)
 	for _, d := range s.Duplicates {
-		rows = append(rows, []string{"unique", output.Printable(health.DuplicatesText(d))})
+		rows = append(rows, []string{"unique", cli.Printable(health.DuplicatesText(d))})
 	}
 	rows = append(rows, s.nearlyFull()...)
 	rows = append(rows, searchRows(&s.SearchStatus)...)
@@ -82,7 +82,7 @@ func overview(document []byte) ([][]string, error) {
 	rows = append(rows, accessRows(s.Access)...)
 	for _, n := range s.Nodes {
 		for _, w := range n.Warnings {
-			rows = append(rows, []string{output.Printable(w.Kind), output.Printable(w.Text + ": " + w.Action)})
+			rows = append(rows, []string{cli.Printable(w.Kind), cli.Printable(w.Text + ": " + w.Action)})
 		}
 	}
 	if s.ClockSkew {
@@ -185,16 +185,16 @@ func (s *nodeStatus) nodes() string {
 func (s *nodeStatus) nearlyFull() (rows [][]string) {
 	for _, n := range s.Nodes {
 		if n.Name == s.Node && n.DiskFree > 0 {
-			rows = append(rows, []string{"disk", output.FormatBytes(n.DiskFree) + " free in the folder of this node"})
+			rows = append(rows, []string{"disk", cli.FormatBytes(n.DiskFree) + " free in the folder of this node"})
 		}
 	}
 	for _, n := range s.Nodes {
 		if n.DiskLow {
 			rows = append(rows, []string{"nearly full", fmt.Sprintf("the disk of %s, %s free: make room there; with less than %s the cluster may refuse changes",
-				n.Name, output.FormatBytes(n.DiskFree), output.FormatBytes(node.MinFreeSpace))})
+				n.Name, cli.FormatBytes(n.DiskFree), cli.FormatBytes(node.MinFreeSpace))})
 		}
 		if n.MemoryLow {
-			rows = append(rows, []string{"nearly full", fmt.Sprintf("the record memory of %s, %s left for deposits: raise its memory.limit, or erase subjects", n.Name, output.FormatBytes(n.MemoryFree))})
+			rows = append(rows, []string{"nearly full", fmt.Sprintf("the record memory of %s, %s left for deposits: raise its memory.limit, or erase subjects", n.Name, cli.FormatBytes(n.MemoryFree))})
 		}
 	}
 	return rows
@@ -330,9 +330,9 @@ func yesNo(b bool) string {
 func searchRows(s *sysapi.SearchStatus) [][]string {
 	var fields []string
 	for _, f := range s.Search {
-		state := output.Printable(f.Field) + " ready"
+		state := cli.Printable(f.Field) + " ready"
 		if f.State != "ready" {
-			state = fmt.Sprintf("%s %d of %d shards", output.Printable(f.Field), f.Indexed, f.Shards)
+			state = fmt.Sprintf("%s %d of %d shards", cli.Printable(f.Field), f.Indexed, f.Shards)
 		}
 		if f.State == "no-memory" {
 			state += " (record memory is full: raise memory.limit)"
@@ -342,7 +342,7 @@ func searchRows(s *sysapi.SearchStatus) [][]string {
 	if len(fields) == 0 {
 		return nil
 	}
-	return [][]string{{"search index", strings.Join(fields, ", ") + "; " + output.FormatBytes(s.SearchBytes)}}
+	return [][]string{{"search index", strings.Join(fields, ", ") + "; " + cli.FormatBytes(s.SearchBytes)}}
 }
 
 // adviceRows returns the status rows that explain why a node does not serve or cannot rejoin.

@@ -1,8 +1,3 @@
-// Package connect makes the clients with which commands call a node, and verifies the node before any
-// token is sent.
-//
-// [Dialer.API] and [Dialer.WithAPI] reach the API port. A command for the operator port passes itself
-// to [UseOperatorPort], which changes the default of --addr, and then calls [Dialer.WithOperator].
 package connect
 
 import (
@@ -18,10 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/address"
 	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/internal/idtext"
 )
 
@@ -45,7 +37,7 @@ func NewDialer(env *cli.Env) *Dialer { return &Dialer{env: env} }
 // AddFlags adds the flags that all commands have to root.
 func (d *Dialer) AddFlags(root *cobra.Command) {
 	flags := root.PersistentFlags()
-	flags.StringVar(&d.Addr, "addr", cmp.Or(os.Getenv("CLOAKROOM_ADDR"), address.Default), "address of the server (CLOAKROOM_ADDR)")
+	flags.StringVar(&d.Addr, "addr", cmp.Or(os.Getenv("CLOAKROOM_ADDR"), DefaultAddress), "address of the server (CLOAKROOM_ADDR)")
 	flags.StringVar(&d.Fingerprint, "fingerprint", os.Getenv("CLOAKROOM_FINGERPRINT"), "fingerprint of the node or of its cluster, for the first contact (CLOAKROOM_FINGERPRINT)")
 	flags.StringVar(&d.TokenFile, "token-file", os.Getenv("CLOAKROOM_TOKEN_FILE"), "file with the token, - for standard input (CLOAKROOM_TOKEN_FILE)")
 	flags.Lookup("token-file").DefValue = "" // users may put the token itself there, and the help would show it
@@ -110,7 +102,7 @@ func (d *Dialer) APIForEachNode(options ...func(*client.Config)) (nodes []*clien
 		return nil, err
 	}
 	cfg.Token = token
-	if output.IsTerminal(d.env.Err) && !d.HasProgressBar {
+	if cli.IsTerminal(d.env.Err) && !d.HasProgressBar {
 		var once sync.Once // per command, however many requests it sends
 		cfg.Slow = func() { once.Do(func() { fmt.Fprintln(d.env.Err, "No answer yet: waiting for a leader…") }) }
 	}
@@ -125,7 +117,7 @@ func (d *Dialer) APIForEachNode(options ...func(*client.Config)) (nodes []*clien
 		cfg.Addr = strings.Join(slices.Concat(addrs[i:], addrs[:i]), ",")
 		server, err := client.New(cfg)
 		if err != nil {
-			return nil, exit.UsageError(err)
+			return nil, cli.UsageError(err)
 		}
 		nodes = append(nodes, server)
 	}

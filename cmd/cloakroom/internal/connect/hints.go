@@ -13,10 +13,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/charset"
-	"cloakroom/cmd/cloakroom/internal/address"
 	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/known"
 	"cloakroom/internal/dates"
 )
 
@@ -24,7 +21,7 @@ import (
 // exit code of err.
 func (d *Dialer) Hint(err error, code int) string {
 	hint := certificateHint(err)
-	if (code == exit.Usage || hint != "") && hasByteOrderMark(d.CACert) {
+	if (code == cli.ExitUsage || hint != "") && hasByteOrderMark(d.CACert) {
 		return "The file of --cacert begins with a byte order mark, as PowerShell's > writes it. Save it as plain ASCII."
 	}
 	if unreachable, ok := errors.AsType[*client.UnreachableError](err); ok && hint == "" {
@@ -54,13 +51,13 @@ func certificateHint(err error) string {
 
 // FingerprintHint returns advice for a server with an unknown or changed fingerprint.
 func (d *Dialer) FingerprintHint(e *client.FingerprintError) string {
-	if !address.HasPort(e.Host) {
+	if !HasPort(e.Host) {
 		return d.port.portHint(e.Host)
 	}
 	if e.Want == "" {
 		return "Nothing was sent. Compare that fingerprint with the one that `node init` or `backup restore` printed, or that the node's log shows; if they are the same, give it once: --fingerprint " + e.Node
 	}
-	if servers, err := known.Read(); err == nil && servers.Replaced(e) {
+	if servers, err := ReadKnown(); err == nil && servers.Replaced(e) {
 		return "Nothing was sent. The node seems to have been replaced: the same cluster has certified the new key for this address. " +
 			"Check that `cloakroom nodes list`, asked at another node, shows the new fingerprint for it. " +
 			"If not, somebody may be intercepting the connection. If it does, give it once: --fingerprint " + e.Node
@@ -73,18 +70,18 @@ func (k portKind) unreachableHint(e *client.UnreachableError) string {
 	if !e.NothingSent() {
 		return "The request got no answer. If it was a change, it may or may not have been done. Check the current state, if necessary at another node (--addr). If this happens again, check the port: by default the API uses 8200 and the operator listener 8201."
 	}
-	if !address.HasPort(e.Host) {
+	if !HasPort(e.Host) {
 		return k.portHint(e.Host)
 	}
 	hint := "Is the server running there? Check it with `systemctl status cloakroom` on that machine, or name another address: --addr or CLOAKROOM_ADDR."
 	if k != apiPort {
 		hint = "Is the node running there? Check it with `systemctl status cloakroom` on that machine, or name the operator listener of another node: --addr or CLOAKROOM_OPERATOR_ADDR."
 	}
-	if k == apiPort && address.IsLoopback(e.Host) {
+	if k == apiPort && IsLoopback(e.Host) {
 		hint += " To try Cloakroom without a cluster, start `cloakroom dev`."
 	}
-	if k == operatorOrDevPort && address.IsLoopback(e.Host) {
-		hint += " A `cloakroom dev` answers this command, too: --addr http://" + address.Default
+	if k == operatorOrDevPort && IsLoopback(e.Host) {
+		hint += " A `cloakroom dev` answers this command, too: --addr http://" + DefaultAddress
 	}
 	return hint
 }

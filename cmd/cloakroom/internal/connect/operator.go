@@ -16,10 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/address"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/known"
-	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/cli"
 )
 
 // Operator returns a client for the operator port. The client verifies the server by a fingerprint
@@ -42,7 +39,7 @@ func (d *Dialer) OperatorFor(ctx context.Context, token client.Token) (*client.C
 	switch {
 	case d.CACert != "":
 		cfg.CACert = d.CACert
-	case address.IsPlain(addr):
+	case IsPlain(addr):
 	default:
 		if err := d.pinServer(ctx, &cfg); err != nil {
 			return nil, err
@@ -50,7 +47,7 @@ func (d *Dialer) OperatorFor(ctx context.Context, token client.Token) (*client.C
 	}
 	server, err := client.New(cfg)
 	if err != nil {
-		return nil, exit.UsageError(err)
+		return nil, cli.UsageError(err)
 	}
 	return server, nil
 }
@@ -81,11 +78,11 @@ func (d *Dialer) explainNoRoute(ctx context.Context, err error) error {
 	if unknown != nil || node.Stage == "" {
 		return err
 	}
-	older := fmt.Errorf("the node at %s is older than this command, and has no such call: it runs version %s", address.Host(d.Addr), node.Version)
-	return exit.WithHint(older, "Nothing was done. Update that node first (docs/operate/upgrade.md), or ask one that is updated: there, `cloakroom nodes list` shows each node's version.")
+	older := fmt.Errorf("the node at %s is older than this command, and has no such call: it runs version %s", Host(d.Addr), node.Version)
+	return cli.WithHint(older, "Nothing was done. Update that node first (docs/operate/upgrade.md), or ask one that is updated: there, `cloakroom nodes list` shows each node's version.")
 }
 
-var errAddressList = exit.Usagef("this command talks to one node: give --addr one address, not a list")
+var errAddressList = cli.Usagef("this command talks to one node: give --addr one address, not a list")
 
 // pinServer sets cfg.Peer, so that the client accepts only the server with the right fingerprint.
 func (d *Dialer) pinServer(ctx context.Context, cfg *client.Config) error {
@@ -94,16 +91,16 @@ func (d *Dialer) pinServer(ctx context.Context, cfg *client.Config) error {
 	}
 	if d.Fingerprint != "" {
 		if err := client.CheckFingerprint(d.Fingerprint); err != nil {
-			return exit.Usagef("--fingerprint: %w", err)
+			return cli.Usagef("--fingerprint: %w", err)
 		}
-	} else if cfg.Peer = known.LocalPeer(address.Host(cfg.Addr)); cfg.Peer != nil {
+	} else if cfg.Peer = LocalPeer(Host(cfg.Addr)); cfg.Peer != nil {
 		return nil
 	}
-	servers, err := known.Read()
+	servers, err := ReadKnown()
 	if err != nil {
 		return err
 	}
-	host := address.Host(cfg.Addr)
+	host := Host(cfg.Addr)
 	cfg.Peer = servers.Peer(host, d.Fingerprint)
 	if d.Fingerprint != "" || servers.Has(host) {
 		return nil
@@ -115,22 +112,22 @@ func (d *Dialer) pinServer(ctx context.Context, cfg *client.Config) error {
 // on its host is known. With `api.tls: internal`, the certificate comes from the cluster's own CA.
 // Other certificates get the usual TLS verification.
 func (d *Dialer) pinAPIServer(cfg *client.Config) error {
-	host := address.Host(cfg.Addr)
-	if cfg.CACert != "" || address.IsPlain(cfg.Addr) {
+	host := Host(cfg.Addr)
+	if cfg.CACert != "" || IsPlain(cfg.Addr) {
 		return nil
 	}
 	if d.Fingerprint != "" {
 		return d.pinServer(context.Background(), cfg)
 	}
-	cfg.Peer = known.LocalPeer(host)
-	if cfg.Peer != nil || cfg.Addr == host && address.IsLoopback(host) {
+	cfg.Peer = LocalPeer(host)
+	if cfg.Peer != nil || cfg.Addr == host && IsLoopback(host) {
 		return nil
 	}
-	servers, err := known.Read()
+	servers, err := ReadKnown()
 	if err != nil {
 		return err // the unreadable file may hold a pin for this server
 	}
-	if servers.Has(host) || !address.IsLoopback(host) && servers.HasHost(host) {
+	if servers.Has(host) || !IsLoopback(host) && servers.HasHost(host) {
 		cfg.Peer = servers.Peer(host, "")
 	}
 	return nil // an unknown server is verified by host name and CA
@@ -140,16 +137,16 @@ func (d *Dialer) pinAPIServer(cfg *client.Config) error {
 // advertises only host and port, so DetectAPI tries whether a known cluster has certified the server there.
 func (d *Dialer) DetectAPI(ctx context.Context) (client.Config, error) {
 	cfg, err := d.apiConfig()
-	if err != nil || cfg.Peer != nil || cfg.CACert != "" || address.IsPlain(cfg.Addr) {
+	if err != nil || cfg.Peer != nil || cfg.CACert != "" || IsPlain(cfg.Addr) {
 		return cfg, err
 	}
-	servers, err := known.Read()
+	servers, err := ReadKnown()
 	if err != nil {
 		return cfg, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	host := address.Host(cfg.Addr)
+	host := Host(cfg.Addr)
 	if peer := servers.Peer(host, ""); handshake(ctx, host, peer) == nil {
 		cfg.Addr, cfg.Peer = "https://"+host, peer
 	}
@@ -158,14 +155,14 @@ func (d *Dialer) DetectAPI(ctx context.Context) (client.Config, error) {
 
 // noTLSError returns the error for a server that does not speak TLS, and so is not an operator port.
 func noTLSError(host string) error {
-	return exit.WithHint(errors.New(host+" speaks no TLS, so it is not the operator listener of a node"),
+	return cli.WithHint(errors.New(host+" speaks no TLS, so it is not the operator listener of a node"),
 		"Nothing was sent. Name the operator listener of a node with --addr or CLOAKROOM_OPERATOR_ADDR. To reach your own `cloakroom dev` without TLS: --addr http://"+host)
 }
 
 // CheckTLS returns an error if addr needs TLS, and the server there answers without it.
 func CheckTLS(ctx context.Context, addr string) error {
-	if !address.IsPlain(addr) && errors.As(handshake(ctx, address.Host(addr), anyPeer), new(tls.RecordHeaderError)) {
-		return noTLSError(address.Host(addr))
+	if !IsPlain(addr) && errors.As(handshake(ctx, Host(addr), anyPeer), new(tls.RecordHeaderError)) {
+		return noTLSError(Host(addr))
 	}
 	return nil
 }
@@ -173,7 +170,7 @@ func CheckTLS(ctx context.Context, addr string) error {
 // firstContact shakes hands with an unknown server before any request is sent. At a terminal it asks
 // the user to confirm the fingerprint. It refuses a server without TLS, because any local user can
 // listen on the port of a stopped node.
-func (d *Dialer) firstContact(ctx context.Context, cfg *client.Config, servers *known.Servers, host string) error {
+func (d *Dialer) firstContact(ctx context.Context, cfg *client.Config, servers *KnownServers, host string) error {
 	err := handshake(ctx, host, cfg.Peer)
 	var mismatch *client.FingerprintError
 	var notTLS tls.RecordHeaderError
@@ -182,10 +179,10 @@ func (d *Dialer) firstContact(ctx context.Context, cfg *client.Config, servers *
 		return noTLSError(host)
 	case !errors.As(err, &mismatch):
 		return nil // the server is accepted, or the request will report the error
-	case !output.IsTerminal(d.env.In) || !output.IsTerminal(d.env.Err) || d.TokenFile == "-":
+	case !cli.IsTerminal(d.env.In) || !cli.IsTerminal(d.env.Err) || d.TokenFile == "-":
 		return err
 	}
-	fmt.Fprintf(d.env.Err, "%s is not known yet. It shows the fingerprint\n\n  %s\n\nIs that the one that `node init`, or the log of that node, shows? (yes/no) ", output.Printable(host), mismatch.Node)
+	fmt.Fprintf(d.env.Err, "%s is not known yet. It shows the fingerprint\n\n  %s\n\nIs that the one that `node init`, or the log of that node, shows? (yes/no) ", cli.Printable(host), mismatch.Node)
 	answer, err := bufio.NewReader(io.LimitReader(d.env.Stdin(), 64)).ReadString('\n')
 	if err != nil || strings.TrimSpace(answer) != "yes" {
 		return mismatch
@@ -216,7 +213,7 @@ func handshake(ctx context.Context, host string, peer func(node, cluster string)
 func (d *Dialer) ProbeConfig(ctx context.Context, withToken bool) (client.Config, error) {
 	cfg := client.Config{Addr: d.Addr, CACert: d.CACert, Timeout: d.Timeout, Retries: -1}
 	switch {
-	case d.CACert != "" || address.IsPlain(d.Addr):
+	case d.CACert != "" || IsPlain(d.Addr):
 	case strings.Contains(d.Addr, ","):
 		return cfg, errAddressList
 	case withToken:
@@ -227,9 +224,9 @@ func (d *Dialer) ProbeConfig(ctx context.Context, withToken bool) (client.Config
 		cfg.Peer = anyPeer
 	default:
 		if err := client.CheckFingerprint(d.Fingerprint); err != nil {
-			return cfg, exit.Usagef("--fingerprint: %w", err)
+			return cfg, cli.Usagef("--fingerprint: %w", err)
 		}
-		cfg.Peer = client.Pin(address.Host(d.Addr), d.Fingerprint)
+		cfg.Peer = client.Pin(Host(d.Addr), d.Fingerprint)
 	}
 	return cfg, nil
 }

@@ -9,7 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/privacycmd"
 	"cloakroom/internal/actions"
 	"cloakroom/internal/idtext"
@@ -140,7 +140,7 @@ func (s *Server) call(ctx context.Context, name string, r *request) (result any,
 		return err
 	})
 	if c.api && errors.As(err, new(*client.UnreachableError)) {
-		err = exit.WithHint(err, "That is the address of the API. If the nodes run, start the console again with the right one in `--api-addr`.")
+		err = cli.WithHint(err, "That is the address of the API. If the nodes run, start the console again with the right one in `--api-addr`.")
 	}
 	if err != nil && c.change {
 		err = changeError{err}

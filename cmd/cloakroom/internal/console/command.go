@@ -13,12 +13,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/address"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/failure"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 // options are the flags of ui.
@@ -74,7 +71,7 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 		opts.tokenFiles = []string{dialer.TokenFile}
 	}
 	if len(opts.tokenFiles) == 0 {
-		return exit.Usagef("name the file of each token with --token-file")
+		return cli.Usagef("name the file of each token with --token-file")
 	}
 	dialer.Timeout = max(dialer.Timeout, minTimeout)
 	cfg := Config{
@@ -82,13 +79,13 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 		API: func(advertised []string) ([]client.Config, error) {
 			return apiConfigs(ctx, dialer, opts.api, advertised)
 		},
-		Hint: func(err error) string { return failure.Hint(dialer, err, exit.Failed) },
+		Hint: func(err error) string { return failure.Hint(dialer, err, cli.ExitFailed) },
 		SignedIn: func(next string) {
 			fmt.Fprintf(env.Out, "A page has signed in. To replace it, open:\n\n  %s\n\n", next)
 		},
 	}
 	if dialer.CACert != "" {
-		cfg.Flags = "--cacert " + output.ShellQuote(dialer.CACert)
+		cfg.Flags = "--cacert " + cli.ShellQuote(dialer.CACert)
 	}
 	for _, file := range opts.tokenFiles {
 		token, err := env.ReadToken(file)
@@ -103,7 +100,7 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 	}
 	server, err := Start(cfg)
 	if errors.Is(err, ErrNotLoopback) {
-		return exit.Usagef("--listen: %w", err)
+		return cli.Usagef("--listen: %w", err)
 	} else if err != nil {
 		return err
 	}
@@ -134,7 +131,7 @@ func operatorConfigs(ctx context.Context, dialer *connect.Dialer) (configs []cli
 		}
 		c, err := client.New(cfg)
 		if err != nil {
-			return nil, exit.UsageError(err)
+			return nil, cli.UsageError(err)
 		}
 		first, cancel := context.WithTimeout(ctx, askTimeout)
 		_, err = c.PublicStatus(first)
@@ -156,7 +153,7 @@ func apiConfigs(ctx context.Context, dialer *connect.Dialer, named string, adver
 	one := *dialer
 	one.Fingerprint = "" // operatorConfigs has made the cluster known
 	if named != "" || len(advertised) == 0 {
-		advertised = split(cmp.Or(named, address.Default))
+		advertised = split(cmp.Or(named, connect.DefaultAddress))
 	}
 	for _, addr := range advertised {
 		one.Addr = strings.TrimSpace(addr)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/probe"
+	"cloakroom/cmd/cloakroom/internal/clustercmd"
 )
 
 // drainNode begins or cancels a drain. It refuses one that cannot finish.
@@ -31,7 +31,7 @@ func removeNode(ctx context.Context, c *client.Client, r *request) error {
 
 // checkRemoval asks for the status now, since that of the page may be old.
 func checkRemoval(ctx context.Context, c *client.Client, name string, dead bool) error {
-	cluster, err := probe.ReadCluster(ctx, c)
+	cluster, err := clustercmd.ReadCluster(ctx, c)
 	if err != nil {
 		return fmt.Errorf("nothing was done, because the node gave no status: %v", err) // not wrapped: the outcome is known
 	}

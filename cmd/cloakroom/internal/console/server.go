@@ -21,9 +21,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 //go:embed static/*.html static/*.css static/*.js static/*.svg
@@ -198,7 +197,7 @@ type refusal struct {
 
 // describe words an error for the page.
 func (s *Server) describe(err error) refusal {
-	f := refusal{Text: output.ErrorText(err)}
+	f := refusal{Text: cli.ErrorText(err)}
 	if p, ok := errors.AsType[*client.Problem](err); ok {
 		f.Kind = p.Name()
 		if p.Detail != "" && len(p.Faults) == 0 {
@@ -210,7 +209,7 @@ func (s *Server) describe(err error) refusal {
 		if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 			f.Text = "The cluster has not confirmed the change in time. That can take half a minute after a node has failed."
 		}
-	} else if hint, given := exit.HintOf(err); given {
+	} else if hint, given := cli.HintOf(err); given {
 		f.Hint = hint
 	} else if s.cfg.Hint != nil {
 		f.Hint = s.cfg.Hint(err)

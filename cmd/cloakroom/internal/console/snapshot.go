@@ -11,8 +11,8 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/health"
-	"cloakroom/cmd/cloakroom/internal/output"
-	"cloakroom/cmd/cloakroom/internal/probe"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/clustercmd"
 	"cloakroom/internal/actions"
 )
 
@@ -124,7 +124,7 @@ func adviseForDevelopment(r *health.Report) {
 }
 
 // rankOf orders the answers of nodes by how much they tell.
-func rankOf(r *probe.Result) int {
+func rankOf(r *clustercmd.ProbeResult) int {
 	switch {
 	case r.Report.Has("unreachable"):
 		return 0
@@ -151,12 +151,12 @@ func advertised(nodes []client.Node) (list []string) {
 }
 
 // ask learns from one node what the tokens may do, and then all that they may see of the cluster.
-func (s *Server) ask(ctx context.Context, address int) (probe.Result, []client.Node) {
+func (s *Server) ask(ctx context.Context, address int) (clustercmd.ProbeResult, []client.Node) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	p := probe.Probe{Addr: s.operators.configs[address].Addr}
-	unreachable := func(err error) (probe.Result, []client.Node) {
-		return probe.Result{Report: health.Unreachable(p.Addr, output.ErrorText(err))}, nil
+	p := clustercmd.Probe{Addr: s.operators.configs[address].Addr}
+	unreachable := func(err error) (clustercmd.ProbeResult, []client.Node) {
+		return clustercmd.ProbeResult{Report: health.Unreachable(p.Addr, cli.ErrorText(err))}, nil
 	}
 	var err error
 	if p.Public, err = s.operators.client(address, client.Token{}); err != nil {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/node"
 )
@@ -156,7 +155,7 @@ func lowDiskWarning(folder string, freeSpace func(folder string) (uint64, error)
 	if err != nil || free >= node.MinFreeSpace {
 		return ""
 	}
-	return fmt.Sprintf("%s are free in %s: with less than %s the cluster may refuse changes, and with none the node stalls until there is room", output.FormatBytes(int64(free)), folder, output.FormatBytes(node.MinFreeSpace))
+	return fmt.Sprintf("%s are free in %s: with less than %s the cluster may refuse changes, and with none the node stalls until there is room", cli.FormatBytes(int64(free)), folder, cli.FormatBytes(node.MinFreeSpace))
 }
 
 // memoryLockWarning returns a warning if a node with this process's limits could not lock or hide
@@ -184,7 +183,7 @@ func memoryLimitWarning(limit int64, budget *node.Budget) string {
 		return ""
 	}
 	return fmt.Sprintf("%s is more than the %s of %s: the kernel kills the node before it refuses deposits. Without memory.limit it would take %s",
-		output.FormatBytes(limit), output.FormatBytes(budget.There), budget.Whose(), output.FormatBytes(budget.Records))
+		cli.FormatBytes(limit), cli.FormatBytes(budget.There), budget.Whose(), cli.FormatBytes(budget.Records))
 }
 
 // permissionWarnings lists the node's files that other users can read. flags are those of `node run`.

@@ -14,8 +14,6 @@ import (
 
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/node"
 )
@@ -39,12 +37,12 @@ func configFlag(c *cobra.Command, path *string) *cobra.Command {
 // readConfig reads the file that --config names.
 func readConfig(path string) (*nodefile.File, error) {
 	if path == "" {
-		return nil, exit.Usagef("name the configuration file: --config FILE")
+		return nil, cli.Usagef("name the configuration file: --config FILE")
 	}
 	file, err := nodefile.Read(path)
 	var faults nodefile.Faults
 	if errors.As(err, &faults) {
-		return nil, exit.UsageError(err)
+		return nil, cli.UsageError(err)
 	}
 	return file, err
 }
@@ -84,21 +82,21 @@ Warnings leave the exit code at 0.`,
 				return err
 			}
 			if faults := append(checkFilesAndFolders(file), checkShareCommands(c.Context(), env, file, run.shareCommands)...); len(faults) > 0 {
-				return exit.UsageError(nodefile.Faults{Path: path, List: faults})
+				return cli.UsageError(nodefile.Faults{Path: path, List: faults})
 			}
-			fmt.Fprintf(env.Out, "%s is fine: node %s, data in %s\n", output.Printable(path), file.Node.Name, output.Printable(file.Node.Data))
+			fmt.Fprintf(env.Out, "%s is fine: node %s, data in %s\n", cli.Printable(path), file.Node.Name, cli.Printable(file.Node.Data))
 			budget, err := node.FindBudget()
 			if err != nil && file.Memory.Limit == 0 {
 				return err
 			}
 			if file.Memory.Limit == 0 {
-				fmt.Fprintf(env.Out, "records may take up to %s on this machine; memory.limit changes that\n", output.FormatBytes(budget.Records))
+				fmt.Fprintf(env.Out, "records may take up to %s on this machine; memory.limit changes that\n", cli.FormatBytes(budget.Records))
 			}
 			if err != nil {
 				budget.There = math.MaxInt64 // unknown, so assume no limit
 			}
 			for _, warning := range append(startWarnings(c.Context(), file, &budget), permissionWarnings(file, &run)...) {
-				fmt.Fprintf(env.Err, "warning: %s\n", output.Printable(warning.String()))
+				fmt.Fprintf(env.Err, "warning: %s\n", cli.Printable(warning.String()))
 			}
 			return nil
 		},

@@ -8,8 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"cloakroom/cmd/cloakroom/internal/address"
-	"cloakroom/cmd/cloakroom/internal/known"
+	"cloakroom/cmd/cloakroom/internal/connect"
 )
 
 // fingerprintFile publishes a running node's fingerprints to the commands on this machine. It writes
@@ -19,13 +18,13 @@ type fingerprintFile struct {
 	path   string
 
 	mu      sync.Mutex
-	written known.Identity
+	written connect.Identity
 }
 
 func (s *server) newFingerprintFile() *fingerprintFile {
 	// The API address is unique among the nodes on this machine.
-	name := known.FilePrefix + strings.NewReplacer(":", "-", "[", "", "]", "").Replace(s.file.API.Listen) + ".json"
-	return &fingerprintFile{daemon: s, path: filepath.Join(known.RuntimeFolders()[0], name)}
+	name := connect.FingerprintsPrefix + strings.NewReplacer(":", "-", "[", "", "]", "").Replace(s.file.API.Listen) + ".json"
+	return &fingerprintFile{daemon: s, path: filepath.Join(connect.RuntimeFolders()[0], name)}
 }
 
 // update writes the fingerprints if they have changed. Failures are only logged, because the runtime
@@ -33,24 +32,24 @@ func (s *server) newFingerprintFile() *fingerprintFile {
 func (n *fingerprintFile) update() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	f, own := n.daemon.file, known.Identity{Node: n.daemon.node.Fingerprint(), Cluster: n.daemon.node.ClusterFingerprint()}
+	f, own := n.daemon.file, connect.Identity{Node: n.daemon.node.Fingerprint(), Cluster: n.daemon.node.ClusterFingerprint()}
 	if own == n.written {
 		return
 	}
 	n.written = own
 	addrs := ownAddresses(f.Operator.Listen, f.Cluster.Advertise)
-	mine, err := known.Read()
+	mine, err := connect.ReadKnown()
 	if err == nil && len(addrs) > 0 {
 		err = mine.Remember(addrs[0], own.Node, own.Cluster)
 	}
 	if f.API.TLS == "internal" {
 		addrs = append(addrs, ownAddresses(f.API.Listen, f.Cluster.Advertise)...) // api.advertise may be a load balancer
 	}
-	servers := map[string]known.Identity{}
+	servers := map[string]connect.Identity{}
 	for _, addr := range addrs {
 		servers[addr] = own
 	}
-	if err := errors.Join(err, known.Write(n.path, servers, 0o644)); err != nil {
+	if err := errors.Join(err, connect.WriteKnown(n.path, servers, 0o644)); err != nil {
 		n.daemon.log.Debug("own fingerprint not noted everywhere", "error", err)
 	}
 }
@@ -58,7 +57,7 @@ func (n *fingerprintFile) update() {
 // remove deletes the file in the runtime folder, but only if update has written it. If this node
 // could not open its ports, the file may belong to another node.
 func (n *fingerprintFile) remove() {
-	if n.written != (known.Identity{}) {
+	if n.written != (connect.Identity{}) {
 		_ = os.Remove(n.path) // there may be no runtime folder
 	}
 }
@@ -67,7 +66,7 @@ func (n *fingerprintFile) remove() {
 // advertised is the node's cluster address. It returns nil for a unix socket, which needs no fingerprint.
 func ownAddresses(listen, advertised string) (addrs []string) {
 	host, port, err := net.SplitHostPort(listen)
-	if err != nil || address.IsPlain(listen) {
+	if err != nil || connect.IsPlain(listen) {
 		return nil
 	}
 	hosts := []string{host}
@@ -79,7 +78,7 @@ func ownAddresses(listen, advertised string) (addrs []string) {
 	case host == "localhost":
 		hosts = append(hosts, "127.0.0.1")
 	}
-	if name, _, err := net.SplitHostPort(advertised); err == nil && !address.IsLoopback(listen) {
+	if name, _, err := net.SplitHostPort(advertised); err == nil && !connect.IsLoopback(listen) {
 		hosts = append(hosts, name)
 	}
 	for _, host := range hosts {

@@ -16,7 +16,6 @@ import (
 
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/gateway"
 	"cloakroom/cmd/cloakroom/systemd"
 	"cloakroom/internal/wait"
@@ -55,14 +54,14 @@ func runGateway(ctx context.Context, env *cli.Env, path string) error {
 	}
 	cfg, err := gateway.ReadConfig(path)
 	if err != nil {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	}
 	log := openLog(env, "text", slog.LevelInfo)
 	server, err := gateway.New(cfg, log, time.Now)
 	if errors.Is(err, fs.ErrNotExist) {
-		return exit.UsageError(exit.WithHint(err, "`cloakroom gateway init` makes the keys and the tokens. Run it again after each change to the configuration."))
+		return cli.UsageError(cli.WithHint(err, "`cloakroom gateway init` makes the keys and the tokens. Run it again after each change to the configuration."))
 	} else if err != nil {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	}
 	defer server.Close()
 	ports := &gatewayPorts{log: log, failed: make(chan error, 1)}
@@ -108,7 +107,7 @@ func (p *gatewayPorts) certificate(section string, files gateway.TLS) (*tls.Conf
 	}
 	certs := &certReloader{setting: section + "tls", cert: files.Cert, key: files.Key}
 	if err := certs.loadAndCheck(); err != nil {
-		return nil, exit.UsageError(err)
+		return nil, cli.UsageError(err)
 	}
 	stop := inBackground(context.Background(), func(ctx context.Context) {
 		for wait.For(ctx, certCheckInterval) == nil {

@@ -17,9 +17,6 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/nodeproc"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/node"
@@ -95,11 +92,11 @@ func runInit(env *cli.Env, f *initFlags) error {
 	if err != nil {
 		return err
 	}
-	nodeproc.WarnOfFilter(env.Err, cfg.Memory.CheckFilter())
+	WarnOfFilter(env.Err, cfg.Memory.CheckFilter())
 	cli.SurviveBrokenPipes()
 	made, err := node.Init(cfg)
 	if err != nil {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	}
 	defer made.Close() //nolint:errcheck // the process ends
 	if shared := cfg.SharedRoles(); len(shared) > 0 {
@@ -119,7 +116,7 @@ func runInit(env *cli.Env, f *initFlags) error {
 		out = env.Err
 	}
 	if env.JSON {
-		err = output.JSON(out, report.json())
+		err = cli.PrintJSON(out, report.json())
 	} else {
 		err = report.print(out, f.config)
 	}
@@ -177,7 +174,7 @@ func initConfig(env *cli.Env, f *initFlags, file *nodefile.File) (node.InitConfi
 	switch {
 	case f.tar && f.out != "":
 		faults = append(faults, errors.New("--tar and --out: choose one place for the files"))
-	case f.tar && isDevice(output.Raw(env.Out)):
+	case f.tar && isDevice(cli.Unescaped(env.Out)):
 		faults = append(faults, errors.New("--tar would lose the shares in a terminal: pipe it into tar, and use `kubectl exec` without -t or `docker compose exec -T`"))
 	case f.out != "":
 		faults = append(faults, checkEmpty(f.out))
@@ -186,7 +183,7 @@ func initConfig(env *cli.Env, f *initFlags, file *nodefile.File) (node.InitConfi
 		cfg.Deliver = func(_, _ string, files []node.Delivery) error { return deliver(env, f, files) }
 	}
 	if err := errors.Join(faults...); err != nil {
-		return cfg, exit.UsageError(err)
+		return cfg, cli.UsageError(err)
 	}
 	return cfg, nil
 }
@@ -301,7 +298,7 @@ func (r *initReport) print(out io.Writer, config string) error {
 	}
 	if len(rows) > 1 {
 		fmt.Fprintln(out)
-		if err := output.Table(out, rows); err != nil {
+		if err := cli.PrintTable(out, rows); err != nil {
 			return err
 		}
 	}
@@ -320,7 +317,7 @@ contact. Next, start the node, unless it already runs with --wait:
 
   systemctl enable --now cloakroom      # with the Debian package
   cloakroom node run --config %s      # without it
-`, where, r.Threshold, r.Count, output.Printable(config))
+`, where, r.Threshold, r.Count, cli.Printable(config))
 	return err
 }
 
@@ -330,7 +327,7 @@ func firstSchemaDocument(env *cli.Env, path string) ([]byte, error) {
 	if ext := strings.ToLower(filepath.Ext(path)); ext != ".yaml" && ext != ".yml" {
 		return schemacmd.ReadJSON(env, path)
 	}
-	s, err := nodeproc.ReadSchema(env, path)
+	s, err := ReadSchema(env, path)
 	if err != nil {
 		return nil, err
 	}

@@ -18,8 +18,6 @@ import (
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/node"
 )
 
@@ -50,9 +48,9 @@ func runJoin(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path, jo
 		return err
 	}
 	if lacking, err := node.CheckFolder(file.Node.Data, file.Node.Name); err != nil {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	} else if lacking == nil {
-		return exit.Usagef("the node in %s is in a cluster already: the token was not used", file.Node.Data)
+		return cli.Usagef("the node in %s is in a cluster already: the token was not used", file.Node.Data)
 	}
 	file.Memory.Lock, file.Memory.Limit = "off", 1<<20 // this process gets no keys
 	s := &server{env: env, file: file, log: slog.New(slog.DiscardHandler)}
@@ -68,11 +66,11 @@ func runJoin(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path, jo
 	fingerprint, err := node.Join(ctx, cfg)
 	switch {
 	case errors.Is(err, cloakroom.ErrJoinToken):
-		return exit.Usagef("join: %v", err)
+		return cli.Usagef("join: %v", err)
 	case err != nil:
 		return fmt.Errorf("join: %v", err) // not wrapped: the hints for a failed request do not fit
 	case env.JSON:
-		return output.JSON(env.Out, map[string]string{"node": file.Node.Name, "fingerprint": fingerprint})
+		return cli.PrintJSON(env.Out, map[string]string{"node": file.Node.Name, "fingerprint": fingerprint})
 	}
 	_, err = fmt.Fprintf(env.Out, `fingerprint %[2]s
 
@@ -86,7 +84,7 @@ func runJoin(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path, jo
 // maxJoinToken bounds the text of a join token.
 const maxJoinToken = 16 << 10
 
-var errNoJoinToken = exit.WithHint(errors.New("this node is in no cluster yet, and has no join token"),
+var errNoJoinToken = cli.WithHint(errors.New("this node is in no cluster yet, and has no join token"),
 	"If this node was in a cluster before, see that its disk is mounted. A new node needs a token in that file: make one on a node of the cluster with `cloakroom join-token create`. The first node of a cluster needs `cloakroom node init` instead.")
 
 // clustercmd.joinTokenCommand returns the token of --join-token-file. A systemd unit passes that flag at every start,
@@ -133,9 +131,9 @@ func readJoinToken(env *cli.Env, path string) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("read join token: %w", err)
 	case len(text) == 0:
-		return nil, exit.Usagef("%s is empty: want a token of `cloakroom join-token create`", path)
+		return nil, cli.Usagef("%s is empty: want a token of `cloakroom join-token create`", path)
 	case len(text) > maxJoinToken || bytes.ContainsAny(text, " \n\t"):
-		return nil, exit.Usagef("%s holds more than one token: each node joins with one of its own", path)
+		return nil, cli.Usagef("%s holds more than one token: each node joins with one of its own", path)
 	}
 	return text, nil
 }
@@ -149,5 +147,5 @@ func withChown(err error, path string) error {
 	if u, unknown := user.LookupId(owner); unknown == nil {
 		owner = u.Username
 	}
-	return fmt.Errorf("%w: run `sudo chown %s %s`", err, owner, output.ShellQuote(path))
+	return fmt.Errorf("%w: run `sudo chown %s %s`", err, owner, cli.ShellQuote(path))
 }

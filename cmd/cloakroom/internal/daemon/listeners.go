@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 
-	"cloakroom/cmd/cloakroom/internal/nodeproc"
 	"cloakroom/cmd/cloakroom/nodefile"
 )
 
@@ -32,7 +31,7 @@ func openListeners(f *nodefile.File) (*nodeListeners, error) {
 		return nil, listenError("api.listen", err)
 	}
 	if socket := f.OperatorSocket(); socket != "" {
-		ls.operator, err = nodeproc.ListenSocket(socket)
+		ls.operator, err = ListenSocket(socket)
 	} else {
 		ls.operator, err = net.Listen("tcp", f.Operator.Listen)
 	}

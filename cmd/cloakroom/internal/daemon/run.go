@@ -13,12 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom"
-	"cloakroom/cmd/cloakroom/internal/address"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/failure"
-	"cloakroom/cmd/cloakroom/internal/nodeproc"
 	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/cmd/cloakroom/systemd"
 	"cloakroom/node"
@@ -107,7 +104,7 @@ func runNode(ctx context.Context, env *cli.Env, flags runFlags) error {
 	s.log = openLog(env, file.Log.Format, s.level)
 	if !env.KeepDumpable {
 		slog.SetDefault(s.log) // for libraries, also those that use package log
-		if err := nodeproc.Reexec(); err != nil {
+		if err := Reexec(); err != nil {
 			return err
 		}
 	}
@@ -123,7 +120,7 @@ func runNode(ctx context.Context, env *cli.Env, flags runFlags) error {
 		return err
 	}
 	if s.node, err = node.Open(ctx, cfg); errors.Is(err, cloakroom.ErrJoinToken) {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	} else if err != nil {
 		return err
 	}
@@ -204,7 +201,7 @@ func (s *server) shutdown() error {
 	})
 	lost := s.node.AwaitOthers(context.Background())
 	waiting.Stop()
-	standsAlone := s.flags.ready != nil && address.IsLoopback(s.file.Cluster.Listen) // the single node of `up` is always needed
+	standsAlone := s.flags.ready != nil && connect.IsLoopback(s.file.Cluster.Listen) // the single node of `up` is always needed
 	if len(lost) > 0 && !standsAlone {
 		s.log.Warn("node stops though it is needed", "reasons", strings.Join(lost, "; "))
 	}
@@ -223,9 +220,9 @@ func (s *server) apiURL() string { return s.scheme() + s.file.API.Advertise }
 // localURL returns the URL by which this machine reaches the API.
 func (s *server) localURL() string {
 	if s.file.TLSFiles() {
-		return s.scheme() + address.Local(s.file.API.Advertise) // the certificate names that host
+		return s.scheme() + connect.LocalAddress(s.file.API.Advertise) // the certificate names that host
 	}
-	return s.scheme() + address.Local(s.file.API.Listen)
+	return s.scheme() + connect.LocalAddress(s.file.API.Listen)
 }
 
 // browserURL returns the URL by which this machine reaches the browser listener, or "" if it is off.
@@ -234,9 +231,9 @@ func (s *server) browserURL() string {
 	case b.Listen == "":
 		return ""
 	case b.Cert != "":
-		return "https://" + address.Local(b.Listen)
+		return "https://" + connect.LocalAddress(b.Listen)
 	default:
-		return s.scheme() + address.Local(b.Listen)
+		return s.scheme() + connect.LocalAddress(b.Listen)
 	}
 }
 

@@ -4,8 +4,7 @@ import (
 	"context"
 	"os"
 
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/nodeproc"
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/node"
 )
 
@@ -21,10 +20,10 @@ func (s *server) restartWhenSealed(ctx context.Context, cfg *node.Config) {
 	}
 	cfg.Restart = func(order []byte) {
 		if ctx.Err() != nil {
-			os.Exit(exit.OK)
+			os.Exit(cli.ExitOK)
 		}
 		_ = os.Setenv(sealVariable, string(order)) // JSON has no zero byte
-		s.log.Error("the node is sealed and cannot restart itself: start it again", "error", nodeproc.Restart())
-		os.Exit(exit.Failed)
+		s.log.Error("the node is sealed and cannot restart itself: start it again", "error", Restart())
+		os.Exit(cli.ExitFailed)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/failure"
 	"cloakroom/cmd/cloakroom/systemd"
 	"cloakroom/internal/wait"
@@ -130,16 +130,16 @@ func isPermanent(err error) bool {
 }
 
 // notifyFailure tells systemd why the node exits, and returns the error. If a restart cannot help and
-// the unit sets CLOAKROOM_EXIT_78=1, the exit code becomes exit.Permanent, so that systemd can stop
+// the unit sets CLOAKROOM_EXIT_78=1, the exit code becomes cli.ExitPermanent, so that systemd can stop
 // restarting. Other callers rely on codes 1 and 2 for the same failures.
 func notifyFailure(dialer *connect.Dialer, err error) error {
 	if err == nil || !systemd.Listens() {
 		return err
 	}
 	text := strings.Join(append([]string{err.Error()}, failure.Faults(err)...), "; ")
-	_ = systemd.Notify(systemd.Status("Failed: " + text + ". " + failure.Hint(dialer, err, exit.Failed))) // the error is also logged
-	if os.Getenv("CLOAKROOM_EXIT_78") == "1" && (isPermanent(err) || failure.ExitCode(err) == exit.Usage) {
-		return exit.WithCode(exit.Permanent, err)
+	_ = systemd.Notify(systemd.Status("Failed: " + text + ". " + failure.Hint(dialer, err, cli.ExitFailed))) // the error is also logged
+	if os.Getenv("CLOAKROOM_EXIT_78") == "1" && (isPermanent(err) || failure.ExitCode(err) == cli.ExitUsage) {
+		return cli.WithCode(cli.ExitPermanent, err)
 	}
 	return err
 }

@@ -11,15 +11,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom"
-	"cloakroom/cmd/cloakroom/internal/address"
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/nodeproc"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
-	"cloakroom/cmd/cloakroom/internal/standalone"
 	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/node"
 )
@@ -41,7 +37,7 @@ func upCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Long: `Up founds a cluster of one node in a new or empty folder, and runs it. Later runs
 start it again with its data. It stays in the foreground, as 'node run' does.
 
-  app.token       does all that an application needs, within the budget ` + standalone.AppBudget + `
+  app.token       does all that an application needs, within the budget ` + AppBudget + `
   operator.token  for health, nodes and join-token
   access.token    for principals
   auditor.token   for audit and for changes to the schema; it can erase anybody
@@ -57,7 +53,7 @@ docs/start/one-node.md shows that, a backup, and how to grow to three nodes.`,
 			return notifyFailure(dialer, runUp(c.Context(), env, dialer, args[0], f))
 		},
 	}
-	c.Flags().StringVar(&f.listen, "listen", "", "address of the API; the first run saves it, and also takes the two ports after it (default "+address.Default+")")
+	c.Flags().StringVar(&f.listen, "listen", "", "address of the API; the first run saves it, and also takes the two ports after it (default "+connect.DefaultAddress+")")
 	c.Flags().StringVar(&f.browserListen, "browser-listen", "", "address for browsers with a grant, as browser.listen; it holds for this run (default none)")
 	c.Flags().StringVar(&f.memoryLock, "memory-lock", "", "auto, required or off, as memory.lock; the first run saves it (default auto)")
 	c.Flags().StringVar(&f.schema, "schema", "", "YAML or JSON file with the fields, applied at each start as 'schema sync' does")
@@ -70,35 +66,35 @@ docs/start/one-node.md shows that, a backup, and how to grow to three nodes.`,
 
 func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string, f upFlags) error {
 	if !env.KeepDumpable {
-		if err := nodeproc.Reexec(); err != nil { // first, because it starts the program again
+		if err := Reexec(); err != nil { // first, because it starts the program again
 			return err
 		}
 	}
-	config, err := standalone.NewConfig(cmp.Or(f.listen, address.Default), cmp.Or(f.memoryLock, "auto"))
+	config, err := newUpConfig(cmp.Or(f.listen, connect.DefaultAddress), cmp.Or(f.memoryLock, "auto"))
 	if err != nil {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	}
-	schema, err := nodeproc.ReadSchema(env, f.schema)
+	schema, err := ReadSchema(env, f.schema)
 	if err != nil {
 		return err
 	}
-	folder, err := standalone.Open(dir)
+	folder, err := openUpFolder(dir)
 	if err != nil {
 		return err
 	}
 	defer folder.Close() //nolint:errcheck // it was only read
-	banner := standalone.Banner{Folder: folder, Program: os.Args[0]}
+	banner := banner{Folder: folder, Program: os.Args[0]}
 	switch founded, err := folder.Founded(); {
 	case err != nil:
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	case len(f.restore) > 0:
 		if err := restoreStandalone(ctx, env, folder, config, f); err != nil {
 			return err
 		}
 	case !founded && (f.accept || f.cluster != ""):
-		return exit.Usagef("%s holds no node yet: name its backup with --restore", dir)
+		return cli.Usagef("%s holds no node yet: name its backup with --restore", dir)
 	case !founded && f.share != "":
-		return exit.Usagef("--share-file: %s holds no node yet, and a new one gets a new share", dir)
+		return cli.Usagef("--share-file: %s holds no node yet, and a new one gets a new share", dir)
 	case !founded:
 		if banner.Example, err = foundStandalone(env, folder, config, schema); err != nil {
 			return err
@@ -116,7 +112,7 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	}
 	run.adjust = func(file *nodefile.File) error {
 		if f.share == "" {
-			fmt.Fprintf(env.Err, "The folder has no share. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n", address.Local(file.Operator.Listen))
+			fmt.Fprintf(env.Err, "The folder has no share. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n", connect.LocalAddress(file.Operator.Listen))
 		}
 		return f.adjust(file)
 	}
@@ -137,22 +133,22 @@ func (f upFlags) adjust(file *nodefile.File) error {
 	file.Memory.Lock = cmp.Or(f.memoryLock, file.Memory.Lock)
 	if f.listen != "" {
 		if err := file.ListenAt(f.listen); err != nil {
-			return exit.Usagef("--listen: %w", err)
+			return cli.Usagef("--listen: %w", err)
 		}
 	}
 	if f.browserListen != "" {
 		if err := file.ListenForBrowsersAt(f.browserListen); err != nil {
-			return exit.Usagef("--browser-listen: %w", err)
+			return cli.Usagef("--browser-listen: %w", err)
 		}
 	}
 	return nil
 }
 
 // standaloneConfig describes a new node. It tries the ports, so that no address is saved that is in use.
-func standaloneConfig(env *cli.Env, folder *standalone.Folder, config []byte) (cfg node.InitConfig, err error) {
+func standaloneConfig(env *cli.Env, folder *upFolder, config []byte) (cfg node.InitConfig, err error) {
 	file, err := nodefile.Parse(folder.Config(), config)
 	if err != nil {
-		return cfg, exit.UsageError(err)
+		return cfg, cli.UsageError(err)
 	}
 	listeners, err := openListeners(file)
 	if err != nil {
@@ -169,9 +165,9 @@ func standaloneConfig(env *cli.Env, folder *standalone.Folder, config []byte) (c
 }
 
 // restoreStandalone fills the folder from backups.
-func restoreStandalone(ctx context.Context, env *cli.Env, folder *standalone.Folder, config []byte, f upFlags) error {
+func restoreStandalone(ctx context.Context, env *cli.Env, folder *upFolder, config []byte, f upFlags) error {
 	if f.share == "" {
-		return exit.Usagef("--restore: a backup opens only with the share of its cluster: name it with --share-file")
+		return cli.Usagef("--restore: a backup opens only with the share of its cluster: name it with --share-file")
 	}
 	first, err := standaloneConfig(env, folder, config)
 	if err != nil {
@@ -183,7 +179,7 @@ func restoreStandalone(ctx context.Context, env *cli.Env, folder *standalone.Fol
 	}
 	made, err := folder.Restore(config, cfg)
 	if errors.Is(err, node.ErrNotEmpty) {
-		return exit.Usagef("--restore: %w; if the restore has finished, leave out --restore", err)
+		return cli.Usagef("--restore: %w; if the restore has finished, leave out --restore", err)
 	} else if err != nil {
 		return err
 	}
@@ -192,7 +188,7 @@ func restoreStandalone(ctx context.Context, env *cli.Env, folder *standalone.Fol
 }
 
 // foundStandalone founds the cluster, and returns its first field for the banner's example.
-func foundStandalone(env *cli.Env, folder *standalone.Folder, config []byte, schema *nodeproc.Schema) (*standalone.Field, error) {
+func foundStandalone(env *cli.Env, folder *upFolder, config []byte, schema *Schema) (*bannerField, error) {
 	cfg, err := standaloneConfig(env, folder, config)
 	if err != nil {
 		return nil, err
@@ -203,13 +199,13 @@ func foundStandalone(env *cli.Env, folder *standalone.Folder, config []byte, sch
 	}
 	cfg.Schema = first.Schema
 	if err = folder.Found(config, cfg); errors.Is(err, cloakroom.ErrSchema) {
-		err = exit.UsageError(err)
+		err = cli.UsageError(err)
 	}
-	return &standalone.Field{Name: cfg.Schema[0].Name, Type: string(cfg.Schema[0].Type)}, err
+	return &bannerField{Name: cfg.Schema[0].Name, Type: string(cfg.Schema[0].Type)}, err
 }
 
 // finishUp applies the schema when the node is ready, and then prints the banner.
-func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *server, banner standalone.Banner, schema *nodeproc.Schema) error {
+func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *server, banner banner, schema *Schema) error {
 	if s.file.API.TLS == "internal" {
 		pem, err := s.node.Authority()
 		if err != nil {
@@ -220,7 +216,7 @@ func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *serv
 		}
 		banner.CACert = dialer.CACert
 	}
-	banner.API, banner.Operator = s.localURL(), address.Local(s.file.Operator.Listen)
+	banner.API, banner.Operator = s.localURL(), connect.LocalAddress(s.file.Operator.Listen)
 	banner.Browser = s.browserURL()
 	if schema != nil {
 		dialer.Addr, dialer.TokenFile, dialer.Fingerprint = banner.API, banner.Folder.Token("auditor"), ""

@@ -11,10 +11,9 @@ import (
 	"time"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/failure"
-	"cloakroom/cmd/cloakroom/internal/known"
-	"cloakroom/cmd/cloakroom/internal/nodeproc"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
@@ -33,7 +32,7 @@ func (s *server) awaitFolder(ctx context.Context, cfg *node.Config) error {
 	}
 	// Report errors that would stop the node later, before an operator founds a cluster here.
 	if err := checkWritableFolder(cfg.Folder); err != nil {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	}
 	if err := cfg.Memory.CheckLock(); err != nil {
 		return fmt.Errorf("%w; on a machine without swap, memory.lock can be off", err)
@@ -60,7 +59,7 @@ func (s *server) awaitFolder(ctx context.Context, cfg *node.Config) error {
 // answerProbes serves the operator port while the node does not exist yet, so that a
 // supervisor leaves the process alive. The node has no key yet, so TLS uses a temporary one.
 func (s *server) answerProbes() (stop func(), err error) {
-	secure, err := nodeproc.SelfSigned("cloakroom", "localhost:0")
+	secure, err := SelfSigned("cloakroom", "localhost:0")
 	if err != nil {
 		return nil, err
 	}
@@ -73,11 +72,11 @@ func (s *server) answerProbes() (stop func(), err error) {
 		return nil, err
 	}
 	listeners.api.Close() //nolint:errcheck // callers go to another node
-	fingerprints, local := s.newFingerprintFile(), map[string]known.Identity{}
+	fingerprints, local := s.newFingerprintFile(), map[string]connect.Identity{}
 	for _, addr := range ownAddresses(s.file.Operator.Listen, "") {
-		local[addr] = known.Identity{Node: client.Fingerprint(leaf)}
+		local[addr] = connect.Identity{Node: client.Fingerprint(leaf)}
 	}
-	_ = known.Write(fingerprints.path, local, 0o644) // there may be no runtime folder
+	_ = connect.WriteKnown(fingerprints.path, local, 0o644) // there may be no runtime folder
 	server := &http.Server{
 		Handler: http.HandlerFunc(s.answerProbe), TLSConfig: secure, Protocols: new(http.Protocols),
 		ReadTimeout: 5 * time.Second, WriteTimeout: 5 * time.Second, MaxHeaderBytes: 8 << 10,

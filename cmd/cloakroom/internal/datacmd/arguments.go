@@ -15,7 +15,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/internal/idtext"
 )
 
@@ -38,9 +37,9 @@ func ReadIDs(env *cli.Env, args []string) ([]cloakroom.Pseudonym, error) {
 		return ids, nil
 	}
 	if _, missing := os.Stat(list); missing == nil && len(args) == 1 {
-		return nil, exit.Usagef("want pseudonyms, not the name of a file: give a list on standard input, with < FILE")
+		return nil, cli.Usagef("want pseudonyms, not the name of a file: give a list on standard input, with < FILE")
 	}
-	return nil, exit.UsageError(err)
+	return nil, cli.UsageError(err)
 }
 
 var (
@@ -97,9 +96,9 @@ func ReadSource(env *cli.Env, f *SourceFlags, hasID bool) (*client.Source, error
 	case *f == SourceFlags{}:
 		return nil, nil
 	case hasID:
-		return nil, exit.Usagef("give --id or --issuer, not both")
+		return nil, cli.Usagef("give --id or --issuer, not both")
 	case f.issuer == "" || (f.subject == "") == (f.file == ""):
-		return nil, exit.Usagef("give --issuer with either --subject-file or --subject")
+		return nil, cli.Usagef("give --issuer with either --subject-file or --subject")
 	}
 	name := f.subject
 	if f.file != "" {
@@ -111,11 +110,11 @@ func ReadSource(env *cli.Env, f *SourceFlags, hasID bool) (*client.Source, error
 	}
 	switch {
 	case name == "":
-		return nil, exit.Usagef("--subject-file: the file is empty")
+		return nil, cli.Usagef("--subject-file: the file is empty")
 	case f.file != "" && strings.Contains(name, "\n"):
-		return nil, exit.Usagef("--subject-file: the file has several lines: want one name")
+		return nil, cli.Usagef("--subject-file: the file has several lines: want one name")
 	case !utf8.ValidString(name):
-		return nil, exit.Usagef("the name of the subject is not UTF-8")
+		return nil, cli.Usagef("the name of the subject is not UTF-8")
 	case name != strings.TrimSpace(name):
 		fmt.Fprintln(env.Err, "Note: the name of the subject begins or ends with a space, which counts as part of it.")
 	}

@@ -21,8 +21,6 @@ import (
 	"cloakroom/cmd/cloakroom/exporter"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 // exportFlags are the flags of export.
@@ -80,9 +78,9 @@ func (f *exportFlags) check() error {
 	}
 	switch f.format = cmp.Or(f.format, "csv"); {
 	case f.format != "csv" && f.format != "ndjson":
-		return exit.Usagef("export writes csv or ndjson: check --format and the name of --out")
+		return cli.Usagef("export writes csv or ndjson: check --format and the name of --out")
 	case f.bom && f.format != "csv":
-		return exit.Usagef("--bom is only for CSV")
+		return cli.Usagef("--bom is only for CSV")
 	}
 	return nil
 }
@@ -136,7 +134,7 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	var summary exportSummary
 	stream, err := writeExport(env, f.out, func(out io.Writer) (err error) {
 		if f.format == "ndjson" {
-			out = output.Escape(out)
+			out = cli.Escape(out)
 		}
 		if f.bom {
 			_, err = io.WriteString(out, charset.Mark)
@@ -152,13 +150,13 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	}
 	switch {
 	case err != nil && stream && summary.Exported > 0:
-		return &exit.PartialError{Err: fmt.Errorf("the export is incomplete: it covers only the first %d people of the list: %w", summary.Exported+summary.Missing, err)}
+		return &cli.PartialError{Err: fmt.Errorf("the export is incomplete: it covers only the first %d people of the list: %w", summary.Exported+summary.Missing, err)}
 	case err != nil:
 		return err
 	case env.JSON && stream:
-		err = output.JSON(env.Err, summary)
+		err = cli.PrintJSON(env.Err, summary)
 	case env.JSON:
-		err = output.JSON(env.Out, summary)
+		err = cli.PrintJSON(env.Out, summary)
 	default:
 		fmt.Fprintf(env.Err, "%d exported, %d missing (erased, expired, restricted or unknown)\n", summary.Exported, summary.Missing)
 	}
@@ -222,7 +220,7 @@ func (f *exportFlags) config(schema []client.SchemaField) (exporter.Config, erro
 	cfg := exporter.Config{Query: f.query, NDJSON: f.format == "ndjson"}
 	cfg.Query.Fields, cfg.Query.Level = nil, cloakroom.Linearizable // so that people imported a moment ago are included
 	if schema == nil && len(f.query.Fields) == 0 {
-		return cfg, exit.Usagef("this token may not read the schema: name the fields with --field")
+		return cfg, cli.Usagef("this token may not read the schema: name the fields with --field")
 	}
 	var all []string
 	for _, field := range schema {
@@ -232,7 +230,7 @@ func (f *exportFlags) config(schema []client.SchemaField) (exporter.Config, erro
 	}
 	for _, name := range f.query.Fields {
 		if all != nil && !slices.Contains(all, name) {
-			return cfg, exit.Usagef("--field: the schema has no field %s; it has %s", name, strings.Join(all, ", "))
+			return cfg, cli.Usagef("--field: the schema has no field %s; it has %s", name, strings.Join(all, ", "))
 		}
 		if !slices.Contains(cfg.Query.Fields, name) {
 			cfg.Query.Fields = append(cfg.Query.Fields, name)
@@ -255,7 +253,7 @@ func writeExport(env *cli.Env, path string, write func(io.Writer) error) (stream
 		return false, err
 	}
 	defer file.Discard()
-	if err = write(output.EscapeIfTerminal(file)); err == nil {
+	if err = write(cli.EscapeIfTerminal(file)); err == nil {
 		err = file.Commit()
 	}
 	if err != nil && !file.IsStream() {

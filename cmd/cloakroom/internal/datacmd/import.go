@@ -18,8 +18,6 @@ import (
 	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/cmd/cloakroom/rows"
@@ -77,7 +75,7 @@ A sealed field needs --public-key FIELD=FILE for each reader, and with --issuer 
 
 func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path string, f *importFlags) error {
 	if err := f.check(path); err != nil {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	}
 	if err := f.keys.Load(env); err != nil {
 		return err
@@ -96,7 +94,7 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	reading := f.rowsConfig(path, fields)
 	reading.Note = func(text string) { fmt.Fprintln(env.Err, text) }
 	if err := reading.Check(); err != nil {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	}
 	in, err := env.Open(path, rowsName(path))
 	if err != nil {
@@ -176,7 +174,7 @@ func (f *importFlags) protect(env *cli.Env, cfg *importer.Config, schema []clien
 		return err
 	}
 	if f.issuer != "" && cfg.Context == "" && (seals || total == 0 && len(f.keys.fields) > 0) {
-		return exit.Usagef("with --issuer, a sealed field needs --context-column: a login cannot bind its values to the pseudonym")
+		return cli.Usagef("with --issuer, a sealed field needs --context-column: a login cannot bind its values to the pseudonym")
 	}
 	slow, values := slowLimit(schema, isFilled)
 	if slow == 0 {
@@ -231,7 +229,7 @@ func importRun(ctx context.Context, env *cli.Env, cfg importer.Config, report *r
 		if cfg.Out == env.Out { // standard output is taken by the map
 			w = env.Err
 		}
-		if err2 := output.JSON(w, summary); err2 != nil {
+		if err2 := cli.PrintJSON(w, summary); err2 != nil {
 			return err2
 		}
 	} else if summary.Read > 0 || err == nil {
@@ -241,7 +239,7 @@ func importRun(ctx context.Context, env *cli.Env, cfg importer.Config, report *r
 		printStopped(env.Err, line, &cfg, err)
 	}
 	if err != nil && summary.Deposited+summary.Unknown+summary.Tied > 0 {
-		return &exit.PartialError{Err: err}
+		return &cli.PartialError{Err: err}
 	}
 	return err
 }

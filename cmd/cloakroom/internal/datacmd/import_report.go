@@ -16,7 +16,6 @@ import (
 
 	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/cmd/cloakroom/rows"
 )
@@ -79,7 +78,7 @@ func newRejects(path string) (*rejects, error) {
 	if r.file, err = wholefile.Overwrite(path, 0o600); err != nil {
 		return nil, fmt.Errorf("--rejects: %w", err)
 	}
-	r.lines = bufio.NewWriter(output.Escape(r.file))
+	r.lines = bufio.NewWriter(cli.Escape(r.file))
 	_, err = r.lines.WriteString("line,column,reason\n")
 	return r, err
 }
@@ -122,7 +121,7 @@ func (r *rejects) print(w io.Writer) {
 		if !strings.HasPrefix(r.first[i].Reason, leftOut) {
 			b.WriteString("rejected ")
 		}
-		fmt.Fprintln(&b, output.Printable(r.first[i].Error()))
+		fmt.Fprintln(&b, cli.Printable(r.first[i].Error()))
 	}
 	if more := r.count - len(r.first); more > 0 {
 		fmt.Fprintf(&b, "… and %d more (all of them: --rejects FILE)\n", more)
@@ -154,7 +153,7 @@ func (r *rejects) discard() {
 
 // showProgress shows a progress bar for an import, on a terminal only. stop removes the bar.
 func showProgress(env *cli.Env, imp *importer.Importer, file *rows.File) (stop func()) {
-	if !output.IsTerminal(env.Err) {
+	if !cli.IsTerminal(env.Err) {
 		return func() {}
 	}
 	_, size := file.Progress()
@@ -163,7 +162,7 @@ func showProgress(env *cli.Env, imp *importer.Importer, file *rows.File) (stop f
 		n := imp.Progress()
 		return fmt.Sprintf("%d rows  %.0f/s  ", n, float64(n)/max(time.Since(began).Seconds(), 0.001))
 	}
-	bars := mpb.New(mpb.WithOutput(output.Raw(env.Err)), mpb.WithWidth(40), mpb.WithRefreshRate(200*time.Millisecond))
+	bars := mpb.New(mpb.WithOutput(cli.Unescaped(env.Err)), mpb.WithWidth(40), mpb.WithRefreshRate(200*time.Millisecond))
 	after := []decor.Decorator{decor.Any(rate)}
 	if size > 0 {
 		after = append(after, decor.AverageETA(decor.ET_STYLE_GO), decor.Name(" left"))

@@ -17,8 +17,6 @@ import (
 	"cloakroom/client/sealed"
 	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 )
 
@@ -100,7 +98,7 @@ func (k *KeyFlags) Load(env *cli.Env) error {
 		return err
 	}
 	if k.context+k.contextColumn != "" && len(k.fields) == 0 {
-		return exit.Usagef("a context is only for sealed fields: give their keys too")
+		return cli.Usagef("a context is only for sealed fields: give their keys too")
 	}
 	return eachPair("--label", "LABEL", k.labels, func(names []string, label string) error {
 		for _, name := range names {
@@ -121,10 +119,10 @@ func eachPair(flag, kind string, pairs []string, use func(fields []string, value
 		list, value, _ := strings.Cut(pair, "=")
 		fields := strings.Split(list, ",")
 		if value == "" || slices.ContainsFunc(fields, func(name string) bool { return !cloakroom.ValidName(name) }) {
-			return exit.Usagef("%s: want FIELD=%s", flag, kind)
+			return cli.Usagef("%s: want FIELD=%s", flag, kind)
 		}
 		if err := use(fields, value); err != nil {
-			return exit.Usagef("%s for %s: %w", flag, list, err)
+			return cli.Usagef("%s for %s: %w", flag, list, err)
 		}
 	}
 	return nil
@@ -143,7 +141,7 @@ func (k *KeyFlags) label(field string) string { return cmp.Or(k.fields[field].La
 func (k *KeyFlags) checkNames(schema []client.SchemaField) error {
 	for _, name := range slices.Sorted(maps.Keys(k.fields)) {
 		if len(schema) > 0 && !slices.ContainsFunc(schema, func(f client.SchemaField) bool { return f.Name == name && f.Type == "sealed" }) {
-			return exit.Usagef("a key is given for %s, but the schema has no sealed field of that name", name)
+			return cli.Usagef("a key is given for %s, but the schema has no sealed field of that name", name)
 		}
 	}
 	return nil
@@ -154,7 +152,7 @@ func (k *KeyFlags) checkNames(schema []client.SchemaField) error {
 func (k *KeyFlags) checkReaders(schema []client.SchemaField, written func(field string) bool) error {
 	for _, f := range schema {
 		if f.Type == "sealed" && len(k.fields[f.Name].Readers) == 0 && written(f.Name) {
-			return exit.Usagef("%s is a sealed field, so nothing was sent: name its readers with --public-key %[1]s=FILE", f.Name)
+			return cli.Usagef("%s is a sealed field, so nothing was sent: name its readers with --public-key %[1]s=FILE", f.Name)
 		}
 	}
 	return k.checkNames(schema)
@@ -195,7 +193,7 @@ func (u *unopened) check(id cloakroom.Pseudonym, fields client.Fields) {
 func (u *unopened) noteCiphertext(field string) {
 	if !slices.Contains(u.noted, field) {
 		u.noted = append(u.noted, field)
-		fmt.Fprintf(u.out, "%s is sealed, and is shown as ciphertext. To open it, add --private-key %[1]s=FILE.\n", output.Printable(field))
+		fmt.Fprintf(u.out, "%s is sealed, and is shown as ciphertext. To open it, add --private-key %[1]s=FILE.\n", cli.Printable(field))
 	}
 }
 
@@ -204,7 +202,7 @@ func (u *unopened) err() error {
 	if u.failed == 0 {
 		return nil
 	}
-	return exit.WithHint(fmt.Errorf("sealed values that could not be opened: %d", u.failed),
+	return cli.WithHint(fmt.Errorf("sealed values that could not be opened: %d", u.failed),
 		`The output has {"error":…} in their place, and all other values. Check --private-key. A renamed field needs --label FIELD=OLD_NAME. `+
 			"A value with a context needs --context in get, resolve or report; for several people, use export with --context-column.")
 }

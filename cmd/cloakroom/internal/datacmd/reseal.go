@@ -20,8 +20,6 @@ import (
 	"cloakroom/cmd/cloakroom/exporter"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 // resealAttempts is how often a person is read again because somebody else has written meanwhile.
@@ -89,7 +87,7 @@ func (r *resealer) run(ctx context.Context, env *cli.Env, dialer *connect.Dialer
 	}
 	withoutReader := func(f client.SealedField) bool { return len(f.Readers) == 0 }
 	if len(r.keys.keys) == 0 || slices.ContainsFunc(slices.Collect(maps.Values(r.keys.fields)), withoutReader) {
-		return exit.Usagef("give --private-key FIELD=FILE for the old reader, and --public-key FIELD=FILE for each new reader of each field")
+		return cli.Usagef("give --private-key FIELD=FILE for the old reader, and --public-key FIELD=FILE for each new reader of each field")
 	}
 	list, closeList, err := openList(env, path, r.keys.contextColumn)
 	if err != nil {
@@ -114,7 +112,7 @@ func (r *resealer) run(ctx context.Context, env *cli.Env, dialer *connect.Dialer
 	cli.SurviveBrokenPipes()
 	summary, err := r.moveAll(ctx, env, people)
 	if env.JSON {
-		err = errors.Join(err, output.JSON(env.Out, summary))
+		err = errors.Join(err, cli.PrintJSON(env.Out, summary))
 	} else {
 		fmt.Fprintf(env.Err, "%d moved, %d unchanged (these readers already), %d without a value, %d not moved\n", summary.Moved, summary.Unchanged, summary.NoValue, len(summary.NotMoved))
 	}
@@ -123,7 +121,7 @@ func (r *resealer) run(ctx context.Context, env *cli.Env, dialer *connect.Dialer
 			"If that is the old reader, you have swapped the keys.\n", strings.Join(r.keys.public, " and "))
 	}
 	if err == nil && len(summary.NotMoved) > 0 {
-		return exit.WithHint(errors.New("some people were not moved"), "Those who still exist keep their old readers. Keep the old key, remove the causes, and run the same command again.")
+		return cli.WithHint(errors.New("some people were not moved"), "Those who still exist keep their old readers. Keep the old key, remove the causes, and run the same command again.")
 	}
 	return err
 }
@@ -159,10 +157,10 @@ func (r *resealer) moveAll(ctx context.Context, env *cli.Env, people []exporter.
 		case reason != "":
 			summary.NotMoved = append(summary.NotMoved, notMoved{p.ID.String(), reason})
 			if !env.JSON {
-				fmt.Fprintf(env.Out, "%s: %s\n", p.ID, output.Printable(reason))
+				fmt.Fprintf(env.Out, "%s: %s\n", p.ID, cli.Printable(reason))
 			}
 		case err != nil:
-			return summary, &exit.PartialError{Err: fmt.Errorf("stopped after %d of %d people, and can be repeated: %w", i, len(people), err)}
+			return summary, &cli.PartialError{Err: fmt.Errorf("stopped after %d of %d people, and can be repeated: %w", i, len(people), err)}
 		case outcome == moved:
 			summary.Moved++
 		case outcome == unchanged:
@@ -226,7 +224,7 @@ func (r *resealer) keepExpiries(ctx context.Context, id cloakroom.Pseudonym, cha
 	asked := time.Now()
 	report, err := r.server.Report(ctx, id, "")
 	if errors.Is(err, cloakroom.ErrDenied) {
-		return exit.WithHint(err, "To keep each value's expiry, reseal needs the action rights. --restart-retention needs none, but may keep values longer.")
+		return cli.WithHint(err, "To keep each value's expiry, reseal needs the action rights. --restart-retention needs none, but may keep values longer.")
 	} else if err != nil {
 		return err
 	}

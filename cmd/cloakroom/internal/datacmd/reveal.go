@@ -15,8 +15,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/internal/problem"
 )
 
@@ -75,7 +73,7 @@ any other refusal it stops, names the last line, and exits with 1.`,
 				}
 				return got, err
 			}
-			r.out, r.warnings = output.Escape(env.Out), env.Err
+			r.out, r.warnings = cli.Escape(env.Out), env.Err
 			return r.copy(in)
 		},
 	}
@@ -140,10 +138,10 @@ func (r *revealer) copy(in io.Reader) error {
 	}
 	switch {
 	case err != io.EOF && !errors.Is(err, cli.ErrInterrupted) && !errors.Is(err, context.Canceled):
-		return &exit.PartialError{Err: fmt.Errorf("the output stops after %d whole lines: %w", whole, err)}
+		return &cli.PartialError{Err: fmt.Errorf("the output stops after %d whole lines: %w", whole, err)}
 	case r.unread > 0:
 		err = fmt.Errorf("no line was left out, but some ids (%d) were not replaced: %w", r.unread, r.failure)
-		return &exit.PartialError{Err: exit.WithCode(exit.NotNow, err)}
+		return &cli.PartialError{Err: cli.WithCode(cli.ExitNotNow, err)}
 	}
 	return nil
 }
@@ -276,7 +274,7 @@ func (r *revealer) warn(err error) {
 	r.failure = err
 	if r.now().Sub(r.warnedAt) >= time.Minute {
 		r.warnedAt = r.now()
-		fmt.Fprintf(r.warnings, "cloakroom: from line %d on, some ids are not replaced: %s\n", r.lines+1, output.Printable(output.ErrorText(err)))
+		fmt.Fprintf(r.warnings, "cloakroom: from line %d on, some ids are not replaced: %s\n", r.lines+1, cli.Printable(cli.ErrorText(err)))
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/cli"
 )
 
 const (
@@ -36,7 +36,7 @@ type revealRig struct {
 
 func newRevealRig(name string) *revealRig {
 	r := &revealRig{name: name, clock: time.Unix(1e9, 0)}
-	r.revealer = revealer{field: "name", out: output.Escape(&r.printed), warnings: &r.said, now: func() time.Time { return r.clock }}
+	r.revealer = revealer{field: "name", out: cli.Escape(&r.printed), warnings: &r.said, now: func() time.Time { return r.clock }}
 	r.resolve = func(ids []cloakroom.Pseudonym) (*client.Resolved, error) {
 		r.requests = append(r.requests, len(ids))
 		got := &client.Resolved{Subjects: map[cloakroom.Pseudonym]client.Fields{}}
@@ -176,7 +176,7 @@ func FuzzReveal(f *testing.F) {
 			plain = append(plain, '\n')
 		}
 		var want bytes.Buffer
-		output.Escape(&want).Write(plain)
+		cli.Escape(&want).Write(plain)
 
 		var parts []io.Reader
 		for ; len(in) > 0; in = in[min(int(size)+1, len(in)):] {

@@ -10,8 +10,6 @@ import (
 	"cloakroom/client/sealed"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 func sealedCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -32,7 +30,7 @@ can open the values of a lost key.`,
 
 func runKeygen(env *cli.Env, name string) error {
 	if name == "" || name == "-" || os.IsPathSeparator(name[len(name)-1]) {
-		return exit.Usagef("want a name for the two files, as in clinic")
+		return cli.Usagef("want a name for the two files, as in clinic")
 	}
 	key, err := sealed.GenerateKey()
 	if err != nil {
@@ -52,7 +50,7 @@ func runKeygen(env *cli.Env, name string) error {
 	}
 	_ = os.Chmod(publicPath, 0o644) // not every file system has modes
 	if env.JSON {
-		return output.JSON(env.Out, map[string]string{"private_key": privatePath, "public_key": publicPath, "key_id": key.Public().String()})
+		return cli.PrintJSON(env.Out, map[string]string{"private_key": privatePath, "public_key": publicPath, "key_id": key.Public().String()})
 	}
 	_, err = fmt.Fprintf(env.Out, "%s is the private key. Keep a copy: nobody can open the values of a lost key.\n%s is the public key, for writers.\n", privatePath, publicPath)
 	return err

@@ -16,8 +16,6 @@ import (
 	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 // searchPage is the largest number of hits that one request asks for. A budget allows or refuses a
@@ -55,15 +53,15 @@ everybody, the command prints the hits that it has and exits with 3.`,
 			equals, contains := c.Flags().Changed("equals"), c.Flags().Changed("contains")
 			switch {
 			case equals && contains, !equals && !contains && s.Order == "":
-				return exit.Usagef("give either --equals or --contains, or --order to list everybody")
+				return cli.Usagef("give either --equals or --contains, or --order to list everybody")
 			case s.Order != "" && s.Order != client.Ascending && s.Order != client.Descending:
-				return exit.Usagef("--order: want ascending or descending")
+				return cli.Usagef("--order: want ascending or descending")
 			case s.Order == "" && (s.OrderBy != nil || s.Locale != ""):
-				return exit.Usagef("--order-by and --locale need --order")
+				return cli.Usagef("--order-by and --locale need --order")
 			case all && c.Flags().Changed("limit"):
-				return exit.Usagef("give --limit or --all, not both")
+				return cli.Usagef("give --limit or --all, not both")
 			case s.Limit < 1:
-				return exit.Usagef("--limit: want 1 or more, or --all")
+				return cli.Usagef("--limit: want 1 or more, or --all")
 			case all:
 				s.Limit = math.MaxInt
 			}
@@ -105,14 +103,14 @@ func readQuery(env *cli.Env, query string) (string, error) {
 		}
 		query = strings.TrimRight(string(charset.Decode(text)), "\r\n")
 		if strings.Contains(query, "\n") {
-			return "", exit.Usagef("standard input has several lines: want one query")
+			return "", cli.Usagef("standard input has several lines: want one query")
 		}
 	}
 	switch {
 	case strings.TrimSpace(query) == "":
-		return "", exit.Usagef("the query is empty")
+		return "", cli.Usagef("the query is empty")
 	case !utf8.ValidString(query):
-		return "", exit.Usagef("the query is not UTF-8")
+		return "", cli.Usagef("the query is not UTF-8")
 	}
 	return query, nil
 }
@@ -123,7 +121,7 @@ func runSearch(ctx context.Context, env *cli.Env, server *client.Client, s clien
 	case err != nil && len(hits.IDs) == 0:
 		return err
 	case err != nil:
-		err = &exit.PartialError{Err: fmt.Errorf("the list of hits ends early: %w", err)}
+		err = &cli.PartialError{Err: fmt.Errorf("the list of hits ends early: %w", err)}
 	case !hits.Complete:
 		err = client.ErrIncomplete
 	case len(hits.IDs) == 0:
@@ -166,11 +164,11 @@ func printHits(env *cli.Env, hits *client.Hits, fields []string) error {
 		if len(fields) > 0 {
 			document["subjects"] = resolvedJSON(values)["subjects"]
 		}
-		return output.JSON(env.Out, document)
+		return cli.PrintJSON(env.Out, document)
 	case len(hits.IDs) == 0:
 		return nil
 	case len(fields) > 0:
-		return output.Table(env.Out, resolvedTable(hits.IDs, values, fields))
+		return cli.PrintTable(env.Out, resolvedTable(hits.IDs, values, fields))
 	}
 	_, err := fmt.Fprintln(env.Out, strings.Join(IDStrings(hits.IDs), "\n"))
 	return err

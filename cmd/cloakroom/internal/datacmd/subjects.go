@@ -21,9 +21,7 @@ import (
 	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/idtext"
 )
 
@@ -74,7 +72,7 @@ this deposit on whichever node they ask.`,
 			if id != "" {
 				parsed, err := idtext.ParseTyped([]byte(id))
 				if err != nil {
-					return exit.Usagef("--id: %w", err)
+					return cli.Usagef("--id: %w", err)
 				}
 				s.ID = parsed
 			}
@@ -87,7 +85,7 @@ this deposit on whichever node they ask.`,
 				return err
 			}
 			if keep && source == nil {
-				return exit.Usagef("--keep-existing needs --issuer")
+				return cli.Usagef("--keep-existing needs --issuer")
 			}
 			if err := keys.Load(env); err != nil {
 				return err
@@ -110,9 +108,9 @@ this deposit on whichever node they ask.`,
 func fieldTTLs(texts map[string]string) (map[string]time.Duration, error) {
 	ttls := make(map[string]time.Duration, len(texts))
 	for field, text := range texts {
-		ttl, err := duration.Parse(text)
+		ttl, err := dates.ParseDuration(text)
 		if err != nil {
-			return nil, exit.Usagef("--field-ttl: the time of %q is not a duration such as 24h or 30d", field)
+			return nil, cli.Usagef("--field-ttl: the time of %q is not a duration such as 24h or 30d", field)
 		}
 		ttls[field] = ttl
 	}
@@ -129,10 +127,10 @@ func runDeposit(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 		return err
 	}
 	if text = charset.Decode(text); !utf8.Valid(text) {
-		return exit.Usagef("the fields are not UTF-8")
+		return cli.Usagef("the fields are not UTF-8")
 	}
 	if json.Unmarshal(text, &s.Fields) != nil || len(s.Fields) == 0 {
-		return exit.Usagef("the fields are not a JSON object such as {\"display_name\":\"…\"}")
+		return cli.Usagef("the fields are not a JSON object such as {\"display_name\":\"…\"}")
 	}
 	server, err := dialer.API(keys.Configure)
 	if err != nil {
@@ -165,12 +163,12 @@ func runDeposit(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 	cli.SurviveBrokenPipes()
 	done, err := write(ctx, s)
 	if errors.Is(err, client.ErrNoContext) {
-		return exit.Usagef("with --issuer, a sealed field needs --context: a text that names the person and that readers know")
+		return cli.Usagef("with --issuer, a sealed field needs --context: a text that names the person and that readers know")
 	} else if err != nil {
 		return err
 	}
 	if env.JSON {
-		err = output.JSON(env.Out, map[string]any{"id": done.ID.String(), "version": done.Version, "created": done.Created, "index": done.Index})
+		err = cli.PrintJSON(env.Out, map[string]any{"id": done.ID.String(), "version": done.Version, "created": done.Created, "index": done.Index})
 	} else {
 		_, err = fmt.Fprintln(env.Out, done.ID)
 	}
@@ -212,14 +210,14 @@ of replicas and prints their number on standard error.`,
 
 func runResolve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []string, q client.Query, keys *KeyFlags) error {
 	if len(q.Fields) == 0 {
-		return exit.Usagef("name the fields to read, as in --field display_name")
+		return cli.Usagef("name the fields to read, as in --field display_name")
 	}
 	ids, err := ReadIDs(env, args)
 	if err != nil {
 		return err
 	}
 	if keys.context != "" && len(distinct(ids)) > 1 {
-		return exit.Usagef("--context is for one person: for several, use export with --context-column")
+		return cli.Usagef("--context is for one person: for several, use export with --context-column")
 	}
 	if err := keys.Load(env); err != nil {
 		return err
@@ -236,9 +234,9 @@ func runResolve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 	}
 	confirmMissing(ctx, reader, got, q)
 	if env.JSON {
-		err = output.JSON(env.Out, resolvedJSON(got))
+		err = cli.PrintJSON(env.Out, resolvedJSON(got))
 	} else {
-		err = output.Table(env.Out, resolvedTable(ids, got, q.Fields))
+		err = cli.PrintTable(env.Out, resolvedTable(ids, got, q.Fields))
 		if n := len(got.Missing); n > 0 {
 			fmt.Fprintf(env.Err, "%d of %d ids are not known. They may be erased, expired or restricted.\n", n, len(ids))
 		}
@@ -314,7 +312,7 @@ func getCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 				return err
 			}
 			if len(ids) != 1 {
-				return exit.Usagef("want one id")
+				return cli.Usagef("want one id")
 			}
 			if err := keys.Load(env); err != nil {
 				return err
@@ -342,12 +340,12 @@ func getCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 
 func printFound(env *cli.Env, found client.Found) error {
 	if env.JSON {
-		return output.JSON(env.Out, map[string]any{"id": found.ID.String(), "version": found.Version, "fields": found.Fields})
+		return cli.PrintJSON(env.Out, map[string]any{"id": found.ID.String(), "version": found.Version, "fields": found.Fields})
 	}
 	rows := [][]string{{"id", found.ID.String()}, {"version", found.Version}}
 	for name, value := range found.Fields {
 		rows = append(rows, []string{name, value.Text()})
 	}
 	slices.SortFunc(rows[2:], func(a, b []string) int { return strings.Compare(a[0], b[0]) })
-	return output.Table(env.Out, rows)
+	return cli.PrintTable(env.Out, rows)
 }

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/internal/elements"
 	"cloakroom/node"
 )
@@ -40,7 +40,7 @@ func listenForBrowsers(addr string, n int, conf *tls.Config) (*browserPorts, err
 	}
 	addrs, err := consecutive(addr, n)
 	if err != nil {
-		return nil, exit.Usagef("--browser-listen: %w", err)
+		return nil, cli.Usagef("--browser-listen: %w", err)
 	}
 	for _, addr := range addrs {
 		listener, err := net.Listen("tcp", addr)

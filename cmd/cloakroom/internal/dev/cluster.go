@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/internal/wait"
 	"cloakroom/node"
 )
@@ -240,10 +240,10 @@ func (c *cluster) countHealthy() (done, of int) {
 }
 
 // errNoNode means that a request names a node number that does not exist.
-var errNoNode = exit.Usagef("no such node")
+var errNoNode = cli.Usagef("no such node")
 
 // errUnsafe means that a kill was refused because a group would lose its majority.
-var errUnsafe = exit.WithCode(exit.NotNow, errors.New("not safe"))
+var errUnsafe = cli.WithCode(cli.ExitNotNow, errors.New("not safe"))
 
 // claim moves a node's slot from the state want to the state then. It fails in any other state.
 func (c *cluster) claim(number int, want, then slotState) (*nodeSlot, error) {

@@ -8,8 +8,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/console"
-	"cloakroom/cmd/cloakroom/internal/nodeproc"
-	"cloakroom/cmd/cloakroom/internal/output"
+	"cloakroom/cmd/cloakroom/internal/daemon"
 	"cloakroom/node"
 )
 
@@ -29,7 +28,7 @@ func startConsole(env *cli.Env, opts *options, nodes *cluster, token []byte, tok
 	}
 	caCert, flags := "", ""
 	if opts.tls {
-		caCert, flags = opts.caOut, "--cacert "+output.ShellQuote(opts.caOut)
+		caCert, flags = opts.caOut, "--cacert "+cli.ShellQuote(opts.caOut)
 	}
 	var operators, apis []client.Config
 	for _, s := range nodes.slots {
@@ -54,7 +53,7 @@ func startConsole(env *cli.Env, opts *options, nodes *cluster, token []byte, tok
 
 // serveOperators lets n serve operators on the socket at path. The node removes the socket when it ends.
 func serveOperators(n *node.Node, path string) error {
-	listener, err := nodeproc.ListenSocket(path)
+	listener, err := daemon.ListenSocket(path)
 	if err != nil {
 		return fmt.Errorf("listen for operators: %w (another place: --control)", err)
 	}

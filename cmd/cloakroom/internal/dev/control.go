@@ -17,8 +17,6 @@ import (
 
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 // controlCommands returns the commands that control a running dev process. socket is the
@@ -106,25 +104,25 @@ func oneNode(_ *cobra.Command, args []string) error {
 func runControl(ctx context.Context, env *cli.Env, dialer *connect.Dialer, socket string, req controlRequest, number string) error {
 	var err error
 	if req.Node, err = strconv.Atoi(number); err != nil || req.Node < 1 {
-		return exit.UsageError(errNumber)
+		return cli.UsageError(errNumber)
 	}
 	last, err := call(ctx, env, dialer, socket, req)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(env.Out, output.Printable(last.Text))
+	fmt.Fprintln(env.Out, cli.Printable(last.Text))
 	return nil
 }
 
 func printNodes(env *cli.Env, nodes []nodeInfo) error {
 	if env.JSON {
-		return output.JSON(env.Out, map[string][]nodeInfo{"nodes": nodes})
+		return cli.PrintJSON(env.Out, map[string][]nodeInfo{"nodes": nodes})
 	}
 	rows := [][]string{{"node", "state", "address", "cluster port", "leads"}}
 	for _, n := range nodes {
 		rows = append(rows, []string{strconv.Itoa(n.Node), n.State, n.URL, n.Cluster, fmt.Sprintf("%d groups", n.Leads)})
 	}
-	return output.Table(env.Out, rows)
+	return cli.PrintTable(env.Out, rows)
 }
 
 // call sends a request to the dev process at the socket path, and returns the last response.
@@ -145,7 +143,7 @@ func call(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path string
 	if err := json.NewEncoder(conn).Encode(req); err != nil {
 		return controlResponse{}, fmt.Errorf("ask the dev process: %w", err)
 	}
-	show := output.ProgressBar(env.Err, "groups whole")
+	show := cli.ProgressBar(env.Err, "groups whole")
 	defer show(0, 0)
 	for lines := json.NewDecoder(conn); ; {
 		var r controlResponse
@@ -159,7 +157,7 @@ func call(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path string
 		case !r.Done:
 			show(r.Ready, r.Of)
 		case r.Code != 0:
-			return controlResponse{}, exit.WithCode(r.Code, errors.New(r.Text))
+			return controlResponse{}, cli.WithCode(r.Code, errors.New(r.Text))
 		default:
 			return r, nil
 		}
@@ -173,7 +171,7 @@ func findControlSocket(addr string) (string, error) {
 	}
 	path, err := controlPath(addr)
 	if err != nil {
-		return "", exit.UsageError(err)
+		return "", cli.UsageError(err)
 	}
 	if err := checkPrivateFolder(filepath.Dir(path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
@@ -182,7 +180,7 @@ func findControlSocket(addr string) (string, error) {
 }
 
 // errNoDev means that no dev process listens on the control socket.
-var errNoDev = exit.WithHint(errors.New("no dev process is listening"),
+var errNoDev = cli.WithHint(errors.New("no dev process is listening"),
 	"Is it running, with more than one node? Start it with `cloakroom dev --nodes 3`. If its first node is not at that port, name its address with --addr, or the socket with --control.")
 
 func noDev(path string, err error) error {

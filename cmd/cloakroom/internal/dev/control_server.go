@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/daemon"
 	"cloakroom/cmd/cloakroom/internal/failure"
-	"cloakroom/cmd/cloakroom/internal/nodeproc"
 	"cloakroom/internal/osfile"
 )
 
@@ -118,7 +118,7 @@ func startControl(nodes *cluster, urlOf func(string) string, path, addr string) 
 	if err != nil {
 		return nil, err
 	}
-	listener, err := nodeproc.ListenSocket(path)
+	listener, err := daemon.ListenSocket(path)
 	if err != nil {
 		return nil, fmt.Errorf("open control socket: %w (another place: --control)", err)
 	}
@@ -154,7 +154,7 @@ func (c *controlServer) serveConn(ctx context.Context, conn net.Conn) {
 	var req controlRequest
 	line, err := bufio.NewReader(io.LimitReader(conn, maxControlRequest)).ReadBytes('\n')
 	if err != nil || json.Unmarshal(line, &req) != nil {
-		write.Encode(controlResponse{Done: true, Code: exit.Usage, Text: "the order is not understood"}) //nolint:errcheck // the client may be gone
+		write.Encode(controlResponse{Done: true, Code: cli.ExitUsage, Text: "the order is not understood"}) //nolint:errcheck // the client may be gone
 		return
 	}
 	last := c.execute(ctx, req, func(r controlResponse) { write.Encode(r) }) //nolint:errcheck // as above

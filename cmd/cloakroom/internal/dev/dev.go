@@ -23,11 +23,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/address"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/nodeproc"
+	"cloakroom/cmd/cloakroom/internal/daemon"
 	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/internal/people"
 	"cloakroom/node"
@@ -95,7 +93,7 @@ token, and dev then prints "reset done". That needs one node, and no --control.`
 	}
 	c.PersistentFlags().StringVar(&opts.control, "control", os.Getenv("CLOAKROOM_CONTROL"), "unix socket that controls a dev process; derived from its first port if not given (CLOAKROOM_CONTROL)")
 	flags := c.Flags()
-	flags.StringVar(&opts.listen, "listen", address.Default, "address to listen on; port 0 takes any free one")
+	flags.StringVar(&opts.listen, "listen", connect.DefaultAddress, "address to listen on; port 0 takes any free one")
 	flags.StringVar(&opts.browserListen, "browser-listen", "", "address on which to serve browsers; port 0 takes any free one; off if not given")
 	flags.BoolVar(&opts.ui, "ui", false, "serve the console, on a free port of the loopback interface")
 	opts.nodes = 1
@@ -145,7 +143,7 @@ func (n *nodeCount) Type() string { return "int" }
 func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *options) error {
 	cli.SurviveBrokenPipes()
 	if !env.KeepDumpable {
-		if err := nodeproc.Reexec(); err != nil {
+		if err := daemon.Reexec(); err != nil {
 			return err
 		}
 	}
@@ -153,7 +151,7 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 	if err != nil {
 		return err
 	}
-	schema, err := nodeproc.ReadSchema(env, opts.schema)
+	schema, err := daemon.ReadSchema(env, opts.schema)
 	if err != nil {
 		return err
 	}
@@ -162,7 +160,7 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 	}
 	cfg, err := nodeConfig(env, opts, token)
 	if err != nil {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	}
 	if err := schema.DeclareIn(&cfg); err != nil {
 		return err
@@ -170,10 +168,10 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 	if err := relaxMemoryLock(env, &cfg, int(opts.nodes)); err != nil {
 		return err
 	}
-	nodeproc.WarnOfFilter(env.Err, cfg.Memory.CheckFilter())
+	daemon.WarnOfFilter(env.Err, cfg.Memory.CheckFilter())
 	nodes, err := newCluster(int(opts.nodes), opts.listen)
 	if err != nil {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	}
 	if opts.tls {
 		if cfg.TLS, err = newTLSConfig(opts.caOut, opts.listen, cmp.Or(opts.browserListen, opts.listen)); err != nil {
@@ -348,10 +346,10 @@ func relaxMemoryLock(env *cli.Env, cfg *node.Config, nodes int) error {
 func readOrDrawToken(env *cli.Env, dialer *connect.Dialer, opts *options) ([]byte, error) {
 	switch {
 	case opts.token != "" && dialer.TokenFile != "":
-		return nil, exit.Usagef("give --token or --token-file, not both (CLOAKROOM_TOKEN_FILE counts)")
+		return nil, cli.Usagef("give --token or --token-file, not both (CLOAKROOM_TOKEN_FILE counts)")
 	case opts.token != "":
 		if _, err := client.NewToken([]byte(opts.token)); err != nil {
-			return nil, exit.Usagef("--token: %w", err)
+			return nil, cli.Usagef("--token: %w", err)
 		}
 		return []byte(opts.token), nil
 	case dialer.TokenFile != "":
@@ -372,7 +370,7 @@ func baseURL(addr string, tls bool) string {
 	if tls {
 		return "https://" + addr
 	}
-	return "http://" + address.Local(addr) // clients send tokens in clear only to loopback
+	return "http://" + connect.LocalAddress(addr) // clients send tokens in clear only to loopback
 }
 
 // printAddresses prints the lines that programs parse. Programs wait for the first, "ready URL".
@@ -432,7 +430,7 @@ func (opts *options) commandPrefix(url string) string {
 	switch {
 	case opts.control != "":
 		return command + " dev --control " + opts.control
-	case url != baseURL(address.Default, false):
+	case url != baseURL(connect.DefaultAddress, false):
 		return command + " --addr " + url + " dev"
 	}
 	return command + " dev"
@@ -454,7 +452,7 @@ func parseBytes(text string) (int64, error) {
 // newTLSConfig makes a certificate for one run of dev and writes it to caOut, so
 // that clients can trust it. The private key stays in memory.
 func newTLSConfig(caOut string, listen ...string) (*tls.Config, error) {
-	secure, err := nodeproc.SelfSigned("cloakroom dev", listen...)
+	secure, err := daemon.SelfSigned("cloakroom dev", listen...)
 	if err != nil {
 		return nil, err
 	}

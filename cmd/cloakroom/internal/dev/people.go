@@ -10,8 +10,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/internal/people"
 	"cloakroom/internal/wait"
 )
@@ -42,7 +42,7 @@ func addPeople(ctx context.Context, dialer *connect.Dialer, opts *options, url s
 		}
 	}
 	if len(lacking) == all {
-		return exit.Usagef("--people: the schema declares none of display_name, email, phone, birth_date and address with its usual type")
+		return cli.Usagef("--people: the schema declares none of display_name, email, phone, birth_date and address with its usual type")
 	}
 	return depositPeople(ctx, server, samples{generator, lacking}, opts.people)
 }

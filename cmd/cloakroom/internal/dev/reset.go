@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io"
 
-	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/cli"
 )
 
 // watchInput returns a context that is also canceled when in reaches its end, and a channel that
@@ -34,7 +34,7 @@ func watchInput(ctx context.Context, in io.Reader) (context.Context, <-chan stru
 // idempotency keys, which erasing everybody would not.
 func (c *cluster) reset(ctx context.Context) error {
 	if c.port == nil {
-		return exit.Usagef("reset needs one node, and no --control")
+		return cli.Usagef("reset needs one node, and no --control")
 	}
 	if err := c.kill(1, true); err != nil {
 		return err

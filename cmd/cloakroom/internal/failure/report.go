@@ -1,7 +1,7 @@
 // Package failure turns the error of a command into a message, a hint and an exit code.
 //
 // It knows the errors of the server, the node and the importer. An error that only one command returns
-// carries its own code and hint: see package exit.
+// carries its own code and hint: see [cli.WithCode].
 package failure
 
 import (
@@ -18,8 +18,6 @@ import (
 	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/internal/problem"
 	"cloakroom/node"
@@ -28,29 +26,29 @@ import (
 // Report prints an error and what to do about it, and returns the exit code.
 func Report(env *cli.Env, dialer *connect.Dialer, err error) int {
 	if err == nil {
-		return exit.OK
+		return cli.ExitOK
 	}
 	code := ExitCode(err)
 	if log := env.Log.Load(); log != nil && env.OnlyLog {
 		logFailure(log, err, Hint(dialer, err, code), code)
 		return code
 	}
-	if errors.Is(err, exit.ErrReported) {
+	if errors.Is(err, cli.ErrReported) {
 		return code
 	}
-	text := output.ErrorText(err)
+	text := cli.ErrorText(err)
 	if env.Log.Load() != nil {
 		text = err.Error() // a node keeps the original text, so that it matches its log
 	}
-	fmt.Fprintf(env.Err, "cloakroom: %s\n", output.Printable(text))
+	fmt.Fprintf(env.Err, "cloakroom: %s\n", cli.Printable(text))
 	for _, fault := range Faults(err) {
-		fmt.Fprintf(env.Err, "  %s\n", output.Printable(fault))
+		fmt.Fprintf(env.Err, "  %s\n", cli.Printable(fault))
 	}
 	if hint := Hint(dialer, err, code); hint != "" {
-		if errors.As(err, new(*exit.PartialError)) {
+		if errors.As(err, new(*cli.PartialError)) {
 			hint = withoutNothingDone(hint)
 		}
-		fmt.Fprintf(env.Err, "%s\n", output.Printable(hint))
+		fmt.Fprintf(env.Err, "%s\n", cli.Printable(hint))
 	}
 	return code
 }
@@ -66,17 +64,17 @@ func withoutNothingDone(hint string) string {
 
 // ExitCode returns the exit code for an error that is not nil.
 func ExitCode(err error) int {
-	switch code, given := exit.CodeOf(err); {
+	switch code, given := cli.CodeOf(err); {
 	case given:
 		return code
 	case errors.As(err, new(*node.ShareFileError)):
-		return exit.Usage
+		return cli.ExitUsage
 	case errors.Is(err, cloakroom.ErrOutcomeUnknown):
-		return exit.Failed // never "try again", because the request may have taken effect
+		return cli.ExitFailed // never "try again", because the request may have taken effect
 	case problem.Temporary(err) || errors.Is(err, node.ErrTaken):
-		return exit.NotNow
+		return cli.ExitNotNow
 	}
-	return exit.Failed
+	return cli.ExitFailed
 }
 
 // Faults returns one line for each fault in a configuration file or in a server's validation error.
@@ -151,7 +149,7 @@ func Hint(dialer *connect.Dialer, err error, code int) string {
 	if hint := dialer.Hint(err, code); hint != "" {
 		return hint
 	}
-	if hint, given := exit.HintOf(err); given {
+	if hint, given := cli.HintOf(err); given {
 		return hint
 	}
 	var p *client.Problem
@@ -173,11 +171,11 @@ func Hint(dialer *connect.Dialer, err error, code int) string {
 	switch {
 	case errors.As(err, new(*node.ShareFileError)):
 		return "Correct the file, or start the node without that --share-file."
-	case code == exit.Permanent:
+	case code == cli.ExitPermanent:
 		return "Correct that, and start the node again."
-	case code == exit.Usage:
+	case code == cli.ExitUsage:
 		return "Run the command with --help to see how it is used."
-	case code == exit.NotNow:
+	case code == cli.ExitNotNow:
 		return "Nothing was done: try again later."
 	}
 	return ""

@@ -15,9 +15,6 @@ import (
 	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/known"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/node"
 )
 
@@ -36,7 +33,7 @@ func TestExitCodes(t *testing.T) {
 		hint string
 	}{
 		{nil, 0, ""},
-		{exit.Usagef("wrong: %w", cloakroom.ErrMalformedID), 2, "--help"},
+		{cli.Usagef("wrong: %w", cloakroom.ErrMalformedID), 2, "--help"},
 		{cloakroom.ErrSealed, 3, "unseal"},
 		{cloakroom.ErrUnavailable, 3, "try again later"},
 		{fmt.Errorf("deposit: %w", &client.Problem{Type: "/problems/memory-full", Status: 503}), 3, "--memory-limit"},
@@ -59,7 +56,7 @@ func TestExitCodes(t *testing.T) {
 func TestNoEscapesReachTheTerminal(t *testing.T) {
 	var stderr, stdout strings.Builder
 	Report(&cli.Env{Err: &stderr}, new(connect.Dialer), &client.Problem{Status: 400, Detail: "a\x1b[31mb", Faults: []client.Fault{{Item: 3, Field: "\x1b[2J", Reason: "x"}}})
-	if err := output.Table(&stdout, [][]string{{"a\x1b[31m", "b\nc"}}); err != nil {
+	if err := cli.PrintTable(&stdout, [][]string{{"a\x1b[31m", "b\nc"}}); err != nil {
 		t.Fatal(err)
 	}
 	if text := stderr.String() + stdout.String(); strings.Contains(text, "\x1b") || !strings.Contains(text, "item 3") {
@@ -81,12 +78,12 @@ func TestAUsedJoinTokenNamesTheDisk(t *testing.T) {
 
 func TestANodeCountsAsReplacedOnlyInItsOwnCluster(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	servers, err := known.Read()
+	servers, err := connect.ReadKnown()
 	must(t, err)
 	must(t, servers.Remember("n3:8201", "old", "ours"))
 	must(t, servers.Remember("test:8201", "any", "theirs"))
 	for cluster, want := range map[string]string{"ours": "seems to have been replaced", "theirs": "sent. Somebody may", "": "sent. Somebody may"} {
-		wantParts(t, Hint(new(connect.Dialer), servers.Peer("n3:8201", "")("new", cluster), exit.Failed), want, "nodes list")
+		wantParts(t, Hint(new(connect.Dialer), servers.Peer("n3:8201", "")("new", cluster), cli.ExitFailed), want, "nodes list")
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 )
 
 const (
@@ -46,8 +46,8 @@ func (c *Config) check() {
 	c.require(cloakroom.ValidName(c.Name), "name", wantName)
 	c.require(hostName.MatchString(c.AliasDomain), "alias_domain", "want a domain name, such as people.invalid")
 	c.require(slices.Contains([]string{"", "true", "false"}, c.SelfErasure), "self_erasure", "want true or false")
-	c.sessionTTL, _ = duration.Parse(c.SessionTTL)
-	c.require(c.sessionTTL >= time.Minute && c.sessionTTL <= 30*duration.Day, "session_ttl", "want a duration from 1m to 30d")
+	c.sessionTTL, _ = dates.ParseDuration(c.SessionTTL)
+	c.require(c.sessionTTL >= time.Minute && c.sessionTTL <= 30*dates.Day, "session_ttl", "want a duration from 1m to 30d")
 	if c.require(len(c.Cloakroom.Addresses) > 0, "cloakroom.addresses", "want the API addresses of the nodes") {
 		_, err := client.New(client.Config{Addr: strings.Join(c.Cloakroom.Addresses, ",")})
 		c.require(err == nil, "cloakroom.addresses", "%v", err)

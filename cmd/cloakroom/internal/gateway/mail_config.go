@@ -12,7 +12,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 )
 
 // Mail is the section of the SMTP relay. docs/use/mail.md describes every key.
@@ -82,7 +82,7 @@ func (c *Config) checkMail(m *Mail) {
 	c.require(isHostPort(u.Address) && host != "" && u.Address != m.Listen, "mail.upstream.address", "want HOST:PORT of your mail server")
 	c.require(u.TLS == "starttls" || u.TLS == "implicit" || u.TLS == "off" && isLocal(host), "mail.upstream.tls", "want starttls or implicit; off is only for loopback")
 	c.require((u.Username == "") == (u.PasswordFile == ""), "mail.upstream", "want both username and password_file, or neither")
-	u.timeout, _ = duration.Parse(u.Timeout)
+	u.timeout, _ = dates.ParseDuration(u.Timeout)
 	c.require(u.timeout >= time.Second && u.timeout <= 10*time.Minute, "mail.upstream.timeout", "want a duration from 1s to 10m0s")
 	c.require(len(m.Senders) > 0, "mail.senders", "want at least one")
 	for i, s := range m.Senders {

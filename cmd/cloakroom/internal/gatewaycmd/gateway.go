@@ -15,7 +15,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
 	"cloakroom/cmd/cloakroom/internal/gateway"
 )
 
@@ -35,7 +34,7 @@ shows the names to people who are signed in. docs/operate/gateway.md describes i
 func readConfig(c *cobra.Command) (*gateway.Config, error) {
 	cfg, err := gateway.ReadConfig(c.Flag("config").Value.String())
 	if err != nil {
-		return nil, exit.UsageError(err)
+		return nil, cli.UsageError(err)
 	}
 	return cfg, nil
 }
@@ -102,7 +101,7 @@ func (s *setup) run(ctx context.Context) (err error) {
 		for _, command := range s.waiting {
 			s.say("%s", command)
 		}
-		return exit.WithCode(exit.NotNow, exit.WithHint(errors.New("the gateway waits for other people"), "When they have run the commands above, run this one again."))
+		return cli.WithCode(cli.ExitNotNow, cli.WithHint(errors.New("the gateway waits for other people"), "When they have run the commands above, run this one again."))
 	}
 	s.say("The cluster is ready for the gateway. Start it, or restart it, with `cloakroom gateway run`.")
 	return nil
@@ -119,7 +118,7 @@ func (s *setup) makeFiles() error {
 		}
 	}
 	if err := s.cfg.ReadSecrets(); err != nil {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	}
 	if isMissing(s.cfg.Data) { // it is often in an application's repository
 		if err := errors.Join(os.MkdirAll(s.cfg.Data, 0o700), cli.WriteNew(filepath.Join(s.cfg.Data, ".gitignore"), []byte("*\n"))); err != nil {
@@ -158,7 +157,7 @@ sessions of the gateway. End the applications' own sessions too, and restart the
 				return err
 			}
 			if isMissing(cfg.KeysPath()) {
-				return exit.Usagef("%s does not exist: `cloakroom gateway init` makes it", cfg.KeysPath())
+				return cli.Usagef("%s does not exist: `cloakroom gateway init` makes it", cfg.KeysPath())
 			}
 			from := time.Now()
 			if !revoke {

@@ -11,7 +11,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/gateway"
 	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
@@ -83,7 +83,7 @@ func (s *setup) create(ctx context.Context, p gateway.Principal, successor bool)
 	p.Grant.TokenHash = token.Hash()
 	asked, err := s.access.CreatePrincipal(ctx, p.Grant)
 	if requested && errors.Is(err, cloakroom.ErrConflict) {
-		err = exit.WithHint(err, "A request with another grant or token waits under this name. Withdraw it with `cloakroom principals revoke "+p.Grant.Name+"`, and run this command again.")
+		err = cli.WithHint(err, "A request with another grant or token waits under this name. Withdraw it with `cloakroom principals revoke "+p.Grant.Name+"`, and run this command again.")
 	}
 	if err == nil && asked.Hash != "" {
 		s.waiting = append(s.waiting, fmt.Sprintf("cloakroom principals approve %s %s    # token %s", p.Grant.Name, asked.Hash, token.Hash()))
@@ -98,7 +98,7 @@ func (s *setup) update(ctx context.Context, p gateway.Principal) error {
 	if holder, err := s.holder(ctx, p.TokenFile); err != nil {
 		return err
 	} else if holder != g.Name {
-		return exit.WithHint(fmt.Errorf("it exists, but %s does not hold its token", p.TokenFile),
+		return cli.WithHint(fmt.Errorf("it exists, but %s does not hold its token", p.TokenFile),
 			"Copy the folder of the first `gateway init` here. If that is lost, revoke the principal. If it belongs to another gateway, give this one another `name`.")
 	}
 	for _, issuer := range s.principal(g.Name).Issuers {

@@ -12,16 +12,16 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/exit"
+	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/gateway"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/cmd/cloakroom/internal/schemafile"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/wait"
 )
 
 // defaultRetention is how long a new field keeps the values of somebody who no longer signs in.
-const defaultRetention = 2 * duration.Year
+const defaultRetention = 2 * dates.Year
 
 // completeSchema adds the fields, purposes and domains that the cluster lacks, or lists the commands that do.
 func (s *setup) completeSchema(ctx context.Context) error {
@@ -37,11 +37,11 @@ func (s *setup) completeSchema(ctx context.Context) error {
 		schema, err = api.Schema(ctx)
 		return err
 	}); err != nil {
-		return exit.WithHint(fmt.Errorf("read the schema at cloakroom.addresses: %w", err), "Check that cloakroom.addresses and cloakroom.ca_file name the API of the same cluster as --addr.")
+		return cli.WithHint(fmt.Errorf("read the schema at cloakroom.addresses: %w", err), "Check that cloakroom.addresses and cloakroom.ca_file name the API of the same cluster as --addr.")
 	}
 	fields, err := missingFields(schema, s.cfg)
 	if err != nil {
-		return exit.UsageError(err)
+		return cli.UsageError(err)
 	}
 	existing, err := s.access.Domains(ctx)
 	if err != nil {
@@ -161,12 +161,12 @@ func missingFields(schema client.Schema, cfg *gateway.Config) (fields []client.S
 func retention(live map[string]client.SchemaField, wanted []client.SchemaField) json.RawMessage {
 	var longest time.Duration
 	for _, want := range wanted {
-		if kept, err := duration.Parse(strings.Trim(string(live[want.Name].MaxRetention), `"`)); err == nil && want.Type != "" {
+		if kept, err := dates.ParseDuration(strings.Trim(string(live[want.Name].MaxRetention), `"`)); err == nil && want.Type != "" {
 			longest = max(longest, kept)
 		}
 	}
 	if longest == 0 {
 		longest = defaultRetention
 	}
-	return fmt.Appendf(nil, "%q", duration.Format(longest))
+	return fmt.Appendf(nil, "%q", dates.FormatDuration(longest))
 }

@@ -12,9 +12,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
-	"cloakroom/cmd/cloakroom/internal/waitflag"
 	"cloakroom/internal/sysapi"
 )
 
@@ -33,7 +30,7 @@ func showCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 for, and the shares that are in force. With --wait it asks until no rotation is
 under way, and exits with 3 if the time runs out first.`,
 	}
-	return env.JSONFlag(waitflag.Add(dialer, c, 0, "keys show takes no arguments", func(ctx context.Context, w *waitflag.Flag, _ []string) error {
+	return env.JSONFlag(connect.AddWaitFlag(dialer, c, 0, "keys show takes no arguments", func(ctx context.Context, w *connect.WaitFlag, _ []string) error {
 		return dialer.WithOperator(ctx, func(server *client.Client) error { return showKeys(ctx, env, server, w) })
 	}))
 }
@@ -50,7 +47,7 @@ waits for one that is down. If the cluster makes backups, it keeps the old key
 until the next one. --wait follows the rotation, and exits with 3 if the time runs
 out first. "settings set keys.rotate_every 90d" rotates by schedule.`,
 	}
-	return env.JSONFlag(waitflag.Add(dialer, c, 0, "keys rotate takes no arguments", func(ctx context.Context, w *waitflag.Flag, _ []string) error {
+	return env.JSONFlag(connect.AddWaitFlag(dialer, c, 0, "keys rotate takes no arguments", func(ctx context.Context, w *connect.WaitFlag, _ []string) error {
 		return dialer.WithOperator(ctx, func(server *client.Client) error {
 			s, err := server.RotateKeys(ctx)
 			switch {
@@ -59,7 +56,7 @@ out first. "settings set keys.rotate_every 90d" rotates by schedule.`,
 			case w.Limit > 0:
 				return showKeys(ctx, env, server, w)
 			case env.JSON:
-				return output.JSON(env.Out, s)
+				return cli.PrintJSON(env.Out, s)
 			}
 			_, err = fmt.Fprintln(env.Out, "The rotation has begun. `cloakroom keys show --wait` follows it.")
 			return err
@@ -67,10 +64,10 @@ out first. "settings set keys.rotate_every 90d" rotates by schedule.`,
 	}))
 }
 
-var errUnderWay = exit.WithCode(exit.NotNow, errors.New("the rotation is not finished, and goes on"))
+var errUnderWay = cli.WithCode(cli.ExitNotNow, errors.New("the rotation is not finished, and goes on"))
 
 // showKeys prints the state of the keys, with --wait once no rotation is under way.
-func showKeys(ctx context.Context, env *cli.Env, server *client.Client, w *waitflag.Flag) error {
+func showKeys(ctx context.Context, env *cli.Env, server *client.Client, w *connect.WaitFlag) error {
 	var s client.KeysStatus
 	err := w.Repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
 		now, err := server.KeysStatus(ctx)
@@ -89,11 +86,11 @@ func showKeys(ctx context.Context, env *cli.Env, server *client.Client, w *waitf
 	case err != nil:
 		return err
 	case s.Phase == "":
-		return exit.WithCode(exit.NotNow, errors.New("the node has not answered"))
+		return cli.WithCode(cli.ExitNotNow, errors.New("the node has not answered"))
 	case env.JSON:
-		err = output.JSON(env.Out, s)
+		err = cli.PrintJSON(env.Out, s)
 	default:
-		err = output.Table(env.Out, keysRows(&s))
+		err = cli.PrintTable(env.Out, keysRows(&s))
 	}
 	if err == nil && w.Limit > 0 && s.Phase != sysapi.PhaseIdle {
 		return errUnderWay
@@ -104,7 +101,7 @@ func showKeys(ctx context.Context, env *cli.Env, server *client.Client, w *waitf
 func keysRows(s *client.KeysStatus) [][]string {
 	rows := [][]string{{"data key", fmt.Sprintf("epoch %d, in version %d of the keyring", s.Epoch, s.Version)}}
 	add := func(name, format string, args ...any) {
-		rows = append(rows, []string{name, output.Printable(fmt.Sprintf(format, args...))})
+		rows = append(rows, []string{name, cli.Printable(fmt.Sprintf(format, args...))})
 	}
 	if s.Phase == sysapi.PhaseIdle {
 		add("rotation", "none is under way; the key is from %s", moment(s.Rotated))

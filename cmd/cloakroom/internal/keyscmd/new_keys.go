@@ -11,8 +11,6 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 // newKeysFlags are the flags of recover --new-keys.
@@ -38,15 +36,15 @@ func (f *newKeysFlags) apply(order *client.RecoveryOrder, ticket string) error {
 	entries, err := os.ReadDir(f.out)
 	switch {
 	case !f.set && (len(f.to.Custodians)+len(f.to.Access)+f.to.Threshold > 0 || f.to.Operator+f.to.Auditor+f.out != ""):
-		return exit.Usagef("recipients, --threshold and --out belong to --new-keys")
+		return cli.Usagef("recipients, --threshold and --out belong to --new-keys")
 	case !f.set:
 		return nil
 	case len(order.Gone) > 0 || order.AcceptUnknownErasures || ticket != "":
-		return exit.Usagef("--new-keys leaves all other nodes behind, and takes neither --gone, --confirm nor --accept-unknown-erasures")
+		return cli.Usagef("--new-keys leaves all other nodes behind, and takes neither --gone, --confirm nor --accept-unknown-erasures")
 	case len(f.to.Custodians) == 0 || f.out == "":
-		return exit.Usagef("--new-keys: name each new custodian with --custodian, and a folder for their files with --out")
+		return cli.Usagef("--new-keys: name each new custodian with --custodian, and a folder for their files with --out")
 	case len(entries) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist):
-		return exit.Usagef("--out %s: want a new or empty folder", f.out)
+		return cli.Usagef("--out %s: want a new or empty folder", f.out)
 	}
 	order.NewKeys = &f.to
 	return nil
@@ -79,7 +77,7 @@ func printNewKeys(env *cli.Env, made *client.NewKeys, dir string) error {
 		rows = append(rows, []string{filepath.Join(dir, file.Name), file.For, file.What})
 	}
 	fmt.Fprintf(env.Out, "\nEvery principal is revoked. After --confirm, only %d of the new shares open this node's data.\nSo let each custodian decrypt their file first.\n\n", made.Threshold)
-	return output.Table(env.Out, rows)
+	return cli.PrintTable(env.Out, rows)
 }
 
 func newKeysSummary(made *client.NewKeys) string {
@@ -90,5 +88,5 @@ node fingerprint    %s
 The new custodians now give their shares:
 
   cloakroom recover --accept-unknown-erasures --fingerprint %[2]s
-`, output.Printable(made.Cluster), output.Printable(made.Fingerprint))
+`, cli.Printable(made.Cluster), cli.Printable(made.Fingerprint))
 }

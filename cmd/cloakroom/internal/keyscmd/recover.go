@@ -14,8 +14,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/internal/wait"
 )
 
@@ -82,7 +80,7 @@ names the same recipients, as for 'node init'. Read docs/operate/keys.md first.`
 func connectionFlags(c *cobra.Command) (text string) {
 	for _, name := range []string{"addr", "cacert", "fingerprint"} {
 		if flag := c.Flags().Lookup(name); flag.Changed {
-			text += " --" + name + " " + output.ShellQuote(flag.Value.String())
+			text += " --" + name + " " + cli.ShellQuote(flag.Value.String())
 		}
 	}
 	return text
@@ -91,16 +89,16 @@ func connectionFlags(c *cobra.Command) (text string) {
 func (f *recoverFlags) check() error {
 	for _, name := range f.order.Gone {
 		if !cloakroom.ValidName(name) {
-			return exit.Usagef("--gone: %s", cli.WantNodeName)
+			return cli.Usagef("--gone: %s", cli.WantNodeName)
 		}
 	}
 	switch {
 	case f.order.AcceptUnknownErasures && (len(f.order.Gone) > 0 || f.order.From != "" || f.ticket != ""):
-		return exit.Usagef("--accept-unknown-erasures takes only a share: leave out --gone, --from and --confirm")
+		return cli.Usagef("--accept-unknown-erasures takes only a share: leave out --gone, --from and --confirm")
 	case f.order.From != "" && !path.IsAbs(f.order.From):
-		return exit.Usagef("--from: want an absolute path, since the node reads it")
+		return cli.Usagef("--from: want an absolute path, since the node reads it")
 	case f.ticket != "" && (len(f.order.Gone) > 0 || f.order.From != "" || f.shareFile != ""):
-		return exit.Usagef("--confirm carries out a plan as it was shown: leave out --gone, --from and --share-file")
+		return cli.Usagef("--confirm carries out a plan as it was shown: leave out --gone, --from and --share-file")
 	}
 	return f.newKeys.apply(&f.order, f.ticket)
 }
@@ -124,7 +122,7 @@ func requestRecovery(ctx context.Context, env *cli.Env, server *client.Client, f
 		fmt.Fprintf(env.Out, "This share accepts that erasures, revocations, restrictions, holds and blocks from %s on are unknown.\n", moment(given.UnknownSince))
 	}
 	if given.Ticket == "" && env.JSON {
-		return output.JSON(env.Out, given)
+		return cli.PrintJSON(env.Out, given)
 	}
 	if given.Accepted {
 		_, err = fmt.Fprintln(env.Out, "The restore is accepted already: nothing is left to accept, and the share was not needed.")
@@ -153,22 +151,22 @@ func requestRecovery(ctx context.Context, env *cli.Env, server *client.Client, f
 	case f.yes:
 		return confirmRecovery(ctx, env, server, given.Ticket)
 	case env.JSON:
-		return output.JSON(env.Out, map[string]any{"state": p.State, "plan": p.Plan, "ticket": given.Ticket})
+		return cli.PrintJSON(env.Out, map[string]any{"state": p.State, "plan": p.Plan, "ticket": given.Ticket})
 	}
-	_, err = fmt.Fprintf(env.Out, "\nNothing is changed yet. To continue, run this against the same node within 15 minutes:\n\n  cloakroom recover --confirm %s\n", output.Printable(given.Ticket+f.connection))
+	_, err = fmt.Fprintf(env.Out, "\nNothing is changed yet. To continue, run this against the same node within 15 minutes:\n\n  cloakroom recover --confirm %s\n", cli.Printable(given.Ticket+f.connection))
 	return err
 }
 
 func printAccepted(env *cli.Env, p client.RecoveryProgress) error {
 	if env.JSON {
-		return output.JSON(env.Out, p)
+		return cli.PrintJSON(env.Out, p)
 	}
 	_, err := fmt.Fprintf(env.Out, "The cluster serves again, as of %s.\n%s", moment(p.Plan.Newest), nextSteps)
 	return err
 }
 
 func confirmRecovery(ctx context.Context, env *cli.Env, server *client.Client, ticket string) error {
-	if output.IsTerminal(env.Err) {
+	if cli.IsTerminal(env.Err) {
 		fmt.Fprintln(env.Err, "Recovering. The node continues even if this command is interrupted.")
 	}
 	p, err := followRecovery(ctx, server, ticket, true)
@@ -176,7 +174,7 @@ func confirmRecovery(ctx context.Context, env *cli.Env, server *client.Client, t
 		return err
 	}
 	if env.JSON {
-		return output.JSON(env.Out, p)
+		return cli.PrintJSON(env.Out, p)
 	}
 	_, err = fmt.Fprint(env.Out, recoverySummary(p.Plan))
 	return err
@@ -212,7 +210,7 @@ func followRecovery(ctx context.Context, server *client.Client, ticket string, c
 		case err != nil:
 			return p, err
 		case p.State == "failed":
-			return p, errors.New(output.Printable(p.Error))
+			return p, errors.New(cli.Printable(p.Error))
 		case p.Plan != nil && p.State != "recovering":
 			return p, nil
 		}
@@ -234,7 +232,7 @@ func printPlan(env *cli.Env, p *client.RecoveryPlan) error {
 		}
 		rows = append(rows, row)
 	}
-	if err := output.Table(env.Out, rows); err != nil {
+	if err := cli.PrintTable(env.Out, rows); err != nil {
 		return err
 	}
 	fmt.Fprint(env.Out, "\nWhat was written after the time of a copy may be lost.\n")
@@ -248,7 +246,7 @@ func printPlan(env *cli.Env, p *client.RecoveryPlan) error {
 		fmt.Fprintf(env.Out, "The recovery waits until the leases of the missing nodes are over, %d s from now.\n", p.WaitSec)
 	}
 	for _, warning := range p.Warnings {
-		fmt.Fprintf(env.Out, "Warning: %s\n", output.Printable(warning))
+		fmt.Fprintf(env.Out, "Warning: %s\n", cli.Printable(warning))
 	}
 	return nil
 }

@@ -15,8 +15,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 // rekeyFlags are the flags of keys rekey.
@@ -76,11 +74,11 @@ func (f *rekeyFlags) check() error {
 	orders := len(f.order.Custodians) > 0 || f.order.Threshold != 0 || len(f.order.Revoke) > 0 || f.out != ""
 	switch {
 	case f.cancel && (orders || f.replace || f.shareFile != ""):
-		return exit.Usagef("--cancel takes no other flag of rekey")
+		return cli.Usagef("--cancel takes no other flag of rekey")
 	case f.replace && (orders || f.shareFile == "" || cli.IsPipe(f.shareFile)):
-		return exit.Usagef("--replace takes only --share-file, which must be a file")
+		return cli.Usagef("--replace takes only --share-file, which must be a file")
 	case !f.cancel && !f.replace && (len(f.order.Custodians) == 0 || f.out == ""):
-		return exit.Usagef("name each new custodian with --custodian, and a folder for their files with --out")
+		return cli.Usagef("name each new custodian with --custodian, and a folder for their files with --out")
 	}
 	return nil
 }
@@ -90,7 +88,7 @@ func cancelRekey(ctx context.Context, env *cli.Env, server *client.Client) error
 		return err
 	}
 	if env.JSON {
-		return output.JSON(env.Out, map[string]bool{"cancelled": true})
+		return cli.PrintJSON(env.Out, map[string]bool{"cancelled": true})
 	}
 	_, err := fmt.Fprintln(env.Out, "Cancelled: the current shares stay in force.")
 	return err
@@ -100,7 +98,7 @@ func cancelRekey(ctx context.Context, env *cli.Env, server *client.Client) error
 func orderShares(ctx context.Context, env *cli.Env, server *client.Client, order client.RekeyOrder, shareFile string) (client.RekeyStatus, error) {
 	status, err := server.OpenRekey(ctx, order)
 	if errors.Is(err, cloakroom.ErrMalformed) {
-		err = exit.UsageError(err) // the request held only the user's input
+		err = cli.UsageError(err) // the request held only the user's input
 	}
 	if err != nil || status.NewShares != nil {
 		return status, err
@@ -129,7 +127,7 @@ func runRekey(ctx context.Context, env *cli.Env, server *client.Client, f *rekey
 	status.Deliveries = nil
 	switch {
 	case env.JSON:
-		return output.JSON(env.Out, struct {
+		return cli.PrintJSON(env.Out, struct {
 			client.RekeyStatus
 			Files []string `json:"files,omitempty"`
 		}{status, files})
@@ -139,7 +137,7 @@ func runRekey(ctx context.Context, env *cli.Env, server *client.Client, f *rekey
 		return err
 	}
 	for _, file := range files {
-		fmt.Fprintln(env.Out, output.Printable(file))
+		fmt.Fprintln(env.Out, cli.Printable(file))
 	}
 	_, err = fmt.Fprint(env.Out, `
 Send each file to its custodian, in the order of --custodian. The old shares hold until each has run:
@@ -182,7 +180,7 @@ It needs no token. At other times it checks that a share is still in force.`,
 		switch {
 		case err != nil:
 		case env.JSON:
-			err = output.JSON(env.Out, told)
+			err = cli.PrintJSON(env.Out, told)
 		case len(told.Shares.Unconfirmed) > 0:
 			_, err = fmt.Fprintf(env.Out, "Share %d is confirmed. The old shares hold until share %s is confirmed too.\n", told.Number, numbers(told.Shares.Unconfirmed))
 		case told.Completed:
@@ -193,7 +191,7 @@ It needs no token. At other times it checks that a share is still in force.`,
 				since = moment(told.Shares.Since)
 			}
 			_, err = fmt.Fprintf(env.Out, "No new shares wait, so nothing has changed. Share %d is of the set %s, which has been in force since %s.\n",
-				told.Number, output.Printable(told.Shares.Fingerprint), since)
+				told.Number, cli.Printable(told.Shares.Fingerprint), since)
 		}
 		return err
 	})

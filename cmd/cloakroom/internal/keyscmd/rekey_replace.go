@@ -13,8 +13,6 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/securemem/recovery"
 )
@@ -31,7 +29,7 @@ func replaceShareFile(ctx context.Context, env *cli.Env, server *client.Client, 
 	defer clear(old)
 	fingerprint, err := recovery.FingerprintOf(old)
 	if err != nil {
-		return exit.Usagef("--share-file: %w", err)
+		return cli.Usagef("--share-file: %w", err)
 	}
 	if _, err := os.Stat(pending); err != nil {
 		if err := fetchOnlyShare(ctx, env, server, path, pending); err != nil {
@@ -40,7 +38,7 @@ func replaceShareFile(ctx context.Context, env *cli.Env, server *client.Client, 
 	}
 	told, err := confirmShare(ctx, env, server, pending)
 	if errors.Is(err, cloakroom.ErrShare) {
-		return exit.WithHint(err, pending+" is left from an earlier attempt. Remove it, and repeat the command.")
+		return cli.WithHint(err, pending+" is left from an earlier attempt. Remove it, and repeat the command.")
 	}
 	if err != nil {
 		return err
@@ -56,10 +54,10 @@ func replaceShareFile(ctx context.Context, env *cli.Env, server *client.Client, 
 	switch {
 	case err != nil:
 	case env.JSON:
-		err = output.JSON(env.Out, map[string]any{"shares": told.Shares, "file": path, "old_file": kept})
+		err = cli.PrintJSON(env.Out, map[string]any{"shares": told.Shares, "file": path, "old_file": kept})
 	default:
 		_, err = fmt.Fprintf(env.Out, "%s holds the new share: replace your copies of it. The data key is being rotated.\n"+
-			"%s holds the old share. Keep it for as long as you keep backups from before now: only it opens them.\n", output.Printable(path), output.Printable(kept))
+			"%s holds the old share. Keep it for as long as you keep backups from before now: only it opens them.\n", cli.Printable(path), cli.Printable(kept))
 	}
 	return err
 }
@@ -72,7 +70,7 @@ func fetchOnlyShare(ctx context.Context, env *cli.Env, server *client.Client, pa
 		return err
 	}
 	if keys.Shares != nil && keys.Shares.Count > 1 {
-		return exit.Usagef("--replace: the cluster has %d shares; name the holder of each new one with --custodian", keys.Shares.Count)
+		return cli.Usagef("--replace: the cluster has %d shares; name the holder of each new one with --custodian", keys.Shares.Count)
 	}
 	identity, err := age.GenerateHybridIdentity()
 	if err != nil {

@@ -13,7 +13,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/internal/wait"
 )
 
@@ -88,7 +87,7 @@ func printSeal(env *cli.Env, seal client.Seal) (err error) {
 	var rows [][]string
 	var faults []error
 	for _, n := range seal.Nodes {
-		name, text := output.Printable(n.Name), "sealed"
+		name, text := cli.Printable(n.Name), "sealed"
 		switch {
 		case !n.Sealed:
 			text = "NOT SEALED: " + n.Reason
@@ -100,8 +99,8 @@ func printSeal(env *cli.Env, seal client.Seal) (err error) {
 		rows = append(rows, []string{n.Name, text})
 	}
 	if env.JSON {
-		err = output.JSON(env.Out, seal)
-	} else if err = output.Table(env.Out, rows); err == nil {
+		err = cli.PrintJSON(env.Out, seal)
+	} else if err = cli.PrintTable(env.Out, rows); err == nil {
 		_, err = fmt.Fprintln(env.Out, "\nCustodians open the cluster again with `cloakroom unseal`.")
 	}
 	return errors.Join(append(faults, err)...)

@@ -13,8 +13,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 // Commands returns the commands for custodians.
@@ -66,11 +64,11 @@ func ReadShare(env *cli.Env, path string) ([]byte, error) {
 	}
 	share := cli.TrimSecret(all)
 	if bytes.HasPrefix(share, []byte("age-encryption.org/")) || bytes.HasPrefix(share, []byte("-----BEGIN AGE ENCRYPTED FILE")) {
-		return nil, exit.Usagef("that share is still encrypted: decrypt it with `age -d -i KEY FILE`; `--share-file -` reads the output from a pipe")
+		return nil, cli.Usagef("that share is still encrypted: decrypt it with `age -d -i KEY FILE`; `--share-file -` reads the output from a pipe")
 	}
 	if len(share) == 0 || len(share) > 200 || bytes.ContainsFunc(share, invalidInShare) {
 		clear(all)
-		return nil, exit.UsageError(errors.New("that is not a share: give one share, a line that begins with cloakroom-share-1"))
+		return nil, cli.UsageError(errors.New("that is not a share: give one share, a line that begins with cloakroom-share-1"))
 	}
 	return share, nil
 }
@@ -81,7 +79,7 @@ func invalidInShare(c rune) bool { return c <= ' ' || c > '~' || c == '"' || c =
 func printUnseal(env *cli.Env, s client.UnsealStatus) error {
 	switch {
 	case env.JSON:
-		return output.JSON(env.Out, struct {
+		return cli.PrintJSON(env.Out, struct {
 			client.UnsealStatus
 			Lapses int `json:"lapses_s"` // the API omits a 0, and --json does not
 		}{s, s.LapsesSec})

@@ -9,7 +9,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 func duplicatesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -44,16 +43,16 @@ records whom you saw. A large cluster may need a longer --timeout.`,
 
 func printDuplicates(env *cli.Env, list client.DuplicateList) error {
 	if env.JSON {
-		return output.JSON(env.Out, list)
+		return cli.PrintJSON(env.Out, list)
 	}
 	var rows [][]string
 	for _, d := range list.Duplicates {
-		rows = append(rows, []string{output.Printable(d.Field), output.Printable(strings.Join(d.IDs, " "))})
+		rows = append(rows, []string{cli.Printable(d.Field), cli.Printable(strings.Join(d.IDs, " "))})
 	}
 	if list.More {
 		fmt.Fprintln(env.Err, "There are more: correct these, and run the command again.")
 	} else if len(rows) == 0 {
 		fmt.Fprintln(env.Err, "No two people share the value of a unique field.")
 	}
-	return output.Table(env.Out, rows)
+	return cli.PrintTable(env.Out, rows)
 }

@@ -15,8 +15,6 @@ import (
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/datacmd"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 func eraseCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -36,7 +34,7 @@ sync cannot bring the person back. A legal hold refuses every erasure.`,
 			question := "Erase %d subject(s) for good?"
 			if c.Flags().Changed("field") {
 				if len(what.Fields) == 0 || what.BlockSource {
-					return exit.Usagef("--field needs the name of a field, and does not go with --block-source")
+					return cli.Usagef("--field needs the name of a field, and does not go with --block-source")
 				}
 				question = "Erase these fields of %d subject(s) for good?"
 			}
@@ -106,14 +104,14 @@ func forEachID(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym, don
 			state, failed = "not "+done, failed+1
 		}
 		if first = cmp.Or(first, fmt.Errorf("id number %d: %w", i+1, err)); len(ids) > 1 {
-			fmt.Fprintf(env.Err, "%s: %s (%s)\n", state, id, output.Printable(output.ErrorText(err)))
+			fmt.Fprintf(env.Err, "%s: %s (%s)\n", state, id, cli.Printable(cli.ErrorText(err)))
 		}
 	}
 	if len(ids) > 1 {
 		fmt.Fprintf(env.Err, "%d %s, %d failed%s%s.\n", succeeded, done, failed, ifAny(unknown, "with an unknown outcome"), ifAny(untried, "not tried"))
 	}
 	if first != nil && succeeded+unknown > 0 && len(ids) > 1 {
-		return &exit.PartialError{Err: first}
+		return &cli.PartialError{Err: first}
 	}
 	return first
 }

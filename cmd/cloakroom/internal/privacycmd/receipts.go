@@ -19,7 +19,6 @@ import (
 	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 func receiptsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -37,7 +36,7 @@ func receiptsKeysCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return output.JSON(env.Out, keys)
+			return cli.PrintJSON(env.Out, keys)
 		}),
 	}
 }
@@ -137,7 +136,7 @@ func verifyEach(env *cli.Env, keys client.ReceiptKeys, receipts []json.RawMessag
 			if stated.Compromised {
 				verdict = "signed by a COMPROMISED key, so trust it only if you had it before the theft:"
 			}
-			fmt.Fprintln(out, verdict, output.Printable(statementOf(stated)))
+			fmt.Fprintln(out, verdict, cli.Printable(statementOf(stated)))
 			continue
 		}
 		var refusal client.Problem

@@ -16,8 +16,6 @@ import (
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/datacmd"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 //go:embed report.html
@@ -43,9 +41,9 @@ You need the actions rights and read. The output is personal data.`,
 			case err != nil:
 				return err
 			case len(ids) != 1:
-				return exit.Usagef("want one id")
+				return cli.Usagef("want one id")
 			case page && env.JSON:
-				return exit.Usagef("give --html or --json, not both")
+				return cli.Usagef("give --html or --json, not both")
 			}
 			if err := keys.Load(env); err != nil {
 				return err
@@ -59,7 +57,7 @@ You need the actions rights and read. The output is personal data.`,
 				if page {
 					err = WriteReportPage(env.Out, &report)
 				} else {
-					err = output.JSON(env.Out, report)
+					err = cli.PrintJSON(env.Out, report)
 				}
 				return errors.Join(err, datacmd.CheckOpened(env, ids[0], report.Fields))
 			}, keys.Configure)
@@ -73,10 +71,10 @@ You need the actions rights and read. The output is personal data.`,
 
 func warnOfGaps(env *cli.Env, report *client.Report) {
 	if len(report.Withheld) > 0 {
-		fmt.Fprintf(env.Err, "Left out, because your grant or purpose does not cover them: %s.\n", output.Printable(strings.Join(report.Withheld, ", ")))
+		fmt.Fprintf(env.Err, "Left out, because your grant or purpose does not cover them: %s.\n", cli.Printable(strings.Join(report.Withheld, ", ")))
 	}
 	for _, gap := range report.Gaps {
-		fmt.Fprintf(env.Err, "The list of readers may be incomplete: %s.\n", output.Printable(gap))
+		fmt.Fprintf(env.Err, "The list of readers may be incomplete: %s.\n", cli.Printable(gap))
 	}
 }
 
@@ -90,7 +88,7 @@ func WriteReportPage(w io.Writer, report *client.Report) error {
 	if err := page.Execute(&text, report); err != nil {
 		return err
 	}
-	_, err = io.WriteString(w, output.EscapeHTML(text.String()))
+	_, err = io.WriteString(w, cli.EscapeHTML(text.String()))
 	return err
 }
 

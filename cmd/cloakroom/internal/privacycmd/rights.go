@@ -17,8 +17,6 @@ import (
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/datacmd"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 // Commands returns the commands for the rights of a data subject.
@@ -47,7 +45,7 @@ Restrictions and objections have the same effect, and are lifted separately.
 You need the action rights.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if all == (len(purposes) > 0) {
-				return exit.Usagef("give either --purpose or --all")
+				return cli.Usagef("give either --purpose or --all")
 			}
 			if all {
 				purposes = []string{client.AnyPurpose}
@@ -116,9 +114,9 @@ func printFlags(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 		case len(byID) == 0:
 			return failed
 		case env.JSON:
-			return cmp.Or(failed, output.JSON(env.Out, byID))
+			return cmp.Or(failed, cli.PrintJSON(env.Out, byID))
 		}
-		return cmp.Or(failed, output.Table(env.Out, rows))
+		return cmp.Or(failed, cli.PrintTable(env.Out, rows))
 	})
 }
 
@@ -156,7 +154,7 @@ func blockCommand(env *cli.Env, dialer *connect.Dialer, name, short string, set 
 		RunE: func(c *cobra.Command, _ []string) error {
 			source, err := datacmd.ReadSource(env, &from, false)
 			if source == nil {
-				return cmp.Or(err, exit.Usagef("name the source with --issuer and --subject-file"))
+				return cmp.Or(err, cli.Usagef("name the source with --issuer and --subject-file"))
 			}
 			if err := dialer.WithAPI(func(server *client.Client) error { return set(server, c.Context(), *source, purpose) }); err != nil {
 				return err

@@ -12,7 +12,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/output"
 )
 
 func previewCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -45,7 +44,7 @@ func runPreview(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path 
 	case err != nil:
 		return err
 	case env.JSON:
-		return output.JSON(env.Out, preview)
+		return cli.PrintJSON(env.Out, preview)
 	case len(preview.Fields)+len(preview.Retired) == 0:
 		fmt.Fprintln(env.Out, "No stored value expires earlier. A shorter retention would reach them only from level 1 on, and with access.strict.")
 	}

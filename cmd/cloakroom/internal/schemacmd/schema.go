@@ -21,8 +21,6 @@ import (
 	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/schemafile"
 	"cloakroom/internal/kdf"
 )
@@ -88,7 +86,7 @@ func runApply(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path st
 
 func printSchema(env *cli.Env, document json.RawMessage) error {
 	if env.JSON {
-		return output.JSON(env.Out, document)
+		return cli.PrintJSON(env.Out, document)
 	}
 	var schema struct {
 		Epoch  uint32
@@ -133,7 +131,7 @@ func printSchema(env *cli.Env, document json.RawMessage) error {
 		rows = append(rows, []string{fmt.Sprint(f.Number), f.Name, f.Type, f.MaxRetention, strings.Join(f.Purposes, ", "), cmp.Or(f.RetentionFrom, "last_write"), search, retired})
 	}
 	fmt.Fprintf(env.Out, "schema epoch %d\n", schema.Epoch)
-	return output.Table(env.Out, rows)
+	return cli.PrintTable(env.Out, rows)
 }
 
 // ReadJSON returns a JSON schema file as UTF-8. It checks the file locally, because the server's
@@ -148,9 +146,9 @@ func ReadJSON(env *cli.Env, path string) ([]byte, error) {
 	var syntax *jsontext.SyntacticError
 	if errors.As(strict.Unmarshal(text, new(jsontext.Value)), &syntax) {
 		if _, err := schemafile.Parse(text); err == nil && !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
-			return nil, exit.Usagef("the schema is not valid JSON: for YAML, use `schema sync` or `schema sync --dry-run`")
+			return nil, cli.Usagef("the schema is not valid JSON: for YAML, use `schema sync` or `schema sync --dry-run`")
 		}
-		return nil, exit.Usagef("the schema is not valid JSON: line %d: %w", line(syntax.ByteOffset), syntax.Err)
+		return nil, cli.Usagef("the schema is not valid JSON: line %d: %w", line(syntax.ByteOffset), syntax.Err)
 	}
 	var schema client.Schema
 	var meaning *strict.SemanticError
@@ -213,7 +211,7 @@ have been at level 2 when the field was retired. With access.strict, a second pe
 must approve it.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return exit.Usagef("want the names of retired fields; `schema show` lists them")
+				return cli.Usagef("want the names of retired fields; `schema show` lists them")
 			}
 			return nil
 		},

@@ -15,8 +15,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/exit"
-	"cloakroom/cmd/cloakroom/internal/output"
 	"cloakroom/cmd/cloakroom/internal/schemafile"
 	"cloakroom/internal/wait"
 )
@@ -74,7 +72,7 @@ func runSync(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path str
 	}
 	file, err := schemafile.Parse(text)
 	if err != nil {
-		return exit.Usagef("read schema: %w", err)
+		return cli.Usagef("read schema: %w", err)
 	}
 	schemafile.Warn(env.Err, file.Fields())
 	server, err := dialer.API()
@@ -84,7 +82,7 @@ func runSync(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path str
 	defer server.Close()
 	result, err := syncSchema(ctx, server, file, options)
 	if env.JSON && err == nil {
-		return output.JSON(env.Out, result)
+		return cli.PrintJSON(env.Out, result)
 	}
 	if !env.JSON {
 		printSync(env, result, options, err)

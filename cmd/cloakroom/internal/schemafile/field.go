@@ -12,7 +12,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/kdf"
 )
 
@@ -47,9 +47,9 @@ func readField(node ast.Node) (f client.SchemaField, err error) {
 	case retention == nil:
 		return f, errorAt(node, "the field %s needs max_retention, such as `max_retention: 2y`", f.Name)
 	}
-	keep, err := duration.Parse(scalar(retention))
+	keep, err := dates.ParseDuration(scalar(retention))
 	if err != nil || keep <= 0 {
-		return f, errorAt(retention, "max_retention of %s: %w", f.Name, duration.ErrSyntax)
+		return f, errorAt(retention, "max_retention of %s: %w", f.Name, dates.ErrDuration)
 	}
 	if err := CheckMinutes(scalar(retention)); err != nil {
 		return f, errorAt(retention, "max_retention of %s: %w", f.Name, err)

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"cloakroom/client"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/kdf"
 )
 
@@ -136,8 +136,8 @@ func (f *File) Fields() []client.SchemaField { return f.fields }
 // retentionOf returns max_retention in a canonical form, so that equal durations have equal texts.
 func retentionOf(f client.SchemaField) string {
 	text := strings.Trim(string(f.MaxRetention), `"`)
-	if keep, err := duration.Parse(text); err == nil {
-		return duration.Format(keep)
+	if keep, err := dates.ParseDuration(text); err == nil {
+		return dates.FormatDuration(keep)
 	}
 	return text
 }

@@ -8,7 +8,6 @@ import (
 	"cloakroom/internal/actions"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
-	"cloakroom/node/subjects/internal/browsergrant"
 )
 
 // Caller is an authenticated principal under one set of rules.
@@ -17,9 +16,9 @@ type Caller struct {
 	Credential  directory.Digest
 	Grant       policy.Grant
 	stored      *directory.Grant
-	AddsOnly    bool                // may create people, but not replace them
-	LacksFields bool                // the caller has the action erase, but not for all fields
-	Browser     *browsergrant.Grant // nil unless the call uses a browser grant
+	AddsOnly    bool          // may create people, but not replace them
+	LacksFields bool          // the caller has the action erase, but not for all fields
+	Browser     *BrowserGrant // nil unless the call uses a browser grant
 	Rules       *Rules
 	withheld    actions.Set // granted actions that wait until a restore is accepted
 	mintedFrom  uint64      // browser grants from earlier epochs have ended
@@ -157,10 +156,10 @@ func (c *Caller) ForRemoval() *Caller {
 }
 
 // HasEnded reports whether g, which c has minted, has ended for good; see [directory.Minting].
-func (c *Caller) HasEnded(g *browsergrant.Grant) bool { return g.Epoch(c.Credential) < c.mintedFrom }
+func (c *Caller) HasEnded(g *BrowserGrant) bool { return g.Epoch(c.Credential) < c.mintedFrom }
 
 // Narrow returns a caller that may do what both g and its minter c allow now.
-func (c *Caller) Narrow(g *browsergrant.Grant) *Caller {
+func (c *Caller) Narrow(g *BrowserGrant) *Caller {
 	narrowed := *c
 	narrowed.Browser = g
 	grant := &narrowed.Grant

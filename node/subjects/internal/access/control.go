@@ -18,7 +18,6 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/gate"
-	"cloakroom/node/subjects/internal/browsergrant"
 	"cloakroom/securemem"
 	"cloakroom/securemem/keyring"
 )
@@ -57,7 +56,7 @@ func (a *Control) Authenticate(token []byte) (api.Caller, error) {
 	r := a.Rules()
 	c, known := r.Callers[a.credential(token)]
 	switch {
-	case !known && bytes.HasPrefix(token, []byte(browsergrant.Prefix)):
+	case !known && bytes.HasPrefix(token, []byte(Prefix)):
 		return nil, errGrantOnAPI
 	case !known && a.CheckView(r, 0) != nil:
 		return nil, cloakroom.ErrDirectoryStale // the token may be newer than the view

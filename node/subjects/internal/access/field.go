@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/record"
-	"cloakroom/node/subjects/internal/unixtime"
 )
 
 // Field is a declared field, with its name quoted for JSON replies.
@@ -30,7 +30,7 @@ func (f *Field) ExpiryOf(h *record.Header) uint32 {
 // ExpiryOfNew is like end for a header that is not encrypted yet. Encryption rounds a coarse expiry down to days.
 func (f *Field) ExpiryOfNew(h record.Header) uint32 {
 	if !h.Fine {
-		h.Expiry -= h.Expiry % uint32(unixtime.Day/time.Second)
+		h.Expiry -= h.Expiry % uint32(dates.Day/time.Second)
 	}
 	return f.ExpiryOf(&h)
 }
@@ -39,7 +39,7 @@ func (f *Field) ExpiryOfNew(h record.Header) uint32 {
 // at now, in Unix milliseconds.
 func (f *Field) LiveHeader(sealed []byte, now uint64) (record.Header, bool) {
 	h, err := record.ParseHeader(sealed)
-	return h, err == nil && !unixtime.Passed(f.ExpiryOf(&h), now)
+	return h, err == nil && !dates.Passed(f.ExpiryOf(&h), now)
 }
 
 // Inherit updates h, the header of a new value, from the header of the unexpired value that it replaces. asked
@@ -58,7 +58,7 @@ func (f *Field) Inherit(h, old *record.Header, asked bool) {
 		return
 	}
 	start := time.Unix(int64(cmp.Or(old.Collected, f.Undated)), 0)
-	if bound := max(old.Expiry, unixtime.After(start, f.MaxRetention)); bound < h.Expiry {
+	if bound := max(old.Expiry, dates.UnixAfter(start, f.MaxRetention)); bound < h.Expiry {
 		h.Expiry, h.Fine = bound, h.Fine || old.Fine
 	}
 }

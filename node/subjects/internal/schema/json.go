@@ -8,7 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/duration"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/kdf"
 	"cloakroom/internal/phone"
 )
@@ -54,7 +54,7 @@ func Parse(body []byte) (*directory.SetSchema, error) {
 	change := &directory.SetSchema{ExpectedEpoch: wire.Epoch}
 	var faults cloakroom.Faults
 	for i, f := range wire.Fields {
-		retention, err := duration.Parse(f.MaxRetention)
+		retention, err := dates.ParseDuration(f.MaxRetention)
 		if !f.Retired && (err != nil || retention <= 0) {
 			faults = append(faults, cloakroom.Fault{Item: i, Reason: "needs max_retention, a duration such as 8760h, 90d or 2y"})
 		}

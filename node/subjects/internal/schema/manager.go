@@ -16,6 +16,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/kdf"
 	"cloakroom/node/api"
 	"cloakroom/node/approval"
@@ -24,7 +25,6 @@ import (
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/scan"
 	"cloakroom/node/subjects/internal/store"
-	"cloakroom/node/subjects/internal/unixtime"
 	"cloakroom/securemem/keyring"
 )
 
@@ -223,7 +223,7 @@ func (s *Manager) timestamp(change *directory.SetSchema) {
 	for _, shard := range view.Shards {
 		agreed = max(agreed, s.Cluster.ReadTime(shard.ID))
 	}
-	change.Clock = unixtime.After(s.Now(), 0)
+	change.Clock = dates.UnixAfter(s.Now(), 0)
 	change.At = cmp.Or(uint32(agreed/1000), change.Clock)
 }
 

@@ -10,11 +10,11 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/store"
-	"cloakroom/node/subjects/internal/unixtime"
 )
 
 // censusTimeout is how long a census counts. It estimates the rest.
@@ -96,7 +96,7 @@ func (c *census) take(ctx context.Context, s *Manager, change *directory.SetSche
 			continue
 		}
 		if f.Retired && old.Restorable(change.At) {
-			c.Restorable = append(c.Restorable, restorableField{f.Name, f.Number, unixtime.Time(old.RestoreUntil), f.RestoreUntil == 0})
+			c.Restorable = append(c.Restorable, restorableField{f.Name, f.Number, dates.FromUnix(old.RestoreUntil), f.RestoreUntil == 0})
 		}
 		if from := f.Pending(change.At); from != 0 || f.Retired && !old.Retired {
 			present.Declared = append(present.Declared, f.Number)
@@ -111,7 +111,7 @@ func (c *census) take(ctx context.Context, s *Manager, change *directory.SetSche
 	}
 	for _, f := range c.Fields {
 		if f.after.Retired && !view.Schema.Number(f.after.Number).Retired {
-			c.Retired = append(c.Retired, retiringField{f.Name, f.Stored, unixtime.Time(f.after.RestoreUntil)})
+			c.Retired = append(c.Retired, retiringField{f.Name, f.Stored, dates.FromUnix(f.after.RestoreUntil)})
 		}
 	}
 	c.Fields = slices.DeleteFunc(c.Fields, func(f censusField) bool { return f.after.Pending(change.At) == 0 })

@@ -9,9 +9,9 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
-	"cloakroom/node/subjects/internal/unixtime"
 )
 
 const (
@@ -119,7 +119,7 @@ func (k *Batch) EarlyExpiry(i int, head *command.SubjectRecord) (last uint32) {
 		}
 		last = max(last, v.end)
 	}
-	if unixtime.Passed(head.Expiry, k.Records.Time) || !k.Rules.HasCuts(k.Now()) {
+	if dates.Passed(head.Expiry, k.Records.Time) || !k.Rules.HasCuts(k.Now()) {
 		return 0
 	}
 	return last

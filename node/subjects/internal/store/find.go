@@ -5,9 +5,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/dates"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
-	"cloakroom/node/subjects/internal/unixtime"
 	"cloakroom/securemem"
 )
 
@@ -54,7 +54,7 @@ func (s *Store) FindLiving(ctx context.Context, c *access.Caller, waits []cloakr
 		return f, s.NotFoundError(id)
 	case f.Record.Erased:
 		return f, cloakroom.ErrErased
-	case unixtime.Passed(f.Record.Expiry, f.Time):
+	case dates.Passed(f.Record.Expiry, f.Time):
 		return f, s.NotFoundError(id)
 	}
 	return f, nil

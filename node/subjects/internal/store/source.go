@@ -6,10 +6,10 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/dates"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
-	"cloakroom/node/subjects/internal/unixtime"
 	"cloakroom/securemem"
 )
 
@@ -104,7 +104,7 @@ func (s *Store) StateOf(ctx context.Context, how Consistency, t *SourcePath, fie
 		return now, err
 	}
 	subject, err := command.DecodeSubject(records.At(0))
-	if err != nil || subject.Erased || unixtime.Passed(subject.Expiry, records.Time) {
+	if err != nil || subject.Erased || dates.Passed(subject.Expiry, records.Time) {
 		return now, err
 	}
 	now.Lives, now.Version, now.Expiry = true, subject.Version, subject.Expiry

@@ -6,10 +6,10 @@ import (
 
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/expiry"
-	"cloakroom/node/subjects/internal/unixtime"
 )
 
 // renewTimeout is how long a login waits for its renewal.
@@ -73,7 +73,7 @@ func (w *write) renewal() (command.Command, error) {
 func worthRenewing(f *access.Field, h, old *record.Header) bool {
 	end, pause := f.ExpiryOf(old), uint32(0) // a date in days is the end of that day
 	if old.Fine {
-		pause = min((h.Expiry-h.Written)/10, uint32(unixtime.Day/time.Second))
+		pause = min((h.Expiry-h.Written)/10, uint32(dates.Day/time.Second))
 	}
 	return end != 0 && h.Expiry != 0 && h.Written > old.Written+pause && f.ExpiryOfNew(*h) > end
 }

@@ -9,10 +9,10 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
 	"cloakroom/node/api"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/store"
-	"cloakroom/node/subjects/internal/unixtime"
 )
 
 // ErrProvisionalLevel refuses a provisional person below cluster level 3.
@@ -77,7 +77,7 @@ func (wr *Writer) findProvisional(ctx context.Context, c *access.Caller, people 
 		}
 		switch {
 		case slices.Contains(failed, p.Shard), head.Alias && err != nil:
-		case !f.VisibleTo(c) || f.Record.Erased || unixtime.Passed(f.Record.Expiry, f.Time):
+		case !f.VisibleTo(c) || f.Record.Erased || dates.Passed(f.Record.Expiry, f.Time):
 			if f.VisibleTo(c) && f.Record.Erased || errors.Is(wr.Store.NotFoundError(p.id), cloakroom.ErrNotFound) {
 				p.list = &done.Missing
 			}
@@ -125,9 +125,9 @@ func (wr *Writer) claimCommand(k *store.Batch, i int, head *command.SubjectRecor
 	c.Provisional, c.Expiry = true, head.Expiry
 	keepFrom := func(start uint32, f *access.Field) (end uint32) {
 		if f.MaxRetention > 0 {
-			end = unixtime.After(unixtime.Time(start), f.MaxRetention)
+			end = dates.UnixAfter(dates.FromUnix(start), f.MaxRetention)
 		}
-		if unixtime.Outlasts(end, c.Expiry) {
+		if dates.Outlasts(end, c.Expiry) {
 			c.Expiry = end
 		}
 		return end
@@ -140,7 +140,7 @@ func (wr *Writer) claimCommand(k *store.Batch, i int, head *command.SubjectRecor
 		if v.Field.RetentionFrom == directory.Collection {
 			start = h.Collected
 		}
-		h.Expiry, h.Fine = keepFrom(start, v.Field), v.Field.MaxRetention < 2*unixtime.Day
+		h.Expiry, h.Fine = keepFrom(start, v.Field), v.Field.MaxRetention < 2*dates.Day
 		sealed, err := wr.Records.Reseal(v.Token, v.Field.Number, v.Sealed, h)
 		if err != nil {
 			return c, err

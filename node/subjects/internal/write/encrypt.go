@@ -6,11 +6,11 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/expiry"
-	"cloakroom/node/subjects/internal/unixtime"
 	"cloakroom/securemem"
 )
 
@@ -88,7 +88,7 @@ func (w *write) draft(i int, now time.Time) {
 	c.Kind, c.Flags, c.Value, c.Provisional = command.Put, 0, 0, item.Provisional != 0
 	var end uint32 // of a provisional subject, or the subject of a patch
 	if c.Provisional {
-		end = unixtime.After(now, item.Provisional)
+		end = dates.UnixAfter(now, item.Provisional)
 	}
 	switch {
 	case w.Action == policy.Update:
@@ -120,7 +120,7 @@ func (w *write) draft(i int, now time.Time) {
 		}
 		kept.header = w.headerOf(item, kept, now)
 		kept.header.Domain = c.Domain
-		if unixtime.Outlasts(kept.header.Expiry, end) {
+		if dates.Outlasts(kept.header.Expiry, end) {
 			kept.header.Expiry, kept.header.Fine = end, true
 		}
 		d.bytes += kept.header.SealedSize(kept.field.StoredSize(len(v.Value)))
@@ -148,7 +148,7 @@ func (w *write) draftPatch(item *api.Deposit, d *draft, now time.Time) (end uint
 		if c.Provisional || item.Fields[j].Kind == api.Null || v.replaces && !asked && v.field.RetentionFrom == directory.Collection {
 			continue
 		}
-		if h := w.headerOf(item, v, now); unixtime.Outlasts(h.Expiry, end) {
+		if h := w.headerOf(item, v, now); dates.Outlasts(h.Expiry, end) {
 			end = h.Expiry
 		}
 	}
@@ -167,10 +167,10 @@ func (w *write) headerOf(item *api.Deposit, v *value, now time.Time) (h record.H
 		keep = v.field.MaxRetention
 	}
 	if keep > 0 {
-		h.Expiry, h.Fine = unixtime.After(now, keep), asked || keep < 2*unixtime.Day
+		h.Expiry, h.Fine = dates.UnixAfter(now, keep), asked || keep < 2*dates.Day
 	}
 	if w.rules.View.Settings.Level > 0 { // the first release cannot read records with dates
-		h.Written = unixtime.After(now, 0)
+		h.Written = dates.UnixAfter(now, 0)
 		h.Collected = h.Written
 	}
 	if v.replaces {

@@ -1,0 +1,225 @@
+package bootstrap
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/dirclient"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/network"
+	"cloakroom/cluster/internal/replicas"
+	"cloakroom/cluster/peer"
+	"cloakroom/cluster/wire"
+)
+
+// Admitter registers the nodes that ask to join or to return.
+type Admitter struct {
+	local     *local.Node
+	groups    *groups.Table
+	tracker   *network.Tracker
+	comparer  *Comparer
+	net       *network.Network
+	dirClient *dirclient.Client
+	stale     func() bool
+
+	lostVoters lostVoters
+}
+
+// NewAdmitter returns an admitter. stale reports whether the lease of this node's view has expired.
+func NewAdmitter(lo *local.Node, gs *groups.Table, tr *network.Tracker, net *network.Network, cp *Comparer,
+	dc *dirclient.Client, stale func() bool) *Admitter {
+	return &Admitter{local: lo, groups: gs, tracker: tr, net: net, comparer: cp, dirClient: dc, stale: stale}
+}
+
+// ServeJoin answers a join request.
+func (ad *Admitter) ServeJoin(ctx context.Context, from peer.Peer, body []byte) ([]byte, error) {
+	var req wire.JoinRequest
+	if err := req.Decode(body); err != nil {
+		return nil, err
+	}
+	ctx, cancel := local.WithReplyMargin(ctx)
+	defer cancel()
+	reply := wire.JoinReply{Generation: ad.groups.Dir.Generation.Load()}
+	err := ad.admitNode(ctx, from, &req)
+	if isFinalRefusal(err) && ad.stale() {
+		// A refusal that rests on a stale view must not be final.
+		err = fmt.Errorf("as far as this node has heard, %v: %w", err, cloakroom.ErrUnavailable)
+	}
+	if err != nil {
+		info, _ := ad.local.Directory().Node(req.Node)
+		reply.Text, reply.Reason, reply.Boot = err.Error(), reasonOf(err), info.Boot
+	} else {
+		reply.Epoch, reply.Members = directoryVoters(ad.local.Directory())
+	}
+	reply.Code = wire.CodeOf(err)
+	return reply.Append(nil), nil
+}
+
+// admitNode checks a join request, and registers the node and its directory replica. It is idempotent.
+func (ad *Admitter) admitNode(ctx context.Context, from peer.Peer, req *wire.JoinRequest) error {
+	switch {
+	case from.Node != req.Node || from.Incarnation != req.Incarnation:
+		return fmt.Errorf("the request names another node than the certificate: %w", cloakroom.ErrMalformed)
+	case req.Node == ad.local.Name:
+		return fmt.Errorf("%s lives here: %w", req.Node, cloakroom.ErrConflict)
+	}
+	if err := ad.checkMajorityLost(req.Node, req.Replica.ID); err != nil {
+		return err
+	}
+	if err := ad.comparer.CheckJoiner(from, req.Kept); err != nil {
+		return err
+	}
+	if m, _ := ad.groups.Dir.Lead(); m == nil && !ad.local.IsRegisteredIn(ad.local.Directory()) {
+		return cloakroom.ErrStarting // other nodes do not accept this incarnation yet, so one of them must do it
+	}
+	return ad.register(ctx, req, directory.Digest(from.Key))
+}
+
+// register registers an incarnation of a node with its TLS key, and then its directory replica.
+func (ad *Admitter) register(ctx context.Context, req *wire.JoinRequest, key directory.Digest) error {
+	if req.Boot == 0 {
+		key = directory.Digest{} // a node without a folder has a new key in each incarnation
+	}
+	if err := ad.dirClient.RetryOnConflict(ctx, func() (*directory.Command, error) { return ad.nextNodeCommand(ctx, req, key) }); err != nil {
+		return fmt.Errorf("register node: %w", err)
+	}
+	ad.tracker.RecordJoin(req.Node, req.Incarnation)
+	if err := ad.checkReplicaNotDropped(ctx, req); err != nil {
+		return fmt.Errorf("register directory replica: %w", err)
+	}
+	if err := ad.dirClient.RetryOnConflict(ctx, func() (*directory.Command, error) { return ad.nextReplicaCommand(req) }); err != nil {
+		return fmt.Errorf("register directory replica: %w", err)
+	}
+	return nil
+}
+
+// nextNodeCommand returns the command that registers the node, or nil if it is registered.
+// The registered incarnation keeps the node's name as long as it answers.
+func (ad *Admitter) nextNodeCommand(ctx context.Context, req *wire.JoinRequest, key directory.Digest) (*directory.Command, error) {
+	info, ok := ad.local.Directory().Node(req.Node)
+	if ok && info.Incarnation == req.Incarnation {
+		return nil, nil
+	}
+	switch {
+	case !ok && !ad.local.Config.Network.Gate.Unregistered:
+		return nil, fmt.Errorf("no node called %s is registered, it needs a join token: %w", req.Node, cloakroom.ErrConflict)
+	case info.State == directory.Removed:
+		return nil, fmt.Errorf("%s needs a new join token: %w", req.Node, ErrRemoved)
+	case info.Boot > 0 && req.Boot <= info.Boot:
+		return nil, fmt.Errorf("start %d, and start %d is registered: %w", req.Boot, info.Boot, errRolledBack)
+	case info.State == directory.Pending:
+		return nil, fmt.Errorf("%s is pending, it must be admitted first: %w", req.Node, cloakroom.ErrDenied)
+	case info.Active() && req.Node != ad.local.Name && ad.net.Answers(ctx, &info):
+		return nil, fmt.Errorf("a node called %s lives at %s: %w", info.Name, info.Address, cloakroom.ErrConflict)
+	}
+	level := ad.local.Directory().Settings.Level
+	if err := ad.dirClient.CheckJoinerLevel(ctx, req.Node, req.Address, level); err != nil {
+		return nil, err
+	}
+	return &directory.Command{PutNode: &directory.PutNode{Replaces: info.LastIncarnation(), Level: level,
+		Node: directory.NodeInfo{Name: req.Node, Incarnation: req.Incarnation, Address: req.Address, Zone: req.Zone,
+			API: req.API, Key: key, Boot: req.Boot}}}, nil
+}
+
+// checkReplicaNotDropped returns replicas.ErrReplicaLeft if req's replica was once listed and has been
+// dropped. This node's view may be too old to list it, so the directory's leader is asked. The
+// command cannot take effect, because the group has changed since epoch 1.
+func (ad *Admitter) checkReplicaNotDropped(ctx context.Context, req *wire.JoinRequest) error {
+	if _, _, ok := ad.local.Directory().Replica(req.Replica.ID); ok || !req.Kept {
+		return nil
+	}
+	result, err := ad.dirClient.ProposeDirectory(ctx, &directory.Command{SetReplica: &directory.SetReplica{
+		Group: directory.DirectoryGroup, ID: req.Replica.ID, State: directory.Voter, Seen: 1}})
+	if err == nil && result.Code == directory.NotFound {
+		return replicas.ErrReplicaLeft
+	}
+	return err
+}
+
+// nextReplicaCommand returns the next command that makes req's replica the node's only directory
+// replica, or nil if none is needed.
+func (ad *Admitter) nextReplicaCommand(req *wire.JoinRequest) (*directory.Command, error) {
+	view := ad.local.Directory()
+	if _, r, ok := view.Replica(req.Replica.ID); ok && r.State == directory.Leaving {
+		return nil, nil // it votes until it is removed, since the removal may need its vote
+	}
+	for _, r := range view.Directory.Replicas {
+		switch {
+		case r.Node != req.Node || r.State == directory.Leaving:
+		case r.ID == req.Replica.ID:
+			return nil, nil
+		default: // an earlier replica of that node
+			return &directory.Command{SetReplica: &directory.SetReplica{
+				Group: directory.DirectoryGroup, ID: r.ID, State: directory.Leaving}}, nil
+		}
+	}
+	return &directory.Command{AddReplica: &directory.AddReplica{Group: directory.DirectoryGroup, Seen: view.Epoch,
+		Replica: directory.ReplicaInfo{ID: req.Replica.ID, Address: req.Replica.Address,
+			Node: req.Node, Incarnation: req.Incarnation, State: directory.Preparing}}}, nil
+}
+
+// directoryVoters returns the view's epoch and the directory's live voters, for a voterList.
+func directoryVoters(view *directory.View) (epoch uint64, members []wire.Member) {
+	for i := range view.Directory.Replicas {
+		r := &view.Directory.Replicas[i]
+		if n, ok := view.Node(r.Node); ok && view.LogSurvives(r) && n.Active() && r.State == directory.Voter && len(members) < wire.MaxMembers {
+			members = append(members, wire.Member{ID: r.ID, Address: r.Address, Node: n.Name, Incarnation: n.Incarnation, NodeAddress: n.Address})
+		}
+	}
+	return view.Epoch, members
+}
+
+// errMajorityLost means that too many of the directory's logs are lost. Only an operator may
+// restart it from the remaining ones, because it could forget revocations and erasures.
+var errMajorityLost = fmt.Errorf("a majority of the directory's voters came back without their logs, and it can't go on without them: "+
+	"put the folder of one of these nodes back as it was when the node stopped, or stop them and go on with 'cloakroom recover': %w", cloakroom.ErrUnavailable)
+
+// lostVoters records the directory's voters whose nodes have returned without them.
+type lostVoters struct {
+	mu     sync.Mutex
+	ids    map[string]bool
+	logged bool
+}
+
+// checkMajorityLost records that node asks to join with that directory replica. It returns
+// errMajorityLost, and logs it once, if the directory has no leader and so many nodes have
+// returned with a new replica that the remaining voters are no majority.
+func (ad *Admitter) checkMajorityLost(node, replica string) error {
+	g := &ad.lostVoters
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if _, led := ad.groups.Dir.Leader(); led {
+		g.ids, g.logged = nil, false
+		return nil
+	}
+	if g.ids == nil {
+		g.ids = make(map[string]bool)
+	}
+	info, _ := ad.local.LatestView().Group(directory.DirectoryGroup)
+	voters, left := 0, 0
+	for i := range info.Replicas {
+		r := &info.Replicas[i]
+		if r.State != directory.Voter {
+			continue
+		}
+		if r.Node == node {
+			g.ids[r.ID] = r.ID != replica
+		}
+		voters++
+		if !g.ids[r.ID] {
+			left++
+		}
+	}
+	if voters == 0 || left > voters/2 {
+		return nil
+	}
+	if !g.logged {
+		g.logged = true
+		ad.local.Logger.Error("the cluster's metadata (the directory) has lost its majority", "error", errMajorityLost, "voters", voters, "left", left)
+	}
+	return errMajorityLost
+}

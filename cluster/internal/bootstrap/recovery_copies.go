@@ -1,0 +1,101 @@
+package bootstrap
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"path/filepath"
+	"strings"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/replicas"
+	"cloakroom/cluster/replica"
+)
+
+// Copies are the newest copies of all groups on one machine, read without a running cluster.
+type Copies struct {
+	*Plan
+	replicas *replicas.Manager
+	shards   string // the folder of this node's own shards
+}
+
+// ReadCopies finds a copy of every group in the folders or backups of cfg.Disk and of the order. It calls no
+// other node, and changes no file. It uses only those members of cfg that read and decrypt.
+func ReadCopies(ctx context.Context, cfg local.Config, order Order) (*Copies, error) {
+	lo, err := local.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer lo.Cancel()
+	rc := &Recoverer{local: lo, groups: groups.New(lo)}
+	rc.replicas = replicas.New(lo, rc.groups, nil)
+	p, restore := &Plan{order: order}, cfg.Disk.Restore
+	if restore != nil {
+		p.order = Order{File: restore.Files[0]}
+	}
+	if err := rc.planDirectory(p); err != nil {
+		return nil, err
+	}
+	if err := rc.checkOldCopies(p); err != nil {
+		return nil, err
+	}
+	if restore != nil {
+		p.order.File = restore.Shards
+	}
+	p.view = p.dirState.Load()
+	p.Schema = p.view.Schema.Epoch
+	for i := range p.view.Shards {
+		if err := cmp.Or(ctx.Err(), rc.planShard(ctx, p, &p.view.Shards[i])); err != nil {
+			return nil, err
+		}
+		if f := &p.Shards[i]; f.Copy.Replica == "" {
+			return nil, stateError("%s: name a backup or another node's folder with --from",
+				strings.Join(append([]string{"this machine has no copy of " + directory.ShardGroup(f.Shard).String()}, f.Faults...), "; "))
+		}
+	}
+	return &Copies{p, rc.replicas, cfg.Disk.Shards}, nil
+}
+
+// Directory returns the private copy of the directory, which the caller may change before [Copies.Walk].
+func (c *Copies) Directory() *directory.Machine { return c.dirState }
+
+// Walk passes the state of each shard to visit, and then that of the directory. It holds one shard at a time in
+// memory. It fails for a record under an epoch below lowest.
+func (c *Copies) Walk(lowest cloakroom.Epoch, visit func(directory.GroupID, replica.SnapshotInfo) error) error {
+	pass := func(g directory.GroupID, at replica.SnapshotInfo) (err error) {
+		defer at.View.Release()
+		at.Group = g.String()
+		if at.Payload, err = at.View.WriteTo(io.Discard); err != nil {
+			return err
+		}
+		return visit(g, at)
+	}
+	for i := range c.Shards {
+		f := &c.Shards[i]
+		g, at := directory.ShardGroup(f.Shard), replica.SnapshotInfo{Generation: f.Copy.Generation, Index: f.Copy.Index, Term: f.Copy.Term}
+		p, err := c.read(g, f)
+		if err != nil {
+			return err
+		}
+		if _, retired := p.SeedableMachine.(local.EpochMachine).Epochs(lowest); retired > 0 {
+			err = stateError("the copy of %s needs a key that was retired: use a newer one", g)
+		} else if at.View, err = p.Snapshot(); err == nil {
+			err = pass(g, at)
+		}
+		if err := errors.Join(err, p.Close()); err != nil {
+			return err
+		}
+	}
+	return pass(directory.DirectoryGroup, replica.SnapshotInfo{Generation: c.view.Directory.Generation, Index: c.index, Term: 1, View: c.dirState.Snapshot()})
+}
+
+func (c *Copies) read(g directory.GroupID, f *Finding) (*replicas.Copy, error) {
+	if f.Copy.Replica == replicas.BackupFile {
+		return c.replicas.ReadBackup(g, f.Backup)
+	}
+	return c.replicas.ReadCopy(g, filepath.Join(cmp.Or(f.Backup, c.shards), f.Copy.Replica))
+}

@@ -1,0 +1,112 @@
+package bootstrap
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+)
+
+// Loss describes the subjects that a shard has lost, or would lose.
+type Loss struct {
+	Shard cloakroom.ShardID
+	directory.Loss
+	// Stopped means that the shard has lost its majority for good and cannot answer. Otherwise it
+	// works, but reports no subject as missing until the loss is accepted.
+	Stopped bool
+}
+
+// Losses lists the shards that wait for an operator.
+func (rc *Recoverer) Losses() (losses []Loss) {
+	view, dir := rc.local.Directory(), rc.groups.Dir.Member()
+	for i := range view.Shards {
+		switch s := &view.Shards[i]; {
+		case rc.CannotElect(view, s) && dir != nil:
+			losses = append(losses, Loss{Shard: s.ID, Loss: directory.Loss{Had: subjectsBeforeLoss(dir.DirState, s)}, Stopped: true})
+		case s.Loss != nil:
+			losses = append(losses, Loss{Shard: s.ID, Loss: *s.Loss})
+		}
+	}
+	return losses
+}
+
+// CannotElect reports whether a shard has no leader, and has lost so many logs that it could not
+// elect one even if every node returned.
+func (rc *Recoverer) CannotElect(view *directory.View, s *directory.ShardInfo) bool {
+	g := rc.groups.Group(directory.ShardGroup(s.ID))
+	if g == nil {
+		return false
+	}
+	if _, led := g.Leader(); led {
+		return false
+	}
+	all, living := votesOf(view, s)
+	living = slices.DeleteFunc(living, func(r directory.ReplicaInfo) bool {
+		return r.State == directory.Leaving || r.Node == rc.local.Name && g.LogLost.Load()
+	})
+	return len(living) <= all/2 && rc.monitor.Leaders(view)[g.ID] == ""
+}
+
+// AcceptLoss accepts the losses of shards, or of all shards. Unless forGood is set, it only checks.
+func (rc *Recoverer) AcceptLoss(ctx context.Context, shards []cloakroom.ShardID, forGood bool) ([]Loss, error) {
+	view := rc.local.Directory()
+	losses := slices.DeleteFunc(rc.Losses(), func(l Loss) bool { return len(shards) > 0 && !slices.Contains(shards, l.Shard) })
+	for _, shard := range shards {
+		if !slices.ContainsFunc(losses, func(l Loss) bool { return l.Shard == shard }) {
+			return nil, stateError("shard %d has no loss to accept", shard)
+		}
+	}
+	for _, l := range losses {
+		if err := rc.checkNoCopyLeft(ctx, view, l); err != nil {
+			return nil, err
+		}
+	}
+	for i := 0; forGood && i < len(losses); i++ {
+		if err := rc.accept(ctx, view, losses[i]); err != nil {
+			return nil, fmt.Errorf("accept the loss of shard %d: %w", losses[i].Shard, err)
+		}
+	}
+	return losses, nil
+}
+
+// checkNoCopyLeft returns an error if a stopped shard must not restart empty, for example because
+// a copy of it exists.
+func (rc *Recoverer) checkNoCopyLeft(ctx context.Context, view *directory.View, l Loss) error {
+	if !l.Stopped {
+		return nil
+	}
+	if view.Settings.Level == 0 {
+		return ErrLevelFirst
+	}
+	switch f, err := rc.survey(ctx, l.Shard, activeNodesExcept(view, nil), rc.groups.DirState()); {
+	case err != nil:
+		return err
+	case !f.lacksMajority(view):
+		return cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("shard %d is about to go on by itself", l.Shard))
+	case f.Copy.Replica != "":
+		return stateError("%s has a copy of shard %d with %d subjects: go on from it with 'cloakroom recover'", f.Node, l.Shard, f.Copy.Subjects)
+	case len(f.Faults) > 0:
+		return stateError("a damaged copy of shard %d would be deleted: move its folder away first: %s", l.Shard, strings.Join(f.Faults, "; "))
+	}
+	if left := rc.local.Views.LastEnd() + rc.local.ViewLength() - rc.local.Uptime(); left > 0 && slices.ContainsFunc(view.Shards[l.Shard].Replicas, func(r directory.ReplicaInfo) bool {
+		n, _ := view.Node(r.Node)
+		return !n.Active() && n.Removed != view.Lineage.Epoch // a recovery has already waited out the leases of the nodes that it removed
+	}) {
+		return cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("a node that was removed may still answer for shard %d, for %.0f s more", l.Shard, left.Seconds()+1))
+	}
+	return nil
+}
+
+func (rc *Recoverer) accept(ctx context.Context, view *directory.View, l Loss) error {
+	generation := view.Shards[l.Shard].Generation
+	if l.Stopped {
+		if err := rc.revive(ctx, view, &Finding{Shard: l.Shard, Node: rc.local.Name}, &l.Loss); err != nil {
+			return err
+		}
+		generation++
+	}
+	return rc.dirClient.OrderWithTimeout(ctx, &directory.Command{AcceptLoss: &directory.AcceptLoss{Shard: l.Shard, Generation: generation}})
+}

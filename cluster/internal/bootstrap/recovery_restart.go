@@ -1,0 +1,173 @@
+package bootstrap
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/lease"
+	"cloakroom/cluster/wire"
+)
+
+// RestartLostShards restarts a shard empty if all its voters were in memory and their incarnations
+// have ended, so that its data is certainly gone. It runs only on the directory's leader. It does
+// nothing while a voter may still run, because a partition must not destroy data that a majority
+// has. A shard on disk waits for an operator, who may have a copy. It reports whether it restarted a
+// shard, after which another may be due.
+func (rc *Recoverer) RestartLostShards(ctx context.Context) bool {
+	m, term := rc.groups.Dir.Lead()
+	if m == nil || rc.local.Alone() {
+		return false
+	}
+	view := rc.local.Directory()
+	rc.recoverStuckRemovals(ctx, view)
+	asking, cancel := context.WithTimeout(ctx, local.ProbeTimeout) // for all shards together, since this blocks the directory's loop
+	defer cancel()
+	for i := range view.Shards {
+		g := directory.ShardGroup(view.Shards[i].ID)
+		onDisk := slices.ContainsFunc(view.Shards[i].Replicas, func(r directory.ReplicaInfo) bool { return r.Durable })
+		if onDisk || !view.Lost(g) || rc.MayServe(m, term, view, g) || rc.mayVote(asking, view, g) {
+			continue
+		}
+		node, ok := rc.leastLoaded(view)
+		if !ok {
+			return false
+		}
+		if err := rc.restartShardOn(ctx, m, view, &view.Shards[i], node); err != nil {
+			rc.groups.LogFailure(rc.groups.Dir, "cannot restart a lost shard as an empty one", err)
+			return false
+		}
+		return true
+	}
+	return false
+}
+
+// MayServe reports whether a node that was removed as dead may only be cut off, and still answer for
+// the lost group g. It can until its view lease expires. m is the directory's leader.
+func (rc *Recoverer) MayServe(m *groups.Member, term uint64, view *directory.View, g directory.GroupID) bool {
+	now := rc.local.Uptime()
+	priorLeases := m.Granted.PriorLeaseExpiry(term, now, rc.local.ViewLength()) > now
+	leased := m.Granted.Before(math.MaxUint64, now, nil)
+	info, _ := view.Group(g)
+	return slices.ContainsFunc(info.Replicas, func(r directory.ReplicaInfo) bool {
+		if n, ok := view.Node(r.Node); ok && n.Active() {
+			return false // the node has restarted, so the replica's incarnation has ended
+		}
+		return priorLeases || slices.ContainsFunc(leased, func(s lease.Grant) bool { return s.Replica == r.Incarnation })
+	})
+}
+
+// Refounded counts the shards that this node has restarted empty.
+func (rc *Recoverer) Refounded() uint64 { return rc.refounded.Load() }
+
+// restartShardOn restarts a shard empty, with its only voter on node.
+func (rc *Recoverer) restartShardOn(ctx context.Context, m *groups.Member, view *directory.View, s *directory.ShardInfo, node *directory.NodeInfo) error {
+	cmd, err := rc.reviveCommand(view, &Finding{Shard: s.ID, Node: node.Name}, &directory.Loss{Had: subjectsBeforeLoss(m.DirState, s)})
+	if err != nil {
+		return err
+	}
+	if r := cmd.ReviveGroup; view.Settings.Level == 0 {
+		cmd = &directory.Command{RefoundGroup: &directory.RefoundGroup{Group: r.Group, Seen: r.Seen, Replica: r.Replica}}
+	}
+	if err := rc.dirClient.OrderWithTimeout(ctx, cmd); err != nil {
+		return err
+	}
+	rc.refounded.Add(1)
+	rc.local.Logger.Error("all voters of a shard are gone, and what it held with them: it begins anew, empty",
+		"group", directory.ShardGroup(s.ID).String(), "generation", s.Generation+1, "node", node.Name)
+	if rc.local.Config.Refounded != nil {
+		rc.local.Config.Refounded(s.ID, s.Generation+1)
+	}
+	return nil
+}
+
+// mayVote reports whether a preparing replica of the lost group g is in fact a voter, or does not
+// answer. Its leader may have promoted it without telling the directory, and then it may have the
+// data that the others lost.
+func (rc *Recoverer) mayVote(ctx context.Context, view *directory.View, g directory.GroupID) bool {
+	info, _ := view.Group(g)
+	return slices.ContainsFunc(info.Replicas, func(r directory.ReplicaInfo) bool {
+		if r.State != directory.Preparing || !view.LogSurvives(&r) {
+			return false
+		}
+		req := wire.ProgressRequest{Group: uint32(g), Replica: r.ID}
+		if r.Node == rc.local.Name {
+			return rc.router.LocalProgress(&req).Voter
+		}
+		node, _ := view.Node(r.Node)
+		if !rc.tracker.IsAlive(&node) {
+			return true // do not wait for a silent node
+		}
+		var reply wire.ProgressReply
+		err := rc.net.Invoke(ctx, r.Node, wire.Progress, req.Append(nil), &reply)
+		return err != nil || reply.Voter
+	})
+}
+
+// leastLoaded returns the live node with the fewest replicas. Ties go to the first name.
+func (rc *Recoverer) leastLoaded(view *directory.View) (best *directory.NodeInfo, ok bool) {
+	load := make(map[string]int)
+	for g := range view.Groups() {
+		info, _ := view.Group(g)
+		for i := range info.Replicas {
+			if r := &info.Replicas[i]; r.State != directory.Leaving && view.LogSurvives(r) {
+				load[r.Node]++
+			}
+		}
+	}
+	for i := range view.Nodes {
+		n := &view.Nodes[i]
+		if n.Active() && !n.Emptying() && rc.tracker.IsAlive(n) && (best == nil || load[n.Name] < load[best.Name]) {
+			best = n
+		}
+	}
+	return best, best != nil
+}
+
+// stuckTicks is how often the leader of the directory looks for removals that are stuck.
+const stuckTicks = 10
+
+// recoverStuckRemovals restarts a shard in which the removal of a live voter can never be committed,
+// because another voter was lost at that moment and Raft no longer counts the leaving one. The live
+// replicas are a bare majority of the previous configuration. So the newest of their logs has every
+// acknowledged write, and nothing can be committed without them.
+func (rc *Recoverer) recoverStuckRemovals(ctx context.Context, view *directory.View) {
+	now := rc.local.Ticks()
+	if view.Settings.Level == 0 || now < rc.stuckCheckedAt+stuckTicks {
+		return
+	}
+	rc.stuckCheckedAt = now
+	ctx, cancel := context.WithTimeout(ctx, local.StepTimeout)
+	defer cancel()
+	for i := range view.Shards {
+		s, before := &view.Shards[i], rc.stuckAt[i]
+		rc.stuckAt[i] = 0
+		all, living := votesOf(view, s)
+		staying := len(slices.DeleteFunc(slices.Clone(living), func(r directory.ReplicaInfo) bool { return r.State == directory.Leaving }))
+		if dead := all - len(living); dead == 0 || len(living) != all/2+1 || staying > dead {
+			continue
+		}
+		var nodes []string
+		for _, r := range s.Replicas {
+			if view.LogSurvives(&r) && !slices.Contains(nodes, r.Node) {
+				nodes = append(nodes, r.Node)
+			}
+		}
+		f, err := rc.survey(ctx, s.ID, nodes, rc.groups.DirState())
+		unread := slices.ContainsFunc(living, func(r directory.ReplicaInfo) bool { return !slices.Contains(f.read, r.ID) })
+		if err != nil || f.led || unread || len(f.Faults) > 0 || f.Copy.Generation != s.Generation {
+			continue
+		}
+		rc.stuckAt[i] = s.Changed
+		if before != s.Changed {
+			continue // wait for a second check: it may only be an election
+		}
+		rc.local.Logger.Warn("a removal cannot be committed: the shard goes on from the newest log of its majority", "shard", s.ID, "node", f.Node)
+		if err := rc.revive(ctx, view, &f, nil); err != nil {
+			rc.groups.LogFailure(rc.groups.Dir, "cannot restart a shard that is stuck removing a replica", err)
+		}
+	}
+}

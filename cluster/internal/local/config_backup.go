@@ -1,0 +1,27 @@
+package local
+
+import (
+	"io"
+
+	"cloakroom/cluster/directory"
+)
+
+// BackupPart is the decrypted snapshot of a group in a backup file. Its reader returns io.EOF only after
+// it has checked the signature.
+type BackupPart struct {
+	io.Reader
+	io.Closer
+	Generation  uint32
+	Index, Term uint64
+	Subjects    int
+}
+
+// Restore names the backup files from which a node makes a cluster, whose only member it is.
+type Restore struct {
+	Files  []string // all of them, the one with the newest directory first
+	Shards string   // the file to take the shards from
+	Known  int64    // when the first file was taken, in Unix milliseconds
+
+	// Commands returns commands to apply to the restored directory, before it belongs to a group.
+	Commands func(*directory.View) []directory.Command
+}

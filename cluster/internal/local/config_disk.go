@@ -1,0 +1,49 @@
+package local
+
+import (
+	"errors"
+
+	"cloakroom/cluster/disk"
+)
+
+// Disk says where this node's replicas store their logs: the directory's always, and the
+// shards' if the settings ask for it.
+type Disk struct {
+	FS     disk.FS
+	Dir    string // holds a folder for each directory replica; created if missing
+	Shards string // holds a folder for each shard replica; created if missing
+	// History is the file that records the starts of the node's folder. Without it, an old copy
+	// of the folder is recognised only until the copy's next start.
+	History string
+	// Boot is the boot number of this start, from 1. It must be on disk already, and higher
+	// than that of every earlier start.
+	Boot uint64
+	// Raise gives this start a new boot number above registered, which the cluster knows and the
+	// folder does not. The folder is then an old copy, and none of its logs may be used.
+	Raise func(registered uint64) (boot uint64, err error)
+	// Count durably records a boot number that the running node is about to report to the
+	// directory. The next start must use a higher one. Logs do not record this number.
+	Count func(boot uint64) error
+	// Seen is the last boot number that an earlier start passed to Opened, or 0. A log that knows
+	// only lower numbers was restored from a copy, and counts as damaged. Opened durably records
+	// that the directory's log was opened. By then every shard's log has recorded the same start.
+	Seen   uint64
+	Opened func(boot uint64) error
+	// Returning means that the node already belongs to a cluster, and must not found one.
+	Returning bool
+	// Recovering reports whether custodians have ordered a recovery. The node then starts
+	// without a damaged log of the directory, even if that is the only one. It may be nil.
+	Recovering func() bool
+	// Restore makes the cluster from backup files. The node must have no logs. It is usually nil.
+	Restore *Restore
+
+	SegmentSize int // size of a log segment, in bytes; 0 for the default
+}
+
+// validate returns an error for each invalid setting.
+func (d *Disk) validate() (errs []error) {
+	if d.FS == nil || d.Dir == "" || d.Shards == "" || d.Boot == 0 || d.Raise == nil || d.Count == nil || d.Opened == nil {
+		errs = append(errs, errors.New("cluster: Disk.FS, Dir, Shards, Boot, Raise, Count and Opened are needed"))
+	}
+	return errs
+}

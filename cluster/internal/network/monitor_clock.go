@@ -1,0 +1,50 @@
+package network
+
+import (
+	"slices"
+	"time"
+
+	"cloakroom/cluster/confirm"
+	"cloakroom/cluster/internal/local"
+)
+
+// Now returns this node's clock, unless most nodes agree on another time.
+func (mo *Monitor) Now() time.Time {
+	if !mo.outvoted.Load() {
+		return mo.local.Config.Clock.Now()
+	}
+	at, _ := mo.MajorityTime()
+	return at
+}
+
+// CheckClock records whether most nodes agree on another time than this node's. Call it once a tick.
+func (mo *Monitor) CheckClock() {
+	at, _ := mo.MajorityTime()
+	mo.outvoted.Store(at.Round(0).Sub(mo.local.Config.Clock.Now()).Abs() > confirm.Agreement)
+}
+
+// MajorityTime returns the results of Now and LatestNow, from the newest readings.
+func (mo *Monitor) MajorityTime() (at, latest time.Time) {
+	own := mo.local.Config.Clock.Now()
+	if mo.local.Alone() {
+		return own, own
+	}
+	view := mo.local.Directory()
+	var others []time.Time
+	for _, r := range mo.rounds.Clocks() {
+		if n, _ := view.Node(r.Node); n.Active() && r.Node != mo.local.Name && r.Age >= 0 && r.Age < MaxClockAge {
+			others = append(others, own.Add(r.Offset).Round(0))
+		}
+	}
+	median, agreed := confirm.Median(own, others, len(view.ActiveIncarnations()))
+	switch {
+	case !agreed:
+		return own, slices.MaxFunc(append(others, own), time.Time.Compare)
+	case median.Sub(own).Abs() > confirm.Agreement:
+		return median, median
+	}
+	return own, own
+}
+
+// MaxClockAge is how old a reading of another node's clock may be. Nodes are polled every second.
+const MaxClockAge = 3 * local.TickInterval

@@ -1,0 +1,118 @@
+package network
+
+import (
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/replica"
+)
+
+// Role is the role of this node's replica in a group.
+type Role string
+
+// The roles.
+const (
+	Absent     Role = "absent"      // this node has no replica
+	CatchingUp Role = "catching-up" // the replica has no vote yet
+	Follower   Role = "follower"
+	Leader     Role = "leader"
+	Parked     Role = "parked" // out of service, to be replaced
+)
+
+// GroupStatus is the state of one group, as this node sees it.
+type GroupStatus struct {
+	replica.Status        // status of the local replica; zero if there is none
+	Role           Role   // role of the local replica
+	Leader         string // node that leads, "" if unknown
+	Members        []MemberStatus
+	// Majority means that a majority of the voters was heard recently. Without one, the group
+	// cannot answer.
+	Majority bool
+	// Tolerates is how many more voters the group can lose before it stops: the number heard
+	// recently minus a majority, and at least 0.
+	Tolerates int
+	// Lag is how many entries the local replica knows committed and has not
+	// applied.
+	Lag uint64
+}
+
+// MemberStatus is one replica of a group.
+type MemberStatus struct {
+	Node        string
+	Incarnation string                 // the node's incarnation when it got the replica
+	State       directory.ReplicaState // according to the directory
+	Alive       bool                   // the replica's node was heard recently
+}
+
+// GroupStatus returns the state of a group, and whether the group has a known leader and the local
+// replica has its intended role. Without a local replica the reported leader comes from led,
+// because the node that last answered a request may no longer lead.
+func (mo *Monitor) GroupStatus(g *groups.Group, led map[directory.GroupID]string) (s GroupStatus, ready bool) {
+	view := mo.local.Directory()
+	info, _ := view.Group(g.ID)
+	voters, present, here := 0, 0, false
+	for i := range info.Replicas {
+		r := &info.Replicas[i]
+		node, _ := view.Node(r.Node)
+		alive := view.LogSurvives(r) && mo.tracker.IsAlive(&node) && !(r.Node == mo.local.Name && g.LogLost.Load())
+		s.Members = append(s.Members, MemberStatus{Node: r.Node, Incarnation: r.Incarnation, State: r.State, Alive: alive})
+		if r.Node == mo.local.Name && r.State != directory.Leaving {
+			here = true
+		}
+		if r.State == directory.Preparing {
+			continue
+		}
+		voters++ // a leaving voter counts until it is dropped
+		if alive && r.State == directory.Voter {
+			present++
+		}
+	}
+	s.Majority, s.Tolerates = present >= voters/2+1, max(0, present-(voters/2+1))
+	s.Role = Absent
+	if m := g.Member(); m != nil {
+		s.Status = m.Replica.Status()
+		s.Role, s.Lag = roleOf(m)
+		s.Leader = mo.router.LeaderNode(g, m)
+	} else {
+		s.Leader = g.LastLeader()
+	}
+	fit := s.Role == Leader || s.Role == Follower || s.Role == Absent && !here ||
+		s.Role == CatchingUp && voters >= view.Settings.Replication // the group has enough voters, so a non-voter is in its final role
+	ready = fit && s.Leader != ""
+	if s.Role == Absent {
+		s.Leader = led[g.ID]
+	}
+	return s, ready
+}
+
+// roleOf returns m's role, and the number of committed entries that it has not applied.
+func roleOf(m *groups.Member) (Role, uint64) {
+	p := m.Replica.Progress()
+	lag := p.Commit - min(p.Commit, p.Applied)
+	switch {
+	case !m.InService():
+		return Parked, lag
+	case m.Replica.Leads():
+		return Leader, 0
+	}
+	if m.IsVoter() {
+		return Follower, lag
+	}
+	return CatchingUp, lag
+}
+
+// Leaders returns the node that leads each group, according to the local replicas, or else to
+// the other nodes' recent replies.
+func (mo *Monitor) Leaders(view *directory.View) map[directory.GroupID]string {
+	known := make(map[directory.GroupID]string)
+	for g := range view.Groups() {
+		if group := mo.groups.Group(g); group != nil {
+			if m := group.Member(); m != nil && m.InService() {
+				if node := mo.router.LeaderNode(group, m); node != "" {
+					known[g] = node
+				}
+			}
+		}
+	}
+	mo.tracker.AddLeaders(view, known)
+	return known
+}

@@ -1,0 +1,153 @@
+package network
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/wire"
+)
+
+// State is a node's report about itself.
+type State struct {
+	Version  string // version of the node's program
+	Level    uint32 // the highest cluster level that its program knows
+	FreeDisk uint64 // free bytes in its folder; math.MaxUint64 if unknown
+	// Memory is the record memory that deposits may still use on the node, and Limit is its total
+	// record memory, in bytes. Both are 0 if unknown.
+	Memory, Limit int64
+	Warnings      []wire.Warning
+	Usage         wire.UsageReply // only States fills it; zero if unknown
+}
+
+func (mo *Monitor) warnings() []wire.Warning {
+	if mo.local.Config.Warnings == nil {
+		return mo.failureWarnings()
+	}
+	return append(mo.failureWarnings(), mo.local.Config.Warnings()...)
+}
+
+// States returns the State of every active node that answers, by node name.
+func (mo *Monitor) States(ctx context.Context) map[string]State {
+	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
+	defer cancel()
+	nodes := mo.local.Directory().Nodes
+	all := make(map[string]State, len(nodes))
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	for i := range nodes {
+		if !nodes[i].Active() {
+			continue
+		}
+		asked.Go(func() { // ends with ctx
+			if state, ok := mo.State(ctx, nodes[i].Name); ok {
+				if state.Level >= usageLevel {
+					state.Usage = mo.usageOf(ctx, nodes[i].Name)
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				all[nodes[i].Name] = state
+			}
+		})
+	}
+	asked.Wait()
+	return all
+}
+
+// Ability asks a node why it refuses requests, and how much disk space it has left.
+func (mo *Monitor) Ability(ctx context.Context, node string) (refusal string, freeDisk uint64) {
+	ready, _ := mo.askReady(ctx, node)
+	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
+	defer cancel()
+	if s, ok := mo.State(ctx, node); ok {
+		return ready.Refusal, s.FreeDisk
+	}
+	return ready.Refusal, math.MaxUint64
+}
+
+// State returns the State of one node, and false if the node does not answer.
+func (mo *Monitor) State(ctx context.Context, node string) (s State, ok bool) {
+	if node == mo.local.Name {
+		free, limit := mo.local.Config.RecordMemory()
+		return State{
+			Version:  mo.local.Config.Version,
+			Level:    directory.Level,
+			FreeDisk: mo.local.FreeDisk(),
+			Memory:   max(free-mo.tracker.Reserve(limit), 0),
+			Limit:    limit,
+			Warnings: mo.warnings(),
+		}, true
+	}
+	if mo.local.Alone() {
+		return s, false
+	}
+	var reply wire.StateReply
+	err := mo.net.Invoke(ctx, node, wire.State, (&wire.StateRequest{}).Append(nil), &reply)
+	if errors.Is(err, cloakroom.ErrMalformed) || errors.Is(err, cloakroom.ErrDenied) { // an earlier release
+		level, unknown := DecodeLevelReply(mo.net.Call(ctx, node, uint8(wire.Level), (&wire.LevelRequest{}).Append(nil)))
+		reply, err = wire.StateReply{Level: level.Level, Version: level.Version, FreeDisk: math.MaxUint64}, unknown
+	}
+	if err != nil {
+		return s, false
+	}
+	s = State{Version: reply.Version, Level: reply.Level, FreeDisk: reply.FreeDisk, Warnings: reply.Warnings}
+	s.Memory, s.Limit = mo.tracker.MemoryOf(node)
+	return s, true
+}
+
+// ServeState returns this node's state to another node.
+func (mo *Monitor) ServeState(body []byte) ([]byte, error) {
+	var req wire.StateRequest
+	if err := req.Decode(body); err != nil {
+		return nil, err
+	}
+	return (&wire.StateReply{Level: directory.Level, FreeDisk: mo.local.FreeDisk(), Version: mo.local.Config.Version, Warnings: mo.warnings()}).Append(nil), nil
+}
+
+// DecodeLevelReply decodes the result of a wire.Level call. The first release refuses that call,
+// which counts as cluster level 0.
+func DecodeLevelReply(body []byte, err error) (wire.LevelReply, error) {
+	var reply wire.LevelReply
+	switch {
+	case err == nil:
+		err = reply.Decode(body)
+	case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied):
+		return wire.LevelReply{Version: "the first release"}, nil
+	}
+	return reply, err
+}
+
+// WarnReplicaStopped is the kind of the warning about a replica that has failed.
+const WarnReplicaStopped = "replica-stopped"
+
+// failureWarnings returns one warning if replicas of this node have failed.
+func (mo *Monitor) failureWarnings() []wire.Warning {
+	var failed []*groups.Group
+	var reason error
+	for id := range mo.local.Directory().Groups() {
+		if g := mo.groups.Group(id); g != nil {
+			if failure := g.Failure.Load(); failure != nil {
+				failed, reason = append(failed, g), *failure
+			}
+		}
+	}
+	if len(failed) == 0 {
+		return nil
+	}
+	which := failed[len(failed)-1].ID.String()
+	if len(failed) > 1 {
+		which += fmt.Sprintf(" and %d more", len(failed)-1)
+	}
+	text := fmt.Sprintf("%s has taken its replica of %s out of service (%v)", mo.local.Name, which, reason)
+	action := "repair that; the node then starts the replica again within about a minute"
+	if errors.Is(reason, cloakroom.ErrMemoryFull) {
+		action = "raise memory.limit on that node, and restart it"
+	}
+	return []wire.Warning{{Kind: WarnReplicaStopped, Text: text, Action: action}}
+}

@@ -1,0 +1,79 @@
+package network
+
+import (
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/groups"
+)
+
+// A shard is down once this node has had no sign of its leader for longer than an election
+// takes. The cause does not matter: its nodes may be dead, silent or sealed, or their replicas
+// parked. This only decides how long a read waits, never what it may see.
+
+const (
+	// DownAfter is how many ticks a shard may be without a leader before it is down. An
+	// election takes two at worst, and a slow disk can make it need a second ballot.
+	DownAfter = 4
+	// LeaseAge is how many ticks to backdate the sign of a leader that a lease read gives. A lease can outlast
+	// its leader.
+	LeaseAge = 2
+)
+
+// NoteLocalLeaders notes the leaders that the local replicas know. It reports whether that
+// covers all shards. If not, the other nodes must be asked what they lead.
+func (rt *Router) NoteLocalLeaders() (all bool) {
+	all = true
+	for _, s := range rt.groups.AllShards() {
+		if s.FollowsLeader() {
+			s.SawLeader(rt.local.Ticks())
+		} else {
+			all = false
+		}
+	}
+	return all
+}
+
+// NoteRemoteLeader notes the shards that a node has just said it leads.
+func (rt *Router) NoteRemoteLeader(node string, groups []uint32) {
+	for _, number := range groups {
+		if g := rt.groups.Group(directory.GroupID(number)); g != nil && g != rt.groups.Dir {
+			g.SawLeader(rt.local.Ticks())
+			g.SetLeaderHint(node)
+		}
+	}
+}
+
+func (rt *Router) Down(g *groups.Group) bool {
+	return rt.local.Ticks()-g.LeaderSeenAt.Load() > DownAfter && !g.FollowsLeader()
+}
+
+// LiveHolder returns the nth of the other nodes that hold a replica of g and were heard
+// recently, or "". Only these are asked for a shard that is down, because they answer immediately.
+func (rt *Router) LiveHolder(g *groups.Group, n int) string {
+	info, _ := rt.local.Directory().Group(g.ID)
+	for i := range info.Replicas {
+		r := &info.Replicas[i]
+		if r.Node != rt.local.Name && r.State != directory.Leaving && rt.tracker.Alive(r.Node) {
+			n--
+			if n < 0 {
+				return r.Node
+			}
+		}
+	}
+	return ""
+}
+
+// ReadNode returns the node to ask for a read. That is the result of GuessLeader, unless that node
+// is silent or has just failed and another live node has a replica. A call to a silent node would
+// use up the attempt's whole timeout.
+func (rt *Router) ReadNode(g *groups.Group, try int, failed string) string {
+	guess := rt.GuessLeader(g, "", try)
+	if guess != failed && rt.tracker.Alive(guess) {
+		return guess
+	}
+	for _, n := range [...]int{try % 2, 1 - try%2} { // tries alternate, so that one holder does not hide the other
+		if node := rt.LiveHolder(g, n); node != "" && node != failed {
+			return node
+		}
+	}
+	return guess
+}

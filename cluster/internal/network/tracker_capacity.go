@@ -1,0 +1,128 @@
+package network
+
+import (
+	"errors"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/groups"
+)
+
+// Deposits leave a reserve of record memory free, so that erasures always succeed and accepted
+// writes can be stored. A record of a new size takes a new block of memory in its shard, and fills
+// only a part of it.
+const (
+	memoryReserve = 10      // the reserve is at least a tenth of the limit
+	shardSlack    = 2 << 20 // spare bytes per shard: one block for each size of record
+)
+
+// Reserve returns how much record memory deposits must leave free. If limit is too small for the
+// slack of all shards, the reserve is half of it.
+func (tr *Tracker) Reserve(limit int64) int64 {
+	return max(limit/memoryReserve, min(limit/2, int64(len(tr.local.Directory().Shards))*shardSlack))
+}
+
+// MemoryOf returns the record memory that deposits may still use on another node, and that node's
+// total. Both are 0 if unknown.
+func (tr *Tracker) MemoryOf(node string) (left, limit int64) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	if v := tr.nodes[node]; v != nil && v.limit > 0 {
+		return max(v.free-tr.Reserve(v.limit), 0), v.limit
+	}
+	return 0, 0
+}
+
+// Usage is this node's record memory at one moment.
+type Usage struct {
+	Granted int64 // see Tracker.Granted
+	Free    int64
+}
+
+func (tr *Tracker) Usage() Usage {
+	free, _ := tr.local.Config.RecordMemory()
+	return Usage{Granted: tr.Granted.Load(), Free: free}
+}
+
+// growthSince returns how much the writes that this node led can have added to another node since
+// earlier. That is at most the memory claimed, and at most this node's own growth: an update claims
+// its whole size, but usually adds nothing.
+func (u Usage) growthSince(earlier Usage) int64 {
+	return min(u.Granted-earlier.Granted, max(earlier.Free-u.Free, 0))
+}
+
+// FullVoter returns another node whose reserve the writes to s would touch, or "". now counts
+// the queued writes as used. The reserve absorbs what other leaders granted since that node
+// last answered.
+//
+// Only voters that answer and serve count. The others apply nothing, and must not stop the
+// majority.
+func (tr *Tracker) FullVoter(s *groups.Shard, now Usage, reserve func(limit int64) int64) string {
+	info, _ := tr.local.Directory().Group(s.ID)
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for i := range info.Replicas {
+		r := &info.Replicas[i]
+		v := tr.nodes[r.Node]
+		if v == nil || v.limit == 0 || r.State != directory.Voter || v.stopped[s.ID] || tr.local.Ticks()-v.lastHeard > aliveTicks {
+			continue
+		}
+		if v.free-now.growthSince(v.usageAtPoll) < reserve(v.limit) {
+			return r.Node
+		}
+	}
+	return ""
+}
+
+// DisksFull reports whether the voters of s that have free disk space are no majority. The remaining
+// space is then kept for erasures. One full disk blocks no deposit, and that node soon leads nothing.
+func (tr *Tracker) DisksFull(s *groups.Shard) bool {
+	m := s.Member()
+	if m == nil || m.Store == nil {
+		return false
+	}
+	own := m.Replica.Full() || tr.groups.DiskNearlyFull()
+	info, _ := tr.local.Directory().Group(s.ID)
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	voters, withSpace := 0, 0
+	for i := range info.Replicas {
+		r := &info.Replicas[i]
+		if r.State != directory.Voter {
+			continue
+		}
+		voters++
+		if r.Node == tr.local.Name {
+			if !own {
+				withSpace++
+			}
+		} else if v := tr.nodes[r.Node]; v == nil || !v.diskFull {
+			withSpace++
+		}
+	}
+	return voters > 0 && withSpace <= voters/2
+}
+
+// memoryRefusal is the last write that this node refused with [cloakroom.ErrMemoryFull].
+type memoryRefusal struct {
+	tick int64
+	err  error
+}
+
+// RefusalTicks is how long a node reports such a refusal.
+const RefusalTicks = 10
+
+// NoteRefusal remembers err if it refuses a write for lack of memory.
+func (tr *Tracker) NoteRefusal(err error) {
+	if errors.Is(err, cloakroom.ErrMemoryFull) {
+		tr.refusal.Store(&memoryRefusal{tick: tr.local.Ticks(), err: err})
+	}
+}
+
+// MemoryRefusal returns the error that NoteRefusal recorded within RefusalTicks, or nil.
+func (tr *Tracker) MemoryRefusal() error {
+	if r := tr.refusal.Load(); r != nil && tr.local.Ticks()-r.tick <= RefusalTicks {
+		return r.err
+	}
+	return nil
+}

@@ -1,0 +1,46 @@
+package connect
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/spf13/cobra"
+)
+
+func TestTheWaysToWriteWait(t *testing.T) {
+	for args, want := range map[string]string{
+		"n1": "n1 0s", "n1 --wait": "n1 5m0s", "--wait n1": "n1 5m0s", "n1 --wait=false": "n1 0s",
+		"n1 --wait=2m": "n1 2m0s", "n1 --wait 2m": "n1 2m0s", "--wait 2m n1": "n1 2m0s",
+		"n1 --wait --timeout 2m": "n1 2m0s", "n1 --wait 5m --timeout 2s": "n1 5m0s",
+		"n1 --wait 120": "", "n1 --wait=-1s": "", "n1 2m": "", "--wait": "",
+	} {
+		dialer, got := new(Dialer), ""
+		c := AddWaitFlag(dialer, &cobra.Command{SilenceErrors: true, SilenceUsage: true}, 1, "want a name", func(_ context.Context, w *WaitFlag, args []string) error {
+			got = fmt.Sprint(args[0], " ", w.Limit)
+			return nil
+		})
+		c.Flags().DurationVar(&dialer.Timeout, "timeout", time.Second, "")
+		c.SetArgs(strings.Fields(args))
+		if err := c.Execute(); got != want || (err != nil) != (want == "") {
+			t.Errorf("%s: got %q, %v, want %q", args, got, err, want)
+		}
+	}
+}
+
+func TestWaitPrintsOnlyChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		asked := 0
+		err := (&WaitFlag{Limit: time.Minute}).Repeat(t.Context(), &out, func(context.Context) ([]string, error) {
+			asked++
+			return []string{strings.Repeat("passing", asked/2), "a", "b"}[:min(3, 2+asked/5)], nil
+		})
+		if want := "waiting: a\nwaiting: b\ngave up after 1m0s\n"; err != nil || out.String() != want {
+			t.Errorf("got %q, %v, want %q", out.String(), err, want)
+		}
+	})
+}

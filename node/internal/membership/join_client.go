@@ -1,0 +1,234 @@
+package membership
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/cluster/cert"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/wire"
+	"cloakroom/internal/wait"
+	"cloakroom/node/folder"
+	"cloakroom/node/internal/self"
+	"cloakroom/node/stage"
+)
+
+// ErrNotJoined is returned by [JoinClient.Join] if an earlier start created the folder but did not join a
+// cluster, and this start has no join token.
+var ErrNotJoined = errors.New("the node in this folder has not joined a cluster yet, and has no join token")
+
+// JoinClient joins this node to a cluster. Only [JoinClient.Refusal] may be called concurrently.
+type JoinClient struct {
+	node     *self.Node
+	members  *List
+	certs    *Certificates
+	token    []byte // the text of the join token; may be empty
+	settings JoinSettings
+	refusal  atomic.Pointer[Refusal]
+}
+
+// NewJoinClient returns a JoinClient that presents that join token, and the node's settings for comparison.
+func NewJoinClient(node *self.Node, list *List, certificates *Certificates, token []byte, settings JoinSettings) *JoinClient {
+	return &JoinClient{node: node, members: list, certs: certificates, token: token, settings: settings}
+}
+
+// HasToken reports whether the node was given a join token.
+func (c *JoinClient) HasToken() bool { return len(c.token) > 0 }
+
+// Refusal returns why the cluster makes a running join wait, or nil.
+func (c *JoinClient) Refusal() *Refusal { return c.refusal.Load() }
+
+// Join joins a cluster with the configured join token. A node that is already a member needs no token,
+// and only loads its list of members.
+func (c *JoinClient) Join(ctx context.Context) error {
+	if node := c.node.Folder.Node(); node.Joined() {
+		if err := c.members.Load(); err != nil {
+			return err
+		}
+		if c.HasToken() {
+			c.node.Logger.Info("this node has joined a cluster before: the join token is not used, but for its addresses", "cluster", directory.ID(node.Cluster).String())
+			return c.learnAddresses()
+		}
+		return nil
+	}
+	c.node.Stage.Set(stage.Joining)
+	if !c.HasToken() {
+		return ErrNotJoined
+	}
+	return c.PresentToken(ctx)
+}
+
+// learnAddresses saves the addresses in the join token as peers. Otherwise a node would have nobody to ask
+// for the keys if it was killed before it learned of its peers, or if they are all gone.
+func (c *JoinClient) learnAddresses() error {
+	token, err := ParseJoinToken(c.token)
+	if err != nil || token.Cluster != c.node.ClusterID {
+		return nil // a member ignores an unusable token
+	}
+	token.Wipe()
+	return c.node.Folder.Update(func(node *folder.Node) { node.Peers = c.peers(token.Addresses, node.Peers) })
+}
+
+// peers merges lists of addresses for node.json: sorted, distinct, without this node's own, and at most
+// folder.MaxPeers.
+func (c *JoinClient) peers(addrs ...[]string) []string {
+	own, _ := self.DialAddress(c.node.Network)
+	peers := slices.DeleteFunc(slices.Concat(addrs...), func(peer string) bool { return peer == own })
+	slices.Sort(peers)
+	peers = slices.Compact(peers)
+	return slices.Clone(peers[:min(len(peers), folder.MaxPeers)])
+}
+
+// ClusterOf returns the id of the join token's cluster, or the zero ID if there is no token. It refuses a
+// malformed token, and a network address that others cannot dial, before anything is written to disk.
+func ClusterOf(joinToken []byte, network *self.Network) (cluster directory.ID, err error) {
+	if len(joinToken) == 0 {
+		return cluster, nil
+	}
+	token, err := ParseJoinToken(joinToken)
+	if err != nil {
+		return cluster, fmt.Errorf("%w: %w", cloakroom.ErrJoinToken, err)
+	}
+	token.Wipe()
+	_, err = self.DialAddress(network)
+	return token.Cluster, err
+}
+
+// retryInterval is the pause between two rounds of requests to join.
+const retryInterval = time.Second
+
+// PresentToken presents the join token at each of its addresses, repeatedly, until a node accepts it, a
+// node gives a final refusal, or ctx ends. On success, node.json has the cluster's id.
+func (c *JoinClient) PresentToken(ctx context.Context) error {
+	token, err := ParseJoinToken(c.token)
+	if err != nil {
+		return err
+	}
+	defer token.Wipe()
+	request, err := c.joinRequest(token)
+	if err != nil {
+		return err
+	}
+	defer clear(request)
+	var logged string
+	for {
+		var faults []error
+		var refusal *Refusal
+		foreign := 0
+		for _, addr := range token.Addresses {
+			done, err := c.joinAt(ctx, token, addr, request)
+			if errors.Is(err, cluster.ErrPin) { // an old address may belong to another cluster by now
+				foreign++
+				done = foreign == len(token.Addresses)
+			}
+			if done {
+				c.refusal.Store(nil)
+				return err
+			}
+			if r, ok := errors.AsType[*Refusal](err); ok && (refusal == nil || refusal.Text == SealedText) {
+				refusal = r
+			}
+			faults = append(faults, err)
+		}
+		if refusal == nil && ctx.Err() != nil {
+			refusal = c.refusal.Load() // this round was cut short
+		}
+		c.refusal.Store(refusal)
+		if refusal != nil {
+			faults = []error{refusal} // a refusal says more than the failed dials
+		}
+		if why := withoutDigits(errors.Join(faults...)); why != logged {
+			logged = why
+			c.node.Logger.Warn("this node was not let in to the cluster yet; trying again", "error", errors.Join(faults...))
+		}
+		if err := wait.For(ctx, retryInterval); err != nil {
+			return errors.Join(append(faults, err)...)
+		}
+	}
+}
+
+// withoutDigits returns the text of err without digits, because times and ports differ at every try.
+func withoutDigits(err error) string {
+	return strings.Join(strings.FieldsFunc(fmt.Sprint(err), unicode.IsDigit), "")
+}
+
+// joinRequest encodes a request that identifies this node and proves that it has its TLS key.
+func (c *JoinClient) joinRequest(token *JoinToken) ([]byte, error) {
+	csr, err := c.certs.SigningRequest()
+	if err != nil {
+		return nil, fmt.Errorf("make request for a certificate: %w", err)
+	}
+	conf := c.node.Network
+	address, err := self.DialAddress(conf)
+	if err != nil {
+		return nil, err
+	}
+	req := wire.EnterRequest{
+		Ticket:       token.Ticket,
+		Node:         c.node.Name,
+		Address:      address,
+		Zone:         conf.Zone,
+		API:          conf.API,
+		RecoveryMode: c.settings.RecoveryMode,
+		Shards:       uint16(c.settings.Shards),
+		Replication:  uint16(c.settings.Replication),
+		Certificate:  csr,
+	}
+	defer clear(req.Ticket[:])
+	return req.Append(nil), nil
+}
+
+// joinAt sends the join request to one node. done reports whether the answer is final.
+func (c *JoinClient) joinAt(ctx context.Context, token *JoinToken, addr string, request []byte) (done bool, err error) {
+	body, root, err := cluster.AnonymousClient{Addr: addr, Pin: token.Pin, Now: c.node.Now, Sign: token.Sign}.Ask(ctx, request)
+	if err != nil {
+		if errors.Is(err, cluster.ErrPin) {
+			return true, fmt.Errorf("the join token is of another cluster, or somebody is in between: %w", err)
+		}
+		return false, AddClockOffset(ctx, c.node, err, addr, token.Pin)
+	}
+	var reply wire.EnterReply
+	if err := reply.Decode(body); err != nil {
+		return false, fmt.Errorf("join at %s: %w", addr, err)
+	}
+	if reply.Verdict != wire.Granted {
+		return reply.Verdict.Final(), &Refusal{Verdict: reply.Verdict, By: addr, Text: reply.Text}
+	}
+	if reply.Cluster != token.Cluster {
+		return true, fmt.Errorf("join at %s: it is of another cluster than the token", addr)
+	}
+	return true, c.saveJoin(&reply, addr, root)
+}
+
+// saveJoin stores the certificate and peers from a granted join. The TLS key was on disk before it was
+// registered. The cluster's id is written last, because it marks the folder as a member's.
+func (c *JoinClient) saveJoin(reply *wire.EnterReply, addr string, shown *x509.Certificate) error {
+	root, err := x509.ParseCertificate(reply.Root)
+	if err != nil {
+		return fmt.Errorf("join at %s: read root certificate: %w", addr, err)
+	}
+	if cert.KeyDigest(root) != cert.KeyDigest(shown) {
+		return fmt.Errorf("join at %s: the root it gives has not the key it has shown", addr)
+	}
+	c.node.ClusterID = directory.ID(reply.Cluster)
+	if err := c.certs.Install(slices.Clone(reply.Certificate), slices.Clone(reply.Root)); err != nil {
+		return fmt.Errorf("join at %s: %w", addr, err)
+	}
+	err = c.node.Folder.Update(func(node *folder.Node) {
+		node.Cluster, node.Peers = folder.Cluster(reply.Cluster), c.peers([]string{addr}, reply.Peers)
+	})
+	if err != nil {
+		return err
+	}
+	c.node.Logger.Info("joined the cluster", "cluster", c.node.ClusterID.String(), "by", addr, "fingerprint", c.certs.Fingerprint(), "pending", reply.Pending)
+	return nil
+}

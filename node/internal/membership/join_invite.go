@@ -1,0 +1,103 @@
+package membership
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/cert"
+	"cloakroom/cluster/directory"
+	"cloakroom/securemem/keyring"
+)
+
+// CreateJoinTokens creates count join tokens on behalf of the principal caller. Each lets one node join,
+// once, within ttl. The directory stores only a hash of each token's secret.
+func (s *JoinServer) CreateJoinTokens(ctx context.Context, caller string, ttl time.Duration, count int) ([]string, error) {
+	if err := s.node.Stage.Get().Err(); err != nil {
+		return nil, err
+	}
+	token := JoinToken{Cluster: s.node.ClusterID, Pin: s.certs.Pin(), Addresses: s.joinAddresses()}
+	defer token.Wipe()
+	if len(token.Addresses) == 0 || token.Pin == [32]byte{} {
+		return nil, fmt.Errorf("this node has no cluster port that others could join at: %w", cloakroom.ErrConflict)
+	}
+	now := s.node.Cluster.Now()
+	token.Expires = now.Add(ttl).Truncate(time.Second)
+	texts := make([]string, 0, count)
+	for range count {
+		text, err := s.createJoinToken(ctx, &token, caller, now)
+		if err != nil {
+			return nil, fmt.Errorf("create join token: %w", err)
+		}
+		texts = append(texts, text)
+	}
+	return texts, nil
+}
+
+func (s *JoinServer) createJoinToken(ctx context.Context, token *JoinToken, caller string, now time.Time) (string, error) {
+	if _, err := io.ReadFull(rand.Reader, token.Ticket[:]); err != nil {
+		return "", fmt.Errorf("draw ticket: %w", err)
+	}
+	var ok bool
+	if token.Secret, ok = s.joinSecret(&token.Ticket); !ok {
+		return "", cloakroom.ErrSealed
+	}
+	text, err := token.Append(nil)
+	if err != nil {
+		return "", err
+	}
+	defer clear(text)
+	return string(text), s.node.Cluster.Order(ctx, &directory.Command{PutJoinToken: &directory.PutJoinToken{
+		Token: directory.JoinToken{Hash: sha256.Sum256(token.Secret[:]), Expires: token.Expires.UnixMilli(), By: caller}, At: now.UnixMilli()}})
+}
+
+// joinAddresses returns the cluster addresses to put into a join token: this node's, then other nodes'.
+func (s *JoinServer) joinAddresses() []string {
+	var points []string
+	if addr := s.node.Cluster.Addr(); addr != "" {
+		points = append(points, addr)
+	}
+	for _, addr := range s.members.Addresses(s.node.Cluster.Directory().Nodes) {
+		if len(points) < MaxAddresses {
+			points = append(points, addr)
+		}
+	}
+	return points
+}
+
+// joinSecret derives the secret of the join token with that ticket. The directory knows the token by
+// the secret's hash. ok is false if this node has no keys.
+func (s *JoinServer) joinSecret(ticket *[JoinSecretBytes]byte) (secret [JoinSecretBytes]byte, ok bool) {
+	err := s.keys.Use(func(ring *keyring.Keyring) error {
+		digest := JoinDigest(ticket)
+		ring.CredentialMAC(&secret, &digest)
+		return nil
+	})
+	return secret, err == nil
+}
+
+// Admit lets a node have the keys. The principal caller has compared fingerprint with the one that the
+// node itself shows. Admit does nothing if the node's registered incarnation answers: that node has the
+// keys, and a repeated admission must not carry over to its next start.
+func (s *JoinServer) Admit(ctx context.Context, caller, name, fingerprint string) error {
+	if err := s.node.Stage.Get().Err(); err != nil {
+		return err
+	}
+	key, err := cert.ParseFingerprint(fingerprint)
+	if err != nil {
+		return cloakroom.Because(cloakroom.ErrMalformed, err.Error())
+	}
+	if info, there := s.node.Cluster.Directory().Node(name); there && info.Key == directory.Digest(key) && info.Active() && s.members.Answers(ctx, &info) {
+		return nil
+	}
+	err = s.node.Cluster.Order(ctx, &directory.Command{AdmitNode: &directory.AdmitNode{Name: name, Key: key, At: s.node.Cluster.Now().UnixMilli()}})
+	if err != nil {
+		return fmt.Errorf("admit node: %w", err)
+	}
+	s.node.Logger.Info("a node was admitted and may have the keys", "node", name, "by", caller)
+	return nil
+}

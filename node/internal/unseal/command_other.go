@@ -1,8 +1,0 @@
-//go:build !unix
-
-package unseal
-
-import "os/exec"
-
-// killWithChildren does nothing on systems without process groups.
-func killWithChildren(*exec.Cmd) {}
