@@ -28,8 +28,8 @@
 // # Terms
 //
 // An incarnation is one run of a node's process. A tick is one second, counted and not read from
-// a clock. A parked replica has taken itself out of service after a local fault. DESIGN.md lists
-// the components, most of which are packages under internal.
+// a clock. A parked replica has taken itself out of service after a local fault.
+// Most components are packages under internal.
 //
 // The package never sees a plaintext value or a key. Records arrive encrypted, and [Config]
 // supplies the functions that encrypt log entries and snapshots. Clock, randomness, memory and

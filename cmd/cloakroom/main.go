@@ -2,7 +2,7 @@
 // and deposits, resolves, erases and imports subjects.
 //
 // This package only builds the tree of commands and runs one. The commands live in the packages
-// under internal, by audience; DESIGN.md lists them. A command checks its flags, gets a client from
+// under internal, by audience. A command checks its flags, gets a client from
 // a [connect.Dialer], and prints to a [cli.Env]. [failure.Report] turns its error into a message,
 // a hint and an exit code.
 package main

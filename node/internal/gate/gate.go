@@ -3,7 +3,7 @@
 // A handler first calls [Entry.Authorize], which decides on the request alone. It may then look people up. It
 // calls [Gate.Record] before it answers a read, or [Gate.Intent] and [Gate.Finish] around a change. Record and
 // Intent refuse a call that was not authorized, and charge one whose action reads values, so a handler cannot
-// skip either step. See node/policy/DESIGN.md.
+// skip either step.
 package gate
 
 import (
