@@ -39,6 +39,9 @@ type Warning = wire.Warning
 // Peer is the node at the other end of a connection.
 type Peer = peer.Peer
 
+// Carrier is the network between nodes.
+type Carrier = peer.Carrier
+
 // AnonymousCaller is an unauthenticated caller: it has no certificate.
 type AnonymousCaller = peer.AnonymousCaller
 

@@ -101,6 +101,7 @@ func (n *Node) port() (*cluster.Network, error) {
 	conf := &cluster.Network{
 		Listen:      network.Listen,
 		Advertise:   n.members.Advertised(),
+		Carrier:     n.cfg.carrier,
 		Zone:        network.Zone,
 		API:         network.API,
 		Certificate: own,

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/node/api"
@@ -103,6 +104,8 @@ type Config struct {
 	Now    func() time.Time     // default time.Now
 	Uptime func() time.Duration // time since the machine was started, sleep included; default asks the kernel
 	Random io.Reader            // default crypto/rand
+
+	carrier cluster.Carrier // default TCP; tests set a network in memory
 }
 
 // Principal is a caller with its bearer token in clear.

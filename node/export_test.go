@@ -26,6 +26,9 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
+// SetCarrier replaces TCP between nodes.
+func (cfg *Config) SetCarrier(c cluster.Carrier) { cfg.carrier = c }
+
 // APIService returns the service behind the API server.
 func (n *Node) APIService() api.Service { return &n.apiService }
 

@@ -91,6 +91,7 @@ func (n *Node) openMembership() (err error) {
 	n.local = &self.Node{
 		Name:    cfg.Name,
 		Network: cfg.Network,
+		Carrier: cfg.carrier,
 		Folder:  n.folder,
 		Context: n.ctx,
 		Stage:   &n.stage,

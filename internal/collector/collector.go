@@ -68,6 +68,9 @@ var released struct {
 // ReleaseMemory collects garbage and returns free memory to the system, unless it has done so
 // within the last period. Several nodes in one process therefore share one periodic collection.
 func ReleaseMemory(period time.Duration) {
+	if cycles.off.Load() {
+		return
+	}
 	released.Lock()
 	defer released.Unlock()
 	if time.Since(released.at) >= period {
@@ -89,6 +92,6 @@ func finished() int64 {
 	return stats.NumGC
 }
 
-// DisableForTest turns [Run] and [Soon] off for the rest of the process. It is for tests that run dozens of nodes
-// in one process and do not inspect its memory: every cycle scans the heap of all those nodes.
+// DisableForTest turns [Run], [Soon] and [ReleaseMemory] off for the rest of the process. It is for tests that run
+// dozens of nodes in one process and do not inspect its memory: every cycle scans the heap of all those nodes.
 func DisableForTest() { cycles.off.Store(true) }

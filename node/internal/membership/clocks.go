@@ -49,7 +49,7 @@ func AnswerClock(n *self.Node, request []byte) []byte {
 func ask(ctx context.Context, n *self.Node, addr string, pin [32]byte) (reading, error) {
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
-	body, _, err := cluster.AnonymousClient{Addr: addr, Pin: pin, Now: n.Now, AnyDate: true}.Ask(ctx, new(wire.ClockRequest).Append(nil))
+	body, _, err := cluster.AnonymousClient{Addr: addr, Pin: pin, Carrier: n.Carrier, Now: n.Now, AnyDate: true}.Ask(ctx, new(wire.ClockRequest).Append(nil))
 	var reply wire.ClockReply
 	if err != nil || reply.Decode(body) != nil || cert.CheckNode(reply.Node) != nil {
 		return reading{}, err

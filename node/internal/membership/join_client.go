@@ -189,7 +189,7 @@ func (c *JoinClient) joinRequest(token *JoinToken) ([]byte, error) {
 
 // joinAt sends the join request to one node. done reports whether the answer is final.
 func (c *JoinClient) joinAt(ctx context.Context, token *JoinToken, addr string, request []byte) (done bool, err error) {
-	body, root, err := cluster.AnonymousClient{Addr: addr, Pin: token.Pin, Now: c.node.Now, Sign: token.Sign}.Ask(ctx, request)
+	body, root, err := cluster.AnonymousClient{Addr: addr, Pin: token.Pin, Carrier: c.node.Carrier, Now: c.node.Now, Sign: token.Sign}.Ask(ctx, request)
 	if err != nil {
 		if errors.Is(err, cluster.ErrPin) {
 			return true, fmt.Errorf("the join token is of another cluster, or somebody is in between: %w", err)

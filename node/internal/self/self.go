@@ -26,6 +26,7 @@ import (
 type Node struct {
 	Name    string
 	Network *Network        // nil: the node never has peers
+	Carrier cluster.Carrier // nil: TCP
 	Folder  *folder.Folder  // nil: nothing is on disk
 	Context context.Context // ends when the node stops
 
