@@ -47,48 +47,47 @@ func followStanding(t *testing.T, n *node.Node, advice string, remedy func()) {
 }
 
 func TestAdviceOnTheClockAndTheCAOfTheOnlyNode(t *testing.T) {
-	t.Parallel()
-	var clock offsetClock
-	n := startJoinCluster(t, func(cfg *node.Config) { cfg.Now = clock.now }).first.node
-	clock.set(time.Until(time.Unix(60, 0)))
-	follow(t, n, "set it", func() { clock.set(0) })
+	bubble(t, func(t *testing.T) {
+		var wall clock
+		n := newCluster(t, options{nodes: 1, config: withClock(&wall)}).node
+		wall.set(time.Until(time.Unix(60, 0)))
+		follow(t, n, "set it", func() { wall.set(0) })
 
-	clock.set((3650 - 20) * 24 * time.Hour)
-	followStanding(t, n, "give your services the output of `cloakroom nodes ca` again", func() {
-		await(t, "the new CA verifies the node after the former has expired", func() bool {
-			text, _ := n.Membership().Authority()
-			roots := x509.NewCertPool()
-			roots.AppendCertsFromPEM(text)
-			_, err := leaf(t, n).Verify(x509.VerifyOptions{Roots: roots, CurrentTime: clock.now().AddDate(0, 0, 30)})
-			return err == nil
+		wall.set((3650 - 20) * 24 * time.Hour)
+		followStanding(t, n, "give your services the output of `cloakroom nodes ca` again", func() {
+			await(t, "the new CA verifies the node after the former has expired", func() bool {
+				text, _ := n.Membership().Authority()
+				roots := x509.NewCertPool()
+				roots.AppendCertsFromPEM(text)
+				_, err := leaf(t, n).Verify(x509.VerifyOptions{Roots: roots, CurrentTime: wall.now().AddDate(0, 0, 30)})
+				return err == nil
+			})
 		})
 	})
 }
 
 func TestAdviceOnTwoClocksThatDisagree(t *testing.T) {
-	t.Parallel()
-	var clock offsetClock
-	s := newDiskCluster(t, 1)
-	second := s.configs["n1"]
-	second.Name, second.Folder, second.Network, second.Now = "n2", t.TempDir()+"/n2", &node.Network{Listen: freePort(t)}, clock.now
-	s.configs["n2"] = second
-	s.giveJoinToken("n2")
-	s.start("n2").waitReady()
-	s.waitSettled()
-	clock.set(2 * time.Hour)
-	follow(t, s.nodes["n1"].node, "synchronize them", func() { clock.set(0) }) // n1 keeps the lead of a shard
+	bubble(t, func(t *testing.T) {
+		var wall clock
+		s := newCluster(t, options{disk: "continuous", shards: 2})
+		s.join("n2", withClock(&wall)).waitReady()
+		s.waitSettled()
+		wall.set(2 * time.Hour)
+		follow(t, s.nodes["n1"].node, "synchronize them", func() { wall.set(0) }) // n1 keeps the lead of a shard
+	})
 }
 
 func TestAdviceOnAnAuditLogThatFails(t *testing.T) {
-	t.Parallel()
-	failing := func(on audit.OnFailure) (n *node.Node, repair func()) {
-		file := new(unsyncable)
-		e := startJoinCluster(t, func(cfg *node.Config) { cfg.AuditFile, cfg.Audit.File, cfg.Audit.OnFailure = "", file, on })
-		file.fails.Store(true)
-		return e.first.node, func() { file.fails.Store(false) }
-	}
-	n, repair := failing(audit.Deny)
-	follow(t, n, "make room on that disk, or repair it", repair)
-	n, repair = failing(audit.Count)
-	follow(t, n, "make room on its disk, or repair it", repair)
+	bubble(t, func(t *testing.T) {
+		failing := func(on audit.OnFailure) (n *node.Node, repair func()) {
+			file := new(unsyncable)
+			e := newCluster(t, options{nodes: 1, config: func(cfg *node.Config) { cfg.AuditFile, cfg.Audit.File, cfg.Audit.OnFailure = "", file, on }})
+			file.fails.Store(true)
+			return e.node, func() { file.fails.Store(false) }
+		}
+		n, repair := failing(audit.Deny)
+		follow(t, n, "make room on that disk, or repair it", repair)
+		n, repair = failing(audit.Count)
+		follow(t, n, "make room on its disk, or repair it", repair)
+	})
 }

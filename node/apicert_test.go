@@ -3,25 +3,18 @@ package node_test
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"cloakroom/cluster/cert"
 	"cloakroom/node"
 )
 
-// reconfigure changes what a node is started with the next time.
-func (s *diskCluster) reconfigure(name string, change func(*node.Config)) {
-	cfg := s.configs[name]
-	change(&cfg)
-	s.configs[name] = cfg
-}
-
 func TestTheAPIServesCallersWithoutEd25519OrTLS13(t *testing.T) {
 	t.Parallel()
-	s := newDiskCluster(t, 1)
+	s := newCluster(t, options{disk: "continuous"})
 	text, err := s.nodes["n1"].node.Membership().Authority()
 	roots := x509.NewCertPool()
 	if err != nil || !roots.AppendCertsFromPEM(text) {
@@ -59,23 +52,14 @@ func TestTheAPIServesCallersWithoutEd25519OrTLS13(t *testing.T) {
 	}
 	s.reconfigure("n1", func(cfg *node.Config) { cfg.OwnTLS = true })
 	c := s.start("n1")
-	s.unseal(c)
-	c.waitReady()
+	s.unseal(c).waitReady()
 	verify(c.node)
 
 	s.kill("n1")
 	c = s.start("n1")
 	c.waitStage(node.Sealed)
 	verify(c.node)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.node.Serve(listener); err != nil {
-		t.Fatal(err)
-	}
-	s.await("a handshake with TLS 1.2", func() bool {
-		conn, err := tls.Dial("tcp", listener.Addr().String(), &tls.Config{RootCAs: roots, ServerName: "localhost", MaxVersion: tls.VersionTLS12})
-		return err == nil && conn.Close() == nil
+	await(t, "a handshake with TLS 1.2", func() bool {
+		return tls.Client(dial(t, strings.TrimPrefix(c.url, "http://")), &tls.Config{RootCAs: roots, ServerName: "localhost", MaxVersion: tls.VersionTLS12}).Handshake() == nil
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/hex"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -14,46 +13,42 @@ import (
 // The directory records the head of each node's audit log, so that a change to the file while the node
 // was down is detected.
 func TestTheDirectoryKnowsWhereAnAuditLogEnded(t *testing.T) {
-	t.Parallel()
-	s := newDiskClusterWithMode(t, 1, "none") // each start leaves entries: its shards begin anew
-	const name = "n1"
-	s.kill(name)
-	path := filepath.Join(t.TempDir(), "audit.log")
-	cfg := s.configs[name]
-	cfg.AuditFile = path
-	s.configs[name] = cfg
+	bubble(t, func(t *testing.T) {
+		s := newCluster(t, options{disk: "none", shards: 2}) // each start leaves entries: its shards begin anew
+		const name = "n1"
+		s.kill(name)
+		s.reconfigure(name, withAuditFile(t))
 
-	for range 2 {
+		for range 2 {
+			i := s.start(name)
+			s.unseal(i).waitReady()
+			if _, err := i.node.Membership().CreateJoinTokens(t.Context(), "operator", time.Hour, 1); err != nil {
+				t.Fatal(err)
+			}
+			if err := i.node.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
 		i := s.start(name)
-		s.unseal(i)
-		i.waitReady()
-		if _, err := i.node.Membership().CreateJoinTokens(t.Context(), "operator", time.Hour, 1); err != nil {
+		s.unseal(i).waitReady()
+		kept := headsOf(t, i)
+		if len(kept) != 2 {
+			t.Fatalf("%d heads are kept, want one for each of two lives", len(kept))
+		}
+		log, err := os.ReadFile(i.cfg.AuditFile)
+		if err != nil {
 			t.Fatal(err)
 		}
-		if err := i.node.Close(); err != nil {
-			t.Fatal(err)
+		if r := verify(t, kept, log); r.Proven < kept[1].Seq || len(r.Faults)+len(r.Absent)+r.Begun > 0 {
+			t.Errorf("got %+v", r)
 		}
-	}
-	i := s.start(name)
-	s.unseal(i)
-	i.waitReady()
-	kept := headsOf(t, i)
-	if len(kept) != 2 {
-		t.Fatalf("%d heads are kept, want one for each of two lives", len(kept))
-	}
-	log, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r := verify(t, kept, log); r.Proven < kept[1].Seq || len(r.Faults)+len(r.Absent)+r.Begun > 0 {
-		t.Errorf("got %+v", r)
-	}
-	if r := verify(t, kept, bytes.Replace(log, []byte("ok"), []byte("no"), 1)); len(r.Faults) == 0 {
-		t.Error("a changed entry is not found")
-	}
+		if r := verify(t, kept, bytes.Replace(log, []byte("ok"), []byte("no"), 1)); len(r.Faults) == 0 {
+			t.Error("a changed entry is not found")
+		}
+	})
 }
 
-func headsOf(t *testing.T, i *diskNode) (kept []audit.Head) {
+func headsOf(t *testing.T, i *testNode) (kept []audit.Head) {
 	t.Helper()
 	heads, err := i.node.Operators().AuditHeads(t.Context())
 	if err != nil {

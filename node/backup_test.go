@@ -88,35 +88,26 @@ func restoreConfig(folder string, backups ...saved) node.RestoreConfig {
 }
 
 // prepareRestore returns a stopped node with another name and address, whose folder holds the backups.
-func (l *singleNode) prepareRestore(backups ...saved) *singleNode {
-	t := l.cluster.t
+func (l *testCluster) prepareRestore(backups ...saved) *testCluster {
+	t := l.t
 	t.Helper()
 	cfg := restoreConfig(filepath.Join(t.TempDir(), "new1"), backups...)
 	_, err := node.PrepareRestore(cfg)
 	l.must(err)
-	run := folderConfig(node.InitConfig{Name: cfg.Name, Folder: cfg.Folder})
-	run.Network.Listen, run.AuditFile = freePort(t), filepath.Join(t.TempDir(), "audit.log")
-	return &singleNode{folder: cfg.Folder, cluster: &diskCluster{t: t, initResult: l.cluster.initResult, configs: map[string]node.Config{"n1": run}, nodes: map[string]*diskNode{}}}
+	r := emptyCluster(t, cfg.Name)
+	r.made, r.configs[cfg.Name] = l.made, with(folderConfig(t, cfg.Name, cfg.Folder), withAuditFile(t))
+	return r
 }
 
 // restore returns a ready node that was restored from the backups. Nobody has accepted that yet.
-func (l *singleNode) restore(backups ...saved) *singleNode {
+func (l *testCluster) restore(backups ...saved) *testCluster {
 	r := l.prepareRestore(backups...)
 	r.giveShares(r.startSealed()).waitReady()
 	return r
 }
 
-func (l *singleNode) giveShares(i *diskNode) *diskNode {
-	for k := 0; ; k++ {
-		status, err := i.node.Membership().Unseal(l.t.Context(), l.share(k))
-		if l.must(err); !status.Sealed {
-			return i
-		}
-	}
-}
-
 // accept gives the shares that accept a restore.
-func (l *singleNode) accept() *singleNode {
+func (l *testCluster) accept() *testCluster {
 	var given operator.RecoveryShares
 	for k := 0; given.Ticket == ""; k++ {
 		var err error
@@ -134,9 +125,10 @@ func (l *singleNode) accept() *singleNode {
 }
 
 func TestARestoreBringsBackEverythingButTheErased(t *testing.T) {
+	t.Parallel()
 	for _, mode := range []string{"continuous", "none"} {
-		t.Run(mode, func(t *testing.T) {
-			l := newSingleNode(t, mode)
+		runBubble(t, mode, func(t *testing.T) {
+			l := newCluster(t, options{disk: mode})
 			l.addFields(slowField, sealedField).want(t, 200, "")
 			l.changeField("email", map[string]any{"search": "exact", "unique": true}).want(t, 200, "")
 			const withEmail = `{"fields":{"display_name":"Ada","email":"ada@example.org"}}`
@@ -177,7 +169,7 @@ func TestARestoreBringsBackEverythingButTheErased(t *testing.T) {
 			r.callByID("DELETE", erasedByHand, "").want(t, 200, "")
 			r.callByID("PATCH", held, `{"fields":{"email":"eve@example.org"}}`).want(t, 503, "unavailable")
 			r.callByID("PATCH", login, `{"fields":{"display_name":null}}`).want(t, 200, "")
-			r.restart(func() error { return nil })
+			r.powerCut(r.first)
 			r.callByID("GET", kept, "").want(t, 503, "unavailable")
 			if mode == "none" { // the restart has lost the people, as always
 				r = l.restore(people, newer)
@@ -203,8 +195,9 @@ func TestARestoreBringsBackEverythingButTheErased(t *testing.T) {
 			r.wantServed(false, restricted, "")
 			r.call("PUT", bySource, upsertBody("s2", "", "Ada")).want(t, 409, "blocked")
 			r.callWithRetry("POST", "/v1/subjects", withEmail).want(t, 409, "value-taken")
-			r.browserListener().browserResolve(grant, kept.ID).want(t, 401, "unauthenticated")
-			r.browserListener().browserResolve(r.mint(toRead(kept.ID)), kept.ID).want(t, 200, "")
+			page := r.browserListener()
+			page.browserResolve(grant, kept.ID).want(t, 401, "unauthenticated")
+			page.browserResolve(r.mint(toRead(kept.ID)), kept.ID).want(t, 200, "")
 			events = subscribe(t, r.clientWith(allToken, nil), events.cursor)
 			events.readUntil("the old cursor gets a reset", func() bool { return events.resets > 0 })
 			events.stop()
@@ -217,23 +210,25 @@ func after(moment time.Time) func() bool { return func() bool { return time.Now(
 
 // An older backup of the original knows an erasure that the restored cluster never heard of.
 func TestErasuresOfAnEarlierClusterHold(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	kept, erased, changed := l.deposit(ada), l.deposit(ada), l.deposit(ada)
-	first := takeBackup(t, l.node, full)
-	l.callByID("DELETE", erased, "").want(t, 200, "")
-	l.callSubject("DELETE", changed, "/fields?fields=email", "").want(t, 200, "")
-	found := takeBackup(t, l.node, directoryOnly)
-	second := takeBackup(t, l.restore(first).accept().node, full)
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		kept, erased, changed := l.deposit(ada), l.deposit(ada), l.deposit(ada)
+		first := takeBackup(t, l.node, full)
+		l.callByID("DELETE", erased, "").want(t, 200, "")
+		l.callSubject("DELETE", changed, "/fields?fields=email", "").want(t, 200, "")
+		found := takeBackup(t, l.node, directoryOnly)
+		second := takeBackup(t, l.restore(first).accept().node, full)
 
-	r := l.restore(second, found, first).accept()
-	r.wantServed(true, kept, "")
-	r.callByID("GET", erased, "").want(t, 404, "not-found")
-	if strings.Contains(r.callByID("GET", changed, "").want(t, 200, "").body, "email") {
-		t.Error("an erased field is back")
-	}
-	_, err := node.PrepareRestore(restoreConfig(t.TempDir(), second, takeBackup(t, l.restore(first).node, full)))
-	wantError(t, err, "different recoveries or restores")
-	wantError(t, l.node.Backups().NoteBackup(t.Context(), sysapi.SavedBackup{Manifest: second.ManifestText, Signature: second.Signature}), "another restore")
+		r := l.restore(second, found, first).accept()
+		r.wantServed(true, kept, "")
+		r.callByID("GET", erased, "").want(t, 404, "not-found")
+		if strings.Contains(r.callByID("GET", changed, "").want(t, 200, "").body, "email") {
+			t.Error("an erased field is back")
+		}
+		_, err := node.PrepareRestore(restoreConfig(t.TempDir(), second, takeBackup(t, l.restore(first).node, full)))
+		wantError(t, err, "different recoveries or restores")
+		wantError(t, l.node.Backups().NoteBackup(t.Context(), sysapi.SavedBackup{Manifest: second.ManifestText, Signature: second.Signature}), "another restore")
+	})
 }
 
 func wantError(t *testing.T, err error, text string) {
@@ -253,175 +248,178 @@ func goldenBackup(t *testing.T) (saved, [][]byte) {
 }
 
 func TestUnusableBackupsAndSharesAreRefused(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	l.deposit(ada)
-	own, bare := takeBackup(t, l.node, full), takeBackup(t, l.node, directoryOnly)
-	other, otherShares := goldenBackup(t)
-	_, err := own.verify(l.share(0))
-	wantError(t, err, "too few shares")
-	_, err = own.verify(otherShares...)
-	wantError(t, err, "opens with the shares")
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		l.deposit(ada)
+		own, bare := takeBackup(t, l.node, full), takeBackup(t, l.node, directoryOnly)
+		other, otherShares := goldenBackup(t)
+		_, err := own.verify(l.share(0))
+		wantError(t, err, "too few shares")
+		_, err = own.verify(otherShares...)
+		wantError(t, err, "opens with the shares")
 
-	folder := t.TempDir()
-	for want, backups := range map[string][]saved{
-		"no backup has shards": {bare}, "different clusters": {own, other}, "cut short": {own, {data: bare.data[:3000]}},
-	} {
-		_, err := node.PrepareRestore(restoreConfig(folder, backups...))
-		wantError(t, err, want)
-	}
-	cfg := restoreConfig(folder, other)
-	cfg.Cluster = own.Fingerprint()
-	_, err = node.PrepareRestore(cfg)
-	wantError(t, err, "another cluster")
-	_, err = node.PrepareRestore(restoreConfig(folder, own))
-	l.must(err)
-
-	foreign := t.TempDir()
-	l.must(os.WriteFile(filepath.Join(foreign, "notes"), nil, 0o600))
-	for _, folder := range []string{foreign, l.folder} {
-		if _, err := node.PrepareRestore(restoreConfig(folder, own)); !errors.Is(err, node.ErrNotEmpty) {
-			t.Errorf("got %v, want %v", err, node.ErrNotEmpty)
+		folder := t.TempDir()
+		for want, backups := range map[string][]saved{
+			"no backup has shards": {bare}, "different clusters": {own, other}, "cut short": {own, {data: bare.data[:3000]}},
+		} {
+			_, err := node.PrepareRestore(restoreConfig(folder, backups...))
+			wantError(t, err, want)
 		}
-	}
-	if entries, _ := os.ReadDir(foreign); len(entries) != 1 {
-		t.Errorf("the folder now holds %v", entries)
-	}
+		cfg := restoreConfig(folder, other)
+		cfg.Cluster = own.Fingerprint()
+		_, err = node.PrepareRestore(cfg)
+		wantError(t, err, "another cluster")
+		_, err = node.PrepareRestore(restoreConfig(folder, own))
+		l.must(err)
+
+		foreign := t.TempDir()
+		l.must(os.WriteFile(filepath.Join(foreign, "notes"), nil, 0o600))
+		for _, folder := range []string{foreign, l.cfg.Folder} {
+			if _, err := node.PrepareRestore(restoreConfig(folder, own)); !errors.Is(err, node.ErrNotEmpty) {
+				t.Errorf("got %v, want %v", err, node.ErrNotEmpty)
+			}
+		}
+		if entries, _ := os.ReadDir(foreign); len(entries) != 1 {
+			t.Errorf("the folder now holds %v", entries)
+		}
+	})
 }
 
 func TestABackupNeedsLevel2(t *testing.T) {
-	wantError(t, newSingleNode(t, "continuous", atLevel(1)).node.Backups().CheckBackup(), "settings set level 2")
+	bubble(t, func(t *testing.T) {
+		wantError(t, newCluster(t, options{disk: "continuous", level: new(1)}).node.Backups().CheckBackup(), "settings set level 2")
+	})
 }
 
 func TestAShardIsRecoveredFromABackupFile(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	kept, erased := l.deposit(ada), l.deposit(ada)
-	file := filepath.Join(t.TempDir(), "backup.tar")
-	l.must(os.WriteFile(file, takeBackup(t, l.node, full).data, 0o600))
-	l.callByID("DELETE", erased, "").want(t, 200, "")
-	l.restart(l.loseShards)
-	foreign, err := filepath.Abs("../internal/backup/testdata/backup-1.golden")
-	if l.must(err); !strings.Contains(l.recover(foreign).Error, "is of the cluster") {
-		t.Error("the backup of another cluster was not refused")
-	}
-	if p := l.recover(file); p.State != operator.Recovered {
-		t.Fatalf("got %+v", p)
-	}
-	l.wantServed(true, kept, "")
-	l.callByID("GET", erased, "").want(t, 404, "not-found")
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		kept, erased := l.deposit(ada), l.deposit(ada)
+		file := filepath.Join(t.TempDir(), "backup.tar")
+		l.must(os.WriteFile(file, takeBackup(t, l.node, full).data, 0o600))
+		l.callByID("DELETE", erased, "").want(t, 200, "")
+		l.powerCut("n1", l.loseShards)
+		foreign, err := filepath.Abs("../internal/backup/testdata/backup-1.golden")
+		if l.must(err); !strings.Contains(l.recover(foreign).Error, "is of the cluster") {
+			t.Error("the backup of another cluster was not refused")
+		}
+		if p := l.recover(file); p.State != operator.Recovered {
+			t.Fatalf("got %+v", p)
+		}
+		l.wantServed(true, kept, "")
+		l.callByID("GET", erased, "").want(t, 404, "not-found")
+	})
 }
 
 func TestAuditQueriesAfterARestore(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	cfg := l.cluster.configs["n1"]
-	cfg.AuditFile = filepath.Join(t.TempDir(), "audit.log")
-	l.cluster.configs["n1"] = cfg
-	l.restart(func() error { return nil })
-	d, erased := l.upsert(201, upsertBody("s1", "shop", "Ada"), asShop...), l.deposit(ada)
-	l.callByID("GET", d, "", asShop...).want(t, 200, "")
-	l.callByID("DELETE", erased, "").want(t, 200, "")
-	l.deposit(ada)
-	for _, audit := range []bool{false, true} {
-		b := takeBackup(t, l.node, sysapi.BackupOrder{Audit: audit})
-		got := l.restore(b).node.Trail().Readers(t.Context(), idOf(t, d.ID), time.Time{}, time.Time{})
-		read := slices.ContainsFunc(got.Reads, func(r sysapi.Reading) bool { return r.Principal == "shop" })
-		if read != audit || got.Complete || !strings.Contains(quoted(got.Gaps), "restored from a backup") {
-			t.Errorf("with audit logs: %v; got %+v", audit, got)
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		l.reconfigure("n1", withAuditFile(t))
+		l.powerCut("n1")
+		d, erased := l.upsert(201, upsertBody("s1", "shop", "Ada"), asShop...), l.deposit(ada)
+		l.callByID("GET", d, "", asShop...).want(t, 200, "")
+		l.callByID("DELETE", erased, "").want(t, 200, "")
+		l.deposit(ada)
+		for _, audit := range []bool{false, true} {
+			b := takeBackup(t, l.node, sysapi.BackupOrder{Audit: audit})
+			got := l.restore(b).node.Trail().Readers(t.Context(), idOf(t, d.ID), time.Time{}, time.Time{})
+			read := slices.ContainsFunc(got.Reads, func(r sysapi.Reading) bool { return r.Principal == "shop" })
+			if read != audit || got.Complete || !strings.Contains(quoted(got.Gaps), "restored from a backup") {
+				t.Errorf("with audit logs: %v; got %+v", audit, got)
+			}
+			if audit && *writeGoldenBackup {
+				l.must(os.WriteFile("../internal/backup/testdata/backup-1.golden", b.data, 0o600))
+				l.must(os.WriteFile("../internal/backup/testdata/backup-1.shares", bytes.Join([][]byte{l.share(0), l.share(1), nil}, []byte("\n")), 0o600))
+			}
 		}
-		if audit && *writeGoldenBackup {
-			l.must(os.WriteFile("../internal/backup/testdata/backup-1.golden", b.data, 0o600))
-			l.must(os.WriteFile("../internal/backup/testdata/backup-1.shares", bytes.Join([][]byte{l.share(0), l.share(1), nil}, []byte("\n")), 0o600))
-		}
-	}
+	})
 }
 
 // A node that has served nobody has an empty log.
 func TestAnEmptyAuditLogIsNotMissingAfterARestore(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	cfg := l.cluster.configs["n1"]
-	cfg.AuditFile = filepath.Join(t.TempDir(), "audit.log")
-	l.cluster.configs["n1"] = cfg
-	l.restart(func() error { return nil })
-	l.must(os.Truncate(cfg.AuditFile, 0))
-	got := l.restore(takeBackup(t, l.node, sysapi.BackupOrder{Audit: true})).node.Trail().Readers(t.Context(), cloakroom.Pseudonym{1}, time.Time{}, time.Time{})
-	if !slices.Contains(got.Logs, "n1") {
-		t.Errorf("got %+v", got)
-	}
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		l.reconfigure("n1", withAuditFile(t))
+		l.powerCut("n1")
+		l.must(os.Truncate(l.cfg.AuditFile, 0))
+		got := l.restore(takeBackup(t, l.node, sysapi.BackupOrder{Audit: true})).node.Trail().Readers(t.Context(), cloakroom.Pseudonym{1}, time.Time{}, time.Time{})
+		if !slices.Contains(got.Logs, "n1") {
+			t.Errorf("got %+v", got)
+		}
+	})
 }
 
 func TestTheGoldenBackupOpensAndRestores(t *testing.T) {
-	t.Parallel()
-	b, shares := goldenBackup(t)
-	got, err := b.verify(shares...)
-	if err != nil || got.Values != 3 || got.Links == 0 || got.Erasures != 1 || got.AuditBytes == 0 {
-		t.Fatalf("got %+v, %v", got, err)
-	}
-	r := (&singleNode{cluster: &diskCluster{t: t}}).prepareRestore(b)
-	i := r.startSealed()
-	for _, share := range shares {
-		_, err := i.node.Membership().Unseal(t.Context(), share)
-		r.must(err)
-	}
-	i.waitReady()
+	bubble(t, func(t *testing.T) {
+		b, shares := goldenBackup(t)
+		got, err := b.verify(shares...)
+		if err != nil || got.Values != 3 || got.Links == 0 || got.Erasures != 1 || got.AuditBytes == 0 {
+			t.Fatalf("got %+v, %v", got, err)
+		}
+		r := emptyCluster(t, "n1").prepareRestore(b)
+		i := r.startSealed()
+		for _, share := range shares {
+			_, err := i.node.Membership().Unseal(t.Context(), share)
+			r.must(err)
+		}
+		i.waitReady()
+	})
 }
 
 // The backup is taken at a node that leads no shard or not all, while another node is down.
 func TestABackupOfThreeNodesWithOneDown(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	s := newDiskCluster(t, 3)
-	l := &singleNode{cluster: s}
-	first, callers := s.nodes["n1"], devConfig()
-	l.serve(first)
-	l.must(first.node.Declare(t.Context(), nil, callers.Principals))
-	ids := l.depositAll(slices.Repeat([]string{ada}, 50))
-	s.kill("n3")
-	var b saved
-	for _, name := range []string{"n1", "n2"} {
-		if b = takeBackup(t, s.nodes[name].node, full); b.Subjects != 50 {
-			t.Errorf("%s: got %d people, want 50", name, b.Subjects)
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{nodes: 3, disk: "continuous"})
+		ids := l.depositAll(slices.Repeat([]string{ada}, 50))
+		l.kill("n3")
+		var b saved
+		for _, name := range []string{"n1", "n2"} {
+			if b = takeBackup(t, l.nodes[name].node, full); b.Subjects != 50 {
+				t.Errorf("%s: got %d people, want 50", name, b.Subjects)
+			}
 		}
-	}
-	if p := l.restore(b).accept().resolve(ids, `["email"]`); len(p.Subjects) != 50 {
-		t.Errorf("got %d people, want 50", len(p.Subjects))
-	}
-	l.deposit(ada) // the original goes on
+		if p := l.restore(b).accept().resolve(ids, `["email"]`); len(p.Subjects) != 50 {
+			t.Errorf("got %d people, want 50", len(p.Subjects))
+		}
+		l.deposit(ada) // the original goes on
+	})
 }
 
 // The power is cut at moments all over a restore. Each start afterwards must end with everybody.
 func TestARestoreSurvivesPowerCuts(t *testing.T) {
-	skipIfShort(t)
-	l := newSingleNode(t, "continuous")
-	ids := l.depositAll(slices.Repeat([]string{ada}, 20))
-	r := l.prepareRestore(takeBackup(t, l.node, full))
-	disk, cfg := disktest.New(), r.cluster.configs["n1"]
-	l.must(filepath.WalkDir(r.folder, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return errors.Join(err, disk.MkdirAll(path))
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		ids := l.depositAll(slices.Repeat([]string{ada}, 20))
+		r := l.prepareRestore(takeBackup(t, l.node, full))
+		disk := disktest.New()
+		l.must(filepath.WalkDir(r.configs[r.first].Folder, func(path string, entry fs.DirEntry, err error) error {
+			if err != nil || entry.IsDir() {
+				return errors.Join(err, disk.MkdirAll(path))
+			}
+			data, err := os.ReadFile(path)
+			file, failed := disk.Create(path)
+			if l.must(errors.Join(err, failed)); len(data) > 0 {
+				_, err = file.Write(data)
+			}
+			return errors.Join(err, file.Close())
+		}))
+		disk = disk.Crash(len(disk.Ops()), disktest.Everything()) // makes the copy durable
+		before := len(disk.Ops())
+		run := func(on *disktest.FS) {
+			r.reconfigure(r.first, func(cfg *node.Config) { cfg.FS = on })
+			r.giveShares(r.startSealed()).waitReady()
 		}
-		data, err := os.ReadFile(path)
-		file, failed := disk.Create(path)
-		if l.must(errors.Join(err, failed)); len(data) > 0 {
-			_, err = file.Write(data)
+		run(disk)
+		ops := len(disk.Ops()) - before
+		r.kill(r.first)
+		const cuts = 5
+		for cut := 1; cut <= cuts; cut++ {
+			run(disk.Crash(before+ops*cut/cuts-cut, []disktest.Keep{disktest.Nothing(), disktest.Everything()}[cut%2]))
+			r.call("POST", "/v1/resolve", resolveBody(`"email"`, ids...)).want(t, 503, "unavailable")
+			if p := r.accept().resolve(ids, `["email"]`); len(p.Subjects) != len(ids) {
+				t.Errorf("cut %d: got %d people, want %d", cut, len(p.Subjects), len(ids))
+			}
+			r.kill(r.first)
 		}
-		return errors.Join(err, file.Close())
-	}))
-	disk = disk.Crash(len(disk.Ops()), disktest.Everything()) // makes the copy durable
-	before := len(disk.Ops())
-	run := func(on *disktest.FS) {
-		cfg.FS = on
-		r.cluster.configs["n1"] = cfg
-		r.giveShares(r.startSealed()).waitReady()
-	}
-	run(disk)
-	ops := len(disk.Ops()) - before
-	r.cluster.kill("n1")
-	const cuts = 5
-	for cut := 1; cut <= cuts; cut++ {
-		run(disk.Crash(before+ops*cut/cuts-cut, []disktest.Keep{disktest.Nothing(), disktest.Everything()}[cut%2]))
-		r.call("POST", "/v1/resolve", resolveBody(`"email"`, ids...)).want(t, 503, "unavailable")
-		if p := r.accept().resolve(ids, `["email"]`); len(p.Subjects) != len(ids) {
-			t.Errorf("cut %d: got %d people, want %d", cut, len(p.Subjects), len(ids))
-		}
-		r.cluster.kill("n1")
-	}
+	})
 }

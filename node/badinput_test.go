@@ -103,98 +103,101 @@ func TestBadInput(t *testing.T) {
 }
 
 func TestASubjectOver64KiBIsRefused(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) {
-		for i := range cfg.Schema {
-			cfg.Schema[i].MaxBytes = 40 << 10
-		}
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, func(cfg *node.Config) {
+			for i := range cfg.Schema {
+				cfg.Schema[i].MaxBytes = 40 << 10
+			}
+		})
+		value := strings.Repeat("x", 33<<10)
+		body := `{"fields":{"display_name":"` + value + `","national_id":"` + value + `"}}`
+		h.call("POST", "/v1/subjects", body).want(t, 413, "too-large")
+		h.call("POST", "/v1/subjects/batch", `{"subjects":[`+body+`]}`).want(t, 413, "too-large")
 	})
-	value := strings.Repeat("x", 33<<10)
-	body := `{"fields":{"display_name":"` + value + `","national_id":"` + value + `"}}`
-	h.call("POST", "/v1/subjects", body).want(t, 413, "too-large")
-	h.call("POST", "/v1/subjects/batch", `{"subjects":[`+body+`]}`).want(t, 413, "too-large")
 }
 
 func TestArenaFullStillErases(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) { cfg.Memory.Limit = 16 << 20; cfg.Shards = 2 })
-	value := strings.Repeat("v", 900)
-	var ids []string
-	full := false
-	for range 60 {
-		var batch []string
-		for range 500 {
-			batch = append(batch, `{"fields":{"display_name":"`+value+`"}}`)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withShards(2), func(cfg *node.Config) { cfg.Memory.Limit = 16 << 20 })
+		value := strings.Repeat("v", 900)
+		var ids []string
+		full := false
+		for range 60 {
+			var batch []string
+			for range 500 {
+				batch = append(batch, `{"fields":{"display_name":"`+value+`"}}`)
+			}
+			a := h.call("POST", "/v1/subjects/batch", `{"subjects":[`+strings.Join(batch, ",")+`]}`)
+			if a.status == 503 || strings.Contains(a.body, "memory-full") {
+				full = true
+				break
+			}
+			var out struct{ Results []deposited }
+			a.want(t, 200, "").decode(t, &out)
+			ids = append(ids, out.Results[0].ID)
 		}
-		a := h.call("POST", "/v1/subjects/batch", `{"subjects":[`+strings.Join(batch, ",")+`]}`)
-		if a.status == 503 || strings.Contains(a.body, "memory-full") {
-			full = true
-			break
+		if !full {
+			t.Fatal("16 MiB of arena never got full")
 		}
-		var out struct{ Results []deposited }
-		a.want(t, 200, "").decode(t, &out)
-		ids = append(ids, out.Results[0].ID)
-	}
-	if !full {
-		t.Fatal("16 MiB of arena never got full")
-	}
-	for range 1000 { // what is left of the last tenth is too small for a batch
-		if h.call("POST", "/v1/subjects", `{"fields":{"display_name":"`+value+`"}}`).problem() == "/problems/memory-full" {
-			full = false
-			break
+		for range 1000 { // what is left of the last tenth is too small for a batch
+			if h.call("POST", "/v1/subjects", `{"fields":{"display_name":"`+value+`"}}`).problem() == "/problems/memory-full" {
+				full = false
+				break
+			}
 		}
-	}
-	if full {
-		t.Error("single deposits go on when the arena is full")
-	}
-	h.call("DELETE", "/v1/subjects/"+ids[0], "").want(t, 200, "")
-	if p := h.resolve(ids[:1], `["display_name"]`); len(p.Missing) != 1 {
-		t.Error("an erased subject is still served")
-	}
+		if full {
+			t.Error("single deposits go on when the arena is full")
+		}
+		h.call("DELETE", "/v1/subjects/"+ids[0], "").want(t, 200, "")
+		if p := h.resolve(ids[:1], `["display_name"]`); len(p.Missing) != 1 {
+			t.Error("an erased subject is still served")
+		}
+	})
 }
 
 // An accepted write must find memory. Records of many sizes need more memory than records of one size,
 // and a shard that runs out of memory stops permanently.
 func TestManySizesStopNoShard(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) {
-		cfg.Memory.Limit = 64 << 20
-		for i := range cfg.Schema {
-			cfg.Schema[i].MaxBytes = 60 << 10
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, func(cfg *node.Config) {
+			cfg.Memory.Limit, cfg.Shards = 64<<20, 16
+			for i := range cfg.Schema {
+				cfg.Schema[i].MaxBytes = 60 << 10
+			}
+		})
+		batch := func(sizes ...int) response {
+			items := make([]string, len(sizes))
+			for i, n := range sizes {
+				items[i] = `{"fields":{"display_name":"` + strings.Repeat("v", n) + `"}}`
+			}
+			return h.call("POST", "/v1/subjects/batch", `{"subjects":[`+strings.Join(items, ",")+`]}`)
+		}
+		status := func() (s struct {
+			Arena  struct{ Free int }
+			Shards []struct {
+				Leading bool
+				Parked  string
+			}
+		}) {
+			h.call("GET", "/v1/sys/status", "").want(t, 200, "").decode(t, &s)
+			return s
+		}
+		for status().Arena.Free > 14<<20 && batch(slices.Repeat([]int{900}, 250)...).status == 200 {
+		}
+		var sizes []int
+		for total, n := 0, 64; total < 7<<20; total += n {
+			if n += 64 + n/9; n > 27<<10 {
+				n = 64
+			}
+			sizes = append(sizes, n)
+		}
+		batch(sizes...)
+		for i, s := range status().Shards {
+			if !s.Leading || s.Parked != "" {
+				t.Errorf("shard %d stopped: %s", i, s.Parked)
+			}
 		}
 	})
-	batch := func(sizes ...int) response {
-		items := make([]string, len(sizes))
-		for i, n := range sizes {
-			items[i] = `{"fields":{"display_name":"` + strings.Repeat("v", n) + `"}}`
-		}
-		return h.call("POST", "/v1/subjects/batch", `{"subjects":[`+strings.Join(items, ",")+`]}`)
-	}
-	status := func() (s struct {
-		Arena  struct{ Free int }
-		Shards []struct {
-			Leading bool
-			Parked  string
-		}
-	}) {
-		h.call("GET", "/v1/sys/status", "").want(t, 200, "").decode(t, &s)
-		return s
-	}
-	for status().Arena.Free > 14<<20 && batch(slices.Repeat([]int{900}, 250)...).status == 200 {
-	}
-	var sizes []int
-	for total, n := 0, 64; total < 7<<20; total += n {
-		if n += 64 + n/9; n > 27<<10 {
-			n = 64
-		}
-		sizes = append(sizes, n)
-	}
-	batch(sizes...)
-	for i, s := range status().Shards {
-		if !s.Leading || s.Parked != "" {
-			t.Errorf("shard %d stopped: %s", i, s.Parked)
-		}
-	}
 }
 
 func TestAnUnknownBackendRefuses(t *testing.T) {

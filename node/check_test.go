@@ -6,27 +6,28 @@ import (
 )
 
 func TestCheckAndCreateOnlyBatch(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, withTwoShops)
-	stored, erased := h.upsert(201, upsertBody("stored", "shop", "Ada"), asShop...).ID, h.upsert(201, upsertBody("erased", "shop", "Eve"), asShop...).ID
-	foreign, absent := h.upsert(201, upsertBody("foreign", "clinic", "Bob"), asClinic...).ID, newID()
-	h.call("DELETE", "/v1/subjects/"+erased+"?block_source=true", "").want(t, 200, "")
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withTwoShops)
+		stored, erased := h.upsert(201, upsertBody("stored", "shop", "Ada"), asShop...).ID, h.upsert(201, upsertBody("erased", "shop", "Eve"), asShop...).ID
+		foreign, absent := h.upsert(201, upsertBody("foreign", "clinic", "Bob"), asClinic...).ID, newID()
+		h.call("DELETE", "/v1/subjects/"+erased+"?block_source=true", "").want(t, 200, "")
 
-	var checked struct{ States []string }
-	people := fmt.Sprintf(`"subjects":[{"id":%q},{"id":%q},{"id":%q},{"id":%q,"subject":"erased"},{"subject":"stored"}]}`, stored, erased, foreign, absent)
-	h.call("POST", "/v1/subjects/check", `{"issuer":"`+issuer+`",`+people, asShop...).want(t, 200, "").decode(t, &checked)
-	if got := fmt.Sprint(checked.States); got != "[stored erased absent blocked absent]" {
-		t.Errorf("got the states %s", got)
-	}
-	h.call("POST", "/v1/subjects/check", `{"issuer":"other",`+people, asShop...).want(t, 403, "denied")
+		var checked struct{ States []string }
+		people := fmt.Sprintf(`"subjects":[{"id":%q},{"id":%q},{"id":%q},{"id":%q,"subject":"erased"},{"subject":"stored"}]}`, stored, erased, foreign, absent)
+		h.call("POST", "/v1/subjects/check", `{"issuer":"`+issuer+`",`+people, asShop...).want(t, 200, "").decode(t, &checked)
+		if got := fmt.Sprint(checked.States); got != "[stored erased absent blocked absent]" {
+			t.Errorf("got the states %s", got)
+		}
+		h.call("POST", "/v1/subjects/check", `{"issuer":"other",`+people, asShop...).want(t, 403, "denied")
 
-	var batch struct {
-		Results []struct{ Problem struct{ Type string } }
-	}
-	const rest = `"domain":"shop","fields":{"display_name":"Old"}`
-	body := fmt.Sprintf(`{"if_absent":true,"subjects":[{"id":%q,%s},{"id":%q,%[2]s},{"id":%[4]q,%[2]s},{%[2]s}]}`, stored, rest, erased, absent)
-	h.call("POST", "/v1/subjects/batch", body, append(asShop, "Idempotency-Key", "k")...).want(t, 200, "").decode(t, &batch)
-	if got := fmt.Sprint(batch.Results); got != "[{{/problems/version}} {{/problems/erased}} {{}} {{}}]" {
-		t.Errorf("got the results %s", got)
-	}
+		var batch struct {
+			Results []struct{ Problem struct{ Type string } }
+		}
+		const rest = `"domain":"shop","fields":{"display_name":"Old"}`
+		body := fmt.Sprintf(`{"if_absent":true,"subjects":[{"id":%q,%s},{"id":%q,%[2]s},{"id":%[4]q,%[2]s},{%[2]s}]}`, stored, rest, erased, absent)
+		h.call("POST", "/v1/subjects/batch", body, append(asShop, "Idempotency-Key", "k")...).want(t, 200, "").decode(t, &batch)
+		if got := fmt.Sprint(batch.Results); got != "[{{/problems/version}} {{/problems/erased}} {{}} {{}}]" {
+			t.Errorf("got the results %s", got)
+		}
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"crypto/x509"
 	"math"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,50 +14,36 @@ import (
 const hundredDays = 100 * 24 * time.Hour
 
 func TestJoinAfterBootstrapWithAFastClock(t *testing.T) {
-	t.Parallel()
-	var ahead atomic.Int64
-	ahead.Store(int64(hundredDays))
-	e := startJoinCluster(t, func(cfg *node.Config) {
-		cfg.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	bubble(t, func(t *testing.T) {
+		var wall clock
+		wall.set(hundredDays)
+		e := newCluster(t, options{nodes: 1, config: withClock(&wall)})
+		c := e.join("n2")
+		c.waitLog("compare the clocks")
+		wall.set(14 * time.Hour)
+		c.waitReady()
 	})
-	c := e.start(e.joinerConfig("n2", e.token()))
-	await(t, "the log names the clocks", func() bool { return strings.Contains(c.logs.String(), "compare the clocks") })
-	ahead.Store(int64(14 * time.Hour))
-	c.waitReady()
 }
 
 func TestANodeComesBackAfterARunWithAFastClock(t *testing.T) {
-	t.Parallel()
-	s := newDiskCluster(t, 2)
-	s.kill("n2")
-	s.reconfigure("n2", func(cfg *node.Config) { cfg.Now = func() time.Time { return time.Now().Add(hundredDays) } })
-	c := s.start("n2")
-	s.await("it has signed a certificate, and names the clocks", func() bool {
-		return strings.Contains(c.logs.String(), "not valid by this node's clock") && leaf(t, c.node).NotAfter.After(time.Now().Add(hundredDays))
+	bubble(t, func(t *testing.T) {
+		s := newCluster(t, options{nodes: 2, disk: "continuous"})
+		s.kill("n2")
+		s.reconfigure("n2", withClockAhead(hundredDays))
+		c := s.start("n2")
+		await(t, "it has signed a certificate, and names the clocks", func() bool {
+			return strings.Contains(c.logs.String(), "not valid by this node's clock") && leaf(t, c.node).NotAfter.After(time.Now().Add(hundredDays))
+		})
+		s.kill("n2")
+		s.reconfigure("n2", func(cfg *node.Config) { cfg.Now = nil })
+		c = s.start("n2")
+		c.waitReady()
+		await(t, "a certificate of the usual length", func() bool { return leaf(t, c.node).NotAfter.Before(time.Now().Add(hundredDays)) })
 	})
-	s.kill("n2")
-	s.reconfigure("n2", func(cfg *node.Config) { cfg.Now = nil })
-	c = s.start("n2")
-	c.waitReady()
-	s.await("a certificate of the usual length", func() bool { return leaf(t, c.node).NotAfter.Before(time.Now().Add(hundredDays)) })
-}
-
-// offsetClock is a wall clock that a test sets.
-type offsetClock struct{ ahead atomic.Int64 }
-
-func (c *offsetClock) set(ahead time.Duration) { c.ahead.Store(int64(ahead)) }
-func (c *offsetClock) now() time.Time          { return time.Now().Add(time.Duration(c.ahead.Load())) }
-
-// waitLog waits until the node's log contains text.
-func (c *diskNode) waitLog(text string) {
-	c.t.Helper()
-	if !wait.Until(c.t.Context(), time.Minute, func() bool { return strings.Contains(c.logs.String(), text) }) {
-		c.t.Fatalf("the log lacks %q:\n%s", text, c.logs)
-	}
 }
 
 // waitWarning waits until the node's status contains text or, if want is false, no longer contains it.
-func (c *diskNode) waitWarning(want bool, text string) {
+func (c *testNode) waitWarning(want bool, text string) {
 	c.t.Helper()
 	var status []byte
 	if !wait.Until(c.t.Context(), time.Minute, func() bool {
@@ -70,84 +55,88 @@ func (c *diskNode) waitWarning(want bool, text string) {
 }
 
 func TestJoinReportsClockSkew(t *testing.T) {
-	t.Parallel()
-	e := startJoinCluster(t, nil)
-	var clock offsetClock
-	clock.set(hundredDays)
-	c := e.startAt(e.joinerConfig("n2", e.token()), clock.now)
-	c.waitLog("the clock of n1 is 100 days behind this node's")
-	clock.set(time.Until(time.Unix(60, 0)))
-	c.waitLog("years ahead of this node's")
-	clock.set(0)
-	c.waitReady()
+	bubble(t, func(t *testing.T) {
+		e := newCluster(t, options{nodes: 1})
+		var wall clock
+		wall.set(hundredDays)
+		c := e.join("n2", withClock(&wall))
+		c.waitLog("the clock of n1 is 100 days behind this node's")
+		wall.set(time.Until(time.Unix(60, 0)))
+		c.waitLog("years ahead of this node's")
+		wall.set(0)
+		c.waitReady()
+	})
 }
 
 func TestClockSkewWarningLastsUntilCorrected(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	s := newDiskCluster(t, 3)
-	var clock offsetClock
-	clock.set(time.Until(time.Unix(60, 0)))
-	s.kill("n3")
-	s.reconfigure("n3", func(cfg *node.Config) { cfg.Now = clock.now })
-	first, c := s.nodes["n1"], s.start("n3")
-	c.waitLog("the clock of n3 shows 1970-01-01")
-	first.waitLog("years behind the other nodes") // although n3 accepts no certificate
-	clock.set(0)
-	c.waitReady()
-	first.waitLog(`msg="a clock agrees again" node=n3`)
+	bubble(t, func(t *testing.T) {
+		s := newCluster(t, options{nodes: 3, disk: "continuous"})
+		var wall clock
+		wall.set(time.Until(time.Unix(60, 0)))
+		s.kill("n3")
+		s.reconfigure("n3", withClock(&wall))
+		first, c := s.nodes["n1"], s.start("n3")
+		c.waitLog("the clock of n3 shows 1970-01-01")
+		first.waitLog("years behind the other nodes") // although n3 accepts no certificate
+		wall.set(0)
+		c.waitReady()
+		first.waitLog(`msg="a clock agrees again" node=n3`)
 
-	clock.set(2 * time.Hour)
-	first.waitWarning(true, "the clock of n3 is 2 hours ahead of the other nodes")
-	s.await("only the gauge of n3 shows it", func() bool {
-		return c.node.Operators().Sample().ClockOffset > 7100 && math.Abs(first.node.Operators().Sample().ClockOffset) < 100
+		wall.set(2 * time.Hour)
+		first.waitWarning(true, "the clock of n3 is 2 hours ahead of the other nodes")
+		await(t, "only the gauge of n3 shows it", func() bool {
+			return c.node.Operators().Sample().ClockOffset > 7100 && math.Abs(first.node.Operators().Sample().ClockOffset) < 100
+		})
+		follow(t, first.node, "check its time synchronization", func() { wall.set(0) })
+		first.waitWarning(false, `"warnings"`)
 	})
-	follow(t, first.node, "check its time synchronization", func() { clock.set(0) })
-	first.waitWarning(false, `"warnings"`)
 }
 
 // When the certificates were not yet valid, each node used to need its own unseal.
 func TestOneUnsealIsEnoughWithInvalidCertificates(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	s := newDiskClusterWithMode(t, 2, "continuous")
-	for _, ahead := range []time.Duration{4 * hundredDays, 8 * hundredDays, 0} {
-		s.kill("n1", "n2")
-		for _, name := range []string{"n1", "n2"} {
-			s.reconfigure(name, func(cfg *node.Config) { cfg.Now = func() time.Time { return time.Now().Add(ahead) } })
+	bubble(t, func(t *testing.T) {
+		s := newCluster(t, options{nodes: 2, disk: "continuous"})
+		for _, ahead := range []time.Duration{4 * hundredDays, 8 * hundredDays, 0} {
+			s.kill("n1", "n2")
+			for _, name := range []string{"n1", "n2"} {
+				s.reconfigure(name, withClockAhead(ahead))
+			}
+			first, second := s.start("n1"), s.start("n2")
+			s.unseal(second)
+			first.waitReady()
+			second.waitReady()
+			await(t, "the shard has the time", func() bool { return time.Until(first.node.ShardTime(0)) > ahead-time.Hour })
 		}
-		first, second := s.start("n1"), s.start("n2")
-		s.unseal(second)
-		first.waitReady()
-		second.waitReady()
-		s.await("the shard has the time", func() bool { return time.Until(first.node.ShardTime(0)) > ahead-time.Hour })
-	}
-	s.nodes["n1"].waitWarning(true, "expire by a time that is 800 days ahead of the clocks")
+		s.nodes["n1"].waitWarning(true, "expire by a time that is 800 days ahead of the clocks")
+	})
 }
 
 func TestCAStaysValidAfterBootstrapWithAFastClock(t *testing.T) {
-	t.Parallel()
-	var clock offsetClock
-	clock.set(4 * hundredDays)
-	n := startJoinCluster(t, func(cfg *node.Config) { cfg.Now = clock.now }).first.node
-	text, _ := n.Membership().Authority()
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(text)
-	clock.set(0)
-	await(t, "the CA from before verifies the node", func() bool {
-		_, err := leaf(t, n).Verify(x509.VerifyOptions{Roots: roots})
-		return err == nil
+	bubble(t, func(t *testing.T) {
+		var wall clock
+		wall.set(4 * hundredDays)
+		n := newCluster(t, options{nodes: 1, config: withClock(&wall)}).node
+		text, _ := n.Membership().Authority()
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM(text)
+		wall.set(0)
+		await(t, "the CA from before verifies the node", func() bool {
+			_, err := leaf(t, n).Verify(x509.VerifyOptions{Roots: roots})
+			return err == nil
+		})
 	})
 }
 
 func TestNothingIsWipedOnceAFastClockIsCorrected(t *testing.T) {
-	a := startRetentionNode(t)
-	a.deposit(`{"fields":{"display_name":"Ada Lovelace"}}`)
-	a.advance(100)
-	a.wall.advance(-100 * time.Hour)
-	await(t, "the node notices", func() bool { return len(a.node.Operators().OwnWarnings()) > 0 })
-	a.wipe()
-	if a.node.Subjects() != 1 {
-		t.Error("the subject was wiped")
-	}
+	bubble(t, func(t *testing.T) {
+		a := startRetentionNode(t)
+		a.deposit(`{"fields":{"display_name":"Ada Lovelace"}}`)
+		a.advance(100)
+		a.wall.advance(-100 * time.Hour)
+		await(t, "the node notices", func() bool { return len(a.node.Operators().OwnWarnings()) > 0 })
+		a.wipe()
+		if a.node.Subjects() != 1 {
+			t.Error("the subject was wiped")
+		}
+	})
 }

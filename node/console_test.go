@@ -1,13 +1,14 @@
 package node_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"net"
+	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,35 +19,35 @@ import (
 	"cloakroom/node"
 )
 
-// operatorClients opens the operator port. It returns a function that makes a client for a token.
-func (h *testNode) operatorClients() func(token string) *client.Client {
+// operatorSocket opens the operator port on a unix socket, and returns its path. A bubble cannot use it.
+func (h *testNode) operatorSocket() string {
 	path := filepath.Join(h.t.TempDir(), "s")
-	listener, err := net.Listen("unix", path)
-	if err == nil {
-		err = h.node.ServeOperators(listener)
-	}
-	if err != nil {
+	if err := h.node.ServeOperators(must[net.Listener](h.t)(net.Listen("unix", path))); err != nil {
 		h.t.Fatal(err)
 	}
-	return func(text string) *client.Client {
-		token, err := client.NewToken([]byte(text))
-		if err != nil {
-			h.t.Fatal(err)
-		}
-		c, err := client.New(client.Config{Addr: "unix:" + path, Token: token, Retries: -1})
-		if err != nil {
-			h.t.Fatal(err)
-		}
-		h.t.Cleanup(c.Close)
-		return c
+	return path
+}
+
+func (h *testNode) operatorTransport() *http.Transport {
+	path := h.operatorSocket()
+	transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", path) }}
+	h.t.Cleanup(transport.CloseIdleConnections)
+	return transport
+}
+
+// operatorClients opens the operator port. It returns a function that makes a client for a token.
+func (h *testNode) operatorClients() func(token string) *client.Client {
+	path := h.operatorSocket()
+	return func(token string) *client.Client {
+		return h.clientWith(token, func(cfg *client.Config) { cfg.Addr, cfg.Transport, cfg.Retries = "unix:"+path, nil, -1 })
 	}
 }
 
 func TestOnlyALiveTokenSeesItsGrant(t *testing.T) {
 	t.Parallel()
-	var ahead atomic.Int64
+	var wall clock
 	h := mustStart(t, func(cfg *node.Config) {
-		cfg.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+		cfg.Now = wall.now
 		for _, name := range []string{"suspended", "revoked", "expired"} {
 			grantTo(cfg, name, actions.Events)
 		}
@@ -74,7 +75,7 @@ func TestOnlyALiveTokenSeesItsGrant(t *testing.T) {
 	if err := errors.Join(dev.SuspendPrincipal(ctx, "suspended"), dev.RevokePrincipal(ctx, "revoked")); err != nil {
 		t.Fatal(err)
 	}
-	ahead.Store(int64(2 * time.Hour))
+	wall.set(2 * time.Hour)
 	for _, name := range []string{"suspended", "revoked", "expired", "unknown"} {
 		if _, err := as("token-" + name).Caller(ctx); !errors.Is(err, cloakroom.ErrUnauthenticated) {
 			t.Errorf("%s: got %v, want 401", name, err)

@@ -26,6 +26,9 @@ func (h *testNode) clientWith(token string, change func(*client.Config)) *client
 		h.t.Fatal(err)
 	}
 	cfg := client.Config{Addr: h.url, Token: text}
+	if inBubble(h.t) {
+		cfg.Transport = h.client.Transport
+	}
 	if change != nil {
 		change(&cfg)
 	}
@@ -70,14 +73,15 @@ func subscribe(t *testing.T, c *client.Client, cursor string) *subscriber {
 }
 
 func TestAStreamCountsNoNegativeTime(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, nil)
-	defer subscribe(t, h.clientWith(allToken, nil), "").stop()
-	const sum = `cloakroom_request_seconds_sum{route="events"} `
-	await(t, "the stream is counted", func() bool { return strings.Contains(h.call("GET", "/metrics", "").body, sum) })
-	if strings.Contains(h.call("GET", "/metrics", "").body, sum+"-") {
-		t.Error("the time is negative")
-	}
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t)
+		defer subscribe(t, h.clientWith(allToken, nil), "").stop()
+		const sum = `cloakroom_request_seconds_sum{route="events"} `
+		await(t, "the stream is counted", func() bool { return strings.Contains(h.call("GET", "/metrics", "").body, sum) })
+		if strings.Contains(h.call("GET", "/metrics", "").body, sum+"-") {
+			t.Error("the time is negative")
+		}
+	})
 }
 
 // readUntil reads events until the condition holds, for at most 30 seconds.
@@ -181,232 +185,235 @@ func TestSubscribersGetEventsOfTheirDomains(t *testing.T) {
 
 // Each domain receives its own pseudonym of the person.
 func TestSubscribersGetTheirOwnPseudonym(t *testing.T) {
-	t.Parallel()
-	h := sharedNode(t)
-	who := newKey()
-	shop, clinic := subscribe(t, h.clientWith("token-shop", nil), ""), subscribe(t, h.clientWith("token-clinic", nil), "")
-	shop.waitCaughtUp()
-	clinic.waitCaughtUp()
-	inShop := h.upsert(201, upsertBody(who, "shop", "Ada"), asShop...)
-	inClinic := h.upsert(201, upsertBody(who, "clinic", "Ada"), asClinic...)
-	h.call("DELETE", "/v1/subjects/"+inShop.ID, "", asShop...).want(t, 200, "")
-	shop.waitCaughtUp()
-	clinic.waitCaughtUp()
-	if len(shop.erased) != 1 || !shop.erased[inShop.ID] {
-		t.Errorf("the shop was told of %d erased", len(shop.erased))
-	}
-	if len(clinic.erased) != 1 || !clinic.erased[inClinic.ID] || clinic.erased[inShop.ID] || clinic.changed[inShop.ID] {
-		t.Errorf("the clinic was told of %d erased", len(clinic.erased))
-	}
-	shop.stop()
-	clinic.stop()
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, allowEvents)
+		who := newKey()
+		shop, clinic := subscribe(t, h.clientWith("token-shop", nil), ""), subscribe(t, h.clientWith("token-clinic", nil), "")
+		shop.waitCaughtUp()
+		clinic.waitCaughtUp()
+		inShop := h.upsert(201, upsertBody(who, "shop", "Ada"), asShop...)
+		inClinic := h.upsert(201, upsertBody(who, "clinic", "Ada"), asClinic...)
+		h.call("DELETE", "/v1/subjects/"+inShop.ID, "", asShop...).want(t, 200, "")
+		shop.waitCaughtUp()
+		clinic.waitCaughtUp()
+		if len(shop.erased) != 1 || !shop.erased[inShop.ID] {
+			t.Errorf("the shop was told of %d erased", len(shop.erased))
+		}
+		if len(clinic.erased) != 1 || !clinic.erased[inClinic.ID] || clinic.erased[inShop.ID] || clinic.changed[inShop.ID] {
+			t.Errorf("the clinic was told of %d erased", len(clinic.erased))
+		}
+		shop.stop()
+		clinic.stop()
+	})
 }
 
 func TestCursorsAreRefusedOrReset(t *testing.T) {
-	t.Parallel()
-	h, stranger := mustStart(t, allowEvents), mustStart(t, nil)
-	first := subscribe(t, h.clientWith(allToken, nil), "")
-	first.waitCaughtUp()
-	first.stop()
-	other := subscribe(t, stranger.clientWith(allToken, nil), "")
-	other.waitCaughtUp()
-	other.stop()
-	flipped := []byte(first.cursor)
-	flipped[len(flipped)/2] ^= 1
-	for name, cursor := range map[string]string{
-		"of another cluster": other.cursor, "forged": strings.Repeat("A", 80), "changed": string(flipped), "cut off": first.cursor[:20],
-	} {
-		if a := h.call("GET", "/v1/events", "", "Last-Event-ID", cursor); a.status != 400 {
-			t.Errorf("a cursor %s: status %d, want 400", name, a.status)
+	bubble(t, func(t *testing.T) {
+		h, stranger := mustStart(t, allowEvents), mustStart(t)
+		first := subscribe(t, h.clientWith(allToken, nil), "")
+		first.waitCaughtUp()
+		first.stop()
+		other := subscribe(t, stranger.clientWith(allToken, nil), "")
+		other.waitCaughtUp()
+		other.stop()
+		flipped := []byte(first.cursor)
+		flipped[len(flipped)/2] ^= 1
+		for name, cursor := range map[string]string{
+			"of another cluster": other.cursor, "forged": strings.Repeat("A", 80), "changed": string(flipped), "cut off": first.cursor[:20],
+		} {
+			if a := h.call("GET", "/v1/events", "", "Last-Event-ID", cursor); a.status != 400 {
+				t.Errorf("a cursor %s: status %d, want 400", name, a.status)
+			}
 		}
-	}
-	h.call("GET", "/v1/events", "", "Authorization", "Bearer token-nobody").want(t, 403, "denied")
+		h.call("GET", "/v1/events", "", "Authorization", "Bearer token-nobody").want(t, 403, "denied")
 
-	resets := func(token, cursor string) int {
-		s := subscribe(t, h.clientWith(token, nil), cursor)
-		defer s.stop()
-		s.waitCaughtUp()
-		return s.resets
-	}
-	if n := resets(allToken, first.cursor); n != 0 {
-		t.Errorf("one's own cursor: %d resets", n)
-	}
-	if n := resets("token-shop", first.cursor); n != 1 {
-		t.Errorf("the cursor of another principal: %d resets, want 1", n)
-	}
-	// A subscriber under the new rules may still cache what the old rules allowed.
-	running := subscribe(t, h.clientWith(allToken, nil), first.cursor)
-	running.waitCaughtUp()
-	body := `{"epoch":1,"fields":[{"name":"display_name","type":"text","purposes":["display"],"max_retention":"87600h"}]}`
-	h.call("PUT", "/v1/schema", body).want(t, 200, "")
-	running.readUntil("it begins anew", func() bool { return running.resets == 1 })
-	running.stop()
-	if n := resets(allToken, first.cursor); n != 1 {
-		t.Errorf("a cursor from before a change of the schema: %d resets, want 1", n)
-	}
+		resets := func(token, cursor string) int {
+			s := subscribe(t, h.clientWith(token, nil), cursor)
+			defer s.stop()
+			s.waitCaughtUp()
+			return s.resets
+		}
+		if n := resets(allToken, first.cursor); n != 0 {
+			t.Errorf("one's own cursor: %d resets", n)
+		}
+		if n := resets("token-shop", first.cursor); n != 1 {
+			t.Errorf("the cursor of another principal: %d resets, want 1", n)
+		}
+		// A subscriber under the new rules may still cache what the old rules allowed.
+		running := subscribe(t, h.clientWith(allToken, nil), first.cursor)
+		running.waitCaughtUp()
+		body := `{"epoch":1,"fields":[{"name":"display_name","type":"text","purposes":["display"],"max_retention":"87600h"}]}`
+		h.call("PUT", "/v1/schema", body).want(t, 200, "")
+		running.readUntil("it begins anew", func() bool { return running.resets == 1 })
+		running.stop()
+		if n := resets(allToken, first.cursor); n != 1 {
+			t.Errorf("a cursor from before a change of the schema: %d resets, want 1", n)
+		}
+	})
 }
 
 func TestEventsAreAudited(t *testing.T) {
-	h := sharedNode(t)
-	d := h.deposit(ada)
-	s := subscribe(t, h.clientWith(allToken, nil), "")
-	s.waitCaughtUp()
-	h.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 200, "")
-	s.waitCaughtUp()
-	s.stop()
-	h.call("GET", "/v1/events", "", "Authorization", "Bearer token-nobody").want(t, 403, "denied")
-	await(t, "the end of the stream is recorded", func() bool {
-		return strings.Contains(h.node.AuditLines(), `"principal":"dev","action":"events","asked":0,"found":1,"missing":0,"outcome":"ok"`)
-	})
-	lines := h.node.AuditLines()
-	for _, want := range []string{
-		`"principal":"dev","action":"events","asked":0,"found":0,"missing":0,"outcome":"intent"`,
-		`"principal":"nobody","action":"events","asked":0,"found":0,"missing":0,"outcome":"denied"`,
-	} {
-		if !strings.Contains(lines, want) {
-			t.Errorf("no audit entry with %s", want)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, allowEvents)
+		d := h.deposit(ada)
+		s := subscribe(t, h.clientWith(allToken, nil), "")
+		s.waitCaughtUp()
+		h.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 200, "")
+		s.waitCaughtUp()
+		s.stop()
+		h.call("GET", "/v1/events", "", "Authorization", "Bearer token-nobody").want(t, 403, "denied")
+		await(t, "the end of the stream is recorded", func() bool {
+			return strings.Contains(h.node.AuditLines(), `"principal":"dev","action":"events","asked":0,"found":1,"missing":0,"outcome":"ok"`)
+		})
+		lines := h.node.AuditLines()
+		for _, want := range []string{
+			`"principal":"dev","action":"events","asked":0,"found":0,"missing":0,"outcome":"intent"`,
+			`"principal":"nobody","action":"events","asked":0,"found":0,"missing":0,"outcome":"denied"`,
+		} {
+			if !strings.Contains(lines, want) {
+				t.Errorf("no audit entry with %s", want)
+			}
 		}
-	}
-	if strings.Contains(lines, d.ID) {
-		t.Error("the audit log holds a pseudonym")
-	}
+		if strings.Contains(lines, d.ID) {
+			t.Error("the audit log holds a pseudonym")
+		}
+	})
 }
 
 func TestTheAuditLogSaysWhyAStreamEnded(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, allowEvents)
-	revoke := sync.OnceValue(func() error { return h.node.Revoke(t.Context(), "shop") })
-	err := h.clientWith("token-shop", nil).Events(t.Context(), client.Watch{}, func(client.Event) error { return revoke() })
-	if !errors.Is(err, cloakroom.ErrUnauthenticated) {
-		t.Errorf("revoked: %v", err)
-	}
-	await(t, "the end of the stream is recorded", func() bool {
-		return strings.Contains(h.node.AuditLines(), `"principal":"shop","action":"events","asked":0,"found":0,"missing":0,"outcome":"unauthenticated"`)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, allowEvents)
+		revoke := sync.OnceValue(func() error { return h.node.Revoke(t.Context(), "shop") })
+		err := h.clientWith("token-shop", nil).Events(t.Context(), client.Watch{}, func(client.Event) error { return revoke() })
+		if !errors.Is(err, cloakroom.ErrUnauthenticated) {
+			t.Errorf("revoked: %v", err)
+		}
+		await(t, "the end of the stream is recorded", func() bool {
+			return strings.Contains(h.node.AuditLines(), `"principal":"shop","action":"events","asked":0,"found":0,"missing":0,"outcome":"unauthenticated"`)
+		})
 	})
 }
 
 func TestCursorResumesAtAnotherNode(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	nodes := mustStartCluster(t, 3, nil)
-	var ids []string
-	for range 20 {
-		ids = append(ids, nodes[0].deposit(ada).ID)
-	}
-	s := subscribe(t, nodes[0].clientWith(allToken, nil), "")
-	s.waitCaughtUp()
-	nodes[1].call("DELETE", "/v1/subjects/"+ids[0], "").want(t, 200, "")
-	s.readUntil("the first is told", func() bool { return s.erased[ids[0]] })
-	s.stop()
-	address := nodes[0].node.ClusterAddr()
-	if err := nodes[0].node.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	for _, id := range ids[1:] {
-		nodes[1].call("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
-	}
-	next := subscribe(t, nodes[2].clientWith(allToken, nil), s.cursor)
-	next.waitCaughtUp()
-	if next.resets != 0 || len(next.erased) != len(ids)-1 {
-		t.Errorf("at another node: %d resets, %d erased; want 0 and %d", next.resets, len(next.erased), len(ids)-1)
-	}
-	next.stop()
-	// A restarted node knows either all changes from before its restart or none.
-	nodes[0] = mustStart(t, joining(nodes[1:], "n1", address, nil))
-	waitSettled(t, nodes)
-	late := nodes[1].deposit(ada).ID
-	back := subscribe(t, nodes[0].clientWith(allToken, nil), s.cursor)
-	back.waitCaughtUp()
-	nodes[1].call("DELETE", "/v1/subjects/"+late, "").want(t, 200, "")
-	back.readUntil("the last is told", func() bool { return back.erased[late] })
-	if back.resets == 0 && len(back.erased) != len(ids) {
-		t.Errorf("at a node that came back: %d of %d erased, and no reset", len(back.erased), len(ids))
-	}
-	back.stop()
+	bubble(t, func(t *testing.T) {
+		nodes := mustStartCluster(t, 3)
+		var ids []string
+		for range 20 {
+			ids = append(ids, nodes[0].deposit(ada).ID)
+		}
+		s := subscribe(t, nodes[0].clientWith(allToken, nil), "")
+		s.waitCaughtUp()
+		nodes[1].call("DELETE", "/v1/subjects/"+ids[0], "").want(t, 200, "")
+		s.readUntil("the first is told", func() bool { return s.erased[ids[0]] })
+		s.stop()
+		address := nodes[0].node.ClusterAddr()
+		nodes[0].crash()
+		for _, id := range ids[1:] {
+			nodes[1].call("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
+		}
+		next := subscribe(t, nodes[2].clientWith(allToken, nil), s.cursor)
+		next.waitCaughtUp()
+		if next.resets != 0 || len(next.erased) != len(ids)-1 {
+			t.Errorf("at another node: %d resets, %d erased; want 0 and %d", next.resets, len(next.erased), len(ids)-1)
+		}
+		next.stop()
+		// A restarted node knows either all changes from before its restart or none.
+		nodes[0] = mustStart(t, joining(nodes[1:], "n1", address))
+		waitSettled(t, nodes)
+		late := nodes[1].deposit(ada).ID
+		back := subscribe(t, nodes[0].clientWith(allToken, nil), s.cursor)
+		back.waitCaughtUp()
+		nodes[1].call("DELETE", "/v1/subjects/"+late, "").want(t, 200, "")
+		back.readUntil("the last is told", func() bool { return back.erased[late] })
+		if back.resets == 0 && len(back.erased) != len(ids) {
+			t.Errorf("at a node that came back: %d of %d erased, and no reset", len(back.erased), len(ids))
+		}
+		back.stop()
+	})
 }
 
 // With four nodes, each lacks some shards. Subscribers at every node still get all events.
 func TestNodesWithoutAShardAskOthers(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	nodes := mustStartCluster(t, 4, func(cfg *node.Config) { cfg.Shards = 4 })
-	elsewhere := 0
-	for _, g := range nodes[0].node.Health().Groups[1:] {
-		elsewhere += len(nodes) - len(g.Voters)
-	}
-	if elsewhere == 0 {
-		t.Fatal("every node has every shard")
-	}
-	var ids []string
-	for i := range 40 {
-		ids = append(ids, nodes[i%4].deposit(ada).ID)
-	}
-	var all []*subscriber
-	for _, h := range nodes {
-		s := subscribe(t, h.clientWith(allToken, nil), "")
-		s.waitCaughtUp()
-		all = append(all, s)
-	}
-	before := make([]int, len(all))
-	for i, s := range all {
-		before[i] = s.resets
-	}
-	for i, id := range ids {
-		nodes[i%4].call("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
-	}
-	for i, s := range all {
-		s.waitCaughtUp()
-		if len(s.erased) != len(ids) || s.resets != before[i] {
-			t.Errorf("node %d told of %d of %d erased, and had %d gaps", i+1, len(s.erased), len(ids), s.resets-before[i])
+	bubble(t, func(t *testing.T) {
+		nodes := mustStartCluster(t, 4, withShards(4))
+		elsewhere := 0
+		for _, g := range nodes[0].node.Health().Groups[1:] {
+			elsewhere += len(nodes) - len(g.Voters)
 		}
-		s.stop()
-	}
+		if elsewhere == 0 {
+			t.Fatal("every node has every shard")
+		}
+		var ids []string
+		for i := range 40 {
+			ids = append(ids, nodes[i%4].deposit(ada).ID)
+		}
+		var all []*subscriber
+		for _, h := range nodes {
+			s := subscribe(t, h.clientWith(allToken, nil), "")
+			s.waitCaughtUp()
+			all = append(all, s)
+		}
+		before := make([]int, len(all))
+		for i, s := range all {
+			before[i] = s.resets
+		}
+		for i, id := range ids {
+			nodes[i%4].call("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
+		}
+		for i, s := range all {
+			s.waitCaughtUp()
+			if len(s.erased) != len(ids) || s.resets != before[i] {
+				t.Errorf("node %d told of %d of %d erased, and had %d gaps", i+1, len(s.erased), len(ids), s.resets-before[i])
+			}
+			s.stop()
+		}
+	})
 }
 
 // A client's cache never serves a value that was erased at another node for longer than its documented
 // limit, and usually drops it at once.
 func TestTheClientsCacheForgetsTheErased(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	const silence = 3 * time.Second
-	nodes := sharedCluster(t)
-	c := nodes[2].clientWith(allToken, func(cfg *client.Config) { cfg.Cache = &client.CacheConfig{Silence: silence} })
-	q := client.Query{Fields: []string{"display_name"}}
-	var ids []cloakroom.Pseudonym
-	for range 10 {
-		id, err := cloakroom.ParsePseudonym([]byte(nodes[0].deposit(ada).ID))
-		if err != nil {
-			t.Fatal(err)
-		}
-		ids = append(ids, id)
-	}
-	await(t, "the cache answers all", func() bool {
-		before := c.CacheStats().Hits
-		if _, err := c.Resolve(t.Context(), ids, q); err != nil {
-			t.Fatal(err)
-		}
-		return c.CacheStats().Hits == before+uint64(len(ids))
-	})
-	erased := make(map[cloakroom.Pseudonym]time.Time)
-	for i, id := range ids {
-		nodes[i%2].call("DELETE", "/v1/subjects/"+id.String(), "").want(t, 200, "")
-		erased[id] = time.Now()
-	}
-	await(t, "the erased are missing", func() bool {
-		for id, at := range erased {
-			asked := time.Now()
-			got, err := c.Resolve(t.Context(), []cloakroom.Pseudonym{id}, q)
+	bubble(t, func(t *testing.T) {
+		const silence = 3 * time.Second
+		nodes := mustStartCluster(t, 3, allowEvents, withOperators)
+		c := nodes[2].clientWith(allToken, func(cfg *client.Config) { cfg.Cache = &client.CacheConfig{Silence: silence} })
+		q := client.Query{Fields: []string{"display_name"}}
+		var ids []cloakroom.Pseudonym
+		for range 10 {
+			id, err := cloakroom.ParsePseudonym([]byte(nodes[0].deposit(ada).ID))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, found := got.Subjects[id]; found && asked.Sub(at) > silence {
-				t.Fatalf("served %v after the erasure was acknowledged", asked.Sub(at))
-			}
-			if slices.Contains(got.Missing, id) {
-				delete(erased, id)
-			}
+			ids = append(ids, id)
 		}
-		return len(erased) == 0
+		await(t, "the cache answers all", func() bool {
+			before := c.CacheStats().Hits
+			if _, err := c.Resolve(t.Context(), ids, q); err != nil {
+				t.Fatal(err)
+			}
+			return c.CacheStats().Hits == before+uint64(len(ids))
+		})
+		erased := make(map[cloakroom.Pseudonym]time.Time)
+		for i, id := range ids {
+			nodes[i%2].call("DELETE", "/v1/subjects/"+id.String(), "").want(t, 200, "")
+			erased[id] = time.Now()
+		}
+		await(t, "the erased are missing", func() bool {
+			for id, at := range erased {
+				asked := time.Now()
+				got, err := c.Resolve(t.Context(), []cloakroom.Pseudonym{id}, q)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if _, found := got.Subjects[id]; found && asked.Sub(at) > silence {
+					t.Fatalf("served %v after the erasure was acknowledged", asked.Sub(at))
+				}
+				if slices.Contains(got.Missing, id) {
+					delete(erased, id)
+				}
+			}
+			return len(erased) == 0
+		})
 	})
 }
 
@@ -415,14 +422,14 @@ func TestOpenStreamsDoNotDelayShutdown(t *testing.T) {
 	t.Parallel()
 	for name, stop := range map[string]func(*node.Node) error{"close": (*node.Node).Close, "kill": (*node.Node).Kill} {
 		t.Run(name, func(t *testing.T) {
-			h := mustStart(t, nil)
+			h := mustStart(t)
 			for range 5 {
 				req, err := http.NewRequestWithContext(t.Context(), "GET", h.url+"/v1/events", nil)
 				if err != nil {
 					t.Fatal(err)
 				}
 				req.Header.Set("Authorization", "Bearer "+allToken)
-				resp, err := http.DefaultClient.Do(req)
+				resp, err := h.client.Do(req)
 				if err != nil || resp.StatusCode != 200 {
 					t.Fatalf("subscribe: %v", err)
 				}

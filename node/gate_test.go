@@ -1,11 +1,7 @@
 package node_test
 
 import (
-	"context"
 	"errors"
-	"net"
-	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -69,50 +65,41 @@ func entriesOf(h *testNode, principal, outcome string) (n int) {
 }
 
 func TestEveryRouteOfTheAPIPassesTheGate(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) {
-		withSearch(cfg)
-		grantTo(cfg, "idle", actions.Custody)
-		grantTo(cfg, "spent", append(actions.With(actions.ReadsValues), actions.Rights, actions.Delegate)...)
-	})
-	id := h.deposit(ada).ID
-	h.call("GET", "/v1/subjects/"+newID(), "", "Authorization", "Bearer token-spent").want(t, 404, "not-found")
-	for path, item := range described.Load(t, "../docs/openapi.yaml").Paths.Map() {
-		for method, operation := range item.Operations() {
-			if operation.Security != nil || operation.OperationID == "exchangeCode" { // no token, or a code in its place
-				continue
-			}
-			request := gateRequests[operation.OperationID]
-			refused := func(principal string, status int, outcome string) {
-				before := entriesOf(h, principal, outcome)
-				a := h.call(method, strings.Replace(path, "{id}", id, 1)+request.query, strings.Replace(request.body, "ID", id, 1),
-					"Authorization", "Bearer token-"+principal)
-				if entries := entriesOf(h, principal, outcome) - before; a.status != status || entries != 1 {
-					t.Errorf("%s by %s: %d %s with %d entries; want %d with one", operation.OperationID, principal, a.status, a.body, entries, status)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, func(cfg *node.Config) {
+			withSearch(cfg)
+			grantTo(cfg, "idle", actions.Custody)
+			grantTo(cfg, "spent", append(actions.With(actions.ReadsValues), actions.Rights, actions.Delegate)...)
+		})
+		id := h.deposit(ada).ID
+		h.call("GET", "/v1/subjects/"+newID(), "", "Authorization", "Bearer token-spent").want(t, 404, "not-found")
+		for path, item := range described.Load(t, "../docs/openapi.yaml").Paths.Map() {
+			for method, operation := range item.Operations() {
+				if operation.Security != nil || operation.OperationID == "exchangeCode" { // no token, or a code in its place
+					continue
+				}
+				request := gateRequests[operation.OperationID]
+				refused := func(principal string, status int, outcome string) {
+					before := entriesOf(h, principal, outcome)
+					a := h.call(method, strings.Replace(path, "{id}", id, 1)+request.query, strings.Replace(request.body, "ID", id, 1),
+						"Authorization", "Bearer token-"+principal)
+					if entries := entriesOf(h, principal, outcome) - before; a.status != status || entries != 1 {
+						t.Errorf("%s by %s: %d %s with %d entries; want %d with one", operation.OperationID, principal, a.status, a.body, entries, status)
+					}
+				}
+				refused("idle", 403, "denied")
+				if request.charged {
+					refused("spent", 429, "budget")
 				}
 			}
-			refused("idle", 403, "denied")
-			if request.charged {
-				refused("spent", 429, "budget")
-			}
 		}
-	}
+	})
 }
 
 func TestEveryRouteOfTheOperatorPortPassesTheGate(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) { grantTo(cfg, "idle", actions.Events) })
-	listener, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := h.node.ServeOperators(listener); err != nil {
-		t.Fatal(err)
-	}
-	transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
-		return net.Dial("unix", listener.Addr().String())
-	}}
-	defer transport.CloseIdleConnections()
+	transport := h.operatorTransport()
 	for path, item := range described.Load(t, "../docs/operator.yaml").Paths.Map() {
 		for method, operation := range item.Operations() {
 			if operation.Security != nil || operation.OperationID == "getCaller" { // needs no action
@@ -128,42 +115,45 @@ func TestEveryRouteOfTheOperatorPortPassesTheGate(t *testing.T) {
 }
 
 func TestTheGateChargesWhatAHandlerLeavesOut(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, withReception(3))
-	g, budgets := h.node.Gate(), []directory.Budget{{People: 3, Seconds: 3600}}
-	grant := policy.Grant{Actions: actions.NewSet(actions.Search), Fields: policy.AllFields(), Form: policy.Plain, Domains: policy.AllDomains()}
-	var requests byte
-	begin := func(action actions.Action) *gate.Entry {
-		requests++
-		e := &gate.Entry{Entry: audit.Entry{RequestID: [16]byte{0xff, requests}, Principal: "reception", Action: string(action)}}
-		_, _ = e.Authorize(&grant, budgets, &policy.Request{Action: action, Fields: policy.AllFields()}, 0) // a careless handler
-		return e
-	}
-	want := func(what string, err, want error) {
-		t.Helper()
-		if !errors.Is(err, want) {
-			t.Errorf("%s: %v, want %v", what, err, want)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withReception(3))
+		g, budgets := h.node.Gate(), []directory.Budget{{People: 3, Seconds: 3600}}
+		grant := policy.Grant{Actions: actions.NewSet(actions.Search), Fields: policy.AllFields(), Form: policy.Plain, Domains: policy.AllDomains()}
+		var requests byte
+		begin := func(action actions.Action) *gate.Entry {
+			requests++
+			e := &gate.Entry{Entry: audit.Entry{RequestID: [16]byte{0xff, requests}, Principal: "reception", Action: string(action)}}
+			_, _ = e.Authorize(&grant, budgets, &policy.Request{Action: action, Fields: policy.AllFields()}, 0) // a careless handler
+			return e
 		}
-	}
-	ctx, hits := t.Context(), []cloakroom.Pseudonym{{1}, {2}, {3}}
-	want("a read that was denied", g.Record(ctx, begin(actions.Resolve), hits, nil), cloakroom.ErrDenied)
-	want("a change that was denied", g.Intent(ctx, begin(actions.Erase)), cloakroom.ErrDenied)
-	want("two hits", g.Record(ctx, begin(actions.Search), hits[:2], nil), nil)
-	want("a miss", g.Record(ctx, begin(actions.Search), nil, nil), nil)
-	want("another miss", g.Record(ctx, begin(actions.Search), nil, nil), cloakroom.ErrBudgetExceeded)
-	want("an entry without people", g.Write(ctx, begin(actions.Search), "ok"), cloakroom.ErrBudgetExceeded)
-	e := begin(actions.Search)
-	want("a hit from before", g.Charge(ctx, e, hits[0]), nil)
-	want("more hits than were charged", g.Record(ctx, e, hits, nil), cloakroom.ErrBudgetExceeded)
-	if ok, denied, over := entriesOf(h, "reception", "ok"), entriesOf(h, "reception", "denied"), entriesOf(h, "reception", "budget"); ok != 2 || denied != 2 || over != 3 {
-		t.Errorf("the log has %d answers, %d denials and %d entriesOf by the budget; want 2, 2 and 3", ok, denied, over)
-	}
+		want := func(what string, err, want error) {
+			t.Helper()
+			if !errors.Is(err, want) {
+				t.Errorf("%s: %v, want %v", what, err, want)
+			}
+		}
+		ctx, hits := t.Context(), []cloakroom.Pseudonym{{1}, {2}, {3}}
+		want("a read that was denied", g.Record(ctx, begin(actions.Resolve), hits, nil), cloakroom.ErrDenied)
+		want("a change that was denied", g.Intent(ctx, begin(actions.Erase)), cloakroom.ErrDenied)
+		want("two hits", g.Record(ctx, begin(actions.Search), hits[:2], nil), nil)
+		want("a miss", g.Record(ctx, begin(actions.Search), nil, nil), nil)
+		want("another miss", g.Record(ctx, begin(actions.Search), nil, nil), cloakroom.ErrBudgetExceeded)
+		want("an entry without people", g.Write(ctx, begin(actions.Search), "ok"), cloakroom.ErrBudgetExceeded)
+		e := begin(actions.Search)
+		want("a hit from before", g.Charge(ctx, e, hits[0]), nil)
+		want("more hits than were charged", g.Record(ctx, e, hits, nil), cloakroom.ErrBudgetExceeded)
+		if ok, denied, over := entriesOf(h, "reception", "ok"), entriesOf(h, "reception", "denied"), entriesOf(h, "reception", "budget"); ok != 2 || denied != 2 || over != 3 {
+			t.Errorf("the log has %d answers, %d denials and %d entriesOf by the budget; want 2, 2 and 3", ok, denied, over)
+		}
+	})
 }
 
 func TestTheActionSearchNeedsLevelTwo(t *testing.T) {
-	l := newSingleNode(t, "none", atLevel(1))
-	_, err := l.node.Operators().Ask(t.Context(), "access", operator.Grant{Name: "finder", Actions: []string{"search"}, AllFields: true})
-	if !errors.Is(err, cloakroom.ErrSchema) || !strings.Contains(err.Error(), "the action search needs level 2") {
-		t.Errorf("at level 1: %v", err)
-	}
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "none", level: new(1)})
+		_, err := l.node.Operators().Ask(t.Context(), "access", operator.Grant{Name: "finder", Actions: []string{"search"}, AllFields: true})
+		if !errors.Is(err, cloakroom.ErrSchema) || !strings.Contains(err.Error(), "the action search needs level 2") {
+			t.Errorf("at level 1: %v", err)
+		}
+	})
 }

@@ -13,14 +13,7 @@ import (
 	"cloakroom/node/operator"
 )
 
-func startStrict(t *testing.T) *testNode {
-	t.Parallel()
-	return mustStart(t, func(cfg *node.Config) {
-		withOperators(cfg)
-		withSearch(cfg)
-		cfg.Domains = []string{"shop"}
-	})
-}
+func withShop(cfg *node.Config) { cfg.Domains = []string{"shop"} }
 
 func (h *testNode) updateGrant(name string, change sysapi.GrantChange) func() error {
 	return func() error {
@@ -46,129 +39,139 @@ func resolveBody(fields string, ids ...string) string {
 }
 
 func TestEachRoleDoesItsJobAndNoOther(t *testing.T) {
-	h := startStrict(t)
-	for _, role := range actions.Roles() {
-		g := operator.Grant{Name: role.Name, AllFields: true, AllIssuers: role.AllIssuers}
-		for _, a := range role.Actions {
-			g.Actions = append(g.Actions, string(a))
-		}
-		as, id, who := h.createWithApprovals(2, g), h.deposit(ada).ID, newKey()
-		if warnings := h.principal(role.Name).Warnings; warnings != nil {
-			t.Errorf("%s: %q", role.Name, warnings)
-		}
-		for _, job := range []struct{ roles, method, path, body string }{
-			{"renderer app mailer", "POST", "/v1/resolve", resolveBody(`"display_name"`, id)},
-			{"renderer app mailer", "POST", "/v1/arrange", `{"ids":["` + id + `"],"field":"display_name"}`},
-			{"app mailer", "GET", "/v1/schema", ""},
-			{"login app", "POST", bySource, upsertBody(who, "", "Ada")},
-			{"login app", "POST", bySource + "/lookup", sourceMember(issuer, who)},
-			{"login app", "POST", "/v1/search", "{" + hasEmail("ada@example.org") + "}"},
-			{"login app", "PATCH", "/v1/subjects/" + id, ada},
-			{"app", "GET", "/v1/subjects/" + id, ""},
-			{"app eraser", "DELETE", "/v1/subjects/" + id, ""},
-		} {
-			if a := h.callWithRetry(job.method, job.path, job.body, as...); (a.status < 300) != strings.Contains(job.roles, role.Name) || a.status >= 300 && a.status != 403 {
-				t.Errorf("%s: %s %s: %d %s", role.Name, job.method, job.path, a.status, a.body)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withOperators, withSearch, withShop)
+		for _, role := range actions.Roles() {
+			g := operator.Grant{Name: role.Name, AllFields: true, AllIssuers: role.AllIssuers}
+			for _, a := range role.Actions {
+				g.Actions = append(g.Actions, string(a))
+			}
+			as, id, who := h.createWithApprovals(2, g), h.deposit(ada).ID, newKey()
+			if warnings := h.principal(role.Name).Warnings; warnings != nil {
+				t.Errorf("%s: %q", role.Name, warnings)
+			}
+			for _, job := range []struct{ roles, method, path, body string }{
+				{"renderer app mailer", "POST", "/v1/resolve", resolveBody(`"display_name"`, id)},
+				{"renderer app mailer", "POST", "/v1/arrange", `{"ids":["` + id + `"],"field":"display_name"}`},
+				{"app mailer", "GET", "/v1/schema", ""},
+				{"login app", "POST", bySource, upsertBody(who, "", "Ada")},
+				{"login app", "POST", bySource + "/lookup", sourceMember(issuer, who)},
+				{"login app", "POST", "/v1/search", "{" + hasEmail("ada@example.org") + "}"},
+				{"login app", "PATCH", "/v1/subjects/" + id, ada},
+				{"app", "GET", "/v1/subjects/" + id, ""},
+				{"app eraser", "DELETE", "/v1/subjects/" + id, ""},
+			} {
+				if a := h.callWithRetry(job.method, job.path, job.body, as...); (a.status < 300) != strings.Contains(job.roles, role.Name) || a.status >= 300 && a.status != 403 {
+					t.Errorf("%s: %s %s: %d %s", role.Name, job.method, job.path, a.status, a.body)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestAnUpdateKeepsTheTokenAndAWiderOneNeedsTwo(t *testing.T) {
-	h := startStrict(t)
-	g := rendererGrant()
-	g.Expires = "24h"
-	as, id := h.createWithApprovals(2, g), h.deposit(ada).ID
-	before := h.principal("renderer")
-	email := func(status int) {
-		t.Helper()
-		if a := h.callWithRetry("POST", "/v1/resolve", resolveBody(`"email"`, id), as...); a.status != status {
-			t.Fatalf("got %d %s, want %d", a.status, a.body, status)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withOperators, withSearch, withShop)
+		g := rendererGrant()
+		g.Expires = "24h"
+		as, id := h.createWithApprovals(2, g), h.deposit(ada).ID
+		before := h.principal("renderer")
+		email := func(status int) {
+			t.Helper()
+			if a := h.callWithRetry("POST", "/v1/resolve", resolveBody(`"email"`, id), as...); a.status != status {
+				t.Fatalf("got %d %s, want %d", a.status, a.body, status)
+			}
 		}
-	}
-	email(403)
-	h.withApproval(h.updateGrant("renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}}))
-	email(200)
-	if p := h.principal("renderer"); len(p.Fields) != 2 || p.Expires != before.Expires || quoted(p.Budgets) != `["20000/1h"]` {
-		t.Errorf("the other parts have changed: %+v", p)
-	}
-	if err := h.updateGrant("renderer", sysapi.GrantChange{Fields: []string{"display_name"}})(); err != nil {
-		t.Fatalf("one person narrows a grant: %v", err)
-	}
-	email(403)
-	h.withApproval(h.updateGrant("renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}})) // the first approval is spent
-	h.withApproval(h.updateGrant("renderer", sysapi.GrantChange{Expires: "90d"}))
-	if update, err := h.node.Operators().UpdateGrant(t.Context(), "access-1", "renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}}); err != nil || len(update.Changes) > 0 {
-		t.Errorf("the second time: %v, %v", update, err)
-	}
+		email(403)
+		h.withApproval(h.updateGrant("renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}}))
+		email(200)
+		if p := h.principal("renderer"); len(p.Fields) != 2 || p.Expires != before.Expires || quoted(p.Budgets) != `["20000/1h"]` {
+			t.Errorf("the other parts have changed: %+v", p)
+		}
+		if err := h.updateGrant("renderer", sysapi.GrantChange{Fields: []string{"display_name"}})(); err != nil {
+			t.Fatalf("one person narrows a grant: %v", err)
+		}
+		email(403)
+		h.withApproval(h.updateGrant("renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}})) // the first approval is spent
+		h.withApproval(h.updateGrant("renderer", sysapi.GrantChange{Expires: "90d"}))
+		if update, err := h.node.Operators().UpdateGrant(t.Context(), "access-1", "renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}}); err != nil || len(update.Changes) > 0 {
+			t.Errorf("the second time: %v, %v", update, err)
+		}
+	})
 }
 
 func TestAnApprovalDoesNotCoverALaterGrantOrToken(t *testing.T) {
-	h := startStrict(t)
-	h.createWithApprovals(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, Fields: []string{"display_name"}})
-	confirm := func() error { return h.node.Operators().Confirm(t.Context(), "access-1", "sign-up") }
-	widen := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"resolve"}})
-	if err := confirm(); !errors.Is(err, cloakroom.ErrApproval) {
-		t.Fatal(err)
-	}
-	h.approveNewest()
-	if err := widen(); !errors.Is(err, cloakroom.ErrApproval) || !strings.Contains(err.Error(), "may know its token") {
-		t.Fatal(err)
-	}
-	h.approveNewest()
-	if err := h.updateGrant("sign-up", sysapi.GrantChange{AllFields: true})(); err != nil { // one person could create that
-		t.Fatal(err)
-	}
-	for _, action := range []func() error{confirm, widen} {
-		if err := action(); !errors.Is(err, cloakroom.ErrApproval) {
-			t.Errorf("an old approval: got %v", err)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withOperators, withSearch, withShop)
+		h.createWithApprovals(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, Fields: []string{"display_name"}})
+		confirm := func() error { return h.node.Operators().Confirm(t.Context(), "access-1", "sign-up") }
+		widen := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"resolve"}})
+		if err := confirm(); !errors.Is(err, cloakroom.ErrApproval) {
+			t.Fatal(err)
 		}
-	}
+		h.approveNewest()
+		if err := widen(); !errors.Is(err, cloakroom.ErrApproval) || !strings.Contains(err.Error(), "may know its token") {
+			t.Fatal(err)
+		}
+		h.approveNewest()
+		if err := h.updateGrant("sign-up", sysapi.GrantChange{AllFields: true})(); err != nil { // one person could create that
+			t.Fatal(err)
+		}
+		for _, action := range []func() error{confirm, widen} {
+			if err := action(); !errors.Is(err, cloakroom.ErrApproval) {
+				t.Errorf("an old approval: got %v", err)
+			}
+		}
+	})
 }
 
 func TestANewTokenThatWasApprovedForANarrowGrantDoesNotGetAWiderOne(t *testing.T) {
-	h := startStrict(t)
-	h.createWithApprovals(2, rendererGrant())
-	rotate := func() error {
-		_, err := h.node.Operators().Rotate(t.Context(), "access-1", "renderer", sysapi.Rotation{TokenHash: withTokenHash(rendererGrant(), "mine").TokenHash})
-		return err
-	}
-	if err := rotate(); !errors.Is(err, cloakroom.ErrApproval) {
-		t.Fatal(err)
-	}
-	h.approveNewest()
-	h.withApproval(h.updateGrant("renderer", sysapi.GrantChange{AllFields: true}))
-	h.withApproval(rotate)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withOperators, withSearch, withShop)
+		h.createWithApprovals(2, rendererGrant())
+		rotate := func() error {
+			_, err := h.node.Operators().Rotate(t.Context(), "access-1", "renderer", sysapi.Rotation{TokenHash: withTokenHash(rendererGrant(), "mine").TokenHash})
+			return err
+		}
+		if err := rotate(); !errors.Is(err, cloakroom.ErrApproval) {
+			t.Fatal(err)
+		}
+		h.approveNewest()
+		h.withApproval(h.updateGrant("renderer", sysapi.GrantChange{AllFields: true}))
+		h.withApproval(rotate)
+	})
 }
 
 func TestRefusalsAndWarningsNameWhatAGrantLacks(t *testing.T) {
-	h := startStrict(t)
-	id := h.deposit(ada).ID
-	as := h.createWithApprovals(2, operator.Grant{Name: "shop", Actions: []string{"resolve", "deposit", "erase", "search"}, Form: "masked",
-		Fields: []string{"display_name"}, Issuers: []string{issuer}})
-	for want, request := range map[string][3]string{
-		"the action read":                          {"GET", "/v1/subjects/" + id},
-		"these fields: email":                      {"POST", "/v1/resolve", resolveBody(`"email"`, id)},
-		"deposit, but not for these fields: email": {"POST", "/v1/subjects", ada},
-		"lacks the fields email":                   {"DELETE", "/v1/subjects/" + id},
-		"needs plain":                              {"POST", "/v1/search", "{" + contains("ada") + "}"},
-		"lacks this domain":                        {"POST", bySource, upsertBody("s", "shop", "Ada")},
-		"this domain":                              {"POST", bySource, upsertBody("s", "unknown", "Ada")},
-		"it has " + issuer:                         {"POST", bySource + "/lookup", sourceMember(issuer+"/", "s")},
-	} {
-		if a := h.callWithRetry(request[0], request[1], request[2], as...).want(t, 403, "denied"); !strings.Contains(a.body, want) {
-			t.Errorf("%s %s: %s lacks %q", request[0], request[1], a.body, want)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withOperators, withSearch, withShop)
+		id := h.deposit(ada).ID
+		as := h.createWithApprovals(2, operator.Grant{Name: "shop", Actions: []string{"resolve", "deposit", "erase", "search"}, Form: "masked",
+			Fields: []string{"display_name"}, Issuers: []string{issuer}})
+		for want, request := range map[string][3]string{
+			"the action read":                          {"GET", "/v1/subjects/" + id},
+			"these fields: email":                      {"POST", "/v1/resolve", resolveBody(`"email"`, id)},
+			"deposit, but not for these fields: email": {"POST", "/v1/subjects", ada},
+			"lacks the fields email":                   {"DELETE", "/v1/subjects/" + id},
+			"needs plain":                              {"POST", "/v1/search", "{" + contains("ada") + "}"},
+			"lacks this domain":                        {"POST", bySource, upsertBody("s", "shop", "Ada")},
+			"this domain":                              {"POST", bySource, upsertBody("s", "unknown", "Ada")},
+			"it has " + issuer:                         {"POST", bySource + "/lookup", sourceMember(issuer+"/", "s")},
+		} {
+			if a := h.callWithRetry(request[0], request[1], request[2], as...).want(t, 403, "denied"); !strings.Contains(a.body, want) {
+				t.Errorf("%s %s: %s lacks %q", request[0], request[1], a.body, want)
+			}
 		}
-	}
-	warnings := h.principal("shop").Warnings
-	if len(warnings) != 2 || !strings.Contains(warnings[0], "update shop --all-fields") || !strings.Contains(warnings[1], "update shop --form plain") {
-		t.Fatalf("got %q", warnings)
-	}
-	h.withApproval(h.updateGrant("shop", sysapi.GrantChange{AllFields: true, Form: "plain"}))
-	h.callWithRetry("DELETE", "/v1/subjects/"+id, "", as...).want(t, 200, "")
-	if warnings := h.principal("shop").Warnings; warnings != nil {
-		t.Errorf("after the remedy: %q", warnings)
-	}
+		warnings := h.principal("shop").Warnings
+		if len(warnings) != 2 || !strings.Contains(warnings[0], "update shop --all-fields") || !strings.Contains(warnings[1], "update shop --form plain") {
+			t.Fatalf("got %q", warnings)
+		}
+		h.withApproval(h.updateGrant("shop", sysapi.GrantChange{AllFields: true, Form: "plain"}))
+		h.callWithRetry("DELETE", "/v1/subjects/"+id, "", as...).want(t, 200, "")
+		if warnings := h.principal("shop").Warnings; warnings != nil {
+			t.Errorf("after the remedy: %q", warnings)
+		}
+	})
 }
 
 // wantRequest runs an action that must need an approval, and checks what the approver reads.
@@ -183,45 +186,48 @@ func (h *testNode) wantRequest(action func() error, says ...string) {
 }
 
 func TestAnApproverLearnsWhatElseChangesAndWhoMayKnowTheToken(t *testing.T) {
-	h := startStrict(t)
-	h.createWithApprovals(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true})
-	widen := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"delegate"}, Expires: "90d"})
-	h.wantRequest(widen, "can replace and change stored people", "90d after the command is repeated")
-	h.withApproval(widen)
-	read := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"resolve"}})
-	h.wantRequest(read, "may know its token")
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withOperators, withSearch, withShop)
+		h.createWithApprovals(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true})
+		widen := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"delegate"}, Expires: "90d"})
+		h.wantRequest(widen, "can replace and change stored people", "90d after the command is repeated")
+		h.withApproval(widen)
+		read := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"resolve"}})
+		h.wantRequest(read, "may know its token")
 
-	rotate := func() error {
-		_, err := h.node.Operators().Rotate(t.Context(), "access-1", "sign-up", sysapi.Rotation{TokenHash: withTokenHash(rendererGrant(), "code").TokenHash, Wrap: "1h"})
-		return err
-	}
-	h.wantRequest(rotate, `"all_fields":true`)
-	h.withApproval(rotate)
-	h.wantRequest(read, "single-use code", "Earlier tokens of it work until")
-	if err := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"schema-write"}})(); !errors.Is(err, cloakroom.ErrSchema) {
-		t.Errorf("schema-write for a code that the approver may know: got %v", err)
-	}
+		rotate := func() error {
+			_, err := h.node.Operators().Rotate(t.Context(), "access-1", "sign-up", sysapi.Rotation{TokenHash: withTokenHash(rendererGrant(), "code").TokenHash, Wrap: "1h"})
+			return err
+		}
+		h.wantRequest(rotate, `"all_fields":true`)
+		h.withApproval(rotate)
+		h.wantRequest(read, "single-use code", "Earlier tokens of it work until")
+		if err := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"schema-write"}})(); !errors.Is(err, cloakroom.ErrSchema) {
+			t.Errorf("schema-write for a code that the approver may know: got %v", err)
+		}
+	})
 }
 
 func TestAnUpdateLeavesTheOtherPartsAlone(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) {
-		withOperators(cfg)
-		for name, g := range map[string]directory.Grant{
-			"no-domain":   {Actions: []directory.Action{directory.Custody}},
-			"no-field":    {Actions: []directory.Action{directory.Erase}},
-			"old-purpose": {Actions: []directory.Action{directory.Resolve}, AllFields: true, Purposes: []string{"gone"}},
-			"named-any":   {Actions: []directory.Action{directory.Resolve}, AllFields: true, Purposes: []string{"any"}},
-		} {
-			grantTo(cfg, name)
-			g.Form = directory.FormPlain
-			cfg.Principals[len(cfg.Principals)-1].Grant = g
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, func(cfg *node.Config) {
+			withOperators(cfg)
+			for name, g := range map[string]directory.Grant{
+				"no-domain":   {Actions: []directory.Action{directory.Custody}},
+				"no-field":    {Actions: []directory.Action{directory.Erase}},
+				"old-purpose": {Actions: []directory.Action{directory.Resolve}, AllFields: true, Purposes: []string{"gone"}},
+				"named-any":   {Actions: []directory.Action{directory.Resolve}, AllFields: true, Purposes: []string{"any"}},
+			} {
+				grantTo(cfg, name)
+				g.Form = directory.FormPlain
+				cfg.Principals[len(cfg.Principals)-1].Grant = g
+			}
+		})
+		for _, name := range []string{"no-domain", "no-field", "old-purpose", "named-any"} {
+			update, err := h.node.Operators().UpdateGrant(t.Context(), "access-1", name, sysapi.GrantChange{Expires: "300d"})
+			if err != nil || len(update.Changes) != 1 {
+				t.Errorf("%s: got %q, %v", name, update.Changes, err)
+			}
 		}
 	})
-	for _, name := range []string{"no-domain", "no-field", "old-purpose", "named-any"} {
-		update, err := h.node.Operators().UpdateGrant(t.Context(), "access-1", name, sysapi.GrantChange{Expires: "300d"})
-		if err != nil || len(update.Changes) != 1 {
-			t.Errorf("%s: got %q, %v", name, update.Changes, err)
-		}
-	}
 }

@@ -85,9 +85,10 @@ func TestAnswersDoNotDependOnHiddenPeople(t *testing.T) {
 		{"the values of everybody", clusterPair{states: []personState{stored, stored, restricted, inClinic}, addsOnly: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p := &c.clusterPair
-			p.start(t, seed)
-			p.run(700, served)
+			sequentialBubble(t, func(t *testing.T) {
+				c.start(t, seed)
+				c.run(700, served)
+			})
 		})
 	}
 	for _, route := range dataRoutes(t) {

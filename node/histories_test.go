@@ -38,11 +38,10 @@ type faultCluster struct {
 // for at least one shard. The clock rates differ by less than ten percent.
 func startFaultCluster(t *testing.T, seed uint64) *faultCluster {
 	s := &faultCluster{t: t, nodes: make([]atomic.Pointer[testNode], 4), rng: rand.New(rand.NewPCG(seed, 1)),
-		client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 32}}}
-	t.Cleanup(s.client.CloseIdleConnections)
+		client: httpClient(t, nil)}
 	for i := range s.nodes {
 		s.rates = append(s.rates, 0.95+0.09*s.rng.Float64())
-		s.startNode(i, "127.0.0.1:0")
+		s.startNode(i, freePort(t))
 	}
 	waitSettled(t, s.alive())
 	return s
@@ -50,9 +49,9 @@ func startFaultCluster(t *testing.T, seed uint64) *faultCluster {
 
 func (s *faultCluster) startNode(i int, address string) {
 	rate, begin := s.rates[i], time.Now()
-	s.nodes[i].Store(mustStart(s.t, joining(s.alive(), fmt.Sprintf("n%d", i+1), address, func(cfg *node.Config) {
+	s.nodes[i].Store(mustStart(s.t, joining(s.alive(), fmt.Sprintf("n%d", i+1), address), func(cfg *node.Config) {
 		cfg.Uptime = func() time.Duration { return time.Duration(rate * float64(time.Since(begin))) }
-	})))
+	}))
 }
 
 func (s *faultCluster) alive() (nodes []*testNode) {
@@ -64,18 +63,6 @@ func (s *faultCluster) alive() (nodes []*testNode) {
 	return nodes
 }
 
-// settled reports whether every Raft group is fully replicated.
-func (s *faultCluster) settled() bool {
-	for _, h := range s.alive() {
-		for _, g := range h.node.Health().Groups {
-			if !g.Settled || g.Tolerates < 1 {
-				return false
-			}
-		}
-	}
-	return true
-}
-
 // killOrRestart restarts the dead node. If there is none and the cluster is settled, it usually kills
 // a node: half of the time the leader of the subject's shard.
 func (s *faultCluster) killOrRestart(id string) {
@@ -83,7 +70,7 @@ func (s *faultCluster) killOrRestart(id string) {
 	case s.address != "":
 		s.startNode(s.dead, s.address)
 		s.address = ""
-	case s.rng.IntN(4) > 0 && s.settled():
+	case s.rng.IntN(4) > 0 && settled(s.alive()):
 		s.dead = s.rng.IntN(len(s.nodes))
 		for i := range s.nodes {
 			if h := s.nodes[i].Load(); s.rng.IntN(2) == 0 && h.node.Leads(h.node.ShardOf(id)) {
@@ -414,15 +401,17 @@ func (c *workload) await(calls int64, atMost time.Duration) {
 // consistency levels, with and without the index of their last write. The responses must have a valid
 // order.
 //
-// HISTORIES sets the number of histories. In each, eight clients run for half a second, or longer if
-// an erasure waits for a dead node's lease.
+// HISTORIES sets the number of histories, and runs them on the real clock and TCP. In each, eight clients
+// run for half a second, or longer if an erasure waits for a dead node's lease.
 func TestHistories(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	n, _ := strconv.Atoi(os.Getenv("HISTORIES"))
-	if n == 0 {
-		n = 6
+	if n, _ := strconv.Atoi(os.Getenv("HISTORIES")); n > 0 {
+		checkHistories(t, n)
+		return
 	}
+	bubble(t, func(t *testing.T) { checkHistories(t, 6) })
+}
+
+func checkHistories(t *testing.T, n int) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	s := startFaultCluster(t, seed)

@@ -5,94 +5,31 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"cloakroom"
 	"cloakroom/cluster/disk"
-	"cloakroom/internal/test/ports"
 	"cloakroom/node"
 	"cloakroom/node/folder"
 	"cloakroom/node/internal/membership"
 )
 
-// joinCluster is a cluster of one in-memory node. Nodes with data folders join it over TCP.
-type joinCluster struct {
-	t     *testing.T
-	first *testNode
-	logs  *logBuffer // of the first node
-}
-
-func startJoinCluster(t *testing.T, change func(*node.Config)) *joinCluster {
-	t.Helper()
-	e := &joinCluster{t: t, logs: &logBuffer{}}
-	e.first = mustStart(t, func(cfg *node.Config) {
-		cfg.Logger = slog.New(slog.NewTextHandler(e.logs, nil))
-		cfg.Network = &node.Network{Listen: "127.0.0.1:0"}
-		cfg.Memory.Limit, cfg.Shards = 64<<20, 4
-		if change != nil {
-			change(cfg)
-		}
-	})
-	return e
-}
-
-// token creates a join token.
-func (e *joinCluster) token() []byte {
-	e.t.Helper()
-	var token []byte
-	await(e.t, "the directory has a leader to make a join token", func() bool {
-		tokens, err := e.first.node.Membership().CreateJoinTokens(e.t.Context(), "operator", time.Hour, 1)
-		if errors.Is(err, cloakroom.ErrOutcomeUnknown) || errors.Is(err, cloakroom.ErrUnavailable) {
-			return false // one that nobody uses does no harm
-		}
-		if err != nil {
-			e.t.Fatal(err)
-		}
-		token = []byte(tokens[0])
-		return true
-	})
-	return token
-}
-
-// freePort returns an unused address.
-func freePort(t *testing.T) string {
-	t.Helper()
-	addrs, err := ports.Free(1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return addrs[0]
-}
-
-// joinerConfig returns the configuration of a joining node with a data folder.
-func (e *joinCluster) joinerConfig(name string, token []byte) node.Config {
-	cfg := node.Config{Name: name, Folder: filepath.Join(e.t.TempDir(), name), JoinToken: token, KeepDumpable: true,
-		Network: &node.Network{Listen: freePort(e.t)}}
-	cfg.Memory = unlockedMemory(64 << 20)
-	return cfg
-}
-
-func (e *joinCluster) start(cfg node.Config) *diskNode { return runDiskNode(e.t, cfg) }
-
 func TestANodeJoinsByItsToken(t *testing.T) {
 	t.Parallel()
-	e := startJoinCluster(t, nil)
+	e := newCluster(t, options{nodes: 1})
 	token := e.token()
-	c := e.start(e.joinerConfig("n2", token))
+	c := e.run(e.joinerConfig("n2", token))
 	c.waitReady()
 	if got := c.node.Stage(); got != node.Ready {
 		t.Errorf("stage %s", got)
 	}
-	if !strings.HasPrefix(c.node.Fingerprint(), "sha256:") || c.node.ClusterFingerprint() != e.first.node.ClusterFingerprint() {
-		t.Error("fingerprints:", c.node.Fingerprint(), c.node.ClusterFingerprint(), e.first.node.ClusterFingerprint())
+	if !strings.HasPrefix(c.node.Fingerprint(), "sha256:") || c.node.ClusterFingerprint() != e.node.ClusterFingerprint() {
+		t.Error("fingerprints:", c.node.Fingerprint(), c.node.ClusterFingerprint(), e.node.ClusterFingerprint())
 	}
-	audit := e.first.node.AuditLines()
+	audit := e.node.AuditLines()
 	for _, want := range []string{`"principal":"n2","action":"node-enter"`, `"principal":"n2","action":"keys-give"`} {
 		if !strings.Contains(audit, want) {
 			t.Errorf("the audit log has no %s:\n%s", want, audit)
@@ -108,53 +45,52 @@ func TestANodeJoinsByItsToken(t *testing.T) {
 }
 
 func TestJoinTokensAreRefused(t *testing.T) {
-	t.Parallel()
-	var later atomic.Int64 // how far the cluster's clock is ahead
-	e := startJoinCluster(t, func(cfg *node.Config) {
-		cfg.Now = func() time.Time { return time.Now().Add(time.Duration(later.Load())) }
+	bubble(t, func(t *testing.T) {
+		var wall clock
+		e := newCluster(t, options{nodes: 1, config: withClock(&wall)})
+		other := newCluster(t, options{nodes: 1})
+		used := e.token()
+		first := e.run(e.joinerConfig("n2", used))
+		first.waitReady()
+		for _, test := range []struct {
+			name  string
+			token []byte
+			want  string
+			as    func(*node.Config)
+		}{
+			{"a second use", used, "was used for n2 before", nil},
+			{"a name that is taken", e.token(), "a node called n2 is in the cluster", func(cfg *node.Config) { cfg.Name = "n2" }},
+			{"of another cluster", spliceToken(t, other.token(), e.token()), "of another cluster", nil},
+			{"other shards", e.token(), "cluster.shards is 8 in the node's file and 4 in the cluster", withShards(8)},
+			{"other recovery", e.token(), "recovery.mode is continuous in the node's file and none in the cluster", func(cfg *node.Config) { cfg.RecoveryMode = "continuous" }},
+		} {
+			cfg := e.joinerConfig("n3", test.token)
+			if test.as != nil {
+				test.as(&cfg)
+			}
+			c := e.run(cfg)
+			if err := c.waitFailed(); !strings.Contains(err.Error(), test.want) {
+				t.Errorf("%s: %v, want %q", test.name, err, test.want)
+			}
+			c.close()
+		}
+		old := e.joinerConfig("n3", e.token())
+		wall.set(61 * time.Minute)
+		if err := e.run(old).waitFailed(); !strings.Contains(err.Error(), "expired") || !strings.Contains(err.Error(), "cloakroom join-token create") {
+			t.Errorf("an hour later: %v", err)
+		}
+		if text := e.logs.String(); !strings.Contains(text, "a join token was used a second time") {
+			t.Error("nobody was alarmed")
+		}
+		if audit := e.node.AuditLines(); !strings.Contains(audit, `"action":"node-enter","asked":0,"found":0,"missing":0,"outcome":"used-token"`) {
+			t.Error("the second use is not in the audit log:\n", audit)
+		} else if strings.Contains(audit, "n3") {
+			t.Error("a stranger had something of his own written there:\n", audit)
+		}
+		if page := e.call("GET", "/metrics", "").body; !strings.Contains(page, `cloakroom_entries_total{verdict="used-token"} 1`) {
+			t.Error("the second use is not counted")
+		}
 	})
-	other := startJoinCluster(t, nil)
-	used := e.token()
-	first := e.start(e.joinerConfig("n2", used))
-	first.waitReady()
-	for _, test := range []struct {
-		name  string
-		token []byte
-		want  string
-		as    func(*node.Config)
-	}{
-		{"a second use", used, "was used for n2 before", nil},
-		{"a name that is taken", e.token(), "a node called n2 is in the cluster", func(cfg *node.Config) { cfg.Name = "n2" }},
-		{"of another cluster", spliceToken(t, other.token(), e.token()), "of another cluster", nil},
-		{"other shards", e.token(), "cluster.shards is 8 in the node's file and 4 in the cluster", func(cfg *node.Config) { cfg.Shards = 8 }},
-		{"other recovery", e.token(), "recovery.mode is continuous in the node's file and none in the cluster", func(cfg *node.Config) { cfg.RecoveryMode = "continuous" }},
-	} {
-		cfg := e.joinerConfig("n3", test.token)
-		if test.as != nil {
-			test.as(&cfg)
-		}
-		c := e.start(cfg)
-		if err := c.waitFailed(); !strings.Contains(err.Error(), test.want) {
-			t.Errorf("%s: %v, want %q", test.name, err, test.want)
-		}
-		c.close()
-	}
-	old := e.joinerConfig("n3", e.token())
-	later.Store(int64(61 * time.Minute))
-	if err := e.start(old).waitFailed(); !strings.Contains(err.Error(), "expired") || !strings.Contains(err.Error(), "cloakroom join-token create") {
-		t.Errorf("an hour later: %v", err)
-	}
-	if text := e.logs.String(); !strings.Contains(text, "a join token was used a second time") {
-		t.Error("nobody was alarmed")
-	}
-	if audit := e.first.node.AuditLines(); !strings.Contains(audit, `"action":"node-enter","asked":0,"found":0,"missing":0,"outcome":"used-token"`) {
-		t.Error("the second use is not in the audit log:\n", audit)
-	} else if strings.Contains(audit, "n3") {
-		t.Error("a stranger had something of his own written there:\n", audit)
-	}
-	if page := e.first.call("GET", "/metrics", "").body; !strings.Contains(page, `cloakroom_entries_total{verdict="used-token"} 1`) {
-		t.Error("the second use is not counted")
-	}
 }
 
 // An unusable join token is refused before anything is written to disk. The node used to leave a
@@ -248,33 +184,8 @@ func spliceToken(t *testing.T, secret, addresses []byte) []byte {
 	return text
 }
 
-// waitSettled waits until every Raft group is on that many nodes.
-func (e *joinCluster) waitSettled(nodes int) {
-	e.t.Helper()
-	await(e.t, "every group is where it should be", func() bool {
-		for _, g := range e.first.node.Health().Groups {
-			if !g.Settled || g.Tolerates < (min(nodes, 3)-1)/2 {
-				return false
-			}
-		}
-		return true
-	})
-}
-
-// restart closes a node and starts it again from its folder.
-func (e *joinCluster) restart(c *diskNode, change func(*node.Config)) *diskNode {
-	e.t.Helper()
-	c.close()
-	cfg := c.cfg
-	cfg.JoinToken = nil
-	if change != nil {
-		change(&cfg)
-	}
-	return e.start(cfg)
-}
-
 // forgetPeers stops the node, and removes the other nodes from its folder.
-func (c *diskNode) forgetPeers() {
+func (c *testNode) forgetPeers() {
 	c.t.Helper()
 	c.close()
 	f, err := folder.Open(disk.OS(), c.cfg.Folder)
@@ -290,25 +201,25 @@ func (c *diskNode) forgetPeers() {
 // A node that restarts soon after it stopped gets the keys without a custodian. If it is also given a
 // join token, it uses the token only to find the other nodes.
 func TestQuickRestartNeedsNoCustodian(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	e := startJoinCluster(t, nil)
-	e.start(e.joinerConfig("n3", e.token())).waitReady() // of two, none may be missing
-	token := e.token()
-	c := e.start(e.joinerConfig("n2", token))
-	c.waitReady()
-	e.waitSettled(3)
-	was := c.node.Fingerprint()
-	c = e.restart(c, nil)
-	c.waitReady()
-	e.waitSettled(3)
-	if c.node.Fingerprint() != was {
-		t.Error("another fingerprint")
-	}
-	c.forgetPeers()
-	c = e.restart(c, func(cfg *node.Config) { cfg.JoinToken = token })
-	c.waitReady()
-	if n := strings.Count(c.logs.String(), "the join token is not used"); n != 1 {
-		t.Errorf("%d lines about the token", n)
-	}
+	bubble(t, func(t *testing.T) {
+		e := newCluster(t, options{nodes: 1})
+		e.join("n3").waitReady() // of two, none may be missing
+		token := e.token()
+		c := e.run(e.joinerConfig("n2", token))
+		c.waitReady()
+		e.waitSettled()
+		was := c.node.Fingerprint()
+		c = e.restart(c)
+		c.waitReady()
+		e.waitSettled()
+		if c.node.Fingerprint() != was {
+			t.Error("another fingerprint")
+		}
+		c.forgetPeers()
+		c = e.restart(c, func(cfg *node.Config) { cfg.JoinToken = token })
+		c.waitReady()
+		if n := strings.Count(c.logs.String(), "the join token is not used"); n != 1 {
+			t.Errorf("%d lines about the token", n)
+		}
+	})
 }

@@ -3,7 +3,6 @@ package node_test
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -69,87 +68,73 @@ const minLeaseLeft = 2 * time.Second
 // A leader dies, and a third of the connections with it. Callers at the remaining replicas notice
 // nothing, because the read leases outlast the election.
 func TestReadsGoOnWhileALeaderDies(t *testing.T) {
-	slow := ""
-	for range 3 { // the whole test may stand still just then
-		if slow = readWhileALeaderDies(t); slow == "" {
-			return
+	bubble(t, func(t *testing.T) {
+		nodes := mustStartCluster(t, 3)
+		var ids []string
+		for i := range 40 {
+			ids = append(ids, nodes[i%3].deposit(ada).ID)
 		}
-	}
-	t.Error(slow)
-}
-
-// readWhileALeaderDies runs the scenario once. If a read was too slow, it returns a description.
-func readWhileALeaderDies(t *testing.T) (slow string) {
-	nodes := mustStartCluster(t, 3, nil)
-	var ids []string
-	for i := range 40 {
-		ids = append(ids, nodes[i%3].deposit(ada).ID)
-	}
-	dies := 0
-	for i, h := range nodes {
-		if h.node.Leads(0) {
-			dies = i
-		}
-	}
-	rest := []*testNode{nodes[(dies+1)%3], nodes[(dies+2)%3]}
-	for _, h := range rest {
-		await(t, "the replicas hold leases and all subjects", func() bool {
-			begin := time.Now()
-			p := h.resolve(ids, `["email"]`)
-			return len(p.Subjects) == len(ids) && time.Since(begin) < 100*time.Millisecond
-		})
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	client := &http.Client{Transport: &http.Transport{}}
-	defer client.CloseIdleConnections()
-	var running sync.WaitGroup
-	var readers []*reader
-	body := `{"ids":["` + strings.Join(ids, `","`) + `"],"fields":["email"]}`
-	for _, h := range rest {
-		r := &reader{url: h.url, body: body, client: client, begin: time.Now()}
-		readers = append(readers, r)
-		running.Go(func() { r.run(ctx) }) // ends with ctx
-	}
-	more := func(n int64) { // pages for each
-		t.Helper()
-		for _, r := range readers {
-			want := r.pages.Load() + n
-			await(t, "more pages are answered", func() bool { return r.pages.Load() >= want })
-		}
-	}
-	more(500) // a good lease, and what is usual
-	killed := time.Now()
-	for _, r := range readers {
-		r.from.Store(int64(killed.Sub(r.begin)))
-	}
-	if err := nodes[dies].node.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	await(t, "every shard has another leader", func() bool {
-		for shard := range cloakroom.ShardID(4) {
-			if !rest[0].node.Leads(shard) && !rest[1].node.Leads(shard) {
-				return false
+		dies := 0
+		for i, h := range nodes {
+			if h.node.Leads(0) {
+				dies = i
 			}
 		}
-		return true
+		rest := []*testNode{nodes[(dies+1)%3], nodes[(dies+2)%3]}
+		for _, h := range rest {
+			await(t, "the replicas hold leases and all subjects", func() bool {
+				begin := time.Now()
+				p := h.resolve(ids, `["email"]`)
+				return len(p.Subjects) == len(ids) && time.Since(begin) < 100*time.Millisecond
+			})
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		var running sync.WaitGroup
+		var readers []*reader
+		body := `{"ids":["` + strings.Join(ids, `","`) + `"],"fields":["email"]}`
+		for _, h := range rest {
+			r := &reader{url: h.url, body: body, client: h.client, begin: time.Now()}
+			readers = append(readers, r)
+			running.Go(func() { r.run(ctx) }) // ends with ctx
+		}
+		more := func(n int64) { // pages for each
+			t.Helper()
+			for _, r := range readers {
+				want := r.pages.Load() + n
+				await(t, "more pages are answered", func() bool { return r.pages.Load() >= want })
+			}
+		}
+		more(500) // a good lease, and what is usual
+		killed := time.Now()
+		for _, r := range readers {
+			r.from.Store(int64(killed.Sub(r.begin)))
+		}
+		nodes[dies].crash()
+		await(t, "every shard has another leader", func() bool {
+			for shard := range cloakroom.ShardID(4) {
+				if !rest[0].node.Leads(shard) && !rest[1].node.Leads(shard) {
+					return false
+				}
+			}
+			return true
+		})
+		elected := time.Since(killed)
+		more(250)
+		stop()
+		running.Wait()
+		for i, r := range readers {
+			t.Logf("reader %d: %d pages, the longest took %v, before %v; the leads were taken over in %v", i+1, r.calls, r.longest, r.before, elected)
+			if r.calls == 0 || r.failed > 1 { // the last was cut off
+				t.Errorf("reader %d: %d of %d pages failed", i+1, r.failed, r.calls)
+			}
+			limit := 500*time.Millisecond + r.before
+			if elected > minLeaseLeft { // on a busy machine it takes more than one election
+				limit += elected
+			}
+			if r.longest > limit {
+				t.Errorf("reader %d waited for %v, want at most %v", i+1, r.longest, limit)
+			}
+		}
 	})
-	elected := time.Since(killed)
-	more(250)
-	stop()
-	running.Wait()
-	for i, r := range readers {
-		t.Logf("reader %d: %d pages, the longest took %v, before %v; the leads were taken over in %v", i+1, r.calls, r.longest, r.before, elected)
-		if r.calls == 0 || r.failed > 1 { // the last was cut off
-			t.Errorf("reader %d: %d of %d pages failed", i+1, r.failed, r.calls)
-		}
-		limit := 500*time.Millisecond + r.before
-		if elected > minLeaseLeft { // on a busy machine it takes more than one election
-			limit += elected
-		}
-		if r.longest > limit {
-			slow = fmt.Sprintf("reader %d waited for %v, want at most %v", i+1, r.longest, limit)
-		}
-	}
-	return slow
 }

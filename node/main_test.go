@@ -1,13 +1,10 @@
 package node_test
 
 import (
-	"context"
 	"crypto/rand"
 	"flag"
 	"fmt"
-	"os"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -19,8 +16,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// TestMain runs more tests in parallel than Go would on two cores, because clusters spend most of
-// their time waiting for elections, leases and handovers.
+// TestMain runs more tests in parallel than Go would on two cores, because some wait for the disk or the real clock.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	given := false
@@ -29,71 +25,7 @@ func TestMain(m *testing.M) {
 		_ = flag.Set("test.parallel", "4") // the flag exists
 	}
 	collector.DisableForTest() // internal/test/dumptest checks what stays in memory
-	code := m.Run()
-	for _, h := range slices.Concat(sharedClusterNodes, sharedSingleNodes) {
-		if err := h.node.Close(); err != nil {
-			fmt.Fprintln(os.Stderr, "close a shared node:", err)
-			code = 1
-		}
-	}
-	os.Exit(code)
-}
-
-// The nodes behind sharedCluster and sharedNode. They start on first use.
-var (
-	sharedMu                              sync.Mutex
-	sharedClusterNodes, sharedSingleNodes []*testNode
-)
-
-// sharedCluster returns a three-node cluster that tests share. A test must not change its nodes,
-// schema or principals.
-//
-// Tests that use it run sequentially, so that each can count its own writes. They take ids, keys and
-// names from newID and newKey, because earlier tests, or the same test with -count=2, have left data.
-// A slow test that counts nothing may run in parallel.
-func sharedCluster(t *testing.T) []*testNode {
-	t.Helper()
-	sharedMu.Lock()
-	defer sharedMu.Unlock()
-	for i := len(sharedClusterNodes); i < 3; i++ {
-		sharedClusterNodes = append(sharedClusterNodes, mustStartShared(t, joining(sharedClusterNodes, fmt.Sprintf("n%d", i+1), "127.0.0.1:0", func(cfg *node.Config) {
-			allowEvents(cfg)
-			withOperators(cfg)
-		})))
-	}
-	nodes := bindToTest(t, sharedClusterNodes)
-	waitSettled(t, nodes)
-	return nodes
-}
-
-// sharedNode is like sharedCluster, but returns a single node. Its reads see every acknowledged write
-// at once.
-func sharedNode(t *testing.T) *testNode {
-	t.Helper()
-	sharedMu.Lock()
-	defer sharedMu.Unlock()
-	if len(sharedSingleNodes) == 0 {
-		sharedSingleNodes = append(sharedSingleNodes, mustStartShared(t, allowEvents))
-	}
-	return bindToTest(t, sharedSingleNodes)[0]
-}
-
-func mustStartShared(t *testing.T, change func(*node.Config)) *testNode {
-	t.Helper()
-	h, err := startNode(context.Background(), change)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return h
-}
-
-// bindToTest returns copies of the nodes that report their failures to t.
-func bindToTest(t *testing.T, nodes []*testNode) []*testNode {
-	visited := make([]*testNode, len(nodes))
-	for i, h := range nodes {
-		visited[i] = &testNode{t: t, node: h.node, url: h.url, logs: h.logs}
-	}
-	return visited
+	m.Run()
 }
 
 // newID returns an unused pseudonym.
@@ -162,20 +94,4 @@ func withLockedMemory(t *testing.T) func(*node.Config) {
 		}
 	}
 	return func(cfg *node.Config) { cfg.Memory.Lock = securemem.LockAuto }
-}
-
-// devConfig returns the configuration of an in-memory node with one caller who may do everything.
-func devConfig() node.Config {
-	cfg := node.DevConfig([]byte(allToken))
-	cfg.Memory = unlockedMemory(0)
-	cfg.KeepDumpable = true // the test process is not the node
-	return cfg
-}
-
-// skipIfShort skips a slow test under -short.
-func skipIfShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("takes several seconds")
-	}
 }

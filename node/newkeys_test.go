@@ -26,7 +26,7 @@ import (
 )
 
 // planNewKeys gives the old shares for new keys, and returns the ticket and the outcome of the planning.
-func (l *singleNode) planNewKeys(to *sysapi.Recipients) (ticket string, p operator.RecoveryProgress) {
+func (l *testCluster) planNewKeys(to *sysapi.Recipients) (ticket string, p operator.RecoveryProgress) {
 	l.t.Helper()
 	for k := range 2 {
 		given, err := l.node.Operators().OrderRecovery(l.t.Context(), operator.RecoveryOrder{NewKeys: to}, l.share(k))
@@ -41,7 +41,7 @@ func (l *singleNode) planNewKeys(to *sysapi.Recipients) (ticket string, p operat
 }
 
 // readable counts the stored names that a codec decrypts.
-func (l *singleNode) readable(codec *record.Codec) (count int) {
+func (l *testCluster) readable(codec *record.Codec) (count int) {
 	field := l.node.DirectoryView().Schema.Field([]byte("display_name")).Number
 	tokens, records, err := l.node.StoredRecords(l.t.Context(), field)
 	l.must(err)
@@ -55,7 +55,7 @@ func (l *singleNode) readable(codec *record.Codec) (count int) {
 
 // replaceKeys takes a running node through all steps, with wrong ones between them. It returns the new shares and
 // tokens by the names of their files. stopped gets the calls of Config.Restart.
-func (l *singleNode) replaceKeys(stopped <-chan []byte) (secrets map[string][]byte) {
+func (l *testCluster) replaceKeys(stopped <-chan []byte) (secrets map[string][]byte) {
 	t, before := l.t, l.node.Fingerprint()
 	identity, err := age.GenerateX25519Identity()
 	l.must(err)
@@ -63,7 +63,7 @@ func (l *singleNode) replaceKeys(stopped <-chan []byte) (secrets map[string][]by
 	if _, err := l.node.Operators().OrderRecovery(t.Context(), operator.RecoveryOrder{NewKeys: to}, l.share(0)); !errors.Is(err, cloakroom.ErrState) {
 		t.Errorf("new keys for a node that serves: %v", err)
 	}
-	l.cluster.kill("n1")
+	l.kill("n1")
 	l.startSealed()
 	for _, wrong := range []sysapi.Recipients{{}, {Custodians: []string{"age1"}}, {Custodians: to.Custodians, Threshold: 2}, {Custodians: to.Custodians, Auditor: "x"}} {
 		if _, err := l.node.Operators().OrderRecovery(t.Context(), operator.RecoveryOrder{NewKeys: &wrong}, l.share(0)); !errors.Is(err, cloakroom.ErrMalformed) {
@@ -71,8 +71,8 @@ func (l *singleNode) replaceKeys(stopped <-chan []byte) (secrets map[string][]by
 		}
 	}
 	l.planNewKeys(to)
-	l.restart(func() error { return nil }) // a plan that nobody confirms changes nothing
-	l.cluster.kill("n1")
+	l.powerCut("n1") // a plan that nobody confirms changes nothing
+	l.kill("n1")
 	l.startSealed()
 	ticket, p := l.planNewKeys(to)
 	if p.State != operator.Planned || l.node.Stage() != node.Sealed {
@@ -89,9 +89,9 @@ func (l *singleNode) replaceKeys(stopped <-chan []byte) (secrets map[string][]by
 		t.Fatalf("got %+v, %v", p, err)
 	}
 	<-stopped
-	l.cluster.kill("n1")
+	l.kill("n1")
 	l.startSealed()
-	l.cluster.kill("n1") // a crash before the new shares arrive
+	l.kill("n1") // a crash before the new shares arrive
 	started := l.startSealed()
 	_, err = l.node.Operators().FollowRecovery(ticket, true)
 	wantRefusal(t, "a second confirmation", err, cloakroom.ErrState, "--accept-unknown-erasures")
@@ -111,89 +111,91 @@ func (l *singleNode) replaceKeys(stopped <-chan []byte) (secrets map[string][]by
 }
 
 func TestNewKeysKeepTheDataAndEndAllOldRights(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	stopped, auditFile := make(chan []byte, 1), filepath.Join(l.folder, "audit.log")
-	l.cluster.reconfigure("n1", func(cfg *node.Config) {
-		cfg.AuditFile, cfg.Restart = auditFile, func(order []byte) { stopped <- order }
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		stopped, auditFile := make(chan []byte, 1), filepath.Join(l.cfg.Folder, "audit.log")
+		l.reconfigure("n1", func(cfg *node.Config) {
+			cfg.AuditFile, cfg.Restart = auditFile, func(order []byte) { stopped <- order }
+		})
+		l.addFields(slowField).want(t, 200, "")
+		l.changeField("display_name", map[string]any{"search": "partial"}).want(t, 200, "")
+		login, held, erased := l.upsert(201, upsertBody("s1", "shop", "Grace Hopper")), l.deposit(withPassport), l.deposit(ada)
+		l.setFlags(held, `{"hold":true}`)
+		receipt := l.callByID("DELETE", erased, "").want(t, 200, "").body
+		l.powerCut("n1") // with the audit log in a file
+		l.resolveLatest([]string{login.ID}, `["display_name"]`, "Cloakroom-Actor", "before")
+		grant := l.mint(toRead(held.ID))
+		l.giveJoinToken("n1")
+		old := copyKeys(t, l.node)
+		oldFolder := l.copyRunning()
+		old.wantFound(oldFolder, "directory entries")
+		secrets := l.replaceKeys(stopped)
+		if found := old.search(l.cfg.Folder); len(found) > 0 {
+			t.Errorf("the old keys open %v", found)
+		}
+
+		// No old token, grant, certificate or proof of the keys counts.
+		l.callByID("GET", held, "").want(t, 401, "unauthenticated")
+		for _, token := range l.made.Tokens {
+			if _, err := l.node.Operators().Authenticate([]byte(secretText(token.Token))); !errors.Is(err, cloakroom.ErrUnauthenticated) {
+				t.Errorf("the old token of %s: %v", token.Principal, err)
+			}
+			if name, err := l.node.Operators().Authenticate(secrets[token.Principal+".token.age"]); name != token.Principal {
+				t.Errorf("the new token of %s: %v", token.Principal, err)
+			}
+		}
+		l.browserListener().browserResolve(grant, held.ID).want(t, 401, "unauthenticated")
+		if view := l.node.DirectoryView(); len(view.JoinTokens) > 0 || !view.PrincipalNamed("shop").Revoked {
+			t.Error("a join token or a principal is left")
+		}
+		l.wantClusterPortRefuses(oldFolder, old.ring)
+
+		// The data is all there.
+		app := devConfig().Principals
+		app[0].Name = "app-2"
+		l.must(l.node.Declare(t.Context(), nil, app))
+		await(t, "the new audit key is in force", func() bool { return time.Now().After(l.node.Keyring().Replacements()[0].At) })
+		before, err := os.ReadFile(auditFile)
+		l.must(err)
+		l.resolveLatest([]string{login.ID}, `["display_name"]`, "Cloakroom-Actor", "after")
+		if again := l.upsert(200, upsertBody("s1", "shop", "Grace Hopper")); again.ID != login.ID {
+			t.Error("the login has another pseudonym")
+		}
+		l.wantFound(contains("lovelace"), only(held))
+		l.callByID("GET", held, "").wantText(t, passport)
+		l.callByID("DELETE", held, "").want(t, 409, "held")
+		l.callByID("GET", erased, "").want(t, 404, "not-found")
+		if reads := l.node.Trail().History(t.Context(), idOf(t, login.ID), sysapi.ReadersQuery{}).Reads; len(reads) != 2 || reads[0].Actor != "before" || reads[1].Actor != "after" {
+			t.Errorf("the audit log has %+v", reads)
+		}
+		keys, err := client.ParseReceiptKeys([]byte(l.call("GET", "/v1/keys", "").body))
+		l.must(err)
+		for text, compromised := range map[string]bool{receipt: true, l.callByID("DELETE", erased, "").want(t, 200, "").body: false} {
+			if stated, err := keys.Verify([]byte(text)); err != nil || stated.Compromised != compromised {
+				t.Errorf("got %+v, %v; want compromised: %t", stated, err, compromised)
+			}
+		}
+
+		// The old keys open nothing that is written now, and no record once the rewrap has ended.
+		now, id := time.Now().UTC(), idOf(t, login.ID)
+		cipher, err := old.ring.AuditCipher(now.Year(), now.Month())
+		l.must(err)
+		defer cipher.Destroy()
+		cipher.Encrypt(id[:], id[:])
+		if log, _ := os.ReadFile(auditFile); strings.Contains(string(log[len(before):]), base64.RawURLEncoding.EncodeToString(id[:])) {
+			t.Error("the old audit key opens a new line")
+		}
+		if l.readable(old.codec) > 1 || l.readable(l.node.Codec()) != 2 {
+			t.Error("the old keys open a new record")
+		}
+		l.awaitEpoch(2)
+		old.wantNothing(l.cfg.Folder, l.node)
+		l.callByID("GET", held, "").wantText(t, passport)
 	})
-	l.addFields(slowField).want(t, 200, "")
-	l.changeField("display_name", map[string]any{"search": "partial"}).want(t, 200, "")
-	login, held, erased := l.upsert(201, upsertBody("s1", "shop", "Grace Hopper")), l.deposit(withPassport), l.deposit(ada)
-	l.setFlags(held, `{"hold":true}`)
-	receipt := l.callByID("DELETE", erased, "").want(t, 200, "").body
-	l.restart(func() error { return nil }) // with the audit log in a file
-	l.resolveLatest([]string{login.ID}, `["display_name"]`, "Cloakroom-Actor", "before")
-	grant := l.mint(toRead(held.ID))
-	l.cluster.giveJoinToken("n1")
-	old := copyKeys(t, l.node)
-	oldFolder := l.copyRunning()
-	old.wantFound(oldFolder, "directory entries")
-	secrets := l.replaceKeys(stopped)
-	if found := old.search(l.folder); len(found) > 0 {
-		t.Errorf("the old keys open %v", found)
-	}
-
-	// No old token, grant, certificate or proof of the keys counts.
-	l.callByID("GET", held, "").want(t, 401, "unauthenticated")
-	for _, token := range l.cluster.initResult.Tokens {
-		if _, err := l.node.Operators().Authenticate([]byte(secretText(token.Token))); !errors.Is(err, cloakroom.ErrUnauthenticated) {
-			t.Errorf("the old token of %s: %v", token.Principal, err)
-		}
-		if name, err := l.node.Operators().Authenticate(secrets[token.Principal+".token.age"]); name != token.Principal {
-			t.Errorf("the new token of %s: %v", token.Principal, err)
-		}
-	}
-	l.browserListener().browserResolve(grant, held.ID).want(t, 401, "unauthenticated")
-	if view := l.node.DirectoryView(); len(view.JoinTokens) > 0 || !view.PrincipalNamed("shop").Revoked {
-		t.Error("a join token or a principal is left")
-	}
-	l.wantClusterPortRefuses(oldFolder, old.ring)
-
-	// The data is all there.
-	app := devConfig().Principals
-	app[0].Name = "app-2"
-	l.must(l.node.Declare(t.Context(), nil, app))
-	await(t, "the new audit key is in force", func() bool { return time.Now().After(l.node.Keyring().Replacements()[0].At) })
-	before, err := os.ReadFile(auditFile)
-	l.must(err)
-	l.resolveLatest([]string{login.ID}, `["display_name"]`, "Cloakroom-Actor", "after")
-	if again := l.upsert(200, upsertBody("s1", "shop", "Grace Hopper")); again.ID != login.ID {
-		t.Error("the login has another pseudonym")
-	}
-	l.wantFound(contains("lovelace"), only(held))
-	l.callByID("GET", held, "").wantText(t, passport)
-	l.callByID("DELETE", held, "").want(t, 409, "held")
-	l.callByID("GET", erased, "").want(t, 404, "not-found")
-	if reads := l.node.Trail().History(t.Context(), idOf(t, login.ID), sysapi.ReadersQuery{}).Reads; len(reads) != 2 || reads[0].Actor != "before" || reads[1].Actor != "after" {
-		t.Errorf("the audit log has %+v", reads)
-	}
-	keys, err := client.ParseReceiptKeys([]byte(l.call("GET", "/v1/keys", "").body))
-	l.must(err)
-	for text, compromised := range map[string]bool{receipt: true, l.callByID("DELETE", erased, "").want(t, 200, "").body: false} {
-		if stated, err := keys.Verify([]byte(text)); err != nil || stated.Compromised != compromised {
-			t.Errorf("got %+v, %v; want compromised: %t", stated, err, compromised)
-		}
-	}
-
-	// The old keys open nothing that is written now, and no record once the rewrap has ended.
-	now, id := time.Now().UTC(), idOf(t, login.ID)
-	cipher, err := old.ring.AuditCipher(now.Year(), now.Month())
-	l.must(err)
-	defer cipher.Destroy()
-	cipher.Encrypt(id[:], id[:])
-	if log, _ := os.ReadFile(auditFile); strings.Contains(string(log[len(before):]), base64.RawURLEncoding.EncodeToString(id[:])) {
-		t.Error("the old audit key opens a new line")
-	}
-	if l.readable(old.codec) > 1 || l.readable(l.node.Codec()) != 2 {
-		t.Error("the old keys open a new record")
-	}
-	l.awaitEpoch(2)
-	old.wantNothing(l.folder, l.node)
-	l.callByID("GET", held, "").wantText(t, passport)
 }
 
 // wantClusterPortRefuses checks that neither an old certificate nor a proof under the old keys opens the cluster port.
-func (l *singleNode) wantClusterPortRefuses(oldFolder string, stolen *keyring.Keyring) {
+func (l *testCluster) wantClusterPortRefuses(oldFolder string, stolen *keyring.Keyring) {
 	t := l.t
 	chain, err := os.ReadFile(filepath.Join(oldFolder, "node.crt"))
 	l.must(err)
@@ -211,27 +213,25 @@ func (l *singleNode) wantClusterPortRefuses(oldFolder string, stolen *keyring.Ke
 	if _, _, err := open(oldFolder, stolen).CallAt(t.Context(), l.node.ClusterAddr(), uint8(wire.Ping), ping); err == nil {
 		t.Error("an old certificate may make the calls of a guest, and so ask for the keys")
 	}
-	if _, _, err := open(l.folder, stolen).CallNew(t.Context(), l.node.ClusterAddr(), uint8(wire.Ping), ping); !errors.Is(err, peer.ErrRefused) {
+	if _, _, err := open(l.cfg.Folder, stolen).CallNew(t.Context(), l.node.ClusterAddr(), uint8(wire.Ping), ping); !errors.Is(err, peer.ErrRefused) {
 		t.Errorf("a new certificate with the old keys: %v", err)
 	}
 	await(t, "a new certificate with the new keys passes", func() bool {
-		_, _, err := open(l.folder, l.node.Keyring()).CallNew(t.Context(), l.node.ClusterAddr(), uint8(wire.Ping), ping)
+		_, _, err := open(l.cfg.Folder, l.node.Keyring()).CallNew(t.Context(), l.node.ClusterAddr(), uint8(wire.Ping), ping)
 		return err == nil
 	})
 }
 
 func TestNewKeysSayWhatTheyLack(t *testing.T) {
+	t.Parallel()
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for want, prepare := range map[string]func(*testing.T) *singleNode{
-		"no copy of shard 0": func(t *testing.T) *singleNode { return newSingleNode(t, "none") },
-		"level 2":            func(t *testing.T) *singleNode { return newSingleNode(t, "continuous", atLevel(1)) },
-	} {
-		t.Run(want, func(t *testing.T) {
-			l := prepare(t)
-			l.cluster.kill("n1")
+	for want, o := range map[string]options{"no copy of shard 0": {disk: "none"}, "level 2": {disk: "continuous", level: new(1)}} {
+		runBubble(t, want, func(t *testing.T) {
+			l := newCluster(t, o)
+			l.kill("n1")
 			l.startSealed()
 			if _, p := l.planNewKeys(&sysapi.Recipients{Custodians: []string{identity.Recipient().String()}}); !strings.Contains(p.Error, want) {
 				t.Errorf("got %+v", p)
@@ -241,50 +241,47 @@ func TestNewKeysSayWhatTheyLack(t *testing.T) {
 }
 
 func TestNewKeysKeepTheRolesApartUnderDualControl(t *testing.T) {
-	t.Parallel()
-	cfg := initConfig(t)
-	cfg.Settings.RecoveryMode, cfg.Settings.DualControl = "continuous", true
-	cfg.Shards, cfg.SinglePerson, cfg.Shares, cfg.Threshold = 1, false, 3, 2
-	run := folderConfig(cfg)
-	run.Network.Listen = freePort(t)
-	l := &singleNode{folder: cfg.Folder, cluster: &diskCluster{t: t, initResult: mustInit(t, cfg), configs: map[string]node.Config{"n1": run}, nodes: map[string]*diskNode{}}}
-	l.start().waitReady()
-	l.cluster.kill("n1")
-	l.startSealed()
-	people := custodiansFor(t, 0, 6)
-	keys := people.order.Custodians
-	if _, p := l.planNewKeys(&sysapi.Recipients{Custodians: keys[:2]}); !strings.Contains(p.Error, "has dual control") || strings.Contains(p.Error, "--dual-control") {
-		t.Errorf("without recipients for the roles: %+v", p)
-	}
-	_, p := l.planNewKeys(&sysapi.Recipients{Custodians: keys[:2], Operator: keys[2], Access: keys[3:5], Auditor: keys[5]})
-	if p.State != operator.Planned {
-		t.Fatalf("got %+v", p)
-	}
-	holders, opened := []string{"custodian-1", "custodian-2", "operator", "access-1", "access-2", "auditor"}, 0
-	for _, f := range p.Plan.NewKeys.Files {
-		for i, identity := range people.identities {
-			_, err := age.Decrypt(bytes.NewReader(f.Data), identity)
-			if (err == nil) != strings.HasPrefix(f.Name, holders[i]+".") {
-				t.Errorf("%s decrypts %s: %v", holders[i], f.Name, err)
-			}
-			if err == nil {
-				opened++
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous", custodians: true, init: func(cfg *node.InitConfig) { cfg.Settings.DualControl = true }})
+		l.kill("n1")
+		l.startSealed()
+		people := custodiansFor(t, 0, 6)
+		keys := people.order.Custodians
+		if _, p := l.planNewKeys(&sysapi.Recipients{Custodians: keys[:2]}); !strings.Contains(p.Error, "has dual control") || strings.Contains(p.Error, "--dual-control") {
+			t.Errorf("without recipients for the roles: %+v", p)
+		}
+		_, p := l.planNewKeys(&sysapi.Recipients{Custodians: keys[:2], Operator: keys[2], Access: keys[3:5], Auditor: keys[5]})
+		if p.State != operator.Planned {
+			t.Fatalf("got %+v", p)
+		}
+		holders, opened := []string{"custodian-1", "custodian-2", "operator", "access-1", "access-2", "auditor"}, 0
+		for _, f := range p.Plan.NewKeys.Files {
+			for i, identity := range people.identities {
+				_, err := age.Decrypt(bytes.NewReader(f.Data), identity)
+				if (err == nil) != strings.HasPrefix(f.Name, holders[i]+".") {
+					t.Errorf("%s decrypts %s: %v", holders[i], f.Name, err)
+				}
+				if err == nil {
+					opened++
+				}
 			}
 		}
-	}
-	if opened != 8 {
-		t.Errorf("got %d files, want two shares and six tokens", opened)
-	}
+		if opened != 8 {
+			t.Errorf("got %d files, want two shares and six tokens", opened)
+		}
+	})
 }
 
 func TestAShareWithNothingToAccept(t *testing.T) {
-	l, order := newSingleNode(t, "continuous"), operator.RecoveryOrder{AcceptUnknownErasures: true}
-	_, err := l.node.Operators().OrderRecovery(t.Context(), order, l.share(0))
-	wantRefusal(t, "without a restore", err, cloakroom.ErrState, "not restored")
-	r := l.restore(takeBackup(t, l.node, full)).accept()
-	if told, err := r.node.Operators().OrderRecovery(t.Context(), order, l.share(2)); err != nil || !told.Accepted {
-		t.Errorf("after the acceptance: %+v, %v", told, err)
-	}
-	_, err = r.node.Operators().OrderRecovery(t.Context(), order, []byte("no share"))
-	wantRefusal(t, "a wrong share", err, cloakroom.ErrShare, "")
+	bubble(t, func(t *testing.T) {
+		l, order := newCluster(t, options{disk: "continuous"}), operator.RecoveryOrder{AcceptUnknownErasures: true}
+		_, err := l.node.Operators().OrderRecovery(t.Context(), order, l.share(0))
+		wantRefusal(t, "without a restore", err, cloakroom.ErrState, "not restored")
+		r := l.restore(takeBackup(t, l.node, full)).accept()
+		if told, err := r.node.Operators().OrderRecovery(t.Context(), order, l.share(2)); err != nil || !told.Accepted {
+			t.Errorf("after the acceptance: %+v, %v", told, err)
+		}
+		_, err = r.node.Operators().OrderRecovery(t.Context(), order, []byte("no share"))
+		wantRefusal(t, "a wrong share", err, cloakroom.ErrShare, "")
+	})
 }

@@ -1,13 +1,9 @@
 package node_test
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -19,55 +15,7 @@ import (
 	"cloakroom/node"
 )
 
-// testNode is a running node with the dev schema and a caller who may do everything.
-type testNode struct {
-	t    *testing.T
-	node *node.Node
-	url  string
-	logs *logBuffer
-}
-
 const allToken = "token-of-the-one-who-may-do-all"
-
-// mustStart starts a node on a free port, and closes it when the test ends. change may alter the
-// configuration.
-func mustStart(t *testing.T, change func(*node.Config)) *testNode {
-	t.Helper()
-	h, err := startNode(t.Context(), change)
-	if err != nil {
-		t.Fatalf("start node: %v", err)
-	}
-	t.Cleanup(func() {
-		if err := h.node.Close(); err != nil {
-			t.Errorf("close node: %v", err)
-		}
-		if t.Failed() {
-			t.Logf("the log of %s:\n%s", h.url, h.logs)
-		}
-		h.node = nil // testing keeps this function, and what it refers to, until all parallel tests have ended
-	})
-	h.t = t
-	return h
-}
-
-// startNode is like mustStart, but the caller closes the node.
-func startNode(ctx context.Context, change func(*node.Config)) (*testNode, error) {
-	h := &testNode{logs: &logBuffer{}}
-	cfg := devConfig()
-	cfg.Logger = slog.New(slog.NewTextHandler(h.logs, nil))
-	if change != nil {
-		change(&cfg)
-	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	h.url = "http://" + listener.Addr().String()
-	if h.node, err = node.New(ctx, cfg); err != nil {
-		return nil, errors.Join(err, listener.Close())
-	}
-	return h, h.node.Serve(listener)
-}
 
 // response is an HTTP response with its body read.
 type response struct {
@@ -96,7 +44,7 @@ func (h *testNode) call(method, path, body string, headers ...string) response {
 	for i := 0; i < len(headers); i += 2 {
 		req.Header.Set(headers[i], headers[i+1])
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := h.client.Do(req)
 	if err != nil {
 		h.t.Fatalf("%s %s: %v", method, path, err)
 	}
@@ -196,7 +144,8 @@ func (h *testNode) resolveLatest(ids []string, fields string, headers ...string)
 const ada = `{"fields":{"display_name":"Ada Lovelace","email":"ada@example.org"}}`
 
 func TestDepositResolveErase(t *testing.T) {
-	h := sharedNode(t)
+	t.Parallel()
+	h := mustStart(t, allowEvents)
 	d := h.deposit(ada)
 	other := h.deposit(`{"fields":{"email":"grace@example.org"}}`)
 	unknown := "00000000-0000-4000-8000-000000000001"
@@ -223,133 +172,146 @@ func TestDepositResolveErase(t *testing.T) {
 }
 
 func TestErasingAgainGivesTheSameReceipt(t *testing.T) {
-	h := sharedNode(t)
-	d := h.deposit(ada)
-	first := h.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 200, "")
-	second := h.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 200, "")
-	if first.body != second.body {
-		t.Error("the second receipt differs from the first")
-	}
-	h.call("DELETE", "/v1/subjects/00000000-0000-4000-8000-000000000001", "").want(t, 404, "not-found")
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, allowEvents)
+		d := h.deposit(ada)
+		first := h.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 200, "")
+		second := h.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 200, "")
+		if first.body != second.body {
+			t.Error("the second receipt differs from the first")
+		}
+		h.call("DELETE", "/v1/subjects/00000000-0000-4000-8000-000000000001", "").want(t, 404, "not-found")
+	})
 }
 
 func TestGetPutPatch(t *testing.T) {
-	h := sharedNode(t)
-	id := "/v1/subjects/" + newID()
-	h.call("PUT", id, ada).want(t, 201, "")
-	put := h.call("PUT", id, `{"fields":{"display_name":"Ada King"}}`).want(t, 200, "")
-	var d deposited
-	put.decode(t, &d)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, allowEvents)
+		id := "/v1/subjects/" + newID()
+		h.call("PUT", id, ada).want(t, 201, "")
+		put := h.call("PUT", id, `{"fields":{"display_name":"Ada King"}}`).want(t, 200, "")
+		var d deposited
+		put.decode(t, &d)
 
-	got := h.call("GET", id+"?fields=display_name,email", "").want(t, 200, "")
-	var s struct {
-		Version string
-		Fields  map[string]any
-	}
-	got.decode(t, &s)
-	if s.Version != d.Version || s.Fields["display_name"] != "Ada King" || len(s.Fields) != 1 {
-		t.Errorf("after replacing: got version %q, %d fields", s.Version, len(s.Fields))
-	}
+		got := h.call("GET", id+"?fields=display_name,email", "").want(t, 200, "")
+		var s struct {
+			Version string
+			Fields  map[string]any
+		}
+		got.decode(t, &s)
+		if s.Version != d.Version || s.Fields["display_name"] != "Ada King" || len(s.Fields) != 1 {
+			t.Errorf("after replacing: got version %q, %d fields", s.Version, len(s.Fields))
+		}
 
-	h.call("PATCH", id, `{"fields":{"email":"ada@example.com"}}`, "If-Match", `"0000000000000000"`).want(t, 412, "version")
-	h.call("PATCH", id, `{"fields":{"email":"ada@example.com","display_name":null}}`, "If-Match", `"`+d.Version+`"`).want(t, 200, "")
-	got = h.call("GET", id, "").want(t, 200, "")
-	s.Fields = nil
-	got.decode(t, &s)
-	if s.Fields["email"] != "ada@example.com" || len(s.Fields) != 1 {
-		t.Errorf("after the patch: got %d fields", len(s.Fields))
-	}
-	h.call("PATCH", "/v1/subjects/00000000-0000-4000-8000-000000000001", `{"fields":{"email":"a@example.org"}}`).want(t, 404, "not-found")
+		h.call("PATCH", id, `{"fields":{"email":"ada@example.com"}}`, "If-Match", `"0000000000000000"`).want(t, 412, "version")
+		h.call("PATCH", id, `{"fields":{"email":"ada@example.com","display_name":null}}`, "If-Match", `"`+d.Version+`"`).want(t, 200, "")
+		got = h.call("GET", id, "").want(t, 200, "")
+		s.Fields = nil
+		got.decode(t, &s)
+		if s.Fields["email"] != "ada@example.com" || len(s.Fields) != 1 {
+			t.Errorf("after the patch: got %d fields", len(s.Fields))
+		}
+		h.call("PATCH", "/v1/subjects/00000000-0000-4000-8000-000000000001", `{"fields":{"email":"a@example.org"}}`).want(t, 404, "not-found")
+	})
 }
 
 func TestIdempotencyKey(t *testing.T) {
-	h := sharedNode(t)
-	key, other := newKey(), newKey()
-	first := h.deposit(ada, "Idempotency-Key", key)
-	again := h.deposit(ada, "Idempotency-Key", key)
-	if first != again {
-		t.Errorf("retry: got another subject or version")
-	}
-	h.call("POST", "/v1/subjects", `{"fields":{"display_name":"Somebody Else"}}`, "Idempotency-Key", key).want(t, 422, "idempotency")
-	if d := h.deposit(ada, "Idempotency-Key", other); d.ID == first.ID {
-		t.Errorf("another key: got the same subject")
-	}
-	h.call("DELETE", "/v1/subjects/"+first.ID, "").want(t, 200, "")
-	h.call("POST", "/v1/subjects", ada, "Idempotency-Key", key).want(t, 409, "erased")
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, allowEvents)
+		key, other := newKey(), newKey()
+		first := h.deposit(ada, "Idempotency-Key", key)
+		again := h.deposit(ada, "Idempotency-Key", key)
+		if first != again {
+			t.Errorf("retry: got another subject or version")
+		}
+		h.call("POST", "/v1/subjects", `{"fields":{"display_name":"Somebody Else"}}`, "Idempotency-Key", key).want(t, 422, "idempotency")
+		if d := h.deposit(ada, "Idempotency-Key", other); d.ID == first.ID {
+			t.Errorf("another key: got the same subject")
+		}
+		h.call("DELETE", "/v1/subjects/"+first.ID, "").want(t, 200, "")
+		h.call("POST", "/v1/subjects", ada, "Idempotency-Key", key).want(t, 409, "erased")
+	})
 }
 
 // The same key and body with another method is another request: a PUT removes
 // what a PATCH keeps.
 func TestKeyOfAPatchIsNotThatOfAPut(t *testing.T) {
-	h := sharedNode(t)
-	key := newKey()
-	d := h.deposit(ada)
-	body := `{"fields":{"display_name":"Ada King"}}`
-	h.call("PATCH", "/v1/subjects/"+d.ID, body, "Idempotency-Key", key).want(t, 200, "")
-	h.call("PUT", "/v1/subjects/"+d.ID, body, "Idempotency-Key", key).want(t, 422, "idempotency")
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, allowEvents)
+		key := newKey()
+		d := h.deposit(ada)
+		body := `{"fields":{"display_name":"Ada King"}}`
+		h.call("PATCH", "/v1/subjects/"+d.ID, body, "Idempotency-Key", key).want(t, 200, "")
+		h.call("PUT", "/v1/subjects/"+d.ID, body, "Idempotency-Key", key).want(t, 422, "idempotency")
+	})
 }
 
 func TestBatchDepositsWholeItems(t *testing.T) {
-	h := sharedNode(t)
-	erased := h.deposit(ada)
-	h.call("DELETE", "/v1/subjects/"+erased.ID, "").want(t, 200, "")
-	var out struct {
-		Results []struct {
-			ID      string
-			Version string
-			Problem json.RawMessage
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, allowEvents)
+		erased := h.deposit(ada)
+		h.call("DELETE", "/v1/subjects/"+erased.ID, "").want(t, 200, "")
+		var out struct {
+			Results []struct {
+				ID      string
+				Version string
+				Problem json.RawMessage
+			}
 		}
-	}
-	body := `{"subjects":[{"fields":{"display_name":"One"}},{"id":"` + erased.ID + `","fields":{"display_name":"Two"}},{"fields":{"display_name":"Three"}}]}`
-	h.call("POST", "/v1/subjects/batch", body).want(t, 200, "").decode(t, &out)
-	if len(out.Results) != 3 || out.Results[1].Problem == nil || out.Results[0].ID == "" {
-		t.Fatalf("results: got %d, want 3 with a problem in the second", len(out.Results))
-	}
-	p := h.resolve([]string{out.Results[0].ID, out.Results[2].ID}, `["display_name"]`)
-	if len(p.Subjects) != 2 {
-		t.Errorf("resolved %d of the 2 that were written", len(p.Subjects))
-	}
-	body = `{"subjects":[{"fields":{"display_name":"One"}},{"fields":{"email":"nonsense"}},{"fields":{"phone":"12"}}]}`
-	refused := h.call("POST", "/v1/subjects/batch", body).want(t, 422, "schema")
-	if !strings.Contains(refused.body, "email") || !strings.Contains(refused.body, "phone") || strings.Contains(refused.body, "nonsense") {
-		t.Error("the problem must name both faulty fields and no value")
-	}
+		body := `{"subjects":[{"fields":{"display_name":"One"}},{"id":"` + erased.ID + `","fields":{"display_name":"Two"}},{"fields":{"display_name":"Three"}}]}`
+		h.call("POST", "/v1/subjects/batch", body).want(t, 200, "").decode(t, &out)
+		if len(out.Results) != 3 || out.Results[1].Problem == nil || out.Results[0].ID == "" {
+			t.Fatalf("results: got %d, want 3 with a problem in the second", len(out.Results))
+		}
+		p := h.resolve([]string{out.Results[0].ID, out.Results[2].ID}, `["display_name"]`)
+		if len(p.Subjects) != 2 {
+			t.Errorf("resolved %d of the 2 that were written", len(p.Subjects))
+		}
+		body = `{"subjects":[{"fields":{"display_name":"One"}},{"fields":{"email":"nonsense"}},{"fields":{"phone":"12"}}]}`
+		refused := h.call("POST", "/v1/subjects/batch", body).want(t, 422, "schema")
+		if !strings.Contains(refused.body, "email") || !strings.Contains(refused.body, "phone") || strings.Contains(refused.body, "nonsense") {
+			t.Error("the problem must name both faulty fields and no value")
+		}
+	})
 }
 
 func TestMaskedGrantsSeeMasks(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) {
-		cfg.Principals = append(cfg.Principals, node.Principal{Name: "masked", Token: []byte("token-masked"), Grant: directory.Grant{
-			Actions: []directory.Action{directory.Resolve}, AllFields: true, AllDomains: true, Form: directory.FormMasked,
-		}})
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, func(cfg *node.Config) {
+			cfg.Principals = append(cfg.Principals, node.Principal{Name: "masked", Token: []byte("token-masked"), Grant: directory.Grant{
+				Actions: []directory.Action{directory.Resolve}, AllFields: true, AllDomains: true, Form: directory.FormMasked,
+			}})
+		})
+		d := h.deposit(ada)
+		auth := []string{"Authorization", "Bearer token-masked"}
+		p := h.resolve([]string{d.ID}, `["display_name"]`, auth...)
+		if got := p.Subjects[d.ID]["display_name"]; got == "Ada Lovelace" || got == nil {
+			t.Errorf("masked grant: got the value or nothing")
+		}
+		h.call("POST", "/v1/resolve", `{"ids":["`+d.ID+`"],"fields":["display_name"],"form":"plain"}`, auth...).want(t, 403, "denied")
+		// A request for an unsupported lesser form must not return the full value.
+		h.call("POST", "/v1/resolve", `{"ids":["`+d.ID+`"],"fields":["display_name"],"form":"present"}`, auth...).want(t, 403, "denied")
+		h.call("DELETE", "/v1/subjects/"+d.ID, "", auth...).want(t, 403, "denied")
 	})
-	d := h.deposit(ada)
-	auth := []string{"Authorization", "Bearer token-masked"}
-	p := h.resolve([]string{d.ID}, `["display_name"]`, auth...)
-	if got := p.Subjects[d.ID]["display_name"]; got == "Ada Lovelace" || got == nil {
-		t.Errorf("masked grant: got the value or nothing")
-	}
-	h.call("POST", "/v1/resolve", `{"ids":["`+d.ID+`"],"fields":["display_name"],"form":"plain"}`, auth...).want(t, 403, "denied")
-	// A request for an unsupported lesser form must not return the full value.
-	h.call("POST", "/v1/resolve", `{"ids":["`+d.ID+`"],"fields":["display_name"],"form":"present"}`, auth...).want(t, 403, "denied")
-	h.call("DELETE", "/v1/subjects/"+d.ID, "", auth...).want(t, 403, "denied")
 }
 
 // A JSON string is a JSON value: what is deposited is what comes back.
 func TestJSONFieldKeepsAString(t *testing.T) {
-	h := sharedNode(t)
-	for _, value := range []string{`"123"`, `"{\"street\":\"Main\"}"`, `{"street":"Main"}`, `"Main Street 1"`} {
-		a := h.call("POST", "/v1/subjects", `{"fields":{"address":`+value+`}}`)
-		if a.status != 201 {
-			t.Errorf("%s: status %d", value, a.status)
-			continue
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, allowEvents)
+		for _, value := range []string{`"123"`, `"{\"street\":\"Main\"}"`, `{"street":"Main"}`, `"Main Street 1"`} {
+			a := h.call("POST", "/v1/subjects", `{"fields":{"address":`+value+`}}`)
+			if a.status != 201 {
+				t.Errorf("%s: status %d", value, a.status)
+				continue
+			}
+			var d deposited
+			a.decode(t, &d)
+			got := h.call("GET", "/v1/subjects/"+d.ID, "").want(t, 200, "")
+			want := `"fields":{"address":` + value + `}}`
+			if len(got.body) < len(want) || got.body[len(got.body)-len(want):] != want {
+				t.Errorf("%s came back as another value", value)
+			}
 		}
-		var d deposited
-		a.decode(t, &d)
-		got := h.call("GET", "/v1/subjects/"+d.ID, "").want(t, 200, "")
-		want := `"fields":{"address":` + value + `}}`
-		if len(got.body) < len(want) || got.body[len(got.body)-len(want):] != want {
-			t.Errorf("%s came back as another value", value)
-		}
-	}
+	})
 }

@@ -1,13 +1,10 @@
 package node_test
 
 import (
-	"context"
 	"crypto/ed25519"
 	"encoding/json"
 	"io"
-	"net"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -19,88 +16,75 @@ import (
 // TestDocumentsAreAsDescribed checks the documents that this package writes against the OpenAPI
 // description. Package api does the same for the HTTP server.
 func TestDocumentsAreAsDescribed(t *testing.T) {
-	t.Parallel()
-	doc := described.Load(t, "../docs/openapi.yaml")
-	h := mustStart(t, nil)
-	d := h.deposit(ada)
-	retire := `{"epoch":1,"fields":[{"name":"nick","type":"text","max_retention":"24h","purposes":["display"]}]}`
-	for _, c := range []struct{ schema, method, path, body string }{
-		{"Flags", "PATCH", "/v1/subjects/" + d.ID + "/flags", `{"objections":{"*":true}}`},
-		{"FieldsReceipt", "DELETE", "/v1/subjects/" + d.ID + "/fields?fields=email", ""},
-		{"Report", "GET", "/v1/subjects/" + d.ID + "/report", ""},
-		{"Schema", "GET", "/v1/schema", ""},
-		{"Schema", "PUT", "/v1/schema", retire},
-		{"Keys", "GET", "/v1/keys", ""},
-		{"Status", "GET", "/v1/sys/status", ""},
-		{"Ready", "GET", "/readyz", ""},
-		{"Ready", "GET", "/readyz?verbose", ""},
-		{"Receipt", "DELETE", "/v1/subjects/" + d.ID, ""},
-		{"FilesReceipt", "GET", "/v1/subjects/" + d.ID + "/receipt", ""},
-	} {
-		a := h.call(c.method, c.path, c.body).want(t, 200, "")
-		var content any
-		a.decode(t, &content)
-		if err := doc.Components.Schemas[c.schema].Value.VisitJSON(content); err != nil {
-			t.Errorf("%s %s: %v", c.method, c.path, err)
+	bubble(t, func(t *testing.T) {
+		doc := described.Load(t, "../docs/openapi.yaml")
+		h := mustStart(t)
+		d := h.deposit(ada)
+		retire := `{"epoch":1,"fields":[{"name":"nick","type":"text","max_retention":"24h","purposes":["display"]}]}`
+		for _, c := range []struct{ schema, method, path, body string }{
+			{"Flags", "PATCH", "/v1/subjects/" + d.ID + "/flags", `{"objections":{"*":true}}`},
+			{"FieldsReceipt", "DELETE", "/v1/subjects/" + d.ID + "/fields?fields=email", ""},
+			{"Report", "GET", "/v1/subjects/" + d.ID + "/report", ""},
+			{"Schema", "GET", "/v1/schema", ""},
+			{"Schema", "PUT", "/v1/schema", retire},
+			{"Keys", "GET", "/v1/keys", ""},
+			{"Status", "GET", "/v1/sys/status", ""},
+			{"Ready", "GET", "/readyz", ""},
+			{"Ready", "GET", "/readyz?verbose", ""},
+			{"Receipt", "DELETE", "/v1/subjects/" + d.ID, ""},
+			{"FilesReceipt", "GET", "/v1/subjects/" + d.ID + "/receipt", ""},
+		} {
+			a := h.call(c.method, c.path, c.body).want(t, 200, "")
+			var content any
+			a.decode(t, &content)
+			if err := doc.Components.Schemas[c.schema].Value.VisitJSON(content); err != nil {
+				t.Errorf("%s %s: %v", c.method, c.path, err)
+			}
 		}
-	}
+	})
 }
 
 // TestAReceiptCanBeVerified verifies a receipt with nothing but the OpenAPI description.
 func TestAReceiptCanBeVerified(t *testing.T) {
-	h := sharedNode(t)
-	d := h.deposit(ada)
-	var receipt struct {
-		Receipt           json.RawMessage
-		Signed, Signature []byte
-		Key               string
-	}
-	h.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 200, "").decode(t, &receipt)
-	var keys struct {
-		Keys []struct {
-			ID  string
-			Key []byte
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, allowEvents)
+		d := h.deposit(ada)
+		var receipt struct {
+			Receipt           json.RawMessage
+			Signed, Signature []byte
+			Key               string
 		}
-	}
-	h.call("GET", "/v1/keys", "").want(t, 200, "").decode(t, &keys)
-	if len(keys.Keys) != 1 || keys.Keys[0].ID != receipt.Key {
-		t.Fatalf("the receipt is signed with key %s; published: %+v", receipt.Key, keys.Keys)
-	}
-	text := append([]byte("cloakroom/v1/erasure-receipt\x00"), receipt.Signed...)
-	if !ed25519.Verify(keys.Keys[0].Key, text, receipt.Signature) {
-		t.Error("the signature does not hold")
-	}
-	if string(receipt.Receipt) != string(receipt.Signed) {
-		t.Errorf("shown %s, signed %s", receipt.Receipt, receipt.Signed)
-	}
+		h.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 200, "").decode(t, &receipt)
+		var keys struct {
+			Keys []struct {
+				ID  string
+				Key []byte
+			}
+		}
+		h.call("GET", "/v1/keys", "").want(t, 200, "").decode(t, &keys)
+		if len(keys.Keys) != 1 || keys.Keys[0].ID != receipt.Key {
+			t.Fatalf("the receipt is signed with key %s; published: %+v", receipt.Key, keys.Keys)
+		}
+		text := append([]byte("cloakroom/v1/erasure-receipt\x00"), receipt.Signed...)
+		if !ed25519.Verify(keys.Keys[0].Key, text, receipt.Signature) {
+			t.Error("the signature does not hold")
+		}
+		if string(receipt.Receipt) != string(receipt.Signed) {
+			t.Errorf("shown %s, signed %s", receipt.Receipt, receipt.Signed)
+		}
+	})
 }
 
 // TestOperatorPortIsAsDescribed makes every operator call to a single-person cluster.
 func TestOperatorPortIsAsDescribed(t *testing.T) {
 	t.Parallel()
 	doc := described.Load(t, "../docs/operator.yaml")
-	cfg := initConfig(t)
-	cfg.Shards = 1
-	made := mustInit(t, cfg)
-	n := openNode(t, folderConfig(cfg))
-	socket, err := net.Listen("unix", filepath.Join(t.TempDir(), "door"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.ServeOperators(socket); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Run(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	s := newCluster(t, options{disk: "continuous"})
+	made, way := s.made, s.operatorTransport()
 	tokens := map[string]string{"": ""}
 	for _, token := range made.Tokens {
 		tokens[token.Principal] = secretText(token.Token)
 	}
-	way := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
-		return net.Dial("unix", socket.Addr().String())
-	}}
-	defer way.CloseIdleConnections()
 	there, called := 0, map[string]bool{}
 	for _, call := range operatorCalls(t, secretText(made.Shares[0])) {
 		e := exchangeWith(t, way, tokens[call.who], call.method, call.path, call.body)
@@ -204,7 +188,7 @@ func operatorCalls(t *testing.T, share string) []operatorCall {
 		{"access", "POST", "/v1/sys/approvals/approve", `{"hash":"` + none + `"}`, 404},
 		{"auditor", "POST", "/v1/sys/approvals/reject", `{"hash":"` + none + `"}`, 404},
 		{"access", "GET", "/v1/sys/domains", "", 200},
-		{"auditor", "POST", "/v1/sys/domains", `{"name":"shop"}`, 200},
+		{"auditor", "POST", "/v1/sys/domains", `{"name":"school"}`, 200},
 		{"operator", "GET", "/v1/sys/audit/heads", "", 200},
 		{"auditor", "POST", "/v1/sys/audit/readers", `{"subject":"` + newID() + `"}`, 200},
 		{"operator", "POST", "/v1/sys/audit/readers", `{"subject":"` + newID() + `"}`, 403},

@@ -55,167 +55,177 @@ func (h *testNode) wantServed(want bool, d deposited, purpose string) {
 }
 
 func TestARestrictionHoldsOnEveryNodeAndForEveryPseudonym(t *testing.T) {
-	nodes, who := sharedCluster(t), newKey()
-	h := nodes[0]
-	first, alias := h.post("", 201, upsertBody(who, "", "Ada")), h.post("", 201, upsertBody(who, "shop", "Ada"))
-	h.setFlags(first, `{"objections":{"display":false}}`)
-	cache := subscribe(t, nodes[2].clientWith(allToken, nil), "")
-	cache.waitCaughtUp()
-	clear(cache.changed)
-	resets := cache.resets
-	everywhere := func(want bool, purpose string) {
-		t.Helper()
-		for _, h := range nodes {
-			h.wantServed(want, first, purpose)
-			h.wantServed(want, alias, purpose)
+	bubble(t, func(t *testing.T) {
+		nodes, who := mustStartCluster(t, 3, allowEvents, withOperators), newKey()
+		h := nodes[0]
+		first, alias := h.post("", 201, upsertBody(who, "", "Ada")), h.post("", 201, upsertBody(who, "shop", "Ada"))
+		h.setFlags(first, `{"objections":{"display":false}}`)
+		cache := subscribe(t, nodes[2].clientWith(allToken, nil), "")
+		cache.waitCaughtUp()
+		clear(cache.changed)
+		resets := cache.resets
+		everywhere := func(want bool, purpose string) {
+			t.Helper()
+			for _, h := range nodes {
+				h.wantServed(want, first, purpose)
+				h.wantServed(want, alias, purpose)
+			}
 		}
-	}
-	h.setFlags(alias, `{"restrictions":{"display":true},"objections":{"display":true}}`)
-	everywhere(false, "display")
-	everywhere(false, "")
-	cache.readUntil("caches are told", func() bool { return cache.changed[first.ID] && cache.changed[alias.ID] || cache.resets > resets })
-	for _, h := range nodes {
-		await(t, "another purpose is served", func() bool { return h.callSubject("GET", alias, "", "", "Cloakroom-Purpose", "support").status == 200 })
-	}
-	h.callSubject("PUT", first, "", ada).want(t, 200, "")
-	h.setFlags(first, `{"restrictions":{"display":false}}`)
-	everywhere(false, "display")
-	h.setFlags(first, `{"objections":{"display":false},"restrictions":{"*":true}}`)
-	everywhere(false, "support")
-	h.setFlags(first, `{"restrictions":{"*":false}}`)
-	everywhere(true, "")
+		h.setFlags(alias, `{"restrictions":{"display":true},"objections":{"display":true}}`)
+		everywhere(false, "display")
+		everywhere(false, "")
+		cache.readUntil("caches are told", func() bool { return cache.changed[first.ID] && cache.changed[alias.ID] || cache.resets > resets })
+		for _, h := range nodes {
+			await(t, "another purpose is served", func() bool { return h.callSubject("GET", alias, "", "", "Cloakroom-Purpose", "support").status == 200 })
+		}
+		h.callSubject("PUT", first, "", ada).want(t, 200, "")
+		h.setFlags(first, `{"restrictions":{"display":false}}`)
+		everywhere(false, "display")
+		h.setFlags(first, `{"objections":{"display":false},"restrictions":{"*":true}}`)
+		everywhere(false, "support")
+		h.setFlags(first, `{"restrictions":{"*":false}}`)
+		everywhere(true, "")
+	})
 }
 
 // A resolve looks up missing ids a second time, including restricted ones.
 func TestARestrictionHoldsWhenTheViewGoesStaleDuringARead(t *testing.T) {
-	t.Parallel()
-	var armed, lapsed atomic.Bool
-	start := time.Now().Add(-time.Hour)
-	h := mustStartCluster(t, 1, func(cfg *node.Config) {
-		cfg.Shards, cfg.Uptime = 1, func() time.Duration {
-			if armed.Load() {
-				if stack := string(debug.Stack()); strings.Contains(stack, ".fetchWithoutFields(") && strings.Contains(stack, ".Stale(") {
-					lapsed.Store(true)
-					return time.Since(start) + time.Hour
+	bubble(t, func(t *testing.T) {
+		var armed, lapsed atomic.Bool
+		start := time.Now().Add(-time.Hour)
+		h := mustStartCluster(t, 1, func(cfg *node.Config) {
+			cfg.Shards, cfg.Uptime = 1, func() time.Duration {
+				if armed.Load() {
+					if stack := string(debug.Stack()); strings.Contains(stack, ".fetchWithoutFields(") && strings.Contains(stack, ".Stale(") {
+						lapsed.Store(true)
+						return time.Since(start) + time.Hour
+					}
 				}
+				return time.Since(start)
 			}
-			return time.Since(start)
-		}
-	})[0]
-	restricted, other := h.deposit(ada), h.deposit(ada)
-	h.setFlags(restricted, `{"restrictions":{"*":true}}`)
-	armed.Store(true)
-	defer armed.Store(false)
-	await(t, "the lease ends during the second look", func() bool {
-		var p page
-		a := h.call("POST", "/v1/resolve", `{"fields":["email"],"ids":["`+restricted.ID+`","`+other.ID+`"]}`, "Cloakroom-Consistency", "linearizable")
-		if a.decode(t, &p); p.Subjects[restricted.ID] != nil {
-			t.Fatal("the restricted person was served")
-		}
-		return lapsed.Load() && len(p.Subjects) == 1
+		})[0]
+		restricted, other := h.deposit(ada), h.deposit(ada)
+		h.setFlags(restricted, `{"restrictions":{"*":true}}`)
+		armed.Store(true)
+		defer armed.Store(false)
+		await(t, "the lease ends during the second look", func() bool {
+			var p page
+			a := h.call("POST", "/v1/resolve", `{"fields":["email"],"ids":["`+restricted.ID+`","`+other.ID+`"]}`, "Cloakroom-Consistency", "linearizable")
+			if a.decode(t, &p); p.Subjects[restricted.ID] != nil {
+				t.Fatal("the restricted person was served")
+			}
+			return lapsed.Load() && len(p.Subjects) == 1
+		})
 	})
 }
 
 func TestALegalHoldKeepsEveryValue(t *testing.T) {
-	h := startShops(t)
-	d, alias := h.post("", 201, upsertBody("s1", "", "Ada")), h.post("", 201, upsertBody("s1", "shop", "Ada"))
-	h.setFlags(alias, `{"hold":true}`)
-	h.post("", 200, upsertBody("s1", "", "Other"))
-	h.post("", 201, `{"issuer":"`+issuer+`","subject":"s1","domain":"clinic","fields":{"email":"a@example.org"}}`)
-	h.tie(d, sourceMember("second", "x")).want(t, 200, "")
-	for _, p := range []deposited{d, alias} {
-		h.callSubject("DELETE", p, "", "").want(t, 409, "held")
-		h.callSubject("DELETE", p, "?block_source=true", "").want(t, 409, "held")
-		h.callSubject("DELETE", p, "/fields?fields=display_name", "").want(t, 409, "held")
-		h.callSubject("PATCH", p, "", `{"fields":{"display_name":null}}`).want(t, 409, "held")
-	}
-	h.callSubject("PUT", d, "", `{"fields":{"email":"b@example.org"}}`).want(t, 409, "held")
-	h.callSubject("PUT", d, "", `{"fields":{"email":"b@example.org"},"domain":"shop"}`, asShop...).want(t, 409, "conflict")
-	h.callWithRetry("PUT", bySource, upsertBody("s1", "", "Other")).want(t, 409, "held")
-	_ = h.node.EraseInShard(t.Context(), d.ID) // an erasure that was under way
-	h.wantValues(d, "Ada")
-	h.callSubject("PATCH", alias, "/flags", `{"hold":false}`, asShop...).want(t, 403, "denied")
-	h.setFlags(d, `{"hold":false,"objections":{"*":true}}`)
-	h.callSubject("DELETE", alias, "", "").want(t, 200, "")
-	h.callSubject("PATCH", d, "/flags", `{"hold":true}`).want(t, 409, "erased")
-	h.post("", 201, upsertBody("s1", "", "Ada")) // the refused erasure blocked nothing
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withTwoShops)
+		d, alias := h.post("", 201, upsertBody("s1", "", "Ada")), h.post("", 201, upsertBody("s1", "shop", "Ada"))
+		h.setFlags(alias, `{"hold":true}`)
+		h.post("", 200, upsertBody("s1", "", "Other"))
+		h.post("", 201, `{"issuer":"`+issuer+`","subject":"s1","domain":"clinic","fields":{"email":"a@example.org"}}`)
+		h.tie(d, sourceMember("second", "x")).want(t, 200, "")
+		for _, p := range []deposited{d, alias} {
+			h.callSubject("DELETE", p, "", "").want(t, 409, "held")
+			h.callSubject("DELETE", p, "?block_source=true", "").want(t, 409, "held")
+			h.callSubject("DELETE", p, "/fields?fields=display_name", "").want(t, 409, "held")
+			h.callSubject("PATCH", p, "", `{"fields":{"display_name":null}}`).want(t, 409, "held")
+		}
+		h.callSubject("PUT", d, "", `{"fields":{"email":"b@example.org"}}`).want(t, 409, "held")
+		h.callSubject("PUT", d, "", `{"fields":{"email":"b@example.org"},"domain":"shop"}`, asShop...).want(t, 409, "conflict")
+		h.callWithRetry("PUT", bySource, upsertBody("s1", "", "Other")).want(t, 409, "held")
+		_ = h.node.EraseInShard(t.Context(), d.ID) // an erasure that was under way
+		h.wantValues(d, "Ada")
+		h.callSubject("PATCH", alias, "/flags", `{"hold":false}`, asShop...).want(t, 403, "denied")
+		h.setFlags(d, `{"hold":false,"objections":{"*":true}}`)
+		h.callSubject("DELETE", alias, "", "").want(t, 200, "")
+		h.callSubject("PATCH", d, "/flags", `{"hold":true}`).want(t, 409, "erased")
+		h.post("", 201, upsertBody("s1", "", "Ada")) // the refused erasure blocked nothing
+	})
 }
 
 func TestAHoldOnSomebodyWithAnExpiry(t *testing.T) {
-	t.Parallel()
-	var c clock
-	var u uptime
-	h := mustStart(t, func(cfg *node.Config) { cfg.Now, cfg.Uptime, cfg.Shards = c.now, u.now, 1 })
-	const brief = `{"fields":{"display_name":"Ada","email":"a@example.org"},"ttl":{"email":"1h","display_name":"2h"}}`
-	held, other := h.deposit(brief), h.deposit(brief)
-	h.setFlags(held, `{"hold":true}`)
-	sweepUntilGone := func(d deposited) {
-		await(t, "the person is wiped", func() bool {
-			u.advance(2 * time.Hour)
-			sweep(t, h)
-			return h.callSubject("GET", d, "/report", "").status == 404
-		})
-	}
-	c.advance(5 * time.Hour)
-	sweepUntilGone(other)
-	h.wantServed(false, held, "")
-	h.callSubject("PUT", held, "", ada).want(t, 409, "held")
-	if r := h.reportOn(held); r.State != "expired" || len(r.Fields) != 2 || !r.About["email"].Expired {
-		t.Errorf("got %+v, want two expired values", r)
-	}
-	h.setFlags(held, `{"hold":false}`)
-	sweepUntilGone(held)
+	bubble(t, func(t *testing.T) {
+		var c clock
+		var u uptime
+		h := mustStart(t, func(cfg *node.Config) { cfg.Now, cfg.Uptime, cfg.Shards = c.now, u.now, 1 })
+		const brief = `{"fields":{"display_name":"Ada","email":"a@example.org"},"ttl":{"email":"1h","display_name":"2h"}}`
+		held, other := h.deposit(brief), h.deposit(brief)
+		h.setFlags(held, `{"hold":true}`)
+		sweepUntilGone := func(d deposited) {
+			await(t, "the person is wiped", func() bool {
+				u.advance(2 * time.Hour)
+				sweep(t, h)
+				return h.callSubject("GET", d, "/report", "").status == 404
+			})
+		}
+		c.advance(5 * time.Hour)
+		sweepUntilGone(other)
+		h.wantServed(false, held, "")
+		h.callSubject("PUT", held, "", ada).want(t, 409, "held")
+		if r := h.reportOn(held); r.State != "expired" || len(r.Fields) != 2 || !r.About["email"].Expired {
+			t.Errorf("got %+v, want two expired values", r)
+		}
+		h.setFlags(held, `{"hold":false}`)
+		sweepUntilGone(held)
+	})
 }
 
 func TestBlockedSourceStaysBlocked(t *testing.T) {
-	h := startShops(t)
-	d, alias := h.post("", 201, upsertBody("s1", "", "Ada")), h.post("", 201, upsertBody("s1", "shop", "Ada"))
-	h.tie(d, sourceMember("second", "x")).want(t, 200, "")
-	h.callWithRetry("POST", bySource+"/block", sourceMember(issuer, "s1")).want(t, 409, "conflict")
-	receipt := h.callSubject("DELETE", alias, "?block_source=true", "", asShop...).want(t, 200, "").body
-	if !strings.Contains(receipt, `"blocked_sources":2`) || h.callSubject("DELETE", alias, "?block_source=true", "").body != receipt {
-		t.Error("want the same receipt twice, with two blocked sources")
-	}
-	for _, method := range []string{"PUT", "POST"} {
-		h.callWithRetry(method, bySource, upsertBody("s1", "clinic", "Ada")).want(t, 409, "blocked")
-		h.callWithRetry(method, bySource, `{"issuer":"second","subject":"x","fields":{"email":"b@example.org"}}`).want(t, 409, "blocked")
-	}
-	h.tie(h.deposit(ada), sourceMember(issuer, "s1")).want(t, 409, "blocked")
-	h.callWithRetry("POST", bySource+"/unblock", sourceMember(issuer, "s1"), asShop...).want(t, 403, "denied")
-	other := h.post("", 201, upsertBody("s2", "", "Bea"))
-	h.callSubject("DELETE", other, "?block_source=true", "").want(t, 200, "")
-	h.callSubject("DELETE", d, "?block_source=true", "").want(t, 200, "")
-	h.post("/unblock", 200, sourceMember(issuer, "s1"))
-	h.callSubject("DELETE", alias, "?block_source=true", "").want(t, 409, "conflict").wantText(t, "unblocked since")
-	h.callSubject("DELETE", other, "?block_source=true", "").want(t, 200, "")
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withTwoShops)
+		d, alias := h.post("", 201, upsertBody("s1", "", "Ada")), h.post("", 201, upsertBody("s1", "shop", "Ada"))
+		h.tie(d, sourceMember("second", "x")).want(t, 200, "")
+		h.callWithRetry("POST", bySource+"/block", sourceMember(issuer, "s1")).want(t, 409, "conflict")
+		receipt := h.callSubject("DELETE", alias, "?block_source=true", "", asShop...).want(t, 200, "").body
+		if !strings.Contains(receipt, `"blocked_sources":2`) || h.callSubject("DELETE", alias, "?block_source=true", "").body != receipt {
+			t.Error("want the same receipt twice, with two blocked sources")
+		}
+		for _, method := range []string{"PUT", "POST"} {
+			h.callWithRetry(method, bySource, upsertBody("s1", "clinic", "Ada")).want(t, 409, "blocked")
+			h.callWithRetry(method, bySource, `{"issuer":"second","subject":"x","fields":{"email":"b@example.org"}}`).want(t, 409, "blocked")
+		}
+		h.tie(h.deposit(ada), sourceMember(issuer, "s1")).want(t, 409, "blocked")
+		h.callWithRetry("POST", bySource+"/unblock", sourceMember(issuer, "s1"), asShop...).want(t, 403, "denied")
+		other := h.post("", 201, upsertBody("s2", "", "Bea"))
+		h.callSubject("DELETE", other, "?block_source=true", "").want(t, 200, "")
+		h.callSubject("DELETE", d, "?block_source=true", "").want(t, 200, "")
+		h.post("/unblock", 200, sourceMember(issuer, "s1"))
+		h.callSubject("DELETE", alias, "?block_source=true", "").want(t, 409, "conflict").wantText(t, "unblocked since")
+		h.callSubject("DELETE", other, "?block_source=true", "").want(t, 200, "")
 
-	d = h.post("", 201, upsertBody("s1", "", "Ada"))
-	h.callSubject("DELETE", d, "", "").want(t, 200, "")
-	h.callSubject("DELETE", d, "?block_source=true", "").want(t, 409, "conflict")
-	h.post("/block", 200, sourceMember(issuer, "s1"))
-	h.callWithRetry("PUT", bySource, upsertBody("s1", "", "Ada")).want(t, 409, "blocked")
+		d = h.post("", 201, upsertBody("s1", "", "Ada"))
+		h.callSubject("DELETE", d, "", "").want(t, 200, "")
+		h.callSubject("DELETE", d, "?block_source=true", "").want(t, 409, "conflict")
+		h.post("/block", 200, sourceMember(issuer, "s1"))
+		h.callWithRetry("PUT", bySource, upsertBody("s1", "", "Ada")).want(t, 409, "blocked")
+	})
 }
 
 func TestABlockFromLevel2CountsForARepeatedErasure(t *testing.T) {
-	l := newSingleNode(t, "continuous", atLevel(2))
-	d := l.post("", 201, upsertBody("s1", "", "Ada"))
-	l.callSubject("DELETE", d, "?block_source=true", "").want(t, 200, "")
-	l.callSubject("DELETE", d, "?block_source=true", "").want(t, 200, "")
-	l.post("/unblock", 200, sourceMember(issuer, "s1"))
-	l.callSubject("DELETE", d, "?block_source=true", "").want(t, 409, "conflict")
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous", level: new(2)})
+		d := l.post("", 201, upsertBody("s1", "", "Ada"))
+		l.callSubject("DELETE", d, "?block_source=true", "").want(t, 200, "")
+		l.callSubject("DELETE", d, "?block_source=true", "").want(t, 200, "")
+		l.post("/unblock", 200, sourceMember(issuer, "s1"))
+		l.callSubject("DELETE", d, "?block_source=true", "").want(t, 409, "conflict")
+	})
 }
 
 // copyRunning takes a consistent copy of a running node's folder. It reads until two passes agree.
-func (l *singleNode) copyRunning() string {
+func (l *testCluster) copyRunning() string {
 	var files fstest.MapFS
 	await(l.t, "the folder stands still", func() bool {
 		var looks [2]fstest.MapFS
 		for i := range looks {
 			looks[i] = fstest.MapFS{}
-			if fs.WalkDir(os.DirFS(l.folder), ".", func(path string, e fs.DirEntry, err error) error {
+			if fs.WalkDir(os.DirFS(l.cfg.Folder), ".", func(path string, e fs.DirEntry, err error) error {
 				if err == nil && e.Type().IsRegular() {
 					looks[i][path] = new(fstest.MapFile)
-					looks[i][path].Data, err = fs.ReadFile(os.DirFS(l.folder), path)
+					looks[i][path].Data, err = fs.ReadFile(os.DirFS(l.cfg.Folder), path)
 				}
 				return err
 			}) != nil {
@@ -231,85 +241,90 @@ func (l *singleNode) copyRunning() string {
 }
 
 func TestFlagsOutliveALostShardAndAnOlderBackup(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	old, erased := l.deposit(ada), l.post("", 201, upsertBody("s1", "", "Ada"))
-	backup := l.copyRunning() // after a restart, a flag would wait for the lease of the old view
-	lost := l.deposit(ada)
-	for _, d := range []deposited{old, lost} {
-		l.setFlags(d, `{"hold":true,"objections":{"display":true}}`)
-	}
-	receipt := l.callSubject("DELETE", erased, "?block_source=true", "").want(t, 200, "").body
-	l.restart(l.loseShards)
-	if p := l.recover(backup); p.State != operator.Recovered {
-		t.Fatalf("got %+v", p)
-	}
-	l.callSubject("DELETE", lost, "", "").want(t, 409, "held")
-	l.callSubject("PUT", lost, "", ada, "Idempotency-Key", "import")
-	for _, d := range []deposited{old, lost} {
-		l.callSubject("PUT", d, "", `{"fields":{"email":"b@example.org"}}`).want(t, 409, "held")
-		l.wantServed(true, d, "support")
-		l.callByID("GET", d, "", "Cloakroom-Purpose", "display").want(t, 503, "unavailable") // as any unknown id after a loss
-	}
-	l.callWithRetry("PUT", bySource, upsertBody("s1", "", "Ada")).want(t, 409, "blocked")
-	if l.callSubject("DELETE", erased, "?block_source=true", "").body != receipt {
-		t.Error("the receipt is another one")
-	}
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		old, erased := l.deposit(ada), l.post("", 201, upsertBody("s1", "", "Ada"))
+		backup := l.copyRunning() // after a restart, a flag would wait for the lease of the old view
+		lost := l.deposit(ada)
+		for _, d := range []deposited{old, lost} {
+			l.setFlags(d, `{"hold":true,"objections":{"display":true}}`)
+		}
+		receipt := l.callSubject("DELETE", erased, "?block_source=true", "").want(t, 200, "").body
+		l.powerCut("n1", l.loseShards)
+		if p := l.recover(backup); p.State != operator.Recovered {
+			t.Fatalf("got %+v", p)
+		}
+		l.callSubject("DELETE", lost, "", "").want(t, 409, "held")
+		l.callSubject("PUT", lost, "", ada, "Idempotency-Key", "import")
+		for _, d := range []deposited{old, lost} {
+			l.callSubject("PUT", d, "", `{"fields":{"email":"b@example.org"}}`).want(t, 409, "held")
+			l.wantServed(true, d, "support")
+			l.callByID("GET", d, "", "Cloakroom-Purpose", "display").want(t, 503, "unavailable") // as any unknown id after a loss
+		}
+		l.callWithRetry("PUT", bySource, upsertBody("s1", "", "Ada")).want(t, 409, "blocked")
+		if l.callSubject("DELETE", erased, "?block_source=true", "").body != receipt {
+			t.Error("the receipt is another one")
+		}
+	})
 }
 
 func TestAReportShowsNoMoreThanItsGrantReads(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) {
-		withTwoShops(cfg)
-		for name, actions := range map[string][]directory.Action{"blind": {directory.Rights}, "masked": {directory.Rights, directory.Read}} {
-			cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: directory.Grant{
-				Actions: actions, AllFields: true, Domains: node.DomainNumbers(1), Form: directory.FormMasked}})
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, func(cfg *node.Config) {
+			withTwoShops(cfg)
+			for name, actions := range map[string][]directory.Action{"blind": {directory.Rights}, "masked": {directory.Rights, directory.Read}} {
+				cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: directory.Grant{
+					Actions: actions, AllFields: true, Domains: node.DomainNumbers(1), Form: directory.FormMasked}})
+			}
+		})
+		masked := []string{"Authorization", "Bearer token-masked", "Cloakroom-Purpose", "display"}
+		d, alias := h.post("", 201, upsertBody("s1", "clinic", "Ada Lovelace")), h.post("", 201, upsertBody("s1", "shop", "Ada Lovelace"))
+		h.callSubject("GET", d, "", "", asClinic...).want(t, 200, "")
+		h.callSubject("GET", alias, "", "", asShop...).want(t, 200, "")
+		h.setFlags(d, `{"restrictions":{"*":true}}`)
+		r := h.reportOn(alias)
+		if about := r.About["display_name"]; r.ID != alias.ID || r.Fields["display_name"].Text() != "Ada Lovelace" ||
+			fmt.Sprint(about.Purposes) != "[display support]" || about.Expires.IsZero() || about.Since.IsZero() ||
+			len(r.Flags.Restrictions) != 1 || !seenBy(r, "clinic") {
+			t.Errorf("got %+v", r)
+		}
+		if r = h.reportOn(alias, masked...); r.Fields["display_name"].Text() == "Ada Lovelace" || len(r.Withheld) != 5 ||
+			!seenBy(r, "shop") || seenBy(r, "clinic") {
+			t.Errorf("got %+v, want a masked name, five fields withheld, and no reader of another domain", r)
+		}
+		h.callSubject("GET", d, "/report", "", masked...).want(t, 404, "not-found")
+		h.callSubject("PATCH", d, "/flags", `{"hold":true}`, masked...).want(t, 404, "not-found")
+		h.callSubject("GET", alias, "/report", "", asShop...).want(t, 403, "denied")
+		h.callSubject("GET", alias, "/report", "", "Authorization", "Bearer token-blind").want(t, 403, "denied")
+		refusal := h.callSubject("PATCH", d, "/flags", `{"objections":{"`+secretMark+`":true}}`).want(t, 422, "schema").body
+		if strings.Contains(refusal+h.node.AuditLines(), secretMark) {
+			t.Error("an unknown purpose is repeated")
+		}
+		h.callSubject("DELETE", d, "", "").want(t, 200, "")
+		if r = h.reportOn(alias); r.State != "erased" || r.Erased.IsZero() || len(r.Fields) != 0 || !seenBy(r, "clinic") {
+			t.Errorf("got %+v, want the time of the erasure and no value", r)
 		}
 	})
-	masked := []string{"Authorization", "Bearer token-masked", "Cloakroom-Purpose", "display"}
-	d, alias := h.post("", 201, upsertBody("s1", "clinic", "Ada Lovelace")), h.post("", 201, upsertBody("s1", "shop", "Ada Lovelace"))
-	h.callSubject("GET", d, "", "", asClinic...).want(t, 200, "")
-	h.callSubject("GET", alias, "", "", asShop...).want(t, 200, "")
-	h.setFlags(d, `{"restrictions":{"*":true}}`)
-	r := h.reportOn(alias)
-	if about := r.About["display_name"]; r.ID != alias.ID || r.Fields["display_name"].Text() != "Ada Lovelace" ||
-		fmt.Sprint(about.Purposes) != "[display support]" || about.Expires.IsZero() || about.Since.IsZero() ||
-		len(r.Flags.Restrictions) != 1 || !seenBy(r, "clinic") {
-		t.Errorf("got %+v", r)
-	}
-	if r = h.reportOn(alias, masked...); r.Fields["display_name"].Text() == "Ada Lovelace" || len(r.Withheld) != 5 ||
-		!seenBy(r, "shop") || seenBy(r, "clinic") {
-		t.Errorf("got %+v, want a masked name, five fields withheld, and no reader of another domain", r)
-	}
-	h.callSubject("GET", d, "/report", "", masked...).want(t, 404, "not-found")
-	h.callSubject("PATCH", d, "/flags", `{"hold":true}`, masked...).want(t, 404, "not-found")
-	h.callSubject("GET", alias, "/report", "", asShop...).want(t, 403, "denied")
-	h.callSubject("GET", alias, "/report", "", "Authorization", "Bearer token-blind").want(t, 403, "denied")
-	refusal := h.callSubject("PATCH", d, "/flags", `{"objections":{"`+secretMark+`":true}}`).want(t, 422, "schema").body
-	if strings.Contains(refusal+h.node.AuditLines(), secretMark) {
-		t.Error("an unknown purpose is repeated")
-	}
-	h.callSubject("DELETE", d, "", "").want(t, 200, "")
-	if r = h.reportOn(alias); r.State != "erased" || r.Erased.IsZero() || len(r.Fields) != 0 || !seenBy(r, "clinic") {
-		t.Errorf("got %+v, want the time of the erasure and no value", r)
-	}
 }
 
 func TestAChangedReceiptIsNotValid(t *testing.T) {
-	h := sharedNode(t)
-	d := h.deposit(ada)
-	keys, err := client.ParseReceiptKeys([]byte(h.call("GET", "/v1/keys", "").body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range [][2]string{{"DELETE", "/fields?fields=email"}, {"DELETE", ""}, {"GET", "/receipt"}} {
-		receipt := h.callSubject(c[0], d, c[1], "").want(t, 200, "").body
-		if stated, err := keys.Verify([]byte(receipt)); err != nil || stated.ID != d.ID {
-			t.Errorf("%s: %v", c, err)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, allowEvents)
+		d := h.deposit(ada)
+		keys, err := client.ParseReceiptKeys([]byte(h.call("GET", "/v1/keys", "").body))
+		if err != nil {
+			t.Fatal(err)
 		}
-		for i, change := range [][2]string{{d.ID, newID()}, {`"signed":"`, `"signed":"ICAg`}, {`"key":"`, `"key":"0`}} {
-			if _, err := keys.Verify([]byte(strings.Replace(receipt, change[0], change[1], 1))); err == nil {
-				t.Errorf("%s: change %d went unnoticed", c, i)
+		for _, c := range [][2]string{{"DELETE", "/fields?fields=email"}, {"DELETE", ""}, {"GET", "/receipt"}} {
+			receipt := h.callSubject(c[0], d, c[1], "").want(t, 200, "").body
+			if stated, err := keys.Verify([]byte(receipt)); err != nil || stated.ID != d.ID {
+				t.Errorf("%s: %v", c, err)
+			}
+			for i, change := range [][2]string{{d.ID, newID()}, {`"signed":"`, `"signed":"ICAg`}, {`"key":"`, `"key":"0`}} {
+				if _, err := keys.Verify([]byte(strings.Replace(receipt, change[0], change[1], 1))); err == nil {
+					t.Errorf("%s: change %d went unnoticed", c, i)
+				}
 			}
 		}
-	}
+	})
 }

@@ -44,155 +44,166 @@ func (h *testNode) wantClaim(want string, people ...deposited) {
 }
 
 func TestAProvisionalPersonVanishesUnlessClaimed(t *testing.T) {
-	a := startRetentionNode(t) // names and addresses are kept for ten hours, and phone numbers for years
-	body := `{"provisional":"3h","fields":{"display_name":"Ada","email":"ada@example.org","phone":"+4930123456"}}`
-	claimed, patched, late, week := a.deposit(body, "Idempotency-Key", "k"), a.deposit(body), a.deposit(body), a.deposit(strings.Replace(body, `"3h"`, "true", 1))
-	a.advance(2)
-	for _, d := range []deposited{claimed, patched} {
-		a.callSubject("PATCH", d, "", `{"fields":{"display_name":"Ada King","email":"king@example.org"}}`).want(t, 200, "")
-	}
-	a.callSubject("PATCH", patched, "", `{"fields":{"display_name":"Ada"},"ttl":"5h"}`).want(t, 422, "schema")
-	a.wantClaim("claimed claimed", claimed, claimed)
-	a.wantClaim("claimed", claimed)
-	if again := a.deposit(body, "Idempotency-Key", "k"); again != claimed {
-		t.Error("a repeated deposit got another answer after the claim")
-	}
-	a.advance(2)
-	a.wantClaim("claimed missing missing", claimed, patched, late)
-	a.wantFields(patched, "")
-	a.advance(7)
-	a.wantFields(claimed, "display_name phone") // the address counts from its collection, and the name from the patch
-	a.wantFields(week, "phone")
-	a.advance(7*24 - 10)
-	a.wantFields(week, "")
-	a.wipe()
-	a.wantFields(claimed, "phone")
-	if n := a.node.Subjects(); n != 1 {
-		t.Errorf("%d people are left, want 1", n)
-	}
+	bubble(t, func(t *testing.T) {
+		a := startRetentionNode(t) // names and addresses are kept for ten hours, and phone numbers for years
+		body := `{"provisional":"3h","fields":{"display_name":"Ada","email":"ada@example.org","phone":"+4930123456"}}`
+		claimed, patched, late, week := a.deposit(body, "Idempotency-Key", "k"), a.deposit(body), a.deposit(body), a.deposit(strings.Replace(body, `"3h"`, "true", 1))
+		a.advance(2)
+		for _, d := range []deposited{claimed, patched} {
+			a.callSubject("PATCH", d, "", `{"fields":{"display_name":"Ada King","email":"king@example.org"}}`).want(t, 200, "")
+		}
+		a.callSubject("PATCH", patched, "", `{"fields":{"display_name":"Ada"},"ttl":"5h"}`).want(t, 422, "schema")
+		a.wantClaim("claimed claimed", claimed, claimed)
+		a.wantClaim("claimed", claimed)
+		if again := a.deposit(body, "Idempotency-Key", "k"); again != claimed {
+			t.Error("a repeated deposit got another answer after the claim")
+		}
+		a.advance(2)
+		a.wantClaim("claimed missing missing", claimed, patched, late)
+		a.wantFields(patched, "")
+		a.advance(7)
+		a.wantFields(claimed, "display_name phone") // the address counts from its collection, and the name from the patch
+		a.wantFields(week, "phone")
+		a.advance(7*24 - 10)
+		a.wantFields(week, "")
+		a.wipe()
+		a.wantFields(claimed, "phone")
+		if n := a.node.Subjects(); n != 1 {
+			t.Errorf("%d people are left, want 1", n)
+		}
+	})
 }
 
 func TestANewAttemptTakesOverOnlyTheUniqueValue(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) { withUniqueEmail(cfg); withTwoShops(cfg); cfg.Schema[2].Unique = true })
-	first := h.deposit(signUp("a@example.org"), "Idempotency-Key", "first")
-	second := h.deposit(signUp("A@example.org"))
-	h.deposit(signUp("a@example.org"), "Idempotency-Key", "first") // a repeated write takes nothing back
-	h.wantFound(hasEmail("a@example.org"), only(second))
-	h.wantValues(first, "Ada")
-	for range 2 {
-		h.wantClaim("value_taken claimed", first, second)
-	}
-	h.call("POST", "/v1/subjects", signUp("a@example.org")).want(t, 409, "value-taken")
-	h.callSubject("PATCH", first, "", withName("Ada King")).want(t, 200, "")
-	h.wantClaim("value_taken", first)
-	h.callSubject("PATCH", first, "", withEmail("b@example.org")).want(t, 200, "")
-	h.wantClaim("claimed", first)
-	if !slices.ContainsFunc(h.historyOf(first), func(e sysapi.HistoryEntry) bool {
-		return e.Action == "unique-takeover" && e.Outcome == "ok" && slices.Equal(e.Cleared, []string{"email"})
-	}) || !slices.ContainsFunc(h.historyOf(first), func(e sysapi.HistoryEntry) bool { return e.Action == "claim" }) {
-		t.Errorf("the history is %+v", h.historyOf(first))
-	}
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withUniqueEmail, withTwoShops, func(cfg *node.Config) { cfg.Schema[2].Unique = true })
+		first := h.deposit(signUp("a@example.org"), "Idempotency-Key", "first")
+		second := h.deposit(signUp("A@example.org"))
+		h.deposit(signUp("a@example.org"), "Idempotency-Key", "first") // a repeated write takes nothing back
+		h.wantFound(hasEmail("a@example.org"), only(second))
+		h.wantValues(first, "Ada")
+		for range 2 {
+			h.wantClaim("value_taken claimed", first, second)
+		}
+		h.call("POST", "/v1/subjects", signUp("a@example.org")).want(t, 409, "value-taken")
+		h.callSubject("PATCH", first, "", withName("Ada King")).want(t, 200, "")
+		h.wantClaim("value_taken", first)
+		h.callSubject("PATCH", first, "", withEmail("b@example.org")).want(t, 200, "")
+		h.wantClaim("claimed", first)
+		if !slices.ContainsFunc(h.historyOf(first), func(e sysapi.HistoryEntry) bool {
+			return e.Action == "unique-takeover" && e.Outcome == "ok" && slices.Equal(e.Cleared, []string{"email"})
+		}) || !slices.ContainsFunc(h.historyOf(first), func(e sysapi.HistoryEntry) bool { return e.Action == "claim" }) {
+			t.Errorf("the history is %+v", h.historyOf(first))
+		}
 
-	waiting, held := h.deposit(signUp("c@example.org")), h.deposit(signUp("held@example.org"))
-	h.setFlags(held, `{"hold":true}`)
-	h.deposit(`{"fields":{"phone":"+4930123456"}}`)
-	h.call("POST", "/v1/subjects", `{"fields":{"email":"c@example.org","phone":"+4930123456"}}`).want(t, 409, "value-taken")
-	h.callSubject("PUT", first, "", signUp("c@example.org")).want(t, 409, "conflict")
-	h.callSubject("PUT", first, "", withEmail("c@example.org"), wrongVersion...).want(t, 412, "version")
-	h.call("POST", "/v1/subjects", `{"domain":"shop","fields":{"email":"c@example.org"}}`, asShop...).want(t, 409, "value-taken")
-	h.call("POST", "/v1/subjects", signUp("held@example.org")).want(t, 409, "value-taken")
-	h.wantClaim("claimed claimed", waiting, held) // no refused write has taken anything
+		waiting, held := h.deposit(signUp("c@example.org")), h.deposit(signUp("held@example.org"))
+		h.setFlags(held, `{"hold":true}`)
+		h.deposit(`{"fields":{"phone":"+4930123456"}}`)
+		h.call("POST", "/v1/subjects", `{"fields":{"email":"c@example.org","phone":"+4930123456"}}`).want(t, 409, "value-taken")
+		h.callSubject("PUT", first, "", signUp("c@example.org")).want(t, 409, "conflict")
+		h.callSubject("PUT", first, "", withEmail("c@example.org"), wrongVersion...).want(t, 412, "version")
+		h.call("POST", "/v1/subjects", `{"domain":"shop","fields":{"email":"c@example.org"}}`, asShop...).want(t, 409, "value-taken")
+		h.call("POST", "/v1/subjects", signUp("held@example.org")).want(t, 409, "value-taken")
+		h.wantClaim("claimed claimed", waiting, held) // no refused write has taken anything
+	})
 }
 
 func TestClaimsMeetOtherFeatures(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, withTwoShops)
-	erased, restricted, ordinary, unknown := h.deposit(signUp("a@example.org")), h.deposit(signUp("b@example.org")), h.deposit(ada), deposited{ID: newID()}
-	inShop := h.deposit(`{"domain":"shop",` + signUp("c@example.org")[1:])
-	h.upsert(201, upsertBody("s", "clinic", "Ada"))
-	alias := h.upsert(201, upsertBody("s", "shop", "Ada"))
-	h.callSubject("DELETE", erased, "", "").want(t, 200, "")
-	h.setFlags(restricted, `{"restrictions":{"*":true}}`)
-	if got := h.claim([]deposited{restricted, ordinary, erased, unknown, inShop, alias}, asShop...); got != "missing missing missing missing claimed claimed" {
-		t.Errorf("from another domain: %s", got)
-	}
-	h.callSubject("PUT", restricted, "", ada).want(t, 409, "conflict")
-	h.callSubject("PUT", restricted, "/source", `{"issuer":"i","subject":"s"}`).want(t, 409, "conflict")
-	h.wantClaim("claimed claimed missing missing", restricted, ordinary, erased, unknown)
-	h.callSubject("PUT", restricted, "", ada).want(t, 200, "")
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withTwoShops)
+		erased, restricted, ordinary, unknown := h.deposit(signUp("a@example.org")), h.deposit(signUp("b@example.org")), h.deposit(ada), deposited{ID: newID()}
+		inShop := h.deposit(`{"domain":"shop",` + signUp("c@example.org")[1:])
+		h.upsert(201, upsertBody("s", "clinic", "Ada"))
+		alias := h.upsert(201, upsertBody("s", "shop", "Ada"))
+		h.callSubject("DELETE", erased, "", "").want(t, 200, "")
+		h.setFlags(restricted, `{"restrictions":{"*":true}}`)
+		if got := h.claim([]deposited{restricted, ordinary, erased, unknown, inShop, alias}, asShop...); got != "missing missing missing missing claimed claimed" {
+			t.Errorf("from another domain: %s", got)
+		}
+		h.callSubject("PUT", restricted, "", ada).want(t, 409, "conflict")
+		h.callSubject("PUT", restricted, "/source", `{"issuer":"i","subject":"s"}`).want(t, 409, "conflict")
+		h.wantClaim("claimed claimed missing missing", restricted, ordinary, erased, unknown)
+		h.callSubject("PUT", restricted, "", ada).want(t, 200, "")
 
-	for _, body := range []string{`{"provisional":"91d",` + ada[1:], `{"provisional":"0s",` + ada[1:], `{"provisional":1,` + ada[1:], `{"provisional":null,` + ada[1:]} {
-		h.call("POST", "/v1/subjects", body).want(t, 400, "malformed")
-	}
-	h.call("PUT", bySource, `{"provisional":true,`+upsertBody("t", "", "Ada")[1:]).want(t, 400, "malformed")
-	h.call("POST", "/v1/subjects", `{"provisional":true,"ttl":"1h",`+ada[1:]).want(t, 422, "schema")
-	h.call("POST", "/v1/subjects/claim", `{"ids":[]}`).want(t, 400, "malformed")
-	h.call("POST", "/v1/subjects/claim", `{"ids":["Ada"]}`).want(t, 400, "malformed-id")
-	h.call("POST", "/v1/subjects/claim", `{"ids":`+quoted(slices.Repeat([]string{unknown.ID}, 1001))+`}`).want(t, 413, "too-large")
+		for _, body := range []string{`{"provisional":"91d",` + ada[1:], `{"provisional":"0s",` + ada[1:], `{"provisional":1,` + ada[1:], `{"provisional":null,` + ada[1:]} {
+			h.call("POST", "/v1/subjects", body).want(t, 400, "malformed")
+		}
+		h.call("PUT", bySource, `{"provisional":true,`+upsertBody("t", "", "Ada")[1:]).want(t, 400, "malformed")
+		h.call("POST", "/v1/subjects", `{"provisional":true,"ttl":"1h",`+ada[1:]).want(t, 422, "schema")
+		h.call("POST", "/v1/subjects/claim", `{"ids":[]}`).want(t, 400, "malformed")
+		h.call("POST", "/v1/subjects/claim", `{"ids":["Ada"]}`).want(t, 400, "malformed-id")
+		h.call("POST", "/v1/subjects/claim", `{"ids":`+quoted(slices.Repeat([]string{unknown.ID}, 1001))+`}`).want(t, 413, "too-large")
+	})
 }
 
 func TestASignUpGrantWritesUntilTheClaim(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, withUniqueEmail)
-	browser, want := h.browserListener(), `"write":true,"provisional":true,"fields":["email"]`
-	lost, g := h.mint(want), h.mint(want, "Cloakroom-Actor", "visitor")
-	h.wantClaim("missing", deposited{ID: g.ID})
-	browser.browserDeposit(lost, withEmail("a@example.org")).want(t, 201, "")
-	browser.browserDeposit(g, withEmail("typo@example.org")).want(t, 201, "")
-	browser.browserDeposit(g, withEmail("a@example.org")).want(t, 200, "")
-	h.wantClaim("claimed value_taken", deposited{ID: g.ID}, deposited{ID: lost.ID})
-	browser.browserDeposit(g, withEmail("thief@example.org")).want(t, 409, "conflict")
-	h.wantFound(hasEmail("a@example.org"), only(deposited{ID: g.ID}))
-	h.callSubject("PATCH", deposited{ID: lost.ID}, "", withEmail("b@example.org")).want(t, 200, "")
-	h.call("POST", "/v1/browser-grants", mintBody(want+`,"ids":["`+g.ID+`"]`)).want(t, 400, "malformed")
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withUniqueEmail)
+		browser, want := h.browserListener(), `"write":true,"provisional":true,"fields":["email"]`
+		lost, g := h.mint(want), h.mint(want, "Cloakroom-Actor", "visitor")
+		h.wantClaim("missing", deposited{ID: g.ID})
+		browser.browserDeposit(lost, withEmail("a@example.org")).want(t, 201, "")
+		browser.browserDeposit(g, withEmail("typo@example.org")).want(t, 201, "")
+		browser.browserDeposit(g, withEmail("a@example.org")).want(t, 200, "")
+		h.wantClaim("claimed value_taken", deposited{ID: g.ID}, deposited{ID: lost.ID})
+		browser.browserDeposit(g, withEmail("thief@example.org")).want(t, 409, "conflict")
+		h.wantFound(hasEmail("a@example.org"), only(deposited{ID: g.ID}))
+		h.callSubject("PATCH", deposited{ID: lost.ID}, "", withEmail("b@example.org")).want(t, 200, "")
+		h.call("POST", "/v1/browser-grants", mintBody(want+`,"ids":["`+g.ID+`"]`)).want(t, 400, "malformed")
+	})
 }
 
 func TestProvisionalPeopleNeedLevel3(t *testing.T) {
-	l := newSingleNode(t, "continuous", atLevel(2))
-	l.call("POST", "/v1/subjects", signUp("a@example.org")).want(t, 409, "conflict")
-	l.call("POST", "/v1/browser-grants", mintBody(`"write":true,"provisional":true,"fields":["email"]`)).want(t, 409, "conflict")
-	l.wantClaim("claimed", l.deposit(ada))
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous", level: new(2)})
+		l.call("POST", "/v1/subjects", signUp("a@example.org")).want(t, 409, "conflict")
+		l.call("POST", "/v1/browser-grants", mintBody(`"write":true,"provisional":true,"fields":["email"]`)).want(t, 409, "conflict")
+		l.wantClaim("claimed", l.deposit(ada))
+	})
 }
 
 func TestAClaimIsRepeatedAfterARestore(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	before, claimed := l.deposit(signUp("a@example.org")), l.deposit(signUp("b@example.org"))
-	l.wantClaim("claimed", claimed)
-	saved := takeBackup(t, l.node, full)
-	after := l.deposit(signUp("c@example.org"))
-	l.wantClaim("claimed claimed", before, after)
-	r := l.restore(saved).accept()
-	r.callSubject("PUT", before, "", ada).want(t, 409, "conflict") // it is provisional again
-	r.callSubject("PUT", claimed, "", ada).want(t, 200, "")
-	r.wantClaim("claimed claimed unavailable", before, claimed, after) // nobody has accepted the loss
-	r.callSubject("PUT", before, "", ada).want(t, 200, "")
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		before, claimed := l.deposit(signUp("a@example.org")), l.deposit(signUp("b@example.org"))
+		l.wantClaim("claimed", claimed)
+		saved := takeBackup(t, l.node, full)
+		after := l.deposit(signUp("c@example.org"))
+		l.wantClaim("claimed claimed", before, after)
+		r := l.restore(saved).accept()
+		r.callSubject("PUT", before, "", ada).want(t, 409, "conflict") // it is provisional again
+		r.callSubject("PUT", claimed, "", ada).want(t, 200, "")
+		r.wantClaim("claimed claimed unavailable", before, claimed, after) // nobody has accepted the loss
+		r.callSubject("PUT", before, "", ada).want(t, 200, "")
+	})
 }
 
 // A backup knows nothing of a later claim. After the deadline, the repeated claim must not report success.
 func TestAClaimAfterALateRestoreReportsTheLoss(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	late, inTime := l.deposit(`{"provisional":"1h",`+ada[1:]), l.deposit(signUp("a@example.org"))
-	saved := takeBackup(t, l.node, full)
-	l.wantClaim("claimed claimed", late, inTime)
-	r := l.prepareRestore(saved)
-	cfg := r.cluster.configs["n1"]
-	cfg.Now = func() time.Time { return time.Now().Add(2 * time.Hour) }
-	r.cluster.configs["n1"] = cfg
-	r.giveShares(r.startSealed()).waitReady()
-	r.accept()
-	await(t, "the shard has the time", func() bool { return r.node.ShardTime(0).After(time.Now().Add(90 * time.Minute)) })
-	r.wantClaim("unavailable claimed", late, inTime) // nobody has accepted the loss
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		late, inTime := l.deposit(`{"provisional":"1h",`+ada[1:]), l.deposit(signUp("a@example.org"))
+		saved := takeBackup(t, l.node, full)
+		l.wantClaim("claimed claimed", late, inTime)
+		r := l.prepareRestore(saved)
+		r.reconfigure(r.first, withClockAhead(2*time.Hour))
+		r.giveShares(r.startSealed()).waitReady()
+		r.accept()
+		await(t, "the shard has the time", func() bool { return r.node.ShardTime(0).After(time.Now().Add(90 * time.Minute)) })
+		r.wantClaim("unavailable claimed", late, inTime) // nobody has accepted the loss
+	})
 }
 
 func TestAClaimKeepsSlowAndSealedValues(t *testing.T) {
-	a := startRetentionNode(t)
-	a.addFields(slowField, sealedField).want(t, 200, "")
-	d := a.deposit(`{"provisional":"1h","fields":{"passport":"` + passport + `","diagnosis":"` + sealedValue + `"}}`)
-	a.wantClaim("claimed", d)
-	a.advance(2)
-	a.wantValues(d, passport)
-	a.wantValues(d, sealedValue)
+	bubble(t, func(t *testing.T) {
+		a := startRetentionNode(t)
+		a.addFields(slowField, sealedField).want(t, 200, "")
+		d := a.deposit(`{"provisional":"1h","fields":{"passport":"` + passport + `","diagnosis":"` + sealedValue + `"}}`)
+		a.wantClaim("claimed", d)
+		a.advance(2)
+		a.wantValues(d, passport)
+		a.wantValues(d, sealedValue)
+	})
 }
 
 // claimSome claims people of whom some are in shards that are down.
@@ -213,58 +224,58 @@ func claimSome(t *testing.T, h *testNode, ids []string) {
 // Visitors with few addresses sign up at the same time, and some are rolled back. Each committed person has their address
 // in the end, or the claim has said that they have not. Nobody else is left.
 func TestNoCommittedPersonLosesAValueInSilence(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	var c clock
-	h := mustStart(t, func(cfg *node.Config) { withUniqueEmail(cfg); cfg.Now, cfg.Shards = c.now, 4 })
-	var all sync.WaitGroup
-	var mu sync.Mutex
-	committed, orphans := map[deposited]string{}, []string(nil)
-	for worker := range uint64(4) {
-		all.Go(func() {
-			random := rand.New(rand.NewPCG(1, worker))
-			for i := range 250 {
-				email := fmt.Sprint(i/2, "@example.org")
-				a := h.callWithRetry("POST", "/v1/subjects", signUp(email), "Idempotency-Key", newKey())
-				if a.status != 201 {
-					continue
+	bubble(t, func(t *testing.T) {
+		var c clock
+		h := mustStart(t, withUniqueEmail, func(cfg *node.Config) { cfg.Now, cfg.Shards = c.now, 4 })
+		var all sync.WaitGroup
+		var mu sync.Mutex
+		committed, orphans := map[deposited]string{}, []string(nil)
+		for worker := range uint64(4) {
+			all.Go(func() {
+				random := rand.New(rand.NewPCG(1, worker))
+				for i := range 250 {
+					email := fmt.Sprint(i/2, "@example.org")
+					a := h.callWithRetry("POST", "/v1/subjects", signUp(email), "Idempotency-Key", newKey())
+					if a.status != 201 {
+						continue
+					}
+					d, commits := deposited{ID: anyID.FindString(a.body)}, random.IntN(3) == 0
+					mu.Lock()
+					if commits {
+						committed[d] = email
+					} else {
+						orphans = append(orphans, d.ID)
+					}
+					mu.Unlock()
+					if commits && random.IntN(2) == 0 { // or else the application dies first
+						h.claim([]deposited{d})
+					}
 				}
-				d, commits := deposited{ID: anyID.FindString(a.body)}, random.IntN(3) == 0
-				mu.Lock()
-				if commits {
-					committed[d] = email
-				} else {
-					orphans = append(orphans, d.ID)
-				}
-				mu.Unlock()
-				if commits && random.IntN(2) == 0 { // or else the application dies first
-					h.claim([]deposited{d})
-				}
+			})
+		}
+		all.Wait()
+		answers := map[deposited]string{}
+		for d := range committed {
+			answers[d] = h.claim([]deposited{d})
+		}
+		c.advance(8 * 24 * time.Hour)
+		await(t, "the people without a row have vanished", func() bool { return len(h.resolveLatest(orphans, `["display_name"]`).Subjects) == 0 })
+		t.Logf("%d people were committed, and %d were not", len(committed), len(orphans))
+		owners := map[string]int{}
+		for d, email := range committed {
+			values := h.resolveLatest([]string{d.ID}, `["display_name","email"]`).Subjects[d.ID]
+			if want := map[string]any{"claimed": email, "value_taken": nil}; values["display_name"] != "Ada" || values["email"] != want[answers[d]] {
+				t.Errorf("the claim said %s, and the person has %v", answers[d], values)
 			}
-		})
-	}
-	all.Wait()
-	answers := map[deposited]string{}
-	for d := range committed {
-		answers[d] = h.claim([]deposited{d})
-	}
-	c.advance(8 * 24 * time.Hour)
-	await(t, "the people without a row have vanished", func() bool { return len(h.resolveLatest(orphans, `["display_name"]`).Subjects) == 0 })
-	t.Logf("%d people were committed, and %d were not", len(committed), len(orphans))
-	owners := map[string]int{}
-	for d, email := range committed {
-		values := h.resolveLatest([]string{d.ID}, `["display_name","email"]`).Subjects[d.ID]
-		if want := map[string]any{"claimed": email, "value_taken": nil}; values["display_name"] != "Ada" || values["email"] != want[answers[d]] {
-			t.Errorf("the claim said %s, and the person has %v", answers[d], values)
+			owners[fmt.Sprint(values["email"])]++
 		}
-		owners[fmt.Sprint(values["email"])]++
-	}
-	for email, n := range owners {
-		if n > 1 && email != "<nil>" {
-			t.Errorf("%d people have one address", n)
+		for email, n := range owners {
+			if n > 1 && email != "<nil>" {
+				t.Errorf("%d people have one address", n)
+			}
 		}
-	}
-	if len(owners) < 20 || owners["<nil>"] == 0 {
-		t.Errorf("the test met too few cases: %v", owners)
-	}
+		if len(owners) < 20 || owners["<nil>"] == 0 {
+			t.Errorf("the test met too few cases: %v", owners)
+		}
+	})
 }

@@ -10,7 +10,8 @@ import (
 // A resolve that runs during deposits shows each subject complete or not at all, and never without its
 // fields.
 func TestResolveShowsNoPartialSubject(t *testing.T) {
-	h := sharedNode(t)
+	t.Parallel()
+	h := mustStart(t, allowEvents)
 	street := newID()[:24]
 	ids := make([]string, 400)
 	for i := range ids {

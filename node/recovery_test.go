@@ -4,7 +4,6 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,95 +11,13 @@ import (
 	"testing"
 
 	"cloakroom"
-	"cloakroom/cluster/directory"
-	"cloakroom/internal/actions"
-	"cloakroom/node"
 	"cloakroom/node/operator"
 )
 
-// singleNode is a one-node cluster with a data folder. It has two shops as callers, and needs two of
-// its three shares to unseal.
-type singleNode struct {
-	*testNode
-	cluster *diskCluster
-	folder  string
-}
-
-func newSingleNode(t *testing.T, mode string, prepare ...func(folder string) error) *singleNode {
-	t.Parallel()
-	cfg := initConfig(t)
-	cfg.Settings.RecoveryMode = mode
-	cfg.Shards, cfg.SinglePerson, cfg.Shares, cfg.Threshold = 1, true, 3, 2
-	run := folderConfig(cfg)
-	run.Network.Listen = freePort(t)
-	s := &diskCluster{t: t, initResult: mustInit(t, cfg), configs: map[string]node.Config{"n1": run}, nodes: map[string]*diskNode{}}
-	l := &singleNode{cluster: s, folder: cfg.Folder}
-	for _, do := range prepare {
-		l.must(do(l.folder))
-	}
-	l.start().waitReady()
-	callers := devConfig()
-	withTwoShops(&callers)
-	all, level := &callers.Principals[0].Grant, l.node.DirectoryView().Settings.Level
-	all.Actions = slices.DeleteFunc(all.Actions, func(a directory.Action) bool { return actions.Level(a) > level })
-	l.must(l.node.Declare(t.Context(), callers.Domains, callers.Principals))
-	return l
-}
-
-// atLevel prepares a folder to bootstrap its cluster at an earlier level.
-func atLevel(level int) func(folder string) error {
-	return func(folder string) error {
-		path := filepath.Join(folder, "founding.json")
-		text, err := os.ReadFile(path)
-		earlier := strings.NewReplacer(fmt.Sprint(`"level": `, directory.Level), fmt.Sprint(`"level": `, level),
-			`"strict": true`, fmt.Sprint(`"strict": `, level > 0))
-		return errors.Join(err, os.WriteFile(path, []byte(earlier.Replace(string(text))), 0o600))
-	}
-}
-
-func (l *singleNode) must(err error) {
-	l.cluster.t.Helper()
-	if err != nil {
-		l.cluster.t.Fatal(err)
-	}
-}
-
-func (l *singleNode) start() *diskNode { return l.serve(l.cluster.start("n1")) }
-
-// serve makes i the node that l calls.
-func (l *singleNode) serve(i *diskNode) *diskNode {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	l.must(err)
-	l.must(i.node.Serve(listener))
-	l.testNode = &testNode{t: l.cluster.t, node: i.node, url: "http://" + listener.Addr().String(), logs: i.logs}
-	return i
-}
-
-// startSealed starts the node, and waits until it asks for its keys.
-func (l *singleNode) startSealed() *diskNode {
-	i := l.start()
-	await(l.t, "it is sealed", func() bool { return i.node.Stage() == node.Sealed })
-	return i
-}
-
-func (l *singleNode) share(i int) []byte { return []byte(secretText(l.cluster.initResult.Shares[i])) }
-
-// restart kills the node, calls meanwhile to change its folder, and starts the node again.
-func (l *singleNode) restart(meanwhile func() error) {
-	l.cluster.kill("n1")
-	l.must(meanwhile())
-	i := l.startSealed()
-	for k := range 2 {
-		_, err := i.node.Membership().Unseal(l.t.Context(), l.share(k))
-		l.must(err)
-	}
-	i.waitReady()
-}
-
-func (l *singleNode) loseShards() error { return os.RemoveAll(filepath.Join(l.folder, "shards")) }
+func (l *testCluster) loseShards() error { return os.RemoveAll(filepath.Join(l.cfg.Folder, "shards")) }
 
 // submitShare submits one share for a recovery from a backup.
-func (l *singleNode) submitShare(share int, from string) operator.RecoveryShares {
+func (l *testCluster) submitShare(share int, from string) operator.RecoveryShares {
 	l.t.Helper()
 	given, err := l.node.Operators().OrderRecovery(l.t.Context(), operator.RecoveryOrder{From: from}, l.share(share))
 	l.must(err)
@@ -108,7 +25,7 @@ func (l *singleNode) submitShare(share int, from string) operator.RecoveryShares
 }
 
 // recover runs a recovery to completion.
-func (l *singleNode) recover(from string) (p operator.RecoveryProgress) {
+func (l *testCluster) recover(from string) (p operator.RecoveryProgress) {
 	l.submitShare(0, from)
 	ticket := l.submitShare(1, from).Ticket
 	await(l.t, "the recovery ends", func() bool {
@@ -120,128 +37,136 @@ func (l *singleNode) recover(from string) (p operator.RecoveryProgress) {
 	return p
 }
 
-func (l *singleNode) callByID(method string, d deposited, body string, headers ...string) response {
+func (l *testCluster) callByID(method string, d deposited, body string, headers ...string) response {
 	return l.call(method, "/v1/subjects/"+d.ID, body, headers...)
 }
 
 func TestALossDoesNotLookLikeAnErasure(t *testing.T) {
-	l := newSingleNode(t, "none")
-	lost, imported, erased, erasedLate := l.upsert(201, upsertBody("s1", "", "Ada")), l.deposit(ada), l.deposit(ada), l.deposit(ada)
-	receipt := l.callByID("DELETE", erased, "").want(t, 200, "").body
-	l.restart(l.loseShards)
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "none"})
+		lost, imported, erased, erasedLate := l.upsert(201, upsertBody("s1", "", "Ada")), l.deposit(ada), l.deposit(ada), l.deposit(ada)
+		receipt := l.callByID("DELETE", erased, "").want(t, 200, "").body
+		l.powerCut("n1", l.loseShards)
 
-	if p := l.resolve([]string{lost.ID, erased.ID}, `["email"]`); !slices.Equal(p.Unavailable, []string{lost.ID}) || !slices.Equal(p.Missing, []string{erased.ID}) {
-		t.Errorf("%d unavailable and %d missing, want the lost and the erased", len(p.Unavailable), len(p.Missing))
-	}
-	l.callByID("GET", lost, "").want(t, 503, "unavailable")
-	l.callByID("PATCH", lost, ada).want(t, 503, "unavailable")
-	l.call("PUT", bySource, upsertBody("s1", "", "Ada")).want(t, 503, "unavailable")
-	l.callByID("GET", erased, "").want(t, 404, "not-found")
-	l.callByID("PUT", erased, ada).want(t, 409, "erased")
-	if l.callByID("DELETE", erased, "").want(t, 200, "").body != receipt {
-		t.Error("the receipt is another one")
-	}
-	l.deposit(ada)
-	l.callByID("PUT", imported, ada).want(t, 201, "")
-	l.callByID("GET", imported, "", asShop...).want(t, 503, "unavailable") // of another domain: as any unknown id
-	l.callByID("DELETE", imported, "", asShop...).want(t, 503, "unavailable")
-	l.callByID("GET", imported, "").want(t, 200, "")
-	l.callByID("DELETE", erasedLate, "").want(t, 200, "")
-	l.callByID("PUT", erasedLate, ada).want(t, 409, "erased")
-	if !strings.Contains(l.call("GET", "/metrics", "").body, "cloakroom_shards_with_loss 1") {
-		t.Error("no metric shows the loss")
-	}
-	await(t, "the log says what to do", func() bool { return strings.Contains(l.logs.String(), "shards accept-loss 0") })
+		if p := l.resolve([]string{lost.ID, erased.ID}, `["email"]`); !slices.Equal(p.Unavailable, []string{lost.ID}) || !slices.Equal(p.Missing, []string{erased.ID}) {
+			t.Errorf("%d unavailable and %d missing, want the lost and the erased", len(p.Unavailable), len(p.Missing))
+		}
+		l.callByID("GET", lost, "").want(t, 503, "unavailable")
+		l.callByID("PATCH", lost, ada).want(t, 503, "unavailable")
+		l.call("PUT", bySource, upsertBody("s1", "", "Ada")).want(t, 503, "unavailable")
+		l.callByID("GET", erased, "").want(t, 404, "not-found")
+		l.callByID("PUT", erased, ada).want(t, 409, "erased")
+		if l.callByID("DELETE", erased, "").want(t, 200, "").body != receipt {
+			t.Error("the receipt is another one")
+		}
+		l.deposit(ada)
+		l.callByID("PUT", imported, ada).want(t, 201, "")
+		l.callByID("GET", imported, "", asShop...).want(t, 503, "unavailable") // of another domain: as any unknown id
+		l.callByID("DELETE", imported, "", asShop...).want(t, 503, "unavailable")
+		l.callByID("GET", imported, "").want(t, 200, "")
+		l.callByID("DELETE", erasedLate, "").want(t, 200, "")
+		l.callByID("PUT", erasedLate, ada).want(t, 409, "erased")
+		if !strings.Contains(l.call("GET", "/metrics", "").body, "cloakroom_shards_with_loss 1") {
+			t.Error("no metric shows the loss")
+		}
+		l.waitLog("shards accept-loss 0")
 
-	_, err := l.node.Operators().AcceptLoss(t.Context(), "operator", nil, true)
-	l.must(err)
-	l.callByID("GET", lost, "").want(t, 404, "not-found")
-	l.upsert(201, upsertBody("s1", "", "Ada"))
+		_, err := l.node.Operators().AcceptLoss(t.Context(), "operator", nil, true)
+		l.must(err)
+		l.callByID("GET", lost, "").want(t, 404, "not-found")
+		l.upsert(201, upsertBody("s1", "", "Ada"))
+	})
 }
 
 // The first DELETE reaches the shard only, and the caller repeats it by a further pseudonym.
 // One of the person's pseudonyms is in the backup, and one is not.
 func TestRestoreKeepsErasures(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	kept, shop := l.deposit(ada), l.upsert(201, upsertBody("s1", "shop", "Ada"), asShop...)
-	clinic := l.upsert(201, upsertBody("s1", "clinic", "Ada"), asClinic...)
-	backup := t.TempDir()
-	l.restart(func() error { return os.CopyFS(backup, os.DirFS(l.folder)) })
-	third := l.upsert(201, upsertBody("s1", "", "Ada"))
-	l.must(l.node.EraseInShard(t.Context(), shop.ID))
-	receipt := l.callByID("DELETE", clinic, "", asClinic...).want(t, 200, "").body
-	if rows := l.ledgerSize(); rows != 3 {
-		t.Errorf("got %d rows in the ledger, want one for each of 3 pseudonyms", rows)
-	}
-	l.callByID("PATCH", kept, `{"fields":{"email":null}}`).want(t, 200, "")
-	records := l.node.Records()
-
-	l.restart(l.loseShards)
-	l.call("GET", "/readyz", "").want(t, 503, "unavailable")
-	foreign := initConfig(t)
-	mustInit(t, foreign)
-	for from, want := range map[string]string{foreign.Folder: "is of the cluster", filepath.Join(backup, "none"): "the copied folder"} {
-		if p := l.recover(from); !strings.Contains(p.Error, want) {
-			t.Errorf("got %+v, want %q", p, want)
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		kept, shop := l.deposit(ada), l.upsert(201, upsertBody("s1", "shop", "Ada"), asShop...)
+		clinic := l.upsert(201, upsertBody("s1", "clinic", "Ada"), asClinic...)
+		backup := t.TempDir()
+		l.powerCut("n1", func() error { return os.CopyFS(backup, os.DirFS(l.cfg.Folder)) })
+		third := l.upsert(201, upsertBody("s1", "", "Ada"))
+		l.must(l.node.EraseInShard(t.Context(), shop.ID))
+		receipt := l.callByID("DELETE", clinic, "", asClinic...).want(t, 200, "").body
+		if rows := l.ledgerSize(); rows != 3 {
+			t.Errorf("got %d rows in the ledger, want one for each of 3 pseudonyms", rows)
 		}
-	}
-	if p := l.recover(backup); p.State != operator.Recovered {
-		t.Fatalf("got %+v", p)
-	}
-	if body := l.callByID("GET", kept, "").want(t, 200, "").body; strings.Contains(body, "email") || !strings.Contains(body, "display_name") {
-		t.Error("want the name, and not the erased field")
-	}
-	for _, d := range []deposited{shop, clinic, third} {
-		l.callByID("GET", d, "").want(t, 404, "not-found")
-		l.callByID("PATCH", d, ada).want(t, 409, "erased")
-	}
-	if l.callByID("DELETE", clinic, "", asClinic...).want(t, 200, "").body != receipt || l.node.Records() != records {
-		t.Errorf("another receipt, or %d records where there were %d", l.node.Records(), records)
-	}
+		l.callByID("PATCH", kept, `{"fields":{"email":null}}`).want(t, 200, "")
+		records := l.node.Records()
+
+		l.powerCut("n1", l.loseShards)
+		l.call("GET", "/readyz", "").want(t, 503, "unavailable")
+		foreign := initConfig(t)
+		mustInit(t, foreign)
+		for from, want := range map[string]string{foreign.Folder: "is of the cluster", filepath.Join(backup, "none"): "the copied folder"} {
+			if p := l.recover(from); !strings.Contains(p.Error, want) {
+				t.Errorf("got %+v, want %q", p, want)
+			}
+		}
+		if p := l.recover(backup); p.State != operator.Recovered {
+			t.Fatalf("got %+v", p)
+		}
+		if body := l.callByID("GET", kept, "").want(t, 200, "").body; strings.Contains(body, "email") || !strings.Contains(body, "display_name") {
+			t.Error("want the name, and not the erased field")
+		}
+		for _, d := range []deposited{shop, clinic, third} {
+			l.callByID("GET", d, "").want(t, 404, "not-found")
+			l.callByID("PATCH", d, ada).want(t, 409, "erased")
+		}
+		if l.callByID("DELETE", clinic, "", asClinic...).want(t, 200, "").body != receipt || l.node.Records() != records {
+			t.Errorf("another receipt, or %d records where there were %d", l.node.Records(), records)
+		}
+	})
 }
 
 func TestRecoveryNeedsEnoughSharesForOneRequest(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	if given := l.submitShare(0, "/a"); given.Ticket != "" || given.Given != 1 || given.Needed != 2 {
-		t.Errorf("one share: %+v", given)
-	}
-	for from, share := range map[string][]byte{"/a": l.share(0), "/b": []byte("cloakroom-share-1.none")} {
-		if _, err := l.node.Operators().OrderRecovery(t.Context(), operator.RecoveryOrder{From: from}, share); !errors.Is(err, cloakroom.ErrShare) {
-			t.Errorf("the same share again, or none: %v", err)
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		if given := l.submitShare(0, "/a"); given.Ticket != "" || given.Given != 1 || given.Needed != 2 {
+			t.Errorf("one share: %+v", given)
 		}
-	}
-	if given := l.submitShare(1, "/b"); given.Ticket != "" || !given.Anew {
-		t.Errorf("a share for another order: %+v", given)
-	}
-	if l.submitShare(2, "/b").Ticket == "" {
-		t.Error("two shares for one order get no ticket")
-	}
-	if _, err := l.node.Operators().FollowRecovery("", true); !errors.Is(err, cloakroom.ErrState) {
-		t.Errorf("without the ticket: %v", err)
-	}
+		for from, share := range map[string][]byte{"/a": l.share(0), "/b": []byte("cloakroom-share-1.none")} {
+			if _, err := l.node.Operators().OrderRecovery(t.Context(), operator.RecoveryOrder{From: from}, share); !errors.Is(err, cloakroom.ErrShare) {
+				t.Errorf("the same share again, or none: %v", err)
+			}
+		}
+		if given := l.submitShare(1, "/b"); given.Ticket != "" || !given.Anew {
+			t.Errorf("a share for another order: %+v", given)
+		}
+		if l.submitShare(2, "/b").Ticket == "" {
+			t.Error("two shares for one order get no ticket")
+		}
+		if _, err := l.node.Operators().FollowRecovery("", true); !errors.Is(err, cloakroom.ErrState) {
+			t.Errorf("without the ticket: %v", err)
+		}
+	})
 }
 
 func TestTheReceiptAboutFiles(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	d := l.deposit(ada)
-	path := fmt.Sprintf("/v1/subjects/%s/receipt", d.ID)
-	l.call("GET", path, "").want(t, 409, "conflict")
-	l.callByID("DELETE", d, "").want(t, 200, "")
-	l.call("GET", path, "", asShop...).want(t, 404, "not-found")
-	if body := l.call("GET", path, "").want(t, 202, "").body; body != `{"nodes_missing":1}` {
-		t.Errorf("got %s", body)
-	}
-	l.must(l.node.SetForgetSeconds(t.Context(), 2))
-	await(t, "the files are renewed", func() bool {
-		l.deposit(ada) // an idle shard takes a minute
-		return l.call("GET", path, "").status == 200
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		d := l.deposit(ada)
+		path := fmt.Sprintf("/v1/subjects/%s/receipt", d.ID)
+		l.call("GET", path, "").want(t, 409, "conflict")
+		l.callByID("DELETE", d, "").want(t, 200, "")
+		l.call("GET", path, "", asShop...).want(t, 404, "not-found")
+		if body := l.call("GET", path, "").want(t, 202, "").body; body != `{"nodes_missing":1}` {
+			t.Errorf("got %s", body)
+		}
+		l.must(l.node.SetForgetSeconds(t.Context(), 2))
+		await(t, "the files are renewed", func() bool {
+			l.deposit(ada) // an idle shard takes a minute
+			return l.call("GET", path, "").status == 200
+		})
+		var receipt struct{ Signed, Signature []byte }
+		var public struct{ Keys []struct{ Key []byte } }
+		l.call("GET", path, "").want(t, 200, "").decode(t, &receipt)
+		l.call("GET", "/v1/keys", "").decode(t, &public)
+		if !ed25519.Verify(public.Keys[0].Key, append([]byte("cloakroom/v1/files-receipt\x00"), receipt.Signed...), receipt.Signature) ||
+			!strings.Contains(string(receipt.Signed), d.ID) {
+			t.Error("the receipt does not hold")
+		}
 	})
-	var receipt struct{ Signed, Signature []byte }
-	var public struct{ Keys []struct{ Key []byte } }
-	l.call("GET", path, "").want(t, 200, "").decode(t, &receipt)
-	l.call("GET", "/v1/keys", "").decode(t, &public)
-	if !ed25519.Verify(public.Keys[0].Key, append([]byte("cloakroom/v1/files-receipt\x00"), receipt.Signed...), receipt.Signature) ||
-		!strings.Contains(string(receipt.Signed), d.ID) {
-		t.Error("the receipt does not hold")
-	}
 }

@@ -8,52 +8,58 @@ import (
 )
 
 func TestABackupFromAfterALossGivesItsErasuresButNotItsPeople(t *testing.T) {
-	l := newSingleNode(t, "none")
-	kept, erased := l.deposit(ada), l.deposit(ada)
-	before := takeBackup(t, l.node, full)
-	l.callByID("DELETE", erased, "").want(t, 200, "")
-	l.restart(func() error { return nil })
-	after := takeBackup(t, l.node, full)
-	if before.Loss || !after.Loss || after.SameHistory(before.Archive) || !after.SameHistory(takeBackup(t, l.node, directoryOnly).Archive) {
-		t.Errorf("got %+v, and then %+v", before.Header, after.Header)
-	}
-	if got, err := verifyAll([]saved{before, after}, l.share(0), l.share(1)); err != nil || got.Values == 0 || got.Erasures != 1 {
-		t.Errorf("got %+v, %v", got, err)
-	}
-	r := l.restore(before, after).accept()
-	r.wantServed(true, kept, "")
-	r.callByID("GET", erased, "").want(t, 404, "not-found")
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "none"})
+		kept, erased := l.deposit(ada), l.deposit(ada)
+		before := takeBackup(t, l.node, full)
+		l.callByID("DELETE", erased, "").want(t, 200, "")
+		l.powerCut("n1")
+		after := takeBackup(t, l.node, full)
+		if before.Loss || !after.Loss || after.SameHistory(before.Archive) || !after.SameHistory(takeBackup(t, l.node, directoryOnly).Archive) {
+			t.Errorf("got %+v, and then %+v", before.Header, after.Header)
+		}
+		if got, err := verifyAll([]saved{before, after}, l.share(0), l.share(1)); err != nil || got.Values == 0 || got.Erasures != 1 {
+			t.Errorf("got %+v, %v", got, err)
+		}
+		r := l.restore(before, after).accept()
+		r.wantServed(true, kept, "")
+		r.callByID("GET", erased, "").want(t, 404, "not-found")
+	})
 }
 
 func TestASecondRestoreKeepsTheFirstDate(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	first := takeBackup(t, l.node, full)
-	r := l.restore(first)
-	unaccepted := takeBackup(t, r.node, full)
-	accepted := takeBackup(t, r.accept().node, full)
-	for want, b := range map[int64]saved{first.Created: unaccepted, accepted.Created: accepted} {
-		if made, err := node.PrepareRestore(restoreConfig(t.TempDir(), b)); err != nil || made.UnknownSince.UnixMilli() != want {
-			t.Errorf("got %+v, %v, want the time %d", made, err, want)
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		first := takeBackup(t, l.node, full)
+		r := l.restore(first)
+		unaccepted := takeBackup(t, r.node, full)
+		accepted := takeBackup(t, r.accept().node, full)
+		for want, b := range map[int64]saved{first.Created: unaccepted, accepted.Created: accepted} {
+			if made, err := node.PrepareRestore(restoreConfig(t.TempDir(), b)); err != nil || made.UnknownSince.UnixMilli() != want {
+				t.Errorf("got %+v, %v, want the time %d", made, err, want)
+			}
 		}
-	}
 
-	// Only the directories tell that one does not descend from the other.
-	other := takeBackup(t, l.restore(takeBackup(t, l.restore(first).node, full)).node, full)
-	_, err := verifyAll([]saved{accepted, other}, l.share(0), l.share(1))
-	wantError(t, err, "different recoveries or restores")
+		// Only the directories tell that one does not descend from the other.
+		other := takeBackup(t, l.restore(takeBackup(t, l.restore(first).node, full)).node, full)
+		_, err := verifyAll([]saved{accepted, other}, l.share(0), l.share(1))
+		wantError(t, err, "different recoveries or restores")
+	})
 }
 
 func TestARepeatedErasureSaysThatItFoundNobody(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	known := l.deposit(ada)
-	b := takeBackup(t, l.node, full)
-	later := l.deposit(ada)
-	r := l.restore(b)
-	first := r.callByID("DELETE", later, "").want(t, 200, "").body
-	if !strings.Contains(first, `"unknown":true`) || r.callByID("DELETE", later, "").body != first {
-		t.Errorf("got %s, and want the same again", first)
-	}
-	if got := r.callByID("DELETE", known, "").want(t, 200, "").body; strings.Contains(got, "unknown") {
-		t.Errorf("got %s", got)
-	}
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		known := l.deposit(ada)
+		b := takeBackup(t, l.node, full)
+		later := l.deposit(ada)
+		r := l.restore(b)
+		first := r.callByID("DELETE", later, "").want(t, 200, "").body
+		if !strings.Contains(first, `"unknown":true`) || r.callByID("DELETE", later, "").body != first {
+			t.Errorf("got %s, and want the same again", first)
+		}
+		if got := r.callByID("DELETE", known, "").want(t, 200, "").body; strings.Contains(got, "unknown") {
+			t.Errorf("got %s", got)
+		}
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -50,10 +49,7 @@ func TestRevokedBeforeTheBody(t *testing.T) {
 		cfg.Limits.Stall, cfg.Limits.Body, cfg.Limits.Request = time.Minute, time.Minute, time.Minute
 	})
 	id := h.deposit(ada).ID
-	socket, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
-	if err != nil || h.node.ServeOperators(socket) != nil {
-		t.Fatal("no operator port", err)
-	}
+	socket := h.operatorSocket()
 	held := map[string]func() int{}
 	for call, body := range map[string]string{
 		"POST /v1/resolve":          `{"ids":["` + id + `"],"fields":["display_name"]}`,
@@ -63,15 +59,11 @@ func TestRevokedBeforeTheBody(t *testing.T) {
 		"POST /v1/sys/domains":      `{"name":"late"}`,
 		"GET /v1/sys/domains":       "",
 	} {
-		var conn net.Conn
+		kind, address := "tcp", strings.TrimPrefix(h.url, "http://")
 		if strings.Contains(call, "/sys/") {
-			conn, err = net.Dial("unix", socket.Addr().String())
-		} else {
-			conn, err = net.Dial("tcp", strings.TrimPrefix(h.url, "http://"))
+			kind, address = "unix", socket
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		conn := must[net.Conn](t)(net.Dial(kind, address))
 		held[call] = holdBody(t, conn, call, "token-slow", body)
 	}
 	retryCommand(t, func() error { return h.node.Operators().Revoke(t.Context(), "access-1", "slow") })

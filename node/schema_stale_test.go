@@ -42,53 +42,56 @@ func staleBatch(t *testing.T, h *testNode, token, purpose string) []api.Deposite
 // the other shards stored in the first round must not be stored twice, under pseudonyms that the
 // caller never sees.
 func TestBatchUnderAnOldSchemaLeavesNoOrphans(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, nil)
-	results := staleBatch(t, h, allToken, "")
-	for i := range results {
-		if results[i].Err != nil || !results[i].Created {
-			t.Fatalf("item %d: %+v", i, results[i])
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withShards(16))
+		results := staleBatch(t, h, allToken, "")
+		for i := range results {
+			if results[i].Err != nil || !results[i].Created {
+				t.Fatalf("item %d: %+v", i, results[i])
+			}
 		}
-	}
-	if got, want := h.node.Subjects(), 6+len(results); got != want {
-		t.Errorf("%d subjects are stored, want %d", got, want)
-	}
+		if got, want := h.node.Subjects(), 6+len(results); got != want {
+			t.Errorf("%d subjects are stored, want %d", got, want)
+		}
+	})
 }
 
 // Purpose numbers change with the schema, so a grant must be checked against the numbers of the same
 // schema epoch.
 func TestGrantIsRecheckedUnderANewSchema(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) {
-		cfg.Principals = append(cfg.Principals, node.Principal{Name: "desk", Token: []byte("desk-token"), Grant: directory.Grant{
-			Actions: directory.Actions(), AllFields: true, AllDomains: true, Form: directory.FormPlain, Purposes: []string{"display"}}})
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withShards(16), func(cfg *node.Config) {
+			cfg.Principals = append(cfg.Principals, node.Principal{Name: "desk", Token: []byte("desk-token"), Grant: directory.Grant{
+				Actions: directory.Actions(), AllFields: true, AllDomains: true, Form: directory.FormPlain, Purposes: []string{"display"}}})
+		})
+		staleBatch(t, h, "desk-token", "display")
 	})
-	staleBatch(t, h, "desk-token", "display")
 }
 
 // A batch item whose pseudonym is in use in another domain is refused, with an
 // Idempotency-Key as well.
 func TestBatchItemOfAForeignDomainIsRefused(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) {
-		cfg.Domains = []string{"shop"}
-		cfg.Principals = append(cfg.Principals, node.Principal{Name: "shop", Token: []byte("shop-token"), Grant: directory.Grant{
-			Actions: directory.Actions(), AllFields: true, Domains: node.DomainNumbers(1), Form: directory.FormPlain}})
-	})
-	d := h.deposit(ada)
-	var got struct {
-		Results []struct {
-			Version string
-			Problem struct{ Type string }
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, func(cfg *node.Config) {
+			cfg.Domains = []string{"shop"}
+			cfg.Principals = append(cfg.Principals, node.Principal{Name: "shop", Token: []byte("shop-token"), Grant: directory.Grant{
+				Actions: directory.Actions(), AllFields: true, Domains: node.DomainNumbers(1), Form: directory.FormPlain}})
+		})
+		d := h.deposit(ada)
+		var got struct {
+			Results []struct {
+				Version string
+				Problem struct{ Type string }
+			}
 		}
-	}
-	h.call("POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+d.ID+`","domain":"shop","fields":{"email":"x@example.org"}},`+
-		`{"domain":"shop","fields":{"email":"y@example.org"}}]}`,
-		"Authorization", "Bearer shop-token", "Idempotency-Key", "k1").want(t, 200, "").decode(t, &got)
-	if r := got.Results[0]; r.Version != "" || r.Problem.Type != "/problems/conflict" {
-		t.Errorf("answer: %+v, want a conflict", r)
-	}
-	if want := `"asked":2,"found":1,"missing":1,"outcome":"ok"`; !strings.Contains(h.node.AuditLines(), want) {
-		t.Errorf("no audit entry with %s", want)
-	}
+		h.call("POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+d.ID+`","domain":"shop","fields":{"email":"x@example.org"}},`+
+			`{"domain":"shop","fields":{"email":"y@example.org"}}]}`,
+			"Authorization", "Bearer shop-token", "Idempotency-Key", "k1").want(t, 200, "").decode(t, &got)
+		if r := got.Results[0]; r.Version != "" || r.Problem.Type != "/problems/conflict" {
+			t.Errorf("answer: %+v, want a conflict", r)
+		}
+		if want := `"asked":2,"found":1,"missing":1,"outcome":"ok"`; !strings.Contains(h.node.AuditLines(), want) {
+			t.Errorf("no audit entry with %s", want)
+		}
+	})
 }

@@ -30,65 +30,67 @@ func (h *testNode) getSchema() (epoch int, fields string) {
 // A schema change that would strand stored values is refused and changes nothing. The error names the
 // field and a way to make the change.
 func TestASchemaChangeThatStrandsValuesIsRefused(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, nil)
-	keep := func(field string) string {
-		return `{"name":"display_name","type":"text","purposes":["display"],"max_retention":"8760h"},` + field
-	}
-	tests := []struct{ name, fields, field, hint string }{
-		{"another type", keep(`{"name":"phone","type":"text","purposes":["contact"],"max_retention":"24h"}`), "phone", "declare a new field"},
-		{"another type by number", keep(`{"number":4,"name":"tel","type":"text","purposes":["contact"],"max_retention":"24h"}`), "phone", "retire this one"},
-		{"shorter values", keep(`{"name":"email","type":"email","purposes":["contact"],"max_retention":"24h","max_bytes":100}`), "email", "keep its max_bytes"},
-		{"other purposes", keep(`{"name":"email","type":"email","purposes":["marketing"],"max_retention":"24h"}`), "email", "beside the old ones"},
-		{"name taken over", keep(`{"number":3,"name":"mail","type":"email","purposes":["contact"],"max_retention":"24h"},
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t)
+		keep := func(field string) string {
+			return `{"name":"display_name","type":"text","purposes":["display"],"max_retention":"8760h"},` + field
+		}
+		tests := []struct{ name, fields, field, hint string }{
+			{"another type", keep(`{"name":"phone","type":"text","purposes":["contact"],"max_retention":"24h"}`), "phone", "declare a new field"},
+			{"another type by number", keep(`{"number":4,"name":"tel","type":"text","purposes":["contact"],"max_retention":"24h"}`), "phone", "retire this one"},
+			{"shorter values", keep(`{"name":"email","type":"email","purposes":["contact"],"max_retention":"24h","max_bytes":100}`), "email", "keep its max_bytes"},
+			{"other purposes", keep(`{"name":"email","type":"email","purposes":["marketing"],"max_retention":"24h"}`), "email", "beside the old ones"},
+			{"name taken over", keep(`{"number":3,"name":"mail","type":"email","purposes":["contact"],"max_retention":"24h"},
 			{"name":"email","type":"text","purposes":["contact"],"max_retention":"24h"}`), "email", ""},
-	}
-	epoch, before := h.getSchema()
-	for _, tt := range tests {
-		got := h.call("PUT", "/v1/schema", fmt.Sprintf(`{"epoch":%d,"fields":[%s]}`, epoch, tt.fields)).want(t, 422, "schema")
-		var p struct {
-			Faults []struct {
-				Item          int
-				Field, Reason string
+		}
+		epoch, before := h.getSchema()
+		for _, tt := range tests {
+			got := h.call("PUT", "/v1/schema", fmt.Sprintf(`{"epoch":%d,"fields":[%s]}`, epoch, tt.fields)).want(t, 422, "schema")
+			var p struct {
+				Faults []struct {
+					Item          int
+					Field, Reason string
+				}
+			}
+			got.decode(t, &p)
+			if len(p.Faults) != 1 || p.Faults[0].Field != tt.field || !strings.Contains(p.Faults[0].Reason, tt.hint) || p.Faults[0].Item == 0 {
+				t.Errorf("%s: faults %+v", tt.name, p.Faults)
 			}
 		}
-		got.decode(t, &p)
-		if len(p.Faults) != 1 || p.Faults[0].Field != tt.field || !strings.Contains(p.Faults[0].Reason, tt.hint) || p.Faults[0].Item == 0 {
-			t.Errorf("%s: faults %+v", tt.name, p.Faults)
+		if now, fields := h.getSchema(); now != epoch || fields != before {
+			t.Errorf("the schema changed to epoch %d: %s", now, fields)
 		}
-	}
-	if now, fields := h.getSchema(); now != epoch || fields != before {
-		t.Errorf("the schema changed to epoch %d: %s", now, fields)
-	}
 
-	// The error's advice works: a wider limit, more purposes, then fewer. A retired name is free for a
-	// new field, but not with the old number.
-	for i, fields := range []string{
-		keep(`{"name":"email","type":"email","purposes":["contact","marketing"],"max_retention":"24h","max_bytes":400}`),
-		keep(`{"name":"email","type":"email","purposes":["marketing"],"max_retention":"24h"}`), // keeps its 400 bytes
-		keep(`{"name":"phone","type":"text","purposes":["contact"],"max_retention":"24h"}`),    // a new field
-	} {
-		h.call("PUT", "/v1/schema", fmt.Sprintf(`{"epoch":%d,"fields":[%s]}`, epoch+i, fields)).want(t, 200, "")
-	}
-	_, fields := h.getSchema()
-	if !strings.Contains(fields, `"max_bytes":400,"retired":true`) || !strings.Contains(fields, `"number":8,"name":"phone","type":"text"`) {
-		t.Errorf("fields: %s", fields)
-	}
-	revived := keep(`{"number":4,"name":"phone","type":"phone","purposes":["marketing"],"max_retention":"24h"}`)
-	got := h.call("PUT", "/v1/schema", fmt.Sprintf(`{"epoch":%d,"fields":[%s]}`, epoch+3, revived)).want(t, 422, "schema")
-	if !strings.Contains(got.body, "retired for good") || !strings.Contains(got.body, "without a number") {
-		t.Errorf("a retired field came back after its name was reused: %s", got.body)
-	}
+		// The error's advice works: a wider limit, more purposes, then fewer. A retired name is free for a
+		// new field, but not with the old number.
+		for i, fields := range []string{
+			keep(`{"name":"email","type":"email","purposes":["contact","marketing"],"max_retention":"24h","max_bytes":400}`),
+			keep(`{"name":"email","type":"email","purposes":["marketing"],"max_retention":"24h"}`), // keeps its 400 bytes
+			keep(`{"name":"phone","type":"text","purposes":["contact"],"max_retention":"24h"}`),    // a new field
+		} {
+			h.call("PUT", "/v1/schema", fmt.Sprintf(`{"epoch":%d,"fields":[%s]}`, epoch+i, fields)).want(t, 200, "")
+		}
+		_, fields := h.getSchema()
+		if !strings.Contains(fields, `"max_bytes":400,"retired":true`) || !strings.Contains(fields, `"number":8,"name":"phone","type":"text"`) {
+			t.Errorf("fields: %s", fields)
+		}
+		revived := keep(`{"number":4,"name":"phone","type":"phone","purposes":["marketing"],"max_retention":"24h"}`)
+		got := h.call("PUT", "/v1/schema", fmt.Sprintf(`{"epoch":%d,"fields":[%s]}`, epoch+3, revived)).want(t, 422, "schema")
+		if !strings.Contains(got.body, "retired for good") || !strings.Contains(got.body, "without a number") {
+			t.Errorf("a retired field came back after its name was reused: %s", got.body)
+		}
+	})
 }
 
 // A conflict says what to do about it.
 func TestASchemaOfAnotherEpochIsAConflict(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, nil)
-	got := h.call("PUT", "/v1/schema", `{"epoch":7,"fields":[]}`).want(t, 409, "conflict")
-	if !strings.Contains(got.body, "get it") {
-		t.Errorf("problem: %s", got.body)
-	}
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t)
+		got := h.call("PUT", "/v1/schema", `{"epoch":7,"fields":[]}`).want(t, 409, "conflict")
+		if !strings.Contains(got.body, "get it") {
+			t.Errorf("problem: %s", got.body)
+		}
+	})
 }
 
 // callWithRetry repeats a call while it is unavailable or its outcome is unknown, because on a busy
@@ -121,37 +123,37 @@ const keptField = `{"name":"display_name","type":"text","purposes":["display"],"
 // A field that one node declares is accepted by a second at once, and erased with its subject by a
 // third. No node serves a field that another has retired.
 func TestASchemaChangeHoldsOnEveryNodeAtOnce(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	nodes := mustStartCluster(t, 3, nil)
-	var ids []string
-	epoch := 1
-	for i := range 12 {
-		name := fmt.Sprintf("note_%d", i)
-		put, write, erase := nodes[i%3], nodes[(i+1)%3], nodes[(i+2)%3]
-		var a response
-		a, epoch = put.putSchema(epoch, keptField+fmt.Sprintf(`,{"name":%q,"type":"text","purposes":["display"],"max_retention":"24h"}`, name))
-		a.want(t, 200, "")
-		var d, gone deposited
-		write.callWithRetry("POST", "/v1/subjects", fmt.Sprintf(`{"fields":{"display_name":"Ada",%q:"noted"}}`, name), "Idempotency-Key", name).
-			want(t, 201, "").decode(t, &d)
-		erase.callWithRetry("POST", "/v1/subjects", fmt.Sprintf(`{"fields":{%q:"noted"}}`, name), "Idempotency-Key", name+"-gone").
-			want(t, 201, "").decode(t, &gone)
-		erase.callWithRetry("DELETE", "/v1/subjects/"+gone.ID, "").want(t, 200, "")
-		for _, id := range ids {
-			got := erase.callWithRetry("GET", "/v1/subjects/"+id, "").want(t, 200, "")
-			if strings.Contains(got.body, "noted") {
-				t.Fatalf("epoch %d: a retired field was answered", epoch)
+	bubble(t, func(t *testing.T) {
+		nodes := mustStartCluster(t, 3)
+		var ids []string
+		epoch := 1
+		for i := range 12 {
+			name := fmt.Sprintf("note_%d", i)
+			put, write, erase := nodes[i%3], nodes[(i+1)%3], nodes[(i+2)%3]
+			var a response
+			a, epoch = put.putSchema(epoch, keptField+fmt.Sprintf(`,{"name":%q,"type":"text","purposes":["display"],"max_retention":"24h"}`, name))
+			a.want(t, 200, "")
+			var d, gone deposited
+			write.callWithRetry("POST", "/v1/subjects", fmt.Sprintf(`{"fields":{"display_name":"Ada",%q:"noted"}}`, name), "Idempotency-Key", name).
+				want(t, 201, "").decode(t, &d)
+			erase.callWithRetry("POST", "/v1/subjects", fmt.Sprintf(`{"fields":{%q:"noted"}}`, name), "Idempotency-Key", name+"-gone").
+				want(t, 201, "").decode(t, &gone)
+			erase.callWithRetry("DELETE", "/v1/subjects/"+gone.ID, "").want(t, 200, "")
+			for _, id := range ids {
+				got := erase.callWithRetry("GET", "/v1/subjects/"+id, "").want(t, 200, "")
+				if strings.Contains(got.body, "noted") {
+					t.Fatalf("epoch %d: a retired field was answered", epoch)
+				}
 			}
+			ids = append(ids, d.ID)
 		}
-		ids = append(ids, d.ID)
-	}
-	for i, id := range ids {
-		nodes[i%3].callWithRetry("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
-	}
-	for i, h := range nodes {
-		await(t, fmt.Sprintf("node %d holds marks only", i+1), func() bool { return h.node.Records() == 2*len(ids) })
-	}
+		for i, id := range ids {
+			nodes[i%3].callWithRetry("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
+		}
+		for i, h := range nodes {
+			await(t, fmt.Sprintf("node %d holds marks only", i+1), func() bool { return h.node.Records() == 2*len(ids) })
+		}
+	})
 }
 
 // staleCaller is a caller that was authenticated before the schema changed. That happens to a request
@@ -195,7 +197,7 @@ func (s *staleCaller) get(id string) (string, error) {
 	}
 	defer reply.Release()
 	err = s.retry(func() error {
-		return s.h.node.APIService().Get(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, mustParseID(s.h.t, id), &api.Query{}, reply)
+		return s.h.node.APIService().Get(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, idOf(s.h.t, id), &api.Query{}, reply)
 	})
 	if err != nil {
 		return "", err
@@ -207,7 +209,7 @@ func (s *staleCaller) get(id string) (string, error) {
 // resolve returns one field of the subject.
 func (s *staleCaller) resolve(id, field string) (string, error) {
 	s.h.t.Helper()
-	q := &api.Query{IDs: []cloakroom.Pseudonym{mustParseID(s.h.t, id)}, Fields: [][]byte{[]byte(field)}, Asked: 1}
+	q := &api.Query{IDs: []cloakroom.Pseudonym{idOf(s.h.t, id)}, Fields: [][]byte{[]byte(field)}, Asked: 1}
 	reply, err := api.NewResolveReply(s.h.t.Context(), s.pool, q)
 	if err != nil {
 		s.h.t.Fatal(err)
@@ -232,71 +234,62 @@ func (s *staleCaller) deposit(req *api.Request, fields []api.FieldValue) error {
 	})
 }
 
-func mustParseID(t *testing.T, id string) cloakroom.Pseudonym {
-	t.Helper()
-	p, err := cloakroom.ParsePseudonym([]byte(id))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return p
-}
-
 // Once a schema change is acknowledged, no node serves by the old schema, whatever its replica or its
 // view holds. No node refuses a field of the new schema.
 func TestNoNodeServesByAnOldSchema(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 1 << 20})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer memory.Close()
-	nodes := mustStartCluster(t, 3, nil)
-	for i, h := range nodes {
-		note := fmt.Sprintf("note_%d", i)
-		declared := func(more string) string {
-			return keptField + fmt.Sprintf(`,{"name":%q,"type":"text","purposes":["display",%q],"max_retention":"24h"}`, note+more, note+more)
+	bubble(t, func(t *testing.T) {
+		memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 1 << 20})
+		if err != nil {
+			t.Fatal(err)
 		}
-		putter := nodes[(i+1)%3]
-		epoch, _ := putter.getSchema()
-		a, _ := putter.putSchema(epoch, declared(""))
-		a.want(t, 200, "")
-		var d deposited
-		h.callWithRetry("POST", "/v1/subjects", fmt.Sprintf(`{"fields":{"display_name":"Ada",%q:"noted"}}`, note), "Idempotency-Key", note).
-			want(t, 201, "").decode(t, &d)
-
-		for _, old := range []string{"get", "resolve", "deposit", "purpose"} {
-			s := h.newStaleCaller(memory.Pool())
-			more := "_" + old
-			epoch, _ = putter.getSchema()
-			a, _ = putter.putSchema(epoch, declared(more))
+		defer memory.Close()
+		nodes := mustStartCluster(t, 3)
+		for i, h := range nodes {
+			note := fmt.Sprintf("note_%d", i)
+			declared := func(more string) string {
+				return keptField + fmt.Sprintf(`,{"name":%q,"type":"text","purposes":["display",%q],"max_retention":"24h"}`, note+more, note+more)
+			}
+			putter := nodes[(i+1)%3]
+			epoch, _ := putter.getSchema()
+			a, _ := putter.putSchema(epoch, declared(""))
 			a.want(t, 200, "")
-			switch old {
-			case "get":
-				if got, err := s.get(d.ID); err != nil || strings.Contains(got, "noted") || !strings.Contains(got, "Ada") {
-					t.Errorf("node %d: get: %s, %v", i+1, got, err)
-				}
-			case "resolve":
-				if got, err := s.resolve(d.ID, note+"_get"); !errors.Is(err, cloakroom.ErrSchema) {
-					t.Errorf("node %d: resolve of a retired field: %s, %v", i+1, got, err)
-				}
-				if got, err := s.resolve(d.ID, note+more); err != nil || !strings.Contains(got, `"`+d.ID+`":{}`) {
-					t.Errorf("node %d: resolve of a new field: %s, %v", i+1, got, err)
-				}
-			case "deposit":
-				fields := []api.FieldValue{{Name: []byte(note + more), Kind: api.String, Value: []byte("anew")}}
-				if err := s.deposit(&api.Request{Caller: s.caller}, fields); err != nil {
-					t.Errorf("node %d: deposit of a new field: %v", i+1, err)
-				}
-			case "purpose":
-				fields := []api.FieldValue{{Name: []byte(note + more), Kind: api.String, Value: []byte("anew")}}
-				req := &api.Request{Caller: s.caller, Purpose: []byte(note + more)}
-				if err := s.deposit(req, fields); err != nil {
-					t.Errorf("node %d: a new purpose: %v", i+1, err)
+			var d deposited
+			h.callWithRetry("POST", "/v1/subjects", fmt.Sprintf(`{"fields":{"display_name":"Ada",%q:"noted"}}`, note), "Idempotency-Key", note).
+				want(t, 201, "").decode(t, &d)
+
+			for _, old := range []string{"get", "resolve", "deposit", "purpose"} {
+				s := h.newStaleCaller(memory.Pool())
+				more := "_" + old
+				epoch, _ = putter.getSchema()
+				a, _ = putter.putSchema(epoch, declared(more))
+				a.want(t, 200, "")
+				switch old {
+				case "get":
+					if got, err := s.get(d.ID); err != nil || strings.Contains(got, "noted") || !strings.Contains(got, "Ada") {
+						t.Errorf("node %d: get: %s, %v", i+1, got, err)
+					}
+				case "resolve":
+					if got, err := s.resolve(d.ID, note+"_get"); !errors.Is(err, cloakroom.ErrSchema) {
+						t.Errorf("node %d: resolve of a retired field: %s, %v", i+1, got, err)
+					}
+					if got, err := s.resolve(d.ID, note+more); err != nil || !strings.Contains(got, `"`+d.ID+`":{}`) {
+						t.Errorf("node %d: resolve of a new field: %s, %v", i+1, got, err)
+					}
+				case "deposit":
+					fields := []api.FieldValue{{Name: []byte(note + more), Kind: api.String, Value: []byte("anew")}}
+					if err := s.deposit(&api.Request{Caller: s.caller}, fields); err != nil {
+						t.Errorf("node %d: deposit of a new field: %v", i+1, err)
+					}
+				case "purpose":
+					fields := []api.FieldValue{{Name: []byte(note + more), Kind: api.String, Value: []byte("anew")}}
+					req := &api.Request{Caller: s.caller, Purpose: []byte(note + more)}
+					if err := s.deposit(req, fields); err != nil {
+						t.Errorf("node %d: a new purpose: %v", i+1, err)
+					}
 				}
 			}
 		}
-	}
+	})
 }
 
 // schemaModel is the clients' knowledge of a schema that changes during the test.
@@ -421,40 +414,40 @@ func (c *schemaModel) read(t *testing.T, h *testNode, done <-chan struct{}) {
 // lost, no retired field is served, and no declared field is refused. In the end, everything is
 // erased.
 func TestSchemaChangesUnderLoad(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	nodes := mustStartCluster(t, 3, nil)
-	nodes[0].call("PUT", "/v1/schema", `{"epoch":1,"fields":[`+keptField+`,
+	bubble(t, func(t *testing.T) {
+		nodes := mustStartCluster(t, 3)
+		nodes[0].call("PUT", "/v1/schema", `{"epoch":1,"fields":[`+keptField+`,
 		{"name":"note_0","type":"text","purposes":["display"],"max_retention":"24h"}]}`).want(t, 200, "")
-	c := &schemaModel{live: "note_0", retiring: map[string]bool{}, retired: map[string]bool{}, subjects: map[string]wantSubject{}}
-	done := make(chan struct{})
-	var clients sync.WaitGroup
-	for i, h := range nodes {
-		clients.Go(func() { c.write(t, h, fmt.Sprintf("a%d", i), done) })
-		clients.Go(func() { c.write(t, h, fmt.Sprintf("b%d", i), done) })
-		clients.Go(func() { c.read(t, h, done) })
-	}
-	c.change(t, nodes, 30)
-	close(done)
-	clients.Wait()
-	t.Logf("%d subjects", len(c.subjects))
-	if len(c.subjects) < 20 {
-		t.Errorf("only %d subjects were written", len(c.subjects))
-	}
-	for i, id := range slices.Sorted(maps.Keys(c.subjects)) {
-		want := c.subjects[id]
-		a := nodes[i%3].callWithRetry("GET", "/v1/subjects/"+id, "", "Cloakroom-Consistency", "linearizable").want(t, 200, "")
-		var got struct{ Fields map[string]string }
-		a.decode(t, &got)
-		if got.Fields["display_name"] != want.name || want.note == c.live && got.Fields[want.note] != want.value {
-			t.Errorf("lost: got %v, want %+v", got.Fields, want)
+		c := &schemaModel{live: "note_0", retiring: map[string]bool{}, retired: map[string]bool{}, subjects: map[string]wantSubject{}}
+		done := make(chan struct{})
+		var clients sync.WaitGroup
+		for i, h := range nodes {
+			clients.Go(func() { c.write(t, h, fmt.Sprintf("a%d", i), done) })
+			clients.Go(func() { c.write(t, h, fmt.Sprintf("b%d", i), done) })
+			clients.Go(func() { c.read(t, h, done) })
 		}
-		nodes[(i+1)%3].callWithRetry("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
-	}
-	for i, h := range nodes {
-		await(t, fmt.Sprintf("node %d holds marks only", i+1), func() bool {
-			left := h.node.Subjects()
-			return left <= c.unknownDeposits && h.node.Records() == len(c.subjects)+3*left // each stray: its own record and two fields
-		})
-	}
+		c.change(t, nodes, 30)
+		close(done)
+		clients.Wait()
+		t.Logf("%d subjects", len(c.subjects))
+		if len(c.subjects) < 20 {
+			t.Errorf("only %d subjects were written", len(c.subjects))
+		}
+		for i, id := range slices.Sorted(maps.Keys(c.subjects)) {
+			want := c.subjects[id]
+			a := nodes[i%3].callWithRetry("GET", "/v1/subjects/"+id, "", "Cloakroom-Consistency", "linearizable").want(t, 200, "")
+			var got struct{ Fields map[string]string }
+			a.decode(t, &got)
+			if got.Fields["display_name"] != want.name || want.note == c.live && got.Fields[want.note] != want.value {
+				t.Errorf("lost: got %v, want %+v", got.Fields, want)
+			}
+			nodes[(i+1)%3].callWithRetry("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
+		}
+		for i, h := range nodes {
+			await(t, fmt.Sprintf("node %d holds marks only", i+1), func() bool {
+				left := h.node.Subjects()
+				return left <= c.unknownDeposits && h.node.Records() == len(c.subjects)+3*left // each stray: its own record and two fields
+			})
+		}
+	})
 }

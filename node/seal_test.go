@@ -20,19 +20,19 @@ import (
 
 // sealable is a cluster whose nodes a test restarts after a seal, as the program does.
 type sealable struct {
-	*diskCluster
+	*testCluster
 	orders map[string]chan []byte
 }
 
 // newSealable returns a cluster in which each node has enough share files to unseal itself.
 func newSealable(t *testing.T, nodes int, mode string) *sealable {
-	s := &sealable{newDiskClusterWithMode(t, nodes, mode), map[string]chan []byte{}}
+	s := &sealable{newCluster(t, options{nodes: nodes, disk: mode}), map[string]chan []byte{}}
 	for name := range s.configs {
 		orders := make(chan []byte, 1)
 		s.orders[name] = orders
 		s.kill(name)
 		s.reconfigure(name, func(cfg *node.Config) {
-			cfg.ShareFiles, cfg.AuditFile = shareFiles(t, secretText(s.initResult.Shares[0])), filepath.Join(cfg.Folder, "audit.log")
+			cfg.ShareFiles, cfg.AuditFile = s.shareFiles(), filepath.Join(cfg.Folder, "audit.log")
 			cfg.Restart = func(order []byte) { orders <- order }
 		})
 	}
@@ -43,19 +43,12 @@ func newSealable(t *testing.T, nodes int, mode string) *sealable {
 	return s
 }
 
-func (s *sealable) waitAllReady() {
-	s.t.Helper()
-	for _, i := range s.nodes {
-		i.waitReady()
-	}
-}
-
 // seal orders a seal at a node with the token of a principal.
 func (s *sealable) seal(at, principal string, destroyData bool) (*sysapi.Seal, error) {
 	seals := admin.Seals{Gate: s.nodes[at].node.Operators().Gate}
 	call := operator.Call{Any: []operator.Action{operator.Operate, operator.Custody}}
 	var err error
-	for _, token := range s.initResult.Tokens {
+	for _, token := range s.made.Tokens {
 		if token.Principal == principal {
 			call.Caller, err = seals.Authenticate([]byte(secretText(token.Token)))
 		}
@@ -74,7 +67,7 @@ func (s *sealable) seal(at, principal string, destroyData bool) (*sysapi.Seal, e
 // awaitWiped waits until a seal has stopped the node, and passes the order to its next start.
 func (s *sealable) awaitWiped(name string) {
 	s.t.Helper()
-	s.await(name+" has wiped its keys", func() bool { return len(s.orders[name]) > 0 })
+	await(s.t, name+" has wiped its keys", func() bool { return len(s.orders[name]) > 0 })
 	s.kill(name)
 	s.reconfigure(name, func(cfg *node.Config) { cfg.SealOrder = <-s.orders[name] })
 }
@@ -83,7 +76,7 @@ func (s *sealable) awaitWiped(name string) {
 func (s *sealable) wantSealed(name string, asked int) {
 	s.t.Helper()
 	i := s.nodes[name]
-	s.await(name+" keeps asking", func() bool {
+	await(s.t, name+" keeps asking", func() bool {
 		return i.node.Stage() > node.Sealed || strings.Count(i.logs.String(), "no keys yet") >= asked
 	})
 	if i.node.Stage() != node.Sealed {
@@ -92,107 +85,109 @@ func (s *sealable) wantSealed(name string, asked int) {
 }
 
 func TestASealHoldsUntilCustodiansUnseal(t *testing.T) {
-	t.Parallel()
-	s := newSealable(t, 3, "")
-	path := func(name, file string) string { return filepath.Join(s.configs[name].Folder, file) }
-	unwritable := path("n2", "seal.json"+disk.TempSuffix)
-	if err := os.MkdirAll(filepath.Join(unwritable, "x"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	s.kill("n3")
-	if _, err := s.seal("n1", "auditor", false); !errors.Is(err, cloakroom.ErrDenied) {
-		t.Fatalf("the seal of an auditor: %v", err)
-	}
-	if got, err := s.seal("n1", "operator", false); err != nil || !got.Nodes[0].Sealed || got.Nodes[1].Stored || got.Nodes[2].Sealed {
-		t.Fatalf("got %+v, %v; want n2 without the order on its disk, and n3 not sealed", got, err)
-	}
-	s.awaitWiped("n1")
-	s.start("n1")
-	s.awaitWiped("n2")
-	s.start("n2")
-	s.await("n1 knows the state of each node", func() bool {
-		got := s.nodes["n1"].node.Operators().Public().Seal
-		return got != nil && fmt.Sprint(got.Nodes) == "[{n1 true true } {n2 true false } {n3 false false it did not answer}]"
-	})
-	s.wantSealed("n2", 3)
-	if err := os.RemoveAll(unwritable); err != nil {
-		t.Fatal(err)
-	}
-
-	// n3 has missed the order and unseals itself. It gives nobody the keys, and is sealed in turn.
-	s.kill("n1", "n2")
-	s.start("n3").waitStage(node.Starting)
-	s.start("n1")
-	s.start("n2")
-	s.awaitWiped("n3")
-	s.start("n3")
-	for name := range s.nodes {
-		s.wantSealed(name, 3)
-		if log, err := os.ReadFile(path(name, "audit.log")); bytes.Count(log, []byte(`"action":"seal"`)) != 1 {
-			t.Errorf("the audit log of %s lacks the seal: %v\n%s", name, err, log)
+	bubble(t, func(t *testing.T) {
+		s := newSealable(t, 3, "continuous")
+		path := func(name, file string) string { return filepath.Join(s.configs[name].Folder, file) }
+		unwritable := path("n2", "seal.json"+disk.TempSuffix)
+		if err := os.MkdirAll(filepath.Join(unwritable, "x"), 0o700); err != nil {
+			t.Fatal(err)
 		}
-	}
+		s.kill("n3")
+		if _, err := s.seal("n1", "auditor", false); !errors.Is(err, cloakroom.ErrDenied) {
+			t.Fatalf("the seal of an auditor: %v", err)
+		}
+		if got, err := s.seal("n1", "operator", false); err != nil || !got.Nodes[0].Sealed || got.Nodes[1].Stored || got.Nodes[2].Sealed {
+			t.Fatalf("got %+v, %v; want n2 without the order on its disk, and n3 not sealed", got, err)
+		}
+		s.awaitWiped("n1")
+		s.start("n1")
+		s.awaitWiped("n2")
+		s.start("n2")
+		await(t, "n1 knows the state of each node", func() bool {
+			got := s.nodes["n1"].node.Operators().Public().Seal
+			return got != nil && fmt.Sprint(got.Nodes) == "[{n1 true true } {n2 true false } {n3 false false it did not answer}]"
+		})
+		s.wantSealed("n2", 3)
+		if err := os.RemoveAll(unwritable); err != nil {
+			t.Fatal(err)
+		}
 
-	// One unseal opens all nodes. n3 comes later with the old order, which seals nobody.
-	s.kill("n3")
-	s.unseal(s.nodes["n2"])
-	s.waitAllReady()
-	s.start("n3").waitReady()
-	s.waitSettled()
+		// n3 has missed the order and unseals itself. It gives nobody the keys, and is sealed in turn.
+		s.kill("n1", "n2")
+		s.start("n3").waitStage(node.Starting)
+		s.start("n1")
+		s.start("n2")
+		s.awaitWiped("n3")
+		s.start("n3")
+		for name := range s.nodes {
+			s.wantSealed(name, 3)
+			if log, err := os.ReadFile(path(name, "audit.log")); bytes.Count(log, []byte(`"action":"seal"`)) != 1 {
+				t.Errorf("the audit log of %s lacks the seal: %v\n%s", name, err, log)
+			}
+		}
 
-	// The last node seals without a majority. Custodians then unseal a node that has missed this order.
-	s.kill("n2", "n3")
-	s.await("n1 has no majority", func() bool { return s.nodes["n1"].node.CheckReady() != nil })
-	if _, err := s.seal("n1", "operator", false); err != nil {
-		t.Fatal(err)
-	}
-	s.awaitWiped("n1")
-	s.reconfigure("n2", func(cfg *node.Config) { cfg.ShareFiles = nil })
-	s.unseal(s.start("n2"))
-	s.nodes["n2"].waitStage(node.Starting)
-	s.start("n1")
-	s.waitAllReady()
+		// One unseal opens all nodes. n3 comes later with the old order, which seals nobody.
+		s.kill("n3")
+		s.unseal(s.nodes["n2"])
+		s.waitAllReady()
+		s.start("n3").waitReady()
+		s.waitSettled()
+
+		// The last node seals without a majority. Custodians then unseal a node that has missed this order.
+		s.kill("n2", "n3")
+		await(t, "n1 has no majority", func() bool { return s.nodes["n1"].node.CheckReady() != nil })
+		if _, err := s.seal("n1", "operator", false); err != nil {
+			t.Fatal(err)
+		}
+		s.awaitWiped("n1")
+		s.reconfigure("n2", func(cfg *node.Config) { cfg.ShareFiles = nil })
+		s.unseal(s.start("n2"))
+		s.nodes["n2"].waitStage(node.Starting)
+		s.start("n1")
+		s.waitAllReady()
+	})
 }
 
 // A node asks for an order before it uses its share files.
 func TestANodeThatWasStoppedLearnsOfTheSeal(t *testing.T) {
-	t.Parallel()
-	s := newSealable(t, 2, "")
-	s.kill("n1", "n2")
-	s.start("n1").waitStage(node.Starting)
-	s.await("n1 takes the order without a directory", func() bool {
-		_, err := s.seal("n1", "operator", false)
-		return err == nil
+	bubble(t, func(t *testing.T) {
+		s := newSealable(t, 2, "continuous")
+		s.kill("n1", "n2")
+		s.start("n1").waitStage(node.Starting)
+		await(t, "n1 takes the order without a directory", func() bool {
+			_, err := s.seal("n1", "operator", false)
+			return err == nil
+		})
+		s.awaitWiped("n1")
+		s.start("n1").waitStage(node.Sealed)
+		late := s.start("n2")
+		s.awaitWiped("n2")
+		if strings.Contains(late.logs.String(), "unsealed by") {
+			t.Errorf("n2 has unsealed itself:\n%s", late.logs)
+		}
 	})
-	s.awaitWiped("n1")
-	s.start("n1").waitStage(node.Sealed)
-	late := s.start("n2")
-	s.awaitWiped("n2")
-	if strings.Contains(late.logs.String(), "unsealed by") {
-		t.Errorf("n2 has unsealed itself:\n%s", late.logs)
-	}
 }
 
 func TestASealWithoutDataOnDiskNeedsConsent(t *testing.T) {
-	t.Parallel()
-	s := newSealable(t, 1, "none")
-	if _, err := s.seal("n1", "operator", false); err == nil || !strings.Contains(err.Error(), "--destroy-data") || s.nodes["n1"].node.CheckReady() != nil {
-		t.Fatalf("got %v", err)
-	}
-	if _, err := s.seal("n1", "operator", true); err != nil {
-		t.Fatal(err)
-	}
-	s.awaitWiped("n1")
-	s.reconfigure("n1", func(cfg *node.Config) { cfg.SealOrder = nil })
-	if err := os.WriteFile(filepath.Join(s.configs["n1"].Folder, "seal.json"), []byte("{"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	i := s.start("n1")
-	s.await("a damaged file keeps the node sealed", func() bool { return strings.Contains(i.logs.String(), "waits for its keys") })
-	s.unseal(i)
-	i.waitReady()
-	s.kill("n1")
-	s.start("n1").waitReady() // share files count again
+	bubble(t, func(t *testing.T) {
+		s := newSealable(t, 1, "none")
+		if _, err := s.seal("n1", "operator", false); err == nil || !strings.Contains(err.Error(), "--destroy-data") || s.nodes["n1"].node.CheckReady() != nil {
+			t.Fatalf("got %v", err)
+		}
+		if _, err := s.seal("n1", "operator", true); err != nil {
+			t.Fatal(err)
+		}
+		s.awaitWiped("n1")
+		s.reconfigure("n1", func(cfg *node.Config) { cfg.SealOrder = nil })
+		if err := os.WriteFile(filepath.Join(s.configs["n1"].Folder, "seal.json"), []byte("{"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		i := s.start("n1")
+		i.waitLog("waits for its keys")
+		s.unseal(i).waitReady()
+		s.kill("n1")
+		s.start("n1").waitReady() // share files count again
+	})
 }
 
 // script returns a command that runs a shell script.
@@ -205,12 +200,11 @@ func TestShareCommands(t *testing.T) {
 	t.Parallel()
 	init := initConfig(t)
 	init.Shards, init.Shares, init.Threshold = 1, 3, 2
-	made, cfg := mustInit(t, init), folderConfig(init)
+	made, cfg := mustInit(t, init), folderConfig(t, init.Name, init.Folder)
 	share := func(i int) string { return secretText(made.Shares[i]) }
 	foreign, ran := secretText(mustInit(t, initConfig(t)).Shares[0]), filepath.Join(t.TempDir(), "ran")
-	cfg.Network, cfg.ShareCommands = &node.Network{Listen: freePort(t)}, []string{"touch " + ran}
-	s := &diskCluster{t: t}
-	c := runDiskNode(t, cfg)
+	cfg.ShareCommands = []string{"touch " + ran}
+	c := openNode(t, cfg).runInBackground()
 	c.waitReady()
 	c.close()
 	if _, err := os.Stat(ran); err == nil {
@@ -237,8 +231,8 @@ func TestShareCommands(t *testing.T) {
 
 	// A command that fails runs again. One custodian and one command make an unseal, in either order.
 	cfg.ShareCommands = []string{script(t, "test -e "+ran+" && echo "+share(0))}
-	c = runDiskNode(t, cfg)
-	s.await("the status names the fault", func() bool {
+	c = openNode(t, cfg).runInBackground()
+	await(t, "the status names the fault", func() bool {
 		return c.node.Stage() == node.Sealed && c.node.Operators().Public().ShareCommands == "share command 1: it failed: exit status 1"
 	})
 	if _, err := c.node.Membership().Unseal(t.Context(), []byte(share(2))); err != nil {
@@ -255,8 +249,8 @@ func TestShareCommands(t *testing.T) {
 
 	// Custodians unseal a node whose command hangs.
 	cfg.ShareCommands = []string{script(t, "sleep 600; true")}
-	c = runDiskNode(t, cfg)
-	s.await("the status names the command", func() bool {
+	c = openNode(t, cfg).runInBackground()
+	await(t, "the status names the command", func() bool {
 		return c.node.Stage() == node.Sealed && strings.Contains(c.node.Operators().Public().ShareCommands, "has not answered")
 	})
 	for i := range 2 {
@@ -268,5 +262,5 @@ func TestShareCommands(t *testing.T) {
 	c.close()
 
 	cfg.ShareFiles, cfg.ShareCommands = shareFiles(t, share(0)), []string{"echo " + share(0), "echo " + share(2)}
-	runDiskNode(t, cfg).waitReady()
+	openNode(t, cfg).runInBackground().waitReady()
 }

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"cloakroom/node"
 )
 
 var scanQueries = flag.Int("search.queries", 120, "how many queries are compared with a plain scan")
@@ -99,11 +97,11 @@ func occursIn(name, word string) bool {
 }
 
 // keepWriting stores names that no query matches, so that segments are built and merged.
-func keepWriting(ctx context.Context, url string) {
+func keepWriting(ctx context.Context, h *testNode) {
 	for ctx.Err() == nil {
-		req, _ := http.NewRequestWithContext(ctx, "POST", url+"/v1/subjects", strings.NewReader(withName("0")))
+		req, _ := http.NewRequestWithContext(ctx, "POST", h.url+"/v1/subjects", strings.NewReader(withName("0")))
 		req.Header = http.Header{"Authorization": {"Bearer " + allToken}, "Content-Type": {"application/json"}}
-		if resp, err := http.DefaultClient.Do(req); err == nil {
+		if resp, err := h.client.Do(req); err == nil {
 			resp.Body.Close()
 		}
 	}
@@ -118,8 +116,8 @@ func compareWithScan(t *testing.T, nodes []*testNode, people, queries int, halfw
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	defer stop()
-	url := nodes[0].url
-	writer.Go(func() { keepWriting(ctx, url) })
+	first := nodes[0]
+	writer.Go(func() { keepWriting(ctx, first) })
 	for i := range queries {
 		if i == queries/2 && halfway != nil {
 			nodes = halfway()
@@ -135,32 +133,31 @@ func compareWithScan(t *testing.T, nodes []*testNode, people, queries int, halfw
 }
 
 func TestSearchEqualsAPlainScanOverSeveralBlocks(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) { withSearch(cfg); cfg.Shards = 1 })
-	compareWithScan(t, []*testNode{h}, 9000, *scanQueries/4, nil)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withSearch, withShards(1))
+		compareWithScan(t, []*testNode{h}, 9000, *scanQueries/4, nil)
+	})
 }
 
 func TestSearchEqualsAPlainScanOnFiveNodes(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	nodes := mustStartCluster(t, 5, withSearch)
-	compareWithScan(t, nodes, 1000, *scanQueries, func() []*testNode {
-		query := contains("an") + `,"limit":100`
-		want := nodes[4].searchAll(query, linearizable...)
-		page := nodes[4].search(query, linearizable...)
-		if err := nodes[4].node.Kill(); err != nil { // between two pages
-			t.Fatal(err)
-		}
-		if rest := nodes[1].searchAll(query+`,"cursor":"`+page.Cursor+`"`, linearizable...); page.Complete && len(page.IDs)+len(rest) != len(want) {
-			t.Errorf("%d and %d hits, want %d", len(page.IDs), len(rest), len(want))
-		}
-		return nodes[:4]
-	})
+	bubble(t, func(t *testing.T) {
+		nodes := mustStartCluster(t, 5, withSearch)
+		compareWithScan(t, nodes, 1000, *scanQueries, func() []*testNode {
+			query := contains("an") + `,"limit":100`
+			want := nodes[4].searchAll(query, linearizable...)
+			page := nodes[4].search(query, linearizable...)
+			nodes[4].crash() // between two pages
+			if rest := nodes[1].searchAll(query+`,"cursor":"`+page.Cursor+`"`, linearizable...); page.Complete && len(page.IDs)+len(rest) != len(want) {
+				t.Errorf("%d and %d hits, want %d", len(page.IDs), len(rest), len(want))
+			}
+			return nodes[:4]
+		})
 
-	written := nodes[0].callWithRetry("PUT", "/v1/subjects/"+newID(), withName("Zed")).want(t, 201, "")
-	for _, h := range nodes[:4] {
-		if got := h.searchAll(contains("zed"), "Cloakroom-Index", written.header.Get("Cloakroom-Index")); len(got) != 1 {
-			t.Errorf("with the index of the write: %d hits", len(got))
+		written := nodes[0].callWithRetry("PUT", "/v1/subjects/"+newID(), withName("Zed")).want(t, 201, "")
+		for _, h := range nodes[:4] {
+			if got := h.searchAll(contains("zed"), "Cloakroom-Index", written.header.Get("Cloakroom-Index")); len(got) != 1 {
+				t.Errorf("with the index of the write: %d hits", len(got))
+			}
 		}
-	}
+	})
 }

@@ -39,7 +39,6 @@ func (h *testNode) addFields(fields ...string) response {
 }
 
 func startWithSlowField(t *testing.T) *testNode {
-	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) {
 		withTwoShops(cfg)
 		withSearch(cfg)
@@ -66,167 +65,176 @@ func (a response) wantText(t *testing.T, text string) {
 }
 
 func TestEveryCallWorksWithASlowField(t *testing.T) {
-	h := startWithSlowField(t)
-	login := func(domain string) string {
-		return `{"issuer":"` + issuer + `","subject":"s1","domain":"` + domain + `",` + withPassport[1:]
-	}
-	var d, alias deposited
-	for _, step := range []struct {
-		name        string
-		derivations uint64
-		do          func()
-	}{
-		{"a first login", 1, func() { d = h.post("", 201, login("default")) }},
-		{"a login that stores nothing", 0, func() { alias = h.post("", 201, login("shop"), asShop...) }},
-		{"an ordinary field", 0, func() { h.resolve([]string{d.ID}, `["display_name"]`) }},
-		{"a change of another field", 0, func() { h.callSubject("PATCH", d, "", withName("Ada King")).want(t, 200, "") }},
-		{"get", 1, func() { h.wantValues(d, passport) }},
-		{"get by an alias", 1, func() { h.wantValues(alias, passport) }},
-		{"resolve", 1, func() {
-			if p := h.resolve([]string{alias.ID, newID()}, passportOnly); p.Subjects[alias.ID]["passport"] != passport || len(p.Missing) != 1 {
-				t.Errorf("got %+v", p)
-			}
-		}},
-		{"a mask", 1, func() { h.resolveMasked(d, "passport").wantText(t, `"passport":"C***"`) }},
-		{"report", 1, func() { h.callSubject("GET", d, "/report", "").wantText(t, passport) }},
-		{"search", 1, func() {
-			h.wantFound(contains("King"), []deposited{d})
-			h.call("POST", "/v1/search", `{`+contains("King")+`,"limit":16,"fields":["passport"]}`).wantText(t, passport)
-		}},
-		{"another cost", 0, func() {
-			h.changeField("passport", map[string]any{"kdf": map[string]any{"algorithm": "scrypt", "memory_mib": 8}}).wantText(t, `"passes":1`)
-		}},
-		{"a value of the old cost", 1, func() { h.wantValues(d, passport) }},
-		{"a value of the new cost", 2, func() {
-			h.callSubject("PATCH", d, "", `{"fields":{"passport":"X2"}}`).want(t, 200, "")
-			h.wantValues(d, "X2")
-		}},
-		{"a restricted person", 0, func() {
-			h.setFlags(d, `{"restrictions":{"*":true}}`)
-			h.callSubject("GET", d, "", "").want(t, 404, "not-found")
-		}},
-		{"erasing the field", 0, func() { h.callSubject("DELETE", d, "/fields?fields=passport", "").want(t, 200, "") }},
-	} {
-		before := h.derivations()
-		step.do()
-		if got := h.derivations() - before; got != step.derivations {
-			t.Errorf("%s took %d derivations, want %d", step.name, got, step.derivations)
+	bubble(t, func(t *testing.T) {
+		h := startWithSlowField(t)
+		login := func(domain string) string {
+			return `{"issuer":"` + issuer + `","subject":"s1","domain":"` + domain + `",` + withPassport[1:]
 		}
-	}
-	if !strings.Contains(h.node.AuditLines(), `"passport"`) || strings.Contains(h.node.AuditLines()+h.logs.String(), passport) {
-		t.Error("the audit log does not name the field, or a log has its value")
-	}
+		var d, alias deposited
+		for _, step := range []struct {
+			name        string
+			derivations uint64
+			do          func()
+		}{
+			{"a first login", 1, func() { d = h.post("", 201, login("default")) }},
+			{"a login that stores nothing", 0, func() { alias = h.post("", 201, login("shop"), asShop...) }},
+			{"an ordinary field", 0, func() { h.resolve([]string{d.ID}, `["display_name"]`) }},
+			{"a change of another field", 0, func() { h.callSubject("PATCH", d, "", withName("Ada King")).want(t, 200, "") }},
+			{"get", 1, func() { h.wantValues(d, passport) }},
+			{"get by an alias", 1, func() { h.wantValues(alias, passport) }},
+			{"resolve", 1, func() {
+				if p := h.resolve([]string{alias.ID, newID()}, passportOnly); p.Subjects[alias.ID]["passport"] != passport || len(p.Missing) != 1 {
+					t.Errorf("got %+v", p)
+				}
+			}},
+			{"a mask", 1, func() { h.resolveMasked(d, "passport").wantText(t, `"passport":"C***"`) }},
+			{"report", 1, func() { h.callSubject("GET", d, "/report", "").wantText(t, passport) }},
+			{"search", 1, func() {
+				h.wantFound(contains("King"), []deposited{d})
+				h.call("POST", "/v1/search", `{`+contains("King")+`,"limit":16,"fields":["passport"]}`).wantText(t, passport)
+			}},
+			{"another cost", 0, func() {
+				h.changeField("passport", map[string]any{"kdf": map[string]any{"algorithm": "scrypt", "memory_mib": 8}}).wantText(t, `"passes":1`)
+			}},
+			{"a value of the old cost", 1, func() { h.wantValues(d, passport) }},
+			{"a value of the new cost", 2, func() {
+				h.callSubject("PATCH", d, "", `{"fields":{"passport":"X2"}}`).want(t, 200, "")
+				h.wantValues(d, "X2")
+			}},
+			{"a restricted person", 0, func() {
+				h.setFlags(d, `{"restrictions":{"*":true}}`)
+				h.callSubject("GET", d, "", "").want(t, 404, "not-found")
+			}},
+			{"erasing the field", 0, func() { h.callSubject("DELETE", d, "/fields?fields=passport", "").want(t, 200, "") }},
+		} {
+			before := h.derivations()
+			step.do()
+			if got := h.derivations() - before; got != step.derivations {
+				t.Errorf("%s took %d derivations, want %d", step.name, got, step.derivations)
+			}
+		}
+		if !strings.Contains(h.node.AuditLines(), `"passport"`) || strings.Contains(h.node.AuditLines()+h.logs.String(), passport) {
+			t.Error("the audit log does not name the field, or a log has its value")
+		}
+	})
 }
 
 func TestProtectedValuesExpireAreHeldAndCountAgainstABudget(t *testing.T) {
-	t.Parallel()
-	var c clock
-	h := mustStart(t, func(cfg *node.Config) {
-		withReception(1)(cfg)
-		cfg.Shards, cfg.Now = 1, c.now
-	})
-	h.addFields(slowField, sealedField).want(t, 200, "")
-	const both = `{"fields":{"passport":"` + passport + `","diagnosis":"` + sealedValue + `"},"ttl":"2h"}`
-	expiring, held := h.deposit(both), h.deposit(both)
+	bubble(t, func(t *testing.T) {
+		var c clock
+		h := mustStart(t, func(cfg *node.Config) {
+			withReception(1)(cfg)
+			cfg.Shards, cfg.Now = 1, c.now
+		})
+		h.addFields(slowField, sealedField).want(t, 200, "")
+		const both = `{"fields":{"passport":"` + passport + `","diagnosis":"` + sealedValue + `"},"ttl":"2h"}`
+		expiring, held := h.deposit(both), h.deposit(both)
 
-	h.callSubject("GET", expiring, "", "", asReception...).want(t, 200, "").wantText(t, passport)
-	before := h.derivations()
-	h.callSubject("GET", held, "", "", asReception...).want(t, 429, "budget")
+		h.callSubject("GET", expiring, "", "", asReception...).want(t, 200, "").wantText(t, passport)
+		before := h.derivations()
+		h.callSubject("GET", held, "", "", asReception...).want(t, 429, "budget")
 
-	h.setFlags(held, `{"hold":true}`)
-	c.advance(3 * time.Hour)
-	await(t, "the shard's time has passed the expiry", func() bool {
-		return len(h.resolve([]string{expiring.ID}, `["diagnosis"]`).Missing) == 1
+		h.setFlags(held, `{"hold":true}`)
+		c.advance(3 * time.Hour)
+		await(t, "the shard's time has passed the expiry", func() bool {
+			return len(h.resolve([]string{expiring.ID}, `["diagnosis"]`).Missing) == 1
+		})
+		if p := h.resolve([]string{expiring.ID, held.ID}, passportOnly); len(p.Missing) != 2 || h.derivations() != before {
+			t.Errorf("got %+v, after %d derivations for people over the budget or expired", p, h.derivations()-before)
+		}
+		report := h.callSubject("GET", held, "/report", "").want(t, 200, "")
+		report.wantText(t, passport)
+		report.wantText(t, sealedValue)
+		h.callSubject("PUT", held, "", both).want(t, 409, "held")
 	})
-	if p := h.resolve([]string{expiring.ID, held.ID}, passportOnly); len(p.Missing) != 2 || h.derivations() != before {
-		t.Errorf("got %+v, after %d derivations for people over the budget or expired", p, h.derivations()-before)
-	}
-	report := h.callSubject("GET", held, "/report", "").want(t, 200, "")
-	report.wantText(t, passport)
-	report.wantText(t, sealedValue)
-	h.callSubject("PUT", held, "", both).want(t, 409, "held")
 }
 
 func TestALostSlowValueDoesNotLookErased(t *testing.T) {
-	l := newSingleNode(t, "none")
-	l.addFields(slowField).want(t, 200, "")
-	lost := l.deposit(withPassport)
-	l.restart(l.loseShards)
-	kept := l.deposit(withPassport)
-	await(t, "the new person is answered, and the lost one is unavailable", func() bool {
-		var p page
-		l.callWithRetry("POST", "/v1/resolve", `{"ids":`+quoted([]string{lost.ID, kept.ID})+`,"fields":["passport"]}`).want(t, 200, "").decode(t, &p)
-		if len(p.Missing) > 0 {
-			t.Fatalf("got %+v", p)
-		}
-		return p.Subjects[kept.ID]["passport"] == passport && slices.Equal(p.Unavailable, []string{lost.ID})
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "none"})
+		l.addFields(slowField).want(t, 200, "")
+		lost := l.deposit(withPassport)
+		l.powerCut("n1", l.loseShards)
+		kept := l.deposit(withPassport)
+		await(t, "the new person is answered, and the lost one is unavailable", func() bool {
+			var p page
+			l.callWithRetry("POST", "/v1/resolve", `{"ids":`+quoted([]string{lost.ID, kept.ID})+`,"fields":["passport"]}`).want(t, 200, "").decode(t, &p)
+			if len(p.Missing) > 0 {
+				t.Fatalf("got %+v", p)
+			}
+			return p.Subjects[kept.ID]["passport"] == passport && slices.Equal(p.Unavailable, []string{lost.ID})
+		})
 	})
 }
 
 func TestBadInputForProtectedFields(t *testing.T) {
-	h := startWithSlowField(t)
-	for members, want := range map[string]string{
-		`"protection":"slow","search":"exact"`:                             "cannot be slow and have search",
-		`"protection":"slow","unique":true`:                                "cannot be slow and have search or unique",
-		`"protection":"slow","kdf":{"memory_mib":4096}`:                    "kdf.memory_mib must be 8 to 64",
-		`"protection":"slow","kdf":{"passes":-1}`:                          "kdf.passes must be 1 to 4",
-		`"protection":"slow","kdf":{"algorithm":"scrypt","memory_mib":19}`: "8, 16, 32 or 64",
-		`"protection":"slow","kdf":{"algorithm":"bcrypt"}`:                 "argon2id or scrypt",
-		`"protection":"slow","max_bytes":65536`:                            "at most 32768",
-		`"protection":"fast"`:                                              "protection must be slow",
-		`"kdf":{"passes":1}`:                                               "only with protection: slow",
-	} {
-		h.addFields(`{"name":"x","type":"text",`+fieldRules+`,`+members+`}`).want(t, 422, "schema").wantText(t, want)
-	}
-	var many []string
-	for i := range cloakroom.MaxSlowValues {
-		many = append(many, strings.Replace(slowField, "passport", fmt.Sprint("slow", i), 1))
-	}
-	h.addFields(many...).want(t, 422, "schema").wantText(t, "more than 16 slow fields")
-	h.changeField("phone", map[string]any{"protection": "slow", "search": nil}).want(t, 422, "schema").wantText(t, "changes its protection")
-	h.changeField("passport", map[string]any{"protection": nil, "kdf": nil}).want(t, 422, "schema").wantText(t, "changes its protection")
-	h.changeField("diagnosis", map[string]any{"unique": true}).want(t, 422, "schema")
-	h.changeField("diagnosis", map[string]any{"protection": "slow"}).want(t, 422, "schema").wantText(t, "cannot be slow with the type sealed")
+	bubble(t, func(t *testing.T) {
+		h := startWithSlowField(t)
+		for members, want := range map[string]string{
+			`"protection":"slow","search":"exact"`:                             "cannot be slow and have search",
+			`"protection":"slow","unique":true`:                                "cannot be slow and have search or unique",
+			`"protection":"slow","kdf":{"memory_mib":4096}`:                    "kdf.memory_mib must be 8 to 64",
+			`"protection":"slow","kdf":{"passes":-1}`:                          "kdf.passes must be 1 to 4",
+			`"protection":"slow","kdf":{"algorithm":"scrypt","memory_mib":19}`: "8, 16, 32 or 64",
+			`"protection":"slow","kdf":{"algorithm":"bcrypt"}`:                 "argon2id or scrypt",
+			`"protection":"slow","max_bytes":65536`:                            "at most 32768",
+			`"protection":"fast"`:                                              "protection must be slow",
+			`"kdf":{"passes":1}`:                                               "only with protection: slow",
+		} {
+			h.addFields(`{"name":"x","type":"text",`+fieldRules+`,`+members+`}`).want(t, 422, "schema").wantText(t, want)
+		}
+		var many []string
+		for i := range cloakroom.MaxSlowValues {
+			many = append(many, strings.Replace(slowField, "passport", fmt.Sprint("slow", i), 1))
+		}
+		h.addFields(many...).want(t, 422, "schema").wantText(t, "more than 16 slow fields")
+		h.changeField("phone", map[string]any{"protection": "slow", "search": nil}).want(t, 422, "schema").wantText(t, "changes its protection")
+		h.changeField("passport", map[string]any{"protection": nil, "kdf": nil}).want(t, 422, "schema").wantText(t, "changes its protection")
+		h.changeField("diagnosis", map[string]any{"unique": true}).want(t, 422, "schema")
+		h.changeField("diagnosis", map[string]any{"protection": "slow"}).want(t, 422, "schema").wantText(t, "cannot be slow with the type sealed")
 
-	var ids []string
-	for range cloakroom.MaxSlowValues + 1 {
-		ids = append(ids, newID())
-	}
-	const tooMany = "one call takes at most 16 slow values"
-	for _, c := range [][3]string{
-		{"/v1/resolve", `{"ids":` + quoted(ids) + `,"fields":["display_name","passport"]}`, tooMany},
-		{"/v1/subjects/batch", `{"subjects":[` + strings.Repeat(withPassport+",", 16) + withPassport + `]}`, tooMany},
-		{"/v1/search", `{` + contains("Ada") + `,"limit":17,"fields":["passport"]}`, tooMany},
-		{"/v1/browser-grants", mintBody(`"ids":` + quoted(ids) + `,"fields":["passport"]`), tooMany},
-		{"/v1/search", `{"field":"passport","equals":"x"}`, "cannot have search"},
-		{"/v1/search", `{"field":"diagnosis","equals":"x"}`, "cannot have search"},
-		{"/v1/search", `{` + byName + `,"order_by":"passport"}`, "cannot filter or sort"},
-		{"/v1/search", `{` + byName + `,"order_by":"diagnosis"}`, "cannot filter or sort"},
-		{"/v1/arrange", `{"ids":` + quoted(ids[:1]) + `,"field":"passport","order":"ascending"}`, "cannot filter or sort"},
-		{"/v1/arrange", `{"ids":` + quoted(ids[:1]) + `,"field":"diagnosis","order":"ascending"}`, "cannot filter or sort"},
-		{"/v1/subjects", `{"fields":{"diagnosis":"Diabetes"}}`, "no value in clear"},
-		{"/v1/subjects", `{"fields":{"diagnosis":"` + strings.Repeat("A", 20_000) + `"}}`, "is too long"},
-	} {
-		h.call("POST", c[0], c[1]).want(t, 422, "schema").wantText(t, c[2])
-	}
-	if n := h.derivations(); n != 0 {
-		t.Errorf("refused calls took %d derivations", n)
-	}
+		var ids []string
+		for range cloakroom.MaxSlowValues + 1 {
+			ids = append(ids, newID())
+		}
+		const tooMany = "one call takes at most 16 slow values"
+		for _, c := range [][3]string{
+			{"/v1/resolve", `{"ids":` + quoted(ids) + `,"fields":["display_name","passport"]}`, tooMany},
+			{"/v1/subjects/batch", `{"subjects":[` + strings.Repeat(withPassport+",", 16) + withPassport + `]}`, tooMany},
+			{"/v1/search", `{` + contains("Ada") + `,"limit":17,"fields":["passport"]}`, tooMany},
+			{"/v1/browser-grants", mintBody(`"ids":` + quoted(ids) + `,"fields":["passport"]`), tooMany},
+			{"/v1/search", `{"field":"passport","equals":"x"}`, "cannot have search"},
+			{"/v1/search", `{"field":"diagnosis","equals":"x"}`, "cannot have search"},
+			{"/v1/search", `{` + byName + `,"order_by":"passport"}`, "cannot filter or sort"},
+			{"/v1/search", `{` + byName + `,"order_by":"diagnosis"}`, "cannot filter or sort"},
+			{"/v1/arrange", `{"ids":` + quoted(ids[:1]) + `,"field":"passport","order":"ascending"}`, "cannot filter or sort"},
+			{"/v1/arrange", `{"ids":` + quoted(ids[:1]) + `,"field":"diagnosis","order":"ascending"}`, "cannot filter or sort"},
+			{"/v1/subjects", `{"fields":{"diagnosis":"Diabetes"}}`, "no value in clear"},
+			{"/v1/subjects", `{"fields":{"diagnosis":"` + strings.Repeat("A", 20_000) + `"}}`, "is too long"},
+		} {
+			h.call("POST", c[0], c[1]).want(t, 422, "schema").wantText(t, c[2])
+		}
+		if n := h.derivations(); n != 0 {
+			t.Errorf("refused calls took %d derivations", n)
+		}
+	})
 }
 
 func TestAStoredCostBeyondTheLimitHidesNobodyElse(t *testing.T) {
-	h := startWithSlowField(t)
-	good, bad := h.deposit(withPassport), h.deposit(ada)
-	field := h.node.DirectoryView().Schema.Field([]byte("passport")).Number
-	retryCommand(t, func() error {
-		return h.node.StoreUnchecked(t.Context(), bad.ID, field, "\x01\x01\xff\xff"+strings.Repeat("x", 60))
+	bubble(t, func(t *testing.T) {
+		h := startWithSlowField(t)
+		good, bad := h.deposit(withPassport), h.deposit(ada)
+		field := h.node.DirectoryView().Schema.Field([]byte("passport")).Number
+		retryCommand(t, func() error {
+			return h.node.StoreUnchecked(t.Context(), bad.ID, field, "\x01\x01\xff\xff"+strings.Repeat("x", 60))
+		})
+		var p page
+		h.call("POST", "/v1/resolve", `{"ids":`+quoted([]string{bad.ID, good.ID})+`,"fields":["passport"]}`).want(t, 200, "").decode(t, &p)
+		if p.Subjects[good.ID]["passport"] != passport || !slices.Equal(p.Unavailable, []string{bad.ID}) {
+			t.Errorf("got %+v", p)
+		}
+		h.callSubject("GET", bad, "", "").want(t, 503, "unavailable").wantText(t, "a cost that this node does not accept")
 	})
-	var p page
-	h.call("POST", "/v1/resolve", `{"ids":`+quoted([]string{bad.ID, good.ID})+`,"fields":["passport"]}`).want(t, 200, "").decode(t, &p)
-	if p.Subjects[good.ID]["passport"] != passport || !slices.Equal(p.Unavailable, []string{bad.ID}) {
-		t.Errorf("got %+v", p)
-	}
-	h.callSubject("GET", bad, "", "").want(t, 503, "unavailable").wantText(t, "a cost that this node does not accept")
 }
 
 // duringDerivation is a client that runs a function when the first derivation of its request is about to start.
@@ -266,43 +274,46 @@ func (h *testNode) getWith(req *api.Request, d deposited) (string, error) {
 }
 
 func TestWhatHappensDuringADerivationCounts(t *testing.T) {
-	h := startWithSlowField(t)
-	erase := func(d deposited) { h.callSubject("DELETE", d, "", "").want(t, 200, "") }
-	revoke := func(name string) { retryCommand(t, func() error { return h.node.Revoke(t.Context(), name) }) }
-	inDomain := func(domain string) deposited { return h.deposit(`{"domain":"` + domain + `",` + withPassport[1:]) }
-	for name, c := range map[string]struct {
-		domain, token string
-		do            func(deposited)
-		want          error
-	}{
-		"an erasure":          {"default", allToken, erase, cloakroom.ErrNotFound},
-		"a restriction":       {"default", allToken, func(d deposited) { h.setFlags(d, `{"restrictions":{"*":true}}`) }, cloakroom.ErrNotFound},
-		"a revocation":        {"shop", "token-shop", func(deposited) { revoke("shop") }, cloakroom.ErrUnauthenticated},
-		"the field is erased": {"default", allToken, func(d deposited) { h.callSubject("PATCH", d, "", `{"fields":{"passport":null}}`).want(t, 200, "") }, nil},
-	} {
-		d := inDomain(c.domain)
-		if got, err := h.getWith(h.slowRequest(c.token, func() { c.do(d) }), d); !errors.Is(err, c.want) || strings.Contains(got, passport) {
-			t.Errorf("a read and %s: got %q, %v", name, got, err)
+	bubble(t, func(t *testing.T) {
+		h := startWithSlowField(t)
+		erase := func(d deposited) { h.callSubject("DELETE", d, "", "").want(t, 200, "") }
+		revoke := func(name string) { retryCommand(t, func() error { return h.node.Revoke(t.Context(), name) }) }
+		inDomain := func(domain string) deposited { return h.deposit(`{"domain":"` + domain + `",` + withPassport[1:]) }
+		for name, c := range map[string]struct {
+			domain, token string
+			do            func(deposited)
+			want          error
+		}{
+			"an erasure":          {"default", allToken, erase, cloakroom.ErrNotFound},
+			"a restriction":       {"default", allToken, func(d deposited) { h.setFlags(d, `{"restrictions":{"*":true}}`) }, cloakroom.ErrNotFound},
+			"a revocation":        {"shop", "token-shop", func(deposited) { revoke("shop") }, cloakroom.ErrUnauthenticated},
+			"the field is erased": {"default", allToken, func(d deposited) { h.callSubject("PATCH", d, "", `{"fields":{"passport":null}}`).want(t, 200, "") }, nil},
+		} {
+			d := inDomain(c.domain)
+			if got, err := h.getWith(h.slowRequest(c.token, func() { c.do(d) }), d); !errors.Is(err, c.want) || strings.Contains(got, passport) {
+				t.Errorf("a read and %s: got %q, %v", name, got, err)
+			}
 		}
-	}
 
-	value := api.Deposit{Fields: []api.FieldValue{{Name: []byte("passport"), Kind: api.String, Value: []byte("X2")}}}
-	service, erased, kept := h.node.APIService(), h.deposit(ada), inDomain("clinic")
-	if _, err := service.Patch(t.Context(), h.slowRequest(allToken, func() { erase(erased) }), mustParseID(t, erased.ID), &value); !errors.Is(err, cloakroom.ErrErased) {
-		t.Errorf("a write and an erasure: %v", err)
-	}
-	block := func() { h.callWithRetry("POST", bySource+"/block", sourceMember(issuer, "s1")).want(t, 200, "") }
-	if _, err := service.Upsert(t.Context(), h.slowRequest(allToken, block), &api.Source{Issuer: []byte(issuer), Subject: []byte("s1")}, &value); !errors.Is(err, cloakroom.ErrBlocked) {
-		t.Errorf("a login and a block: %v", err)
-	}
-	value.Domain = []byte("clinic")
-	if _, err := service.Put(t.Context(), h.slowRequest("token-clinic", func() { revoke("clinic") }), mustParseID(t, kept.ID), &value); !errors.Is(err, cloakroom.ErrDenied) {
-		t.Errorf("a write and a revocation: %v", err)
-	}
-	h.wantValues(kept, passport)
+		value := api.Deposit{Fields: []api.FieldValue{{Name: []byte("passport"), Kind: api.String, Value: []byte("X2")}}}
+		service, erased, kept := h.node.APIService(), h.deposit(ada), inDomain("clinic")
+		if _, err := service.Patch(t.Context(), h.slowRequest(allToken, func() { erase(erased) }), idOf(t, erased.ID), &value); !errors.Is(err, cloakroom.ErrErased) {
+			t.Errorf("a write and an erasure: %v", err)
+		}
+		block := func() { h.callWithRetry("POST", bySource+"/block", sourceMember(issuer, "s1")).want(t, 200, "") }
+		if _, err := service.Upsert(t.Context(), h.slowRequest(allToken, block), &api.Source{Issuer: []byte(issuer), Subject: []byte("s1")}, &value); !errors.Is(err, cloakroom.ErrBlocked) {
+			t.Errorf("a login and a block: %v", err)
+		}
+		value.Domain = []byte("clinic")
+		if _, err := service.Put(t.Context(), h.slowRequest("token-clinic", func() { revoke("clinic") }), idOf(t, kept.ID), &value); !errors.Is(err, cloakroom.ErrDenied) {
+			t.Errorf("a write and a revocation: %v", err)
+		}
+		h.wantValues(kept, passport)
+	})
 }
 
 func TestAFullQueueRefusesSlowCallsAndNoOthers(t *testing.T) {
+	t.Parallel()
 	h := startWithSlowField(t)
 	d := h.deposit(withPassport)
 	before := h.derivations()
@@ -318,11 +329,7 @@ func TestAFullQueueRefusesSlowCallsAndNoOthers(t *testing.T) {
 	const callers = 300
 	var conns []net.Conn
 	for range callers {
-		conn, err := net.Dial("tcp", strings.TrimPrefix(h.url, "http://"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
+		conn := dial(t, strings.TrimPrefix(h.url, "http://"))
 		fmt.Fprintf(conn, "GET /v1/subjects/%s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s\r\n\r\n", d.ID, allToken)
 		conns = append(conns, conn)
 	}
@@ -350,40 +357,41 @@ func TestAFullQueueRefusesSlowCallsAndNoOthers(t *testing.T) {
 }
 
 func TestReplicasDoNotRepeatADerivation(t *testing.T) {
-	t.Parallel()
-	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.Shards = 1 })
-	nodes[0].addFields(slowField).want(t, 200, "")
-	d := nodes[0].deposit(withPassport)
-	if err := nodes[0].node.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	if p := nodes[1].resolveLatest([]string{d.ID}, passportOnly); p.Subjects[d.ID]["passport"] != passport || nodes[2].derivations() != 0 {
-		t.Errorf("got %+v, and %d derivations at a node that nobody called", p, nodes[2].derivations())
-	}
+	bubble(t, func(t *testing.T) {
+		nodes := mustStartCluster(t, 3, withShards(1))
+		nodes[0].addFields(slowField).want(t, 200, "")
+		d := nodes[0].deposit(withPassport)
+		nodes[0].crash()
+		if p := nodes[1].resolveLatest([]string{d.ID}, passportOnly); p.Subjects[d.ID]["passport"] != passport || nodes[2].derivations() != 0 {
+			t.Errorf("got %+v, and %d derivations at a node that nobody called", p, nodes[2].derivations())
+		}
+	})
 }
 
 func TestProtectedFieldsNeedLevel2AndSurviveACrashAndARecovery(t *testing.T) {
-	l := newSingleNode(t, "continuous", atLevel(1))
-	for _, field := range []string{slowField, sealedField} {
-		l.addFields(field).want(t, 422, "schema").wantText(t, "needs level 2")
-	}
-	l.must(l.node.Operators().ChangeSetting(t.Context(), "operator", "level", "2"))
-	l.addFields(slowField, sealedField).want(t, 200, "")
-	both := `{"fields":{"passport":"` + passport + `","diagnosis":"` + sealedValue + `"}}`
-	kept, erased := l.deposit(both), l.deposit(both)
-	backup := t.TempDir()
-	l.restart(func() error { return os.CopyFS(backup, os.DirFS(l.folder)) })
-	l.wantValues(kept, passport, sealedValue)
-	l.resolveMasked(kept, "diagnosis").wantText(t, `"diagnosis":"***"`)
-	l.callByID("DELETE", erased, "").want(t, 200, "")
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous", level: new(1)})
+		for _, field := range []string{slowField, sealedField} {
+			l.addFields(field).want(t, 422, "schema").wantText(t, "needs level 2")
+		}
+		l.must(l.node.Operators().ChangeSetting(t.Context(), "operator", "level", "2"))
+		l.addFields(slowField, sealedField).want(t, 200, "")
+		both := `{"fields":{"passport":"` + passport + `","diagnosis":"` + sealedValue + `"}}`
+		kept, erased := l.deposit(both), l.deposit(both)
+		backup := t.TempDir()
+		l.powerCut("n1", func() error { return os.CopyFS(backup, os.DirFS(l.cfg.Folder)) })
+		l.wantValues(kept, passport, sealedValue)
+		l.resolveMasked(kept, "diagnosis").wantText(t, `"diagnosis":"***"`)
+		l.callByID("DELETE", erased, "").want(t, 200, "")
 
-	l.restart(l.loseShards)
-	if p := l.recover(backup); p.State != operator.Recovered {
-		t.Fatalf("got %+v", p)
-	}
-	await(t, "the shard answers", func() bool { return l.callByID("GET", kept, "").status == 200 })
-	l.wantValues(kept, passport, sealedValue)
-	if got := l.callByID("GET", erased, ""); got.status == 200 {
-		t.Errorf("the erased person is back: %s", got.body)
-	}
+		l.powerCut("n1", l.loseShards)
+		if p := l.recover(backup); p.State != operator.Recovered {
+			t.Fatalf("got %+v", p)
+		}
+		await(t, "the shard answers", func() bool { return l.callByID("GET", kept, "").status == 200 })
+		l.wantValues(kept, passport, sealedValue)
+		if got := l.callByID("GET", erased, ""); got.status == 200 {
+			t.Errorf("the erased person is back: %s", got.body)
+		}
+	})
 }

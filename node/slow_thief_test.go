@@ -61,34 +61,36 @@ func (th *thief) slow(i int, derive func(secret, salt []byte, passes, kib uint32
 }
 
 func TestAThiefPaysForEverySlowValue(t *testing.T) {
-	l := newSingleNode(t, "continuous")
-	l.addFields(slowField).want(t, 200, "")
-	for range 3 {
-		l.deposit(withPassport)
-	}
-	l.restart(func() error { return nil }) // from here on there are only the folder and the shares
-	l.resolveLatest([]string{newID()}, `["email"]`)
-	if name, err := newThief(t, l.node, "display_name").ordinary(0); string(name) != "Ada Lovelace" {
-		t.Errorf("an ordinary value: %q, %v", name, err)
-	}
-	th := newThief(t, l.node, "passport")
-	var last []byte
-	pay := func(secret, salt []byte, passes, kib uint32, lanes uint8, size uint32) []byte {
-		last = argon2.IDKey(secret, salt, passes, kib, lanes, size)
-		return last
-	}
-	reuse := func([]byte, []byte, uint32, uint32, uint8, uint32) []byte { return last }
-	for i := range 3 { // all have the same value
-		if envelope, err := th.ordinary(i); err != nil || bytes.Contains(envelope, []byte(passport)) {
-			t.Errorf("value %d shows without a derivation: %v", i, err)
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		l.addFields(slowField).want(t, 200, "")
+		for range 3 {
+			l.deposit(withPassport)
 		}
-		if _, err := th.slow(i, reuse); err == nil {
-			t.Errorf("value %d opens with the derivation of another", i)
+		l.powerCut("n1") // from here on there are only the folder and the shares
+		l.resolveLatest([]string{newID()}, `["email"]`)
+		if name, err := newThief(t, l.node, "display_name").ordinary(0); string(name) != "Ada Lovelace" {
+			t.Errorf("an ordinary value: %q, %v", name, err)
 		}
-		if value, err := th.slow(i, pay); string(value) != passport {
-			t.Errorf("value %d: %q, %v", i, value, err)
+		th := newThief(t, l.node, "passport")
+		var last []byte
+		pay := func(secret, salt []byte, passes, kib uint32, lanes uint8, size uint32) []byte {
+			last = argon2.IDKey(secret, salt, passes, kib, lanes, size)
+			return last
 		}
-	}
+		reuse := func([]byte, []byte, uint32, uint32, uint8, uint32) []byte { return last }
+		for i := range 3 { // all have the same value
+			if envelope, err := th.ordinary(i); err != nil || bytes.Contains(envelope, []byte(passport)) {
+				t.Errorf("value %d shows without a derivation: %v", i, err)
+			}
+			if _, err := th.slow(i, reuse); err == nil {
+				t.Errorf("value %d opens with the derivation of another", i)
+			}
+			if value, err := th.slow(i, pay); string(value) != passport {
+				t.Errorf("value %d: %q, %v", i, value, err)
+			}
+		}
+	})
 }
 
 // BenchmarkThief measures how many values a thief decrypts on one core, at the default cost.

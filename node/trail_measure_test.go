@@ -16,6 +16,7 @@ import (
 
 // A renderer shows random pages of the same 10,000 people, 100 pages a second over three nodes.
 func TestMeasureAMonthOfLogs(t *testing.T) {
+	t.Parallel()
 	if os.Getenv("MEASURE") == "" {
 		t.Skip("writes 1 GB; set MEASURE=1")
 	}

@@ -46,49 +46,48 @@ func (h *testNode) wantReaders(id, gap string, want ...string) {
 }
 
 func TestReadersAreFoundOnAllNodesUnderAllPseudonyms(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	nodes := mustStartCluster(t, 3, func(cfg *node.Config) {
-		withTwoShops(cfg)
-		cfg.Shards, cfg.AuditFile, cfg.AuditMaxSize = 1, filepath.Join(dir, cfg.Name, "audit.log"), 1000
-	})
-	h := nodes[0]
-	first := h.upsert(201, upsertBody("ada", "shop", "Ada"), "Idempotency-Key", "1").ID
-	alias := h.upsert(201, upsertBody("ada", "clinic", "Ada"), "Idempotency-Key", "2").ID
-	unread := h.deposit(ada).ID
-	nodes[1].resolveLatest([]string{first, unread}, `["display_name"]`, asShop...) // unread is of another domain
-	nodes[2].resolveLatest([]string{alias}, `["display_name"]`, asClinic...)
-	both := []string{"shop@127.0.0.1", "clinic@127.0.0.1"}
-	h.wantReaders(first, "", both...)
-	h.wantReaders(alias, "", both...)
-	h.wantReaders(unread, "")
-	h.wantReaders(newID(), "nobody has this id")
+	bubble(t, func(t *testing.T) {
+		dir := t.TempDir()
+		nodes := mustStartCluster(t, 3, func(cfg *node.Config) {
+			withTwoShops(cfg)
+			cfg.Shards, cfg.AuditFile, cfg.AuditMaxSize = 1, filepath.Join(dir, cfg.Name, "audit.log"), 1000
+		})
+		h := nodes[0]
+		first := h.upsert(201, upsertBody("ada", "shop", "Ada"), "Idempotency-Key", "1").ID
+		alias := h.upsert(201, upsertBody("ada", "clinic", "Ada"), "Idempotency-Key", "2").ID
+		unread := h.deposit(ada).ID
+		nodes[1].resolveLatest([]string{first, unread}, `["display_name"]`, asShop...) // unread is of another domain
+		nodes[2].resolveLatest([]string{alias}, `["display_name"]`, asClinic...)
+		both := []string{"shop@127.0.0.1", "clinic@127.0.0.1"}
+		h.wantReaders(first, "", both...)
+		h.wantReaders(alias, "", both...)
+		h.wantReaders(unread, "")
+		h.wantReaders(newID(), "nobody has this id")
 
-	await(t, "the clinic has seen its own pseudonym, and the log of its node can be exported", func() bool {
-		seen := h.node.Trail().Seen(t.Context(), "clinic", time.Time{}, time.Time{}, nil)
-		list, _ := h.node.Trail().Export(t.Context(), sysapi.AuditExport{Node: "n3"})
-		log := ""
-		for _, file := range list.Files {
-			piece, _ := h.node.Trail().Export(t.Context(), sysapi.AuditExport{Node: "n3", File: file})
-			log += string(piece.Data)
+		await(t, "the clinic has seen its own pseudonym, and the log of its node can be exported", func() bool {
+			seen := h.node.Trail().Seen(t.Context(), "clinic", time.Time{}, time.Time{}, nil)
+			list, _ := h.node.Trail().Export(t.Context(), sysapi.AuditExport{Node: "n3"})
+			log := ""
+			for _, file := range list.Files {
+				piece, _ := h.node.Trail().Export(t.Context(), sysapi.AuditExport{Node: "n3", File: file})
+				log += string(piece.Data)
+			}
+			return seen.Complete && len(seen.People) == 1 && seen.People[0].ID == alias && strings.Contains(log, `"clinic"`) && !strings.Contains(log, alias)
+		})
+
+		h.callWithRetry("DELETE", "/v1/subjects/"+first, "").want(t, 200, "")
+		h.wantReaders(first, "", both...)
+		h.wantReaders(alias, "", both...)
+
+		nodes[2].crash()
+		h.wantReaders(first, "n3 the node did not answer", both[0])
+		await(t, "n3 is removed", func() bool { return h.node.RemoveDead(t.Context(), "n3") == nil })
+		h.wantReaders(first, "n3 the node was removed", both[0])
+		if err := os.CopyFS(filepath.Join(dir, "n2", "audit-removed", "n3"), os.DirFS(filepath.Join(dir, "n3"))); err != nil {
+			t.Fatal(err)
 		}
-		return seen.Complete && len(seen.People) == 1 && seen.People[0].ID == alias && strings.Contains(log, `"clinic"`) && !strings.Contains(log, alias)
+		h.wantReaders(first, "", both...)
 	})
-
-	h.callWithRetry("DELETE", "/v1/subjects/"+first, "").want(t, 200, "")
-	h.wantReaders(first, "", both...)
-	h.wantReaders(alias, "", both...)
-
-	if err := nodes[2].node.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	h.wantReaders(first, "n3 the node did not answer", both[0])
-	await(t, "n3 is removed", func() bool { return h.node.RemoveDead(t.Context(), "n3") == nil })
-	h.wantReaders(first, "n3 the node was removed", both[0])
-	if err := os.CopyFS(filepath.Join(dir, "n2", "audit-removed", "n3"), os.DirFS(filepath.Join(dir, "n3"))); err != nil {
-		t.Fatal(err)
-	}
-	h.wantReaders(first, "", both...)
 }
 
 func (h *testNode) historyOf(d deposited) []sysapi.HistoryEntry {
@@ -96,36 +95,37 @@ func (h *testNode) historyOf(d deposited) []sysapi.HistoryEntry {
 }
 
 func TestTheHistoryListsTheFieldsThatAWriteClears(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) { cfg.Schema = cfg.Schema[:3] })
-	g, browser := h.mint(`"write":true,"fields":["display_name","email"]`), h.browserListener()
-	d := deposited{ID: g.ID}
-	want := func(cleared string) {
-		t.Helper()
-		if history := h.historyOf(d); strings.Join(history[len(history)-1].Cleared, " ") != cleared {
-			t.Errorf("the history ends with %+v, want it to clear %q", history[len(history)-1], cleared)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, func(cfg *node.Config) { cfg.Schema = cfg.Schema[:3] })
+		g, browser := h.mint(`"write":true,"fields":["display_name","email"]`), h.browserListener()
+		d := deposited{ID: g.ID}
+		want := func(cleared string) {
+			t.Helper()
+			if history := h.historyOf(d); strings.Join(history[len(history)-1].Cleared, " ") != cleared {
+				t.Errorf("the history ends with %+v, want it to clear %q", history[len(history)-1], cleared)
+			}
 		}
-	}
-	browser.browserDeposit(g, withEmail("ada@example.org")).want(t, 201, "")
-	want("")
-	browser.browserDeposit(g, withName("Ada")).want(t, 200, "")
-	want("email")
-	h.callSubject("PUT", d, "", ada).want(t, 200, "")
-	want("phone")
-	h.callSubject("PATCH", d, "", withName("Grace")).want(t, 200, "")
-	want("")
-	h.callSubject("PATCH", d, "", `{"fields":{"email":null}}`).want(t, 200, "")
-	want("email")
-	with := func(d deposited, body string) string { return `{"id":"` + d.ID + `",` + body[1:] }
-	people := only(deposited{ID: newID()}, h.deposit(ada), d)
-	h.depositAll([]string{with(people[0], withName("New")), with(people[1], ada), with(people[2], withName("Ada"))})
-	for i, cleared := range []string{"", "phone", "email phone"} {
-		d = people[i]
-		want(cleared)
-	}
-	h.tie(d, sourceMember(issuer, "a")).want(t, 200, "")
-	h.post("", 200, upsertBody("a", "", "Ada"))
-	want("")
-	h.upsert(200, upsertBody("a", "", "Ada"))
-	want("email phone")
+		browser.browserDeposit(g, withEmail("ada@example.org")).want(t, 201, "")
+		want("")
+		browser.browserDeposit(g, withName("Ada")).want(t, 200, "")
+		want("email")
+		h.callSubject("PUT", d, "", ada).want(t, 200, "")
+		want("phone")
+		h.callSubject("PATCH", d, "", withName("Grace")).want(t, 200, "")
+		want("")
+		h.callSubject("PATCH", d, "", `{"fields":{"email":null}}`).want(t, 200, "")
+		want("email")
+		with := func(d deposited, body string) string { return `{"id":"` + d.ID + `",` + body[1:] }
+		people := only(deposited{ID: newID()}, h.deposit(ada), d)
+		h.depositAll([]string{with(people[0], withName("New")), with(people[1], ada), with(people[2], withName("Ada"))})
+		for i, cleared := range []string{"", "phone", "email phone"} {
+			d = people[i]
+			want(cleared)
+		}
+		h.tie(d, sourceMember(issuer, "a")).want(t, 200, "")
+		h.post("", 200, upsertBody("a", "", "Ada"))
+		want("")
+		h.upsert(200, upsertBody("a", "", "Ada"))
+		want("email phone")
+	})
 }

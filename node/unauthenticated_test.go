@@ -1,10 +1,7 @@
 package node_test
 
 import (
-	"context"
-	"net"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -15,44 +12,35 @@ import (
 
 // Unauthenticated callers used to be able to grow the audit log and the node's log without limit.
 func TestUnauthenticatedCallsDoNotFillTheLogs(t *testing.T) {
-	t.Parallel()
-	e := startJoinCluster(t, nil)
-	token, err := membership.ParseJoinToken(e.token())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for range 20 {
-		e.first.call("GET", "/v1/schema", "", "Authorization", "Bearer nobody").want(t, 401, "unauthenticated")
-		if _, _, err := (cluster.AnonymousClient{Addr: token.Addresses[0], Pin: token.Pin, Now: time.Now}).Ask(t.Context(), []byte("garbage")); err != nil {
+	bubble(t, func(t *testing.T) {
+		e := newCluster(t, options{nodes: 1})
+		token, err := membership.ParseJoinToken(e.token())
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	audit := e.first.node.AuditLines()
-	for _, outcome := range []string{"unauthenticated", "unreadable"} {
-		if n := strings.Count(audit, `"outcome":"`+outcome+`"`); n != 10 {
-			t.Errorf("%d lines of %s, want 10", n, outcome)
+		for range 20 {
+			e.call("GET", "/v1/schema", "", "Authorization", "Bearer nobody").want(t, 401, "unauthenticated")
+			if _, _, err := (cluster.AnonymousClient{Addr: token.Addresses[0], Pin: token.Pin, Carrier: network(t), Now: time.Now}).Ask(t.Context(), []byte("garbage")); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if n := strings.Count(e.logs.String(), "a node was not let in"); n != 10 {
-		t.Errorf("%d lines in the log", n)
-	}
+		audit := e.node.AuditLines()
+		for _, outcome := range []string{"unauthenticated", "unreadable"} {
+			if n := strings.Count(audit, `"outcome":"`+outcome+`"`); n != 10 {
+				t.Errorf("%d lines of %s, want 10", n, outcome)
+			}
+		}
+		if n := strings.Count(e.logs.String(), "a node was not let in"); n != 10 {
+			t.Errorf("%d lines in the log", n)
+		}
+	})
 }
 
 // An unauthenticated caller chooses the names in its request, so they may be personal data.
 func TestUnauthenticatedInputIsNotLogged(t *testing.T) {
 	t.Parallel()
-	e := startJoinCluster(t, nil)
-	socket, err := net.Listen("unix", filepath.Join(t.TempDir(), "door"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := e.first.node.ServeOperators(socket); err != nil {
-		t.Fatal(err)
-	}
-	way := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
-		return net.Dial("unix", socket.Addr().String())
-	}}
-	defer way.CloseIdleConnections()
+	e := newCluster(t, options{nodes: 1})
+	way := e.operatorTransport()
 	req, err := http.NewRequestWithContext(t.Context(), "DELETE", "http://node/v1/sys/nodes/ada.lovelace", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +50,7 @@ func TestUnauthenticatedInputIsNotLogged(t *testing.T) {
 		t.Fatal(err)
 	}
 	answer.Body.Close()
-	audit := e.first.node.AuditLines()
+	audit := e.node.AuditLines()
 	if answer.StatusCode != 401 || !strings.Contains(audit, `"action":"remove-node"`) || strings.Contains(audit, "lovelace") {
 		t.Errorf("%d:\n%s", answer.StatusCode, audit)
 	}

@@ -21,165 +21,169 @@ func sourceWithEmail(who, domain, email string) string {
 }
 
 func TestAUniqueValueHasOnePerson(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) { withUniqueEmail(cfg); withTwoShops(cfg) })
-	taken := func(a response) {
-		t.Helper()
-		if a.want(t, 409, "value-taken"); !strings.Contains(a.body, "field email") || strings.Contains(a.body, "@") {
-			t.Errorf("the problem says %s", a.body)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withUniqueEmail, withTwoShops)
+		taken := func(a response) {
+			t.Helper()
+			if a.want(t, 409, "value-taken"); !strings.Contains(a.body, "field email") || strings.Contains(a.body, "@") {
+				t.Errorf("the problem says %s", a.body)
+			}
 		}
-	}
-	a, b := h.deposit(withEmail("a@example.org"), "Idempotency-Key", "k"), h.deposit(withEmail("b@example.org"))
-	records := h.node.Records()
-	if again := h.deposit(withEmail("a@example.org"), "Idempotency-Key", "k"); again != a {
-		t.Error("a retry made another person")
-	}
-	taken(h.call("POST", "/v1/subjects", withEmail("A@Example.org")))
-	taken(h.callSubject("PUT", b, "", withEmail("a@example.org")))
-	taken(h.callSubject("PATCH", b, "", withEmail("a@example.org")))
-	taken(h.call("PUT", bySource, sourceWithEmail("s", "shop", "a@example.org"), asShop...))
-	h.callSubject("PUT", a, "", withEmail("A@example.org")).want(t, 200, "")
-	h.callSubject("PUT", a, "", withEmail("a@example.org"), ifMatch(a.Version)...).want(t, 412, "version")
-	if got := h.node.Records(); got != records {
-		t.Errorf("%d records are left over", got-records)
-	}
+		a, b := h.deposit(withEmail("a@example.org"), "Idempotency-Key", "k"), h.deposit(withEmail("b@example.org"))
+		records := h.node.Records()
+		if again := h.deposit(withEmail("a@example.org"), "Idempotency-Key", "k"); again != a {
+			t.Error("a retry made another person")
+		}
+		taken(h.call("POST", "/v1/subjects", withEmail("A@Example.org")))
+		taken(h.callSubject("PUT", b, "", withEmail("a@example.org")))
+		taken(h.callSubject("PATCH", b, "", withEmail("a@example.org")))
+		taken(h.call("PUT", bySource, sourceWithEmail("s", "shop", "a@example.org"), asShop...))
+		h.callSubject("PUT", a, "", withEmail("A@example.org")).want(t, 200, "")
+		h.callSubject("PUT", a, "", withEmail("a@example.org"), ifMatch(a.Version)...).want(t, 412, "version")
+		if got := h.node.Records(); got != records {
+			t.Errorf("%d records are left over", got-records)
+		}
 
-	h.setFlags(a, `{"restrictions":{"support":true}}`)
-	taken(h.call("POST", "/v1/subjects", withEmail("a@example.org")))
-	h.callSubject("PATCH", a, "", withEmail("c@example.org")).want(t, 200, "")
-	h.callSubject("PATCH", b, "", withEmail("a@example.org")).want(t, 200, "")
-	h.callSubject("DELETE", b, "", "").want(t, 200, "")
-	h.upsert(201, sourceWithEmail("s", "shop", "a@example.org"))
-	alias := h.upsert(201, sourceWithEmail("s", "clinic", "a@example.org"))
-	h.callSubject("PUT", alias, "", `{"domain":"clinic","fields":{"email":"a@example.org"}}`, asClinic...).want(t, 200, "")
-	h.post("", 200, sourceWithEmail("s", "shop", "c@example.org")) // it stores nothing
+		h.setFlags(a, `{"restrictions":{"support":true}}`)
+		taken(h.call("POST", "/v1/subjects", withEmail("a@example.org")))
+		h.callSubject("PATCH", a, "", withEmail("c@example.org")).want(t, 200, "")
+		h.callSubject("PATCH", b, "", withEmail("a@example.org")).want(t, 200, "")
+		h.callSubject("DELETE", b, "", "").want(t, 200, "")
+		h.upsert(201, sourceWithEmail("s", "shop", "a@example.org"))
+		alias := h.upsert(201, sourceWithEmail("s", "clinic", "a@example.org"))
+		h.callSubject("PUT", alias, "", `{"domain":"clinic","fields":{"email":"a@example.org"}}`, asClinic...).want(t, 200, "")
+		h.post("", 200, sourceWithEmail("s", "shop", "c@example.org")) // it stores nothing
 
-	var batch struct {
-		Results []struct{ Problem struct{ Type string } }
-	}
-	items := []string{withEmail("d@example.org"), withEmail("c@example.org"), withEmail("D@example.org"), withName("Eve"), withEmail("d@example.org")}
-	h.call("POST", "/v1/subjects/batch", `{"subjects":[`+strings.Join(items, ",")+`]}`).want(t, 200, "").decode(t, &batch)
-	if got := strings.ReplaceAll(fmt.Sprint(batch.Results), "/problems/value-", ""); got != "[{{}} {{taken}} {{taken}} {{}} {{taken}}]" {
-		t.Errorf("a batch: %s", got)
-	}
+		var batch struct {
+			Results []struct{ Problem struct{ Type string } }
+		}
+		items := []string{withEmail("d@example.org"), withEmail("c@example.org"), withEmail("D@example.org"), withName("Eve"), withEmail("d@example.org")}
+		h.call("POST", "/v1/subjects/batch", `{"subjects":[`+strings.Join(items, ",")+`]}`).want(t, 200, "").decode(t, &batch)
+		if got := strings.ReplaceAll(fmt.Sprint(batch.Results), "/problems/value-", ""); got != "[{{}} {{taken}} {{taken}} {{}} {{taken}}]" {
+			t.Errorf("a batch: %s", got)
+		}
+	})
 }
 
 func TestARepeatedWriteGetsItsFirstAnswerWhenItsValueIsTaken(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, withUniqueEmail)
-	for i, route := range []string{"POST /v1/subjects", "POST /v1/subjects/batch", "PUT /v1/subjects/", "PATCH /v1/subjects/", "PUT " + bySource} {
-		method, path, _ := strings.Cut(route, " ")
-		email := fmt.Sprint(i, "@example.org")
-		body := withEmail(email)
-		switch {
-		case path == bySource:
-			body = sourceWithEmail("s", "", email)
-			h.upsert(201, body)
-		case strings.HasSuffix(path, "batch"):
-			body = `{"subjects":[` + body + `]}`
-		case strings.HasSuffix(path, "/"):
-			path += h.deposit(withName("Ada")).ID
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withUniqueEmail)
+		for i, route := range []string{"POST /v1/subjects", "POST /v1/subjects/batch", "PUT /v1/subjects/", "PATCH /v1/subjects/", "PUT " + bySource} {
+			method, path, _ := strings.Cut(route, " ")
+			email := fmt.Sprint(i, "@example.org")
+			body := withEmail(email)
+			switch {
+			case path == bySource:
+				body = sourceWithEmail("s", "", email)
+				h.upsert(201, body)
+			case strings.HasSuffix(path, "batch"):
+				body = `{"subjects":[` + body + `]}`
+			case strings.HasSuffix(path, "/"):
+				path += h.deposit(withName("Ada")).ID
+			}
+			first := h.callWithRetry(method, path, body, "Idempotency-Key", email)
+			d := deposited{ID: anyID.FindString(first.body)}
+			h.callSubject("PATCH", d, "", withEmail("new-"+email)).want(t, 200, "")
+			other := h.deposit(withEmail(email))
+			if again := h.callWithRetry(method, path, body, "Idempotency-Key", email); again.status != first.status || again.body != first.body {
+				t.Errorf("%s: got %d %s, want %d %s", route, again.status, again.body, first.status, first.body)
+			}
+			h.wantFound(hasEmail(email), only(other))
+			h.wantFound(hasEmail("new-"+email), only(d))
 		}
-		first := h.callWithRetry(method, path, body, "Idempotency-Key", email)
-		d := deposited{ID: anyID.FindString(first.body)}
-		h.callSubject("PATCH", d, "", withEmail("new-"+email)).want(t, 200, "")
-		other := h.deposit(withEmail(email))
-		if again := h.callWithRetry(method, path, body, "Idempotency-Key", email); again.status != first.status || again.body != first.body {
-			t.Errorf("%s: got %d %s, want %d %s", route, again.status, again.body, first.status, first.body)
-		}
-		h.wantFound(hasEmail(email), only(other))
-		h.wantFound(hasEmail("new-"+email), only(d))
-	}
+	})
 }
 
 func TestATakenValueCostsForEachPersonAndIsInItsOwnersHistory(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, func(cfg *node.Config) {
-		withSearchingReception(3)(cfg)
-		cfg.Principals[len(cfg.Principals)-1].Grant.Actions = []directory.Action{directory.Deposit, directory.Update}
-	})
-	owner, others := h.deposit(ada), h.depositAll(slices.Repeat([]string{withName("Bea")}, 3))
-	for range 3 { // one person in all
-		h.call("PUT", "/v1/subjects/"+newID(), ada, asReception...).want(t, 409, "value-taken")
-	}
-	for i, problem := range []string{"value-taken", "value-taken", "budget"} {
-		if a := h.callWithRetry("PATCH", "/v1/subjects/"+others[i], ada, asReception...); a.problem() != "/problems/"+problem {
-			t.Errorf("attempt %d: got %s, want %s", i, a.problem(), problem)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, func(cfg *node.Config) {
+			withSearchingReception(3)(cfg)
+			cfg.Principals[len(cfg.Principals)-1].Grant.Actions = []directory.Action{directory.Deposit, directory.Update}
+		})
+		owner, others := h.deposit(ada), h.depositAll(slices.Repeat([]string{withName("Bea")}, 3))
+		for range 3 { // one person in all
+			h.call("PUT", "/v1/subjects/"+newID(), ada, asReception...).want(t, 409, "value-taken")
 		}
-		h.wantValues(deposited{ID: others[i]}, "Bea")
-	}
-	checks := slices.DeleteFunc(h.historyOf(owner), func(c sysapi.HistoryEntry) bool { return c.Principal != "reception" })
-	if len(checks) != 6 || checks[5].Action != "unique-check" || checks[5].Outcome != "value-taken" || !slices.Equal(checks[5].Fields, []string{"email"}) {
-		t.Errorf("the owner's history has %+v, want six checks of the address", checks)
-	}
+		for i, problem := range []string{"value-taken", "value-taken", "budget"} {
+			if a := h.callWithRetry("PATCH", "/v1/subjects/"+others[i], ada, asReception...); a.problem() != "/problems/"+problem {
+				t.Errorf("attempt %d: got %s, want %s", i, a.problem(), problem)
+			}
+			h.wantValues(deposited{ID: others[i]}, "Bea")
+		}
+		checks := slices.DeleteFunc(h.historyOf(owner), func(c sysapi.HistoryEntry) bool { return c.Principal != "reception" })
+		if len(checks) != 6 || checks[5].Action != "unique-check" || checks[5].Outcome != "value-taken" || !slices.Equal(checks[5].Fields, []string{"email"}) {
+			t.Errorf("the owner's history has %+v, want six checks of the address", checks)
+		}
+	})
 }
 
 func TestAnExpiredValueIsFreeAndNotFound(t *testing.T) {
-	a := startRetentionNode(t)
-	a.changeField("email", map[string]any{"unique": true}).want(t, 200, "")
-	a.deposit(`{"fields":{"email":"ada@example.org","phone":"+4930123456"}}`)
-	held := a.deposit(withEmail("held@example.org"))
-	a.setFlags(held, `{"hold":true}`)
-	a.call("POST", "/v1/subjects", withEmail("held@example.org")).want(t, 409, "value-taken")
-	a.advance(11)
-	a.wantFound(hasEmail("ada@example.org"), nil)
-	a.wantFound(hasEmail("ada@example.org"), only(a.deposit(ada)))
-	a.wantFound(hasEmail("held@example.org"), only(a.deposit(withEmail("held@example.org"))))
+	bubble(t, func(t *testing.T) {
+		a := startRetentionNode(t)
+		a.changeField("email", map[string]any{"unique": true}).want(t, 200, "")
+		a.deposit(`{"fields":{"email":"ada@example.org","phone":"+4930123456"}}`)
+		held := a.deposit(withEmail("held@example.org"))
+		a.setFlags(held, `{"hold":true}`)
+		a.call("POST", "/v1/subjects", withEmail("held@example.org")).want(t, 409, "value-taken")
+		a.advance(11)
+		a.wantFound(hasEmail("ada@example.org"), nil)
+		a.wantFound(hasEmail("ada@example.org"), only(a.deposit(ada)))
+		a.wantFound(hasEmail("held@example.org"), only(a.deposit(withEmail("held@example.org"))))
+	})
 }
 
 func TestUniqueIsRefusedOverDuplicates(t *testing.T) {
-	t.Parallel()
-	h := mustStart(t, nil)
-	ids := h.depositAll([]string{withEmail("a@example.org"), withEmail("A@example.org"), ada, ada, ada, withEmail("b@example.org")})
-	unique := map[string]any{"unique": true}
-	if a := h.changeField("email", unique).want(t, 422, "schema"); !strings.Contains(a.body, "shared values: 2, people who have them: 5") {
-		t.Errorf("the problem says %s", a.body)
-	}
-	h.changeField("birth_date", unique).want(t, 422, "schema")
-	for _, id := range ids[1:4] {
-		h.call("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
-	}
-	if a := h.changeField("email", unique).want(t, 200, ""); !strings.Contains(a.body, `"unique":true`) || strings.Contains(a.body, "unchecked") {
-		t.Errorf("the schema is %s", a.body)
-	}
-	h.call("POST", "/v1/subjects", ada).want(t, 409, "value-taken")
-	h.changeField("email", map[string]any{"unique": nil}).want(t, 200, "")
-	h.deposit(ada)
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t)
+		ids := h.depositAll([]string{withEmail("a@example.org"), withEmail("A@example.org"), ada, ada, ada, withEmail("b@example.org")})
+		unique := map[string]any{"unique": true}
+		if a := h.changeField("email", unique).want(t, 422, "schema"); !strings.Contains(a.body, "shared values: 2, people who have them: 5") {
+			t.Errorf("the problem says %s", a.body)
+		}
+		h.changeField("birth_date", unique).want(t, 422, "schema")
+		for _, id := range ids[1:4] {
+			h.call("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
+		}
+		if a := h.changeField("email", unique).want(t, 200, ""); !strings.Contains(a.body, `"unique":true`) || strings.Contains(a.body, "unchecked") {
+			t.Errorf("the schema is %s", a.body)
+		}
+		h.call("POST", "/v1/subjects", ada).want(t, 409, "value-taken")
+		h.changeField("email", map[string]any{"unique": nil}).want(t, 200, "")
+		h.deposit(ada)
+	})
 }
 
 func TestRacingWritersOnFiveNodesGetAValueOnce(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	nodes := mustStartCluster(t, 5, withUniqueEmail)
-	race := func(write func(h *testNode, i int) response) []int {
-		statuses := make([]int, 2*len(nodes))
-		var writers sync.WaitGroup
-		for i := range statuses {
-			writers.Go(func() { statuses[i] = write(nodes[i%len(nodes)], i).status })
-		}
-		writers.Wait()
-		slices.Sort(statuses)
-		return statuses
-	}
-	for round := range 12 {
-		if round == 8 {
-			if err := nodes[4].node.Kill(); err != nil {
-				t.Fatal(err)
+	bubble(t, func(t *testing.T) {
+		nodes := mustStartCluster(t, 5, withUniqueEmail)
+		race := func(write func(h *testNode, i int) response) []int {
+			statuses := make([]int, 2*len(nodes))
+			var writers sync.WaitGroup
+			for i := range statuses {
+				writers.Go(func() { statuses[i] = write(nodes[i%len(nodes)], i).status })
 			}
-			nodes = nodes[:4]
+			writers.Wait()
+			slices.Sort(statuses)
+			return statuses
 		}
-		email, login := fmt.Sprint(round, "@example.org"), fmt.Sprint(round, "@login.example.org")
-		got := race(func(h *testNode, i int) response {
-			return h.callWithRetry("POST", "/v1/subjects", withEmail(email), "Idempotency-Key", fmt.Sprint(round, "-", i))
-		})
-		if got[0] != 201 || got[1] != 409 || got[len(got)-1] != 409 || len(nodes[0].searchAll(hasEmail(email), linearizable...)) != 1 {
-			t.Errorf("people who want one address: %v", got)
+		for round := range 12 {
+			if round == 8 {
+				nodes[4].crash()
+				nodes = nodes[:4]
+			}
+			email, login := fmt.Sprint(round, "@example.org"), fmt.Sprint(round, "@login.example.org")
+			got := race(func(h *testNode, i int) response {
+				return h.callWithRetry("POST", "/v1/subjects", withEmail(email), "Idempotency-Key", fmt.Sprint(round, "-", i))
+			})
+			if got[0] != 201 || got[1] != 409 || got[len(got)-1] != 409 || len(nodes[0].searchAll(hasEmail(email), linearizable...)) != 1 {
+				t.Errorf("people who want one address: %v", got)
+			}
+			got = race(func(h *testNode, _ int) response {
+				return h.callWithRetry("PUT", bySource, sourceWithEmail(login, "", login))
+			})
+			if got[len(got)-1] > 201 || len(nodes[0].searchAll(hasEmail(login), linearizable...)) != 1 {
+				t.Errorf("first logins of one person: %v", got)
+			}
 		}
-		got = race(func(h *testNode, _ int) response {
-			return h.callWithRetry("PUT", bySource, sourceWithEmail(login, "", login))
-		})
-		if got[len(got)-1] > 201 || len(nodes[0].searchAll(hasEmail(login), linearizable...)) != 1 {
-			t.Errorf("first logins of one person: %v", got)
-		}
-	}
+	})
 }
