@@ -12,6 +12,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/collector"
+	"cloakroom/internal/wait"
 	"cloakroom/securemem"
 )
 
@@ -74,7 +75,7 @@ type Keyring struct {
 
 	// numberMu is held while a sealing number is fetched. That can be slow, so it is not done under
 	// mu, which decryption may need. Lock numberMu before mu.
-	numberMu sync.Mutex
+	numberMu wait.Mutex
 
 	// mu is held while any field above is replaced. Encryption and decryption do not take it
 	// if their cipher is cached.

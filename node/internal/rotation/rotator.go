@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/wait"
 	"cloakroom/node/internal/handover"
 	"cloakroom/node/internal/keys"
 	"cloakroom/node/internal/membership"
@@ -36,7 +36,7 @@ type Rotator struct {
 	rewrapFault atomic.Pointer[error]  // why the last pass over the led shards failed
 	audited     atomic.Uint64          // 1 + the last directory.Keys.Step whose successor is in the audit log
 
-	mu            sync.Mutex          // held while the keyring or its file changes
+	mu            wait.Mutex          // held while the keyring or its file changes
 	savedHash     [32]byte            // the version in the keyring file
 	savedRecovery *directory.Recovery // and the shares that open it
 	savedAt       time.Duration       // uptime
