@@ -20,7 +20,7 @@ var (
 	partHeaders = []string{"Content-Type", "Content-Transfer-Encoding", "Content-Disposition", "Content-Id", "Content-Description", "Content-Language"}
 
 	webAddress = regexp.MustCompile(`<https?://[!-;=?-~]+>`)
-	plainText  = regexp.MustCompile(`^[ -~]{0,900}$`)
+	plainText  = regexp.MustCompile(`^[ -~]*$`)
 )
 
 // keep returns the first of each of the named headers, as it was written.
@@ -73,7 +73,7 @@ func (p *parser) parseHeader(header textproto.Header) error {
 // encodeWords returns text for a header (RFC 2047). Unlike package mime, it also encodes ASCII that looks like an encoded
 // word, which a mail program would decode.
 func encodeWords(s string) string {
-	if plainText.MatchString(s) && !strings.Contains(s, "=?") {
+	if len(s) <= 900 && plainText.MatchString(s) && !strings.Contains(s, "=?") {
 		return s
 	}
 	var words []string
