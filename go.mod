@@ -33,7 +33,6 @@ require (
 	github.com/spf13/pflag v1.0.9 // the flags of cobra, whose values and errors the command adjusts
 	github.com/valkey-io/valkey-go v1.0.79 // the benchmark compares the Go client with it
 	github.com/vbauerster/mpb/v8 v8.12.0 // the progress bar of an import
-	github.com/xuri/excelize/v2 v2.11.1 // tests write the workbooks that an import reads
 	go.uber.org/goleak v1.3.0 // tests fail when a goroutine is left behind
 	go.yaml.in/yaml/v3 v3.0.5 // the file of a gateway; goccy/go-yaml misreads { addresses: [http://host:8200] }
 	golang.org/x/crypto v0.58.0 // XChaCha20-Poly1305, for the log of the directory; Argon2id and scrypt, for slow fields
@@ -90,14 +89,9 @@ require (
 	github.com/philhofer/fwd v1.2.0 // indirect
 	github.com/prometheus/client_model v0.6.3 // indirect
 	github.com/prometheus/common v0.72.0 // indirect
-	github.com/richardlehane/mscfb v1.0.9 // indirect
-	github.com/richardlehane/msoleps v1.0.6 // indirect
 	github.com/rs/xid v1.6.0 // indirect
 	github.com/sean-/seed v0.0.0-20170313163322-e2103e2c3529 // indirect
-	github.com/tiendc/go-deepcopy v1.7.2 // indirect
 	github.com/tinylib/msgp v1.6.1 // indirect
-	github.com/xuri/efp v0.0.3-0.20260924042702-217b81952dec // indirect
-	github.com/xuri/nfp v0.0.2-0.20250530014748-2ddeb826f9a9 // indirect
 	github.com/zeebo/xxh3 v1.1.0 // indirect
 	golang.org/x/term v0.47.0 // indirect
 	golang.org/x/tools v0.51.0 // indirect

@@ -5,12 +5,10 @@ import (
 	"compress/gzip"
 	"errors"
 	"io"
+	"os"
 	"strings"
 	"testing"
 	"testing/iotest"
-	"time"
-
-	"github.com/xuri/excelize/v2"
 )
 
 // content returns the rows of a file without their lines, or why it is refused.
@@ -135,39 +133,35 @@ func TestWholeNumbersWithAPointAreNoted(t *testing.T) {
 	}
 }
 
+// The library excelize 2.11.1 wrote these files. The sheet People has its header in row 3, and then:
+//
+//	row  No               Display Name         Email
+//	4    7, shown as 000  a date, as dd/mm/yy  123456789012, with an exponent
+//	6    8                a date, in format 15
+//
+// two-sheets.xlsx has a header in Sheet1 too. faults.xlsx has sixteen digits in row 4, #N/A in row 6, and Ada in row 7.
 func TestWorkbook(t *testing.T) {
-	book := excelize.NewFile()
-	day := time.Date(1956, 2, 3, 0, 0, 0, 0, time.UTC)
-	book.NewSheet("People")
-	book.SetSheetRow("People", "A3", &[]any{"No", "Display Name", "Email"})
-	book.SetSheetRow("People", "A4", &[]any{7, day, 123456789012})
-	book.SetSheetRow("People", "A6", &[]any{8, day})
-	for cell, style := range map[string]excelize.Style{"A4": {CustomNumFmt: new("000")}, "B4": {CustomNumFmt: new("dd/mm/yy")}, "C4": {NumFmt: 11}, "B6": {NumFmt: 15}} {
-		id, _ := book.NewStyle(&style)
-		book.SetCellStyle("People", cell, cell, id)
-	}
-	check := func(sheet, want string) {
-		t.Helper()
+	read := func(name, sheet string) string {
+		file, err := os.ReadFile("testdata/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
 		cfg := config()
 		cfg.Sheet = sheet
-		file, err := book.WriteToBuffer()
-		if got := content(t, file.String(), cfg); err != nil || got != want {
-			t.Errorf("got %q, %v, want %q", got, err, want)
-		}
+		return content(t, string(file), cfg)
 	}
 	const people = "007: 0=1956-02-03 1=123456789012; 8: 0=1956-02-03"
-	check("", people)
-	book.SetSheetRow("Sheet1", "A1", &[]any{"no", "email"})
-	check("", "2 sheets have people: name one with --sheet")
-	check("people", people)
-	book.SetSheetRow("People", "A4", &[]any{7, day.Add(time.Hour), 4111111111111111})
-	book.SetSheetRow("People", "A6", &[]any{"#N/A"})
-	book.SetSheetRow("People", "A7", &[]any{9, "Ada"})
-	file, _ := book.WriteToBuffer()
-	cfg := config()
-	cfg.Sheet = "People"
+	for _, test := range []struct{ name, sheet, want string }{
+		{"one-sheet.xlsx", "", people},
+		{"two-sheets.xlsx", "", "2 sheets have people: name one with --sheet"},
+		{"two-sheets.xlsx", "people", people},
+	} {
+		if got := read(test.name, test.sheet); got != test.want {
+			t.Errorf("%s: got %q, want %q", test.name, got, test.want)
+		}
+	}
 	for _, want := range []string{"more than 15 digits", reasonCellError, "9: 0=Ada"} {
-		if got := content(t, file.String(), cfg); !strings.Contains(got, want) {
+		if got := read("faults.xlsx", "People"); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q in it", got, want)
 		}
 	}
