@@ -96,6 +96,9 @@ func (d *browserDev) run(args ...string) {
 }
 
 func TestDevKeepsTheDemoAndTheBrowserPortOfADeadNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: one of three real nodes dies and comes back")
+	}
 	t.Parallel()
 	d := startBrowserDev(t, "--nodes=3", "--people=2", "--tls")
 	urls := d.printed["browser"]
@@ -134,6 +137,7 @@ func TestDevServesNoBrowserUnlessAsked(t *testing.T) {
 }
 
 func TestDevRefusesBadBrowserAddresses(t *testing.T) {
+	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer taken.Close()

@@ -206,7 +206,7 @@ func until(t *testing.T, what string, ask func() bool) {
 // then reads every subject from every node.
 func TestNoAcknowledgedDepositIsLost(t *testing.T) {
 	if testing.Short() {
-		t.Skip("runs three nodes under load")
+		t.Skip("long: three real nodes die and come back under load")
 	}
 	t.Parallel()
 	const nodes, workers = 3, 8

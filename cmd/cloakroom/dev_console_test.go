@@ -11,9 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/goccy/go-yaml"
+
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/test/described"
 )
 
 // dial returns a client with the token of dev.
@@ -27,6 +28,9 @@ func (d *browserDev) dial(addr string) *client.Client {
 }
 
 func TestDevServesOperatorsAcrossAKill(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: one of three real nodes dies and comes back")
+	}
 	t.Parallel()
 	d, ctx := startBrowserDev(t, "--nodes=3", "--ui"), t.Context()
 	page, _, _ := strings.Cut(d.printed["console"][0], "#")
@@ -81,10 +85,18 @@ func TestDevAnswersOrRefusesEveryOperatorCall(t *testing.T) {
 	d.http.Transport = &http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) {
 		return net.Dial("unix", strings.TrimPrefix(d.printed["operator"][0], "unix:"))
 	}}
-	for path, item := range described.Load(t, "../../docs/operator.yaml").Paths.Map() {
-		for method, operation := range item.Operations() {
-			body := ""
-			if operation.RequestBody != nil {
+	// Package described would slow down the start of each command that these tests run.
+	var spec struct {
+		Paths map[string]map[string]map[string]any
+	}
+	must(t, yaml.Unmarshal(got(os.ReadFile("../../docs/operator.yaml")), &spec))
+	if len(spec.Paths) == 0 {
+		t.Fatal("operator.yaml has no paths")
+	}
+	for path, item := range spec.Paths {
+		for method, operation := range item {
+			method, body := strings.ToUpper(method), ""
+			if operation["requestBody"] != nil {
 				body = "{}"
 			}
 			status, text := d.send(method, "http://node"+strings.Replace(path, "{name}", "n1", 1), body,

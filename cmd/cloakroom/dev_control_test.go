@@ -32,6 +32,7 @@ func socketFolder(t *testing.T) string {
 }
 
 func TestControlCommandsWithOneNode(t *testing.T) {
+	t.Parallel()
 	url, socket, stop := startControlled(t)
 	defer stop()
 	info, err := os.Stat(socket)
@@ -70,6 +71,7 @@ func TestControlCommandsWithOneNode(t *testing.T) {
 
 // dev survives any input on its control socket.
 func TestInvalidControlRequests(t *testing.T) {
+	t.Parallel()
 	_, socket, stop := startControlled(t)
 	defer stop()
 	for _, text := range []string{"\n", "nonsense\n", `{"command":"sing"}` + "\n", `{"command":7}` + "\n", strings.Repeat("x", 4<<10+1) + "\n"} {
@@ -150,6 +152,9 @@ func matches(pattern, text string) bool {
 
 // The commands that dev suggests work as printed, also on random ports.
 func TestThePrintedKillCommandWorks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: one of three real nodes dies and comes back")
+	}
 	t.Parallel()
 	program, err := exec.LookPath("cloakroom") // TestMain put it there
 	if err != nil {

@@ -68,6 +68,7 @@ func TestDevIsEmptyAfterAReset(t *testing.T) {
 }
 
 func TestDevEnforcesABudget(t *testing.T) {
+	t.Parallel()
 	url, stop := startDev(t, "--token", "token", "--budget", "2/1h", "--people", "3")
 	defer stop()
 	for i, want := range []bool{false, false, true} {
@@ -80,6 +81,7 @@ func TestDevEnforcesABudget(t *testing.T) {
 }
 
 func TestDevDeclaresOnlyTheFieldsOfItsSchema(t *testing.T) {
+	t.Parallel()
 	url, stop := startDev(t, "--token", "token", "--people", "3", "--schema", writeText(t, t.TempDir(), "schema.yaml", shopSchema))
 	defer stop()
 	_, out, stderr := runInProcess("token", "--addr", url, "--token-file", "-", "schema", "show")
@@ -89,6 +91,7 @@ func TestDevDeclaresOnlyTheFieldsOfItsSchema(t *testing.T) {
 }
 
 func TestNodesNeedLinux(t *testing.T) {
+	t.Parallel()
 	root := newRoot(new(cli.Env), new(connect.Dialer))
 	for _, test := range []struct {
 		system, command string

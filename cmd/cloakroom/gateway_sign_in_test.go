@@ -335,6 +335,9 @@ func newGatewayKeys(g *gatewayRig) {
 }
 
 func TestGatewayGivesUpOnAProviderThatHangs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it waits ten seconds beside a real node")
+	}
 	t.Parallel()
 	g := newGatewayRig(t)
 	ada, bob := g.visitor("Ada").signIn(), g.visitor("Bob")

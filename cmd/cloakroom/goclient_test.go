@@ -80,6 +80,9 @@ func (b *roundRobin) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestGoClientReadsItsOwnWritesAtAnotherNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it starts three real nodes")
+	}
 	t.Parallel()
 	p := startProcess(t, 3)
 	token, err := client.NewToken([]byte(clusterToken))

@@ -11,6 +11,7 @@ import (
 )
 
 func TestCommandsNameTheNextStep(t *testing.T) {
+	t.Parallel()
 	server := clienttest.Start(t)
 	server.Hook(func(w http.ResponseWriter, r *http.Request) bool {
 		if r.Header.Get("Authorization") != "" {
@@ -44,6 +45,7 @@ func TestCommandsNameTheNextStep(t *testing.T) {
 
 // A node of an earlier version lacks the route. The error must not blame the port.
 func TestAMissingRouteNamesAnOlderNode(t *testing.T) {
+	t.Parallel()
 	server := clienttest.Start(t)
 	stage := "ready"
 	server.Hook(func(w http.ResponseWriter, r *http.Request) bool {

@@ -53,6 +53,9 @@ func TestUpRotatesItsKeyAndReplacesItsShare(t *testing.T) {
 }
 
 func TestUpGetsNewKeysAsTheManualSays(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it starts a real node three times")
+	}
 	if _, err := exec.LookPath("age-keygen"); err != nil {
 		t.Skip("age is not installed")
 	}

@@ -58,6 +58,7 @@ func locking() {
 // TestScripts runs the scripts in testdata against a real `cloakroom dev`,
 // one each, in this process. $TOKEN is the file with its token.
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	runScripts(t, "testdata/scripts", func(env *testscript.Env, token string) error {
 		url, stop := startDev(t, "--token-file", token, "--people", "3", "--domain", "shop")
 		env.Defer(stop)
@@ -68,12 +69,14 @@ func TestScripts(t *testing.T) {
 
 // TestOfflineScripts runs the scripts that need no server.
 func TestOfflineScripts(t *testing.T) {
+	t.Parallel()
 	runScripts(t, "testdata/offline", func(*testscript.Env, string) error { return nil })
 }
 
 // TestClusterScripts runs scripts against three nodes in a process of their own.
 // $NODE1 to $NODE3 are their addresses.
 func TestClusterScripts(t *testing.T) {
+	t.Parallel()
 	runScripts(t, "testdata/cluster", func(env *testscript.Env, token string) error {
 		p := startProcess(t, 3)
 		for i, url := range p.urls {
@@ -87,6 +90,10 @@ func TestClusterScripts(t *testing.T) {
 // TestLockingScripts runs scripts against three nodes in a process that can lock only 64 KiB, as in many
 // containers. The file dev.stderr holds the warnings of its start.
 func TestLockingScripts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: one of three real nodes dies and comes back")
+	}
+	t.Parallel()
 	runScripts(t, "testdata/locking", func(env *testscript.Env, token string) error {
 		p := startProcess(t, 3, "locking", "64")
 		for i, url := range p.urls {
@@ -107,6 +114,7 @@ func runScripts(t *testing.T, folder string, setup func(env *testscript.Env, tok
 				return err
 			}
 			env.Setenv("CLOAKROOM_TOKEN_FILE", token)
+			env.Setenv("GOGC", "400") // then most commands end before their first garbage collection
 			return setup(env, token)
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
@@ -216,6 +224,7 @@ func runInProcess(stdin string, args ...string) (code int, stdout, stderr string
 }
 
 func TestDevWithTLS(t *testing.T) {
+	t.Parallel()
 	ca := filepath.Join(t.TempDir(), "ca.pem")
 	url, stop := startDev(t, "--token", "s3cret-token", "--tls", "--ca-out", ca, "--people", "1")
 	defer stop()
@@ -230,6 +239,7 @@ func TestDevWithTLS(t *testing.T) {
 }
 
 func TestDevRefuses(t *testing.T) {
+	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

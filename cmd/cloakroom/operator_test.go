@@ -25,6 +25,7 @@ import (
 // TestOperatorScripts runs scripts against the operator listener of a fake node. $OPERATOR is its
 // address, $SOCKET its unix socket, $FINGERPRINT its fingerprint, and $OTHER another fingerprint.
 func TestOperatorScripts(t *testing.T) {
+	t.Parallel()
 	runScripts(t, "testdata/operator", func(env *testscript.Env, _ string) error {
 		cert := testCertificate(t)
 		f := &fakeNode{fingerprint: client.Fingerprint(cert.Leaf), left: map[string]int{}}

@@ -17,6 +17,7 @@ import (
 // founded: access-1, access-2, operator, custodian and auditor. Each has its token in a file of that
 // name. $SOCKET is the operator listener, and $CLOAKROOM_ADDR the API.
 func TestPrincipalScripts(t *testing.T) {
+	t.Parallel()
 	runScripts(t, "testdata/principals", func(env *testscript.Env, _ string) error {
 		cfg := node.DevConfig([]byte("script-token"))
 		cfg.KeepDumpable, cfg.Approvals, cfg.Memory.Lock = true, true, securemem.LockOff

@@ -297,6 +297,9 @@ func TestResealKeepsExpiriesAndOtherWrites(t *testing.T) {
 }
 
 func TestSlowFieldsAreSpreadInSmallCalls(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it derives hundreds of keys with Argon2id")
+	}
 	n := startProtected(t)
 	var running, calls [2]atomic.Int64
 	var oneNode sync.Mutex // both addresses lead to one queue, which takes only half of the calls

@@ -15,6 +15,7 @@ import (
 
 // Real nodes do not give these answers on demand.
 func TestASearchThatMayHaveMissedSomebodySaysSo(t *testing.T) {
+	t.Parallel()
 	const id = "63b6f1c2-8a4d-4e6f-9b2a-7c8d9e0f1a2b"
 	const timedOut = `{"ids":["` + id + `"],"complete":false,"cursor":"c"}`
 	for _, test := range []struct {

@@ -135,6 +135,7 @@ func TestASealedNodeCountsAsStarted(t *testing.T) {
 }
 
 func TestAFailedStartIsJSONToo(t *testing.T) {
+	t.Parallel()
 	f := initNode(t, "log: { format: json }\n")
 	must(t, os.RemoveAll(filepath.Join(f.folder, "data")))
 	token := []string{"--join-token-file", filepath.Join(f.folder, "gone")}
@@ -174,6 +175,7 @@ func TestFilesThatOthersCanReadAreNamed(t *testing.T) {
 }
 
 func TestASecondSignalIsLogged(t *testing.T) {
+	t.Parallel()
 	f := initNode(t, "log: { format: json }\n")
 	pipe := filepath.Join(f.folder, "pipe")
 	must(t, syscall.Mkfifo(pipe, 0o600))
@@ -189,6 +191,7 @@ func TestASecondSignalIsLogged(t *testing.T) {
 }
 
 func TestTheUnitRestartsANodeThatCrashes(t *testing.T) {
+	t.Parallel()
 	unit, err := os.ReadFile("../../deploy/debian/cloakroom.service")
 	must(t, err)
 	wantParts(t, string(unit), fmt.Sprintf("\nEnvironment=CLOAKROOM_EXIT_78=1\nRestartPreventExitStatus=%d\n", cli.ExitPermanent))
@@ -201,6 +204,7 @@ func TestTheUnitRestartsANodeThatCrashes(t *testing.T) {
 }
 
 func TestInitSaysThatItsArchiveDidNotArrive(t *testing.T) {
+	t.Parallel()
 	f := initNode(t, "")
 	must(t, os.RemoveAll(filepath.Join(f.folder, "data")))
 	reader, writer, err := os.Pipe()

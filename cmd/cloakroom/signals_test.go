@@ -64,6 +64,7 @@ func wantFiles(t *testing.T, folder, want string) {
 }
 
 func TestSignalsLeaveNoHalfFile(t *testing.T) {
+	t.Parallel()
 	server, stop := startDev(t, "--token", "signal-token")
 	defer stop()
 	people := "no,display_name\n1,\n2,Ada\n3,Bob\n4,Eve\n"

@@ -13,6 +13,7 @@ import (
 
 // If some ids are unavailable, resolve prints the others and exits with 3.
 func TestResolveUnavailable(t *testing.T) {
+	t.Parallel()
 	server := clienttest.Start(t)
 	const there, away = "00000000-0000-4000-8000-00000000000a", "00000000-0000-4000-8000-00000000000b"
 	server.Hook(func(w http.ResponseWriter, _ *http.Request) bool {
@@ -27,6 +28,7 @@ func TestResolveUnavailable(t *testing.T) {
 
 // A node may lack a recent deposit, so an id counts as missing only after a linearizable read.
 func TestMissingIDsAreReadAgainLinearizably(t *testing.T) {
+	t.Parallel()
 	server := clienttest.Start(t)
 	const late, gone = "00000000-0000-4000-8000-00000000000a", "00000000-0000-4000-8000-00000000000b"
 	server.Hook(func(w http.ResponseWriter, r *http.Request) bool {
@@ -54,6 +56,7 @@ func TestMissingIDsAreReadAgainLinearizably(t *testing.T) {
 
 // An erasure that fails does not keep the others from being erased.
 func TestEraseContinuesAfterAFailure(t *testing.T) {
+	t.Parallel()
 	server := clienttest.Start(t)
 	token := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(token, []byte(clienttest.Token), 0o600); err != nil {

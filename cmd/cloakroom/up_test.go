@@ -174,6 +174,7 @@ func TestUpPrintsCommandsThatWork(t *testing.T) {
 }
 
 func TestUpPrintsTheAddressForBrowsers(t *testing.T) {
+	t.Parallel()
 	u := newUpUser(t)
 	addrs, err := ports.Free(1)
 	must(t, err)
@@ -264,6 +265,9 @@ func TestUpStaysSealedDespiteItsShare(t *testing.T) {
 
 // The steps are those of docs/start/one-node.md. Other loopback addresses stand for the machines.
 func TestUpGrowsToThreeNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: one of three real nodes dies and comes back")
+	}
 	t.Parallel()
 	u := newUpUser(t)
 	p := u.up()
@@ -416,8 +420,12 @@ func TestUpRefusesBadFlagsBeforeItFounds(t *testing.T) {
 }
 
 func TestUpKilledWhileItFounds(t *testing.T) {
+	t.Parallel()
 	for _, after := range []string{".cloakroom-founding", "share", "data", "data/keyring.age", "data/shards"} {
 		t.Run(after, func(t *testing.T) {
+			if testing.Short() && after != "data" {
+				t.Skip("long: each moment starts a real node twice")
+			}
 			t.Parallel()
 			u := newUpUser(t)
 			p := u.start()
