@@ -99,9 +99,12 @@ func copyForever(crowd *people.People) {
 	}
 }
 
-// requireDump skips the test where no process can be dumped.
+// requireDump skips the test under -short, and where no process can be dumped.
 func requireDump(t *testing.T) {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("long: it dumps and searches a process")
+	}
 	if _, err := exec.LookPath("gcore"); err != nil {
 		t.Skip("no gcore (package gdb) on this machine")
 	}

@@ -58,8 +58,8 @@ func buildNode(t *testing.T) string {
 	if _, err := os.Stat(program); err == nil {
 		return program
 	}
-	build := exec.CommandContext(t.Context(), "go", "build", "-tags", "dumptest", "-trimpath", "-o", program, nodeProgram)
-	build.Env = append(os.Environ(), "GOEXPERIMENT=runtimesecret", "CGO_ENABLED=0")
+	build := exec.CommandContext(t.Context(), "go", "build", "-tags", "dumptest", "-trimpath", "-ldflags", "-w", "-o", program, nodeProgram)
+	build.Env = append(os.Environ(), "GOEXPERIMENT=runtimesecret", "CGO_ENABLED=0", "GOGC=400") // GOGC makes the compiler faster
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build node: %v\n%s", err, out)
 	}
@@ -412,9 +412,6 @@ func canDumpAnyProcess(t *testing.T) bool {
 
 func requireNodeDump(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("builds a node and dumps it several times")
-	}
 	if !canDumpAnyProcess(t) {
 		t.Skip("a node makes itself undumpable: only root, with CAP_SYS_PTRACE, can dump it")
 	}
@@ -472,9 +469,6 @@ func TestLeakyNodeIsFound(t *testing.T) {
 // TestRedisHoldsEveryName counts the same people in a dump of Redis, for the
 // record.
 func TestRedisHoldsEveryName(t *testing.T) {
-	if testing.Short() {
-		t.Skip("dumps a server of its own")
-	}
 	requireDump(t)
 	redis, err := exec.LookPath("redis-server")
 	if err != nil {

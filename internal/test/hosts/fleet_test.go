@@ -9,7 +9,7 @@ import (
 
 func TestSingleNodeRestartsAndUnseals(t *testing.T) {
 	t.Parallel() // most of the time it waits
-	f := newFleet(t, nil)
+	f := newQuickFleet(t)
 	n := f.Bootstrap("n1", "--shares", "3", "--threshold", "2")
 	if err := n.Settled(1); err != nil {
 		t.Error(err)

@@ -56,6 +56,17 @@ func fleetAsRoot(t testing.TB, network *Network) *Fleet {
 	return f
 }
 
+// newQuickFleet is newFleet for the few tests that run under -short too.
+func newQuickFleet(t testing.TB) *Fleet {
+	t.Helper()
+	if !testing.Short() {
+		return newFleet(t, nil)
+	}
+	f := NewFleet(t, buildOnce(t, ""), nil)
+	f.Memory += ", lock: off"
+	return f
+}
+
 // integration skips the test unless `make integration` runs it, and the given programs are installed.
 func integration(t *testing.T, programs ...string) {
 	t.Helper()
@@ -78,12 +89,18 @@ func needsLock(t testing.TB) {
 	}
 }
 
-// program returns the program, built once for all tests.
+// program returns the program. It skips the test under -short.
 func program(t testing.TB, version string) string {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("runs clusters of real processes")
+		t.Skip("long: it runs real processes")
 	}
+	return buildOnce(t, version)
+}
+
+// buildOnce returns the program, built once for all tests.
+func buildOnce(t testing.TB, version string) string {
+	t.Helper()
 	programs.Lock()
 	defer programs.Unlock()
 	if programs.folder == "" {

@@ -23,11 +23,11 @@ func Build(t testing.TB, version string) string {
 
 func build(folder, version string) (string, error) {
 	program := filepath.Join(folder, "cloakroom")
-	args := []string{"build", "-buildvcs=false", "-o", program}
+	flags := "-s -w" // as in a release; debug information would take most of the linker's time
 	if version != "" {
-		args = append(args, "-ldflags", "-X cloakroom/node.stamp="+version)
+		flags += " -X cloakroom/node.stamp=" + version
 	}
-	cmd := exec.Command("go", append(args, "cloakroom/cmd/cloakroom")...)
+	cmd := exec.Command("go", "build", "-buildvcs=false", "-ldflags", flags, "-o", program, "cloakroom/cmd/cloakroom")
 	cmd.Env = append(os.Environ(), "GOEXPERIMENT=runtimesecret")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", &buildError{err, string(out)}

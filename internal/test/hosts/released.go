@@ -41,7 +41,7 @@ func buildRelease(t testing.TB, commit, variable string) string {
 	}
 	for _, args := range [][]string{
 		{"tar", "-xf", archive, "-C", folder},
-		{"go", "build", "-buildvcs=false", "-o", "cloakroom-released", "./cmd/cloakroom"},
+		{"go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", "cloakroom-released", "./cmd/cloakroom"},
 	} {
 		cmd := exec.Command(args[0], args[1:]...) //nolint:gosec // both lists stand here
 		cmd.Dir = folder

@@ -13,7 +13,7 @@ import (
 // custodians unseal one node, and the other two get the keys from it.
 func TestUnsealAfterAllNodesAreKilled(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, nil)
+	f := newQuickFleet(t)
 	first := f.Bootstrap("n1", "--shares", "3", "--threshold", "2")
 	f.Join(first, "n2", "n3")
 	names := f.Names()

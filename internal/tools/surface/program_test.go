@@ -21,7 +21,6 @@ import (
 
 	// Most of what the program is built from. Imported here it is compiled once,
 	// before the test, and not again by the test while others still wait for it.
-	_ "cloakroom/bench"
 	_ "cloakroom/client"
 	_ "cloakroom/node"
 )
@@ -31,7 +30,7 @@ func TestProgram(t *testing.T) {
 	t.Parallel()
 	code := source(t)
 	p := program{folder: t.TempDir()}
-	build := exec.Command("go", "build", "-buildvcs=false", "-o", p.path("cloakroom"), "./cmd/cloakroom")
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", p.path("cloakroom"), "./cmd/cloakroom")
 	build.Dir = root
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
