@@ -35,6 +35,9 @@ func smallConfig(t *testing.T) Config {
 
 // TestSmoke runs the scenarios of one build with real nodes, and with a peer if there is one.
 func TestSmoke(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it runs every scenario with real nodes")
+	}
 	cfg := smallConfig(t)
 	report, err := Run(t.Context(), cfg)
 	if err != nil {

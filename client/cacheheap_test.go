@@ -27,6 +27,9 @@ func TestTheCacheKeepsToItsBytes(t *testing.T) {
 		{2 << 20, 9, 33, 5_000},
 		{2 << 20, 1, 4097, 1_000},
 	} {
+		if testing.Short() && test.people > 50_000 {
+			continue
+		}
 		before := liveHeap()
 		withCache(t, CacheConfig{Bytes: int64(test.bytes)}, func(c *cached) {
 			for range test.people {

@@ -75,6 +75,9 @@ func TestWhatWasErasedLeavesTheFiles(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if testing.Short() && name != "by itself" {
+				t.Skip("long: it simulates minutes of three nodes")
+			}
 			inBubble(t, func(t *testing.T) {
 				w := newRecoveryCluster(t, directory.Continuous)
 				w.heldBy("n1", "n2", "n3")

@@ -373,6 +373,9 @@ func TestARaceForAName(t *testing.T) {
 // All three are restarted in turn, killed or closed, while clients of every
 // node deposit. What was acknowledged is there in the end, on every node.
 func TestRestartOfAllUnderLoad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: clients write all the time")
+	}
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 4, nil)
 		ctx, cancel := context.WithCancel(t.Context())

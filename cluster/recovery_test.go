@@ -282,7 +282,11 @@ func TestKilledInTheMiddleOfARecovery(t *testing.T) {
 // Each seed has five losses of any kind, one after the other.
 func TestRandomLossesAndRecoveries(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(simNumber(t, "SIM_SEEDS", 4)) {
+	seeds := simNumber(t, "SIM_SEEDS", 4)
+	if testing.Short() {
+		seeds = 1
+	}
+	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				onDisk, mode := seed%4 > 0, "none"

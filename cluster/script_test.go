@@ -33,6 +33,9 @@ func TestScripts(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+			if testing.Short() && strings.Contains(file, "under_load") {
+				t.Skip("long: clients write all the time")
+			}
 			lines := readScript(t, file)
 			inBubble(t, func(t *testing.T) {
 				s := &script{t: t, was: map[string]replica.Identity{}}

@@ -23,7 +23,7 @@ const simDiskSeeds = 40
 func TestSimulationWithDisks(t *testing.T) {
 	seeds, from := simNumber(t, "SIM_SEEDS", simDiskSeeds), simNumber(t, "SIM_FROM", 1)
 	if os.Getenv("SIM_SEEDS") == "" && (testing.Short() || raceEnabled) {
-		seeds = simDiskSeeds / 10
+		seeds = 2
 	}
 	memory, inTime := simMemory(t), simBudget(t)
 	var ran, suffered atomic.Int64

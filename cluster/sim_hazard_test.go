@@ -18,7 +18,7 @@ import (
 // A deposed leader that is told nothing new answers reads from before.
 func TestSimulationMissesTheConfirmRound(t *testing.T) {
 	if testing.Short() || raceEnabled {
-		t.Skip("takes too long")
+		t.Skip("long: it tries seeds until one shows the missing rule")
 	}
 	memory := simMemory(t)
 	for seed := uint64(1); seed <= 40; seed++ {
@@ -67,7 +67,7 @@ func simMissings() []simMissing {
 // Every rule of leases and of the barrier, one at a time.
 func TestSimulationMissesEachRuleOfLeases(t *testing.T) {
 	if testing.Short() || raceEnabled {
-		t.Skip("takes too long")
+		t.Skip("long: it tries seeds until one shows the missing rule")
 	}
 	memory := simMemory(t)
 	for _, m := range simMissings() {

@@ -26,7 +26,7 @@ import (
 // How many seeds a run takes; SIM_SEEDS and SIM_FROM say otherwise.
 const (
 	simSeeds      = 200
-	simSeedsShort = 20
+	simSeedsShort = 6
 )
 
 // simBudget returns what skips a seed once the time of SIM_BUDGET is used up.

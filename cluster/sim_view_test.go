@@ -278,7 +278,7 @@ func TestSettledViewsHoldEverywhere(t *testing.T) {
 // Each rule of these leases shows in a scene when it is left out.
 func TestSimulationMissesEachRuleOfViews(t *testing.T) {
 	if testing.Short() || raceEnabled {
-		t.Skip("takes too long")
+		t.Skip("long: it tries seeds until one shows the missing rule")
 	}
 	memory := simMemory(t)
 	for name, m := range map[string]struct {

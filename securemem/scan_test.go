@@ -196,7 +196,7 @@ func TestAESKeyFind(t *testing.T) {
 		t.Skip("needs memfd_secret and GOEXPERIMENT=runtimesecret")
 	}
 	if testing.Short() {
-		t.Skip("takes seconds")
+		t.Skip("long: aeskeyfind searches a process")
 	}
 	key := maskedKey()
 	for i := range key {

@@ -322,6 +322,9 @@ func TestConfirmNeverMissesANewerLeader(t *testing.T) {
 	if first == 0 {
 		first, n = rand.Uint64(), *seeds
 	}
+	if testing.Short() {
+		n = min(n, 10) // too few for the averages below
+	}
 	var total model
 	for i := range uint64(n) {
 		m := run(t, first+i, noHazard)

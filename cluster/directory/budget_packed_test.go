@@ -65,6 +65,9 @@ func peopleFrom(first, count int) (people Persons) {
 // One directory stays at level 2. The other is raised on the way, and then gets its claims several at a time.
 func TestPackedAccountsAnswerLikeThoseOfLevel2(t *testing.T) {
 	for seed, size := range []int{5, 5, 40, 1500} {
+		if testing.Short() && size > 40 {
+			continue
+		}
 		random, budgets := rand.New(rand.NewPCG(uint64(seed), 0)), []Budget{{People: size, Seconds: 60}, {People: 2 * size, Seconds: 600}}
 		old, packed, refused := newWard(t, 2, budgets...), newWard(t, 2, budgets...), 0
 		for step := range 150 {
@@ -111,6 +114,9 @@ func TestPackedAccountsAnswerLikeThoseOfLevel2(t *testing.T) {
 }
 
 func TestAtTheLimitOnlyNewActorsAreRefused(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it makes as many accounts as a directory can hold")
+	}
 	w := newWard(t, 3, Budget{People: 2, Seconds: 3600})
 	w.read("first", 1)
 	accounts := w.spending.packed["ward"].accounts
@@ -128,6 +134,9 @@ func TestAtTheLimitOnlyNewActorsAreRefused(t *testing.T) {
 }
 
 func TestOneActorCannotUseUpTheMemoryOfTheOthers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it counts as many people as a directory can")
+	}
 	w := newWard(t, 3, Budget{People: 2 * maxHashes, Seconds: 3600})
 	w.read("greedy", peopleFrom(0, maxHashes+1)...)
 	w.read("modest", 1)

@@ -162,6 +162,9 @@ func fill(l *ledger, rows int) {
 // A full ledger refuses what is new and nothing else, fits a snapshot, and a
 // row costs little more than its bytes.
 func TestTheLedgerIsBoundedAndSmall(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it fills the ledger")
+	}
 	l := newRecorder(t)
 	var before, after runtime.MemStats
 	runtime.GC()

@@ -53,6 +53,9 @@ func TestLeasesNeverLie(t *testing.T) {
 	if from == 0 {
 		from, n = rand.Uint64(), *seeds
 	}
+	if testing.Short() {
+		n = min(n, 10) // too few for the averages below
+	}
 	begin := time.Now()
 	var all counts
 	for i := range uint64(n) {

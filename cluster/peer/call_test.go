@@ -230,7 +230,11 @@ func (c *countingCarrier) Dial(ctx context.Context, addr string) (net.Conn, erro
 // to be unsent was never seen by the handler, and what was answered was seen
 // once.
 func TestUnreachableIsExact(t *testing.T) {
-	for range 30 {
+	seeds := 30
+	if testing.Short() {
+		seeds = 5
+	}
+	for range seeds {
 		seed := rand.Uint64()
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { exactness(t, seed) })
 	}

@@ -105,8 +105,9 @@ func TestCloseEndsEverything(t *testing.T) {
 // On real sockets: a thousand connections of every kind, good and bad, leave
 // no goroutine and no descriptor.
 func TestAThousandConnectionsLeaveNothing(t *testing.T) {
+	rounds := 1000
 	if testing.Short() {
-		t.Skip("takes seconds")
+		rounds = 100
 	}
 	r := newRig(t, nil)
 	a, b := r.start("a"), r.start("b", func(cfg *Config) { cfg.Guests = []uint8{1} })
@@ -158,7 +159,7 @@ func TestAThousandConnectionsLeaveNothing(t *testing.T) {
 	}
 	settle(t, "connections", 0, 2, func() int { return a.Stats().Connections + b.Stats().Connections })
 	goroutines, descriptors := runtime.NumGoroutine(), openDescriptors(t)
-	for i := range 1000 {
+	for i := range rounds {
 		round(i)
 	}
 	settle(t, "goroutines", 0, goroutines+4, runtime.NumGoroutine)

@@ -117,6 +117,9 @@ func (m *indexModel) checkStrays(s *segment) {
 // TestIndexAtScale grows to 300,000 tokens, replaces many, and goes down
 // again. From 10,000 on an entry takes at most 6.7 bytes of index.
 func TestIndexAtScale(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: 300,000 tokens")
+	}
 	r := seeded(t)
 	m := newIndexModel(t)
 	for len(m.tokens) < 300_000 {

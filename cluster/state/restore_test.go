@@ -37,6 +37,9 @@ func TestRestoreMakesASoundIndex(t *testing.T) {
 		},
 	} {
 		for _, n := range []int{0, 1, 9_000, 60_000} {
+			if testing.Short() && n > 10_000 {
+				continue
+			}
 			tokens := make([]cloakroom.Token, n)
 			for i := range tokens {
 				tokens[i] = token(i)

@@ -63,6 +63,9 @@ func step() int {
 	if os.Getenv("FLIPS") == "all" {
 		return 1
 	}
+	if testing.Short() {
+		return 293
+	}
 	return 29
 }
 

@@ -56,9 +56,13 @@ func TestGolden(t *testing.T) {
 var e164 = regexp.MustCompile(`^\+[1-9][0-9]{7,14}$`)
 
 func TestValuesFitTheirTypes(t *testing.T) {
+	people := uint64(20_000)
+	if testing.Short() {
+		people = 1000
+	}
 	for _, cfg := range []Config{{Seed: 7}, {Seed: 7, Marked: true}, {Seed: 7, NameBytes: 25}, {Seed: 7, NameBytes: 25, Marked: true}} {
 		p := crowd(t, cfg)
-		for i := range uint64(20_000) {
+		for i := range people {
 			checkPerson(t, cfg, p.Person(i))
 			if id := p.ID(i); id[6]>>4 != 4 || id[8]>>6 != 2 {
 				t.Fatalf("%+v: id %v is not a version-4 UUID", cfg, id)

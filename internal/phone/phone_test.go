@@ -50,6 +50,10 @@ func TestWholeNumbers(t *testing.T) {
 
 // Each region reads its usual numbers as the library writes them, and no changed number differently from the library.
 func TestEveryRegionAgreesWithTheLibrary(t *testing.T) {
+	changes := 10
+	if testing.Short() {
+		changes = 1
+	}
 	random := rand.New(rand.NewPCG(44, 3))
 	for _, region := range slices.Sorted(maps.Keys(phonenumbers.GetSupportedRegions())) {
 		for _, kind := range []phonenumbers.PhoneNumberType{phonenumbers.FIXED_LINE, phonenumbers.MOBILE} {
@@ -66,7 +70,7 @@ func TestEveryRegionAgreesWithTheLibrary(t *testing.T) {
 				if got := parse(typed, region); got != want || !parsePart(typed, region).finds(want) {
 					t.Errorf("%s in %s: got %q, want %s", typed, region, got, want)
 				}
-				for range 10 {
+				for range changes {
 					changed := []byte(typed)
 					changed[random.IntN(len(changed))] = "0123456789 "[random.IntN(11)]
 					got := parse(string(changed), region)

@@ -94,6 +94,10 @@ func selfSigned(t *testing.T) *tls.Config {
 // TestNothingIsLeftBehind writes with and without values on connections that
 // share the pool of crypto/tls, in any order and of any length.
 func TestNothingIsLeftBehind(t *testing.T) {
+	rounds := 150
+	if testing.Short() {
+		rounds = 15
+	}
 	seed := mathrand.Uint64()
 	t.Logf("seed %d", seed)
 	random := mathrand.New(mathrand.NewPCG(seed, 0))
@@ -103,7 +107,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	values := connect(t, config, tls.VersionTLS13, seen)
 	zeros, text := make([]byte, 2*MaxPlaintext), bytes.Repeat([]byte("v"), 2*MaxPlaintext)
 	classes := safeLengths().classes
-	for range 150 {
+	for range rounds {
 		runtime.GC()
 		runtime.GC() // then the pool is empty
 		*seen = buffers{}

@@ -37,7 +37,7 @@ func TestNoKeyInADump(t *testing.T) {
 		return
 	}
 	if testing.Short() {
-		t.Skip("dumps a process twice")
+		t.Skip("long: it dumps a process twice")
 	}
 	if !securemem.ErasureOn() {
 		t.Skip("keys are wiped from the heap only in builds with GOEXPERIMENT=runtimesecret")

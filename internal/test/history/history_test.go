@@ -228,10 +228,14 @@ func checkWithoutShortcuts(steps []porcupine.Operation) bool {
 
 // What shortens the search must not change the verdict.
 func TestShortcutsChangeNothing(t *testing.T) {
+	histories := 5000
+	if testing.Short() {
+		histories = 1000
+	}
 	seed, bad := rand.Uint64(), 0
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
-	for range 5000 {
+	for range histories {
 		lies := rng.IntN(2) == 0
 		ops := generator(rng, lies)
 		for _, m := range []Model{Register, Lease} {
@@ -248,13 +252,16 @@ func TestShortcutsChangeNothing(t *testing.T) {
 			}
 		}
 	}
-	if bad < 500 {
+	if bad < histories/10 {
 		t.Errorf("only %d histories were bad", bad)
 	}
 }
 
 // A lease of three seconds makes hundreds of operations concurrent.
 func TestLongHistoriesTakeNoTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it checks 32,000 operations twice")
+	}
 	var ops []Operation
 	for i := range time.Duration(1000) {
 		ops = append(ops, write(10*i, 10*i+15, State(i+1), uint64(i+1)), read(10*i+16, 10*i+17, State(i+1)))
