@@ -32,7 +32,7 @@ export GOFLAGS     := $(strip $(GOFLAGS) -trimpath -buildvcs=false)
 
 # Compilers, checkers and tests collect garbage less often: a sixth of the time for
 # some memory. What `make run` and `make cluster` start keeps Go's own setting.
-build install dist packages test test-all generated check steady lint vuln: export GOGC := $(or $(GOGC),400)
+build install dist released-deb packages test test-all test-long generated check steady lint vuln: export GOGC := $(or $(GOGC),400)
 
 # These packages differ in a build that erases nothing. The tag reuses what
 # is compiled already; a plain build would compile the standard library anew.
@@ -98,22 +98,25 @@ TEST    = $(GO) test -p $(AT_ONCE) -vet=off -timeout 15m
 
 # The slowest packages begin first, so that the end does not wait for one of them alone.
 SLOWEST = ./node ./cmd/cloakroom ./cluster ./internal/test/hosts
-TESTED  = ./...
+
+# Package bench is left out, because the clients of Valkey and PostgreSQL take long to compile.
+QUICK = $$($(GO) list -e -find ./... | grep -vxE 'cloakroom/bench(/cmd)?')
 
 # Some kernels give all processes of a user one allowance of secret pages, so securemem runs alone.
 test: ## run the quick tests, in about three minutes
 	$(TEST) -short ./securemem
-	$(TEST) -short $(SLOWEST) $(TESTED)
+	$(TEST) -short $(SLOWEST) $(QUICK)
 
 test-all: ## run the long tests too, and some tests once more in a build that erases nothing
 	$(TEST) ./securemem
-	$(TEST) $(SLOWEST) $(TESTED)
+	$(TEST) $(SLOWEST) ./...
 	$(TEST) -tags noerasure $(ERASING)
 
-# What `make test` leaves to do: test-all for only the packages in which -short makes a difference.
-# The library rapid runs fewer cases under -short.
-test-long: TESTED = $(shell grep -rlF --include='*_test.go' --exclude-dir=.cache -e 'testing.Short()' -e pgregory.net/rapid . | xargs -n1 dirname | sort -u)
-test-long: test-all
+# For CI: the part of test-all that `make test` has left.
+test-long:
+	$(TEST) ./securemem
+	.ci/long $(TEST) $(SLOWEST)
+	$(TEST) -tags noerasure $(ERASING)
 
 clients: ## lint, install and test client/js and client/python (needs Node.js, Python, Chromium, Firefox and micromamba)
 	GO='$(GO)' .ci/clients/run $(ARGS)
