@@ -38,11 +38,12 @@ build install dist released-deb packages test test-all test-long generated check
 # is compiled already; a plain build would compile the standard library anew.
 ERASING = ./securemem/... ./node/record/...
 
-# Tools have a module file of their own. `go tool` ignores -trimpath, so it would compile
-# the standard library again.
-tool = "$$($(GO) build -modfile=tools.mod -o bin/ $(1) && echo '$(CURDIR)/bin/$(notdir $(1))')"
-STATICCHECK = $(call tool,honnef.co/go/tools/cmd/staticcheck)
-GOVULNCHECK = $(call tool,golang.org/x/vuln/cmd/govulncheck)
+# .ci/run installs the same version.
+HAVE_GOLANGCI = $(shell command -v golangci-lint)
+GET_GOLANGCI  = golangci-lint is not on PATH. Get it with: go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
+
+# Build tags go through GOFLAGS, because --build-tags would make golangci-lint analyze every dependency again.
+tagged = GOFLAGS='$(GOFLAGS) -tags=$(1)'
 
 .DEFAULT_GOAL := help
 .PHONY: help build install dist packages released-deb run cluster test test-all test-long clients root check steady race chaos histories fuzz lint vuln bench clean
@@ -92,7 +93,7 @@ cluster: build ## start three nodes as processes in a temporary folder, ports fr
 	@./docs/cluster.sh bin/cloakroom $(FIRST)
 
 # Many packages wait for a while, so half as many again run at a time as there are processors.
-# Vet is for lint.
+# Vet is part of lint.
 AT_ONCE = $(shell expr $$(getconf _NPROCESSORS_ONLN) \* 3 / 2)
 TEST    = $(GO) test -p $(AT_ONCE) -vet=off -timeout 15m
 
@@ -143,13 +144,15 @@ generated: build ## generate Go and TypeScript clients from docs/openapi.yaml an
 	GO='$(GO)' .ci/generated bin/cloakroom
 
 # BASE is a commit; without one it is the last that this branch shares with main.
-check: ## lint and test what differs from BASE, and what imports that, without the long tests
+check: LINT = $(if $(HAVE_GOLANGCI),golangci-lint run,$(GO) vet)
+check: ## lint and test what differs from BASE, and test what imports that, without the long tests
+	$(if $(HAVE_GOLANGCI),,@echo 'check: only vet runs, because $(GET_GOLANGCI)')
 	@set -e; lists=$$($(GO) run ./internal/tools/changed $(BASE)); \
 	changed=$$(echo "$$lists" | sed -n 1p) reached=$$(echo "$$lists" | sed -n 2p); \
 	if [ -z "$$reached" ]; then echo 'check: nothing differs that a test looks at'; \
-	else set -x; $(GO) vet $$reached; $(STATICCHECK) $$changed; $(GO) test -p $(AT_ONCE) -vet=off -short $$reached; fi
-	$(GO) vet -tags dumptest $(HOOKED)
-	$(GO) vet -tags noerasure ./securemem
+	else set -x; $(LINT) $$changed; $(GO) test -p $(AT_ONCE) -vet=off -short $$reached; fi
+	$(call tagged,dumptest) $(LINT) $(HOOKED)
+	$(call tagged,noerasure) $(LINT) ./securemem
 	$(GO) test -vet=off ./internal/tools/lint
 
 steady: ## run the quick tests RUNS=20 times in random order, half of them beside a load; ALL=1 adds the long tests, SEED=… repeats an order, LOAD=1 loads every run
@@ -176,21 +179,22 @@ fuzz: ## fuzz each target for FUZZTIME=5m
 # The packages with files that only the build of the dump test has.
 HOOKED = $(shell grep -rl --include='*.go' --exclude-dir=.cache '^//go:build dumptest' . | xargs -n1 dirname | sort -u)
 
-lint: ## vet and staticcheck, in both build modes where they differ, a build for arm64, and the project's own rules
-	$(GO) vet ./...
-	$(GO) vet -tags dumptest $(HOOKED)
-	$(STATICCHECK) ./...
-	$(GO) vet -tags noerasure $(ERASING)
-	$(STATICCHECK) -tags noerasure $(ERASING)
-	$(GO) -C deploy/pack vet ./...
-	staticcheck=$(STATICCHECK) && cd deploy/pack && "$$staticcheck" ./...
-	GOEXPERIMENT= $(GO) vet ./securemem
+lint: ## golangci-lint in each build mode, a build for arm64, and the project's own rules (needs golangci-lint)
+	$(if $(HAVE_GOLANGCI),,$(error $(GET_GOLANGCI)))
+	golangci-lint fmt --diff
+	golangci-lint run
+	$(call tagged,dumptest) golangci-lint run $(HOOKED)
+	$(call tagged,noerasure) golangci-lint run $(ERASING)
+	GOEXPERIMENT= golangci-lint run ./securemem
+	cd deploy/pack && golangci-lint run
 	GOARCH=arm64 $(GO) build -o /dev/null ./cmd/cloakroom
-	$(GO) test ./internal/tools/lint
+	$(GO) test -vet=off ./internal/tools/lint
 	@$(MAKE) --no-print-directory vuln
 
+# Tools have a module file of their own. `go tool` ignores -trimpath, so it would compile the standard library again.
 vuln: ## look for known vulnerabilities; skipped where the database cannot be reached
-	@out=$$($(GOVULNCHECK) ./... 2>&1) && rc=0 || rc=$$?; \
+	$(GO) build -modfile=tools.mod -o bin/ golang.org/x/vuln/cmd/govulncheck
+	@out=$$(bin/govulncheck ./... 2>&1) && rc=0 || rc=$$?; \
 	case "$$out" in \
 	*'fetching vulnerabilities'*) echo 'vuln: skipped, the vulnerability database cannot be reached' ;; \
 	*) printf '%s\n' "$$out"; exit $$rc ;; \

@@ -198,7 +198,7 @@ func TestAWrongKeyGetsItsCause(t *testing.T) {
 
 func TestAPrivateKeyIsNeverPrinted(t *testing.T) {
 	key := reader()
-	//lint:ignore SA9005 the test shows that JSON holds nothing of the key
+	//nolint:staticcheck // the test shows that JSON holds nothing of the key
 	if got := fmt.Sprintf("%v %+v %#v %x %s", key, *key, key, key, must(json.Marshal(key))); got != "[secret] [secret] [secret] [secret] {}" {
 		t.Error(got)
 	}

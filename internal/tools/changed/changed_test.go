@@ -90,8 +90,8 @@ func TestRun(t *testing.T) {
 	write("c/x.go", "package c // committed\n")
 	git("commit", "-q", "-a", "-m", "second")
 	write("a/new file.go", "package a // not known to git\n")
-	want(nil, "m/a m/c", "m/a m/b m/c")
-	want([]string{"HEAD"}, "m/a", "m/a m/b")
+	want(nil, "./a ./c", "./a ./b ./c")
+	want([]string{"HEAD"}, "./a", "./a ./b")
 
 	git("branch", "-D", "main")
 	if err := run(nil, &bytes.Buffer{}, &bytes.Buffer{}); err == nil || !strings.Contains(err.Error(), "BASE=") {

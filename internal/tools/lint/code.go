@@ -5,31 +5,8 @@ import (
 	"go/ast"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 )
-
-// eachUse calls visit for every name that f uses from an imported package.
-// It mistakes a local variable with a package's name for that package.
-func (t *Tree) eachUse(f *File, visit func(sel *ast.SelectorExpr, imported string)) {
-	imports := map[string]string{}
-	for _, spec := range f.AST.Imports {
-		imported := importPath(spec)
-		name := path.Base(imported)
-		if spec.Name != nil {
-			name = spec.Name.Name
-		}
-		imports[name] = imported
-	}
-	ast.Inspect(f.AST, func(node ast.Node) bool {
-		if sel, ok := node.(*ast.SelectorExpr); ok {
-			if name, ok := sel.X.(*ast.Ident); ok && imports[name.Name] != "" {
-				visit(sel, imports[name.Name])
-			}
-		}
-		return true
-	})
-}
 
 // mayStartGoroutines are the packages that may start goroutines. Each go statement says what stops it.
 var mayStartGoroutines = []string{
@@ -53,16 +30,6 @@ func goStatement(t *Tree, report func(string, int, string)) {
 			}
 			return true
 		})
-	}
-}
-
-func noInit(t *Tree, report func(string, int, string)) {
-	for _, f := range t.goFiles(true) {
-		for _, decl := range f.AST.Decls {
-			if fn, ok := decl.(*ast.FuncDecl); ok && fn.Recv == nil && fn.Name.Name == "init" {
-				report(f.Path, t.line(fn), "build it in New instead")
-			}
-		}
 	}
 }
 
@@ -97,19 +64,6 @@ func hidesChange(init ast.Stmt) bool {
 	return slices.ContainsFunc(a.Lhs, isField) && (len(a.Rhs) > 1 || isField(a.Lhs[len(a.Lhs)-1]))
 }
 
-func noSleep(t *Tree, report func(string, int, string)) {
-	for _, f := range t.goFiles(true) {
-		if !f.Test {
-			continue
-		}
-		t.eachUse(f, func(sel *ast.SelectorExpr, imported string) {
-			if imported == "time" && sel.Sel.Name == "Sleep" {
-				report(f.Path, t.line(sel), "wait for a condition, or use a fake clock")
-			}
-		})
-	}
-}
-
 func seedCorpus(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(true) {
 		for _, decl := range f.AST.Decls {
@@ -132,30 +86,4 @@ func (t *Tree) holdsFiles(folder string) bool {
 		}
 	}
 	return false
-}
-
-const maxFunctionLines = 90
-
-func longFunction(t *Tree, report func(string, int, string)) {
-	for _, f := range t.goFiles(true) {
-		for _, decl := range f.AST.Decls {
-			fn, ok := decl.(*ast.FuncDecl)
-			if !ok {
-				continue
-			}
-			if lines := t.fset.Position(fn.End()).Line - t.line(fn) + 1; lines > maxFunctionLines {
-				report(f.Path, t.line(fn), fmt.Sprintf("%s has %d lines, at most %d", fn.Name.Name, lines, maxFunctionLines))
-			}
-		}
-	}
-}
-
-const maxFileLines = 700
-
-func longFile(t *Tree, report func(string, int, string)) {
-	for _, f := range t.goFiles(true) {
-		if lines := strings.Count(f.Text, "\n"); lines > maxFileLines {
-			report(f.Path, 0, strconv.Itoa(lines)+" lines: split it by job")
-		}
-	}
 }

@@ -261,7 +261,7 @@ var owners = map[string][]string{
 	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/internal/mailtemplate", "cmd/cloakroom/rows", "cmd/cloakroom/values", "node/internal/fold", "node/internal/search", "bench"},
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "internal/kdf", "securemem/keyring", "test"},
-	"golang.org/x/mod":                         {"deploy/pack", "test"},
+	"golang.org/x/mod":                         {"deploy/pack", "internal/tools/lint", "test"},
 	"golang.org/x/sys":                         {"securemem", "internal/kdf", "cluster/disk", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/daemon", "cmd/cloakroom/internal/wholefile", "node", "node/api", "bench/load", "internal/test/dumptest", "internal/test/hosts", "internal/idtext", "internal/osfile", "test"},
 	"golang.org/x/time":                        {"cmd/cloakroom/internal/gateway"},
 	"pgregory.net/rapid":                       {"test"},
@@ -303,22 +303,4 @@ func ownedModule(imported string) string {
 		}
 	}
 	return ""
-}
-
-// packageOwners says which packages may import certain packages of the standard library.
-// Tests are exempt, because some inspect freed memory.
-var packageOwners = map[string][]string{
-	"unsafe": {"securemem", "securemem/keyring", "internal/prefetch", "internal/osfile"}, // where state is moved into guarded memory, to pass an address as a hint, and to tell the runtime that fsync blocks
-	"C":      {},
-}
-
-func packageOwner(t *Tree, report func(string, int, string)) {
-	for _, f := range t.goFiles(false) {
-		for _, spec := range f.AST.Imports {
-			list, owned := packageOwners[importPath(spec)]
-			if owned && !slices.Contains(list, f.Package) {
-				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Package, importPath(spec)))
-			}
-		}
-	}
 }

@@ -1,6 +1,5 @@
-// Package lint checks the source tree against the project's rules: which package may import
-// which package or module, what the packages under cluster must get through their Config, and
-// conventions of style. Only its own tests use it.
+// Package lint checks the source tree against those of the project's rules that golangci-lint lacks, above all
+// which package may import which package or module. .golangci.yml has the others. Only its own tests use it.
 //
 // It parses the files itself. A test that ran the go command would get a stale result
 // from the test cache, which does not know which files that command read.
@@ -128,15 +127,6 @@ func (t *Tree) goFiles(tests bool) []*File {
 	return files
 }
 
-// packages returns the non-test files of each package folder.
-func (t *Tree) packages() map[string][]*File {
-	packages := map[string][]*File{}
-	for _, f := range t.goFiles(false) {
-		packages[f.Package] = append(packages[f.Package], f)
-	}
-	return packages
-}
-
 func (t *Tree) line(node ast.Node) int { return t.fset.Position(node.Pos()).Line }
 
 // lineOf returns the line of the byte at offset.
@@ -148,20 +138,12 @@ func All() []Rule {
 		{"imports", checkImports},
 		{"module-owner", moduleOwner},
 		{"module-reason", moduleReason},
-		{"package-owner", packageOwner},
-		{"cluster-config", clusterConfig},
 		{"go-statement", goStatement},
-		{"init", noInit},
 		{"if-header", ifHeader},
-		{"sleep", noSleep},
 		{"seed-corpus", seedCorpus},
 		{"left-open", leftOpen},
 		{"machine", noMachine},
-		{"long-function", longFunction},
-		{"long-file", longFile},
 		{"design", design},
-		{"package-comment", packageComment},
-		{"format", formatted},
 		{"advice", adviceIsFollowed},
 	}
 }

@@ -4,16 +4,9 @@ import (
 	"fmt"
 	"path"
 	"strings"
+
+	"golang.org/x/mod/modfile"
 )
-
-// required is one line of a go.mod.
-type required struct {
-	path    string
-	comment string // the text after the //
-	line    int
-}
-
-func (r required) indirect() bool { return strings.HasPrefix(r.comment, "indirect") }
 
 // moduleReason checks each go.mod: an imported module is not marked indirect, and a direct
 // requirement is imported and has a comment with its reason.
@@ -26,16 +19,21 @@ func moduleReason(t *Tree, report func(string, int, string)) {
 }
 
 func (t *Tree) checkRequired(mod *File, report func(string, int, string)) {
+	parsed, err := modfile.Parse(mod.Path, []byte(mod.Text), nil)
+	if err != nil {
+		report(mod.Path, 0, err.Error())
+		return
+	}
 	imported := t.importedFrom(mod.Path)
-	for _, r := range parseRequired(mod.Text) {
-		user := imported(r.path)
-		switch {
-		case user == "" && !r.indirect():
-			report(mod.Path, r.line, r.path+" is imported by nobody")
-		case user != "" && r.indirect():
-			report(mod.Path, r.line, fmt.Sprintf("%s is marked indirect, but %s imports it", r.path, user))
-		case user != "" && r.comment == "":
-			report(mod.Path, r.line, r.path+" has no reason")
+	for _, r := range parsed.Require {
+		name, line := r.Mod.Path, r.Syntax.Start.Line
+		switch user := imported(name); {
+		case user == "" && !r.Indirect:
+			report(mod.Path, line, name+" is imported by nobody")
+		case user != "" && r.Indirect:
+			report(mod.Path, line, fmt.Sprintf("%s is marked indirect, but %s imports it", name, user))
+		case user != "" && (len(r.Syntax.Suffix) == 0 || r.Syntax.Suffix[0].Token == "//"):
+			report(mod.Path, line, name+" has no reason")
 		}
 	}
 }
@@ -77,27 +75,4 @@ func (t *Tree) importedFrom(goMod string) func(module string) string {
 func versionElement(rest string) bool {
 	first, _, _ := strings.Cut(rest[1:], "/")
 	return len(first) > 1 && first[0] == 'v' && strings.Trim(first[1:], "0123456789") == ""
-}
-
-func parseRequired(text string) []required {
-	var list []required
-	inBlock := false
-	for i, line := range strings.Split(text, "\n") {
-		body, comment, _ := strings.Cut(line, "//")
-		words := strings.Fields(body)
-		switch {
-		case len(words) == 2 && words[0] == "require" && words[1] == "(":
-			inBlock = true
-			continue
-		case len(words) == 1 && words[0] == ")":
-			inBlock = false
-			continue
-		case len(words) == 3 && words[0] == "require":
-			words = words[1:]
-		case !inBlock || len(words) != 2:
-			continue
-		}
-		list = append(list, required{path: words[0], comment: strings.TrimSpace(comment), line: i + 1})
-	}
-	return list
 }

@@ -1,7 +1,6 @@
 package lint
 
 import (
-	"go/format"
 	"regexp"
 	"slices"
 	"strings"
@@ -38,14 +37,6 @@ func noMachine(t *Tree, report func(string, int, string)) {
 	}
 }
 
-func formatted(t *Tree, report func(string, int, string)) {
-	for _, f := range t.goFiles(true) {
-		if pretty, err := format.Source([]byte(f.Text)); err != nil || string(pretty) != f.Text {
-			report(f.Path, 0, "gofmt would change it")
-		}
-	}
-}
-
 // designed lists the packages that must explain their decisions in a DESIGN.md.
 var designed = []string{
 	"securemem", "securemem/keyring", "cluster", "cluster/command", "cluster/state", "cluster/directory",
@@ -53,27 +44,9 @@ var designed = []string{
 }
 
 func design(t *Tree, report func(string, int, string)) {
-	for pkg := range t.packages() {
-		if slices.Contains(designed, pkg) && !t.paths[pkg+"/DESIGN.md"] {
-			report(pkg, 0, "has no DESIGN.md")
+	for _, f := range t.goFiles(false) {
+		if slices.Contains(designed, f.Package) && !t.paths[f.Package+"/DESIGN.md"] {
+			report(f.Package, 0, "has no DESIGN.md")
 		}
 	}
-}
-
-func packageComment(t *Tree, report func(string, int, string)) {
-	for pkg, files := range t.packages() {
-		if !slices.ContainsFunc(files, hasPackageComment) {
-			folder := pkg
-			if pkg == "" {
-				folder = "."
-			}
-			report(folder, 0, "no file has a package comment")
-		}
-	}
-}
-
-func hasPackageComment(f *File) bool {
-	doc := f.AST.Doc.Text()
-	return strings.HasPrefix(doc, "Package "+f.AST.Name.Name+" ") ||
-		f.AST.Name.Name == "main" && doc != ""
 }
