@@ -178,7 +178,7 @@ func (k *cache) follow(ctx context.Context, c *Client) {
 			c.cfg.Logger.Warn("cloakroom: the cache is off, so every resolve asks the cluster", "error", err)
 		}
 		answered()
-		wait.For(ctx, refusedPause) //nolint:errcheck // ends with ctx
+		wait.For(ctx, refusedPause) // ends with ctx
 	}
 }
 

@@ -51,7 +51,7 @@ func (c *Client) TokenFromCode(ctx context.Context, codeFile, tokenFile string) 
 			return Token{}, err
 		}
 	}
-	os.Remove(pending) //nolint:errcheck // nobody reads it once tokenFile exists
+	os.Remove(pending) // nobody reads it once tokenFile exists
 	return ReadToken(tokenFile)
 }
 
@@ -81,6 +81,6 @@ func linkOnce(from, to string) error {
 	if err != nil {
 		return err
 	}
-	folder.Sync() //nolint:errcheck // not every system can sync a folder
+	folder.Sync() // not every system can sync a folder
 	return folder.Close()
 }

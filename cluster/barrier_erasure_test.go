@@ -383,7 +383,7 @@ func TestABarrierOutlastsNoLease(t *testing.T) {
 				next = "n1"
 			}
 			m, to := s.node(leader).groups.Group(1).Member(), s.node(next).groups.Group(1).Member()
-			m.Replica.TransferLead(ctx, to.Self) //nolint:errcheck // the next one will do
+			m.Replica.TransferLead(ctx, to.Self) // the next one will do
 			changes++
 		}
 		change()

@@ -65,7 +65,7 @@ func drawDrain(d *rand.Rand, nodes int) simFault {
 			if drain(false) != nil {
 				return nil
 			}
-			return func() { drain(true) } //nolint:errcheck // it may well stay so
+			return func() { drain(true) } // it may well stay so
 		}}
 }
 

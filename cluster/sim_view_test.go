@@ -164,7 +164,7 @@ func stuckView(v *viewWorld, leader *simNode, others []*simNode, _ <-chan struct
 	v.faulting.Go(func() { // ends with its time
 		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 		defer cancel()
-		c.ProposeDirectory(ctx, &directory.Command{NextSealing: &directory.NextSealing{}}) //nolint:errcheck // it is stuck
+		c.ProposeDirectory(ctx, &directory.Command{NextSealing: &directory.NextSealing{}}) // it is stuck
 	})
 	<-time.After(5 * time.Millisecond)
 	v.cut(leader, simnet.Hold)

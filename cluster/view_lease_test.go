@@ -38,7 +38,7 @@ func TestAViewOutlivesItsQuorumByOneLease(t *testing.T) {
 			}
 		}
 		begin := time.Now()
-		h.node("n1").ProposeDirectory(t.Context(), &directory.Command{NextSealing: &directory.NextSealing{}}) //nolint:errcheck // it may be the last, or not
+		h.node("n1").ProposeDirectory(t.Context(), &directory.Command{NextSealing: &directory.NextSealing{}}) // it may be the last, or not
 		write := func(name string, serial uint64) {
 			t.Helper()
 			for shard := range h.node(name).Directory().Shards {

@@ -80,7 +80,7 @@ func TestKillOfALeaderUnderImport(t *testing.T) {
 						batch[i] = subject(uint64(worker*1000+i), strings.Repeat("v", 40000))
 					}
 					once, done := context.WithTimeout(ctx, 5*time.Second)
-					h.node(other).Propose(once, 0, batch) //nolint:errcheck // whatever comes of it
+					h.node(other).Propose(once, 0, batch)
 					done()
 				}
 			})

@@ -93,7 +93,7 @@ func (n *Node) kill() error {
 			<-server.ended
 		}
 	}
-	n.closeOperatorServer(0) //nolint:errcheck // Kill does not wait for operator calls
+	n.closeOperatorServer(0) // Kill does not wait for operator calls
 	n.awaitJobs()
 	var faults []error
 	if n.cluster != nil {

@@ -53,7 +53,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Shed:            &n.shed,
 		Allocate:        n.lendGuarded,
 		Origin:          cluster.Origin,
-		Random:          func(id []byte) { rand.Read(id) }, //nolint:errcheck // it never fails
+		Random:          func(id []byte) { rand.Read(id) },
 	}
 	_, cfg.Open = listener.Addr().(*net.UnixAddr)
 	if !cfg.Open {

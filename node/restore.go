@@ -85,7 +85,7 @@ func PrepareRestore(cfg RestoreConfig) (*PreparedRestore, error) {
 		return nil, err
 	}
 	owner := folder.ForeignOwner(cfg.Folder)
-	defer owner.Restore(cfg.Folder, "") //nolint:errcheck // without CAP_CHOWN, the owner's first start names the remedy
+	defer owner.Restore(cfg.Folder, "") // without CAP_CHOWN, the owner's first start names the remedy
 	f, set, err := backups.Prepare(backups.Order{FS: disk.OS(), Folder: cfg.Folder, Name: cfg.Name, Sources: cfg.Backups,
 		Fingerprint: cfg.Cluster, TokenHashes: tokens, Progress: cfg.Progress})
 	if err != nil {

@@ -52,7 +52,7 @@ func (n *Node) restart(answered context.Context, linger time.Duration, order fun
 	}
 	context.AfterFunc(answered, func() {
 		defer close(n.ending.sealed)
-		n.closeOperatorServer(linger) //nolint:errcheck // other calls are cut off
+		n.closeOperatorServer(linger) // other calls are cut off
 		if err := n.kill(); err != nil {
 			n.cfg.Logger.Error("the node has not stopped cleanly", "error", err)
 		}

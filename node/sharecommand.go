@@ -16,7 +16,7 @@ func (cfg *Config) CheckShareCommands(ctx context.Context) []error {
 	if err != nil {
 		return []error{err}
 	}
-	defer memory.Close() //nolint:errcheck // the shares are wiped by then
+	defer memory.Close() // the shares are wiped by then
 	if !cfg.KeepDumpable {
 		memory.Harden() // the running node reports failures
 	}

@@ -70,7 +70,7 @@ func (r *Rounds) run(p *peer) {
 			r.start(p.next)
 		}
 		if err != nil {
-			wait.For(r.ctx, retryDelay) //nolint:errcheck // Close ends the pause early
+			wait.For(r.ctx, retryDelay) // Close ends the pause early
 		}
 	}
 }

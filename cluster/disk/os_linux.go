@@ -31,7 +31,7 @@ func (f osFile) disableCOW() {
 	}
 	const noCopy = 0x00800000 // FS_NOCOW_FL of linux/fs.h
 	if flags, err := unix.IoctlGetInt(fd, unix.FS_IOC_GETFLAGS); err == nil {
-		unix.IoctlSetPointerInt(fd, unix.FS_IOC_SETFLAGS, flags|noCopy) //nolint:errcheck // best effort: overwrites then need free space
+		unix.IoctlSetPointerInt(fd, unix.FS_IOC_SETFLAGS, flags|noCopy) // best effort: overwrites then need free space
 	}
 }
 

@@ -250,7 +250,7 @@ func (g *Gossip) Close() {
 		g.transport.Shutdown()
 		g.running.Wait()
 		if g.list != nil {
-			g.list.Shutdown() //nolint:errcheck // it returns none
+			g.list.Shutdown()
 		}
 	})
 }

@@ -167,7 +167,7 @@ func (l *log) roll(base uint64, keep bool, logs []*raft.Log) error {
 	l.live = append(l.live, next)
 	l.mu.Unlock()
 	if n := len(l.live); n > 1 {
-		l.live[n-2].closeFile() //nolint:errcheck // its content is durable
+		l.live[n-2].closeFile() // its content is durable
 	}
 	// Remove the newest first. A segment that a crash leaves behind must still have its predecessor.
 	l.remove(dead)
@@ -187,7 +187,7 @@ func (g *segment) closeFile() error {
 // remove removes the files of obsolete segments, after those whose removal failed earlier.
 func (l *log) remove(dead []*segment) {
 	for _, g := range dead {
-		g.closeFile() //nolint:errcheck // its content is obsolete
+		g.closeFile() // its content is obsolete
 		l.toRemove = append(l.toRemove, g.name)
 	}
 	l.toRemove = l.store.remove(l.toRemove)

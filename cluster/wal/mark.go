@@ -91,7 +91,7 @@ func (m *marker) flushLoop() {
 		case <-m.halted:
 			return
 		}
-		m.flush() //nolint:errcheck // the next write reports a lasting error
+		m.flush() // the next write reports a lasting error
 	}
 }
 

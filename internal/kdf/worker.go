@@ -207,5 +207,5 @@ func (w *worker) release() {
 
 func (w *worker) stop() {
 	_ = w.cmd.Process.Kill() // it may have ended already
-	go w.cmd.Wait()          //nolint:errcheck // ends with the process, which may first have to wait for the processor
+	go w.cmd.Wait()          // ends with the process, which may first have to wait for the processor
 }

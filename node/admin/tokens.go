@@ -163,7 +163,7 @@ func (s *Service) proposeExchange(ctx context.Context, cmd *directory.ExchangeCo
 	}
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
-	s.cluster.SettleView(ctx, view.Epoch) //nolint:errcheck // a node that is down must not keep a service from starting
+	s.cluster.SettleView(ctx, view.Epoch) // a node that is down must not keep a service from starting
 	return nil
 }
 

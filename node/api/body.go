@@ -132,7 +132,7 @@ func (x *exchange) readSome(p []byte, end time.Time) (int, error) {
 	if stall.After(end) {
 		stall = end
 	}
-	x.conn.SetReadDeadline(stall) //nolint:errcheck // a socket never fails here
+	x.conn.SetReadDeadline(stall) // a socket never fails here
 	n, err := x.r.Body.Read(p)
 	switch {
 	case err == nil:
@@ -182,7 +182,7 @@ func (x *exchange) discardBody() {
 		n, err := x.readSome(x.sink[:], end)
 		clear(x.sink[:n])
 		if err == io.EOF {
-			x.closeBody() //nolint:errcheck // read to its end
+			x.closeBody() // read to its end
 			return
 		}
 		if err != nil {

@@ -304,13 +304,13 @@ type secureConn struct {
 // ConnectionState performs the TLS handshake. net/http calls it when it starts to serve the connection. A failed
 // handshake also fails the first Read. Handlers must not rely on Request.TLS, which the direct path does not set.
 func (c secureConn) ConnectionState() tls.ConnectionState {
-	c.SetDeadline(time.Now().Add(c.server.limits.Header)) //nolint:errcheck // a socket never fails here
+	c.SetDeadline(time.Now().Add(c.server.limits.Header)) // a socket never fails here
 	c.requestStarted()                                    // Close also waits for the handshake
 	if err := c.tls.Handshake(); err != nil {
 		plainhttp.Refuse(err)
 		c.wipe()
 	}
-	c.SetDeadline(time.Time{}) //nolint:errcheck // a socket never fails here
+	c.SetDeadline(time.Time{}) // a socket never fails here
 	c.awaitFirst()
 	state := c.tls.ConnectionState()
 	c.tls12 = state.Version < tls.VersionTLS13

@@ -52,8 +52,8 @@ func (d *direct) serve() (int, error) {
 		if s.inFlight.Load() > 0 || c.socket.readAhead.streak > 1 {
 			runtime.Gosched()
 		}
-		c.socket.SetWriteDeadline(time.Time{})             //nolint:errcheck // a socket never fails here
-		c.socket.SetReadDeadline(ended.Add(s.limits.Idle)) //nolint:errcheck // a socket never fails here
+		c.socket.SetWriteDeadline(time.Time{})             // a socket never fails here
+		c.socket.SetReadDeadline(ended.Add(s.limits.Idle)) // a socket never fails here
 		c.closeAfter.Store(longAgo)
 	}
 }

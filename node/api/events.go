@@ -50,8 +50,8 @@ func handleEvents(x *exchange) error {
 	defer stream.Close()
 	x.beginStream()
 	if x.r.Method == http.MethodHead {
-		x.conn.SetWriteDeadline(time.Now().Add(s.limits.Write)) //nolint:errcheck // a socket never fails here
-		x.conn.flush()                                          //nolint:errcheck // the connection ends anyway
+		x.conn.SetWriteDeadline(time.Now().Add(s.limits.Write)) // a socket never fails here
+		x.conn.flush()                                          // the connection ends anyway
 		return nil
 	}
 	for err == nil {
@@ -126,9 +126,9 @@ func (x *exchange) sendEvent(reply *EventReply) error {
 	}
 	// Interrupt the write when the server closes, so that a client that does not read cannot delay Close.
 	raw := x.conn.socket.Conn
-	stop := context.AfterFunc(x.server.ending, func() { raw.Close() }) //nolint:errcheck // the write fails
+	stop := context.AfterFunc(x.server.ending, func() { raw.Close() }) // the write fails
 	defer stop()
-	x.conn.SetWriteDeadline(time.Now().Add(x.server.limits.Write)) //nolint:errcheck // a socket never fails here
+	x.conn.SetWriteDeadline(time.Now().Add(x.server.limits.Write)) // a socket never fails here
 	x.payload.buf = buf
 	_, err = x.conn.ReadFrom(&x.payload)
 	x.payload.buf = nil

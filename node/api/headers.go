@@ -112,8 +112,8 @@ func parseTrace(text string) (trace [16]byte, ok bool) {
 		}
 	}
 	var span [8]byte
-	hex.Decode(trace[:], bytesOf(text[3:35])) //nolint:errcheck // all digits were checked
-	hex.Decode(span[:], bytesOf(text[36:52])) //nolint:errcheck // as above
+	hex.Decode(trace[:], bytesOf(text[3:35])) // all digits were checked
+	hex.Decode(span[:], bytesOf(text[36:52]))
 	if trace == [16]byte{} || span == [8]byte{} {
 		return [16]byte{}, false
 	}

@@ -32,7 +32,7 @@ func (x *exchange) send(status int, contentType []string, buf []byte) error {
 		x.last = true
 	}
 	now := x.now()
-	x.conn.socket.SetWriteDeadline(now.Add(x.server.limits.Write)) //nolint:errcheck // a socket never fails here
+	x.conn.socket.SetWriteDeadline(now.Add(x.server.limits.Write)) // a socket never fails here
 	x.payload.buf = buf
 	var err error
 	if x.w == nil {
@@ -134,5 +134,5 @@ func (x *exchange) fail(err error) {
 		err = overBuffer(x.server.pool.MaxBuffer(), "bytes in the answer or the request")
 	}
 	buf := appendProblem(x.begin(), p, err, x.req.ID)
-	x.sendPlain(p.Status, typeProblem, buf) //nolint:errcheck // always nil
+	x.sendPlain(p.Status, typeProblem, buf)
 }

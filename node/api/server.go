@@ -219,7 +219,7 @@ func (s *Server) admit(raw net.Conn) net.Conn {
 	s.mu.Unlock()
 	if out != nil {
 		s.evicted.Add(1)
-		out.socket.Conn.Close() //nolint:errcheck // its goroutine notices, and wipes the buffers
+		out.socket.Conn.Close() // its goroutine notices, and wipes the buffers
 	}
 	if !fits {
 		s.refused.Add(1)
@@ -262,10 +262,10 @@ const overloadedReply = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nC
 
 func (s *Server) reject(raw net.Conn) {
 	if s.tls == nil {
-		raw.SetWriteDeadline(time.Now().Add(10 * time.Millisecond)) //nolint:errcheck // closed next
-		raw.Write([]byte(overloadedReply))                          //nolint:errcheck // closed next
+		raw.SetWriteDeadline(time.Now().Add(10 * time.Millisecond))
+		raw.Write([]byte(overloadedReply))
 	}
-	raw.Close() //nolint:errcheck // the connection is rejected anyway
+	raw.Close()
 }
 
 func (s *Server) removeConn(c *conn) {

@@ -43,9 +43,9 @@ func (s *Server) Close(ctx context.Context) error {
 	s.closing.Store(true)
 	// net/http regards a connection on the direct path as idle, and would not wait for it.
 	err := errors.Join(s.Quiesce(ctx), s.http.Shutdown(ctx))
-	s.listener.Close() //nolint:errcheck // closed already unless Serve never ran
+	s.listener.Close() // closed already unless Serve never ran
 	if err != nil && ctx.Err() != nil {
-		s.http.Close() //nolint:errcheck // the listener is closed; nothing more can be done
+		s.http.Close() // the listener is closed; nothing more can be done
 		return fmt.Errorf("close the API server: %w", ctx.Err())
 	}
 	return nil
@@ -58,14 +58,14 @@ func (s *Server) stopAccepting(graceful bool) {
 	s.refusing.Store(true)
 	l, ok := s.listener.(tcpListener)
 	if !ok || refuseNew(l) != nil {
-		s.listener.Close() //nolint:errcheck // nothing is accepted afterwards either way
+		s.listener.Close() // nothing is accepted afterwards either way
 		return
 	}
 	wait := closePollInterval
 	if graceful {
 		wait = handshakeGrace
 	}
-	l.SetDeadline(time.Now().Add(wait)) //nolint:errcheck // it fails if the loop has ended
+	l.SetDeadline(time.Now().Add(wait)) // it fails if the loop has ended
 }
 
 // acceptDone reports whether err, an error of Accept, should end the accept loop after stopAccepting. If the
@@ -81,7 +81,7 @@ func (s *Server) acceptDone(err error) bool {
 	if !anyWaiting(l) {
 		return true
 	}
-	l.SetDeadline(time.Now().Add(closePollInterval)) //nolint:errcheck // it fails if the loop has ended
+	l.SetDeadline(time.Now().Add(closePollInterval)) // it fails if the loop has ended
 	return false
 }
 
@@ -116,7 +116,7 @@ func (s *Server) closeIdle() (left int) {
 	left = len(s.conns) - len(idle)
 	s.mu.Unlock()
 	for _, c := range idle {
-		c.Close() //nolint:errcheck // it has no request
+		c.Close() // it has no request
 	}
 	return left
 }
@@ -126,8 +126,8 @@ func (s *Server) closeIdle() (left int) {
 func (s *Server) Abort() {
 	s.closing.Store(true)
 	s.end()
-	s.http.Close()     //nolint:errcheck // nothing more can be done
-	s.listener.Close() //nolint:errcheck // closed already unless Serve never ran
+	s.http.Close()
+	s.listener.Close() // closed already unless Serve never ran
 }
 
 // Quiesce waits until no handler is running, so that their memory can be freed. Call it after Abort or Close:

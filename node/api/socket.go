@@ -79,7 +79,7 @@ func (s *socket) Read(p []byte) (int, error) {
 
 func (s *socket) armRead(want int64) {
 	s.readArmed = want
-	s.Conn.SetReadDeadline(s.at(want)) //nolint:errcheck // the Read that follows reports a closed connection
+	s.Conn.SetReadDeadline(s.at(want)) // the Read that follows reports a closed connection
 }
 
 func (s *socket) Write(p []byte) (int, error) {
@@ -100,7 +100,7 @@ func (s *socket) Write(p []byte) (int, error) {
 
 func (s *socket) armWrite(want int64) {
 	s.writeArmed = want
-	s.Conn.SetWriteDeadline(s.at(want)) //nolint:errcheck // as above
+	s.Conn.SetWriteDeadline(s.at(want))
 }
 
 // CloseWrite ends our side of the connection.

@@ -61,7 +61,7 @@ func (a *Actors) Encrypt(actor []byte, now time.Time) (Actor, error) {
 	b := make([]byte, end, end+16)
 	b[0] = actorFormat
 	binary.BigEndian.PutUint16(b[1:], uint16(12*year+int(month)-1))
-	rand.Read(b[actorHeader:start]) //nolint:errcheck // it never fails
+	rand.Read(b[actorHeader:start])
 	err := a.key.use(now, func(c AEAD) {
 		copy(b[start:], actor)
 		b = c.Seal(b[:start], b[actorHeader:start], b[start:], b[:actorHeader])

@@ -16,7 +16,7 @@ func TestAStartIsNotBelowTheLogs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close() //nolint:errcheck // the test is over
+	defer f.Close()
 	if got := f.latestBoot(); got != 0 {
 		t.Errorf("without logs: %d", got)
 	}

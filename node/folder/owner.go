@@ -39,7 +39,7 @@ func walk(dir string, owner *Owner, wanted func(path string) bool, visit func(*o
 	if err != nil {
 		return err
 	}
-	defer root.Close() //nolint:errcheck // it was read only
+	defer root.Close()
 	if info, err := root.Stat("."); err != nil || owner != nil && ownerOf(info).uid != owner.uid {
 		return err
 	}
@@ -64,7 +64,7 @@ func visitFile(root *os.Root, path string, visit func(*os.File, fs.FileInfo) err
 	if err != nil {
 		return err
 	}
-	defer file.Close() //nolint:errcheck // it was read only
+	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
 		return err

@@ -61,7 +61,7 @@ type backupStream struct {
 }
 
 func (s *backupStream) extend() {
-	s.control.SetWriteDeadline(time.Now().Add(backupStallTimeout)) //nolint:errcheck // then the write fails too
+	s.control.SetWriteDeadline(time.Now().Add(backupStallTimeout)) // then the write fails too
 }
 
 func (s *backupStream) Write(p []byte) (int, error) {

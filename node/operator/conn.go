@@ -94,12 +94,12 @@ type secureConn struct {
 // ConnectionState performs the TLS handshake and returns its state. net/http calls it before it serves the
 // connection. After a failed handshake, the first Read fails too.
 func (c secureConn) ConnectionState() tls.ConnectionState {
-	c.SetDeadline(time.Now().Add(headerTimeout)) //nolint:errcheck // then the handshake fails, too
+	c.SetDeadline(time.Now().Add(headerTimeout)) // then the handshake fails, too
 	if err := c.tls.Handshake(); err != nil {
 		plainhttp.Refuse(err)
 		c.stopReading()
 	}
-	c.SetDeadline(time.Time{}) //nolint:errcheck // as above
+	c.SetDeadline(time.Time{})
 	return c.tls.ConnectionState()
 }
 

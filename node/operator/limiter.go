@@ -44,11 +44,11 @@ func (p *connLimiter) admit(conn net.Conn) *limitedConn {
 	p.mu.Unlock()
 	if oldest != nil {
 		p.shed.Evicted.Add(1)
-		oldest.Close() //nolint:errcheck // it is evicted either way
+		oldest.Close()
 	}
 	if !ok {
 		p.shed.Refused.Add(1)
-		conn.Close() //nolint:errcheck // it is refused either way
+		conn.Close()
 		return nil
 	}
 	return new

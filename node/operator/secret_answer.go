@@ -27,6 +27,6 @@ func (x *exchange) sendToken(asked Asked) error {
 	securemem.Do(func() { copy(body[at:], token) }) // base64url needs no escapes
 	x.sendHeader(http.StatusOK, "application/json", len(body))
 	x.w.(http.Flusher).Flush()
-	x.w.(io.ReaderFrom).ReadFrom(bytes.NewReader(body)) //nolint:errcheck // the caller went away
+	x.w.(io.ReaderFrom).ReadFrom(bytes.NewReader(body)) // the caller went away
 	return nil
 }

@@ -64,11 +64,11 @@ func (s *Server) Close(ctx context.Context) (err error) {
 	s.closing.Do(func() {
 		err = s.http.Shutdown(ctx)
 		if err != nil {
-			s.http.Close() //nolint:errcheck // connections are on their own
+			s.http.Close() // connections are on their own
 		}
 		s.cancel()
 		s.running.Wait()
-		s.cfg.Listener.Close() //nolint:errcheck // closed already unless Start never ran
+		s.cfg.Listener.Close() // closed already unless Start never ran
 		if !s.started.Load() {
 			return
 		}

@@ -36,6 +36,6 @@ func open(t testing.TB, cfg securemem.Config) *securemem.Memory {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { mem.Close() }) //nolint:errcheck // the test is over
+	t.Cleanup(func() { mem.Close() })
 	return mem
 }

@@ -59,7 +59,7 @@ func (rc *Recoverer) planRestore(p *Plan, file string, generation uint32) error 
 		if err != nil {
 			return fmt.Errorf("shard %d in %s: %w", s.ID, file, err)
 		}
-		part.Close() //nolint:errcheck // it was only read
+		part.Close()
 		p.Shards = append(p.Shards, Finding{Shard: s.ID, Node: rc.local.Name, Backup: file, Had: subjectsBeforeLoss(p.dirState, s),
 			Copy: wire.CopyReply{Replica: replicas.BackupFile, Generation: max(part.Generation, generation), Subjects: int64(part.Subjects)}})
 	}

@@ -30,7 +30,7 @@ func (mo *Monitor) AnnounceShutdown() {
 	for _, n := range mo.local.Directory().Nodes {
 		if n.Name != mo.local.Name && mo.tracker.Alive(n.Name) {
 			told.Go(func() { // ends with ctx
-				mo.net.Invoke(ctx, n.Name, wire.Shutdown, new(wire.Empty).Append(nil), new(wire.Empty)) //nolint:errcheck // that node then only warns sooner
+				mo.net.Invoke(ctx, n.Name, wire.Shutdown, new(wire.Empty).Append(nil), new(wire.Empty)) // that node then only warns sooner
 			})
 		}
 	}

@@ -278,7 +278,7 @@ func (gr *groupReconciler) rejoin(ctx context.Context) time.Duration {
 		return onNextEvent
 	}
 	if gr.start(self) == immediately {
-		gr.requestJoinAtVoters(ctx, self) //nolint:errcheck // the error is logged, and a later pass asks again
+		gr.requestJoinAtVoters(ctx, self) // the error is logged, and a later pass asks again
 	}
 	return onNextEvent
 }

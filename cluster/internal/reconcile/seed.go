@@ -24,7 +24,7 @@ type seeding struct {
 // closeCopy frees the copy's memory.
 func (s *seeding) closeCopy() {
 	if s.copy != nil {
-		s.copy.Close() //nolint:errcheck // it only frees memory
+		s.copy.Close() // it only frees memory
 		s.copy = nil
 	}
 }

@@ -35,7 +35,7 @@ func (rec *Reconciler) TransferAllLeads(shards []*groups.Shard) {
 		}
 		if candidates := rec.transferees(m, given); len(candidates) > 0 {
 			given[candidates[0].node]++
-			wg.Go(func() { rec.transferToAny(ctx, g, m, candidates) }) //nolint:errcheck // an election will do
+			wg.Go(func() { rec.transferToAny(ctx, g, m, candidates) }) // an election will do
 		}
 	}
 	wg.Wait()

@@ -87,7 +87,7 @@ func (cl *cleaner) proposeNoops(shards []*groups.Shard, reached []uint64) {
 		reached[i] = m.Replica.AppliedIndex()
 		if reached[i] == before {
 			ctx, cancel := context.WithTimeout(cl.local.Ctx, local.StepTimeout)
-			cl.propose(ctx, s.ShardID, []command.Command{{Kind: command.Time, Value: 1}}) //nolint:errcheck // the next check tries again
+			cl.propose(ctx, s.ShardID, []command.Command{{Kind: command.Time, Value: 1}}) // the next check tries again
 			cancel()
 		}
 	}

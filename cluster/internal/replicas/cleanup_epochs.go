@@ -119,7 +119,7 @@ func (e *Epochs) proposeNoop(ctx context.Context, shard cloakroom.ShardID, isSha
 	ctx, cancel := context.WithTimeout(ctx, local.AttemptTimeout)
 	defer cancel()
 	if isShard {
-		e.Propose(ctx, shard, []command.Command{{Kind: command.Time, Value: 1}}) //nolint:errcheck // the next call tries again
+		e.Propose(ctx, shard, []command.Command{{Kind: command.Time, Value: 1}}) // the next call tries again
 		return
 	}
 	_ = e.Order(ctx, &directory.Command{NotePositions: &directory.NotePositions{Node: e.Local.Name, Incarnation: e.Local.Incarnation}})

@@ -18,7 +18,7 @@ const BackupFile = "backup-file"
 func (rs *Manager) readPart(file string, g directory.GroupID, restore func(io.Reader) error) (generation uint32, last wal.Snapshot, err error) {
 	part, err := rs.local.Config.OpenBackup(file, g)
 	if err == nil {
-		defer part.Close() //nolint:errcheck // it was only read
+		defer part.Close()
 		if err = restore(part); err == nil {
 			_, err = io.Copy(io.Discard, part)
 		}

@@ -46,7 +46,7 @@ type transfer struct {
 }
 
 func (t *transfer) close() {
-	t.stream.Close() //nolint:errcheck // it only releases the view
+	t.stream.Close() // it only releases the view
 	t.unpin()
 }
 
@@ -264,6 +264,6 @@ func (s *Snapshot) Close() {
 		ctx, cancel := context.WithTimeout(s.manager.local.Ctx, local.ProbeTimeout)
 		defer cancel()
 		s.req.Offset = math.MaxInt64
-		s.fetch(ctx) //nolint:errcheck // the request is meant to fail
+		s.fetch(ctx) // the request is meant to fail
 	}
 }

@@ -25,7 +25,7 @@ func Notify(assignments ...string) error {
 	if err != nil {
 		return err
 	}
-	defer c.Close() //nolint:errcheck // a datagram is sent whole or not at all
+	defer c.Close() // a datagram is sent whole or not at all
 	// A supervisor that does not read must not hold up the service.
 	if err := c.SetWriteDeadline(time.Now().Add(5 * time.Second)); err != nil {
 		return err

@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 	}
 	code := m.Run()
 	if programs.folder != "" {
-		os.RemoveAll(programs.folder) //nolint:errcheck // it is temporary
+		os.RemoveAll(programs.folder)
 	}
 	os.Exit(code)
 }

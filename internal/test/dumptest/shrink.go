@@ -103,10 +103,10 @@ func writeCore(path string, core *elf.File, pieces []piece) error {
 		Phoff: headerSize, Ehsize: headerSize, Phentsize: progSize, Phnum: uint16(len(pieces))}
 	copy(header.Ident[:], []byte{0x7f, 'E', 'L', 'F', byte(core.Class), byte(core.Data), byte(core.Version)})
 	var head bytes.Buffer
-	binary.Write(&head, core.ByteOrder, header) //nolint:errcheck // in memory
+	binary.Write(&head, core.ByteOrder, header)
 	at := uint64(headerSize + progSize*len(pieces))
 	for _, p := range pieces {
-		binary.Write(&head, core.ByteOrder, elf.Prog64{Type: uint32(p.prog.Type), Flags: uint32(p.prog.Flags), //nolint:errcheck // as above
+		binary.Write(&head, core.ByteOrder, elf.Prog64{Type: uint32(p.prog.Type), Flags: uint32(p.prog.Flags),
 			Off: at, Vaddr: p.prog.Vaddr + p.from, Filesz: p.size, Memsz: p.size})
 		at += p.size
 	}

@@ -32,7 +32,7 @@ func faults() []fault {
 	}
 	return []fault{
 		{"kill", func(_ *Network, n *Node, _ []string) { n.Process().Kill() }, func(_ *Network, n *Node, _ []string) { n.Run("") }},
-		{"stop", func(_ *Network, n *Node, _ []string) { n.Process().Stop(time.Minute) }, func(_ *Network, n *Node, _ []string) { n.Run("") }}, //nolint:errcheck // it is run again anyway
+		{"stop", func(_ *Network, n *Node, _ []string) { n.Process().Stop(time.Minute) }, func(_ *Network, n *Node, _ []string) { n.Run("") }}, // it is run again anyway
 		{"pause", func(_ *Network, n *Node, _ []string) { n.Process().Pause() }, func(_ *Network, n *Node, _ []string) { n.Process().Resume() }},
 		{"cut", every((*Network).Cut), every((*Network).Heal)},
 		{"cut out", every((*Network).CutOneWay), every((*Network).HealOneWay)},

@@ -24,7 +24,7 @@ func TestASmallContainer(t *testing.T) {
 			t.Fatal(err)
 		}
 		run := "echo $$ > " + procs + " && exec " + f.Program + " node run --config " + n.Config()
-		p := n.start(exec.Command("sh", "-c", run)) //nolint:gosec // all of it is the test's
+		p := n.start(exec.Command("sh", "-c", run))
 		p.AwaitLine(t, "stage=sealed", defaultTimeout)
 		f.write("share", f.Shares[0])
 		f.Do(append([]string{"unseal", "--share-file", f.token("share")}, n.At("operator")[:2]...)...)

@@ -68,7 +68,7 @@ func (d *Disk) Freeze() {
 }
 
 // Thaw undoes Freeze.
-func (d *Disk) Thaw() { exec.Command("fsfreeze", "-u", d.folder).Run() } //nolint:errcheck // it may go already
+func (d *Disk) Thaw() { exec.Command("fsfreeze", "-u", d.folder).Run() } // it may go already
 
 // Fill uses up all free space on the disk.
 func (d *Disk) Fill() {

@@ -48,7 +48,7 @@ func (n *Node) newFSDisk(t *testing.T, kind string) *fsDisk {
 			t.Errorf("unmount %s: %v", kind, err)
 		}
 	})
-	os.Remove(filepath.Join(m.folder, "lost+found")) //nolint:errcheck // ext4 alone has one
+	os.Remove(filepath.Join(m.folder, "lost+found")) // ext4 alone has one
 	if err := os.Chmod(m.folder, 0o700); err != nil {
 		t.Fatal(err)
 	}

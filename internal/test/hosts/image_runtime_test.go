@@ -165,7 +165,7 @@ func (e *engine) stop(name string) {
 
 func (e *engine) kill(name string) {
 	if c := e.running[name]; c != nil {
-		e.runc("kill", name, "KILL").Run() //nolint:errcheck // it may have ended
+		e.runc("kill", name, "KILL").Run() // it may have ended
 		c.AwaitEnd(e.t, defaultTimeout)
 		e.unplug(name)
 	}

@@ -298,7 +298,7 @@ func (w *worker) verify(n *Node) (wrong []string) {
 			s := w.subjectOf(id)
 			fields, there := p.Subjects[id]
 			var value int
-			fmt.Sscanf(fields["display_name"], "v%d", &value) //nolint:errcheck // 0 then
+			fmt.Sscanf(fields["display_name"], "v%d", &value)
 			switch {
 			case there && s.erased:
 				wrong = append(wrong, fmt.Sprintf("%s: %s is back after its erasure", n.Name, id))

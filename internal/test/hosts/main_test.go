@@ -29,11 +29,11 @@ func TestMain(m *testing.M) {
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
 	if !given {
-		flag.Set("test.parallel", strconv.Itoa(max(3, runtime.GOMAXPROCS(0)))) //nolint:errcheck // it is a number
+		flag.Set("test.parallel", strconv.Itoa(max(3, runtime.GOMAXPROCS(0))))
 	}
 	code := m.Run()
 	if programs.folder != "" {
-		os.RemoveAll(programs.folder) //nolint:errcheck // it is temporary
+		os.RemoveAll(programs.folder)
 	}
 	os.Exit(code)
 }

@@ -141,7 +141,7 @@ func TestMakeCluster(t *testing.T) {
 	}
 	home := t.TempDir()
 	p := start(t, prepare(host.Command(t.Context(), "env", "TMPDIR="+folder, script, program(t, ""), "8200"), home))
-	t.Cleanup(func() { p.Stop(defaultTimeout) }) //nolint:errcheck // it has ended, unless the test failed
+	t.Cleanup(func() { p.Stop(defaultTimeout) }) // it has ended, unless the test failed
 	p.AwaitLine(t, "Ctrl-C here ends them all", defaultTimeout)
 	left := func() []string {
 		list, err := filepath.Glob(filepath.Join(folder, "*"))

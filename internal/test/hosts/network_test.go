@@ -30,7 +30,7 @@ func echo(t *testing.T, h *Host) {
 			}
 			go func() { // ends with the connection
 				defer c.Close()
-				io.Copy(c, c) //nolint:errcheck // the other side ends it
+				io.Copy(c, c) // the other side ends it
 			}()
 		}
 	}()

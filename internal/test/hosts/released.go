@@ -43,7 +43,7 @@ func buildRelease(t testing.TB, commit, variable string) string {
 		{"tar", "-xf", archive, "-C", folder},
 		{"go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", "cloakroom-released", "./cmd/cloakroom"},
 	} {
-		cmd := exec.Command(args[0], args[1:]...) //nolint:gosec // both lists stand here
+		cmd := exec.Command(args[0], args[1:]...)
 		cmd.Dir = folder
 		cmd.Env = append(os.Environ(), "GOEXPERIMENT=runtimesecret", "GOWORK=off", "GOGC=400") // GOGC makes the compiler faster
 		if out, err := cmd.CombinedOutput(); err != nil {

@@ -69,7 +69,7 @@ func (o *Order) copy(source Source, path string) (a *backup.Archive, err error) 
 	if err != nil {
 		return nil, err
 	}
-	defer in.Close() //nolint:errcheck // it was only read
+	defer in.Close()
 	var unusable error
 	err = disk.ReplaceBy(o.FS, path, func(w io.Writer) error {
 		a, unusable = backup.Read(io.TeeReader(in, w), o.Progress)
@@ -134,7 +134,7 @@ func ReadFile(fsys disk.FS, path string) (*backup.Archive, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close() //nolint:errcheck // it was only read
+	defer file.Close()
 	a, err := backup.Read(file, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -191,7 +191,7 @@ func (s *Set) RestoreAudit(fsys disk.FS, auditFile string, ring *keyring.Keyring
 	if err != nil {
 		return err
 	}
-	defer file.Close() //nolint:errcheck // it was only read
+	defer file.Close()
 	begun := map[string]bool{}
 	return backup.WalkAudit(seekable(file), from.Cluster, ring, func(node string, number, _ int, data io.Reader) error {
 		dir := audittrail.RemovedDir(auditFile, node)

@@ -125,7 +125,7 @@ func (v *verifier) read(a *backup.Archive, use func(io.Reader) error) error {
 	if err != nil {
 		return err
 	}
-	defer file.Close() //nolint:errcheck // it was only read
+	defer file.Close()
 	if err := use(file); err != nil {
 		return fmt.Errorf("%s: %w", a.Name, err)
 	}

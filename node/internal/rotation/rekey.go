@@ -203,7 +203,7 @@ func (m *Rekeyer) ConfirmShare(ctx context.Context, share []byte) (told sysapi.C
 	if told.Completed && len(rekey.Revoke) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 		defer cancel()
-		m.node.Cluster.SettleView(ctx, view.Epoch) //nolint:errcheck // the shares are in force, and a silent node's view expires by itself
+		m.node.Cluster.SettleView(ctx, view.Epoch) // the shares are in force, and a silent node's view expires by itself
 	}
 	return told, err
 }

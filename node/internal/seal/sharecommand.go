@@ -171,14 +171,14 @@ func fillFromCommand(ctx context.Context, args []string, buf []byte) error {
 	if err != nil {
 		return err
 	}
-	defer out.Close() //nolint:errcheck // it was read only
+	defer out.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Stdout = in
 	killWithChildren(cmd)
 	err = cmd.Start()
-	in.Close() //nolint:errcheck // the child has its own copy
+	in.Close() // the child has its own copy
 	if err != nil {
 		return err
 	}

@@ -76,7 +76,7 @@ func fillFrom(path string, buf []byte) error {
 	if err != nil {
 		return err
 	}
-	defer in.Close() //nolint:errcheck // it was read only
+	defer in.Close()
 	if _, err := io.ReadFull(in, buf); err != io.EOF && err != io.ErrUnexpectedEOF {
 		return err
 	}

@@ -47,7 +47,7 @@ func readFingerprintFile(path string) map[string]Identity {
 	if err != nil {
 		return nil
 	}
-	defer in.Close() //nolint:errcheck // it was only read
+	defer in.Close()
 	info, err := in.Stat()
 	if err != nil || !info.Mode().IsRegular() {
 		return nil

@@ -203,7 +203,7 @@ func handshake(ctx context.Context, host string, peer func(node, cluster string)
 	if err != nil {
 		return err
 	}
-	defer raw.Close() //nolint:errcheck // no data was sent
+	defer raw.Close()
 	return tls.Client(raw, client.PeerTLS(name, peer)).HandshakeContext(ctx)
 }
 

@@ -106,7 +106,7 @@ func (w *WaitFlag) Repeat(ctx context.Context, progress io.Writer, ask func(cont
 			}
 		}
 		before = inRow
-		wait.For(ctx, Pause) //nolint:errcheck // the loop checks ctx
+		wait.For(ctx, Pause) // the loop checks ctx
 	}
 	if context.Cause(ctx) != errWaitOver {
 		return cli.ErrInterrupted

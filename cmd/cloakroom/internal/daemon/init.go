@@ -98,7 +98,7 @@ func runInit(env *cli.Env, f *initFlags) error {
 	if err != nil {
 		return cli.UsageError(err)
 	}
-	defer made.Close() //nolint:errcheck // the process ends
+	defer made.Close()
 	if shared := cfg.SharedRoles(); len(shared) > 0 {
 		fmt.Fprintf(env.Err, "Warning: one person gets two roles that should check each other: %s. See \"One person, one role\" in docs/operate/keys.md.\n", strings.Join(shared, "; "))
 	}

@@ -125,7 +125,7 @@ func readJoinToken(env *cli.Env, path string) ([]byte, error) {
 	if err != nil {
 		return nil, withChown(err, path)
 	}
-	defer in.Close() //nolint:errcheck // it was only read
+	defer in.Close()
 	text, err := io.ReadAll(io.LimitReader(in, maxJoinToken+1))
 	switch text = cli.TrimSecret(text); {
 	case err != nil:

@@ -13,7 +13,7 @@ type nodeListeners struct{ api, operator, browser net.Listener }
 func (ls *nodeListeners) close() {
 	for _, l := range []net.Listener{ls.api, ls.operator, ls.browser} {
 		if l != nil {
-			l.Close() //nolint:errcheck // it accepted no connection
+			l.Close()
 		}
 	}
 }
@@ -25,7 +25,7 @@ func openListeners(f *nodefile.File) (*nodeListeners, error) {
 	if err != nil {
 		return nil, listenError("cluster.listen", err)
 	}
-	third.Close() //nolint:errcheck // it accepted no connection
+	third.Close()
 	ls := &nodeListeners{}
 	if ls.api, err = net.Listen("tcp", f.API.Listen); err != nil {
 		return nil, listenError("api.listen", err)

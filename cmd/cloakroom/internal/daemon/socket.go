@@ -20,7 +20,7 @@ func ListenSocket(path string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(folder) //nolint:errcheck // it is empty
+	defer os.RemoveAll(folder)
 	own := filepath.Join(folder, "s")
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: own, Net: "unix"})
 	if err != nil {
@@ -46,7 +46,7 @@ func removeStaleSocket(path string) error {
 		return fmt.Errorf("%s exists and is not a socket", path)
 	}
 	if c, err := net.DialTimeout("unix", path, time.Second); err == nil {
-		c.Close() //nolint:errcheck // only a probe
+		c.Close()
 		return fmt.Errorf("a process listens on %s", path)
 	}
 	return os.Remove(path)
@@ -61,7 +61,7 @@ type socketListener struct {
 func (l *socketListener) Close() error {
 	err := l.UnixListener.Close()
 	if err == nil {
-		os.Remove(l.path) //nolint:errcheck // the next start removes a stale socket
+		os.Remove(l.path) // the next start removes a stale socket
 	}
 	return err
 }

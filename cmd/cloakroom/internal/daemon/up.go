@@ -82,7 +82,7 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	if err != nil {
 		return err
 	}
-	defer folder.Close() //nolint:errcheck // it was only read
+	defer folder.Close()
 	banner := banner{Folder: folder, Program: os.Args[0]}
 	switch founded, err := folder.Founded(); {
 	case err != nil:

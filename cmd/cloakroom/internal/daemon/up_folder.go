@@ -113,7 +113,7 @@ func (f *upFolder) Found(config []byte, cfg node.InitConfig) error {
 	if err != nil {
 		return err
 	}
-	defer made.Close() //nolint:errcheck // it only wipes memory
+	defer made.Close() // it only wipes memory
 	errs := []error{writeSecret(f.Share(), made.Shares[0])}
 	for _, t := range made.Tokens {
 		errs = append(errs, writeSecret(f.Token(t.Principal), t.Token))

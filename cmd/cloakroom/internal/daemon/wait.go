@@ -71,7 +71,7 @@ func (s *server) answerProbes() (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	listeners.api.Close() //nolint:errcheck // callers go to another node
+	listeners.api.Close() // callers go to another node
 	fingerprints, local := s.newFingerprintFile(), map[string]connect.Identity{}
 	for _, addr := range ownAddresses(s.file.Operator.Listen, "") {
 		local[addr] = connect.Identity{Node: client.Fingerprint(leaf)}
@@ -88,13 +88,13 @@ func (s *server) answerProbes() (stop func(), err error) {
 	go func() { // ends with stop
 		defer close(done)
 		if s.file.OperatorSocket() != "" {
-			server.Serve(listeners.operator) //nolint:errcheck // it was closed
+			server.Serve(listeners.operator)
 		} else {
-			server.ServeTLS(listeners.operator, "", "") //nolint:errcheck // it was closed
+			server.ServeTLS(listeners.operator, "", "")
 		}
 	}()
 	return func() {
-		server.Close() //nolint:errcheck // a probe comes again
+		server.Close() // a probe comes again
 		<-done
 		_ = os.Remove(fingerprints.path)
 	}, nil
@@ -113,5 +113,5 @@ func (s *server) answerProbe(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		body = map[string]any{"type": problem.TypePrefix + "starting", "title": "starting", "status": http.StatusServiceUnavailable, "detail": failure.NoNodeYet}
 	}
-	json.NewEncoder(w).Encode(body) //nolint:errcheck // the caller has left
+	json.NewEncoder(w).Encode(body) // the caller has left
 }

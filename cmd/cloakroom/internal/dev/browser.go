@@ -117,7 +117,7 @@ func (b *browserPorts) fallbackHandler() http.Handler {
 
 func (p *browserPort) stopFallback() {
 	if p.fallback != nil {
-		p.fallback.Close() //nolint:errcheck // a borrowed listener closes without error
+		p.fallback.Close() // a borrowed listener closes without error
 		p.fallback = nil
 	}
 }

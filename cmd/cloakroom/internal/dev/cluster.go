@@ -92,7 +92,7 @@ func (c *cluster) start(ctx context.Context) error {
 	defer func() {
 		for _, listener := range listeners {
 			if listener != nil {
-				listener.Close() //nolint:errcheck // it accepted no connection
+				listener.Close()
 			}
 		}
 	}()

@@ -138,8 +138,8 @@ func call(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path string
 	if err != nil {
 		return controlResponse{}, noDev(path, err)
 	}
-	defer conn.Close()                                      //nolint:errcheck // the exchange is over
-	defer context.AfterFunc(ctx, func() { conn.Close() })() //nolint:errcheck // ends the wait below
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })() // ends the wait below
 	if err := json.NewEncoder(conn).Encode(req); err != nil {
 		return controlResponse{}, fmt.Errorf("ask the dev process: %w", err)
 	}

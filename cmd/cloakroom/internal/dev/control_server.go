@@ -131,7 +131,7 @@ func startControl(nodes *cluster, urlOf func(string) string, path, addr string) 
 // close cancels the running requests, waits for them, and removes the socket.
 func (c *controlServer) close() {
 	c.cancel()
-	c.listener.Close() //nolint:errcheck // the process is stopping
+	c.listener.Close()
 	c.serving.Wait()
 }
 
@@ -147,19 +147,19 @@ func (c *controlServer) serve(ctx context.Context) {
 
 // serveConn reads one request from conn, executes it, and writes the responses.
 func (c *controlServer) serveConn(ctx context.Context, conn net.Conn) {
-	defer conn.Close()                                       //nolint:errcheck // the exchange is over
-	defer context.AfterFunc(ctx, func() { conn.Close() })()  //nolint:errcheck // ends the wait below
-	conn.SetReadDeadline(time.Now().Add(controlReadTimeout)) //nolint:errcheck // the read reports a broken connection
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()  // ends the wait below
+	conn.SetReadDeadline(time.Now().Add(controlReadTimeout)) // the read reports a broken connection
 	write := json.NewEncoder(conn)
 	var req controlRequest
 	line, err := bufio.NewReader(io.LimitReader(conn, maxControlRequest)).ReadBytes('\n')
 	if err != nil || json.Unmarshal(line, &req) != nil {
-		write.Encode(controlResponse{Done: true, Code: cli.ExitUsage, Text: "the order is not understood"}) //nolint:errcheck // the client may be gone
+		write.Encode(controlResponse{Done: true, Code: cli.ExitUsage, Text: "the order is not understood"}) // the client may be gone
 		return
 	}
-	last := c.execute(ctx, req, func(r controlResponse) { write.Encode(r) }) //nolint:errcheck // as above
+	last := c.execute(ctx, req, func(r controlResponse) { write.Encode(r) })
 	last.Done = true
-	write.Encode(last) //nolint:errcheck // as above
+	write.Encode(last)
 }
 
 func (c *controlServer) execute(ctx context.Context, req controlRequest, progress func(controlResponse)) controlResponse {

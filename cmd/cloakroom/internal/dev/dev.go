@@ -212,7 +212,7 @@ func serve(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *opti
 		if err != nil {
 			return err
 		}
-		defer ui.Close() //nolint:errcheck // the process is stopping
+		defer ui.Close()
 		consoleURL = ui.URL()
 	}
 	if nodes.browsers.onLoopback() {

@@ -31,7 +31,7 @@ func shareListener(listener net.Listener) *sharedListener {
 			case s.accepted <- accepted{conn, err}:
 			case <-s.ctx.Done():
 				if err == nil {
-					conn.Close() //nolint:errcheck // no server has seen it
+					conn.Close() // no server has seen it
 				}
 			}
 		}
@@ -41,7 +41,7 @@ func shareListener(listener net.Listener) *sharedListener {
 
 func (s *sharedListener) close() {
 	s.cancel()
-	s.listener.Close() //nolint:errcheck // the process is stopping
+	s.listener.Close()
 	s.accepting.Wait()
 }
 

@@ -92,7 +92,7 @@ func (g *BrowserGrant) Seal(cipher *securemem.AEAD) []byte {
 	const start = securemem.NonceXBytes
 	b := make([]byte, start, start+headerBytes+g.TextBytes()+securemem.TagBytes)
 	defer clear(b[:cap(b)])
-	rand.Read(b) //nolint:errcheck // it never fails
+	rand.Read(b)
 	be, list := binary.BigEndian, byte(g.Form)
 	if g.Fresh {
 		list |= 128
