@@ -14,7 +14,7 @@ import (
 )
 
 // printers are the functions that print their last argument as the JSON output of a command.
-var printers = []string{"output.JSON", "json.NewEncoder(env.Out).Encode", "json.NewEncoder(out).Encode"}
+var printers = []string{"cli.PrintJSON", "json.NewEncoder(env.Out).Encode", "json.NewEncoder(out).Encode"}
 
 // Outputs lists the JSON members that the commands in the packages of folders print with --json.
 // commands maps the short description of each command to its path.
