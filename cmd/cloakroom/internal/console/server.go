@@ -64,7 +64,7 @@ type Server struct {
 }
 
 // ErrNotLoopback refuses an address that other machines could reach.
-var ErrNotLoopback = errors.New("want a loopback address, such as 127.0.0.1:8300: from another machine, use `ssh -L`")
+var ErrNotLoopback = errors.New("want a loopback address, such as 127.0.0.1:8400: from another machine, use `ssh -L`")
 
 // Start opens the port and serves it until Close.
 func Start(cfg Config) (*Server, error) {
