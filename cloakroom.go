@@ -146,8 +146,8 @@ const DefaultDomain Domain = 0
 // Epoch numbers the data keys of a keyring, starting at 1.
 type Epoch uint16
 
-// SealingNumber identifies one sealing (encryption) key within its epoch. The directory assigns
-// each number only once.
+// SealingNumber identifies one subkey: a key that is derived from the data key of an epoch, and encrypts
+// messages. The directory assigns each number only once.
 type SealingNumber uint32
 
 // Version changes with every change of a subject. It is opaque and has no

@@ -315,7 +315,7 @@ func (c *Cluster) shutdown(crash bool) error {
 		c.writer.abandon(shards)
 	}
 	c.writer.flush(shards)
-	c.dirClient.Close() // after the shards: encrypting a batch may need a new sealing number
+	c.dirClient.Close() // after the shards: encrypting a batch may need a new subkey number
 	if !c.local.Alone() && !crash {
 		c.reconciler.TransferAllLeads(shards)
 		c.drainPort()

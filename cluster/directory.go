@@ -59,7 +59,7 @@ func (c *Cluster) RaiseLevel(ctx context.Context, level uint32) error {
 // disk. The result may include uncommitted changes.
 func (c *Cluster) Known() *directory.View { return c.local.LatestView() }
 
-// NextSealingNumber allocates a sealing number that was never used before. An unknown outcome
+// NextSealingNumber allocates a subkey number that was never used before. An unknown outcome
 // may waste a number, which is harmless. It does not wait for this node's view, because the local
 // disk may be stalled, and the number is in the result.
 func (c *Cluster) NextSealingNumber(ctx context.Context) (cloakroom.SealingNumber, error) {
@@ -68,7 +68,7 @@ func (c *Cluster) NextSealingNumber(ctx context.Context) (cloakroom.SealingNumbe
 		err = result.Err()
 	}
 	if err != nil {
-		return 0, fmt.Errorf("take sealing number: %w", err)
+		return 0, fmt.Errorf("take subkey number: %w", err)
 	}
 	return result.SealingNumber, nil
 }

@@ -55,7 +55,7 @@ func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 			t.Errorf("an erasure: %v", err)
 		}
 		if _, err := n1.NextSealingNumber(ctx); err != nil {
-			t.Errorf("a node that comes back needs a sealing number: %v", err)
+			t.Errorf("a node that comes back needs a subkey number: %v", err)
 		}
 		if err := n1.deposit(ctx, 0, 1, "in memory"); err != nil {
 			t.Errorf("a deposit: %v", err)

@@ -47,7 +47,7 @@ func (h *testCluster) directoryLeader() (leader string) {
 }
 
 // A node whose disk stands still does not see what the directory decides. It
-// gets its sealing numbers all the same, or clients could write nothing there.
+// gets its subkey numbers all the same, or clients could write nothing there.
 func TestASealingNumberNeedsNoDiskOfTheNode(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		disks, change := stalling(newFolders(t))

@@ -58,7 +58,7 @@ func (b *batcher) propose(ctx context.Context, p *proposal) error {
 // flight become the next entry. There is no timer, so a single writer never waits, and many
 // writers share an entry. run returns when the queue is closed and empty.
 func (b *batcher) run() {
-	var batch, sealed []byte
+	var batch, encrypted []byte
 	var parts []entryPart
 	for b.queue.await() {
 		if err := b.queue.refused(); err != nil {
@@ -81,7 +81,7 @@ func (b *batcher) run() {
 		awaited := hasWaiter(parts)
 		var err error
 		lost := new(replica.Undecided)
-		if sealed, err = b.send(m, batch, sealed, parts); errors.As(err, &lost) {
+		if encrypted, err = b.send(m, batch, encrypted, parts); errors.As(err, &lost) {
 			b.resolveUndecided(slices.Clone(parts), lost)
 		} else if err != nil {
 			b.fail(parts, err)
@@ -92,7 +92,7 @@ func (b *batcher) run() {
 			}
 		}
 		if cap(batch) > 2*cloakroom.MaxEntryBytes {
-			batch, sealed = nil, nil
+			batch, encrypted = nil, nil
 		}
 		clear(parts)
 	}
@@ -100,19 +100,19 @@ func (b *batcher) run() {
 
 // send encrypts and proposes one entry, and delivers its results. It returns the buffer for the
 // next encrypted entry. After an error that is nil, because Raft may still hold the buffer.
-func (b *batcher) send(m *groups.Member, batch, sealed []byte, parts []entryPart) ([]byte, error) {
-	sealed, err := b.cfg.SealBatch(sealed[:0], uint32(b.shard), m.Generation, batch)
+func (b *batcher) send(m *groups.Member, batch, encrypted []byte, parts []entryPart) ([]byte, error) {
+	encrypted, err := b.cfg.SealBatch(encrypted[:0], uint32(b.shard), m.Generation, batch)
 	if err != nil {
-		return nil, fmt.Errorf("seal batch: %w: %w", cloakroom.ErrUnavailable, err)
+		return nil, fmt.Errorf("encrypt batch: %w: %w", cloakroom.ErrUnavailable, err)
 	}
-	index, answer, err := m.Replica.Apply(sealed)
+	index, answer, err := m.Replica.Apply(encrypted)
 	if err != nil {
 		return nil, groups.RedirectIfDeposed(m, err)
 	}
 	if err := b.deliver(parts, index, answer); err != nil {
 		return nil, err
 	}
-	return sealed, nil
+	return encrypted, nil
 }
 
 // deliver distributes the results of an entry, and finishes each proposal that has all its results.

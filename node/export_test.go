@@ -88,12 +88,12 @@ func (n *Node) RemoveDead(ctx context.Context, name string) error {
 
 // SealSnapshot is the function with which package cluster encrypts snapshots.
 func (n *Node) SealSnapshot(w io.Writer, at cluster.SnapshotInfo) (io.WriteCloser, error) {
-	return n.storage.SealSnapshot(w, at)
+	return n.storage.EncryptSnapshot(w, at)
 }
 
 // OpenSnapshot is the function with which package cluster decrypts snapshots.
 func (n *Node) OpenSnapshot(r io.Reader, at cluster.SnapshotInfo) (io.Reader, error) {
-	return n.storage.OpenSnapshot(r, at)
+	return n.storage.DecryptSnapshot(r, at)
 }
 
 // Pool returns the memory pool for requests.
@@ -165,12 +165,12 @@ func DomainNumbers(numbers ...int) (list []cloakroom.Domain) {
 
 // SealIndex returns the Cloakroom-Index header for the indexes.
 func (n *Node) SealIndex(at ...cloakroom.Index) string {
-	return string(subjects.Opaque{Keys: n.keys.Keyring()}.SealIndex(nil, at))
+	return string(subjects.Opaque{Keys: n.keys.Keyring()}.EncryptIndex(nil, at))
 }
 
 // OpenIndex decodes a Cloakroom-Index header.
 func (n *Node) OpenIndex(text string) ([]cloakroom.Index, error) {
-	return subjects.Opaque{Keys: n.keys.Keyring()}.OpenIndex(nil, []byte(text))
+	return subjects.Opaque{Keys: n.keys.Keyring()}.DecryptIndex(nil, []byte(text))
 }
 
 // Leads reports whether this node leads a shard.

@@ -76,7 +76,7 @@ func (n *Node) readCopies(ctx context.Context, from cluster.Recovery, old *keys.
 	cfg := cluster.Config{
 		Node: n.cfg.Name, ClusterID: n.local.ClusterID, Generation: 1, Network: new(cluster.Network), Disk: n.disk(),
 		Uptime: n.cfg.Uptime, Rand: n.cfg.Random, Logger: n.cfg.Logger,
-		OpenBatch: cipher.OpenBatch, OpenDirectory: cipher.OpenDirectory, OpenSnapshot: cipher.OpenSnapshot, SignLog: cipher.SignLog,
+		OpenBatch: cipher.DecryptBatch, OpenDirectory: cipher.DecryptDirectory, OpenSnapshot: cipher.DecryptSnapshot, SignLog: cipher.SignLog,
 		Machine: func(cloakroom.ShardID) (cluster.Machine, error) {
 			return cluster.StateMachine(cluster.StateConfig{Slab: n.memory.Arena().NewSlab("copy"), SkipHash: true})
 		},

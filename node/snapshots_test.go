@@ -24,7 +24,7 @@ func (fakeView) Release() {}
 func TestSnapshotsPassBetweenNodesOfACluster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes, stranger := mustStartCluster(t, 3, allowEvents, withOperators), mustStart(t, allowEvents)
-		state := bytes.Repeat([]byte("sealed records, "), 10_000)
+		state := bytes.Repeat([]byte("encrypted records, "), 10_000)
 		at := cluster.SnapshotInfo{Group: "shard 3", Generation: 1, Index: 42, Term: 7}
 		sealing := at
 		sealing.View, sealing.Payload = fakeView{state}, int64(len(state))
@@ -39,7 +39,7 @@ func TestSnapshotsPassBetweenNodesOfACluster(t *testing.T) {
 		if got, want := int64(file.Len()), snapshot.Size(int64(len(state))); got != want {
 			t.Errorf("%d bytes, announced as %d", got, want)
 		}
-		if bytes.Contains(file.Bytes(), []byte("sealed records")) {
+		if bytes.Contains(file.Bytes(), []byte("encrypted records")) {
 			t.Error("the state is in clear")
 		}
 		open := func(h *testNode, at cluster.SnapshotInfo, file []byte) ([]byte, error) {

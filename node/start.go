@@ -93,7 +93,7 @@ func (n *Node) startShards(ctx context.Context) error {
 	if err := n.unsealed.Load().subjects.Warm(); err != nil {
 		return err
 	}
-	if err := n.keys.AcquireSealingKey(ctx); err != nil {
+	if err := n.keys.AcquireSubkey(ctx); err != nil {
 		return err
 	}
 	n.keys.Confirm() // an earlier step has compared the keys with the directory

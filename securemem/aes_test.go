@@ -45,7 +45,7 @@ func TestCiphersWorkOnOtherProcessors(t *testing.T) {
 
 func TestPublishedVectors(t *testing.T) {
 	// From NIST's gcmEncryptExtIV256.rsp.
-	for i, v := range []struct{ key, nonce, text, ad, sealed string }{
+	for i, v := range []struct{ key, nonce, text, ad, encrypted string }{
 		{"92e11dcdaa866f5ce790fd24501f92509aacf4cb8b1339d50c9c1240935dd08b", "ac93a1a6145299bde902f21a",
 			"2d71bcfa914e4ac045b2aa60955fad24", "1e0889016f67601c8ebea4943bc23ad6",
 			"8995ae2e6df3dbf96fac7b7137bae67feca5aa77d51d4a0a14d9c51e1da474ab"},
@@ -57,8 +57,8 @@ func TestPublishedVectors(t *testing.T) {
 			"eadc3b8766a77ded1a58cb727eca2a9790496c298654cda78febf0da16b6903b3d49a5b32fde7eafcce90079217ffb57"},
 	} {
 		aead, _ := newCiphers(fromHex(v.key))
-		nonce, text, ad, sealed := fromHex(v.nonce), fromHex(v.text), fromHex(v.ad), fromHex(v.sealed)
-		if !bytes.Equal(aead.Seal(nil, nonce, text, ad), sealed) || !bytes.Equal(must(aead.Open(nil, nonce, sealed, ad)), text) {
+		nonce, text, ad, encrypted := fromHex(v.nonce), fromHex(v.text), fromHex(v.ad), fromHex(v.encrypted)
+		if !bytes.Equal(aead.Seal(nil, nonce, text, ad), encrypted) || !bytes.Equal(must(aead.Open(nil, nonce, encrypted, ad)), text) {
 			t.Errorf("GCM vector %d fails", i)
 		}
 	}
@@ -74,9 +74,9 @@ func TestPublishedVectors(t *testing.T) {
 func TestAFailedOpenLeavesNoPlaintext(t *testing.T) {
 	aead, _ := newCiphers(random(KeyBytes))
 	nonce, ad, dst := random(NonceBytes), random(43), bytes.Repeat([]byte{1}, 32)
-	sealed := aead.Seal(nil, nonce, random(len(dst)), ad)
-	sealed[len(sealed)-1] ^= 1
-	if got, err := aead.Open(dst[:0], nonce, sealed, ad); err == nil || got != nil || !bytes.Equal(dst, make([]byte, len(dst))) {
+	encrypted := aead.Seal(nil, nonce, random(len(dst)), ad)
+	encrypted[len(encrypted)-1] ^= 1
+	if got, err := aead.Open(dst[:0], nonce, encrypted, ad); err == nil || got != nil || !bytes.Equal(dst, make([]byte, len(dst))) {
 		t.Error("a wrong tag opens, or leaves bytes")
 	}
 }
@@ -100,7 +100,7 @@ func TestMisuseOfACipherPanics(t *testing.T) {
 	}
 }
 
-// A keyring holds up to 256 sealing keys and about 70 block ciphers.
+// A keyring holds up to 256 subkeys and about 70 block ciphers.
 func TestTheSmallKeyRegionHoldsAFullKeyring(t *testing.T) {
 	m, key := keysOnly(keyBytesSmall), random(KeyBytes)
 	for range 16 {
@@ -119,7 +119,7 @@ func TestTheSmallKeyRegionHoldsAFullKeyring(t *testing.T) {
 			break
 		}
 	}
-	if t.Logf("room for %d sealing keys", n); n < 256+32 {
+	if t.Logf("room for %d subkeys", n); n < 256+32 {
 		t.Error("want 256, and 32 that were dropped but are still in use")
 	}
 }

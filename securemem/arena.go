@@ -74,7 +74,7 @@ func (a *Arena) mapRegion() (*arenaRegion, error) {
 	reg, err := a.memory.mapRegion(purposeArena, size, groupBytes, a.prot)
 	if err != nil && a.prot.locked() && a.fallBack {
 		a.prot = hugePages
-		a.memory.logger.Warn("record arena cannot be locked further: using plain memory for sealed records", "err", err)
+		a.memory.logger.Warn("record arena cannot be locked further: using plain memory for encrypted records", "err", err)
 		reg, err = a.memory.mapRegion(purposeArena, size, groupBytes, a.prot)
 	}
 	if err != nil {

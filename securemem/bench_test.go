@@ -12,12 +12,12 @@ func BenchmarkAEADOpen32(b *testing.B) {
 		b.Fatal(err)
 	}
 	nonce, ad := make([]byte, NonceBytes), make([]byte, 43)
-	sealed := a.Seal(nil, nonce, make([]byte, 32), ad)
+	encrypted := a.Seal(nil, nonce, make([]byte, 32), ad)
 	dst := make([]byte, 0, 64)
 	b.ReportAllocs()
 	Do(func() {
 		for b.Loop() {
-			if _, err := a.Open(dst, nonce, sealed, ad); err != nil {
+			if _, err := a.Open(dst, nonce, encrypted, ad); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -29,7 +29,7 @@ type AEAD struct {
 	// an unexported AEAD, fmt would follow an interface and print the round keys. For a func it prints
 	// only the address.
 	seal func(dst, nonce, plaintext, ad []byte) []byte
-	open func(dst, nonce, sealed, ad []byte) ([]byte, error)
+	open func(dst, nonce, encrypted, ad []byte) ([]byte, error)
 	free func()
 }
 
@@ -78,22 +78,22 @@ func (m *Memory) moveAEAD(original cipher.AEAD) (*AEAD, error) {
 
 // Seal appends the ciphertext and tag of plaintext to dst. A nonce must never be used twice under
 // one key. Seal panics unless nonce has 12 bytes (XChaCha20: 24).
-func (a *AEAD) Seal(dst, nonce, plaintext, ad []byte) (sealed []byte) {
+func (a *AEAD) Seal(dst, nonce, plaintext, ad []byte) (encrypted []byte) {
 	if insideDo() {
 		return a.seal(dst, nonce, plaintext, ad)
 	}
-	Do(func() { sealed = a.seal(dst, nonce, plaintext, ad) })
-	return sealed
+	Do(func() { encrypted = a.seal(dst, nonce, plaintext, ad) })
+	return encrypted
 }
 
-// Open authenticates and decrypts sealed, and appends the plaintext to dst. dst may be sealed[:0].
+// Open authenticates and decrypts encrypted, and appends the plaintext to dst. dst may be encrypted[:0].
 // If authentication fails, Open wipes any bytes that it wrote to dst's spare capacity. It panics
 // on a nonce of the wrong length.
-func (a *AEAD) Open(dst, nonce, sealed, ad []byte) (plaintext []byte, err error) {
+func (a *AEAD) Open(dst, nonce, encrypted, ad []byte) (plaintext []byte, err error) {
 	if insideDo() {
-		return a.open(dst, nonce, sealed, ad)
+		return a.open(dst, nonce, encrypted, ad)
 	}
-	Do(func() { plaintext, err = a.open(dst, nonce, sealed, ad) })
+	Do(func() { plaintext, err = a.open(dst, nonce, encrypted, ad) })
 	return plaintext, err
 }
 

@@ -51,11 +51,11 @@ func compareCiphers(t *testing.T, m *Memory) {
 		return
 	}
 	defer a.Destroy()
-	sealed := a.Seal(nil, nonce, text, ad)
-	if !bytes.Equal(sealed, want.Seal(nil, nonce, text, ad)) {
+	encrypted := a.Seal(nil, nonce, text, ad)
+	if !bytes.Equal(encrypted, want.Seal(nil, nonce, text, ad)) {
 		t.Error("sealed differs")
 	}
-	if got, err := a.Open(nil, nonce, sealed, ad); err != nil || !bytes.Equal(got, text) {
+	if got, err := a.Open(nil, nonce, encrypted, ad); err != nil || !bytes.Equal(got, text) {
 		t.Error("opened differs", err)
 	}
 	b, err := m.NewBlock(key)
@@ -177,10 +177,10 @@ func TestCiphersDoNotAllocate(t *testing.T) {
 		t.Fatal(err)
 	}
 	nonce, ad, text, dst := random(NonceBytes), random(43), random(32), make([]byte, 0, 64)
-	sealed := a.Seal(nil, nonce, text, ad)
+	encrypted := a.Seal(nil, nonce, text, ad)
 	use := func([]byte) {}
 	for name, f := range map[string]func(){
-		"Open":    func() { _, _ = a.Open(dst, nonce, sealed, ad) },
+		"Open":    func() { _, _ = a.Open(dst, nonce, encrypted, ad) },
 		"Seal":    func() { a.Seal(dst, nonce, text, ad) },
 		"Encrypt": func() { b.Encrypt(text[:16], text[:16]) },
 		"Use":     func() { secret.Use(use) },

@@ -41,16 +41,16 @@ func (m *Memory) testCiphers() error {
 	if !bytes.Equal(got, zeros) {
 		return errKnownAnswer
 	}
-	sealed := aead.Seal(nil, zeros[:NonceBytes], zeros, nil)
-	if !bytes.Equal(sealed, zeroKeySealed[:]) {
+	encrypted := aead.Seal(nil, zeros[:NonceBytes], zeros, nil)
+	if !bytes.Equal(encrypted, zeroKeyCiphertext[:]) {
 		return errKnownAnswer
 	}
-	opened, err := aead.Open(nil, zeros[:NonceBytes], sealed, nil)
+	opened, err := aead.Open(nil, zeros[:NonceBytes], encrypted, nil)
 	if err != nil || !bytes.Equal(opened, zeros) {
 		return errKnownAnswer
 	}
-	sealed[0] ^= 1
-	if _, err := aead.Open(nil, zeros[:NonceBytes], sealed, nil); err == nil {
+	encrypted[0] ^= 1
+	if _, err := aead.Open(nil, zeros[:NonceBytes], encrypted, nil); err == nil {
 		return errKnownAnswer
 	}
 	return m.testXCipher()
@@ -70,15 +70,15 @@ func (m *Memory) testXCipher() error {
 		return err
 	}
 	defer aead.Destroy()
-	sealed := aead.Seal(nil, nonce, []byte(xText), xAdditional[:])
-	if !bytes.Equal(sealed[len(xText):], xTag[:]) {
+	encrypted := aead.Seal(nil, nonce, []byte(xText), xAdditional[:])
+	if !bytes.Equal(encrypted[len(xText):], xTag[:]) {
 		return errKnownAnswer
 	}
-	if opened, err := aead.Open(nil, nonce, sealed, xAdditional[:]); err != nil || string(opened) != xText {
+	if opened, err := aead.Open(nil, nonce, encrypted, xAdditional[:]); err != nil || string(opened) != xText {
 		return errKnownAnswer
 	}
-	sealed[0] ^= 1
-	if _, err := aead.Open(nil, nonce, sealed, xAdditional[:]); err == nil {
+	encrypted[0] ^= 1
+	if _, err := aead.Open(nil, nonce, encrypted, xAdditional[:]); err == nil {
 		return errKnownAnswer
 	}
 	return nil
@@ -101,9 +101,9 @@ var zeroKeyBlock = [16]byte{
 	0xdc, 0x95, 0xc0, 0x78, 0xa2, 0x40, 0x89, 0x89, 0xad, 0x48, 0xa2, 0x14, 0x92, 0x84, 0x20, 0x87,
 }
 
-// zeroKeySealed is test case 14 of McGrew and Viega, "The Galois/Counter Mode
+// zeroKeyCiphertext is test case 14 of McGrew and Viega, "The Galois/Counter Mode
 // of Operation": AES-256, zero key, zero nonce, one zero block.
-var zeroKeySealed = [32]byte{
+var zeroKeyCiphertext = [32]byte{
 	0xce, 0xa7, 0x40, 0x3d, 0x4d, 0x60, 0x6b, 0x6e, 0x07, 0x4e, 0xc5, 0xd3, 0xba, 0xf3, 0x9d, 0x18,
 	0xd0, 0xd1, 0xc8, 0xa7, 0x99, 0x99, 0x6b, 0xf0, 0x26, 0x5b, 0x98, 0xb5, 0xd4, 0x8a, 0xb9, 0x19,
 }

@@ -105,7 +105,7 @@ func (m *Memory) logLimitations(p plan) {
 	case m.mode == LockOff:
 		m.logger.Warn("memory is not locked: memory.lock is off")
 	case !m.arena.locked(): // as [LockAuto] allows
-		m.logger.Info("record arena is not locked: sealed records are in plain memory, kept out of core dumps",
+		m.logger.Info("record arena is not locked: encrypted records are in plain memory, kept out of core dumps",
 			"backend", m.backend, "lockable", m.lockable, "limit", m.arena.limit)
 	}
 }

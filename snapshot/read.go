@@ -89,7 +89,7 @@ func (s *Reader) begin(cfg Open) (err error) {
 	case recorder.err != nil:
 		return fmt.Errorf("identity of epoch %d: %w", s.header.Epoch, recorder.err)
 	case errors.Is(err, age.ErrIncorrectIdentity):
-		return fmt.Errorf("%w: not sealed to the identity of epoch %d", ErrDamaged, s.header.Epoch)
+		return fmt.Errorf("%w: not encrypted to the identity of epoch %d", ErrDamaged, s.header.Epoch)
 	}
 	return s.stepError("age header")
 }

@@ -51,11 +51,11 @@ func FuzzDecodeSubject(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := DecodeSubject(b)
-		if sealed, handle := DecodeHandle(b); handle == nil {
-			l := Link{Kind: Handle, Record: sealed}
+		if encrypted, handle := DecodeHandle(b); handle == nil {
+			l := Link{Kind: Handle, Record: encrypted}
 			got := l.AppendStored(nil)
 			if IsForward(b) {
-				got = AppendForward(nil, sealed)
+				got = AppendForward(nil, encrypted)
 			}
 			if !bytes.Equal(got, b) || err == nil {
 				t.Errorf("a handle %x, again %x, is a subject: %v", b, got, err)

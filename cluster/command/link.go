@@ -128,8 +128,8 @@ func IsHandle(stored []byte) bool {
 func IsForward(stored []byte) bool { return IsHandle(stored) && stored[0]&handleForwarded != 0 }
 
 // AppendForward appends to dst the record that a shard stores for a forwarded handle.
-func AppendForward(dst, sealed []byte) []byte {
-	return append(append(dst, formatHandle<<4|handleForwarded), sealed...)
+func AppendForward(dst, encrypted []byte) []byte {
+	return append(append(dst, formatHandle<<4|handleForwarded), encrypted...)
 }
 
 // Links is the list of links in a subject record: a kind and a token for each link, with the tokens

@@ -57,12 +57,12 @@ func (s *SubjectRecord) IsProvisional() bool { return s.SignUp&Provisional != 0 
 //
 //	0       1     bits 4–7: 2; the others are zero
 //	1       2     domain
-//	3       …     sealed pseudonym of the subject, 1 to MaxLinkRecordBytes
+//	3       …     encrypted pseudonym of the subject, 1 to MaxLinkRecordBytes
 //
 // Under the token of a handle (this is not a subject record):
 //
 //	0       1     bits 4–7: 3; bit 0 forwarded (level 1); the others are zero
-//	1       …     sealed pseudonym of the subject, 1 to MaxLinkRecordBytes
+//	1       …     encrypted pseudonym of the subject, 1 to MaxLinkRecordBytes
 const (
 	formatSubject    = 1
 	formatAlias      = 2

@@ -75,7 +75,7 @@ func change(next *View, cmd *Command) Result {
 	case cmd.ConfirmShare != nil:
 		return confirmShare(next, cmd.ConfirmShare)
 	case cmd.NextSealing != nil:
-		return nextSealing(next)
+		return nextSubkey(next)
 	case cmd.RaiseLevel != nil:
 		return raiseLevel(next, cmd.RaiseLevel)
 	}
@@ -337,9 +337,9 @@ func (r *Recovery) fault() string {
 	return ""
 }
 
-func nextSealing(next *View) Result {
+func nextSubkey(next *View) Result {
 	if next.SealingNumber == math.MaxUint32 {
-		return Result{Code: Exhausted, Detail: "all sealing numbers are handed out; rotate the keyring"}
+		return Result{Code: Exhausted, Detail: "all subkey numbers are handed out; rotate the keyring"}
 	}
 	next.SealingNumber++
 	return Result{SealingNumber: next.SealingNumber}

@@ -131,7 +131,7 @@ type Recovery struct {
 	Others []string `json:"others,omitempty"`
 }
 
-// NextSealing takes the next sealing number. Every number is handed out once.
+// NextSealing takes the next subkey number. Every number is handed out once.
 type NextSealing struct{}
 
 // Append appends the encoding of c to dst.

@@ -1,6 +1,6 @@
 // Package directory is the state machine of the directory, the Raft group that holds a cluster's
 // metadata: the schema, principals and grants, domains, settings, nodes, the replicas of each group,
-// the shard map, the keyring's version and hash, the counter of sealing numbers, the ledger of
+// the shard map, the keyring's version and hash, the counter of subkey numbers, the ledger of
 // erasures, budget usage and the heads of the audit logs.
 //
 // To change the directory, fill in one member of a [Command], encode it with [Command.Append] and

@@ -36,11 +36,11 @@ type Survivor struct {
 	Seen    uint64      // the newest epoch that the node has seen
 }
 
-// A recovery skips this many epochs and sealing numbers, because commands that the surviving copy
+// A recovery skips this many epochs and subkey numbers, because commands that the surviving copy
 // lacks may have used some.
 const (
-	epochGap   = 1 << 24
-	sealingGap = 1 << 16
+	epochGap  = 1 << 24
+	subkeyGap = 1 << 16
 )
 
 // RecoverAlone recovers the directory from this machine's state, by removing every node except the
@@ -73,7 +73,7 @@ func (m *Machine) aloneView(s *Survivor) (*View, error) {
 		Left:   slices.Clone(was.Left),
 	}
 	next.Settings.Level = max(next.Settings.Level, 1)
-	next.SealingNumber += min(sealingGap, math.MaxUint32-next.SealingNumber)
+	next.SealingNumber += min(subkeyGap, math.MaxUint32-next.SealingNumber)
 	next.JoinTokens, next.Requests = nil, nil // lost commands may have used or withdrawn them
 	own := s.Node
 	for _, n := range slices.Clone(next.Nodes) {

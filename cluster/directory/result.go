@@ -63,7 +63,7 @@ func (r *Result) Err() error {
 //	1       1      code
 //	2       8      epoch
 //	10      4      schema epoch
-//	14      4      sealing number
+//	14      4      subkey number
 //	18      2      domain
 //	20      …      detail, to the end
 const ResultFormat = 1

@@ -391,12 +391,12 @@ func (inverted) Close() error { return nil }
 func invert(w io.Writer, _ SnapshotInfo) (io.WriteCloser, error) { return inverted{w}, nil }
 
 func uninvert(r io.Reader, _ SnapshotInfo) (io.Reader, error) {
-	sealed, err := io.ReadAll(r)
+	encrypted, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err
 	}
 	var plain bytes.Buffer
-	_, err = inverted{&plain}.Write(sealed)
+	_, err = inverted{&plain}.Write(encrypted)
 	return &plain, err
 }
 

@@ -37,10 +37,10 @@ func (c *Config) writeSnapshot(store Store, view View, at raft.SnapshotMeta) err
 	if err != nil {
 		return err
 	}
-	sealed := &sealedView{view: view, seal: c.SealSnapshot,
+	encrypted := &encryptedView{view: view, encrypt: c.SealSnapshot,
 		info: SnapshotInfo{Group: c.Group, Generation: c.Generation, Index: at.Index, Term: at.Term, View: view}}
-	if _, err = sealed.size(c.SnapshotSize); err == nil { // size sets info.Payload
-		err = sealed.writeTo(file)
+	if _, err = encrypted.size(c.SnapshotSize); err == nil { // size sets info.Payload
+		err = encrypted.writeTo(file)
 	}
 	if err != nil {
 		return errors.Join(err, file.Cancel())

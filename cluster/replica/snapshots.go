@@ -129,8 +129,8 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 func (s *snapshots) openReceived(from io.ReadCloser, plain bool, meta raft.SnapshotMeta) *receivedReader {
 	r := &receivedReader{from: from, fsm: s.fsm, meta: meta, floor: s.floor}
 	if !plain && s.cfg.OpenSnapshot != nil {
-		r.open = func(sealed io.Reader) (io.Reader, error) {
-			return s.cfg.OpenSnapshot(sealed, s.info(&meta, nil))
+		r.open = func(encrypted io.Reader) (io.Reader, error) {
+			return s.cfg.OpenSnapshot(encrypted, s.info(&meta, nil))
 		}
 	}
 	return r
@@ -152,17 +152,17 @@ func (s *snapshots) openLive(meta *raft.SnapshotMeta) (io.ReadCloser, error) {
 	}
 	meta.Index, meta.Term = at.Index, at.Term
 	meta.Configuration, meta.ConfigurationIndex = at.Configuration, at.ConfigurationIndex
-	sealed := &sealedView{view: view, seal: s.cfg.SealSnapshot, info: s.info(meta, view)}
+	encrypted := &encryptedView{view: view, encrypt: s.cfg.SealSnapshot, info: s.info(meta, view)}
 	// raft needs the length first. A view does not change, so it can be written once just to count
 	// the bytes, instead of being buffered.
-	if meta.Size, err = sealed.size(s.cfg.SnapshotSize); err != nil {
+	if meta.Size, err = encrypted.size(s.cfg.SnapshotSize); err != nil {
 		view.Release()
 		return nil, err
 	}
 	size := meta.Size
 	return streamView(view, func(w io.Writer) error {
 		exact := &exactWriter{w: w, left: size}
-		if err := sealed.writeTo(exact); err != nil {
+		if err := encrypted.writeTo(exact); err != nil {
 			return err
 		}
 		return exact.done()
@@ -199,11 +199,11 @@ func (l liveSnapshot) Persist(to raft.SnapshotSink) error {
 	if l.view == nil {
 		return nil
 	}
-	sealed := &sealedView{view: l.view, seal: k.store.cfg.SealSnapshot, info: k.store.info(&k.meta, l.view)}
-	if _, err := sealed.size(k.store.cfg.SnapshotSize); err != nil { // size sets info.Payload
+	encrypted := &encryptedView{view: l.view, encrypt: k.store.cfg.SealSnapshot, info: k.store.info(&k.meta, l.view)}
+	if _, err := encrypted.size(k.store.cfg.SnapshotSize); err != nil { // size sets info.Payload
 		return err
 	}
-	return sealed.writeTo(k)
+	return encrypted.writeTo(k)
 }
 
 // Release implements raft.FSMSnapshot.
@@ -226,7 +226,7 @@ type sink struct {
 func (k *sink) ID() string { return k.meta.ID }
 
 // errPlainOnDisk prevents an unencrypted state from being written to disk.
-var errPlainOnDisk = errors.New("a state that is not sealed can't be restored into a group with a store")
+var errPlainOnDisk = errors.New("a state that is not encrypted can't be restored into a group with a store")
 
 func (k *sink) Write(p []byte) (int, error) {
 	switch {

@@ -47,7 +47,7 @@ func (s *spool) free() {
 // snapshot's index, term and configuration.
 type receivedReader struct {
 	from   io.ReadCloser
-	open   func(sealed io.Reader) (io.Reader, error) // nil: not encrypted
+	open   func(encrypted io.Reader) (io.Reader, error) // nil: not encrypted
 	opened io.Reader
 	fsm    *fsm
 	meta   raft.SnapshotMeta

@@ -32,7 +32,7 @@ func fill(t testing.TB, m *Machine, n int, r *rand.Rand) []cloakroom.Token {
 			c := command.Command{Kind: command.Put, Flags: command.CreateOnly, Subject: randomToken(r)}
 			names[at] = randomToken(r)
 			c.Version[0] = byte(at)
-			record[6] = byte(at % 3) // three nodes, each with its sealing number
+			record[6] = byte(at % 3) // three nodes, each with its subkey number
 			copy(record[11:], names[at][:])
 			c.Fields = []command.Field{{Token: names[at], Record: record}}
 			batch = command.AppendItem(batch, &c)

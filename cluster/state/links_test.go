@@ -399,14 +399,14 @@ func TestManyLinkedSubjects(t *testing.T) {
 // fillLinked puts n subjects into m with a name, a handle and an alias each.
 func fillLinked(t testing.TB, m *Machine, n int, r *rand.Rand) (subjects []cloakroom.Token) {
 	t.Helper()
-	sealed := strings.Repeat("s", 69)
+	encrypted := strings.Repeat("s", 69)
 	var commands []command.Command
 	for len(subjects) < n {
 		commands = commands[:0]
 		for range min(500, n-len(subjects)) {
 			c := command.Command{Kind: command.Bind, Flags: command.CreateOnly, Subject: randomToken(r),
 				Fields: []command.Field{{Token: randomToken(r), Record: make([]byte, nameRecord)}},
-				Links:  []command.Link{handle(randomToken(r), sealed), alias(randomToken(r), 2, sealed)}}
+				Links:  []command.Link{handle(randomToken(r), encrypted), alias(randomToken(r), 2, encrypted)}}
 			c.SortFields()
 			commands = append(commands, c)
 			subjects = append(subjects, c.Subject)

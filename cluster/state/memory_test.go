@@ -30,7 +30,7 @@ func TestMemoryOfASubject(t *testing.T) {
 
 // maxLinkedBytes is what a subject may take that has a handle and an alias
 // beside its name. Each adds a link in the subject record (17), a slot
-// (15 + 1 or 3 + a sealed pseudonym of 69) and an index entry.
+// (15 + 1 or 3 + an encrypted pseudonym of 69) and an index entry.
 const maxLinkedBytes = 360
 
 func TestMemoryOfALinkedSubject(t *testing.T) {

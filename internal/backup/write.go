@@ -76,14 +76,14 @@ func (w *Writer) AddAudit(node string, file, piece int, data []byte) error {
 	epoch, recipient := w.ring.SnapshotRecipient()
 	h := snapshot.Header{Origin: snapshot.Origin{Cluster: w.header.Cluster, Group: uint32(auditGroup), Generation: 1},
 		Created: w.header.Created, Epoch: epoch, Payload: int64(len(data))}
-	sealed, err := snapshot.NewWriter(w.tar, h, snapshot.Seal{Recipient: recipient, Sign: w.ring.SignNamed})
+	encrypted, err := snapshot.NewWriter(w.tar, h, snapshot.Seal{Recipient: recipient, Sign: w.ring.SignNamed})
 	if err != nil {
 		return err
 	}
-	if _, err := sealed.Write(data); err != nil {
+	if _, err := encrypted.Write(data); err != nil {
 		return err
 	}
-	return sealed.Close()
+	return encrypted.Close()
 }
 
 // Finish adds the keyring file and signs the backup. It fills in the manifest's header, hash and keys.

@@ -33,7 +33,7 @@ const (
 // AEAD is XChaCha20-Poly1305 under the key of one month.
 type AEAD interface {
 	Seal(dst, nonce, plaintext, ad []byte) []byte
-	Open(dst, nonce, sealed, ad []byte) ([]byte, error)
+	Open(dst, nonce, encrypted, ad []byte) ([]byte, error)
 	Destroy()
 }
 

@@ -41,7 +41,7 @@ const (
 // Deprecated: these errors are internal to a node.
 var (
 	ErrNotJoined = membership.ErrNotJoined
-	ErrSealed    = handover.ErrSealed
+	ErrSealed    = handover.ErrDecrypt
 	ErrToken     = membership.ErrToken
 )
 
@@ -69,7 +69,7 @@ func ParseToken(text []byte) (*Token, error) { return membership.ParseJoinToken(
 
 // Deprecated: Seal is internal to a node.
 func Seal(mem *securemem.Memory, public []byte, parties Parties, blob *securemem.Secret) (encapsulated, sealed []byte, err error) {
-	return handover.Seal(mem, public, parties, blob)
+	return handover.Encrypt(mem, public, parties, blob)
 }
 
 // Deprecated: Signed is internal to a node.

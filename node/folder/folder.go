@@ -229,7 +229,7 @@ func (f *Folder) SaveAPICertificate(pem []byte) error { return f.write(apiFile, 
 func (f *Folder) Keyring() ([]byte, error) { return f.read(keyringFile) }
 
 // SaveKeyring replaces the encrypted keyring.
-func (f *Folder) SaveKeyring(sealed []byte) error { return f.write(keyringFile, sealed) }
+func (f *Folder) SaveKeyring(encrypted []byte) error { return f.write(keyringFile, encrypted) }
 
 // Members returns the content of members.json, the node's saved list of members.
 func (f *Folder) Members() ([]byte, error) { return f.read(membersFile) }

@@ -68,7 +68,7 @@ var catalogue = []topic{
 		{gauge, "cloakroom_memory_mapped_bytes", by("purpose", func(s *Sample) map[string]int64 { return s.Memory.Mapped }),
 			"Bytes mapped outside the Go heap."},
 		{gauge, "cloakroom_arena_limit_bytes", one(func(s *Sample) int64 { return s.Arena.Limit }),
-			"The most bytes that sealed records and their index may take."},
+			"The most bytes that encrypted records and their index may take."},
 		{gauge, "cloakroom_arena_used_bytes", one(func(s *Sample) int64 { return s.Arena.Used }),
 			"Bytes of live records and index pages."},
 		{gauge, "cloakroom_arena_available_bytes", one(func(s *Sample) int64 { return s.Own.Memory }),
@@ -130,7 +130,7 @@ var catalogue = []topic{
 		{untyped, "cloakroom_shard_snapshots_total", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Compactions }),
 			"The older name of cloakroom_shard_compactions_total."},
 		{counter, "cloakroom_snapshots_opened_total", one(func(s *Sample) uint64 { return s.SnapshotsOpened }),
-			"Sealed snapshots that this node has opened and verified."},
+			"Encrypted snapshots that this node has opened and verified."},
 	}},
 	{"Directory", []metric{
 		{gauge, "cloakroom_directory_lease_seconds", one(func(s *Sample) float64 { return s.Cluster.View.Valid.Seconds() }),

@@ -17,7 +17,7 @@ import (
 //	offset  bytes  what
 //	     0      1  format, 1
 //	     1      2  epoch of the data key
-//	     3      4  sealing number
+//	     3      4  subkey number
 //	     7     12  nonce, random
 //	    19      c  ciphertext, c a padded length (paddedBatchLen)
 //	     …     16  tag
@@ -38,7 +38,7 @@ const (
 )
 
 // ErrBatch is the error for any batch that cannot be decrypted.
-var ErrBatch = errors.New("sealed batch cannot be opened")
+var ErrBatch = errors.New("encrypted batch cannot be opened")
 
 // paddedBatchLen returns the padded length of a batch of n bytes plus its length field. It rounds up
 // to a multiple of a quarter of the next lower power of two. Padding thus takes at most a fifth
@@ -57,11 +57,11 @@ func paddedBatchLen(n int) int {
 // arrived together. The batch therefore needs no guarded memory: it is copied to dst and encrypted in place.
 func (r *Codec) SealBatch(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
 	if len(batch) > MaxBatchBytes {
-		return dst, fmt.Errorf("seal batch: %w", cloakroom.ErrTooLarge)
+		return dst, fmt.Errorf("encrypt batch: %w", cloakroom.ErrTooLarge)
 	}
 	epoch, number, aead, err := r.keys.Sealing(1)
 	if err != nil {
-		return dst, fmt.Errorf("seal batch: %w", err)
+		return dst, fmt.Errorf("encrypt batch: %w", err)
 	}
 	start, padded := len(dst), paddedBatchLen(len(batch))
 	dst = slices.Grow(dst, batchHeaderBytes+nonceBytes+padded+tagBytes)
@@ -86,20 +86,20 @@ func (r *Codec) SealBatch(dst []byte, group, generation uint32, batch []byte) ([
 
 // OpenBatch decrypts a batch of this group and generation and appends it to dst. It returns the
 // keyring's error if the key is missing, and [ErrBatch] for any other failure.
-func (r *Codec) OpenBatch(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
-	padded := len(sealed) - batchHeaderBytes - nonceBytes - tagBytes
-	if padded < minPaddedBatchLen || padded > paddedBatchLen(MaxBatchBytes) || sealed[0] != batchFormat {
+func (r *Codec) OpenBatch(dst []byte, group, generation uint32, encrypted []byte) ([]byte, error) {
+	padded := len(encrypted) - batchHeaderBytes - nonceBytes - tagBytes
+	if padded < minPaddedBatchLen || padded > paddedBatchLen(MaxBatchBytes) || encrypted[0] != batchFormat {
 		return dst, ErrBatch
 	}
-	epoch := cloakroom.Epoch(binary.BigEndian.Uint16(sealed[1:]))
-	number := cloakroom.SealingNumber(binary.BigEndian.Uint32(sealed[3:]))
+	epoch := cloakroom.Epoch(binary.BigEndian.Uint16(encrypted[1:]))
+	number := cloakroom.SealingNumber(binary.BigEndian.Uint32(encrypted[3:]))
 	aead, err := r.keys.Opening(epoch, number)
 	if err != nil {
 		return dst, fmt.Errorf("open batch: %w", err)
 	}
-	header, nonce := sealed[:batchHeaderBytes], sealed[batchHeaderBytes:batchHeaderBytes+nonceBytes]
+	header, nonce := encrypted[:batchHeaderBytes], encrypted[batchHeaderBytes:batchHeaderBytes+nonceBytes]
 	start := len(dst)
-	plain, err := aead.Open(slices.Grow(dst, padded), nonce, sealed[batchHeaderBytes+nonceBytes:], r.batchAD(header, group, generation))
+	plain, err := aead.Open(slices.Grow(dst, padded), nonce, encrypted[batchHeaderBytes+nonceBytes:], r.batchAD(header, group, generation))
 	runtime.KeepAlive(aead)
 	if err != nil {
 		return dst, ErrBatch

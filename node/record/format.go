@@ -12,9 +12,9 @@ import (
 //
 //	offset  bytes  what
 //	     0      1  format << 4 | flags; format 1 names AES-256-GCM under
-//	               HKDF-SHA-256(data key of the epoch, sealing number)
+//	               HKDF-SHA-256(data key of the epoch, subkey number)
 //	     1      2  epoch of the data key
-//	     3      4  sealing number
+//	     3      4  subkey number
 //	     7      2  domain
 //	     9  0|2|4  expiry: none; days since 2000-01-01 (flag 1); Unix seconds
 //	               (flag 2)
@@ -54,7 +54,7 @@ const (
 // ErrRecord is the error for any record that cannot be decrypted: it is damaged, has an unknown
 // format, or belongs to another cluster, token or field. The error does not say which, because an
 // attacker who can choose records could learn from the difference.
-var ErrRecord = errors.New("sealed record cannot be opened")
+var ErrRecord = errors.New("encrypted record cannot be opened")
 
 // Header is the unencrypted start of a record.
 type Header struct {

@@ -71,11 +71,11 @@ func TestGoldenRecords(t *testing.T) {
 func TestGoldenBatch(t *testing.T) {
 	codec, _ := newTestCodec(t, true)
 	batch := []byte("\x01\x00\x00\x00\x00 stands for a batch of commands")
-	sealed, err := codec.SealBatch(nil, 3, 9, batch)
+	encrypted, err := codec.SealBatch(nil, 3, 9, batch)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := golden(t, goldenBatch, fmt.Sprintf("%x\n", sealed))
+	want := golden(t, goldenBatch, fmt.Sprintf("%x\n", encrypted))
 	got, err := codec.OpenBatch(nil, 3, 9, unhex(t, strings.TrimSpace(want)))
 	if err != nil || !bytes.Equal(got, batch) {
 		t.Errorf("OpenBatch = %q, %v", got, err)
@@ -248,32 +248,32 @@ func TestBatchOpensOnlyWhereItBelongs(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
 	for _, n := range []int{0, 1, 252, 253, 1000, 70_000, MaxBatchBytes} {
 		batch := bytes.Repeat([]byte{'b'}, n)
-		sealed, err := codec.SealBatch([]byte("before"), 3, 9, batch)
+		encrypted, err := codec.SealBatch([]byte("before"), 3, 9, batch)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if string(sealed[:6]) != "before" {
+		if string(encrypted[:6]) != "before" {
 			t.Fatal("SealBatch changed dst")
 		}
-		sealed = sealed[6:]
-		if bytes.Contains(sealed, []byte("bbbb")) {
-			t.Fatalf("%d bytes: plaintext in the sealed batch", n)
+		encrypted = encrypted[6:]
+		if bytes.Contains(encrypted, []byte("bbbb")) {
+			t.Fatalf("%d bytes: plaintext in the encrypted batch", n)
 		}
-		if waste := len(sealed) - n - batchHeaderBytes - nonceBytes - tagBytes; n > 1000 && waste > n/4+batchLengthBytes {
+		if waste := len(encrypted) - n - batchHeaderBytes - nonceBytes - tagBytes; n > 1000 && waste > n/4+batchLengthBytes {
 			t.Errorf("%d bytes: %d bytes of padding", n, waste)
 		}
-		got, err := codec.OpenBatch([]byte("before"), 3, 9, sealed)
+		got, err := codec.OpenBatch([]byte("before"), 3, 9, encrypted)
 		if err != nil || string(got[:6]) != "before" || !bytes.Equal(got[6:], batch) {
 			t.Fatalf("%d bytes: OpenBatch = %d bytes, %v", n, len(got), err)
 		}
-		if _, err := codec.OpenBatch(nil, 4, 9, sealed); !errors.Is(err, ErrBatch) {
+		if _, err := codec.OpenBatch(nil, 4, 9, encrypted); !errors.Is(err, ErrBatch) {
 			t.Errorf("another group: %v", err)
 		}
-		if _, err := codec.OpenBatch(nil, 3, 10, sealed); !errors.Is(err, ErrBatch) {
+		if _, err := codec.OpenBatch(nil, 3, 10, encrypted); !errors.Is(err, ErrBatch) {
 			t.Errorf("another generation: %v", err)
 		}
-		sealed[len(sealed)-1] ^= 1
-		if _, err := codec.OpenBatch(nil, 3, 9, sealed); !errors.Is(err, ErrBatch) {
+		encrypted[len(encrypted)-1] ^= 1
+		if _, err := codec.OpenBatch(nil, 3, 9, encrypted); !errors.Is(err, ErrBatch) {
 			t.Errorf("a changed tag: %v", err)
 		}
 	}

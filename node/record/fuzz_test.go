@@ -90,19 +90,19 @@ func FuzzOpenBatch(f *testing.F) {
 	f.Add(unhex(f, strings.TrimSpace(string(text))))
 	f.Add([]byte{batchFormat})
 	codec, _ := newTestCodec(f, true)
-	f.Fuzz(func(t *testing.T, sealed []byte) {
-		if len(sealed) > 6 {
-			sealed[1], sealed[2], sealed[3], sealed[4], sealed[5] = 0, 1, 0, 0, 0
+	f.Fuzz(func(t *testing.T, encrypted []byte) {
+		if len(encrypted) > 6 {
+			encrypted[1], encrypted[2], encrypted[3], encrypted[4], encrypted[5] = 0, 1, 0, 0, 0
 		}
-		batch, err := codec.OpenBatch(nil, 3, 9, sealed)
+		batch, err := codec.OpenBatch(nil, 3, 9, encrypted)
 		if err != nil {
 			if !errors.Is(err, ErrBatch) && !errors.Is(err, keyring.ErrUnknownKey) {
 				t.Fatalf("OpenBatch: %v", err)
 			}
 			return
 		}
-		if batchHeaderBytes+nonceBytes+paddedBatchLen(len(batch))+tagBytes != len(sealed) {
-			t.Fatalf("%x opens, but would not be sealed like this", sealed)
+		if batchHeaderBytes+nonceBytes+paddedBatchLen(len(batch))+tagBytes != len(encrypted) {
+			t.Fatalf("%x opens, but would not be sealed like this", encrypted)
 		}
 	})
 }

@@ -14,7 +14,7 @@ type Opener struct {
 	codec *Codec
 	ad    additionalData
 
-	// keys is a cache, indexed by the low bits of the sealing number. One resolve meets the keys of all
+	// keys is a cache, indexed by the low bits of the subkey number. One resolve meets the keys of all
 	// nodes and their restarts. The directory assigns the numbers in order, so recent keys do not collide.
 	keys [16]openingKey
 }
@@ -117,9 +117,9 @@ func (r *Codec) inspect(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte
 	defer runtime.KeepAlive(aead)
 	o := r.Opener(f)
 	defer o.Close()
-	sealed, err := rec[n+nonceBytes:], ErrRecord
-	r.pads.with(len(sealed)-tagBytes, func(pad []byte) {
-		if _, failed := aead.Open(pad[:0], rec[n:n+nonceBytes], sealed, o.ad.of(rec[:n], &tok)); failed != nil {
+	encrypted, err := rec[n+nonceBytes:], ErrRecord
+	r.pads.with(len(encrypted)-tagBytes, func(pad []byte) {
+		if _, failed := aead.Open(pad[:0], rec[n:n+nonceBytes], encrypted, o.ad.of(rec[:n], &tok)); failed != nil {
 			return
 		}
 		if value, ok := unpad(pad); ok {

@@ -55,11 +55,11 @@ func (w *Rewrapper) Append(dst []byte, tok *cloakroom.Token, rec []byte) ([]byte
 	if _, err := io.ReadFull(w.codec.rand, nonce); err != nil {
 		return dst, fmt.Errorf("make nonce: %w", err)
 	}
-	sealed, err := rec[n+nonceBytes:], ErrRecord
-	w.codec.pads.with(len(sealed)-tagBytes, func(pad []byte) {
+	encrypted, err := rec[n+nonceBytes:], ErrRecord
+	w.codec.pads.with(len(encrypted)-tagBytes, func(pad []byte) {
 		for i, f := range w.fields {
 			w.ad.setField(f)
-			if _, failed := from.Open(pad[:0], rec[n:n+nonceBytes], sealed, w.ad.of(rec[:n], tok)); failed == nil {
+			if _, failed := from.Open(pad[:0], rec[n:n+nonceBytes], encrypted, w.ad.of(rec[:n], tok)); failed == nil {
 				copy(w.fields[1:], w.fields[:i])
 				w.fields[0] = f
 				dst, err = to.Seal(out, nonce, pad, w.ad.of(header, tok)), nil

@@ -133,14 +133,14 @@ func (r *Codec) slowCipher(key *SlowKey) (aead *securemem.AEAD, err error) {
 func (r *Codec) SealSlow(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, h Header, key *SlowKey, value []byte) ([]byte, error) {
 	size := SlowSize(len(value))
 	if size > MaxValueBytes {
-		return dst, fmt.Errorf("seal value of field %d: %w", f, cloakroom.ErrTooLarge)
+		return dst, fmt.Errorf("encrypt value of field %d: %w", f, cloakroom.ErrTooLarge)
 	}
 	aead, err := r.slowCipher(key)
 	if err != nil {
 		return dst, err
 	}
 	defer aead.Destroy()
-	return r.seal(dst, tok, f, h, size, func(pad []byte) error {
+	return r.encrypt(dst, tok, f, h, size, func(pad []byte) error {
 		binary.BigEndian.PutUint16(pad, uint16(size))
 		envelope := pad[lengthBytes:][:size]
 		copy(envelope, key.Header[:])
@@ -168,8 +168,8 @@ func (o *Opener) OpenSlow(envelope []byte, keys []SlowKey) ([]byte, error) {
 		return nil, err
 	}
 	defer aead.Destroy()
-	sealed := envelope[slowPrefix:]
-	plain, err := aead.Open(sealed[:0], envelope[len(h):slowPrefix], sealed, keys[i].Header[:])
+	encrypted := envelope[slowPrefix:]
+	plain, err := aead.Open(encrypted[:0], envelope[len(h):slowPrefix], encrypted, keys[i].Header[:])
 	if err != nil {
 		return nil, ErrRecord
 	}

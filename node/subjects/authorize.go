@@ -26,7 +26,7 @@ func (s *Service) authorizePerson(req *api.Request, call string, action policy.A
 	}
 	how.Level = req.Level
 	if err == nil {
-		how.Waits, err = s.opaque.OpenIndex(nil, req.Index)
+		how.Waits, err = s.opaque.DecryptIndex(nil, req.Index)
 	}
 	return entry, how, err
 }

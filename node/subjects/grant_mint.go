@@ -42,7 +42,7 @@ func (s *Service) MintGrant(ctx context.Context, req *api.Request, want *api.Gra
 	if want.Write {
 		granted.ID = g.People
 	}
-	granted.Grant, granted.Expires = g.Seal(s.keys.GrantCipher()), time.Unix(g.Expires(), 0)
+	granted.Grant, granted.Expires = g.Encrypt(s.keys.GrantCipher()), time.Unix(g.Expires(), 0)
 	return granted, nil
 }
 

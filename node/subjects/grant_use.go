@@ -30,7 +30,7 @@ func notGranted(what string) error {
 
 // OpenGrant returns the minter of a grant, with only the rights that the grant passes on.
 func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) {
-	g := access.OpenBrowserGrant(s.keys.GrantCipher(), text)
+	g := access.DecryptBrowserGrant(s.keys.GrantCipher(), text)
 	if g == nil {
 		return holder, errNoGrant
 	}

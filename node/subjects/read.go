@@ -227,7 +227,7 @@ func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action pol
 		}
 	}
 	r.entry.Fields, r.entry.Form = r.names, r.form.String()
-	r.waits, err = s.opaque.OpenIndex(r.waits[:0], req.Index)
+	r.waits, err = s.opaque.DecryptIndex(r.waits[:0], req.Index)
 	return err
 }
 
@@ -423,7 +423,7 @@ func (s *Service) readAliasTargets(ctx context.Context, r *read, req *api.Reques
 	var err error
 	securemem.Do(func() {
 		for j := range b.ids {
-			if b.ids[j], _, err = s.records.OpenPseudonym(*r.alias.tokens[j], r.alias.sealed[j]); err != nil {
+			if b.ids[j], _, err = s.records.OpenPseudonym(*r.alias.tokens[j], r.alias.encrypted[j]); err != nil {
 				return
 			}
 		}

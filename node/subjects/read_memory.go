@@ -192,17 +192,17 @@ func (b *read) position(i int) int {
 // aliases lists the ids of a read that are aliases in the caller's domains. Only ids without fields are
 // checked for being aliases, so other ids cost nothing extra.
 type aliases struct {
-	every  bool // this read is of alias targets, so the aliases' domains were already checked
-	at     []uint16
-	tokens []*cloakroom.Token
-	sealed [][]byte
+	every     bool // this read is of alias targets, so the aliases' domains were already checked
+	at        []uint16
+	tokens    []*cloakroom.Token
+	encrypted [][]byte
 }
 
-func (a *aliases) begin() { a.at, a.tokens, a.sealed = a.at[:0], a.tokens[:0], a.sealed[:0] }
+func (a *aliases) begin() { a.at, a.tokens, a.encrypted = a.at[:0], a.tokens[:0], a.encrypted[:0] }
 
 // add notes that the id in position i is an alias.
-func (a *aliases) add(i int, token *cloakroom.Token, sealed []byte) {
-	a.at, a.tokens, a.sealed = append(a.at, uint16(i)), append(a.tokens, token), append(a.sealed, sealed)
+func (a *aliases) add(i int, token *cloakroom.Token, encrypted []byte) {
+	a.at, a.tokens, a.encrypted = append(a.at, uint16(i)), append(a.tokens, token), append(a.encrypted, encrypted)
 }
 
 // position maps position i of the request to a position among the aliases and their targets.

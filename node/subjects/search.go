@@ -99,7 +99,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	defer s.reads.put(x.read)
 	x.read.caller, x.read.waits = r.caller, append(x.read.waits[:0], r.waits...)
 	x.read.fields = append(x.read.fields[:0], searched...)
-	c, err := s.openCursor(r, f, q)
+	c, err := s.decryptCursor(r, f, q)
 	if err != nil {
 		return api.Found{}, err
 	}
@@ -137,7 +137,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 		return api.Found{}, query.Unclear
 	}
 	if !x.Done() {
-		found.Cursor = s.sealCursor(&c)
+		found.Cursor = s.encryptCursor(&c)
 	}
 	return found, s.access.CheckView(r.caller.Rules, 0)
 }

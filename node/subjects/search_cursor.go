@@ -41,8 +41,8 @@ var (
 	errSearchCursor = problem.Malformed("cursor is not one that this cluster gave to this caller for this search")
 )
 
-// openCursor decrypts and verifies the cursor of q. If q has none, it returns a cursor at the beginning.
-func (s *Service) openCursor(r *read, f *access.Field, q *api.Search) (c searchCursor, err error) {
+// decryptCursor decrypts and verifies the cursor of q. If q has none, it returns a cursor at the beginning.
+func (s *Service) decryptCursor(r *read, f *access.Field, q *api.Search) (c searchCursor, err error) {
 	kind := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, uint16(f.Number)), uint16(r.domain))
 	if q.Contains {
 		kind = append(kind, 1)
@@ -65,7 +65,7 @@ func (s *Service) openCursor(r *read, f *access.Field, q *api.Search) (c searchC
 	if q.Cursor == nil {
 		return c, nil
 	}
-	plain := s.opaque.Open(opaqueSearch, q.Cursor)
+	plain := s.opaque.Decrypt(opaqueSearch, q.Cursor)
 	if len(plain) < searchCursorBytes || (len(plain) > searchCursorBytes) != (q.Order != 0) ||
 		subtle.ConstantTimeCompare(plain[1:17], c.binding[:]) != 1 {
 		return c, errSearchCursor
@@ -73,12 +73,12 @@ func (s *Service) openCursor(r *read, f *access.Field, q *api.Search) (c searchC
 	c.incomplete = plain[0] == 2
 	c.after = store.Position{Shard: cloakroom.ShardID(binary.BigEndian.Uint16(plain[17:])), Token: cloakroom.Token(plain[19:])}
 	if q.Order != 0 {
-		c.row = &scan.Row{Shard: c.after.Shard, Token: c.after.Token, Sealed: plain[searchCursorBytes:]}
+		c.row = &scan.Row{Shard: c.after.Shard, Token: c.after.Token, Encrypted: plain[searchCursorBytes:]}
 	}
 	return c, nil
 }
 
-func (s *Service) sealCursor(c *searchCursor) []byte {
+func (s *Service) encryptCursor(c *searchCursor) []byte {
 	text := append(make([]byte, opaque.TagBytes, opaque.TagBytes+searchCursorBytes), 1)
 	if c.incomplete {
 		text[opaque.TagBytes] = 2
@@ -86,7 +86,7 @@ func (s *Service) sealCursor(c *searchCursor) []byte {
 	text = binary.BigEndian.AppendUint16(append(text, c.binding[:]...), uint16(c.after.Shard))
 	text = append(text, c.after.Token[:]...)
 	if c.row != nil {
-		text = append(text, c.row.Sealed...)
+		text = append(text, c.row.Encrypted...)
 	}
-	return s.opaque.Seal(nil, opaqueSearch, text)
+	return s.opaque.Encrypt(nil, opaqueSearch, text)
 }

@@ -29,8 +29,8 @@ func TestTheGoldenSearchCursor(t *testing.T) {
 	s, field := &Service{keys: keys, opaque: opaque.Codec{Keys: keys}}, &access.Field{}
 	field.Number = 3
 	r := &read{caller: &access.Caller{Principal: "web"}, domain: 2}
-	c, err := s.openCursor(r, field, &api.Search{Text: []byte("ada"), Contains: true, Cursor: golden})
-	if err != nil || !c.incomplete || c.after != (store.Position{Shard: 5, Token: cloakroom.Token{7}}) || string(s.sealCursor(&c)) != string(golden) {
+	c, err := s.decryptCursor(r, field, &api.Search{Text: []byte("ada"), Contains: true, Cursor: golden})
+	if err != nil || !c.incomplete || c.after != (store.Position{Shard: 5, Token: cloakroom.Token{7}}) || string(s.encryptCursor(&c)) != string(golden) {
 		t.Errorf("got %+v, %v", c, err)
 	}
 }

@@ -193,11 +193,11 @@ func bindCommand(subject cloakroom.Token, head *command.SubjectRecord, epoch uin
 
 // proposeReference proposes a command that puts a reference under a handle.
 func (s *Service) proposeReference(ctx context.Context, c command.Command, handle cloakroom.Token, ref record.Reference) (result command.Result, at cloakroom.Index, err error) {
-	sealed := make([]byte, 0, command.MaxLinkRecordBytes)
-	securemem.Do(func() { sealed, err = s.records.SealReference(sealed, handle, ref) })
+	encrypted := make([]byte, 0, command.MaxLinkRecordBytes)
+	securemem.Do(func() { encrypted, err = s.records.SealReference(encrypted, handle, ref) })
 	if err != nil {
 		return result, at, err
 	}
-	c.Links = []command.Link{{Kind: command.Handle, Token: handle, Record: sealed}}
+	c.Links = []command.Link{{Kind: command.Handle, Token: handle, Record: encrypted}}
 	return s.store.ProposeOne(ctx, s.records.HandleSlot(handle), c)
 }

@@ -14,13 +14,13 @@ import (
 )
 
 // These caches are immutable maps behind atomic pointers, so readers never wait. A writer copies
-// the map, which happens only for a new field or a new sealing key.
+// the map, which happens only for a new field or a new subkey.
 type (
 	ciphers  map[cloakroom.FieldNumber]*securemem.Block
 	keyCache map[uint64]*cachedKey
 )
 
-// cachedKey is the cipher of one sealing key, cached for decryption.
+// cachedKey is the cipher of one subkey, cached for decryption.
 type cachedKey struct {
 	aead *securemem.AEAD
 	used atomic.Bool // used since evict last passed over it
@@ -98,13 +98,13 @@ func (k *Keyring) buildTokenCipher(f cloakroom.FieldNumber) (block *securemem.Bl
 	return block, nil
 }
 
-// Opening returns the cipher that decrypts messages of an epoch and a sealing number, or
+// Opening returns the cipher that decrypts messages of an epoch and a subkey number, or
 // [ErrUnknownKey]. It takes no lock if the cipher is cached, and otherwise derives it.
 //
 // The cipher stays usable as long as the caller refers to it, even if the keyring evicts it. Call
 // runtime.KeepAlive after its last use.
 func (k *Keyring) Opening(e cloakroom.Epoch, n cloakroom.SealingNumber) (*securemem.AEAD, error) {
-	if o := (*k.openings.Load())[sealingID(e, n)]; o != nil {
+	if o := (*k.openings.Load())[subkeyID(e, n)]; o != nil {
 		if !o.used.Load() { // avoids writing to a shared cache line on every call
 			o.used.Store(true)
 		}
@@ -112,25 +112,25 @@ func (k *Keyring) Opening(e cloakroom.Epoch, n cloakroom.SealingNumber) (*secure
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	a, err := k.buildSealingKey(e, n)
+	a, err := k.buildSubkey(e, n)
 	if err != nil {
 		return nil, fmt.Errorf("open under epoch %d, number %d: %w", e, n, err)
 	}
 	return a, nil
 }
 
-func sealingID(e cloakroom.Epoch, n cloakroom.SealingNumber) uint64 {
+func subkeyID(e cloakroom.Epoch, n cloakroom.SealingNumber) uint64 {
 	return uint64(e)<<32 | uint64(n)
 }
 
-// buildSealingKey returns the cipher of a sealing key, which it derives and caches if necessary.
+// buildSubkey returns the cipher of a subkey, which it derives and caches if necessary.
 // k.mu is held.
-func (k *Keyring) buildSealingKey(e cloakroom.Epoch, n cloakroom.SealingNumber) (aead *securemem.AEAD, err error) {
+func (k *Keyring) buildSubkey(e cloakroom.Epoch, n cloakroom.SealingNumber) (aead *securemem.AEAD, err error) {
 	if k.closed {
 		return nil, ErrClosed
 	}
 	old := *k.openings.Load()
-	if o := old[sealingID(e, n)]; o != nil {
+	if o := old[subkeyID(e, n)]; o != nil {
 		return o.aead, nil
 	}
 	parent := cmp.Or(k.ring.Load().find(dataKey, uint32(e)), k.retired.find(dataKey, uint32(e)))
@@ -150,16 +150,16 @@ func (k *Keyring) buildSealingKey(e cloakroom.Epoch, n cloakroom.SealingNumber) 
 	if err != nil {
 		return nil, err
 	}
-	next[sealingID(e, n)] = &cachedKey{aead: aead}
+	next[subkeyID(e, n)] = &cachedKey{aead: aead}
 	k.openings.Store(&next)
 	return aead, nil
 }
 
 // evict removes one key that has not been used since the last pass, or an arbitrary key if all have
-// (second chance). It spares the current sealing key. Readers may still hold the cipher and are not
+// (second chance). It spares the current subkey. Readers may still hold the cipher and are not
 // counted, so a finalizer destroys it.
 func (k *Keyring) evict(from keyCache) {
-	current := k.sealing.Load()
+	current := k.subkey.Load()
 	var victim uint64
 	for id, o := range from {
 		if current != nil && o.aead == current.aead {

@@ -28,18 +28,18 @@ import (
 // cluster id (16) ‖ group (4) ‖ generation (4). Plaintext: length (4) ‖ entry ‖
 // zeros up to c.
 //
-// The directory assigns sealing numbers, so its own entries cannot depend on one. They use one key
+// The directory assigns subkey numbers, so its own entries cannot depend on one. They use one key
 // per epoch, and XChaCha20 because its random nonces are safe for any number of messages.
 const (
-	entryFormat      = 1
-	entryHeaderBytes = 1 + 2
-	entrySealedAt    = entryHeaderBytes + securemem.NonceXBytes
-	entryLengthBytes = 4
-	entryPadding     = 256
-	entryPurpose     = "directory-log"
+	entryFormat       = 1
+	entryHeaderBytes  = 1 + 2
+	entryCiphertextAt = entryHeaderBytes + securemem.NonceXBytes
+	entryLengthBytes  = 4
+	entryPadding      = 256
+	entryPurpose      = "directory-log"
 
-	// maxSealedEntry bounds an encrypted entry.
-	maxSealedEntry = entrySealedAt + (entryLengthBytes+cloakroom.MaxEntryBytes+entryPadding-1)/entryPadding*entryPadding + securemem.TagBytes
+	// maxEncryptedEntry bounds an encrypted entry.
+	maxEncryptedEntry = entryCiphertextAt + (entryLengthBytes+cloakroom.MaxEntryBytes+entryPadding-1)/entryPadding*entryPadding + securemem.TagBytes
 )
 
 // ErrDirectoryEntry is the error for any entry of the directory's log that is damaged or belongs
@@ -53,24 +53,24 @@ type directoryCiphers map[cloakroom.Epoch]*securemem.AEAD
 // active epoch, and appends the result to dst.
 func (k *Keyring) SealDirectory(dst []byte, group, generation uint32, entry []byte) ([]byte, error) {
 	if len(entry) > cloakroom.MaxEntryBytes {
-		return dst, fmt.Errorf("seal directory entry: %w", cloakroom.ErrTooLarge)
+		return dst, fmt.Errorf("encrypt directory entry: %w", cloakroom.ErrTooLarge)
 	}
 	epoch := cloakroom.Epoch(k.ring.Load().active(dataKey).number)
 	aead, err := k.directoryCipher(epoch)
 	if err != nil {
-		return dst, fmt.Errorf("seal directory entry: %w", err)
+		return dst, fmt.Errorf("encrypt directory entry: %w", err)
 	}
 	defer runtime.KeepAlive(aead) // see evictEpoch
 	start := len(dst)
 	padded := (entryLengthBytes + len(entry) + entryPadding - 1) / entryPadding * entryPadding
-	dst = slices.Grow(dst, entrySealedAt+padded+securemem.TagBytes)
+	dst = slices.Grow(dst, entryCiphertextAt+padded+securemem.TagBytes)
 	dst = append(dst, entryFormat)
 	dst = binary.BigEndian.AppendUint16(dst, uint16(epoch))
 	nonce := dst[len(dst) : len(dst)+securemem.NonceXBytes]
 	if _, err := io.ReadFull(k.cfg.Rand, nonce); err != nil {
 		return dst[:start], fmt.Errorf("make nonce: %w", err)
 	}
-	dst = dst[:start+entrySealedAt]
+	dst = dst[:start+entryCiphertextAt]
 	plain := dst[len(dst) : len(dst)+padded]
 	clear(plain)
 	binary.BigEndian.PutUint32(plain, uint32(len(entry)))
@@ -81,19 +81,19 @@ func (k *Keyring) SealDirectory(dst []byte, group, generation uint32, entry []by
 
 // OpenDirectory decrypts an entry of this group and generation and appends it to dst. It returns
 // [ErrUnknownKey] if the keyring lacks the entry's epoch, and [ErrDirectoryEntry] for a bad entry.
-func (k *Keyring) OpenDirectory(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
-	padded := len(sealed) - entrySealedAt - securemem.TagBytes
-	if padded < entryPadding || padded%entryPadding != 0 || len(sealed) > maxSealedEntry || sealed[0] != entryFormat {
+func (k *Keyring) OpenDirectory(dst []byte, group, generation uint32, encrypted []byte) ([]byte, error) {
+	padded := len(encrypted) - entryCiphertextAt - securemem.TagBytes
+	if padded < entryPadding || padded%entryPadding != 0 || len(encrypted) > maxEncryptedEntry || encrypted[0] != entryFormat {
 		return dst, ErrDirectoryEntry
 	}
-	aead, err := k.directoryCipher(cloakroom.Epoch(binary.BigEndian.Uint16(sealed[1:])))
+	aead, err := k.directoryCipher(cloakroom.Epoch(binary.BigEndian.Uint16(encrypted[1:])))
 	if err != nil {
 		return dst, fmt.Errorf("open directory entry: %w", err)
 	}
 	defer runtime.KeepAlive(aead) // see evictEpoch
 	start := len(dst)
-	nonce, ad := sealed[entryHeaderBytes:entrySealedAt], k.entryAD(sealed[:entryHeaderBytes], group, generation)
-	plain, err := aead.Open(slices.Grow(dst, padded), nonce, sealed[entrySealedAt:], ad)
+	nonce, ad := encrypted[entryHeaderBytes:entryCiphertextAt], k.entryAD(encrypted[:entryHeaderBytes], group, generation)
+	plain, err := aead.Open(slices.Grow(dst, padded), nonce, encrypted[entryCiphertextAt:], ad)
 	if err != nil {
 		return dst, ErrDirectoryEntry
 	}

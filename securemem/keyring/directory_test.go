@@ -25,30 +25,30 @@ var goldenEntry = []byte("an entry of the directory's log")
 // sealGolden seals it under the keys 00…, with the nonce e0….
 func sealGolden(t testing.TB) (*Keyring, []byte) {
 	k := newTestKeyring(t, testConfig(t))
-	sealed, err := k.SealDirectory([]byte("dst"), 0, 3, goldenEntry)
+	encrypted, err := k.SealDirectory([]byte("dst"), 0, 3, goldenEntry)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.HasPrefix(sealed, []byte("dst")) {
-		t.Fatalf("%q does not begin with what was there", sealed[:3])
+	if !bytes.HasPrefix(encrypted, []byte("dst")) {
+		t.Fatalf("%q does not begin with what was there", encrypted[:3])
 	}
-	return k, sealed[3:]
+	return k, encrypted[3:]
 }
 
 func TestDirectoryEntryFormat1(t *testing.T) {
-	k, sealed := sealGolden(t)
+	k, encrypted := sealGolden(t)
 	if *update {
-		if err := os.WriteFile(entryGolden, []byte(hexLines(sealed)), 0o644); err != nil {
+		if err := os.WriteFile(entryGolden, []byte(hexLines(encrypted)), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		writeSeed(t, "FuzzOpenDirectory", "golden", sealed)
-		writeSeed(t, "FuzzOpenDirectory", "cut", sealed[:100])
-		writeSeed(t, "FuzzOpenDirectory", "other-epoch", append([]byte{1, 0, 9}, sealed[3:]...))
+		writeSeed(t, "FuzzOpenDirectory", "golden", encrypted)
+		writeSeed(t, "FuzzOpenDirectory", "cut", encrypted[:100])
+		writeSeed(t, "FuzzOpenDirectory", "other-epoch", append([]byte{1, 0, 9}, encrypted[3:]...))
 	}
-	if want := readHex(t, entryGolden); !bytes.Equal(sealed, want) {
-		t.Errorf("the format changed:\n got %x\nwant %x", sealed, want)
+	if want := readHex(t, entryGolden); !bytes.Equal(encrypted, want) {
+		t.Errorf("the format changed:\n got %x\nwant %x", encrypted, want)
 	}
-	opened, err := k.OpenDirectory([]byte("dst"), 0, 3, sealed)
+	opened, err := k.OpenDirectory([]byte("dst"), 0, 3, encrypted)
 	if err != nil || string(opened) != "dst"+string(goldenEntry) {
 		t.Errorf("OpenDirectory = %q, %v", opened, err)
 	}
@@ -56,7 +56,7 @@ func TestDirectoryEntryFormat1(t *testing.T) {
 
 // The test builds the same entry with the libraries alone.
 func TestDirectoryEntryIsXChaCha20Poly1305(t *testing.T) {
-	_, sealed := sealGolden(t)
+	_, encrypted := sealGolden(t)
 	data := make([]byte, 32)
 	for i := range data {
 		data[i] = byte(32 + i)
@@ -69,10 +69,10 @@ func TestDirectoryEntryIsXChaCha20Poly1305(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ad := append([]byte("cloakroom/v1/directory-log\x00"), sealed[:3]...)
+	ad := append([]byte("cloakroom/v1/directory-log\x00"), encrypted[:3]...)
 	ad = append(ad, testCluster[:]...)
 	ad = append(ad, 0, 0, 0, 0, 0, 0, 0, 3)
-	plain, err := aead.Open(nil, sealed[3:27], sealed[27:], ad)
+	plain, err := aead.Open(nil, encrypted[3:27], encrypted[27:], ad)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,27 +84,27 @@ func TestDirectoryEntryIsXChaCha20Poly1305(t *testing.T) {
 func allZero(b []byte) bool { return len(bytes.Trim(b, "\x00")) == 0 }
 
 func TestDirectoryEntryRefuses(t *testing.T) {
-	k, sealed := sealGolden(t)
-	for i := range sealed {
-		bad := bytes.Clone(sealed)
+	k, encrypted := sealGolden(t)
+	for i := range encrypted {
+		bad := bytes.Clone(encrypted)
 		bad[i] ^= 0x10
 		if _, err := k.OpenDirectory(nil, 0, 3, bad); !errors.Is(err, ErrDirectoryEntry) && !errors.Is(err, ErrUnknownKey) {
 			t.Fatalf("byte %d changed: %v", i, err)
 		}
 	}
-	for n := range len(sealed) {
-		if _, err := k.OpenDirectory(nil, 0, 3, sealed[:n]); !errors.Is(err, ErrDirectoryEntry) {
+	for n := range len(encrypted) {
+		if _, err := k.OpenDirectory(nil, 0, 3, encrypted[:n]); !errors.Is(err, ErrDirectoryEntry) {
 			t.Fatalf("cut at %d: %v", n, err)
 		}
 	}
 	for name, at := range map[string][2]uint32{"group": {1, 3}, "generation": {0, 4}} {
-		if dst, err := k.OpenDirectory([]byte("x"), at[0], at[1], sealed); !errors.Is(err, ErrDirectoryEntry) || string(dst) != "x" {
+		if dst, err := k.OpenDirectory([]byte("x"), at[0], at[1], encrypted); !errors.Is(err, ErrDirectoryEntry) || string(dst) != "x" {
 			t.Errorf("other %s: %q, %v", name, dst, err)
 		}
 	}
 	cfg := testConfig(t)
 	cfg.Cluster[0] ^= 1
-	if _, err := newTestKeyring(t, cfg).OpenDirectory(nil, 0, 3, sealed); !errors.Is(err, ErrDirectoryEntry) {
+	if _, err := newTestKeyring(t, cfg).OpenDirectory(nil, 0, 3, encrypted); !errors.Is(err, ErrDirectoryEntry) {
 		t.Errorf("other cluster: %v", err)
 	}
 	if _, err := k.SealDirectory(nil, 0, 3, make([]byte, cloakroom.MaxEntryBytes+1)); !errors.Is(err, cloakroom.ErrTooLarge) {
@@ -122,14 +122,14 @@ func TestDirectoryEntryPadding(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	for n, want := range map[int]int{0: 256, 1: 256, 252: 256, 253: 512, 508: 512, 509: 768, cloakroom.MaxEntryBytes: cloakroom.MaxEntryBytes + 256} {
 		entry := bytes.Repeat([]byte{7}, n)
-		sealed, err := k.SealDirectory(nil, 1, 1, entry)
+		encrypted, err := k.SealDirectory(nil, 1, 1, entry)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := len(sealed) - 27 - 16; got != want {
+		if got := len(encrypted) - 27 - 16; got != want {
 			t.Errorf("%d bytes are %d sealed, want %d", n, got, want)
 		}
-		if back, err := k.OpenDirectory(nil, 1, 1, sealed); err != nil || !bytes.Equal(back, entry) {
+		if back, err := k.OpenDirectory(nil, 1, 1, encrypted); err != nil || !bytes.Equal(back, entry) {
 			t.Errorf("%d bytes: %v", n, err)
 		}
 	}
@@ -160,8 +160,8 @@ func TestDirectoryEntriesOfOldEpochsOpen(t *testing.T) {
 	}
 	defer other.Close()
 	for _, holder := range []*Keyring{k, other} {
-		for want, sealed := range map[string][]byte{"old": old, "new": recent} {
-			if got, err := holder.OpenDirectory(nil, 0, 1, sealed); err != nil || string(got) != want {
+		for want, encrypted := range map[string][]byte{"old": old, "new": recent} {
+			if got, err := holder.OpenDirectory(nil, 0, 1, encrypted); err != nil || string(got) != want {
 				t.Errorf("got %q, %v, want %s", got, err, want)
 			}
 		}
@@ -175,7 +175,7 @@ func TestDirectoryEntriesOfOldEpochsOpen(t *testing.T) {
 // What XChaCha20 derives for each message stays on the stack, which is wiped.
 func TestDirectoryCipherAllocatesNothing(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
-	sealed, err := k.SealDirectory(nil, 0, 1, goldenEntry)
+	encrypted, err := k.SealDirectory(nil, 0, 1, goldenEntry)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -184,15 +184,15 @@ func TestDirectoryCipherAllocatesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	nonce, buf := make([]byte, securemem.NonceXBytes), make([]byte, 0, 1<<10)
-	if n := testing.AllocsPerRun(100, func() { aead.Seal(buf, nonce, sealed, nil) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { aead.Seal(buf, nonce, encrypted, nil) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
 
 func FuzzOpenDirectory(f *testing.F) {
 	k, _ := sealGolden(f)
-	f.Fuzz(func(t *testing.T, sealed []byte) {
-		opened, err := k.OpenDirectory(nil, 0, 3, sealed)
+	f.Fuzz(func(t *testing.T, encrypted []byte) {
+		opened, err := k.OpenDirectory(nil, 0, 3, encrypted)
 		if err == nil && len(opened) > cloakroom.MaxEntryBytes {
 			t.Errorf("opened %d bytes", len(opened))
 		}

@@ -7,7 +7,7 @@
 // the recovery recipient. Each version of a keyring holds the hash of the previous one.
 //
 // To encrypt, call [Keyring.Sealing]. It returns a cipher with its epoch (which data key) and its
-// sealing number (which key derived from the data key). Store both numbers with the message, and pass
+// subkey number (which key derived from the data key). Store both numbers with the message, and pass
 // them to [Keyring.Opening] to decrypt it.
 //
 // [Keyring.Stage], [Keyring.Switch] and [Keyring.Retire] rotate the data key. The active epoch is the
@@ -27,7 +27,7 @@
 //	├── log key               signs the checksums of Raft logs
 //	└── audit and actor keys  one each per month: hide people and actors in the audit log
 //	data key                  one per epoch
-//	├── sealing key           one per sealing number: encrypts messages
+//	├── subkey                one per subkey number: encrypts messages
 //	└── directory key         encrypts the directory's log
 //	request key               keys the MACs of requests
 //	└── browser grant keys    one encrypts grants, and one hashes their subjects

@@ -247,11 +247,11 @@ func useFile(t *testing.T, cfg Config, k *Keyring) {
 // useDirectory seals and opens entries of the directory's log.
 func useDirectory(t *testing.T, k *Keyring) {
 	for range 100 {
-		sealed, err := k.SealDirectory(nil, 0, 1, []byte("entry"))
+		encrypted, err := k.SealDirectory(nil, 0, 1, []byte("entry"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := k.OpenDirectory(nil, 0, 1, sealed); err != nil {
+		if _, err := k.OpenDirectory(nil, 0, 1, encrypted); err != nil {
 			t.Fatal(err)
 		}
 	}

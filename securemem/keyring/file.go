@@ -71,36 +71,36 @@ func (k *Keyring) SealFile(public recovery.Public) ([]byte, error) {
 		err = public.Check()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("seal keyring file: %w", err)
+		return nil, fmt.Errorf("encrypt keyring file: %w", err)
 	}
 	k.mu.Lock() // keeps Close from wiping the keys
 	defer k.mu.Unlock()
 	if k.closed {
-		return nil, fmt.Errorf("seal keyring file: %w", ErrClosed)
+		return nil, fmt.Errorf("encrypt keyring file: %w", ErrClosed)
 	}
 	r := k.ring.Load()
 	blob, err := r.encode(k.cfg)
 	if err != nil {
-		return nil, fmt.Errorf("seal keyring file: %w", err)
+		return nil, fmt.Errorf("encrypt keyring file: %w", err)
 	}
 	defer collector.Soon()
 	defer blob.Destroy()
 	header := FileHeader{Format: fileFormat, Cluster: k.cfg.Cluster, Version: r.version, Hash: r.hash, Recovery: public}
 	file, err := header.line()
 	if err != nil {
-		return nil, fmt.Errorf("seal keyring file: %w", err)
+		return nil, fmt.Errorf("encrypt keyring file: %w", err)
 	}
 	sum, out := sha256.Sum256(file), bytes.NewBuffer(file)
 	out.Grow(MaxFileBytes) // so that the buffer does not grow inside securemem.Do
-	blob.Use(func(blob []byte) { err = sealAge(out, recipient, sum[:], blob) })
+	blob.Use(func(blob []byte) { err = encryptAge(out, recipient, sum[:], blob) })
 	if err != nil {
-		return nil, fmt.Errorf("seal keyring file: %w", err)
+		return nil, fmt.Errorf("encrypt keyring file: %w", err)
 	}
 	return bytes.Clone(out.Bytes()), nil
 }
 
-// sealAge encrypts parts into one age file. It is called inside securemem.Do.
-func sealAge(out io.Writer, to age.Recipient, parts ...[]byte) error {
+// encryptAge encrypts parts into one age file. It is called inside securemem.Do.
+func encryptAge(out io.Writer, to age.Recipient, parts ...[]byte) error {
 	w, err := age.Encrypt(out, to)
 	if err != nil {
 		return err
@@ -194,7 +194,7 @@ func OpenFile(cfg Config, file []byte, identity age.Identity) (*Keyring, FileHea
 func openAge(buf, file []byte, header [32]byte, identity age.Identity) ([]byte, error) {
 	stream, err := age.Decrypt(bytes.NewReader(file), identity)
 	if errors.Is(err, age.ErrIncorrectIdentity) {
-		return nil, errors.New("it is sealed to somebody else")
+		return nil, errors.New("it is encrypted to somebody else")
 	}
 	if err != nil { // not wrapped, because age's error quotes its input
 		return nil, ErrFile

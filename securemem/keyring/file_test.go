@@ -160,7 +160,7 @@ func TestOpenFileChecksTheBlobAgainstTheHeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		sum, file := sha256.Sum256(line), bytes.NewBuffer(line)
-		if err := sealAge(file, to, sum[:], encoded(t, k)); err != nil {
+		if err := encryptAge(file, to, sum[:], encoded(t, k)); err != nil {
 			t.Fatal(err)
 		}
 		back, _, err := OpenFile(testConfig(t), file.Bytes(), id)

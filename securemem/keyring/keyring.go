@@ -31,16 +31,16 @@ type Config struct {
 	// wait for it, so it must not call Sealing. Decryption continues meanwhile.
 	NextSealingNumber func() (cloakroom.SealingNumber, error)
 
-	// maxSeals and maxOpenings are limits that tests lower.
-	maxSeals    uint64
+	// maxMessages and maxOpenings are limits that tests lower.
+	maxMessages uint64
 	maxOpenings int
 }
 
 const (
-	// maxSeals is how many messages one sealing key encrypts. The chance that two random 96-bit
+	// maxMessages is how many messages one subkey encrypts. The chance that two random 96-bit
 	// nonces are equal is then below 2^-35.
-	maxSeals = 1 << 31
-	// maxOpenings bounds the sealing keys that are cached for decryption. A cluster uses only a few
+	maxMessages = 1 << 31
+	// maxOpenings bounds the subkeys that are cached for decryption. A cluster uses only a few
 	// at a time. 256 keys take up to 288 KiB of key memory.
 	maxOpenings = 256
 	// maxTokenCiphers bounds the token ciphers: a schema's fields, the subject
@@ -61,8 +61,8 @@ type Keyring struct {
 	ring     atomic.Pointer[ring]             // the current version
 	slot     *securemem.Block                 // slot cipher, built up front
 	tokens   atomic.Pointer[ciphers]          // token ciphers built so far
-	openings atomic.Pointer[keyCache]         // sealing keys cached for decryption
-	sealing  atomic.Pointer[sealingKey]       // the current key for encryption; nil at first
+	openings atomic.Pointer[keyCache]         // subkeys cached for decryption
+	subkey   atomic.Pointer[subkey]           // the current key for encryption; nil at first
 	entries  atomic.Pointer[directoryCiphers] // ciphers of the directory's log
 	request  *mac                             // MAC under the newest request key
 	creds    *mac                             // MAC under the newest credential key
@@ -73,7 +73,7 @@ type Keyring struct {
 	grants   *securemem.AEAD                  // encrypts browser grants, built up front
 	grantIDs *securemem.Block                 // hashes the subjects of browser grants, built up front
 
-	// numberMu is held while a sealing number is fetched. That can be slow, so it is not done under
+	// numberMu is held while a subkey number is fetched. That can be slow, so it is not done under
 	// mu, which decryption may need. Lock numberMu before mu.
 	numberMu wait.Mutex
 
@@ -92,8 +92,8 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	if cfg.maxSeals == 0 {
-		cfg.maxSeals = maxSeals
+	if cfg.maxMessages == 0 {
+		cfg.maxMessages = maxMessages
 	}
 	if cfg.maxOpenings == 0 {
 		cfg.maxOpenings = maxOpenings
@@ -106,7 +106,7 @@ func (cfg Config) withDefaults() (Config, error) {
 		faults = append(faults, errors.New("no cluster id given"))
 	}
 	if cfg.NextSealingNumber == nil {
-		faults = append(faults, errors.New("no source of sealing numbers given"))
+		faults = append(faults, errors.New("no source of subkey numbers given"))
 	}
 	return cfg, errors.Join(faults...)
 }
@@ -199,7 +199,7 @@ func (k *Keyring) Close() {
 		return
 	}
 	k.closed = true
-	k.sealing.Store(nil)
+	k.subkey.Store(nil)
 	k.destroyCiphers()
 	k.ring.Load().destroy()
 	k.retired.destroy()

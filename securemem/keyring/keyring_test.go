@@ -86,7 +86,7 @@ func TestConfigReportsEveryFault(t *testing.T) {
 	if err == nil {
 		t.Fatal("New of nothing succeeded")
 	}
-	for _, want := range []string{"memory", "cluster id", "sealing numbers"} {
+	for _, want := range []string{"memory", "cluster id", "subkey numbers"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("New = %q, does not mention %s", err, want)
 		}
@@ -159,7 +159,7 @@ func TestDerivationsAreHKDF(t *testing.T) {
 	}
 	nonce := make([]byte, 12)
 	if got, want := aead.Seal(nil, nonce, in, nil), gcm.Seal(nil, nonce, in, nil); !bytes.Equal(got, want) {
-		t.Errorf("sealing key: got %x, want %x", got, want)
+		t.Errorf("subkey: got %x, want %x", got, want)
 	}
 }
 
@@ -191,7 +191,7 @@ func TestTokenCipherIsBuiltOnce(t *testing.T) {
 
 func TestSealingTakesTheNextNumberWhenUsedUp(t *testing.T) {
 	cfg := testConfig(t)
-	cfg.maxSeals = 10
+	cfg.maxMessages = 10
 	k := newTestKeyring(t, cfg)
 	for _, c := range []struct {
 		n    int
@@ -214,7 +214,7 @@ func TestSealingTakesTheNextNumberWhenUsedUp(t *testing.T) {
 
 func TestSealingRefusesAReusedNumber(t *testing.T) {
 	cfg := testConfig(t)
-	cfg.maxSeals = 1
+	cfg.maxMessages = 1
 	cfg.NextSealingNumber = func() (cloakroom.SealingNumber, error) { return 7, nil }
 	k := newTestKeyring(t, cfg)
 	if _, _, _, err := k.Sealing(1); err != nil {
@@ -265,7 +265,7 @@ func TestRotateChainsVersionsAndKeepsOldKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sealed := old.Seal(nil, make([]byte, 12), []byte("sealed before"), nil)
+	encrypted := old.Seal(nil, make([]byte, 12), []byte("sealed before"), nil)
 	before := k.Hash()
 	if err := k.Rotate(); err != nil {
 		t.Fatal(err)
@@ -287,7 +287,7 @@ func TestRotateChainsVersionsAndKeepsOldKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := a.Open(nil, make([]byte, 12), sealed, nil); err != nil || string(got) != "sealed before" {
+	if got, err := a.Open(nil, make([]byte, 12), encrypted, nil); err != nil || string(got) != "sealed before" {
 		t.Errorf("Open under the old epoch = %q, %v", got, err)
 	}
 	for _, e := range []cloakroom.Epoch{0, 3} {
@@ -307,12 +307,12 @@ func TestEvictedCipherWorksUntilReleased(t *testing.T) {
 		t.Fatal(err)
 	}
 	nonce := make([]byte, 12)
-	sealed := held.Seal(nil, nonce, []byte("text"), nil)
+	encrypted := held.Seal(nil, nonce, []byte("text"), nil)
 	for n := range cloakroom.SealingNumber(20) { // each ends with two collections
 		if _, err := k.Opening(1, n); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := held.Open(nil, nonce, sealed, nil); err != nil || string(got) != "text" {
+		if got, err := held.Open(nil, nonce, encrypted, nil); err != nil || string(got) != "text" {
 			t.Fatalf("after %d others: %q, %v", n, got, err)
 		}
 	}
@@ -326,7 +326,7 @@ func TestEvictedCipherWorksUntilReleased(t *testing.T) {
 	if again == held {
 		t.Error("the cipher was not dropped: the test shows nothing")
 	}
-	if got, err := again.Open(nil, nonce, sealed, nil); err != nil || string(got) != "text" {
+	if got, err := again.Open(nil, nonce, encrypted, nil); err != nil || string(got) != "text" {
 		t.Errorf("derived anew: %q, %v", got, err)
 	}
 	runtime.KeepAlive(held)

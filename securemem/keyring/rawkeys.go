@@ -19,7 +19,7 @@ type RawKey struct {
 
 // RawKeysForTest lists the raw keys: those of the ring, the keys that Ed25519 and X-Wing expand from
 // their seeds, the API CA, slot, source, member and log keys, and the cached token, directory and
-// sealing keys. It exists only in builds with the tag dumptest.
+// subkeys. It exists only in builds with the tag dumptest.
 func (k *Keyring) RawKeysForTest() []RawKey {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -72,7 +72,7 @@ func (k *Keyring) RawKeysForTest() []RawKey {
 	}
 	for id := range *k.openings.Load() {
 		epoch, n := uint32(id>>32), uint32(id)
-		derived(fmt.Sprintf("sealing key %d of epoch %d", n, epoch), cmp.Or(r.find(dataKey, epoch), k.retired.find(dataKey, epoch)), "sealing",
+		derived(fmt.Sprintf("subkey %d of epoch %d", n, epoch), cmp.Or(r.find(dataKey, epoch), k.retired.find(dataKey, epoch)), "sealing",
 			byte(n>>24), byte(n>>16), byte(n>>8), byte(n))
 	}
 	collector.Run()

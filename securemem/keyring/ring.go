@@ -18,7 +18,7 @@ type purpose uint8
 
 const (
 	indexKey       purpose = 1 // parent of the token, slot and source keys, and of the pepper
-	dataKey        purpose = 2 // parent of the sealing keys of an epoch
+	dataKey        purpose = 2 // parent of the subkeys of an epoch
 	credentialKey  purpose = 3
 	requestKey     purpose = 4
 	signingKey     purpose = 5  // an Ed25519 seed

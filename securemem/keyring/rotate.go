@@ -176,7 +176,7 @@ func (k *Keyring) change(what string, next func(old *ring) (*ring, error)) error
 	r.computePublicKeys()
 	k.ring.Store(r)
 	if r.active(dataKey) != old.active(dataKey) {
-		k.sealing.Store(nil)
+		k.subkey.Store(nil)
 	}
 	for _, e := range old.entries {
 		now := r.find(e.purpose, e.number)

@@ -34,7 +34,7 @@ type Client struct {
 func New(lo *local.Node, gs *groups.Table, tr *network.Tracker, net *network.Network, rt *network.Router,
 	mo *network.Monitor) *Client {
 	dc := &Client{local: lo, groups: gs, tracker: tr, net: net, router: rt, monitor: mo, erasures: newErasureBatcher()}
-	dc.proposer = newProposer(gs.Dir, dc.stampAndSeal)
+	dc.proposer = newProposer(gs.Dir, dc.stampAndEncrypt)
 	return dc
 }
 

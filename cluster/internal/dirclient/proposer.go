@@ -20,7 +20,7 @@ import (
 type proposer struct {
 	*groups.Group
 	running sync.WaitGroup
-	seal    func(dst, data []byte) ([]byte, error)
+	encrypt func(dst, data []byte) ([]byte, error)
 
 	mu      sync.RWMutex // guards closed, and sends to changes
 	closed  bool
@@ -40,8 +40,8 @@ type change struct {
 }
 
 // newProposer creates a proposer and starts its goroutine.
-func newProposer(g *groups.Group, seal func(dst, data []byte) ([]byte, error)) *proposer {
-	d := &proposer{Group: g, seal: seal, changes: make(chan *change, maxChanges)}
+func newProposer(g *groups.Group, encrypt func(dst, data []byte) ([]byte, error)) *proposer {
+	d := &proposer{Group: g, encrypt: encrypt, changes: make(chan *change, maxChanges)}
 	d.running.Go(d.run) // stopped by close
 	return d
 }
@@ -68,11 +68,11 @@ func (pr *proposer) apply(c *change) error {
 	if err := m.Replica.AwaitSpace(context.Background()); err != nil {
 		return groups.RedirectIfDeposed(m, err)
 	}
-	sealed, err := pr.seal(nil, c.data)
+	encrypted, err := pr.encrypt(nil, c.data)
 	if err != nil {
-		return fmt.Errorf("seal command: %w", err)
+		return fmt.Errorf("encrypt command: %w", err)
 	}
-	_, answer, err := m.Replica.Apply(sealed)
+	_, answer, err := m.Replica.Apply(encrypted)
 	if lost := new(replica.Undecided); errors.As(err, &lost) {
 		_, answer, err = groups.AwaitOutcome(pr.OutcomeCtx, lost, groups.ShortOutcomeTimeout)
 	}
@@ -156,12 +156,12 @@ func diskFullError(node string, free uint64) error {
 		node, free>>20, wal.DefaultFloor>>20))
 }
 
-// stampAndSeal encrypts a command for the directory's log. It first stamps a claim with this
+// stampAndEncrypt encrypts a command for the directory's log. It first stamps a claim with this
 // leader's uptime, by which budgets measure their windows.
-func (dc *Client) stampAndSeal(dst, data []byte) ([]byte, error) {
+func (dc *Client) stampAndEncrypt(dst, data []byte) ([]byte, error) {
 	data, err := directory.StampClaim(data, dc.local.Incarnation, dc.local.Uptime())
 	if err != nil {
 		return nil, err
 	}
-	return dc.groups.SealDirectory(dst, data)
+	return dc.groups.EncryptDirectory(dst, data)
 }

@@ -165,19 +165,19 @@ func (gs *Table) LogFailure(g *Group, what string, err error) {
 	gs.local.Logger.Log(gs.local.Ctx, g.failureLog.level(what, err, gs.local.Ticks()), what, "group", g.ID.String(), "error", err)
 }
 
-// SealDirectory encrypts a command for the directory's log, and OpenDirectory decrypts one.
-func (gs *Table) SealDirectory(dst, data []byte) ([]byte, error) {
+// EncryptDirectory encrypts a command for the directory's log, and OpenDirectory decrypts one.
+func (gs *Table) EncryptDirectory(dst, data []byte) ([]byte, error) {
 	if gs.local.Config.SealDirectory == nil {
 		return append(dst, data...), nil
 	}
 	return gs.local.Config.SealDirectory(dst, uint32(directory.DirectoryGroup), gs.Dir.Generation.Load(), data)
 }
 
-func (gs *Table) OpenDirectory(dst, sealed []byte) ([]byte, error) {
+func (gs *Table) DecryptDirectory(dst, encrypted []byte) ([]byte, error) {
 	if gs.local.Config.OpenDirectory == nil {
-		return append(dst, sealed...), nil
+		return append(dst, encrypted...), nil
 	}
-	return gs.local.Config.OpenDirectory(dst, uint32(directory.DirectoryGroup), gs.Dir.Generation.Load(), sealed)
+	return gs.local.Config.OpenDirectory(dst, uint32(directory.DirectoryGroup), gs.Dir.Generation.Load(), encrypted)
 }
 
 func (gs *Table) AllShards() []*Shard {

@@ -43,7 +43,7 @@ type Config struct {
 	// SealDirectory and OpenDirectory encrypt and decrypt a directory command, and append the
 	// result to dst. By default these commands are not encrypted.
 	SealDirectory func(dst []byte, group, generation uint32, command []byte) ([]byte, error)
-	OpenDirectory func(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
+	OpenDirectory func(dst []byte, group, generation uint32, encrypted []byte) ([]byte, error)
 
 	// Warnings returns further warnings for this node's cluster.State. It may be nil.
 	Warnings func() []wire.Warning
@@ -65,7 +65,7 @@ type Config struct {
 	// SealBatch and OpenBatch encrypt and decrypt a shard's log entry, and append the result to
 	// dst. group is the shard's number.
 	SealBatch func(dst []byte, group, generation uint32, batch []byte) ([]byte, error)
-	OpenBatch func(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
+	OpenBatch func(dst []byte, group, generation uint32, encrypted []byte) ([]byte, error)
 
 	// SealSnapshot and OpenSnapshot encrypt and decrypt a snapshot stream. By default snapshots
 	// are not encrypted.
@@ -211,5 +211,5 @@ type Tokens interface {
 	// Fields returns the storage tokens of the given fields of a subject.
 	Fields(subject cloakroom.Token, numbers []cloakroom.FieldNumber) ([]cloakroom.Token, error)
 	// Behind returns the storage token of the subject to which an alias belongs.
-	Behind(alias cloakroom.Token, sealed []byte) (cloakroom.Token, error)
+	Behind(alias cloakroom.Token, encrypted []byte) (cloakroom.Token, error)
 }

@@ -84,7 +84,7 @@ func (rs *Manager) ReadCopy(g directory.GroupID, dir string) (*Copy, error) {
 		return nil, err
 	}
 	shard, _ := g.Shard()
-	sealed := &sealedMachine{
+	encrypted := &decryptingMachine{
 		Machine:    p,
 		open:       rs.local.Config.OpenBatch,
 		group:      uint32(shard),
@@ -101,7 +101,7 @@ func (rs *Manager) ReadCopy(g directory.GroupID, dir string) (*Copy, error) {
 		Signed:        rs.local.Config.SignLog != nil,
 		CheckSnapshot: opening.snapshot,
 		Check: func(index uint64, data []byte) error {
-			_, err := sealed.Apply(index, data)
+			_, err := encrypted.Apply(index, data)
 			return err
 		},
 	})

@@ -54,7 +54,7 @@ func (rs *Manager) writeNewLog(g *groups.Group, self replica.Identity, write fun
 // WriteSeed writes the copy p to disk as the first state of the new replica self, at index.
 func (rs *Manager) WriteSeed(g *groups.Group, self replica.Identity, p *Copy, index uint64) error {
 	return rs.writeNewLog(g, self, func(store *wal.Store) error {
-		conf := rs.replicaConfig(g, self, &sealedMachine{Machine: p})
+		conf := rs.replicaConfig(g, self, &decryptingMachine{Machine: p})
 		conf.Store, conf.Seed = store, index
 		return replica.WriteSeed(conf)
 	})
@@ -91,9 +91,9 @@ type shardLogChecker struct {
 	opened     []byte        // reused; one caller at a time
 }
 
-func (l *shardLogChecker) entry(_ uint64, sealed []byte) error {
+func (l *shardLogChecker) entry(_ uint64, encrypted []byte) error {
 	shard, _ := l.group.Shard()
-	opened, err := l.local.Config.OpenBatch(l.opened[:0], uint32(shard), l.generation, sealed)
+	opened, err := l.local.Config.OpenBatch(l.opened[:0], uint32(shard), l.generation, encrypted)
 	if err == nil {
 		l.opened = opened
 	}

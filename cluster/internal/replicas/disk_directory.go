@@ -192,8 +192,8 @@ func (r *directoryReplay) finish() {
 
 // entry decrypts and replays one log entry. If decryption fails, the log is damaged or belongs to
 // another cluster.
-func (r *directoryReplay) entry(index uint64, sealed []byte) error {
-	data, err := r.groups.OpenDirectory(nil, sealed)
+func (r *directoryReplay) entry(index uint64, encrypted []byte) error {
+	data, err := r.groups.DecryptDirectory(nil, encrypted)
 	if err != nil {
 		return err
 	}

@@ -13,10 +13,10 @@ import (
 	"cloakroom/cluster/state"
 )
 
-// sealedMachine decrypts log entries before it passes them to its Machine.
-type sealedMachine struct {
+// decryptingMachine decrypts log entries before it passes them to its Machine.
+type decryptingMachine struct {
 	local.Machine
-	open              func(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
+	open              func(dst []byte, group, generation uint32, encrypted []byte) ([]byte, error)
 	group, generation uint32
 	batch             []byte         // reused; Apply has one caller at a time
 	lastTimeIndex     uint64         // index of the last time command; 0 if there was none since Restore
@@ -26,7 +26,7 @@ type sealedMachine struct {
 
 // Apply implements replica.Machine. A decryption error parks this replica, because the other
 // replicas may be able to decrypt the entry.
-func (m *sealedMachine) Apply(index uint64, data []byte) (any, error) {
+func (m *decryptingMachine) Apply(index uint64, data []byte) (any, error) {
 	batch, err := m.open(m.batch[:0], m.group, m.generation, data)
 	if err != nil {
 		return nil, fmt.Errorf("open batch: %w", err)
@@ -57,7 +57,7 @@ func (m *sealedMachine) Apply(index uint64, data []byte) (any, error) {
 }
 
 // Restore implements replica.Machine. The index of the last write is unknown afterwards.
-func (m *sealedMachine) Restore(r io.Reader) error {
+func (m *decryptingMachine) Restore(r io.Reader) error {
 	m.lastTimeIndex = 0
 	m.written.Store(0)
 	return m.Machine.Restore(r)
@@ -89,7 +89,7 @@ type SeedableMachine interface {
 type directoryMachine struct {
 	*directory.Machine
 	publish func(*directory.View)
-	open    func(dst, sealed []byte) ([]byte, error)
+	open    func(dst, encrypted []byte) ([]byte, error)
 	opened  []byte // reused; Apply has one caller at a time
 }
 

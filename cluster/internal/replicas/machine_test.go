@@ -15,8 +15,8 @@ import (
 // next one has come, and all there is after a snapshot.
 func TestGrantsLeaveTheLastTimeOut(t *testing.T) {
 	var m groups.Member
-	machine := &sealedMachine{Machine: keepsNothing{}, written: &m.Written, wrote: new(atomic.Bool),
-		open: func(dst []byte, _, _ uint32, sealed []byte) ([]byte, error) { return append(dst, sealed...), nil }}
+	machine := &decryptingMachine{Machine: keepsNothing{}, written: &m.Written, wrote: new(atomic.Bool),
+		open: func(dst []byte, _, _ uint32, encrypted []byte) ([]byte, error) { return append(dst, encrypted...), nil }}
 	timed := commandtest.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}})
 	wrote := commandtest.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}, {Kind: command.Put}})
 	for i, step := range []struct {

@@ -87,7 +87,7 @@ func (rs *Manager) replicaConfig(g *groups.Group, self replica.Identity, machine
 		SnapshotSize:  rs.local.Config.SnapshotSize,
 		SnapshotSlots: rs.snapshotSlot,
 	}
-	if shard, ok := machine.(*sealedMachine); ok {
+	if shard, ok := machine.(*decryptingMachine); ok {
 		if state, ok := shard.Machine.(interface{ Size() int64 }); ok {
 			conf.StateSize = state.Size
 		}
@@ -170,7 +170,7 @@ func (rs *Manager) machineFor(g *groups.Group, m *groups.Member) (replica.Machin
 	shard, ok := g.ID.Shard()
 	if !ok {
 		m.DirState = directory.New()
-		return &directoryMachine{Machine: m.DirState, publish: rs.local.Publish, open: rs.groups.OpenDirectory}, nil
+		return &directoryMachine{Machine: m.DirState, publish: rs.local.Publish, open: rs.groups.DecryptDirectory}, nil
 	}
 	machine, err := rs.local.Config.Machine(shard)
 	if err != nil {
@@ -184,7 +184,7 @@ func (rs *Manager) machineFor(g *groups.Group, m *groups.Member) (replica.Machin
 func (rs *Manager) attachMachine(g *groups.Group, m *groups.Member, machine local.Machine) replica.Machine {
 	shard, _ := g.ID.Shard()
 	m.Machine = machine
-	return &sealedMachine{
+	return &decryptingMachine{
 		Machine:    machine,
 		open:       rs.local.Config.OpenBatch,
 		group:      uint32(shard),

@@ -72,7 +72,7 @@ func settings(f *File) []setting {
 		{key: "memory.lock", value: choice(&f.Memory.Lock, "auto", "required", "off"), defaultText: "auto",
 			doc: "`required` refuses to start unless all memory can be locked. `auto` always locks the keys, and also locks the records if the limit allows. `off` locks nothing."},
 		{key: "memory.limit", value: size(&f.Memory.Limit, 1<<20, 1<<44),
-			doc: "How much memory the sealed records may take. Default: the limit of the process's own control group (`MemoryMax` or `MemoryHigh`), or else half of what the machine or a parent group has, minus what the rest of the node needs. `node check-config` prints the result."},
+			doc: "How much memory the encrypted records may take. Default: the limit of the process's own control group (`MemoryMax` or `MemoryHigh`), or else half of what the machine or a parent group has, minus what the rest of the node needs. `node check-config` prints the result."},
 
 		{key: "audit.file", value: path(&f.Audit.File),
 			doc: "The file with a line for every request. Default: `audit.log` in `node.data`."},

@@ -39,12 +39,12 @@ func writeCopies(ctx context.Context, dst io.Writer, copies *cluster.Copies, man
 		if err != nil {
 			return err
 		}
-		sealed, err := cipher.SealSnapshot(part, at)
+		encrypted, err := cipher.EncryptSnapshot(part, at)
 		if err != nil {
 			return err
 		}
-		_, err = at.View.WriteTo(sealed)
-		return errors.Join(err, sealed.Close(), ctx.Err())
+		_, err = at.View.WriteTo(encrypted)
+		return errors.Join(err, encrypted.Close(), ctx.Err())
 	})
 	if err != nil {
 		return err

@@ -155,22 +155,22 @@ func (v *verifier) open(token cloakroom.Token, stored []byte, isSubject bool) er
 		v.Values++
 		return v.openValue(token, stored)
 	}
-	sealed, err := command.DecodeHandle(stored)
+	encrypted, err := command.DecodeHandle(stored)
 	if err != nil {
 		subject, _ := command.DecodeSubject(stored) // Scan has checked it
-		sealed = subject.Sealed
+		encrypted = subject.Sealed
 	}
-	if _, reserves := command.DecodeReservation(token, stored); reserves || len(sealed) == 0 {
+	if _, reserves := command.DecodeReservation(token, stored); reserves || len(encrypted) == 0 {
 		return nil // nothing in it is encrypted
 	}
 	v.Links++
-	_, err = v.records.OpenReference(token, sealed)
+	_, err = v.records.OpenReference(token, encrypted)
 	return err
 }
 
 // openValue finds the field of a value by trying each. Under a wrong field's key, only one token in 64
 // decrypts to something that has the form of a pseudonym.
-func (v *verifier) openValue(token cloakroom.Token, sealed []byte) error {
+func (v *verifier) openValue(token cloakroom.Token, encrypted []byte) error {
 	failure := record.ErrRecord
 	for i := range v.fields {
 		id, err := v.records.IDOf(v.fields[i].Number, token)
@@ -180,7 +180,7 @@ func (v *verifier) openValue(token cloakroom.Token, sealed []byte) error {
 		if id[6]>>4 != 4 || id[8]>>6 != 2 {
 			continue
 		}
-		if _, failure = v.records.ValueLen(token, v.fields[i].Number, sealed); failure == nil {
+		if _, failure = v.records.ValueLen(token, v.fields[i].Number, encrypted); failure == nil {
 			break
 		}
 	}

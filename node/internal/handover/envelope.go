@@ -27,9 +27,9 @@ const (
 
 const concealed = "[secret]"
 
-// ErrSealed is returned by [Request.Open] if the keyring is damaged, or was encrypted for another
+// ErrDecrypt is returned by [Request.Open] if the keyring is damaged, or was encrypted for another
 // request or connection, or by another node.
-var ErrSealed = errors.New("the keys were sealed for another hand-over, or damaged")
+var ErrDecrypt = errors.New("the keys were encrypted for another hand-over, or damaged")
 
 // Parties identifies the two ends of a hand-over and their connection. Decryption succeeds only with
 // the same Parties as encryption.
@@ -85,25 +85,25 @@ func (*Request) String() string { return concealed }
 // GoString hides the key.
 func (*Request) GoString() string { return concealed }
 
-// Seal encrypts the encoded keyring in blob to the public key of a [Request]. It reads blob in place,
+// Encrypt encrypts the encoded keyring in blob to the public key of a [Request]. It reads blob in place,
 // in guarded memory.
-func Seal(mem *securemem.Memory, public []byte, parties Parties, blob *securemem.Secret) (encapsulated, sealed []byte, err error) {
+func Encrypt(mem *securemem.Memory, public []byte, parties Parties, blob *securemem.Secret) (encapsulated, encrypted []byte, err error) {
 	defer collector.Soon()
 	var key []byte
 	securemem.Do(func() { encapsulated, key, err = export(public, parties.info()) })
 	if err != nil {
-		return nil, nil, fmt.Errorf("seal keys: %w", err)
+		return nil, nil, fmt.Errorf("encrypt keys: %w", err)
 	}
 	aead, err := mem.NewAEAD(key)
 	clear(key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("seal keys: %w", err)
+		return nil, nil, fmt.Errorf("encrypt keys: %w", err)
 	}
 	defer aead.Destroy()
 	nonce := make([]byte, securemem.NonceBytes)
-	sealed = make([]byte, 0, blob.Len()+securemem.TagBytes)
-	blob.Use(func(b []byte) { sealed = aead.Seal(sealed, nonce, b, parties.Bound[:]) })
-	return encapsulated, sealed, nil
+	encrypted = make([]byte, 0, blob.Len()+securemem.TagBytes)
+	blob.Use(func(b []byte) { encrypted = aead.Seal(encrypted, nonce, b, parties.Bound[:]) })
+	return encapsulated, encrypted, nil
 }
 
 // export is the giver's half of the key agreement.
@@ -124,12 +124,12 @@ func export(public, info []byte) (encapsulated, key []byte, err error) {
 // Open decrypts a keyring into a guarded buffer, passes the buffer to use, and wipes it afterwards.
 // It returns [ErrSealed] unless the keyring was encrypted for r and these parties. ctx bounds the wait
 // for a buffer.
-func (r *Request) Open(ctx context.Context, mem *securemem.Memory, parties Parties, encapsulated, sealed []byte, use func(blob []byte) error) error {
-	if len(sealed) < securemem.TagBytes {
-		return ErrSealed
+func (r *Request) Open(ctx context.Context, mem *securemem.Memory, parties Parties, encapsulated, encrypted []byte, use func(blob []byte) error) error {
+	if len(encrypted) < securemem.TagBytes {
+		return ErrDecrypt
 	}
 	defer collector.Soon()
-	buf, err := mem.Pool().Get(ctx, len(sealed))
+	buf, err := mem.Pool().Get(ctx, len(encrypted))
 	if err != nil {
 		return fmt.Errorf("open keys: %w", err)
 	}
@@ -144,7 +144,7 @@ func (r *Request) Open(ctx context.Context, mem *securemem.Memory, parties Parti
 		err = failed
 	})
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrSealed, err)
+		return fmt.Errorf("%w: %w", ErrDecrypt, err)
 	}
 	aead, err := mem.NewAEAD(key)
 	clear(key)
@@ -154,10 +154,10 @@ func (r *Request) Open(ctx context.Context, mem *securemem.Memory, parties Parti
 	defer aead.Destroy()
 	var blob []byte
 	securemem.Do(func() {
-		blob, err = aead.Open(buf.Bytes()[:0], make([]byte, securemem.NonceBytes), sealed, parties.Bound[:])
+		blob, err = aead.Open(buf.Bytes()[:0], make([]byte, securemem.NonceBytes), encrypted, parties.Bound[:])
 	})
 	if err != nil {
-		return ErrSealed
+		return ErrDecrypt
 	}
 	return use(blob)
 }

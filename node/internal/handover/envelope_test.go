@@ -16,7 +16,7 @@ func sampleParties() Parties {
 }
 
 // sealed makes a request and what answers it.
-func sealed(t *testing.T, mem *securemem.Memory, content string) (mine *Request, encapsulated, sealed []byte) {
+func sealed(t *testing.T, mem *securemem.Memory, content string) (mine *Request, encapsulated, encrypted []byte) {
 	t.Helper()
 	mine, err := NewRequest()
 	if err != nil {
@@ -28,11 +28,11 @@ func sealed(t *testing.T, mem *securemem.Memory, content string) (mine *Request,
 	}
 	defer blob.Destroy()
 	blob.Use(func(b []byte) { copy(b, content) })
-	encapsulated, sealed, err = Seal(mem, mine.Public(), sampleParties(), blob)
+	encapsulated, encrypted, err = Encrypt(mem, mine.Public(), sampleParties(), blob)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return mine, encapsulated, sealed
+	return mine, encapsulated, encrypted
 }
 
 func TestKeysArrive(t *testing.T) {
@@ -85,33 +85,33 @@ func TestKeysOpenForNobodyElse(t *testing.T) {
 	} {
 		parties := sampleParties()
 		change(&parties)
-		if err := mine.Open(t.Context(), mem, parties, encapsulated, box, never); !errors.Is(err, ErrSealed) {
+		if err := mine.Open(t.Context(), mem, parties, encapsulated, box, never); !errors.Is(err, ErrDecrypt) {
 			t.Errorf("another %s: %v", name, err)
 		}
 	}
-	if err := other.Open(t.Context(), mem, sampleParties(), encapsulated, box, never); !errors.Is(err, ErrSealed) {
+	if err := other.Open(t.Context(), mem, sampleParties(), encapsulated, box, never); !errors.Is(err, ErrDecrypt) {
 		t.Error("another request:", err)
 	}
 	for i := range box {
 		bad := bytes.Clone(box)
 		bad[i] ^= 1
-		if err := mine.Open(t.Context(), mem, sampleParties(), encapsulated, bad, never); !errors.Is(err, ErrSealed) {
+		if err := mine.Open(t.Context(), mem, sampleParties(), encapsulated, bad, never); !errors.Is(err, ErrDecrypt) {
 			t.Errorf("byte %d flipped: %v", i, err)
 		}
 	}
 	for _, at := range []int{0, 500, 1119} {
 		bad := bytes.Clone(encapsulated)
 		bad[at] ^= 1
-		if err := mine.Open(t.Context(), mem, sampleParties(), bad, box, never); !errors.Is(err, ErrSealed) {
+		if err := mine.Open(t.Context(), mem, sampleParties(), bad, box, never); !errors.Is(err, ErrDecrypt) {
 			t.Errorf("byte %d of the encapsulated key flipped: %v", at, err)
 		}
 	}
 	for _, cut := range [][]byte{nil, box[:3], box[:securemem.TagBytes]} {
-		if err := mine.Open(t.Context(), mem, sampleParties(), encapsulated, cut, never); !errors.Is(err, ErrSealed) {
+		if err := mine.Open(t.Context(), mem, sampleParties(), encapsulated, cut, never); !errors.Is(err, ErrDecrypt) {
 			t.Errorf("%d bytes: %v", len(cut), err)
 		}
 	}
-	if err := mine.Open(t.Context(), mem, sampleParties(), encapsulated[:1119], box, never); !errors.Is(err, ErrSealed) {
+	if err := mine.Open(t.Context(), mem, sampleParties(), encapsulated[:1119], box, never); !errors.Is(err, ErrDecrypt) {
 		t.Error("a shorter encapsulated key:", err)
 	}
 }
@@ -124,7 +124,7 @@ func TestNothingIsSealedToAMalformedKey(t *testing.T) {
 	}
 	defer blob.Destroy()
 	for _, public := range [][]byte{nil, make([]byte, 10), bytes.Repeat([]byte{0xff}, 1216)} {
-		if _, _, err := Seal(mem, public, sampleParties(), blob); err == nil {
+		if _, _, err := Encrypt(mem, public, sampleParties(), blob); err == nil {
 			t.Errorf("sealed to %d bytes", len(public))
 		}
 	}

@@ -72,9 +72,9 @@ func (g *Giver) Serve(ctx context.Context, from cluster.Peer, body []byte) ([]by
 		reply.Verdict, reply.Text = wire.NotNow, "the audit log cannot be written"
 	}
 	if reply.Verdict == wire.Granted {
-		if err := g.sealKeys(from, req.Key, &reply); err != nil {
+		if err := g.encryptKeys(from, req.Key, &reply); err != nil {
 			g.node.Logger.Error("cannot hand the keys over", "node", from.Node, "error", err)
-			reply = wire.KeysReply{Verdict: wire.NotNow, Text: "the keys could not be sealed"}
+			reply = wire.KeysReply{Verdict: wire.NotNow, Text: "the keys could not be encrypted"}
 		}
 	}
 	return reply.Append(nil), nil
@@ -232,8 +232,8 @@ func (g *Giver) Waits(info *directory.NodeInfo) bool {
 		info.State != directory.Removed && !admitted(info, g.node.Cluster.Now()) && g.refusals.waits(info.Name, info.Incarnation, g.node.Uptime())
 }
 
-// sealKeys encrypts the keys for one taker and one connection.
-func (g *Giver) sealKeys(to cluster.Peer, public []byte, reply *wire.KeysReply) error {
+// encryptKeys encrypts the keys for one taker and one connection.
+func (g *Giver) encryptKeys(to cluster.Peer, public []byte, reply *wire.KeysReply) error {
 	sealEpoch, ordered := g.sealer.Epoch()
 	if ordered {
 		return seal.ErrOrdered
@@ -246,7 +246,7 @@ func (g *Giver) sealKeys(to cluster.Peer, public []byte, reply *wire.KeysReply) 
 		defer blob.Destroy()
 		reply.Version, reply.Hash, reply.SealEpoch = ring.Version(), ring.Hash(), sealEpoch
 		parties := Parties{Cluster: g.node.ClusterID, Giver: g.node.Name, Taker: to.Node, Life: to.Incarnation, Bound: to.Bound}
-		reply.Encapsulated, reply.Sealed, err = Seal(g.node.Memory, public, parties, blob)
+		reply.Encapsulated, reply.Sealed, err = Encrypt(g.node.Memory, public, parties, blob)
 		return err
 	})
 }

@@ -34,7 +34,7 @@ func (g *Giver) ServeNewKeys(ctx context.Context, from cluster.Peer, body []byte
 		if err := membership.AuditPeer(ctx, g.node, from, "keys-give", reply.Verdict); err != nil {
 			return nil, err
 		}
-		if err := g.sealKeys(from, req.Key, &reply); err != nil {
+		if err := g.encryptKeys(from, req.Key, &reply); err != nil {
 			return nil, err
 		}
 	}

@@ -50,21 +50,21 @@ func NewManager(node *self.Node) *Manager { return &Manager{node: node} }
 // Config returns the configuration for every keyring of this node.
 func (m *Manager) Config() keyring.Config {
 	n := m.node
-	return keyring.Config{Memory: n.Memory, Cluster: n.ClusterID, Rand: n.Random, Now: n.Now, NextSealingNumber: m.nextSealing}
+	return keyring.Config{Memory: n.Memory, Cluster: n.ClusterID, Rand: n.Random, Now: n.Now, NextSealingNumber: m.nextSubkey}
 }
 
-// sealingTimeout is how long an encryption may wait for a sealing number from the directory.
-const sealingTimeout = 5 * time.Second
+// subkeyTimeout is how long an encryption may wait for a subkey number from the directory.
+const subkeyTimeout = 5 * time.Second
 
-func (m *Manager) nextSealing() (cloakroom.SealingNumber, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), sealingTimeout)
+func (m *Manager) nextSubkey() (cloakroom.SealingNumber, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), subkeyTimeout)
 	defer cancel()
 	return m.node.Cluster.NextSealingNumber(ctx)
 }
 
-// AcquireSealingKey gets the key under which this node encrypts records. Otherwise the first write
+// AcquireSubkey gets the key under which this node encrypts records. Otherwise the first write
 // would wait for the directory, and block all other writes meanwhile.
-func (m *Manager) AcquireSealingKey(ctx context.Context) error {
+func (m *Manager) AcquireSubkey(ctx context.Context) error {
 	const warnEvery = 5 // tries; an election costs one or two
 	for try := 1; ; try++ {
 		_, _, _, err := m.Keyring().Sealing(1)

@@ -36,28 +36,28 @@ func (c *StorageCipher) Records() *record.Codec { return c.keys.current.Load().r
 // SnapshotsOpened returns the number of snapshots that were decrypted and verified.
 func (c *StorageCipher) SnapshotsOpened() uint64 { return c.opened.Load() }
 
-// SealBatch encrypts an entry of a shard's log.
-func (c *StorageCipher) SealBatch(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
+// EncryptBatch encrypts an entry of a shard's log.
+func (c *StorageCipher) EncryptBatch(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
 	c.keys.Follow()
 	return c.Records().SealBatch(dst, group, generation, batch)
 }
 
-// OpenBatch decrypts an entry of a shard's log.
-func (c *StorageCipher) OpenBatch(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
-	return c.Records().OpenBatch(dst, group, generation, sealed)
+// DecryptBatch decrypts an entry of a shard's log.
+func (c *StorageCipher) DecryptBatch(dst []byte, group, generation uint32, encrypted []byte) ([]byte, error) {
+	return c.Records().OpenBatch(dst, group, generation, encrypted)
 }
 
-// SealDirectory encrypts an entry of the directory's log.
-func (c *StorageCipher) SealDirectory(dst []byte, group, generation uint32, command []byte) ([]byte, error) {
+// EncryptDirectory encrypts an entry of the directory's log.
+func (c *StorageCipher) EncryptDirectory(dst []byte, group, generation uint32, command []byte) ([]byte, error) {
 	c.keys.Follow() // so every entry after the switch has the new epoch
 	return c.keys.Keyring().SealDirectory(dst, group, generation, command)
 }
 
-// OpenDirectory decrypts an entry of the directory's log.
-func (c *StorageCipher) OpenDirectory(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
-	opened, err := c.keys.Keyring().OpenDirectory(dst, group, generation, sealed)
+// DecryptDirectory decrypts an entry of the directory's log.
+func (c *StorageCipher) DecryptDirectory(dst []byte, group, generation uint32, encrypted []byte) ([]byte, error) {
+	opened, err := c.keys.Keyring().OpenDirectory(dst, group, generation, encrypted)
 	if c.caughtUp(err) {
-		return c.keys.Keyring().OpenDirectory(dst, group, generation, sealed)
+		return c.keys.Keyring().OpenDirectory(dst, group, generation, encrypted)
 	}
 	return opened, err
 }
@@ -90,8 +90,8 @@ func (c *StorageCipher) SignLog(sum [32]byte) (signed [32]byte) {
 // encrypted. The snapshot is also encrypted as a whole, to the epoch's snapshot identity, and signed. So the
 // receiver knows that a node with the cluster's keys sent it, and an eavesdropper learns no storage token.
 
-// SealSnapshot returns a writer that encrypts and signs a snapshot for another replica.
-func (c *StorageCipher) SealSnapshot(w io.Writer, at cluster.SnapshotInfo) (io.WriteCloser, error) {
+// EncryptSnapshot returns a writer that encrypts and signs a snapshot for another replica.
+func (c *StorageCipher) EncryptSnapshot(w io.Writer, at cluster.SnapshotInfo) (io.WriteCloser, error) {
 	origin, err := c.originOf(at)
 	if err != nil {
 		return nil, err
@@ -111,16 +111,16 @@ func (c *StorageCipher) SealSnapshot(w io.Writer, at cluster.SnapshotInfo) (io.W
 	}); ok {
 		h.Records, h.Living, h.Erased = counted.Counts()
 	}
-	sealed, err := snapshot.NewWriter(w, h, snapshot.Seal{Recipient: recipient, Sign: ring.SignNamed})
+	encrypted, err := snapshot.NewWriter(w, h, snapshot.Seal{Recipient: recipient, Sign: ring.SignNamed})
 	if err != nil {
 		return nil, err
 	}
-	return sealed, nil
+	return encrypted, nil
 }
 
-// OpenSnapshot returns a reader that decrypts a snapshot from another replica. The reader returns
+// DecryptSnapshot returns a reader that decrypts a snapshot from another replica. The reader returns
 // io.EOF only after it has verified the signature.
-func (c *StorageCipher) OpenSnapshot(r io.Reader, at cluster.SnapshotInfo) (io.Reader, error) {
+func (c *StorageCipher) DecryptSnapshot(r io.Reader, at cluster.SnapshotInfo) (io.Reader, error) {
 	origin, err := c.originOf(at)
 	if err != nil {
 		return nil, err

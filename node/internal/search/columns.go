@@ -73,13 +73,13 @@ func (p plainBlock) add(row int, form []byte, seed uint64) {
 	})
 }
 
-// sealBlock encrypts block b and clears its plaintext. Cells are ordered by column and then by block, so the
+// encryptBlock encrypts block b and clears its plaintext. Cells are ordered by column and then by block, so the
 // cells that a query reads for one column are adjacent.
-func (s *store) sealBlock(columns *array, b int, block plainBlock, w *workspace) {
+func (s *store) encryptBlock(columns *array, b int, block plainBlock, w *workspace) {
 	width, blocks := len(block)/columnCount, columns.count/columnCount
 	securemem.Do(func() {
 		for c := range columnCount {
-			s.seal(columns, c*blocks+b, block[c*width:][:width], w)
+			s.encrypt(columns, c*blocks+b, block[c*width:][:width], w)
 		}
 	})
 	clear(block)
@@ -136,7 +136,7 @@ func (s *store) keepTerm(match []uint64, g *segment, fields []int, term []byte, 
 		columns, some := &g.fields[field].columns, true
 		copy(inField[:], match)
 		for k := 0; k < len(term) && some; k++ {
-			some = intersect(inField[:len(match)], s.open(columns, int(term[k])*(columns.count/columnCount)+b, w))
+			some = intersect(inField[:len(match)], s.decrypt(columns, int(term[k])*(columns.count/columnCount)+b, w))
 		}
 		for i := 0; i < len(match) && some; i++ {
 			inAny[i], left = inAny[i]|inField[i], true

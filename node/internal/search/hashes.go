@@ -22,7 +22,7 @@ func (s *store) newHashes(rows int) (array, error) {
 	return s.newArray(cellEntries*entryBytes+securemem.TagBytes, (rows+cellEntries-1)/cellEntries)
 }
 
-func (s *store) sealHashes(hashes *array, entries []uint64, w *workspace) {
+func (s *store) encryptHashes(hashes *array, entries []uint64, w *workspace) {
 	slices.Sort(entries)
 	securemem.Do(func() {
 		for i := range hashes.count {
@@ -34,7 +34,7 @@ func (s *store) sealHashes(hashes *array, entries []uint64, w *workspace) {
 				}
 				plain = binary.BigEndian.AppendUint64(plain, entry)
 			}
-			s.seal(hashes, i, plain, w)
+			s.encrypt(hashes, i, plain, w)
 		}
 	})
 }
@@ -46,7 +46,7 @@ func (s *store) appendEqual(rows []int, hashes *array, hash uint64, from, limit 
 	limit += len(rows)
 	for i, plain := s.findCell(hashes, first, w); i < hashes.count; i, plain = i+1, nil {
 		if plain == nil {
-			plain = s.open(hashes, i, w)
+			plain = s.decrypt(hashes, i, w)
 		}
 		for ; len(plain) > 0; plain = plain[entryBytes:] {
 			switch entry := binary.BigEndian.Uint64(plain); {
@@ -73,7 +73,7 @@ func (s *store) findCell(hashes *array, entry uint64, w *workspace) (int, []byte
 		if guesses < interpolations {
 			i = min(low+int(float64(entry-below)/(float64(above-below)+1)*float64(high-low)), high-1)
 		}
-		plain := s.open(hashes, i, w)
+		plain := s.decrypt(hashes, i, w)
 		switch first, last := binary.BigEndian.Uint64(plain), binary.BigEndian.Uint64(plain[len(plain)-entryBytes:]); {
 		case last < entry:
 			low, below = i+1, last

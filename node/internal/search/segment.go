@@ -119,14 +119,14 @@ func (x *Index) buildField(ctx context.Context, replica Replica, f Field, subjec
 			}
 		}
 		if f.Partial {
-			x.store.sealBlock(&to.columns, b, block, &w)
+			x.store.encryptBlock(&to.columns, b, block, &w)
 		}
 	}
 	for row, hash := range entries {
 		to.filter.add(hash)
 		entries[row] = entryOf(hash, row)
 	}
-	x.store.sealHashes(&to.hashes, entries, &w)
+	x.store.encryptHashes(&to.hashes, entries, &w)
 	return nil
 }
 

@@ -59,13 +59,13 @@ func (a *array) nonceOf(dst []byte, i int) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(dst[:0], a.id), uint32(i))
 }
 
-// seal encrypts plain into cell i, which is [securemem.TagBytes] longer.
-func (s *store) seal(a *array, i int, plain []byte, w *workspace) {
+// encrypt encrypts plain into cell i, which is [securemem.TagBytes] longer.
+func (s *store) encrypt(a *array, i int, plain []byte, w *workspace) {
 	s.aead.Seal(a.cell(i)[:0], a.nonceOf(w.block, i), plain, nil)
 }
 
-// open decrypts cell i into the workspace. The result is valid until the next call.
-func (s *store) open(a *array, i int, w *workspace) []byte {
+// decrypt decrypts cell i into the workspace. The result is valid until the next call.
+func (s *store) decrypt(a *array, i int, w *workspace) []byte {
 	plain, err := s.aead.Open(w.cell[:0], a.nonceOf(w.block, i), a.cell(i), nil)
 	if err != nil {
 		panic("search: the index in memory is damaged")

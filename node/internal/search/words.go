@@ -68,11 +68,11 @@ func (q *Query) More() (numbers []cloakroom.FieldNumber) {
 func (q *Query) Test(record func(k int) (*cloakroom.Token, []byte)) (bool, error) {
 	text := q.form[:0]
 	for k := range q.fields {
-		token, sealed := record(k)
-		if sealed == nil {
+		token, encrypted := record(k)
+		if encrypted == nil {
 			continue
 		}
-		value, err := q.open(k, token, sealed)
+		value, err := q.decrypt(k, token, encrypted)
 		switch {
 		case err != nil:
 			return false, err

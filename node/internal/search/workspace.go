@@ -90,12 +90,12 @@ func (w *workspace) Close() {
 
 // Open decrypts a record of the field. The value is valid until the next call. Like all methods that see a
 // value, it must run inside [securemem.Do].
-func (w *workspace) Open(token *cloakroom.Token, sealed []byte) ([]byte, error) {
-	return w.open(0, token, sealed)
+func (w *workspace) Open(token *cloakroom.Token, encrypted []byte) ([]byte, error) {
+	return w.decrypt(0, token, encrypted)
 }
 
-func (w *workspace) open(field int, token *cloakroom.Token, sealed []byte) ([]byte, error) {
-	value, err := w.openers[field].Value(w.value[:0], token, sealed)
+func (w *workspace) decrypt(field int, token *cloakroom.Token, encrypted []byte) ([]byte, error) {
+	value, err := w.openers[field].Value(w.value[:0], token, encrypted)
 	if err == nil && fold.Growth*len(value) > len(w.form) {
 		return nil, cloakroom.ErrStaleSchema // max_bytes has grown since
 	}
@@ -153,9 +153,9 @@ func (w *workspace) eachValue(replica Replica, subjects []cloakroom.Token, visit
 	securemem.Do(func() {
 		for i := 0; i < len(subjects) && err == nil; i++ {
 			var value []byte
-			if sealed := w.records.At(i); sealed == nil {
+			if encrypted := w.records.At(i); encrypted == nil {
 				continue
-			} else if value, err = w.Open(&w.tokens[i], sealed); err == nil {
+			} else if value, err = w.Open(&w.tokens[i], encrypted); err == nil {
 				visit(i, value)
 			}
 		}

@@ -87,8 +87,8 @@ func (g *GrantHeader) Epoch(credential directory.Digest) uint64 {
 	return binary.BigEndian.Uint64(g.Minter[8:]) ^ binary.BigEndian.Uint64(credential[8:])
 }
 
-// Seal returns the text of the grant.
-func (g *BrowserGrant) Seal(cipher *securemem.AEAD) []byte {
+// Encrypt returns the text of the grant.
+func (g *BrowserGrant) Encrypt(cipher *securemem.AEAD) []byte {
 	const start = securemem.NonceXBytes
 	b := make([]byte, start, start+headerBytes+g.TextBytes()+securemem.TagBytes)
 	defer clear(b[:cap(b)])
@@ -111,19 +111,19 @@ func (g *BrowserGrant) Seal(cipher *securemem.AEAD) []byte {
 
 var grantEncoding = base64.RawURLEncoding.Strict()
 
-// OpenBrowserGrant returns the grant that a node of this cluster has sealed, or nil.
-func OpenBrowserGrant(cipher *securemem.AEAD, text []byte) *BrowserGrant {
+// DecryptBrowserGrant returns the grant that a node of this cluster has encrypted, or nil.
+func DecryptBrowserGrant(cipher *securemem.AEAD, text []byte) *BrowserGrant {
 	const start = securemem.NonceXBytes
 	text, isGrant := bytes.CutPrefix(text, []byte(Prefix))
 	if !isGrant {
 		return nil
 	}
-	sealed, err := grantEncoding.AppendDecode(nil, text)
-	if err != nil || len(sealed) < start {
+	encrypted, err := grantEncoding.AppendDecode(nil, text)
+	if err != nil || len(encrypted) < start {
 		return nil
 	}
-	defer clear(sealed[:start]) // without its nonce, nobody can use a grant that is left in memory
-	b, err := cipher.Open(sealed[start:start], sealed[:start], sealed[start:], []byte(Prefix))
+	defer clear(encrypted[:start]) // without its nonce, nobody can use a grant that is left in memory
+	b, err := cipher.Open(encrypted[start:start], encrypted[:start], encrypted[start:], []byte(Prefix))
 	if err != nil || len(b) < headerBytes || len(b) < headerBytes+int(b[70]) {
 		return nil
 	}
@@ -133,7 +133,7 @@ func OpenBrowserGrant(cipher *securemem.AEAD, text []byte) *BrowserGrant {
 	if end := len(rest) - 4; b[68]&128 != 0 && end >= int(b[70]) {
 		rest, provisional = rest[:end], be.Uint32(rest[end:])
 	}
-	return &BrowserGrant{Nonce: [16]byte(sealed), Purpose: rest[:b[70]], Actor: rest[b[70]:], GrantHeader: GrantHeader{
+	return &BrowserGrant{Nonce: [16]byte(encrypted), Purpose: rest[:b[70]], Actor: rest[b[70]:], GrantHeader: GrantHeader{
 		Minter:  [16]byte(b),
 		People:  [16]byte(b[16:]),
 		Origin:  [8]byte(b[32:]),
@@ -151,7 +151,7 @@ func OpenBrowserGrant(cipher *securemem.AEAD, text []byte) *BrowserGrant {
 
 // HashIDs returns the XOR of the AES encryptions of distinct ids. That is a keyed hash of a set
 // (Clarke et al., "Incremental Multiset Hash Functions", 2003: MSet-XOR-Hash). It needs no
-// nonce, because nobody sees it outside a sealed grant. Sorting and SHA-256 would add a
+// nonce, because nobody sees it outside an encrypted grant. Sorting and SHA-256 would add a
 // quarter to a resolve (BenchmarkPageOf100 in package node).
 func HashIDs(cipher *securemem.Block, ids []cloakroom.Pseudonym) (hash [16]byte) {
 	blocks := make([]cloakroom.Token, len(ids))

@@ -32,11 +32,11 @@ const goldenGrant = "ckg1_IXUL4na2ZOPjlpYNchw4le4R7xkhhA66eE9NuRJm2CKbe6-UiuvYJS
 
 func TestTheFormatOfAGrantStays(t *testing.T) {
 	cipher := grantCipher(t)
-	if !isSample(OpenBrowserGrant(cipher, []byte(goldenGrant))) || !isSample(OpenBrowserGrant(cipher, sampleGrant.Seal(cipher))) {
-		t.Errorf("the sample is sealed as %s", sampleGrant.Seal(cipher))
+	if !isSample(DecryptBrowserGrant(cipher, []byte(goldenGrant))) || !isSample(DecryptBrowserGrant(cipher, sampleGrant.Encrypt(cipher))) {
+		t.Errorf("the sample is sealed as %s", sampleGrant.Encrypt(cipher))
 	}
 	longest := BrowserGrant{Actor: bytes.Repeat([]byte("x"), MaxText)}
-	if n := len(longest.Seal(cipher)); n > api.MaxTokenBytes {
+	if n := len(longest.Encrypt(cipher)); n > api.MaxTokenBytes {
 		t.Errorf("the longest grant has %d bytes", n)
 	}
 }
@@ -44,7 +44,7 @@ func TestTheFormatOfAGrantStays(t *testing.T) {
 func FuzzOpenGrant(f *testing.F) {
 	cipher := grantCipher(f)
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if g := OpenBrowserGrant(cipher, text); g != nil && !isSample(g) {
+		if g := DecryptBrowserGrant(cipher, text); g != nil && !isSample(g) {
 			t.Errorf("a changed grant opens as %+v", g)
 		}
 	})

@@ -37,8 +37,8 @@ func (f *Field) ExpiryOfNew(h record.Header) uint32 {
 
 // LiveHeader returns the header of an encrypted record, and reports whether the record exists and is unexpired
 // at now, in Unix milliseconds.
-func (f *Field) LiveHeader(sealed []byte, now uint64) (record.Header, bool) {
-	h, err := record.ParseHeader(sealed)
+func (f *Field) LiveHeader(encrypted []byte, now uint64) (record.Header, bool) {
+	h, err := record.ParseHeader(encrypted)
 	return h, err == nil && !dates.Passed(f.ExpiryOf(&h), now)
 }
 

@@ -29,23 +29,23 @@ var errIndex = problem.Malformed("header Cloakroom-Index is not one that this cl
 func (o Codec) SetReplyIndex(req *api.Request, at []cloakroom.Index) {
 	if len(at) > 0 {
 		slices.SortFunc(at, func(a, b cloakroom.Index) int { return int(a.Shard) - int(b.Shard) })
-		req.ReplyIndex = o.SealIndex(req.ReplyIndex[:0], at)
+		req.ReplyIndex = o.EncryptIndex(req.ReplyIndex[:0], at)
 	}
 }
 
-// SealIndex appends the encrypted form of at to dst. at must be in ascending order of shards.
-func (o Codec) SealIndex(dst []byte, at []cloakroom.Index) []byte {
+// EncryptIndex appends the encrypted form of at to dst. at must be in ascending order of shards.
+func (o Codec) EncryptIndex(dst []byte, at []cloakroom.Index) []byte {
 	text := writeIndex(make([]byte, TagBytes, TagBytes+1+len(at)*8), at)
-	return o.Seal(dst, indexKind, text)
+	return o.Encrypt(dst, indexKind, text)
 }
 
-// OpenIndex decrypts a Cloakroom-Index header, which may be empty, and appends its entries to dst. If this
+// DecryptIndex decrypts a Cloakroom-Index header, which may be empty, and appends its entries to dst. If this
 // cluster did not issue the header, it returns dst unchanged and [cloakroom.ErrMalformed].
-func (o Codec) OpenIndex(dst []cloakroom.Index, header []byte) ([]cloakroom.Index, error) {
+func (o Codec) DecryptIndex(dst []cloakroom.Index, header []byte) ([]cloakroom.Index, error) {
 	if len(header) == 0 {
 		return dst, nil
 	}
-	body := o.Open(indexKind, header)
+	body := o.Decrypt(indexKind, header)
 	if body == nil {
 		return dst, errIndex
 	}

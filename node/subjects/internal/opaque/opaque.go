@@ -30,9 +30,9 @@ type Kind struct{ Tag, Stream string }
 
 const TagBytes = 16
 
-// Seal encrypts text[TagBytes:] and appends the encoded result to dst. The first TagBytes of text
-// are reserved for the tag. seal overwrites text.
-func (o Codec) Seal(dst []byte, kind Kind, text []byte) []byte {
+// Encrypt encrypts text[TagBytes:] and appends the encoded result to dst. The first TagBytes of text
+// are reserved for the tag. Encrypt overwrites text.
+func (o Codec) Encrypt(dst []byte, kind Kind, text []byte) []byte {
 	var tag [32]byte
 	o.Keys.RequestMAC(&tag, kind.Tag, text[TagBytes:])
 	copy(text, tag[:TagBytes])
@@ -40,9 +40,9 @@ func (o Codec) Seal(dst []byte, kind Kind, text []byte) []byte {
 	return base64.RawURLEncoding.AppendEncode(dst, text)
 }
 
-// Open decrypts a string that a node of this cluster encrypted. It returns nil for any other input.
-func (o Codec) Open(kind Kind, sealed []byte) []byte {
-	text, err := base64.RawURLEncoding.Strict().AppendDecode(nil, sealed)
+// Decrypt decrypts a string that a node of this cluster encrypted. It returns nil for any other input.
+func (o Codec) Decrypt(kind Kind, encrypted []byte) []byte {
+	text, err := base64.RawURLEncoding.Strict().AppendDecode(nil, encrypted)
 	if err != nil || len(text) <= TagBytes {
 		return nil
 	}

@@ -25,9 +25,9 @@ import (
 //	0       2     length of the value, big-endian; 0 if there is none
 //	2       256   the value as [search.Sortable] cuts it, filled up with zeros
 type Row struct {
-	Shard  cloakroom.ShardID `json:"shard"`
-	Token  cloakroom.Token   `json:"token"`
-	Sealed []byte            `json:"sealed"`
+	Shard     cloakroom.ShardID `json:"shard"`
+	Token     cloakroom.Token   `json:"token"`
+	Encrypted []byte            `json:"sealed"`
 }
 
 const cellBytes = 2 + search.SortedBytes
@@ -126,7 +126,7 @@ func (r *ranking) close() {
 
 // open decrypts a row.
 func (r *ranking) open(dst *plainRow, row Row) error {
-	plain, err := r.opener.Value(dst.memory[:0], &row.Token, row.Sealed)
+	plain, err := r.opener.Value(dst.memory[:0], &row.Token, row.Encrypted)
 	if err != nil || len(plain) != len(r.order.By)*cellBytes {
 		return cmp.Or(err, record.ErrRecord)
 	}
@@ -214,11 +214,11 @@ func (r *ranking) offer(shard cloakroom.ShardID, replica search.Replica, subject
 
 // live returns a record of the batch, which belongs to field k, or nil if it is missing or has expired.
 func (r *ranking) live(k, at int) []byte {
-	sealed := r.records.At(at)
-	if _, live := r.fields[k].LiveHeader(sealed, r.records.Time); !live {
+	encrypted := r.records.At(at)
+	if _, live := r.fields[k].LiveHeader(encrypted, r.records.Time); !live {
 		return nil
 	}
-	return sealed
+	return encrypted
 }
 
 // load decrypts the values of subject i of the batch into r.a, but does not fill its cells up.
@@ -227,8 +227,8 @@ func (r *ranking) load(subjects []cloakroom.Token, i int) (err error) {
 	for k, opener := range r.openers {
 		var value []byte
 		at := k*len(subjects) + i
-		if sealed := r.live(k, at); sealed != nil {
-			if value, err = opener.Value(r.value[:0], &r.tokens[at], sealed); errors.Is(err, cloakroom.ErrTooLarge) {
+		if encrypted := r.live(k, at); encrypted != nil {
+			if value, err = opener.Value(r.value[:0], &r.tokens[at], encrypted); errors.Is(err, cloakroom.ErrTooLarge) {
 				return cloakroom.ErrStaleSchema // max_bytes has grown since
 			} else if err != nil {
 				return err
@@ -247,11 +247,11 @@ func (r *ranking) add(shard cloakroom.ShardID) error {
 		binary.BigEndian.PutUint16(cell, uint16(n))
 		clear(cell[2+n:])
 	}
-	sealed, err := r.s.Records.Seal(nil, r.a.token, cloakroom.SubjectField, 0, 0, false, r.a.memory[:len(r.order.By)*cellBytes])
+	encrypted, err := r.s.Records.Seal(nil, r.a.token, cloakroom.SubjectField, 0, 0, false, r.a.memory[:len(r.order.By)*cellBytes])
 	if err != nil {
 		return err
 	}
-	return r.insert(Row{Shard: shard, Token: r.a.token, Sealed: sealed})
+	return r.insert(Row{Shard: shard, Token: r.a.token, Encrypted: encrypted})
 }
 
 // shows reports whether one subject is not restricted, and has a pseudonym in the domain of the search.

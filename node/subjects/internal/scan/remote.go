@@ -45,14 +45,14 @@ func (c *Scan) encryptValues() (err error) {
 	if c.request.Values != nil || c.request.Order != nil && c.request.Order.Everybody {
 		return nil
 	}
-	sealed := make([][]byte, len(c.values))
+	encrypted := make([][]byte, len(c.values))
 	securemem.Do(func() {
-		for i := 0; i < len(sealed) && err == nil; i++ {
-			sealed[i], err = c.s.Records.Seal(nil, cloakroom.Token{}, c.request.Field, 0, 0, false, c.values[i])
+		for i := 0; i < len(encrypted) && err == nil; i++ {
+			encrypted[i], err = c.s.Records.Seal(nil, cloakroom.Token{}, c.request.Field, 0, 0, false, c.values[i])
 		}
 	})
 	if err == nil {
-		c.request.Values = sealed
+		c.request.Values = encrypted
 	}
 	return err
 }
@@ -140,8 +140,8 @@ func decodeSearchRequest(body []byte) (r searchRequest, err error) {
 
 // open decrypts the values of the request into query.
 func (r *searchRequest) open(query *search.Query) error {
-	for _, sealed := range r.Values {
-		switch value, err := query.Open(&cloakroom.Token{}, sealed); {
+	for _, encrypted := range r.Values {
+		switch value, err := query.Open(&cloakroom.Token{}, encrypted); {
 		case err != nil:
 			return err
 		case !r.Words:

@@ -75,11 +75,11 @@ func (k *Batch) Held(i int, head *command.SubjectRecord) bool {
 
 // Value is one value in a Batch.
 type Value struct {
-	Field  *access.Field
-	Token  cloakroom.Token
-	Sealed []byte
-	Header record.Header
-	end    uint32 // 0: never
+	Field     *access.Field
+	Token     cloakroom.Token
+	Encrypted []byte
+	Header    record.Header
+	end       uint32 // 0: never
 }
 
 func (v *Value) EndedBy(at uint32) bool { return v.end != 0 && v.end <= at }
@@ -89,12 +89,12 @@ func (k *Batch) Values(i int) iter.Seq[Value] {
 	return func(yield func(Value) bool) {
 		for c, number := range k.Rules.Declared {
 			at := k.Row(i) + 1 + c
-			sealed := k.Records.At(at)
-			if sealed == nil {
+			encrypted := k.Records.At(at)
+			if encrypted == nil {
 				continue
 			}
-			v := Value{Field: k.Rules.ByNumber[number], Token: k.Tokens[at], Sealed: sealed}
-			if header, err := record.ParseHeader(sealed); err == nil {
+			v := Value{Field: k.Rules.ByNumber[number], Token: k.Tokens[at], Encrypted: encrypted}
+			if header, err := record.ParseHeader(encrypted); err == nil {
 				v.Header, v.end = header, v.Field.ExpiryOf(&header)
 			}
 			if !yield(v) {

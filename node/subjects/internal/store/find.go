@@ -61,12 +61,12 @@ func (s *Store) FindLiving(ctx context.Context, c *access.Caller, waits []cloakr
 }
 
 // openAlias decrypts the record of an alias, and returns the subject's first pseudonym.
-func openAlias(records *record.Codec, alias cloakroom.Pseudonym, sealed []byte) (id cloakroom.Pseudonym, err error) {
+func openAlias(records *record.Codec, alias cloakroom.Pseudonym, encrypted []byte) (id cloakroom.Pseudonym, err error) {
 	token, err := records.Token(cloakroom.SubjectField, alias)
 	if err != nil {
 		return id, err
 	}
-	securemem.Do(func() { id, _, err = records.OpenPseudonym(token, sealed) })
+	securemem.Do(func() { id, _, err = records.OpenPseudonym(token, encrypted) })
 	return id, err
 }
 

@@ -122,11 +122,11 @@ func (s *Store) StateOf(ctx context.Context, how Consistency, t *SourcePath, fie
 
 // openReference decodes and decrypts the record that is stored under a handle.
 func (s *Store) openReference(handle cloakroom.Token, stored []byte) (ref record.Reference, err error) {
-	sealed, err := command.DecodeHandle(stored)
+	encrypted, err := command.DecodeHandle(stored)
 	if err != nil {
 		return ref, fmt.Errorf("read handle: %v", err) // not the caller's fault
 	}
-	securemem.Do(func() { ref, err = s.Records.OpenReference(handle, sealed) })
+	securemem.Do(func() { ref, err = s.Records.OpenReference(handle, encrypted) })
 	return ref, err
 }
 

@@ -22,11 +22,11 @@ func (t Tokens) Fields(subject cloakroom.Token, numbers []cloakroom.FieldNumber)
 	return tokens, err
 }
 
-// Behind returns the token of the subject to which an alias points. sealed is the alias's encrypted target.
-func (t Tokens) Behind(alias cloakroom.Token, sealed []byte) (cloakroom.Token, error) {
+// Behind returns the token of the subject to which an alias points, from the alias's encrypted target.
+func (t Tokens) Behind(alias cloakroom.Token, encrypted []byte) (cloakroom.Token, error) {
 	id, err := t.Records().IDOf(cloakroom.SubjectField, alias)
 	if err == nil {
-		id, err = openAlias(t.Records(), id, sealed)
+		id, err = openAlias(t.Records(), id, encrypted)
 	}
 	if err != nil {
 		return cloakroom.Token{}, err

@@ -55,16 +55,16 @@ func fingerprintOf(c *access.Caller) fingerprint {
 // errCursor is the error for every cursor that this cluster did not issue.
 var errCursor = problem.Malformed("the cursor is not one that this cluster gave out")
 
-// sealCursor appends the encrypted form of c to dst.
-func sealCursor(o opaque.Codec, dst []byte, c *cursor) []byte {
+// encryptCursor appends the encrypted form of c to dst.
+func encryptCursor(o opaque.Codec, dst []byte, c *cursor) []byte {
 	text := c.append(make([]byte, opaque.TagBytes, opaque.TagBytes+16+len(c.marks)*8))
-	return o.Seal(dst, opaqueCursor, text)
+	return o.Encrypt(dst, opaqueCursor, text)
 }
 
-// openCursor decrypts a cursor that a node of this cluster issued. It returns [cloakroom.ErrMalformed] for
+// decryptCursor decrypts a cursor that a node of this cluster issued. It returns [cloakroom.ErrMalformed] for
 // any other input.
-func openCursor(o opaque.Codec, sealed []byte) (*cursor, error) {
-	body := o.Open(opaqueCursor, sealed)
+func decryptCursor(o opaque.Codec, encrypted []byte) (*cursor, error) {
+	body := o.Decrypt(opaqueCursor, encrypted)
 	if body == nil {
 		return nil, errCursor
 	}

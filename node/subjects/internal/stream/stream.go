@@ -97,11 +97,11 @@ func (s *Server) Open(ctx context.Context, req *api.Request, at []byte) (api.Eve
 
 // resumeAt returns the log index of each shard from an encrypted cursor. It returns nil if the subscriber
 // must start over: the cursor is empty, predates a restore, or was issued under another grant or schema.
-func (s *Server) resumeAt(e *stream, sealed []byte) ([]uint64, error) {
-	if len(sealed) == 0 {
+func (s *Server) resumeAt(e *stream, encrypted []byte) ([]uint64, error) {
+	if len(encrypted) == 0 {
 		return nil, nil
 	}
-	c, err := openCursor(s.Opaque, sealed)
+	c, err := decryptCursor(s.Opaque, encrypted)
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +186,7 @@ func (e *stream) emit(ctx context.Context, reply *api.EventReply) (emitted bool,
 	switch {
 	case e.gap || !ok:
 		e.gap, e.more = false, true
-		reply.Reset(e.seal())
+		reply.Reset(e.encryptedCursor())
 		now = 0 // so that a heartbeat follows the reset immediately
 	case n > 0:
 		if e.more || !complete {
@@ -208,7 +208,7 @@ func (e *stream) emit(ctx context.Context, reply *api.EventReply) (emitted bool,
 func (e *stream) write(ctx context.Context, reply *api.EventReply, changes []events.Change, at time.Duration) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, eventPoolTimeout)
 	defer cancel()
-	if err := reply.Begin(ctx, e.server.Pool, e.seal(), len(changes)); err != nil {
+	if err := reply.Begin(ctx, e.server.Pool, e.encryptedCursor(), len(changes)); err != nil {
 		return err
 	}
 	e.sent += len(changes)
@@ -245,14 +245,14 @@ func (s *Server) writeChanges(reply *api.EventReply, changes []events.Change) er
 	return nil
 }
 
-// seal returns the encrypted cursor of the stream's current position.
-func (e *stream) seal() []byte {
+// encryptedCursor returns the encrypted cursor of the stream's current position.
+func (e *stream) encryptedCursor() []byte {
 	e.marks = e.sub.Marks(e.marks[:0])
 	c := cursor{fingerprint: e.fingerprint, marks: make([]mark, len(e.marks))}
 	for i, index := range e.marks {
 		c.marks[i] = mark{e.server.Cluster.Generation(cloakroom.ShardID(i)), index}
 	}
-	e.cursor = sealCursor(e.server.Opaque, e.cursor[:0], &c)
+	e.cursor = encryptCursor(e.server.Opaque, e.cursor[:0], &c)
 	return e.cursor
 }
 

@@ -41,8 +41,8 @@ func (w *write) renewal() (command.Command, error) {
 		Subject: d.command.Subject, SchemaEpoch: d.command.SchemaEpoch, Expiry: w.person.now.Expiry}
 	now := w.timeOf(d.shard)
 	for j, v := range d.values {
-		f, sealed := v.field, stored.At(1+j)
-		old, lives := f.LiveHeader(sealed, stored.Time)
+		f, encrypted := v.field, stored.At(1+j)
+		old, lives := f.LiveHeader(encrypted, stored.Time)
 		if !lives || f.RetentionFrom == directory.Collection || !w.person.now.Has.Has(f.Number) {
 			continue
 		}
@@ -54,12 +54,12 @@ func (w *write) renewal() (command.Command, error) {
 		}
 		token, err := w.Records.Token(f.Number, d.id)
 		if err == nil {
-			sealed, err = w.Records.Reseal(token, f.Number, sealed, h)
+			encrypted, err = w.Records.Reseal(token, f.Number, encrypted, h)
 		}
 		if err != nil {
 			return c, err
 		}
-		c.Fields = append(c.Fields, command.Field{Token: token, Record: sealed})
+		c.Fields = append(c.Fields, command.Field{Token: token, Record: encrypted})
 		c.Expiry = max(c.Expiry, h.Expiry)
 		expiry.NoteDue(&c, f.ExpiryOfNew(h), now)
 	}

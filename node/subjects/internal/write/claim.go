@@ -141,11 +141,11 @@ func (wr *Writer) claimCommand(k *store.Batch, i int, head *command.SubjectRecor
 			start = h.Collected
 		}
 		h.Expiry, h.Fine = keepFrom(start, v.Field), v.Field.MaxRetention < 2*dates.Day
-		sealed, err := wr.Records.Reseal(v.Token, v.Field.Number, v.Sealed, h)
+		encrypted, err := wr.Records.Reseal(v.Token, v.Field.Number, v.Encrypted, h)
 		if err != nil {
 			return c, err
 		}
-		c.Fields = append(c.Fields, command.Field{Token: v.Token, Record: sealed})
+		c.Fields = append(c.Fields, command.Field{Token: v.Token, Record: encrypted})
 	}
 	for _, f := range k.Rules.Unique {
 		if head.SignUp&command.ValueTaken != 0 { // the person may have no value left, and must still be there for a new one

@@ -55,7 +55,7 @@ func (w *write) draftItems() (memory []byte) {
 		n := w.drafts[i].lists(granted)
 		w.drafts[i].command.Fields, fields = fields[:0:n], fields[n:]
 	}
-	return resize(&w.space.sealed, sealed)[:0:sealed]
+	return resize(&w.space.encrypted, sealed)[:0:sealed]
 }
 
 // lists returns how many fields the command lists at most.

@@ -167,14 +167,14 @@ func (x *reserver) dropUnchanged(ctx context.Context) (err error) {
 }
 
 // keepIfUnchanged clears v.value if the subject has it already.
-func (x *reserver) keepIfUnchanged(v *uniqueValue, query *search.Query, head, sealed []byte, now uint64) error {
+func (x *reserver) keepIfUnchanged(v *uniqueValue, query *search.Query, head, encrypted []byte, now uint64) error {
 	d := &x.w.drafts[v.item]
 	subject, err := command.DecodeSubject(head)
 	expects := d.command.Flags&command.HasExpected != 0
-	if _, lives := v.field.LiveHeader(sealed, now); err != nil || !lives || expects && d.command.Expected != subject.Version {
+	if _, lives := v.field.LiveHeader(encrypted, now); err != nil || !lives || expects && d.command.Expected != subject.Version {
 		return nil
 	}
-	value, err := query.Open(&v.stored, sealed)
+	value, err := query.Open(&v.stored, encrypted)
 	if err != nil || x.w.Records.ValueToken(v.field.Number, query.ExactForm(value)) != v.token {
 		return err
 	}

@@ -154,14 +154,14 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 	securemem.Do(func() {
 		for i := 0; i < len(hits) && err == nil; i++ {
 			subject, gone := command.DecodeSubject(records.At(2 * i))
-			sealed := records.At(2*i + 1)
-			if gone != nil || sealed == nil {
+			encrypted := records.At(2*i + 1)
+			if gone != nil || encrypted == nil {
 				continue
 			}
 			var value []byte
-			if _, lives := f.LiveHeader(sealed, records.Time); !lives {
+			if _, lives := f.LiveHeader(encrypted, records.Time); !lives {
 				lapsed = append(lapsed, i)
-			} else if value, err = query.Open(&at[2*i+1].Token, sealed); err == nil {
+			} else if value, err = query.Open(&at[2*i+1].Token, encrypted); err == nil {
 				token := x.w.Records.ValueToken(f.Number, query.ExactForm(value))
 				x.holders[token] = append(x.holders[token], holder{hits[i], subject, at[2*i+1].Token})
 			}

@@ -45,7 +45,7 @@ func (w *write) validate() (err error) {
 	if faults = w.checkSlowCount(faults); len(faults) > 0 {
 		return slices.Clone(faults) // copy them out of the memory that Do erases
 	}
-	if w.waits, err = (opaque.Codec{Keys: w.Keys}).OpenIndex(w.waits[:0], w.req.Index); err == nil && !w.audited {
+	if w.waits, err = (opaque.Codec{Keys: w.Keys}).DecryptIndex(w.waits[:0], w.req.Index); err == nil && !w.audited {
 		_, w.entry.Purpose = w.rules.Purpose(w.req.Purpose)
 	}
 	return err

@@ -13,11 +13,11 @@ import (
 // storage tokens and encrypted records, never a value. It is wiped and reused, so that an import does not keep
 // the garbage collector busy.
 type workspace struct {
-	drafts   []draft
-	values   []value
-	fields   []command.Field
-	sealed   []byte
-	commands []command.Command
+	drafts    []draft
+	values    []value
+	fields    []command.Field
+	encrypted []byte
+	commands  []command.Command
 
 	ids     []cloakroom.Pseudonym   // the pseudonym of each draft
 	columns []cloakroom.FieldNumber // the fields whose tokens are computed
@@ -53,8 +53,8 @@ func (m *workspace) token(codec *record.Codec, f cloakroom.FieldNumber, i int) (
 
 // A larger workspace than this is not pooled, because small writes could keep it alive for ever.
 const (
-	keptFields = 32 << 10
-	keptSealed = 2 << 20
+	keptFields    = 32 << 10
+	keptEncrypted = 2 << 20
 )
 
 // workspaces is a pool of working memory.
@@ -74,10 +74,10 @@ func (p *workspaces) put(m *workspace) {
 	resize(&m.drafts, 0)
 	resize(&m.values, 0)
 	resize(&m.fields, 0)
-	resize(&m.sealed, 0)
+	resize(&m.encrypted, 0)
 	resize(&m.commands, 0)
 	m.takeIDs() // wipes the ids and tokens, since no drafts are left
-	if max(cap(m.values), cap(m.tokens), cap(m.fields)) <= keptFields && cap(m.sealed) <= keptSealed {
+	if max(cap(m.values), cap(m.tokens), cap(m.fields)) <= keptFields && cap(m.encrypted) <= keptEncrypted {
 		p.idle.Put(m)
 	}
 }

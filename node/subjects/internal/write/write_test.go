@@ -14,10 +14,10 @@ import (
 func TestAWorkspaceKeepsNothingOfAWrite(t *testing.T) {
 	var pool workspaces
 	m := pool.get()
-	outgrown := resize(&m.sealed, 4)
+	outgrown := resize(&m.encrypted, 4)
 	outgrown[3] = 1
-	resize(&m.sealed, 40)[39] = 1
-	resize(&m.sealed, 20)[19] = 1
+	resize(&m.encrypted, 40)[39] = 1
+	resize(&m.encrypted, 20)[19] = 1
 	resize(&m.drafts, 3)[2].id[0] = 1
 	resize(&m.values, 3)[2].replaces = true
 	resize(&m.fields, 3)[2].Token[0] = 1

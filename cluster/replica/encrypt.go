@@ -16,18 +16,18 @@ type SnapshotInfo struct {
 	Payload     int64  // bytes that View writes; 0 when decrypting
 }
 
-// sealedView writes a view in encrypted form, for another replica or for the disk.
-type sealedView struct {
-	view View
-	seal func(io.Writer, SnapshotInfo) (io.WriteCloser, error) // nil: no encryption
-	info SnapshotInfo
+// encryptedView writes a view in encrypted form, for another replica or for the disk.
+type encryptedView struct {
+	view    View
+	encrypt func(io.Writer, SnapshotInfo) (io.WriteCloser, error) // nil: no encryption
+	info    SnapshotInfo
 }
 
 // size returns how many bytes writeTo will write, and sets info.Payload. sized computes the encrypted
 // length from the payload's. If sized is nil, size encrypts the view once just to count the bytes.
-func (s *sealedView) size(sized func(int64) int64) (int64, error) {
+func (s *encryptedView) size(sized func(int64) int64) (int64, error) {
 	n, err := sizeOf(s.view)
-	if err != nil || s.seal == nil {
+	if err != nil || s.encrypt == nil {
 		return n, err
 	}
 	s.info.Payload = n
@@ -47,19 +47,19 @@ func sizeOf(view View) (int64, error) {
 	return view.WriteTo(io.Discard)
 }
 
-func (s *sealedView) writeTo(w io.Writer) error {
-	if s.seal == nil {
+func (s *encryptedView) writeTo(w io.Writer) error {
+	if s.encrypt == nil {
 		_, err := s.view.WriteTo(w)
 		return err
 	}
-	sealed, err := s.seal(w, s.info)
+	encrypted, err := s.encrypt(w, s.info)
 	if err != nil {
-		return fmt.Errorf("seal snapshot: %w", err)
+		return fmt.Errorf("encrypt snapshot: %w", err)
 	}
-	if _, err := s.view.WriteTo(sealed); err != nil {
-		return fmt.Errorf("seal snapshot: %w", err)
+	if _, err := s.view.WriteTo(encrypted); err != nil {
+		return fmt.Errorf("encrypt snapshot: %w", err)
 	}
-	return sealed.Close()
+	return encrypted.Close()
 }
 
 // counter is a writer that only counts bytes.

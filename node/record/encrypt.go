@@ -22,9 +22,9 @@ func (r *Codec) Seal(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, d
 // SealAs is [Codec.Seal] with the domain, expiry and dates of h.
 func (r *Codec) SealAs(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, h Header, value []byte) ([]byte, error) {
 	if len(value) > MaxValueBytes {
-		return dst, fmt.Errorf("seal value of field %d: %w", f, cloakroom.ErrTooLarge)
+		return dst, fmt.Errorf("encrypt value of field %d: %w", f, cloakroom.ErrTooLarge)
 	}
-	return r.seal(dst, tok, f, h, len(value), func(pad []byte) error {
+	return r.encrypt(dst, tok, f, h, len(value), func(pad []byte) error {
 		binary.BigEndian.PutUint16(pad, uint16(len(value)))
 		copy(pad[lengthBytes:], value)
 		return nil
@@ -44,20 +44,20 @@ func (r *Codec) Reseal(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte,
 	defer runtime.KeepAlive(aead)
 	o := r.Opener(f)
 	defer o.Close()
-	sealed := rec[n+nonceBytes:]
-	return r.seal(nil, tok, f, h, len(sealed)-tagBytes-lengthBytes, func(pad []byte) error {
-		if _, err := aead.Open(pad[:0], rec[n:n+nonceBytes], sealed, o.ad.of(rec[:n], &tok)); err != nil {
+	encrypted := rec[n+nonceBytes:]
+	return r.encrypt(nil, tok, f, h, len(encrypted)-tagBytes-lengthBytes, func(pad []byte) error {
+		if _, err := aead.Open(pad[:0], rec[n:n+nonceBytes], encrypted, o.ad.of(rec[:n], &tok)); err != nil {
 			return ErrRecord
 		}
 		return nil
 	})
 }
 
-// seal appends a record for a value of n bytes to dst. fill writes the plaintext into the pad.
-func (r *Codec) seal(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, h Header, n int, fill func(pad []byte) error) ([]byte, error) {
+// encrypt appends a record for a value of n bytes to dst. fill writes the plaintext into the pad.
+func (r *Codec) encrypt(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, h Header, n int, fill func(pad []byte) error) ([]byte, error) {
 	epoch, number, aead, err := r.keys.Sealing(1)
 	if err != nil {
-		return dst, fmt.Errorf("seal value of field %d: %w", f, err)
+		return dst, fmt.Errorf("encrypt value of field %d: %w", f, err)
 	}
 	h.Epoch, h.Sealing = epoch, number
 	start := len(dst)
