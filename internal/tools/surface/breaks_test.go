@@ -186,9 +186,9 @@ func commands(t *testing.T, text string) []string {
 const programText = `package main
 type command struct { Short string; Run func(id string) }
 type seen struct { At int ` + "`json:\"at\"`" + ` }
-var output struct { JSON func(any) }
+var cli struct { PrintJSON func(any) }
 func get() command { return command{Short: "Get one", Run: show} }
-func show(id string) { output.JSON(map[string]any{"id": id, "seen": []seen{}}) }
+func show(id string) { cli.PrintJSON(map[string]any{"id": id, "seen": []seen{}}) }
 `
 
 func outputs(t *testing.T, text string) []string {
