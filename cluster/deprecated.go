@@ -23,8 +23,25 @@ func (c *Cluster) News() <-chan struct{} { return c.ViewChanged() }
 // Deprecated: Use [Cluster.LeasedView].
 func (c *Cluster) Shown() *LeasedView { return c.LeasedView() }
 
-// Deprecated: Use [Cluster.Responds].
-func (c *Cluster) Speaks(ctx context.Context, node string) bool { return c.Responds(ctx, node) }
+// Deprecated: Use [Cluster.Ping].
+func (c *Cluster) Speaks(ctx context.Context, node string) bool { return c.Ping(ctx, node) }
+
+// Deprecated: Use [Cluster.Ping].
+func (c *Cluster) Responds(ctx context.Context, node string) bool { return c.Ping(ctx, node) }
+
+// Deprecated: Use [Cluster.Identify].
+func (c *Cluster) Reach(ctx context.Context, addr string) (Peer, error) { return c.Identify(ctx, addr) }
+
+// Deprecated: Use [Cluster.Readiness].
+func (c *Cluster) Ability(ctx context.Context, node string) (string, uint64) {
+	return c.Readiness(ctx, node)
+}
+
+// Deprecated: Use [Cluster.AliveToAny].
+func (c *Cluster) HeardByAny(node string) bool { return c.AliveToAny(node) }
+
+// Deprecated: Use [Cluster.CanServe].
+func (c *Cluster) Answers() bool { return c.CanServe() }
 
 // Deprecated: Use [Open] and [Cluster.Enter].
 func New(ctx context.Context, cfg Config) (*Cluster, error) {

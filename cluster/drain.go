@@ -47,7 +47,7 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 	switch {
 	case !ok:
 		return fmt.Errorf("remove %s: no such node: %w", node, cloakroom.ErrNotFound)
-	case dead && info.Active() && (node == c.local.Name || c.net.Answers(ctx, &info)):
+	case dead && info.Active() && (node == c.local.Name || c.net.PingAddress(ctx, &info)):
 		return fmt.Errorf("remove %s: %w", node, cloakroom.Because(cloakroom.ErrConflict,
 			"it lives at "+info.Address+": stop it first, or drain it and remove it without dead"))
 	case !dead && !c.local.Alone() && info.Active() && info.Emptying() && c.Directory().Holds(node) == 0:

@@ -136,7 +136,7 @@ func TestAGateThatIsNotThere(t *testing.T) {
 		if _, _, err := (AnonymousClient{Addr: n2.Addr(), Pin: peer.KeyOf(h.ca.Root), Now: time.Now}).Ask(ctx, nil); err == nil {
 			t.Error("a stranger was answered")
 		}
-		if who, err := n1.Reach(ctx, n2.Addr()); err != nil || who.Node != "n2" || who.Incarnation != n2.Incarnation() {
+		if who, err := n1.Identify(ctx, n2.Addr()); err != nil || who.Node != "n2" || who.Incarnation != n2.Incarnation() {
 			t.Errorf("reached %+v, %v", who, err)
 		}
 	})

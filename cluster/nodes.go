@@ -29,12 +29,13 @@ func (c *Cluster) AskAt(ctx context.Context, addr string, method wire.Method, re
 	return c.net.AskAt(ctx, addr, method, request)
 }
 
-// Reach dials an address and returns the identity of the node that answers.
-func (c *Cluster) Reach(ctx context.Context, addr string) (Peer, error) {
-	return c.net.Reach(ctx, addr)
+// Identify dials an address and returns the identity of the node that answers.
+func (c *Cluster) Identify(ctx context.Context, addr string) (Peer, error) {
+	return c.net.Identify(ctx, addr)
 }
 
 // Alive reports whether this node has recently heard the registered incarnation of a node.
+// It sends nothing. [Cluster.Ping] asks the node now.
 func (c *Cluster) Alive(node string) bool { return c.tracker.Alive(node) }
 
 // SilentFor returns how long this node has not heard an incarnation of a node. It counts ticks, and
@@ -43,10 +44,10 @@ func (c *Cluster) SilentFor(node, incarnation string) (time.Duration, bool) {
 	return c.tracker.SilentFor(node, incarnation)
 }
 
-// Responds reports whether the registered incarnation of a node answers as a member. It uses the
+// Ping reports whether the registered incarnation of a node answers as a member. It uses the
 // existing connection, so it works even if the node's address now leads to another node.
-func (c *Cluster) Responds(ctx context.Context, node string) bool {
-	return c.monitor.Responds(ctx, node)
+func (c *Cluster) Ping(ctx context.Context, node string) bool {
+	return c.monitor.Ping(ctx, node)
 }
 
 // ExpectedBack reports whether a node shut down cleanly a short while ago. That ends after
@@ -57,10 +58,10 @@ func (c *Cluster) ExpectedBack(node string) bool { return c.monitor.ExpectedBack
 // States returns the State of every active node that answers, by node name.
 func (c *Cluster) States(ctx context.Context) map[string]State { return c.monitor.States(ctx) }
 
-// Ability asks a node for the problem type with which it refuses requests, and for the free
+// Readiness asks a node for the problem type with which it refuses requests, and for the free
 // bytes on its disk. If it does not say, they are "" and math.MaxUint64.
-func (c *Cluster) Ability(ctx context.Context, node string) (refusal string, freeDisk uint64) {
-	return c.monitor.Ability(ctx, node)
+func (c *Cluster) Readiness(ctx context.Context, node string) (refusal string, freeDisk uint64) {
+	return c.monitor.Readiness(ctx, node)
 }
 
 // Checkups polls every node and every voter. A node that does not answer is missing from the result.
@@ -90,8 +91,8 @@ func (c *Cluster) AskKeyHolder(ctx context.Context, addr string, method wire.Met
 	return c.net.AskKeyHolder(ctx, addr, method, request)
 }
 
-// HeardByAny reports whether this node, or according to gossip another one, has recently heard node.
-func (c *Cluster) HeardByAny(node string) bool {
+// AliveToAny reports whether this node, or according to gossip another one, has recently heard node.
+func (c *Cluster) AliveToAny(node string) bool {
 	info, _ := c.Directory().Node(node)
 	return c.tracker.IsAlive(&info) || c.net.AliveByGossip(&info)
 }

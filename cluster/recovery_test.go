@@ -26,7 +26,7 @@ func TestOneSurvivorIsEnough(t *testing.T) {
 		lost := time.Now()
 		w.refuses("n1", without("n2"), "--gone n3")
 		w.refuses("n1", without("n2", "n3", "n9"), "n9 is no other node")
-		if w.node("n1").Answers() {
+		if w.node("n1").CanServe() {
 			t.Error("a node without a shard says that it answers")
 		}
 		plan := w.recover("n1", without("n2", "n3"))
@@ -79,8 +79,8 @@ func TestOnlyAShardInMemoryBeginsAnewByItself(t *testing.T) {
 		advance(time.Minute)
 		n := w.node("n2")
 		onDisk := n.Directory().Settings.RecoveryMode == directory.Continuous
-		if want := (Loss{Loss: directory.Loss{Had: 9}, Stopped: onDisk}); !slices.Equal(n.Losses(), []Loss{want}) || n.Answers() == onDisk {
-			t.Fatalf("losses: got %+v, want %+v; it answers: %v", n.Losses(), want, n.Answers())
+		if want := (Loss{Loss: directory.Loss{Had: 9}, Stopped: onDisk}); !slices.Equal(n.Losses(), []Loss{want}) || n.CanServe() == onDisk {
+			t.Fatalf("losses: got %+v, want %+v; it answers: %v", n.Losses(), want, n.CanServe())
 		}
 		w.acceptLoss("n2")
 		clear(w.living)

@@ -84,8 +84,8 @@ func (c *Cluster) Status() Status {
 	return s
 }
 
-// Answers reports whether any shard can answer through this node.
-func (c *Cluster) Answers() bool {
+// CanServe reports whether any shard can answer through this node.
+func (c *Cluster) CanServe() bool {
 	shards := c.groups.Ready.Load()
 	return shards != nil && slices.ContainsFunc(*shards, func(s *groups.Shard) bool {
 		if _, led := s.Leader(); led || c.readLeases.leaseStatus(s).Valid > 0 {

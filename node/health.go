@@ -90,7 +90,7 @@ func (n *Node) CheckReady() error {
 	if n.cluster.Stale(n.cluster.LeasedView(), 0) {
 		return cloakroom.ErrDirectoryStale
 	}
-	if !n.cluster.Answers() {
+	if !n.cluster.CanServe() {
 		return errNoShard
 	}
 	return nil

@@ -19,9 +19,9 @@ func (s *Service) SafeToStop(ctx context.Context, name string) (safe bool, reaso
 	if safe, reasons, err = s.keepsMajorities(ctx, name); !safe {
 		return false, reasons, err
 	}
-	own := faultOf(s.cluster.Ability(ctx, name))
+	own := faultOf(s.cluster.Readiness(ctx, name))
 	for _, other := range coVoters(s.cluster.Directory(), name) {
-		fault := faultOf(s.cluster.Ability(ctx, other.Name))
+		fault := faultOf(s.cluster.Readiness(ctx, other.Name))
 		// Equal disks fill up together and a repair may need a stop, so two nodes with the
 		// same disk fault must not wait for each other.
 		if fault.none() || fault == own && fault.onDisk() {

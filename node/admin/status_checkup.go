@@ -47,7 +47,7 @@ func (m *Monitor) restarted(ctx context.Context, info *directory.NodeInfo) (bool
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second/2)
 	defer cancel()
-	who, err := m.cfg.Cluster.Reach(ctx, info.Address)
+	who, err := m.cfg.Cluster.Identify(ctx, info.Address)
 	return err == nil && who.Node == info.Name && who.Incarnation != info.Incarnation, err
 }
 

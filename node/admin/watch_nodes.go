@@ -99,7 +99,7 @@ func (m *Monitor) silent(ctx context.Context, nodes []directory.NodeInfo) (names
 			continue
 		}
 		asked.Go(func() { // bounded by its own timeout
-			answers[i] = m.cfg.Members.Answers(ctx, &nodes[i])
+			answers[i] = m.cfg.Members.PingAddress(ctx, &nodes[i])
 		})
 	}
 	asked.Wait()

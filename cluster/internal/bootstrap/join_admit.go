@@ -113,7 +113,7 @@ func (ad *Admitter) nextNodeCommand(ctx context.Context, req *wire.JoinRequest, 
 		return nil, fmt.Errorf("start %d, and start %d is registered: %w", req.Boot, info.Boot, errRolledBack)
 	case info.State == directory.Pending:
 		return nil, fmt.Errorf("%s is pending, it must be admitted first: %w", req.Node, cloakroom.ErrDenied)
-	case info.Active() && req.Node != ad.local.Name && ad.net.Answers(ctx, &info):
+	case info.Active() && req.Node != ad.local.Name && ad.net.PingAddress(ctx, &info):
 		return nil, fmt.Errorf("a node called %s lives at %s: %w", info.Name, info.Address, cloakroom.ErrConflict)
 	}
 	level := ad.local.Directory().Settings.Level

@@ -174,13 +174,13 @@ func (rc *Recoverer) checkGone(ctx context.Context, p *Plan) error {
 func (rc *Recoverer) isReachable(ctx context.Context, n *directory.NodeInfo) bool {
 	for range local.PingAttempts {
 		attempt, cancel := context.WithTimeout(ctx, local.PingTimeout)
-		who, err := rc.net.Reach(attempt, n.Address)
+		who, err := rc.net.Identify(attempt, n.Address)
 		cancel()
 		if err == nil && who.Node != rc.local.Name {
 			return true
 		}
 	}
-	return rc.monitor.Responds(ctx, n.Name)
+	return rc.monitor.Ping(ctx, n.Name)
 }
 
 // same reports whether p still matches said, the plan that was shown to the operator.

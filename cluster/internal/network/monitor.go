@@ -54,15 +54,15 @@ func (mo *Monitor) PollPeers(ctx context.Context) {
 	deciding, _ := mo.groups.Dir.Lead()
 	for _, info := range mo.local.Directory().Nodes {
 		if info.Name != mo.local.Name && info.Active() && info.Address != "" && (deciding != nil || !allKnown || !mo.tracker.HeardSince(info.Name, tick)) {
-			others.Go(func() { mo.ping(ctx, info.Name) }) // ends with ctx or its timeout
+			others.Go(func() { mo.poll(ctx, info.Name) }) // ends with ctx or its timeout
 		}
 	}
 	others.Wait()
 	mo.router.ChooseSources(tick)
 }
 
-// ping polls a node with a confirm request that has no questions.
-func (mo *Monitor) ping(ctx context.Context, node string) {
+// poll polls a node with a confirm request that has no questions.
+func (mo *Monitor) poll(ctx context.Context, node string) {
 	ctx, cancel := context.WithTimeout(ctx, local.TickInterval/2)
 	defer cancel()
 	sent := mo.local.Config.Clock.Now()
@@ -127,8 +127,8 @@ func (mo *Monitor) replicaInTerm(number uint32, replica []byte, term uint64) boo
 	return m != nil && m.Self.ID == string(replica) && m.InService() && m.Replica.Term() <= term
 }
 
-// Responds polls a node over the existing connection, and reports whether it answered.
-func (mo *Monitor) Responds(ctx context.Context, node string) bool {
+// Ping polls a node over the existing connection, and reports whether it answered.
+func (mo *Monitor) Ping(ctx context.Context, node string) bool {
 	ctx, cancel := context.WithTimeout(ctx, local.PingTimeout)
 	defer cancel()
 	_, err := mo.askToConfirm(ctx, node, nil)

@@ -63,7 +63,7 @@ func (mo *Monitor) askReady(ctx context.Context, node string) (reply wire.ReadyR
 	}
 	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
 	defer cancel()
-	if mo.local.Alone() || !mo.Responds(ctx, node) {
+	if mo.local.Alone() || !mo.Ping(ctx, node) {
 		return reply, false
 	}
 	err := mo.net.Invoke(ctx, node, wire.Ready, new(wire.Empty).Append(nil), &reply)

@@ -60,8 +60,8 @@ func (mo *Monitor) States(ctx context.Context) map[string]State {
 	return all
 }
 
-// Ability asks a node why it refuses requests, and how much disk space it has left.
-func (mo *Monitor) Ability(ctx context.Context, node string) (refusal string, freeDisk uint64) {
+// Readiness asks a node why it refuses requests, and how much disk space it has left.
+func (mo *Monitor) Readiness(ctx context.Context, node string) (refusal string, freeDisk uint64) {
 	ready, _ := mo.askReady(ctx, node)
 	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
 	defer cancel()

@@ -27,8 +27,8 @@ func (n *Network) AskAt(ctx context.Context, addr string, method wire.Method, re
 	return reply, who, err
 }
 
-// Reach dials an address and returns the identity of the node that answers.
-func (n *Network) Reach(ctx context.Context, addr string) (peer.Peer, error) {
+// Identify dials an address and returns the identity of the node that answers.
+func (n *Network) Identify(ctx context.Context, addr string) (peer.Peer, error) {
 	body, who, err := n.AskAt(ctx, addr, wire.Ping, (&wire.PingRequest{}).Append(nil))
 	if err != nil {
 		return who, err
@@ -43,24 +43,24 @@ func (n *Network) Reach(ctx context.Context, addr string) (peer.Peer, error) {
 	return who, nil
 }
 
-// Answers reports whether the registered incarnation of a node answers one of local.PingAttempts pings.
-// If nothing listens at its address, answers returns immediately.
-func (n *Network) Answers(ctx context.Context, info *directory.NodeInfo) bool {
+// PingAddress reports whether the registered incarnation of a node answers one of local.PingAttempts pings.
+// If nothing listens at its address, it returns immediately.
+func (n *Network) PingAddress(ctx context.Context, info *directory.NodeInfo) bool {
 	if info.Address == "" {
 		return false
 	}
 	for range local.PingAttempts {
-		if alive, certain := n.answersOnce(ctx, info); certain {
+		if alive, certain := n.pingOnce(ctx, info); certain {
 			return alive
 		}
 	}
 	return false
 }
 
-// answersOnce sends one ping. The result is certain if the node answers, as the registered
+// pingOnce sends one ping. The result is certain if the node answers, as the registered
 // incarnation or as another. A reply without proof of the keys does not count: a registered
 // incarnation has them, and a process that took over the address must not block the node's name.
-func (n *Network) answersOnce(ctx context.Context, info *directory.NodeInfo) (alive, certain bool) {
+func (n *Network) pingOnce(ctx context.Context, info *directory.NodeInfo) (alive, certain bool) {
 	ctx, cancel := context.WithTimeout(ctx, local.PingTimeout)
 	defer cancel()
 	body, _, err := n.CallNew(ctx, info.Address, uint8(wire.Ping), (&wire.PingRequest{}).Append(nil))

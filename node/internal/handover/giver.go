@@ -170,7 +170,7 @@ func admitText(info *directory.NodeInfo) string {
 // dialBack checks that the asker is the node that listens at info.Address. It also detects a previous
 // incarnation that still runs, whether at that address or on a connection that was opened earlier.
 func (g *Giver) dialBack(ctx context.Context, from cluster.Peer, info *directory.NodeInfo) (wire.Verdict, string) {
-	who, err := g.node.Cluster.Reach(ctx, info.Address)
+	who, err := g.node.Cluster.Identify(ctx, info.Address)
 	switch {
 	case err != nil:
 		return wire.NotNow, fmt.Sprintf("it was not reached at its registered address %s: %v", info.Address, cause(err))
@@ -178,7 +178,7 @@ func (g *Giver) dialBack(ctx context.Context, from cluster.Peer, info *directory
 		return wire.Alive, fmt.Sprintf("a node called %s runs at %s", info.Name, info.Address)
 	case who.Node != from.Node || who.Incarnation != from.Incarnation || who.Key != from.Key:
 		return wire.NotNow, fmt.Sprintf("another one answers at its registered address %s", info.Address)
-	case g.node.Cluster.Responds(ctx, info.Name):
+	case g.node.Cluster.Ping(ctx, info.Name):
 		return wire.Alive, fmt.Sprintf("%s runs, and somebody else answers at its address %s: has its folder been copied?", info.Name, info.Address)
 	}
 	return wire.Granted, ""

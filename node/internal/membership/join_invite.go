@@ -91,7 +91,7 @@ func (s *JoinServer) Admit(ctx context.Context, caller, name, fingerprint string
 	if err != nil {
 		return cloakroom.Because(cloakroom.ErrMalformed, err.Error())
 	}
-	if info, there := s.node.Cluster.Directory().Node(name); there && info.Key == directory.Digest(key) && info.Active() && s.members.Answers(ctx, &info) {
+	if info, there := s.node.Cluster.Directory().Node(name); there && info.Key == directory.Digest(key) && info.Active() && s.members.PingAddress(ctx, &info) {
 		return nil
 	}
 	err = s.node.Cluster.Order(ctx, &directory.Command{AdmitNode: &directory.AdmitNode{Name: name, Key: key, At: s.node.Cluster.Now().UnixMilli()}})

@@ -33,7 +33,7 @@ func (s *JoinServer) mayReplace(ctx context.Context, holder, newcomer *directory
 	case !s.node.Cluster.Directory().Settings.SinglePerson || holder.Address != newcomer.Address:
 		// With custodians, a join token alone must not remove a member.
 		return wire.NotNow, taken + mount + "If that folder is lost, run this at another node, and the join goes on by itself: cloakroom nodes remove " + name + " --dead"
-	case s.node.Cluster.HeardByAny(name):
+	case s.node.Cluster.AliveToAny(name):
 		return wire.NotNow, taken + "This node takes its place as soon as no node hears it any more"
 	}
 	return wire.Granted, ""

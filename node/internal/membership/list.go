@@ -210,8 +210,8 @@ func (l *List) Advertised() string {
 // AnswerTimeout is how long a node has to answer a dial.
 const AnswerTimeout = 2 * time.Second
 
-// Answers reports whether a node's registered incarnation answers now.
-func (l *List) Answers(ctx context.Context, info *directory.NodeInfo) bool {
+// PingAddress reports whether a node's registered incarnation answers now.
+func (l *List) PingAddress(ctx context.Context, info *directory.NodeInfo) bool {
 	incarnation, there := l.Probe(ctx, info)
 	return there && incarnation == info.Incarnation
 }
@@ -220,6 +220,6 @@ func (l *List) Answers(ctx context.Context, info *directory.NodeInfo) bool {
 func (l *List) Probe(ctx context.Context, info *directory.NodeInfo) (incarnation string, there bool) {
 	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
 	defer cancel()
-	who, err := l.node.Cluster.Reach(ctx, info.Address)
+	who, err := l.node.Cluster.Identify(ctx, info.Address)
 	return who.Incarnation, err == nil && who.Node == info.Name
 }
