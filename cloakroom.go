@@ -111,9 +111,9 @@ func digitsOf(nibbles uint64) uint64 {
 	return nibbles + lanes*'0' + letters*('a'-'0'-10)
 }
 
-// Token is a storage token: the fixed-length key under which one record is stored. It is the
-// pseudonym, encrypted with AES-256 under the field's token key. Without that key it reveals nothing
-// about the pseudonym or about the subject's other tokens.
+// Token is a record token: the fixed-length key under which one record is stored. It is no bearer
+// token, and grants nothing. It is the pseudonym, encrypted with AES-256 under the field's token key.
+// Without that key it reveals nothing about the pseudonym or about the subject's other record tokens.
 type Token [16]byte
 
 // Slot is one of the [Slots] parts of the token space. All records of a
@@ -178,7 +178,8 @@ type Index struct {
 	Index      uint64
 }
 
-// Level is the consistency of a read: how fresh the answer must be.
+// Level is the consistency of a read: how fresh the answer must be. It has nothing to do with
+// the cluster's feature level.
 type Level uint8
 
 const (

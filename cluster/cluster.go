@@ -16,7 +16,7 @@
 //
 // # Reading and writing
 //
-// [Cluster.ReadParts] (read.go) reads records by storage token. [Cluster.Propose] (write.go)
+// [Cluster.ReadParts] (read.go) reads records by record token. [Cluster.Propose] (write.go)
 // applies commands to a shard, whichever node leads it. Replicas answer reads under leases, so
 // after an erasure the caller must call [Cluster.Settle] before it acknowledges, and
 // [Cluster.RecordErasure] to enter the erasure in the ledger.

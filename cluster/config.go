@@ -23,7 +23,7 @@ type (
 	Clock = local.Clock
 	// Machine is the state machine of one shard; see [StateMachine].
 	Machine = local.Machine
-	// Tokens derives storage tokens for the recovery of a shard.
+	// Tokens derives record tokens for the recovery of a shard.
 	Tokens = local.Tokens
 )
 

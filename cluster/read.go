@@ -60,13 +60,13 @@ type Part struct {
 
 // Read appends the records of tokens, which all belong to shard, to dst: one span per token, in
 // order. It is [Cluster.ReadParts] for one part. An index of another shard is ignored.
-func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, level cloakroom.Level, index cloakroom.Index, tokens []cloakroom.Token, dst *command.Records) error {
+func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, consistency cloakroom.Level, index cloakroom.Index, tokens []cloakroom.Token, dst *command.Records) error {
 	before := len(dst.Spans)
 	parts := [1]Part{{Shard: shard, Tokens: tokens, Spans: dst.Extend(len(tokens))}}
 	if index.Shard == shard {
 		parts[0].Index, parts[0].Generation = index.Index, index.Generation
 	}
-	c.ReadParts(ctx, level, parts[:], dst)
+	c.ReadParts(ctx, consistency, parts[:], dst)
 	if parts[0].Err != nil {
 		dst.Spans = dst.Spans[:before]
 	}
@@ -87,9 +87,9 @@ func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, level cloak
 // ([Cluster.ShardDown]).
 //
 // ReadParts returns its last reading of [Config.Uptime], for [Cluster.Stale], or 0 if it took none.
-func (c *Cluster) ReadParts(ctx context.Context, level cloakroom.Level, parts []Part, dst *command.Records) (checkedAt time.Duration) {
+func (c *Cluster) ReadParts(ctx context.Context, consistency cloakroom.Level, parts []Part, dst *command.Records) (checkedAt time.Duration) {
 	r := c.reader.reads.get()
-	r.init(c.reader, c.groups.Ready.Load(), level, parts, dst)
+	r.init(c.reader, c.groups.Ready.Load(), consistency, parts, dst)
 	if c.local.Alone() {
 		r.readStandalone(ctx)
 	} else {
@@ -115,10 +115,10 @@ func (s partSet) each(yield func(int) bool) {
 
 // readOp is the state of one call of ReadParts. It is pooled.
 type readOp struct {
-	reader *reader
-	level  cloakroom.Level
-	parts  []Part
-	dst    *command.Records
+	reader      *reader
+	consistency cloakroom.Level
+	parts       []Part
+	dst         *command.Records
 
 	limit int // maximum size of dst.Buf, or 0; the caller asks again for the rest
 
@@ -162,8 +162,8 @@ func (p *readPool) put(r *readOp) {
 }
 
 // init prepares r for a call. A part with an unknown shard or consistency fails immediately.
-func (r *readOp) init(rd *reader, table *[]*groups.Shard, level cloakroom.Level, parts []Part, dst *command.Records) {
-	r.reader, r.level, r.parts, r.dst, r.pending, r.redirects, r.limit, r.checkedAt = rd, level, parts, dst, 0, 0, 0, 0
+func (r *readOp) init(shared *reader, table *[]*groups.Shard, consistency cloakroom.Level, parts []Part, dst *command.Records) {
+	r.reader, r.consistency, r.parts, r.dst, r.pending, r.redirects, r.limit, r.checkedAt = shared, consistency, parts, dst, 0, 0, 0, 0
 	r.failed, r.waitIfDown = "", false
 	for i := range parts {
 		p := &parts[i]
@@ -172,7 +172,7 @@ func (r *readOp) init(rd *reader, table *[]*groups.Shard, level cloakroom.Level,
 			p.Err = cloakroom.ErrStarting
 		case int(p.Shard) >= len(*table):
 			p.Err = fmt.Errorf("no shard %d: %w", p.Shard, cloakroom.ErrMalformed)
-		case level > cloakroom.Linearizable:
+		case consistency > cloakroom.Linearizable:
 			p.Err = fmt.Errorf("read shard %d: unknown level: %w", p.Shard, cloakroom.ErrMalformed)
 		default:
 			p.Err = nil

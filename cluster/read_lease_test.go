@@ -246,20 +246,20 @@ func TestAPartThatWaitsHoldsUpNobody(t *testing.T) {
 				got, _ := h.node(name).readLeased(t.Context(), 1, 1)
 				return got == "value", "not at " + name
 			})
-			for _, level := range []cloakroom.Level{cloakroom.Lease, cloakroom.Linearizable} {
+			for _, consistency := range []cloakroom.Level{cloakroom.Lease, cloakroom.Linearizable} {
 				var dst command.Records
 				token := []cloakroom.Token{put(1, 0).Fields[0].Token}
 				spans := dst.Extend(2)
 				parts := []Part{{Shard: 0, Index: 1 << 40, Generation: 1, Tokens: token, Spans: spans[:1]},
 					{Shard: 1, Index: 1 << 40, Generation: 9, Tokens: token, Spans: spans[1:]}}
 				ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-				h.node(name).ReadParts(ctx, level, parts, &dst)
+				h.node(name).ReadParts(ctx, consistency, parts, &dst)
 				cancel()
 				if !errors.Is(parts[0].Err, cloakroom.ErrUnavailable) || dst.At(0) != nil {
-					t.Errorf("%s, level %d: an index to come: %q, %v", name, level, dst.At(0), parts[0].Err)
+					t.Errorf("%s, level %d: an index to come: %q, %v", name, consistency, dst.At(0), parts[0].Err)
 				}
 				if parts[1].Err != nil || string(dst.At(1)) != "value" {
-					t.Errorf("%s, level %d: an index of another generation: %q, %v", name, level, dst.At(1), parts[1].Err)
+					t.Errorf("%s, level %d: an index of another generation: %q, %v", name, consistency, dst.At(1), parts[1].Err)
 				}
 			}
 		}

@@ -53,14 +53,14 @@ func (l LocalReplica) Read(tokens []cloakroom.Token, dst *command.Records) error
 	return l.use(func(m Machine) { m.Read(tokens, dst.Extend(len(tokens)), dst) })
 }
 
-// CheckLocal sets Err of each part whose shard this node could not read at the given level
+// CheckLocal sets Err of each part whose shard this node could not read with the given consistency
 // without asking another node. For the other parts, the [Watcher] has received every change that
 // such a read would see. Parts are as for [Cluster.ReadParts], but need no Tokens.
-func (c *Cluster) CheckLocal(ctx context.Context, level cloakroom.Level, parts []Part) {
+func (c *Cluster) CheckLocal(ctx context.Context, consistency cloakroom.Level, parts []Part) {
 	r := c.reader.reads.get()
 	defer c.reader.reads.put(r)
-	r.init(c.reader, c.groups.Ready.Load(), level, parts, new(command.Records))
-	if level == cloakroom.Lease && !c.local.Alone() {
+	r.init(c.reader, c.groups.Ready.Load(), consistency, parts, new(command.Records))
+	if consistency == cloakroom.Lease && !c.local.Alone() {
 		r.readLeased(r.pending)
 	}
 	r.readAsLeader(ctx, r.pending)
@@ -68,7 +68,7 @@ func (c *Cluster) CheckLocal(ctx context.Context, level cloakroom.Level, parts [
 		parts[i].Err = local.ErrNotLeader
 	}
 	for i := range parts {
-		if l, ok := c.LocalReplica(parts[i].Shard); ok && level == cloakroom.Linearizable && parts[i].Err == nil {
+		if l, ok := c.LocalReplica(parts[i].Shard); ok && consistency == cloakroom.Linearizable && parts[i].Err == nil {
 			// An entry is readable before its Apply has notified the watcher.
 			parts[i].Err = l.use(func(m Machine) { m.(stateMachine).AwaitEntry() })
 		}

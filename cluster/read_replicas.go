@@ -48,7 +48,7 @@ func (r *readOp) watch() (memberChanged, leaderChanged <-chan struct{}) {
 // round makes one attempt for every pending part. It returns true if another round should follow
 // immediately: for the rest of a part, a leader hint, or the next replica of a shard that is down.
 func (r *readOp) round(ctx context.Context, try int) bool {
-	if r.level == cloakroom.Lease {
+	if r.consistency == cloakroom.Lease {
 		r.readLeased(r.pending)
 		if r.pending == 0 {
 			return false
@@ -58,7 +58,7 @@ func (r *readOp) round(ctx context.Context, try int) bool {
 	calls, cancel := ctx, context.CancelFunc(func() {})
 	if len(r.calls) > 0 {
 		limit := local.AttemptTimeout
-		if r.level == cloakroom.Lease && try == 0 {
+		if r.consistency == cloakroom.Lease && try == 0 {
 			limit = leaseAttemptTimeout
 		}
 		calls, cancel = context.WithTimeout(ctx, limit)
@@ -115,7 +115,7 @@ func (r *readOp) nodeFor(i, try int) string {
 	}
 	// Prefer the chosen node, so that several shards share one call. Skip it if only this part is pending, or if
 	// the part must see a write that only the leader is sure to have applied.
-	if try == 0 && r.level == cloakroom.Lease && r.pending != 1<<i && r.minIndex(i) == 0 {
+	if try == 0 && r.consistency == cloakroom.Lease && r.pending != 1<<i && r.minIndex(i) == 0 {
 		if node := rt.Source(s); node != "" {
 			return node
 		}
@@ -169,14 +169,14 @@ func (r *readOp) callFor(node string) *readCall {
 	a := r.spare[n]
 	r.calls = append(r.calls, a)
 	a.node, a.set, a.left, a.err = node, 0, wire.MaxReadTokens, nil
-	a.request.Level, a.request.Parts = r.level, a.request.Parts[:0]
+	a.request.Level, a.request.Parts = r.consistency, a.request.Parts[:0]
 	return a
 }
 
 // send makes the call, and stores the reply or the error in a.
-func (a *readCall) send(ctx context.Context, rd *reader) {
+func (a *readCall) send(ctx context.Context, shared *reader) {
 	a.body = a.request.Append(a.body[:0])
-	a.err = rd.net.Invoke(ctx, a.node, wire.Read, a.body, &a.reply)
+	a.err = shared.net.Invoke(ctx, a.node, wire.Read, a.body, &a.reply)
 	if a.err != nil {
 		a.body = nil // the transport may still be using the buffer
 	} else if len(a.reply.Parts) != len(a.request.Parts) {
@@ -202,7 +202,7 @@ func (r *readOp) merge(a *readCall) (more bool) {
 		case wire.OK:
 			answered += len(answer.Spans)
 			more = r.fill(i, answer.Spans, base) || more
-			if r.level == cloakroom.Linearizable {
+			if r.consistency == cloakroom.Linearizable {
 				r.shards[i].SetLeaderHint(a.node)
 				r.shards[i].SawLeader(tick)
 			} else { // any replica with a lease may have answered

@@ -44,7 +44,7 @@ func (rd *reader) serveRead(ctx context.Context, body []byte) ([]byte, error) {
 		p := &s.request.Parts[at]
 		r.votes[i] = network.Vote{Replica: p.Replica, Term: p.Term}
 	}
-	if r.level == cloakroom.Lease {
+	if r.consistency == cloakroom.Lease {
 		r.readLeased(r.pending)
 	}
 	r.readAsLeader(ctx, r.pending)
@@ -60,7 +60,7 @@ func (rd *reader) serveRead(ctx context.Context, body []byte) ([]byte, error) {
 
 // init converts the request into Parts. It answers a part with an unknown group or generation
 // immediately.
-func (s *servedRead) init(rd *reader) {
+func (s *servedRead) init(shared *reader) {
 	asked := s.request.Parts
 	s.parts, s.asked = s.parts[:0], s.asked[:0]
 	s.records.Reset()
@@ -74,7 +74,7 @@ func (s *servedRead) init(rd *reader) {
 		p := &asked[i]
 		own := spans[:len(p.Tokens):len(p.Tokens)]
 		spans = spans[len(p.Tokens):]
-		shard, err := rd.groups.ShardOf(directory.GroupID(p.Group), p.Generation)
+		shard, err := shared.groups.ShardOf(directory.GroupID(p.Group), p.Generation)
 		if err != nil {
 			s.reply.Parts[i] = wire.ReadAnswer{Code: wire.CodeOf(err)}
 			continue

@@ -60,7 +60,7 @@ func except(nodes []string, but ...string) []string {
 }
 
 // page reads all shards at a node, within the five seconds that a resolve has.
-func (h fiveHosts) page(node string, level cloakroom.Level) (failed []cloakroom.ShardID, took time.Duration) {
+func (h fiveHosts) page(node string, consistency cloakroom.Level) (failed []cloakroom.ShardID, took time.Duration) {
 	h.t.Helper()
 	var dst command.Records
 	parts, spans := make([]Part, fiveHostsShards), dst.Extend(fiveHostsShards)
@@ -70,7 +70,7 @@ func (h fiveHosts) page(node string, level cloakroom.Level) (failed []cloakroom.
 	ctx, cancel := context.WithTimeout(h.t.Context(), 5*time.Second)
 	defer cancel()
 	begin := time.Now()
-	h.node(node).ReadParts(ctx, level, parts, &dst)
+	h.node(node).ReadParts(ctx, consistency, parts, &dst)
 	for i, p := range parts {
 		if errors.Is(p.Err, cloakroom.ErrUnavailable) {
 			failed = append(failed, p.Shard)
@@ -85,9 +85,9 @@ func (h fiveHosts) page(node string, level cloakroom.Level) (failed []cloakroom.
 func (h fiveHosts) wantPages(nodes []string, down []cloakroom.ShardID) {
 	h.t.Helper()
 	for _, node := range nodes {
-		for _, level := range []cloakroom.Level{cloakroom.Lease, cloakroom.Linearizable} {
-			if failed, took := h.page(node, level); !slices.Equal(failed, down) || took > 100*time.Millisecond {
-				h.t.Errorf("%s, level %d: the shards %v failed after %v, want %v immediately", node, level, failed, took, down)
+		for _, consistency := range []cloakroom.Level{cloakroom.Lease, cloakroom.Linearizable} {
+			if failed, took := h.page(node, consistency); !slices.Equal(failed, down) || took > 100*time.Millisecond {
+				h.t.Errorf("%s, level %d: the shards %v failed after %v, want %v immediately", node, consistency, failed, took, down)
 			}
 		}
 	}

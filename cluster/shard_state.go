@@ -86,14 +86,14 @@ type sweepableMachine interface {
 	Living(after cloakroom.Token, limit int, dst []cloakroom.Token) []cloakroom.Token
 }
 
-// Expired returns the storage tokens of up to limit subjects that expire at or before before, in Unix
+// Expired returns the record tokens of up to limit subjects that expire at or before before, in Unix
 // seconds of shard time. The tokens are in order, and start after after. This node must lead the shard.
 func (c *Cluster) Expired(shard cloakroom.ShardID, after cloakroom.Token, before uint32, limit int) (tokens []cloakroom.Token, err error) {
 	err = c.sweep(shard, func(m sweepableMachine) { tokens = m.Expired(after, before, limit, nil) })
 	return tokens, err
 }
 
-// Living returns the storage tokens of up to limit living subjects. The tokens are in order, and
+// Living returns the record tokens of up to limit living subjects. The tokens are in order, and
 // start after after. This node must lead the shard.
 func (c *Cluster) Living(shard cloakroom.ShardID, after cloakroom.Token, limit int) (tokens []cloakroom.Token, err error) {
 	err = c.sweep(shard, func(m sweepableMachine) { tokens = m.Living(after, limit, nil) })

@@ -134,7 +134,7 @@ func (c *simClient) step() {
 	at := serving[c.draw.IntN(len(serving))]
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	level := cloakroom.Level(c.draw.IntN(2))
+	consistency := cloakroom.Level(c.draw.IntN(2))
 	switch {
 	case dice < 35:
 		c.put(ctx, at, subject, false)
@@ -143,9 +143,9 @@ func (c *simClient) step() {
 	case dice < 49:
 		c.erase(ctx, at, subject)
 	case dice < 65:
-		c.read(ctx, at, level, subject)
+		c.read(ctx, at, consistency, subject)
 	default:
-		c.read(ctx, at, level, c.newest()...)
+		c.read(ctx, at, consistency, c.newest()...)
 	}
 }
 

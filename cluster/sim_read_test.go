@@ -44,11 +44,11 @@ func (c *simClient) reading(subjects []int) *simReading {
 }
 
 // read reads subjects in one call, and reports whether all shards answered.
-func (c *simClient) read(ctx context.Context, l *simIncarnation, level cloakroom.Level, subjects ...int) bool {
+func (c *simClient) read(ctx context.Context, l *simIncarnation, consistency cloakroom.Level, subjects ...int) bool {
 	r := c.reading(subjects)
 	alone := l.node.alone.Load()
 	call := c.world.history.now()
-	l.serving.Load().ReadParts(ctx, level, r.parts, &r.dst)
+	l.serving.Load().ReadParts(ctx, consistency, r.parts, &r.dst)
 	alone, answered := alone && l.node.alone.Load(), c.world.history.now()
 	if !c.heard(l) {
 		return false
@@ -68,7 +68,7 @@ func (c *simClient) read(ctx context.Context, l *simIncarnation, level cloakroom
 			}
 			c.known[s] = state
 			note := c.name + " at " + l.String()
-			if level == cloakroom.Linearizable {
+			if consistency == cloakroom.Linearizable {
 				c.world.history.add(simOp{subject: s, state: state, call: call, note: note}, true)
 				continue
 			}

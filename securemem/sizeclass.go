@@ -2,8 +2,8 @@ package securemem
 
 import "math/rand/v2"
 
-// fullnessLevels is the number of lists into which a class sorts its chunks, by how full they are.
-const fullnessLevels = 4
+// fullnessLists is the number of lists into which a class sorts its chunks, by how full they are.
+const fullnessLists = 4
 
 const (
 	firstChunkBytes = 16 << 10 // a class begins small: most shards hold few records of most sizes
@@ -16,7 +16,7 @@ type sizeClass struct {
 	size    int
 	filling uint32 // row of the chunk being filled; 0 if none
 	chunks  int
-	open    [fullnessLevels][]uint32 // rows with free slots, by how many quarters are in use
+	open    [fullnessLists][]uint32 // rows with free slots, by how many quarters are in use
 }
 
 // chunkSize is how many bytes the next chunk of the class has: it doubles from
@@ -32,7 +32,7 @@ func (c *sizeClass) chunkSize() int {
 // choose removes a random row from the list of the fullest chunks and returns it, or returns 0 if all
 // lists are empty. Preferring full chunks lets the others become empty and return to the arena.
 func (s *Slab) choose(c *sizeClass) uint32 {
-	for i := fullnessLevels - 1; i >= 0; i-- {
+	for i := fullnessLists - 1; i >= 0; i-- {
 		if open := c.open[i]; len(open) > 0 {
 			r := open[rand.IntN(len(open))]
 			s.unlist(c, r)
@@ -46,7 +46,7 @@ func (s *Slab) choose(c *sizeClass) uint32 {
 func (s *Slab) relist(c *sizeClass, r uint32) {
 	meta := &s.slots[r]
 	all := s.table[r].slots
-	want := uint8((all - meta.numFree) * fullnessLevels / all)
+	want := uint8((all - meta.numFree) * fullnessLists / all)
 	if meta.at >= 0 {
 		if meta.list == want {
 			return

@@ -9,7 +9,7 @@
 //
 // "Level n" in a comment is the lowest cluster level at which the feature may be used.
 //
-// The package sees storage tokens and encrypted records, never a value or a key. Its functions have
+// The package sees record tokens and encrypted records, never a value or a key. Its functions have
 // no state and are safe for concurrent use; its types are plain values.
 package command
 
@@ -151,7 +151,7 @@ type Command struct {
 	Provisional bool
 }
 
-// Field is one field of a subject: its storage token and its new encrypted record. A nil Record
+// Field is one field of a subject: its record token and its new encrypted record. A nil Record
 // removes the field.
 type Field struct {
 	Token  cloakroom.Token

@@ -224,7 +224,7 @@ func (l *ledger) grow() {
 	}
 }
 
-// hashKey hashes a row's key for the hash table. It needs no seed: storage tokens are cipher outputs
+// hashKey hashes a row's key for the hash table. It needs no seed: record tokens are cipher outputs
 // under a secret key, so callers cannot force collisions. It mixes in the whole key, because the rows
 // of one subject share a token.
 func hashKey(key [keyBytes]byte) uint32 {

@@ -112,7 +112,7 @@ type DomainInfo struct {
 	Name   string           `json:"name"`
 }
 
-// ID is a 128-bit identifier, such as a cluster ID or a storage token. Its text form is hex.
+// ID is a 128-bit identifier, such as a cluster ID or a record token. Its text form is hex.
 type ID [16]byte
 
 // MarshalText returns 32 hex digits.

@@ -1,4 +1,4 @@
-// Package state is the state machine of a shard: the map from storage tokens to encrypted records
+// Package state is the state machine of a shard: the map from record tokens to encrypted records
 // that every replica builds from the shard's log.
 //
 // Create a [Machine] with [New], and pass it each committed log entry, in order, with [Machine.Apply].

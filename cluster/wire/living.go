@@ -9,7 +9,7 @@ import (
 // MaxLiving bounds the tokens of one [LivingReply].
 const MaxLiving = 8192
 
-// LivingRequest asks the leader of a shard for the next page of its subjects' storage tokens, in order.
+// LivingRequest asks the leader of a shard for the next page of its subjects' record tokens, in order.
 //
 //	offset  size  content
 //	0       1     format, 1

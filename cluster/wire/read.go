@@ -17,7 +17,7 @@ const (
 	MaxReadBytes = 1 << 20
 )
 
-// ReadRequest asks for the records stored under storage tokens, in several groups.
+// ReadRequest asks for the records stored under record tokens, in several groups.
 //
 //	offset  size  content
 //	0       1     format, 1

@@ -12,7 +12,7 @@
 // Decoded byte slices alias the input. Decode reuses the slices of its receiver, so a reused message
 // needs no allocation per item of a read, a confirm round or a proposal.
 //
-// The messages hold storage tokens and encrypted records, commands and keys, never a plaintext value or
+// The messages hold record tokens and encrypted records, commands and keys, never a plaintext value or
 // a secret key. The types are plain values, and the package has no state.
 package wire
 
@@ -65,7 +65,7 @@ const (
 	Copy Method = 20
 	// Audit asks a node about its audit log. Package node/audittrail defines the messages.
 	Audit Method = 21
-	// Living asks the leader of a shard for the storage tokens of its subjects.
+	// Living asks the leader of a shard for the record tokens of its subjects.
 	Living Method = 22
 	// Ready asks whether a node serves API requests.
 	Ready Method = 23

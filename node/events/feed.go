@@ -6,7 +6,7 @@
 // [Subscription.Read]. [Subscription.Marks] lets it resume on any node, and [Feed.Complete] says up
 // to which time it has missed nothing.
 //
-// The package sees storage tokens and domains, never a pseudonym, a value or a key. It has no clock and
+// The package sees record tokens and domains, never a pseudonym, a value or a key. It has no clock and
 // no goroutine. A Feed is safe for concurrent use, but a [Subscription] is not.
 package events
 

@@ -31,7 +31,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Codec encrypts and decrypts records and derives storage tokens. It is safe for concurrent use.
+// Codec encrypts and decrypts records and derives record tokens. It is safe for concurrent use.
 type Codec struct {
 	keys    *keyring.Keyring
 	memory  *securemem.Memory

@@ -1,10 +1,10 @@
-// Package record encrypts values into records, decrypts them, and derives storage tokens from
+// Package record encrypts values into records, decrypts them, and derives record tokens from
 // pseudonyms. It is the only package that sees values and keys together. It also defines the formats of
 // records and of encrypted command batches, validates values, and masks them. It knows nothing about
 // callers, grants or storage.
 //
 // [New] returns a [Codec], which does the cryptography. To write a value, call [Check], derive its
-// storage token with [Codec.Token], and encrypt it with [Codec.Seal]. To read, derive the tokens with
+// record token with [Codec.Token], and encrypt it with [Codec.Seal]. To read, derive the tokens with
 // [Codec.Tokens], decrypt the records with an [Opener], and call [Mask] if needed.
 //
 // The package retains no values. They live in the caller's guarded memory and, during encryption, in a

@@ -5,7 +5,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// A storage token is one AES-256 block: the id, encrypted with the field's token key. Encryption
+// A record token is one AES-256 block: the id, encrypted with the field's token key. Encryption
 // is a permutation, so two ids never share a token, and the key recovers the id from the token.
 // Ids are random, so a plain block cipher is enough.
 

@@ -231,7 +231,7 @@ func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action pol
 	return err
 }
 
-// fetchRecords turns ids into storage tokens, sorts them by shard, and copies the encrypted records from each shard.
+// fetchRecords turns ids into record tokens, sorts them by shard, and copies the encrypted records from each shard.
 // withSubject also fetches the subject records. It returns [cloakroom.ErrStaleSchema] if a shard knows a
 // newer schema than the one that authorized the read.
 func (s *Service) fetchRecords(ctx context.Context, r *read, req *api.Request, ids []cloakroom.Pseudonym, withSubject bool) error {
@@ -257,7 +257,7 @@ func (s *Service) fetchRecords(ctx context.Context, r *read, req *api.Request, i
 	return s.fetchWithoutFields(ctx, r, req)
 }
 
-// computeTokens computes the slots and storage tokens of r.ids, and orders the tokens by shard. All fields of an id
+// computeTokens computes the slots and record tokens of r.ids, and orders the tokens by shard. All fields of an id
 // are adjacent, so that one read lock covers them.
 func (s *Service) computeTokens(r *read) (err error) {
 	size := len(r.ids)

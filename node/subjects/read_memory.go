@@ -15,7 +15,7 @@ import (
 	"cloakroom/node/subjects/internal/access"
 )
 
-// read is the working memory of one read. It holds pseudonyms, storage tokens and encrypted records, never a
+// read is the working memory of one read. It holds pseudonyms, record tokens and encrypted records, never a
 // value. It is reused, so that a read allocates nothing per pseudonym.
 type read struct {
 	scope  readScope

@@ -104,36 +104,36 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 }
 
 // addRetired adds to a read the retired fields that its grant and purpose cover.
-func (r Rights) addRetired(rd *read, purpose string) {
-	for _, f := range rd.caller.Rules.Retired {
-		if rd.caller.Grant.Fields.Has(f.Number) && (purpose == "" || slices.Contains(f.Purposes, purpose)) {
-			rd.fields, rd.names = append(rd.fields, f), append(rd.names, f.Name)
-			rd.openers = append(rd.openers, r.s.records.Opener(f.Number))
+func (r Rights) addRetired(request *read, purpose string) {
+	for _, f := range request.caller.Rules.Retired {
+		if request.caller.Grant.Fields.Has(f.Number) && (purpose == "" || slices.Contains(f.Purposes, purpose)) {
+			request.fields, request.names = append(request.fields, f), append(request.names, f.Name)
+			request.openers = append(request.openers, r.s.records.Opener(f.Number))
 		}
 	}
-	rd.entry.Fields = rd.names
+	request.entry.Fields = request.names
 }
 
 // fetchReport reads the granted fields and the subject record at one moment.
-func (r Rights) fetchReport(ctx context.Context, rd *read, id cloakroom.Pseudonym) (flags.Person, error) {
-	p, err := r.s.flags.Find(ctx, rd.caller, id)
+func (r Rights) fetchReport(ctx context.Context, request *read, id cloakroom.Pseudonym) (flags.Person, error) {
+	p, err := r.s.flags.Find(ctx, request.caller, id)
 	if err != nil {
 		return p, err
 	}
-	rd.single[0], rd.ids, rd.columns = p.ID, rd.single[:], len(rd.fields)+1
-	if err := r.s.computeTokens(rd); err != nil {
+	request.single[0], request.ids, request.columns = p.ID, request.single[:], len(request.fields)+1
+	if err := r.s.computeTokens(request); err != nil {
 		return p, err
 	}
-	rd.records.Reset()
-	rd.states = append(rd.states[:0], present)
-	view, domain := rd.caller.Rules.View, p.Record.Domain
-	if err := r.s.cluster.Read(ctx, view.ShardOf(p.Slot), cloakroom.Linearizable, cloakroom.Index{}, rd.tokens, &rd.records); err != nil {
+	request.records.Reset()
+	request.states = append(request.states[:0], present)
+	view, domain := request.caller.Rules.View, p.Record.Domain
+	if err := r.s.cluster.Read(ctx, view.ShardOf(p.Slot), cloakroom.Linearizable, cloakroom.Index{}, request.tokens, &request.records); err != nil {
 		return p, err
 	}
-	if rd.records.Schema > view.Schema.Epoch {
+	if request.records.Schema > view.Schema.Epoch {
 		return p, cloakroom.ErrStaleSchema
 	}
-	p.Record, err = command.DecodeSubject(rd.record(0, len(rd.fields)))
+	p.Record, err = command.DecodeSubject(request.record(0, len(request.fields)))
 	if errors.Is(err, cloakroom.ErrMalformed) || p.Record.Domain != domain { // wiped meanwhile, and the id may have been reused
 		return p, r.s.store.NotFoundError(id)
 	}
@@ -141,31 +141,31 @@ func (r Rights) fetchReport(ctx context.Context, rd *read, id cloakroom.Pseudony
 }
 
 // buildReport describes the fetched records. It drops expired values, unless the person is under a hold.
-func (r Rights) buildReport(rd *read, p *flags.Person) report {
-	doc := report{Made: dates.FromUnix(uint32(r.s.now().Unix())), State: "stored", Form: rd.form.String(),
+func (r Rights) buildReport(request *read, p *flags.Person) report {
+	doc := report{Made: dates.FromUnix(uint32(r.s.now().Unix())), State: "stored", Form: request.form.String(),
 		About: map[string]fieldReport{}, Withheld: []string{}, Flags: r.describe(p)}
 	switch {
 	case p.Record.Erased:
 		doc.State, doc.Erased = "erased", dates.FromUnix(p.Record.Expiry)
 		return doc
-	case dates.Passed(p.Record.Expiry, rd.records.Time):
+	case dates.Passed(p.Record.Expiry, request.records.Time):
 		doc.State = "expired"
 	}
-	for _, number := range rd.caller.Rules.Declared {
-		if f := rd.caller.Rules.ByNumber[number]; !slices.Contains(rd.fields, f) {
+	for _, number := range request.caller.Rules.Declared {
+		if f := request.caller.Rules.ByNumber[number]; !slices.Contains(request.fields, f) {
 			doc.Withheld = append(doc.Withheld, f.Name)
 		}
 	}
-	for c, f := range rd.fields {
-		header, err := record.ParseHeader(rd.record(0, c))
+	for c, f := range request.fields {
+		header, err := record.ParseHeader(request.record(0, c))
 		if err != nil {
 			continue // there is no record, or decryption will report the error
 		}
 		end := f.ExpiryOf(&header)
 		about := fieldReport{Purposes: append([]string{}, f.Purposes...), Since: dates.FromUnix(header.Collected).Truncate(dates.Day),
-			Expires: dates.FromUnix(end), Expired: dates.Passed(end, rd.records.Time), Retired: f.Retired}
+			Expires: dates.FromUnix(end), Expired: dates.Passed(end, request.records.Time), Retired: f.Retired}
 		if about.Expired && !doc.Flags.Hold || header.Domain != p.Record.Domain {
-			rd.records.Spans[c] = command.Span{}
+			request.records.Spans[c] = command.Span{}
 			continue
 		}
 		doc.About[f.Name] = about

@@ -18,7 +18,7 @@
 // The roots of this tree are random, and the keyring stores them. Their children are derived with HKDF.
 //
 //	index key                 never rotates
-//	├── token key             one per field: turns a pseudonym into a storage token
+//	├── token key             one per field: turns a pseudonym into a record token
 //	├── slot key              assigns pseudonyms to slots
 //	├── source key            turns a source into its handle
 //	└── pepper                keys the derivations of slow fields

@@ -24,9 +24,9 @@ type failureLog struct {
 	warnedAt    int64
 }
 
-// level records a failed step and returns its log level. Operators act on warnings, so an error
+// logLevel records a failed step and returns its log logLevel. Operators act on warnings, so an error
 // that a retry usually fixes gets one only if it persists.
-func (t *failureLog) level(what string, err error, now int64) slog.Level {
+func (t *failureLog) logLevel(what string, err error, now int64) slog.Level {
 	if errors.Is(err, context.Canceled) {
 		return slog.LevelDebug
 	}

@@ -26,7 +26,7 @@ func TestOnlyTroubleThatLastsIsAWarning(t *testing.T) {
 		var seen failureLog
 		var warned []int64
 		for _, tick := range c.failed {
-			if seen.level("step", c.err, tick) == slog.LevelWarn {
+			if seen.logLevel("step", c.err, tick) == slog.LevelWarn {
 				warned = append(warned, tick)
 			}
 		}

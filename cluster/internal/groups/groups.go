@@ -162,7 +162,7 @@ func (gs *Table) Count(s *Shard) (subjects, erased, records int) {
 // LogFailure logs a failed reconcile step, which the next tick retries. Only the goroutine that
 // reconciles g may call it.
 func (gs *Table) LogFailure(g *Group, what string, err error) {
-	gs.local.Logger.Log(gs.local.Ctx, g.failureLog.level(what, err, gs.local.Ticks()), what, "group", g.ID.String(), "error", err)
+	gs.local.Logger.Log(gs.local.Ctx, g.failureLog.logLevel(what, err, gs.local.Ticks()), what, "group", g.ID.String(), "error", err)
 }
 
 // EncryptDirectory encrypts a command for the directory's log, and OpenDirectory decrypts one.

@@ -193,7 +193,7 @@ func (c *Config) setDefaults() {
 type Machine interface {
 	// Apply applies a decrypted batch and appends one result per item.
 	Apply(index uint64, batch []byte, results []command.Result) ([]command.Result, error)
-	// Read fills one span per storage token. It may run concurrently with Apply.
+	// Read fills one span per record token. It may run concurrently with Apply.
 	Read(tokens []cloakroom.Token, spans []command.Span, dst *command.Records)
 	Snapshot() (replica.View, error)
 	Restore(r io.Reader) error
@@ -205,11 +205,11 @@ type EpochMachine interface {
 	Below(epoch cloakroom.Epoch, from cloakroom.Token, limit int) []command.Field
 }
 
-// Tokens derives storage tokens, which needs the keys. A shard that is recovered from an older
+// Tokens derives record tokens, which needs the keys. A shard that is recovered from an older
 // copy uses it to remove the subjects that were erased since.
 type Tokens interface {
-	// Fields returns the storage tokens of the given fields of a subject.
+	// Fields returns the record tokens of the given fields of a subject.
 	Fields(subject cloakroom.Token, numbers []cloakroom.FieldNumber) ([]cloakroom.Token, error)
-	// Behind returns the storage token of the subject to which an alias belongs.
+	// Behind returns the record token of the subject to which an alias belongs.
 	Behind(alias cloakroom.Token, encrypted []byte) (cloakroom.Token, error)
 }

@@ -73,16 +73,16 @@ func (b *batch) assemble(items []item, scratch []byte, createOnly bool) (body, n
 }
 
 // appendItem appends a converted row as {"id":…,"fields":{…}}.
-func (imp *Importer) appendItem(row *rows.Row, it *item, b *batch) {
+func (imp *Importer) appendItem(row *rows.Row, entry *item, b *batch) {
 	body := append(b.body, ',')
 	if len(b.items) == 0 {
 		body = append(body[:0], bodyOpen...)
 	}
-	it.from = len(body)
+	entry.from = len(body)
 	body = append(body, '{')
-	if it.id != (cloakroom.Pseudonym{}) {
+	if entry.id != (cloakroom.Pseudonym{}) {
 		body = append(body, `"id":"`...)
-		body = it.id.AppendText(body)
+		body = entry.id.AppendText(body)
 		body = append(body, `",`...)
 	}
 	body = imp.appendMember(body, `"domain":`, row.Domain, imp.cfg.Domain)
@@ -98,16 +98,16 @@ func (imp *Importer) appendItem(row *rows.Row, it *item, b *batch) {
 		} else {
 			body = appendQuoted(body, cell.Value)
 		}
-		it.scope.fields |= 1 << cell.Field
+		entry.scope.fields |= 1 << cell.Field
 	}
-	b.slow += bits.OnesCount64(it.scope.fields & imp.slowFields)
+	b.slow += bits.OnesCount64(entry.scope.fields & imp.slowFields)
 	if row.Domain != nil {
-		it.scope.domain = imp.hasher.sum(row.Domain)[1]
+		entry.scope.domain = imp.hasher.sum(row.Domain)[1]
 	}
-	it.keyFrom, it.leftOut = len(b.keys), append(it.leftOut, row.Bad...)
+	entry.keyFrom, entry.leftOut = len(b.keys), append(entry.leftOut, row.Bad...)
 	b.body, b.keys = append(body, `}}`...), append(b.keys, row.Key...)
-	it.to, it.key = len(b.body), len(b.keys)
-	b.items = append(b.items, *it)
+	entry.to, entry.key = len(b.body), len(b.keys)
+	b.items = append(b.items, *entry)
 }
 
 // appendMember appends a JSON member with the row's own value, or else with the default forAll.

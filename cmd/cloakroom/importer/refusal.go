@@ -98,9 +98,9 @@ func (s *sender) refuseFaulty(b *batch, items []item, faults []client.Fault) ([]
 
 // dropValues rewrites an item without its faulty fields. It reports whether that removes all faults
 // and leaves at least one value.
-func (s *sender) dropValues(b *batch, it *item, faults []client.Fault) bool {
+func (s *sender) dropValues(b *batch, entry *item, faults []client.Fault) bool {
 	var members, fields map[string]json.RawMessage
-	if json.Unmarshal(b.body[it.from:it.to], &members) != nil || json.Unmarshal(members["fields"], &fields) != nil {
+	if json.Unmarshal(b.body[entry.from:entry.to], &members) != nil || json.Unmarshal(members["fields"], &fields) != nil {
 		return false
 	}
 	for _, f := range faults {
@@ -108,40 +108,40 @@ func (s *sender) dropValues(b *batch, it *item, faults []client.Fault) bool {
 			return false
 		}
 		delete(fields, f.Field)
-		it.leftOut = append(it.leftOut, rows.Fault{Line: it.line, Column: s.imp.column(f.Field), Reason: printable(f.Reason)})
+		entry.leftOut = append(entry.leftOut, rows.Fault{Line: entry.line, Column: s.imp.column(f.Field), Reason: printable(f.Reason)})
 	}
 	members["fields"] = appendObject(nil, fields)
 	if ttl := members["ttl"]; ttl != nil {
 		members["ttl"] = ttlOf(ttl, func(field string) bool { return fields[field] != nil })
 	}
-	it.from = len(b.body)
+	entry.from = len(b.body)
 	b.body, b.edited = appendObject(b.body, members), true
-	it.to = len(b.body)
+	entry.to = len(b.body)
 	return true
 }
 
 // refuseItem rejects an item that failed while its batch succeeded. The item's error names no field,
 // so the column of a duplicate value is known only if the item has exactly one unique field.
-func (s *sender) refuseItem(it *item, problem error) error {
+func (s *sender) refuseItem(entry *item, problem error) error {
 	if !errors.Is(problem, cloakroom.ErrValueTaken) {
-		return s.refuse(it, "", printable(reasonOf(problem)))
+		return s.refuse(entry, "", printable(reasonOf(problem)))
 	}
 	var columns []string
 	for i, f := range s.imp.cfg.Fields {
-		if f.Unique && it.scope.fields&(1<<i) != 0 {
+		if f.Unique && entry.scope.fields&(1<<i) != 0 {
 			columns = append(columns, f.Column)
 		}
 	}
 	if len(columns) == 1 {
-		return s.refuse(it, columns[0], "another person has this value")
+		return s.refuse(entry, columns[0], "another person has this value")
 	}
-	return s.refuse(it, "", "another person has this row's value of a unique field")
+	return s.refuse(entry, "", "another person has this row's value of a unique field")
 }
 
 // refuse rejects one item. In a strict import it returns ErrStrict.
-func (s *sender) refuse(it *item, column, reason string) error {
+func (s *sender) refuse(entry *item, column, reason string) error {
 	s.imp.inFlight.Add(-1)
-	s.imp.reject(rows.Fault{Line: it.line, Column: column, Reason: reason})
+	s.imp.reject(rows.Fault{Line: entry.line, Column: column, Reason: reason})
 	if s.imp.cfg.Strict {
 		return ErrStrict
 	}

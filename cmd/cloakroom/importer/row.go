@@ -44,7 +44,7 @@ func (imp *Importer) addRow(row *rows.Row, unreadable *rows.Fault, b *batch) *ro
 }
 
 // identify sets the item's pseudonym from the row's key, or returns the reason why the key is invalid.
-func (imp *Importer) identify(row *rows.Row, it *item) (reason string) {
+func (imp *Importer) identify(row *rows.Row, entry *item) (reason string) {
 	var d digest
 	switch j := imp.cfg.Journal; {
 	case len(row.Key) == 0:
@@ -53,24 +53,24 @@ func (imp *Importer) identify(row *rows.Row, it *item) (reason string) {
 		if reason := checkKey(row.Key); reason != "" {
 			return reason
 		}
-		d, it.id, it.inMap = j.find(row)
-		if !it.inMap {
-			it.id = j.derivePseudonym(row.Key)
+		d, entry.id, entry.inMap = j.find(row)
+		if !entry.inMap {
+			entry.id = j.derivePseudonym(row.Key)
 		}
-		if !it.inMap && rows.Rounded(row.Key) {
+		if !entry.inMap && rows.Rounded(row.Key) {
 			return "is a number that a spreadsheet has rounded: export the column as text"
 		}
 	default:
 		var err error
-		if it.id, err = idtext.ParseTyped(row.Key); err != nil {
+		if entry.id, err = idtext.ParseTyped(row.Key); err != nil {
 			return err.Error()
 		}
-		d = imp.hasher.sum(it.id[:])
+		d = imp.hasher.sum(entry.id[:])
 	}
 	if !imp.seen.add(d) {
 		return "an earlier row has the same value"
 	}
-	if it.inMap {
+	if entry.inMap {
 		imp.keysInMap++
 	}
 	return ""
@@ -78,7 +78,7 @@ func (imp *Importer) identify(row *rows.Row, it *item) (reason string) {
 
 // seal encrypts a value for the readers of its field. If the pseudonym is the context and the item
 // has none, seal draws it. A body is sealed once, so a retry sends the same bytes.
-func (imp *Importer) seal(f *Field, value []byte, row *rows.Row, it *item) (_ []byte, reason string) {
+func (imp *Importer) seal(f *Field, value []byte, row *rows.Row, entry *item) (_ []byte, reason string) {
 	switch {
 	case len(f.Readers) == 0:
 		return nil, "is for a sealed field, whose readers were not given"
@@ -88,11 +88,11 @@ func (imp *Importer) seal(f *Field, value []byte, row *rows.Row, it *item) (_ []
 		return nil, "stands for a value that an export could not open"
 	case imp.cfg.Context != "" && len(row.Context) == 0:
 		return nil, "cannot be sealed, because the column " + imp.cfg.Context + " is empty"
-	case imp.cfg.Context == "" && it.id == cloakroom.Pseudonym{}:
-		rand.Read(it.id[:]) // not Config.Rand, which the senders use
-		it.id.SetRandomForm()
+	case imp.cfg.Context == "" && entry.id == cloakroom.Pseudonym{}:
+		rand.Read(entry.id[:]) // not Config.Rand, which the senders use
+		entry.id.SetRandomForm()
 	}
-	text, err := sealed.Seal(f.Readers, f.Label, cmp.Or(string(row.Context), it.id.String()), string(value))
+	text, err := sealed.Seal(f.Readers, f.Label, cmp.Or(string(row.Context), entry.id.String()), string(value))
 	if err != nil {
 		return nil, err.Error()
 	}
@@ -103,7 +103,7 @@ var duration = regexp.MustCompile(`^"(\d+[ywdhms])+"$`)
 
 // convert converts the cells of a row to their stored form, and moves the bad ones to row.Bad.
 // It returns a fault if the whole row must be rejected.
-func (imp *Importer) convert(row *rows.Row, it *item) *rows.Fault {
+func (imp *Importer) convert(row *rows.Row, entry *item) *rows.Fault {
 	total := 0
 	for i := range row.Cells {
 		cell := &row.Cells[i]
@@ -112,7 +112,7 @@ func (imp *Importer) convert(row *rows.Row, it *item) *rows.Fault {
 			cell.Value, reason = field.Convert(cell.Value)
 		}
 		if field.Sealed {
-			cell.Value, reason = imp.seal(field, cell.Value, row, it)
+			cell.Value, reason = imp.seal(field, cell.Value, row, entry)
 		}
 		switch {
 		case reason != "":

@@ -32,7 +32,7 @@ var refusedStates = map[cloakroom.State]string{
 // that may be sent. It leaves out the people of the map who are stored or erased, and the rows whose
 // source is blocked or restricted. Their values never leave this process.
 func (s *sender) screen(ctx context.Context, b *batch) ([]item, error) {
-	imp, unclear := s.imp, func(it item) bool { return it.inMap || it.subject != "" }
+	imp, unclear := s.imp, func(entry item) bool { return entry.inMap || entry.subject != "" }
 	if !slices.ContainsFunc(b.items, unclear) {
 		return b.items, nil
 	}

@@ -70,7 +70,7 @@ func (s *sender) send(ctx context.Context, b *batch, items []item) error {
 	s.size = len(body)
 	err = s.post(ctx, key, body, b, items)
 	switch {
-	case err == nil || slices.ContainsFunc(items, func(it item) bool { return it.settled }):
+	case err == nil || slices.ContainsFunc(items, func(entry item) bool { return entry.settled }):
 		return err
 	case createOnly && isOlderNode(err) && s.imp.cfg.Restore:
 		s.imp.inFlight.Add(-int64(len(items)))
@@ -207,21 +207,21 @@ func printable(text string) string {
 }
 
 // recordDeposit records a deposited row, and appends its line for the map to s.out.
-func (s *sender) recordDeposit(b *batch, it *item, id cloakroom.Pseudonym) {
-	it.id = id
-	b.tieLater(it)
-	for _, fault := range it.leftOut {
+func (s *sender) recordDeposit(b *batch, entry *item, id cloakroom.Pseudonym) {
+	entry.id = id
+	b.tieLater(entry)
+	for _, fault := range entry.leftOut {
 		s.imp.leftOut.Add(1)
 		s.imp.reportFault(s.imp.cfg.LeaveOut, fault)
 	}
 	switch {
-	case it.inMap:
+	case entry.inMap:
 		s.imp.restored.Add(1)
 		return
 	case s.imp.cfg.Journal != nil:
-		s.out = rows.AppendCell(s.out, b.keys[it.keyFrom:it.key])
+		s.out = rows.AppendCell(s.out, b.keys[entry.keyFrom:entry.key])
 	case s.imp.cfg.Key == "" && s.imp.cfg.Out != nil:
-		s.out = strconv.AppendInt(s.out, int64(it.line), 10)
+		s.out = strconv.AppendInt(s.out, int64(entry.line), 10)
 	default:
 		return
 	}

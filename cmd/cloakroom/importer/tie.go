@@ -14,9 +14,9 @@ import (
 var ErrUntied = errors.New("some sources were not tied")
 
 // tieLater queues a stored person's source for [Importer.tie], if the item has one.
-func (b *batch) tieLater(it *item) {
-	if it.subject != "" {
-		b.ties = append(b.ties, *it)
+func (b *batch) tieLater(entry *item) {
+	if entry.subject != "" {
+		b.ties = append(b.ties, *entry)
 	}
 }
 

@@ -88,7 +88,7 @@ func (c *StorageCipher) SignLog(sum [32]byte) (signed [32]byte) {
 
 // A replica that is new or far behind gets its group's state as a snapshot. The records in it are already
 // encrypted. The snapshot is also encrypted as a whole, to the epoch's snapshot identity, and signed. So the
-// receiver knows that a node with the cluster's keys sent it, and an eavesdropper learns no storage token.
+// receiver knows that a node with the cluster's keys sent it, and an eavesdropper learns no record token.
 
 // EncryptSnapshot returns a writer that encrypts and signs a snapshot for another replica.
 func (c *StorageCipher) EncryptSnapshot(w io.Writer, at cluster.SnapshotInfo) (io.WriteCloser, error) {

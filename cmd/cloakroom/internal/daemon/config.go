@@ -138,7 +138,7 @@ func (s *server) reload() {
 			taken = append(taken, "api.tls")
 		}
 	}
-	setLevel(s.level, next)
+	setLogLevel(s.level, next)
 	s.node.SetMoved(next.Cluster.Moved)
 	l := &next.Limits
 	if err := s.node.LimitCallers(l.Connections, l.Requests, l.Streams, l.StreamsEach); err != nil {

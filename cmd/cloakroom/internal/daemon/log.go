@@ -30,7 +30,7 @@ func withoutTime(groups []string, attr slog.Attr) slog.Attr {
 	return attr
 }
 
-func setLevel(level *slog.LevelVar, f *nodefile.File) {
+func setLogLevel(level *slog.LevelVar, f *nodefile.File) {
 	if level.UnmarshalText([]byte(f.Log.Level)) != nil {
 		panic("daemon: a log level that slog does not know") // nodefile has validated the level
 	}

@@ -100,7 +100,7 @@ func runNode(ctx context.Context, env *cli.Env, flags runFlags) error {
 		return err
 	}
 	s := &server{env: env, flags: flags, file: file, running: *file, level: new(slog.LevelVar)}
-	setLevel(s.level, file)
+	setLogLevel(s.level, file)
 	s.log = openLog(env, file.Log.Format, s.level)
 	if !env.KeepDumpable {
 		slog.SetDefault(s.log) // for libraries, also those that use package log

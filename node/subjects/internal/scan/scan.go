@@ -152,7 +152,7 @@ func (c *Scan) ask(ctx context.Context, parts []*searchPart, try int) {
 }
 
 // checkLocal reports for each part whether this node's replica is new enough to answer it.
-func (s *Searcher) checkLocal(ctx context.Context, level cloakroom.Level, parts []*searchPart) []bool {
+func (s *Searcher) checkLocal(ctx context.Context, consistency cloakroom.Level, parts []*searchPart) []bool {
 	checks, current := make([]cluster.Part, len(parts)), make([]bool, len(parts))
 	for i, p := range parts {
 		checks[i] = cluster.Part{Shard: p.Shard, Index: p.Index, Generation: p.Generation}
@@ -160,11 +160,11 @@ func (s *Searcher) checkLocal(ctx context.Context, level cloakroom.Level, parts 
 	// Try without waiting first. Leases usually suffice, and a timer wakes another thread.
 	over, cancel := context.WithCancel(context.Background())
 	cancel()
-	s.Cluster.CheckLocal(over, level, checks)
+	s.Cluster.CheckLocal(over, consistency, checks)
 	if slices.ContainsFunc(checks, func(p cluster.Part) bool { return p.Err != nil }) {
 		ctx, cancel := context.WithTimeout(ctx, findTimeout)
 		defer cancel()
-		s.Cluster.CheckLocal(ctx, level, checks)
+		s.Cluster.CheckLocal(ctx, consistency, checks)
 	}
 	for i := range checks {
 		current[i] = checks[i].Err == nil

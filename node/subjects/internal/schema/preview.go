@@ -118,7 +118,7 @@ func (c *census) take(ctx context.Context, s *Manager, change *directory.SetSche
 	return nil
 }
 
-// countShard counts the values of one shard until the given uptime, and estimates the rest. Storage tokens are
+// countShard counts the values of one shard until the given uptime, and estimates the rest. Record tokens are
 // random, so the subjects seen by then are a fair sample, and the last token tells which fraction they are.
 func (c *census) countShard(ctx context.Context, s *Manager, shard cloakroom.ShardID, until time.Duration) error {
 	const leastSample = 2048

@@ -32,7 +32,7 @@ type Batch struct {
 
 // Read fills the batch with the given subjects. A subject's record is read no later than its fields, so a
 // command that expects its version is refused if a field has changed since.
-func (k *Batch) Read(ctx context.Context, s *Store, shard cloakroom.ShardID, level cloakroom.Level, subjects []cloakroom.Token) (err error) {
+func (k *Batch) Read(ctx context.Context, s *Store, shard cloakroom.ShardID, consistency cloakroom.Level, subjects []cloakroom.Token) (err error) {
 	ids, column := make([]cloakroom.Pseudonym, len(subjects)), make([]cloakroom.Token, len(subjects))
 	k.Tokens = slices.Grow(k.Tokens[:0], k.Row(len(subjects)))[:k.Row(len(subjects))]
 	for i, token := range subjects {
@@ -52,7 +52,7 @@ func (k *Batch) Read(ctx context.Context, s *Store, shard cloakroom.ShardID, lev
 		}
 	}
 	k.Records.Reset()
-	return s.Cluster.Read(ctx, shard, level, cloakroom.Index{}, k.Tokens, &k.Records)
+	return s.Cluster.Read(ctx, shard, consistency, cloakroom.Index{}, k.Tokens, &k.Records)
 }
 
 // Row returns the position of subject i among tokens and records.

@@ -126,7 +126,7 @@ func (w *write) makeDrafts() {
 	}
 }
 
-// person is the subject of an upsert, whom the caller names by a source. The source's handle is a storage token
+// person is the subject of an upsert, whom the caller names by a source. The source's handle is a record token
 // derived from issuer and name (node/record). The encrypted pseudonym is stored under it.
 type person struct {
 	store.SourcePath                     // for a new person, holds the pseudonym that was drawn

@@ -10,7 +10,7 @@ import (
 )
 
 // workspace is the working memory of one write, about 1 KB for a person with three fields. It holds pseudonyms,
-// storage tokens and encrypted records, never a value. It is wiped and reused, so that an import does not keep
+// record tokens and encrypted records, never a value. It is wiped and reused, so that an import does not keep
 // the garbage collector busy.
 type workspace struct {
 	drafts    []draft
