@@ -25,6 +25,7 @@ func (n *Node) Serve(listener net.Listener) error {
 		Logger:        n.cfg.Logger,
 		Fixed:         n.cfg.Fixed,
 		Observe:       n.metrics.Observe,
+		Counts:        &n.counts,
 		PublicMetrics: n.publicMetrics,
 		ExchangeCode:  n.gate.Exchange,
 	})

@@ -31,6 +31,7 @@ func (n *Node) ServeBrowsers(listener net.Listener, b Browser) error {
 		Limits:   n.cfg.Limits,
 		Logger:   n.cfg.Logger,
 		Observe:  n.metrics.Observe,
+		Counts:   &n.counts,
 	})
 	if err != nil {
 		return err

@@ -46,8 +46,7 @@ func (n *Node) sample() *metrics.Sample {
 
 // usage returns the counts that this node adds to the status of the cluster.
 func (n *Node) usage() (reads, writes, memory uint64) {
-	reads, writes = n.metrics.Requests()
-	return reads, writes, uint64(n.memory.Arena().Stats().Used)
+	return n.counts.Reads.Load(), n.counts.Writes.Load(), uint64(n.memory.Arena().Stats().Used)
 }
 
 // expiryOf returns when a certificate expires, in unix seconds, or 0 if there is none.

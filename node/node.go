@@ -69,6 +69,7 @@ type Node struct {
 
 	// Open builds these, in this order. They need no keys, and live until Close.
 	metrics   *metrics.Page
+	counts    api.Counts
 	folder    *folder.Folder // nil: nothing is on disk
 	owner     *folder.Owner  // the folder's owner, if root runs the node in another user's folder
 	restoring *backups.Set   // nil unless this start restores the cluster

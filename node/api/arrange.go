@@ -26,7 +26,7 @@ type Arranged struct {
 	IDs, Missing, Unavailable []cloakroom.Pseudonym
 }
 
-var arrangeResource = resource{post: &call{name: "arrange", serve: handleArrange, body: MaxSubjectBody}}
+var arrangeResource = resource{post: &call{name: "arrange", people: reads, serve: handleArrange, body: MaxSubjectBody}}
 
 // handleArrange serves POST /v1/arrange.
 func handleArrange(x *exchange) (err error) {

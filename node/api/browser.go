@@ -34,10 +34,10 @@ const maxDemoBody = 16 << 10
 
 var (
 	preflightCall    = call{name: "browser-preflight", serve: handlePreflight, public: true}
-	browserWriteCall = call{name: "browser-write", serve: handleWriteGranted, body: MaxSubjectBody, write: true}
+	browserWriteCall = call{name: "browser-write", people: writes, serve: handleWriteGranted, body: MaxSubjectBody, write: true}
 	demoCall         = call{name: "demo", serve: handleDemo, public: true, query: true, write: true, body: maxDemoBody}
 
-	browserResolveResource = resource{options: &preflightCall, post: &call{name: "browser-resolve", serve: handleResolve, body: MaxResolveBytes}}
+	browserResolveResource = resource{options: &preflightCall, post: &call{name: "browser-resolve", people: reads, serve: handleResolve, body: MaxResolveBytes}}
 	browserSubjectResource = resource{options: &preflightCall, put: &browserWriteCall, patch: &browserWriteCall}
 	scriptResource         = reader(&call{name: "browser-script", serve: handleScript, public: true, query: true})
 	demoResource           = resource{get: &demoCall, post: &demoCall}

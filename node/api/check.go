@@ -23,7 +23,7 @@ type Checked struct {
 	Subject []byte              // the issuer's name for the person, or nil
 }
 
-var checkResource = resource{post: &call{name: "check", serve: handleCheck, body: MaxBatchBody}}
+var checkResource = resource{post: &call{name: "check", people: neither, serve: handleCheck, body: MaxBatchBody}}
 
 // handleCheck serves POST /v1/subjects/check.
 func handleCheck(x *exchange) (err error) {

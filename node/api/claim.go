@@ -22,7 +22,7 @@ type Claimed struct {
 	Unavailable []cloakroom.Pseudonym
 }
 
-var claimResource = resource{post: &call{name: "claim", serve: handleClaim, body: MaxResolveBytes}}
+var claimResource = resource{post: &call{name: "claim", people: writes, serve: handleClaim, body: MaxResolveBytes}}
 
 // handleClaim serves POST /v1/subjects/claim.
 func handleClaim(x *exchange) error {

@@ -31,6 +31,8 @@ type Config struct {
 	// Observe, if not nil, is called for every answered call with its name, its status, and the time from
 	// its header to the last byte written.
 	Observe func(call string, status int, took time.Duration)
+	// Counts may be nil, or shared by several servers.
+	Counts *Counts
 
 	// Fixed is for benchmarks only. If it returns bytes, the server discards the body and sends those bytes,
 	// without authentication, decoding or the service. That gives an upper bound for the server's throughput.

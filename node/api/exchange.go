@@ -272,9 +272,15 @@ func (x *exchange) end() {
 	c.serving = false
 }
 
-// observe reports the call's status and duration to Config.Observe.
+// observe reports the call to Config.Counts and Config.Observe.
 func (x *exchange) observe() {
-	if x.server.observe != nil && x.call != nil {
+	if x.call == nil {
+		return
+	}
+	if x.server.counts != nil && x.answer/100 == 2 {
+		x.server.counts.add(x.call.people)
+	}
+	if x.server.observe != nil {
 		x.server.observe(x.call.name, x.answer, x.ended.Sub(x.start))
 	}
 }

@@ -56,7 +56,7 @@ type Holder struct {
 	Creates   bool // the grant is for a new person
 }
 
-var grantsResource = resource{post: &call{name: "grant-browser", serve: handleMintGrant, body: MaxResolveBytes}}
+var grantsResource = resource{post: &call{name: "grant-browser", people: neither, serve: handleMintGrant, body: MaxResolveBytes}}
 
 // handleMintGrant serves POST /v1/browser-grants.
 func handleMintGrant(x *exchange) error {

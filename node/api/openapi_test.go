@@ -100,6 +100,19 @@ func goodCalls() []goodCall {
 	}
 }
 
+// A route that does not say what it does with people would be missing from the counts in the status.
+func TestEveryCallSaysHowItIsCounted(t *testing.T) {
+	for path, item := range loadAPI(t).Paths.Map() {
+		for method := range item.Operations() {
+			x := exchange{server: &Server{grants: struct{ Grants }{}}}
+			c := x.findResource(strings.Replace(path, "{id}", testID, 1)).method(method)
+			if !c.public && c.people == 0 {
+				t.Errorf("%s %s: set people to reads, writes or neither", method, path)
+			}
+		}
+	}
+}
+
 // TestOpenAPI checks the server against its description: every operation with a good request, every
 // refusal and every problem.
 func TestOpenAPI(t *testing.T) {

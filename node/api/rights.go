@@ -42,15 +42,15 @@ const maxFlagChanges = 129
 
 var (
 	flagsResource = resource{
-		get:   &call{name: "flags", serve: handleFlags},
-		patch: &call{name: "set-flags", serve: handleSetFlags, body: MaxSubjectBody, write: true},
+		get:   &call{name: "flags", people: neither, serve: handleFlags},
+		patch: &call{name: "set-flags", people: writes, serve: handleSetFlags, body: MaxSubjectBody, write: true},
 	}
-	reportResource  = reader(&call{name: "report", serve: handleReport})
-	fieldsResource  = resource{delete: &call{name: "erase-fields", serve: handleEraseFields, write: true, query: true}}
-	blockResource   = resource{post: &call{name: "block-source", serve: handleBlock, body: MaxSubjectBody, write: true}}
-	unblockResource = resource{post: &call{name: "unblock-source", serve: handleUnblock, body: MaxSubjectBody, write: true}}
+	reportResource  = reader(&call{name: "report", people: reads, serve: handleReport})
+	fieldsResource  = resource{delete: &call{name: "erase-fields", people: writes, serve: handleEraseFields, write: true, query: true}}
+	blockResource   = resource{post: &call{name: "block-source", people: writes, serve: handleBlock, body: MaxSubjectBody, write: true}}
+	unblockResource = resource{post: &call{name: "unblock-source", people: writes, serve: handleUnblock, body: MaxSubjectBody, write: true}}
 
-	duplicatesResource = reader(&call{name: "duplicates", serve: handleDuplicates, query: true})
+	duplicatesResource = reader(&call{name: "duplicates", people: neither, serve: handleDuplicates, query: true})
 
 	errFlagVersion = problem.Malformed("header If-Match is not allowed here: flags have no version")
 )

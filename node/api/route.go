@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"cloakroom"
 	"cloakroom/internal/httpspec"
@@ -14,6 +15,7 @@ import (
 // call is one method of one resource.
 type call struct {
 	name    string // the call's label in metrics
+	people  effect // every call that takes a token must say it
 	serve   func(*exchange) error
 	body    int  // largest body in bytes, 0: none
 	write   bool // takes Idempotency-Key and If-Match
@@ -22,6 +24,27 @@ type call struct {
 	public  bool // takes no token
 
 	monitors bool // a health check or a scrape
+}
+
+// effect is what a call does with stored people. It decides how [Counts] counts the call.
+type effect uint8
+
+const (
+	reads effect = iota + 1
+	writes
+	neither
+)
+
+// Counts counts the successful requests that have read people, and those that have changed people.
+type Counts struct{ Reads, Writes atomic.Uint64 }
+
+func (c *Counts) add(e effect) {
+	switch e {
+	case reads:
+		c.Reads.Add(1)
+	case writes:
+		c.Writes.Add(1)
+	}
 }
 
 // resource holds the calls of one path.
@@ -34,44 +57,44 @@ type resource struct {
 // allocates nothing.
 var (
 	resolveResource = resource{
-		post: &call{name: "resolve", serve: handleResolve, body: MaxResolveBytes},
+		post: &call{name: "resolve", people: reads, serve: handleResolve, body: MaxResolveBytes},
 	}
 	subjectsResource = resource{
-		post: &call{name: "deposit", serve: handleDeposit, body: MaxSubjectBody, write: true},
+		post: &call{name: "deposit", people: writes, serve: handleDeposit, body: MaxSubjectBody, write: true},
 	}
 	batchResource = resource{
-		post: &call{name: "deposit-batch", serve: handleDepositBatch, body: MaxBatchBody, write: true},
+		post: &call{name: "deposit-batch", people: writes, serve: handleDepositBatch, body: MaxBatchBody, write: true},
 	}
 	subjectResource = resource{
-		get:    &call{name: "get", serve: handleGet, query: true},
-		put:    &call{name: "put", serve: handlePut, body: MaxSubjectBody, write: true, creates: true},
-		patch:  &call{name: "patch", serve: handlePatch, body: MaxSubjectBody, write: true},
-		delete: &call{name: "erase", serve: handleErase, write: true, query: true},
+		get:    &call{name: "get", people: reads, serve: handleGet, query: true},
+		put:    &call{name: "put", people: writes, serve: handlePut, body: MaxSubjectBody, write: true, creates: true},
+		patch:  &call{name: "patch", people: writes, serve: handlePatch, body: MaxSubjectBody, write: true},
+		delete: &call{name: "erase", people: writes, serve: handleErase, write: true, query: true},
 	}
-	receiptResource = reader(&call{name: "receipt", serve: handleReceipt})
-	eventsResource  = reader(&call{name: "events", serve: handleEvents, query: true})
+	receiptResource = reader(&call{name: "receipt", people: neither, serve: handleReceipt})
+	eventsResource  = reader(&call{name: "events", people: neither, serve: handleEvents, query: true})
 	sourceResource  = resource{
-		put:  &call{name: "upsert", serve: handleUpsert, body: MaxSubjectBody, write: true, creates: true},
-		post: &call{name: "find-or-create", serve: handleFindOrCreate, body: MaxSubjectBody, write: true},
+		put:  &call{name: "upsert", people: writes, serve: handleUpsert, body: MaxSubjectBody, write: true, creates: true},
+		post: &call{name: "find-or-create", people: writes, serve: handleFindOrCreate, body: MaxSubjectBody, write: true},
 	}
 	lookupResource = resource{
-		post: &call{name: "lookup", serve: handleLookUp, body: MaxSubjectBody},
+		post: &call{name: "lookup", people: reads, serve: handleLookUp, body: MaxSubjectBody},
 	}
 	tieResource = resource{
-		put: &call{name: "tie", serve: handleTie, body: MaxSubjectBody, write: true},
+		put: &call{name: "tie", people: writes, serve: handleTie, body: MaxSubjectBody, write: true},
 	}
 	previewResource = resource{
-		post: &call{name: "schema-preview", serve: handlePreviewSchema, body: MaxSchemaBody},
+		post: &call{name: "schema-preview", people: neither, serve: handlePreviewSchema, body: MaxSchemaBody},
 	}
 	schemaResource = resource{
-		get: &call{name: "schema-read", serve: handleSchema},
-		put: &call{name: "schema-write", serve: handleSetSchema, body: MaxSchemaBody, write: true},
+		get: &call{name: "schema-read", people: neither, serve: handleSchema},
+		put: &call{name: "schema-write", people: neither, serve: handleSetSchema, body: MaxSchemaBody, write: true},
 	}
 	keysResource    = reader(&call{name: "keys", serve: handleKeys, public: true})
-	statusResource  = reader(&call{name: "status", serve: handleStatus})
+	statusResource  = reader(&call{name: "status", people: neither, serve: handleStatus})
 	livezResource   = probe(&call{name: "livez", serve: handleLivez, public: true, query: true, monitors: true})
 	readyzResource  = probe(&call{name: "readyz", serve: handleReadyz, public: true, query: true, monitors: true})
-	metricsResource = reader(&call{name: "metrics", serve: handleMetrics, query: true, monitors: true})
+	metricsResource = reader(&call{name: "metrics", people: neither, serve: handleMetrics, query: true, monitors: true})
 	problemResource = reader(&call{name: "problem", serve: handleProblemPage, public: true})
 
 	optionsCall = call{name: "options", serve: handleOptions, public: true, query: true}

@@ -45,7 +45,7 @@ type Found struct {
 	Cursor   []byte // base64url; nil on the last page
 }
 
-var searchResource = resource{post: &call{name: "search", serve: handleSearch, body: MaxResolveBytes}}
+var searchResource = resource{post: &call{name: "search", people: reads, serve: handleSearch, body: MaxResolveBytes}}
 
 // handleSearch serves POST /v1/search. It is a POST because the search text must not appear in a URL.
 func handleSearch(x *exchange) (err error) {

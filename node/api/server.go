@@ -26,6 +26,7 @@ type Server struct {
 	tls     *tls.Config
 	log     *slog.Logger
 	observe func(call string, status int, took time.Duration)
+	counts  *Counts
 	fixed   func(method, path string) []byte
 	direct  bool // plain reads take the direct path; only tests turn it off
 
@@ -90,6 +91,7 @@ func New(cfg Config) (*Server, error) {
 		tls:      cfg.TLS,
 		log:      cfg.Logger,
 		observe:  cfg.Observe,
+		counts:   cfg.Counts,
 		fixed:    cfg.Fixed,
 		direct:   true,
 		listener: cfg.Listener,

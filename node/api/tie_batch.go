@@ -9,7 +9,7 @@ import (
 	"cloakroom/securemem"
 )
 
-var tieBatchResource = resource{post: &call{name: "tie-batch", serve: handleTieBatch, body: MaxBatchBody}}
+var tieBatchResource = resource{post: &call{name: "tie-batch", people: writes, serve: handleTieBatch, body: MaxBatchBody}}
 
 // handleTieBatch serves POST /v1/subjects/sources. Its body is that of a check.
 func handleTieBatch(x *exchange) (err error) {

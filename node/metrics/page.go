@@ -20,8 +20,6 @@ type Page struct {
 	seconds *prometheus.HistogramVec
 	total   *prometheus.CounterVec
 	byRoute sync.Map // route → *okSeries
-
-	requests *prometheus.Registry // holds only total
 }
 
 // okSeries caches the series for a route's answers with status 200. Looking them up by label takes two
@@ -37,8 +35,6 @@ func New(sample, publicSample func() *Sample) *Page {
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: requestSeconds.name, Help: requestSeconds.help, Buckets: requestBuckets}, requestSeconds.labels),
 		total:   prometheus.NewCounterVec(prometheus.CounterOpts{Name: requestsTotal.name, Help: requestsTotal.help}, requestsTotal.labels),
 	}
-	p.requests = prometheus.NewRegistry()
-	p.requests.MustRegister(p.total)
 	p.Public = handlerOf(newSampler(publicSample, public))
 	p.Handler = handlerOf(newSampler(sample, catalogue...), p.seconds, p.total,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
