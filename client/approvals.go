@@ -12,23 +12,22 @@ type Approval = sysapi.Approval
 
 // Approvals lists the actions that wait for a second person or have their approval.
 func (c *Client) Approvals(ctx context.Context) ([]Approval, error) {
-	var list struct{ Approvals []Approval }
-	err := c.getJSON(ctx, "list approvals", "/v1/sys/approvals", &list)
+	list, err := invoke(ctx, c, sysapi.ApprovalsList, none)
 	return list.Approvals, err
 }
 
 // Approve lets another principal carry out the action with that hash. It is safe to repeat.
 func (c *Client) Approve(ctx context.Context, hash string) error {
-	return c.postJSON(ctx, "approve action", "/v1/sys/approvals/approve", sysapi.DecideApproval{Hash: hash}, nil)
+	return invokeOnly(ctx, c, sysapi.ApprovalsApprove, sysapi.DecideApproval{Hash: hash})
 }
 
 // Reject removes the action with that hash, approved or not.
 func (c *Client) Reject(ctx context.Context, hash string) error {
-	return c.postJSON(ctx, "reject action", "/v1/sys/approvals/reject", sysapi.DecideApproval{Hash: hash}, nil)
+	return invokeOnly(ctx, c, sysapi.ApprovalsReject, sysapi.DecideApproval{Hash: hash})
 }
 
 // ConfirmPrincipal allows a principal that was created by a single person to change stored
 // people, as far as its grant permits. It needs an [Approval].
 func (c *Client) ConfirmPrincipal(ctx context.Context, name string) error {
-	return c.postIdempotent(ctx, "confirm principal", principalPath(name, "/confirm"))
+	return invokeOnly(ctx, c, sysapi.PrincipalsConfirm.For(name), none)
 }

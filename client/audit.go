@@ -13,8 +13,8 @@ type AuditHead = sysapi.AuditHead
 
 // AuditHeads lists the heads that the cluster keeps of all nodes' audit logs.
 func (c *Client) AuditHeads(ctx context.Context) ([]AuditHead, error) {
-	var list struct{ Heads []AuditHead }
-	return list.Heads, c.getJSON(ctx, "list audit heads", "/v1/sys/audit/heads", &list)
+	list, err := invoke(ctx, c, sysapi.AuditHeads, none)
+	return list.Heads, err
 }
 
 type (
@@ -39,25 +39,22 @@ type (
 )
 
 // AuditReaders says who has read a person. An answer with gaps is not an error: check Complete.
-func (c *Client) AuditReaders(ctx context.Context, q ReadersQuery) (readers Readers, err error) {
-	err = c.postJSON(ctx, "query audit logs", "/v1/sys/audit/readers", q, &readers)
-	return readers, err
+func (c *Client) AuditReaders(ctx context.Context, q ReadersQuery) (Readers, error) {
+	return invoke(ctx, c, sysapi.AuditReaders, q)
 }
 
 // AuditSeen returns one page of the people whom a principal has read. Pass Next as After
 // until it is empty, and check Complete on every page. The call fails with
 // [cloakroom.ErrApproval] until a second person has approved it.
-func (c *Client) AuditSeen(ctx context.Context, q SeenQuery) (seen Seen, err error) {
-	err = c.postJSON(ctx, "query audit logs", "/v1/sys/audit/seen", q, &seen)
-	return seen, err
+func (c *Client) AuditSeen(ctx context.Context, q SeenQuery) (Seen, error) {
+	return invoke(ctx, c, sysapi.AuditSeen, q)
 }
 
 // AuditFiles returns the files of a node's audit log, oldest first. Rotated files may be
 // compressed. Each reader fetches its file piece by piece, as long as ctx lasts.
 func (c *Client) AuditFiles(ctx context.Context, node string) (files []io.Reader, err error) {
-	fetch := func(want sysapi.AuditExport) (piece sysapi.AuditPiece, err error) {
-		err = c.postJSON(ctx, "export audit log", "/v1/sys/audit/export", want, &piece)
-		return piece, err
+	fetch := func(want sysapi.AuditExport) (sysapi.AuditPiece, error) {
+		return invoke(ctx, c, sysapi.AuditRead, want)
 	}
 	list, err := fetch(sysapi.AuditExport{Node: node})
 	for _, file := range list.Files {

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -27,7 +26,7 @@ const backupSilence = 2 * time.Minute
 // Backup streams an encrypted backup from the operator port. The caller must close the stream. A stream
 // that the node ends early returns [cloakroom.ErrUnavailable] with the reason, and can be taken again.
 func (c *Client) Backup(ctx context.Context, order BackupOrder) (io.ReadCloser, error) {
-	text, err := json.Marshal(order)
+	call, err := operatorCall(sysapi.BackupsTake, order)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +34,7 @@ func (c *Client) Backup(ctx context.Context, order BackupOrder) (io.ReadCloser, 
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.silence = time.AfterFunc(backupSilence, func() { s.cancel(errSilent) })
 	defer s.silence.Stop()
-	s.resp, err = c.open(s.ctx, s.to, &call{method: http.MethodPost, path: "/v1/sys/backups", body: text}, new(sync.WaitGroup))
+	s.resp, err = c.open(s.ctx, s.to, call, new(sync.WaitGroup))
 	if err != nil {
 		err = c.transportError(s.ctx, s.to.base, backupSilence, err)
 		s.cancel(nil)
@@ -79,9 +78,5 @@ func (s *backupStream) Close() error {
 
 // NoteBackup tells the cluster that a backup was stored and read back. The status and the metrics show it.
 func (c *Client) NoteBackup(ctx context.Context, saved SavedBackup) error {
-	text, err := json.Marshal(saved)
-	if err == nil {
-		_, err = c.do(ctx, &call{verb: "record backup", method: http.MethodPut, path: "/v1/sys/backups/last", body: text, repeat: true})
-	}
-	return err
+	return invokeOnly(ctx, c, sysapi.BackupsNote, saved)
 }

@@ -15,5 +15,5 @@ type BudgetChange = sysapi.BudgetChange
 // SetBudgets changes the budgets of a principal on every node. If the change lets it read
 // more, the call fails with [cloakroom.ErrApproval] until a second person has approved it.
 func (c *Client) SetBudgets(ctx context.Context, name string, change BudgetChange) error {
-	return c.postJSON(ctx, "set budgets", principalPath(name, "/budgets"), change, nil)
+	return invokeOnly(ctx, c, sysapi.PrincipalsSetBudgets.For(name), change)
 }

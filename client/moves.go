@@ -13,7 +13,6 @@ type Move = sysapi.Move
 // and a custodian must both name them at the same node, unless the cluster is of a
 // single person.
 func (c *Client) SetAddresses(ctx context.Context, addresses map[string]string) ([]Move, error) {
-	var answer sysapi.Moves
-	err := c.postJSON(ctx, "set addresses", "/v1/sys/addresses", sysapi.SetAddresses{Addresses: addresses}, &answer)
+	answer, err := invoke(ctx, c, sysapi.AddressesSet, sysapi.SetAddresses{Addresses: addresses})
 	return answer.Moves, err
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
 
 	"cloakroom/internal/sysapi"
 )
@@ -28,8 +27,7 @@ type Asked struct {
 
 // CreatePrincipal requests a new principal. The request may need a second person's approval.
 func (c *Client) CreatePrincipal(ctx context.Context, grant Grant) (Asked, error) {
-	var a sysapi.Asked
-	err := c.postJSON(ctx, "ask for principal", "/v1/sys/principals", grant, &a)
+	a, err := invoke(ctx, c, sysapi.PrincipalsCreate, grant)
 	return Asked{a.Name, []byte(a.Token), a.Hash, a.Expires}, err
 }
 
@@ -40,55 +38,44 @@ type GrantChange = sysapi.GrantChange
 // The principal keeps its token. If the grant gets wider and needs a second person, the call
 // fails with [cloakroom.ErrApproval] until that person has approved it.
 func (c *Client) UpdateGrant(ctx context.Context, name string, change GrantChange) (changes []string, err error) {
-	var update sysapi.GrantUpdate
-	err = c.postJSON(ctx, "update grant", principalPath(name, "/grant"), change, &update)
+	update, err := invoke(ctx, c, sysapi.PrincipalsUpdate.For(name), change)
 	return update.Changes, err
 }
 
 // ApprovePrincipal approves a request that somebody else made. It is safe to repeat.
 func (c *Client) ApprovePrincipal(ctx context.Context, name, hash string) error {
-	return c.postJSON(ctx, "approve principal", principalPath(name, "/approve"), sysapi.ApprovePrincipal{Hash: hash}, nil)
+	return invokeOnly(ctx, c, sysapi.PrincipalsApprove.For(name), sysapi.ApprovePrincipal{Hash: hash})
 }
 
 // Caller returns the grant of the client's own token. Every valid token may ask, at the operator port.
-func (c *Client) Caller(ctx context.Context) (grant Grant, err error) {
-	err = c.getJSON(ctx, "read own grant", "/v1/sys/caller", &grant)
-	return grant, err
+func (c *Client) Caller(ctx context.Context) (Grant, error) {
+	return invoke(ctx, c, sysapi.CallerShow, none)
 }
 
 // Principals lists the principals, revoked ones included.
 func (c *Client) Principals(ctx context.Context) ([]Principal, error) {
-	var list struct{ Principals []Principal }
-	return list.Principals, c.getJSON(ctx, "list principals", "/v1/sys/principals", &list)
+	list, err := invoke(ctx, c, sysapi.PrincipalsList, none)
+	return list.Principals, err
 }
 
 // Requests lists the requests for principals that await approval.
 func (c *Client) Requests(ctx context.Context) ([]Request, error) {
-	var list struct{ Requests []Request }
-	return list.Requests, c.getJSON(ctx, "list requests", "/v1/sys/requests", &list)
+	list, err := invoke(ctx, c, sysapi.RequestsList, none)
+	return list.Requests, err
 }
 
 // SuspendPrincipal locks a principal out. Like [Client.RevokePrincipal], it returns once no node
 // accepts the principal any more. That takes half a minute if a node does not answer.
 func (c *Client) SuspendPrincipal(ctx context.Context, name string) error {
-	return c.postIdempotent(ctx, "suspend principal", principalPath(name, "/suspend"))
+	return invokeOnly(ctx, c, sysapi.PrincipalsSuspend.For(name), none)
 }
 
 // ResumePrincipal lets a suspended principal in again.
 func (c *Client) ResumePrincipal(ctx context.Context, name string) error {
-	return c.postIdempotent(ctx, "resume principal", principalPath(name, "/resume"))
+	return invokeOnly(ctx, c, sysapi.PrincipalsResume.For(name), none)
 }
 
 // RevokePrincipal ends a principal for good, or takes back the request for one.
 func (c *Client) RevokePrincipal(ctx context.Context, name string) error {
-	return c.postIdempotent(ctx, "revoke principal", principalPath(name, "/revoke"))
+	return invokeOnly(ctx, c, sysapi.PrincipalsRevoke.For(name), none)
 }
-
-// postIdempotent sends a POST without a body that is safe to repeat. If the change has been
-// made already, the server still waits until it holds on every node.
-func (c *Client) postIdempotent(ctx context.Context, verb, path string) error {
-	_, err := c.do(ctx, &call{verb: verb, method: http.MethodPost, path: path, repeat: true})
-	return err
-}
-
-func principalPath(name, rest string) string { return "/v1/sys/principals/" + name + rest }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
 	"net/url"
 	"strconv"
 
@@ -46,51 +45,42 @@ func (c *Client) OrderRecovery(ctx context.Context, order RecoveryOrder, share [
 		query.Set("accept", "unknown-erasures")
 	}
 	if order.NewKeys != nil {
-		var named struct {
-			Hash string `json:"hash"`
-		}
-		if err := c.postJSON(ctx, "name recipients", "/v1/sys/recovery/recipients", order.NewKeys, &named); err != nil {
+		named, err := invoke(ctx, c, sysapi.RecoveryNameRecipients, *order.NewKeys)
+		if err != nil {
 			return s, err
 		}
 		query.Set("new_keys", named.Hash)
 	}
-	err = c.giveShare(ctx, &call{verb: "order recovery", path: "/v1/sys/recovery/shares", query: query.Encode()}, share, &s)
-	return s, err
+	return invoke(ctx, c, sysapi.RecoveryAgree.With(query), share)
 }
 
 // FollowRecovery returns the progress of a recovery. With confirm, it carries out the waiting plan.
-func (c *Client) FollowRecovery(ctx context.Context, ticket string, confirm bool) (p RecoveryProgress, err error) {
-	err = c.postJSON(ctx, "follow recovery", "/v1/sys/recovery", sysapi.FollowRecovery{Ticket: ticket, Confirm: confirm}, &p)
-	return p, err
+func (c *Client) FollowRecovery(ctx context.Context, ticket string, confirm bool) (RecoveryProgress, error) {
+	return invoke(ctx, c, sysapi.RecoveryFollow, sysapi.FollowRecovery{Ticket: ticket, Confirm: confirm})
 }
 
 // Losses returns the losses that [Client.AcceptLoss] would accept, or the error that it would return.
 func (c *Client) Losses(ctx context.Context, shards ...int) ([]Loss, error) {
-	return c.losses(ctx, "list losses", http.MethodGet, shards)
+	list, err := invoke(ctx, c, sysapi.LossesList.With(shardQuery(shards)), none)
+	return list.Losses, err
 }
 
 // AcceptLoss accepts the data loss of those shards, or of all shards if none is given. The shards
 // then report unknown subjects as missing. A shard of which no copy is left starts over, empty.
 func (c *Client) AcceptLoss(ctx context.Context, shards ...int) ([]Loss, error) {
-	return c.losses(ctx, "accept loss", http.MethodDelete, shards)
+	list, err := invoke(ctx, c, sysapi.LossesAccept.With(shardQuery(shards)), none)
+	return list.Losses, err
 }
 
-func (c *Client) losses(ctx context.Context, verb, method string, shards []int) ([]Loss, error) {
+func shardQuery(shards []int) url.Values {
 	query := url.Values{}
 	for _, shard := range shards {
 		query.Add("shard", strconv.Itoa(shard))
 	}
-	answer, err := c.do(ctx, &call{verb: verb, method: method, path: "/v1/sys/losses", query: query.Encode()})
-	if err != nil {
-		return nil, err
-	}
-	var list struct{ Losses []Loss }
-	err = decode(verb, answer.body, &list)
-	return list.Losses, err
+	return query
 }
 
 // NoteWiped tells the cluster that the disk of a removed node holds nothing any more.
 func (c *Client) NoteWiped(ctx context.Context, name string) error {
-	_, err := c.do(ctx, &call{verb: "note wiped disk", method: http.MethodDelete, path: nodePath(name, "/files"), repeat: true})
-	return err
+	return invokeOnly(ctx, c, sysapi.NodesWiped.For(name), none)
 }

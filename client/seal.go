@@ -17,7 +17,6 @@ const NotReached = sysapi.NotReached
 
 // SealCluster wipes the keys on every node that the called node reaches. Check each node in the result.
 // A cluster with recovery.mode none refuses unless destroyData is set.
-func (c *Client) SealCluster(ctx context.Context, destroyData bool) (s Seal, err error) {
-	err = c.postJSON(ctx, "seal", "/v1/sys/seal", sysapi.OrderSeal{DestroyData: destroyData}, &s)
-	return s, err
+func (c *Client) SealCluster(ctx context.Context, destroyData bool) (Seal, error) {
+	return invoke(ctx, c, sysapi.ClusterSeal, sysapi.OrderSeal{DestroyData: destroyData})
 }

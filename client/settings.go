@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/url"
 
 	"cloakroom/internal/sysapi"
 )
@@ -12,11 +11,11 @@ type Setting = sysapi.Setting
 
 // Settings lists the cluster-wide settings.
 func (c *Client) Settings(ctx context.Context) ([]Setting, error) {
-	var list struct{ Settings []Setting }
-	return list.Settings, c.getJSON(ctx, "list settings", "/v1/sys/settings", &list)
+	list, err := invoke(ctx, c, sysapi.SettingsList, none)
+	return list.Settings, err
 }
 
 // ChangeSetting changes one cluster-wide setting.
 func (c *Client) ChangeSetting(ctx context.Context, name, value string) error {
-	return c.postJSON(ctx, "change setting", "/v1/sys/settings/"+url.PathEscape(name), sysapi.ChangeSetting{Value: value}, nil)
+	return invokeOnly(ctx, c, sysapi.SettingsChange.For(name), sysapi.ChangeSetting{Value: value})
 }

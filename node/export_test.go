@@ -14,12 +14,12 @@ import (
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
+	"cloakroom/node/internal/backups"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/handover"
 	"cloakroom/node/internal/membership"
 	"cloakroom/node/internal/rotation"
 	"cloakroom/node/internal/seal"
-	"cloakroom/node/operator"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects"
 	"cloakroom/securemem"
@@ -345,7 +345,7 @@ func (n *Node) SlowStats() (waiting int, derived, refused uint64) {
 }
 
 // Backups returns the service behind the operator port's calls for backups.
-func (n *Node) Backups() operator.Backups { return n.operatorService.Saver }
+func (n *Node) Backups() *backups.Saver { return n.unsealed.Load().backups }
 
 // KeyChanges combines the parts that rotate the data key and replace the shares.
 type KeyChanges struct {

@@ -100,13 +100,12 @@ type Node struct {
 	cluster  *cluster.Cluster
 	unsealed atomic.Pointer[unsealed] // nil until the node has its keys
 
-	apiService      apiService
-	service         api.Service // &apiService; the dump test wraps it
-	server          *runningServer
-	browser         atomic.Pointer[runningServer]
-	operatorService operatorService
-	operatorServer  *operator.Server // nil until ServeOperators
-	shed            operator.Shed    // counts the connections that operatorServer refuses or evicts
+	apiService     apiService
+	service        api.Service // &apiService; the dump test wraps it
+	server         *runningServer
+	browser        atomic.Pointer[runningServer]
+	operatorServer *operator.Server // nil until ServeOperators
+	shed           operator.Shed    // counts the connections that operatorServer refuses or evicts
 
 	ctx        context.Context // ends with Close and Kill
 	cancel     context.CancelFunc

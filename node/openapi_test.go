@@ -5,12 +5,16 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"filippo.io/age"
 
 	"cloakroom/internal/test/described"
+	"cloakroom/node"
 )
 
 // TestDocumentsAreAsDescribed checks the documents that this package writes against the OpenAPI
@@ -79,7 +83,8 @@ func TestAReceiptCanBeVerified(t *testing.T) {
 func TestOperatorPortIsAsDescribed(t *testing.T) {
 	t.Parallel()
 	doc := described.Load(t, "../docs/operator.yaml")
-	s := newCluster(t, options{disk: "continuous"})
+	auditFile := filepath.Join(t.TempDir(), "audit.log")
+	s := newCluster(t, options{disk: "continuous", config: func(cfg *node.Config) { cfg.AuditFile = auditFile }})
 	made, way := s.made, s.operatorTransport()
 	tokens := map[string]string{"": ""}
 	for _, token := range made.Tokens {
@@ -98,8 +103,16 @@ func TestOperatorPortIsAsDescribed(t *testing.T) {
 		}
 		called[call.method+" "+path] = true
 	}
-	if e := exchangeWith(t, way, tokens["operator"], "POST", "/v1/sys/nodes/n1/admit", `{"fingerprint":"x"}`); e.Status != 400 || !strings.Contains(e.Answer, "43 characters") {
-		t.Errorf("a malformed fingerprint: %d %s", e.Status, e.Answer)
+	for _, call := range operatorAnswers {
+		if e := exchangeWith(t, way, tokens[call.who], call.method, call.path, call.body); e.Status != call.status || !strings.Contains(e.Answer, call.text) {
+			t.Errorf("%s %s %s: %d %s; want %d with %s", call.method, call.path, call.body, e.Status, e.Answer, call.status, call.text)
+		}
+	}
+	log := must[[]byte](t)(os.ReadFile(auditFile))
+	for _, action := range []string{"ask-principal", "suspend-principal", "set-budgets", "revoke-principal"} {
+		if !regexp.MustCompile(`"action":"` + action + `".*"target":"renderer".*"outcome":"ok"`).Match(log) {
+			t.Errorf("the audit log lacks %s with its target", action)
+		}
 	}
 	doc.Check(t, exchangeWith(t, way, tokens["operator"], "POST", "/v1/sys/seal", `{}`), true) // last, since it stops the node
 	for path, item := range doc.Paths.Map() {
@@ -113,6 +126,36 @@ func TestOperatorPortIsAsDescribed(t *testing.T) {
 	if there != len(called) {
 		t.Errorf("%d calls are described, %d were made", there, len(called))
 	}
+}
+
+// operatorAnswers are calls whose answer must hold a text. Most do not fit the description.
+var operatorAnswers = []struct {
+	who, method, path, body string
+	status                  int
+	text                    string
+}{
+	{"operator", "POST", "/v1/sys/nodes/n1/admit", `{"fingerprint":"x"}`, 400, "43 characters"},
+	{"operator", "POST", "/v1/sys/nodes/n1/admit", `{}`, 400, "fingerprint is missing"},
+	{"operator", "POST", "/v1/sys/nodes/n1/drain", `{"cancel":true,"leaders_only":true}`, 400, "exclude each other"},
+	{"operator", "POST", "/v1/sys/nodes/n2/drain", `{}`, 404, "no-node"},
+	{"operator", "DELETE", "/v1/sys/nodes/n1?dead=yes", "", 400, "dead=true"},
+	{"operator", "GET", "/v1/sys/nodes/n1/safe-to-stop", "", 200, `"reasons":[`},
+	{"operator", "POST", "/v1/sys/join-tokens", `{}`, 200, `{"tokens":["cloakroom-join-`},
+	{"operator", "POST", "/v1/sys/join-tokens", `{"count":2}`, 200, `","cloakroom-join-`},
+	{"operator", "POST", "/v1/sys/join-tokens", `{"ttl":"1s"}`, 400, "from 1m to 168h"},
+	{"operator", "POST", "/v1/sys/join-tokens", `{"ttl":"soon"}`, 400, "such as 1h"},
+	{"operator", "POST", "/v1/sys/join-tokens", `{"count":65}`, 400, "from 1 to 64"},
+	{"operator", "POST", "/v1/sys/join-tokens", `{"count":0}`, 400, "from 1 to 64"},
+	{"access", "POST", "/v1/sys/join-tokens", `{}`, 403, "the action operate"},
+	{"operator", "POST", "/v1/sys/principals", `{"name":"reader","actions":["status"]}`, 403, "the action access"},
+	{"access", "POST", "/v1/sys/principals", `{"name":"Renderer","actions":["resolve"]}`, 400, "lower-case"},
+	{"access", "POST", "/v1/sys/principals", `{"name":"renderer","quotas":["1/1m"]}`, 400, "malformed"},
+	{"access", "POST", "/v1/sys/principals/renderer/approve", `{}`, 400, "hash is missing"},
+	{"access", "POST", "/v1/sys/principals/renderer/revoke", `{"why":"x"}`, 400, "no body"},
+	{"operator", "POST", "/v1/sys/principals/renderer/revoke", "", 403, "denied"},
+	{"operator", "GET", "/v1/sys/principals", "", 403, "denied"},
+	{"auditor", "GET", "/v1/sys/principals", "", 200, `"state":"revoked"`},
+	{"auditor", "GET", "/v1/sys/requests", "", 200, `"requests":[]`},
 }
 
 // operatorCall is a call to the operator port and its expected status.

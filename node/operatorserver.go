@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"cloakroom/cluster"
-	"cloakroom/node/admin"
-	"cloakroom/node/audittrail"
 	"cloakroom/node/internal/backups"
 	"cloakroom/node/operator"
 )
@@ -19,41 +17,19 @@ import (
 // of the listener. It can be called right after Open, because custodians unseal a node through this server.
 // On a unix socket there is no TLS, and the metrics need no token. Close stops the server.
 func (n *Node) ServeOperators(listener net.Listener) error {
-	service := &n.operatorService
 	cfg := operator.Config{
-		Gate:            n.gate,
-		Callers:         n.gate,
-		Reinstater:      n.gate,
-		Moves:           admin.Moves{Gate: n.gate},
-		Seals:           admin.Seals{Gate: n.gate},
-		Health:          n.monitor,
-		CaughtUp:        n.monitor.CaughtUp,
-		Keys:            n.unsealer,
-		Joins:           n.joins,
-		Recovery:        n.recoverer,
-		Rotations:       n.rotator,
-		Rekeys:          n.rekeyer,
-		Members:         service,
-		Rights:          service,
-		PrincipalLister: service,
-		Tokens:          service,
-		Grants:          service,
-		Budgets:         service,
-		Approvals:       service,
-		Domains:         service,
-		Settings:        service,
-		Trail:           service,
-		Logs:            service,
-		Canaries:        service,
-		Backups:         service,
-		Listener:        listener,
-		Development:     n.cfg.Development,
-		Logger:          n.cfg.Logger,
-		PublicMetrics:   n.publicMetrics,
-		Shed:            &n.shed,
-		Allocate:        n.lendGuarded,
-		Origin:          cluster.Origin,
-		Random:          func(id []byte) { rand.Read(id) },
+		Gate:          n.gate,
+		Health:        n.monitor,
+		Mux:           n.operatorCalls(),
+		CaughtUp:      n.monitor.CaughtUp,
+		Listener:      listener,
+		Development:   n.cfg.Development,
+		Logger:        n.cfg.Logger,
+		PublicMetrics: n.publicMetrics,
+		Shed:          &n.shed,
+		Allocate:      n.lendGuarded,
+		Origin:        cluster.Origin,
+		Random:        func(id []byte) { rand.Read(id) },
 	}
 	_, cfg.Open = listener.Addr().(*net.UnixAddr)
 	if !cfg.Open {
@@ -68,12 +44,16 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 	return nil
 }
 
-// operatorService implements the operator server's calls that need the keys. Its fields are nil until
-// the node is unsealed, but admin.Gate rejects every caller until then.
-type operatorService struct {
-	*admin.Service
-	*audittrail.Trail
-	*backups.Saver
+// operatorCalls collects the handlers of every feature.
+func (n *Node) operatorCalls() (mux operator.Mux) {
+	n.gate.Register(&mux)
+	n.recoverer.Register(&mux)
+	n.unsealer.Register(&mux)
+	n.joins.Register(&mux)
+	n.rotator.Register(&mux)
+	n.rekeyer.Register(&mux)
+	backups.Register(&mux, func() *backups.Saver { return n.unsealed.Load().backups })
+	return mux
 }
 
 // operatorTimeout is how long operator calls have to finish at shutdown, or may wait for guarded memory.

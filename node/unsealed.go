@@ -21,6 +21,7 @@ type unsealed struct {
 	subjects *subjects.Service
 	sweeper  *subjects.Sweeper
 	admin    *admin.Service
+	backups  *backups.Saver
 
 	ctx    context.Context // ends with stop
 	cancel context.CancelFunc
@@ -68,6 +69,7 @@ func newUnsealed(n *Node) (_ *unsealed, err error) {
 		return nil, errors.Join(err, u.trail.Close())
 	}
 	u.sweeper, u.admin = subjects.NewSweeper(u.subjects), admin.NewService(n.monitor, u.subjects, u.trail, u.budgets)
+	u.backups = &backups.Saver{Node: n.local, Keys: n.keys, Trail: u.trail}
 	return u, nil
 }
 
@@ -114,7 +116,6 @@ func (n *Node) unseal(context.Context) error {
 		return err
 	}
 	n.apiService.Service, n.apiService.Rights = u.subjects, subjects.RightsOf(u.subjects)
-	n.operatorService = operatorService{u.admin, u.trail, &backups.Saver{Node: n.local, Keys: n.keys, Trail: u.trail}}
 	n.unsealed.Store(u)
 	return nil
 }

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -19,6 +18,8 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/daemon"
+	"cloakroom/internal/problem"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/operator"
 )
 
@@ -72,7 +73,7 @@ func (f *fakeNode) serve(t *testing.T, env *testscript.Env, network, addr string
 		t.Fatal(err)
 	}
 	s, err := operator.New(operator.Config{
-		Gate: f, Health: f, Members: f, Joins: f, Listener: listener, TLS: conf,
+		Gate: f, Health: f, Mux: f.calls(), Listener: listener, TLS: conf,
 		Allocate: func(n int) ([]byte, func(), error) { return make([]byte, n), func() {}, nil },
 		Random:   func([]byte) {},
 	})
@@ -96,32 +97,31 @@ func (f *fakeNode) Authority() ([]byte, error)                           { retur
 func (f *fakeNode) FullStatus(context.Context) ([]byte, error) {
 	return []byte(`{"ready":true,"node":"n1"}`), nil
 }
-func (f *fakeNode) Ready(bool) ([]byte, error)                         { return nil, nil }
-func (f *fakeNode) MetricsPage() (http.Handler, error)                 { return http.NotFoundHandler(), nil }
-func (f *fakeNode) Remove(context.Context, string, string, bool) error { return nil }
+func (f *fakeNode) Ready(bool) ([]byte, error)         { return nil, nil }
+func (f *fakeNode) MetricsPage() (http.Handler, error) { return http.NotFoundHandler(), nil }
 
-func (f *fakeNode) Public() operator.Public {
-	return operator.Public{Node: "n1", Stage: "ready", Ready: true, Fingerprint: f.fingerprint, SinglePerson: true}
+func (f *fakeNode) Public() sysapi.Public {
+	return sysapi.Public{Node: "n1", Stage: "ready", Ready: true, Fingerprint: f.fingerprint, SinglePerson: true}
 }
 
-func (f *fakeNode) Nodes(context.Context) ([]operator.Node, error) {
+func (f *fakeNode) nodes() []sysapi.Node {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	list := []operator.Node{
+	list := []sysapi.Node{
 		{Name: "n1", State: "member", Alive: true, Here: true, Address: "10.0.0.1:8202", Replicas: 17, Leads: 17, Fingerprint: f.fingerprint},
 		{Name: "n2", State: "member", Alive: true}, {Name: "n3", State: "member", Alive: true}, {Name: "n4", State: "pending", Alive: true, Waits: true, Fingerprint: f.fingerprint},
 	}
 	for i := range list {
 		if left, drains := f.left[list[i].Name]; drains {
 			list[i].State = "draining"
-			list[i].Drain = &operator.Drain{Left: left, Done: left == 0, Nowhere: list[i].Name == "n3"}
+			list[i].Drain = &sysapi.Drain{Left: left, Done: left == 0, Nowhere: list[i].Name == "n3"}
 			f.left[list[i].Name] = max(0, left-1)
 		}
 	}
-	return list, nil
+	return list
 }
 
-func (f *fakeNode) Drain(_ context.Context, _, name string, _, cancel bool) error {
+func (f *fakeNode) drain(name string, cancel bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
@@ -135,28 +135,47 @@ func (f *fakeNode) Drain(_ context.Context, _, name string, _, cancel bool) erro
 	return nil
 }
 
-func (f *fakeNode) SafeToStop(_ context.Context, name string) (bool, []string, error) {
-	if name == "n2" {
-		return false, []string{"shard 3 would have one voter of three"}, nil
-	}
-	return true, nil, nil
-}
-
-func (f *fakeNode) Admit(_ context.Context, _, name, fingerprint string) error {
-	switch {
-	case name != "n4":
-		return cloakroom.Because(cloakroom.ErrState, name+" is a member already")
-	case fingerprint != f.fingerprint:
-		return cloakroom.ErrFingerprint
-	}
-	return nil
-}
-
-func (f *fakeNode) CreateJoinTokens(_ context.Context, _ string, _ time.Duration, count int) (tokens []string, _ error) {
-	for i := range count {
-		tokens = append(tokens, "cloakroom-join-1."+string(rune('a'+i)))
-	}
-	return tokens, nil
+func (f *fakeNode) calls() (mux operator.Mux) {
+	type none = sysapi.None
+	operator.Handle(&mux, sysapi.NodesList, func(context.Context, *operator.Call, none) (sysapi.NodeList, error) {
+		return sysapi.NodeList{Nodes: f.nodes()}, nil
+	})
+	operator.Handle(&mux, sysapi.NodesShow, func(_ context.Context, call *operator.Call, _ none) (sysapi.Node, error) {
+		for _, n := range f.nodes() {
+			if n.Name == call.Target {
+				return n, nil
+			}
+		}
+		return sysapi.Node{}, cloakroom.ErrNoNode
+	})
+	operator.Handle(&mux, sysapi.NodesDrain, func(_ context.Context, call *operator.Call, req sysapi.DrainNode) (none, error) {
+		return none{}, f.drain(call.Target, req.Cancel)
+	})
+	operator.Handle(&mux, sysapi.NodesRemove, func(context.Context, *operator.Call, none) (none, error) { return none{}, nil })
+	operator.Handle(&mux, sysapi.NodesSafeToStop, func(_ context.Context, call *operator.Call, _ none) (sysapi.SafeToStop, error) {
+		if call.Target == "n2" {
+			return sysapi.SafeToStop{Reasons: []string{"shard 3 would have one voter of three"}}, nil
+		}
+		return sysapi.SafeToStop{Safe: true, Reasons: []string{}}, nil
+	})
+	operator.Handle(&mux, sysapi.NodesAdmit, func(_ context.Context, call *operator.Call, req sysapi.AdmitNode) (_ none, err error) {
+		if call.Target != "n4" {
+			err = cloakroom.Because(cloakroom.ErrState, call.Target+" is a member already")
+		} else if req.Fingerprint != f.fingerprint {
+			err = cloakroom.ErrFingerprint
+		}
+		return none{}, err
+	})
+	operator.Handle(&mux, sysapi.JoinTokensCreate, func(_ context.Context, _ *operator.Call, req sysapi.CreateJoinTokens) (list sysapi.JoinTokenList, _ error) {
+		if req.TTL == "1s" {
+			return list, problem.Malformed("ttl must be from 1m to 168h")
+		}
+		for i := range *req.Count {
+			list.Tokens = append(list.Tokens, "cloakroom-join-1."+string(rune('a'+i)))
+		}
+		return list, nil
+	})
+	return mux
 }
 
 // A server without TLS gets no token at the first contact. Any local user can listen on the port of a

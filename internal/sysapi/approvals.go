@@ -1,5 +1,18 @@
 package sysapi
 
+import "cloakroom/internal/actions"
+
+// The calls about actions that need a second person. The directory decides when a custodian may stand in for
+// an approver, and which callers may reject.
+var (
+	ApprovalsList = Endpoint[None, ApprovalList]{Method: "GET", Path: "/v1/sys/approvals", Name: "list-approvals",
+		Needs: needs(actions.Access, actions.Custody, actions.Audit, actions.SchemaWrite), Doc: "lists the actions that need approval"}
+	ApprovalsApprove = Endpoint[DecideApproval, None]{Method: "POST", Path: "/v1/sys/approvals/approve", Name: "approve-action",
+		Needs: needs(actions.Access, actions.Custody), Audited: true, Doc: "approves an action"}
+	ApprovalsReject = Endpoint[DecideApproval, None]{Method: "POST", Path: "/v1/sys/approvals/reject", Name: "reject-action",
+		Needs: needs(actions.Access, actions.Custody, actions.Audit, actions.SchemaWrite, actions.Operate), Audited: true, Doc: "rejects or withdraws an action"}
+)
+
 // Approval is an action that needs a second person.
 type Approval struct {
 	Hash        string `json:"hash"`
@@ -11,7 +24,7 @@ type Approval struct {
 	ApprovedBy  string `json:"approved_by,omitempty"` // empty while it waits
 }
 
-// DecideApproval is the body of POST /v1/sys/approvals/approve and /reject.
+// DecideApproval is the body of [ApprovalsApprove] and /reject.
 type DecideApproval struct {
 	Hash string `json:"hash"`
 }
@@ -25,4 +38,9 @@ type AccessStatus struct {
 	EraseSomeFields []string `json:"erase_some_fields,omitempty"` // principals whose grant covers no whole person; with Strict they cannot erase one
 	AnyPurpose      int      `json:"any_purpose"`                 // number of grants that access people and name no purpose
 	Waiting         int      `json:"approvals_waiting"`
+}
+
+// ApprovalList is the answer to [ApprovalsList].
+type ApprovalList struct {
+	Approvals []Approval `json:"approvals"`
 }

@@ -1,6 +1,22 @@
 package sysapi
 
-import "time"
+import (
+	"time"
+
+	"cloakroom/internal/actions"
+)
+
+// The calls about the audit logs. The queries change nothing, but are audited. POST keeps pseudonyms out of URLs.
+var (
+	AuditHeads = Endpoint[None, AuditHeadList]{Method: "GET", Path: "/v1/sys/audit/heads", Name: "list-audit-heads",
+		Needs: needs(actions.Audit, actions.Operate), Doc: "lists the recorded positions of the audit logs"}
+	AuditReaders = Endpoint[ReadersQuery, Readers]{Method: "POST", Path: "/v1/sys/audit/readers", Name: "query-readers", Verb: "query audit logs",
+		Needs: needs(actions.Audit), Audited: true, Doc: "says who has read or changed a person"}
+	AuditSeen = Endpoint[SeenQuery, Seen]{Method: "POST", Path: "/v1/sys/audit/seen", Name: "query-seen", Verb: "query audit logs",
+		Needs: needs(actions.Audit), Audited: true, Doc: "says whom a principal or an actor has read"}
+	AuditRead = Endpoint[AuditExport, AuditPiece]{Method: "POST", Path: "/v1/sys/audit/export", Name: "export-audit", Verb: "export audit log",
+		Needs: needs(actions.Audit), Audited: true, Doc: "reads a node's audit log"}
+)
 
 // AuditCoverage says whether an answer from the audit logs is complete.
 type AuditCoverage struct {
@@ -108,4 +124,19 @@ type AuditPiece struct {
 	Files []string `json:"files,omitempty"` // oldest first
 	Data  []byte   `json:"data,omitempty"`  // the log's bytes as stored, so they may be compressed
 	More  bool     `json:"more,omitempty"`  // more of the file follows
+}
+
+// AuditHead is the last audit entry that a node reported in one incarnation (one run of
+// its process).
+type AuditHead struct {
+	Node string    `json:"node"`
+	Life string    `json:"life"`
+	Seq  uint64    `json:"seq"`  // number of the latest entry
+	Hash string    `json:"hash"` // chain hash in hex; covers entry Seq and all earlier ones
+	At   time.Time `json:"at"`
+}
+
+// AuditHeadList is the answer to [AuditHeads].
+type AuditHeadList struct {
+	Heads []AuditHead `json:"heads"`
 }

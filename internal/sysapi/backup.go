@@ -1,8 +1,20 @@
 package sysapi
 
-import "time"
+import (
+	"time"
 
-// BackupOrder is the body of POST /v1/sys/backups.
+	"cloakroom/internal/actions"
+)
+
+// The calls about backups.
+var (
+	BackupsTake = Endpoint[BackupOrder, Archive]{Method: "POST", Path: "/v1/sys/backups", Name: "take-backup",
+		Needs: needs(actions.Backup, actions.Operate), Audited: true, Doc: "streams a backup"}
+	BackupsNote = Endpoint[SavedBackup, None]{Method: "PUT", Path: "/v1/sys/backups/last", Name: "note-backup", Verb: "record backup",
+		Needs: needs(actions.Backup, actions.Operate), Audited: true, Repeat: true, Doc: "records that a backup was read back"}
+)
+
+// BackupOrder is the body of [BackupsTake].
 type BackupOrder struct {
 	DirectoryOnly bool `json:"directory_only,omitempty"` // leave out the shards
 	Audit         bool `json:"audit,omitempty"`          // add the audit logs
@@ -11,7 +23,7 @@ type BackupOrder struct {
 // BackupErrorTrailer is the HTTP trailer that says why a backup ended early.
 const BackupErrorTrailer = "Cloakroom-Error"
 
-// SavedBackup is the body of PUT /v1/sys/backups/last: the end of a backup that was read back.
+// SavedBackup is the body of [BackupsNote]: the end of a backup that was read back.
 type SavedBackup struct {
 	Manifest  []byte `json:"manifest"`
 	Signature []byte `json:"signature"`

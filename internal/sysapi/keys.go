@@ -1,6 +1,27 @@
 package sysapi
 
-import "time"
+import (
+	"time"
+
+	"cloakroom/internal/actions"
+)
+
+// The calls about keys and shares. A call with a share takes no token: a share proves more, and a new
+// custodian may have no token yet.
+var (
+	KeysShow = Endpoint[None, KeysStatus]{Method: "GET", Path: "/v1/sys/keys", Name: "show-keys",
+		Needs: needs(actions.Status, actions.Operate, actions.Custody), Doc: "shows the state of keys and shares"}
+	KeysRotate = Endpoint[None, KeysStatus]{Method: "POST", Path: "/v1/sys/keys/rotate", Name: "rotate-keys",
+		Needs: needs(actions.Operate), Audited: true, Doc: "starts a rotation of the data key"}
+	RekeyOpen = Endpoint[RekeyOrder, RekeyStatus]{Method: "POST", Path: "/v1/sys/keys/rekey", Name: "open-rekey", Verb: "order new shares",
+		Needs: needs(actions.Custody), Audited: true, Doc: "orders new shares"}
+	RekeyCancel = Endpoint[None, None]{Method: "DELETE", Path: "/v1/sys/keys/rekey", Name: "cancel-rekey", Verb: "cancel new shares",
+		Needs: needs(actions.Custody), Audited: true, Doc: "cancels the order of new shares"}
+	RekeyApprove = Endpoint[Share, RekeyStatus]{Method: "POST", Path: "/v1/sys/keys/rekey/shares", Name: "approve-rekey", Verb: "approve new shares",
+		Audited: true, Query: true, Doc: "takes a current share for the order of new shares"}
+	RekeyConfirm = Endpoint[Share, ConfirmedShare]{Method: "POST", Path: "/v1/sys/keys/confirm", Name: "confirm-share",
+		Audited: true, Repeat: true, Doc: "confirms a new share"}
+)
 
 // PhaseIdle is the [KeysStatus.Phase] between two rotations.
 const PhaseIdle = "idle"
@@ -16,7 +37,7 @@ type KeysStatus struct {
 	Phase string    `json:"phase"` // idle, stage, switch, rewrap, forget or retire
 	Since time.Time `json:"since,omitzero"`
 	Stuck bool      `json:"stuck,omitempty"` // the phase has lasted too long
-	// Records and Waits are only in the answer of GET /v1/sys/keys, which asks all nodes.
+	// Records and Waits are only in the answer of [KeysShow], which asks all nodes.
 	Records int      `json:"records_left,omitempty"` // records that are not rewrapped yet
 	Waits   []string `json:"waits_for,omitempty"`    // what holds the phase back
 

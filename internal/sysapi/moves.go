@@ -1,6 +1,12 @@
 package sysapi
 
-// SetAddresses is the body of POST /v1/sys/addresses.
+import "cloakroom/internal/actions"
+
+// AddressesSet is the call for nodes that have moved.
+var AddressesSet = Endpoint[SetAddresses, Moves]{Method: "POST", Path: "/v1/sys/addresses", Name: "set-addresses",
+	Needs: needs(actions.Operate, actions.Custody), Audited: true, Doc: "names new addresses of nodes; needs one call with each action, unless the cluster is of a single person"}
+
+// SetAddresses is the body of [AddressesSet].
 type SetAddresses struct {
 	Addresses map[string]string `json:"addresses"` // host:port of the cluster port, by node
 }

@@ -1,6 +1,30 @@
 package sysapi
 
-import "time"
+import (
+	"time"
+
+	"cloakroom/internal/actions"
+)
+
+// The calls about nodes.
+var (
+	StatusShow = Endpoint[None, Public]{Method: "GET", Path: "/v1/sys/status", Name: "status", Verb: "read status",
+		Doc: "shows the node's stage; with the action `status` or `operate`, the full status"}
+	NodesList = Endpoint[None, NodeList]{Method: "GET", Path: "/v1/sys/nodes", Name: "list-nodes",
+		Needs: needs(actions.Status, actions.Operate, actions.Custody), Doc: "lists the nodes"}
+	NodesShow = Endpoint[None, Node]{Method: "GET", Path: "/v1/sys/nodes/{name}", Name: "show-node", Verb: "read node",
+		Needs: needs(actions.Status, actions.Operate, actions.Custody), Doc: "shows one node"}
+	NodesSafeToStop = Endpoint[None, SafeToStop]{Method: "GET", Path: "/v1/sys/nodes/{name}/safe-to-stop", Name: "safe-to-stop", Verb: "ask whether the node is safe to stop",
+		Needs: needs(actions.Status, actions.Operate), Doc: "says whether the node may stop"}
+	NodesDrain = Endpoint[DrainNode, None]{Method: "POST", Path: "/v1/sys/nodes/{name}/drain", Name: "drain-node",
+		Needs: needs(actions.Operate), Audited: true, Doc: "starts or cancels a drain"}
+	NodesRemove = Endpoint[None, None]{Method: "DELETE", Path: "/v1/sys/nodes/{name}", Name: "remove-node",
+		Needs: needs(actions.Operate), Audited: true, Query: true, Doc: "removes the node"}
+	NodesAdmit = Endpoint[AdmitNode, None]{Method: "POST", Path: "/v1/sys/nodes/{name}/admit", Name: "admit-node",
+		Needs: needs(actions.Custody), Audited: true, Doc: "lets the node have the keys; in a single-person cluster, operate is enough"}
+	JoinTokensCreate = Endpoint[CreateJoinTokens, JoinTokenList]{Method: "POST", Path: "/v1/sys/join-tokens", Name: "create-join-tokens",
+		Needs: needs(actions.Operate), Audited: true, Doc: "makes join tokens"}
+)
 
 // Public is the status that a node gives without a token. It holds nothing about
 // subjects, only what is needed to recognise and unseal the node.
@@ -77,25 +101,35 @@ type Drain struct {
 	Detail      string `json:"detail,omitempty"`  // what the drain waits for, in words
 }
 
-// DrainNode is the body of POST /v1/sys/nodes/{name}/drain.
+// DrainNode is the body of [NodesDrain].
 type DrainNode struct {
 	LeadersOnly bool `json:"leaders_only,omitempty"`
 	Cancel      bool `json:"cancel,omitempty"`
 }
 
-// AdmitNode is the body of POST /v1/sys/nodes/{name}/admit.
+// AdmitNode is the body of [NodesAdmit].
 type AdmitNode struct {
 	Fingerprint string `json:"fingerprint"`
 }
 
-// CreateJoinTokens is the body of POST /v1/sys/join-tokens.
+// CreateJoinTokens is the body of [JoinTokensCreate].
 type CreateJoinTokens struct {
 	TTL   string `json:"ttl"`
-	Count int    `json:"count"`
+	Count *int   `json:"count"` // nil: 1
 }
 
-// SafeToStop is the answer to GET /v1/sys/nodes/{name}/safe-to-stop.
+// SafeToStop is the answer to [NodesSafeToStop].
 type SafeToStop struct {
 	Safe    bool     `json:"safe"`
 	Reasons []string `json:"reasons"`
+}
+
+// NodeList is the answer to [NodesList].
+type NodeList struct {
+	Nodes []Node `json:"nodes"`
+}
+
+// JoinTokenList is the answer to [JoinTokensCreate].
+type JoinTokenList struct {
+	Tokens []string `json:"tokens"`
 }

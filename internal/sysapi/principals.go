@@ -1,5 +1,36 @@
 package sysapi
 
+import "cloakroom/internal/actions"
+
+// The calls about principals. The directory decides when a custodian may stand in for an approver.
+var (
+	CallerShow = Endpoint[None, Grant]{Method: "GET", Path: "/v1/sys/caller", Name: "show-caller", Verb: "read own grant",
+		AnyToken: true, Doc: "shows the caller's name and grant"}
+	PrincipalsList = Endpoint[None, PrincipalList]{Method: "GET", Path: "/v1/sys/principals", Name: "list-principals",
+		Needs: needs(actions.Access, actions.Audit), Doc: "lists the principals"}
+	RequestsList = Endpoint[None, RequestList]{Method: "GET", Path: "/v1/sys/requests", Name: "list-requests",
+		Needs: needs(actions.Access, actions.Custody, actions.Audit), Doc: "lists the requested principals"}
+	PrincipalsCreate = Endpoint[Grant, Asked]{Method: "POST", Path: "/v1/sys/principals", Name: "ask-principal", Verb: "ask for principal",
+		Needs: needs(actions.Access), Audited: true, Doc: "creates or requests a principal"}
+	PrincipalsApprove = Endpoint[ApprovePrincipal, None]{Method: "POST", Path: "/v1/sys/principals/{name}/approve", Name: "approve-principal",
+		Needs: needs(actions.Access, actions.Custody), Audited: true, Doc: "approves a requested principal"}
+	PrincipalsConfirm = Endpoint[None, None]{Method: "POST", Path: "/v1/sys/principals/{name}/confirm", Name: "confirm-principal",
+		Needs: needs(actions.Access), Audited: true, Repeat: true, Doc: "adds a second person's approval to a principal"}
+	PrincipalsUpdate = Endpoint[GrantChange, GrantUpdate]{Method: "POST", Path: "/v1/sys/principals/{name}/grant", Name: "update-grant",
+		Needs: needs(actions.Access), Audited: true, Doc: "changes a principal's grant"}
+	PrincipalsSetBudgets = Endpoint[BudgetChange, None]{Method: "POST", Path: "/v1/sys/principals/{name}/budgets", Name: "set-budgets",
+		Needs: needs(actions.Access), Audited: true, Doc: "changes a principal's budgets"}
+	PrincipalsSuspend = Endpoint[None, None]{Method: "POST", Path: "/v1/sys/principals/{name}/suspend", Name: "suspend-principal",
+		Needs: needs(actions.Access), Audited: true, Repeat: true, Doc: "suspends a principal"}
+	PrincipalsResume = Endpoint[None, None]{Method: "POST", Path: "/v1/sys/principals/{name}/resume", Name: "resume-principal",
+		Needs: needs(actions.Access), Audited: true, Repeat: true, Doc: "resumes a principal"}
+	PrincipalsRevoke = Endpoint[None, None]{Method: "POST", Path: "/v1/sys/principals/{name}/revoke", Name: "revoke-principal",
+		Needs: needs(actions.Access), Audited: true, Repeat: true, Doc: "revokes a principal"}
+	// It takes no token, because every principal that could make the call may be suspended.
+	PrincipalsReinstate = Endpoint[Share, ReinstateStatus]{Method: "POST", Path: "/v1/sys/principals/{name}/reinstate", Name: "reinstate-share", Verb: "reinstate approver",
+		Audited: true, Query: true, Doc: "takes a share to reinstate an approver"}
+)
+
 // Grant is a principal's name and what it may do.
 type Grant struct {
 	Name       string   `json:"name"`
@@ -40,7 +71,7 @@ type Principal struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// GrantChange is the body of POST /v1/sys/principals/{name}/grant. Each member that is
+// GrantChange is the body of [PrincipalsUpdate]. Each member that is
 // set replaces that part of the [Grant].
 type GrantChange struct {
 	// Add adds Actions, Fields, Domains, Purposes and Issuers to those of the grant instead.
@@ -66,7 +97,7 @@ type GrantUpdate struct {
 	Changes []string `json:"changes"` // the changes in words; empty if nothing changed
 }
 
-// BudgetChange is the body of POST /v1/sys/principals/{name}/budgets.
+// BudgetChange is the body of [PrincipalsSetBudgets].
 type BudgetChange struct {
 	Budgets []string `json:"budgets,omitempty"` // replace all budgets; if empty, the budgets stay
 	Unblock bool     `json:"unblock,omitempty"` // ends the block after a recovery
@@ -99,7 +130,7 @@ type Asked struct {
 	Expires string `json:"expires,omitempty"` // when the request expires, RFC 3339
 }
 
-// ApprovePrincipal is the body of POST /v1/sys/principals/{name}/approve.
+// ApprovePrincipal is the body of [PrincipalsApprove].
 type ApprovePrincipal struct {
 	Hash string `json:"hash"`
 }
@@ -118,4 +149,14 @@ type ReinstateStatus struct {
 	Needed    int  `json:"needed"`
 	Others    int  `json:"others"`   // shares that were given for another request
 	LapsesSec int  `json:"lapses_s"` // seconds until the oldest share stops counting
+}
+
+// PrincipalList is the answer to [PrincipalsList].
+type PrincipalList struct {
+	Principals []Principal `json:"principals"`
+}
+
+// RequestList is the answer to [RequestsList].
+type RequestList struct {
+	Requests []Request `json:"requests"`
 }

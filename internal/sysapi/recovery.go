@@ -1,6 +1,27 @@
 package sysapi
 
-import "time"
+import (
+	"time"
+
+	"cloakroom/internal/actions"
+)
+
+// The calls about lost nodes and disks. A recovery takes no token, because the directory that knows the
+// principals may be lost.
+var (
+	RecoveryAgree = Endpoint[Share, RecoveryShares]{Method: "POST", Path: "/v1/sys/recovery/shares", Name: "order-recovery",
+		Audited: true, Query: true, Doc: "takes a share to recover, or to accept a restore"}
+	RecoveryNameRecipients = Endpoint[Recipients, NamedRecipients]{Method: "POST", Path: "/v1/sys/recovery/recipients", Name: "name-recipients",
+		Doc: "names the recipients of new keys"}
+	RecoveryFollow = Endpoint[FollowRecovery, RecoveryProgress]{Method: "POST", Path: "/v1/sys/recovery", Name: "follow-recovery",
+		Doc: "shows or confirms the plan of a recovery"}
+	LossesList = Endpoint[None, LossList]{Method: "GET", Path: "/v1/sys/losses", Name: "list-losses",
+		Needs: needs(actions.Operate), Query: true, Doc: "lists the losses"}
+	LossesAccept = Endpoint[None, LossList]{Method: "DELETE", Path: "/v1/sys/losses", Name: "accept-loss",
+		Needs: needs(actions.Operate), Audited: true, Query: true, Doc: "accepts the losses"}
+	NodesWiped = Endpoint[None, None]{Method: "DELETE", Path: "/v1/sys/nodes/{name}/files", Name: "note-wiped", Verb: "note wiped disk",
+		Needs: needs(actions.Operate), Audited: true, Repeat: true, Doc: "records that the node's disk is wiped"}
+)
 
 // RecoveryOrder is the recovery that custodians agree to with their shares.
 type RecoveryOrder struct {
@@ -26,9 +47,18 @@ type RecoveryShares struct {
 	Accepted bool `json:"accepted,omitempty"`
 }
 
+// The states of a recovery.
+const (
+	Planning   = "planning"
+	Planned    = "planned"
+	Recovering = "recovering"
+	Recovered  = "recovered"
+	Failed     = "failed"
+)
+
 // RecoveryProgress is the state of a recovery.
 type RecoveryProgress struct {
-	State string        `json:"state"` // planning, planned, recovering, recovered or failed
+	State string        `json:"state"`
 	Plan  *RecoveryPlan `json:"plan,omitempty"`
 	Error string        `json:"error,omitempty"`
 }
@@ -62,7 +92,7 @@ type Loss struct {
 	Stopped bool `json:"stopped"` // the shard has no majority, and answers nothing
 }
 
-// FollowRecovery is the body of POST /v1/sys/recovery.
+// FollowRecovery is the body of [RecoveryFollow].
 type FollowRecovery struct {
 	Ticket  string `json:"ticket"`
 	Confirm bool   `json:"confirm"`
@@ -92,4 +122,14 @@ type Delivery struct {
 	For  string `json:"for"`
 	What string `json:"what"`
 	Data []byte `json:"data"`
+}
+
+// NamedRecipients has the hash by which an order refers to [Recipients].
+type NamedRecipients struct {
+	Hash string `json:"hash"`
+}
+
+// LossList is the answer to [LossesList] and [LossesAccept].
+type LossList struct {
+	Losses []Loss `json:"losses"`
 }

@@ -1,8 +1,22 @@
 package sysapi
 
-import "time"
+import (
+	"time"
 
-// OrderSeal is the body of POST /v1/sys/seal.
+	"cloakroom/internal/actions"
+)
+
+// The calls that take the keys away and give them back.
+var (
+	// The handler writes its own audit entry, because a full disk must not refuse a seal.
+	ClusterSeal = Endpoint[OrderSeal, Seal]{Method: "POST", Path: "/v1/sys/seal", Name: "seal",
+		Needs: needs(actions.Operate, actions.Custody), Doc: "seals the cluster"}
+	// It takes no token: a sealed node cannot check one, and a share is useless without the others.
+	NodeUnseal = Endpoint[Share, UnsealStatus]{Method: "POST", Path: "/v1/sys/unseal", Name: "unseal",
+		Audited: true, Doc: "takes a share to unseal"}
+)
+
+// OrderSeal is the body of [ClusterSeal].
 type OrderSeal struct {
 	DestroyData bool `json:"destroy_data,omitempty"` // the caller accepts that recovery.mode none loses all data
 }

@@ -1,6 +1,16 @@
 package sysapi
 
-// Rotation is the body of POST /v1/sys/principals/{name}/rotate.
+import "cloakroom/internal/actions"
+
+// The calls about a principal's tokens.
+var (
+	TokensRotate = Endpoint[Rotation, Tokens]{Method: "POST", Path: "/v1/sys/principals/{name}/rotate", Name: "rotate-token",
+		Needs: needs(actions.Access), Audited: true, Repeat: true, Doc: "gives a principal a new token"}
+	TokensEndOld = Endpoint[None, None]{Method: "POST", Path: "/v1/sys/principals/{name}/end-old-tokens", Name: "end-old-tokens",
+		Needs: needs(actions.Access), Audited: true, Repeat: true, Doc: "ends a principal's older tokens"}
+)
+
+// Rotation is the body of [TokensRotate].
 type Rotation struct {
 	TokenHash string `json:"token_hash"`        // see [Grant.TokenHash]
 	Overlap   string `json:"overlap,omitempty"` // how long earlier tokens still work; default "24h"

@@ -1,5 +1,5 @@
 // Package admin carries out the requests of operators, custodians and auditors, and logs the conditions
-// that need their attention. Package operator is the HTTP server in front of it.
+// that need their attention. The files handlers_*.go connect it to the HTTP server, package operator.
 //
 // Three types live as long as the process, because a sealed node needs them too:
 //

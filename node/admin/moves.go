@@ -13,7 +13,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// Moves implements operator.Moves: it accepts new addresses for nodes.
+// Moves accepts new addresses for nodes. It is a Gate of its own, because a cluster that has moved has no
+// majority to confirm the callers' rights.
 type Moves struct{ *Gate }
 
 // stranded reports whether this node was unsealed and has not found its cluster since. It then knows the

@@ -217,7 +217,7 @@ func principalExpired(p *directory.Principal, now int64) bool {
 // Requests lists the requests for principals that wait for approval, sorted by name.
 func (s *Service) Requests(context.Context) ([]sysapi.Request, error) {
 	view, now := s.cluster.Directory(), s.cluster.Now().Unix()
-	var list []sysapi.Request
+	list := []sysapi.Request{}
 	for _, q := range view.Requests {
 		if q.Expires > now {
 			grant := namedGrant(view, q.Name, &q.Grant)

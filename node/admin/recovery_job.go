@@ -15,7 +15,6 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/folder"
-	"cloakroom/node/operator"
 	"cloakroom/node/stage"
 	"cloakroom/securemem/keyring"
 	"cloakroom/securemem/recovery"
@@ -50,8 +49,8 @@ func (j *recoveryJob) setProgress(p sysapi.RecoveryProgress) {
 func (j *recoveryJob) confirm() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.state.State == operator.Planned {
-		j.state.State = operator.Recovering
+	if j.state.State == sysapi.Planned {
+		j.state.State = sysapi.Recovering
 		close(j.confirmed)
 	}
 }
@@ -79,12 +78,12 @@ func (j *recoveryJob) awaitConfirmation(ctx context.Context) error {
 // startJob runs a recovery in the background.
 func (r *Recoverer) startJob(ticket string, run func(context.Context, *recoveryJob) error) *recoveryJob {
 	ctx, cancel := context.WithCancel(r.cfg.Context)
-	j := &recoveryJob{ticket: ticket, cancel: cancel, confirmed: make(chan struct{}), state: sysapi.RecoveryProgress{State: operator.Planning}}
+	j := &recoveryJob{ticket: ticket, cancel: cancel, confirmed: make(chan struct{}), state: sysapi.RecoveryProgress{State: sysapi.Planning}}
 	j.running.Go(func() { // ends with ctx
 		err := run(ctx, j)
-		end := sysapi.RecoveryProgress{State: operator.Recovered, Plan: j.progress().Plan}
+		end := sysapi.RecoveryProgress{State: sysapi.Recovered, Plan: j.progress().Plan}
 		if err != nil {
-			end.State, end.Error = operator.Failed, err.Error()
+			end.State, end.Error = sysapi.Failed, err.Error()
 			if why, told := err.(interface{ Detail() string }); told {
 				end.Error = why.Detail()
 			}
@@ -122,7 +121,7 @@ func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysap
 	if err != nil {
 		return err
 	}
-	j.setProgress(sysapi.RecoveryProgress{State: operator.Planned, Plan: planOf(plan, r.cfg.Cluster.LeasesLeft(plan))})
+	j.setProgress(sysapi.RecoveryProgress{State: sysapi.Planned, Plan: planOf(plan, r.cfg.Cluster.LeasesLeft(plan))})
 	if err := j.awaitConfirmation(ctx); err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/operator"
 	"cloakroom/node/stage"
 	"cloakroom/securemem/keyring"
 	"cloakroom/securemem/recovery"
@@ -50,7 +49,7 @@ func (r *Recoverer) runNewKeys(ctx context.Context, j *recoveryJob, order sysapi
 	}
 	told := planOf(plan, 0)
 	told.NewKeys = made
-	j.setProgress(sysapi.RecoveryProgress{State: operator.Planned, Plan: told})
+	j.setProgress(sysapi.RecoveryProgress{State: sysapi.Planned, Plan: told})
 	if err := j.awaitConfirmation(ctx); err != nil {
 		return err
 	}

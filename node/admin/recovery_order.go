@@ -11,7 +11,6 @@ import (
 	"cloakroom"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/seal"
-	"cloakroom/node/operator"
 	"cloakroom/node/stage"
 	"cloakroom/securemem/recovery"
 )
@@ -19,8 +18,9 @@ import (
 // Recoverer collects custodians' shares for a recovery. The directory may be lost, so bearer tokens cannot
 // authorize one. It takes as many shares as an unseal, all given for the same order.
 type Recoverer struct {
-	cfg     Config
-	ordered atomic.Bool // an order has received enough shares
+	cfg        Config
+	ordered    atomic.Bool                       // an order has received enough shares
+	recipients atomic.Pointer[sysapi.Recipients] // those that a caller has named last
 
 	mu        sync.Mutex
 	collector *recovery.Collector // nil before the first share
@@ -100,7 +100,7 @@ func (r *Recoverer) collectorFor(order sysapi.RecoveryOrder) (*recovery.Collecto
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "this node is "+at.String()+": recover on a node of the cluster")
 	case r.cfg.Folder != nil && r.cfg.Folder.Node().Restoring && !order.AcceptUnknownErasures && order.NewKeys == nil:
 		return nil, nil, errRestoring
-	case r.job != nil && r.job.progress().State == operator.Recovering:
+	case r.job != nil && r.job.progress().State == sysapi.Recovering:
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "a recovery is under way on this node")
 	}
 	fresh, file, err := r.cfg.Unsealer.NewCollector()
@@ -127,7 +127,7 @@ func (r *Recoverer) FollowRecovery(ticket string, confirm bool) (sysapi.Recovery
 	if confirm {
 		r.job.confirm()
 	}
-	if r.job.restarts && r.job.progress().State == operator.Recovering {
+	if r.job.restarts && r.job.progress().State == sysapi.Recovering {
 		r.job.running.Wait() // the caller cannot ask again
 	}
 	return r.job.progress(), nil

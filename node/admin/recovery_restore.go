@@ -13,7 +13,6 @@ import (
 	"cloakroom/internal/wait"
 	"cloakroom/node/internal/backups"
 	"cloakroom/node/internal/seal"
-	"cloakroom/node/operator"
 	"cloakroom/node/stage"
 	"cloakroom/securemem/keyring"
 	"cloakroom/securemem/recovery"
@@ -47,7 +46,7 @@ func (r *Recoverer) runAcceptance(ctx context.Context, j *recoveryJob, shown tim
 		return err
 	}
 	known := time.UnixMilli(r.cfg.Cluster.Directory().Restore.Known).UTC()
-	j.setProgress(sysapi.RecoveryProgress{State: operator.Recovering, Plan: &sysapi.RecoveryPlan{Alone: true, Newest: known, Shards: []sysapi.ShardPlan{}}})
+	j.setProgress(sysapi.RecoveryProgress{State: sysapi.Recovering, Plan: &sysapi.RecoveryPlan{Alone: true, Newest: known, Shards: []sysapi.ShardPlan{}}})
 	return nil
 }
 

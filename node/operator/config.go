@@ -10,34 +10,11 @@ import (
 	"time"
 )
 
-// Config configures a [Server]. Gate, Health, Listener, Allocate and Random are required. If any other
-// interface is nil, the server does not have its routes.
+// Config configures a [Server]. Gate, Health, Listener, Allocate and Random are required.
 type Config struct {
-	Gate            Gate
-	Health          Health
-	Callers         Callers
-	Keys            Keys
-	Members         Members
-	Joins           Joins
-	Moves           Moves
-	Seals           Seals
-	Rights          Rights
-	Tokens          Tokens
-	PrincipalLister PrincipalLister
-	Domains         Domains
-	Settings        Settings
-	Trail           Trail
-	Logs            Logs
-	Canaries        Canaries
-	Recovery        Recovery
-	Backups         Backups
-	Reinstater      Reinstater
-	Rotations       Rotations
-	Rekeys          Rekeys
-
-	Approvals Approvals
-	Budgets   Budgets
-	Grants    Grants
+	Gate   Gate
+	Health Health
+	Mux    Mux // every call but those of Health
 	// CaughtUp returns an error while the other nodes cannot rely on this ready node yet. It may be nil.
 	CaughtUp func(context.Context) error
 

@@ -1,11 +1,32 @@
 package operator
 
-// Roll is the former name of [PrincipalLister].
-//
-// Deprecated: Use PrincipalLister.
-type Roll = PrincipalLister
+import "cloakroom/internal/sysapi"
 
-// Entry is the former name of [Joins].
-//
-// Deprecated: Use Joins.
-type Entry = Joins
+// These names were released in this package. Package client has the same documents.
+type (
+	Public           = sysapi.Public
+	UnsealStatus     = sysapi.UnsealStatus
+	Drain            = sysapi.Drain
+	Grant            = sysapi.Grant
+	Principal        = sysapi.Principal
+	Request          = sysapi.Request
+	Asked            = sysapi.Asked
+	RecoveryOrder    = sysapi.RecoveryOrder
+	RecoveryShares   = sysapi.RecoveryShares
+	RecoveryProgress = sysapi.RecoveryProgress
+	RecoveryPlan     = sysapi.RecoveryPlan
+	ShardPlan        = sysapi.ShardPlan
+	Loss             = sysapi.Loss
+	Setting          = sysapi.Setting
+	AuditHead        = sysapi.AuditHead
+	Node             = sysapi.Node
+)
+
+// The states of a recovery.
+const (
+	Planning   = sysapi.Planning
+	Planned    = sysapi.Planned
+	Recovering = sysapi.Recovering
+	Recovered  = sysapi.Recovered
+	Failed     = sysapi.Failed
+)

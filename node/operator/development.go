@@ -10,11 +10,11 @@ import (
 // developmentRefusal returns the reason why a development cluster does not serve a route, or nil.
 // A new kind of change is refused until it is listed here.
 func (r *route) developmentRefusal() error {
-	if r.method == http.MethodGet && r.name != "ca" {
+	if r.Method == http.MethodGet && r.Name != "ca" {
 		return nil
 	}
 	reason := "has no disk and no shares, and makes new keys at every start"
-	switch topic, _, _ := strings.Cut(strings.TrimPrefix(r.path, "/v1/sys/"), "/"); topic {
+	switch topic, _, _ := strings.Cut(strings.TrimPrefix(r.Path, "/v1/sys/"), "/"); topic {
 	case "principals", "approvals", "audit", "canaries", "domains":
 		if r.needsToken() { // the others take shares
 			return nil

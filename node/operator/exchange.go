@@ -16,6 +16,7 @@ import (
 	"cloakroom/internal/bearer"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
+	"cloakroom/internal/sysapi"
 )
 
 // exchange is one request and its answer.
@@ -27,8 +28,7 @@ type exchange struct {
 	r      *http.Request
 	ctx    context.Context
 	call   Call
-	name   string // the {name} in the path
-	intent bool   // the intent is in the audit log
+	intent bool // the intent is in the audit log
 }
 
 // ServeHTTP serves one request.
@@ -72,7 +72,7 @@ func (x *exchange) wipe() {
 
 // run serves a call, records how it ended, and answers.
 func (x *exchange) run(found *route, name string) {
-	x.name, x.call.Name, x.call.Any, x.call.Target = name, found.name, found.any, name
+	x.call.Name, x.call.Any, x.call.Target, x.call.RawQuery = found.Name, found.Needs, name, x.r.URL.RawQuery
 	x.call.Address, _, _ = net.SplitHostPort(x.r.RemoteAddr)
 	x.route = found
 	answer, err := x.serve(found)
@@ -103,7 +103,7 @@ func (x *exchange) serve(found *route) (any, error) {
 	if err := x.checkShape(found); err != nil {
 		return nil, err
 	}
-	if found.change {
+	if found.Audited {
 		if err := x.server.cfg.Gate.Record(x.ctx, &x.call, "intent"); err != nil {
 			return nil, err
 		}
@@ -115,25 +115,29 @@ func (x *exchange) serve(found *route) (any, error) {
 // authorize authenticates the caller and checks its grant. It runs again after the body has arrived,
 // because the client controls how long that takes and may have been revoked meanwhile.
 func (x *exchange) authorize(found *route) error {
-	if !found.needsToken() || found.name == "metrics" && x.server.cfg.Open {
+	if !found.needsToken() || found.Name == "metrics" && x.server.cfg.Open {
 		return nil
 	}
 	token, err := bearer.Token(x.r.Header)
 	if err != nil {
 		return err
 	}
-	caller, err := x.server.gateOf(found).Authenticate(token)
+	gate := found.gate
+	if gate == nil {
+		gate = x.server.cfg.Gate
+	}
+	caller, err := gate.Authenticate(token)
 	if err != nil {
 		return err
 	}
 	x.call.Caller = caller
 	x.conn.slot.markAuthenticated()
-	if found.anyToken {
+	if found.AnyToken {
 		return nil
 	}
-	err = x.server.gateOf(found).Allow(&x.call)
+	err = gate.Allow(&x.call)
 	if errors.Is(err, cloakroom.ErrDenied) {
-		return cloakroom.Because(err, "this takes the token of a principal with "+wanted(found.any))
+		return cloakroom.Because(err, "this takes the token of a principal with "+wanted(found.Needs))
 	}
 	return err
 }
@@ -153,13 +157,13 @@ func wanted(any []Action) string {
 // checkShape refuses a body, query or If-None-Match header that the route does not take, a malformed
 // request id, and a body of the wrong type or size.
 func (x *exchange) checkShape(found *route) error {
-	if x.r.URL.RawQuery != "" && !found.query {
+	if x.r.URL.RawQuery != "" && !found.Query {
 		return problem.Malformed("this call takes no query")
 	}
 	if _, ok := httpspec.RequestID(x.r.Header); !ok {
 		return problem.Malformed(httpspec.BadRequestID)
 	}
-	if found.change && len(x.r.Header["If-None-Match"]) > 0 {
+	if found.Audited && len(x.r.Header["If-None-Match"]) > 0 {
 		return problem.Malformed("header If-None-Match is not supported")
 	}
 	if !found.body {
@@ -228,7 +232,7 @@ func (x *exchange) decode(into any) error {
 }
 
 func (x *exchange) answer(value any) {
-	if asked, ok := value.(Asked); ok && asked.Token != "" {
+	if asked, ok := value.(sysapi.Asked); ok && asked.Token != "" {
 		if err := x.sendToken(asked); err != nil {
 			x.fail(errors.Join(problem.ErrInternal, err))
 		}
@@ -239,8 +243,8 @@ func (x *exchange) answer(value any) {
 		x.send(value.status, value.kind, value.body)
 	case http.Handler:
 		value.ServeHTTP(x.w, x.r)
-	case nil:
-		x.send(http.StatusOK, "application/json", []byte("{}"))
+	case sysapi.Archive:
+		x.sendArchive(value)
 	default:
 		body, err := json.Marshal(value)
 		if err != nil {

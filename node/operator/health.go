@@ -1,27 +1,60 @@
 package operator
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 
 	"cloakroom"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
+	"cloakroom/internal/sysapi"
 )
 
-var healthRoutes = [...]route{
-	{method: "GET", path: "/livez", name: "livez", query: true, probe: true, serve: (*exchange).livez},
-	{method: "GET", path: "/readyz", name: "readyz", query: true, probe: true, serve: (*exchange).readyz},
-	{method: "GET", path: "/metrics", name: "metrics", any: []Action{Metrics, Operate}, query: true, serve: (*exchange).metrics},
-	{method: "GET", path: "/v1/sys/status", name: "status", serve: (*exchange).status},
-	{method: "GET", path: "/v1/sys/ca", name: "ca", serve: (*exchange).authority},
-	{method: "GET", path: "/v1/sys/shards", name: "shards", any: []Action{Status, Operate}, serve: (*exchange).shards},
-	{method: "GET", path: "/problems/{name}", name: "problem", serve: (*exchange).problemPage},
+// Health reports the state of the node.
+type Health interface {
+	// Public returns the status that any caller may see.
+	Public() sysapi.Public
+	// Authority returns the root certificate of the cluster, PEM.
+	Authority() ([]byte, error)
+	// FullStatus returns the status of the node, as JSON.
+	FullStatus(ctx context.Context) ([]byte, error)
+	// Ready returns nil if this node can answer requests. body is the JSON for ?verbose.
+	Ready(verbose bool) (body []byte, err error)
+	// MetricsPage returns the handler of the metrics page.
+	MetricsPage() (http.Handler, error)
+}
+
+// healthRoutes are the calls that the server answers itself, because they need more of the request than a
+// [Handler] gets, or do not answer with a document.
+func healthRoutes() []route {
+	return []route{
+		{probe: true, serve: (*exchange).livez, Route: sysapi.Route{Method: "GET", Path: "/livez", Name: "livez",
+			Query: true, Doc: "says that the process is alive"}},
+		{probe: true, serve: (*exchange).readyz, Route: sysapi.Route{Method: "GET", Path: "/readyz", Name: "readyz",
+			Query: true, Doc: "says whether the node can serve"}},
+		{serve: (*exchange).metrics, Route: sysapi.Route{Method: "GET", Path: "/metrics", Name: "metrics",
+			Needs: []Action{Metrics, Operate}, Query: true, Doc: "shows the [metrics](metrics.md); needs no token on a unix socket"}},
+		{serve: (*exchange).problemPage, Route: sysapi.Route{Method: "GET", Path: "/problems/{name}", Name: "problem",
+			Doc: "explains a problem type"}},
+		{serve: (*exchange).status, Route: sysapi.Route(sysapi.StatusShow)},
+		{serve: (*exchange).authority, Route: sysapi.Route{Method: "GET", Path: "/v1/sys/ca", Name: "ca",
+			Doc: "gives the [CA certificates](../operate/tls.md#tls-at-the-api)"}},
+		{serve: (*exchange).shards, Route: sysapi.Route{Method: "GET", Path: "/v1/sys/shards", Name: "shards",
+			Needs: []Action{Status, Operate}, Doc: "lists the shards"}},
+	}
+}
+
+// reply is an answer whose body is already encoded.
+type reply struct {
+	status int
+	kind   string // Content-Type
+	body   []byte
 }
 
 // problemPage explains a problem type at the path that names it.
 func (x *exchange) problemPage() (any, error) {
-	page := problem.Operator.Page(problem.TypePrefix + x.name)
+	page := problem.Operator.Page(problem.TypePrefix + x.call.Target)
 	if page == nil {
 		return nil, problem.ErrNoRoute
 	}
@@ -56,7 +89,7 @@ func (x *exchange) metrics() (any, error) {
 
 // publicMetrics returns the page that answers a refused scrape, or nil.
 func (x *exchange) publicMetrics(refusal error) http.Handler {
-	if refusal == nil || x.route.name != "metrics" || x.server.cfg.PublicMetrics == nil {
+	if refusal == nil || x.route.Name != "metrics" || x.server.cfg.PublicMetrics == nil {
 		return nil
 	}
 	return x.server.cfg.PublicMetrics(refusal)
@@ -69,7 +102,7 @@ func (x *exchange) status() (any, error) {
 		return public, nil // a sealed node cannot check tokens
 	}
 	x.call.Any = []Action{Status, Operate}
-	if err := x.authorize(&route{name: "status", any: x.call.Any}); err != nil {
+	if err := x.authorize(&route{Route: sysapi.Route{Needs: x.call.Any}}); err != nil {
 		return nil, x.record(err)
 	}
 	return x.withFullStatus(func(all map[string]json.RawMessage) any {

@@ -13,11 +13,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 
 	"cloakroom"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/operator"
 )
 
@@ -67,8 +67,8 @@ func (f *fakeNode) do(parts ...string) error {
 	return f.fail
 }
 
-func (f *fakeNode) Public() operator.Public {
-	return operator.Public{Node: "n1", Stage: "ready", Sealed: f.sealed, Ready: !f.sealed, Cluster: "c1", Fingerprint: "sha256:x"}
+func (f *fakeNode) Public() sysapi.Public {
+	return sysapi.Public{Node: "n1", Stage: "ready", Sealed: f.sealed, Ready: !f.sealed, Cluster: "c1", Fingerprint: "sha256:x"}
 }
 
 func (f *fakeNode) Authority() ([]byte, error) { return []byte("-----BEGIN CERTIFICATE-----\n"), nil }
@@ -91,32 +91,35 @@ func (f *fakeNode) MetricsPage() (http.Handler, error) {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "cloakroom_up 1\n") }), f.fail
 }
 
-func (f *fakeNode) Unseal(_ context.Context, share []byte) (operator.UnsealStatus, error) {
-	return operator.UnsealStatus{Sealed: true, Given: 1, Needed: 2}, f.do("unseal", string(share))
-}
-
-func (f *fakeNode) Nodes(context.Context) ([]operator.Node, error) {
-	return []operator.Node{{Name: "n1", State: "member", Alive: true}, {Name: "n2", State: "draining", Drain: &operator.Drain{Left: 3}}}, f.fail
-}
-
-func (f *fakeNode) Drain(_ context.Context, caller, name string, leadersOnly, cancel bool) error {
-	return f.do("drain", caller, name, flag("leaders", leadersOnly), flag("cancel", cancel))
-}
-
-func (f *fakeNode) Remove(_ context.Context, caller, name string, dead bool) error {
-	return f.do("remove", caller, name, flag("dead", dead))
-}
-
-func (f *fakeNode) SafeToStop(_ context.Context, name string) (bool, []string, error) {
-	return name == "n1", map[string][]string{"n2": {"shard 3 would lose its majority"}}[name], f.fail
-}
-
-func (f *fakeNode) Admit(_ context.Context, caller, name, fingerprint string) error {
-	return f.do("admit", caller, name, fingerprint)
-}
-
-func (f *fakeNode) CreateJoinTokens(_ context.Context, caller string, ttl time.Duration, count int) ([]string, error) {
-	return make([]string, count), f.do("join", caller, ttl.String())
+// calls registers one handler of each shape: with a document, a query, a share or nothing in the request.
+func (f *fakeNode) calls() (mux operator.Mux) {
+	type none = sysapi.None
+	operator.Handle(&mux, sysapi.NodeUnseal, func(_ context.Context, _ *operator.Call, share sysapi.Share) (sysapi.UnsealStatus, error) {
+		return sysapi.UnsealStatus{Sealed: true, Given: 1, Needed: 2}, f.do("unseal", string(share))
+	})
+	operator.Handle(&mux, sysapi.NodesList, func(context.Context, *operator.Call, none) (sysapi.NodeList, error) {
+		return sysapi.NodeList{Nodes: []sysapi.Node{{Name: "n2"}}}, f.fail
+	})
+	operator.Handle(&mux, sysapi.NodesShow, func(_ context.Context, call *operator.Call, _ none) (sysapi.Node, error) {
+		if call.Target != "n2" {
+			return sysapi.Node{}, cloakroom.ErrNoNode
+		}
+		return sysapi.Node{Name: "n2", Drain: &sysapi.Drain{Left: 3}}, nil
+	})
+	operator.Handle(&mux, sysapi.NodesDrain, func(_ context.Context, call *operator.Call, req sysapi.DrainNode) (none, error) {
+		return none{}, f.do("drain", call.Caller, call.Target, flag("leaders", req.LeadersOnly), flag("cancel", req.Cancel))
+	})
+	operator.Handle(&mux, sysapi.NodesRemove, func(_ context.Context, call *operator.Call, _ none) (none, error) {
+		query, err := call.Query("dead")
+		if err != nil {
+			return none{}, err
+		}
+		return none{}, f.do("remove", call.Caller, call.Target, flag("dead", query.Has("dead")))
+	})
+	operator.Handle(&mux, sysapi.NodesAdmit, func(_ context.Context, call *operator.Call, req sysapi.AdmitNode) (none, error) {
+		return none{}, f.do("admit", call.Caller, call.Target, req.Fingerprint)
+	})
+	return mux
 }
 
 func (f *fakeNode) allocBuffer(size int) ([]byte, func(), error) {
@@ -142,7 +145,7 @@ func startServer(t *testing.T, f *fakeNode, change func(*operator.Config)) func(
 	secure := httptest.NewTLSServer(http.NotFoundHandler())
 	t.Cleanup(secure.Close)
 	cfg := operator.Config{
-		Gate: f, Health: f, Keys: f, Members: f, Joins: f, Listener: listener, TLS: secure.TLS,
+		Gate: f, Health: f, Mux: f.calls(), Listener: listener, TLS: secure.TLS,
 		CaughtUp: func(context.Context) error { return cloakroom.ErrStarting },
 		Allocate: f.allocBuffer, Random: func(id []byte) { id[0]++ },
 	}
@@ -209,16 +212,12 @@ func TestCalls(t *testing.T) {
 		{"metrics", "GET", "/metrics", "", 200, "cloakroom_up 1", ""},
 		{"custody", "GET", "/v1/sys/nodes", "", 200, `"name":"n2"`, ""},
 		{"operate", "GET", "/v1/sys/nodes/n2", "", 200, `"drain":{"done":false,"left":3}`, ""},
-		{"operate", "GET", "/v1/sys/nodes/n2/safe-to-stop", "", 200, `{"safe":false,"reasons":["shard 3 would lose its majority"]}`, ""},
-		{"operate", "GET", "/v1/sys/nodes/n1/safe-to-stop", "", 200, `{"safe":true,"reasons":[]}`, ""},
 		{"operate", "POST", "/v1/sys/nodes/n2/drain", `{}`, 200, `{}`, "drain operate n2 - -"},
 		{"operate", "POST", "/v1/sys/nodes/n2/drain", `{"leaders_only":true}`, 200, `{}`, "drain operate n2 leaders -"},
 		{"operate", "POST", "/v1/sys/nodes/n2/drain", `{"cancel":true}`, 200, `{}`, "drain operate n2 - cancel"},
 		{"operate", "DELETE", "/v1/sys/nodes/n2", "", 200, `{}`, "remove operate n2 -"},
 		{"operate", "DELETE", "/v1/sys/nodes/n2?dead=true", "", 200, `{}`, "remove operate n2 dead"},
 		{"custody", "POST", "/v1/sys/nodes/n2/admit", `{"fingerprint":"sha256:y"}`, 200, `{}`, "admit custody n2 sha256:y"},
-		{"operate", "POST", "/v1/sys/join-tokens", `{}`, 200, `{"tokens":[""]}`, "join operate 1h0m0s"},
-		{"operate", "POST", "/v1/sys/join-tokens", `{"ttl":"10m","count":2}`, 200, `{"tokens":["",""]}`, "join operate 10m0s"},
 		{"", "POST", "/v1/sys/unseal", `{"share":"cloakroom-share-1.abc"}`, 200, `{"sealed":true,"given":1,"needed":2}`, "unseal cloakroom-share-1.abc"},
 	} {
 		f.did = nil
@@ -243,7 +242,6 @@ func TestRefusals(t *testing.T) {
 		{"resolve", "GET", "/v1/sys/nodes", "", 403, "denied"},
 		{"access", "POST", "/v1/sys/nodes/n2/drain", `{}`, 403, "denied"},
 		{"operate", "POST", "/v1/sys/nodes/n2/admit", `{"fingerprint":"f"}`, 403, "denied"},
-		{"custody", "POST", "/v1/sys/join-tokens", `{}`, 403, "denied"},
 		{"operate", "GET", "/v1/sys/nodes/n9", "", 404, "no-node"},
 		{"operate", "GET", "/v1/sys", "", 404, "no-route"},
 		{"operate", "GET", "/v1/sys/nodes/N9", "", 404, "no-route"},
@@ -256,18 +254,12 @@ func TestRefusals(t *testing.T) {
 		{"operate", "POST", "/v1/sys/nodes/n2/drain", `{"leader_only":true}`, 400, "malformed"},
 		{"operate", "POST", "/v1/sys/nodes/n2/drain", `{"Cancel":true}`, 400, "malformed"},
 		{"operate", "POST", "/v1/sys/nodes/n2/drain", `{"cancel":true,"cancel":false}`, 400, "malformed"},
-		{"operate", "POST", "/v1/sys/nodes/n2/drain", `{"cancel":true,"leaders_only":true}`, 400, "malformed"},
 		{"operate", "POST", "/v1/sys/nodes/n2/drain", `{} {}`, 400, "malformed"},
 		{"operate", "POST", "/v1/sys/nodes/n2/drain", strings.Repeat(" ", 65<<10), 413, "too-large"},
-		{"operate", "DELETE", "/v1/sys/nodes/n2?dead=yes", "", 400, "malformed"},
+		{"operate", "DELETE", "/v1/sys/nodes/n2?deaf=true", "", 400, "malformed"},
 		{"operate", "DELETE", "/v1/sys/nodes/n2", "{}", 400, "malformed"},
 		{"operate", "GET", "/v1/sys/nodes?x", "", 400, "malformed"},
 		{"", "GET", "/v1/sys/status?loud", "", 400, "malformed"},
-		{"operate", "POST", "/v1/sys/join-tokens", `{"ttl":"1s"}`, 400, "malformed"},
-		{"operate", "POST", "/v1/sys/join-tokens", `{"ttl":"soon"}`, 400, "malformed"},
-		{"operate", "POST", "/v1/sys/join-tokens", `{"count":65}`, 400, "malformed"},
-		{"operate", "POST", "/v1/sys/join-tokens", `{"count":0}`, 400, "malformed"},
-		{"custody", "POST", "/v1/sys/nodes/n2/admit", `{}`, 400, "malformed"},
 		{"", "POST", "/v1/sys/unseal", `{"share":"a\n"}`, 400, "malformed"},
 		{"", "POST", "/v1/sys/unseal", `{"share":"a","share":"b"}`, 400, "malformed"},
 		{"", "POST", "/v1/sys/unseal", `{"share":"a`, 400, "malformed"},

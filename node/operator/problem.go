@@ -3,9 +3,11 @@ package operator
 import (
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"strconv"
 
+	"cloakroom"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 )
@@ -57,4 +59,12 @@ func (x *exchange) dropBody() {
 	if http.NewResponseController(x.w).Flush() == nil {
 		httpspec.Drain(x.conn.slot, func() bool { return x.call.Caller != "" && x.ctx.Err() == nil })
 	}
+}
+
+// NodeError converts ErrNotFound from a call about a node to ErrNoNode.
+func NodeError(err error) error {
+	if errors.Is(err, cloakroom.ErrNotFound) {
+		return cloakroom.ErrNoNode
+	}
+	return err
 }

@@ -6,13 +6,14 @@ import (
 	"io"
 	"net/http"
 
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/tlsrecord"
 	"cloakroom/securemem"
 )
 
 // sendToken answers with a token that the node has generated, and wipes it. The token
 // bypasses the pooled buffers of encoding/json and net/http.
-func (x *exchange) sendToken(asked Asked) error {
+func (x *exchange) sendToken(asked sysapi.Asked) error {
 	token := securemem.OwnString(asked.Token)
 	defer clear(token)
 	asked.Token = string(bytes.Repeat([]byte{'*'}, len(token)))

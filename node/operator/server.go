@@ -16,12 +16,11 @@ import (
 
 // Server serves the operator API on one listener.
 type Server struct {
-	cfg        Config
-	log        *slog.Logger
-	table      []route
-	http       *http.Server
-	ended      chan error // receives the result of Serve
-	recipients atomic.Pointer[namedRecipients]
+	cfg   Config
+	log   *slog.Logger
+	table []route
+	http  *http.Server
+	ended chan error // receives the result of Serve
 
 	ctx     context.Context // parent of all requests; canceled when Close stops waiting
 	cancel  context.CancelFunc
@@ -41,7 +40,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s := &Server{cfg: cfg, log: cfg.Logger, ended: make(chan error, 1)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.table = s.routes()
+	s.table = cfg.Mux.withHealth()
 	s.http = httpspec.NewServer(s, s.log)
 	s.http.ReadHeaderTimeout, s.http.IdleTimeout, s.http.ConnState = headerTimeout, cfg.Limits.Idle, onState
 	s.http.ReadTimeout, s.http.WriteTimeout = cfg.Limits.Request, cfg.Limits.Request+headerTimeout

@@ -50,7 +50,7 @@ var allowed = map[string][]string{
 	"node/approval":     {"", "cluster/directory"},
 	"node/subjects":     {"", "internal/kdf", "node/subjects/internal/*", "node/internal/*", "internal/sysapi", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
 	"node/entry":        {"cluster/directory", "securemem", "node/internal/*"}, // deprecated names only
-	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/membership", "node/internal/backups", "node/internal/gate", "node/internal/handover", "node/internal/keys", "node/internal/self", "node/internal/rotation", "node/internal/seal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"},
+	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/membership", "node/internal/backups", "node/internal/gate", "node/internal/handover", "node/internal/keys", "node/internal/self", "node/internal/rotation", "node/internal/seal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/keyring", "securemem/recovery", "internal/httpspec"},
 	"node/folder":       {"", "cluster/disk", "cluster/wal"},
 	"node/operator":     {"", "internal/plainhttp", "node/internal/gate", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
 	"node":              {"", "internal/backup", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/elements", "internal/kdf", "internal/problem", "internal/sysapi", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
@@ -64,11 +64,11 @@ var allowed = map[string][]string{
 
 	// These get a node into its cluster. Each imports only those above it.
 	"node/internal/self":       {"cluster", "cluster/directory", "node/audit", "node/folder", "node/stage", "securemem"},
-	"node/internal/membership": {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "node/audit", "node/internal/self", "node/folder", "node/internal/keys", "securemem/keyring", "internal/sysapi", "node/stage"},
+	"node/internal/membership": {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "node/audit", "node/internal/self", "node/folder", "node/internal/keys", "securemem/keyring", "internal/sysapi", "node/stage", "internal/problem", "node/operator"},
 	"node/internal/keys":       {"", "cluster", "cluster/directory", "node/internal/self", "node/record", "securemem/keyring", "snapshot"},
-	"node/internal/seal":       {"", "cluster/directory", "internal/sysapi", "node/folder", "node/internal/keys", "node/internal/self", "node/stage", "securemem", "securemem/hybrid", "securemem/keyring", "securemem/recovery", "cluster", "cluster/wire", "node/internal/membership"},
+	"node/internal/seal":       {"", "cluster/directory", "internal/sysapi", "node/folder", "node/internal/keys", "node/internal/self", "node/stage", "securemem", "securemem/hybrid", "securemem/keyring", "securemem/recovery", "cluster", "cluster/wire", "node/internal/membership", "node/operator"},
 	"node/internal/handover":   {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/internal/membership", "node/internal/keys", "node/internal/self", "node/internal/seal", "node/stage", "securemem", "securemem/keyring"},
-	"node/internal/rotation":   {"", "cluster/directory", "internal/problem", "internal/sysapi", "node/internal/self", "node/internal/seal", "securemem", "securemem/recovery", "cluster", "cluster/command", "node/internal/membership", "node/internal/handover", "node/internal/keys", "node/record"},
+	"node/internal/rotation":   {"", "cluster/directory", "internal/problem", "internal/sysapi", "node/internal/self", "node/internal/seal", "securemem", "securemem/recovery", "cluster", "cluster/command", "node/internal/membership", "node/internal/handover", "node/internal/keys", "node/record", "node/operator"},
 
 	"node/internal/fold":         {},
 	"cluster/internal/notify":    {},
@@ -80,7 +80,7 @@ var allowed = map[string][]string{
 	"cluster/internal/bootstrap": {"", "cluster/*"},
 	"cluster/internal/reconcile": {"", "cluster/*"},
 
-	"node/internal/backups": {"", "cluster", "cluster/command", "cluster/directory", "cluster/disk", "cluster/state", "internal/backup", "internal/sysapi", "node/audittrail", "node/folder", "node/internal/keys", "node/internal/self", "node/internal/seal", "node/record", "securemem", "securemem/*", "snapshot"},
+	"node/internal/backups": {"", "cluster", "cluster/command", "cluster/directory", "cluster/disk", "cluster/state", "internal/backup", "internal/sysapi", "node/audittrail", "node/folder", "node/internal/keys", "node/internal/self", "node/internal/seal", "node/record", "securemem", "securemem/*", "snapshot", "node/operator"},
 
 	"node/internal/search": {"", "cluster/command", "node/internal/fold", "node/record", "securemem"},
 	"node/internal/unique": {"", "cluster/command"},

@@ -23,7 +23,7 @@ import (
 	"cloakroom/node/internal/self"
 )
 
-// Saver implements operator.Backups. It borrows the keys, and is safe for concurrent use.
+// Saver takes backups. It borrows the keys, and is safe for concurrent use.
 type Saver struct {
 	Node  *self.Node
 	Keys  *keys.Manager

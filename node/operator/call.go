@@ -2,7 +2,7 @@
 // its own listener. It authenticates and authorizes each caller, writes an audit entry before and after every
 // change, and turns errors into problem documents (RFC 9457).
 //
-// The work is done behind the interfaces in [Config], one for each topic. Pass them to [New], then call
+// Each feature registers its handlers in a [Mux] with [Handle]. Pass the Mux to [New], then call
 // [Server.Start], and [Server.Close] at the end. A [Server] is safe for concurrent use.
 //
 // The server never sees a value, and sees pseudonyms only in an auditor's calls. The only secret in a request
@@ -12,11 +12,14 @@ package operator
 
 import (
 	"context"
-	"net/http"
-	"time"
+	"errors"
+	"net/url"
+	"slices"
+	"strings"
 
 	"cloakroom"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/problem"
 	"cloakroom/node/internal/gate"
 )
 
@@ -42,13 +45,36 @@ type Call struct {
 	Caller string   // name of the principal; "" for a call without a token
 	Name   string   // "drain-node"
 	Any    []Action // the caller needs one of them; empty: no action is needed
-	Target string   // the node or principal concerned, if its name is well-formed
+	Target string   // the node or principal concerned: the {name} in the path, or what the handler sets
 
 	Address  string                // the caller's IP address; "" on a unix socket
 	Value    string                // the new value of a setting or a budget, once it is known to be valid
 	Subjects []cloakroom.Pseudonym // the people whom an auditor's call is about
 
-	Entry gate.Entry // only the Gate uses it
+	RawQuery string     // of the URL; it is not audited
+	Entry    gate.Entry // only the Gate uses it
+}
+
+// Query parses the call's query, and refuses any key that is not in keys.
+func (c *Call) Query(keys ...string) (url.Values, error) {
+	values, err := url.ParseQuery(c.RawQuery)
+	for key := range values {
+		if !slices.Contains(keys, key) {
+			err = cloakroom.ErrMalformed
+		}
+	}
+	if err != nil {
+		return nil, problem.Malformed("the query takes only " + strings.Join(keys, " and "))
+	}
+	return values, nil
+}
+
+// NoteValue puts a new value into the audit entry, unless err says that the change was refused: an invalid
+// value might be personal data.
+func (c *Call) NoteValue(value string, err error) {
+	if err == nil || errors.Is(err, cloakroom.ErrApproval) || errors.Is(err, cloakroom.ErrOutcomeUnknown) {
+		c.Value = value
+	}
 }
 
 // Gate authenticates and authorizes callers, and writes the audit log.
@@ -62,38 +88,4 @@ type Gate interface {
 	// Record writes one entry of the audit log: outcome is "intent", "ok" or
 	// the name of a problem.
 	Record(ctx context.Context, call *Call, outcome string) error
-}
-
-// Health reports the state of the node.
-type Health interface {
-	// Public returns the status that any caller may see.
-	Public() Public
-	// Authority returns the root certificate of the cluster, PEM.
-	Authority() ([]byte, error)
-	// FullStatus returns the status of the node, as JSON.
-	FullStatus(ctx context.Context) ([]byte, error)
-	// Ready returns nil if this node can answer requests. body is the JSON for ?verbose.
-	Ready(verbose bool) (body []byte, err error)
-	// MetricsPage returns the handler of the metrics page.
-	MetricsPage() (http.Handler, error)
-}
-
-// Keys unseals a node.
-type Keys interface {
-	// Unseal accepts one share. share is in guarded memory and is wiped after the call.
-	Unseal(ctx context.Context, share []byte) (UnsealStatus, error)
-}
-
-// Members lists, drains and removes the nodes of the cluster. caller is the name of a principal.
-type Members interface {
-	Nodes(ctx context.Context) ([]Node, error)
-	Drain(ctx context.Context, caller, name string, leadersOnly, cancel bool) error
-	Remove(ctx context.Context, caller, name string, dead bool) error
-	SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error)
-}
-
-// Joins lets new nodes into the cluster. caller is the name of a principal.
-type Joins interface {
-	Admit(ctx context.Context, caller, name, fingerprint string) error
-	CreateJoinTokens(ctx context.Context, caller string, ttl time.Duration, count int) (tokens []string, err error)
 }

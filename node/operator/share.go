@@ -8,23 +8,15 @@ import (
 	"cloakroom"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
+	"cloakroom/internal/sysapi"
 )
-
-// keyRoutes need no token: a sealed node cannot check one, and a share is useless without the others.
-var keyRoutes = [...]route{
-	{method: "POST", path: "/v1/sys/unseal", name: "unseal", change: true, body: true, serve: (*exchange).unseal},
-}
 
 // maxShare bounds the text of a share.
 const maxShare = 4 << 10
 
-func (x *exchange) unseal() (any, error) {
-	return x.withShare(func(share []byte) (any, error) { return x.server.cfg.Keys.Unseal(x.ctx, share) })
-}
-
-// withShare reads one share from the body into guarded memory, parses it in place, and passes it to use.
+// withShare reads one share from the body into guarded memory, parses it in place, and calls use while share points to it.
 // Before that it wipes the copies in net/http and crypto/tls, and stops reading from the connection.
-func (x *exchange) withShare(use func(share []byte) (any, error)) (any, error) {
+func (x *exchange) withShare(share *sysapi.Share, use func() (any, error)) (any, error) {
 	length := x.r.ContentLength
 	switch {
 	case length < 0:
@@ -47,11 +39,10 @@ func (x *exchange) withShare(use func(share []byte) (any, error)) (any, error) {
 	if err := x.authorize(x.route); err != nil {
 		return nil, err
 	}
-	share, err := shareIn(httpspec.TrimBOM(body))
-	if err != nil {
+	if *share, err = shareIn(httpspec.TrimBOM(body)); err != nil {
 		return nil, err
 	}
-	return use(share)
+	return use()
 }
 
 var errShareBody = errors.New(`want {"share":"…"} and nothing else`)

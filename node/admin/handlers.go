@@ -1,0 +1,27 @@
+package admin
+
+import (
+	"cloakroom/internal/problem"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/operator"
+)
+
+// none is a call's missing body, or its empty answer.
+type none = sysapi.None
+
+// Register adds the operator's calls that pass through g. Most reach the [Service], which is nil while the node
+// is sealed. The handlers need not check that, because g refuses every token until then.
+func (g *Gate) Register(mux *operator.Mux) {
+	handlePrincipals(mux, g.cfg.Service)
+	handleGrants(mux, g.cfg.Service)
+	handleApprovals(mux, g.cfg.Service)
+	handleNodes(mux, g.cfg.Service)
+	handleSettings(mux, g.cfg.Service)
+	handleAudit(mux, g.cfg.Service)
+	g.handleCallers(mux)
+	Moves{g}.handle(mux)
+	Seals{g}.handle(mux)
+}
+
+// errName refuses a new name.
+var errName = problem.Malformed("name must be 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first")

@@ -1,0 +1,129 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"cloakroom"
+	"cloakroom/internal/httpspec"
+	"cloakroom/internal/problem"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/operator"
+)
+
+func handleAudit(mux *operator.Mux, service func() *Service) {
+	operator.Handle(mux, sysapi.AuditHeads, func(ctx context.Context, _ *operator.Call, _ none) (sysapi.AuditHeadList, error) {
+		list, err := service().AuditHeads(ctx)
+		return sysapi.AuditHeadList{Heads: list}, err
+	})
+	operator.Handle(mux, sysapi.AuditReaders, func(ctx context.Context, call *operator.Call, query sysapi.ReadersQuery) (sysapi.Readers, error) {
+		id, err := pseudonymIn("subject", query.Subject)
+		if err := cmp.Or(err, checkSpan(query.From, query.To), checkActor(query.Actor)); err != nil {
+			return sysapi.Readers{}, err
+		}
+		call.Subjects = []cloakroom.Pseudonym{id}
+		return service().trail.History(ctx, id, query), nil
+	})
+	operator.Handle(mux, sysapi.AuditSeen, func(ctx context.Context, call *operator.Call, query sysapi.SeenQuery) (sysapi.Seen, error) {
+		return service().seen(ctx, call, query)
+	})
+	operator.Handle(mux, sysapi.AuditRead, func(ctx context.Context, call *operator.Call, req sysapi.AuditExport) (sysapi.AuditPiece, error) {
+		if req.Offset < 0 {
+			return sysapi.AuditPiece{}, problem.Malformed("offset must not be negative")
+		}
+		if err := setTarget(call, req.Node); err != nil {
+			return sysapi.AuditPiece{}, err
+		}
+		return service().trail.Export(ctx, req)
+	})
+	operator.Handle(mux, sysapi.CanariesList, func(_ context.Context, _ *operator.Call, _ none) (sysapi.CanaryList, error) {
+		return sysapi.CanaryList{Canaries: service().trail.Canaries()}, nil
+	})
+	operator.Handle(mux, sysapi.CanariesAdd, func(ctx context.Context, call *operator.Call, req sysapi.AddCanary) (none, error) {
+		id, err := pseudonymIn("subject", req.Subject)
+		if err == nil {
+			err = setTarget(call, req.Name)
+		}
+		if err == nil {
+			err = service().trail.MayAddCanary(ctx, call.Caller, id, req.Canary)
+		}
+		if err != nil {
+			return none{}, err
+		}
+		call.Subjects = []cloakroom.Pseudonym{id}
+		return none{}, service().trail.AddCanary(ctx, id, req.Canary)
+	})
+	operator.Handle(mux, sysapi.CanariesRemove, func(ctx context.Context, call *operator.Call, _ none) (none, error) {
+		return none{}, service().trail.RemoveCanary(ctx, call.Target)
+	})
+}
+
+// seen checks a query and a second person's approval of it, and runs it.
+func (s *Service) seen(ctx context.Context, call *operator.Call, q sysapi.SeenQuery) (seen sysapi.Seen, err error) {
+	if !cloakroom.ValidName(q.Principal) && q.Actor == "" || q.From.IsZero() || q.To.IsZero() {
+		return seen, problem.Malformed("this call needs from, to, and the name of a principal or an actor")
+	}
+	err = cmp.Or(checkSpan(q.From, q.To), checkActor(q.Actor))
+	var after *cloakroom.Pseudonym
+	if err == nil && q.After != "" {
+		after = new(cloakroom.Pseudonym)
+		*after, err = pseudonymIn("after", q.After)
+	}
+	if err == nil && q.Principal != "" {
+		err = setTarget(call, q.Principal)
+	}
+	if err != nil {
+		return seen, err
+	}
+	if q.Actor != "" {
+		if err = s.trail.MaySeeByActor(ctx, call.Caller, q); err == nil {
+			seen = s.trail.SeenByActor(ctx, q, after)
+		}
+	} else if err = s.trail.MaySee(ctx, call.Caller, q.Principal, q.From, q.To); err == nil {
+		seen = s.trail.Seen(ctx, q.Principal, q.From, q.To, after)
+	}
+	for _, person := range seen.People {
+		if id, err := pseudonymIn("id", person.ID); err == nil {
+			call.Subjects = append(call.Subjects, id)
+		}
+	}
+	return seen, err
+}
+
+func checkActor(actor string) error {
+	if actor != "" && !httpspec.ValidActor(actor) {
+		return problem.Malformed(httpspec.BadActor)
+	}
+	return nil
+}
+
+// setTarget checks a name from the body, and makes it the target of the audit entry. It refuses a pseudonym:
+// some have the form of a name, and a caller's mix-up must not put one into the log.
+func setTarget(call *operator.Call, name string) error {
+	if _, err := cloakroom.ParsePseudonym([]byte(name)); err == nil || !cloakroom.ValidName(name) {
+		return problem.Malformed("a name has 1 to 64 lower-case letters, digits, '_', '-' and '.', starts with a letter, and is not a pseudonym")
+	}
+	call.Target = name
+	return nil
+}
+
+func pseudonymIn(member, text string) (cloakroom.Pseudonym, error) {
+	id, err := cloakroom.ParsePseudonym([]byte(text))
+	if err != nil {
+		return id, problem.Malformed(member + " must be a pseudonym: a UUID of version 4")
+	}
+	return id, nil
+}
+
+func checkSpan(from, to time.Time) error {
+	for _, t := range []time.Time{from, to} {
+		if !t.IsZero() && (t.Year() < 1900 || t.Year() > 2999) {
+			return problem.Malformed("from and to must lie in the years 1900 to 2999")
+		}
+	}
+	if !to.IsZero() && !from.Before(to) {
+		return problem.Malformed("from must be before to")
+	}
+	return nil
+}

@@ -1,0 +1,19 @@
+package backups
+
+import (
+	"context"
+	"io"
+
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/operator"
+)
+
+// Register adds the operator's calls about backups. They need a token, so they call saver only on an unsealed node.
+func Register(mux *operator.Mux, saver func() *Saver) {
+	operator.Handle(mux, sysapi.BackupsTake, func(_ context.Context, _ *operator.Call, order sysapi.BackupOrder) (sysapi.Archive, error) {
+		return func(ctx context.Context, w io.Writer) error { return saver().WriteBackup(ctx, w, order) }, saver().CheckBackup()
+	})
+	operator.Handle(mux, sysapi.BackupsNote, func(ctx context.Context, _ *operator.Call, req sysapi.SavedBackup) (sysapi.None, error) {
+		return sysapi.None{}, saver().NoteBackup(ctx, req)
+	})
+}

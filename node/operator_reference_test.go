@@ -1,0 +1,55 @@
+package node
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"cloakroom/internal/sysapi"
+	"cloakroom/internal/test/described"
+	"cloakroom/node/admin"
+)
+
+var updateReference = flag.Bool("update", false, "write docs/reference/operator-api.md")
+
+const referenceHead = "# The operator API\n\n" +
+	"This page lists the calls of the operator port. [operator.yaml](../operator.yaml) specifies their bodies, answers and errors.\n\n" +
+	"Send a principal's token as `Authorization: Bearer …`. Its grant must have one of the actions under \"needs\". A call with an\n" +
+	"empty cell needs no token. Verify the node's certificate by its [fingerprint](../operate/tls.md#reach-another-machines-operator-port).\n\n" +
+	"`go test ./node -run TestOperatorReference -update` generates this page from the endpoints in `internal/sysapi`.\n\n" +
+	"| call | needs | what it does |\n|---|---|---|\n"
+
+// Every call that a node registers stands once in the reference and in operator.yaml.
+func TestOperatorReference(t *testing.T) {
+	t.Parallel()
+	mux := (&Node{gate: admin.NewGate(admin.Config{})}).operatorCalls()
+	routes := mux.Routes()
+	slices.SortStableFunc(routes, func(a, b sysapi.Route) int { return cmp.Compare(a.Path, b.Path) })
+	spec, page := described.Load(t, "../docs/operator.yaml"), referenceHead
+	for _, r := range routes {
+		call, needs := "`"+r.Method+" "+r.Path+"`", strings.ReplaceAll(strings.Trim(fmt.Sprint(r.Needs), "[]"), " ", ", ")
+		if r.AnyToken {
+			needs = "any token"
+		}
+		if r.Name == "" || r.Doc == "" || strings.Contains(page, "| "+call) {
+			t.Errorf("%s has no Name, has no Doc, or is registered twice", call)
+		}
+		if item := spec.Paths.Value(r.Path); strings.HasPrefix(r.Path, "/v1/") && (item == nil || item.GetOperation(r.Method) == nil) {
+			t.Errorf("docs/operator.yaml lacks %s", call)
+		}
+		page += fmt.Sprintf("| %s | %s | %s |\n", call, needs, r.Doc)
+	}
+	const path = "../docs/reference/operator-api.md"
+	if *updateReference {
+		if err := os.WriteFile(path, []byte(page), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if have, err := os.ReadFile(path); err != nil || string(have) != page {
+		t.Errorf("%s is out of date (%v): run go test ./node -run TestOperatorReference -update", path, err)
+	}
+}
