@@ -27,8 +27,10 @@ export GOEXPERIMENT := runtimesecret
 
 # Tests are built as the program is, so that each package is compiled once for
 # both, and tests that run the program run it as it is released.
+# A release has no debug information, and compiling it takes a sixth of the time.
+# For a debugger, build with a plain `go build`.
 export CGO_ENABLED := 0
-export GOFLAGS     := $(strip $(GOFLAGS) -trimpath -buildvcs=false)
+export GOFLAGS     := $(strip $(GOFLAGS) -trimpath -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w)
 
 # Compilers, checkers and tests collect garbage less often: a sixth of the time for
 # some memory. What `make run` and `make cluster` start keeps Go's own setting.
@@ -101,7 +103,7 @@ TEST    = $(GO) test -p $(AT_ONCE) -vet=off -timeout 15m
 SLOWEST = ./node ./cmd/cloakroom ./cluster ./internal/test/hosts
 
 # Package bench is left out, because the clients of Valkey and PostgreSQL take long to compile.
-QUICK = $$($(GO) list -e -find ./... | grep -vxE 'cloakroom/bench(/cmd)?')
+QUICK = $$($(GO) list -e -find ./... | grep -vxE 'cloakroom/(securemem|bench|bench/cmd)')
 
 # Some kernels give all processes of a user one allowance of secret pages, so securemem runs alone.
 test: ## run the quick tests, in about three minutes

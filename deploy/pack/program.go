@@ -60,7 +60,7 @@ func (r *release) compile(source, system, arch string) (string, error) {
 // overrides the user's, which could turn erasure off or demand a newer processor.
 func buildEnvironment(system, arch string) []string {
 	return append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "GOAMD64=v1", "GOARM64=v8.0", "GOFIPS140=off",
-		"GOEXPERIMENT=runtimesecret", "CGO_ENABLED=0", "GOFLAGS=-trimpath -buildvcs=false", "GOWORK=off")
+		"GOEXPERIMENT=runtimesecret", "CGO_ENABLED=0", "GOFLAGS=-trimpath -buildvcs=false -gcflags=all=-dwarf=false", "GOWORK=off")
 }
 
 // output runs a command in a folder, and returns what it prints.
