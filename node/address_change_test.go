@@ -85,7 +85,7 @@ func setAddresses(t *testing.T, at *node.Node, caller string, addresses map[stri
 
 func TestWithCustodiansNobodyMovesOrReplacesANodeAlone(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		e := newCluster(t, options{disk: "continuous", shards: 2, custodians: true, init: shortHandover})
+		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover})
 		e.admit(e.join("n3"))
 		c := e.join("n2")
 		e.admit(c)
@@ -180,7 +180,7 @@ func TestANameInListenIsAdvertised(t *testing.T) {
 
 func TestCustodiansMoveAClusterThatHasNoMajority(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		e := newCluster(t, options{nodes: 3, disk: "continuous", shards: 1, custodians: true})
+		e := newCluster(t, options{nodes: 3, disk: "continuous", custodians: true})
 		n1, n2, n3, made := e.nodes["n1"], e.nodes["n2"], e.nodes["n3"], e.made
 		for _, c := range []*testNode{n1, n2, n3} {
 			c.close()

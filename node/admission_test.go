@@ -18,7 +18,7 @@ func shortHandover(cfg *node.InitConfig) { cfg.Settings.HandoverSec = 1 }
 
 func TestJoinNeedsAdmission(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		e := newCluster(t, options{disk: "continuous", shards: 2, custodians: true, init: shortHandover})
+		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover})
 		cfg := e.joinerConfig("n2", e.token())
 		cfg.Network.API = "n2.example.org:8200"
 		c := e.run(cfg)
@@ -78,7 +78,7 @@ func TestJoinNeedsAdmission(t *testing.T) {
 // used to stay valid, so that any later start got the keys without a custodian.
 func TestTwoCustodiansAdmitOneStart(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		e := newCluster(t, options{disk: "continuous", shards: 2, custodians: true, init: shortHandover})
+		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover})
 		c := e.join("n2")
 		c.waitStage(node.Pending)
 		admit := func(who string) {
@@ -103,7 +103,7 @@ func TestTwoCustodiansAdmitOneStart(t *testing.T) {
 func TestUnusedAdmissionExpires(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var wall clock
-		e := newCluster(t, options{disk: "continuous", shards: 2, custodians: true, init: shortHandover, config: withClock(&wall)})
+		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover, config: withClock(&wall)})
 		c := e.join("n2", withClock(&wall))
 		c.waitStage(node.Pending)
 		fingerprint := c.node.Fingerprint()
@@ -126,7 +126,7 @@ func TestUnusedAdmissionExpires(t *testing.T) {
 // keys at all.
 func TestRestartAfterLongDowntimeNeedsAdmission(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		e := newCluster(t, options{disk: "continuous", shards: 2, custodians: true, init: shortHandover})
+		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover})
 		third := e.join("n3")
 		e.admit(third)
 		c := e.join("n2")
@@ -165,7 +165,7 @@ func TestRestartAfterLongDowntimeNeedsAdmission(t *testing.T) {
 // A removed node learns of its removal, and joins again from its old folder with a token.
 func TestANodeComesBackAfterItsRemoval(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		e := newCluster(t, options{disk: "continuous", shards: 2, custodians: true, init: shortHandover})
+		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover})
 		e.admit(e.join("n3"))
 		c := e.join("n2")
 		e.admit(c)
@@ -187,7 +187,7 @@ func TestANodeComesBackAfterItsRemoval(t *testing.T) {
 // A node that nobody admits can be removed. It learns of that, and its name becomes free.
 func TestANodeThatNobodyAdmitsIsRemoved(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		e := newCluster(t, options{disk: "continuous", shards: 2, custodians: true, init: shortHandover})
+		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover})
 		c := e.join("n2")
 		c.waitStage(node.Pending)
 		if err := e.node.Operators().Remove(t.Context(), "operator", "n2", false); err != nil {

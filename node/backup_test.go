@@ -369,7 +369,7 @@ func TestTheGoldenBackupOpensAndRestores(t *testing.T) {
 // The backup is taken at a node that leads no shard or not all, while another node is down.
 func TestABackupOfThreeNodesWithOneDown(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{nodes: 3, disk: "continuous"})
+		l := newCluster(t, options{nodes: 3, shards: 2, disk: "continuous"})
 		ids := l.depositAll(slices.Repeat([]string{ada}, 50))
 		l.kill("n3")
 		var b saved

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/disk"
 	"cloakroom/internal/actions"
 	"cloakroom/node"
 )
@@ -24,7 +25,7 @@ import (
 // options describes a cluster for [newCluster]. The zero value is one node in memory, without a cluster port.
 type options struct {
 	nodes  int // they are called n1, n2 and so on
-	shards int // default: 4 in memory; on disk 1 for one node, and 2 for more
+	shards int // default: 2 in memory, and 1 on disk; each costs handshakes and heartbeats
 
 	// disk is a recovery mode: "continuous" or "none". It gives the nodes data folders, and the cluster three
 	// shares, of which two unseal a node.
@@ -63,7 +64,7 @@ func newCluster(t *testing.T, o options) *testCluster {
 			if o.nodes > 0 {
 				joining(s.list(), name, freePort(t))(&cfg)
 			}
-			cfg.Shards = cmp.Or(o.shards, 4)
+			cfg.Shards = cmp.Or(o.shards, 2)
 			s.run(with(cfg, o.config)).waitReady()
 		case o.custodians:
 			s.admit(s.join(name, o.config))
@@ -97,7 +98,7 @@ func (s *testCluster) foundOnDisk(o options) {
 	t := s.t
 	t.Helper()
 	cfg := initConfig(t)
-	cfg.Shards, cfg.SinglePerson, cfg.Settings.RecoveryMode = cmp.Or(o.shards, min(o.nodes, 2), 1), !o.custodians, o.disk
+	cfg.Shards, cfg.SinglePerson, cfg.Settings.RecoveryMode = cmp.Or(o.shards, 1), !o.custodians, o.disk
 	if o.init != nil {
 		o.init(&cfg)
 	}
@@ -167,7 +168,7 @@ func devConfig() node.Config {
 func folderConfig(t *testing.T, name, folder string) node.Config {
 	return node.Config{
 		Name: name, Folder: folder, Network: &node.Network{Listen: freePort(t)},
-		Memory: unlockedMemory(64 << 20), KeepDumpable: true, LogBudget: 2 << 20,
+		Memory: unlockedMemory(64 << 20), KeepDumpable: true, LogBudget: 1 << 20,
 	}
 }
 
@@ -355,6 +356,7 @@ func openNode(t *testing.T, cfg node.Config) *testNode {
 	h := &testNode{t: t, cfg: cfg, logs: &logBuffer{}, client: httpClient(t, nil), ran: make(chan struct{})}
 	cfg.Logger = slog.New(slog.NewTextHandler(h.logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	cfg.SetCarrier(network(t))
+	cfg.FS = cmp.Or[disk.FS](cfg.FS, unsyncedFS{disk.OS()})
 	if cfg.Uptime == nil && inBubble(t) {
 		cfg.Uptime = func() time.Duration { return time.Hour + time.Since(bubbleStart) }
 	}
@@ -431,6 +433,19 @@ func (h *testNode) waitLog(text string) {
 	h.t.Helper()
 	await(h.t, "the log has "+text, func() bool { return strings.Contains(h.logs.String(), text) })
 }
+
+// unsyncedFS skips fsync, because a killed node loses nothing that the kernel has. Tests that lose
+// unsynced writes use package disktest.
+type unsyncedFS struct{ disk.FS }
+
+type unsyncedFile struct{ disk.File }
+
+func unsynced(f disk.File, err error) (disk.File, error) { return unsyncedFile{f}, err }
+
+func (fs unsyncedFS) Create(name string) (disk.File, error) { return unsynced(fs.FS.Create(name)) }
+func (fs unsyncedFS) Edit(name string) (disk.File, error)   { return unsynced(fs.FS.Edit(name)) }
+func (unsyncedFS) SyncDir(string) error                     { return nil }
+func (unsyncedFile) Sync() error                            { return nil }
 
 // logBuffer is safe for concurrent use.
 type logBuffer struct {

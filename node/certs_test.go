@@ -128,7 +128,7 @@ func TestAnExpiredCertificateIsRenewedWithTheKeys(t *testing.T) {
 
 func TestAPendingNodeRenewsItsCertificate(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		e := newCluster(t, options{disk: "continuous", shards: 2, custodians: true, init: shortHandover})
+		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover})
 		var wall clock
 		c := e.join("n2", withClock(&wall))
 		c.waitStage(node.Pending)
@@ -145,7 +145,7 @@ func TestAPendingNodeRenewsItsCertificate(t *testing.T) {
 func TestANodeIsAdmittedWithAnExpiredCertificate(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var wall clock
-		e := newCluster(t, options{disk: "continuous", shards: 2, custodians: true, init: shortHandover, config: withClock(&wall)})
+		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover, config: withClock(&wall)})
 		c := e.join("n2", withClock(&wall))
 		c.waitStage(node.Pending)
 		c.close()

@@ -151,7 +151,7 @@ func TestANodeThatComesBackIsSentSealedSnapshots(t *testing.T) {
 func TestTwoNodesOfOneName(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, allowEvents, withOperators)
-		if err := openNode(t, with(devConfig(), joining(nodes, "n2", freePort(t)), withShards(4))).runInBackground().waitFailed(); !errors.Is(err, cloakroom.ErrConflict) {
+		if err := openNode(t, with(devConfig(), joining(nodes, "n2", freePort(t)), withShards(2))).runInBackground().waitFailed(); !errors.Is(err, cloakroom.ErrConflict) {
 			t.Errorf("got %v, want a conflict", err)
 		}
 		d := nodes[1].deposit(ada)
@@ -317,9 +317,9 @@ func TestEveryDeclaredMetricIsExposed(t *testing.T) {
 			`cloakroom_requests_total{route="resolve",status="200"} `,
 			`cloakroom_request_seconds_count{route="deposit"} `,
 			`cloakroom_shard_tolerates{shard="directory"} 1`,
-			`cloakroom_shard_tolerates{shard="3"} 1`,
+			`cloakroom_shard_tolerates{shard="1"} 1`,
 			`cloakroom_shard_majority{shard="directory"} 1`,
-			`cloakroom_shard_majority{shard="3"} 1`,
+			`cloakroom_shard_majority{shard="1"} 1`,
 			`cloakroom_shard_leader_known{shard="0"} 1`,
 			`cloakroom_nodes{alive="yes"} 3`,
 			`cloakroom_clock_skew 0`,
@@ -354,7 +354,7 @@ func TestJoinTimesOut(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
-		if openNode(t, with(devConfig(), joining(nodes[2:], "n4", freePort(t)), withShards(4))).node.Run(ctx) == nil {
+		if openNode(t, with(devConfig(), joining(nodes[2:], "n4", freePort(t)), withShards(2))).node.Run(ctx) == nil {
 			t.Fatal("joined a cluster without a majority")
 		}
 	})

@@ -255,7 +255,7 @@ func TestAnErasureThatIsNotConfirmedIsUnknown(t *testing.T) {
 func follower(nodes []*testNode) int {
 	leads := make([]int, len(nodes))
 	for i, h := range nodes {
-		for shard := range 4 {
+		for shard := range 2 {
 			if h.node.Leads(cloakroom.ShardID(shard)) {
 				leads[i]++
 			}

@@ -87,12 +87,12 @@ func TestAnswersDoNotDependOnHiddenPeople(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			sequentialBubble(t, func(t *testing.T) {
 				c.start(t, seed)
-				c.run(700, served)
+				c.run(shortOr(150, 700), served)
 			})
 		})
 	}
 	for _, route := range dataRoutes(t) {
-		if !served[route] && seed == 1 && !t.Failed() {
+		if !served[route] && seed == 1 && !testing.Short() && !t.Failed() {
 			t.Errorf("no request to %s succeeded", route)
 		}
 	}

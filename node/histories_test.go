@@ -49,7 +49,7 @@ func startFaultCluster(t *testing.T, seed uint64) *faultCluster {
 
 func (s *faultCluster) startNode(i int, address string) {
 	rate, begin := s.rates[i], time.Now()
-	s.nodes[i].Store(mustStart(s.t, joining(s.alive(), fmt.Sprintf("n%d", i+1), address), func(cfg *node.Config) {
+	s.nodes[i].Store(mustStart(s.t, joining(s.alive(), fmt.Sprintf("n%d", i+1), address), withShards(4), func(cfg *node.Config) {
 		cfg.Uptime = func() time.Duration { return time.Duration(rate * float64(time.Since(begin))) }
 	}))
 }
@@ -408,7 +408,7 @@ func TestHistories(t *testing.T) {
 		checkHistories(t, n)
 		return
 	}
-	bubble(t, func(t *testing.T) { checkHistories(t, 6) })
+	bubble(t, func(t *testing.T) { checkHistories(t, shortOr(2, 6)) })
 }
 
 func checkHistories(t *testing.T, n int) {

@@ -65,7 +65,7 @@ func TestEveryWriteAnswersAnIndexThatAnyNodeWaitsFor(t *testing.T) {
 // The response to a batch has an index for each shard that it wrote to.
 func TestABatchAnswersAnIndexOfEveryShard(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		nodes := mustStartCluster(t, 3, allowEvents, withOperators)
+		nodes := mustStartCluster(t, 3, withShards(4), allowEvents, withOperators)
 		items := make([]string, 64)
 		for i := range items {
 			items[i] = fmt.Sprintf(`{"fields":{"display_name":"Person %d"}}`, i)
@@ -152,7 +152,7 @@ func TestAnIndexOfAnotherGenerationIsIgnored(t *testing.T) {
 		}
 		all := func(generation uint32) string {
 			var at []cloakroom.Index
-			for shard := range 4 {
+			for shard := range 2 {
 				at = append(at, cloakroom.Index{Shard: cloakroom.ShardID(shard), Generation: generation, Index: 1 << 40})
 			}
 			return nodes[1].node.SealIndex(at...)

@@ -61,7 +61,7 @@ func TestJoinTokensAreRefused(t *testing.T) {
 			{"a second use", used, "was used for n2 before", nil},
 			{"a name that is taken", e.token(), "a node called n2 is in the cluster", func(cfg *node.Config) { cfg.Name = "n2" }},
 			{"of another cluster", spliceToken(t, other.token(), e.token()), "of another cluster", nil},
-			{"other shards", e.token(), "cluster.shards is 8 in the node's file and 4 in the cluster", withShards(8)},
+			{"other shards", e.token(), "cluster.shards is 8 in the node's file and 2 in the cluster", withShards(8)},
 			{"other recovery", e.token(), "recovery.mode is continuous in the node's file and none in the cluster", func(cfg *node.Config) { cfg.RecoveryMode = "continuous" }},
 		} {
 			cfg := e.joinerConfig("n3", test.token)

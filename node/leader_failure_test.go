@@ -112,7 +112,7 @@ func TestReadsGoOnWhileALeaderDies(t *testing.T) {
 		}
 		nodes[dies].crash()
 		await(t, "every shard has another leader", func() bool {
-			for shard := range cloakroom.ShardID(4) {
+			for shard := range cloakroom.ShardID(2) {
 				if !rest[0].node.Leads(shard) && !rest[1].node.Leads(shard) {
 					return false
 				}

@@ -1,3 +1,7 @@
+// The tests of package peer cover the post-quantum key exchange. Here it would take a quarter of each of
+// thousands of handshakes.
+//go:debug tlsmlkem=0
+
 package node_test
 
 import (
@@ -52,7 +56,7 @@ func countSubjects(t *testing.T, nodes []*testNode) (n int) {
 			led, alive := h.node.LedShards()
 			shards, n = shards+led, n+alive
 		}
-		return shards == 4 && !slices.ContainsFunc(nodes, func(h *testNode) bool { return h.node.Subjects() != n })
+		return shards == len(nodes[0].node.DirectoryView().Shards) && !slices.ContainsFunc(nodes, func(h *testNode) bool { return h.node.Subjects() != n })
 	})
 	return n
 }
@@ -94,4 +98,12 @@ func withLockedMemory(t *testing.T) func(*node.Config) {
 		}
 	}
 	return func(cfg *node.Config) { cfg.Memory.Lock = securemem.LockAuto }
+}
+
+// shortOr returns the size of a random run: short under -short, and full otherwise.
+func shortOr(short, full int) int {
+	if testing.Short() {
+		return short
+	}
+	return full
 }

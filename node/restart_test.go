@@ -34,7 +34,7 @@ func TestAllNodesComeBack(t *testing.T) {
 }
 
 func allNodesComeBack(t *testing.T, mode string, begunAnew int) {
-	s := newCluster(t, options{nodes: 3, disk: mode})
+	s := newCluster(t, options{nodes: 3, shards: 2, disk: mode})
 	s.kill("n1", "n2", "n3")
 	for _, name := range []string{"n3", "n2", "n1"} {
 		s.start(name)

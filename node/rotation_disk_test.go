@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"filippo.io/age"
@@ -18,10 +19,11 @@ import (
 
 // oldKeys is a copy of a keyring with one epoch, as somebody has who took it before a rotation.
 type oldKeys struct {
-	t     *testing.T
-	ring  *keyring.Keyring
-	codec *record.Codec
-	epoch cloakroom.Epoch
+	t       *testing.T
+	ring    *keyring.Keyring
+	codec   *record.Codec
+	epoch   cloakroom.Epoch
+	scratch [128 << 10]byte
 }
 
 func must[T any](t *testing.T) func(T, error) T {
@@ -51,8 +53,9 @@ func copyKeys(t *testing.T, n *node.Node) *oldKeys {
 }
 
 // search tries the keys at every offset of every file of a folder. It trusts no file name and
-// no framing. It returns the kinds of things that they decrypt, each with one of its files.
-func (k *oldKeys) search(folder string) map[string]string {
+// no framing. It returns the kinds of things that they decrypt, each with one of its files. If kinds are
+// given, it looks only for those.
+func (k *oldKeys) search(folder string, only ...string) map[string]string {
 	found := map[string]string{}
 	err := filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
@@ -60,7 +63,7 @@ func (k *oldKeys) search(folder string) map[string]string {
 		}
 		data, _ := os.ReadFile(path)
 		try := func(kind, begins string, opens func([]byte) bool) {
-			for at := 0; found[kind] == ""; at++ {
+			for at := 0; found[kind] == "" && (only == nil || slices.Contains(only, kind)); at++ {
 				next := bytes.Index(data[at:], []byte(begins))
 				if next < 0 {
 					return
@@ -91,7 +94,7 @@ func (k *oldKeys) opensBatch(b []byte) bool {
 	const overhead = 7 + 12 + 16
 	for size := overhead + 256; size <= min(len(b), 128<<10); size += 64 { // it refuses most lengths at once
 		for i := range uint32(2 * 4) {
-			if _, err := k.codec.OpenBatch(nil, 1+i%2, i/2, b[:size]); err == nil {
+			if _, err := k.codec.OpenBatch(k.scratch[:0], 1+i%2, i/2, b[:size]); err == nil {
 				return true
 			}
 		}
@@ -119,7 +122,7 @@ func (k *oldKeys) opensSnapshot(b []byte) bool {
 // wantFound fails unless the search finds these kinds in a folder.
 func (k *oldKeys) wantFound(folder string, kinds ...string) {
 	k.t.Helper()
-	found := k.search(folder)
+	found := k.search(folder, kinds...)
 	for _, kind := range kinds {
 		if found[kind] == "" {
 			k.t.Fatalf("the search finds no %s in %s, only %v", kind, folder, found)

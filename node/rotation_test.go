@@ -125,7 +125,7 @@ var threeNodes = []string{"n1", "n2", "n3"}
 
 func newRotatingCluster(t *testing.T, mode string) *rotatingCluster {
 	s := &rotatingCluster{names: map[string]string{}}
-	s.testCluster = newCluster(t, options{nodes: 3, disk: mode, config: withClock(&s.wall)})
+	s.testCluster = newCluster(t, options{nodes: 3, shards: 2, disk: mode, config: withClock(&s.wall)})
 	bodies := make([]string, 100)
 	for i := range bodies {
 		bodies[i] = withName(fmt.Sprint("Person ", i))
@@ -177,7 +177,8 @@ func TestRotationWaitsForANodeThatIsOff(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newRotatingCluster(t, "continuous")
 		old, h := copyKeys(t, s.nodes["n1"].node), s.nodes["n1"]
-		old.wantFound(s.configs["n3"].Folder, "records", "directory entries")
+		old.wantFound(filepath.Join(s.configs["n3"].Folder, "shards"), "records")
+		old.wantFound(s.configs["n3"].Folder, "directory entries")
 		s.kill("n3")
 		rotate(t, h.node)
 		await(t, "it waits for n3", func() bool { return waitsFor(t, h.node, "stage", "n3 does not answer") })
@@ -229,6 +230,9 @@ func TestRotationGoesOnWithoutARemovedNode(t *testing.T) {
 }
 
 func TestRotationSurvivesAPowerCutInEveryPhase(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: restarts three nodes in each of five phases")
+	}
 	bubble(t, func(t *testing.T) {
 		s := newRotatingCluster(t, "continuous")
 		old := copyKeys(t, s.nodes["n1"].node)

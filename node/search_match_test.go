@@ -27,7 +27,7 @@ func withPhone(number string) string { return `{"fields":{"phone":` + quoted(num
 // Five nodes have three replicas of a shard, so some searches go to other nodes. The second round uses the index.
 func TestStaffFindNamesAndNumbersAtEveryNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		nodes := mustStartCluster(t, 5, withNamesAndPhones)
+		nodes := mustStartCluster(t, 5, withShards(4), withNamesAndPhones)
 		person := func(first, last, more string) deposited {
 			return deposited{ID: nodes[0].depositAll([]string{`{"fields":{"display_name":"` + first + `","national_id":"` + last + `"` + more + `}}`})[0]}
 		}

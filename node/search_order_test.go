@@ -260,7 +260,7 @@ func TestAListIsIncompleteAfterALoss(t *testing.T) {
 // Each node lacks replicas of some shards, and many people share a name.
 func TestAListEqualsAPlainSortOnFiveNodes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		nodes := mustStartCluster(t, 5, withNamesAndPhones)
+		nodes := mustStartCluster(t, 5, withShards(4), withNamesAndPhones)
 		random, names, nameOf := rand.New(rand.NewPCG(44, 1)), make([]string, 1000), map[string]string{}
 		for i := range names {
 			names[i] = fmt.Sprintf("%c%c%c", 'a'+random.IntN(6), 'a'+random.IntN(6), 'a'+random.IntN(6))

@@ -1,6 +1,10 @@
 package node_test
 
 import (
+	"time"
+
+	"cloakroom/internal/wait"
+
 	"context"
 	"flag"
 	"fmt"
@@ -98,7 +102,7 @@ func occursIn(name, word string) bool {
 
 // keepWriting stores names that no query matches, so that segments are built and merged.
 func keepWriting(ctx context.Context, h *testNode) {
-	for ctx.Err() == nil {
+	for wait.For(ctx, 5*time.Millisecond) == nil {
 		req, _ := http.NewRequestWithContext(ctx, "POST", h.url+"/v1/subjects", strings.NewReader(withName("0")))
 		req.Header = http.Header{"Authorization": {"Bearer " + allToken}, "Content-Type": {"application/json"}}
 		if resp, err := h.client.Do(req); err == nil {
@@ -141,8 +145,8 @@ func TestSearchEqualsAPlainScanOverSeveralBlocks(t *testing.T) {
 
 func TestSearchEqualsAPlainScanOnFiveNodes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		nodes := mustStartCluster(t, 5, withSearch)
-		compareWithScan(t, nodes, 1000, *scanQueries, func() []*testNode {
+		nodes := mustStartCluster(t, 5, withShards(4), withSearch)
+		compareWithScan(t, nodes, 1000, shortOr(30, *scanQueries), func() []*testNode {
 			query := contains("an") + `,"limit":100`
 			want := nodes[4].searchAll(query, linearizable...)
 			page := nodes[4].search(query, linearizable...)

@@ -170,7 +170,7 @@ func TestATieEndsWithItsPerson(t *testing.T) {
 			"died":   {inShard, 2},
 			"swept": {func(p deposited) {
 				inShard(p)
-				for shard := range cloakroom.ShardID(4) {
+				for shard := range cloakroom.ShardID(2) {
 					if err := h.node.ScrubAll(t.Context(), shard); err != nil {
 						t.Fatal(err)
 					}

@@ -9,7 +9,7 @@ import (
 // still be accepted, and no subject is lost.
 func TestAllNodesRestartAfterRaisingStartNumbers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		s := newCluster(t, options{nodes: 3, disk: "continuous"})
+		s := newCluster(t, options{nodes: 3, shards: 2, disk: "continuous"})
 		await(t, "all have counted on", func() bool {
 			for _, info := range s.nodes["n1"].node.DirectoryView().Nodes {
 				if info.Boot == info.Started() {

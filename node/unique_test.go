@@ -155,7 +155,7 @@ func TestUniqueIsRefusedOverDuplicates(t *testing.T) {
 
 func TestRacingWritersOnFiveNodesGetAValueOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		nodes := mustStartCluster(t, 5, withUniqueEmail)
+		nodes := mustStartCluster(t, 5, withShards(4), withUniqueEmail)
 		race := func(write func(h *testNode, i int) response) []int {
 			statuses := make([]int, 2*len(nodes))
 			var writers sync.WaitGroup

@@ -104,7 +104,7 @@ func TestANodeWithoutAMajorityNamesTheOthers(t *testing.T) {
 
 func TestAnAdmittedNodeAtAWrongAddressAsksForNoAdmission(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		e := newCluster(t, options{disk: "continuous", shards: 2, custodians: true, init: shortHandover})
+		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover})
 		cfg := e.joinerConfig("n2", e.token())
 		cfg.Network.Advertise = freePort(t)
 		c := e.run(cfg)
