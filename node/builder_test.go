@@ -159,7 +159,7 @@ func joining(others []*testNode, name, address string) func(*node.Config) {
 // devConfig returns the configuration of a node in memory with one caller who may do everything.
 func devConfig() node.Config {
 	cfg := node.DevConfig([]byte(allToken))
-	cfg.Memory = unlockedMemory(0)
+	cfg.Memory, cfg.LogBudget, cfg.Audit.RingBytes = unlockedMemory(0), 1<<20, 1<<20
 	cfg.KeepDumpable = true // the test process is not the node
 	return cfg
 }

@@ -116,7 +116,7 @@ func TestANodeThatDiedComesBack(t *testing.T) {
 // that are sealed and signed.
 func TestANodeThatComesBackIsSentSealedSnapshots(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		change := func(cfg *node.Config) { cfg.Shards, cfg.LogBudget = 1, 1<<20 }
+		change := withShards(1)
 		nodes := mustStartCluster(t, 3, change)
 		const fresh = "\ncloakroom_snapshots_opened_total 0\n"
 		cut := func() bool {

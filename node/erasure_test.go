@@ -152,7 +152,7 @@ func TestAnErasureRacesWithWrites(t *testing.T) {
 						select {
 						case <-stop:
 							return
-						default:
+						case <-time.After(time.Duration(n) * time.Millisecond / 4): // an erasure may wait for a lease
 						}
 						var a response
 						switch (n + i) % 3 {

@@ -73,6 +73,10 @@ func TestAnswersDoNotDependOnHiddenPeople(t *testing.T) {
 	t.Parallel()
 	seed, _ := strconv.ParseUint(cmp.Or(os.Getenv("SEED"), "1"), 10, 64)
 	foreign := []personState{inClinic, erasedInClinic, heldInClinic, restrictedInClinic}
+	requests := 700
+	if testing.Short() {
+		requests = 150
+	}
 	served := map[string]bool{}
 	for _, c := range []struct {
 		name string
@@ -87,7 +91,7 @@ func TestAnswersDoNotDependOnHiddenPeople(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			sequentialBubble(t, func(t *testing.T) {
 				c.start(t, seed)
-				c.run(shortOr(150, 700), served)
+				c.run(requests, served)
 			})
 		})
 	}

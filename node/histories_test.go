@@ -408,7 +408,11 @@ func TestHistories(t *testing.T) {
 		checkHistories(t, n)
 		return
 	}
-	bubble(t, func(t *testing.T) { checkHistories(t, shortOr(2, 6)) })
+	n := 6
+	if testing.Short() {
+		n = 2
+	}
+	bubble(t, func(t *testing.T) { checkHistories(t, n) })
 }
 
 func checkHistories(t *testing.T, n int) {

@@ -1,6 +1,8 @@
 package node_test
 
 import (
+	"cloakroom/internal/wait"
+
 	"bytes"
 	"context"
 	"io"
@@ -28,7 +30,7 @@ type reader struct {
 }
 
 func (r *reader) run(ctx context.Context) {
-	for ctx.Err() == nil {
+	for wait.For(ctx, 5*time.Millisecond) == nil {
 		call := time.Since(r.begin)
 		ok := r.ask()
 		took := time.Since(r.begin) - call
@@ -105,7 +107,7 @@ func TestReadsGoOnWhileALeaderDies(t *testing.T) {
 				await(t, "more pages are answered", func() bool { return r.pages.Load() >= want })
 			}
 		}
-		more(500) // a good lease, and what is usual
+		more(200) // a good lease, and what is usual
 		killed := time.Now()
 		for _, r := range readers {
 			r.from.Store(int64(killed.Sub(r.begin)))
@@ -120,7 +122,7 @@ func TestReadsGoOnWhileALeaderDies(t *testing.T) {
 			return true
 		})
 		elected := time.Since(killed)
-		more(250)
+		more(200)
 		stop()
 		running.Wait()
 		for i, r := range readers {

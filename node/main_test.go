@@ -99,11 +99,3 @@ func withLockedMemory(t *testing.T) func(*node.Config) {
 	}
 	return func(cfg *node.Config) { cfg.Memory.Lock = securemem.LockAuto }
 }
-
-// shortOr returns the size of a random run: short under -short, and full otherwise.
-func shortOr(short, full int) int {
-	if testing.Short() {
-		return short
-	}
-	return full
-}

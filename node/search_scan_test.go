@@ -146,7 +146,11 @@ func TestSearchEqualsAPlainScanOverSeveralBlocks(t *testing.T) {
 func TestSearchEqualsAPlainScanOnFiveNodes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 5, withShards(4), withSearch)
-		compareWithScan(t, nodes, 1000, shortOr(30, *scanQueries), func() []*testNode {
+		queries := *scanQueries
+		if testing.Short() {
+			queries = 30
+		}
+		compareWithScan(t, nodes, 1000, queries, func() []*testNode {
 			query := contains("an") + `,"limit":100`
 			want := nodes[4].searchAll(query, linearizable...)
 			page := nodes[4].search(query, linearizable...)

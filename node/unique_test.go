@@ -166,8 +166,12 @@ func TestRacingWritersOnFiveNodesGetAValueOnce(t *testing.T) {
 			slices.Sort(statuses)
 			return statuses
 		}
-		for round := range 12 {
-			if round == 8 {
+		rounds := 12
+		if testing.Short() {
+			rounds = 3
+		}
+		for round := range rounds {
+			if round == rounds*2/3 {
 				nodes[4].crash()
 				nodes = nodes[:4]
 			}

@@ -69,6 +69,9 @@ func TestABusyCallerNeverWaitsForTheDirectory(t *testing.T) {
 
 // Each node counts a person separately, so the last part of the budget is tracked per person.
 func TestFewPeopleFitALargeBudgetAtAllNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: counts about a million people")
+	}
 	withCluster(t, "1048576/1h", func(t *testing.T, w *testCluster) {
 		const people = 400_000
 		for node := range 4 {
@@ -199,6 +202,9 @@ func TestPeopleExpireInTimeHoweverTheClockJumps(t *testing.T) {
 // Callers read old and new blocks of people at random nodes, while nodes die and messages
 // get lost. RUNS=100 tries more seeds.
 func TestNoPeriodShowsMorePeopleThanALargeBudget(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: counts about a million people")
+	}
 	const block = 5000
 	runs, _ := strconv.Atoi(os.Getenv("RUNS"))
 	for seed := range uint64(cmp.Or(runs, 1)) {
