@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/getkin/kin-openapi/openapi3"
@@ -23,9 +24,8 @@ type Document struct {
 	router routers.Router
 }
 
-// Load reads a description and the files that it refers to.
-func Load(t testing.TB, file string) *Document {
-	t.Helper()
+// registerFormats runs once, because the library keeps its formats in a map without a lock.
+var registerFormats = sync.OnceFunc(func() {
 	// The library has no validator for the format "uuid" by default.
 	openapi3.DefineStringFormatValidator("uuid", openapi3.NewCallbackValidator(func(text string) error {
 		if strings.Count(text, "-") != 4 || len(text) != 36 {
@@ -36,6 +36,12 @@ func Load(t testing.TB, file string) *Document {
 	for _, kind := range [...]string{"text/event-stream", "application/x-pem-file"} {
 		openapi3filter.RegisterBodyDecoder(kind, openapi3filter.RegisteredBodyDecoder("text/plain"))
 	}
+})
+
+// Load reads a description and the files that it refers to.
+func Load(t testing.TB, file string) *Document {
+	t.Helper()
+	registerFormats()
 	loader := openapi3.NewLoader()
 	loader.IsExternalRefsAllowed = true
 	doc, err := loader.LoadFromFile(file)
