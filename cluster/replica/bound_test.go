@@ -17,6 +17,7 @@ func TestTheLogOnDiskFollowsTheState(t *testing.T) {
 	if a.Status().Compactions == 0 {
 		t.Fatal("no snapshot was taken")
 	}
+	d.write(a, 50) // an entry counts toward the threshold only when the next one is stored
 	d.await("no snapshot is due", func() bool { return a.Status().LogBytes < minThreshold })
 	d.kill("a")
 	a = d.start("a", roomy)
