@@ -230,6 +230,8 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return c.monitor.ServeState(body)
 	case wire.Usage:
 		return c.monitor.ServeUsage(body)
+	case wire.Generic:
+		return c.net.ServeQuestion(ctx, body)
 	case wire.Ready:
 		return c.monitor.ServeReady(body)
 	case wire.Shutdown:

@@ -95,9 +95,12 @@ const (
 	Seal Method = 35
 	// Usage asks a node for its counts of requests, subjects and memory. The request is [Empty].
 	Usage Method = 36
+	// Generic carries a named question and its reply as JSON. Package cluster/internal/network defines
+	// the messages. A new question to a member uses it, and needs no method of its own.
+	Generic Method = 37
 
 	// Last is the highest method number.
-	Last = Usage
+	Last = Generic
 )
 
 var methodNames = [...]string{
@@ -108,7 +111,7 @@ var methodNames = [...]string{
 	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit", Living: "living",
 	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",
 	ExchangeAddresses: "meet", OfferKeys: "beckon", Retire: "retire", Compare: "compare", Search: "search",
-	Backup: "backup", Rotation: "rotation", NewKeys: "new-keys", Usage: "usage",
+	Backup: "backup", Rotation: "rotation", NewKeys: "new-keys", Usage: "usage", Generic: "generic",
 }
 
 // String returns the method's name, for logs and metrics.

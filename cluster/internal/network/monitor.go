@@ -22,6 +22,7 @@ type Monitor struct {
 	router  *Router
 
 	rounds *confirm.Rounds
+	report *Question[struct{}, State]
 
 	shutdowns sync.Map // :: node → shutdownNotice
 
@@ -31,6 +32,7 @@ type Monitor struct {
 // NewMonitor returns a monitor. The caller must call Close.
 func NewMonitor(lo *local.Node, gs *groups.Table, tr *Tracker, net *Network, rt *Router) (mo *Monitor, err error) {
 	mo = &Monitor{local: lo, groups: gs, tracker: tr, net: net, router: rt}
+	mo.report = NewQuestion(net, "report", mo.ownReport)
 	mo.rounds, err = confirm.New(confirm.Config{Ask: mo.askToConfirm, Led: mo.leadInfo, Here: mo.answerQuestion, Now: lo.Config.Clock.Now})
 	return mo, err
 }

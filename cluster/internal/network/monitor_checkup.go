@@ -26,21 +26,13 @@ const catchUpTimeout = 500 * time.Millisecond
 
 // Checkups polls every node and every voter.
 func (mo *Monitor) Checkups(ctx context.Context) map[string]*Checkup {
-	view, all := mo.local.Directory(), map[string]*Checkup{}
+	view := mo.local.Directory()
+	all := askAll(view, func(node string) (*Checkup, bool) {
+		reply, ok := mo.askReady(ctx, node)
+		return &Checkup{ReadyReply: reply}, ok
+	})
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for i := range view.Nodes {
-		if n := &view.Nodes[i]; n.Active() {
-			asked.Go(func() { // ends within local.StateTimeout
-				if reply, ok := mo.askReady(ctx, n.Name); ok {
-					mu.Lock()
-					defer mu.Unlock()
-					all[n.Name] = &Checkup{ReadyReply: reply}
-				}
-			})
-		}
-	}
-	asked.Wait()
 	for g := range view.Groups() {
 		asked.Go(func() { // ends when its RPCs time out
 			late := mo.lateVoters(ctx, view, g, all)

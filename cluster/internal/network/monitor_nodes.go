@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sync"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -14,7 +13,8 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// State is a node's report about itself.
+// State is a node's report about itself. It travels as JSON under these field names, so a new fact about
+// a node is a new field here, which is zero for an earlier release.
 type State struct {
 	Version  string // version of the node's program
 	Level    uint32 // the highest cluster level that its program knows
@@ -37,27 +37,29 @@ func (mo *Monitor) warnings() []wire.Warning {
 func (mo *Monitor) States(ctx context.Context) map[string]State {
 	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
 	defer cancel()
-	nodes := mo.local.Directory().Nodes
-	all := make(map[string]State, len(nodes))
-	var mu sync.Mutex
-	var asked sync.WaitGroup
-	for i := range nodes {
-		if !nodes[i].Active() {
-			continue
+	return askAll(mo.local.Directory(), func(node string) (State, bool) {
+		state, err := mo.report.Ask(ctx, node, struct{}{})
+		if unknownCall(err) {
+			return mo.earlierReport(ctx, node)
 		}
-		asked.Go(func() { // ends with ctx
-			if state, ok := mo.State(ctx, nodes[i].Name); ok {
-				if state.Level >= usageLevel {
-					state.Usage = mo.usageOf(ctx, nodes[i].Name)
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				all[nodes[i].Name] = state
-			}
-		})
+		return state, err == nil
+	})
+}
+
+// ownReport answers the question "report".
+func (mo *Monitor) ownReport(ctx context.Context, _ struct{}) (State, error) {
+	state, _ := mo.State(ctx, mo.local.Name)
+	state.Usage = mo.localUsage()
+	return state, nil
+}
+
+// earlierReport puts the report of an earlier release together from the calls that it has.
+func (mo *Monitor) earlierReport(ctx context.Context, node string) (State, bool) {
+	state, ok := mo.State(ctx, node)
+	if ok && state.Level >= usageLevel {
+		state.Usage = mo.usageOf(ctx, node)
 	}
-	asked.Wait()
-	return all
+	return state, ok
 }
 
 // Readiness asks a node why it refuses requests, and how much disk space it has left.
@@ -71,7 +73,7 @@ func (mo *Monitor) Readiness(ctx context.Context, node string) (refusal string, 
 	return ready.Refusal, math.MaxUint64
 }
 
-// State returns the State of one node, and false if the node does not answer.
+// State returns the State of one node without its Usage, and false if the node does not answer.
 func (mo *Monitor) State(ctx context.Context, node string) (s State, ok bool) {
 	if node == mo.local.Name {
 		free, limit := mo.local.Config.RecordMemory()
@@ -89,7 +91,7 @@ func (mo *Monitor) State(ctx context.Context, node string) (s State, ok bool) {
 	}
 	var reply wire.StateReply
 	err := mo.net.Invoke(ctx, node, wire.State, (&wire.StateRequest{}).Append(nil), &reply)
-	if errors.Is(err, cloakroom.ErrMalformed) || errors.Is(err, cloakroom.ErrDenied) { // an earlier release
+	if unknownCall(err) {
 		level, unknown := DecodeLevelReply(mo.net.Call(ctx, node, uint8(wire.Level), (&wire.LevelRequest{}).Append(nil)))
 		reply, err = wire.StateReply{Level: level.Level, Version: level.Version, FreeDisk: math.MaxUint64}, unknown
 	}
@@ -117,7 +119,7 @@ func DecodeLevelReply(body []byte, err error) (wire.LevelReply, error) {
 	switch {
 	case err == nil:
 		err = reply.Decode(body)
-	case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied):
+	case unknownCall(err):
 		return wire.LevelReply{Version: "the first release"}, nil
 	}
 	return reply, err

@@ -9,11 +9,8 @@ import (
 // usageLevel is the lowest level whose programs know the call wire.Usage. The cluster's level does not matter.
 const usageLevel = 2
 
-// usageOf returns the counts of a node, or zeros if it does not answer.
+// usageOf returns the counts of another node, or zeros if it does not answer.
 func (mo *Monitor) usageOf(ctx context.Context, node string) (reply wire.UsageReply) {
-	if node == mo.local.Name {
-		return mo.localUsage()
-	}
 	if mo.net.Invoke(ctx, node, wire.Usage, new(wire.Empty).Append(nil), &reply) != nil {
 		return wire.UsageReply{}
 	}

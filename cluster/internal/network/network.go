@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"sync/atomic"
 
@@ -28,11 +29,12 @@ type Network struct {
 	gossip    *gossip.Gossip // nil if gossip is off
 	voterList atomic.Pointer[voterList]
 	calls     callCounts
+	questions map[string]func(context.Context, json.RawMessage) (any, error) // by name; see NewQuestion
 }
 
 // New returns a network whose port is not open yet.
 func New(lo *local.Node, tr *Tracker) *Network {
-	n := &Network{local: lo, tracker: tr}
+	n := &Network{local: lo, tracker: tr, questions: map[string]func(context.Context, json.RawMessage) (any, error){}}
 	n.voterList.Store(&voterList{})
 	return n
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/test/ports"
 )
 
@@ -91,6 +92,15 @@ func upgrade(t *testing.T, old string, from int) {
 	}
 	if _, stderr, code := n2.As("operator", "settings", "set", "level", level); code == 0 || !strings.Contains(stderr, "update it first") {
 		t.Errorf("the level was raised beside old nodes: %d %s", code, stderr)
+	}
+	var status struct{ Nodes []sysapi.NodeStatus }
+	if err := json.Unmarshal([]byte(n2.Do("operator", "status", "--json")), &status); err != nil || len(status.Nodes) != 3 {
+		t.Fatalf("the nodes: %+v, %v", status.Nodes, err)
+	}
+	for _, n := range status.Nodes { // n2 puts the report of an older node together from the calls that it has
+		if n.Name != "n2" && (n.Version == "" || int(n.Level) != from || from >= 2 && n.MemoryUsed == 0) {
+			t.Errorf("the report of %s: %+v", n.Name, n.Condition)
+		}
 	}
 	if from < 2 {
 		consoleWithOlderNodes(t, f)
