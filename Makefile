@@ -106,7 +106,7 @@ SLOWEST = ./node ./cmd/cloakroom ./cluster ./internal/test/hosts
 QUICK = $$($(GO) list -e -find ./... | grep -vxE 'cloakroom/(securemem|bench|bench/cmd)')
 
 # Some kernels give all processes of a user one allowance of secret pages, so securemem runs alone.
-test: ## run the quick tests, in about three minutes
+test: ## run the quick tests
 	$(TEST) -short ./securemem
 	$(TEST) -short $(SLOWEST) $(QUICK)
 
