@@ -29,7 +29,21 @@
 //
 // An incarnation is one run of a node's process. A tick is one second, counted and not read from
 // a clock. A parked replica has taken itself out of service after a local fault.
-// Most components are packages under internal.
+//
+// # Components
+//
+// The packages in cluster/internal make up a running node:
+//
+//	local      this incarnation: its configuration, its views of the directory, its calls
+//	groups     the table of this node's Raft groups
+//	network    the connections to other nodes, what they report, and which one to ask
+//	dirclient  changes of the directory
+//	replicas   starting this node's replicas, and their logs on disk
+//	bootstrap  founding, joining, recovery, and noticing an old copy of a folder
+//	reconcile  moving replicas, votes and leaders to where the directory wants them
+//
+// The other packages below cluster can be used and tested alone, such as the two state
+// machines (state, directory), Raft (replica, wal) and the cluster port (peer, wire).
 //
 // The package never sees a plaintext value or a key. Records arrive encrypted, and [Config]
 // supplies the functions that encrypt log entries and snapshots. Clock, randomness, memory and

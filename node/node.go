@@ -12,29 +12,25 @@
 // [New] combines Open and Run for a node without a folder. [Node.Gone] signals that the cluster has
 // removed the node. Apart from the order above, a [Node] is safe for concurrent use.
 //
-// The subpackages do the work:
+// These packages serve callers:
 //
 //	api         the HTTP server for services
-//	subjects    the request path: reads, writes, erasures, events, expiry
-//	operator    the HTTP server for operators
+//	subjects    the request path: reads, writes, searches, erasures, events, expiry
+//	operator    the HTTP server for operators, with which each feature registers its handlers
 //	admin       status, members, principals, settings, recovery
 //	audittrail  queries for who has read which subject
 //
-// These packages in node/internal get a node into its cluster. Each imports only those above it:
+// Their calls pass internal/gate, which applies policy and budget and writes the audit log.
+// These packages in node/internal get a node into its cluster and manage its keys.
+// Each imports only those above it:
 //
-//	local      the name, cluster and resources of this node
-//	verdicts   refusals, and their counters and audit entries
-//	keys       the owner of the keyring
-//	unseal     shares and the keyring file
-//	members    the list of nodes
-//	addrbook   nodes that have moved
-//	seal       the order to wipe the keys on all nodes
-//	certs      the TLS key and certificates
-//	peerclock  the clocks of other nodes
-//	join       join tokens, registration, admission
-//	handover   passing the keys to a node that starts
-//	rekey      new shares
-//	rotation   a new data key
+//	self        the name, cluster and resources of this node
+//	keys        the owner of the keyring
+//	membership  the list of nodes, their addresses, certificates and clocks; joining
+//	seal        wiping the keys on an order, and getting them back from shares
+//	handover    passing the keys to a node that starts
+//	rotation    a new data key, and new shares
+//	backups     taking, checking and restoring backups
 package node
 
 import (
