@@ -20,5 +20,5 @@ type (
 // OpenSnapshot takes a snapshot of a group with every write that was acknowledged before. When it returns,
 // this node's view is at least as new as the snapshot. The caller must close it. It needs cluster level 2.
 func (c *Cluster) OpenSnapshot(ctx context.Context, g directory.GroupID) (*Snapshot, error) {
-	return c.transfers.Open(ctx, g)
+	return c.replicas.Transfers.Open(ctx, g)
 }

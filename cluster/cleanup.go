@@ -11,7 +11,7 @@ import (
 // cleanupPending reports whether a live node has yet to remove the files of a replica that left.
 func (c *Cluster) cleanupPending(node string) bool {
 	m := c.groups.Dir.Member()
-	if m == nil || !c.tracker.Alive(node) {
+	if m == nil || !c.net.Tracker.Alive(node) {
 		return false
 	}
 	for id, h := range m.DirState.Holdings() {

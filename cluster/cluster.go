@@ -75,25 +75,17 @@ import (
 type Cluster struct {
 	local     *local.Node
 	groups    *groups.Table
-	tracker   *network.Tracker
 	net       *network.Network
-	router    *network.Router
-	monitor   *network.Monitor
 	dirClient *dirclient.Client
-	comparer  *bootstrap.Comparer
 	replicas  *replicas.Manager
-	transfers *replicas.Transfers
 
 	writer     *writer
 	reader     *reader
 	readLeases *readLeases
 	viewLeases *viewLeases
 
-	admitter   *bootstrap.Admitter
-	joiner     *bootstrap.Joiner
-	recoverer  *bootstrap.Recoverer
+	bootstrap  bootstrap.Components
 	reconciler *reconcile.Reconciler
-	epochs     *Epochs
 
 	mu    sync.Mutex // guards stage; never held during a wait
 	stage stage
@@ -134,36 +126,32 @@ func Assemble(cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	lo, err := local.New(cfg)
-	if err != nil {
+	c := &Cluster{open: make(chan struct{}), done: make(chan struct{})}
+	if c.local, err = local.New(cfg); err != nil {
 		return nil, fmt.Errorf("start cluster: %w", err)
 	}
-	gs := groups.New(lo)
-	c := &Cluster{local: lo, groups: gs, open: make(chan struct{}), done: make(chan struct{})}
-	c.tracker = network.NewTracker(lo, gs)
-	c.net = network.New(lo, c.tracker)
-	c.router = network.NewRouter(lo, gs, c.tracker, c.net)
-	if c.monitor, err = network.NewMonitor(lo, gs, c.tracker, c.net, c.router); err != nil {
+	c.groups = groups.New(c.local)
+	if c.net, err = network.New(network.Config{Local: c.local, Groups: c.groups}); err != nil {
 		return nil, fmt.Errorf("start cluster: %w", err)
 	}
-	c.dirClient = dirclient.New(lo, gs, c.tracker, c.net, c.router, c.monitor)
-	c.comparer = bootstrap.NewComparer(lo, gs, c.tracker, c.net)
-	c.replicas = replicas.New(lo, gs, c.net)
-	c.transfers = replicas.NewTransfers(lo, gs, c.net, c.router, c.monitor)
+	c.dirClient = dirclient.New(dirclient.Config{Local: c.local, Groups: c.groups, Net: c.net})
+	c.replicas = replicas.New(replicas.Config{Local: c.local, Groups: c.groups, Net: c.net, Propose: c.Propose, Order: c.Order})
 
 	c.writer = newWriter(c)
 	c.reader = newReader(c)
 	c.readLeases = newReadLeases(c)
 	c.viewLeases = newViewLeases(c)
 
-	stale := func() bool { return c.Stale(c.LeasedView(), 0) }
-	c.admitter = bootstrap.NewAdmitter(lo, gs, c.tracker, c.net, c.comparer, c.dirClient, stale)
-	c.joiner = bootstrap.NewJoiner(lo, gs, c.net, c.comparer, c.dirClient, c.replicas, c.admitter)
-	c.recoverer = bootstrap.NewRecoverer(lo, gs, c.tracker, c.net, c.router, c.monitor, c.dirClient, c.replicas,
-		c.viewLeases.requestViewLease)
-	c.reconciler = reconcile.New(lo, gs, c.tracker, c.net, c.router, c.monitor, c.dirClient, c.replicas,
-		c.joiner, c.recoverer, c.readLeases.renewNow.Notify)
-	c.epochs = &Epochs{Local: lo, Groups: gs, Propose: c.Propose, Order: c.Order}
+	c.bootstrap = bootstrap.New(bootstrap.Config{
+		Local: c.local, Groups: c.groups, Net: c.net, DirClient: c.dirClient, Replicas: c.replicas,
+		Stale:            func() bool { return c.Stale(c.LeasedView(), 0) },
+		DirectoryAnswers: c.viewLeases.requestViewLease,
+	})
+	c.reconciler = reconcile.New(reconcile.Config{
+		Local: c.local, Groups: c.groups, Net: c.net, DirClient: c.dirClient, Replicas: c.replicas,
+		Bootstrap:     c.bootstrap,
+		LeaderChanged: c.readLeases.renewNow.Notify,
+	})
 	return c, nil
 }
 
@@ -173,10 +161,10 @@ func (c *Cluster) Listen() error {
 	if c.local.Alone() {
 		return nil
 	}
-	if err := c.net.Open(c.handle, c.comparer.CheckPeer); err != nil {
+	if err := c.net.Open(c.handle, c.bootstrap.Comparer.CheckPeer); err != nil {
 		c.local.Cancel()
 		c.dirClient.Close()
-		c.monitor.Close()
+		c.net.Monitor.Close()
 		return fmt.Errorf("start cluster: open cluster port: %w", err)
 	}
 	close(c.open)
@@ -193,7 +181,7 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 	}
 	switch m := wire.Method(method); m {
 	case wire.Join:
-		return c.admitter.ServeJoin(ctx, from, body)
+		return c.bootstrap.Admitter.ServeJoin(ctx, from, body)
 	case wire.Propose:
 		return c.writer.servePropose(ctx, body)
 	case wire.Change:
@@ -201,9 +189,9 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 	case wire.Read:
 		return c.reader.serveRead(ctx, body)
 	case wire.Confirm:
-		return c.monitor.ServeConfirm(body)
+		return c.net.Monitor.ServeConfirm(body)
 	case wire.Progress:
-		return c.router.ServeProgress(body)
+		return c.net.Router.ServeProgress(body)
 	case wire.Changes:
 		return c.serveChanges(body)
 	case wire.Audit:
@@ -241,21 +229,21 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 	case wire.Level:
 		return c.dirClient.ServeLevel(body)
 	case wire.State:
-		return c.monitor.ServeState(body)
+		return c.net.Monitor.ServeState(body)
 	case wire.Usage:
-		return c.monitor.ServeUsage(body)
+		return c.net.Monitor.ServeUsage(body)
 	case wire.Generic:
 		return c.net.ServeQuestion(ctx, body)
 	case wire.Ready:
-		return c.monitor.ServeReady(body)
+		return c.net.Monitor.ServeReady(body)
 	case wire.Shutdown:
-		return c.monitor.ServeShutdown(from, body)
+		return c.net.Monitor.ServeShutdown(from, body)
 	case wire.Backup:
-		return c.transfers.Serve(ctx, body)
+		return c.replicas.Transfers.Serve(ctx, body)
 	case wire.Copy:
 		return c.replicas.ServeCopy(body)
 	case wire.Compare:
-		return c.comparer.ServeCompare(from, body)
+		return c.bootstrap.Comparer.ServeCompare(from, body)
 	case wire.Rotation:
 		return callGate(ctx, c.local.Config.Network.Gate.Rotation, from, body)
 	case wire.NewKeys:
@@ -285,7 +273,7 @@ func (c *Cluster) Leave() {
 	if c.local.Alone() {
 		return
 	}
-	c.monitor.AnnounceShutdown()
+	c.net.Monitor.AnnounceShutdown()
 	c.local.Leaving.Store(true)
 	if table := c.groups.Shards.Load(); table != nil {
 		c.reconciler.TransferAllLeads(*table)
@@ -336,11 +324,11 @@ func (c *Cluster) shutdown(crash bool) error {
 		c.reconciler.TransferAllLeads(shards)
 		c.drainPort()
 	}
-	c.monitor.Close()
+	c.net.Monitor.Close()
 	if !c.local.Alone() {
 		c.net.Close()
 	}
-	c.transfers.Close()
+	c.replicas.Transfers.Close()
 	c.stopShards(shards)
 	c.groups.StopMember(c.groups.Dir)
 	return nil

@@ -94,7 +94,7 @@ func (c *Cluster) DrainStatus(node string) (DrainStatus, error) {
 	}
 	s := DrainStatus{Draining: info.State == directory.Draining, LeadersOnly: info.LeadersOnly, Replicas: view.Holds(node)}
 	relievable := 0
-	for g, leader := range c.monitor.Leaders(view) {
+	for g, leader := range c.net.Monitor.Leaders(view) {
 		if leader == node {
 			s.Leads++
 			if c.canMoveLead(view, g, node) {
@@ -115,7 +115,7 @@ func (c *Cluster) canMoveLead(view *directory.View, g directory.GroupID, node st
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
 		if n, ok := view.Node(r.Node); ok && r.Node != node && r.State == directory.Voter && view.LogSurvives(r) &&
-			n.State == directory.Member && c.tracker.IsAlive(&n) {
+			n.State == directory.Member && c.net.Tracker.IsAlive(&n) {
 			return true
 		}
 	}
@@ -142,7 +142,7 @@ func (c *Cluster) stuckGroups(view *directory.View, node string) (groups []strin
 			held[r.Node] = held[r.Node] || r.State != directory.Leaving
 		}
 		for i := range view.Nodes {
-			if n := &view.Nodes[i]; n.Active() && !n.Emptying() && !held[n.Name] && c.tracker.IsAlive(n) {
+			if n := &view.Nodes[i]; n.Active() && !n.Emptying() && !held[n.Name] && c.net.Tracker.IsAlive(n) {
 				candidates++
 			}
 		}
@@ -222,7 +222,7 @@ func (c *Cluster) behindReason(ctx context.Context, view *directory.View, g dire
 		}
 		voters++
 		here = here || r.Node == node && view.LogSurvives(r)
-		if p, err := c.router.ProgressOf(ctx, g, r); err == nil {
+		if p, err := c.net.Router.ProgressOf(ctx, g, r); err == nil {
 			known = max(known, p.Commit)
 		}
 	}
@@ -235,7 +235,7 @@ func (c *Cluster) behindReason(ctx context.Context, view *directory.View, g dire
 		if r.State == directory.Preparing || r.Node == node {
 			continue
 		}
-		switch p, err := c.router.ProgressOf(ctx, g, r); { // asked after known was taken, so a healthy replica has reached it
+		switch p, err := c.net.Router.ProgressOf(ctx, g, r); { // asked after known was taken, so a healthy replica has reached it
 		case err == nil && p.Last+network.MaxLag >= known:
 			ready++
 		default: // includes a replica that is still loading its log, or whose node is stopping
@@ -262,7 +262,7 @@ func (c *Cluster) Repairing() bool {
 				continue
 			}
 			voters++
-			if view.LogSurvives(r) && c.tracker.IsAlive(&n) {
+			if view.LogSurvives(r) && c.net.Tracker.IsAlive(&n) {
 				votes[r.Node] = true
 			}
 		}
@@ -270,7 +270,7 @@ func (c *Cluster) Repairing() bool {
 			continue
 		}
 		for i := range view.Nodes {
-			if n := &view.Nodes[i]; n.Active() && !n.Emptying() && !votes[n.Name] && c.tracker.IsAlive(n) {
+			if n := &view.Nodes[i]; n.Active() && !n.Emptying() && !votes[n.Name] && c.net.Tracker.IsAlive(n) {
 				return true
 			}
 		}
@@ -293,7 +293,7 @@ func (c *Cluster) stopBlocker(view *directory.View, g directory.GroupID, node st
 			continue
 		case r.Node == node && view.LogSurvives(r):
 			here = true
-		case r.State == directory.Voter && view.LogSurvives(r) && c.tracker.IsAlive(&n):
+		case r.State == directory.Voter && view.LogSurvives(r) && c.net.Tracker.IsAlive(&n):
 			others++
 		}
 		voters++ // a leaving voter counts until it is dropped

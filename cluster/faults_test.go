@@ -173,7 +173,7 @@ func TestPoisonIsRejectedByAll(t *testing.T) {
 				p.ends = append(p.ends, len(p.items))
 			}
 			s := (*c.groups.Shards.Load())[0]
-			if err := c.router.SendToLeader(t.Context(), s.Group, &proposeRequest{c.writer, s, p}); err != nil {
+			if err := c.net.Router.SendToLeader(t.Context(), s.Group, &proposeRequest{c.writer, s, p}); err != nil {
 				t.Fatal(err)
 			}
 			for i, r := range p.results {

@@ -83,11 +83,11 @@ func TestAnIncarnationThatWasNeverHeardDidNotEndRecently(t *testing.T) {
 		if err = errors.Join(err, result.Err()); err != nil {
 			t.Fatal(err)
 		}
-		n1.tracker.Liveness(n1.Directory(), 0, n1.net.DeadAfterTicks) // as it plans
+		n1.net.Tracker.Liveness(n1.Directory(), 0, n1.net.DeadAfterTicks) // as it plans
 		if silent, heard := n1.SilentFor(gone.Name, gone.Incarnation); heard {
 			t.Errorf("heard, and silent for %v", silent)
 		}
-		n1.tracker.RecordJoin(gone.Name, gone.Incarnation)
+		n1.net.Tracker.RecordJoin(gone.Name, gone.Incarnation)
 		if silent, heard := n1.SilentFor(gone.Name, gone.Incarnation); !heard || silent > time.Minute {
 			t.Error("one that has just proven itself was not heard:", silent, heard)
 		}

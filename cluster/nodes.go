@@ -36,40 +36,42 @@ func (c *Cluster) Identify(ctx context.Context, addr string) (Peer, error) {
 
 // Alive reports whether this node has recently heard the registered incarnation of a node.
 // It sends nothing. [Cluster.Ping] asks the node now.
-func (c *Cluster) Alive(node string) bool { return c.tracker.Alive(node) }
+func (c *Cluster) Alive(node string) bool { return c.net.Tracker.Alive(node) }
 
 // SilentFor returns how long this node has not heard an incarnation of a node. It counts ticks, and
 // may overestimate by up to two seconds. It returns false if it has never heard that incarnation.
 func (c *Cluster) SilentFor(node, incarnation string) (time.Duration, bool) {
-	return c.tracker.SilentFor(node, incarnation)
+	return c.net.Tracker.SilentFor(node, incarnation)
 }
 
 // Ping reports whether the registered incarnation of a node answers as a member. It uses the
 // existing connection, so it works even if the node's address now leads to another node.
 func (c *Cluster) Ping(ctx context.Context, node string) bool {
-	return c.monitor.Ping(ctx, node)
+	return c.net.Monitor.Ping(ctx, node)
 }
 
 // ExpectedBack reports whether a node shut down cleanly a short while ago. That ends after
 // half the handover window at the latest: a warning must come while the node can still get
 // the keys without a custodian.
-func (c *Cluster) ExpectedBack(node string) bool { return c.monitor.ExpectedBack(node) }
+func (c *Cluster) ExpectedBack(node string) bool { return c.net.Monitor.ExpectedBack(node) }
 
 // States returns the State of every active node that answers, by node name.
-func (c *Cluster) States(ctx context.Context) map[string]State { return c.monitor.States(ctx) }
+func (c *Cluster) States(ctx context.Context) map[string]State { return c.net.Monitor.States(ctx) }
 
 // Readiness asks a node for the problem type with which it refuses requests, and for the free
 // bytes on its disk. If it does not say, they are "" and math.MaxUint64.
 func (c *Cluster) Readiness(ctx context.Context, node string) (refusal string, freeDisk uint64) {
-	return c.monitor.Readiness(ctx, node)
+	return c.net.Monitor.Readiness(ctx, node)
 }
 
 // Checkups polls every node and every voter. A node that does not answer is missing from the result.
-func (c *Cluster) Checkups(ctx context.Context) map[string]*Checkup { return c.monitor.Checkups(ctx) }
+func (c *Cluster) Checkups(ctx context.Context) map[string]*Checkup {
+	return c.net.Monitor.Checkups(ctx)
+}
 
 // Now returns the time by which grants, bearer tokens and approvals expire. That is this node's
 // clock, unless most nodes agree on another time. It usually costs one atomic load more than the clock.
-func (c *Cluster) Now() time.Time { return c.monitor.Now() }
+func (c *Cluster) Now() time.Time { return c.net.Monitor.Now() }
 
 // Trust replaces the certificate of this node and the roots it trusts, for
 // connections that begin from now on.
@@ -94,22 +96,22 @@ func (c *Cluster) AskKeyHolder(ctx context.Context, addr string, method wire.Met
 // AliveToAny reports whether this node, or according to gossip another one, has recently heard node.
 func (c *Cluster) AliveToAny(node string) bool {
 	info, _ := c.Directory().Node(node)
-	return c.tracker.IsAlive(&info) || c.net.AliveByGossip(&info)
+	return c.net.Tracker.IsAlive(&info) || c.net.AliveByGossip(&info)
 }
 
 // OwnState returns this node's State.
 func (c *Cluster) OwnState() State {
-	s, _ := c.monitor.State(context.Background(), c.local.Name)
+	s, _ := c.net.Monitor.State(context.Background(), c.local.Name)
 	return s
 }
 
 // Leaders returns the node that leads each group, as far as this node knows.
-func (c *Cluster) Leaders() map[directory.GroupID]string { return c.monitor.Leaders(c.Directory()) }
+func (c *Cluster) Leaders() map[directory.GroupID]string { return c.net.Monitor.Leaders(c.Directory()) }
 
 // LatestNow is Now, but without a majority it returns the latest clock that was heard.
 // An approval is checked against it: two nodes cannot tell whose clock is wrong.
 func (c *Cluster) LatestNow() time.Time {
-	_, latest := c.monitor.MajorityTime()
+	_, latest := c.net.Monitor.MajorityTime()
 	return latest
 }
 

@@ -52,7 +52,7 @@ func (c *Cluster) Changes(ctx context.Context, parts []ChangesPart, try int) {
 			p.Err = err
 			continue
 		}
-		node := c.router.GuessLeader(s.Group, "", try)
+		node := c.net.Router.GuessLeader(s.Group, "", try)
 		p.Err = fmt.Errorf("changes of shard %d: %w", p.Shard, cloakroom.ErrUnavailable)
 		if node != "" {
 			byNode[node] = append(byNode[node], p)

@@ -39,12 +39,12 @@ func newReadLeases(c *Cluster) *readLeases {
 		local:          c.local,
 		groups:         c.groups,
 		net:            c.net,
-		router:         c.router,
-		quorum:         c.monitor,
+		router:         c.net.Router,
+		quorum:         c.net.Monitor,
 		startedLocally: c.replicas.IsUsed,
 	}
 	rl.onGrant, rl.onLease = rl.recordLease, rl.acceptLease
-	rl.barrier = barrier{local: c.local, net: c.net, router: c.router, leases: rl}
+	rl.barrier = barrier{local: c.local, net: c.net, router: c.net.Router, leases: rl}
 	return rl
 }
 

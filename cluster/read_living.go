@@ -23,7 +23,7 @@ func (c *Cluster) ListLiving(ctx context.Context, id cloakroom.ShardID, after cl
 		if tokens, err := c.Living(id, after, wire.MaxLiving); err == nil || c.local.Alone() {
 			return tokens, err
 		}
-		if node := c.router.GuessLeader(s.Group, "", try); node != "" {
+		if node := c.net.Router.GuessLeader(s.Group, "", try); node != "" {
 			request := wire.LivingRequest{Group: uint32(s.ID), Generation: s.Generation.Load(), After: after}
 			var reply wire.LivingReply
 			attempt, cancel := context.WithTimeout(ctx, local.AttemptTimeout)

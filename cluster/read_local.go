@@ -82,8 +82,8 @@ func (c *Cluster) ReplicaNode(id cloakroom.ShardID, try int) string {
 	if err != nil || c.local.Alone() {
 		return ""
 	}
-	if c.router.Down(s.Group) {
-		return c.router.LiveHolder(s.Group, try)
+	if c.net.Router.Down(s.Group) {
+		return c.net.Router.LiveHolder(s.Group, try)
 	}
-	return c.router.ReadNode(s.Group, try, "")
+	return c.net.Router.ReadNode(s.Group, try, "")
 }

@@ -37,7 +37,7 @@ var (
 // PlanRecovery finds the remaining copies, and changes nothing. It fails if a node in order.Gone
 // answers, or if a node that is not in order.Gone does not.
 func (c *Cluster) PlanRecovery(ctx context.Context, order Recovery) (*Plan, error) {
-	return c.recoverer.Plan(ctx, order)
+	return c.bootstrap.Recoverer.Plan(ctx, order)
 }
 
 // ReadCopies finds a copy of every group on this machine, without a Cluster. It calls no other node and changes
@@ -48,43 +48,45 @@ func ReadCopies(ctx context.Context, cfg Config, order Recovery) (*Copies, error
 
 // LeasesLeft returns how much longer the nodes that a plan treats as gone may answer under a lease,
 // if they are only cut off.
-func (c *Cluster) LeasesLeft(p *Plan) (left time.Duration) { return c.recoverer.LeasesLeft(p) }
+func (c *Cluster) LeasesLeft(p *Plan) (left time.Duration) {
+	return c.bootstrap.Recoverer.LeasesLeft(p)
+}
 
 // Recover carries out a plan. It waits until the leases of the gone nodes have expired, plans again,
 // and fails if the result differs. It returns when each shard that has a copy is about to restart.
 func (c *Cluster) Recover(ctx context.Context, said *Plan) error {
-	return c.recoverer.Recover(ctx, said)
+	return c.bootstrap.Recoverer.Recover(ctx, said)
 }
 
 // Losses lists the shards that wait for an operator, as far as this node can tell without
 // asking others.
-func (c *Cluster) Losses() (losses []Loss) { return c.recoverer.Losses() }
+func (c *Cluster) Losses() (losses []Loss) { return c.bootstrap.Recoverer.Losses() }
 
 // AcceptLoss lets shards report their lost subjects as missing. A shard without any copy restarts
 // empty. If shards is empty, it covers every shard with a loss. Unless forGood is set, it only
 // returns the losses that it would accept.
 func (c *Cluster) AcceptLoss(ctx context.Context, shards []cloakroom.ShardID, forGood bool) ([]Loss, error) {
-	return c.recoverer.AcceptLoss(ctx, shards, forGood)
+	return c.bootstrap.Recoverer.AcceptLoss(ctx, shards, forGood)
 }
 
 // Refounded counts the shards that this node, as the directory's leader, has restarted empty because
 // all their copies were lost.
-func (c *Cluster) Refounded() uint64 { return c.recoverer.Refounded() }
+func (c *Cluster) Refounded() uint64 { return c.bootstrap.Recoverer.Refounded() }
 
 // OldFolders returns the old copies that keep this node from serving, or nil.
-func (c *Cluster) OldFolders() *OldFolders { return c.comparer.OldFolders() }
+func (c *Cluster) OldFolders() *OldFolders { return c.bootstrap.Comparer.OldFolders() }
 
 // NoteOldFolder notes that a sealed node was refused the keys for its boot number. It cannot
 // compare, and only [Cluster.OldFolders] reports it.
-func (c *Cluster) NoteOldFolder(who Peer) { c.comparer.NoteOldFolder(who) }
+func (c *Cluster) NoteOldFolder(who Peer) { c.bootstrap.Comparer.NoteOldFolder(who) }
 
 // LacksDirectory reports whether this node has started without a log of the directory, and has
 // not got one since.
-func (c *Cluster) LacksDirectory() bool { return c.joiner.LacksDirectory() }
+func (c *Cluster) LacksDirectory() bool { return c.bootstrap.Joiner.LacksDirectory() }
 
 // Removed reports whether this node was removed from the cluster, as far as it
 // knows.
-func (c *Cluster) Removed() bool { return c.joiner.Removed() }
+func (c *Cluster) Removed() bool { return c.bootstrap.Joiner.Removed() }
 
 // Superseded reports whether this node has met a node from a newer recovery.
 func (c *Cluster) Superseded() bool { return c.local.Superseded() }

@@ -34,7 +34,7 @@ func TestAShardBeginsAnewWhenARemovedNodeCanServeItNoMore(t *testing.T) {
 		served := func() bool {
 			leader := h.node(h.directoryLeader())
 			m, term := leader.groups.Dir.Lead()
-			return m == nil || leader.recoverer.MayServe(m, term, &view, g)
+			return m == nil || leader.bootstrap.Recoverer.MayServe(m, term, &view, g)
 		}
 		if len(view.Shards[0].Replicas) != 1 || !served() {
 			t.Error("it begins anew beside a node that may still serve it")

@@ -11,7 +11,7 @@ import (
 type Epochs = replicas.Epochs
 
 // Epochs returns this node's part in a rotation of the data key. Use it only after [Cluster.Start].
-func (c *Cluster) Epochs() *Epochs { return c.epochs }
+func (c *Cluster) Epochs() *Epochs { return c.replicas.Epochs }
 
 // AskRotation asks a member how far it is in a rotation. Its [Gate] answers.
 func (c *Cluster) AskRotation(ctx context.Context, node string) ([]byte, error) {

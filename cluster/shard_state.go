@@ -167,5 +167,5 @@ func (c *Cluster) Generation(id cloakroom.ShardID) uint32 {
 // far as this node knows. Waiting for such a shard is of no use.
 func (c *Cluster) ShardDown(id cloakroom.ShardID) bool {
 	s, err := c.groups.Shard(id)
-	return err == nil && c.router.Down(s.Group)
+	return err == nil && c.net.Router.Down(s.Group)
 }

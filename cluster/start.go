@@ -12,10 +12,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/bootstrap"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/replicas"
 	"cloakroom/cluster/replica"
 )
 
@@ -39,19 +37,19 @@ func (c *Cluster) Enter(ctx context.Context) error {
 
 // enterDirectory starts the directory replica, registers this node, and starts the background loops.
 func (c *Cluster) enterDirectory(ctx context.Context) error {
-	m, kept, err := c.joiner.StartDirectory()
+	m, kept, err := c.bootstrap.Joiner.StartDirectory()
 	if err != nil {
 		return err
 	}
 	c.running.Go(c.dirClient.RecordErasuresLoop) // stopped by shutdown
 	if c.local.Config.Disk != nil {
-		c.comparer.MarkLoaded()
-		c.running.Go(func() { c.comparer.Run(c.joiner.PeerAddrs) }) // stopped by shutdown
+		c.bootstrap.Comparer.MarkLoaded()
+		c.running.Go(func() { c.bootstrap.Comparer.Run(c.bootstrap.Joiner.PeerAddrs) }) // stopped by shutdown
 	}
 	if d := c.local.Config.Disk; d != nil && d.Restore != nil {
-		err = c.recoverer.Restore(d.Restore)
+		err = c.bootstrap.Recoverer.Restore(d.Restore)
 	} else {
-		err = c.unlessRecovered(ctx, func(ctx context.Context) error { return c.joiner.FoundOrJoin(ctx, m, kept) })
+		err = c.unlessRecovered(ctx, func(ctx context.Context) error { return c.bootstrap.Joiner.FoundOrJoin(ctx, m, kept) })
 	}
 	if err == nil {
 		err = c.dirClient.PrepareLevel(c.Directory().Settings.Level)
@@ -67,9 +65,9 @@ func (c *Cluster) enterDirectory(ctx context.Context) error {
 	c.running.Go(c.tickLoop)                                // stopped by shutdown
 	c.running.Go(c.viewLeases.renewViewLoop)                // stopped by shutdown
 	if c.local.Config.Disk != nil {
-		c.running.Go(func() { bootstrap.ReportPosition(c.local, c.groups, c.net, c.dirClient, c.replicas) }) // stopped by shutdown
-		c.running.Go(func() { replicas.RunCleanup(c.local, c.groups, c.monitor, c.replicas, c.Propose) })    // stopped by shutdown
-		c.running.Go(c.recoverer.AnnounceRecoveryLoop)                                                       // stopped by shutdown
+		c.running.Go(c.bootstrap.DiskReporter.Run)               // stopped by shutdown
+		c.running.Go(c.replicas.RunCleanup)                      // stopped by shutdown
+		c.running.Go(c.bootstrap.Recoverer.AnnounceRecoveryLoop) // stopped by shutdown
 	}
 	if c.local.Config.Network.Gossip {
 		c.running.Go(c.net.RunGossip) // stopped by shutdown
@@ -90,7 +88,7 @@ func (c *Cluster) unlessRecovered(ctx context.Context, enter func(context.Contex
 	select {
 	case err := <-entered:
 		return err
-	case instead = <-c.recoverer.DirectoryTasks():
+	case instead = <-c.bootstrap.Recoverer.DirectoryTasks():
 	case <-c.local.SupersededCtx.Done():
 	}
 	cancel()
@@ -206,7 +204,7 @@ func (c *Cluster) tickLoop() {
 	listen := func() {
 		if !c.local.Alone() && busy.CompareAndSwap(false, true) {
 			listening.Go(func() { // ends with c.local.Ctx
-				c.monitor.PollPeers(c.local.Ctx)
+				c.net.Monitor.PollPeers(c.local.Ctx)
 				busy.Store(false)
 			})
 		}
@@ -217,8 +215,8 @@ func (c *Cluster) tickLoop() {
 		case now := <-c.local.Config.Clock.After(local.TickInterval):
 			c.local.Tick()
 			c.writer.advanceTime(now)
-			c.monitor.CheckClock()
-			c.transfers.Expire()
+			c.net.Monitor.CheckClock()
+			c.replicas.Transfers.Expire()
 		case <-c.local.Ctx.Done():
 			return
 		}
@@ -235,7 +233,7 @@ const shardProbeTimeout = 4 * time.Second
 // waitsForOperator reports whether a shard on disk has lost too many logs to elect a leader.
 // A shard in memory may still restart empty by itself.
 func (c *Cluster) waitsForOperator(view *directory.View, s *groups.Shard) bool {
-	return view.StoresOnDisk(s.ID) && c.recoverer.CannotElect(view, &view.Shards[s.ShardID])
+	return view.StoresOnDisk(s.ID) && c.bootstrap.Recoverer.CannotElect(view, &view.Shards[s.ShardID])
 }
 
 // awaitShards returns when every shard either has a leader that answers, or has lost too many
@@ -251,7 +249,7 @@ func (c *Cluster) awaitShards(ctx context.Context, shards []*groups.Shard) error
 		}
 		view := c.Directory()
 		if slices.ContainsFunc(silent, func(s *groups.Shard) bool {
-			status, _ := c.monitor.GroupStatus(s.Group, nil)
+			status, _ := c.net.Monitor.GroupStatus(s.Group, nil)
 			return !c.waitsForOperator(view, s) && (status.Majority || c.local.Uptime()-begun < shardStartTimeout)
 		}) {
 			continue
@@ -270,7 +268,7 @@ func (c *Cluster) liveVoterNodes(g directory.GroupID) (nodes []string) {
 	group, _ := view.Group(g)
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
-		if n, _ := view.Node(r.Node); r.State == directory.Voter && view.LogSurvives(r) && c.tracker.IsAlive(&n) {
+		if n, _ := view.Node(r.Node); r.State == directory.Voter && view.LogSurvives(r) && c.net.Tracker.IsAlive(&n) {
 			nodes = append(nodes, r.Node)
 		}
 	}

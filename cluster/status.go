@@ -68,7 +68,7 @@ func (c *Cluster) Status() Status {
 		s.Erasures = m.DirState.ErasureCount()
 		s.DiskFull = m.Replica.Full()
 	}
-	s.Directory, ready = c.monitor.GroupStatus(c.groups.Dir, led)
+	s.Directory, ready = c.net.Monitor.GroupStatus(c.groups.Dir, led)
 	shards := c.groups.Ready.Load()
 	if shards == nil {
 		return s
@@ -76,7 +76,7 @@ func (c *Cluster) Status() Status {
 	s.Ready = ready
 	for _, shard := range *shards {
 		status := ShardStatus{QueueBytes: c.writer.queued(shard), Lease: c.readLeases.leaseStatus(shard)}
-		status.GroupStatus, ready = c.monitor.GroupStatus(shard.Group, led)
+		status.GroupStatus, ready = c.net.Monitor.GroupStatus(shard.Group, led)
 		status.Subjects, status.Erased, status.Records = c.groups.Count(shard)
 		s.Ready = s.Ready && ready
 		s.Shards = append(s.Shards, status)
@@ -91,7 +91,7 @@ func (c *Cluster) CanServe() bool {
 		if _, led := s.Leader(); led || c.readLeases.leaseStatus(s).Valid > 0 {
 			return true
 		}
-		status, _ := c.monitor.GroupStatus(s.Group, nil)
+		status, _ := c.net.Monitor.GroupStatus(s.Group, nil)
 		return status.Majority
 	})
 }
@@ -143,7 +143,7 @@ func (c *Cluster) Clocks() (all []ClockStatus) {
 	if c.local.Alone() {
 		return nil
 	}
-	for _, r := range c.monitor.Clocks() {
+	for _, r := range c.net.Monitor.Clocks() {
 		all = append(all, ClockStatus{Node: r.Node, Ahead: r.Offset, Before: r.Age})
 	}
 	return all
@@ -181,7 +181,7 @@ func (c *Cluster) lagReason(ctx context.Context, view *directory.View, g directo
 		voters++
 		if n, _ := view.Node(r.Node); view.LogSurvives(r) {
 			living++
-			if c.tracker.IsAlive(&n) {
+			if c.net.Tracker.IsAlive(&n) {
 				heard = append(heard, r)
 			}
 		}
@@ -203,11 +203,11 @@ func (c *Cluster) lagReason(ctx context.Context, view *directory.View, g directo
 	}
 	commit, answers := uint64(0), 0
 	for _, r := range heard {
-		if p, err := c.router.ProgressOf(ctx, g, r); err == nil {
+		if p, err := c.net.Router.ProgressOf(ctx, g, r); err == nil {
 			commit, answers = max(commit, p.Commit), answers+1
 		}
 	}
-	if p, err := c.router.ProgressOf(ctx, g, own); err != nil || answers <= voters/2 || p.Last+network.MaxLag < commit {
+	if p, err := c.net.Router.ProgressOf(ctx, g, own); err != nil || answers <= voters/2 || p.Last+network.MaxLag < commit {
 		return "the replica here is behind"
 	}
 	return ""

@@ -31,8 +31,8 @@ type viewLeases struct {
 }
 
 func newViewLeases(c *Cluster) *viewLeases {
-	vl := &viewLeases{local: c.local, groups: c.groups, net: c.net, router: c.router, quorum: c.monitor}
-	vl.barrier = barrier{local: c.local, net: c.net, router: c.router, leases: vl}
+	vl := &viewLeases{local: c.local, groups: c.groups, net: c.net, router: c.net.Router, quorum: c.net.Monitor}
+	vl.barrier = barrier{local: c.local, net: c.net, router: c.net.Router, leases: vl}
 	return vl
 }
 

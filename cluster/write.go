@@ -42,10 +42,10 @@ func newWriter(c *Cluster) *writer {
 	return &writer{
 		local:     c.local,
 		groups:    c.groups,
-		tracker:   c.tracker,
+		tracker:   c.net.Tracker,
 		net:       c.net,
-		router:    c.router,
-		monitor:   c.monitor,
+		router:    c.net.Router,
+		monitor:   c.net.Monitor,
 		proposals: new(sync.Pool),
 	}
 }
@@ -69,8 +69,8 @@ func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID, commands
 	}
 	p := c.writer.newProposal(commands)
 	defer c.writer.putProposal(p)
-	if err := c.router.SendToLeader(ctx, s.Group, &proposeRequest{c.writer, s, p}); err != nil {
-		c.tracker.NoteRefusal(err)
+	if err := c.net.Router.SendToLeader(ctx, s.Group, &proposeRequest{c.writer, s, p}); err != nil {
+		c.net.Tracker.NoteRefusal(err)
 		return nil, cloakroom.Index{}, fmt.Errorf("propose to shard %d: %w", shard, err)
 	}
 	return p.results, s.Index(p.index), nil

@@ -61,10 +61,10 @@ func (w *writer) effect(s *groups.Shard, p *proposal) (stores, grows bool) {
 
 // MemoryRefusal returns the error with which this node has refused a write for lack of memory
 // in the last ten seconds, or nil.
-func (c *Cluster) MemoryRefusal() error { return c.tracker.MemoryRefusal() }
+func (c *Cluster) MemoryRefusal() error { return c.net.Tracker.MemoryRefusal() }
 
 // HasFreeMemory reports whether that much more record memory can be used without touching the reserve.
 func (c *Cluster) HasFreeMemory(bytes int) bool {
 	free, limit := c.local.Config.RecordMemory()
-	return limit == 0 || free-c.writer.claimed.Load()-int64(bytes) >= c.tracker.Reserve(limit)
+	return limit == 0 || free-c.writer.claimed.Load()-int64(bytes) >= c.net.Tracker.Reserve(limit)
 }

@@ -37,12 +37,6 @@ type Joiner struct {
 	removed        atomic.Bool            // another node said that this one was removed
 }
 
-// NewJoiner returns a joiner.
-func NewJoiner(lo *local.Node, gs *groups.Table, net *network.Network, cp *Comparer, dc *dirclient.Client,
-	rs *replicas.Manager, ad *Admitter) *Joiner {
-	return &Joiner{local: lo, groups: gs, net: net, comparer: cp, dirClient: dc, replicas: rs, admitter: ad}
-}
-
 // join asks the other nodes to register this one, and returns when its own view lists it.
 func (j *Joiner) join(ctx context.Context, self replica.Identity) error {
 	for {

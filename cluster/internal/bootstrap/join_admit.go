@@ -20,19 +20,12 @@ import (
 type Admitter struct {
 	local     *local.Node
 	groups    *groups.Table
-	tracker   *network.Tracker
 	comparer  *Comparer
 	net       *network.Network
 	dirClient *dirclient.Client
 	stale     func() bool
 
 	lostVoters lostVoters
-}
-
-// NewAdmitter returns an admitter. stale reports whether the lease of this node's view has expired.
-func NewAdmitter(lo *local.Node, gs *groups.Table, tr *network.Tracker, net *network.Network, cp *Comparer,
-	dc *dirclient.Client, stale func() bool) *Admitter {
-	return &Admitter{local: lo, groups: gs, tracker: tr, net: net, comparer: cp, dirClient: dc, stale: stale}
 }
 
 // ServeJoin answers a join request.
@@ -87,7 +80,7 @@ func (ad *Admitter) register(ctx context.Context, req *wire.JoinRequest, key dir
 	if err := ad.dirClient.RetryOnConflict(ctx, func() (*directory.Command, error) { return ad.nextNodeCommand(ctx, req, key) }); err != nil {
 		return fmt.Errorf("register node: %w", err)
 	}
-	ad.tracker.RecordJoin(req.Node, req.Incarnation)
+	ad.net.Tracker.RecordJoin(req.Node, req.Incarnation)
 	if err := ad.checkReplicaNotDropped(ctx, req); err != nil {
 		return fmt.Errorf("register directory replica: %w", err)
 	}

@@ -21,10 +21,7 @@ import (
 type Recoverer struct {
 	local            *local.Node
 	groups           *groups.Table
-	tracker          *network.Tracker
 	net              *network.Network
-	router           *network.Router
-	monitor          *network.Monitor
 	dirClient        *dirclient.Client
 	replicas         *replicas.Manager
 	directoryAnswers func() bool
@@ -37,24 +34,6 @@ type Recoverer struct {
 	// stuck then.
 	stuckCheckedAt int64
 	stuckAt        [cloakroom.MaxShards]uint64
-}
-
-// NewRecoverer returns a recoverer. directoryAnswers reports whether the directory has a working majority.
-func NewRecoverer(lo *local.Node, gs *groups.Table, tr *network.Tracker, net *network.Network, rt *network.Router,
-	mo *network.Monitor, dc *dirclient.Client, rs *replicas.Manager, directoryAnswers func() bool) *Recoverer {
-	return &Recoverer{
-		local:            lo,
-		groups:           gs,
-		tracker:          tr,
-		net:              net,
-		router:           rt,
-		monitor:          mo,
-		dirClient:        dc,
-		replicas:         rs,
-		directoryAnswers: directoryAnswers,
-		opened:           lo.Uptime(),
-		directoryTasks:   make(chan func() error),
-	}
 }
 
 // DirectoryTasks delivers the steps of a recovery that replace the local directory replica. The

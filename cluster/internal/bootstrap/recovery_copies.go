@@ -32,7 +32,7 @@ func ReadCopies(ctx context.Context, cfg local.Config, order Order) (*Copies, er
 	}
 	defer lo.Cancel()
 	rc := &Recoverer{local: lo, groups: groups.New(lo)}
-	rc.replicas = replicas.New(lo, rc.groups, nil)
+	rc.replicas = replicas.New(replicas.Config{Local: lo, Groups: rc.groups})
 	p, restore := &Plan{order: order}, cfg.Disk.Restore
 	if restore != nil {
 		p.order = Order{File: restore.Files[0]}

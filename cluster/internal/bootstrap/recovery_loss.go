@@ -47,7 +47,7 @@ func (rc *Recoverer) CannotElect(view *directory.View, s *directory.ShardInfo) b
 	living = slices.DeleteFunc(living, func(r directory.ReplicaInfo) bool {
 		return r.State == directory.Leaving || r.Node == rc.local.Name && g.LogLost.Load()
 	})
-	return len(living) <= all/2 && rc.monitor.Leaders(view)[g.ID] == ""
+	return len(living) <= all/2 && rc.net.Monitor.Leaders(view)[g.ID] == ""
 }
 
 // AcceptLoss accepts the losses of shards, or of all shards. Unless forGood is set, it only checks.

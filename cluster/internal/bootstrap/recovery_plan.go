@@ -180,7 +180,7 @@ func (rc *Recoverer) isReachable(ctx context.Context, n *directory.NodeInfo) boo
 			return true
 		}
 	}
-	return rc.monitor.Ping(ctx, n.Name)
+	return rc.net.Monitor.Ping(ctx, n.Name)
 }
 
 // same reports whether p still matches said, the plan that was shown to the operator.

@@ -95,10 +95,10 @@ func (rc *Recoverer) mayVote(ctx context.Context, view *directory.View, g direct
 		}
 		req := wire.ProgressRequest{Group: uint32(g), Replica: r.ID}
 		if r.Node == rc.local.Name {
-			return rc.router.LocalProgress(&req).Voter
+			return rc.net.Router.LocalProgress(&req).Voter
 		}
 		node, _ := view.Node(r.Node)
-		if !rc.tracker.IsAlive(&node) {
+		if !rc.net.Tracker.IsAlive(&node) {
 			return true // do not wait for a silent node
 		}
 		var reply wire.ProgressReply
@@ -120,7 +120,7 @@ func (rc *Recoverer) leastLoaded(view *directory.View) (best *directory.NodeInfo
 	}
 	for i := range view.Nodes {
 		n := &view.Nodes[i]
-		if n.Active() && !n.Emptying() && rc.tracker.IsAlive(n) && (best == nil || load[n.Name] < load[best.Name]) {
+		if n.Active() && !n.Emptying() && rc.net.Tracker.IsAlive(n) && (best == nil || load[n.Name] < load[best.Name]) {
 			best = n
 		}
 	}

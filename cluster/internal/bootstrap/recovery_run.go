@@ -25,7 +25,7 @@ func (rc *Recoverer) LeasesLeft(p *Plan) (left time.Duration) {
 			continue
 		}
 		silent := rc.local.Uptime() - rc.opened
-		if since, heard := rc.tracker.SilentFor(n.Name, n.LastIncarnation()); heard {
+		if since, heard := rc.net.Tracker.SilentFor(n.Name, n.LastIncarnation()); heard {
 			silent = since - 2*local.TickInterval
 		}
 		left = max(left, length-silent)

@@ -25,10 +25,9 @@ import (
 // Comparer detects old copies of node folders, even copies that agree with each other. It checks
 // each node's directory against the other node's folder history. RECOVERY.md has the rules.
 type Comparer struct {
-	local   *local.Node
-	groups  *groups.Table
-	tracker *network.Tracker
-	net     *network.Network
+	local  *local.Node
+	groups *groups.Table
+	net    *network.Network
 
 	loaded     atomic.Bool     // see MarkLoaded
 	compareNow notify.Notifier // requests a round
@@ -41,12 +40,6 @@ type Comparer struct {
 	mu      sync.Mutex
 	callers map[string]string  // :: node → an address to call in the next round
 	sealed  map[string]verdict // nodes that were refused the keys since the last round
-}
-
-// NewComparer returns a comparer. It compares once Run is called.
-func NewComparer(lo *local.Node, gs *groups.Table, tr *network.Tracker, net *network.Network) *Comparer {
-	return &Comparer{local: lo, groups: gs, tracker: tr, net: net,
-		callers: make(map[string]string), sealed: make(map[string]verdict)}
 }
 
 // verdict is the result of the last comparison with a node.
@@ -149,7 +142,7 @@ func (cp *Comparer) targets(addrs []string) []string {
 	if cp.serving() {
 		nodes := cp.local.Directory().Nodes
 		addrs = slices.DeleteFunc(addrs, func(addr string) bool {
-			return !slices.ContainsFunc(nodes, func(n directory.NodeInfo) bool { return n.Active() && n.Address == addr && !cp.tracker.IsAlive(&n) })
+			return !slices.ContainsFunc(nodes, func(n directory.NodeInfo) bool { return n.Active() && n.Address == addr && !cp.net.Tracker.IsAlive(&n) })
 		})
 	}
 	cp.mu.Lock()

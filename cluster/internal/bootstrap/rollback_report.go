@@ -29,8 +29,8 @@ const (
 	bootStride = 10_000
 )
 
-// diskReporter reports the state of this node's disk to the directory.
-type diskReporter struct {
+// DiskReporter reports the state of this node's disk to the directory.
+type DiskReporter struct {
 	local     *local.Node
 	groups    *groups.Table
 	net       *network.Network
@@ -42,10 +42,9 @@ type diskReporter struct {
 	wrote           bool   // a shard has stored a write since then
 }
 
-// ReportPosition reports the state of this node's disk to the directory once a second, until the
+// Run reports the state of this node's disk to the directory once a second, until the
 // cluster closes.
-func ReportPosition(lo *local.Node, gs *groups.Table, net *network.Network, dc *dirclient.Client, rs *replicas.Manager) {
-	r := diskReporter{local: lo, groups: gs, net: net, dirClient: dc, replicas: rs}
+func (r *DiskReporter) Run() {
 	for failures := 0; r.local.AwaitTick(); {
 		if r.local.Directory().Settings.Level == 0 {
 			continue // the first release knows neither command
@@ -60,7 +59,7 @@ func ReportPosition(lo *local.Node, gs *groups.Table, net *network.Network, dc *
 }
 
 // reportPositions reports the replicas whose position has changed, and those whose files are gone.
-func (r *diskReporter) reportPositions(ctx context.Context) error {
+func (r *DiskReporter) reportPositions(ctx context.Context) error {
 	dir, shards := r.groups.Dir.Member(), r.groups.Shards.Load()
 	if dir == nil || shards == nil {
 		return nil
@@ -92,7 +91,7 @@ func (r *diskReporter) reportPositions(ctx context.Context) error {
 }
 
 // removedReplicas returns this node's replicas that have left their group and whose folders are gone.
-func (r *diskReporter) removedReplicas(dirState *directory.Machine) (ids []string) {
+func (r *DiskReporter) removedReplicas(dirState *directory.Machine) (ids []string) {
 	for id, h := range dirState.Holdings() {
 		if _, _, listed := dirState.Load().Replica(id); listed || h.Node != r.local.Name || h.Orphan {
 			continue
@@ -106,7 +105,7 @@ func (r *diskReporter) removedReplicas(dirState *directory.Machine) (ids []strin
 
 // raiseBootIfDue raises the boot number after each decision or election of the directory, after
 // writes to shards on disk, and otherwise every bootRaiseInterval.
-func (r *diskReporter) raiseBootIfDue(ctx context.Context) error {
+func (r *DiskReporter) raiseBootIfDue(ctx context.Context) error {
 	m := r.groups.Dir.Member()
 	if m == nil || len(r.local.Directory().Nodes) == 1 {
 		return nil // a single node's directory would be restored together with its disk
@@ -130,7 +129,7 @@ func (r *diskReporter) raiseBootIfDue(ctx context.Context) error {
 
 // raiseBoot raises this node's boot number, first in its folder and then in the directory.
 // The logs keep recording the number with which the node started.
-func (r *diskReporter) raiseBoot(ctx context.Context, m *groups.Member) error {
+func (r *DiskReporter) raiseBoot(ctx context.Context, m *groups.Member) error {
 	info, _ := r.local.Directory().Node(r.local.Name)
 	boot := max(info.Boot, r.local.Boot()) + bootStride
 	if err := r.local.Config.Disk.Count(boot); err != nil {

@@ -19,22 +19,25 @@ import (
 
 // Client submits changes to the directory, whichever node leads it.
 type Client struct {
-	local   *local.Node
-	groups  *groups.Table
-	tracker *network.Tracker
-	net     *network.Network
-	router  *network.Router
-	monitor *network.Monitor
+	local  *local.Node
+	groups *groups.Table
+	net    *network.Network
 
 	proposer *proposer       // applies changes while this node leads the directory
 	erasures *erasureBatcher // erasures that wait to be recorded in the ledger
 }
 
+// Config configures a [Client].
+type Config struct {
+	Local  *local.Node
+	Groups *groups.Table
+	Net    *network.Network
+}
+
 // New returns a client, and starts its proposer. The caller must call Close.
-func New(lo *local.Node, gs *groups.Table, tr *network.Tracker, net *network.Network, rt *network.Router,
-	mo *network.Monitor) *Client {
-	dc := &Client{local: lo, groups: gs, tracker: tr, net: net, router: rt, monitor: mo, erasures: newErasureBatcher()}
-	dc.proposer = newProposer(gs.Dir, dc.stampAndEncrypt)
+func New(cfg Config) *Client {
+	dc := &Client{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, erasures: newErasureBatcher()}
+	dc.proposer = newProposer(cfg.Groups.Dir, dc.stampAndEncrypt)
 	return dc
 }
 
@@ -80,7 +83,7 @@ func (dc *Client) Change(ctx context.Context, cmd *directory.Command) (directory
 // ChangeEncoded is Change for a command that is already encoded.
 func (dc *Client) ChangeEncoded(ctx context.Context, data []byte) (directory.Result, error) {
 	e := &changeRequest{dirClient: dc, data: data}
-	err := dc.router.SendToLeader(ctx, dc.groups.Dir, e)
+	err := dc.net.Router.SendToLeader(ctx, dc.groups.Dir, e)
 	return e.result, err
 }
 
@@ -111,7 +114,7 @@ func (e *changeRequest) RunRemote(ctx context.Context, node string) (string, err
 		}
 	}
 	if reply.Code != wire.OK {
-		return e.dirClient.router.NodeOf(reply.Hint), local.RedirectIfUnapplied(reply.Code.Err())
+		return e.dirClient.net.Router.NodeOf(reply.Hint), local.RedirectIfUnapplied(reply.Code.Err())
 	}
 	var err error
 	if e.result, err = directory.DecodeResult(reply.Result); err != nil {
@@ -175,7 +178,7 @@ func (dc *Client) RetryOnConflict(ctx context.Context, next func() (*directory.C
 func (dc *Client) checkLeaderDisk(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
 	defer cancel()
-	if s, ok := dc.monitor.State(ctx, node); ok && s.FreeDisk < wal.DefaultFloor {
+	if s, ok := dc.net.Monitor.State(ctx, node); ok && s.FreeDisk < wal.DefaultFloor {
 		return diskFullError(node, s.FreeDisk)
 	}
 	return nil

@@ -78,7 +78,7 @@ func (dc *Client) recordBatch(p *erasureBatch) error {
 		switch {
 		case err == nil && result.Code == directory.Exhausted:
 			err = fmt.Errorf("the ledger is full: %w", cloakroom.ErrMemoryFull)
-			dc.tracker.NoteRefusal(err)
+			dc.net.Tracker.NoteRefusal(err)
 			return err
 		case err == nil:
 			return result.Err()

@@ -21,7 +21,7 @@ func (n *Network) newGossip(conf *peer.Config) error {
 		Members: n.gossipMembers,
 		Now:     n.local.Config.Clock.Now,
 		Logger:  n.local.Logger,
-		Heard:   n.tracker.RecordGossip,
+		Heard:   n.Tracker.RecordGossip,
 		Dial: func(ctx context.Context, node string) (net.Conn, error) {
 			return n.DialGossip(ctx, node) // the port is opened after this
 		},

@@ -29,14 +29,6 @@ type Monitor struct {
 	outvoted atomic.Bool // most nodes agree on another time than this one
 }
 
-// NewMonitor returns a monitor. The caller must call Close.
-func NewMonitor(lo *local.Node, gs *groups.Table, tr *Tracker, net *Network, rt *Router) (mo *Monitor, err error) {
-	mo = &Monitor{local: lo, groups: gs, tracker: tr, net: net, router: rt}
-	mo.report = NewQuestion(net, "report", mo.ownReport)
-	mo.rounds, err = confirm.New(confirm.Config{Ask: mo.askToConfirm, Led: mo.leadInfo, Here: mo.answerQuestion, Now: lo.Config.Clock.Now})
-	return mo, err
-}
-
 // Close ends the confirm rounds, and waits for them.
 func (mo *Monitor) Close() { mo.rounds.Close() }
 

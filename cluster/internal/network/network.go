@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"cloakroom"
+	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/gossip"
 	"cloakroom/cluster/internal/groups"
@@ -21,9 +22,12 @@ import (
 
 // Network is the cluster port. It knows where each node is and who may connect.
 type Network struct {
+	Tracker *Tracker
+	Router  *Router
+	Monitor *Monitor
+
 	local         *local.Node
-	*peer.Port    // nil if the node is alone
-	tracker       *Tracker
+	*peer.Port                          // nil if the node is alone
 	checkCompared func(peer.Peer) error // see Open
 
 	gossip    *gossip.Gossip // nil if gossip is off
@@ -32,11 +36,23 @@ type Network struct {
 	questions map[string]func(context.Context, json.RawMessage) (any, error) // by name; see NewQuestion
 }
 
-// New returns a network whose port is not open yet.
-func New(lo *local.Node, tr *Tracker) *Network {
-	n := &Network{local: lo, tracker: tr, questions: map[string]func(context.Context, json.RawMessage) (any, error){}}
+// Config configures a [Network].
+type Config struct {
+	Local  *local.Node
+	Groups *groups.Table
+}
+
+// New returns a network whose port is not open yet. The caller must close its Monitor.
+func New(cfg Config) (n *Network, err error) {
+	n = &Network{local: cfg.Local, questions: map[string]func(context.Context, json.RawMessage) (any, error){}}
 	n.voterList.Store(&voterList{})
-	return n
+	n.Tracker = &Tracker{local: cfg.Local, groups: cfg.Groups, nodes: make(map[string]*peerState)}
+	n.Router = &Router{local: cfg.Local, groups: cfg.Groups, tracker: n.Tracker, net: n}
+	monitor := &Monitor{local: cfg.Local, groups: cfg.Groups, tracker: n.Tracker, net: n, router: n.Router}
+	monitor.report = NewQuestion(n, "report", monitor.ownReport)
+	monitor.rounds, err = confirm.New(confirm.Config{Ask: monitor.askToConfirm, Led: monitor.leadInfo, Here: monitor.answerQuestion, Now: cfg.Local.Config.Clock.Now})
+	n.Monitor = monitor
+	return n, err
 }
 
 // Open opens the port, which passes RPCs to handle. checkCompared returns an error for an
@@ -215,7 +231,7 @@ func (n *Network) MovedAddr(node string) string {
 	if n.local.Alone() || n.local.Config.Network.Moved == nil {
 		return ""
 	}
-	if info, _ := n.local.LatestView().Node(node); n.tracker.IsAlive(&info) {
+	if info, _ := n.local.LatestView().Node(node); n.Tracker.IsAlive(&info) {
 		return ""
 	}
 	return n.local.Config.Network.Moved(node)
@@ -283,7 +299,7 @@ func (n *Network) admitReturning(from peer.Peer, id string) error {
 	switch {
 	case !ok || !info.Joined() || !known || g != directory.DirectoryGroup || r.Node != from.Node || !r.Durable:
 		return errUnknownNode
-	case n.tracker.IsAlive(&info):
+	case n.Tracker.IsAlive(&info):
 		return errUnknownNode // the previous incarnation still answers
 	}
 	return n.checkBoot(&info, from)

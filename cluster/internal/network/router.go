@@ -20,11 +20,6 @@ type Router struct {
 	sources atomic.Pointer[sources] // nil until the first poll of the other nodes
 }
 
-// NewRouter returns a router.
-func NewRouter(lo *local.Node, gs *groups.Table, tr *Tracker, net *Network) *Router {
-	return &Router{local: lo, groups: gs, tracker: tr, net: net}
-}
-
 // LeaderRequest is a request that only a group's leader can answer.
 type LeaderRequest interface {
 	// RunLocal runs the request on the local replica, which leads.

@@ -26,11 +26,6 @@ type Tracker struct {
 	nodes map[string]*peerState
 }
 
-// NewTracker returns a tracker that has heard no node.
-func NewTracker(lo *local.Node, gs *groups.Table) *Tracker {
-	return &Tracker{local: lo, groups: gs, nodes: make(map[string]*peerState)}
-}
-
 // peerState is the tracker's record of one node.
 type peerState struct {
 	incarnation  string   // the node's incarnation that this record describes

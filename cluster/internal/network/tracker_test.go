@@ -18,7 +18,7 @@ func TestAnswersInTheGossipAreHeard(t *testing.T) {
 		t.Fatal(err)
 	}
 	lo.Publish(&directory.View{Epoch: 1, Nodes: []directory.NodeInfo{{Name: "n2", Incarnation: "b", State: directory.Member}}})
-	tr := NewTracker(lo, groups.New(lo))
+	tr := &Tracker{local: lo, groups: groups.New(lo), nodes: map[string]*peerState{}}
 	tr.RecordGossip(gossip.Member{Node: "n2", Incarnation: "a"})
 	tr.RecordGossip(gossip.Member{Node: "nobody", Incarnation: "b"})
 	if tr.Alive("n2") {

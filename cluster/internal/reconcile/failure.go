@@ -55,7 +55,7 @@ func (gr *groupReconciler) movedAway() bool {
 // caughtUp reports whether m has applied all that its leader had committed after the failure.
 func (gr *groupReconciler) caughtUp(ctx context.Context, m *groups.Member) bool {
 	if leader, known := m.Replica.Leader(); gr.catchUpTo == 0 && known && leader.ID != m.Self.ID {
-		if p, err := gr.router.Progress(ctx, gr.g, gr.router.NodeOf(leader.ID), leader.ID); err == nil {
+		if p, err := gr.net.Router.Progress(ctx, gr.g, gr.net.Router.NodeOf(leader.ID), leader.ID); err == nil {
 			gr.catchUpTo = p.Commit
 		}
 	}

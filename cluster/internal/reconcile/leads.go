@@ -46,7 +46,7 @@ func (rec *Reconciler) BalanceLeadsLoop() {
 // moveLeads makes up to maxTransfersPerTick leadership transfers.
 func (rec *Reconciler) moveLeads(ctx context.Context, backoff map[directory.GroupID]int64) {
 	view, tick := rec.local.Directory(), rec.local.Ticks()
-	s, leads := rec.liveness(view, tick), rec.monitor.Leaders(view)
+	s, leads := rec.liveness(view, tick), rec.net.Monitor.Leaders(view)
 	skip := make(map[directory.GroupID]bool)
 	for g, until := range backoff {
 		if until > tick {
@@ -65,7 +65,7 @@ func (rec *Reconciler) moveLeads(ctx context.Context, backoff map[directory.Grou
 		switch {
 		case err == nil:
 			leads[next.Group] = next.To
-			rec.tracker.RecordTransfer(next)
+			rec.net.Tracker.RecordTransfer(next)
 		case errors.Is(err, cloakroom.ErrConflict):
 			s.Alive[next.To] = false // the target is stopping or lags, so skip it in this tick
 		case !errors.Is(err, wire.ErrNotLeader): // ErrNotLeader only means that leads was out of date
@@ -123,5 +123,5 @@ func (rec *Reconciler) TransferToVoter(ctx context.Context, g *groups.Group, to 
 	if at < 0 {
 		return fmt.Errorf("%s: no other voter of that identity: %w", g.ID, cloakroom.ErrConflict)
 	}
-	return rec.transferTo(ctx, g, m, transferee{members[at].Identity, rec.router.NodeOf(to)})
+	return rec.transferTo(ctx, g, m, transferee{members[at].Identity, rec.net.Router.NodeOf(to)})
 }

@@ -153,7 +153,7 @@ func (rec *Reconciler) applyMove(ctx context.Context, g *groups.Group, m *groups
 			Group: g.ID, ID: next.id.ID, State: directory.Voter}})
 	}
 	own := m.Replica.Progress() // read first: the other replica only has to reach this position
-	theirs, err := rec.router.Progress(ctx, g, next.node, next.id.ID)
+	theirs, err := rec.net.Router.Progress(ctx, g, next.node, next.id.ID)
 	if err != nil {
 		return false, err
 	}
@@ -183,7 +183,7 @@ func (rec *Reconciler) canRemove(ctx context.Context, g *groups.Group, m *groups
 			voters++
 			if other.ID == m.Self.ID {
 				answering++
-			} else if _, err := rec.router.Progress(ctx, g, rec.router.NodeOf(other.ID), other.ID); err == nil {
+			} else if _, err := rec.net.Router.Progress(ctx, g, rec.net.Router.NodeOf(other.ID), other.ID); err == nil {
 				answering++
 			}
 		}

@@ -66,7 +66,7 @@ func (rec *Reconciler) mayPause(ctx context.Context, view *directory.View, g *gr
 		if node, _ := view.Node(r.Node); r.State != directory.Voter || before && !r.Durable && !r.Kept && node.Boot > 0 {
 			return false
 		}
-		if theirs, err := rec.router.Progress(ctx, g, r.Node, r.ID); err != nil || !theirs.CaughtUp(own, network.MaxLag) {
+		if theirs, err := rec.net.Router.Progress(ctx, g, r.Node, r.ID); err != nil || !theirs.CaughtUp(own, network.MaxLag) {
 			return false
 		}
 	}

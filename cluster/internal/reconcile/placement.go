@@ -24,7 +24,7 @@ func (rec *Reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 	view := rec.local.Directory()
 	if term != rec.ledTerm {
 		rec.ledTerm, rec.ledSince = term, rec.local.Ticks()
-		rec.tracker.BecameLeader(view, rec.ledSince)
+		rec.net.Tracker.BecameLeader(view, rec.ledSince)
 	}
 	step, due := placement.Next(view, rec.liveness(view, rec.ledSince), rec.local.Config.Installs)
 	if !due {

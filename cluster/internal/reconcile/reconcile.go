@@ -22,10 +22,7 @@ import (
 type Reconciler struct {
 	local         *local.Node
 	groups        *groups.Table
-	tracker       *network.Tracker
 	net           *network.Network
-	router        *network.Router
-	monitor       *network.Monitor
 	dirClient     *dirclient.Client
 	replicas      *replicas.Manager
 	joiner        *bootstrap.Joiner
@@ -48,23 +45,23 @@ type Policy struct {
 	NextLead func(*directory.View, placement.Health, map[directory.GroupID]string, map[directory.GroupID]bool) (placement.Transfer, bool)
 }
 
-// New returns a reconciler. It calls leaderChanged when the leader of a shard with a local
-// replica changes.
-func New(lo *local.Node, gs *groups.Table, tr *network.Tracker, net *network.Network, rt *network.Router,
-	mo *network.Monitor, dc *dirclient.Client, rs *replicas.Manager, j *bootstrap.Joiner, rc *bootstrap.Recoverer, leaderChanged func()) *Reconciler {
+// Config configures a [Reconciler].
+type Config struct {
+	Local         *local.Node
+	Groups        *groups.Table
+	Net           *network.Network
+	DirClient     *dirclient.Client
+	Replicas      *replicas.Manager
+	Bootstrap     bootstrap.Components
+	LeaderChanged func() // called when the leader of a shard with a local replica changes
+}
+
+// New returns a reconciler.
+func New(cfg Config) *Reconciler {
 	return &Reconciler{
-		local:         lo,
-		groups:        gs,
-		tracker:       tr,
-		net:           net,
-		router:        rt,
-		monitor:       mo,
-		dirClient:     dc,
-		replicas:      rs,
-		joiner:        j,
-		recoverer:     rc,
-		leaderChanged: leaderChanged,
-		Policy:        Policy{Votes: placement.Votes, Moves: pendingMoves, NextLead: placement.NextLead},
+		local: cfg.Local, groups: cfg.Groups, net: cfg.Net, dirClient: cfg.DirClient, replicas: cfg.Replicas,
+		joiner: cfg.Bootstrap.Joiner, recoverer: cfg.Bootstrap.Recoverer, leaderChanged: cfg.LeaderChanged,
+		Policy: Policy{Votes: placement.Votes, Moves: pendingMoves, NextLead: placement.NextLead},
 	}
 }
 
@@ -116,7 +113,7 @@ func (rec *Reconciler) Run(g *groups.Group) {
 
 // liveness classifies the nodes for placement, counting silence from the tick since.
 func (rec *Reconciler) liveness(view *directory.View, since int64) placement.Health {
-	return rec.tracker.Liveness(view, since, rec.net.DeadAfterTicks)
+	return rec.net.Tracker.Liveness(view, since, rec.net.DeadAfterTicks)
 }
 
 const (

@@ -47,7 +47,7 @@ func (gr *groupReconciler) trackLeader() {
 	if m == nil || m.Machine == nil {
 		return // no replica, or the directory
 	}
-	if node := gr.router.LeaderNode(gr.g, m); node != "" {
+	if node := gr.net.Router.LeaderNode(gr.g, m); node != "" {
 		gr.g.SetLeaderHint(node) // for the time when this node no longer has a replica
 	}
 	leader := ""

@@ -58,7 +58,7 @@ func (rec *Reconciler) transferToAny(ctx context.Context, g *groups.Group, m *gr
 // accepts no entries during a transfer, and a stopping node would have to pass the leadership on.
 func (rec *Reconciler) transferTo(ctx context.Context, g *groups.Group, m *groups.Member, to transferee) error {
 	own := m.Replica.Progress() // read first: the target only has to reach this position
-	theirs, err := rec.router.Progress(ctx, g, to.node, to.ID)
+	theirs, err := rec.net.Router.Progress(ctx, g, to.node, to.ID)
 	if err != nil || !theirs.CaughtUp(own, network.MaxLag) {
 		return fmt.Errorf("hand %s over to %s: %w", g.ID, to.node, errTransferRefused)
 	}
@@ -84,7 +84,7 @@ func (rec *Reconciler) transferees(m *groups.Member, given map[string]int) (all 
 	for _, other := range members {
 		_, r, known := view.Replica(other.ID)
 		node, ok := view.Node(r.Node)
-		if !other.Voter || other.ID == m.Self.ID || !known || !ok || r.State == directory.Leaving || !view.LogSurvives(&r) || !rec.tracker.IsAlive(&node) {
+		if !other.Voter || other.ID == m.Self.ID || !known || !ok || r.State == directory.Leaving || !view.LogSurvives(&r) || !rec.net.Tracker.IsAlive(&node) {
 			continue
 		}
 		all = append(all, transferee{other.Identity, r.Node})

@@ -14,21 +14,11 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/wal"
 )
 
 // ProposeFunc applies commands to a shard.
 type ProposeFunc func(context.Context, cloakroom.ShardID, []command.Command) ([]command.Result, cloakroom.Index, error)
-
-// cleaner holds the dependencies of Run.
-type cleaner struct {
-	local    *local.Node
-	groups   *groups.Table
-	monitor  *network.Monitor
-	replicas *Manager
-	propose  ProposeFunc
-}
 
 // firstRewriteDelay is the longest time from a start to the first rewrite of the node's files.
 // The node does not know how old they are.
@@ -37,18 +27,17 @@ const firstRewriteDelay = 10 * time.Minute
 // RunCleanup removes erased values from the disk until the cluster closes. It rewrites the files
 // of every shard replica twice within recovery.forget, and removes the folders that no replica
 // needs. It counts ticks, because clocks can be set.
-func RunCleanup(lo *local.Node, gs *groups.Table, mo *network.Monitor, rs *Manager, propose ProposeFunc) {
-	cl := &cleaner{local: lo, groups: gs, monitor: mo, replicas: rs, propose: propose}
+func (rs *Manager) RunCleanup() {
 	var last int64
 	var reached [cloakroom.MaxShards]uint64
 	var cleanedEpoch uint64 // the last epoch at which no unlisted log was left
-	for warned := false; cl.local.AwaitTick(); {
-		view, shards, now := cl.local.Directory(), cl.groups.Shards.Load(), cl.local.Ticks()
-		if shards == nil || view.Settings.Level == 0 || cl.local.Superseded() {
+	for warned := false; rs.local.AwaitTick(); {
+		view, shards, now := rs.local.Directory(), rs.groups.Shards.Load(), rs.local.Ticks()
+		if shards == nil || view.Settings.Level == 0 || rs.local.Superseded() {
 			continue
 		}
 		if now%NoopTicks == 0 {
-			cl.proposeNoops(*shards, reached[:])
+			rs.proposeNoops(*shards, reached[:])
 		}
 		every := view.Settings.Forget() / 2
 		if last == 0 {
@@ -56,16 +45,16 @@ func RunCleanup(lo *local.Node, gs *groups.Table, mo *network.Monitor, rs *Manag
 		}
 		var err error
 		if now-last >= int64(every/local.TickInterval) {
-			last, cleanedEpoch, err = now, 0, cl.rewriteFiles(*shards)
+			last, cleanedEpoch, err = now, 0, rs.rewriteFiles(*shards)
 		}
 		if cleanedEpoch != view.Epoch {
-			done, failed := cl.removeUnlistedLogs()
+			done, failed := rs.removeUnlistedLogs()
 			if err = errors.Join(err, failed); done {
 				cleanedEpoch = view.Epoch
 			}
 		}
 		if err != nil && !warned {
-			cl.local.Logger.Warn("old files cannot be removed; trying again", "error", err)
+			rs.local.Logger.Warn("old files cannot be removed; trying again", "error", err)
 		}
 		warned = err != nil
 	}
@@ -77,7 +66,7 @@ const NoopTicks = int64(local.IdleTimeInterval/local.TickInterval) + 5
 // proposeNoops proposes an entry without effect to each shard that this node leads and whose
 // applied index is still the one in reached, which it updates. A replica can drop its log only
 // after a later entry, and shard time adds no entries while clocks are set back or disagree.
-func (cl *cleaner) proposeNoops(shards []*groups.Shard, reached []uint64) {
+func (rs *Manager) proposeNoops(shards []*groups.Shard, reached []uint64) {
 	for i, s := range shards {
 		m, _ := s.Lead()
 		if m == nil || m.Store == nil {
@@ -86,8 +75,8 @@ func (cl *cleaner) proposeNoops(shards []*groups.Shard, reached []uint64) {
 		before := reached[i]
 		reached[i] = m.Replica.AppliedIndex()
 		if reached[i] == before {
-			ctx, cancel := context.WithTimeout(cl.local.Ctx, local.StepTimeout)
-			cl.propose(ctx, s.ShardID, []command.Command{{Kind: command.Time, Value: 1}}) // the next check tries again
+			ctx, cancel := context.WithTimeout(rs.local.Ctx, local.StepTimeout)
+			rs.propose(ctx, s.ShardID, []command.Command{{Kind: command.Time, Value: 1}}) // the next check tries again
 			cancel()
 		}
 	}
@@ -95,16 +84,16 @@ func (cl *cleaner) proposeNoops(shards []*groups.Shard, reached []uint64) {
 
 // rewriteFiles asks each shard replica to take a snapshot and drop its log. It also removes the
 // directory logs that were set aside, unless the directory has no leader: a recovery may need them.
-func (cl *cleaner) rewriteFiles(shards []*groups.Shard) error {
+func (rs *Manager) rewriteFiles(shards []*groups.Shard) error {
 	for _, s := range shards {
 		if m := s.Member(); m != nil && m.Store != nil {
 			m.Replica.Forget()
 		}
 	}
-	if _, led := cl.groups.Dir.Leader(); !led {
+	if _, led := rs.groups.Dir.Leader(); !led {
 		return nil
 	}
-	return removeSetAside(cl.local.Config.Disk)
+	return removeSetAside(rs.local.Config.Disk)
 }
 
 // removeSetAside removes the directory logs that were set aside.
@@ -121,22 +110,22 @@ func removeSetAside(d *local.Disk) error {
 // removeUnlistedLogs removes the logs of replicas that the directory no longer lists, and reports
 // whether none is left. That is safe because a replica is registered before its folder is created.
 // The logs of a shard without a state or a majority stay, since they may be its last copy.
-func (cl *cleaner) removeUnlistedLogs() (done bool, err error) {
-	d := cl.local.Config.Disk
-	names, err := cl.replicas.ShardLogs()
+func (rs *Manager) removeUnlistedLogs() (done bool, err error) {
+	d := rs.local.Config.Disk
+	names, err := rs.ShardLogs()
 	if err != nil {
 		return false, err
 	}
-	view := cl.local.Directory() // read after the names, so it lists every new folder among them
+	view := rs.local.Directory() // read after the names, so it lists every new folder among them
 	done = true
 	for _, name := range names {
-		if _, r, ok := view.Replica(name); ok && r.Node == cl.local.Name {
+		if _, r, ok := view.Replica(name); ok && r.Node == rs.local.Name {
 			continue
 		}
 		dir := filepath.Join(d.Shards, name)
 		id, unknown := wal.ReadIdentity(d.FS, dir)
 		if slices.ContainsFunc(view.Shards, func(s directory.ShardInfo) bool {
-			return (unknown != nil || id.Group == directory.ShardGroup(s.ID).String()) && cl.needsCopy(&s, name)
+			return (unknown != nil || id.Group == directory.ShardGroup(s.ID).String()) && rs.needsCopy(&s, name)
 		}) {
 			done = false
 			continue
@@ -149,9 +138,9 @@ func (cl *cleaner) removeUnlistedLogs() (done bool, err error) {
 }
 
 // needsCopy reports whether the folder of an unlisted replica must be kept for now.
-func (cl *cleaner) needsCopy(s *directory.ShardInfo, replica string) bool {
-	g := cl.groups.Group(directory.ShardGroup(s.ID))
+func (rs *Manager) needsCopy(s *directory.ShardInfo, replica string) bool {
+	g := rs.groups.Group(directory.ShardGroup(s.ID))
 	m := g.Member()
-	status, _ := cl.monitor.GroupStatus(g, nil)
+	status, _ := rs.net.Monitor.GroupStatus(g, nil)
 	return s.Seed != nil || !status.Majority || m != nil && m.Self.ID == replica
 }

@@ -126,7 +126,7 @@ func (e *Epochs) proposeNoop(ctx context.Context, shard cloakroom.ShardID, isSha
 }
 
 // checkFolders removes the logs that were set aside, and returns an error if the disk has any other
-// log than those of the running replicas. [RunCleanup] removes the logs of replicas that have left.
+// log than those of the running replicas. [Manager.RunCleanup] removes the logs of replicas that have left.
 func (e *Epochs) checkFolders(running []string) error {
 	d := e.Local.Config.Disk
 	if d == nil {

@@ -3,7 +3,7 @@
 //
 //   - The [Manager] guarantees that no identity starts empty twice. For recoveries it also reads a log outside
 //     of any group, as a [Copy].
-//   - [RunCleanup] removes erased values from the disk, and [Epochs] removes old key epochs.
+//   - [Manager.RunCleanup] removes erased values from the disk, and [Epochs] removes old key epochs.
 //   - [Transfers] streams encrypted snapshots for a backup from the leaders, one piece for each call, so
 //     neither node buffers them.
 //

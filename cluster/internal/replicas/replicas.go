@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -17,9 +18,13 @@ import (
 
 // Manager starts and stops this node's replicas, and opens their logs. Its callers decide when.
 type Manager struct {
+	Transfers *Transfers
+	Epochs    *Epochs
+
 	local      *local.Node
 	groups     *groups.Table
 	net        *network.Network
+	propose    ProposeFunc
 	NewReplica func(replica.Config) (*replica.Replica, error)
 
 	snapshotSlot chan struct{} // lets one shard at a time write its snapshot to disk
@@ -29,10 +34,23 @@ type Manager struct {
 	migrated map[string]bool // replicas in used whose logs this process has moved to disk
 }
 
-// New returns a manager that has started no replica.
-func New(lo *local.Node, gs *groups.Table, net *network.Network) *Manager {
-	return &Manager{local: lo, groups: gs, net: net, NewReplica: replica.New, snapshotSlot: make(chan struct{}, 1),
-		used: make(map[string]bool), migrated: make(map[string]bool)}
+// Config configures a [Manager]. One that only reads copies needs only Local and Groups.
+type Config struct {
+	Local   *local.Node
+	Groups  *groups.Table
+	Net     *network.Network
+	Propose ProposeFunc
+	Order   func(context.Context, *directory.Command) error // changes the directory
+}
+
+// New returns a manager that has started no replica. The caller must close its Transfers.
+func New(cfg Config) *Manager {
+	return &Manager{
+		Transfers: &Transfers{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, waiting: map[uint64]*transfer{}},
+		Epochs:    &Epochs{Local: cfg.Local, Groups: cfg.Groups, Propose: cfg.Propose, Order: cfg.Order},
+		local:     cfg.Local, groups: cfg.Groups, net: cfg.Net, propose: cfg.Propose, NewReplica: replica.New,
+		snapshotSlot: make(chan struct{}, 1), used: make(map[string]bool), migrated: make(map[string]bool),
+	}
 }
 
 // StartMember starts a replica. If found is set, the replica bootstraps its group; otherwise it

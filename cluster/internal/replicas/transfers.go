@@ -27,11 +27,9 @@ const (
 
 // Transfers is both ends of the transfers of one node.
 type Transfers struct {
-	local   *local.Node
-	groups  *groups.Table
-	net     *network.Network
-	router  *network.Router
-	monitor *network.Monitor
+	local  *local.Node
+	groups *groups.Table
+	net    *network.Network
 
 	mu      sync.Mutex
 	waiting map[uint64]*transfer // a call removes its transfer while it reads; nil after Close
@@ -48,11 +46,6 @@ type transfer struct {
 func (t *transfer) close() {
 	t.stream.Close() // it only releases the view
 	t.unpin()
-}
-
-// NewTransfers returns a manager without transfers.
-func NewTransfers(lo *local.Node, gs *groups.Table, net *network.Network, rt *network.Router, mo *network.Monitor) *Transfers {
-	return &Transfers{local: lo, groups: gs, net: net, router: rt, monitor: mo, waiting: map[uint64]*transfer{}}
 }
 
 // Serve answers another node's request for a piece.
@@ -106,7 +99,7 @@ func (m *Transfers) begin(ctx context.Context, id directory.GroupID) (*transfer,
 	member, term := g.Lead()
 	confirmed := []bool{false}
 	if member != nil {
-		m.monitor.Confirm(ctx, []confirm.Want{{Group: uint32(id), Term: term}}, confirmed)
+		m.net.Monitor.Confirm(ctx, []confirm.Want{{Group: uint32(id), Term: term}}, confirmed)
 	}
 	t := &transfer{unpin: func() {}}
 	m.groups.MembersMu.RLock()
@@ -198,7 +191,7 @@ func (m *Transfers) Open(ctx context.Context, id directory.GroupID) (*Snapshot, 
 	s := &Snapshot{manager: m, ctx: ctx, req: wire.BackupRequest{Group: uint32(id), Transfer: binary.BigEndian.Uint64(random[:])}}
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	if err := m.router.SendToLeader(ctx, g, firstPiece{s}); err != nil {
+	if err := m.net.Router.SendToLeader(ctx, g, firstPiece{s}); err != nil {
 		return nil, err
 	}
 	s.Size = s.reply.Size
