@@ -55,7 +55,7 @@ func (n *Node) servers() []*runningServer {
 
 func (n *Node) apiTLS() *tls.Config {
 	if n.cfg.OwnTLS {
-		return n.certs.APITLS()
+		return n.membership.Certs.APITLS()
 	}
 	return n.cfg.TLS
 }

@@ -34,7 +34,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 				Slab: arena.NewSlab(fmt.Sprintf("shard %d", shard)), Watch: n.feed.Watcher(shard), SkipHash: true})
 		},
 		Changes:       n.feed.Changes,
-		Tokens:        subjects.Tokens{Records: n.storage.Records},
+		Tokens:        subjects.Tokens{Records: n.keys.Records},
 		SealBatch:     n.storage.EncryptBatch,
 		OpenBatch:     n.storage.DecryptBatch,
 		SealDirectory: n.storage.EncryptDirectory,
@@ -83,42 +83,42 @@ func (n *Node) openCluster(context.Context) (err error) {
 	}
 	n.background(n.monitor.WatchDates)
 	if cfg.Network != nil {
-		n.background(n.clocks.Run, n.monitor.WatchClocks, n.certs.Run)
+		n.background(n.membership.Clocks.Run, n.monitor.WatchClocks, n.membership.Certs.Run)
 	}
 	if n.folder != nil {
-		n.background(n.members.Run, n.book.Run, n.sealer.Run)
+		n.background(n.membership.List.Run, n.membership.Book.Run, n.sealer.Run)
 	}
 	return nil
 }
 
 // port returns the configuration of the cluster port. It loads or creates the node's certificate.
 func (n *Node) port() (*cluster.Network, error) {
-	own, roots, err := n.certs.Open()
+	own, roots, err := n.membership.Certs.Open()
 	if err != nil {
 		return nil, err
 	}
 	network := n.cfg.Network
 	conf := &cluster.Network{
 		Listen:      network.Listen,
-		Advertise:   n.members.Advertised(),
+		Advertise:   n.membership.List.Advertised(),
 		Carrier:     n.cfg.carrier,
 		Zone:        network.Zone,
 		API:         network.API,
 		Certificate: own,
 		Roots:       roots,
 		Gossip:      true,
-		Moved:       n.book.FoundAt,
-		Found:       n.book.ContactAddresses,
+		Moved:       n.membership.Book.FoundAt,
+		Found:       n.membership.Book.ContactAddresses,
 		Retire:      n.awaitRetirement,
 		Gate: cluster.Gate{
-			HandleAnonymous: n.joins.Serve, Keys: n.giver.Serve, Renew: n.certs.ServeRenew,
-			ExchangeAddresses: n.book.ServeExchange, OfferKeys: n.book.ServeOffer, Seal: n.sealer.Serve,
+			HandleAnonymous: n.membership.JoinServer.Serve, Keys: n.giver.Serve, Renew: n.membership.Certs.ServeRenew,
+			ExchangeAddresses: n.membership.Book.ServeExchange, OfferKeys: n.membership.Book.ServeOffer, Seal: n.sealer.Serve,
 			Rotation: n.rotator.Serve, NewKeys: n.giver.ServeNewKeys,
-			Pin: n.members.Pinned, Prove: n.keys.Prove, Unregistered: n.folder == nil, // nodes of one process join without a token
+			Pin: n.membership.List.Pinned, Prove: n.keys.Prove, Unregistered: n.folder == nil, // nodes of one process join without a token
 		},
 	}
 	if n.folder != nil {
-		conf.Boot, conf.Seeds = n.folder.Node().Boot, n.book.Others() // no seeds for a founder or an only member
+		conf.Boot, conf.Seeds = n.folder.Node().Boot, n.membership.Book.Others() // no seeds for a founder or an only member
 	}
 	for _, other := range n.cfg.Beside {
 		conf.Seeds = append(conf.Seeds, other.ClusterAddr())

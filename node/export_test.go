@@ -34,7 +34,7 @@ func (n *Node) APIService() api.Service { return &n.apiService }
 
 // Gate returns a gate like that of the API.
 func (n *Node) Gate() *gate.Gate {
-	return &gate.Gate{Log: n.audit, Trail: n.unsealed.Load().trail, Budgets: n.unsealed.Load().budgets, Records: n.storage.Records()}
+	return &gate.Gate{Log: n.audit, Trail: n.unsealed.Load().trail, Budgets: n.unsealed.Load().budgets, Records: n.keys.Records()}
 }
 
 // Operators combines the parts behind the operator server.
@@ -63,7 +63,9 @@ type Membership struct {
 }
 
 // Membership returns the parts that get the node into its cluster.
-func (n *Node) Membership() Membership { return Membership{n.certs, n.unsealer, n.joins, n.giver} }
+func (n *Node) Membership() Membership {
+	return Membership{n.membership.Certs, n.unsealer, n.membership.JoinServer, n.giver}
+}
 
 // ClusterPort returns the configuration of the cluster port.
 func (n *Node) ClusterPort() (*cluster.Network, error) { return n.port() }
@@ -122,7 +124,7 @@ func (n *Node) SweepOnce(ctx context.Context) error {
 
 // ScrubOne wipes the expired fields of one subject.
 func (n *Node) ScrubOne(ctx context.Context, shard cloakroom.ShardID, id cloakroom.Pseudonym) error {
-	token, err := n.storage.Records().Token(cloakroom.SubjectField, id)
+	token, err := n.keys.Records().Token(cloakroom.SubjectField, id)
 	if err != nil {
 		return err
 	}
@@ -185,7 +187,7 @@ func (n *Node) ShardOf(id string) cloakroom.ShardID {
 	if err != nil {
 		panic(err)
 	}
-	return n.cluster.Directory().ShardOf(n.storage.Records().Slot(p))
+	return n.cluster.Directory().ShardOf(n.keys.Records().Slot(p))
 }
 
 // DirectoryView returns the newest view of the directory.
@@ -234,7 +236,7 @@ func (n *Node) TakeUnsealedVersion() (uint64, error) {
 func (n *Node) EraseInShard(ctx context.Context, id string) error {
 	p, err := cloakroom.ParsePseudonym([]byte(id))
 	tokenOf := func(number cloakroom.FieldNumber) cloakroom.Token {
-		token, failed := n.storage.Records().Token(number, p)
+		token, failed := n.keys.Records().Token(number, p)
 		err = errors.Join(err, failed)
 		return token
 	}
@@ -257,8 +259,8 @@ func (n *Node) EraseInShard(ctx context.Context, id string) error {
 
 // RemoveForward removes the forward of a tied source, as if the node had died before writing it.
 func (n *Node) RemoveForward(ctx context.Context, issuer, subject string) error {
-	handle := n.storage.Records().Handle([]byte(issuer), []byte(subject))
-	shard := n.cluster.Directory().ShardOf(n.storage.Records().HandleSlot(handle))
+	handle := n.keys.Records().Handle([]byte(issuer), []byte(subject))
+	shard := n.cluster.Directory().ShardOf(n.keys.Records().HandleSlot(handle))
 	var found command.Records
 	if err := n.cluster.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.Token{handle}, &found); err != nil {
 		return err
@@ -283,11 +285,11 @@ func (n *Node) ScrubAll(ctx context.Context, shard cloakroom.ShardID) error {
 // HoldInDirectory places a legal hold in the directory only, as if the node died before it wrote to
 // the shard.
 func (n *Node) HoldInDirectory(ctx context.Context, id cloakroom.Pseudonym) error {
-	token, err := n.storage.Records().Token(cloakroom.SubjectField, id)
+	token, err := n.keys.Records().Token(cloakroom.SubjectField, id)
 	if err != nil {
 		return err
 	}
-	hold := directory.Flag{Slot: n.storage.Records().Slot(id), Token: directory.ID(token), Kind: directory.LegalHold}
+	hold := directory.Flag{Slot: n.keys.Records().Slot(id), Token: directory.ID(token), Kind: directory.LegalHold}
 	return n.cluster.Order(ctx, &directory.Command{SetFlags: &directory.SetFlags{Place: []directory.Flag{hold}}})
 }
 
@@ -297,9 +299,9 @@ func (n *Node) LatestNow() time.Time { return n.cluster.LatestNow() }
 // StoreUnchecked adds a value to a subject of the default domain, and bypasses all limits.
 func (n *Node) StoreUnchecked(ctx context.Context, text string, field cloakroom.FieldNumber, value string) error {
 	id, _ := cloakroom.ParsePseudonym([]byte(text))
-	subject, _ := n.storage.Records().Token(cloakroom.SubjectField, id)
-	token, _ := n.storage.Records().Token(field, id)
-	sealed, err := n.storage.Records().Seal(nil, token, field, cloakroom.DefaultDomain, 0, false, []byte(value))
+	subject, _ := n.keys.Records().Token(cloakroom.SubjectField, id)
+	token, _ := n.keys.Records().Token(field, id)
+	sealed, err := n.keys.Records().Seal(nil, token, field, cloakroom.DefaultDomain, 0, false, []byte(value))
 	if err != nil {
 		return err
 	}
@@ -311,10 +313,10 @@ func (n *Node) StoreUnchecked(ctx context.Context, text string, field cloakroom.
 // NewLinkedID returns a new pseudonym that has the flags of a person, and no record.
 func (n *Node) NewLinkedID(ctx context.Context, text string) (string, error) {
 	first, _ := cloakroom.ParsePseudonym([]byte(text))
-	slot := n.storage.Records().Slot(first)
-	id, _ := n.storage.Records().Draw(slot, n.cfg.Random)
-	to, _ := n.storage.Records().Token(cloakroom.SubjectField, first)
-	from, _ := n.storage.Records().Token(cloakroom.SubjectField, id)
+	slot := n.keys.Records().Slot(first)
+	id, _ := n.keys.Records().Draw(slot, n.cfg.Random)
+	to, _ := n.keys.Records().Token(cloakroom.SubjectField, first)
+	from, _ := n.keys.Records().Token(cloakroom.SubjectField, id)
 	link := directory.Flag{Slot: slot, Token: directory.ID(from), Kind: directory.Link, First: directory.ID(to)}
 	return id.String(), n.cluster.Order(ctx, &directory.Command{SetFlags: &directory.SetFlags{Place: []directory.Flag{link}}})
 }
@@ -323,7 +325,7 @@ func (n *Node) NewLinkedID(ctx context.Context, text string) (string, error) {
 func (n *Node) Keyring() *keyring.Keyring { return n.keys.Keyring() }
 
 // Codec returns the codec under the node's keys.
-func (n *Node) Codec() *record.Codec { return n.storage.Records() }
+func (n *Node) Codec() *record.Codec { return n.keys.Records() }
 
 // StoredRecords returns the token and the encrypted record of a field for every subject of shard 0 that has one.
 func (n *Node) StoredRecords(ctx context.Context, field cloakroom.FieldNumber) (tokens []cloakroom.Token, stored [][]byte, err error) {

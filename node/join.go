@@ -21,7 +21,7 @@ func Join(ctx context.Context, cfg Config) (fingerprint string, err error) {
 	if err != nil {
 		return "", err
 	}
-	err = n.joiner.Join(ctx)
+	err = n.membership.JoinClient.Join(ctx)
 	return n.Fingerprint(), errors.Join(err, n.Close())
 }
 

@@ -47,6 +47,6 @@ func (n *Node) awaitKeys(ctx context.Context) error {
 // installKeys passes ring to its owner. byCustodians says that ring came from an unseal.
 func (n *Node) installKeys(ring *keyring.Keyring, byCustodians bool) error {
 	n.unsealer.WipeShares()
-	n.members.Verify(ring)
+	n.membership.List.Verify(ring)
 	return n.keys.Install(ring, byCustodians)
 }

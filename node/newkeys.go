@@ -72,7 +72,7 @@ func (n *Node) stageNewKeys(ctx context.Context, from cluster.Recovery, to *sysa
 
 // readCopies finds the data in this node's folder and in from, or in the backups that the node was to restore.
 func (n *Node) readCopies(ctx context.Context, from cluster.Recovery, old *keys.Manager) (*cluster.Copies, error) {
-	cipher := keys.NewStorageCipher(old)
+	cipher := keys.NewStorageCipher(old, nil)
 	cfg := cluster.Config{
 		Node: n.cfg.Name, ClusterID: n.local.ClusterID, Generation: 1, Network: new(cluster.Network), Disk: n.disk(),
 		Uptime: n.cfg.Uptime, Rand: n.cfg.Random, Logger: n.cfg.Logger,

@@ -64,31 +64,26 @@ type Node struct {
 	stage stage.Tracker
 
 	// Open builds these, in this order. They need no keys, and live until Close.
-	metrics   *metrics.Page
-	counts    api.Counts
-	folder    *folder.Folder // nil: nothing is on disk
-	owner     *folder.Owner  // the folder's owner, if root runs the node in another user's folder
-	restoring *backups.Set   // nil unless this start restores the cluster
-	memory    *securemem.Memory
-	audit     *audit.Log
-	local     *self.Node
-	keys      *keys.Manager
-	storage   *keys.StorageCipher
-	members   *membership.List
-	book      *membership.AddressBook
-	certs     *membership.Certificates
-	sealer    *seal.Sealer
-	unsealer  *seal.Unsealer
-	clocks    *membership.ClockReader
-	joiner    *membership.JoinClient
-	joins     *membership.JoinServer
-	taker     *handover.Taker
-	giver     *handover.Giver
-	rotator   *rotation.Rotator
-	rekeyer   *rotation.Rekeyer
-	gate      *admin.Gate
-	monitor   *admin.Monitor
-	recoverer *admin.Recoverer
+	metrics    *metrics.Page
+	counts     api.Counts
+	folder     *folder.Folder // nil: nothing is on disk
+	owner      *folder.Owner  // the folder's owner, if root runs the node in another user's folder
+	restoring  *backups.Set   // nil unless this start restores the cluster
+	memory     *securemem.Memory
+	audit      *audit.Log
+	local      *self.Node
+	keys       *keys.Manager
+	membership membership.Components
+	sealer     *seal.Sealer
+	unsealer   *seal.Unsealer
+	taker      *handover.Taker
+	giver      *handover.Giver
+	rotator    *rotation.Rotator
+	rekeyer    *rotation.Rekeyer
+	storage    *keys.StorageCipher
+	gate       *admin.Gate
+	monitor    *admin.Monitor
+	recoverer  *admin.Recoverer
 
 	// Run builds these.
 	founding *foundingSpec // nil unless this start founds the cluster
@@ -129,22 +124,22 @@ func (n *Node) ClusterAddr() string {
 }
 
 // SetMoved replaces [Config.Moved] while the node runs.
-func (n *Node) SetMoved(addresses map[string]string) { n.book.SetMoved(addresses) }
+func (n *Node) SetMoved(addresses map[string]string) { n.membership.Book.SetMoved(addresses) }
 
 // Certificate returns the node's newest certificate, followed by the cluster's root.
 // It can be used as tls.Config.GetCertificate.
 func (n *Node) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	return n.certs.Certificate(hello)
+	return n.membership.Certs.Certificate(hello)
 }
 
 // Fingerprint returns the fingerprint of the node's TLS key, or "" if it has none yet.
-func (n *Node) Fingerprint() string { return n.certs.Fingerprint() }
+func (n *Node) Fingerprint() string { return n.membership.Certs.Fingerprint() }
 
 // Authority returns the certificates, in PEM, with which callers verify an API with internal TLS.
-func (n *Node) Authority() ([]byte, error) { return n.certs.Authority() }
+func (n *Node) Authority() ([]byte, error) { return n.membership.Certs.Authority() }
 
 // ClusterFingerprint returns the fingerprint of the cluster's CA key, or "" before it is known.
-func (n *Node) ClusterFingerprint() string { return n.certs.ClusterFingerprint() }
+func (n *Node) ClusterFingerprint() string { return n.membership.Certs.ClusterFingerprint() }
 
 // background runs each job in a goroutine until the node stops.
 func (n *Node) background(jobs ...func(context.Context)) {

@@ -106,25 +106,27 @@ func (n *Node) openMembership() (err error) {
 		n.local.ClusterID = directory.ID(n.folder.Node().Cluster)
 	}
 	n.keys = keys.NewManager(n.local)
-	n.storage = keys.NewStorageCipher(n.keys)
-	n.members = membership.NewList(n.local, n.keys)
-	n.book = membership.NewAddressBook(n.local, n.keys, n.members, cfg.Moved)
-	n.certs, err = membership.NewCertificates(n.local, n.keys, n.members, n.book, membership.CertificatesConfig{OwnTLS: cfg.OwnTLS, APINames: cfg.APINames, Lifetime: cfg.CertificateLife})
+	n.membership, err = membership.New(membership.Config{
+		Node: n.local, Keys: n.keys, Moved: cfg.Moved,
+		OwnTLS: cfg.OwnTLS, APINames: cfg.APINames, Lifetime: cfg.CertificateLife,
+		JoinToken: cfg.JoinToken, JoinSettings: cfg.settings(),
+	})
 	if err != nil {
 		return err
 	}
-	n.sealer = seal.NewSealer(seal.SealerConfig{Node: n.local, Keys: n.keys, Members: n.members, Book: n.book, Inherited: cfg.SealOrder, Stop: n.stopForSeal})
+	n.sealer = seal.NewSealer(seal.SealerConfig{
+		Node: n.local, Keys: n.keys, Members: n.membership.List, Book: n.membership.Book, Inherited: cfg.SealOrder, Stop: n.stopForSeal,
+	})
 	_, ordered := n.sealer.Epoch()
-	if n.unsealer, err = seal.NewUnsealer(n.local, n.keys, seal.UnsealerConfig{Files: cfg.ShareFiles, Commands: cfg.ShareCommands, Suspended: ordered, Older: n.olderKeyrings}); err != nil {
+	n.unsealer, err = seal.NewUnsealer(seal.UnsealerConfig{
+		Node: n.local, Keys: n.keys, Files: cfg.ShareFiles, Commands: cfg.ShareCommands, Suspended: ordered, Older: n.olderKeyrings,
+	})
+	if err != nil {
 		return err
 	}
-	n.clocks = membership.NewClockReader(n.local, n.book, n.certs)
-	n.joiner = membership.NewJoinClient(n.local, n.members, n.certs, cfg.JoinToken, cfg.settings())
-	n.joins = membership.NewJoinServer(n.local, n.keys, n.members, n.certs)
-	n.taker = handover.NewTaker(n.local, n.keys, n.book, n.certs, n.unsealer, n.joiner, n.sealer)
-	n.giver = handover.NewGiver(n.local, n.keys, n.members, n.book, n.sealer)
-	n.rotator = rotation.New(n.local, n.keys, n.storage, n.unsealer, n.book)
-	n.storage.CatchUp, n.rekeyer = n.rotator.CatchUp, rotation.NewRekeyer(n.local, n.rotator.Sync)
+	n.taker, n.giver = handover.New(handover.Config{Node: n.local, Keys: n.keys, Membership: n.membership, Sealer: n.sealer, Unsealer: n.unsealer})
+	n.rotator, n.rekeyer = rotation.New(rotation.Config{Node: n.local, Keys: n.keys, Unsealer: n.unsealer, Book: n.membership.Book})
+	n.storage = keys.NewStorageCipher(n.keys, n.rotator.CatchUp)
 	return nil
 }
 
@@ -138,11 +140,11 @@ func (n *Node) openAdmin() error {
 		Keys:         n.keys,
 		Sealer:       n.sealer,
 		Unsealer:     n.unsealer,
-		Members:      n.members,
-		Book:         n.book,
-		Certs:        n.certs,
-		Clocks:       n.clocks,
-		Joins:        n.joins,
+		Members:      n.membership.List,
+		Book:         n.membership.Book,
+		Certs:        n.membership.Certs,
+		Clocks:       n.membership.Clocks,
+		Joins:        n.membership.JoinServer,
 		Giver:        n.giver,
 		Taker:        n.taker,
 		Rotator:      n.rotator,

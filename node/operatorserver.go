@@ -33,7 +33,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 	}
 	_, cfg.Open = listener.Addr().(*net.UnixAddr)
 	if !cfg.Open {
-		cfg.TLS = n.certs.TLS()
+		cfg.TLS = n.membership.Certs.TLS()
 	}
 	server, err := operator.New(cfg)
 	if err != nil {
@@ -49,7 +49,7 @@ func (n *Node) operatorCalls() (mux operator.Mux) {
 	n.gate.Register(&mux)
 	n.recoverer.Register(&mux)
 	n.unsealer.Register(&mux)
-	n.joins.Register(&mux)
+	n.membership.JoinServer.Register(&mux)
 	n.rotator.Register(&mux)
 	n.rekeyer.Register(&mux)
 	backups.Register(&mux, func() *backups.Saver { return n.unsealed.Load().backups })

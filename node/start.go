@@ -52,12 +52,12 @@ func (n *Node) firstSteps() []func(context.Context) error {
 		return steps{n.generateKeys, n.openCluster, n.unseal, n.startDirectory, n.fillDirectory}
 	}
 	if n.restoring != nil {
-		return steps{n.openCluster, n.awaitKeys, n.certs.Refresh, n.restoreFiles, n.unseal, n.startDirectory, n.resume}
+		return steps{n.openCluster, n.awaitKeys, n.membership.Certs.Refresh, n.restoreFiles, n.unseal, n.startDirectory, n.resume}
 	}
 	if _, err := n.folder.Founding(); err == nil {
-		return steps{n.foundKeys, n.openCluster, n.certs.Refresh, n.unseal, n.startDirectory, n.fillDirectory, n.rotator.Sync}
+		return steps{n.foundKeys, n.openCluster, n.membership.Certs.Refresh, n.unseal, n.startDirectory, n.fillDirectory, n.rotator.Sync}
 	}
-	return steps{n.joiner.Join, n.openCluster, n.awaitKeys, n.certs.Refresh, n.unseal, n.startDirectory, n.resume}
+	return steps{n.membership.JoinClient.Join, n.openCluster, n.awaitKeys, n.membership.Certs.Refresh, n.unseal, n.startDirectory, n.resume}
 }
 
 // startDirectory starts the directory. Operators can be authenticated from then on.

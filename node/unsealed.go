@@ -30,7 +30,7 @@ type unsealed struct {
 
 // newUnsealed builds the request path of a node that has its keys and an open cluster port.
 func newUnsealed(n *Node) (_ *unsealed, err error) {
-	cfg, ring, records := &n.cfg, n.keys.Keyring(), n.storage.Records()
+	cfg, ring, records := &n.cfg, n.keys.Keyring(), n.keys.Records()
 	u := &unsealed{budgets: budget.New(n.cluster.Budgets(), cfg.Uptime)}
 	u.budgets.MaxBytes, u.budgets.Logger = cfg.readersBytes(), cfg.Logger
 	u.ctx, u.cancel = context.WithCancel(n.ctx)

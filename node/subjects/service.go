@@ -104,7 +104,7 @@ func New(cfg Config) (_ *Service, err error) {
 		slow:    slow.NewQueue(kdf.Workers(), cfg.Memory.Pool().Stats().Total/4),
 		gate:    &gate.Gate{Log: cfg.Audit, Trail: cfg.Trail, Budgets: cfg.Budgets, Records: cfg.Records},
 	}
-	if s.access, err = access.New(cfg.Cluster, cfg.Keys, s.gate, cfg.Now); err != nil {
+	if s.access, err = access.New(access.Config{Cluster: cfg.Cluster, Keys: cfg.Keys, Gate: s.gate, Now: cfg.Now}); err != nil {
 		return nil, err
 	}
 	s.searcher, err = scan.New(scan.Config{Cluster: cfg.Cluster, Records: cfg.Records, Memory: cfg.Memory,

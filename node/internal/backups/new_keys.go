@@ -27,7 +27,7 @@ func WriteCopies(ctx context.Context, fsys disk.FS, dir string, copies *cluster.
 }
 
 func writeCopies(ctx context.Context, dst io.Writer, copies *cluster.Copies, manager *keys.Manager) error {
-	view, ring, cipher := copies.Directory().Load(), manager.Keyring(), keys.NewStorageCipher(manager)
+	view, ring, cipher := copies.Directory().Load(), manager.Keyring(), keys.NewStorageCipher(manager, nil)
 	w, err := backup.NewWriter(dst, backup.NewHeader(view, max(copies.Newest.UnixMilli(), 1)), ring)
 	if err != nil {
 		return err

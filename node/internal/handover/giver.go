@@ -26,7 +26,8 @@ import (
 // giveTimeout bounds the checks that a giver makes on a taker.
 const giveTimeout = 8 * time.Second
 
-// Giver answers requests for the keys. It is safe for concurrent use.
+// Giver answers requests for the keys. It asks callers to come back until the key manager may give them.
+// It is safe for concurrent use.
 type Giver struct {
 	Verdicts membership.VerdictCounter // counts the answers to requests for the keys
 
@@ -38,9 +39,20 @@ type Giver struct {
 	refusals refusalLog
 }
 
-// NewGiver returns a Giver. It asks callers to come back until manager may give the keys.
-func NewGiver(node *self.Node, manager *keys.Manager, list *membership.List, book *membership.AddressBook, sealer *seal.Sealer) *Giver {
-	return &Giver{node: node, keys: manager, members: list, book: book, sealer: sealer}
+// Config configures a [Taker] and a [Giver].
+type Config struct {
+	Node       *self.Node
+	Keys       *keys.Manager
+	Membership membership.Components
+	Sealer     *seal.Sealer
+	Unsealer   *seal.Unsealer
+}
+
+// New returns this node's two sides of a hand-over.
+func New(cfg Config) (*Taker, *Giver) {
+	m := cfg.Membership
+	return &Taker{node: cfg.Node, keys: cfg.Keys, book: m.Book, certs: m.Certs, joiner: m.JoinClient, sealer: cfg.Sealer, unsealer: cfg.Unsealer},
+		&Giver{node: cfg.Node, keys: cfg.Keys, book: m.Book, members: m.List, sealer: cfg.Sealer}
 }
 
 // Serve answers a starting node's request for the keys. It decides, writes the audit entry, and

@@ -34,16 +34,11 @@ type Taker struct {
 	book     *membership.AddressBook
 	certs    *membership.Certificates
 	unsealer *seal.Unsealer
-	joiner   *membership.JoinClient
+	joiner   *membership.JoinClient // used if the cluster turns out to have removed the node
 	sealer   *seal.Sealer
 
 	refusal  atomic.Pointer[membership.Refusal] // why another node makes this one wait
 	rejoined bool                               // the node has used its join token after a removal
-}
-
-// NewTaker returns a Taker. It uses joiner if the cluster turns out to have removed the node.
-func NewTaker(node *self.Node, manager *keys.Manager, book *membership.AddressBook, certificates *membership.Certificates, unsealer *seal.Unsealer, joiner *membership.JoinClient, sealer *seal.Sealer) *Taker {
-	return &Taker{node: node, keys: manager, book: book, certs: certificates, unsealer: unsealer, joiner: joiner, sealer: sealer}
 }
 
 // AwaitKeys waits until another node hands the keys over or this node is unsealed. byCustodians reports

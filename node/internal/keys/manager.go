@@ -123,6 +123,9 @@ func (m *Manager) Use(f func(*keyring.Keyring) error) error {
 // Keyring lends the keyring until Close. The node must have its keys.
 func (m *Manager) Keyring() *keyring.Keyring { return m.current.Load().ring }
 
+// Records lends the record codec until Close. The node must have its keys.
+func (m *Manager) Records() *record.Codec { return m.current.Load().records }
+
 // Check returns an error unless the keys have the version that the directory has committed, or its
 // successor. Other nodes could not decrypt records that were encrypted with different keys.
 func (m *Manager) Check(view *directory.View) error {

@@ -11,7 +11,6 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/record"
 	"cloakroom/securemem/keyring"
 	"cloakroom/snapshot"
 )
@@ -20,18 +19,16 @@ import (
 // It looks the keys up at each call, because the cluster port opens before the node has them. Call its
 // methods only while the [Manager] has keys.
 type StorageCipher struct {
-	// CatchUp, if it is set, tries to get a newer keyring. It is called for an unknown epoch.
-	CatchUp func()
-
-	keys   *Manager
-	opened atomic.Uint64
+	keys    *Manager
+	catchUp func()
+	opened  atomic.Uint64
 }
 
-// NewStorageCipher returns a cipher that uses the keys of m.
-func NewStorageCipher(m *Manager) *StorageCipher { return &StorageCipher{keys: m} }
-
-// Records lends the record codec until the Manager is closed.
-func (c *StorageCipher) Records() *record.Codec { return c.keys.current.Load().records }
+// NewStorageCipher returns a cipher that uses the keys of m. For an unknown epoch it calls catchUp, which
+// tries to get a newer keyring and may be nil.
+func NewStorageCipher(m *Manager, catchUp func()) *StorageCipher {
+	return &StorageCipher{keys: m, catchUp: catchUp}
+}
 
 // SnapshotsOpened returns the number of snapshots that were decrypted and verified.
 func (c *StorageCipher) SnapshotsOpened() uint64 { return c.opened.Load() }
@@ -39,12 +36,12 @@ func (c *StorageCipher) SnapshotsOpened() uint64 { return c.opened.Load() }
 // EncryptBatch encrypts an entry of a shard's log.
 func (c *StorageCipher) EncryptBatch(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
 	c.keys.Follow()
-	return c.Records().SealBatch(dst, group, generation, batch)
+	return c.keys.Records().SealBatch(dst, group, generation, batch)
 }
 
 // DecryptBatch decrypts an entry of a shard's log.
 func (c *StorageCipher) DecryptBatch(dst []byte, group, generation uint32, encrypted []byte) ([]byte, error) {
-	return c.Records().OpenBatch(dst, group, generation, encrypted)
+	return c.keys.Records().OpenBatch(dst, group, generation, encrypted)
 }
 
 // EncryptDirectory encrypts an entry of the directory's log.
@@ -65,10 +62,10 @@ func (c *StorageCipher) DecryptDirectory(dst []byte, group, generation uint32, e
 // caughtUp tries to get a newer keyring if err is about an unknown epoch, and reports whether it tried. Only
 // the directory can meet one: shards start after the keys were compared with it.
 func (c *StorageCipher) caughtUp(err error) bool {
-	if c.CatchUp == nil || !errors.Is(err, keyring.ErrUnknownKey) {
+	if c.catchUp == nil || !errors.Is(err, keyring.ErrUnknownKey) {
 		return false
 	}
-	c.CatchUp()
+	c.catchUp()
 	return true
 }
 

@@ -23,20 +23,6 @@ type AddressBook struct {
 	orders   map[string]moveOrder
 }
 
-// NewAddressBook returns a AddressBook. moved is the first argument of [AddressBook.SetMoved].
-func NewAddressBook(node *self.Node, manager *keys.Manager, list *List, moved map[string]string) *AddressBook {
-	b := &AddressBook{
-		node:     node,
-		keys:     manager,
-		members:  list,
-		claims:   map[string]claim{},
-		contacts: map[string]contact{},
-		orders:   map[string]moveOrder{},
-	}
-	b.SetMoved(moved)
-	return b
-}
-
 // SetMoved replaces the configured new addresses of other nodes (cluster.moved), by node name.
 func (b *AddressBook) SetMoved(addresses map[string]string) {
 	addresses = maps.Clone(addresses)

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"cloakroom/cluster/cert"
 	"cloakroom/node/folder"
@@ -18,16 +17,9 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// CertificatesConfig configures a Certificates.
-type CertificatesConfig struct {
-	OwnTLS   bool          // the API server presents the cluster's certificates
-	APINames []string      // further hosts in those certificates
-	Lifetime time.Duration // lifetime of a certificate that this node signs; default 90 days
-}
-
 // Certificates holds the node's TLS credentials.
 type Certificates struct {
-	cfg     CertificatesConfig
+	cfg     Config
 	node    *self.Node
 	keys    *keys.Manager
 	members *List
@@ -42,25 +34,6 @@ type Certificates struct {
 
 	unsaved     atomic.Bool // own could not be saved to the folder
 	renewFailed atomic.Bool
-}
-
-// NewCertificates returns a Certificates. It reads or generates the TLS key, so that operators can recognise the node by its
-// fingerprint while it waits for admission.
-func NewCertificates(node *self.Node, manager *keys.Manager, list *List, book *AddressBook, cfg CertificatesConfig) (_ *Certificates, err error) {
-	if cfg.Lifetime <= 0 {
-		cfg.Lifetime = defaultCertLifetime
-	}
-	m := &Certificates{cfg: cfg, node: node, keys: manager, members: list, book: book}
-	if node.Network == nil {
-		return m, nil
-	}
-	if m.key, err = openKey(node.Folder, node.Random); err != nil {
-		return nil, err
-	}
-	if node.Folder != nil {
-		m.loadAPICertificate()
-	}
-	return m, nil
 }
 
 // Open reads the certificate from the folder, and returns it with a pool that holds its root. A node

@@ -77,11 +77,6 @@ type ClockReader struct {
 	asked atomic.Pointer[[]reading] // clock readings requested from silent nodes
 }
 
-// NewClockReader returns a ClockReader without readings.
-func NewClockReader(node *self.Node, book *AddressBook, certificates *Certificates) *ClockReader {
-	return &ClockReader{node: node, book: book, certs: certificates}
-}
-
 // Offsets returns how far each node's clock is ahead of this one's, for this node and every node with
 // a recent reading. The cluster port must be open.
 func (c *ClockReader) Offsets() map[string]time.Duration {

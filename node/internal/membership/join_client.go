@@ -36,11 +36,6 @@ type JoinClient struct {
 	refusal  atomic.Pointer[Refusal]
 }
 
-// NewJoinClient returns a JoinClient that presents that join token, and the node's settings for comparison.
-func NewJoinClient(node *self.Node, list *List, certificates *Certificates, token []byte, settings JoinSettings) *JoinClient {
-	return &JoinClient{node: node, members: list, certs: certificates, token: token, settings: settings}
-}
-
 // HasToken reports whether the node was given a join token.
 func (c *JoinClient) HasToken() bool { return len(c.token) > 0 }
 

@@ -15,7 +15,8 @@ import (
 	"cloakroom/node/internal/self"
 )
 
-// JoinServer lets other nodes join the cluster. It is safe for concurrent use.
+// JoinServer lets other nodes join the cluster. It asks them to come back until this node has its keys.
+// It is safe for concurrent use.
 type JoinServer struct {
 	Verdicts VerdictCounter // counts the answers to requests to join
 
@@ -23,11 +24,6 @@ type JoinServer struct {
 	keys    *keys.Manager
 	members *List
 	certs   *Certificates
-}
-
-// NewJoinServer returns a JoinServer. It asks callers to come back until the node has its keys.
-func NewJoinServer(node *self.Node, manager *keys.Manager, list *List, certificates *Certificates) *JoinServer {
-	return &JoinServer{node: node, keys: manager, members: list, certs: certificates}
 }
 
 // Serve answers a caller without a certificate, which may ask to join or ask for the time.

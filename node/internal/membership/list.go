@@ -24,9 +24,6 @@ type List struct {
 	saved atomic.Pointer[file] // the content of members.json; nil if there is none
 }
 
-// NewList returns a List that has not read members.json yet.
-func NewList(node *self.Node, manager *keys.Manager) *List { return &List{node: node, keys: manager} }
-
 // Load reads members.json. A missing or damaged file is no error, because the file only
 // saves waiting for the directory.
 func (l *List) Load() error {

@@ -22,7 +22,7 @@ import (
 // Rekeyer answers the calls of custodians.
 type Rekeyer struct {
 	node *self.Node
-	save func(context.Context) error
+	save func(context.Context) error // writes this node's keyring file as the directory demands
 
 	mu    sync.Mutex
 	open  *openOrder // the order that has shares, or nil
@@ -38,11 +38,6 @@ type openOrder struct {
 	hash  directory.Digest
 	given map[int]bool  // numbers of the shares that approve it
 	ends  time.Duration // uptime
-}
-
-// NewRekeyer returns a Rekeyer. save writes this node's keyring file as the directory demands.
-func NewRekeyer(node *self.Node, save func(context.Context) error) *Rekeyer {
-	return &Rekeyer{node: node, save: save}
 }
 
 // view returns the directory, or why this node cannot change the shares.

@@ -58,7 +58,7 @@ func (r *Rotator) rewrapShard(ctx context.Context, shard cloakroom.ShardID, epoc
 			return nil // the next round begins at the start
 		}
 		from = old[len(old)-1].Token
-		commands, size, err := rewrapAll(r.storage.Records().Rewrapper(), old)
+		commands, size, err := rewrapAll(r.keys.Records().Rewrapper(), old)
 		if len(commands) > 0 { // a damaged record must not keep the others back
 			err = r.propose(ctx, shard, commands)
 		}

@@ -28,7 +28,6 @@ const (
 type Rotator struct {
 	node     *self.Node
 	keys     *keys.Manager
-	storage  *keys.StorageCipher
 	unsealer *seal.Unsealer
 	book     *membership.AddressBook
 
@@ -42,11 +41,19 @@ type Rotator struct {
 	savedAt       time.Duration       // uptime
 }
 
-// New returns a Rotator.
-func New(node *self.Node, manager *keys.Manager, storage *keys.StorageCipher, unsealer *seal.Unsealer, book *membership.AddressBook) *Rotator {
-	r := &Rotator{node: node, keys: manager, storage: storage, unsealer: unsealer, book: book}
+// Config configures a [Rotator] and a [Rekeyer].
+type Config struct {
+	Node     *self.Node
+	Keys     *keys.Manager
+	Unsealer *seal.Unsealer
+	Book     *membership.AddressBook
+}
+
+// New returns the components that rotate the data key and replace the shares.
+func New(cfg Config) (*Rotator, *Rekeyer) {
+	r := &Rotator{node: cfg.Node, keys: cfg.Keys, unsealer: cfg.Unsealer, book: cfg.Book}
 	r.report.Store(&report{Waits: "it is starting"})
-	return r
+	return r, &Rekeyer{node: cfg.Node, save: r.Sync}
 }
 
 // Sync brings the keyring to the version that the directory has committed, and writes the keyring file.

@@ -15,8 +15,10 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// UnsealerConfig names the node's own shares.
+// UnsealerConfig configures an Unsealer, and names the node's own shares.
 type UnsealerConfig struct {
+	Node      *self.Node
+	Keys      *keys.Manager
 	Files     []string // paths of files that hold one share each
 	Commands  []string // programs, with their arguments, that print one share each
 	Suspended bool     // the cluster was sealed by order, so neither counts
@@ -43,8 +45,8 @@ type Unsealer struct {
 }
 
 // NewUnsealer returns an Unsealer, and reads the share files into guarded memory. Harden the process first.
-func NewUnsealer(node *self.Node, manager *keys.Manager, cfg UnsealerConfig) (*Unsealer, error) {
-	u := &Unsealer{node: node, keys: manager, cfg: cfg, unsealed: make(chan *keyring.Keyring, 1)}
+func NewUnsealer(cfg UnsealerConfig) (*Unsealer, error) {
+	u := &Unsealer{node: cfg.Node, keys: cfg.Keys, cfg: cfg, unsealed: make(chan *keyring.Keyring, 1)}
 	if err := u.readShareFiles(); err != nil {
 		u.Close()
 		return nil, err

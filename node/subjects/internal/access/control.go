@@ -33,13 +33,21 @@ type Control struct {
 	rules       atomic.Pointer[Rules]
 }
 
+// Config configures a [Control].
+type Config struct {
+	Cluster *cluster.Cluster
+	Keys    *keyring.Keyring
+	Gate    *gate.Gate
+	Now     func() time.Time
+}
+
 // New returns the access control of a node that has its keys. Close it after the last request.
-func New(c *cluster.Cluster, keys *keyring.Keyring, g *gate.Gate, now func() time.Time) (*Control, error) {
+func New(cfg Config) (*Control, error) {
 	credentials, err := newCredentials()
 	if err != nil {
 		return nil, err
 	}
-	return &Control{cluster: c, keys: keys, gate: g, now: now, credentials: credentials}, nil
+	return &Control{cluster: cfg.Cluster, keys: cfg.Keys, gate: cfg.Gate, now: cfg.Now, credentials: credentials}, nil
 }
 
 // Close stops the cache of credentials.
