@@ -2,7 +2,7 @@ package cloakroom
 
 // Limits that callers can rely on. No configuration of a node exceeds them.
 const (
-	// Slots is the number of parts the token space is cut into.
+	// Slots is the number of parts into which the space of record tokens is cut.
 	Slots = 4096
 	// MaxShards is the largest number of data shards.
 	MaxShards = 64
@@ -18,7 +18,7 @@ const (
 	MaxFields = 64
 	// MaxNameBytes bounds the name of a field, purpose, domain, principal or node.
 	MaxNameBytes = 64
-	// MaxIssuerBytes bounds the name of an issuer, as in the iss of a token.
+	// MaxIssuerBytes bounds the name of an issuer, as in the iss of an OpenID Connect ID token.
 	MaxIssuerBytes = 255
 	// MaxSourceBytes bounds the name that an issuer has for a subject.
 	MaxSourceBytes = 1024

@@ -13,7 +13,7 @@
 //
 //	if errors.Is(err, cloakroom.ErrNotFound) { … }
 //
-// It never puts a value, a pseudonym or a token into an error or a log line:
+// It never puts a value, a pseudonym or a bearer token into an error or a log line:
 // [Value] and [Token] print as a placeholder with every verb, and transport
 // errors omit the URL, whose path may hold a pseudonym.
 //

@@ -42,7 +42,7 @@ func (c *Client) ApproveRekey(ctx context.Context, order string, share []byte) (
 	return invoke(ctx, c, sysapi.RekeyApprove.With(url.Values{"order": {order}}), share)
 }
 
-// CancelRekey drops an order, and new shares that are not in force yet.
+// CancelRekey drops an order for new shares, and new shares that not all custodians have confirmed yet.
 func (c *Client) CancelRekey(ctx context.Context) error {
 	return invokeOnly(ctx, c, sysapi.RekeyCancel, none)
 }

@@ -11,7 +11,7 @@ import (
 // RecoveryOrder is the recovery that custodians agree to with their shares.
 type RecoveryOrder = sysapi.RecoveryOrder
 
-// RecoveryShares counts the custodians who have agreed to an order.
+// RecoveryShares counts the custodians who have given their share for one [RecoveryOrder].
 type RecoveryShares = sysapi.RecoveryShares
 
 // RecoveryProgress is the state of a recovery.

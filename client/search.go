@@ -161,7 +161,7 @@ func (c *Client) FindByEmail(ctx context.Context, address string) (id cloakroom.
 
 // FindOne returns the one person who matches, or false if nobody does. It returns
 // [ErrAmbiguous] if it finds several, and [ErrIncomplete] if it finds nobody but could
-// not look everywhere. A blank query finds nobody. It ignores s.Limit, s.Cursor, s.Fields and the order.
+// not look everywhere. A blank query finds nobody. It ignores s.Limit, s.Cursor, s.Fields and the sort order.
 func (c *Client) FindOne(ctx context.Context, s Search) (id cloakroom.Pseudonym, found bool, err error) {
 	if strings.TrimSpace(s.Equals+s.Contains) == "" {
 		return id, false, nil

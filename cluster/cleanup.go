@@ -36,7 +36,7 @@ func (c *Cluster) Keepers(shard cloakroom.ShardID, subject cloakroom.Token) (int
 	return len(m.DirState.Keepers(&e)), nil
 }
 
-// ErasedWithLinks reports whether the ledger has a subject's erasure from level 1 or later,
+// ErasedWithLinks reports whether the ledger has a subject's erasure from cluster level 1 or later,
 // whose marks name all pseudonyms of the person.
 func (c *Cluster) ErasedWithLinks(shard cloakroom.ShardID, subject cloakroom.Token) bool {
 	m := c.groups.Dir.Member()

@@ -51,7 +51,7 @@ type AnonymousClient = peer.AnonymousClient
 // Origin returns a key that is the same for all connections from one host.
 func Origin(addr net.Addr) string { return peer.Origin(addr) }
 
-// ErrPin means that the node that answered a [AnonymousClient] belongs to another cluster.
+// ErrPin means that the node that answered an [AnonymousClient] belongs to another cluster.
 var ErrPin = peer.ErrPin
 
 // ErrRefused means that something answered at an address, and the handshake failed.

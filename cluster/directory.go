@@ -111,7 +111,7 @@ type Budgets struct{ c *Cluster }
 // Budgets returns this node's handle on the budgets.
 func (c *Cluster) Budgets() Budgets { return Budgets{c} }
 
-// Claim submits this node's claim to the directory and returns the allowance granted.
+// Claim submits this node's claim on a budget to the directory and returns the allowance granted.
 func (b Budgets) Claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
 	claim.Holder, claim.Binary = b.c.local.Incarnation, b.Level() >= 2 && claim.Actor == ""
 	result, err := b.c.dirClient.Change(ctx, &directory.Command{Claim: &claim})

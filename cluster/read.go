@@ -51,7 +51,7 @@ type Part struct {
 	// it is 0 or of another generation.
 	Index      uint64
 	Generation uint32
-	Tokens     []cloakroom.Token // storage tokens, all of this shard
+	Tokens     []cloakroom.Token // record tokens, all of this shard
 	Spans      []command.Span    // one per token, filled by the read
 	// Err says why the part failed; its spans are then empty. It is [cloakroom.ErrUnavailable] if
 	// the shard did not answer in time.

@@ -48,7 +48,7 @@ func (l LocalReplica) Living(after cloakroom.Token, limit int) (tokens []cloakro
 	return tokens, err
 }
 
-// Read appends one span for each token to dst.
+// Read appends one span for each record token to dst.
 func (l LocalReplica) Read(tokens []cloakroom.Token, dst *command.Records) error {
 	return l.use(func(m Machine) { m.Read(tokens, dst.Extend(len(tokens)), dst) })
 }

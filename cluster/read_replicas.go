@@ -148,7 +148,7 @@ func (r *readOp) add(i int, node string) bool {
 type readCall struct {
 	node    string
 	set     partSet
-	left    int // number of tokens that the request can still take
+	left    int // number of record tokens that the request can still take
 	request wire.ReadRequest
 	body    []byte // the encoded request; reused
 	reply   wire.ReadReply

@@ -94,7 +94,7 @@ func (c *Cluster) Superseded() bool { return c.local.Superseded() }
 // ErrSuperseded says that the cluster was recovered without this node.
 var ErrSuperseded error = supersededError{}
 
-// supersededError is an [cloakroom.ErrDenied] without that text, which speaks of callers' grants.
+// supersededError is a [cloakroom.ErrDenied] without that text, which speaks of callers' grants.
 type supersededError struct{}
 
 func (supersededError) Unwrap() error { return cloakroom.ErrDenied }

@@ -86,7 +86,7 @@ type sweepableMachine interface {
 	Living(after cloakroom.Token, limit int, dst []cloakroom.Token) []cloakroom.Token
 }
 
-// Expired returns the record tokens of up to limit subjects that expire at or before before, in Unix
+// Expired returns the record tokens of up to limit subjects that expire by the time before, in Unix
 // seconds of shard time. The tokens are in order, and start after after. This node must lead the shard.
 func (c *Cluster) Expired(shard cloakroom.ShardID, after cloakroom.Token, before uint32, limit int) (tokens []cloakroom.Token, err error) {
 	err = c.sweep(shard, func(m sweepableMachine) { tokens = m.Expired(after, before, limit, nil) })

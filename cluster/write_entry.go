@@ -31,7 +31,7 @@ type batcher struct {
 	overrun       overrun
 }
 
-// propose queues p and waits for its results. Either propose or the batcher releases p's claim.
+// propose queues p and waits for its results. Either propose or the batcher releases p's reserved memory.
 func (b *batcher) propose(ctx context.Context, p *proposal) error {
 	if err := ctx.Err(); err != nil {
 		p.claim.release()

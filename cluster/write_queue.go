@@ -31,7 +31,7 @@ type proposal struct {
 	abandoned bool   // the caller gave up while the batcher had it, so it must not be reused
 }
 
-// finish releases p's claim and signals that its results or its error are complete.
+// finish releases p's reserved memory and signals that its results or its error are complete.
 func (p *proposal) finish() {
 	p.claim.release()
 	if p.onDone != nil {

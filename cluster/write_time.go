@@ -23,7 +23,7 @@ func (w *writer) setTime(ctx context.Context, s *groups.Shard, now time.Time) er
 	return b.propose(ctx, p)
 }
 
-// advanceTime advances the time of every shard that this node leads. It runs once a tick.
+// advanceTime advances the time of every shard that this node leads, if the clocks agree. It runs once a tick.
 func (w *writer) advanceTime(now time.Time) {
 	shards := w.groups.Shards.Load()
 	if shards == nil {

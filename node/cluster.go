@@ -114,7 +114,7 @@ func (n *Node) port() (*cluster.Network, error) {
 			HandleAnonymous: n.membership.JoinServer.Serve, Keys: n.giver.Serve, Renew: n.membership.Certs.ServeRenew,
 			ExchangeAddresses: n.membership.Book.ServeExchange, OfferKeys: n.membership.Book.ServeOffer, Seal: n.sealer.Serve,
 			Rotation: n.rotator.Serve, NewKeys: n.giver.ServeNewKeys,
-			Pin: n.membership.List.Pinned, Prove: n.keys.Prove, Unregistered: n.folder == nil, // nodes of one process join without a token
+			Pin: n.membership.List.Pinned, Prove: n.keys.Prove, Unregistered: n.folder == nil, // nodes of one process join without a join token
 		},
 	}
 	if n.folder != nil {

@@ -63,7 +63,7 @@ func (n *Node) fillDirectory(ctx context.Context) error {
 }
 
 // declarations returns the commands that create domains and principals. credential derives a principal's
-// credential from its token hash.
+// credential from the hash of its bearer token.
 func declarations(domains []string, principals []Principal, credential func([32]byte) directory.Digest) (list []directory.Command) {
 	for _, name := range domains {
 		list = append(list, directory.Command{PutDomain: &directory.PutDomain{Name: name}})

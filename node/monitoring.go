@@ -10,7 +10,7 @@ import (
 	"cloakroom/node/metrics"
 )
 
-// publicSample returns the metrics that need no token, because /readyz reveals them anyway.
+// publicSample returns the metrics that need no bearer token, because /readyz reveals them anyway.
 func (n *Node) publicSample() *metrics.Sample {
 	at := n.Stage()
 	return &metrics.Sample{Public: metrics.Public{Stage: at, Stopping: at == Ready && !n.ready.Load(), Ready: n.CheckReady() == nil}}

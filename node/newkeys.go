@@ -20,7 +20,7 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// stageNewKeys reads the data with the old keys, and stages it as a backup under new keys, shares and tokens. It
+// stageNewKeys reads the data with the old keys, and stages it as a backup under new keys, shares and bearer tokens. It
 // closes old. The node stays sealed, so the old keys never serve, and give nothing to another node.
 func (n *Node) stageNewKeys(ctx context.Context, from cluster.Recovery, to *sysapi.Recipients, old *keyring.Keyring) (*cluster.Plan, *sysapi.NewKeys, error) {
 	before, after := keys.NewManager(n.local), keys.NewManager(n.local)
@@ -157,5 +157,5 @@ const newKeysAnswerTimeout = 2 * time.Second
 func (n *Node) restartForNewKeys() {
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
-	n.restart(now, newKeysAnswerTimeout, func() []byte { return nil }) // an order under the old keys is void
+	n.restart(now, newKeysAnswerTimeout, func() []byte { return nil }) // an order to seal under the old keys is void
 }

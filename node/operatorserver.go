@@ -15,7 +15,7 @@ import (
 
 // ServeOperators starts the operator server on listener and returns immediately. The node takes ownership
 // of the listener. It can be called right after Open, because custodians unseal a node through this server.
-// On a unix socket there is no TLS, and the metrics need no token. Close stops the server.
+// On a unix socket there is no TLS, and the metrics need no bearer token. Close stops the server.
 func (n *Node) ServeOperators(listener net.Listener) error {
 	cfg := operator.Config{
 		Gate:          n.gate,

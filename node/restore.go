@@ -54,7 +54,7 @@ type RestoreConfig struct {
 	Cluster      string             // the fingerprint that the backups must have; "" accepts any
 	Progress     func(done, of int) // may be nil
 
-	// SaveToken, if set, gets a new token for each role of a single-person cluster and for its application.
+	// SaveToken, if set, gets a new bearer token for each role of a single-person cluster and for its application.
 	// The restore adds principals for them. The node must then unseal itself with a share file.
 	SaveToken func(RoleToken) error
 	Memory    securemem.Config // for those tokens
@@ -153,8 +153,8 @@ func (n *Node) openRestore() (err error) {
 	return nil
 }
 
-// checkRestoreShare requires a valid share at the start of a restore that adds tokens. Without that proof, anybody
-// who can write to the folder could prepare such a restore, and wait until the custodians unseal the node.
+// checkRestoreShare refuses a restore that adds new bearer tokens, unless the node was started with a valid share file.
+// Otherwise anybody who can write to the folder could prepare such a restore, and get access once custodians unseal.
 func (n *Node) checkRestoreShare() error {
 	if n.restoring == nil || len(n.restoring.TokenHashes) == 0 {
 		return nil

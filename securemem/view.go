@@ -21,7 +21,7 @@ func OwnString(s string) []byte {
 	return ViewString(s)
 }
 
-// ViewBlocks views ids or tokens as bytes without a copy, for [Block.EncryptAll].
+// ViewBlocks views ids or record tokens as bytes without a copy, for [Block.EncryptAll].
 func ViewBlocks[T ~[16]byte](blocks []T) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(blocks))), 16*len(blocks))
 }

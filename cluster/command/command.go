@@ -37,10 +37,10 @@ const (
 	// the expected version, and keeps its record (but see [NewVersion]).
 	Expire Kind = 4
 	// Touch notifies watchers that a subject at the expected version, or one of its fields, has
-	// expired. If the command's Expiry has passed, it becomes the subject's expiry. Level 1.
+	// expired. If the command's Expiry has passed, it becomes the subject's expiry. Since cluster level 1.
 	Touch Kind = 5
 	// Reseal replaces records of a subject at the expected version by new encryptions of the same
-	// values. The subject gets the later of its own expiry and the command's. Level 1.
+	// values. The subject gets the later of its own expiry and the command's. Since cluster level 1.
 	Reseal Kind = 6
 	// Bind is a put that also adds links to the subject: handles of its sources, and aliases.
 	// The tokens of the links must be free.
@@ -54,21 +54,21 @@ const (
 	Time Kind = 10
 	// Forward stores a forward: an encrypted record that points from one handle to another, which may
 	// be in another shard. The command's only link gives the token and the record. If the token is
-	// taken, the result is [Bound]. No subject lists a forward among its links. Level 1.
+	// taken, the result is [Bound]. No subject lists a forward among its links. Since cluster level 1.
 	Forward Kind = 11
-	// Unforward removes the forward with the same token and record, or answers [NotFound]. Level 1.
+	// Unforward removes the forward with the same token and record, or answers [NotFound]. Since cluster level 1.
 	Unforward Kind = 12
-	// Hold puts a subject under a legal hold if Value is 1, and ends the hold if it is 0. Level 1.
+	// Hold puts a subject under a legal hold if Value is 1, and ends the hold if it is 0. Since cluster level 1.
 	Hold Kind = 13
-	// Announce changes nothing, and tells watchers that the subject has changed. Level 1.
+	// Announce changes nothing, and tells watchers that the subject has changed. Since cluster level 1.
 	Announce Kind = 14
-	// Rewind sets the shard's clock back to Value, in unix milliseconds. Level 1.
+	// Rewind sets the shard's clock back to Value, in unix milliseconds. Since cluster level 1.
 	Rewind Kind = 15
 	// Rewrap replaces encrypted records by encryptions under a newer key epoch; see [AppendRewrap].
-	// It names no subject, changes no version and notifies no watcher. Level 2.
+	// It names no subject, changes no version and notifies no watcher. Since cluster level 2.
 	Rewrap Kind = 16
 	// RaiseEpoch makes Value the lowest key epoch of the shard, which then refuses older records. It
-	// answers [OldEpoch] while the shard holds one. Level 2.
+	// answers [OldEpoch] while the shard holds one. Since cluster level 2.
 	RaiseEpoch Kind = 17
 
 	lastKind = RaiseEpoch
@@ -112,12 +112,12 @@ const (
 	LaterExpiry Flags = 1 << 6
 	// LinkTombstones makes the tombstones of an erase refer to each other: the subject's lists the aliases,
 	// and each alias's lists the subject. A repeated erase by any pseudonym then finds all of them
-	// for the ledger. Level 1.
+	// for the ledger. Since cluster level 1.
 	LinkTombstones Flags = 1 << 7
 )
 
 // NewVersion, as the Value of an [Expire] of fields, gives the subject the command's
-// version. Level 1.
+// version. Since cluster level 1.
 const NewVersion = 1
 
 // KeyTag is the keyed PRF of principal and Idempotency-Key. It is zero for a write without a key.
@@ -143,11 +143,11 @@ type Command struct {
 	Links  []Link // a bind has some, a forward or unforward one handle, others none
 
 	// Reserved lists the reservations that a put, merge or bind needs. The shard removes them even
-	// if it refuses the command. Level 2.
+	// if it refuses the command. Since cluster level 2.
 	Reserved []Reservation
 
 	// Provisional says that the subject is provisional, or that a put creates it so. A reseal then claims it, and
-	// an expire of fields takes unique values from it. Level 3.
+	// an expire of fields takes unique values from it. Since cluster level 3.
 	Provisional bool
 }
 

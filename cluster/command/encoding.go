@@ -32,7 +32,7 @@ import (
 //	        …     [links (link.go), tokens strictly ascending, none the subject's
 //	              or a field's]
 //
-// A command with reservations has format 2 (level 2), which adds:
+// A command with reservations has format 2 (cluster level 2), which adds:
 //
 //	1     number of reservations, 1 to cloakroom.MaxFields
 //	32 ×  token and id, tokens strictly ascending

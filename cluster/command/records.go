@@ -3,7 +3,7 @@ package command
 import "slices"
 
 // Records holds the encrypted records that a read copied from one or more shards. It has one span for
-// each requested token, in the order of the request. Reads append, so one Records serves all shards
+// each requested record token, in the order of the request. Reads append, so one Records serves all shards
 // of a request. [Records.Reset] prepares it for the next request.
 type Records struct {
 	Buf   []byte

@@ -7,7 +7,7 @@ import (
 )
 
 // Reservation is a writer's claim on a unique value, kept in the shard of the writer's subject. The
-// shard stores it as a forward whose record is ID. Level 2.
+// shard stores it as a forward whose record is ID. Since cluster level 2.
 type Reservation struct {
 	Token cloakroom.Token // a keyed hash of field and value
 	ID    [16]byte        // random, for one attempt of one writer

@@ -44,15 +44,15 @@ const (
 	Aliased Code = 16
 	// TooManyLinks: the subject would have more than MaxLinks; nothing changed.
 	TooManyLinks Code = 17
-	// Held: the subject is under a legal hold; nothing changed. Level 1.
+	// Held: the subject is under a legal hold; nothing changed. Since cluster level 1.
 	Held Code = 18
-	// Unreserved: a reservation of the command was missing; nothing was written. Level 2.
+	// Unreserved: a reservation of the command was missing; nothing was written. Since cluster level 2.
 	Unreserved Code = 19
-	// OldEpoch: a record is encrypted under a key epoch that is too old; nothing changed. Level 2.
+	// OldEpoch: a record is encrypted under a key epoch that is too old; nothing changed. Since cluster level 2.
 	OldEpoch Code = 20
-	// Claimed: the command is for a provisional subject, but the subject is not; nothing changed. Level 3.
+	// Claimed: the command is for a provisional subject, but the subject is not; nothing changed. Since cluster level 3.
 	Claimed Code = 21
-	// Unclaimed: the subject is provisional, but the command is not for one; nothing changed. Level 3.
+	// Unclaimed: the subject is provisional, but the command is not for one; nothing changed. Since cluster level 3.
 	Unclaimed Code = 22
 )
 

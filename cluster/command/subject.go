@@ -26,7 +26,7 @@ type SubjectRecord struct {
 	Sealed  []byte // for an alias, the subject's encrypted pseudonym; shares memory like Links
 }
 
-// SignUp holds the state of a subject that was created provisional. It is zero for all others. Level 3.
+// SignUp holds the state of a subject that was created provisional. It is zero for all others. Since cluster level 3.
 type SignUp uint8
 
 const (

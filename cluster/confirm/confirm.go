@@ -8,7 +8,7 @@
 // groups to a node, and each node has at most one call outstanding. The answers also carry the nodes'
 // wall clocks, from which [Median] computes shard time.
 //
-// The package sees no token and no record, and leaves the transport to Config.Ask. Rounds is safe for
+// The package sees no record token and no record, and leaves the transport to Config.Ask. Rounds is safe for
 // concurrent use.
 package confirm
 

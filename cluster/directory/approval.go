@@ -27,7 +27,7 @@ const (
 )
 
 // Approval is one principal's request to perform one exact action, and a second
-// person's consent to it. It needs level 1.
+// person's consent to it. It needs cluster level 1.
 type Approval struct {
 	Kind        string `json:"kind"`
 	Description string `json:"description"` // shown to the approver; holds no value, pseudonym or token

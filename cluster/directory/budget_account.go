@@ -17,7 +17,7 @@ const (
 type account struct {
 	windows []*window            // one for each budget, the longest last; never empty
 	slices  map[string]slice     // slices by holder
-	counts  map[string]nodeCount // counts by holder and windows; from level 2 on
+	counts  map[string]nodeCount // counts by holder and windows; from cluster level 2 on
 }
 
 // slice reserves capacity in every window for people whom a node has not reported yet.

@@ -3,7 +3,7 @@ package directory
 import "strings"
 
 const (
-	// MaxActors bounds the actors of one principal who have people counting against a budget, at level 2.
+	// MaxActors bounds the actors of one principal who have people counting against a budget, at cluster level 2.
 	MaxActors = 20_000
 	// MaxPackedActors replaces MaxActors from level 3 on.
 	MaxPackedActors = 500_000

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// LargeBudget is the smallest budget that nodes count themselves, from level 2 on.
+	// LargeBudget is the smallest budget that nodes count themselves, from cluster level 2 on.
 	LargeBudget = 1 << 20
 	// MaxSpare bounds how many further people a node may count before it reports them.
 	MaxSpare = 1 << 18

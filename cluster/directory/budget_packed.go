@@ -16,7 +16,7 @@ const (
 	maxPackedWords = 32 << 20
 )
 
-// packedActors holds the accounts of one principal's actors between their claims, from level 3 on.
+// packedActors holds the accounts of one principal's actors between their claims, from cluster level 3 on.
 type packedActors struct {
 	accounts map[string]packedAccount // keyed by actor
 	words    int

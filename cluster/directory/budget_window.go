@@ -8,7 +8,7 @@ const (
 	// maxHashes bounds the person hashes that one window stores. Further people are only counted.
 	// A budget below LargeBudget never reaches the limit.
 	maxHashes = LargeBudget
-	// sharedHashes bounds the hashes of all windows together at level 1. One window takes at most half.
+	// sharedHashes bounds the hashes of all windows together at cluster level 1. One window takes at most half.
 	sharedHashes = 1 << 20
 )
 

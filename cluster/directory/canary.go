@@ -17,7 +17,7 @@ const (
 	KindCanary = "canary"
 )
 
-// Canary marks a stored person whom nobody has a reason to read. It needs level 1.
+// Canary marks a stored person whom nobody has a reason to read. It needs cluster level 1.
 type Canary struct {
 	Name    string   `json:"name"`
 	Subject ID       `json:"subject"` // the subject token of the person's first pseudonym

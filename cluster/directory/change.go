@@ -233,7 +233,7 @@ func putPrincipal(next *View, put *Principal) Result {
 		return invalid(fmt.Sprintf("more than %d principals", MaxPrincipals))
 	default:
 		if next.Settings.Level >= 3 {
-			p.Minting = Minting{From: next.Epoch} // another principal may once have had the token
+			p.Minting = Minting{From: next.Epoch} // another principal may once have had the bearer token
 		}
 		next.Principals = slices.Insert(next.Principals, at, &p)
 	}

@@ -16,7 +16,7 @@ import (
 //
 // Commands are JSON because they are rare, hold no PII, and are read by people after a failure.
 // They are canonical because two spellings of one command would give one history two hashes.
-// Claims are frequent, and have a format of their own.
+// A [Claim], by which a node charges a budget, is frequent and has a format of its own.
 const Format = 1
 
 // MaxCommandBytes bounds an encoded command.
@@ -94,7 +94,7 @@ type Init struct {
 type SetSchema struct {
 	ExpectedEpoch uint32  `json:"expected_epoch"`
 	Fields        []Field `json:"fields"`
-	At            uint32  `json:"at,omitempty"`    // the shards' time in Unix seconds, for a changed retention; level 1
+	At            uint32  `json:"at,omitempty"`    // the shards' time in Unix seconds, for a changed retention; since cluster level 1
 	Clock         uint32  `json:"clock,omitempty"` // the proposer's time; [Notice] counts from the later of At and Clock
 }
 
@@ -127,7 +127,7 @@ type Recovery struct {
 	Recipient string   `json:"recipient"` // an age recipient, "age1pq1…"
 	Threshold int      `json:"threshold"` // number of shares needed
 	Shares    []Digest `json:"shares"`    // SHA-256 of each, by index
-	// Others holds the fingerprints of the cluster's other sets of shares, oldest first. Level 2.
+	// Others holds the fingerprints of the cluster's other sets of shares, oldest first. Since cluster level 2.
 	Others []string `json:"others,omitempty"`
 }
 

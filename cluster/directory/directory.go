@@ -63,7 +63,7 @@ func (m *Machine) Load() *View { return m.view.Load() }
 func (m *Machine) Applied() (uint64, [sha256.Size]byte) { return m.index, m.hash }
 
 // Decisions returns how many commands and snapshots this machine has received. It leaves out the nodes'
-// routine reports: claims, boot numbers, positions and audit heads. It is safe for concurrent use.
+// routine reports: budget claims, boot numbers, positions and audit heads. It is safe for concurrent use.
 func (m *Machine) Decisions() uint64 { return m.decisions.Load() }
 
 // Apply executes one encoded [Command]. A command that is malformed or refused changes only the applied

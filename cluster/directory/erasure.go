@@ -25,7 +25,7 @@ type RecordErasures struct {
 // Erasure records that a subject or some of its fields were permanently removed at a position in the
 // shard's log. Values that an older copy of the shard still holds must not be served again.
 type Erasure struct {
-	Subject    cloakroom.Token         // token of the subject record
+	Subject    cloakroom.Token         // record token of the subject's own record
 	Fields     []cloakroom.FieldNumber // ascending; none: the whole subject
 	Shard      cloakroom.ShardID
 	Generation uint32 // generation of the shard, from 1

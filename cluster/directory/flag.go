@@ -19,7 +19,7 @@ const (
 	Objection   FlagKind = 2 // like Restriction, on another legal ground
 	LegalHold   FlagKind = 3 // the person's values are not changed or wiped
 	SourceBlock FlagKind = 4 // no new person is stored for the source
-	Link        FlagKind = 5 // the token has the flags of [Flag.First]; level 2
+	Link        FlagKind = 5 // the record token has the flags of [Flag.First]; since cluster level 2
 )
 
 const (
@@ -35,7 +35,7 @@ const (
 // the loss of a shard.
 type Flag struct {
 	Slot    cloakroom.Slot `json:"slot"`
-	Token   ID             `json:"token"` // token of the person's subject record, or the source's handle
+	Token   ID             `json:"token"` // record token of the person's subject record, or the source's handle
 	Kind    FlagKind       `json:"kind"`
 	Since   uint32         `json:"since,omitempty"`   // unix seconds
 	Purpose string         `json:"purpose,omitempty"` // purpose of a restriction or an objection

@@ -18,7 +18,7 @@ import (
 //	24      …      purpose; of a link or a block, the first token if it has one
 const flagBytes = 24
 
-// IsZero keeps an empty set out of a snapshot, where level 0 would refuse it.
+// IsZero keeps an empty set out of a snapshot, where cluster level 0 would refuse it.
 func (s *Flags) IsZero() bool { return s.Len() == 0 }
 
 // MarshalText writes the flags for a snapshot.

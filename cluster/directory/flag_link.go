@@ -9,7 +9,7 @@ import (
 // A [Link] gives an alias the flags of its person, even if the shard that connected the two is lost.
 // All pseudonyms of a person share a slot. A link lasts as long as the person has a flag.
 
-// First returns the token that holds the flags of token: the target of its link, or else token itself.
+// First returns the record token that holds the flags of token: the target of its link, or else token itself.
 func (s *Flags) First(slot cloakroom.Slot, token cloakroom.Token) cloakroom.Token {
 	if own := s.direct(slot, token); len(own) > 0 && own[len(own)-1].Kind == Link {
 		return cloakroom.Token(own[len(own)-1].First)

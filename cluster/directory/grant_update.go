@@ -12,7 +12,7 @@ import (
 // KindGrant is the kind of the approval to widen a grant.
 const KindGrant = "grant"
 
-// UpdateGrant replaces the grant of a principal, which keeps its token. It needs level 2.
+// UpdateGrant replaces the grant of a principal, which keeps its bearer token. It needs cluster level 2.
 type UpdateGrant struct {
 	Name  string `json:"name"`
 	Was   Digest `json:"was"` // the [Grant.Hash] of the grant that it replaces

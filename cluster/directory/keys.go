@@ -25,7 +25,7 @@ var phases = [...]Phase{Idle, Stage, Switch, Rewrap, Forget, Retire, Idle}
 // Next returns the phase that follows p.
 func (p Phase) Next() Phase { return phases[slices.Index(phases[:], p)+1] }
 
-// Keys is the state of the rotation of the data key, and of the replacement of the shares. Level 2.
+// Keys is the state of the rotation of the data key, and of the replacement of the shares. Since cluster level 2.
 type Keys struct {
 	Step    uint64 `json:"step,omitempty"` // the view's epoch at the last [StepRotation]
 	Phase   Phase  `json:"phase,omitempty"`
@@ -46,7 +46,7 @@ type StepRotation struct {
 	From uint64 `json:"from"` // [Keys.Step] as the proposer saw it
 	To   Phase  `json:"to"`
 	At   int64  `json:"at"` // Unix seconds
-	// Hash is that of the keyring's next version, when Stage is repeated and for Retire.
+	// Hash is the hash of the keyring's next version, when Stage is repeated and for Retire.
 	Hash   Digest          `json:"hash,omitzero"`
 	Lowest cloakroom.Epoch `json:"lowest,omitempty"` // for Retire, the epoch that stays
 	// Incarnations have finished the current phase, by views of at least the epoch Seen.
@@ -109,10 +109,10 @@ func (v *View) AwaitsBackup() bool {
 
 // Rekey is a new set of shares. It replaces [View.Recovery] once each of its custodians has confirmed.
 type Rekey struct {
-	Order    Digest   `json:"order"`    // hash of the order that the old custodians approved
+	Order    Digest   `json:"order"`    // hash of the request for new shares that the old custodians approved
 	Replaces string   `json:"replaces"` // fingerprint of the shares that they approved it with
 	Recovery Recovery `json:"recovery"`
-	// Fingerprint is that of the new shares.
+	// Fingerprint identifies the new shares.
 	Fingerprint string   `json:"fingerprint"`
 	Deliveries  [][]byte `json:"deliveries"`          // each share, encrypted to its custodian
 	Revoke      []string `json:"revoke,omitempty"`    // principals that are revoked with the old shares

@@ -12,7 +12,7 @@ import (
 	"cloakroom"
 )
 
-// MaxErasures bounds the ledger at level 0, and MaxErasures1 from level 1 on. They count rows: one for
+// MaxErasures bounds the ledger at cluster level 0, and MaxErasures1 from level 1 on. They count rows: one for
 // each erased subject, and one for each field erased from a subject.
 const (
 	MaxErasures  = 1 << 20

@@ -3,7 +3,7 @@ package directory
 import "slices"
 
 // Minting decides which browser grants have ended for good. A browser grant carries the epoch of the view in which it
-// was minted, and each use gets only the rights that remain. This keeps it from regaining the others. Level 3.
+// was minted, and each use gets only the rights that remain. This keeps it from regaining the others. Since cluster level 3.
 type Minting struct {
 	Lost uint64 `json:"lost,omitempty"` // the epoch at which a right was last taken away
 	From uint64 `json:"from,omitempty"` // browser grants from earlier epochs have ended
@@ -25,7 +25,7 @@ func (m *Minting) note(v *View, gains, loses bool) {
 
 // carryMinting sets the Minting of p, which replaces old.
 func (v *View) carryMinting(old, p *Principal) {
-	// The directory forgets an old token here, so a later rotation could bring it back.
+	// The directory forgets an old bearer token here, so a later rotation could bring it back.
 	forgets := p.Credential != old.Credential && len(old.Old) >= MaxOldTokens
 	p.Minting = old.Minting
 	p.Minting.note(v, forgets || p.Grant.Widens(&old.Grant) || old.Suspended && !p.Suspended,

@@ -27,7 +27,7 @@ type NodeInfo struct {
 	// authenticates the node, as in a cluster that runs in one process.
 	Key Digest `json:"key,omitzero"`
 	// Boot is the highest registered boot number of the node's data folder, or 0 if it has no folder.
-	// It grows at each start, and from level 1 on also while the node runs; see [RaiseBoot].
+	// It grows at each start, and from cluster level 1 on also while the node runs; see [RaiseBoot].
 	Boot uint64 `json:"boot,omitempty"`
 	// Starts is how often the node has started from its folder; 0 means the same as Boot.
 	Starts uint64 `json:"starts,omitempty"`

@@ -68,7 +68,7 @@ type Principal struct {
 	Grant      Grant  `json:"grant"`
 	// Request is the hash of the approved request. It is zero for a principal created by PutPrincipal.
 	Request   Digest `json:"request,omitzero"`
-	Seconded  bool   `json:"seconded,omitempty"`  // two people approved it; recorded from level 1 on
+	Seconded  bool   `json:"seconded,omitempty"`  // two people agreed to the grant; not recorded below cluster level 1
 	Suspended bool   `json:"suspended,omitempty"` // the principal is refused until it is resumed
 	Revoked   bool   `json:"revoked,omitempty"`   // the principal is permanently refused
 

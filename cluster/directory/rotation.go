@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// KindToken is the kind of the approval of a new token.
+	// KindToken is the kind of the approval of a new bearer token.
 	KindToken = "new-token"
 	// MaxOldTokens is how many earlier tokens the directory keeps for a principal.
 	MaxOldTokens = 8
@@ -27,7 +27,7 @@ type OldToken struct {
 }
 
 // RotateToken gives a principal a new bearer token. It needs a second person if the
-// principal's grant does. It needs level 1.
+// principal's grant does. It needs cluster level 1.
 type RotateToken struct {
 	Name       string `json:"name"`
 	Credential Digest `json:"credential"`

@@ -40,28 +40,28 @@ type Field struct {
 	MaxRetention time.Duration         `json:"max_retention,omitempty"` // nanoseconds in JSON; 0: no bound
 	MaxBytes     int                   `json:"max_bytes,omitempty"`     // size limit of one value; never shrinks. 0 in a SetSchema: the old limit, or the type's default
 	Retired      bool                  `json:"retired,omitempty"`       // accepts no new values; erasures still cover it
-	Lines        bool                  `json:"lines,omitempty"`         // a text may hold line breaks; level 1
+	Lines        bool                  `json:"lines,omitempty"`         // a text may hold line breaks; since cluster level 1
 
-	// Level 1. In a SetSchema an empty RetentionFrom keeps the old one, and a new field gets Collection.
+	// Since cluster level 1. In a SetSchema an empty RetentionFrom keeps the old one, and a new field gets Collection.
 	// The directory maintains Cuts and Undated itself.
 	RetentionFrom RetentionFrom `json:"retention_from,omitempty"` // empty: LastWrite
 	Cuts          []Cut         `json:"cuts,omitempty"`
 	Undated       uint32        `json:"undated,omitempty"` // the date assumed for values that have none
 
-	// Level 2.
+	// Since cluster level 2.
 	Search    SearchKind `json:"search,omitempty"`
 	Unique    bool       `json:"unique,omitempty"`    // no write gives a value to a second person
 	Unchecked bool       `json:"unchecked,omitempty"` // older values of a unique field may still have duplicates
 
-	// Level 2. In a SetSchema an empty KDF keeps the old one, and a new slow field gets the default.
+	// Since cluster level 2. In a SetSchema an empty KDF keeps the old one, and a new slow field gets the default.
 	Protection Protection `json:"protection,omitempty"` // never changes
 	KDF        kdf.Cost   `json:"kdf,omitzero"`         // cost for the next values of a slow field
 
 	// RestoreUntil is the deadline for restoring a retired field, in Unix seconds; 0 means that it cannot
-	// be restored. The directory maintains it itself. Level 2.
+	// be restored. The directory maintains it itself. Since cluster level 2.
 	RestoreUntil uint32 `json:"restore_until,omitempty"`
 
-	// Level 3.
+	// Since cluster level 3.
 	Compare Comparison `json:"compare,omitempty"`
 	Region  string     `json:"region,omitempty"` // the country of phone numbers without a country code, such as DE
 }

@@ -23,7 +23,7 @@ import (
 //	5+n     4      number of rows in the ledger of erasures, big-endian
 //	9+n     38 …   the rows, in insertion order; see row
 //
-// From level 1 on, snapshots have format 2, whose rows have 48 bytes. From level 2 on, they have format 3
+// From cluster level 1 on, snapshots have format 2, whose rows have 48 bytes. From level 2 on, they have format 3
 // if any budget stores person hashes. The hashes then follow the JSON object; see appendHashes. From level 3 on,
 // they have format 4 if there are packed accounts, which follow the hashes; see writePacked.
 const (

@@ -18,7 +18,7 @@ const (
 func PrincipalContent(name string) Digest { return sha256.Sum256([]byte(name)) }
 
 // ConfirmPrincipal adds a second person's approval to a principal that one person
-// made. It spends an approval of [KindConfirm], and needs level 1.
+// made. It spends an approval of [KindConfirm], and needs cluster level 1.
 type ConfirmPrincipal struct {
 	Name string `json:"name"`
 }
@@ -35,7 +35,7 @@ func (v *View) MadeAlone(p *Principal) bool {
 	return !v.Settings.SinglePerson && p.Request != (Digest{}) && !p.Seconded && !actions.Any(p.Grant.Actions, actions.NeedsSecond)
 }
 
-// RegrantNeedsSecond reports whether granting the rights of p again, as a resume or a new token does, needs a
+// RegrantNeedsSecond reports whether granting the rights of p again, as a resume or a new bearer token does, needs a
 // second person.
 func (v *View) RegrantNeedsSecond(p *Principal) bool {
 	return v.NeedsSecond(&p.Grant) || v.Settings.Strict && !v.Settings.SinglePerson && p.Grant.has(Deposit) && !v.MadeAlone(p)

@@ -31,7 +31,7 @@ type View struct {
 	JoinTokens []JoinToken `json:"join_tokens,omitempty"` // tokens in the order they were made
 	Canaries   []*Canary   `json:"canaries,omitempty"`
 
-	Flags Flags `json:"flags,omitzero"` // restrictions, holds and blocked sources; level 1
+	Flags Flags `json:"flags,omitzero"` // restrictions, holds and blocked sources; since cluster level 1
 
 	Minting Minting `json:"minting,omitzero"` // follows the schema, and applies to all principals
 

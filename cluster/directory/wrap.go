@@ -5,7 +5,7 @@ import "slices"
 // MaxWrapSeconds bounds how long a code can be exchanged.
 const MaxWrapSeconds = 30 * 24 * 3600
 
-// Wrap is a single-use code that a service exchanges for a token of its own. It stays
+// Wrap is a single-use code that a service exchanges for a bearer token of its own. It stays
 // after the exchange, so that a second attempt is recognised.
 type Wrap struct {
 	Credential Digest `json:"credential"`
@@ -14,7 +14,7 @@ type Wrap struct {
 }
 
 // ExchangeCode replaces a principal's code by a token. If the code was exchanged for another
-// token before, the command only sets [Wrap.Reused]. It needs level 1.
+// token before, the command only sets [Wrap.Reused]. It needs cluster level 1.
 type ExchangeCode struct {
 	Code       Digest `json:"code"`
 	Credential Digest `json:"credential"`

@@ -153,7 +153,7 @@ type Replica struct {
 	bootstraps bool        // Config.Found is set and the stores were empty
 	full       atomic.Bool // the disk is nearly full
 
-	// inFlight holds a token while a request to raft is pending, and permanently once shutdownRaft has
+	// inFlight holds a value while a request to raft is pending, and permanently once shutdownRaft has
 	// taken it. raft never responds to requests that are pending when it shuts down.
 	inFlight chan struct{}
 

@@ -34,7 +34,7 @@ type transport struct {
 	notices    notices
 
 	mu             sync.Mutex
-	connLocks      map[raft.ServerAddress]chan struct{} // each holds a token while the pooled connection is in use
+	connLocks      map[raft.ServerAddress]chan struct{} // each holds a value while the pooled connection is in use
 	snapshotTimers map[raft.ServerAddress]*time.Timer   // each fires when the peer may be sent its next snapshot
 	responded      map[raft.ServerID]bool               // peers that responded; see answered
 }

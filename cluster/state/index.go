@@ -11,7 +11,7 @@ import (
 // records. Segments at that depth grow instead of splitting.
 const maxDepth = 16
 
-// index maps tokens to slots by extendible hashing. The first bits of a token select a segment in
+// index maps record tokens to slots by extendible hashing. The first bits of a token select a segment in
 // the directory. A segment grows by whole pages, and splits in two when it is large. The index owns
 // its pages, but not the slots that its entries refer to.
 //

@@ -6,7 +6,7 @@ import (
 	"cloakroom"
 )
 
-// MaxLiving bounds the tokens of one [LivingReply].
+// MaxLiving bounds the record tokens of one [LivingReply].
 const MaxLiving = 8192
 
 // LivingRequest asks the leader of a shard for the next page of its subjects' record tokens, in order.

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// MaxReadTokens bounds the tokens of one [ReadRequest]. That many records of 128 bytes fill a reply.
+	// MaxReadTokens bounds the record tokens of one [ReadRequest]. That many records of 128 bytes fill a reply.
 	// A caller that needs more sends further requests.
 	MaxReadTokens = MaxReadBytes / 128
 	// MaxReadBytes is how many bytes of records a [ReadReply] carries at most.

@@ -81,14 +81,14 @@ const (
 	// Compare exchanges a [Comparison] between two nodes that have the keys.
 	Compare Method = 28
 	// Search asks a node for the subjects of its replicas that have a value. Package
-	// node/subjects defines the messages. Level 2.
+	// node/subjects defines the messages. Since cluster level 2.
 	Search Method = 29
-	// Backup asks the leader of a group for a piece of an encrypted snapshot. Level 2.
+	// Backup asks the leader of a group for a piece of an encrypted snapshot. Since cluster level 2.
 	Backup Method = 30
 	// Rotation asks a node how far it is in a rotation of the data key. The request is empty, and package
-	// node/internal/rotation defines the reply. Level 2.
+	// node/internal/rotation defines the reply. Since cluster level 2.
 	Rotation Method = 32
-	// NewKeys asks for another version of the keyring. A node that has the keys calls it. Level 2.
+	// NewKeys asks for another version of the keyring. A node that has the keys calls it. Since cluster level 2.
 	NewKeys Method = 33
 	// Seal shows a node the order to seal the cluster, or asks for it. Package node/internal/seal defines
 	// the messages.

@@ -36,7 +36,7 @@ var (
 
 	exampleFolders = []string{"compose", "grafana", "kubernetes", "prometheus"}
 
-	// Only these are packed. Trying an example can leave tokens and shares in its folder.
+	// Only these are packed. Trying an example can leave bearer tokens and shares in its folder.
 	exampleTypes = []string{".json", ".md", ".sh", ".yaml", ".yml"}
 
 	relativeLink = regexp.MustCompile(`\]\(([^):#\s]+)[#)]`)

@@ -36,7 +36,7 @@ type BackupStatus struct {
 	Restore         *Restore    `json:"restore,omitempty"`
 }
 
-// LastBackup identifies a backup.
+// LastBackup identifies the latest backup of one kind.
 type LastBackup struct {
 	Time time.Time `json:"time"`
 	Hash string    `json:"hash"` // SHA-256 of its manifest, in hex

@@ -22,7 +22,7 @@ type Route struct {
 	Doc    string // its line in docs/reference/operator-api.md
 	Verb   string // begins the client's errors; the default is Name with spaces
 
-	Needs    []actions.Action // the caller's grant must have one of them; none: the call takes no token
+	Needs    []actions.Action // the caller's grant must have one of them; none: the call takes no bearer token
 	AnyToken bool             // takes the token of every principal, whatever its actions
 	Audited  bool             // the audit log gets an entry before and after the call, as for every change
 	Query    bool             // takes a query string

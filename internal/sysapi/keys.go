@@ -6,7 +6,7 @@ import (
 	"cloakroom/internal/actions"
 )
 
-// The calls about keys and shares. A call with a share takes no token: a share proves more, and a new
+// The calls about keys and shares. A call with a share takes no bearer token: a share proves more, and a new
 // custodian may have no token yet.
 var (
 	KeysShow = Endpoint[None, KeysStatus]{Method: "GET", Path: "/v1/sys/keys", Name: "show-keys",

@@ -26,7 +26,7 @@ var (
 		Needs: needs(actions.Operate), Audited: true, Doc: "makes join tokens"}
 )
 
-// Public is the status that a node gives without a token. It holds nothing about
+// Public is the status that a node gives without a bearer token. It holds nothing about
 // subjects, only what is needed to recognise and unseal the node.
 type Public struct {
 	Version     string        `json:"version"`

@@ -26,7 +26,7 @@ var (
 		Needs: needs(actions.Access), Audited: true, Repeat: true, Doc: "resumes a principal"}
 	PrincipalsRevoke = Endpoint[None, None]{Method: "POST", Path: "/v1/sys/principals/{name}/revoke", Name: "revoke-principal",
 		Needs: needs(actions.Access), Audited: true, Repeat: true, Doc: "revokes a principal"}
-	// It takes no token, because every principal that could make the call may be suspended.
+	// It takes no bearer token, because every principal that could make the call may be suspended.
 	PrincipalsReinstate = Endpoint[Share, ReinstateStatus]{Method: "POST", Path: "/v1/sys/principals/{name}/reinstate", Name: "reinstate-share", Verb: "reinstate approver",
 		Audited: true, Query: true, Doc: "takes a share to reinstate an approver"}
 )

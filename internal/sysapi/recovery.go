@@ -6,7 +6,7 @@ import (
 	"cloakroom/internal/actions"
 )
 
-// The calls about lost nodes and disks. A recovery takes no token, because the directory that knows the
+// The calls about lost nodes and disks. A recovery takes no bearer token, because the directory that knows the
 // principals may be lost.
 var (
 	RecoveryAgree = Endpoint[Share, RecoveryShares]{Method: "POST", Path: "/v1/sys/recovery/shares", Name: "order-recovery",
@@ -34,7 +34,7 @@ type RecoveryOrder struct {
 	AcceptUnknownErasures bool
 }
 
-// RecoveryShares counts the custodians who have agreed to an order.
+// RecoveryShares counts the custodians who have given their share for one [RecoveryOrder].
 type RecoveryShares struct {
 	Given     int    `json:"given"`
 	Needed    int    `json:"needed"`
@@ -124,7 +124,7 @@ type Delivery struct {
 	Data []byte `json:"data"`
 }
 
-// NamedRecipients has the hash by which an order refers to [Recipients].
+// NamedRecipients has the hash by which a [RecoveryOrder] refers to [Recipients].
 type NamedRecipients struct {
 	Hash string `json:"hash"`
 }

@@ -11,7 +11,7 @@ var (
 	// The handler writes its own audit entry, because a full disk must not refuse a seal.
 	ClusterSeal = Endpoint[OrderSeal, Seal]{Method: "POST", Path: "/v1/sys/seal", Name: "seal",
 		Needs: needs(actions.Operate, actions.Custody), Doc: "seals the cluster"}
-	// It takes no token: a sealed node cannot check one, and a share is useless without the others.
+	// It takes no bearer token: a sealed node cannot check one, and a share is useless without the others.
 	NodeUnseal = Endpoint[Share, UnsealStatus]{Method: "POST", Path: "/v1/sys/unseal", Name: "unseal",
 		Audited: true, Doc: "takes a share to unseal"}
 )

@@ -2,7 +2,7 @@ package sysapi
 
 import "cloakroom/internal/actions"
 
-// The calls about a principal's tokens.
+// The calls about a principal's bearer tokens.
 var (
 	TokensRotate = Endpoint[Rotation, Tokens]{Method: "POST", Path: "/v1/sys/principals/{name}/rotate", Name: "rotate-token",
 		Needs: needs(actions.Access), Audited: true, Repeat: true, Doc: "gives a principal a new token"}

@@ -86,5 +86,5 @@ func (c *Reader) Wipe() {
 	}
 }
 
-// Input returns the buffer of crypto/tls, from the last record on.
+// Input returns the buffer in which crypto/tls received and decrypted the last record. Tests check that it is wiped.
 func (c *Reader) Input() []byte { return c.input }

@@ -10,7 +10,7 @@ import (
 type none = sysapi.None
 
 // Register adds the operator's calls that pass through g. Most reach the [Service], which is nil while the node
-// is sealed. The handlers need not check that, because g refuses every token until then.
+// is sealed. The handlers need not check that, because g refuses every bearer token until then.
 func (g *Gate) Register(mux *operator.Mux) {
 	handlePrincipals(mux, g.cfg.Service)
 	handleGrants(mux, g.cfg.Service)

@@ -90,7 +90,7 @@ func (s *Service) Approve(ctx context.Context, caller, name, hash string) error 
 	if digest.UnmarshalText([]byte(strings.TrimPrefix(hash, hashPrefix))) != nil {
 		return cloakroom.Because(cloakroom.ErrMalformed, "the hash is sha256: and 64 hex digits, as the list of requests shows it")
 	}
-	// The directory refuses this too, but only from level 1 on.
+	// The directory refuses this too, but only from cluster level 1 on.
 	if view, now := s.cluster.Directory(), s.cluster.Now().Unix(); view.RequestNamed(name) != nil && !view.Accessor(caller, now) && view.Officers(now) >= 2 {
 		return cloakroom.Because(cloakroom.ErrDenied, "two principals have the action access, so one of them must approve")
 	}

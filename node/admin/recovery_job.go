@@ -101,7 +101,7 @@ const (
 	seedTimeout = 15 * time.Minute
 )
 
-// runRecovery is the job for an order. keys is the hash of the keyring that the custodians' shares decrypted.
+// runRecovery is the job for a recovery order. keys is the hash of the keyring that the custodians' shares decrypted.
 func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.RecoveryOrder, keys [32]byte, shown time.Time) error {
 	if !wait.Until(ctx, time.Minute, func() bool { return r.cfg.Stage.Unsealed() == nil }) {
 		return errors.New("this node does not come up: its log says why")

@@ -15,7 +15,7 @@ import (
 
 var errUnsealed = cloakroom.Because(cloakroom.ErrState, "new keys need a sealed node: run 'cloakroom seal', and stop all other nodes")
 
-// checkNewKeys refuses an order for new keys before any share is spent on it.
+// checkNewKeys checks a recovery order for new keys before any share is spent on it.
 func (r *Recoverer) checkNewKeys(order sysapi.RecoveryOrder) error {
 	to := order.NewKeys
 	if r.cfg.Stage.Get() != stage.Sealed {

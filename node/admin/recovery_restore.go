@@ -31,7 +31,7 @@ func (r *Recoverer) nothingToAccept(view *directory.View, share []byte) (sysapi.
 	return sysapi.RecoveryShares{Accepted: err == nil}, err
 }
 
-// runAcceptance is the job for an order that accepts a restore. It waits until the node has restored the cluster.
+// runAcceptance is the job for a recovery order that accepts a restore. It waits until the node has restored the cluster.
 // shown is the time that the custodians saw. A sealed node has it from the backup's header, where 0.3.0 leaves out an
 // earlier restore.
 func (r *Recoverer) runAcceptance(ctx context.Context, j *recoveryJob, shown time.Time) error {

@@ -83,7 +83,7 @@ func (m *Monitor) readiness(at stage.Stage) (ready bool, reason string) {
 	return false, "it reaches no majority"
 }
 
-// Authority returns the root certificate of this node, as PEM.
+// Authority returns the cluster's root certificate as PEM, followed by the API's root if the node has one.
 func (m *Monitor) Authority() ([]byte, error) { return m.cfg.Certs.Authority() }
 
 // Ready returns nil if this node can answer requests. With verbose it also returns the state of the

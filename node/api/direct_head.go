@@ -22,8 +22,8 @@ const (
 	maxHeadFields = 40
 )
 
-// head is the request line and the header of a direct read, in the form that net/http gives them. Its strings
-// point into text, and are invalid after wipe.
+// head is the request line and the header of a request that [direct] serves, in the form that net/http gives them. Its
+// strings point into text, and are invalid after wipe.
 //
 // The parser refuses no request. It accepts this grammar and leaves the rest to net/http:
 //
@@ -122,7 +122,7 @@ func (h *head) add(name string, text []byte) bool {
 	return len(r.Header) > n // otherwise the name was there already
 }
 
-// wipe clears the head, and with it the token and the id.
+// wipe clears the head, and with it the bearer token and the id.
 func (h *head) wipe() {
 	clear(h.request.Header)
 	clear(h.text[:h.length])

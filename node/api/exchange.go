@@ -18,7 +18,7 @@ import (
 type exchange struct {
 	server *Server
 	conn   *conn
-	w      http.ResponseWriter // nil on the direct path
+	w      http.ResponseWriter // nil on the direct path, which bypasses net/http
 	r      *http.Request
 	start  time.Time
 	ended  time.Time
@@ -45,7 +45,7 @@ type exchange struct {
 	resolveReply ResolveReply
 	eventReply   EventReply
 
-	arrived   bool // the whole body was here before the token was checked
+	arrived   bool // the whole body was here before the bearer token was checked
 	bodyDone  bool // the request body was read to its end
 	last      bool // the connection ends with this answer
 	shed      bool // refused because of the request limit

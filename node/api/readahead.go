@@ -26,7 +26,7 @@ type readAhead struct {
 	from    int
 	to      int
 
-	streak int // direct requests since a read last had to wait
+	streak int // requests that [direct.serve] has answered since a read last found the socket empty
 
 	into []byte // the destination of the current read
 	n    int

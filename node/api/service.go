@@ -32,7 +32,7 @@ type Caller interface {
 // Errors are the sentinels of package cloakroom, which may be wrapped. An error with a method RetryAfter()
 // time.Duration sets the Retry-After header. Any other error is logged, and the caller sees "internal error".
 type Service interface {
-	// Authenticate finds the caller by its token, or returns
+	// Authenticate finds the caller by its bearer token, or returns
 	// [cloakroom.ErrUnauthenticated]. It must not keep or change token.
 	Authenticate(token []byte) (Caller, error)
 

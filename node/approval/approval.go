@@ -37,7 +37,7 @@ type Action struct {
 
 // Require returns nil if a second person has approved the action, or if the cluster
 // has a single person. Otherwise it files a request and returns
-// [cloakroom.ErrApproval] with the next steps. At level 0 it returns [cloakroom.ErrState].
+// [cloakroom.ErrApproval] with the next steps. At cluster level 0 it returns [cloakroom.ErrState].
 func Require(ctx context.Context, c Cluster, now time.Time, action Action) error {
 	switch settings := c.Directory().Settings; {
 	case settings.SinglePerson:

@@ -249,7 +249,7 @@ func (l *Log) ready(now time.Time) bool {
 	if l.cfg.File == nil {
 		return true
 	}
-	// If lines stay unsynced for too long, an fsync hangs.
+	// Lines that stay unsynced for this long show that an fsync hangs.
 	late := !s.dirtySince.IsZero() && now.Sub(s.dirtySince) > time.Second+l.cfg.Deadline
 	return !s.stalled && !s.syncFailed && !late && l.stats.PendingBytes < l.cfg.MaxPending
 }

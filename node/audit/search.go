@@ -326,7 +326,7 @@ func (s *Search) matchUnnamed(covered []byte) error {
 	return nil
 }
 
-// switchKey switches to the key for the month of the current line, and recomputes s.tokens.
+// switchKey switches to the key for the month of the current line, and recomputes the audit tokens in s.tokens.
 func (s *Search) switchKey() error {
 	changed, err := s.key.switchTo(s.last)
 	if changed {

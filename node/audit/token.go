@@ -14,7 +14,7 @@ import (
 // of the month in which the line was written.
 type Token [16]byte
 
-// quotedToken is the length of a token in a line: 22 characters of base64url, in quotes.
+// quotedToken is the length of an audit token in a line: 22 characters of base64url, in quotes.
 const quotedToken = 24
 
 // quote writes the token as a quoted base64url string. It looks up two characters at a time, which

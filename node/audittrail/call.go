@@ -18,7 +18,7 @@ const callFormat = 1
 // otherwise for a search.
 type request struct {
 	Export  *sysapi.AuditExport
-	Removed string `json:",omitempty"` // export the log that the node keeps of this removed node; level 2
+	Removed string `json:",omitempty"` // export the log that the node keeps of this removed node; since cluster level 2
 
 	Query   audit.Query
 	Anchors []audit.Anchor

@@ -52,7 +52,7 @@ func (a *account) askForRefill() {
 }
 
 // chargeLarge charges people by count. If the directory grants no more places for counts, it charges the new
-// people by name.
+// people by their hashes.
 func (a *account) chargeLarge(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
 	if a.count(ctx, budgets, people) {
 		return nil

@@ -91,7 +91,7 @@ func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []direc
 	return cloakroom.ErrBudgetUnavailable
 }
 
-// sendActor sends an actor's claim. From level 3 on, the claims that arrive during one commit share the next.
+// sendActor sends an actor's claim. From cluster level 3 on, the claims that arrive during one commit share the next.
 func (a *account) sendActor(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
 	if a.gate.directory.Level() < 3 || len(claim.Want) > cloakroom.MaxResolveIDs {
 		a.gate.claims.Add(1)

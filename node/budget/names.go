@@ -41,7 +41,7 @@ func (s *slice) receive(claim *directory.Claim, sent time.Duration, people int) 
 	s.ends, s.renewAt = max(s.ends, sent+length), max(s.renewAt, sent+length/2)
 }
 
-// names is a node's state for the budgets that are charged by name: the directory knows each person's hash.
+// names is a node's state for the budgets that are charged by hash: the directory knows each person's hash.
 type names struct {
 	maxBytes int
 	refill   func() // asks for a claim in the background

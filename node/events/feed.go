@@ -126,7 +126,7 @@ func (f *Feed) Status() Status {
 // Subscribers returns the number of open subscriptions.
 func (f *Feed) Subscribers() int { return int(f.subscribers.Load()) }
 
-// Complete returns a time up to which the rings of the first shards shards are complete. A
+// Complete returns a time up to which the rings of shards 0 to shards-1 are complete. A
 // subscription that is read to its end after the call has then seen every erasure acknowledged before
 // that time, and every other change acknowledged at least a lease's length earlier. now is the current
 // time on a monotonic clock. Complete returns false if it knows no such time for some shard.

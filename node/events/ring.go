@@ -152,7 +152,7 @@ func (r *ring) tail() (number, last uint64) {
 	return r.end, r.last
 }
 
-// read copies changes to dst, starting at sequence number number. It returns how many it copied,
+// read copies changes to dst, starting at the given sequence number. It returns how many it copied,
 // whether it reached the end, and the index of the newest entry. ok is false if the ring no longer
 // holds that number.
 func (r *ring) read(number uint64, dst []Change) (n int, all bool, last uint64, ok bool) {

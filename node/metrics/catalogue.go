@@ -31,7 +31,7 @@ type topic struct {
 	metrics []metric
 }
 
-// public lists the metrics that a node also shows when it cannot check a token.
+// public lists the metrics that a node also shows when it cannot check a bearer token.
 var public = topic{"State of the node", []metric{
 	{gauge, "cloakroom_stage", source{[]string{"stage"}, stages},
 		"1 for the node's stage: joining, sealed, pending (waits for admission), starting, ready, stopping or removed."},

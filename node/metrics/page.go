@@ -14,7 +14,7 @@ import (
 // Page serves the metrics in the format of Prometheus. It is safe for concurrent use.
 type Page struct {
 	http.Handler
-	// Public serves only the metrics that need no token.
+	// Public serves only the metrics that need no bearer token.
 	Public http.Handler
 
 	seconds *prometheus.HistogramVec

@@ -42,7 +42,7 @@ const (
 // cluster, never subjects. The log holds Subjects in encrypted form.
 type Call struct {
 	ID     [16]byte // random, of this request
-	Caller string   // name of the principal; "" for a call without a token
+	Caller string   // name of the principal; "" for a call without a bearer token
 	Name   string   // "drain-node"
 	Any    []Action // the caller needs one of them; empty: no action is needed
 	Target string   // the node or principal concerned: the {name} in the path, or what the handler sets

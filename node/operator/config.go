@@ -20,7 +20,7 @@ type Config struct {
 
 	Listener net.Listener // owned by the server from New on
 	TLS      *tls.Config  // nil: a unix socket
-	// Open serves the metrics without a token. It is meant for a unix socket, whose file mode restricts
+	// Open serves the metrics without a bearer token. It is meant for a unix socket, whose file mode restricts
 	// the callers.
 	Open bool
 	// Development refuses the changes that a cluster in one process cannot make.

@@ -95,7 +95,7 @@ func (x *exchange) publicMetrics(refusal error) http.Handler {
 	return x.server.cfg.PublicMetrics(refusal)
 }
 
-// status returns the public status, or the full status to a caller whose token allows it.
+// status returns the public status, or the full status to a caller whose bearer token allows it.
 func (x *exchange) status() (any, error) {
 	public := x.server.cfg.Health.Public()
 	if len(x.r.Header["Authorization"]) == 0 || public.Sealed {

@@ -11,7 +11,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// sendToken answers with a token that the node has generated, and wipes it. The token
+// sendToken answers with a bearer token that the node has generated, and wipes it. The token
 // bypasses the pooled buffers of encoding/json and net/http.
 func (x *exchange) sendToken(asked sysapi.Asked) error {
 	token := securemem.OwnString(asked.Token)

@@ -35,7 +35,7 @@ type Request struct {
 	Form    Form             // reads: [Unnamed] asks for the fullest form granted
 	Domain  cloakroom.Domain // deposits and searches
 	Purpose Purpose
-	// Issuer is that of the source which the call names, or nil.
+	// Issuer is the issuer of the source that the call names, or nil.
 	Issuer []byte
 	// Required are fields that a read cannot do without, such as the one that is searched.
 	Required Fields

@@ -22,7 +22,7 @@ import (
 //	     …      c  ciphertext, c one of 16, 32, 64, 128, 192, …, 65536
 //	     …     16  tag
 //
-// Additional data: everything before the nonce ‖ cluster id (16) ‖ token (16)
+// Additional data: everything before the nonce ‖ cluster id (16) ‖ record token (16)
 // ‖ field number (2). Plaintext: length (2) ‖ value ‖ zeros up to c.
 //
 // So a subject with one 25-byte name and no expiry has a record of

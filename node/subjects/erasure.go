@@ -112,7 +112,7 @@ type erasure struct {
 // erased is the shard's result of an erasure.
 type erased struct {
 	command.Result
-	subject cloakroom.Token // the token under which the tombstone is stored
+	subject cloakroom.Token // the record token under which the tombstone is stored
 	at      cloakroom.Index
 }
 

@@ -10,7 +10,7 @@ import (
 	"cloakroom/node/subjects/internal/store"
 )
 
-// An older node would ignore the order when it is asked about its shards.
+// An older node would ignore the sort order when it is asked about its shards.
 var errOrderLevel = cloakroom.Because(cloakroom.ErrConflict, "a search with order needs level 3: an operator runs 'cloakroom settings set level 3'")
 
 // newOrder checks and returns the order of an authorized search, or nil if it has none.
@@ -36,7 +36,7 @@ func newOrder(r *read, req *api.Request, q *api.Search) (*scan.Order, error) {
 	return order, nil
 }
 
-// fillInOrder finds the first hits in an order. Unlike fill, it never ends a page early, because the cursor would then
+// fillInOrder finds the first hits in a sort order. Unlike fill, it never ends a page early, because the cursor would then
 // hold the values of somebody whom the caller has not seen.
 func (x *pageSearch) fillInOrder(ctx context.Context, order *scan.Order, limit int) error {
 	x.rows = map[store.Position]*scan.Row{}

@@ -182,7 +182,7 @@ func (j *Joiner) Removed() bool {
 }
 
 const (
-	// joinTimeout limits one join request. Registering takes up to rpc.PingAttempts pings and a few commits.
+	// joinTimeout limits one join request. Registering takes up to local.PingAttempts pings and a few commits.
 	joinTimeout = 5 * time.Second
 	// firstViewTimeout is how long a joiner waits for its first view before it repeats its request.
 	firstViewTimeout = 3 * time.Second

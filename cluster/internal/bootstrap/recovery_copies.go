@@ -23,7 +23,7 @@ type Copies struct {
 	shards   string // the folder of this node's own shards
 }
 
-// ReadCopies finds a copy of every group in the folders or backups of cfg.Disk and of the order. It calls no
+// ReadCopies finds a copy of every group in the folders or backups of cfg.Disk and of the recovery order. It calls no
 // other node, and changes no file. It uses only those members of cfg that read and decrypt.
 func ReadCopies(ctx context.Context, cfg local.Config, order Order) (*Copies, error) {
 	lo, err := local.New(cfg)

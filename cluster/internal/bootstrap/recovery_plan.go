@@ -22,7 +22,7 @@ import (
 // Order is an operator's order to continue from the remaining copies.
 type Order struct {
 	Gone []string // nodes that will not come back
-	// Directory and Shards are the two folders of a backup, as in config.Disk, or "" without a backup.
+	// Directory and Shards are the two folders of a backup, as in local.Disk, or "" without a backup.
 	Directory, Shards string
 	File              string // a backup file, instead of those folders
 }

@@ -156,7 +156,7 @@ func diskFullError(node string, free uint64) error {
 		node, free>>20, wal.DefaultFloor>>20))
 }
 
-// stampAndEncrypt encrypts a command for the directory's log. It first stamps a claim with this
+// stampAndEncrypt encrypts a command for the directory's log. It first stamps a budget claim with this
 // leader's uptime, by which budgets measure their windows.
 func (dc *Client) stampAndEncrypt(dst, data []byte) ([]byte, error) {
 	data, err := directory.StampClaim(data, dc.local.Incarnation, dc.local.Uptime())

@@ -21,7 +21,7 @@ type Group struct {
 	member       atomic.Pointer[Member] // the local replica, or nil
 	changed      notify.Notifier        // notified when member changes
 	lastLeader   atomic.Pointer[string] // the last node known to lead, or nil
-	LeaderSeenAt atomic.Int64           // the last tick with a sign of a leader; see router.Router.Down
+	LeaderSeenAt atomic.Int64           // the last tick with a sign of a leader; see network.Router.Down
 
 	// OutcomeCtx limits the wait for the outcome of an entry whose leader was deposed. Kill and
 	// Close call CancelOutcomes.
@@ -120,7 +120,7 @@ func (s *Shard) Index(i uint64) cloakroom.Index {
 
 // SawLeader notes that g had a leader at that tick.
 func (g *Group) SawLeader(tick int64) {
-	if g.LeaderSeenAt.Load() < tick { // a race can lose one sign, and another follows
+	if g.LeaderSeenAt.Load() < tick { // a race can lose one update, but the next call repairs that
 		g.LeaderSeenAt.Store(tick)
 	}
 }

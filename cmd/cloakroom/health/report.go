@@ -1,7 +1,7 @@
 // Package health judges whether a cluster is well, from one node's status.
 //
 // Fill a [Cluster] with the node's answers and call [Cluster.Judge]. For a node that has not started,
-// or without a token, pass the public status to [OfNode]. Both return a [Report].
+// or without a bearer token, pass the public status to [OfNode]. Both return a [Report].
 //
 // The command line judges, and not the node, because an upgrade needs the answer while the
 // nodes still run an older release. The package does no I/O.

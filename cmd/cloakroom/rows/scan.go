@@ -63,7 +63,7 @@ func (c *CSV) lineEnd(at int) (n int, end bool, outcome scan) {
 	return 0, false, scanDone
 }
 
-// scanPlain reads an unquoted cell that starts at at. It returns the position after the cell and its
+// scanPlain reads an unquoted cell that starts at the given position. It returns the position after the cell and its
 // separator, and whether the record ends there.
 func (c *CSV) scanPlain(at int) (next, lines int, end bool, outcome scan) {
 	from := at

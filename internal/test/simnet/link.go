@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Cut says how a link treats bytes.
+// Cut says whether a link delivers, delays or drops bytes.
 type Cut uint8
 
 const (

@@ -73,7 +73,8 @@ func (l *lister) interfaceText(t *types.Interface) string {
 	return "interface { " + strings.Join(parts, ", ") + " }"
 }
 
-// name is that of a type as a caller of this package writes it.
+// name returns a type's name for the listing of l.pkg. It prefers an alias in l.pkg, or any alias of an
+// internal type. Only a name from another package gets a qualifier.
 func (l *lister) name(of *types.TypeName) string {
 	if of.Pkg() == nil {
 		return of.Name() // error, comparable

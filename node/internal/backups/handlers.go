@@ -8,7 +8,7 @@ import (
 	"cloakroom/node/operator"
 )
 
-// Register adds the operator's calls about backups. They need a token, so they call saver only on an unsealed node.
+// Register adds the operator's calls about backups. They need a bearer token, so they call saver only on an unsealed node.
 func Register(mux *operator.Mux, saver func() *Saver) {
 	operator.Handle(mux, sysapi.BackupsTake, func(_ context.Context, _ *operator.Call, order sysapi.BackupOrder) (sysapi.Archive, error) {
 		return func(ctx context.Context, w io.Writer) error { return saver().WriteBackup(ctx, w, order) }, saver().CheckBackup()

@@ -29,7 +29,7 @@ type Source struct {
 // Set is the backups of one restore, in a node's folder. The name of each is its path, except in [Prepare].
 type Set struct {
 	*backup.Set
-	// TokenHashes has the SHA-256 of a new token for some of the roles of `cloakroom up`.
+	// TokenHashes has the SHA-256 of a new bearer token for some of the roles of `cloakroom up`.
 	TokenHashes map[string]directory.Digest
 }
 

@@ -144,7 +144,7 @@ func Term(words []byte) (term, rest []byte) {
 	return words, nil
 }
 
-// Measure describes a [Loose] form. It reports whether it has more than spaces and punctuation, and whether it is
+// Measure describes a [Loose] form. It reports whether the form has more than spaces and punctuation, and whether it is
 // long enough for a search: two characters, or one that can be a name.
 func Measure(form []byte) (meaningful, long bool) {
 	meaningful = bytes.ContainsFunc(form, func(r rune) bool {

@@ -124,7 +124,7 @@ func (g *Gate) hash(h *chargeScratch, ids []cloakroom.Pseudonym) error {
 		return err
 	}
 	for i := range h.tokens {
-		// A token folded to 64 bits cannot be decrypted to the pseudonym. Without the key, a caller cannot
+		// A record token folded to 64 bits cannot be decrypted to the pseudonym. Without the key, a caller cannot
 		// choose two ids that collide.
 		token := &h.tokens[i]
 		h.people[i] = binary.BigEndian.Uint64(token[:8]) ^ binary.BigEndian.Uint64(token[8:])

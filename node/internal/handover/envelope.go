@@ -122,7 +122,7 @@ func export(public, info []byte) (encapsulated, key []byte, err error) {
 }
 
 // Open decrypts a keyring into a guarded buffer, passes the buffer to use, and wipes it afterwards.
-// It returns [ErrSealed] unless the keyring was encrypted for r and these parties. ctx bounds the wait
+// It returns [ErrDecrypt] unless the keyring was encrypted for r and these parties. ctx bounds the wait
 // for a buffer.
 func (r *Request) Open(ctx context.Context, mem *securemem.Memory, parties Parties, encapsulated, encrypted []byte, use func(blob []byte) error) error {
 	if len(encrypted) < securemem.TagBytes {

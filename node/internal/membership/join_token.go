@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// JoinSecretBytes is the length of the secret in a token, and of the ticket.
+// JoinSecretBytes is the length of the secret in a join token, and of the ticket.
 const JoinSecretBytes = 32
 
 const (

@@ -32,7 +32,7 @@ type Rekeyer struct {
 // settleTimeout is how long the last confirmation waits for all nodes to learn of a revocation.
 const settleTimeout = 2 * time.Second
 
-// openOrder is an order that waits for shares.
+// openOrder is a [sysapi.RekeyOrder] that waits until enough custodians approve it with their current shares.
 type openOrder struct {
 	sysapi.RekeyOrder
 	hash  directory.Digest
@@ -145,7 +145,7 @@ func (m *Rekeyer) approved(ctx context.Context, order directory.Digest) (sysapi.
 	return status, m.save(ctx)
 }
 
-// CancelRekey drops the open order, and new shares that are not in force yet.
+// CancelRekey drops the open order, and new shares that not all custodians have confirmed yet.
 func (m *Rekeyer) CancelRekey(ctx context.Context) error {
 	view, err := m.view()
 	if err != nil {
@@ -164,9 +164,9 @@ func (m *Rekeyer) CancelRekey(ctx context.Context) error {
 	return nil
 }
 
-// ConfirmShare records that a custodian has a new share, which is in guarded memory. It also accepts a share
-// that is in force, so that a call can be repeated. If the share is in force afterwards, it opens this node's
-// keyring file.
+// ConfirmShare records that a custodian has received a new share. share is in guarded memory. The new shares replace
+// the old ones when all are confirmed, and ConfirmShare then rewrites this node's keyring file so that they decrypt it.
+// A share is still accepted after that, so the call can be repeated.
 func (m *Rekeyer) ConfirmShare(ctx context.Context, share []byte) (told sysapi.ConfirmedShare, err error) {
 	view, err := m.view()
 	if err != nil {

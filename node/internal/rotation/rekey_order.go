@@ -59,7 +59,8 @@ func CheckRekey(order sysapi.RekeyOrder, view *directory.View) (sysapi.RekeyOrde
 	return order, nil
 }
 
-// MakeRekey generates the shares of an order that has passed [CheckRekey]. It returns them only encrypted to their custodians.
+// MakeRekey generates the shares of a [sysapi.RekeyOrder] that has passed [CheckRekey]. It returns them only encrypted
+// to their custodians.
 func MakeRekey(memory *securemem.Memory, cluster directory.ID, order sysapi.RekeyOrder) (*directory.Rekey, error) {
 	public, shares, err := recovery.Make(memory, cluster, order.Threshold, len(order.Custodians))
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package seal wipes a node's keys on an order, and gets them back from shares.
+// Package seal wipes a node's keys on an order to seal the cluster, and gets them back from shares.
 //
 // [Sealer.Seal] signs an order and sends it to all nodes, where [Sealer.Serve] takes it. Each node stores the
 // order and stops. After its restart, [Sealer.Run] shows the order to the others until [Sealer.Lift] ends it.

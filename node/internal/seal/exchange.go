@@ -21,7 +21,7 @@ const (
 	exchangeInterval     = time.Second
 )
 
-// Run shows the order that the node has started with to the other nodes, until it is lifted or ctx ends.
+// Run shows the order to seal that the node has started with to the other nodes, until it is lifted or ctx ends.
 // That seals the nodes that were stopped or cut off. The cluster port must be open.
 func (s *Sealer) Run(ctx context.Context) {
 	now := s.current()

@@ -42,7 +42,7 @@ type Sealer struct {
 	others   map[string]sysapi.SealedNode // what the other nodes have answered, by name
 }
 
-// NewSealer returns a Sealer, and reads seal.json. A node whose file cannot be read counts as sealed by an order.
+// NewSealer returns a Sealer, and reads seal.json. An unreadable file counts as an order to seal.
 func NewSealer(cfg SealerConfig) *Sealer {
 	s := &Sealer{cfg: cfg, node: cfg.Node, others: map[string]sysapi.SealedNode{}}
 	if s.node.Folder == nil {

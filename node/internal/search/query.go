@@ -68,7 +68,7 @@ func (q *Query) hasHash(hash uint64) bool {
 
 // Page is the result of a query in one shard.
 type Page struct {
-	Hits []cloakroom.Token `json:"hits,omitempty"` // subject tokens, ascending
+	Hits []cloakroom.Token `json:"hits,omitempty"` // record tokens of the subjects, ascending
 	Last cloakroom.Token   `json:"last,omitzero"`  // the query has looked at all tokens up to this one
 	Done bool              `json:"done,omitzero"`  // the query has reached the end of the shard
 }

@@ -62,7 +62,7 @@ func (q *Queue) start() uint64 {
 	return q.epoch.Load()
 }
 
-// all returns the queued tokens, which stay as they are until the next drop. It reports false if the epoch is over.
+// all returns the queued record tokens, which stay as they are until the next drop. It reports false if the epoch is over.
 func (q *Queue) all(epoch uint64) ([]cloakroom.Token, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -5,7 +5,7 @@
 // it up to date. To search, call [Index.NewQuery], then [Query.SetWords] or [Query.AddValue], then [Query.Find]
 // for each shard, and close the query. An Index is safe for concurrent use, and a Query is not.
 //
-// Find returns the tokens of subjects whose stored value matches. The package knows no callers, domains, flags or
+// Find returns the record tokens of subjects whose stored value matches. The package knows no callers, domains, flags or
 // expiries, so its user must check those. Values and queries exist only in guarded memory.
 package search
 

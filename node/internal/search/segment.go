@@ -28,7 +28,7 @@ type fieldIndex struct {
 func (g *segment) rows() int                     { return g.tokens.count }
 func (g *segment) token(row int) cloakroom.Token { return cloakroom.Token(g.tokens.cell(row)) }
 
-// rowAfter returns the first row whose token is above the given one.
+// rowAfter returns the first row whose record token is above the given one.
 func (g *segment) rowAfter(after cloakroom.Token) int {
 	if after == (cloakroom.Token{}) {
 		return 0

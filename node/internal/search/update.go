@@ -74,7 +74,7 @@ func (s *shardIndex) segmentsToKeep(queued int, fields []Field, now time.Duratio
 }
 
 // subjects returns, in order, the living subjects for the new segment, which replaces all but the first keep
-// segments. tokens are the queued subjects.
+// segments. tokens are the record tokens of the queued subjects.
 func (s *shardIndex) subjects(replica Replica, keep int, tokens []cloakroom.Token) ([]cloakroom.Token, error) {
 	if keep > 0 {
 		for _, old := range s.segments[keep:] {

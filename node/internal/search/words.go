@@ -64,7 +64,7 @@ func (q *Query) More() (numbers []cloakroom.FieldNumber) {
 }
 
 // Test reports whether the query matches a person. record returns the person's record of the query's field k with
-// its token, or nil.
+// its record token, or nil.
 func (q *Query) Test(record func(k int) (*cloakroom.Token, []byte)) (bool, error) {
 	text := q.form[:0]
 	for k := range q.fields {

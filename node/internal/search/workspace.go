@@ -128,7 +128,7 @@ func (w *workspace) Hash(value []byte) uint64 {
 	return binary.BigEndian.Uint64(w.block)
 }
 
-// read fetches the records of the subjects into w.records and their tokens into w.tokens, field after field.
+// read fetches the records of the subjects into w.records and their record tokens into w.tokens, field after field.
 func (w *workspace) read(replica Replica, subjects []cloakroom.Token) error {
 	records, n := w.index.cfg.Records, len(subjects)
 	w.ids = slices.Grow(w.ids[:0], n)[:n]

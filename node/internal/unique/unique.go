@@ -42,7 +42,7 @@ type Claim struct {
 
 // Store gives access to the shards. Its reads must be linearizable, and it must never send a command twice.
 type Store interface {
-	// Reserve stores each claim's reservation, unless its shard already has one for the token. It sets a
+	// Reserve stores each claim's reservation, unless its shard already has one for the record token. It sets a
 	// claim's Err if that fails or the outcome is unknown.
 	Reserve(ctx context.Context, claims []*Claim)
 	// Reservations returns, for each claim, the reservations of its token in all shards.

@@ -159,7 +159,7 @@ func WriteNew(path string, parts ...[]byte) error {
 	return file.CommitWith(parts...)
 }
 
-// ReadToken reads a token from a file, or from standard input for "-".
+// ReadToken reads a bearer token from a file, or from standard input for "-".
 func (env *Env) ReadToken(path string) (client.Token, error) {
 	text, err := env.TokenText(path)
 	if err != nil {

@@ -27,7 +27,7 @@ type Dialer struct {
 
 	env     *cli.Env
 	port    portKind // the kind of port that Addr names
-	purpose string   // of a write
+	purpose string   // the purpose that a write declares, from --purpose
 	actor   string   // on whose behalf a command calls
 }
 

@@ -1,4 +1,5 @@
-// Package connect makes the clients with which commands call a node, and verifies the node before any token is sent.
+// Package connect makes the clients with which commands call a node, and verifies the node
+// before it sends a bearer token.
 //
 // [Dialer.API] and [Dialer.WithAPI] reach the API port. A command for the operator port passes itself to
 // [UseOperatorPort], which changes the default of --addr, and then calls [Dialer.WithOperator]. [AddWaitFlag] gives

@@ -106,7 +106,7 @@ func (s *Shop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mux.ServeHTTP(w, r)
 }
 
-// origin is that of the page. A real application has it in its configuration.
+// origin is the page's origin. A real application has it in its configuration.
 func (s *Shop) origin(r *http.Request) string {
 	scheme, _, _ := strings.Cut(s.cfg.NodeURLs[0], ":")
 	return scheme + "://" + r.Host

@@ -1,4 +1,4 @@
-// Package gateway lets an application sign people in and show their names without a Cloakroom token.
+// Package gateway lets an application sign people in and show their names without a bearer token of its own.
 //
 // To applications, a [Server] is an OpenID Connect provider that hands out markers. To the real providers it is a client,
 // and to the cluster an ordinary caller. It keeps no state but its keys and tokens, so any gateway can answer any request.

@@ -31,7 +31,7 @@ func (f *newKeysFlags) addTo(c *cobra.Command) {
 	flags.StringVar(&f.out, "out", "", "with --new-keys, new folder for the encrypted shares and tokens")
 }
 
-// apply checks the flags, and adds them to the order.
+// apply checks the flags, and adds them to the recovery order.
 func (f *newKeysFlags) apply(order *client.RecoveryOrder, ticket string) error {
 	entries, err := os.ReadDir(f.out)
 	switch {

@@ -94,7 +94,7 @@ func cancelRekey(ctx context.Context, env *cli.Env, server *client.Client) error
 	return err
 }
 
-// orderShares opens an order, and gives a share for it unless it is approved already.
+// orderShares asks for new shares, and approves that order with a current share unless it is approved already.
 func orderShares(ctx context.Context, env *cli.Env, server *client.Client, order client.RekeyOrder, shareFile string) (client.RekeyStatus, error) {
 	status, err := server.OpenRekey(ctx, order)
 	if errors.Is(err, cloakroom.ErrMalformed) {

@@ -51,7 +51,7 @@ func (a *Control) RefreshCaller(ctx context.Context, c *Caller) (*Caller, error)
 	if updated, known := c.Under(a.Rules()); known {
 		return updated, nil
 	}
-	return c, cloakroom.ErrDenied // the token was revoked in the meantime
+	return c, cloakroom.ErrDenied // the bearer token was revoked in the meantime
 }
 
 // AwaitEpoch waits for the schema that a change builds on, if this node is one epoch behind. The caller may have

@@ -98,7 +98,7 @@ func (s *Sweeper) Shard(ctx context.Context, shard cloakroom.ShardID) error {
 	}
 }
 
-// sweepSome wipes the next batch of subjects whose expiry is at most before. It returns the last token that
+// sweepSome wipes the next batch of subjects whose expiry is at most before. It returns the last record token that
 // it examined, or zero if none is left.
 func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after cloakroom.Token, before uint32) (cloakroom.Token, error) {
 	if !s.Cluster.Leads(shard) {

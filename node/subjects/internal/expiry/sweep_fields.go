@@ -68,7 +68,7 @@ func (s *Sweeper) scrubShard(ctx context.Context, shard cloakroom.ShardID, befor
 
 // Scrub wipes those fields of subjects whose expiry is at most before. A concurrent write wins, because each
 // command expects the version that was read before the fields. Scrub also removes leftover reservations and
-// dead forwards among the tokens.
+// dead forwards among the record tokens.
 func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uint32, subjects []cloakroom.Token) error {
 	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 	defer cancel()

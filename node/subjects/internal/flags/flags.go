@@ -30,7 +30,7 @@ type Manager struct {
 var errFlagLevel = cloakroom.Because(cloakroom.ErrConflict,
 	"restrictions, objections, holds and blocked sources need level 1: an operator runs 'cloakroom settings set level 1'")
 
-// Person is a person with the slot and token under which the directory stores their flags. All pseudonyms of
+// Person is a person with the slot and record token under which the directory stores their flags. All pseudonyms of
 // a person share these flags.
 type Person struct {
 	store.Subject

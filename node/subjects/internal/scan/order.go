@@ -33,7 +33,7 @@ type Order struct {
 	Purpose []byte           `json:"purpose,omitempty"`
 }
 
-// First returns the first limit hits of all shards in an order, and ends the scan. It skips the shards that fail.
+// First returns the first limit hits of all shards in a sort order, and ends the scan. It skips the shards that fail.
 func (c *Scan) First(ctx context.Context, order *Order, limit int) ([]Row, error) {
 	c.At.Shard, c.At.Token, c.request.Order = 0, cloakroom.Token{}, order
 	ctx, cancel := context.WithTimeout(ctx, sortTimeout)

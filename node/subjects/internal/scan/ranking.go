@@ -19,7 +19,7 @@ import (
 )
 
 // Row is a subject with the values by which it is sorted. Sealed is encrypted like a value of the subject field, under
-// the subject's token. For each field of the order, its plaintext has:
+// the subject's record token. For each field of the order, its plaintext has:
 //
 //	offset  size  content
 //	0       2     length of the value, big-endian; 0 if there is none
@@ -42,7 +42,7 @@ type plainRow struct {
 	set    bool
 }
 
-// ranking keeps the first rows in an order. They stay encrypted, so its guarded memory does not grow with their number.
+// ranking keeps the first rows in a sort order. They stay encrypted, so its guarded memory does not grow with their number.
 type ranking struct {
 	rows []Row // in order, up to the limit
 

@@ -17,12 +17,12 @@ import (
 type searchRequest struct {
 	Field  cloakroom.FieldNumber `json:"field"`
 	Words  bool                  `json:"words,omitzero"`
-	Values [][]byte              `json:"values"` // encrypted like values of the field, under the zero token
+	Values [][]byte              `json:"values"` // encrypted like values of the field, under the zero record token
 	Level  cloakroom.Level       `json:"level,omitzero"`
 	Limit  int                   `json:"limit"`
 	Parts  []*searchPart         `json:"parts"` // one part for each shard, in ascending order
 
-	// Level 3. The asking node names the rules, because the two may know different schemas and levels.
+	// Since cluster level 3. The asking node names the rules, because the two may know different schemas and levels.
 	Canonical bool                    `json:"canonical,omitzero"`
 	Joined    bool                    `json:"joined,omitzero"`
 	More      []cloakroom.FieldNumber `json:"more,omitzero"` // more fields for words

@@ -17,7 +17,7 @@ import (
 // Writes keep a unique field unique. But the shards of a backup are of different moments, and a recovered shard may
 // bring back a value that somebody else has taken since.
 
-// Sharers returns the people who share a value of a field, as one list of subject tokens for each value.
+// Sharers returns the people who share a value of a field, as one list of their record tokens for each value.
 func (s *Manager) Sharers(ctx context.Context, f *access.Field) ([][]cloakroom.Token, error) {
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()

@@ -120,7 +120,7 @@ func (s *Manager) duplicates(ctx context.Context, f *access.Field) (string, erro
 	return fmt.Sprintf("shared values: %d, people who have them: %d", len(sharers), countPeople(sharers)), nil
 }
 
-// eachHash passes the hash of each living value of a field to visit, with the token of its subject.
+// eachHash passes the hash of each living value of a field to visit, with the record token of its subject.
 func (s *Manager) eachHash(ctx context.Context, f *access.Field, query *search.Query, visit func(cloakroom.Token, uint64)) error {
 	for _, shard := range s.Cluster.Directory().Shards {
 		if err := s.eachHashIn(ctx, shard.ID, f, query, visit); err != nil {

@@ -25,7 +25,7 @@ const (
 // Batch holds all records of some subjects of one shard. The values stay encrypted.
 type Batch struct {
 	Rules   *access.Rules
-	Tokens  []cloakroom.Token // for each subject: its subject token, then one for each declared field
+	Tokens  []cloakroom.Token // for each subject: its own record token, then one for each declared field
 	slots   []cloakroom.Slot  // the slot of each subject
 	Records command.Records
 }

@@ -43,7 +43,7 @@ func IndexOf(at []cloakroom.Index, shard cloakroom.ShardID) cloakroom.Index {
 	return cloakroom.Index{}
 }
 
-// Position is the place of a record: its shard and its token.
+// Position is the place of a record: its shard and its record token.
 type Position struct {
 	Shard cloakroom.ShardID
 	Token cloakroom.Token

@@ -12,7 +12,7 @@ type Tokens struct {
 	Records func() *record.Codec
 }
 
-// Fields returns the tokens of those fields of a subject.
+// Fields returns the record tokens of those fields of a subject.
 func (t Tokens) Fields(subject cloakroom.Token, numbers []cloakroom.FieldNumber) ([]cloakroom.Token, error) {
 	id, err := t.Records().IDOf(cloakroom.SubjectField, subject)
 	tokens := make([]cloakroom.Token, len(numbers))

@@ -6,7 +6,7 @@ import "cloakroom"
 // pseudonyms on it. So only the default domain sees the stored version, and each other
 // domain sees a keyed hash of it.
 
-// HashesVersions reports whether a domain sees hashed versions. It does from level 2 on,
+// HashesVersions reports whether a domain sees hashed versions. It does from cluster level 2 on,
 // because an older node would refuse them in If-Match.
 func (s *Store) HashesVersions(domain cloakroom.Domain) bool {
 	return domain != cloakroom.DefaultDomain && s.Cluster.Directory().Settings.Level >= 2

@@ -138,7 +138,7 @@ func (w *write) draft(i int, now time.Time) {
 
 // draftPatch sets the kind of a patch's command, and returns the subject's expiry after it. The subject lives as long
 // as the patch's values. Only a correction does not prolong it, because that would undo the ttl of the deposit.
-// Nothing but a claim prolongs a provisional subject.
+// Only the application's call of Claim prolongs a provisional subject.
 func (w *write) draftPatch(item *api.Deposit, d *draft, now time.Time) (end uint32) {
 	c, end := &d.command, w.base.Expiry
 	c.Provisional = w.base.IsProvisional()

@@ -70,7 +70,7 @@ func (w *write) readOldHeaders(ctx context.Context) error {
 	return nil
 }
 
-// ask lays out the tokens of all values that may be replaced, shard by shard.
+// ask lays out the record tokens of all values that may be replaced, shard by shard.
 func (m *headerScratch) ask(w *write) error {
 	shards, total := m.tokens[:len(w.rules.View.Shards)], 0
 	for shard := range shards {

@@ -21,7 +21,7 @@ type uniqueValue struct {
 	item   int
 	field  *access.Field
 	value  []byte          // in guarded memory
-	stored cloakroom.Token // storage token of the field's record
+	stored cloakroom.Token // record token of the field
 	token  cloakroom.Token // token under which the value is reserved
 }
 

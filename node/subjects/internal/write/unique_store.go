@@ -28,7 +28,7 @@ var (
 type holder struct {
 	store.Position
 	record command.SubjectRecord
-	stored cloakroom.Token // storage token of the value
+	stored cloakroom.Token // record token of the value
 }
 
 // proposeEach proposes n commands within uniqueTimeout. done gets each result.

@@ -145,7 +145,7 @@ func (w *write) refreshRules(ctx context.Context, cause error) error {
 	}
 	c, known := w.caller.Under(w.Access.Rules())
 	if !known {
-		return cloakroom.ErrDenied // the token was revoked in the meantime
+		return cloakroom.ErrDenied // the bearer token was revoked in the meantime
 	}
 	w.caller, w.rules = c, c.Rules
 	return nil
