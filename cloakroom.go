@@ -2,7 +2,7 @@
 // may import it. Its only logic parses and prints these types.
 //
 // A [Pseudonym] identifies a subject. A [Token] is the key under which one record of that subject is
-// stored. A [Slot] is a part of the token space, and decides which shard owns the subject.
+// stored. A [Slot] is derived from the pseudonym too, and decides which shard owns the subject.
 package cloakroom
 
 import (
@@ -116,7 +116,7 @@ func digitsOf(nibbles uint64) uint64 {
 // Without that key it reveals nothing about the pseudonym or about the subject's other record tokens.
 type Token [16]byte
 
-// Slot is one of the [Slots] parts of the token space. All records of a
+// Slot is one of the [Slots] parts into which a key divides all pseudonyms. All records of a
 // subject live in the shard that owns the subject's slot.
 type Slot uint16
 

@@ -2,7 +2,7 @@ package cloakroom
 
 // Limits that callers can rely on. No configuration of a node exceeds them.
 const (
-	// Slots is the number of parts into which the space of record tokens is cut.
+	// Slots is the number of parts into which pseudonyms are divided; see [Slot].
 	Slots = 4096
 	// MaxShards is the largest number of data shards.
 	MaxShards = 64

@@ -75,8 +75,8 @@ func (n *Node) startDirectory(ctx context.Context) error {
 	return err
 }
 
-// resume checks the node's keys and settings against the directory. With a folder, it also rewrites the
-// keyring file and marks the folder as a member's.
+// resume brings the node's keyring, and its file, to the version that the directory has committed. A node with a
+// folder also warns if its configuration differs from the cluster's settings, and marks the folder as a member's.
 func (n *Node) resume(ctx context.Context) error {
 	if err := n.rotator.Sync(ctx); err != nil || n.folder == nil {
 		return err

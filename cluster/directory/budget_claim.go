@@ -32,10 +32,11 @@ type Claim struct {
 	Want      Persons `json:"want,omitempty"`   // distinct; all are granted, or none
 	For       int64   `json:"for_ms,omitempty"` // how long the node will show the people in Want and use the slice
 
-	// A node that counts large budgets itself sends Counts instead of people. Its slice is
-	// called its spare. It requests a lease of For milliseconds, or returns the lease with a For of 0.
+	// If all budgets allow at least [LargeBudget] people, a node may report only how many people it has
+	// shown, and not who they are: it sends Counts instead of Spent and Want. It needs a lease for that,
+	// which it requests for For milliseconds, or returns with a For of 0.
 	Counts []Count `json:"counts,omitempty"` // one for each budget
-	Need   int     `json:"need,omitempty"`   // the smallest spare that the node can use
+	Need   int     `json:"need,omitempty"`   // with Counts, the fewest further people that the node asks to show
 
 	// Actor is a keyed hash. The claim then charges Want to the budgets of that actor, who has no slices.
 	Actor  string      `json:"actor_hash,omitempty"`

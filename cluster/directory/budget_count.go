@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	// LargeBudget is the smallest budget that nodes count themselves, from cluster level 2 on.
+	// LargeBudget is the smallest budget for which a node reports only how many people it has shown, and
+	// not who they are. That needs cluster level 2.
 	LargeBudget = 1 << 20
 	// MaxSpare bounds how many further people a node may count before it reports them.
 	MaxSpare = 1 << 18
@@ -33,7 +34,7 @@ func (c Count) Total() (people int) {
 	return people
 }
 
-// AllLarge reports whether nodes may count these budgets themselves.
+// AllLarge reports whether every budget allows at least [LargeBudget] people.
 func AllLarge(budgets []Budget) bool {
 	return !slices.ContainsFunc(budgets, func(b Budget) bool { return b.People < LargeBudget })
 }

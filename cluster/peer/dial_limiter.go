@@ -34,7 +34,7 @@ func (p *Port) acquireDialSlot(ctx context.Context, addr string) (release func(t
 	}
 	slots := g.slots
 	if g.slow.Load() {
-		// Wait only briefly: in a long queue, each dial would get its slot too timedOut to finish.
+		// Wait only briefly: in a long queue, each dial would get its slot too late to finish.
 		brief, cancel := context.WithTimeout(ctx, p.cfg.Handshake/8)
 		defer cancel()
 		ctx, slots = brief, g.slowSlots

@@ -34,9 +34,10 @@ func (p *Port) lineage(k kind) (own Lineage, known bool) {
 	return p.cfg.Lineage()
 }
 
-// compareLineage refuses a peer whose lineage differs from this node's, and calls Config.Superseded if
-// the peer's is newer. A peer that sent no lineage is admitted, because it may be new to the cluster.
-// If it is not new, it detects the difference itself.
+// compareLineage keeps the nodes from before and after a recovery of the cluster apart. It refuses a peer whose
+// [Lineage] differs from this node's, and calls Config.Superseded if the peer's recovery is the later one.
+// A peer that sent none is admitted, because it may be new to the cluster. If it is an old member instead,
+// it finds this node's lineage in the same handshake, and refuses the connection itself.
 func (p *Port) compareLineage(k kind, node string, said Lineage) refusal {
 	own, known := p.lineage(k)
 	if !known || said == own || said == (Lineage{}) {

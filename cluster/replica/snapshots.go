@@ -77,7 +77,7 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64,
 	return k, nil
 }
 
-// failed parks the replica if the store has retired its identity.
+// failed parks the replica if the store has found that its log cannot be trusted.
 func (s *snapshots) failed(err error) error {
 	if s.cfg.Store != nil && s.cfg.Store.Retired() != nil {
 		s.fsm.park(err)

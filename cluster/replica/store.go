@@ -28,7 +28,7 @@ type Store interface {
 	// holds any data from up to that index.
 	Cut() (uint64, error)
 	Forgotten(index uint64) error
-	// Retired returns why the identity must not be used any more, or nil if it may be used.
+	// Retired returns why the replica's Raft ID must not be used any more, or nil if it may be used.
 	Retired() error
 	// Full reports whether the disk is nearly full. Only urgent writes, and writes that free space,
 	// should be made then.

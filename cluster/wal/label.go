@@ -20,7 +20,7 @@ const (
 	labelName   = "identity.json" // names the replica; a folder without it holds no replica
 	termName    = "term"
 	markName    = "mark"
-	retiredName = "retired" // exists only if the identity is retired, and holds the reason
+	retiredName = "retired" // exists only if the replica must be replaced, and holds the reason
 )
 
 const (
@@ -153,7 +153,7 @@ func create(cfg *Config) error {
 	return cfg.FS.SyncDir(filepath.Dir(cfg.Dir))
 }
 
-// checkNotRetired returns [ErrDamaged] if the folder's identity is retired.
+// checkNotRetired returns [ErrDamaged] if the folder is marked as unusable; see [Retire].
 func checkNotRetired(fsys disk.FS, dir string) error {
 	reason, err := fsys.ReadFile(filepath.Join(dir, retiredName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -201,7 +201,7 @@ func Stamp(fsys disk.FS, dir string, boot uint64, sign Signer) error {
 	return nil
 }
 
-// Retire records in a replica's folder that its identity must not be used any more. It changes no other file.
+// Retire records in a replica's folder that its [Identity] must not be used any more. It changes no other file.
 func Retire(fsys disk.FS, dir string, reason error) error {
 	if err := noteRetired(fsys, dir, reason); err != nil {
 		return fmt.Errorf("retire %s: %w", dir, err)

@@ -28,7 +28,8 @@ import (
 
 var (
 	// ErrDamaged means that the folder lacks acknowledged data, or cannot be trusted to have it. The
-	// identity is retired: set the folder aside ([SetAside]) and join with a new identity.
+	// replica's [Identity] is then retired, and must never be used again: set the folder aside ([SetAside])
+	// and join with a new one.
 	ErrDamaged = errors.New("the log on disk is damaged")
 	// ErrNone means that the folder holds no replica. None was created, or a crash interrupted Create.
 	ErrNone = errors.New("no replica in the folder")
@@ -153,7 +154,7 @@ func Create(cfg Config) (*Store, error) {
 }
 
 // Open reads and checks a replica's whole folder, and opens it for writing. It returns [ErrNone] if the
-// folder holds no replica, and [ErrDamaged] if the identity must be retired. After any other error, the
+// folder holds no replica, and [ErrDamaged] if the replica must be replaced. After any other error, the
 // caller may try again later.
 func Open(cfg Config) (*Store, error) {
 	if err := cfg.check(); err != nil {
@@ -244,7 +245,7 @@ func (s *Store) Full() bool {
 	return err != nil || free < s.cfg.Floor
 }
 
-// Retired returns why the identity must not be used any more, or nil if it may be used.
+// Retired returns why the replica's [Identity] must not be used any more, or nil if it may be used.
 func (s *Store) Retired() error {
 	if reason := s.retired.Load(); reason != nil {
 		return *reason
@@ -260,7 +261,8 @@ func (s *Store) writable() error {
 	return s.Retired()
 }
 
-// retire retires the identity, in memory and if possible on disk. It keeps and returns the first reason.
+// retire records that the log cannot be trusted, so that the replica never rejoins its group under the same
+// [Identity]. It records that in memory, and on disk if it can. It keeps and returns the first reason.
 func (s *Store) retire(reason error) error {
 	if !s.retired.CompareAndSwap(nil, &reason) {
 		return *s.retired.Load()

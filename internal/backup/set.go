@@ -25,7 +25,7 @@ func (a *Archive) SameLineage(b *Archive) bool {
 	return a.Cluster == b.Cluster && a.Lineage == b.Lineage && a.Fingerprint() == b.Fingerprint()
 }
 
-// SameHistory reports whether, in addition, no shard was lost or recovered between them.
+// SameHistory reports whether two backups have the same lineage, and no shard was lost or recovered between them.
 func (a *Archive) SameHistory(b *Archive) bool {
 	return a.SameLineage(b) && a.restarts() == b.restarts()
 }

@@ -162,7 +162,7 @@ func (d dialled) appendWhole(dst []byte) []byte {
 func Parse(space, text []byte, region string) []byte {
 	const longestAreaCode = 6
 	d := dial(space[piece:piece], appendGroups(space[:0], text), region)
-	if slash := bytes.LastIndexByte(text, '/'); slash >= 0 { // a later slash begins a second number
+	if slash := bytes.LastIndexByte(text, '/'); slash >= 0 { // a slash beyond the area code begins a second number
 		if rest := appendGroups(space[:0], text[slash:]); len(d.digits)-len(rest)+bytes.Count(rest, []byte(" ")) > longestAreaCode {
 			return nil
 		}

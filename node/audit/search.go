@@ -32,7 +32,8 @@ func (s Span) Overlaps(a, b time.Time) bool {
 	return !b.Before(s.From) && (s.To.IsZero() || a.Before(s.To))
 }
 
-// Anchor is a head that a node's log must contain, and the time at which it was reported.
+// Anchor is a [Head] that a node reported to the directory, and the time of that report. The node's log
+// must still contain that entry, or else it was cut short or rewritten.
 type Anchor struct {
 	Node string
 	Head Head
@@ -74,7 +75,7 @@ type Search struct {
 	Now          time.Time     // zero: not known
 	Found        func(*Line)
 	FoundRefused func(actor string)
-	// Anchors holds the heads to look for. The search removes those that it finds, and those that lie
+	// Anchors holds the reported entries to look for. The search removes those that it finds, and those that lie
 	// in files outside the span.
 	Anchors []Anchor
 	// Gaps says in words why lines may be missing from the result.
@@ -87,7 +88,7 @@ type Search struct {
 	chain    chain
 	repeats  repeats
 	last     time.Time // time of the previous line
-	anchored bool      // the previous line is an anchor
+	anchored bool      // the previous line's number and hash matched one of Anchors
 	by       []byte    // the "principal" member, encoded as in a line
 	tokens   [][]byte  // the quoted audit tokens of People for the current month
 	people   []cloakroom.Pseudonym

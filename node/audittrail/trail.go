@@ -1,5 +1,6 @@
 // Package audittrail records which principal has read which person. It writes reads to this node's
-// audit log, answers queries from the logs of all nodes, and raises an alarm when a canary is read.
+// audit log, answers queries from the logs of all nodes, and raises an alarm when a canary (a decoy
+// person) is read.
 //
 // A node calls [New] once it has its keys. It then runs [Trail.WriteCounts], [Trail.RaiseAlarms] and
 // [Trail.ReportHeads] in the background. Requests call [Trail.Record] or

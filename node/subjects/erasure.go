@@ -184,8 +184,8 @@ func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 	return erased{Result: result, subject: c.Subject, at: at}, result.Err(command.Erase)
 }
 
-// unknownVersion is the version of the tombstone of an id that led to nobody. Shard and ledger both keep it, so
-// every repetition says so.
+// unknownVersion is the version in the tombstone of an id that belonged to nobody when it was erased. The shard
+// and the ledger both store it, so the receipt of a repeated erasure also states that the id was unknown.
 var unknownVersion = cloakroom.Version([]byte("unknown\x00"))
 
 // eraseUnknown returns the commands that leave a tombstone for an id without a record. The first creates

@@ -46,11 +46,13 @@ type caller struct {
 	next    time.Time     // when to ask again
 }
 
-// A refused token is tried seldom, because each refusal is audited.
 const (
+	// The console asks this often what a token may do. It tries a refused token less often, because each
+	// refusal is audited.
 	callerInterval  = 3 * time.Second
 	refusedInterval = 20 * time.Second
-	// askTimeout is longer than a node waits for silent others, once for the nodes and once for the status.
+	// askTimeout bounds one poll of a node. The poll fetches the node list and then the status, and for each
+	// the node waits up to a second for peers that do not answer. The timeout must exceed both waits together.
 	askTimeout = 4 * time.Second
 	// electionTime is how long a missing leader is not reported. A healthy cluster moves its leaders too.
 	electionTime = 2 * time.Second
@@ -191,7 +193,8 @@ func (s *Server) ask(ctx context.Context, address int) (clustercmd.ProbeResult, 
 	}
 }
 
-// askCallers renews the grants that are due, or with now all that are valid. Without an answer, a grant stays.
+// askCallers asks the node what each token may do, once the token's interval has passed. If now is set, it also
+// asks for every token that was not refused. If the node does not answer, the last known grant stays.
 func (s *Server) askCallers(ctx context.Context, address int, now bool) {
 	for i, token := range s.cfg.Tokens {
 		known := &s.watcher.callers[i]

@@ -15,7 +15,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// The names in a folder.
+// The names of the files and subfolders in the folder of 'cloakroom up'.
 const (
 	configFile  = "node.yaml"
 	shareFile   = "share"

@@ -269,7 +269,7 @@ func (r *revealer) lookUp() error {
 	return nil
 }
 
-// warn notes why ids stay as they are, and says so once a minute.
+// warn notes why ids stay as they are, and prints the reason once a minute.
 func (r *revealer) warn(err error) {
 	r.failure = err
 	if r.now().Sub(r.warnedAt) >= time.Minute {

@@ -8,19 +8,20 @@ import (
 	"cloakroom/node/api"
 )
 
-// One node takes this many requests of a grant at once, and then one in each interval. A grant
-// to write ends before its interval does, because each attempt can test whether a value is taken.
+// A node admits a burst of requests for each browser grant, and then one in each interval. writeInterval is
+// longer than a grant lives, so a grant to write gets only its burst. The limit is that low because each
+// write can reveal whether another person has the same value in a unique field.
 const (
 	readBurst, readInterval   = 30, 500 * time.Millisecond
 	writeBurst, writeInterval = 10, time.Hour
 
-	maxLimited = 100_000 // grants in one generation
+	maxLimited = 100_000 // grants in each of the limiter's two maps
 )
 
 var errGrantWrites = cloakroom.Because(cloakroom.ErrRate, "the browser grant has used up its attempts: the page needs a new one")
 
 // BrowserGrantLimiter limits the requests of each browser grant, by the generic cell rate algorithm. It
-// keeps two generations of grants, so only that many other grants make it forget a living one.
+// keeps grants in a newer and an older map, and forgets a valid grant only after maxLimited others were used.
 type BrowserGrantLimiter struct {
 	mu         sync.Mutex
 	newer, old map[[16]byte]time.Duration // the uptime at which a grant has its whole burst again

@@ -8,8 +8,8 @@ import "cloakroom"
 // ErrMayBeLost is the error for an unknown id or source in a shard with an unaccepted loss.
 var ErrMayBeLost = cloakroom.Because(cloakroom.ErrUnavailable, "its shard has lost subjects in a restore or a failure, and this may be one of them: an operator has to accept the loss")
 
-// MayHaveLost reports whether the shard of a slot has an unaccepted loss. Call it after the read: it uses
-// the newest view, because the request's view may predate the loss.
+// MayHaveLost reports whether the shard of a slot has a loss of data that no operator has accepted yet.
+// Call it after the read: it uses the newest view, because the request's view may predate the loss.
 func (s *Store) MayHaveLost(slot cloakroom.Slot) bool {
 	view := s.Cluster.Directory()
 	return view.Shards[view.ShardOf(slot)].Loss != nil

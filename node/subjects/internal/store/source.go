@@ -17,20 +17,20 @@ import (
 // source, the handle lies in the person's shard. If the source was tied later, its handle
 // is forwarded to a second, random handle that lies there.
 
-// SourcePath is the result of following the handle of a source.
+// SourcePath is the result of looking up a source: its handle, and the second handle if the first is forwarded.
 type SourcePath struct {
 	record.Reference // the reference to the person, if Known
 	Known            bool
 	Handle           cloakroom.Token
-	Slot             cloakroom.Slot // slot of the last handle on the path
-	Forward          []byte         // the encrypted forward under the handle, if there is one
+	Slot             cloakroom.Slot // selects the shard of the second handle, or of Handle if there is no forward
+	Forward          []byte         // the encrypted forward under Handle, if there is one
 }
 
 // DeadEnd reports whether the handle is forwarded to a person who is gone. That never
 // changes, because the second handle is random and was bound before the forward.
 func (t *SourcePath) DeadEnd() bool { return !t.Known && t.Forward != nil }
 
-// MayBeLost reports whether a shard on the path has an unaccepted loss.
+// MayBeLost reports whether the lookup relied on a shard with a loss of data that no operator has accepted yet.
 func (s *Store) MayBeLost(t *SourcePath) bool {
 	return s.MayHaveLost(t.Slot) || !t.Known && s.MayHaveLost(s.Records.HandleSlot(t.Handle))
 }
