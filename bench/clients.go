@@ -118,9 +118,9 @@ func (r *run) drawPages(g group, round int) (pages [][]string, names []string) {
 }
 
 // startScript starts a script of bench/clients. It ends with the scenario.
-func (r *run) startScript(ctx context.Context, at clientAddresses, program, script string) (pageReader, error) {
+func (r *run) startScript(ctx context.Context, addresses clientAddresses, program, script string) (pageReader, error) {
 	cmd := exec.CommandContext(ctx, program, filepath.Join(r.Source, "bench/clients", script))
-	cmd.Env = append(os.Environ(), "NODE_URL="+at.url, "NODE_TOKEN="+at.token, "PEER_ADDRESS="+at.peer,
+	cmd.Env = append(os.Environ(), "NODE_URL="+addresses.url, "NODE_TOKEN="+addresses.token, "PEER_ADDRESS="+addresses.peer,
 		"PYTHONPATH="+filepath.Join(r.Source, "client/python/src")+":"+os.Getenv("PYTHONPATH"), "PYTHONDONTWRITEBYTECODE=1")
 	cmd.Stderr = r.Log
 	in, inErr := cmd.StdinPipe()
@@ -138,13 +138,13 @@ func (r *run) startScript(ctx context.Context, at clientAddresses, program, scri
 	}, nil
 }
 
-func (r *run) goReader(ctx context.Context, at clientAddresses) (pageReader, error) {
-	token, tokenErr := client.NewToken([]byte(at.token))
-	cfg := client.Config{Addr: at.url, Token: token, Purpose: "display"}
+func (r *run) goReader(ctx context.Context, addresses clientAddresses) (pageReader, error) {
+	token, tokenErr := client.NewToken([]byte(addresses.token))
+	cfg := client.Config{Addr: addresses.url, Token: token, Purpose: "display"}
 	plain, plainErr := client.New(cfg)
 	cfg.Cache = &client.CacheConfig{Required: true}
 	cached, cachedErr := client.New(cfg)
-	peer, peerErr := valkey.NewClient(valkey.ClientOption{InitAddress: []string{at.peer}})
+	peer, peerErr := valkey.NewClient(valkey.ClientOption{InitAddress: []string{addresses.peer}})
 	if err := errors.Join(tokenErr, plainErr, cachedErr, peerErr); err != nil {
 		return nil, err
 	}

@@ -39,8 +39,8 @@ type leaseKind interface {
 }
 
 // settle runs the barrier on the leader of g.
-func (b *barrier) settle(ctx context.Context, g *groups.Group, at uint64) error {
-	return b.router.SendToLeader(ctx, g, &settleRequest{b, g, at})
+func (b *barrier) settle(ctx context.Context, g *groups.Group, position uint64) error {
+	return b.router.SendToLeader(ctx, g, &settleRequest{b, g, position})
 }
 
 // settleRequest is the network.LeaderRequest of a barrier. It is idempotent, so every failure is retried.
@@ -71,27 +71,27 @@ func (e *settleRequest) RunRemote(ctx context.Context, node string) (string, err
 const settleServeTimeout = local.AttemptTimeout - 500*time.Millisecond
 
 // serve runs the barrier for another node and returns the encoded reply.
-func (b *barrier) serve(ctx context.Context, g *groups.Group, at uint64) []byte {
+func (b *barrier) serve(ctx context.Context, g *groups.Group, position uint64) []byte {
 	ctx, cancel := context.WithTimeout(ctx, settleServeTimeout)
 	defer cancel()
 	reply := wire.SettleReply{Code: wire.OK}
-	if err := b.runAsLeader(ctx, g, at); err != nil {
+	if err := b.runAsLeader(ctx, g, position); err != nil {
 		reply = wire.SettleReply{Code: wire.CodeOf(err), Hint: g.LeaderHint()}
 	}
 	return reply.Append(nil)
 }
 
 // runAsLeader runs the barrier on this node, which must lead g. It returns once every holder
-// of a lease from before at has applied at, or that lease has expired.
-func (b *barrier) runAsLeader(ctx context.Context, g *groups.Group, at uint64) error {
+// of a lease from before position has applied it, or that lease has expired.
+func (b *barrier) runAsLeader(ctx context.Context, g *groups.Group, position uint64) error {
 	m, term := g.Lead()
-	if m == nil || b.leases.position(m) < at || !g.StillLeads(m, term) {
+	if m == nil || b.leases.position(m) < position || !g.StillLeads(m, term) {
 		// A leader has applied every acknowledged write, unless a newer leader acknowledged it.
-		// Leadership is checked again because at may have come from a newer leader in the
+		// Leadership is checked again because position may have come from a newer leader in the
 		// meantime, whose leases are not in m's table.
 		return local.ErrNotLeader
 	}
-	poll, waitUntil, err := b.leases.holders(ctx, m, term, at)
+	poll, waitUntil, err := b.leases.holders(ctx, m, term, position)
 	if err != nil {
 		return err
 	}
@@ -99,17 +99,17 @@ func (b *barrier) runAsLeader(ctx context.Context, g *groups.Group, at uint64) e
 	var others sync.WaitGroup
 	for i := range poll {
 		if i+1 < len(poll) {
-			others.Go(func() { errs[i] = b.awaitHolder(ctx, g, m, &poll[i], at) }) // ends with ctx or the lease
+			others.Go(func() { errs[i] = b.awaitHolder(ctx, g, m, &poll[i], position) }) // ends with ctx or the lease
 		} else {
-			errs[i] = b.awaitHolder(ctx, g, m, &poll[i], at)
+			errs[i] = b.awaitHolder(ctx, g, m, &poll[i], position)
 		}
 	}
 	others.Wait()
 	return errors.Join(append(errs, b.local.WaitUntil(ctx, waitUntil))...)
 }
 
-// awaitHolder waits until one holder has applied at, or its lease has expired.
-func (b *barrier) awaitHolder(ctx context.Context, g *groups.Group, m *groups.Member, who *lease.Grant, at uint64) error {
+// awaitHolder waits until one holder has applied position, or its lease has expired.
+func (b *barrier) awaitHolder(ctx context.Context, g *groups.Group, m *groups.Member, who *lease.Grant, position uint64) error {
 	l := b.waits.join(who)
 	defer b.waits.leave(l)
 	for {
@@ -118,7 +118,7 @@ func (b *barrier) awaitHolder(ctx context.Context, g *groups.Group, m *groups.Me
 		if left <= 0 {
 			return nil
 		}
-		upTo, myTurn := l.beginPoll(at)
+		upTo, myTurn := l.beginPoll(position)
 		if upTo == 0 {
 			return nil
 		}

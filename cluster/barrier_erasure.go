@@ -14,39 +14,39 @@ import (
 )
 
 // Settle is the barrier after an erasure. It returns nil once no replica can answer a new read
-// from a state older than at, the index that [Cluster.Propose] returned for the erasure.
+// from a state older than index, which [Cluster.Propose] returned for the erasure.
 // That normally takes one round trip. Settle waits out the leases of replicas that do not
 // answer, and those that a new leader's predecessor may have granted. It never takes longer
 // than one lease, whatever happens to the shard.
 //
 // [cloakroom.ErrOutcomeUnknown] means that ctx ended first, so a replica may still answer from
-// the old state. It is always safe to call Settle again. [cloakroom.ErrMalformed] means that at
-// is not an index of the shard's current generation.
-func (c *Cluster) Settle(ctx context.Context, at cloakroom.Index) error {
-	s, err := c.groups.Shard(at.Shard)
+// the old state. It is always safe to call Settle again. [cloakroom.ErrMalformed] means that index
+// is not of the shard's current generation.
+func (c *Cluster) Settle(ctx context.Context, index cloakroom.Index) error {
+	s, err := c.groups.Shard(index.Shard)
 	if err != nil {
 		return fmt.Errorf("settle: %w", err)
 	}
-	if at.Index == 0 || at.Generation != s.Generation.Load() {
-		return fmt.Errorf("settle shard %d: no index of this generation: %w", at.Shard, cloakroom.ErrMalformed)
+	if index.Index == 0 || index.Generation != s.Generation.Load() {
+		return fmt.Errorf("settle shard %d: no index of this generation: %w", index.Shard, cloakroom.ErrMalformed)
 	}
 	if c.local.Alone() {
 		return nil // the only replica has applied every write that it acknowledged
 	}
-	if err := c.readLeases.settle(ctx, s, at.Index); err != nil {
-		return fmt.Errorf("settle shard %d: %w: %w", at.Shard, cloakroom.ErrOutcomeUnknown, err)
+	if err := c.readLeases.settle(ctx, s, index.Index); err != nil {
+		return fmt.Errorf("settle shard %d: %w: %w", index.Shard, cloakroom.ErrOutcomeUnknown, err)
 	}
 	return nil
 }
 
 // settle asks the leader to run the barrier. If that fails, it waits for one lease length
-// instead: the caller knows that at is applied, so every lease requested from now on includes it.
-func (rl *readLeases) settle(ctx context.Context, s *groups.Shard, at uint64) error {
+// instead: the caller knows that position is applied, so every lease requested from now on includes it.
+func (rl *readLeases) settle(ctx context.Context, s *groups.Shard, position uint64) error {
 	length := rl.local.LeaseLength()
 	over := rl.local.Uptime() + length
 	asking, cancel := context.WithTimeout(ctx, length)
 	defer cancel()
-	if rl.barrier.settle(asking, s.Group, at) == nil {
+	if rl.barrier.settle(asking, s.Group, position) == nil {
 		return nil
 	}
 	return rl.local.WaitUntil(ctx, over)
@@ -67,14 +67,14 @@ func (rl *readLeases) serveSettle(ctx context.Context, body []byte) ([]byte, err
 
 func (*readLeases) position(m *groups.Member) uint64 { return m.Replica.AppliedIndex() }
 
-func (rl *readLeases) holders(_ context.Context, m *groups.Member, term, at uint64) ([]lease.Grant, time.Duration, error) {
+func (rl *readLeases) holders(_ context.Context, m *groups.Member, term, position uint64) ([]lease.Grant, time.Duration, error) {
 	now := rl.local.Uptime()
 	waitUntil := m.Granted.PriorLeaseExpiry(term, now, rl.local.LeaseLength())
-	all := m.Granted.Before(at, now, nil)
+	all := m.Granted.Before(position, now, nil)
 	poll := all[:0]
 	for _, who := range all {
 		switch {
-		case who.Replica == m.Self.ID: // the leader applied at before it read its table
+		case who.Replica == m.Self.ID: // the leader applied position before it read its table
 		case who.Node == rl.local.Name: // an earlier replica of this node
 			waitUntil = max(waitUntil, who.Expires)
 		default:
@@ -84,14 +84,14 @@ func (rl *readLeases) holders(_ context.Context, m *groups.Member, term, at uint
 	return poll, waitUntil, nil
 }
 
-func (rl *readLeases) pollHolder(ctx context.Context, g *groups.Group, who *lease.Grant, at uint64) bool {
-	request := wire.AwaitRequest{Group: uint32(g.ID), Generation: g.Generation.Load(), Index: at, Replica: who.Replica}
+func (rl *readLeases) pollHolder(ctx context.Context, g *groups.Group, who *lease.Grant, position uint64) bool {
+	request := wire.AwaitRequest{Group: uint32(g.ID), Generation: g.Generation.Load(), Index: position, Replica: who.Replica}
 	var reply wire.AwaitReply
 	return rl.net.Invoke(ctx, who.Node, wire.Await, request.Append(nil), &reply) == nil && reply.Code == wire.OK
 }
 
-func (*readLeases) settleCall(g *groups.Group, at uint64) (wire.Method, []byte) {
-	return wire.Settle, (&wire.SettleRequest{Group: uint32(g.ID), Generation: g.Generation.Load(), Index: at}).Append(nil)
+func (*readLeases) settleCall(g *groups.Group, position uint64) (wire.Method, []byte) {
+	return wire.Settle, (&wire.SettleRequest{Group: uint32(g.ID), Generation: g.Generation.Load(), Index: position}).Append(nil)
 }
 
 // serveAwait answers a barrier's poll once the named replica has applied the index.

@@ -122,19 +122,19 @@ func (rl *readLeases) dueLeaseCalls(out map[string]*leaseCall, every time.Durati
 }
 
 // requestLeases sends a to one node, which may be this one, and accepts the leases granted.
-func (rl *readLeases) requestLeases(node string, a *leaseCall) {
+func (rl *readLeases) requestLeases(node string, call *leaseCall) {
 	ctx, cancel := context.WithTimeout(rl.local.Ctx, rl.local.LeaseLength()/3)
 	defer cancel()
 	var reply wire.LeaseReply
 	if node == rl.local.Name {
-		rl.grant(ctx, node, &a.request, &reply)
-	} else if err := rl.net.Invoke(ctx, node, wire.Lease, a.request.Append(nil), &reply); err != nil || len(reply.Parts) != len(a.members) {
-		rl.failed.Add(uint64(len(a.members)))
+		rl.grant(ctx, node, &call.request, &reply)
+	} else if err := rl.net.Invoke(ctx, node, wire.Lease, call.request.Append(nil), &reply); err != nil || len(reply.Parts) != len(call.members) {
+		rl.failed.Add(uint64(len(call.members)))
 		return
 	}
-	for i, m := range a.members {
+	for i, m := range call.members {
 		if p := &reply.Parts[i]; p.Code == wire.OK {
-			rl.onLease(m, p.Index, a.start, reply.Length)
+			rl.onLease(m, p.Index, call.start, reply.Length)
 		} else {
 			rl.failed.Add(1)
 		}

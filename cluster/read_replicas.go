@@ -186,24 +186,24 @@ func (a *readCall) send(ctx context.Context, shared *reader) {
 
 // merge copies a call's reply into the read, and releases the call. It returns true if an
 // immediate retry may get more.
-func (r *readOp) merge(a *readCall) (more bool) {
-	defer a.release()
-	if a.err != nil {
-		r.failed = a.node
+func (r *readOp) merge(call *readCall) (more bool) {
+	defer call.release()
+	if call.err != nil {
+		r.failed = call.node
 		return false
 	}
 	base := uint32(len(r.dst.Buf))
-	r.dst.Buf = append(r.dst.Buf, a.reply.Buf...)
+	r.dst.Buf = append(r.dst.Buf, call.reply.Buf...)
 	at, answered, tick := 0, 0, r.reader.local.Ticks()
-	for i := range a.set.each {
-		answer := &a.reply.Parts[at]
+	for i := range call.set.each {
+		answer := &call.reply.Parts[at]
 		at++
 		switch answer.Code {
 		case wire.OK:
 			answered += len(answer.Spans)
 			more = r.fill(i, answer.Spans, base) || more
 			if r.consistency == cloakroom.Linearizable {
-				r.shards[i].SetLeaderHint(a.node)
+				r.shards[i].SetLeaderHint(call.node)
 				r.shards[i].SawLeader(tick)
 			} else { // any replica with a lease may have answered
 				r.shards[i].SawLeader(tick - network.LeaseAge)
@@ -213,7 +213,7 @@ func (r *readOp) merge(a *readCall) (more bool) {
 				r.shards[i].SawLeader(tick)
 			}
 			r.hints[i] = r.reader.router.NodeOf(answer.Hint)
-			if r.hints[i] != "" && r.hints[i] != a.node && r.redirects < network.MaxRedirects {
+			if r.hints[i] != "" && r.hints[i] != call.node && r.redirects < network.MaxRedirects {
 				more = true
 			}
 		default:
@@ -226,9 +226,9 @@ func (r *readOp) merge(a *readCall) (more bool) {
 		r.redirects++
 	}
 	// If the request or the reply was full, whole parts may have been left out.
-	full := a.left == 0 || len(a.reply.Buf) > wire.MaxReadBytes-command.MaxRecordBytes
+	full := call.left == 0 || len(call.reply.Buf) > wire.MaxReadBytes-command.MaxRecordBytes
 	more = more || answered > 0 && full
-	r.dst.Time, r.dst.Schema = max(r.dst.Time, a.reply.Time, uint64(r.reader.agreedTime())), max(r.dst.Schema, a.reply.Schema)
+	r.dst.Time, r.dst.Schema = max(r.dst.Time, call.reply.Time, uint64(r.reader.agreedTime())), max(r.dst.Schema, call.reply.Schema)
 	return more
 }
 

@@ -74,8 +74,8 @@ func (w *writer) advanceTime(now time.Time) {
 
 // storeAgreedTime records the time on which the nodes' clocks agree. Reads use it while the time
 // of an idle shard stands still, so that expired values are hidden immediately.
-func (w *writer) storeAgreedTime(at time.Time) {
-	for ms := at.UnixMilli(); ; {
+func (w *writer) storeAgreedTime(target time.Time) {
+	for ms := target.UnixMilli(); ; {
 		known := w.agreed.Load()
 		if ms <= known || w.agreed.CompareAndSwap(known, ms) {
 			return
@@ -136,15 +136,15 @@ func (w *writer) shardTime(m *groups.Member, now time.Time, clocks []confirm.Rea
 	return at, voters, 1 + len(others), agreed
 }
 
-// proposeTime queues a time command for at, without waiting. It does nothing if at is not later
+// proposeTime queues a time command for target, without waiting. It does nothing if target is not later
 // than the last proposed time, or if that command is still in flight. moment is this node's clock.
-func (w *writer) proposeTime(b *batcher, at, moment time.Time) {
-	ms := at.UnixMilli()
+func (w *writer) proposeTime(b *batcher, target, moment time.Time) {
+	ms := target.UnixMilli()
 	if ms <= b.lastTime.Load() || !b.timePending.CompareAndSwap(false, true) {
 		return
 	}
 	b.lastTime.Store(ms)
-	b.pace.record(at, moment)
+	b.pace.record(target, moment)
 	p := w.newProposal([]command.Command{{Kind: command.Time, Value: uint64(ms)}})
 	p.onDone = func() {
 		b.lastTimeIndex.Store(p.index)
@@ -172,22 +172,22 @@ type pace struct {
 	step  time.Duration // the size of that jump
 }
 
-// record notes that shard time at was proposed at moment.
-func (p *pace) record(at, moment time.Time) {
+// record notes that the shard time target was proposed at moment.
+func (p *pace) record(target, moment time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lastMoment, p.lastTime, p.since = moment, at.Round(0), time.Time{}
+	p.lastMoment, p.lastTime, p.since = moment, target.Round(0), time.Time{}
 }
 
-// allows reports whether at may be proposed. Either it has gained at most [confirm.Agreement] on
+// allows reports whether target may be proposed. Either it has gained at most [confirm.Agreement] on
 // the monotonic clock since the last proposal, or the jump has lasted for clockStepDelay.
-func (p *pace) allows(at, moment time.Time) bool {
+func (p *pace) allows(target, moment time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.lastMoment.IsZero() {
 		return true
 	}
-	ahead := at.Round(0).Sub(p.lastTime) - moment.Sub(p.lastMoment)
+	ahead := target.Round(0).Sub(p.lastTime) - moment.Sub(p.lastMoment)
 	if ahead <= confirm.Agreement {
 		p.since = time.Time{}
 		return true

@@ -30,20 +30,20 @@ type overrun struct {
 	initial time.Time // shard time before this process first advanced it
 }
 
-// rewindDelay returns how long the clocks must stay behind before shard time goes back to at.
+// rewindDelay returns how long the clocks must stay behind before shard time goes back to target.
 // A single clock may itself be wrong now, so it must wait as long as for a jump forward. The
 // exception is a clock that is corrected soon after the start, if the rewind undoes only time
 // that this process has added.
-func (o *overrun) rewindDelay(at time.Time, voters int, running time.Duration) time.Duration {
-	if voters > 1 || running < clockStepDelay && !at.Before(o.initial) {
+func (o *overrun) rewindDelay(target time.Time, voters int, running time.Duration) time.Duration {
+	if voters > 1 || running < clockStepDelay && !target.Before(o.initial) {
 		return rewindAfter
 	}
 	return clockStepDelay
 }
 
-// rewindTime sets a shard's time back to at, on which its clocks agree, if that is due. The
+// rewindTime sets a shard's time back to target, on which its clocks agree, if that is due. The
 // leader proposes the rewind, and every node resets the time that its own reads use.
-func (w *writer) rewindTime(s *groups.Shard, m *groups.Member, at, moment time.Time, voters int) {
+func (w *writer) rewindTime(s *groups.Shard, m *groups.Member, target, moment time.Time, voters int) {
 	machine, timed := m.Machine.(sweepableMachine)
 	if !timed {
 		return
@@ -53,34 +53,34 @@ func (w *writer) rewindTime(s *groups.Shard, m *groups.Member, at, moment time.T
 	if b.lastTime.Load() == 0 {
 		o.initial = time.UnixMilli(logged)
 	}
-	ahead := time.UnixMilli(max(logged, b.lastTime.Load(), w.agreed.Load())).Sub(at)
+	ahead := time.UnixMilli(max(logged, b.lastTime.Load(), w.agreed.Load())).Sub(target)
 	if ahead < farAhead {
 		o.ahead.Store(0)
 		o.lasted = 0
 		return
 	}
 	o.ahead.Store(int64(ahead))
-	if at.Before(dates.Earliest()) || w.local.Directory().Settings.Level == 0 {
+	if target.Before(dates.Earliest()) || w.local.Directory().Settings.Level == 0 {
 		o.lasted = 0
 		return
 	}
 	o.lasted += local.TickInterval
-	if o.lasted < o.rewindDelay(at, voters, time.Duration(w.local.Ticks())*local.TickInterval) {
+	if o.lasted < o.rewindDelay(target, voters, time.Duration(w.local.Ticks())*local.TickInterval) {
 		return
 	}
 	o.lasted = 0 // if the entry is lost, the wait begins again
-	w.agreed.Store(min(w.agreed.Load(), at.UnixMilli()))
-	b.lastTime.Store(at.UnixMilli())
-	b.pace.record(at, moment)
+	w.agreed.Store(min(w.agreed.Load(), target.UnixMilli()))
+	b.lastTime.Store(target.UnixMilli())
+	b.pace.record(target, moment)
 	if lead, _ := s.Lead(); lead == m {
-		w.rewinding.Go(func() { w.proposeRewind(b, at, ahead) }) // ends when its RPCs time out
+		w.rewinding.Go(func() { w.proposeRewind(b, target, ahead) }) // ends when its RPCs time out
 	}
 }
 
 // proposeRewind queues a Rewind if every node knows the command. Earlier programs of cluster
 // level 1 would skip it, and then decide writes differently from the other replicas. They also
 // lack the RPC wire.Ready, which identifies them.
-func (w *writer) proposeRewind(b *batcher, at time.Time, ahead time.Duration) {
+func (w *writer) proposeRewind(b *batcher, target time.Time, ahead time.Duration) {
 	for _, n := range w.local.Directory().Nodes {
 		if !n.Active() || n.Name == w.local.Name || w.local.Alone() {
 			continue
@@ -94,7 +94,7 @@ func (w *writer) proposeRewind(b *batcher, at time.Time, ahead time.Duration) {
 		}
 	}
 	w.local.Logger.Info("the time of a shard is set back to what the clocks show", "group", b.ID.String(), "by", dates.Amount(ahead))
-	p := w.newProposal([]command.Command{{Kind: command.Rewind, Value: uint64(at.UnixMilli())}})
+	p := w.newProposal([]command.Command{{Kind: command.Rewind, Value: uint64(target.UnixMilli())}})
 	p.onDone = func() {}
 	if b.queue.push(p) != nil {
 		p.finish()

@@ -75,10 +75,10 @@ func (p *pageRuns) alloc(s *Slab, n int) (unsafe.Pointer, error) {
 }
 
 // free takes a wiped run back, and returns its chunk to the arena if the chunk is now empty.
-func (p *pageRuns) free(s *Slab, at unsafe.Pointer, n int) {
+func (p *pageRuns) free(s *Slab, start unsafe.Pointer, n int) {
 	// Chunks are aligned to their size, because regions are.
-	offset := uintptr(at) % chunkBytes
-	c := p.byBase[unsafe.Add(at, -int(offset))]
+	offset := uintptr(start) % chunkBytes
+	c := p.byBase[unsafe.Add(start, -int(offset))]
 	mask := runMask(int(offset/pageBytes), n/pageBytes)
 	if c == nil || n%pageBytes != 0 || offset%pageBytes != 0 || c.used&mask != mask {
 		panic("securemem: pages freed twice, or never allocated")

@@ -97,24 +97,24 @@ func RESP(b []byte) (int, error) {
 	return 0, fmt.Errorf("reply: %s", firstLine(b))
 }
 
-// bulk returns the end of the bulk string at b[at:], or 0 when more is to
+// bulk returns the end of the bulk string at b[offset:], or 0 when more is to
 // come.
-func bulk(b []byte, at int) (int, error) {
-	line := bytes.Index(b[at:min(len(b), at+16)], lineEnd)
+func bulk(b []byte, offset int) (int, error) {
+	line := bytes.Index(b[offset:min(len(b), offset+16)], lineEnd)
 	if line < 0 {
-		if len(b)-at >= 16 {
+		if len(b)-offset >= 16 {
 			return 0, errors.New("reply: bad bulk string")
 		}
 		return 0, nil
 	}
-	if b[at] != '$' || b[at+1] == '-' {
+	if b[offset] != '$' || b[offset+1] == '-' {
 		return 0, errors.New("reply: a value is missing")
 	}
-	n, end := decimal(b[at+1 : at+line+1])
+	n, end := decimal(b[offset+1 : offset+line+1])
 	if end < 0 {
 		return 0, errors.New("reply: bad bulk string")
 	}
-	if total := at + line + 2 + n + 2; total <= len(b) {
+	if total := offset + line + 2 + n + 2; total <= len(b) {
 		return total, nil
 	}
 	return 0, nil

@@ -261,12 +261,12 @@ const maxAddressBytes = 261 // a host name of 255, ":65535"
 
 // ValidAddress reports whether a is host:port, with a name, an IPv4 address or a bracketed IPv6 address,
 // and a port from 1 to 65535. It does not use package net, so that every release gives the same answer.
-func ValidAddress(a string) bool {
-	at := strings.LastIndexByte(a, ':')
-	if at <= 0 || len(a) > maxAddressBytes {
+func ValidAddress(address string) bool {
+	at := strings.LastIndexByte(address, ':')
+	if at <= 0 || len(address) > maxAddressBytes {
 		return false
 	}
-	host, port := a[:at], a[at+1:]
+	host, port := address[:at], address[at+1:]
 	if inner, bracketed := strings.CutPrefix(host, "["); bracketed {
 		inner, closed := strings.CutSuffix(inner, "]")
 		if !closed || !strings.Contains(inner, ":") {

@@ -121,17 +121,17 @@ func (v *View) carryRetention(next *Schema, cmd *SetSchema) {
 	}
 }
 
-// updateCuts returns a field's cuts after its rule has changed at the time at. A cut that has not
+// updateCuts returns a field's cuts after its rule has changed. A cut that has not
 // begun is dropped, so the list grows by at most one a day. A rule without From does not
 // apply to stored values.
-func updateCuts(old []Cut, rule Cut, at uint32) (cuts []Cut) {
+func updateCuts(old []Cut, rule Cut, changedAt uint32) (cuts []Cut) {
 	for _, cut := range old {
 		switch {
-		case cut.From > at:
+		case cut.From > changedAt:
 			continue
-		case cut.Until != 0 && cut.Until <= at:
+		case cut.Until != 0 && cut.Until <= changedAt:
 		case !rule.within(cut):
-			cut.Until = at
+			cut.Until = changedAt
 		case cut.within(rule): // back to the rule that still applies
 			cut.Until, rule.From = 0, 0
 		default:

@@ -36,7 +36,7 @@ func (t *transport) push(m Member, b []byte) bool {
 }
 
 // run sends the queued packets, dialling as needed, until the queue is idle or the transport is closed.
-func (t *transport) run(l *sendQueue) {
+func (t *transport) run(queue *sendQueue) {
 	var conn net.Conn
 	hangUp := func() {
 		if conn != nil {
@@ -46,12 +46,12 @@ func (t *transport) run(l *sendQueue) {
 	}
 	defer hangUp()
 	for {
-		b, ok := t.pull(l)
+		b, ok := t.pull(queue)
 		if !ok {
 			return
 		}
 		if conn == nil {
-			if conn = t.open(l); conn == nil {
+			if conn = t.open(queue); conn == nil {
 				continue
 			}
 		}
@@ -66,20 +66,20 @@ func (t *transport) run(l *sendQueue) {
 
 // pull waits for the next packet. It returns false if the transport is closed, or if the queue was idle
 // for idleTimeout; it then removes the queue.
-func (t *transport) pull(l *sendQueue) ([]byte, bool) {
+func (t *transport) pull(queue *sendQueue) ([]byte, bool) {
 	idle := time.NewTimer(idleTimeout)
 	defer idle.Stop()
 	for {
 		select {
-		case b := <-l.queue:
+		case b := <-queue.queue:
 			return b, true
 		case <-t.ctx.Done():
 			return nil, false
 		case <-idle.C:
 			t.mu.Lock()
-			unused := len(l.queue) == 0 // push holds mu, too
+			unused := len(queue.queue) == 0 // push holds mu, too
 			if unused {
-				delete(t.sendQueues, l.to)
+				delete(t.sendQueues, queue.to)
 			}
 			t.mu.Unlock()
 			if unused {
@@ -91,18 +91,18 @@ func (t *transport) pull(l *sendQueue) ([]byte, bool) {
 
 // open dials the queue's member. On failure it returns nil and drops all queued packets, because they
 // would be stale on arrival.
-func (t *transport) open(l *sendQueue) net.Conn {
+func (t *transport) open(queue *sendQueue) net.Conn {
 	ctx, cancel := context.WithTimeout(t.ctx, streamTimeout)
 	defer cancel()
-	if t.cfg.registered(l.to) {
-		if conn, err := t.connect(ctx, l.to, packets); err == nil {
+	if t.cfg.registered(queue.to) {
+		if conn, err := t.connect(ctx, queue.to, packets); err == nil {
 			return conn
 		}
 	}
 	t.dropped.Add(1) // the packet that run has already pulled
 	for {
 		select {
-		case <-l.queue:
+		case <-queue.queue:
 			t.dropped.Add(1)
 		default:
 			return nil

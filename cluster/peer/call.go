@@ -63,13 +63,13 @@ func (p *Port) CallLate(ctx context.Context, addr string, method uint8, body []b
 }
 
 // callAs dials a connection of the given kind, makes one call, and closes the connection.
-func (p *Port) callAs(ctx context.Context, as kind, addr string, method uint8, body []byte) ([]byte, Peer, error) {
+func (p *Port) callAs(ctx context.Context, connKind kind, addr string, method uint8, body []byte) ([]byte, Peer, error) {
 	if len(body) > MaxMessage {
 		return nil, Peer{}, fmt.Errorf("call %s: %w", addr, cloakroom.ErrTooLarge)
 	}
 	ctx, cancel := withCallTimeout(ctx)
 	defer cancel()
-	l, err := p.dial(ctx, addr, hello{kind: as})
+	l, err := p.dial(ctx, addr, hello{kind: connKind})
 	if err != nil {
 		return nil, Peer{}, fmt.Errorf("call %s: %w", addr, err)
 	}

@@ -24,10 +24,10 @@ type Transfer struct {
 //
 // Leaders are balanced only while no replica is being added or removed, because after each change of
 // leader an erasure waits for one lease length.
-func NextLead(v *directory.View, s Health, leads map[directory.GroupID]string, skip map[directory.GroupID]bool) (Transfer, bool) {
-	p := leadPlanner{v: v, s: s, leads: leads, count: make(map[string]int), voters: make(map[directory.GroupID][]*directory.ReplicaInfo)}
+func NextLead(v *directory.View, health Health, leads map[directory.GroupID]string, skip map[directory.GroupID]bool) (Transfer, bool) {
+	p := leadPlanner{v: v, s: health, leads: leads, count: make(map[string]int), voters: make(map[directory.GroupID][]*directory.ReplicaInfo)}
 	for i := range v.Nodes {
-		if n := &v.Nodes[i]; n.Active() && n.State == directory.Member && s.alive(n.Name) {
+		if n := &v.Nodes[i]; n.Active() && n.State == directory.Member && health.alive(n.Name) {
 			p.count[n.Name] = 0
 			p.nodes = append(p.nodes, n.Name)
 		}

@@ -79,8 +79,8 @@ const (
 // replicas, and balances. The directory comes before the shards, and the shards go in order. There is
 // no step unless a majority of the nodes is alive, because the caller may itself be cut off. A group
 // without a majority of living voters is skipped, because it has no leader to carry out a step.
-func Next(v *directory.View, s Health, installs int) (Step, bool) {
-	p := newPlanner(v, s, installs)
+func Next(v *directory.View, health Health, installs int) (Step, bool) {
+	p := newPlanner(v, health, installs)
 	if !p.quorate() {
 		return Step{}, false
 	}
@@ -124,10 +124,10 @@ type group struct {
 	leaving bool // a replica is leaving
 }
 
-func newPlanner(v *directory.View, s Health, installs int) *planner {
+func newPlanner(v *directory.View, health Health, installs int) *planner {
 	p := &planner{
 		v:        v,
-		s:        s,
+		s:        health,
 		installs: installs,
 		wanted:   v.Wanted(),
 		nodes:    make(map[string]*nodeState),
@@ -138,8 +138,8 @@ func newPlanner(v *directory.View, s Health, installs int) *planner {
 		if !n.Active() {
 			continue
 		}
-		alive := s.alive(n.Name)
-		dead := !alive && s.Dead[n.Name]
+		alive := health.alive(n.Name)
+		dead := !alive && health.Dead[n.Name]
 		p.order = append(p.order, &nodeState{NodeInfo: n, alive: alive, dead: dead, accepting: alive && !n.Emptying()})
 		p.nodes[n.Name] = p.order[len(p.order)-1]
 	}

@@ -39,7 +39,7 @@ func Voters(v *directory.View, g directory.GroupID) int {
 // there are too few others, and are spread over the zones if there are three. A voter that must be
 // replaced, because its node is dead or draining or it is the third of five in one zone, raises the
 // limit by one for its successor.
-func Votes(v *directory.View, s Health, g directory.GroupID) (limit int, fits func(*directory.ReplicaInfo) (rank int, ok bool)) {
+func Votes(v *directory.View, health Health, g directory.GroupID) (limit int, fits func(*directory.ReplicaInfo) (rank int, ok bool)) {
 	group, _ := v.Group(g)
 	limit = Voters(v, g)
 	if g != directory.DirectoryGroup {
@@ -58,7 +58,7 @@ func Votes(v *directory.View, s Health, g directory.GroupID) (limit int, fits fu
 		}
 	}
 	enough, five := candidates >= limit, limit == fiveVoters
-	mustReplace := func(n *directory.NodeInfo) bool { return s.Dead[n.Name] || enough && n.Emptying() }
+	mustReplace := func(n *directory.NodeInfo) bool { return health.Dead[n.Name] || enough && n.Emptying() }
 	zoned, zones := countZones(v) >= zonesNeeded, make(map[string]int)
 	zoneFull := func(zone string) bool { return five && zoned && zones[zone] >= votersPerZone }
 	for i := range group.Replicas {

@@ -68,7 +68,7 @@ func (t *transport) announce(term, commit uint64) {
 
 // noteAnswer records up to which entry a follower's log matches the leader's, and sends a notice if
 // one is due.
-func (t *transport) noteAnswer(id raft.ServerID, at raft.ServerAddress,
+func (t *transport) noteAnswer(id raft.ServerID, addr raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	n := &t.notices
 	n.mu.Lock()
@@ -82,7 +82,7 @@ func (t *transport) noteAnswer(id raft.ServerID, at raft.ServerAddress,
 		n.followers[id] = f
 	}
 	last := req.Entries[len(req.Entries)-1]
-	f.at, f.notice = at, *req
+	f.at, f.notice = addr, *req
 	f.notice.Entries, f.notice.PrevLogEntry, f.notice.PrevLogTerm = nil, last.Index, last.Term
 	t.notify(id, f)
 }

@@ -276,29 +276,29 @@ func (k *sink) finish() error {
 }
 
 // finishLocal makes a snapshot of the machine's own state the newest, unless a later one exists.
-func (s *snapshots) finishLocal(k *sink) error {
+func (s *snapshots) finishLocal(out *sink) error {
 	s.finishMu.lock()
 	defer s.finishMu.unlock()
 	s.mu.Lock()
-	if s.latest != nil && s.latest.meta.Index > k.meta.Index {
+	if s.latest != nil && s.latest.meta.Index > out.meta.Index {
 		s.mu.Unlock()
-		return errors.Join(fmt.Errorf("snapshot at %d: a later one was installed", k.meta.Index), k.Cancel())
+		return errors.Join(fmt.Errorf("snapshot at %d: a later one was installed", out.meta.Index), out.Cancel())
 	}
 	if s.recording == nil {
 		s.recording = make(chan struct{})
 	}
 	s.mu.Unlock()
-	if err := k.finish(); err != nil {
+	if err := out.finish(); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.latest = &stored{meta: k.meta}
+	s.latest = &stored{meta: out.meta}
 	return nil
 }
 
 // finishReceived makes a received snapshot the newest. One that is older than the state parks the replica.
-func (s *snapshots) finishReceived(k *sink) error {
+func (s *snapshots) finishReceived(out *sink) error {
 	s.finishMu.lock()
 	defer s.finishMu.unlock()
 	for recording := s.pendingRecord(); recording != nil; recording = s.pendingRecord() {
@@ -306,18 +306,18 @@ func (s *snapshots) finishReceived(k *sink) error {
 		<-recording
 		s.finishMu.lock()
 	}
-	if at := s.floor(); k.meta.Index < at {
+	if at := s.floor(); out.meta.Index < at {
 		// Installing it would make raft delete entries that this replica has acknowledged.
-		err := fmt.Errorf("received snapshot at %d: the state is at %d", k.meta.Index, at)
+		err := fmt.Errorf("received snapshot at %d: the state is at %d", out.meta.Index, at)
 		s.fsm.park(err)
-		return errors.Join(err, k.Cancel())
+		return errors.Join(err, out.Cancel())
 	}
-	if err := k.finish(); err != nil {
+	if err := out.finish(); err != nil {
 		return err
 	}
-	next := &stored{meta: k.meta, plain: k.plain, unread: k.file != nil}
-	if k.file == nil {
-		next.meta.Size, next.received = k.spool.size, &k.spool
+	next := &stored{meta: out.meta, plain: out.plain, unread: out.file != nil}
+	if out.file == nil {
+		next.meta.Size, next.received = out.spool.size, &out.spool
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -62,9 +62,9 @@ func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 //
 // Heartbeats and entries share one connection, since the peer's main loop handles them in sequence
 // anyway. But a large batch on a slow link must not delay heartbeats, so each waits at most connWait.
-func (t *transport) AppendEntries(id raft.ServerID, at raft.ServerAddress,
+func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	connLock := t.connLock(at)
+	connLock := t.connLock(addr)
 	select {
 	case connLock <- struct{}{}:
 		defer func() { <-connLock }()
@@ -77,9 +77,9 @@ func (t *transport) AppendEntries(id raft.ServerID, at raft.ServerAddress,
 		case <-timer.C:
 		}
 	}
-	err := t.withRetry(at, func() error { return t.NetworkTransport.AppendEntries(id, at, req, resp) })
+	err := t.withRetry(addr, func() error { return t.NetworkTransport.AppendEntries(id, addr, req, resp) })
 	if err == nil {
-		t.noteAnswer(id, at, req, resp)
+		t.noteAnswer(id, addr, req, resp)
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.responded[id] = true
@@ -96,23 +96,23 @@ func (t *transport) answered() map[raft.ServerID]bool {
 	return responded
 }
 
-func (t *transport) connLock(at raft.ServerAddress) chan struct{} {
+func (t *transport) connLock(addr raft.ServerAddress) chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	connLock := t.connLocks[at]
+	connLock := t.connLocks[addr]
 	if connLock == nil {
 		connLock = make(chan struct{}, 1)
-		t.connLocks[at] = connLock
+		t.connLocks[addr] = connLock
 	}
 	return connLock
 }
 
 // InstallSnapshot sends a snapshot, no sooner than snapshotPause after the previous one to that peer.
-func (t *transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
+func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress,
 	req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, state io.Reader) error {
 	t.mu.Lock()
-	pause := t.snapshotTimers[at]
-	delete(t.snapshotTimers, at)
+	pause := t.snapshotTimers[addr]
+	delete(t.snapshotTimers, addr)
 	t.mu.Unlock()
 	if pause != nil {
 		select {
@@ -124,47 +124,47 @@ func (t *transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 	defer func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.snapshotTimers[at] = time.NewTimer(snapshotPause)
+		t.snapshotTimers[addr] = time.NewTimer(snapshotPause)
 	}()
-	return t.NetworkTransport.InstallSnapshot(id, at, req, resp, state)
+	return t.NetworkTransport.InstallSnapshot(id, addr, req, resp, state)
 }
 
 // RequestVote omits the candidate's ID, so that the voter does not look it up in its configuration.
 // A voter that has not yet learned of the candidate's promotion would refuse. If the leader dies just
 // after the promotion, the group may need exactly that vote. Raft lets a voter grant its vote to any
 // candidate whose log is new enough (Ongaro's thesis, 4.1). RequestVote retries like AppendEntries.
-func (t *transport) RequestVote(id raft.ServerID, at raft.ServerAddress,
+func (t *transport) RequestVote(id raft.ServerID, addr raft.ServerAddress,
 	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if t.beforeVote != nil {
 		t.beforeVote()
 	}
 	nameless := *req
 	nameless.ID = nil
-	return t.withRetry(at, func() error { return t.NetworkTransport.RequestVote(id, at, &nameless, resp) })
+	return t.withRetry(addr, func() error { return t.NetworkTransport.RequestVote(id, addr, &nameless, resp) })
 }
 
 // RequestPreVote works around the same problem as RequestVote. raft refuses a pre-vote without an ID.
 // So after a refusal, it asks again with the voter's own ID, which is in the voter's configuration.
-func (t *transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress,
+func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress,
 	req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	err := t.withRetry(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, req, resp) })
+	err := t.withRetry(addr, func() error { return t.NetworkTransport.RequestPreVote(id, addr, req, resp) })
 	if err != nil || resp.Granted || resp.Term > req.Term {
 		return err
 	}
 	renamed := *req
 	renamed.ID = []byte(id)
 	*resp = raft.RequestPreVoteResponse{}
-	return t.withRetry(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, &renamed, resp) })
+	return t.withRetry(addr, func() error { return t.NetworkTransport.RequestPreVote(id, addr, &renamed, resp) })
 }
 
 // TimeoutNow retries like AppendEntries.
-func (t *transport) TimeoutNow(id raft.ServerID, at raft.ServerAddress,
+func (t *transport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress,
 	req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.withRetry(at, func() error { return t.NetworkTransport.TimeoutNow(id, at, req, resp) })
+	return t.withRetry(addr, func() error { return t.NetworkTransport.TimeoutNow(id, addr, req, resp) })
 }
 
-func (t *transport) withRetry(at raft.ServerAddress, ask func() error) error {
-	used := t.streams.dialled(at)
+func (t *transport) withRetry(addr raft.ServerAddress, ask func() error) error {
+	used := t.streams.dialled(addr)
 	err := ask()
 	if err != nil && used {
 		return ask()

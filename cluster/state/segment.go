@@ -100,11 +100,11 @@ func (b *bucket) find(slab *securemem.Slab, token *cloakroom.Token) int {
 // insert adds an entry for a token that is not in the segment, and moves other entries to their other
 // bucket if necessary. If that does not free a position it returns false, and the segment must grow.
 // All existing entries can still be found then.
-func (s *segment) insert(slab *securemem.Slab, token *cloakroom.Token, hash uint64, ref securemem.Ref, m flags) bool {
+func (s *segment) insert(slab *securemem.Slab, token *cloakroom.Token, hash uint64, ref securemem.Ref, marks flags) bool {
 	first := s.first(hash)
 	b := s.bucket(first)
 	if i := b.free(); i >= 0 {
-		b.set(i, tag(token), ref, m)
+		b.set(i, tag(token), ref, marks)
 		s.count++
 		return true
 	}
@@ -120,7 +120,7 @@ func (s *segment) insert(slab *securemem.Slab, token *cloakroom.Token, hash uint
 	if i < 0 {
 		return false
 	}
-	s.bucket(at).set(i, tag(token), ref, m)
+	s.bucket(at).set(i, tag(token), ref, marks)
 	if at != first {
 		b.addOverflow()
 	}
@@ -128,17 +128,17 @@ func (s *segment) insert(slab *securemem.Slab, token *cloakroom.Token, hash uint
 	return true
 }
 
-// vacate copies one entry of the full bucket at to that entry's other bucket. It returns the entry's old
+// vacate copies one entry of a full bucket to that entry's other bucket. It returns the entry's old
 // position, which the caller must overwrite, or -1. With depth 1 it may vacate the other bucket first.
-func (s *segment) vacate(slab *securemem.Slab, at uint32, depth int) int {
-	b := s.bucket(at)
+func (s *segment) vacate(slab *securemem.Slab, bucket uint32, depth int) int {
+	b := s.bucket(bucket)
 	b.prefetchTokens(slab)
 	for i := range bucketEntries {
 		token := slotToken(slab.Bytes(b.ref(i)), b.tag(i))
 		hash := hashToken(&token)
 		first := s.first(hash)
 		to := first
-		if to == at {
+		if to == bucket {
 			to = s.second(hash)
 		}
 		j := s.bucket(to).free()
@@ -184,9 +184,9 @@ func pagesFor(n int) int {
 	return max(1, (n+perPage-1)/perPage)
 }
 
-// noteExpiry lowers the segment's earliest expiry to at, if that is earlier. 0 means no expiry.
-func (s *segment) noteExpiry(at uint32) {
-	if e := s.earliest.Load(); at != 0 && (e == 0 || at < e) {
-		s.earliest.Store(at)
+// noteExpiry lowers the segment's earliest expiry to the given one, if that is earlier. 0 means no expiry.
+func (s *segment) noteExpiry(expiry uint32) {
+	if e := s.earliest.Load(); expiry != 0 && (e == 0 || expiry < e) {
+		s.earliest.Store(expiry)
 	}
 }

@@ -52,17 +52,17 @@ func (l *log) locate(index uint64) (at location, found bool) {
 
 // readRecord opens the file for each read. An open file would keep its blocks on the disk
 // after [Store.Forgotten] has reported them gone.
-func (s *Store) readRecord(at location, index uint64, entry *raft.Log) error {
-	f, err := s.cfg.FS.Open(at.segment.name)
+func (s *Store) readRecord(loc location, index uint64, entry *raft.Log) error {
+	f, err := s.cfg.FS.Open(loc.segment.name)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	content := make([]byte, at.to-at.from)
-	if n, err := f.ReadAt(content, int64(at.from)); n < len(content) {
+	content := make([]byte, loc.to-loc.from)
+	if n, err := f.ReadAt(content, int64(loc.from)); n < len(content) {
 		return eofAsDamage(err)
 	}
-	r, _, err := at.segment.decodeRecord(content)
+	r, _, err := loc.segment.decodeRecord(content)
 	if err != nil || r.Index != index {
 		return ErrDamaged
 	}

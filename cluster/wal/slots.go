@@ -67,8 +67,8 @@ func makeSlots(fsys disk.FS, name string, slot []byte) (disk.File, error) {
 }
 
 // openSlots reads the newest value, which is empty if none was ever written.
-func openSlots(of *Store, name string) (s *slots, value []byte, err error) {
-	f, err := of.cfg.FS.Edit(name)
+func openSlots(store *Store, name string) (s *slots, value []byte, err error) {
+	f, err := store.cfg.FS.Edit(name)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -77,14 +77,14 @@ func openSlots(of *Store, name string) (s *slots, value []byte, err error) {
 			f.Close()
 		}
 	}()
-	s = &slots{f: f, sign: of.signer()}
+	s = &slots{f: f, sign: store.signer()}
 	var serials [2]uint64 // 0: damaged
 	for i := range serials {
 		slot := make([]byte, slotBytes)
 		if _, err := f.ReadAt(slot, int64(i)*slotBytes); err != nil && err != io.EOF {
 			return nil, nil, err
 		}
-		sign, err := of.signerOf(string(slot[:8]), slotMagic)
+		sign, err := store.signerOf(string(slot[:8]), slotMagic)
 		if err != nil {
 			continue
 		}

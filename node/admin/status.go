@@ -57,8 +57,8 @@ func (m *Monitor) Public() sysapi.Public {
 
 // readiness reports whether this node serves requests. If not, it returns a reason, unless the stage
 // already explains it.
-func (m *Monitor) readiness(at stage.Stage) (ready bool, reason string) {
-	if at == stage.Starting {
+func (m *Monitor) readiness(current stage.Stage) (ready bool, reason string) {
+	if current == stage.Starting {
 		if missing := m.cfg.Book.Unreached(); len(missing) > 0 {
 			return false, "it has not reached " + strings.Join(missing, ", ")
 		}
@@ -66,7 +66,7 @@ func (m *Monitor) readiness(at stage.Stage) (ready bool, reason string) {
 			return false, sysapi.NoDirectory
 		}
 	}
-	if at != stage.Ready {
+	if current != stage.Ready {
 		return false, ""
 	}
 	switch err := m.cfg.Ready(); {

@@ -73,14 +73,14 @@ func (a *Actors) Encrypt(actor []byte, now time.Time) (Actor, error) {
 func (a *Actors) Close() { a.key.close() }
 
 // decryptActor decrypts the "actor" member of a line that was written at that time.
-func decryptActor(key *monthKey[AEAD], at time.Time, text string) (string, error) {
+func decryptActor(key *monthKey[AEAD], written time.Time, text string) (string, error) {
 	const start = actorHeader + actorNonce
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(b) < start || b[0] != actorFormat {
 		return "", errLine
 	}
 	months := int(binary.BigEndian.Uint16(b[1:]))
-	if _, err := key.load(keyID{months / 12, time.Month(months%12 + 1), key.idAt(at).replacements}); err != nil {
+	if _, err := key.load(keyID{months / 12, time.Month(months%12 + 1), key.idAt(written).replacements}); err != nil {
 		return "", err
 	}
 	actor, err := key.cipher.Open(b[start:start], b[actorHeader:start], b[start:], b[:actorHeader])

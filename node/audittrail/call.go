@@ -66,11 +66,11 @@ func decode(body []byte, message any) error {
 }
 
 // ask sends a request to a node, which may be this one.
-func (t *Trail) ask(ctx context.Context, node string, q *request) (*response, error) {
+func (t *Trail) ask(ctx context.Context, node string, req *request) (*response, error) {
 	if node == t.cfg.Node {
-		return t.handle(ctx, q)
+		return t.handle(ctx, req)
 	}
-	body, err := encode(q)
+	body, err := encode(req)
 	if err == nil {
 		body, err = t.cluster.AskAudit(ctx, node, body)
 	}
@@ -96,11 +96,11 @@ func (t *Trail) Serve(ctx context.Context, body []byte) ([]byte, error) {
 
 // handle runs a request on this node. The work has its own goroutine, because a read from a hung disk
 // cannot be interrupted.
-func (t *Trail) handle(ctx context.Context, q *request) (*response, error) {
+func (t *Trail) handle(ctx context.Context, req *request) (*response, error) {
 	if t.closed.Load() {
 		return nil, cloakroom.ErrSealed
 	}
-	work, cancel := context.WithTimeout(t.ctx, q.Within)
+	work, cancel := context.WithTimeout(t.ctx, req.Within)
 	defer cancel()
 	select {
 	case t.searches <- struct{}{}:
@@ -112,10 +112,10 @@ func (t *Trail) handle(ctx context.Context, q *request) (*response, error) {
 	done := make(chan *response, 1)
 	go func() { // ends when the context work does; Close waits for it
 		defer func() { <-t.searches }()
-		if q.Export != nil {
-			done <- t.piece(work, q.Export, q.Removed)
+		if req.Export != nil {
+			done <- t.piece(work, req.Export, req.Removed)
 		} else {
-			done <- t.search(work, q)
+			done <- t.search(work, req)
 		}
 	}()
 	select {

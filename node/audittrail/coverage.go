@@ -23,9 +23,9 @@ type coverage struct {
 	historyGaps []sysapi.AuditGap // gaps that affect only the history and the actors, not the reads
 }
 
-func newCoverage(q *request) *coverage {
-	return &coverage{anchors: q.Anchors, absent: slices.Clone(q.Anchors),
-		AuditCoverage: sysapi.AuditCoverage{From: q.Query.From, To: q.Query.To, Complete: true, Logs: []string{}, Gaps: []sysapi.AuditGap{}}}
+func newCoverage(req *request) *coverage {
+	return &coverage{anchors: req.Anchors, absent: slices.Clone(req.Anchors),
+		AuditCoverage: sysapi.AuditCoverage{From: req.Query.From, To: req.Query.To, Complete: true, Logs: []string{}, Gaps: []sysapi.AuditGap{}}}
 }
 
 func (c *coverage) gap(node, format string, args ...any) {

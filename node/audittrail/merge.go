@@ -40,8 +40,8 @@ type seenPerson struct {
 	Actions     []string `json:",omitempty"` // set only in a search by actor
 }
 
-func newMerger(q *request) *merger {
-	return &merger{q: q, reads: map[string]sysapi.Reading{}, calls: map[[3]string]sysapi.HistoryEntry{}, people: map[cloakroom.Pseudonym]seenPerson{}}
+func newMerger(req *request) *merger {
+	return &merger{q: req, reads: map[string]sysapi.Reading{}, calls: map[[3]string]sysapi.HistoryEntry{}, people: map[cloakroom.Pseudonym]seenPerson{}}
 }
 
 func (t *merger) addLine(l *audit.Line) {

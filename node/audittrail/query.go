@@ -76,9 +76,9 @@ func (t *Trail) SeenByActor(ctx context.Context, q sysapi.SeenQuery, after *cloa
 	return t.list(ctx, &request{Query: query, After: after, Limit: t.rows(seenPersonBytes + actionsBytes)})
 }
 
-func (t *Trail) list(ctx context.Context, q *request) sysapi.Seen {
-	found, c := t.askAll(ctx, q)
-	if name := q.Query.Principal; name != "" && t.cluster.Directory().PrincipalNamed(name) == nil { // not an error: a recovery can lose a principal
+func (t *Trail) list(ctx context.Context, req *request) sysapi.Seen {
+	found, c := t.askAll(ctx, req)
+	if name := req.Query.Principal; name != "" && t.cluster.Directory().PrincipalNamed(name) == nil { // not an error: a recovery can lose a principal
 		c.gap("", "the cluster knows no principal of this name")
 	}
 	seen := sysapi.Seen{People: make([]sysapi.SeenPerson, len(found.People)), RefusedActors: found.Refused, AuditCoverage: c.AuditCoverage}
@@ -106,18 +106,18 @@ func (t *Trail) rows(rowBytes int) int {
 }
 
 // askAll sends a request to all nodes concurrently, and merges the responses.
-func (t *Trail) askAll(ctx context.Context, q *request) (*response, *coverage) {
+func (t *Trail) askAll(ctx context.Context, req *request) (*response, *coverage) {
 	timeout := searchTimeout
 	if end, limited := ctx.Deadline(); limited {
 		timeout = min(timeout, time.Until(end)/10*9)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	q.Query.Span, q.Within = q.Query.WholeHours(), timeout/10*9 // leaves time to send a partial response
+	req.Query.Span, req.Within = req.Query.WholeHours(), timeout/10*9 // leaves time to send a partial response
 	for _, h := range t.cluster.AuditHeads() {
-		q.Anchors = append(q.Anchors, audit.Anchor{Node: h.Node, Head: audit.Head{Seq: h.Seq, Hash: h.Hash}, At: time.UnixMilli(h.At)})
+		req.Anchors = append(req.Anchors, audit.Anchor{Node: h.Node, Head: audit.Head{Seq: h.Seq, Hash: h.Hash}, At: time.UnixMilli(h.At)})
 	}
-	view, found, c := t.cluster.Directory(), newMerger(q), newCoverage(q)
+	view, found, c := t.cluster.Directory(), newMerger(req), newCoverage(req)
 	var merging sync.Mutex
 	var asked sync.WaitGroup
 	for _, n := range view.Nodes {
@@ -125,7 +125,7 @@ func (t *Trail) askAll(ctx context.Context, q *request) (*response, *coverage) {
 			continue
 		}
 		asked.Go(func() { // ends with ctx
-			a, err := t.ask(ctx, n.Name, q)
+			a, err := t.ask(ctx, n.Name, req)
 			merging.Lock()
 			defer merging.Unlock()
 			if err != nil {
@@ -133,10 +133,10 @@ func (t *Trail) askAll(ctx context.Context, q *request) (*response, *coverage) {
 				c.addUnanswered(n.Name, view)
 				return
 			}
-			if q.Query.History && !a.History {
+			if req.Query.History && !a.History {
 				const older = "the node runs an older program, which records no actors and names nobody in changes"
 				c.historyGap(n.Name, older)
-				if q.Query.Actor != "" {
+				if req.Query.Actor != "" {
 					c.gap(n.Name, older)
 					a.Reads, a.People, a.More = nil, nil, false // the node has ignored the actor filter
 				}

@@ -21,12 +21,12 @@ func (t *Trail) files() audit.FileSet {
 }
 
 // search reads this node's log, and the logs of removed nodes that it keeps.
-func (t *Trail) search(ctx context.Context, q *request) *response {
-	found := newMerger(q)
+func (t *Trail) search(ctx context.Context, req *request) *response {
+	found := newMerger(req)
 	of := func(node string) *audit.Search {
-		anchors := slices.DeleteFunc(slices.Clone(q.Anchors), func(a audit.Anchor) bool { return a.Node != node })
+		anchors := slices.DeleteFunc(slices.Clone(req.Anchors), func(a audit.Anchor) bool { return a.Node != node })
 		return &audit.Search{
-			Query:        q.Query,
+			Query:        req.Query,
 			Keys:         t.keys,
 			ActorKeys:    t.actorKeys,
 			Replaced:     t.replaced,

@@ -33,17 +33,17 @@ type LeaderRequest interface {
 // other as the leader must not keep a request spinning.
 const MaxRedirects = 3
 
-// SendToLeader runs e on the leader of g. After local.ErrNotLeader, which means that e had no effect, it
+// SendToLeader runs req on the leader of g. After local.ErrNotLeader, which means that req had no effect, it
 // looks for the leader again, until ctx ends. It never retries an unknown outcome.
-func (rt *Router) SendToLeader(ctx context.Context, g *groups.Group, e LeaderRequest) error {
+func (rt *Router) SendToLeader(ctx context.Context, g *groups.Group, req LeaderRequest) error {
 	hint, redirects := "", 0
 	for try := 0; ; try++ {
 		memberChanged, leaderChanged := g.Watch()
 		node, err := "", local.ErrNotLeader
 		if m, _ := g.Lead(); m != nil {
-			err = e.RunLocal(ctx)
+			err = req.RunLocal(ctx)
 		} else if node = rt.GuessLeader(g, hint, try); node != "" {
-			hint, err = e.RunRemote(ctx, node)
+			hint, err = req.RunRemote(ctx, node)
 		}
 		if !errors.Is(err, local.ErrNotLeader) {
 			if err == nil && node != "" {

@@ -101,13 +101,13 @@ func (l *shardLogChecker) entry(_ uint64, encrypted []byte) error {
 }
 
 // snapshot reads a snapshot to its end.
-func (l *shardLogChecker) snapshot(from io.Reader, of wal.Snapshot) error {
+func (l *shardLogChecker) snapshot(from io.Reader, info wal.Snapshot) error {
 	if l.local.Config.OpenSnapshot != nil {
 		opened, err := l.local.Config.OpenSnapshot(from, replica.SnapshotInfo{
 			Group:      l.group.String(),
 			Generation: l.generation,
-			Index:      of.Index,
-			Term:       of.Term,
+			Index:      info.Index,
+			Term:       info.Term,
 		})
 		if err != nil {
 			return err

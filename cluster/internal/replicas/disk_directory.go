@@ -205,11 +205,11 @@ func (r *directoryReplay) entry(index uint64, encrypted []byte) error {
 }
 
 // snapshot reads a snapshot to its end.
-func (r *directoryReplay) snapshot(from io.Reader, of wal.Snapshot) error {
+func (r *directoryReplay) snapshot(from io.Reader, info wal.Snapshot) error {
 	opened, err := from, error(nil)
 	if r.local.Config.OpenSnapshot != nil {
 		opened, err = r.local.Config.OpenSnapshot(from, replica.SnapshotInfo{Group: directory.DirectoryGroup.String(),
-			Generation: r.groups.Dir.Generation.Load(), Index: of.Index, Term: of.Term})
+			Generation: r.groups.Dir.Generation.Load(), Index: info.Index, Term: info.Term})
 		if err != nil {
 			return err
 		}
@@ -222,7 +222,7 @@ func (r *directoryReplay) snapshot(from io.Reader, of wal.Snapshot) error {
 		return err
 	}
 	if !r.done.Load() {
-		r.machine, r.index = machine, of.Index
+		r.machine, r.index = machine, info.Index
 	}
 	return nil
 }

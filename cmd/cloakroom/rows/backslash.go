@@ -61,38 +61,38 @@ func (s *backslashStats) meaning(comma byte) Backslash {
 }
 
 // scanEscaped reads a cell in which a backslash escapes the next byte.
-func (c *CSV) scanEscaped(at int) (next, lines int, end bool, outcome scan) {
+func (c *CSV) scanEscaped(pos int) (next, lines int, end bool, outcome scan) {
 	data, from := c.buf.data, len(c.text)
-	inQuotes := !c.noQuotes && at < len(data) && data[at] == '"'
+	inQuotes := !c.noQuotes && pos < len(data) && data[pos] == '"'
 	if inQuotes {
-		at++
+		pos++
 	}
-	for closed := false; ; at++ {
-		n, end, outcome := c.lineEnd(at)
+	for closed := false; ; pos++ {
+		n, end, outcome := c.lineEnd(pos)
 		switch {
-		case outcome != scanDone, at+1 == len(data) && !c.atEOF():
-			return at, lines, false, scanMore
-		case inQuotes && at == len(data):
-			return at, lines, false, scanUnclosed
+		case outcome != scanDone, pos+1 == len(data) && !c.atEOF():
+			return pos, lines, false, scanMore
+		case inQuotes && pos == len(data):
+			return pos, lines, false, scanUnclosed
 		case !inQuotes && end:
 			c.spans = append(c.spans, span{from, len(c.text), true})
-			return at + n, lines + 1, true, scanDone
-		case !inQuotes && data[at] == c.comma:
+			return pos + n, lines + 1, true, scanDone
+		case !inQuotes && data[pos] == c.comma:
 			c.spans = append(c.spans, span{from, len(c.text), true})
-			return at + 1, lines, false, scanDone
-		case closed && data[at] == '"': // a doubled quote
+			return pos + 1, lines, false, scanDone
+		case closed && data[pos] == '"': // a doubled quote
 			c.text, inQuotes, closed = append(c.text, '"'), true, false
 		case closed:
-			return at, lines, false, scanQuote
-		case inQuotes && data[at] == '"':
+			return pos, lines, false, scanQuote
+		case inQuotes && data[pos] == '"':
 			inQuotes, closed = false, true
-		case data[at] == '\\' && at+1 < len(data) && data[at+1] != 'N':
-			at++
-			c.text = append(c.text, unescape(data[at]))
+		case data[pos] == '\\' && pos+1 < len(data) && data[pos+1] != 'N':
+			pos++
+			c.text = append(c.text, unescape(data[pos]))
 		default:
-			c.text = append(c.text, data[at])
+			c.text = append(c.text, data[pos])
 		}
-		if data[at] == '\n' {
+		if data[pos] == '\n' {
 			lines++
 		}
 	}

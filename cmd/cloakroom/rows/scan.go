@@ -28,11 +28,11 @@ func (c *CSV) scan() (n, lines int, outcome scan) {
 }
 
 // skipSpaces returns the position after the spaces that may surround a quoted cell.
-func (c *CSV) skipSpaces(at int) int {
-	for c.lenient && c.comma != ' ' && at < len(c.buf.data) && c.buf.data[at] == ' ' {
-		at++
+func (c *CSV) skipSpaces(pos int) int {
+	for c.lenient && c.comma != ' ' && pos < len(c.buf.data) && c.buf.data[pos] == ' ' {
+		pos++
 	}
-	return at
+	return pos
 }
 
 // atEOF reports whether the buffer reaches the end of the file.
@@ -40,8 +40,8 @@ func (c *CSV) atEOF() bool { return c.buf.err == io.EOF }
 
 // lineEnd returns the length of the line end at the position, 0 if there is
 // none. The end of the file is a line end of length 0, with or without a CR.
-func (c *CSV) lineEnd(at int) (n int, end bool, outcome scan) {
-	rest := c.buf.data[at:]
+func (c *CSV) lineEnd(pos int) (n int, end bool, outcome scan) {
+	rest := c.buf.data[pos:]
 	switch {
 	case len(rest) == 0:
 		if c.atEOF() {
@@ -63,59 +63,59 @@ func (c *CSV) lineEnd(at int) (n int, end bool, outcome scan) {
 	return 0, false, scanDone
 }
 
-// scanPlain reads an unquoted cell that starts at the given position. It returns the position after the cell and its
+// scanPlain reads an unquoted cell that starts at pos. It returns the position after the cell and its
 // separator, and whether the record ends there.
-func (c *CSV) scanPlain(at int) (next, lines int, end bool, outcome scan) {
-	from := at
-	for ; ; at++ {
-		n, end, outcome := c.lineEnd(at)
+func (c *CSV) scanPlain(pos int) (next, lines int, end bool, outcome scan) {
+	from := pos
+	for ; ; pos++ {
+		n, end, outcome := c.lineEnd(pos)
 		switch {
 		case outcome != scanDone:
-			return at, 0, false, outcome
+			return pos, 0, false, outcome
 		case end:
-			c.spans = append(c.spans, span{from: from, to: at})
-			return at + n, 1, true, scanDone
-		case c.buf.data[at] == c.comma:
-			c.spans = append(c.spans, span{from: from, to: at})
-			return at + 1, 0, false, scanDone
-		case c.buf.data[at] == '"' && !(c.lenient && (c.comma == '\t' || c.buf.data[from] == '=')): // ="017" keeps its zero in Excel
-			return at, 0, false, scanBare
+			c.spans = append(c.spans, span{from: from, to: pos})
+			return pos + n, 1, true, scanDone
+		case c.buf.data[pos] == c.comma:
+			c.spans = append(c.spans, span{from: from, to: pos})
+			return pos + 1, 0, false, scanDone
+		case c.buf.data[pos] == '"' && !(c.lenient && (c.comma == '\t' || c.buf.data[from] == '=')): // ="017" keeps its zero in Excel
+			return pos, 0, false, scanBare
 		}
 	}
 }
 
-// scanQuoted reads a quoted cell. at is the position after the opening quote.
-func (c *CSV) scanQuoted(at int) (next, lines int, end bool, outcome scan) {
+// scanQuoted reads a quoted cell. pos is the position after the opening quote.
+func (c *CSV) scanQuoted(pos int) (next, lines int, end bool, outcome scan) {
 	from := len(c.text)
 	for {
-		i := bytes.IndexByte(c.buf.data[at:], '"')
+		i := bytes.IndexByte(c.buf.data[pos:], '"')
 		if i < 0 {
 			if c.atEOF() {
-				return at, lines, false, scanUnclosed
+				return pos, lines, false, scanUnclosed
 			}
-			return at, lines, false, scanMore
+			return pos, lines, false, scanMore
 		}
-		lines += c.appendUnquoted(c.buf.data[at : at+i])
-		at += i + 1
-		if at < len(c.buf.data) && c.buf.data[at] == '"' {
+		lines += c.appendUnquoted(c.buf.data[pos : pos+i])
+		pos += i + 1
+		if pos < len(c.buf.data) && c.buf.data[pos] == '"' {
 			c.text = append(c.text, '"')
-			at++
+			pos++
 			continue
 		}
-		at = c.skipSpaces(at)
-		n, end, outcome := c.lineEnd(at)
+		pos = c.skipSpaces(pos)
+		n, end, outcome := c.lineEnd(pos)
 		switch {
 		case outcome != scanDone:
-			return at, lines, false, outcome
+			return pos, lines, false, outcome
 		case end:
-			lines, at = lines+1, at+n
-		case c.buf.data[at] == c.comma:
-			at++
+			lines, pos = lines+1, pos+n
+		case c.buf.data[pos] == c.comma:
+			pos++
 		default:
-			return at, lines, false, scanQuote
+			return pos, lines, false, scanQuote
 		}
 		c.spans = append(c.spans, span{from, len(c.text), true})
-		return at, lines, end, scanDone
+		return pos, lines, end, scanDone
 	}
 }
 

@@ -38,27 +38,27 @@ func (f *scheduleFinder) search(b []byte) {
 
 // look calls try for each byte order in which one byte of the first word after the key
 // matches. This cheap test saves most of the work.
-func (f *scheduleFinder) look(b []byte, nk, size int) {
+func (f *scheduleFinder) look(b []byte, keyWords, size int) {
 	if len(b) < size {
 		return
 	}
-	last, next := b[4*(nk-1):4*nk], b[4*nk:4*nk+4]
+	last, next := b[4*(keyWords-1):4*keyWords], b[4*keyWords:4*keyWords+4]
 	if b[1]^next[1] == f.box[last[2]] {
-		f.try(b, nk, binary.BigEndian)
+		f.try(b, keyWords, binary.BigEndian)
 	}
 	if b[2]^next[2] == f.box[last[1]] {
-		f.try(b, nk, binary.LittleEndian)
+		f.try(b, keyWords, binary.LittleEndian)
 	}
 }
 
 // try checks one word of the schedule and, if it matches, the whole schedule.
-func (f *scheduleFinder) try(b []byte, nk int, order binary.ByteOrder) {
-	last := order.Uint32(b[4*(nk-1):])
-	if order.Uint32(b[4*nk:]) != order.Uint32(b)^subWord(f.box, last<<8|last>>24)^0x01000000 {
+func (f *scheduleFinder) try(b []byte, keyWords int, order binary.ByteOrder) {
+	last := order.Uint32(b[4*(keyWords-1):])
+	if order.Uint32(b[4*keyWords:]) != order.Uint32(b)^subWord(f.box, last<<8|last>>24)^0x01000000 {
 		return
 	}
 	var key []byte
-	for i := range nk {
+	for i := range keyWords {
 		key = binary.BigEndian.AppendUint32(key, order.Uint32(b[4*i:]))
 	}
 	enc, _ := expandKey(key)

@@ -101,19 +101,19 @@ func (f *Fleet) Follow(g *Guide) (out string) {
 }
 
 // runStep runs one line on a machine, and returns its output.
-func (f *Fleet) runStep(o GuideStep) string {
+func (f *Fleet) runStep(step GuideStep) string {
 	f.t.Helper()
-	n, begun := f.Node(o.Machine), time.Now()
-	n.fetch(o.Line)
-	defer func() { f.t.Logf("%s$ %s: %v", o.Machine, o.Line, time.Since(begun).Round(time.Millisecond)) }()
-	if strings.Contains(o.Line, " node run ") {
-		p := n.start(n.shell("exec " + o.Line))
+	n, begun := f.Node(step.Machine), time.Now()
+	n.fetch(step.Line)
+	defer func() { f.t.Logf("%s$ %s: %v", step.Machine, step.Line, time.Since(begun).Round(time.Millisecond)) }()
+	if strings.Contains(step.Line, " node run ") {
+		p := n.start(n.shell("exec " + step.Line))
 		p.AwaitLine(f.t, readyLine, defaultTimeout)
 		return ""
 	}
-	stdout, stderr, code := run(f.t.Context(), prepare(n.shell(o.Line), n.home))
+	stdout, stderr, code := run(f.t.Context(), prepare(n.shell(step.Line), n.home))
 	if code != 0 {
-		f.t.Fatalf("%s$ %s\nexit code %d\n%s%s", o.Machine, o.Line, code, stdout, stderr)
+		f.t.Fatalf("%s$ %s\nexit code %d\n%s%s", step.Machine, step.Line, code, stdout, stderr)
 	}
 	return stdout
 }

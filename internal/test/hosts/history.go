@@ -109,23 +109,23 @@ func (w *historyClient) erase(n *Node, subject int) {
 }
 
 // recordWrite adds the outcome of a write to the history.
-func (w *historyClient) recordWrite(op history.Operation, a response) {
-	op.Return, op.Note = w.Now(), a.String()
+func (w *historyClient) recordWrite(op history.Operation, answer response) {
+	op.Return, op.Note = w.Now(), answer.String()
 	saw := history.Operation{Subject: op.Subject, Verb: history.Read, Call: op.Call, Return: op.Return, Note: op.Note}
 	switch {
-	case a.err != nil && dialFailed(a.err), a.code == 503, a.code == 429: // nothing was done
+	case answer.err != nil && dialFailed(answer.err), answer.code == 503, answer.code == 429: // nothing was done
 		return
-	case a.err != nil, a.code == 504:
+	case answer.err != nil, answer.code == 504:
 		op.Return = history.Never
-	case a.code/100 == 2:
-	case a.code == 409:
+	case answer.code/100 == 2:
+	case answer.code == 409:
 		saw.State = history.Erased
 		op = saw
-	case a.code == 404:
+	case answer.code == 404:
 		saw.State = history.Gone
 		op = saw
 	default:
-		w.recordUnexpected(a)
+		w.recordUnexpected(answer)
 		return
 	}
 	w.Add(op)
@@ -160,8 +160,8 @@ func (w *historyClient) read(n *Node, subject int) {
 	w.Add(op)
 }
 
-func (w *historyClient) recordUnexpected(a response) {
+func (w *historyClient) recordUnexpected(answer response) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.unexpected = append(w.unexpected, a.String())
+	w.unexpected = append(w.unexpected, answer.String())
 }

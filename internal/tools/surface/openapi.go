@@ -50,32 +50,32 @@ func (r *routes) add(words ...string) bool {
 	return !known
 }
 
-func (r *routes) takes(at string, parameters openapi3.Parameters, body *openapi3.RequestBodyRef) {
+func (r *routes) takes(where string, parameters openapi3.Parameters, body *openapi3.RequestBodyRef) {
 	for _, parameter := range parameters {
 		p := parameter.Value
 		name := p.In + " " + p.Name
-		r.add(at, "takes", name)
+		r.add(where, "takes", name)
 		if p.Required && p.In != openapi3.ParameterInPath {
-			r.add(at, "needs", name)
+			r.add(where, "needs", name)
 		}
 		r.request(r.server+" takes "+name, p.Schema)
 	}
 	if body != nil {
 		for kind, content := range body.Value.Content {
-			r.request(at+" takes "+kind, content.Schema)
+			r.request(where+" takes "+kind, content.Schema)
 		}
 	}
 }
 
 // answers lists an answer. All problems of a status have the same headers.
-func (r *routes) answers(at, status string, answer *openapi3.Response) {
-	at += " answers " + status
+func (r *routes) answers(where, status string, answer *openapi3.Response) {
+	where += " answers " + status
 	if len(answer.Content) == 0 {
-		r.add(at)
+		r.add(where)
 	}
-	headers := at
+	headers := where
 	for kind, content := range answer.Content {
-		r.answer(at+" "+kind, content.Schema, "")
+		r.answer(where+" "+kind, content.Schema, "")
 		if kind == "application/problem+json" {
 			headers = r.server + " answers " + status
 		}
@@ -87,11 +87,11 @@ func (r *routes) answers(at, status string, answer *openapi3.Response) {
 
 // request lists the allowed shape of a value in a request. The required members of an object share
 // one line, because requiring one more breaks clients. Each limit has its own line.
-func (r *routes) request(at string, ref *openapi3.SchemaRef) {
+func (r *routes) request(where string, ref *openapi3.SchemaRef) {
 	s := ref.Value
 	if ref.Ref != "" {
-		r.add(at, path.Base(ref.Ref))
-		if at = r.server + " takes " + path.Base(ref.Ref); !r.add(at, kindOf(s)) {
+		r.add(where, path.Base(ref.Ref))
+		if where = r.server + " takes " + path.Base(ref.Ref); !r.add(where, kindOf(s)) {
 			return
 		}
 	}
@@ -99,76 +99,76 @@ func (r *routes) request(at string, ref *openapi3.SchemaRef) {
 	if s.Default != nil {
 		preset = "= " + jsonText(s.Default)
 	}
-	r.add(at, kindOf(s), preset)
+	r.add(where, kindOf(s), preset)
 	for _, limit := range limits(s) {
-		r.add(at, limit)
+		r.add(where, limit)
 	}
 	if len(s.Required) > 0 {
-		r.add(at, "needs", strings.Join(slices.Sorted(slices.Values(s.Required)), ", "))
+		r.add(where, "needs", strings.Join(slices.Sorted(slices.Values(s.Required)), ", "))
 	}
 	for name, value := range s.Properties {
 		if !value.Value.ReadOnly {
-			r.request(member(at, name), value)
+			r.request(member(where, name), value)
 		}
 	}
-	r.inside(at, s, r.request)
+	r.inside(where, s, r.request)
 }
 
 // answer lists the shape of a value in an answer. always is "always" for a required member, else "".
-func (r *routes) answer(at string, ref *openapi3.SchemaRef, always string) {
+func (r *routes) answer(where string, ref *openapi3.SchemaRef, always string) {
 	s := ref.Value
 	if ref.Ref != "" {
-		r.add(at, path.Base(ref.Ref), always)
-		at, always = r.server+" answers "+path.Base(ref.Ref), ""
-		if !r.add(at, kindOf(s)) {
+		r.add(where, path.Base(ref.Ref), always)
+		where, always = r.server+" answers "+path.Base(ref.Ref), ""
+		if !r.add(where, kindOf(s)) {
 			return
 		}
 	}
-	r.add(at, kindOf(s), always)
+	r.add(where, kindOf(s), always)
 	for name, value := range s.Properties {
 		always := ""
 		if slices.Contains(s.Required, name) {
 			always = "always"
 		}
-		r.answer(member(at, name), value, always)
+		r.answer(member(where, name), value, always)
 	}
 	for _, name := range s.Required {
 		if s.Properties[name] == nil { // another part of the description defines it
-			r.add(member(at, name), "always")
+			r.add(member(where, name), "always")
 		}
 	}
-	r.inside(at, s, func(at string, ref *openapi3.SchemaRef) { r.answer(at, ref, "") })
+	r.inside(where, s, func(at string, ref *openapi3.SchemaRef) { r.answer(at, ref, "") })
 }
 
 // inside visits the unnamed parts of a schema (alternatives, items, map values), and lists its
 // enumerated values.
-func (r *routes) inside(at string, s *openapi3.Schema, visit func(string, *openapi3.SchemaRef)) {
+func (r *routes) inside(where string, s *openapi3.Schema, visit func(string, *openapi3.SchemaRef)) {
 	for _, one := range slices.Concat(s.OneOf, s.AnyOf, s.AllOf) {
-		visit(at, one)
+		visit(where, one)
 	}
 	if s.Else != nil {
-		visit(at, s.Else)
+		visit(where, s.Else)
 	}
 	if s.Items != nil {
-		visit(at+"[]", s.Items)
+		visit(where+"[]", s.Items)
 	}
 	if s.AdditionalProperties.Schema != nil {
-		visit(at+"{}", s.AdditionalProperties.Schema)
+		visit(where+"{}", s.AdditionalProperties.Schema)
 	}
 	for _, value := range s.Enum {
-		r.add(at, "may be", jsonText(value))
+		r.add(where, "may be", jsonText(value))
 	}
 	if s.Const != nil {
-		r.add(at, "may be", jsonText(s.Const))
+		r.add(where, "may be", jsonText(s.Const))
 	}
 }
 
 // member returns the path of a member: "api answers Status .memory.locked".
-func member(at, name string) string {
-	if last := at[strings.LastIndexByte(at, ' ')+1:]; !strings.HasPrefix(last, ".") {
-		at += " "
+func member(where, name string) string {
+	if last := where[strings.LastIndexByte(where, ' ')+1:]; !strings.HasPrefix(last, ".") {
+		where += " "
 	}
-	return at + "." + name
+	return where + "." + name
 }
 
 func kindOf(s *openapi3.Schema) string {

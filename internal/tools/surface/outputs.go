@@ -130,10 +130,10 @@ func (o *outputs) printed(fn *ast.FuncDecl, seen map[*ast.FuncDecl]bool) []ast.E
 
 // value lists the members of a value. For a map[string]any, it reads them from the code that
 // builds the map.
-func (o *outputs) value(at string, e ast.Expr) {
+func (o *outputs) value(path string, e ast.Expr) {
 	switch e := e.(type) {
 	case *ast.CompositeLit:
-		if o.members(at, e) {
+		if o.members(path, e) {
 			return
 		}
 	case *ast.CallExpr:
@@ -144,27 +144,27 @@ func (o *outputs) value(at string, e ast.Expr) {
 		ast.Inspect(fn.Body, func(node ast.Node) bool {
 			switch node := node.(type) {
 			case *ast.CompositeLit:
-				return types.TypeString(o.info.TypeOf(node), nil) != "map[string]any" || !o.members(at, node)
+				return types.TypeString(o.info.TypeOf(node), nil) != "map[string]any" || !o.members(path, node)
 			case *ast.AssignStmt:
 				if place, ok := node.Lhs[0].(*ast.IndexExpr); ok && o.constant(place.Index) != "" {
-					o.value(member(at, o.constant(place.Index)), node.Rhs[0])
+					o.value(member(path, o.constant(place.Index)), node.Rhs[0])
 				}
 			}
 			return true
 		})
 		return
 	}
-	o.kind(at, o.info.TypeOf(e))
+	o.kind(path, o.info.TypeOf(e))
 }
 
 // members lists the members of a map literal. It returns false for any other literal.
-func (o *outputs) members(at string, e *ast.CompositeLit) bool {
+func (o *outputs) members(path string, e *ast.CompositeLit) bool {
 	if _, ok := o.info.TypeOf(e).Underlying().(*types.Map); !ok {
 		return false
 	}
 	for _, element := range e.Elts {
 		pair := element.(*ast.KeyValueExpr)
-		o.value(member(at, o.constant(pair.Key)), pair.Value)
+		o.value(member(path, o.constant(pair.Key)), pair.Value)
 	}
 	return true
 }
@@ -181,31 +181,31 @@ func called(call *ast.CallExpr) *ast.Ident {
 }
 
 // kind lists the JSON shape of a type.
-func (o *outputs) kind(at string, t types.Type) {
+func (o *outputs) kind(path string, t types.Type) {
 	name := types.TypeString(t, nil)
 	methods := types.NewMethodSet(types.NewPointer(t))
 	switch under := t.Underlying().(type) {
 	case *types.Pointer:
-		o.kind(at, under.Elem())
+		o.kind(path, under.Elem())
 	case *types.Struct:
 		if name == "time.Time" {
-			o.lines[at+" time"] = true
+			o.lines[path+" time"] = true
 		} else if methods.Lookup(nil, "MarshalJSON") != nil || methods.Lookup(nil, "MarshalText") != nil {
-			o.lines[at+" value"] = true
+			o.lines[path+" value"] = true
 		} else {
-			o.fields(at, under)
+			o.fields(path, under)
 		}
 	case *types.Slice:
 		switch {
 		case name == "encoding/json.RawMessage":
-			o.lines[at+" document"] = true
+			o.lines[path+" document"] = true
 		case types.Identical(under.Elem(), types.Typ[types.Byte]):
-			o.lines[at+" string base64"] = true
+			o.lines[path+" string base64"] = true
 		default:
-			o.kind(at+"[]", under.Elem())
+			o.kind(path+"[]", under.Elem())
 		}
 	case *types.Map:
-		o.kind(at+"{}", under.Elem())
+		o.kind(path+"{}", under.Elem())
 	case *types.Basic:
 		text := "number"
 		if under.Info()&types.IsString != 0 {
@@ -213,26 +213,26 @@ func (o *outputs) kind(at string, t types.Type) {
 		} else if under.Info()&types.IsBoolean != 0 {
 			text = "boolean"
 		}
-		o.lines[at+" "+text] = true
+		o.lines[path+" "+text] = true
 	default:
-		o.lines[at+" value"] = true
+		o.lines[path+" value"] = true
 	}
 }
 
 // fields lists the JSON members of a struct.
-func (o *outputs) fields(at string, s *types.Struct) {
+func (o *outputs) fields(path string, s *types.Struct) {
 	for i := range s.NumFields() {
 		field := s.Field(i)
 		name, _, _ := strings.Cut(reflect.StructTag(s.Tag(i)).Get("json"), ",")
 		switch {
 		case name == "-" || !field.Exported() && !field.Embedded():
 		case field.Embedded() && name == "":
-			o.kind(at, field.Type())
+			o.kind(path, field.Type())
 		default:
 			if name == "" {
 				name = field.Name()
 			}
-			o.kind(member(at, name), field.Type())
+			o.kind(member(path, name), field.Type())
 		}
 	}
 }

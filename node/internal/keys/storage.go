@@ -88,22 +88,22 @@ func (c *StorageCipher) SignLog(sum [32]byte) (signed [32]byte) {
 // receiver knows that a node with the cluster's keys sent it, and an eavesdropper learns no record token.
 
 // EncryptSnapshot returns a writer that encrypts and signs a snapshot for another replica.
-func (c *StorageCipher) EncryptSnapshot(w io.Writer, at cluster.SnapshotInfo) (io.WriteCloser, error) {
-	origin, err := c.originOf(at)
+func (c *StorageCipher) EncryptSnapshot(w io.Writer, info cluster.SnapshotInfo) (io.WriteCloser, error) {
+	origin, err := c.originOf(info)
 	if err != nil {
 		return nil, err
 	}
 	c.keys.Follow()
 	ring := c.keys.Keyring()
 	epoch, recipient := ring.SnapshotRecipient()
-	h := snapshot.Header{Origin: origin, Created: c.keys.node.Now().UnixMilli(), Epoch: epoch, Payload: at.Payload}
+	h := snapshot.Header{Origin: origin, Created: c.keys.node.Now().UnixMilli(), Epoch: epoch, Payload: info.Payload}
 	if origin.Group != 0 { // the directory holds no records
 		h.Lowest, h.Highest = ring.Epochs()
 	}
-	if state, ok := at.View.(interface{ LowestEpoch() cloakroom.Epoch }); ok {
+	if state, ok := info.View.(interface{ LowestEpoch() cloakroom.Epoch }); ok {
 		h.Lowest = max(h.Lowest, state.LowestEpoch())
 	}
-	if counted, ok := at.View.(interface {
+	if counted, ok := info.View.(interface {
 		Counts() (records, living, erased uint64)
 	}); ok {
 		h.Records, h.Living, h.Erased = counted.Counts()
@@ -117,8 +117,8 @@ func (c *StorageCipher) EncryptSnapshot(w io.Writer, at cluster.SnapshotInfo) (i
 
 // DecryptSnapshot returns a reader that decrypts a snapshot from another replica. The reader returns
 // io.EOF only after it has verified the signature.
-func (c *StorageCipher) DecryptSnapshot(r io.Reader, at cluster.SnapshotInfo) (io.Reader, error) {
-	origin, err := c.originOf(at)
+func (c *StorageCipher) DecryptSnapshot(r io.Reader, info cluster.SnapshotInfo) (io.Reader, error) {
+	origin, err := c.originOf(info)
 	if err != nil {
 		return nil, err
 	}
@@ -146,12 +146,12 @@ func (c *countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// originOf converts at to a snapshot.Origin.
-func (c *StorageCipher) originOf(at cluster.SnapshotInfo) (snapshot.Origin, error) {
+// originOf converts info to a snapshot.Origin.
+func (c *StorageCipher) originOf(info cluster.SnapshotInfo) (snapshot.Origin, error) {
 	for g := range directory.GroupID(1 + cloakroom.MaxShards) {
-		if g.String() == at.Group {
-			return snapshot.Origin{Cluster: c.keys.node.ClusterID, Group: uint32(g), Generation: at.Generation, Index: at.Index, Term: at.Term}, nil
+		if g.String() == info.Group {
+			return snapshot.Origin{Cluster: c.keys.node.ClusterID, Group: uint32(g), Generation: info.Generation, Index: info.Index, Term: info.Term}, nil
 		}
 	}
-	return snapshot.Origin{}, fmt.Errorf("snapshot of %q, which is no group", at.Group)
+	return snapshot.Origin{}, fmt.Errorf("snapshot of %q, which is no group", info.Group)
 }

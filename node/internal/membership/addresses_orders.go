@@ -59,7 +59,7 @@ func (b *AddressBook) orderFor(info *directory.NodeInfo) moveOrder {
 // SetAddresses records a caller's consent to new addresses, given by node name. It records all or none.
 // This node gives the keys at an address that an operator and a custodian have both named. Naming a node's
 // registered address cancels an earlier order. record writes the audit entry for one node.
-func (b *AddressBook) SetAddresses(by Consent, addresses map[string]string, record func(name string) error) ([]sysapi.Move, error) {
+func (b *AddressBook) SetAddresses(consent Consent, addresses map[string]string, record func(name string) error) ([]sysapi.Move, error) {
 	if !b.keys.MayGive() {
 		return nil, cloakroom.Because(cloakroom.ErrStarting, "this node cannot give the keys yet: ask a ready node, or the one that was unsealed")
 	}
@@ -82,7 +82,7 @@ func (b *AddressBook) SetAddresses(by Consent, addresses map[string]string, reco
 	for i := range nodes {
 		m := &moves[i]
 		*m = sysapi.Move{Node: nodes[i].Name, Registered: nodes[i].Address, Address: addresses[nodes[i].Name]}
-		m.Needs = b.noteOrder(by, &nodes[i], m.Address)
+		m.Needs = b.noteOrder(consent, &nodes[i], m.Address)
 		b.node.Logger.Info("an address was named for a node", "node", m.Node, "registered", m.Registered, "now", m.Address, "needs", m.Needs)
 	}
 	return moves, nil
@@ -103,7 +103,7 @@ func (b *AddressBook) checkAddress(name, address string) (directory.NodeInfo, er
 }
 
 // noteOrder records the consent, and returns the role whose consent is still missing.
-func (b *AddressBook) noteOrder(by Consent, info *directory.NodeInfo, address string) (lacks string) {
+func (b *AddressBook) noteOrder(consent Consent, info *directory.NodeInfo, address string) (lacks string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if info.Name == b.node.Name || address == info.Address {
@@ -111,10 +111,10 @@ func (b *AddressBook) noteOrder(by Consent, info *directory.NodeInfo, address st
 		return ""
 	}
 	o, now := b.orders[info.Name], b.node.Uptime()
-	if o.Address != address || !o.holds(info, now) || by.Operator == by.Custodian {
+	if o.Address != address || !o.holds(info, now) || consent.Operator == consent.Custodian {
 		o = moveOrder{Address: address, key: info.Key, incarnation: info.Incarnation, at: now}
 	}
-	o.Operator, o.Custodian = cmp.Or(by.Operator, o.Operator), cmp.Or(by.Custodian, o.Custodian)
+	o.Operator, o.Custodian = cmp.Or(consent.Operator, o.Operator), cmp.Or(consent.Custodian, o.Custodian)
 	b.orders[info.Name] = o
 	return o.lacks()
 }

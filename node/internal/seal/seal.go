@@ -99,11 +99,11 @@ const maxEpochLead = 100 * 365 * 24 * 3600 * 1000
 
 // Seal seals this node and all that it reaches, in the name of a principal. The node wipes its keys when ctx
 // ends, so the caller can still answer.
-func (s *Sealer) Seal(ctx context.Context, by string) (*sysapi.Seal, error) {
+func (s *Sealer) Seal(ctx context.Context, principal string) (*sysapi.Seal, error) {
 	above, _ := s.Epoch()
 	for range 2 { // a node may have been unsealed by a clock that is ahead of this one
 		now := s.node.Now().UnixMilli()
-		next := state{Epoch: max(above+1, uint64(max(now, 0))), Order: &order{At: now, By: by, Node: s.node.Name}}
+		next := state{Epoch: max(above+1, uint64(max(now, 0))), Order: &order{At: now, By: principal, Node: s.node.Name}}
 		if err := s.cfg.Keys.Use(func(ring *keyring.Keyring) error { return next.sign(s.node.ClusterID, ring) }); err != nil {
 			return nil, err
 		}

@@ -113,7 +113,7 @@ func (u *Unsealer) Unseal(ctx context.Context, share []byte) (sysapi.UnsealStatu
 
 // openWith decrypts the keyring file with seed, gives the node the keys, and destroys the seed.
 // The caller holds u.mu.
-func (u *Unsealer) openWith(ctx context.Context, seed *securemem.Secret, by string) error {
+func (u *Unsealer) openWith(ctx context.Context, seed *securemem.Secret, source string) error {
 	defer seed.Destroy()
 	if err := u.recordOwnShares(ctx); err != nil {
 		return err
@@ -127,7 +127,7 @@ func (u *Unsealer) openWith(ctx context.Context, seed *securemem.Secret, by stri
 	if !u.Deliver(ring) {
 		ring.Close()
 	}
-	u.node.Logger.Info("unsealed by its "+by, "version", version)
+	u.node.Logger.Info("unsealed by its "+source, "version", version)
 	return nil
 }
 

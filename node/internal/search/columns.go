@@ -103,8 +103,8 @@ func appendColumns(columns, words []byte, seed uint64) []byte {
 
 // appendContaining appends the rows that have all columns of each term in one of the fields: in order, starting at row
 // from, and at most limit.
-func (s *store) appendContaining(rows []int, g *segment, fields []int, terms [][]byte, from, limit int, w *workspace) []int {
-	total := g.rows()
+func (s *store) appendContaining(rows []int, seg *segment, fields []int, terms [][]byte, from, limit int, w *workspace) []int {
+	total := seg.rows()
 	shape := shapeOf(total)
 	limit += len(rows)
 	var all [blockRows / 64]uint64
@@ -114,7 +114,7 @@ func (s *store) appendContaining(rows []int, g *segment, fields []int, terms [][
 			match[i] = ^uint64(0)
 		}
 		for k := 0; k < len(terms) && some; k++ {
-			some = s.keepTerm(match, g, fields, terms[k], b, w)
+			some = s.keepTerm(match, seg, fields, terms[k], b, w)
 		}
 		for i := 0; i < len(match) && some; i++ {
 			for word := match[i]; word != 0; word &= word - 1 {
@@ -130,10 +130,10 @@ func (s *store) appendContaining(rows []int, g *segment, fields []int, terms [][
 }
 
 // keepTerm clears the bits of match whose rows in block b have the term in no field, and reports whether any is left.
-func (s *store) keepTerm(match []uint64, g *segment, fields []int, term []byte, b int, w *workspace) (left bool) {
+func (s *store) keepTerm(match []uint64, seg *segment, fields []int, term []byte, b int, w *workspace) (left bool) {
 	var inField, inAny [blockRows / 64]uint64
 	for _, field := range fields {
-		columns, some := &g.fields[field].columns, true
+		columns, some := &seg.fields[field].columns, true
 		copy(inField[:], match)
 		for k := 0; k < len(term) && some; k++ {
 			some = intersect(inField[:len(match)], s.decrypt(columns, int(term[k])*(columns.count/columnCount)+b, w))

@@ -192,28 +192,28 @@ func (q *Query) collect(s *shardIndex, after cloakroom.Token, most int) (all boo
 
 // collectRows fills q.rows with rows of a segment that may match. It returns the row up to which the list is
 // complete, or -1 if it is complete for the whole segment.
-func (q *Query) collectRows(g *segment, from, most int) (last int) {
+func (q *Query) collectRows(seg *segment, from, most int) (last int) {
 	q.rows, q.likely, last = q.rows[:0], q.likely[:0], -1
 	for _, hash := range q.hashes {
-		if g.fields[q.positions[0]].filter.mayHave(hash) {
+		if seg.fields[q.positions[0]].filter.mayHave(hash) {
 			q.likely = append(q.likely, hash)
 		}
 	}
-	if from == g.rows() || !q.field.Partial && len(q.likely) == 0 {
+	if from == seg.rows() || !q.field.Partial && len(q.likely) == 0 {
 		return last
 	}
 	q.rows = slices.Grow(q.rows, most+len(q.likely))
 	store := &q.index.store
 	securemem.Do(func() {
 		if q.field.Partial {
-			q.rows = store.appendContaining(q.rows, g, q.positions, q.terms[:q.termCount], from, most, &q.workspace)
+			q.rows = store.appendContaining(q.rows, seg, q.positions, q.terms[:q.termCount], from, most, &q.workspace)
 			if len(q.rows) == most {
 				last = q.rows[most-1]
 			}
 		}
 		for _, hash := range q.likely {
 			before := len(q.rows)
-			q.rows = store.appendEqual(q.rows, &g.fields[q.positions[0]].hashes, hash, from, most, &q.workspace)
+			q.rows = store.appendEqual(q.rows, &seg.fields[q.positions[0]].hashes, hash, from, most, &q.workspace)
 			if len(q.rows)-before == most {
 				if row := q.rows[len(q.rows)-1]; last < 0 || row < last {
 					last = row

@@ -130,11 +130,11 @@ func (x *Index) buildField(ctx context.Context, replica Replica, f Field, subjec
 	return nil
 }
 
-func (x *Index) free(g *segment) {
-	x.store.free(&g.tokens)
-	for i := range g.fields {
-		x.store.free(&g.fields[i].hashes)
-		x.store.free(&g.fields[i].filter.words)
-		x.store.free(&g.fields[i].columns)
+func (x *Index) free(seg *segment) {
+	x.store.free(&seg.tokens)
+	for i := range seg.fields {
+		x.store.free(&seg.fields[i].hashes)
+		x.store.free(&seg.fields[i].filter.words)
+		x.store.free(&seg.fields[i].columns)
 	}
 }

@@ -118,44 +118,44 @@ var healthRow = []string{"health", "`cloakroom health` says whether the cluster 
 var singlePerson = []string{"single person", "one person can read everything: no second approval, no custodian"}
 
 // publicRows returns the rows of the status that a node gives without a token.
-func publicRows(s *client.Public) (rows [][]string) {
-	if !s.UnknownSince.IsZero() {
-		rows = append(rows, restoredRow(s.UnknownSince))
+func publicRows(status *client.Public) (rows [][]string) {
+	if !status.UnknownSince.IsZero() {
+		rows = append(rows, restoredRow(status.UnknownSince))
 	}
-	if s.Seal != nil {
-		rows = append(rows, []string{"sealed by order", s.Seal.At.Format(time.RFC3339) + "; only custodians open the cluster again"})
-		for _, n := range s.Seal.Nodes {
+	if status.Seal != nil {
+		rows = append(rows, []string{"sealed by order", status.Seal.At.Format(time.RFC3339) + "; only custodians open the cluster again"})
+		for _, n := range status.Seal.Nodes {
 			if !n.Sealed {
 				rows = append(rows, []string{"not known to be sealed", n.Name + ": " + n.Reason})
 			}
 		}
 	}
-	if s.Sealed && s.Seal == nil {
+	if status.Sealed && status.Seal == nil {
 		rows = append(rows, []string{"sealed", "this node has no keys, and serves nothing"})
 	}
-	rows = append(rows, [][]string{{"node", s.Node}, {"stage", s.Stage}, {"ready", yesNo(s.Ready)}, {"version", s.Version}}...)
-	for _, row := range [][]string{{"cluster", s.Cluster}, {"fingerprint", s.Fingerprint}} {
+	rows = append(rows, [][]string{{"node", status.Node}, {"stage", status.Stage}, {"ready", yesNo(status.Ready)}, {"version", status.Version}}...)
+	for _, row := range [][]string{{"cluster", status.Cluster}, {"fingerprint", status.Fingerprint}} {
 		if row[1] != "" {
 			rows = append(rows, row)
 		}
 	}
-	if s.SinglePerson {
+	if status.SinglePerson {
 		rows = append(rows, singlePerson)
 	}
-	if s.Empty {
+	if status.Empty {
 		rows = append(rows, []string{"empty", failure.NoNodeYet})
 	}
-	rows = append(rows, adviceRows(s)...)
-	if s.Stage == "pending" {
-		rows = append(rows, []string{"waits for", fmt.Sprintf("a custodian to run this against another node: cloakroom nodes admit %s %s", s.Node, s.Fingerprint)})
+	rows = append(rows, adviceRows(status)...)
+	if status.Stage == "pending" {
+		rows = append(rows, []string{"waits for", fmt.Sprintf("a custodian to run this against another node: cloakroom nodes admit %s %s", status.Node, status.Fingerprint)})
 	}
-	if s.Stage == "starting" && s.Advice == "" {
+	if status.Stage == "starting" && status.Advice == "" {
 		rows = append(rows, []string{"waits for", "the other nodes, if this takes longer than some seconds: most of them have to run; if they are gone for good, see `recover`"})
 	}
-	if s.ShareCommands != "" {
-		rows = append(rows, []string{"no share", s.ShareCommands})
+	if status.ShareCommands != "" {
+		rows = append(rows, []string{"no share", status.ShareCommands})
 	}
-	if u := s.Unseal; s.Sealed && u != nil && u.Needed > 0 {
+	if u := status.Unseal; status.Sealed && u != nil && u.Needed > 0 {
 		text := fmt.Sprintf("%d of %d shares given, needed if all nodes have stopped or too few run to admit this one", u.Given, u.Needed)
 		if u.LapsesSec > 0 {
 			text += fmt.Sprintf(", forgotten in %v", time.Duration(u.LapsesSec)*time.Second)
@@ -346,12 +346,12 @@ func searchRows(s *sysapi.SearchStatus) [][]string {
 }
 
 // adviceRows returns the status rows that explain why a node does not serve or cannot rejoin.
-func adviceRows(s *client.Public) (rows [][]string) {
-	if s.Reason != "" {
-		rows = append(rows, []string{"not serving", s.Reason})
+func adviceRows(status *client.Public) (rows [][]string) {
+	if status.Reason != "" {
+		rows = append(rows, []string{"not serving", status.Reason})
 	}
-	if s.Advice != "" {
-		rows = append(rows, []string{"attention", s.Advice})
+	if status.Advice != "" {
+		rows = append(rows, []string{"attention", status.Advice})
 	}
 	return rows
 }

@@ -97,39 +97,39 @@ func (c *Config) checkListener(section, listen string, tls TLS) {
 	}
 }
 
-func (c *Config) checkProvider(at string, p *Provider) {
-	c.require(cloakroom.ValidName(p.Name), at+"name", wantName)
-	c.require(c.provider(p.Name) == p, at+"name", "another provider has this name")
-	if c.require(parseURL(p.Issuer) != nil && len(p.Issuer) <= cloakroom.MaxIssuerBytes, at+"issuer", wantURL) {
-		c.require(!strings.Contains(p.Issuer, "/.well-known/"), at+"issuer", "want the issuer, not the address of its discovery document")
-		c.require(strings.TrimSuffix(p.Issuer, "/") != c.URL, at+"issuer", "is the gateway itself")
+func (c *Config) checkProvider(path string, p *Provider) {
+	c.require(cloakroom.ValidName(p.Name), path+"name", wantName)
+	c.require(c.provider(p.Name) == p, path+"name", "another provider has this name")
+	if c.require(parseURL(p.Issuer) != nil && len(p.Issuer) <= cloakroom.MaxIssuerBytes, path+"issuer", wantURL) {
+		c.require(!strings.Contains(p.Issuer, "/.well-known/"), path+"issuer", "want the issuer, not the address of its discovery document")
+		c.require(strings.TrimSuffix(p.Issuer, "/") != c.URL, path+"issuer", "is the gateway itself")
 	}
-	c.require(p.ClientID != "", at+"client_id", "want the id under which the provider knows the gateway")
-	c.require(p.SecretFile != "", at+"client_secret_file", "want the file with the secret from the provider")
-	c.require(len(p.Scopes) == 0 || slices.Contains(p.Scopes, "openid"), at+"scopes", "want a list that has openid")
-	c.require(callbackPath.MatchString(p.Callback), at+"callback_path", "want /callback or /callback/NAME")
-	c.require(p.Admit.Word == "anybody" || p.Admit.Claim != "" && len(p.Admit.Values) > 0 && !slices.Contains(p.Admit.Values, ""), at+"admit",
+	c.require(p.ClientID != "", path+"client_id", "want the id under which the provider knows the gateway")
+	c.require(p.SecretFile != "", path+"client_secret_file", "want the file with the secret from the provider")
+	c.require(len(p.Scopes) == 0 || slices.Contains(p.Scopes, "openid"), path+"scopes", "want a list that has openid")
+	c.require(callbackPath.MatchString(p.Callback), path+"callback_path", "want /callback or /callback/NAME")
+	c.require(p.Admit.Word == "anybody" || p.Admit.Claim != "" && len(p.Admit.Values) > 0 && !slices.Contains(p.Admit.Values, ""), path+"admit",
 		"say who may sign in: { claim: groups, values: [employees] }, or anybody")
 	for field, claim := range p.Fields {
-		c.require(cloakroom.ValidName(field) && field != signInField && claim != "", at+"fields."+field, "want FIELD: CLAIM, as in display_name: name")
+		c.require(cloakroom.ValidName(field) && field != signInField && claim != "", path+"fields."+field, "want FIELD: CLAIM, as in display_name: name")
 	}
 }
 
-func (c *Config) checkApplication(at string, a *Application) {
-	c.require(applicationID.MatchString(a.ID), at+"id", "want 1 to 64 letters, digits, _, - and .")
-	c.require(c.application(a.ID) == a, at+"id", "another application has this id")
-	c.require(a.SecretFile != "", at+"secret_file", "want the file with the application's secret, which `gateway init` can write")
-	c.require(cloakroom.ValidName(a.Domain), at+"domain", wantName)
+func (c *Config) checkApplication(path string, a *Application) {
+	c.require(applicationID.MatchString(a.ID), path+"id", "want 1 to 64 letters, digits, _, - and .")
+	c.require(c.application(a.ID) == a, path+"id", "another application has this id")
+	c.require(a.SecretFile != "", path+"secret_file", "want the file with the application's secret, which `gateway init` can write")
+	c.require(cloakroom.ValidName(a.Domain), path+"domain", wantName)
 	sends := c.Mail != nil && slices.ContainsFunc(c.Mail.Senders, func(s *Sender) bool { return s.Application == a.ID })
 	if sends && a.Provider == "" && len(a.RedirectURIs)+len(a.LogoutURIs)+len(a.Origins)+len(a.Groups) == 0 {
 		return
 	}
-	c.require(c.provider(a.Provider) != nil, at+"provider", "want the name of one of the providers")
-	c.require(len(a.RedirectURIs) > 0, at+"redirect_uris", "want the addresses to which a visitor may return")
-	c.require(len(strings.Join(a.Groups, `","`)) <= maxGroupBytes, at+"groups", "the names must fit in %d bytes", maxGroupBytes)
+	c.require(c.provider(a.Provider) != nil, path+"provider", "want the name of one of the providers")
+	c.require(len(a.RedirectURIs) > 0, path+"redirect_uris", "want the addresses to which a visitor may return")
+	c.require(len(strings.Join(a.Groups, `","`)) <= maxGroupBytes, path+"groups", "the names must fit in %d bytes", maxGroupBytes)
 	for key, list := range map[string][]string{"redirect_uris": a.RedirectURIs, "post_logout_redirect_uris": a.LogoutURIs, "origins": a.Origins} {
 		for i, text := range list {
-			c.checkApplicationURL(fmt.Sprintf("%s%s[%d]", at, key, i), a, text, key == "origins")
+			c.checkApplicationURL(fmt.Sprintf("%s%s[%d]", path, key, i), a, text, key == "origins")
 		}
 	}
 }
@@ -152,20 +152,20 @@ func (c *Config) checkApplicationURL(key string, a *Application, text string, is
 	}
 }
 
-func (c *Config) checkReader(at string, r *Reader) {
-	if c.require(r.isSelf() || r.Who.Word == "signed-in" || c.provider(r.Who.Provider) != nil, at+"who",
+func (c *Config) checkReader(path string, r *Reader) {
+	if c.require(r.isSelf() || r.Who.Word == "signed-in" || c.provider(r.Who.Provider) != nil, path+"who",
 		"want self, signed-in, or { provider: NAME, group: GROUP } with the name of one of the providers") {
-		c.require(cloakroom.ValidName(r.Name), at+"name", wantName)
+		c.require(cloakroom.ValidName(r.Name), path+"name", wantName)
 	}
-	c.require(!c.has(at+"who.group") || r.Who.Group != "", at+"who.group", "is empty: name a group, or leave the key out to mean everybody of the provider")
-	c.require(cloakroom.ValidName(r.Purpose), at+"purpose", wantName)
-	c.require(len(r.Fields) > 0, at+"fields", "want the fields that these readers may see")
+	c.require(!c.has(path+"who.group") || r.Who.Group != "", path+"who.group", "is empty: name a group, or leave the key out to mean everybody of the provider")
+	c.require(cloakroom.ValidName(r.Purpose), path+"purpose", wantName)
+	c.require(len(r.Fields) > 0, path+"fields", "want the fields that these readers may see")
 	for i, field := range r.Fields {
-		c.require(cloakroom.ValidName(field) && field != signInField, fmt.Sprintf("%sfields[%d]", at, i), "want the name of a field of the schema, other than "+signInField)
+		c.require(cloakroom.ValidName(field) && field != signInField, fmt.Sprintf("%sfields[%d]", path, i), "want the name of a field of the schema, other than "+signInField)
 	}
-	c.require(!r.isSelf() || len(r.Budget) == 0, at+"budget", "the rule self shows one person, so it takes no budget")
-	c.checkBudget(at+"budget", r.Budget)
-	c.checkBudget(at+"total_budget", r.TotalBudget)
+	c.require(!r.isSelf() || len(r.Budget) == 0, path+"budget", "the rule self shows one person, so it takes no budget")
+	c.checkBudget(path+"budget", r.Budget)
+	c.checkBudget(path+"total_budget", r.TotalBudget)
 }
 
 func (c *Config) checkBudget(key string, budget []string) {

@@ -165,19 +165,19 @@ func (c *Config) rules(session *session) (rules []*Reader) {
 }
 
 // read asks for each field under the first rule that gives it and has budget left. The reader is the actor.
-func (s *Server) read(ctx context.Context, session *session, people map[cloakroom.Pseudonym]*reading, q resolveRequest) (retryAfter time.Duration, _ error) {
+func (s *Server) read(ctx context.Context, session *session, people map[cloakroom.Pseudonym]*reading, req resolveRequest) (retryAfter time.Duration, _ error) {
 	ctx = client.WithActor(ctx, session.Person.String())
-	query := client.Query{Form: q.Form}
+	query := client.Query{Form: req.Form}
 	if s.now().Unix()-session.Started <= staleSeconds {
 		query.Level = cloakroom.Linearizable // so that the first page has the name of this sign-in
 	}
 	covered, answered, failed, suffix := false, false, false, ""
-	if !q.PartialBudget { // a refused request must not use up the budget
+	if !req.PartialBudget { // a refused request must not use up the budget
 		suffix = whole
 	}
 	for _, rule := range s.cfg.rules(session) {
-		query.Fields = common(rule.Fields, q.Fields)
-		if len(query.Fields) == 0 || q.Purpose != "" && q.Purpose != rule.Purpose {
+		query.Fields = common(rule.Fields, req.Fields)
+		if len(query.Fields) == 0 || req.Purpose != "" && req.Purpose != rule.Purpose {
 			continue
 		}
 		var ids []cloakroom.Pseudonym

@@ -102,27 +102,27 @@ func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uin
 }
 
 // scrubOne adds the command that subject i needs, if any.
-func (s *Sweeper) scrubOne(w *wipeBatch, k *store.Batch, i int, before uint32) error {
-	head, there := k.Subject(i)
+func (s *Sweeper) scrubOne(w *wipeBatch, batch *store.Batch, i int, before uint32) error {
+	head, there := batch.Subject(i)
 	if !there {
 		return nil
 	}
-	c := k.Command(command.Expire, i, &head)
-	if end := k.EarlyExpiry(i, &head); end != 0 { // the sweep later wipes the whole subject
+	c := batch.Command(command.Expire, i, &head)
+	if end := batch.EarlyExpiry(i, &head); end != 0 { // the sweep later wipes the whole subject
 		c.Kind, c.Expiry = command.Touch, end
 		w.add(c, nil)
 		return nil
 	}
 	var fields []*access.Field
-	for v := range k.Values(i) {
+	for v := range batch.Values(i) {
 		if v.EndedBy(before) {
 			c.Fields, fields = append(c.Fields, command.Field{Token: v.Token}), append(fields, v.Field)
 		}
 	}
-	if len(fields) == 0 || k.Held(i, &head) {
+	if len(fields) == 0 || batch.Held(i, &head) {
 		return nil
 	}
-	if k.Rules.View.Settings.Level > 0 { // nothing else would tell a conditional read of the change
+	if batch.Rules.View.Settings.Level > 0 { // nothing else would tell a conditional read of the change
 		c.Value = command.NewVersion
 		if _, err := io.ReadFull(s.Random, c.Version[:]); err != nil {
 			return err

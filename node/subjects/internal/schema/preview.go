@@ -81,9 +81,9 @@ func (s *Manager) Preview(ctx context.Context, req *api.Request, body []byte) ([
 }
 
 // take counts the values of each field that the change retires, or that has a pending retention cut after it.
-func (c *census) take(ctx context.Context, s *Manager, change *directory.SetSchema) error {
-	s.timestamp(change)
-	view := s.Cluster.Directory()
+func (c *census) take(ctx context.Context, manager *Manager, change *directory.SetSchema) error {
+	manager.timestamp(change)
+	view := manager.Cluster.Directory()
 	after := view.SchemaAfter(change)
 	if after == nil || change.ExpectedEpoch != view.Schema.Epoch {
 		return errOtherEpoch
@@ -105,7 +105,7 @@ func (c *census) take(ctx context.Context, s *Manager, change *directory.SetSche
 		}
 	}
 	for i := 0; i < len(view.Shards) && len(c.Fields) > 0; i++ {
-		if err := c.countShard(ctx, s, view.Shards[i].ID, s.Uptime()+censusTimeout/time.Duration(len(view.Shards))); err != nil {
+		if err := c.countShard(ctx, manager, view.Shards[i].ID, manager.Uptime()+censusTimeout/time.Duration(len(view.Shards))); err != nil {
 			return err
 		}
 	}
@@ -120,21 +120,21 @@ func (c *census) take(ctx context.Context, s *Manager, change *directory.SetSche
 
 // countShard counts the values of one shard until the given uptime, and estimates the rest. Record tokens are
 // random, so the subjects seen by then are a fair sample, and the last token tells which fraction they are.
-func (c *census) countShard(ctx context.Context, s *Manager, shard cloakroom.ShardID, until time.Duration) error {
+func (c *census) countShard(ctx context.Context, manager *Manager, shard cloakroom.ShardID, until time.Duration) error {
 	const leastSample = 2048
 	before, seen := slices.Clone(c.Fields), 0
 	var last cloakroom.Token
 	for {
-		tokens, err := s.Cluster.ListLiving(ctx, shard, last)
+		tokens, err := manager.Cluster.ListLiving(ctx, shard, last)
 		if err != nil || len(tokens) == 0 {
 			return err
 		}
 		for some := range slices.Chunk(tokens, store.BatchSize) {
-			if seen >= leastSample && s.Uptime() > until {
+			if seen >= leastSample && manager.Uptime() > until {
 				c.extrapolate(before, last)
 				return nil
 			}
-			if err := c.batch.Read(ctx, s.Store, shard, cloakroom.Lease, some); err != nil {
+			if err := c.batch.Read(ctx, manager.Store, shard, cloakroom.Lease, some); err != nil {
 				return err
 			}
 			for i := range some {

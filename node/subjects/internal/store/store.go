@@ -76,13 +76,13 @@ func (s *Store) ProposeOne(ctx context.Context, slot cloakroom.Slot, c command.C
 
 // ReadPositions reads the records at positions that are sorted by shard, from all shards at the
 // same time. It also returns the shards that did not answer.
-func (s *Store) ReadPositions(ctx context.Context, how Consistency, at []Position) (records command.Records, failed []cloakroom.ShardID) {
-	tokens, spans := make([]cloakroom.Token, len(at)), records.Extend(len(at))
+func (s *Store) ReadPositions(ctx context.Context, how Consistency, positions []Position) (records command.Records, failed []cloakroom.ShardID) {
+	tokens, spans := make([]cloakroom.Token, len(positions)), records.Extend(len(positions))
 	var parts []cluster.Part
-	for from, to := 0, 0; from < len(at); from = to {
-		shard := at[from].Shard
-		for ; to < len(at) && at[to].Shard == shard; to++ {
-			tokens[to] = at[to].Token
+	for from, to := 0, 0; from < len(positions); from = to {
+		shard := positions[from].Shard
+		for ; to < len(positions) && positions[to].Shard == shard; to++ {
+			tokens[to] = positions[to].Token
 		}
 		wait := IndexOf(how.Waits, shard)
 		parts = append(parts, cluster.Part{Shard: shard, Index: wait.Index, Generation: wait.Generation, Tokens: tokens[from:to], Spans: spans[from:to]})
@@ -99,14 +99,14 @@ func (s *Store) ReadPositions(ctx context.Context, how Consistency, at []Positio
 var errShardUnavailable = cloakroom.Because(cloakroom.ErrUnavailable, "a shard does not answer")
 
 // ReadScattered is [Store.ReadPositions] for positions in any order. It fails if any shard fails.
-func (s *Store) ReadScattered(ctx context.Context, how Consistency, at []Position) (command.Records, error) {
-	order, sorted := make([]int, len(at)), make([]Position, len(at))
+func (s *Store) ReadScattered(ctx context.Context, how Consistency, positions []Position) (command.Records, error) {
+	order, sorted := make([]int, len(positions)), make([]Position, len(positions))
 	for i := range order {
 		order[i] = i
 	}
-	slices.SortFunc(order, func(a, b int) int { return cmp.Compare(at[a].Shard, at[b].Shard) })
+	slices.SortFunc(order, func(a, b int) int { return cmp.Compare(positions[a].Shard, positions[b].Shard) })
 	for k, i := range order {
-		sorted[k] = at[i]
+		sorted[k] = positions[i]
 	}
 	records, failed := s.ReadPositions(ctx, how, sorted)
 	if len(failed) > 0 {

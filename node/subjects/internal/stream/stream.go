@@ -72,7 +72,7 @@ type stream struct {
 }
 
 // Open opens a stream of changes in the domains of the caller's grant.
-func (s *Server) Open(ctx context.Context, req *api.Request, at []byte) (api.EventStream, error) {
+func (s *Server) Open(ctx context.Context, req *api.Request, cursor []byte) (api.EventStream, error) {
 	c := req.Caller.(*access.Caller)
 	entry, err := s.Access.AuthorizeAction(req, c, policy.Events)
 	if err != nil {
@@ -82,7 +82,7 @@ func (s *Server) Open(ctx context.Context, req *api.Request, at []byte) (api.Eve
 		server: s, caller: c, entry: entry, fingerprint: fingerprintOf(c), begun: s.Uptime(),
 		more: true, batch: make([]events.Change, eventBatch),
 	}
-	marks, err := s.resumeAt(e, at)
+	marks, err := s.resumeAt(e, cursor)
 	if err != nil {
 		return nil, s.Access.Refuse(entry, err)
 	}
@@ -97,7 +97,7 @@ func (s *Server) Open(ctx context.Context, req *api.Request, at []byte) (api.Eve
 
 // resumeAt returns the log index of each shard from an encrypted cursor. It returns nil if the subscriber
 // must start over: the cursor is empty, predates a restore, or was issued under another grant or schema.
-func (s *Server) resumeAt(e *stream, encrypted []byte) ([]uint64, error) {
+func (s *Server) resumeAt(events *stream, encrypted []byte) ([]uint64, error) {
 	if len(encrypted) == 0 {
 		return nil, nil
 	}
@@ -105,7 +105,7 @@ func (s *Server) resumeAt(e *stream, encrypted []byte) ([]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.fingerprint != e.fingerprint || len(c.marks) != len(e.caller.Rules.View.Shards) {
+	if c.fingerprint != events.fingerprint || len(c.marks) != len(events.caller.Rules.View.Shards) {
 		return nil, nil
 	}
 	marks := make([]uint64, len(c.marks))

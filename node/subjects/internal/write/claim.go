@@ -120,8 +120,8 @@ func (wr *Writer) draftClaims(ctx context.Context, people []*claimant, done *api
 }
 
 // claimCommand encrypts the values of subject i again, with the expiries that an ordinary deposit would have given them.
-func (wr *Writer) claimCommand(k *store.Batch, i int, head *command.SubjectRecord) (command.Command, error) {
-	c := k.Command(command.Reseal, i, head)
+func (wr *Writer) claimCommand(batch *store.Batch, i int, head *command.SubjectRecord) (command.Command, error) {
+	c := batch.Command(command.Reseal, i, head)
 	c.Provisional, c.Expiry = true, head.Expiry
 	keepFrom := func(start uint32, f *access.Field) (end uint32) {
 		if f.MaxRetention > 0 {
@@ -132,9 +132,9 @@ func (wr *Writer) claimCommand(k *store.Batch, i int, head *command.SubjectRecor
 		}
 		return end
 	}
-	for v := range k.Values(i) {
+	for v := range batch.Values(i) {
 		h, start := v.Header, v.Header.Written
-		if !h.Fine || v.EndedBy(k.Now()) { // an expiry in days is that of the schema
+		if !h.Fine || v.EndedBy(batch.Now()) { // an expiry in days is that of the schema
 			continue
 		}
 		if v.Field.RetentionFrom == directory.Collection {
@@ -147,9 +147,9 @@ func (wr *Writer) claimCommand(k *store.Batch, i int, head *command.SubjectRecor
 		}
 		c.Fields = append(c.Fields, command.Field{Token: v.Token, Record: encrypted})
 	}
-	for _, f := range k.Rules.Unique {
+	for _, f := range batch.Rules.Unique {
 		if head.SignUp&command.ValueTaken != 0 { // the person may have no value left, and must still be there for a new one
-			keepFrom(k.Now(), f)
+			keepFrom(batch.Now(), f)
 		}
 	}
 	c.SortFields()

@@ -133,44 +133,44 @@ func (w *write) proposeGroup(ctx context.Context, group []int, commands []comman
 	return end, stale
 }
 
-// setResult turns a shard's result into the result of the item at position at.
-func (w *write) setResult(at int, c *command.Command, result command.Result) {
+// setResult turns a shard's result into the result of the item at pos.
+func (w *write) setResult(pos int, c *command.Command, result command.Result) {
 	out := api.Deposited{
-		ID:      w.drafts[at].callerID,
+		ID:      w.drafts[pos].callerID,
 		Version: result.Version,
 		Created: result.Code == command.Created || result.Code == command.Replayed && c.Flags&command.CreateOnly != 0,
 		Err:     result.Err(c.Kind),
 	}
-	if result.Code == command.Exists && w.key.given && c.Flags&command.CreateOnly != 0 && !w.items[at].HasID {
+	if result.Code == command.Exists && w.key.given && c.Flags&command.CreateOnly != 0 && !w.items[pos].HasID {
 		// The id derives from the idempotency key, so this is the caller's own earlier deposit, which has
 		// changed since. Repeat its answer without writing again.
 		out.Version, out.Created, out.Err = c.Version, true, nil
 	}
-	switch refusal := w.outOfBounds(at, result); {
+	switch refusal := w.outOfBounds(pos, result); {
 	case refusal != nil:
 		out.Err = refusal
 	case result.Code == command.Unreserved:
-		out.Err, w.drafts[at].existing = cmp.Or(w.drafts[at].refusal, unique.ErrContended), result.Version != cloakroom.Version{}
-	case result.Code == command.VersionMismatch && w.drafts[at].versionPinned:
-		out.Err, w.drafts[at].raced = unique.ErrContended, true
+		out.Err, w.drafts[pos].existing = cmp.Or(w.drafts[pos].refusal, unique.ErrContended), result.Version != cloakroom.Version{}
+	case result.Code == command.VersionMismatch && w.drafts[pos].versionPinned:
+		out.Err, w.drafts[pos].raced = unique.ErrContended, true
 	case result.Code == command.Claimed && w.Action == policy.Update:
 		out.Err = store.ErrChanged
 	case w.person != nil:
 		w.person.setResult(c, result, &out)
-	case w.req.IfAbsent && w.items[at].HasID && (result.Code == command.Exists || result.Code == command.Aliased):
+	case w.req.IfAbsent && w.items[pos].HasID && (result.Code == command.Exists || result.Code == command.Aliased):
 		out.Err = cloakroom.ErrVersion
 	case result.Code == command.Aliased, result.Code == command.NotFound && c.Flags&command.ReplaceOnly != 0:
 		out.Err = store.ErrChanged
 	}
-	w.results[at] = out
+	w.results[pos] = out
 }
 
 // outOfBounds returns an error if a put met a subject that its caller must not replace. Outside the grant's
 // domains, an erased person, an alias and a living person all give the same error.
-func (w *write) outOfBounds(at int, result command.Result) error {
-	_, followed := w.targets[at] // the caller came by an alias of its own domain
+func (w *write) outOfBounds(pos int, result command.Result) error {
+	_, followed := w.targets[pos] // the caller came by an alias of its own domain
 	met := result.Code == command.Erased || result.Code == command.Aliased || result.Code == command.Exists
-	if !met || followed || w.person != nil || !w.items[at].HasID || w.Action == policy.Update {
+	if !met || followed || w.person != nil || !w.items[pos].HasID || w.Action == policy.Update {
 		return nil
 	}
 	switch foreign := !w.caller.Grant.Domains.Has(result.Domain); {
