@@ -97,11 +97,7 @@ func TestOperatorPortIsAsDescribed(t *testing.T) {
 			t.Errorf("%s %s: %d %s; want %d", call.method, call.path, e.Status, e.Answer, call.status)
 		}
 		doc.Check(t, e, true)
-		path, _, _ := strings.Cut(call.path, "?")
-		for _, name := range [...]string{"n1", "n2", "renderer", "other", "cluster.dead_after", "cluster.shards", "recovery.mode", "level"} {
-			path = strings.Replace(path, "/"+name, "/{name}", 1)
-		}
-		called[call.method+" "+path] = true
+		called[call.method+" "+doc.Path(t, e)] = true
 	}
 	for _, call := range operatorAnswers {
 		if e := exchangeWith(t, way, tokens[call.who], call.method, call.path, call.body); e.Status != call.status || !strings.Contains(e.Answer, call.text) {

@@ -81,6 +81,15 @@ func (d *Document) Check(t testing.TB, e *Exchange, fits bool) {
 	d.answer(t, e, input)
 }
 
+// Path returns the described path that e matches, such as /v1/subjects/{id}.
+func (d *Document) Path(t testing.TB, e *Exchange) string {
+	t.Helper()
+	if input := d.find(t, e); input != nil {
+		return input.Route.Path
+	}
+	return ""
+}
+
 // CheckAnswer is like Check, but does not validate the request.
 func (d *Document) CheckAnswer(t testing.TB, e *Exchange) {
 	t.Helper()
