@@ -27,7 +27,7 @@ func CheckFingerprint(text string) error {
 	digits, found := strings.CutPrefix(text, fingerprintScheme)
 	sum, err := base64.RawURLEncoding.Strict().DecodeString(digits)
 	if !found || err != nil || len(sum) != sha256.Size {
-		return errors.New("a fingerprint is sha256: and 43 characters, as `node init` prints it")
+		return errors.New("a fingerprint is sha256: and 43 characters")
 	}
 	return nil
 }

@@ -154,7 +154,7 @@ func (m *Machine) noteWiped(v *View, cmd *NoteWiped) Result {
 		delete(next, id)
 	}
 	if n, _ := v.Node(cmd.Node); n.Active() && len(next) == len(m.Holdings()) {
-		return conflict("the node is of the cluster, and tells of its files itself")
+		return conflict("the node is still a member, and reports its files itself")
 	}
 	return m.setHoldings(next)
 }

@@ -199,7 +199,7 @@ func approvePrincipal(next *View, cmd *ApprovePrincipal) Result {
 	r := next.Requests[at]
 	switch {
 	case next.RequestHash(r) != cmd.Hash:
-		return conflict("the request is another one; look at what waits now")
+		return conflict("the hash is not that of the waiting request; list the requests again, and approve with the hash that is shown")
 	case !next.Approver(cmd.By, cmd.At):
 		return denied("the approver needs the action access; a custodian stands in only if one approver is left, and never with dual control")
 	case r.By == cmd.By && next.NeedsSecond(&r.Grant):

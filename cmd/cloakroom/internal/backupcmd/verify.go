@@ -40,7 +40,7 @@ machine that you trust with the keys:
 			return runVerify(c.Context(), env, args, cluster, shareFiles)
 		},
 	}
-	c.Flags().StringVar(&cluster, "cluster", "", "fingerprint of the cluster that must have signed the backup")
+	c.Flags().StringVar(&cluster, "cluster", "", "fingerprint of the cluster that must have signed the backup, as 'backup save' printed it")
 	c.Flags().StringArrayVar(&shareFiles, "share-file", nil, "file with a share, - for standard input; once for each share")
 	return env.JSONFlag(c)
 }

@@ -107,7 +107,7 @@ var hints = []struct {
 	{importer.ErrOlderNode, "Name an updated node with --addr, or update that one first (docs/operate/upgrade.md)."},
 	{importer.ErrResaved, "Nothing was imported, because people would get a second pseudonym. Use the original files. If the similar keys really are different people, add --trust-map."},
 	{importer.ErrStrict, "Correct the row and import the file again, or leave --strict out to import the good rows."},
-	{cloakroom.ErrUnauthenticated, "Name the file with your token: --token-file FILE or CLOAKROOM_TOKEN_FILE."},
+	{cloakroom.ErrUnauthenticated, "Name a file with a valid token of this cluster: --token-file FILE or CLOAKROOM_TOKEN_FILE."},
 	{cloakroom.ErrPurpose, "Name a purpose that your grant covers: --purpose."},
 	{cloakroom.ErrDenied, "Give another token with --token-file, or ask somebody with the action access for a principal that may do this: `cloakroom principals create`."},
 	{cloakroom.ErrNotFound, "Check the id: the subject may have been erased, may be restricted for this purpose, or may live in another cluster (--addr)."},
