@@ -103,7 +103,7 @@ func TestIntegrationThePageOnBackups(t *testing.T) {
 	}
 	new1 := f.Node("new1")
 	p := &backupsPage{Fleet: f, page: ReadRunbook(t, "../../../docs/operate/backups.md"),
-		words:   []string{"/var/backups/", f.Dir + "/backups/", "https://s3.example.org", s3, "new1.example.org:8201", new1.Place.Address(Operator), "CLOAKROOM_FINGERPRINT", "CLOAKROOM_FINGERPRINT"},
+		words:   []string{"/var/backups/", f.Dir + "/backups/", "https://s3.example.org", s3, "new1.example.org:8201", new1.Place.Address(Operator)},
 		exports: "unset AWS_ENDPOINT_URL_S3 AWS_SESSION_TOKEN AWS_REGION\nexport CLOAKROOM_OPERATOR_ADDR=" + n1.Place.Address(Operator) + " CLOAKROOM_TOKEN_FILE=operator.token\n"}
 	p.page.Take(t, "With the Debian package", 1) // TestPackagedProduction runs it
 	if !json.Valid([]byte(p.page.Take(t, "Save to S3", 2).Script)) {
