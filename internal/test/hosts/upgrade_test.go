@@ -93,15 +93,7 @@ func upgrade(t *testing.T, old string, from int) {
 	if _, stderr, code := n2.As("operator", "settings", "set", "level", level); code == 0 || !strings.Contains(stderr, "update it first") {
 		t.Errorf("the level was raised beside old nodes: %d %s", code, stderr)
 	}
-	var status struct{ Nodes []sysapi.NodeStatus }
-	if err := json.Unmarshal([]byte(n2.Do("operator", "status", "--json")), &status); err != nil || len(status.Nodes) != 3 {
-		t.Fatalf("the nodes: %+v, %v", status.Nodes, err)
-	}
-	for _, n := range status.Nodes { // n2 puts the report of an older node together from the calls that it has
-		if n.Name != "n2" && (n.Version == "" || int(n.Level) != from || from >= 2 && n.MemoryUsed == 0) {
-			t.Errorf("the report of %s: %+v", n.Name, n.Condition)
-		}
-	}
+	reportsOfOlderNodes(t, n2, from)
 	if from < 2 {
 		consoleWithOlderNodes(t, f)
 	}
@@ -132,6 +124,20 @@ func upgrade(t *testing.T, old string, from int) {
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
 	refuseOlderProgram(t, f, old)
 	restore()
+}
+
+// reportsOfOlderNodes checks that an upgraded node puts the report of an older node
+// together from the calls that the older node has.
+func reportsOfOlderNodes(t *testing.T, upgraded *Node, from int) {
+	var status struct{ Nodes []sysapi.NodeStatus }
+	if err := json.Unmarshal([]byte(upgraded.Do("operator", "status", "--json")), &status); err != nil || len(status.Nodes) != 3 {
+		t.Fatalf("the nodes: %+v, %v", status.Nodes, err)
+	}
+	for _, n := range status.Nodes {
+		if n.Name != upgraded.Name && (n.Version == "" || int(n.Level) != from || from >= 2 && n.MemoryUsed == 0) {
+			t.Errorf("the report of %s: %+v", n.Name, n.Condition)
+		}
+	}
 }
 
 // refuseOlderProgram checks that a node's folder no longer opens with the program old.
