@@ -24,16 +24,19 @@ import (
 // clientLanguage says how to run the programs of client/js or client/python.
 type clientLanguage struct {
 	name, fence        string // of its page in docs, and of the code blocks there
+	read               string // a statement that fails if the page's client is closed
 	tests, eval, pages []string
 }
 
 var clientLanguages = []clientLanguage{{
 	name: "node", fence: "js",
+	read:  `await cloakroom.get("63b6f1c2-8a4d-4e6f-9b2a-7c8d9e0f1a2b");`,
 	tests: []string{"sh", "-c", "exec node --test test/*.test.js"},
 	eval:  []string{"node", "--input-type=module", "--eval"},
 	pages: []string{"node", "test/pages.js"},
 }, {
 	name: "python", fence: "python",
+	read:  `cloakroom.get("63b6f1c2-8a4d-4e6f-9b2a-7c8d9e0f1a2b")`,
 	tests: []string{"python3", "-m", "unittest", "discover", "tests"},
 	eval:  []string{"python3", "-c"},
 	pages: []string{"python3", "tests/pages.py"},
@@ -63,7 +66,7 @@ func TestClients(t *testing.T) {
 			const dies, down = "A node that dies", "Nothing reachable"
 			for heading, code := range examples {
 				if heading != dies && heading != down {
-					app.example(language, heading, code)
+					app.example(language, heading, code+language.read) // a reader goes on to the next example
 				}
 			}
 			out, err := app.command(language.tests).CombinedOutput()
