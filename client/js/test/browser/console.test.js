@@ -244,6 +244,17 @@ test("an officer finds a person, sees who has read them, and erases them", async
   assert.deepEqual(complaints(page), []);
 });
 
+test("two people who share an address in one domain are not called one person", async (t) => {
+  for (const display_name of ["Mary", "Levi"])
+    await api("shop", "POST", "subjects", { fields: { display_name, email: "family@example.org" } });
+  const page = await open(t, "officer");
+  await press(page, "Privacy", "link");
+  await type(page, "E-mail address, pseudonym or marker", "family@example.org");
+  await press(page, "Find");
+  await sees(page, "2 pseudonyms were found");
+  assert.doesNotMatch(await page.content(), /One person has another pseudonym/);
+});
+
 test("the console finds out that an API speaks TLS, and its commands work as they are shown", async (t) => {
   const page = await openConsole(
     t,
