@@ -99,7 +99,7 @@ var hints = []struct {
 	hint string
 }{
 	{cloakroom.ErrOutcomeUnknown, "It may or may not have been done: check the current state, and repeat the command if necessary. Repeating is safe for erase, restrict, hold, import --key, and all nodes and principals commands."},
-	{importer.ErrRejected, "Correct the rows and import the file again; with --key, rows that are already imported are skipped. --skip-bad-values imports a person without their bad values."},
+	{importer.ErrRejected, "Correct the rows and import the file again; with --key, rows that are already imported are skipped, even if they have changed. --skip-bad-values imports a person without their bad values."},
 	{importer.ErrUntied, "The import stored or skipped these rows, and only their sources are not tied. Correct the sources, and remove erased people from the file; with --key, the same command then ties the others. " +
 		"Without --id an import always makes new people. So if somebody was already known by that source, in any domain, the row is now a copy that survives their erasure: " +
 		"erase the copy by its pseudonym in the map. A login in the other domain gives a known person a further pseudonym: `cloakroom deposit --keep-existing --domain … --issuer …`."},
@@ -110,7 +110,7 @@ var hints = []struct {
 	{cloakroom.ErrUnauthenticated, "Name a file with a valid token of this cluster: --token-file FILE or CLOAKROOM_TOKEN_FILE."},
 	{cloakroom.ErrPurpose, "Name a purpose that your grant covers: --purpose."},
 	{cloakroom.ErrDenied, "Give another token with --token-file, or ask somebody with the action access for a principal that may do this: `cloakroom principals create`."},
-	{cloakroom.ErrNotFound, "Check the id: the subject may have been erased, may be restricted for this purpose, or may live in another cluster (--addr)."},
+	{cloakroom.ErrNotFound, "Check the id: the subject may have been erased, may have expired, may be restricted for this purpose, or may live in another cluster (--addr)."},
 	{cloakroom.ErrErased, "An erased id takes no new values; deposit the person under a new one."},
 	{cloakroom.ErrHeld, "Nothing was changed. Somebody with the action rights can end the hold: `cloakroom hold --lift ID`."},
 	{cloakroom.ErrBlocked, "This person was erased and must not come back. If they ask to, somebody with the action rights runs `cloakroom sources unblock`."},
