@@ -92,15 +92,24 @@ func (c *Cluster) AuditHeads() []directory.AuditHead {
 	return nil
 }
 
-// orderIfMajority is Order for an operator's command about a node. It refuses while the directory
-// has no majority: the command would wait in the queue, and be applied when it is no longer wanted.
+// orderIfMajority is Order for an operator's command about a node.
 func (c *Cluster) orderIfMajority(ctx context.Context, what string, cmd *directory.Command) error {
-	if status, _ := c.net.Monitor.GroupStatus(c.groups.Dir, nil); !c.local.Alone() && !status.Majority {
-		return fmt.Errorf("%s: %w", what, cloakroom.Because(cloakroom.ErrUnavailable,
-			"the directory has no majority, so nothing can be decided: start the other nodes first; if they are gone for good, 'cloakroom recover' goes on without them"))
+	err := c.checkMajority()
+	if err == nil {
+		err = c.Order(ctx, cmd)
 	}
-	if err := c.Order(ctx, cmd); err != nil {
+	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
+
+// checkMajority returns an error while the directory has no majority. A command would then wait in
+// the queue, and be applied when it is no longer wanted.
+func (c *Cluster) checkMajority() error {
+	if status, _ := c.net.Monitor.GroupStatus(c.groups.Dir, nil); !c.local.Alone() && !status.Majority {
+		return cloakroom.Because(cloakroom.ErrUnavailable,
+			"the directory has no majority, so nothing can be decided: start the other nodes first; if they are gone for good, 'cloakroom recover' goes on without them")
 	}
 	return nil
 }

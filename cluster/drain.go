@@ -55,7 +55,27 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 			return fmt.Errorf("remove %s: %w", node, err)
 		}
 	}
-	return c.orderIfMajority(ctx, "remove "+node, &directory.Command{RemoveNode: &directory.RemoveNode{Name: node, Dead: dead}})
+	cmd := &directory.Command{RemoveNode: &directory.RemoveNode{Name: node, Dead: dead}}
+	if node != c.local.Name {
+		return c.orderIfMajority(ctx, "remove "+node, cmd)
+	}
+	if err := c.removeSelf(ctx, cmd); err != nil {
+		return fmt.Errorf("remove %s: %w", node, err)
+	}
+	return nil
+}
+
+// removeSelf applies cmd, which removes this node. It does not wait for the local view, because the
+// leader stops sending its log to a removed node.
+func (c *Cluster) removeSelf(ctx context.Context, cmd *directory.Command) error {
+	if err := c.checkMajority(); err != nil {
+		return err
+	}
+	result, err := c.dirClient.Change(ctx, cmd)
+	if err != nil {
+		return err
+	}
+	return result.Err()
 }
 
 // retireTimeout is how long a removal waits for a node's callers. An operator's call has 30 s.
