@@ -356,14 +356,14 @@ func TestAnInstalledSnapshotOutlivesARestart(t *testing.T) {
 		d.start("c", nil)
 		d.leader().ProposeNoop()
 		d.same("a", "b", "c")
-		if d.peers["c"].ledger.loads == 0 {
+		if d.peers["c"].loaded() == 0 {
 			t.Fatal("it was sent no snapshot: the test shows nothing")
 		}
 		d.kill("c")
 		d.start("c", nil)
 		d.leader().ProposeNoop()
 		d.same("a", "b", "c")
-		if d.peers["c"].ledger.loads == 0 {
+		if d.peers["c"].loaded() == 0 {
 			t.Error("it did not go on from the snapshot")
 		}
 		for _, p := range []string{"a", "c"} {

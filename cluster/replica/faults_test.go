@@ -160,7 +160,7 @@ func TestLeaderStopsInTheMiddleOfASnapshot(t *testing.T) {
 		}
 		g.write(g.peers["b"], 2000)
 		g.same("b", "d")
-		if d.ledger.loads == 0 {
+		if d.loaded() == 0 {
 			t.Error("no snapshot reached it")
 		}
 	})
@@ -290,8 +290,8 @@ func TestSnapshotsTravelSealed(t *testing.T) {
 				}
 				g.promote(d)
 				g.same("a", "d")
-				if d.ledger.loads != 1 {
-					t.Errorf("snapshots taken in: got %d, want 1", d.ledger.loads)
+				if d.loaded() != 1 {
+					t.Errorf("snapshots taken in: got %d, want 1", d.loaded())
 				}
 			})
 		})
@@ -341,8 +341,8 @@ func TestSnapshotOfAnotherLengthIsNotSent(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g, d := behind(t, func(c *Config) { c.SnapshotSize = size })
 				<-time.After(5 * time.Second)
-				if s := d.Status(); d.ledger.loads != 0 || s.Parked != "" || s.Applied != 0 {
-					t.Errorf("something arrived: %d loads, %+v", d.ledger.loads, s)
+				if s := d.Status(); d.loaded() != 0 || s.Parked != "" || s.Applied != 0 {
+					t.Errorf("something arrived: %d loads, %+v", d.loaded(), s)
 				}
 				a := g.peers["a"]
 				g.write(a, 8)

@@ -382,3 +382,10 @@ func (g *group) close() {
 		g.t.Errorf("%d connections left open", n)
 	}
 }
+
+// loaded returns how many snapshots a replica's machine has read.
+func (p *peer) loaded() int {
+	p.ledger.mu.Lock()
+	defer p.ledger.mu.Unlock()
+	return p.ledger.loads
+}

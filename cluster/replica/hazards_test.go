@@ -365,13 +365,13 @@ func TestHazardInstallLoop(t *testing.T) {
 		g.net.heal("at-c", "at-b")
 		<-time.After(30 * time.Second)
 		if open {
-			if c.ledger.loads < 10 {
-				t.Errorf("%d snapshots were sent: the script shows nothing", c.ledger.loads)
+			if c.loaded() < 10 {
+				t.Errorf("%d snapshots were sent: the script shows nothing", c.loaded())
 			}
 			return
 		}
 		if s := c.Status(); s.Parked == "" {
-			t.Errorf("not parked: %+v, %d snapshots", s, c.ledger.loads)
+			t.Errorf("not parked: %+v, %d snapshots", s, c.loaded())
 		}
 		g.remove("r-c")
 		g.kill("c")

@@ -13,13 +13,6 @@ import (
 
 func roomyLog(c *Config) { c.LogBudget = 64 << 20 }
 
-// loaded returns how many snapshots a replica's machine has read.
-func (p *peer) loaded() int {
-	p.ledger.mu.Lock()
-	defer p.ledger.mu.Unlock()
-	return p.ledger.loads
-}
-
 // withLaggingFollower returns a group whose follower c is down and lacks 2 MB of entries, and
 // the index of the first one. The leader a has been idle since.
 func withLaggingFollower(t *testing.T) (d *durable, missed uint64) {

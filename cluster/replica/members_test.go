@@ -182,8 +182,8 @@ func TestCatchUpByLogWhileWritesRun(t *testing.T) {
 	g.promote(d)
 	stop()
 	g.same("a", "b", "c", "d")
-	if d.ledger.loads != 0 {
-		t.Errorf("%d snapshots were sent, want none", d.ledger.loads)
+	if d.loaded() != 0 {
+		t.Errorf("%d snapshots were sent, want none", d.loaded())
 	}
 }
 
@@ -204,7 +204,7 @@ func TestCatchUpBySnapshotWhileWritesRun(t *testing.T) {
 	g.promote(d)
 	stop()
 	g.same("a", "b", "c", "d")
-	if d.ledger.loads == 0 {
+	if d.loaded() == 0 {
 		t.Error("no snapshot was sent")
 	}
 	if index, members, _ := d.Members(); index == 0 || len(members) != 4 {
@@ -223,7 +223,7 @@ func TestCatchUpByLogAfterItWasCut(t *testing.T) {
 		}
 		g.same("a", "b", "c")
 		// Where the processors are busy c may have been further behind than that.
-		before := g.peers["c"].ledger.loads
+		before := g.peers["c"].loaded()
 		for range 10 {
 			g.net.cut("at-a", "at-c")
 			for range 110 {
@@ -233,8 +233,8 @@ func TestCatchUpByLogAfterItWasCut(t *testing.T) {
 			g.net.heal("at-a", "at-c")
 			g.same("a", "b", "c")
 		}
-		if c := g.peers["c"]; c.ledger.loads > before {
-			t.Errorf("%d snapshots were sent, want none", c.ledger.loads-before)
+		if c := g.peers["c"]; c.loaded() > before {
+			t.Errorf("%d snapshots were sent, want none", c.loaded()-before)
 		}
 	})
 }
