@@ -84,8 +84,8 @@ func TestJoinTokensAreRefused(t *testing.T) {
 		}
 		if audit := e.node.AuditLines(); !strings.Contains(audit, `"action":"node-enter","asked":0,"found":0,"missing":0,"outcome":"used-token"`) {
 			t.Error("the second use is not in the audit log:\n", audit)
-		} else if strings.Contains(audit, "n3") {
-			t.Error("a stranger had something of his own written there:\n", audit)
+		} else if strings.Contains(audit, `"n3"`) { // a random fingerprint can contain the bare name
+			t.Error("the audit log has the name that a refused node chose:\n", audit)
 		}
 		if page := e.call("GET", "/metrics", "").body; !strings.Contains(page, `cloakroom_entries_total{verdict="used-token"} 1`) {
 			t.Error("the second use is not counted")
