@@ -161,7 +161,7 @@ steady: ## run the quick tests RUNS=20 times in random order, half of them besid
 	@TEST='$(TEST) $(if $(ALL),,-short)' LOAD='$(LOAD)' .ci/steady $(RUNS) $(SEED)
 
 race: ## run every test under the race detector (needs a C compiler)
-	CGO_ENABLED=1 $(GO) test -race ./...
+	CGO_ENABLED=1 $(GO) test -race -timeout 40m ./...
 
 chaos: ## simulate the cluster under SEEDS=1000 schedules of faults, FROM=1 on, then trouble real processes (needs root); TIME=30m at most, each
 	SIM_SEEDS=$(SEEDS) SIM_FROM=$(FROM) SIM_BUDGET=$(TIME) $(GO) test -run '^TestSimulation(WithDisks)?$$' -count 1 -timeout 0 ./cluster
