@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -177,9 +178,33 @@ func (r *Replica) Promote(ctx context.Context, who Identity, prev uint64) error 
 		}
 		return nil
 	}, func() raft.IndexFuture {
-		return r.raft.AddVoter(raft.ServerID(who.ID), raft.ServerAddress(who.Addr), prev, enqueueTimeout)
+		future := r.raft.AddVoter(raft.ServerID(who.ID), raft.ServerAddress(who.Addr), prev, enqueueTimeout)
+		r.awaitPromotion(future)
+		return future
 	})
 }
+
+// awaitPromotion waits for raft's response, and proposes an empty entry if that takes long. raft sends
+// a promotion before it counts the new voter, and ignores an acknowledgement that arrives in between.
+// If the majority needs that voter, only a further entry commits the promotion.
+func (r *Replica) awaitPromotion(future raft.Future) {
+	answered := make(chan struct{})
+	r.running.Go(func() { // ends with raft's response, which Close forces
+		_ = future.Error() // the caller reads it again
+		close(answered)
+	})
+	timer := time.NewTimer(promotionNoopDelay)
+	defer timer.Stop()
+	select {
+	case <-answered:
+	case <-timer.C:
+		r.ProposeNoop()
+		<-answered
+	}
+}
+
+// promotionNoopDelay is how long a promotion may stay uncommitted before an empty entry follows it.
+const promotionNoopDelay = time.Second
 
 // Remove removes a replica from the group, unless it is the last voter. A leader that removes itself
 // steps down. prev and the errors are as for [Replica.AddNonvoter].
