@@ -247,8 +247,9 @@ test("an officer finds a person, sees who has read them, and erases them", async
 test("two people who share an address in one domain are not called one person", async (t) => {
   for (const display_name of ["Mary", "Levi"])
     await api("shop", "POST", "subjects", { fields: { display_name, email: "family@example.org" } });
-  const page = await open(t, "officer");
+  const page = await open(t, "auditor", "officer");
   await press(page, "Privacy", "link");
+  await sees(page, "2 years from collection"); // the form needs the schema
   await type(page, "E-mail address, pseudonym or marker", "family@example.org");
   await press(page, "Find");
   await sees(page, "2 pseudonyms were found");
