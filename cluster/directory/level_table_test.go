@@ -11,7 +11,7 @@ import (
 )
 
 // releasedLevel is the highest level that a release has. Its members never change.
-const releasedLevel = 2
+const releasedLevel = 3
 
 func TestEveryMemberOfACommandHasALevel(t *testing.T) {
 	var released []string

@@ -19,6 +19,7 @@ func TestHistoriesOfReleases(t *testing.T) {
 	t.Run("ddb4a28", func(t *testing.T) { replay(t, "history-0.golden.gz") })
 	t.Run("e43c20e", func(t *testing.T) { replay(t, "history-1.golden.gz") })
 	t.Run("00dea4a8", func(t *testing.T) { replay(t, "history-2.golden.gz") })
+	t.Run("891a5037", func(t *testing.T) { replay(t, "history-3.golden.gz") })
 }
 
 func replay(t *testing.T, name string) {

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/directory/directorytest"
 	"cloakroom/node/api"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/opaque"
@@ -33,4 +35,25 @@ func TestTheGoldenSearchCursor(t *testing.T) {
 	if err != nil || !c.incomplete || c.after != (store.Position{Shard: 5, Token: cloakroom.Token{7}}) || string(s.encryptCursor(&c)) != string(golden) {
 		t.Errorf("got %+v, %v", c, err)
 	}
+
+	golden, err = os.ReadFile("testdata/search-cursor-1-sorted.golden")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.caller.Rules = rulesWithAName(t)
+	name := [][]byte{[]byte("name")}
+	c, err = s.decryptCursor(r, field, &api.Search{Text: []byte("ada"), Contains: true, Also: name, Order: -1, OrderBy: name, Locale: []byte("sv"), Cursor: golden})
+	if err != nil || c.row.Shard != 5 || string(c.row.Encrypted) != "row" || string(s.encryptCursor(&c)) != string(golden) {
+		t.Errorf("sorted: got %+v, %v", c, err)
+	}
+}
+
+func rulesWithAName(t *testing.T) *access.Rules {
+	w := directorytest.New(1, 1, func(int) int { return 0 })
+	if got := w.Apply(&directory.Command{SetSchema: &directory.SetSchema{Fields: []directory.Field{{Name: "name", Type: directory.Text}}}}); got.Code != directory.Done {
+		t.Fatal(got)
+	}
+	rules, field := &access.Rules{View: w.View()}, w.View().Schema.Fields[0]
+	rules.ByNumber[field.Number] = &access.Field{Field: field}
+	return rules
 }

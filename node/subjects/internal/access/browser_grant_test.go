@@ -41,6 +41,15 @@ func TestTheFormatOfAGrantStays(t *testing.T) {
 	}
 }
 
+func TestTheFormatOfAProvisionalGrantStays(t *testing.T) {
+	const golden = "ckg1_Pdwt2jPP4l9Hz0WDiWaDoseD32yyqXffPuH3uyiZ508Q6oQZ9lZsAIDpIOo6Ze_paZ0w17Jiw8Qdie61nJSz5Xd9gXysYOCrKvMyi7n-57YnKHX0aYLtTrxI-DqwYJCX3_Ar--ShDH5o4y2DMQ3AMrQ5IsRQIfDyMycyzXMABrIs"
+	cipher, want := grantCipher(t), sampleGrant
+	want.Kind, want.Provisional = Create, 86400
+	if g := DecryptBrowserGrant(cipher, []byte(golden)); g == nil || g.GrantHeader != want.GrantHeader || !bytes.Equal(g.Actor, want.Actor) {
+		t.Errorf("got %+v; the sample is encrypted as %s", g, want.Encrypt(cipher))
+	}
+}
+
 func FuzzOpenGrant(f *testing.F) {
 	cipher := grantCipher(f)
 	f.Fuzz(func(t *testing.T, text []byte) {

@@ -13,13 +13,15 @@ import (
 
 // Nodes of two versions search together. A reply is the request's parts.
 func TestTheGoldenRequest(t *testing.T) {
-	golden, err := os.ReadFile("testdata/search-1.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := decodeSearchRequest(golden)
-	if got, _ := json.Marshal(&r); err != nil || !bytes.Equal(got, golden) {
-		t.Errorf("got %s, %v", got, err)
+	for _, name := range []string{"search-1.json", "search-1-sorted.json"} {
+		golden, err := os.ReadFile("testdata/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := decodeSearchRequest(golden)
+		if got, _ := json.Marshal(&r); err != nil || !bytes.Equal(got, golden) {
+			t.Errorf("got %s, %v", got, err)
+		}
 	}
 }
 
