@@ -77,7 +77,7 @@ const (
 // The cluster levels that a [Level] command can name. Shards below FirstLevel store no level.
 const (
 	FirstLevel = 2
-	LastLevel  = 3
+	LastLevel  = 4
 )
 
 // String returns the kind's name, for logs and metrics.

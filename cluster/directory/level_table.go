@@ -106,6 +106,9 @@ func levelOf(v reflect.Value) (level uint32) {
 	case reflect.Pointer:
 		return levelOf(v.Elem())
 	case reflect.Slice, reflect.Map:
+		if v.Type().Elem().Kind() == reflect.Uint64 {
+			break // a claim can list thousands of people
+		}
 		for _, item := range v.Seq2() {
 			level = max(level, levelOf(item))
 		}

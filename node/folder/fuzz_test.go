@@ -15,6 +15,7 @@ func TestGolden(t *testing.T) {
 	compareGolden(t, 2, "node-2.golden")
 	compareGolden(t, 3, "node-3.golden")
 	compareGolden(t, 4, "node-4.golden")
+	compareGolden(t, 5, "node-5.golden")
 }
 
 func compareGolden(t *testing.T, format int, name string) {

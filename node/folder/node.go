@@ -14,7 +14,7 @@ import (
 const (
 	Format        = 1 // format for cluster level 0, and before the node has joined
 	restoreFormat = 3 // the first that has [Node.Restoring]
-	lastFormat    = 4
+	lastFormat    = 5
 )
 
 // maxNodeBytes bounds node.json.

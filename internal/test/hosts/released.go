@@ -15,6 +15,7 @@ const (
 	firstRelease  = "ddb4a28"  // cluster level 0
 	secondRelease = "e43c20e"  // cluster level 1
 	thirdRelease  = "00dea4a8" // cluster level 2
+	fourthRelease = "891a5037" // cluster level 3
 )
 
 // Released builds the program of the first release and returns its path. Its source

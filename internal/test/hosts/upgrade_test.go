@@ -41,6 +41,12 @@ func TestIntegrationUpgradeFromTheThirdRelease(t *testing.T) {
 	upgrade(t, buildRelease(t, thirdRelease, "THIRD_RELEASE"), 2)
 }
 
+func TestIntegrationUpgradeFromTheFourthRelease(t *testing.T) {
+	integration(t)
+	t.Parallel()
+	upgrade(t, buildRelease(t, fourthRelease, "FOURTH_RELEASE"), 3)
+}
+
 // upgrade begins with the program old, whose highest level is from.
 func upgrade(t *testing.T, old string, from int) {
 	today, level := program(t, ""), fmt.Sprint(directory.Level)
