@@ -16,6 +16,7 @@ type Cluster struct {
 	List      []sysapi.Node `json:"-"` // nil if the node could not list the others
 	Refusal   string        `json:"-"` // the problem type of the node's /readyz answer, or ""
 	LeastRoom int64         `json:"-"` // free bytes below which a disk takes no deposits
+	MinNodes  uint          `json:"-"` // with fewer usable nodes, the cluster is not well
 }
 
 // Judge returns the cluster's problems and warnings.
@@ -30,6 +31,7 @@ func (c *Cluster) Judge() Report {
 	if !c.Ready && r.Well && !c.refusesForLoss(c.Refusal) {
 		r.addRefusal(c.Node, c.Refusal)
 	}
+	c.judgeSize(&r)
 	c.judgeLosses(&r)
 	c.judgeDuplicates(&r)
 	c.judgeGroups(&r)
@@ -76,6 +78,11 @@ func (c *Cluster) listed(name string) sysapi.Node {
 func (c *Cluster) draining(name string) bool {
 	d := c.listed(name).Drain
 	return d != nil && !d.LeadersOnly
+}
+
+// usable reports whether a node can take replicas: it is admitted, up and not draining.
+func (c *Cluster) usable(name string) bool {
+	return !c.Down(name) && !c.draining(name) && c.listed(name).State != "pending"
 }
 
 // members counts the nodes that were admitted.

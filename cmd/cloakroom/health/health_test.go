@@ -67,6 +67,9 @@ func TestFindingsOfACluster(t *testing.T) {
 	}{
 		{"three nodes", "/", func(*Cluster) {}},
 		{"five nodes", "/", func(c *Cluster) { *c = *healthyCluster(5, 3) }},
+		{"as many nodes as asked for", "/", func(c *Cluster) { c.MinNodes = 3 }},
+		{"a node that has not joined yet", "nodes-missing/", func(c *Cluster) { c.MinNodes = 4 }},
+		{"a draining node does not count", "nodes-missing/draining", func(c *Cluster) { c.MinNodes, c.List[0].Drain = 3, &sysapi.Drain{} }},
 		{"five voters", "/", func(c *Cluster) { fiveVoters(c, 5) }},
 		{"five voters, at the API port", "/", func(c *Cluster) { fiveVoters(c, 5); c.Checkup, c.Stage = nil, "" }},
 		{"four of five voters", "replicas-missing/", func(c *Cluster) { fiveVoters(c, 5); c.Directory.Members[4].State = "preparing" }},

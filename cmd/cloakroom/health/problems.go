@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -40,6 +41,19 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 		r.problem(failure.Kind, name, failure.Text, failure.Action)
 	case reported.Behind > c.stoppedShardsOn(name):
 		r.problem("catching-up", name, "replicas on "+name+" have not caught up", "wait; if this lasts, check its disk and its log")
+	}
+}
+
+// judgeSize reports a cluster with fewer usable nodes than MinNodes.
+func (c *Cluster) judgeSize(r *Report) {
+	var count uint
+	for _, n := range c.Nodes {
+		if c.usable(n.Name) {
+			count++
+		}
+	}
+	if count < c.MinNodes {
+		r.problem("nodes-missing", "", fmt.Sprintf("the cluster has %d of the %d nodes that --nodes asks for", count, c.MinNodes), "start the missing nodes, each with a join token")
 	}
 }
 

@@ -77,7 +77,7 @@ func (c *Cluster) RemovalObstacle(name string, dead bool) string {
 	}
 	others := 0
 	for _, n := range c.Nodes {
-		if n.Name != name && !c.Down(n.Name) && !c.draining(n.Name) && c.listed(n.Name).State != "pending" {
+		if n.Name != name && c.usable(n.Name) {
 			others++
 		}
 	}

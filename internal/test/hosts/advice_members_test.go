@@ -60,10 +60,18 @@ func TestAdviceForNodesThatLeave(t *testing.T) {
 	n1.Do("operator", "nodes", "drain", "n4")
 	n4.stop()
 	n1.follow("`, or start it", func(action string) { n1.runAdvice(action) })
+	n1.Do("operator", "nodes", "drain", "n4", "--if-not-removed")
+	n1.Do("operator", "nodes", "remove", "n4")
+	for _, args := range [][]string{{"nodes", "drain", "n4"}, {"nodes", "drain", "n44", "--if-not-removed"}} {
+		if out, _, code := n1.As("operator", args...); code == 0 {
+			t.Errorf("%v succeeds: %s", args, out)
+		}
+	}
 	var used string
-	n4.Start("")
-	n4.followExit("Make a token on a node of the cluster", func() { used = f.JoinToken(n1, "n4"); n4.Start(used) })
-	n1.awaitHealthy()
+	n1.followToSize("4", "start the missing nodes, each with a join token", func() {
+		n4.Start("")
+		n4.followExit("Make a token on a node of the cluster", func() { used = f.JoinToken(n1, "n4"); n4.Start(used) })
+	})
 
 	n4.stop()
 	must(t, os.Rename(n4.Data(), n4.Data()+".unmounted"))

@@ -83,6 +83,14 @@ func (n *Node) followToStop(name, advice string, remedy func()) {
 	n.awaitOutput("is safe to stop", "nodes", "safe-to-stop", name)
 }
 
+// followToSize does what `health --nodes` advises, after which the cluster must be well with that many nodes.
+func (n *Node) followToSize(nodes, advice string, remedy func()) {
+	n.fleet.t.Helper()
+	n.awaitOutput(advice, "health", "--nodes", nodes)
+	remedy()
+	n.Do("operator", "health", "--wait", "--nodes", nodes)
+}
+
 // followExit waits until the node's process has failed with that advice. After remedy, which
 // starts the node again, it must become ready.
 func (n *Node) followExit(advice string, remedy func()) {

@@ -32,18 +32,23 @@ each problem and each warning, with what to do about it. It exits with
   1  if it cannot ask, as with a wrong token or fingerprint
 
 With --wait it asks until the cluster is well, also while the node is down. Run
-that after each node of a rolling restart.
+that after each node of a rolling restart. After you start a new node, add --nodes,
+because a cluster is also well before that node has joined.
 
 With --node it only asks whether that one node serves requests. This needs no
 token and no fingerprint, so it suits the health check of a container.`,
 	}
 	alone := c.Flags().Bool("node", false, "ask only about the node at --addr, without a token")
+	nodes := c.Flags().Uint("nodes", 0, "the cluster is well only with at least `N` nodes that are admitted, up and not draining")
 	return env.JSONFlag(connect.UseOperatorOrDevPort(connect.AddWaitFlag(dialer, c, 0, "health takes no arguments: choose the node with --addr", func(ctx context.Context, w *connect.WaitFlag, _ []string) error {
-		return runHealth(ctx, env, dialer, w, *alone)
+		if *alone && *nodes > 0 {
+			return cli.Usagef("give --node or --nodes, not both")
+		}
+		return runHealth(ctx, env, dialer, w, *alone, *nodes)
 	})))
 }
 
-func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *connect.WaitFlag, alone bool) error {
+func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *connect.WaitFlag, alone bool, minNodes uint) error {
 	lacksToken := !alone && dialer.TokenFile == ""
 	if lacksToken && w.Limit > 0 {
 		return errHealthToken
@@ -53,6 +58,7 @@ func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *con
 		return err
 	}
 	defer p.Close()
+	p.MinNodes = minNodes
 	report := health.Unreachable(dialer.Addr, "timeout")
 	err = w.Repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
 		now, err := p.Check(ctx)

@@ -4,9 +4,7 @@ package clustercmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,8 +12,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/failure"
-	"cloakroom/internal/wait"
 )
 
 // Commands returns the commands that operate a cluster.
@@ -43,10 +39,6 @@ func nodesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		nodesCACommand(env, dialer),
 	))
 }
-
-// errNoDrainTarget means that a drain has moved the leaders, but no node can take the replicas.
-var errNoDrainTarget = cli.WithHint(cli.WithCode(cli.ExitNotNow, errors.New("there is no other node for the replicas: only its leaders were moved")),
-	"Add a node and drain again, or move only the leaders with --leaders-only; `nodes drain NAME --cancel` ends it.")
 
 func nodesListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	return env.JSONFlag(&cobra.Command{
@@ -170,120 +162,6 @@ command then means that node's earlier disk. Do not wipe the one that it uses no
 			return nil
 		}),
 	}
-}
-
-func nodesDrainCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	var leadersOnly, cancel, noWait bool
-	c := &cobra.Command{
-		Use:   "drain NAME",
-		Short: "Move all leaders and replicas off a node",
-		Long: `Drain moves the leaders and replicas of a node to others and waits until it can
-be stopped or removed. Reads and writes continue meanwhile.
-
-If no other node can take the replicas, it moves only the leaders and exits with 3.
-Before a restart, --leaders-only is enough. The drain continues if you interrupt
-this command; --cancel ends it.`,
-		Args: cli.WantArgs(1, cli.WantNodeName),
-	}
-	flags := c.Flags()
-	flags.BoolVar(&leadersOnly, "leaders-only", false, "move leaders only")
-	flags.BoolVar(&cancel, "cancel", false, "end a drain: the node may hold replicas again")
-	flags.BoolVar(&noWait, "no-wait", false, "do not wait until it is done")
-	c.RunE = func(c *cobra.Command, args []string) error {
-		if leadersOnly && cancel {
-			return cli.Usagef("give --leaders-only or --cancel, not both")
-		}
-		ctx, name := c.Context(), args[0]
-		if !cloakroom.ValidName(name) {
-			return cli.Usagef(cli.WantNodeName)
-		}
-		return dialer.WithOperator(ctx, func(server *client.Client) error {
-			if err := server.DrainNode(ctx, name, leadersOnly, cancel); err != nil {
-				return err
-			}
-			switch {
-			case cancel:
-				fmt.Fprintf(env.Out, "%s is a member like the others again\n", name)
-				return nil
-			case noWait:
-				fmt.Fprintf(env.Out, "%s is draining\n", name)
-				return nil
-			}
-			return waitForDrain(ctx, env, server, name, leadersOnly)
-		})
-	}
-	return c
-}
-
-// drainPoll is the pause between two checks of a drain. drainTimeout is how long temporary errors
-// are tolerated, and also how often the command checks whether the drain is stuck.
-const (
-	drainPoll    = 300 * time.Millisecond
-	drainTimeout = 30 * time.Second
-)
-
-// waitForDrain waits until a drain is done, and shows its progress.
-func waitForDrain(ctx context.Context, env *cli.Env, server *client.Client, name string, leadersOnly bool) error {
-	what := "replicas"
-	if leadersOnly {
-		what = "leaders"
-	}
-	show := cli.ProgressBar(env.Err, what+" moved")
-	defer show(0, 0)
-	most, answered, checked := 0, time.Now(), time.Now()
-	for {
-		n, err := server.Node(ctx, name)
-		switch {
-		case ctx.Err() != nil:
-			return fmt.Errorf("%w: the drain of %s goes on; `nodes drain %s --cancel` ends it", context.Canceled, name, name)
-		case err != nil && (failure.ExitCode(err) != cli.ExitNotNow || time.Since(answered) > drainTimeout):
-			return err
-		case err != nil: // temporary, perhaps an election
-		case n.Drain == nil:
-			return fmt.Errorf("%s is not draining any more: somebody ended it", name)
-		case n.Drain.Done:
-			show(0, 0)
-			return printDrained(env, n, leadersOnly)
-		default:
-			answered = time.Now()
-			most = max(most, n.Drain.Left)
-			show(most-n.Drain.Left, most)
-		}
-		if time.Since(checked) > drainTimeout {
-			if err := checkDrainStuck(ctx, server, name); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-			checked = time.Now()
-		}
-		if err := wait.For(ctx, drainPoll); err != nil {
-			return fmt.Errorf("%w: the drain of %s goes on; `nodes drain %s --cancel` ends it", err, name, name)
-		}
-	}
-}
-
-// errDrainStuck means that a drain cannot finish until an operator acts.
-var errDrainStuck = cli.WithHint(cli.WithCode(cli.ExitNotNow, errors.New("the drain cannot finish")),
-	"A shard without a majority cannot move: `cloakroom health` says what to do. The drain then continues by itself, unless you run `nodes drain NAME --cancel`.")
-
-// checkDrainStuck returns errDrainStuck if waiting for the drain cannot help.
-func checkDrainStuck(ctx context.Context, server *client.Client, name string) error {
-	if cluster, err := ReadCluster(ctx, server); err == nil && cluster.Stuck(name) {
-		return errDrainStuck
-	}
-	return nil
-}
-
-// printDrained prints the result of a finished drain, or returns errNoDrainTarget.
-func printDrained(env *cli.Env, n client.Node, leadersOnly bool) error {
-	switch {
-	case n.Drain.Nowhere && !leadersOnly:
-		return fmt.Errorf("%s: %w", n.Name, errNoDrainTarget)
-	case leadersOnly:
-		fmt.Fprintf(env.Out, "%s leads nothing any more, until `nodes drain %s --cancel`\n", n.Name, n.Name)
-	default:
-		fmt.Fprintf(env.Out, "%s is drained: it holds nothing and can be stopped, then removed\n", n.Name)
-	}
-	return nil
 }
 
 // levelOf returns the highest cluster level that a node supports, or "" if the node does not answer.

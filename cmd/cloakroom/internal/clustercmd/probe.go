@@ -21,6 +21,7 @@ type Probe struct {
 	Addr     string
 	Public   *client.Client // sends no token
 	Operator *client.Client // nil if only the node is checked, not the cluster
+	MinNodes uint           // see [health.Cluster]
 }
 
 // Close closes both clients.
@@ -97,7 +98,7 @@ func (p *Probe) fetch(ctx context.Context) (r ProbeResult, err error) {
 	if r.Cluster, err = ReadCluster(ctx, p.Operator); err != nil {
 		return r, err
 	}
-	r.Cluster.Refusal = refusal
+	r.Cluster.Refusal, r.Cluster.MinNodes = refusal, p.MinNodes
 	r.Report = r.Cluster.Judge()
 	return r, nil
 }
