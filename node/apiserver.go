@@ -13,9 +13,9 @@ import (
 )
 
 // Serve starts the API server on listener and returns immediately. The node takes ownership of the
-// listener. Close stops the server.
+// listener. Close stops the server. Serve fails if the server does not pass [api.SelfTest].
 func (n *Node) Serve(listener net.Listener) error {
-	server, err := api.New(api.Config{
+	cfg := api.Config{
 		Service:       n.service,
 		Grants:        &n.apiService,
 		Pool:          n.memory.Pool(),
@@ -28,7 +28,11 @@ func (n *Node) Serve(listener net.Listener) error {
 		Counts:        &n.counts,
 		PublicMetrics: n.publicMetrics,
 		ExchangeCode:  n.gate.Exchange,
-	})
+	}
+	if err := api.SelfTest(cfg); err != nil {
+		return err
+	}
+	server, err := api.New(cfg)
 	if err != nil {
 		return err
 	}

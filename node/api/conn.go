@@ -42,6 +42,7 @@ type conn struct {
 	hold    bool // hold back the next small write, which is a header
 	held    []byte
 	heldBuf [headroom]byte
+	payload []byte // what the next ReadFrom writes
 
 	closeAfter    atomic.Int64 // how long Close waits, in socket time: >0 for a request to start, <0 for its header; 0: serving
 	authenticated atomic.Bool  // the last bearer token was valid
@@ -69,13 +70,6 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	}
 	return c.Conn.SetReadDeadline(t)
 }
-
-// payload is a reply in guarded memory, with headroom in front. It implements io.Reader only so that net/http
-// passes it on to conn.ReadFrom.
-type payload struct{ buf []byte }
-
-// Read always fails, because the content must not be copied into another buffer.
-func (*payload) Read([]byte) (int, error) { return 0, errNotGuarded }
 
 // Read clears p before it waits, so that an idle connection does not retain the previous body. A failed Read
 // clears net/http's whole buffer, because net/http returns it to a pool before it closes the connection.
@@ -228,24 +222,31 @@ func (c *conn) write(p []byte) (int, error) {
 	return tlsrecord.Write(c.Conn, p)
 }
 
-// ReadFrom copies the held header into the headroom of a payload, and writes both with one write, straight from
-// guarded memory. It returns the length of the content.
-func (c *conn) ReadFrom(src io.Reader) (int64, error) {
-	body, ok := src.(*payload)
-	if !ok {
+// ReadFrom writes c.payload, so that net/http counts the content without seeing it. It ignores its source, which
+// net/http may wrap.
+func (c *conn) ReadFrom(io.Reader) (int64, error) {
+	payload := c.payload
+	if payload == nil {
 		return 0, errNotGuarded
 	}
+	c.payload = nil
+	return c.writePayload(payload)
+}
+
+// writePayload copies the held header into the headroom of a payload, and writes both with one write, straight from
+// guarded memory. It returns the length of the content.
+func (c *conn) writePayload(payload []byte) (int64, error) {
 	if c.records != nil && !c.tls12 && len(c.held) > 0 {
-		n := tlsrecord.More(len(c.held)+len(body.buf)-headroom, len(paddingHeader))
+		n := tlsrecord.More(len(c.held)+len(payload)-headroom, len(paddingHeader))
 		if n > 0 && len(c.held)+n <= headroom {
 			c.held = appendPadding(c.held, n)
 		}
 	}
 	start := headroom - len(c.held)
-	copy(body.buf[start:], c.held)
+	copy(payload[start:], c.held)
 	clear(c.held)
 	c.held = nil
-	n, err := c.write(body.buf[start:])
+	n, err := c.write(payload[start:])
 	return max(0, int64(n-headroom+start)), err
 }
 

@@ -269,7 +269,7 @@ func TestLongHeader(t *testing.T) {
 	if n, err := c.Write(make([]byte, headroom)); n != headroom || err != nil || len(c.held) != headroom {
 		t.Errorf("a header as long as the headroom: %d, %v, held %d", n, err, len(c.held))
 	}
-	if n, err := c.ReadFrom(&payload{make([]byte, headroom+10)}); n != 10 || err != nil {
+	if n, err := c.writePayload(make([]byte, headroom+10)); n != 10 || err != nil {
 		t.Errorf("the payload: %d, %v", n, err)
 	}
 	if _, err := c.ReadFrom(strings.NewReader(marker)); err == nil {

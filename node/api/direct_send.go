@@ -19,7 +19,7 @@ func (x *exchange) sendDirect(status int, contentType []string, now time.Time) e
 		h = appendField(h, "Connection", closeValue)
 	}
 	if contentType != nil {
-		h = appendInt(append(h, "\r\nContent-Length: "...), len(x.payload.buf)-headroom)
+		h = appendInt(append(h, "\r\nContent-Length: "...), len(x.payload)-headroom)
 		h = appendField(h, "Content-Type", contentType)
 	}
 	for name, values := range x.directHeader {
@@ -30,7 +30,7 @@ func (x *exchange) sendDirect(status int, contentType []string, now time.Time) e
 	if contentType == nil {
 		return c.flush()
 	}
-	_, err := c.ReadFrom(&x.payload)
+	_, err := c.writePayload(x.payload)
 	return err
 }
 

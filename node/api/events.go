@@ -129,9 +129,7 @@ func (x *exchange) sendEvent(reply *EventReply) error {
 	stop := context.AfterFunc(x.server.ending, func() { raw.Close() }) // the write fails
 	defer stop()
 	x.conn.SetWriteDeadline(time.Now().Add(x.server.limits.Write)) // a socket never fails here
-	x.payload.buf = buf
-	_, err = x.conn.ReadFrom(&x.payload)
-	x.payload.buf = nil
+	_, err = x.conn.writePayload(buf)
 	return err
 }
 

@@ -50,8 +50,8 @@ type exchange struct {
 	last      bool // the connection ends with this answer
 	shed      bool // refused because of the request limit
 	sent      bool
-	streaming bool // counts as a stream, not as a request in flight
-	payload   payload
+	streaming bool   // counts as a stream, not as a request in flight
+	payload   []byte // the reply, with headroom in front
 	length    [1]string
 	tag       [1]string
 	location  [1]string
@@ -304,7 +304,7 @@ func (x *exchange) reset() {
 	x.query, x.subject = Query{}, Deposit{}
 	x.body, x.spare, x.holder, x.reserved = nil, nil, Holder{}, 0
 	x.id, x.location[0] = "", ""
-	x.payload.buf, x.arrived = nil, false
+	x.payload, x.arrived = nil, false
 	x.bodyDone, x.last, x.shed, x.sent, x.streaming = false, false, false, false, false
 }
 

@@ -33,7 +33,7 @@ func (x *exchange) send(status int, contentType []string, buf []byte) error {
 	}
 	now := x.now()
 	x.conn.socket.SetWriteDeadline(now.Add(x.server.limits.Write)) // a socket never fails here
-	x.payload.buf = buf
+	x.payload = buf
 	var err error
 	if x.w == nil {
 		err = x.sendDirect(status, contentType, now)
@@ -58,7 +58,7 @@ func (x *exchange) header() http.Header {
 func (x *exchange) sendHTTP(status int, contentType []string) error {
 	c, h := x.conn, x.header()
 	if contentType != nil {
-		x.length[0] = strconv.Itoa(len(x.payload.buf) - headroom)
+		x.length[0] = strconv.Itoa(len(x.payload) - headroom)
 		h["Content-Type"] = contentType
 		h["Content-Length"] = x.length[:]
 	}
@@ -73,8 +73,14 @@ func (x *exchange) sendHTTP(status int, contentType []string) error {
 	x.w.WriteHeader(status)
 	x.w.(http.Flusher).Flush() // the header, to conn.Write, which holds it back
 	c.hold = false
-	if contentType != nil && x.r.Method != http.MethodHead { // net/http would read the payload in order to drop it
-		if _, err := x.w.(io.ReaderFrom).ReadFrom(&x.payload); err != nil {
+	if contentType != nil && x.r.Method != http.MethodHead {
+		c.payload = x.payload
+		_, err := x.w.(io.ReaderFrom).ReadFrom(http.NoBody)
+		if c.payload != nil {
+			c.payload, err = nil, errors.New("net/http has not passed the reply on to the connection")
+			x.server.log.Error("request failed", slog.String("request", x.req.ID.String()), slog.Any("error", err))
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -79,8 +79,10 @@ func handleProblemPage(x *exchange) error {
 	return x.sendPlain(http.StatusOK, typeText, append(x.begin(), page...))
 }
 
+const liveReply = `{"live":true}`
+
 // handleLivez serves GET /livez: the process answers.
-func handleLivez(x *exchange) error { return x.sendJSON([]byte(`{"live":true}`)) }
+func handleLivez(x *exchange) error { return x.sendJSON([]byte(liveReply)) }
 
 // handleReadyz serves GET /readyz and /readyz?verbose.
 func handleReadyz(x *exchange) error {

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -26,6 +27,7 @@ type conn struct {
 	token    bearer.Guard
 	framing  httpspec.Framing
 	reader   []byte // net/http's read buffer, learnt at the first Read
+	secret   []byte // what the next ReadFrom writes
 	dead     bool   // nothing more is read
 }
 
@@ -61,8 +63,16 @@ func (c *conn) Write(p []byte) (int, error) {
 	return tlsrecord.Write(c.Conn, p)
 }
 
-// ReadFrom lets a handler write without going through the buffers of net/http.
-func (c *conn) ReadFrom(src io.Reader) (int64, error) { return io.Copy(struct{ io.Writer }{c}, src) }
+// ReadFrom writes c.secret, which so bypasses the buffers of net/http. It ignores its source, because net/http may
+// wrap that, and reading it would then leave a copy on the heap.
+func (c *conn) ReadFrom(io.Reader) (int64, error) {
+	if c.secret == nil {
+		return 0, errors.New("only an answer with a token is written this way")
+	}
+	n, err := c.Write(c.secret)
+	c.secret = nil
+	return int64(n), err
+}
 
 // stopReading wipes the read buffers, and makes further reads return io.EOF.
 func (c *conn) stopReading() {

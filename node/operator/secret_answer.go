@@ -28,6 +28,7 @@ func (x *exchange) sendToken(asked sysapi.Asked) error {
 	securemem.Do(func() { copy(body[at:], token) }) // base64url needs no escapes
 	x.sendHeader(http.StatusOK, "application/json", len(body))
 	x.w.(http.Flusher).Flush()
-	x.w.(io.ReaderFrom).ReadFrom(bytes.NewReader(body)) // the caller went away
+	x.conn.secret = body
+	x.w.(io.ReaderFrom).ReadFrom(http.NoBody) // the caller went away
 	return nil
 }
