@@ -12,6 +12,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/nyaruka/phonenumbers"
+
+	"cloakroom/internal/unicode15"
 )
 
 const (
@@ -85,7 +87,7 @@ func appendGroups(dst, text []byte) []byte {
 	for size, digits := 0, false; len(text) > 0; text = text[size:] {
 		var r rune
 		switch r, size = utf8.DecodeRune(text); {
-		case len(dst) == maxText:
+		case len(dst) == maxText, !unicode15.Has(r):
 			return nil
 		case unicode.IsDigit(r):
 			zero := r

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"unicode"
 	"unicode/utf8"
+
+	"cloakroom/internal/unicode15"
 )
 
 // Limits in bytes, from RFC 5321, section 4.5.3.1: the path (256) without its angle brackets, and the
@@ -59,7 +61,7 @@ func isDotString(b []byte) bool {
 func isAtomRune(r rune) bool {
 	switch {
 	case r >= utf8.RuneSelf:
-		return unicode.IsGraphic(r) && !unicode.IsSpace(r)
+		return unicode15.Has(r) && unicode.IsGraphic(r) && !unicode.IsSpace(r)
 	case isAlphanumeric(byte(r)):
 		return true
 	}
@@ -100,7 +102,7 @@ func isLabel(b []byte) bool {
 		i += n
 		switch {
 		case r >= utf8.RuneSelf:
-			if !unicode.IsLetter(r) && !unicode.IsMark(r) && !unicode.IsDigit(r) {
+			if !unicode15.Has(r) || !unicode.IsLetter(r) && !unicode.IsMark(r) && !unicode.IsDigit(r) {
 				return false
 			}
 		case r != '-' && !isAlphanumeric(byte(r)):

@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"cloakroom"
+	"cloakroom/internal/unicode15"
 )
 
 // A mask shows enough to recognise a known value and too little to learn an unknown one. It has
@@ -72,7 +73,7 @@ func firstShown(value []byte) int {
 	count, first := 0, 0
 	for i := 0; i < len(value); {
 		r, n := utf8.DecodeRune(value[i:])
-		if !unicode.In(r, unicode.M, unicode.Cf) {
+		if !unicode.In(r, unicode.M, unicode.Cf) || !unicode15.Has(r) {
 			count++
 			if count == 2 {
 				first = i

@@ -9,6 +9,8 @@ import (
 
 	"github.com/nyaruka/phonenumbers"
 	"golang.org/x/text/width"
+
+	"cloakroom/internal/unicode15"
 )
 
 const (
@@ -65,7 +67,7 @@ func Phone(region string) Converter {
 // characters that word processors and address books add.
 func normalizeRune(r rune) rune {
 	switch {
-	case r <= unicode.MaxASCII:
+	case r <= unicode.MaxASCII, !unicode15.Has(r):
 		return r
 	case unicode.Is(unicode.Cf, r):
 		return -1

@@ -131,6 +131,7 @@ var allowed = map[string][]string{
 	"internal/bearer":         {"", "securemem"},
 	"internal/dates":          {},
 	"internal/test/described": {},
+	"internal/unicode15":      {},
 	"internal/phone":          {},
 	"internal/elements":       {},
 	"internal/test/history":   {},
@@ -163,7 +164,7 @@ func command(more ...string) []string {
 }
 
 // forAll are the packages that every other package may import.
-var forAll = []string{"internal/actions", "internal/dates", "internal/osfile", "internal/phone", "internal/wait"}
+var forAll = []string{"internal/actions", "internal/dates", "internal/osfile", "internal/phone", "internal/unicode15", "internal/wait"}
 
 func checkImports(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {
@@ -258,7 +259,7 @@ var owners = map[string][]string{
 	"github.com/spf13/cobra":                   {"cmd/cloakroom", "cmd/cloakroom/internal/*"},
 	"github.com/spf13/pflag":                   {"cmd/cloakroom/internal/auditcmd", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/console"},
 	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/cli", "bench"},
-	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/internal/mailtemplate", "cmd/cloakroom/rows", "cmd/cloakroom/values", "node/internal/fold", "node/internal/search", "bench"},
+	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/internal/mailtemplate", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/unicode15", "node/internal/fold", "node/internal/search", "bench"},
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "internal/kdf", "securemem/keyring", "test"},
 	"golang.org/x/mod":                         {"deploy/pack", "internal/tools/lint", "test"},

@@ -92,7 +92,7 @@ func TestTheCanonicalFormsAreFrozen(t *testing.T) {
 func FuzzCanonical(f *testing.F) {
 	f.Add("Zoë@xn--bcher-kva.xn--qlgaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa")
 	f.Fuzz(func(t *testing.T, text string) {
-		if !utf8.ValidString(text) || text == "" {
+		if !utf8.ValidString(text) || hasNewCharacters(text) || text == "" {
 			return
 		}
 		dst := make([]byte, 0, Growth*len(text))

@@ -2,7 +2,7 @@
 //
 // The functions with a parameter dst append a form to it. It must have spare capacity for [Growth] times the length
 // of the text. They do not allocate, so text in guarded memory stays there. All functions are safe for
-// concurrent use.
+// concurrent use. They follow Unicode 15.0, whichever Go compiles them.
 package fold
 
 import (
@@ -12,6 +12,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
+
+	"cloakroom/internal/unicode15"
 )
 
 // Growth is the largest factor by which a form can be longer than its text.
@@ -27,7 +29,7 @@ func ASCII(dst, text []byte) []byte {
 }
 
 // Exact ignores case and keeps accents, however they are composed. Unique fields depend on
-// it, so it never changes for a character that Unicode has assigned.
+// it, so it never changes.
 func Exact(dst, text []byte) []byte { return appendForm(dst, text, false) }
 
 // Loose ignores case, accents, widths and the kinds of spaces, quotes and dashes.
@@ -94,7 +96,7 @@ func appendCharacter(form, character []byte, loose bool) []byte {
 func appendParts(form, character []byte, decomposition norm.Form, appendPart func([]byte, rune) []byte) []byte {
 	// Properties returns a piece of a static table, where Form.Append would allocate.
 	parts := decomposition.Properties(character).Decomposition()
-	if len(parts) == 0 || len(parts) > Growth*len(character) {
+	if len(parts) == 0 || len(parts) > Growth*len(character) || !isAssigned(character) {
 		parts = character
 	}
 	for len(parts) > 0 {
@@ -119,7 +121,19 @@ func appendExact(form []byte, r rune) []byte {
 	case 'ı', '\u0345': // their capitals are those of other letters, i and ι
 		return appendComposed(form, r)
 	}
-	return appendComposed(form, unicode.ToLower(unicode.ToUpper(r)))
+	return appendComposed(form, foldCase(r))
+}
+
+func foldCase(r rune) rune {
+	if folded := unicode.ToLower(unicode.ToUpper(r)); folded != r && unicode15.Has(r) {
+		return folded
+	}
+	return r
+}
+
+func isAssigned(character []byte) bool {
+	r, _ := utf8.DecodeRune(character)
+	return unicode15.Has(r)
 }
 
 // appendComposed appends a character so that equivalent spellings get the same bytes: it joins
@@ -134,8 +148,8 @@ func appendComposed(form []byte, r rune) []byte {
 	class, width := norm.NFD.Properties(form[at:]).CCC(), len(form)-at
 	const maxMarks = 30 // as in UAX #15, so that a run of marks costs linear time
 	for moves := 0; class != 0 && at > 0 && moves < maxMarks; moves++ {
-		_, size := utf8.DecodeLastRune(form[:at])
-		if norm.NFD.Properties(form[at-size:at]).CCC() <= class {
+		before, size := utf8.DecodeLastRune(form[:at])
+		if norm.NFD.Properties(form[at-size:at]).CCC() <= class || !unicode15.Has(before) || !unicode15.Has(r) {
 			break
 		}
 		copy(form[at-size+width:], form[at-size:at])

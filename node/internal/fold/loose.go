@@ -12,7 +12,7 @@ func appendLoose(form []byte, r rune) []byte {
 	case 'ァ' <= r && r <= 'ヶ': // katakana counts as hiragana
 		r += 'ぁ' - 'ァ'
 	}
-	r = unicode.ToLower(unicode.ToUpper(r))
+	r = foldCase(r)
 	if plain := spelledPlainly(r); plain != "" {
 		return append(form, plain...)
 	}

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"cloakroom/internal/unicode15"
 )
 
 // A joined form is a [Loose] form in which each run of separators is one of these bytes.
@@ -51,12 +53,12 @@ func isSeparator(r rune) bool {
 	case '@', '_', '%', '*', '?', '#', '&', '\\':
 		return false
 	}
-	return (r < 0x4E00 || r > 0xD7A3) && unicode.IsPunct(r) // the range has the ideographs and Hangul
+	return (r < 0x4E00 || r > 0xD7A3) && unicode.IsPunct(r) && unicode15.Has(r) // the range has the ideographs and Hangul
 }
 
 // IsSyllable reports whether one character can be a name. Such scripts need no spaces between words.
 func IsSyllable(r rune) bool {
-	return r >= 0x3005 && (0x4E00 <= r && r <= 0x9FFF || 0xAC00 <= r && r <= 0xD7A3 || unicode.In(r, unicode.Hiragana, unicode.Han, unicode.Yi))
+	return r >= 0x3005 && (0x4E00 <= r && r <= 0x9FFF || 0xAC00 <= r && r <= 0xD7A3 || unicode.In(r, unicode.Hiragana, unicode.Han, unicode.Yi) && unicode15.Has(r))
 }
 
 func startsWithSyllable(form []byte) bool {
@@ -148,7 +150,7 @@ func Term(words []byte) (term, rest []byte) {
 // long enough for a search: two characters, or one that can be a name.
 func Measure(form []byte) (meaningful, long bool) {
 	meaningful = bytes.ContainsFunc(form, func(r rune) bool {
-		return !isSeparator(r) && !unicode.IsPunct(r) && (r >= utf8.RuneSelf || !unicode.IsSymbol(r))
+		return !unicode15.Has(r) || !isSeparator(r) && !unicode.IsPunct(r) && (r >= utf8.RuneSelf || !unicode.IsSymbol(r))
 	})
 	return meaningful, utf8.RuneCount(form)-bytes.Count(form, []byte(" ")) >= 2 || bytes.ContainsFunc(form, IsSyllable)
 }

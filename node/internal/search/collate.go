@@ -11,8 +11,10 @@ import (
 
 	"golang.org/x/text/collate"
 	"golang.org/x/text/language"
+	"golang.org/x/text/unicode/rangetable"
 
 	"cloakroom"
+	"cloakroom/internal/unicode15"
 	"cloakroom/securemem"
 )
 
@@ -74,9 +76,9 @@ func ParseLocale(tag string) (Locale, error) {
 //
 // It holds weights of the latest values. The library's types have pointers, so they cannot be in guarded memory.
 type Collator struct {
-	library *collate.Collator
-	keys    collate.Buffer
-	jamo    [2][]byte // guarded
+	library  *collate.Collator
+	keys     collate.Buffer
+	prepared [2][]byte // guarded
 
 	// The library allocates for each letter that may begin a contraction, such as L and most of Cyrillic. That takes
 	// 0.5 µs inside Do, so the first weights of the latest pairs of letters are kept.
@@ -88,7 +90,7 @@ type Collator struct {
 func NewCollator(locale Locale, guarded []byte) (c *Collator) {
 	base, _ := locale.Base()
 	securemem.Do(func() { c = &Collator{library: collate.New(locale), longLetters: base.String() == "hu"} })
-	c.jamo = [2][]byte{guarded[:0], guarded[CollatorBytes/2:][:0]}
+	c.prepared = [2][]byte{guarded[:0], guarded[CollatorBytes/2:][:0]}
 	return c
 }
 
@@ -111,7 +113,7 @@ func (c *Collator) Compare(a, b []byte, direction int) int {
 	if x, y := c.firstWeight(a), c.firstWeight(b); x != y && x != 0 && y != 0 {
 		return direction * cmp.Compare(x, y)
 	}
-	return direction * c.library.Compare(splitHangul(c.jamo[0], a), splitHangul(c.jamo[1], b))
+	return direction * c.library.Compare(prepare(c.prepared[0], a), prepare(c.prepared[1], b))
 }
 
 // firstWeight returns the first primary weight of a Latin or Cyrillic value, or 0 if two letters do not tell it.
@@ -133,14 +135,14 @@ func (c *Collator) firstWeight(value []byte) uint16 {
 // key returns bytes that are ordered as their values are. They are valid until the next call.
 func (c *Collator) key(value []byte) []byte {
 	c.keys.Reset()
-	return c.library.Key(&c.keys, splitHangul(c.jamo[0], value))
+	return c.library.Key(&c.keys, prepare(c.prepared[0], value))
 }
 
-// splitHangul returns a value with its Korean syllables decomposed, in dst if it has any. The library would allocate
-// for each syllable, which takes 3 µs.
-func splitHangul(dst, value []byte) []byte {
+// prepare returns a value as the library must see it, in dst if that may differ. It decomposes Korean syllables,
+// because the library would allocate for each, which takes 3 µs.
+func prepare(dst, value []byte) []byte {
 	const first, last = 0xAC00, 0xD7A3
-	if !slices.ContainsFunc(value, func(b byte) bool { return 0xEA <= b && b <= 0xED }) {
+	if !slices.ContainsFunc(value, func(b byte) bool { return b >= 0xE0 && (b < 0xE3 || b > 0xE9) }) { // E3 to E9 begin kana and ideographs
 		return value
 	}
 	for len(value) > 0 {
@@ -151,11 +153,26 @@ func splitHangul(dst, value []byte) []byte {
 				dst = utf8.AppendRune(dst, 0x11A7+s%28)
 			}
 		} else {
-			dst = append(dst, value[:n]...)
+			dst = appendStable(dst, r)
 		}
 		value = value[n:]
 	}
 	return dst
+}
+
+// appendStable appends r so that it sorts as with Go 1.26. The library's weights are those of Unicode 6.2, but it asks
+// the compiler's tables which of the newer characters are combining marks or ideographs.
+func appendStable(dst []byte, r rune) []byte {
+	const firstNewIdeograph, emptyPlanes = 0x16FF2, 0x40000
+	known := unicode15.Has(r)
+	if !known {
+		dst = append(dst, 0) // it has no weight, and keeps r from combining with the letter before it
+	}
+	// The other characters without weights sort by their code points, so they move together with the new ideographs.
+	if firstNewIdeograph <= r && r < emptyPlanes && (!known || !unicode.In(r, unicode.Ideographic, rangetable.Assigned("6.2.0"))) {
+		r += emptyPlanes
+	}
+	return utf8.AppendRune(dst, r)
 }
 
 // Sortable returns the part of a value that counts for its order.

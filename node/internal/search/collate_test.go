@@ -9,6 +9,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/collate"
+
+	"cloakroom/internal/unicode15"
 )
 
 func newTestCollator(t testing.TB, tag string) *Collator {
@@ -98,6 +100,9 @@ func FuzzCollator(f *testing.F) {
 	f.Fuzz(func(t *testing.T, n uint8, x, y string) {
 		a, b, tag := Sortable([]byte(x)), Sortable([]byte(y)), tags[int(n)%len(tags)]
 		if !utf8.ValidString(x) || !utf8.ValidString(y) || len(a) == 0 || len(b) == 0 {
+			return
+		}
+		if strings.ContainsFunc(x+y, func(r rune) bool { return !unicode15.Has(r) }) { // the library's order depends on the compiler
 			return
 		}
 		c := newTestCollator(t, tag)

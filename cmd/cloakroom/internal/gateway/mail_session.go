@@ -251,7 +251,7 @@ func asciiDomain(address string) (string, error) {
 	if isASCII(address[at:]) {
 		return address, nil
 	}
-	domain, err := idna.Lookup.ToASCII(address[at:])
+	domain, err := idna.Lookup.ToASCII(strings.ReplaceAll(address[at:], "ẞ", "ss")) // as in Go 1.26; later tables give another domain
 	return address[:at] + domain, err
 }
 
