@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -114,6 +115,41 @@ func TestATakenValueCostsForEachPersonAndIsInItsOwnersHistory(t *testing.T) {
 		if len(checks) != 6 || checks[5].Action != "unique-check" || checks[5].Outcome != "value-taken" || !slices.Equal(checks[5].Fields, []string{"email"}) {
 			t.Errorf("the owner's history has %+v, want six checks of the address", checks)
 		}
+	})
+}
+
+func TestABatchOfTakenValuesCostsWhatSingleWritesCost(t *testing.T) {
+	t.Run("principal", func(t *testing.T) { testBatchOfTakenValues(t, false) })
+	t.Run("actor", func(t *testing.T) { testBatchOfTakenValues(t, true) })
+}
+
+func testBatchOfTakenValues(t *testing.T, ofActor bool) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, func(cfg *node.Config) {
+			withSearchingReception(10)(cfg)
+			grant := &cfg.Principals[len(cfg.Principals)-1].Grant
+			grant.Actions = []directory.Action{directory.Deposit, directory.Resolve}
+			if ofActor {
+				grant.RequireActor, grant.ActorBudgets, grant.Budgets = true, grant.Budgets, nil
+			}
+		})
+		var people []string
+		for i := range 30 {
+			people = append(people, withEmail(fmt.Sprintf("p%d@example.org", i)))
+		}
+		ids, as := h.depositAll(people), append([]string{"Cloakroom-Actor", "staff-7"}, asReception...)
+		h.callWithRetry("POST", "/v1/subjects", people[29], as...).want(t, 409, "value-taken")
+		// A repeated value counts once, and the last one counts already.
+		items := strings.Join(append([]string{people[0], people[0]}, people...), ",")
+		want := strings.Repeat("/problems/value-taken", 2+9) + strings.Repeat("/problems/budget", 20) + "/problems/value-taken"
+		for range 2 {
+			a := h.call("POST", "/v1/subjects/batch", `{"subjects":[`+items+`]}`, as...)
+			if got := regexp.MustCompile(`/problems/[a-z-]+`).FindAllString(a.body, -1); strings.Join(got, "") != want {
+				t.Errorf("got %d %v", a.status, got)
+			}
+		}
+		h.call("POST", "/v1/subjects", people[9], as...).want(t, 429, "budget")
+		h.call("POST", "/v1/resolve", `{"ids":["`+ids[0]+`"],"fields":["email"]}`, as...).want(t, 429, "budget")
 	})
 }
 

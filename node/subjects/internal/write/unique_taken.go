@@ -48,11 +48,43 @@ func (x *reserver) reportTaken(ctx context.Context) {
 		err = w.Gate.Write(context.Background(), &entry, problem.Outcome(cloakroom.ErrValueTaken))
 	}
 	if err == nil {
-		err = w.Gate.Charge(ctx, &w.entry, counted...)
+		err = w.chargeTaken(ctx, items, counted)
 	}
 	for i := 0; i < len(items) && err != nil; i++ {
 		w.results[items[i]].Err = err
 	}
+}
+
+// chargeTaken charges one id for each of the items, in their order, as single writes would. The items that do not fit
+// get the budget's refusal.
+func (w *write) chargeTaken(ctx context.Context, items []int, ids []cloakroom.Pseudonym) error {
+	if !w.Batch {
+		return w.Gate.Charge(ctx, &w.entry, ids...)
+	}
+	var distinct []cloakroom.Pseudonym
+	unpaid := map[cloakroom.Pseudonym]bool{}
+	for _, id := range ids {
+		if !unpaid[id] {
+			distinct, unpaid[id] = append(distinct, id), true
+		}
+	}
+	paid, over, err := w.Gate.ChargeSome(ctx, &w.entry, distinct)
+	if err != nil || over == nil {
+		return err
+	}
+	for _, id := range distinct[:paid] {
+		delete(unpaid, id)
+	}
+	refusal, entry := *over, w.entry
+	refusal.Oversized = false // a smaller batch would not fit either
+	entry.Asked, entry.Subjects, entry.Cleared = 0, nil, nil
+	for i, item := range items {
+		if unpaid[ids[i]] {
+			w.results[item].Err = &refusal
+			entry.Asked++
+		}
+	}
+	return w.Gate.Write(context.Background(), &entry, problem.Outcome(&refusal))
 }
 
 // takenError refuses a value of a unique field. It names the field, so a form can mark its input.
