@@ -30,7 +30,21 @@ func (c *Client) Backup(ctx context.Context, order BackupOrder) (io.ReadCloser, 
 	if err != nil {
 		return nil, err
 	}
-	s := &backupStream{client: c, to: c.current.Load()}
+	var failure error
+	nodes, to := c.route(ctx, time.Now())
+	for range nodes {
+		stream, err := c.openBackup(ctx, to, call)
+		if err == nil || isFinal(err) {
+			return stream, err
+		}
+		c.moveOn(to)
+		failure, to = moreTelling(failure, err), nodes.after(to)
+	}
+	return nil, failure
+}
+
+func (c *Client) openBackup(ctx context.Context, to *endpoint, call *call) (_ io.ReadCloser, err error) {
+	s := &backupStream{client: c, to: to}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.silence = time.AfterFunc(backupSilence, func() { s.cancel(errSilent) })
 	defer s.silence.Stop()

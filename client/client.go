@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	mathrand "math/rand/v2"
 	"net"
 	"net/http"
 	"net/url"
@@ -28,13 +29,18 @@ const maxReply = 80 << 20
 // Client calls a cluster. It is safe for concurrent use.
 type Client struct {
 	cfg        Config
-	ownTimeout bool // the caller has set cfg.Timeout
-	nodes      []endpoint
+	ownTimeout bool                     // the caller has set cfg.Timeout
+	transport  *http.Transport          // nil if the caller has set cfg.Transport
+	nodes      []endpoint               // as configured
+	known      atomic.Pointer[ring]     // nodes, with each name replaced by its addresses
 	current    atomic.Pointer[endpoint] // the node that new calls try first
 	pageTime   atomic.Int64             // moving average of the time to answer a page, in ns
 	cache      *cache                   // nil: none
 	token      *tokenSource
 	writes     ownWrites
+
+	refreshed              atomic.Pointer[time.Time] // nil before the first call
+	lookingUp, rebalancing task
 }
 
 // New checks the configuration and returns a client. It connects only if the client has a
@@ -44,13 +50,22 @@ type Client struct {
 // warns through [Config.Logger] and asks the cluster every time. With
 // [CacheConfig.Required], New returns an error instead.
 func New(cfg Config) (*Client, error) {
-	ownTimeout := cfg.Timeout != 0
+	ownTimeout, ownTransport := cfg.Timeout != 0, cfg.Transport != nil
 	cfg, bases, err := cfg.withDefaults()
 	token, tokenErr := newTokenSource(&cfg)
 	if err := errors.Join(err, tokenErr); err != nil {
 		return nil, fmt.Errorf("configure client: %w", err)
 	}
-	c := &Client{cfg: cfg, ownTimeout: ownTimeout, nodes: newRing(bases), token: token}
+	c := &Client{cfg: cfg, ownTimeout: ownTimeout, nodes: make([]endpoint, len(bases)), token: token}
+	if !ownTransport {
+		c.transport, _ = cfg.Transport.(*http.Transport)
+	}
+	known := make(ring, len(bases))
+	for i, base := range bases {
+		c.nodes[i] = endpoint{base: base, transport: cfg.Transport, rank: mathrand.Float64()}
+		known[i] = &c.nodes[i]
+	}
+	c.known.Store(&known)
 	c.current.Store(&c.nodes[0])
 	if cfg.Cache != nil {
 		c.cache = c.startCache(*cfg.Cache)
@@ -69,12 +84,10 @@ func (c *Client) Close() {
 	if c.cache != nil {
 		c.cache.close()
 	}
-	c.closeIdle()
-}
-
-func (c *Client) closeIdle() {
-	if t, ok := c.cfg.Transport.(interface{ CloseIdleConnections() }); ok {
-		t.CloseIdleConnections()
+	c.rebalancing.stop()
+	c.lookingUp.stop()
+	for _, e := range *c.known.Load() {
+		e.closeIdle()
 	}
 }
 
@@ -156,7 +169,7 @@ func (c *Client) open(ctx context.Context, to *endpoint, call *call, inUse *sync
 		if err != nil {
 			return nil, err
 		}
-		return c.roundTrip(req)
+		return to.roundTrip(req)
 	}
 	token, err := c.token.get(ctx, false)
 	if err != nil {
@@ -175,19 +188,19 @@ func (c *Client) open(ctx context.Context, to *endpoint, call *call, inUse *sync
 
 // roundTrip sends req with a new request id, and refuses an answer that echoes a different id.
 // It accepts an answer without an id, as older nodes and the error pages of proxies send.
-func (c *Client) roundTrip(req *http.Request) (*http.Response, error) {
+func (e *endpoint) roundTrip(req *http.Request) (*http.Response, error) {
 	id := rand.Text() // not Config.Rand, which two clients may have seeded alike
 	req.Header.Set(httpspec.RequestIDHeader, id)
-	resp, err := c.cfg.Transport.RoundTrip(req)
+	resp, err := e.transport.RoundTrip(req)
 	if err != nil {
 		if errors.Is(req.Context().Err(), context.DeadlineExceeded) {
-			c.closeIdle() // if the machine has vanished, each idle connection would time out another call
+			e.closeIdle() // if the machine has vanished, each idle connection would time out another call
 		}
 		return nil, err
 	}
 	if echo := resp.Header.Get(httpspec.RequestIDHeader); echo != "" && echo != id {
 		resp.Body.Close()
-		c.closeIdle() // after an answer without a body, this connection is idle already
+		e.closeIdle() // after an answer without a body, this connection is idle already
 		return nil, errWrongAnswer
 	}
 	return resp, nil

@@ -27,10 +27,16 @@ type Config struct {
 	// if CACert or Peer is set or the host is not a loopback address. Plain
 	// http is refused beyond the loopback interface.
 	//
-	// Addr may list several nodes of one cluster, separated by commas. A call that cannot
-	// connect to one node tries the next. So does a call that loses its answer, if it is safe
-	// to repeat. With Peer, Addr must be a single address.
+	// The host may be a DNS name with an address for each node, and Addr may list several nodes of
+	// one cluster, separated by commas. A call that cannot connect to one node tries the next. So does
+	// a call that loses its answer, if it is safe to repeat. With Peer, Addr must not be a list.
 	Addr string
+	// KeepOrder makes the client ask the nodes in the order of Addr and LookupHost, and leave one
+	// only when it fails. Otherwise each client prefers a random node, so that clients spread.
+	KeepOrder bool
+	// LookupHost returns the IP addresses of a name in Addr, and must return when ctx ends. It runs every
+	// 10 s while the client is in use, and when a node fails. The default is that of [net.DefaultResolver].
+	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Token authenticates every call; the zero Token sends none.
 	Token Token
 	// TokenFile names a file that holds the token, instead of Token. The client reads it
@@ -69,7 +75,8 @@ type Config struct {
 	// Slow, if not nil, is called once when a call has lasted a second, on its own goroutine.
 	Slow func()
 	// Retries bounds how often one call is retried. The default is 4, plus one for each
-	// address after the first. A negative number disables retries.
+	// address after the first. A negative number disables retries, but a call still tries the
+	// addresses of a name until it gets a connection.
 	Retries int
 	// Cache, if not nil, makes Resolve cache its answers. The token's grant then needs the
 	// action "events" besides "resolve".
@@ -79,7 +86,8 @@ type Config struct {
 	Sealed map[string]SealedField
 	// PrivateKeys open sealed values. A value that none of them opens has a [Value.Err].
 	PrivateKeys []*sealed.PrivateKey
-	// Transport replaces the transport; CACert is ignored then.
+	// Transport replaces the transport; CACert is ignored then. The client leaves names to that
+	// transport, and keeps the order of Addr.
 	Transport http.RoundTripper
 	// Rand is the source of idempotency keys and jitter. The default is crypto/rand.
 	Rand io.Reader
@@ -101,6 +109,9 @@ func (cfg Config) withDefaults() (Config, []*url.URL, error) {
 	}
 	if cfg.Retries == 0 {
 		cfg.Retries = 4 + strings.Count(cfg.Addr, ",")
+	}
+	if cfg.LookupHost == nil {
+		cfg.LookupHost = net.DefaultResolver.LookupHost
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()

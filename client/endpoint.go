@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -17,24 +18,30 @@ const (
 	pageShare = 300 * time.Millisecond
 )
 
-// endpoint is one address of the cluster. The endpoints of a client form a ring.
+// endpoint is one address of the cluster.
 type endpoint struct {
 	base           *url.URL
-	next           *endpoint
+	ip             string // one address of the name in base; "" leaves the choice to the transport
+	transport      http.RoundTripper
+	rank           float64                   // random, so that each client prefers another node
 	noPartialSince atomic.Pointer[time.Time] // when the node last refused "partial", or nil
 	noBudgetSince  atomic.Pointer[time.Time] // when the node last refused "partial_budget", or nil
 }
 
-func newRing(bases []*url.URL) []endpoint {
-	ring := make([]endpoint, len(bases))
-	for i, base := range bases {
-		ring[i].base, ring[i].next = base, &ring[(i+1)%len(ring)]
+func (e *endpoint) closeIdle() {
+	if t, ok := e.transport.(interface{ CloseIdleConnections() }); ok {
+		t.CloseIdleConnections()
 	}
-	return ring
 }
 
+// ring holds endpoints in the order in which a call asks them. It is never empty, and never modified.
+type ring []*endpoint
+
+// after returns the endpoint that follows e, or the first if e is not in the ring.
+func (r ring) after(e *endpoint) *endpoint { return r[(slices.Index(r, e)+1)%len(r)] }
+
 // moveOn makes new calls start at the node after e, unless another call has moved on already.
-func (c *Client) moveOn(e *endpoint) { c.current.CompareAndSwap(e, e.next) }
+func (c *Client) moveOn(e *endpoint) { c.current.CompareAndSwap(e, c.known.Load().after(e)) }
 
 // nodeFailed reports whether an attempt's error is a reason to move on to the next node.
 // A caller that cancels early says nothing about the node.
@@ -55,10 +62,10 @@ func isSlowQueueFull(err error) bool {
 // share returns how long the call waits for one node before it also asks the next. It divides
 // the remaining time among the nodes that are not yet working on the call. busy is the number of
 // nodes that are.
-func (c *Client) share(ctx context.Context, call *call, busy int) time.Duration {
-	share, nodes := c.cfg.Timeout, time.Duration(len(c.nodes)-busy)
+func (c *Client) share(ctx context.Context, call *call, all, busy int) time.Duration {
+	share, nodes := c.cfg.Timeout, time.Duration(all-busy)
 	if !c.ownTimeout {
-		share /= time.Duration(len(c.nodes))
+		share /= time.Duration(all)
 		if call.page {
 			// If every page is slow, asking more nodes only adds to their load.
 			share = min(share, max(pageShare, 2*time.Duration(c.pageTime.Load())))

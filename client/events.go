@@ -79,7 +79,8 @@ func (h handlerError) Unwrap() error { return h.error }
 func (c *Client) watch(ctx context.Context, w Watch, handle func(*Event) error) error {
 	pause, own := firstPause, false // own: this call received the cursor from a server
 	for {
-		heard, to := false, c.current.Load()
+		heard := false
+		_, to := c.route(ctx, time.Now())
 		err := c.follow(ctx, to, &w, func(e *Event) error {
 			heard, own = true, own || e.Cursor != ""
 			if err := handle(e); err != nil {
@@ -101,6 +102,7 @@ func (c *Client) watch(ctx context.Context, w Watch, handle func(*Event) error) 
 			return err
 		}
 		c.moveOn(to)
+		c.lookUp(ctx, shortLookupWait)
 		if heard {
 			pause = firstPause
 		}
@@ -120,7 +122,7 @@ func (c *Client) follow(ctx context.Context, to *endpoint, w *Watch, handle func
 	defer cancel(nil)
 	begun := time.Now() // before the server can begin to count
 	limit := c.cfg.Timeout
-	if len(c.nodes) > 1 && !c.ownTimeout {
+	if len(*c.known.Load()) > 1 && !c.ownTimeout {
 		limit = min(limit, w.Silence)
 	}
 	silence := time.AfterFunc(limit, func() { cancel(errSilent) })

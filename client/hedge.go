@@ -15,6 +15,7 @@ import (
 type hedged struct {
 	client   *Client
 	call     call
+	nodes    ring
 	outcomes chan outcome
 	overdue  *time.Timer // fires when the latest attempt has had its share
 	latest   *endpoint
@@ -33,9 +34,9 @@ type outcome struct {
 }
 
 // hedge runs a [hedged] call. All its attempts have ended when it returns.
-func (c *Client) hedge(ctx context.Context, call call) (*reply, error) {
+func (c *Client) hedge(ctx context.Context, call call, nodes ring, first *endpoint) (*reply, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	h := &hedged{client: c, call: call, outcomes: make(chan outcome), overdue: time.NewTimer(c.cfg.Timeout)}
+	h := &hedged{client: c, call: call, nodes: nodes, outcomes: make(chan outcome), overdue: time.NewTimer(c.cfg.Timeout)}
 	defer func() {
 		cancel()
 		h.overdue.Stop()
@@ -43,21 +44,23 @@ func (c *Client) hedge(ctx context.Context, call call) (*reply, error) {
 			<-h.outcomes
 		}
 	}()
-	h.start(ctx, c.current.Load(), 0)
+	h.start(ctx, first, 0)
 	var err error
 	for len(h.busy) > 0 {
 		select {
 		case <-h.overdue.C:
-			if h.attempts <= c.cfg.Retries && ctx.Err() == nil && c.hasTime(&h.call, 1) {
+			if h.attempts <= c.retries(len(h.nodes)) && ctx.Err() == nil && c.hasTime(&h.call, 1) {
 				c.moveOn(h.latest)
-				h.start(ctx, h.latest.next, 0)
+				h.nodes = c.reroute(ctx, h.nodes, h.latest, h.attempts)
+				h.start(ctx, h.nodes.after(h.latest), 0)
 			}
 		case o := <-h.outcomes:
 			h.busy = slices.DeleteFunc(h.busy, func(e *endpoint) bool { return e == o.from })
 			if o.unsent {
 				continue
 			}
-			if err = o.err; h.settle(ctx, o) {
+			err = moreTelling(err, o.err)
+			if h.settle(ctx, o) {
 				return o.answer, err
 			}
 		}
@@ -70,26 +73,34 @@ func (c *Client) hedge(ctx context.Context, call call) (*reply, error) {
 func (h *hedged) start(ctx context.Context, to *endpoint, pause time.Duration) {
 	c := h.client
 	for slices.Contains(h.busy, to) {
-		to = to.next
+		to = h.nodes.after(to)
 	}
 	h.overdue.Stop()
 	// If the share is the whole Timeout, the next attempt starts when this one times out.
-	if share := c.share(ctx, &h.call, len(h.busy)); len(h.busy)+1 < len(c.nodes) && share < c.cfg.Timeout {
+	share := c.share(ctx, &h.call, len(h.nodes), len(h.busy))
+	if len(h.busy)+1 < len(h.nodes) && share < c.cfg.Timeout {
 		h.overdue.Reset(pause + share)
 	}
 	h.latest, h.busy = to, append(h.busy, to)
 	h.attempts++
-	go h.attempt(ctx, to, pause) // hedge cancels it and waits for its outcome
+	hurry := to.ip != "" && h.attempts < len(h.nodes) && share > connectTimeout
+	go h.attempt(ctx, to, pause, hurry) // hedge cancels it and waits for its outcome
 }
 
-func (h *hedged) attempt(ctx context.Context, to *endpoint, pause time.Duration) {
+// attempt sends the call after pause. With hurry, the node must accept a connection within connectTimeout.
+func (h *hedged) attempt(ctx context.Context, to *endpoint, pause time.Duration, hurry bool) {
 	if pause > 0 && h.client.cfg.Sleep(ctx, pause) != nil {
 		h.outcomes <- outcome{from: to, unsent: true}
 		return
 	}
-	started := time.Now()
-	answer, err := h.client.send(ctx, to, &h.call)
-	h.outcomes <- outcome{from: to, answer: answer, err: err, took: time.Since(started)}
+	o, started := outcome{from: to}, time.Now()
+	if hurry {
+		o.answer, _, o.err = h.client.sendIfConnected(ctx, to, &h.call, connectTimeout)
+	} else {
+		o.answer, o.err = h.client.send(ctx, to, &h.call)
+	}
+	o.took = time.Since(started)
+	h.outcomes <- o
 }
 
 // settle reports whether an outcome ends the call. If not, it starts a retry
@@ -108,16 +119,17 @@ func (h *hedged) settle(ctx context.Context, o outcome) (done bool) {
 	h.stay = h.stay || isSlowQueueFull(o.err)
 	if o.from == h.latest && nodeFailed(ctx, o.err, o.took) { // the client moved on from earlier nodes when they were overdue
 		c.moveOn(o.from)
+		h.nodes = c.reroute(ctx, h.nodes, h.latest, h.attempts)
 	}
 	if ctx.Err() != nil || isFinal(o.err) || !c.ownTimeout && o.took >= c.cfg.Timeout {
 		return true
 	}
-	if o.from != h.latest && slices.Contains(h.busy, h.latest) && len(h.busy)+1 < len(c.nodes) {
+	if o.from != h.latest && slices.Contains(h.busy, h.latest) && len(h.busy)+1 < len(h.nodes) {
 		return false // a later attempt is running, and still within its share
 	}
 	h.overdue.Stop()
-	if pause, ok := c.backoff(o.err, true, h.attempts-1); ok && c.hasTime(&h.call, pause+o.took) {
-		h.start(ctx, h.latest.next, pause)
+	if pause, ok := c.backoff(o.err, true, h.attempts-1, len(h.nodes)); ok && c.hasTime(&h.call, pause+o.took) {
+		h.start(ctx, h.nodes.after(h.latest), pause)
 	}
 	return false
 }

@@ -33,62 +33,95 @@ func (c *Client) do(ctx context.Context, call *call) (answer *reply, err error) 
 }
 
 func (c *Client) dispatch(ctx context.Context, call *call) (*reply, error) {
-	if call.repeat && len(c.nodes) > 1 {
-		return c.hedge(ctx, *call)
+	nodes, first := c.route(ctx, call.begun)
+	if call.repeat && len(nodes) > 1 && c.cfg.Retries > 0 {
+		return c.hedge(ctx, *call, nodes, first)
 	}
-	return c.sendSequentially(ctx, call)
+	return c.sendSequentially(ctx, call, nodes, first)
 }
 
 // sendSequentially makes one attempt at a time. It is used for a single address, and for calls
 // that must not reach two nodes.
-func (c *Client) sendSequentially(ctx context.Context, call *call) (answer *reply, err error) {
-	for attempt, to := 0, c.current.Load(); ; attempt, to = attempt+1, to.next {
-		started := time.Now()
-		// Only the first attempt has a short deadline for connecting, so that the others
-		// keep most of the time on a slow network.
-		if attempt == 0 && len(c.nodes) > 1 && c.cfg.Retries > 0 {
-			answer, err = c.sendIfConnected(ctx, to, call)
-		} else {
+func (c *Client) sendSequentially(ctx context.Context, call *call, nodes ring, to *endpoint) (answer *reply, failure error) {
+	for attempt := 0; ; attempt, to = attempt+1, nodes.after(to) {
+		var err error
+		started, unsent := time.Now(), false
+		switch {
+		case len(nodes) == 1:
 			answer, err = c.send(ctx, to, call)
+		case to.ip != "" && attempt+1 < len(nodes):
+			answer, unsent, err = c.sendIfConnected(ctx, to, call, min(connectTimeout, c.share(ctx, call, len(nodes), 0)))
+		case attempt == 0 && c.retries(len(nodes)) > 0:
+			// Only the first attempt has a short deadline for connecting, so that the others
+			// keep most of the time on a slow network.
+			answer, unsent, err = c.sendIfConnected(ctx, to, call, c.share(ctx, call, len(nodes), 0))
+		default:
+			answer, unsent, err = c.sendIfConnected(ctx, to, call, c.cfg.Timeout)
 		}
 		if err == nil {
+			if attempt > 0 && !isSlowQueueFull(failure) {
+				c.current.Store(to)
+			}
 			return answer, nil
 		}
+		failure = moreTelling(failure, err)
 		took := time.Since(started)
 		if nodeFailed(ctx, err, took) {
 			c.moveOn(to)
+			nodes = c.reroute(ctx, nodes, to, attempt+1)
 		}
-		pause, ok := c.backoff(err, call.repeat, attempt)
+		pause, ok := c.backoff(err, call.repeat, attempt, len(nodes))
+		if c.cfg.Retries < 0 || unsent {
+			ok = (unsent || nothingSent(err)) && attempt < c.retries(len(nodes))
+		}
 		if !ok || !c.hasTime(call, pause+took) || c.cfg.Sleep(ctx, pause) != nil {
-			return nil, err
+			return nil, failure
 		}
 	}
 }
 
+// retries returns how often a call may be retried if it has so many addresses. Each further address of a name adds one.
+func (c *Client) retries(nodes int) int { return max(c.cfg.Retries, 0) + nodes - len(c.nodes) }
+
+func nothingSent(err error) bool {
+	e, ok := errors.AsType[*UnreachableError](err)
+	return ok && e.NothingSent()
+}
+
+// moreTelling returns the error to report after two attempts. An address without the right server
+// must not hide what a node has answered, or that a request may have arrived.
+func moreTelling(earlier, later error) error {
+	if earlier != nil && !nothingSent(earlier) && (nothingSent(later) || errors.As(later, new(*FingerprintError))) {
+		return earlier
+	}
+	return later
+}
+
 var errNoConnection = errors.New("no connection in time")
 
-// sendIfConnected is send, but gives up if the node accepts no connection within
-// its share of the time. Nothing was sent then, so any call can go elsewhere.
-func (c *Client) sendIfConnected(ctx context.Context, to *endpoint, call *call) (*reply, error) {
+// sendIfConnected is send, but gives up if the node accepts no connection within limit. unsent means
+// that there was no connection, perhaps because of the TLS handshake, so any call can go elsewhere.
+func (c *Client) sendIfConnected(ctx context.Context, to *endpoint, call *call, limit time.Duration) (answer *reply, unsent bool, err error) {
 	var dialing, connected atomic.Bool // a transport that reports neither is never interrupted
 	attempt, cancel := context.WithCancelCause(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn: func(string) { dialing.Store(true) },
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
 	}))
 	defer cancel(nil)
-	defer time.AfterFunc(c.share(ctx, call, 0), func() {
+	defer time.AfterFunc(limit, func() {
 		if dialing.Load() && !connected.Load() {
 			cancel(errNoConnection)
 		}
 	}).Stop()
-	answer, err := c.send(attempt, to, call)
+	answer, err = c.send(attempt, to, call)
+	unsent = dialing.Load() && !connected.Load() && ctx.Err() == nil
 	if !errors.Is(err, errNoConnection) {
-		return answer, err
+		return answer, unsent, err
 	}
 	if connected.Load() { // it connected at the last moment, so the request may have been sent
 		err = context.DeadlineExceeded
 	}
-	return nil, &UnreachableError{Host: to.base.Host, Err: err}
+	return nil, unsent, &UnreachableError{Host: to.base.Host, Err: err}
 }
 
 // limit returns how long an attempt that begins now may take.
@@ -107,24 +140,26 @@ func (c *Client) hasTime(call *call, d time.Duration) bool {
 // backoff returns how long to wait before the next attempt, and whether there
 // is one. DESIGN.md has the reasons. A node that the call has not yet asked is
 // asked without a pause.
-func (c *Client) backoff(err error, repeat bool, attempt int) (pause time.Duration, ok bool) {
-	several := len(c.nodes) > 1
-	step := 50 * time.Millisecond << min(max(attempt+1-len(c.nodes), 0), 5)
+func (c *Client) backoff(err error, repeat bool, attempt, nodes int) (pause time.Duration, ok bool) {
+	several := nodes > 1
+	step := 50 * time.Millisecond << min(max(attempt+1-nodes, 0), 5)
 	var silent *UnreachableError
 	var p *Problem
 	switch {
-	case attempt >= c.cfg.Retries:
+	case attempt >= c.retries(nodes):
+	case errors.As(err, new(*FingerprintError)): // another address of the name may have the right server
+		ok = several
 	case errors.As(err, &silent):
 		pause, ok = step, several && (repeat || silent.NothingSent())
 	case !errors.As(err, &p):
 	case p.Status == http.StatusServiceUnavailable && p.RetryAfter > 0:
-		pause, ok = p.RetryAfter+c.jitter(step), p.RetryAfter <= c.cfg.Timeout || attempt+1 < len(c.nodes)
+		pause, ok = p.RetryAfter+c.jitter(step), p.RetryAfter <= c.cfg.Timeout || attempt+1 < nodes
 	case p.Status == http.StatusGatewayTimeout:
 		pause, ok = step+c.jitter(step), repeat
 	case p.Type == "" && (p.Status == http.StatusBadGateway || p.Status == http.StatusServiceUnavailable):
 		pause, ok = step, several && repeat // a proxy has lost its node
 	}
-	if attempt+1 < len(c.nodes) {
+	if attempt+1 < nodes {
 		pause = 0
 	}
 	return pause, ok

@@ -13,8 +13,13 @@ export type NewFields = Record<string, Json | Date>;
 
 /** All times are in milliseconds. */
 export interface Options {
-  /** URLs of the nodes or of a proxy, as a list or separated by commas. Only loopback may use `http:`. */
+  /**
+   * A URL whose name has an address for each node, or URLs of the nodes or of a proxy, as a list or separated by commas.
+   * Only loopback may use `http:`.
+   */
   addresses: string | readonly string[];
+  /** Asks the nodes in the given order, and leaves one only when it fails. By default, clients spread over the nodes. */
+  keepOrder?: boolean;
   /** The token, or a function that returns the current one. The function runs for every request. */
   token?: string | (() => string | Promise<string>);
   /** Instead of `token`: a file that holds it. The client reads it again after a second, and after a 401. */

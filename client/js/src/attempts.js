@@ -17,6 +17,7 @@ class Abort {
 class Attempts {
   /** @type {Map<Node, Promise<Outcome>>} */
   running = new Map();
+  count = 0;
   #abort = new Abort();
   #lostAnswer = false;
 
@@ -35,6 +36,7 @@ class Attempts {
       (error) => ({ node, error }),
     );
     this.running.set(node, outcome);
+    this.count++;
   }
 
   /**

@@ -1,14 +1,15 @@
 /** @import { Answer, Call } from "./node.js" */
+const { Addresses } = require("./addresses.js");
 const { Attempts } = require("./attempts.js");
 const { CloakroomError, isOutage } = require("./errors.js");
-const { Node } = require("./node.js");
 const { checkAtLeast, parseAddresses } = require("./options.js");
 const { Token } = require("./token.js");
 
+/** At an address of a name while others are untried. TCP resends after 1 s. */
+const CONNECT_TIMEOUT = 1500;
+
 /** Chooses the nodes for a call, and retries it. */
 class Cluster {
-  #nodes;
-  #preferred = 0;
   #limits;
   #closed = false;
 
@@ -19,14 +20,7 @@ class Cluster {
     checkAtLeast(0, { retries });
     if (ca && !Buffer.from(ca).includes("-----BEGIN")) throw new TypeError("ca must be PEM text, not a path");
     this.#limits = { readTimeout, writeTimeout, attemptTimeout, retries };
-    const urls = parseAddresses(addresses);
-    const token = new Token(options);
-    this.#nodes = urls.map((url) => new Node(url, token, ca));
-  }
-
-  /** The nodes in the order in which to ask them. */
-  get nodes() {
-    return [...this.#nodes.slice(this.#preferred), ...this.#nodes.slice(0, this.#preferred)];
+    this.addresses = new Addresses(parseAddresses(addresses), new Token(options), options);
   }
 
   /**
@@ -35,39 +29,59 @@ class Cluster {
    * @returns {Promise<Answer>}
    */
   async send(call) {
-    const { timeout, patience } = this.#times(call);
+    const { addresses } = this;
+    const timeout = call.reads ? this.#limits.readTimeout : this.#limits.writeTimeout;
     const deadline = performance.now() + timeout;
-    const queue = this.nodes.map((node) => ({ node, due: 0 }));
+    const lookup = addresses.refresh(timeout);
+    if (lookup) await lookup;
+    const patience = this.#patience(call, timeout);
+    const nodes = addresses.inOrder;
+    const queue = nodes.map((node) => ({ node, due: 0 }));
     const attempts = new Attempts();
+    const hurried = new Set(); // they may only be slow to connect, so they get another turn
     let nextStart = 0;
     let retries = 0;
+    let lookUpNext = false; // when the latest attempt fails or is silent
     let failure;
     try {
-      while ((queue.length || attempts.running.size) && performance.now() < deadline) {
+      while ((queue.length || attempts.running.size || lookUpNext) && performance.now() < deadline) {
         if (this.#closed) throw new CloakroomError("closed", "the client is closed");
-        const wait = Math.min(Math.max(nextStart, queue[0]?.due ?? deadline), deadline) - performance.now();
+        if (lookUpNext && performance.now() >= nextStart) {
+          lookUpNext = false;
+          await addresses.lookUp(deadline - performance.now(), attempts.count < nodes.length ? 50 : 1000);
+          const added = addresses.nodes.filter((node) => !nodes.includes(node));
+          nodes.push(...added);
+          queue.unshift(...added.map((node) => ({ node, due: 0 })));
+          continue;
+        }
+        const start = lookUpNext ? nextStart : Math.max(nextStart, queue[0]?.due ?? deadline);
+        const wait = Math.min(start, deadline) - performance.now();
         const next = wait <= 0 && performance.now() < deadline && queue.shift();
         if (next) {
-          this.#avoid(attempts.running.keys());
-          attempts.start(next.node, call, patience);
+          addresses.avoid(attempts.running.keys());
+          const hurry = next.node.ip && attempts.count + 1 < nodes.length && patience > CONNECT_TIMEOUT;
+          if (hurry) hurried.add(next.node);
+          attempts.start(next.node, call, hurry ? CONNECT_TIMEOUT : call.once ? patience : 0);
           nextStart = call.once ? deadline : performance.now() + patience;
+          lookUpNext = addresses.hasNames;
           continue;
         }
         const outcome = await attempts.next(wait);
         if (!outcome) continue;
         if ("answer" in outcome) {
-          this.#preferred = this.#nodes.indexOf(outcome.node);
+          if (attempts.count > 1) addresses.preferred = outcome.node;
           return outcome.answer;
         }
         failure = outcome.error;
         if (!anotherNodeMayHelp(failure)) throw failure;
-        this.#avoid([outcome.node]);
+        addresses.avoid([outcome.node]);
         if (call.once && failure.outcomeUnknown) throw failure;
         nextStart = 0;
-        const due = performance.now() + pause(failure, retries);
+        const again = hurried.delete(outcome.node) && failure.code === "unreachable";
+        const due = performance.now() + (again ? 0 : pause(failure, retries));
         if (due < deadline && retries++ < this.#limits.retries) queue.push({ node: outcome.node, due });
       }
-      this.#avoid(attempts.running.keys());
+      addresses.avoid(attempts.running.keys());
       throw failure ?? new CloakroomError("unreachable", `no answer within ${timeout} ms`);
     } catch (error) {
       if (error instanceof CloakroomError) error.outcomeUnknown = !call.reads && attempts.mayHaveArrived;
@@ -77,23 +91,19 @@ class Cluster {
     }
   }
 
-  /** @param {Call} call */
-  #times({ reads }) {
-    const timeout = reads ? this.#limits.readTimeout : this.#limits.writeTimeout;
+  /**
+   * Returns how long one node may be silent.
+   * @param {Call} call
+   * @param {number} timeout
+   */
+  #patience({ reads }, timeout) {
     const usual = reads ? 300 * Math.ceil(reads / 200) : timeout;
-    return { timeout, patience: this.#limits.attemptTimeout ?? Math.min(usual, timeout / this.#nodes.length) };
-  }
-
-  /** @param {Iterable<Node>} nodes */
-  #avoid(nodes) {
-    for (const node of nodes) {
-      if (this.#nodes[this.#preferred] === node) this.#preferred = (this.#preferred + 1) % this.#nodes.length;
-    }
+    return this.#limits.attemptTimeout ?? Math.min(usual, timeout / this.addresses.nodes.length);
   }
 
   close() {
     this.#closed = true;
-    for (const node of this.#nodes) node.close();
+    this.addresses.close();
   }
 }
 

@@ -12,15 +12,17 @@ const now = () => ({ monotonic: performance.now(), wall: Date.now() });
 
 /**
  * Feeds the cache from /v1/events until the client closes. It does not keep the process alive.
- * @param {import("./node.js").Node[]} nodes
+ * @param {import("./addresses.js").Addresses} addresses
  * @param {import("./cache.js").Cache} cache
  * @param {import("./attempts.js").Abort} closing
  * @param {(error: CloakroomError) => void} onError
  */
-async function follow(nodes, cache, closing, onError) {
+async function follow(addresses, cache, closing, onError) {
   let cursor = "";
   let pause = 100;
   for (let turn = 0; !closing.fired; turn++) {
+    if (addresses.hasNames) await addresses.lookUp(Infinity);
+    const { nodes } = addresses;
     try {
       const begun = now();
       const headers = { Accept: "text/event-stream", "Last-Event-ID": cursor };

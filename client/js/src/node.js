@@ -32,6 +32,8 @@ class Node {
   #http;
   #agent;
   #ca;
+  /** @type {import("node:net").LookupFunction | undefined} */
+  #lookup;
   /** How many of the oldest bodies this node takes, if it has refused a newer one. */
   #old = { bodies: 0, until: 0 };
 
@@ -39,8 +41,15 @@ class Node {
    * @param {URL} url
    * @param {import("./token.js").Token} token
    * @param {string | Uint8Array} [ca]
+   * @param {string} [ip] Where to connect. The Host header and TLS still use the name in the URL.
    */
-  constructor(url, token, ca) {
+  constructor(url, token, ca, ip) {
+    const family = ip?.includes(":") ? 6 : 4;
+    if (ip)
+      this.#lookup = (_, { all }, done) => process.nextTick(done, null, all ? [{ address: ip, family }] : ip, family);
+    this.ip = ip;
+    /** Random, so that each client prefers another node. IPv4 comes first. */
+    this.rank = family + Math.random();
     this.#url = url;
     this.#hostname = url.hostname.replace(/^\[|]$/g, "");
     this.#prefix = url.pathname.replace(/\/$/, "");
@@ -89,7 +98,7 @@ class Node {
    * @param {Call} call
    * @param {string} token
    * @param {Abort} abort
-   * @param {number} [connectTimeout] Applies to a `once` call.
+   * @param {number} [connectTimeout] Without it, or with 0, there is no limit.
    * @returns {Promise<IncomingMessage>}
    */
   #request({ method, path, headers = {}, body, actor, once, silence }, token, abort, connectTimeout) {
@@ -110,6 +119,7 @@ class Node {
         agent: once || silence ? false : this.#agent,
         timeout: silence,
         ca: this.#ca,
+        lookup: this.#lookup,
       });
       const drop = () => {
         request.destroy(new Error());
@@ -117,7 +127,7 @@ class Node {
         for (const idle of Object.values(this.#agent.freeSockets).flat()) idle?.destroy();
       };
       abort.listeners.add(drop);
-      const timer = once ? setTimeout(drop, connectTimeout) : undefined;
+      const timer = connectTimeout && !request.reusedSocket ? setTimeout(drop, connectTimeout) : undefined;
       let sent = false;
       const connected = () => {
         sent = true;

@@ -27,7 +27,7 @@ class Shared {
     this.defaults = { purpose, noun, partialBudget };
     this.cache = cache ? new Cache(cache === true ? {} : cache) : undefined;
     this.resolver = new Resolver(this, this.cache);
-    if (this.cache) follow(this.#cluster.nodes, this.cache, this.#closing, onError);
+    if (this.cache) follow(this.#cluster.addresses, this.cache, this.#closing, onError);
   }
 
   /** @param {Call} call */

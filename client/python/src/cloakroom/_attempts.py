@@ -15,6 +15,7 @@ class Attempts:
 
     def __init__(self) -> None:
         self.running: list[Node] = []
+        self.count = 0
         self._outcomes: queue.Queue[tuple[Node, Answer | Exception]] = queue.Queue()
         self._abort = Abort()
         self._lost_answer = False
@@ -39,6 +40,7 @@ class Attempts:
                 self._outcomes.put((node, error))
 
         self.running.append(node)
+        self.count += 1
         if not start_thread("cloakroom-request", run):  # abort or a timeout ends it
             run(min(connect_timeout, share), share)
 

@@ -9,6 +9,7 @@ from datetime import date
 from typing import TYPE_CHECKING, Any
 from uuid import UUID, uuid4
 
+from ._addresses import Addresses
 from ._cache import CacheOptions, CacheStats
 from ._call import Answer, Call, encode, read_headers
 from ._claim import check_claim, claim_all
@@ -57,7 +58,8 @@ class Cloakroom:
     """A client for one cluster. Create one for the whole program: threads and forked processes may share it.
 
     Args:
-        addresses: URLs of the nodes or of a proxy, as a list or separated by commas. Only loopback may use http.
+        addresses: A URL whose name has an address for each node, or URLs of the nodes or of a proxy, as a list or
+            separated by commas. Only loopback may use http.
         token: The token, or a function that returns the current one. The function runs for every request, in any
             thread.
         token_file: Instead of `token`: a file that holds it. The client reads it again after a second, and after a 401.
@@ -76,6 +78,7 @@ class Cloakroom:
         attempt_timeout: How long a node may be silent before the next one is asked too. The default is 0.3
             for a read of up to 200 ids, and an equal share of `write_timeout` for a write.
         retries: How often a call goes back to a node that it has already asked.
+        keep_order: Ask the nodes in the given order, and leave one only when it fails. By default, clients spread.
         on_error: Receives the errors behind fallback labels and a stopped cache, in any thread. It must not raise.
             The default writes a warning to the logger "cloakroom".
     """
@@ -98,6 +101,7 @@ class Cloakroom:
         write_timeout: float = 30,
         attempt_timeout: float | None = None,
         retries: int = 4,
+        keep_order: bool = False,
         on_error: OnError | None = None,
     ) -> None:
         check_at_least(0.001, read_timeout=read_timeout, write_timeout=write_timeout, attempt_timeout=attempt_timeout)
@@ -116,7 +120,7 @@ class Cloakroom:
         limits = Limits(read_timeout, write_timeout, attempt_timeout, retries)
         options = CacheOptions() if cache is True else cache or None
         self._sessions = PerProcess(
-            lambda: Session([Node(url, bearer, trust) for url in urls], limits, options, report)
+            lambda: Session(Addresses([Node(url, bearer, trust) for url in urls], keep_order), limits, options, report)
         )
         self._closed = False
 

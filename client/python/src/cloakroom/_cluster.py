@@ -6,11 +6,14 @@ import time
 from collections import deque
 from dataclasses import dataclass
 
+from ._addresses import Addresses
 from ._attempts import Attempts
 from ._call import Answer, Call
 from ._errors import CloakroomError, is_outage
 from ._exchange import Exchange
 from ._node import Node
+
+_CONNECT_TIMEOUT = 1.5  # at an address of a name while others are untried; TCP resends after 1 s
 
 
 @dataclass(frozen=True)
@@ -22,20 +25,25 @@ class Limits:
 
 
 class Cluster:
-    def __init__(self, nodes: list[Node], limits: Limits) -> None:
-        self._nodes = nodes
+    def __init__(self, addresses: Addresses, limits: Limits) -> None:
+        self._addresses = addresses
         self._limits = limits
-        self._preferred = 0  # only a hint, so threads need no lock for it
         self._closed = False
 
+    @property
+    def _nodes(self) -> list[Node]:
+        return self._addresses.in_order()
+
     def send(self, call: Call) -> Answer:
-        started, first = time.monotonic(), self._preferred
-        begun = self._nodes[first].begin(call, min(self._times(call))) if call.reads and not self._closed else None
+        started = time.monotonic()
+        self._addresses.refresh(started, self._limits.read_timeout if call.reads else self._limits.write_timeout)
+        nodes = self._nodes
+        begun = nodes[0].begin(call, min(self._times(call))) if call.reads and not self._closed else None
         if isinstance(begun, Answer):
             return begun
         attempts = Attempts()
         try:
-            return self._send(call, attempts, started, first, begun)
+            return self._send(call, attempts, started, nodes, begun)
         except CloakroomError as error:
             error.outcome_unknown = not call.reads and attempts.may_have_arrived
             raise
@@ -44,59 +52,70 @@ class Cluster:
 
     def close(self) -> None:
         self._closed = True
-        for node in self._nodes:
-            node.close()
+        self._addresses.close()
 
-    def _send(self, call: Call, attempts: Attempts, started: float, first: int, begun: Exchange | None) -> Answer:
+    def _send(
+        self, call: Call, attempts: Attempts, started: float, nodes: list[Node], begun: Exchange | None
+    ) -> Answer:
         """Ask the next node when one fails or is silent. The silent one may only be slow, so its answer counts."""
         timeout, patience = self._times(call)
         next_start, deadline = started, started + timeout
-        queue = deque((next_start, node) for node in self._nodes)  # with the earliest time to ask each
-        queue.rotate(-first)
+        queue = deque((next_start, node) for node in nodes)  # with the earliest time to ask each
         if begun:
-            attempts.start(queue.popleft()[1], call, timeout, timeout, timeout / len(self._nodes), begun)
+            attempts.start(queue.popleft()[1], call, timeout, timeout, timeout / len(nodes), begun)
             next_start = started + patience
         retries = 0
+        hurried: set[Node] = set()  # they may only be slow to connect, so they get another turn
         failure = None
-        while (queue or attempts.running) and (now := time.monotonic()) < deadline:
+        look_up_next = bool(begun) and self._addresses.has_names  # when the latest attempt fails or is silent
+        while (queue or attempts.running or look_up_next) and (now := time.monotonic()) < deadline:
             if self._closed:
                 raise CloakroomError("closed", "the client is closed")
-            start = max(next_start, queue[0][0]) if queue else deadline
-            if start <= now and not attempts.has_outcome:
-                self._avoid(*attempts.running)
+            start = next_start if look_up_next else max(next_start, queue[0][0] if queue else deadline)
+            is_due = start <= now and not attempts.has_outcome
+            if is_due and look_up_next:
+                look_up_next = False
+                self._addresses.look_up(deadline - now, 0.05 if attempts.count < len(nodes) else 1)
+                added = [node for node in self._nodes if node not in nodes]
+                nodes += added
+                queue.extendleft((now, node) for node in reversed(added))
+            elif is_due:
+                look_up_next = self._addresses.has_names
+                self._addresses.avoid(*attempts.running)
                 share = (deadline - now) / (1 if call.once else len(queue))
-                attempts.start(queue.popleft()[1], call, patience if call.once else timeout, timeout, share, None)
+                node, connect_timeout = queue.popleft()[1], patience if call.once else timeout
+                if node.ip and attempts.count + 1 < len(nodes) and patience > _CONNECT_TIMEOUT:
+                    connect_timeout = _CONNECT_TIMEOUT
+                    hurried.add(node)
+                attempts.start(node, call, connect_timeout, timeout, share, None)
                 next_start = deadline if call.once else now + patience
             elif ended := attempts.next(max(min(start, deadline) - now, 0)):
                 node, outcome = ended
                 if isinstance(outcome, Answer):
-                    self._preferred = self._nodes.index(node)
+                    if attempts.count > 1:
+                        self._addresses.preferred = node
                     return outcome
                 failure = outcome
                 if not _another_node_may_help(failure):
                     raise failure
-                self._avoid(node)
+                self._addresses.avoid(node)
                 if call.once and failure.outcome_unknown:
                     raise failure
                 next_start = time.monotonic()
-                due = next_start + _pause(failure, retries)
+                again = node in hurried and failure.code == "unreachable"
+                hurried.discard(node)
+                due = next_start + (0 if again else _pause(failure, retries))
                 if due < deadline and retries < self._limits.retries:
                     retries += 1
                     queue.append((due, node))
-        self._avoid(*attempts.running)
+        self._addresses.avoid(*attempts.running)
         raise failure or CloakroomError("unreachable", f"no answer within {timeout} s")
 
     def _times(self, call: Call) -> tuple[float, float]:
         """Return the time for the whole call, and how long one node may be silent."""
         timeout = self._limits.read_timeout if call.reads else self._limits.write_timeout
         usual = 0.3 * math.ceil(call.reads / 200) if call.reads else timeout
-        return timeout, self._limits.attempt_timeout or min(usual, timeout / len(self._nodes))
-
-    def _avoid(self, *nodes: Node) -> None:
-        for node in nodes:
-            position = self._nodes.index(node)
-            if position == self._preferred:
-                self._preferred = (position + 1) % len(self._nodes)
+        return timeout, self._limits.attempt_timeout or min(usual, timeout / len(self._addresses.nodes))
 
 
 def _another_node_may_help(error: CloakroomError) -> bool:

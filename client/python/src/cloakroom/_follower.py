@@ -7,6 +7,7 @@ import threading
 from contextlib import ExitStack
 
 from ._abort import Abort
+from ._addresses import Addresses
 from ._cache import Cache
 from ._call import Call, read_answer
 from ._errors import CloakroomError, OnError, is_outage
@@ -20,8 +21,8 @@ _DENIED_PAUSE = 10
 
 
 class Follower:
-    def __init__(self, nodes: list[Node], cache: Cache, on_error: OnError) -> None:
-        self._nodes = nodes
+    def __init__(self, addresses: Addresses, cache: Cache, on_error: OnError) -> None:
+        self._addresses = addresses
         self._cache = cache
         self._on_error = on_error
         self._abort = Abort()
@@ -43,11 +44,13 @@ class Follower:
         self._cache.reset()
 
     def _run(self) -> None:
-        for node in itertools.cycle(self._nodes):
+        for turn in itertools.count():
             if os.getpid() != self._pid:
                 return  # a greenlet of the parent
+            self._addresses.look_up(self._cache.options.silence)
+            nodes = self._addresses.nodes
             try:
-                self._follow(node)
+                self._follow(nodes[turn % len(nodes)])
             except CloakroomError as error:
                 if not is_outage(error):
                     self._refused(error)

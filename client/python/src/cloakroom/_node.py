@@ -3,6 +3,9 @@
 import codecs
 import math
 import os
+import random
+import re
+import socket
 import threading
 import time
 from collections.abc import Generator
@@ -27,7 +30,13 @@ codecs.lookup("idna")  # a connection needs it, and at the end of a program noth
 
 
 class Node:
-    def __init__(self, url: SplitResult, token: Token, trust: Trust | None) -> None:
+    def __init__(self, url: SplitResult, token: Token, trust: Trust | None, ip: str = "") -> None:
+        self.ip = ip
+        self.port = url.port or 443
+        # The name to look up. The addresses of localhost are one machine.
+        self.name = None if re.fullmatch(r"localhost|[\d.]+|.*:.*", url.hostname or "") else url.hostname
+        # Random, so that each process prefers another node, however it has seeded `random`. IPv4 comes first.
+        self.rank = random.SystemRandom().random() + (":" in ip)
         self._url = url
         self._token = token
         self._trust = trust
@@ -36,6 +45,10 @@ class Node:
         self._lock = threading.Lock()
         self._idle: list[tuple[HTTPConnection, float]] = []  # with the time of the last use, newest last
         self._closed = False
+
+    def at(self, ip: str) -> "Node":
+        """Return a node that connects to `ip`. The Host header and TLS still use the name."""
+        return Node(self._url, self._token, self._trust, ip)
 
     def begin(self, call: Call, seconds: float) -> Answer | Exchange | None:
         """Make a read in this thread, for at most `seconds`. Return its answer, or the exchange for `ask` to finish.
@@ -106,7 +119,7 @@ class Node:
         sent = reusable = False
         try:
             if not connection.sock:
-                connection.connect()
+                self._connect(connection)
             connection.sock.settimeout(timeout)
             with abort.watch(connection.sock):
                 if os.getpid() != self._pid:
@@ -146,6 +159,14 @@ class Node:
             connection = HTTPConnection(self._url.netloc, timeout=timeout)
         connection.response_class = OwnResponse
         return connection
+
+    def _connect(self, connection: HTTPConnection) -> None:
+        if self.ip and self._trust:  # a name always has https
+            connection.sock = plain = socket.create_connection((self.ip, self.port), connection.timeout)
+            plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            connection.sock = self._trust.context().wrap_socket(plain, server_hostname=self.name)
+        else:
+            connection.connect()
 
     def _take(self) -> HTTPConnection | None:
         with self._lock:

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterable
 
+from ._addresses import Addresses
 from ._cache import Cache, CacheOptions
 from ._call import Answer, Call
 from ._cluster import Cluster, Limits
 from ._errors import CloakroomError, OnError
 from ._follower import Follower
-from ._node import Node
 from ._resolver import Fetched, Query, fetch
 from ._writes import Writes
 
@@ -15,11 +15,11 @@ from ._writes import Writes
 class Session:
     """Two processes must never share one: they would read each other's answers, and miss each other's events."""
 
-    def __init__(self, nodes: list[Node], limits: Limits, cache: CacheOptions | None, on_error: OnError) -> None:
-        self._cluster = Cluster(nodes, limits)
+    def __init__(self, addresses: Addresses, limits: Limits, cache: CacheOptions | None, on_error: OnError) -> None:
+        self._cluster = Cluster(addresses, limits)
         self.writes = Writes()
         self.cache = Cache(cache) if cache else None
-        self._follower = Follower(nodes, self.cache, on_error) if self.cache else None
+        self._follower = Follower(addresses, self.cache, on_error) if self.cache else None
 
     def send(self, call: Call, changes: str | None = None) -> Answer:
         """Send the call. Drop the id `changes` from the cache, even if the call fails."""
