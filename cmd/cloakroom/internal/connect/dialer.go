@@ -25,10 +25,11 @@ type Dialer struct {
 	Timeout                 time.Duration
 	HasProgressBar          bool // the command shows its progress itself, so a slow request is not announced
 
-	env     *cli.Env
-	port    portKind // the kind of port that Addr names
-	purpose string   // the purpose that a write declares, from --purpose
-	actor   string   // on whose behalf a command calls
+	env        *cli.Env
+	port       portKind // the kind of port that Addr names
+	sendsShare bool     // the command may send a custodian's share
+	purpose    string   // the purpose that a write declares, from --purpose
+	actor      string   // on whose behalf a command calls
 }
 
 // NewDialer returns a Dialer that reads tokens and answers from env.
@@ -53,6 +54,7 @@ func (d *Dialer) Configure(c *cobra.Command) {
 	if kind := addr.Annotations[portAnnotation]; len(kind) > 0 {
 		d.port = portKind(kind[0])
 	}
+	d.sendsShare = c.Flags().Lookup("share-file") != nil
 	d.env.TokenOnStdin = d.TokenFile == "-"
 }
 
@@ -73,7 +75,7 @@ func (d *Dialer) PurposeFlag(c *cobra.Command) *cobra.Command {
 
 // API returns a client for the API port, configured by the flags and then by the options.
 func (d *Dialer) API(options ...func(*client.Config)) (*client.Client, error) {
-	nodes, err := d.APIForEachNode(options...)
+	nodes, err := d.apiClients(0, options)
 	if err != nil {
 		return nil, err
 	}
@@ -83,13 +85,19 @@ func (d *Dialer) API(options ...func(*client.Config)) (*client.Client, error) {
 // apiConfig returns the configuration of a client for the API port, without the token.
 func (d *Dialer) apiConfig() (client.Config, error) {
 	cfg := client.Config{Addr: d.Addr, CACert: d.CACert, Purpose: d.purpose, Actor: idtext.Actor(d.actor), Timeout: d.Timeout, Total: d.Timeout}
+	keepOrder(&cfg, 0)
 	err := d.pinAPIServer(&cfg)
 	return cfg, err
 }
 
 // APIForEachNode is like API, but returns a client for each address of --addr. Each calls its own
 // node first, and the others if that fails. A client connects only when it is used.
-func (d *Dialer) APIForEachNode(options ...func(*client.Config)) (nodes []*client.Client, _ error) {
+func (d *Dialer) APIForEachNode(options ...func(*client.Config)) ([]*client.Client, error) {
+	return d.apiClients(len(nodeAddresses(Host(d.Addr))), options)
+}
+
+// apiClients returns a client for each address of a list, or named clients for a name.
+func (d *Dialer) apiClients(named int, options []func(*client.Config)) (nodes []*client.Client, _ error) {
 	var token client.Token
 	if d.TokenFile != "" {
 		var err error
@@ -113,8 +121,11 @@ func (d *Dialer) APIForEachNode(options ...func(*client.Config)) (nodes []*clien
 	if !strings.HasPrefix(cfg.Addr, "unix:") {
 		addrs = strings.Split(cfg.Addr, ",")
 	}
-	for i := range addrs {
-		cfg.Addr = strings.Join(slices.Concat(addrs[i:], addrs[:i]), ",")
+	for i := range max(len(addrs), named) {
+		if len(addrs) > 1 {
+			cfg.Addr = strings.Join(slices.Concat(addrs[i:], addrs[:i]), ",")
+		}
+		keepOrder(&cfg, i)
 		server, err := client.New(cfg)
 		if err != nil {
 			return nil, cli.UsageError(err)

@@ -57,6 +57,10 @@ func (d *Dialer) FingerprintHint(e *client.FingerprintError) string {
 	if e.Want == "" {
 		return "Nothing was sent. Compare that fingerprint with the one that `node init` or `backup restore` printed, or that the node's log shows; if they are the same, give it once: --fingerprint " + e.Node
 	}
+	if nodeAddresses(e.Host) != nil && (d.sendsShare || d.Fingerprint != "") {
+		return "Nothing was sent. The name has several nodes, and none that answers has that fingerprint. " +
+			"Give a node's own address with --addr, or its fingerprint with --fingerprint: `cloakroom nodes list` and the node's log show it."
+	}
 	if servers, err := ReadKnown(); err == nil && servers.Replaced(e) {
 		return "Nothing was sent. The node seems to have been replaced: the same cluster has certified the new key for this address. " +
 			"Check that `cloakroom nodes list`, asked at another node, shows the new fingerprint for it. " +

@@ -21,6 +21,11 @@ type KnownServers struct {
 	path  string              // "" if the user has no configuration folder
 	local map[string]Identity // from localServers; used for addresses that the file lacks
 
+	lookUp func(addr string) []string // nodeAddresses; tests replace it
+	// onlyPinned refuses the other nodes of a name. It protects shares, because the disk of a removed
+	// node holds both the encrypted keyring and a certificate for the name.
+	onlyPinned bool
+
 	mu      sync.Mutex
 	servers map[string]Identity
 }
@@ -42,7 +47,7 @@ const maxFileSize = 1 << 20 // bytes
 
 // ReadKnown reads known.json. A missing file counts as empty.
 func ReadKnown() (*KnownServers, error) {
-	k := &KnownServers{local: localServers(), servers: map[string]Identity{}}
+	k := &KnownServers{local: localServers(), lookUp: nodeAddresses, servers: map[string]Identity{}}
 	folder, err := os.UserConfigDir()
 	if err != nil {
 		return k, nil // a system service may have no home folder
@@ -75,7 +80,9 @@ func ReadKnown() (*KnownServers, error) {
 // Peer returns a function that verifies the server at addr, and saves its fingerprints. The server must
 // match the given fingerprint. Without one, it must be the node seen there before. At a new address, it
 // must be a node of this machine, or have a certificate for that address from a known cluster.
+// At a name for several nodes, every node passes that the same cluster has certified for that name.
 func (k *KnownServers) Peer(addr, given string) func(node, cluster string) error {
+	several := false // remembered for the time when the name servers fail
 	return func(node, cluster string) error {
 		k.mu.Lock()
 		defer k.mu.Unlock()
@@ -87,6 +94,9 @@ func (k *KnownServers) Peer(addr, given string) func(node, cluster string) error
 			if err := client.Pin(addr, given)(node, cluster); err != nil {
 				return err
 			}
+		case there && node != before.Node && cluster != "" && cluster == before.Cluster && !k.onlyPinned && (several || k.lookUp(addr) != nil):
+			several = true
+			return nil
 		case there:
 			if node == "" || node != before.Node {
 				return &client.FingerprintError{Host: addr, Node: node, Cluster: cluster, Want: before.Node}

@@ -98,11 +98,39 @@ func TestKnownServers(t *testing.T) {
 		{at, "n1b", "n1b", "c", true}, // made anew, and told
 		{at, "", "n1", "c", false},    // the former one
 	} {
+		servers.lookUp = func(string) []string { return nil }
 		if err := servers.Peer(step.addr, step.given)(step.node, step.cluster); (err == nil) != step.good {
 			t.Errorf("step %d: %v", i, err)
 		}
 		if servers, err = ReadKnown(); err != nil {
 			t.Fatal(err)
+		}
+	}
+}
+
+func TestANameForSeveralNodesIsPinnedToTheirCluster(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	const name = "cloakroom.test:8201"
+	servers, err := ReadKnown()
+	must(t, err)
+	servers.lookUp = func(string) []string { return []string{"127.0.0.2", "127.0.0.3"} }
+	must(t, servers.Remember("other.test:8201", "m1", "d"))
+	for i, step := range []struct {
+		given, node, cluster string
+		share, good          bool
+	}{
+		{"n1", "n1", "c", false, true},
+		{"", "n4", "c", false, true},
+		{"", "n4", "", false, false},    // not certified for the name
+		{"", "m1", "d", false, false},   // of another known cluster
+		{"n1", "n4", "c", false, false}, // not the node that was asked for
+		{"", "n4", "c", true, false},
+		{"", "n1", "c", true, true},
+		{"n4", "n4", "c", true, true},
+	} {
+		servers.onlyPinned = step.share
+		if err := servers.Peer(name, step.given)(step.node, step.cluster); (err == nil) != step.good {
+			t.Errorf("step %d: %v", i, err)
 		}
 	}
 }

@@ -36,6 +36,7 @@ func (d *Dialer) Operator(ctx context.Context) (*client.Client, error) {
 func (d *Dialer) OperatorFor(ctx context.Context, token client.Token) (*client.Client, error) {
 	addr := d.Addr
 	cfg := client.Config{Addr: addr, Token: token, Timeout: d.Timeout, Total: d.Timeout}
+	keepOrder(&cfg, 0)
 	switch {
 	case d.CACert != "":
 		cfg.CACert = d.CACert
@@ -101,6 +102,7 @@ func (d *Dialer) pinServer(ctx context.Context, cfg *client.Config) error {
 		return err
 	}
 	host := Host(cfg.Addr)
+	servers.onlyPinned = d.sendsShare
 	cfg.Peer = servers.Peer(host, d.Fingerprint)
 	if d.Fingerprint != "" || servers.Has(host) {
 		return nil
@@ -195,9 +197,14 @@ func (d *Dialer) firstContact(ctx context.Context, cfg *client.Config, servers *
 func handshake(ctx context.Context, host string, peer func(node, cluster string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	name, _, err := net.SplitHostPort(host)
+	name, port, err := net.SplitHostPort(host)
 	if err != nil {
 		return err
+	}
+	if nodeAddresses(host) != nil {
+		if ips, err := orderedAddresses(ctx, name, port, 0); err == nil {
+			host = net.JoinHostPort(ips[0], port)
+		}
 	}
 	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", host)
 	if err != nil {
@@ -212,6 +219,7 @@ func handshake(ctx context.Context, host string, peer func(node, cluster string)
 // reads nor writes known.json.
 func (d *Dialer) ProbeConfig(ctx context.Context, withToken bool) (client.Config, error) {
 	cfg := client.Config{Addr: d.Addr, CACert: d.CACert, Timeout: d.Timeout, Retries: -1}
+	keepOrder(&cfg, 0)
 	switch {
 	case d.CACert != "" || IsPlain(d.Addr):
 	case strings.Contains(d.Addr, ","):

@@ -1,0 +1,96 @@
+package connect
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"cloakroom/client"
+)
+
+const (
+	lookupTimeout = 2 * time.Second
+	readyTimeout  = 700 * time.Millisecond // less than a client waits for its first lookup
+)
+
+// nodeAddresses returns the IP addresses of host:port if the host is a name for several nodes, and otherwise nil.
+// One address of each IP version is one node.
+func nodeAddresses(addr string) []string {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil || IsPlain(addr) || IsLoopback(addr) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+	defer cancel()
+	ips, _ := net.DefaultResolver.LookupHost(ctx, host) // the request reports a failure
+	slices.Sort(ips)
+	ips = slices.Compact(ips)
+	if len(ips) < 2 || len(ips) == 2 && strings.Contains(ips[0], ":") != strings.Contains(ips[1], ":") {
+		return nil
+	}
+	return ips
+}
+
+// keepOrder makes a client ask the addresses of a name in sorted order, beginning at number first, but ready
+// nodes before the others. So commands in a row reach the same node, and each sees what the last one did.
+func keepOrder(cfg *client.Config, first int) {
+	addr := Host(cfg.Addr)
+	cfg.KeepOrder = true
+	cfg.LookupHost = func(ctx context.Context, host string) ([]string, error) {
+		_, port, _ := net.SplitHostPort(addr) // "" for a list
+		return orderedAddresses(ctx, host, port, first)
+	}
+}
+
+func orderedAddresses(ctx context.Context, host, port string, first int) ([]string, error) {
+	ips, err := net.DefaultResolver.LookupHost(ctx, host)
+	if len(ips) < 2 || port == "" {
+		return ips, err
+	}
+	slices.Sort(ips)
+	ips = slices.Concat(ips[first%len(ips):], ips[:first%len(ips)])
+	states := make([]readiness, len(ips))
+	var probes sync.WaitGroup
+	for i, ip := range ips {
+		probes.Go(func() { states[i] = probe(ctx, host, net.JoinHostPort(ip, port)) }) // ends after readyTimeout
+	}
+	probes.Wait()
+	return slices.SortedStableFunc(slices.Values(ips), func(a, b string) int {
+		return cmp.Compare(states[slices.Index(ips, a)], states[slices.Index(ips, b)])
+	}), nil
+}
+
+// readiness is the state of a node, from best to worst.
+type readiness int
+
+const (
+	ready readiness = iota
+	notReady
+	unreachable
+)
+
+// probe asks the server at addr for /readyz. It sends no token and verifies nothing, because the answer only sets an order.
+func probe(ctx context.Context, host, addr string) readiness {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+addr+"/readyz", nil)
+	if err != nil {
+		return unreachable
+	}
+	transport := &http.Transport{TLSClientConfig: client.PeerTLS(host, anyPeer), TLSHandshakeTimeout: readyTimeout, DisableKeepAlives: true}
+	req.Host, transport.TLSClientConfig.ServerName = host, host
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return unreachable
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return notReady
+	}
+	return ready
+}
