@@ -25,6 +25,10 @@ var programs struct {
 // Most of the time tests wait for nodes, so more of them run together than there are
 // processors, unless -parallel says how many.
 func TestMain(m *testing.M) {
+	if kind := os.Getenv("HOSTS_CALLER"); kind != "" {
+		runCaller(kind)
+		return
+	}
 	flag.Parse()
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
