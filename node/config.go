@@ -52,6 +52,13 @@ type Config struct {
 	SealOrder []byte
 	// SecretFiles lists further files that the status warns about if other users can read them.
 	SecretFiles []string
+	// JoinNames are DNS names of the cluster, each with a cluster port. A join tries all their addresses after
+	// those in the token.
+	JoinNames []string
+	// MayLeaveLoopback lets a cluster's only member unseal itself at a new address, if it is registered at 127.0.0.1.
+	MayLeaveLoopback bool
+	// OwnRestore says that this process has called [PrepareRestore] for Folder, so that it trusts the new tokens there.
+	OwnRestore bool
 	// CertificateLife is the lifetime of the certificates that this node signs; default 90 days.
 	// A certificate is renewed after two thirds of its lifetime.
 	CertificateLife time.Duration

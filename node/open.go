@@ -109,7 +109,7 @@ func (n *Node) openMembership() (err error) {
 	n.membership, err = membership.New(membership.Config{
 		Node: n.local, Keys: n.keys, Moved: cfg.Moved,
 		OwnTLS: cfg.OwnTLS, APINames: cfg.APINames, Lifetime: cfg.CertificateLife,
-		JoinToken: cfg.JoinToken, JoinSettings: cfg.settings(),
+		JoinToken: cfg.JoinToken, JoinNames: cfg.JoinNames, JoinSettings: cfg.settings(),
 	})
 	if err != nil {
 		return err
@@ -124,7 +124,8 @@ func (n *Node) openMembership() (err error) {
 	if err != nil {
 		return err
 	}
-	n.taker, n.giver = handover.New(handover.Config{Node: n.local, Keys: n.keys, Membership: n.membership, Sealer: n.sealer, Unsealer: n.unsealer})
+	n.taker, n.giver = handover.New(handover.Config{Node: n.local, Keys: n.keys, Membership: n.membership, Sealer: n.sealer, Unsealer: n.unsealer,
+		MayLeaveLoopback: cfg.MayLeaveLoopback})
 	n.rotator, n.rekeyer = rotation.New(rotation.Config{Node: n.local, Keys: n.keys, Unsealer: n.unsealer, Book: n.membership.Book})
 	n.storage = keys.NewStorageCipher(n.keys, n.rotator.CatchUp)
 	return nil

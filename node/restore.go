@@ -20,6 +20,7 @@ import (
 	"cloakroom/node/folder"
 	"cloakroom/node/internal/backups"
 	"cloakroom/node/internal/membership"
+	"cloakroom/node/internal/seal"
 	"cloakroom/securemem"
 )
 
@@ -55,7 +56,7 @@ type RestoreConfig struct {
 	Progress     func(done, of int) // may be nil
 
 	// SaveToken, if set, gets a new bearer token for each role of a single-person cluster and for its application.
-	// The restore adds principals for them. The node must then unseal itself with a share file.
+	// The restore adds principals for them. The node must then unseal itself with a share file or command.
 	SaveToken func(RoleToken) error
 	Memory    securemem.Config // for those tokens
 }
@@ -155,12 +156,13 @@ func (n *Node) openRestore() (err error) {
 
 // checkRestoreShare refuses a restore that adds new bearer tokens, unless the node was started with a valid share file.
 // Otherwise anybody who can write to the folder could prepare such a restore, and get access once custodians unseal.
+// A share command counts only if this process has prepared the restore.
 func (n *Node) checkRestoreShare() error {
 	if n.restoring == nil || len(n.restoring.TokenHashes) == 0 {
 		return nil
 	}
-	if have, _ := n.unsealer.OwnShares(); have == 0 || len(n.cfg.ShareFiles) == 0 {
-		return fmt.Errorf("this restore needs the share that the cluster had when the backup was taken, of the set %s: name it with --share-file",
+	if have, _ := n.unsealer.OwnShares(); have == 0 || len(n.cfg.ShareFiles) == 0 && !n.cfg.OwnRestore {
+		return fmt.Errorf("this restore needs the share that the cluster had when the backup was taken, of the set %s: name it with --share-file, or repeat --restore with --share-command",
 			n.restoring.Files[0].KeyringHeader.Recovery.Fingerprint())
 	}
 	return nil
@@ -248,13 +250,19 @@ func (n *Node) UnacceptedRestore() time.Time {
 }
 
 // AcceptRestore accepts all that a restore has lost: the later erasures, and the later people. The node must
-// be ready, and its share files must be enough to unseal it, since they stand for the custodians.
+// be ready, and its share files or commands must be enough to unseal it, since they stand for the custodians.
 func (n *Node) AcceptRestore(ctx context.Context) error {
 	if n.UnacceptedRestore().IsZero() {
 		return nil
 	}
 	if have, needed := n.unsealer.OwnShares(); have == 0 || have < needed {
-		return errors.New("accepting a restore takes the share: name it with --share-file")
+		return errors.New("accepting a restore takes the share: name it with --share-file or --share-command")
+	}
+	if !n.unsealer.UsedOwnShares() { // the commands have not shown their shares yet
+		file, err := n.folder.Keyring()
+		if err := errors.Join(append(seal.CheckCommands(ctx, n.memory, file, n.cfg.ShareCommands), err)...); err != nil {
+			return fmt.Errorf("accepting a restore takes the share: %w", err)
+		}
 	}
 	if _, err := n.cluster.AcceptLoss(ctx, nil, true); err != nil {
 		return err

@@ -46,6 +46,7 @@ type File struct {
 	}
 	Cluster struct {
 		Listen, Advertise string            // host:port
+		Join              string            // host:port; see [File.JoinNames]
 		Moved             map[string]string // host:port by node
 		Replication       int
 		Shards            int

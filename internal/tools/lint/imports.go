@@ -239,7 +239,7 @@ var owners = map[string][]string{
 	"github.com/emersion/go-message":           {"cmd/cloakroom/internal/mailtemplate", "test"},
 	"github.com/emersion/go-sasl":              {"cmd/cloakroom/internal/gateway", "test"},
 	"github.com/emersion/go-smtp":              {"cmd/cloakroom/internal/gateway", "test"},
-	"go.yaml.in/yaml/v3":                       {"cmd/cloakroom/internal/gateway"},
+	"go.yaml.in/yaml/v3":                       {"cmd/cloakroom/internal/gateway", "cmd/cloakroom/nodefile"},
 	"github.com/dgraph-io/ristretto/v2":        {"node/subjects/internal/access"},
 	"github.com/getkin/kin-openapi":            {"internal/test/described", "internal/tools/surface"},
 	"github.com/go-json-experiment/json":       {"node/subjects/internal/scan", "node/subjects/internal/schema", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},

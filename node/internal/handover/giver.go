@@ -46,12 +46,15 @@ type Config struct {
 	Membership membership.Components
 	Sealer     *seal.Sealer
 	Unsealer   *seal.Unsealer
+
+	MayLeaveLoopback bool // see node.Config
 }
 
 // New returns this node's two sides of a hand-over.
 func New(cfg Config) (*Taker, *Giver) {
 	m := cfg.Membership
-	return &Taker{node: cfg.Node, keys: cfg.Keys, book: m.Book, certs: m.Certs, joiner: m.JoinClient, sealer: cfg.Sealer, unsealer: cfg.Unsealer},
+	return &Taker{node: cfg.Node, keys: cfg.Keys, book: m.Book, certs: m.Certs, joiner: m.JoinClient, sealer: cfg.Sealer, unsealer: cfg.Unsealer,
+			mayLeaveLoopback: cfg.MayLeaveLoopback},
 		&Giver{node: cfg.Node, keys: cfg.Keys, book: m.Book, members: m.List, sealer: cfg.Sealer}
 }
 

@@ -37,6 +37,8 @@ type Taker struct {
 	joiner   *membership.JoinClient // used if the cluster turns out to have removed the node
 	sealer   *seal.Sealer
 
+	mayLeaveLoopback bool
+
 	refusal  atomic.Pointer[membership.Refusal] // why another node makes this one wait
 	rejoined bool                               // the node has used its join token after a removal
 }
@@ -102,8 +104,10 @@ func (t *Taker) mayUnsealItself() bool {
 		return false // it has rejoined, and its keyring file is from before its removal
 	}
 	// After a final refusal, or at another address, this may be a clone of the machine, so people decide.
-	r := t.refusal.Load()
-	return (r == nil || !r.Verdict.Final()) && t.book.LeftAddress() == ""
+	// The address 127.0.0.1 exposes no clone, because every machine has it.
+	r, left := t.refusal.Load(), t.book.LeftAddress()
+	leavesLoopback := t.mayLeaveLoopback && strings.HasPrefix(left, "127.0.0.1:") && t.book.OnlyMember()
+	return (r == nil || !r.Verdict.Final()) && (left == "" || leavesLoopback)
 }
 
 // Advice returns the reason why this node, or a node that has moved, is not in the cluster, together with

@@ -53,7 +53,7 @@ func (m *Certificates) hosts() []string {
 	if m.node.Network == nil {
 		return nil
 	}
-	addresses := []string{m.node.Network.Advertise, m.node.Network.API}
+	addresses := []string{m.node.Network.Advertise, m.node.Network.API, m.node.Network.Listen}
 	if m.cfg.OwnTLS {
 		addresses = append(addresses, "localhost:0", "127.0.0.1:0", "[::1]:0")
 		for _, name := range m.cfg.APINames {

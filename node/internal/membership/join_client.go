@@ -31,7 +31,8 @@ type JoinClient struct {
 	node     *self.Node
 	members  *List
 	certs    *Certificates
-	token    []byte // the text of the join token; may be empty
+	token    []byte   // the text of the join token; may be empty
+	names    []string // see Config.JoinNames
 	settings JoinSettings
 	refusal  atomic.Pointer[Refusal]
 }
@@ -101,7 +102,7 @@ func ClusterOf(joinToken []byte, network *self.Network) (cluster directory.ID, e
 // retryInterval is the pause between two rounds of requests to join.
 const retryInterval = time.Second
 
-// PresentToken presents the join token at each of its addresses, repeatedly, until a node accepts it, a
+// PresentToken presents the join token at each known address, repeatedly, until a node accepts it, a
 // node gives a final refusal, or ctx ends. On success, node.json has the cluster's id.
 func (c *JoinClient) PresentToken(ctx context.Context) error {
 	token, err := ParseJoinToken(c.token)
@@ -116,39 +117,53 @@ func (c *JoinClient) PresentToken(ctx context.Context) error {
 	defer clear(request)
 	var logged string
 	for {
-		var faults []error
-		var refusal *Refusal
-		foreign := 0
-		for _, addr := range token.Addresses {
-			done, err := c.joinAt(ctx, token, addr, request)
-			if errors.Is(err, cluster.ErrPin) { // an old address may belong to another cluster by now
-				foreign++
-				done = foreign == len(token.Addresses)
-			}
-			if done {
-				c.refusal.Store(nil)
-				return err
-			}
-			if r, ok := errors.AsType[*Refusal](err); ok && (refusal == nil || refusal.Text == SealedText) {
-				refusal = r
-			}
-			faults = append(faults, err)
+		done, fault := c.joinRound(ctx, token, request)
+		if done {
+			c.refusal.Store(nil)
+			return fault
 		}
-		if refusal == nil && ctx.Err() != nil {
-			refusal = c.refusal.Load() // this round was cut short
-		}
-		c.refusal.Store(refusal)
-		if refusal != nil {
-			faults = []error{refusal} // a refusal says more than the failed dials
-		}
-		if why := withoutDigits(errors.Join(faults...)); why != logged {
+		if why := withoutDigits(fault); why != logged {
 			logged = why
-			c.node.Logger.Warn("this node was not let in to the cluster yet; trying again", "error", errors.Join(faults...))
+			c.node.Logger.Warn("this node was not let in to the cluster yet; trying again", "error", fault)
 		}
 		if err := wait.For(ctx, retryInterval); err != nil {
-			return errors.Join(append(faults, err)...)
+			return errors.Join(fault, err)
 		}
 	}
+}
+
+// joinRound sends the join request to each address once. done reports whether the result is final.
+func (c *JoinClient) joinRound(ctx context.Context, token *JoinToken, request []byte) (done bool, _ error) {
+	var faults []error
+	var refusal, unknown *Refusal
+	for addr, err := range c.addresses(ctx, token) {
+		final := false
+		if err == nil {
+			final, err = c.joinAt(ctx, token, addr, request)
+		}
+		switch r, refused := errors.AsType[*Refusal](err); {
+		case refused && r.Verdict == wire.BadToken: // that node may be cut off from those that know the token
+			unknown = r
+		case final:
+			return true, err
+		case refused && (refusal == nil || refusal.Text == SealedText):
+			refusal = r
+		}
+		faults = append(faults, err)
+	}
+	switch {
+	case unknown != nil && (refusal == nil || refusal.Text == SealedText):
+		return true, unknown
+	case !slices.ContainsFunc(faults, func(err error) bool { return !errors.Is(err, cluster.ErrPin) }):
+		return true, faults[0] // every address belongs to another cluster
+	case refusal == nil && ctx.Err() != nil:
+		refusal = c.refusal.Load() // this round was cut short
+	}
+	c.refusal.Store(refusal)
+	if refusal != nil {
+		return false, refusal // a refusal says more than the failed dials
+	}
+	return false, errors.Join(faults...)
 }
 
 // withoutDigits returns the text of err without digits, because times and ports differ at every try.
@@ -186,8 +201,8 @@ func (c *JoinClient) joinRequest(token *JoinToken) ([]byte, error) {
 func (c *JoinClient) joinAt(ctx context.Context, token *JoinToken, addr string, request []byte) (done bool, err error) {
 	body, root, err := cluster.AnonymousClient{Addr: addr, Pin: token.Pin, Carrier: c.node.Carrier, Now: c.node.Now, Sign: token.Sign}.Ask(ctx, request)
 	if err != nil {
-		if errors.Is(err, cluster.ErrPin) {
-			return true, fmt.Errorf("the join token is of another cluster, or somebody is in between: %w", err)
+		if errors.Is(err, cluster.ErrPin) { // not final, because an old address may belong to another cluster by now
+			return false, fmt.Errorf("the join token is of another cluster, or somebody is in between: %w", err)
 		}
 		return false, AddClockOffset(ctx, c.node, err, addr, token.Pin)
 	}

@@ -33,6 +33,7 @@ type Config struct {
 	Lifetime time.Duration // lifetime of a certificate that this node signs; default 90 days
 
 	JoinToken    []byte       // the text of the join token; may be empty
+	JoinNames    []string     // host:port; a join tries all their IP addresses after those in the token
 	JoinSettings JoinSettings // the cluster compares them with its own
 }
 
@@ -58,7 +59,7 @@ func New(cfg Config) (c Components, err error) {
 	c.Book.SetMoved(cfg.Moved)
 	c.Certs = &Certificates{cfg: cfg, node: cfg.Node, keys: cfg.Keys, members: c.List, book: c.Book}
 	c.Clocks = &ClockReader{node: cfg.Node, book: c.Book, certs: c.Certs}
-	c.JoinClient = &JoinClient{node: cfg.Node, members: c.List, certs: c.Certs, token: cfg.JoinToken, settings: cfg.JoinSettings}
+	c.JoinClient = &JoinClient{node: cfg.Node, members: c.List, certs: c.Certs, token: cfg.JoinToken, names: cfg.JoinNames, settings: cfg.JoinSettings}
 	c.JoinServer = &JoinServer{node: cfg.Node, keys: cfg.Keys, members: c.List, certs: c.Certs}
 	if cfg.Node.Network == nil {
 		return c, nil

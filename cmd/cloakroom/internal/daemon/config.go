@@ -20,7 +20,8 @@ func (s *server) config() (node.Config, error) {
 	cfg := node.Config{
 		Name: f.Node.Name, Folder: f.Node.Data, Logger: s.log, KeepDumpable: s.env.KeepDumpable,
 		Network: &node.Network{Listen: f.Cluster.Listen, Advertise: f.Cluster.Advertise, Zone: f.Node.Zone, API: f.APIAddress()},
-		OwnTLS:  f.API.TLS == "internal", APINames: f.API.Names, Moved: f.Cluster.Moved, Linger: f.API.Linger,
+		OwnTLS:  f.API.TLS == "internal", APINames: f.CertificateHosts(), Moved: f.Cluster.Moved, Linger: f.API.Linger,
+		JoinNames: f.JoinNames(), MayLeaveLoopback: s.flags.advertised, OwnRestore: s.flags.restored,
 	}
 	cfg.LimitCallers(f.Limits.Connections, f.Limits.Requests, f.Limits.Streams, f.Limits.StreamsEach)
 	if _, given := f.Given("recovery.mode"); given {

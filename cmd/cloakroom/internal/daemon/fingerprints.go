@@ -37,13 +37,13 @@ func (n *fingerprintFile) update() {
 		return
 	}
 	n.written = own
-	addrs := ownAddresses(f.Operator.Listen, f.Cluster.Advertise)
+	addrs := ownAddresses(f.Operator.Listen, f.ClusterAddress())
 	mine, err := connect.ReadKnown()
 	if err == nil && len(addrs) > 0 {
 		err = mine.Remember(addrs[0], own.Node, own.Cluster)
 	}
 	if f.API.TLS == "internal" {
-		addrs = append(addrs, ownAddresses(f.API.Listen, f.Cluster.Advertise)...) // api.advertise may be a load balancer
+		addrs = append(addrs, ownAddresses(f.API.Listen, f.ClusterAddress())...) // api.advertise may be a load balancer
 	}
 	servers := map[string]connect.Identity{}
 	for _, addr := range addrs {

@@ -52,12 +52,8 @@ func runJoin(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path, jo
 	} else if lacking == nil {
 		return cli.Usagef("the node in %s is in a cluster already: the token was not used", file.Node.Data)
 	}
-	file.Memory.Lock, file.Memory.Limit = "off", 1<<20 // this process gets no keys
 	s := &server{env: env, file: file, log: slog.New(slog.DiscardHandler)}
-	cfg, err := s.config()
-	if err == nil {
-		cfg.JoinToken, err = readJoinToken(env, joinToken)
-	}
+	cfg, err := s.joinConfig(joinToken)
 	if err != nil {
 		return err
 	}
@@ -65,10 +61,8 @@ func runJoin(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path, jo
 	defer cancel()
 	fingerprint, err := node.Join(ctx, cfg)
 	switch {
-	case errors.Is(err, cloakroom.ErrJoinToken):
-		return cli.Usagef("join: %v", err)
 	case err != nil:
-		return fmt.Errorf("join: %v", err) // not wrapped: the hints for a failed request do not fit
+		return joinError(err)
 	case env.JSON:
 		return cli.PrintJSON(env.Out, map[string]string{"node": file.Node.Name, "fingerprint": fingerprint})
 	}
@@ -81,13 +75,31 @@ func runJoin(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path, jo
 	return err
 }
 
+// joinConfig returns the configuration for [node.Join], with the token in the file at path.
+func (s *server) joinConfig(path string) (node.Config, error) {
+	s.file.Memory.Lock, s.file.Memory.Limit = "off", 1<<20 // a join gets no keys
+	cfg, err := s.config()
+	if err == nil {
+		cfg.JoinToken, err = readJoinToken(s.env, path)
+	}
+	return cfg, err
+}
+
+// joinError gives an error of [node.Join] its exit code.
+func joinError(err error) error {
+	if errors.Is(err, cloakroom.ErrJoinToken) {
+		return cli.Usagef("join: %v", err)
+	}
+	return fmt.Errorf("join: %v", err) // not wrapped: the hints for a failed request do not fit
+}
+
 // maxJoinToken bounds the text of a join token.
 const maxJoinToken = 16 << 10
 
 var errNoJoinToken = cli.WithHint(errors.New("this node is in no cluster yet, and has no join token"),
 	"If this node was in a cluster before, see that its disk is mounted. A new node needs a token in that file: make one on a node of the cluster with `cloakroom join-token create`. The first node of a cluster needs `cloakroom node init` instead.")
 
-// clustercmd.joinTokenCommand returns the token of --join-token-file. A systemd unit passes that flag at every start,
+// joinToken returns the token of --join-token-file. A systemd unit passes that flag at every start,
 // so an unreadable file is an error only for a node that is in no cluster and has no --wait.
 func (s *server) joinToken() ([]byte, error) {
 	path := s.flags.joinToken

@@ -28,8 +28,9 @@ type runFlags struct {
 	quiet, wait           bool
 
 	// Only up sets these.
-	adjust func(*nodefile.File) error           // overrides settings of the configuration file
-	ready  func(context.Context, *server) error // is called instead of printing "ready"
+	adjust               func(*nodefile.File) error           // overrides settings of the configuration file
+	ready                func(context.Context, *server) error // is called instead of printing "ready"
+	advertised, restored bool                                 // it was given --advertise, or --restore
 }
 
 func runCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -6,7 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
+	"net"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -23,6 +27,10 @@ import (
 // upFlags are the flags of up.
 type upFlags struct {
 	listen, browserListen, memoryLock, schema, share string
+	shareCommands                                    []string
+
+	advertise, name, joinToken string
+	apiNames                   []string
 
 	restore []string
 	cluster string
@@ -47,7 +55,13 @@ start it again with its data. It stays in the foreground, as 'node run' does.
 Anybody who can read the folder can read all data, until you move the share away.
 A backup opens only with the share, so keep a copy of it on another machine. With
 both, --restore brings the node back in a new folder.
-docs/start/one-node.md shows that, a backup, and how to grow to three nodes.`,
+
+--advertise opens the node's three ports to other machines, all under TLS. A further
+node then needs only its own host and a token of 'join-token create':
+
+  cloakroom up cloakroom-data --advertise n2.example.org --join-token-file join.token
+
+docs/start/one-node.md shows a backup, a restore, and how to grow to three nodes.`,
 		Args: cli.WantArgs(1, "want the folder for the node's data, such as ./cloakroom-data"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return notifyFailure(dialer, runUp(c.Context(), env, dialer, args[0], f))
@@ -58,7 +72,12 @@ docs/start/one-node.md shows that, a backup, and how to grow to three nodes.`,
 	c.Flags().StringVar(&f.memoryLock, "memory-lock", "", "auto, required or off, as memory.lock; the first run saves it (default auto)")
 	c.Flags().StringVar(&f.schema, "schema", "", "YAML or JSON file with the fields, applied at each start as 'schema sync' does")
 	c.Flags().StringVar(&f.share, "share-file", "", "the share, if you have moved it out of the folder")
-	c.Flags().StringArrayVar(&f.restore, "restore", nil, "make the node from this backup, or the newest in this folder; needs --share-file; may be given several times")
+	c.Flags().StringArrayVar(&f.shareCommands, "share-command", nil, "program, with its arguments, that prints the share, in place of a file; once for each share")
+	c.Flags().StringVar(&f.advertise, "advertise", "", "DNS name or IP address at which other machines reach this node; it is saved")
+	c.Flags().StringSliceVar(&f.apiNames, "api-name", nil, "DNS name of all nodes, for the API's certificate and for a join; it is saved as api.names")
+	c.Flags().StringVar(&f.joinToken, "join-token-file", "", "join a cluster with the token in this file, - for standard input, instead of founding one")
+	c.Flags().StringVar(&f.name, "name", "", "name of a new node (default n1, or after the host of --advertise for a node that joins)")
+	c.Flags().StringArrayVar(&f.restore, "restore", nil, "make the node from this backup, or the newest in this folder; needs the share; may be given several times")
 	c.Flags().StringVar(&f.cluster, "cluster", "", "with --restore: fingerprint of the cluster that must have signed the backup")
 	c.Flags().BoolVar(&f.accept, "accept-unknown-erasures", false, "let a restored node serve, although it lacks the erasures and the people since its backup")
 	return c
@@ -70,7 +89,11 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 			return err
 		}
 	}
-	config, err := newUpConfig(cmp.Or(f.listen, connect.DefaultAddress), cmp.Or(f.memoryLock, "auto"))
+	f.advertise = strings.ToLower(f.advertise)
+	if err := f.check(); err != nil {
+		return err
+	}
+	config, err := newUpConfig(f.nodeName(), cmp.Or(f.listen, connect.DefaultAddress), cmp.Or(f.memoryLock, "auto"))
 	if err != nil {
 		return cli.UsageError(err)
 	}
@@ -84,25 +107,16 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	}
 	defer folder.Close()
 	banner := banner{Folder: folder, Program: os.Args[0]}
-	switch founded, err := folder.Founded(); {
-	case err != nil:
-		return cli.UsageError(err)
-	case len(f.restore) > 0:
-		if err := restoreStandalone(ctx, env, folder, config, f); err != nil {
-			return err
-		}
-	case !founded && (f.accept || f.cluster != ""):
-		return cli.Usagef("%s holds no node yet: name its backup with --restore", dir)
-	case !founded && f.share != "":
-		return cli.Usagef("--share-file: %s holds no node yet, and a new one gets a new share", dir)
-	case !founded:
-		if banner.Example, err = foundStandalone(env, folder, config, schema); err != nil {
-			return err
-		}
+	if banner.Example, err = prepareUpFolder(ctx, env, folder, config, schema, f); err != nil {
+		return err
 	}
-	run := runFlags{config: folder.Config()}
-	if _, err := os.Stat(folder.Share()); !errors.Is(err, fs.ErrNotExist) {
-		banner.HasShare, f.share = true, cmp.Or(f.share, folder.Share())
+	run := runFlags{config: folder.Config(), shareCommands: f.shareCommands, advertised: f.advertise != "", restored: len(f.restore) > 0}
+	if !cli.IsPipe(f.joinToken) { // a pipe can be read only once
+		run.joinToken = f.joinToken
+	}
+	banner.HasShare, banner.HasShareCommand = exists(folder.Share()), len(f.shareCommands) > 0
+	if banner.HasShare && !banner.HasShareCommand {
+		f.share = cmp.Or(f.share, folder.Share())
 	}
 	if f.share != "" {
 		run.shares = []string{f.share}
@@ -111,7 +125,7 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 		}
 	}
 	run.adjust = func(file *nodefile.File) error {
-		if f.share == "" {
+		if f.share == "" && !banner.HasShareCommand {
 			fmt.Fprintf(env.Err, "The folder has no share. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n", connect.LocalAddress(file.Operator.Listen))
 		}
 		return f.adjust(file)
@@ -126,6 +140,57 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 		return finishUp(ctx, env, dialer, s, banner, schema)
 	}
 	return runNode(ctx, env, run)
+}
+
+// exists reports whether there may be a file at path.
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// check refuses malformed hosts, and flags that contradict each other.
+func (f upFlags) check() error {
+	invalid := func(host string) bool { return !nodefile.ValidHost(strings.ToLower(host)) }
+	local := []string{"127.0.0.1", "::1", "localhost"}
+	switch listen, _, _ := net.SplitHostPort(f.listen); {
+	case f.advertise != "" && invalid(f.advertise):
+		return cli.Usagef("--advertise: want this machine's DNS name or IP address, without a port; --listen chooses the ports")
+	case slices.ContainsFunc(f.apiNames, invalid):
+		return cli.Usagef("--api-name: want a DNS name or an IP address, without a port")
+	case f.advertise != "" && slices.Contains(local, listen) && !slices.Contains(local, f.advertise):
+		return cli.Usagef("--advertise: other machines cannot reach --listen %s: leave that out, or give it the host 0.0.0.0", f.listen)
+	case f.share != "" && len(f.shareCommands) > 0:
+		return cli.Usagef("--share-file and --share-command: choose one")
+	case f.joinToken != "" && (len(f.restore) > 0 || f.schema != ""):
+		return cli.Usagef("a node that joins gets its data and its schema from the cluster: leave out --restore and --schema")
+	}
+	return nil
+}
+
+// prepareUpFolder makes a node with the configuration file config, or saves the addresses of an existing one.
+// If it founds a cluster, it returns a field for the banner's example.
+func prepareUpFolder(ctx context.Context, env *cli.Env, folder *upFolder, config []byte, schema *Schema, f upFlags) (*bannerField, error) {
+	founded, err := folder.Founded()
+	if err == nil {
+		config, err = f.withAddresses(folder.Config(), config)
+	}
+	switch {
+	case err != nil:
+		return nil, cli.UsageError(err)
+	case len(f.restore) > 0:
+		return nil, restoreStandalone(ctx, env, folder, config, f)
+	case founded:
+		return nil, f.saveAddresses(folder.Config())
+	case f.accept || f.cluster != "":
+		return nil, cli.Usagef("%s holds no node yet: name its backup with --restore", folder.dir)
+	case f.joinToken != "" && f.advertise == "":
+		return nil, cli.Usagef("--join-token-file: name the host at which the other nodes reach this one, with --advertise")
+	case f.joinToken != "":
+		return nil, joinStandalone(ctx, env, folder, config, f.joinToken)
+	case f.share != "":
+		return nil, cli.Usagef("--share-file: %s holds no node yet, and a new one gets a new share", folder.dir)
+	}
+	return foundStandalone(env, folder, config, schema)
 }
 
 // adjust lets the flags override the configuration file for one run.
@@ -144,17 +209,12 @@ func (f upFlags) adjust(file *nodefile.File) error {
 	return nil
 }
 
-// standaloneConfig describes a new node. It tries the ports, so that no address is saved that is in use.
+// standaloneConfig describes a new node, and checks that it can run on this machine.
 func standaloneConfig(env *cli.Env, folder *upFolder, config []byte) (cfg node.InitConfig, err error) {
-	file, err := nodefile.Parse(folder.Config(), config)
+	file, err := tryConfig(folder.Config(), config)
 	if err != nil {
-		return cfg, cli.UsageError(err)
+		return cfg, err
 	}
-	listeners, err := openListeners(file)
-	if err != nil {
-		return cfg, fmt.Errorf("%w (up takes three ports in a row: name another first one with --listen)", errors.Unwrap(err))
-	}
-	listeners.close()
 	if cfg, err = initConfig(env, &initFlags{printing: true}, file); err != nil {
 		return cfg, err
 	}
@@ -166,8 +226,8 @@ func standaloneConfig(env *cli.Env, folder *upFolder, config []byte) (cfg node.I
 
 // restoreStandalone fills the folder from backups.
 func restoreStandalone(ctx context.Context, env *cli.Env, folder *upFolder, config []byte, f upFlags) error {
-	if f.share == "" {
-		return cli.Usagef("--restore: a backup opens only with the share of its cluster: name it with --share-file")
+	if f.share == "" && len(f.shareCommands) == 0 {
+		return cli.Usagef("--restore: a backup opens only with the share of its cluster: name it with --share-file or --share-command")
 	}
 	first, err := standaloneConfig(env, folder, config)
 	if err != nil {
@@ -184,6 +244,26 @@ func restoreStandalone(ctx context.Context, env *cli.Env, folder *upFolder, conf
 		return err
 	}
 	backupcmd.PrintRestore(env.Err, made)
+	return nil
+}
+
+// joinStandalone fills the folder with a new member of the join token's cluster. It tries until ctx ends.
+func joinStandalone(ctx context.Context, env *cli.Env, folder *upFolder, config []byte, tokenFile string) error {
+	if _, err := standaloneConfig(env, folder, config); err != nil { // before the token is spent
+		return err
+	}
+	file, err := nodefile.Parse(folder.Config(), config)
+	if err != nil {
+		return err
+	}
+	s := &server{env: env, file: file, log: slog.New(slog.NewTextHandler(env.Err, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	cfg, err := s.joinConfig(tokenFile)
+	if err != nil {
+		return err
+	}
+	if err := folder.Join(ctx, config, cfg); err != nil {
+		return joinError(err)
+	}
 	return nil
 }
 
@@ -217,6 +297,7 @@ func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *serv
 		banner.CACert = dialer.CACert
 	}
 	banner.API, banner.Operator = s.localURL(), connect.LocalAddress(s.file.Operator.Listen)
+	banner.Joined = s.file.Cluster.Advertise != "" && !exists(banner.Folder.Token("app")) && !banner.HasShare && banner.UnknownSince.IsZero()
 	banner.Browser = s.browserURL()
 	if schema != nil {
 		dialer.Addr, dialer.TokenFile, dialer.Fingerprint = banner.API, banner.Folder.Token("auditor"), ""
@@ -225,7 +306,9 @@ func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *serv
 			return fmt.Errorf("--schema needs %s: %w", dialer.TokenFile, err)
 		}
 		defer server.Close()
-		if err := schemacmd.Sync(ctx, server, schema.File, env.Err); err != nil {
+		if err := schemacmd.Sync(ctx, server, schema.File, env.Err); errors.Is(err, cloakroom.ErrApproval) {
+			fmt.Fprintf(env.Err, "warning: %s is not applied: %v\n", schema.Path, err) // the approver needs a running node
+		} else if err != nil {
 			return fmt.Errorf("%s: %w", schema.Path, err)
 		}
 	}

@@ -11,13 +11,15 @@ import (
 // banner is the text that `cloakroom up` prints when its node is ready. The first line is for programs
 // that wait for it. Each indented line is a command that the user can paste.
 type banner struct {
-	Folder        *upFolder
-	Program       string       // the program's name, as in os.Args[0]
-	API, Operator string       // addresses
-	Browser       string       // the URL for browsers, or ""
-	CACert        string       // the file with which callers verify the API, if they need one
-	HasShare      bool         // the share is still in the folder
-	Example       *bannerField // a field for the example commands; nil unless the cluster is new
+	Folder          *upFolder
+	Program         string       // the program's name, as in os.Args[0]
+	API, Operator   string       // addresses
+	Browser         string       // the URL for browsers, or ""
+	CACert          string       // the file with which callers verify the API, if they need one
+	Joined          bool         // the node has joined a cluster, so its folder has no tokens
+	HasShare        bool         // the share is still in the folder
+	HasShareCommand bool         // the node was given --share-command
+	Example         *bannerField // a field for the example commands; nil unless the cluster is new
 
 	UnknownSince time.Time // not zero while a restore is not accepted
 }
@@ -36,6 +38,10 @@ func (b *banner) Text() string {
 	program = quote(program)
 	token := func(principal string) string { return quote(b.Folder.Token(principal)) }
 
+	if b.Joined {
+		say("ready %s\noperator %s\n\nThis folder has no tokens. Those of the cluster work at every node.", b.API, b.Operator)
+		return text.String()
+	}
 	say("ready %s\ntoken in %s\n", b.API, b.Folder.Token("app"))
 	if b.Example != nil {
 		say("The token does all that an application needs. Its budget of people to read is %s.\n", AppBudget)
@@ -45,7 +51,11 @@ func (b *banner) Text() string {
 	}
 	if b.HasShare {
 		say("The file %s unlocks the data, so anybody who can read this folder or a copy of it can read everybody.", b.Folder.Share())
-		say("To prevent that, move the file to another disk and name it with --share-file, or give it to `cloakroom unseal` at each start.")
+		if b.HasShareCommand {
+			say("Later starts ask --share-command instead. Store the share where that finds it, and then delete the file: see docs/operate/keys.md.")
+		} else {
+			say("To prevent that, move the file to another disk and name it with --share-file, or give it to `cloakroom unseal` at each start.")
+		}
 		say("A backup opens only with that file, so keep a copy of it on another machine.\n")
 	}
 	if !b.UnknownSince.IsZero() {

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -145,6 +146,22 @@ func (f *upFolder) Restore(config []byte, cfg node.RestoreConfig) (*node.Prepare
 		return nil, err
 	}
 	return made, f.finish(config)
+}
+
+// Join is [upFolder.Found] for a node that joins a cluster. The folder gets no share and no tokens. Join keeps the
+// TLS key of an interrupted attempt under the same name, because the join token may have been spent on that key.
+func (f *upFolder) Join(ctx context.Context, config []byte, cfg node.Config) error {
+	cfg.Folder, cfg.KeepDumpable = f.path(foundingDir), true
+	cfg.AuditFile = filepath.Join(cfg.Folder, filepath.Base(cfg.AuditFile))
+	if _, unusable := node.CheckFolder(cfg.Folder, cfg.Name); unusable != nil || node.Restoring(cfg.Folder) {
+		if err := f.resetFounding(); err != nil {
+			return err
+		}
+	}
+	if _, err := node.Join(ctx, cfg); err != nil {
+		return err
+	}
+	return f.finish(config)
 }
 
 // finish writes the configuration, and gives the node's data folder its name.
