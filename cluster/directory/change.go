@@ -272,7 +272,13 @@ func setSettings(next *View, s Settings) Result {
 		return invalid("settings: in this version there is no way back from logs on disk")
 	}
 	if s.SinglePerson != next.Settings.SinglePerson {
-		return invalid("settings: whether one person may do everything is fixed when the cluster is founded")
+		if !s.DualControl || s.Level < 4 {
+			return invalid("settings: single-person mode cannot begin after the founding, and ends only with access.dual_control at level 4")
+		}
+		if reason := next.StaysSinglePerson(); reason != "" {
+			return conflict(reason)
+		}
+		next.keepSinglePersonGrants()
 	}
 	if next.Settings.Strict && !s.Strict && !next.consumeApproval(KindLenient, Digest{}) {
 		return denied("settings: turning access.strict off needs a second person")

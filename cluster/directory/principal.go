@@ -77,7 +77,7 @@ type Principal struct {
 
 	// The directory maintains these from level 3 on.
 	Minting    Minting `json:"minting,omitzero"`
-	TokenKnown bool    `json:"token_known,omitempty"` // it had its present token while [View.MadeAlone] was true
+	TokenKnown bool    `json:"token_known,omitempty"` // it had its present token while [View.MadeAlone] was true, or when [Settings.SinglePerson] ended
 }
 
 // Live reports whether the principal is neither revoked nor suspended. It does not check the expiry.

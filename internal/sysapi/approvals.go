@@ -34,6 +34,8 @@ type AccessStatus struct {
 	Strict          bool     `json:"strict"`
 	DualControl     *bool    `json:"dual_control,omitempty"`      // nil in a cluster of a single person
 	FewApprovers    bool     `json:"few_approvers,omitempty"`     // dual control is on, and fewer than two people have the action access
+	OneShare        bool     `json:"one_share,omitempty"`         // the cluster has several people, but one share unseals it
+	NoCustodian     bool     `json:"no_custodian,omitempty"`      // the cluster has several people, but nobody can admit a node
 	NeedApproval    []string `json:"need_approval,omitempty"`     // principals that one person created; with Strict they can only add people
 	EraseSomeFields []string `json:"erase_some_fields,omitempty"` // principals whose grant covers no whole person; with Strict they cannot erase one
 	AnyPurpose      int      `json:"any_purpose"`                 // number of grants that access people and name no purpose

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -166,9 +167,10 @@ func setStrict(s *directory.Settings, value string) error {
 	return nil
 }
 
+// onePerson returns why a single-person cluster cannot turn dual control on yet, or "".
 func onePerson(v *directory.View) string {
 	if v.Settings.SinglePerson {
-		return "the cluster was founded for a single person"
+		return v.StaysSinglePerson()
 	}
 	return ""
 }
@@ -178,14 +180,13 @@ func setDualControl(s *directory.Settings, value string) error {
 	case value != "true" && value != "false":
 		return malformedf("want true or false")
 	case value == "false":
-	case s.SinglePerson:
-		return cloakroom.Because(cloakroom.ErrState, "the cluster was founded for a single person")
 	case s.Level < 2:
 		return cloakroom.Because(cloakroom.ErrState, "this needs level 2: update every node, then run 'cloakroom settings set level 2'")
 	case !s.Strict:
 		return cloakroom.Because(cloakroom.ErrState, "turn access.strict on first")
 	}
 	s.DualControl = value == "true"
+	s.SinglePerson = s.SinglePerson && !s.DualControl
 	return nil
 }
 
@@ -200,6 +201,8 @@ func (s *Service) approveSettings(ctx context.Context, caller string, view *dire
 	case old.DualControl && !next.DualControl:
 		action.Kind, action.Description = directory.KindDualControlOff,
 			"Turn access.dual_control off. A custodian can then stand in for an approver, and an auditor alone can add a canary that suspends."
+	case next.DualControl && onePerson(view) != "":
+		return cloakroom.Because(cloakroom.ErrState, onePerson(view))
 	case !old.DualControl && next.DualControl && view.Officers(s.cluster.Now().Unix()) < 2:
 		return cloakroom.Because(cloakroom.ErrState, "fewer than two principals have the action access, and no custodian could stand in: create another one first")
 	default:
@@ -251,6 +254,9 @@ func (s *Service) ChangeSetting(ctx context.Context, caller, name, value string)
 		if err := s.approveSettings(ctx, caller, view, &settings); err != nil {
 			return err
 		}
+		if view.Settings.SinglePerson && !settings.SinglePerson {
+			return s.endSinglePerson(ctx, caller, &settings)
+		}
 		if err := s.cluster.Order(ctx, &directory.Command{SetSettings: &settings}); err != nil {
 			return fmt.Errorf("change %s: %w", name, err)
 		}
@@ -258,4 +264,18 @@ func (s *Service) ChangeSetting(ctx context.Context, caller, name, value string)
 		return nil
 	}
 	return malformedf("there is no setting called %s; 'cloakroom settings show' lists them", name)
+}
+
+// endSinglePerson commits settings that end single-person mode. It waits until no node takes the operator for a
+// custodian any more.
+func (s *Service) endSinglePerson(ctx context.Context, caller string, next *directory.Settings) error {
+	if err := s.cfg.RecordOwn("end-single-person", "by "+caller, "intent"); err != nil {
+		return errors.Join(cloakroom.ErrAuditUnavailable, err)
+	}
+	if err := s.propose(ctx, &directory.Command{SetSettings: next}); err != nil {
+		return err
+	}
+	s.cfg.Logger.Warn("dual control is on, and single-person mode has ended for good", "by", caller)
+	_ = s.cfg.RecordOwn("end-single-person", "by "+caller, "ok") // the audit log reports its own trouble
+	return s.waitForViews(ctx)
 }

@@ -55,6 +55,12 @@ func accessStatus(view *directory.View, now int64) *sysapi.AccessStatus {
 	s := &sysapi.AccessStatus{Strict: view.Settings.Strict}
 	if !view.Settings.SinglePerson {
 		s.DualControl = new(view.Settings.DualControl)
+		if view.Recovery != nil {
+			s.OneShare = view.Recovery.Threshold == 1
+			s.NoCustodian = !slices.ContainsFunc(view.Principals, func(p *directory.Principal) bool {
+				return principalState(p, now) == "live" && slices.Contains(p.Grant.Actions, directory.Custody)
+			})
+		}
 	}
 	approvers := 0
 	for _, p := range view.Principals {

@@ -70,7 +70,8 @@ off again needs a second person.
 
 "settings set access.dual_control true" stops custodians from standing in for an
 approver, and makes a canary that suspends need two people. It needs level 2 and
-access.strict. Turning it off again needs a second person.
+access.strict. Turning it off again needs a second person. In a single-person cluster
+it needs level 4, and ends that mode for good: read docs/govern/access.md first.
 
 "settings set keys.rotate_every 90d" rotates the data key by schedule, and "off"
 ends that. It needs level 2.
@@ -99,11 +100,18 @@ func setSetting(ctx context.Context, env *cli.Env, server *client.Client, to cli
 		meant := nodefile.Meant(strings.ToLower(to.Name), names)
 		return cli.Usagef("there is no setting called %q%s", to.Name, cmp.Or(meant, ": `cloakroom settings show` lists them"))
 	}
+	var before client.Public
+	if to.Name == "access.dual_control" && to.Value == "true" {
+		before, _ = server.PublicStatus(ctx) // only for the note below
+	}
 	if err := server.ChangeSetting(ctx, to.Name, to.Value); err != nil {
 		if errors.Is(err, cloakroom.ErrMalformed) {
 			return cli.UsageError(err) // the request held only the user's input
 		}
 		return err
+	}
+	if before.SinglePerson {
+		fmt.Fprintln(env.Err, "Note: single-person mode has ended for good, but all shares and tokens still work. `cloakroom status` and docs/govern/access.md say what is left to do.")
 	}
 	if env.JSON {
 		return cli.PrintJSON(env.Out, to)

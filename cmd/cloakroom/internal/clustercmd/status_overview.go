@@ -373,6 +373,12 @@ func accessRows(s *sysapi.AccessStatus) (rows [][]string) {
 	} else if s.DualControl != nil {
 		rows = append(rows, []string{"dual control", "off, so one person can act as two: at level 2, run `cloakroom settings set access.dual_control true`"})
 	}
+	if s.NoCustodian {
+		rows = append(rows, []string{"custodians", "none, so no node can be admitted: create a principal with the action custody"})
+	}
+	if s.OneShare {
+		rows = append(rows, []string{"one share", "opens all data, so its holder needs no second person: see `cloakroom keys rekey --help`"})
+	}
 	if len(s.NeedApproval) > 0 {
 		rows = append(rows, []string{"need approval", strings.Join(s.NeedApproval, ", ") + ": cannot change stored people" + when + "; see `cloakroom principals confirm`"})
 	}
