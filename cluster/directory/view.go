@@ -66,7 +66,7 @@ type Settings struct {
 	// without a person's approval; 0: [DefaultHandover].
 	HandoverSec uint32 `json:"handover_s,omitempty"`
 	// SinglePerson means that nothing needs a second person's approval, and that an operator may let
-	// nodes receive the keys.
+	// nodes receive the keys. From level 4 on, DualControl ends it for good.
 	SinglePerson bool `json:"single_person,omitempty"`
 	// Level is the cluster level; see [Level].
 	Level uint32 `json:"level,omitempty"`

@@ -263,7 +263,7 @@ func TestUpStaysSealedDespiteItsShare(t *testing.T) {
 	u.resolves(id, "")
 }
 
-// The steps are those of docs/start/one-node.md. Other loopback addresses stand for the machines.
+// The node grows by edits to its file, without --advertise. Other loopback addresses stand for the machines.
 func TestUpGrowsToThreeNodes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: one of three real nodes dies and comes back")
@@ -411,6 +411,8 @@ func TestUpRefusesBadFlagsBeforeItFounds(t *testing.T) {
 	for args, want := range map[string]string{
 		"--listen 8200": "want HOST:PORT", "--listen 127.0.0.1:0": "from 1 to 65533", "--memory-lock maybe": "want auto",
 		"--schema empty.yaml": "is empty", "--schema half.yaml": "line 2", "--schema json.yaml": "search", "--share-file share": "no node yet",
+		"--advertise n1:8202": "without a port", "--advertise 0.0.0.0": "DNS name or IP", "--advertise 127.0.0.2": "cannot reach --listen", "--api-name a/b": "--api-name",
+		"--name N1": "--name", "--join-token-file x": "--advertise", "--join-token-file x --restore y": "leave out", "--share-file a --share-command b": "choose one",
 	} {
 		u.refused(u.start(strings.Fields(args)...), cli.ExitUsage, want)
 		u.isEmpty()

@@ -49,6 +49,9 @@ func lookUp(ctx context.Context, name string) ([]string, error) {
 // probe yields addrs in order, with an error for each that stays silent, and reports whether yield wants more.
 // It asks all of them for the time at once, so that any number of dead machines costs one short timeout.
 func (c *JoinClient) probe(ctx context.Context, pin [32]byte, addrs []string, yield func(string, error) bool) bool {
+	if len(addrs) == 1 && len(c.names) == 0 {
+		return yield(addrs[0], nil) // there is no other address to try instead
+	}
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)

@@ -5,6 +5,7 @@ package clustercmd
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -145,7 +146,7 @@ again, it learns that it was removed and needs a new token to join.`,
 
 func nodesWipedCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	return &cobra.Command{
-		Use:   "wiped NAME",
+		Use:   "wiped NAME...",
 		Short: "Record that the disk of a removed node is wiped or destroyed",
 		Long: `A node that was removed as dead cannot report that its files are gone. Until you
 confirm that with this command, no erasure gets its receipt about files. The audit
@@ -153,12 +154,19 @@ log records your confirmation.
 
 After a recovery or a replacement, a running node may have the same name. The
 command then means that node's earlier disk. Do not wipe the one that it uses now.`,
-		Args: cli.ValidArgs(cli.WantNodeName, cloakroom.ValidName),
-		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
-			if err := server.NoteWiped(ctx, args[0]); err != nil {
-				return err
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 || slices.ContainsFunc(args, func(name string) bool { return !cloakroom.ValidName(name) }) {
+				return cli.Usagef(cli.WantNodeName)
 			}
-			fmt.Fprintf(env.Out, "the old disk of %s counts as wiped\n", args[0])
+			return nil
+		},
+		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
+			for _, name := range args {
+				if err := server.NoteWiped(ctx, name); err != nil {
+					return err
+				}
+				fmt.Fprintf(env.Out, "the old disk of %s counts as wiped\n", name)
+			}
 			return nil
 		}),
 	}

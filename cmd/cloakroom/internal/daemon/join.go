@@ -52,6 +52,7 @@ func runJoin(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path, jo
 	} else if lacking == nil {
 		return cli.Usagef("the node in %s is in a cluster already: the token was not used", file.Node.Data)
 	}
+	file.Memory.Lock = "off" // this process gets no keys
 	s := &server{env: env, file: file, log: slog.New(slog.DiscardHandler)}
 	cfg, err := s.joinConfig(joinToken)
 	if err != nil {
@@ -77,7 +78,7 @@ func runJoin(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path, jo
 
 // joinConfig returns the configuration for [node.Join], with the token in the file at path.
 func (s *server) joinConfig(path string) (node.Config, error) {
-	s.file.Memory.Lock, s.file.Memory.Limit = "off", 1<<20 // a join gets no keys
+	s.file.Memory.Limit = 1 << 20 // a join stores no records
 	cfg, err := s.config()
 	if err == nil {
 		cfg.JoinToken, err = readJoinToken(s.env, path)
