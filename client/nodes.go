@@ -89,3 +89,10 @@ func (c *Client) CreateJoinTokens(ctx context.Context, ttl time.Duration, count 
 	}
 	return tokens, err
 }
+
+// UnusedJoinTokens returns for how many seconds each unused join token is still valid. The keys are the SHA-256
+// hashes of the tokens' secrets, in hex.
+func (c *Client) UnusedJoinTokens(ctx context.Context) (map[string]int64, error) {
+	answer, err := invoke(ctx, c, sysapi.JoinTokensList, sysapi.None{})
+	return answer.SecondsLeft, err
+}

@@ -551,6 +551,18 @@ paths:
             application/json: { schema: { $ref: "#/components/schemas/Safety" } }
         default: { $ref: "#/components/responses/Problem" }
   /v1/sys/join-tokens:
+    get:
+      operationId: listJoinTokens
+      tags: [nodes]
+      summary: "List the join tokens that can still be used"
+      description: |
+        Needs the action `operate`. The answer contains only hashes.
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/UnusedJoinTokens" } }
+        default: { $ref: "#/components/responses/Problem" }
     post:
       operationId: createJoinTokens
       tags: [nodes]
@@ -1375,6 +1387,12 @@ components:
       properties:
         ttl: { type: string, default: 1h, description: "From 1m to 168h." }
         count: { type: integer, minimum: 1, maximum: 64, default: 1 }
+    UnusedJoinTokens:
+      type: object
+      additionalProperties: false
+      required: [seconds_left]
+      properties:
+        seconds_left: { type: object, additionalProperties: { type: integer }, description: "How long each token is still valid, by the SHA-256 of its secret in hex." }
     JoinTokens:
       type: object
       additionalProperties: false
@@ -1421,6 +1439,7 @@ components:
         expires: { type: string, description: "An RFC 3339 time. A request may also give a duration such as 720h." }
         token_hash: { $ref: "#/components/schemas/Hash" }
         wrap: { type: string, description: "Makes token_hash the hash of a single-use code that lasts this long, such as 24h." }
+        if_not_exists: { type: boolean, writeOnly: true, description: "Succeed without a change if a live principal has this name, grant and token_hash." }
         tokens: { $ref: "#/components/schemas/Tokens" }
         state: { type: string, enum: [live, suspended, expired, revoked], readOnly: true, description: "Present once the principal has been created." }
     GrantWarnings:

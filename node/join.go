@@ -2,7 +2,9 @@ package node
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
@@ -23,6 +25,16 @@ func Join(ctx context.Context, cfg Config) (fingerprint string, err error) {
 	}
 	err = n.membership.JoinClient.Join(ctx)
 	return n.Fingerprint(), errors.Join(err, n.Close())
+}
+
+// IdentifyJoinToken returns the id of a join token's cluster, and the hash by which that cluster knows the token.
+func IdentifyJoinToken(text []byte) (cluster, hash string, err error) {
+	token, err := membership.ParseJoinToken(text)
+	if err != nil {
+		return "", "", err
+	}
+	defer token.Wipe()
+	return directory.ID(token.Cluster).String(), fmt.Sprintf("%x", sha256.Sum256(token.Secret[:])), nil
 }
 
 // Prepared reports whether [Init] or [Join] has finished with a folder.

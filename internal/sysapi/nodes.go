@@ -22,6 +22,8 @@ var (
 		Needs: needs(actions.Operate), Audited: true, Query: true, Doc: "removes the node"}
 	NodesAdmit = Endpoint[AdmitNode, None]{Method: "POST", Path: "/v1/sys/nodes/{name}/admit", Name: "admit-node",
 		Needs: needs(actions.Custody), Audited: true, Doc: "lets the node have the keys; in a single-person cluster, operate is enough"}
+	JoinTokensList = Endpoint[None, UnusedJoinTokens]{Method: "GET", Path: "/v1/sys/join-tokens", Name: "list-join-tokens",
+		Needs: needs(actions.Operate), Doc: "lists the hashes of the join tokens that can still be used"}
 	JoinTokensCreate = Endpoint[CreateJoinTokens, JoinTokenList]{Method: "POST", Path: "/v1/sys/join-tokens", Name: "create-join-tokens",
 		Needs: needs(actions.Operate), Audited: true, Doc: "makes join tokens"}
 )
@@ -127,6 +129,11 @@ type SafeToStop struct {
 // NodeList is the answer to [NodesList].
 type NodeList struct {
 	Nodes []Node `json:"nodes"`
+}
+
+// UnusedJoinTokens is the answer to [JoinTokensList].
+type UnusedJoinTokens struct {
+	SecondsLeft map[string]int64 `json:"seconds_left"` // by the SHA-256 of a token's secret, in hex
 }
 
 // JoinTokenList is the answer to [JoinTokensCreate].

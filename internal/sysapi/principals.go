@@ -58,6 +58,8 @@ type Grant struct {
 	// Wrap is a duration such as "24h". If it is set, TokenHash is the hash of a single-use code
 	// that is valid for that long.
 	Wrap string `json:"wrap,omitempty"`
+	// IfNotExists lets a request succeed without a change if a live principal has this name, grant and token.
+	IfNotExists bool `json:"if_not_exists,omitempty"`
 }
 
 // Principal is a present or former principal.

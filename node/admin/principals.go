@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"crypto/subtle"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
 	"cloakroom/securemem"
@@ -28,6 +30,12 @@ func (s *Service) Ask(ctx context.Context, caller string, want sysapi.Grant) (sy
 	grant, err := s.grantFrom(view, &want)
 	if err != nil {
 		return sysapi.Asked{}, err
+	}
+	if p := view.PrincipalNamed(want.Name); p != nil && want.IfNotExists {
+		return sysapi.Asked{Name: want.Name}, s.checkExisting(p, &want, grant)
+	}
+	if r := view.RequestNamed(want.Name); r != nil && want.IfNotExists && r.Expires > s.cluster.Now().Unix() {
+		keepExpiry(&grant, &r.Grant, want.Expires)
 	}
 	alone := !view.NeedsSecond(&grant)
 	hash, token, err := s.tokenOf(want.TokenHash, alone)
@@ -60,6 +68,44 @@ func (s *Service) Ask(ctx context.Context, caller string, want sysapi.Grant) (sy
 		return sysapi.Asked{}, err
 	}
 	return sysapi.Asked{Name: want.Name, Token: token}, nil
+}
+
+// checkExisting returns a conflict unless p is what the request want would create. grant is the parsed want.
+func (s *Service) checkExisting(p *directory.Principal, want *sysapi.Grant, grant directory.Grant) error {
+	differs := func(how string) error { return cloakroom.Because(cloakroom.ErrConflict, p.Name+" exists, but "+how) }
+	const rotate = ": 'cloakroom principals rotate' gives it a new one"
+	now := s.cluster.Now().Unix()
+	keepExpiry(&grant, &p.Grant, want.Expires)
+	switch state := principalState(p, now); {
+	case state != "live":
+		return differs("is " + state)
+	case grant.Hash() != p.Grant.Hash():
+		return differs("with another grant: 'cloakroom principals list' shows it, and 'cloakroom principals update' changes it")
+	case want.TokenHash == "":
+		return differs("its token is missing and cannot be shown again" + rotate)
+	}
+	hash, _, err := s.tokenOf(want.TokenHash, false)
+	if err != nil {
+		return err
+	}
+	credential, has := s.subjects.CredentialOf(hash), p.Credential
+	if want.Wrap != "" {
+		has = p.Wrap.Credential
+	}
+	switch {
+	case subtle.ConstantTimeCompare(credential[:], has[:]) != 1, want.Wrap == "" && p.Wrapped():
+		return differs("with another token or code" + rotate)
+	case p.Wrapped() && p.Wrap.Ends <= now:
+		return differs("its code has expired" + rotate)
+	}
+	return nil
+}
+
+// keepExpiry gives g the expiry of an earlier grant, if g was requested with a duration that could have led to it.
+func keepExpiry(g, earlier *directory.Grant, requested string) {
+	if _, err := dates.ParseDuration(requested); err == nil && earlier.Expires != 0 {
+		g.Expires = min(g.Expires, earlier.Expires)
+	}
 }
 
 // tokenOf parses the hash of a bearer token that its future holder has generated. Without a hash it generates

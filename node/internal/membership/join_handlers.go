@@ -3,6 +3,7 @@ package membership
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"strconv"
 	"time"
 
@@ -25,6 +26,15 @@ func (s *JoinServer) Register(mux *operator.Mux) {
 			return sysapi.None{}, problem.Malformed("fingerprint is missing")
 		}
 		return sysapi.None{}, operator.NodeError(s.Admit(ctx, call.Caller, call.Target, req.Fingerprint))
+	})
+	operator.Handle(mux, sysapi.JoinTokensList, func(context.Context, *operator.Call, sysapi.None) (sysapi.UnusedJoinTokens, error) {
+		left, now := map[string]int64{}, s.node.Cluster.Now().UnixMilli()
+		for _, token := range s.node.Cluster.Directory().JoinTokens {
+			if token.UsedBy == "" && token.Expires > now {
+				left[hex.EncodeToString(token.Hash[:])] = (token.Expires - now) / 1000
+			}
+		}
+		return sysapi.UnusedJoinTokens{SecondsLeft: left}, nil
 	})
 	operator.Handle(mux, sysapi.JoinTokensCreate, func(ctx context.Context, call *operator.Call, req sysapi.CreateJoinTokens) (list sysapi.JoinTokenList, err error) {
 		ttl, count := defaultJoinTTL, *cmp.Or(req.Count, new(1))

@@ -63,6 +63,15 @@ func parseTLSKey(text []byte) (*ecdsa.PrivateKey, error) {
 	return key, nil
 }
 
+// KeyFileFingerprint returns the fingerprint of the TLS key in the text of node.key.
+func KeyFileFingerprint(text []byte) (string, error) {
+	key, err := parseTLSKey(text)
+	if err != nil {
+		return "", err
+	}
+	return FingerprintOf(&key.PublicKey), nil
+}
+
 // FingerprintOf returns the fingerprint of a TLS key.
 func FingerprintOf(key *ecdsa.PublicKey) string { return cert.Fingerprint(sha256.Sum256(spkiOf(key))) }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"slices"
 	"time"
 
@@ -47,6 +48,7 @@ A depositor that one person made adds new people, but replaces nobody.
 	flags, wrap, applyRoles := c.Flags(), wrapFlags(c), grantFlags(c, &grant)
 	flags.StringVar(&grant.TokenHash, "token-hash", "", "hash of the token, which its holder gets from principals token")
 	flags.StringVar(&out, "out", "", "file to write the token to, which must not exist yet, or the code of --wrap")
+	flags.BoolVar(&grant.IfNotExists, "if-not-exists", false, "succeed if the principal is live with this grant, and with the token of --out or --token-hash")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		grant.Name = args[0]
 		switch err := applyRoles(true); {
@@ -60,6 +62,8 @@ A depositor that one person made adds new people, but replaces nobody.
 			return cli.Usagef("--token-hash: want sha256: and 64 hex digits, as `principals token FILE` prints it")
 		case grant.TokenHash != "" && out != "":
 			return cli.Usagef("--out and --token-hash: there is no token to write, because its holder generated it")
+		case grant.IfNotExists && grant.TokenHash == "" && (out == "" || cli.IsPipe(out)):
+			return cli.Usagef("--if-not-exists needs --out FILE or --token-hash, because a token is never shown again")
 		}
 		if err := readExpiry(env, &grant.Expires); err != nil {
 			return err
@@ -89,8 +93,13 @@ func readExpiry(env *cli.Env, text *string) error {
 
 // createPrincipal asks for a principal. out is the file for its token or code, if any.
 func createPrincipal(ctx context.Context, env *cli.Env, server *client.Client, grant client.Grant, out string) (err error) {
+	if grant.IfNotExists && grant.TokenHash == "" {
+		if grant.TokenHash, err = savedTokenHash(ctx, env, server, grant.Name, out); err != nil {
+			return err
+		}
+	}
 	var file *wholefile.File
-	if out != "" && out != "-" && grant.Wrap == "" {
+	if out != "" && out != "-" && grant.TokenHash == "" {
 		if file, err = env.CreateOut(out); err != nil {
 			return fmt.Errorf("%s was not created: %w", grant.Name, err)
 		}
@@ -112,8 +121,27 @@ func createPrincipal(ctx context.Context, env *cli.Env, server *client.Client, g
 		return printWrapResult(env, asked, out)
 	case len(asked.Token) > 0:
 		return outputPrincipalToken(env, asked.Name, asked.Token, file, out)
+	case out != "" && env.JSON: // the same output as when the file was written
+		return cli.PrintJSON(env.Out, map[string]string{"name": asked.Name, "file": out})
 	}
 	return printRequestResult(env, asked)
+}
+
+// savedTokenHash returns the hash of the token that an earlier run wrote to path. It returns "" if the file or the
+// principal is missing, so that a stray file never becomes the token of a new principal.
+func savedTokenHash(ctx context.Context, env *cli.Env, server *client.Client, name, path string) (string, error) {
+	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
+		return "", nil
+	}
+	list, err := server.Principals(ctx)
+	if err != nil || !slices.ContainsFunc(list, func(p client.Principal) bool { return p.Name == name }) {
+		return "", err
+	}
+	token, err := env.ReadToken(path)
+	if err != nil {
+		return "", err
+	}
+	return token.Hash(), nil
 }
 
 // noteLimits prints a note if a new grant may be wider or narrower than the user expects.

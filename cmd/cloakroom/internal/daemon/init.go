@@ -30,6 +30,7 @@ type initFlags struct {
 	shares, threshold      int
 	singlePerson, printing bool
 	tar, dualControl       bool
+	ifNotExists            bool
 }
 
 func initCommand(env *cli.Env) *cobra.Command {
@@ -80,6 +81,7 @@ own command, whose output is logged:
 	flags.BoolVar(&f.dualControl, "dual-control", false, "refuse one recipient for two roles, and turn access.dual_control on")
 	flags.BoolVar(&f.printing, "print-secrets", false, "print shares and tokens in clear instead, or with --out write them into files")
 	flags.IntVar(&f.shares, "shares", 0, "how many shares to print; 3 if not given, 1 for a single person")
+	flags.BoolVar(&f.ifNotExists, "if-not-exists", false, "succeed without a change if an init with as many shares has finished; needs --out")
 	return env.JSONFlag(configFlag(c, &f.config))
 }
 
@@ -87,6 +89,16 @@ func runInit(env *cli.Env, f *initFlags) error {
 	file, err := readConfigAndWarn(env, f.config)
 	if err != nil {
 		return err
+	}
+	if f.ifNotExists {
+		if f.out == "" {
+			return cli.Usagef("--if-not-exists needs --out, because shares and tokens are never shown again")
+		}
+		if lacking, err := node.CheckFolder(file.Node.Data, file.Node.Name); err != nil {
+			return cli.UsageError(err)
+		} else if lacking == nil {
+			return reportEarlierInit(env, f, file.Node.Data)
+		}
 	}
 	cfg, err := initConfig(env, f, file)
 	if err != nil {
@@ -127,6 +139,28 @@ func runInit(env *cli.Env, f *initFlags) error {
 		return fmt.Errorf("the cluster is founded and its files are written, but the report is not: %w", err)
 	}
 	return nil
+}
+
+// reportEarlierInit succeeds if the node in folder is the result of a finished init with these flags.
+func reportEarlierInit(env *cli.Env, f *initFlags, folder string) error {
+	cfg := node.InitConfig{Folder: folder, Custodians: f.custodians, Shares: f.shares, Threshold: f.threshold, SinglePerson: f.singlePerson}
+	cfg.Settings.DualControl = f.dualControl
+	clearFiles := ""
+	if f.printing {
+		clearFiles = f.out
+	}
+	made, err := node.CheckInit(cfg, clearFiles)
+	if err != nil {
+		return cli.Usagef("%s holds a node, but %v", folder, err)
+	}
+	if shares, _ := fs.Glob(os.DirFS(f.out), "*share*"); len(shares) < made.Count {
+		fmt.Fprintf(env.Err, "Note: %s has %d of the %d shares. Make sure that their holders have the others.\n", f.out, len(shares), made.Count)
+	}
+	if env.JSON {
+		return cli.PrintJSON(env.Out, newInitReport(made).json())
+	}
+	_, err = fmt.Fprintf(env.Out, "cluster %s\nfingerprint %s\n\nThe cluster is founded already, and nothing was changed.\n", made.Cluster, made.Fingerprint)
+	return err
 }
 
 // deliver writes the files to standard output with --tar, and otherwise into --out.
