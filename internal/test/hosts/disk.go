@@ -12,11 +12,12 @@ import (
 	"testing"
 )
 
-// Disk is a small file system that holds one node's folder. A test can fill it or freeze it.
+// Disk is a small file system that holds one node's folder. A test can fill it, freeze it or cut its power.
 // A process that writes to or syncs a frozen disk blocks in the kernel, and cannot even be killed.
 type Disk struct {
 	t      testing.TB
 	folder string
+	image  string
 }
 
 // diskSize exceeds the free space that a node requires. The image file is sparse.
@@ -30,8 +31,8 @@ func (n *Node) NewDisk() *Disk {
 	if os.Geteuid() != 0 {
 		t.Skip("a file system of its own takes root")
 	}
-	d := &Disk{t: t, folder: n.Data()}
 	image := filepath.Join(n.fleet.Dir, n.Name+".image")
+	d := &Disk{t: t, folder: n.Data(), image: image}
 	if err := errors.Join(os.Mkdir(d.folder, 0o700), os.WriteFile(image, nil, 0o600), os.Truncate(image, diskSize)); err != nil {
 		t.Fatal(err)
 	}
