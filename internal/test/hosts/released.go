@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -47,6 +48,9 @@ func buildRelease(t testing.TB, commit, variable string) string {
 		cmd := exec.Command(args[0], args[1:]...)
 		cmd.Dir = folder
 		cmd.Env = append(os.Environ(), "GOEXPERIMENT=runtimesecret", "GOWORK=off", "GOGC=400") // GOGC makes the compiler faster
+		if !strings.HasPrefix(runtime.Version(), "go1.26") {
+			cmd.Env = append(cmd.Env, "GOTOOLCHAIN=go1.26.8", "GOROOT=") // the releases up to 0.4.0 work with no other Go
+		}
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", args[0], err, out)
 		}

@@ -68,6 +68,9 @@ func upgrade(t *testing.T, old string, from int) {
 	if from >= 2 {
 		check, restore = storeAtLevel2(t, f, worker, browsers)
 	}
+	if from >= 3 {
+		check = storeAtLevel3(t, f, worker, check)
+	}
 	load := f.StartLoad(worker, 4, 40*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 30)
 	replace := func(name, by string) {
@@ -215,6 +218,46 @@ func storeAtLevel2(t *testing.T, f *Fleet, token string, browsers []string) (che
 			f.Node(name).Process().Kill()
 		}
 		checkRelay()
+	}
+}
+
+// storeAtLevel3 stores a provisional person, and begins a sorted list. The function that it returns calls also, and
+// then continues that list and claims the person at every node.
+func storeAtLevel3(t *testing.T, f *Fleet, token string, also func()) func() {
+	const list = `{"field":"handle","order":"ascending","locale":"sv","limit":1,"fields":["handle"]`
+	n1 := f.Node("n1")
+	searcher := f.Principal(n1, "searcher", "--action", "search,resolve", "--all-fields")
+	officer := f.Principal(n1, "second-officer", "--action", "schema-read,schema-write")
+	var got struct{ ID, Cursor string }
+	call := func(n *Node, token, method, path, body, want string) (answer []byte) {
+		t.Helper()
+		Await(t, defaultTimeout, func() error {
+			a := n.send(f.Client(), token, method, path, body)
+			answer = a.body
+			if !strings.Contains(string(answer), want) {
+				return fmt.Errorf("%s lacks %s: %v", path, want, a)
+			}
+			return nil
+		})
+		return answer
+	}
+	call(n1, officer, "PUT", "/v1/schema", strings.Replace(string(call(n1, officer, "GET", "/v1/schema", "", "fields")), `"fields":[`,
+		`"fields":[{"name":"handle","type":"text","unique":true,"compare":"canonical","search":"partial","purposes":["display"],"max_retention":"1y"},`, 1), "canonical")
+	for _, handle := range []string{"Zoe", "Åsa\ua7cb"} { // only Unicode 16 gave that letter a lower case
+		call(n1, token, "POST", "/v1/subjects", `{"fields":{"handle":"`+handle+`"}}`, "version")
+	}
+	must(t, json.Unmarshal(call(n1, token, "POST", "/v1/subjects", `{"provisional":true,"fields":{"display_name":"Bo"}}`, "version"), &got))
+	must(t, json.Unmarshal(call(n1, searcher, "POST", "/v1/search", list+"}", "Zoe"), &got))
+	return func() {
+		also()
+		for _, name := range []string{"n2", "n1", "n3"} { // n2 is upgraded first
+			n := f.Node(name)
+			call(n, searcher, "POST", "/v1/search", list+`,"cursor":"`+got.Cursor+`"}`, "Åsa")
+			call(n, token, "POST", "/v1/subjects/claim", `{"ids":["`+got.ID+`"]}`, `"claimed":["`+got.ID)
+			if a := n.sendWithRetry(f.Client(), token, "POST", "/v1/subjects", `{"fields":{"handle":"åｓａ\ua7cb"}}`); a.code != 409 {
+				t.Errorf("a value that looks like a taken one: %v", a)
+			}
+		}
 	}
 }
 
