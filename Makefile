@@ -115,6 +115,11 @@ test-all: ## run the long tests too, and some tests once more in a build that er
 	$(TEST) $(SLOWEST) ./...
 	$(TEST) -tags noerasure $(ERASING)
 
+# For CI: fills the build cache for `make test`, without linking or running a test.
+.PHONY: test-compile
+test-compile:
+	$(GO) list -export -test -deps ./securemem $(QUICK) >/dev/null
+
 # For CI: the part of test-all that `make test` has left.
 test-long:
 	$(TEST) ./securemem
@@ -129,9 +134,14 @@ elements: ## generate the scripts that the node and the gateway serve from clien
 	script=$$(.ci/clients/elements) && printf '%s\n' "$$script" > internal/elements/cloakroom.js
 	script=$$(.ci/clients/elements gateway) && printf '%s\n' "$$script" > internal/elements/gateway.js
 
-root: ## run the tests that only root can run: dumps of a node, network namespaces, full disks
-	ROOT_ONLY=1 $(GO) test -p 1 -count=1 -vet=off -timeout 15m ./internal/test/dumptest ./internal/test/hosts
-	$(GO) test -p 1 -count=1 -vet=off -run 'InADump|AESKeyFind|EveryPage|TestSudo' ./cmd/cloakroom ./securemem/... ./node/record ./snapshot
+root: dumps ## run the tests that only root can run: dumps of a node, network namespaces, full disks
+	ROOT_ONLY=1 $(GO) test -p 1 -count=1 -vet=off -timeout 15m ./internal/test/hosts
+	$(GO) test -count=1 -vet=off -run TestSudo ./cmd/cloakroom
+
+.PHONY: dumps
+dumps: ## search dumps of processes for values, tokens and keys (needs root, gdb and aeskeyfind)
+	ROOT_ONLY=1 $(GO) test -count=1 -vet=off -timeout 15m ./internal/test/dumptest
+	$(GO) test -p 1 -count=1 -vet=off -run 'InADump|AESKeyFind|EveryPage' ./securemem/... ./node/record ./snapshot
 
 .PHONY: advice
 advice: ## follow the advice of health and of a node's exit messages with real nodes; two of the tests need root

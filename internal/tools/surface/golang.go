@@ -51,7 +51,9 @@ func (l *lister) findAliases(p *types.Package) {
 }
 
 func (l *lister) add(format string, args ...any) {
-	l.lines["pkg "+short(l.pkg.Path())+", "+fmt.Sprintf(format, args...)] = true
+	// Since Go 1.27, RawMessage is an alias.
+	line := strings.ReplaceAll(fmt.Sprintf(format, args...), "encoding/json/jsontext.Value", "encoding/json.RawMessage")
+	l.lines["pkg "+short(l.pkg.Path())+", "+line] = true
 }
 
 func short(path string) string { return strings.TrimPrefix(path, module+"/") }
