@@ -189,7 +189,7 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 	case wire.Read:
 		return c.reader.serveRead(ctx, body)
 	case wire.Confirm:
-		return c.net.Monitor.ServeConfirm(body)
+		return c.net.Monitor.ServeConfirm(from.Node, body)
 	case wire.Progress:
 		return c.net.Router.ServeProgress(body)
 	case wire.Changes:

@@ -38,6 +38,10 @@ func (c *Cluster) Identify(ctx context.Context, addr string) (Peer, error) {
 // It sends nothing. [Cluster.Ping] asks the node now.
 func (c *Cluster) Alive(node string) bool { return c.net.Tracker.Alive(node) }
 
+// CannotDial reports whether the nodes from and to both run, and from cannot open a connection to the
+// cluster port of to. This node knows that only if it is one of the two.
+func (c *Cluster) CannotDial(from, to string) bool { return c.net.Tracker.CannotDial(from, to) }
+
 // SilentFor returns how long this node has not heard an incarnation of a node. It counts ticks, and
 // may overestimate by up to two seconds. It returns false if it has never heard that incarnation.
 func (c *Cluster) SilentFor(node, incarnation string) (time.Duration, bool) {

@@ -33,7 +33,7 @@ func simFaultKinds() []simFaultKind {
 		{3, drawLateReplies}, {4, drawFaultAtAck}, {4, drawCrash}, {3, drawPause}, {2, drawClock}, {2, drawFailure}, {2, drawSlowApply},
 		{2, drawCutOffReplica}, {1, drawLateGrant}, {1, drawSetBack}, {2, drawReturn}, {2, drawRemoval}, {1, drawLearner},
 		{2, drawSuccession}, {1, drawLateApply}, {2, drawStuck}, {1, drawErasureBurst}, {1, drawOldIncarnation},
-		{2, drawDrain}, {2, drawExpulsion},
+		{2, drawDrain}, {2, drawExpulsion}, {4, drawClosedPort},
 	}
 }
 
@@ -84,6 +84,24 @@ func drawOneWay(d *rand.Rand, nodes int) simFault {
 			from, to := w.nodes[a].name, w.nodes[b].name
 			w.net.SetCut(from, to, cut)
 			return func() { w.net.SetCut(from, to, simnet.Open) }
+		}}
+}
+
+// drawClosedPort closes the port of a node to one other node, or to all.
+func drawClosedPort(d *rand.Rand, nodes int) simFault {
+	a, b := two(d, nodes)
+	rule, toAll := simnet.Drop+simnet.Rule(d.IntN(4)), d.IntN(3) > 0
+	return simFault{lasts: between(d, time.Second, 10*time.Second), what: fmt.Sprintf("rule %d at n%d, for n%d or all (%v)", rule, a+1, b+1, toAll),
+		begin: func(w *simWorld) func() {
+			set := func(rule simnet.Rule) {
+				for i, n := range w.nodes {
+					if i == b || toAll && i != a {
+						w.net.SetRule(n.name, w.nodes[a].name, rule)
+					}
+				}
+			}
+			set(rule)
+			return func() { set(simnet.Accept) }
 		}}
 }
 

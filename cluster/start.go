@@ -73,6 +73,7 @@ func (c *Cluster) enterDirectory(ctx context.Context) error {
 		c.running.Go(c.net.RunGossip) // stopped by shutdown
 	}
 	c.running.Go(c.reconciler.BalanceLeadsLoop) // stopped by shutdown
+	c.running.Go(c.reconciler.WatchLinksLoop)   // stopped by shutdown
 	return nil
 }
 

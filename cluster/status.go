@@ -23,6 +23,8 @@ type Status struct {
 	View     LeaseStatus
 	Shards   []ShardStatus // empty until Start has returned
 	Erasures int           // rows of the ledger in the local directory replica
+	// Unavailable is the number of shards without a leader that this node reaches.
+	Unavailable int
 	// ClockSkew means that nothing expires in a shard that this node leads, because no majority
 	// of its voters' clocks agrees, or the only clock has jumped.
 	ClockSkew bool
@@ -79,6 +81,9 @@ func (c *Cluster) Status() Status {
 		status.GroupStatus, ready = c.net.Monitor.GroupStatus(shard.Group, led)
 		status.Subjects, status.Erased, status.Records = c.groups.Count(shard)
 		s.Ready = s.Ready && ready
+		if !c.Alive(led[shard.ID]) {
+			s.Unavailable++
+		}
 		s.Shards = append(s.Shards, status)
 	}
 	return s

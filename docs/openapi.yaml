@@ -2396,6 +2396,7 @@ components:
                   stopped: { type: boolean, description: "It stopped in order a short while ago." }
                   missed: { type: boolean, description: "It has been away for longer than a restart takes." }
                   unresolved: { type: boolean, description: "The host name in its address does not resolve." }
+                  closed_to: { type: array, items: { type: string }, description: "Nodes that cannot connect to its cluster port, although it runs." }
         unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }
         no_budget: { type: array, items: { type: string }, description: "Live principals that may read any number of people." }
         ledger: { type: integer, description: "Erasures of subjects and fields in this node's replica of the directory; 0 without such a replica." }

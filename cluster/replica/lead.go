@@ -117,6 +117,13 @@ func (r *Replica) ProposeNoop() {
 	}
 }
 
+// InBackoff reports whether this leader's last attempt to replicate to a peer failed. raft then waits
+// up to ten seconds before the next, and a transfer to that peer would block writes until it times out.
+func (r *Replica) InBackoff(peer Identity) bool {
+	_, failed := r.trans.failing.Load(raft.ServerID(peer.ID))
+	return failed
+}
+
 // TransferLead transfers leadership to another voter. It returns once this replica has stepped down,
 // which takes a round trip. After an error the replica may still be the leader, and then accepts
 // entries again. The errors are [cloakroom.ErrUnavailable] and [cloakroom.ErrOutcomeUnknown].

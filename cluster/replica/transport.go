@@ -37,6 +37,8 @@ type transport struct {
 	connLocks      map[raft.ServerAddress]chan struct{} // each holds a value while the pooled connection is in use
 	snapshotTimers map[raft.ServerAddress]*time.Timer   // each fires when the peer may be sent its next snapshot
 	responded      map[raft.ServerID]bool               // peers that responded; see answered
+
+	failing sync.Map // holds the raft.ServerID of each peer whose last request with a log position failed
 }
 
 func newTransport(streams *streams, logger hclog.Logger) *transport {
@@ -78,6 +80,13 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
 		}
 	}
 	err := t.withRetry(addr, func() error { return t.NetworkTransport.AppendEntries(id, addr, req, resp) })
+	switch {
+	case req.PrevLogEntry == 0: // a heartbeat, for which raft has a shorter backoff
+	case err != nil:
+		t.failing.Store(id, true)
+	default:
+		t.failing.Delete(id)
+	}
 	if err == nil {
 		t.noteAnswer(id, addr, req, resp)
 		t.mu.Lock()

@@ -65,6 +65,28 @@ tests:
           - labels: '{alertname="CloakroomNodeNotReady", cluster="a", instance="n1"}'
             value: 1
 
+  - name: a ready node reaches no leader of some shards, beside an election and a node that callers avoid
+    interval: 1m
+    input_series:
+      - series: cloakroom_ready{job="cloakroom", cluster="a", instance="n1"}
+        values: 1x5
+      - series: cloakroom_shards_unavailable{job="cloakroom", cluster="a", instance="n1"}
+        values: 6x5
+      - series: cloakroom_ready{job="cloakroom", cluster="b", instance="n1"}
+        values: 1x5
+      - series: cloakroom_shards_unavailable{job="cloakroom", cluster="b", instance="n1"}
+        values: 0 6 0x3
+      - series: cloakroom_ready{job="cloakroom", cluster="b", instance="n2"}
+        values: 0x5
+      - series: cloakroom_shards_unavailable{job="cloakroom", cluster="b", instance="n2"}
+        values: 16x5
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples:
+          - labels: '{alertname="CloakroomPeopleUnavailable", cluster="a"}'
+            value: 1
+
   - name: one node is cut off
     interval: 1m
     input_series:

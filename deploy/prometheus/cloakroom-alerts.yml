@@ -46,6 +46,16 @@ groups:
           summary: "A shard or the directory of cluster {{ $labels.cluster }} has no majority."
           runbook: docs/operate/alerts.md#cloakroomnomajority
 
+      # Callers avoid a node that is not ready. One that is ready gives them pages with people missing.
+      - alert: CloakroomPeopleUnavailable
+        expr: count by (job, cluster) (cloakroom_shards_unavailable > 0 and cloakroom_ready == 1)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Some people are unavailable at a ready node of cluster {{ $labels.cluster }}."
+          runbook: docs/operate/alerts.md#cloakroompeopleunavailable
+
       # The condition holds during most of a rolling restart. Raise "for" if yours takes longer.
       - alert: CloakroomToleratesNoLoss
         expr: |

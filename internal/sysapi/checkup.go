@@ -22,4 +22,6 @@ type NodeCheckup struct {
 	Missed  bool     `json:"missed,omitempty"`  // the node has been away for longer than a restart takes
 
 	Unresolved bool `json:"unresolved,omitempty"` // the host name in its address does not resolve
+	// ClosedTo lists nodes that cannot connect to its cluster port, although it runs.
+	ClosedTo []string `json:"closed_to,omitempty"`
 }

@@ -23,6 +23,11 @@ func (m *Monitor) checkup(ctx context.Context) *sysapi.Checkup {
 	for i, info := range nodes {
 		n := &all.Nodes[i]
 		n.Name, n.Stopped = info.Name, m.cfg.Cluster.ExpectedBack(info.Name)
+		for _, from := range nodes {
+			if m.cfg.Cluster.CannotDial(from.Name, info.Name) {
+				n.ClosedTo = append(n.ClosedTo, from.Name)
+			}
+		}
 		if a := answers[info.Name]; a != nil {
 			n.Answers, n.Refusal, n.Unheard, n.Behind = true, a.Refusal, a.Unheard, a.Behind
 			continue

@@ -115,6 +115,8 @@ var catalogue = []topic{
 			"1 if this node knows a leader, 0 during an election or without a majority."},
 		{gauge, "cloakroom_shard_majority", perGroup(func(g *cluster.GroupStatus) int { return oneIf(g.Majority) }),
 			"1 if this node recently heard a majority of the voters. Without one the shard answers nothing."},
+		{gauge, "cloakroom_shards_unavailable", one(func(s *Sample) int { return s.Cluster.Unavailable }),
+			"Shards without a leader that this node reaches. Their people are unavailable at this node."},
 		{gauge, "cloakroom_shard_tolerates", perGroup(func(g *cluster.GroupStatus) int { return g.Tolerates }),
 			"How many more replicas the shard can lose and still answer."},
 		{gauge, "cloakroom_shard_term", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Term }),

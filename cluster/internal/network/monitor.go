@@ -23,6 +23,7 @@ type Monitor struct {
 
 	rounds *confirm.Rounds
 	report *Question[struct{}, State]
+	links  *Question[linksRequest, linksReply]
 
 	shutdowns sync.Map // :: node → shutdownNotice
 
@@ -131,11 +132,12 @@ func (mo *Monitor) Ping(ctx context.Context, node string) bool {
 
 // ServeConfirm answers each question of a confirm round with replicaInTerm. The reply also has
 // this node's clock and free memory and, if there are no questions, the groups that it leads.
-func (mo *Monitor) ServeConfirm(body []byte) ([]byte, error) {
+func (mo *Monitor) ServeConfirm(from string, body []byte) ([]byte, error) {
 	questions, err := wire.OpenConfirm(body)
 	if err != nil {
 		return nil, err
 	}
+	mo.tracker.updateLink(from, func(l *link) { l.calledAt = mo.local.Ticks() })
 	free, limit := mo.local.Config.RecordMemory()
 	reply := wire.ConfirmReply{
 		Yes:      make([]bool, 0, questions.Len()),

@@ -38,6 +38,7 @@ type peerState struct {
 	usageAtPoll  Usage    // this node's usage when it asked for free
 	leads        []uint32 // the groups that it led at the last ping
 	diskFull     bool     // the node's disk is nearly full
+	link         link
 
 	stopped [wire.MaxGroups]bool // groups whose replica on that node did not confirm this node's leadership
 }
@@ -62,7 +63,7 @@ func (tr *Tracker) RecordReply(node string, asked Usage, questions []confirm.Que
 	if said == nil {
 		return
 	}
-	v.diskFull = said.DiskFull
+	v.link.answeredAt, v.diskFull = v.lastHeard, said.DiskFull
 	if said.Limit > 0 {
 		v.free, v.limit, v.usageAtPoll = said.Free, said.Limit, asked
 	}
@@ -78,12 +79,15 @@ func (tr *Tracker) RecordGossip(m gossip.Member) {
 	}
 }
 
-// RecordJoin records that an incarnation has just registered through this node.
+// RecordJoin records that an incarnation has just registered through this node. Only its first request
+// counts, because a node that nobody reaches keeps sending them.
 func (tr *Tracker) RecordJoin(node, incarnation string) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	tick := tr.local.Ticks()
-	tr.stateLocked(&directory.NodeInfo{Name: node, Incarnation: incarnation}, tick).lastHeard = tick
+	if v := tr.stateLocked(&directory.NodeInfo{Name: node, Incarnation: incarnation}, tick); v.lastHeard == neverHeard {
+		v.lastHeard = tick
+	}
 }
 
 // stateLocked returns the record of a node's registered incarnation, and creates it if necessary.
@@ -91,7 +95,7 @@ func (tr *Tracker) RecordJoin(node, incarnation string) {
 func (tr *Tracker) stateLocked(info *directory.NodeInfo, tick int64) *peerState {
 	v := tr.nodes[info.Name]
 	if v == nil || v.incarnation != info.Incarnation {
-		v = &peerState{incarnation: info.Incarnation, firstSeen: tick, lastHeard: neverHeard}
+		v = &peerState{incarnation: info.Incarnation, firstSeen: tick, lastHeard: neverHeard, link: link{calledAt: neverHeard, answeredAt: neverHeard}}
 		tr.nodes[info.Name] = v
 	}
 	return v
@@ -126,12 +130,12 @@ func (tr *Tracker) Alive(node string) bool {
 	return ok && info.Active() && tr.IsAlive(&info)
 }
 
-// HeardSince reports whether a node has answered since a tick.
+// HeardSince reports whether a node has answered a poll since a tick.
 func (tr *Tracker) HeardSince(node string, tick int64) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	v := tr.nodes[node]
-	return v != nil && v.answered && v.lastHeard >= tick
+	return v != nil && v.link.answeredAt >= tick
 }
 
 // SilentFor returns how long an incarnation has been silent, and false if it was never heard.

@@ -123,5 +123,9 @@ func (rec *Reconciler) TransferToVoter(ctx context.Context, g *groups.Group, to 
 	if at < 0 {
 		return fmt.Errorf("%s: no other voter of that identity: %w", g.ID, cloakroom.ErrConflict)
 	}
-	return rec.transferTo(ctx, g, m, transferee{members[at].Identity, rec.net.Router.NodeOf(to)})
+	node := rec.net.Router.NodeOf(to)
+	if rec.net.Monitor.HasFewerLinks(ctx, node) { // it would give the leadership back
+		return fmt.Errorf("hand %s over to %s: %w", g.ID, node, errTransferRefused)
+	}
+	return rec.transferTo(ctx, g, m, transferee{members[at].Identity, node})
 }

@@ -14,12 +14,17 @@ import (
 	"cloakroom/cluster/replica"
 )
 
-// transferAllTimeout limits TransferAllLeads.
+// transferAllTimeout limits transferLeads.
 const transferAllTimeout = time.Second
 
 // TransferAllLeads transfers, in parallel, every leadership that another node can take, so that an
 // orderly shutdown causes no election.
 func (rec *Reconciler) TransferAllLeads(shards []*groups.Shard) {
+	rec.transferLeads(shards, func(string) bool { return true })
+}
+
+// transferLeads is TransferAllLeads, but only to the nodes for which fits returns true.
+func (rec *Reconciler) transferLeads(shards []*groups.Shard, fits func(node string) bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), transferAllTimeout)
 	defer cancel()
 	groups := []*groups.Group{rec.groups.Dir}
@@ -33,7 +38,8 @@ func (rec *Reconciler) TransferAllLeads(shards []*groups.Shard) {
 		if m == nil {
 			continue
 		}
-		if candidates := rec.transferees(m, given); len(candidates) > 0 {
+		candidates := slices.DeleteFunc(rec.transferees(m, given), func(t transferee) bool { return !fits(t.node) })
+		if len(candidates) > 0 {
 			given[candidates[0].node]++
 			wg.Go(func() { rec.transferToAny(ctx, g, m, candidates) }) // an election will do
 		}
@@ -59,7 +65,7 @@ func (rec *Reconciler) transferToAny(ctx context.Context, g *groups.Group, m *gr
 func (rec *Reconciler) transferTo(ctx context.Context, g *groups.Group, m *groups.Member, to transferee) error {
 	own := m.Replica.Progress() // read first: the target only has to reach this position
 	theirs, err := rec.net.Router.Progress(ctx, g, to.node, to.ID)
-	if err != nil || !theirs.CaughtUp(own, network.MaxLag) {
+	if err != nil || !theirs.CaughtUp(own, network.MaxLag) || m.Replica.InBackoff(to.Identity) {
 		return fmt.Errorf("hand %s over to %s: %w", g.ID, to.node, errTransferRefused)
 	}
 	return m.Replica.TransferLead(ctx, to.Identity)

@@ -97,6 +97,7 @@ func TestFindingsOfACluster(t *testing.T) {
 			c.Checkup.Nodes[1].Refusal, c.Nodes[1].Warnings = "audit-unavailable", []sysapi.Warning{{Kind: sysapi.WarnAudit}}
 		}},
 		{"a broken link", "link-down/", func(c *Cluster) { c.Checkup.Nodes[1].Unheard = []string{"n3"} }},
+		{"a closed port", "link-down/", func(c *Cluster) { c.Checkup.Nodes[2] = sysapi.NodeCheckup{Name: "n3", ClosedTo: []string{"n1"}} }},
 		{"a late voter", "catching-up/", func(c *Cluster) { c.Checkup.Nodes[1].Behind = 1 }},
 		{"a new replica", "catching-up/", func(c *Cluster) { c.Shards[0].Members[2].State = "preparing" }},
 		{"a replica of an old process", "catching-up/older-node", func(c *Cluster) { c.Checkup, c.Shards[0].Members[2].Alive = nil, false }},

@@ -11,13 +11,15 @@ import (
 // judgeNode reports the worst problem of one node.
 func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 	name, reported, listed := n.Name, c.checkup(n.Name), c.listed(n.Name)
-	unheard := slices.DeleteFunc(slices.Clone(reported.Unheard), c.Down)
-	failure := replicaFailure(n)
+	unheard, failure := c.unheardBy(name), replicaFailure(n)
 	switch down := c.Down(name); {
 	case listed.AsksFrom != "":
 		r.problem("kept-out", name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", c.setAddressPrompt(listed.MoveNeeds)+" `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
 	case listed.Waits:
 		r.addWaiting(name)
+	case len(reported.ClosedTo) > 0 && !reported.Unresolved && !reported.Stopped:
+		r.problem("link-down", name, name+" runs, but "+strings.Join(reported.ClosedTo, " and ")+" cannot connect to its cluster port "+n.Address,
+			"open that port in the firewalls between them")
 	case down && reported.Refusal != "":
 		r.addRefusal(name, reported.Refusal)
 	case down && c.draining(name) && listed.Replicas == 0:
@@ -42,6 +44,16 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 	case reported.Behind > c.stoppedShardsOn(name):
 		r.problem("catching-up", name, "replicas on "+name+" have not caught up", "wait; if this lasts, check its disk and its log")
 	}
+}
+
+// unheardBy lists the nodes, with their addresses, that a node does not hear and that have no finding about that.
+func (c *Cluster) unheardBy(name string) (list []string) {
+	for _, n := range c.Nodes {
+		if slices.Contains(c.checkup(name).Unheard, n.Name) && !c.Down(n.Name) && !slices.Contains(c.checkup(n.Name).ClosedTo, name) {
+			list = append(list, n.Name+" at "+n.Address)
+		}
+	}
+	return list
 }
 
 // judgeSize reports a cluster with fewer usable nodes than MinNodes.

@@ -110,6 +110,26 @@ func TestAdviceForLinksAndLongAbsences(t *testing.T) {
 	n1.follow("finish the upgrade", func(string) { upgrade("n2", "n1") })
 }
 
+func TestAdviceForAClosedPort(t *testing.T) {
+	t.Parallel()
+	needsAdvice(t)
+	network := NewNetwork(t)
+	f := newFleet(t, network)
+	n1 := f.startCluster(4, "n1", "n2", "n3")
+	served := f.depositPeople(n1, 24)
+	Await(t, defaultTimeout, func() error { return n1.Balanced("n1", "n2", "n3") })
+	open := network.ClosePort("n3")
+	n1.follow("open that port in the firewalls between them", func(string) {
+		for _, name := range f.Names() {
+			f.Node(name).awaitOutput("cannot connect to its cluster port "+f.Node("n3").Place.Address(Cluster), "health")
+		}
+		served(n1)
+		served(f.Node("n2"))
+		open()
+	})
+	n1.awaitHealthy()
+}
+
 func TestAdviceForTheOnlyHolderOfAShard(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)

@@ -157,6 +157,17 @@ func (l *Network) HealOneWay(from, to string) {
 	l.ip("-n", l.Host(from).ns, "neigh", "del", l.Host(to).IP, "dev", "eth0")
 }
 
+// ClosePort makes a host's firewall drop every packet to its cluster port, until open is called.
+func (l *Network) ClosePort(host string) (open func()) {
+	l.t.Helper()
+	if _, err := exec.LookPath("nft"); err != nil {
+		l.t.Skip("a firewall takes the program nft (nftables)")
+	}
+	nft := func(script string) { l.ip("netns", "exec", l.Host(host).ns, "nft", script) }
+	nft("add table ip test; add chain ip test in { type filter hook input priority 0; }; add rule ip test in tcp dport 8202 drop")
+	return func() { nft("delete table ip test") }
+}
+
 // Cut cuts both ways between two hosts.
 func (l *Network) Cut(a, b string) { l.t.Helper(); l.CutOneWay(a, b); l.CutOneWay(b, a) }
 

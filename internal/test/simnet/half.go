@@ -17,6 +17,8 @@ type half struct {
 	dead   bool      // bytes were lost, so nothing arrives any more
 	tail   []byte    // the newest bytes, for the canary
 	bell   bell      // rings when something changes for reader or writer
+
+	fromDialer bool // the writer has opened the connection
 }
 
 // piece is the data of one write, or the end of the connection.

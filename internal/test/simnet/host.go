@@ -135,7 +135,7 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 		case time.Now().Before(moment):
 			n.await(moment, ctx.Done(), &n.changed, &n.changed)
 			continue
-		case there.cut != Open || back.cut != Open || h.machine.paused || there.to.current == nil && there.to.silent:
+		case there.cut != Open || back.cut != Open || there.rule == Drop || there.rule == DropNew || h.machine.paused || there.to.current == nil && there.to.silent:
 			n.await(time.Time{}, ctx.Done(), &n.changed, &n.changed)
 			continue
 		}
@@ -150,7 +150,7 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 // connect creates both ends of a connection and queues the far end at the listener.
 func (h *Host) connect(there, back *link, port string) (*Conn, error) {
 	n, other := h.net, there.to.current
-	if other == nil {
+	if other == nil || there.rule == Reject {
 		return nil, syscall.ECONNREFUSED
 	}
 	l := other.listeners[port]
@@ -160,12 +160,13 @@ func (h *Host) connect(there, back *link, port string) (*Conn, error) {
 	near := &Conn{net: n, host: h, local: addr(net.JoinHostPort(h.machine.name, h.nextPort())), remote: l.addr}
 	far := &Conn{net: n, host: other, peer: near, local: l.addr, remote: near.local}
 	near.peer = far
-	near.out = &half{link: there, writer: near, random: n.source(there), window: n.cfg.Window}
+	near.out = &half{link: there, writer: near, random: n.source(there), window: n.cfg.Window, fromDialer: true}
 	near.in = &half{link: back, writer: far, random: n.source(back), window: n.cfg.Window}
 	far.in, far.out = near.out, near.in
 	there.halves, back.halves = append(there.halves, near.out), append(back.halves, near.in)
 	h.conns, other.conns = append(h.conns, near), append(other.conns, far)
 	n.stats.Connections++
+	n.enforce(there.rule, near)
 	l.waiting = append(l.waiting, far)
 	l.bell.ring()
 	return near, nil

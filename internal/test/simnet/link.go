@@ -23,6 +23,7 @@ const (
 type link struct {
 	from, to *machine
 	cut      Cut
+	rule     Rule
 	delay    Delay
 	loss     float64 // chance of each write to break its connection
 	serial   uint64  // connections so far
@@ -96,7 +97,7 @@ func (n *Net) Heal() {
 		p.paused = false
 	}
 	for _, l := range n.links {
-		l.cut, l.loss, l.delay = Open, 0, n.cfg.Delay
+		l.cut, l.rule, l.loss, l.delay = Open, Accept, 0, n.cfg.Delay
 	}
 	for _, l := range n.links {
 		l.ring()

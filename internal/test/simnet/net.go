@@ -2,8 +2,8 @@
 //
 // Create a network with [New] and a [Host] for each process with [Net.Start]. Connections deliver
 // bytes in order, with a delay drawn from a seed. A test can then inject faults: [Net.SetCut]
-// holds or drops bytes in one direction, [Net.Break] resets connections, and [Host.Crash] and
-// [Net.Pause] stop a host.
+// holds or drops bytes in one direction, [Net.SetRule] closes a port, [Net.Break] resets connections, and
+// [Host.Crash] and [Net.Pause] stop a host.
 //
 // The package starts no goroutine. Callers wait only on channels and timers of the bubble,
 // so the bubble's clock keeps moving. It is safe for concurrent use. Only tests import it.

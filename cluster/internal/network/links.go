@@ -1,0 +1,116 @@
+package network
+
+import (
+	"context"
+
+	"cloakroom/cluster/internal/local"
+)
+
+// Raft needs only the connections that a leader opens, but requests need those that others open to it.
+// Two nodes are linked if each can call the other. See "Links" in cluster/DESIGN.md.
+
+// link is what this node knows about its connections with another node.
+type link struct {
+	calledAt, answeredAt int64 // the ticks of that node's last poll, and of its last answer to one; or neverHeard
+	// In the last test of a new connection, this node could not dial that one, or that one could not dial this one.
+	dialFailed, dialBackFailed bool
+}
+
+// updateLink changes the record of the link with a node.
+func (tr *Tracker) updateLink(node string, update func(*link)) {
+	if info, ok := tr.local.Directory().Node(node); ok {
+		tr.mu.Lock()
+		defer tr.mu.Unlock()
+		update(&tr.stateLocked(&info, tr.local.Ticks()).link)
+	}
+}
+
+func (tr *Tracker) recent(tick int64) bool {
+	return tick != neverHeard && tr.local.Ticks()-tick <= aliveTicks
+}
+
+// countLinks counts the other nodes for whose link counts returns true.
+func (tr *Tracker) countLinks(counts func(node string, l *link) bool) (n int) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for node, v := range tr.nodes {
+		if counts(node, &v.link) {
+			n++
+		}
+	}
+	return n
+}
+
+// Links returns the number of nodes that this node is linked with.
+func (tr *Tracker) Links() int {
+	return tr.countLinks(func(_ string, l *link) bool {
+		return tr.recent(l.calledAt) && tr.recent(l.answeredAt) && !l.dialFailed && !l.dialBackFailed
+	})
+}
+
+// Calls reports whether a node has polled this one recently. It then runs, even if it cannot be reached.
+func (tr *Tracker) Calls(node string) bool {
+	return tr.countLinks(func(name string, l *link) bool { return name == node && tr.recent(l.calledAt) }) > 0
+}
+
+// CannotDial reports whether the nodes from and to both run, and from cannot open a connection to to.
+// This node knows that only if it is one of the two.
+func (tr *Tracker) CannotDial(from, to string) bool {
+	return tr.countLinks(func(name string, l *link) bool {
+		return from == tr.local.Name && to == name && l.dialFailed && tr.recent(l.calledAt) ||
+			to == tr.local.Name && from == name && l.dialBackFailed && tr.recent(l.answeredAt)
+	}) > 0
+}
+
+// linksRequest and linksReply are the question "links".
+type (
+	linksRequest struct {
+		DialBack string // the asking node, if the other one is to test a new connection to it
+	}
+	linksReply struct {
+		Links      int
+		DialFailed bool
+	}
+)
+
+func (mo *Monitor) serveLinks(ctx context.Context, req linksRequest) (reply linksReply, _ error) {
+	if info, ok := mo.local.Directory().Node(req.DialBack); ok {
+		alive, _ := mo.net.pingOnce(ctx, &info)
+		reply.DialFailed = !alive
+		mo.tracker.updateLink(info.Name, func(l *link) { l.dialFailed = !alive })
+	}
+	reply.Links = mo.tracker.Links()
+	return reply, nil
+}
+
+// TestLinks has each node that answers open a new connection to this one. It returns the number of links
+// of each, and whether any failed to connect. A node of an earlier release does neither, and is taken to be
+// linked with all others that answer this node.
+func (mo *Monitor) TestLinks(ctx context.Context) (links map[string]int, failed bool) {
+	ctx, cancel := context.WithTimeout(ctx, 2*local.PingTimeout)
+	defer cancel()
+	tr := mo.tracker
+	answering := tr.countLinks(func(_ string, l *link) bool { return tr.recent(l.answeredAt) })
+	links = askAll(mo.local.Directory(), func(node string) (int, bool) {
+		if node == mo.local.Name || !tr.Alive(node) {
+			return 0, false
+		}
+		reply, err := mo.links.Ask(ctx, node, linksRequest{DialBack: mo.local.Name})
+		if unknownCall(err) {
+			return answering - 1, true
+		}
+		if err == nil {
+			tr.updateLink(node, func(l *link) { l.dialBackFailed = reply.DialFailed })
+		}
+		return reply.Links, err == nil
+	})
+	return links, tr.countLinks(func(_ string, l *link) bool { return l.dialBackFailed && tr.recent(l.answeredAt) }) > 0
+}
+
+// HasFewerLinks reports whether a node says that it has fewer links than this one.
+func (mo *Monitor) HasFewerLinks(ctx context.Context, node string) bool {
+	ctx, cancel := context.WithTimeout(ctx, local.PingTimeout)
+	defer cancel()
+	reply, err := mo.links.Ask(ctx, node, linksRequest{})
+	return err == nil && reply.Links < mo.tracker.Links()
+}
