@@ -80,6 +80,9 @@ func TestAFullDiskIsNamedElsewhere(t *testing.T) {
 		var leads, other string
 		for _, name := range []string{"n1", "n2", "n3"} {
 			h.await("its disk is full", func() (bool, string) { return h.node(name).groups.Dir.Member().Replica.Full(), name + " has room" })
+		}
+		advance(2500 * time.Millisecond) // the leaders are balanced by then
+		for _, name := range h.names() {
 			if m, _ := h.node(name).groups.Dir.Lead(); m != nil {
 				leads = name
 			} else {

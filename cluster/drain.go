@@ -10,6 +10,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/network"
+	"cloakroom/cluster/placement"
 	"cloakroom/cluster/wire"
 )
 
@@ -286,7 +287,7 @@ func (c *Cluster) Repairing() bool {
 				votes[r.Node] = true
 			}
 		}
-		if len(votes) >= view.Wanted() || len(votes) <= voters/2 {
+		if len(votes) >= view.Wanted() || len(votes) <= voters/2 || placement.AwaitsThirdNode(view, g) {
 			continue
 		}
 		for i := range view.Nodes {
@@ -323,6 +324,8 @@ func (c *Cluster) stopBlocker(view *directory.View, g directory.GroupID, node st
 		return ""
 	case others+1 <= voters/2:
 		return "it has lost its majority, and the only copy is there: start the others, or go on from it with 'cloakroom recover'"
+	case placement.AwaitsThirdNode(view, g):
+		return "the only voter is there until a third node joins: add a node"
 	case voters == 1 && coming == 0:
 		return "the only replica is there: add nodes, or drain it first"
 	case coming > 0:

@@ -71,6 +71,8 @@ func (s *script) found(nodes, shards int, options []string) {
 				s.cellar.change(name, cfg)
 			case "lively": // leads move, and a silent node is dead after 3 s
 				cfg.rewire, cfg.Settings.DeadAfterSec = nil, 3
+			case "remove-dead":
+				cfg.Settings.RemoveDead = true
 			case "members-stay":
 				cfg.rewire = hazards{leadsStay: true, membersStay: true}.rewire
 			default:
@@ -147,6 +149,13 @@ func (s *script) sees(n *testNode, fact string, args []string) error {
 		return expect(len(n.groups.LedGroupIDs()) == 0, n.groups.LedGroupIDs())
 	case "itself-removed":
 		return expect(n.Removed(), "a member")
+	case "state": // NODE STATE
+		info, _ := view.Node(args[0])
+		return expect(info.State.String() == args[1], info.State)
+	case "unwiped": // NODES
+		return expect(slices.Equal(n.Unwiped(), args), n.Unwiped())
+	case "itself-caught-up":
+		return expect(n.Lags(s.t.Context()) == "" && n.Status().Ready, n.Lags(s.t.Context()))
 	case "empty": // NODE
 		return expect(view.Holds(args[0]) == 0, view.Holds(args[0]))
 	case "drained": // NODE stuck=N

@@ -8,6 +8,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/network"
+	"cloakroom/cluster/placement"
 	"cloakroom/cluster/wire"
 )
 
@@ -203,7 +204,7 @@ func (c *Cluster) lagReason(ctx context.Context, view *directory.View, g directo
 		return ""
 	case own.State == directory.Preparing && g == directory.DirectoryGroup && living >= view.Wanted():
 		return "" // every node has a replica of the directory, but only some vote
-	case own.State == directory.Preparing:
+	case own.State == directory.Preparing && !placement.AwaitsThirdNode(view, g):
 		return "the replica here has no vote yet"
 	}
 	commit, answers := uint64(0), 0

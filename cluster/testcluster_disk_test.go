@@ -90,7 +90,7 @@ type crashDisks struct {
 
 func newCrashDisks(t testing.TB) *crashDisks {
 	c := &crashDisks{folders: newFolders(t), disks: map[string]*disktest.FS{}}
-	for i := range 5 {
+	for i := range 7 {
 		c.disks[fmt.Sprintf("n%d", i+1)] = disktest.New()
 	}
 	return c

@@ -40,6 +40,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		SealDirectory: n.storage.EncryptDirectory,
 		OpenDirectory: n.storage.DecryptDirectory,
 		Refounded:     n.recordRefounding,
+		RemovedDead:   n.recordDeadRemoval,
 		Warnings:      n.monitor.OwnWarnings,
 		Usage:         n.usage,
 		Audit:         n.serveAudit,
@@ -191,5 +192,13 @@ func (n *Node) serveSearch(ctx context.Context, request []byte) ([]byte, error) 
 func (n *Node) recordRefounding(shard cloakroom.ShardID, generation uint32) {
 	if err := n.local.RecordOwn("shard-refound", fmt.Sprintf("shard %d, generation %d", shard, generation), "ok"); err != nil {
 		n.cfg.Logger.Error("a shard began anew, and the audit log cannot be written", "shard", shard, "error", err)
+	}
+}
+
+// recordDeadRemoval logs and audits that the setting cluster.remove_dead has removed a member.
+func (n *Node) recordDeadRemoval(node string) {
+	n.cfg.Logger.Warn("a dead node was removed, because its replicas are rebuilt: save its audit log if you can, then wipe its disk", "node", node)
+	if err := n.local.RecordOwn("remove-dead-node", node, "ok"); err != nil {
+		n.cfg.Logger.Error("a dead node was removed, and the audit log cannot be written", "node", node, "error", err)
 	}
 }

@@ -150,6 +150,12 @@ func (v *View) setReplicas(g GroupID, replicas []ReplicaInfo) {
 	v.indexReplicas()
 }
 
+// Voters returns the number of voters of group g, without those that are leaving.
+func (v *View) Voters(g GroupID) int {
+	group, _ := v.Group(g)
+	return voters(group.Replicas)
+}
+
 // voters counts the voters among replicas.
 func voters(replicas []ReplicaInfo) int {
 	n := 0

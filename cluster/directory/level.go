@@ -17,7 +17,8 @@ import (
 //	2  a replica stops at a command that it does not know; docs/operate/upgrade.md has the other rules
 //	3  browser grants that have ended stay ended; the machine reviews changes of retired fields;
 //	   the accounts of actors are packed, and one claim can charge many
-//	4  a setting removes dead members; a single-person cluster can become one of several people
+//	4  a setting removes dead members; a single-person cluster can become one of several people;
+//	   a second voter waits for a third
 //
 // Levels 0 to 3 are released and never change. Level 4 can grow until the next release.
 const Level = 4

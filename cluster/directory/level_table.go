@@ -84,7 +84,7 @@ var memberLevels = map[string]byLevel{
 	"SetReplica":       {0: "Group ID State Seen"},
 	"SetSchema":        {0: "ExpectedEpoch Fields", 1: "At Clock"},
 	"SetSlots":         {0: "Slots"},
-	"Settings":         {0: "Replication RecoveryMode LeaseMillis RetentionSec DeadAfterSec HandoverSec SinglePerson", 1: "Level ForgetSec Strict", 2: "DualControl RotateSec"},
+	"Settings":         {0: "Replication RecoveryMode LeaseMillis RetentionSec DeadAfterSec HandoverSec SinglePerson", 1: "Level ForgetSec Strict", 2: "DualControl RotateSec", 4: "RemoveDead"},
 	"ShardInfo":        {0: "ID GroupInfo", 1: "Seed Loss"},
 	"StepRotation":     {2: "From To At Hash Lowest Incarnations Seen"},
 	"SuspendPrincipal": {0: "Name By Suspended"},

@@ -80,6 +80,9 @@ type Settings struct {
 	DualControl bool `json:"dual_control,omitempty"`
 	// RotateSec is the setting keys.rotate_every in seconds; 0: never. It needs level 2.
 	RotateSec uint32 `json:"rotate_s,omitempty"`
+	// RemoveDead is the setting cluster.remove_dead: a dead member is removed once its replicas are rebuilt.
+	// It needs level 4.
+	RemoveDead bool `json:"remove_dead,omitempty"`
 }
 
 const (

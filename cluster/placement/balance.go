@@ -42,12 +42,12 @@ func (p *planner) balance() (Step, bool) {
 	return p.add(best.g, best.n, Unbalanced)
 }
 
-// canBalance reports whether all nodes are alive and the only changes in progress are fewer than
+// canBalance reports whether all nodes are alive or replaced, and the only changes in progress are fewer than
 // maxMoves moves. As a side effect, it subtracts from each node's load the replicas that these moves
 // will remove.
 func (p *planner) canBalance() bool {
 	for _, n := range p.order {
-		if !n.alive {
+		if !n.alive && !(n.dead && n.replaced) {
 			return false
 		}
 	}

@@ -24,6 +24,8 @@ type Health struct {
 	// DiskFull holds the nodes whose disks are nearly full. They lead a group that is kept on disk only
 	// if no other node can.
 	DiskFull map[string]bool
+	// Built holds the IDs of replicas that have their state, and only wait for a vote; see [DefersSecondVote].
+	Built map[string]bool
 }
 
 // alive reports whether a node answered recently.
@@ -77,7 +79,7 @@ const (
 //
 // Next first replaces replicas on dead nodes, then adds missing ones, drains nodes, removes surplus
 // replicas, and balances. The directory comes before the shards, and the shards go in order. There is
-// no step unless a majority of the nodes is alive, because the caller may itself be cut off. A group
+// no step while half of the nodes have just fallen silent, because the caller may itself be cut off. A group
 // without a majority of living voters is skipped, because it has no leader to carry out a step.
 func Next(v *directory.View, health Health, installs int) (Step, bool) {
 	p := newPlanner(v, health, installs)
@@ -110,9 +112,10 @@ type planner struct {
 type nodeState struct {
 	*directory.NodeInfo
 	load       int  // replicas of shards, except those that are leaving
-	installing int  // the part of load that has no vote yet
+	installing int  // the part of load that is still being built
 	alive      bool // the node answered recently
 	dead       bool
+	replaced   bool // the node is silent, and holds nothing any more
 	accepting  bool // the node may be given replicas
 }
 
@@ -140,7 +143,7 @@ func newPlanner(v *directory.View, health Health, installs int) *planner {
 		}
 		alive := health.alive(n.Name)
 		dead := !alive && health.Dead[n.Name]
-		p.order = append(p.order, &nodeState{NodeInfo: n, alive: alive, dead: dead, accepting: alive && !n.Emptying()})
+		p.order = append(p.order, &nodeState{NodeInfo: n, alive: alive, dead: dead, replaced: !alive && v.Holds(n.Name) == 0, accepting: alive && !n.Emptying()})
 		p.nodes[n.Name] = p.order[len(p.order)-1]
 	}
 	for g := range v.Groups() {
@@ -168,21 +171,24 @@ func newPlanner(v *directory.View, health Health, installs int) *planner {
 // countInstalls adds the replicas of g that are being built to their nodes' counts.
 func (p *planner) countInstalls(g *group) {
 	for _, r := range g.staying {
-		if at := p.nodes[r.Node]; at != nil && g.id != directory.DirectoryGroup && r.State == directory.Preparing {
+		if at := p.nodes[r.Node]; at != nil && g.id != directory.DirectoryGroup && r.State == directory.Preparing && !p.s.Built[r.ID] {
 			at.installing++
 		}
 	}
 }
 
-// quorate reports whether more than half of the nodes are alive.
+// quorate reports whether more than half of the nodes are alive. Nodes that died earlier do not count,
+// because they stay members until somebody removes them.
 func (p *planner) quorate() bool {
-	alive := 0
+	alive, silent := 0, 0
 	for _, n := range p.order {
 		if n.alive {
 			alive++
+		} else if !n.dead && !n.replaced {
+			silent++
 		}
 	}
-	return 2*alive > len(p.order)
+	return alive > silent
 }
 
 // canElect reports whether a majority of the voters of g is alive, so that it can have a leader.
@@ -215,6 +221,7 @@ func (p *planner) leave(g *group, r *directory.ReplicaInfo, why Reason) (Step, b
 // replaceDead adds a successor for a replica on a dead node, and removes the dead replica once the group
 // has enough voters without it. Until then the dead replica stays: its node may return, and a group that
 // had begun to remove it could not recover from it. It also stays if no node can take a successor.
+// A dead replica of the directory without a vote leaves only to keep room for those of new nodes.
 func (p *planner) replaceDead(g *group) (Step, bool) {
 	var gone *directory.ReplicaInfo
 	living := group{id: g.id, total: g.total}
@@ -222,7 +229,7 @@ func (p *planner) replaceDead(g *group) (Step, bool) {
 		switch {
 		case !p.nodeOf(r).dead:
 			living.staying = append(living.staying, r)
-		case gone == nil && (g.id != directory.DirectoryGroup || r.State == directory.Voter):
+		case gone == nil && (g.id != directory.DirectoryGroup || r.State == directory.Voter || g.total > directory.MaxReplicas/2):
 			gone = r
 		}
 	}

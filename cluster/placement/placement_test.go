@@ -496,3 +496,21 @@ func TestALostGroupIsLeftAlone(t *testing.T) {
 		t.Error("shard 1 is not lost")
 	}
 }
+
+// Dead members without a vote used to fill the directory's list of replicas, so that no node could join.
+func TestDeadMembersLeaveRoomInTheDirectory(t *testing.T) {
+	v := &directory.View{Epoch: 1, Settings: directory.Settings{Replication: 3}}
+	health := placement.Health{Alive: map[string]bool{}, Dead: map[string]bool{}}
+	for i := range directory.MaxReplicas {
+		name, state := string(rune('a'+i)), directory.Preparing
+		if i < 3 {
+			state = directory.Voter
+		}
+		health.Alive[name], health.Dead[name] = i < 3, i >= 3
+		v.Nodes = append(v.Nodes, directory.NodeInfo{Name: name, Incarnation: name})
+		v.Directory.Replicas = append(v.Directory.Replicas, directory.ReplicaInfo{ID: name, Node: name, Incarnation: name, State: state})
+	}
+	if step, due := placement.Next(v, health, plenty); !due || step.Kind != placement.Leave || !health.Dead[step.Replica] {
+		t.Errorf("got %+v, %v; want a dead replica to leave", step, due)
+	}
+}

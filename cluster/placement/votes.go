@@ -31,6 +31,18 @@ func Voters(v *directory.View, g directory.GroupID) int {
 	return fiveVoters
 }
 
+// DefersSecondVote reports whether a group with one voter gets a second only together with a third. Two voters
+// need each other, so the second alone would add a node whose death stops the group. With logs in memory
+// it votes all the same, because a shard starts again empty when its only voter ends.
+func DefersSecondVote(v *directory.View) bool {
+	return v.Settings.Level >= 4 && v.Settings.Replication > 1 && v.Settings.RecoveryMode == directory.Continuous
+}
+
+// AwaitsThirdNode reports whether g keeps its single voter until a third node joins.
+func AwaitsThirdNode(v *directory.View, g directory.GroupID) bool {
+	return DefersSecondVote(v) && v.Wanted() == 2 && v.Voters(g) == 1
+}
+
 // Votes returns the most voters that a group may have, and a function that ranks a replica without a vote.
 // The lowest rank should get the next vote. A replica for which ok is false must not get one.
 //

@@ -39,6 +39,7 @@ func clusterSettings() []clusterSetting {
 		{name: "cluster.shards", text: func(v *directory.View) string { return strconv.Itoa(len(v.Shards)) },
 			fixed: "the data is cut by it, for the life of the cluster"},
 		{name: "cluster.dead_after", text: func(v *directory.View) string { return v.Settings.DeadAfter().String() }, change: setDeadAfter},
+		{name: "cluster.remove_dead", text: func(v *directory.View) string { return strconv.FormatBool(v.Settings.RemoveDead) }, change: setRemoveDead},
 		{name: "cluster.handover_window", text: func(v *directory.View) string { return v.Settings.Handover().String() }, change: setHandover},
 		{name: "recovery.mode", text: func(v *directory.View) string { return v.Settings.RecoveryMode }, change: setRecoveryMode, final: logsOnDisk},
 		{name: "recovery.forget", text: func(v *directory.View) string { return v.Settings.Forget().String() }, change: setForget},
@@ -88,6 +89,17 @@ func setDeadAfter(s *directory.Settings, value string) error {
 		return malformedf("want a time such as 90s or 10m, from 5s to 24h")
 	}
 	s.DeadAfterSec = uint32(d.Seconds())
+	return nil
+}
+
+func setRemoveDead(s *directory.Settings, value string) error {
+	switch {
+	case value != "true" && value != "false":
+		return malformedf("want true or false")
+	case value == "true" && s.Level < 4:
+		return cloakroom.Because(cloakroom.ErrState, "this needs level 4: update every node, then run 'cloakroom settings set level 4'")
+	}
+	s.RemoveDead = value == "true"
 	return nil
 }
 

@@ -96,6 +96,9 @@ type Config struct {
 	// Refounded is called when this node, as the directory's leader, has restarted a shard empty
 	// because all its voters were lost. It may be nil.
 	Refounded func(shard cloakroom.ShardID, generation uint32)
+	// RemovedDead is called when this node, as the directory's leader, has removed a dead member because of
+	// the setting RemoveDead. It may be nil.
+	RemovedDead func(node string)
 
 	// MapLog and UnmapLog allocate and free off-heap memory for logs that are not on disk.
 	MapLog   func(n int) ([]byte, error)

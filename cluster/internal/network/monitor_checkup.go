@@ -9,6 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/placement"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wire"
 	"cloakroom/internal/wait"
@@ -84,7 +85,8 @@ func (mo *Monitor) localReady() (reply wire.ReadyReply) {
 }
 
 // lateVoters returns those of the answering nodes whose voter of g is out of service, or lacks
-// entries that another voter knew to be committed when the call began.
+// entries that another voter knew to be committed when the call began. The second replica in a
+// cluster of two nodes counts as a voter.
 func (mo *Monitor) lateVoters(ctx context.Context, view *directory.View, g directory.GroupID, answering map[string]*Checkup) (late []string) {
 	if mo.groups.Group(g) == nil {
 		return nil // this node is starting, and its own checkup reports that
@@ -94,7 +96,7 @@ func (mo *Monitor) lateVoters(ctx context.Context, view *directory.View, g direc
 	found := map[*directory.ReplicaInfo]replica.Progress{}
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
-		if r.State != directory.Voter || !view.LogSurvives(r) || answering[r.Node] == nil {
+		if r.State != directory.Voter && !placement.AwaitsThirdNode(view, g) || !view.LogSurvives(r) || answering[r.Node] == nil {
 			continue
 		}
 		p, err := mo.router.ProgressOf(ctx, g, r)

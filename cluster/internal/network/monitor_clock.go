@@ -36,7 +36,13 @@ func (mo *Monitor) MajorityTime() (at, latest time.Time) {
 			others = append(others, own.Add(r.Offset).Round(0))
 		}
 	}
-	median, agreed := confirm.Median(own, others, len(view.ActiveIncarnations()))
+	members := 0 // without those that have died and were replaced, which could outnumber the others
+	for i := range view.Nodes {
+		if n := &view.Nodes[i]; n.Active() && (mo.tracker.IsAlive(n) || view.Holds(n.Name) > 0) {
+			members++
+		}
+	}
+	median, agreed := confirm.Median(own, others, members)
 	switch {
 	case !agreed:
 		return own, slices.MaxFunc(append(others, own), time.Time.Compare)

@@ -3,6 +3,7 @@ package network
 import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/placement"
 	"cloakroom/cluster/replica"
 )
 
@@ -76,7 +77,7 @@ func (mo *Monitor) GroupStatus(g *groups.Group, led map[directory.GroupID]string
 		s.Leader = g.LastLeader()
 	}
 	fit := s.Role == Leader || s.Role == Follower || s.Role == Absent && !here ||
-		s.Role == CatchingUp && voters >= view.Settings.Replication // the group has enough voters, so a non-voter is in its final role
+		s.Role == CatchingUp && (voters >= view.Settings.Replication || placement.AwaitsThirdNode(view, g.ID)) // a non-voter is then in its final role
 	ready = fit && s.Leader != ""
 	if s.Role == Absent {
 		s.Leader = led[g.ID]

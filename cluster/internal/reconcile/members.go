@@ -103,7 +103,11 @@ func (rec *Reconciler) reconcileMembers(ctx context.Context, g *groups.Group) ti
 	committed := m.Replica.Progress().Commit >= prev
 	again := onNextEvent
 	limit, fits := rec.Policy.Votes(view, rec.livenessForVotes(view, g), g.ID)
-	for _, next := range rec.Policy.Moves(&info, members, committed, limit, fits) {
+	moves := rec.Policy.Moves(&info, members, committed, limit, fits)
+	if placement.DefersSecondVote(view) && !slices.ContainsFunc(members, func(o replica.Member) bool { return o.Voter && o.ID != m.Self.ID }) {
+		moves, again = rec.promoteInPairs(ctx, g, m, moves)
+	}
+	for _, next := range moves {
 		done, err := rec.applyMove(ctx, g, m, next, prev)
 		switch {
 		case errors.Is(err, network.ErrNoAnswer):
@@ -118,6 +122,39 @@ func (rec *Reconciler) reconcileMembers(ctx context.Context, g *groups.Group) ti
 		}
 	}
 	return again
+}
+
+// promoteInPairs drops the promotions from the moves of a group with one voter, unless two replicas have
+// caught up. It also returns the delay until the next pass.
+func (rec *Reconciler) promoteInPairs(ctx context.Context, g *groups.Group, m *groups.Member, moves []Move) ([]Move, time.Duration) {
+	own, answering, caughtUp := m.Replica.Progress(), 0, 0
+	var others []Move
+	for _, next := range moves {
+		if next.Kind != MovePromote {
+			others = append(others, next)
+		} else if theirs, ok := rec.progressIfAlive(ctx, g, next.node, next.id.ID); ok {
+			answering++
+			if theirs.CaughtUp(own, network.MaxLag) {
+				caughtUp++
+			}
+		}
+	}
+	switch {
+	case caughtUp >= 2:
+		return moves, onNextEvent
+	case answering >= 2:
+		return others, catchUpInterval
+	}
+	return others, onNextEvent
+}
+
+// progressIfAlive asks a replica for its position, unless its node is silent and would use up the timeout.
+func (rec *Reconciler) progressIfAlive(ctx context.Context, g *groups.Group, node, id string) (replica.Progress, bool) {
+	if !rec.liveness(rec.local.Directory(), 0).Alive[node] {
+		return replica.Progress{}, false
+	}
+	p, err := rec.net.Router.ProgressOf(ctx, g.ID, &directory.ReplicaInfo{Node: node, ID: id})
+	return p, err == nil
 }
 
 // livenessForVotes returns the liveness of the nodes, for choosing the directory's voters. For a

@@ -6,6 +6,7 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/placement"
 )
 
@@ -26,10 +27,14 @@ func (rec *Reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 		rec.ledTerm, rec.ledSince = term, rec.local.Ticks()
 		rec.net.Tracker.BecameLeader(view, rec.ledSince)
 	}
-	step, due := placement.Next(view, rec.liveness(view, rec.ledSince), rec.local.Config.Installs)
+	health := rec.liveness(view, rec.ledSince)
+	again := rec.findBuilt(ctx, view)
+	health.Built = rec.built
+	step, due := placement.Next(view, health, rec.local.Config.Installs)
 	if !due {
 		rec.missing = placement.Step{}
-		return onNextEvent
+		rec.removeDeadNode(ctx, view, health)
+		return again
 	}
 	if step.Kind == placement.Add && step.Group == directory.DirectoryGroup && !rec.overdue(step, rec.local.Ticks()) {
 		return onNextEvent
@@ -39,6 +44,47 @@ func (rec *Reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 		return onNextEvent
 	}
 	return immediately
+}
+
+// findBuilt updates rec.built, and returns the delay until the next pass. The directory learns that a
+// replica is built only from its vote, and the second replica of a shard may have to wait for that.
+func (rec *Reconciler) findBuilt(ctx context.Context, view *directory.View) time.Duration {
+	built, again := map[string]bool{}, onNextEvent
+	for i := range view.Shards {
+		g := rec.groups.Group(directory.ShardGroup(view.Shards[i].ID))
+		if g == nil || !placement.DefersSecondVote(view) || view.Voters(g.ID) > 1 {
+			continue
+		}
+		for _, r := range view.Shards[i].Replicas {
+			if rec.built[r.ID] || r.State != directory.Preparing {
+				built[r.ID] = true
+			} else if p, _ := rec.progressIfAlive(ctx, g, r.Node, r.ID); p.Applied > 0 && p.Applied+network.MaxLag >= p.Commit {
+				built[r.ID] = true
+			} else if rec.net.Tracker.Alive(r.Node) {
+				again = 5 * catchUpInterval
+			}
+		}
+	}
+	rec.built = built
+	return again
+}
+
+// removeDeadNode removes one dead member whose replicas are all rebuilt, if the settings ask for that.
+// A node that still calls this one stays, because it only has a closed port.
+func (rec *Reconciler) removeDeadNode(ctx context.Context, view *directory.View, health placement.Health) {
+	for i := 0; view.Settings.RemoveDead && i < len(view.Nodes); i++ {
+		name := view.Nodes[i].Name
+		if !health.Dead[name] || view.Holds(name) > 0 || rec.net.Tracker.Calls(name) {
+			continue
+		}
+		// Without Dead, the directory refuses if the node has come back and got a replica meanwhile.
+		if err := rec.dirClient.OrderWithTimeout(ctx, &directory.Command{RemoveNode: &directory.RemoveNode{Name: name}}); err != nil {
+			rec.groups.LogFailure(rec.groups.Dir, "dead node not removed", err)
+		} else if removed := rec.local.Config.RemovedDead; removed != nil {
+			removed(name)
+		}
+		return
+	}
 }
 
 // applyPlacement records a placement step in the directory.

@@ -32,10 +32,11 @@ type Reconciler struct {
 	Policy Policy
 
 	// Only the directory's Run uses these; see reconcilePlacement.
-	missing      placement.Step // the step that would add a missing directory replica, if any
-	missingSince int64          // a tick of this node
-	ledTerm      uint64         // term in which this node last led the directory
-	ledSince     int64          // the tick at which that leadership began
+	missing      placement.Step  // the step that would add a missing directory replica, if any
+	missingSince int64           // a tick of this node
+	ledTerm      uint64          // term in which this node last led the directory
+	ledSince     int64           // the tick at which that leadership began
+	built        map[string]bool // see placement.Health
 }
 
 // Policy holds the pure functions that decide. The reconciler carries out their steps.

@@ -86,6 +86,10 @@ func TestFindingsOfACluster(t *testing.T) {
 			c.Ready, c.Refusal, c.Checkup.Nodes[0].Refusal = false, "unavailable", "unavailable"
 		}},
 		{"two nodes", "/no-redundancy", func(c *Cluster) { *c = *healthyCluster(2, 3) }},
+		{"two nodes, of which one votes", "/no-redundancy", func(c *Cluster) {
+			*c = *healthyCluster(2, 3)
+			c.Level, c.Directory.Members[1].State, c.Shards[0].Members[1].State = 4, "preparing", "preparing"
+		}},
 		{"one replica", "/no-redundancy", func(c *Cluster) { *c = *healthyCluster(3, 1) }},
 		{"just killed", "node-down/", func(c *Cluster) { c.Checkup.Nodes[2].Answers = false }},
 		{"started again", "starting/", func(c *Cluster) {

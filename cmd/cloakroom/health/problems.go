@@ -104,6 +104,7 @@ func (c *Cluster) judgeGroups(r *Report) {
 			if c.canElect(g) { // otherwise the findings about the group's nodes give the advice
 				leaderless.add(shard)
 			}
+		case c.awaitsThirdNode(g):
 		case c.isMoving(shard, g) || len(voters(g)) > wanted:
 			moving.add(shard)
 		case len(voters(g)) < wanted:
@@ -136,6 +137,13 @@ func (c *Cluster) canElect(g *sysapi.GroupStatus) bool {
 		}
 	}
 	return able > len(all)/2
+}
+
+// awaitsThirdNode reports whether a group has all that it gets in a cluster of two nodes: one voter, and a
+// replica without a vote.
+func (c *Cluster) awaitsThirdNode(g *sysapi.GroupStatus) bool {
+	return c.Level >= 4 && c.Recovery == "continuous" && (c.Checkup == nil || c.replication() > 1) && c.members() == 2 &&
+		len(g.Members) == 2 && g.Members[0].State == "voter" && g.Members[1].State == "preparing"
 }
 
 // isMoving reports whether a group is gaining or losing a replica.

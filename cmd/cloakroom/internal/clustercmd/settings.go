@@ -73,6 +73,9 @@ approver, and makes a canary that suspends need two people. It needs level 2 and
 access.strict. Turning it off again needs a second person. In a single-person cluster
 it needs level 4, and ends that mode for good: read docs/govern/access.md first.
 
+"settings set cluster.remove_dead true" removes each member that has been down for
+cluster.dead_after, once other nodes have rebuilt its replicas.
+
 "settings set keys.rotate_every 90d" rotates the data key by schedule, and "off"
 ends that. It needs level 2.
 

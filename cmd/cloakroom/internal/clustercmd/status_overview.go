@@ -273,6 +273,8 @@ func groupProblem(g *sysapi.GroupStatus) string {
 		return "has no majority: answers nothing"
 	case g.Leader == "":
 		return "has no leader"
+	case g.Role == "catching-up" && g.Lag == 0 && g.Applied > 0:
+		return "has no vote here"
 	case g.Role == "catching-up":
 		return fmt.Sprintf("is catching up here, %d entries behind", g.Lag)
 	}
