@@ -103,6 +103,9 @@ func (c *Cluster) AliveToAny(node string) bool {
 	return c.net.Tracker.IsAlive(&info) || c.net.AliveByGossip(&info)
 }
 
+// DiskFault returns an error while this node's folder is deleted, or its disk has failed or is frozen.
+func (c *Cluster) DiskFault() error { return c.groups.DiskFault() }
+
 // OwnState returns this node's State.
 func (c *Cluster) OwnState() State {
 	s, _ := c.net.Monitor.State(context.Background(), c.local.Name)

@@ -141,6 +141,9 @@ func (c *Cluster) Start(ctx context.Context) error {
 	if !founder && view.Settings.RecoveryMode == directory.Continuous {
 		c.writer.awaitTime(ctx, shards)
 	}
+	if d := c.local.Config.Disk; d != nil && d.Check != nil {
+		c.running.Go(c.replicas.WatchDisk) // stopped by shutdown
+	}
 	c.groups.Ready.Store(&shards)
 	return nil
 }

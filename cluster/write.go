@@ -93,6 +93,9 @@ func (e *proposeRequest) RunRemote(ctx context.Context, node string) (string, er
 
 // proposeLocal claims memory for p and proposes it to the local replica.
 func (w *writer) proposeLocal(ctx context.Context, s *groups.Shard, p *proposal) (err error) {
+	if w.groups.DiskFault() != nil { // a write to a deleted file would succeed
+		return fmt.Errorf("the leader's disk has failed: %w", local.ErrNotLeader)
+	}
 	p.reset()
 	if p.claim, err = w.claim(s, p.growth()); err != nil {
 		if p.claim, err = w.claimWhenFull(s, p, err); err != nil {

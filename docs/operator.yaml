@@ -1107,6 +1107,7 @@ components:
         unseal: { $ref: "#/components/schemas/Unseal" }
         reason: { type: string, description: "Why a node that has its keys is not ready, if it knows." }
         advice: { type: string, description: "What keeps this node or a moved one out of the cluster, and which command helps." }
+        disk_failed: { type: boolean, description: "The node's folder was deleted, or its disk has failed or is frozen." }
         old_folders:
           type: object
           description: "Which old copies of folders keep this node from serving, and what helps."

@@ -140,6 +140,7 @@ func (n *Node) disk() *cluster.Disk {
 		Recovering: n.recoverer.RecoveryOrdered,
 		Seen:       n.folder.Node().DirectoryBoot,
 		Opened:     n.folder.SaveDirectoryBoot,
+		Check:      n.folder.Check,
 		History:    n.folder.HistoryFile(),
 	}
 }

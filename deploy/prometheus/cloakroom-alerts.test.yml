@@ -87,6 +87,20 @@ tests:
           - labels: '{alertname="CloakroomPeopleUnavailable", cluster="a"}'
             value: 1
 
+  - name: a disk fails, and another is frozen for a moment
+    interval: 1m
+    input_series:
+      - series: cloakroom_disk_failed{job="cloakroom", cluster="a", instance="n1"}
+        values: 1x5
+      - series: cloakroom_disk_failed{job="cloakroom", cluster="a", instance="n2"}
+        values: 0 1 0x3
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples:
+          - labels: '{alertname="CloakroomDiskFailed", cluster="a", instance="n1"}'
+            value: 1
+
   - name: one node is cut off
     interval: 1m
     input_series:

@@ -131,6 +131,15 @@ groups:
           summary: "{{ $labels.instance }} keeps refusing requests, connections or streams at a limit."
           runbook: docs/operate/alerts.md#cloakroomshedsrequests
 
+      - alert: CloakroomDiskFailed
+        expr: cloakroom_disk_failed == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The folder of {{ $labels.instance }} was deleted, or its disk has failed or is frozen. Keep it running."
+          runbook: docs/operate/alerts.md#cloakroomdiskfailed
+
       - alert: CloakroomDiskLow
         expr: cloakroom_disk_free_bytes < 2 * 1024^3 or cloakroom_disk_full == 1
         for: 5m

@@ -46,6 +46,8 @@ type Public struct {
 	Reason string `json:"reason,omitempty"`
 	// OldFolders names the outdated copies of folders that keep this node from serving, and the remedy.
 	OldFolders *Warning `json:"old_folders,omitempty"`
+	// DiskFailed says that the node's folder was deleted, or that its disk has failed or is frozen.
+	DiskFailed bool `json:"disk_failed,omitempty"`
 	// Seal is the order that has sealed this node, until custodians have unsealed the cluster.
 	Seal *Seal `json:"seal,omitempty"`
 	// UnknownSince is [Restore.UnknownSince], until custodians accept the restore. A sealed node may not know it.

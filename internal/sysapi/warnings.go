@@ -17,6 +17,8 @@ const (
 	WarnMemoryFull = "memory-full"
 	// WarnReplicaStopped says that a replica has failed and not caught up since. That is a problem too.
 	WarnReplicaStopped = "replica-stopped"
+	// WarnDiskFailed says that the node's folder was deleted, or that its disk has failed or is frozen. That is a problem.
+	WarnDiskFailed = "disk-failed"
 )
 
 // Warning is something on one node that a person should put right.
@@ -24,4 +26,9 @@ type Warning struct {
 	Kind   string `json:"kind"`
 	Text   string `json:"text"` // names the node and the fault
 	Action string `json:"action"`
+}
+
+// DiskFailed reports whether the node has a warning of the kind WarnDiskFailed. It then has no other.
+func (c *Condition) DiskFailed() bool {
+	return len(c.Warnings) > 0 && c.Warnings[0].Kind == WarnDiskFailed
 }

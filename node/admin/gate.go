@@ -9,6 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/audit"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/operator"
@@ -56,13 +57,19 @@ func (g *Gate) Allow(call *operator.Call) error {
 	if err := g.granted(call, shown.View); err != nil {
 		return err
 	}
-	if actions.Any(call.Any, actions.Monitors) {
+	if actions.Any(call.Any, actions.Monitors) || g.backupAfterDiskFault(call) {
 		return nil
 	}
 	if g.cfg.Cluster.Stale(shown, 0) {
 		return cloakroom.ErrDirectoryStale
 	}
 	return nil
+}
+
+// backupAfterDiskFault reports whether a call takes a backup at a node whose disk has failed. Such a node can
+// neither renew its view nor write its audit log. The backup is encrypted, and may save the last copy.
+func (g *Gate) backupAfterDiskFault(call *operator.Call) bool {
+	return call.Name == sysapi.BackupsTake.Name && call.Caller != "" && g.cfg.Cluster.DiskFault() != nil
 }
 
 func (g *Gate) granted(call *operator.Call, view *directory.View) error {
@@ -104,7 +111,12 @@ func (g *Gate) Record(ctx context.Context, call *operator.Call, outcome string) 
 	if s := g.cfg.Service(); s != nil { // otherwise no caller is authenticated, so no entry names people
 		writer.Trail = s.trail
 	}
-	return writer.Write(ctx, &call.Entry, outcome)
+	err := writer.Write(ctx, &call.Entry, outcome)
+	if err != nil && g.backupAfterDiskFault(call) {
+		g.cfg.Logger.Warn("a backup is not in the audit log, because the disk has failed", "by", call.Caller, "from", call.Address, "outcome", outcome)
+		return nil
+	}
+	return err
 }
 
 // withAdvice replaces err with the reason why this node is not in its cluster, if one is known.

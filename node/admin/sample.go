@@ -21,6 +21,7 @@ func (m *Monitor) Sample() *metrics.Sample {
 		Principals:  make(map[string]int),
 		GrantEnds:   make(map[string]int64),
 		Own:         m.cfg.Cluster.OwnState(),
+		DiskFailed:  m.cfg.Cluster.DiskFault() != nil,
 		AuditDenies: m.cfg.Audit.Denies(),
 	}
 	s.Entries, s.Handovers = m.cfg.Joins.Verdicts.ByName(), m.cfg.Giver.Verdicts.ByName()

@@ -46,6 +46,7 @@ func (m *Monitor) Public() sysapi.Public {
 	}
 	if m.cfg.Stage.Unsealed() == nil {
 		view := m.cfg.Cluster.Directory()
+		p.DiskFailed = m.cfg.Cluster.DiskFault() != nil
 		p.Cluster, p.SinglePerson = m.cfg.ClusterID.String(), view.Settings.SinglePerson // the view may not be there yet
 	} else if m.cfg.Folder != nil {
 		if node := m.cfg.Folder.Node(); node.Joined() {
@@ -74,6 +75,8 @@ func (m *Monitor) readiness(current stage.Stage) (ready bool, reason string) {
 		return true, ""
 	case errors.Is(err, cloakroom.ErrStarting):
 		return false, "it is stopping"
+	case m.cfg.Cluster.DiskFault() != nil:
+		return false, "its folder was deleted, or its disk has failed or is frozen"
 	case errors.Is(err, cloakroom.ErrAuditUnavailable):
 		return false, "it cannot write its audit log"
 	}

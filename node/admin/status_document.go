@@ -70,10 +70,13 @@ func groupOf(s *cluster.GroupStatus) sysapi.GroupStatus {
 	return g
 }
 
-// setConditions adds each node's self-reported condition.
+// setConditions adds each node's self-reported condition. Replicas on a failed disk do not count as alive.
 func (s *status) setConditions(conditions map[string]sysapi.Condition) {
 	for i := range s.Nodes {
 		s.Nodes[i].Condition = conditions[s.Nodes[i].Name]
+		if s.Nodes[i].DiskFailed() {
+			s.discountReplicas([]string{s.Nodes[i].Name})
+		}
 	}
 }
 
@@ -85,9 +88,14 @@ func (s *status) markGone(gone []string) {
 	for i := range s.Nodes {
 		s.Nodes[i].Alive = s.Nodes[i].Alive && !slices.Contains(gone, s.Nodes[i].Name)
 	}
-	markGoneIn(&s.Directory, gone)
+	s.discountReplicas(gone)
+}
+
+// discountReplicas corrects all groups for the loss of the replicas on some nodes.
+func (s *status) discountReplicas(nodes []string) {
+	markGoneIn(&s.Directory, nodes)
 	for i := range s.Shards {
-		markGoneIn(&s.Shards[i].GroupStatus, gone)
+		markGoneIn(&s.Shards[i].GroupStatus, nodes)
 	}
 }
 

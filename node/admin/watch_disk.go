@@ -11,11 +11,18 @@ import (
 // diskInterval is how often a node checks its free disk space.
 const diskInterval = 5 * time.Second
 
-// WatchDisk logs when this node's disk becomes nearly full, and when it has space again, until ctx ends.
+// WatchDisk logs when this node's disk fails or becomes nearly full, and when that is over, until ctx ends.
 func (m *Monitor) WatchDisk(ctx context.Context) {
 	ticker := time.NewTicker(diskInterval)
 	defer ticker.Stop()
-	for low := false; ; {
+	for low, failed := false, false; ; {
+		fault := m.cfg.Cluster.DiskFault()
+		if fault != nil && !failed {
+			m.cfg.Logger.Error("the folder of this node was deleted, or its disk has failed or is frozen. Keep the node running, because its memory may hold the last copy: 'cloakroom health' says what to do", "error", fault)
+		} else if fault == nil && failed {
+			m.cfg.Logger.Info("the disk of this node works again")
+		}
+		failed = fault != nil
 		if free, err := m.cfg.Folder.FS().Free(m.cfg.Folder.Dir()); err == nil {
 			low = logDiskSpace(m.cfg.Logger, m.cfg.Folder.Dir(), free, low)
 		}

@@ -54,9 +54,10 @@ var (
 
 // Folder is an open folder of a node.
 type Folder struct {
-	fs   disk.FS
-	dir  string
-	lock io.Closer
+	fs     disk.FS
+	dir    string
+	lock   io.Closer
+	locked fs.FileInfo // the file of the lock; see Check
 
 	mu     sync.Mutex // held while node.json is replaced
 	node   Node
@@ -117,7 +118,11 @@ func lockFolder(fsys disk.FS, dir string) (*Folder, error) {
 	case err != nil:
 		return nil, fmt.Errorf("lock: %w", err)
 	}
-	return &Folder{fs: fsys, dir: dir, lock: lock}, nil
+	locked, err := fsys.Stat(filepath.Join(dir, lockFile))
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("lock: %w", err), lock.Close())
+	}
+	return &Folder{fs: fsys, dir: dir, lock: lock, locked: locked}, nil
 }
 
 // Close releases the lock.

@@ -159,6 +159,8 @@ var catalogue = []topic{
 	{"Disk and loss", []metric{
 		{gauge, "cloakroom_disk_free_bytes", one(diskFree),
 			"Free bytes on the disk of node.data. +Inf if the node has no folder or cannot tell."},
+		{gauge, "cloakroom_disk_failed", one(func(s *Sample) int { return oneIf(s.DiskFailed) }),
+			"1 if this node's folder was deleted, or its disk has failed or is frozen."},
 		{gauge, "cloakroom_disk_full", one(func(s *Sample) int { return oneIf(s.Cluster.DiskFull) }),
 			"1 if the disk of the directory's log is nearly full. As its leader, this node then takes only erasures and repairs of the cluster."},
 		{counter, "cloakroom_shards_refounded_total", one(func(s *Sample) uint64 { return s.Refounded }),

@@ -40,6 +40,7 @@ type Sample struct {
 
 	CanaryAlarms uint64
 	AuditDenies  bool
+	DiskFailed   bool
 
 	OperatorRefused, OperatorEvicted uint64 // numbers of connections
 

@@ -25,6 +25,7 @@ type Table struct {
 	Shards atomic.Pointer[[]*Shard] // nil before Start
 	Ready  atomic.Pointer[[]*Shard] // same as Shards, but nil until Start has returned
 	Wrote  atomic.Bool              // a shard has stored a write since the last report to the directory
+	disk   diskState
 
 	// MembersMu is read-locked while a replica's state is read, and write-locked while a member is
 	// removed from its group.

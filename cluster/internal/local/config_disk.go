@@ -9,6 +9,10 @@ import (
 // Disk says where this node's replicas store their logs: the directory's always, and the
 // shards' if the settings ask for it.
 type Disk struct {
+	// Check returns an error if the node's folder is gone or cannot be written. It is called once a second,
+	// and may block. If it is nil, the disk is not watched.
+	Check func() error
+
 	FS     disk.FS
 	Dir    string // holds a folder for each directory replica; created if missing
 	Shards string // holds a folder for each shard replica; created if missing

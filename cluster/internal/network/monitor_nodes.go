@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 
 	"cloakroom"
@@ -27,6 +28,9 @@ type State struct {
 }
 
 func (mo *Monitor) warnings() []wire.Warning {
+	if fault := mo.groups.DiskFault(); fault != nil {
+		return []wire.Warning{mo.diskWarning(fault)} // the others may advise a restart, or block on the disk
+	}
 	if mo.local.Config.Warnings == nil {
 		return mo.failureWarnings()
 	}
@@ -127,6 +131,20 @@ func DecodeLevelReply(body []byte, err error) (wire.LevelReply, error) {
 
 // WarnReplicaStopped is the kind of the warning about a replica that has failed.
 const WarnReplicaStopped = "replica-stopped"
+
+// WarnDiskFailed is the kind of the warning about a folder that was deleted, or a disk that has failed or is frozen.
+const WarnDiskFailed = "disk-failed"
+
+// diskWarning describes a fault of this node's disk.
+func (mo *Monitor) diskWarning(fault error) wire.Warning {
+	text := "the disk of %s has failed (%v)"
+	if errors.Is(fault, fs.ErrNotExist) {
+		text = "files in the folder of %s were deleted or moved (%v)"
+	} else if errors.Is(fault, groups.ErrDiskFrozen) {
+		text = "the disk of %s is frozen (%v)"
+	}
+	return wire.Warning{Kind: WarnDiskFailed, Text: fmt.Sprintf(text, mo.local.Name, fault), Action: "keep the node running; `cloakroom health` says what to do"}
+}
 
 // failureWarnings returns one warning if replicas of this node have failed.
 func (mo *Monitor) failureWarnings() []wire.Warning {

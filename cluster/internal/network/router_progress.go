@@ -34,7 +34,7 @@ func (rt *Router) ProgressOf(ctx context.Context, g directory.GroupID, r *direct
 	if r.Node != rt.local.Name {
 		return rt.Progress(ctx, rt.groups.Group(g), r.Node, r.ID)
 	}
-	if m := rt.groups.Group(g).Member(); m != nil && m.Self.ID == r.ID && rt.groups.Group(g).Reliable(m) {
+	if m := rt.groups.Group(g).Member(); m != nil && m.Self.ID == r.ID && rt.groups.Group(g).Reliable(m) && rt.groups.DiskFault() == nil {
 		return m.Replica.Progress(), nil
 	}
 	return replica.Progress{}, ErrNoAnswer
@@ -54,7 +54,7 @@ func (rt *Router) ServeProgress(body []byte) ([]byte, error) {
 func (rt *Router) LocalProgress(req *wire.ProgressRequest) wire.ProgressReply {
 	reply := wire.ProgressReply{Code: wire.Unavailable}
 	if g := rt.groups.Group(directory.GroupID(req.Group)); g != nil {
-		if m := g.Member(); m != nil && m.Self.ID == req.Replica && g.Reliable(m) {
+		if m := g.Member(); m != nil && m.Self.ID == req.Replica && g.Reliable(m) && rt.groups.DiskFault() == nil {
 			p := m.Replica.Progress()
 			reply = wire.ProgressReply{
 				Code:    wire.OK,

@@ -26,13 +26,15 @@ const (
 	transferBackoffTicks = 10
 )
 
-// BalanceLeadsLoop balances the leaderships once a tick while this node leads the directory. It
-// returns when the cluster closes.
+// BalanceLeadsLoop balances the leaderships once a tick while this node leads the directory. While its
+// disk has a fault, it gives them all away. It returns when the cluster closes.
 func (rec *Reconciler) BalanceLeadsLoop() {
 	backoff := make(map[directory.GroupID]int64) // :: group → tick until which it is skipped
 	for {
 		wake := rec.local.NextTick()
-		if m, _ := rec.groups.Dir.Lead(); m != nil {
+		if rec.groups.DiskFault() != nil {
+			rec.TransferAllLeads(rec.groups.AllShards())
+		} else if m, _ := rec.groups.Dir.Lead(); m != nil {
 			rec.moveLeads(rec.local.Ctx, backoff)
 		}
 		select {

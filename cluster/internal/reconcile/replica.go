@@ -236,7 +236,7 @@ func (gr *groupReconciler) countFailure() {
 // handleParked restarts a parked replica if its log on disk is intact, and otherwise removes it so
 // that a new one takes its place. The last voter stays parked: a successor could not catch up.
 func (gr *groupReconciler) handleParked(ctx context.Context, m *groups.Member) time.Duration {
-	if gr.inBackoff() {
+	if gr.inBackoff() || m.Store != nil && gr.mayBeLastCopy() {
 		return onNextEvent
 	}
 	if m.Store != nil && m.Replica.Retired() == nil {

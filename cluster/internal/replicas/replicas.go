@@ -45,8 +45,10 @@ type Config struct {
 
 // New returns a manager that has started no replica. The caller must close its Transfers.
 func New(cfg Config) *Manager {
+	transfers := &Transfers{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, waiting: map[uint64]*transfer{}}
+	transfers.memory = network.NewQuestion(cfg.Net, "memory", transfers.serveMemory)
 	return &Manager{
-		Transfers: &Transfers{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, waiting: map[uint64]*transfer{}},
+		Transfers: transfers,
 		Epochs:    &Epochs{Local: cfg.Local, Groups: cfg.Groups, Propose: cfg.Propose, Order: cfg.Order},
 		local:     cfg.Local, groups: cfg.Groups, net: cfg.Net, propose: cfg.Propose, NewReplica: replica.New,
 		snapshotSlot: make(chan struct{}, 1), used: make(map[string]bool), migrated: make(map[string]bool),

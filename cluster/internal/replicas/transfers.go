@@ -30,6 +30,7 @@ type Transfers struct {
 	local  *local.Node
 	groups *groups.Table
 	net    *network.Network
+	memory *network.Question[memoryRequest, memoryReply]
 
 	mu      sync.Mutex
 	waiting map[uint64]*transfer // a call removes its transfer while it reads; nil after Close
@@ -101,16 +102,21 @@ func (m *Transfers) begin(ctx context.Context, id directory.GroupID) (*transfer,
 	if member != nil {
 		m.net.Monitor.Confirm(ctx, []confirm.Want{{Group: uint32(id), Term: term}}, confirmed)
 	}
+	return m.snapshotOf(member, func() bool { return confirmed[0] && g.StillLeads(member, term) })
+}
+
+// snapshotOf takes a snapshot of a local replica, if valid returns true while the replica cannot be stopped.
+func (m *Transfers) snapshotOf(member *groups.Member, valid func() bool) (*transfer, error) {
 	t := &transfer{unpin: func() {}}
 	m.groups.MembersMu.RLock()
-	leads := confirmed[0] && g.StillLeads(member, term)
-	if leads {
+	usable := valid()
+	if usable {
 		if state, ok := member.Machine.(interface{ Pin() func() }); ok {
 			t.unpin = state.Pin() // the replica may stop while the snapshot is read
 		}
 	}
 	m.groups.MembersMu.RUnlock()
-	if !leads {
+	if !usable {
 		return nil, local.ErrNotLeader
 	}
 	var err error
@@ -178,7 +184,8 @@ type Snapshot struct {
 }
 
 // Open takes a snapshot of a group with every write that was acknowledged before. When it returns, this node's
-// view is at least as new as the leader's was. The caller must close the snapshot.
+// view is at least as new as the leader's was. The caller must close the snapshot. If this node's disk has failed,
+// the weaker promise of openFromMemory holds.
 func (m *Transfers) Open(ctx context.Context, id directory.GroupID) (*Snapshot, error) {
 	g := m.groups.Group(id)
 	if g == nil {
@@ -191,6 +198,9 @@ func (m *Transfers) Open(ctx context.Context, id directory.GroupID) (*Snapshot, 
 	s := &Snapshot{manager: m, ctx: ctx, req: wire.BackupRequest{Group: uint32(id), Transfer: binary.BigEndian.Uint64(random[:])}}
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
+	if m.groups.DiskFault() != nil {
+		return m.openFromMemory(ctx, s)
+	}
 	if err := m.net.Router.SendToLeader(ctx, g, firstPiece{s}); err != nil {
 		return nil, err
 	}

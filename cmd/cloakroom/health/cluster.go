@@ -38,6 +38,7 @@ func (c *Cluster) Judge() Report {
 	c.judgeCapacity(&r)
 	c.judgeRefusedWrites(&r)
 	c.addWarnings(&r)
+	c.judgeDisks(&r)
 	return r
 }
 

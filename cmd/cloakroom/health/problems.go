@@ -101,7 +101,7 @@ func (c *Cluster) judgeGroups(r *Report) {
 		case g.Role == "parked":
 			parked.add(shard)
 		case g.Leader == "" && (g.Role != "absent" || c.Checkup != nil): // an older node without a replica may not know the leader
-			if c.canElect(g) { // otherwise the findings about the group's nodes give the advice
+			if c.canElect(g) && !c.DiskFailed(c.Node) { // otherwise the findings about the group's nodes give the advice
 				leaderless.add(shard)
 			}
 		case c.awaitsThirdNode(g):
@@ -152,7 +152,7 @@ func (c *Cluster) isMoving(shard int, g *sysapi.GroupStatus) bool {
 		if m.State == "preparing" {
 			return shard != directoryGroup // every node has a directory replica, and only some vote
 		}
-		return m.State == "leaving" || !m.Alive && !c.Down(m.Node)
+		return m.State == "leaving" || !m.Alive && !c.Down(m.Node) && !c.DiskFailed(m.Node)
 	})
 }
 

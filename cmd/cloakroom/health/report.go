@@ -77,6 +77,8 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 	switch {
 	case p.OldFolders != nil:
 		r.problem(sysapi.WarnOldFolders, name, p.OldFolders.Text, p.OldFolders.Action)
+	case p.DiskFailed && !p.Ready:
+		r.problem(sysapi.WarnDiskFailed, name, "the folder of "+name+" was deleted, or its disk has failed or is frozen", lastCopyAdvice(name))
 	case p.Ready, p.Seal != nil:
 	case p.Empty:
 		r.problem("empty", name, name+" is in no cluster yet", "run `cloakroom node join` there, or `cloakroom node init` for the first node of a new cluster")

@@ -25,6 +25,8 @@ func (c *Cluster) Obstacle(name string) string {
 		}
 	}
 	switch {
+	case c.mayHoldLastCopy(name):
+		return "The disk of " + name + " has failed, and its memory may hold the last copy. Keep it running, and do what `cloakroom health` says."
 	case c.stoppedShardsOn(name) > 0:
 		return "A shard on " + name + " has lost its majority for good. Run `cloakroom recover` first."
 	case len(absent) > 0 && (spare < 2 && c.replication() > 1 || c.Stuck(name)):
@@ -64,7 +66,9 @@ func (c *Cluster) Stuck(name string) bool {
 }
 
 // absent reports whether a node will not come back by itself.
-func (c *Cluster) absent(name string) bool { return c.checkup(name).Missed || c.listed(name).Waits }
+func (c *Cluster) absent(name string) bool {
+	return c.checkup(name).Missed || c.listed(name).Waits || c.DiskFailed(name)
+}
 
 // RemovalObstacle returns why the named node must not be drained, or with dead why it must not be removed
 // as dead. It returns "" if that costs no majority.

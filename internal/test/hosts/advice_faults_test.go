@@ -158,10 +158,16 @@ func TestAdviceForDisks(t *testing.T) {
 	token := f.Principal(n1, "worker", workerGrant...)
 
 	disk.Freeze()
-	for range 100 { // more entries than a replica may lag
-		n1.sendWithRetry(f.operators, token, "POST", "/v1/subjects", `{"fields":{"display_name":"Ada Lovelace"}}`)
-	}
-	n1.follow("wait; if this lasts, check its disk and its log", func(string) { disk.Thaw() })
+	n1.follow("the other nodes have all data; repair the disk", func(string) {
+		if list := n1.Do("operator", "shards", "list"); strings.Count(list, "n3 (disk failed)") != 2 || strings.Contains(list, "one node") {
+			t.Errorf("replicas on the frozen disk count:\n%s", list)
+		}
+		if out, _, code := n1.As("operator", "nodes", "safe-to-stop", "n2"); code != 3 {
+			t.Errorf("exit code %d: %s", code, out)
+		}
+		n1.awaitBatch(token, 1, 200)
+		disk.Thaw()
+	})
 	n1.awaitHealthy()
 
 	disk.Fill()

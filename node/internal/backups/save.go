@@ -80,7 +80,9 @@ func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.Bac
 
 func (s *Saver) addGroup(ctx context.Context, w *backup.Writer, g directory.GroupID) error {
 	snapshot, err := s.Node.Cluster.OpenSnapshot(ctx, g)
-	if err != nil {
+	if _, explained := errors.AsType[*cloakroom.Refusal](err); explained && s.Node.Cluster.DiskFault() != nil {
+		return err
+	} else if err != nil {
 		return errors.Join(cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("no leader of %s gives a snapshot: 'cloakroom health' says why", g)), err)
 	}
 	defer snapshot.Close()

@@ -99,11 +99,14 @@ func (s *saver) run(ctx context.Context, server *client.Client) error {
 	saved := func(err error) error {
 		return cli.WithCode(cli.ExitFailed, cli.WithHint(err, "The backup "+at.String()+" is complete."))
 	}
-	if err := server.NoteBackup(ctx, client.SavedBackup{Manifest: a.ManifestText, Signature: a.Signature}); err != nil {
-		return saved(err)
-	}
 	a.Name = at.String()
 	d := describe(a)
+	if node, _ := server.PublicStatus(ctx); node.DiskFailed { // after an error, the next call fails too
+		s.keep = 0
+		d.Warnings = append(d.Warnings, "the disk of "+node.Node+" has failed, so the cluster has no record of this backup, and no older one was deleted")
+	} else if err := server.NoteBackup(ctx, client.SavedBackup{Manifest: a.ManifestText, Signature: a.Signature}); err != nil {
+		return saved(err)
+	}
 	if a.UnknownSince != 0 {
 		d.Warnings = append(d.Warnings, "the cluster was restored, and custodians have not accepted that erasures from "+time.UnixMilli(a.UnknownSince).UTC().Format(time.RFC3339)+" on are unknown")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 	"cloakroom/cmd/cloakroom/health"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/sysapi"
 )
 
 func acceptLossCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -125,7 +127,7 @@ func (s *nodeStatus) lossRows() (rows [][]string) {
 	if len(held) > 0 {
 		rows = append(rows, []string{"files kept", fmt.Sprintf("shard %s: without a majority old files stay, whatever recovery.forget says", strings.Join(held, ", "))})
 	}
-	if !s.Directory.Majority {
+	if !s.Directory.Majority && !slices.ContainsFunc(s.Nodes, func(n sysapi.NodeStatus) bool { return n.DiskFailed() }) {
 		rows = append(rows, []string{"no majority", "start the other nodes; if they are gone for good, `recover` goes on without them"})
 	}
 	if needed := health.WhyKeepOldDisks(s.Losses, &s.GroupsStatus); len(s.Unwiped) > 0 && needed != "" {

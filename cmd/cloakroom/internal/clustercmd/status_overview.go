@@ -299,7 +299,9 @@ func shardRows(document []byte) ([][]string, error) {
 			if m.State != "voter" {
 				text += " " + m.State
 			}
-			if !m.Alive {
+			if slices.ContainsFunc(s.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == m.Node && n.DiskFailed() }) {
+				text += " (disk failed)"
+			} else if !m.Alive {
 				text += " (not heard of)"
 			}
 			members = append(members, text)

@@ -1,0 +1,47 @@
+package health
+
+import (
+	"slices"
+
+	"cloakroom/internal/sysapi"
+)
+
+// A node whose disk has failed may hold the last copy in its memory. No advice may then lead to its restart.
+
+// DiskFailed reports whether a node's folder was deleted, or its disk has failed or is frozen.
+func (c *Cluster) DiskFailed(name string) bool {
+	return slices.ContainsFunc(c.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == name && n.DiskFailed() })
+}
+
+// mayHoldLastCopy reports whether a node's disk has failed, and one of its groups has no majority on sound disks.
+func (c *Cluster) mayHoldLastCopy(name string) bool {
+	for _, g := range c.groups() {
+		if !g.Majority && c.DiskFailed(name) && slices.Contains(voters(g), name) {
+			return true
+		}
+	}
+	return false
+}
+
+func lastCopyAdvice(name string) string {
+	return "keep " + name + " running, because its memory may hold the last copy; run `cloakroom backup save FILE` at it, with a file on another disk, and then see \"A disk has failed\" in docs/operate/recovery.md"
+}
+
+// judgeDisks reports the failed disks, in place of the findings that follow from them.
+func (c *Cluster) judgeDisks(r *Report) {
+	for _, n := range c.Nodes {
+		if !n.DiskFailed() {
+			continue
+		}
+		last := c.mayHoldLastCopy(n.Name)
+		follows := func(f Finding) bool {
+			return f.Node == n.Name || last && slices.Contains([]string{"no-majority", "cut-off", "no-redundancy"}, f.Code)
+		}
+		r.Problems, r.Warnings = slices.DeleteFunc(r.Problems, follows), slices.DeleteFunc(r.Warnings, follows)
+		if last {
+			r.problem(sysapi.WarnDiskFailed, n.Name, n.Warnings[0].Text, lastCopyAdvice(n.Name))
+		} else {
+			r.problem(sysapi.WarnDiskFailed, n.Name, n.Warnings[0].Text, "the other nodes have all data; repair the disk, or replace the node as \"A disk has failed\" in docs/operate/recovery.md says")
+		}
+	}
+}
