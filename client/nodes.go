@@ -22,6 +22,9 @@ type Node = sysapi.Node
 // Drain is the progress of draining a node.
 type Drain = sysapi.Drain
 
+// AuditHandOver is the progress of copying the audit log of a drained node.
+type AuditHandOver = sysapi.AuditHandOver
+
 // PublicStatus returns a node's public status. It needs no token.
 func (c *Client) PublicStatus(ctx context.Context) (Public, error) {
 	return invoke(ctx, c, sysapi.StatusShow, none)

@@ -51,8 +51,8 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 	case dead && info.Active() && (node == c.local.Name || c.net.PingAddress(ctx, &info)):
 		return fmt.Errorf("remove %s: %w", node, cloakroom.Because(cloakroom.ErrConflict,
 			"it lives at "+info.Address+": stop it first, or drain it and remove it without dead"))
-	case !dead && !c.local.Alone() && info.Active() && info.Emptying() && c.Directory().Holds(node) == 0:
-		if err := c.askToRetire(ctx, node); err != nil {
+	case !dead:
+		if err := c.Retire(ctx, node); err != nil {
 			return fmt.Errorf("remove %s: %w", node, err)
 		}
 	}
@@ -82,9 +82,13 @@ func (c *Cluster) removeSelf(ctx context.Context, cmd *directory.Command) error 
 // retireTimeout is how long a removal waits for a node's callers. An operator's call has 30 s.
 const retireTimeout = 20 * time.Second
 
-// askToRetire waits until a drained node has finished its callers' requests. It ignores most
-// errors: a stopped node has no callers, and the first release does not know the RPC.
-func (c *Cluster) askToRetire(ctx context.Context, node string) (err error) {
+// Retire waits until a drained node has finished its callers' requests. It ignores most
+// errors: a stopped node has no callers, and the first release does not know the RPC. It does nothing
+// for a node that is not drained.
+func (c *Cluster) Retire(ctx context.Context, node string) (err error) {
+	if info, _ := c.Directory().Node(node); c.local.Alone() || !info.Active() || !info.Emptying() || c.Directory().Holds(node) > 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, retireTimeout)
 	defer cancel()
 	if node == c.local.Name {

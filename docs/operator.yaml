@@ -1330,6 +1330,14 @@ components:
             left: { type: integer, description: "The number of replicas left, or with `leaders_only` of groups that it still leads." }
             nowhere: { type: boolean, description: "No other node can take the replicas." }
             detail: { type: string, description: "What the drain is waiting for." }
+            audit:
+              type: object
+              description: "The copy of the node's audit log to another node, once no replica is left. Each request for this document continues it."
+              required: [state]
+              properties:
+                state: { type: string, enum: [copying, done, skipped, failed] }
+                to: { type: string }
+                reason: { type: string, description: "Why it was skipped, or has failed." }
         version: { type: string, description: "Its program's version. This and the following members are absent if the node does not answer." }
         level: { type: integer, description: "The highest level that its program supports; absent for 0." }
         disk_free: { type: integer, description: "Bytes that are free in its folder." }

@@ -96,7 +96,7 @@ func (n *Node) retire(ctx context.Context) error {
 	if err := n.Shut(); err != nil {
 		n.cfg.Logger.Warn("not all requests ended in time", "error", err)
 	}
-	n.unsealed.Load().trail.ReportLastHead()
+	n.unsealed.Load().trail.Finish()
 	close(n.retirement.done)
 	for !wait.Until(ctx, removalTimeout, n.cluster.Removed) && ctx.Err() == nil {
 		soon, cancel := context.WithTimeout(ctx, time.Second)

@@ -89,7 +89,7 @@ func (u *unsealed) flush() {
 	ctx, cancel := context.WithTimeout(u.ctx, releaseTimeout)
 	defer cancel()
 	u.budgets.Release(ctx)
-	u.trail.ReportLastHead()
+	u.trail.Finish()
 }
 
 // stop ends the background jobs and waits for them. They use the cluster, so call it before the cluster closes.

@@ -103,7 +103,24 @@ type Drain struct {
 	Left        int    `json:"left"`              // replicas still on the node, or leaders if LeadersOnly
 	Nowhere     bool   `json:"nowhere,omitempty"` // no other node can take them
 	Detail      string `json:"detail,omitempty"`  // what the drain waits for, in words
+	// Audit is set once the node has no replicas left. Done is false while its log is being copied.
+	Audit AuditHandOver `json:"audit,omitzero"`
 }
+
+// AuditHandOver is the progress of copying the audit log of a drained node to one that stays.
+type AuditHandOver struct {
+	State  string `json:"state"`
+	To     string `json:"to,omitempty"`
+	Reason string `json:"reason,omitempty"` // why it was skipped, or has failed
+}
+
+// The states of an [AuditHandOver].
+const (
+	HandOverCopying = "copying"
+	HandOverDone    = "done"
+	HandOverSkipped = "skipped" // no node can read the log, or none can take it
+	HandOverFailed  = "failed"
+)
 
 // DrainNode is the body of [NodesDrain].
 type DrainNode struct {

@@ -3,14 +3,20 @@ package admin
 import (
 	"context"
 	"fmt"
+	"time"
 
+	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/cert"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 )
 
-// Nodes lists the nodes of the cluster, including removed ones, as this node sees them.
+// auditCopyTime is how long one call copies the audit log of a drained node.
+const auditCopyTime = 2 * time.Second
+
+// Nodes lists the nodes of the cluster, including removed ones, as this node sees them. It also continues
+// the hand-over of the audit logs of drained nodes.
 func (s *Service) Nodes(ctx context.Context) ([]sysapi.Node, error) {
 	view, leads, conditions := s.cluster.Directory(), map[string]int{}, s.monitor.conditions(ctx)
 	for _, node := range s.cluster.Leaders() {
@@ -47,6 +53,12 @@ func (s *Service) Nodes(ctx context.Context) ([]sysapi.Node, error) {
 				return nil, err
 			}
 			node.Drain = drainOf(&status)
+			if status.Done && info.Emptying() && status.Replicas == 0 {
+				node.Drain.Audit = s.trail.HandOver(ctx, info.Name, auditCopyTime)
+			}
+			if node.Drain.Audit.State == sysapi.HandOverCopying {
+				node.Drain.Done, node.Drain.Detail = false, "its audit log is being copied to "+node.Drain.Audit.To
+			}
 		}
 		list = append(list, node)
 	}
@@ -85,5 +97,14 @@ func (s *Service) Drain(ctx context.Context, caller, name string, leadersOnly, c
 
 // Remove removes a drained node from the cluster, or with dead a node that will not come back.
 func (s *Service) Remove(ctx context.Context, caller, name string, dead bool) error {
+	if !dead && s.cluster.Directory().Holds(name) == 0 {
+		if s.trail.HandOver(ctx, name, auditCopyTime).State == sysapi.HandOverCopying {
+			return cloakroom.Because(cloakroom.ErrUnavailable, "its audit log is still being copied: 'cloakroom nodes drain "+name+"' waits for that")
+		}
+		if err := s.cluster.Retire(ctx, name); err != nil {
+			return fmt.Errorf("remove %s: %w", name, err)
+		}
+		s.trail.HandOver(ctx, name, auditCopyTime) // a node of an earlier release does not send its last entries by itself
+	}
 	return s.cluster.Remove(ctx, name, dead)
 }

@@ -25,11 +25,25 @@ type FileSet struct {
 	Live string
 }
 
+// NoEntries names an empty file in the copy of a log. It shows that the log had no entries, and is not missing.
+const NoEntries = "no-entries"
+
+// ErrNotRegular says that a log goes to a pipe or a device.
+var ErrNotRegular = errors.New("it is not a regular file")
+
+// CopyName returns the name for a copy of the file with that handle, which a rotation does not change. The name of a
+// compressed file is that of the plain one with a "z" at its end.
+func CopyName(handle string) string {
+	id, _, _ := strings.Cut(handle, ":")
+	return "audit.log." + filepath.Base(id)
+}
+
 // logFile describes one file of a log by its name and its first entry.
 type logFile struct {
 	name   string
 	first  Head
 	at     time.Time
+	size   int64
 	plain  bool // not compressed
 	blanks int  // empty lines before the first entry, which may then be a repeat
 }
@@ -72,7 +86,9 @@ func (s FileSet) holds(name string) bool {
 func (s FileSet) open(name string) (*os.File, logFile, error) {
 	path, v := filepath.Join(s.Dir, name), logFile{name: name}
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-		return nil, v, errors.New("it is not a regular file") // reading a pipe would take lines out of it
+		return nil, v, ErrNotRegular // reading a pipe would take lines out of it
+	} else if err == nil {
+		v.size = info.Size()
 	}
 	f, err := os.Open(path)
 	if err != nil {

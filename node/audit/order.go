@@ -15,7 +15,11 @@ func sortFiles(list []logFile) {
 	}
 	// While a file is being compressed, the complete original has the shorter name.
 	slices.SortFunc(list, func(a, b logFile) int {
-		return cmp.Or(byTime(a, b), byNumber(a, b), cmp.Compare(len(a.name), len(b.name)))
+		longer := 0 // a copy that was made while the file grew must not hide a later one
+		if a.plain && b.plain {
+			longer = cmp.Compare(b.size, a.size)
+		}
+		return cmp.Or(byTime(a, b), byNumber(a, b), longer, cmp.Compare(len(a.name), len(b.name)))
 	})
 	if !slices.ContainsFunc(list, func(v logFile) bool { return v.first.Seq == 1 && v.first != list[0].first }) {
 		slices.SortStableFunc(list, byNumber)

@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -105,7 +107,7 @@ func (s *Search) Files(ctx context.Context, files FileSet) {
 	for _, fault := range faults {
 		s.gap("%s", fault)
 	}
-	if len(list) == 0 && files.Live == "" {
+	if _, err := os.Stat(filepath.Join(files.Dir, NoEntries)); err != nil && len(list) == 0 && files.Live == "" {
 		s.gap("the folder for its log has no entries")
 	}
 	// Skip files by time only if their times are plausible. After a wrong clock, a file may hold

@@ -14,11 +14,12 @@ import (
 // request or a response follows, so the names of their fields must not change.
 const callFormat = 1
 
-// request is a call from one node to another. It asks for a piece of a file if Export is set, and
-// otherwise for a search.
+// request is a call from one node to another. It asks for a piece of a file if Export is set, for a copy
+// of a log if Collect is, and otherwise for a search.
 type request struct {
 	Export  *sysapi.AuditExport
 	Removed string `json:",omitempty"` // export the log that the node keeps of this removed node; since cluster level 2
+	Collect string `json:",omitempty"` // the node whose logs are to be copied; an older release refuses this as a malformed search
 
 	Query   audit.Query
 	Anchors []audit.Anchor
@@ -32,6 +33,8 @@ type response struct {
 	Piece   sysapi.AuditPiece
 	Refusal string   // why there is no piece
 	Removed []string `json:",omitempty"` // with a list of files: the removed nodes whose logs the node keeps
+
+	HandOver sysapi.AuditHandOver `json:",omitzero"`
 
 	Reads  []sysapi.Reading
 	Calls  []sysapi.HistoryEntry
@@ -84,7 +87,7 @@ func (t *Trail) ask(ctx context.Context, node string, req *request) (*response, 
 // Serve answers the call of another node.
 func (t *Trail) Serve(ctx context.Context, body []byte) ([]byte, error) {
 	var q request
-	if decode(body, &q) != nil || q.Removed != "" && !cloakroom.ValidName(q.Removed) || q.Export == nil && (q.Limit < 1 || q.Limit > maxRows) {
+	if decode(body, &q) != nil || q.Removed != "" && !cloakroom.ValidName(q.Removed) || q.Export == nil && !cloakroom.ValidName(q.Collect) && (q.Collect != "" || q.Limit < 1 || q.Limit > maxRows) {
 		return nil, cloakroom.ErrMalformed
 	}
 	a, err := t.handle(ctx, &q)
@@ -112,9 +115,12 @@ func (t *Trail) handle(ctx context.Context, req *request) (*response, error) {
 	done := make(chan *response, 1)
 	go func() { // ends when the context work does; Close waits for it
 		defer func() { <-t.searches }()
-		if req.Export != nil {
+		switch {
+		case req.Export != nil:
 			done <- t.piece(work, req.Export, req.Removed)
-		} else {
+		case req.Collect != "":
+			done <- t.collect(work, req.Collect)
+		default:
 			done <- t.search(work, req)
 		}
 	}()

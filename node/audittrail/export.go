@@ -12,6 +12,9 @@ import (
 // pieceBytes is how much of a file one call returns.
 const pieceBytes = 4 << 20
 
+// memoryFile is the handle of a log in memory.
+const memoryFile = "memory"
+
 // Export lists the audit files of any node, or returns a piece of one. It does not check permissions.
 func (t *Trail) Export(ctx context.Context, want sysapi.AuditExport) (sysapi.AuditPiece, error) {
 	view := t.cluster.Directory()
@@ -40,7 +43,7 @@ func (t *Trail) piece(ctx context.Context, want *sysapi.AuditExport, removed str
 	var err error
 	switch p := &a.Piece; {
 	case t.cfg.Log.InMemory() && want.File == "":
-		p.Files = []string{"memory"}
+		p.Files = []string{memoryFile}
 	case t.cfg.Log.InMemory():
 		p.Data = t.cfg.Log.Recent(nil) // in one piece, because the ring changes between calls
 	case t.cfg.File == "":

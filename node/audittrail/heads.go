@@ -1,9 +1,11 @@
 package audittrail
 
 import (
+	"cmp"
 	"context"
 	"time"
 
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/audit"
 )
@@ -14,6 +16,8 @@ const (
 	headInterval = 10 * time.Second
 	// headTimeout bounds one report, and the wait for unwritten entries at shutdown.
 	headTimeout = 2 * time.Second
+	// lastCopyTimeout bounds the hand-over of what a node has logged since its drain.
+	lastCopyTimeout = 10 * time.Second
 )
 
 // ReportHeads periodically reports the head of the audit log to the directory, until ctx ends.
@@ -25,6 +29,9 @@ func (t *Trail) ReportHeads(ctx context.Context) {
 	var kept audit.Head
 	failed := 0
 	wait.Every(ctx, headInterval, func() {
+		if t.finished.Load() {
+			return // a later head would be in no copy of the log
+		}
 		var err error
 		kept, err = t.reportHead(ctx, kept)
 		if err == nil {
@@ -51,6 +58,22 @@ func (t *Trail) reportHead(ctx context.Context, kept audit.Head) (audit.Head, er
 		return kept, err
 	}
 	return head, nil
+}
+
+// Finish ends the log for the cluster. It reports the last head and, if this node is drained, hands the rest
+// of the log over. Call it after the last request has finished.
+func (t *Trail) Finish() {
+	view := t.cluster.Directory()
+	if self, _ := view.Node(t.cfg.Node); !self.Emptying() || view.Holds(self.Name) > 0 {
+		t.ReportLastHead()
+		return
+	}
+	t.finished.Store(true)
+	t.reads.Flush()
+	t.ReportLastHead()
+	if got := t.HandOver(t.ctx, t.cfg.Node, lastCopyTimeout); got.State == sysapi.HandOverCopying || got.State == sysapi.HandOverFailed {
+		t.cfg.Logger.Error("the end of this node's audit log was not handed over: save the log before you wipe the disk", "reason", cmp.Or(got.Reason, "timeout"))
+	}
 }
 
 // ReportLastHead reports the final head of the audit log once all entries are on disk.

@@ -57,6 +57,9 @@ type Trail struct {
 	alarms   atomic.Uint64
 	closed   atomic.Bool
 
+	collecting chan struct{} // holds an element while this node copies the log of another
+	finished   atomic.Bool   // Finish was called
+
 	cluster *cluster.Cluster
 	records *record.Codec
 	keys    audit.Keys
@@ -70,12 +73,13 @@ type Trail struct {
 // New returns the trail of an unsealed node. It uses the keys until Close. ctx ends the running searches.
 func New(ctx context.Context, cfg Config) (*Trail, error) {
 	t := &Trail{
-		cfg:      cfg,
-		ctx:      ctx,
-		cluster:  cfg.Cluster,
-		records:  cfg.Records,
-		searches: make(chan struct{}, maxSearches),
-		watch:    watch{matches: map[reader]canarySet{}, blocked: map[string]uint64{}, found: map[alarm]bool{}},
+		cfg:        cfg,
+		ctx:        ctx,
+		cluster:    cfg.Cluster,
+		records:    cfg.Records,
+		searches:   make(chan struct{}, maxSearches),
+		collecting: make(chan struct{}, 1),
+		watch:      watch{matches: map[reader]canarySet{}, blocked: map[string]uint64{}, found: map[alarm]bool{}},
 	}
 	t.keys = func(year int, month time.Month) (audit.Cipher, error) { return cfg.Keys.AuditCipher(year, month) }
 	t.actorKeys = func(year int, month time.Month) (audit.AEAD, error) { return cfg.Keys.ActorCipher(year, month) }

@@ -118,4 +118,4 @@ func (c *Cluster) warnOfOldDisks(r *Report) {
 	}
 }
 
-const saveAuditLog = "; before you wipe, copy its audit log into audit-removed/NAME/ beside another node's log"
+const saveAuditLog = "; before you wipe, copy its audit log into audit-removed/NAME/ beside another node's log, and its own audit-removed too"

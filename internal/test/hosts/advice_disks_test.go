@@ -11,26 +11,28 @@ import (
 
 func TestAdviceWhenMemoryHoldsTheLastCopy(t *testing.T) {
 	t.Parallel()
-	deleting := func(part string) func(*Node) func() {
-		return func(n *Node) func() {
-			return func() { Await(n.fleet.t, defaultTimeout, func() error { return os.RemoveAll(filepath.Join(n.Data(), part)) }) }
+	deleting := func(part string) func(*testing.T, *Node) func() {
+		return func(t *testing.T, n *Node) func() {
+			return func() {
+				Await(t, defaultTimeout, func() error { return os.RemoveAll(filepath.Join(n.Data(), part)) })
+			}
 		}
 	}
 	for _, tt := range []struct {
 		name    string
 		nodes   []string
-		prepare func(*Node) (fail func())
+		prepare func(*testing.T, *Node) (fail func())
 	}{
 		{"the folder is deleted", []string{"n1"}, deleting("")},
 		{"the logs are deleted", []string{"n1"}, deleting("shards")},
-		{"all disks fail", []string{"n1", "n2", "n3"}, func(n *Node) func() { return n.NewDisk().Fail }},
+		{"all disks fail", []string{"n1", "n2", "n3"}, func(t *testing.T, n *Node) func() { return n.newFSDisk(t, "xfs").injectError }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			f := slowFleet(t)
 			var faults []func()
 			for _, name := range tt.nodes {
-				faults = append(faults, tt.prepare(f.Node(name)))
+				faults = append(faults, tt.prepare(t, f.Node(name)))
 			}
 			n1 := f.startCluster(2, tt.nodes...)
 			f.depositPeople(n1, 12)

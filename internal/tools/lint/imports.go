@@ -41,7 +41,7 @@ var allowed = map[string][]string{
 	"node/policy":       {""},
 	"node/budget":       {"", "cluster/directory", "internal/hashmap"},
 	"node/audit":        {"", "internal/hashmap"},
-	"node/audittrail":   {"", "cluster", "cluster/command", "cluster/directory", "internal/problem", "internal/sysapi", "node/approval", "node/audit", "node/record", "securemem", "securemem/keyring"},
+	"node/audittrail":   {"", "cluster", "cluster/command", "cluster/directory", "cluster/disk", "internal/problem", "internal/sysapi", "node/approval", "node/audit", "node/record", "securemem", "securemem/keyring"},
 	"node/events":       {""},
 	"node/record":       {"", "internal/collector", "internal/kdf", "securemem", "securemem/keyring", "internal/jsonscan"},
 	"node/api":          {"", "internal/plainhttp", "securemem", "internal/bearer", "internal/httpspec", "internal/idtext", "internal/jsonscan", "internal/problem", "internal/tlsrecord"},

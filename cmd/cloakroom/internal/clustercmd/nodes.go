@@ -137,7 +137,7 @@ again, it learns that it was removed and needs a new token to join.`,
 		}
 		fmt.Fprintf(env.Out, "%s is removed\n", name)
 		if *dead {
-			fmt.Fprintf(env.Err, "Its disk may still hold encrypted files. Keep it until `cloakroom health` says to wipe it, then run `cloakroom nodes wiped %s`.\n", name)
+			fmt.Fprintf(env.Err, "Its disk may still hold encrypted files. Keep it until `cloakroom health` says to wipe it, then run `cloakroom nodes wiped %s`.\n%s\n", name, saveAuditLog(name))
 		}
 		return nil
 	})

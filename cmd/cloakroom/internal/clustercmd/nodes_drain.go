@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/failure"
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 )
 
@@ -26,7 +28,8 @@ func nodesDrainCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Use:   "drain NAME",
 		Short: "Move all leaders and replicas off a node",
 		Long: `Drain moves the leaders and replicas of a node to others and waits until it can
-be stopped or removed. Reads and writes continue meanwhile.
+be stopped or removed. Another node gets a copy of its audit log. Reads and writes
+continue meanwhile.
 
 If no other node can take the replicas, it moves only the leaders and exits with 3.
 Before a restart, --leaders-only is enough. The drain continues if you interrupt
@@ -134,13 +137,23 @@ func checkDrainStuck(ctx context.Context, server *client.Client, name string) er
 
 // printDrained prints the result of a finished drain, or returns errNoDrainTarget.
 func printDrained(env *cli.Env, n client.Node, leadersOnly bool) error {
-	switch {
+	switch audit := n.Drain.Audit; {
 	case n.Drain.Nowhere && !leadersOnly:
 		return fmt.Errorf("%s: %w", n.Name, errNoDrainTarget)
 	case leadersOnly:
 		fmt.Fprintf(env.Out, "%s leads nothing any more, until `nodes drain %s --cancel`\n", n.Name, n.Name)
+	case audit.State == sysapi.HandOverFailed:
+		return cli.WithHint(cli.WithCode(cli.ExitNotNow, fmt.Errorf("%s has no replicas left, but its audit log was not copied: %s", n.Name, audit.Reason)),
+			"Fix that and drain again. "+saveAuditLog(n.Name))
+	case audit.State == sysapi.HandOverDone:
+		fmt.Fprintf(env.Out, "%s is drained: it holds nothing and can be stopped, then removed; %s has its audit log\n", n.Name, cli.Printable(audit.To))
 	default:
-		fmt.Fprintf(env.Out, "%s is drained: it holds nothing and can be stopped, then removed\n", n.Name)
+		fmt.Fprintf(env.Out, "%s is drained: it holds nothing but its audit log, and can be stopped, then removed\n", n.Name)
+		fmt.Fprintf(env.Err, "Its audit log was not copied now, because %s. %s\n", cli.Printable(cmp.Or(audit.Reason, "the node that was asked runs an older program")), saveAuditLog(n.Name))
 	}
 	return nil
+}
+
+func saveAuditLog(node string) string {
+	return "To keep its audit log by hand, copy the files into audit-removed/" + node + "/ beside another node's log, and its own audit-removed too."
 }

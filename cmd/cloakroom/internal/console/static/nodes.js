@@ -97,7 +97,7 @@ function actionsOf(node, unwiped) {
   else if (!drain) offer("Drain", () => startDrain(operator, name));
   else {
     offer("Cancel drain", () => cancelDrain(operator, name));
-    if (drain.done && node.replicas === 0) offer("Remove", () => remove(operator, name, false));
+    if (drain.done && node.replicas === 0) offer("Remove", () => remove(operator, name, false, drain.audit?.state === "done"));
   }
   return list;
 }
@@ -260,11 +260,12 @@ function cancelDrain(holder, name) {
  * @param {Holder} holder
  * @param {string} name
  * @param {boolean} dead
+ * @param {boolean} [logCopied] another node has its audit log
  */
-function remove(holder, name, dead) {
+function remove(holder, name, dead, logCopied = false) {
   const effect = dead
     ? "Do this only if the node will not come back. If you can start it again, that is quicker. Other nodes rebuild its replicas, and data that only it held is lost."
-    : "The node holds nothing. It leaves the cluster for good, and its process ends.";
+    : "The node holds no replicas. It leaves the cluster for good, and its process ends.";
   const next = dead
     ? "Add a node in its place. Keep its disk until the view Cluster says to wipe it."
     : "Disable its service.";
@@ -273,7 +274,7 @@ function remove(holder, name, dead) {
     verb: "Remove",
     danger: true,
     holder,
-    body: html`<p>${effect}</p>${saveAuditLog(name)}${typeToConfirm(name)}`,
+    body: html`<p>${effect}</p>${logCopied ? "" : saveAuditLog(name)}${typeToConfirm(name)}`,
     command: () => ["nodes", "remove", name, ...(dead ? ["--dead"] : [])],
     run: () => call("remove", { as: holder.as, name, dead }).then(() => `${name} is removed. ${next}`),
   });

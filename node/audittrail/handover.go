@@ -1,0 +1,182 @@
+package audittrail
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/disk"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/audit"
+)
+
+// HandOver has a node that stays copy the audit log of one that leaves, together with the logs of removed
+// nodes that it keeps. It copies for about the given time, and the next call continues.
+func (t *Trail) HandOver(ctx context.Context, leaving string, within time.Duration) sysapi.AuditHandOver {
+	if !t.cluster.Alive(leaving) {
+		return sysapi.AuditHandOver{State: sysapi.HandOverSkipped, Reason: leaving + " does not answer"}
+	}
+	result := sysapi.AuditHandOver{State: sysapi.HandOverSkipped, Reason: "no other node has both an audit file and a program that can take it"}
+	// The order is fixed, so that all calls continue one copy. The last name is most often the newest machine.
+	for _, n := range slices.Backward(t.cluster.Directory().Nodes) {
+		if n.Name == leaving || n.Emptying() || !t.cluster.Alive(n.Name) {
+			continue
+		}
+		soon, cancel := context.WithTimeout(ctx, within+time.Second)
+		a, err := t.ask(soon, n.Name, &request{Collect: leaving, Within: within})
+		cancel()
+		switch {
+		case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied), err == nil && a.Refusal != "": // it cannot take a log
+		case err != nil:
+			result = sysapi.AuditHandOver{State: sysapi.HandOverCopying, To: n.Name}
+		case a.HandOver.State == sysapi.HandOverFailed:
+			result = a.HandOver
+		default:
+			return a.HandOver
+		}
+	}
+	return result
+}
+
+// collect is the receiving side of [Trail.HandOver].
+func (t *Trail) collect(ctx context.Context, from string) *response {
+	if !t.hasFile() {
+		return &response{Refusal: noPath}
+	}
+	a := &response{HandOver: sysapi.AuditHandOver{State: sysapi.HandOverCopying, To: t.cfg.Node}}
+	select {
+	case t.collecting <- struct{}{}:
+		defer func() { <-t.collecting }()
+	case <-ctx.Done():
+		return a
+	}
+	kept, err := logCopy{t, from, ""}.run(ctx)
+	for i := 0; err == nil && i < len(kept); i++ {
+		_, err = logCopy{t, from, kept[i]}.run(ctx)
+	}
+	switch {
+	case err == nil:
+		a.HandOver.State = sysapi.HandOverDone
+	case errors.Is(err, errNoFiles):
+		a.HandOver = sysapi.AuditHandOver{State: sysapi.HandOverSkipped, Reason: from + " " + errNoFiles.Error()}
+	case !errors.Is(err, errInterrupted):
+		a.HandOver.State, a.HandOver.Reason = sysapi.HandOverFailed, err.Error()
+	}
+	return a
+}
+
+// hasFile reports whether the log goes to a regular file, and not to memory or a link such as /dev/stdout.
+func (t *Trail) hasFile() bool {
+	info, err := os.Stat(t.cfg.File)
+	return t.cfg.File != "" && !strings.HasPrefix(t.cfg.File, "/dev/std") && (err != nil || info.Mode().IsRegular())
+}
+
+var (
+	errNoFiles     = errors.New("keeps no audit files that another node can read")
+	errInterrupted = errors.New("the copy was interrupted")
+)
+
+// logCopy copies one log from a node: its own, or the one that it keeps of the node removed.
+type logCopy struct {
+	*Trail
+	from, removed string
+}
+
+func (c logCopy) export(ctx context.Context, want sysapi.AuditExport) (*response, error) {
+	a, err := c.ask(ctx, c.from, &request{Export: &want, Removed: c.removed, Within: searchTimeout})
+	switch {
+	case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied): // the first release
+		return nil, errNoFiles
+	case err != nil:
+		return nil, errInterrupted
+	case a.Refusal == noPath, slices.Contains(a.Piece.Files, memoryFile), strings.HasSuffix(a.Refusal, audit.ErrNotRegular.Error()):
+		return nil, errNoFiles
+	case a.Refusal != "":
+		return nil, fmt.Errorf("on %s, %s", c.from, a.Refusal)
+	}
+	return a, nil
+}
+
+// run copies what this node lacks of the log. It returns the removed nodes whose logs the other node keeps.
+func (c logCopy) run(ctx context.Context) (kept []string, err error) {
+	list, err := c.export(ctx, sysapi.AuditExport{})
+	if err != nil {
+		return nil, err
+	}
+	dir, files := RemovedDir(c.cfg.File, cmp.Or(c.removed, c.from)), list.Piece.Files
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	if len(files) == 0 {
+		err = os.WriteFile(filepath.Join(dir, audit.NoEntries), nil, 0o600)
+	}
+	path := func(i int) string { return filepath.Join(dir, audit.CopyName(files[i])) }
+	for i := 0; err == nil && i < len(files); i++ {
+		if i+1 == len(files) || !exists(path(i)) || !exists(path(i+1)) { // otherwise it was whole before the next began
+			err = c.copyFile(ctx, files[i], path(i))
+		}
+	}
+	fsys := disk.OS()
+	return list.Removed, cmp.Or(err, fsys.SyncDir(dir), fsys.SyncDir(filepath.Dir(dir)), fsys.SyncDir(filepath.Dir(c.cfg.File)))
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// copyFile appends the rest of a file to its copy. A new copy grows outside the folder, where no query reads it.
+func (c logCopy) copyFile(ctx context.Context, handle, path string) error {
+	if exists(path) {
+		return c.appendRest(ctx, handle, path)
+	}
+	partial := RemovedDir(c.cfg.File, "."+filepath.Base(path))
+	if err := c.appendRest(ctx, handle, partial); err != nil {
+		return err
+	}
+	if err := os.Rename(partial, path); err != nil {
+		return err
+	}
+	if plain, compressed := strings.CutSuffix(path, "z"); compressed {
+		return os.RemoveAll(plain) // a copy from before the file's rotation, which would hide this one
+	}
+	return nil
+}
+
+// leastFree is the disk space that a copy leaves. A node with less than 256 MiB stops leading.
+const leastFree = 300 << 20
+
+func (c logCopy) appendRest(ctx context.Context, handle, path string) (err error) {
+	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, out.Close()) }()
+	for more := true; more; {
+		offset, err := out.Seek(0, io.SeekEnd)
+		if err != nil {
+			return err
+		}
+		a, err := c.export(ctx, sysapi.AuditExport{File: handle, Offset: offset})
+		if err != nil {
+			return err
+		}
+		if free, err := disk.OS().Free(path); err == nil && free < leastFree && len(a.Piece.Data) > 0 {
+			return fmt.Errorf("%s has less than %d MiB of free disk space", c.cfg.Node, leastFree>>20)
+		}
+		_, err = out.Write(a.Piece.Data)
+		if err = cmp.Or(err, out.Sync()); err != nil { // one large fsync at the end would stall the node's own log
+			return err
+		}
+		more = a.Piece.More
+	}
+	return nil
+}
