@@ -1,8 +1,6 @@
 package node
 
 import (
-	"fmt"
-
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
@@ -34,11 +32,16 @@ type Voter struct{ Node, Life string }
 // Health returns the health of the node and its groups.
 func (n *Node) Health() Health {
 	all, view := n.cluster.Status(), n.cluster.Directory()
-	want := view.Wanted()
+	add := func(h *Health, g directory.GroupID, s *cluster.GroupStatus, want int) {
+		if placement.AwaitsThirdNode(view, g) && len(s.Members) > 1 {
+			want = 1
+		}
+		h.Groups = append(h.Groups, groupHealth(g.String(), s, want))
+	}
 	h := Health{Ready: n.ready.Load() && all.Ready, Life: all.Incarnation}
-	h.Groups = append(h.Groups, groupHealth("directory", &all.Directory, directoryVoters(view, &all.Directory)))
+	add(&h, directory.DirectoryGroup, &all.Directory, directoryVoters(view, &all.Directory))
 	for i := range all.Shards {
-		h.Groups = append(h.Groups, groupHealth(fmt.Sprintf("shard %d", i), &all.Shards[i].GroupStatus, want))
+		add(&h, directory.ShardGroup(cloakroom.ShardID(i)), &all.Shards[i].GroupStatus, view.Wanted())
 	}
 	return h
 }

@@ -46,7 +46,9 @@ type Config struct {
 // New returns a manager that has started no replica. The caller must close its Transfers.
 func New(cfg Config) *Manager {
 	transfers := &Transfers{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, waiting: map[uint64]*transfer{}}
-	transfers.memory = network.NewQuestion(cfg.Net, "memory", transfers.serveMemory)
+	if cfg.Net != nil { // a manager that only reads folders has none
+		transfers.memory = network.NewQuestion(cfg.Net, "memory", transfers.serveMemory)
+	}
 	return &Manager{
 		Transfers: transfers,
 		Epochs:    &Epochs{Local: cfg.Local, Groups: cfg.Groups, Propose: cfg.Propose, Order: cfg.Order},
