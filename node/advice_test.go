@@ -69,7 +69,7 @@ func TestAdviceOnTheClockAndTheCAOfTheOnlyNode(t *testing.T) {
 func TestAdviceOnTwoClocksThatDisagree(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var wall clock
-		s := newCluster(t, options{disk: "continuous", shards: 2})
+		s := newCluster(t, options{disk: "continuous", shards: 2, level: new(3)}) // both nodes vote
 		s.join("n2", withClock(&wall)).waitReady()
 		s.waitSettled()
 		wall.set(2 * time.Hour)

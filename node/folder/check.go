@@ -12,7 +12,9 @@ import (
 // files hide that, because they outlive their names. A full disk is no error. Check blocks on a frozen disk.
 func (f *Folder) Check() error {
 	for _, name := range []string{nodeFile, keyFile, certificateFile, keyringFile} {
-		if _, err := f.fs.Stat(filepath.Join(f.dir, name)); err != nil {
+		if _, err := f.fs.Stat(filepath.Join(f.dir, name)); err == nil {
+			f.seen.Store(name, true)
+		} else if _, seen := f.seen.Load(name); seen { // a cluster without shares has no keyring file
 			return err
 		}
 	}

@@ -58,6 +58,7 @@ type Folder struct {
 	dir    string
 	lock   io.Closer
 	locked fs.FileInfo // the file of the lock; see Check
+	seen   sync.Map    // the names of the files that Check has found
 
 	mu     sync.Mutex // held while node.json is replaced
 	node   Node
