@@ -3,12 +3,15 @@
 package hosts
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,7 +35,7 @@ type replacement struct {
 // DNS is less exact than the page asks: a record comes before its node starts, and goes after it has ended.
 func TestEveryMachineIsReplaced(t *testing.T) {
 	r := newReplacement(t)
-	callers := r.startCallers()
+	callers, consoleNode := r.startCallers(), r.startConsole()
 	page, err := os.ReadFile("../../../docs/operate/replace.md")
 	if err != nil {
 		t.Fatal(err)
@@ -60,12 +63,14 @@ func TestEveryMachineIsReplaced(t *testing.T) {
 		})
 		step("destroy "+old.Name, func() {
 			old.Process().AwaitEnd(t, defaultTimeout)
-			r.network.Cut("console", old.Name)
 			r.publish(i+1, i+3)
 		})
 	}
 	if script.AwaitEnd(t, defaultTimeout) != 0 {
 		t.Fatal(script.Log())
+	}
+	for _, old := range []string{"n1", "n2", "n3"} { // the idle clients know only these addresses
+		r.network.Cut("console", old)
 	}
 	for _, caller := range callers {
 		caller.input.Close()
@@ -78,6 +83,13 @@ func TestEveryMachineIsReplaced(t *testing.T) {
 		}
 	}
 	r.checkCommands()
+	asked := r.Node(consoleNode("n1", "n2", "n3"))
+	asked.Process().Kill()
+	for _, other := range r.Names() { // so that it gets no keys
+		r.network.Cut(asked.Name, other)
+	}
+	asked.Start("").AwaitLine(t, "stage=sealed", defaultTimeout)
+	consoleNode(asked.Name)
 }
 
 func newReplacement(t *testing.T) *replacement {
@@ -159,6 +171,41 @@ func (r *replacement) startCallers() map[string]piped {
 		caller.AwaitLine(r.t, "running", defaultTimeout)
 	}
 	return callers
+}
+
+// startConsole starts the console, and returns a function that waits until it asks a node other than those named.
+func (r *replacement) startConsole() func(not ...string) string {
+	p := r.start(r.shell("exec cloakroom ui"))
+	p.AwaitLine(r.t, "#code=", defaultTimeout)
+	link := regexp.MustCompile(`(http://\S+)/#code=(\w+)`).FindStringSubmatch(p.Log())
+	post := func(path, secret string, into any) {
+		req, _ := http.NewRequest(http.MethodPost, link[1]+path, strings.NewReader("{}"))
+		req.Header = http.Header{"Origin": {link[1]}, "Cloakroom-Console": {secret}}
+		resp, err := r.operators.Do(req)
+		if err == nil {
+			defer resp.Body.Close()
+			err = json.NewDecoder(resp.Body).Decode(into)
+		}
+		if err != nil {
+			r.t.Fatal(err)
+		}
+	}
+	var secret string
+	post("/sign-in", link[2], &secret)
+	awaitNode := func(not ...string) (node string) {
+		Await(r.t, defaultTimeout/2, func() error {
+			var got struct{ Report struct{ Node string } }
+			post("/calls/snapshot", secret, &got)
+			node = got.Report.Node
+			if node == "" || slices.Contains(not, node) {
+				return fmt.Errorf("the console asks %q", node)
+			}
+			return nil
+		})
+		return node
+	}
+	awaitNode()
+	return awaitNode
 }
 
 // awaitCallers waits until the node's audit log has a call of each of the three clients.

@@ -81,6 +81,7 @@ func (s *Server) snapshot(ctx context.Context) *snapshot {
 		if result.Public.Ready && !result.Report.Has("unreachable") || ctx.Err() != nil {
 			break
 		}
+		s.operators.forget(address)
 	}
 	if !out.Report.OnlyElecting() {
 		w.settled = time.Now()
