@@ -40,11 +40,14 @@ func TestEveryMachineIsReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	documented := string(regexp.MustCompile("(?s)```sh\n(.*?)```").FindSubmatch(page)[1])
 	script := r.start(r.shell(`start_machine() { echo "start $1"; read -r _; }
 		add_record() { echo "add $1"; read -r _; }
 		delete_record() { :; }
 		destroy_machine() { echo "destroy $1"; read -r _; }
-		` + string(regexp.MustCompile("(?s)```sh\n(.*?)```").FindSubmatch(page)[1])))
+		` + documented + `
+		start_machine() { :; }; add_record() { :; }; destroy_machine() { :; } # a second run finds all done
+		` + documented))
 	step := func(line string, do func()) {
 		script.AwaitLine(t, line, 2*defaultTimeout)
 		do()
