@@ -47,6 +47,7 @@ paths:
       summary: "Check that the node can serve"
       description: |
         The answer is 503 while no shard can serve at this node. `?verbose` shows the state of each shard.
+        The header `Cloakroom-Level` has the newest cluster level that the node's program knows.
       security: []
       parameters:
         - { $ref: "#/components/parameters/Verbose" }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
 	"cloakroom/node/internal/backups"
 	"cloakroom/node/operator"
 )
@@ -21,6 +22,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Gate:          n.gate,
 		Health:        n.monitor,
 		Mux:           n.operatorCalls(),
+		Level:         directory.Level,
 		CaughtUp:      n.monitor.CaughtUp,
 		Listener:      listener,
 		Development:   n.cfg.Development,

@@ -25,7 +25,7 @@ var (
 	JoinTokensList = Endpoint[None, UnusedJoinTokens]{Method: "GET", Path: "/v1/sys/join-tokens", Name: "list-join-tokens",
 		Needs: needs(actions.Operate), Doc: "lists the hashes of the join tokens that can still be used"}
 	JoinTokensCreate = Endpoint[CreateJoinTokens, JoinTokenList]{Method: "POST", Path: "/v1/sys/join-tokens", Name: "create-join-tokens",
-		Needs: needs(actions.Operate), Audited: true, Doc: "makes join tokens"}
+		Needs: needs(actions.Operate), Audited: true, Repeat: true, Doc: "makes join tokens"} // nobody has the tokens of a lost answer
 )
 
 // Public is the status that a node gives without a bearer token. It holds nothing about
@@ -57,6 +57,9 @@ type Public struct {
 	// SinglePerson says that one person alone can read everything.
 	SinglePerson bool `json:"single_person,omitempty"`
 }
+
+// LevelHeader, in the answer to /readyz, is the newest cluster level that the node's program knows, from 4 on.
+const LevelHeader = "Cloakroom-Level"
 
 // NoDirectory is the [Public.Reason] of a node that only a backup can help.
 const NoDirectory = "its log of the directory is damaged or lost, and no other node has one"

@@ -17,6 +17,8 @@ type Config struct {
 	Mux    Mux // every call but those of Health
 	// CaughtUp returns an error while the other nodes cannot rely on this ready node yet. It may be nil.
 	CaughtUp func(context.Context) error
+	// Level is the newest cluster level that this program knows.
+	Level int
 
 	Listener net.Listener // owned by the server from New on
 	TLS      *tls.Config  // nil: a unix socket

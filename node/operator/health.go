@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"strconv"
 
 	"cloakroom"
 	"cloakroom/internal/httpspec"
@@ -66,6 +67,7 @@ func (x *exchange) livez() (any, error) { return map[string]bool{"live": true}, 
 // readyz reports on this node only. A shard without a majority shows under ?verbose, but does not take the
 // node out of a load balancer while another shard answers.
 func (x *exchange) readyz() (any, error) {
+	x.w.Header().Set(sysapi.LevelHeader, strconv.Itoa(x.server.cfg.Level))
 	body, err := x.server.cfg.Health.Ready(httpspec.Verbose(x.r.URL.RawQuery))
 	if err == nil && x.server.cfg.CaughtUp != nil && httpspec.Flag(x.r.URL.RawQuery, "caught-up") {
 		err = x.server.cfg.CaughtUp(x.r.Context())

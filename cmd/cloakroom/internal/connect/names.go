@@ -6,11 +6,13 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"cloakroom/client"
+	"cloakroom/internal/sysapi"
 )
 
 const (
@@ -54,28 +56,27 @@ func orderedAddresses(ctx context.Context, host, port string, first int) ([]stri
 	}
 	slices.Sort(ips)
 	ips = slices.Concat(ips[first%len(ips):], ips[:first%len(ips)])
-	states := make([]readiness, len(ips))
+	ranks := make([]int, len(ips))
 	var probes sync.WaitGroup
 	for i, ip := range ips {
-		probes.Go(func() { states[i] = probe(ctx, host, net.JoinHostPort(ip, port)) }) // ends after readyTimeout
+		probes.Go(func() { ranks[i] = probe(ctx, host, net.JoinHostPort(ip, port)) }) // ends after readyTimeout
 	}
 	probes.Wait()
 	return slices.SortedStableFunc(slices.Values(ips), func(a, b string) int {
-		return cmp.Compare(states[slices.Index(ips, a)], states[slices.Index(ips, b)])
+		return cmp.Compare(ranks[slices.Index(ips, b)], ranks[slices.Index(ips, a)])
 	}), nil
 }
 
-// readiness is the state of a node, from best to worst.
-type readiness int
-
+// The ranks of nodes that cannot serve. That of a ready node is its program's level, because a newer
+// program does more for a command, such as handing an audit log over.
 const (
-	ready readiness = iota
-	notReady
-	unreachable
+	notReady    = -1
+	unreachable = -2
 )
 
-// probe asks the server at addr for /readyz. It sends no token and verifies nothing, because the answer only sets an order.
-func probe(ctx context.Context, host, addr string) readiness {
+// probe returns the rank of the server at addr, by its /readyz.
+// It sends no token and verifies nothing, because the answer only sets an order.
+func probe(ctx context.Context, host, addr string) int {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+addr+"/readyz", nil)
@@ -92,5 +93,6 @@ func probe(ctx context.Context, host, addr string) readiness {
 	if resp.StatusCode != http.StatusOK {
 		return notReady
 	}
-	return ready
+	level, _ := strconv.Atoi(resp.Header.Get(sysapi.LevelHeader)) // 0 for an earlier release
+	return level
 }
