@@ -73,7 +73,11 @@ func (s *Service) keepsMajorities(ctx context.Context, name string) (safe bool, 
 		return false, nil, fmt.Errorf("no node called %s: %w", name, cloakroom.ErrNotFound)
 	}
 	for _, silent := range s.monitor.silent(ctx, coVoters(view, name)) {
-		reasons = append(reasons, silent+" does not answer now: start it, unless it is restarting")
+		reason := " does not answer now: start it, unless it is restarting"
+		if s.cluster.CannotDial(s.cfg.Name, silent) {
+			reason = " runs, but its cluster port is closed: open that first"
+		}
+		reasons = append(reasons, silent+reason)
 	}
 	_, blockers := s.cluster.CanStop(name)
 	if len(reasons) == 0 && len(blockers) == 0 {

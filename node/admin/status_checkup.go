@@ -24,7 +24,7 @@ func (m *Monitor) checkup(ctx context.Context) *sysapi.Checkup {
 		n := &all.Nodes[i]
 		n.Name, n.Stopped = info.Name, m.cfg.Cluster.ExpectedBack(info.Name)
 		for _, from := range nodes {
-			if m.cfg.Cluster.CannotDial(from.Name, info.Name) {
+			if m.cfg.Cluster.CannotDial(from.Name, info.Name) || from.Name == m.cfg.Name && answers[info.Name] == nil && m.cfg.Giver.CannotDial(info.Name) {
 				n.ClosedTo = append(n.ClosedTo, from.Name)
 			}
 		}

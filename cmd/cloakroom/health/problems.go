@@ -17,9 +17,9 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 		r.problem("kept-out", name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", c.setAddressPrompt(listed.MoveNeeds)+" `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
 	case listed.Waits:
 		r.addWaiting(name)
-	case len(reported.ClosedTo) > 0 && !reported.Unresolved && !reported.Stopped:
+	case len(reported.ClosedTo) > 0 && !reported.Unresolved && reported.Refusal != "starting":
 		r.problem("link-down", name, name+" runs, but "+strings.Join(reported.ClosedTo, " and ")+" cannot connect to its cluster port "+n.Address,
-			"open that port in the firewalls between them")
+			"open that port in the firewalls between them; if the address is wrong, correct cluster.advertise")
 	case down && reported.Refusal != "":
 		r.addRefusal(name, reported.Refusal)
 	case down && c.draining(name) && listed.Replicas == 0:

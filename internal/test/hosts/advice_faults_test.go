@@ -125,8 +125,14 @@ func TestAdviceForAClosedPort(t *testing.T) {
 		}
 		served(n1)
 		served(f.Node("n2"))
+		n1.awaitOutput("n3 runs, but its cluster port is closed", "nodes", "safe-to-stop", "n2")
 		open()
 	})
+	n1.awaitHealthy()
+
+	open = network.ClosePort("n4") // before it has the keys
+	f.Node("n4").Start(f.JoinToken(n1, "n4"))
+	n1.follow("open that port in the firewalls between them", func(string) { open() })
 	n1.awaitHealthy()
 }
 

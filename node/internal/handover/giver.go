@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"time"
 
 	"cloakroom/cluster"
@@ -37,6 +38,7 @@ type Giver struct {
 	book     *membership.AddressBook
 	sealer   *seal.Sealer
 	refusals refusalLog
+	undialed sync.Map // :: node → the uptime at which it last asked for the keys, and nothing answered at its address
 }
 
 // Config configures a [Taker] and a [Giver].
@@ -186,8 +188,12 @@ func admitText(info *directory.NodeInfo) string {
 // incarnation that still runs, whether at that address or on a connection that was opened earlier.
 func (g *Giver) dialBack(ctx context.Context, from cluster.Peer, info *directory.NodeInfo) (wire.Verdict, string) {
 	who, err := g.node.Cluster.Identify(ctx, info.Address)
+	g.undialed.Delete(info.Name)
 	switch {
 	case err != nil:
+		if cause(err) == nothingAnswers {
+			g.undialed.Store(info.Name, g.node.Uptime())
+		}
 		return wire.NotNow, fmt.Sprintf("it was not reached at its registered address %s: %v", info.Address, cause(err))
 	case who.Node == from.Node && who.Incarnation == info.Incarnation:
 		return wire.Alive, fmt.Sprintf("a node called %s runs at %s", info.Name, info.Address)
@@ -199,6 +205,14 @@ func (g *Giver) dialBack(ctx context.Context, from cluster.Peer, info *directory
 	return wire.Granted, ""
 }
 
+// CannotDial reports whether a node has just asked for the keys, and this one could not connect to its address.
+func (g *Giver) CannotDial(node string) bool {
+	at, failed := g.undialed.Load(node)
+	return failed && g.node.Uptime()-at.(time.Duration) < 2*giveTimeout // the node asks the others in between
+}
+
+const nothingAnswers = "nothing answers there"
+
 // cause says in a few words why a dial failed.
 func cause(err error) string {
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
@@ -207,7 +221,7 @@ func cause(err error) string {
 	if errors.Is(err, cluster.ErrRefused) {
 		return "the handshake there fails"
 	}
-	return "nothing answers there"
+	return nothingAnswers
 }
 
 // admissionTTL is how long a node has to fetch the keys after its admission.
