@@ -204,8 +204,12 @@ func printAuditReport(env *cli.Env, r audit.Report) error {
 	if r.Between > 0 && r.Between == len(r.Faults)+r.More {
 		return errors.New("entries are missing between files. The usual causes are a file that was left out or deleted, and logrotate's copytruncate, which drops what is written during the copy")
 	}
-	if len(r.Faults)+len(r.Absent) > 0 {
-		return errors.New("the audit log is not as it was written")
+	changed := errors.New("the audit log is not as it was written")
+	switch {
+	case len(r.Faults) > 0:
+		return changed
+	case len(r.Absent) > 0:
+		return cli.WithHint(changed, "If several nodes have had this name, give the files of all of them. Those of a removed one are in audit-removed/NAME/ beside another node's log.")
 	}
 	return nil
 }

@@ -132,12 +132,15 @@ again, it learns that it was removed and needs a new token to join.`,
 	dead := c.Flags().Bool("dead", false, "the node will not come back; data that only it held is lost")
 	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
 		name := args[0]
+		before, _ := server.Node(ctx, name) // the removal reports the same errors
 		if err := server.RemoveNode(ctx, name, *dead); err != nil {
 			return err
 		}
 		fmt.Fprintf(env.Out, "%s is removed\n", name)
 		if *dead {
 			fmt.Fprintf(env.Err, "Its disk may still hold encrypted files. Keep it until `cloakroom health` says to wipe it, then run `cloakroom nodes wiped %s`.\n%s\n", name, saveAuditLog(name))
+		} else if before.Drain != nil && !before.Alive {
+			fmt.Fprintf(env.Err, "It was down. Unless it had stopped in order, the audit lacks the requests since its drain. %s\n", saveAuditLog(name))
 		}
 		return nil
 	})

@@ -149,7 +149,7 @@ func printDrained(env *cli.Env, n client.Node, leadersOnly bool) error {
 		fmt.Fprintf(env.Out, "%s is drained: it holds nothing and can be stopped, then removed; %s has its audit log\n", n.Name, cli.Printable(audit.To))
 	default:
 		fmt.Fprintf(env.Out, "%s is drained: it holds nothing but its audit log, and can be stopped, then removed\n", n.Name)
-		fmt.Fprintf(env.Err, "Its audit log was not copied now, because %s. %s\n", cli.Printable(cmp.Or(audit.Reason, "the node that was asked runs an older program")), saveAuditLog(n.Name))
+		fmt.Fprintf(env.Err, "Its audit log was not copied now, because %s. %s\n", cli.Printable(cmp.Or(audit.Reason, "the node that was asked runs an older program: drain and remove it at an upgraded node, with --addr")), saveAuditLog(n.Name))
 	}
 	return nil
 }

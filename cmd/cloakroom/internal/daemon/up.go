@@ -125,7 +125,7 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 		}
 	}
 	run.adjust = func(file *nodefile.File) error {
-		if f.share == "" && !banner.HasShareCommand {
+		if f.share == "" && !banner.HasShareCommand && f.joinToken == "" {
 			fmt.Fprintf(env.Err, "The folder has no share. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n", connect.LocalAddress(file.Operator.Listen))
 		}
 		return f.adjust(file)
