@@ -109,7 +109,7 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/schemafile":   {"", "client", "cmd/cloakroom/charset", "internal/kdf"},
 
 	"cmd/cloakroom/internal/cli":        {"client", "", "cmd/cloakroom/charset", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/values"},
-	"cmd/cloakroom/internal/connect":    command("client", "cmd/cloakroom/internal/wholefile", "", "cmd/cloakroom/charset", "cmd/cloakroom/internal/cli", "internal/idtext"),
+	"cmd/cloakroom/internal/connect":    command("client", "cmd/cloakroom/internal/wholefile", "", "cmd/cloakroom/charset", "cmd/cloakroom/internal/cli", "internal/idtext", "internal/sysapi"),
 	"cmd/cloakroom/internal/failure":    {"", "client", "cmd/cloakroom/importer", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/connect", "cmd/cloakroom/nodefile", "internal/problem", "node"},
 	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/health", "cmd/cloakroom/internal/connect", "internal/problem", "node", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/sysapi"),
 	"cmd/cloakroom/internal/console":    command("cmd/cloakroom/health", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/privacycmd", "cmd/cloakroom/internal/clustercmd", "internal/actions", "internal/problem"),
