@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"flag"
+	"fmt"
 	"io"
 	"io/fs"
 	"maps"
@@ -343,7 +344,7 @@ func TestAnEmptyAuditLogIsNotMissingAfterARestore(t *testing.T) {
 		l.powerCut("n1")
 		l.must(os.Truncate(l.cfg.AuditFile, 0))
 		got := l.restore(takeBackup(t, l.node, sysapi.BackupOrder{Audit: true})).node.Trail().Readers(t.Context(), cloakroom.Pseudonym{1}, time.Time{}, time.Time{})
-		if !slices.Contains(got.Logs, "n1") {
+		if !slices.Contains(got.Logs, "n1") || strings.Contains(fmt.Sprint(got.Gaps), "no entries") {
 			t.Errorf("got %+v", got)
 		}
 	})

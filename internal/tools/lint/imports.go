@@ -80,7 +80,7 @@ var allowed = map[string][]string{
 	"cluster/internal/bootstrap": {"", "cluster/*"},
 	"cluster/internal/reconcile": {"", "cluster/*"},
 
-	"node/internal/backups": {"", "cluster", "cluster/command", "cluster/directory", "cluster/disk", "cluster/state", "internal/backup", "internal/sysapi", "node/audittrail", "node/folder", "node/internal/keys", "node/internal/self", "node/internal/seal", "node/record", "securemem", "securemem/*", "snapshot", "node/operator"},
+	"node/internal/backups": {"", "cluster", "cluster/command", "cluster/directory", "cluster/disk", "cluster/state", "internal/backup", "internal/sysapi", "node/audit", "node/audittrail", "node/folder", "node/internal/keys", "node/internal/self", "node/internal/seal", "node/record", "securemem", "securemem/*", "snapshot", "node/operator"},
 
 	"node/internal/search": {"", "cluster/command", "node/internal/fold", "node/record", "securemem"},
 	"node/internal/unique": {"", "cluster/command"},

@@ -15,6 +15,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/internal/backup"
+	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
 	"cloakroom/node/folder"
 	"cloakroom/securemem/keyring"
@@ -206,7 +207,10 @@ func (s *Set) RestoreAudit(fsys disk.FS, auditFile string, ring *keyring.Keyring
 		if err != nil {
 			return err
 		}
-		_, err = io.Copy(out, data)
+		size, err := io.Copy(out, data)
+		if err == nil && size == 0 && flags&os.O_TRUNC != 0 {
+			err = os.Rename(path, filepath.Join(dir, audit.NoEntries))
+		}
 		return errors.Join(err, out.Sync(), out.Close(), disk.OS().SyncDir(dir), disk.OS().SyncDir(filepath.Dir(dir)))
 	})
 }
