@@ -73,7 +73,7 @@ func (s *Service) Ask(ctx context.Context, caller string, want sysapi.Grant) (sy
 // checkExisting returns a conflict unless p is what the request want would create. grant is the parsed want.
 func (s *Service) checkExisting(p *directory.Principal, want *sysapi.Grant, grant directory.Grant) error {
 	differs := func(how string) error { return cloakroom.Because(cloakroom.ErrConflict, p.Name+" exists, but "+how) }
-	const rotate = ": 'cloakroom principals rotate' gives it a new one"
+	const rotate = ": 'cloakroom principals rotate' gives it a new one, and its --help shows the steps"
 	now := s.cluster.Now().Unix()
 	keepExpiry(&grant, &p.Grant, want.Expires)
 	switch state := principalState(p, now); {

@@ -24,7 +24,7 @@ func (c *Cluster) mayHoldLastCopy(name string) bool {
 }
 
 func lastCopyAdvice(name string) string {
-	return "keep " + name + " running, because its memory may hold the last copy; run `cloakroom backup save FILE` at it, with a file on another disk, and then see \"A disk has failed\" in docs/operate/recovery.md"
+	return "keep " + name + " running, because its memory may hold the last copy; run `cloakroom backup save FILE` with its own --addr and a file on another disk, and then see \"A disk has failed\" in docs/operate/recovery.md"
 }
 
 // judgeDisks reports the failed disks, in place of the findings that follow from them.
@@ -35,13 +35,13 @@ func (c *Cluster) judgeDisks(r *Report) {
 		}
 		last := c.mayHoldLastCopy(n.Name)
 		follows := func(f Finding) bool {
-			return f.Node == n.Name || last && slices.Contains([]string{"no-majority", "cut-off", "no-redundancy"}, f.Code)
+			return f.Node == n.Name || last && slices.Contains([]string{"no-majority", "cut-off", "memory-full", "no-redundancy"}, f.Code)
 		}
 		r.Problems, r.Warnings = slices.DeleteFunc(r.Problems, follows), slices.DeleteFunc(r.Warnings, follows)
 		if last {
 			r.problem(sysapi.WarnDiskFailed, n.Name, n.Warnings[0].Text, lastCopyAdvice(n.Name))
 		} else {
-			r.problem(sysapi.WarnDiskFailed, n.Name, n.Warnings[0].Text, "the other nodes have all data; repair the disk, or replace the node as \"A disk has failed\" in docs/operate/recovery.md says")
+			r.problem(sysapi.WarnDiskFailed, n.Name, n.Warnings[0].Text, "the other nodes have all data but its audit log; repair the disk, or replace the node as \"A disk has failed\" in docs/operate/recovery.md says")
 		}
 	}
 }

@@ -102,6 +102,13 @@ func TestFindingsOfACluster(t *testing.T) {
 		}},
 		{"a broken link", "link-down/", func(c *Cluster) { c.Checkup.Nodes[1].Unheard = []string{"n3"} }},
 		{"a closed port", "link-down/", func(c *Cluster) { c.Checkup.Nodes[2] = sysapi.NodeCheckup{Name: "n3", ClosedTo: []string{"n1"}} }},
+		{"a node that can call nobody", "link-down/", func(c *Cluster) {
+			c.Checkup.Nodes[1].Refusal, c.Checkup.Nodes[1].Unheard = "directory-stale", []string{"n1", "n3"}
+		}},
+		{"the last copy in memory", "disk-failed/", func(c *Cluster) {
+			c.Shards[0].Majority, c.Nodes[0].MemoryLow, c.Nodes[0].MemoryFree = false, true, 2<<20
+			c.Nodes[0].Warnings, c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnDiskFailed}}, []sysapi.Warning{{Kind: sysapi.WarnMemoryFull}}
+		}},
 		{"a late voter", "catching-up/", func(c *Cluster) { c.Checkup.Nodes[1].Behind = 1 }},
 		{"a new replica", "catching-up/", func(c *Cluster) { c.Shards[0].Members[2].State = "preparing" }},
 		{"a replica of an old process", "catching-up/older-node", func(c *Cluster) { c.Checkup, c.Shards[0].Members[2].Alive = nil, false }},

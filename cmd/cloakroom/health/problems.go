@@ -12,6 +12,7 @@ import (
 func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 	name, reported, listed := n.Name, c.checkup(n.Name), c.listed(n.Name)
 	unheard, failure := c.unheardBy(name), replicaFailure(n)
+	onlyItsLinks := len(unheard) > 0 && c.Directory.Majority && (reported.Refusal == "directory-stale" || reported.Refusal == "unavailable")
 	switch down := c.Down(name); {
 	case listed.AsksFrom != "":
 		r.problem("kept-out", name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", c.setAddressPrompt(listed.MoveNeeds)+" `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
@@ -35,7 +36,7 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 		r.problem("node-down", name, name+" does not answer "+c.Node, "start it; if it is gone for good, run `cloakroom nodes remove "+name+" --dead`")
 	case reported.Stopped || name == c.Node && c.Stage == "ready" && c.Refusal == "starting":
 		r.addStopping(name)
-	case reported.Refusal != "" && !c.refusesForLoss(reported.Refusal):
+	case reported.Refusal != "" && !c.refusesForLoss(reported.Refusal) && !onlyItsLinks:
 		r.addRefusal(name, reported.Refusal)
 	case len(unheard) > 0:
 		r.problem("link-down", name, name+" does not hear "+strings.Join(unheard, ", "), "if this lasts, check the network between their cluster ports")

@@ -60,6 +60,24 @@ func TestAdviceWhenMemoryHoldsTheLastCopy(t *testing.T) {
 	}
 }
 
+// The drain used to wait for ever, and the node created its folder again.
+func TestAdviceForADrainWithoutAFolder(t *testing.T) {
+	t.Parallel()
+	f := slowFleet(t)
+	n1, n2 := f.startCluster(1, "n1", "n2", "n3"), f.Node("n2")
+	f.Join(n1, "n4")
+	n1.awaitHealthy()
+	must(t, os.Rename(n2.Data(), n2.Data()+".moved"))
+	n1.follow("the other nodes have all data but its audit log", func(string) {
+		if _, stderr, code := n1.As("operator", "nodes", "drain", "n2"); code != 3 {
+			t.Errorf("exit code %d: %s", code, stderr)
+		}
+		must(t, os.Rename(n2.Data()+".moved", n2.Data()))
+	})
+	n1.awaitOutput("has its audit log", "nodes", "drain", "n2")
+	n1.awaitHealthy()
+}
+
 // followObstacle waits until `nodes safe-to-stop` gives advice that leaves nothing to do.
 func (n *Node) followObstacle(name, advice string) {
 	n.fleet.t.Helper()

@@ -164,7 +164,7 @@ func TestAdviceForDisks(t *testing.T) {
 	token := f.Principal(n1, "worker", workerGrant...)
 
 	disk.Freeze()
-	n1.follow("the other nodes have all data; repair the disk", func(string) {
+	n1.follow("the other nodes have all data but its audit log; repair the disk", func(string) {
 		if list := n1.Do("operator", "shards", "list"); strings.Count(list, "n3 (disk failed)") != 2 || strings.Contains(list, "one node") {
 			t.Errorf("replicas on the frozen disk count:\n%s", list)
 		}

@@ -13,6 +13,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/sysapi"
 )
 
 // Commands returns the commands that operate a cluster.
@@ -141,6 +142,8 @@ again, it learns that it was removed and needs a new token to join.`,
 			fmt.Fprintf(env.Err, "Its disk may still hold encrypted files. Keep it until `cloakroom health` says to wipe it, then run `cloakroom nodes wiped %s`.\n%s\n", name, saveAuditLog(name))
 		} else if before.Drain != nil && !before.Alive {
 			fmt.Fprintf(env.Err, "It was down. Unless it had stopped in order, the audit lacks the requests since its drain. %s\n", saveAuditLog(name))
+		} else if before.Drain != nil && before.Drain.Audit.State != sysapi.HandOverDone {
+			fmt.Fprintf(env.Err, "Its drain had not handed its audit log over, so check that `cloakroom audit query` reports no gap. %s\n", saveAuditLog(name))
 		}
 		return nil
 	})

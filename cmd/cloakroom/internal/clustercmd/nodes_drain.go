@@ -78,10 +78,11 @@ func isRemoved(ctx context.Context, server *client.Client, name string) bool {
 }
 
 // drainPoll is the pause between two checks of a drain. drainTimeout is how long temporary errors
-// are tolerated, and also how often the command checks whether the drain is stuck.
+// are tolerated, and stuckPoll how often the command checks whether the drain is stuck.
 const (
 	drainPoll    = 300 * time.Millisecond
 	drainTimeout = 30 * time.Second
+	stuckPoll    = 10 * time.Second
 )
 
 // waitForDrain waits until a drain is done, and shows its progress.
@@ -111,7 +112,7 @@ func waitForDrain(ctx context.Context, env *cli.Env, server *client.Client, name
 			most = max(most, n.Drain.Left)
 			show(most-n.Drain.Left, most)
 		}
-		if time.Since(checked) > drainTimeout {
+		if time.Since(checked) > stuckPoll {
 			if err := checkDrainStuck(ctx, server, name); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
@@ -127,9 +128,17 @@ func waitForDrain(ctx context.Context, env *cli.Env, server *client.Client, name
 var errDrainStuck = cli.WithHint(cli.WithCode(cli.ExitNotNow, errors.New("the drain cannot finish")),
 	"A shard without a majority cannot move: `cloakroom health` says what to do. The drain then continues by itself, unless you run `nodes drain NAME --cancel`.")
 
-// checkDrainStuck returns errDrainStuck if waiting for the drain cannot help.
+// errDrainDisk means that the node can neither delete its files nor hand its audit log over.
+var errDrainDisk = cli.WithHint(cli.WithCode(cli.ExitNotNow, errors.New("the drain cannot finish, because the node's disk has failed")),
+	"`cloakroom health` says what to do. Other nodes take over its replicas meanwhile, if they can.")
+
+// checkDrainStuck returns an error if waiting for the drain cannot help.
 func checkDrainStuck(ctx context.Context, server *client.Client, name string) error {
-	if cluster, err := ReadCluster(ctx, server); err == nil && cluster.Stuck(name) {
+	cluster, err := ReadCluster(ctx, server)
+	switch {
+	case err == nil && cluster.DiskFailed(name):
+		return errDrainDisk
+	case err == nil && cluster.Stuck(name):
 		return errDrainStuck
 	}
 	return nil
