@@ -97,7 +97,8 @@ function actionsOf(node, unwiped) {
   else if (!drain) offer("Drain", () => startDrain(operator, name));
   else {
     offer("Cancel drain", () => cancelDrain(operator, name));
-    if (drain.done && node.replicas === 0) offer("Remove", () => remove(operator, name, false, drain.audit?.state === "done"));
+    const logCopied = drain.audit?.state === "done";
+    if (drain.done && node.replicas === 0) offer("Remove", () => remove(operator, name, false, logCopied));
   }
   return list;
 }

@@ -110,7 +110,14 @@ export interface Node {
   waits?: boolean;
   replicas: number;
   leads: number;
-  drain?: { done: boolean; left: number; nowhere?: boolean; leaders_only?: boolean; detail?: string; audit?: { state: string } };
+  drain?: {
+    done: boolean;
+    left: number;
+    nowhere?: boolean;
+    leaders_only?: boolean;
+    detail?: string;
+    audit?: { state: string };
+  };
 }
 
 export interface Asked {
