@@ -49,6 +49,7 @@ func TestAuditKeepsTheReadsOfRemovedNodes(t *testing.T) {
 	read(n5)
 	must(t, exec.Command("gzip", log+".1").Run())
 	n5.Do("operator", "nodes", "remove", "n5")
+	n5.Process().AwaitEnd(t, defaultTimeout) // until then, the fleet waits for new principals to reach it
 	wantAll()
 
 	// n4 passes that log on. An unreadable file fails the drain, and the node stops before its removal.

@@ -51,7 +51,7 @@ func (p *recoveryPage) enter(line string) (printed string) {
 		n.start(n.shell("exec "+line)).AwaitLine(p.t, "stage=sealed", defaultTimeout)
 		return ""
 	}
-	line = strings.NewReplacer("/backup/", p.Dir+"/backup-", "TICKET", p.ticket).Replace(line)
+	line = strings.NewReplacer("/backup/", p.Dir+"/backup-", "/mnt/", p.Dir+"/", "TICKET", p.ticket).Replace(line)
 	Await(p.t, 2*time.Minute, func() error {
 		cmd := prepare(n.shell(line), p.Dir)
 		cmd.Env = append(cmd.Env, "CLOAKROOM_OPERATOR_ADDR="+n.Place.Address(Operator), "CLOAKROOM_TOKEN_FILE="+p.Fleet.token("operator"))
@@ -159,6 +159,10 @@ func TestThePageOnRecovery(t *testing.T) {
 	p.lose("", "n1")
 	says(p.follow("All machines are gone"), "Later erasures and revocations may be missing")
 	p.awaitStatus("GET", kept, "200")
+
+	must(t, os.Rename(n1.Data(), n1.Data()+".gone"))
+	n1.awaitOutput("were deleted or moved", "health")
+	says(p.follow("A disk has failed"), "the shares open every record")
 	if strings.Contains(p.text, "```") {
 		t.Error("the page has commands that were not entered")
 	}
