@@ -52,6 +52,10 @@ func (t *Trail) collect(ctx context.Context, from string) *response {
 		return &response{Refusal: noPath}
 	}
 	a := &response{HandOver: sysapi.AuditHandOver{State: sysapi.HandOverCopying, To: t.cfg.Node}}
+	if t.cluster.DiskFault() != nil { // a copy would create a deleted folder again, on a node that is about to be replaced
+		a.HandOver.State, a.HandOver.Reason = sysapi.HandOverFailed, "the disk of "+t.cfg.Node+" has failed"
+		return a
+	}
 	select {
 	case t.collecting <- struct{}{}:
 		defer func() { <-t.collecting }()

@@ -42,6 +42,11 @@ func TestAuditKeepsTheReadsOfRemovedNodes(t *testing.T) {
 	// After its drain, n5 serves again, and its log is rotated and compressed.
 	n4, n5 := f.Node("n4"), f.Node("n5")
 	read(n5)
+	must(t, os.Rename(n4.Data(), n4.Data()+".moved")) // a node without a folder gets no log
+	n1.awaitOutput("folder of n4 were deleted or moved", "health")
+	n1.awaitOutput("n3 has its audit log", "nodes", "drain", "n5")
+	must(t, os.Rename(n4.Data()+".moved", n4.Data()))
+	n1.awaitHealthy()
 	n1.awaitOutput("n4 has its audit log", "nodes", "drain", "n5")
 	read(n5)
 	log := filepath.Join(n5.Data(), "audit.log")
