@@ -1,6 +1,6 @@
 // Package reconcile moves replicas, votes and leaderships to where the directory wants them. The owner
-// calls [Reconciler.Run] for each group and the two loops about leaders once, each in its own
-// goroutine. They return when the cluster closes. The pure functions of a [Policy] decide, and the
+// calls [Reconciler.Run] for each group, and [Reconciler.BalanceLeadsLoop] and [Reconciler.WatchLinksLoop] once,
+// each in its own goroutine. They return when the cluster closes. The pure functions of a [Policy] decide, and the
 // reconciler carries out their steps.
 package reconcile
 

@@ -14,9 +14,10 @@ func (c *Cluster) DiskFailed(name string) bool {
 }
 
 // mayHoldLastCopy reports whether a node's disk has failed, and one of its groups has no majority on sound disks.
+// A replica without a vote counts too, because the second node of two has only those.
 func (c *Cluster) mayHoldLastCopy(name string) bool {
 	for _, g := range c.groups() {
-		if !g.Majority && c.DiskFailed(name) && slices.Contains(voters(g), name) {
+		if !g.Majority && c.DiskFailed(name) && slices.ContainsFunc(g.Members, func(m sysapi.MemberStatus) bool { return m.Node == name }) {
 			return true
 		}
 	}

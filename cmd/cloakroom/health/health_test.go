@@ -220,3 +220,12 @@ func TestWaitingIsAdvisedOnlyIfItCanHelp(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplicaWithoutAVoteCanBeTheLastCopy(t *testing.T) {
+	c := healthyCluster(2, 3)
+	c.Shards[0].Majority, c.Shards[0].Members[1].State = false, "preparing"
+	c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnDiskFailed}}
+	if got := fmt.Sprint(c.Judge().Problems); !strings.Contains(got, "keep n2 running") {
+		t.Errorf("got %s", got)
+	}
+}
