@@ -5,11 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // Compare orders two backups of one cluster by the age of their directories, the older first.
 func (a *Archive) Compare(b *Archive) int {
 	return cmp.Or(cmp.Compare(a.Recoveries, b.Recoveries), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Created, b.Created))
+}
+
+// Completed returns the time of the last snapshot of a shard. The backup has no later write of a person.
+func (a *Archive) Completed() time.Time {
+	last := a.Created
+	for _, s := range a.shards {
+		last = max(last, s.Created)
+	}
+	return time.UnixMilli(last).UTC()
 }
 
 // restarts is [Header.Restarts], which the files of 0.3.0 have only in their shards.

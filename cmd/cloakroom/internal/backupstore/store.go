@@ -204,7 +204,7 @@ func (l Location) Newest(ctx context.Context, warn func(string)) (found []Locati
 	if !l.IsFolder() {
 		return []Location{l}, nil
 	}
-	list, err := l.entries(ctx, true, func(string) bool { return true })
+	list, err := l.all(ctx)
 	if err != nil {
 		return nil, err
 	}
