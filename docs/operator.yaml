@@ -1420,8 +1420,8 @@ components:
           items: { type: string }
           description: |
             Some of `deposit`, `update`, `resolve`, `read`, `search`, `erase`, `schema-read`, `schema-write`, `status`,
-            `metrics`, `events`, `operate`, `access`, `custody`, `audit`, `rights`, `delegate` and `backup`. `rights` needs
-            level 1. `search`, `delegate` and `backup` need level 2, and `search` the form `plain`.
+            `metrics`, `events`, `operate`, `access`, `custody`, `audit`, `rights`, `delegate`, `backup` and `schedule-erase`. `rights` needs
+            level 1. `search`, `delegate` and `backup` need level 2, and `search` the form `plain`. `schedule-erase` needs level 4.
         fields: { type: array, items: { $ref: "#/components/schemas/Name" } }
         all_fields: { type: boolean, description: "Includes fields that are declared later." }
         form: { type: string, enum: [plain, masked] }
@@ -1434,6 +1434,9 @@ components:
         budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on distinct people, such as 100/1m, or the word none alone. With access.strict, a grant that reads gets 20000/1h by default." }
         require_actor: { type: boolean, description: "Calls about people need the header Cloakroom-Actor. Needs level 2." }
         actor_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Budgets for each actor. They imply require_actor." }
+        erase_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on the distinct people whom it erases, at once or with a delay. Needs level 4." }
+        change_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on the distinct stored people whom it changes. Needs level 4." }
+        erase_delay: { type: string, description: "How long an erasure by the action schedule-erase can be cancelled: 1s to 365d, by default 7d. Needs level 4." }
         warnings: { $ref: "#/components/schemas/GrantWarnings" }
         used:
           type: array
@@ -1476,6 +1479,9 @@ components:
         budgets: { type: array, maxItems: 4, items: { type: string } }
         require_actor: { type: boolean }
         actor_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Or the word none alone." }
+        erase_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Or the word none alone." }
+        change_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Or the word none alone." }
+        erase_delay: { type: string }
     Rotation:
       type: object
       additionalProperties: false

@@ -57,7 +57,8 @@ func (g *Grant) Widens(old *Grant) bool {
 }
 
 func (g *Grant) loosens(old *Grant) bool {
-	return looser(g.Budgets, old.Budgets) || looser(g.ActorBudgets, old.ActorBudgets)
+	return looser(g.Budgets, old.Budgets) || looser(g.ActorBudgets, old.ActorBudgets) ||
+		looser(g.EraseBudgets, old.EraseBudgets) || looser(g.ChangeBudgets, old.ChangeBudgets) || g.EraseDelay() < old.EraseDelay()
 }
 
 // exceeds reports whether a set has a member that the old set lacks. all means every member.

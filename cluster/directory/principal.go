@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
 	"cloakroom"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/dates"
 )
 
 // Action is one thing a grant allows.
@@ -100,7 +102,25 @@ type Grant struct {
 	// An actor is the person on whose behalf a service says that it calls.
 	RequireActor bool     `json:"require_actor,omitempty"`
 	ActorBudgets []Budget `json:"actor_budgets,omitempty"` // budgets that apply to each actor; they need RequireActor
+
+	EraseBudgets  []Budget `json:"erase_budgets,omitempty"`  // limit the people whom it erases, at once or with a delay
+	ChangeBudgets []Budget `json:"change_budgets,omitempty"` // limit the stored people whom it changes
+	EraseDelaySec int64    `json:"erase_delay_s,omitempty"`  // 0: [DefaultEraseDelay]
 }
+
+// The default and the limit of [Grant.EraseDelay].
+const (
+	DefaultEraseDelay = 7 * dates.Day
+	MaxEraseDelay     = 365 * dates.Day
+)
+
+// EraseDelay returns how long an erasure that the principal schedules can be cancelled.
+func (g *Grant) EraseDelay() time.Duration {
+	return cmp.Or(time.Duration(g.EraseDelaySec)*time.Second, DefaultEraseDelay)
+}
+
+// Erases reports whether the grant can erase people, at once or with a delay.
+func (g *Grant) Erases() bool { return g.has(Erase) || g.has(actions.ScheduleErase) }
 
 // Normal returns g with its lists sorted and without duplicates.
 func (g Grant) Normal() Grant {
@@ -128,6 +148,8 @@ func (p *Principal) fault(v *View) string {
 		return "the action rights needs level 1"
 	case len(g.ActorBudgets) > 0 && !g.RequireActor:
 		return "a budget for each actor needs a grant that requires the actor"
+	case g.EraseDelaySec < 0 || g.EraseDelaySec > int64(MaxEraseDelay/time.Second):
+		return "the delay of an erasure is 1s to 365d"
 	case g.Expires < 0:
 		return "the expiry is negative"
 	case len(g.Purposes) > MaxPurposes || !allValid(g.Purposes):
@@ -150,7 +172,7 @@ func (p *Principal) fault(v *View) string {
 			return "the grant names an unknown domain"
 		}
 	}
-	return cmp.Or(budgetsFault(g.Budgets), budgetsFault(g.ActorBudgets))
+	return cmp.Or(budgetsFault(g.Budgets), budgetsFault(g.ActorBudgets), budgetsFault(g.EraseBudgets), budgetsFault(g.ChangeBudgets))
 }
 
 // ValidIssuer reports whether name can be the name of an issuer: 1 to

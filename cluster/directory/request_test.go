@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 )
 
 // asked is when requests of tests are made, unix seconds.
@@ -105,15 +106,15 @@ func TestAnApprovalIsOfTheRequestThatWasSeen(t *testing.T) {
 }
 
 func TestWhoNeedsASecondOne(t *testing.T) {
-	alone := map[Action]bool{Deposit: true, Update: true, Erase: true, SchemaRead: true, Status: true, Metrics: true, Events: true}
+	alone := map[Action]bool{Deposit: true, Update: true, Erase: true, SchemaRead: true, Status: true, Metrics: true, Events: true, actions.ScheduleErase: true}
 	for _, a := range Actions() {
 		l := two(t)
 		if a == Rights {
 			l.want(Invalid, ask(request("new", "access-1", a)))
 			l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: l.Load().ActiveIncarnations()}})
 		}
-		if a == Search || a == "delegate" || a == "backup" {
-			for level := range uint32(2) {
+		if actions.Level(a) > 1 {
+			for level := range actions.Level(a) {
 				if got := request("new", "access-1", a).fault(l.Load()); got != "unknown action" {
 					t.Errorf("%s at level %d: %q, want what an older node says", a, level, got)
 				}

@@ -26,7 +26,7 @@ type ConfirmPrincipal struct {
 // Alters reports whether g can change or remove people who are already stored. A deposit by source
 // counts, because it finds existing people in every domain.
 func (g *Grant) Alters() bool {
-	return g.has(Update) || g.has(Erase) || g.has(Deposit) && (g.AllIssuers || len(g.Issuers) > 0)
+	return g.has(Update) || g.Erases() || g.has(Deposit) && (g.AllIssuers || len(g.Issuers) > 0)
 }
 
 // MadeAlone reports whether one person made p, in a cluster of several people. With

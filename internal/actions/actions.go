@@ -28,6 +28,8 @@ const (
 	Rights      Action = "rights"
 	Delegate    Action = "delegate"
 	Backup      Action = "backup"
+
+	ScheduleErase Action = "schedule-erase"
 )
 
 // Trait is a property of an action. Several can be joined with |.
@@ -74,6 +76,7 @@ var table = [...]row{
 	{Rights, 1, NeedsSecond, "restrict, hold and report on a person"},
 	{Delegate, 2, NeedsSecond, "give a browser a short grant for what it may do itself"},
 	{Backup, 2, NeedsSecond, "take encrypted backups"},
+	{ScheduleErase, 4, NeedsPurpose, "hide a person now, and erase them after a delay"},
 }
 
 // All returns every action, in the order of the table.

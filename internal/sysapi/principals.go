@@ -52,6 +52,12 @@ type Grant struct {
 	RequireActor bool `json:"require_actor,omitempty"`
 	// ActorBudgets limit each actor, besides Budgets. They imply RequireActor.
 	ActorBudgets []string `json:"actor_budgets,omitempty"`
+	// EraseBudgets limit how many distinct people the principal erases, at once or with a delay.
+	EraseBudgets []string `json:"erase_budgets,omitempty"`
+	// ChangeBudgets limit how many distinct stored people it changes. New people do not count.
+	ChangeBudgets []string `json:"change_budgets,omitempty"`
+	// EraseDelay is how long an erasure by the action "schedule-erase" can be cancelled. The default is "7d".
+	EraseDelay string `json:"erase_delay,omitempty"`
 	// TokenHash is "sha256:" and the token's SHA-256 in hex. The future holder
 	// generates the token, and nobody else sees it.
 	TokenHash string `json:"token_hash,omitempty"`
@@ -92,6 +98,10 @@ type GrantChange struct {
 	Budgets      []string `json:"budgets,omitempty"`
 	RequireActor *bool    `json:"require_actor,omitempty"`
 	ActorBudgets []string `json:"actor_budgets,omitempty"` // budgets, or "none"
+
+	EraseBudgets  []string `json:"erase_budgets,omitempty"`  // budgets, or "none"
+	ChangeBudgets []string `json:"change_budgets,omitempty"` // budgets, or "none"
+	EraseDelay    string   `json:"erase_delay,omitempty"`
 }
 
 // GrantUpdate answers a [GrantChange].

@@ -43,7 +43,7 @@ func (s *Service) SetBudgets(ctx context.Context, caller, name string, change sy
 // describeBudgets describes the change for the approver.
 func describeBudgets(cmd *directory.SetBudgets, old []directory.Budget) string {
 	words := func(budgets []directory.Budget) string {
-		return cmp.Or(strings.Join(namedBudgets(&directory.Grant{Budgets: budgets}), ", "), directory.NoBudget)
+		return cmp.Or(strings.Join(budgetTexts(budgets), ", "), directory.NoBudget)
 	}
 	var lines []string
 	if from, to := words(old), words(cmd.Budgets); from != to {
@@ -68,11 +68,15 @@ func budgetsFrom(view *directory.View, g *directory.Grant, texts []string) ([]di
 }
 
 // namedBudgets returns the budgets of a grant as text.
-func namedBudgets(g *directory.Grant) (texts []string) {
+func namedBudgets(g *directory.Grant) []string {
 	if len(g.Budgets) == 0 && g.ReadsValues() {
 		return []string{directory.NoBudget}
 	}
-	for _, b := range g.Budgets {
+	return budgetTexts(g.Budgets)
+}
+
+func budgetTexts(budgets []directory.Budget) (texts []string) {
+	for _, b := range budgets {
 		texts = append(texts, b.String())
 	}
 	return texts

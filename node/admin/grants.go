@@ -61,6 +61,7 @@ func (s *Service) grantFrom(view *directory.View, want *sysapi.Grant) (directory
 	if g.RequireActor && view.Settings.Level < 2 {
 		faults = append(faults, "a grant that requires an actor needs level 2: update every node, then run 'cloakroom settings set level 2'")
 	}
+	faults = append(faults, setWriteLimits(view, &g, want)...)
 	if want.Expires != "" {
 		at, err := s.expiryFrom(want.Expires)
 		g.Expires = at
@@ -72,6 +73,28 @@ func (s *Service) grantFrom(view *directory.View, want *sysapi.Grant) (directory
 		return g, cloakroom.Because(cloakroom.ErrSchema, strings.Join(faults, "; "))
 	}
 	return g, nil
+}
+
+// setWriteLimits gives g the requested budgets for erasures and changes, and the delay of erasures.
+func setWriteLimits(view *directory.View, g *directory.Grant, want *sysapi.Grant) (faults []string) {
+	var err error
+	if g.EraseBudgets, err = directory.ParseBudgets(want.EraseBudgets); err != nil {
+		faults = append(faults, "for erasures: "+err.Error())
+	}
+	if g.ChangeBudgets, err = directory.ParseBudgets(want.ChangeBudgets); err != nil {
+		faults = append(faults, "for changes: "+err.Error())
+	}
+	switch delay, err := dates.ParseDuration(want.EraseDelay); {
+	case want.EraseDelay == "":
+	case err != nil || delay < time.Second || delay > directory.MaxEraseDelay:
+		faults = append(faults, "the delay of an erasure is 1s to 365d, such as 48h or 7d")
+	case delay != directory.DefaultEraseDelay: // the default has one stored form, so that equal grants have equal hashes
+		g.EraseDelaySec = int64(delay / time.Second)
+	}
+	if view.Settings.Level < 4 && (len(g.EraseBudgets)+len(g.ChangeBudgets) > 0 || want.EraseDelay != "") {
+		faults = append(faults, "budgets for erasures and changes, and the delay of an erasure, need level 4: update every node, then run 'cloakroom settings set level 4'")
+	}
+	return faults
 }
 
 // grantFaults returns the faults of a grant that do not depend on the requester.
@@ -155,8 +178,9 @@ func namedGrant(view *directory.View, name string, g *directory.Grant) sysapi.Gr
 		out.Domains = append(out.Domains, view.Domains[number].Name)
 	}
 	out.Budgets, out.RequireActor = namedBudgets(g), g.RequireActor
-	for _, b := range g.ActorBudgets {
-		out.ActorBudgets = append(out.ActorBudgets, b.String())
+	out.ActorBudgets, out.EraseBudgets, out.ChangeBudgets = budgetTexts(g.ActorBudgets), budgetTexts(g.EraseBudgets), budgetTexts(g.ChangeBudgets)
+	if g.EraseDelaySec > 0 || hasOne(g.Actions, actions.ScheduleErase) {
+		out.EraseDelay = dates.FormatDuration(g.EraseDelay())
 	}
 	if g.Expires != 0 {
 		out.Expires = formatUnix(g.Expires)

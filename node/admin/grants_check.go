@@ -30,9 +30,9 @@ func expandShortForms(view *directory.View, want *sysapi.Grant) {
 	// An erase grant without fields erases whole subjects, so it gets all fields. That must not widen
 	// another action.
 	others := slices.ContainsFunc(want.Actions, func(a string) bool {
-		return !slices.Contains([]string{"erase", "events", "schema-read", "schema-write", "status", "metrics", "audit"}, a)
+		return !slices.Contains([]string{"erase", "schedule-erase", "events", "schema-read", "schema-write", "status", "metrics", "audit"}, a)
 	})
-	if view.Settings.Strict && len(want.Fields) == 0 && slices.Contains(want.Actions, "erase") && !others {
+	if view.Settings.Strict && len(want.Fields) == 0 && hasOne(want.Actions, "erase", "schedule-erase") && !others {
 		want.AllFields = true
 	}
 }

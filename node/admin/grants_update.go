@@ -90,9 +90,10 @@ func (s *Service) changedGrant(view *directory.View, p *directory.Principal, c *
 	if c.RequireActor != nil {
 		want.RequireActor = *c.RequireActor
 	}
-	if len(c.ActorBudgets) > 0 {
-		want.ActorBudgets = c.ActorBudgets
-	}
+	want.ActorBudgets, _ = nameSet{names: want.ActorBudgets}.replace(nameSet{names: c.ActorBudgets})
+	want.EraseBudgets, _ = nameSet{names: want.EraseBudgets}.replace(nameSet{names: c.EraseBudgets})
+	want.ChangeBudgets, _ = nameSet{names: want.ChangeBudgets}.replace(nameSet{names: c.ChangeBudgets})
+	want.EraseDelay = cmp.Or(c.EraseDelay, want.EraseDelay)
 	g, err := s.grantFrom(view, &want)
 	if err != nil && oldFaults != nil && err.Error() == oldFaults.Error() && !addsAction {
 		err = nil // the schema has changed under the grant, which must not keep anybody from narrowing it
@@ -186,5 +187,8 @@ func grantParts(g *sysapi.Grant) []grantPart {
 		{"budgets", nameSet{names: g.Budgets}.String()},
 		{"requires an actor", strconv.FormatBool(g.RequireActor)},
 		{"budgets for each actor", nameSet{names: g.ActorBudgets}.String()},
+		{"erase budgets", nameSet{names: g.EraseBudgets}.String()},
+		{"change budgets", nameSet{names: g.ChangeBudgets}.String()},
+		{"erase delay", cmp.Or(g.EraseDelay, "none")},
 	}
 }

@@ -20,15 +20,16 @@ func grantWarnings(view *directory.View, p *directory.Principal) (list []string)
 		}
 	}
 	f := fieldsOf(view, g)
-	warn(view.Settings.Strict && has(actions.Erase) && len(f.lacking) > 0,
+	warn(view.Settings.Strict && g.Erases() && len(f.lacking) > 0,
 		"it cannot erase a person, because it lacks %s: run %s --all-fields`, or erase with another principal that has --role eraser", strings.Join(f.lacking, ", "), update)
 	warn(has(actions.Search) && g.Form != directory.FormPlain, "it cannot search, because it sees only masked values: run %s --form plain`", update)
 	warn(has(actions.Search) && f.granted > 0 && !f.searched, "it cannot search, because none of its fields has search: give one `search: exact` or `search: partial` in the schema")
 	warn(g.ReadsValues() && !g.AllFields && len(f.offPurpose) > 0 && !actions.Any(g.Actions, actions.WritesValues),
 		"it cannot read %s, which the schema declares for none of its purposes: add a purpose in the schema, or run %s --add --purpose PURPOSE`", strings.Join(f.offPurpose, ", "), update)
 	warn(len(g.Fields) > 0 && f.granted == 0, "all its fields are retired: run %s --field FIELD`", update)
-	warn((g.AllIssuers || len(g.Issuers) > 0) && !has(actions.Deposit, actions.Update, actions.Read, actions.Erase, actions.Rights),
+	warn((g.AllIssuers || len(g.Issuers) > 0) && !has(actions.Deposit, actions.Update, actions.Read, actions.Erase, actions.ScheduleErase, actions.Rights),
 		"it has issuers, but no action that takes one: run %s --add --action deposit`", update)
+	warn(g.EraseDelaySec > 0 && !has(actions.ScheduleErase), "its delay has no effect, because only the action schedule-erase has one: give it that action in place of erase")
 	warn(has(actions.SchemaWrite) && !has(actions.SchemaRead), "it cannot sync a schema, because it cannot read one: run %s --add --action schema-read`", update)
 	warn(view.Settings.Strict && view.MadeAlone(p) && g.Alters(), "it only adds people, because one person made it: run `cloakroom principals confirm %s`", p.Name)
 	return list

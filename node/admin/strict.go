@@ -74,7 +74,7 @@ func accessStatus(view *directory.View, now int64) *sysapi.AccessStatus {
 		if view.MadeAlone(p) && (g.Alters() || !s.Strict && slices.Contains(g.Actions, directory.Deposit)) {
 			s.NeedApproval = append(s.NeedApproval, p.Name)
 		}
-		if slices.Contains(g.Actions, directory.Erase) && !view.CoversPerson(g) {
+		if g.Erases() && !view.CoversPerson(g) {
 			s.EraseSomeFields = append(s.EraseSomeFields, p.Name)
 		}
 		if forAnyPurpose(g) {

@@ -20,6 +20,8 @@ const (
 	Events      = actions.Events
 	Rights      = actions.Rights
 	Delegate    = actions.Delegate
+
+	ScheduleErase = actions.ScheduleErase
 )
 
 // Form is how much of a value a reader is shown. A grant for one form covers

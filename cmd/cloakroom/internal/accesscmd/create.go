@@ -146,7 +146,7 @@ func savedTokenHash(ctx context.Context, env *cli.Env, server *client.Client, na
 
 // noteLimits prints a note if a new grant may be wider or narrower than the user expects.
 func noteLimits(env *cli.Env, g *client.Grant) {
-	erases := slices.Contains(g.Actions, "erase")
+	erases := slices.Contains(g.Actions, "erase") || slices.Contains(g.Actions, "schedule-erase")
 	if len(g.Purposes) == 0 && actions.Any(g.Actions, actions.NeedsPurpose) {
 		fmt.Fprintf(env.Err, "Note: %s may act for any purpose. Name a grant's purposes with --purpose, or say --purpose any.\n", g.Name)
 	}

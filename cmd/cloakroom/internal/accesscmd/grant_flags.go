@@ -29,6 +29,8 @@ func grantFlags(c *cobra.Command, grant *client.Grant) (applyRoles func(defaults
 	flags.StringArrayVar(&grant.Budgets, "budget", nil, "how many distinct people it may read in a window, such as 100/1m, or none; can be repeated; with access.strict, 20000/1h if not given")
 	flags.BoolVar(&grant.RequireActor, "require-actor", false, "refuse its calls about people unless they say on whose behalf they are made")
 	flags.StringArrayVar(&grant.ActorBudgets, "actor-budget", nil, "like --budget, for each actor; implies --require-actor")
+	writeBudgetFlags(c, &grant.EraseBudgets, &grant.ChangeBudgets)
+	flags.StringVar(&grant.EraseDelay, "erase-delay", "", "how long an erasure by the action schedule-erase can be cancelled (default 7d)")
 	return func(defaults bool) error {
 		for _, name := range *names {
 			role, known := actions.RoleNamed(name)
@@ -45,6 +47,11 @@ func grantFlags(c *cobra.Command, grant *client.Grant) (applyRoles func(defaults
 		}
 		return nil
 	}
+}
+
+func writeBudgetFlags(c *cobra.Command, erase, change *[]string) {
+	c.Flags().StringArrayVar(erase, "erase-budget", nil, "how many distinct people it may erase in a window, such as 100/1h, or none; can be repeated")
+	c.Flags().StringArrayVar(change, "change-budget", nil, "how many distinct stored people it may change in a window, such as 1000/1h, or none; can be repeated")
 }
 
 func roleNames() string {

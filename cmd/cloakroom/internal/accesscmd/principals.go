@@ -231,13 +231,22 @@ func grantCells(g *client.Grant) []string {
 		purposesCell(g), orAll(g.Issuers, g.AllIssuers), g.Expires, budgetsCell(g)}
 }
 
-// budgetsCell returns a table cell with a grant's budgets and its rules for actors.
+// budgetsCell returns a table cell with a grant's budgets, its rules for actors and its delay of erasures.
 func budgetsCell(g *client.Grant) string {
 	cell := strings.Join(g.Budgets, ",")
 	if len(g.ActorBudgets) > 0 {
 		cell += " (each actor " + strings.Join(g.ActorBudgets, ",") + ")"
 	} else if g.RequireActor {
 		cell += " (actor required)"
+	}
+	if len(g.ChangeBudgets) > 0 {
+		cell += " change " + strings.Join(g.ChangeBudgets, ",")
+	}
+	if len(g.EraseBudgets) > 0 {
+		cell += " erase " + strings.Join(g.EraseBudgets, ",")
+	}
+	if g.EraseDelay != "" {
+		cell += " (erase delay " + g.EraseDelay + ")"
 	}
 	return strings.TrimSpace(cell)
 }

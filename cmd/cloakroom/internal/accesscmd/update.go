@@ -28,10 +28,12 @@ added instead.
   cloakroom principals update ward --actor-budget 200/24h
 
 These end a part: --issuer none, --expires never, --budget none, --actor-budget none,
---require-actor=false. --purpose any allows every purpose. A role changes only the actions.
+--erase-budget none, --change-budget none, --require-actor=false.
+--purpose any allows every purpose. A role changes only the actions.
 
 You need the action access. A wider grant needs a second person if creating it would,
-and so does a looser budget. The first attempt then says how to get the approval.
+and so does a looser budget or a shorter --erase-delay. The first attempt then says how
+to get the approval.
 The duties operate, access, custody and audit cannot be added or removed.
 
 The command returns when every node has applied the change. It needs level 2.`,
@@ -51,7 +53,8 @@ The command returns when every node has applied the change. It needs level 2.`,
 			}
 		}
 		change := client.GrantChange{Actions: g.Actions, Fields: g.Fields, AllFields: g.AllFields, Form: g.Form, Domains: g.Domains, AllDomains: g.AllDomains,
-			Purposes: g.Purposes, Issuers: g.Issuers, AllIssuers: g.AllIssuers, Expires: g.Expires, Budgets: g.Budgets, ActorBudgets: g.ActorBudgets}
+			Purposes: g.Purposes, Issuers: g.Issuers, AllIssuers: g.AllIssuers, Expires: g.Expires, Budgets: g.Budgets, ActorBudgets: g.ActorBudgets,
+			EraseBudgets: g.EraseBudgets, ChangeBudgets: g.ChangeBudgets, EraseDelay: g.EraseDelay}
 		if flags.Changed("require-actor") {
 			change.RequireActor = &g.RequireActor
 		}
@@ -116,27 +119,40 @@ func budgetCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var change client.BudgetChange
 	c := &cobra.Command{
 		Use:   "budget NAME BUDGET...",
-		Short: "Change how many people a principal may read",
-		Long: `Budget replaces all budgets of a principal. Each limits the distinct people that it
+		Short: "Change how many people a principal may read, change or erase",
+		Long: `Budget replaces the read budgets of a principal. Each limits the distinct people that it
 reads in any period of that length, in the whole cluster:
 
   cloakroom principals budget reception 100/1m 2000/24h
   cloakroom principals budget nightly-export none
 
-You need the action access. A change that lets the principal read more also needs
+The flags replace its budgets for erasures and changes, which otherwise stay:
+
+  cloakroom principals budget app --erase-budget 100/1h --change-budget 1000/1h
+
+You need the action access. A change that lets the principal do more also needs
 a second person's approval. Principals list shows the budgets and what was used.`,
 	}
 	c.Flags().BoolVar(&change.Unblock, "unblock", false, "let it read again after a recovery has counted its budgets as used up")
+	var writes client.GrantChange
+	writeBudgetFlags(c, &writes.EraseBudgets, &writes.ChangeBudgets)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if len(args) == 0 || len(args) == 1 && !change.Unblock {
+		ofWrites := len(writes.EraseBudgets)+len(writes.ChangeBudgets) > 0
+		if ofWrites && change.Unblock {
+			return cli.Usagef("--unblock is for reads: give it in a command of its own")
+		}
+		if len(args) == 0 || len(args) == 1 && !change.Unblock && !ofWrites {
 			return cli.Usagef("want the name of a principal and its budgets, such as 100/1m, or none")
 		}
 		if err := checkPrincipalName(args[0]); err != nil {
 			return err
 		}
 		allowPropagation(dialer, c)
-		change.Budgets = args[1:]
+		change.Budgets, writes.Budgets = args[1:], args[1:]
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			if ofWrites {
+				return updateGrant(c.Context(), env, server, args[0], writes)
+			}
 			err := server.SetBudgets(c.Context(), args[0], change)
 			if errors.Is(err, cloakroom.ErrSchema) {
 				return cli.UsageError(err)

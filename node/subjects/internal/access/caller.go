@@ -17,7 +17,7 @@ type Caller struct {
 	Grant       policy.Grant
 	stored      *directory.Grant
 	AddsOnly    bool          // may create people, but not replace them
-	LacksFields bool          // the caller has the action erase, but not for all fields
+	LacksFields bool          // the caller has an action that erases, but not for all fields
 	Browser     *BrowserGrant // nil unless the call uses a browser grant
 	Rules       *Rules
 	withheld    actions.Set // granted actions that wait until a restore is accepted
@@ -102,10 +102,10 @@ func (c *Caller) applyStrict(view *directory.View, p *directory.Principal) {
 	}
 	c.AddsOnly = view.MadeAlone(p)
 	if c.AddsOnly {
-		c.Grant.Actions &^= actions.NewSet(policy.Update, policy.Erase)
+		c.Grant.Actions &^= actions.NewSet(policy.Update, policy.Erase, policy.ScheduleErase)
 		c.Grant.Issuers = policy.NewIssuers()
 	}
-	c.LacksFields = c.Grant.Actions.Has(policy.Erase) && !view.CoversPerson(&p.Grant)
+	c.LacksFields = !c.AddsOnly && p.Grant.Erases() && !view.CoversPerson(&p.Grant)
 }
 
 // CoversAllDomains reports whether the grant covers every domain that exists.

@@ -64,7 +64,7 @@ function grantInWords(grant) {
     all ? "all, also future ones" : names && listOf(names);
   const budgets = grant.budgets?.filter((b) => b !== "none") ?? [];
   const fields = some(grant.all_fields, grant.fields);
-  const ofPeople = fields || grant.actions.some((a) => ["events", "erase", "rights"].includes(a));
+  const ofPeople = fields || grant.actions.some((a) => ["events", "erase", "schedule-erase", "rights"].includes(a));
   /** @type {[string, Content][]} */
   const parts = [
     ["May", html`<ul>${grant.actions.map((a) => html`<li>${state.actions[a] ?? a} <small>${a}</small></li>`)}</ul>`],
@@ -83,6 +83,9 @@ function grantInWords(grant) {
         ? `reads at most ${listOf(grant.actor_budgets.map(budgetInWords))}`
         : grant.require_actor && "must be named",
     ],
+    ["Changes at most", grant.change_budgets && listOf(grant.change_budgets.map(budgetInWords))],
+    ["Erases at most", grant.erase_budgets && listOf(grant.erase_budgets.map(budgetInWords))],
+    ["Scheduled erasures", grant.erase_delay && `wait ${grant.erase_delay}`],
     ["Ends", grant.expires ? time(grant.expires) : "never"],
     ["Single-use code", grant.wrap && `lasts ${grant.wrap}, and its requester knows it`],
     [grant.wrap ? "Hash of its code" : "Hash of its token", grant.token_hash && html`<code>${grant.token_hash}</code>`],

@@ -23,6 +23,9 @@ export interface Grant {
   budgets?: string[];
   require_actor?: boolean;
   actor_budgets?: string[];
+  erase_budgets?: string[];
+  change_budgets?: string[];
+  erase_delay?: string;
   token_hash?: string;
   wrap?: string;
 }
