@@ -1447,6 +1447,7 @@ components:
             required: [budget, people, reserved]
             properties:
               budget: { type: string }
+              kind: { type: string, enum: [change, erase], description: "Absent for a budget of reads." }
               people: { type: integer }
               reserved: { type: integer, description: "Further places that nodes hold, or that a recovery has blocked." }
         expires: { type: string, description: "An RFC 3339 time. A request may also give a duration such as 720h." }

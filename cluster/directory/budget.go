@@ -23,7 +23,7 @@ const (
 // NoBudget is the word for a grant that may read any number of people.
 const NoBudget = "none"
 
-// Budget limits how many distinct people a principal may read within a sliding window.
+// Budget limits how many distinct people a principal may read, change or erase within a sliding window.
 type Budget struct {
 	People  int   `json:"people"`
 	Seconds int64 `json:"window_s"`

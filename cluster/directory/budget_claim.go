@@ -42,6 +42,8 @@ type Claim struct {
 	Actor  string      `json:"actor_hash,omitempty"`
 	Actors []ActorWant `json:"actors,omitempty"` // replaces Actor and Want in a claim for several actors
 
+	Kind BudgetKind `json:"kind,omitempty"` // which budgets of the principal the claim charges
+
 	Binary bool `json:"-"` // encode the claim in claimFormat
 
 	// The directory's leader adds its incarnation and its uptime; see [StampClaim].

@@ -11,7 +11,7 @@ import (
 type Spending struct {
 	mu           sync.RWMutex
 	clock        budgetClock
-	accounts     map[string]*account      // keyed by principal, or by [ActorAccount]
+	accounts     map[string]*account      // keyed by [BudgetKind.Account], or by [ActorAccount]
 	storedHashes int                      // number of person hashes in all windows
 	actors       map[string]actorUse      // keyed by principal; derived from accounts
 	packed       map[string]*packedActors // keyed by principal; their actors are not in accounts
@@ -99,9 +99,10 @@ func (s *Spending) claim(v *View, c *Claim) Result {
 			answer.Actors = append(answer.Actors, s.chargeActor(v, p, one, c.For))
 		}
 		return answer.result()
-	case len(p.Grant.Budgets) == 0:
+	case len(p.Grant.BudgetsOf(c.Kind)) == 0:
 	case c.Counts != nil:
-		return s.accountOf(v, p.Name, p.Grant.Budgets).count(p.Grant.Budgets, c, s.clock.Now)
+		budgets := p.Grant.BudgetsOf(c.Kind)
+		return s.accountOf(v, c.Kind.Account(p.Name), budgets).count(budgets, c, s.clock.Now)
 	default:
 		return s.charge(v, p, c)
 	}
@@ -123,7 +124,8 @@ const laterClaim = "a later claim of this node came first"
 
 // charge records the people that the claim's holder has spent, and then grants or refuses c.Want.
 func (s *Spending) charge(v *View, p *Principal, c *Claim) Result {
-	a, now := s.accountOf(v, p.Name, p.Grant.Budgets), s.clock.Now
+	budgets := p.Grant.BudgetsOf(c.Kind)
+	a, now := s.accountOf(v, c.Kind.Account(p.Name), budgets), s.clock.Now
 	held, holds := a.slices[c.Holder]
 	if c.Seq <= held.Seq {
 		return conflict(laterClaim)
@@ -137,7 +139,7 @@ func (s *Spending) charge(v *View, p *Principal, c *Claim) Result {
 	if len(c.Want) == 0 {
 		return Allowance{}.result()
 	}
-	answer := a.decide(p.Grant.Budgets, c.Want, c.Keep, now)
+	answer := a.decide(budgets, c.Want, c.Keep, now)
 	if answer.Wait == 0 {
 		held.People, held.Until = max(c.Keep, answer.Slice), max(held.Until, now+c.For)
 		a.slices[c.Holder] = held
@@ -197,8 +199,9 @@ func (s *Spending) accountOf(v *View, name string, budgets []Budget) *account {
 // lostClaims is the holder name of the slice that stands for the claims a recovery may have lost.
 const lostClaims = "recovery"
 
-// exhaust marks every explicitly set budget as fully spent for one window. A default budget keeps the
-// count of the surviving copy: a limit that nobody chose must not prolong an outage.
+// exhaust marks every explicitly set read budget as fully spent for one window. A default budget keeps the
+// count of the surviving copy: a limit that nobody chose must not prolong an outage. So do the
+// budgets of writes, because lost changes and erasures must be repeated.
 func (s *Spending) exhaust(v *View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

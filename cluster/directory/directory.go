@@ -101,7 +101,9 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	if cmd.SetBudgets != nil {
 		m.spending.applyBudgetChange(&next, cmd.SetBudgets)
 	} else if u := cmd.UpdateGrant; u != nil {
-		m.spending.applyBudgetChange(&next, &SetBudgets{Name: u.Name, Budgets: u.Grant.Budgets})
+		for _, kind := range BudgetKinds() {
+			m.spending.applyBudgetChange(&next, &SetBudgets{Name: kind.Account(u.Name), Budgets: u.Grant.BudgetsOf(kind)})
+		}
 	}
 	m.publish(&next)
 	return result.withEpochs(&next)

@@ -31,7 +31,7 @@ var memberLevels = map[string]byLevel{
 	"Backup":           {2: "At Began Hash KeyringVersion Epoch"},
 	"Budget":           {1: "People Seconds Default"},
 	"Canary":           {1: "Name Subject Suspend Spare"},
-	"Claim":            {1: "Principal Holder Seq Spent Keep Want For Leader Uptime", 2: "Counts Need Binary Actor", 3: "Actors"},
+	"Claim":            {1: "Principal Holder Seq Spent Keep Want For Leader Uptime", 2: "Counts Need Binary Actor", 3: "Actors", 4: "Kind"},
 	"ConfirmPrincipal": {1: "Name"},
 	"ConfirmShare":     {2: "Fingerprint Number Cancel At"},
 	"Cost":             {2: "Algorithm MemoryMiB Passes"},

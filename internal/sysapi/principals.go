@@ -119,7 +119,8 @@ type BudgetChange struct {
 type BudgetUse struct {
 	Budget   string `json:"budget"`
 	People   int    `json:"people"`
-	Reserved int    `json:"reserved"` // further quota that nodes have leased, or that a recovery has blocked
+	Reserved int    `json:"reserved"`       // further quota that nodes have leased, or that a recovery has blocked
+	Kind     string `json:"kind,omitempty"` // "change" or "erase"; empty for reads
 }
 
 // Request is a grant that waits for approval.

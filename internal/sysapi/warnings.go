@@ -9,6 +9,8 @@ const (
 	WarnShareFiles  = "share-files"
 	// WarnBudget says that a principal, or one of its actors, has used up a budget.
 	WarnBudget = "budget"
+	// WarnUnusualWrites says that a principal has changed or erased unusually many people, or has reached a budget for that.
+	WarnUnusualWrites = "unusual-writes"
 	// WarnOldFolders is the kind of [Public.OldFolders].
 	WarnOldFolders = "old-folders"
 	// WarnRotation says that a phase of the key rotation has lasted too long.

@@ -84,9 +84,11 @@ func budgetTexts(budgets []directory.Budget) (texts []string) {
 
 // budgetUse returns how much of each budget a principal has used.
 func budgetUse(spending *directory.Spending, p *directory.Principal) (list []sysapi.BudgetUse) {
-	for _, b := range p.Grant.Budgets {
-		people, reserved := spending.Used(p.Name, b)
-		list = append(list, sysapi.BudgetUse{Budget: b.String(), People: people, Reserved: reserved})
+	for _, kind := range directory.BudgetKinds() {
+		for _, b := range p.Grant.BudgetsOf(kind) {
+			people, reserved := spending.Used(kind.Account(p.Name), b)
+			list = append(list, sysapi.BudgetUse{Kind: string(kind), Budget: b.String(), People: people, Reserved: reserved})
+		}
 	}
 	return list
 }
@@ -112,9 +114,11 @@ func fullestBudgets(spending *directory.Spending, view *directory.View) map[stri
 		if p.Grant.ReadsValues() {
 			shares[p.Name] = 0
 		}
-		for _, b := range p.Grant.Budgets {
-			people, reserved := spending.Used(p.Name, b)
-			shares[p.Name] = max(shares[p.Name], float64(people+reserved)/float64(b.People))
+		for _, kind := range directory.BudgetKinds() {
+			for _, b := range p.Grant.BudgetsOf(kind) {
+				people, reserved := spending.Used(kind.Account(p.Name), b)
+				shares[p.Name] = max(shares[p.Name], float64(people+reserved)/float64(b.People))
+			}
 		}
 	}
 	return shares

@@ -20,6 +20,7 @@ func (m *Monitor) Sample() *metrics.Sample {
 		LedgerLimit: view.LedgerLimit(),
 		Principals:  make(map[string]int),
 		GrantEnds:   make(map[string]int64),
+		WriteAlarms: make(map[string]int),
 		Own:         m.cfg.Cluster.OwnState(),
 		DiskFailed:  m.cfg.Cluster.DiskFault() != nil,
 		AuditDenies: m.cfg.Audit.Denies(),
@@ -51,6 +52,9 @@ func (m *Monitor) Sample() *metrics.Sample {
 		s.Principals[state]++
 		if state == "live" {
 			s.GrantEnds[p.Name] = p.Grant.Expires
+		}
+		if alarms := service.budgets.Alarms(p); len(alarms) > 0 || state == "live" && p.Grant.Alters() {
+			s.WriteAlarms[p.Name] = len(alarms)
 		}
 		if p.Wrap.Reused && !p.Revoked {
 			s.CodesReused++

@@ -47,3 +47,24 @@ func (m *Monitor) budgetWarnings() (list []cluster.Warning) {
 	}
 	return list[:min(len(list), maxBudgetWarnings)]
 }
+
+// writeWarnings names the principals that have changed or erased unusually many people, or have used up a budget for
+// that. Suspending or revoking the principal does not end the warning, because the damage is still there.
+func (m *Monitor) writeWarnings() (list []cluster.Warning) {
+	if m.cfg.Stage.Get() != stage.Ready {
+		return nil
+	}
+	for _, p := range m.cfg.Cluster.Directory().Principals {
+		for _, alarm := range m.cfg.Service().budgets.Alarms(p) {
+			began := formatUnix(m.cfg.Now().Add(alarm.Began - m.cfg.Uptime()).Unix())
+			text := fmt.Sprintf("%s has %sd more than %d people within an hour at %s, beginning at %s", p.Name, alarm.Kind, alarm.Limit.People, m.cfg.Name, began)
+			if alarm.Spent {
+				text = fmt.Sprintf("%s has reached its %s budget %v at %s, with calls that began after %s", p.Name, alarm.Kind, alarm.Limit, m.cfg.Name, began)
+			}
+			list = append(list, cluster.Warning{Kind: sysapi.WarnUnusualWrites, Text: text,
+				Action: "if that is a mistake, suspend it, list the people with `audit query --principal " + p.Name + " --changes --since " + began +
+					"`, and see docs/operate/undo.md; if it is intended, run `cloakroom principals budget " + p.Name + " --" + string(alarm.Kind) + "-budget PEOPLE/WINDOW`"})
+		}
+	}
+	return list[:min(len(list), maxBudgetWarnings)]
+}

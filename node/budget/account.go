@@ -20,10 +20,12 @@ const (
 	refusalBackoff = time.Second
 )
 
-// account is one node's state for the budgets of one principal.
+// account is one node's state for one kind of budgets of one principal.
 type account struct {
 	gate      *Gate
 	principal string
+	kind      directory.BudgetKind
+	writes    writeWatch
 	refusals  atomic.Uint64
 	refused   [2]atomic.Pointer[Refusal] // the latest refusal of the principal, and the latest of one of its actors
 	names     names
@@ -36,8 +38,8 @@ type account struct {
 	backoffUntil time.Duration
 }
 
-func newAccount(g *Gate, principal string) *account {
-	a := &account{gate: g, principal: principal, turn: make(chan struct{}, 1)}
+func newAccount(g *Gate, principal string, kind directory.BudgetKind) *account {
+	a := &account{gate: g, principal: principal, kind: kind, turn: make(chan struct{}, 1)}
 	a.names.maxBytes, a.names.refill = g.MaxBytes, a.askForRefill
 	a.actors.turn, a.actors.waiting = make(chan struct{}, 1), make(chan *waitingClaim)
 	a.counters.Store(new([]*counter))
@@ -49,6 +51,14 @@ func (a *account) askForRefill() {
 	case a.gate.low <- a:
 	default: // a request will claim when the slice is empty
 	}
+}
+
+// charge counts all of the people, or none.
+func (a *account) charge(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
+	if directory.AllLarge(budgets) && a.gate.directory.Level() >= 2 {
+		return a.chargeLarge(ctx, budgets, people)
+	}
+	return a.chargeByHash(ctx, budgets, people)
 }
 
 // chargeLarge charges people by count. If the directory grants no more places for counts, it charges the new
@@ -140,7 +150,7 @@ func (a *account) chargeByHash(ctx context.Context, budgets []directory.Budget, 
 			return cloakroom.ErrBudgetUnavailable
 		}
 		if uptime() < a.backoffUntil {
-			if answer := a.gate.directory.Spending().Predict(a.principal, budgets, people); answer.Wait > 0 {
+			if answer := a.gate.directory.Spending().Predict(a.kind.Account(a.principal), budgets, people); answer.Wait > 0 {
 				return refusal(answer)
 			}
 		}
@@ -242,6 +252,6 @@ func (a *account) sendNames(ctx context.Context, claim *directory.Claim) (direct
 func (a *account) send(ctx context.Context, claim *directory.Claim) (directory.Allowance, error) {
 	a.seq++
 	a.gate.claims.Add(1)
-	claim.Principal, claim.Seq = a.principal, a.seq
+	claim.Principal, claim.Kind, claim.Seq = a.principal, a.kind, a.seq
 	return a.gate.directory.Claim(ctx, *claim)
 }

@@ -16,6 +16,9 @@ type Exceeded struct {
 	Oversized bool          // the request alone is larger than the budget
 	Actor     bool          // the budget is that of one actor
 	Full      bool          // the actor is new, and the principal has too many
+
+	Kind      directory.BudgetKind
+	Principal string // set for a write, unless the caller must not learn it
 }
 
 // oversized returns an error if people, which must be distinct, outnumber a whole budget.
@@ -43,6 +46,9 @@ func (e *Exceeded) RetryAfter() time.Duration { return e.Wait }
 
 // Detail tells the caller what to do.
 func (e *Exceeded) Detail() string {
+	if e.Kind != directory.ReadBudget {
+		return e.writeDetail()
+	}
 	budget := e.Budget.String()
 	if e.Actor {
 		budget += " of this actor"
@@ -54,4 +60,15 @@ func (e *Exceeded) Detail() string {
 		return fmt.Sprintf("the request names more people than the whole budget %s allows: ask for fewer", budget)
 	}
 	return fmt.Sprintf("the budget %s has no room for these people: try again in %v", budget, e.Wait)
+}
+
+func (e *Exceeded) writeDetail() string {
+	remedy := fmt.Sprintf("try again in %v", e.Wait)
+	if e.Oversized {
+		remedy = "send fewer at once"
+	}
+	if e.Principal != "" {
+		remedy += fmt.Sprintf(", or have it raised with 'cloakroom principals budget %s --%s-budget PEOPLE/WINDOW'", e.Principal, e.Kind)
+	}
+	return fmt.Sprintf("the %s budget %v has no room for these people: if this is no mistake, %s", e.Kind, e.Budget, remedy)
 }

@@ -1,9 +1,12 @@
-// Package budget limits how many distinct people a principal reads within a window, over the whole cluster. The
-// directory keeps the count. This package is one node's part: it charges requests against the allowance that the
+// Package budget limits how many distinct people a principal reads, changes or erases within a window, over the
+// whole cluster.
+//
+// The directory keeps the count. This package is one node's part: it charges requests against the allowance that the
 // node holds, and claims more from the directory when that is not enough.
 //
-// A node creates one [Gate] with [New] and runs [Gate.Run] in the background. Requests call [Gate.Charge] and
-// [Gate.ChargeActor], which are safe for concurrent use. After its last request the node calls [Gate.Release].
+// A node creates one [Gate] with [New] and runs [Gate.Run] in the background. Requests call [Gate.Charge],
+// [Gate.ChargeActor] and [Gate.ChargeWrite], which are safe for concurrent use. After its last request the node
+// calls [Gate.Release].
 //
 // A place is the allowance for one person. A slice is a number of places that a node may use without asking, for
 // a time that is called the term. DESIGN.md explains the protocol.
@@ -42,7 +45,7 @@ type Gate struct {
 
 	directory Directory
 	uptime    clock
-	accounts  sync.Map      // principal → *account
+	accounts  sync.Map      // [directory.BudgetKind.Account] → *account
 	low       chan *account // accounts that wait for a refill
 
 	claims, unavailable atomic.Uint64
@@ -61,14 +64,9 @@ func New(d Directory, uptime func() time.Duration) *Gate {
 
 // Charge counts all of the people against a principal's budgets, or none of them. budgets must not be empty. The
 // error is an [*Exceeded] or [cloakroom.ErrBudgetUnavailable].
-func (g *Gate) Charge(ctx context.Context, principal string, budgets []directory.Budget, people directory.Persons) (err error) {
+func (g *Gate) Charge(ctx context.Context, principal string, budgets []directory.Budget, people directory.Persons) error {
 	a := g.accountOf(principal)
-	if directory.AllLarge(budgets) && g.directory.Level() >= 2 {
-		err = a.chargeLarge(ctx, budgets, people)
-	} else {
-		err = a.chargeByHash(ctx, budgets, people)
-	}
-	return a.note(err)
+	return a.note(a.charge(ctx, budgets, people))
 }
 
 // Counted reports for each person whether they already count against the budget in over, as far as this node
@@ -101,9 +99,13 @@ func (g *Gate) HasRoom(principal string, budgets []directory.Budget, actor uint6
 }
 
 func (g *Gate) accountOf(principal string) *account {
-	a, known := g.accounts.Load(principal)
+	return g.account(principal, directory.ReadBudget)
+}
+
+func (g *Gate) account(principal string, kind directory.BudgetKind) *account {
+	a, known := g.accounts.Load(kind.Account(principal))
 	if !known {
-		a, _ = g.accounts.LoadOrStore(principal, newAccount(g, principal))
+		a, _ = g.accounts.LoadOrStore(kind.Account(principal), newAccount(g, principal, kind))
 	}
 	return a.(*account)
 }
@@ -137,6 +139,7 @@ func (g *Gate) report(ctx context.Context) {
 	for _, a := range g.accounts.Range {
 		a.(*account).maintain(ctx, true)
 		a.(*account).actors.dropExpired(g.uptime())
+		a.(*account).writes.dropExpired(g.uptime())
 	}
 }
 
@@ -161,8 +164,13 @@ type Stats struct {
 func (g *Gate) Stats(principals []*directory.Principal) Stats {
 	stats := Stats{Claims: g.claims.Load(), Unavailable: g.unavailable.Load(), Refused: map[string]uint64{}}
 	for _, p := range principals {
-		if !p.Revoked && (p.Grant.ReadsValues() || len(p.Grant.Budgets) > 0) {
-			stats.Refused[p.Name] = g.accountOf(p.Name).refusals.Load()
+		if !p.Revoked && (p.Grant.ReadsValues() || len(p.Grant.Budgets)+len(p.Grant.ChangeBudgets)+len(p.Grant.EraseBudgets) > 0) {
+			stats.Refused[p.Name] = 0
+			for _, kind := range directory.BudgetKinds() {
+				if a, known := g.accounts.Load(kind.Account(p.Name)); known {
+					stats.Refused[p.Name] += a.(*account).refusals.Load()
+				}
+			}
 		}
 	}
 	return stats

@@ -87,6 +87,8 @@ var catalogue = []topic{
 			"Requests that this node refused because they were over a budget."},
 		{gauge, "cloakroom_budget_used_ratio", by("principal", func(s *Sample) map[string]float64 { return s.BudgetsUsed }),
 			"The share of the principal's fullest budget that is used or reserved, in the whole cluster. 0 without a budget."},
+		{gauge, "cloakroom_unusual_writes", by("principal", func(s *Sample) map[string]int { return s.WriteAlarms }),
+			"Above 0 for a day after the principal has changed or erased unusually many people, or has reached a budget for that."},
 		{counter, "cloakroom_budget_unavailable_total", one(func(s *Sample) uint64 { return s.Budgets.Unavailable }),
 			"Requests that this node refused because it could not check a budget."},
 		{counter, "cloakroom_budget_claims_total", one(func(s *Sample) uint64 { return s.Budgets.Claims }),

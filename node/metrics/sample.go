@@ -56,6 +56,7 @@ type Sample struct {
 	Backups     sysapi.BackupStatus
 
 	Budgets     budget.Stats
+	WriteAlarms map[string]int     // by principal
 	BudgetsUsed map[string]float64 // keyed by principal
 
 	NodesAlive, NodesGone int

@@ -139,6 +139,9 @@ func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) 
 	if !base.Record.Erased && s.flags.Held(&e.person) { // a shard that lost the person cannot refuse
 		return erased{}, cloakroom.ErrHeld
 	}
+	if err := s.writer.ChargeErasure(ctx, c, e.id, &base); err != nil {
+		return erased{}, err
+	}
 	e.references, _ = s.store.ReferencesOf(ctx, &base) // only for RemoveForwards, so a failure must not stop the erasure
 	if e.req.BlockSource {
 		return s.eraseAndBlock(ctx, e)
@@ -233,7 +236,7 @@ func (r Rights) EraseFields(ctx context.Context, req *api.Request, id cloakroom.
 		item.Fields = append(item.Fields, api.FieldValue{Name: []byte(name), Kind: api.Null})
 	}
 	req.IdempotencyKey = nil // a replay would erase nothing, and its receipt could be false
-	op := write.Operation{Action: policy.Update}
+	op := write.Operation{Action: policy.Update, Receipt: true}
 	result, err := r.s.writeOne(ctx, req, &op, item)
 	if err != nil {
 		return nil, err

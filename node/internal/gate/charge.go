@@ -48,6 +48,15 @@ func (g *Gate) charge(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, 
 	return n, over, nil
 }
 
+// ChargeWrite counts all of the ids or none as changed or erased by a principal. It does not audit a refusal.
+func (g *Gate) ChargeWrite(ctx context.Context, principal string, kind directory.BudgetKind, budgets []directory.Budget, ids []cloakroom.Pseudonym) error {
+	var h chargeScratch
+	if err := g.hash(&h, ids); err != nil {
+		return err
+	}
+	return g.Budgets.ChargeWrite(ctx, principal, kind, budgets, h.people)
+}
+
 // step is one step of a charge.
 type step int
 

@@ -171,7 +171,7 @@ a second person's approval. Principals list shows the budgets and what was used.
 func usedCell(used []client.BudgetUse) string {
 	cells := make([]string, len(used))
 	for i, u := range used {
-		cells[i] = fmt.Sprint(u.People)
+		cells[i] = strings.TrimSpace(fmt.Sprintf("%s %d", u.Kind, u.People))
 		if u.Reserved > 0 {
 			cells[i] += fmt.Sprintf("+%d reserved", u.Reserved)
 		}

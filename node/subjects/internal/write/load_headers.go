@@ -29,7 +29,8 @@ func (w *write) replaces(i int) bool {
 	return w.items[i].HasID && !w.req.IfAbsent && w.pending(i)
 }
 
-// readOldHeaders reads the headers of the values that a write replaces, which say when they were collected.
+// readOldHeaders reads the headers of the values that a write replaces, which say when they were collected. It also
+// reads their subject records, which say whether the write changes a stored person.
 // In a batch, a shard that does not answer fails only its own items.
 func (w *write) readOldHeaders(ctx context.Context) error {
 	w.unread = nil
@@ -60,6 +61,8 @@ func (w *write) readOldHeaders(ctx context.Context) error {
 	}
 	for i := range w.drafts {
 		if d := &w.drafts[i]; w.replaces(i) {
+			d.changes = w.changes(i, m.records.At(next[d.shard]), m.records.Time)
+			next[d.shard]++
 			for j := range d.values {
 				v := &d.values[j]
 				v.header, v.replaces = v.field.LiveHeader(m.records.At(next[d.shard]), m.records.Time)
@@ -70,7 +73,7 @@ func (w *write) readOldHeaders(ctx context.Context) error {
 	return nil
 }
 
-// ask lays out the record tokens of all values that may be replaced, shard by shard.
+// ask lays out the record tokens of all subjects and values that may be replaced, shard by shard.
 func (m *headerScratch) ask(w *write) error {
 	shards, total := m.tokens[:len(w.rules.View.Shards)], 0
 	for shard := range shards {
@@ -78,6 +81,14 @@ func (m *headerScratch) ask(w *write) error {
 	}
 	for i := range w.drafts {
 		d := &w.drafts[i]
+		d.changes = false
+		if w.replaces(i) {
+			token, err := w.space.token(w.Records, cloakroom.SubjectField, i)
+			if err != nil {
+				return err
+			}
+			shards[d.shard], total = append(shards[d.shard], token), total+1
+		}
 		for j := range d.values {
 			d.values[j].replaces = false
 			if !w.replaces(i) {

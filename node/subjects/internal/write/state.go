@@ -95,6 +95,7 @@ type draft struct {
 	values   []value // one for each field of the item, in the same order
 	bytes    int     // size of the encrypted records
 
+	changes     bool          // the item counts against a change budget
 	replacesAll bool          // the command removes the granted fields that it does not write
 	cleared     policy.Fields // the fields that the command removes
 

@@ -6,6 +6,7 @@
 //	load       read the stored state that the write builds on, and draw pseudonyms
 //	derive     derive the keys of slow values, and then start again
 //	encrypt    turn every item into a command with encrypted records
+//	charge     count the stored people who change against the caller's budgets
 //	audit      record the intent
 //	replicate  reserve unique values, and propose the commands to their shards
 //	answer     record the outcome
@@ -60,6 +61,7 @@ type Operation struct {
 	Action  policy.Action // Deposit replaces a subject, and Update changes some of its fields
 	Batch   bool          // each item has its own result, and a fault names its item
 	Creates bool          // an item without an id may not replace a subject
+	Receipt bool          // the caller gets a receipt for the fields that a patch removes
 
 	Source     *api.Source // names the subject of an upsert
 	KeepValues bool        // an upsert adds only the fields that the subject lacks
@@ -100,6 +102,9 @@ func (w *write) attempt(ctx context.Context) error {
 		return err
 	}
 	if err := w.encrypt(); err != nil {
+		return err
+	}
+	if err := w.charge(ctx); err != nil {
 		return err
 	}
 	if err := w.audit(ctx); err != nil {

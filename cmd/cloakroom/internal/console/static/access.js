@@ -205,11 +205,12 @@ function principalList() {
 
 /** @param {Principal} principal */
 function budgetUse({ name, used = [], budgets }) {
-  if (used.length === 0) return budgets?.includes("none") && badge("no limit", "warn");
-  return used.map(({ budget, people }) => {
+  const meters = used.map(({ budget, people, kind }) => {
     const part = people / Number.parseInt(budget, 10);
-    return html`<div class="budget"><meter class=${part >= 0.8 ? "low" : ""} value=${part} aria-label="Budget of ${name}"></meter> ${number(people)} of ${budgetInWords(budget)}</div>`;
+    return html`<div class="budget"><meter class=${part >= 0.8 ? "low" : ""} value=${part} aria-label="Budget of ${name}"></meter> ${kind ? `${kind}d ` : ""}${number(people)} of ${budgetInWords(budget)}</div>`;
   });
+  if (!budgets?.includes("none")) return meters;
+  return [badge(used.length > 0 ? "no limit on reads" : "no limit", "warn"), ...meters];
 }
 
 const CHANGES = {

@@ -32,7 +32,7 @@ export interface Grant {
 
 export interface Principal extends Grant {
   state: "live" | "suspended" | "expired" | "revoked";
-  used?: { budget: string; people: number }[];
+  used?: { budget: string; people: number; kind?: string }[];
   warnings?: string[];
 }
 

@@ -1,0 +1,139 @@
+package budget
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"cloakroom/cluster/directory"
+)
+
+// alarmMaxAge is how long an alarm outlasts its cause, so that a mistake of the night is seen in the morning.
+const alarmMaxAge = 24 * time.Hour
+
+// usual returns the most people that a principal without a budget changes or erases at one node without an alarm.
+func usual(kind directory.BudgetKind) directory.Budget {
+	if kind == directory.EraseBudget {
+		return directory.Budget{People: 100, Seconds: 3600}
+	}
+	return directory.Budget{People: 1000, Seconds: 3600}
+}
+
+// Alarm says that a principal has changed or erased an unusual number of people.
+type Alarm struct {
+	Kind  directory.BudgetKind
+	Limit directory.Budget
+	Spent bool          // Limit is a budget of the principal; otherwise it is the usual number, and nothing was refused
+	Began time.Duration // uptime of the first of these writes, or earlier
+}
+
+// ChargeWrite is [Gate.Charge] for people who are about to be changed or erased. Without budgets it refuses nothing,
+// and only watches for an unusual number.
+func (g *Gate) ChargeWrite(ctx context.Context, principal string, kind directory.BudgetKind, budgets []directory.Budget, people directory.Persons) error {
+	a := g.account(principal, kind)
+	if len(budgets) == 0 {
+		now, limit := g.uptime(), usual(kind)
+		if began, over := a.writes.add(people, limit, now); over && a.writes.raise(Alarm{kind, limit, false, began}, now) {
+			g.Logger.Warn("a principal changes or erases unusually many people", "principal", principal, "kind", string(kind))
+		}
+		return nil
+	}
+	err := a.charge(ctx, budgets, people)
+	if over, refused := err.(*Exceeded); refused {
+		over.Kind, over.Principal = kind, principal
+		a.writes.raise(g.spent(kind, over.Budget), g.uptime())
+	}
+	return a.note(err)
+}
+
+// spent returns the alarm about a budget that is used up now. People count for up to 5 % longer than its window.
+func (g *Gate) spent(kind directory.BudgetKind, b directory.Budget) Alarm {
+	return Alarm{kind, b, true, g.uptime() - b.Window() - b.Window()/20}
+}
+
+// Alarms returns this node's alarms about a principal, at most one for each kind. Setting another budget ends an alarm.
+// The directory's leader also reports a budget that is used up and has refused nothing yet.
+func (g *Gate) Alarms(p *directory.Principal) (list []Alarm) {
+	for _, kind := range []directory.BudgetKind{directory.EraseBudget, directory.ChangeBudget} {
+		name, budgets := kind.Account(p.Name), p.Grant.BudgetsOf(kind)
+		if a, known := g.accounts.Load(name); known {
+			alarm, raised := a.(*account).writes.current(g.uptime())
+			if raised && (alarm.Spent && slices.Contains(budgets, alarm.Limit) || !alarm.Spent && len(budgets) == 0) {
+				list = append(list, alarm)
+				continue
+			}
+		}
+		for _, b := range budgets {
+			if people, _ := g.directory.Spending().Used(name, b); people >= b.People && g.directory.Leads() {
+				list = append(list, g.spent(kind, b))
+				break
+			}
+		}
+	}
+	return list
+}
+
+// writeWatch holds the latest people whom a principal has written at this node, and its alarm.
+type writeWatch struct {
+	mu     sync.Mutex
+	order  directory.Persons        // distinct, the oldest first
+	ends   map[uint64]time.Duration // for each person in order, the uptime until which they count
+	alarm  Alarm
+	raised time.Duration // uptime of the alarm's latest cause
+}
+
+// add counts people. If they exceed the limit, it also returns when the first person in its window was written.
+func (w *writeWatch) add(people directory.Persons, limit directory.Budget, now time.Duration) (began time.Duration, over bool) {
+	w.dropExpired(now)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.ends == nil {
+		w.ends = map[uint64]time.Duration{}
+	}
+	for _, person := range people {
+		if _, known := w.ends[person]; !known {
+			w.order, w.ends[person] = append(w.order, person), now+limit.Window()
+		}
+	}
+	if len(w.order) <= limit.People {
+		return 0, false
+	}
+	began = w.ends[w.order[0]] - limit.Window()
+	for len(w.order) > limit.People {
+		w.dropOldest()
+	}
+	return began, true
+}
+
+func (w *writeWatch) dropExpired(now time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for len(w.order) > 0 && w.ends[w.order[0]] <= now {
+		w.dropOldest()
+	}
+}
+
+func (w *writeWatch) dropOldest() {
+	delete(w.ends, w.order[0])
+	w.order[0] = 0
+	w.order = w.order[1:]
+}
+
+// raise sets the alarm, and reports whether it is new. An alarm that goes on keeps its beginning.
+func (w *writeWatch) raise(alarm Alarm, now time.Duration) (isNew bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	isNew = alarm.Limit != w.alarm.Limit || alarm.Spent != w.alarm.Spent || now-w.raised >= alarmMaxAge
+	if isNew {
+		w.alarm = alarm
+	}
+	w.raised = now
+	return isNew
+}
+
+func (w *writeWatch) current(now time.Duration) (Alarm, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.alarm, w.alarm != Alarm{} && now-w.raised < alarmMaxAge
+}

@@ -1,0 +1,79 @@
+package write
+
+import (
+	"context"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
+	"cloakroom/node/budget"
+	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
+)
+
+// ChargeErasure counts a person against the erase budgets of c, before c erases them or schedules that. found is the
+// result of looking up id, and c must be allowed to see it. Erased and provisional people are free.
+func (wr *Writer) ChargeErasure(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym, found *store.Subject) error {
+	if found.Record.Erased || found.Record.IsProvisional() {
+		return nil
+	}
+	ids := []cloakroom.Pseudonym{id}
+	defer clear(ids)
+	return wr.spend(ctx, c, directory.EraseBudget, ids)
+}
+
+// charge counts the stored people whom this attempt would change, all or none. It never compares values, because the
+// cost would confirm a guess. A person whom an earlier attempt has counted costs nothing more.
+func (w *write) charge(ctx context.Context) error {
+	var ids []cloakroom.Pseudonym
+	for i := range w.drafts {
+		if d := &w.drafts[i]; d.changes && w.unread[d.shard] == nil {
+			if ids == nil {
+				ids = make([]cloakroom.Pseudonym, 0, len(w.drafts)-i) // growing would leave copies that nothing wipes
+			}
+			ids = append(ids, d.callerID) // the cost of d.id would tell that two pseudonyms are one person
+		}
+	}
+	if ids == nil {
+		return nil
+	}
+	defer clear(ids)
+	if w.Receipt {
+		if err := w.spend(ctx, w.caller, directory.EraseBudget, ids); err != nil {
+			return err
+		}
+	}
+	return w.spend(ctx, w.caller, directory.ChangeBudget, ids)
+}
+
+// changes reports whether item i would change the person with this subject record, which was read at the shard time now.
+// A person whom the caller cannot see or replace costs as little as one who does not exist.
+func (w *write) changes(i int, record []byte, now uint64) bool {
+	d := &w.drafts[i]
+	if w.Action == policy.Update {
+		return !w.base.IsProvisional() && w.base.Version != d.command.Version // the same version marks a replay
+	}
+	if record == nil || w.caller.AddsOnly || w.items[i].Provisional != 0 {
+		return false
+	}
+	head, err := command.DecodeSubject(record)
+	if err != nil || head.Erased || head.Alias || head.IsProvisional() || dates.Passed(head.Expiry, now) {
+		return false // for an alias, the next attempt reads its target
+	}
+	_, byAlias := w.targets[i]
+	return head.Version != d.command.Version && (head.Domain == d.domain || byAlias || w.person != nil)
+}
+
+func (wr *Writer) spend(ctx context.Context, c *access.Caller, kind directory.BudgetKind, ids []cloakroom.Pseudonym) error {
+	view := c.Rules.View
+	if view.AwaitsAcceptance() { // the only writes now are the erasures that a restore has lost
+		return nil
+	}
+	err := wr.Gate.ChargeWrite(ctx, c.Principal, kind, view.PrincipalNamed(c.Principal).Grant.BudgetsOf(kind), ids)
+	if over, refused := err.(*budget.Exceeded); refused && c.Browser != nil {
+		over.Principal = ""
+	}
+	return err
+}
