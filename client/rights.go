@@ -19,6 +19,7 @@ type Flags struct {
 	Objections   map[string]time.Time `json:"objections"`
 	Hold         bool                 `json:"hold"`
 	HoldSince    time.Time            `json:"hold_since,omitzero"`
+	EraseAt      time.Time            `json:"erase_at,omitzero"` // of a scheduled erasure
 }
 
 // FlagChange places (true) or lifts (false) flags. Flags that it does not name stay.

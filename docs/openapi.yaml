@@ -616,6 +616,101 @@ paths:
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
         "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/subjects/{id}/erasure:
+    parameters:
+      - { $ref: "#/components/parameters/Id" }
+    post:
+      operationId: scheduleErasure
+      tags: [subjects]
+      summary: "Hide a subject, and erase it after a delay"
+      description: |
+        Needs the action `schedule-erase` or `erase`, and takes no body. The grant sets the delay. The answer comes when
+        no node serves the subject any more. After a 504, repeat the call, which keeps the first date.
+      parameters:
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/IfMatch" }
+        - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
+      responses:
+        "200":
+          description: "The state of the erasure."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/ErasureStatus" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "409": { $ref: "#/components/responses/Conflict" }
+        "412": { $ref: "#/components/responses/Version" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
+    get:
+      operationId: getErasure
+      tags: [subjects]
+      summary: "Get the date of a scheduled erasure, or its receipt"
+      description: |
+        Needs the action `schedule-erase`, `erase` or `rights`.
+      parameters:
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
+      responses:
+        "200":
+          description: "The state of the erasure."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/ErasureStatus" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/subjects/{id}/erasure/cancel:
+    parameters:
+      - { $ref: "#/components/parameters/Id" }
+    post:
+      operationId: cancelErasure
+      tags: [subjects]
+      summary: "Cancel a scheduled erasure"
+      description: |
+        Needs the action `rights`, and takes no body. The state is `cancelled`, or `none` if no erasure was scheduled.
+        409 `erased` means that it is too late. After a 504, repeat the call.
+      parameters:
+        - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
+      responses:
+        "200":
+          description: "The state of the erasure."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/ErasureStatus" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "409": { $ref: "#/components/responses/Conflict" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
   /v1/subjects/{id}/receipt:
     parameters:
       - { $ref: "#/components/parameters/Id" }
@@ -624,7 +719,7 @@ paths:
       tags: [subjects]
       summary: "Get the statement that an erased subject has left all files"
       description: |
-        Needs the action `erase`. The statement is available once every node that held a copy has reported, which
+        Needs the action `erase` or `schedule-erase`. The statement is available once every node that held a copy has reported, which
         takes up to `recovery.forget`. It does not cover backups. 409 means that the subject is not erased.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
@@ -2126,6 +2221,18 @@ components:
         objections: { type: object, additionalProperties: { type: string, format: date-time } }
         hold: { type: boolean }
         hold_since: { type: string, format: date-time }
+        erase_at: { type: string, format: date-time, description: "When a scheduled erasure is due." }
+    ErasureStatus:
+      type: object
+      required: [id, state]
+      properties:
+        id: { $ref: "#/components/schemas/Pseudonym" }
+        state: { type: string, description: "`none`, `scheduled`, `cancelled` or `erased`." }
+        erase_at: { type: string, format: date-time }
+        held: { type: boolean, description: "The erasure waits for the end of a legal hold." }
+        receipt: { $ref: "#/components/schemas/Receipt" }
+        value_taken: { type: boolean, description: "After a cancellation: the subject lacks a unique value, which another has taken over." }
+        sources_taken: { type: boolean, description: "After a cancellation: the subject has no source, because another has taken one over." }
     Report:
       type: object
       required: [id, version, fields, made, state, form, about, withheld, flags, seen_by, gaps]
@@ -2134,7 +2241,7 @@ components:
         version: { $ref: "#/components/schemas/Version" }
         fields: { $ref: "#/components/schemas/Values" }
         made: { type: string, format: date-time }
-        state: { type: string, description: "`stored`, `expired` or `erased`." }
+        state: { type: string, description: "`stored`, `expired`, `erasure-scheduled` or `erased`." }
         erased: { type: string, format: date-time }
         form: { type: string, description: "`plain` or `masked`." }
         about: { type: object, additionalProperties: { $ref: "#/components/schemas/FieldReport" } }

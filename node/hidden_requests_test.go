@@ -230,7 +230,8 @@ func (b requestBuilder) bySource() {
 func (b requestBuilder) rights() {
 	b.id()
 	b.writer = true
-	switch b.route = pick(b.random, []string{"GET /report", "GET /flags", "PATCH /flags", "GET /receipt", "DELETE /fields", "DELETE "}); b.route {
+	switch b.route = pick(b.random, []string{"GET /report", "GET /flags", "PATCH /flags", "GET /receipt", "DELETE /fields", "DELETE ",
+		"POST /erasure", "GET /erasure", "POST /erasure/cancel"}); b.route {
 	case "PATCH /flags":
 		b.members = pick(b.random, []map[string]any{{"hold": b.oneIn(3)}, {"restrictions": map[string]bool{"*": b.oneIn(3)}}})
 	case "GET /receipt":

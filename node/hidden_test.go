@@ -72,7 +72,7 @@ func TestSecurityListsTheSameExceptions(t *testing.T) {
 func TestAnswersDoNotDependOnHiddenPeople(t *testing.T) {
 	t.Parallel()
 	seed, _ := strconv.ParseUint(cmp.Or(os.Getenv("SEED"), "1"), 10, 64)
-	foreign := []personState{inClinic, erasedInClinic, heldInClinic, restrictedInClinic}
+	foreign := []personState{inClinic, erasedInClinic, heldInClinic, scheduledInClinic, restrictedInClinic}
 	requests := 700
 	if testing.Short() {
 		requests = 150
@@ -84,7 +84,7 @@ func TestAnswersDoNotDependOnHiddenPeople(t *testing.T) {
 	}{
 		{"other domains", clusterPair{states: append(foreign, notStored), events: true}},
 		{"other domains and fields", clusterPair{states: foreign, lacksField: true}},
-		{"erased, expired and restricted people", clusterPair{states: []personState{notStored, erased, expired, restricted, inClinic}}},
+		{"erased, expired and restricted people", clusterPair{states: []personState{notStored, erased, expired, scheduled, restricted, inClinic}}},
 		{"people beyond a spent budget", clusterPair{states: []personState{notStored, stored, stored, inClinic}, spent: true}},
 		{"the values of everybody", clusterPair{states: []personState{stored, stored, restricted, inClinic}, addsOnly: true}},
 	} {
@@ -128,10 +128,12 @@ const (
 	stored
 	erased
 	expired
+	scheduled
 	restricted
 	inClinic
 	erasedInClinic
 	heldInClinic
+	scheduledInClinic
 	restrictedInClinic
 )
 
@@ -283,7 +285,7 @@ func (s *side) fill(p *clusterPair) {
 		if who.hidden() {
 			fields["display_name"], fields["email"] = pick(p.random, someNames), fmt.Sprint("hidden", addresses[i-visiblePeople], "@example.org")
 			fields["national_id"] = strings.Repeat("7", pick(p.random, []int{1, 39_000}))
-			s.taken[fields["email"].(string)] = state.usesID() && state != erased && state != erasedInClinic
+			s.taken[fields["email"].(string)] = state.usesID() && !slices.Contains([]personState{erased, erasedInClinic, scheduled, scheduledInClinic}, state)
 		} else if p.lacksField && p.random.IntN(2) == 0 {
 			fields["national_id"] = fmt.Sprint(p.random.Int())
 		}
@@ -304,6 +306,8 @@ func (s *side) fill(p *clusterPair) {
 			s.setFlags(d, `{"hold":true}`)
 		case state == erased, state == erasedInClinic:
 			s.callSubject("DELETE", d, "", "").want(s.t, 200, "")
+		case state == scheduled, state == scheduledInClinic:
+			s.scheduleErasure(d)
 		case state == restricted, state == restrictedInClinic:
 			s.setFlags(d, `{"restrictions":{"*":true}}`)
 		}

@@ -280,6 +280,19 @@ export interface Receipt {
   key: string;
 }
 
+export interface ErasureStatus {
+  id: string;
+  state: "none" | "scheduled" | "cancelled" | "erased";
+  erase_at?: string;
+  /** The erasure waits for the end of a legal hold. */
+  held?: boolean;
+  receipt?: Receipt;
+  /** After a cancellation: somebody else has taken over a unique value, which this person now lacks. */
+  value_taken?: boolean;
+  /** After a cancellation: somebody else has taken over a login, and this person now has none. */
+  sources_taken?: boolean;
+}
+
 export interface Fault {
   field?: string;
   reason: string;
@@ -349,6 +362,12 @@ export class Cloakroom {
   update(id: string, fields: NewFields, options?: WriteOptions & { version?: string }): Promise<Written>;
   /** Erases a person permanently. Repeating it returns the same receipt. */
   erase(id: string): Promise<Receipt>;
+  /** Hides a person at once, and erases them after the delay of your grant. Repeating it keeps the first date. */
+  scheduleErasure(id: string): Promise<ErasureStatus>;
+  /** Returns the date of a scheduled erasure, or the receipt once the person is erased. */
+  erasureStatus(id: string): Promise<ErasureStatus>;
+  /** Cancels a scheduled erasure, or fails with "erased" if it is too late. It needs the action `rights`. */
+  cancelErasure(id: string): Promise<ErasureStatus>;
   /** Returns the pseudonym for a login. It stores the fields only if the person is new. */
   findOrCreate(source: Source, fields: NewFields, options?: WriteOptions & { domain?: string }): Promise<Written>;
   /** Returns the pseudonym for a login, or undefined. It changes nothing. */

@@ -70,8 +70,11 @@ const (
 	// RaiseEpoch makes Value the lowest key epoch of the shard, which then refuses older records. It
 	// answers [OldEpoch] while the shard holds one. Since cluster level 2.
 	RaiseEpoch Kind = 17
+	// Release gives a subject a new version, and frees what another subject wants to have: it removes the listed
+	// fields, and with the Value [ReleaseHandles] all handles. Since cluster level 4.
+	Release Kind = 18
 
-	lastKind = RaiseEpoch
+	lastKind = Release
 )
 
 // The cluster levels that a [Level] command can name. Shards below FirstLevel store no level.
@@ -92,7 +95,7 @@ var kindNames = [...]string{
 	Put: "put", Merge: "merge", Erase: "erase", Expire: "expire", Touch: "touch",
 	Reseal: "reseal", Bind: "bind", Slice: "slice", Level: "level", Time: "time",
 	Forward: "forward", Unforward: "unforward", Hold: "hold", Announce: "announce", Rewind: "rewind",
-	Rewrap: "rewrap", RaiseEpoch: "raise-epoch",
+	Rewrap: "rewrap", RaiseEpoch: "raise-epoch", Release: "release",
 }
 
 // Flags refine a command.
@@ -120,6 +123,9 @@ const (
 // version. Since cluster level 1.
 const NewVersion = 1
 
+// ReleaseHandles is the Value of a [Release] that removes the handles.
+const ReleaseHandles = 1
+
 // KeyTag is the keyed PRF of principal and Idempotency-Key. It is zero for a write without a key.
 type KeyTag [8]byte
 
@@ -137,7 +143,7 @@ type Command struct {
 	Expiry      uint32 // unix seconds; 0: none
 	// Value depends on Kind. Time and Rewind: unix milliseconds. Level: the cluster level. Hold: 0 or 1.
 	// Expire: 0 or NewVersion. Put, Merge, Bind and Reseal: an upcoming expiry, for watchers.
-	// RaiseEpoch: the key epoch.
+	// RaiseEpoch: the key epoch. Release: 0 or ReleaseHandles.
 	Value  uint64
 	Fields []Field
 	Links  []Link // a bind has some, a forward or unforward one handle, others none

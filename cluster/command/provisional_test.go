@@ -19,7 +19,7 @@ func TestTheFormatsOfAProvisionalSubjectStay(t *testing.T) {
 	if got, err := DecodeSubject(stored); err != nil || !got.Equal(&s) || len(stored) != s.Size() || hex.EncodeToString(stored) != "d4000000000000000000020000000503" {
 		t.Errorf("got %x, %v", stored, err)
 	}
-	for _, unknown := range []byte{0, 4} {
+	for _, unknown := range []byte{0, 8} {
 		if _, err := DecodeSubject(append(stored[:len(stored)-1], unknown)); err == nil {
 			t.Errorf("the state %d is accepted", unknown)
 		}

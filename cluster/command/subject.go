@@ -26,7 +26,7 @@ type SubjectRecord struct {
 	Sealed  []byte // for an alias, the subject's encrypted pseudonym; shares memory like Links
 }
 
-// SignUp holds the state of a subject that was created provisional. It is zero for all others. Since cluster level 3.
+// SignUp says whether a subject is provisional, and what it has lost to later sign-ups. Since cluster level 3.
 type SignUp uint8
 
 const (
@@ -34,6 +34,8 @@ const (
 	Provisional SignUp = 1 << 0
 	// ValueTaken means that another subject took over a unique value, and that the subject got no new one since.
 	ValueTaken SignUp = 1 << 1
+	// SourcesTaken means that the subject has released its handles, and got no new one since. Since cluster level 4.
+	SourcesTaken SignUp = 1 << 2
 )
 
 // IsProvisional reports whether nobody has claimed the subject yet.
@@ -48,7 +50,7 @@ func (s *SubjectRecord) IsProvisional() bool { return s.SignUp&Provisional != 0 
 //	9       2     domain
 //	11      8     [key tag, not zero]
 //	        4     [expiry or time of the erasure, unix seconds, not zero]
-//	        1     [sign-up, 1 to 3]
+//	        1     [sign-up, 1 to 7]
 //	       17 ×   [links, 1 to MaxLinks, tokens strictly ascending; no handle if erased]
 //	                1   kind: 1 handle, 2 alias
 //	                16  token
@@ -177,7 +179,7 @@ func DecodeSubject(b []byte) (SubjectRecord, error) {
 		s.Links = Links(r.rest)
 	}
 	if r.short || (head&^(subjectHeld|subjectHasSignUp))>>4 != formatSubject || s.Erased && s.Held || !s.Links.valid(s.Erased) ||
-		(head&subjectHasSignUp != 0) != (s.SignUp != 0) || s.SignUp > Provisional|ValueTaken ||
+		(head&subjectHasSignUp != 0) != (s.SignUp != 0) || s.SignUp > Provisional|ValueTaken|SourcesTaken ||
 		(head&subjectHasTag != 0) != (s.KeyTag != KeyTag{}) ||
 		(head&subjectHasExpiry != 0) != (s.Expiry != 0) ||
 		(head&subjectHasLinks != 0) != (s.Links != nil) {

@@ -20,13 +20,19 @@ const (
 	LegalHold   FlagKind = 3 // the person's values are not changed or wiped
 	SourceBlock FlagKind = 4 // no new person is stored for the source
 	Link        FlagKind = 5 // the record token has the flags of [Flag.First]; since cluster level 2
+
+	ScheduledErasure FlagKind = 6 // the person is hidden, and is erased at [Flag.Due]; since cluster level 4
 )
 
 const (
 	// AnyPurpose is the purpose of a flag that covers all purposes.
 	AnyPurpose = "*"
-	// MaxFlags bounds the flags of a cluster. With the longest purposes they take 36 MB of a snapshot.
+	// MaxFlags bounds the flags of a cluster below level 4. With the longest purposes they take 36 MB of a snapshot.
 	MaxFlags = 300_000
+	// maxFlagsOfKind bounds each kind from level 4 on, so that objections cannot take the room of holds. All kinds
+	// share the links, which therefore get more room.
+	maxFlagsOfKind = 2_000_000
+	maxLinks       = 10 * maxFlagsOfKind
 	// MaxFlagChanges bounds one [SetFlags].
 	MaxFlagChanges = 256
 )
@@ -42,12 +48,25 @@ type Flag struct {
 	// First is the token of a person's first pseudonym. A link has one. From level 3 on, so has a block that was
 	// placed with the person's erasure.
 	First ID `json:"first,omitzero"`
+	// Due is the end of a scheduled erasure's delay, in unix seconds.
+	Due uint32 `json:"due,omitempty"`
+}
+
+// EraseAt returns when a scheduled erasure is due, in unix seconds. A restore starts the delay again, because
+// the erasure may have been cancelled after the backup.
+func (v *View) EraseAt(f *Flag) uint32 {
+	if v.Restore != nil {
+		return max(f.Due, uint32(v.Restore.At/1000)+f.Due-f.Since)
+	}
+	return f.Due
 }
 
 func (f *Flag) valid() bool {
 	switch {
 	case int(f.Slot) >= cloakroom.Slots, f.Kind != SourceBlock && (f.Kind == Link) != (f.First != ID{}):
 		return false
+	case f.Kind == ScheduledErasure || f.Due != 0:
+		return f.Kind == ScheduledErasure && f.Due > f.Since && f.Purpose == ""
 	case f.Kind == Restriction, f.Kind == Objection:
 		return f.Purpose == AnyPurpose || cloakroom.ValidName(f.Purpose)
 	}
@@ -66,7 +85,7 @@ const pageSlots = 64
 // Flags is an immutable set of flags. A change copies one page and one slot, and shares the rest.
 type Flags struct {
 	pages  [cloakroom.Slots / pageSlots]*flagPage
-	counts [Link + 1]int
+	counts [len(flagNames)]int
 }
 
 // Count returns the number of flags of a kind.
@@ -74,7 +93,34 @@ func (s *Flags) Count(kind FlagKind) int { return s.counts[kind] }
 
 // Counts returns the number of flags by the name of their kind.
 func (s *Flags) Counts() map[string]int {
-	return map[string]int{"restriction": s.counts[Restriction], "objection": s.counts[Objection], "hold": s.counts[LegalHold], "block": s.counts[SourceBlock]}
+	counts := map[string]int{}
+	for kind := Restriction; kind <= ScheduledErasure; kind++ {
+		counts[flagNames[kind]] = s.counts[kind]
+	}
+	return counts
+}
+
+var flagNames = [...]string{Restriction: "restriction", Objection: "objection", LegalHold: "hold", SourceBlock: "block", Link: "link", ScheduledErasure: "erasure"}
+
+// Fullest describes the flags that are nearest to their limit at a cluster level.
+func (s *Flags) Fullest(level uint32) (what string, count, limit int) {
+	if level < 4 {
+		return "restrictions, objections, holds and blocked sources", s.Len(), MaxFlags
+	}
+	fullest := Restriction
+	for kind := Objection; kind <= ScheduledErasure; kind++ {
+		if s.counts[kind]*fullest.limit() > s.counts[fullest]*kind.limit() {
+			fullest = kind
+		}
+	}
+	return "flags of the kind " + flagNames[fullest], s.counts[fullest], fullest.limit()
+}
+
+func (k FlagKind) limit() int {
+	if k == Link {
+		return maxLinks
+	}
+	return maxFlagsOfKind
 }
 
 // Len returns the number of all flags.
@@ -115,7 +161,24 @@ func (s *Flags) direct(slot cloakroom.Slot, token cloakroom.Token) []Flag {
 
 // Has reports whether a token has a flag of that kind.
 func (s *Flags) Has(slot cloakroom.Slot, token cloakroom.Token, kind FlagKind) bool {
-	return slices.ContainsFunc(s.Of(slot, token), func(f Flag) bool { return f.Kind == kind })
+	return s.Get(slot, token, kind) != nil
+}
+
+// Get returns a token's first flag of that kind, or nil. The caller must not change it.
+func (s *Flags) Get(slot cloakroom.Slot, token cloakroom.Token, kind FlagKind) *Flag {
+	if s.counts[kind] == 0 {
+		return nil
+	}
+	return firstOfKind(s.Of(slot, token), kind)
+}
+
+func firstOfKind(list []Flag, kind FlagKind) *Flag {
+	for i := range list {
+		if list[i].Kind == kind {
+			return &list[i]
+		}
+	}
+	return nil
 }
 
 // All yields the flags in order.
@@ -154,7 +217,7 @@ func (s *Flags) set(f Flag, on bool) bool {
 }
 
 // SetFlags removes the flags in Lift and adds those in Place, all or none. A flag that already exists
-// keeps its Since. It needs level 1.
+// keeps its times. It needs level 1.
 type SetFlags struct {
 	Lift  []Flag `json:"lift,omitempty"`
 	Place []Flag `json:"place,omitempty"`
@@ -174,9 +237,9 @@ func setFlags(next *View, cmd *SetFlags) Result {
 	for _, f := range slices.Concat(cmd.Lift, cmd.Place) {
 		next.Flags.dropUnusedLinks(f.Slot)
 	}
-	switch {
-	case next.Flags.Len() > MaxFlags:
-		return Result{Code: Exhausted, Detail: fmt.Sprintf("a cluster keeps at most %d restrictions, objections, holds and blocked sources", MaxFlags)}
+	switch what, count, limit := next.Flags.Fullest(next.Settings.Level); {
+	case count > limit:
+		return Result{Code: Exhausted, Detail: fmt.Sprintf("a cluster keeps at most %d %s", limit, what)}
 	case !changed:
 		return already()
 	}

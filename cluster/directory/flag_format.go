@@ -15,7 +15,7 @@ import (
 //	18      1      kind
 //	19      4      since, unix seconds
 //	23      1      length of the rest
-//	24      …      purpose; of a link or a block, the first token if it has one
+//	24      …      purpose; of a link or a block, the first token if it has one; of a scheduled erasure, when it is due
 const flagBytes = 24
 
 // IsZero keeps an empty set out of a snapshot, where cluster level 0 would refuse it.
@@ -31,6 +31,8 @@ func (s *Flags) MarshalText() ([]byte, error) {
 		rest := f.Purpose
 		if f.First != (ID{}) {
 			rest = string(f.First[:])
+		} else if f.Due != 0 {
+			rest = string(binary.BigEndian.AppendUint32(nil, f.Due))
 		}
 		b = append(append(b, byte(len(rest))), rest...)
 	}
@@ -53,8 +55,10 @@ func (s *Flags) UnmarshalText(text []byte) error {
 			Since: binary.BigEndian.Uint32(b[19:]), Purpose: string(b[flagBytes:][:b[23]])}
 		if (f.Kind == Link || f.Kind == SourceBlock) && len(f.Purpose) == len(f.First) {
 			f.First, f.Purpose = ID([]byte(f.Purpose)), ""
+		} else if f.Kind == ScheduledErasure && len(f.Purpose) == 4 {
+			f.Due, f.Purpose = binary.BigEndian.Uint32([]byte(f.Purpose)), ""
 		}
-		if !f.valid() || compareFlags(last, f) >= 0 || s.Len() == MaxFlags {
+		if !f.valid() || compareFlags(last, f) >= 0 || s.counts[f.Kind] == f.Kind.limit() {
 			return cloakroom.ErrMalformed
 		}
 		if s.pages[f.Slot/pageSlots] == nil {

@@ -11,8 +11,8 @@ import (
 
 // First returns the record token that holds the flags of token: the target of its link, or else token itself.
 func (s *Flags) First(slot cloakroom.Slot, token cloakroom.Token) cloakroom.Token {
-	if own := s.direct(slot, token); len(own) > 0 && own[len(own)-1].Kind == Link {
-		return cloakroom.Token(own[len(own)-1].First)
+	if link := firstOfKind(s.direct(slot, token), Link); link != nil {
+		return cloakroom.Token(link.First)
 	}
 	return token
 }

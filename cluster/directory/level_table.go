@@ -45,7 +45,7 @@ var memberLevels = map[string]byLevel{
 	"Erasure":          {0: "Subject Fields Shard Generation Index At", 1: "Version Domain"},
 	"ExchangeCode":     {1: "Code Credential At"},
 	"Field":            {0: "Number Name Type Purposes MaxRetention MaxBytes Retired", 1: "Lines RetentionFrom Cuts Undated", 2: "Search Unique Unchecked RestoreUntil Protection KDF", 3: "Compare Region"},
-	"Flag":             {1: "Slot Token Kind Since Purpose", 2: "First"},
+	"Flag":             {1: "Slot Token Kind Since Purpose", 2: "First", 4: "Due"},
 	"Grant":            {0: "Actions Fields AllFields Form Domains AllDomains Purposes Issuers AllIssuers Expires", 1: "Budgets", 2: "RequireActor ActorBudgets", 4: "EraseBudgets ChangeBudgets EraseDelaySec"},
 	"GroupInfo":        {0: "Generation Changed Replicas"},
 	"Init":             {0: "ClusterID Settings Nodes Directory Shards"},

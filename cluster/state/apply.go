@@ -124,8 +124,8 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 		return command.Result{Code: command.Done}, m.rewrap(c)
 	case command.RaiseEpoch:
 		return command.Result{Code: m.raiseEpoch(c)}, nil
-	case command.Hold, command.Announce:
-		c.SchemaEpoch = m.schema // they name no field, so no schema is too old
+	case command.Hold, command.Announce, command.Release:
+		c.SchemaEpoch = m.schema // they write no field, so no schema is too old
 	case command.Forward, command.Unforward:
 		return m.forward(c)
 	case command.Put, command.Merge, command.Erase, command.Expire, command.Bind:

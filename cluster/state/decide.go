@@ -49,6 +49,8 @@ func decide(c *command.Command, b *priorState, now uint32) decision {
 		return decideHold(c, b)
 	case command.Touch, command.Reseal:
 		return decideRetention(c, b, now)
+	case command.Release:
+		return decideRelease(c, b)
 	case command.Erase:
 		return decideErase(c, b, now)
 	case command.Expire:

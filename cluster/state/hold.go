@@ -31,6 +31,8 @@ func enforceHold(c *command.Command, b *priorState, d decision) decision {
 		return d
 	case c.Kind == command.Touch, c.Kind == command.Reseal: // they change no value, and caches must learn of an expiry
 		return d
+	case c.Kind == command.Release && len(c.Fields) == 0 && c.Value == 0: // it changes only the version
+		return d
 	case d.keepRecord && d.after.Domain != b.subject.Domain:
 		return refuse(command.Exists)
 	case c.Kind == command.Bind && len(c.Fields) == 0: // it only adds a source or pseudonym

@@ -123,15 +123,17 @@ func (p *plan) write(m *Machine) error {
 // complete updates the changes and counts to match the decision on the subject.
 func (p *plan) complete(m *Machine, c *command.Command, b *priorState, d *decision) {
 	m.recordChanges(c, b, d)
-	incarnations := d.keepRecord && !d.after.Erased
-	if !incarnations || c.Kind == command.Expire {
+	lives := d.keepRecord && !d.after.Erased
+	if !lives || c.Kind == command.Expire || c.Kind == command.Release {
 		for i := range p.changes[1:] {
 			p.changes[1+i].record = nil
 		}
 	}
 	switch {
-	case !incarnations:
+	case !lives:
 		p.unlink(m, c, b.subject.Links, d)
+	case c.Kind == command.Release && c.Value == command.ReleaseHandles:
+		d.after.Links = p.removeHandles(m, b.subject.Links)
 	case len(c.Links) > 0:
 		p.links = d.after.Links.AppendMerged(p.links[:0], c.Links)
 		d.after.Links = p.links
@@ -142,7 +144,7 @@ func (p *plan) complete(m *Machine, c *command.Command, b *priorState, d *decisi
 		p.record = d.after.Append(p.record[:0])
 		head.record = p.record
 	}
-	if incarnations {
+	if lives {
 		head.expiry = d.after.Expiry
 		p.counts.living++
 	} else if d.keepRecord {

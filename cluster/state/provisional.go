@@ -28,5 +28,8 @@ func applySignUp(c *command.Command, b *priorState, d decision, now uint32) deci
 	default:
 		d.after.SignUp = b.subject.SignUp
 	}
+	if c.Kind == command.Bind {
+		d.after.SignUp &^= command.SourcesTaken
+	}
 	return d
 }

@@ -20,6 +20,12 @@ type Rights interface {
 	Report(ctx context.Context, req *Request, id cloakroom.Pseudonym, reply *SubjectReply) error
 	// EraseFields erases fields of a person and returns the receipt.
 	EraseFields(ctx context.Context, req *Request, id cloakroom.Pseudonym, names [][]byte) ([]byte, error)
+	// ScheduleErasure hides a person, and has them erased after a delay. It returns what ErasureStatus would.
+	ScheduleErasure(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error)
+	// ErasureStatus returns the date of a scheduled erasure, or the receipt once the person is erased.
+	ErasureStatus(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error)
+	// CancelErasure cancels a scheduled erasure.
+	CancelErasure(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error)
 	// BlockSource forbids or allows a new person for a source.
 	BlockSource(ctx context.Context, req *Request, source *Source, blocked bool) error
 	// Duplicates lists the people who share the value of a unique field.

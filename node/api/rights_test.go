@@ -78,3 +78,15 @@ func TestMalformedCallsAboutRights(t *testing.T) {
 		}
 	}
 }
+
+func (f *fakeService) ErasureStatus(_ context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error) {
+	return []byte(`{"id":"` + id.String() + `","state":"none"}`), f.called(req)
+}
+
+func (f *fakeService) ScheduleErasure(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error) {
+	return f.ErasureStatus(ctx, req, id)
+}
+
+func (f *fakeService) CancelErasure(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error) {
+	return f.ErasureStatus(ctx, req, id)
+}

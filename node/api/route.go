@@ -195,6 +195,10 @@ func (x *exchange) findResource(path string) *resource {
 		return &subjectResource
 	case part == "receipt":
 		return &receiptResource
+	case part == "erasure":
+		return &erasureResource
+	case part == "erasure/cancel":
+		return &cancelErasureResource
 	case part == "flags":
 		return &flagsResource
 	case part == "report":

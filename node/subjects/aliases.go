@@ -46,7 +46,7 @@ func Refused(ctx context.Context, log *audit.Log, req *api.Request, call string,
 }
 
 // NewSweeper returns the sweeper for the subjects of a service.
-func NewSweeper(s *Service) *Sweeper { return &Sweeper{Config: s.expiry} }
+func NewSweeper(s *Service) *Sweeper { return &Sweeper{Config: s.expiry, EraseDue: s.eraseDue} }
 
 // NewAnnouncer returns the announcer for the subjects of a service.
 func NewAnnouncer(s *Service, feed *Feed) *Announcer {

@@ -63,7 +63,7 @@ func (r Rights) checkIDs(ctx context.Context, c *access.Caller, people []api.Che
 			case err != nil:
 				return err
 			case !c.Grant.Domains.Has(subject.Domain):
-			case subject.Erased:
+			case subject.Erased, r.s.store.AwaitsErasure(people[i].ID):
 				states[i] = cloakroom.StateErased
 			default:
 				states[i] = cloakroom.StateStored

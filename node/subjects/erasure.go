@@ -32,7 +32,9 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 	entry, _, err := s.authorizePerson(req, "erase", policy.Erase, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
-	if err == nil && c.LacksFields {
+	if c.OnlySchedules() {
+		entry.Denial, err = policy.Denial{}, errOnlySchedules
+	} else if err == nil && c.LacksFields {
 		err = c.LacksFieldsError()
 	}
 	if err != nil {
@@ -45,16 +47,21 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 	if err := s.gate.Finish(&entry, err); err != nil {
 		return nil, err
 	}
+	return s.erasureReceipt(id, result), nil
+}
+
+// erasureReceipt signs the receipt for the tombstone in result.
+func (s *Service) erasureReceipt(id cloakroom.Pseudonym, result command.Result) []byte {
 	body := s.receiptOf(id, result.Expiry, s.store.VersionIn(result.Domain, result.Version))
 	body.BlockedSources, body.Unknown = sourcesBlocked(result.Version), result.Version == unknownVersion
-	return s.sign(contextReceipt, body), nil
+	return s.sign(contextReceipt, body)
 }
 
 // FilesReceipt returns a signed statement that no file of the cluster holds an erased subject any more. If
 // some nodes have not confirmed that yet, it returns their number instead.
 func (s *Service) FilesReceipt(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
 	c := req.Caller.(*access.Caller)
-	entry, _, err := s.authorizePerson(req, "receipt", policy.Erase, nil)
+	entry, _, err := s.authorizePerson(req, "receipt", c.FirstGranted(policy.Erase, policy.ScheduleErase), nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
 	if err != nil {
@@ -81,11 +88,8 @@ func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *acce
 	if err != nil {
 		return done.Result, err
 	}
-	rows, err := s.ledgerRows(ctx, &done)
+	rows, err := s.confirm(ctx, &done)
 	if err != nil {
-		return done.Result, s.store.Unconfirmed(done.at, err)
-	}
-	if err := s.store.ConfirmErasure(ctx, done.at, rows...); err != nil {
 		return done.Result, err
 	}
 	s.opaque.SetReplyIndex(req, []cloakroom.Index{done.at})
@@ -96,6 +100,15 @@ func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *acce
 		return done.Result, s.checkStillBlocked(&done, rows)
 	}
 	return done.Result, nil
+}
+
+// confirm enters an erasure in the ledger and waits for the replicas. It returns the rows of the ledger.
+func (s *Service) confirm(ctx context.Context, done *erased) ([]directory.Erasure, error) {
+	rows, err := s.ledgerRows(ctx, done)
+	if err != nil {
+		return nil, s.store.Unconfirmed(done.at, err)
+	}
+	return rows, s.store.ConfirmErasure(ctx, done.at, rows...)
 }
 
 // erasure is the state of one call of [Service.Erase] across its attempts.
@@ -166,6 +179,11 @@ func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 		c.Flags |= command.HasExpected
 		c.Expected, c.Version = base.Record.Version, versionBlocking(len(e.blocks))
 	}
+	return s.applyErase(ctx, rules, &e.person, c)
+}
+
+// applyErase proposes the erase command c, which was built under rules.
+func (s *Service) applyErase(ctx context.Context, rules *access.Rules, base *flags.Person, c command.Command) (erased, error) {
 	if rules.View.Settings.Level > 0 {
 		c.Flags |= command.LinkTombstones
 	}
@@ -173,7 +191,7 @@ func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 	if base.Record.IsZero() {
 		commands = eraseUnknown(c, base.Domain)
 	}
-	results, at, err := s.cluster.Propose(ctx, rules.View.ShardOf(e.person.Slot), commands)
+	results, at, err := s.cluster.Propose(ctx, rules.View.ShardOf(base.Slot), commands)
 	if err != nil {
 		return erased{}, err
 	}
@@ -231,6 +249,9 @@ func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Era
 // EraseFields erases fields as a PATCH with null does, and returns a signed receipt. A name
 // also covers the retired fields that had it.
 func (r Rights) EraseFields(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, names [][]byte) ([]byte, error) {
+	if req.Caller.(*access.Caller).OnlySchedules() {
+		return nil, r.s.access.Refuse(access.NewEntry(req, string(policy.Update)), errOnlyClears)
+	}
 	item := api.Deposit{ID: id, HasID: true}
 	for _, name := range req.Caller.(*access.Caller).WithRetired(names) {
 		item.Fields = append(item.Fields, api.FieldValue{Name: []byte(name), Kind: api.Null})

@@ -21,7 +21,7 @@ import (
 // records straight into the guarded reply.
 type report struct {
 	Made     time.Time              `json:"made"`
-	State    string                 `json:"state"` // "stored", "expired" or "erased"
+	State    string                 `json:"state"` // "stored", "expired", "erasure-scheduled" or "erased"
 	Erased   time.Time              `json:"erased,omitzero"`
 	Form     string                 `json:"form"`
 	About    map[string]fieldReport `json:"about"`
@@ -140,7 +140,7 @@ func (r Rights) fetchReport(ctx context.Context, request *read, id cloakroom.Pse
 	return p, err
 }
 
-// buildReport describes the fetched records. It drops expired values, unless the person is under a hold.
+// buildReport describes the fetched records. Without a hold, it drops the values that have expired or await erasure.
 func (r Rights) buildReport(request *read, p *flags.Person) report {
 	doc := report{Made: dates.FromUnix(uint32(r.s.now().Unix())), State: "stored", Form: request.form.String(),
 		About: map[string]fieldReport{}, Withheld: []string{}, Flags: r.describe(p)}
@@ -148,6 +148,8 @@ func (r Rights) buildReport(request *read, p *flags.Person) report {
 	case p.Record.Erased:
 		doc.State, doc.Erased = "erased", dates.FromUnix(p.Record.Expiry)
 		return doc
+	case !doc.Flags.EraseAt.IsZero():
+		doc.State = "erasure-scheduled"
 	case dates.Passed(p.Record.Expiry, request.records.Time):
 		doc.State = "expired"
 	}
@@ -164,7 +166,7 @@ func (r Rights) buildReport(request *read, p *flags.Person) report {
 		end := f.ExpiryOf(&header)
 		about := fieldReport{Purposes: append([]string{}, f.Purposes...), Since: dates.FromUnix(header.Collected).Truncate(dates.Day),
 			Expires: dates.FromUnix(end), Expired: dates.Passed(end, request.records.Time), Retired: f.Retired}
-		if about.Expired && !doc.Flags.Hold || header.Domain != p.Record.Domain {
+		if (about.Expired || !doc.Flags.EraseAt.IsZero()) && !doc.Flags.Hold || header.Domain != p.Record.Domain {
 			request.records.Spans[c] = command.Span{}
 			continue
 		}
@@ -182,7 +184,7 @@ func seesOnlyDays(c *access.Caller, p *flags.Person) bool {
 }
 
 func (d *flagsDocument) keepOnlyDays() {
-	d.HoldSince = d.HoldSince.Truncate(dates.Day)
+	d.HoldSince, d.EraseAt = d.HoldSince.Truncate(dates.Day), d.EraseAt.Truncate(dates.Day)
 	for _, list := range []map[string]time.Time{d.Restrictions, d.Objections} {
 		for purpose, since := range list {
 			list[purpose] = since.Truncate(dates.Day)

@@ -141,6 +141,7 @@ type flagsDocument struct {
 	Objections   map[string]time.Time `json:"objections"`
 	Hold         bool                 `json:"hold"`
 	HoldSince    time.Time            `json:"hold_since,omitzero"`
+	EraseAt      time.Time            `json:"erase_at,omitzero"`
 }
 
 func (r Rights) flagsText(c *access.Caller, p *flags.Person) []byte {
@@ -159,6 +160,8 @@ func (r Rights) describe(p *flags.Person) flagsDocument {
 			d.Restrictions[f.Purpose] = dates.FromUnix(f.Since)
 		case directory.Objection:
 			d.Objections[f.Purpose] = dates.FromUnix(f.Since)
+		case directory.ScheduledErasure:
+			d.EraseAt = dates.FromUnix(r.s.cluster.Directory().EraseAt(&f))
 		case directory.LegalHold:
 			d.Hold, d.HoldSince = true, dates.FromUnix(f.Since)
 		}

@@ -1,6 +1,7 @@
 package subjects
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/internal/problem"
 	"cloakroom/node/api"
+	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
@@ -27,6 +29,7 @@ var (
 // tie is the state of one call of [Service.Tie] across its attempts.
 type tie struct {
 	req    *api.Request
+	entry  *gate.Entry
 	id     cloakroom.Pseudonym
 	source *api.Source
 
@@ -51,7 +54,7 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return api.Deposited{}, err
 	}
-	t := &tie{req: req, id: id, source: source}
+	t := &tie{req: req, entry: &entry, id: id, source: source}
 	err = s.tieOnce(ctx, t)
 	for try := 0; try < store.MaxRetries && store.Retryable(err); try++ {
 		err = s.tieOnce(ctx, t)
@@ -84,6 +87,9 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 	second, err := s.secondHandle(ctx, t, &person, &now)
 	if err != nil || now.Known { // a known source lacked only its issuer tag
 		return err
+	}
+	if now.AwaitsErasure {
+		return cmp.Or(s.writer.FreeSource(ctx, *t.entry, &now), store.ErrChanged)
 	}
 	if now.DeadEnd() {
 		if err := s.store.Unforward(ctx, &now); err != nil {
@@ -141,7 +147,7 @@ func (s *Service) allows(ctx context.Context, ref *store.SourceReference, all []
 	}
 	// The tie that made this reference may have lost its source to another person between its two steps.
 	t, err := s.store.Follow(ctx, store.Linearizable, ref.From)
-	if err != nil || t.Known && t.ID != ref.ID {
+	if err != nil || (t.Known || t.AwaitsErasure) && t.ID != ref.ID {
 		return err
 	}
 	return errHasIssuer
@@ -166,6 +172,11 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject,
 	if err != nil {
 		return second, err
 	}
+	if person.Record.SignUp&command.SourcesTaken != 0 {
+		if c.Links, err = s.aliasHandles(ctx, person, ref.Root); err != nil {
+			return second, err
+		}
+	}
 	second = cloakroom.Token(drawn)
 	result, _, err := s.proposeReference(ctx, c, second, ref)
 	if err != nil {
@@ -184,6 +195,29 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject,
 	return second, result.Err(command.Bind)
 }
 
+// aliasHandles returns new handles for the aliases of a person who has released all handles. A login in a further
+// domain then finds the same pseudonym as before.
+func (s *Service) aliasHandles(ctx context.Context, person *store.Subject, root cloakroom.Token) (links []command.Link, _ error) {
+	for _, token := range person.Record.Links.Aliases() {
+		id, err := s.records.IDOf(cloakroom.SubjectField, token)
+		if err != nil {
+			return nil, err
+		}
+		alias, err := s.store.Find(ctx, s.access.Rules(), nil, id)
+		if err != nil || alias.ID != person.ID {
+			return nil, cmp.Or(err, store.ErrChanged)
+		}
+		link := command.Link{Kind: command.Handle, Token: s.records.DomainHandle(root, alias.Domain)}
+		memory := make([]byte, 0, command.MaxLinkRecordBytes)
+		securemem.Do(func() { _, err = s.store.EncryptLink(&link, record.Reference{ID: id, Domain: alias.Domain}, memory) })
+		if err != nil {
+			return nil, err
+		}
+		links = append(links, link)
+	}
+	return links, nil
+}
+
 // bindCommand returns a command, still without links, that adds a handle if the person has head's version. A
 // renewal keeps the version, so the command must keep a later expiry.
 func bindCommand(subject cloakroom.Token, head *command.SubjectRecord, epoch uint32) command.Command {
@@ -198,6 +232,7 @@ func (s *Service) proposeReference(ctx context.Context, c command.Command, handl
 	if err != nil {
 		return result, at, err
 	}
-	c.Links = []command.Link{{Kind: command.Handle, Token: handle, Record: encrypted}}
+	c.Links = append(c.Links, command.Link{Kind: command.Handle, Token: handle, Record: encrypted})
+	c.SortFields()
 	return s.store.ProposeOne(ctx, s.records.HandleSlot(handle), c)
 }

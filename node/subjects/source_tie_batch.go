@@ -83,6 +83,7 @@ func (s *Service) planTies(ctx context.Context, c *access.Caller, batch *api.Che
 		t := &paths[i]
 		switch head, err := command.DecodeSubject(heads.At(i)); {
 		case err != nil || head.Erased || head.Alias || dates.Passed(head.Expiry, heads.Time) || !c.Grant.Domains.Has(head.Domain):
+		case t.AwaitsErasure, s.store.AwaitsErasure(p.ID):
 		case t.Known:
 			tied[i] = t.ID == p.ID && t.Issuer != record.IssuerTag{}
 		case head.Links.Len() == 0 && !t.DeadEnd() && !taken[t.Handle] && s.flags.CheckNotBlocked(t) == nil:

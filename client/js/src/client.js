@@ -151,6 +151,21 @@ class Cloakroom {
     return (await this.#write({ method: "DELETE", path: pathOf(id), expect: "receipt" }, checkId(id))).body;
   }
 
+  /** @type {api.Cloakroom["scheduleErasure"]} */
+  async scheduleErasure(id) {
+    return (await this.#write({ method: "POST", path: `${pathOf(id)}/erasure` }, checkId(id))).body;
+  }
+
+  /** @type {api.Cloakroom["erasureStatus"]} */
+  async erasureStatus(id) {
+    return (await this.#write({ method: "GET", path: `${pathOf(id)}/erasure` })).body;
+  }
+
+  /** @type {api.Cloakroom["cancelErasure"]} */
+  async cancelErasure(id) {
+    return (await this.#write({ method: "POST", path: `${pathOf(id)}/erasure/cancel` }, checkId(id))).body;
+  }
+
   /** @type {api.Cloakroom["findOrCreate"]} */
   async findOrCreate({ issuer, subject }, fields, options) {
     const { domain, ttl, context } = options ?? {};

@@ -98,6 +98,15 @@ var calls = map[string]call{
 	"set-flags": {api: true, change: true, run: func(ctx context.Context, c *client.Client, r *request) (any, error) {
 		return c.SetFlags(ctx, r.id, r.Flags)
 	}},
+	"schedule-erase": {api: true, change: true, run: func(ctx context.Context, c *client.Client, r *request) (any, error) {
+		return c.ScheduleErasure(ctx, r.id, r.Purpose)
+	}},
+	"cancel-erase": {api: true, change: true, run: func(ctx context.Context, c *client.Client, r *request) (any, error) {
+		return c.CancelErasure(ctx, r.id)
+	}},
+	"erasure": onAPI(read(func(ctx context.Context, c *client.Client, r *request) (client.ErasureStatus, error) {
+		return c.ErasureStatus(ctx, r.id, r.Purpose)
+	})),
 	"erase":  {api: true, change: true, run: erase},
 	"erased": onAPI(read(erased)),
 	"report": onAPI(read(report)),

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -18,7 +19,7 @@ import (
 )
 
 func eraseCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	var yes bool
+	var yes, schedule, cancel, status bool
 	var what client.Erasure
 	c := &cobra.Command{
 		Use:   "erase [ID…]",
@@ -29,8 +30,16 @@ terminal it asks for confirmation, unless you pass --yes.
 
 With --field it erases only those fields, and needs the action update. With
 --block-source, later upserts for the person's sources are refused, so a nightly
-sync cannot bring the person back. A legal hold refuses every erasure.`,
+sync cannot bring the person back. A legal hold refuses every erasure.
+
+With --schedule it hides the people at once, and the cluster erases them after
+the delay of your grant. Until then, --cancel brings them back, which needs the
+action rights. --status shows the date, and later the receipt. These three print
+one line of JSON for each person.`,
 		RunE: func(c *cobra.Command, args []string) error {
+			if modes := []bool{schedule, cancel, status, what.BlockSource || c.Flags().Changed("field")}; slices.Contains(modes[slices.Index(modes, true)+1:], true) {
+				return cli.Usagef("give only one of --schedule, --cancel, --status, --field and --block-source")
+			}
 			question := "Erase %d subject(s) for good?"
 			if c.Flags().Changed("field") {
 				if len(what.Fields) == 0 || what.BlockSource {
@@ -42,17 +51,58 @@ sync cannot bring the person back. A legal hold refuses every erasure.`,
 			if err != nil {
 				return err
 			}
-			if !yes && env.Interactive() && !env.Confirm(fmt.Sprintf(question, len(ids))) {
+			if schedule {
+				question = "Hide %d subject(s) now, and erase them after the delay?"
+			}
+			if !yes && !cancel && !status && env.Interactive() && !env.Confirm(fmt.Sprintf(question, len(ids))) {
 				return errors.New("nothing was erased")
 			}
-			return dialer.WithAPI(func(server *client.Client) error { return runErase(c.Context(), env, server, ids, what) })
+			return dialer.WithAPI(func(server *client.Client) error {
+				switch ctx := c.Context(); {
+				case schedule:
+					return printErasures(ctx, env, ids, "scheduled", func(id cloakroom.Pseudonym) (client.ErasureStatus, error) {
+						return server.ScheduleErasure(ctx, id, what.Purpose)
+					})
+				case cancel:
+					return printErasures(ctx, env, ids, "kept", func(id cloakroom.Pseudonym) (client.ErasureStatus, error) { return server.CancelErasure(ctx, id) })
+				case status:
+					return printErasures(ctx, env, ids, "shown", func(id cloakroom.Pseudonym) (client.ErasureStatus, error) {
+						return server.ErasureStatus(ctx, id, what.Purpose)
+					})
+				}
+				return runErase(c.Context(), env, server, ids, what)
+			})
 		},
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	c.Flags().StringSliceVar(&what.Fields, "field", nil, "erase only this field; may be given several times")
 	c.Flags().BoolVar(&what.BlockSource, "block-source", false, "refuse later upserts for the person's sources")
 	c.Flags().StringVar(&what.Purpose, "purpose", "", "purpose, if your grant needs one")
+	c.Flags().BoolVar(&schedule, "schedule", false, "hide the people now, and erase them after the delay of your grant")
+	c.Flags().BoolVar(&cancel, "cancel", false, "cancel their scheduled erasures")
+	c.Flags().BoolVar(&status, "status", false, "show when they will be erased, or their receipts")
 	return c
+}
+
+// printErasures makes one call about the scheduled erasure of each person, and prints the answers.
+func printErasures(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym, done string, call func(cloakroom.Pseudonym) (client.ErasureStatus, error)) error {
+	cli.SurviveBrokenPipes()
+	return forEachID(ctx, env, ids, done, func(id cloakroom.Pseudonym) error {
+		status, err := call(id)
+		if err != nil {
+			return err
+		}
+		if status.ValueTaken {
+			fmt.Fprintf(env.Err, "warning: %s lacks a unique value, which somebody else has taken over meanwhile\n", id)
+		}
+		if status.SourcesTaken {
+			fmt.Fprintf(env.Err, "warning: %s has no login any more, because it has gone to a new person meanwhile\n", id)
+		}
+		if err := json.NewEncoder(env.Out).Encode(status); err != nil {
+			return outputError{err}
+		}
+		return nil
+	})
 }
 
 // runErase erases the subjects one by one, and continues after a failure.

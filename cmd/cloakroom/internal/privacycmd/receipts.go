@@ -130,6 +130,10 @@ func savedDocuments(file []byte) (documents []json.RawMessage, _ error) {
 func verifyEach(env *cli.Env, keys client.ReceiptKeys, receipts []json.RawMessage) error {
 	out, bad := bufio.NewWriter(env.Out), 0
 	for i, text := range receipts {
+		var status client.ErasureStatus // `erase --status` prints the receipt inside its answer
+		if json.Unmarshal(text, &status) == nil && status.State == "erased" {
+			text = status.Receipt
+		}
 		stated, err := keys.Verify(text)
 		if err == nil {
 			verdict := "valid:"
@@ -142,6 +146,8 @@ func verifyEach(env *cli.Env, keys client.ReceiptKeys, receipts []json.RawMessag
 		var refusal client.Problem
 		if json.Unmarshal(text, &refusal) == nil && refusal.Status != 0 {
 			err = fmt.Errorf("not a receipt, but an error with status %d", refusal.Status)
+		} else if status.State == "scheduled" {
+			err = errors.New("not a receipt, but a scheduled erasure: 'cloakroom erase --status' gives the receipt after the delay")
 		}
 		bad++
 		fmt.Fprintf(out, "NOT VALID: receipt %d: %v\n", i+1, err)

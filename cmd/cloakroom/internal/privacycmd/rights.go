@@ -131,6 +131,9 @@ func flagRows(id string, flags client.Flags) (rows [][]string) {
 	if flags.Hold {
 		rows = append(rows, []string{id, "hold", "-", minuteOf(flags.HoldSince)})
 	}
+	if !flags.EraseAt.IsZero() {
+		rows = append(rows, []string{id, "erasure due " + minuteOf(flags.EraseAt), "-", "-"})
+	}
 	if rows == nil {
 		return [][]string{{id, "none", "-", "-"}}
 	}

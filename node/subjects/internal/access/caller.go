@@ -2,6 +2,7 @@ package access
 
 import (
 	"slices"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -106,6 +107,20 @@ func (c *Caller) applyStrict(view *directory.View, p *directory.Principal) {
 		c.Grant.Issuers = policy.NewIssuers()
 	}
 	c.LacksFields = !c.AddsOnly && p.Grant.Erases() && !view.CoversPerson(&p.Grant)
+}
+
+// OnlySchedules reports whether the grant may schedule erasures, but not erase at once. Nothing else that such a caller
+// does may be permanent either.
+func (c *Caller) OnlySchedules() bool {
+	return slices.Contains(c.stored.Actions, actions.ScheduleErase) && !slices.Contains(c.stored.Actions, actions.Erase)
+}
+
+// EraseDelay returns the delay of the erasures that the caller schedules.
+func (c *Caller) EraseDelay() time.Duration { return c.stored.EraseDelay() }
+
+// FirstGranted returns the first of the actions that the grant has, or the first of all if it has none.
+func (c *Caller) FirstGranted(list ...policy.Action) policy.Action {
+	return list[max(0, slices.IndexFunc(list, c.Grant.Actions.Has))]
 }
 
 // CoversAllDomains reports whether the grant covers every domain that exists.

@@ -6,6 +6,7 @@ package expiry
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"math"
@@ -43,9 +44,12 @@ type Config struct {
 	Random  io.Reader
 }
 
-// Sweeper wipes expired subjects and values.
+// Sweeper wipes expired subjects and values, and starts the scheduled erasures that are due.
 type Sweeper struct {
 	Config
+	// EraseDue carries out the scheduled erasures of a shard for which due reports true.
+	EraseDue func(ctx context.Context, shard cloakroom.ShardID, due func(at uint32, delay time.Duration) bool) error
+
 	grace   grace
 	scrub   scrub
 	linkDue [cloakroom.MaxShards]atomic.Int64 // uptime of the next [Sweeper.LinkShard]
@@ -81,8 +85,15 @@ func (s *Sweeper) Shard(ctx context.Context, shard cloakroom.ShardID) error {
 	time -= min(time, uint32(s.Cluster.TimeAhead().Seconds()))
 	now := s.Uptime()
 	s.grace.note(shard, now, time)
-	before := s.grace.before(shard, now, time)
-	if before == 0 || s.Cluster.Directory().AwaitsAcceptance() { // holds from after the backup may still be missing
+	if s.Cluster.Directory().AwaitsAcceptance() { // holds from after the backup may still be missing
+		return nil
+	}
+	return errors.Join(s.EraseDue(ctx, shard, s.grace.due(shard, now, time)), s.wipeExpired(ctx, shard, s.grace.before(shard, now, time)))
+}
+
+// wipeExpired wipes what has expired by the time before.
+func (s *Sweeper) wipeExpired(ctx context.Context, shard cloakroom.ShardID, before uint32) error {
+	if before == 0 {
 		return nil
 	}
 	var after cloakroom.Token
@@ -124,6 +135,9 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 		id, err := s.Records.IDOf(cloakroom.SubjectField, token)
 		if err != nil {
 			return after, err
+		}
+		if s.Store.AwaitsErasure(id) {
+			continue // the receipt needs the subject, and the scrub wipes its values
 		}
 		c, err := s.Store.RemoveAll(k.Rules, id, command.Expire)
 		if err != nil {

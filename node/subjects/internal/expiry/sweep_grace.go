@@ -58,3 +58,12 @@ func (g *grace) before(shard cloakroom.ShardID, now time.Duration, time uint32) 
 	const hour = uint32(sweepGrace / 1e9)
 	return min(seen, time-min(time, hour))
 }
+
+// due returns a function that reports whether an erasure that was scheduled for the time at may be carried out now. It
+// waits like an expiry, unless its whole delay is shorter than that wait.
+func (g *grace) due(shard cloakroom.ShardID, now time.Duration, shardTime uint32) func(at uint32, delay time.Duration) bool {
+	before := g.before(shard, now, shardTime)
+	return func(at uint32, delay time.Duration) bool {
+		return at <= before || delay < sweepGrace && at <= shardTime
+	}
+}

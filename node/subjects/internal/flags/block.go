@@ -39,7 +39,7 @@ func (m *Manager) BlocksOf(ctx context.Context, person *store.Subject) ([]direct
 			if err != nil {
 				return nil, err
 			}
-			if t.Known && (t.ID != person.ID || t.Forward == nil) {
+			if (t.Known || t.AwaitsErasure) && (t.ID != person.ID || t.Forward == nil) {
 				continue // another person won the source, or it has a reference of its own
 			}
 			handle = ref.From

@@ -1,4 +1,5 @@
-// Package flags stores a person's restrictions, objections and legal hold, and blocked sources, in the directory.
+// Package flags stores a person's restrictions, objections, legal hold and scheduled erasure, and blocked
+// sources, in the directory.
 //
 // [Manager.Find] or [Manager.Locate] gives the [Person] whose flags [Manager.Of] reads and [Manager.Apply]
 // changes. The package neither authorizes nor audits a request.
@@ -7,6 +8,7 @@ package flags
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"cloakroom"
@@ -147,9 +149,23 @@ func (m *Manager) Remove(ctx context.Context, p *Person) {
 // purpose could be for any.
 func Restricts(list []directory.Flag, purpose []byte) bool {
 	for i := range list {
-		if p := list[i].Purpose; p != "" && (len(purpose) == 0 || p == directory.AnyPurpose || p == string(purpose)) {
+		if p := list[i].Purpose; list[i].Kind == directory.ScheduledErasure || p != "" && (len(purpose) == 0 || p == directory.AnyPurpose || p == string(purpose)) {
 			return true
 		}
 	}
 	return false
 }
+
+// Lift removes any number of flags. It returns the epoch of a view without them, and does not wait for other nodes.
+func (m *Manager) Lift(ctx context.Context, list []directory.Flag) (epoch uint64, err error) {
+	epoch = m.Cluster.Directory().Epoch
+	for some := range slices.Chunk(list, directory.MaxFlagChanges) {
+		if epoch, err = m.propose(ctx, directory.SetFlags{Lift: some}); err != nil {
+			break
+		}
+	}
+	return epoch, err
+}
+
+// Tokens returns the record tokens of the person and of each linked pseudonym.
+func (p *Person) Tokens() []cloakroom.Token { return append([]cloakroom.Token{p.Token}, p.linked...) }

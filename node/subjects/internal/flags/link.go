@@ -62,7 +62,7 @@ func (m *Manager) LinkIfFlagged(ctx context.Context, p *Person) error {
 // turns those into separate subjects. It returns the result for the person.
 func (m *Manager) proposeToAll(ctx context.Context, p *Person, c command.Command) (command.Result, error) {
 	var commands []command.Command
-	for _, c.Subject = range append([]cloakroom.Token{p.Token}, p.linked...) {
+	for _, c.Subject = range p.Tokens() {
 		commands = append(commands, c)
 	}
 	results, _, err := m.Cluster.Propose(ctx, m.Cluster.Directory().ShardOf(p.Slot), commands)

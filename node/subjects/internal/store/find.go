@@ -52,7 +52,7 @@ func (s *Store) FindLiving(ctx context.Context, c *access.Caller, waits []cloakr
 		return f, err
 	case !f.VisibleTo(c):
 		return f, s.NotFoundError(id)
-	case f.Record.Erased:
+	case f.Record.Erased, s.AwaitsErasure(f.ID):
 		return f, cloakroom.ErrErased
 	case dates.Passed(f.Record.Expiry, f.Time):
 		return f, s.NotFoundError(id)

@@ -21,6 +21,7 @@ import (
 type SourcePath struct {
 	record.Reference // the reference to the person, if Known
 	Known            bool
+	AwaitsErasure    bool // the reference leads to a person who awaits erasure, so the source is not Known
 	Handle           cloakroom.Token
 	Slot             cloakroom.Slot // selects the shard of the second handle, or of Handle if there is no forward
 	Forward          []byte         // the encrypted forward under Handle, if there is one
@@ -28,7 +29,7 @@ type SourcePath struct {
 
 // DeadEnd reports whether the handle is forwarded to a person who is gone. That never
 // changes, because the second handle is random and was bound before the forward.
-func (t *SourcePath) DeadEnd() bool { return !t.Known && t.Forward != nil }
+func (t *SourcePath) DeadEnd() bool { return !t.Known && !t.AwaitsErasure && t.Forward != nil }
 
 // MayBeLost reports whether the lookup relied on a shard with a loss of data that no operator has accepted yet.
 func (s *Store) MayBeLost(t *SourcePath) bool {
@@ -51,6 +52,7 @@ func (s *Store) Follow(ctx context.Context, how Consistency, handle cloakroom.To
 	if err != nil || !command.IsForward(records.At(0)) {
 		t.Reference, t.Known = first, err == nil
 		t.Root = handle
+		s.hideScheduled(&t)
 		return t, err
 	}
 	second := cloakroom.Token(first.ID)
@@ -65,6 +67,7 @@ func (s *Store) Follow(ctx context.Context, how Consistency, handle cloakroom.To
 	}
 	t.Reference, err = s.openReference(second, records.At(0))
 	t.Known = err == nil
+	s.hideScheduled(&t)
 	return t, err
 }
 

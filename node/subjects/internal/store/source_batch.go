@@ -38,6 +38,7 @@ func (s *Store) FollowAll(ctx context.Context, how Consistency, handles []cloakr
 		}
 		if t.Reference, err = s.openReference(t.Handle, stored); !command.IsForward(stored) {
 			t.Known, t.Root = true, t.Handle
+			s.hideScheduled(t)
 			continue
 		}
 		t.Forward, _ = command.DecodeHandle(stored) // openReference has checked it
@@ -54,6 +55,7 @@ func (s *Store) FollowAll(ctx context.Context, how Consistency, handles []cloakr
 		} else {
 			t.Reference, err = s.openReference(at[k].Token, records.At(k))
 			t.Known = true
+			s.hideScheduled(t)
 		}
 	}
 	return paths, err

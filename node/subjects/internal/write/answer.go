@@ -107,6 +107,9 @@ func (w *write) confirmRemovals(ctx context.Context) error {
 	if removed == (policy.Fields{}) || len(w.at) == 0 {
 		return nil
 	}
+	if w.caller.OnlySchedules() { // without a row in the ledger, a backup can bring the values back
+		return w.Store.ConfirmErasure(ctx, w.at[0])
+	}
 	erasure := directory.Erasure{Subject: w.drafts[0].command.Subject, At: int64(w.baseTime)}
 	for _, number := range w.rules.Declared {
 		if removed.Has(number) {

@@ -77,6 +77,8 @@ func (wr *Writer) findProvisional(ctx context.Context, c *access.Caller, people 
 		}
 		switch {
 		case slices.Contains(failed, p.Shard), head.Alias && err != nil:
+		case f.VisibleTo(c) && wr.Store.AwaitsErasure(cmp.Or(f.ID, p.id)):
+			p.list = &done.Missing
 		case !f.VisibleTo(c) || f.Record.Erased || dates.Passed(f.Record.Expiry, f.Time):
 			if f.VisibleTo(c) && f.Record.Erased || errors.Is(wr.Store.NotFoundError(p.id), cloakroom.ErrNotFound) {
 				p.list = &done.Missing

@@ -9,6 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/unique"
 	"cloakroom/node/policy"
@@ -20,7 +21,7 @@ func (w *write) replicate(ctx context.Context) error {
 	if w.answerKnown() {
 		return w.results[0].Err
 	}
-	if len(w.rules.Unique) > 0 || w.retry {
+	if len(w.rules.Unique) > 0 || w.retry || w.rules.View.Flags.Count(directory.ScheduledErasure) > 0 {
 		return w.withReservations(ctx, func() error { return w.proposeAll(ctx) })
 	}
 	return w.proposeAll(ctx)
@@ -122,7 +123,7 @@ func (w *write) proposeGroup(ctx context.Context, group []int, commands []comman
 	}
 	var stale error
 	for i, at := range group {
-		w.setResult(at, &commands[i], results[i])
+		w.setResult(at, &commands[i], w.drafts[at].asErased(results[i]))
 		if retryable(w.results[at].Err) {
 			stale = w.results[at].Err
 		}

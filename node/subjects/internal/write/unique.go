@@ -44,6 +44,9 @@ func (w *write) withReservations(ctx context.Context, propose func() error) erro
 	for i := range w.drafts {
 		d := &w.drafts[i]
 		d.refusal, d.versionPinned, d.command.Reserved = nil, false, nil
+		if w.Store.AwaitsErasure(d.id) {
+			d.refuse(cloakroom.ErrErased)
+		}
 	}
 	x := reserver{w: w}
 	err := x.collect(ctx)
@@ -94,7 +97,7 @@ func (x *reserver) collect(ctx context.Context) error {
 	for i := range w.items {
 		for j, v := range w.drafts[i].values {
 			value := &w.items[i].Fields[j]
-			if !v.field.Unique || !w.pending(i) || value.Kind == api.Null || w.person != nil && w.person.now.Lives && w.person.now.Has.Has(v.field.Number) {
+			if !v.field.Unique || !w.pending(i) || w.drafts[i].refusal != nil || value.Kind == api.Null || w.person != nil && w.person.now.Lives && w.person.now.Has.Has(v.field.Number) {
 				continue
 			}
 			x.values = append(x.values, uniqueValue{item: i, field: v.field, value: value.Value})

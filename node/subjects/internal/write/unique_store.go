@@ -29,6 +29,8 @@ type holder struct {
 	store.Position
 	record command.SubjectRecord
 	stored cloakroom.Token // record token of the value
+
+	awaitsErasure bool
 }
 
 // proposeEach proposes n commands within uniqueTimeout. done gets each result.
@@ -138,7 +140,8 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 		return nil
 	}
 	var at []store.Position
-	for _, hit := range hits {
+	awaitsErasure := make([]bool, len(hits))
+	for i, hit := range hits {
 		id, err := x.w.Records.IDOf(cloakroom.SubjectField, hit.Token)
 		if err != nil {
 			return err
@@ -148,6 +151,7 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 			return err
 		}
 		at = append(at, hit, store.Position{Shard: hit.Shard, Token: stored})
+		awaitsErasure[i] = x.w.Store.AwaitsErasure(id)
 	}
 	records, err := x.readLinearizable(ctx, at)
 	var lapsed []int
@@ -163,7 +167,7 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 				lapsed = append(lapsed, i)
 			} else if value, err = query.Open(&at[2*i+1].Token, encrypted); err == nil {
 				token := x.w.Records.ValueToken(f.Number, query.ExactForm(value))
-				x.holders[token] = append(x.holders[token], holder{hits[i], subject, at[2*i+1].Token})
+				x.holders[token] = append(x.holders[token], holder{hits[i], subject, at[2*i+1].Token, awaitsErasure[i]})
 			}
 		}
 	})
@@ -209,7 +213,7 @@ func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapse
 func (x *reserver) taken(v *uniqueValue) bool {
 	own := x.w.drafts[v.item].command.Subject
 	return slices.ContainsFunc(x.holders[v.token], func(h holder) bool {
-		for i := range h.record.Links.Len() {
+		for i := 0; i < h.record.Links.Len() && !h.awaitsErasure; i++ { // such a holder can lose the source at any time
 			if _, link := h.record.Links.At(i); link == own || x.w.person != nil && !x.w.person.Known && link == x.w.person.Handle {
 				return false
 			}

@@ -4,15 +4,18 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"slices"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/node/internal/unique"
+	"cloakroom/node/subjects/internal/store"
 )
 
-// takeOver frees the values of each item that was refused only because provisional people have them, and lets the item
-// try again. It runs after the shard's answer, so a write that is repeated, or refused anyway, takes nothing.
+// takeOver frees the values of each item that was refused only because of people who are provisional or await
+// erasure, and lets the item try again.
+// It runs after the shard's answer, so a write that is repeated, or refused anyway, takes nothing.
 func (x *reserver) takeOver(ctx context.Context) {
 	for from, to := 0, 0; from < len(x.values); from = to {
 		item := x.values[from].item
@@ -31,7 +34,7 @@ func (x *reserver) takeOver(ctx context.Context) {
 
 // keepsValue reports whether the caller cannot take over a value of h.
 func (x *reserver) keepsValue(h holder) bool {
-	return !h.record.IsProvisional() || h.record.Held || !x.w.caller.Grant.Domains.Has(h.record.Domain)
+	return h.record.Held || !h.awaitsErasure && (!h.record.IsProvisional() || !x.w.caller.Grant.Domains.Has(h.record.Domain))
 }
 
 // free removes values from their holders, unless a holder was claimed or changed meanwhile. The next attempt sees that.
@@ -49,17 +52,27 @@ func (x *reserver) free(ctx context.Context, values []uniqueValue) error {
 			if err := x.w.Gate.Intent(ctx, &entry); err != nil {
 				return err
 			}
-			c := command.Command{Kind: command.Expire, Provisional: true, Flags: command.HasExpected, Expected: h.record.Version, Value: command.NewVersion,
-				Subject: h.Token, SchemaEpoch: x.w.rules.View.Schema.Epoch, Fields: []command.Field{{Token: h.stored}}}
-			_, _ = rand.Read(c.Version[:]) // never fails
-			results, _, err := x.w.Cluster.Propose(ctx, h.Shard, []command.Command{c})
-			if err == nil && results[0].Code == command.Done {
+			if err = x.removeValue(ctx, id, &h); err == nil {
 				err = x.w.Gate.Finish(&entry, nil)
 			}
-			if err != nil {
+			if err != nil && !errors.Is(err, store.ErrChanged) && !errors.Is(err, cloakroom.ErrHeld) {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+func (x *reserver) removeValue(ctx context.Context, id cloakroom.Pseudonym, h *holder) error {
+	if h.awaitsErasure {
+		return x.w.Store.Release(ctx, id, h.record.Version, &h.stored)
+	}
+	c := command.Command{Kind: command.Expire, Provisional: true, Flags: command.HasExpected, Expected: h.record.Version, Value: command.NewVersion,
+		Subject: h.Token, SchemaEpoch: x.w.rules.View.Schema.Epoch, Fields: []command.Field{{Token: h.stored}}}
+	_, _ = rand.Read(c.Version[:]) // never fails
+	results, _, err := x.w.Cluster.Propose(ctx, h.Shard, []command.Command{c})
+	if err == nil && results[0].Code != command.Done {
+		return store.ErrChanged
+	}
+	return err
 }

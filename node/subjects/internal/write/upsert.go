@@ -64,6 +64,12 @@ func (w *write) readPersonState(ctx context.Context, how store.Consistency) (err
 // drawPerson draws the pseudonym of a new person, into the slot of its handle.
 func (w *write) drawPerson(ctx context.Context) (err error) {
 	p := w.person
+	if p.AwaitsErasure && w.retry { // the shard has refused the first attempt, which passed all checks of this node
+		if err := w.FreeSource(ctx, w.entry, &p.SourcePath); err != nil {
+			return err
+		}
+	}
+	p.Reference = record.Reference{}
 	if p.DeadEnd() {
 		if err := w.Store.Unforward(ctx, &p.SourcePath); err != nil {
 			return err

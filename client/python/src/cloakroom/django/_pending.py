@@ -154,7 +154,17 @@ def _claim(rows: Iterable[PendingWrite]) -> None:
 
 def _erase(rows: Sequence[PendingWrite]) -> None:
     try:
-        client().erase(rows[0].person)
+        _erase_or_schedule(rows[0].person)
     except CloakroomError as error:
         if error.code != "not-found":
             raise
+
+
+def _erase_or_schedule(person: UUID) -> None:
+    """Erase a person at once, or with a delay if the token allows only that."""
+    try:
+        client().erase(person)
+    except CloakroomError as error:
+        if error.code != "denied":
+            raise
+        client().schedule_erasure(person)

@@ -17,7 +17,7 @@ const INTERVAL = 1000;
 /** Without a choice, the page opens where the tokens have work. */
 function home() {
   if (holder("operate")) return cluster;
-  if (holder("audit", "rights", "search", "erase")) return privacy;
+  if (holder("audit", "rights", "search", "erase", "schedule-erase")) return privacy;
   if (holder("custody")) return nodes;
   return holder("access") ? access : cluster;
 }

@@ -21,7 +21,7 @@ import {
 } from "./parts.js";
 import { holder, holders, load, redraw } from "./state.js";
 
-/** @typedef {{ id: string, flags: Loaded<Flags>, erased: Loaded<boolean>, readers: Loaded<Readers>, receipt?: string }} Person */
+/** @typedef {{ id: string, flags: Loaded<Flags>, erased: Loaded<boolean>, readers: Loaded<Readers>, receipt?: string, eraseAt?: string }} Person */
 
 /** @type {Person | undefined} */
 let open;
@@ -38,10 +38,12 @@ export async function openPerson(id) {
   const [person, officer, eraser] = [open, holder("rights"), eraserOf()];
   if (eraser) await load(person.erased, "erased", { as: eraser.as, id });
   if (officer) await load(person.flags, "flags", { as: officer.as, id });
+  person.eraseAt = person.flags.value?.erase_at;
+  redraw();
   await loadReaders(person);
 }
 
-const eraserOf = () => holders("erase").find((h) => h.grant.all_fields) ?? holder("erase");
+const eraserOf = () => holders("erase").find((h) => h.grant.all_fields) ?? holder("erase") ?? holder("schedule-erase");
 
 /**
  * This call is audited, so the page makes it only when the user has asked or changed something.
@@ -60,6 +62,7 @@ export function person(purposes) {
   return html`<div id="person" tabindex="-1">${card(
     "Person",
     html`<p class="pseudonym"><code>${p.id}</code> ${erased ? badge("erased", "bad") : flagsOf(p.flags.value)}</p>
+      ${p.eraseAt && !erased ? html`<p class="banner">This person is hidden, and will be erased after ${time(p.eraseAt)}.</p>` : ""}
       ${erased ? receiptOf(p) : [problem(p.flags.error ?? (kindOf(p.erased.error) === "not-found" && p.erased.error)), actionsOf(p, [...new Set(purposes)])]}
       <h3>Who has seen this person?</h3>
       ${auditor ? [readersOf(p.readers), command(["audit", "query", "--subject", p.id], auditor)] : whoseJob("Answering that", "audit")}`,
@@ -163,7 +166,9 @@ function actionsOf(person, purposes) {
       list.push(button("Lift restriction", () => restrict(officer, person, restricted, false)));
     list.push(button(flags.hold ? "Lift hold" : "Place hold", () => hold(officer, person, !flags.hold)));
   }
-  if (eraser) list.push(button("Erase", () => erase(eraser, person), { style: "danger" }));
+  if (officer && person.eraseAt) list.push(button("Cancel erasure", () => cancelErasure(officer, person)));
+  if (eraser && !person.eraseAt) list.push(button("Schedule erasure", () => scheduleErasure(eraser, person)));
+  if (eraser && holder("erase")) list.push(button("Erase", () => erase(eraser, person), { style: "danger" }));
   return html`<div class="actions start">${list}</div>
     ${officer ? "" : whoseJob("Restricting and holding", "rights")}
     ${reporter ? "" : whoseJob("Making a person's report", "rights", "read")}
@@ -268,16 +273,62 @@ function erase(holder, person) {
  * @param {Holder} holder
  * @param {Person} person
  */
+function scheduleErasure(holder, person) {
+  confirm({
+    title: "Schedule this person's erasure?",
+    verb: "Schedule",
+    danger: true,
+    api: true,
+    holder,
+    body: html`<p>The person is hidden at once, and erased after the delay of your grant, which is seven days by default. Until then, the erasure can be cancelled.</p>
+      ${choice("Purpose", "purpose", holder.grant.purposes)}`,
+    command: ({ purpose }) => ["erase", "--schedule", person.id, ...purposeFlag(purpose)],
+    async run({ purpose }) {
+      person.eraseAt = (await call("schedule-erase", { as: holder.as, id: person.id, purpose })).erase_at;
+      loadReaders(person);
+      return "The person is hidden on every node.";
+    },
+  });
+}
+
+/**
+ * @param {Holder} holder
+ * @param {Person} person
+ */
+function cancelErasure(holder, person) {
+  confirm({
+    title: "Cancel the erasure?",
+    verb: "Keep the person",
+    api: true,
+    holder,
+    body: html`<p>Readers find the person again. Do this only if the erasure was a mistake.</p>`,
+    command: () => ["erase", "--cancel", person.id],
+    async run() {
+      const status = await call("cancel-erase", { as: holder.as, id: person.id });
+      person.eraseAt = undefined;
+      loadReaders(person);
+      const lost = [status.value_taken && "a unique value", status.sources_taken && "their login"].filter(Boolean);
+      return `The person is back.${lost.length > 0 ? ` Somebody else has taken over ${listOf(lost)} meanwhile.` : ""}`;
+    },
+  });
+}
+
+/**
+ * @param {Holder} holder
+ * @param {Person} person
+ */
 function renewReceipt(holder, person) {
+  const erases = holder.grant.actions.includes("erase");
   confirm({
     title: "Get the receipt again?",
     verb: "Get receipt",
     api: true,
     holder,
     body: html`<p>This repeats the erasure, which changes nothing.</p>${choice("Purpose", "purpose", holder.grant.purposes)}`,
-    command: ({ purpose }) => ["erase", person.id, ...purposeFlag(purpose)],
+    command: ({ purpose }) => ["erase", ...(erases ? [] : ["--status"]), person.id, ...purposeFlag(purpose)],
     async run({ purpose }) {
-      person.receipt = await call("erase", { as: holder.as, id: person.id, purpose });
+      const answer = await call(erases ? "erase" : "erasure", { as: holder.as, id: person.id, purpose });
+      person.receipt = erases ? answer : JSON.stringify(answer.receipt);
       return "";
     },
   });

@@ -175,6 +175,7 @@ export interface Flags {
   restrictions: Record<string, string>;
   objections: Record<string, string>;
   hold: boolean;
+  erase_at?: string;
 }
 
 export interface Coverage {

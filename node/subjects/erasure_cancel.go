@@ -1,0 +1,100 @@
+package subjects
+
+import (
+	"context"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/api"
+	"cloakroom/node/subjects/internal/flags"
+	"cloakroom/node/subjects/internal/store"
+)
+
+var errTooLate = cloakroom.Because(cloakroom.ErrErased, "it is too late to cancel the erasure")
+
+// cancellation is the result of cancelling one person's scheduled erasure.
+type cancellation struct {
+	Scheduled    bool  // an erasure was scheduled
+	ValueTaken   bool  // another person has taken over a unique value, which this person now lacks
+	SourcesTaken bool  // another person has taken over a source, and this person now has none
+	Err          error // [cloakroom.ErrErased] if the person is erased already
+}
+
+// CancelErasure cancels a person's scheduled erasure.
+func (r Rights) CancelErasure(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
+	c, entry, err := r.authorize(req, "cancel-erase", id)
+	defer clear(entry.Subjects)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := r.s.flags.Find(ctx, c, id); err != nil {
+		return nil, r.s.access.Refuse(entry, err)
+	}
+	if err := r.s.gate.Intent(ctx, &entry); err != nil {
+		return nil, err
+	}
+	done, err := r.s.cancelErasures(ctx, entry.Subjects)
+	if err != nil {
+		return nil, r.s.gate.Finish(&entry, err)
+	}
+	status := erasureStatus{ID: id, State: "none", ValueTaken: done[0].ValueTaken, SourcesTaken: done[0].SourcesTaken}
+	if done[0].Scheduled {
+		status.State = "cancelled"
+	}
+	return mustJSON(status), r.s.gate.Finish(&entry, done[0].Err)
+}
+
+// cancelErasures cancels the scheduled erasures of people. Each gets a new version, even if no erasure is scheduled,
+// because an earlier call may have stopped before that step. It neither authorizes nor audits.
+func (s *Service) cancelErasures(ctx context.Context, ids []cloakroom.Pseudonym) ([]cancellation, error) {
+	view := s.cluster.Directory()
+	if view.Settings.Level < 4 {
+		return nil, errScheduleLevel
+	}
+	done := make([]cancellation, len(ids))
+	var lift []directory.Flag
+	var subjects []store.Position
+	var owners []*cancellation // one for each of subjects
+	for i, id := range ids {
+		p, err := s.findPerson(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		if p.Record.Erased {
+			done[i].Err = errTooLate
+			continue
+		}
+		if flag := s.store.ScheduledErasure(view, p.ID); flag != nil {
+			done[i].Scheduled, lift = true, append(lift, *flag)
+		}
+		for _, token := range p.Tokens() {
+			subjects, owners = append(subjects, store.Position{Shard: view.ShardOf(p.Slot), Token: token}), append(owners, &done[i])
+		}
+	}
+	epoch, err := s.flags.Lift(ctx, lift)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.cluster.SettleView(ctx, epoch); err != nil {
+		return nil, flags.Unconfirmed(err)
+	}
+	s.store.ProposeToShards(ctx, len(subjects),
+		func(k int) (cloakroom.ShardID, command.Command) {
+			return subjects[k].Shard, store.NewRelease(subjects[k].Token)
+		},
+		func(k int, _ command.Result, err error) { owners[k].Err = flags.Unconfirmed(err) })
+	records, err := s.store.ReadScattered(ctx, store.Linearizable, subjects)
+	if err != nil {
+		return nil, flags.Unconfirmed(err)
+	}
+	for k, owner := range owners {
+		head, _ := command.DecodeSubject(records.At(k)) // a lost person has no record
+		owner.ValueTaken = owner.ValueTaken || head.SignUp&command.ValueTaken != 0
+		owner.SourcesTaken = owner.SourcesTaken || head.SignUp&command.SourcesTaken != 0
+		if head.Erased {
+			owner.Err = errTooLate
+		}
+	}
+	return done, nil
+}

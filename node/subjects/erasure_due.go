@@ -1,0 +1,103 @@
+package subjects
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/audit"
+	"cloakroom/node/subjects/internal/flags"
+	"cloakroom/node/subjects/internal/store"
+)
+
+// eraseDue carries out the scheduled erasures of a shard that this node leads. A person's flags are lifted last, so the
+// next sweep completes an erasure that has failed halfway.
+func (s *Service) eraseDue(ctx context.Context, shard cloakroom.ShardID, due func(at uint32, delay time.Duration) bool) error {
+	view := s.cluster.Directory()
+	if view.Flags.Count(directory.ScheduledErasure) == 0 {
+		return nil
+	}
+	for slot := range cloakroom.Slot(cloakroom.Slots) {
+		if view.ShardOf(slot) != shard || !s.cluster.Leads(shard) {
+			continue
+		}
+		for _, f := range view.Flags.In(slot) {
+			if f.Kind != directory.ScheduledErasure || !due(view.EraseAt(&f), time.Duration(f.Due-f.Since)*time.Second) {
+				continue
+			}
+			if err := s.eraseFlagged(ctx, f); err != nil && !errors.Is(err, cloakroom.ErrHeld) && !errors.Is(err, cloakroom.ErrVersion) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// eraseFlagged erases the person of a scheduled erasure under each pseudonym, because an import after a loss turns
+// aliases into separate subjects. It returns [cloakroom.ErrVersion] if the erasure was cancelled meanwhile.
+func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
+	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
+	defer cancel()
+	first := cloakroom.Token(flag.Token)
+	for _, token := range append([]cloakroom.Token{first}, s.cluster.Directory().Flags.Linked(flag.Slot, first)...) {
+		id, err := s.records.IDOf(cloakroom.SubjectField, token)
+		if err != nil {
+			return err
+		}
+		p, err := s.findPerson(ctx, id)
+		if err != nil {
+			return err
+		}
+		rules := s.access.Rules() // after the read; see store/scheduled.go
+		if err := s.access.CheckView(rules, 0); err != nil {
+			return err
+		}
+		if current := s.store.ScheduledErasure(rules.View, id); current == nil || *current != flag {
+			return cloakroom.ErrVersion
+		}
+		if !p.Record.Erased && s.flags.Held(&p) {
+			return cloakroom.ErrHeld
+		}
+		references, _ := s.store.ReferencesOf(ctx, &p.Subject) // the sweeper removes the forwards that this misses
+		if err := s.eraseVersion(ctx, &p); err != nil {
+			return err
+		}
+		s.store.RemoveForwards(ctx, references)
+		if token == first { // entries for the aliases would link the domains
+			if err := s.gate.Trail.Write(ctx, &audit.Entry{Action: "erase-scheduled", Asked: 1, Found: 1, Outcome: "ok"}, []cloakroom.Pseudonym{id}); err != nil {
+				s.log.Warn("an erasure could not be recorded", "error", err) // a broken audit log must not delay erasures
+			}
+		}
+	}
+	_, err := s.flags.Lift(ctx, s.cluster.Directory().Flags.Of(flag.Slot, first))
+	return err
+}
+
+// findPerson returns the person of a pseudonym. It checks no rights.
+func (s *Service) findPerson(ctx context.Context, id cloakroom.Pseudonym) (flags.Person, error) {
+	subject, err := s.store.Find(ctx, s.access.Rules(), nil, id)
+	if err != nil {
+		return flags.Person{}, err
+	}
+	return s.flags.Locate(subject)
+}
+
+// eraseVersion erases a person unless they have changed since they were read, and confirms the erasure.
+func (s *Service) eraseVersion(ctx context.Context, p *flags.Person) error {
+	rules := s.access.Rules()
+	c, err := s.store.RemoveAll(rules, p.ID, command.Erase)
+	if err != nil {
+		return err
+	}
+	c.Flags, c.Expected = command.HasExpected, p.Record.Version
+	_, _ = rand.Read(c.Version[:]) // never fails
+	done, err := s.applyErase(ctx, rules, p, c)
+	if err == nil {
+		_, err = s.confirm(ctx, &done)
+	}
+	return err
+}

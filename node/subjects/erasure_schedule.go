@@ -1,0 +1,131 @@
+package subjects
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
+	"cloakroom/internal/problem"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/flags"
+)
+
+var (
+	errScheduleLevel = cloakroom.Because(cloakroom.ErrConflict, "a scheduled erasure needs level 4: an operator runs 'cloakroom settings set level 4'")
+	errOnlySchedules = cloakroom.Because(cloakroom.ErrDenied,
+		"this token erases only with a delay: schedule the erasure, with POST /v1/subjects/{id}/erasure or 'cloakroom erase --schedule'")
+	errOnlyClears = cloakroom.Because(cloakroom.ErrDenied, "this token erases only with a delay, so it gets no receipt for a field: set the field to null in a PATCH")
+)
+
+// erasureStatus is the answer of the calls about a scheduled erasure.
+type erasureStatus struct {
+	ID      cloakroom.Pseudonym `json:"id"`
+	State   string              `json:"state"` // "none", "scheduled", "cancelled" or "erased"
+	EraseAt time.Time           `json:"erase_at,omitzero"`
+	Held    bool                `json:"held,omitempty"`
+	Receipt json.RawMessage     `json:"receipt,omitempty"`
+
+	ValueTaken   bool `json:"value_taken,omitempty"`
+	SourcesTaken bool `json:"sources_taken,omitempty"`
+}
+
+// ScheduleErasure hides a person on every node, and has them erased after the delay of the caller's grant. A repeated
+// call keeps the first date.
+func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
+	s, c := r.s, req.Caller.(*access.Caller)
+	entry, _, err := s.authorizePerson(req, "schedule-erase", c.FirstGranted(policy.ScheduleErase, policy.Erase), nil)
+	entry.Subjects = []cloakroom.Pseudonym{id}
+	defer clear(entry.Subjects)
+	switch {
+	case err != nil:
+	case c.LacksFields:
+		err = c.LacksFieldsError()
+	case c.Rules.View.Settings.Level < 4:
+		err = errScheduleLevel
+	}
+	if err != nil {
+		return nil, s.access.Refuse(entry, err)
+	}
+	if err := s.gate.Intent(ctx, &entry); err != nil {
+		return nil, err
+	}
+	var status []byte
+	if err = s.schedule(ctx, req, c, id); err == nil || errors.Is(err, cloakroom.ErrErased) {
+		status, err = s.erasureStatus(ctx, c, id)
+		err = flags.Unconfirmed(err)
+	}
+	return status, s.gate.Finish(&entry, err)
+}
+
+func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Caller, id cloakroom.Pseudonym) error {
+	p, err := s.findVisible(ctx, c, id)
+	switch {
+	case err != nil:
+		return err
+	case p.Record.Erased:
+		return cloakroom.ErrErased
+	case s.store.AwaitsErasure(p.ID): // the earlier call may not have finished
+	case p.Record.Held, s.flags.Held(&p):
+		return cloakroom.ErrHeld
+	case req.HasIfMatch && req.IfMatch != s.store.VersionIn(p.Domain, p.Record.Version):
+		return cloakroom.ErrVersion
+	}
+	now := time.UnixMilli(max(int64(p.Time), s.now().UnixMilli())) // a slow clock must not shorten the delay
+	flag := directory.Flag{Slot: p.Slot, Token: directory.ID(s.cluster.Directory().Flags.First(p.Slot, p.Token)),
+		Kind: directory.ScheduledErasure, Since: dates.UnixAfter(now, 0), Due: dates.UnixAfter(now, c.EraseDelay())}
+	return s.flags.Apply(ctx, &p, directory.SetFlags{Place: []directory.Flag{flag}})
+}
+
+// findVisible returns a person of the caller's domains, even an erased or expired one.
+func (s *Service) findVisible(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym) (flags.Person, error) {
+	p, err := s.flags.Find(ctx, c, id)
+	if err == nil && !p.VisibleTo(c) {
+		err = s.store.NotFoundError(id)
+	}
+	return p, err
+}
+
+// ErasureStatus says whether a person's erasure is scheduled, or returns its receipt.
+func (r Rights) ErasureStatus(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
+	s, c := r.s, req.Caller.(*access.Caller)
+	entry, _, err := s.authorizePerson(req, "receipt", c.FirstGranted(policy.ScheduleErase, policy.Erase, policy.Rights), nil)
+	entry.Subjects = []cloakroom.Pseudonym{id}
+	defer clear(entry.Subjects)
+	if err != nil {
+		return nil, s.access.Refuse(entry, err)
+	}
+	status, err := s.erasureStatus(ctx, c, id)
+	if err := s.gate.Write(context.Background(), &entry, problem.Outcome(err)); err != nil {
+		return nil, err
+	}
+	return status, err
+}
+
+func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym) ([]byte, error) {
+	view := s.cluster.Directory() // before the read, because an erasure lifts the flag last
+	p, err := s.flags.Find(ctx, c, id)
+	if err != nil {
+		return nil, err
+	}
+	status := erasureStatus{ID: id, State: "none"}
+	if p.Record.Erased {
+		// A receipt needs the ledger and the barrier, and the erasure may have stopped before them.
+		if err := s.eraseVersion(ctx, &p); err != nil {
+			return nil, err
+		}
+		status.State, status.Receipt = "erased", s.erasureReceipt(id, command.Result{Version: p.Record.Version, Expiry: p.Record.Expiry, Domain: p.Domain})
+	} else if flag := s.store.ScheduledErasure(view, p.ID); flag != nil {
+		status.State, status.EraseAt, status.Held = "scheduled", dates.FromUnix(view.EraseAt(flag)), p.Record.Held
+		if seesOnlyDays(c, &p) {
+			status.EraseAt = status.EraseAt.Truncate(dates.Day)
+		}
+	}
+	return mustJSON(status), nil
+}
