@@ -247,6 +247,19 @@ func TestATokenThatOnlySchedulesMakesNothingPermanent(t *testing.T) {
 	})
 }
 
+func TestAScheduledErasureCountsAgainstTheEraseBudget(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withDelayed(0), func(cfg *node.Config) {
+			cfg.Principals[len(cfg.Principals)-1].Grant.EraseBudgets = []directory.Budget{{People: 1, Seconds: 3600}}
+		})
+		first, second := h.deposit(ada), h.deposit(ada)
+		h.scheduleErasure(first, asDelayed...)
+		h.callSubject("POST", second, "/erasure", "", asDelayed...).want(t, 429, "budget")
+		h.scheduleErasure(first, asDelayed...)
+		h.wantServed(true, second, "display")
+	})
+}
+
 func TestAScheduledErasureOutlivesARestoreAndALoss(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous", level: new(3)})

@@ -68,3 +68,30 @@ func TestABlockNamesItsPersonFromLevel3On(t *testing.T) {
 		t.Errorf("after a snapshot: %v", err)
 	}
 }
+
+func TestObjectionsLeaveRoomForOtherFlagsFromLevel4On(t *testing.T) {
+	v := View{Settings: Settings{Level: 4}}
+	v.Flags.counts[Objection] = maxFlagsOfKind
+	others := []Flag{{Kind: LegalHold}, {Kind: Restriction, Purpose: "*"}, {Kind: SourceBlock}, {Kind: ScheduledErasure, Due: 1}}
+	if got := setFlags(&v, &SetFlags{Place: others}); got.Code != Done {
+		t.Errorf("got %+v", got)
+	}
+	if got := setFlags(&v, &SetFlags{Place: []Flag{{Kind: Objection, Purpose: "*"}}}); got.Code != Exhausted {
+		t.Errorf("one more objection: got %+v", got)
+	}
+}
+
+func TestAScheduledErasureKeepsItsFormat(t *testing.T) {
+	flag := Flag{Slot: 1, Token: ID{1}, Kind: ScheduledErasure, Since: 2, Due: 3}
+	place := &Command{SetFlags: &SetFlags{Place: []Flag{flag}}}
+	l := atLevel(t, 4, false)
+	l.want(Done, place)
+	text, _ := l.Load().Flags.MarshalText()
+	var back Flags
+	if err := back.UnmarshalText(text); err != nil || back.In(1)[0] != flag || string(text) != "AAEBAAAAAAAAAAAAAAAAAAAABgAAAAIEAAAAAw==" || place.needsLevel() != 4 {
+		t.Errorf("got %s, %v", text, err)
+	}
+	for _, bad := range []Flag{{Kind: ScheduledErasure}, {Kind: LegalHold, Due: 1}, {Kind: ScheduledErasure, Due: 1, Purpose: "*"}} {
+		l.want(Invalid, &Command{SetFlags: &SetFlags{Place: []Flag{bad}}})
+	}
+}

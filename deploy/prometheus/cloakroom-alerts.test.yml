@@ -244,6 +244,8 @@ tests:
         values: 11x15 9x15
       - series: cloakroom_arena_limit_bytes{job="cloakroom", cluster="a", instance="n1"}
         values: 100x30
+      - series: cloakroom_flags_used_ratio{job="cloakroom", cluster="a", instance="n1"}
+        values: 0.79x15 0.81x15
       - series: cloakroom_ledger_erasures{job="cloakroom", cluster="a", instance="n1"}
         values: 79x15 81x15
       - series: cloakroom_ledger_limit{job="cloakroom", cluster="a", instance="n1"}
@@ -258,6 +260,8 @@ tests:
           - labels: '{alertname="CloakroomDiskLow", cluster="a", instance="n1"}'
             value: 1
           - labels: '{alertname="CloakroomMemoryLow", cluster="a", instance="n1"}'
+            value: 1
+          - labels: '{alertname="CloakroomFlagsNearlyFull", cluster="a"}'
             value: 1
           - labels: '{alertname="CloakroomLedgerNearlyFull", cluster="a"}'
             value: 1

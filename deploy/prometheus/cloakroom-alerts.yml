@@ -158,6 +158,15 @@ groups:
           summary: "{{ $labels.instance }} has less than 10% of its record memory left."
           runbook: docs/operate/alerts.md#cloakroommemorylow
 
+      - alert: CloakroomFlagsNearlyFull
+        expr: max by (job, cluster) (cloakroom_flags_used_ratio) > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has used more than 80% of the room for one kind of flag."
+          runbook: docs/operate/alerts.md#cloakroomflagsnearlyfull
+
       - alert: CloakroomLedgerNearlyFull
         expr: max by (job, cluster) (cloakroom_ledger_erasures / cloakroom_ledger_limit) > 0.8
         for: 10m

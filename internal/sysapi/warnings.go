@@ -11,6 +11,8 @@ const (
 	WarnBudget = "budget"
 	// WarnUnusualWrites says that a principal has changed or erased unusually many people, or has reached a budget for that.
 	WarnUnusualWrites = "unusual-writes"
+	// WarnFlags says that a kind of flag is near its limit.
+	WarnFlags = "flags-nearly-full"
 	// WarnOldFolders is the kind of [Public.OldFolders].
 	WarnOldFolders = "old-folders"
 	// WarnRotation says that a phase of the key rotation has lasted too long.

@@ -43,6 +43,8 @@ func (m *Monitor) Sample() *metrics.Sample {
 	}
 	service := m.cfg.Service()
 	s.Budgets, s.CanaryAlarms = service.budgets.Stats(view.Principals), service.trail.Alarms()
+	_, flags, limit := view.Flags.Fullest(view.Settings.Level)
+	s.FlagsUsed = float64(flags) / float64(limit)
 	s.Flags, s.Backups = view.Flags.Counts(), backupStatus(view)
 	for _, state := range principalStates {
 		s.Principals[state] = 0

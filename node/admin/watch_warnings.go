@@ -24,7 +24,7 @@ func (m *Monitor) OwnWarnings() (list []cluster.Warning) {
 	if trouble := m.cfg.Audit.Trouble(); trouble != "" {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnAudit, Text: "the audit log of " + m.cfg.Name + " " + trouble, Action: "make room on its disk, or repair it"})
 	}
-	return slices.Concat(list, m.fileWarnings(), m.refusedWrites(), m.writeWarnings(), m.budgetWarnings(), m.stuckRotation())
+	return slices.Concat(list, m.fileWarnings(), m.manyFlags(), m.refusedWrites(), m.writeWarnings(), m.budgetWarnings(), m.stuckRotation())
 }
 
 // stuckRotation reports a rotation that has been in one phase for too long. Only the node that drives it does.
@@ -38,6 +38,20 @@ func (m *Monitor) stuckRotation() []cluster.Warning {
 	}
 	return []cluster.Warning{{Kind: sysapi.WarnRotation, Text: fmt.Sprintf("the key rotation has been in the phase %s since %s", s.Phase, dates.Stamp(s.Since)),
 		Action: "`cloakroom keys show` says what it waits for"}}
+}
+
+// manyFlags reports a kind of flag that has used 80% of its room. Only the leader of the directory does.
+func (m *Monitor) manyFlags() []cluster.Warning {
+	if m.cfg.Stage.Get() != stage.Ready || !m.cfg.Cluster.Budgets().Leads() {
+		return nil
+	}
+	view := m.cfg.Cluster.Directory()
+	what, count, limit := view.Flags.Fullest(view.Settings.Level)
+	if count <= limit/5*4 {
+		return nil
+	}
+	return []cluster.Warning{{Kind: sysapi.WarnFlags, Text: fmt.Sprintf("the cluster has %d of at most %d %s", count, limit, what),
+		Action: "lift those that you no longer need; below level 4, raise the level"}}
 }
 
 // refusedWrites reports a write that this node has just refused for lack of memory.

@@ -52,6 +52,7 @@ type Sample struct {
 	Losses      []cluster.Loss
 	Refounded   uint64
 	Flags       map[string]int // number of flags by kind
+	FlagsUsed   float64
 	LedgerLimit int
 	Backups     sysapi.BackupStatus
 

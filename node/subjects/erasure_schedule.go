@@ -76,6 +76,10 @@ func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Call
 		return cloakroom.ErrHeld
 	case req.HasIfMatch && req.IfMatch != s.store.VersionIn(p.Domain, p.Record.Version):
 		return cloakroom.ErrVersion
+	default:
+		if err := s.writer.ChargeErasure(ctx, c, id, &p.Subject); err != nil {
+			return err
+		}
 	}
 	now := time.UnixMilli(max(int64(p.Time), s.now().UnixMilli())) // a slow clock must not shorten the delay
 	flag := directory.Flag{Slot: p.Slot, Token: directory.ID(s.cluster.Directory().Flags.First(p.Slot, p.Token)),

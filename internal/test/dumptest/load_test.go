@@ -304,11 +304,16 @@ func (l *loadRun) unique(ctx context.Context, n uint64) (int, error) {
 }
 
 // signUp deposits two provisional people, of whom the second takes over a unique value. Then it claims both.
+// Every second time, the erasure of the first is scheduled meanwhile.
 func (l *loadRun) signUp(ctx context.Context, n uint64) (int, error) {
 	person, first, second := l.next(1), l.crowd.ID(1<<31+2*n), l.crowd.ID(1<<31+2*n+1)
 	body := fmt.Sprintf(`{"provisional":true,"fields":{"display_name":%q,"national_id":"%s %d"}}`, l.crowd.AppendName(nil, person), l.crowd.Infix(person), n)
-	for _, id := range []string{first.String(), second.String()} {
-		if status, err := l.node.call(ctx, http.MethodPut, "/v1/subjects/"+id, body, devToken, []byte(`"version"`)); err != nil {
+	for i, id := range []string{first.String(), second.String()} {
+		status, err := l.node.call(ctx, http.MethodPut, "/v1/subjects/"+id, body, devToken, []byte(`"version"`))
+		if err == nil && n%2 == 0 {
+			status, err = l.node.call(ctx, http.MethodPost, "/v1/subjects/"+first.String()+[]string{"/erasure", "/erasure/cancel"}[i], "", devToken, []byte(`"state"`))
+		}
+		if err != nil {
 			return status, err
 		}
 	}

@@ -183,6 +183,14 @@ test("an officer finds a person, sees who has read them, and erases them", async
   await press(page, "Lift");
   await sees(page, "no restriction or hold");
   assert.equal((await api("shop", "GET", `subjects/${ada.id}`)).status, 200);
+  await press(page, "Schedule erasure");
+  await press(page, "Schedule");
+  await sees(page, "will be erased after");
+  await checkLooks(page, "erasure-scheduled");
+  assert.equal((await api("shop", "GET", `subjects/${ada.id}`)).status, 404);
+  await press(page, "Cancel erasure");
+  await press(page, "Keep the person");
+  await sees(page, "The person is back");
   await press(page, "Place hold");
   await press(page, "Place hold");
   await sees(page, "The person is under a legal hold");

@@ -55,7 +55,7 @@ func (w *write) changes(i int, record []byte, now uint64) bool {
 	if w.Action == policy.Update {
 		return !w.base.IsProvisional() && w.base.Version != d.command.Version // the same version marks a replay
 	}
-	if record == nil || w.caller.AddsOnly || w.items[i].Provisional != 0 {
+	if record == nil || w.caller.AddsOnly || w.items[i].Provisional != 0 || w.Store.AwaitsErasure(d.id) {
 		return false
 	}
 	head, err := command.DecodeSubject(record)
