@@ -419,18 +419,20 @@ class Cloakroom:
 
     def schedule_erasure(self, id: str | UUID) -> dict[str, Any]:
         """Hide a person at once, and erase them after the delay of your grant. Return what `erasure_status` would."""
-        return self._send(Call("POST", f"{_path(id)}/erasure", self._headers()), changes=str(id)).body
+        call = Call("POST", f"{_path(id)}/erasure", self._headers(), expect="state")
+        return self._send(call, changes=str(id)).body
 
     def erasure_status(self, id: str | UUID) -> dict[str, Any]:
         """Return the "state" of a person's erasure: "none", "scheduled" with "erase_at", or "erased" with "receipt"."""
-        return self._send(Call("GET", f"{_path(id)}/erasure", self._headers())).body
+        return self._send(Call("GET", f"{_path(id)}/erasure", self._headers(), expect="state")).body
 
     def cancel_erasure(self, id: str | UUID) -> dict[str, Any]:
         """Cancel a scheduled erasure, or raise "erased" if it is too late. It needs the action `rights`.
 
         "value_taken" and "sources_taken" say that a unique value or a login has gone to somebody else meanwhile.
         """
-        return self._send(Call("POST", f"{_path(id)}/erasure/cancel", self._headers()), changes=str(id)).body
+        call = Call("POST", f"{_path(id)}/erasure/cancel", self._headers(), expect="state")
+        return self._send(call, changes=str(id)).body
 
     def find_or_create(
         self,
