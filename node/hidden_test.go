@@ -269,6 +269,9 @@ func (p *clusterPair) configure(cfg *node.Config) {
 		} else if people > 0 {
 			grant.Budgets = budget
 		}
+		if i%2 == 1 {
+			grant.ChangeBudgets, grant.EraseBudgets = []directory.Budget{{People: i, Seconds: 3600}}, []directory.Budget{{People: 1, Seconds: 3600}}
+		}
 		name := fmt.Sprint("caller-", i)
 		p.callers = append(p.callers, name)
 		cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: grant})

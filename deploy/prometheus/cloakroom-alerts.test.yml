@@ -379,6 +379,8 @@ tests:
         values: 0 1
       - series: cloakroom_budget_refused_total{job="cloakroom", cluster="a", instance="n1", principal="app"}
         values: 0 1
+      - series: cloakroom_unusual_writes{job="cloakroom", cluster="a", instance="n1", principal="app"}
+        values: 0 1
     promql_expr_test:
       - expr: *firing
         eval_time: 0m
@@ -391,6 +393,8 @@ tests:
           - labels: '{alertname="CloakroomSecretUsedTwice", cluster="b"}'
             value: 1
           - labels: '{alertname="CloakroomBudgetExceeded", cluster="a", principal="app"}'
+            value: 1
+          - labels: '{alertname="CloakroomUnusualWrites", cluster="a", principal="app"}'
             value: 1
 
   # Each node in turn is down for two minutes, sealed for one, and loads its data for one.

@@ -268,6 +268,14 @@ groups:
           summary: "The principal {{ $labels.principal }} of cluster {{ $labels.cluster }} asked for more people than its budget allows."
           runbook: docs/operate/alerts.md#cloakroombudgetexceeded
 
+      - alert: CloakroomUnusualWrites
+        expr: max by (job, cluster, principal) (cloakroom_unusual_writes) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The principal {{ $labels.principal }} of cluster {{ $labels.cluster }} has changed or erased unusually many people."
+          runbook: docs/operate/alerts.md#cloakroomunusualwrites
+
   # A gateway's job does not begin with "cloakroom", or the rules above would take it for a node.
   - name: cloakroom-gateway
     rules:

@@ -62,7 +62,7 @@ func (m *Monitor) writeWarnings() (list []cluster.Warning) {
 				text = fmt.Sprintf("%s has reached its %s budget %v at %s, with calls that began after %s", p.Name, alarm.Kind, alarm.Limit, m.cfg.Name, began)
 			}
 			list = append(list, cluster.Warning{Kind: sysapi.WarnUnusualWrites, Text: text,
-				Action: "if that is a mistake, suspend it, list the people with `audit query --principal " + p.Name + " --changes --since " + began +
+				Action: "if that is a mistake, suspend it, list the people with `audit query --principal " + p.Name + " --changes --from " + began +
 					"`, and see docs/operate/undo.md; if it is intended, run `cloakroom principals budget " + p.Name + " --" + string(alarm.Kind) + "-budget PEOPLE/WINDOW`"})
 		}
 	}

@@ -38,6 +38,10 @@ func (c *Cluster) addWarnings(r *Report) {
 		}
 	}
 	c.warnOfOldDisks(r)
+	// The console shows only the first few warnings, and this one may mean that data is being destroyed.
+	if at := slices.IndexFunc(r.Warnings, func(f Finding) bool { return f.Code == sysapi.WarnUnusualWrites }); at > 0 {
+		r.Warnings = slices.Concat(r.Warnings[at:at+1], r.Warnings[:at], r.Warnings[at+1:])
+	}
 }
 
 func (c *Cluster) warnOfVersions(r *Report) {

@@ -33,4 +33,19 @@ func TestAdviceAtABudget(t *testing.T) {
 	read("anna", 2, 200)
 	n1.follow("give mailings their own token", raise) // before any refusal
 	read("anna", 3, 200)
+
+	script := f.Principal(n1, "script", "--action", "deposit", "--all-fields", "--change-budget", "1/1h")
+	put := func(person int, statuses ...int) {
+		t.Helper()
+		for _, status := range statuses {
+			path := fmt.Sprintf("/v1/subjects/00000000-0000-4000-8000-%012d", person)
+			if a := n1.send(f.Client(), script, "PUT", path, `{"fields":{"display_name":"Ada"}}`); a.code != status {
+				t.Fatalf("put %d: got %+v, want %d", person, a, status)
+			}
+		}
+	}
+	put(1, 201, 200)
+	put(2, 201, 429)
+	n1.follow("if it is intended", raise)
+	put(2, 200)
 }

@@ -122,7 +122,8 @@ func newWarnings(processes []*Process, read map[*Process]int) (lines []string) {
 	for _, p := range processes {
 		log := p.Log()
 		for line := range strings.Lines(log[read[p]:]) {
-			if (strings.Contains(line, "level=WARN") || strings.Contains(line, "level=ERROR")) && !strings.Contains(line, "memory.lock is off") {
+			if (strings.Contains(line, "level=WARN") || strings.Contains(line, "level=ERROR")) && !strings.Contains(line, "unusually many people") &&
+				!strings.Contains(line, "memory.lock is off") {
 				lines = append(lines, strings.TrimSpace(line))
 			}
 		}
