@@ -21,9 +21,10 @@ type Status struct {
 	Incarnation string
 	Directory   GroupStatus
 	// View describes this node's view lease, and the view leases that it has granted.
-	View     LeaseStatus
-	Shards   []ShardStatus // empty until Start has returned
-	Erasures int           // rows of the ledger in the local directory replica
+	View         LeaseStatus
+	Shards       []ShardStatus // empty until Start has returned
+	Erasures     int           // rows of the ledger in the local directory replica
+	ErasureLimit int           // the number of rows at which the ledger is full
 	// Unavailable is the number of shards without a leader that this node reaches.
 	Unavailable int
 	// ClockSkew means that nothing expires in a shard that this node leads, because no majority
@@ -68,7 +69,7 @@ func (c *Cluster) Status() Status {
 	var ready bool
 	led := c.Leaders()
 	if m := c.groups.Dir.Member(); m != nil {
-		s.Erasures = m.DirState.ErasureCount()
+		s.Erasures, s.ErasureLimit = m.DirState.ErasureCount(), m.DirState.ErasureLimit()
 		s.DiskFull = m.Replica.Full()
 	}
 	s.Directory, ready = c.net.Monitor.GroupStatus(c.groups.Dir, led)

@@ -2505,6 +2505,7 @@ components:
                   unresolved: { type: boolean, description: "The host name in its address does not resolve." }
                   closed_to: { type: array, items: { type: string }, description: "Nodes that cannot connect to its cluster port, although it runs." }
         unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }
+        ledger_limit: { type: integer, description: "The value of `ledger` at which it is full. From level 4 on, whole people can still be erased then." }
         no_budget: { type: array, items: { type: string }, description: "Live principals that may read any number of people." }
         ledger: { type: integer, description: "Erasures of subjects and fields in this node's replica of the directory; 0 without such a replica." }
         backup: { $ref: "#/components/schemas/LastBackup" }

@@ -76,7 +76,7 @@ func TestSpentWriteBudgetsRefuseOnlyWhatWouldChangeStoredPeople(t *testing.T) {
 			{"PATCH", draft.ID, patch, 200},
 			{"DELETE", draft.ID, "", 200},
 			{"DELETE", goneBefore.ID, "", 200},
-			{"PUT", goneBefore.ID, put, 410},
+			{"PUT", goneBefore.ID, put, 409},
 			{"PUT", foreign.ID, put, 409},
 			{"PATCH", foreign.ID, patch, 404},
 			{"DELETE", foreign.ID, "", 404},
@@ -95,7 +95,7 @@ func TestSpentWriteBudgetsRefuseOnlyWhatWouldChangeStoredPeople(t *testing.T) {
 		if a := h.call("POST", "/v1/subjects/batch", batch(alias.ID), as...); !strings.Contains(a.body, "/problems/budget") {
 			t.Errorf("a batch with an alias: %s", a.body)
 		}
-		grant := h.mint(`"write":true,"id":"`+kept.ID+`","fields":["display_name"]`, as...)
+		grant := h.mint(`"write":true,"ids":["`+kept.ID+`"],"fields":["display_name"]`, as...)
 		if a := h.browserListener().callSubject("PATCH", kept, "", patch, grant.headers()...).want(t, 429, "budget"); strings.Contains(a.body, "script") {
 			t.Errorf("a browser learns its minter: %s", a.body)
 		}

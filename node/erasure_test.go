@@ -87,14 +87,14 @@ func TestErasuresAreRecordedInTheLedger(t *testing.T) {
 		key := newKey()
 		patch := `{"fields":{"email":null,"phone":null,"display_name":"Ada King"}}`
 		nodes[2].call("PATCH", "/v1/subjects/"+other.ID, patch, "Idempotency-Key", key).want(t, 200, "")
-		known(3) // one for each field
+		known(2) // the fields share a row
 		nodes[1].call("PATCH", "/v1/subjects/"+other.ID, patch, "Idempotency-Key", key).want(t, 200, "")
-		known(3)
+		known(2)
 		// Other writes add nothing to the ledger.
 		nodes[0].call("PUT", "/v1/subjects/"+other.ID, `{"fields":{"email":"a@example.org"}}`).want(t, 200, "")
 		nodes[0].call("PATCH", "/v1/subjects/"+other.ID, `{"fields":{"email":"b@example.org"}}`).want(t, 200, "")
 		nodes[0].call("DELETE", "/v1/subjects/00000000-0000-4000-8000-000000000001", "").want(t, 404, "not-found")
-		known(3)
+		known(2)
 	})
 }
 

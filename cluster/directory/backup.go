@@ -110,12 +110,12 @@ func (m *Machine) MergeLedger(other *Machine) error {
 			continue
 		}
 		if len(e.Fields) > 0 && int(e.Shard) < len(view.Shards) {
-			e.Generation, e.Index = view.Shards[e.Shard].Generation, 1
+			e.Generation, e.Index, e.Empty = view.Shards[e.Shard].Generation, 1, FieldSetOf(e.Fields...)
 		}
 		if e.Fault(view) != "" {
 			continue // a field that this schema never had
 		}
-		if _, full := m.ledger.add(e.appendRows(nil), view.LedgerLimit()); full {
+		if _, full := m.ledger.record(view, e); full {
 			return errors.New("the backups together have more erasures than the ledger holds")
 		}
 	}

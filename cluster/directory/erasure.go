@@ -36,6 +36,9 @@ type Erasure struct {
 	// after the shard has lost the tombstone. They are recorded from cluster level 1 on.
 	Version cloakroom.Version
 	Domain  cloakroom.Domain
+	// Empty holds Fields, and the subject's other fields that have no value after the erasure. If it is set, the fields
+	// share one row. It needs cluster level 4.
+	Empty FieldSet
 }
 
 // recordJSON is the JSON form of RecordErasures.
@@ -52,13 +55,14 @@ type erasureJSON struct {
 	At         int64                   `json:"at"`
 	Version    uint64                  `json:"version,omitempty,string"`
 	Domain     cloakroom.Domain        `json:"domain,omitempty"`
+	Empty      FieldSet                `json:"empty,omitempty,string"`
 }
 
 // MarshalJSON writes the subjects in hex.
 func (c RecordErasures) MarshalJSON() ([]byte, error) {
 	wire := recordJSON{make([]erasureJSON, len(c.Entries))}
 	for i, e := range c.Entries {
-		wire.Entries[i] = erasureJSON{ID(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At, binary.BigEndian.Uint64(e.Version[:]), e.Domain}
+		wire.Entries[i] = erasureJSON{ID(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At, binary.BigEndian.Uint64(e.Version[:]), e.Domain, e.Empty}
 	}
 	return json.Marshal(wire)
 }
@@ -71,7 +75,7 @@ func (c *RecordErasures) UnmarshalJSON(text []byte) error {
 	}
 	c.Entries = make([]Erasure, len(wire.Entries))
 	for i, e := range wire.Entries {
-		c.Entries[i] = Erasure{cloakroom.Token(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At, cloakroom.Version{}, e.Domain}
+		c.Entries[i] = Erasure{cloakroom.Token(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At, cloakroom.Version{}, e.Domain, e.Empty}
 		binary.BigEndian.PutUint64(c.Entries[i].Version[:], e.Version)
 	}
 	return nil
@@ -116,7 +120,6 @@ func (m *Machine) record(cmd *RecordErasures) Result {
 	if n := len(cmd.Entries); n == 0 || n > MaxRecorded {
 		return refuse(Invalid, fmt.Sprintf("erasures: want 1 to %d", MaxRecorded))
 	}
-	var rows []row
 	for i := range cmd.Entries {
 		if fault := cmd.Entries[i].Fault(v); fault != "" {
 			return refuse(Invalid, fmt.Sprintf("erasure %d: %s", i, fault))
@@ -125,9 +128,8 @@ func (m *Machine) record(cmd *RecordErasures) Result {
 			// The next generation has already read the ledger, and would miss this row.
 			return refuse(Conflict, fmt.Sprintf("erasure %d: its shard has gone on from another state since", i))
 		}
-		rows = cmd.Entries[i].appendRows(rows)
 	}
-	changed, full := m.ledger.add(rows, v.LedgerLimit())
+	changed, full := m.ledger.record(v, cmd.Entries...)
 	switch {
 	case full:
 		return refuse(Exhausted, fmt.Sprintf("the ledger holds %d erasures", v.LedgerLimit()))

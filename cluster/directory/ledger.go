@@ -19,7 +19,7 @@ const (
 	MaxErasures1 = 1 << 24
 )
 
-// LedgerLimit returns the maximum number of rows in the ledger.
+// LedgerLimit returns the maximum number of rows in the ledger. From level 4 on, only rows of fields count.
 func (v *View) LedgerLimit() int {
 	if v.Settings.Level > 0 {
 		return MaxErasures1
@@ -31,12 +31,12 @@ func (v *View) LedgerLimit() int {
 //
 //	offset  bytes  what
 //	0       16     token of the subject record
-//	16      2      field; 0: the whole subject
+//	16      2      field; 0: the whole subject; 65535: several fields, from cluster level 4 on
 //	18      2      shard
 //	20      4      generation of the shard
 //	24      8      index in the shard
 //	32      6      shard time, unix milliseconds
-//	38      8      version of the tombstone; not in a snapshot of format 1
+//	38      8      version of the tombstone, or the [FieldSet] of several fields; not in a snapshot of format 1
 //	46      2      domain of the tombstone; not in a snapshot of format 1
 //
 // The first four columns are the row's key. The ledger has one row for each key.
@@ -73,7 +73,9 @@ func (r *row) erasure() Erasure {
 		Version:    cloakroom.Version(r[38:46]),
 		Domain:     cloakroom.Domain(binary.BigEndian.Uint16(r[46:])),
 	}
-	if f := r.field(); f != cloakroom.SubjectField {
+	if f := r.field(); f == sharedRow {
+		e.Fields, e.Version = r.shared().numbers(), cloakroom.Version{}
+	} else if f != cloakroom.SubjectField {
 		e.Fields = []cloakroom.FieldNumber{f}
 	}
 	return e
@@ -113,6 +115,7 @@ type ledger struct {
 	version uint64 // raised by each snapshot; chunks of an older version may be shared
 	chunks  []*chunk
 	count   int
+	whole   int      // how many of the rows are of whole subjects
 	buckets []uint32 // hash table, open addressing: 1 + position of a row, 0 if empty; 2^n entries
 
 	generations []uint32 // the generations of all rows, ascending
@@ -147,7 +150,11 @@ func (l *ledger) covers(r *row) bool {
 	if l.find(r.subjectKey()) >= 0 {
 		return true
 	}
-	at := l.find(r.key())
+	at := l.find(r.with(sharedRow, 0).key())
+	if at >= 0 && l.at(at).shared()&FieldSetOf(r.field()) != 0 && l.at(at).index() >= r.index() {
+		return true
+	}
+	at = l.find(r.key())
 	return at >= 0 && l.at(at).index() >= r.index()
 }
 
@@ -173,6 +180,9 @@ func (l *ledger) put(r *row) {
 	generation := binary.BigEndian.Uint32(r[20:])
 	if at, there := slices.BinarySearch(l.generations, generation); !there {
 		l.generations = slices.Insert(l.generations, at, generation)
+	}
+	if r.field() == cloakroom.SubjectField {
+		l.whole++
 	}
 	l.count++
 	*l.mutableRow(l.count - 1) = *r
@@ -254,7 +264,7 @@ func (l *ledger) replace(other *ledger) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.version++
-	l.chunks, l.count, l.buckets, l.generations = other.chunks, other.count, other.buckets, other.generations
+	l.chunks, l.count, l.whole, l.buckets, l.generations = other.chunks, other.count, other.whole, other.buckets, other.generations
 	for _, c := range l.chunks {
 		c.version = l.version
 	}
@@ -298,7 +308,7 @@ func (f ledgerSnapshot) writeTo(w io.Writer, width int) (int64, error) {
 // readLedger reads the output of writeTo, which must end r. Each row must be valid in v.
 func readLedger(r *bufio.Reader, v *View, width int) (*ledger, error) {
 	var count uint32
-	if err := binary.Read(r, binary.BigEndian, &count); err != nil || int64(count) > int64(v.LedgerLimit()) {
+	if err := binary.Read(r, binary.BigEndian, &count); err != nil || v.Settings.Level < 4 && int64(count) > int64(v.LedgerLimit()) {
 		return nil, fmt.Errorf("ledger: %w", cloakroom.ErrMalformed)
 	}
 	l := &ledger{}
@@ -306,6 +316,9 @@ func readLedger(r *bufio.Reader, v *View, width int) (*ledger, error) {
 		var one row
 		if _, err := io.ReadFull(r, one[:width]); err != nil {
 			return nil, fmt.Errorf("ledger: cut short: %w", cloakroom.ErrMalformed)
+		}
+		if one.field() == sharedRow && (v.Settings.Level < 4 || one.shared() == 0) {
+			return nil, fmt.Errorf("ledger: row %d: an invalid set of fields: %w", i, cloakroom.ErrMalformed)
 		}
 		e := one.erasure()
 		if fault := e.Fault(v); fault != "" {
@@ -322,14 +335,21 @@ func readLedger(r *bufio.Reader, v *View, width int) (*ledger, error) {
 	return l, nil
 }
 
-// Erasures yields the current rows of the ledger, each with at most one field. They come in insertion
+// Erasures yields the erasures in the ledger, each with at most one field. They come in insertion
 // order, which is the same on every replica. It is safe for concurrent use and blocks no command.
 func (m *Machine) Erasures() iter.Seq[Erasure] {
 	rows := m.ledger.snapshot()
 	return func(yield func(Erasure) bool) {
 		for r := range rows.all() {
-			if !yield(r.erasure()) {
+			e := r.erasure()
+			if len(e.Fields) == 0 && !yield(e) {
 				return
+			}
+			for one := range slices.Chunk(e.Fields, 1) {
+				e.Fields = one
+				if !yield(e) {
+					return
+				}
 			}
 		}
 	}

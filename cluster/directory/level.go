@@ -18,7 +18,8 @@ import (
 //	3  browser grants that have ended stay ended; the machine reviews changes of retired fields;
 //	   the accounts of actors are packed, and one claim can charge many
 //	4  a setting removes dead members; a single-person cluster can become one of several people;
-//	   a second voter waits for a third; grants have budgets for erasures and changes, and can erase with a delay
+//	   a second voter waits for a third; grants have budgets for erasures and changes, and can erase with a delay;
+//	   cleared fields share a row of the ledger, which has no limit for whole subjects
 //
 // Levels 0 to 3 are released and never change. Level 4 can grow until the next release.
 const Level = 4

@@ -13,6 +13,7 @@ type Status[Memory any] struct {
 	Subjects    int          `json:"subjects"`
 	Erased      int          `json:"erased"`
 	Ledger      int          `json:"ledger"` // erasures recorded in this node's replica of the directory
+	LedgerLimit int          `json:"ledger_limit,omitempty"`
 	Level       uint32       `json:"level"`
 	NewestLevel uint32       `json:"newest_level"` // the newest cluster level that this node's program supports
 	Schema      uint32       `json:"schema_epoch"`

@@ -17,7 +17,6 @@ func (m *Monitor) Sample() *metrics.Sample {
 		Traffic:     m.cfg.Cluster.Traffic(),
 		Losses:      m.cfg.Cluster.Losses(),
 		Refounded:   m.cfg.Cluster.Refounded(),
-		LedgerLimit: view.LedgerLimit(),
 		Principals:  make(map[string]int),
 		GrantEnds:   make(map[string]int64),
 		WriteAlarms: make(map[string]int),
@@ -26,6 +25,7 @@ func (m *Monitor) Sample() *metrics.Sample {
 		AuditDenies: m.cfg.Audit.Denies(),
 	}
 	s.Entries, s.Handovers = m.cfg.Joins.Verdicts.ByName(), m.cfg.Giver.Verdicts.ByName()
+	s.LedgerLimit = max(view.LedgerLimit(), s.Cluster.ErasureLimit)
 	s.Keys = m.cfg.Rotator.Status()
 	s.ClockOffset = m.clocks().offset(m.cfg.Name).Seconds()
 	s.BudgetsUsed = fullestBudgets(m.cfg.Cluster.Budgets().Spending(), view)

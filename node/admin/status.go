@@ -152,6 +152,7 @@ func (m *Monitor) status() status {
 		Level:       view.Settings.Level,
 		NewestLevel: directory.Level,
 		Ledger:      all.Erasures,
+		LedgerLimit: all.ErasureLimit,
 		Access:      accessStatus(view, m.cfg.Cluster.Now().Unix()),
 		Losses:      lossesOf(m.cfg.Cluster.Losses()),
 		Unwiped:     m.cfg.Cluster.Unwiped(),

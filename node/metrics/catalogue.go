@@ -158,7 +158,7 @@ var catalogue = []topic{
 		{gauge, "cloakroom_flags_used_ratio", one(func(s *Sample) float64 { return s.FlagsUsed }),
 			"The share of its limit that the fullest kind of flag has used."},
 		{gauge, "cloakroom_ledger_limit", one(func(s *Sample) int { return s.LedgerLimit }),
-			"Erasures that the ledger can hold. When it is full, no erasure is acknowledged."},
+			"Erasures that the ledger can hold. When it is full, no erasure of a field is acknowledged, and below level 4 none of a person."},
 	}},
 	{"Disk and loss", []metric{
 		{gauge, "cloakroom_disk_free_bytes", one(diskFree),

@@ -50,20 +50,37 @@ func (dc *Client) RecordErasuresLoop() {
 			return
 		}
 		for p := dc.erasures.nextBatch(dc.local.Ctx); p != nil; p = dc.erasures.nextBatch(dc.local.Ctx) {
-			err := dc.recordBatch(p)
+			finishBatch(p.erasures, func(list []*pendingErasure) error { return dc.recordBatch(p.ctx, list) })
 			p.cancel()
-			for _, n := range p.erasures {
-				n.finish(err)
-			}
 		}
 	}
 }
 
-// recordBatch adds p to the ledger. It retries until it succeeds, fails permanently, or all
+// finishBatch records erasures, and tells their callers. If the ledger is too full for fields, it records the
+// whole subjects without them.
+func finishBatch(list []*pendingErasure, record func([]*pendingErasure) error) {
+	err := record(list)
+	var whole []*pendingErasure
+	for _, n := range list {
+		if len(n.erasure.Fields) == 0 {
+			whole = append(whole, n)
+		} else {
+			n.finish(err)
+		}
+	}
+	if errors.Is(err, cloakroom.ErrMemoryFull) && len(whole) > 0 {
+		err = record(whole)
+	}
+	for _, n := range whole {
+		n.finish(err)
+	}
+}
+
+// recordBatch adds erasures to the ledger. It retries until it succeeds, fails permanently, or all
 // callers have given up.
-func (dc *Client) recordBatch(p *erasureBatch) error {
-	cmd := directory.RecordErasures{Entries: make([]directory.Erasure, len(p.erasures))}
-	for i, n := range p.erasures {
+func (dc *Client) recordBatch(ctx context.Context, list []*pendingErasure) error {
+	cmd := directory.RecordErasures{Entries: make([]directory.Erasure, len(list))}
+	for i, n := range list {
 		cmd.Entries[i] = n.erasure
 	}
 	data, err := (&directory.Command{RecordErasures: &cmd}).Append(nil)
@@ -72,7 +89,7 @@ func (dc *Client) recordBatch(p *erasureBatch) error {
 	}
 	for try := 0; ; try++ {
 		memberChanged, leaderChanged := dc.groups.Dir.Watch()
-		attempt, cancel := context.WithTimeout(p.ctx, recordTimeout)
+		attempt, cancel := context.WithTimeout(ctx, recordTimeout)
 		result, err := dc.ChangeEncoded(attempt, data)
 		cancel()
 		switch {
@@ -82,12 +99,12 @@ func (dc *Client) recordBatch(p *erasureBatch) error {
 			return err
 		case err == nil:
 			return result.Err()
-		case p.ctx.Err() != nil:
-			return fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, p.ctx.Err())
+		case ctx.Err() != nil:
+			return fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, ctx.Err())
 		case dc.local.Alone() || !isRetryable(err):
 			return err
 		}
-		if over := dc.local.Backoff(p.ctx, memberChanged, leaderChanged, try); over != nil {
+		if over := dc.local.Backoff(ctx, memberChanged, leaderChanged, try); over != nil {
 			return fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, over)
 		}
 	}

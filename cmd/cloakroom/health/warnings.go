@@ -18,6 +18,9 @@ func (c *Cluster) addWarnings(r *Report) {
 	if c.Recovery == "none" && c.Stage != "" {
 		r.warn("memory-only", "", "recovery.mode is none, so a stop of all nodes loses every subject", "if you did not choose that, see docs/operate/upgrade.md")
 	}
+	if c.LedgerLimit > 0 && c.Ledger > c.LedgerLimit/5*4 {
+		r.warn("ledger", "", "the ledger of erasures is more than 80% full", "see CloakroomLedgerNearlyFull in docs/operate/alerts.md")
+	}
 	if c.ClockSkew {
 		r.warn("clock", "", "the clocks disagree, so nothing expires", "synchronize them")
 	}

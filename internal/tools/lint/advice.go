@@ -15,6 +15,7 @@ var notFollowed = map[string]string{
 	"ask again; the count needs every shard":                             "it passes before a test can be sure to see it",
 	"wait; if this lasts, check its disk and its log":                    "it passes, or becomes a frozen disk, before a test can be sure to see it",
 	"lift those that you no longer need; below level 4, raise the level": "it takes 240,000 flags; package directory tests the limits",
+	"see CloakroomLedgerNearlyFull in docs/operate/alerts.md":            "it takes 13 million erasures",
 	"ask another node":                                                   "the process of a removed node ends within a moment",
 	"if this lasts, read its log":                                        "it is for refusals that no present node gives",
 	"`cloakroom shards list` says why":                                   "it is for older nodes and the API port, and names no remedy",

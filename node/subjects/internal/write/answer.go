@@ -116,7 +116,7 @@ func (w *write) confirmRemovals(ctx context.Context) error {
 			erasure.Fields = append(erasure.Fields, number)
 		}
 	}
-	return w.Store.ConfirmErasure(ctx, w.at[0], erasure)
+	return w.Store.ConfirmErasure(ctx, w.at[0], w.ledgerEntries(ctx, erasure)...)
 }
 
 // renewHolds puts people back under their hold if a write has brought them back after a loss.

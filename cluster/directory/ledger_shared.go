@@ -1,0 +1,105 @@
+package directory
+
+import (
+	"encoding/binary"
+	"math"
+	"math/bits"
+	"slices"
+
+	"cloakroom"
+)
+
+// From cluster level 4 on, the cleared fields of one subject share a row, and only rows of fields have a limit.
+// DESIGN.md has the reasons.
+
+// sharedRow takes the place of the field in a row that several fields share.
+const sharedRow cloakroom.FieldNumber = math.MaxUint16
+
+// FieldSet is a set of declared fields. Its lowest bit is [cloakroom.FirstField].
+type FieldSet uint64
+
+// FieldSetOf returns the set of the fields.
+func FieldSetOf(fields ...cloakroom.FieldNumber) (s FieldSet) {
+	for _, f := range fields {
+		s |= 1 << (f - cloakroom.FirstField)
+	}
+	return s
+}
+
+func (s FieldSet) numbers() (fields []cloakroom.FieldNumber) {
+	for ; s != 0; s &= s - 1 {
+		fields = append(fields, cloakroom.FirstField+cloakroom.FieldNumber(bits.TrailingZeros64(uint64(s))))
+	}
+	return fields
+}
+
+// shared returns the fields of a shared row.
+func (r *row) shared() FieldSet { return FieldSet(binary.BigEndian.Uint64(r[38:])) }
+
+// with returns a copy of r with another field. The set is empty unless that is sharedRow.
+func (r row) with(f cloakroom.FieldNumber, set FieldSet) *row {
+	binary.BigEndian.PutUint16(r[16:], uint16(f))
+	binary.BigEndian.PutUint64(r[38:], uint64(set))
+	return &r
+}
+
+// record adds all entries by the rules of v's level, or none if the ledger is full.
+func (l *ledger) record(v *View, entries ...Erasure) (changed, full bool) {
+	if v.Settings.Level < 4 {
+		var rows []row
+		for i := range entries {
+			rows = entries[i].appendRows(rows)
+		}
+		return l.add(rows, v.LedgerLimit())
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.count-l.whole >= v.LedgerLimit() && slices.ContainsFunc(entries, func(e Erasure) bool { return len(e.Fields) > 0 }) {
+		return false, true
+	}
+	for _, e := range entries {
+		for _, r := range e.appendRows(nil) {
+			if !l.covers(&r) {
+				l.putOrShare(&r, e.Empty)
+				changed = true
+			}
+		}
+	}
+	return changed, false
+}
+
+// putOrShare records r, which the ledger does not cover yet. If r's field is among those that are empty after it, the
+// subject's shared row takes the field and moves to r's index. A field of that row that has a value again stays behind,
+// in a row of its own.
+func (l *ledger) putOrShare(r *row, empty FieldSet) {
+	var old row
+	if at := l.find(r.with(sharedRow, 0).key()); at >= 0 {
+		old = *l.at(at)
+	}
+	own := FieldSetOf(r.field())
+	if own&empty == 0 || r.index() < old.index() {
+		l.put(r)
+		return
+	}
+	if r.index() == old.index() {
+		empty |= old.shared()
+	}
+	l.put(r.with(sharedRow, old.shared()&empty|own))
+	for _, f := range (old.shared() &^ empty).numbers() {
+		if behind := old.with(f, 0); !l.covers(behind) {
+			l.put(behind)
+		}
+	}
+}
+
+// ErasureLimit returns the [Machine.ErasureCount] at which the ledger is full. From cluster level 4 on, each erased
+// subject raises it, and a full ledger refuses only fields. It is safe for concurrent use.
+func (m *Machine) ErasureLimit() int {
+	v := m.Load()
+	if v.Settings.Level < 4 {
+		return v.LedgerLimit()
+	}
+	m.ledger.mu.Lock()
+	defer m.ledger.mu.Unlock()
+	return v.LedgerLimit() + m.ledger.whole
+}

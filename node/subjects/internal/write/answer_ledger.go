@@ -1,0 +1,45 @@
+package write
+
+import (
+	"context"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/subjects/internal/store"
+)
+
+// ledgerEntries returns what the ledger must record for a patch that has removed the fields of e.
+func (w *write) ledgerEntries(ctx context.Context, e directory.Erasure) []directory.Erasure {
+	switch {
+	case w.Receipt: // each field keeps its exact index, in a row of its own
+	case w.base.IsProvisional(): // in every older copy the person is provisional too, and expires with the value
+		return nil
+	case w.rules.View.Settings.Level >= 4:
+		e.Empty = directory.FieldSetOf(e.Fields...) | w.emptyFields(ctx)
+	}
+	return []directory.Erasure{e}
+}
+
+// emptyFields returns the fields that have no record after the patch. If it cannot tell, it returns none, which only
+// costs rows of the ledger.
+func (w *write) emptyFields(ctx context.Context) (empty directory.FieldSet) {
+	tokens := make([]cloakroom.Token, len(w.rules.Declared))
+	for i, number := range w.rules.Declared {
+		var err error
+		if tokens[i], err = w.Records.Token(number, w.drafts[0].id); err != nil {
+			return 0
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
+	defer cancel()
+	records, err := w.Store.ReadSlot(ctx, store.Consistency{Level: cloakroom.Lease, Waits: w.at}, w.Records.Slot(w.drafts[0].id), tokens...)
+	if err != nil {
+		return 0
+	}
+	for i, number := range w.rules.Declared {
+		if records.At(i) == nil {
+			empty |= directory.FieldSetOf(number)
+		}
+	}
+	return empty
+}
