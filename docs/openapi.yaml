@@ -2506,6 +2506,22 @@ components:
                   closed_to: { type: array, items: { type: string }, description: "Nodes that cannot connect to its cluster port, although it runs." }
         unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }
         ledger_limit: { type: integer, description: "The value of `ledger` at which it is full. From level 4 on, whole people can still be erased then." }
+        expiring:
+          type: object
+          description: "The values in the whole cluster that expire within 30 days, without those of provisional people."
+          additionalProperties: false
+          properties:
+            counted: { type: string, format: date-time, description: "Absent until the node has counted every shard." }
+            fields:
+              type: array
+              items:
+                type: object
+                additionalProperties: false
+                required: [field, values, first]
+                properties:
+                  field: { type: string }
+                  values: { type: integer }
+                  first: { type: string, format: date-time, description: "When the first of them expires." }
         no_budget: { type: array, items: { type: string }, description: "Live principals that may read any number of people." }
         ledger: { type: integer, description: "Erasures of subjects and fields in this node's replica of the directory; 0 without such a replica." }
         backup: { $ref: "#/components/schemas/LastBackup" }

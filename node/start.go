@@ -109,7 +109,7 @@ func (n *Node) finish(context.Context) error {
 	u := n.unsealed.Load()
 	u.background(u.sweeper.Run, u.budgets.Run, u.trail.WriteCounts, u.trail.RaiseAlarms)
 	u.background(subjects.NewAnnouncer(u.subjects, n.feed).Run, u.subjects.UpdateIndex, n.monitor.WatchReadiness)
-	u.background(n.rotator.Run, n.rotator.Rewrap, u.subjects.CountDuplicates)
+	u.background(n.rotator.Run, n.rotator.Rewrap, u.subjects.CountDuplicates, u.subjects.CountExpiring)
 	if n.cfg.Network != nil {
 		u.background(n.monitor.WatchOthers, n.feed.Poll)
 	}

@@ -330,6 +330,9 @@ func TestUpRestoresABackup(t *testing.T) {
 	p := u.up()
 	u.await(p, "another machine")
 	id, erased := u.deposit(), u.deposit()
+	// A spent budget must not stop the erasure that is repeated after the restore.
+	u.shell("cloakroom principals budget app --erase-budget 1/1h --token-file 'my shop/access.token'; cloakroom erase --yes " + u.deposit())
+	u.shell("cloakroom erase --yes " + erased + " 2>&1 | grep 'erase budget 1/1h'")
 	u.shell(`mkdir backups; cp 'my shop/share' replaced
 		cloakroom keys rekey --replace --share-file 'my shop/share' --token-file 'my shop/operator.token'
 		cloakroom keys show --wait --token-file 'my shop/operator.token'

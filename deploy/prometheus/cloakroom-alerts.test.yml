@@ -370,6 +370,21 @@ tests:
         eval_time: 65m
         exp_samples: []
 
+  - name: values expire soon
+    interval: 1m
+    input_series:
+      - series: cloakroom_expiring_values{job="cloakroom", cluster="a", instance="n1", field="email"}
+        values: 0 12
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 0m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 1m
+        exp_samples:
+          - labels: '{alertname="CloakroomValuesExpire", cluster="a", field="email"}'
+            value: 1
+
   - name: secrets are used twice, and a budget is exceeded
     interval: 1m
     input_series:

@@ -276,6 +276,14 @@ groups:
           summary: "The principal {{ $labels.principal }} of cluster {{ $labels.cluster }} has changed or erased unusually many people."
           runbook: docs/operate/alerts.md#cloakroomunusualwrites
 
+      - alert: CloakroomValuesExpire
+        expr: max by (job, cluster, field) (cloakroom_expiring_values) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value | humanize }} values of the field {{ $labels.field }} of cluster {{ $labels.cluster }} expire within 30 days."
+          runbook: docs/operate/alerts.md#cloakroomvaluesexpire
+
   # A gateway's job does not begin with "cloakroom", or the rules above would take it for a node.
   - name: cloakroom-gateway
     rules:

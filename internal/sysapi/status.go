@@ -33,6 +33,8 @@ type Status[Memory any] struct {
 
 	Access *AccessStatus `json:"access,omitempty"`
 
+	Expiring *Expiring `json:"expiring,omitempty"`
+
 	Checkup *Checkup `json:"checkup,omitempty"` // only at the operator port
 	// Duplicates is only at the operator port too, and only after a restore or a recovery.
 	Duplicates []Duplicates `json:"duplicates,omitempty"`

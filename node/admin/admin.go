@@ -80,6 +80,7 @@ type Callers interface {
 type Subjects interface {
 	Callers
 	DuplicateStatus(ctx context.Context) []sysapi.Duplicates
+	Expiring(timeout time.Duration) *sysapi.Expiring
 	SearchStatus() sysapi.SearchStatus
 }
 

@@ -46,6 +46,13 @@ func (m *Monitor) Sample() *metrics.Sample {
 	_, flags, limit := view.Flags.Fullest(view.Settings.Level)
 	s.FlagsUsed = float64(flags) / float64(limit)
 	s.Flags, s.Backups = view.Flags.Counts(), backupStatus(view)
+	s.Expiring = make(map[string]int)
+	for i := range view.Schema.Fields {
+		s.Expiring[view.Schema.Fields[i].Name] = 0
+	}
+	for _, f := range service.subjects.Expiring(0).Fields {
+		s.Expiring[f.Field] = f.Values
+	}
 	for _, state := range principalStates {
 		s.Principals[state] = 0
 	}

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -166,6 +167,7 @@ func (m *Monitor) status() status {
 		SearchStatus: m.cfg.Service().subjects.SearchStatus(),
 	}
 	s.Keys = new(m.cfg.Rotator.Status())
+	s.Expiring = m.cfg.Service().subjects.Expiring(time.Second / 4)
 	s.NoBudget = withoutBudget(view, m.cfg.Cluster.Now().Unix())
 	for i := range s.Shards {
 		s.Subjects += s.Shards[i].Subjects

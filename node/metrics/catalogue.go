@@ -221,6 +221,8 @@ var catalogue = []topic{
 			"The older name for the expiry of api.tls.cert, in Unix time. 0: there is none."},
 	}},
 	{"Retention", []metric{
+		{gauge, "cloakroom_expiring_values", by("field", func(s *Sample) map[string]int { return s.Expiring }),
+			"Values in the whole cluster that expire within 30 days, by this node's last count. 0 before the first count."},
 		{counter, "cloakroom_expired_subjects_total", one(func(s *Sample) uint64 { return s.ExpiredSubjects }),
 			"Expired subjects that were wiped while this node led their shard."},
 		{counter, "cloakroom_expired_values_total", one(func(s *Sample) uint64 { return s.ExpiredValues }),

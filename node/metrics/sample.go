@@ -53,6 +53,7 @@ type Sample struct {
 	Refounded   uint64
 	Flags       map[string]int // number of flags by kind
 	FlagsUsed   float64
+	Expiring    map[string]int // values, by field
 	LedgerLimit int
 	Backups     sysapi.BackupStatus
 

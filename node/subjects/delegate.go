@@ -3,6 +3,7 @@ package subjects
 import (
 	"context"
 	"crypto/sha256"
+	"time"
 
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
@@ -56,6 +57,12 @@ func (s *Service) UpdateIndex(ctx context.Context) { s.searcher.UpdateIndex(ctx)
 
 // SearchStatus returns the size and build progress of this node's search index.
 func (s *Service) SearchStatus() sysapi.SearchStatus { return s.searcher.SearchStatus() }
+
+// CountExpiring does the work for [Service.Expiring], until ctx ends.
+func (s *Service) CountExpiring(ctx context.Context) { s.expiring.Run(ctx) }
+
+// Expiring says how many values expire soon. It waits up to timeout for a new count.
+func (s *Service) Expiring(timeout time.Duration) *sysapi.Expiring { return s.expiring.Latest(timeout) }
 
 // SlowStats returns how many derivations for slow fields are waiting and were run, and how many requests the
 // queue has refused.

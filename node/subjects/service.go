@@ -84,6 +84,7 @@ type Service struct {
 	expiry   expiry.Config
 
 	duplicates *schema.DuplicateCounter
+	expiring   *expiry.Counter
 
 	reads       reads
 	grantLimits access.BrowserGrantLimiter
@@ -156,6 +157,7 @@ func New(cfg Config) (_ *Service, err error) {
 		Uptime:  cfg.Uptime,
 		Random:  cfg.Random,
 	}
+	s.expiring = expiry.NewCounter(s.expiry)
 	return s, nil
 }
 

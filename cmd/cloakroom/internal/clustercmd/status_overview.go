@@ -70,6 +70,7 @@ func overview(document []byte) ([][]string, error) {
 	for _, d := range s.Duplicates {
 		rows = append(rows, []string{"unique", cli.Printable(health.DuplicatesText(d))})
 	}
+	rows = append(rows, expiringRows(s.Expiring)...)
 	rows = append(rows, s.nearlyFull()...)
 	rows = append(rows, searchRows(&s.SearchStatus)...)
 	rows = append(rows, s.budgetRows()...)
@@ -105,6 +106,21 @@ func backupRows(s *sysapi.BackupStatus) (rows [][]string) {
 	}
 	if b := s.DirectoryBackup; b != nil {
 		rows = append(rows, []string{"last backup of the directory", b.Time.Format(time.RFC3339)})
+	}
+	return rows
+}
+
+// expiringRows returns a row for each field with values that expire soon. e is nil for an older node.
+func expiringRows(e *sysapi.Expiring) (rows [][]string) {
+	if e == nil {
+		return nil
+	}
+	if e.Counted.IsZero() {
+		return [][]string{{"expiring", "not counted yet: ask again; the count needs every shard"}}
+	}
+	for _, f := range e.Fields {
+		rows = append(rows, []string{"expiring", fmt.Sprintf("%s: %d of its values within 30 days, the first at %s (counted at %s)",
+			cli.Printable(f.Field), f.Values, f.First.Format(time.RFC3339), e.Counted.Format(time.RFC3339))})
 	}
 	return rows
 }

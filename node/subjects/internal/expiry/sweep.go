@@ -1,7 +1,7 @@
 // Package expiry does the background work for values that expire. Reads hide an expired value by themselves.
 //
 // A node runs [Sweeper.Run], which wipes expired subjects and values, and [Announcer.Run], which emits an event
-// for each expiry. Both act only on the shards that the node leads.
+// for each expiry. Both act only on the shards that the node leads. A [Counter] says how many values expire soon.
 package expiry
 
 import (

@@ -2,7 +2,7 @@
 
 /** @import { Content, Finding, Group, NodeStatus, Snapshot, Status, View } from "./types.js" */
 import { html, svg } from "./lit-html.js";
-import { ago, badge, bytes, capital, card, count, number, prose, table, whoseJob } from "./parts.js";
+import { ago, badge, bytes, capital, card, count, number, prose, table, time, whoseJob } from "./parts.js";
 import { CHART_SPAN, holder, isOld, isReady, state } from "./state.js";
 
 /** @type {View} */
@@ -14,7 +14,7 @@ export const cluster = {
     return html`${verdict(snapshot)}
       ${isReady() ? "" : askedNodes(snapshot)}
       ${holder("status", "operate") || status ? "" : whoseJob("Watching the whole cluster", "status")}
-      ${status ? html`<div class=${isOld() ? "old" : ""}>${figures(status)}${shardMap(status)}</div>` : ""}`;
+      ${status ? html`<div class=${isOld() ? "old" : ""}>${figures(status)}${expiringValues(status)}${shardMap(status)}</div>` : ""}`;
   },
 };
 
@@ -76,6 +76,14 @@ function askedNodes({ asked }) {
  */
 const tile = (label, value, detail, tone = "") =>
   html`<div class="tile ${tone}"><dt>${label}</dt><dd class="value">${value}</dd><dd>${detail}</dd></div>`;
+
+/** @param {Status} status */
+function expiringValues({ expiring }) {
+  if (!expiring?.fields || !expiring.counted) return "";
+  const rows = expiring.fields.map((f) => [f.field, number(f.values), time(f.first)]);
+  const list = table("Expiring values", ["Field", "Values", "The first expires"], rows);
+  return card("Values that expire within 30 days", html`${list}<footer>Counted ${ago(expiring.counted)}</footer>`);
+}
 
 /** @param {Status} status */
 function figures(status) {

@@ -90,6 +90,7 @@ export interface Status {
   directory: Group;
   shards: Group[];
   ledger: number;
+  expiring?: { counted?: string; fields?: { field: string; values: number; first: string }[] };
   unwiped?: string[];
   backup?: { time: string };
   keys?: {

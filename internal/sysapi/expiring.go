@@ -1,0 +1,16 @@
+package sysapi
+
+import "time"
+
+// Expiring counts the values in the whole cluster that expire within 30 days. Provisional people are left out.
+type Expiring struct {
+	Counted time.Time       `json:"counted,omitzero"` // zero until the node has counted every shard
+	Fields  []ExpiringField `json:"fields,omitempty"` // only those with such values
+}
+
+// ExpiringField is one field of [Expiring].
+type ExpiringField struct {
+	Field  string    `json:"field"`
+	Values int       `json:"values"`
+	First  time.Time `json:"first"` // when the first of them expires
+}

@@ -1,0 +1,33 @@
+package node_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom/internal/sysapi"
+)
+
+func TestEveryNodeCountsTheValuesThatExpireSoon(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newCluster(t, options{nodes: 4}) // so that some node lacks a shard
+		add := func(member string) deposited { return s.deposit("{" + member + "," + withName("Ada")[1:]) }
+		for _, member := range []string{`"ttl":"1s"`, `"ttl":"48h"`, `"ttl":"719h"`, `"ttl":"721h"`, `"provisional":true`} {
+			add(member)
+		}
+		s.setFlags(add(`"ttl":"100h"`), `{"hold":true,"restrictions":{"*":true}}`)
+		s.callSubject("DELETE", add(`"ttl":"1h"`), "", "").want(t, 200, "")
+		s.deposit(ada)
+		time.Sleep(5 * time.Second)
+		for name, h := range s.nodes {
+			var status struct{ Expiring sysapi.Expiring }
+			h.call("GET", "/v1/sys/status", "").want(t, 200, "").decode(t, &status)
+			if got := status.Expiring.Fields; len(got) != 1 || got[0].Values != 3 || time.Until(got[0].First).Round(time.Hour) != 48*time.Hour {
+				t.Errorf("%s: got %+v, want 3 values, the first in 48 hours", name, status.Expiring)
+			}
+			if !strings.Contains(h.call("GET", "/metrics", "").body, `cloakroom_expiring_values{field="display_name"} 3`) {
+				t.Errorf("%s: the metrics lack the count", name)
+			}
+		}
+	})
+}

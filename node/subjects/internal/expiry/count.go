@@ -1,0 +1,115 @@
+package expiry
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"cloakroom"
+	"cloakroom/internal/dates"
+	"cloakroom/internal/sysapi"
+	"cloakroom/internal/wait"
+	"cloakroom/node/subjects/internal/store"
+)
+
+const (
+	notice     = 30 * 24 * 3600 // how far a count looks ahead, in seconds
+	countEvery = 6 * time.Hour  // if nobody asks
+	// After a count, the counter pauses countPause times as long as the count took, and at most an hour.
+	countPause = 500
+)
+
+// Counter counts the values that expire soon, in all shards. It reads only the headers of records.
+type Counter struct {
+	Config
+	asked chan struct{}
+	last  atomic.Pointer[sysapi.Expiring]
+}
+
+// NewCounter returns a counter, which works while Run does.
+func NewCounter(cfg Config) *Counter {
+	c := &Counter{Config: cfg, asked: make(chan struct{})}
+	c.last.Store(new(sysapi.Expiring))
+	return c
+}
+
+// Latest returns the last complete count. If the counter is idle, it starts a new one, and waits up to timeout for that.
+func (c *Counter) Latest(timeout time.Duration) *sysapi.Expiring {
+	before := c.last.Load()
+	select {
+	case c.asked <- struct{}{}:
+		wait.Until(context.Background(), timeout, func() bool { return c.last.Load() != before })
+	default:
+	}
+	return c.last.Load()
+}
+
+// Run counts until ctx ends.
+func (c *Counter) Run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.asked:
+		case <-time.After(countEvery):
+		}
+		began, pause := c.Uptime(), time.Minute
+		if result, err := c.count(ctx); err == nil { // else a shard does not answer, which the status shows
+			c.last.Store(result)
+			pause = min(countPause*(c.Uptime()-began), time.Hour)
+		}
+		_ = wait.For(ctx, pause) // the loop checks ctx
+	}
+}
+
+func (c *Counter) count(ctx context.Context) (*sysapi.Expiring, error) {
+	k, counted := store.Batch{Rules: c.Access.Rules()}, c.Cluster.Now().UTC().Truncate(time.Second)
+	fields := make([]sysapi.ExpiringField, len(k.Rules.ByNumber))
+	for _, shard := range k.Rules.View.Shards {
+		after, err := c.countSome(ctx, &k, shard.ID, cloakroom.Token{}, fields)
+		for err == nil && after != (cloakroom.Token{}) {
+			after, err = c.countSome(ctx, &k, shard.ID, after, fields)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return &sysapi.Expiring{Counted: counted, Fields: slices.DeleteFunc(fields, func(f sysapi.ExpiringField) bool { return f.Values == 0 })}, nil
+}
+
+// countSome adds the next subjects of a shard to fields. It returns the last one's record token, or zero if none was left.
+func (c *Counter) countSome(ctx context.Context, k *store.Batch, shard cloakroom.ShardID, after cloakroom.Token, fields []sysapi.ExpiringField) (last cloakroom.Token, err error) {
+	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
+	defer cancel()
+	tokens, err := c.Cluster.ListLiving(ctx, shard, after)
+	if err != nil || len(tokens) == 0 {
+		return last, err
+	}
+	for some := range slices.Chunk(tokens, store.BatchSize) {
+		if err := k.Read(ctx, c.Store, shard, cloakroom.Lease, some); err != nil {
+			return last, err
+		}
+		for i := range some {
+			countSubject(k, i, fields)
+		}
+	}
+	return tokens[len(tokens)-1], ctx.Err()
+}
+
+// countSubject adds the values of subject i to fields, which has an element for each field number.
+func countSubject(k *store.Batch, i int, fields []sysapi.ExpiringField) {
+	if head, there := k.Subject(i); !there || head.IsProvisional() {
+		return
+	}
+	for v := range k.Values(i) {
+		if v.Field.Retired || v.EndedBy(k.Now()) || !v.EndedBy(k.Now()+notice) {
+			continue
+		}
+		f, end := &fields[v.Field.Number], dates.FromUnix(v.Field.ExpiryOf(&v.Header))
+		if f.Values == 0 || end.Before(f.First) {
+			f.Field, f.First = v.Field.Name, end
+		}
+		f.Values++
+	}
+}
