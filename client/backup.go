@@ -18,6 +18,8 @@ type (
 	BackupOrder = sysapi.BackupOrder
 	// SavedBackup is the manifest and the signature at the end of a backup.
 	SavedBackup = sysapi.SavedBackup
+	// BackupStore describes a folder of backups with a maximum age.
+	BackupStore = sysapi.BackupStore
 )
 
 // backupSilence is how long a node may take to send the next bytes of a backup.
@@ -93,4 +95,15 @@ func (s *backupStream) Close() error {
 // NoteBackup tells the cluster that a backup was stored and read back. The status and the metrics show it.
 func (c *Client) NoteBackup(ctx context.Context, saved SavedBackup) error {
 	return invokeOnly(ctx, c, sysapi.BackupsNote, saved)
+}
+
+// ChangedSinceBackup reports whether the cluster may have a change that a backup lacks.
+func (c *Client) ChangedSinceBackup(ctx context.Context, saved SavedBackup) (bool, error) {
+	answer, err := invoke(ctx, c, sysapi.BackupsCompare, saved)
+	return answer.Changed, err
+}
+
+// ReportBackupStore tells the cluster what a folder of backups holds, for the receipts about files. It needs level 4.
+func (c *Client) ReportBackupStore(ctx context.Context, store BackupStore) error {
+	return invokeOnly(ctx, c, sysapi.BackupsReport, store)
 }

@@ -19,6 +19,10 @@ type Receipt struct {
 	BlockedSources int       `json:"blocked_sources,omitempty"`
 	// Unknown says that the id led to nobody, after a loss or a restore. The person may remain under another pseudonym.
 	Unknown bool `json:"unknown,omitempty"`
+	// Backups is what a receipt about files states of the backups with a maximum age, if the cluster knows any.
+	// BackupsUntil is the time by which those that may have the person are due to be deleted, if there is one.
+	Backups      string    `json:"backups,omitempty"`
+	BackupsUntil time.Time `json:"backups_until,omitzero"`
 	// Compromised says that the signing key was stolen later. The thief can sign such a receipt too, with any date.
 	Compromised bool `json:"-"`
 }

@@ -2,10 +2,13 @@ package cluster
 
 import (
 	"context"
+	"math"
 
+	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/replicas"
+	"cloakroom/cluster/state"
 )
 
 type (
@@ -21,4 +24,47 @@ type (
 // this node's view is at least as new as the snapshot. The caller must close it. It needs cluster level 2.
 func (c *Cluster) OpenSnapshot(ctx context.Context, g directory.GroupID) (*Snapshot, error) {
 	return c.replicas.Transfers.Open(ctx, g)
+}
+
+// Activity returns the activity of this node's replicas, by [directory.GroupID]. A group without a current
+// replica here counts as changed after every index.
+func (c *Cluster) Activity() []state.Activity {
+	all := make([]state.Activity, 1+len(c.Directory().Shards))
+	c.groups.MembersMu.RLock()
+	defer c.groups.MembersMu.RUnlock()
+	for i := range all {
+		all[i].Changed = math.MaxUint64
+		g := c.groups.Group(directory.GroupID(i))
+		if g == nil || !g.FollowsLeader() {
+			continue
+		}
+		switch m := g.Member(); {
+		case m == nil:
+		case g.ID == directory.DirectoryGroup:
+			all[i] = state.Activity{Applied: m.Replica.AppliedIndex(), Changed: m.DirState.Changed()}
+		default:
+			if machine, ok := m.Machine.(interface{ Activity() state.Activity }); ok {
+				all[i] = machine.Activity()
+			}
+		}
+	}
+	return all
+}
+
+// ChangedSince reports whether a backup with those [directory.Backup.Indexes] may lack a change.
+func (c *Cluster) ChangedSince(indexes []uint64) bool {
+	for i, a := range c.Activity() {
+		if i >= len(indexes) || a.Changed > indexes[i] {
+			return true
+		}
+	}
+	return false
+}
+
+// Erasure returns the ledger's entry for the erasure of a whole subject.
+func (c *Cluster) Erasure(shard cloakroom.ShardID, subject cloakroom.Token) (directory.Erasure, bool) {
+	if m := c.groups.Dir.Member(); m != nil {
+		return m.DirState.Erased(shard, subject)
+	}
+	return directory.Erasure{}, false
 }

@@ -2175,6 +2175,8 @@ components:
             version: { $ref: "#/components/schemas/Version" }
             statement: { type: string, const: gone from the files of the cluster }
             stated: { type: string, format: date-time, description: "The time of this request, by the node's clock." }
+            backups: { type: string, enum: [gone from the reported backups, may be in a reported backup], description: "Covers the folders of `backup save --max-age`, as that command has reported them. Absent if there is none." }
+            backups_until: { type: string, format: date-time, description: "The backups from before the erasure are due to be deleted by then. Absent if they are gone, overdue, or kept beyond the maximum age." }
         signed: { type: string, contentEncoding: base64 }
         signature: { type: string, contentEncoding: base64 }
         key: { $ref: "#/components/schemas/KeyID" }

@@ -392,6 +392,63 @@ paths:
           content:
             application/json: { schema: { type: object } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/backups/compare:
+    post:
+      operationId: compareBackup
+      tags: [keys]
+      summary: "Say whether anything has changed since a backup"
+      description: |
+        Needs the action `backup` or `operate`. Reads and the records of backups are no changes.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [manifest, signature]
+              properties:
+                manifest: { type: string, format: byte, description: "The archive's `manifest.json`." }
+                signature: { type: string, format: byte, description: "The archive's `manifest.sig`." }
+      responses:
+        "200":
+          description: "The result."
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [changed]
+                properties:
+                  changed: { type: boolean, description: "Also true if this node lacks a replica of a shard." }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/backups/store:
+    put:
+      operationId: reportBackups
+      tags: [keys]
+      summary: "Record what a folder of backups holds"
+      description: |
+        Needs the action `backup` or `operate`, and level 4. Receipts about files repeat the report, which the cluster cannot check.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [name]
+              properties:
+                id: { type: string, description: "Identifies the folder. Without it, the reports with that name are removed." }
+                name: { type: string, description: "The folder's path or URL." }
+                max_age_s: { type: integer }
+                every_s: { type: integer, description: "How often the caller looks for changes." }
+                oldest: { type: array, items: { type: array, items: { type: integer } }, description: "By shard: generation and log index of the oldest snapshot. Absent if they are unknown." }
+                unbounded: { type: boolean, description: "The maximum age does not delete some of the backups." }
+      responses:
+        "200":
+          description: "The report is recorded."
+          content:
+            application/json: { schema: { type: object } }
+        default: { $ref: "#/components/responses/Problem" }
   /v1/sys/losses:
     get:
       operationId: listLosses

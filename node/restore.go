@@ -52,6 +52,7 @@ func VerifyBackup(set *backup.Set, open backups.Opener, shares [][]byte, keepDum
 type RestoreConfig struct {
 	Folder, Name string
 	Backups      []BackupSource
+	Before       time.Time          // if set, the people come from a backup that was complete before then
 	Cluster      string             // the fingerprint that the backups must have; "" accepts any
 	Progress     func(done, of int) // may be nil
 
@@ -63,11 +64,12 @@ type RestoreConfig struct {
 
 // PreparedRestore is the result of [PrepareRestore].
 type PreparedRestore struct {
-	Cluster      string    `json:"cluster"`       // the cluster's fingerprint
-	Fingerprint  string    `json:"fingerprint"`   // of the new node's TLS key
-	Subjects     uint64    `json:"subjects"`      // before later erasures are applied
-	ShardsTime   time.Time `json:"shards_time"`   // later writes are lost
-	UnknownSince time.Time `json:"unknown_since"` // later erasures, revocations and flags are unknown
+	Cluster      string    `json:"cluster"`                // the cluster's fingerprint
+	Fingerprint  string    `json:"fingerprint"`            // of the new node's TLS key
+	Subjects     uint64    `json:"subjects"`               // before later erasures are applied
+	ErasedLater  uint64    `json:"erased_later,omitempty"` // up to the newest backup with people; some may have come later too
+	ShardsTime   time.Time `json:"shards_time"`            // later writes are lost
+	UnknownSince time.Time `json:"unknown_since"`          // later erasures, revocations and flags are unknown
 	AuditTime    time.Time `json:"audit_time,omitzero"`
 	Threshold    int       `json:"threshold"`
 	Shares       string    `json:"shares"` // the fingerprint of those that open it
@@ -87,14 +89,15 @@ func PrepareRestore(cfg RestoreConfig) (*PreparedRestore, error) {
 	}
 	owner := folder.ForeignOwner(cfg.Folder)
 	defer owner.Restore(cfg.Folder, "") // without CAP_CHOWN, the owner's first start names the remedy
-	f, set, err := backups.Prepare(backups.Order{FS: disk.OS(), Folder: cfg.Folder, Name: cfg.Name, Sources: cfg.Backups,
+	f, set, err := backups.Prepare(backups.Order{FS: disk.OS(), Folder: cfg.Folder, Name: cfg.Name, Sources: cfg.Backups, Before: cfg.Before,
 		Fingerprint: cfg.Cluster, TokenHashes: tokens, Progress: cfg.Progress})
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", folder.AddRemedy(cfg.Folder, err))
 	}
 	shares := set.Files[0].KeyringHeader.Recovery
 	made := &PreparedRestore{Cluster: set.People.Fingerprint(), Subjects: set.People.Subjects, Threshold: shares.Threshold, Shares: shares.Fingerprint(),
-		ShardsTime: time.UnixMilli(set.People.Created).UTC(), UnknownSince: time.UnixMilli(set.Known()).UTC(), Warnings: set.Warnings}
+		ShardsTime: time.UnixMilli(set.People.Created).UTC(), UnknownSince: time.UnixMilli(set.Known()).UTC(), Warnings: set.Warnings,
+		ErasedLater: set.Newest.ErasedSince(set.People)}
 	for _, file := range set.Files {
 		made.Files = append(made.Files, file.Name)
 	}
@@ -230,8 +233,12 @@ func (n *Node) finishRestore(ctx context.Context) error {
 	if err := n.local.RecordOwn("restore", "backup "+fmt.Sprintf("%x", n.restoring.Files[0].Hash[:]), "ok"); err != nil {
 		return err
 	}
+	people := 0
+	for _, s := range n.cluster.Status().Shards {
+		people += s.Subjects
+	}
 	n.cfg.Logger.Warn("the cluster is restored, and does not know later erasures; it shows values once that is accepted, with --accept-unknown-erasures",
-		"unknown_since", time.UnixMilli(n.cluster.Directory().Restore.Known).UTC())
+		"unknown_since", time.UnixMilli(n.cluster.Directory().Restore.Known).UTC(), "people", people, "scheduled_erasures", n.cluster.Directory().Flags.Count(directory.ScheduledErasure))
 	return n.folder.EndRestore()
 }
 

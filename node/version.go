@@ -25,3 +25,6 @@ func Version() string {
 	}
 	return "devel"
 }
+
+// Level returns the cluster level. The node must be ready.
+func (n *Node) Level() uint32 { return n.cluster.Directory().Settings.Level }

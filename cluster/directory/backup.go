@@ -3,6 +3,7 @@ package directory
 import (
 	"errors"
 	"math"
+	"slices"
 
 	"cloakroom"
 )
@@ -15,6 +16,8 @@ type Backup struct {
 	// KeyringVersion and Epoch are the version of its keyring, and the newest key epoch in it.
 	KeyringVersion uint64          `json:"keyring_version"`
 	Epoch          cloakroom.Epoch `json:"epoch"`
+	// Indexes has, by [GroupID], a log index up to which the backup has every entry. It needs level 4.
+	Indexes []uint64 `json:"indexes,omitempty"`
 }
 
 // NoteBackup sets [View.Backup] or [View.DirectoryBackup], unless a later backup is recorded.
@@ -88,6 +91,10 @@ func (m *Machine) RestoreAlone(s *Survivor, known int64) error {
 	}
 	next.Lineage.Left, next.Restore = nil, &Restore{At: s.At, Known: known}
 	next.Keys.restart(next.Epoch) // the shards may be from before a rewrap that this directory takes as finished
+	next.BackupStores = slices.Clone(next.BackupStores)
+	for i := range next.BackupStores { // nothing deletes the backups from before a restore
+		next.BackupStores[i].Unbounded, next.BackupStores[i].EverySec = true, 0
+	}
 	m.publish(next)
 	return nil
 }

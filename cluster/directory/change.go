@@ -62,6 +62,8 @@ func change(next *View, cmd *Command) Result {
 		return setFlags(next, cmd.SetFlags)
 	case cmd.NoteBackup != nil:
 		return noteBackup(next, cmd.NoteBackup)
+	case cmd.PutBackupStore != nil:
+		return putBackupStore(next, cmd.PutBackupStore)
 	case cmd.SetSlots != nil:
 		return setSlots(next, cmd.SetSlots)
 	case cmd.SetKeyring != nil:

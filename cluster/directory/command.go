@@ -77,8 +77,9 @@ type Command struct {
 	Seeded        *Seeded        `json:"seeded,omitempty"`
 	AcceptLoss    *AcceptLoss    `json:"accept_loss,omitempty"`
 
-	NoteBackup    *NoteBackup    `json:"note_backup,omitempty"`
-	AcceptRestore *AcceptRestore `json:"accept_restore,omitempty"`
+	NoteBackup     *NoteBackup    `json:"note_backup,omitempty"`
+	PutBackupStore *BackupStore   `json:"put_backup_store,omitempty"`
+	AcceptRestore  *AcceptRestore `json:"accept_restore,omitempty"`
 }
 
 // Init is the first command of a cluster. It is refused at any later time.
@@ -190,7 +191,7 @@ func (c *Command) members() int {
 		c.ApprovePrincipal != nil, c.PutDomain != nil, c.SetSettings != nil, c.SetFlags != nil,
 		c.AskApproval != nil, c.DecideApproval != nil, c.ConfirmPrincipal != nil, c.UpdateGrant != nil,
 		c.Claim != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
-		c.PutCanary != nil, c.DropCanary != nil, c.NoteBackup != nil, c.AcceptRestore != nil,
+		c.PutCanary != nil, c.DropCanary != nil, c.NoteBackup != nil, c.PutBackupStore != nil, c.AcceptRestore != nil,
 		c.StepRotation != nil, c.BeginRekey != nil, c.ConfirmShare != nil,
 		c.RotateToken != nil, c.EndOldTokens != nil, c.ExchangeCode != nil,
 		c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,

@@ -37,6 +37,7 @@ type Machine struct {
 
 	holdings  atomic.Pointer[map[string]Holding] // never changed once stored
 	decisions atomic.Uint64                      // not part of the replicated state
+	changed   atomic.Uint64                      // not part of it either
 	spending  Spending
 
 	// Owned by the writer.
@@ -66,6 +67,9 @@ func (m *Machine) Applied() (uint64, [sha256.Size]byte) { return m.index, m.hash
 // routine reports: budget claims, boot numbers, positions and audit heads. It is safe for concurrent use.
 func (m *Machine) Decisions() uint64 { return m.decisions.Load() }
 
+// Changed returns a log index after which no command has changed what a restore needs. It is safe for concurrent use.
+func (m *Machine) Changed() uint64 { return m.changed.Load() }
+
 // Apply executes one encoded [Command]. A command that is malformed or refused changes only the applied
 // index and hash, and does so identically on every replica.
 func (m *Machine) Apply(index uint64, data []byte) Result {
@@ -76,6 +80,9 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	}
 	if cmd.Claim == nil && cmd.RaiseBoot == nil && cmd.NotePositions == nil && cmd.PutAuditHead == nil {
 		m.decisions.Add(1)
+		if cmd.NoteBackup == nil && cmd.PutBackupStore == nil && cmd.NextSealing == nil {
+			m.changed.Store(index)
+		}
 	}
 	if v := m.Load(); v.Epoch > 0 && v.allows(&cmd) {
 		switch {

@@ -19,6 +19,7 @@ var memberLevels = map[string]byLevel{
 		1: `Claim SetBudgets PutCanary DropCanary SetFlags AskApproval DecideApproval ConfirmPrincipal RotateToken
 			EndOldTokens ExchangeCode KeepReplica RaiseBoot NotePositions NoteWiped ReviveGroup Seeded AcceptLoss`,
 		2: "NoteBackup AcceptRestore UpdateGrant StepRotation BeginRekey ConfirmShare",
+		4: "PutBackupStore",
 	},
 	"AcceptLoss":       {1: "Shard Generation"},
 	"AcceptRestore":    {2: "At"},
@@ -28,7 +29,8 @@ var memberLevels = map[string]byLevel{
 	"Approval":         {1: "Kind Description Content By At Expires ApprovedBy"},
 	"ApprovePrincipal": {0: "Name Hash By At"},
 	"AuditHead":        {0: "Node Incarnation Seq Hash At"},
-	"Backup":           {2: "At Began Hash KeyringVersion Epoch"},
+	"Backup":           {2: "At Began Hash KeyringVersion Epoch", 4: "Indexes"},
+	"BackupStore":      {4: "ID Name MaxAgeSec EverySec Oldest Unbounded"},
 	"Budget":           {1: "People Seconds Default"},
 	"Canary":           {1: "Name Subject Suspend Spare"},
 	"Claim":            {1: "Principal Holder Seq Spent Keep Want For Leader Uptime", 2: "Counts Need Binary Actor", 3: "Actors", 4: "Kind"},

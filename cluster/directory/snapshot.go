@@ -134,6 +134,7 @@ func (m *Machine) Restore(r io.Reader) error {
 	m.holdings.Store(&image.Holdings)
 	m.spending.restore(&image.Spending)
 	m.decisions.Add(1)
+	m.changed.Store(image.Index)
 	m.view.Store(image.View.indexed())
 	return nil
 }

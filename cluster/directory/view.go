@@ -47,6 +47,8 @@ type View struct {
 	DirectoryBackup *Backup  `json:"directory_backup,omitempty"`
 	Restore         *Restore `json:"restore,omitempty"`
 
+	BackupStores []BackupStore `json:"backup_stores,omitempty"` // since cluster level 4
+
 	byCredential map[Digest]*Principal
 	byDomain     map[string]cloakroom.Domain
 	byReplica    map[string]replicaRef // keyed by Raft server ID

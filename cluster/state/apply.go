@@ -46,6 +46,9 @@ func (m *Machine) Apply(index uint64, batch []byte, results []command.Result) ([
 	}
 	m.mu.Lock()
 	m.applied, m.hash = index, hash
+	if m.wrote {
+		m.changed, m.wrote = index, false
+	}
 	m.mu.Unlock()
 	m.notifyWatcher(index)
 	return results, nil
@@ -107,6 +110,7 @@ func clearCommands(commands []command.Command) {
 
 // applyCommand applies one command. The caller holds applyMu and mu.
 func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
+	m.wrote = m.wrote || c.Kind != command.Time
 	switch c.Kind {
 	case command.Time:
 		m.time = max(m.time, c.Value)
@@ -165,6 +169,9 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 		return command.Result{}, err
 	}
 	m.counts.add(m.plan.counts)
+	if b.exists {
+		m.overwrites++
+	}
 	if last.tag != (command.KeyTag{}) && d.keepRecord && !d.after.Erased && d.after.KeyTag != last.tag {
 		m.superseded.add(last)
 	}

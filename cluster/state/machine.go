@@ -51,6 +51,9 @@ type Machine struct {
 	deferred   []deferredSlot // slots to wipe once no view can read them
 	failed     error          // set once: the replica must stop
 	heads      heads
+	changed    uint64 // see [Activity]
+	overwrites uint64
+	wrote      bool // the entry that is being applied may have changed records
 }
 
 // New returns an empty machine.
@@ -186,4 +189,19 @@ func livingExpiry(record []byte) uint32 {
 		return 0
 	}
 	return s.Expiry
+}
+
+// Activity tells a backup whether it is needed. It is not part of the replicated state.
+type Activity struct {
+	Applied uint64 // log index
+	Changed uint64 // no entry after this index has changed a record
+	// Overwrites counts the writes that this machine has applied to stored subjects, with erasures and expiries.
+	Overwrites uint64
+}
+
+// Activity returns the machine's activity.
+func (m *Machine) Activity() Activity {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return Activity{m.applied, m.changed, m.overwrites}
 }

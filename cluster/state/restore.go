@@ -38,7 +38,7 @@ func (m *Machine) Restore(r io.Reader) error {
 	m.mu.Lock()
 	old, h := m.index, &l.header
 	m.index, m.applied, m.hash, m.time, m.schema = l.index, h.applied, h.hash, h.time, h.schema
-	m.level, m.lowest = h.level, h.lowest
+	m.level, m.lowest, m.changed = h.level, h.lowest, h.applied
 	m.counts, m.superseded = l.counts, l.superseded
 	m.mu.Unlock()
 	if m.watch != nil {

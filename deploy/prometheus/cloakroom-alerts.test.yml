@@ -304,6 +304,24 @@ tests:
           - labels: '{alertname="CloakroomBackupOld", cluster="a"}'
             value: 1
 
+  - name: a backup is overdue, and an audit log nears its limit
+    interval: 1m
+    input_series:
+      - series: cloakroom_backup_overdue{job="cloakroom", cluster="a", instance="n1"}
+        values: 1x15
+      - series: cloakroom_backup_overdue{job="cloakroom", cluster="b", instance="n1"}
+        values: 0x15
+      - series: cloakroom_audit_near_limit{job="cloakroom", cluster="b", instance="n1"}
+        values: 1x15
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="CloakroomBackupOverdue", cluster="a"}'
+            value: 1
+          - labels: '{alertname="CloakroomAuditLogNearLimit", cluster="b", instance="n1"}'
+            value: 1
+
   - name: clocks disagree
     interval: 1m
     input_series:

@@ -186,6 +186,24 @@ groups:
           runbook: docs/operate/alerts.md#cloakroomcertificateends
 
       # This also fires for a cluster that has never had a backup.
+      - alert: CloakroomAuditLogNearLimit
+        expr: cloakroom_audit_near_limit == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} nears the limit of its disk, or that of audit.keep."
+          runbook: docs/operate/alerts.md#cloakroomauditlognearlimit
+
+      - alert: CloakroomBackupOverdue
+        expr: min by (job, cluster) (cloakroom_backup_overdue) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has changes that should have been backed up by now."
+          runbook: docs/operate/alerts.md#cloakroombackupoverdue
+
       - alert: CloakroomBackupOld
         expr: time() - max by (job, cluster) (cloakroom_backup_timestamp_seconds{kind="full"}) > 26 * 3600
         for: 10m

@@ -102,6 +102,12 @@ type Manifest struct {
 	Oldest  cloakroom.Epoch `json:"oldest_epoch"`
 	Highest cloakroom.Epoch `json:"highest_epoch"`
 
+	// Indexes is [directory.Backup.Indexes]. Overwrites counts the writes to stored people that the node has
+	// applied in that Incarnation. 0.4.0 neither writes nor reads these three.
+	Indexes     []uint64 `json:"indexes,omitempty"`
+	Overwrites  uint64   `json:"overwrites,omitempty"`
+	Incarnation string   `json:"incarnation,omitempty"`
+
 	AuditGaps []string         `json:"audit_gaps,omitempty"` // nodes whose audit logs are incomplete
 	Content   directory.Digest `json:"content"`              // SHA-256
 	CA        []byte           `json:"ca"`                   // the cluster's CA key, as a SubjectPublicKeyInfo

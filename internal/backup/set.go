@@ -51,11 +51,36 @@ func (a *Archive) lacksPeopleOf(older *Archive) bool {
 	return false
 }
 
+// Positions returns the generation and the log index of each shard.
+func (a *Archive) Positions() (list [][2]uint64) {
+	for _, s := range a.shards {
+		list = append(list, [2]uint64{uint64(s.Generation), s.Index})
+	}
+	return list
+}
+
+// ErasedSince counts the pseudonyms that were erased between an older backup with people and a.
+func (a *Archive) ErasedSince(older *Archive) (n uint64) {
+	for i, s := range a.shards[:min(len(a.shards), len(older.shards))] {
+		n += s.Erased - min(s.Erased, older.shards[i].Erased)
+	}
+	return n
+}
+
+// ChangesSince estimates how many people were overwritten, erased or wiped between an older backup and a.
+func (a *Archive) ChangesSince(older *Archive) uint64 {
+	n := a.Overwrites
+	if a.Incarnation == older.Incarnation && n >= older.Overwrites {
+		n -= older.Overwrites
+	}
+	return max(n, a.ErasedSince(older), older.Subjects-min(older.Subjects, a.Subjects))
+}
+
 // Set is the backups of one restore. Both a restore and a check use it, so they agree.
 type Set struct {
 	Files  []*Archive // the newest directory first
 	People *Archive   // gives the shards
-	// Newest is the newest backup with shards. It differs from People if it has lost people.
+	// Newest is the newest backup with shards. It differs from People if it has lost people, or is too late.
 	Newest   *Archive
 	Warnings []string
 }
@@ -96,8 +121,19 @@ func (s *Set) warn(format string, args ...any) {
 }
 
 // NewSet is [Choose] for backups that must fit together. It returns the set also with [ErrNoPeople].
-func NewSet(files []*Archive) (*Set, error) {
+func NewSet(files []*Archive) (*Set, error) { return NewSetBefore(files, time.Time{}) }
+
+// NewSetBefore is [NewSet] with the people of a backup that was complete before t, unless t is zero. The later
+// backups still give the directory, so their erasures hold.
+func NewSetBefore(files []*Archive, t time.Time) (*Set, error) {
 	s := Choose(files)
+	if !t.IsZero() {
+		early := Choose(slices.DeleteFunc(slices.Clone(files), func(a *Archive) bool { return !a.Completed().Before(t) }))
+		if early.People == nil {
+			return nil, fmt.Errorf("no backup with people is from before %s", t.UTC().Format(time.RFC3339))
+		}
+		s.People, s.Warnings = early.People, early.Warnings
+	}
 	newest := s.Files[0]
 	for i, f := range s.Files[1:] {
 		switch before := s.Files[i]; {

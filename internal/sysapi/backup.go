@@ -12,6 +12,10 @@ var (
 		Needs: needs(actions.Backup, actions.Operate), Audited: true, Doc: "streams a backup"}
 	BackupsNote = Endpoint[SavedBackup, None]{Method: "PUT", Path: "/v1/sys/backups/last", Name: "note-backup", Verb: "record backup",
 		Needs: needs(actions.Backup, actions.Operate), Audited: true, Repeat: true, Doc: "records that a backup was read back"}
+	BackupsCompare = Endpoint[SavedBackup, BackupComparison]{Method: "POST", Path: "/v1/sys/backups/compare", Name: "compare-backup",
+		Needs: needs(actions.Backup, actions.Operate), Repeat: true, Doc: "says whether anything has changed since a backup"}
+	BackupsReport = Endpoint[BackupStore, None]{Method: "PUT", Path: "/v1/sys/backups/store", Name: "report-backups",
+		Needs: needs(actions.Backup, actions.Operate), Audited: true, Repeat: true, Doc: "records what a folder of backups holds"}
 )
 
 // BackupOrder is the body of [BackupsTake].
@@ -27,6 +31,21 @@ const BackupErrorTrailer = "Cloakroom-Error"
 type SavedBackup struct {
 	Manifest  []byte `json:"manifest"`
 	Signature []byte `json:"signature"`
+}
+
+// BackupComparison answers [BackupsCompare].
+type BackupComparison struct {
+	Changed bool `json:"changed"` // also if the node cannot tell
+}
+
+// BackupStore is the body of [BackupsReport]. Without an ID, it removes the reports with that name.
+type BackupStore struct {
+	ID        string      `json:"id,omitempty"`
+	Name      string      `json:"name"`
+	MaxAgeSec uint32      `json:"max_age_s,omitempty"`
+	EverySec  uint32      `json:"every_s,omitempty"`
+	Oldest    [][2]uint64 `json:"oldest,omitempty"`    // by shard: generation and log index of the oldest snapshot
+	Unbounded bool        `json:"unbounded,omitempty"` // the maximum age does not delete some of the backups
 }
 
 // BackupStatus is the last backups of a cluster, and its last restore. A member is nil if there was none.

@@ -13,6 +13,10 @@ const (
 	WarnUnusualWrites = "unusual-writes"
 	// WarnFlags says that a kind of flag is near its limit.
 	WarnFlags = "flags-nearly-full"
+	// WarnBackup says that changes have waited too long for a backup.
+	WarnBackup = "backup-old"
+	// WarnAuditLimit says that the audit log nears the limit of its disk, or that of audit.keep.
+	WarnAuditLimit = "audit-limit"
 	// WarnOldFolders is the kind of [Public.OldFolders].
 	WarnOldFolders = "old-folders"
 	// WarnRotation says that a phase of the key rotation has lasted too long.

@@ -21,6 +21,7 @@ type Monitor struct {
 	cfg     Config
 	missed  sync.Map // the names of the nodes whose absence the log has reported
 	catchUp catchUp
+	history history
 }
 
 // NewMonitor returns a Monitor.

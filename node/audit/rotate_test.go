@@ -178,3 +178,39 @@ func TestLogrotateUnderLoadLosesNoEntry(t *testing.T) {
 		})
 	}
 }
+
+func TestALogWarnsBeforeItsLimit(t *testing.T) {
+	for _, c := range []struct {
+		first, files, keep int
+		free               uint64
+		needed             time.Duration
+		want               string
+	}{
+		{1, 4, 0, 5000, 0, ""},
+		{1, 4, 0, 3000, 0, "its disk has only"},
+		{9, 8, 8, 3000, 0, ""},
+		{1, 6, 8, 9000, 0, "will then delete"},
+		{1, 5, 8, 9000, 47 * time.Hour, ""},
+		{1, 5, 8, 9000, 49 * time.Hour, "will not reach back"},
+	} {
+		path, yesterday := filepath.Join(t.TempDir(), "audit.log"), time.Now().Add(-24*time.Hour)
+		for i := range c.files {
+			name := fmt.Sprintf("%s.%09d", path, c.first+i)
+			if err := errors.Join(os.WriteFile(name, nil, 0o600), os.Chtimes(name, yesterday, yesterday)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		file, _, err := audit.OpenRotating(path, audit.Rotation{MaxBytes: 1000, Keep: c.keep})
+		if err != nil {
+			t.Fatal(err)
+		}
+		log, err := audit.New(audit.Config{File: file})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := log.NearLimit(c.free, c.needed); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v: got %q", c, got)
+		}
+		log.Close()
+	}
+}

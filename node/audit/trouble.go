@@ -1,5 +1,13 @@
 package audit
 
+import (
+	"fmt"
+	"os"
+	"time"
+
+	"cloakroom/internal/dates"
+)
+
 // Trouble describes the file's failure and its consequence, in words that can follow "the audit log"
 // in a sentence. It returns "" while the file works.
 func (l *Log) Trouble() string {
@@ -10,4 +18,33 @@ func (l *Log) Trouble() string {
 		return "cannot be written, so requests go unrecorded"
 	}
 	return "cannot be written, so the node refuses requests"
+}
+
+// NearLimit is like [Log.Trouble] for a log that will fill its disk, or begin to delete its files, or that cannot
+// keep them for the time in needed. free is the room on the disk.
+func (l *Log) NearLimit(free uint64, needed time.Duration) string {
+	d, ok := l.cfg.File.(*diskFile)
+	if !ok {
+		return ""
+	}
+	numbers, _ := d.rotated() // Trouble reports a folder that fails
+	files, keep, size := int64(len(numbers)), int64(d.rotation.Keep), d.rotation.MaxBytes
+	used := files*size + d.size.Load()
+	switch {
+	case uint64(used) > free && (keep == 0 || (keep+1)*size-used > int64(free)):
+		return fmt.Sprintf("takes %d MiB, and its disk has only %d MiB left", used>>20, free>>20)
+	case keep == 0 || files < 2 || 2*files < keep:
+		return ""
+	}
+	if first, err := os.Stat(d.rotatedPath(numbers[0])); err == nil {
+		// The time of the oldest file is that of its end, so its bytes do not count.
+		reach := l.cfg.Now().Sub(first.ModTime()).Seconds() * float64(keep*size) / float64(used-size)
+		if reach >= 0 && reach < needed.Seconds() {
+			return "has room for about " + dates.Amount(time.Duration(reach)*time.Second) + ", so it will not reach back to the oldest backup"
+		}
+	}
+	if numbers[0] == 1 && 4*files >= 3*keep {
+		return fmt.Sprintf("has %d of the %d files of audit.keep, and will then delete the oldest", files, keep)
+	}
+	return ""
 }

@@ -40,7 +40,10 @@ type Sample struct {
 
 	CanaryAlarms uint64
 	AuditDenies  bool
-	DiskFailed   bool
+
+	BackupOverdue, AuditNearLimit bool
+
+	DiskFailed bool
 
 	OperatorRefused, OperatorEvicted uint64 // numbers of connections
 

@@ -32,6 +32,10 @@ type receiptBody struct {
 	Fields         []string `json:"fields,omitempty"` // only of the receipt about fields
 	BlockedSources *int     `json:"blocked_sources,omitempty"`
 	Unknown        bool     `json:"unknown,omitempty"` // the id led to nobody, in a shard that may have lost it
+
+	// Only the receipt about files has these, and only if a folder of backups with a maximum age was reported.
+	Backups      string `json:"backups,omitempty"`
+	BackupsUntil string `json:"backups_until,omitempty"` // RFC 3339
 }
 
 // signedReceipt is the reply to DELETE. Signed is the exact signed text in base64. Receipt is the same
@@ -77,6 +81,16 @@ func (s *Service) filesReceipt(ctx context.Context, c *access.Caller, id cloakro
 	body := s.receiptOf(id, mark.Record.Expiry, s.store.VersionIn(mark.Domain, mark.Record.Version))
 	body.Statement, body.Stated = "gone from the files of the cluster", s.now().UTC().Format(time.RFC3339)
 	body.Unknown = mark.Record.Version == unknownVersion
+	if e, ok := s.cluster.Erasure(c.Rules.View.ShardOf(s.records.Slot(id)), token); ok && len(c.Rules.View.BackupStores) > 0 {
+		held, until := c.Rules.View.InBackups(&e)
+		body.Backups = "gone from the reported backups"
+		if held {
+			body.Backups = "may be in a reported backup"
+		}
+		if until.After(s.now()) {
+			body.BackupsUntil = until.UTC().Format(time.RFC3339)
+		}
+	}
 	return s.sign(contextFiles, body), 0, nil
 }
 

@@ -78,6 +78,9 @@ class Guide(unittest.TestCase):
         self.write_files(without="+")
         with (self.folder / "settings.py").open("a") as settings:
             settings.write(next(text for _, text in BLOCKS if "settings.py" in text).replace("\n+", "\n").strip())
+        host, port = ADDRESS.split(":")
+        access = f"--addr {host}:{int(port) + 1} --token-file cloakroom-data/access.token"
+        self.enter(f"cloakroom principals update app --change-budget 50000/24h {access}")
         self.enter("python manage.py cloakroom_sync --erase-moved")
         self.assertNotRegex(self.enter(f"cloakroom {search}", (0, 1, 4)), "[0-9a-f]{8}-")
         self.assertEqual(self.shell("rows()"), before)

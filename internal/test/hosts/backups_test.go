@@ -106,6 +106,7 @@ func TestIntegrationThePageOnBackups(t *testing.T) {
 		words:   []string{"/var/backups/", f.Dir + "/backups/", "https://s3.example.org", s3, "new1.example.org:8201", new1.Place.Address(Operator)},
 		exports: "unset AWS_ENDPOINT_URL_S3 AWS_SESSION_TOKEN AWS_REGION\nexport CLOAKROOM_OPERATOR_ADDR=" + n1.Place.Address(Operator) + " CLOAKROOM_TOKEN_FILE=operator.token\n"}
 	p.page.Take(t, "With the Debian package", 1) // TestPackagedProduction runs it
+	p.page.Take(t, "End all older backups", 1)   // TestTheRecipeEndsAllOlderBackups runs it
 	if !json.Valid([]byte(p.page.Take(t, "Save to S3", 2).Script)) {
 		t.Error("the lifecycle rule is not JSON")
 	}
@@ -119,6 +120,11 @@ func TestIntegrationThePageOnBackups(t *testing.T) {
 		t.Error("the timer's token can do more")
 	}
 	p.failingTargets()
+	line := strings.Replace(p.page.Take(t, "Save every few minutes", 1).Script, "/var/backups/cloakroom", "s3://backups/often/", 1)
+	loop := start(t, prepare(n1.shell(p.exports+"exec "+line), p.Dir))
+	loop.AwaitLine(t, "with 20 people", defaultTimeout)
+	must(t, loop.Stop(defaultTimeout))
+	n1.Do("operator", "backup", "forget", "s3://backups/often")
 	worker, err := os.ReadFile(f.token("worker"))
 	must(t, err)
 	token, erased := strings.TrimSpace(string(worker)), "/v1/subjects/00000000-0000-4000-8000-000000000020"
@@ -154,16 +160,17 @@ func TestIntegrationThePageOnBackups(t *testing.T) {
 
 // failingTargets saves to a full disk and with a wrong key. The older backups must stay.
 func (p *backupsPage) failingTargets() {
-	before, _, _ := p.try("ls -A backups/cloakroom")
+	before, _, _ := p.try("ls -A -I 'cloakroom-folder-*' backups/cloakroom")
 	for line, want := range map[string]string{
 		"trap '' XFSZ; ulimit -f 8; cloakroom backup save backups/cloakroom --keep 1":        "too large",
+		"trap '' XFSZ; ulimit -f 8; cloakroom backup save backups/cloakroom --max-age 1h":    "too large",
 		"AWS_SECRET_ACCESS_KEY=wrong cloakroom backup save s3://backups/cloakroom/ --keep 1": "s3://backups/cloakroom/",
 	} {
 		if _, stderr, code := p.try(line); code == 0 || !strings.Contains(stderr, want) || !strings.Contains(stderr, "older ones are untouched") {
 			p.t.Errorf("%s: exit code %d\n%s", line, code, stderr)
 		}
 	}
-	if after, _, _ := p.try("ls -A backups/cloakroom"); after != before {
+	if after, _, _ := p.try("ls -A -I 'cloakroom-folder-*' backups/cloakroom"); after != before {
 		p.t.Errorf("the folder had\n%sand now has\n%s", before, after)
 	}
 }

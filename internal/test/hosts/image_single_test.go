@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -19,7 +20,7 @@ func (e *engine) dockerRun(line string) *instance {
 		e.t.Fatalf("%q does not publish the API to the host alone", line)
 	}
 	w := workload{args: strings.Fields(args), uid: 65532, gid: 65532, memory: 1 << 30}
-	if volume := regexp.MustCompile(` -v (\S+):(\S+)`).FindStringSubmatch(options); volume != nil {
+	for _, volume := range regexp.MustCompile(` -v (\S+):(\S+)`).FindAllStringSubmatch(options, -1) {
 		e.tool("cp", "-an", e.path("rootfs", volume[2])+"/.", e.path(volume[1])) // a new volume is a copy of the image's folder
 		w.mounts = append(w.mounts, bindMount(e.path(volume[1]), volume[2], false))
 	}
@@ -71,6 +72,12 @@ func TestPackagedSingleContainerFollowsItsPage(t *testing.T) {
 	token, secure := copied(lines[3]), &tls.Config{ServerName: "127.0.0.1", RootCAs: x509.NewCertPool()}
 	secure.RootCAs.AppendCertsFromPEM([]byte(copied(lines[4])))
 	id := pseudonym.FindString(call("https://"+up.host.Address(API)+"/v1/subjects", token, ada, secure))
+	Await(t, defaultTimeout, func() error {
+		if saved, _ := filepath.Glob(e.path("cloakroom-backups", "*.tar")); len(saved) == 0 {
+			return fmt.Errorf("no backup: %s", up.Log())
+		}
+		return nil
+	})
 	e.stop("single")
 	up = e.dockerRun(lines[2])
 	if got := call("https://"+up.host.Address(API)+"/v1/resolve", token, `{"ids":["`+id+`"],"fields":["display_name"]}`, secure); !strings.Contains(got, "Ada Lovelace") {

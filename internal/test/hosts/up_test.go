@@ -49,7 +49,7 @@ func TestUpGrowsAndRestoresInEightCommands(t *testing.T) {
 		m.Node(name)
 		must(t, os.MkdirAll(filepath.Join(m.Dir, "homes", name), 0o700))
 	}
-	m.enter("n1", "cloakroom up cloakroom-data")
+	m.enter("n1", "cloakroom up cloakroom-data --safe --backup-to /mnt/backups")
 	id := m.enter("n1", `echo '{"display_name":"Ada"}' | cloakroom deposit --token-file cloakroom-data/app.token`)
 	resolveEverywhere := func() {
 		t.Helper()
@@ -66,8 +66,9 @@ func TestUpGrowsAndRestoresInEightCommands(t *testing.T) {
 		m.running[name].Kill()
 		m.enter(name, "cloakroom up cloakroom-data") // the flags were saved
 	}
-	m.enter("n1", `mkdir /mnt/backups /mnt/keys; cp cloakroom-data/share /mnt/keys
-		export CLOAKROOM_TOKEN_FILE=cloakroom-data/operator.token; cloakroom health --wait --nodes 3; cloakroom backup save /mnt/backups`)
+	m.enter("n1", `mkdir /mnt/keys; cp cloakroom-data/share /mnt/keys
+		export CLOAKROOM_TOKEN_FILE=cloakroom-data/operator.token; cloakroom health --wait --nodes 3
+		for try in $(seq 300); do cloakroom backup verify /mnt/backups | grep " 1 people" && break; done`)
 	for _, name := range names {
 		m.running[name].Kill()
 		m.enter(name, "rm -r ./*")

@@ -16,7 +16,7 @@ var mayStartGoroutines = []string{
 	"node/subjects/internal/scan", "node/subjects/internal/schema", "node/subjects/internal/store", "node/subjects/internal/write",
 	"node", "node/admin", "node/internal/membership", "node/internal/seal",
 	"internal/kdf", "client", "bench", "bench/load", "bench/server", "internal/test/dumptest", "internal/test/hosts",
-	"cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/console", "cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/daemon", "cmd/cloakroom/internal/dev",
+	"cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/console", "cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/daemon", "cmd/cloakroom/internal/dev",
 }
 
 func goStatement(t *Tree, report func(string, int, string)) {

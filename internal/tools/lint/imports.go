@@ -97,7 +97,7 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/importer": {"", "client", "client/sealed", "cmd/cloakroom/rows", "cmd/cloakroom/values", "cmd/cloakroom/internal/wholefile", "internal/idtext", "internal/jsonscan"},
 	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset", "internal/idtext"},
 
-	"cmd/cloakroom/internal/daemon":    command("node", "securemem", "cmd/cloakroom/internal/wholefile", "client", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/schemafile", "cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi"),
+	"cmd/cloakroom/internal/daemon":    command("node", "cluster/disk", "cmd/cloakroom/charset", "securemem", "cmd/cloakroom/internal/wholefile", "client", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/schemafile", "cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi"),
 	"cmd/cloakroom/internal/demo":      {"", "client"}, // an example, so only public packages
 	"cmd/cloakroom/internal/wholefile": {},
 	"cmd/cloakroom/internal/xlsx":      {},

@@ -16,4 +16,10 @@ func Register(mux *operator.Mux, saver func() *Saver) {
 	operator.Handle(mux, sysapi.BackupsNote, func(ctx context.Context, _ *operator.Call, req sysapi.SavedBackup) (sysapi.None, error) {
 		return sysapi.None{}, saver().NoteBackup(ctx, req)
 	})
+	operator.Handle(mux, sysapi.BackupsCompare, func(_ context.Context, _ *operator.Call, req sysapi.SavedBackup) (sysapi.BackupComparison, error) {
+		return saver().Compare(req)
+	})
+	operator.Handle(mux, sysapi.BackupsReport, func(ctx context.Context, _ *operator.Call, req sysapi.BackupStore) (sysapi.None, error) {
+		return sysapi.None{}, saver().ReportStore(ctx, req)
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
@@ -37,12 +38,16 @@ type Set struct {
 // tokensFile holds Set.TokenHashes, as JSON. Only the program that wrote it reads it.
 const tokensFile = "tokens.json"
 
+// beforeFile holds Order.Before, if that is set.
+const beforeFile = "before"
+
 // Order says what [Prepare] makes.
 type Order struct {
 	FS           disk.FS
 	Folder, Name string
 	Sources      []Source
-	Fingerprint  string // of the cluster; "" accepts any
+	Before       time.Time // see [backup.NewSetBefore]
+	Fingerprint  string    // of the cluster; "" accepts any
 	TokenHashes  map[string]directory.Digest
 	Progress     func(done, of int) // may be nil
 }
@@ -56,7 +61,10 @@ func Prepare(o Order) (f *folder.Folder, set *Set, err error) {
 				return folder.Node{}, fmt.Errorf("%s: %w", source.Name, err)
 			}
 		}
-		if set, err = newSet(files, o.TokenHashes); err != nil {
+		if set, err = newSet(files, o.TokenHashes, o.Before); err == nil && !o.Before.IsZero() {
+			err = disk.Replace(o.FS, filepath.Join(dir, beforeFile), []byte(o.Before.Format(time.RFC3339Nano)))
+		}
+		if err != nil {
 			return folder.Node{}, err
 		}
 		text, _ := json.Marshal(o.TokenHashes) // these types cannot fail
@@ -83,11 +91,11 @@ func (o *Order) copy(source Source, path string) (a *backup.Archive, err error) 
 	return a, a.CheckCluster(o.Fingerprint)
 }
 
-func newSet(files []*backup.Archive, tokens map[string]directory.Digest) (*Set, error) {
+func newSet(files []*backup.Archive, tokens map[string]directory.Digest, before time.Time) (*Set, error) {
 	if len(files) == 0 {
 		return nil, backup.ErrNoPeople
 	}
-	s, err := backup.NewSet(files)
+	s, err := backup.NewSetBefore(files, before)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +130,14 @@ func Load(f *folder.Folder) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := newSet(files, tokens)
+	var before time.Time
+	if text, err = f.FS().ReadFile(filepath.Join(f.RestoreDir(), beforeFile)); err == nil {
+		err = before.UnmarshalText(text)
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	s, err := newSet(files, tokens, before)
 	if err != nil {
 		return nil, err
 	}

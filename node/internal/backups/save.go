@@ -53,6 +53,10 @@ func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.Bac
 	if order.DirectoryOnly {
 		h.Shards = 0
 	}
+	m := backup.Manifest{KeyringVersion: view.KeyringVersion, Incarnation: c.Incarnation()}
+	for _, a := range c.Activity() { // before the snapshots, so that they have at least that much
+		m.Indexes, m.Overwrites = append(m.Indexes, a.Applied), m.Overwrites+a.Overwrites
+	}
 	w, err := backup.NewWriter(dst, h, ring)
 	for i := 1; err == nil && i <= h.Shards+1; i++ {
 		err = s.addGroup(ctx, w, directory.GroupID(i%(h.Shards+1)))
@@ -60,7 +64,6 @@ func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.Bac
 	if err != nil {
 		return err
 	}
-	m := backup.Manifest{KeyringVersion: view.KeyringVersion}
 	if order.Audit { // after the directory, so that the logs reach the heads in it
 		if m.AuditGaps, err = s.Trail.Walk(ctx, w.AddAudit); err != nil {
 			return err
@@ -100,10 +103,44 @@ func changed(before, after *directory.View) bool {
 
 // NoteBackup records a backup in the directory. Only a caller who received all of it has its manifest.
 func (s *Saver) NoteBackup(ctx context.Context, saved sysapi.SavedBackup) error {
-	m, err := backup.OpenManifest(saved.Manifest, saved.Signature)
-	if err != nil || !m.SignedBy(s.Keys.Keyring()) {
-		return cloakroom.Because(cloakroom.ErrMalformed, "this cluster has not signed the manifest")
+	m, err := s.openManifest(saved)
+	if err != nil {
+		return err
+	}
+	if s.Node.Cluster.Directory().Settings.Level < 4 {
+		m.Indexes = nil
 	}
 	return s.Node.Cluster.Order(ctx, &directory.Command{NoteBackup: &directory.NoteBackup{DirectoryOnly: m.Shards == 0, Lineage: m.Lineage,
-		Backup: directory.Backup{At: m.Created, Began: m.Began, Hash: sha256.Sum256(saved.Manifest), KeyringVersion: m.KeyringVersion, Epoch: m.Highest}}})
+		Backup: directory.Backup{At: m.Created, Began: m.Began, Hash: sha256.Sum256(saved.Manifest), KeyringVersion: m.KeyringVersion, Epoch: m.Highest, Indexes: m.Indexes}}})
+}
+
+func (s *Saver) openManifest(saved sysapi.SavedBackup) (*backup.Manifest, error) {
+	m, err := backup.OpenManifest(saved.Manifest, saved.Signature)
+	if err != nil || !m.SignedBy(s.Keys.Keyring()) {
+		return nil, cloakroom.Because(cloakroom.ErrMalformed, "this cluster has not signed the manifest")
+	}
+	return m, nil
+}
+
+// Compare says whether the cluster has changed since a backup.
+func (s *Saver) Compare(saved sysapi.SavedBackup) (sysapi.BackupComparison, error) {
+	m, err := s.openManifest(saved)
+	c := s.Node.Cluster
+	return sysapi.BackupComparison{Changed: err != nil || m.Lineage != c.Directory().Lineage.ID || c.ChangedSince(m.Indexes)}, err
+}
+
+// ReportStore records or removes the report on a folder of backups.
+func (s *Saver) ReportStore(ctx context.Context, report sysapi.BackupStore) error {
+	view := s.Node.Cluster.Directory()
+	var names []string
+	for _, known := range view.BackupStores {
+		names = append(names, known.Name)
+	}
+	switch {
+	case view.Settings.Level < 4:
+		return cloakroom.Because(cloakroom.ErrState, "a report on a folder of backups needs level 4: update every node, then run 'cloakroom settings set level 4'")
+	case report.ID == "" && !slices.Contains(names, report.Name):
+		return cloakroom.Because(cloakroom.ErrState, fmt.Sprintf("the cluster knows only these folders of backups: %q", names))
+	}
+	return s.Node.Cluster.Order(ctx, &directory.Command{PutBackupStore: (*directory.BackupStore)(&report)})
 }

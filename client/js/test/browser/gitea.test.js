@@ -296,7 +296,7 @@ test("with one account, a reader gets at most their budget, and no address", asy
 
 test("an erasure ends a name, and the names that the person saw", async () => {
   await gitea.enter({
-    command: `cloakroom erase --block-source ${grace.marker} --token-file cloakroom-data/app.token`,
+    command: `cloakroom erase --block-source ${grace.marker} --token-file cloakroom-data/auditor.token`,
   });
   await ada.goto(`${repo}/issues/1`);
   await shows(ada, /Zoë Müllerbach commented.*Person \w{4} commented.*It was a moth/, ".timeline");

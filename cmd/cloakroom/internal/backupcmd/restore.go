@@ -17,7 +17,7 @@ import (
 )
 
 func restoreCommand(env *cli.Env) *cobra.Command {
-	var config, cluster string
+	var config, cluster, before string
 	c := &cobra.Command{
 		Use:   "restore BACKUP...",
 		Short: "Make the first node of a cluster from backups, in an empty folder",
@@ -36,11 +36,12 @@ The restored cluster does not call or stop the original one. You can repeat the
 command until the node has become ready. For one node, see 'cloakroom up --restore'.`,
 		Args: wantBackups,
 		RunE: func(c *cobra.Command, args []string) error {
-			return runRestore(c.Context(), env, args, config, cluster)
+			return runRestore(c.Context(), env, args, config, cluster, before)
 		},
 	}
 	c.Flags().StringVar(&config, "config", "", "configuration file of the new node")
 	c.Flags().StringVar(&cluster, "cluster", "", "fingerprint of the cluster, as 'backup save' printed it")
+	c.Flags().StringVar(&before, "before", "", "take the people from the newest backup before this time; later erasures still hold")
 	return env.JSONFlag(c)
 }
 
@@ -61,7 +62,7 @@ func wantBackups(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluster string) error {
+func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluster, before string) error {
 	switch {
 	case config == "":
 		return cli.Usagef("name the configuration file of the new node: --config FILE")
@@ -82,7 +83,7 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluste
 		fmt.Fprintf(env.Err, "warning: %s\n", warning)
 	}
 	cfg := node.RestoreConfig{Folder: file.Node.Data, Name: file.Node.Name, Cluster: cluster, Progress: cli.ProgressBar(env.Err, "parts copied")}
-	if cfg.Backups, err = backupstore.Sources(ctx, args, env.Stdin(), Warner(env)); err != nil {
+	if err := ChooseSources(ctx, env, &cfg, args, before); err != nil {
 		return err
 	}
 	made, err := node.PrepareRestore(cfg)
@@ -109,6 +110,16 @@ give them to `+"`cloakroom unseal`"+` first. The cluster shows and stores no val
 	return err
 }
 
+// ChooseSources gives cfg the backups that the arguments and the flag --before name.
+func ChooseSources(ctx context.Context, env *cli.Env, cfg *node.RestoreConfig, args []string, before string) error {
+	t, err := env.TimeFlag("before", before, -1)
+	if err == nil {
+		cfg.Before = t.Time
+		cfg.Backups, err = backupstore.Sources(ctx, args, t.Time, env.Stdin(), Warner(env))
+	}
+	return err
+}
+
 // PrintRestore says what a restore brings back, and what it cannot know.
 func PrintRestore(w io.Writer, made *node.PreparedRestore) {
 	for _, text := range made.Warnings {
@@ -118,6 +129,12 @@ func PrintRestore(w io.Writer, made *node.PreparedRestore) {
 		fmt.Fprintf(w, "Copied %s\n", cli.Printable(file))
 	}
 	fmt.Fprintf(w, "The backup of the cluster %s has %d people, as of %s. Later writes are lost.\n", made.Cluster, made.Subjects, made.ShardsTime.Format(time.RFC3339))
+	if n := made.ErasedLater; n > 0 {
+		fmt.Fprintf(w, "%d pseudonyms were erased after that, which may leave only %d people.\n", n, made.Subjects-min(made.Subjects, n))
+	}
+	if len(made.Files) > 1 {
+		fmt.Fprintln(w, "The erasures in all these backups hold. Once the node has its keys, it logs how many people are left.")
+	}
 	fmt.Fprintf(w, "Erasures, revocations, restrictions, holds and blocks are unknown from %s on.\n", made.UnknownSince.Format(time.RFC3339))
 	if made.AuditTime.IsZero() {
 		fmt.Fprintln(w, "No backup has audit logs, so audit queries will report a gap.")

@@ -24,11 +24,12 @@ import (
 // Command returns the command `backup`.
 func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "backup", Short: "Save, check and restore backups of a running cluster"},
-		saveCommand(env, dialer), verifyCommand(env), restoreCommand(env))
+		saveCommand(env, dialer), forgetCommand(env, dialer), verifyCommand(env), restoreCommand(env))
 }
 
 func saveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	s := saver{env: env}
+	var every, maxAge string
 	c := &cobra.Command{
 		Use:   "save FILE|FOLDER|s3://BUCKET/PREFIX/",
 		Short: "Write one encrypted, signed backup of a running cluster",
@@ -42,6 +43,13 @@ spares those from before a loss, a recovery or a restore.
 
   cloakroom backup save /var/backups/cloakroom --keep 14
 
+--max-age thins the folder instead. It keeps all backups of the last hour, one an
+hour for a day, one a day, and those just before many people were changed or erased.
+With --every, the command keeps running. It saves if something has changed, and at
+least twice a day. After a failure it says why, and tries again.
+
+  cloakroom backup save /var/backups/cloakroom --every 4m --max-age 30d
+
 For S3, set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and
 if needed AWS_REGION, AWS_SESSION_TOKEN and AWS_CA_BUNDLE.`,
 		Args: cli.WantArgs(1, "want the place for the backup: a new file, a folder, or s3://BUCKET/PREFIX/"),
@@ -52,12 +60,25 @@ if needed AWS_REGION, AWS_SESSION_TOKEN and AWS_CA_BUNDLE.`,
 			if c.Flags().Changed("keep") && (s.keep < 1 || !s.target.IsFolder()) {
 				return cli.Usagef("--keep: want 1 or more, and a folder that exists or an S3 prefix that ends with /")
 			}
-			return dialer.WithOperator(c.Context(), func(server *client.Client) error { return s.run(c.Context(), server) })
+			if every != "" || maxAge != "" {
+				return s.runSeries(c.Context(), dialer, args[0], every, maxAge)
+			}
+			return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+				d, err := s.run(c.Context(), server)
+				if err != nil {
+					return err
+				}
+				return d.print(env, savedVerdict)
+			})
 		},
 	}
 	c.Flags().IntVar(&s.keep, "keep", 0, "afterwards, delete all but this many backups of this kind in the folder (default: delete none)")
 	c.Flags().BoolVar(&s.order.DirectoryOnly, "directory-only", false, "save only erasures, holds, principals and the schema, and no people")
 	c.Flags().BoolVar(&s.order.Audit, "audit", false, "add the audit logs of all nodes")
+	c.Flags().StringVar(&every, "every", "", "keep running, and look for changes this often, such as 4m")
+	c.Flags().StringVar(&maxAge, "max-age", "", "afterwards, thin the folder's backups, and delete those older than this (default with --every: "+DefaultMaxAge+")")
+	c.Flags().BoolVar(&s.child, "child", false, "run for 'cloakroom up': end with standard input, and adopt no new folder")
+	c.Flags().Lookup("child").Hidden = true
 	return env.JSONFlag(connect.UseOperatorPort(c))
 }
 
@@ -66,18 +87,21 @@ type saver struct {
 	target backupstore.Location
 	order  client.BackupOrder
 	keep   int
+	child  bool
 }
 
 // saveAttempts is how often a backup is begun. The node ends one early when the keys change, and another
 // command with the same folder may take its name or delete it.
 const saveAttempts = 3
 
+const savedVerdict = "The backup is saved and was read back."
+
 const untouched = "There is no new backup, and the older ones are untouched."
 
 var errDisplaced = errors.New("another command has replaced or deleted the file")
 
 // run saves, reads back, records and prunes, in that order. So a failure leaves the older backups alone.
-func (s *saver) run(ctx context.Context, server *client.Client) error {
+func (s *saver) run(ctx context.Context, server *client.Client) (*description, error) {
 	var at backupstore.Location
 	var a *backup.Archive
 	var err error
@@ -92,9 +116,9 @@ func (s *saver) run(ctx context.Context, server *client.Client) error {
 		fmt.Fprintf(s.env.Err, "Beginning again, because %s\n", cli.Printable(cli.ErrorText(err)))
 	}
 	if _, hinted := cli.HintOf(err); errors.Is(err, context.Canceled) && !hinted {
-		return cli.WithHint(err, untouched)
+		return nil, cli.WithHint(err, untouched)
 	} else if err != nil {
-		return err
+		return nil, err
 	}
 	saved := func(err error) error {
 		return cli.WithCode(cli.ExitFailed, cli.WithHint(err, "The backup "+at.String()+" is complete."))
@@ -102,10 +126,10 @@ func (s *saver) run(ctx context.Context, server *client.Client) error {
 	a.Name = at.String()
 	d := describe(a)
 	if node, _ := server.PublicStatus(ctx); node.DiskFailed { // after an error, the next call fails too
-		s.keep = 0
+		d.diskFailed = true
 		d.Warnings = append(d.Warnings, "the disk of "+node.Node+" has failed, so the cluster has no record of this backup, and no older one was deleted")
 	} else if err := server.NoteBackup(ctx, client.SavedBackup{Manifest: a.ManifestText, Signature: a.Signature}); err != nil {
-		return saved(err)
+		return nil, saved(err)
 	}
 	if a.UnknownSince != 0 {
 		d.Warnings = append(d.Warnings, "the cluster was restored, and custodians have not accepted that erasures from "+time.UnixMilli(a.UnknownSince).UTC().Format(time.RFC3339)+" on are unknown")
@@ -113,12 +137,12 @@ func (s *saver) run(ctx context.Context, server *client.Client) error {
 	if a.Loss && a.Shards > 0 {
 		d.Warnings = append(d.Warnings, "the cluster has a loss that nobody has accepted, so this backup may lack people: keep the earlier ones, and see `cloakroom health`")
 	}
-	if s.keep > 0 {
+	if s.keep > 0 && !d.diskFailed {
 		if d.Pruned, err = at.Prune(ctx, a, s.keep); err != nil {
-			return saved(fmt.Errorf("--keep: %w", err))
+			return nil, saved(fmt.Errorf("--keep: %w", err))
 		}
 	}
-	return d.print(s.env, "The backup is saved and was read back.")
+	return d, nil
 }
 
 // readBack compares a stored backup with what was written. It deletes the file only if its bytes are wrong.
@@ -201,16 +225,23 @@ type description struct {
 	Opened   *opened  `json:"opened,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 	backupstore.Pruned
+
+	archive    *backup.Archive
+	diskFailed bool // the node's, so nothing may be deleted
+	thinned    bool // by --max-age
 }
 
 func describe(a *backup.Archive) *description {
 	shares := a.KeyringHeader.Recovery
-	return &description{File: a.Name, Bytes: a.Size, Time: time.UnixMilli(a.Created).UTC(), Cluster: a.Fingerprint(), Hash: hex.EncodeToString(a.Hash[:]),
+	return &description{archive: a, File: a.Name, Bytes: a.Size, Time: time.UnixMilli(a.Created).UTC(), Cluster: a.Fingerprint(), Hash: hex.EncodeToString(a.Hash[:]),
 		DirectoryOnly: a.Shards == 0, Subjects: a.Subjects, Audit: a.Audit, AuditGaps: a.AuditGaps, Shares: shares.Fingerprint(), Threshold: shares.Threshold}
 }
 
-func (d *description) print(env *cli.Env, verdict string) error {
-	warn := Warner(env)
+func (d *description) warn(warn func(string)) {
+	flag, spares := "--keep", " neither counts nor deletes "
+	if d.thinned {
+		flag, spares = "--max-age", " spares "
+	}
 	for _, text := range d.Warnings {
 		warn(text)
 	}
@@ -218,14 +249,18 @@ func (d *description) print(env *cli.Env, verdict string) error {
 		warn("the backup lacks audit logs of " + node + ", which did not give them")
 	}
 	if d.Foreign > 0 {
-		warn(fmt.Sprintf("--keep leaves %d backups alone that are of another cluster, or from before a loss, a recovery or a restore: delete them once no restore will need them", d.Foreign))
+		warn(flag + fmt.Sprintf(" leaves %d backups alone that are of another cluster, or from before a loss, a recovery or a restore: delete them once no restore will need them", d.Foreign))
 	}
 	for _, text := range d.Spared {
-		warn("--keep neither counts nor deletes " + text)
+		warn(flag + spares + text)
 	}
 	if d.Versioned {
-		warn("the bucket keeps versions, so --keep only hides a backup, and erased people stay in it until a lifecycle rule deletes old versions (docs/operate/backups.md)")
+		warn("the bucket keeps versions, so " + flag + " only hides a backup, and erased people stay in it until a lifecycle rule deletes old versions (docs/operate/backups.md)")
 	}
+}
+
+func (d *description) print(env *cli.Env, verdict string) error {
+	d.warn(Warner(env))
 	if env.JSON {
 		return cli.PrintJSON(env.Out, d)
 	}

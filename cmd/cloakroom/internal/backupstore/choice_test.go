@@ -24,6 +24,7 @@ type state struct {
 	people        [2]uint64
 	erased        uint64 // in the second shard
 	restarts      uint32 // of the second shard
+	overwrites    uint64
 	lineage       byte
 	bare, audit   bool
 	loss          bool // nobody has accepted it
@@ -90,7 +91,7 @@ func (s *shelf) add(b state) {
 		must(s.t, err)
 		must(s.t, sealed.Close())
 	}
-	must(s.t, w.Finish(s.keyring, backup.Manifest{Oldest: 1, Highest: 1}))
+	must(s.t, w.Finish(s.keyring, backup.Manifest{Oldest: 1, Highest: 1, Overwrites: b.overwrites}))
 	if b.cut {
 		file.Truncate(file.Len() / 2)
 	} else if b.unusable {

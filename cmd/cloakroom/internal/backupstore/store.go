@@ -105,6 +105,11 @@ func (l Location) entries(ctx context.Context, renamed bool, wanted func(usual s
 	if err != nil {
 		return nil, err
 	}
+	return l.entriesOf(ctx, all, nil, renamed, wanted)
+}
+
+// entriesOf is [Location.entries] for a listing of the folder. known has archives that were skimmed before, by name.
+func (l Location) entriesOf(ctx context.Context, all []string, known map[string]*backup.Archive, renamed bool, wanted func(usual string) bool) (list []entry, err error) {
 	for _, name := range all {
 		e := entry{Location: Location{l.store, l.folder, name}, usual: name}
 		if renamed && strings.HasSuffix(name, ".tar") && !names.MatchString(name) {
@@ -115,7 +120,10 @@ func (l Location) entries(ctx context.Context, renamed bool, wanted func(usual s
 		if !names.MatchString(e.usual) || !wanted(e.usual) {
 			continue
 		}
-		e.archive, e.fault = e.skim(ctx)
+		e.archive = known[e.usual]
+		if e.archive == nil || name != e.usual {
+			e.archive, e.fault = e.skim(ctx)
+		}
 		if errors.Is(e.fault, errNoAnswer) || ctx.Err() != nil {
 			return nil, cmp.Or(ctx.Err(), e.fault)
 		}
@@ -257,8 +265,9 @@ func choices(files []*backup.Archive) (text string) {
 	return text
 }
 
-// Sources returns the backups that the arguments of a restore name. stdin is the backup "-".
-func Sources(ctx context.Context, args []string, stdin io.Reader, warn func(string)) (sources []node.BackupSource, _ error) {
+// Sources returns the backups that the arguments of a restore name. stdin is the backup "-". Unless before is
+// zero, a folder also stands for its newest backup before that time.
+func Sources(ctx context.Context, args []string, before time.Time, stdin io.Reader, warn func(string)) (sources []node.BackupSource, _ error) {
 	for _, arg := range args {
 		if arg == "-" {
 			sources = append(sources, node.BackupSource{Name: "standard input", Open: func() (io.ReadCloser, error) { return io.NopCloser(stdin), nil }})
@@ -271,6 +280,15 @@ func Sources(ctx context.Context, args []string, stdin io.Reader, warn func(stri
 		found, err := l.Newest(ctx, warn)
 		if err != nil {
 			return nil, err
+		}
+		if !before.IsZero() && l.IsFolder() {
+			early, _, err := l.Before(ctx, before, func(string) {}) // Newest has warned
+			if err != nil {
+				return nil, err
+			}
+			if !slices.Contains(found, early) {
+				found = append(found, early)
+			}
 		}
 		for _, l := range found {
 			sources = append(sources, node.BackupSource{Name: l.String(), Open: func() (io.ReadCloser, error) { return l.Open(ctx) }})

@@ -11,12 +11,12 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
-	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
@@ -32,9 +32,11 @@ type upFlags struct {
 	advertise, name, joinToken string
 	apiNames                   []string
 
-	restore []string
-	cluster string
-	accept  bool
+	restore         []string
+	cluster, before string
+	accept          bool
+
+	safety safety
 }
 
 func upCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -55,6 +57,14 @@ start it again with its data. It stays in the foreground, as 'node run' does.
 Anybody who can read the folder can read all data, until you move the share away.
 A backup opens only with the share, so keep a copy of it on another machine. With
 both, --restore brings the node back in a new folder.
+
+For real people, add --safe and --backup-to. Later runs remember both.
+
+  cloakroom up cloakroom-data --safe --backup-to /mnt/backups
+
+--backup-to saves a backup every few minutes if something has changed. With --safe,
+app.token erases only after seven days, and has budgets for erasures and changes. The
+audit log then deletes its oldest files when it has taken a quarter of the free disk.
 
 --advertise opens the node's three ports to other machines, all under TLS. A further
 node then needs only its own host and a token of 'join-token create':
@@ -80,6 +90,11 @@ docs/start/one-node.md shows a backup, a restore, and how to grow to three nodes
 	c.Flags().StringArrayVar(&f.restore, "restore", nil, "make the node from this backup, or the newest in this folder; needs the share; may be given several times")
 	c.Flags().StringVar(&f.cluster, "cluster", "", "with --restore: fingerprint of the cluster that must have signed the backup")
 	c.Flags().BoolVar(&f.accept, "accept-unknown-erasures", false, "let a restored node serve, although it lacks the erasures and the people since its backup")
+	c.Flags().StringVar(&f.before, "before", "", "with --restore: take the people from the newest backup before this time; later erasures still hold")
+	c.Flags().BoolVar(&f.safety.Safe, "safe", false, "delay and limit what app.token destroys, and limit the audit log; needs --backup-to; it is saved")
+	c.Flags().StringVar(&f.safety.BackupTo, "backup-to", "", "folder on another disk, or s3://BUCKET/PREFIX/, for backups; none ends them; it is saved")
+	c.Flags().StringVar(&f.safety.Every, "backup-every", "", "how often to look for changes to back up; it is saved (default "+defaultBackupEvery+")")
+	c.Flags().StringVar(&f.safety.MaxAge, "backup-max-age", "", "how long backups are kept; it is saved (default "+backupcmd.DefaultMaxAge+")")
 	return c
 }
 
@@ -106,10 +121,21 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 		return err
 	}
 	defer folder.Close()
-	banner := banner{Folder: folder, Program: os.Args[0]}
+	safety, err := folder.readSafety(ctx, f)
+	if err != nil {
+		return err
+	}
+	banner := banner{Folder: folder, Program: os.Args[0], Safety: safety}
 	if banner.Example, err = prepareUpFolder(ctx, env, folder, config, schema, f); err != nil {
 		return err
 	}
+	if err := safety.prepare(env); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var children sync.WaitGroup
+	defer children.Wait()
+	defer cancel()
 	run := runFlags{config: folder.Config(), shareCommands: f.shareCommands, advertised: f.advertise != "", restored: len(f.restore) > 0}
 	if !cli.IsPipe(f.joinToken) { // a pipe can be read only once
 		run.joinToken = f.joinToken
@@ -137,6 +163,7 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 			}
 		}
 		banner.UnknownSince = s.node.UnacceptedRestore()
+		safety.start(ctx, s, &children)
 		return finishUp(ctx, env, dialer, s, banner, schema)
 	}
 	return runNode(ctx, env, run)
@@ -159,6 +186,8 @@ func (f upFlags) check() error {
 		return cli.Usagef("--api-name: want a DNS name or an IP address, without a port")
 	case f.advertise != "" && slices.Contains(local, listen) && !slices.Contains(local, f.advertise):
 		return cli.Usagef("--advertise: other machines cannot reach --listen %s: leave that out, or give it the host 0.0.0.0", f.listen)
+	case f.before != "" && len(f.restore) == 0:
+		return cli.Usagef("--before: name the backups with --restore")
 	case f.share != "" && len(f.shareCommands) > 0:
 		return cli.Usagef("--share-file and --share-command: choose one")
 	case f.joinToken != "" && (len(f.restore) > 0 || f.schema != ""):
@@ -234,7 +263,7 @@ func restoreStandalone(ctx context.Context, env *cli.Env, folder *upFolder, conf
 		return err
 	}
 	cfg := node.RestoreConfig{Name: first.Name, Memory: first.Memory, Cluster: f.cluster}
-	if cfg.Backups, err = backupstore.Sources(ctx, f.restore, env.Stdin(), backupcmd.Warner(env)); err != nil {
+	if err := backupcmd.ChooseSources(ctx, env, &cfg, f.restore, f.before); err != nil {
 		return err
 	}
 	made, err := folder.Restore(config, cfg)

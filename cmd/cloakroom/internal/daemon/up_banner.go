@@ -12,6 +12,7 @@ import (
 // that wait for it. Each indented line is a command that the user can paste.
 type banner struct {
 	Folder          *upFolder
+	Safety          *safety
 	Program         string       // the program's name, as in os.Args[0]
 	API, Operator   string       // addresses
 	Browser         string       // the URL for browsers, or ""
@@ -46,6 +47,9 @@ func (b *banner) Text() string {
 	if b.Example != nil {
 		say("The token does all that an application needs. Its budget of people to read is %s.\n", AppBudget)
 	}
+	if s := b.Safety; s.saving {
+		say("Changes are backed up every %s to %s, and kept for %s. Only backups on another disk survive the loss of this one.\n", s.Every, s.BackupTo, s.MaxAge)
+	}
 	if b.Browser != "" {
 		say("Browsers send their grants to %s\n", b.Browser)
 	}
@@ -70,7 +74,11 @@ func (b *banner) Text() string {
 	}
 	if f := b.Example; f != nil {
 		say(`  id=$(echo '{"%s":%s}' | %s deposit)`, f.Name, f.sample(), program)
-		say("  %s resolve $id --field %s\n  %[1]s erase $id", program, f.Name)
+		erase := "erase"
+		if b.Safety.AppLimited {
+			erase += " --schedule"
+		}
+		say("  %s resolve $id --field %s\n  %[1]s %[3]s $id", program, f.Name, erase)
 	}
 	say("  %s schema show\n  %[1]s health --token-file %s", program, token("operator"))
 	say("\nIn the same folder, access.token is for `principals`, and auditor.token for `schema sync` and `audit`.")

@@ -163,6 +163,12 @@ func statementOf(r client.Receipt) string {
 	if len(r.Fields) > 0 {
 		text += " (" + strings.Join(r.Fields, ", ") + ")"
 	}
+	if r.Backups != "" {
+		text += "; " + r.Backups
+	}
+	if !r.BackupsUntil.IsZero() {
+		text += " until " + r.BackupsUntil.Format(time.RFC3339)
+	}
 	if r.Unknown {
 		text += ", but the id was unknown, so the person may remain under another pseudonym"
 	}

@@ -1,0 +1,184 @@
+package backupcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/backupstore"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/backup"
+	"cloakroom/internal/dates"
+	"cloakroom/internal/wait"
+)
+
+const (
+	// DefaultMaxAge is the maximum age of the backups that a loop saves.
+	DefaultMaxAge = "30d"
+	// idleInterval is how often a loop saves without a change. Only a new backup lets the old ones be deleted.
+	idleInterval = 12 * time.Hour
+	// retryInterval is how soon a loop tries again after its first failure.
+	retryInterval = 15 * time.Second
+)
+
+// ParseSchedule parses the values of --every and --max-age, which may be empty. prefix begins both flags' names.
+func ParseSchedule(prefix, everyText, ageText string) (every, maxAge time.Duration, err error) {
+	if everyText != "" {
+		if every, err = dates.ParseDuration(everyText); err != nil || every < time.Second || every > idleInterval {
+			return 0, 0, cli.Usagef("%severy: want 1s to 12h, such as 4m", prefix)
+		}
+	}
+	if maxAge, err = dates.ParseDuration(cmp.Or(ageText, DefaultMaxAge)); err != nil || maxAge < time.Hour || maxAge > 3660*24*time.Hour {
+		return 0, 0, cli.Usagef("%smax-age: want 1h to 10y, such as 30d", prefix)
+	}
+	return every, maxAge, nil
+}
+
+// series saves into a folder with a maximum age.
+type series struct {
+	*saver
+	folder backupstore.Series
+	every  time.Duration
+
+	last    *backup.Archive
+	savedAt time.Time
+}
+
+func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, every, maxAge string) (err error) {
+	if s.keep > 0 || s.order.DirectoryOnly || !s.target.IsFolder() {
+		return cli.Usagef("--every and --max-age: want a folder that exists or an S3 prefix that ends with /, and neither --keep nor --directory-only")
+	}
+	r := series{saver: s}
+	if r.every, r.folder.MaxAge, err = ParseSchedule("--", every, maxAge); err != nil {
+		return err
+	}
+	if r.folder.Location, err = backupstore.ParseFolder(target); err != nil {
+		return err
+	}
+	s.target = r.folder.Location
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if s.child {
+		go func() { // ends with the parent process, which has the other end of the pipe
+			_, _ = io.Copy(io.Discard, s.env.In)
+			cancel()
+		}()
+	} else if _, err := r.folder.ID(ctx, true); err != nil {
+		return err
+	}
+	return dialer.WithOperator(ctx, func(server *client.Client) error {
+		if r.every > 0 {
+			r.loop(ctx, server)
+			return nil
+		}
+		d, err := r.round(ctx, server)
+		if err != nil {
+			return err
+		}
+		return d.print(s.env, savedVerdict)
+	})
+}
+
+// loop saves until ctx ends. It prints every failure, and each warning when it is new.
+func (r *series) loop(ctx context.Context, server *client.Client) {
+	var warned []string
+	for pause, failed := time.Duration(0), false; wait.For(ctx, pause) == nil; {
+		began := time.Now()
+		d, err := r.round(ctx, server)
+		pause = r.every - time.Since(began)
+		switch {
+		case ctx.Err() != nil:
+			return
+		case err != nil:
+			Warner(r.env)("the backup to " + r.target.String() + " has failed: " + cli.ErrorText(err))
+			if !failed {
+				pause = min(pause, retryInterval)
+			}
+		case failed:
+			fmt.Fprintf(r.env.Err, "The backups to %s work again.\n", r.target)
+		}
+		failed = err != nil
+		if d == nil {
+			continue
+		}
+		before := warned
+		warned = nil
+		d.warn(func(text string) {
+			warned = append(warned, text)
+			if !slices.Contains(before, text) {
+				Warner(r.env)(text)
+			}
+		})
+		if r.env.JSON {
+			_ = cli.PrintJSON(r.env.Out, d) // backups go on without a reader
+		} else {
+			fmt.Fprintf(r.env.Out, "Saved %s with %d people, and deleted %d older backups.\n", d.File, d.Subjects, len(d.Deleted))
+		}
+	}
+}
+
+// round saves, thins and reports. It returns nil and no error if the last backup is current.
+func (r *series) round(ctx context.Context, server *client.Client) (*description, error) {
+	ctx, cancel := context.WithCancel(ctx) // each opened file is registered with it
+	defer cancel()
+	id, err := r.folder.ID(ctx, false)
+	if err != nil || r.isCurrent(ctx, server) {
+		return nil, err
+	}
+	d, err := r.run(ctx, server)
+	if err != nil || d.diskFailed {
+		return d, err
+	}
+	r.last, r.savedAt = d.archive, time.Now()
+	t, err := r.folder.Thin(ctx, d.archive)
+	if err == nil {
+		d.Pruned, d.thinned = t.Pruned, true
+		err = server.ReportBackupStore(ctx, client.BackupStore{ID: id, Name: r.target.String(), Oldest: t.Oldest, Unbounded: t.Unbounded,
+			MaxAgeSec: uint32(r.folder.MaxAge.Seconds()), EverySec: uint32(r.every.Seconds())})
+	}
+	if d.thinned && d.archive.Level < 4 && err != nil {
+		d.Warnings = append(d.Warnings, "below cluster level 4, receipts and `cloakroom health` know nothing of this folder")
+	} else if err != nil {
+		return nil, fmt.Errorf("%s is complete, but --max-age: %w", d.File, err)
+	}
+	return d, nil
+}
+
+// isCurrent reports whether the last backup is recent, is still there, and surely has every change.
+func (r *series) isCurrent(ctx context.Context, server *client.Client) bool {
+	if r.last == nil || time.Since(r.savedAt) >= idleInterval {
+		return false
+	}
+	file, err := r.target.For(r.last.Header).Open(ctx)
+	if err != nil {
+		return false
+	}
+	file.Close()
+	changed, err := server.ChangedSinceBackup(ctx, client.SavedBackup{Manifest: r.last.ManifestText, Signature: r.last.Signature})
+	return err == nil && !changed
+}
+
+func forgetCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	return connect.UseOperatorPort(&cobra.Command{
+		Use:   "forget FOLDER",
+		Short: "Tell the cluster that a folder of backups is gone",
+		Long: `Forget removes what 'backup save --max-age' has reported about a folder or an S3 prefix,
+so that receipts and health no longer count on it. It deletes no backup: do that first.`,
+		Args: cli.WantArgs(1, "want the absolute path of the folder, or s3://BUCKET/PREFIX/"),
+		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
+			err := server.ReportBackupStore(ctx, client.BackupStore{Name: strings.TrimSuffix(args[0], "/") + "/"})
+			if err == nil {
+				_, err = fmt.Fprintln(env.Out, "The cluster has forgotten that folder.")
+			}
+			return err
+		}),
+	})
+}

@@ -1,0 +1,202 @@
+package backupstore
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"cloakroom/internal/backup"
+)
+
+const (
+	day = 24 * time.Hour
+	// idPrefix begins the name of the file that identifies a folder. A mount point without its disk lacks that file.
+	idPrefix = "cloakroom-folder-"
+	// sparedSuffix follows a backup's name in the name of a file that exempts it from thinning.
+	sparedSuffix = ".spared"
+)
+
+// Series is a folder whose backups are thinned by age. It is not safe for concurrent use.
+type Series struct {
+	Location
+	MaxAge time.Duration
+
+	skimmed []entry // by the last call of Thin; skimming a file takes many requests to S3
+}
+
+// ParseFolder is [Parse] for a folder, which need not exist. It makes a path absolute.
+func ParseFolder(text string) (_ Location, err error) {
+	if text == "" {
+		return Parse(text)
+	}
+	if !strings.Contains(text, "://") {
+		if text, err = filepath.Abs(text); err != nil {
+			return Location{}, err
+		}
+	}
+	return Parse(strings.TrimSuffix(text, "/") + "/")
+}
+
+// ID returns the identifier of the folder l. With create, a folder without one gets one.
+func (l Location) ID(ctx context.Context, create bool) (string, error) {
+	all, err := l.store.list(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, name := range all {
+		if id, ok := strings.CutPrefix(name, idPrefix); ok && id != "" {
+			return id, nil
+		}
+	}
+	if !create {
+		return "", fmt.Errorf("%s has lost its file %s…, so its disk may not be mounted. If the folder is right, save one backup there by hand, with --max-age", l, idPrefix)
+	}
+	id := rand.Text()
+	return id, l.note(ctx, idPrefix+id, "This file identifies a folder of Cloakroom's backups. Leave it here.")
+}
+
+// note stores a line of text in the folder, unless the name is taken.
+func (l Location) note(ctx context.Context, name, text string) error {
+	err := l.store.create(ctx, name, func(w io.Writer) error { _, err := fmt.Fprintln(w, text); return err })
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	return err
+}
+
+// Thinned is the result of [Series.Thin].
+type Thinned struct {
+	Pruned
+	Oldest    [][2]uint64 // the lowest [backup.Archive.Positions] of the cluster's backups that are left; nil if unknown
+	Unbounded bool        // the maximum age will not delete some of them
+}
+
+func (t *Thinned) keep(a *backup.Archive) {
+	for i, at := range a.Positions() {
+		if i < len(t.Oldest) && slices.Compare(at[:], t.Oldest[i][:]) < 0 {
+			t.Oldest[i] = at
+		}
+	}
+}
+
+// Thin deletes backups with people that own has replaced. The caller has just read own back. Up to the maximum age, it
+// keeps all of the last hour, the last of each hour for a day, the last of each day, and the two before a large change.
+func (s *Series) Thin(ctx context.Context, own *backup.Archive) (t Thinned, err error) {
+	all, err := s.store.list(ctx)
+	if err != nil {
+		return t, err
+	}
+	t.Oldest = own.Positions()
+	older, err := s.replacedBy(ctx, own, all, &t)
+	if err != nil {
+		return t, err
+	}
+	marked := func(e entry) bool { return slices.Contains(all, e.name+sparedSuffix) }
+	// A change that goes on marks one backup an hour, so that it cannot fill the folder.
+	recently := func(e entry) bool { return marked(e) && own.Completed().Sub(e.archive.Completed()) < time.Hour }
+	if len(older) > 0 && isLarge(own.ChangesSince(older[0].archive), older[0].archive.Subjects) && !slices.ContainsFunc(older, recently) {
+		all = append(all, older[0].name+sparedSuffix)
+		if err := s.note(ctx, older[0].name+sparedSuffix, "Many people were changed or erased after this backup. This file keeps it until the maximum age."); err != nil {
+			return t, err
+		}
+	}
+	now, next := trustedTime(own, older), own.Completed()
+	for i, e := range older {
+		at := e.archive.Completed()
+		age := now.Sub(at)
+		switch {
+		case age <= s.MaxAge && marked(e):
+			t.Spared = append(t.Spared, fmt.Sprintf("%s until %s: many people were changed or erased after it", e, at.Add(s.MaxAge).Format(time.RFC3339)))
+		case age <= s.MaxAge && i > 0 && marked(older[i-1]): // the change may have begun just before that backup
+		case age > s.MaxAge, samePeriod(at, next, age) && (own.Audit || !e.archive.Audit):
+			if err := e.removeWithMark(ctx, marked(e)); err != nil {
+				return t, err
+			}
+			t.Deleted = append(t.Deleted, e.String())
+			continue
+		}
+		t.keep(e.archive)
+		next = at
+	}
+	return t, nil
+}
+
+// isLarge reports whether a change concerns a hundredth of the people and at least 100, or else most of them.
+func isLarge(changed, people uint64) bool {
+	return people > 0 && changed >= max(people/100, min(100, people/2+1))
+}
+
+// samePeriod reports whether one backup is enough for both times. age is that of the earlier one.
+func samePeriod(a, b time.Time, age time.Duration) bool {
+	period := time.Hour
+	if age > day {
+		period = day
+	}
+	return age > time.Hour && a.Truncate(period).Equal(b.Truncate(period))
+}
+
+// trustedTime returns the time from which ages count. That is the time of own, except for one day after a gap of
+// days. The clock may then have jumped, and the operator has that day to correct it.
+func trustedTime(own *backup.Archive, older []entry) time.Time {
+	now := own.Completed()
+	i := slices.IndexFunc(older, func(e entry) bool { return now.Sub(e.archive.Completed()) > day })
+	if i >= 0 && now.Sub(older[i].archive.Completed()) > 3*day {
+		return older[i].archive.Completed()
+	}
+	return now
+}
+
+func (e entry) removeWithMark(ctx context.Context, marked bool) error {
+	err := e.Remove(ctx)
+	if err == nil && marked {
+		err = e.store.remove(ctx, e.name+sparedSuffix)
+	}
+	if errors.Is(err, fs.ErrNotExist) { // another command was faster
+		return nil
+	}
+	return err
+}
+
+// replacedBy returns the backups that own replaces, the latest first, and enters the others in t. all lists the folder.
+func (s *Series) replacedBy(ctx context.Context, own *backup.Archive, all []string, t *Thinned) (older []entry, _ error) {
+	known := map[string]*backup.Archive{}
+	for _, e := range s.skimmed {
+		known[e.name] = e.archive
+	}
+	list, err := s.entriesOf(ctx, all, known, true, func(usual string) bool { return names.FindStringSubmatch(usual)[1] == "" })
+	if err != nil {
+		return nil, err
+	}
+	s.skimmed = list
+	if b, ok := s.store.(*bucket); ok && b.versioned {
+		t.Versioned, t.Oldest, t.Unbounded = true, nil, true
+	}
+	for _, e := range list {
+		switch a := e.archive; {
+		case e.fault != nil:
+			t.Spared, t.Oldest, t.Unbounded = append(t.Spared, e.fault.Error()), nil, true
+			continue
+		case a.Cluster != own.Cluster:
+			t.Foreign++
+			continue
+		case !own.SameHistory(a):
+			t.Foreign, t.Unbounded = t.Foreign+1, true
+		case e.name != e.usual:
+			t.Spared, t.Unbounded = append(t.Spared, a.Name+": it was renamed"), true
+		case a.Completed().Sub(own.Completed()) > time.Hour:
+			t.Spared, t.Unbounded = append(t.Spared, a.Name+": its time is in the future"), true
+		case a.Created < own.Created && a.Began <= own.Began && a.Index <= own.Index:
+			older = append(older, e)
+			continue
+		}
+		t.keep(e.archive)
+	}
+	return older, nil
+}

@@ -1,0 +1,79 @@
+package backupstore
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestThinningKeepsWhatAMistakeNeeds(t *testing.T) {
+	const m, h, d = 60_000, 3_600_000, 86_400_000
+	at := func(times ...int) (list []state) {
+		for _, ms := range times {
+			list = append(list, state{time: ms, people: [2]uint64{400, 400}})
+		}
+		return list
+	}
+	from := func(first int, change func(*state), list []state) []state {
+		for i := first; i < len(list); i++ {
+			change(&list[i])
+		}
+		return list
+	}
+	overwrite := func(s *state) { s.overwrites = 100 }
+	for name, c := range map[string]struct {
+		saved     []state
+		left      []int
+		spared    string
+		unbounded bool
+	}{
+		"by age":                    {saved: at(m, d+m, d+2*h, 3*d+h, 3*d+h+m, 3*d+2*h, 3*d+5*h, 3*d+5*h+m), left: []int{2, 4, 5, 6, 7}},
+		"overwrites":                {saved: from(3, overwrite, at(m, 2*m, 3*m, 4*m, 5*m, 2*d)), left: []int{1, 2, 4, 5}, spared: "until 1970-01-04T00:03"},
+		"erasures beside sign-ups":  {saved: from(1, func(s *state) { s.erased = 100 }, at(m, 2*m, 3*m, 2*d)), left: []int{0, 2, 3}, spared: "many people"},
+		"a drop":                    {saved: from(1, func(s *state) { s.people[0] = 0 }, at(m, 2*m, 2*d)), left: []int{0, 1, 2}, spared: "many people"},
+		"a change that goes on":     {saved: from(1, func(s *state) { s.overwrites = uint64(s.time) }, at(m, 2*m, 3*m, 4*m, 2*d)), left: []int{0, 2, 3, 4}, spared: "many people"},
+		"spared too long":           {saved: from(1, overwrite, at(m, 2*m, 2*d, 4*d)), left: []int{2, 3}},
+		"the clock jumps ahead":     {saved: at(m, d, 400*d, 400*d+m), left: []int{0, 1, 2, 3}},
+		"and stays there":           {saved: at(m, d, 400*d, 401*d+m), left: []int{2, 3}},
+		"and comes back":            {saved: at(m, 400*d, d), left: []int{0, 1, 2}, spared: "future", unbounded: true},
+		"a loss":                    {saved: from(1, func(s *state) { s.restarts = 1 }, at(m, 2*d, 4*d)), left: []int{0, 1, 2}, unbounded: true},
+		"the next one is cut short": {saved: []state{{time: m}, {time: 2 * m, cut: true}, {time: 2 * d}}, left: []int{0, 1, 2}, spared: "cut short", unbounded: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			folder, err := ParseFolder(t.TempDir())
+			must(t, err)
+			s, series := newShelf(t, folder, nil), Series{Location: folder, MaxAge: 3 * day}
+			var got Thinned
+			for i, b := range c.saved {
+				b.epoch = i + 1
+				s.add(b)
+				if own, err := s.files[i].skim(t.Context()); err == nil {
+					got, err = series.Thin(t.Context(), own)
+					must(t, err)
+				}
+			}
+			spared := strings.Join(got.Spared, "\n")
+			if !slices.Equal(s.left(), c.left) || !strings.Contains(spared, c.spared) || c.spared == "" && spared != "" || got.Unbounded != c.unbounded {
+				t.Errorf("got %v and %+v, want %v", s.left(), got, c.left)
+			}
+			if unknown := c.spared == "cut short"; unknown != (got.Oldest == nil) || !unknown && got.Oldest[0][1] != uint64(c.left[0]+1) {
+				t.Errorf("got %v as the oldest positions, want those of file %d", got.Oldest, c.left[0])
+			}
+		})
+	}
+}
+
+func TestBeforeFindsTheLastWholeBackupWithPeople(t *testing.T) {
+	folder, err := ParseFolder(t.TempDir())
+	must(t, err)
+	s := newShelf(t, folder, []state{{time: 1}, {time: 2}, {time: 3, bare: true}, {time: 4, cut: true}, {time: 5}})
+	warnings := 0
+	warn := func(string) { warnings++ }
+	if got, _, err := s.Before(t.Context(), time.UnixMilli(5), warn); got != s.files[1] || warnings != 1 {
+		t.Errorf("got %v, %v and %d warnings", got, err, warnings)
+	}
+	if _, _, err := s.Before(t.Context(), time.UnixMilli(1), warn); err == nil || !strings.Contains(err.Error(), "the oldest is from") {
+		t.Errorf("got %v", err)
+	}
+}

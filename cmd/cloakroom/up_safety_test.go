@@ -1,0 +1,111 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"cloakroom/cmd/cloakroom/internal/cli"
+)
+
+// awaitBackup waits until the newest backup in a folder has that many people.
+func (u *upUser) awaitBackup(folder string, people int) {
+	u.Helper()
+	until(u.T, fmt.Sprint("a backup has ", people), func() bool {
+		return strings.Contains(u.shell("cloakroom backup verify "+folder+" || true"), fmt.Sprintf(" %d people", people))
+	})
+}
+
+// saver returns the ID of the child process that saves the backups.
+func (u *upUser) saver(p *upProcess) (pid int) {
+	until(u.T, "up has a child", func() bool {
+		files, _ := filepath.Glob("/proc/[0-9]*/status")
+		for _, file := range files {
+			if text, _ := os.ReadFile(file); strings.Contains(string(text), fmt.Sprintf("\nPPid:\t%d\n", p.Process.Pid)) {
+				pid, _ = strconv.Atoi(strings.Split(file, "/")[2])
+			}
+		}
+		return pid != 0
+	})
+	return pid
+}
+
+func TestUpRefusesBackupsThatCannotWork(t *testing.T) {
+	t.Parallel()
+	u := newUpUser(t)
+	for want, args := range map[string][]string{
+		"with --backup-to":  {"--safe"},
+		"outside it":        {"--backup-to", "my shop/backups"},
+		"no such file":      {"--backup-to", "unmounted/backups"},
+		"--backup-max-age":  {"--backup-to", "b", "--backup-max-age", "30"},
+		"name a new folder": {"--backup-to", "b/", "--restore", "b"},
+	} {
+		u.refused(u.start(args...), cli.ExitUsage, want)
+		u.isEmpty()
+	}
+}
+
+func TestASafeNodeSavesAndIsRestoredFromBeforeAMistake(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for several backups")
+	}
+	t.Parallel()
+	u := newUpUser(t)
+	p := u.up()
+	u.await(p, "runs without --safe")
+	ada, erased := u.deposit(), u.deposit()
+	p.end(syscall.SIGTERM)
+
+	p = u.up("--safe", "--backup-to", "backups", "--backup-every", "1s")
+	u.awaitBackup("backups", 2)
+	u.shell("if cloakroom erase " + ada + "; then false; fi; grep keep 'my shop/node.yaml'")
+	u.shell("cloakroom principals update app --change-budget 777/1h --token-file 'my shop/access.token' --timeout 2s || true") // it would wait for a lease
+	must(t, syscall.Kill(u.saver(p), syscall.SIGKILL))
+	u.await(p, "starts again")
+	child := u.saver(p)
+	p.end(syscall.SIGKILL)
+	until(t, "the child has ended", func() bool {
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", child))
+		return len(text) == 0
+	})
+
+	u.shell("mv backups disk; mkdir backups")
+	p = u.up()
+	u.await(p, "may not be mounted")
+	before := time.Now().Format(time.RFC3339Nano)
+	u.shell(`echo '{"email":"oops@example.org"}' | cloakroom deposit --id ` + ada + "; cloakroom erase --token-file 'my shop/auditor.token' " + erased)
+	u.shell("rmdir backups; mv disk backups")
+	u.await(p, "many people were changed or erased after it")
+	p.end(syscall.SIGKILL)
+
+	u.shell("mv 'my shop' lost")
+	p = u.up("--restore", "backups", "--before", before, "--share-file", "lost/share", "--accept-unknown-erasures", "--safe", "--backup-to", "new")
+	u.await(p, "only 1 people")
+	u.await(p, "people=1 ")
+	u.resolves(ada, "")
+	u.awaitBackup("new", 1)
+	if got := u.shell("cloakroom principals list --json --token-file 'my shop/access.token'"); strings.Count(got, `"777/1h"`) < 2 {
+		t.Errorf("the operator's budget is gone:\n%s", got)
+	}
+}
+
+func TestTheRecipeEndsAllOlderBackups(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it rotates the keys")
+	}
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/operate/backups.md")
+	must(t, err)
+	_, section, _ := strings.Cut(string(page), "### End all older backups")
+	u := newUpUser(t)
+	u.shell(u.ready(u.start("--safe", "--backup-to", "backups", "--backup-every", "1s")))
+	u.awaitBackup("backups", 1)
+	u.shell("cp $(ls backups/*.tar | tail -1) stray.tar")
+	u.shell(strings.NewReplacer("cloakroom-data", "'my shop'", "/mnt/", "").Replace(strings.Split(section, "```")[1]))
+	u.fails("cloakroom backup verify stray.tar --share-file 'my shop'/share*", "opens with the shares")
+}

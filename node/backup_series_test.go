@@ -1,0 +1,109 @@
+package node_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"cloakroom/client"
+	"cloakroom/internal/backup"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node"
+)
+
+func (l *testCluster) reportStore(oldest saved, unbounded bool) {
+	l.must(l.node.Backups().ReportStore(l.t.Context(), sysapi.BackupStore{ID: "a", Name: "/backups/", MaxAgeSec: 86400, EverySec: 2, Oldest: oldest.Positions(), Unbounded: unbounded}))
+}
+
+func TestOnlyAChangeMakesABackupDue(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const advice = "take one with `cloakroom backup save`; if `up`"
+		l := newCluster(t, options{disk: "continuous"})
+		ada := l.deposit(withName("Ada"))
+		var last saved
+		save := func() { last = takeBackup(t, l.node, full) }
+		changed := func() bool {
+			got, err := l.node.Backups().Compare(sysapi.SavedBackup{Manifest: last.ManifestText, Signature: last.Signature})
+			l.must(err)
+			return got.Changed
+		}
+		l.reportStore(saved{Archive: new(backup.Archive)}, false)
+		follow(t, l.node, "take one with `cloakroom backup save`; if `up`", save)
+		l.reportStore(last, false)
+		l.callByID("GET", ada, "").want(t, 200, "")
+		<-time.After(15 * time.Second)
+		if changed() || advises(t, l.node, advice) {
+			t.Error("an idle cluster wants a backup")
+		}
+		for _, c := range []struct {
+			change     func()
+			overwrites uint64
+		}{
+			{func() { l.callByID("PATCH", ada, withName("Eve")).want(t, 200, "") }, 1},
+			{func() { l.deposit(withName("Grace")) }, 0},
+			{func() { l.must(l.node.SetForgetSeconds(t.Context(), 3600)) }, 0},
+		} {
+			before := last
+			c.change()
+			if !changed() {
+				t.Error("a change was not seen")
+			}
+			follow(t, l.node, advice, save)
+			if got := last.ChangesSince(before.Archive); got != c.overwrites {
+				t.Errorf("got %d overwrites, want %d", got, c.overwrites)
+			}
+		}
+	})
+}
+
+func TestTheReceiptAboutFilesCoversReportedBackups(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		l.must(l.node.SetForgetSeconds(t.Context(), 2))
+		ada := l.deposit(withName("Ada"))
+		with := takeBackup(t, l.node, full)
+		deleted := l.callByID("DELETE", ada, "").want(t, 200, "")
+		without := takeBackup(t, l.node, full)
+		keys, err := client.ParseReceiptKeys([]byte(l.call("GET", "/v1/keys", "").body))
+		l.must(err)
+		await(t, "the files are replaced", func() bool {
+			l.deposit(withName("Grace")) // an idle shard takes a minute
+			<-time.After(time.Second)
+			return l.callSubject("GET", ada, "/receipt", "").status == 200
+		})
+		want := func(backups string, after time.Duration) {
+			t.Helper()
+			got, err := keys.Verify([]byte(l.callSubject("GET", ada, "/receipt", "").want(t, 200, "").body))
+			if err != nil || got.Backups != backups || max(0, got.BackupsUntil.Sub(got.Erased)) != after {
+				t.Errorf("got %+v and %v, want %q for %v", got, err, backups, after)
+			}
+		}
+		want("", 0)
+		l.reportStore(with, false)
+		want("may be in a reported backup", 48*time.Hour)
+		l.reportStore(with, true)
+		want("may be in a reported backup", 0)
+		l.reportStore(without, true)
+		want("gone from the reported backups", 0)
+		if again := l.callByID("DELETE", ada, ""); string(again.body) != string(deleted.body) {
+			t.Errorf("the receipt of DELETE has changed to %s", again.body)
+		}
+		wantError(t, l.node.Backups().ReportStore(t.Context(), sysapi.BackupStore{Name: "/other/"}), "/backups/")
+		l.must(l.node.Backups().ReportStore(t.Context(), sysapi.BackupStore{Name: "/backups/"}))
+		want("", 0)
+	})
+}
+
+func TestAdviceOnAnAuditLogNearItsLimit(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "audit.log")
+		l := newCluster(t, options{disk: "continuous", config: func(cfg *node.Config) { cfg.AuditFile, cfg.AuditMaxSize, cfg.AuditKeep = file, 4000, 4 }})
+		await(t, "three files are full", func() bool {
+			l.deposit(withName("Ada"))
+			_, err := os.Stat(file + ".000000003")
+			return err == nil
+		})
+		follow(t, l.node, "archive its oldest files", func() { l.must(os.Rename(file+".000000001", filepath.Join(t.TempDir(), "archived"))) })
+	})
+}
