@@ -98,6 +98,7 @@ type call struct {
 	path   string
 	query  string
 	body   []byte
+	upload io.Reader // a body that can be sent only once
 	header [][2]string
 	repeat bool // the call is idempotent, so a 504 may be retried
 
@@ -176,7 +177,7 @@ func (c *Client) open(ctx context.Context, to *endpoint, call *call, inUse *sync
 		return nil, err
 	}
 	resp, err := send(token)
-	if err != nil || resp.StatusCode != http.StatusUnauthorized {
+	if err != nil || resp.StatusCode != http.StatusUnauthorized || call.upload != nil {
 		return resp, err
 	}
 	if next, err := c.token.get(ctx, true); err == nil && next != token {
@@ -218,6 +219,10 @@ func (c *Client) request(ctx context.Context, to *endpoint, call *call, token To
 		req.ContentLength = int64(len(call.body))
 		req.GetBody = func() (io.ReadCloser, error) { return newBody(call, inUse), nil }
 		req.Header.Set("Content-Type", "application/json")
+	}
+	if call.upload != nil {
+		req.Body, req.ContentLength = io.NopCloser(call.upload), -1
+		req.Header.Set("Content-Type", "application/octet-stream")
 	}
 	if !token.IsZero() {
 		req.Header.Set("Authorization", "Bearer "+token.text)

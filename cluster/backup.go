@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"iter"
 	"math"
 
 	"cloakroom"
@@ -67,4 +68,17 @@ func (c *Cluster) Erasure(shard cloakroom.ShardID, subject cloakroom.Token) (dir
 		return m.DirState.Erased(shard, subject)
 	}
 	return directory.Erasure{}, false
+}
+
+// Erasures yields the rows of the ledger, with every erasure that was confirmed before the call.
+func (c *Cluster) Erasures(ctx context.Context) (iter.Seq[directory.Erasure], error) {
+	// Rows do not raise the epoch. Taking a subkey number does, so this waits until the local replica has caught up.
+	if err := c.Order(ctx, &directory.Command{NextSealing: &directory.NextSealing{}}); err != nil {
+		return nil, err
+	}
+	epoch, m := c.Directory().Epoch, c.groups.Dir.Member()
+	if m == nil || m.DirState.Load().Epoch < epoch {
+		return nil, cloakroom.ErrDirectoryStale
+	}
+	return m.DirState.Erasures(), nil
 }

@@ -368,6 +368,45 @@ paths:
           content:
             application/x-tar: { schema: { type: string, format: binary } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/backups/revert:
+    post:
+      operationId: revertFromBackup
+      tags: [keys]
+      summary: "Give chosen people their values back from a backup"
+      description: |
+        Needs the action `operate`, level 4 and, except for a dry run, the approval of a second person. It is safe to repeat.
+
+        The body is one line of JSON, followed by a backup. The line has `people`, with up to 20,000 rows of `id`, `actions`,
+        `fields`, `principal`, `first` and `last`, as a query for changes gives them. It may have the booleans `dry_run`,
+        `overwrite` and `accept_gaps`. The command line adds `parts`, so that one approval covers several calls.
+      requestBody:
+        required: true
+        content:
+          application/octet-stream: { schema: { type: string, format: binary } }
+      responses:
+        "200":
+          description: "What was done, or would be done, for each row."
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [people, list]
+                properties:
+                  list: { type: string, description: "The hash of the list, as an approver sees it." }
+                  gaps: { type: array, items: { $ref: "#/components/schemas/AuditGap" } }
+                  people:
+                    type: array
+                    items:
+                      type: object
+                      additionalProperties: false
+                      required: [id]
+                      properties:
+                        id: { type: string }
+                        fields: { type: array, items: { type: string }, description: "The fields that were reverted." }
+                        cancelled: { type: boolean, description: "A scheduled erasure was cancelled." }
+                        skipped: { type: object, additionalProperties: { type: array, items: { type: string } }, description: "The fields that were passed over, by reason." }
+        default: { $ref: "#/components/responses/Problem" }
   /v1/sys/backups/last:
     put:
       operationId: noteBackup
@@ -1710,6 +1749,7 @@ components:
         from: { type: string, format: date-time }
         to: { type: string, format: date-time }
         after: { type: string, description: "`next` of the previous page." }
+        changes: { type: boolean, description: "Lists writes and erasures instead of reads. The times are then exact." }
     Seen:
       type: object
       additionalProperties: false
@@ -1732,7 +1772,7 @@ components:
         first: { type: string, format: date-time }
         last: { type: string, format: date-time, description: "More reads may have followed in that hour." }
         fields: { type: array, items: { type: string } }
-        actions: { type: array, items: { type: string }, description: "Present in a query by actor." }
+        actions: { type: array, items: { type: string }, description: "Present in a query by actor or for changes. In the latter, `?` follows an action whose outcome is unknown." }
     AuditGap:
       type: object
       additionalProperties: false

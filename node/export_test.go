@@ -10,6 +10,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/admin"
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
@@ -381,4 +382,9 @@ func (n *Node) AwaitNextView(ctx context.Context) {
 	case <-time.After(10 * time.Millisecond):
 	case <-ctx.Done():
 	}
+}
+
+// Revert serves a revert for a principal.
+func (n *Node) Revert(ctx context.Context, principal string, body io.Reader) (sysapi.Reverted, error) {
+	return n.unsealed.Load().subjects.Revert(ctx, audit.Entry{Principal: principal, Request: []byte(time.Now().String())}, body)
 }

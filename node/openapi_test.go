@@ -186,6 +186,8 @@ func operatorCalls(t *testing.T, share string) []operatorCall {
 		{"", "POST", "/v1/sys/recovery", `{"ticket":"guessed","confirm":true}`, 409},
 		{"operator", "POST", "/v1/sys/backups", `{"directory_only":true}`, 200},
 		{"auditor", "POST", "/v1/sys/backups", `{}`, 403},
+		{"operator", "POST", "/v1/sys/backups/revert", "{}\n", 400},
+		{"auditor", "POST", "/v1/sys/backups/revert", "{}\n", 403},
 		{"operator", "PUT", "/v1/sys/backups/last", `{"manifest":"e30=","signature":"e30="}`, 400},
 		{"operator", "POST", "/v1/sys/backups/compare", `{"manifest":"e30=","signature":"e30="}`, 400},
 		{"operator", "PUT", "/v1/sys/backups/store", `{"id":"a","name":"/backups/","max_age_s":3600,"oldest":[[1,2]]}`, 200},
@@ -263,7 +265,9 @@ func exchangeWith(t *testing.T, way http.RoundTripper, token, method, target, bo
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
-	if body != "" {
+	if strings.HasSuffix(target, "/revert") {
+		req.Header.Set("Content-Type", "application/octet-stream")
+	} else if body != "" {
 		req.Header.Set("Content-Type", "application/json")
 	}
 	resp, err := way.RoundTrip(req)

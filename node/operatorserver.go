@@ -10,6 +10,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/backups"
 	"cloakroom/node/operator"
 )
@@ -55,6 +56,9 @@ func (n *Node) operatorCalls() (mux operator.Mux) {
 	n.rotator.Register(&mux)
 	n.rekeyer.Register(&mux)
 	backups.Register(&mux, func() *backups.Saver { return n.unsealed.Load().backups })
+	operator.Handle(&mux, sysapi.BackupsRevert, func(ctx context.Context, call *operator.Call, body sysapi.Upload) (sysapi.Reverted, error) {
+		return n.unsealed.Load().subjects.Revert(ctx, call.Entry.Entry, body)
+	})
 	return mux
 }
 

@@ -71,7 +71,8 @@ const (
 	// answers [OldEpoch] while the shard holds one. Since cluster level 2.
 	RaiseEpoch Kind = 17
 	// Release gives a subject a new version, and frees what another subject wants to have: it removes the listed
-	// fields, and with the Value [ReleaseHandles] all handles. Since cluster level 4.
+	// fields, and with the Value [ReleaseHandles] all handles. An Expiry extends the subject's life, even if that
+	// has ended. Since cluster level 4.
 	Release Kind = 18
 
 	lastKind = Release

@@ -14,6 +14,9 @@ func decideRelease(c *command.Command, b *priorState) decision {
 	}
 	after := b.subject
 	after.Version, after.KeyTag = c.Version, command.KeyTag{}
+	if c.Expiry != 0 {
+		after.Expiry = later(c.Expiry, after.Expiry)
+	}
 	if len(c.Fields) > 0 {
 		after.SignUp |= command.ValueTaken
 	}

@@ -33,6 +33,7 @@ type Archive struct {
 	Name                    string          // for messages; the caller sets it
 
 	shards []snapshot.Header
+	visit  func(directory.GroupID, io.Reader) // see [ReadShards]
 }
 
 const (
@@ -87,7 +88,30 @@ func (s *source) Read(p []byte) (int, error) {
 // Read reads a backup to its end, and checks every byte. It needs no keys. progress may be nil. It gets
 // the number of groups that were read, and their total. The error is one of this package, or that of r.
 func Read(r io.Reader, progress func(done, of int)) (*Archive, error) {
-	src, a := &source{from: bufio.NewReaderSize(r, 256<<10), sum: sha256.New()}, new(Archive)
+	return new(Archive).read(r, progress)
+}
+
+// ReadShards is [Read] that also passes the snapshot of each shard to visit, before the file is known to be whole.
+func ReadShards(r io.Reader, visit func(g directory.GroupID, part io.Reader)) (*Archive, error) {
+	return (&Archive{visit: visit}).read(r, nil)
+}
+
+// Lacks reports whether a backup with people is older than an erasure.
+func (a *Archive) Lacks(e *directory.Erasure) bool {
+	s := &a.shards[e.Shard]
+	return e.Generation > s.Generation || e.Generation == s.Generation && e.Index > s.Index
+}
+
+// PeopleBytes returns the size of the snapshots of the shards.
+func (a *Archive) PeopleBytes() (n int64) {
+	for _, s := range a.shards {
+		n += snapshot.Size(s.Payload)
+	}
+	return n
+}
+
+func (a *Archive) read(r io.Reader, progress func(done, of int)) (*Archive, error) {
+	src := &source{from: bufio.NewReaderSize(r, 256<<10), sum: sha256.New()}
 	if progress == nil {
 		progress = func(int, int) {}
 	}
@@ -166,6 +190,9 @@ func (a *Archive) readSnapshot(part io.Reader, g directory.GroupID) error {
 	a.Lowest = min(cmp.Or(a.Lowest, h.Epoch), h.Epoch)
 	if g != directory.DirectoryGroup && g != auditGroup {
 		a.shards = append(a.shards, h)
+		if a.visit != nil {
+			a.visit(g, io.MultiReader(bytes.NewReader(start), part))
+		}
 	}
 	if g == directory.DirectoryGroup {
 		a.Index = h.Index

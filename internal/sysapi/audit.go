@@ -13,7 +13,7 @@ var (
 	AuditReaders = Endpoint[ReadersQuery, Readers]{Method: "POST", Path: "/v1/sys/audit/readers", Name: "query-readers", Verb: "query audit logs",
 		Needs: needs(actions.Audit), Audited: true, Doc: "says who has read or changed a person"}
 	AuditSeen = Endpoint[SeenQuery, Seen]{Method: "POST", Path: "/v1/sys/audit/seen", Name: "query-seen", Verb: "query audit logs",
-		Needs: needs(actions.Audit), Audited: true, Doc: "says whom a principal or an actor has read"}
+		Needs: needs(actions.Audit), Audited: true, Doc: "says whom a principal or an actor has read or changed"}
 	AuditRead = Endpoint[AuditExport, AuditPiece]{Method: "POST", Path: "/v1/sys/audit/export", Name: "export-audit", Verb: "export audit log",
 		Needs: needs(actions.Audit), Audited: true, Doc: "reads a node's audit log"}
 )
@@ -90,6 +90,8 @@ type SeenQuery struct {
 	From      time.Time `json:"from"`
 	To        time.Time `json:"to"`
 	After     string    `json:"after,omitempty"` // Next of the previous page
+	// Changes asks for writes and erasures instead of reads. From and To are then exact.
+	Changes bool `json:"changes,omitempty"`
 }
 
 // Seen is one page of the answer to a [SeenQuery].
@@ -109,7 +111,8 @@ type SeenPerson struct {
 	Last   time.Time `json:"last"` // more reads may have followed in that hour
 	Fields []string  `json:"fields"`
 
-	Actions []string `json:"actions,omitempty"` // set only in a query by actor
+	// Actions is set in a query by actor or for changes. In the latter, "?" follows an action whose outcome is unknown.
+	Actions []string `json:"actions,omitempty"`
 }
 
 // AuditExport asks for the list of a node's audit files or, with File, for a piece of one.

@@ -30,7 +30,7 @@ type Route struct {
 }
 
 // Endpoint declares a call once. The server registers a handler for it with operator.Handle, the client
-// invokes it, and the reference lists it. Req and Resp are JSON documents, or [None], [Share] or [Archive].
+// invokes it, and the reference lists it. Req and Resp are JSON documents, or [None], [Share], [Upload] or [Archive].
 type Endpoint[Req, Resp any] Route
 
 // For returns the endpoint with name in its path.
@@ -51,6 +51,8 @@ type (
 	// Share is the request {"share":"…"}. At the server it is in guarded memory, and is wiped after the call.
 	// Any other argument goes into the query.
 	Share []byte
+	// Upload is a request of any length, which is streamed. Its handler sets its own time limits.
+	Upload struct{ io.Reader }
 	// Archive is an answer that is streamed as a tar file. [BackupErrorTrailer] has the reason if it fails.
 	Archive func(ctx context.Context, w io.Writer) error
 )

@@ -76,12 +76,19 @@ func (s *Service) seen(ctx context.Context, call *operator.Call, q sysapi.SeenQu
 	if err != nil {
 		return seen, err
 	}
-	if q.Actor != "" {
+	switch {
+	case q.Changes:
+		if err = s.trail.MayListChanged(ctx, call.Caller, q); err == nil {
+			seen = s.trail.Changed(ctx, q, after)
+		}
+	case q.Actor != "":
 		if err = s.trail.MaySeeByActor(ctx, call.Caller, q); err == nil {
 			seen = s.trail.SeenByActor(ctx, q, after)
 		}
-	} else if err = s.trail.MaySee(ctx, call.Caller, q.Principal, q.From, q.To); err == nil {
-		seen = s.trail.Seen(ctx, q.Principal, q.From, q.To, after)
+	default:
+		if err = s.trail.MaySee(ctx, call.Caller, q.Principal, q.From, q.To); err == nil {
+			seen = s.trail.Seen(ctx, q.Principal, q.From, q.To, after)
+		}
 	}
 	for _, person := range seen.People {
 		if id, err := pseudonymIn("id", person.ID); err == nil {

@@ -53,6 +53,8 @@ type Query struct {
 	History bool
 	// Refused also asks for the actors of Principal whose requests a budget has refused.
 	Refused bool
+	// Changes, with History, leaves out reads, and lists people even without Principal and Actor.
+	Changes bool `json:",omitempty"`
 }
 
 // Line is a line that a [Search] found.
@@ -235,6 +237,9 @@ func (s *Search) match(covered []byte) error {
 	if err := s.matchRefused(front); err != nil {
 		return err
 	}
+	if read && s.Changes {
+		return nil
+	}
 	names := read
 	if !read && s.History {
 		front, people, names = bytes.Cut(covered, []byte(subjectsKey))
@@ -285,7 +290,9 @@ func (s *Search) matchRefused(front []byte) error {
 }
 
 // Lists reports whether the query asks for a list of people.
-func (q *Query) Lists() bool { return len(q.People) == 0 && (q.Principal != "" || q.Actor != "") }
+func (q *Query) Lists() bool {
+	return len(q.People) == 0 && (q.Principal != "" || q.Actor != "" || q.Changes)
+}
 
 // decode decodes the first members of a line, with its actor if the query asks for that.
 func (s *Search) decode(front []byte) (line *Line, err error) {

@@ -26,6 +26,15 @@ func (t *Trail) MaySeeByActor(ctx context.Context, caller string, q sysapi.SeenQ
 	return t.mayList(ctx, caller, fmt.Sprintf("the actor %q has read or changed through %s", q.Actor, cmp.Or(q.Principal, "any principal")), q.From, q.To)
 }
 
+// MayListChanged is [Trail.MaySee] for [Trail.Changed].
+func (t *Trail) MayListChanged(ctx context.Context, caller string, q sysapi.SeenQuery) error {
+	whom := cmp.Or(q.Principal, "any principal") + " has changed or erased"
+	if q.Actor != "" {
+		whom += fmt.Sprintf(" for the actor %q", q.Actor)
+	}
+	return t.mayList(ctx, caller, whom, q.From, q.To)
+}
+
 func (t *Trail) mayList(ctx context.Context, caller, whom string, from, to time.Time) error {
 	span := audit.Span{From: from, To: to}.WholeHours()
 	what := fmt.Sprintf("List the pseudonyms of everybody whom %s from %s to %s.",

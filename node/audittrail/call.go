@@ -26,6 +26,7 @@ type request struct {
 	After   *cloakroom.Pseudonym // in a search by principal: only people after this one
 	Limit   int                  // the most rows in the response
 	Within  time.Duration
+	Besides []Damage `json:",omitempty"` // in a search for changes: only the other writes of these pseudonyms
 }
 
 // response is a node's reply to a request.
@@ -45,6 +46,7 @@ type response struct {
 	Refused   []string `json:",omitempty"` // actors, sorted
 	MoreCalls bool
 	History   bool // the node supports Query.History and Query.Actor; an older release ignores them
+	Changes   bool `json:",omitempty"` // the node has followed Query.Changes
 }
 
 // logResult describes the gaps of one log that a node has searched.

@@ -37,7 +37,8 @@ type seenPerson struct {
 	ID          cloakroom.Pseudonym
 	First, Last int64 // unix microseconds
 	Fields      []string
-	Actions     []string `json:",omitempty"` // set only in a search by actor
+	Actions     []string `json:",omitempty"` // set only in a search by actor or for changes
+	Earlier     []string `json:",omitempty"` // see [OtherChanges]
 }
 
 func newMerger(req *request) *merger {
@@ -143,7 +144,7 @@ func (t *merger) addSeenPerson(s seenPerson) {
 	}
 	if old, there := t.people[s.ID]; there {
 		s.First, s.Last, s.Fields = min(old.First, s.First), max(old.Last, s.Last), union(old.Fields, s.Fields)
-		s.Actions = union(old.Actions, s.Actions)
+		s.Actions, s.Earlier = union(old.Actions, s.Actions), union(old.Earlier, s.Earlier)
 	}
 	t.people[s.ID] = s
 	if len(t.people) > t.q.Limit+t.q.Limit/2 {

@@ -113,7 +113,10 @@ func (t *Trail) askAll(ctx context.Context, req *request) (*response, *coverage)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	req.Query.Span, req.Within = req.Query.WholeHours(), timeout/10*9 // leaves time to send a partial response
+	if !req.Query.Changes {
+		req.Query.Span = req.Query.WholeHours()
+	}
+	req.Within = timeout / 10 * 9 // leaves time to send a partial response
 	for _, h := range t.cluster.AuditHeads() {
 		req.Anchors = append(req.Anchors, audit.Anchor{Node: h.Node, Head: audit.Head{Seq: h.Seq, Hash: h.Hash}, At: time.UnixMilli(h.At)})
 	}
@@ -141,11 +144,20 @@ func (t *Trail) askAll(ctx context.Context, req *request) (*response, *coverage)
 					a.Reads, a.People, a.More = nil, nil, false // the node has ignored the actor filter
 				}
 			}
+			if req.Query.Changes && !a.Changes {
+				c.gap(n.Name, "the node runs an older program, which cannot list changes")
+				a.People, a.More = nil, false
+			}
 			found.addResponse(a)
 			c.add(a.Logs)
 		})
 	}
 	asked.Wait()
+	if req.Query.Changes {
+		for _, gap := range c.historyGaps {
+			c.gap(gap.Node, "%s", gap.Detail)
+		}
+	}
 	c.close(view)
 	return found.response(), c
 }

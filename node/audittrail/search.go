@@ -23,9 +23,10 @@ func (t *Trail) files() audit.FileSet {
 // search reads this node's log, and the logs of removed nodes that it keeps.
 func (t *Trail) search(ctx context.Context, req *request) *response {
 	found := newMerger(req)
+	changes := newChangeFinder(found)
 	of := func(node string) *audit.Search {
 		anchors := slices.DeleteFunc(slices.Clone(req.Anchors), func(a audit.Anchor) bool { return a.Node != node })
-		return &audit.Search{
+		s := &audit.Search{
 			Query:        req.Query,
 			Keys:         t.keys,
 			ActorKeys:    t.actorKeys,
@@ -35,6 +36,10 @@ func (t *Trail) search(ctx context.Context, req *request) *response {
 			FoundRefused: found.addRefused,
 			Anchors:      anchors,
 		}
+		if s.Changes {
+			changes.attach(s)
+		}
+		return s
 	}
 	logs := []logResult{t.searchOwn(ctx, of(t.cfg.Node))}
 	for _, node := range t.removedLogs() {
@@ -42,8 +47,9 @@ func (t *Trail) search(ctx context.Context, req *request) *response {
 		s.Files(ctx, audit.FileSet{Dir: RemovedDir(t.cfg.File, node)})
 		logs = append(logs, logResult{node, s.Gaps, s.Anchors, s.Unnamed})
 	}
+	changes.flush()
 	a := found.response()
-	a.Logs, a.History = logs, true
+	a.Logs, a.History, a.Changes = logs, true, req.Query.Changes
 	return a
 }
 

@@ -5,7 +5,7 @@
 // Each feature registers its handlers in a [Mux] with [Handle]. Pass the Mux to [New], then call
 // [Server.Start], and [Server.Close] at the end. A [Server] is safe for concurrent use.
 //
-// The server never sees a value, and sees pseudonyms only in an auditor's calls. The only secret in a request
+// The server never sees a value, and sees pseudonyms only in an auditor's calls and a revert. The only secret in a request
 // body is a share of the recovery key. The server reads it into a buffer from Config.Allocate, and wipes the
 // copies in net/http and crypto/tls before it uses the share.
 package operator

@@ -166,6 +166,9 @@ func (x *exchange) checkShape(found *route) error {
 	if found.Audited && len(x.r.Header["If-None-Match"]) > 0 {
 		return problem.Malformed("header If-None-Match is not supported")
 	}
+	if found.upload {
+		return nil
+	}
 	if !found.body {
 		if x.hasBody() {
 			return problem.Malformed("this call takes no body")

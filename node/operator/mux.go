@@ -16,10 +16,11 @@ type Mux struct{ routes []route }
 // route is a call and its handler.
 type route struct {
 	sysapi.Route
-	gate  Gate // nil: Config.Gate
-	body  bool
-	probe bool // a health check, which OPTIONS runs too
-	serve func(*exchange) (any, error)
+	gate   Gate // nil: Config.Gate
+	body   bool
+	upload bool // the body is a [sysapi.Upload]
+	probe  bool // a health check, which OPTIONS runs too
+	serve  func(*exchange) (any, error)
 }
 
 // Handler carries out a call. It runs after the server has authorized the caller, decoded the body and, for
@@ -34,13 +35,17 @@ func Handle[Req, Resp any](mux *Mux, endpoint sysapi.Endpoint[Req, Resp], handle
 // HandleWithGate is [Handle] for a call whose callers another Gate than the server's authenticates and authorizes.
 func HandleWithGate[Req, Resp any](mux *Mux, gate Gate, endpoint sysapi.Endpoint[Req, Resp], handler Handler[Req, Resp]) {
 	_, empty := any(new(Req)).(*sysapi.None)
-	mux.routes = append(mux.routes, route{Route: sysapi.Route(endpoint), gate: gate, body: !empty, serve: func(x *exchange) (any, error) {
+	_, long := any(new(Req)).(*sysapi.Upload)
+	mux.routes = append(mux.routes, route{Route: sysapi.Route(endpoint), gate: gate, body: !empty, upload: long, serve: func(x *exchange) (any, error) {
 		var req Req
 		run := func() (any, error) { return handler(x.ctx, &x.call, req) }
 		switch body := any(&req).(type) {
 		case *sysapi.None:
 		case *sysapi.Share:
 			return x.withShare(body, run)
+		case *sysapi.Upload:
+			x.ctx, body.Reader = x.r.Context(), upload{x}
+			defer longAnswer{x.w}.extend()
 		default:
 			if err := x.decode(body); err != nil {
 				return nil, err

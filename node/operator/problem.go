@@ -45,7 +45,7 @@ func (x *exchange) fail(err error) {
 	if err != nil {
 		panic("operator: a problem cannot be encoded") // it holds only strings and numbers
 	}
-	if p.Status == http.StatusRequestEntityTooLarge || x.r.ContentLength > maxBody {
+	if p.Status == http.StatusRequestEntityTooLarge || x.r.ContentLength > maxBody || x.route != nil && x.route.upload {
 		x.w.Header().Set("Connection", "close")
 		defer x.dropBody()
 	}

@@ -36,7 +36,10 @@ type testCluster struct {
 	Shares   []string `json:"shares"`
 	Access   string   `json:"access_token"`
 	Operator string   `json:"operator_token"`
+	Auditor  string   `json:"auditor_token"`
 	tokens   []string
+
+	Fingerprint string `json:"fingerprint"`
 }
 
 func initCluster(t *testing.T, program string) *testCluster {

@@ -48,7 +48,7 @@ var allowed = map[string][]string{
 	"node/stage":        {""},
 	"node/metrics":      {"cluster", "internal/sysapi", "node/api", "node/audit", "node/budget", "node/stage", "securemem"},
 	"node/approval":     {"", "cluster/directory"},
-	"node/subjects":     {"", "internal/kdf", "node/subjects/internal/*", "node/internal/*", "internal/sysapi", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
+	"node/subjects":     {"", "internal/backup", "cluster/state", "internal/kdf", "node/subjects/internal/*", "node/internal/*", "internal/sysapi", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
 	"node/entry":        {"cluster/directory", "securemem", "node/internal/*"}, // deprecated names only
 	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/audittrail", "node/budget", "node/folder", "node/internal/membership", "node/internal/backups", "node/internal/gate", "node/internal/handover", "node/internal/keys", "node/internal/self", "node/internal/rotation", "node/internal/seal", "node/metrics", "node/operator", "node/policy", "node/stage", "securemem", "securemem/keyring", "securemem/recovery", "internal/httpspec"},
 	"node/folder":       {"", "cluster/disk", "cluster/wal"},
@@ -106,6 +106,7 @@ var allowed = map[string][]string{
 
 	"cmd/cloakroom/internal/gateway":      {"", "client", "cluster/directory", "cmd/cloakroom/charset", "cmd/cloakroom/internal/mailtemplate", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/elements", "internal/problem"}, // the directory only for the syntax of budgets
 	"cmd/cloakroom/internal/mailtemplate": {""},
+	"cmd/cloakroom/internal/changelist":   {"client", "cmd/cloakroom/charset", "internal/idtext"},
 	"cmd/cloakroom/internal/schemafile":   {"", "client", "cmd/cloakroom/charset", "internal/kdf"},
 
 	"cmd/cloakroom/internal/cli":        {"client", "", "cmd/cloakroom/charset", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/values"},
@@ -118,8 +119,8 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/internal/schemacmd":  command("cmd/cloakroom/charset", "cmd/cloakroom/internal/schemafile", "internal/kdf"),
 	"cmd/cloakroom/internal/privacycmd": command("cmd/cloakroom/charset", "cmd/cloakroom/internal/datacmd"),
 	"cmd/cloakroom/internal/accesscmd":  command("cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/internal/wholefile"),
-	"cmd/cloakroom/internal/auditcmd":   command("cmd/cloakroom/charset", "node/audit"),
-	"cmd/cloakroom/internal/backupcmd":  command("cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/nodefile", "internal/backup", "node"),
+	"cmd/cloakroom/internal/auditcmd":   command("cmd/cloakroom/internal/changelist", "cmd/cloakroom/charset", "node/audit"),
+	"cmd/cloakroom/internal/backupcmd":  command("cmd/cloakroom/internal/changelist", "internal/sysapi", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/nodefile", "internal/backup", "node"),
 	"cmd/cloakroom/internal/gatewaycmd": command("cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/schemafile", "cmd/cloakroom/internal/wholefile"),
 	"cmd/cloakroom/internal/keyscmd":    command("cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/wholefile", "internal/sysapi", "securemem/recovery"),
 	"cmd/cloakroom/internal/dev":        command("cmd/cloakroom/internal/console", "cmd/cloakroom/internal/demo", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/daemon", "cmd/cloakroom/internal/wholefile", "internal/elements", "internal/people", "node"),

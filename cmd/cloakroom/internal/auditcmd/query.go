@@ -15,6 +15,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/changelist"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/internal/idtext"
@@ -22,10 +23,10 @@ import (
 
 func queryCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var subject, principal, actor, fromText, toText string
-	var exact bool
+	var exact, changes bool
 	c := &cobra.Command{
 		Use:   "query (--subject ID | --principal NAME | --actor ACTOR) [--from TIME --to TIME]",
-		Short: "Show a person's history, or whom a principal or an actor has read",
+		Short: "Show a person's history, or whom a principal or an actor has read or changed",
 		Long: `Query searches the audit logs of all nodes. You need the action audit.
 
 --subject shows who has read a person, under any of the person's pseudonyms. It also
@@ -36,13 +37,16 @@ to see only what was done for that actor.
 actor has read or changed. They need --from and --to, and a second person's approval:
 the first attempt says how. With --json, a long answer has several documents.
 
+With --changes, they list whom it has written, erased or scheduled for erasure, as CSV
+that 'backup revert' reads. An action with "?" began, and may have taken effect.
+
 An actor is the person on whose behalf a service says that it calls. Cloakroom cannot
 check that. The actor must match letter by letter. A marker stands for its pseudonym,
 because the gateway names a reader by that. If a service sends the marker itself, add --exact.
 
 A time is a day in UTC (2026-03-01), a moment (2026-03-01T09:30:00+01:00)
 or a duration before now (7d). A day in --to is included.
-Moments are widened to whole hours.
+Moments are widened to whole hours, except with --changes.
 
 If a node does not answer or a log has a gap, query prints what it found, says what
 is missing, and exits with 1.`,
@@ -51,6 +55,7 @@ is missing, and exits with 1.`,
 	c.Flags().StringVar(&subject, "subject", "", "any `pseudonym` or marker of the person")
 	c.Flags().StringVar(&principal, "principal", "", "`name` of the principal")
 	c.Flags().StringVar(&actor, "actor", "", "the `actor`, as the service names them")
+	c.Flags().BoolVar(&changes, "changes", false, "list writes and erasures instead of reads")
 	c.Flags().BoolVar(&exact, "exact", false, "do not turn a marker in --actor into its pseudonym")
 	c.Flags().StringVar(&fromText, "from", "", "`time` at which the search starts")
 	c.Flags().StringVar(&toText, "to", "", "`time` at which the search ends")
@@ -74,6 +79,8 @@ is missing, and exits with 1.`,
 		switch {
 		case subject != "" && principal != "", subject+principal+actor == "":
 			return cli.Usagef("want either --subject or --principal, or --actor")
+		case subject != "" && changes:
+			return cli.Usagef("--changes needs --principal or --actor: --subject always shows changes")
 		case subject != "" && badSubject != nil:
 			return cli.Usagef("--subject: %w", badSubject)
 		case badFrom != nil || badTo != nil:
@@ -90,7 +97,7 @@ is missing, and exits with 1.`,
 			if subject != "" {
 				return showReaders(c.Context(), env, server, client.ReadersQuery{Subject: id.String(), Actor: actor, From: from, To: to})
 			}
-			return showSeen(c.Context(), env, server, client.SeenQuery{Principal: principal, Actor: actor, From: from, To: to})
+			return showSeen(c.Context(), env, server, client.SeenQuery{Principal: principal, Actor: actor, From: from, To: to, Changes: changes})
 		})
 	}
 	return env.JSONFlag(c)
@@ -180,6 +187,8 @@ func showSeen(ctx context.Context, env *cli.Env, server *client.Client, q client
 		page, err := server.AuditSeen(ctx, q)
 		if err == nil {
 			err = printSeen(env, &page, &q)
+		} else if q.Changes && errors.Is(err, cloakroom.ErrMalformed) {
+			err = cli.WithHint(err, "A node of version 0.4 or older does not know --changes.")
 		}
 		if err != nil {
 			return err
@@ -201,6 +210,15 @@ func printSeen(env *cli.Env, page *client.Seen, q *client.SeenQuery) error {
 		return cli.PrintJSON(env.Out, page)
 	}
 	w := bufio.NewWriter(env.Out)
+	if q.Changes {
+		if q.After == "" {
+			fmt.Fprintln(w, changelist.Header)
+		}
+		for _, p := range page.People {
+			fmt.Fprintln(w, changelist.Format(client.Damage{ID: p.ID, Actions: p.Actions, Fields: p.Fields, Principal: q.Principal, First: p.First, Last: p.Last}))
+		}
+		return w.Flush()
+	}
 	row := func(id, first, last, actions, fields string) {
 		if q.Actor != "" {
 			fields = fmt.Sprintf("%-20s  %s", actions, fields)

@@ -1,4 +1,4 @@
-// Package backupcmd has the commands `backup save`, `backup verify` and `backup restore`. Only save calls a node.
+// Package backupcmd has the commands under `backup`. Verify and restore call no node.
 package backupcmd
 
 import (
@@ -24,7 +24,7 @@ import (
 // Command returns the command `backup`.
 func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "backup", Short: "Save, check and restore backups of a running cluster"},
-		saveCommand(env, dialer), forgetCommand(env, dialer), verifyCommand(env), restoreCommand(env))
+		saveCommand(env, dialer), forgetCommand(env, dialer), verifyCommand(env), restoreCommand(env), revertCommand(env, dialer))
 }
 
 func saveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -31,6 +31,8 @@ type reserver struct {
 	values  []uniqueValue // the items' unique values, in the order of the items
 	claims  map[cloakroom.Token]*claim
 	holders map[cloakroom.Token][]holder // keyed by the token of the value
+
+	readOnly bool // the holders are only looked up, and no write follows
 }
 
 // claim is the claim on a value by the first item that wants it.

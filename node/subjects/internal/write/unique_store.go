@@ -171,7 +171,7 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 			}
 		}
 	})
-	if err != nil {
+	if err != nil || x.readOnly {
 		return err
 	}
 	return x.newVersions(ctx, hits, lapsed, &records)

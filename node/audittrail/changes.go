@@ -1,0 +1,155 @@
+package audittrail
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"cloakroom"
+	"cloakroom/internal/problem"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/audit"
+)
+
+const (
+	// ActionRevert is the action of the entries about people who get their values back from a backup.
+	ActionRevert = "revert"
+
+	maxWriteTime  = time.Minute // between the intent of a write and its outcome
+	maxUnfinished = 4096        // writes whose outcome a search still looks for
+)
+
+var changeActions = []string{"deposit", "update", "erase", "schedule-erase", "cancel-erase", "tie", "unique-takeover", "source-takeover", ActionRevert}
+
+// Changed is like [Trail.Seen] for the people whom a principal or an actor has changed. It does not widen the times.
+func (t *Trail) Changed(ctx context.Context, q sysapi.SeenQuery, after *cloakroom.Pseudonym) sysapi.Seen {
+	query := audit.Query{Span: audit.Span{From: q.From, To: q.To}, Principal: q.Principal, Actor: q.Actor, History: true, Changes: true}
+	return t.list(ctx, &request{Query: query, After: after, Limit: t.rows(seenPersonBytes + actionsBytes)})
+}
+
+// Damage stands for the writes of a pseudonym that Principal began from First to Last. An empty Principal matches any.
+type Damage struct {
+	ID          cloakroom.Pseudonym
+	Principal   string
+	First, Last int64 // unix microseconds
+}
+
+// OtherChanges sums up the writes of a pseudonym that belong to no [Damage].
+type OtherChanges struct {
+	Earlier, Later []string // the fields that were written before the damage began, and afterwards
+	Actions        []string
+}
+
+// ChangesBesides returns what else has happened to the damaged pseudonyms since a time. It includes every write that a
+// shard had applied before the call, unless there are gaps. It does not check permissions.
+func (t *Trail) ChangesBesides(ctx context.Context, since time.Time, damage []Damage) (map[cloakroom.Pseudonym]OtherChanges, []sysapi.AuditGap) {
+	others, all := map[cloakroom.Pseudonym]OtherChanges{}, new(coverage)
+	query := audit.Query{Span: audit.Span{From: since}, History: true, Changes: true}
+	for after := (*cloakroom.Pseudonym)(nil); ; {
+		found, c := t.askAll(ctx, &request{Query: query, Besides: damage, After: after, Limit: t.rows(seenPersonBytes+actionsBytes) / 2})
+		for _, gap := range c.Gaps {
+			all.gap(gap.Node, "%s", gap.Detail)
+		}
+		for _, p := range found.People {
+			others[p.ID], after = OtherChanges{p.Earlier, p.Fields, p.Actions}, &p.ID
+		}
+		if !found.More {
+			return others, all.Gaps
+		}
+	}
+}
+
+// changeFinder pairs the intent of each write with its outcome, and passes on the writes that were not refused.
+type changeFinder struct {
+	found      *merger
+	damage     map[cloakroom.Pseudonym][]Damage
+	unfinished map[[2]string]*intent // keyed by request and action
+}
+
+type intent struct {
+	audit.Line
+	written []cloakroom.Pseudonym // a batch can have several lines of success
+}
+
+func newChangeFinder(found *merger) *changeFinder {
+	f := &changeFinder{found, map[cloakroom.Pseudonym][]Damage{}, map[[2]string]*intent{}}
+	for _, d := range found.q.Besides {
+		f.damage[d.ID] = append(f.damage[d.ID], d)
+	}
+	return f
+}
+
+// attach makes s search for both lines of each write that overlaps its span.
+func (f *changeFinder) attach(s *audit.Search) {
+	s.Found, s.From = f.addLine, s.From.Add(-maxWriteTime)
+	if !s.To.IsZero() {
+		s.To = s.To.Add(maxWriteTime)
+	}
+}
+
+func (f *changeFinder) addLine(l *audit.Line) {
+	key := [2]string{l.Request, l.Action}
+	switch begun := f.unfinished[key]; {
+	case !slices.Contains(changeActions, l.Action), l.Outcome == problem.Outcome(cloakroom.ErrOutcomeUnknown):
+	case l.Outcome == "intent":
+		f.flushOne(key)
+		if len(f.unfinished) == maxUnfinished {
+			f.flush()
+		}
+		l.People = slices.Clone(l.People)
+		f.unfinished[key] = &intent{Line: *l}
+	case l.Outcome != "ok":
+		delete(f.unfinished, key)
+	case begun == nil:
+		f.add(l, l.Time, l.Action)
+	default:
+		f.add(l, begun.Time, l.Action)
+		begun.written = append(begun.written, l.People...)
+		if len(begun.written) >= len(begun.People) {
+			delete(f.unfinished, key)
+		}
+	}
+}
+
+// flush passes on the writes whose outcome the log does not show, with a question mark after their action.
+func (f *changeFinder) flush() {
+	for key := range f.unfinished {
+		f.flushOne(key)
+	}
+}
+
+func (f *changeFinder) flushOne(key [2]string) {
+	if w := f.unfinished[key]; w != nil {
+		slices.SortFunc(w.written, compareIDs)
+		w.People = slices.DeleteFunc(w.People, func(id cloakroom.Pseudonym) bool {
+			_, written := slices.BinarySearchFunc(w.written, id, compareIDs)
+			return written
+		})
+		f.add(&w.Line, w.Time, w.Action+"?")
+		delete(f.unfinished, key)
+	}
+}
+
+// add passes on a write. Its time is that of its intent, so a backup from before that time cannot have it.
+func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
+	if !f.found.q.Query.Overlaps(began, l.Time) {
+		return
+	}
+	at, fields, actions := began.UnixMicro(), union(union([]string{}, l.Fields), l.Cleared), []string{action}
+	covers := func(d Damage) bool {
+		return d.First <= at && at <= d.Last && (d.Principal == "" || d.Principal == l.Principal)
+	}
+	for _, id := range l.People {
+		s := seenPerson{ID: id, First: at, Last: at, Fields: fields, Actions: actions}
+		switch damage := f.damage[id]; {
+		case len(f.damage) == 0:
+		case damage == nil, slices.ContainsFunc(damage, covers):
+			continue
+		case !slices.ContainsFunc(damage, func(d Damage) bool { return d.First <= at }):
+			s.Earlier, s.Fields = fields, nil
+		case l.Action == ActionRevert: // an interrupted revert must not keep the next one from finishing
+			continue
+		}
+		f.found.addSeenPerson(s)
+	}
+}

@@ -1,0 +1,24 @@
+package operator
+
+import (
+	"cmp"
+	"io"
+	"net/http"
+	"time"
+
+	"cloakroom/internal/problem"
+)
+
+// upload reads a body of any length, for as long as the caller keeps sending. At its end it authorizes the caller again.
+type upload struct{ x *exchange }
+
+func (u upload) Read(p []byte) (int, error) {
+	_ = http.NewResponseController(u.x.w).SetReadDeadline(time.Now().Add(stallTimeout)) // then the read fails too
+	n, err := u.x.r.Body.Read(p)
+	if err == io.EOF {
+		err = cmp.Or(u.x.authorize(u.x.route), err)
+	} else if err != nil {
+		err = problem.Malformed("the body is incomplete")
+	}
+	return n, err
+}

@@ -1,0 +1,178 @@
+package revert
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/internal/dates"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/audittrail"
+	"cloakroom/node/policy"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/expiry"
+)
+
+func (r *run) writeValues(ctx context.Context) error {
+	for _, p := range r.people {
+		for _, v := range p.Values { // reserving a value that has expired would change its person's version
+			if _, lives := p.expiries[v.Token]; v.Field.Unique && !lives && !p.head.IsZero() {
+				p.vacate = append(p.vacate, v.Token)
+			}
+		}
+	}
+	for people := range r.batches(func(p *person) bool { return len(p.vacate) > 0 || p.expired && p.changes() }) {
+		if err := r.prepare(ctx, people); err != nil {
+			return err
+		}
+	}
+	rewrapper := r.Records.Rewrapper()
+	for people := range r.batches((*person).changes) {
+		for _, p := range people {
+			if err := r.draft(p, rewrapper); err != nil {
+				return err
+			}
+		}
+		if err := r.audit(audittrail.ActionRevert, "intent", people); err != nil {
+			return err
+		}
+		errs, err := r.Restore(ctx, r.rules, restored(people))
+		if err != nil {
+			return err
+		}
+		for i, p := range people {
+			if errs[i] != nil {
+				p.skip(sysapi.SkipFailed, nil) // the next run finds the reason, if it lasts
+			}
+		}
+		if err := r.audit(audittrail.ActionRevert, "ok", slices.DeleteFunc(people, func(p *person) bool { return !p.changes() })); err != nil {
+			return err
+		}
+		if err := cmp.Or(errs...); err != nil {
+			r.Logger.Warn("a revert could not write some people", "error", err)
+		}
+	}
+	return nil
+}
+
+// command returns a command that follows the last one for p. If the shard refuses one, it refuses all later ones.
+func (r *run) command(p *person, kind command.Kind) command.Command {
+	c := command.Command{Kind: kind, Flags: command.HasExpected, Expected: p.head.Version, Subject: p.Token, SchemaEpoch: r.rules.View.Schema.Epoch}
+	_, _ = rand.Read(c.Version[:]) // never fails
+	p.head.Version = c.Version
+	return c
+}
+
+// prepare lets expired people live long enough for a conditional write, and clears the unique fields that are in the way.
+func (r *run) prepare(ctx context.Context, people []*person) error {
+	var commands []command.Command
+	for _, p := range people {
+		if p.expired {
+			c := r.command(p, command.Release)
+			c.Expiry = dates.UnixAfter(r.Cluster.LatestNow(), time.Hour)
+			commands = append(commands, c)
+		}
+		c := r.command(p, command.Merge)
+		for _, token := range p.vacate {
+			c.Fields = append(c.Fields, command.Field{Token: token})
+		}
+		c.SortFields()
+		c.Fields = slices.CompactFunc(c.Fields, func(a, b command.Field) bool { return a.Token == b.Token })
+		commands = append(commands, c)
+	}
+	if err := r.audit(audittrail.ActionRevert, "intent", people); err != nil {
+		return err
+	}
+	_, _, err := r.Cluster.Propose(ctx, people[0].Shard, commands)
+	return err
+}
+
+// draft makes the command that writes p's values, with their original dates, under the current key.
+func (r *run) draft(p *person, rewrapper *record.Rewrapper) (err error) {
+	wiped := p.head.IsZero()
+	c := r.command(p, command.Put)
+	c.Domain, c.Expiry = p.old.Domain, p.old.Expiry
+	if wiped {
+		c.Flags, c.Links = command.CreateOnly, p.links
+	}
+	for i, link := range c.Links {
+		c.Kind = command.Bind
+		if c.Links[i].Record, err = rewrapper.Append(nil, &link.Token, link.Record); err != nil {
+			return err
+		}
+	}
+	for _, v := range p.Values {
+		field := command.Field{Token: v.Token}
+		if v.Encrypted != nil {
+			if field.Record, err = rewrapper.Append(nil, &v.Token, v.Encrypted); err != nil {
+				return err
+			}
+			expiry.NoteDue(&c, v.Field.ExpiryOf(&v.Header), r.Now())
+		}
+		c.Fields = append(c.Fields, field)
+		delete(p.expiries, v.Token)
+	}
+	for _, end := range p.expiries { // the person lives as long as the values that stay
+		if dates.Outlasts(end, c.Expiry) {
+			c.Expiry = end
+		}
+	}
+	c.SortFields()
+	p.Command = c
+	return nil
+}
+
+// cancelErasures runs last, so that nobody reappears with damaged values.
+func (r *run) cancelErasures(ctx context.Context) error {
+	people := slices.DeleteFunc(slices.Clone(r.people), func(p *person) bool { return !p.cancel })
+	if len(people) == 0 {
+		return nil
+	}
+	if err := r.audit(cancelErase, "intent", people); err != nil {
+		return err
+	}
+	errs, err := r.Cancel(ctx, listedIDs(people))
+	if err != nil {
+		return err
+	}
+	for i, p := range people {
+		p.cancel = errs[i] == nil
+		if errors.Is(errs[i], cloakroom.ErrErased) {
+			p.note(sysapi.SkipErased)
+		} else if errs[i] != nil {
+			p.note(sysapi.SkipFailed)
+		}
+	}
+	return r.audit(cancelErase, "ok", slices.DeleteFunc(people, func(p *person) bool { return !p.cancel }))
+}
+
+func (r *run) audit(action, outcome string, people []*person) error {
+	entry := r.entry
+	entry.Action, entry.Outcome, entry.Asked = action, outcome, len(people)
+	if action == audittrail.ActionRevert {
+		entry.Fields = r.fieldsOf(people...)
+	}
+	return r.Gate.Trail.Write(context.Background(), &entry, listedIDs(people))
+}
+
+func (r *run) fieldsOf(people ...*person) []string {
+	var fields policy.Fields
+	for _, p := range people {
+		for _, v := range p.Values {
+			fields.Add(v.Field.Number)
+		}
+	}
+	return r.rules.Names(fields)
+}
+
+func listedIDs(people []*person) (ids []cloakroom.Pseudonym) {
+	for _, p := range people {
+		ids = append(ids, p.listed)
+	}
+	return ids
+}

@@ -1,0 +1,208 @@
+// Package revert gives chosen people their values back from a backup, in the running cluster. [Reverter.Revert] takes
+// these steps, of which only the last changes a person:
+//
+//	find     turn the listed pseudonyms into people
+//	read     check the whole backup, and keep these people's records
+//	compare  read their current records and versions, and note the fields that differ
+//	exclude  drop the fields that others have written or erased, and the unique values that others have
+//	apply    write the rest if the versions still hold, and cancel scheduled erasures
+//
+// Values are decrypted only into guarded memory. The package keeps no state between calls.
+package revert
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/internal/backup"
+	"cloakroom/internal/problem"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/approval"
+	"cloakroom/node/audit"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
+	"cloakroom/node/subjects/internal/write"
+)
+
+const (
+	maxOrderBytes = 32 << 20
+	stepTimeout   = 2 * time.Minute
+)
+
+// Reverter reverts people. It is safe for concurrent use.
+type Reverter struct {
+	*write.Writer
+	// Cancel cancels scheduled erasures, and returns an error for each person.
+	Cancel func(ctx context.Context, ids []cloakroom.Pseudonym) ([]error, error)
+}
+
+// run is the state of one call.
+type run struct {
+	Reverter
+	order  sysapi.RevertOrder
+	entry  audit.Entry
+	rules  *access.Rules
+	people []*person // sorted by shard
+	backup *backup.Archive
+	old    map[cloakroom.Token][]byte // the people's records in the backup
+	answer sysapi.Reverted
+}
+
+// person is somebody whom the list names, maybe in several rows or by several pseudonyms.
+type person struct {
+	write.Restored
+	id, listed cloakroom.Pseudonym // the first pseudonym, and one from the list
+	rows       []int
+	head, old  command.SubjectRecord      // now and in the backup; zero if there is none
+	links      []command.Link             // from the backup, for a person who was wiped
+	expiries   map[cloakroom.Token]uint32 // of the current values that have not expired
+	vacate     []cloakroom.Token          // the unique fields that are cleared before any is written
+	expired    bool
+	cancel     bool
+	result     sysapi.RevertedPerson
+}
+
+// Revert carries out the order at the start of body. entry names the request and its authorized caller.
+func (rv Reverter) Revert(ctx context.Context, entry audit.Entry, body io.Reader) (sysapi.Reverted, error) {
+	r, in := &run{Reverter: rv, entry: entry, rules: rv.Access.Rules()}, &io.LimitedReader{R: body, N: maxOrderBytes}
+	lines := bufio.NewReader(in)
+	if err := r.readOrder(lines); err != nil {
+		return r.answer, err
+	}
+	read := func(context.Context) error { return r.read(io.MultiReader(lines, body)) }
+	steps := []func(context.Context) error{r.find, read, r.compare, r.excludeErased, r.excludeChanged, r.excludeTaken}
+	if !r.order.DryRun {
+		// An erasure reaches the ledger after its shard, so one that was under way may have its row only now.
+		steps = append(steps, r.requireApproval, r.excludeErased, r.writeValues, r.cancelErasures)
+	}
+	for _, step := range steps {
+		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+		err := step(ctx)
+		cancel()
+		if err != nil {
+			return r.answer, err
+		}
+	}
+	r.answer.People = make([]sysapi.RevertedPerson, len(r.order.People))
+	for _, p := range r.people {
+		p.result.Fields, p.result.Cancelled = r.fieldsOf(p), p.cancel
+		for _, row := range p.rows {
+			r.answer.People[row] = p.result
+			r.answer.People[row].ID = r.order.People[row].ID
+		}
+	}
+	return r.answer, nil
+}
+
+func (r *run) readOrder(body *bufio.Reader) error {
+	line, err := body.ReadBytes('\n')
+	decoder := json.NewDecoder(bytes.NewReader(line))
+	decoder.DisallowUnknownFields()
+	if err != nil || decoder.Decode(&r.order) != nil || len(r.order.People) == 0 || len(r.order.People) > sysapi.MaxReverted {
+		return problem.Malformed("the body must begin with one line of JSON that lists 1 to 20,000 people")
+	}
+	if own := sysapi.DamageHash(r.order.People); !slices.Contains(r.order.Parts, own) {
+		r.order.Parts = []string{own}
+	}
+	r.answer.List = fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", r.order.Parts)))
+	switch view := r.rules.View; {
+	case view.Settings.Level < 4:
+		return cloakroom.Because(cloakroom.ErrState, "a revert needs level 4: update every node, then run 'cloakroom settings set level 4'")
+	case view.AwaitsAcceptance():
+		return cloakroom.Because(cloakroom.ErrState, "the cluster stores no value until its restore is accepted")
+	}
+	return nil
+}
+
+func (r *run) find(ctx context.Context) error {
+	byID := map[cloakroom.Pseudonym]*person{}
+	for row, d := range r.order.People {
+		id, err := cloakroom.ParsePseudonym([]byte(d.ID))
+		if err != nil || d.First.IsZero() || d.Last.Before(d.First) {
+			return problem.Malformed("each row of the list needs a pseudonym, and the times of the first and the last change")
+		}
+		if slices.ContainsFunc(d.Fields, func(name string) bool {
+			return r.rules.Field([]byte(name)) == nil && r.rules.RetiredField([]byte(name)) == nil
+		}) {
+			return problem.Malformed("the list names a field that the schema does not have")
+		}
+		f, err := r.Store.Find(ctx, r.rules, nil, id)
+		if err != nil {
+			return err
+		}
+		p := byID[f.ID]
+		if p == nil {
+			p = &person{id: f.ID, listed: id, head: f.Record}
+			p.Position = store.Position{Shard: r.rules.View.ShardOf(r.Records.Slot(f.ID))}
+			if p.Token, err = r.Records.Token(cloakroom.SubjectField, f.ID); err != nil {
+				return err
+			}
+			byID[f.ID], r.people = p, append(r.people, p)
+		}
+		p.rows = append(p.rows, row)
+	}
+	slices.SortStableFunc(r.people, func(a, b *person) int { return cmp.Compare(a.Shard, b.Shard) })
+	return nil
+}
+
+func (r *run) requireApproval(ctx context.Context) error {
+	count := len(r.order.People)
+	if len(r.order.Parts) > 1 {
+		count = len(r.order.Parts) * sysapi.MaxReverted
+	}
+	what := fmt.Sprintf("Give up to %d people their values of %s back, and cancel their scheduled erasures.\nList: %s\nBackup: %x",
+		count, r.backup.Completed().Format(time.RFC3339), r.answer.List, r.backup.Hash[:])
+	if r.order.Overwrite {
+		what += "\nOverwrite what others have written since."
+	}
+	if r.order.AcceptGaps {
+		what += "\nAccept gaps in the audit logs, which may hide what others have written since."
+	}
+	return approval.Require(ctx, r.Cluster, r.Cluster.LatestNow(),
+		approval.Action{Kind: "revert", By: r.entry.Principal, Content: sha256.Sum256([]byte(what)), Description: what})
+}
+
+// lists reports whether a row of p matches, or is a plain pseudonym.
+func (r *run) lists(p *person, match func(*sysapi.Damage) bool) bool {
+	return slices.ContainsFunc(p.rows, func(row int) bool {
+		d := &r.order.People[row]
+		return len(d.Actions)+len(d.Fields) == 0 || match(d)
+	})
+}
+
+// hasName reports whether a list from the audit log has a field or an action. It ignores the number that a
+// retired field's name may have gained since, and the mark of an unknown outcome.
+func hasName(list []string, name string) bool {
+	name, _, _ = strings.Cut(name, ".")
+	return slices.ContainsFunc(list, func(s string) bool { return s == name || s == name+"?" || strings.HasPrefix(s, name+".") })
+}
+
+// note adds a reason to the result.
+func (p *person) note(reason string, fields ...string) {
+	if p.result.Skipped == nil {
+		p.result.Skipped = map[string][]string{}
+	}
+	p.result.Skipped[reason] = append(append([]string{}, p.result.Skipped[reason]...), fields...)
+}
+
+// skip leaves the chosen fields as they are. nil chooses all.
+func (p *person) skip(reason string, chosen func(store.Value) bool) {
+	p.Values = slices.DeleteFunc(p.Values, func(v store.Value) bool {
+		if chosen != nil && !chosen(v) {
+			return false
+		}
+		p.note(reason, v.Field.Name)
+		return true
+	})
+}

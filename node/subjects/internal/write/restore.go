@@ -1,0 +1,110 @@
+package write
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/api"
+	"cloakroom/node/internal/search"
+	"cloakroom/node/internal/unique"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
+	"cloakroom/securemem"
+)
+
+// Restored is a subject that gets values which are encrypted already.
+type Restored struct {
+	store.Position
+	Values  []store.Value   // one without a record clears its field
+	Command command.Command // writes Values
+}
+
+// Size returns the bytes of the records.
+func (p *Restored) Size() (n int) {
+	for _, v := range p.Values {
+		n += len(v.Encrypted)
+	}
+	return n
+}
+
+// Holder has the record tokens of a subject and of one of its unique fields.
+type Holder struct{ Subject, Field cloakroom.Token }
+
+// Holders finds the other subjects that have a unique value of these people, by that value's token. It changes nothing.
+func (wr *Writer) Holders(ctx context.Context, rules *access.Rules, people []*Restored) (map[cloakroom.Token]Holder, error) {
+	found := map[cloakroom.Token]Holder{}
+	return found, wr.withUniqueValues(ctx, rules, people, func(x *reserver) error {
+		var claims []*unique.Claim
+		x.readOnly, x.claims = true, map[cloakroom.Token]*claim{}
+		for k, v := range x.values {
+			c := &claim{value: &x.values[k]}
+			c.Token, x.claims[v.token], claims = v.token, c, append(claims, &c.Claim)
+		}
+		err := x.CheckHolders(ctx, claims)
+		for _, v := range x.values {
+			for _, h := range x.holders[v.token] {
+				if h.stored != v.stored {
+					found[v.stored] = Holder{h.Token, h.stored}
+				}
+			}
+		}
+		return err
+	})
+}
+
+// Restore reserves the people's unique values, proposes their commands, and returns an error for each. It neither
+// authorizes nor audits.
+func (wr *Writer) Restore(ctx context.Context, rules *access.Rules, people []*Restored) ([]error, error) {
+	errs := make([]error, len(people))
+	return errs, wr.withUniqueValues(ctx, rules, people, func(x *reserver) error {
+		if len(x.values) > 0 {
+			defer x.release(ctx)
+			x.acquire(ctx)
+		}
+		drafts := x.w.drafts
+		wr.Store.ProposeToShards(ctx, len(people),
+			func(i int) (cloakroom.ShardID, command.Command) { return drafts[i].shard, drafts[i].command },
+			func(i int, r command.Result, err error) {
+				errs[i] = cmp.Or(err, drafts[i].refusal, r.Err(command.Put))
+				x.w.results[i].Err = errs[i]
+			})
+		return nil
+	})
+}
+
+// withUniqueValues calls use with a reserver that has the people's unique values in guarded memory.
+func (wr *Writer) withUniqueValues(ctx context.Context, rules *access.Rules, people []*Restored, use func(*reserver) error) error {
+	x, size := &reserver{w: &write{Writer: wr, rules: rules, items: make([]api.Deposit, len(people)), results: make([]api.Deposited, len(people))}}, 1
+	for i, p := range people {
+		x.w.drafts = append(x.w.drafts, draft{shard: p.Shard, command: p.Command})
+		for _, v := range p.Values {
+			if v.Encrypted != nil && slices.Contains(rules.Unique, v.Field) {
+				x.values, size = append(x.values, uniqueValue{item: i, field: v.Field, value: v.Encrypted, stored: v.Token}), size+len(v.Encrypted)
+			}
+		}
+	}
+	buffer, err := wr.Searcher.Memory.Pool().Get(ctx, size)
+	if err != nil {
+		return err
+	}
+	defer buffer.Release()
+	free := buffer.Bytes()
+	err = x.eachField(ctx, func(f *access.Field, query *search.Query) (err error) {
+		securemem.Do(func() {
+			for k := 0; k < len(x.values) && err == nil; k++ {
+				if v, encrypted := &x.values[k], x.values[k].value; v.field == f {
+					v.value, _, err = wr.Records.Open(free[:0], v.stored, f.Number, encrypted)
+					v.token, free = wr.Records.ValueToken(f.Number, query.ExactForm(v.value)), free[len(encrypted):]
+				}
+			}
+		})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return use(x)
+}
