@@ -388,3 +388,10 @@ func (n *Node) AwaitNextView(ctx context.Context) {
 func (n *Node) Revert(ctx context.Context, principal string, body io.Reader) (sysapi.Reverted, error) {
 	return n.unsealed.Load().subjects.Revert(ctx, audit.Entry{Principal: principal, Request: []byte(time.Now().String())}, body)
 }
+
+// AbandonReservation reserves an address for a person, as a writer does before it dies.
+func (n *Node) AbandonReservation(ctx context.Context, id, email string) error {
+	r := command.Reservation{Token: n.Codec().ValueToken(cloakroom.FirstField+1, []byte(email)), ID: [16]byte{1}}
+	_, _, err := n.cluster.Propose(ctx, n.ShardOf(id), []command.Command{r.Command(command.Forward)})
+	return err
+}

@@ -127,6 +127,7 @@ func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 		x, y, taken, refused, slow := b.person("x"), b.person("y"), b.person("t"), b.person("r"), b.deposit(withPassport)
 		login, shop := b.upsert(201, upsertBody("s1", "", "l")), b.upsert(201, upsertBody("s1", "shop", "l"))
 		login2, shop2 := b.upsert(201, upsertBody("s2", "", "m")), b.upsert(201, upsertBody("s2", "shop", "m"))
+		b.patch(slow, `{"fields":{"phone":"+4930123456"}}`)
 		b.save()
 		b.patch(before, withName("edited"))
 		var newer deposited
@@ -150,6 +151,7 @@ func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 		b.callSubject("DELETE", field, "/fields?fields=email", "").want(t, 200, "")
 		b.setFlags(held, `{"hold":true}`)
 		b.person("t")
+		b.changeField("phone", map[string]any{"retired": true}).want(t, 200, "")
 
 		broken := bytes.Clone(b.backup.data)
 		broken[len(broken)-6000]++
@@ -161,13 +163,18 @@ func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 
 		rotate(t, b.node)
 		await(t, "the records have the new key", func() bool { return b.node.RecordsBelow(2) == 0 })
+		b.must(b.node.AbandonReservation(t.Context(), plain.ID, "p@example.org"))
+		events := subscribe(t, b.clientWith(allToken, nil), "")
+		events.waitCaughtUp()
 		for _, b.order.DryRun = range []bool{true, false} {
 			b.wantResults(map[deposited]string{plain: "display_name email", before: "email changed-before", since: "email changed-since",
 				erased: "erased", field: "display_name erased", held: "held", x: "display_name email", y: "email", taken: "display_name value-taken",
-				slow: "display_name email passport", shop: "display_name", login2: "changed-since", newer: "not-in-backup"})
+				slow: "display_name email phone passport", shop: "display_name", login2: "changed-since", newer: "not-in-backup"})
 		}
 		b.wantValues(map[deposited]string{plain: "p p", before: "undefined b", since: "edited s", x: "x x", y: "y y", taken: "t <nil>",
 			slow: "Ada Lovelace <nil>", login: "l <nil>", login2: "edited <nil>", newer: "n <nil>"})
+		events.readUntil("caches hear of both pseudonyms", func() bool { return events.changed[login.ID] && events.changed[shop.ID] })
+		events.stop()
 		b.wantFound(hasEmail("x@example.org"), only(x))
 		b.wantFound(hasEmail("added@example.org"), nil)
 		b.callSubject("GET", slow, "?fields=passport", "").wantText(t, passport)
@@ -217,6 +224,9 @@ func TestARevertUndoesAShortTTL(t *testing.T) {
 }
 
 func TestARevertWithANodeDownAndOtherWriters(t *testing.T) {
+	if testing.Short() {
+		t.Skip("three nodes on disk take long")
+	}
 	bubble(t, func(t *testing.T) {
 		b := startBadDay(t, 3)
 		scheduled, earlier, again, racing := b.person("s"), b.person("e"), b.person("a"), b.person("r")

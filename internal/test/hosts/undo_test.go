@@ -65,7 +65,7 @@ func TestThePageOnUndoingAMistake(t *testing.T) {
 		enter(command, "^"+output+"$")
 	}
 	for n, name := range []string{"Ada", "Ada", "Ada", "Grace", "Ada", "Ada"} {
-		enter(fmt.Sprint("cloakroom resolve --token-file cloakroom-data/app.token --purpose display --field display_name --field email ", person, n), "(?s)"+name+".*ada@example.org")
+		enter(fmt.Sprint("cloakroom resolve --token-file cloakroom-data/app.token --purpose support --field display_name --field email ", person, n), "(?s)"+name+".*ada@example.org")
 	}
 	enter("cut -d, -f1 damage.csv | cloakroom backup revert --token-file cloakroom-data/operator.token "+backups+" --from "+from+" --to "+to,
 		`(?s)0 reverted.*3 need nothing.*1 changed-since`)

@@ -136,7 +136,7 @@ func (r *reverter) run(ctx context.Context, server *client.Client, source string
 		err = cmp.Or(err, r.print())
 	}
 	if p, refused := errors.AsType[*client.Problem](err); err != nil && !r.order.DryRun && (!refused || p.Status >= 500 || len(r.done.People) > 0) {
-		return cli.WithHint(&cli.PartialError{Err: err}, "Run the same command again to finish.")
+		return &cli.PartialError{Err: fmt.Errorf("%w; run the same command again to finish", err)}
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package write
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"cloakroom"
@@ -58,6 +59,24 @@ func (wr *Writer) Holders(ctx context.Context, rules *access.Rules, people []*Re
 // Restore reserves the people's unique values, proposes their commands, and returns an error for each. It neither
 // authorizes nor audits.
 func (wr *Writer) Restore(ctx context.Context, rules *access.Rules, people []*Restored) ([]error, error) {
+	errs, err := wr.restoreOnce(ctx, rules, people)
+	var again []*Restored // the first attempt has removed the reservations of a revert that was killed
+	var at []int
+	for i := range errs {
+		if errors.Is(errs[i], unique.ErrContended) {
+			again, at = append(again, people[i]), append(at, i)
+		}
+	}
+	if len(again) > 0 {
+		second, err := wr.restoreOnce(ctx, rules, again)
+		for k, i := range at {
+			errs[i] = cmp.Or(err, second[k])
+		}
+	}
+	return errs, err
+}
+
+func (wr *Writer) restoreOnce(ctx context.Context, rules *access.Rules, people []*Restored) ([]error, error) {
 	errs := make([]error, len(people))
 	return errs, wr.withUniqueValues(ctx, rules, people, func(x *reserver) error {
 		if len(x.values) > 0 {
@@ -80,6 +99,7 @@ func (wr *Writer) withUniqueValues(ctx context.Context, rules *access.Rules, peo
 	x, size := &reserver{w: &write{Writer: wr, rules: rules, items: make([]api.Deposit, len(people)), results: make([]api.Deposited, len(people))}}, 1
 	for i, p := range people {
 		x.w.drafts = append(x.w.drafts, draft{shard: p.Shard, command: p.Command})
+		x.w.drafts[i].command.Fields = slices.Clone(p.Command.Fields) // a refusal clears them
 		for _, v := range p.Values {
 			if v.Encrypted != nil && slices.Contains(rules.Unique, v.Field) {
 				x.values, size = append(x.values, uniqueValue{item: i, field: v.Field, value: v.Encrypted, stored: v.Token}), size+len(v.Encrypted)
