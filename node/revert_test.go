@@ -141,7 +141,11 @@ func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 			b.call("POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+slow.ID+`","fields":{"email":"added@example.org"}}]}`, asDelayed...).want(t, 200, "")
 			b.callSubject("PATCH", refused, "", undefined, slices.Concat(asDelayed, wrongVersion)...).want(t, 412, "version")
 			newer = b.deposit(withName("n"), asDelayed...)
+			b.patch(newer, withName("n"))
+			b.patch(b.deposit(signUp("draft@example.org"), asDelayed...), undefined) // neither this nor a sign-up is listed
+			b.deposit(withName("o"), asDelayed...)
 		})
+		b.post("", 200, upsertBody("s1", "", "l")) // a login that stores nothing is no later change
 		if len(b.order.People) != 13 {
 			t.Errorf("the list has %d people, want 13", len(b.order.People))
 		}
@@ -213,7 +217,7 @@ func TestARevertUndoesAShortTTL(t *testing.T) {
 		advance()
 		a.wipe()
 		advance()
-		b.wantResults(map[deposited]string{expired: "display_name email", wiped: "display_name flags-lost", brief: "display_name flags-lost", over: "expired"})
+		b.wantResults(map[deposited]string{expired: "display_name email", wiped: "display_name", brief: "display_name", over: "expired"})
 		b.wantValues(map[deposited]string{brief: "b <nil>"})
 		advance()
 		b.wantValues(map[deposited]string{expired: "e e", wiped: "w <nil>", brief: "<nil> <nil>"})

@@ -69,7 +69,6 @@ const (
 	SkipErasureStands = "erasure-stands"
 	SkipExpired       = "expired"
 	SkipFailed        = "failed"
-	SkipFlagsLost     = "flags-lost"
 	SkipHeld          = "held"
 	SkipLinksLost     = "links-lost"
 	SkipNotInBackup   = "not-in-backup"

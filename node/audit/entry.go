@@ -23,6 +23,7 @@ type Entry struct {
 	Key       string   // fingerprint of a node's TLS key when it joined, or got the keys or a certificate
 	Fields    []string // names of the fields asked for or written
 	Cleared   []string // names of the fields that a write leaves without a value, whether they had one or not
+	Effect    string   // of a successful write that has changed no stored person
 	Form      string
 	Purpose   string
 	Asked     int // ids in the request
@@ -38,6 +39,12 @@ type Entry struct {
 	subjects []byte    // audit tokens of the people whom a call concerns without reading their values
 }
 
+// The values of [Entry.Effect].
+const (
+	EffectCreated = "created" // the people are new, or still provisional
+	EffectNone    = "none"    // a login has found its person, and stored nothing
+)
+
 const (
 	lineStart   = `{"v":2,"time":"`
 	peopleKey   = `,"people":[`
@@ -48,7 +55,7 @@ const (
 //
 //	{"v":2,"time":"2026-01-02T03:04:05.000006Z","request":"…",
 //	 "trace":"32 hex digits","principal":"…","action":"…","target":"…","value":"…","key":"…","fields":["…"],
-//	 "cleared":["…"],"form":"…","purpose":"…","asked":2,"found":1,"missing":1,"over_budget":5,"outcome":"…","times":300,
+//	 "cleared":["…"],"effect":"…","form":"…","purpose":"…","asked":2,"found":1,"missing":1,"over_budget":5,"outcome":"…","times":300,
 //	 "since":"2026-01-02T03:03:05Z","address":"…","actor":"see [Actor]",
 //	 "people":["22 characters"],"subjects":["22 characters"],
 //	 "seq":7,"hash":"64 hex digits"}
@@ -85,6 +92,7 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 	b = appendMember(b, `,"key":`, e.Key)
 	b = appendNames(b, `,"fields":[`, e.Fields)
 	b = appendNames(b, `,"cleared":[`, e.Cleared)
+	b = appendMember(b, `,"effect":`, e.Effect)
 	b = appendMember(b, `,"form":`, e.Form)
 	b = appendMember(b, `,"purpose":`, e.Purpose)
 	b = append(b, `,"asked":`...)

@@ -61,7 +61,7 @@ type Query struct {
 type Line struct {
 	Time, Since                               time.Time
 	Principal, Address, Action, Form, Purpose string
-	Request, Actor, Outcome                   string
+	Request, Actor, Outcome, Effect           string
 	Fields, Cleared                           []string
 	Times                                     int
 	Call                                      bool `json:"-"` // the line comes from [Reads.Write], not from a read

@@ -135,6 +135,9 @@ func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
 	if !f.found.q.Query.Overlaps(began, l.Time) {
 		return
 	}
+	if l.Effect == audit.EffectNone || l.Effect == audit.EffectCreated && len(f.damage) == 0 { // a sign-up is no damage
+		return
+	}
 	at, fields, actions := began.UnixMicro(), union(union([]string{}, l.Fields), l.Cleared), []string{action}
 	covers := func(d Damage) bool {
 		return d.First <= at && at <= d.Last && (d.Principal == "" || d.Principal == l.Principal)

@@ -54,6 +54,8 @@ func TestThePageOnUndoingAMistake(t *testing.T) {
 	call("POST", "2/erasure", "")
 	call("PATCH", "3", undefined)
 	call("PUT", "4", ada)
+	call("PATCH", "4", `"display_name":"Ada"`)
+	call("PUT", "6", ada)
 	to := time.Now().Format(time.RFC3339Nano)
 	call("PATCH", "3", `"display_name":"Grace"`)
 	call("PUT", "5", ada)

@@ -33,7 +33,6 @@ var skipReasons = map[string]string{
 	sysapi.SkipErasureStands: "their erasure was also requested outside the listed time",
 	sysapi.SkipExpired:       "the value in the backup has expired since",
 	sysapi.SkipFailed:        "they changed during the revert, or a shard refused the write",
-	sysapi.SkipFlagsLost:     "they were wiped and are back, but may have lost restrictions and objections",
 	sysapi.SkipHeld:          "a legal hold forbids any change",
 	sysapi.SkipLinksLost:     "they are back, but a login or another pseudonym no longer leads to them",
 	sysapi.SkipNotInBackup:   "they signed up after the backup or are unknown, and keep their values",

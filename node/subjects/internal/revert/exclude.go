@@ -136,9 +136,6 @@ func (r *run) excludeTakenLinks(ctx context.Context, p *person) (err error) {
 		err = cmp.Or(err, failed)
 		return failed != nil || records.At(0) != nil
 	})
-	if p.head.IsZero() && p.changes() {
-		p.note(sysapi.SkipFlagsLost)
-	}
 	if p.head.IsZero() && p.changes() && len(p.links) < p.old.Links.Len() {
 		p.note(sysapi.SkipLinksLost)
 	}

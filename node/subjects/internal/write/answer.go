@@ -1,6 +1,7 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/api"
+	"cloakroom/node/audit"
 	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/flags"
 	"cloakroom/node/subjects/internal/opaque"
@@ -53,7 +55,7 @@ func (w *write) answer(ctx context.Context, err error) error {
 	return w.auditSuccess()
 }
 
-// auditSuccess audits the people who were written. A batch gets one entry for each set of fields that it has cleared.
+// auditSuccess audits the people who were written. A batch gets one entry for each effect and set of cleared fields.
 func (w *write) auditSuccess() error {
 	written := make([]*draft, 0, len(w.drafts))
 	for i := range w.results {
@@ -61,18 +63,27 @@ func (w *write) auditSuccess() error {
 		if result.Created && w.person == nil {
 			d.cleared = policy.Fields{}
 		}
+		switch p := w.person; {
+		case p != nil && p.now.Lives && p.idStored:
+			d.effect = audit.EffectNone
+		case d.command.Provisional, result.Created && (p == nil || !p.Known):
+			d.effect = audit.EffectCreated
+		}
 		if result.Err == nil {
 			d.callerID, written = result.ID, append(written, d) // a retry may have drawn another id
 		}
 	}
-	slices.SortStableFunc(written, func(a, b *draft) int { return slices.Compare(a.cleared[:], b.cleared[:]) })
+	compare := func(a, b *draft) int {
+		return cmp.Or(slices.Compare(a.cleared[:], b.cleared[:]), cmp.Compare(a.effect, b.effect))
+	}
+	slices.SortStableFunc(written, compare)
 	w.entry.Subjects, w.entry.Cleared = w.entry.Subjects[:0], nil
 	for k, d := range written {
-		if k == 0 || d.cleared != written[k-1].cleared {
+		if k == 0 || compare(d, written[k-1]) != 0 {
 			if k > 0 && w.Gate.Finish(&w.entry, nil) != nil {
 				return cloakroom.ErrOutcomeUnknown
 			}
-			w.entry.Subjects, w.entry.Cleared = w.entry.Subjects[:0], w.rules.Names(d.cleared)
+			w.entry.Subjects, w.entry.Cleared, w.entry.Effect = w.entry.Subjects[:0], w.rules.Names(d.cleared), d.effect
 		}
 		w.entry.Subjects = append(w.entry.Subjects, d.callerID)
 	}

@@ -96,6 +96,7 @@ type draft struct {
 	bytes    int     // size of the encrypted records
 
 	changes     bool          // the item counts against a change budget
+	effect      string        // for the audit entry of its success
 	replacesAll bool          // the command removes the granted fields that it does not write
 	cleared     policy.Fields // the fields that the command removes
 
