@@ -88,6 +88,7 @@ type saver struct {
 	order  client.BackupOrder
 	keep   int
 	child  bool
+	begun  backup.Header // of the latest attempt
 }
 
 // saveAttempts is how often a backup is begun. The node ends one early when the keys change, and another
@@ -177,7 +178,7 @@ func (s *saver) save(ctx context.Context, server *client.Client) (at backupstore
 	if err != nil {
 		return at, nil, fmt.Errorf("the answer of the node: %w", err)
 	}
-	at = s.target.For(h)
+	at, s.begun = s.target.For(h), h
 	progress := cli.ProgressBar(s.env.Err, "parts saved")
 	defer progress(0, 0)
 	err = at.Create(ctx, func(w io.Writer) (err error) {
@@ -227,7 +228,7 @@ type description struct {
 	backupstore.Pruned
 
 	archive    *backup.Archive
-	diskFailed bool // the node's, so nothing may be deleted
+	diskFailed bool // the node's disk has failed, so no backup may be deleted
 	thinned    bool // by --max-age
 }
 

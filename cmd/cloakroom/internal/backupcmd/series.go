@@ -134,6 +134,9 @@ func (r *series) round(ctx context.Context, server *client.Client) (*description
 		return nil, err
 	}
 	d, err := r.run(ctx, server)
+	if backupstore.IsFull(err) && r.makeRoom(ctx, server) {
+		d, err = r.run(ctx, server)
+	}
 	if err != nil || d.diskFailed {
 		return d, err
 	}
@@ -150,6 +153,21 @@ func (r *series) round(ctx context.Context, server *client.Client) (*description
 		return nil, fmt.Errorf("%s is complete, but --max-age: %w", d.File, err)
 	}
 	return d, nil
+}
+
+// makeRoom thins a full folder, and reports whether that has deleted a backup.
+func (r *series) makeRoom(ctx context.Context, server *client.Client) bool {
+	if node, err := server.PublicStatus(ctx); err != nil || node.DiskFailed {
+		return false
+	}
+	deleted, err := r.folder.MakeRoom(ctx, r.begun)
+	if err != nil {
+		Warner(r.env)("the full folder cannot be thinned: " + cli.ErrorText(err))
+	}
+	if len(deleted) > 0 {
+		Warner(r.env)(fmt.Sprintf("%s was full, and thinning it has deleted %d older backups", r.target, len(deleted)))
+	}
+	return len(deleted) > 0
 }
 
 // isCurrent reports whether the last backup is recent, is still there, and surely has every change.

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"cloakroom/internal/backup"
@@ -88,7 +89,40 @@ func (t *Thinned) keep(a *backup.Archive) {
 
 // Thin deletes backups with people that own has replaced. The caller has just read own back. Up to the maximum age, it
 // keeps all of the last hour, the last of each hour for a day, the last of each day, and the two before a large change.
-func (s *Series) Thin(ctx context.Context, own *backup.Archive) (t Thinned, err error) {
+func (s *Series) Thin(ctx context.Context, own *backup.Archive) (Thinned, error) {
+	return s.thinAt(ctx, own, own.Completed())
+}
+
+// MakeRoom is [Series.Thin] for a folder that had no room for the backup with the header h. The newest backup of the
+// same history replaces the older ones, after all its bytes were checked again.
+func (s *Series) MakeRoom(ctx context.Context, h backup.Header) (deleted []string, _ error) {
+	list, err := s.entries(ctx, false, hasPeople)
+	i := slices.IndexFunc(list, func(e entry) bool {
+		a := e.archive
+		return e.fault == nil && a.Cluster == h.Cluster && a.Lineage == h.Lineage && a.Restarts == h.Restarts && a.Created <= h.Created
+	})
+	if i < 0 {
+		return nil, err
+	}
+	file, err := list[i].Open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	newest, err := backup.Read(file, nil)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", list[i], err)
+	}
+	t, err := s.thinAt(ctx, newest, time.UnixMilli(h.Created))
+	return t.Deleted, err
+}
+
+// IsFull reports whether a write has failed because a disk or its quota is full.
+func IsFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
+
+func hasPeople(usualName string) bool { return names.FindStringSubmatch(usualName)[1] == "" }
+
+func (s *Series) thinAt(ctx context.Context, own *backup.Archive, now time.Time) (t Thinned, err error) {
 	all, err := s.store.list(ctx)
 	if err != nil {
 		return t, err
@@ -98,25 +132,20 @@ func (s *Series) Thin(ctx context.Context, own *backup.Archive) (t Thinned, err 
 	if err != nil {
 		return t, err
 	}
-	marked := func(e entry) bool { return slices.Contains(all, e.name+sparedSuffix) }
-	// A change that goes on marks one backup an hour, so that it cannot fill the folder.
-	recently := func(e entry) bool { return marked(e) && own.Completed().Sub(e.archive.Completed()) < time.Hour }
-	if len(older) > 0 && isLarge(own.ChangesSince(older[0].archive), older[0].archive.Subjects) && !slices.ContainsFunc(older, recently) {
-		all = append(all, older[0].name+sparedSuffix)
-		if err := s.note(ctx, older[0].name+sparedSuffix, "Many people were changed or erased after this backup. This file keeps it until the maximum age."); err != nil {
-			return t, err
-		}
+	marked, err := s.markLargeChanges(ctx, own, older, all)
+	if err != nil {
+		return t, err
 	}
-	now, next := trustedTime(own, older), own.Completed()
+	now, next := trustedTime(now, older), own.Completed()
 	for i, e := range older {
 		at := e.archive.Completed()
 		age := now.Sub(at)
 		switch {
-		case age <= s.MaxAge && marked(e):
+		case age <= s.MaxAge && marked[i]:
 			t.Spared = append(t.Spared, fmt.Sprintf("%s until %s: many people were changed or erased after it", e, at.Add(s.MaxAge).Format(time.RFC3339)))
-		case age <= s.MaxAge && i > 0 && marked(older[i-1]): // the change may have begun just before that backup
+		case age <= s.MaxAge && i > 0 && marked[i-1]: // the change may have begun just before that backup
 		case age > s.MaxAge, samePeriod(at, next, age) && (own.Audit || !e.archive.Audit):
-			if err := e.removeWithMark(ctx, marked(e)); err != nil {
+			if err := e.removeWithMark(ctx, marked[i]); err != nil {
 				return t, err
 			}
 			t.Deleted = append(t.Deleted, e.String())
@@ -126,6 +155,33 @@ func (s *Series) Thin(ctx context.Context, own *backup.Archive) (t Thinned, err 
 		next = at
 	}
 	return t, nil
+}
+
+// markLargeChanges marks the backups that a large change has followed, and reports which of older have a mark now.
+// It also compares the last few with each other, because nothing thins after a backup by hand or a kill.
+func (s *Series) markLargeChanges(ctx context.Context, own *backup.Archive, older []entry, all []string) ([]bool, error) {
+	marked := make([]bool, len(older))
+	var lastMarked time.Time
+	for i, e := range slices.Backward(older) {
+		next := own
+		if i > 0 {
+			next = older[i-1].archive
+		}
+		switch {
+		case slices.Contains(all, e.name+sparedSuffix):
+		case older[0].archive.Completed().Sub(next.Completed()) > time.Hour/2, // backups between the two may be deleted
+			next.Completed().Sub(lastMarked) < time.Hour, // a change that goes on must not fill the folder
+			!isLarge(next.ChangesSince(e.archive), e.archive.Subjects):
+			continue
+		default:
+			err := s.note(ctx, e.name+sparedSuffix, "Many people were changed or erased after this backup. This file keeps it until the maximum age.")
+			if err != nil && !IsFull(err) { // the next call finds the change again
+				return nil, err
+			}
+		}
+		marked[i], lastMarked = true, e.archive.Completed()
+	}
+	return marked, nil
 }
 
 // isLarge reports whether a change concerns a hundredth of the people and at least 100, or else most of them.
@@ -142,10 +198,9 @@ func samePeriod(a, b time.Time, age time.Duration) bool {
 	return age > time.Hour && a.Truncate(period).Equal(b.Truncate(period))
 }
 
-// trustedTime returns the time from which ages count. That is the time of own, except for one day after a gap of
-// days. The clock may then have jumped, and the operator has that day to correct it.
-func trustedTime(own *backup.Archive, older []entry) time.Time {
-	now := own.Completed()
+// trustedTime returns the time from which ages count. That is usually now. A gap of days between backups may mean that
+// the clock has jumped. For one day, ages then count from the start of the gap, so that the operator can correct the clock.
+func trustedTime(now time.Time, older []entry) time.Time {
 	i := slices.IndexFunc(older, func(e entry) bool { return now.Sub(e.archive.Completed()) > day })
 	if i >= 0 && now.Sub(older[i].archive.Completed()) > 3*day {
 		return older[i].archive.Completed()
@@ -170,7 +225,7 @@ func (s *Series) replacedBy(ctx context.Context, own *backup.Archive, all []stri
 	for _, e := range s.skimmed {
 		known[e.name] = e.archive
 	}
-	list, err := s.entriesOf(ctx, all, known, true, func(usual string) bool { return names.FindStringSubmatch(usual)[1] == "" })
+	list, err := s.entriesOf(ctx, all, known, true, hasPeople)
 	if err != nil {
 		return nil, err
 	}

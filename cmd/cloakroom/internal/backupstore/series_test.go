@@ -1,10 +1,16 @@
 package backupstore
 
 import (
+	"bytes"
+	"cmp"
+	"errors"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"cloakroom/internal/backup"
 )
 
 func TestThinningKeepsWhatAMistakeNeeds(t *testing.T) {
@@ -27,10 +33,12 @@ func TestThinningKeepsWhatAMistakeNeeds(t *testing.T) {
 		left      []int
 		spared    string
 		unbounded bool
+		byHand    int // the number of a backup after which nothing thins the folder, if not 0
 	}{
 		"by age":                    {saved: at(m, d+m, d+2*h, 3*d+h, 3*d+h+m, 3*d+2*h, 3*d+5*h, 3*d+5*h+m), left: []int{2, 4, 5, 6, 7}},
 		"overwrites":                {saved: from(3, overwrite, at(m, 2*m, 3*m, 4*m, 5*m, 2*d)), left: []int{1, 2, 4, 5}, spared: "until 1970-01-04T00:03"},
 		"erasures beside sign-ups":  {saved: from(1, func(s *state) { s.erased = 100 }, at(m, 2*m, 3*m, 2*d)), left: []int{0, 2, 3}, spared: "many people"},
+		"a backup by hand":          {saved: from(3, overwrite, at(m, 2*m, 3*m, 4*m, 5*m, 2*d)), byHand: 3, left: []int{1, 2, 4, 5}, spared: "until 1970-01-04T00:03"},
 		"a drop":                    {saved: from(1, func(s *state) { s.people[0] = 0 }, at(m, 2*m, 2*d)), left: []int{0, 1, 2}, spared: "many people"},
 		"a change that goes on":     {saved: from(1, func(s *state) { s.overwrites = uint64(s.time) }, at(m, 2*m, 3*m, 4*m, 2*d)), left: []int{0, 2, 3, 4}, spared: "many people"},
 		"spared too long":           {saved: from(1, overwrite, at(m, 2*m, 2*d, 4*d)), left: []int{2, 3}},
@@ -43,14 +51,22 @@ func TestThinningKeepsWhatAMistakeNeeds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			folder, err := ParseFolder(t.TempDir())
 			must(t, err)
-			s, series := newShelf(t, folder, nil), Series{Location: folder, MaxAge: 3 * day}
+			s := newShelf(t, folder, nil)
+			series, second := Series{Location: folder, MaxAge: 3 * day}, Series{Location: folder, MaxAge: 3 * day}
+			var previous *backup.Archive
 			var got Thinned
 			for i, b := range c.saved {
 				b.epoch = i + 1
 				s.add(b)
-				if own, err := s.files[i].skim(t.Context()); err == nil {
+				if own, err := s.files[i].skim(t.Context()); err == nil && (i == 0 || i != c.byHand) {
+					late := make(chan error)
+					go func() { // a second loop in the same folder, which is one backup behind
+						_, err := second.Thin(t.Context(), cmp.Or(previous, own))
+						late <- err
+					}()
 					got, err = series.Thin(t.Context(), own)
-					must(t, err)
+					must(t, errors.Join(err, <-late))
+					previous = own
 				}
 			}
 			spared := strings.Join(got.Spared, "\n")
@@ -61,6 +77,38 @@ func TestThinningKeepsWhatAMistakeNeeds(t *testing.T) {
 				t.Errorf("got %v as the oldest positions, want those of file %d", got.Oldest, c.left[0])
 			}
 		})
+	}
+}
+
+func TestAFullFolderIsThinnedOnlyBehindAWholeBackup(t *testing.T) {
+	folder, err := ParseFolder(t.TempDir())
+	must(t, err)
+	s, series := newShelf(t, folder, []state{{time: 1}, {time: 2}, {time: 3}}), Series{Location: folder, MaxAge: time.Hour}
+	newest, err := s.files[2].skim(t.Context())
+	must(t, err)
+	whole, err := os.ReadFile(newest.Name)
+	must(t, err)
+	damaged := slices.Clone(whole)
+	damaged[bytes.Index(whole, s.keyring)+len(s.keyring)-1]++
+	for _, c := range []struct {
+		name     string
+		file     []byte
+		after    time.Duration
+		restarts uint64
+		left     []int
+	}{
+		{"nothing is due", whole, time.Minute, 0, []int{0, 1, 2}},
+		{"the newest is damaged", damaged, day, 0, []int{0, 1, 2}},
+		{"a shard was lost since", whole, day, 1, []int{0, 1, 2}},
+		{"the clock has jumped", whole, 400 * day, 0, []int{0, 1, 2}},
+		{"all are too old", whole, day, 0, []int{2}},
+	} {
+		must(t, os.WriteFile(newest.Name, c.file, 0o600))
+		h := newest.Header
+		h.Created, h.Restarts = c.after.Milliseconds(), c.restarts
+		if _, err := series.MakeRoom(t.Context(), h); !slices.Equal(s.left(), c.left) {
+			t.Errorf("%s: got %v and %v, want %v", c.name, s.left(), err, c.left)
+		}
 	}
 }
 
