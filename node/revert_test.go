@@ -122,17 +122,18 @@ const undefined = `{"fields":{"display_name":"undefined","email":null}}`
 func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := startBadDay(t, 1)
-		b.addFields(slowField).want(t, 200, "")
+		b.addFields(slowField, sealedField).want(t, 200, "")
 		plain, before, since, erased, field, held := b.person("p"), b.person("b"), b.person("s"), b.person("e"), b.person("f"), b.person("h")
 		x, y, taken, refused, slow := b.person("x"), b.person("y"), b.person("t"), b.person("r"), b.deposit(withPassport)
 		login, shop := b.upsert(201, upsertBody("s1", "", "l")), b.upsert(201, upsertBody("s1", "shop", "l"))
 		login2, shop2 := b.upsert(201, upsertBody("s2", "", "m")), b.upsert(201, upsertBody("s2", "shop", "m"))
-		b.patch(slow, `{"fields":{"phone":"+4930123456"}}`)
+		b.patch(slow, `{"fields":{"phone":"+4930123456","diagnosis":"`+sealedValue+`"}}`)
+		restricted := b.person("q")
 		b.save()
 		b.patch(before, withName("edited"))
 		var newer deposited
 		b.damage("delayed", func() {
-			for _, d := range only(plain, before, since, erased, field, held, x, taken, login2) {
+			for _, d := range only(plain, before, since, erased, field, held, x, taken, login2, restricted) {
 				b.patch(d, undefined)
 			}
 			b.patch(y, withEmail("x@example.org"))
@@ -146,14 +147,15 @@ func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 			b.deposit(withName("o"), asDelayed...)
 		})
 		b.post("", 200, upsertBody("s1", "", "l")) // a login that stores nothing is no later change
-		if len(b.order.People) != 13 {
-			t.Errorf("the list has %d people, want 13", len(b.order.People))
+		if len(b.order.People) != 14 {
+			t.Errorf("the list has %d people, want 14", len(b.order.People))
 		}
 		b.patch(since, withName("edited"))
 		b.patch(shop2, withName("edited"))
 		b.callSubject("DELETE", erased, "", "").want(t, 200, "")
 		b.callSubject("DELETE", field, "/fields?fields=email", "").want(t, 200, "")
 		b.setFlags(held, `{"hold":true}`)
+		b.setFlags(restricted, `{"restrictions":{"*":true}}`)
 		b.person("t")
 		b.changeField("phone", map[string]any{"retired": true}).want(t, 200, "")
 
@@ -173,7 +175,7 @@ func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 		for _, b.order.DryRun = range []bool{true, false} {
 			b.wantResults(map[deposited]string{plain: "display_name email", before: "email changed-before", since: "email changed-since",
 				erased: "erased", field: "display_name erased", held: "held", x: "display_name email", y: "email", taken: "display_name value-taken",
-				slow: "display_name email phone passport", shop: "display_name", login2: "changed-since", newer: "not-in-backup"})
+				slow: "display_name email phone passport diagnosis", restricted: "display_name email", shop: "display_name", login2: "changed-since", newer: "not-in-backup"})
 		}
 		b.wantValues(map[deposited]string{plain: "p p", before: "undefined b", since: "edited s", x: "x x", y: "y y", taken: "t <nil>",
 			slow: "Ada Lovelace <nil>", login: "l <nil>", login2: "edited <nil>", newer: "n <nil>"})
@@ -182,6 +184,10 @@ func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 		b.wantFound(hasEmail("x@example.org"), only(x))
 		b.wantFound(hasEmail("added@example.org"), nil)
 		b.callSubject("GET", slow, "?fields=passport", "").wantText(t, passport)
+		b.callSubject("GET", slow, "?fields=diagnosis", "").wantText(t, sealedValue)
+		b.wantServed(false, restricted, "display")
+		b.setFlags(restricted, `{"restrictions":{"*":false}}`)
+		b.wantValues(map[deposited]string{restricted: "q q"})
 		if !slices.ContainsFunc(b.historyOf(login), func(e sysapi.HistoryEntry) bool { return e.Action == "revert" && e.Outcome == "ok" }) {
 			t.Error("the revert is not on the person's record")
 		}
@@ -224,6 +230,71 @@ func TestARevertUndoesAShortTTL(t *testing.T) {
 		if b.upsert(200, upsertBody("s", "", "w")).ID != wiped.ID {
 			t.Error("the login leads to another person")
 		}
+	})
+}
+
+func TestUndoingAfterARestoreOrALoss(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := startBadDay(t, 1)
+		plain, erased, field, held, freed, scheduled := b.person("p"), b.person("e"), b.person("f"), b.person("h"), b.person("r"), b.person("s")
+		b.setFlags(freed, `{"hold":true}`)
+		b.save()
+		before := b.tick()
+		b.damage("dev", func() {
+			for _, d := range only(plain, erased, field, held, scheduled) {
+				b.callSubject("PUT", d, "", withName("undefined")).want(t, 200, "")
+			}
+			b.scheduleErasure(scheduled)
+			b.callSubject("DELETE", erased, "", "").want(t, 200, "")
+			b.callSubject("DELETE", field, "/fields?fields=email", "").want(t, 200, "")
+		})
+		b.setFlags(held, `{"hold":true}`)
+		b.setFlags(freed, `{"hold":false}`)
+		original, damaged := b.testCluster, takeBackup(t, b.node, full)
+		b.kill("n1")
+		acceptLoss := func() {
+			_, err := b.node.Operators().AcceptLoss(t.Context(), "operator", nil, true)
+			b.must(err)
+		}
+		undone := map[deposited]string{plain: "p p", erased: "<nil> <nil>", field: "f <nil>", scheduled: "s s"}
+		results := map[deposited]string{plain: "display_name email", erased: "erased", field: "display_name erased", held: "held", scheduled: "display_name email cancelled"}
+
+		t.Log("a restore that stops before the damage")
+		b.testCluster = original.prepareRestore(damaged)
+		cfg := restoreConfig(b.configs[b.first].Folder, b.backup, damaged)
+		cfg.Before = before
+		made, err := node.PrepareRestore(cfg)
+		b.must(err)
+		b.giveShares(b.startSealed()).waitReady()
+		if made.Subjects != 7 || made.ErasedLater != 1 {
+			t.Errorf("got %d people and %d later erasures, want 7 and 1", made.Subjects, made.ErasedLater)
+		}
+		b.wantRefusal(b.backup.data, "until its restore is accepted")
+		b.accept()
+		acceptLoss()
+		b.callByID("PATCH", held, withName("Eve")).want(t, 409, "held")
+		b.callByID("PATCH", freed, withName("Eve")).want(t, 409, "held") // a restore lifts no hold
+		b.wantValues(map[deposited]string{held: "h h", scheduled: "<nil> <nil>"})
+		b.callErasure("POST", "/cancel", "", scheduled)
+		b.wantValues(undone)
+		b.kill(b.first)
+
+		t.Log("a revert in a cluster that was restored with the damage")
+		b.testCluster = original.restore(damaged).accept()
+		acceptLoss()
+		b.wantRefusal(b.backup.data, "--accept-gaps")
+		b.order.AcceptGaps = true
+		b.wantResults(results)
+		b.wantValues(undone)
+		b.kill(b.first)
+
+		t.Log("a revert after the loss of all shards")
+		b.testCluster = original
+		b.must(b.loseShards())
+		b.giveShares(b.startSealed()).waitReady()
+		acceptLoss()
+		b.wantResults(results)
+		b.wantValues(undone)
 	})
 }
 

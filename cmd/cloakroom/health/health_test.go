@@ -129,6 +129,9 @@ func TestFindingsOfACluster(t *testing.T) {
 			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnMemoryFull, Action: "raise the limit"}}
 		}},
 		{"an upgrade", "/mixed-versions", func(c *Cluster) { c.Nodes[1].Version = "v2" }},
+		{"a ledger with room", "/", func(c *Cluster) { c.Ledger, c.LedgerLimit = 80, 100 }},
+		{"a ledger that is nearly full", "/ledger", func(c *Cluster) { c.Ledger, c.LedgerLimit = 81, 100 }},
+		{"the ledger of an older node", "/", func(c *Cluster) { c.Ledger = 81 }},
 		{"clocks", "/clock", func(c *Cluster) { c.ClockSkew = true }},
 		{"a node's own warnings", "/certificate audit", func(c *Cluster) {
 			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnCertificate, Action: "renew"}, {Kind: sysapi.WarnAudit, Action: "repair"}}

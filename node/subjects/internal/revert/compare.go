@@ -72,7 +72,7 @@ func (r *run) comparePerson(p *person, k *store.Batch, i int, scratch []byte) er
 		p.note(sysapi.SkipErased)
 		return nil
 	}
-	p.cancel = !p.head.IsZero() && r.lists(p, func(d *sysapi.Damage) bool { return hasName(d.Actions, scheduleErase) })
+	p.cancel = r.lists(p, func(d *sysapi.Damage) bool { return hasName(d.Actions, scheduleErase) })
 	if p.old.IsZero() || p.old.Alias || !p.head.IsZero() && p.head.Domain != p.old.Domain {
 		if p.head.IsZero() || r.lists(p, func(d *sysapi.Damage) bool { return len(d.Fields) > 0 }) {
 			p.note(sysapi.SkipNotInBackup)
