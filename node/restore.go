@@ -67,7 +67,7 @@ type PreparedRestore struct {
 	Cluster      string    `json:"cluster"`                // the cluster's fingerprint
 	Fingerprint  string    `json:"fingerprint"`            // of the new node's TLS key
 	Subjects     uint64    `json:"subjects"`               // before later erasures are applied
-	ErasedLater  uint64    `json:"erased_later,omitempty"` // up to the newest backup with people; some may have come later too
+	ErasedLater  uint64    `json:"erased_later,omitempty"` // pseudonyms erased up to the newest backup with people, even of later sign-ups
 	ShardsTime   time.Time `json:"shards_time"`            // later writes are lost
 	UnknownSince time.Time `json:"unknown_since"`          // later erasures, revocations and flags are unknown
 	AuditTime    time.Time `json:"audit_time,omitzero"`

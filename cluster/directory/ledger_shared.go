@@ -68,9 +68,9 @@ func (l *ledger) record(v *View, entries ...Erasure) (changed, full bool) {
 	return changed, false
 }
 
-// putOrShare records r, which the ledger does not cover yet. If r's field is among those that are empty after it, the
-// subject's shared row takes the field and moves to r's index. A field of that row that has a value again stays behind,
-// in a row of its own.
+// putOrShare records r, which the ledger does not cover yet. empty has the fields without a value after r. If r's field
+// is one of them, it joins the subject's shared row, which gets r's index. A field of that row that has a value again
+// gets its own row with the old index, so that a restore keeps the new value.
 func (l *ledger) putOrShare(r *row, empty FieldSet) {
 	var old row
 	if at := l.find(r.with(sharedRow, 0).key()); at >= 0 {

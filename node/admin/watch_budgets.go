@@ -57,7 +57,11 @@ func (m *Monitor) writeWarnings() (list []cluster.Warning) {
 	for _, p := range m.cfg.Cluster.Directory().Principals {
 		for _, alarm := range m.cfg.Service().budgets.Alarms(p) {
 			began := formatUnix(m.cfg.Now().Add(alarm.Began - m.cfg.Uptime()).Unix())
-			text := fmt.Sprintf("%s has %sd more than %d people within an hour at %s, beginning at %s", p.Name, alarm.Kind, alarm.Limit.People, m.cfg.Name, began)
+			verb := "changed"
+			if alarm.Kind == directory.EraseBudget {
+				verb = "erased"
+			}
+			text := fmt.Sprintf("%s has %s more than %d people within an hour at %s, beginning at %s", p.Name, verb, alarm.Limit.People, m.cfg.Name, began)
 			if alarm.Spent {
 				text = fmt.Sprintf("%s has reached its %s budget %v at %s, with calls that began after %s", p.Name, alarm.Kind, alarm.Limit, m.cfg.Name, began)
 			}

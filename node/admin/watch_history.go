@@ -16,11 +16,11 @@ import (
 const (
 	// backupGrace is how long a change may wait for a backup that is due, if no loop has reported its interval.
 	backupGrace = 15 * time.Minute
-	// nightlyBackup is the age at which a backup is then due.
+	// nightlyBackup is the age of the last backup at which the next is due, if no loop has reported its interval.
 	nightlyBackup = 26 * time.Hour
 )
 
-// history holds the warnings about what undoes a mistake: the backups and the audit log.
+// history holds the warnings about the backups and the audit log, both of which a revert needs.
 type history struct {
 	backup, audit atomic.Pointer[cluster.Warning]
 
@@ -30,7 +30,7 @@ type history struct {
 }
 
 func (m *Monitor) historyWarnings() (list []cluster.Warning) {
-	if w := m.history.backup.Load(); w != nil && m.cfg.Cluster.Budgets().Leads() { // one node speaks for all
+	if w := m.history.backup.Load(); w != nil && m.cfg.Cluster.Budgets().Leads() { // only the directory's leader, so that health shows it once
 		list = append(list, *w)
 	}
 	if w := m.history.audit.Load(); w != nil {

@@ -13,7 +13,7 @@ import (
 type upload struct{ x *exchange }
 
 func (u upload) Read(p []byte) (int, error) {
-	_ = http.NewResponseController(u.x.w).SetReadDeadline(time.Now().Add(stallTimeout)) // then the read fails too
+	_ = http.NewResponseController(u.x.w).SetReadDeadline(time.Now().Add(stallTimeout)) // if this fails, so does the read
 	n, err := u.x.r.Body.Read(p)
 	if err == io.EOF {
 		err = cmp.Or(u.x.authorize(u.x.route), err)

@@ -13,14 +13,6 @@ import (
 
 var errTooLate = cloakroom.Because(cloakroom.ErrErased, "it is too late to cancel the erasure")
 
-// cancellation is the result of cancelling one person's scheduled erasure.
-type cancellation struct {
-	Scheduled    bool  // an erasure was scheduled
-	ValueTaken   bool  // another person has taken over a unique value, which this person now lacks
-	SourcesTaken bool  // another person has taken over a source, and this person now has none
-	Err          error // [cloakroom.ErrErased] if the person is erased already
-}
-
 // CancelErasure cancels a person's scheduled erasure.
 func (r Rights) CancelErasure(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
 	c, entry, err := r.authorize(req, "cancel-erase", id)
@@ -47,15 +39,15 @@ func (r Rights) CancelErasure(ctx context.Context, req *api.Request, id cloakroo
 
 // cancelErasures cancels the scheduled erasures of people. Each gets a new version, even if no erasure is scheduled,
 // because an earlier call may have stopped before that step. It neither authorizes nor audits.
-func (s *Service) cancelErasures(ctx context.Context, ids []cloakroom.Pseudonym) ([]cancellation, error) {
+func (s *Service) cancelErasures(ctx context.Context, ids []cloakroom.Pseudonym) ([]store.Cancellation, error) {
 	view := s.cluster.Directory()
 	if view.Settings.Level < 4 {
 		return nil, errScheduleLevel
 	}
-	done := make([]cancellation, len(ids))
+	done := make([]store.Cancellation, len(ids))
 	var lift []directory.Flag
 	var subjects []store.Position
-	var owners []*cancellation // one for each of subjects
+	var owners []*store.Cancellation // one for each of subjects
 	for i, id := range ids {
 		p, err := s.findPerson(ctx, id)
 		if err != nil {

@@ -52,7 +52,7 @@ func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 		if err != nil {
 			return err
 		}
-		rules := s.access.Rules() // after the read; see store/scheduled.go
+		rules := s.access.Rules() // the flag must be checked after the version was read; store/scheduled.go says why
 		if err := s.access.CheckView(rules, 0); err != nil {
 			return err
 		}

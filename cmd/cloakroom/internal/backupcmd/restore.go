@@ -12,7 +12,6 @@ import (
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/nodefile"
-	"cloakroom/internal/backup"
 	"cloakroom/node"
 )
 
@@ -43,16 +42,6 @@ command until the node has become ready. For one node, see 'cloakroom up --resto
 	c.Flags().StringVar(&cluster, "cluster", "", "fingerprint of the cluster, as 'backup save' printed it")
 	c.Flags().StringVar(&before, "before", "", "take the people from the newest backup before this time; later erasures still hold")
 	return env.JSONFlag(c)
-}
-
-// NewestBefore returns the newest backup with people that was complete before t. from is a file, a folder or an
-// S3 prefix. The archive is from [backup.Skim], so its parts may still be damaged.
-func NewestBefore(ctx context.Context, env *cli.Env, from string, t time.Time) (backupstore.Location, *backup.Archive, error) {
-	at, err := backupstore.Parse(from)
-	if err != nil {
-		return at, nil, cli.UsageError(err)
-	}
-	return at.Before(ctx, t, Warner(env))
 }
 
 func wantBackups(_ *cobra.Command, args []string) error {

@@ -68,10 +68,14 @@ with a receipt. It prints these with the reason, as a list that it can read agai
 A list of plain pseudonyms needs --from and --to: the time of the changes to undo.`,
 		Args: cli.WantArgs(1, "want the backup: a file, a folder, or s3://BUCKET/PREFIX/"),
 		RunE: func(c *cobra.Command, args []string) error {
+			source, err := backupstore.Parse(args[0])
+			if err != nil {
+				return cli.UsageError(err)
+			}
 			if err := r.readList(); err != nil {
 				return err
 			}
-			return dialer.WithOperator(c.Context(), func(server *client.Client) error { return r.run(c.Context(), server, args[0]) })
+			return dialer.WithOperator(c.Context(), func(server *client.Client) error { return r.run(c.Context(), server, source) })
 		},
 	}
 	c.Flags().StringVar(&r.list, "list", "-", "`file` with the people, - for standard input")
@@ -114,9 +118,9 @@ func (r *reverter) readList() error {
 	return nil
 }
 
-func (r *reverter) run(ctx context.Context, server *client.Client, source string) error {
+func (r *reverter) run(ctx context.Context, server *client.Client, source backupstore.Location) error {
 	first := slices.MinFunc(r.people, func(a, b client.Damage) int { return a.First.Compare(b.First) }).First
-	at, a, err := NewestBefore(ctx, r.env, source, first)
+	at, a, err := source.Before(ctx, first, Warner(r.env))
 	if err != nil {
 		return err
 	}

@@ -127,7 +127,7 @@ func (r *series) loop(ctx context.Context, server *client.Client) {
 
 // round saves, thins and reports. It returns nil and no error if the last backup is current.
 func (r *series) round(ctx context.Context, server *client.Client) (*description, error) {
-	ctx, cancel := context.WithCancel(ctx) // each opened file is registered with it
+	ctx, cancel := context.WithCancel(ctx) // a context that never ends would keep every opened file in memory
 	defer cancel()
 	id, err := r.folder.ID(ctx, false)
 	if err != nil || r.isCurrent(ctx, server) {

@@ -159,7 +159,8 @@ func (s *safety) start(ctx context.Context, node *server, children *sync.WaitGro
 	dialer.Addr, dialer.Fingerprint = connect.LocalAddress(node.file.Operator.Listen), node.node.Fingerprint()
 	dialer.TokenFile, dialer.Timeout = s.folder.Token("access"), time.Minute
 	switch {
-	case s.joined && !s.Safe, s.joined && node.file.Cluster.Advertise != "", s.AppLimited:
+	case s.AppLimited:
+	case s.joined && (!s.Safe || node.file.Cluster.Advertise != ""): // app.token belongs to the cluster's first node
 	case !s.Safe:
 		warn("this node runs without --safe, so one mistake with app.token may overwrite or erase everybody for good: add --safe --backup-to FOLDER")
 	case node.node.Level() < 4:

@@ -37,7 +37,8 @@ the delay of your grant. Until then, --cancel brings them back, which needs the
 action rights. --status shows the date, and later the receipt. These three print
 one line of JSON for each person.`,
 		RunE: func(c *cobra.Command, args []string) error {
-			if modes := []bool{schedule, cancel, status, what.BlockSource || c.Flags().Changed("field")}; slices.Contains(modes[slices.Index(modes, true)+1:], true) {
+			modes := []bool{schedule, cancel, status, what.BlockSource || c.Flags().Changed("field")}
+			if given := slices.DeleteFunc(modes, func(on bool) bool { return !on }); len(given) > 1 {
 				return cli.Usagef("give only one of --schedule, --cancel, --status, --field and --block-source")
 			}
 			question := "Erase %d subject(s) for good?"

@@ -20,7 +20,8 @@ import (
 
 func (r *run) writeValues(ctx context.Context) error {
 	for _, p := range r.people {
-		for _, v := range p.Values { // reserving a value that has expired would change its person's version
+		// Expired unique values are cleared first. Otherwise reserving them would change the version that the write expects.
+		for _, v := range p.Values {
 			if _, lives := p.expiries[v.Token]; v.Field.Unique && !lives && !p.head.IsZero() {
 				p.vacate = append(p.vacate, v.Token)
 			}
@@ -47,7 +48,7 @@ func (r *run) writeValues(ctx context.Context) error {
 		}
 		for i, p := range people {
 			if errs[i] != nil {
-				p.skip(sysapi.SkipFailed, nil) // the next run finds the reason, if it lasts
+				p.skip(sysapi.SkipFailed, nil) // a lasting cause, such as a new hold, gets its own reason in the next run
 			}
 		}
 		if err := r.audit(audittrail.ActionRevert, "ok", slices.DeleteFunc(people, func(p *person) bool { return !p.changes() })); err != nil {
@@ -60,7 +61,8 @@ func (r *run) writeValues(ctx context.Context) error {
 	return nil
 }
 
-// command returns a command that follows the last one for p. If the shard refuses one, it refuses all later ones.
+// command returns a command that expects the version which p's previous command sets. So if the shard refuses one of
+// them, it refuses all later ones.
 func (r *run) command(p *person, kind command.Kind) command.Command {
 	c := command.Command{Kind: kind, Flags: command.HasExpected, Expected: p.head.Version, Subject: p.Token, SchemaEpoch: r.rules.View.Schema.Epoch}
 	_, _ = rand.Read(c.Version[:]) // never fails
@@ -136,15 +138,15 @@ func (r *run) cancelErasures(ctx context.Context) error {
 	if err := r.audit(cancelErase, "intent", people); err != nil {
 		return err
 	}
-	errs, err := r.Cancel(ctx, listedIDs(people))
+	done, err := r.Cancel(ctx, listedIDs(people))
 	if err != nil {
 		return err
 	}
 	for i, p := range people {
-		p.cancel = errs[i] == nil
-		if errors.Is(errs[i], cloakroom.ErrErased) {
+		p.cancel = done[i].Err == nil
+		if errors.Is(done[i].Err, cloakroom.ErrErased) {
 			p.note(sysapi.SkipErased)
-		} else if errs[i] != nil {
+		} else if !p.cancel {
 			p.note(sysapi.SkipFailed)
 		}
 	}

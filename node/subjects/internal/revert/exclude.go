@@ -26,8 +26,8 @@ func (r *run) byToken() map[cloakroom.Token]*person {
 	return people
 }
 
-// excludeChanged must run after compare. A write is in the audit log before it is proposed, so it either shows
-// here or changes the version that compare has read.
+// excludeChanged drops the fields that others have written since the backup. It must run after compare. A write is
+// in the audit log before it is proposed, so it either shows here or changes the version that compare has read.
 func (r *run) excludeChanged(ctx context.Context) error {
 	var damage []audittrail.Damage
 	owners := map[cloakroom.Pseudonym]*person{}

@@ -43,8 +43,8 @@ const (
 // Reverter reverts people. It is safe for concurrent use.
 type Reverter struct {
 	*write.Writer
-	// Cancel cancels scheduled erasures, and returns an error for each person.
-	Cancel func(ctx context.Context, ids []cloakroom.Pseudonym) ([]error, error)
+	// Cancel cancels scheduled erasures, and returns the result for each person.
+	Cancel func(ctx context.Context, ids []cloakroom.Pseudonym) ([]store.Cancellation, error)
 }
 
 // run is the state of one call.

@@ -14,6 +14,14 @@ import (
 // flag in a valid view, and then sends a command that expects that version. A cancellation lifts the flag, waits for
 // all views, and then changes the version. So nothing is removed after a cancellation was confirmed.
 
+// Cancellation is the result of cancelling one person's scheduled erasure.
+type Cancellation struct {
+	Scheduled    bool  // an erasure was scheduled
+	ValueTaken   bool  // another person has taken over a unique value, which this person now lacks
+	SourcesTaken bool  // another person has taken over a source, and this person now has none
+	Err          error // [cloakroom.ErrErased] if the person is erased already
+}
+
 // ScheduledErasure returns the scheduled erasure of the person with that first pseudonym, or nil.
 func (s *Store) ScheduledErasure(view *directory.View, id cloakroom.Pseudonym) *directory.Flag {
 	if view.Flags.Count(directory.ScheduledErasure) == 0 {

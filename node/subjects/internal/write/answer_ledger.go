@@ -11,7 +11,7 @@ import (
 // ledgerEntries returns what the ledger must record for a patch that has removed the fields of e.
 func (w *write) ledgerEntries(ctx context.Context, e directory.Erasure) []directory.Erasure {
 	switch {
-	case w.Receipt: // each field keeps its exact index, in a row of its own
+	case w.Receipt: // a field with a receipt gets its own row, which has the exact index of the erasure
 	case w.base.IsProvisional(): // in every older copy the person is provisional too, and expires with the value
 		return nil
 	case w.rules.View.Settings.Level >= 4:

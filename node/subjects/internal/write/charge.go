@@ -33,7 +33,7 @@ func (w *write) charge(ctx context.Context) error {
 			if ids == nil {
 				ids = make([]cloakroom.Pseudonym, 0, len(w.drafts)-i) // growing would leave copies that nothing wipes
 			}
-			ids = append(ids, d.callerID) // the cost of d.id would tell that two pseudonyms are one person
+			ids = append(ids, d.callerID) // counting d.id would reveal that two pseudonyms are one person
 		}
 	}
 	if ids == nil {

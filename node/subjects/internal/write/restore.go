@@ -60,7 +60,8 @@ func (wr *Writer) Holders(ctx context.Context, rules *access.Rules, people []*Re
 // authorizes nor audits.
 func (wr *Writer) Restore(ctx context.Context, rules *access.Rules, people []*Restored) ([]error, error) {
 	errs, err := wr.restoreOnce(ctx, rules, people)
-	var again []*Restored // the first attempt has removed the reservations of a revert that was killed
+	// A revert that was killed leaves reservations behind. The first attempt fails on them, and removes them.
+	var again []*Restored
 	var at []int
 	for i := range errs {
 		if errors.Is(errs[i], unique.ErrContended) {

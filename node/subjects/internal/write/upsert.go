@@ -64,7 +64,8 @@ func (w *write) readPersonState(ctx context.Context, how store.Consistency) (err
 // drawPerson draws the pseudonym of a new person, into the slot of its handle.
 func (w *write) drawPerson(ctx context.Context) (err error) {
 	p := w.person
-	if p.AwaitsErasure && w.retry { // the shard has refused the first attempt, which passed all checks of this node
+	// Only a retry takes the source, so that a request which this node refuses takes nothing from the old person.
+	if p.AwaitsErasure && w.retry {
 		if err := w.FreeSource(ctx, w.entry, &p.SourcePath); err != nil {
 			return err
 		}
