@@ -111,6 +111,9 @@ func TestSpentWriteBudgetsRefuseOnlyWhatWouldChangeStoredPeople(t *testing.T) {
 		if page := h.call("GET", "/metrics", "").body; !strings.Contains(page, `cloakroom_unusual_writes{principal="script"} 2`) {
 			t.Error("the metrics lack the two spent budgets")
 		}
+		if !advises(t, h.node, " --to now`") {
+			t.Error("the advised audit query lacks --to, which it needs")
+		}
 		h.withApproval(h.updateGrant("script", sysapi.GrantChange{EraseBudgets: []string{"2/1h"}}))
 		h.callSubject("DELETE", kept, "", "", as...).want(t, 200, "")
 		h.callSubject("DELETE", changed, "", "", as...).want(t, 429, "budget")

@@ -67,7 +67,7 @@ func (m *Monitor) writeWarnings() (list []cluster.Warning) {
 			}
 			list = append(list, cluster.Warning{Kind: sysapi.WarnUnusualWrites, Text: text,
 				Action: "if that is a mistake, suspend it, list the people with `audit query --principal " + p.Name + " --changes --from " + began +
-					"`, and see docs/operate/undo.md; if it is intended, run `cloakroom principals budget " + p.Name + " --" + string(alarm.Kind) + "-budget PEOPLE/WINDOW`"})
+					" --to now`, and see docs/operate/undo.md; if it is intended, run `cloakroom principals budget " + p.Name + " --" + string(alarm.Kind) + "-budget PEOPLE/WINDOW`"})
 		}
 	}
 	return list[:min(len(list), maxBudgetWarnings)]
