@@ -201,6 +201,22 @@ func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 	})
 }
 
+func TestARevertTakesAnAddressBackFromASecondPerson(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := startBadDay(t, 1)
+		first := b.person("p")
+		b.save()
+		b.damage("delayed", func() { b.scheduleErasure(first, asDelayed...) })
+		second := b.person("p")
+		b.wantResults(map[deposited]string{first: "value-taken cancelled"})
+		b.wantResults(map[deposited]string{first: "value-taken"})
+		b.scheduleErasure(second)
+		b.wantResults(map[deposited]string{first: "email"})
+		b.cancelErasure(second)
+		b.wantValues(map[deposited]string{first: "p p", second: "p <nil>"})
+	})
+}
+
 func TestARevertUndoesAShortTTL(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := new(retentionNode)

@@ -150,6 +150,8 @@ func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
 			continue
 		case !slices.ContainsFunc(damage, func(d Damage) bool { return d.First <= at }):
 			s.Earlier, s.Fields = fields, nil
+		case l.Action == "unique-takeover": // the damage has allowed it
+			continue
 		case l.Action == ActionRevert: // an interrupted revert must not keep the next one from finishing
 			continue
 		}

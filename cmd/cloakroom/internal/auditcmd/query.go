@@ -18,6 +18,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/changelist"
 	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/idtext"
 )
 
@@ -39,6 +40,7 @@ the first attempt says how. With --json, a long answer has several documents.
 
 With --changes, they list whom it has written, erased or scheduled for erasure, as CSV
 that 'backup revert' reads. An action with "?" began, and may have taken effect.
+--to is then optional.
 
 An actor is the person on whose behalf a service says that it calls. Cloakroom cannot
 check that. The actor must match letter by letter. A marker stands for its pseudonym,
@@ -74,6 +76,8 @@ is missing, and exits with 1.`,
 		}
 		if toText != "" {
 			to = withinYears(to)
+		} else if changes {
+			to = time.Now().UTC().Truncate(dates.Day).AddDate(0, 0, 1) // the same all day, as an approval needs
 		}
 		id, badSubject := idtext.ParseTyped([]byte(subject))
 		switch {

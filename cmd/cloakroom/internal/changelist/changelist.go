@@ -19,9 +19,11 @@ import (
 // Header names the columns. A time comes last, so that a row that is cut short is malformed.
 const Header = "id,actions,fields,principal,first,last"
 
+// layout has microseconds, because a revert tells the damage from other writes by their exact times.
+const layout = "2006-01-02T15:04:05.000000Z"
+
 // Format returns a row without its line end.
 func Format(d client.Damage) string {
-	const layout = "2006-01-02T15:04:05.000000Z"
 	return strings.Join([]string{d.ID, strings.Join(d.Actions, " "), strings.Join(d.Fields, " "), d.Principal, d.First.UTC().Format(layout), d.Last.UTC().Format(layout)}, ",")
 }
 
@@ -65,8 +67,8 @@ func parseRow(cells []string) (client.Damage, error) {
 		return d, errors.New("it has too few cells")
 	}
 	d.Actions, d.Fields, d.Principal = strings.Fields(cells[1]), strings.Fields(cells[2]), cells[3]
-	if d.First.UnmarshalText([]byte(cells[4])) != nil || d.Last.UnmarshalText([]byte(cells[5])) != nil {
-		return d, errors.New("a time is cut short or was reformatted")
+	if min(len(cells[4]), len(cells[5])) < len(layout) || d.First.UnmarshalText([]byte(cells[4])) != nil || d.Last.UnmarshalText([]byte(cells[5])) != nil {
+		return d, errors.New("a time is cut short or was reformatted, and needs its microseconds")
 	}
 	return d, nil
 }

@@ -21,6 +21,9 @@ func TestAListIsReadAsPeopleSaveIt(t *testing.T) {
 			t.Errorf("%q: got %v, %v", text, list, err)
 		}
 	}
+	if _, err := Parse([]byte(strings.Replace(row, ".000001", ".000", 1))); err == nil {
+		t.Error("a rounded time is accepted")
+	}
 	for n := 1; n < len(row); n++ {
 		if list, err := Parse([]byte(row[:n])); err == nil && !list[0].First.IsZero() {
 			t.Errorf("a row that is cut at %d is accepted", n)

@@ -18,6 +18,27 @@ import (
 	"cloakroom/node/subjects/internal/expiry"
 )
 
+// releaseValues takes the values in r.release from their holders. If a holder keeps one, writing it fails later.
+func (r *run) releaseValues(ctx context.Context) error {
+	for _, h := range r.release {
+		id, err := r.Records.IDOf(cloakroom.SubjectField, h.Subject)
+		if err != nil {
+			return err
+		}
+		holder, err := r.Store.Find(ctx, r.rules, nil, id)
+		if err == nil {
+			err = r.audit("unique-takeover", "intent", []*person{{listed: id}})
+		}
+		if err == nil && r.Store.Release(ctx, id, holder.Record.Version, &h.Field) == nil {
+			err = r.audit("unique-takeover", "ok", []*person{{listed: id}})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (r *run) writeValues(ctx context.Context) error {
 	for _, p := range r.people {
 		// Expired unique values are cleared first. Otherwise reserving them would change the version that the write expects.

@@ -89,7 +89,8 @@ func (r *run) comparePerson(p *person, k *store.Batch, i int, scratch []byte) er
 		if old, lived := v.Field.LiveHeader(r.old[v.Token], uint64(r.backup.Created)); lived {
 			v.Header, v.Encrypted = old, r.old[v.Token]
 		}
-		if v.Encrypted == nil && !lives || !r.lists(p, func(d *sysapi.Damage) bool { return hasName(d.Fields, v.Field.Name) }) {
+		takenOver := p.cancel && v.Field.Unique && !lives && p.head.SignUp&command.ValueTaken != 0
+		if v.Encrypted == nil && !lives || !takenOver && !r.lists(p, func(d *sysapi.Damage) bool { return hasName(d.Fields, v.Field.Name) }) {
 			continue
 		}
 		if v.Encrypted != nil && current != nil && header.Expiry == v.Header.Expiry {

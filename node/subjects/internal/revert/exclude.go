@@ -52,7 +52,7 @@ func (r *run) excludeChanged(ctx context.Context) error {
 	for id, other := range others {
 		p := owners[id]
 		actions[p] = append(actions[p], other.Actions...)
-		if !r.order.Overwrite {
+		if !r.order.Overwrite || slices.Contains(other.Actions, "update?") { // it may be an erasure whose receipt is still to come
 			p.skip(sysapi.SkipChangedSince, func(v store.Value) bool { return hasName(other.Later, v.Field.Name) })
 		}
 	}
@@ -75,7 +75,7 @@ func (r *run) planCancel(p *person, others []string) {
 		wanted = true
 	}
 	p.cancel = !wanted && (flag != nil || slices.Contains(others, cancelErase+"?"))
-	if p.cancel && p.head.SignUp&command.ValueTaken != 0 {
+	if p.cancel && p.head.SignUp&command.ValueTaken != 0 && p.old.IsZero() { // otherwise excludeTaken names the field
 		p.note(sysapi.SkipValueTaken)
 	}
 	if p.cancel && p.head.SignUp&command.SourcesTaken != 0 {
@@ -101,7 +101,7 @@ func (r *run) excludeErased(ctx context.Context) error {
 }
 
 // excludeTaken drops the unique values and the links that others have now. A listed person who is about to lose such
-// a value gives it up first.
+// a value gives it up first, and so does somebody else who awaits erasure.
 func (r *run) excludeTaken(ctx context.Context) error {
 	listed, replaced := r.byToken(), map[cloakroom.Token]bool{}
 	for _, p := range r.people {
@@ -117,6 +117,10 @@ func (r *run) excludeTaken(ctx context.Context) error {
 		for _, p := range people {
 			p.skip(sysapi.SkipValueTaken, func(v store.Value) bool {
 				h, taken := holders[v.Token]
+				if taken && h.Releases && listed[h.Subject] == nil {
+					r.release = append(r.release, h)
+					return false
+				}
 				if taken && replaced[h.Field] {
 					listed[h.Subject].vacate = append(listed[h.Subject].vacate, h.Field)
 				}

@@ -50,13 +50,14 @@ type Reverter struct {
 // run is the state of one call.
 type run struct {
 	Reverter
-	order  sysapi.RevertOrder
-	entry  audit.Entry
-	rules  *access.Rules
-	people []*person // sorted by shard
-	backup *backup.Archive
-	old    map[cloakroom.Token][]byte // the people's records in the backup
-	answer sysapi.Reverted
+	order   sysapi.RevertOrder
+	entry   audit.Entry
+	rules   *access.Rules
+	people  []*person // sorted by shard
+	backup  *backup.Archive
+	old     map[cloakroom.Token][]byte // the people's records in the backup
+	release []write.Holder             // people who await erasure, and have a value that a listed person gets back
+	answer  sysapi.Reverted
 }
 
 // person is somebody whom the list names, maybe in several rows or by several pseudonyms.
@@ -84,7 +85,7 @@ func (rv Reverter) Revert(ctx context.Context, entry audit.Entry, body io.Reader
 	steps := []func(context.Context) error{r.find, read, r.compare, r.excludeErased, r.excludeChanged, r.excludeTaken}
 	if !r.order.DryRun {
 		// An erasure reaches the ledger after its shard, so one that was under way may have its row only now.
-		steps = append(steps, r.requireApproval, r.excludeErased, r.writeValues, r.cancelErasures)
+		steps = append(steps, r.requireApproval, r.excludeErased, r.releaseValues, r.writeValues, r.cancelErasures)
 	}
 	for _, step := range steps {
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)

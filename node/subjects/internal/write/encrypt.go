@@ -48,8 +48,8 @@ func (w *write) draftItems() (memory []byte) {
 			// The fields outside the grant keep their expiry, and the subject lives as long as its last field.
 			d.command.Flags |= command.LaterExpiry
 		}
-		if d.replacesAll && w.caller.OnlySchedules() && dates.Outlasts(dates.UnixAfter(times[d.shard], w.caller.EraseDelay()), d.command.Expiry) {
-			d.command.Flags |= command.LaterExpiry // a short ttl must not end a person before the delay would
+		if d.replacesAll && w.caller.OnlySchedules() {
+			d.command.Flags |= command.LaterExpiry // a short ttl must not end the person
 		}
 		sealed, listed = sealed+d.bytes, listed+d.lists(granted)
 	}

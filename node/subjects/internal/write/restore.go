@@ -32,7 +32,10 @@ func (p *Restored) Size() (n int) {
 }
 
 // Holder has the record tokens of a subject and of one of its unique fields.
-type Holder struct{ Subject, Field cloakroom.Token }
+type Holder struct {
+	Subject, Field cloakroom.Token
+	Releases       bool // the subject awaits erasure, so its value can be taken over
+}
 
 // Holders finds the other subjects that have a unique value of these people, by that value's token. It changes nothing.
 func (wr *Writer) Holders(ctx context.Context, rules *access.Rules, people []*Restored) (map[cloakroom.Token]Holder, error) {
@@ -48,7 +51,7 @@ func (wr *Writer) Holders(ctx context.Context, rules *access.Rules, people []*Re
 		for _, v := range x.values {
 			for _, h := range x.holders[v.token] {
 				if h.stored != v.stored {
-					found[v.stored] = Holder{h.Token, h.stored}
+					found[v.stored] = Holder{h.Token, h.stored, h.awaitsErasure && !h.record.Held}
 				}
 			}
 		}
