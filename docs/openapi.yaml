@@ -244,6 +244,10 @@ paths:
         Changes nothing and reads no value. The grant needs the action `deposit`, and the issuer if one is named.
         Nodes up to version 0.2.0 answer 405.
       parameters:
+        - name: details
+          in: query
+          description: "Adds the states `erasure-scheduled`, `restricted` (for the request's purpose) and `provisional` for ids. Needs `resolve` too."
+          schema: { type: boolean, enum: [true] }
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }

@@ -31,3 +31,18 @@ func TestCheckAndCreateOnlyBatch(t *testing.T) {
 		}
 	})
 }
+
+func TestACheckWithDetailsSaysWhyAPersonCannotBeRead(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withTwoShops, withDelayed(0))
+		stored, restricted, scheduled, provisional := h.deposit(ada), h.deposit(ada), h.deposit(ada), h.deposit(signUp("a@example.org"))
+		h.setFlags(stored, `{"objections":{"contact":true}}`)
+		h.setFlags(restricted, `{"objections":{"display":true}}`)
+		h.scheduleErasure(scheduled)
+		const path = "/v1/subjects/check?details=true"
+		body := fmt.Sprintf(`{"subjects":[{"id":%q},{"id":%q},{"id":%q},{"id":%q}]}`, stored.ID, restricted.ID, scheduled.ID, provisional.ID)
+		h.call("POST", path, body, "Cloakroom-Purpose", "display").wantText(t, `["stored","restricted","erasure-scheduled","provisional"]`)
+		h.call("POST", path, body, asShop...).wantText(t, `["absent","absent","absent","absent"]`)
+		h.call("POST", path, body, asDelayed...).want(t, 403, "denied")
+	})
+}

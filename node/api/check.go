@@ -15,6 +15,8 @@ const MaxChecked = 1000
 type Check struct {
 	Issuer []byte // issuer of all subjects; nil if no person has one
 	People []Checked
+	// Details tells provisional and restricted people from other stored ones, and scheduled erasures from finished ones.
+	Details bool
 }
 
 // Checked is a person of a [Check].
@@ -23,11 +25,14 @@ type Checked struct {
 	Subject []byte              // the issuer's name for the person, or nil
 }
 
-var checkResource = resource{post: &call{name: "check", people: neither, serve: handleCheck, body: MaxBatchBody}}
+var checkResource = resource{post: &call{name: "check", people: neither, serve: handleCheck, body: MaxBatchBody, query: true}}
 
 // handleCheck serves POST /v1/subjects/check.
 func handleCheck(x *exchange) (err error) {
-	var check Check
+	check := Check{Details: x.r.URL.RawQuery == "details=true"}
+	if !check.Details && x.r.URL.RawQuery != "" {
+		return problem.Malformed("the only parameter is details=true")
+	}
 	securemem.Do(func() { err = x.decoder.check(x.req.Body, MaxChecked, &check) })
 	defer clear(check.People)
 	if err != nil {

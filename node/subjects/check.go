@@ -24,8 +24,11 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 	entry, how, err := r.s.authorizePerson(req, "check", policy.Deposit, issuer)
 	entry.Asked = len(check.People)
 	states := slices.Repeat([]cloakroom.State{cloakroom.StateAbsent}, len(check.People))
+	if err == nil && check.Details && !req.Caller.(*access.Caller).Grant.Actions.Has(policy.Resolve) {
+		err = cloakroom.Because(cloakroom.ErrDenied, "details also take a grant with the action resolve")
+	}
 	if err == nil {
-		err = r.checkIDs(ctx, req.Caller.(*access.Caller), check.People, states)
+		err = r.checkIDs(ctx, req, check, states)
 	}
 	if err == nil {
 		err = r.checkSources(ctx, how, check, states)
@@ -37,7 +40,8 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 }
 
 // checkIDs sets the states of the pseudonyms that exist in the caller's domains. It reads each shard once.
-func (r Rights) checkIDs(ctx context.Context, c *access.Caller, people []api.Checked, states []cloakroom.State) error {
+func (r Rights) checkIDs(ctx context.Context, req *api.Request, check *api.Check, states []cloakroom.State) error {
+	c, people := req.Caller.(*access.Caller), check.People
 	positions, tokens := map[cloakroom.ShardID][]int{}, map[cloakroom.ShardID][]cloakroom.Token{}
 	for i := range people {
 		if people[i].ID == (cloakroom.Pseudonym{}) {
@@ -63,6 +67,8 @@ func (r Rights) checkIDs(ctx context.Context, c *access.Caller, people []api.Che
 			case err != nil:
 				return err
 			case !c.Grant.Domains.Has(subject.Domain):
+			case check.Details && !subject.Erased:
+				states[i] = r.detailOf(req, people[i].ID, tokens[shard][k], &subject)
 			case subject.Erased, r.s.store.AwaitsErasure(people[i].ID):
 				states[i] = cloakroom.StateErased
 			default:
@@ -71,6 +77,19 @@ func (r Rights) checkIDs(ctx context.Context, c *access.Caller, people []api.Che
 		}
 	}
 	return nil
+}
+
+// detailOf returns the state of a stored person for [api.Check.Details].
+func (r Rights) detailOf(req *api.Request, id cloakroom.Pseudonym, token cloakroom.Token, subject *command.SubjectRecord) cloakroom.State {
+	switch {
+	case r.s.store.AwaitsErasure(id):
+		return "erasure-scheduled"
+	case flags.Restricts(r.s.cluster.Directory().Flags.Of(r.s.records.Slot(id), token), req.Purpose):
+		return cloakroom.StateRestricted
+	case subject.IsProvisional():
+		return "provisional"
+	}
+	return cloakroom.StateStored
 }
 
 // checkSources sets the states of the absent people who have a source.

@@ -11,6 +11,7 @@ STATIC_URL = "static/"
 INSTALLED_APPS = [f"django.contrib.{name}" for name in ("admin", "auth", "contenttypes", "sessions", "messages")]
 INSTALLED_APPS += [os.environ["APP"]]
 AUTH_USER_MODEL = f"{os.environ['APP']}.Customer"
+DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 DATABASES = {"default": {"ENGINE": f"django.db.backends.{os.environ['ENGINE']}", "NAME": os.environ["DATABASE"]}}
 MIDDLEWARE = [

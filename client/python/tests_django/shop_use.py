@@ -98,3 +98,10 @@ def visitors():
             kept += error.code == "value-taken"
     holders = {id for page in client().search_pages("email", contains="visitor", limit=1000) for id in page.ids}
     sys.stdout.write(f"{len(found)} {kept} {len(holders)}")
+
+
+def delete_and_restore(count):
+    with connection.cursor() as cursor:
+        cursor.execute(f"CREATE TEMPORARY TABLE saved AS SELECT * FROM shop_customer WHERE id <= {count}")
+        Customer.objects.filter(pk__lte=count).delete()
+        cursor.execute("INSERT INTO shop_customer SELECT * FROM saved")

@@ -1,4 +1,4 @@
-"""Follows docs/start/django.md with a shop that has customers. Only the node's address differs from the page."""
+"""Follows docs/start/django.md with a shop that has customers. Only the addresses differ from the page."""
 
 import os
 import re
@@ -11,7 +11,10 @@ from pathlib import Path
 PEOPLE = int(os.environ.get("PEOPLE", "6001"))
 SIGN_UPS = int(os.environ.get("SIGN_UPS", "100"))
 ADDRESS = os.environ["CLOAKROOM_ADDR"]
+HOST, PORT = ADDRESS.split(":")
+ACCESS = f"--addr {HOST}:{int(PORT) + 1} --token-file cloakroom-data/access.token"
 PAGE = Path(os.environ["REPOSITORY"], "docs/start/django.md").read_text().replace("127.0.0.1:8200", ADDRESS)
+PAGE = PAGE.replace("db.example.org/shop", os.environ["DATABASE"])
 BLOCKS = re.findall(r"^```(\w+)\n(.*?)^```$", PAGE, re.M | re.S)
 
 
@@ -71,6 +74,7 @@ class Guide(unittest.TestCase):
         self.check_sign_ups()
 
         before = self.shell("rows()")
+        self.check_deleted_rows_come_back()
         self.enter("python manage.py migrate shop 0001")
         search = "--token-file cloakroom-data/app.token --purpose shop search email --contains shop.example"
         self.assertRegex(self.enter("python manage.py migrate", 1), "--erase-moved first")
@@ -78,9 +82,7 @@ class Guide(unittest.TestCase):
         self.write_files(without="+")
         with (self.folder / "settings.py").open("a") as settings:
             settings.write(next(text for _, text in BLOCKS if "settings.py" in text).replace("\n+", "\n").strip())
-        host, port = ADDRESS.split(":")
-        access = f"--addr {host}:{int(port) + 1} --token-file cloakroom-data/access.token"
-        self.enter(f"cloakroom principals update app --change-budget 50000/24h {access}")
+        self.enter(f"cloakroom principals update app --change-budget 50000/24h {ACCESS}")
         self.enter("python manage.py cloakroom_sync --erase-moved")
         self.assertNotRegex(self.enter(f"cloakroom {search}", (0, 1, 4)), "[0-9a-f]{8}-")
         self.assertEqual(self.shell("rows()"), before)
@@ -92,6 +94,14 @@ class Guide(unittest.TestCase):
             self.enter("python manage.py migrate", 1), f"\n2: phone .*\n{PEOPLE}: row 302 has the same email"
         )
         self.shell(f"{sql('phone', 2, '')}; {sql('email', PEOPLE, f'kunde{PEOPLE - 2}@shop.example')}")
+
+    def check_deleted_rows_come_back(self):
+        """The erase budget lets 100 erasures through, and the others stay pending."""
+        self.shell("delete_and_restore(500)")
+        self.assertEqual(self.enter("python manage.py cloakroom_sync", 1).count("will be erased"), 100)
+        grant = "--action rights --all-fields --all-domains --purpose any --out privacy.token"
+        self.enter(f"cloakroom principals create privacy {grant} {ACCESS}")
+        self.enter("python manage.py cloakroom_sync --cancel-erasures privacy.token")
 
     def check_sign_ups(self):
         done, seed = 0, 0

@@ -33,10 +33,21 @@ func TestClientsDjango(t *testing.T) {
 			if engine == "postgresql" {
 				r.env = append(r.env, startPostgres(t, addrs[3])...)
 			}
-			for _, args := range []string{"manage.py test features --settings features.settings --parallel 2", "-m unittest test_guide"} {
+			python := func(args string) {
 				if out, err := r.command(filepath.Join(filepath.Dir(admin), "python"), strings.Fields(args)...).CombinedOutput(); err != nil {
 					t.Errorf("%s: %v\n%s", args, err, out)
 				}
+			}
+			const features = "manage.py test features --settings features.settings --parallel 2"
+			python(features)
+			python("-m unittest test_guide")
+			lts := filepath.Join(os.Getenv("CLIENTS"), "../django-lts/lib/python3.12/site-packages")
+			if _, err := os.Stat(lts); err != nil {
+				t.Skip("Django 5.2 is not installed")
+			}
+			if engine == "postgresql" {
+				r.env = append(r.env, "PYTHONPATH="+lts+":"+filepath.Join(os.Getenv("CLIENTS"), "site"))
+				python(features)
 			}
 		})
 	}

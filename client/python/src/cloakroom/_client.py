@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import date
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 from uuid import UUID, uuid4
 
 from ._addresses import Addresses
@@ -79,6 +79,7 @@ class Cloakroom:
             for a read of up to 200 ids, and an equal share of `write_timeout` for a write.
         retries: How often a call goes back to a node that it has already asked.
         keep_order: Ask the nodes in the given order, and leave one only when it fails. By default, clients spread.
+        plain_ids: Return ids as plain `str`, which has no `uuid` and does not equal its `UUID`.
         on_error: Receives the errors behind fallback labels and a stopped cache, in any thread. It must not raise.
             The default writes a warning to the logger "cloakroom".
     """
@@ -102,6 +103,7 @@ class Cloakroom:
         attempt_timeout: float | None = None,
         retries: int = 4,
         keep_order: bool = False,
+        plain_ids: bool = False,
         on_error: OnError | None = None,
     ) -> None:
         check_at_least(0.001, read_timeout=read_timeout, write_timeout=write_timeout, attempt_timeout=attempt_timeout)
@@ -111,6 +113,7 @@ class Cloakroom:
         trust = Trust(ca_file) if any(url.scheme == "https" for url in urls) else None
         self._purpose = purpose
         self._noun = noun
+        self._id = cast(type[Pseudonym], str if plain_ids else Pseudonym)
         self._partial_budget = partial_budget
         self._dates = distinct(dates)
         self._sealing = Sealing(sealed)
@@ -218,7 +221,7 @@ class Cloakroom:
         people = {id: found["fields"]}
         self._sealing.open(people, context, several=False)
         parse_dates(people, self._dates)
-        return Person(Pseudonym(found["id"]), found["version"], people[id])
+        return Person(self._id(found["id"]), found["version"], people[id])
 
     def search(
         self,
@@ -265,7 +268,7 @@ class Cloakroom:
         )
         headers = read_headers(purpose or self._purpose, after, linearizable)
         page = self._send(Call("POST", "/v1/search", headers, body, expect="ids", reads=max(limit, 1))).body
-        ids = list(map(Pseudonym, page["ids"]))
+        ids = list(map(self._id, page["ids"]))
         hits = Hits(ids, page.get("subjects", {}), page.get("complete", False), page.get("cursor"))
         self._sealing.open(hits.subjects, context, several=True)
         parse_dates(hits.subjects, self._dates)
@@ -382,7 +385,7 @@ class Cloakroom:
                 raise
         # Only this key leads to the pseudonym. So an earlier call has stored the person, in other bytes.
         self._session.writes.add(id, None)
-        return Written(Pseudonym(id), "", created=False, index=None)
+        return Written(self._id(id), "", created=False, index=None)
 
     def claim(self, id: str | UUID) -> None:
         """Keep a provisional person. Call it after your database has committed their pseudonym. You can repeat it.
@@ -453,7 +456,7 @@ class Cloakroom:
         """Return the pseudonym for a login, or None. Change nothing."""
         body = encode(issuer=source.issuer, subject=source.subject, domain=domain)
         found = self._find(Call("POST", "/v1/subjects/by-source/lookup", self._headers(), body, reads=1))
-        return Found(Pseudonym(found["id"]), found["version"]) if found else None
+        return Found(self._id(found["id"]), found["version"]) if found else None
 
     def tie_source(self, id: str | UUID, source: Source) -> Written:
         """Tie a login to an existing person."""
@@ -485,7 +488,15 @@ class Cloakroom:
             partial = self._partial_budget if partial_budget is None else partial_budget
             try:
                 return mint(
-                    self._send, headers, people, fields, origin=origin, ttl=ttl, form=form, partial_budget=partial
+                    self._send,
+                    self._id,
+                    headers,
+                    people,
+                    fields,
+                    origin=origin,
+                    ttl=ttl,
+                    form=form,
+                    partial_budget=partial,
                 )
             except CloakroomError as error:
                 self._on_error(error)
@@ -507,7 +518,16 @@ class Cloakroom:
         """
         headers, wait = read_headers(purpose or self._purpose), provisional or None
         return mint(
-            self._send, headers, [], fields, write=True, origin=origin, ttl=ttl, domain=domain, provisional=wait
+            self._send,
+            self._id,
+            headers,
+            [],
+            fields,
+            write=True,
+            origin=origin,
+            ttl=ttl,
+            domain=domain,
+            provisional=wait,
         )
 
     def mint_update(
@@ -515,7 +535,7 @@ class Cloakroom:
     ) -> BrowserGrant:
         """Let a browser replace or erase these fields of this person."""
         headers = read_headers(purpose or self._purpose)
-        return mint(self._send, headers, [_check_id(id)], fields, write=True, origin=origin, ttl=ttl)
+        return mint(self._send, self._id, headers, [_check_id(id)], fields, write=True, origin=origin, ttl=ttl)
 
     def hide(
         self,
@@ -604,7 +624,7 @@ class Cloakroom:
 
     def _store(self, call: Call, changes: str | None = None) -> Written:
         answer = self._session.store(replace(call, actor=self._actor), changes)
-        return Written(Pseudonym(answer.body["id"]), answer.body["version"], answer.status == 201, answer.index)
+        return Written(self._id(answer.body["id"]), answer.body["version"], answer.status == 201, answer.index)
 
     def _headers(self) -> dict[str, str | None]:
         return {"Cloakroom-Purpose": self._purpose}

@@ -1,12 +1,17 @@
 """The error of a failed call, and how an answer becomes one."""
 
+import functools
 import logging
 import math
 import re
 import time
+import traceback
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, ParamSpec, TypeVar
+
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
 
 
 @dataclass(eq=False)
@@ -36,6 +41,24 @@ class CloakroomError(Exception):
 
 
 OnError = Callable[[CloakroomError], object]
+
+
+def hides_variables(function: Callable[_P, _T]) -> Callable[_P, _T]:
+    """Remove the local variables from the frames of an exception, because error reports would show them."""
+
+    @functools.wraps(function)
+    def call(*args: _P.args, **kwargs: _P.kwargs) -> _T:
+        try:
+            return function(*args, **kwargs)
+        except BaseException as error:
+            del args, kwargs
+            cause: BaseException | None = error
+            while cause:
+                traceback.clear_frames(cause.__traceback__)
+                cause = cause.__context__
+            raise
+
+    return call
 
 
 def field_error(code: str, field: str, reason: str) -> CloakroomError:

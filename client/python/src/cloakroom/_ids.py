@@ -3,6 +3,9 @@
 import re
 from base64 import b32decode, b32encode
 from collections.abc import Sequence
+from contextlib import suppress
+from importlib import import_module
+from typing import Any
 from uuid import UUID
 
 _PSEUDONYM = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")
@@ -31,6 +34,22 @@ class Pseudonym(str):
 
     def __reduce__(self) -> tuple[type[str], tuple[str]]:
         return str, (str(self),)  # a program without this class may read the pickle
+
+
+def _represent_as_text(representer: Any) -> None:
+    """Teach PyYAML's classes to write an id as text. They look a value up by its exact type."""
+    if "yaml_representers" in vars(representer):
+        representer.add_representer(Pseudonym, _represent)
+    for subclass in representer.__subclasses__():
+        _represent_as_text(subclass)
+
+
+def _represent(dumper: Any, id: Pseudonym) -> Any:
+    return dumper.represent_data(str(id))
+
+
+with suppress(ImportError):
+    _represent_as_text(import_module("yaml.representer").SafeRepresenter)
 
 
 def canonical(id: object) -> str | None:

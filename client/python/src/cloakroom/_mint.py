@@ -18,6 +18,7 @@ def pseudonyms(asked: Iterable[object]) -> Sequence[str]:
 
 def mint(
     send: Callable[[Call], Answer],
+    make_id: Callable[[str], Pseudonym],
     headers: Mapping[str, str | None],
     ids: Sequence[str],
     fields: Iterable[str],
@@ -28,4 +29,4 @@ def mint(
     call = Call("POST", "/v1/browser-grants", headers, body, about=ids, expect="grant", reads=len(ids) or 1)
     answer = send(call).body
     read = [] if members.get("write") else list(ids)
-    return BrowserGrant(answer["grant"], answer.get("expires", ""), read, Pseudonym(answer.get("id", "")))
+    return BrowserGrant(answer["grant"], answer.get("expires", ""), read, make_id(answer.get("id", "")))

@@ -6,7 +6,7 @@ from ._addresses import Addresses
 from ._cache import Cache, CacheOptions
 from ._call import Answer, Call
 from ._cluster import Cluster, Limits
-from ._errors import CloakroomError, OnError
+from ._errors import CloakroomError, OnError, hides_variables
 from ._follower import Follower
 from ._resolver import Fetched, Query, fetch
 from ._writes import Writes
@@ -21,6 +21,7 @@ class Session:
         self.cache = Cache(cache) if cache else None
         self._follower = Follower(addresses, self.cache, on_error) if self.cache else None
 
+    @hides_variables
     def send(self, call: Call, changes: str | None = None) -> Answer:
         """Send the call. Drop the id `changes` from the cache, even if the call fails."""
         try:

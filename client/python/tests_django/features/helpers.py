@@ -1,12 +1,15 @@
+import io
 import os
 from contextlib import contextmanager
 from unittest import mock
 
+from django.core.management import CommandError, call_command
+from django.db import transaction
 from django.test import override_settings
 
 from cloakroom._call import Call, encode
 from cloakroom._cluster import Cluster
-from cloakroom.django._connection import TEST_NODE
+from cloakroom.django._connection import TEST_NODE, client
 from cloakroom.testing import start_node
 
 from .models import Customer
@@ -27,8 +30,9 @@ class OwnNode:
     def setUp(self):
         self.node.reset()
 
-    def flag(self, row, **flags):
-        self.node.client._send(Call("PATCH", f"/v1/subjects/{row.pseudonym}/flags", {}, encode(**flags), expect="hold"))
+
+def flag(row, **flags):
+    client()._send(Call("PATCH", f"/v1/subjects/{row.pseudonym}/flags", {}, encode(**flags), expect="hold"))
 
 
 def customer(username, last_name="", first_name="", **fields):
@@ -50,3 +54,23 @@ def requests():
     calls, send = [], Cluster.send
     with mock.patch.object(Cluster, "send", lambda self, call: calls.append(call) or send(self, call)):
         yield calls
+
+
+@contextmanager
+def rolled_back():
+    with transaction.atomic():
+        yield
+        transaction.set_rollback(True)
+
+
+def crash_after_commit():
+    return mock.patch("cloakroom.django._pending._after_commit")
+
+
+def sync(*args):
+    out = io.StringIO()
+    try:
+        call_command("cloakroom_sync", *args, stdout=out)
+    except CommandError as error:
+        return f"{out.getvalue()}{error}"
+    return "ok"

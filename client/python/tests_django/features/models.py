@@ -1,4 +1,5 @@
 from django.contrib.auth.models import AbstractUser
+from django.core.serializers.json import DjangoJSONEncoder
 from django.db import models
 
 from cloakroom.django.models import PersonModel
@@ -43,3 +44,44 @@ class Order(models.Model):
 
     def __str__(self):
         return f"Order of {self.customer}"
+
+
+class _Trimming(models.query_utils.DeferredAttribute):
+    def __set__(self, row, value):
+        vars(row)[self.field.name] = value.strip()
+
+
+class HookedField(models.CharField):
+    descriptor_class = _Trimming
+
+    def pre_save(self, row, add):
+        setattr(row, self.name, getattr(row, self.name).upper())
+        return super().pre_save(row, add)
+
+    def get_prep_value(self, value):
+        return value[::-1]
+
+    def from_db_value(self, value, *_):
+        return value[::-1]
+
+
+class Twin(models.Model):
+    """test_random.py compares the two models below."""
+
+    email = models.EmailField(unique=True)
+    last_name = models.CharField(max_length=30, blank=True)
+    first_name = HookedField(max_length=30, blank=True)
+    birth_date = models.DateField(null=True, blank=True)
+    address = models.JSONField(null=True, blank=True, encoder=DjangoJSONEncoder)
+    points = models.IntegerField(default=0)
+
+    class Meta:
+        abstract = True
+
+
+class PlainTwin(Twin):
+    pass
+
+
+class PersonTwin(PersonModel, Twin):
+    cloakroom_fields = ("email", "last_name", "first_name", "birth_date", "address")

@@ -1,7 +1,13 @@
 from settings import *  # noqa: F403
-from settings import INSTALLED_APPS
+from settings import INSTALLED_APPS, MIDDLEWARE
 
 INSTALLED_APPS += ["cloakroom.django"]
 CLOAKROOM = {"purpose": "shop"}
 TEST_RUNNER = "cloakroom.django.testing.Runner"
 MIGRATION_MODULES = dict.fromkeys(["admin", "auth", "contenttypes", "sessions"])  # features has none
+
+INSTALLED_APPS += ["allauth", "allauth.account"]
+MIDDLEWARE += ["allauth.account.middleware.AccountMiddleware"]
+MIGRATION_MODULES["account"] = None
+ACCOUNT_LOGIN_METHODS = {"email", "username"}
+SILENCED_SYSTEM_CHECKS = ["cloakroom.W004", "cloakroom.W005"]

@@ -7,7 +7,7 @@ from cloakroom.django import client
 from cloakroom.django.fields import PersonalField
 from cloakroom.django.operations import MoveMigration
 
-from .helpers import OwnNode
+from .helpers import OwnNode, flag
 
 MODELS = "teacher", "pupil"
 
@@ -63,9 +63,9 @@ class TwoTables(OwnNode, TransactionTestCase):
         ada, erased = self.rows("teacher").get(), client().deposit({"email": "eve@example.org"}).id
         self.rows("teacher").create(pseudonym=erased)
         client().erase(erased)
-        self.flag(ada, restrictions={"*": True})
+        flag(ada, restrictions={"*": True})
         self.assertRaisesRegex(CommandError, "first:\n1: .* restriction$", self.apply, move)
-        self.flag(ada, restrictions={"*": False})
+        flag(ada, restrictions={"*": False})
         client().update(ada.pseudonym, {"phone": "+4930123456789"})
         self.assertRaisesRegex(CommandError, "1: tel is longer", self.apply, move)
         client().update(ada.pseudonym, {"phone": "+493012345678"})

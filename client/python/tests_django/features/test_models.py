@@ -19,7 +19,7 @@ from cloakroom import CloakroomError
 from cloakroom.django import client
 from cloakroom.django.models import PersonModel
 
-from .helpers import customer, fresh, requests
+from .helpers import customer, flag, fresh, requests
 from .models import Customer, Guest, Member, Order, Staff
 
 Form = modelform_factory(Customer, fields=["username", "email", "phone", "born"])
@@ -83,29 +83,60 @@ class Values(TestCase):
         for name in "abc":
             Order.objects.create(customer=customer(name, name * 2))
         for rows in (
-            Customer.objects.order_by("pk"),
-            [order.customer for order in Order.objects.order_by("pk").select_related("customer")],
-            [order.customer for order in Order.objects.order_by("pk").prefetch_related("customer")],
+            lambda: Customer.objects.order_by("pk"),
+            lambda: [order.customer for order in Order.objects.order_by("pk").select_related("customer")],
+            lambda: [order.customer for order in Order.objects.order_by("pk").prefetch_related("customer")],
         ):
             with requests() as calls:
-                self.assertEqual([row.last_name + row.username for row in rows], ["aaa", "bbb", "ccc"])
+                self.assertEqual([row.last_name + row.username for row in rows()], ["aaa", "bbb", "ccc"])
             self.assertEqual(len(calls), 1)
 
-    def test_a_save_writes_only_what_has_changed(self):
+    def test_a_save_writes_the_values_that_the_instance_has(self):
         one, other = fresh(customer("ada", "Lovelace")), Customer.objects.get()
         self.assertEqual(one.last_name, "Lovelace")
         other.last_name, other.first_name, other.points = "King", "Ada", 3
         other.save(update_fields=["last_name"])
         self.assertEqual((fresh(one).first_name, fresh(one).points), ("", 0))
         with requests() as calls:
-            one.save()
-        self.assertEqual(calls, [])
+            fresh(one).save()
+            one.save(update_fields=["points"])
+        self.assertEqual([call.path for call in calls if call.path != "/v1/schema"], [])
+        deferred = Customer.objects.defer("last_name").get()
+        self.assertEqual(deferred.username, "ada")
+        one.save()
+        deferred.save()
+        self.assertEqual(fresh(one).last_name, "Lovelace")
+        other.save(update_fields=["last_name"])
         one.refresh_from_db(fields=["last_name"])
         self.assertEqual(one.last_name, "King")
         for name in "Byron", "King":
             one.last_name = name
             one.save()
             self.assertEqual(fresh(one).last_name, name)
+
+    def test_instances_and_copies_keep_their_values(self):
+        ada = customer("ada", "Lovelace")
+        old = [fresh(ada), Staff.objects.get(), copy.copy(ada), copy.deepcopy(ada), copy.deepcopy(fresh(ada))]
+        ada.last_name = "King"
+        ada.save()
+        self.assertEqual({row.last_name for row in old}, {"Lovelace"})
+
+    def test_a_pickle_has_no_value_of_a_save_or_a_filter(self):
+        ada = customer("ada", "Lovelace")
+        rows = Customer.objects.filter(last_name__in=["Lovelace"], last_name__icontains="ovel")
+        self.assertNotIn(b"ovel", pickle.dumps([ada, rows]))
+        self.assertEqual(pickle.loads(pickle.dumps(rows)).filter(points=0).get(), ada)
+        ada.last_name = "King"
+        self.assertWarnsRegex(RuntimeWarning, "unsaved", pickle.dumps, ada)
+
+    def test_a_save_does_not_clear_what_a_restriction_hid(self):
+        ada = customer("ada", "Lovelace")
+        flag(ada, restrictions={"*": True})
+        hidden = fresh(ada)
+        self.assertEqual(hidden.last_name, "")
+        flag(ada, restrictions={"*": False})
+        hidden.save()
+        self.assertEqual(fresh(ada).last_name, "Lovelace")
 
     def test_a_row_without_values_gets_its_person_later(self):
         guest, old = Guest.objects.create(last_name=""), Guest.objects.get()

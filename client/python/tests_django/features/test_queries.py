@@ -3,14 +3,15 @@ from unittest import mock
 
 from django.core.exceptions import BadRequest, FieldError
 from django.db import transaction
-from django.db.models import Count, F, Max, OuterRef, Q, Subquery
+from django.db.models import Count, Exists, F, Max, OuterRef, Q, Subquery
 from django.db.models.functions import Lower
 from django.test import TestCase, TransactionTestCase
 from django.utils import translation
 
 from cloakroom import CloakroomError
+from cloakroom.django import client
 
-from .helpers import customer, requests, usernames
+from .helpers import customer, flag, requests, usernames
 from .models import Customer, Guest, Order
 
 PEOPLE = [
@@ -74,7 +75,7 @@ class InTransaction(Queries, TestCase):
     def test_filters(self):
         Customer.objects.create(born=date(1815, 12, 10), username="ada")
         Order.objects.create(customer=self.rows["b"])
-        self.assertEqual(self.found(last_name__icontains="obrien"), "b a")
+        self.assertEqual(self.found(last_name__icontains="o'brien"), "b a")
         self.assertEqual(self.found(Q(email__iexact="Z@example.org") | Q(born=date(1815, 12, 10))), "z ada")
         self.assertEqual(self.found(username__in=["a", "nobody", None, "z"], points=1), "a")
         self.assertEqual(self.found(~Q(last_name="o'brien"), ~Q(born="1815-12-10")), "z oe x")
@@ -86,6 +87,42 @@ class InTransaction(Queries, TestCase):
         Guest.objects.create(last_name="")
         self.assertEqual(Guest.objects.exclude(last_name="Noether").count(), 1)
         self.assertEqual(self.found(~Q(guest__last_name="Noether")), "oe b a x ada")
+
+    def test_empty_values_across_relations(self):
+        for name in "z", "x", None:
+            Order.objects.create(customer=self.rows.get(name))
+        for lookup, value, count in (
+            ("username__isnull", True, 1),
+            ("last_name", "", 1),
+            ("last_name__in", ["", "Zander"], 2),
+            ("last_name__contains", "", 2),
+            ("born", None, 3),
+        ):
+            condition = Q(**{f"customer__{lookup}": value})
+            self.assertEqual(
+                [Order.objects.filter(q).count() for q in (condition, ~condition)], [count, 3 - count], lookup
+            )
+        self.assertEqual(Customer.objects.annotate(n=Count("order")).filter(n=1).exclude(last_name="").count(), 1)
+        self.assertEqual(Customer.objects.exclude(last_name="").update(points=5), 4)
+        with requests() as calls:
+            self.assertFalse(Customer.objects.filter(username="").exists())
+        self.assertEqual(calls, [])
+
+    def test_a_negation_refuses_people_who_are_hidden(self):
+        hidden, rows = self.rows["z"], Customer.objects
+        Order.objects.create(customer=hidden)
+        flag(hidden, objections={"shop": True})
+        for query in (
+            rows.exclude(email__in=["z@example.org"]),
+            rows.exclude(pk__in=rows.filter(username="z")),
+            rows.filter(~Exists(rows.filter(pk=OuterRef("pk"), username="z"))),
+            rows.filter(last_name=""),
+            Order.objects.exclude(customer__username="z"),
+        ):
+            self.assertRaisesRegex(CloakroomError, rf"rows \[{hidden.pk}\]", list, query)
+        self.assertEqual(rows.exclude(pk=hidden.pk).exclude(username="a").count(), 3)
+        client().erase(hidden.pseudonym)
+        self.assertEqual(rows.filter(last_name="").count(), 2)
 
     def test_a_transaction_sees_its_own_changes(self):
         self.rows["z"].last_name = "Abel"
@@ -101,15 +138,12 @@ class InTransaction(Queries, TestCase):
             lambda: rows.alias(lower=Lower("last_name")).filter(lower="zander"),
             lambda: rows.order_by(Lower("last_name")),
             lambda: rows.aggregate(Max("last_name")),
-            lambda: rows.filter(last_name__startswith="Z"),
+            lambda: rows.filter(last_name__gt="Z"),
             lambda: rows.filter(born__year=1815),
             lambda: rows.filter(address__city="London"),
             lambda: rows.filter(last_name=F("first_name")),
             lambda: rows.filter(password=F("last_name")),
             lambda: rows.filter(last_name__in=Guest.objects.values("last_name")),
-            lambda: rows.exclude(email=""),
-            lambda: rows.filter(born=None),
-            lambda: rows.filter(guest__last_name=""),
             lambda: rows.update(last_name="King"),
             lambda: rows.update(password=F("last_name")),
         ):

@@ -1,40 +1,19 @@
-import io
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
-from unittest import mock
+from contextlib import suppress
 
-from django.core.management import CommandError, call_command
+import django
 from django.db import IntegrityError, connection, transaction
 from django.test import TransactionTestCase, override_settings, skipUnlessDBFeature
 from django.utils import timezone
+from django.views.debug import ExceptionReporter
 
 from cloakroom import CloakroomError
 from cloakroom.django._pending import PendingWrite
 
-from .helpers import OwnNode, customer, fresh, usernames
+from .helpers import OwnNode, crash_after_commit, customer, flag, fresh, rolled_back, sync, usernames
 from .models import Customer, Guest, Member, Staff
-
-
-@contextmanager
-def rolled_back():
-    with transaction.atomic():
-        yield
-        transaction.set_rollback(True)
-
-
-def crash_after_commit():
-    return mock.patch("cloakroom.django._pending._after_commit")
-
-
-def sync():
-    out = io.StringIO()
-    try:
-        call_command("cloakroom_sync", stdout=out)
-    except CommandError as error:
-        return f"{out.getvalue()}{error}"
-    return "ok"
 
 
 class Transactions(OwnNode, TransactionTestCase):
@@ -106,7 +85,8 @@ class Transactions(OwnNode, TransactionTestCase):
         self.assertEqual(ada.email, "ada@example.org")
 
     def test_bulk_create_needs_a_transaction(self):
-        self.assertRaisesRegex(Exception, "atomic", Customer.objects.bulk_create, [Customer(username="ada")])
+        if django.VERSION >= (6, 0):  # earlier versions always open one
+            self.assertRaisesRegex(Exception, "atomic", Customer.objects.bulk_create, [Customer(username="ada")])
         with transaction.atomic():
             Customer.objects.bulk_create([Customer(username="ada")])
         self.assert_claimed(Customer.objects.get())
@@ -159,12 +139,68 @@ class Transactions(OwnNode, TransactionTestCase):
 
     def test_a_held_person_is_erased_after_the_hold(self):
         ada = customer("ada")
-        self.flag(ada, hold=True)
+        flag(ada, hold=True)
         with self.assertLogs("cloakroom", "ERROR"):
             fresh(ada).delete()
             self.assertIn("1 writes are pending", sync())
-        self.flag(ada, hold=False)
+        flag(ada, hold=False)
         self.assertEqual((sync(), self.stored(ada)), ("ok", None))
+
+    def test_a_change_shows_during_a_hold_and_the_last_one_wins(self):
+        ada = customer("ada")
+        flag(ada, hold=True)
+        with self.assertLogs("cloakroom", "ERROR"):
+            for name in "Byron", "King":
+                ada.last_name, ada.email = name, f"{name}@example.org"
+                ada.save()
+                self.assertIn("2 writes are pending", sync())
+                self.assertEqual(Customer.objects.get(email=ada.email).last_name, name)
+        flag(ada, hold=False)
+        self.assertEqual((sync(), self.stored(ada)["email"]), ("ok", "King@example.org"))
+        self.assertEqual(self.node.client.search("last_name", equals="Byron").ids, [])
+
+    def test_a_pending_change_can_be_discarded(self):
+        ada = customer("ada", "Lovelace")
+        with crash_after_commit():
+            ada.last_name = "undefined"
+            ada.save()
+        self.assertEqual((sync("--discard-pending"), fresh(ada).last_name), ("ok", "Lovelace"))
+
+    def test_an_error_report_has_no_value_and_no_token(self):
+        ada = customer("ada")
+        ada.last_name = "Lovelace"
+        for call in (
+            ada.save,
+            ada.full_clean,
+            Customer.objects.filter(last_name="Lovelace").count,
+            fresh(ada).get_username,
+        ):
+            try:
+                with self.away():
+                    call()
+                self.fail(call)
+            except CloakroomError as error:
+                report = ExceptionReporter(None, type(error), error, error.__traceback__.tb_next, is_email=True)
+                self.assertNotRegex(report.get_traceback_html(), f"Lovelace|ada@|{self.node.token}")
+
+    @skipUnlessDBFeature("has_select_for_update")
+    def test_overlapping_transactions_take_turns(self):
+        def work(names):
+            with transaction.atomic():
+                for name in names:
+                    customer(name, email=name)
+                    start.wait(30)
+            for _ in range(30):
+                with transaction.atomic():
+                    row = Customer.objects.select_for_update().get(pk=ada.pk)
+                    row.address["n"] += 1
+                    row.save()
+            connection.close()
+
+        ada, start = customer("ada", address={"n": 0}), threading.Barrier(2)
+        with ThreadPoolExecutor(2) as pool:
+            list(pool.map(work, [["info@a.example", "sales@a.example"], ["sales@b.example", "info@b.example"]]))
+        self.assertEqual(fresh(ada).address, {"n": 60})
 
     @skipUnlessDBFeature("has_select_for_update")
     def test_of_two_simultaneous_sign_ups_one_wins(self):

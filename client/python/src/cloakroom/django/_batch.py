@@ -1,41 +1,85 @@
-"""Reads the people of a query together."""
+"""Reads the people of a query together, and keeps their values for the instances that were loaded before a write."""
 
+from typing import Any
 from uuid import UUID
 from weakref import WeakValueDictionary
 
+from django.db import connections
+from django.db.models.query import ModelIterable
+
 from .. import Fields
+from .._errors import hides_variables
 from ._order import take_values
 from ._pending import read_current
-from .fields import personal_fields
+from ._stack import callers
+from .fields import stored_names
 
 _SIZE = 1000
+
+
+class Snapshot:
+    """A person's values at their first use. Until then, all instances that one thread loads share one snapshot."""
+
+    def __init__(self, person: UUID) -> None:
+        self.person = person
+        self.taken = False
+        self.values: Fields | None = None  # None if the person cannot be read
+
+    def take(self, values: Fields | None) -> None:
+        if not self.taken:
+            self.values, self.taken = values, True
+
+
+def _newest_snapshots(db: str, model: Any) -> "WeakValueDictionary[int, Snapshot]":
+    table = model._meta.get_field("pseudonym").model
+    return vars(connections[db]).setdefault("cloakroom_snapshots", {}).setdefault(table, WeakValueDictionary())
+
+
+@hides_variables
+def keep_values(db: str, model: type, person: UUID, current: Fields | None = None) -> None:
+    """Give the current values to the instances that have not read theirs yet. Call it before a write."""
+    if (snapshot := _newest_snapshots(db, model).get(person.int)) and not snapshot.taken:
+        snapshot.take(current or read_current(db, [person], stored_names(model)).get(person))
 
 
 class Batch:
     """The people in consecutive rows of one query. The first access to a value reads them all."""
 
-    def __init__(self, query: object = None, known: dict[UUID, Fields] | None = None) -> None:
+    def __init__(self, db: str, model: type, query: object = None, deferred: bool = False) -> None:
+        self.db, self.model = db, model
         self.query = query  # keeps its id from being reused
-        self.known = known or {}  # what the query read while it sorted
-        self.people: list[UUID] = []
+        self.deferred = deferred  # the query has only() or defer(), so a value counts as loaded once it is used
+        self.known: dict[UUID, Fields] = {}  # what the query read while it sorted
+        self.snapshots: list[Snapshot] = []
         self.failed = False
-        self._values: dict[UUID, Fields | None] = {}
+        self._shared = {} if deferred else _newest_snapshots(db, model)
 
-    def get(self, db: str, model: type, person: UUID) -> Fields | None:
-        if person not in self.known and person not in self._values:
-            unread = [person, *(one for one in self.people if one not in self.known and one not in self._values)]
-            found = read_current(db, unread, [field.cloakroom_field for field in personal_fields(model)])
-            self._values.update({one: found.get(one) for one in unread})
-        return self._values.get(person, self.known.get(person))
+    def add(self, person: UUID) -> Snapshot:
+        snapshot = self._shared.get(person.int)
+        if not snapshot or snapshot.taken:
+            snapshot = self._shared[person.int] = Snapshot(person)
+        if self.known and person in self.known:
+            snapshot.take(self.known[person])
+        self.snapshots.append(snapshot)
+        return snapshot
+
+    @hides_variables
+    def read(self) -> None:
+        unread = [snapshot for snapshot in self.snapshots if not snapshot.taken]
+        found = read_current(self.db, [snapshot.person for snapshot in unread], stored_names(self.model))
+        for snapshot in unread:
+            snapshot.take(found.get(snapshot.person))
 
 
 _newest: "WeakValueDictionary[int, Batch]" = WeakValueDictionary()
 
 
-def join(db: str, model: type, query: object, person: UUID) -> Batch:
-    """Add a person to the newest batch of a query. Any object that all its rows share can stand for the query."""
-    batch = _newest.get(id(query))
-    if not batch or len(batch.people) == _SIZE:
-        batch = _newest[id(query)] = Batch(query, batch.known if batch else take_values(db, model))
-    batch.people.append(person)
+def batch_of(db: str, model: type, query: object) -> Batch:
+    """Return the batch for the next row of a query. Any object that all its rows share can stand for the query."""
+    last = _newest.get(id(query))
+    if last and len(last.snapshots) < _SIZE:
+        return last
+    rows = next((one for one in callers("__iter__") if isinstance(one, ModelIterable)), None)
+    batch = _newest[id(query)] = Batch(db, model, query, bool(rows and rows.queryset.query.deferred_loading[0]))
+    batch.known = last.known if last else take_values(db, model)
     return batch

@@ -2,16 +2,19 @@
 
 import functools
 import os
+import time
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Any, TypeVar
 from uuid import UUID
 
 from django.conf import settings
-from django.core.exceptions import ImproperlyConfigured
+from django.core.exceptions import BadRequest, ImproperlyConfigured
+from django.db import connections
 
 from .. import Cloakroom, CloakroomError, Fields, Hits
 from .._call import Call, encode
+from .._errors import hides_variables
 
 TEST_NODE = "CLOAKROOM_DJANGO_TEST_NODE"
 """The variable with the address and token of the test node. The workers of a parallel run inherit it."""
@@ -22,20 +25,79 @@ MAX_PEOPLE = 20_000
 _T = TypeVar("_T")
 
 
+class BadInputError(CloakroomError, BadRequest):
+    """What a visitor has typed cannot be stored or searched, so Django answers 400."""
+
+
 @functools.cache
 def client() -> Cloakroom:
-    """Return the process's client. The setting CLOAKROOM has its arguments, and optionally a `domain`."""
-    options = {name: value for name, value in getattr(settings, "CLOAKROOM", {}).items() if name != "domain"}
+    """Return the process's client. The setting CLOAKROOM has its arguments, and optionally `domain` and `database`."""
+    return connect()
+
+
+@hides_variables
+def connect(**changes: Any) -> Cloakroom:
+    options = {k: v for k, v in getattr(settings, "CLOAKROOM", {}).items() if k not in ("domain", "database")}
     if test_node := os.environ.get(TEST_NODE):
         address, token = test_node.split()
         return Cloakroom(address, token, purpose=options.get("purpose"))
     if "addresses" not in options or "sealed" in options:
         raise ImproperlyConfigured('The setting CLOAKROOM needs "addresses", and does not take "sealed".')
-    return Cloakroom(**options)
+    return Cloakroom(**{**options, **changes})
 
 
 def domain() -> str | None:
     return None if TEST_NODE in os.environ else getattr(settings, "CLOAKROOM", {}).get("domain")
+
+
+def real_databases() -> Sequence[str]:
+    """Return the databases whose rows the node's people belong to, if the setting names them."""
+    named = getattr(settings, "CLOAKROOM", {}).get("database") or ()
+    return [str(one) for one in (named if isinstance(named, list | tuple) else [named])]
+
+
+def database_names(db: str) -> list[str]:
+    """Return the ways to name a database in the setting, the most exact one first."""
+    host, port, name = (connections[db].settings_dict[key] for key in ("HOST", "PORT", "NAME"))
+    return [f"{host}:{port}/{name}"] * bool(port) + [f"{host}/{name}"] * bool(host) + [str(name)]
+
+
+def may_write(db: str) -> bool:
+    return TEST_NODE in os.environ or not real_databases() or bool({*real_databases()} & {*database_names(db)})
+
+
+def check_may_write(db: str) -> None:
+    if not may_write(db):
+        raise ImproperlyConfigured(
+            f'The people in Cloakroom belong to the database in CLOAKROOM["database"], and this is '
+            f'"{database_names(db)[0]}". Give a copy its own node. Change the setting if the real database has moved.'
+        )
+
+
+def schema() -> dict[str, dict[str, Any]]:
+    """Return the live fields of the client's purpose by name, or nothing if the token may not read the schema."""
+    return _schema(client(), int(time.monotonic() // 600))
+
+
+@functools.lru_cache(maxsize=1)
+def _schema(node: Cloakroom, _period: int) -> dict[str, dict[str, Any]]:
+    try:
+        fields = node._send(Call("GET", "/v1/schema", {}, expect="fields")).body["fields"]
+    except CloakroomError as error:
+        if error.code != "denied":
+            raise
+        return {}
+    return {f["name"]: f for f in fields if not f.get("retired") and node._purpose in (None, *f["purposes"])}
+
+
+def states(people: Iterable[UUID]) -> dict[UUID, str]:
+    """Return "stored", "provisional", "restricted", "erasure-scheduled", "erased" or "absent". Read no value."""
+    found: dict[UUID, str] = {}
+    for some in batched(people, 1000):
+        body = encode(subjects=[{"id": str(person)} for person in some])
+        call = Call("POST", "/v1/subjects/check?details=true", client()._headers(), body, expect="states")
+        found.update(zip(some, client()._send(call).body["states"], strict=True))
+    return found
 
 
 def read(people: Iterable[UUID], fields: Iterable[str]) -> dict[UUID, Fields]:
@@ -52,7 +114,7 @@ def check_answered(unavailable: Sequence[UUID]) -> None:
 
 def check_count(people: int, verb: str) -> None:
     if people > MAX_PEOPLE:
-        raise CloakroomError("too-many", f"more than {MAX_PEOPLE} people {verb}: narrow the query")
+        raise BadInputError("too-many", f"more than {MAX_PEOPLE} people {verb}: narrow the query")
 
 
 def search(fields: Sequence[str], /, **query: Any) -> Iterator[Hits]:
@@ -60,14 +122,15 @@ def search(fields: Sequence[str], /, **query: Any) -> Iterator[Hits]:
     return client().search_pages(field, domain=domain(), linearizable=True, **{"limit": 1000, **query})
 
 
-def deposit_all(people: Iterable[Fields]) -> list[dict[str, Any]]:
+def deposit_all(people: Iterable[Fields], **members: str) -> list[dict[str, Any]]:
     """Deposit provisional people in one request. Each result has an `id`, or a `problem`."""
     where = {"domain": domain()} if domain() else {}
-    body = encode(subjects=[{"fields": fields, "provisional": True, **where} for fields in people])
+    body = encode(subjects=[{"fields": fields, "provisional": True, **where, **members} for fields in people])
     call = Call("POST", "/v1/subjects/batch", client()._keyed(None), body, expect="results")
     return client()._send(call).body["results"]
 
 
+@hides_variables
 def faults(people: Sequence[Fields]) -> list[tuple[int, str, str]]:
     """Return the person's position, the field and the reason for each value that the schema refuses. Store nothing."""
     try:

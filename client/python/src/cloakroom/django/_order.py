@@ -10,6 +10,7 @@ from django.db import connections, models
 from django.utils.translation import get_language
 
 from .. import CloakroomError, Fields
+from .._errors import hides_variables
 from . import _connection, _pending
 from ._connection import check_answered, check_count, client, search
 
@@ -18,18 +19,19 @@ _Ranks = dict[UUID, int]
 _Values = dict[UUID, Fields]
 
 
+@hides_variables
 def rank(compiler: Any, keys: list[Any], position: int, earlier: dict[Any, _Ranks]) -> dict[Any, _Ranks]:
     """Return the ranks for the column of one key, and maybe for those of the next keys."""
     query, db, key = compiler.query, compiler.connection.alias, keys[position]
     column, order = key.expression, "descending" if key.descending else "ascending"
-    people, first = _people_of(query, db, column), keys[0].expression
+    people, first = people_of(query, db, column), keys[0].expression
     end = None if query.get_external_cols() else query.high_mark
     if end and first in earlier and first.alias == column.alias:  # the first key has chosen the page
         people = _among(people, list(earlier[first]))
     wanted = end if position == 0 else None
-    some = None
+    some, pending = None, _pending.any_rows(db)
     # A list costs only the page. But it would take long to find the few people whom a filter may leave.
-    if not wanted or query.where or column.alias != query.base_table or _pending.uncommitted(db):
+    if not wanted or query.where or column.alias != query.base_table or pending:
         some = list(people[: (_MAX_ARRANGED if wanted else _connection.MAX_PEOPLE) + 1])
         check_count(len(some), "would be sorted")
 
@@ -43,7 +45,7 @@ def rank(compiler: Any, keys: list[Any], position: int, earlier: dict[Any, _Rank
     else:
         columns = list(dict.fromkeys(other.expression for other in takewhile(follows, keys[position:])))[:4]
         ranks, values = _list(people, columns, order, wanted)
-    if not earlier and not _pending.uncommitted(db):
+    if not earlier and not pending and not query.select_for_update:  # the rows are not locked yet
         compiler.cloakroom_values = column.target.model, values
         compiler.connection.cloakroom_sorted = weakref.ref(compiler)  # the values end with the query
     return dict.fromkeys(columns, ranks)
@@ -55,7 +57,7 @@ def take_values(db: str, model: type) -> _Values:
     return compiler.cloakroom_values[1] if compiler and issubclass(model, compiler.cloakroom_values[0]) else {}
 
 
-def _people_of(query: Any, db: str, column: Any) -> Any:
+def people_of(query: Any, db: str, column: Any) -> Any:
     """Return a queryset of the distinct pseudonyms in the query's rows, without its order and its slice."""
     if query.get_external_cols():  # a subquery with OuterRef cannot run alone, so rank the whole table
         return (
@@ -86,11 +88,14 @@ def _arrange(db: str, people: list[UUID], column: Any, order: Any, ties: bool) -
     if len(people) < 2:
         return dict.fromkeys(people, 0), {}
     field = column.target.cloakroom_field
-    changed = _pending.drafts(db, [field], people)
-    owners = {id: person for person in people if (id := changed.get((person, field), person))}
-    arranged = client().arrange(owners, field, order=order, locale=get_language(), linearizable=True)
-    check_answered(arranged.unavailable)
-    ranks = {owners[id]: place for place, id in enumerate(arranged.ids)}
+
+    def ask(drafts: _pending.Drafts) -> _Ranks:
+        owners = {id: person for person in people if (id := drafts.get((person, field), person))}
+        arranged = client().arrange(owners, field, order=order, locale=get_language(), linearizable=True)
+        check_answered(arranged.unavailable)
+        return {owners[id]: place for place, id in enumerate(arranged.ids)}
+
+    ranks, _ = _pending.with_drafts(db, [field], people, ask)
     if not ties:
         return ranks, {}
     values, first = _pending.read_current(db, people, _all_fields(column)), dict[Any, int]()
@@ -105,12 +110,12 @@ def _list(people: Any, columns: Sequence[Any], order: Any, wanted: int | None) -
     for page in search(fields, order=order, locale=get_language(), fields=_all_fields(columns[0]), limit=limit):
         if not page.complete:
             raise CloakroomError("incomplete", "the search could not look at everybody")
-        ours = set(_among(people, [id.uuid for id in page.ids]))
+        ours = set(_among(people, [UUID(id) for id in page.ids]))
         for id in page.ids:
             value = tuple(map(page.subjects[id].get, fields))
             if wanted and len(ranks) >= wanted and value not in first:
                 return ranks, values
-            if (person := id.uuid) in ours:
+            if (person := UUID(id)) in ours:
                 ranks[person], values[person] = first.setdefault(value, len(ranks)), page.subjects[id]
         seen += len(page.ids)
         check_count(seen, "come before the end of this page")

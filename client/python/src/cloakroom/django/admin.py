@@ -11,7 +11,7 @@ from django.db.models import Q
 
 from .. import CloakroomError
 from ._connection import batched
-from ._query import find
+from ._lookups import find
 from .fields import PersonalField
 from .forms import PersonChoiceField, PersonMultipleChoiceField
 from .models import PersonModel

@@ -1,14 +1,17 @@
 """Registers the app."""
 
+import functools
+from importlib import import_module
 from typing import Any
 
 from django.apps import AppConfig
+from django.conf import settings
 from django.core.management import CommandError
 from django.core.signals import setting_changed
-from django.db import connections
-from django.db.models.signals import post_migrate
+from django.db import connections, migrations
+from django.db.models.signals import post_migrate, pre_migrate
 
-from ._connection import client
+from ._connection import client, may_write
 
 
 class CloakroomConfig(AppConfig):
@@ -17,6 +20,8 @@ class CloakroomConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
+        import_module(".checks", __package__)
+        pre_migrate.connect(_adapt_allauth, sender=self)
         setting_changed.connect(_reconnect)
         post_migrate.connect(_finish_migrations, sender=self)
 
@@ -26,11 +31,28 @@ def _reconnect(setting: str, **_: Any) -> None:
         client.cache_clear()
 
 
+def _adapt_allauth(plan: Any = (), **_: Any) -> None:
+    """One migration of allauth converts the users' addresses to lower case in SQL. Cloakroom ignores case anyway."""
+    for migration, _backwards in plan:
+        if type(migration).__module__ == "allauth.account.migrations.0006_emailaddress_lower":
+            code = functools.partial(_lower_only_columns, migration.operations[0].code)
+            migration.operations = [migrations.RunPython(code, migrations.RunPython.noop)]
+
+
+def _lower_only_columns(forwards: Any, apps: Any, editor: Any) -> None:
+    from django.test import override_settings
+
+    name = getattr(settings, "ACCOUNT_USER_MODEL_EMAIL_FIELD", "email")
+    is_column = name and apps.get_model(settings.AUTH_USER_MODEL)._meta.get_field(name).concrete
+    with override_settings(ACCOUNT_USER_MODEL_EMAIL_FIELD=name if is_column else None):
+        forwards(apps, editor)
+
+
 def _finish_migrations(using: str, **_: Any) -> None:
     """Claim the people whom a migration has moved in, also if an earlier run died before it could."""
     from ._pending import CLAIM, PendingWrite, finish_all  # models load after this module
 
-    if PendingWrite._meta.db_table in connections[using].introspection.table_names():
+    if may_write(using) and PendingWrite._meta.db_table in connections[using].introspection.table_names():
         finish_all(using)
         if left := PendingWrite.objects.using(using).filter(action=CLAIM).count():
             raise CommandError(f"{left} people are not claimed yet, and vanish within seven days. Run migrate again.")

@@ -1,39 +1,46 @@
 """The base class of a model whose rows are people."""
 
+import copy
+import warnings
 from collections.abc import Iterable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, ClassVar
 from uuid import UUID
 
+from django.contrib.auth.signals import user_logged_in
 from django.core.exceptions import ImproperlyConfigured, ValidationError
-from django.db import DataError, models, router, transaction
+from django.db import DataError, connections, models, router, transaction
 from django.db.models import signals
 from django.db.models.options import Options
 from django.utils.text import capfirst
 
 from .. import CloakroomError, Fields, label
+from .._errors import hides_variables
 from . import _pending, _save
-from ._batch import Batch, join
-from ._connection import faults
-from .fields import PersonalField, make_personal, personal_fields, to_cloakroom, too_long
+from ._batch import Batch, Snapshot, batch_of, keep_values
+from ._connection import BadInputError, faults
+from .fields import PersonalField, make_personal, personal_fields, same, stored_names, to_cloakroom, too_long
 
 
 class _Attribute:
     """Reads a value into the instance's `__dict__`, where assignments go too."""
 
-    def __init__(self, field: PersonalField) -> None:
-        self.field = field
+    def __init__(self, field: PersonalField, own: Any) -> None:
+        self.field, self.own = field, own
 
     def __get__(self, row: "PersonModel | None", owner: type | None = None) -> Any:
         if row is None:
             return self
-        field = self.field
-        if row._state.adding and not row.pseudonym:
-            value = field.get_default()
-        else:
-            value = field.from_cloakroom((row._read() or {}).get(field.cloakroom_field))
-            row._stored = {**row._stored, field.name: to_cloakroom(field, value)}
-        return row.__dict__.setdefault(field.name, value)
+        if self.field.name not in vars(row):
+            row._load(self.field)
+        return self.own.__get__(row, owner)
+
+
+class _ConvertingAttribute(_Attribute):
+    """For a field whose own descriptor converts what is assigned."""
+
+    def __set__(self, row: "PersonModel", value: Any) -> None:
+        self.own.__set__(row, value)
 
 
 class _PseudonymField(models.UUIDField):
@@ -47,12 +54,11 @@ class _PseudonymField(models.UUIDField):
     def pre_save(self, model_instance: Any, add: bool) -> Any:
         """This is the only code of ours that `bulk_create` calls."""
         row = model_instance
-        if not row._saving:
+        if isinstance(row, PersonModel) and not row._saving:  # a table of history has a copy of this field
             db = row._state.db or router.db_for_write(type(row), instance=row)
             if not transaction.get_connection(db).in_atomic_block:
                 raise transaction.TransactionManagementError("bulk_create() of people needs transaction.atomic().")
-            if not row._store(db) and row.pseudonym:
-                _pending.add(db, row._person(), _pending.CLAIM)
+            row._store(db, None, insert=True)
         return row.pseudonym
 
 
@@ -65,7 +71,9 @@ class PersonModel(models.Model):
     pseudonym = _PseudonymField(null=True, blank=True, unique=True, editable=False)
 
     _batch: Batch | None = None
-    _stored: Fields = MappingProxyType({})  # what Cloakroom is known to have, by attribute
+    _snapshot: Snapshot | None = None
+    _stored: Fields = MappingProxyType({})  # what was read or saved last, by attribute
+    _unknown: frozenset[str] = frozenset()  # the attributes that are empty because the person could not be read
     _update_fields: frozenset[str] | None = None
     _saving = False
     _origin: UUID | None = None  # the person of the row that this instance was read from or saved to
@@ -95,7 +103,8 @@ class PersonModel(models.Model):
     def from_db(cls, db: Any, field_names: Any, values: Any) -> Any:
         row = super().from_db(db, field_names, values)
         if person := vars(row).get("pseudonym"):
-            row._batch, row._origin = join(db, cls, field_names, person), person
+            row._batch = batch = batch_of(db, cls, field_names)
+            row._snapshot, row._origin = batch.add(person), person
         return row
 
     def refresh_from_db(
@@ -107,16 +116,38 @@ class PersonModel(models.Model):
             names &= asked
             fields = asked - names | ({"pseudonym"} if names else set())
         super().refresh_from_db(using, fields, *args, **kwargs)
-        for name in names:
-            self.__dict__.pop(name, None)
-            self._batch, self._stored = None, {n: v for n, v in self._stored.items() if n != name}
+        if fields is None or "pseudonym" in fields:
+            self._origin = self._person()
+        if names:
+            self._load_snapshot()  # the other fields keep their values
+            self._forget(names)
+            if fields is None and self._origin:
+                self._batch = Batch(self._db(), type(self))
+                self._snapshot = self._batch.add(self._origin)
 
     def __getstate__(self) -> dict[str, Any]:
         """Leave out the stored values, so that no cache or task queue keeps them."""
-        stored = {field.name for field in personal_fields(self)} - {field.name for field in self._changes()}
-        left_out = stored | {"_batch", "_stored"}
+        if unsaved := {field.name for field in self._changes()}:
+            text = f"The pickle of a {self._meta.label} has the unsaved values of {sorted(unsaved)}. Save it first."
+            warnings.warn(text, RuntimeWarning, stacklevel=3)
+        left_out = {field.name for field in personal_fields(self)} - unsaved | {"_batch", "_snapshot", "_stored"}
         return {name: value for name, value in super().__getstate__().items() if name not in left_out}
 
+    def __copy__(self) -> Any:
+        """Unlike a pickle, a copy keeps its values."""
+        row = object.__new__(type(self))
+        row.__dict__.update(vars(self), _state=super().__getstate__()["_state"])
+        return row
+
+    def __deepcopy__(self, memo: dict[int, Any]) -> Any:
+        row = memo[id(self)] = copy.copy(self)
+        shared = {name for name, value in vars(row).items() if isinstance(value, Batch | Snapshot | memoryview)}
+        row.__dict__.update(
+            {name: copy.deepcopy(value, memo) for name, value in vars(row).items() if name not in shared}
+        )
+        return row
+
+    @hides_variables
     def clean_fields(self, exclude: Any = None) -> None:
         """Also check the changed values against Cloakroom's schema."""
         errors: dict[str, Any] = {}
@@ -145,6 +176,8 @@ class PersonModel(models.Model):
             self._update_fields = asked = frozenset(update_fields)
             personal = asked & {field.name for field in personal_fields(self)}
             update_fields = asked - personal | ({"pseudonym"} if personal else set())
+        elif "pseudonym" not in vars(self) and self._changes():
+            self._person()  # Django saves only the fields that are loaded
         try:
             super().save(*args, update_fields=update_fields, **kwargs)
         finally:
@@ -168,61 +201,132 @@ class PersonModel(models.Model):
         """Unlike `save`, this also runs for fixtures, and after the receivers of `pre_save`."""
         if cls is not self._meta.get_field("pseudonym").model:
             return super()._save_table(raw, cls, force_insert, force_update, using, update_fields)
-        copied = self._origin and (self.pk is None or self._state.adding)
-        if copied and self._person() in (None, self._origin):  # a copy of a row is a new person
-            self.pseudonym = self._origin
-            for field in personal_fields(self):
-                getattr(self, field.name)
-            self.pseudonym = None
         with transaction.atomic(using, savepoint=False):
-            if not self.pseudonym and self.pk is not None:  # a fixture or an old instance must not replace a person
-                rows = cls._base_manager.using(using).select_for_update().filter(pk=self.pk).order_by()
-                self.pseudonym = next(iter(rows.values_list("pseudonym", flat=True)), None)
-            created, self._saving = self._store(using), True
+            if update_fields is None or "pseudonym" in update_fields:
+                self._prepare_row(using, raw, bool(force_insert))
+            self._saving = True
             try:
-                updated = super()._save_table(raw, cls, force_insert, force_update, using, update_fields)
+                return super()._save_table(raw, cls, force_insert, force_update, using, update_fields)
             finally:
                 self._saving = False
-            if not updated and not created and (person := self._person()):  # after a rollback or a browser's sign-up
-                _pending.add(using, person, _pending.CLAIM)
-        self._origin = self._person()
-        return updated
 
-    def _store(self, db: str) -> bool:
-        """Write the changed values. Return True if they made a new person."""
-        person = self._person()
-        changes = self._changes()
+    def _prepare_row(self, db: str, raw: bool, insert: bool) -> None:
+        """Lock the row, so that saves take turns. Then decide whose row it is, and store the values."""
+        found = [] if insert or self.pk is None else self._lock(db)
+        owner = found[0] if found else None
+        if self._state.adding and not self.pseudonym and not self._origin and not raw:
+            self._load_all()  # a new instance replaces a row's values by its defaults
+        copied = self._origin != owner and (self.pk is None or self._state.adding)
+        if self._origin and copied and self._person() in (None, self._origin):
+            self.pseudonym = self._origin
+            self._load_all()
+            if owner or not _pending.cancel_erasure(db, self._origin):  # a copy is a new person
+                self.pseudonym = self._origin = None
+        if owner and self._person() in (None, self._origin):  # a fixture or an old instance must not replace a person
+            self._load_snapshot()
+            self.pseudonym = owner
+        elif self._origin and self._person() not in (None, self._origin):  # what was read is another person's
+            self._forget({field.name for field in personal_fields(self) if field not in self._changes()})
+        self._store(db, owner, insert=not found, raw=raw)
+
+    def _lock(self, db: str) -> list[UUID | None]:
+        """Lock the instance's row as an UPDATE would, and return its pseudonym in a list, if it exists."""
+        table, features = self._meta.get_field("pseudonym").model, connections[db].features
+        rows = models.QuerySet(table, using=db).filter(pk=self._get_pk_val(table._meta)).order_by()
+        if not features.has_select_for_update:
+            rows.update(pseudonym=models.F("pseudonym"))
+        rows = rows.select_for_update(no_key=features.has_select_for_no_key_update)
+        return list(rows.values_list("pseudonym", flat=True))
+
+    @hides_variables
+    def _store(self, db: str, owner: UUID | None, insert: bool, raw: bool = False) -> None:
+        """Write the values that the instance has, as Django does with columns. `owner` is the row's person so far."""
+        person, model = self._person(), self._meta.get_field("pseudonym").model
+        fields = [f for f in personal_fields(self) if self._update_fields is None or f.name in self._update_fields]
+        saved = self._values_to_save(fields, insert, raw)
+        values = {field.cloakroom_field: saved[field.name] for field in fields if field.name in saved}
+        changed = {f.cloakroom_field for f in fields if f.name in saved and self._differs(f.name, saved[f.name])}
         if not person:
-            changes = {field: to_cloakroom(field, getattr(self, field.name)) for field in personal_fields(self)}
-        if self._update_fields is not None:
-            changes = {field: value for field, value in changes.items() if field.name in self._update_fields}
-        if not changes:
-            return False
-        if long := [field for field, value in changes.items() if too_long(field, value)]:
-            raise DataError(f"The value of {long[0]} is longer than its max_length.")
-        values = {field.cloakroom_field: value for field, value in changes.items()}
-        model = self._meta.get_field("pseudonym").model
-        if person:
-            _save.update(db, model, person, values)
-        else:
             self.pseudonym = _save.create(db, model, values)
-        # The values count as changed until the commit, so that saving again after a rollback writes them again.
-        saved = {field.name: value for field, value in changes.items()}
-        self._batch, self._stored = None, {name: value for name, value in self._stored.items() if name not in saved}
-        transaction.on_commit(lambda: setattr(self, "_stored", {**self._stored, **saved}), db)
-        return not person
+        else:
+            if person != owner:  # after a rollback, a deletion or a browser's sign-up
+                _pending.cancel_erasure(db, person)
+                _pending.add(db, person, _pending.CLAIM)
+            returns = insert and person == self._origin
+            if (values or returns) and not _save.update(db, model, person, values) and (changed or returns):
+                raise BadInputError("not-found", "the person is erased, expired or restricted, and takes no values")
+            if person == owner and not raw:
+                _save.renew(db, person, {field.cloakroom_field for field in fields} - changed)
+        self._stored, self._unknown, self._origin = {**self._stored, **saved}, self._unknown - {*saved}, self._person()
 
+    def _values_to_save(self, fields: Iterable[PersonalField], insert: bool, raw: bool) -> dict[str, Any]:
+        """Return the values by attribute. One that the instance has never read is left out, like a deferred field."""
+        self._load_snapshot()
+        values: dict[str, Any] = {}
+        for field in fields:
+            hook = type(field).pre_save not in (models.Field.pre_save, models.DateField.pre_save)
+            if (
+                field.name in vars(self)
+                or not self.pseudonym
+                or (not raw and (hook or getattr(field, "auto_now", False)))
+            ):
+                value = to_cloakroom(field, getattr(self, field.name) if raw else field.pre_save(self, insert))
+                if too_long(field, value) and self._differs(field.name, value):
+                    raise DataError(f"The value of {field} is longer than its max_length.")
+                if value is not None or field.name not in self._unknown:
+                    values[field.name] = value
+        return values
+
+    @hides_variables
     def _changes(self) -> dict[PersonalField, Any]:
         values = {f: to_cloakroom(f, vars(self)[f.name]) for f in personal_fields(self) if f.name in vars(self)}
-        return {f: value for f, value in values.items() if f.name not in self._stored or self._stored[f.name] != value}
+        return {field: value for field, value in values.items() if self._differs(field.name, value)}
+
+    def _differs(self, name: str, value: Any) -> bool:
+        return name not in self._stored or not same(self._stored[name], value)
 
     def _person(self) -> UUID | None:
-        return UUID(str(self.pseudonym)) if self.pseudonym else None
+        person = self.pseudonym
+        return person if isinstance(person, UUID) else UUID(str(person)) if person else None
+
+    def _db(self) -> str:
+        return self._state.db or router.db_for_read(type(self))
 
     def _read(self) -> Fields | None:
-        self._batch = self._batch or Batch()
-        person, db = self._person(), self._state.db or router.db_for_read(type(self))
-        return self._batch.get(db, type(self), person) if person else None
+        if not (person := self._person()):
+            return None
+        if not self._batch or not self._snapshot or self._snapshot.person.int != person.int:
+            self._batch = Batch(self._db(), type(self), deferred=True)
+            self._snapshot = self._batch.add(person)
+        if not self._snapshot.taken:
+            self._batch.read()
+        return self._snapshot.values
+
+    @hides_variables
+    def _load(self, field: PersonalField) -> None:
+        if self._state.adding and not self.pseudonym:
+            setattr(self, field.name, field.get_default())
+            return
+        values = self._read()
+        setattr(self, field.name, field.from_cloakroom(values.get(field.cloakroom_field) if values else None))
+        self._stored = {**self._stored, field.name: to_cloakroom(field, vars(self)[field.name])}
+        if values is None and self.pseudonym:
+            self._unknown |= {field.name}
+
+    def _load_all(self) -> None:
+        for field in personal_fields(self):
+            getattr(self, field.name)
+
+    def _load_snapshot(self) -> None:
+        """Load every value if that takes no request."""
+        if self._batch and not self._batch.deferred and self._snapshot and self._snapshot.taken:
+            self._load_all()
+
+    def _forget(self, names: set[str]) -> None:
+        for name in names:
+            self.__dict__.pop(name, None)
+        self._stored = {name: value for name, value in self._stored.items() if name not in names}
+        self._batch, self._snapshot, self._unknown = None, None, self._unknown - names
 
 
 del PersonModel.Meta  # so that a model without a Meta still inherits that of its other bases
@@ -232,7 +336,12 @@ class _Options(Options):
     """Lists a personal field once. It is local, for migrations, and also private, for forms."""
 
     def _get_fields(self, *args: Any, **kwargs: Any) -> Any:
-        return tuple(dict.fromkeys(super()._get_fields(*args, **kwargs)))
+        private = {field: field for field in self.private_fields if isinstance(field, PersonalField)}
+        return tuple(
+            dict.fromkeys(
+                private.get(f, f) if isinstance(f, PersonalField) else f for f in super()._get_fields(*args, **kwargs)
+            )
+        )
 
 
 def _prepare(sender: Any, **_: Any) -> None:
@@ -252,7 +361,8 @@ def _prepare(sender: Any, **_: Any) -> None:
             raise ImproperlyConfigured(f"{field} cannot be in Cloakroom: it is a key, a file, or in another table.")
         if sender is table:
             make_personal(field, cloakroom_field)
-            setattr(sender, name, _Attribute(field))
+            own = vars(sender)[name]
+            setattr(sender, name, (_ConvertingAttribute if hasattr(own, "__set__") else _Attribute)(field, own))
         sender._meta.private_fields.append(field)
     sender._meta.__class__ = _Options
     sender._meta._expire_cache()
@@ -278,9 +388,17 @@ def _indexed(model: Any) -> set[str]:
 
 
 def _erase(instance: PersonModel, using: str, **_: Any) -> None:
-    if person := instance._person():
-        instance._read()  # a deleted instance keeps its values, such as the address for a last mail
+    for person in filter(None, instance._lock(using)):  # an old instance may not know the row's person
+        # Every instance keeps its values, such as the address for a last mail.
+        instance._read()
+        keep_values(using, type(instance), person)
         _pending.add(using, person, _pending.ERASE)
 
 
+def _renew_at_login(user: Any, **_: Any) -> None:
+    if isinstance(user, PersonModel) and (person := user._person()):
+        _save.renew(router.db_for_write(user._meta.model, instance=user), person, stored_names(user))
+
+
+user_logged_in.connect(_renew_at_login)
 signals.class_prepared.connect(_prepare)

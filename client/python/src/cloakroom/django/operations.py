@@ -12,9 +12,10 @@ from django.db.migrations.operations.base import Operation
 from django.db.models.functions import Concat
 
 from .. import CloakroomError, Fields
-from ._connection import batched, client, deposit_all, faults, read
-from ._pending import CLAIM, MOVED_OUT, PendingWrite, finish_all
-from .fields import PersonalField, to_cloakroom, too_long
+from .._errors import hides_variables
+from ._connection import batched, check_may_write, client, deposit_all, faults, read
+from ._pending import CLAIM, MOVED_OUT, PendingWrite, finish_all, read_current
+from .fields import PersonalField, from_cloakroom, to_cloakroom, too_long
 
 _BATCH_SIZE = 250  # a node with little locked memory takes bodies of 512 KiB
 _MAX_PROBLEMS = 50
@@ -77,6 +78,7 @@ class _Move(Operation):
     database_backwards = database_forwards
 
 
+@hides_variables
 def _copy(app_label: str, entering: _Moves, leaving: _Moves, apps: Any, editor: Any) -> None:
     """Stop the migration if a row has a problem. Nothing is lost, because no column is dropped yet."""
     db = editor.connection.alias
@@ -107,6 +109,7 @@ def _check(rows: Any, fields: Mapping[str, str]) -> Iterator[str]:
         to: {} for name, to in fields.items() if rows.model._meta.get_field(name).unique
     }
     for batch in _with_values(rows, fields):
+        check_may_write(rows.db)
         yield from (f"{batch[i][0].pk}: {field} {reason}" for i, field, reason in faults([v for _, v in batch]))
         for row, values in batch:
             for field in first.keys() & values.keys():
@@ -148,15 +151,16 @@ def _verify(rows: Any, fields: Mapping[str, str]) -> Iterator[str]:
 def _move_out(rows: Any, fields: Mapping[str, str]) -> Iterator[str]:
     """Fill the columns. Only note the values for erasure, because this database may be a copy of the real one."""
     for batch in batched(rows.iterator(), _BATCH_SIZE):
-        found = read((row.pseudonym for row in batch if row.pseudonym), fields.values())
+        found = read_current(rows.db, [row.pseudonym for row in batch if row.pseudonym], list(fields.values()))
         # Only a claim tells a restricted person, whose values still exist, from an erased one.
         gone = client().claim_all(row.pseudonym for row in batch if row.pseudonym not in found).missing
         for row in batch:
             if row.pseudonym not in found and row.pseudonym not in gone:
                 yield f"{row.pk}: the person cannot be read: lift their restriction"
             for name, stored in fields.items():
-                setattr(row, name, value := found.get(row.pseudonym, {}).get(stored))
-                if too_long(row._meta.get_field(name), value):
+                field, value = row._meta.get_field(name), found.get(row.pseudonym, {}).get(stored)
+                setattr(row, name, None if value is None else from_cloakroom(field, value))
+                if too_long(field, value):
                     yield f"{row.pk}: {name} is longer than its max_length"
         rows.bulk_update(batch, fields)
         erasures = (PendingWrite(person=one, action=MOVED_OUT, field=name) for one in found for name in found[one])

@@ -1,55 +1,167 @@
 """The command cloakroom_sync."""
 
+from collections import Counter
 from typing import Any
+from uuid import UUID
 
-from django.apps import apps
 from django.core.management import BaseCommand, CommandError
-from django.db import DEFAULT_DB_ALIAS, router
+from django.db import DEFAULT_DB_ALIAS, connections
 
 from .... import CloakroomError
-from ..._connection import batched, check_answered, client
-from ..._pending import MOVED_OUT, UPDATE, PendingWrite, finish_all
-from ...models import PersonModel
+from ...._errors import hides_variables
+from ..._connection import (
+    batched,
+    check_answered,
+    check_may_write,
+    client,
+    connect,
+    may_write,
+    real_databases,
+    schema,
+    search,
+    states,
+)
+from ..._pending import (
+    CLAIM,
+    ERASE,
+    MOVED_OUT,
+    UPDATE,
+    PendingWrite,
+    finish_all,
+    read_current,
+    renew_drafts,
+    tables,
+    with_rows,
+)
+from ...fields import personal_fields, stored_names
+
+_MISSING = {
+    "erased": "is erased for good: delete the row",
+    "erasure-scheduled": "will be erased: bring them back with --cancel-erasures, or delete the row",
+}
+_LOST = "is erased, has expired or was lost in a restore: keep the pseudonym, under which a backup can bring them back"
+_CANNOT_CHECK = "denied", "malformed", "purpose", "budget"  # a narrow token, or an older node
 
 
 class Command(BaseCommand):
-    help = "Finishes the writes that a crash or an outage has interrupted, and claims the person of every row."
+    help = "Finishes the writes that a crash or an outage has interrupted, and compares the rows with Cloakroom."
 
     def add_arguments(self, parser: Any) -> None:
         parser.add_argument("--database", default=DEFAULT_DB_ALIAS)
+        parser.add_argument("--discard-pending", action="store_true", help="Drop the changes that are still pending.")
         parser.add_argument(
             "--erase-moved", action="store_true", help="Erase the values that migrations have moved out."
         )
+        parser.add_argument(
+            "--cancel-erasures",
+            metavar="TOKEN_FILE",
+            help="Cancel the scheduled erasures of the people who have a row. The token needs the action rights.",
+        )
+        parser.add_argument(
+            "--without-rows",
+            choices=["report", "erase", "ignore"],
+            default="report",
+            help="What to do about people who have no row. erase schedules their erasure.",
+        )
 
+    @hides_variables
     def handle(self, *_: Any, database: str, erase_moved: bool, **options: Any) -> None:
+        check_may_write(database)
         moved = PendingWrite.objects.using(database).filter(action=MOVED_OUT)
         if erase_moved:
             moved.update(action=UPDATE)
         elif moved.exists():
             self.stdout.write("Cloakroom still has values that have moved out. Erase them with --erase-moved.")
-        finish_all(database)
-        tables = {m._meta.get_field("pseudonym").model for m in apps.get_models() if issubclass(m, PersonModel)}
+        if options["discard_pending"]:
+            count = PendingWrite.objects.using(database).filter(action=UPDATE).delete()[0]
+            self.stdout.write(f"Discarded {count} pending values.")
+        self.db, self.faulty, self.findings = database, 0, 0
+        self.officer = (file := options["cancel_erasures"]) and connect(token=None, token_file=file)
         try:
-            faulty = sum(
-                self._claim(table, database) for table in tables if router.allow_migrate_model(database, table)
-            )
+            finish_all(database, (UPDATE, CLAIM, ERASE))
+            renew_drafts(database)
+            for table in tables(database):
+                self._claim(table)
+            self._compare(options["without_rows"])
         except CloakroomError as error:
             raise CommandError(error) from error
+        # Without the setting, the node may also serve other applications, and a daily job of 0.4.0 must not fail.
+        faulty = self.faulty + (self.findings if real_databases() else 0)
         if (left := PendingWrite.objects.using(database).count()) or faulty:
-            raise CommandError(f"{faulty} rows need attention, and {left} writes are pending.")
+            raise CommandError(f"{faulty} rows or people need attention, and {left} writes are pending.")
         self.stdout.write("Every row has its person, and no write is pending.")
 
-    def _claim(self, model: Any, db: str) -> int:
-        rows = model._base_manager.using(db).exclude(pseudonym=None).order_by().values_list("pseudonym", "pk")
-        faulty = 0
-        for batch in map(dict, batched(rows.iterator(), 1000)):
+    def _batches(self, model: Any) -> Any:
+        rows = model._base_manager.using(self.db).exclude(pseudonym=None).order_by().values_list("pseudonym", "pk")
+        return map(dict, batched(rows.iterator(), 1000))
+
+    def _claim(self, model: Any) -> None:
+        for batch in self._batches(model):
+            for person, state in states(batch if self.officer else ()).items():
+                if state == "erasure-scheduled":
+                    self.officer.cancel_erasure(person)
+                    self.stdout.write(f"{model._meta.label} {batch[person]}: the person is back")
             result = client().claim_all(batch)
             check_answered(result.unavailable)
-            for people, problem in (
-                (result.missing, "is erased or has expired: delete the row, or empty its pseudonym"),
-                (result.value_taken, "lost a unique value: give them a new one"),
-            ):
-                for person in people:
-                    self.stdout.write(f"{model._meta.label} {batch[person]}: the person {problem}")
-                    faulty += 1
-        return faulty
+            missing = dict.fromkeys(with_rows(self.db, result.missing), "")  # some were just deleted
+            try:
+                missing = states(missing)
+            except CloakroomError as error:
+                if error.code not in _CANNOT_CHECK:
+                    raise
+            problems = {person: _MISSING.get(state, _LOST) for person, state in missing.items()}
+            problems.update(dict.fromkeys(result.value_taken, "lost a unique value: give them a new one"))
+            for person, problem in problems.items():
+                self.stdout.write(f"{model._meta.label} {batch[person]}: the person {problem} ({person})")
+            self.faulty += len(problems)
+
+    def _compare(self, without_rows: str) -> None:
+        used = {name for table in tables() for name in stored_names(table)}
+        if unused := ", ".join(sorted(schema().keys() - used)):
+            self.stdout.write(
+                f"No model has these fields: {unused}. Their values stay until you retire them in the schema."
+            )
+        try:
+            for table in tables(self.db):
+                self._check_values(table, used)
+            if without_rows != "ignore" and used:
+                self._find_people_without_rows(used, erase=without_rows == "erase")
+        except CloakroomError as error:
+            if error.code not in _CANNOT_CHECK:
+                raise
+            self._report(f"The rows were not fully compared with Cloakroom: {error}")
+
+    def _check_values(self, model: Any, used: set[str]) -> None:
+        """Report the required values that are gone, and the values of fields that only other models have."""
+        required = [field.cloakroom_field for field in personal_fields(model) if not field.blank and not field.null]
+        foreign, left = used - {*stored_names(model)}, Counter[str]()
+        for batch in self._batches(model) if required or foreign else ():
+            for person, values in read_current(self.db, list(batch), [*required, *foreign]).items():
+                left.update(foreign & values.keys())
+                if lacking := ", ".join(name for name in required if values.get(name) is None):
+                    self._report(f"{model._meta.label} {batch[person]}: {lacking} has expired or is empty ({person})")
+        for name, count in left.items():
+            self.stdout.write(f"{model._meta.label} has no field {name}, but {count} of its people still have a value.")
+
+    def _find_people_without_rows(self, used: set[str], erase: bool) -> None:
+        if not (fields := [name for name in used if schema().get(name, {}).get("search") == "partial"]):
+            self.stdout.write("Finding people without a row takes a field with search: partial, and schema-read.")
+        people = {UUID(id) for name in fields for page in search([name], order="ascending") for id in page.ids}
+        for some in batched(people, 1000):
+            # A person is claimed only after their row is committed, so ask the node first.
+            orphans = {person for person, state in states(some).items() if state == "stored"}
+            for db in filter(may_write, connections):
+                orphans -= with_rows(db, orphans)
+            orphans -= {
+                *PendingWrite.objects.using(self.db).filter(person__in=orphans).values_list("person", flat=True)
+            }
+            for person in (person for person, state in states(orphans).items() if state == "stored"):
+                if erase:
+                    client().schedule_erasure(person)
+                    self.stdout.write(f"{person} has no row, and will be erased")
+                else:
+                    self._report(f"{person} has no row: restore it, or use --without-rows erase")
+
+    def _report(self, finding: str) -> None:
+        self.stdout.write(finding)
+        self.findings += 1

@@ -1,0 +1,63 @@
+"""The database and the node after a restore, a copy or an expiry."""
+
+from django.core import checks
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connection
+from django.test import TransactionTestCase, override_settings
+
+from cloakroom._call import Call, encode
+from cloakroom.django._connection import _schema
+
+from .helpers import OwnNode, crash_after_commit, customer, fresh, requests, rolled_back, sync
+from .models import Customer, Guest
+
+
+class Sync(OwnNode, TransactionTestCase):
+    def real(self, name=None):
+        return override_settings(CLOAKROOM={**self.options, "database": name or connection.settings_dict["NAME"]})
+
+    def test_people_without_rows_are_reported_and_erased_on_request(self):
+        kept, lost = customer("kept"), customer("lost")
+        with rolled_back():
+            customer("nobody")
+        Customer.objects.filter(pk=lost.pk)._raw_delete("default")
+        self.assertEqual(sync(), "ok")
+        with self.real():
+            self.assertRegex(sync(), f"^{lost.pseudonym} has no row.*\n1 rows or people")
+            self.assertEqual([sync("--without-rows", "ignore"), sync("--without-rows", "erase"), sync()], ["ok"] * 3)
+        self.assertEqual((customer("lost").email, fresh(kept).username), ("lost@example.org", "kept"))
+
+    def test_lost_and_leftover_values_are_reported(self):
+        ada, guest = customer("ada"), Guest.objects.create()
+        self.node.client.update(ada.pseudonym, {"username": None})
+        self.node.client.update(guest.pseudonym, {"phone": "+493012345678"})
+        with self.real():
+            said = sync()
+        self.assertIn(f"Customer {ada.pk}: username has expired", said)
+        self.assertIn("Guest has no field phone", said)
+
+    def test_a_copy_of_the_database_changes_nobody(self):
+        self.assertIn("cloakroom.W001", [message.id for message in checks.run_checks()])
+        ada = customer("ada")
+        with crash_after_commit():
+            customer("bob").delete()
+        with self.real("db.example.org/shop"):
+            ada.save()
+            ada.email = "ADA@example.org"
+            for write in ada.save, ada.delete, lambda: customer("eve"), sync:
+                self.assertRaisesRegex(ImproperlyConfigured, "own node", write)
+            self.assertEqual(fresh(ada).email, "ada@example.org")
+
+    def test_saves_and_logins_renew_the_retention(self):
+        schema = self.node.client._send(Call("GET", "/v1/schema", {}, expect="fields")).body
+        schema["fields"][0]["retention_from"] = "last_write"
+        self.node.client._send(Call("PUT", "/v1/schema", {}, encode(**schema), expect="fields"))
+        _schema.cache_clear()
+        self.addCleanup(_schema.cache_clear)
+        ada = customer("ada")
+        for act in fresh(ada).save, lambda: ada.save(update_fields=["username"]), lambda: self.client.force_login(ada):
+            with requests() as calls:
+                act()
+            self.assertEqual(
+                [call.body for call in calls if call.method == "PATCH"], [b'{"fields":{"username":"ada"}}']
+            )
