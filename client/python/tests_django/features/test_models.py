@@ -138,6 +138,19 @@ class Values(TestCase):
         hidden.save()
         self.assertEqual(fresh(ada).last_name, "Lovelace")
 
+    def test_an_emptied_pseudonym_empties_no_value(self):
+        ada = fresh(customer("ada", "Lovelace"))
+        ada.pseudonym = None
+        self.assertEqual(ada.username, "ada")
+        ada.save()
+        self.assertEqual(fresh(ada).last_name, "Lovelace")
+
+    async def test_an_event_loop_reads_values(self):
+        guest = await Guest.objects.acreate(last_name="Noether")
+        guest.last_name = "Germain"
+        await guest.asave()
+        self.assertEqual([row.last_name async for row in Guest.objects.all()], ["Germain"])
+
     def test_a_row_without_values_gets_its_person_later(self):
         guest, old = Guest.objects.create(last_name=""), Guest.objects.get()
         self.assertEqual((guest.pseudonym, old.last_name), (None, ""))
@@ -175,7 +188,7 @@ class Values(TestCase):
         post_save.connect(lambda update_fields, **_: receiver(update_fields), Customer, weak=False, dispatch_uid="t")
         self.addCleanup(post_save.disconnect, sender=Customer, dispatch_uid="t")
         ada.save(update_fields=["last_name", "points"])
-        receiver.assert_called_once_with({"last_name", "points", "pseudonym"})
+        receiver.assert_called_once_with({"last_name", "points"})
 
     def test_a_fixture_loads_twice(self):
         for _ in range(2):
@@ -235,4 +248,6 @@ class Validation(TestCase):
                 self.assertNotIn(*fields.values(), str(raised.exception))
         with self.assertRaisesRegex(Exception, "no expression"), transaction.atomic():
             customer("other", F("points"))
+        with self.assertRaisesRegex(IntegrityError, "null"), transaction.atomic():
+            customer("other", None)
         self.assertEqual(Customer.objects.count(), 1)

@@ -139,6 +139,7 @@ class InTransaction(Queries, TestCase):
             lambda: rows.order_by(Lower("last_name")),
             lambda: rows.aggregate(Max("last_name")),
             lambda: rows.filter(last_name__gt="Z"),
+            lambda: rows.exclude(born=""),
             lambda: rows.filter(born__year=1815),
             lambda: rows.filter(address__city="London"),
             lambda: rows.filter(last_name=F("first_name")),

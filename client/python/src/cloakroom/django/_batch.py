@@ -1,9 +1,11 @@
 """Reads the people of a query together, and keeps their values for the instances that were loaded before a write."""
 
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from uuid import UUID
 from weakref import WeakValueDictionary
 
+from django.core.exceptions import SynchronousOnlyOperation
 from django.db import connections
 from django.db.models.query import ModelIterable
 
@@ -52,6 +54,7 @@ class Batch:
         self.known: dict[UUID, Fields] = {}  # what the query read while it sorted
         self.snapshots: list[Snapshot] = []
         self.failed = False
+        self._connection = connections[db]
         self._shared = {} if deferred else _newest_snapshots(db, model)
 
     def add(self, person: UUID) -> Snapshot:
@@ -65,6 +68,25 @@ class Batch:
 
     @hides_variables
     def read(self) -> None:
+        try:
+            self._read()
+        except SynchronousOnlyOperation:  # the pending writes are in the database, which an event loop may not ask
+            with ThreadPoolExecutor(1) as thread:
+                thread.submit(self._read_in_thread).result()
+
+    def _read_in_thread(self) -> None:
+        """Borrow the query's connection, which is open already and sees its own transaction."""
+        connections[self.db] = connection = self._connection
+        was_closed = connection.connection is None
+        connection.inc_thread_sharing()
+        try:
+            self._read()
+        finally:
+            if was_closed:
+                connection.close()
+            connection.dec_thread_sharing()
+
+    def _read(self) -> None:
         unread = [snapshot for snapshot in self.snapshots if not snapshot.taken]
         found = read_current(self.db, [snapshot.person for snapshot in unread], stored_names(self.model))
         for snapshot in unread:

@@ -56,8 +56,9 @@ class PersonalLookup(models.Lookup):
         field, values = self.lhs.target, self._values()
         row, _ = compiler.compile(self.lhs.key())
         negated = any(map(_negates, callers("as_sql")))
-        # An empty value reads as None if the field allows that, and then no value is "".
-        empty = self.lookup_name in ("exact", "in") and "" in values and field.from_cloakroom(None) == ""
+        empty = self.lookup_name in ("exact", "in") and "" in values
+        if empty and field.from_cloakroom(None) is None:
+            raise self.lhs.refusal('tell "" from None. Use isnull, which finds both')
         if self.lookup_name == "isnull" or (self.lookup_name in _TESTS and values == [""]):
             sql, params = f"({row} IS NOT NULL)", ()
             if field.from_cloakroom(None) is None:

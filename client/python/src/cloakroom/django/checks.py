@@ -29,6 +29,9 @@ def _check_model(model: Any) -> Iterator[checks.CheckMessage]:
         hint = f"With django-simple-history, write HistoricalRecords(excluded_fields={names})."
         yield checks.Error("This model has copied fields that are in Cloakroom.", hint, model, "cloakroom.E002")
         return
+    if tracked := [name for name in names if hasattr(vars(model).get(name), "tracker_attname")]:
+        text = f"A FieldTracker reads {tracked} with a request for each row, and keeps them in pickles and caches."
+        yield checks.Warning(text, "Name only other fields in its `fields`.", model, "cloakroom.W006")
     revisions: Any = apps.is_installed("reversion") and import_module("reversion.revisions")
     if revisions and revisions.is_registered(model) and {*names} & {*revisions._get_options(model).fields}:
         level = checks.ERROR if real_databases() else checks.WARNING  # a project for 0.4.0 must still start

@@ -9,7 +9,7 @@ from uuid import UUID
 
 from django.contrib.auth.signals import user_logged_in
 from django.core.exceptions import ImproperlyConfigured, ValidationError
-from django.db import DataError, connections, models, router, transaction
+from django.db import DataError, IntegrityError, connections, models, router, transaction
 from django.db.models import signals
 from django.db.models.options import Options
 from django.utils.text import capfirst
@@ -74,7 +74,7 @@ class PersonModel(models.Model):
     _snapshot: Snapshot | None = None
     _stored: Fields = MappingProxyType({})  # what was read or saved last, by attribute
     _unknown: frozenset[str] = frozenset()  # the attributes that are empty because the person could not be read
-    _update_fields: frozenset[str] | None = None
+    _saves_all = False  # any update_fields come from only() or defer(), and lack the personal fields
     _saving = False
     _origin: UUID | None = None  # the person of the row that this instance was read from or saved to
 
@@ -172,22 +172,13 @@ class PersonModel(models.Model):
         super().validate_unique({*(exclude or ()), *(f.name for f in personal_fields(self) if f not in changed)})
 
     def save(self, *args: Any, update_fields: Iterable[str] | None = None, **kwargs: Any) -> None:
-        if update_fields is not None:
-            self._update_fields = asked = frozenset(update_fields)
-            personal = asked & {field.name for field in personal_fields(self)}
-            update_fields = asked - personal | ({"pseudonym"} if personal else set())
-        elif "pseudonym" not in vars(self) and self._changes():
+        if update_fields is None and "pseudonym" not in vars(self) and self._changes():
             self._person()  # Django saves only the fields that are loaded
+        self._saves_all = update_fields is None
         try:
             super().save(*args, update_fields=update_fields, **kwargs)
         finally:
-            self._update_fields = None
-
-    def save_base(self, *args: Any, update_fields: Any = None, **kwargs: Any) -> None:
-        """Let the receivers of signals see the personal fields too."""
-        super().save_base(
-            *args, update_fields=update_fields and update_fields | (self._update_fields or set()), **kwargs
-        )
+            self._saves_all = False
 
     def _save_table(
         self,
@@ -201,16 +192,18 @@ class PersonModel(models.Model):
         """Unlike `save`, this also runs for fixtures, and after the receivers of `pre_save`."""
         if cls is not self._meta.get_field("pseudonym").model:
             return super()._save_table(raw, cls, force_insert, force_update, using, update_fields)
+        if update_fields and any(field.name in update_fields for field in personal_fields(self)):
+            update_fields = {*update_fields, "pseudonym"}
         with transaction.atomic(using, savepoint=False):
             if update_fields is None or "pseudonym" in update_fields:
-                self._prepare_row(using, raw, bool(force_insert))
+                self._prepare_row(using, raw, bool(force_insert), None if self._saves_all else update_fields)
             self._saving = True
             try:
                 return super()._save_table(raw, cls, force_insert, force_update, using, update_fields)
             finally:
                 self._saving = False
 
-    def _prepare_row(self, db: str, raw: bool, insert: bool) -> None:
+    def _prepare_row(self, db: str, raw: bool, insert: bool, names: Any) -> None:
         """Lock the row, so that saves take turns. Then decide whose row it is, and store the values."""
         found = [] if insert or self.pk is None else self._lock(db)
         owner = found[0] if found else None
@@ -227,7 +220,7 @@ class PersonModel(models.Model):
             self.pseudonym = owner
         elif self._origin and self._person() not in (None, self._origin):  # what was read is another person's
             self._forget({field.name for field in personal_fields(self) if field not in self._changes()})
-        self._store(db, owner, insert=not found, raw=raw)
+        self._store(db, owner, insert=not found, raw=raw, names=names)
 
     def _lock(self, db: str) -> list[UUID | None]:
         """Lock the instance's row as an UPDATE would, and return its pseudonym in a list, if it exists."""
@@ -239,10 +232,10 @@ class PersonModel(models.Model):
         return list(rows.values_list("pseudonym", flat=True))
 
     @hides_variables
-    def _store(self, db: str, owner: UUID | None, insert: bool, raw: bool = False) -> None:
+    def _store(self, db: str, owner: UUID | None, insert: bool, raw: bool = False, names: Any = None) -> None:
         """Write the values that the instance has, as Django does with columns. `owner` is the row's person so far."""
         person, model = self._person(), self._meta.get_field("pseudonym").model
-        fields = [f for f in personal_fields(self) if self._update_fields is None or f.name in self._update_fields]
+        fields = [f for f in personal_fields(self) if names is None or f.name in names]
         saved = self._values_to_save(fields, insert, raw)
         values = {field.cloakroom_field: saved[field.name] for field in fields if field.name in saved}
         changed = {f.cloakroom_field for f in fields if f.name in saved and self._differs(f.name, saved[f.name])}
@@ -270,7 +263,10 @@ class PersonModel(models.Model):
                 or not self.pseudonym
                 or (not raw and (hook or getattr(field, "auto_now", False)))
             ):
-                value = to_cloakroom(field, getattr(self, field.name) if raw else field.pre_save(self, insert))
+                given = getattr(self, field.name) if raw else field.pre_save(self, insert)
+                value = to_cloakroom(field, given)
+                if given is None and not field.null and not raw and self._differs(field.name, None):
+                    raise IntegrityError(f"{field} cannot be null.")
                 if too_long(field, value) and self._differs(field.name, value):
                     raise DataError(f"The value of {field} is longer than its max_length.")
                 if value is not None or field.name not in self._unknown:
@@ -293,7 +289,7 @@ class PersonModel(models.Model):
         return self._state.db or router.db_for_read(type(self))
 
     def _read(self) -> Fields | None:
-        if not (person := self._person()):
+        if not (person := self._person() or self._origin):  # emptying the pseudonym does not empty the values
             return None
         if not self._batch or not self._snapshot or self._snapshot.person.int != person.int:
             self._batch = Batch(self._db(), type(self), deferred=True)
@@ -304,13 +300,13 @@ class PersonModel(models.Model):
 
     @hides_variables
     def _load(self, field: PersonalField) -> None:
-        if self._state.adding and not self.pseudonym:
+        if self._state.adding and not self.pseudonym and not self._origin:
             setattr(self, field.name, field.get_default())
             return
         values = self._read()
         setattr(self, field.name, field.from_cloakroom(values.get(field.cloakroom_field) if values else None))
         self._stored = {**self._stored, field.name: to_cloakroom(field, vars(self)[field.name])}
-        if values is None and self.pseudonym:
+        if values is None and (self.pseudonym or self._origin):
             self._unknown |= {field.name}
 
     def _load_all(self) -> None:
@@ -334,6 +330,12 @@ del PersonModel.Meta  # so that a model without a Meta still inherits that of it
 
 class _Options(Options):
     """Lists a personal field once. It is local, for migrations, and also private, for forms."""
+
+    @property
+    def _non_pk_concrete_field_names(self) -> Any:
+        """The names that `update_fields` can have."""
+        columns = vars(Options)["_non_pk_concrete_field_names"].func(self)
+        return columns | {field.name for field in personal_fields(self.model)}
 
     def _get_fields(self, *args: Any, **kwargs: Any) -> Any:
         private = {field: field for field in self.private_fields if isinstance(field, PersonalField)}
