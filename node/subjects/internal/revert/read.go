@@ -76,7 +76,7 @@ func (r *run) checkBackup(unopened error) error {
 	case a.Shards == 0:
 		why = "it has only the directory"
 	case a.Lowest < oldest:
-		why = "it needs a key that the cluster has retired: only a restore with the shares opens it"
+		why = "it needs a key that the cluster has retired: if the damage began after that rotation, list from a later time; otherwise only a restore opens it"
 	case errors.Is(unopened, errTooMuch):
 		return errTooMuch
 	case unopened != nil || !a.SignedBy(r.Keys):

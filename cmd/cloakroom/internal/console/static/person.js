@@ -156,6 +156,7 @@ function readersOf({ value, error }) {
 function actionsOf(person, purposes) {
   const [officer, eraser, flags] = [holder("rights"), eraserOf(), person.flags.value];
   const reporter = holders("rights").find((h) => h.grant.actions.includes("read"));
+  if (officer && !flags && !person.flags.error) return ""; // or the buttons would move under the pointer
   /** @type {Content[]} */
   const list = [];
   if (reporter) list.push(button("Download report", () => report(reporter, person)));
@@ -297,7 +298,7 @@ function scheduleErasure(holder, person) {
  */
 function cancelErasure(holder, person) {
   confirm({
-    title: "Cancel the erasure?",
+    title: "Keep this person?",
     verb: "Keep the person",
     api: true,
     holder,
