@@ -55,8 +55,8 @@ const (
 //
 //	{"v":2,"time":"2026-01-02T03:04:05.000006Z","request":"…",
 //	 "trace":"32 hex digits","principal":"…","action":"…","target":"…","value":"…","key":"…","fields":["…"],
-//	 "cleared":["…"],"effect":"…","form":"…","purpose":"…","asked":2,"found":1,"missing":1,"over_budget":5,"outcome":"…","times":300,
-//	 "since":"2026-01-02T03:03:05Z","address":"…","actor":"see [Actor]",
+//	 "cleared":["…"],"form":"…","purpose":"…","asked":2,"found":1,"missing":1,"over_budget":5,"outcome":"…","times":300,
+//	 "since":"2026-01-02T03:03:05Z","address":"…","effect":"…","actor":"see [Actor]",
 //	 "people":["22 characters"],"subjects":["22 characters"],
 //	 "seq":7,"hash":"64 hex digits"}
 //
@@ -92,7 +92,6 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 	b = appendMember(b, `,"key":`, e.Key)
 	b = appendNames(b, `,"fields":[`, e.Fields)
 	b = appendNames(b, `,"cleared":[`, e.Cleared)
-	b = appendMember(b, `,"effect":`, e.Effect)
 	b = appendMember(b, `,"form":`, e.Form)
 	b = appendMember(b, `,"purpose":`, e.Purpose)
 	b = append(b, `,"asked":`...)
@@ -113,6 +112,7 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 		b = appendMember(b, `,"since":`, formatTime(e.since))
 	}
 	b = appendMember(b, `,"address":`, e.Address)
+	b = appendMember(b, `,"effect":`, e.Effect)
 	if e.Actor.text != "" {
 		b = append(append(append(b, `,"actor":"`...), e.Actor.text...), '"')
 	}

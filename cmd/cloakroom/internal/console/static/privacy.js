@@ -130,7 +130,7 @@ function hitList() {
     (h) => html`<li>${button(h.id, () => openPerson(h.id), { style: "link" })} <small>in ${h.domain}</small></li>`,
   );
   return html`<p>${hits.length === 0 ? "Nobody was found" : `${count(hits.length, "pseudonym was", "pseudonyms were")} found`}. The search covered ${found.scope}${found.everywhere ? "" : ", and no other"}.
-      ${hits.length === 0 ? html`<b>That does not prove that nothing is stored:</b> a search never finds a restricted person. Their pseudonym still opens them.` : ""}
+      ${hits.length === 0 ? html`<b>That does not prove that nothing is stored:</b> a search never finds a restricted person, or one whose erasure is scheduled. Their pseudonym still opens them.` : ""}
       ${new Set(hits.map((h) => h.domain)).size > 1 ? "One person has another pseudonym in each domain." : ""}
       ${complete ? "" : html`<b>The search was incomplete, so more people may have that address.</b>`}</p>
     ${hits.length > 1 ? html`<ul>${links}</ul>` : ""}`;
