@@ -4,6 +4,7 @@ import json
 import pickle
 from datetime import date
 from unittest import mock
+from uuid import uuid4
 
 from django.core.exceptions import ImproperlyConfigured, ValidationError
 from django.core.management import call_command
@@ -117,6 +118,7 @@ class Values(TestCase):
     def test_instances_and_copies_keep_their_values(self):
         ada = customer("ada", "Lovelace")
         old = [fresh(ada), Staff.objects.get(), copy.copy(ada), copy.deepcopy(ada), copy.deepcopy(fresh(ada))]
+        old += [Customer.objects.only("last_name").get(), Customer.objects.defer("points", "email").get()]
         ada.last_name = "King"
         ada.save()
         self.assertEqual({row.last_name for row in old}, {"Lovelace"})
@@ -144,6 +146,16 @@ class Values(TestCase):
         self.assertEqual(ada.username, "ada")
         ada.save()
         self.assertEqual(fresh(ada).last_name, "Lovelace")
+
+    def test_the_pseudonym_stands_for_the_values(self):
+        ada = customer("ada", "Lovelace")
+        ada.last_name = "King"
+        ada.save(update_fields=[field.name for field in Customer._meta.concrete_fields[1:]])
+        ada.pseudonym = uuid4()
+        with self.assertRaises(CloakroomError), transaction.atomic():
+            ada.save()
+        self.assertEqual(fresh(ada).last_name, "King")
+        self.assertEqual(Customer._meta.get_field("born").deconstruct()[3], {"blank": True, "null": True})
 
     async def test_an_event_loop_reads_values(self):
         guest = await Guest.objects.acreate(last_name="Noether")

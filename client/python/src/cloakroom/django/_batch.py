@@ -1,5 +1,6 @@
 """Reads the people of a query together, and keeps their values for the instances that were loaded before a write."""
 
+from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from uuid import UUID
@@ -14,7 +15,7 @@ from .._errors import hides_variables
 from ._order import take_values
 from ._pending import read_current
 from ._stack import callers
-from .fields import stored_names
+from .fields import personal_fields, stored_names
 
 _SIZE = 1000
 
@@ -47,15 +48,16 @@ def keep_values(db: str, model: type, person: UUID, current: Fields | None = Non
 class Batch:
     """The people in consecutive rows of one query. The first access to a value reads them all."""
 
-    def __init__(self, db: str, model: type, query: object = None, deferred: bool = False) -> None:
+    def __init__(self, db: str, model: type, query: object = None, deferred: Collection[str] = ()) -> None:
         self.db, self.model = db, model
         self.query = query  # keeps its id from being reused
-        self.deferred = deferred  # the query has only() or defer(), so a value counts as loaded once it is used
+        self.deferred = deferred  # the attributes that only() or defer() has left out
+        self.all_deferred = len(deferred) == len(personal_fields(model))
         self.known: dict[UUID, Fields] = {}  # what the query read while it sorted
         self.snapshots: list[Snapshot] = []
         self.failed = False
         self._connection = connections[db]
-        self._shared = {} if deferred else _newest_snapshots(db, model)
+        self._shared = {} if self.all_deferred else _newest_snapshots(db, model)
 
     def add(self, person: UUID) -> Snapshot:
         snapshot = self._shared.get(person.int)
@@ -102,6 +104,9 @@ def batch_of(db: str, model: type, query: object) -> Batch:
     if last and len(last.snapshots) < _SIZE:
         return last
     rows = next((one for one in callers("__iter__") if isinstance(one, ModelIterable)), None)
-    batch = _newest[id(query)] = Batch(db, model, query, bool(rows and rows.queryset.query.deferred_loading[0]))
+    paths, defers = rows.queryset.query.deferred_loading if rows else ((), True)
+    named = {path.rpartition("__")[2] for path in paths}
+    deferred = [field.name for field in personal_fields(model) if named and (field.name in named) == defers]
+    batch = _newest[id(query)] = Batch(db, model, query, deferred)
     batch.known = last.known if last else take_values(db, model)
     return batch

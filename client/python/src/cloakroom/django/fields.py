@@ -34,7 +34,9 @@ class PersonalField(models.Field):
         super().__init__(default=None)  # with a default, makemigrations asks for none
 
     def deconstruct(self) -> Any:
-        return self.name, f"{__name__}.PersonalField", [self.cloakroom_field], {}
+        """Schemas of django-ninja read the options here. Migrations use `clone`, which has none."""
+        options = {name: value for name in ("blank", "null", "max_length") if (value := getattr(self, name))}
+        return self.name, f"{__name__}.PersonalField", [self.cloakroom_field], options
 
     def clone(self) -> "PersonalField":
         return PersonalField(self.cloakroom_field)

@@ -102,8 +102,8 @@ class PersonModel(models.Model):
     @classmethod
     def from_db(cls, db: Any, field_names: Any, values: Any) -> Any:
         row = super().from_db(db, field_names, values)
-        if person := vars(row).get("pseudonym"):
-            row._batch = batch = batch_of(db, cls, field_names)
+        row._batch = batch = batch_of(db, cls, field_names)
+        if person := vars(row).get("pseudonym") if batch.all_deferred else row.pseudonym:
             row._snapshot, row._origin = batch.add(person), person
         return row
 
@@ -192,7 +192,9 @@ class PersonModel(models.Model):
         """Unlike `save`, this also runs for fixtures, and after the receivers of `pre_save`."""
         if cls is not self._meta.get_field("pseudonym").model:
             return super()._save_table(raw, cls, force_insert, force_update, using, update_fields)
-        if update_fields and any(field.name in update_fields for field in personal_fields(self)):
+        if update_fields and "pseudonym" in update_fields:  # as in a list of all concrete fields
+            update_fields = {*update_fields, *(field.name for field in self._changes())}
+        elif update_fields and any(field.name in update_fields for field in personal_fields(self)):
             update_fields = {*update_fields, "pseudonym"}
         with transaction.atomic(using, savepoint=False):
             if update_fields is None or "pseudonym" in update_fields:
@@ -213,6 +215,8 @@ class PersonModel(models.Model):
         if self._origin and copied and self._person() in (None, self._origin):
             self.pseudonym = self._origin
             self._load_all()
+            if self._unknown:
+                raise BadInputError("not-found", "the person is erased, expired or restricted, and cannot be copied")
             if owner or not _pending.cancel_erasure(db, self._origin):  # a copy is a new person
                 self.pseudonym = self._origin = None
         if owner and self._person() in (None, self._origin):  # a fixture or an old instance must not replace a person
@@ -245,8 +249,8 @@ class PersonModel(models.Model):
             if person != owner:  # after a rollback, a deletion or a browser's sign-up
                 _pending.cancel_erasure(db, person)
                 _pending.add(db, person, _pending.CLAIM)
-            returns = insert and person == self._origin
-            if (values or returns) and not _save.update(db, model, person, values) and (changed or returns):
+            moves = person == self._origin if insert else owner not in (None, person)  # the row must keep its values
+            if (values or moves) and not _save.update(db, model, person, values) and (changed or moves):
                 raise BadInputError("not-found", "the person is erased, expired or restricted, and takes no values")
             if person == owner and not raw:
                 _save.renew(db, person, {field.cloakroom_field for field in fields} - changed)
@@ -292,7 +296,7 @@ class PersonModel(models.Model):
         if not (person := self._person() or self._origin):  # emptying the pseudonym does not empty the values
             return None
         if not self._batch or not self._snapshot or self._snapshot.person.int != person.int:
-            self._batch = Batch(self._db(), type(self), deferred=True)
+            self._batch = Batch(self._db(), type(self), deferred=[field.name for field in personal_fields(self)])
             self._snapshot = self._batch.add(person)
         if not self._snapshot.taken:
             self._batch.read()
@@ -304,6 +308,8 @@ class PersonModel(models.Model):
             setattr(self, field.name, field.get_default())
             return
         values = self._read()
+        if self._origin and self._batch and field.name in self._batch.deferred and not self._batch.all_deferred:
+            values = _pending.read_current(self._db(), [self._origin], [field.cloakroom_field]).get(self._origin)
         setattr(self, field.name, field.from_cloakroom(values.get(field.cloakroom_field) if values else None))
         self._stored = {**self._stored, field.name: to_cloakroom(field, vars(self)[field.name])}
         if values is None and (self.pseudonym or self._origin):
@@ -315,8 +321,9 @@ class PersonModel(models.Model):
 
     def _load_snapshot(self) -> None:
         """Load every value if that takes no request."""
-        if self._batch and not self._batch.deferred and self._snapshot and self._snapshot.taken:
-            self._load_all()
+        if self._batch and self._snapshot and self._snapshot.taken:
+            for name in {field.name for field in personal_fields(self)}.difference(self._batch.deferred):
+                getattr(self, name)
 
     def _forget(self, names: set[str]) -> None:
         for name in names:

@@ -134,12 +134,15 @@ class Command(BaseCommand):
     def _check_values(self, model: Any, used: set[str]) -> None:
         """Report the required values that are gone, and the values of fields that only other models have."""
         required = [field.cloakroom_field for field in personal_fields(model) if not field.blank and not field.null]
+        unique = {field.cloakroom_field for field in personal_fields(model) if field.unique}.intersection(required)
         foreign, left = used - {*stored_names(model)}, Counter[str]()
         for batch in self._batches(model) if required or foreign else ():
             for person, values in read_current(self.db, list(batch), [*required, *foreign]).items():
                 left.update(foreign & values.keys())
                 if lacking := ", ".join(name for name in required if values.get(name) is None):
-                    self._report(f"{model._meta.label} {batch[person]}: {lacking} has expired or is empty ({person})")
+                    # Ordinary code leaves required fields empty, but not those that people log in with.
+                    report = self._report if any(values.get(name) is None for name in unique) else self.stdout.write
+                    report(f"{model._meta.label} {batch[person]}: {lacking} has expired or is empty ({person})")
         for name, count in left.items():
             self.stdout.write(f"{model._meta.label} has no field {name}, but {count} of its people still have a value.")
 
