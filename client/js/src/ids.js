@@ -37,11 +37,12 @@ function toMarker(id) {
 
 /** @param {unknown} marker */
 function fromMarker(marker) {
-  if (typeof marker === "string" && /^ck[a-z2-7]{26}$/.test(marker)) {
-    const bits = [...marker.slice(2)].reduce((sum, digit) => sum * 32n + BigInt(BASE32.indexOf(digit)), 0n);
+  if (typeof marker === "string" && /^ck[a-z2-7]{26}$/i.test(marker)) {
+    const lower = marker.toLowerCase();
+    const bits = [...lower.slice(2)].reduce((sum, digit) => sum * 32n + BigInt(BASE32.indexOf(digit)), 0n);
     const hex = (bits >> 2n).toString(16).padStart(32, "0");
     const id = canonical(hex.replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-"));
-    if (id && toMarker(id) === marker) return id;
+    if (id && toMarker(id) === lower) return id;
   }
   throw new TypeError("expected a marker");
 }

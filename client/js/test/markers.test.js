@@ -15,13 +15,14 @@ test("every pseudonym comes back from its marker", () => {
     const hex = createHash("md5").update(String(seed)).digest("hex");
     const id = hex.replace(/(.{8})(.{4}).(.{3}).(.{3})/, `$1-$2-4$3-${"89ab"[seed % 4]}$4-`);
     assert.equal(fromMarker(toMarker(id)), id);
+    assert.equal(fromMarker(toMarker(id).toUpperCase()), id);
   }
 });
 
 test("a pseudonym has only one marker, and no error repeats the text", () => {
   const [unusedBits, version1, variant] = [`${MARKER.slice(0, 27)}n`, "aaiabaaa", "abaabqaa"];
   const forms = [version1, variant].map((middle) => `ckaaaaaaaa${middle}aaaaaaaaaa`);
-  const others = ["", null, [MARKER], ID, MARKER.toUpperCase(), `x${MARKER.slice(1)}`, `${MARKER}\n`, `@${MARKER}`];
+  const others = ["", null, [MARKER], ID, `x${MARKER.slice(1)}`, `${MARKER}\n`, `@${MARKER}`];
   for (const text of [unusedBits, ...forms, ...others, `${MARKER}a`, `${MARKER}@people.invalid`])
     assert.throws(() => fromMarker(text), new TypeError("expected a marker"));
   for (const id of ["", null, MARKER, ID.replace("-4e", "-1e"), ID.replaceAll("-", "")])

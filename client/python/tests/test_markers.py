@@ -18,11 +18,12 @@ class Markers(TestCase):
         for _ in range(2000):
             id = str(UUID(bytes=random.randbytes(16), version=4))
             self.assertEqual(from_marker(to_marker(id)), id)
+            self.assertEqual(from_marker(to_marker(id).upper()), id)
 
     def test_a_pseudonym_has_only_one_marker_and_no_error_repeats_the_text(self) -> None:
         unused_bits, version_1, variant = MARKER[:27] + "n", "aaiabaaa", "abaabqaa"
         forms = [f"ckaaaaaaaa{middle}aaaaaaaaaa" for middle in (version_1, variant)]
-        others = ["", ID, MARKER.upper(), "x" + MARKER[1:], MARKER + "\n", "@" + MARKER]
+        others = ["", ID, MARKER.replace("k", "\u212a"), "x" + MARKER[1:], MARKER + "\n", "@" + MARKER]
         for text in [unused_bits, *forms, *others, MARKER + "a", MARKER + "@people.invalid"]:
             self.assertRaisesRegex(ValueError, "^expected a marker$", from_marker, text)
         for id in ["", MARKER, ID.replace("-4e", "-1e"), ID.replace("-", "")]:

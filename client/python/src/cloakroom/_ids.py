@@ -11,7 +11,7 @@ from uuid import UUID
 _PSEUDONYM = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")
 _SHAPE = b"00000000-0000-0000-0000-000000000000 "
 _HEX_TO_ZERO = bytes.maketrans(b"0123456789abcdef", b"0" * 16)
-_MARKER = re.compile(r"ck[a-z2-7]{26}")
+_MARKER = re.compile(r"ck[a-z2-7]{26}", re.ASCII | re.IGNORECASE)
 _ANY_UUID = re.compile(r"\{?([0-9a-f]{4})[0-9a-f-]{28,32}\}?")
 
 
@@ -83,9 +83,9 @@ def to_marker(id: str | UUID) -> str:
 
 
 def from_marker(marker: str) -> Pseudonym:
-    """Return the pseudonym of a marker. Raise ValueError for any other text, also for capitals and for an alias."""
+    """Return the pseudonym of a marker in any letter case. Raise ValueError for any other text, also for an alias."""
     if _MARKER.fullmatch(marker):
         id = canonical(UUID(bytes=b32decode(marker[2:].upper() + "======")))
-        if id and to_marker(id) == marker:
+        if id and to_marker(id) == marker.lower():
             return Pseudonym(id)
     raise ValueError("expected a marker")

@@ -188,8 +188,8 @@ func (r *revealer) findMentions(text []byte, last bool) (done int) {
 		done--
 	}
 	for i := 0; i < done; i++ {
-		if !r.pseudonyms { // this jump saves a third of the time
-			next := bytes.Index(text[i:], []byte("ck"))
+		if !r.pseudonyms { // jump to the byte before the next k
+			next := bytes.IndexAny(text[i+1:], "kK")
 			if next < 0 {
 				break
 			}
@@ -197,7 +197,7 @@ func (r *revealer) findMentions(text []byte, last bool) (done int) {
 		}
 		end, err := 0, cloakroom.ErrMalformedID
 		var id cloakroom.Pseudonym
-		if text[i] == 'c' && endsWord(text, i+cloakroom.MarkerLen, last) && text[i+1] == 'k' {
+		if (text[i] == 'c' || text[i] == 'C') && endsWord(text, i+cloakroom.MarkerLen, last) && (text[i+1] == 'k' || text[i+1] == 'K') {
 			end = i + cloakroom.MarkerLen
 			id, err = r.parseMarker([cloakroom.MarkerLen]byte(text[i:end]))
 		} else if r.pseudonyms && i+8 < len(text) && text[i+8] == '-' && endsWord(text, i+cloakroom.PseudonymTextLen, last) {
@@ -217,7 +217,7 @@ func (r *revealer) parseMarker(text [cloakroom.MarkerLen]byte) (id cloakroom.Pse
 	if known {
 		return id, nil
 	}
-	id, err = cloakroom.ParseMarker(string(text[:]))
+	id, err = cloakroom.ParseMarker(string(bytes.ToLower(text[:])))
 	if err == nil {
 		r.markers[text] = id
 	}

@@ -156,16 +156,16 @@ func TestRevealKeepsNeitherALongLineNorEverybody(t *testing.T) {
 
 // However the input is cut, the output is that of a regular expression, and has no control character.
 func FuzzReveal(f *testing.F) {
-	ids := regexp.MustCompile(`(ck[a-z2-7]{26}|(?i:[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}))$`)
+	ids := regexp.MustCompile(`([cC][kK][a-zA-Z2-7]{26}|(?i:[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}))$`)
 	f.Fuzz(func(t *testing.T, in []byte, size uint8, pseudonyms bool) {
 		var plain []byte
 		for i := 0; i <= len(in); i++ {
 			if i == len(in) || in[i] >= utf8.RuneSelf || !unicode.In(rune(in[i]), unicode.L, unicode.N) {
 				word := ids.Find(plain[max(len(plain)-cloakroom.PseudonymTextLen, 0):])
 				before := plain[:len(plain)-len(word)]
-				if string(word) == adaMarker || pseudonyms && strings.EqualFold(string(word), adaID) {
+				if strings.EqualFold(string(word), adaMarker) || pseudonyms && strings.EqualFold(string(word), adaID) {
 					plain = append(before, "<Ada>"...)
-				} else if id, err := cloakroom.ParseMarker(string(word)); err == nil {
+				} else if id, err := cloakroom.ParseMarker(strings.ToLower(string(word))); err == nil {
 					plain = fmt.Appendf(before, "Person %.4s", id.String())
 				}
 			}

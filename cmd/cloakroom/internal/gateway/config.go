@@ -94,6 +94,7 @@ type Reader struct {
 	Purpose     string   `key:"purpose"`
 	Budget      []string `key:"budget"`
 	TotalBudget []string `key:"total_budget"`
+	Search      []string `key:"search"` // "true", "false" or fields
 }
 
 func (r *Reader) isSelf() bool { return r.Who.Word == "self" }

@@ -137,7 +137,7 @@ func (c *Config) mailPrincipals() (list []Principal) {
 			Budgets: []string{s.Rate}, RequireActor: true})
 		if s == find(c.Mail.Senders, func(other *Sender) bool { return other.Application == s.Application && other.OtherPeople == "true" }) {
 			grant := c.namesRule().grant()
-			grant.Fields = []string{c.Mail.NameField}
+			grant.Actions, grant.Fields = []string{"resolve"}, []string{c.Mail.NameField}
 			add(mailRole(s.Application), grant)
 		}
 	}

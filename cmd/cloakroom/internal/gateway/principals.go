@@ -82,6 +82,9 @@ func (c *Config) Principals() []Principal {
 
 func (r *Reader) grant() client.Grant {
 	grant := client.Grant{Actions: []string{"resolve"}, Fields: union(r.Fields), Purposes: []string{r.Purpose}, Budgets: r.TotalBudget, RequireActor: true}
+	if len(r.searched()) > 0 {
+		grant.Actions = append(grant.Actions, "search")
+	}
 	if !slices.Contains(r.Budget, "none") {
 		grant.ActorBudgets = r.Budget
 	}
@@ -107,8 +110,8 @@ func domainsOf(apps []*Application) (domains []string) {
 	return domains
 }
 
-// Fields returns the fields that the configuration uses, with the purposes that they need. A field has a type if the
-// gateway writes it. Any other must exist already.
+// Fields returns the fields that the configuration uses, with the purposes and the search that they need. A field has
+// a type if the gateway writes it. Any other must exist already.
 func (c *Config) Fields() (fields []client.SchemaField) {
 	needs := map[string]client.SchemaField{}
 	if len(c.signInApplications()) > 0 {
@@ -127,7 +130,11 @@ func (c *Config) Fields() (fields []client.SchemaField) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
-		fields = append(fields, client.SchemaField{Name: name, Type: needs[name].Type, Purposes: needs[name].Purposes})
+		field := client.SchemaField{Name: name, Type: needs[name].Type, Purposes: needs[name].Purposes}
+		if slices.ContainsFunc(c.Readers, func(r *Reader) bool { return slices.Contains(r.searched(), name) }) {
+			field.Search = "partial"
+		}
+		fields = append(fields, field)
 	}
 	return fields
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -39,36 +40,39 @@ type resolveAnswer struct {
 	Invalid     []client.InvalidID       `json:"invalid,omitzero"`
 }
 
-func (s *Server) resolve(w http.ResponseWriter, r *http.Request) {
-	app := s.allowOrigin(w, r)
-	if app == nil {
-		writeProblem(w, cloakroom.Because(cloakroom.ErrDenied, "the Origin is not among the origins of an application"))
-		return
+// fromPage returns the handler of a route that only the pages of applications may call.
+func fromPage[T any](s *Server, route func(http.ResponseWriter, *http.Request, *Application) (T, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if app := s.allowOrigin(w, r); app == nil {
+			writeProblem(w, cloakroom.Because(cloakroom.ErrDenied, "the Origin is not among the origins of an application"))
+		} else if r.Method == http.MethodOptions {
+			w.Header().Set("Access-Control-Allow-Headers", "Content-Type")
+			w.Header().Set("Access-Control-Max-Age", "7200")
+			w.WriteHeader(http.StatusNoContent)
+		} else if answer, err := route(w, r, app); err != nil {
+			writeProblem(w, err)
+		} else {
+			writeJSON(w, http.StatusOK, answer)
+		}
 	}
-	if r.Method == http.MethodOptions {
-		w.Header().Set("Access-Control-Allow-Headers", "Content-Type")
-		w.Header().Set("Access-Control-Max-Age", "7200")
-		w.WriteHeader(http.StatusNoContent)
-		return
-	}
-	answer, err := s.answer(w, r, app)
-	if err != nil {
-		writeProblem(w, err)
-		return
-	}
-	writeJSON(w, http.StatusOK, answer)
 }
 
-func (s *Server) answer(w http.ResponseWriter, r *http.Request, app *Application) (*resolveAnswer, error) {
+// readerSession returns the live session of a request. Unless user is empty, the session must belong to that person.
+func (s *Server) readerSession(r *http.Request, app *Application, user string) (*session, error) {
+	session := s.readSession(r, app)
+	if id, _ := parseID(user); session != nil && user != "" && id != session.Person {
+		session = nil
+	}
+	return session, s.checkSession(r.Context(), session)
+}
+
+func (s *Server) resolve(w http.ResponseWriter, r *http.Request, app *Application) (*resolveAnswer, error) {
 	q, err := readResolve(r)
 	if err != nil {
 		return nil, err
 	}
-	session := s.readSession(r, app)
-	if user, _ := parseID(q.User); session != nil && q.User != "" && user != session.Person {
-		session = nil
-	}
-	if err := s.checkSession(r.Context(), session); err != nil {
+	session, err := s.readerSession(r, app, q.User)
+	if err != nil {
 		return nil, err
 	}
 	answer := &resolveAnswer{Subjects: map[string]client.Fields{}, Missing: []string{}}
@@ -121,10 +125,10 @@ func readResolve(r *http.Request) (q resolveRequest, _ error) {
 	return q, nil
 }
 
-// parseID reads a marker or a pseudonym.
+// parseID reads a marker or a pseudonym, in any letter case.
 func parseID(text string) (cloakroom.Pseudonym, error) {
 	if len(text) == cloakroom.MarkerLen {
-		return cloakroom.ParseMarker(text)
+		return cloakroom.ParseMarker(strings.ToLower(text))
 	}
 	return cloakroom.ParsePseudonym([]byte(text))
 }

@@ -105,7 +105,8 @@ func (s *Server) Handler() http.Handler {
 		"GET POST /userinfo":  s.userinfo,
 
 		"GET /cloakroom.js":        script(elements.GatewayScript),
-		"POST OPTIONS /v1/resolve": s.resolve,
+		"POST OPTIONS /v1/resolve": fromPage(s, s.resolve),
+		"POST OPTIONS /v1/search":  fromPage(s, s.search),
 		"GET POST /sign-out":       s.signOut,
 		"GET /me":                  s.me,
 		"POST /me/erase":           s.erase,

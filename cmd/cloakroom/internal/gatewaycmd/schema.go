@@ -1,6 +1,7 @@
 package gatewaycmd
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -122,7 +123,7 @@ func (s *setup) changeSchema(ctx context.Context, document []byte, hasFields boo
 	return s.withAPI(ctx, token, func(api *client.Client) error { return schemacmd.Sync(ctx, api, file, s.env.Out) })
 }
 
-// missingFields returns the declarations that give the schema the fields and purposes of cfg. They take nothing away.
+// missingFields returns the declarations that give the schema the fields, purposes and search of cfg. They take nothing away.
 func missingFields(schema client.Schema, cfg *gateway.Config) (fields []client.SchemaField, _ error) {
 	wanted, live := cfg.Fields(), map[string]client.SchemaField{}
 	for _, f := range schema.Fields {
@@ -150,7 +151,8 @@ func missingFields(schema client.Schema, cfg *gateway.Config) (fields []client.S
 			f.Purposes = []string{"contact"} // a field needs one, and no rule reads this field
 		}
 		f.Number, f.Unchecked = 0, false
-		if len(f.Purposes) > before {
+		if len(f.Purposes) > before || want.Search != "" && f.Search != want.Search {
+			f.Search = cmp.Or(want.Search, f.Search)
 			fields = append(fields, f)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	markerLike = regexp.MustCompile(`ck[a-z2-7]{26}`)
+	markerLike = regexp.MustCompile(`[cC][kK][a-zA-Z2-7]{26}`)
 
 	// rawElements are those whose content the tokenizer returns as one text.
 	rawElements = []atom.Atom{atom.Iframe, atom.Noembed, atom.Noframes, atom.Noscript, atom.Plaintext, atom.Script, atom.Style, atom.Textarea, atom.Title, atom.Xmp}

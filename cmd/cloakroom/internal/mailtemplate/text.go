@@ -47,9 +47,9 @@ func parseText(s string) text {
 			inURL = inURL && inBrackets // <URL> may have spaces (RFC 3986, appendix C)
 		case r == '/' && last[0] == '/', last[1] == '.' && unicode.IsLetter(r) && unicode.IsLetter(last[0]) && (unicode.IsLetter(last[2]) || unicode.IsDigit(last[2])):
 			inURL = true
-		case r == 'c' && !inURL && strings.HasPrefix(s[i:], "ck") && (i == 0 || !joinsMarker(s[i-1])):
+		case (r == 'c' || r == 'C') && !inURL && i+1 < len(s) && (s[i+1] == 'k' || s[i+1] == 'K') && (i == 0 || !joinsMarker(s[i-1])):
 			end := min(i+cloakroom.MarkerLen, len(s))
-			if id, err := cloakroom.ParseMarker(s[i:end]); err == nil && !continued.MatchString(s[end:min(end+256, len(s))]) {
+			if id, err := cloakroom.ParseMarker(strings.ToLower(s[i:end])); err == nil && !continued.MatchString(s[end:min(end+256, len(s))]) {
 				t.markers = append(t.markers, marker{at: i, id: id})
 			}
 		}
