@@ -64,15 +64,21 @@ func (s *Server) admit(ctx context.Context, app *Application, a *attempt, c clai
 	p := s.providers[app.Provider]
 	subject := c.text(p.SubjectClaim)
 	authTime, _ := strconv.ParseFloat(c.text("auth_time"), 64)
-	switch {
+	p.warnAbout(c)
+	switch reason := p.refusal(c); {
 	case subject == "" || len(subject) > cloakroom.MaxSourceBytes:
 		return nil, s.providerFailed(p, fmt.Errorf("the claim %s is missing or too long", p.SubjectClaim))
-	case !p.admits(c):
-		return nil, s.refuse(p, fmt.Sprintf("the claim %s is missing or unverified, or has none of the values of admit", p.Admit.Claim))
+	case reason != "":
+		return nil, s.refuse(p, reason)
 	case a.MaxAge != "" && authTime == 0: // OpenID Connect Core, section 3.1.2.1
 		return nil, s.providerFailed(p, errors.New("the ID token has no auth_time, although the request had max_age"))
 	}
-	id, err := s.store(ctx, app, client.Source{Issuer: p.Issuer, Subject: subject}, p.values(c))
+	values, unverified := p.values(c)
+	for _, field := range unverified {
+		s.metrics.refusedClaims.WithLabelValues(field).Inc()
+		p.log.Warn("a claim was not stored", "field", field, "error", "it is unverified; for an address, see store_unverified_email")
+	}
+	id, err := s.store(ctx, app, client.Source{Issuer: p.Issuer, Subject: subject}, values)
 	switch {
 	case errors.Is(err, cloakroom.ErrBlocked), errors.Is(err, cloakroom.ErrNotFound), errors.Is(err, cloakroom.ErrHeld):
 		return nil, s.refuse(p, "the cluster does not let this person sign in")

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -47,12 +49,65 @@ func (c claims) has(name, value string) bool {
 	return value != "" && (c.text(name) == value || slices.ContainsFunc(list, func(item any) bool { return scalar(item) == value }))
 }
 
-// unverified reports whether the provider says that it has not verified a claim, as in email_verified.
-func (c claims) unverified(name string) bool { return c.text(name+"_verified") == "false" }
+// denies reports whether a claim such as email_verified is there, and is not true.
+func (c claims) denies(name string) bool {
+	return c.get(name) != nil && !strings.EqualFold(c.text(name), "true") && c.text(name) != "1"
+}
 
-func (p *Provider) admits(c claims) bool {
-	return p.Admit.Word == "anybody" ||
-		!c.unverified(p.Admit.Claim) && slices.ContainsFunc(p.Admit.Values, func(value string) bool { return c.has(p.Admit.Claim, value) })
+// withUserinfo adds the claims that the ID token lacks. Userinfo can mark any value as unverified, but can verify only its own.
+func (c claims) withUserinfo(info claims) claims {
+	all := maps.Clone(info)
+	maps.Copy(all, c)
+	for flag := range info {
+		name, isFlag := strings.CutSuffix(flag, "_verified")
+		differs := c[name] != nil && info[name] != nil && !strings.EqualFold(c.text(name), info.text(name))
+		if isFlag && (info.denies(flag) || differs && c[flag] == nil) {
+			all[flag] = false
+		}
+	}
+	return all
+}
+
+// emailUnmarked reports whether there is an address, and no claim that says whether it is verified.
+func (c claims) emailUnmarked() bool {
+	return c["email"] != nil && c["email_verified"] == nil && c["xms_edov"] == nil
+}
+
+// isEmail reports whether a claim is email or a copy of it, as a user name can be. A provider always vouches for sub.
+func (c claims) isEmail(name string) bool {
+	return name == "email" || name != "sub" && c.text(name) != "" && strings.EqualFold(c.text(name), c.text("email"))
+}
+
+// unverified reports whether the provider does not vouch for a claim.
+func (p *Provider) unverified(c claims, name string) bool {
+	return c.denies(name+"_verified") ||
+		c.isEmail(name) && (c.denies("email_verified") || c.denies("xms_edov") || c.emailUnmarked() && p.AssumeVerified == "false")
+}
+
+// refusal returns why the claims admit nobody, or "".
+func (p *Provider) refusal(c claims) string {
+	switch claim := p.Admit.Claim; {
+	case p.unverified(c, p.SubjectClaim):
+		return fmt.Sprintf("the subject_claim %s is unverified", p.SubjectClaim)
+	case p.Admit.Word == "anybody":
+	case c.get(claim) == nil:
+		return fmt.Sprintf("the claim %s of admit is missing", claim)
+	case p.unverified(c, claim):
+		return fmt.Sprintf("the claim %s of admit is unverified", claim)
+	case !slices.ContainsFunc(p.Admit.Values, func(value string) bool { return c.has(claim, value) }):
+		return fmt.Sprintf("the claim %s has none of the values of admit", claim)
+	}
+	return ""
+}
+
+// warnAbout logs what an operator should change at the provider.
+func (p *provider) warnAbout(c claims) {
+	if c.emailUnmarked() && p.AssumeVerified == "" && !p.warnedUnmarked.Swap(true) {
+		p.log.Warn("the provider sends neither email_verified nor xms_edov, so its addresses count as verified: set assume_email_verified")
+	}
+	if c.get(p.GroupsClaim) == nil && c.get("_claim_names."+p.GroupsClaim) != nil {
+		p.log.Warn("a person has too many groups for the ID token, and counts as having none: let the provider send fewer")
+	}
 }
 
 // groups returns those of the wanted groups that the person is in.
@@ -60,28 +115,42 @@ func (p *Provider) groups(c claims, wanted []string) []string {
 	return slices.DeleteFunc(union(wanted), func(group string) bool { return !c.has(p.GroupsClaim, group) })
 }
 
-// values returns the fields to store. It leaves out an unverified address, which may be somebody else's.
-func (p *Provider) values(c claims) client.Fields {
-	fields := client.Fields{}
+// values returns the fields to store, and those that it has left out because an unverified value may be somebody else's.
+func (p *Provider) values(c claims) (fields client.Fields, unverified []string) {
+	fields = client.Fields{}
 	for field, claim := range p.Fields {
 		text := c.text(claim)
-		if claim == "name" {
-			text = c.name()
+		isName := field != "email" && slices.Contains([]string{"name", "given_name", "family_name", "nickname"}, claim)
+		trusted := !p.unverified(c, claim) || p.StoreUnverified == "true" && c.isEmail(claim)
+		if isName {
+			text, trusted = c.name(claim), !c.denies(claim+"_verified")
 		}
-		if text = strings.Join(strings.Fields(text), " "); text != "" && !c.unverified(claim) {
+		switch text = strings.Join(strings.Fields(text), " "); {
+		case text != "" && trusted:
 			fields[field] = client.Text(text)
+		case text != "":
+			unverified = append(unverified, field)
+		case isName && emailInText.MatchString(c.text(claim)):
+			fields[field] = client.Null() // release 0.4.0 has stored the address here
 		}
 	}
-	return fields
+	return fields, unverified
 }
 
-// name returns the claim name, or else the best substitute. It never substitutes an address, which fewer readers may see.
-func (c claims) name() string {
-	user := cmp.Or(c.text("nickname"), c.text("preferred_username"))
-	if strings.Contains(user, "@") {
-		user = ""
+var emailInText = regexp.MustCompile(`\S@\S`)
+
+// name returns a claim, or for the claim name its best substitute. It never returns an address, which fewer readers may see.
+func (c claims) name(claim string) string {
+	text := func(claim string) string {
+		if emailInText.MatchString(c.text(claim)) {
+			return ""
+		}
+		return strings.TrimSpace(c.text(claim))
 	}
-	return cmp.Or(strings.TrimSpace(c.text("name")), strings.TrimSpace(c.text("given_name")+" "+c.text("family_name")), user)
+	if claim != "name" {
+		return text(claim)
+	}
+	return cmp.Or(text("name"), strings.TrimSpace(text("given_name")+" "+text("family_name")), text("nickname"), text("preferred_username"))
 }
 
 // claimType returns the type of a new field for a claim.

@@ -65,6 +65,12 @@ type Provider struct {
 	GroupsClaim  string            `key:"groups_claim"`
 	Fields       map[string]string `key:"fields"` // the claim of each field
 
+	// Each of these is "true", "false" or empty.
+	AssumeVerified  string `key:"assume_email_verified"`
+	StoreUnverified string `key:"store_unverified_email"`
+	Userinfo        string `key:"userinfo"`
+	EndSession      string `key:"end_session"`
+
 	secret string
 }
 

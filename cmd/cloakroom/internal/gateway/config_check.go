@@ -110,6 +110,11 @@ func (c *Config) checkProvider(path string, p *Provider) {
 	c.require(callbackPath.MatchString(p.Callback), path+"callback_path", "want /callback or /callback/NAME")
 	c.require(p.Admit.Word == "anybody" || p.Admit.Claim != "" && len(p.Admit.Values) > 0 && !slices.Contains(p.Admit.Values, ""), path+"admit",
 		"say who may sign in: { claim: groups, values: [employees] }, or anybody")
+	for key, value := range map[string]*string{"assume_email_verified": &p.AssumeVerified, "store_unverified_email": &p.StoreUnverified,
+		"userinfo": &p.Userinfo, "end_session": &p.EndSession} {
+		*value = strings.ToLower(*value)
+		c.require(slices.Contains([]string{"", "true", "false"}, *value), path+key, "want true or false")
+	}
 	for field, claim := range p.Fields {
 		c.require(cloakroom.ValidName(field) && field != signInField && claim != "", path+"fields."+field, "want FIELD: CLAIM, as in display_name: name")
 	}

@@ -30,7 +30,7 @@ func newMetrics() *metrics {
 	m.signIns = counter("sign_ins_total", "Sign-ins that have ended, by outcome.", "outcome", "ok", "refused", "provider-error", "cluster-error")
 	m.clusterErrors = counter("cluster_errors_total", "Calls to the cluster that failed.", "call", "probe", "sign-in", "code", "session", "resolve", "search", "sign-out", "erase", "mail")
 	m.mails = counter("mails_total", "Recipients and mails that the relay has answered for, by outcome.", "outcome", "sent", "deferred", "refused")
-	m.refusedClaims = counter("claims_refused_total", "Claims that the cluster did not store, by field.", "field")
+	m.refusedClaims = counter("claims_refused_total", "Claims that were not stored, by field.", "field")
 	m.overBudget = counter("over_budget_total", "Reads that a budget cut short, by rule.", "rule")
 	m.requests = prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "cloakroom_gateway_request_duration_seconds", Help: "Time to answer a request, by route and status.",

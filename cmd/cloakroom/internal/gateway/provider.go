@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -35,6 +34,8 @@ type provider struct {
 	transport   *http.Transport
 	http        *http.Client
 	discovered  atomic.Pointer[discovered]
+
+	warnedUnmarked atomic.Bool
 }
 
 // discovered is what a provider's discovery document leads to.
@@ -146,20 +147,15 @@ func (p *provider) exchange(ctx context.Context, answer url.Values, a *attempt) 
 	case (len(id.Audience) > 1 || c["azp"] != nil) && c["azp"] != p.ClientID:
 		return nil, errors.New("the ID token was issued to another client")
 	}
-	if d.Userinfo == "" {
+	if d.Userinfo == "" || p.Userinfo == "false" {
 		return c, nil
 	}
-	// Many providers put names and groups only into userinfo. Without them, a visitor who is admitted can still sign in.
-	more, err := p.userinfo(ctx, d.Userinfo, token, id.Subject)
-	if err == nil {
-		maps.Copy(more, c)
-		return more, nil
+	// Some providers put groups and email_verified only into userinfo, so the ID token alone could admit the wrong person.
+	info, err := p.userinfo(ctx, d.Userinfo, token, id.Subject)
+	if err != nil {
+		return nil, fmt.Errorf("%w (if the ID token has all claims, set `userinfo: false`)", err)
 	}
-	if !p.admits(c) {
-		return nil, err
-	}
-	p.log.Warn("a sign-in has only the claims of its ID token", "error", err)
-	return c, nil
+	return c.withUserinfo(info), nil
 }
 
 // userinfo does not use go-oidc's call, which fails as a whole if one claim has an unusual type.
