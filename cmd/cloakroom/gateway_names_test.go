@@ -126,12 +126,14 @@ func readersDomains(g *gatewayRig) {
 
 func signingOut(g *gatewayRig) {
 	ada, bob := g.visitor("Ada").signIn(), g.visitor("Bob").signIn()
-	phone := ada.copy().signIn()
+	phone := g.visitor("")
+	phone.claims = ada.claims
+	phone.signIn()
 	hint := func(v *browserUser) string {
 		return fmt.Sprint("/sign-out?state=s&id_token_hint=", v.tokens["id_token"])
 	}
 	for _, address := range []string{"/sign-out", hint(bob), hint(ada) + "x"} {
-		g.equal("a link that anybody can make", ada.call(address, "").location, "/me")
+		g.contains("a link that anybody can make", ada.call(address, "").text, "Do you want to sign out?")
 	}
 	ada.call("/sign-out", " ", "Origin", "https://blog.shop.example")
 	g.contains("/me", ada.call("/me", "").text, "Ada Quillfeather")

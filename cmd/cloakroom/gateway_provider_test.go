@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -36,6 +37,8 @@ type testProvider struct {
 type login struct {
 	claims, userinfo object
 	sign             func(claims object) string // nil: with the provider's key
+
+	userinfoStatus int // 0: 200
 
 	challenge string
 	used      bool
@@ -95,7 +98,7 @@ func (p *testProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/.well-known/openid-configuration":
 		reply(200, object{"issuer": p.URL, "authorization_endpoint": p.URL + "/auth", "token_endpoint": p.URL + "/token", "jwks_uri": p.URL + "/keys",
 			"userinfo_endpoint": p.URL + "/userinfo", "id_token_signing_alg_values_supported": []string{"ES256", "HS256", "none"},
-			"authorization_response_iss_parameter_supported": true})
+			"authorization_response_iss_parameter_supported": true, "end_session_endpoint": p.URL + "/logout", "scopes_supported": []string{"openid", "groups"}})
 	case "/keys":
 		reply(200, jose.JSONWebKeySet{Keys: []jose.JSONWebKey{p.key.Public()}})
 	case "/token":
@@ -114,6 +117,6 @@ func (p *testProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		l := p.logins[strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")]
 		info := object{"sub": l.claims["sub"]}
 		maps.Copy(info, l.userinfo)
-		reply(200, info)
+		reply(cmp.Or(l.userinfoStatus, 200), info)
 	}
 }

@@ -30,6 +30,13 @@ func TestGatewaySignIn(t *testing.T) {
 	g.run("tabs, and a gateway that dies", tabsAndGateways)
 	g.run("erased, blocked, restricted and held", signInAndRights)
 	g.run("somebody who was imported", importedPersonSignsIn)
+	g.run("the habits of providers", providerHabits)
+	g.run("what an application asks for", applicationRequests)
+	g.run("renewals", silentRenewals)
+	g.run("logout without a hint", logoutWithoutHint)
+	g.run("logout at the provider", logoutAtProvider)
+	g.run("refusals are logged", refusalsAreLogged)
+	g.run("a budget for many sign-ins", changeBudgetSurvivesInit)
 	g.run("new keys", newGatewayKeys)
 }
 
@@ -47,10 +54,10 @@ func (v *browserUser) idToken() (claims object, _ error) {
 
 func signInGivesMarkers(g *gatewayRig) {
 	ada := g.visitor("Ada", "admins", "support")
-	ada.claims["auth_time"] = 1700000000
+	ada.claims["auth_time"], ada.claims["iat"] = 1700000000, 1700000030
 	toProvider := ada.authorize("nonce=n1&prompt=login&max_age=60&login_hint=x")
 	sent := toProvider.location.Query()
-	g.equal("passed on", []any{sent.Get("prompt"), sent.Get("max_age"), sent.Has("login_hint"), sent.Get("nonce") == "n1"}, "[login 60 false false]")
+	g.equal("passed on", []any{sent.Get("prompt"), sent.Get("max_age"), sent.Has("login_hint"), sent.Get("nonce") == "n1"}, "[login 60 true false]")
 	back := ada.logIn(toProvider)
 	g.equal("state and issuer", []string{back.location.Query().Get("state"), back.location.Query().Get("iss")}, []string{"a state&", gatewayURL})
 	cookie := back.header.Values("Set-Cookie")[1]

@@ -25,20 +25,28 @@ const (
 type attempt struct {
 	App string `json:"app"`
 	// These are from the application's request.
-	RedirectURI string `json:"redirect_uri,omitempty"`
-	State       string `json:"state,omitempty"`
-	Nonce       string `json:"nonce,omitempty"`
-	Challenge   string `json:"challenge,omitempty"`
-	Subject     string `json:"subject,omitempty"` // of id_token_hint
-	Prompt      string `json:"prompt,omitempty"`
-	MaxAge      string `json:"max_age,omitempty"`
-	Locales     string `json:"locales,omitempty"`
+	RedirectURI   string `json:"redirect_uri,omitempty"`
+	State         string `json:"state,omitempty"`
+	Nonce         string `json:"nonce,omitempty"`
+	Challenge     string `json:"challenge,omitempty"`
+	Subject       string `json:"subject,omitempty"` // the only person who may sign in
+	Prompt        string `json:"prompt,omitempty"`
+	MaxAge        string `json:"max_age,omitempty"`
+	Locales       string `json:"locales,omitempty"`
+	Display       string `json:"display,omitempty"`
+	LoginHint     string `json:"login_hint,omitempty"`
+	ACRValues     string `json:"acr_values,omitempty"`
+	NeedsACR      bool   `json:"needs_acr,omitempty"` // one of ACRValues is essential
+	WantsAuthTime bool   `json:"wants_auth_time,omitempty"`
+	FormPost      bool   `json:"form_post,omitempty"`
 
 	ReturnTo string `json:"return_to,omitempty"` // in place of RedirectURI, if no application has asked for a code
 
 	Verifier      string `json:"verifier"`
 	ProviderNonce string `json:"provider_nonce"`
 	Repeated      bool   `json:"repeated,omitempty"`
+	Started       int64  `json:"started,omitempty"`
+	BasicScopes   bool   `json:"basic_scopes,omitempty"` // the provider has refused the scope groups
 }
 
 // oauthError is an error of RFC 6749, sections 4.1.2.1 and 5.2. Its text is ours, and never a provider's.
@@ -56,19 +64,25 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request) {
 	app := s.cfg.application(q.Get("client_id"))
 	switch {
 	case err != nil || len(q["client_id"]) > 1 || len(q["redirect_uri"]) > 1:
-		s.message(w, http.StatusBadRequest, "The application's request is malformed.")
+		s.reject(w, r, http.StatusBadRequest, "The application's request is malformed.")
 		return
 	case app == nil:
-		s.message(w, http.StatusBadRequest, "The client_id is not among the gateway's applications.")
+		s.reject(w, r, http.StatusBadRequest, "The client_id is not among the gateway's applications.")
 		return
 	case !slices.Contains(app.RedirectURIs, q.Get("redirect_uri")):
-		s.message(w, http.StatusBadRequest, "The redirect_uri is not exactly one of the application's redirect_uris.")
+		s.reject(w, r, http.StatusBadRequest, "The redirect_uri is not exactly one of the application's redirect_uris.")
 		return
 	}
 	hint, hinted := s.keys.verify(q.Get("id_token_hint"))
 	a := &attempt{App: app.ID, RedirectURI: q.Get("redirect_uri"), State: q.Get("state"), Nonce: q.Get("nonce"), Challenge: q.Get("code_challenge"),
-		Subject: hint.Subject, Prompt: q.Get("prompt"), MaxAge: q.Get("max_age"), Locales: q.Get("ui_locales")}
-	if refusal := checkAuthorization(q); refusal != nil {
+		Subject: hint.Subject, Prompt: q.Get("prompt"), MaxAge: q.Get("max_age"), Locales: q.Get("ui_locales"), Display: q.Get("display"),
+		ACRValues: q.Get("acr_values"), FormPost: q.Get("response_mode") == "form_post"}
+	refusal := cmp.Or(checkAuthorization(q), a.readClaimsParameter(q.Get("claims")))
+	a.readLoginHint(q.Get("login_hint"))
+	if session := s.readSession(r, app); session != nil && a.prompts("none") {
+		a.Subject = cmp.Or(a.Subject, session.Person.String())
+	}
+	if refusal != nil {
 		s.fail(w, r, a, refusal)
 	} else if q.Get("id_token_hint") != "" && !hinted {
 		s.fail(w, r, a, badRequest("login_required", "The id_token_hint is not from this gateway, or is too old."))
@@ -95,8 +109,8 @@ func checkAuthorization(q url.Values) *oauthError {
 		return badRequest("invalid_request", "The response_type is missing.")
 	case q.Get("response_type") != "code":
 		return badRequest("unsupported_response_type", "The response_type must be code.")
-	case cmp.Or(q.Get("response_mode"), "query") != "query":
-		return badRequest("invalid_request", "The response_mode must be query.")
+	case !slices.Contains([]string{"", "query", "form_post"}, q.Get("response_mode")):
+		return badRequest("invalid_request", "The response_mode must be query or form_post.")
 	case !slices.Contains(strings.Fields(q.Get("scope")), "openid"):
 		return badRequest("invalid_scope", "The scope must have openid.")
 	case q.Get("code_challenge")+q.Get("code_challenge_method") != "" && (q.Get("code_challenge_method") != "S256" || !s256Challenge.MatchString(q.Get("code_challenge"))):
@@ -135,7 +149,7 @@ func (s *Server) signIn(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if app == nil || app.Provider == "" {
-		s.message(w, http.StatusBadRequest, "The address to return to is not that of an application.")
+		s.reject(w, r, http.StatusBadRequest, "The address to return to is not that of an application.")
 		return
 	}
 	a.App, a.ReturnTo = app.ID, cmp.Or(a.ReturnTo, "/me?application="+app.ID)
@@ -154,15 +168,17 @@ func (s *Server) toProvider(w http.ResponseWriter, r *http.Request, a *attempt) 
 		return
 	}
 	state := rand.Text()
-	a.Verifier, a.ProviderNonce = oauth2.GenerateVerifier(), rand.Text()
+	a.Verifier, a.ProviderNonce, a.Started = oauth2.GenerateVerifier(), rand.Text(), s.now().Unix()
 	cookie := s.cookie(attemptCookie+state, s.keys.encrypt(useAttempt, attemptTTL, a), attemptTTL)
 	room := maxCookie - len(cookie.Name) - len(cookie.Value)
 	if room < 0 {
-		s.fail(w, r, a, badRequest("invalid_request", "The state and the nonce are too long: together they may have about 2,000 characters."))
+		s.fail(w, r, a, badRequest("invalid_request", "The state, the nonce and the hints are too long: together they may have about 2,000 characters."))
 		return
 	}
 	// Abandoned attempts would add up. Browsers send the oldest cookie first (RFC 6265, section 5.4).
-	room += maxCookie / 2
+	if p.EndSession != "true" { // or the provider's ID token takes this room
+		room += maxCookie / 2
+	}
 	for _, older := range slices.Backward(r.Cookies()) {
 		if strings.HasPrefix(older.Name, s.cookieName(attemptCookie)) {
 			if room -= len(older.Name) + len(older.Value); room < 0 {
@@ -172,35 +188,11 @@ func (s *Server) toProvider(w http.ResponseWriter, r *http.Request, a *attempt) 
 	}
 	http.SetCookie(w, cookie)
 	options := []oauth2.AuthCodeOption{oidc.Nonce(a.ProviderNonce), oauth2.S256ChallengeOption(a.Verifier)}
-	for name, value := range map[string]string{"prompt": a.Prompt, "max_age": a.MaxAge, "ui_locales": a.Locales} {
-		if value != "" {
-			options = append(options, oauth2.SetAuthURLParam(name, value))
-		}
+	for name, values := range a.passedOn() {
+		options = append(options, oauth2.SetAuthURLParam(name, values[0]))
+	}
+	if a.BasicScopes {
+		options = append(options, oauth2.SetAuthURLParam("scope", basicScopes))
 	}
 	http.Redirect(w, r, d.oauth.AuthCodeURL(state, options...), http.StatusSeeOther)
-}
-
-// fail ends an attempt. It tells the application if one has asked, and otherwise the visitor.
-func (s *Server) fail(w http.ResponseWriter, r *http.Request, a *attempt, refusal *oauthError) {
-	if a.RedirectURI == "" {
-		s.message(w, refusal.status, refusal.text)
-		return
-	}
-	redirect(w, r, a.RedirectURI, map[string]string{"error": refusal.code, "error_description": refusal.text, "state": a.State, "iss": s.cfg.URL})
-}
-
-// redirect adds the parameters that are not empty to an address from the configuration, and keeps its own query.
-func redirect(w http.ResponseWriter, r *http.Request, address string, parameters map[string]string) {
-	q := url.Values{}
-	for name, value := range parameters {
-		if value != "" {
-			q.Set(name, value)
-		}
-	}
-	if len(q) > 0 && strings.Contains(address, "?") {
-		address += "&"
-	} else if len(q) > 0 {
-		address += "?"
-	}
-	http.Redirect(w, r, address+q.Encode(), http.StatusSeeOther)
 }

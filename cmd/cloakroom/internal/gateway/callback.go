@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
+	"strings"
 
 	"cloakroom"
 	"cloakroom/client"
 )
 
-// callback takes the provider's answer, stores the person, starts a session, and gives the application a code.
+// callback takes the provider's answer. It sends the visitor back there at most once for each fault that another request can avoid.
 func (s *Server) callback(w http.ResponseWriter, r *http.Request) {
 	var a attempt
 	answer := r.URL.Query()
@@ -21,7 +21,7 @@ func (s *Server) callback(w http.ResponseWriter, r *http.Request) {
 	found := s.readCookie(r, cookie, useAttempt, &a)
 	app := s.cfg.application(a.App)
 	if !found || app == nil || app.Provider == "" || a.RedirectURI != "" && !slices.Contains(app.RedirectURIs, a.RedirectURI) {
-		s.message(w, http.StatusBadRequest, "This sign-in has ended, or began in another browser. Allow cookies, go back to the application, and sign in again.")
+		s.reject(w, r, http.StatusBadRequest, "This sign-in has ended, or began in another browser. Allow cookies, go back to the application, and sign in again.")
 		return
 	}
 	http.SetCookie(w, s.cookie(cookie, "", 0))
@@ -30,40 +30,62 @@ func (s *Server) callback(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, &a, s.providerFailed(p, errors.New("the answer came to the callback_path of another provider")))
 		return
 	}
-	if answer.Has("error") {
+	// Keycloak offers the scopes of all its clients, so it may refuse the one that the gateway has added.
+	if answer.Get("error") == "invalid_scope" && len(p.Scopes) == 0 && !a.BasicScopes {
+		p.log.Warn("the provider refused the scopes, so the gateway asks again without groups: set scopes")
+		a.BasicScopes = true
+		s.toProvider(w, r, &a)
+		return
+	} else if answer.Has("error") {
 		s.fail(w, r, &a, s.providerRefused(p, answer.Get("error")))
 		return
 	}
-	c, err := p.exchange(r.Context(), answer, &a)
-	if errors.Is(err, errCodeRefused) && !a.Repeated { // another gateway may have used the code, and died
+	switch visitor, err := p.exchange(r.Context(), answer, &a); {
+	case errors.Is(err, errCodeRefused) && !a.Repeated: // another gateway may have used the code, and died
 		a.Repeated = true
 		s.toProvider(w, r, &a)
-		return
-	} else if err != nil {
+	case err != nil:
 		s.fail(w, r, &a, s.providerFailed(p, err))
-		return
+	case !a.exceedsMaxAge(visitor.claims, s.now().Unix()):
+		s.finishSignIn(w, r, app, &a, visitor)
+	case a.prompts("none") || a.prompts("login"):
+		s.fail(w, r, &a, s.unmet("login_required", "The last login at the provider is older than max_age allows. Sign out there, and sign in again."))
+	default: // the provider has ignored max_age
+		a.Prompt = strings.TrimSpace(a.Prompt + " login")
+		s.toProvider(w, r, &a)
 	}
-	session, refusal := s.admit(r.Context(), app, &a, c)
+}
+
+// finishSignIn stores the person, starts a session, and gives the application a code.
+func (s *Server) finishSignIn(w http.ResponseWriter, r *http.Request, app *Application, a *attempt, visitor *identity) {
+	session, refusal := s.admit(r.Context(), app, a, visitor.claims)
+	if refusal == nil && s.replaceSession(w, r, app, session) != nil {
+		s.metrics.signIns.WithLabelValues("cluster-error").Inc()
+		refusal = errTryLater
+	}
 	if refusal != nil {
-		s.fail(w, r, &a, refusal)
+		s.fail(w, r, a, refusal)
 		return
 	}
 	s.metrics.signIns.WithLabelValues("ok").Inc()
-	s.setSession(w, session)
+	p := s.providers[app.Provider]
+	if p.EndSession == "true" {
+		s.keepHint(w, p, visitor.idToken)
+	}
 	if a.RedirectURI == "" {
 		http.Redirect(w, r, a.ReturnTo, http.StatusSeeOther)
 		return
 	}
-	session.Groups = p.groups(c, app.Groups)
-	code := s.keys.encrypt(useCode, codeTTL, code{session, rand.Text(), a.RedirectURI, a.Nonce, a.Challenge})
-	redirect(w, r, a.RedirectURI, map[string]string{"code": code, "state": a.State, "iss": s.cfg.URL})
+	session.Groups = p.groups(visitor.claims, app.Groups)
+	c := code{Session: session, ID: rand.Text(), RedirectURI: a.RedirectURI, Nonce: a.Nonce, Challenge: a.Challenge}
+	c.ACR, c.AMR = visitor.claims.methods()
+	s.respond(w, r, a, map[string]string{"code": s.keys.encrypt(useCode, codeTTL, c)})
 }
 
 // admit returns a new session for the person with these claims, if they may sign in.
 func (s *Server) admit(ctx context.Context, app *Application, a *attempt, c claims) (*session, *oauthError) {
 	p := s.providers[app.Provider]
-	subject := c.text(p.SubjectClaim)
-	authTime, _ := strconv.ParseFloat(c.text("auth_time"), 64)
+	subject, authTime := c.text(p.SubjectClaim), c.unixTime("auth_time")
 	p.warnAbout(c)
 	switch reason := p.refusal(c); {
 	case subject == "" || len(subject) > cloakroom.MaxSourceBytes:
@@ -71,23 +93,27 @@ func (s *Server) admit(ctx context.Context, app *Application, a *attempt, c clai
 	case reason != "":
 		return nil, s.refuse(p, reason)
 	case a.MaxAge != "" && authTime == 0: // OpenID Connect Core, section 3.1.2.1
-		return nil, s.providerFailed(p, errors.New("the ID token has no auth_time, although the request had max_age"))
+		refusal := s.providerFailed(p, errors.New("the ID token has no auth_time, which max_age and self_erasure need: turn it on at the provider"))
+		refusal.text = "This needs a recent login, but the provider does not say when you logged in. Contact the people who run this site."
+		return nil, refusal
+	case a.NeedsACR && !slices.Contains(strings.Fields(a.ACRValues), c.text("acr")):
+		return nil, s.unmet("unmet_authentication_requirements", "The provider's acr is none of the essential values.")
 	}
 	values, unverified := p.values(c)
 	for _, field := range unverified {
 		s.metrics.refusedClaims.WithLabelValues(field).Inc()
 		p.log.Warn("a claim was not stored", "field", field, "error", "it is unverified; for an address, see store_unverified_email")
 	}
-	id, err := s.store(ctx, app, client.Source{Issuer: p.Issuer, Subject: subject}, values)
+	id, err := s.store(ctx, app, a, client.Source{Issuer: p.Issuer, Subject: subject}, values)
 	switch {
+	case errors.Is(err, errOtherPerson):
+		return nil, s.unmet("login_required", "The person is not known here, or is not the one whom the request or the session names.")
 	case errors.Is(err, cloakroom.ErrBlocked), errors.Is(err, cloakroom.ErrNotFound), errors.Is(err, cloakroom.ErrHeld):
-		return nil, s.refuse(p, "the cluster does not let this person sign in")
+		return nil, s.refuse(p, "the cluster does not let this person sign in: look for a blocked login, a restriction or a scheduled erasure")
 	case err != nil:
 		s.clusterFailed("sign-in", err)
 		s.metrics.signIns.WithLabelValues("cluster-error").Inc()
 		return nil, errTryLater
-	case a.Subject != "" && a.Subject != id.String():
-		return nil, badRequest("login_required", "Somebody else has signed in than the id_token_hint names.")
 	}
 	var groups []string
 	for _, rule := range s.cfg.Readers {
@@ -96,15 +122,31 @@ func (s *Server) admit(ctx context.Context, app *Application, a *attempt, c clai
 		}
 	}
 	return &session{ID: rand.Text()[:sessionIDLen], App: app.ID, Provider: p.Name, Person: id, Groups: p.groups(c, groups),
-		Started: s.now().Unix(), AuthTime: int64(authTime)}, nil
+		Started: s.now().Unix(), AuthTime: authTime}, nil
+}
+
+var errOtherPerson = errors.New("the source is not that of the expected person")
+
+// findPerson finds or creates the person of a source. A renewal, or a request that names somebody, creates nobody:
+// an open tab would otherwise store an erased person again.
+func (s *Server) findPerson(ctx context.Context, app *Application, a *attempt, source client.Source) (client.Deposited, error) {
+	writer := s.cluster(roleSignIn, app)
+	if a.Subject != "" || a.prompts("none") {
+		known, err := writer.LookUp(ctx, source, app.Domain)
+		if errors.Is(err, cloakroom.ErrNotFound) || err == nil && a.Subject != "" && a.Subject != known.ID.String() {
+			err = errOtherPerson
+		}
+		return known, err
+	}
+	// The claims follow in a call of their own: this one never updates, and would fail for one bad claim.
+	return writer.FindOrCreate(ctx, source, client.Subject{Domain: app.Domain, Fields: client.Fields{signInField: client.Text(noSignOuts)}})
 }
 
 // store finds or creates a person, and updates their values as far as the cluster takes them. It returns
 // [cloakroom.ErrNotFound] for somebody who is restricted for the purpose sign-in.
-func (s *Server) store(ctx context.Context, app *Application, source client.Source, values client.Fields) (cloakroom.Pseudonym, error) {
+func (s *Server) store(ctx context.Context, app *Application, a *attempt, source client.Source, values client.Fields) (cloakroom.Pseudonym, error) {
 	writer := s.cluster(roleSignIn, app)
-	// The claims follow in a call of their own: this one never updates, and would fail for one bad claim.
-	person, err := writer.FindOrCreate(ctx, source, client.Subject{Domain: app.Domain, Fields: client.Fields{signInField: client.Text(noSignOuts)}})
+	person, err := s.findPerson(ctx, app, a, source)
 	if err != nil {
 		return person.ID, err
 	}
@@ -149,6 +191,12 @@ func (s *Server) refuse(p *provider, reason string) *oauthError {
 	return &oauthError{http.StatusForbidden, "access_denied", "This account may not sign in here."}
 }
 
+// unmet refuses a sign-in that is not what the application has asked for.
+func (s *Server) unmet(code, text string) *oauthError {
+	s.metrics.signIns.WithLabelValues("refused").Inc()
+	return badRequest(code, text)
+}
+
 func (s *Server) providerFailed(p *provider, err error) *oauthError {
 	s.metrics.signIns.WithLabelValues("provider-error").Inc()
 	p.log.Error("a sign-in failed at the provider", "error", err)
@@ -157,9 +205,11 @@ func (s *Server) providerFailed(p *provider, err error) *oauthError {
 
 // providerRefused passes on the codes that an application can act on. It drops the description, which may name the person.
 func (s *Server) providerRefused(p *provider, code string) *oauthError {
-	if !slices.Contains([]string{"access_denied", "login_required", "consent_required", "interaction_required", "account_selection_required"}, code) {
+	if !slices.Contains([]string{"access_denied", "login_required", "consent_required", "interaction_required", "account_selection_required",
+		"unmet_authentication_requirements"}, code) {
 		return s.providerFailed(p, errors.New("the provider answered with "+errorCode(code)))
 	}
 	s.metrics.signIns.WithLabelValues("refused").Inc()
+	p.log.Info("a sign-in was refused", "reason", "the provider answered with "+code)
 	return &oauthError{http.StatusForbidden, code, "The provider did not sign you in."}
 }

@@ -138,6 +138,8 @@ const (
 	useCode    = "code"
 	useAccess  = "access token"
 	useSession = "session"
+	useHint    = "provider hint"
+	useLogout  = "logout"
 )
 
 func (k *key) derive(use string) []byte {

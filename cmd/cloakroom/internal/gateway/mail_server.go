@@ -136,6 +136,7 @@ func (s *mailSession) Auth(mechanism string) (sasl.Server, error) {
 		defer s.mu.Unlock()
 		s.app = s.relay.cfg.authenticate(id, secret)
 		if s.app == nil {
+			s.relay.log.Info("a login at the relay was refused", "reason", "the application's id or its secret is wrong")
 			return smtp.ErrAuthFailed
 		}
 		return nil

@@ -22,9 +22,10 @@ var pageText string
 
 var pageTemplate = template.Must(template.New("page").Parse(pageText))
 
-// page is what page.html shows. It has one of Message, Receipt, Marker and SignIn.
+// page is what page.html shows. It has one of Message, Form, Receipt, Marker and SignIn.
 type page struct {
 	Message string
+	Form    *pageForm
 	SignIn  []*Application
 
 	Receipt    string
@@ -107,7 +108,7 @@ func (s *Server) isFresh(session *session) bool {
 func (s *Server) erase(w http.ResponseWriter, r *http.Request) {
 	app := s.cfg.application(r.PostFormValue("application"))
 	if s.cfg.SelfErasure != "true" || app == nil || !s.isOwnForm(r) {
-		s.message(w, http.StatusForbidden, "Nothing was erased, because the request is not from the gateway's own form.")
+		s.reject(w, r, http.StatusForbidden, "Nothing was erased, because the request is not from the gateway's own form.")
 		return
 	}
 	session := s.readSession(r, app)
@@ -119,7 +120,7 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request) {
 		valid = !slices.Contains(signOuts(stored), session.ID)
 	}
 	if !valid {
-		s.message(w, http.StatusForbidden, "Nothing was erased. Sign in again, and confirm within five minutes.")
+		s.reject(w, r, http.StatusForbidden, "Nothing was erased. Sign in again, and confirm within five minutes.")
 		return
 	}
 	var receipt []byte

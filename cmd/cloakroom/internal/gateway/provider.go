@@ -23,6 +23,7 @@ const (
 	providerTimeout = 8 * time.Second // for one request
 	discoveryTTL    = time.Hour
 	maxProviderBody = 1 << 20
+	basicScopes     = "openid profile email"
 )
 
 // provider is the gateway's client for a real provider.
@@ -45,6 +46,7 @@ type discovered struct {
 	verifier *oidc.IDTokenVerifier
 
 	Userinfo    string   `json:"userinfo_endpoint"`
+	EndSession  string   `json:"end_session_endpoint"`
 	Scopes      []string `json:"scopes_supported"`
 	SendsIssuer bool     `json:"authorization_response_iss_parameter_supported"`
 }
@@ -99,7 +101,7 @@ func (p *provider) discover(ctx context.Context) (*discovered, error) {
 	}
 	scopes := p.Scopes
 	if len(scopes) == 0 {
-		scopes = []string{"openid", "profile", "email"}
+		scopes = strings.Fields(basicScopes)
 		if slices.Contains(d.Scopes, "groups") {
 			scopes = append(scopes, "groups")
 		}
@@ -113,8 +115,14 @@ func (p *provider) discover(ctx context.Context) (*discovered, error) {
 // errCodeRefused means that the provider did not take the code.
 var errCodeRefused = errors.New("the provider refused the code or the gateway's secret")
 
-// exchange returns the verified claims for the provider's answer to an attempt. Its errors quote no claim and no token.
-func (p *provider) exchange(ctx context.Context, answer url.Values, a *attempt) (claims, error) {
+// identity is what a provider has said about a visitor.
+type identity struct {
+	claims  claims
+	idToken string
+}
+
+// exchange returns the verified identity for the provider's answer to an attempt. Its errors quote no claim and no token.
+func (p *provider) exchange(ctx context.Context, answer url.Values, a *attempt) (*identity, error) {
 	d, err := p.discover(ctx)
 	if err != nil {
 		return nil, err
@@ -148,14 +156,14 @@ func (p *provider) exchange(ctx context.Context, answer url.Values, a *attempt) 
 		return nil, errors.New("the ID token was issued to another client")
 	}
 	if d.Userinfo == "" || p.Userinfo == "false" {
-		return c, nil
+		return &identity{c, raw}, nil
 	}
 	// Some providers put groups and email_verified only into userinfo, so the ID token alone could admit the wrong person.
 	info, err := p.userinfo(ctx, d.Userinfo, token, id.Subject)
 	if err != nil {
 		return nil, fmt.Errorf("%w (if the ID token has all claims, set `userinfo: false`)", err)
 	}
-	return c.withUserinfo(info), nil
+	return &identity{c.withUserinfo(info), raw}, nil
 }
 
 // userinfo does not use go-oidc's call, which fails as a whole if one claim has an unusual type.

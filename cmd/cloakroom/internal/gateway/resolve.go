@@ -44,12 +44,17 @@ type resolveAnswer struct {
 func fromPage[T any](s *Server, route func(http.ResponseWriter, *http.Request, *Application) (T, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if app := s.allowOrigin(w, r); app == nil {
-			writeProblem(w, cloakroom.Because(cloakroom.ErrDenied, "the Origin is not among the origins of an application"))
+			const reason = "the Origin is not among the origins of an application"
+			s.logRefusal(r, "", reason)
+			writeProblem(w, cloakroom.Because(cloakroom.ErrDenied, reason))
 		} else if r.Method == http.MethodOptions {
 			w.Header().Set("Access-Control-Allow-Headers", "Content-Type")
 			w.Header().Set("Access-Control-Max-Age", "7200")
 			w.WriteHeader(http.StatusNoContent)
 		} else if answer, err := route(w, r, app); err != nil {
+			if !errors.Is(err, errNoSession) { // every visitor who is not signed in gets that
+				s.logRefusal(r, app.ID, err.Error())
+			}
 			writeProblem(w, err)
 		} else {
 			writeJSON(w, http.StatusOK, answer)

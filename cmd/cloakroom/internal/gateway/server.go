@@ -23,6 +23,8 @@ const (
 	maxBody = 128 << 10
 	// clusterTimeout is a little more than the time for which a node waits for a shard.
 	clusterTimeout = 7 * time.Second
+
+	pagePolicy = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'"
 )
 
 // Server answers the HTTP requests of browsers and applications. It is safe for concurrent use.
@@ -108,6 +110,7 @@ func (s *Server) Handler() http.Handler {
 		"POST OPTIONS /v1/resolve": fromPage(s, s.resolve),
 		"POST OPTIONS /v1/search":  fromPage(s, s.search),
 		"GET POST /sign-out":       s.signOut,
+		"GET /signed-out":          s.signedOut,
 		"GET /me":                  s.me,
 		"POST /me/erase":           s.erase,
 		"GET /{$}":                 http.RedirectHandler("/me", http.StatusSeeOther).ServeHTTP,
@@ -148,7 +151,7 @@ func (s *Server) withHeaders(next http.Handler) http.Handler {
 		h := w.Header()
 		h.Set("Cache-Control", "no-store")
 		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; frame-ancestors 'none'")
+		h.Set("Content-Security-Policy", pagePolicy+"; frame-ancestors 'none'")
 		h.Set("Referrer-Policy", "same-origin") // with no-referrer, the gateway's own forms would send the Origin null
 		next.ServeHTTP(w, r)
 	})

@@ -57,8 +57,19 @@ func (s *Server) readCookie(r *http.Request, name, use string, claims any) bool 
 	return err == nil && s.keys.decrypt(use, cookie.Value, claims)
 }
 
-func (s *Server) setSession(w http.ResponseWriter, session *session) {
-	http.SetCookie(w, s.cookie(sessionCookie+session.App, s.keys.encrypt(useSession, s.cfg.sessionTTL, session), s.cfg.sessionTTL))
+// replaceSession sets the cookie of a new session. If the browser has one of the same person, the new one takes its id,
+// so that one sign-out ends both cookies. A session of another person ends now.
+func (s *Server) replaceSession(w http.ResponseWriter, r *http.Request, app *Application, session *session) error {
+	earlier := s.readSession(r, app)
+	if earlier != nil && earlier.Person != session.Person {
+		s.endSession(r.Context(), app, earlier)
+	} else if err := s.checkSession(r.Context(), earlier); err == nil {
+		session.ID = earlier.ID
+	} else if !errors.Is(err, errNoSession) {
+		return err
+	}
+	http.SetCookie(w, s.cookie(sessionCookie+app.ID, s.keys.encrypt(useSession, s.cfg.sessionTTL, session), s.cfg.sessionTTL))
+	return nil
 }
 
 // readSession returns the session in an application's cookie, or nil. Only checkSession knows whether it has ended.
@@ -101,15 +112,17 @@ func signOuts(stored client.Found) []string {
 // endSessions deletes the browser's session cookies, and makes copies of them useless as far as the cluster lets it.
 func (s *Server) endSessions(w http.ResponseWriter, r *http.Request, apps ...*Application) {
 	for _, app := range apps {
-		session := s.readSession(r, app)
-		if session == nil {
-			continue
+		if session := s.readSession(r, app); session != nil {
+			http.SetCookie(w, s.cookie(sessionCookie+app.ID, "", 0))
+			s.endSession(r.Context(), app, session)
 		}
-		http.SetCookie(w, s.cookie(sessionCookie+app.ID, "", 0))
-		err := s.revoke(context.WithoutCancel(r.Context()), app, session)
-		if err != nil && !errors.Is(err, cloakroom.ErrNotFound) && !errors.Is(err, cloakroom.ErrHeld) {
-			s.clusterFailed("sign-out", err)
-		}
+	}
+}
+
+func (s *Server) endSession(ctx context.Context, app *Application, session *session) {
+	err := s.revoke(context.WithoutCancel(ctx), app, session)
+	if err != nil && !errors.Is(err, cloakroom.ErrNotFound) && !errors.Is(err, cloakroom.ErrHeld) {
+		s.clusterFailed("sign-out", err)
 	}
 }
 
@@ -125,38 +138,6 @@ func (s *Server) revoke(ctx context.Context, app *Application, session *session)
 		if !errors.Is(err, cloakroom.ErrVersion) || tries == maxSignOuts {
 			return err
 		}
-	}
-}
-
-// signOut serves the button of /me, the script, and OpenID Connect RP-Initiated Logout.
-func (s *Server) signOut(w http.ResponseWriter, r *http.Request) {
-	if s.isOwnForm(r) {
-		s.endSessions(w, r, s.cfg.Applications...)
-		http.Redirect(w, r, "/me", http.StatusSeeOther)
-		return
-	}
-	if app := s.allowOrigin(w, r); app != nil && r.Method == http.MethodPost && r.ParseForm() == nil && len(r.Form) == 0 {
-		s.endSessions(w, r, app)
-		w.WriteHeader(http.StatusNoContent)
-		return
-	}
-	// Without an ID token of this person, any site could have sent the visitor. They must then press the button themselves.
-	hint, ok := s.keys.verify(r.FormValue("id_token_hint"))
-	var app *Application
-	if ok {
-		app = s.cfg.application(hint.Audience[0])
-	}
-	if app == nil || s.readSession(r, app) != nil && s.readSession(r, app).Person.String() != hint.Subject {
-		http.Redirect(w, r, "/me", http.StatusSeeOther)
-		return
-	}
-	s.endSessions(w, r, app)
-	if next := r.FormValue("post_logout_redirect_uri"); slices.Contains(app.LogoutURIs, next) {
-		redirect(w, r, next, map[string]string{"state": r.FormValue("state")})
-	} else if next != "" {
-		s.message(w, http.StatusOK, "You are signed out. The address to return to is not among the application's post_logout_redirect_uris.")
-	} else {
-		s.message(w, http.StatusOK, "You are signed out.")
 	}
 }
 

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -34,6 +35,8 @@ type code struct {
 	RedirectURI string   `json:"redirect_uri"`
 	Nonce       string   `json:"nonce,omitempty"`
 	Challenge   string   `json:"challenge,omitempty"`
+	ACR         string   `json:"acr,omitempty"`
+	AMR         []string `json:"amr,omitempty"`
 }
 
 func (s *Server) discovery(w http.ResponseWriter, _ *http.Request) {
@@ -46,9 +49,9 @@ func (s *Server) discovery(w http.ResponseWriter, _ *http.Request) {
 		"end_session_endpoint":   s.cfg.URL + "/sign-out",
 
 		"scopes_supported":                      []string{"openid", "profile", "email", "groups"},
-		"claims_supported":                      []string{"sub", "name", "given_name", "preferred_username", "email", "email_verified", "groups", "auth_time"},
+		"claims_supported":                      []string{"sub", "name", "given_name", "preferred_username", "email", "email_verified", "groups", "auth_time", "acr", "amr"},
 		"response_types_supported":              []string{"code"},
-		"response_modes_supported":              []string{"query"},
+		"response_modes_supported":              []string{"query", "form_post"},
 		"grant_types_supported":                 []string{"authorization_code"},
 		"subject_types_supported":               []string{"public"},
 		"id_token_signing_alg_values_supported": []string{"RS256"},
@@ -73,6 +76,8 @@ func (s *Server) jwks(w http.ResponseWriter, _ *http.Request) {
 func (s *Server) token(w http.ResponseWriter, r *http.Request) {
 	c, refusal := s.redeem(r)
 	if refusal != nil {
+		id, _, _ := r.BasicAuth()
+		s.logRefusal(r, cmp.Or(id, r.PostForm.Get("client_id")), refusal.text)
 		if refusal.status == http.StatusUnauthorized {
 			w.Header().Set("WWW-Authenticate", `Basic realm="cloakroom"`)
 		}
@@ -83,6 +88,12 @@ func (s *Server) token(w http.ResponseWriter, r *http.Request) {
 	maps.Copy(id, map[string]any{"iss": s.cfg.URL, "aud": c.Session.App, "iat": s.now().Unix(), "exp": s.now().Add(tokenTTL).Unix()})
 	if c.Nonce != "" {
 		id["nonce"] = c.Nonce
+	}
+	if c.ACR != "" {
+		id["acr"] = c.ACR
+	}
+	if len(c.AMR) > 0 {
+		id["amr"] = c.AMR
 	}
 	if c.Session.AuthTime != 0 {
 		id["auth_time"] = c.Session.AuthTime
@@ -99,7 +110,7 @@ func (s *Server) redeem(r *http.Request) (c code, _ *oauthError) {
 	form, app := r.PostForm, s.authenticate(r)
 	switch verifier := form.Get("code_verifier"); {
 	case app == nil:
-		return c, &oauthError{http.StatusUnauthorized, "invalid_client", "The client_id or its secret is wrong."}
+		return c, &oauthError{http.StatusUnauthorized, "invalid_client", "The client_id or its secret is wrong. Every application needs a secret."}
 	case form.Get("grant_type") != "authorization_code":
 		return c, badRequest("unsupported_grant_type", "The grant_type must be authorization_code.")
 	case !s.keys.decrypt(useCode, form.Get("code"), &c) || c.Session.App != app.ID:
@@ -160,6 +171,7 @@ func (c *Config) authenticate(id, secret string) *Application {
 	if app == nil {
 		return nil
 	}
+	secret = strings.TrimSpace(secret) // some programs send the file with its line break
 	got, want := sha256.Sum256([]byte(secret)), sha256.Sum256([]byte(app.secret))
 	if subtle.ConstantTimeCompare(got[:], want[:]) != 1 {
 		return nil
@@ -180,7 +192,9 @@ func (s *Server) userinfo(w http.ResponseWriter, r *http.Request) {
 	}
 	if errors.Is(err, errNoSession) {
 		w.Header().Set("WWW-Authenticate", `Bearer error="invalid_token"`)
-		writeOAuthError(w, &oauthError{http.StatusUnauthorized, "invalid_token", "The access token is not valid, or its session has ended."})
+		const reason = "The access token is not valid, or its session has ended."
+		s.logRefusal(r, session.App, reason)
+		writeOAuthError(w, &oauthError{http.StatusUnauthorized, "invalid_token", reason})
 	} else if err != nil {
 		writeOAuthError(w, errTryLater)
 	} else {
