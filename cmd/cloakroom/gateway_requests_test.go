@@ -145,7 +145,7 @@ func refusalsAreLogged(g *gatewayRig) {
 		"access token":     func() { ada.userinfo() },
 		"Origin":           func() { ada.call("/v1/resolve", "{}", "Origin", "https://quillfeather.example") },
 		"/v1/resolve":      func() { ada.call("/v1/resolve", `{"Quillfeather":1}`, "Origin", shopOrigin) },
-		"field":            func() { ada.copy().signIn().resolve("quillfeather", invented(1)...) },
+		"field":            func() { ada.resolve("quillfeather", invented(1)...) },
 		"consent_required": func() { ada.call(g.provider.answer(ada.authorize("").location, login{})+"&error=consent_required", "") },
 	} {
 		logged := len(g.log.String())

@@ -19,6 +19,10 @@ const sampleAccounts = () => ({
   visitor: { name: "Vera Outsider", email: "outsider@elsewhere.example", groups: [] },
 });
 
+function logoutSource(context, form) {
+  context.body = `<!doctype html>${form}<button form="op.logoutForm" name="logout" value="yes">Leave</button>`;
+}
+
 /**
  * Starts the provider for the gateway at `gatewayURL`. `accounts` maps each `sub` to its claims, and a test may
  * change it at any time. The login page asks only for the `sub`. Only userinfo has the claims, as the standard says.
@@ -29,7 +33,14 @@ export async function startProvider(t, gatewayURL, accounts = sampleAccounts()) 
   t.after(() => server.close().closeAllConnections());
   const issuer = `http://127.0.0.1:${server.address().port}`;
   const provider = new Provider(issuer, {
-    clients: [{ client_id: CLIENT.id, client_secret: CLIENT.secret, redirect_uris: [`${gatewayURL}/callback`] }],
+    clients: [
+      {
+        client_id: CLIENT.id,
+        client_secret: CLIENT.secret,
+        redirect_uris: [`${gatewayURL}/callback`],
+        post_logout_redirect_uris: [`${gatewayURL}/signed-out`],
+      },
+    ],
     claims: { profile: ["name", "groups"], email: ["email", "email_verified"] },
     findAccount: (_, sub) =>
       accounts[sub] && { accountId: sub, claims: () => ({ sub, email_verified: true, ...accounts[sub] }) },
@@ -43,7 +54,7 @@ export async function startProvider(t, gatewayURL, accounts = sampleAccounts()) 
     cookies: { keys: ["the-key-of-the-provider's-cookies"] },
     ttl: { AccessToken: 3600, Grant: 3600, IdToken: 3600, Interaction: 3600, Session: 3600 },
     // The library's own pages would load fonts from the internet.
-    features: { devInteractions: { enabled: false }, rpInitiatedLogout: { enabled: false } },
+    features: { devInteractions: { enabled: false }, rpInitiatedLogout: { logoutSource } },
     renderError: (context, out) => Object.assign(context, { body: out }),
   });
   const protocol = provider.callback();
@@ -71,7 +82,7 @@ export async function startNode(place, flags = "") {
  * that name, and calls `local` instead. `settings` replace keys of gateway.yaml. An application gets the provider
  * and a file `ID.secret`, so `{ id, origins, redirect_uris }` is enough.
  */
-export async function startGateway(t, { applications, accounts, ...settings }) {
+export async function startGateway(t, { applications, accounts, providerSettings, ...settings }) {
   const place = workplace(t);
   const listen = await freeAddress();
   const url = settings.url ?? `http://id.shop.localhost:${portOf(listen)}`;
@@ -88,6 +99,7 @@ export async function startGateway(t, { applications, accounts, ...settings }) {
         client_id: CLIENT.id,
         client_secret_file: "staff.secret",
         admit: { claim: "groups", values: ["employees"] },
+        ...providerSettings,
       },
     ],
     applications: applications.map((given) => ({ provider: "staff", secret_file: `${given.id}.secret`, ...given })),

@@ -1,4 +1,4 @@
-// docs/use/sign-in.md, with strict clients: openid-client and Apache's mod_auth_openidc.
+// docs/use/sign-in.md, with strict clients: openid-client, Apache's mod_auth_openidc and oauth2-proxy.
 import assert from "node:assert/strict";
 import { symlinkSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -122,7 +122,7 @@ test("Apache signs in and out through two gateways, of which one dies in the mid
         id: "app",
         origins: [origin],
         redirect_uris: [`${origin}/callback`],
-        post_logout_redirect_uris: [`${origin}/`],
+        post_logout_redirect_uris: [`${origin}/bye`],
       },
     ],
   });
@@ -132,6 +132,7 @@ test("Apache signs in and out through two gateways, of which one dies in the mid
   await startProxy(place, proxy, [gateway.config.listen, second]);
   const app = await serve(t, {
     "/": ({ headers }) => `<!doctype html><script src="${url}/cloakroom.js"></script>Hello, ${headers.oidc_claim_name}`,
+    "/bye": "Goodbye",
   });
   const { files } = readGuide("use/sign-in.md", {
     8300: portOf(proxy),
@@ -150,15 +151,51 @@ test("Apache signs in and out through two gateways, of which one dies in the mid
   assert.equal(headers.oidc_claim_email, `${headers.oidc_claim_name}@people.invalid`);
   assert.doesNotMatch(JSON.stringify(app.requests), /lovelace/i);
 
-  // Apache protects every page, so it begins a new sign-in at once. Without the provider's cookies, that one stops there.
   const cookies = await page.context().cookies(url);
   const Cookie = cookies.map(({ name, value }) => `${name}=${value}`).join("; ");
   const body = JSON.stringify({ ids: [headers.oidc_claim_sub], fields: ["display_name"] });
   const status = async () =>
     (await fetch(`http://${proxy}/v1/resolve`, { method: "POST", headers: { Cookie, Origin: origin }, body })).status;
   assert.equal(await status(), 200);
-  await page.context().clearCookies({ domain: "127.0.0.1" });
-  await page.goto(`${origin}/callback?logout=${origin}/`);
-  await page.locator("#account").waitFor();
+  await page.goto(`${origin}/callback?logout=${origin}/bye`);
+  await shows(page, /^Goodbye$/);
   await until(status, 401);
+});
+
+test("oauth2-proxy signs in by form_post, and out without a hint, also at the provider", async (t) => {
+  const listen = await freeAddress();
+  const origin = `http://app.shop.localhost:${portOf(listen)}`;
+  const addresses = { redirect_uris: [`${origin}/oauth2/callback`], post_logout_redirect_uris: [`${origin}/`] };
+  const { url, local, place } = await startGateway(t, {
+    applications: [{ id: "app", origins: [origin], ...addresses }],
+    providerSettings: { end_session: true },
+  });
+  const head = `<!doctype html><script src="${url}/cloakroom.js"></script>`;
+  const app = await serve(t, { "/": ({ headers }) => `${head}Hello, ${headers["x-forwarded-preferred-username"]}` });
+  const { files } = readGuide("use/sign-in.md", { 8300: portOf(url), 3000: portOf(listen) });
+  place.write("oauth2-proxy.cfg", files["oauth2-proxy.cfg"]);
+  const proxy = place.spawn(
+    findProgram("oauth2-proxy"),
+    ["--config=oauth2-proxy.cfg", `--upstream=${app.origin}`, "--auth-request-response-mode=form_post"],
+    // A static program ignores nss_wrapper, so it reaches the gateway's name by using the gateway as its proxy.
+    { HTTP_PROXY: local, NO_PROXY: "127.0.0.1", OAUTH2_PROXY_COOKIE_SECRET: "x".repeat(32) },
+  );
+  await until(async () => proxy.exitCode !== null || (await fetch(`http://${listen}/ping`)).ok);
+  assert.equal(proxy.exitCode, null, proxy.output);
+
+  const page = await openPage(t, browser);
+  await page.goto(`${origin}/oauth2/start`);
+  await logIn(page, "ada");
+  await shows(page, /^Hello, Ada Lovelace$/);
+  assert.match(proxy.output, /POST - "\/oauth2\/callback"/);
+  assert.doesNotMatch(JSON.stringify(app.requests) + proxy.output, /lovelace/i);
+
+  const rd = `${url}/sign-out?post_logout_redirect_uri=${origin}/`;
+  await page.goto(`${origin}/oauth2/sign_out?${new URLSearchParams({ rd })}`);
+  await page.getByRole("button", { name: "Sign out" }).click();
+  await page.getByRole("button", { name: "Leave" }).click();
+  await page.waitForURL(`${origin}/`);
+  assert.equal(await namesStatus(page, url, app.requests[0].headers["x-forwarded-user"]), 401);
+  await page.goto(`${origin}/oauth2/start`);
+  await page.locator("#account").waitFor();
 });
