@@ -109,7 +109,7 @@ func (s *Server) admit(ctx context.Context, app *Application, a *attempt, c clai
 	case errors.Is(err, errOtherPerson):
 		return nil, s.unmet("login_required", "The person is not known here, or is not the one whom the request or the session names.")
 	case errors.Is(err, cloakroom.ErrBlocked), errors.Is(err, cloakroom.ErrNotFound), errors.Is(err, cloakroom.ErrHeld):
-		return nil, s.refuse(p, "the cluster does not let this person sign in: look for a blocked login, a restriction or a scheduled erasure")
+		return nil, s.refuse(p, "the cluster does not let this person sign in: look for a blocked login or a restriction")
 	case err != nil:
 		s.clusterFailed("sign-in", err)
 		s.metrics.signIns.WithLabelValues("cluster-error").Inc()
