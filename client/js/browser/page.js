@@ -34,7 +34,7 @@ export function closest(element, selector) {
 }
 
 /**
- * @param {Element} element
+ * @param {Node} element
  * @returns {Element | undefined}
  */
 export function hostOf(element) {

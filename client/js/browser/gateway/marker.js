@@ -1,7 +1,11 @@
 // Finds markers in text, and turns them into pseudonyms.
 
-/** The first two branches use up URLs, also those of git. The last one is a marker that the application has shortened. */
-const IN_TEXT = /\w:\/\/\S+|\w@[\w.-]+:\S+|(?<![\w/=?&.#%-]|[\w/]@)(ck[a-z2-7]{12,26})(?:(?![\w@]|\.\w)(…|\.\.\.)?)/g;
+/**
+ * The first two branches use up URLs, also those of git. The last one is a marker, which the application may have
+ * shortened. It can follow a slash only in the title of a wiki's page, such as Special:Contributions/MARKER.
+ */
+const IN_TEXT =
+  /\w:\/\/\S+|\w@[\w.-]+:\S+|(?:(?<![\w/=?&.#%-]|[\w/]@)|(?<=(?:^|[\s"(])[a-z]+:[^\s\d/:]+\/))(ck[a-z2-7]{12,26})(?:(?![\w@]|\.\w)(…|\.\.\.)?)/gi;
 const PSEUDONYM = /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/;
 const BASE32 = "abcdefghijklmnopqrstuvwxyz234567";
 
@@ -11,9 +15,9 @@ const BASE32 = "abcdefghijklmnopqrstuvwxyz234567";
  */
 export function parse(text) {
   let id = text.toLowerCase();
-  if (/^ck[a-z2-7]{25}[aeimquy4]$/.test(text)) {
+  if (/^ck[a-z2-7]{25}[aeimquy4]$/i.test(text)) {
     let bits = 0n;
-    for (const letter of text.slice(2)) bits = bits * 32n + BigInt(BASE32.indexOf(letter));
+    for (const letter of id.slice(2)) bits = bits * 32n + BigInt(BASE32.indexOf(letter));
     const hex = (bits / 4n).toString(16).padStart(32, "0");
     id = hex.replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
   }
@@ -34,8 +38,8 @@ export function split(text, element) {
   for (const { 0: all, 1: letters, 2: dots, index } of text.matchAll(IN_TEXT)) {
     if (!letters) continue;
     const short = dots && letters.length < 28;
-    const link = (short && element.closest("a")?.getAttribute("href")) || "";
-    const start = link.indexOf(letters);
+    const link = (short && element.closest("a")?.getAttribute("href")?.toLowerCase()) || "";
+    const start = link.indexOf(letters.toLowerCase());
     const id = parse(start < 0 ? letters : link.slice(start, start + 28));
     if (!id) continue;
     const marker = short ? all : letters;

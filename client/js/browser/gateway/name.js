@@ -1,5 +1,8 @@
 import { parse } from "./marker.js";
-import { attach, detach, labelOf, textOf } from "./reader.js";
+import { attach, detach, FIELD, labelOf, textOf } from "./reader.js";
+
+/** @type {WeakMap<Node, ShadowRoot>} */
+export const roots = new WeakMap();
 
 /**
  * `<cloak-name>` shows one field of one person, or else its children. `<cloak-marker>` is the same for a marker in text.
@@ -17,9 +20,10 @@ export class Name extends HTMLElement {
   #view;
 
   connectedCallback() {
+    roots.set(this, this.#root);
     detach(this.#view);
     const id = parse(this.getAttribute("pseudonym") ?? "");
-    const field = this.getAttribute("field") || "display_name";
+    const field = this.getAttribute("field") || FIELD;
     const paint = () => this.#show(textOf(id, field), id && labelOf(id));
     this.#view = { element: this, ids: id ? [id] : [], field, markers: this.markers, paint };
     attach(this.#view);
@@ -28,7 +32,8 @@ export class Name extends HTMLElement {
   disconnectedCallback() {
     detach(this.#view);
     this.#view = undefined;
-    this.#show("", "");
+    // After a patch the element is back at once, and a selection needs the same nodes.
+    queueMicrotask(() => this.isConnected || this.#show("", ""));
   }
 
   attributeChangedCallback() {

@@ -2,12 +2,13 @@
 import { BIDI_CONTROLS, emit, now, report, warn } from "../page.js";
 import { offerSignIn, options, post, signedOut, user } from "./session.js";
 
+export const FIELD = "display_name";
 const TICK = 1000;
 const REFRESH = 15_000;
 /** Counted from the start of the request. With one tick on top, an erased value is gone within 30 seconds. */
-const MAX_AGE = 28_000;
+export const MAX_AGE = 28_000;
 const MAX_BACKOFF = 30_000;
-const TIMEOUT = 10_000;
+export const TIMEOUT = 10_000;
 /** The gateway takes no more ids in one request. */
 const MAX_IDS = 1000;
 
@@ -153,8 +154,7 @@ class Reader {
       if (!was) left.people--;
       if (is === "unknown" && was !== "counted") left.unknown--;
       this.#asked.set(id, is);
-      const value = subjects[id]?.[this.#field] ?? "";
-      const text = (typeof value === "string" ? value : JSON.stringify(value)).replace(BIDI_CONTROLS, "");
+      const text = asText(subjects[id]?.[this.#field]);
       // An entry without text keeps the next tick from asking again.
       if (!away || !this.values.has(id)) this.values.set(id, { text, until });
     }
@@ -203,10 +203,27 @@ export function labelOf(id) {
   return `${options.label ?? "Person"} ${id.slice(0, 4)}`;
 }
 
+/** @param {unknown} value */
+export function asText(value) {
+  value ??= "";
+  return (typeof value === "string" ? value : JSON.stringify(value)).replace(BIDI_CONTROLS, "");
+}
+
+/** Keeps a name that a search has found. @param {string} id @param {string} text @param {number} until */
+export function remember(id, text, until) {
+  readerOf(FIELD).values.set(id, { text, until });
+}
+
+/** @param {string} field */
+function readerOf(field) {
+  const reader = readers.get(field) ?? new Reader(field);
+  readers.set(field, reader);
+  return reader;
+}
+
 /** @param {View} view */
 export function attach(view) {
-  const reader = readers.get(view.field) ?? new Reader(view.field);
-  readers.set(view.field, reader);
+  const reader = readerOf(view.field);
   reader.views.add(view);
   // The title of the page is always in sight.
   if (view.element === document.documentElement) reader.near.add(view);

@@ -1,5 +1,7 @@
 // The entry of the classic script that a gateway serves as /cloakroom.js.
+import { watchInputs } from "./inputs.js";
 import { Name } from "./name.js";
+import { Picker } from "./picker.js";
 import { forget, refresh, tick } from "./reader.js";
 import { followApplication } from "./session.js";
 import { watch } from "./watch.js";
@@ -11,7 +13,9 @@ if (!customElements.get("cloak-marker")) {
   // A node's script may have defined it for grants.
   if (!customElements.get("cloak-name")) customElements.define("cloak-name", class extends Name {});
   /** @type {{ Cloakroom?: object }} */ (globalThis).Cloakroom ??= { refresh };
+  customElements.define("cloak-picker", Picker);
   watch();
+  watchInputs();
   document.addEventListener("readystatechange", () => tick());
   document.addEventListener("visibilitychange", () => tick());
   addEventListener("pagehide", forget);

@@ -2,14 +2,14 @@
 /** @import { View } from "./reader.js" */
 import { split } from "./marker.js";
 import { Name } from "./name.js";
-import { attach, detach, labelOf, textOf } from "./reader.js";
+import { attach, detach, FIELD, labelOf, textOf } from "./reader.js";
+import { restoreSelection, saveSelection } from "./selection.js";
 
 /** What is in these is code, or goes back to the server. The last is the copy in which an editor measures its text. */
 const SKIP = `script,style,noscript,textarea,pre,code,kbd,samp,cloak-marker,[cloak-skip],[role=textbox],.CodeMirror,
 .monaco-editor,.ace_editor,[contenteditable]:not([contenteditable=false]),
 :is(textarea,input)~[aria-hidden=true]>[style*="visibility: hidden"]`;
 const ATTRIBUTES = ["title", "aria-label", "label"];
-const FIELD = "display_name";
 /** A text with more markers gets only labels. An element for each would take 0.1 ms, or seconds for one comment. */
 const MAX_IN_TEXT = 500;
 
@@ -43,21 +43,48 @@ let parsing = document.readyState === "loading";
 function follow(records) {
   /** @type {Set<Node>} */
   const nodes = new Set();
+  /** @type {Set<Node>} */
+  const rewritten = new Set();
   for (const { type, target, oldValue, attributeName, addedNodes, removedNodes } of records) {
-    // This script empties a node only once. Any later change is the page's, and replaces the text.
-    if (type === "characterData" && !oldValue) unwrap(target);
+    // A write to an emptied node replaces the text.
+    if (type === "characterData" && !oldValue) rewritten.add(target);
     if (attributeName?.startsWith("data-")) takeBack(/** @type {Element} */ (target), attributeName);
     if (attributeName === "contenteditable" || attributeName === "cloak-skip") collect(target, nodes);
     for (const node of [...removedNodes, ...addedNodes]) collect(node, nodes);
   }
   for (const { target } of records) nodes.add(target);
+  const kept = [];
+  for (const node of rewritten) {
+    // Each patch of a morphing library writes the same text again, and removes the wrapper. The same one goes back.
+    const state = wrapped.get(node);
+    if (state?.text === node.nodeValue && state.text === state.wrapper.textContent) {
+      node.nodeValue = "";
+      kept.push(state.wrapper);
+    } else unwrap(node);
+  }
   for (const node of nodes) visit(node);
+  restoreSelection(kept);
+}
+
+/** Alpine's morph pairs children by position, and would replace all that follow a wrapper. So they leave before it looks. */
+function followAlpine() {
+  Reflect.get(globalThis, "Alpine")?.interceptClone?.((/** @type {Element} */ element) => {
+    for (const node of element.childNodes) {
+      const state = wrapped.get(node);
+      if (!state || node.nodeValue) continue;
+      node.nodeValue = state.text;
+      state.wrapper.remove();
+    }
+  });
 }
 
 export function watch() {
   const attributeFilter = [...ATTRIBUTES, "contenteditable", "cloak-skip"];
   observer.observe(document, { subtree: true, childList: true, characterDataOldValue: true, attributeFilter });
   for (const node of collect(document, new Set())) visit(node);
+  followAlpine();
+  document.addEventListener("alpine:init", followAlpine);
+  document.addEventListener("selectionchange", saveSelection);
   document.addEventListener("readystatechange", () => {
     follow(observer.takeRecords());
     parsing = false;
@@ -124,7 +151,7 @@ function wrap(node, parent) {
     first.remove();
   }
   const text = withMarkers(node.data);
-  if (!text.includes("ck") || !parent) return;
+  if (!/ck/i.test(text) || !parent) return;
   const [pieces, rest] = split(text, parent);
   if (!pieces.length || !fillable(parent) || parent.localName === "cloak-text") return;
 
@@ -132,6 +159,8 @@ function wrap(node, parent) {
   crowds.set(parent, crowd);
   crowd.size += pieces.length;
   const wrapper = document.createElement("cloak-text");
+  // The page's element stays the target, so a click also arrives if a patch comes while the button is down.
+  wrapper.style.pointerEvents = "none";
   if (pieces.length > MAX_IN_TEXT) {
     wrapper.append(text);
     wrapper

@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { startGitea } from "./gitea-rig.js";
-import { onScreen, shows } from "./guide.js";
+import { onScreen, pick, shows } from "./guide.js";
 import { openPage, startBrowser, until } from "./rig.js";
 
 const { PICTURES } = process.env;
@@ -100,7 +100,11 @@ test("people open issues, mention and quote each other, and see names", async (t
   await ada.locator("#repo_name").fill("engine");
   await ada.getByText("Initialize Repository").click();
   await submit(ada, "Create Repository");
-  await post(ada, `${repo}/settings/collaboration`, { collaborator: grace.marker });
+  await ada.goto(`${repo}/settings/collaboration`);
+  const picture = PICTURES && join(PICTURES, "picker-gitea.png");
+  assert.equal(await pick(ada, "input[name=collaborator]", "hopper", picture), grace.marker);
+  await submit(ada, "Add Collaborator");
+  await shows(ada, /Grace Hopper/);
   await openIssue(ada, "The mill stops at card 12", "The mill stops at card 12. Who can look at it?");
 
   await zoe.goto(`${repo}/issues/1`);

@@ -118,3 +118,14 @@ export async function shows(page, pattern, selector) {
     return true;
   });
 }
+
+/** Types a name into an input that has a picker, chooses the only hit, and returns the input's value. */
+export async function pick(page, selector, name, picture) {
+  await page.locator(selector).click({ force: true }); // after autofocus, the picker covers it
+  await page.keyboard.type(name);
+  await page.waitForFunction(() => /found: 1/.test(globalThis.shownBy(document.activeElement)));
+  await page.keyboard.press("ArrowDown");
+  if (picture) await page.screenshot({ path: picture });
+  await page.keyboard.press("Enter");
+  return page.locator(selector).inputValue();
+}

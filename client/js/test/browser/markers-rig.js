@@ -46,7 +46,7 @@ export async function startSite() {
     { after },
     {
       applications: [{ id: "app", origins: [origin], redirect_uris: [`${origin}/callback`] }],
-      readers: [{ who: "signed-in", fields: ["display_name", "email"], budget: "500/24h" }],
+      readers: [{ who: "signed-in", fields: ["display_name", "email"], budget: "500/24h", search: true }],
     },
   );
   async function call(method, path, body, token = "app") {
@@ -71,7 +71,7 @@ export async function startSite() {
   async function startTab(program, prepare = installClock) {
     const options = { executablePath: findProgram(program), timeout: 120_000, ...launches[program] };
     const browser = await puppeteer.launch(options);
-    const [page] = await browser.pages();
+    const page = await browser.newPage(); // Firefox's first tab never has the focus
     page.setDefaultTimeout(60_000);
     await page.evaluateOnNewDocument(`(${prepare})(); (${installProbes})()`);
     return {
@@ -116,6 +116,7 @@ function installProbes() {
     return node.data ?? [...(assigned.length ? assigned : (roots.get(node) ?? node).childNodes)].map(shown).join("");
   };
   globalThis.$ = (selector) => document.querySelector(selector);
+  globalThis.inPicker = (selector) => [...roots.get($("cloak-picker")).querySelectorAll(selector)];
   globalThis.sent = [];
   const { fetch } = globalThis;
   globalThis.fetch = (url, init) => {

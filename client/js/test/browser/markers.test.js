@@ -90,7 +90,7 @@ for (const program in launches) {
       const body = `<input value="${ada}"><textarea>${ada}</textarea><pre><b title="${ada}">${ada}</b></pre><code>${ada}</code>
         <div contenteditable=""><p>${ada}</p></div><div class="CodeMirror">${ada}</div><div cloak-skip="">${ada}</div>
         <a href="/${ada}" data-name="${ada}">https://shop.example/${ada} https://shop.example/~${ada} /@${ada} ?u=${ada}</a>
-        ${ada}@people.invalid git@shop.example:${ada}/shop.git ${ada}.png x${ada} ${ada}a ${ada.marker.toUpperCase()}
+        ${ada}@people.invalid git@shop.example:${ada}/shop.git ${ada}.png x${ada} ${ada}a
         ${notVersion4} ${ada.marker.slice(0, 27)}b ${ada.marker.slice(0, 17)}…`;
       await open(`<section>${body}</section><h1>${bob}</h1>`);
       await shows("Bob", "h1");
