@@ -396,5 +396,5 @@ export function label(id: unknown, noun?: string): string;
 /** Returns the marker of a pseudonym: "ck" and 26 characters. Throws a TypeError if the id is no pseudonym. */
 export function toMarker(id: string): string;
 
-/** Returns the pseudonym of a marker. Throws a TypeError for any other text, also for capitals and for an alias. */
+/** Returns the pseudonym of a marker in any letter case. Throws a TypeError for any other text, also for an alias. */
 export function fromMarker(marker: string): string;

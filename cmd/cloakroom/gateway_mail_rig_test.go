@@ -11,6 +11,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/emersion/go-smtp"
@@ -173,15 +174,19 @@ func (c *smtpUser) finish(data string) string {
 // testUpstream is a mail server that fails for some addresses, and quotes them as real ones do.
 type testUpstream struct {
 	*smtp.Server
-	mu      sync.Mutex
-	mails   []string
-	discard bool
-	slow    chan struct{} // the answer for slow@ waits for it
+	mu        sync.Mutex
+	mails     []string
+	discard   bool
+	greetings atomic.Int64
+	slow      chan struct{} // the answer for slow@ waits for it
 }
 
 func newTestUpstream(t *testing.T) *testUpstream {
 	u := &testUpstream{slow: make(chan struct{})}
-	u.Server = smtp.NewServer(smtp.BackendFunc(func(c *smtp.Conn) (smtp.Session, error) { return &upstreamSession{testUpstream: u, conn: c}, nil }))
+	u.Server = smtp.NewServer(smtp.BackendFunc(func(c *smtp.Conn) (smtp.Session, error) {
+		u.greetings.Add(1)
+		return &upstreamSession{testUpstream: u, conn: c}, nil
+	}))
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	u.Addr, u.ErrorLog = listener.Addr().String(), log.New(io.Discard, "", 0)

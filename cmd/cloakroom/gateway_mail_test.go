@@ -233,3 +233,23 @@ func mailWhileAway(m *mailRig) {
 	other := m.connect("shop")
 	inParallel(func() { m.contains("no cluster at DATA", c.finish("\r\nx"), "451 4.4.3") }, func() { m.contains("no cluster at RCPT", other.begin("orders", ada), "451 4.4.3") })
 }
+
+func TestMailSharesLimitedConnections(t *testing.T) {
+	t.Parallel()
+	m := newMailRig(t)
+	m.edit("tls: off", "tls: off, max_connections: 1")
+	m.edit("rate: 100000/1h", "headers: { X-PM-Message-Stream: outbound }")
+	m.restart()
+	ada := m.person("Ada", "")
+	var jobs []func()
+	for range 6 {
+		c := m.connect("shop")
+		jobs = append(jobs, func() { m.equal("a mail", c.send("orders", "\r\nx", ada), accepted) })
+	}
+	inParallel(jobs...)
+	m.equal("connections", m.upstream.greetings.Load(), 1)
+	m.contains("a refusal", m.connect("shop").send("orders", "\r\nx", m.person("Gone", "")), "554")
+	inParallel(jobs...)
+	m.equal("connections after it", m.upstream.greetings.Load(), 2)
+	until(t, "the log has the reason", func() bool { return strings.Contains(m.relay.log.String(), "... does not exist") })
+}

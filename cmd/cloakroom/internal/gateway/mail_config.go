@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net"
 	"net/mail"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -14,6 +16,8 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
 )
+
+var extraHeader = regexp.MustCompile(`^[Xx]-[\w-]{1,70}\n[ -~]{1,900}$`) // a name, a line feed and a value
 
 // Mail is the section of the SMTP relay. docs/use/mail.md describes every key.
 type Mail struct {
@@ -28,14 +32,17 @@ type Mail struct {
 
 // Upstream is the mail server that gets the filled mails.
 type Upstream struct {
-	Address      string `key:"address"`
-	TLS          string `key:"tls"`
-	Username     string `key:"username"`
-	PasswordFile string `key:"password_file"`
-	Timeout      string `key:"timeout"`
+	Address        string `key:"address"`
+	TLS            string `key:"tls"`
+	Username       string `key:"username"`
+	PasswordFile   string `key:"password_file"`
+	Timeout        string `key:"timeout"`
+	Hello          string `key:"hello"`
+	MaxConnections string `key:"max_connections"`
 
-	password string
-	timeout  time.Duration
+	password       string
+	timeout        time.Duration
+	maxConnections int
 }
 
 // Sender is an address from which an application writes, for one purpose.
@@ -46,6 +53,8 @@ type Sender struct {
 	Purpose     string `key:"purpose"`
 	Rate        string `key:"rate"`
 	OtherPeople string `key:"other_people"`
+
+	Headers map[string]string `key:"headers"`
 
 	from, bounces mail.Address
 	rate          directory.Budget
@@ -65,6 +74,10 @@ func (m *Mail) setDefaults() []*string {
 	if strings.HasSuffix(u.Address, ":465") {
 		u.TLS = cmp.Or(u.TLS, "implicit")
 	}
+	if strings.HasPrefix(u.Address, "smtp.office365.com:") { // it refuses a fourth connection
+		u.MaxConnections = cmp.Or(u.MaxConnections, "3")
+	}
+	u.MaxConnections = cmp.Or(u.MaxConnections, strconv.Itoa(maxConnections))
 	u.TLS, u.Timeout = cmp.Or(u.TLS, "starttls"), cmp.Or(u.Timeout, "30s")
 	for _, s := range m.Senders {
 		s.Purpose, s.Rate, s.OtherPeople = cmp.Or(s.Purpose, "contact"), cmp.Or(s.Rate, "10000/1h"), strings.ToLower(s.OtherPeople)
@@ -84,6 +97,9 @@ func (c *Config) checkMail(m *Mail) {
 	c.require((u.Username == "") == (u.PasswordFile == ""), "mail.upstream", "want both username and password_file, or neither")
 	u.timeout, _ = dates.ParseDuration(u.Timeout)
 	c.require(u.timeout >= time.Second && u.timeout <= 10*time.Minute, "mail.upstream.timeout", "want a duration from 1s to 10m0s")
+	u.maxConnections, _ = strconv.Atoi(u.MaxConnections)
+	c.require(u.maxConnections >= 1 && u.maxConnections <= maxConnections, "mail.upstream.max_connections", "want a number from 1 to %d", maxConnections)
+	c.require(u.Hello == "" || hostName.MatchString(strings.ToLower(u.Hello)), "mail.upstream.hello", "want a host name, such as id.shop.example")
 	c.require(len(m.Senders) > 0, "mail.senders", "want at least one")
 	for i, s := range m.Senders {
 		c.checkSender(fmt.Sprintf("mail.senders[%d].", i), s)
@@ -97,6 +113,9 @@ func (c *Config) checkMail(m *Mail) {
 func (c *Config) checkSender(at string, s *Sender) {
 	c.require(c.application(s.Application) != nil, at+"application", "want the id of one of the applications")
 	c.require(cloakroom.ValidName(s.Purpose), at+"purpose", wantName)
+	for name, value := range s.Headers {
+		c.require(extraHeader.MatchString(name+"\n"+value), at+"headers."+name, "want a name that begins with X-, and one line of ASCII")
+	}
 	s.from, s.bounces = c.checkAddress(at+"from", s.From), c.checkAddress(at+"bounces", s.Bounces)
 	if rate, err := directory.ParseBudgets([]string{s.Rate}); c.require(err == nil && len(rate) == 1, at+"rate", "want mails/window, such as 1000/1h") {
 		s.rate = rate[0]

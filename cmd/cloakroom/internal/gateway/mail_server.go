@@ -36,6 +36,7 @@ type Relay struct {
 	smtp     *smtp.Server
 	limiters map[*Sender]*rate.Limiter
 	large    chan struct{} // has one item for each large mail
+	pool     upstreamPool
 
 	stopping atomic.Bool
 	busy     atomic.Int64 // mails that have begun, and have no answer yet
@@ -44,6 +45,8 @@ type Relay struct {
 // NewRelay returns the relay of the section mail. With a certificate it offers STARTTLS, and takes a login only after that.
 func (s *Server) NewRelay(certificate *tls.Config) *Relay {
 	r := &Relay{Server: s, limiters: map[*Sender]*rate.Limiter{}, large: make(chan struct{}, maxLargeMails)}
+	limit := s.cfg.Mail.Upstream.maxConnections
+	r.pool = upstreamPool{make(chan struct{}, limit), make(chan *smtp.Client, limit)}
 	for _, sender := range s.cfg.Mail.Senders {
 		r.limiters[sender] = rate.NewLimiter(rate.Limit(sender.rate.People)/rate.Limit(sender.rate.Seconds), sender.rate.People)
 	}

@@ -45,7 +45,8 @@ type mailSession struct {
 	app        *Application
 	sender     *Sender // nil between two mails
 	recipients []cloakroom.Pseudonym
-	upstream   *smtp.Client // stays open for the connection's next mail
+	upstream   *smtp.Client // taken from the pool for one delivery
+	usedPool   bool
 }
 
 // Mail chooses the sender. An application with only one may name any address.
@@ -144,9 +145,9 @@ func (s *mailSession) send(template *mailtemplate.Template, id cloakroom.Pseudon
 	if to.Name != "" {
 		names[id] = to.Name
 	}
-	return s.deliver(to.Address, func(w io.Writer) error {
+	return s.deliver(to.Address, func(w io.Writer, sevenBit bool) error {
 		return template.Write(w, mailtemplate.Copy{From: s.sender.from, To: to.Address, Alias: id.Marker() + "@" + cfg.AliasDomain, Names: names, Now: s.relay.now(),
-			Label: func(id cloakroom.Pseudonym) string { return client.Label(cfg.Mail.Label, id.String()) }})
+			Headers: s.sender.Headers, SevenBit: sevenBit, Label: func(id cloakroom.Pseudonym) string { return client.Label(cfg.Mail.Label, id.String()) }})
 	})
 }
 
@@ -241,7 +242,13 @@ func (s *mailSession) Logout() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.endMail()
-	s.hangUp(true)
+	if s.usedPool { // each session closes one connection, so none outlives the last session
+		s.upstream = s.relay.pool.takeIdle()
+	}
+	if s.upstream != nil {
+		s.hangUp(true)
+		s.relay.pool.release(nil)
+	}
 	return nil
 }
 

@@ -1,17 +1,14 @@
 package gateway
 
 import (
-	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/mail"
 	"net/textproto"
+	"slices"
 	"strings"
 
-	"github.com/emersion/go-sasl"
 	"github.com/emersion/go-smtp"
 )
 
@@ -22,7 +19,15 @@ var (
 )
 
 // deliver hands one mail to the upstream.
-func (s *mailSession) deliver(to string, write func(io.Writer) error) *smtp.SMTPError {
+func (s *mailSession) deliver(to string, write func(w io.Writer, sevenBit bool) error) *smtp.SMTPError {
+	var ok bool
+	if s.upstream, ok = s.relay.pool.acquire(); !ok {
+		return errBusy
+	}
+	defer func() {
+		s.relay.pool.release(s.upstream)
+		s.upstream, s.usedPool = nil, true
+	}()
 	options := &smtp.MailOptions{UTF8: !isASCII(to)}
 	if s.upstream != nil && s.upstream.Mail(envelope(s.sender.bounces.Address), options) != nil {
 		s.hangUp(false) // the upstream may have closed it meanwhile
@@ -44,7 +49,8 @@ func (s *mailSession) deliver(to string, write func(io.Writer) error) *smtp.SMTP
 	}
 	data, err := s.upstream.Data()
 	if err == nil {
-		err = write(data)
+		eightBit, _ := s.upstream.Extension("8BITMIME")
+		err = write(data, !eightBit)
 	}
 	if err != nil { // without the last dot, the upstream drops what it has
 		return s.upstreamFailed("DATA", err, judge(err, errNoUpstream))
@@ -70,12 +76,12 @@ func judge(err error, noAnswer *smtp.SMTPError) *smtp.SMTPError {
 	return errNoUpstream
 }
 
-// upstreamFailed ends the connection, and logs the cause without the upstream's text.
+// upstreamFailed ends the connection, and logs the cause.
 func (s *mailSession) upstreamFailed(step string, err error, answer *smtp.SMTPError) *smtp.SMTPError {
 	refusal, refused := errors.AsType[*smtp.SMTPError](err)
 	s.hangUp(refused)
 	if refused {
-		err = fmt.Errorf("it answered %d %d.%d.%d", refusal.Code, refusal.EnhancedCode[0], refusal.EnhancedCode[1], refusal.EnhancedCode[2])
+		err = fmt.Errorf("it answered %d %d.%d.%d %s", refusal.Code, refusal.EnhancedCode[0], refusal.EnhancedCode[1], refusal.EnhancedCode[2], redact(refusal.Message))
 	} else if _, quotes := errors.AsType[textproto.ProtocolError](err); quotes {
 		err = errors.New("its answer is not SMTP")
 	}
@@ -91,37 +97,28 @@ func (s *mailSession) hangUp(quit bool) {
 	s.upstream = nil
 }
 
-// connect returns a client that has logged in. It greets with the domain of from.
-func (u *Upstream) connect(from string) (c *smtp.Client, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), u.timeout)
-	defer cancel()
-	raw, err := dial(ctx, "tcp", u.Address)
-	if err != nil {
-		return nil, err
-	}
-	host, _, _ := net.SplitHostPort(u.Address)
-	conn, config := idleConn{raw, u.timeout}, &tls.Config{ServerName: host}
-	switch u.TLS {
-	case "off":
-		c = smtp.NewClient(conn)
-	case "implicit":
-		c = smtp.NewClient(tls.Client(conn, config))
-	default:
-		c, err = smtp.NewClientStartTLS(conn, config)
-	}
-	if err == nil {
-		err = c.Hello(from[strings.LastIndexByte(from, '@')+1:])
-	}
-	if err == nil && u.Username != "" {
-		login := sasl.NewPlainClient("", u.Username, u.password)
-		if !c.SupportsAuth(sasl.Plain) && c.SupportsAuth(sasl.Login) {
-			login = sasl.NewLoginClient(u.Username, u.password)
+// reasonWords are the words of an upstream's answer that may be logged. An answer can quote an address or any part
+// of the mail in any encoding, so removing what looks like an address would not be enough.
+var reasonWords = strings.Fields(`a accepted access account address addresses again allowed and are as at attachment auth authenticate
+	authenticated authentication authorized bad basic be been blacklisted blocked bounce by cannot check client closing command
+	concurrent configuration connection connections content could credentials daily data deferred delivery denied disabled dkim
+	dmarc dns does domain duplicate ehlo email error exceeded exceeds exist expired failed failure first following for found from
+	full greylisted has have header helo host hostname identities illegal in inactive incorrect insufficient invalid ip is large
+	later limit limits line list listed local login long mail mailbox many maximum mechanism message messages missing must name
+	need no not of on or over owned password paused permission permissions permitted policy quota rate recipient recipients refused
+	region rejected relay relaying reputation required sandbox send sendasdenied sender sending server service signature size smtp
+	smtpclientauthentication spam spf starttls storage stream such supported suppressed suppression suspended syntax temporarily
+	temporary tenant that the this throttling timeout tls to too transaction try unable unauthenticated unavailable unknown
+	unsuccessful user username valid verified virus was with your`)
+
+// redact returns the start of an answer, with "..." in place of all but the reasonWords.
+func redact(answer string) string {
+	words := strings.Fields(answer)
+	words = words[:min(len(words), 60)]
+	for i, word := range words {
+		if !slices.Contains(reasonWords, strings.ToLower(strings.Trim(word, ".,:;()"))) {
+			words[i] = "..."
 		}
-		err = c.Auth(login)
 	}
-	if err != nil {
-		_ = raw.Close() // nothing was sent
-		return nil, err
-	}
-	return c, nil
+	return strings.Join(slices.Compact(words), " ")
 }

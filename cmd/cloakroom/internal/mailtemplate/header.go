@@ -23,11 +23,13 @@ var (
 	plainText  = regexp.MustCompile(`^[ -~]*$`)
 )
 
-// keep returns the first of each of the named headers, as it was written.
+// keep returns the first of each of the named headers, as it was written if SMTP can carry that.
 func keep(header textproto.Header, names []string) (kept textproto.Header) {
 	for _, name := range names {
-		if raw, _ := header.Raw(name); len(raw) > 0 {
+		if raw, _ := header.Raw(name); len(raw) > 0 && !hasLongLine(raw) && !has8Bit(raw) {
 			kept.AddRaw(raw)
+		} else if value := asciiHeader(name, header.Get(name)); value != "" {
+			kept.Add(name, value) // the library folds it
 		}
 	}
 	return kept
@@ -40,6 +42,7 @@ func (p *parser) parseHeader(header textproto.Header) error {
 	if err != nil {
 		return errEncoding
 	}
+	unsubscribe = strings.Join(strings.Fields(unsubscribe), "") // a URL may be folded (RFC 2369, section 2)
 	// Large mailbox providers demand List-Unsubscribe. A mailto in it would get a mail from the recipient's address.
 	if links := webAddress.FindAllString(unsubscribe, -1); len(links) > 0 {
 		p.header.Set("List-Unsubscribe", strings.Join(links, ", "))

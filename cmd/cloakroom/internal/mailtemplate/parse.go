@@ -6,7 +6,6 @@ package mailtemplate
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"errors"
 	"io"
@@ -190,7 +189,7 @@ func parseType(header string) (value string, parameters map[string]string) {
 func decodeText(p *part) (string, error) {
 	var header message.Header // without the charset, which the library would decode only through a global
 	header.Set("Content-Transfer-Encoding", p.header.Get("Content-Transfer-Encoding"))
-	entity, err := message.New(header, bytes.NewReader(p.raw))
+	entity, err := message.New(header, p.rawReader())
 	if err != nil {
 		return "", err
 	}
@@ -204,12 +203,15 @@ func decodeText(p *part) (string, error) {
 	return decoded.String(), err
 }
 
+// charsetAliases has names that Python and Windows use, and that the Encoding Standard lacks.
+var charsetAliases = map[string]string{"latin-1": "latin1", "cp932": "shift_jis", "cp936": "gbk", "cp949": "euc-kr", "cp950": "big5"}
+
 // charsetReader decodes as mail programs do, so Latin-1 means Windows-1252.
 func charsetReader(charset string, r io.Reader) (io.Reader, error) {
 	if slices.Contains([]string{"", "us-ascii", "utf-8"}, strings.ToLower(charset)) {
 		return r, nil
 	}
-	known, err := htmlindex.Get(charset)
+	known, err := htmlindex.Get(cmp.Or(charsetAliases[strings.ReplaceAll(strings.ToLower(charset), "_", "-")], charset))
 	if err != nil || known == encoding.Replacement { // which turns any text into one character
 		return nil, errEncoding
 	}

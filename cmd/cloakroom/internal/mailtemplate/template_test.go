@@ -96,7 +96,10 @@ func TestMarkersAreFilledInEveryEncoding(t *testing.T) {
 	m := ada.Marker()
 	wrapped := base64.StdEncoding.EncodeToString([]byte("Grüße, " + m + "."))
 	for source, want := range map[string]string{
-		"\r\nHello ADA, BOB wrote.": "Hello Zoë, Person wrote.",
+		"Content-Type: text/plain; charset=latin-1\r\n\r\n\xfc ADA":                                            "ü Zoë",
+		"Content-Type: text/plain; charset=CP932\r\n\r\nADA\x97\x6c":                                           "Zoë様",
+		"Content-Type: text/html\r\n\r\nC" + m[1:]:                                                             "Zoë",
+		"\r\nHello ADA, BOB wrote.":                                                                            "Hello Zoë, Person wrote.",
 		"Content-Transfer-Encoding: quoted-printable\r\n\r\nGr=C3=BC=C3=9Fe, " + m[:9] + "=\r\n" + m[9:] + ".": "Grüße, Zoë.",
 		"Content-Transfer-Encoding: BASE64\r\n\r\n" + wrapped[:20] + "\r\n" + wrapped[20:] + "\r\n":            "Grüße, Zoë.",
 		"Content-Type: text/plain; charset=ISO-8859-1\r\n\r\nGr\xfc\xdfe, ADA: 5 \x80":                         "Grüße, Zoë: 5 €",
@@ -110,13 +113,16 @@ func TestMarkersAreFilledInEveryEncoding(t *testing.T) {
 
 func TestNoNameGetsIntoAURL(t *testing.T) {
 	for source, want := range map[string]string{
-		"@ADA (ADA) ADA's *ADA* \"ADA\" ADA. ADA様 <ADA>": "@Zoe (Zoe) Zoe's *Zoe* \"Zoe\" Zoe. Zoe様 <Zoe>",
-		"https://x.example/ADA ADA":                      "https://x.example/ADA Zoe",
-		"https://x.example/?a=(ADA),ADA;ADA:ADA@ADA":     "",
-		"www.x.example/~ADA x.example?+ADA //x/(ADA)":    "",
-		"<https://x.example/? ADA >":                     "",
-		"ADA@people.invalid ADA.x.example ADA-1.x.de":    "",
-		"xADA ADAx /ADA =ADA ADA+x@x.example":            "",
+		"@ADA (ADA) ADA's *ADA* \"ADA\" ADA. ADA様 <ADA>":      "@Zoe (Zoe) Zoe's *Zoe* \"Zoe\" Zoe. Zoe様 <Zoe>",
+		"https://x.example/ADA ADA":                           "https://x.example/ADA Zoe",
+		"https://x.example/?a=(ADA),ADA;ADA:ADA@ADA":          "",
+		"www.x.example/~ADA x.example?+ADA //x/(ADA)":         "",
+		"<https://x.example/? ADA >":                          "",
+		"ADA@people.invalid ADA.x.example ADA-1.x.de":         "",
+		"x.example,\u00a0ADA x.exampleをご利用のADA様。":             "x.example,\u00a0Zoe x.exampleをご利用のZoe様。",
+		"x.example/のADA x.exampleの?(ADA) www.xxのADA様。example": "",
+		strings.ToUpper(ada.Marker()):                         "Zoe",
+		"xADA ADAx /ADA =ADA ADA+x@x.example":                 "",
 	} {
 		got := mustFill(t, "Subject: "+source+"\r\n\r\n"+source, "Zoe")
 		if want == "" {
@@ -186,7 +192,7 @@ func TestHeadersThatLeadBackAreDropped(t *testing.T) {
 		source += key + ": thief@x.example\r\n"
 	}
 	got := mustFill(t, source+"From: thief@x.example\r\nTo: thief@x.example, BOB <BOB@people.invalid>\r\nMessage-ID: <1@shop>\r\nIn-Reply-To: <0@shop>\r\nReferences: <a@shop>\r\n <0@shop>\r\n"+
-		"List-Unsubscribe: <mailto:thief@x.example>, <https://shop.example/stop/ADA>\r\nList-Unsubscribe-Post: thief\r\nSubject: =?iso-8859-1?q?F=FCr_"+ada.Marker()[:5]+"?=\r\n =?iso-8859-1?q?"+ada.Marker()[5:]+"?=\r\n\r\n", "Zoë")
+		"List-Unsubscribe: <mailto:thief@x.example>, <https://shop.example/st\r\n op/ADA>\r\nList-Unsubscribe-Post: thief\r\nSubject: =?iso-8859-1?q?F=FCr_"+ada.Marker()[:5]+"?=\r\n =?iso-8859-1?q?"+ada.Marker()[5:]+"?=\r\n\r\n", "Zoë")
 	equal(t, "the thief in "+got.raw, strings.Contains(got.raw, "thief") || strings.Contains(got.raw, bob.Marker()), false)
 	equal(t, "what is rewritten", []string{got.address("From"), got.address("To"), got.subject()}, []string{"Shop at shop@shop.example", " at ada@example.org", "Für Zoë"})
 	for key, want := range map[string]string{"Message-Id": "<1@shop>", "In-Reply-To": "<0@shop>", "References": "<a@shop> <0@shop>", "X-Auto-Response-Suppress": "All",
@@ -266,6 +272,9 @@ func FuzzWrite(f *testing.F) {
 		if _, refused := errors.AsType[Refusal](err); refused || strings.Contains(strings.ToLower(source), "quill") || got.header == nil {
 			return
 		}
+		if hasLongLine([]byte(got.raw)) {
+			t.Error("a line does not fit SMTP")
+		}
 		for key, values := range got.header {
 			if strings.Contains(fmt.Sprint(values), name) && key != "From" && key != "To" && key != "Subject" {
 				t.Errorf("the name is in %s", key)
@@ -293,5 +302,29 @@ func BenchmarkParseAndWrite(b *testing.B) {
 	for b.Loop() {
 		template, _ := Parse(strings.NewReader(source))
 		_ = template.Write(io.Discard, Copy{From: mail.Address{Address: "a@b"}, Label: cloakroom.Pseudonym.String})
+	}
+}
+
+func TestEveryMailFitsASevenBitServer(t *testing.T) {
+	long := strings.Repeat("abc", 2000)
+	for source, want := range map[string]string{
+		"Content-Type: text/html\r\n\r\n" + long:                                                     long,
+		"Content-Transfer-Encoding: 8bit\r\n\r\nGrüße":                                               "Grüße",
+		"Content-Transfer-Encoding: quoted-printable\r\n\r\n=3D" + long:                              "=" + long,
+		"Content-Transfer-Encoding: base64\r\n\r\n" + strings.Repeat("YWJj", 2000):                   long,
+		"Content-Type: message/rfc822\r\n\r\nSubject: ü":                                             "Subject: ü",
+		"List-Id: Grüße <a.example>\r\nContent-Disposition: attachment; filename=\"ü.txt\"\r\n\r\nx": "x",
+		"References:" + strings.Repeat(" <1@shop>", 300) + "\r\nIn-Reply-To: " + long + "\r\n\r\nx":  "x",
+	} {
+		template, err := Parse(strings.NewReader(source))
+		if err != nil {
+			t.Fatalf("%.60q: %v", source, err)
+		}
+		var out bytes.Buffer
+		equal(t, "the error", template.Write(&out, Copy{From: mail.Address{Address: "a@b"}, SevenBit: true, Headers: map[string]string{"X-PM-Message-Stream": "news"}}), nil)
+		equal(t, "unfit: "+out.String(), hasLongLine(out.Bytes()) || !isASCII(out.String()), false)
+		entity, _ := message.Read(&out)
+		body, _ := io.ReadAll(entity.Body)
+		equal(t, "the content", []string{string(body), entity.Header.Get("X-PM-Message-Stream")}, []string{want, "news"})
 	}
 }

@@ -28,28 +28,36 @@ const boundary = '\x00'
 var (
 	// continued matches what makes a marker the start of a longer word, of an address or of a host name.
 	continued = regexp.MustCompile(`^(\w|[\w+.\x00-]*@|[\w\x00-]*\.\x00*[\pL\pN])`)
-	urlLike   = regexp.MustCompile(`(/|[\pL\pN]\.\pL\pL)\S*$`)
+	// laterLabel matches the rest of a word that may still be a host name. IDNA reads all four characters as dots.
+	laterLabel = regexp.MustCompile(`^\S*[.。．｡]\x00*\w`)
+	urlLike    = regexp.MustCompile(`(/|[\pL\pN]\.\pL\pL)\S*$`)
 )
 
 // parseText finds the markers that stand by themselves. A name in a URL would reach the URL's host when the recipient follows it,
 // and mail programs make links of all that looks like one. So no marker counts in a word after "//" or a host name.
+// A host name without a scheme or a path also ends at a no-break space, and where Chinese or Japanese text begins.
 func parseText(s string) text {
 	t := text{source: s}
-	var inURL, inBrackets bool
+	var inURL, inHost, afterHost, inBrackets bool
 	var last [3]rune // the characters before this one, newest first
 	for i, r := range s {
 		switch {
 		case r == boundary:
 			continue
 		case r == '<' || r == '>' || r == '\n':
-			inBrackets, inURL = r == '<', inURL && r != '\n'
+			inBrackets, inURL, inHost, afterHost = r == '<', inURL && r != '\n', inHost && r != '\n', afterHost && r != '\n'
 		case r == ' ' || r == '\t' || r == '\r':
-			inURL = inURL && inBrackets // <URL> may have spaces (RFC 3986, appendix C)
-		case r == '/' && last[0] == '/', last[1] == '.' && unicode.IsLetter(r) && unicode.IsLetter(last[0]) && (unicode.IsLetter(last[2]) || unicode.IsDigit(last[2])):
+			inURL, inHost, afterHost = (inURL || afterHost) && inBrackets, false, false // <URL> may have spaces (RFC 3986, appendix C)
+		case r == '/' && last[0] == '/', afterHost && strings.ContainsRune(`/\?#`, r):
 			inURL = true
-		case (r == 'c' || r == 'C') && !inURL && i+1 < len(s) && (s[i+1] == 'k' || s[i+1] == 'K') && (i == 0 || !joinsMarker(s[i-1])):
+		case last[1] == '.' && unicode.IsLetter(r) && unicode.IsLetter(last[0]) && (unicode.IsLetter(last[2]) || unicode.IsDigit(last[2])):
+			inHost, afterHost = true, true
+		case inHost && (r == '、' || r == '。' || r == '，' || unicode.In(r, unicode.Zs, unicode.Han, unicode.Hiragana, unicode.Katakana)):
+			inHost = false
+		case (r == 'c' || r == 'C') && !inURL && !inHost && i+1 < len(s) && (s[i+1] == 'k' || s[i+1] == 'K') && (i == 0 || !joinsMarker(s[i-1])):
 			end := min(i+cloakroom.MarkerLen, len(s))
-			if id, err := cloakroom.ParseMarker(strings.ToLower(s[i:end])); err == nil && !continued.MatchString(s[end:min(end+256, len(s))]) {
+			rest := s[end:min(end+256, len(s))]
+			if id, err := cloakroom.ParseMarker(strings.ToLower(s[i:end])); err == nil && !continued.MatchString(rest) && (!afterHost || !laterLabel.MatchString(rest)) {
 				t.markers = append(t.markers, marker{at: i, id: id})
 			}
 		}

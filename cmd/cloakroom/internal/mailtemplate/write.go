@@ -24,6 +24,9 @@ type Copy struct {
 	Names map[cloakroom.Pseudonym]string
 	Label func(cloakroom.Pseudonym) string // stands for anybody else
 	Now   time.Time
+
+	Headers  map[string]string // further ones, in ASCII
+	SevenBit bool              // the server lacks 8BITMIME (RFC 6152)
 }
 
 // Write writes the mail for one recipient. It fails only if w does.
@@ -34,6 +37,9 @@ func (t *Template) Write(w io.Writer, c Copy) error {
 	header.Set("Subject", encodeWords(t.subject.fill(c)))
 	header.Set("MIME-Version", "1.0")
 	header.Set("X-Auto-Response-Suppress", "All")
+	for name, value := range c.Headers {
+		header.Set(name, value)
+	}
 	if !header.Has("Date") {
 		header.Set("Date", c.Now.Format(time.RFC1123Z))
 	}
@@ -52,6 +58,7 @@ func (t *Template) Write(w io.Writer, c Copy) error {
 // write calls begin with the part's header, and writes the body to its result.
 func (p *part) write(c Copy, begin func(textproto.Header) (io.Writer, error)) error {
 	header, boundary := p.header.Copy(), ""
+	encode := hasLongLine(p.raw) || c.SevenBit && has8Bit(p.raw) || p.encoding() == "binary"
 	switch {
 	case len(p.parts) > 0:
 		boundary = "=_" + rand.Text() // quoted-printable never has "=_", so no name can end a part
@@ -62,9 +69,14 @@ func (p *part) write(c Copy, begin func(textproto.Header) (io.Writer, error)) er
 			}
 		}
 		header.Set("Content-Type", cmp.Or(mime.FormatMediaType(p.mediaType, parameters), mime.FormatMediaType("multipart/mixed", parameters)))
+		if c.SevenBit || encode {
+			header.Del("Content-Transfer-Encoding")
+		}
 	case len(p.text.markers) > 0:
 		header.Set("Content-Type", p.mediaType+"; charset=utf-8") // without format=flowed, which can join a name to a URL
 		header.Set("Content-Transfer-Encoding", "quoted-printable")
+	case encode:
+		return p.writeBase64(header, begin)
 	}
 	w, err := begin(header)
 	switch {
