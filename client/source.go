@@ -54,6 +54,19 @@ func (c *Client) TieSource(ctx context.Context, id cloakroom.Pseudonym, source S
 	return c.sendSource(ctx, &call{verb: "tie source", method: http.MethodPut, path: subjectPath(id) + "/source", changes: &id}, source, "")
 }
 
+// ReplaceSource is like [Client.TieSource], but ends the subject's old source of that issuer, and takes the new one from
+// a subject who has no other. It needs the action "rights" and cluster level 4. It returns [cloakroom.ErrApproval]
+// until a second person has approved. Calling it again is safe.
+func (c *Client) ReplaceSource(ctx context.Context, id cloakroom.Pseudonym, source Source, purpose string) (Deposited, error) {
+	q := Query{Purpose: purpose}
+	return c.sendSource(ctx, &call{verb: "replace source", method: http.MethodPut, path: subjectPath(id) + "/source?replace=true", header: q.headers(), changes: &id}, source, "")
+}
+
+// FindOrCreateJSON is [Client.FindOrCreate] with a body that the caller has encoded. It seals no value.
+func (c *Client) FindOrCreateJSON(ctx context.Context, body []byte) (Deposited, error) {
+	return c.write(ctx, &call{verb: "find or create subject", method: http.MethodPost, path: "/v1/subjects/by-source", body: body, repeat: true})
+}
+
 func (c *Client) sendSource(ctx context.Context, call *call, source Source, domain string) (_ Deposited, err error) {
 	if err := source.check(); err != nil {
 		return Deposited{}, fmt.Errorf("%s: %w", call.verb, err)

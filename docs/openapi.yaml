@@ -244,6 +244,10 @@ paths:
         Changes nothing and reads no value. The grant needs the action `deposit`, and the issuer if one is named.
         Nodes up to version 0.2.0 answer 405.
       parameters:
+        - name: known
+          in: query
+          description: "Adds the state `known` for a source that leads to a person. Needs `update` too, and excludes `details`."
+          schema: { type: boolean, enum: [true] }
         - name: details
           in: query
           description: "Adds the states `erasure-scheduled`, `restricted` (for the request's purpose) and `provisional` for ids. Needs `resolve` too."
@@ -396,8 +400,14 @@ paths:
       description: |
         The grant needs the action `update`, the issuer and the pseudonym's domain. The cluster must be at level 1.
         409 means that the source belongs to another person, or that the person has another source of this issuer.
-        Repeating the call is safe. A tie ends only with the person.
+        Repeating the call is safe.
       parameters:
+        - name: replace
+          in: query
+          description: |
+            Ends the person's old source of this issuer, and takes the new one from a person who has no other. Needs `rights`
+            in place of `update`, level 4 and an approval. Takes no `If-Match`.
+          schema: { type: boolean, enum: [true] }
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }

@@ -81,7 +81,7 @@ var (
 		post: &call{name: "lookup", people: reads, serve: handleLookUp, body: MaxSubjectBody},
 	}
 	tieResource = resource{
-		put: &call{name: "tie", people: writes, serve: handleTie, body: MaxSubjectBody, write: true},
+		put: &call{name: "tie", people: writes, serve: handleTie, body: MaxSubjectBody, write: true, query: true},
 	}
 	previewResource = resource{
 		post: &call{name: "schema-preview", people: neither, serve: handlePreviewSchema, body: MaxSchemaBody},

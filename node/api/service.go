@@ -153,6 +153,8 @@ type Request struct {
 
 	// Canonical asks for the duplicates that compare: canonical would give.
 	Canonical bool
+	// ReplaceSource makes a tie replace the person's source of that issuer.
+	ReplaceSource bool
 }
 
 // ValueKind is the JSON kind of a field's value.

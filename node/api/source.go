@@ -57,6 +57,10 @@ func handleLookUp(x *exchange) (err error) {
 
 // handleTie serves PUT /v1/subjects/{id}/source.
 func handleTie(x *exchange) error {
+	x.req.ReplaceSource = x.r.URL.RawQuery == "replace=true"
+	if x.r.URL.RawQuery != "" && (!x.req.ReplaceSource || x.req.HasIfMatch) {
+		return problem.Malformed("the only parameter is replace=true, which takes no If-Match")
+	}
 	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
 	if err != nil {
 		return err

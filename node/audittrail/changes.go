@@ -19,7 +19,7 @@ const (
 	maxUnfinished = 4096        // writes whose outcome a search still looks for
 )
 
-var changeActions = []string{"deposit", "update", "erase", "schedule-erase", "cancel-erase", "tie", "unique-takeover", "source-takeover", ActionRevert}
+var changeActions = []string{"deposit", "update", "erase", "schedule-erase", "cancel-erase", "tie", "replace-source", "unique-takeover", "source-takeover", ActionRevert}
 
 // Changed is like [Trail.Seen] for the people whom a principal or an actor has changed. It does not widen the times.
 func (t *Trail) Changed(ctx context.Context, q sysapi.SeenQuery, after *cloakroom.Pseudonym) sysapi.Seen {

@@ -21,7 +21,7 @@ import (
 
 var (
 	errSourceTaken = cloakroom.Because(cloakroom.ErrConflict, "the source belongs to another person")
-	errHasIssuer   = cloakroom.Because(cloakroom.ErrConflict, "the person has another source of this issuer")
+	errHasIssuer   = cloakroom.Because(cloakroom.ErrConflict, "the person has another source of this issuer: 'cloakroom sources replace' changes it")
 	errOldSource   = cloakroom.Because(cloakroom.ErrConflict, "the person has a source from before level 1, whose issuer is unknown: tie that source first")
 	errTieLevel    = cloakroom.Because(cloakroom.ErrConflict, "tying a source needs level 1: an operator runs 'cloakroom settings set level 1'")
 )
@@ -36,16 +36,24 @@ type tie struct {
 	version cloakroom.Version // the person's version, as the domain of id sees it
 	bound   bool              // this call has changed the person
 	at      []cloakroom.Index
+	kept    []store.SourceReference // of other issuers, which a replacement has released and must bind again
 }
 
 // Tie makes a source lead to an existing person. It writes to two shards: first a
 // handle of the person, then the forward to it. The tie holds once the forward is
-// there, and a repeated call does whichever step is missing.
+// there, and a repeated call does whichever step is missing. With req.ReplaceSource,
+// the source takes the place of the person's old one.
 func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, source *api.Source) (api.Deposited, error) {
-	entry, _, err := s.authorizePerson(req, "tie", policy.Update, source)
+	call, action := "tie", policy.Update
+	if req.ReplaceSource {
+		call, action = "replace-source", policy.Rights
+	}
+	entry, _, err := s.authorizePerson(req, call, action, source)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
-	if err == nil && s.cluster.Directory().Settings.Level == 0 {
+	if level := s.cluster.Directory().Settings.Level; err == nil && req.ReplaceSource && level < 4 {
+		err = errReplaceLevel
+	} else if err == nil && level == 0 {
 		err = errTieLevel
 	}
 	if err != nil {
@@ -67,6 +75,11 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 }
 
 func (s *Service) tieOnce(ctx context.Context, t *tie) error {
+	if t.req.ReplaceSource {
+		if err := s.clearForTie(ctx, t); err != nil {
+			return err
+		}
+	}
 	person, err := s.store.FindLiving(ctx, t.req.Caller.(*access.Caller), nil, t.id)
 	if err != nil {
 		return err
@@ -114,6 +127,10 @@ func (s *Service) secondHandle(ctx context.Context, t *tie, person *store.Subjec
 	if err != nil {
 		return second, err
 	}
+	if len(t.kept) > 0 && len(refs) > 0 {
+		return second, errConcurrentTie
+	}
+	refs = append(refs, t.kept...)
 	ref := record.Reference{ID: person.ID, Domain: person.Record.Domain, From: now.Handle, Root: cloakroom.Token(person.ID)}
 	securemem.Do(func() { ref.Issuer = s.records.IssuerTag(person.ID, t.source.Issuer) })
 	for _, other := range refs {
@@ -177,6 +194,15 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject,
 			return second, err
 		}
 	}
+	for _, kept := range t.kept {
+		link, memory := command.Link{Kind: command.Handle, Token: kept.Handle}, make([]byte, 0, command.MaxLinkRecordBytes)
+		kept.Root = ref.Root
+		securemem.Do(func() { _, err = s.store.EncryptLink(&link, kept.Reference, memory) })
+		if err != nil {
+			return second, err
+		}
+		c.Links = append(c.Links, link)
+	}
 	second = cloakroom.Token(drawn)
 	result, _, err := s.proposeReference(ctx, c, second, ref)
 	if err != nil {
@@ -184,7 +210,7 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject,
 	}
 	switch result.Code {
 	case command.Replaced:
-		t.bound, t.version = true, s.store.VersionIn(person.Domain, result.Version)
+		t.bound, t.kept, t.version = true, nil, s.store.VersionIn(person.Domain, result.Version)
 	case command.VersionMismatch:
 		return second, store.ErrChanged
 	case command.TooManyLinks:

@@ -25,7 +25,8 @@ func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
 		eraseCommand(env, dialer), reportCommand(env, dialer), holdCommand(env, dialer), flagsCommand(env, dialer), duplicatesCommand(env, dialer),
 		restrictCommand(env, dialer, "restrict", "Stop serving people for some or all purposes", func(p map[string]bool) client.FlagChange { return client.FlagChange{Restrictions: p} }),
 		restrictCommand(env, dialer, "object", "Record that people object to some or all purposes", func(p map[string]bool) client.FlagChange { return client.FlagChange{Objections: p} }),
-		cli.Group(&cobra.Command{Use: "sources", Short: "Block and unblock the sources of erased people"},
+		cli.Group(&cobra.Command{Use: "sources", Short: "Replace, block and unblock the sources with which people log in"},
+			replaceCommand(env, dialer),
 			blockCommand(env, dialer, "block", "Refuse upserts for a source whose person is gone", (*client.Client).BlockSource),
 			blockCommand(env, dialer, "unblock", "Let a blocked source get a new person", (*client.Client).UnblockSource)),
 	), receiptsCommand(env, dialer))

@@ -53,6 +53,11 @@ func (s *Store) Release(ctx context.Context, id cloakroom.Pseudonym, version clo
 	if s.ScheduledErasure(rules.View, id) == nil {
 		return ErrChanged
 	}
+	return s.ReleaseNow(ctx, id, version, field)
+}
+
+// ReleaseNow is [Store.Release] for any person.
+func (s *Store) ReleaseNow(ctx context.Context, id cloakroom.Pseudonym, version cloakroom.Version, field *cloakroom.Token) error {
 	subject, err := s.Records.Token(cloakroom.SubjectField, id)
 	if err != nil {
 		return err

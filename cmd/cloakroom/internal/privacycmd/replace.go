@@ -1,0 +1,50 @@
+package privacycmd
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/datacmd"
+	"cloakroom/internal/idtext"
+)
+
+func replaceCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var from datacmd.SourceFlags
+	var purpose string
+	c := &cobra.Command{
+		Use:   "replace ID --issuer ISSUER --subject-file FILE",
+		Short: "Give a person a new login in place of their old one",
+		Long: `Replace is for a person whose account was made anew at the identity provider. ID is
+their old pseudonym or marker, and the subject is that of the new account. The new
+login then finds them in every domain, and the old one no longer does.
+
+It needs the action rights, the issuer, cluster level 4, and a second person's approval
+unless the cluster has a single person. Repeating it is safe.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := idtext.ParseTyped([]byte(args[0]))
+			if err != nil {
+				return cli.UsageError(err)
+			}
+			source, err := datacmd.ReadSource(env, &from, false)
+			if source == nil {
+				return cmp.Or(err, cli.Usagef("name the new source with --issuer and --subject-file"))
+			}
+			return dialer.WithAPI(func(server *client.Client) error {
+				if _, err := server.ReplaceSource(c.Context(), id, *source, purpose); err != nil {
+					return err
+				}
+				_, err := fmt.Fprintf(env.Out, "The new login finds %s.\nIf it was used before, erase the second person that it made: the application has their marker.\n", id.Marker())
+				return err
+			})
+		},
+	}
+	from.Add(c)
+	c.Flags().StringVar(&purpose, "purpose", "", "purpose, if your grant needs one")
+	return c
+}

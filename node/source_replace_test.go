@@ -1,0 +1,76 @@
+package node_test
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func (h *testNode) replace(d deposited, subject string, headers ...string) response {
+	return h.callWithRetry("PUT", "/v1/subjects/"+d.ID+"/source?replace=true", sourceMember(issuer, subject), headers...)
+}
+
+func TestANewLoginGetsTheOldPseudonyms(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withTwoShops)
+		logIn := func(status int, issuer, subject string) (ids [2]deposited) {
+			t.Helper()
+			for i, domain := range []string{"default", "shop"} {
+				ids[i].ID = h.post("", status, fmt.Sprintf(`{"issuer":%q,"subject":%q,"domain":%q,"fields":{"display_name":"Ada"}}`, issuer, subject, domain)).ID
+			}
+			return ids
+		}
+		for i := range 4 { // the replaced source has made the person or was tied, and the new one is unused or used
+			old, fresh, issuers := fmt.Sprint("old", i), fmt.Sprint("new", i), []string{issuer, "second"}
+			person := logIn(201, issuers[i%2], old)
+			h.tie(person[0], sourceMember(issuers[1-i%2], old)).want(t, 200, "")
+			var second [2]deposited
+			if i >= 2 {
+				second = logIn(201, issuer, fresh)
+			}
+			h.replace(person[1], fresh, asShop...).want(t, 403, "denied")
+			h.replace(person[1], fresh).want(t, 200, "")
+			h.replace(person[0], fresh).want(t, 200, "")
+			if i >= 2 {
+				h.call("DELETE", "/v1/subjects/"+second[0].ID+"?block_source=true", "").want(t, 200, "")
+			}
+			if got := logIn(201, issuer, old); got[0] == person[0] || got[1] == person[1] {
+				t.Errorf("%d: the old login finds the person", i)
+			}
+			if logIn(200, issuer, fresh) != person || logIn(200, "second", old) != person {
+				t.Errorf("%d: a login has lost the person", i)
+			}
+		}
+		if lines := h.node.AuditLines(); !strings.Contains(lines, `"replace-source"`) || !strings.Contains(lines, `"source-takeover"`) {
+			t.Error("the audit log lacks the replacement")
+		}
+
+		person, held, erased := logIn(201, issuer, "a"), logIn(201, issuer, "held"), logIn(201, issuer, "erased")
+		h.call("PATCH", "/v1/subjects/"+held[0].ID+"/flags", `{"hold":true}`).want(t, 200, "")
+		h.call("DELETE", "/v1/subjects/"+erased[0].ID+"?block_source=true", "").want(t, 200, "")
+		for i, got := range []response{h.replace(person[0], "held"), h.replace(person[0], "erased"), h.replace(person[0], "new0"), h.replace(held[0], "a"), h.replace(erased[0], "a")} {
+			if got.status/100 != 4 {
+				t.Errorf("refusal %d: got %d", i, got.status)
+			}
+		}
+		if logIn(200, issuer, "a") != person || logIn(200, issuer, "held") != held {
+			t.Error("a refusal has changed somebody")
+		}
+	})
+}
+
+func TestReplacingASourceTakesAnApproval(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, options{custodians: true})
+		person := h.post("", 201, upsertBody("old", "", "Ada"))
+		refusal := h.replace(person, "new").want(t, 409, "approval-needed")
+		h.post("/lookup", 200, sourceMember(issuer, "old"))
+		if _, err := h.node.Operators().Decide(t.Context(), "access-1", regexp.MustCompile(`sha256:\w+`).FindString(refusal.body), false); err != nil {
+			t.Fatal(err)
+		}
+		h.replace(person, "another").want(t, 409, "approval-needed")
+		h.replace(h.deposit(ada), "new").want(t, 409, "approval-needed")
+		h.replace(person, "new").want(t, 200, "")
+	})
+}

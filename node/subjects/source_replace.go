@@ -1,0 +1,111 @@
+package subjects
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/node/approval"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
+	"cloakroom/securemem"
+)
+
+var (
+	errReplaceLevel  = cloakroom.Because(cloakroom.ErrConflict, "replacing a source needs level 4: an operator runs 'cloakroom settings set level 4'")
+	errOtherSources  = cloakroom.Because(cloakroom.ErrConflict, "the source belongs to another person, who has further sources")
+	errConcurrentTie = cloakroom.Because(cloakroom.ErrConflict, "another call has tied the person meanwhile: repeat this one, and tie their sources of other issuers again")
+	errUnclaimed     = cloakroom.Because(cloakroom.ErrConflict, "the person is provisional")
+)
+
+// clearForTie removes what would make a tie conflict: the person's old source of the issuer, and the new source from
+// a person whom a login has made for it. It checks both people and the approval before it changes either.
+func (s *Service) clearForTie(ctx context.Context, t *tie) error {
+	person, err := s.store.FindLiving(ctx, t.req.Caller.(*access.Caller), nil, t.id)
+	if err != nil {
+		return err
+	}
+	now, err := s.store.Follow(ctx, store.Linearizable, s.store.HandleOf(t.source))
+	switch {
+	case err != nil, now.Known && now.ID == person.ID:
+		return err
+	case s.store.MayBeLost(&now):
+		return store.ErrMayBeLost
+	case person.Record.Held:
+		return cloakroom.ErrHeld
+	case person.Record.IsProvisional():
+		return errUnclaimed
+	}
+	other, otherErr := s.holderOf(ctx, t, &now)
+	kept, hasOld, err := s.otherSources(ctx, t, &person)
+	if err := cmp.Or(s.flags.CheckNotBlocked(&now), otherErr, err); err != nil {
+		return err
+	}
+	// The handle is a keyed hash, so the digest lets nobody test guesses at the source.
+	content := sha256.Sum256(slices.Concat(person.ID[:], now.Handle[:]))
+	if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), approval.Action{Kind: "replace-source", By: t.entry.Principal, Content: content,
+		Description: fmt.Sprintf("Give one person's accounts to another login. The fingerprint of person and login is %.8x.", content)}); err != nil {
+		return err
+	}
+	if other != nil {
+		entry := *t.entry
+		entry.Action, entry.Subjects = "source-takeover", []cloakroom.Pseudonym{other.ID}
+		defer clear(entry.Subjects)
+		if err := s.gate.Intent(ctx, &entry); err != nil {
+			return err
+		}
+		if err := s.gate.Finish(&entry, s.store.ReleaseNow(ctx, other.ID, other.Record.Version, nil)); err != nil {
+			return err
+		}
+		t.bound = true
+	}
+	if !hasOld {
+		return nil
+	}
+	// All handles go, because those of further domains may be derived from the old source's.
+	if err := s.store.ReleaseNow(ctx, person.ID, person.Record.Version, nil); err != nil {
+		return err
+	}
+	t.bound, t.kept = true, append(t.kept, kept...)
+	return nil
+}
+
+// holderOf returns the person who must give a source up, or nil.
+func (s *Service) holderOf(ctx context.Context, t *tie, now *store.SourcePath) (other *store.Subject, _ error) {
+	if !now.Known && !now.AwaitsErasure {
+		return other, nil
+	}
+	c := t.req.Caller.(*access.Caller)
+	person, err := s.store.Find(ctx, c.Rules, nil, now.ID)
+	if err != nil || !person.VisibleTo(c) {
+		return nil, cmp.Or(err, errSourceTaken)
+	}
+	refs, err := s.store.ReferencesOf(ctx, &person)
+	if len(refs) > 1 {
+		return nil, errOtherSources
+	}
+	return &person, err
+}
+
+// otherSources returns a person's references of other issuers, and reports whether there is one of the tie's issuer.
+func (s *Service) otherSources(ctx context.Context, t *tie, person *store.Subject) (kept []store.SourceReference, hasOld bool, _ error) {
+	var issuer record.IssuerTag
+	securemem.Do(func() { issuer = s.records.IssuerTag(person.ID, t.source.Issuer) })
+	refs, err := s.store.ReferencesOf(ctx, person)
+	for _, ref := range refs {
+		tag := ref.Issuer
+		if at := slices.IndexFunc(refs, func(other store.SourceReference) bool { return other.From == ref.Handle }); at >= 0 {
+			tag = refs[at].Issuer // a tie has named the issuer of a source from before level 1
+		}
+		if tag == (record.IssuerTag{}) {
+			return nil, false, errOldSource
+		} else if tag != issuer {
+			kept = append(kept, ref)
+		}
+	}
+	return kept, len(kept) < len(refs), err
+}
