@@ -25,6 +25,15 @@ func (c *Client) Check(ctx context.Context, issuer string, candidates []Candidat
 	return postCandidates[cloakroom.State](ctx, c, "check subjects", "/v1/subjects/check", "states", checkPage, issuer, candidates)
 }
 
+// StateKnown is the state of a source that leads to a person. Only [Client.CheckKnown] returns it.
+const StateKnown cloakroom.State = "known"
+
+// CheckKnown is [Client.Check] with the further state [StateKnown]. It also needs the action "update".
+// Nodes up to version 0.4.0 refuse it.
+func (c *Client) CheckKnown(ctx context.Context, issuer string, candidates []Candidate) ([]cloakroom.State, error) {
+	return postCandidates[cloakroom.State](ctx, c, "check subjects", "/v1/subjects/check?known=true", "states", checkPage, issuer, candidates)
+}
+
 // TieSources is [Client.TieSource] for many people who have no source yet. It reports for
 // each whether the tie holds. For the others, TieSource completes the tie or says why it
 // cannot. Calling it again is safe.

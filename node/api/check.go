@@ -17,6 +17,8 @@ type Check struct {
 	People []Checked
 	// Details tells provisional and restricted people from other stored ones, and scheduled erasures from finished ones.
 	Details bool
+	// Known tells the sources that lead to a person from absent ones.
+	Known bool
 }
 
 // Checked is a person of a [Check].
@@ -29,9 +31,9 @@ var checkResource = resource{post: &call{name: "check", people: neither, serve: 
 
 // handleCheck serves POST /v1/subjects/check.
 func handleCheck(x *exchange) (err error) {
-	check := Check{Details: x.r.URL.RawQuery == "details=true"}
-	if !check.Details && x.r.URL.RawQuery != "" {
-		return problem.Malformed("the only parameter is details=true")
+	check := Check{Details: x.r.URL.RawQuery == "details=true", Known: x.r.URL.RawQuery == "known=true"}
+	if !check.Details && !check.Known && x.r.URL.RawQuery != "" {
+		return problem.Malformed("the only parameter is details=true or known=true")
 	}
 	securemem.Do(func() { err = x.decoder.check(x.req.Body, MaxChecked, &check) })
 	defer clear(check.People)

@@ -27,6 +27,9 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 	if err == nil && check.Details && !req.Caller.(*access.Caller).Grant.Actions.Has(policy.Resolve) {
 		err = cloakroom.Because(cloakroom.ErrDenied, "details also take a grant with the action resolve")
 	}
+	if err == nil && check.Known { // a tie tells the same
+		_, _, err = r.s.authorizePerson(req, "check", policy.Update, issuer)
+	}
 	if err == nil {
 		err = r.checkIDs(ctx, req, check, states)
 	}
@@ -107,6 +110,9 @@ func (r Rights) checkSources(ctx context.Context, how store.Consistency, check *
 	paths, err := r.s.store.FollowAll(ctx, how, handles)
 	for k := 0; k < len(items) && err == nil; k++ {
 		states[items[k]], err = r.checkSource(&paths[k])
+		if check.Known && paths[k].Known && states[items[k]] == cloakroom.StateAbsent {
+			states[items[k]] = "known"
+		}
 	}
 	return err
 }

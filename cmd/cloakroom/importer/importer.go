@@ -38,6 +38,9 @@ import (
 type Server interface {
 	Resolve(context.Context, []cloakroom.Pseudonym, client.Query) (*client.Resolved, error)
 	Check(ctx context.Context, issuer string, candidates []client.Candidate) ([]cloakroom.State, error)
+	CheckKnown(ctx context.Context, issuer string, candidates []client.Candidate) ([]cloakroom.State, error)
+	LookUp(ctx context.Context, source client.Source, domain string) (client.Deposited, error)
+	FindOrCreateJSON(ctx context.Context, body []byte) (client.Deposited, error)
 	FilesReceipt(context.Context, cloakroom.Pseudonym) (json.RawMessage, int, error)
 	TieSources(ctx context.Context, issuer string, people []client.Candidate) ([]bool, error)
 	TieSource(context.Context, cloakroom.Pseudonym, client.Source) (client.Deposited, error)
@@ -117,6 +120,7 @@ type Summary struct {
 	Restored int64 `json:"restored,omitempty"` // deposited under the pseudonym of the map
 	Erased   int64 `json:"erased,omitempty"`   // not restored, because they were erased
 	LeftOut  int64 `json:"left_out,omitempty"` // values, not rows
+	Linked   int64 `json:"linked,omitempty"`   // deposited rows whose source led to a stored person
 	Tied     int64 `json:"tied,omitempty"`
 	Untied   int64 `json:"untied,omitempty"` // the server refused their source
 }
@@ -135,19 +139,21 @@ type Importer struct {
 	cfg        Config
 	names      [][]byte // `"display_name":` for every field
 	hasher     hasher
-	seen       digestSet // keys of the rows so far
-	keysInMap  int       // how many of those keys are in the map
-	slowFields uint64    // a bit for each position in Config.Fields
+	seen       digestSet                           // keys of the rows so far
+	subjects   digestSet                           // sources of the rows so far
+	keysInMap  int                                 // how many of those keys are in the map
+	mapped     func() map[cloakroom.Pseudonym]bool // the people of the map, built at the first call
+	slowFields uint64                              // a bit for each position in Config.Fields
 
 	limit atomic.Int64 // current size limit of a body, in bytes
 	fail  context.CancelCauseFunc
 
-	createOnly atomic.Bool // send "if_absent", so that the node replaces no subject
-	noteOlder  sync.Once
+	createOnly              atomic.Bool // send "if_absent", so that the node replaces no subject
+	noteOlder, noteUnlinked sync.Once
 
-	read, deposited, skipped, rejected, inFlight atomic.Int64
-	restored, erased, leftOut, tied, untied      atomic.Int64
-	begun                                        atomic.Bool // a batch was sent
+	read, deposited, skipped, rejected, inFlight    atomic.Int64
+	restored, erased, leftOut, tied, untied, linked atomic.Int64
+	begun                                           atomic.Bool // a batch was sent
 
 	rejectMu sync.Mutex // serializes Config.Reject and Config.LeaveOut
 	outMu    sync.Mutex // serializes writes to Config.Out
@@ -199,6 +205,7 @@ func New(cfg Config) (*Importer, error) {
 		return nil, fmt.Errorf("configure import: %w", err)
 	}
 	imp := &Importer{cfg: cfg, hasher: newHasher()}
+	imp.mapped = sync.OnceValue(imp.peopleOfMap)
 	imp.limit.Store(int64(cfg.BatchBytes))
 	// A pseudonym from the map or from an earlier seed may belong to a stored person, who must not be
 	// replaced. For a new pseudonym, "if_absent" saves the node from reading old values and from
@@ -252,7 +259,7 @@ func (imp *Importer) Run(ctx context.Context) (Summary, error) {
 		Read: imp.read.Load(), Deposited: imp.deposited.Load(), Skipped: imp.skipped.Load(), Rejected: imp.rejected.Load(),
 		Restored: imp.restored.Load(), Erased: imp.erased.Load(), LeftOut: imp.leftOut.Load(), Tied: imp.tied.Load(), Untied: imp.untied.Load(),
 	}
-	summary.Unknown = imp.inFlight.Load()
+	summary.Unknown, summary.Linked = imp.inFlight.Load(), imp.linked.Load()
 	complete := err == nil
 	if err == nil && summary.Rejected > 0 {
 		err = ErrRejected
@@ -365,8 +372,9 @@ func (imp *Importer) checkAllRows(ctx context.Context) error {
 	return nil
 }
 
-// resetKeys empties the set that detects repeated keys.
+// resetKeys empties the sets that detect repeated keys and sources.
 func (imp *Importer) resetKeys() {
+	imp.subjects = digestSet{}
 	if imp.cfg.Key != "" {
 		imp.seen, imp.keysInMap = newDigestSet(imp.cfg.File.Lines()), 0
 	}

@@ -30,6 +30,9 @@ func (imp *Importer) addRow(row *rows.Row, unreadable *rows.Fault, b *batch) *ro
 	case len(it.subject) > cloakroom.MaxSourceBytes:
 		return &rows.Fault{Line: row.Line, Reason: fmt.Sprintf("the source is longer than %d bytes", cloakroom.MaxSourceBytes)}
 	}
+	if it.subject != "" && (imp.cfg.Journal != nil || imp.cfg.Key == "") { // two rows never become one person
+		it.mayLink = imp.subjects.add(imp.hasher.sum(row.Subject)) && !it.inMap
+	}
 	onlySource := imp.cfg.Key != "" && imp.cfg.Journal == nil && it.subject != "" && len(row.Cells)+len(row.Bad) == 0
 	if it.inMap && !imp.cfg.Restore || onlySource {
 		imp.skipped.Add(1)

@@ -30,7 +30,7 @@ var refusedStates = map[cloakroom.State]string{
 
 // screen asks the node about the items that are in the map or have a source, and returns the items
 // that may be sent. It leaves out the people of the map who are stored or erased, and the rows whose
-// source is blocked or restricted. Their values never leave this process.
+// source is blocked or restricted. Their values never leave this process. It links the rows of known people.
 func (s *sender) screen(ctx context.Context, b *batch) ([]item, error) {
 	imp, unclear := s.imp, func(entry item) bool { return entry.inMap || entry.subject != "" }
 	if !slices.ContainsFunc(b.items, unclear) {
@@ -42,7 +42,7 @@ func (s *sender) screen(ctx context.Context, b *batch) ([]item, error) {
 			candidates = append(candidates, client.Candidate{ID: it.id, Subject: it.subject})
 		}
 	}
-	states, err := imp.cfg.Server.Check(ctx, imp.cfg.Issuer, candidates)
+	states, err := imp.check(ctx, b, candidates)
 	switch {
 	case isOlderNode(err) && imp.cfg.Restore:
 		return nil, ErrOlderNode
@@ -54,7 +54,7 @@ func (s *sender) screen(ctx context.Context, b *batch) ([]item, error) {
 	case err != nil:
 		return nil, err
 	}
-	var items []item
+	var items, known []item
 	for _, it := range b.items {
 		state := cloakroom.StateAbsent
 		if unclear(it) {
@@ -71,10 +71,18 @@ func (s *sender) screen(ctx context.Context, b *batch) ([]item, error) {
 		case it.inMap && state == cloakroom.StateStored:
 			imp.skipped.Add(1)
 			b.tieLater(&it)
+		case it.mayLink && state == client.StateKnown:
+			known = append(known, it)
 		default:
 			items = append(items, it)
 		}
 	}
+	rest, err := s.link(ctx, b, known)
+	if err != nil {
+		return nil, err
+	}
+	items = append(items, rest...)
+	slices.SortFunc(items, func(a, b item) int { return a.from - b.from }) // the order of the body
 	return items, nil
 }
 

@@ -32,6 +32,7 @@ func printImported(w io.Writer, s importer.Summary, took time.Duration) {
 		{s.Restored, "restored under the pseudonyms of the map"},
 		{s.Erased, "erased, and so not restored"},
 		{s.LeftOut, "bad values left out"},
+		{s.Linked, "linked to people who were stored already, and who keep their values"},
 		{s.Tied, "sources tied"},
 		{s.Untied, "sources not tied"},
 		{s.Unknown, "rows were in flight when the import stopped; they may or may not be stored"},

@@ -101,8 +101,8 @@ var hints = []struct {
 	{cloakroom.ErrOutcomeUnknown, "It may or may not have been done: check the current state, and repeat the command if necessary. Repeating is safe for erase, restrict, hold, import --key, and all nodes and principals commands."},
 	{importer.ErrRejected, "Correct the rows and import the file again; with --key, rows that are already imported are skipped, even if they have changed. --skip-bad-values imports a person without their bad values."},
 	{importer.ErrUntied, "The import stored or skipped these rows, and only their sources are not tied. Correct the sources, and remove erased people from the file; with --key, the same command then ties the others. " +
-		"Without --id an import always makes new people. So if somebody was already known by that source, in any domain, the row is now a copy that survives their erasure: " +
-		"erase the copy by its pseudonym in the map. A login in the other domain gives a known person a further pseudonym: `cloakroom deposit --keep-existing --domain … --issuer …`."},
+		"If a source belongs to another person, as when two rows have it, the row may now be a copy that survives their erasure: " +
+		"erase the copy by its pseudonym in the map."},
 	{importer.ErrLost, "Nothing was imported. Check that --addr is the right cluster. After a loss, add --restore to put the people back under their pseudonyms. If they have expired, add --trust-map."},
 	{importer.ErrOlderNode, "Name an updated node with --addr, or update that one first (docs/operate/upgrade.md)."},
 	{importer.ErrResaved, "Nothing was imported, because people would get a second pseudonym. Use the original files. If the similar keys really are different people, add --trust-map."},
