@@ -63,13 +63,15 @@ type gatewayRig struct {
 	ahead    *atomic.Int64
 }
 
-func newGatewayRig(t *testing.T) *gatewayRig {
+func newGatewayRig(t *testing.T) *gatewayRig { return newGatewayRigWith(t, gatewaySchema, gatewayFile) }
+
+func newGatewayRigWith(t *testing.T, schema, file string) *gatewayRig {
 	g := &gatewayRig{upUser: newUpUser(t), log: new(lockedBuffer), ahead: new(atomic.Int64), proxy: new(http.Transport)}
-	g.node = g.up("--schema", writeText(t, g.home, "schema.yaml", gatewaySchema))
+	g.node = g.up("--schema", writeText(t, g.home, "schema.yaml", schema))
 	g.provider = newTestProvider(t, g.now)
 	writeText(t, g.home, "staff.secret", providerSecret+"\r\n")
 	writeText(t, g.home, "shop.secret", shopSecret)
-	writeText(t, g.home, "gateway.yaml", fmt.Sprintf(gatewayFile, g.addrs[0], g.provider.URL))
+	writeText(t, g.home, "gateway.yaml", fmt.Sprintf(file, g.addrs[0], g.provider.URL))
 	g.as("access", "gateway init --config gateway.yaml")
 	g.as("access", "principals create officer --action rights,erase,resolve,read,deposit,update --all-fields --all-domains --all-issuers --purpose any --out 'my shop/officer.token'")
 	for i := range g.proxyTo {

@@ -101,6 +101,7 @@ type Reader struct {
 	Budget      []string `key:"budget"`
 	TotalBudget []string `key:"total_budget"`
 	Search      []string `key:"search"` // "true", "false" or fields
+	Edit        []string `key:"edit"`
 }
 
 func (r *Reader) isSelf() bool { return r.Who.Word == "self" }

@@ -169,6 +169,7 @@ func (c *Config) checkReader(path string, r *Reader) {
 		c.require(cloakroom.ValidName(field) && field != signInField, fmt.Sprintf("%sfields[%d]", path, i), "want the name of a field of the schema, other than "+signInField)
 	}
 	c.require(!r.isSelf() || len(r.Budget) == 0, path+"budget", "the rule self shows one person, so it takes no budget")
+	c.checkEdit(path+"edit", r)
 	c.checkSearch(path+"search", r)
 	c.checkBudget(path+"budget", r.Budget)
 	c.checkBudget(path+"total_budget", r.TotalBudget)

@@ -32,11 +32,18 @@ type page struct {
 	ReceiptURL template.URL
 
 	Marker, App     string
-	Fields          []pageField
+	Fields, Inputs  []pageField
+	Notice          string // the result of an edit
 	CanErase, Fresh bool
 }
 
-type pageField struct{ Name, Value string }
+type pageField struct {
+	Name, Value string
+	Old, Type   string // of an input: the value that it first showed, and its type in HTML or "lines"
+}
+
+// Label returns the field's name as words.
+func (f pageField) Label() string { return strings.ReplaceAll(f.Name, "_", " ") }
 
 func (s *Server) render(w http.ResponseWriter, status int, p page) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -55,27 +62,33 @@ func (s *Server) me(w http.ResponseWriter, r *http.Request) {
 		apps = []*Application{app}
 	}
 	for _, app := range apps {
-		session := s.readSession(r, app)
-		err := s.checkSession(r.Context(), session)
+		p, err := s.ownPage(r, app, s.readSession(r, app))
 		if errors.Is(err, errNoSession) {
 			continue
-		}
-		var fields []pageField
-		if err == nil {
-			fields, err = s.ownFields(r, app, session)
-		}
-		if err != nil {
+		} else if err != nil {
 			s.message(w, http.StatusServiceUnavailable, "Your data cannot be read now. Try again later.")
 			return
 		}
-		s.render(w, http.StatusOK, page{Marker: session.Person.Marker(), App: app.ID, Fields: fields, CanErase: s.cfg.SelfErasure == "true", Fresh: s.isFresh(session)})
+		if r.FormValue("saved") != "" {
+			p.Notice = "Your changes are saved."
+		}
+		s.render(w, http.StatusOK, p)
 		return
 	}
 	s.render(w, http.StatusOK, page{SignIn: apps})
 }
 
-// ownFields returns the fields of the rules self, in their order.
-func (s *Server) ownFields(r *http.Request, app *Application, session *session) (fields []pageField, _ error) {
+// ownPage checks a session, and returns its page with the fields of the rules self, in their order.
+func (s *Server) ownPage(r *http.Request, app *Application, session *session) (p page, _ error) {
+	if err := s.checkSession(r.Context(), session); err != nil {
+		return p, err
+	}
+	inputs, err := s.inputs(r.Context())
+	if err != nil {
+		s.clusterFailed("edit", err)
+		return p, errClusterAway
+	}
+	p = page{Marker: session.Person.Marker(), App: app.ID, CanErase: s.cfg.SelfErasure == "true", Fresh: s.isFresh(session)}
 	ctx := client.WithActor(r.Context(), session.Person.String())
 	var seen []string
 	for _, rule := range s.cfg.Readers {
@@ -88,16 +101,21 @@ func (s *Server) ownFields(r *http.Request, app *Application, session *session) 
 		}
 		if err != nil {
 			s.clusterFailed("resolve", err)
-			return nil, err
+			return p, errClusterAway
 		}
+		values, found := result.Subjects[session.Person]
 		for _, name := range rule.Fields {
-			if value, has := result.Subjects[session.Person][name]; has && !slices.Contains(seen, name) {
-				seen = append(seen, name)
-				fields = append(fields, pageField{strings.ReplaceAll(name, "_", " "), value.Text()})
+			value, has := values[name]
+			switch {
+			case !found || slices.Contains(seen, name):
+			case inputs[name] != "":
+				seen, p.Inputs = append(seen, name), append(p.Inputs, pageField{name, value.Text(), value.Text(), inputs[name]})
+			case has:
+				seen, p.Fields = append(seen, name), append(p.Fields, pageField{Name: name, Value: value.Text()})
 			}
 		}
 	}
-	return fields, nil
+	return p, nil
 }
 
 func (s *Server) isFresh(session *session) bool {

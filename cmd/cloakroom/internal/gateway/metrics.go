@@ -28,7 +28,7 @@ func newMetrics() *metrics {
 		return c
 	}
 	m.signIns = counter("sign_ins_total", "Sign-ins that have ended, by outcome.", "outcome", "ok", "refused", "provider-error", "cluster-error")
-	m.clusterErrors = counter("cluster_errors_total", "Calls to the cluster that failed.", "call", "probe", "sign-in", "code", "session", "resolve", "search", "sign-out", "erase", "mail")
+	m.clusterErrors = counter("cluster_errors_total", "Calls to the cluster that failed.", "call", "probe", "sign-in", "code", "session", "resolve", "search", "edit", "sign-out", "erase", "mail")
 	m.mails = counter("mails_total", "Recipients and mails that the relay has answered for, by outcome.", "outcome", "sent", "deferred", "refused")
 	m.refusedClaims = counter("claims_refused_total", "Claims that were not stored, by field.", "field")
 	m.overBudget = counter("over_budget_total", "Reads that a budget cut short, by rule.", "rule")

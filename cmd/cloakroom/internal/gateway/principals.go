@@ -24,6 +24,7 @@ const (
 	roleSignIn  = "sign-in"
 	roleSession = "session"
 	roleErase   = "erase"
+	roleEdit    = "edit"
 
 	whole = " whole" // after a role, it names the client that asks without partial_budget
 )
@@ -71,6 +72,9 @@ func (c *Config) Principals() []Principal {
 		add(roleSession, own("read", "update"))
 		if c.SelfErasure == "true" {
 			add(roleErase, client.Grant{Actions: []string{"erase"}, AllFields: true, Purposes: []string{signInPurpose}})
+		}
+		if fields := c.editedFields(); len(fields) > 0 {
+			add(roleEdit, client.Grant{Actions: []string{"update"}, Fields: fields, Purposes: []string{signInPurpose}})
 		}
 		for i, r := range c.Readers {
 			add(r.Name, r.grant())
@@ -124,7 +128,7 @@ func (c *Config) Fields() (fields []client.SchemaField) {
 	}
 	for _, p := range c.Principals() {
 		for _, name := range p.Grant.Fields {
-			if p.id.role != roleSignIn { // a purpose limits only reads
+			if p.id.role != roleSignIn && p.id.role != roleEdit { // a purpose limits only reads
 				needs[name] = client.SchemaField{Type: needs[name].Type, Purposes: union(needs[name].Purposes, p.Grant.Purposes...)}
 			}
 		}

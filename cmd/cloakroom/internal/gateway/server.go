@@ -112,6 +112,7 @@ func (s *Server) Handler() http.Handler {
 		"GET POST /sign-out":       s.signOut,
 		"GET /signed-out":          s.signedOut,
 		"GET /me":                  s.me,
+		"POST /me":                 s.edit,
 		"POST /me/erase":           s.erase,
 		"GET /{$}":                 http.RedirectHandler("/me", http.StatusSeeOther).ServeHTTP,
 	} {

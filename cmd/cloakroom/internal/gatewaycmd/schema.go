@@ -140,6 +140,8 @@ func missingFields(schema client.Schema, cfg *gateway.Config) (fields []client.S
 			f = client.SchemaField{Name: want.Name, Type: want.Type, RetentionFrom: "last_write", MaxRetention: retention(live, wanted)}
 		case want.Type != "" && f.Type != want.Type && f.Type != "text" && want.Type != "text" || want.Type != "" && f.Type == "sealed":
 			return nil, cfg.FieldFault(want.Name, "the field %s has the type %s, which cannot hold what the gateway writes", f.Name, f.Type)
+		case cfg.Edits(f.Name) && !gateway.IsEditable(f):
+			return nil, cfg.FieldFault(f.Name, "people cannot edit %s: want a field of the type text, email, phone or date that is not unique", f.Name)
 		}
 		before := len(f.Purposes)
 		for _, purpose := range want.Purposes {
