@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"cloakroom"
 )
@@ -53,6 +54,7 @@ func postCandidates[T any](ctx context.Context, c *Client, verb, path, member st
 		ID      string `json:"id,omitempty"`
 		Subject string `json:"subject,omitempty"`
 	}
+	path, query, _ := strings.Cut(path, "?")
 	for len(candidates) > 0 {
 		page := candidates[:min(size, len(candidates))]
 		people := make([]person, len(page))
@@ -70,7 +72,7 @@ func postCandidates[T any](ctx context.Context, c *Client, verb, path, member st
 			return nil, fmt.Errorf("%s: %w", verb, err)
 		}
 		var answer map[string]json.RawMessage
-		err = c.doInto(ctx, &call{verb: verb, method: http.MethodPost, path: path, body: body, repeat: true}, &answer)
+		err = c.doInto(ctx, &call{verb: verb, method: http.MethodPost, path: path, query: query, body: body, repeat: true}, &answer)
 		if errors.Is(err, cloakroom.ErrTooLarge) && len(page) > 1 {
 			size = len(page) / 2
 			continue

@@ -59,7 +59,8 @@ func (c *Client) TieSource(ctx context.Context, id cloakroom.Pseudonym, source S
 // until a second person has approved. Calling it again is safe.
 func (c *Client) ReplaceSource(ctx context.Context, id cloakroom.Pseudonym, source Source, purpose string) (Deposited, error) {
 	q := Query{Purpose: purpose}
-	return c.sendSource(ctx, &call{verb: "replace source", method: http.MethodPut, path: subjectPath(id) + "/source?replace=true", header: q.headers(), changes: &id}, source, "")
+	return c.sendSource(ctx, &call{verb: "replace source", method: http.MethodPut, path: subjectPath(id) + "/source",
+		query: "replace=true", header: q.headers(), changes: &id}, source, "")
 }
 
 // FindOrCreateJSON is [Client.FindOrCreate] with a body that the caller has encoded. It seals no value.

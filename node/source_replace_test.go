@@ -62,7 +62,7 @@ func TestANewLoginGetsTheOldPseudonyms(t *testing.T) {
 
 func TestReplacingASourceTakesAnApproval(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newCluster(t, options{custodians: true})
+		h := newCluster(t, options{disk: "continuous", custodians: true})
 		person := h.post("", 201, upsertBody("old", "", "Ada"))
 		refusal := h.replace(person, "new").want(t, 409, "approval-needed")
 		h.post("/lookup", 200, sourceMember(issuer, "old"))

@@ -49,6 +49,15 @@ func TestAFileIsReadAsEditorsSaveIt(t *testing.T) {
 	}
 }
 
+func TestThePublicCannotSearch(t *testing.T) {
+	for _, who := range []string{"signed-in", "{ provider: staff }"} {
+		text := strings.NewReplacer("{ claim: groups, values: [employees] }", "anybody", "self", who+", search: true").Replace(sample)
+		if _, err := parseConfig("gateway.yaml", []byte(text)); !strings.Contains(faultsOf(err), "would let anybody list") {
+			t.Errorf("%s: got %v", who, err)
+		}
+	}
+}
+
 func TestTheSampleOfTheManualIsValid(t *testing.T) {
 	page, err := os.ReadFile("../../../../docs/operate/gateway.md")
 	if err != nil {
@@ -96,6 +105,10 @@ func TestAFileThatCannotWorkOrIsUnsafeIsRefusedWithItsLine(t *testing.T) {
 		{"shop.example", "localhost", "line 10: applications[0].origins[0]: is not on the site of url"},
 		{"readers:", "  - { id: wiki, secret_file: w, redirect_uris: https://w.example/, origins: https://git.shop.example }\nreaders:", "line 11: applications[1].origins[0]: another application"},
 		{"readers:", "  -\nreaders:", "line 11: applications[1].id"},
+		{"who: self", "who: self, search: true", "readers[0].search: the rule self"},
+		{"fields: email", "fields: email, search: phone", "readers[1].search: want true, false"},
+		{"fields: email", "fields: phone, edit: phone", "readers[1].edit: want fields of this rule"},
+		{"who: self", "who: self, edit: display_name", "readers[0].edit: a provider supplies"},
 		{"who: self", "who: everybody", "line 12: readers[0].who"},
 		{"who: self", "who: self, budget: 1/1h", "line 12: readers[0].budget"},
 		{"who: self", "who: self, name: session", "line 12: readers[0]: the name of the principal gateway-session is too long or taken"},
