@@ -63,9 +63,10 @@ func (c *Client) ReplaceSource(ctx context.Context, id cloakroom.Pseudonym, sour
 		query: "replace=true", header: q.headers(), changes: &id}, source, "")
 }
 
-// FindOrCreateJSON is [Client.FindOrCreate] with a body that the caller has encoded. It seals no value.
-func (c *Client) FindOrCreateJSON(ctx context.Context, body []byte) (Deposited, error) {
-	return c.write(ctx, &call{verb: "find or create subject", method: http.MethodPost, path: "/v1/subjects/by-source", body: body, repeat: true})
+// FillBySourceJSON is like [Client.FindOrCreate], but a known person also gets the fields that they lack.
+// The caller encodes the body, and seals its values.
+func (c *Client) FillBySourceJSON(ctx context.Context, body []byte) (Deposited, error) {
+	return c.write(ctx, &call{verb: "find or create subject", method: http.MethodPost, path: "/v1/subjects/by-source", query: "fill=true", body: body, repeat: true})
 }
 
 func (c *Client) sendSource(ctx context.Context, call *call, source Source, domain string) (_ Deposited, err error) {

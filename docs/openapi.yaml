@@ -192,6 +192,10 @@ paths:
         the body starts again. A known person who is new in
         this domain gets a pseudonym and those fields of the body that they lack.
       parameters:
+        - name: fill
+          in: query
+          description: "A known pseudonym also gets the fields that it lacks. This is for imports: at a login it would bring removed values back."
+          schema: { type: boolean, enum: [true] }
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"cloakroom/node/operator"
 )
 
 func (h *testNode) replace(d deposited, subject string, headers ...string) response {
@@ -63,14 +65,24 @@ func TestANewLoginGetsTheOldPseudonyms(t *testing.T) {
 func TestReplacingASourceTakesAnApproval(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newCluster(t, options{disk: "continuous", custodians: true})
-		person := h.post("", 201, upsertBody("old", "", "Ada"))
-		refusal := h.replace(person, "new").want(t, 409, "approval-needed")
-		h.post("/lookup", 200, sourceMember(issuer, "old"))
+		as := h.createWithApprovals(2, operator.Grant{Name: "officer", Actions: []string{"deposit", "rights"}, AllFields: true, AllIssuers: true})
+		person := h.post("", 201, upsertBody("old", "", "Ada"), as...)
+		refusal := h.replace(person, "new", as...).want(t, 409, "approval-needed")
+		h.post("/lookup", 200, sourceMember(issuer, "old"), as...)
 		if _, err := h.node.Operators().Decide(t.Context(), "access-1", regexp.MustCompile(`sha256:\w+`).FindString(refusal.body), false); err != nil {
 			t.Fatal(err)
 		}
-		h.replace(person, "another").want(t, 409, "approval-needed")
-		h.replace(h.deposit(ada), "new").want(t, 409, "approval-needed")
-		h.replace(person, "new").want(t, 200, "")
+		h.replace(person, "another", as...).want(t, 409, "approval-needed")
+		h.replace(h.post("", 201, upsertBody("other", "", "Bob"), as...), "new", as...).want(t, 409, "approval-needed")
+		h.replace(person, "new", as...).want(t, 200, "")
+	})
+}
+
+func TestReplacingASourceNeedsLevel4(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, options{disk: "continuous", level: new(3)})
+		if got := h.replace(h.deposit(ada), "new").want(t, 409, "conflict"); !strings.Contains(got.body, "level 4") {
+			t.Errorf("got %s, want the level", got.body)
+		}
 	})
 }

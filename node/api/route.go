@@ -75,7 +75,7 @@ var (
 	eventsResource  = reader(&call{name: "events", people: neither, serve: handleEvents, query: true})
 	sourceResource  = resource{
 		put:  &call{name: "upsert", people: writes, serve: handleUpsert, body: MaxSubjectBody, write: true, creates: true},
-		post: &call{name: "find-or-create", people: writes, serve: handleFindOrCreate, body: MaxSubjectBody, write: true},
+		post: &call{name: "find-or-create", people: writes, serve: handleFindOrCreate, body: MaxSubjectBody, write: true, query: true},
 	}
 	lookupResource = resource{
 		post: &call{name: "lookup", people: reads, serve: handleLookUp, body: MaxSubjectBody},

@@ -155,6 +155,8 @@ type Request struct {
 	Canonical bool
 	// ReplaceSource makes a tie replace the person's source of that issuer.
 	ReplaceSource bool
+	// Fill makes a find-or-create add the fields that a person lacks, even if they have a pseudonym in the domain.
+	Fill bool
 }
 
 // ValueKind is the JSON kind of a field's value.

@@ -15,6 +15,10 @@ func handleUpsert(x *exchange) error { return x.writeBySource(x.server.service.U
 
 // handleFindOrCreate serves POST /v1/subjects/by-source.
 func handleFindOrCreate(x *exchange) error {
+	x.req.Fill = x.r.URL.RawQuery == "fill=true"
+	if !x.req.Fill && x.r.URL.RawQuery != "" {
+		return problem.Malformed("the only parameter is fill=true")
+	}
 	if x.req.HasIfMatch {
 		return problem.Malformed("header If-Match is not allowed here: the call replaces nothing")
 	}

@@ -40,7 +40,7 @@ type Server interface {
 	Check(ctx context.Context, issuer string, candidates []client.Candidate) ([]cloakroom.State, error)
 	CheckKnown(ctx context.Context, issuer string, candidates []client.Candidate) ([]cloakroom.State, error)
 	LookUp(ctx context.Context, source client.Source, domain string) (client.Deposited, error)
-	FindOrCreateJSON(ctx context.Context, body []byte) (client.Deposited, error)
+	FillBySourceJSON(ctx context.Context, body []byte) (client.Deposited, error)
 	FilesReceipt(context.Context, cloakroom.Pseudonym) (json.RawMessage, int, error)
 	TieSources(ctx context.Context, issuer string, people []client.Candidate) ([]bool, error)
 	TieSource(context.Context, cloakroom.Pseudonym, client.Source) (client.Deposited, error)

@@ -89,7 +89,7 @@ func (imp *Importer) findPerson(ctx context.Context, subject string, body []byte
 	}
 	delete(members, "id")
 	members["issuer"], members["subject"] = appendQuoted(nil, []byte(imp.cfg.Issuer)), appendQuoted(nil, []byte(subject))
-	return imp.cfg.Server.FindOrCreateJSON(ctx, appendObject(nil, members))
+	return imp.cfg.Server.FillBySourceJSON(ctx, appendObject(nil, members))
 }
 
 func (imp *Importer) peopleOfMap() map[cloakroom.Pseudonym]bool {

@@ -90,6 +90,11 @@ func (w *write) answerKnown() bool {
 	if p == nil || !p.now.Lives || !p.idStored {
 		return false
 	}
+	for j := range w.items[0].Fields {
+		if w.req.Fill && w.stores(0, j) {
+			return false
+		}
+	}
 	repeated := w.key.given && p.now.Version == w.drafts[0].command.Version
 	w.results[0] = api.Deposited{ID: p.callerID, Version: p.now.Version, Created: repeated}
 	if w.req.IfAbsent && !repeated {
