@@ -47,7 +47,7 @@ func editingOneself(g *gatewayRig) {
 	form := "application=shop&person=" + ada.id.Marker() + "&new.display_name=Eve&new.phone="
 	save := func(rest string) reply { return ada.call("/me", form+rest, "Origin", gatewayURL) }
 	g.contains("the page", ada.call("/me", "").text, `type="tel" value=""`)
-	g.equal("a number", save("%2B493012345678").status, 303)
+	g.equal("a number", save("%2B49+30+1234-5678").status, 303)
 	g.equal("an unchanged form from before", save("&old.phone=").status, 303)
 	g.contains("a bad number", save("<b>").text, `value="&lt;b&gt;"`)
 	g.equal("another origin", ada.call("/me", form+"&old.phone=1", "Origin", shopOrigin).status, 403)
@@ -70,11 +70,12 @@ func replacingALogin(g *gatewayRig) {
 func importingKnownPeople(g *gatewayRig) {
 	ada, bob := g.visitor("Ada").signIn(), g.visitor("Bob").signIn()
 	g.as("access", "principals create mover --action deposit,update,schema-read --all-fields --all-domains --all-issuers --out 'my shop/mover.token'")
-	writeText(g.T, g.home, "users.csv", fmt.Sprintf("id,display_name,email,phone,sub\n1,Old,%s,+493012345678,%s\n2,Old,no address,,%s\n3,New,,,new\n", ada.claims["email"], ada.claims["sub"], bob.claims["sub"]))
+	writeText(g.T, g.home, "users.csv", fmt.Sprintf("id,display_name,email,phone,sub\n1,,%s,+493012345678,%s\n2,Old,no address,,%s\n3,New,,,new\n", ada.claims["email"], ada.claims["sub"], bob.claims["sub"]))
 	command := "import users.csv --key id --skip-bad-values --subject sub 2>&1 --issuer " + g.provider.URL
 	g.contains("the same domain", g.as("mover", command+" --out map.csv"), "2 linked")
 	g.contains("the map", g.readFile("map.csv"), "1,"+ada.id.String())
 	g.equal("her values", ada.sees(ada.id, "display_name phone"), "Ada Quillfeather, +493012345678")
+	g.equal("his name", ada.sees(bob.id, "display_name"), "Bob Quillfeather")
 	g.contains("another domain", g.as("mover", command+" --out wiki.csv --domain wiki"), "3 linked")
 	g.contains("a second run", g.as("mover", command+" --out wiki.csv --domain wiki"), "3 skipped")
 	g.as("officer", "erase "+ada.id.String())

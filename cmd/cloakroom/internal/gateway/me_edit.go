@@ -79,7 +79,7 @@ func (s *Server) edit(w http.ResponseWriter, r *http.Request) {
 		p.Notice = "Nothing was saved, because a value is invalid or too long."
 		if refusal, ok := errors.AsType[*client.Problem](err); ok {
 			for _, fault := range refusal.Faults {
-				p.Notice += " Check the " + pageField{Name: fault.Field}.Label() + ": " + fault.Reason + "."
+				p.Notice += " The " + pageField{Name: fault.Field}.Label() + " " + fault.Reason + "."
 			}
 		}
 		s.render(w, http.StatusUnprocessableEntity, p)
@@ -103,6 +103,9 @@ func applyForm(r *http.Request, inputs []pageField) client.Fields {
 			continue
 		}
 		f.Old, f.Value = value("old."+f.Name), value("new."+f.Name)
+		if f.Type == "tel" { // a field without a region takes no separators
+			f.Value = strings.Join(strings.Fields(strings.ReplaceAll(f.Value, "-", " ")), "")
+		}
 		if f.Value == "" && f.Old != "" {
 			changed[f.Name] = client.Null()
 		} else if f.Value != f.Old {
