@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readdirSync } from "node:fs";
-import { after, test } from "node:test";
+import { after, before, test } from "node:test";
 import { freeAddress, workplace } from "./console-rig.js";
 import { logIn, portOf, startGateway } from "./gateway-rig.js";
 import { mailPorts, onScreen, pick, readGuide, resolving, shows } from "./guide.js";
@@ -79,7 +79,7 @@ const go = (page, title) => page.goto(`${origin}/index.php?title=${title}`);
 const submit = (page, selector) => Promise.all([page.waitForEvent("load"), page.locator(selector).click()]);
 
 async function visit(sub) {
-  const page = await openPage({ after }, browser, { ignoreHTTPSErrors: true });
+  const page = await openPage({ after() {} }, browser, { ignoreHTTPSErrors: true }); // it ends with the browser
   // The wiki takes seconds to minify its own scripts, so only the picker's test loads them.
   await page.route(/modules=startup/, (route) => route.abort());
   await until(async () => apache.exitCode !== null || Boolean(await go(page, "Special:BlankPage")));
@@ -88,7 +88,10 @@ async function visit(sub) {
   await shows(page, new RegExp(gateway.provider.accounts[sub].name));
   return Object.assign(page, { marker: await page.locator("script[data-user]").getAttribute("data-user") });
 }
-const [ada, grace] = [await visit("ada"), await visit("grace")];
+let ada, grace;
+before(async () => {
+  [ada, grace] = [await visit("ada"), await visit("grace")];
+});
 const rawMarkers = (text) => text.replace(/https:\S+/g, "").match(/\S*\bck[a-z2-7]{12}\S*/gi) ?? [];
 
 test("the wiki capitalises markers, and its pages and tooltips show none", async () => {

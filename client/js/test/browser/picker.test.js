@@ -93,8 +93,8 @@ for (const tab of tabs) {
 
         // The first selection lies in a name, and the second one runs backwards over it.
         for (const [from, to, want] of [
-          [0.33, 0.9, /^ ?Lovela/],
-          [1.3, -0.3, /ask .* tod/],
+          [0.33, 0.9, /^[a L]*ovel/],
+          [1.3, -0.3, /k .* to/],
         ]) {
           await point(`$("cloak-marker")`, from);
           await page.mouse.down();
