@@ -1,6 +1,9 @@
 package cloakroom
 
-import "encoding/base32"
+import (
+	"encoding/base32"
+	"strings"
+)
 
 // MarkerLen is the length of a marker.
 const MarkerLen = 28
@@ -13,16 +16,17 @@ var markerEncoding = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").With
 // base32 (RFC 4648, lower case, no padding). Applications store markers for ever, so this form never changes.
 func (p Pseudonym) Marker() string { return markerPrefix + markerEncoding.EncodeToString(p[:]) }
 
-// ParseMarker is the inverse of [Pseudonym.Marker]. It returns [ErrMalformedID] for any other text, so a pseudonym has
-// exactly one marker.
+// ParseMarker is the inverse of [Pseudonym.Marker]. It ignores letter case, and returns [ErrMalformedID] for any
+// other text.
 func ParseMarker(text string) (Pseudonym, error) {
 	var id Pseudonym
-	if len(text) != MarkerLen {
+	lower := strings.ToLower(text)
+	if len(text) != MarkerLen || len(lower) != MarkerLen { // the Kelvin sign becomes a shorter k
 		return id, ErrMalformedID
 	}
-	_, err := markerEncoding.Decode(id[:], []byte(text[len(markerPrefix):]))
+	_, err := markerEncoding.Decode(id[:], []byte(lower[len(markerPrefix):]))
 	id.SetRandomForm() // the comparison then also checks the prefix, the version, the variant and the unused bits
-	if err != nil || id.Marker() != text {
+	if err != nil || id.Marker() != lower {
 		return Pseudonym{}, ErrMalformedID
 	}
 	return id, nil

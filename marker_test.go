@@ -12,7 +12,7 @@ import (
 const markedID, marker = "0b5c1f3e-8a4d-4e6f-9b2a-7c8d9e0f1a2b", "ckbnob6pukjvhg7gzkpsgz4dy2fm"
 
 func TestTheMarkerOfAPseudonymNeverChanges(t *testing.T) {
-	id, err := cloakroom.ParseMarker(marker)
+	id, err := cloakroom.ParseMarker(strings.ToUpper(marker[:9]) + marker[9:])
 	if err != nil || id.String() != markedID || id.Marker() != marker {
 		t.Errorf("got %s, %s, %v, want %s, %s", id, id.Marker(), err, markedID, marker)
 	}
@@ -21,7 +21,7 @@ func TestTheMarkerOfAPseudonymNeverChanges(t *testing.T) {
 func TestAPseudonymHasOnlyOneMarker(t *testing.T) {
 	for name, text := range map[string]string{
 		"empty":          "",
-		"upper case":     strings.ToUpper(marker),
+		"a Kelvin sign":  "c\u212a" + marker[2:],
 		"another prefix": "xk" + marker[2:],
 		"too long":       marker + "a",
 		"unused bits":    marker[:27] + "n",
@@ -41,7 +41,7 @@ func FuzzParseMarker(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if again, err := cloakroom.ParsePseudonym([]byte(id.String())); err != nil || again.Marker() != text {
+		if again, err := cloakroom.ParsePseudonym([]byte(id.String())); err != nil || again.Marker() != strings.ToLower(text) {
 			t.Errorf("%q gave %s, whose marker is %q: %v", text, id, again.Marker(), err)
 		}
 	})
