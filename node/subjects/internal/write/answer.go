@@ -64,7 +64,7 @@ func (w *write) auditSuccess() error {
 			d.cleared = policy.Fields{}
 		}
 		switch p := w.person; {
-		case p != nil && p.now.Lives && p.idStored:
+		case p != nil && p.now.Lives && p.idStored && len(w.at) == 0:
 			d.effect = audit.EffectNone
 		case d.command.Provisional, result.Created && (p == nil || !p.Known):
 			d.effect = audit.EffectCreated
