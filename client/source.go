@@ -55,12 +55,16 @@ func (c *Client) TieSource(ctx context.Context, id cloakroom.Pseudonym, source S
 }
 
 // ReplaceSource is like [Client.TieSource], but ends the subject's old source of that issuer, and takes the new one from
-// a subject who has no other. It needs the action "rights" and cluster level 4. It returns [cloakroom.ErrApproval]
+// takeFrom, which is zero if nobody has it. It needs the action "rights" and cluster level 4. It returns [cloakroom.ErrApproval]
 // until a second person has approved. Calling it again is safe.
-func (c *Client) ReplaceSource(ctx context.Context, id cloakroom.Pseudonym, source Source, purpose string) (Deposited, error) {
+func (c *Client) ReplaceSource(ctx context.Context, id, takeFrom cloakroom.Pseudonym, source Source, purpose string) (Deposited, error) {
+	query := "replace=true"
+	if takeFrom != (cloakroom.Pseudonym{}) {
+		query += "&take_from=" + takeFrom.String()
+	}
 	q := Query{Purpose: purpose}
 	return c.sendSource(ctx, &call{verb: "replace source", method: http.MethodPut, path: subjectPath(id) + "/source",
-		query: "replace=true", header: q.headers(), changes: &id}, source, "")
+		query: query, header: q.headers(), changes: &id}, source, "")
 }
 
 // FillBySourceJSON is like [Client.FindOrCreate], but a known person also gets the fields that they lack.

@@ -406,10 +406,14 @@ paths:
         409 means that the source belongs to another person, or that the person has another source of this issuer.
         Repeating the call is safe.
       parameters:
+        - name: take_from
+          in: query
+          description: "With `replace`: the person who has this source now and no other, and loses it."
+          schema: { $ref: "#/components/schemas/Pseudonym" }
         - name: replace
           in: query
           description: |
-            Ends the person's old source of this issuer, and takes the new one from a person who has no other. Needs `rights`
+            Ends the person's old source of this issuer. Needs `rights`
             in place of `update`, level 4 and an approval. Takes no `If-Match`.
           schema: { type: boolean, enum: [true] }
         - { $ref: "#/components/parameters/Consistency" }

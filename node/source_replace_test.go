@@ -13,6 +13,10 @@ func (h *testNode) replace(d deposited, subject string, headers ...string) respo
 	return h.callWithRetry("PUT", "/v1/subjects/"+d.ID+"/source?replace=true", sourceMember(issuer, subject), headers...)
 }
 
+func (h *testNode) takeSource(d, from deposited, subject string) response {
+	return h.callWithRetry("PUT", "/v1/subjects/"+d.ID+"/source?replace=true&take_from="+from.ID, sourceMember(issuer, subject))
+}
+
 func TestANewLoginGetsTheOldPseudonyms(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
@@ -30,6 +34,9 @@ func TestANewLoginGetsTheOldPseudonyms(t *testing.T) {
 			var second [2]deposited
 			if i >= 2 {
 				second = logIn(201, issuer, fresh)
+				h.replace(person[1], fresh).want(t, 409, "conflict").wantText(t, "--take-from")
+				h.takeSource(person[1], person[0], fresh).want(t, 409, "conflict")
+				h.takeSource(person[1], second[1], fresh).want(t, 200, "")
 			}
 			h.replace(person[1], fresh, asShop...).want(t, 403, "denied")
 			h.replace(person[1], fresh).want(t, 200, "")
@@ -51,7 +58,7 @@ func TestANewLoginGetsTheOldPseudonyms(t *testing.T) {
 		person, held, erased := logIn(201, issuer, "a"), logIn(201, issuer, "held"), logIn(201, issuer, "erased")
 		h.call("PATCH", "/v1/subjects/"+held[0].ID+"/flags", `{"hold":true}`).want(t, 200, "")
 		h.call("DELETE", "/v1/subjects/"+erased[0].ID+"?block_source=true", "").want(t, 200, "")
-		for i, got := range []response{h.replace(person[0], "held"), h.replace(person[0], "erased"), h.replace(person[0], "new0"), h.replace(held[0], "a"), h.replace(erased[0], "a")} {
+		for i, got := range []response{h.takeSource(person[0], held[0], "held"), h.replace(person[0], "erased"), h.takeSource(person[0], logIn(200, issuer, "new0")[0], "new0"), h.replace(held[0], "a"), h.replace(erased[0], "a")} {
 			if got.status/100 != 4 {
 				t.Errorf("refusal %d: got %d", i, got.status)
 			}

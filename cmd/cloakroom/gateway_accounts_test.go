@@ -63,7 +63,7 @@ func editingOneself(g *gatewayRig) {
 func replacingALogin(g *gatewayRig) {
 	old, fresh := g.visitor("Ada").signIn(), g.visitor("Ada").signIn()
 	id := old.id
-	g.as("officer", fmt.Sprintf("sources replace %s --issuer %s --subject %s", id.Marker(), g.provider.URL, fresh.claims["sub"]))
+	g.as("officer", fmt.Sprintf("sources replace %s --take-from %s --issuer %s --subject %s", id.Marker(), fresh.id.Marker(), g.provider.URL, fresh.claims["sub"]))
 	g.equal("the new and the old login", []bool{fresh.signIn().id == id, old.signIn().id == id}, "[true false]")
 }
 

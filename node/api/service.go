@@ -155,6 +155,8 @@ type Request struct {
 	Canonical bool
 	// ReplaceSource makes a tie replace the person's source of that issuer.
 	ReplaceSource bool
+	// TakeFrom names the person who has the source of such a tie now, and may lose it.
+	TakeFrom cloakroom.Pseudonym
 	// Fill makes a find-or-create add the fields that a person lacks, even if they have a pseudonym in the domain.
 	Fill bool
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"cloakroom"
 	"cloakroom/internal/problem"
@@ -60,10 +61,20 @@ func handleLookUp(x *exchange) (err error) {
 }
 
 // handleTie serves PUT /v1/subjects/{id}/source.
-func handleTie(x *exchange) error {
-	x.req.ReplaceSource = x.r.URL.RawQuery == "replace=true"
+func handleTie(x *exchange) (err error) {
+	for parameter := range strings.SplitSeq(x.r.URL.RawQuery, "&") {
+		if from, is := strings.CutPrefix(parameter, "take_from="); is {
+			if x.req.TakeFrom, err = cloakroom.ParsePseudonym(bytesOf(from)); err != nil {
+				return err
+			}
+		} else if parameter == "replace=true" {
+			x.req.ReplaceSource = true
+		} else if parameter != "" {
+			return problem.Malformed("the only parameters are replace=true and take_from")
+		}
+	}
 	if x.r.URL.RawQuery != "" && (!x.req.ReplaceSource || x.req.HasIfMatch) {
-		return problem.Malformed("the only parameter is replace=true, which takes no If-Match")
+		return problem.Malformed("take_from needs replace=true, which takes no If-Match")
 	}
 	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
 	if err != nil {

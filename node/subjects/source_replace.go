@@ -16,8 +16,10 @@ import (
 )
 
 var (
-	errReplaceLevel  = cloakroom.Because(cloakroom.ErrConflict, "replacing a source needs level 4: an operator runs 'cloakroom settings set level 4'")
-	errOtherSources  = cloakroom.Because(cloakroom.ErrConflict, "the source belongs to another person, who has further sources")
+	errReplaceLevel = cloakroom.Because(cloakroom.ErrConflict, "replacing a source needs level 4: an operator runs 'cloakroom settings set level 4'")
+	errOtherSources = cloakroom.Because(cloakroom.ErrConflict, "the source belongs to another person, who has further sources")
+	errNotNamed     = cloakroom.Because(cloakroom.ErrConflict,
+		"the source belongs to another person, who would lose their login in every application: if that is right, name them with --take-from")
 	errConcurrentTie = cloakroom.Because(cloakroom.ErrConflict, "another call has tied the person meanwhile: repeat this one, and tie their sources of other issuers again")
 	errUnclaimed     = cloakroom.Because(cloakroom.ErrConflict, "the person is provisional")
 )
@@ -83,6 +85,9 @@ func (s *Service) holderOf(ctx context.Context, t *tie, now *store.SourcePath) (
 	person, err := s.store.Find(ctx, c.Rules, nil, now.ID)
 	if err != nil || !person.VisibleTo(c) {
 		return nil, cmp.Or(err, errSourceTaken)
+	}
+	if named, err := s.store.Find(ctx, c.Rules, nil, t.req.TakeFrom); err != nil || !named.VisibleTo(c) || named.ID != person.ID {
+		return nil, cmp.Or(err, errNotNamed)
 	}
 	refs, err := s.store.ReferencesOf(ctx, &person)
 	if len(refs) > 1 {

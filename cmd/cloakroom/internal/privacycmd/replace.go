@@ -15,7 +15,7 @@ import (
 
 func replaceCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var from datacmd.SourceFlags
-	var purpose string
+	var purpose, takeFrom string
 	c := &cobra.Command{
 		Use:   "replace ID --issuer ISSUER --subject-file FILE",
 		Short: "Give a person a new login in place of their old one",
@@ -31,20 +31,25 @@ unless the cluster has a single person. Repeating it is safe.`,
 			if err != nil {
 				return cli.UsageError(err)
 			}
+			second, err := idtext.ParseTyped([]byte(takeFrom))
+			if err != nil && takeFrom != "" {
+				return cli.Usagef("--take-from: %w", err)
+			}
 			source, err := datacmd.ReadSource(env, &from, false)
 			if source == nil {
 				return cmp.Or(err, cli.Usagef("name the new source with --issuer and --subject-file"))
 			}
 			return dialer.WithAPI(func(server *client.Client) error {
-				if _, err := server.ReplaceSource(c.Context(), id, *source, purpose); err != nil {
+				if _, err := server.ReplaceSource(c.Context(), id, second, *source, purpose); err != nil {
 					return err
 				}
-				_, err := fmt.Fprintf(env.Out, "The new login finds %s.\nIf it was used before, erase the second person that it made: the application has their marker.\n", id.Marker())
+				_, err := fmt.Fprintf(env.Out, "The new login finds %s.\n", id.Marker())
 				return err
 			})
 		},
 	}
 	from.Add(c)
 	c.Flags().StringVar(&purpose, "purpose", "", "purpose, if your grant needs one")
+	c.Flags().StringVar(&takeFrom, "take-from", "", "`pseudonym` or marker of the second person whom the new login has already made")
 	return c
 }
