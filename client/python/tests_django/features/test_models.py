@@ -157,6 +157,17 @@ class Values(TestCase):
         self.assertEqual(fresh(ada).last_name, "King")
         self.assertEqual(Customer._meta.get_field("born").deconstruct()[3], {"blank": True, "null": True})
 
+    def test_a_merge_takes_neither_the_person_nor_blanks_of_a_deleted_row(self):
+        kept, double = customer("ada"), customer("double")
+        with self.assertRaisesRegex(IntegrityError, "not its pseudonym"), transaction.atomic():
+            fresh(double).delete()
+            kept.pseudonym = double.pseudonym
+            kept.save()
+        unread = fresh(double)
+        Customer.objects.filter(pk=double.pk)._raw_delete("default")  # as another process does
+        client().erase(double.pseudonym)
+        self.assertRaises(Customer.DoesNotExist, unread.get_username)
+
     async def test_an_event_loop_reads_values(self):
         guest = await Guest.objects.acreate(last_name="Noether")
         guest.last_name = "Germain"

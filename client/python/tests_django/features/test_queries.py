@@ -77,6 +77,7 @@ class InTransaction(Queries, TestCase):
         Order.objects.create(customer=self.rows["b"])
         self.assertEqual(self.found(last_name__icontains="o'brien"), "b a")
         self.assertEqual(self.found(Q(email__iexact="Z@example.org") | Q(born=date(1815, 12, 10))), "z ada")
+        self.assertEqual(self.found(Q(email="z@example.org") | Q(phone="z@example.org")), "z")
         self.assertEqual(self.found(username__in=["a", "nobody", None, "z"], points=1), "a")
         self.assertEqual(self.found(~Q(last_name="o'brien"), ~Q(born="1815-12-10")), "z oe x")
         self.assertEqual([self.found(username=""), self.found(username__isnull=True)], ["", ""])

@@ -8,7 +8,7 @@ from weakref import WeakValueDictionary
 
 from django.core.exceptions import SynchronousOnlyOperation
 from django.db import connections
-from django.db.models.query import ModelIterable
+from django.db.models.query import ModelIterable, QuerySet
 
 from .. import Fields
 from .._errors import hides_variables
@@ -26,6 +26,7 @@ class Snapshot:
     def __init__(self, person: UUID) -> None:
         self.person = person
         self.taken = False
+        self.deleted = False  # the row was deleted before the values were read
         self.values: Fields | None = None  # None if the person cannot be read
 
     def take(self, values: Fields | None) -> None:
@@ -91,7 +92,11 @@ class Batch:
     def _read(self) -> None:
         unread = [snapshot for snapshot in self.snapshots if not snapshot.taken]
         found = read_current(self.db, [snapshot.person for snapshot in unread], stored_names(self.model))
+        if gone := {snapshot.person for snapshot in unread if snapshot.person not in found}:
+            rows = QuerySet(self.model, using=self.db).filter(pseudonym__in=gone).order_by()
+            gone.difference_update(rows.values_list("pseudonym", flat=True))
         for snapshot in unread:
+            snapshot.deleted = snapshot.person in gone
             snapshot.take(found.get(snapshot.person))
 
 

@@ -96,6 +96,8 @@ class PersonalLookup(models.Lookup):
         texts = [str(to_text(field.get_prep_value(value))) for value in values]
         if schema().get(name, {}).get("type") == "email":  # the node would ignore the spaces, which no address has
             texts = [text for text in texts if text == text.strip()]
+        if schema().get(name, {}).get("type") == "phone":  # a login by address or number must not be refused
+            texts = [text for text in texts if "@" not in text and any(map(str.isdigit, text))]
         return [one for text in texts for one in find(db, [name], equals=text)]
 
     def _find_part(self, db: str, name: str, text: str) -> list[UUID]:

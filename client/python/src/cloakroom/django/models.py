@@ -247,7 +247,10 @@ class PersonModel(models.Model):
             self.pseudonym = _save.create(db, model, values)
         else:
             if person != owner:  # after a rollback, a deletion or a browser's sign-up
-                _pending.cancel_erasure(db, person)
+                if _pending.cancel_erasure(db, person) and owner:
+                    raise IntegrityError(
+                        "This row has a person already. Copy a deleted row's values, not its pseudonym."
+                    )
                 _pending.add(db, person, _pending.CLAIM)
             moves = person == self._origin if insert else owner not in (None, person)  # the row must keep its values
             if (values or moves) and not _save.update(db, model, person, values) and (changed or moves):
@@ -308,6 +311,8 @@ class PersonModel(models.Model):
             setattr(self, field.name, field.get_default())
             return
         values = self._read()
+        if self._origin and self._snapshot and self._snapshot.deleted:
+            raise self.DoesNotExist(f"The row was deleted before {field} was read.")
         if self._origin and self._batch and field.name in self._batch.deferred and not self._batch.all_deferred:
             values = _pending.read_current(self._db(), [self._origin], [field.cloakroom_field]).get(self._origin)
         setattr(self, field.name, field.from_cloakroom(values.get(field.cloakroom_field) if values else None))
