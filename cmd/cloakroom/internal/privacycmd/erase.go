@@ -97,7 +97,7 @@ func printErasures(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym,
 			fmt.Fprintf(env.Err, "warning: %s lacks a unique value, which somebody else has taken over meanwhile\n", id)
 		}
 		if status.SourcesTaken {
-			fmt.Fprintf(env.Err, "warning: %s has no login any more, because it has gone to a new person meanwhile\n", id)
+			fmt.Fprintf(env.Err, "warning: %s has no login any more, because it has gone to a new person meanwhile; 'cloakroom sources replace' gives it back\n", id)
 		}
 		if err := json.NewEncoder(env.Out).Encode(status); err != nil {
 			return outputError{err}
