@@ -12,11 +12,13 @@ unset CLOAKROOM_ADDR CLOAKROOM_OPERATOR_ADDR CLOAKROOM_TOKEN_FILE CLOAKROOM_FING
 finish() {
   trap - EXIT INT TERM
   echo 'Stopping the nodes…'
+  disown -a # or the shell reports each killed node
   local pids=()
   for i in 3 2 1; do
     if [[ -f $dir/n$i.pid ]]; then pids+=("$(<"$dir/n$i.pid")"); fi
   done
-  kill "${pids[@]}" 2>/dev/null || true
+  # A graceful stop would wait for the other nodes, and keep writing to the folder that is removed below.
+  kill -KILL "${pids[@]}" 2>/dev/null || true
   for _ in {1..100}; do # some may be started by hand, and no child of this script
     kill -0 "${pids[@]}" 2>/dev/null || break
     sleep 0.1

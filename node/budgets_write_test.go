@@ -42,7 +42,7 @@ func TestSpentWriteBudgetsRefuseOnlyWhatWouldChangeStoredPeople(t *testing.T) {
 		alias, imported, goneBefore := h.post("", 201, upsertBody("both", "shop", "Ada")), deposited{ID: newID()}, add("")
 		h.setFlags(held, `{"hold":true}`)
 		h.callSubject("DELETE", goneBefore, "", "").want(t, 200, "")
-		time.Sleep(5 * time.Second)
+		<-time.After(5 * time.Second) // on the fake clock
 
 		put, patch := namedIn("shop", "Eve", ""), withName("Eve")
 		batch := func(id string) string {

@@ -18,7 +18,7 @@ func TestEveryNodeCountsTheValuesThatExpireSoon(t *testing.T) {
 		s.setFlags(add(`"ttl":"100h"`), `{"hold":true,"restrictions":{"*":true}}`)
 		s.callSubject("DELETE", add(`"ttl":"1h"`), "", "").want(t, 200, "")
 		s.deposit(ada)
-		time.Sleep(5 * time.Second)
+		<-time.After(5 * time.Second) // on the fake clock
 		for name, h := range s.nodes {
 			var status struct{ Expiring sysapi.Expiring }
 			h.call("GET", "/v1/sys/status", "").want(t, 200, "").decode(t, &status)

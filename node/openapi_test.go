@@ -165,7 +165,7 @@ type operatorCall struct {
 func operatorCalls(t *testing.T, share string) []operatorCall {
 	const renderer = `{"name":"renderer","actions":["resolve"],"fields":["display_name"],"purposes":["display"],"expires":"720h"}`
 	stranger, none := "sha256:"+strings.Repeat("A", 43), "sha256:"+strings.Repeat("0", 64)
-	return []operatorCall{
+	calls := []operatorCall{
 		{"", "GET", "/livez", "", 200},
 		{"", "GET", "/readyz", "", 200},
 		{"", "GET", "/readyz?verbose", "", 200},
@@ -245,6 +245,13 @@ func operatorCalls(t *testing.T, share string) []operatorCall {
 		{"auditor", "POST", "/v1/sys/canaries", `{"name":"other","subject":"` + newID() + `"}`, 409},
 		{"auditor", "DELETE", "/v1/sys/canaries/other", "", 409},
 		{"", "GET", "/v1/sys/nodes", "", 401},
+	}
+	return append(calls, keyCalls(t, share)...)
+}
+
+// keyCalls returns the operator calls that change the shares and the keys.
+func keyCalls(t *testing.T, share string) []operatorCall {
+	return []operatorCall{
 		{"operator", "POST", "/v1/sys/keys/rekey", `{"custodians":["` + must[*age.X25519Identity](t)(age.GenerateX25519Identity()).Recipient().String() + `"]}`, 200},
 		{"auditor", "DELETE", "/v1/sys/keys/rekey", "", 403},
 		{"", "POST", "/v1/sys/keys/rekey/shares?order=" + strings.Repeat("0", 64), `{"share":"` + share + `"}`, 409},

@@ -45,7 +45,8 @@ func TestSharedRowsCoverEveryClearedValueAndNoLivingOne(t *testing.T) {
 		var entries []Erasure
 		empty := FieldSet(0xff)
 		for index := uint64(1); index < 20; index++ {
-			some, last := FieldSet(1<<random.IntN(8)|1<<random.IntN(8)), &written
+			one, other := random.IntN(8), random.IntN(8)
+			some, last := FieldSet(1<<one|1<<other), &written
 			empty &^= some
 			if random.IntN(2) == 0 {
 				empty, last = empty|some, &cleared
