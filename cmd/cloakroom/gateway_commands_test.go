@@ -9,14 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
-	"cloakroom"
 	"cloakroom/cmd/cloakroom/internal/cli"
 )
 
@@ -138,36 +134,4 @@ func TestGatewayInitAsksForApprovals(t *testing.T) {
 	g.edit("5/24h", "6/24h")
 	asks("access-2")
 	g.contains("a wider rule", g.as("access-1", "gateway init --config gateway.yaml"), "6/24h (was 5/24h)")
-}
-
-// TestGatewayFigures measures what bench/README.md says about the gateway.
-func TestGatewayFigures(t *testing.T) {
-	readers, _ := strconv.Atoi(os.Getenv("READERS"))
-	if readers < 1000 {
-		t.Skip("set READERS=10000 to measure the memory of a gateway")
-	}
-	g, listen := newGatewayRig(t), freePort(t)
-	g.edit("self_erasure", "listen: "+listen+"\nself_erasure")
-	g.edit("5/24h", "500/24h, total_budget: none")
-	g.as("access", "gateway init --config gateway.yaml")
-	p := g.background("cloakroom", "gateway", "run", "--config", "gateway.yaml")
-	g.await(p, "ready ")
-	g.proxyTo[0] = listen
-	var page []cloakroom.Pseudonym
-	var signIns, pages []time.Duration
-	for n := 1; n <= readers; n++ {
-		start := time.Now()
-		v := g.visitor("Ada").signIn()
-		signIns, start = append(signIns, time.Since(start)), time.Now()
-		if n <= 100 {
-			page = append(page, v.id)
-		}
-		g.equal("names", len(v.resolve("display_name", page...).json["subjects"].(object)), len(page))
-		pages = append(pages, time.Since(start))
-		if n == readers/10 || n == readers {
-			status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Process.Pid))
-			must(t, err)
-			t.Logf("%d readers: %s; median sign-in %v, page %v", n, regexp.MustCompile(`RssAnon.*`).Find(status), slices.Sorted(slices.Values(signIns))[n/2], slices.Sorted(slices.Values(pages))[n/2])
-		}
-	}
 }

@@ -44,6 +44,11 @@ func readersRules(g *gatewayRig) {
 	g.equal("markers", strings.TrimSpace(got.text), fmt.Sprintf(`{"subjects":{%q:{"display_name":"A***"}},"missing":[],"invalid":[{"position":1,"reason":"malformed-id"}]}`, ada.id.Marker()))
 	g.equal("CORS", []string{got.header.Get("Access-Control-Allow-Origin"), got.header.Get("Cache-Control")}, []string{shopOrigin, "no-store"})
 
+	odd := g.visitor(`<Zoë "\>`).signIn()
+	got = sam.call("/v1/resolve", fmt.Sprintf(`{"ids":[%q,%q,%[1]q],"fields":["email","display_name","email"]}`, odd.id, odd.id.Marker()), "Origin", shopOrigin)
+	values := fmt.Sprintf(`{"display_name":"\u003cZoë \"\\\u003e Quillfeather","email":%q}`, odd.claims["email"])
+	g.equal("each spelling and each field once", got.text, fmt.Sprintf(`{"subjects":{%q:%s,%q:%[2]s},"missing":[]}`+"\n", odd.id, values, odd.id.Marker()))
+
 	audit := g.as("auditor", "audit query --subject "+ada.id.String())
 	for principal, reader := range map[string]*browserUser{"gateway-signed-in": bob, "gateway-staff.support": sam, "gateway-self": ada} {
 		g.equal(principal+" with its reader in\n"+audit, regexp.MustCompile(principal+` .*`+reader.id.String()).MatchString(audit), true)

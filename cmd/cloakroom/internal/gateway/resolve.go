@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"cloakroom"
 	"cloakroom/client"
@@ -32,14 +32,6 @@ type resolveRequest struct {
 	User          string   `json:"user"` // whom the application has signed in, if the page says so
 }
 
-type resolveAnswer struct {
-	Subjects    map[string]client.Fields `json:"subjects"`
-	Missing     []string                 `json:"missing"`
-	Unavailable []string                 `json:"unavailable,omitempty"`
-	OverBudget  []string                 `json:"over_budget,omitempty"`
-	Invalid     []client.InvalidID       `json:"invalid,omitzero"`
-}
-
 // fromPage returns the handler of a route that only the pages of applications may call.
 func fromPage[T any](s *Server, route func(http.ResponseWriter, *http.Request, *Application) (T, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -57,9 +49,24 @@ func fromPage[T any](s *Server, route func(http.ResponseWriter, *http.Request, *
 			}
 			writeProblem(w, err)
 		} else {
-			writeJSON(w, http.StatusOK, answer)
+			writeAnswer(w, answer)
 		}
 	}
+}
+
+// writeAnswer states the length, because chunks would cost one more write to the connection.
+func writeAnswer(w http.ResponseWriter, answer any) {
+	// These options escape as encoding/json does, and pass the value of a json field on as it is stored.
+	body, err := json.Marshal(answer, json.Deterministic(true), jsontext.EscapeForHTML(true), jsontext.EscapeForJS(true),
+		jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true), jsontext.PreserveRawStrings(true))
+	if err != nil {
+		writeProblem(w, errors.New("encode answer")) // the cause could quote a value
+		return
+	}
+	body = append(body, '\n')
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	_, _ = w.Write(body) // the caller has gone
 }
 
 // readerSession returns the live session of a request. Unless user is empty, the session must belong to that person.
@@ -80,31 +87,26 @@ func (s *Server) resolve(w http.ResponseWriter, r *http.Request, app *Applicatio
 	if err != nil {
 		return nil, err
 	}
-	answer := &resolveAnswer{Subjects: map[string]client.Fields{}, Missing: []string{}}
+	people := newReadings(q.Fields, len(q.IDs))
+	answer := &resolveAnswer{Subjects: people}
 	if q.Partial {
 		answer.Invalid = []client.InvalidID{}
 	}
-	people, spelled := map[cloakroom.Pseudonym]*reading{}, map[string]*reading{}
 	for i, text := range q.IDs {
-		id, err := parseID(text)
-		if err != nil && !q.Partial {
-			return nil, cloakroom.Because(err, fmt.Sprintf("ids[%d] is neither a pseudonym nor a marker", i))
-		} else if err != nil {
+		switch id, err := parseID(text); {
+		case err == nil:
+			people.add(text, id)
+		case q.Partial:
 			answer.Invalid = append(answer.Invalid, client.InvalidID{Position: i, Reason: "malformed-id"})
-			continue
+		default:
+			return nil, cloakroom.Because(err, fmt.Sprintf("ids[%d] is neither a pseudonym nor a marker", i))
 		}
-		if people[id] == nil {
-			people[id] = &reading{wanted: slices.Clone(q.Fields)}
-		}
-		spelled[text] = people[id]
 	}
 	retryAfter, err := s.read(r.Context(), session, people, q)
 	if err != nil {
 		return nil, err
 	}
-	for _, text := range slices.Sorted(maps.Keys(spelled)) {
-		answer.add(text, spelled[text])
-	}
+	answer.listUnanswered()
 	if len(answer.OverBudget) > 0 && retryAfter > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(int(retryAfter.Seconds())))
 	}
@@ -138,28 +140,6 @@ func parseID(text string) (cloakroom.Pseudonym, error) {
 	return cloakroom.ParsePseudonym([]byte(text))
 }
 
-// reading is the progress of a read of one person through the rules.
-type reading struct {
-	wanted []string      // the fields that no rule has answered yet
-	values client.Fields // nil until a rule has found the person
-	// These are the fields that a rule could not answer. They matter only while they are wanted.
-	overBudget, unavailable []string
-}
-
-func (a *resolveAnswer) add(id string, r *reading) {
-	if r.values != nil {
-		a.Subjects[id] = r.values
-	}
-	switch {
-	case len(common(r.wanted, r.unavailable)) > 0:
-		a.Unavailable = append(a.Unavailable, id)
-	case len(common(r.wanted, r.overBudget)) > 0:
-		a.OverBudget = append(a.OverBudget, id)
-	case r.values == nil:
-		a.Missing = append(a.Missing, id)
-	}
-}
-
 // rules returns the rules that apply to a session. The rules for oneself come first, because they cost no budget.
 func (c *Config) rules(session *session) (rules []*Reader) {
 	for _, self := range []bool{true, false} {
@@ -174,7 +154,7 @@ func (c *Config) rules(session *session) (rules []*Reader) {
 }
 
 // read asks for each field under the first rule that gives it and has budget left. The reader is the actor.
-func (s *Server) read(ctx context.Context, session *session, people map[cloakroom.Pseudonym]*reading, req resolveRequest) (retryAfter time.Duration, _ error) {
+func (s *Server) read(ctx context.Context, session *session, people *readings, req resolveRequest) (retryAfter time.Duration, _ error) {
 	ctx = client.WithActor(ctx, session.Person.String())
 	query := client.Query{Form: req.Form}
 	if s.now().Unix()-session.Started <= staleSeconds {
@@ -184,15 +164,17 @@ func (s *Server) read(ctx context.Context, session *session, people map[cloakroo
 	if !req.PartialBudget { // a refused request must not use up the budget
 		suffix = whole
 	}
+	ids := make([]cloakroom.Pseudonym, 0, len(people.list))
 	for _, rule := range s.cfg.rules(session) {
 		query.Fields = common(rule.Fields, req.Fields)
 		if len(query.Fields) == 0 || req.Purpose != "" && req.Purpose != rule.Purpose {
 			continue
 		}
-		var ids []cloakroom.Pseudonym
-		for id, r := range people {
-			if (id == session.Person || !rule.isSelf()) && len(common(r.wanted, query.Fields)) > 0 {
-				ids = append(ids, id)
+		fields := people.setOf(query.Fields)
+		ids = ids[:0]
+		for _, r := range people.list {
+			if (r.id == session.Person || !rule.isSelf()) && r.wanted&fields != 0 {
+				ids = append(ids, r.id) // the client removes duplicates
 			}
 		}
 		covered = true
@@ -210,7 +192,7 @@ func (s *Server) read(ctx context.Context, session *session, people map[cloakroo
 			s.metrics.overBudget.WithLabelValues(rule.Name).Inc()
 		}
 		answered, failed, retryAfter = answered || err == nil, failed || err != nil, max(retryAfter, result.RetryAfter)
-		record(people, result, query.Fields)
+		people.record(result, fields)
 	}
 	switch {
 	case !covered:
@@ -219,26 +201,6 @@ func (s *Server) read(ctx context.Context, session *session, people map[cloakroo
 		return 0, errClusterAway
 	}
 	return retryAfter, nil
-}
-
-// record adds the answer for some fields to the readings.
-func record(people map[cloakroom.Pseudonym]*reading, result *client.Resolved, fields []string) {
-	for _, id := range slices.AppendSeq(result.Missing, maps.Keys(result.Subjects)) {
-		r := people[id]
-		r.wanted = slices.DeleteFunc(r.wanted, func(field string) bool { return slices.Contains(fields, field) })
-		if values, found := result.Subjects[id]; found {
-			if r.values == nil {
-				r.values = client.Fields{}
-			}
-			maps.Copy(r.values, values)
-		}
-	}
-	for _, id := range result.OverBudget {
-		people[id].overBudget = append(people[id].overBudget, fields...)
-	}
-	for _, id := range result.Unavailable {
-		people[id].unavailable = append(people[id].unavailable, fields...)
-	}
 }
 
 // common returns the items of a that b has too.
