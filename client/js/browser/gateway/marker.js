@@ -16,10 +16,15 @@ const BASE32 = "abcdefghijklmnopqrstuvwxyz234567";
 export function parse(text) {
   let id = text.toLowerCase();
   if (/^ck[a-z2-7]{25}[aeimquy4]$/i.test(text)) {
-    let bits = 0n;
-    for (const letter of id.slice(2)) bits = bits * 32n + BigInt(BASE32.indexOf(letter));
-    const hex = (bits / 4n).toString(16).padStart(32, "0");
-    id = hex.replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+    const marker = id;
+    id = "";
+    // Four letters are five hexadecimal digits.
+    for (let i = 2; i < 28; i += 4) {
+      let bits = 1; // keeps the leading zeros
+      for (let k = i; k < i + 4; k++) bits = bits * 32 + BASE32.indexOf(marker[k] ?? "a");
+      id += bits.toString(16).slice(1);
+    }
+    id = `${id.slice(0, 8)}-${id.slice(8, 12)}-${id.slice(12, 16)}-${id.slice(16, 20)}-${id.slice(20, 32)}`;
   }
   return PSEUDONYM.test(id) ? id : "";
 }
@@ -35,7 +40,10 @@ export function parse(text) {
 export function split(text, element) {
   const pieces = [];
   let end = 0;
-  for (const { 0: all, 1: letters, 2: dots, index } of text.matchAll(IN_TEXT)) {
+  // matchAll would copy the expression for each text.
+  IN_TEXT.lastIndex = 0;
+  for (let match = IN_TEXT.exec(text); match; match = IN_TEXT.exec(text)) {
+    const { 0: all, 1: letters, 2: dots, index } = match;
     if (!letters) continue;
     const short = dots && letters.length < 28;
     const link = (short && element.closest("a")?.getAttribute("href")?.toLowerCase()) || "";

@@ -15,7 +15,8 @@ export class Name extends HTMLElement {
   markers = 1;
   #root = this.attachShadow({ mode: "closed" });
   /** @type {string | undefined} */
-  #shown;
+  #text;
+  #label = "";
   /** @type {import("./reader.js").View | undefined} */
   #view;
 
@@ -24,7 +25,8 @@ export class Name extends HTMLElement {
     detach(this.#view);
     const id = parse(this.getAttribute("pseudonym") ?? "");
     const field = this.getAttribute("field") || FIELD;
-    const paint = () => this.#show(textOf(id, field), id && labelOf(id));
+    const label = id && labelOf(id);
+    const paint = () => this.#show(textOf(id, field), label);
     this.#view = { element: this, ids: id ? [id] : [], field, markers: this.markers, paint };
     attach(this.#view);
   }
@@ -46,11 +48,12 @@ export class Name extends HTMLElement {
    */
   #show(text, label) {
     // A refresh must not disturb a selection or a screen reader.
-    if (this.#shown === `${text}\n${label}`) return;
-    this.#shown = `${text}\n${label}`;
+    if (this.#text === text && this.#label === label) return;
+    this.#text = text;
+    this.#label = label;
     // A slot shows its own text if the element has no children.
     const child = document.createElement(text || this.localName === "cloak-marker" ? "bdi" : "slot");
-    child.part = text ? "name" : "fallback";
+    child.setAttribute("part", text ? "name" : "fallback");
     if (text) child.translate = false;
     child.textContent = text || label;
     // Only for long words, because this also lets a table squeeze its column.

@@ -35,6 +35,13 @@ const labelled = new WeakSet();
 const stamps = new Map();
 /** @type {Map<string, string>} and the marker for what was written. */
 const markers = new Map();
+/** @type {WeakSet<Node>} New wrappers that the observer has yet to report. Their content needs no visit. */
+const inserted = new WeakSet();
+
+/** Each wrapper is a copy of this one, so that the browser parses the style only once. */
+const WRAPPER = document.createElement("cloak-text");
+// The page's element stays the target, so a click also arrives if a patch comes while the button is down.
+WRAPPER.style.pointerEvents = "none";
 
 const observer = new MutationObserver(follow);
 let parsing = document.readyState === "loading";
@@ -45,12 +52,19 @@ function follow(records) {
   const nodes = new Set();
   /** @type {Set<Node>} */
   const rewritten = new Set();
-  for (const { type, target, oldValue, attributeName, addedNodes, removedNodes } of records) {
+  for (const record of records) {
+    if (record.type === "childList") {
+      const { removedNodes, addedNodes } = record;
+      // An index is faster than the iterator of a NodeList.
+      for (let i = 0; i < removedNodes.length; i++) collect(removedNodes[i], nodes);
+      for (let i = 0; i < addedNodes.length; i++) if (!inserted.delete(addedNodes[i])) collect(addedNodes[i], nodes);
+      continue;
+    }
+    const { target, attributeName } = record;
     // A write to an emptied node replaces the text.
-    if (type === "characterData" && !oldValue) rewritten.add(target);
+    if (!attributeName && !record.oldValue) rewritten.add(target);
     if (attributeName?.startsWith("data-")) takeBack(/** @type {Element} */ (target), attributeName);
     if (attributeName === "contenteditable" || attributeName === "cloak-skip") collect(target, nodes);
-    for (const node of [...removedNodes, ...addedNodes]) collect(node, nodes);
   }
   for (const { target } of records) nodes.add(target);
   const kept = [];
@@ -98,6 +112,7 @@ export function watch() {
  */
 function collect(root, nodes) {
   if (nodes.has(root)) return nodes;
+  if (!root.firstChild) return nodes.add(root);
   const walker = document.createTreeWalker(root);
   for (let node = /** @type {Node | null} */ (root); node; node = walker.nextNode()) nodes.add(node);
   return nodes;
@@ -145,8 +160,8 @@ function wrap(node, parent) {
     return;
   }
   // The parser would have added this text to the emptied node, and may have stopped in the middle of a marker.
-  const first = node.previousSibling?.previousSibling;
-  if (first && wrapped.get(first)?.growing && parsing) {
+  const first = parsing && node.previousSibling?.previousSibling;
+  if (first && wrapped.get(first)?.growing) {
     node.data = unwrap(first) + node.data;
     first.remove();
   }
@@ -158,9 +173,7 @@ function wrap(node, parent) {
   const crowd = crowds.get(parent) ?? { size: 0 };
   crowds.set(parent, crowd);
   crowd.size += pieces.length;
-  const wrapper = document.createElement("cloak-text");
-  // The page's element stays the target, so a click also arrives if a patch comes while the button is down.
-  wrapper.style.pointerEvents = "none";
+  const wrapper = /** @type {Element} */ (WRAPPER.cloneNode());
   if (pieces.length > MAX_IN_TEXT) {
     wrapper.append(text);
     wrapper
@@ -171,15 +184,16 @@ function wrap(node, parent) {
       const name = new Name();
       name.markers = crowd.size;
       name.setAttribute("pseudonym", id);
-      name.append(marker);
+      name.textContent = marker;
       if (before) wrapper.append(before);
-      wrapper.append(name);
+      wrapper.appendChild(name);
     }
     if (rest) wrapper.append(rest);
   }
-  const witness = wrapper.appendChild(new Text());
+  const witness = wrapper.appendChild(document.createTextNode(""));
   wrapped.set(node, { text, wrapper, witness, growing: !node.nextSibling, crowd, count: pieces.length });
   node.data = "";
+  inserted.add(wrapper);
   node.after(wrapper);
 }
 
@@ -266,6 +280,7 @@ function stamp(marker, id) {
 
 /** Puts the markers back into text that the page has copied from an attribute or a title. @param {string} text */
 function withMarkers(text) {
+  if (!markers.size) return text;
   return text.replace(/\u2068[^\u2068\u2069]*\u2069/g, (written) => markers.get(written) ?? written);
 }
 

@@ -1,8 +1,11 @@
 // Measures a page of 200 names, and one of 100 markers: `FIGURES=1 make clients ARGS='-v -run InABrowser'`.
+// AGAINST lists the absolute paths of other programs, whose gateways and scripts take turns with this one's.
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
+import { freeAddress } from "./console-rig.js";
+import { portOf } from "./gateway-rig.js";
 import { invent, launches, startSite } from "./markers-rig.js";
-import { serve, startBrowser, startCluster } from "./rig.js";
+import { PROGRAM, serve, startBrowser, startCluster } from "./rig.js";
 
 const RUNS = 11;
 
@@ -39,30 +42,49 @@ test("figures", async (t) => {
   console.log(`script: ${gzipSync(await (await fetch(source)).text(), { level: 9 }).length} bytes with gzip`);
 });
 
-test("figures of the gateway's script", async () => {
-  const { add, startTab } = await startSite();
+test("figures of the gateway's script", async (t) => {
+  const { add, gateway, startTab } = await startSite();
   const people = await Promise.all(Array.from({ length: 100 }, (_, i) => add(`Someone ${i}`)));
   const links = (people) => people.map((one) => `<a href="/${one}">${one}</a>`).join(" ");
+  const scripts = [[PROGRAM, gateway.url]];
+  for (const program of process.env.AGAINST?.match(/\S+/g) ?? []) {
+    scripts.push([program, await startOther(program, gateway)]);
+  }
   for (const program in launches) {
-    const { browser, page, signInAnew, open } = await startTab(program, measure);
-    await signInAnew();
-    for (const [shown, count] of [
-      [people, RUNS],
-      [invent(5000), 1],
-      [invent(50_000), 1],
-    ]) {
-      const runs = [];
-      for (let run = 0; run < count; run++) {
-        await open(links(shown));
-        runs.push(await page.evaluate("measured"));
+    await t.test(program, async (t) => {
+      const { browser, page, signInAnew, open } = await startTab(program, measure);
+      t.after(() => browser.close());
+      await signInAnew();
+      for (const [shown, rounds] of [
+        [people, 41],
+        [[...people, ...invent(4900)], 5],
+      ]) {
+        const runs = scripts.map(() => []);
+        for (let round = 0; round < rounds; round++) {
+          for (const [i, [, url]] of scripts.entries()) {
+            await open(links(shown), `<title>Shop</title><script src="${url}/cloakroom.js"></script>`);
+            runs[i].push(await page.evaluate("measured"));
+          }
+        }
+        for (const [i, [name]] of scripts.entries()) {
+          const median = (key) => runs[i].map((run) => Math.round(run[key])).sort((a, b) => a - b)[rounds >> 1];
+          const times = `request ${median("request")} ms, names ${median("names")} ms, painted ${median("frame")} ms`;
+          console.log(`${program}, ${shown.length} markers, ${name}: ${times}; ${median("requests")} resolve`);
+        }
       }
-      const names = runs.map((run) => Math.round(run.names)).sort((a, b) => a - b);
-      const requests = Math.max(...runs.map((run) => run.requests));
-      console.log(`${program}, ${shown.length} markers: first answer after ${names} ms; at most ${requests} resolve`);
-    }
-    await browser.close();
+    });
   }
 });
+
+/** Runs the gateway of another program with the same files, and returns its URL. A cookie is valid on every port. */
+async function startOther(program, { config, place }) {
+  const listen = await freeAddress();
+  const url = `http://id.shop.localhost:${portOf(listen)}`;
+  const readers = config.readers.map(({ search, ...rule }) => rule); // an older gateway has no search
+  place.write("other.yaml", JSON.stringify({ ...config, listen, url, readers }));
+  await place.spawn(program, ["gateway", "run", "--config", "other.yaml"]).printed(/^ready (\S+)/m);
+  return url;
+}
 
 /** Runs in the page. Times count from the moment at which the script defines its first element. */
 function measure() {
@@ -81,7 +103,7 @@ function measure() {
     await nextFrame();
     const frame = performance.now() - start;
     await nextFrame();
-    const requests = performance.getEntriesByType("resource").filter(({ name }) => name.endsWith("/resolve")).length;
-    return { names, frame, shift, requests };
+    const requests = performance.getEntriesByType("resource").filter(({ name }) => name.endsWith("/resolve"));
+    return { names, frame, shift, request: requests[0]?.startTime - start, requests: requests.length };
   });
 }
