@@ -59,6 +59,7 @@ for (const program in launches) {
         );
         await shows(people.map((_, i) => `Someone ${i} `).join(""));
         assert.equal((await sent()).length, 1);
+        await gives(`getComputedStyle($("cloak-text")).pointerEvents`, "none");
       }
     });
 
