@@ -264,27 +264,32 @@ func (q *Query) key() string {
 // cacheable reports whether the cache may answer the query.
 func (q *Query) cacheable() bool { return q.Level == cloakroom.Lease && q.After == "" }
 
-func (k *cache) slot(id cloakroom.Pseudonym, query string) uint64 {
-	var h maphash.Hash
-	h.SetSeed(k.seed)
-	h.Write(id[:])
-	h.WriteString(query)
-	return h.Sum64()
+// slots returns where the store keeps the answer for each id.
+func (k *cache) slots(query string, ids ...cloakroom.Pseudonym) []uint64 {
+	slots, ofQuery := make([]uint64, len(ids)), maphash.String(k.seed, query)
+	for i, id := range ids {
+		slots[i] = maphash.Comparable(k.seed, id) ^ ofQuery
+	}
+	return slots
 }
 
-// lookup adds the cached answers for ids to result. It returns the remaining ids, reusing the
-// memory of ids.
-func (k *cache) lookup(ids []cloakroom.Pseudonym, query string, result *Resolved) []cloakroom.Pseudonym {
+// lookup sets people[i] to the cached answer for ids[i], and returns the ids that have none.
+func (k *cache) lookup(ids []cloakroom.Pseudonym, query string, people []fieldList) (rest []cloakroom.Pseudonym) {
 	now := time.Now()
 	if !k.live(now) {
 		k.misses.Add(uint64(len(ids)))
 		return ids
 	}
 	at := k.since(now)
-	rest := ids[:0]
-	for _, id := range ids {
-		if e := k.store.get(k.slot(id, query)); e != nil && e.id == id && e.query == query && k.valid(id, e.begun, at) {
-			result.Subjects[id] = e.unpack()
+	entries := k.store.get(k.slots(query, ids...)...)
+	for i, e := range entries { // in a short loop, the processor fetches several entries at once
+		if e != nil && e.id != ids[i] {
+			entries[i] = nil
+		}
+	}
+	for i, e := range entries {
+		if id := ids[i]; e != nil && e.query == query && k.valid(id, e.begun, at) {
+			people[i] = e.fields
 		} else {
 			rest = append(rest, id)
 		}
@@ -296,17 +301,15 @@ func (k *cache) lookup(ids []cloakroom.Pseudonym, query string, result *Resolved
 
 // add stores the subjects of an answer that was requested at the time begun. It does not store
 // missing subjects, because no event announces a new subject.
-func (k *cache) add(asked []cloakroom.Pseudonym, query string, begun time.Time, result *Resolved) {
+func (k *cache) add(asked []cloakroom.Pseudonym, query string, begun time.Time, people []fieldList) {
 	now := time.Now()
 	if !k.live(now) {
 		return
 	}
 	at, since := k.since(now), k.since(begun)
-	for _, id := range asked {
-		fields, found := result.Subjects[id]
-		if !found || !k.valid(id, since, at) {
-			continue
+	for i, slot := range k.slots(query, asked...) {
+		if people[i] != nil && k.valid(asked[i], since, at) {
+			k.store.put(newEntry(cacheEntry{id: asked[i], query: query, begun: since, fields: people[i], slot: slot}))
 		}
-		k.store.put(&cacheEntry{id: id, query: query, begun: since, fields: pack(fields), slot: k.slot(id, query)})
 	}
 }

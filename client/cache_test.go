@@ -337,9 +337,9 @@ func TestCollidingAnswers(t *testing.T) {
 		c.want("first", adaID, "Ada", true)
 		c.set("Grace")
 		k, key := c.client.cache, nameQuery.key()
-		e := k.store.get(k.slot(parse(t, adaID), key))
+		e := k.store.get(k.slots(key, parse(t, adaID))...)[0]
 		for _, query := range []string{key, "other"} {
-			k.store.put(&cacheEntry{id: e.id, query: e.query, begun: e.begun, fields: e.fields, slot: k.slot(parse(t, graceID), query)})
+			k.store.put(&cacheEntry{id: e.id, query: e.query, begun: e.begun, fields: e.fields, slot: k.slots(query, parse(t, graceID))[0]})
 		}
 		c.want("another subject", graceID, "Grace", true)
 	})

@@ -39,7 +39,7 @@ func TestTheCacheKeepsToItsBytes(t *testing.T) {
 				for i := range test.fields {
 					fields[fmt.Sprint("display_name", i)] = Text(strings.Repeat("x", test.length))
 				}
-				answer := &Resolved{Subjects: map[cloakroom.Pseudonym]Fields{id: fields}}
+				answer := []fieldList{append(make(fieldList, 0, 16), pack(fields)...)} // part of a larger array
 				c.client.cache.add([]cloakroom.Pseudonym{id}, nameQuery.key(), time.Now(), answer)
 			}
 			used := float64(liveHeap()-before) / float64(test.bytes)

@@ -10,7 +10,7 @@ import (
 // TestTheCacheKeepsToItsBytes compares the sum with the real heap.
 const (
 	entryBytes = 80 + 64 // a cacheEntry, and its slot in a map that has just grown
-	fieldBytes = 40      // a cacheField
+	fieldBytes = 40      // a namedValue
 	otherBytes = 48      // an otherValue
 )
 
@@ -18,31 +18,25 @@ const (
 type cacheEntry struct {
 	id     cloakroom.Pseudonym
 	query  string
-	begun  int64        // when the answer was requested
-	fields []cacheField // a map would take 500 bytes for one name
+	begun  int64 // when the answer was requested
+	fields fieldList
 	slot   uint64
 	newer  *cacheEntry
 }
 
-type cacheField struct {
-	name  string
-	value Value
-}
-
-func pack(fields Fields) []cacheField {
-	list := make([]cacheField, 0, len(fields))
-	for name, value := range fields {
-		list = append(list, cacheField{name, value})
+// newEntry copies e and its fields, which share an array with the rest of their answer.
+// A single field is stored next to the entry, which saves each hit a fetch from memory.
+func newEntry(e cacheEntry) *cacheEntry {
+	if len(e.fields) != 1 {
+		e.fields = append(fieldList{}, e.fields...)
+		return new(e)
 	}
-	return list
-}
-
-func (e *cacheEntry) unpack() Fields {
-	fields := make(Fields, len(e.fields))
-	for _, f := range e.fields {
-		fields[f.name] = f.value
-	}
-	return fields
+	both := &struct {
+		field [1]namedValue
+		entry cacheEntry
+	}{[1]namedValue(e.fields), e}
+	both.entry.fields = both.field[:]
+	return &both.entry
 }
 
 // cost returns the most that the answer takes on the heap.
@@ -77,11 +71,15 @@ type store struct {
 	bytes          int64
 }
 
-// get returns the answer in a slot, or nil.
-func (s *store) get(slot uint64) *cacheEntry {
+// get returns the answer in each slot, or nil.
+func (s *store) get(slots ...uint64) []*cacheEntry {
+	entries := make([]*cacheEntry, len(slots))
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.slots[slot]
+	for i, slot := range slots {
+		entries[i] = s.slots[slot]
+	}
+	return entries
 }
 
 // put adds an answer, and evicts the oldest ones to stay within the limit.

@@ -34,16 +34,9 @@ type InvalidID struct {
 // requests supplied, and lists the other ids as Unavailable.
 func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page, error) {
 	page := &Page{Subjects: make(map[string]Fields, len(ids))}
-	valid, spelled := make([]cloakroom.Pseudonym, 0, len(ids)), make([]string, 0, len(ids))
-	for i, text := range ids {
-		id, err := cloakroom.ParsePseudonym([]byte(text))
-		if err != nil {
-			page.Invalid = append(page.Invalid, InvalidID{i, err.Error()})
-		} else {
-			valid, spelled = append(valid, id), append(spelled, text)
-		}
-	}
-	result, err := c.resolve(ctx, valid, &q)
+	parsed, result := parseIDs(ids), &Resolved{}
+	people, err := c.resolve(ctx, parsed.distinct, &q, result)
+	page.Invalid = parsed.invalid
 	page.RetryAfter = result.RetryAfter
 	listOf, listed := map[cloakroom.Pseudonym]*[]string{}, map[string]bool{}
 	for _, id := range result.Missing {
@@ -52,22 +45,74 @@ func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page,
 	for _, id := range result.OverBudget {
 		listOf[id] = &page.OverBudget
 	}
-	for i, id := range valid {
-		if fields, found := result.Subjects[id]; found {
-			page.Subjects[spelled[i]] = fields
-		} else if !listed[spelled[i]] {
-			listed[spelled[i]] = true
-			list := cmp.Or(listOf[id], &page.Unavailable)
-			*list = append(*list, spelled[i])
+	fields := make([]Fields, len(people))
+	for i, at := range parsed.positions {
+		switch {
+		case at < 0:
+		case people[at] != nil:
+			if fields[at] == nil {
+				fields[at] = people[at].unpack()
+			}
+			page.Subjects[ids[i]] = fields[at]
+		case !listed[ids[i]]:
+			listed[ids[i]] = true
+			list := cmp.Or(listOf[parsed.distinct[at]], &page.Unavailable)
+			*list = append(*list, ids[i])
 		}
 	}
 	return page, err
 }
 
+// Names returns what [Page.Name] would give for each id, in the order of ids. It reads only field, whatever q.Fields
+// says. It is faster than [Client.ResolveText], because it builds no map for each person.
+//
+// Even with an error, the list has a name or a [Label] for every id.
+func (c *Client) Names(ctx context.Context, ids []string, field, noun string, q Query) ([]string, error) {
+	q.Fields = []string{field}
+	parsed, names := parseIDs(ids), make([]string, len(ids))
+	people, err := c.resolve(ctx, parsed.distinct, &q, &Resolved{})
+	for i, at := range parsed.positions {
+		var v Value
+		if at >= 0 {
+			v = people[at].get(field)
+		}
+		names[i] = nameOrLabel(v, noun, ids[i])
+	}
+	return names, err
+}
+
+// parsedIDs are the pseudonyms in a list of texts.
+type parsedIDs struct {
+	distinct  []cloakroom.Pseudonym
+	positions []int // of each text in distinct, or -1 if it is invalid
+	invalid   []InvalidID
+}
+
+func parseIDs(texts []string) parsedIDs {
+	p := parsedIDs{distinct: make([]cloakroom.Pseudonym, 0, len(texts)), positions: make([]int, len(texts))}
+	seen := make(map[cloakroom.Pseudonym]int, len(texts))
+	for i, text := range texts {
+		id, err := cloakroom.ParsePseudonym([]byte(text))
+		at, ok := seen[id]
+		if err != nil {
+			at, p.invalid = -1, append(p.invalid, InvalidID{i, err.Error()})
+		} else if !ok {
+			at = len(p.distinct)
+			seen[id], p.distinct = at, append(p.distinct, id)
+		}
+		p.positions[i] = at
+	}
+	return p
+}
+
 // Name returns the text of a subject's field, or [Label] if the page lacks it or could not open it.
 func (p *Page) Name(id, field, noun string) string {
-	if v := p.Subjects[id][field]; v.Text() != "" && v.Err() == nil {
-		return v.Text()
+	return nameOrLabel(p.Subjects[id][field], noun, id)
+}
+
+func nameOrLabel(v Value, noun, id string) string {
+	if text := v.Text(); text != "" && v.Err() == nil {
+		return text
 	}
 	return Label(noun, id)
 }

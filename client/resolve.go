@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"cloakroom"
@@ -28,38 +29,48 @@ type Resolved struct {
 // unavailable for some of these requests, their ids are Unavailable. If it is unavailable for all,
 // and the cache supplied nothing, Resolve returns the error.
 func (c *Client) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q Query) (*Resolved, error) {
-	result, err := c.resolve(ctx, ids, &q)
+	ids = distinct(ids)
+	result := &Resolved{Subjects: make(map[cloakroom.Pseudonym]Fields, len(ids))}
+	people, err := c.resolve(ctx, ids, &q, result)
 	if err != nil {
 		return nil, err
+	}
+	for i, person := range people {
+		if person != nil {
+			result.Subjects[ids[i]] = person.unpack()
+		}
 	}
 	return result, nil
 }
 
-// resolve implements Resolve. Even with an error, it returns the partial result.
-func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Query) (*Resolved, error) {
-	ids = distinct(ids)
-	result := &Resolved{Subjects: make(map[cloakroom.Pseudonym]Fields, len(ids))}
-	defer c.openAll(result.Subjects, q.SealContext) // last, so the cache holds only ciphertext
+// resolve returns the fields of each of the distinct ids, or nil for an id that it adds to a list of result.
+// It leaves result.Subjects to the caller. Even with an error, it returns the people found so far.
+func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) ([]fieldList, error) {
+	people := make([]fieldList, len(ids))
+	defer c.openLists(ids, people, q.SealContext) // last, so the cache holds only ciphertext
 	actor, err := c.actor(ctx)
 	if err != nil {
-		return result, fmt.Errorf("resolve: %w", err)
+		return people, fmt.Errorf("resolve: %w", err)
 	}
-	cache, query := c.cache, ""
+	cache, query, wanted := c.cache, "", ids
 	if cache != nil && q.cacheable() {
 		query = actor + q.key() // the cache serves only an actor whose read a node has recorded
-		ids = cache.lookup(ids, query, result)
+		wanted = cache.lookup(ids, query, people)
 	} else {
 		cache = nil
 	}
 	var unavailable error
-	for len(ids) > 0 {
-		part := ids[:min(len(ids), cloakroom.MaxResolveIDs)]
-		ids = ids[len(part):]
+	at := 0 // wanted has the order of ids
+	for part := range slices.Chunk(wanted, cloakroom.MaxResolveIDs) {
 		begun := time.Now() // before the server can read anything
-		switch err := c.resolvePart(ctx, part, q, result); {
+		switch found, err := c.resolvePart(ctx, part, q, result); {
 		case err == nil:
 			if cache != nil {
-				cache.add(part, query, begun, result)
+				cache.add(part, query, begun, found)
+			}
+			for i, id := range part {
+				at += slices.Index(ids[at:], id)
+				people[at] = found[i]
 			}
 		case errors.Is(err, cloakroom.ErrUnavailable):
 			unavailable = err
@@ -70,13 +81,13 @@ func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Quer
 				result.RetryAfter = p.RetryAfter
 			}
 		default:
-			return result, err
+			return people, err
 		}
 	}
-	if unavailable != nil && len(result.Subjects)+len(result.Missing)+len(result.OverBudget) == 0 {
-		return result, unavailable
+	if len(result.Unavailable) == len(ids) {
+		return people, unavailable
 	}
-	return result, nil
+	return people, nil
 }
 
 // distinct returns ids without duplicates, in order of first appearance.
@@ -92,8 +103,8 @@ func distinct(ids []cloakroom.Pseudonym) []cloakroom.Pseudonym {
 	return kept
 }
 
-// resolvePart requests at most MaxResolveIDs ids and adds the answer to result.
-func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) error {
+// resolvePart requests at most MaxResolveIDs ids, and reads the answer with [Resolved.add].
+func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) ([]fieldList, error) {
 	const verb = "resolve"
 	request := &resolveRequest{ids, q.Fields, q.Form, cmp.Or(q.Purpose, c.cfg.Purpose), true, c.cfg.PartialBudget}
 	headers := q.headers()
@@ -103,7 +114,7 @@ func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *
 		resolve: request, page: len(ids) <= pageIDs, about: ids,
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	return result.add(verb, answer, ids)
 }
@@ -116,61 +127,53 @@ func texts(ids []cloakroom.Pseudonym) []string {
 	return list
 }
 
-// add merges one answer, and checks that it accounts for every id asked for.
-func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) error {
+// add returns the fields that an answer has for each id asked for, and adds the other ids to the lists of r.
+// It checks that the answer accounts for every id.
+func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) ([]fieldList, error) {
+	if people := plainValues(answer.body, len(asked)); people != nil && answer.leftOut == nil {
+		return people, nil
+	}
 	var wire struct {
-		Subjects    map[string]Fields `json:"subjects"`
-		Values      []Fields          `json:"values"`
-		Missing     []string          `json:"missing"`
-		Unavailable []string          `json:"unavailable"`
-		OverBudget  []string          `json:"over_budget"`
-		Invalid     []InvalidID       `json:"invalid"`
+		Subjects    map[cloakroom.Pseudonym]Fields `json:"subjects"`
+		Values      []Fields                       `json:"values"`
+		Missing     []string                       `json:"missing"`
+		Unavailable []string                       `json:"unavailable"`
+		OverBudget  []string                       `json:"over_budget"`
+		Invalid     []InvalidID                    `json:"invalid"`
 	}
-	wire.Values = plainValues(answer.body, len(asked))
-	if wire.Values == nil {
-		if err := decode(verb, answer.body, &wire); err != nil {
-			return err
-		}
+	if err := decode(verb, answer.body, &wire); err != nil {
+		return nil, err
 	}
-	found := len(wire.Subjects)
-	for _, fields := range wire.Values {
-		if fields != nil {
+	people, found := make([]fieldList, len(asked)), len(wire.Subjects)
+	for i, id := range asked {
+		if i < len(wire.Values) && wire.Values[i] != nil {
+			people[i] = pack(wire.Values[i])
 			found++
+		} else if fields, ok := wire.Subjects[id]; ok {
+			people[i] = pack(fields)
 		}
 	}
 	for _, invalid := range append(wire.Invalid, answer.leftOut...) {
 		if invalid.Position < 0 || invalid.Position >= len(asked) {
-			return fmt.Errorf("%s: %w", verb, errReply)
+			return nil, fmt.Errorf("%s: %w", verb, errReply)
 		}
 		r.Missing = append(r.Missing, asked[invalid.Position])
 	}
 	others := len(wire.Missing) + len(wire.Unavailable) + len(wire.OverBudget) + len(wire.Invalid) + len(answer.leftOut)
 	if found+others != len(asked) || wire.Values != nil && len(wire.Values) != len(asked) {
-		return fmt.Errorf("%s: %w", verb, errReply)
-	}
-	for i, fields := range wire.Values {
-		if fields != nil {
-			r.Subjects[asked[i]] = fields
-		}
-	}
-	for text, fields := range wire.Subjects {
-		id, err := cloakroom.ParsePseudonym([]byte(text))
-		if err != nil {
-			return fmt.Errorf("%s: %w", verb, errReply)
-		}
-		r.Subjects[id] = fields
+		return nil, fmt.Errorf("%s: %w", verb, errReply)
 	}
 	var err1, err2, err3 error
 	r.Missing, err1 = appendIDs(r.Missing, wire.Missing)
 	r.Unavailable, err2 = appendIDs(r.Unavailable, wire.Unavailable)
 	r.OverBudget, err3 = appendIDs(r.OverBudget, wire.OverBudget)
 	if errors.Join(err1, err2, err3) != nil {
-		return fmt.Errorf("%s: %w", verb, errReply)
+		return nil, fmt.Errorf("%s: %w", verb, errReply)
 	}
 	if len(wire.OverBudget) > 0 {
 		r.RetryAfter = retryAfter(answer.header.Get("Retry-After"), time.Now())
 	}
-	return nil
+	return people, nil
 }
 
 func appendIDs(ids []cloakroom.Pseudonym, texts []string) ([]cloakroom.Pseudonym, error) {

@@ -180,3 +180,18 @@ func (c *Client) openAll(subjects map[cloakroom.Pseudonym]Fields, contextOf func
 		c.openFields(id, fields, contextOf)
 	}
 }
+
+// openLists replaces each list by a copy whose sealed values are opened.
+func (c *Client) openLists(ids []cloakroom.Pseudonym, people []fieldList, contextOf func(cloakroom.Pseudonym) string) {
+	if len(c.cfg.Sealed) == 0 {
+		return
+	}
+	isSealed := func(f namedValue) bool { _, ok := c.cfg.Sealed[f.name]; return ok }
+	for i, person := range people {
+		if slices.ContainsFunc(person, isSealed) {
+			fields := person.unpack()
+			c.openFields(ids[i], fields, contextOf)
+			people[i] = pack(fields)
+		}
+	}
+}

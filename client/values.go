@@ -7,18 +7,18 @@ import (
 
 // plainValues is the fast path for the usual answer to a resolve, in which all n people are found and all values are
 // text without escapes. It takes a sixth of the time of encoding/json. For any other answer it returns nil.
-func plainValues(body []byte, n int) []Fields {
+func plainValues(body []byte, n int) []fieldList {
 	body, ok := bytes.CutPrefix(body, []byte(`{"subjects":{},"values":[`))
 	if !ok || !isPlain(body) {
 		return nil
 	}
-	values := make([]Fields, n)
+	values, all := make([]fieldList, n), make(fieldList, 0, n)
 	var names []string // of the previous person, so that the next one shares the strings
 	for i := range values {
 		if i > 0 && !skip(&body, ',') || !skip(&body, '{') {
 			return nil
 		}
-		values[i] = Fields{}
+		first := len(all)
 		for k := 0; !skip(&body, '}'); k++ {
 			if k > 0 && !skip(&body, ',') {
 				return nil
@@ -34,8 +34,9 @@ func plainValues(body []byte, n int) []Fields {
 			if k == len(names) || names[k] != string(name) {
 				names = append(names[:k], string(name))
 			}
-			values[i][names[k]] = Text(string(text))
+			all = append(all, namedValue{names[k], Text(string(text))})
 		}
+		values[i] = all[first:]
 	}
 	if rest := string(body); rest != `],"missing":[],"invalid":[]}` && rest != `],"missing":[],"over_budget":[],"invalid":[]}` {
 		return nil

@@ -15,7 +15,10 @@ func FuzzPlainValues(f *testing.F) {
 		f.Add([]byte(`{"subjects":{},"values":[`+values+`],"missing":[],"invalid":[]}`), uint8(3))
 	}
 	f.Fuzz(func(t *testing.T, body []byte, n uint8) {
-		got := plainValues(body, int(n))
+		var got []Fields
+		for _, person := range plainValues(body, int(n)) {
+			got = append(got, person.unpack())
+		}
 		var want struct{ Values []Fields }
 		if err := json.Unmarshal(body, &want); got != nil && (err != nil || !reflect.DeepEqual(got, want.Values)) {
 			t.Errorf("the fast path differs for %q: %v", body, err)
@@ -31,7 +34,13 @@ func TestValuesBelongToTheIDsByPosition(t *testing.T) {
 	}
 	read := func(values, missing string) (*Resolved, error) {
 		r := &Resolved{Subjects: map[cloakroom.Pseudonym]Fields{}}
-		return r, r.add("resolve", &reply{body: []byte(`{"subjects":{},"values":[` + values + `],"missing":[` + missing + `],"invalid":[]}`)}, ids[:])
+		people, err := r.add("resolve", &reply{body: []byte(`{"subjects":{},"values":[` + values + `],"missing":[` + missing + `],"invalid":[]}`)}, ids[:])
+		for i, person := range people {
+			if person != nil {
+				r.Subjects[ids[i]] = person.unpack()
+			}
+		}
+		return r, err
 	}
 	first := `"` + ids[0].String() + `"`
 	for values, missing := range map[string]string{`{},{"a":"Bo"}`: "", `{"a":[1]},{"a":"\u0042o"}`: "", `null,{"a":"Bo"}`: first} {
