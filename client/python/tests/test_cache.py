@@ -39,7 +39,27 @@ class WarmCache(unittest.TestCase):
         self.cache.keep({id: {"display_name": "Ada"}}, "q", begun)
 
     def serves(self):
-        return bool(self.cache.get([ID], "q"))
+        served = bool(self.cache.names([ID], "q"))
+        self.assertEqual(bool(self.cache.get([ID], "q")), served)
+        return served
+
+    def test_an_answer_that_was_overtaken_expires_in_time(self):
+        self.keep(10, other := str(uuid4()))
+        self.keep(8)
+        self.hear(67, "alive", at_ms=67_000)
+        self.assertTrue(self.serves())
+        self.now = 68
+        self.assertFalse(self.serves())
+        self.assertTrue(self.cache.names([other], "q"))
+
+    def test_a_longer_lease_voids_earlier_reads(self):
+        self.hear(11, "hello", lease_ms=6000)
+        self.assertFalse(self.serves())
+
+    def test_a_write_drops_the_person_for_every_query(self):
+        self.cache.keep({ID: {"a": [1]}}, "other", 10)
+        self.cache.forget(ID.upper())
+        self.assertFalse(self.serves() or self.cache.get([ID], "other") or self.cache.stats().bytes)
 
     def test_an_event_voids_the_reads_of_the_next_two_leases(self):
         for at, name, data in (11, "changes", {"erased": [ID]}), (19, "changes", {"changed": [ID]}), (27, "reset", {}):
@@ -88,3 +108,11 @@ class WarmCache(unittest.TestCase):
         self.assertLess(tracemalloc.get_traced_memory()[0], MAX_BYTES)
         self.hear(70, "alive", at_ms=70_000)
         self.assertEqual(self.cache.stats().bytes, 0)
+
+    def test_the_cache_keeps_to_its_memory_with_an_actor_for_each_person(self):
+        tracemalloc.start()
+        self.addCleanup(tracemalloc.stop)
+        for actor in range(2000):
+            query = Query(("a",), None, None, None, False, False, str(actor))
+            self.cache.keep({str(uuid4()): json.loads('{"display_name":"Ada"}')}, query, 10)
+        self.assertLess(tracemalloc.get_traced_memory()[0], MAX_BYTES)

@@ -15,7 +15,7 @@ from ._dates import parse_dates
 from ._options import check_at_least
 from ._pool import Pool
 from ._process import PerProcess
-from ._resolver import Fetched, Query, distinct, fetch_batch, names, parse_ids
+from ._resolver import Fetched, Query, distinct, fetch_batch, listed, names, parse_ids
 from ._types import Arranged, Context, Fields, Form, Hidden, Hits, Id, Order, Placeholders, Resolved, Span, SpanUnit
 
 _P = ParamSpec("_P")
@@ -105,8 +105,12 @@ class AsyncCloakroom:
         context: Context | None = None,
     ) -> dict[Id, str]:
         """See `Cloakroom.names`."""
-        asked = parse_ids(ids)
-        fetched = await self._join(asked.values(), self._client._query([field], form, purpose, after, linearizable))
+        given, query = listed(ids), self._client._query([field], form, purpose, after, linearizable)
+        if cached := self._client._cached_names(given, query, context):
+            await asyncio.sleep(0)  # a loop over cached pages must let other tasks run
+            return cached
+        asked = parse_ids(given)
+        fetched = await self._join(asked.values(), query)
         subjects = fetched.subjects(asked, self._client._on_error)
         await self._open(subjects, [field], context, several=len(asked) > 1)
         return names(asked, subjects, field, noun or self._client._noun, self._client._on_error)

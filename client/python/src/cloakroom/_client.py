@@ -21,7 +21,7 @@ from ._mint import mint, pseudonyms
 from ._node import Node
 from ._options import check_at_least, parse_actor, parse_addresses
 from ._process import PerProcess
-from ._resolver import Query, distinct, names, parse_ids
+from ._resolver import Query, distinct, listed, names, parse_ids
 from ._sealing import Sealing
 from ._search import arrange, only_hit, pages
 from ._session import Session
@@ -174,9 +174,14 @@ class Cloakroom:
         context: Context | None = None,
     ) -> dict[Id, str]:
         """Return each id's name, or its fallback label if there is none or the request fails."""
-        asked = parse_ids(ids)
-        query = self._query([field], form, purpose, after, linearizable)
-        subjects = self._session.fetch(asked.values(), query).subjects(asked, self._on_error)
+        given, query = listed(ids), self._query([field], form, purpose, after, linearizable)
+        if cached := self._cached_names(given, query, context):
+            return cached
+        asked = parse_ids(given)
+        fetched = self._session.fetch(asked.values(), query)
+        if not self._sealing.concerns(query.fields, context) and (page := fetched.names(asked, field)):
+            return page
+        subjects = fetched.subjects(asked, self._on_error)
         self._sealing.open(subjects, context, several=len(asked) > 1)
         return names(asked, subjects, field, noun or self._noun, self._on_error)
 
@@ -602,6 +607,12 @@ class Cloakroom:
     ) -> Query:
         partial = self._partial_budget if partial_budget is None else partial_budget
         return Query(distinct(fields), form, purpose or self._purpose, after, linearizable, partial, self._actor)
+
+    def _cached_names(self, ids: list[Id], query: Query, context: Context | None) -> dict[Id, str] | None:
+        """Return the page if the cache has all its names. The cache holds only pseudonyms, so the ids need no check."""
+        if not (cache := self._session.cache) or self._sealing.concerns(query.fields, context):
+            return None
+        return cache.names(ids, query)
 
     def _revealer(self, map: Placeholders, purpose: str | None) -> Revealer:
         return Revealer(self._reader(purpose, linearizable=False), map, self._noun)

@@ -53,6 +53,16 @@ class Fetched:
         refusal = self._refusal(result)
         return replace(result, retry_after=refusal.retry_after) if refusal else result
 
+    def names(self, asked: Asked[Id], field: str) -> dict[Id, str] | None:
+        """Return the page if nothing has failed and everybody has a name, which needs no sorting into lists."""
+        found: dict[Any, Any] = self.found
+        try:
+            page = {given: found[id][field] for given, id in asked.items()}
+            "".join(page.values())  # the fastest check that all are text
+        except (KeyError, TypeError):
+            return None
+        return page if all(page.values()) and not self.error else None
+
     def subjects(self, asked: Asked[Id], on_error: OnError) -> dict[Id, Fields]:
         """Return the people who were found, and report an error instead of raising it. Do not change their fields."""
         result = self._sort(asked)
@@ -93,14 +103,18 @@ def names(asked: Iterable[Id], subjects: dict[Id, Fields], field: str, noun: str
     return {id: v if (v := get(id, nothing).get(field)) and isinstance(v, str) else fallback(id, v) for id in asked}
 
 
-def distinct(items: Iterable[Id]) -> tuple[Id, ...]:
+def listed(items: Iterable[Id]) -> list[Id]:
     if isinstance(items, str):
         raise TypeError("expected a list, not a string")
-    return tuple(dict.fromkeys(items))
+    return list(items)
+
+
+def distinct(items: Iterable[Id]) -> tuple[Id, ...]:
+    return tuple(dict.fromkeys(listed(items)))
 
 
 def parse_ids(ids: Iterable[Id]) -> Asked[Id]:
-    given = distinct(ids)
+    given = listed(ids)
     return dict(zip(given, canonical_all(given), strict=True))
 
 

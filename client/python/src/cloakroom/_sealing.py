@@ -24,6 +24,10 @@ class Sealing:
         """Return the names of sealed fields."""
         return [name for name in names if name in self._sealer] if self._sealer else []
 
+    def concerns(self, names: Iterable[str], context: Context | None) -> bool:
+        """Report whether `open` may change or refuse a read of these fields."""
+        return bool(self._sealer and (isinstance(context, str) or self.among(names)))
+
     def seal(self, fields: Fields, context: str | None) -> dict[str, Any]:
         """Return the fields as they may be sent."""
         sent = {name: to_text(value) for name, value in dict(fields).items()}
