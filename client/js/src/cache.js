@@ -2,12 +2,15 @@
 const { checkAtLeast } = require("./options.js");
 
 const BUCKETS = 1 << 14;
-const ENTRY_BYTES = 380; // beside the texts
+const ENTRY_BYTES = 388; // beside the texts
 
 /** @param {string} id */
 const bucket = (id) => Number.parseInt(id.slice(0, 4), 16) % BUCKETS;
 
-/** @typedef {{ id: string, query: string, packed: Packed, begun: number, bucket: number, bytes: number }} Entry */
+/**
+ * @typedef {{ id: string, query: string, packed: Packed, name?: string, begun: number, bucket: number, bytes: number }} Entry
+ * `name` is the text of the first field, unless it is empty.
+ */
 
 /** Keeps answers. Times alone decide whether one is valid: client/DESIGN.md has the argument. */
 class Cache {
@@ -62,6 +65,24 @@ class Cache {
   }
 
   /**
+   * Returns the name of each id, for a query of one field. If any has none, it returns undefined and counts nothing.
+   * The cache holds only pseudonyms, so the ids need no check.
+   * @param {any[]} ids
+   * @param {string} query
+   */
+  names(ids, query) {
+    const entries = this.#byQuery.get(query);
+    const since = this.#validSince();
+    // In short loops, the processor waits for the memory of several entries at once.
+    const found = ids.map((id) => entries?.get(id));
+    if (!found.every((entry) => entry?.name !== undefined && this.#valid(entry, since))) return undefined;
+    const names = new Map();
+    for (let i = 0; i < ids.length; i++) names.set(ids[i], found[i]?.name);
+    this.#counts.hits += names.size;
+    return names;
+  }
+
+  /**
    * @param {string[]} ids
    * @param {import("./resolver.js").People} people
    * @param {string} query
@@ -77,6 +98,7 @@ class Cache {
         id,
         query,
         packed,
+        name: (typeof packed !== "string" && /** @type {string} */ (Object.values(packed)[0])) || undefined,
         begun,
         bucket: bucket(id),
         bytes: ENTRY_BYTES + 2 * (query.length + JSON.stringify(packed).length),

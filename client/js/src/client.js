@@ -8,7 +8,7 @@ const { CloakroomError, isOutage } = require("./errors.js");
 const { canonical, label } = require("./ids.js");
 const { BrowserGrant, mint, pseudonyms } = require("./mint.js");
 const { parseActor } = require("./options.js");
-const { readHeaders } = require("./resolver.js");
+const { keyOf, readHeaders } = require("./resolver.js");
 const { arrange, onlyHit, search, searchPages } = require("./search.js");
 const { Shared } = require("./shared.js");
 
@@ -48,7 +48,11 @@ class Cloakroom {
   async names(ids, options) {
     const { field = "display_name", noun = this.#shared.defaults.noun } = options ?? {};
     const asked = list(ids);
-    const { result, error } = await this.#resolve(asked, [field], options);
+    const query = this.#query([field], options);
+    const { cache, sealer } = this.#shared;
+    const cached = !sealer?.has(field) && typeof query.context !== "string" && cache?.names(asked, keyOf(query));
+    if (cached) return cached;
+    const { result, error } = await this.#resolve(asked, query);
     if (error) this.#shared.report(error);
     const names = new Map();
     for (const id of asked) {
@@ -61,7 +65,7 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["resolve"]} */
   async resolve(ids, fields, options) {
-    const { result, error } = await this.#resolve(list(ids), list(fields), options);
+    const { result, error } = await this.#resolve(list(ids), this.#query(list(fields), options));
     const answered = result.subjects.size + result.missing.length + (result.overBudget?.length ?? 0);
     if (error && result.unavailable.length && !(answered && isOutage(error))) throw error;
     parseDates(result.subjects.values(), this.#shared.dates);
@@ -225,16 +229,24 @@ class Cloakroom {
   }
 
   /**
-   * @template Id
-   * @param {Id[]} ids
    * @param {string[]} fields
    * @param {api.ResolveOptions & api.OpenOptions} [options]
    */
-  async #resolve(ids, fields, options) {
+  #query(fields, options) {
+    const { form, after, linearizable, context } = options ?? {};
+    const purpose = options?.purpose ?? this.#purpose;
     const partialBudget = options?.partialBudget ?? this.#shared.defaults.partialBudget;
-    const query = { ...this.#withPurpose(options), fields, partialBudget, actor: this.#actor };
+    return { fields, form, purpose, after, linearizable, partialBudget, context, actor: this.#actor };
+  }
+
+  /**
+   * @template Id
+   * @param {Id[]} ids
+   * @param {import("./resolver.js").Query & api.OpenOptions} query
+   */
+  async #resolve(ids, query) {
     const answer = await this.#shared.resolver.resolve(ids, query);
-    await this.#shared.sealer?.openPeople(answer.result.subjects, options?.context, new Set(ids).size);
+    await this.#shared.sealer?.openPeople(answer.result.subjects, query.context, new Set(ids).size);
     return answer;
   }
 

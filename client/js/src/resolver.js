@@ -21,6 +21,14 @@ function readHeaders({ purpose, after, linearizable }) {
   };
 }
 
+/**
+ * With the actor in the key, two actors share neither a request nor a cached value.
+ * @param {Query} query
+ */
+function keyOf({ fields, form, purpose, after, linearizable, partialBudget, actor }) {
+  return JSON.stringify([fields, form, purpose, after, !!linearizable, !!partialBudget, actor]);
+}
+
 /** Answers from the cache, and gathers the other ids of one tick into one request. */
 class Resolver {
   #cluster;
@@ -44,9 +52,7 @@ class Resolver {
    * @param {Query} query
    */
   async resolve(asked, query) {
-    const { fields, form, purpose, after, linearizable, partialBudget, actor } = query;
-    // With the actor in the key, two actors share neither a request nor a cached value.
-    const key = JSON.stringify([fields, form, purpose, after, !!linearizable, !!partialBudget, actor]);
+    const key = keyOf(query);
     const distinct = [...new Set(asked)];
     const ids = distinct.map(canonical);
     const cached = this.#cacheFor(query)?.get(ids, key) ?? [];
@@ -55,7 +61,7 @@ class Resolver {
 
     /** @type {api.Resolved<Id>} */
     const result = { subjects: new Map(), missing: [], unavailable: [], invalid: [] };
-    if (partialBudget) result.overBudget = [];
+    if (query.partialBudget) result.overBudget = [];
     let refusal;
     for (let i = 0; i < ids.length; i++) {
       const given = distinct[i];
@@ -180,11 +186,10 @@ function refusedForSize(error) {
  * @param {Query} query
  */
 function resolveCall(ids, { fields, form, purpose, after, linearizable, partialBudget, actor }) {
-  const members = [{ partial: true, partial_budget: true }, { partial: true }, {}].slice(partialBudget ? 0 : 1);
+  const ends = [',"partial":true,"partial_budget":true}', ',"partial":true}', "}"].slice(partialBudget ? 0 : 1);
   const start = `{"ids":["${ids.join('","')}"],`; // they need no escapes
-  const [body, ...olderBodies] = members.map(
-    (newer) => start + JSON.stringify({ fields, form, purpose, ...newer }).slice(1),
-  );
+  const query = JSON.stringify({ fields, form, purpose }).slice(1, -1);
+  const [body, ...olderBodies] = ends.map((end) => start + query + end);
   return {
     method: "POST",
     path: "/v1/resolve",
@@ -198,4 +203,4 @@ function resolveCall(ids, { fields, form, purpose, after, linearizable, partialB
   };
 }
 
-module.exports = { MAX_IDS, readHeaders, Resolver };
+module.exports = { keyOf, MAX_IDS, readHeaders, Resolver };

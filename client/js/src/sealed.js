@@ -76,6 +76,11 @@ class Sealer {
     await Promise.all(opening);
   }
 
+  /** @param {string} field */
+  has(field) {
+    return this.#keys.has(field);
+  }
+
   /** A query would carry a part of the value in clear. @param {string} field */
   refuseQuery(field) {
     if (this.#keys.has(field)) throw fail("cannot-seal", field, "is sealed, so a node cannot search or sort it");

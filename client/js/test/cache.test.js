@@ -15,8 +15,12 @@ function warm(t, options = {}) {
     clock.now = now;
     cache.apply(toEvent({ event, data: JSON.stringify(data) }, { monotonic: 0, wall: 0 }));
   };
-  const keep = (begun, id = ID) => cache.keep([id], new Map([[id, "{}"]]), "q", begun);
-  const serves = () => cache.get([ID], "q")[0] !== undefined;
+  const keep = (begun, id = ID) => cache.keep([id], new Map([[id, { a: "Ada" }]]), "q", begun);
+  const serves = () => {
+    const name = cache.names([ID], "q")?.get(ID);
+    assert.equal(name, cache.get([ID], "q")[0]?.a);
+    return name !== undefined;
+  };
   hear(0, "hello", { lease_ms: 3000 });
   hear(10_000, "alive");
   keep(10_000);
