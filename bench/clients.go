@@ -65,49 +65,78 @@ func (r *run) clients(ctx context.Context) error {
 	}
 	python, pythonErr := r.startScript(ctx, at, "python3", "pages.py")
 	node, nodeErr := r.startScript(ctx, at, "node", "pages.cjs")
-	golang, goErr := r.goReader(ctx, at)
-	if err := errors.Join(pythonErr, nodeErr, goErr); err != nil {
+	names, namesErr := r.goReader(ctx, at, false)
+	maps, mapsErr := r.goReader(ctx, at, true)
+	if err := errors.Join(pythonErr, nodeErr, namesErr, mapsErr); err != nil {
 		return err
 	}
-	return errors.Join(r.timePages("Python, beside redis-py with hiredis", python),
-		r.timePages("Node.js, beside iovalkey", node), r.timePages("Go, beside valkey-go", golang))
+	return errors.Join(r.timePages("Python, beside redis-py with hiredis", python), r.timePages("Node.js, beside iovalkey", node),
+		r.timePages("Go, `Names`, beside valkey-go", names), r.timePages("Go, `ResolveText` and `Name`", maps))
 }
 
-// timePages lets the node, the cache and the peer take turns. The first round only warms up.
+// timePages measures Repeats rounds, after one that only warms up. Within a round the node, the cache and the peer
+// take ClientRounds turns each, so that they meet the same machine. A round's figure is the median of its turns.
 func (r *run) timePages(language string, read pageReader) error {
-	var medians [3][]float64
-	var misses uint64
-	for round, i := range turns(r.ClientRounds+1, len(medians)) {
-		order, g := pageOrder{Through: []string{"node", "cache", "peer"}[i]}, everybody(r.People/clientShare)
-		if order.Through == "cache" {
-			g = group{g.size / clientShare, clientShare}
+	var rounds [3][]float64
+	timer := pageTimer{run: r, read: read}
+	for range 1 + r.Repeats {
+		var means [len(rounds)][]float64
+		for _, i := range turns(r.ClientRounds, len(means)) {
+			through := []string{"node", "cache", "peer"}[i]
+			mean, err := timer.turn(through)
+			if err != nil {
+				return fmt.Errorf("%s, %s: %w", language, through, err)
+			}
+			means[i] = append(means[i], mean)
 		}
-		var want []string
-		order.Pages, want = r.drawPages(g, round)
-		times, err := read(order)
-		for err == nil && times.Misses > misses { // a cache fills only some seconds after its start
-			misses = times.Misses
-			times, err = read(order)
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", language, err)
-		}
-		if !slices.Equal(times.Names, want) {
-			return fmt.Errorf("%s, %s: a person has another name or none", language, order.Through)
-		}
-		if round > 0 {
-			medians[i] = append(medians[i], spreadOf(times.Micros).Median)
+		for i := range rounds {
+			rounds[i] = append(rounds[i], spreadOf(means[i]).Median)
 		}
 	}
-	r.part.Clients = append(r.part.Clients, ClientPages{language, *spreadOf(medians[0]), *spreadOf(medians[1]), *spreadOf(medians[2])})
+	r.part.Clients = append(r.part.Clients, ClientPages{language, *spreadOf(rounds[0][1:]), *spreadOf(rounds[1][1:]), *spreadOf(rounds[2][1:])})
 	return nil
 }
 
-// drawPages returns the ids and the names of the pages of one round. No page has a person twice.
-func (r *run) drawPages(g group, round int) (pages [][]string, names []string) {
+// pageTimer times the turns of one client.
+type pageTimer struct {
+	run    *run
+	read   pageReader
+	drawn  int // turns so far
+	misses uint64
+}
+
+// turn returns the mean time of new pages in µs. Unlike their median, it includes garbage collection.
+// A turn with a cache miss does not count, because a cache fills only some seconds after its start.
+func (t *pageTimer) turn(through string) (mean float64, err error) {
+	g := everybody(t.run.People / clientShare)
+	if through == "cache" {
+		g = group{g.size / clientShare, clientShare}
+	}
+	for {
+		t.drawn++
+		pages, want := t.run.drawPages(g, t.drawn)
+		times, err := t.read(pageOrder{through, pages})
+		if err != nil {
+			return 0, err
+		}
+		if !slices.Equal(times.Names, want) {
+			return 0, errors.New("a person has another name or none")
+		}
+		if times.Misses == t.misses {
+			for _, micros := range times.Micros {
+				mean += micros / float64(len(pages))
+			}
+			return mean, nil
+		}
+		t.misses = times.Misses
+	}
+}
+
+// drawPages returns the ids and the names of the pages of one turn. No page has a person twice.
+func (r *run) drawPages(g group, turn int) (pages [][]string, names []string) {
 	for n := range r.ClientPages {
 		var ids, lines []string
-		for _, one := range r.random(g, 2*page).who(nil, round*r.ClientPages+n) {
+		for _, one := range r.random(g, 2*page).who(nil, turn*r.ClientPages+n) {
 			if id := r.population.ID(uint64(one)).String(); len(ids) < page && !slices.Contains(ids, id) {
 				ids, lines = append(ids, id), append(lines, string(r.population.AppendName(nil, uint64(one))))
 			}
@@ -138,7 +167,8 @@ func (r *run) startScript(ctx context.Context, addresses clientAddresses, progra
 	}, nil
 }
 
-func (r *run) goReader(ctx context.Context, addresses clientAddresses) (pageReader, error) {
+// goReader reads with Names, or with ResolveText if withMaps is set.
+func (r *run) goReader(ctx context.Context, addresses clientAddresses, withMaps bool) (pageReader, error) {
 	token, tokenErr := client.NewToken([]byte(addresses.token))
 	cfg := client.Config{Addr: addresses.url, Token: token, Purpose: "display"}
 	plain, plainErr := client.New(cfg)
@@ -153,10 +183,14 @@ func (r *run) goReader(ctx context.Context, addresses clientAddresses) (pageRead
 		if through == "peer" {
 			return peer.Do(ctx, peer.B().Mget().Key(ids...).Build()).AsStrSlice()
 		}
-		c, names := plain, make([]string, len(ids))
+		c := plain
 		if through == "cache" {
 			c = cached
 		}
+		if !withMaps {
+			return c.Names(ctx, ids, "display_name", "Customer", client.Query{})
+		}
+		names := make([]string, len(ids))
 		found, err := c.ResolveText(ctx, ids, client.Query{Fields: []string{"display_name"}})
 		for i, id := range ids {
 			names[i] = found.Name(id, "display_name", "Customer")

@@ -40,7 +40,7 @@ type Config struct {
 	Clients      int // concurrent writers to three nodes
 	SingleWrites int // single writes in a round of the scenario "search"
 	Queries      int // searches of one kind in a round
-	ClientRounds int // rounds of the scenario "clients"
+	ClientRounds int // turns in each of the Repeats rounds of the scenario "clients"
 	ClientPages  int // pages in each of them
 }
 

@@ -85,8 +85,9 @@ func (p *Part) clientsTable(b *bytes.Buffer) {
 	if len(p.Clients) > 0 {
 		head(b, "µs for a page of 100 names, one call after the other", ours, "from the client's cache", p.Setting.Peer, "ratio", "ratio, cached")
 	}
+	cell := func(s Spread) string { return figure(s.Median) + " (" + s.span() + ")" }
 	for _, c := range p.Clients {
-		line(b, c.Language, figure(c.Node.Median), figure(c.Cache.Median), figure(c.Peer.Median), ratio(c.Node.Median, c.Peer.Median), ratio(c.Cache.Median, c.Peer.Median))
+		line(b, c.Language, cell(c.Node), cell(c.Cache), cell(c.Peer), ratio(c.Node.Median, c.Peer.Median), ratio(c.Cache.Median, c.Peer.Median))
 	}
 }
 
