@@ -22,7 +22,7 @@ func (c countedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// The header left before the body, so the node had to wake up twice.
+// The client used to send the header and the body separately, so the node had to wake up twice.
 func TestAResolveLeavesInOneWrite(t *testing.T) {
 	var writes, requests atomic.Int64
 	transport := &http.Transport{

@@ -15,7 +15,7 @@ import (
 	"cloakroom"
 )
 
-// cached is a client with a cache, its stream, and what the server would say.
+// cached is a client with a cache, its event stream, and the value that the fake server returns.
 type cached struct {
 	t      *testing.T
 	client *Client
@@ -24,8 +24,8 @@ type cached struct {
 	begun  time.Time
 
 	mu    sync.Mutex
-	value string // of every subject
-	asked int    // ids
+	value string // the server returns it for every subject
+	asked int    // number of ids that the server was asked for
 	slow  chan struct{}
 }
 
@@ -51,7 +51,7 @@ func withCache(t *testing.T, cfg CacheConfig, test func(*cached)) {
 		defer c.client.Close()
 		c.stream = <-c.server.streams
 		c.say(hello + reset + alive(0))
-		c.pass(7 * time.Second) // the hold after the reset
+		c.pass(7 * time.Second) // the cache stores nothing for a while after a reset
 		test(c)
 	})
 }
@@ -61,7 +61,7 @@ func (c *cached) say(text string) {
 	synctest.Wait()
 }
 
-// pass lets time pass while the server says every second that it is alive.
+// pass advances time while the server sends an "alive" event every second.
 func (c *cached) pass(d time.Duration) {
 	for ; d > 0; d -= time.Second {
 		<-time.After(min(d, time.Second))
@@ -69,7 +69,7 @@ func (c *cached) pass(d time.Duration) {
 	}
 }
 
-// silent lets time pass while the server says nothing.
+// silent advances time while the server sends nothing.
 func (c *cached) silent(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
@@ -92,7 +92,7 @@ func (c *cached) resolve(id string, q Query) (value string, asked bool) {
 	return got.Subjects[parse(c.t, id)]["name"].Text(), c.asked > before
 }
 
-// want resolves and checks what came from where.
+// want resolves a subject, and checks the value and whether the server was asked.
 func (c *cached) want(what, id, value string, asked bool) {
 	c.t.Helper()
 	if got, was := c.resolve(id, nameQuery); got != value || was != asked {
@@ -100,7 +100,7 @@ func (c *cached) want(what, id, value string, asked bool) {
 	}
 }
 
-// held returns the bytes in the store.
+// held returns the number of bytes in the cache.
 func (c *cached) held() int64 {
 	s := &c.client.cache.store
 	s.mu.RLock()
@@ -108,7 +108,7 @@ func (c *cached) held() int64 {
 	return s.bytes
 }
 
-// set changes what the server says.
+// set changes the value that the server returns.
 func (c *cached) set(value string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -137,7 +137,7 @@ func TestTheCacheAnswers(t *testing.T) {
 	})
 }
 
-// What callers do to an answer is not seen by others.
+// A caller that modifies an answer does not change what other callers get.
 func TestCachedAnswersAreCopies(t *testing.T) {
 	withCache(t, CacheConfig{}, func(c *cached) {
 		id := parse(t, adaID)
@@ -163,8 +163,7 @@ func TestTheCacheHearsOfChanges(t *testing.T) {
 				c.say(event)
 				c.set("new")
 				c.want("after", adaID, "new", true)
-				// For two leases another node may answer from before: nothing read
-				// meanwhile is kept.
+				// For two lease lengths another node may still return the old value, so nothing read in that time is cached.
 				c.want("immediately again", adaID, "new", true)
 				c.pass(5 * time.Second)
 				c.want("within two leases", adaID, "new", true)
@@ -176,7 +175,7 @@ func TestTheCacheHearsOfChanges(t *testing.T) {
 	}
 }
 
-// An answer that was on its way when its subject changed is not kept.
+// An answer is not cached if its subject changed while the request was in flight.
 func TestAnAnswerOvertakenByItsEvent(t *testing.T) {
 	withCache(t, CacheConfig{}, func(c *cached) {
 		c.slow = make(chan struct{})
@@ -212,7 +211,7 @@ func TestTheCacheOfASilentStream(t *testing.T) {
 	})
 }
 
-// Words that were long on their way vouch for the time they were said.
+// A delayed "alive" event counts from when the server sent it, not from when it arrived.
 func TestTheCacheOfASlowNetwork(t *testing.T) {
 	withCache(t, CacheConfig{Silence: 3 * time.Second}, func(c *cached) {
 		c.want("before", adaID, "Ada", true)
@@ -352,9 +351,8 @@ func TestBadCacheConfig(t *testing.T) {
 	}
 }
 
-// truth is a store of two nodes: events come from one that applies immediately,
-// reads from one that is up to a lease behind. Each subject's value is a
-// number that only grows; at is when a value was acknowledged.
+// truth simulates two nodes: events come from one that applies writes immediately, reads from one that is up to a lease behind. Each
+// subject's value is a number that only grows; at records when a value was acknowledged.
 type truth struct {
 	mu     sync.Mutex
 	ids    []string
@@ -362,11 +360,11 @@ type truth struct {
 	behind []int // what the other node answers
 	acked  [][]time.Time
 	log    []string // erased or changed
-	said   int      // how many of those the client has heard
+	said   int      // how many log entries the client has received
 }
 
-// Whatever the network does to the stream, no read returns a value that was
-// replaced, and that acknowledged, longer ago than the silence.
+// Whatever the network does to the event stream, no read returns a value whose replacement was acknowledged more than
+// CacheConfig.Silence ago.
 func TestNoReplacedValueIsServedForLong(t *testing.T) {
 	seed := rand.Uint64()
 	hits := uint64(0)
@@ -439,8 +437,7 @@ func (w *truth) read(ids []string) string {
 	return `{"subjects":{` + strings.Join(subjects, ",") + `},"missing":[]}`
 }
 
-// write replaces a value: applied where events come from, then on the other
-// node, then acknowledged.
+// write replaces a value: first on the node that sends events, then on the other node. Then it acknowledges the write.
 func (w *truth) write(i int, lag time.Duration) {
 	w.mu.Lock()
 	w.values[i]++
@@ -455,9 +452,8 @@ func (w *truth) write(i int, lag time.Duration) {
 	w.acked[i][value] = time.Now()
 }
 
-// speak is a stream: what changed and up to when that is all, over a network
-// that holds words back, and breaks now and then. What was not heard is said on
-// the next stream.
+// speak sends one event stream over a network that delays events and sometimes drops the connection. Events that the client missed
+// are sent again on the next stream.
 func (w *truth) speak(s *io.PipeWriter, rng *rand.Rand) {
 	defer s.Close()
 	begun := time.Now()

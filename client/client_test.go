@@ -16,7 +16,7 @@ import (
 	"cloakroom/client/clienttest"
 )
 
-const name = "Ada Lovelace" // must stand in no error
+const name = "Ada Lovelace" // must not appear in any error
 
 // start returns a fake server and a client of it that does not wait; slept
 // collects how long it would have.
@@ -204,8 +204,7 @@ func TestReadHeaders(t *testing.T) {
 	}
 }
 
-// TestGetSeveralFields: the comma between two names was sent as an escape,
-// which a node refuses.
+// The client used to escape the comma between two field names, and nodes refused the request.
 func TestGetSeveralFields(t *testing.T) {
 	s, c, _ := start(t)
 	ctx := t.Context()
@@ -317,8 +316,7 @@ func TestConfigFaults(t *testing.T) {
 	}
 }
 
-// What is said about times, keys and indexes reaches the server as the API has
-// it: one time for all fields, or one for each.
+// Times, keys and indexes reach the server in the API's format. A time is sent either once for all fields, or for each field.
 func TestTimesKeysAndIndexesOnTheWire(t *testing.T) {
 	s, c, _ := start(t)
 	ctx := t.Context()
@@ -351,7 +349,7 @@ func TestTimesKeysAndIndexesOnTheWire(t *testing.T) {
 	}
 }
 
-// A patch that may be sent twice is, after a 504: with a key and a version.
+// After a 504 the client retries a patch only if it has both a key and a version.
 func TestAPatchWithKeyAndVersionIsRetried(t *testing.T) {
 	for _, test := range []struct {
 		key, version string

@@ -7,18 +7,18 @@ import (
 	"unsafe"
 )
 
-// slept returns t as if the machine had slept for d since, whole seconds: the
-// wall clock of t lies back, the monotonic one does not.
+// slept returns t as it would look after the machine slept for d (whole seconds): the wall clock reading of t moves back by d, and
+// its monotonic reading is unchanged.
 func slept(t *testing.T, at time.Time, d time.Duration) time.Time {
 	before := at
-	*(*uint64)(unsafe.Pointer(&before)) -= uint64(d/time.Second) << 30 // the seconds of a time with both clocks
+	*(*uint64)(unsafe.Pointer(&before)) -= uint64(d/time.Second) << 30 // the wall seconds of a time.Time with a monotonic reading
 	if at.Sub(before) != 0 || at.Round(0).Sub(before.Round(0)) != d {
 		t.Skip("a time is laid out in another way")
 	}
 	return before
 }
 
-// Words that waited in a buffer while the machine slept do not pass for new.
+// An event that waited in a buffer while the machine slept is not treated as fresh.
 func TestWordsOlderThanASleep(t *testing.T) {
 	now := time.Now()
 	m := message{name: "alive", data: []byte(`{"at_ms":2000}`)}

@@ -16,8 +16,7 @@ import (
 	"cloakroom"
 )
 
-// fakeServer is a transport: streams of events whose text a test writes, and
-// reads that a test answers.
+// fakeServer is a transport whose event streams and answers to reads are written by the test.
 type fakeServer struct {
 	mu      sync.Mutex
 	cursors []string // of the streams that were begun
@@ -59,7 +58,7 @@ func (f *fakeServer) RoundTrip(req *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: 200, Header: http.Header{"Content-Type": {"text/event-stream"}}, ContentLength: -1, Body: r}, nil
 }
 
-// idsIn finds what stands between quotes and looks like a pseudonym.
+// idsIn finds quoted strings that look like pseudonyms.
 func idsIn(body string) (ids []string) {
 	for _, part := range strings.Split(body, `"`) {
 		if len(part) == cloakroom.PseudonymTextLen {
@@ -111,8 +110,7 @@ func parse(t *testing.T, text string) cloakroom.Pseudonym {
 	return id
 }
 
-// watching runs Events in a bubble and returns what it hands over, and how it
-// ends.
+// watching runs Events in a bubble, and returns the events that it delivers and its final error.
 func watching(t *testing.T, c *Client, w Watch) (events chan Event, ended chan error, stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -148,13 +146,13 @@ func TestEventsAreHandedOver(t *testing.T) {
 			!slices.Equal(second.Changed, []cloakroom.Pseudonym{parse(t, graceID)}) {
 			t.Errorf("second %+v", second)
 		}
-		// What was a minute on its way is a minute old.
+		// A delayed event is dated when the server sent it.
 		<-time.After(4 * time.Second)
 		io.WriteString(s, alive(time.Second))
 		if e := <-events; !e.Known.Equal(begun.Add(time.Second)) || e.Cursor != "c1" {
 			t.Errorf("known as of %v after the beginning, cursor %q; want 1s and c1", e.Known.Sub(begun), e.Cursor)
 		}
-		// A server whose clock runs fast knows nothing from the future.
+		// If the server's clock runs fast, the event is dated now, not in the future.
 		io.WriteString(s, alive(time.Hour))
 		if e := <-events; !e.Known.Equal(time.Now()) {
 			t.Errorf("known as of %v from now", time.Until(e.Known))
@@ -181,10 +179,10 @@ func TestEventsGoOnBehindTheCursor(t *testing.T) {
 		defer stop()
 		s := <-f.streams
 		io.WriteString(s, hello+changes("c7", []string{adaID}, nil)+"event: changes\nid: c8\ndata: {\"era")
-		s.Close() // in the middle of an event, which is none then
+		s.Close() // in the middle of an event, which the client must discard
 		<-events
 		s = <-f.streams
-		io.WriteString(s, hello) // and no more: the client gives it up
+		io.WriteString(s, hello) // then silence, so the client drops the stream
 		quiet := time.Now()
 		s = <-f.streams
 		if took := time.Since(quiet); took > defaultSilence+2*time.Second {
@@ -245,7 +243,7 @@ func TestEventsEndWhereTheyMust(t *testing.T) {
 	}
 }
 
-// What a server sends that is no event ends the connection, not the program.
+// A malformed event ends the connection and does not crash the program.
 func TestEventsThatAreNone(t *testing.T) {
 	for _, text := range []string{
 		"event: changes\ndata: {\"erased\":[\"x\"]}\n\n",

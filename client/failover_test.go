@@ -122,7 +122,7 @@ func TestTheTimeIsSharedAmongTheNodes(t *testing.T) {
 		call     func(context.Context, *Client) error
 		deadline time.Duration
 		err      error
-		want     string // the nodes asked, the duration, and where the next call begins
+		want     string // the nodes asked, the duration, and the node that the next call tries first
 	}{
 		"all well":             {Config{}, nodes{}, page, s, nil, "a 0s a"},
 		"one vanished":         {Config{}, nodes{vanished}, page, s, nil, "ab 300ms b"},

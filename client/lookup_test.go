@@ -18,7 +18,7 @@ import (
 	"cloakroom"
 )
 
-// namedCluster has TLS servers on loopback. The "addresses" of its name are words that say how each behaves.
+// namedCluster has TLS servers on loopback. Its DNS name resolves to fake addresses: words that describe each server's behaviour.
 type namedCluster struct {
 	t       *testing.T
 	servers map[string]*httptest.Server
@@ -76,7 +76,8 @@ func (n *namedCluster) connect(cfg Config) *Client {
 	return c
 }
 
-// callAfter makes a call as if so much time had passed since the last refresh. It returns where the next one begins.
+// callAfter makes a call as if that much time had passed since the last refresh. It returns the address that the next call tries
+// first.
 func callAfter(t *testing.T, c *Client, passed time.Duration) string {
 	t.Helper()
 	c.refreshed.Store(new(time.Now().Add(-passed)))

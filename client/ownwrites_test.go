@@ -46,7 +46,7 @@ func script(t *testing.T, cfg Config, answers ...scriptedAnswer) (*Client, *scri
 	return c, s
 }
 
-// wantDemands checks what the requests, from the one numbered first on, have asked to see.
+// wantDemands checks which writes each request, from index first on, required the server to have applied.
 func (s *scripted) wantDemands(t *testing.T, first int, want ...string) {
 	t.Helper()
 	var got []string

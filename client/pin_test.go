@@ -55,8 +55,7 @@ func sign(t *testing.T, template, parent *x509.Certificate, public crypto.Public
 	return made
 }
 
-// serveAs starts a server with a certificate of the authority for its own
-// address, and whatever is shown behind it.
+// serveAs starts a server whose certificate the authority issued for 127.0.0.1. The server appends behind to its chain.
 func (a authority) serveAs(t *testing.T, behind ...*x509.Certificate) (addr, fingerprint string) {
 	t.Helper()
 	return a.serveFor(t, net.IPv4(127, 0, 0, 1), behind...)
@@ -110,11 +109,11 @@ func TestPins(t *testing.T) {
 	cluster := client.Fingerprint(own.cert)
 	addr, node := own.serveAs(t, own.cert)
 	bare, _ := own.serveAs(t)
-	// An impostor shows the right authority behind a certificate of its own.
+	// An impostor appends the right CA certificate to a leaf that another CA signed.
 	impostor, impostorNode := other.serveAs(t, own.cert)
-	// A node of the cluster stands in for another one.
+	// A node of the cluster presents a certificate for another node's address.
 	second, secondNode := own.serveFor(t, net.IPv4(10, 0, 0, 2), own.cert)
-	// A node that was off for long has to be unsealed with what it has.
+	// A node that was down for long has an expired certificate, and must still be reachable for unsealing.
 	expired, expiredNode := own.serveUntil(t, time.Now().Add(-time.Minute), net.IPv4(127, 0, 0, 1), own.cert)
 
 	for _, test := range []struct {

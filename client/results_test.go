@@ -19,7 +19,7 @@ func TestPlainResults(t *testing.T) {
 	}
 }
 
-// What the short way accepts, the long way must read alike.
+// Whatever the fast parser plainResults accepts, the general parser must decode to the same results.
 func FuzzPlainResults(f *testing.F) {
 	f.Add(plain, 2)
 	f.Add(plain+"\n", 2)

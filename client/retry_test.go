@@ -187,8 +187,7 @@ func TestCACert(t *testing.T) {
 	}
 }
 
-// lateTransport answers immediately and lets go of the request body afterwards, as
-// net/http may.
+// lateTransport answers immediately and closes the request body only later, as net/http may.
 type lateTransport struct{ released atomic.Bool }
 
 func (l *lateTransport) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -202,7 +201,7 @@ func (l *lateTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: 413, Header: http.Header{}, Body: http.NoBody}, nil
 }
 
-// An importer uses the memory of a body again as soon as a call returns.
+// An importer reuses a body's buffer as soon as the call returns, so the transport must have released it by then.
 func TestBodyIsLetGoOf(t *testing.T) {
 	late := &lateTransport{}
 	c, err := client.New(client.Config{Addr: "127.0.0.1:1", Transport: late})
@@ -217,8 +216,8 @@ func TestBodyIsLetGoOf(t *testing.T) {
 	}
 }
 
-// A node that is gone costs nothing but a look at the next; one that breaks off
-// leaves a write that can't be made twice unknown.
+// If a node is down, the client tries the next one. If a node drops the connection during a write that is unsafe to repeat, the
+// client reports an unknown outcome.
 func TestACallGoesOnAtAnotherNode(t *testing.T) {
 	gone := httptest.NewServer(nil)
 	gone.Close()

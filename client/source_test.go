@@ -35,7 +35,7 @@ func TestUpsert(t *testing.T) {
 	}
 }
 
-// A source is personal data: printing one, in an error too, shows nothing.
+// A source is personal data, so printing it, even inside an error, does not show its content.
 func TestASourceIsNotPrinted(t *testing.T) {
 	_, c, _ := start(t)
 	source := client.Source{Subject: "marker-of-a-subject"}

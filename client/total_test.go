@@ -31,8 +31,7 @@ func (l leaderless) RoundTrip(req *http.Request) (*http.Response, error) {
 		Body: io.NopCloser(strings.NewReader(`{"type":"/problems/unavailable","status":503}`)), Request: req}, nil
 }
 
-// A call without a leader ends within its total, with what the server said,
-// and is told to be slow once.
+// If the shard has no leader, a call ends within its total timeout, returns the server's error, and is reported as slow once.
 func TestACallHasATotal(t *testing.T) {
 	for _, test := range []struct {
 		took, total, atMost time.Duration
@@ -41,7 +40,7 @@ func TestACallHasATotal(t *testing.T) {
 	}{
 		{10 * time.Second, 30 * time.Second, 22 * time.Second, cloakroom.ErrUnavailable, 1},
 		{10 * time.Second, 5 * time.Second, 5 * time.Second, nil, 1},
-		{time.Millisecond, 30 * time.Second, 9 * time.Second, cloakroom.ErrUnavailable, 1}, // waits, four times
+		{time.Millisecond, 30 * time.Second, 9 * time.Second, cloakroom.ErrUnavailable, 1}, // the client backs off four times
 		{10 * time.Second, 0, time.Minute, cloakroom.ErrUnavailable, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"cloakroom"
 )
 
-// FuzzPlainValues holds the fast path to encoding/json.
+// FuzzPlainValues checks that the fast path agrees with encoding/json.
 func FuzzPlainValues(f *testing.F) {
 	for _, values := range []string{`{"a":"Zoë","b":""},{},{"b":"x"}`, `{"a":"\u0041"},{},{}`, `{"a":1},null,{}`, `{"a":"x",},{},{}`} {
 		f.Add([]byte(`{"subjects":{},"values":[`+values+`],"missing":[],"invalid":[]}`), uint8(3))
