@@ -86,7 +86,7 @@ func BenchmarkStream(b *testing.B) {
 	b.ReportMetric(float64(cpuTime()-before)/float64(b.N), "cpu-ns/op")
 }
 
-// What a connection costs with the proofs of both sides, and without.
+// benchConnections measures the cost of a connection, with or without the key proofs of both sides.
 func benchConnections(b *testing.B, call func(*Port, context.Context, string, uint8, []byte) ([]byte, Peer, error)) {
 	r := newRig(b, nil)
 	p := r.start("a")

@@ -30,7 +30,7 @@ func TestWorksInABubble(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		go out.Write([]byte("hello")) // ends when it was read
+		go out.Write([]byte("hello")) // ends once the peer has read it
 		buf := make([]byte, 9)
 		n, err := in.Read(buf)
 		if err != nil || string(buf[:n]) != "hello" {

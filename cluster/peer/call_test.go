@@ -64,7 +64,7 @@ func TestCallsTellWhoAsks(t *testing.T) {
 	})
 }
 
-// What Handle promises, the caller gets; all else is an unknown outcome.
+// The errors that Handle documents reach the caller unchanged. Any other error becomes an unknown outcome.
 func TestErrorsKeepTheirMeaning(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
@@ -86,7 +86,7 @@ func TestErrorsKeepTheirMeaning(t *testing.T) {
 			answer = fmt.Errorf("wrapped: %w", sentinel)
 			check(sentinel)
 		}
-		answer = ErrUnreachable // of a third
+		answer = ErrUnreachable // as if the handler could not reach a third node
 		check(cloakroom.ErrUnavailable)
 		answer = fmt.Errorf("%w: %w", cloakroom.ErrUnavailable, cloakroom.ErrOutcomeUnknown)
 		check(cloakroom.ErrOutcomeUnknown)
@@ -125,7 +125,7 @@ func TestSizesHaveLimits(t *testing.T) {
 	})
 }
 
-// Nothing was sent in any of these.
+// In each of these cases, the call fails as unsent.
 func TestUnreachable(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
@@ -181,7 +181,7 @@ func TestUnreachable(t *testing.T) {
 	})
 }
 
-// A failed dial stands for a moment, and no longer.
+// After a failed dial, calls fail without dialling again, but only for a short time.
 func TestDiallingIsPaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		counting := &countingCarrier{Carrier: &peertest.Network{}}
@@ -224,11 +224,9 @@ func (c *countingCarrier) Dial(ctx context.Context, addr string) (net.Conn, erro
 	return c.Carrier.Dial(ctx, addr)
 }
 
-// Between "nothing was sent" and "it may have been done" lies whether a write
-// may be tried again. Callers with little patience, a handler that takes its
-// time, a peer that often does not read, connections that break: what is said
-// to be unsent was never seen by the handler, and what was answered was seen
-// once.
+// A write may be retried only if it was certainly not sent. The test combines short deadlines, a slow handler, a peer that often
+// stops reading, and broken connections. The handler must never see a call that was reported as unsent, and must see an answered call
+// exactly once.
 func TestUnreachableIsExact(t *testing.T) {
 	seeds := 30
 	if testing.Short() {
@@ -277,7 +275,7 @@ func exactness(t *testing.T, seed uint64) {
 			}
 		}
 		done.Wait()
-		after(time.Minute) // what was on its way arrives, or never
+		after(time.Minute) // let calls in flight arrive
 		counts := map[string]int{}
 		mu.Lock()
 		defer mu.Unlock()
@@ -298,8 +296,8 @@ func exactness(t *testing.T, seed uint64) {
 	})
 }
 
-// Callers that wait on a connection are told a moment after it was cut. A call in that
-// moment had an unknown outcome, though nothing of it was sent.
+// Waiting callers are notified a moment after their connection is cut. A new call in that moment used to report an unknown outcome,
+// although none of it was sent.
 func TestACallBesideACutGoesAnotherWay(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
@@ -312,7 +310,7 @@ func TestACallBesideACutGoesAnotherWay(t *testing.T) {
 	})
 }
 
-// breakAll cuts all connections of a port as the network would.
+// breakAll cuts all connections of a port, as a network failure would.
 func (p *Port) breakAll() {
 	p.mu.Lock()
 	links := p.openLinks()

@@ -43,8 +43,7 @@ func TestConfigReportsEveryFault(t *testing.T) {
 	}
 }
 
-// Close ends what is under way: calls in and out, handshakes, streams, and
-// says the right thing to each. Afterwards nothing is left.
+// Close ends incoming and outgoing calls, handshakes and streams, each with the right error, and leaks nothing.
 func TestCloseEndsEverything(t *testing.T) {
 	for _, hard := range []bool{false, true} {
 		bubbled(t, func(t *testing.T, r *rig) {
@@ -170,7 +169,7 @@ func TestAThousandConnectionsLeaveNothing(t *testing.T) {
 	settle(t, "connections", 0, 0, func() int { return a.Stats().Connections + b.Stats().Connections })
 }
 
-// settle waits until what is counted lies within bounds.
+// settle waits until the count is within bounds.
 func settle(t *testing.T, what string, low, high int, count func() int) {
 	t.Helper()
 	ticker := time.NewTicker(5 * time.Millisecond)
@@ -195,8 +194,7 @@ func openDescriptors(t *testing.T) int {
 	return len(entries)
 }
 
-// On real sockets a refused dialler learns why, although it had said more
-// than was read.
+// On real sockets, a refused dialler receives the reason even if the other side has not read all that it sent.
 func TestARefusalIsHeard(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.start("a"), r.start("b")
@@ -219,8 +217,7 @@ func TestARefusalIsHeard(t *testing.T) {
 	}
 }
 
-// When nobody can be accepted for a while, for want of descriptors say, the
-// port goes on afterwards.
+// The port recovers after Accept has failed for a while, for example for lack of file descriptors.
 func TestAcceptErrorsPass(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		failing := &failingCarrier{Carrier: r.carrier}

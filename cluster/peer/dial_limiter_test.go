@@ -35,8 +35,8 @@ func (s *stuck) at(addr string) (now, most int) {
 	return s.now[addr], s.most[addr]
 }
 
-// A hundred handshakes together would all come too late where the processor is
-// scarce: a few pass at a time. Those to another address don't wait for them.
+// With little CPU, a hundred simultaneous handshakes would all time out, so only a few run at a time. Dials to another address do not
+// wait for them.
 func TestDialsToOneAddressQueue(t *testing.T) {
 	carrier := &stuck{Carrier: TCP(), now: map[string]int{}, most: map[string]int{}}
 	r := newRig(t, nil)
@@ -89,7 +89,7 @@ func (d *deaf) Dial(context.Context, string) (net.Conn, error) {
 	return conn, nil
 }
 
-// After a stall, nodes that were short of processor time began handshakes for ever, and finished none.
+// After a stall, nodes that were short of CPU used to keep starting handshakes and never finish one.
 func TestALateHandshakeNarrowsTheQueue(t *testing.T) {
 	carrier := &deaf{Carrier: TCP()}
 	p := newRig(t, nil).start("a", func(cfg *Config) { cfg.Carrier, cfg.Handshake = carrier, time.Hour })

@@ -72,8 +72,7 @@ func sampleBytes() map[string][]byte {
 	return out
 }
 
-// What travels is format 1, byte by byte. Numbers of refusals and outcomes
-// travel too.
+// The bytes on the wire match format 1, including the numbers of refusals and outcomes.
 func TestGoldenBytes(t *testing.T) {
 	for name, b := range sampleBytes() {
 		path := filepath.Join("testdata", name+".golden")
@@ -205,7 +204,7 @@ func TestFrameRefusesWhatDoesNotFit(t *testing.T) {
 	}
 }
 
-// A head that claims the largest body takes no memory until the body is there.
+// A header that announces the largest body allocates little memory until the body arrives.
 func TestAClaimTakesNoMemory(t *testing.T) {
 	body, err := readBody(strings.NewReader("short"), nil, MaxMessage)
 	if err == nil || cap(body) > 512<<10 {
@@ -239,7 +238,7 @@ func quoted(b []byte) string {
 	return out + `"`
 }
 
-// What readHello accepts is what append writes, and it reads no byte more.
+// readHello accepts only what append writes, and reads no byte beyond it.
 func FuzzHello(f *testing.F) {
 	seed(f, "hello-")
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -15,14 +15,13 @@ import (
 	"cloakroom/cluster/peer/peertest"
 )
 
-// gate is a carrier whose dialled connections can be made to wait, or fail,
-// before they write, and to take their time to read or be made.
+// gate is a carrier whose outgoing connections can be made to block or fail before a write, and to be slow to read or to connect.
 type gate struct {
 	*peertest.Network
 	mu     sync.Mutex
 	closed chan struct{} // nil: open
 	broken error
-	slow   map[string]time.Duration // dialling, by address
+	slow   map[string]time.Duration // dial delay, by address
 	pause  time.Duration            // before each write
 }
 
@@ -89,7 +88,7 @@ func gated(t *testing.T, f func(t *testing.T, r *rig, g *gate, a *Port, seen *at
 	})
 }
 
-// Many small calls share writes: that is where their price comes from.
+// Many small calls are batched into few writes, which keeps them cheap.
 func TestWritesAreShared(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		l := a.way("b").link
@@ -118,12 +117,12 @@ func (p *Port) way(node string) *caller {
 	return p.routes[node].caller
 }
 
-// What waits behind a write is unsent, whether its caller's time ends or the
-// connection does; what is being written may have been done.
+// A call that is queued behind a write counts as unsent, whether its deadline passes or the connection breaks. The call that is being
+// written has an unknown outcome.
 func TestWhatWaitsBehindAWriteIsUnsent(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		for name, end := range map[string]func(){
-			"the connection breaks": func() { a.breakAll() }, // what was not sent goes over the next one
+			"the connection breaks": func() { a.breakAll() }, // the unsent call uses the next connection
 			"its time is over":      func() { after(time.Second) },
 		} {
 			open := g.shut()
@@ -150,7 +149,7 @@ func TestWhatWaitsBehindAWriteIsUnsent(t *testing.T) {
 				t.Errorf("%s: what waited: %v", name, second)
 			}
 			synctest.Wait()
-			if n := seen.Swap(0); n != 1 { // of the two
+			if n := seen.Swap(0); n != 1 { // only one of the two calls
 				t.Errorf("%s: %d calls were handled", name, n)
 			}
 			cancel()
@@ -176,7 +175,7 @@ func TestAFailedWriteEndsTheConnection(t *testing.T) {
 	})
 }
 
-// A connection that was lost unnoticed costs a call nothing but time.
+// If a connection died unnoticed, a call is only delayed and does not fail.
 func TestADeadConnectionIsReplaced(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		a.mu.Lock()
@@ -210,7 +209,7 @@ func TestNoTimeLeftMeansNotSent(t *testing.T) {
 	})
 }
 
-// A large message over a slow way is no stall: pieces of it arrive.
+// A large message on a slow link does not count as a stall, because parts of it keep arriving.
 func TestASlowWayIsNoStall(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		g.pause = 20 * time.Millisecond
@@ -225,7 +224,7 @@ func TestASlowWayIsNoStall(t *testing.T) {
 	})
 }
 
-// A node that moves while it is dialled leaves no connection behind.
+// If a node changes its address while it is being dialled, no connection is leaked.
 func TestADialThatIsOvertakenIsDropped(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		c := r.start("c")

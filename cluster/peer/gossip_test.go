@@ -13,7 +13,7 @@ type heard struct {
 	from Peer
 }
 
-// gossips is a node that hands out what reaches its Gossip.
+// gossips starts a node, and returns the connections that reach its Gossip handler.
 func (r *rig) gossips(node string) (*Port, chan heard) {
 	arrived := make(chan heard, maxPerNode+1)
 	return r.start(node, func(c *Config) {
@@ -44,7 +44,7 @@ func TestGossipReachesTheNodeAndLifeThatWasMeant(t *testing.T) {
 		t.Error("addresses are not the nodes' names:", out.RemoteAddr(), in.conn.RemoteAddr())
 	}
 
-	// Of another incarnation there is no news.
+	// Gossip does not connect to a different incarnation than the registered one.
 	r.register("b", b.Addr(), r.newIncarnation())
 	if _, err := a.DialGossip(t.Context(), "b"); !errors.Is(err, ErrRefused) {
 		t.Error("another life was dialled:", err)
@@ -79,8 +79,7 @@ func TestGossipEndsWithMembership(t *testing.T) {
 	}
 }
 
-// A stranger to gossip does not cost calls their connection, nor the other way
-// round, and one node can't pile them up.
+// Gossip connections and call connections do not evict each other, and each node may hold only a limited number.
 func TestGossipHasItsOwnSeats(t *testing.T) {
 	r := newRig(t, nil)
 	a, _ := r.gossips("a")
@@ -92,7 +91,7 @@ func TestGossipHasItsOwnSeats(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in := <-arrived // of the first, whatever the order of the others
+	in := <-arrived // the first dial's connection, taken before the others arrive
 	for range maxPerNode {
 		if _, err := a.DialGossip(t.Context(), "b"); err != nil {
 			t.Fatal(err)

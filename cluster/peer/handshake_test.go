@@ -23,7 +23,7 @@ func bubbled(t *testing.T, f func(t *testing.T, r *rig)) {
 	synctest.Test(t, func(t *testing.T) { f(t, newRig(t, &peertest.Network{})) })
 }
 
-// raw connects past the port of another node, to misbehave.
+// raw opens a plain connection that bypasses the dialling Port, so that a test can break the protocol.
 func (r *rig) raw(addr string) net.Conn {
 	r.t.Helper()
 	conn, err := r.carrier.Dial(context.Background(), addr)
@@ -43,8 +43,7 @@ func (r *rig) rawTLS(addr string, certificate *tls.Certificate, protocols ...str
 	return tls.Client(r.raw(addr), cfg)
 }
 
-// admitted returns a connection that is through both handshakes, as the node
-// named would have it, to misbehave with frames.
+// admitted returns a connection that has completed both handshakes as the named node, so that a test can send bad frames.
 func (r *rig) admitted(node, incarnation, to, addr string) *tls.Conn {
 	r.t.Helper()
 	certificate := r.ca.Node(node)
@@ -61,7 +60,7 @@ func (r *rig) admitted(node, incarnation, to, addr string) *tls.Conn {
 	return conn
 }
 
-// wellFor says that a and b can talk.
+// wellFor checks that a can call b.
 func wellFor(t *testing.T, a *Port, b string) {
 	t.Helper()
 	got, err := a.Call(t.Context(), b, 1, []byte("well"))
@@ -104,8 +103,7 @@ func TestGarbageIsHungUpOn(t *testing.T) {
 	})
 }
 
-// A peer that says nothing, or too little, or too slowly, is cut after the time
-// of a handshake, and holds up nobody meanwhile.
+// A peer that sends nothing, too little, or too slowly is disconnected after the handshake timeout, and delays nobody meanwhile.
 func TestSlowHandshakeIsCut(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
@@ -148,11 +146,11 @@ func TestSlowHandshakeIsCut(t *testing.T) {
 		if got := b.Stats(); got.Refused["handshake too slow"] != 5 || got.Connections != 1 {
 			t.Error(got)
 		}
-		after(time.Second) // whoever dribbles finds out
+		after(time.Second) // let the slow writers notice the cut
 	})
 }
 
-// Strangers that fill the port push each other out, not the nodes.
+// Unauthenticated connections that fill the port evict each other, not the nodes' connections.
 func TestManyStrangersKeepNobodyOut(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
@@ -176,7 +174,7 @@ func TestManyStrangersKeepNobodyOut(t *testing.T) {
 	})
 }
 
-// Every way to be the wrong one is told, counted and logged by its name.
+// Each kind of wrong caller is told the reason for its refusal, which is also counted and logged.
 func TestWrongCallersAreRefused(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		cfg := r.config("a")
@@ -242,7 +240,6 @@ func toReplica(id string) func(*hello) {
 	}
 }
 
-// What TLS has to refuse, it refuses.
 func TestTLSRefuses(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		b := r.start("b")
@@ -278,7 +275,7 @@ func TestTLSRefuses(t *testing.T) {
 	})
 }
 
-// The dialler refuses too, and nothing was sent by then.
+// The dialling side also refuses a wrong peer, before it has sent any call.
 func TestWrongPeersAreRefused(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
@@ -339,13 +336,12 @@ func TestWrongPeersAreRefused(t *testing.T) {
 // after lets fake time pass.
 func after(d time.Duration) { <-time.NewTimer(d).C }
 
-// says has an impostor give that answer, and a valid proof of the keys.
+// says makes an impostor give that answer, with a valid proof of the keys.
 func (r *rig) says(say answer) func(*tls.Conn, *hello) []byte {
 	return func(conn *tls.Conn, h *hello) []byte { return r.answerTo(conn, h, say) }
 }
 
-// impostor takes one connection, answers its hello and listens. stop returns
-// what was said after it.
+// impostor accepts one connection, answers its hello and keeps reading. stop returns the bytes received after the hello.
 func (r *rig) impostor(addr string, as tls.Certificate, reply func(*tls.Conn, *hello) []byte) (stop func() []byte) {
 	r.t.Helper()
 	l, err := r.carrier.Listen(addr)
@@ -402,7 +398,7 @@ func TestNowDecidesAboutCertificates(t *testing.T) {
 
 func callErr(_ []byte, err error) error { return err }
 
-// Somebody who knocks all day does not fill the log.
+// A caller that is refused again and again does not flood the log.
 func TestComplaintsAreFew(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		b := r.start("b")
@@ -426,7 +422,7 @@ func TestComplaintsAreFew(t *testing.T) {
 	})
 }
 
-// Others look for a node as soon as it is admitted, before it has renewed its certificate.
+// Other nodes call a node as soon as it is admitted, before it has renewed its certificate. That must cause no warning.
 func TestANodeThatWaitsDoesNotWarnOfCallers(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")

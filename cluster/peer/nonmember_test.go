@@ -14,7 +14,7 @@ import (
 	"cloakroom/cluster/peer/peertest"
 )
 
-// from is the rig's network as a host of that name has it.
+// from returns the rig's network as the named host sees it.
 func (r *rig) from(host string) Carrier {
 	return peertest.Host{Network: r.carrier.(*peertest.Network), Name: host}
 }
@@ -28,7 +28,7 @@ func (r *rig) rawFrom(host, addr string) net.Conn {
 	return r.raw(addr)
 }
 
-// Sixteen connections of one host were all there is for those who join.
+// One host used to be able to take all sixteen connections that joining nodes may use.
 func TestOneHostKeepsNobodyFromJoining(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		r.start("b", r.welcoming(func(ctx context.Context, _ AnonymousCaller, question []byte) []byte {
@@ -64,7 +64,7 @@ func TestOneHostKeepsNobodyFromJoining(t *testing.T) {
 	})
 }
 
-// A stranger that has its answer and does not hang up blocks nobody.
+// An anonymous caller that keeps its connection open after the answer blocks nobody.
 func TestALingeringStrangerIsInNobodysWay(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		r.start("b", r.welcoming(func(context.Context, AnonymousCaller, []byte) []byte { return []byte("in") }))
@@ -83,7 +83,7 @@ func TestALingeringStrangerIsInNobodysWay(t *testing.T) {
 	})
 }
 
-// A flood pushes out its own, and not a node that is on its way in.
+// A flood from one host evicts that host's connections, not the handshake of a node on another host.
 func TestAFloodPushesOutItsOwn(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		b := r.start("b")
@@ -105,7 +105,7 @@ func TestAFloodPushesOutItsOwn(t *testing.T) {
 	})
 }
 
-// A guest comes for a call, and not to stay or to fill the memory.
+// A guest may keep its connection only for the length of a call, and may send only small bodies.
 func TestAGuestStaysForACall(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a", func(cfg *Config) { cfg.Guests = []uint8{7} })
@@ -121,7 +121,7 @@ func TestAGuestStaysForACall(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if b.newCaller(l, nil) == nil { // it answers no ping, and need not: it is owed nothing
+		if b.newCaller(l, nil) == nil { // it has no call pending, so it is not pinged
 			t.Fatal("cut")
 		}
 		after(MaxCall + time.Second)

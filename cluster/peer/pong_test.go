@@ -6,11 +6,10 @@ import (
 	"testing"
 )
 
-// A peer that sends pings and reads nothing is cut, like one that asks and
-// reads nothing.
+// A peer that sends pings and reads nothing is disconnected, like one that sends calls and reads nothing.
 func TestPingsWithoutEndAreCut(t *testing.T) {
 	s := &server{link: &link{port: &Port{cfg: Config{backlog: 100}}}, out: newSender(io.Discard, nil)}
-	s.out.writing = true // somebody is held up in a write
+	s.out.writing = true // as if a write were blocked
 	for range 200 {
 		if err := s.pong(); err != nil {
 			if !errors.Is(err, errNotRead) {
@@ -22,11 +21,10 @@ func TestPingsWithoutEndAreCut(t *testing.T) {
 	t.Errorf("%d bytes of pongs wait", s.out.queued)
 }
 
-// Farewells without end, from somebody who reads nothing, filled the memory of
-// whoever had called him.
+// A peer that kept sending farewells and read nothing used to fill its caller's memory.
 func TestAFarewellIsSaidOnce(t *testing.T) {
 	c := &caller{out: newSender(io.Discard, nil)}
-	c.out.writing = true // somebody is held up in a write
+	c.out.writing = true // as if a write were blocked
 	for i, want := range []error{nil, errFrame} {
 		if err := c.handleFrame(frame{kind: goAway}, nil); !errors.Is(err, want) {
 			t.Errorf("farewell %d: got %v, want %v", i+1, err, want)

@@ -11,11 +11,11 @@ import (
 	"cloakroom/cluster/peer/peertest"
 )
 
-// boundOf returns what both ends of a connection have in common.
+// boundOf returns the exported TLS keying material that binds a proof to the connection.
 func boundOf(t testing.TB, conn *tls.Conn) (bound [32]byte) {
 	t.Helper()
 	if conn.Handshake() != nil {
-		return bound // whoever writes to it is told why
+		return bound // the next write reports the error
 	}
 	state := conn.ConnectionState()
 	value, err := state.ExportKeyingMaterial(bindLabel, nil, len(bound))
@@ -25,7 +25,7 @@ func boundOf(t testing.TB, conn *tls.Conn) (bound [32]byte) {
 	return [32]byte(value)
 }
 
-// proven puts the proof of one who has the keys into a message.
+// proven writes a valid proof of the keys into a message.
 func proven(t testing.TB, conn *tls.Conn, by byte, before, message []byte) []byte {
 	t.Helper()
 	proof, _ := testKeys.Prove(statement(by, boundOf(t, conn), before, message))
@@ -33,7 +33,7 @@ func proven(t testing.TB, conn *tls.Conn, by byte, before, message []byte) []byt
 	return message
 }
 
-// answerTo returns an answer as who has the keys gives it.
+// answerTo encodes an answer to a hello, with a valid proof of the keys if it admits the caller.
 func (r *rig) answerTo(conn *tls.Conn, h *hello, say answer) []byte {
 	message := say.append(nil)
 	if say.refusal != admitted {
@@ -42,11 +42,10 @@ func (r *rig) answerTo(conn *tls.Conn, h *hello, say answer) []byte {
 	return proven(r.t, conn, byAnswerer, h.append(nil), message)
 }
 
-// sealed is a Prove of a node that has no keys.
+// sealed is the Prove function of a node that has no keys.
 func sealed([]byte) (none [proofBytes]byte, ok bool) { return none, false }
 
-// doors are the kinds of connections that require the keys, as node a wants them
-// of b.
+// doors returns a hello from node a to b for each kind of connection that requires the keys.
 func (r *rig) doors() map[string]hello {
 	_, registered, _ := r.resolve("a")
 	me, _ := parseIncarnation(registered)
@@ -63,7 +62,7 @@ func (r *rig) doors() map[string]hello {
 	return doors
 }
 
-// houseOfB starts a and b, which has everything that a node can have.
+// houseOfB starts a and b. b accepts guests, newcomers, gossip and raft streams.
 func (r *rig) houseOfB(t *testing.T, change ...func(*Config)) (a, b *Port) {
 	all := func(cfg *Config) {
 		cfg.Guests, cfg.Newcomers = []uint8{7}, []uint8{7, 8}
@@ -74,7 +73,7 @@ func (r *rig) houseOfB(t *testing.T, change ...func(*Config)) (a, b *Port) {
 	return a, b
 }
 
-// knocks says a hello that sign has encoded over a connection of a's name.
+// knocks connects to b with the certificate, sends the hello that sign returns, and returns b's refusal code.
 func (r *rig) knocks(as *tls.Certificate, k kind, sign func(*tls.Conn) []byte) refusal {
 	r.t.Helper()
 	conn := r.rawTLS("b:1", as, k.protocol())
@@ -87,8 +86,7 @@ func (r *rig) knocks(as *tls.Certificate, k kind, sign func(*tls.Conn) []byte) r
 	return a.refusal
 }
 
-// Somebody has a node's TLS key, its certificate and the incarnation that is
-// registered, and no key of the cluster: a guest, who calls what guests may.
+// A caller with a node's TLS key, certificate and registered incarnation, but without the cluster's keys, is only a guest.
 func TestAStolenKeyIsNoMember(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		_, b := r.houseOfB(t)
@@ -129,7 +127,7 @@ func TestAStolenKeyIsNoMember(t *testing.T) {
 	})
 }
 
-// A proof is for one side of one connection: seen there, it opens no other.
+// A proof is valid for one side of one connection, and cannot be replayed on another.
 func TestAProofIsGoodForOneConnection(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, _ := r.houseOfB(t)
@@ -170,7 +168,7 @@ func TestAProofIsGoodForOneConnection(t *testing.T) {
 	})
 }
 
-// A node without keys can tell nobody apart: it answers guests.
+// A sealed node cannot verify proofs, so it answers only guest calls.
 func TestASealedNodeHasNoMembers(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.houseOfB(t, func(cfg *Config) { cfg.Prove = sealed })
@@ -189,7 +187,7 @@ func TestASealedNodeHasNoMembers(t *testing.T) {
 	})
 }
 
-// Guests with a stolen key don't push the node's own connection out.
+// Guest connections made with a stolen TLS key do not evict the real node's connection.
 func TestGuestsHaveTheirOwnSeats(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, _ := r.houseOfB(t)

@@ -20,10 +20,10 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var testCluster = [16]byte{0: 0xc1, 15: 0x0a}
 
-// testKeys are those of every node that is not a thief.
+// testKeys are the cluster's keys, which every genuine node has.
 const testKeys = peertest.Keys("the cluster's")
 
-// rig is a cluster of ports with one register of nodes.
+// rig is a cluster of ports that share one registry of nodes.
 type rig struct {
 	t       testing.TB
 	ca      *peertest.CA
@@ -46,7 +46,7 @@ func (r *rig) newIncarnation() string {
 	return fmt.Sprintf("%032x", r.incarnations)
 }
 
-// config returns that of a node whose calls are echoed.
+// config returns the Config of a node that echoes calls.
 func (r *rig) config(node string) Config {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -60,7 +60,7 @@ func (r *rig) config(node string) Config {
 	}
 	if r.carrier != nil {
 		cfg.Listen = node + ":1"
-	} else { // in real time the machine may stand still for longer than a peer should
+	} else { // in real time the test machine may stall for longer than the default timeouts
 		cfg.Handshake, cfg.Stall = time.Minute, time.Minute
 	}
 	return cfg

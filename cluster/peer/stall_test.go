@@ -18,7 +18,7 @@ import (
 	"cloakroom/cluster/peer/peertest"
 )
 
-// A slow answer is no silence: the peer is asked whether it is there, and is.
+// A slow answer does not count as a stall, because the peer still answers pings.
 func TestASlowAnswerIsAwaited(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
@@ -33,7 +33,7 @@ func TestASlowAnswerIsAwaited(t *testing.T) {
 	})
 }
 
-// The handler's time ends with the caller's, also when that has set none.
+// The handler's deadline follows the caller's. It has one even if the caller set none.
 func TestDeadlinesTravel(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		took := make(chan time.Duration, 1)
@@ -59,12 +59,12 @@ func TestDeadlinesTravel(t *testing.T) {
 				t.Errorf("of %v, %v came through, want %v", test.give, got, test.want)
 			}
 			cancel()
-			after(230 * time.Millisecond) // not on a tick
+			after(230 * time.Millisecond) // between two ticks
 		}
 	})
 }
 
-// A handler that takes no notice holds up its caller for MaxCall at most.
+// A handler that ignores its context delays its caller by MaxCall at most.
 func TestCallsEnd(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
@@ -81,8 +81,8 @@ func TestCallsEnd(t *testing.T) {
 	})
 }
 
-// A peer that is there and says nothing is cut off within Config.Stall, and
-// the outcome of what it was asked is unknown. It delays nobody else.
+// A connected but silent peer is disconnected within Config.Stall, and calls to it have an unknown outcome. Calls to other peers are
+// not delayed.
 func TestASilentPeerIsCutOff(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
@@ -199,8 +199,7 @@ func TestAPeerThatNeverReadsHoldsUpNobody(t *testing.T) {
 	})
 }
 
-// Somebody who asks and never reads the answers is cut off, and what he asked
-// stays within bounds until then.
+// A caller that never reads its answers is disconnected. Until then, its calls take bounded resources.
 func TestACallerThatNeverReadsIsCutOff(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
@@ -241,7 +240,7 @@ func TestACallerThatNeverReadsIsCutOff(t *testing.T) {
 	})
 }
 
-// Answers that are not read are not kept without end.
+// Answers that the caller does not read take bounded memory.
 func TestUnreadAnswersAreBounded(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		r.start("a")
@@ -261,8 +260,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 	})
 }
 
-// Bodies of calls that are being answered stay within a bound, and come in as
-// others are done.
+// The bodies of calls in progress take bounded memory. Further bodies are read as earlier calls finish.
 func TestBodiesAreBounded(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		r.start("a")
@@ -278,7 +276,7 @@ func TestBodiesAreBounded(t *testing.T) {
 		}), func(cfg *Config) { cfg.bodies = 1 << 20 })
 		conn := r.admitted("a", incarnation, "b", "b:1")
 		from := time.Now()
-		go func() { // ends when it was read
+		go func() { // ends once the peer has read it
 			for id := range uint32(20) {
 				conn.Write((&frame{id: id + 1, kind: request, millis: 60_000}).append(nil, make([]byte, 256<<10)))
 			}
@@ -292,7 +290,7 @@ func TestBodiesAreBounded(t *testing.T) {
 	})
 }
 
-// While answers are not read, no more is asked; when they are, all goes on.
+// While a caller does not read its answers, the port takes no more of its calls. It resumes when the caller reads again.
 func TestReadingGoesOn(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		r.start("a")
@@ -304,7 +302,7 @@ func TestReadingGoesOn(t *testing.T) {
 		}), func(cfg *Config) { cfg.bodies = 1 << 20 })
 		conn := r.admitted("a", incarnation, "b", "b:1")
 		const asked = 1000
-		go func() { // ends when it was read
+		go func() { // ends once the peer has read it
 			for id := range uint32(asked) {
 				conn.Write((&frame{id: id + 1, kind: request, millis: 60_000}).append(nil, nil))
 				after(100 * time.Microsecond)
@@ -320,8 +318,7 @@ func TestReadingGoesOn(t *testing.T) {
 	})
 }
 
-// More calls than a connection carries wait for their turn, or for their
-// deadline; then nothing of them was sent.
+// Calls beyond a connection's limit wait in a queue. One whose deadline passes there counts as unsent.
 func TestCallsWaitForTheirTurn(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
@@ -391,7 +388,7 @@ func TestAPeerThatOwesTooMuchIsCutOff(t *testing.T) {
 	})
 }
 
-// misbehaving answers the handshake as it should, and frames as it is told.
+// misbehaving completes the handshake correctly, and then answers frames with the given function.
 func (r *rig) misbehaving(addr, node string, me incarnation, answerTo func(frame, io.Writer)) (stop func()) {
 	r.t.Helper()
 	l, err := r.carrier.Listen(addr)
@@ -472,8 +469,7 @@ func TestBrokenFramesEndTheConnection(t *testing.T) {
 	})
 }
 
-// An answer to a question that was not asked, or asked and answered, ends the
-// connection: ids are how answers find their callers.
+// An answer with an unknown or already answered id ends the connection, because ids match answers to their callers.
 func TestUnaskedAnswersEndTheConnection(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
@@ -513,8 +509,7 @@ func TestUnaskedAnswersEndTheConnection(t *testing.T) {
 	})
 }
 
-// Questions that are asked just as the watch looks, as those on a timer can be, do not keep a
-// dead connection alive.
+// Short writes that coincide with the stall check, as periodic calls can, do not keep a dead connection alive.
 func TestShortWritesDoNotHideSilence(t *testing.T) {
 	c := &caller{link: &link{raw: &countingConn{}}, out: newSender(io.Discard, nil), waiting: map[uint32]*call{1: {}}}
 	for range 2 * ticksPerStall {

@@ -62,7 +62,7 @@ func TestStreamsReachTheReplicaTheyName(t *testing.T) {
 				t.Error(far.RemoteAddr(), far.LocalAddr(), near.RemoteAddr(), near.LocalAddr())
 			}
 			message := bytes.Repeat([]byte("raft"), 50_000)
-			go near.Write(message) // ends when it was read
+			go near.Write(message) // ends once the peer has read it
 			got := make([]byte, len(message))
 			if _, err := io.ReadFull(far, got); err != nil || !bytes.Equal(got, message) {
 				t.Error("what was read is not what was written:", err)
@@ -89,8 +89,7 @@ func TestStreamsReachTheReplicaTheyName(t *testing.T) {
 	})
 }
 
-// The wrong destination must not get a byte: an empty replica under another's
-// name would grant votes, and be credited with writes.
+// The wrong destination must not receive a byte. An empty replica mistaken for another would grant votes and acknowledge writes.
 func TestStreamsToTheWrongReplicaAreRefused(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
@@ -212,7 +211,7 @@ func TestStreamCloseCutsItsConnections(t *testing.T) {
 		if _, err := a1.Dial("vb1", time.Second); !errors.Is(err, refusedReplica) {
 			t.Error("dialled a closed stream:", err)
 		}
-		go other.Write([]byte("x")) // ends when it was read
+		go other.Write([]byte("x")) // ends once the peer has read it
 		if n, err := otherFar.Read(make([]byte, 1)); n != 1 {
 			t.Error("another replica's connection:", err)
 		}
@@ -220,7 +219,7 @@ func TestStreamCloseCutsItsConnections(t *testing.T) {
 	})
 }
 
-// A replica that does not accept, or does not read, holds up nobody.
+// A replica that does not accept, or does not read, does not delay other replicas.
 func TestAStuckReplicaHoldsUpNoOther(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
@@ -239,7 +238,7 @@ func TestAStuckReplicaHoldsUpNoOther(t *testing.T) {
 			t.Error(got, "connections")
 		}
 		near, far := connected(t, a1, b2)
-		go near.Write([]byte("x")) // ends when it was read
+		go near.Write([]byte("x")) // ends once the peer has read it
 		from := time.Now()
 		if n, err := far.Read(make([]byte, 1)); n != 1 || time.Since(from) != 0 {
 			t.Error("another replica's connection:", err)
@@ -254,7 +253,7 @@ type endless struct{}
 
 func (endless) Read(b []byte) (int, error) { return len(b), nil }
 
-// What the directory no longer knows is cut when it says so.
+// Review closes the connections of nodes that the directory no longer lists.
 func TestReviewCutsWhoIsGone(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
@@ -277,7 +276,7 @@ func TestReviewCutsWhoIsGone(t *testing.T) {
 		if n := b.Stats().Connections; n != 2 {
 			t.Error(n, "connections")
 		}
-		go stays.Write([]byte("x")) // ends when it was read
+		go stays.Write([]byte("x")) // ends once the peer has read it
 		if n, err := staysFar.Read(make([]byte, 1)); n != 1 {
 			t.Error("a member's connection:", err)
 		}
@@ -291,8 +290,7 @@ func TestReviewCutsWhoIsGone(t *testing.T) {
 	})
 }
 
-// A node that starts anew is another: calls to the old incarnation do not reach it,
-// and the new one is found as soon as it is registered.
+// A restarted node is a new incarnation. Calls to the old one do not reach it, and it is reachable as soon as it is registered.
 func TestANewLifeIsAnother(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
@@ -321,7 +319,7 @@ func TestANewLifeIsAnother(t *testing.T) {
 	})
 }
 
-// One node has a bounded number of connections, and the newest counts.
+// A node may hold only a few connections. A new one evicts the oldest.
 func TestOneNodeHasFewConnections(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")

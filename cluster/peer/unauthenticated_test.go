@@ -15,7 +15,7 @@ import (
 	"cloakroom/cluster/peer/peertest"
 )
 
-// welcoming has a node answer strangers.
+// welcoming makes a node answer anonymous callers.
 func (r *rig) welcoming(answer func(ctx context.Context, from AnonymousCaller, request []byte) []byte) func(*Config) {
 	return func(cfg *Config) {
 		cfg.Certificate.Certificate = append(cfg.Certificate.Certificate, r.ca.Root.Raw)
@@ -54,7 +54,7 @@ func TestAStrangerIsAnswered(t *testing.T) {
 	})
 }
 
-// A server that does not belong to the cluster that the pin names learns nothing.
+// An anonymous caller sends nothing to a server that does not match the pinned fingerprint.
 func TestAStrangerTellsNobodyElse(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		var heard atomic.Int32
@@ -94,7 +94,7 @@ func TestAStrangerTellsNobodyElse(t *testing.T) {
 	})
 }
 
-// What has no certificate gets one question, and nothing that nodes get.
+// A caller without a certificate may ask one question, and gets none of the protocols for nodes.
 func TestHostileStrangers(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
@@ -137,7 +137,7 @@ func TestHostileStrangers(t *testing.T) {
 				t.Errorf("%s: %v", name, b.Stats().Refused)
 			}
 		}
-		// The join protocol beside another does not open the other.
+		// A caller that offers the join protocol together with another one gets only the join protocol.
 		conn := unauthenticated(calls.protocol(), joinProtocol)
 		conn.Handshake()
 		if got := conn.ConnectionState().NegotiatedProtocol; got != joinProtocol {
@@ -154,7 +154,7 @@ func TestHostileStrangers(t *testing.T) {
 	})
 }
 
-// Strangers that are being answered are few, and those beyond are told so.
+// Only a few anonymous callers are served at a time. The others are told so.
 func TestManyStrangersAtOnce(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
@@ -191,7 +191,7 @@ func TestManyStrangersAtOnce(t *testing.T) {
 	})
 }
 
-// A question that nobody answers in time, and an answer that is too long.
+// An anonymous call fails if its answer is too late or too long.
 func TestAStrangerWaitsOnlySoLong(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		b := r.start("b", r.welcoming(func(ctx context.Context, _ AnonymousCaller, request []byte) []byte {
@@ -222,7 +222,7 @@ func TestAStrangerWaitsOnlySoLong(t *testing.T) {
 	})
 }
 
-// Over a certificate's end: the few methods that may, for the pinned key.
+// A node with an expired certificate may call only the LateMethods, and only with its pinned key.
 func TestACertificatePastItsEnd(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		now := time.Now()
@@ -293,8 +293,7 @@ func TestACertificatePastItsEnd(t *testing.T) {
 	})
 }
 
-// A node is known by its TLS key, on either side, and a change of key counts
-// immediately.
+// Both sides identify a node by its TLS key, and a change of the pinned key applies immediately.
 func TestKeysArePinned(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		var pinned atomic.Pointer[[32]byte]
@@ -330,7 +329,7 @@ func TestKeysArePinned(t *testing.T) {
 	})
 }
 
-// A new certificate is for handshakes to come; what is open stays open.
+// A new certificate applies to later handshakes. Open connections stay open.
 func TestACertificateIsReplaced(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		now := time.Now()

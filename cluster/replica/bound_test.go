@@ -2,8 +2,8 @@ package replica
 
 import "testing"
 
-// The log of a small state does not fill its whole budget on disk, and a start does not
-// begin with another snapshot because of what the last one holds already.
+// The log of a small state does not grow to its whole disk budget. After a restart, entries that the last snapshot covers do not
+// trigger another snapshot.
 func TestTheLogOnDiskFollowsTheState(t *testing.T) {
 	roomy := func(c *Config) { c.LogBudget = 64 << 20 }
 	d := newDurable(t, roomy, "a")
@@ -51,13 +51,12 @@ func TestBoundsOfALog(t *testing.T) {
 	}
 }
 
-// Replicas that share a turn write their snapshots one after the other, and one that
-// waits for it can be closed.
+// Replicas that share a semaphore write their snapshots one at a time. A replica that is waiting for it can be closed.
 func TestSnapshotsTakeTurns(t *testing.T) {
 	turn := make(chan struct{}, 1)
 	d := newDurable(t, func(c *Config) { c.LogBudget, c.SnapshotSlots = 256<<10, turn }, "a")
 	a := d.peers["a"]
-	turn <- struct{}{} // another's
+	turn <- struct{}{} // as if another replica held the semaphore
 	for a.Status().LogBytes < 200<<10 {
 		d.write(a, 10<<10)
 	}
@@ -70,24 +69,24 @@ func TestSnapshotsTakeTurns(t *testing.T) {
 	for a.Status().LogBytes < 200<<10 {
 		d.write(a, 10<<10)
 	}
-	d.kill("a") // it waits
+	d.kill("a") // while it waits for its turn
 	if len(turn) != 1 {
 		t.Error("it gave back a turn that it did not have")
 	}
 }
 
-// Entries that come while a snapshot is due ask for one as well. The first makes room for all.
+// Each entry that arrives while a snapshot is due requests one too, but the first snapshot frees enough space for all.
 func TestAFullLogGetsOneSnapshot(t *testing.T) {
 	turn := make(chan struct{}, 1)
 	d := newDurable(t, func(c *Config) { c.LogBudget, c.SnapshotSlots = 256<<10, turn }, "a")
 	a := d.peers["a"]
-	turn <- struct{}{} // another's
+	turn <- struct{}{} // as if another replica held the semaphore
 	for a.Status().LogBytes < 230<<10 {
 		d.write(a, 10<<10)
 	}
 	<-turn
 	d.await("it has its turn", func() bool { return a.Status().Compactions > 0 })
-	for range 3 { // when the third is taken, the first is dealt with
+	for range 3 { // once the third is accepted, the first has been handled
 		a.log.due() <- struct{}{}
 	}
 	if n := a.Status().Compactions; n != 1 {
@@ -99,7 +98,7 @@ func TestALoneReplicaKeepsNoLogForFollowers(t *testing.T) {
 	turn := make(chan struct{}, 1)
 	d := newDurable(t, func(c *Config) { c.LogBudget, c.SnapshotSlots = 256<<10, turn }, "a")
 	a := d.peers["a"]
-	turn <- struct{}{} // another's
+	turn <- struct{}{} // as if another replica held the semaphore
 	for a.Status().LogBytes < 200<<10 {
 		d.write(a, 10<<10)
 	}

@@ -60,7 +60,7 @@ func (d *durable) open(t testing.TB, name string, id Identity) *wal.Store {
 	return s
 }
 
-// kill ends a replica as kill -9 does: what is on its disk stays as it is.
+// kill stops a replica as kill -9 does: its disk keeps all completed writes.
 func (d *durable) kill(name string) {
 	d.t.Helper()
 	left := d.disks[name].Clone()
@@ -79,7 +79,7 @@ func TestAReplicaAloneGoesOnFromItsDisk(t *testing.T) {
 			d.write(d.peers["a"], 100)
 		}
 		d.kill("a")
-		d.start("a", func(c *Config) { c.Bootstrap = true }) // it does not found again
+		d.start("a", func(c *Config) { c.Bootstrap = true }) // it does not bootstrap again
 		d.await("it leads", d.peers["a"].Leads)
 		d.same("a")
 	}
@@ -113,7 +113,7 @@ func TestRestartsLoseNothingAcknowledged(t *testing.T) {
 	})
 }
 
-// stalled is an fsync of a second: a disk under load, or a paused one.
+// stalled is the duration of an fsync on an overloaded or paused disk.
 const stalled = time.Second
 
 // stall makes every fsync of a disk take that long until lift is called.
@@ -131,8 +131,7 @@ func stall(fsys *disktest.FS) (lift func()) {
 	return func() { fsys.Before(nil); close(over) }
 }
 
-// A disk that stalls holds its writes up, and nothing else: the leader leads
-// on, its own or a follower's disk.
+// A briefly stalled disk, on the leader or on a follower, only delays writes. The leader stays the same.
 func TestAStalledDiskCostsNoLead(t *testing.T) {
 	for _, slow := range []string{"a", "b"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -159,8 +158,7 @@ func TestAStalledDiskCostsNoLead(t *testing.T) {
 	}
 }
 
-// A leader whose disk stands still must not be waited for while others could
-// lead: its heartbeats go on, so nobody else would stand for election.
+// A leader whose disk hangs must step down if others could lead. Its heartbeats continue, so no follower would start an election.
 func TestALeaderWhoseDiskStandsStillGivesWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDurable(t, nil, "a", "b", "c")
@@ -192,7 +190,7 @@ func TestALeaderWhoseDiskStandsStillGivesWay(t *testing.T) {
 		d.write(d.leader(), 50)
 		d.leader().ProposeNoop()
 		d.same("a", "b", "c")
-		d.kill("a") // what came onto its disk late is not there any more
+		d.kill("a") // its late writes must not survive the restart
 		d.start("a", nil)
 		d.leader().ProposeNoop()
 		d.same("a", "b", "c")
@@ -202,9 +200,8 @@ func TestALeaderWhoseDiskStandsStillGivesWay(t *testing.T) {
 	})
 }
 
-// With one of three gone nobody could be elected without the leader, nor with it
-// while its disk takes seconds for a vote. It gave way all the same, and the
-// group stood still for as long as the disk was slow.
+// With one of three voters down, an election needs the leader's vote, which takes seconds on its slow disk. The leader used to step
+// down anyway, and the group was unavailable for as long as the disk was slow.
 func TestASlowLeaderStaysWhereNobodyElseCouldLead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDurable(t, nil, "a", "b", "c")
@@ -223,8 +220,7 @@ func TestASlowLeaderStaysWhereNobodyElseCouldLead(t *testing.T) {
 	})
 }
 
-// Each vote is on two disks before it counts. Where an fsync takes 200 ms a
-// candidate gave up before the votes came, again and again.
+// A vote counts only after two fsyncs. When each took 200 ms, candidates used to time out before the votes arrived.
 func TestSlowDisksElectALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDurable(t, nil, "a", "b", "c")
@@ -242,8 +238,7 @@ func TestSlowDisksElectALeader(t *testing.T) {
 	})
 }
 
-// The disk gives up whole files only, and a budget may be lowered: a log that is
-// far above it must not keep its replica from starting.
+// The log shrinks only by whole files, and its budget may be lowered. A replica must start even if its log is far over budget.
 func TestALogAboveItsBudgetIsLoaded(t *testing.T) {
 	budget := 1 << 20
 	d := newDurable(t, func(c *Config) { c.LogBudget = budget }, "a")
@@ -268,7 +263,7 @@ func TestALogAboveItsBudgetIsLoaded(t *testing.T) {
 	}
 }
 
-// fail makes what which accepts fail on a disk.
+// fail makes the disk operations that match which fail.
 func fail(fsys *disktest.FS, kind disktest.Kind, err error) {
 	fsys.Before(func(op disktest.Op) error {
 		if op.Kind == kind {
@@ -278,8 +273,8 @@ func fail(fsys *disktest.FS, kind disktest.Kind, err error) {
 	})
 }
 
-// A disk that fails parks its replica, follower or leader; the others go on with
-// everything acknowledged. Its log is sound: once the disk works it is gone on from.
+// A disk failure parks the replica, follower or leader. The others continue with all acknowledged entries. The log stays valid, and
+// the replica resumes from it once the disk works.
 func TestADiskThatFailsParksItsReplica(t *testing.T) {
 	for _, broken := range []string{"a", "b"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -307,14 +302,14 @@ func TestADiskThatFailsParksItsReplica(t *testing.T) {
 	}
 }
 
-// A full disk refuses entries and passes: nobody is parked.
+// A full disk makes the replica refuse entries until there is space again, but does not park it.
 func TestAFullDiskPasses(t *testing.T) {
 	for _, full := range []string{"a", "b"} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newDurable(t, nil, "a", "b", "c")
 			d.write(d.peers["a"], 50)
 			d.disks[full].Before(func(op disktest.Op) error {
-				// What was written in full when it was made needs no room.
+				// Files that were preallocated need no more space.
 				if op.Kind == disktest.Write && op.Path != "/replica/term" && op.Path != "/replica/mark" {
 					return syscall.ENOSPC
 				}
@@ -341,8 +336,8 @@ func TestAFullDiskPasses(t *testing.T) {
 	}
 }
 
-// A follower that was away too long is sent the state, and goes on from that
-// after a restart. What stands on its disk is sealed.
+// A follower that was down for too long is sent a snapshot, and resumes from it after a restart. The snapshot on its disk is
+// encrypted.
 func TestAnInstalledSnapshotOutlivesARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDurable(t, func(c *Config) {
@@ -376,7 +371,7 @@ func TestAnInstalledSnapshotOutlivesARestart(t *testing.T) {
 	})
 }
 
-// inverted seals by inverting every bit.
+// inverted is a stand-in for encryption that inverts every bit.
 type inverted struct{ w io.Writer }
 
 func (i inverted) Write(p []byte) (int, error) {
@@ -400,7 +395,7 @@ func uninvert(r io.Reader, _ SnapshotInfo) (io.Reader, error) {
 	return &plain, err
 }
 
-// A crash while a group is founded: it is founded again, or goes on.
+// After a crash during its bootstrap, a group either bootstraps again or continues.
 func TestACrashWhileFoundingIsNoHarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDurable(t, nil, "a")
@@ -432,7 +427,7 @@ func TestACrashWhileFoundingIsNoHarm(t *testing.T) {
 	})
 }
 
-// A state that is not sealed is not written down.
+// An unencrypted state is never written to disk.
 func TestAStoreRefusesAStateInClear(t *testing.T) {
 	d := newDurable(t, nil, "a")
 	if err := d.peers["a"].Restore(bytes.NewReader(make([]byte, 80)), 10, 80); err == nil {

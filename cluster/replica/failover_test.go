@@ -12,7 +12,7 @@ import (
 	"cloakroom"
 )
 
-// A dead leader is replaced, by one that has all that was acknowledged.
+// A dead leader is replaced by a replica that has all acknowledged entries.
 func TestFailover(t *testing.T) {
 	var times []time.Duration
 	for range 20 {
@@ -53,8 +53,7 @@ func TestFailoverForReal(t *testing.T) {
 	g.same("b", "c")
 }
 
-// A leader that is cut off stops to lead by itself, and learns of the new one
-// when it comes back.
+// A leader that is cut off steps down by itself, and learns of the new leader when it is reconnected.
 func TestLeaderThatIsCutOffStepsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -77,8 +76,8 @@ func TestLeaderThatIsCutOffStepsDown(t *testing.T) {
 	})
 }
 
-// An entry that is in flight when the lead is lost may have happened or not:
-// the answer says so, and comes. It is never "nothing happened".
+// An entry that is in flight when the leadership is lost may or may not be committed. The call must return, and report an unknown
+// outcome.
 func TestLeadLostWithAnEntryInFlight(t *testing.T) {
 	for name, kept := range map[string]bool{"it is lost": false, "it is kept": true} {
 		t.Run(name, func(t *testing.T) {
@@ -134,7 +133,7 @@ func TestLeadLostWithAnEntryInFlight(t *testing.T) {
 	}
 }
 
-// Nobody acknowledges, and Close does not wait for it.
+// Close does not wait for an entry that no follower acknowledges.
 func TestCloseWithADeadQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -157,8 +156,8 @@ func TestCloseWithADeadQuorum(t *testing.T) {
 	})
 }
 
-// The followers answer heartbeats and take no entries, so the leader goes on
-// leading and its entry never comes to an end: Close must not wait for it.
+// The followers answer heartbeats but accept no entries, so the leader stays in office and its entry never commits. Close must not
+// wait for that entry.
 func TestCloseWhileFollowersTakeNoEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -224,7 +223,7 @@ func TestTransferLead(t *testing.T) {
 	})
 }
 
-// A transfer to one that does not answer fails, and the leader works on.
+// A leadership transfer to an unresponsive replica fails, and the leader keeps working.
 func TestTransferToTheDeaf(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -269,7 +268,7 @@ func TestTransferHonoursItsContext(t *testing.T) {
 	})
 }
 
-// Changed rings for everything it promises, and only then.
+// Changed signals every change that it documents, and nothing else.
 func TestChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")

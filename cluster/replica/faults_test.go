@@ -15,8 +15,7 @@ import (
 	"cloakroom"
 )
 
-// An allocation that fails on one follower parks that one. The others go on,
-// and it is rebuilt as another replica.
+// A failed allocation on one follower parks only that follower. It is then rebuilt under a new identity.
 func TestApplyFailsOnAFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -48,7 +47,7 @@ func TestApplyFailsOnAFollower(t *testing.T) {
 	})
 }
 
-// On the leader: its entry has an unknown outcome, and another one leads.
+// If Apply fails on the leader, the entry has an unknown outcome, and another replica takes over.
 func TestApplyFailsOnTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -70,7 +69,7 @@ func TestApplyFailsOnTheLeader(t *testing.T) {
 	})
 }
 
-// A poison entry comes to the same on all, and nobody falls over.
+// An invalid entry has the same result on all replicas, and stops none of them.
 func TestPoisonEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -90,8 +89,7 @@ func TestPoisonEntry(t *testing.T) {
 	})
 }
 
-// lagging makes a group whose d has fallen so far behind that it needs a
-// snapshot, of about n bytes. It is cut off from all.
+// lagging returns a group whose replica d is cut off, and so far behind that it needs a snapshot of about n bytes.
 func lagging(t *testing.T, n int, voter bool) (*group, *peer) {
 	g := newGroup(t, func(c *Config) { c.LogBudget, c.Machine = 256<<10, &ledger{pad: n / 400} }, "a", "b")
 	var d *peer
@@ -112,8 +110,7 @@ func lagging(t *testing.T, n int, voter bool) (*group, *peer) {
 	return g, d
 }
 
-// A follower that stops to read in the middle of a snapshot holds up nobody,
-// its stream is cut, and it catches up when it reads again.
+// A follower that stops reading in the middle of a snapshot delays nobody. Its stream is cut, and it catches up when it reads again.
 func TestFollowerStopsReadingInTheMiddleOfASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, d := lagging(t, 4<<20, false)
@@ -141,8 +138,7 @@ func TestFollowerStopsReadingInTheMiddleOfASnapshot(t *testing.T) {
 	})
 }
 
-// A leader that stops in the middle of a snapshot must not keep the follower
-// from voting: raft's main loop itself reads it.
+// A leader that stalls while sending a snapshot must not keep the follower from voting, although raft's main loop reads the snapshot.
 func TestLeaderStopsInTheMiddleOfASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, d := lagging(t, 4<<20, true)
@@ -151,7 +147,7 @@ func TestLeaderStopsInTheMiddleOfASnapshot(t *testing.T) {
 		g.net.heal("at-b", "at-d")
 		g.await("it is in the middle", func() bool { return g.net.held("at-a", "at-d") })
 		begin := time.Now()
-		g.net.hold("at-a", "at-b") // a is paused: its lines stand, nothing comes
+		g.net.hold("at-a", "at-b") // a is paused: its connections stay open, but carry nothing
 		g.net.hold("at-d", "at-a")
 		g.net.hold("at-b", "at-a")
 		g.await("b leads", g.peers["b"].Leads)
@@ -166,8 +162,7 @@ func TestLeaderStopsInTheMiddleOfASnapshot(t *testing.T) {
 	})
 }
 
-// A log over budget on a slow follower: it takes up to twice the budget, the
-// others go on, and it catches up in the end.
+// A slow follower's log may grow to twice its budget. The others continue, and the follower catches up in the end.
 func TestLogOverBudgetOnASlowFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const budget = 256 << 10
@@ -193,7 +188,7 @@ func TestLogOverBudgetOnASlowFollower(t *testing.T) {
 	})
 }
 
-// sealing puts a stand-in for a seal on the snapshots of a group.
+// sealing gives a group's snapshots a stand-in for encryption.
 func sealing(c *Config) {
 	c.SealSnapshot = func(w io.Writer, at SnapshotInfo) (io.WriteCloser, error) {
 		head := binary.BigEndian.AppendUint64(nil, at.Index)
@@ -258,7 +253,7 @@ func (u *unmasked) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// behind makes a group with a newcomer that needs a snapshot.
+// behind returns a group with a new replica that needs a snapshot.
 func behind(t *testing.T, change func(*Config)) (*group, *peer) {
 	g := newGroup(t, func(c *Config) {
 		c.LogBudget = 64 << 10
@@ -298,7 +293,7 @@ func TestSnapshotsTravelSealed(t *testing.T) {
 	}
 }
 
-// What is restored from an earlier generation is not sealed.
+// Restore takes the state of an earlier generation unencrypted.
 func TestRestoreIsPlain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, sealing, "a")
@@ -320,7 +315,7 @@ func TestRestoreIsPlain(t *testing.T) {
 	})
 }
 
-// Whoever can't open what it is sent is out of service; the leader goes on.
+// A replica that cannot decrypt a snapshot is parked. The leader continues.
 func TestSnapshotThatCantBeOpenedParks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, d := behind(t, func(c *Config) {
@@ -333,8 +328,7 @@ func TestSnapshotThatCantBeOpenedParks(t *testing.T) {
 	})
 }
 
-// A length that is not what follows would leave a part behind that looks like
-// the whole, or a follower that waits for the rest.
+// A snapshot with a wrong declared length is not sent. The follower would take a part for the whole, or wait for missing bytes.
 func TestSnapshotOfAnotherLengthIsNotSent(t *testing.T) {
 	for name, size := range map[string]func(int64) int64{"too short": func(n int64) int64 { return n }, "too long": func(n int64) int64 { return n + 20 }} {
 		t.Run(name, func(t *testing.T) {
@@ -363,7 +357,7 @@ func TestSnapshotOfAnotherLengthIsNotSent(t *testing.T) {
 	}
 }
 
-// forgetful loses the entries that it is told to.
+// forgetful is a log store that loses selected entries.
 type forgetful struct {
 	raft.LogStore
 	mu   sync.Mutex
@@ -403,8 +397,8 @@ func TestCommittedEntryThatIsGoneParks(t *testing.T) {
 	})
 }
 
-// raft notes the index of a snapshot without looking whether a later one was
-// installed meanwhile; its own index would go back (issue 248).
+// raft records a snapshot's index without checking whether a later snapshot was installed meanwhile. That index must not go back
+// (raft issue 248).
 func TestAMarkNeverGoesBack(t *testing.T) {
 	mem := &memory{}
 	s := newSnapshots(&Config{MapLog: mem.Map, UnmapLog: mem.Unmap}, &fsm{})
@@ -441,8 +435,7 @@ func TestAMarkNeverGoesBack(t *testing.T) {
 	s.close()
 }
 
-// A snapshot from before what a replica has acknowledged would empty its log. Nothing is
-// thrown away for one.
+// Installing a snapshot that is older than the replica's acknowledged entries would empty its log. The replica discards nothing.
 func TestAnOldSnapshotIsNotTakenIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")

@@ -16,19 +16,19 @@ import (
 	"cloakroom"
 )
 
-// ledger is a machine that keeps what it is given, in order.
+// ledger is a state machine that records its entries in order.
 type ledger struct {
 	fail  atomic.Bool
-	gate  atomic.Pointer[chan struct{}] // entries wait until it is closed
+	gate  atomic.Pointer[chan struct{}] // Apply blocks until it is closed
 	pad   int                           // bytes in a snapshot for each entry
-	views atomic.Int32                  // open
+	views atomic.Int32                  // number of open views
 	load  func()                        // called when a snapshot is read
 	mu    sync.Mutex
 	ids   []uint64
-	loads int // snapshots taken in
+	loads int // number of snapshots restored
 }
 
-// refused is what a poison entry comes to, on every replica.
+// refused is the result of a poison entry on every replica.
 type refused struct{}
 
 const poison = ^uint64(0)
@@ -218,7 +218,7 @@ func (g *group) remove(id string) {
 	})
 }
 
-// steer changes the members, again while nothing was done.
+// steer changes the members, and retries while the error says that nothing was done.
 func (g *group) steer(what string, step func(*peer, context.Context, uint64) error) {
 	g.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -297,8 +297,7 @@ func (g *group) write(p *peer, n int) uint64 {
 	return index
 }
 
-// surely proposes entries until one is acknowledged: where the machine stands
-// still for half a second a leader may lose its office.
+// surely proposes entries until one is acknowledged. If the test machine stalls for half a second, the leader may be deposed.
 func (g *group) surely(n int) {
 	g.t.Helper()
 	g.await("an entry is acknowledged", func() bool {
@@ -352,7 +351,7 @@ func (g *group) same(names ...string) {
 	}
 }
 
-// kill takes a replica away like a crash: its lines first.
+// kill simulates the crash of a replica. It cuts the connections first.
 func (g *group) kill(name string) {
 	p := g.peers[name]
 	for _, other := range g.peers {

@@ -17,8 +17,7 @@ import (
 	"cloakroom"
 )
 
-// Every hazard is scripted twice: with its remedy left out, where the failure
-// must show, and with it, where it must not.
+// hazard runs a script twice: without the workaround, when the failure must occur, and with it, when it must not.
 func hazard(t *testing.T, script func(t *testing.T, open bool)) {
 	t.Run("remedy left out", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { script(t, true) })
@@ -48,8 +47,7 @@ func (g *group) leaderWithin(d time.Duration) *peer {
 	}
 }
 
-// A replica that lost its memory comes back with a new ID at its old address:
-// its vote is taken for the old one's, and it grants any.
+// A replica that lost its memory returns with a new ID at its old address. It grants any vote, which is counted as the old replica's.
 func TestHazardSameAddress(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -100,7 +98,7 @@ func TestHazardReadBeforeOwnTerm(t *testing.T) {
 	})
 }
 
-// oldState is what 50 entries leave, as a ledger writes it.
+// oldState returns the snapshot of a ledger with 50 entries.
 func (g *group) oldState() []byte {
 	var state []byte
 	for range 50 {
@@ -110,14 +108,13 @@ func (g *group) oldState() []byte {
 	return state
 }
 
-// RecoverCluster on an empty log begins again with term 1, below the term of the snapshot:
-// a replica with only the snapshot beats one with later entries. A new generation of one
-// voter that is given the state has not this.
+// RecoverCluster on an empty log restarts at term 1, below the snapshot's term. A replica with only the snapshot then wins elections
+// against one with later entries. Restoring the state into a new group of one voter avoids this.
 func TestHazardRecoverCluster(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, nil)
 		state := g.oldState()
-		// c takes the state in, and nothing after it.
+		// c receives the snapshot, but no later entries.
 		late := &ledger{load: func() { g.net.hold("at-a", "at-c") }}
 		if open {
 			members := []Member{{Identity{"r-a", "at-a"}, true}, {Identity{"r-b", "at-b"}, true}, {Identity{"r-c", "at-c"}, true}}
@@ -148,7 +145,7 @@ func TestHazardRecoverCluster(t *testing.T) {
 		g.net.release("at-a", "at-c")
 		b, c := g.peers["b"], g.peers["c"]
 		if open {
-			// c wins the election, and has b take in what it has.
+			// c wins the election, and replaces b's state with its own.
 			<-time.After(10 * time.Second)
 			if len(g.lost(b)) == 0 || len(g.lost(c)) == 0 {
 				t.Error("what was acknowledged is still there: the script shows nothing")
@@ -175,8 +172,8 @@ func (g *group) steerTo(what string, step func(lead *peer, prev uint64) error) {
 	}
 }
 
-// A snapshot of an earlier incarnation is taken over by raft, and the first entries of
-// the new group pass for applied. Stores begin empty with every incarnation.
+// raft adopts a snapshot of an earlier incarnation, and then treats the new group's first entries as applied. Every incarnation
+// therefore starts with empty stores.
 func TestHazardOldSnapshot(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, nil, "a")
@@ -210,12 +207,10 @@ func setTransferInProgress(r *raft.Raft, value int32) {
 	atomic.StoreInt32((*int32)(unsafe.Pointer(state.UnsafeAddr())), value)
 }
 
-// After a transfer that never ended a leader refuses everything, for ever, and
-// keeps the others from electing another one (raft issue 696). How raft gets
-// there is a race that leaves two of its goroutines behind; the script sets
-// what it leads to.
+// After a transfer that never ended, a leader refuses everything for ever, and keeps the others from electing a new one (raft issue
+// 696). The cause is a race that leaks two of raft's goroutines. The script sets the resulting state directly.
 func TestHazardTransferThatNeverEnds(t *testing.T) {
-	// Whoever is refused first tells.
+	// Each kind of call that the flag blocks must trigger the watchdog.
 	work := map[string]func(a *peer, g *group) error{
 		"entry": func(a *peer, g *group) error {
 			_, _, err := a.Apply(g.entry(50))
@@ -256,8 +251,7 @@ func TestHazardTransferThatNeverEnds(t *testing.T) {
 	}
 }
 
-// A transfer that ends late is no reason to give up: neither a leader nor one
-// that was just elected is parked.
+// A transfer that ends late parks neither the leader nor a replica that was just elected.
 func TestTransferThatEndsLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -285,8 +279,8 @@ func TestTransferThatEndsLate(t *testing.T) {
 	})
 }
 
-// The same flag on a replica that is elected with it: it never gets an entry of
-// its own term through, so it never says that it leads.
+// A replica is elected with the transfer flag still set. It never commits an entry of its own term, so it never reports that it
+// leads.
 func TestHazardTransferThatNeverEndsBeforeAnElection(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, func(c *Config) { c.beforeRaft = hazards{NoTransferWatchdog: open}.disable }, "a", "b", "c")
@@ -304,8 +298,7 @@ func TestHazardTransferThatNeverEndsBeforeAnElection(t *testing.T) {
 	})
 }
 
-// Transfers to one that does not answer, again and again, while the lead goes
-// round: none leaves a leader that refuses everything.
+// Repeated transfers to an unresponsive replica, from changing leaders, never leave a leader that refuses everything.
 func TestTransfersThatFailLeaveNothingBehind(t *testing.T) {
 	for range 10 {
 		synctest.Test(t, func(t *testing.T) {
@@ -336,9 +329,8 @@ func TestTransfersThatFailLeaveNothingBehind(t *testing.T) {
 	}
 }
 
-// A follower with a longer tail than the snapshot it is sent keeps the last
-// index of that tail and rejects all that follows, is sent the next snapshot,
-// and so on (raft issue 697).
+// A follower whose log extends beyond the snapshot that it is sent keeps its old last index. It rejects all later entries, is sent
+// another snapshot, and so on (raft issue 697).
 func TestHazardInstallLoop(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, func(c *Config) {
@@ -380,8 +372,7 @@ func TestHazardInstallLoop(t *testing.T) {
 	})
 }
 
-// Looking for an entry in vain now and then is no sign of a torn log, nor is
-// looking for many while others go in.
+// An occasional failed look-up of an entry does not mark the log as torn. Nor do many, as long as other entries are being stored.
 func TestTornLogTakesThreeLooks(t *testing.T) {
 	var log gapDetector
 	miss := func(want bool) {
@@ -409,8 +400,7 @@ func TestTornLogTakesThreeLooks(t *testing.T) {
 	miss(true)
 }
 
-// VerifyLeader is nil on a deposed leader when an old heartbeat is answered
-// late. The voters' terms tell the truth.
+// VerifyLeader succeeds on a deposed leader if an old heartbeat is answered late. Asking the voters for their terms does not.
 func TestHazardVerifyLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -448,8 +438,8 @@ func TestHazardVerifyLeader(t *testing.T) {
 	})
 }
 
-// The leader dies right after a promotion that one voter has not heard of. It
-// refuses the one that was promoted, who alone has all entries.
+// The leader dies right after a promotion that one voter has not learned of. That voter refuses to vote for the promoted replica,
+// which is the only one with all entries.
 func TestHazardVotersByName(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, func(c *Config) { c.beforeRaft = hazards{VotersByName: open}.disable }, "a", "b")

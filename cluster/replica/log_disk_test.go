@@ -46,7 +46,7 @@ func TestALaggingFollowerCatchesUpFromTheDisk(t *testing.T) {
 	})
 }
 
-// The leader's state is whole, so it must neither pass the damage on nor give up.
+// The leader's state is intact, so it must neither send the damaged entry nor stop.
 func TestADamagedEntryIsReplacedByASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, _ := withLaggingFollower(t)

@@ -9,8 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The log does what a plain list does, through deletes at both ends, and its
-// counts of bytes stay true.
+// The log behaves like a plain list under deletions at both ends, and its byte counts stay correct.
 func TestLogAgainstAModel(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
@@ -105,7 +104,7 @@ func compare(t *testing.T, step int, log *memLog, model []raft.Log) {
 	}
 }
 
-// What trails fits into the bytes it may take, and the next entry would not.
+// The trailing entries fit into their byte limit, and one more entry would not.
 func TestTrailingCountsBytes(t *testing.T) {
 	mem := &memory{}
 	log := newMemLog(mem.Map, mem.Unmap, 256<<10)
@@ -127,8 +126,7 @@ func TestTrailingCountsBytes(t *testing.T) {
 	}
 }
 
-// raft asks for ranges outside the log, and for none at all; the library's own
-// store loses its indexes at (0, 0).
+// raft deletes ranges that are empty or outside the log. The library's own store loses its indexes for the range (0, 0).
 func TestDeleteOutsideTheLog(t *testing.T) {
 	mem := &memory{}
 	log := newMemLog(mem.Map, mem.Unmap, 64<<10)

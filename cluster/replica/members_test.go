@@ -44,7 +44,7 @@ func TestThreeVotersAgree(t *testing.T) {
 	})
 }
 
-// Nobody contacts it, so it waits: it must neither lead nor fall over.
+// A replica that no leader contacts just waits. It must neither become leader nor fail.
 func TestReplicaThatIsNotAddedWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a")
@@ -69,8 +69,7 @@ func TestReplicaThatIsNotAddedWaits(t *testing.T) {
 	})
 }
 
-// A change must name the configuration it is based on, and one that can't be
-// is refused before anything happens.
+// A membership change must name the configuration that it is based on. An invalid change is refused without any effect.
 func TestChangesOfMembersThatAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b")
@@ -116,8 +115,7 @@ func (g *group) steerWants(what string, want error, step func(lead *peer, prev u
 	}
 }
 
-// The index that Members names is raft's own: a change based on it works
-// through every kind of change, at every replica.
+// The index that Members returns matches raft's. A change based on it succeeds after every kind of change, on every replica.
 func TestMembersFollowRaft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -142,7 +140,7 @@ func TestMembersFollowRaft(t *testing.T) {
 		check()
 		g.join("b2")
 		check()
-		// What was not committed goes again with the tail of the log.
+		// An uncommitted configuration is dropped when the log's tail is truncated.
 		lead := g.leader()
 		prev, before, _ := lead.Members()
 		for _, p := range g.peers {
@@ -187,8 +185,7 @@ func TestCatchUpByLogWhileWritesRun(t *testing.T) {
 	}
 }
 
-// With a log that is too short for that it is sent a snapshot, also while
-// writes run.
+// If the leader's log is too short for a non-voter to catch up from, it gets a snapshot, also while writes run.
 func TestCatchUpBySnapshotWhileWritesRun(t *testing.T) {
 	g := newGroup(t, func(c *Config) { c.LogBudget = 256 << 10 }, "a", "b", "c")
 	a := g.peers["a"]
@@ -212,8 +209,7 @@ func TestCatchUpBySnapshotWhileWritesRun(t *testing.T) {
 	}
 }
 
-// A follower that is less behind than half the log needs no snapshot, however
-// often the log was cut meanwhile.
+// A follower that lags by less than half the log needs no snapshot, however often the log was compacted meanwhile.
 func TestCatchUpByLogAfterItWasCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, func(c *Config) { c.LogBudget = 256 << 10 }, "a", "b", "c")
@@ -239,9 +235,8 @@ func TestCatchUpByLogAfterItWasCut(t *testing.T) {
 	})
 }
 
-// keepWriting writes at whoever leads until the returned func is called, with a
-// pause after each entry. What is written while a follower takes a snapshot in has
-// to fit into half the log.
+// keepWriting writes to the current leader, with a pause after each entry, until the returned func is called. The entries that are
+// written while a follower installs a snapshot must fit into half the log.
 func (g *group) keepWriting(n int, pause time.Duration) (stop func()) {
 	var wg sync.WaitGroup
 	over := make(chan struct{})
@@ -255,7 +250,7 @@ func (g *group) keepWriting(n int, pause time.Duration) (stop func()) {
 			}
 			at := slices.IndexFunc(peers, func(p *peer) bool { return p.Leads() })
 			if at < 0 || peers[at].AwaitSpace(context.Background()) != nil {
-				continue // an election: the machine stood still
+				continue // an election, because the test machine stalled
 			}
 			if _, _, err := peers[at].Apply(g.entry(n)); err == nil {
 				g.acked = append(g.acked, g.next)
@@ -304,7 +299,7 @@ func TestLeaderRemovesItself(t *testing.T) {
 	})
 }
 
-// A removed replica that did not hear of it disturbs nobody.
+// A removed replica that has not learned of its removal does not disturb the group.
 func TestRemovedReplicaDisturbsNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -325,8 +320,7 @@ func TestRemovedReplicaDisturbsNobody(t *testing.T) {
 	})
 }
 
-// Cutting the front of the log takes no configuration away, cutting its end
-// does.
+// Compacting the log's front drops no configuration. Truncating its tail does.
 func TestRosterOutlivesCompaction(t *testing.T) {
 	mem := &memory{}
 	logs := newMemLog(mem.Map, mem.Unmap, 64<<10)
@@ -396,7 +390,7 @@ func TestRosterForgetsWhatIsTruncated(t *testing.T) {
 	r.installed(&raft.SnapshotMeta{Index: 90, Configuration: config("a", "c"), ConfigurationIndex: 40})
 	r.truncated(1)
 	want(40, "a c")
-	add(91, config("a", "d")) // stored behind a snapshot before that is noted
+	add(91, config("a", "d")) // stored after a snapshot that is not recorded yet
 	r.installed(&raft.SnapshotMeta{Index: 90, Configuration: config("a", "c"), ConfigurationIndex: 40})
 	want(91, "a d")
 	for i := range uint64(20) {
@@ -426,8 +420,8 @@ func TestABrokenConfigurationIsRefused(t *testing.T) {
 	}
 }
 
-// A request without end is cut before raft has all of it on the heap; a
-// snapshot may be as long as it likes, and an answer begins the count anew.
+// An endless request is cut off before raft has read all of it into memory. Snapshots have no such limit, and each answer resets the
+// count.
 func TestALongRequestIsCut(t *testing.T) {
 	read := func(kind byte, answers bool) (passed uint64, err error) {
 		w := &trackedConn{Conn: endless{kind}, streams: &streams{}}
@@ -455,7 +449,7 @@ func TestALongRequestIsCut(t *testing.T) {
 	}
 }
 
-// endless is a connection that never runs dry.
+// endless is a connection that returns bytes for ever.
 type endless struct{ kind byte }
 
 func (e endless) Read(p []byte) (int, error)     { p[0] = e.kind; return len(p), nil }

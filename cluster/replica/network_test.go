@@ -8,9 +8,8 @@ import (
 	"time"
 )
 
-// network connects the replicas of a test by their virtual addresses, through
-// pipes in memory. Lines between two of them can be cut, and what passes in
-// one direction can be held back.
+// network connects the replicas of a test by their virtual addresses, through pipes in memory. A test can cut the link between two of
+// them, or hold the bytes in one direction.
 type network struct {
 	mu     sync.Mutex
 	ports  map[string]*port
@@ -19,7 +18,7 @@ type network struct {
 	holds  map[[2]string]chan struct{} // from, to: bytes wait until it is closed
 	opened int
 	moved  map[[2]string]int // bytes, from, to
-	trips  map[[2]string]int // bytes from which on to hold
+	trips  map[[2]string]int // byte count at which to start holding
 }
 
 func newNetwork() *network {
@@ -97,7 +96,7 @@ func (p *port) Dial(addr string, timeout time.Duration) (net.Conn, error) {
 	return nil, errors.New("refused")
 }
 
-// cut takes the lines between a and b down, in both directions.
+// cut breaks the connections between a and b, in both directions.
 func (n *network) cut(a, b string) {
 	n.mu.Lock()
 	n.cuts[[2]string{a, b}], n.cuts[[2]string{b, a}] = true, true
@@ -121,7 +120,7 @@ func (n *network) heal(a, b string) {
 	delete(n.cuts, [2]string{b, a})
 }
 
-// hold keeps what goes from one to the other until release.
+// hold delays the bytes from one address to the other until release.
 func (n *network) hold(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -139,14 +138,14 @@ func (n *network) release(from, to string) {
 	}
 }
 
-// open connections, counted once for both ends.
+// alive returns the number of open connections. The two ends of one count once.
 func (n *network) alive() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.conns) / 2
 }
 
-// line is one end of a connection: what it reads came from the replica from.
+// line is one end of a connection. It reads the bytes of the replica named in from.
 type line struct {
 	net.Conn
 	net      *network
@@ -172,8 +171,7 @@ func (l *line) Read(p []byte) (int, error) {
 	}
 }
 
-// pass counts n bytes that pass, unless they have to wait for the gate it
-// returns.
+// pass counts n bytes as delivered. If they are held, it returns the gate to wait for instead.
 func (n *network) pass(way [2]string, bytes int) chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -233,7 +231,7 @@ func (l *line) Close() error {
 	return l.Conn.Close()
 }
 
-// trip has the line hold once n more bytes have passed.
+// trip makes the connection hold its bytes once n more have passed.
 func (n *network) trip(from, to string, bytes int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

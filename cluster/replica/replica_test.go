@@ -189,7 +189,7 @@ func TestLogStaysWithinItsBudget(t *testing.T) {
 	if limit := 1<<20 + 1<<19; mem.top > limit {
 		t.Fatalf("log memory: got %d at the top, want at most %d", mem.top, limit)
 	}
-	// The last entry that was let in may be more than what was left of the budget.
+	// The last admitted entry may have exceeded the rest of the budget.
 	if err := r.AwaitSpace(t.Context()); err != nil {
 		t.Fatalf("AwaitSpace: %v", err)
 	}
@@ -198,7 +198,7 @@ func TestLogStaysWithinItsBudget(t *testing.T) {
 	}
 }
 
-// An entry above the budget travels alone and must not wedge the log.
+// An entry that is larger than the budget is admitted alone, and must not block the log.
 func TestEntryAboveTheBudget(t *testing.T) {
 	r, _, mem := open(t, func(c *Config) { c.LogBudget = 64 << 10 })
 	for range 5 {
@@ -319,8 +319,7 @@ func TestFailingMachineParksTheReplica(t *testing.T) {
 	}
 }
 
-// Without memory for the log a write fails, and the next one that finds some
-// succeeds: nothing is broken.
+// A write fails while the log has no memory. The replica is not parked, and writes succeed once memory is available.
 func TestNoLogMemoryDoesNotPark(t *testing.T) {
 	r, _, mem := open(t, nil)
 	mem.refuse.Store(true)

@@ -10,8 +10,7 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// A disk without room for a snapshot is not filled to the last byte for each entry: what
-// is left is for entries that cannot wait.
+// A disk without space for a snapshot is not filled by a new attempt for each entry. The remaining space is for urgent entries.
 func TestASnapshotWithoutRoomIsNotTriedForEachEntry(t *testing.T) {
 	synctest.Test(t, snapshotWithoutRoom)
 }

@@ -12,8 +12,7 @@ import (
 	"cloakroom"
 )
 
-// A snapshot is a mark; opening it later gives the state of then, and an index
-// that belongs to that state.
+// A snapshot is only a marker. Opening it later streams the state at that later time, with the matching index.
 func TestOpenStreamsTheLiveState(t *testing.T) {
 	r, _, _ := open(t, nil)
 	mustApply(t, r, []byte{5})
@@ -43,7 +42,7 @@ func TestOpenStreamsTheLiveState(t *testing.T) {
 	}
 }
 
-// A reader that goes away must not leave the writer behind (goleak sees it).
+// A reader that closes early must not leak the writing goroutine (goleak checks).
 func TestStreamClosedEarly(t *testing.T) {
 	r, _, _ := open(t, nil)
 	mustApply(t, r, []byte{5})
@@ -62,7 +61,7 @@ func TestStreamClosedEarly(t *testing.T) {
 
 func TestOpenOfAConfigurationKnowsItsTerm(t *testing.T) {
 	r, _, _ := open(t, nil)
-	// Nothing but the first configuration was handed over.
+	// The machine has applied nothing but the first configuration.
 	if err := r.takeSnapshot(); err != nil {
 		t.Fatal(err)
 	}
@@ -138,8 +137,7 @@ func TestSpoolGivesBackWhatItHeld(t *testing.T) {
 	}
 }
 
-// Readers rely on a state that never goes back: a snapshot from before what is applied is
-// not restored, and the index stays.
+// Readers rely on the state never going back. A snapshot that is older than the applied index is not restored.
 func TestASnapshotOlderThanTheStateIsNotTaken(t *testing.T) {
 	for _, allowed := range []bool{false, true} {
 		mem := &memory{}

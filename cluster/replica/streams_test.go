@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// After a thousand changes of leader everything is where it was.
+// A thousand leader changes leak nothing.
 func TestAThousandLeaderChangesLeaveNothingBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -27,7 +27,7 @@ func TestAThousandLeaderChangesLeaveNothingBehind(t *testing.T) {
 		defer cancel()
 		turn := func(times int) {
 			for range times {
-				lead := g.leader() // the machine may choose another one now and then
+				lead := g.leader() // on a busy machine an election may pick another leader
 				next := g.peers[names[(slices.Index(names, lead.name)+1)%3]]
 				if err := lead.TransferLead(ctx, next.self); err == nil {
 					g.await("another one leads", func() bool { return next.Leads() || g.leader() != lead })
@@ -56,7 +56,7 @@ func TestAThousandLeaderChangesLeaveNothingBehind(t *testing.T) {
 	})
 }
 
-// conduit is a pair of wires with nothing in between.
+// conduit returns the two ends of a direct connection.
 func conduit(t *testing.T) (dialled, accepted *trackedConn, near, far *streams) {
 	a, b := net.Pipe()
 	near, far = newStreams("at-a", nil), newStreams("at-b", nil)
@@ -71,7 +71,7 @@ func closed(w *trackedConn) bool {
 	return errors.Is(err, io.ErrClosedPipe)
 }
 
-// A write that nobody takes is cut at the second look, one that moves is not.
+// A write that makes no progress is cut at the second check. A slow write is not.
 func TestStalledWriteIsCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dialled, accepted, near, _ := conduit(t)
@@ -81,7 +81,7 @@ func TestStalledWriteIsCut(t *testing.T) {
 			done <- err
 		}()
 		near.sweep()
-		for range 5 { // slowly, but it moves
+		for range 5 { // slow, but with progress
 			io.ReadFull(accepted.Conn, make([]byte, writeChunk))
 			synctest.Wait()
 			near.sweep()
@@ -98,7 +98,7 @@ func TestStalledWriteIsCut(t *testing.T) {
 	})
 }
 
-// The rest of a request must come; the next request may take its time.
+// A request that stalls halfway is cut. The pause between two requests may be long.
 func TestStalledRequestIsCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dialled, accepted, _, far := conduit(t)
@@ -119,7 +119,7 @@ func TestStalledRequestIsCut(t *testing.T) {
 			t.Fatalf("waiting for a request: %v", err)
 		}
 		go io.ReadFull(dialled, make([]byte, 3))
-		accepted.Write([]byte("ans")) // that was all of it
+		accepted.Write([]byte("ans")) // the answer ends the request
 		read()
 		for range 20 {
 			far.sweep()
@@ -137,7 +137,7 @@ func TestStalledRequestIsCut(t *testing.T) {
 	})
 }
 
-// What is not used goes after a while, unless an answer is awaited on it.
+// An idle connection is closed after a while, unless an answer is pending on it.
 func TestIdleConnectionGoes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dialled, _, near, _ := conduit(t)
@@ -199,8 +199,7 @@ func TestCutOff(t *testing.T) {
 	})
 }
 
-// An old connection that is dead costs one more try, not a commit timeout or
-// an election.
+// A stale, dead connection costs one retry, not a commit timeout or an election.
 func TestDeadConnectionIsDialledAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b")
@@ -219,8 +218,7 @@ func TestDeadConnectionIsDialledAgain(t *testing.T) {
 	})
 }
 
-// Heartbeats and entries share a connection, and a founder keeps none to
-// itself.
+// Heartbeats and entries share one connection per follower, and the founder keeps no other connection.
 func TestOneConnectionForEachFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -240,8 +238,7 @@ func TestOneConnectionForEachFollower(t *testing.T) {
 	})
 }
 
-// Entries and heartbeats for a peer wait for each other, but not for long: then
-// they take a second connection.
+// Entries and heartbeats for a peer wait briefly for each other. After that, they open a second connection.
 func TestHeartbeatsWaitForEntriesForAWhile(t *testing.T) {
 	for name, test := range map[string]struct {
 		busy        time.Duration // how long the first is under way
@@ -278,7 +275,7 @@ func TestHeartbeatsWaitForEntriesForAWhile(t *testing.T) {
 	}
 }
 
-// raft would handle heartbeats beside its main loop (issue 695).
+// By default, raft handles heartbeats concurrently with its main loop (raft issue 695).
 func TestHeartbeatsGoThroughTheMainLoop(t *testing.T) {
 	s := newStreams("at-a", nil)
 	trans := newTransport(s, hclog.NewNullLogger())
@@ -299,7 +296,7 @@ func TestHeartbeatsGoThroughTheMainLoop(t *testing.T) {
 	}
 }
 
-// One that rejects everything must not be sent the state without a pause.
+// A follower that rejects everything must not be sent snapshots without a pause.
 func TestSnapshotsForOnePeerKeepADistance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStreams("at-a", nil)
@@ -315,8 +312,7 @@ func TestSnapshotsForOnePeerKeepADistance(t *testing.T) {
 	})
 }
 
-// A peer that is gone is reported, not several times a second, and is no trouble of
-// this node: it may have been stopped in order.
+// An unreachable peer is logged once a minute, and not as a fault of this node: it may have been shut down on purpose.
 func TestRaftRepeatsItselfOnceAMinute(t *testing.T) {
 	var out bytes.Buffer
 	logger, sink := raftLogger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})), "shard 3")
@@ -349,8 +345,7 @@ func TestRaftRepeatsItselfOnceAMinute(t *testing.T) {
 	}
 }
 
-// No-ops and barriers never reach a machine: an idle follower counts as caught
-// up all the same, and one whose machine has something left does not.
+// No-ops and barriers never reach the state machine. An idle follower still counts as caught up, unless it has entries left to apply.
 func TestProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -392,7 +387,7 @@ func TestProgress(t *testing.T) {
 	})
 }
 
-// A nudge tells followers of the last commit now, and does not wait.
+// ProposeNoop tells the followers of the last commit immediately, and does not block.
 func TestNudge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
@@ -410,7 +405,7 @@ func TestNudge(t *testing.T) {
 		if now := g.peers["a"].Progress().Last; now != last {
 			t.Error("a follower's nudge made an entry")
 		}
-		// Alone there is nobody to tell.
+		// A group of one has no follower to tell.
 		h := newGroup(t, nil, "x")
 		before := h.peers["x"].Progress().Last
 		h.peers["x"].ProposeNoop()

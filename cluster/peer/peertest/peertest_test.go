@@ -78,7 +78,7 @@ func TestDeadlines(t *testing.T) {
 		took(2*time.Second, write)
 		took(0, read)
 		near.SetDeadline(time.Time{})
-		// Moved while somebody waits, first on, then back.
+		// The deadline changes during a blocked read: first to a later time, then to an earlier one.
 		near.SetReadDeadline(time.Now().Add(time.Second))
 		go func() { // ends by itself
 			near.SetReadDeadline(time.Now().Add(time.Minute))
