@@ -12,7 +12,7 @@ import (
 	"cloakroom/cluster/command/commandtest"
 )
 
-// Some subjects and their records, for tests by hand.
+// Sample subjects and their records, for hand-written tests.
 var (
 	ada, bob   = cloakroom.Token{0xa0}, cloakroom.Token{0xb0}
 	name, mail = cloakroom.Token{1}, cloakroom.Token{2}
@@ -76,9 +76,8 @@ func TestErasedStaysErased(t *testing.T) {
 	}
 }
 
-// A retry that comes after other writes undoes none of them, brings nothing back
-// that was erased meanwhile, and is told the version of the first try: a write
-// that is conditional on that version is refused.
+// A retry that arrives after other writes undoes none of them, and restores nothing that was erased meanwhile. It returns the version
+// of the first attempt, so a write that is conditional on that version is refused.
 func TestALateRetryUndoesNothing(t *testing.T) {
 	f := newFixture(t)
 	f.do(put(one, field(name, "ada")))
@@ -94,7 +93,7 @@ func TestALateRetryUndoesNothing(t *testing.T) {
 		if f.record(mail) != "" {
 			t.Error("what was erased is back")
 		}
-		other := newMachine(t) // and so on a replica that was made anew
+		other := newMachine(t) // a rebuilt replica behaves the same
 		if err := other.Restore(bytes.NewReader(streamOf(t, f.Machine))); err != nil {
 			t.Fatal(err)
 		}
@@ -104,8 +103,7 @@ func TestALateRetryUndoesNothing(t *testing.T) {
 	wantCode(t, f.do(first), command.TagConflict)
 }
 
-// The oldest keys are forgotten first, and a key that came twice with its newest
-// write.
+// The oldest keys are forgotten first. A key that was used twice is forgotten together with its newest write.
 func TestPassedKeysAreForgottenInOrder(t *testing.T) {
 	p := superseded{limit: 3}
 	write := func(n byte) supersededWrite {
@@ -153,7 +151,7 @@ func TestExpectedVersion(t *testing.T) {
 	f := newFixture(t)
 	p := put(two, field(name, "ada"))
 	p.Flags, p.Expected = command.HasExpected, one
-	wantCode(t, f.do(p), command.VersionMismatch) // nobody there
+	wantCode(t, f.do(p), command.VersionMismatch) // the subject does not exist
 	f.do(put(two, field(name, "ada")))
 	if got, want := f.do(p), (command.Result{Code: command.VersionMismatch, Version: two}); got != want {
 		t.Errorf("put = %+v, want %+v", got, want)
@@ -180,7 +178,7 @@ func TestReplaceOnlyMakesNoSubject(t *testing.T) {
 	first.Version = one
 	f.do(first)
 	f.do(command.Command{Kind: command.Time, Value: 6_000})
-	wantCode(t, f.do(p), command.Created) // hidden, not wiped: it comes back
+	wantCode(t, f.do(p), command.Created) // expired but not wiped, so the put revives it
 }
 
 func TestStaleSchemaIsSentBack(t *testing.T) {
@@ -223,8 +221,7 @@ func TestExpireWipesOnlyWhatIsDue(t *testing.T) {
 	wantCode(t, f.do(expire), command.NotFound)
 }
 
-// Fields that expired before their subject go by themselves, if it is still
-// what the sweeper saw; the subject's record stays as it is.
+// Fields that expire before their subject are wiped alone, if the subject is unchanged since the sweep. Its record stays as it is.
 func TestExpireWipesSingleFields(t *testing.T) {
 	f := newFixture(t)
 	p := put(one, field(name, "ada"), field(mail, "a@b"))
@@ -240,7 +237,7 @@ func TestExpireWipesSingleFields(t *testing.T) {
 	if f.record(mail) != "" || f.record(name) != "ada" {
 		t.Error("the other field went, or this one stayed")
 	}
-	wantCode(t, f.do(p), command.Replayed) // the tag is what it was
+	wantCode(t, f.do(p), command.Replayed) // the key tag is unchanged
 	wipe.Fields[0].Record = []byte("new")
 	wantCode(t, f.do(wipe), command.Done)
 	if f.record(mail) != "" {
@@ -250,7 +247,7 @@ func TestExpireWipesSingleFields(t *testing.T) {
 	wantCode(t, f.do(wipe), command.NotFound)
 }
 
-// A put of some fields does not end the incarnation of the others.
+// With LaterExpiry, a put of some fields does not shorten the life of the others.
 func TestAPutThatKeepsTheLaterExpiry(t *testing.T) {
 	for _, test := range []struct{ before, put, want uint32 }{
 		{900, 500, 900}, {500, 900, 900}, {0, 500, 0}, {500, 0, 0},
@@ -319,8 +316,7 @@ func TestReservedKindsAreUnsupported(t *testing.T) {
 	wantCode(t, f.do(put(one)), command.Created) // their schema epoch did not count
 }
 
-// A shard that was told of a schema refuses writes of an older one, and says so
-// to whoever reads.
+// A shard that knows a schema epoch refuses writes of an older one, and reports the epoch to readers.
 func TestAShardIsToldTheSchema(t *testing.T) {
 	f := newFixture(t)
 	c := put(one)
@@ -337,8 +333,7 @@ func TestAShardIsToldTheSchema(t *testing.T) {
 	wantCode(t, f.do(c), command.StaleSchema)
 }
 
-// A token is a subject's or a field's for good; a command that confuses them
-// changes nothing.
+// A token belongs to a subject or to a field for good. A command that confuses the two changes nothing.
 func TestTokensDoNotChangeSides(t *testing.T) {
 	f := newFixture(t)
 	f.do(put(one, field(name, "ada")))
@@ -375,7 +370,7 @@ func TestMalformedItemsDoNotStopTheirBatch(t *testing.T) {
 	}
 }
 
-// One entry may bring more commands than fit one hold of the lock.
+// One entry may hold more commands than are applied without releasing the lock.
 func TestLongBatch(t *testing.T) {
 	f := newFixture(t)
 	r := seeded(t)
@@ -403,8 +398,7 @@ func TestLogThatGoesBackStopsTheMachine(t *testing.T) {
 	}
 }
 
-// A replica that runs out of memory stops before the command that did it has
-// changed anything, and for good.
+// A replica that runs out of memory stops for good, before the failing command has changed anything.
 func TestFullMemoryStopsTheMachineBetweenCommands(t *testing.T) {
 	m, err := New(Config{Slab: newSlab(t, 4<<20)})
 	if err != nil {

@@ -130,8 +130,7 @@ func BenchmarkBind(b *testing.B) {
 	fillLinked(b, m, b.N, r)
 }
 
-// BenchmarkSnapshot writes 300,000 subjects out. The view itself, which is
-// what writers wait for, is a metric of its own.
+// BenchmarkSnapshot writes out 300,000 subjects. Taking the view, which blocks writers, is reported as a separate metric.
 func BenchmarkSnapshot(b *testing.B) {
 	m := newMachine(b)
 	fill(b, m, 300_000, rand.New(rand.NewPCG(1, 2)))
@@ -168,9 +167,8 @@ func BenchmarkRestore(b *testing.B) {
 	}
 }
 
-// BenchmarkApplyBesideSnapshots creates subjects one by one in a state of a million, while
-// snapshots are written to nowhere and given back, and reports the longest wait. With
-// GOMAXPROCS=1 it is that of the scheduler.
+// BenchmarkApplyBesideSnapshots creates subjects one by one in a state of a million, while snapshots are written and discarded. It
+// reports the longest wait, which with GOMAXPROCS=1 measures only the scheduler.
 func BenchmarkApplyBesideSnapshots(b *testing.B) {
 	m := newMachine(b)
 	r := rand.New(rand.NewPCG(1, 2))

@@ -7,7 +7,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// The tag search by words finds what a loop finds.
+// The word-at-a-time tag search finds the same tags as a plain loop.
 func TestMatchFindsEveryTag(t *testing.T) {
 	r := seeded(t)
 	for range 20_000 {
@@ -58,8 +58,7 @@ func TestMarksStayWithTheirEntry(t *testing.T) {
 	}
 }
 
-// A count that reached its end no longer tells how many: it must never come
-// down again, or entries in their second bucket would be lost.
+// A saturated counter has lost the true count. It must never be decremented, or entries in their second bucket would be lost.
 func TestSaturatedStraysStay(t *testing.T) {
 	var b bucket
 	for range 300 {

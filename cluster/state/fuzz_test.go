@@ -11,9 +11,8 @@ import (
 	"cloakroom/cluster/command/commandtest"
 )
 
-// Whatever bytes a log holds, replicas stay alike: one that applied everything
-// and one that was restored in between answer the same and write the same
-// stream, and each link has its one record.
+// Replicas stay identical for any log content. One that applied everything and one that was restored midway give the same results and
+// the same snapshot, and each link has exactly one record.
 func FuzzApply(f *testing.F) {
 	linked, b := cloakroom.Token{0xc0}, bind(two, handle(cloakroom.Token{0x43}, "x"), alias(aliasB, 3, "y"))
 	for _, commands := range [][]command.Command{
@@ -63,8 +62,7 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// checkLinks finds for each link of a stream its record, of its kind, and for
-// each such record its one link.
+// checkLinks checks that each link in a snapshot has a record of its kind, and that each such record has exactly one link.
 func checkLinks(t *testing.T, stream []byte) {
 	t.Helper()
 	listed, kept := map[cloakroom.Token]command.LinkKind{}, map[cloakroom.Token]command.LinkKind{}

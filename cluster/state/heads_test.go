@@ -41,8 +41,8 @@ func TestHeadersWithDaysAreSharedWhole(t *testing.T) {
 	}
 }
 
-// There are more heads than numbers, and each round replaces them all. A view must keep its
-// own, and a restored machine gives out other numbers.
+// There are more distinct record heads than numbers for them, and each round replaces them all. A view must keep its own heads, and a
+// restored machine numbers them differently.
 func TestRecordsComeBackWhateverTheirHeads(t *testing.T) {
 	f, r := newFixture(t), seeded(t)
 	puts := make([]command.Command, 2000)

@@ -60,8 +60,7 @@ func (m *indexModel) remove(token cloakroom.Token) {
 	delete(m.at, token)
 }
 
-// check looks every token up, and as many that are not there, and compares
-// all counters with what they count.
+// check looks up every token and as many absent ones, and verifies all counters.
 func (m *indexModel) check(r *rand.Rand) {
 	m.t.Helper()
 	for i := range m.tokens {
@@ -151,8 +150,7 @@ func TestIndexAtScale(t *testing.T) {
 	m.check(r)
 }
 
-// Tokens are random by construction; if they ever are not, the index must
-// become slower, not wrong or endless.
+// Tokens are random by construction. If they ever are not, the index may become slower, but must stay correct and must not loop.
 func TestIndexTakesTokensThatAreNotRandom(t *testing.T) {
 	for name, token := range map[string]func(i int) cloakroom.Token{
 		"counted at the end": func(i int) (t cloakroom.Token) {

@@ -65,7 +65,7 @@ func TestUnknownCommandsStopAShardFromLevel2On(t *testing.T) {
 		"a kind":           {changed(10, 99), true},
 		"a reserved kind":  {changed(10, byte(command.Slice)), true},
 		"a level":          {levelBatch(command.LastLevel + 1), true},
-		// A fault of the proposer is the same on all replicas, and must not stop them.
+		// A malformed command has the same result on all replicas, and must not stop them.
 		"a field twice": {commandtest.AppendBatch(nil, []command.Command{{Kind: command.Merge, Fields: make([]command.Field, 2)}}), false},
 	} {
 		if _, err := newMachine(t).Apply(1, test.batch, nil); err != nil {

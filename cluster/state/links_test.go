@@ -102,7 +102,7 @@ func TestEraseTakesHandlesAndMarksAliases(t *testing.T) {
 	again.Subject = aliasA
 	wantCode(t, f.do(again), command.Erased)
 
-	// The handle is free for the next subject; the alias is not.
+	// The handle can be reused by another subject, but the alias cannot.
 	b := bind(one, handle(handleH, "to bob"))
 	b.Subject, b.Fields = bob, nil
 	wantCode(t, f.do(b), command.Created)
@@ -125,8 +125,7 @@ func TestExpireTakesLinksAndLeavesNoMark(t *testing.T) {
 	bindAda(f) // all tokens are free
 }
 
-// A subject that expired and was not wiped comes back with its links: they
-// would be nobody's otherwise.
+// A subject that expired but was not wiped is revived with its links. Otherwise the links would be orphaned.
 func TestRevivedSubjectKeepsItsLinks(t *testing.T) {
 	f := newFixture(t)
 	b := bind(one, handle(handleH, "to ada"))
@@ -160,7 +159,7 @@ func TestBindOntoAnErasedSubject(t *testing.T) {
 	}
 }
 
-// Bound means that nothing changed, not even what the free links brought.
+// The result Bound means that nothing changed: not even the command's unused links were stored.
 func TestBoundChangesNothing(t *testing.T) {
 	for what, taken := range map[string]cloakroom.Token{
 		"another's handle": handleH, "another's alias": aliasA, "a subject": bob, "a field": mail,
@@ -188,7 +187,7 @@ func TestBoundChangesNothing(t *testing.T) {
 	}
 }
 
-// records returns the records of a stream, without what every entry changes.
+// records returns the records of a snapshot, without the parts that change with every entry.
 func records(stream []byte) []byte { return stream[headerBytes-28 : len(stream)-32] }
 
 func TestRetriedBindIsReplayedThoughItsLinksAreTaken(t *testing.T) {
@@ -208,7 +207,7 @@ func TestRetriedBindIsReplayedThoughItsLinksAreTaken(t *testing.T) {
 	wantCode(t, f.do(b), command.Exists)
 }
 
-// Two nodes make the same new person: one of them wins.
+// Two nodes create the same new person, and only one of them succeeds.
 func TestTwoBindsOfOneHandleInOneEntry(t *testing.T) {
 	f := newFixture(t)
 	first, second := bind(one, handle(handleH, "to ada")), bind(one, handle(handleH, "to bob"))
@@ -240,8 +239,7 @@ func TestAliasIsNoSubject(t *testing.T) {
 	}
 }
 
-// What stands under a link goes with its subject only: no field and no subject
-// is put in its place, so a link cannot come to mean another's record.
+// A link's record is deleted only with its subject. No field or subject can overwrite it, so a link never points to another's record.
 func TestLinksAreNotOverwritten(t *testing.T) {
 	f := newFixture(t)
 	bindAda(f)
@@ -294,8 +292,7 @@ func TestTooManyLinks(t *testing.T) {
 	}
 }
 
-// What an old or a faulty proposer sends is refused by every replica alike, and
-// its neighbours in the batch are not.
+// Every replica refuses malformed links from an old or faulty proposer, and still applies the rest of the batch.
 func TestMalformedLinksAreRefused(t *testing.T) {
 	long := strings.Repeat("x", command.MaxLinkRecordBytes+1)
 	many := make([]command.Link, command.MaxLinks+1)
@@ -330,7 +327,7 @@ func TestMalformedLinksAreRefused(t *testing.T) {
 	}
 }
 
-// A bind that finds no memory has changed nothing, and nobody is told of it.
+// A bind that runs out of memory changes nothing, and the watcher is not notified.
 func TestFullMemoryStopsBeforeABind(t *testing.T) {
 	var watch recorder
 	m, err := New(Config{Slab: newSlab(t, 4<<20), Watch: &watch})
@@ -360,8 +357,7 @@ func TestFullMemoryStopsBeforeABind(t *testing.T) {
 	}
 }
 
-// Links survive what the index does: growing, splitting, shrinking, a snapshot
-// and its restore.
+// Links survive the growth, splitting and shrinking of the index, and a snapshot with its restore.
 func TestManyLinkedSubjects(t *testing.T) {
 	const people = 20_000
 	m, r := newMachine(t), seeded(t)

@@ -8,7 +8,7 @@ import (
 	"cloakroom/cluster/command/commandtest"
 )
 
-// maxSubjectBytes is what a subject with one 25-byte name may take, all in.
+// maxSubjectBytes is the most memory that a subject with one 25-byte name may take, including all overhead.
 const maxSubjectBytes = 129
 
 // TestMemoryOfASubject counts the chunks a shard has mapped, index and unused

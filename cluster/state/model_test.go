@@ -12,8 +12,7 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// model is the shard machine as plain maps, without an index, slots or stages:
-// what the machine must be equal to.
+// model is a reference implementation of the shard's machine, with plain maps instead of an index and slots.
 type model struct {
 	subjects   map[cloakroom.Token]command.SubjectRecord // without links
 	fields     map[cloakroom.Token]string
@@ -26,7 +25,7 @@ type model struct {
 	superseded []supersededWrite
 }
 
-// modelLink is what stands under a link's token, and whose it is.
+// modelLink is the record under a link's token, and the subject that owns it.
 type modelLink struct {
 	owner cloakroom.Token
 	command.Link
@@ -91,8 +90,7 @@ func (m *model) command(c *command.Command) command.Result {
 	return command.Result{Code: code, Version: after.Version, Expiry: after.Expiry, Domain: after.Domain}
 }
 
-// clashes: a token is a subject's, a field's, an alias' or a handle's, never
-// two of them.
+// clashes reports whether c would use a token for two kinds: subject, field, alias or handle.
 func (m *model) clashes(c *command.Command) bool {
 	_, kindMismatch := m.fields[c.Subject]
 	kindMismatch = kindMismatch || m.links[c.Subject].Kind == command.Handle
@@ -104,7 +102,7 @@ func (m *model) clashes(c *command.Command) bool {
 	return kindMismatch
 }
 
-// taken: something stands under the token of a link.
+// taken reports whether the token of one of c's links is in use.
 func (m *model) taken(c *command.Command) bool {
 	for _, l := range c.Links {
 		_, isSubject := m.subjects[l.Token]
@@ -217,7 +215,7 @@ func (m *model) retain(c *command.Command, s command.SubjectRecord, exists, gone
 	return command.Done
 }
 
-// refuse returns why a command does nothing, 0 if it does.
+// refuse returns the code with which a command is refused, or 0 if it takes effect.
 func (m *model) refuse(c *command.Command, s command.SubjectRecord, exists, gone bool) command.Code {
 	keyUsed := exists && c.KeyTag != command.KeyTag{} && c.KeyTag == s.KeyTag
 	differs := c.Flags&command.HasExpected != 0 && (!exists || c.Expected != s.Version)
@@ -266,8 +264,7 @@ func (m *model) refuse(c *command.Command, s command.SubjectRecord, exists, gone
 	return 0
 }
 
-// passedBy returns the version that the newest write with the command's key made,
-// of those that others have followed.
+// passedBy returns the version of the newest superseded write that had the command's key, or nil.
 func (m *model) passedBy(c *command.Command) *cloakroom.Version {
 	for _, w := range slices.Backward(m.superseded) {
 		if w.supersededKey == (supersededKey{c.Subject, c.KeyTag}) {
@@ -286,8 +283,7 @@ func (m *model) setFields(c *command.Command, keep bool) {
 	}
 }
 
-// unlink removes the links of a subject that is no more; of an erased one the
-// aliases are erased as well.
+// unlink removes the links of a deleted subject. If the subject was erased, its aliases become tombstones.
 func (m *model) unlink(c *command.Command, erased *command.SubjectRecord) {
 	for _, token := range m.linksOf(c.Subject) {
 		link := m.links[token]
@@ -300,7 +296,7 @@ func (m *model) unlink(c *command.Command, erased *command.SubjectRecord) {
 	}
 }
 
-// note records the changes of a subject and of the aliases it has.
+// recordChanges records a change of a subject and of each of its aliases.
 func (m *model) recordChanges(c *command.Command, domain cloakroom.Domain, kind ChangeKind) {
 	m.changes = append(m.changes, Change{c.Subject, domain, kind, 0})
 	for _, token := range m.linksOf(c.Subject) {
@@ -343,7 +339,7 @@ func (m *model) stored() (records map[cloakroom.Token][]byte, entryFlags map[clo
 	return records, entryFlags
 }
 
-// erased counts the erased marks.
+// erased counts the tombstones.
 func (m *model) erased() (n int) {
 	for _, s := range m.subjects {
 		if s.Erased {
@@ -353,7 +349,7 @@ func (m *model) erased() (n int) {
 	return n
 }
 
-// stream is what a snapshot of the model looks like.
+// stream returns the snapshot that the model's state should produce.
 func (m *model) stream() []byte {
 	records, entryFlags := m.stored()
 	h := header{applied: m.applied, hash: m.hash, time: m.time, schema: m.schema, records: uint64(len(records)),
@@ -369,7 +365,7 @@ func (m *model) stream() []byte {
 	return append(out, sum[:]...)
 }
 
-// expired is what a sweep finds.
+// expired returns the subjects that a sweep should find.
 func (m *model) expired(after cloakroom.Token, now uint32) (tokens []cloakroom.Token) {
 	for token, s := range m.subjects {
 		if !s.Erased && s.Expiry != 0 && s.Expiry <= now && compareTokens(token, after) > 0 {

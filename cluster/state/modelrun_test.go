@@ -13,7 +13,7 @@ import (
 	"cloakroom/cluster/command/commandtest"
 )
 
-// tokens of the model test: few, so that commands meet.
+// modelToken returns one of the few tokens of the model test, so that commands often collide.
 func modelToken(n int) cloakroom.Token {
 	sum := sha256.Sum256([]byte{byte(n)})
 	return cloakroom.Token(sum[:16])
@@ -50,8 +50,7 @@ func drawLinks(t *rapid.T, c *command.Command) {
 	}
 }
 
-// drawCommand draws a command over 5 subjects with 3 fields each; now and then
-// a token is used as what it is not.
+// drawCommand draws a command over 5 subjects with 3 fields each. Sometimes it uses a token of the wrong kind.
 func drawCommand(t *rapid.T, now uint32) command.Command {
 	small := rapid.IntRange(0, 2)
 	person := rapid.IntRange(0, 4).Draw(t, "subject")
@@ -111,8 +110,8 @@ func drawCommand(t *rapid.T, now uint32) command.Command {
 	return c
 }
 
-// TestMachineEqualsModel compares answers, reads, sweeps, what a watcher is told,
-// snapshots taken at any moment and restored ones with the plain maps. rapid prints the seed.
+// TestMachineEqualsModel compares the machine with the model: results, reads, sweeps, notifications, and snapshots and restores at
+// any moment. rapid prints the seed.
 func TestMachineEqualsModel(t *testing.T) {
 	slab := newSlab(t, 0)
 	rapid.Check(t, func(rt *rapid.T) {
@@ -122,7 +121,7 @@ func TestMachineEqualsModel(t *testing.T) {
 			rt.Fatal(err)
 		}
 		run := modelRun{t: rt, machine: m, watch: &watch, model: newModel()}
-		defer func() { // also when rapid gives a run up
+		defer func() { // also when rapid aborts a run
 			for _, v := range run.views {
 				v.Release()
 			}
@@ -180,8 +179,7 @@ func (r *modelRun) apply(t *rapid.T) {
 	}
 }
 
-// sweep makes an expire of what a sweeper would propose, if there is anything
-// and mostly.
+// sweep usually turns c into the expire command that a sweeper would propose, if any subject is due.
 func (r *modelRun) sweep(t *rapid.T, c *command.Command) {
 	due := r.model.expired(cloakroom.Token{}, r.model.seconds())
 	if len(due) == 0 || rapid.IntRange(0, 4).Draw(t, "not as the sweeper") == 0 {
@@ -282,7 +280,7 @@ func (r *modelRun) compareSweep(t *rapid.T) {
 	}
 }
 
-// recorder is a watcher that keeps what it was told.
+// recorder is a watcher that records its notifications.
 type recorder struct {
 	told, restored int
 	index          uint64

@@ -8,7 +8,7 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// The index passes through every load, so tokens meet false tags and second buckets.
+// The index passes through every load factor, so look-ups meet false tag matches and second buckets.
 func TestStagesFindWhatThePlainLookUpFinds(t *testing.T) {
 	m, r := newMachine(t), seeded(t)
 	for range 20 {
@@ -30,7 +30,7 @@ func TestStagesFindWhatThePlainLookUpFinds(t *testing.T) {
 	}
 }
 
-// A hidden load would make a look-up wait before it can prefetch. Here it would fault.
+// Computing a bucket's address must not read its page, or a look-up would stall before it can prefetch. Here a read would fault.
 func TestFindingABucketDoesNotTouchItsPage(t *testing.T) {
 	mem, err := unix.Mmap(-1, 0, pageBytes, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {

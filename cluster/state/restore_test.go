@@ -20,8 +20,7 @@ func fieldStream(tokens []cloakroom.Token) []byte {
 	return seal(header{records: uint64(len(tokens))}, records)
 }
 
-// A restored index is as sound as one that grew, whatever the tokens are like, and takes
-// and loses entries like any other.
+// A restored index is as valid as one that grew, for any distribution of tokens, and supports inserts and deletes.
 func TestRestoreMakesASoundIndex(t *testing.T) {
 	r := seeded(t)
 	for name, token := range map[string]func(i int) cloakroom.Token{
@@ -65,7 +64,7 @@ func TestRestoreMakesASoundIndex(t *testing.T) {
 	}
 }
 
-// A state that does not fit leaves nothing behind.
+// A restore that runs out of memory frees all that it allocated.
 func TestRestoreWithoutRoomGivesAllBack(t *testing.T) {
 	r := seeded(t)
 	tokens := make([]cloakroom.Token, 60_000)

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// Whatever tokens there are, a view writes them in order: random ones, a few that differ
-// in their last bytes only, and all of a segment in one place.
+// A view writes any tokens in order: random ones, ones that differ only in their last bytes, and ones with a common prefix.
 func TestSorterSorts(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)

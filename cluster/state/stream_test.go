@@ -99,8 +99,7 @@ func TestRestoreRefusesEveryFlippedByteAndEveryLength(t *testing.T) {
 	}
 }
 
-// A state with a wrong order or twice the same token is refused even if its
-// checksum is right.
+// A snapshot with tokens that are out of order or repeated is refused, even if its checksum is right.
 func TestRestoreChecksMoreThanTheChecksum(t *testing.T) {
 	record := func(first byte) []byte { return appendRecord(nil, &cloakroom.Token{first}, []byte("x"), 0) }
 	erased := (&command.SubjectRecord{Erased: true}).Append(nil)
@@ -138,8 +137,7 @@ func TestRestoreChecksMoreThanTheChecksum(t *testing.T) {
 	}
 }
 
-// Only a forged stream makes two subjects list one handle. It must not stop the
-// replicas that took it, nor take more away than there is.
+// Only a forged snapshot makes two subjects list one handle. Erasing them must not stop the replica, or free a record twice.
 func TestLinksThatWereForgedAreLeftAlone(t *testing.T) {
 	links := append([]byte{byte(command.Handle)}, handleH[:]...)
 	links = append(append(links, byte(command.Alias)), aliasA[:]...)
@@ -164,7 +162,7 @@ func TestLinksThatWereForgedAreLeftAlone(t *testing.T) {
 	}
 }
 
-// Nor must links of which each leads to the other's kind.
+// Forged links that point to a record of the wrong kind must not stop the replica either.
 func TestLinksOfAnotherKindAreLeftAlone(t *testing.T) {
 	crossed := append([]byte{byte(command.Alias)}, handleH[:]...)
 	crossed = append(append(crossed, byte(command.Handle)), aliasA[:]...)
@@ -213,7 +211,7 @@ type failingWriter struct{ err error }
 
 func (w failingWriter) Write([]byte) (int, error) { return 0, w.err }
 
-// Restoring many records, and snapshots of a state that goes on changing.
+// Restores a large state, and checks that a snapshot is stable while the state keeps changing.
 func TestSnapshotStaysWhileTheStateGoesOn(t *testing.T) {
 	r := seeded(t)
 	m := newMachine(t)
@@ -285,7 +283,7 @@ func FuzzRestore(f *testing.F) {
 			t.Fatal(err)
 		}
 		defer func() { m.drop(m.index) }()
-		if len(b) >= sha256.Size { // a fuzzer finds no checksums
+		if len(b) >= sha256.Size { // a fuzzer cannot guess the checksum
 			sum := sha256.Sum256(b[:len(b)-sha256.Size])
 			b = append(bytes.Clone(b[:len(b)-sha256.Size]), sum[:]...)
 		}

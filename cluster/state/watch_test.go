@@ -8,14 +8,14 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// witness reads what it is told of, immediately.
+// witness is a watcher that reads each changed subject as soon as it is notified.
 type witness struct {
 	t       *testing.T
 	machine *Machine
 	got     []seen
 }
 
-// seen is what a witness was told and what it then read.
+// seen is a notification that a witness received, and what it then read.
 type seen struct {
 	index   uint64
 	changes []Change
@@ -66,7 +66,7 @@ func TestWatcherIsToldWhatCanBeRead(t *testing.T) {
 	}
 }
 
-// One huge entry does not keep its memory for changes.
+// The buffer for changes is released after one huge entry.
 func TestMemoryForChangesIsGivenBack(t *testing.T) {
 	m, err := New(Config{Slab: newSlab(t, 0), Watch: new(recorder)})
 	if err != nil {

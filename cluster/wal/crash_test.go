@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// held is what a store should hold.
+// held is the expected content of a store.
 type held struct {
 	first int      // index of the first entry
 	logs  []uint64 // terms of the entries
@@ -23,8 +23,7 @@ type held struct {
 
 func (h held) last() uint64 { return uint64(h.first + len(h.logs) - 1) }
 
-// settled is h as Open leaves it: a log that does not lead up to the snapshot
-// is dropped.
+// settled returns h as Open leaves it: a log that does not connect to the snapshot is dropped.
 func (h held) settled() held {
 	if len(h.logs) == 0 || h.snap.Index == 0 {
 		return h
@@ -35,16 +34,15 @@ func (h held) settled() held {
 	return h
 }
 
-// script is a random incarnation of a store, as raft would lead it, and what held
-// after each call.
+// script is a random sequence of calls to a store, as raft would make them, with the expected content after each.
 type script struct {
 	t     *testing.T
 	rnd   *rand.Rand
 	fsys  *disktest.FS
 	store *Store
 	held  held
-	after []int  // operations of the disk when the call had returned
-	state []held // and what was held then
+	after []int  // number of disk operations when each call returned
+	state []held // expected content after each call
 	made  int    // operations before the store was made
 }
 
@@ -77,7 +75,7 @@ func (c *script) newTerm() {
 	c.done()
 }
 
-// cutBack drops a tail that is not in the snapshot, as a new leader has it.
+// cutBack truncates entries after the snapshot and appends others, as a new leader would.
 func (c *script) cutBack() {
 	from := max(uint64(c.held.first), c.held.snap.Index+1)
 	if len(c.held.logs) == 0 || c.held.last() < from {
@@ -91,7 +89,7 @@ func (c *script) cutBack() {
 	c.append(1 + c.rnd.IntN(3))
 }
 
-// compact takes a snapshot and drops what it makes superfluous.
+// compact takes a snapshot and drops the entries that it covers.
 func (c *script) compact() {
 	from := max(uint64(c.held.first), c.held.snap.Index+1)
 	if len(c.held.logs) == 0 || c.held.last() < from {
@@ -108,7 +106,7 @@ func (c *script) compact() {
 	c.done()
 }
 
-// install takes a snapshot in from elsewhere, over whatever the log holds.
+// install installs a snapshot from another replica, whatever the log holds.
 func (c *script) install() {
 	c.newTerm()
 	of := Snapshot{c.held.snap.Index + 1 + uint64(c.rnd.IntN(30)), c.held.term}
@@ -168,8 +166,7 @@ func newScript(t *testing.T, seed uint64) *script {
 	return c
 }
 
-// fits reports what a store holds that it should not, or lacks, if a crash came
-// between two calls.
+// fits returns an error unless the store's content is possible after a crash between the states before and after.
 func fits(s *Store, logs []*raft.Log, before, after held) error {
 	term, _ := s.GetUint64([]byte(keyTerm))
 	if term != before.term && term != after.term {
@@ -201,8 +198,7 @@ func fits(s *Store, logs []*raft.Log, before, after held) error {
 	return err
 }
 
-// logFits wants the entries of h, and allows older ones, and a beginning of
-// what next has behind them.
+// logFits requires all entries of h. It also allows older entries, and those that next adds.
 func logFits(logs []*raft.Log, h, next held) error {
 	has := map[uint64]uint64{}
 	for _, log := range logs {
@@ -222,7 +218,7 @@ func logFits(logs []*raft.Log, h, next held) error {
 	return nil
 }
 
-// crashAt opens what a crash leaves and holds it against the script.
+// crashAt opens the disk as a crash at operation n leaves it, and compares it with the script.
 func (c *script) crashAt(n int, keep disktest.Keep) error {
 	before, after := c.around(n)
 	disk := c.fsys.Crash(n, keep)
@@ -240,7 +236,7 @@ func (c *script) crashAt(n int, keep disktest.Keep) error {
 		s.Close()
 		return err
 	}
-	// It goes on, and what it does then outlives a crash in turn.
+	// The store must keep working, and its new writes must survive another crash.
 	last := end(s)
 	more := entries(last+1, last+3, 1000)
 	if err := s.StoreLogs(more); err != nil {
@@ -261,7 +257,7 @@ func (c *script) crashAt(n int, keep disktest.Keep) error {
 	return nil
 }
 
-// around returns what held before and after the call that operation n is of.
+// around returns the expected content before and after the call that made disk operation n.
 func (c *script) around(n int) (before, after held) {
 	before = held{first: 1}
 	for i, at := range c.after {
@@ -273,8 +269,8 @@ func (c *script) around(n int) (before, after held) {
 	return before, before
 }
 
-// After a power cut at any moment, with anything kept of what was under way,
-// everything acknowledged is there, nothing else is, and the log goes on.
+// After a power cut at any moment, whichever unsynced writes survive, the store has all acknowledged data, no invalid data, and
+// accepts new entries.
 func TestEveryCrashKeepsWhatWasAcknowledged(t *testing.T) {
 	crashes := 0
 	for seed := range uint64(seeds()) {
@@ -331,7 +327,7 @@ func TestACrashDuringRecoveryLosesNothing(t *testing.T) {
 	}
 }
 
-// seeds returns how many worlds to try.
+// seeds returns how many random scripts to try.
 func seeds() int {
 	if testing.Short() || raceDetector {
 		return 1

@@ -12,8 +12,8 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// lived returns a disk with the marks of an incarnation: several segments, one cut back
-// and gone on from, a snapshot, a vote. It ends with a clean Close.
+// lived returns the disk of a well-used store: several segments, one of them truncated and continued, a snapshot and a vote. The
+// store was closed cleanly.
 func lived(t *testing.T) *disktest.FS {
 	t.Helper()
 	fsys := newFS(t)
@@ -35,9 +35,8 @@ func lived(t *testing.T) *disktest.FS {
 	return fsys.Image()
 }
 
-// detected opens a disk with a damaged file and holds it against what it should hold. It
-// returns whether the damage was found, which the error must say where; if not, nothing
-// may differ.
+// detected opens a disk with a damaged file, and reports whether Open detected the damage. If so, the error must name the file. If
+// not, the content must be unchanged.
 func detected(t *testing.T, fsys *disktest.FS, name, want string) (bool, error) {
 	s, err := Open(config(fsys))
 	switch {
@@ -62,8 +61,7 @@ func whole(t *testing.T, fsys *disktest.FS) string {
 	return holding(t, s)
 }
 
-// What is flipped in any byte of any file is found, or makes no difference: the
-// other place of a slot holds the same, or nothing stood there.
+// A flipped bit in any byte of any file is detected, or is harmless because the byte was unused or its slot has a second copy.
 func TestEveryFlippedByteIsFoundOrHarmless(t *testing.T) {
 	sound := lived(t)
 	want := whole(t, sound)
@@ -74,7 +72,7 @@ func TestEveryFlippedByteIsFoundOrHarmless(t *testing.T) {
 		data := sound.Peek(name)
 		for off, b := range data {
 			if b == 0 && off%61 != 0 && (off < 8 || bytes.Equal(data[off-8:min(off+8, len(data))], make([]byte, min(16, len(data)-off+8)))) {
-				continue // deep in zeros, a few will do
+				continue // sample only a few bytes in a run of zeros
 			}
 			if (testing.Short() || raceDetector) && off%16 != 0 {
 				continue
@@ -84,7 +82,7 @@ func TestEveryFlippedByteIsFoundOrHarmless(t *testing.T) {
 			if len(fsys.Ops()) == untouched {
 				fsys.Poke(name, int64(off), []byte{b})
 			} else {
-				fsys = sound.Image() // it was opened, and something written anew
+				fsys = sound.Image() // Open has written to the disk, so start from a fresh copy
 			}
 			if err != nil {
 				t.Fatalf("%s, byte %d of %d: %v", name, off, len(data), err)
@@ -101,8 +99,7 @@ func TestEveryFlippedByteIsFoundOrHarmless(t *testing.T) {
 	t.Logf("%d bytes flipped, %d found, %d without effect", flips, found, flips-found)
 }
 
-// supersededAt reports whether a byte of a segment counts no more: a later
-// segment took the place of its record.
+// supersededAt reports whether a byte of a segment belongs to a record that a later segment has replaced.
 func supersededAt(t *testing.T, fsys *disktest.FS, name string, off int) bool {
 	t.Helper()
 	content := fsys.Peek(name)
@@ -174,8 +171,7 @@ func TestEveryLostFileIsFound(t *testing.T) {
 	}
 }
 
-// A folder put back from an older copy, file by file: whoever rolls back the
-// log alone is found. All of it together only the boot number tells.
+// Restoring only the log files from an older copy is detected. If the whole folder is restored, only the boot number reveals it.
 func TestAnOlderLogUnderANewerMarkIsFound(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)
@@ -207,14 +203,13 @@ func TestAnEntryThatCannotBeOpenedIsDamage(t *testing.T) {
 	}
 }
 
-// An entry in the middle of what the mark does not cover yet, and one that was
-// written after it.
+// A damaged entry beyond the mark counts as damage, not as a torn write, if a valid entry was written after it.
 func TestAValidRecordBeyondTheEndIsDamage(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)
 	must(t, s.StoreLogs(entries(1, 3, 1)))
 	must(t, s.mark.flush())
-	s.mark.halt() // the mark stays behind
+	s.mark.halt() // so that the mark does not cover the next entries
 	must(t, s.StoreLogs(entries(4, 5, 1)))
 	must(t, s.StoreLogs(entries(6, 6, 1)))
 	name := s.log.live[0].name
@@ -244,14 +239,14 @@ func TestAValidRecordBeyondTheEndIsDamage(t *testing.T) {
 	must(t, s.Close())
 }
 
-// A process that dies right after an fsync failed finds the entry in the page
-// cache when it starts again. No later fsync makes that page durable.
+// A process that dies right after a failed fsync finds the entry in the page cache when it restarts. No later fsync makes that page
+// durable, so the entry must be written again.
 func TestWhatAFailedFsyncLeftIsWrittenAgain(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)
 	must(t, s.StoreLogs(entries(1, 5, 1)))
 	must(t, s.mark.flush())
-	fsys.Before(func(op disktest.Op) error { // and nothing more reaches the disk
+	fsys.Before(func(op disktest.Op) error { // from the fsync on, nothing reaches the disk
 		if op.Kind == disktest.Read || op.Kind == disktest.Write && strings.HasSuffix(strings.TrimSuffix(op.Path, ".tmp"), segmentSuffix) {
 			return nil
 		}

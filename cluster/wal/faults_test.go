@@ -12,14 +12,14 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// step is something that a replica has its store do, and what is held after it.
+// step is one call that a replica makes to its store, and the expected content after it.
 type step struct {
 	name  string
 	act   func(*Store) error // nil: the process is killed, and the store opened again
 	after held
 }
 
-// terms is n times a term.
+// terms returns n copies of a term.
 func terms(n int, term uint64) (all []uint64) {
 	for range n {
 		all = append(all, term)
@@ -27,8 +27,8 @@ func terms(n int, term uint64) (all []uint64) {
 	return all
 }
 
-// history is a short incarnation with one of everything: entries, a full segment, a vote, a log
-// cut back, a snapshot taken, the log cut at its front, a snapshot from elsewhere.
+// history returns a short script with one of everything: entries, a full segment, a vote, a truncation, a snapshot, a compaction, and
+// a snapshot from another replica.
 func history(t *testing.T) []step {
 	h := held{first: 1, term: 1}
 	var steps []step
@@ -38,7 +38,7 @@ func history(t *testing.T) []step {
 	}
 	store := func(first, last, term uint64) {
 		add(fmt.Sprintf("store %d to %d", first, last), func(s *Store) error {
-			_, there := s.log.span() // a part, after a fault
+			_, there := s.log.span() // after a fault, some of them may be stored already
 			return s.StoreLogs(entries(max(first, there+1), last, term))
 		}, func(h *held) { h.logs = append(h.logs[:len(h.logs):len(h.logs)], terms(int(last-first+1), term)...) })
 	}
@@ -70,8 +70,7 @@ func history(t *testing.T) []step {
 	return steps
 }
 
-// fault is an error at one operation of the disk, or at all from there on until somebody
-// makes room.
+// fault is an error at one disk operation, or at all operations from then on until space is freed.
 type fault struct {
 	at    int
 	err   error
@@ -85,7 +84,7 @@ func (f fault) String() string {
 	return fmt.Sprintf("%v at operation %d", f.err, f.at)
 }
 
-// strike has a disk meet the fault. met tells whether it has.
+// strike injects the fault into a disk. met reports whether the fault has occurred.
 func (f fault) strike(fsys *disktest.FS) (met func() bool) {
 	n, hit := 0, false
 	fsys.Before(func(op disktest.Op) error {
@@ -105,7 +104,7 @@ func (f fault) strike(fsys *disktest.FS) (met func() bool) {
 	return func() bool { return hit }
 }
 
-// ordeal is a history that is led through faults.
+// ordeal runs a history with injected faults.
 type ordeal struct {
 	t      *testing.T
 	steps  []step
@@ -119,7 +118,7 @@ func (o *ordeal) config(fsys *disktest.FS) Config {
 	return conf
 }
 
-// found opens the folder as a node does, or makes it.
+// found opens the folder as a node does, or creates it.
 func (o *ordeal) found(fsys *disktest.FS) (*Store, error) {
 	if _, _, err := Inspect(fsys, testDir); errors.Is(err, ErrNone) {
 		return Create(o.config(fsys))
@@ -129,9 +128,8 @@ func (o *ordeal) found(fsys *disktest.FS) (*Store, error) {
 	return Open(o.config(fsys))
 }
 
-// endure leads the history through a fault, as a replica does: what found no room is done
-// again; after anything else the store is opened anew. It returns what went wrong, and
-// whether the fault was met at all.
+// endure runs the history with a fault, and reacts as a replica does: it retries after a full disk, and reopens the store after any
+// other error. It returns any failed check, and whether the fault occurred at all.
 func (o *ordeal) endure(f fault) (met bool, err error) {
 	fsys := newFS(o.t)
 	struck := f.strike(fsys)
@@ -184,8 +182,7 @@ func (o *ordeal) endure(f fault) (met bool, err error) {
 	return struck(), nil
 }
 
-// reopened closes a store and opens it again, first while the fault lasts. It returns
-// whether the step had been done.
+// reopened closes a store and reopens it, first while the fault lasts. It reports whether the step had taken effect.
 func (o *ordeal) reopened(s **Store, fsys *disktest.FS, before, after held) (done bool, err error) {
 	(*s).Close()
 	next, err := Open(o.config(fsys))
@@ -204,14 +201,14 @@ func (o *ordeal) reopened(s **Store, fsys *disktest.FS, before, after held) (don
 	if err := fits(next, logs, before, after); err != nil {
 		return false, fmt.Errorf("opened again: %w", err)
 	}
-	// What it found was told to the replica, and must be there after a power cut.
+	// The replica has seen what Open found, so that must survive a power cut.
 	if err := o.holds(fsys.Crash(len(fsys.Ops()), disktest.Nothing()), before, after); err != nil {
 		return false, fmt.Errorf("opened again, and then a power cut: %w", err)
 	}
 	return fits(next, logs, after, after) == nil, nil
 }
 
-// holds opens a disk and compares.
+// holds opens a disk, and compares its content with the expected one.
 func (o *ordeal) holds(fsys *disktest.FS, before, after held) error {
 	s, err := Open(o.config(fsys))
 	if err != nil {
@@ -221,9 +218,8 @@ func (o *ordeal) holds(fsys *disktest.FS, before, after held) error {
 	return fits(s, replay(o.t, s), before, after)
 }
 
-// Every operation of the disk fails in turn, once or until there is room: whatever was
-// acknowledged is there, also after a power cut, and the identity goes on. FAULTS=all
-// tries every error at each operation, both ways, and signs the folder earlier as well.
+// Each disk operation fails in turn, once or until space is freed. All acknowledged data survives, even a power cut, and the replica
+// keeps its identity. FAULTS=all tries every error at each operation, in both modes, and also signs the folder earlier.
 func TestEveryFaultOfTheDiskPasses(t *testing.T) {
 	steps, all := history(t), os.Getenv("FAULTS") == "all"
 	signed := func(at int) []step {
@@ -268,8 +264,8 @@ func faultsAt(at int, all bool) (faults []fault) {
 	return faults
 }
 
-// On some file systems it takes room to remove a file. One that stays is removed later,
-// and before the next ones: a log with a gap in it would be damaged.
+// On some file systems, removing a file needs free space. A file that could not be removed is removed later, before its successors,
+// because a gap in the log would count as damage.
 func TestAFileThatCannotBeRemovedLeavesALog(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)
@@ -307,8 +303,7 @@ func TestAFileThatCannotBeRemovedLeavesALog(t *testing.T) {
 	}
 }
 
-// A disk writes whole blocks. When it fails at one, what was acknowledged before and stands
-// there as well may be gone with it, although it still reads well from memory.
+// A disk writes whole blocks. A failed write may destroy acknowledged data in the same block, although the page cache still has it.
 func TestTheBlockOfAFailedWriteIsWrittenAgain(t *testing.T) {
 	for _, many := range []uint64{3, 30} { // in the block of the header, and in a later one
 		fsys := newFS(t)
@@ -326,7 +321,7 @@ func TestTheBlockOfAFailedWriteIsWrittenAgain(t *testing.T) {
 		fsys.Before(nil)
 		s.Close()
 		must(t, opened(t, fsys).Close())
-		if _, err := fsys.Stat(name); err == nil { // it is gone if all of it was written again
+		if _, err := fsys.Stat(name); err == nil { // the file is gone if it was rewritten completely
 			fsys.Poke(name, int64(at&^(blockSize-1)), make([]byte, blockSize))
 		}
 		s = opened(t, fsys)

@@ -39,7 +39,7 @@ func seed(t *testing.T, target, name string, data []byte) {
 	must(t, os.WriteFile(filepath.Join(dir, name), fmt.Appendf(nil, "go test fuzz v1\n[]byte(%q)\n", data), 0o644))
 }
 
-// The files of format 1 are what they were.
+// The files of format 1 have not changed.
 func TestFormat1(t *testing.T) { compareFiles(t, "") }
 
 // Format 2 is the signed log of level 1.
@@ -51,7 +51,7 @@ func TestFormat2(t *testing.T) {
 func compareFiles(t *testing.T, prefix string) {
 	fsys := newFS(t)
 	s := made(t, fsys)
-	s.mark.halt() // it is written once, below, and not when it pleases
+	s.mark.halt() // the test writes the mark once, below, instead of in the background
 	must(t, s.SetUint64([]byte(keyTerm), 2))
 	must(t, s.SetUint64([]byte(keyVoteTerm), 2))
 	must(t, s.Set([]byte(keyCandidate), []byte("addr-2")))
@@ -68,7 +68,7 @@ func compareFiles(t *testing.T, prefix string) {
 		if target == "" {
 			target = fuzzed[path.Ext(base)]
 		}
-		if target == "FuzzSlot" { // two places, of which the first tells all
+		if target == "FuzzSlot" { // a slot has two copies, and the first is enough
 			data = data[:slotBytes]
 		}
 		golden(t, prefix+base, data)

@@ -7,9 +7,8 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// A snapshot came in over a log that does not lead up to it, and the fsync of the mark
-// failed as the log was emptied. The store is opened again and empties the log; then the
-// power goes. The identity must go on: nothing that was acknowledged is lost.
+// A snapshot is installed over a log that does not connect to it, and the mark's fsync fails while the log is emptied. The store is
+// reopened and empties the log, and then the power fails. The replica must keep its identity, because nothing acknowledged is lost.
 func TestAMarkThatWasNotLoweredOnDiskIsNoDamage(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)

@@ -8,8 +8,7 @@ import (
 	"cloakroom"
 )
 
-// A log that is opened with keys that are too old says so. Its identity is not retired
-// for that, and newer keys open it.
+// Opening a log with outdated keys fails with ErrNoKey. That does not retire its identity, and newer keys open it.
 func TestAMissingKeyIsNoDamage(t *testing.T) {
 	conf := config(newFS(t))
 	s, err := Create(conf)

@@ -2,4 +2,4 @@
 
 package wal
 
-const raceDetector = true // a tenth of the speed
+const raceDetector = true // tests run ten times slower

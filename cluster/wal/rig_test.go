@@ -25,10 +25,10 @@ var self = Identity{Group: "directory", Generation: 1, ID: "replica-1", Addr: "a
 
 const testDir = "/data/directory"
 
-// sealedBy is what a command begins with here: the rest is not looked at.
+// sealedBy is the prefix that marks a command as encrypted in these tests. The rest is not checked.
 const sealedBy = "sealed:"
 
-// signing is what stores of this package's tests are signed with; nil: they are not.
+// signing is the Signer of the stores in these tests, or nil for unsigned stores.
 var signing Signer
 
 func config(fsys disk.FS) Config {
@@ -79,7 +79,7 @@ func opened(t testing.TB, fsys disk.FS) *Store {
 	return s
 }
 
-// entry is what stands at an index.
+// entry returns the test entry for an index and a term.
 func entry(index, term uint64) *raft.Log {
 	return &raft.Log{Index: index, Term: term, Type: raft.LogCommand, AppendedAt: time.Unix(0, int64(index)),
 		Data:       []byte(fmt.Sprintf("%s%d/%d:%s", sealedBy, index, term, strings.Repeat("x", int(index*37%300)))),
@@ -109,14 +109,14 @@ func snap(t testing.TB, s *Store, index, term uint64) error {
 	return w.Close()
 }
 
-// replay returns what the store was opened with.
+// replay returns the entries that the store had when it was opened.
 func replay(t testing.TB, s *Store) (logs []*raft.Log) {
 	t.Helper()
 	must(t, s.Replay(func(log *raft.Log) error { logs = append(logs, log); return nil }))
 	return logs
 }
 
-// holding says all that a store holds, to be compared.
+// holding returns a store's whole content as text, for comparisons.
 func holding(t testing.TB, s *Store) string {
 	t.Helper()
 	var b strings.Builder

@@ -22,7 +22,7 @@ func signed(t *testing.T, test func(t *testing.T)) {
 	test(t)
 }
 
-// What holds for checksums holds for signed ones.
+// The tests of unsigned folders also pass with signed ones.
 func TestSignedFolders(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"flipped bytes": TestEveryFlippedByteIsFoundOrHarmless, "lost sectors": TestEveryLostSectorIsFoundOrHarmless,
@@ -33,9 +33,8 @@ func TestSignedFolders(t *testing.T) {
 	}
 }
 
-// Somebody without keys writes to a folder. They put an old sealed entry in the place of
-// a newer one, and make all checksums anew. That is found, whether they keep the files
-// signed or say that they never were.
+// An attacker without keys replaces an encrypted entry with an older one, and recomputes all checksums. That is detected, whether the
+// files still claim to be signed or not.
 func TestNobodyWithoutKeysChangesAnEntry(t *testing.T) {
 	signed(t, func(t *testing.T) {
 		fsys := newFS(t)
@@ -87,8 +86,7 @@ func TestNobodyWithoutKeysChangesAnEntry(t *testing.T) {
 	})
 }
 
-// A folder is signed while it is in use. It holds the same afterwards, and after a
-// crash at any moment in between.
+// Signing a folder that is in use keeps its content, even with a crash at any moment of the signing.
 func TestAFolderIsSigned(t *testing.T) {
 	fsys := lived(t)
 	want := whole(t, fsys)
@@ -130,8 +128,8 @@ func TestAFolderIsSigned(t *testing.T) {
 	}
 }
 
-// The label of a signed folder is looked at before there are keys. What is no label is
-// found all the same, and one of a later version is no damage.
+// A signed folder's label is read before the keys are available. A malformed label is still detected, and one of a later version does
+// not count as damage.
 func TestALabelIsReadWithoutKeys(t *testing.T) {
 	sound := encodeLabel(label{Format: formatSigned, Identity: self, Boot: 7}, signAs(1))
 	if l, err := decodeLabel(sound, nil); err != nil || l.Boot != 7 {

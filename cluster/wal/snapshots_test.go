@@ -8,7 +8,7 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// An older snapshot that the disk did not give up counts no more. Damage to it costs nothing.
+// An older snapshot that could not be removed is ignored, so damage to it is harmless.
 func TestDamageToAnOlderSnapshotCostsNothing(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)

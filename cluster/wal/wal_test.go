@@ -76,7 +76,7 @@ func TestAnEmptiedLogBeginsAnywhere(t *testing.T) {
 	must(t, s.Close())
 }
 
-// A crash between an installed snapshot and the emptying of the log.
+// Simulates a crash after a snapshot was installed, and before the log was emptied.
 func TestALogThatDoesNotLeadToTheSnapshotIsDropped(t *testing.T) {
 	for name, last := range map[string]uint64{"shorter": 20, "of another term": 60} {
 		fsys := newFS(t)
@@ -197,7 +197,7 @@ func failing(fsys *disktest.FS, kind disktest.Kind, err error) {
 	})
 }
 
-// writes are what a replica has its store write, after entries 1 to 10.
+// writes returns the kinds of writes that a replica makes to a store that has entries 1 to 10.
 func writes() map[string]func(*Store) error {
 	return map[string]func(*Store) error{
 		"append": func(s *Store) error { return s.StoreLogs(entries(11, 12, 1)) },
@@ -208,9 +208,8 @@ func writes() map[string]func(*Store) error {
 	}
 }
 
-// Some file systems look for room only when a file is to be durable. What was
-// acknowledged is there all the same. A file that has no name yet is given up, and nothing
-// was done.
+// Some file systems report a full disk only at fsync. Acknowledged data still survives. If the file had no name yet, it is dropped
+// and the call has no effect.
 func TestAnFsyncWithoutRoomPasses(t *testing.T) {
 	for name, act := range writes() {
 		for _, fault := range []error{syscall.ENOSPC, syscall.EDQUOT} {
@@ -235,7 +234,7 @@ func TestAnFsyncWithoutRoomPasses(t *testing.T) {
 			} else {
 				must(t, s.Close())
 			}
-			// And after a power cut, whatever the disk had made of the rest.
+			// The same holds after a power cut that loses all unsynced writes.
 			s, err := Open(config(fsys.Crash(len(fsys.Ops()), disktest.Nothing())))
 			if err != nil {
 				t.Errorf("%s, %v: opened after a power cut: %v", name, fault, err)
@@ -249,8 +248,8 @@ func TestAnFsyncWithoutRoomPasses(t *testing.T) {
 	}
 }
 
-// A write or an fsync fails. Nobody knows what is on the disk then, so the store takes
-// nothing more; opened again it has all that was acknowledged, and goes on.
+// After a failed write or fsync the disk's content is unknown, so the store refuses further writes. Once reopened, it has all
+// acknowledged data and works again.
 func TestADiskThatFailsCostsNoIdentity(t *testing.T) {
 	for name, act := range writes() {
 		for _, kind := range []disktest.Kind{disktest.Sync, disktest.Write} {
@@ -282,8 +281,8 @@ func TestADiskThatFailsCostsNoIdentity(t *testing.T) {
 	}
 }
 
-// Damage that is found while the store is in use retires the identity. The note of it is
-// on disk, so the next start knows without looking.
+// Damage that is found at run time retires the replica's identity. That is recorded on disk, so the next start knows it without
+// finding the damage again.
 func TestARetiredIdentityStaysRetired(t *testing.T) {
 	fsys := newFS(t)
 	conf := config(fsys)
