@@ -12,8 +12,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// BenchmarkAMillionErasures times what the ledger adds to a start: the directory reads it, and a
-// shard that begins anew takes its marks.
+// BenchmarkAMillionErasures measures the start-up time that the ledger adds: the directory loads it, and a shard that starts over
+// copies its erasures.
 func BenchmarkAMillionErasures(b *testing.B) {
 	const erasures = 1_000_000
 	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 1 << 30})

@@ -11,7 +11,7 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// slowed is a machine that applies nothing while its gate is shut.
+// slowed is a state machine that applies nothing while its gate is closed.
 type slowed struct {
 	Machine
 	gate *atomic.Pointer[chan struct{}]
@@ -31,13 +31,13 @@ type barrierCluster struct {
 	gate atomic.Pointer[chan struct{}]
 }
 
-// leaseSecond is the length of leases where a test waits one out.
+// leaseSecond is the lease length in tests that wait for a lease to expire.
 const leaseSecond = time.Second
 
-// slack is for the round trips beside what is waited for.
+// slack is extra time that a timed wait is allowed for round trips.
 const slack = 300 * time.Millisecond
 
-// leaseLong is one that nothing in a test outlasts.
+// leaseLong is a lease length that is longer than any test.
 const leaseLong = 30 * time.Second
 
 func newBarrierCluster(t *testing.T, length time.Duration, rules hazards) *barrierCluster {
@@ -57,7 +57,7 @@ func newBarrierCluster(t *testing.T, length time.Duration, rules hazards) *barri
 	return s
 }
 
-// hold has n3 apply nothing until the test ends, or what it returns is called.
+// hold stops n3 from applying entries until release is called or the test ends.
 func (s *barrierCluster) hold() (release func()) {
 	gate := make(chan struct{})
 	s.gate.Store(&gate)
@@ -72,7 +72,7 @@ func (s *barrierCluster) hold() (release func()) {
 	return release
 }
 
-// lose loses the lead of the shard at n3, for a script that wants it to follow.
+// followers moves the shard's leadership away from n3, for scripts that need n3 as a follower.
 func (s *barrierCluster) followers() {
 	s.t.Helper()
 	s.await("n3 follows", func() (bool, string) {
@@ -92,7 +92,7 @@ func (s *barrierCluster) followers() {
 	})
 }
 
-// erase erases a subject through the leader and returns where.
+// erase erases a subject through the leader and returns the erasure's position in the log.
 func (s *barrierCluster) erase(serial uint64) cloakroom.Index {
 	s.t.Helper()
 	leader, _ := s.leaderOf(0)
@@ -108,9 +108,8 @@ func (s *barrierCluster) erase(serial uint64) cloakroom.Index {
 	return index
 }
 
-// stale plays the script: n3 has the value and a lease, is held back, and the
-// value is erased. It reports whether n3 answers with it once that is settled,
-// and how long the barrier took.
+// stale gives n3 a value and a lease, stops it from applying entries, and erases the value. It reports whether n3 still returns the
+// value after the barrier, and how long the barrier took.
 func (s *barrierCluster) stale(serial uint64) (betrayed bool, took time.Duration) {
 	s.t.Helper()
 	s.followers()
@@ -143,8 +142,8 @@ func (s *barrierCluster) stale(serial uint64) (betrayed bool, took time.Duration
 	return betrayed, took
 }
 
-// A replica that does not apply the erasure is waited out, for the length of a
-// lease and no longer, and answers from the leader from then on.
+// If a replica does not apply the erasure, the barrier waits for its lease to expire and no longer. From then on that replica's node
+// reads from the leader.
 func TestTheBarrierWaitsForWhoMayAnswer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBarrierCluster(t, leaseSecond, hazards{})
@@ -164,7 +163,7 @@ func TestTheBarrierWaitsForWhoMayAnswer(t *testing.T) {
 	})
 }
 
-// The same script, with one rule left out each: n3 betrays it.
+// The same script runs with one rule disabled at a time. n3 must then return the erased value.
 func TestTheBarrierNeedsItsRules(t *testing.T) {
 	for name, rules := range map[string]hazards{
 		"settleNone":     {settleNone: true},
@@ -199,7 +198,7 @@ func TestTheBarrierEndsWithTheLastReplica(t *testing.T) {
 		release := s.hold()
 		at := s.erase(1)
 		settled := make(chan error, 2)
-		for _, name := range []string{leader, "n3"} { // at the leader, and from afar
+		for _, name := range []string{leader, "n3"} { // on the leader, and on a follower
 			go func() { settled <- s.node(name).Settle(t.Context(), at) }()
 		}
 		timer := time.NewTimer(100 * time.Millisecond)
@@ -222,7 +221,7 @@ func TestTheBarrierEndsWithTheLastReplica(t *testing.T) {
 	})
 }
 
-// A new leader knows nothing of what its predecessor granted.
+// A new leader does not know which leases its predecessor granted, so it waits for them to expire.
 func TestANewLeaderWaitsForItsPredecessorsLeases(t *testing.T) {
 	transferred := func(t *testing.T, rules hazards) (took, since time.Duration) {
 		s := newBarrierCluster(t, leaseSecond, rules)
@@ -230,7 +229,7 @@ func TestANewLeaderWaitsForItsPredecessorsLeases(t *testing.T) {
 		leader, others := s.leaderOf(0)
 		m := (*s.node(leader).groups.Shards.Load())[0].Member()
 		to := (*s.node(others[0]).groups.Shards.Load())[0].Member()
-		begin := time.Now() // the other leads some time before this one hears of it
+		begin := time.Now() // the new leader takes over before the old one learns of it
 		if err := m.Replica.TransferLead(t.Context(), to.Self); err != nil {
 			t.Fatal(err)
 		}
@@ -258,8 +257,7 @@ func TestANewLeaderWaitsForItsPredecessorsLeases(t *testing.T) {
 	})
 }
 
-// The founder of a group has no predecessors: an erasure right after the start
-// waits for nobody.
+// A group's first leader has no predecessor, so an erasure right after the start does not wait for any lease.
 func TestTheFirstLeaderWaitsForNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 1, 1, nil)
@@ -278,8 +276,7 @@ func TestTheFirstLeaderWaitsForNobody(t *testing.T) {
 	})
 }
 
-// A barrier that does not come to its end in time has an unknown outcome, and
-// an index that is none of the shard is refused.
+// A barrier that times out has an unknown outcome. An index that does not belong to the shard is refused.
 func TestABarrierInVain(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBarrierCluster(t, leaseLong, hazards{})
@@ -308,7 +305,7 @@ func TestABarrierInVain(t *testing.T) {
 	})
 }
 
-// Erasures that come together share what is asked of the replicas.
+// Concurrent erasures share the requests that their barriers send to the replicas.
 func TestBarriersShareTheirAsks(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBarrierCluster(t, leaseLong, hazards{})
@@ -346,7 +343,7 @@ func TestBarriersShareTheirAsks(t *testing.T) {
 	})
 }
 
-// A node that died is waited out by who erases, and no longer than a lease.
+// An erasure waits for a dead node's lease to expire, and no longer.
 func TestADeadNodeIsWaitedOut(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBarrierCluster(t, leaseSecond, hazards{})
@@ -365,25 +362,24 @@ func TestADeadNodeIsWaitedOut(t *testing.T) {
 	})
 }
 
-// An erasure during a drain took longer than a request may: each new leader
-// waited for its predecessors' leases from its own beginning on, and the next
-// came before it had done so.
+// An erasure during a drain used to time out: each new leader restarted the wait for earlier leases, and was replaced before that
+// wait ended.
 func TestABarrierOutlastsNoLease(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		const length = 2 * settleServeTimeout // or a leader would come to its end
+		const length = 2 * settleServeTimeout // too long for any one leader to finish the wait
 		s := newBarrierCluster(t, length, hazards{})
 		s.awaitLeases()
 		ctx, cancel := context.WithTimeout(t.Context(), 10*length)
 		defer cancel()
 		changes := 0
-		change := func() { // never to n3, which would do it alone
+		change := func() { // never to n3, which would finish the barrier by itself
 			leader, _ := s.leaderOf(0)
 			next := map[string]string{"n1": "n2"}[leader]
 			if next == "" {
 				next = "n1"
 			}
 			m, to := s.node(leader).groups.Group(1).Member(), s.node(next).groups.Group(1).Member()
-			m.Replica.TransferLead(ctx, to.Self) // the next one will do
+			m.Replica.TransferLead(ctx, to.Self) // if this transfer fails, the next one will do
 			changes++
 		}
 		change()
@@ -405,8 +401,7 @@ func TestABarrierOutlastsNoLease(t *testing.T) {
 	})
 }
 
-// A replica that has left its node answers nobody: its node says so, and no
-// erasure waits for the end of its lease.
+// A replica that was stopped serves no reads. Its node reports that, so an erasure does not wait for its lease to expire.
 func TestNobodyWaitsForAReplicaThatIsGone(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBarrierCluster(t, leaseLong, hazards{})

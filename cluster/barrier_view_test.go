@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A new leader of the directory does not know whom the one before granted a
-// lease of a view, but it can ask all who may have one.
+// A new leader of the directory does not know which nodes hold view leases from its predecessor. It asks all possible holders instead
+// of waiting for those leases to expire.
 func TestARightTakenAwayNeedNotOutwaitTheLeaderBefore(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)

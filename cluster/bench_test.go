@@ -10,8 +10,7 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// sink is a machine that decodes and answers, so that what is measured is the
-// way to it.
+// sink is a state machine that only decodes and answers, so that the benchmarks measure the write path alone.
 type sink struct{ recorder }
 
 func (s *sink) Apply(_ uint64, batch []byte, results []command.Result) ([]command.Result, error) {
@@ -60,7 +59,7 @@ func BenchmarkImport(b *testing.B) {
 	b.ReportMetric(float64(b.N)*10_000/time.Since(begin).Seconds(), "commands/s")
 }
 
-// BenchmarkDeposits is clients that each deposit one subject at a time.
+// BenchmarkDeposits measures clients that each deposit one subject at a time.
 func BenchmarkDeposits(b *testing.B) {
 	for _, clients := range []int{1, 64, 512} {
 		b.Run(fmt.Sprint(clients), func(b *testing.B) {
@@ -83,8 +82,7 @@ func BenchmarkDeposits(b *testing.B) {
 	}
 }
 
-// BenchmarkIdle is seventeen groups with nothing to do but keep the time, for
-// two seconds; run it with -benchtime 1x.
+// BenchmarkIdle measures seventeen idle groups, which only advance their time, for two seconds. Run it with -benchtime 1x.
 func BenchmarkIdle(b *testing.B) {
 	open(b, func(c *Config, r *rig) {
 		sinks(c, r)
@@ -99,7 +97,7 @@ func BenchmarkIdle(b *testing.B) {
 
 type wallClock struct{}
 
-// uptime counts from now. A bubble's clock stands in where there is one.
+// uptime counts from now. Inside a synctest bubble it uses the bubble's clock.
 func uptime() func() time.Duration {
 	begin := time.Now()
 	return func() time.Duration { return time.Since(begin) + time.Hour }

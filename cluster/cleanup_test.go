@@ -14,8 +14,7 @@ import (
 	"cloakroom/cluster/internal/replicas"
 )
 
-// holders returns the nodes that have the value of the erased subject in a file, in a snapshot
-// or as the tests seal it.
+// holders returns the nodes whose files contain the erased subject's value, in plaintext or masked by the tests' seal function.
 func (w *recoveryCluster) holders() (nodes []string) {
 	value := []byte("<value 1>")
 	sealed, _ := seal(nil, 0, 1, value)
@@ -31,7 +30,7 @@ func (w *recoveryCluster) holders() (nodes []string) {
 	return nodes
 }
 
-// heldBy wants the value in the files of those nodes, and the directory to count them.
+// heldBy checks that exactly those nodes have the value in their files, and that Keepers reports that many.
 func (w *recoveryCluster) heldBy(want ...string) {
 	w.t.Helper()
 	missing, err := w.node("n1").Keepers(0, put(1, 0).Subject)

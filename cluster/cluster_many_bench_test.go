@@ -106,13 +106,13 @@ func depositsOfThree(b *testing.B, name string, clients int, mode string) {
 	b.ReportMetric(float64(cpuTime(b)-before)/float64(b.N)/1000, "cpu-us/op")
 }
 
-// memories are for records, one for each node, and larger than what a cluster has: what
-// deposits may need counts until the others say that they have room, once a second.
+// memories holds the record memory of each node. It is larger than a test cluster's default, because a node counts the memory that
+// its deposits may need until the other nodes report free space, once a second.
 type memories map[string]*securemem.Memory
 
 const benchMemory = 512 << 20
 
-// newMemories comes before the cluster, whose nodes end first.
+// newMemories must be called before the cluster is created, so that the nodes close before their memory does.
 func newMemories(b *testing.B, nodes int) memories {
 	b.Helper()
 	all := memories{}
@@ -127,7 +127,7 @@ func newMemories(b *testing.B, nodes int) memories {
 	return all
 }
 
-// change has a node keep its records there.
+// change configures a node to keep its records in its own memory.
 func (all memories) change(name string, c *nodeConfig) {
 	arena := all[name].Arena()
 	c.RecordMemory = arena.Free

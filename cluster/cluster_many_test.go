@@ -15,8 +15,8 @@ import (
 	"cloakroom/cluster/peer"
 )
 
-// The first slice: what is deposited on any node is read on every node, the
-// death of one changes nothing, and it comes back as a new incarnation that votes.
+// A deposit on any node can be read on every node, and the cluster survives the death of one node. That node returns as a new
+// incarnation and becomes a voter.
 func TestThreeNodes(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	h := newTestClusterOver(t, peer.TCP(), 3, 4, nil)
@@ -61,7 +61,7 @@ func TestThreeNodes(t *testing.T) {
 	}
 }
 
-// Two replicas of three are gone: nothing is done, and that is what is said.
+// With two of three replicas down, requests have no effect and their errors say so.
 func TestWithoutAQuorum(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 2, nil)
@@ -135,7 +135,7 @@ func TestTheDirectoryIsChangedFromAnyNode(t *testing.T) {
 	})
 }
 
-// An orderly end hands its leads over: writes go on without an election.
+// A node that shuts down cleanly transfers its leaderships, so writes continue without an election.
 func TestCloseHandsOver(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 4, nil)
@@ -153,7 +153,7 @@ func TestCloseHandsOver(t *testing.T) {
 	})
 }
 
-// More nodes than voters: the others forward, and learn of the directory.
+// With more nodes than voters, the other nodes forward requests and still receive the directory.
 func TestFiveNodes(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 5, 3, nil)
@@ -189,8 +189,7 @@ func TestFiveNodes(t *testing.T) {
 	})
 }
 
-// A batch that does not fit into one call goes in pieces, and a page whose
-// records do not fit into one answer is asked for in pieces.
+// A batch that is too large for one call is split, and so is a page whose records do not fit into one answer.
 func TestLargePagesComeInPieces(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 2, nil)
@@ -237,7 +236,7 @@ func TestLargePagesComeInPieces(t *testing.T) {
 	})
 }
 
-// A read at an index waits for it on the leader, also when asked from afar.
+// A read that requires an index waits until the leader has applied it, even if another node forwarded the read.
 func TestARemoteReadWaitsForItsIndex(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)

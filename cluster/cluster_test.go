@@ -60,7 +60,7 @@ func TestShardTimeMovesForwardOnly(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r.clock.ticks <- time.UnixMilli(start) // the tick before is done with
+	r.clock.ticks <- time.UnixMilli(start) // this send returns once the previous tick has been handled
 	if _, _, err := r.Propose(t.Context(), 0, []command.Command{put(9, 1)}); err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func TestShardsThatCantStartLeaveNothingBehind(t *testing.T) {
 	if err := c.Start(t.Context()); err == nil {
 		t.Error("Start: got no error")
 	}
-	c.Close() // goleak looks
+	c.Close() // goleak checks for leftover goroutines
 }
 
 func TestConfigReportsEveryFault(t *testing.T) {

@@ -21,7 +21,7 @@ func erased(serial uint64) directory.Erasure {
 	return e
 }
 
-// ledgerOf lists what the ledger of this node's replica says, by serial.
+// ledgerOf lists the rows of this node's copy of the ledger, by serial.
 func ledgerOf(c *Cluster) map[uint64]int {
 	found := make(map[uint64]int)
 	if m := c.groups.Dir.Member(); m != nil {
@@ -78,8 +78,7 @@ func TestErasuresThatFitNoViewAreRefused(t *testing.T) {
 	}
 }
 
-// The directory's leader dies with erasures on their way: each is recorded
-// all the same, and once.
+// The directory's leader dies while erasures are in flight. Each is still recorded exactly once.
 func TestErasuresSurviveTheDeathOfTheDirectorysLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
@@ -144,8 +143,7 @@ func entriesAtOnce(t testing.TB, h *testCluster, n *testNode, first, count uint6
 	return int(leader.Status().Directory.Applied - before)
 }
 
-// 256 erasures that come at the same time go together: the first alone, while it is on its
-// way the others gather.
+// 256 concurrent erasures are batched: the first is sent alone, and the others queue up while it is in flight.
 func TestManyErasuresTakeFewEntries(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
@@ -165,8 +163,8 @@ func TestManyErasuresTakeFewEntries(t *testing.T) {
 	})
 }
 
-// Without a majority of the directory nothing is recorded, and nobody waits
-// longer than asked; with it, the same erasure goes through.
+// Without a majority of the directory, nothing is recorded and callers return by their deadline. With a majority, the same erasure
+// succeeds.
 func TestErasuresWaitForAMajority(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
@@ -191,8 +189,7 @@ func TestErasuresWaitForAMajority(t *testing.T) {
 	})
 }
 
-// BenchmarkErasuresAtOnce is 256 erasures that come at the same time, by the directory's
-// leader or by another node.
+// BenchmarkErasuresAtOnce measures 256 concurrent erasures, requested on the directory's leader or on another node.
 func BenchmarkErasuresAtOnce(b *testing.B) {
 	h := newTestClusterOver(b, peer.TCP(), 3, 1, nil)
 	leader, serial := h.directoryLeader(), uint64(1)

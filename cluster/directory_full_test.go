@@ -13,7 +13,7 @@ import (
 	"cloakroom/cluster/disk"
 )
 
-// limitedFS is a file system whose free space is what a test says.
+// limitedFS is a file system whose free space the test sets.
 type limitedFS struct {
 	disk.FS
 	free atomic.Uint64
@@ -29,13 +29,13 @@ func newLimitedCluster(t *testing.T, nodes, shards int) (*testCluster, *limitedF
 	h := newTestCluster(t, nodes, shards, func(name string, cfg *nodeConfig) {
 		f.change(name, cfg)
 		cfg.Disk.FS = fsys
-		cfg.rewire = nil // leads move
+		cfg.rewire = nil // enables the balancing of leaders
 	})
 	f.settle(h)
 	return h, fsys
 }
 
-// With little room left the directory takes in what can't wait, and nothing else.
+// On a nearly full disk the directory accepts only urgent commands.
 func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h, fsys := newLimitedCluster(t, 1, 2)
@@ -71,8 +71,8 @@ func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 	})
 }
 
-// A change that another node asks for is refused immediately, too, and names the node
-// whose disk it is. It used to look for another leader until its time was over.
+// A change requested on another node is also refused immediately, and the error names the node with the full disk. The request used
+// to look for another leader until it timed out.
 func TestAFullDiskIsNamedElsewhere(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h, fsys := newLimitedCluster(t, 3, 1)

@@ -11,7 +11,7 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// stalling gives each node of a cluster a disk that can stand still.
+// stalling gives each node of a cluster a disk that can be stalled.
 func stalling(f *folders) (disks map[string]*disktest.FS, change func(string, *nodeConfig)) {
 	disks = map[string]*disktest.FS{"n1": disktest.New(), "n2": disktest.New(), "n3": disktest.New()}
 	return disks, func(name string, cfg *nodeConfig) {
@@ -20,7 +20,7 @@ func stalling(f *folders) (disks map[string]*disktest.FS, change func(string, *n
 	}
 }
 
-// standStill has a disk make nothing durable until the function is called.
+// standStill blocks a disk's syncs until the returned function is called.
 func standStill(d *disktest.FS) (goOn func()) {
 	back := make(chan struct{})
 	d.Before(func(op disktest.Op) error {
@@ -46,8 +46,7 @@ func (h *testCluster) directoryLeader() (leader string) {
 	return leader
 }
 
-// A node whose disk stands still does not see what the directory decides. It
-// gets its subkey numbers all the same, or clients could write nothing there.
+// A node with a stalled disk cannot apply the directory's log. It must still get subkey numbers, or it could accept no writes.
 func TestASealingNumberNeedsNoDiskOfTheNode(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		disks, change := stalling(newFolders(t))
@@ -71,8 +70,7 @@ func TestASealingNumberNeedsNoDiskOfTheNode(t *testing.T) {
 	})
 }
 
-// The disk of the directory's leader stands still, and nothing is asked of the
-// operator: another node leads, and changes go on.
+// When the disk of the directory's leader stalls, another node takes over without the operator's help, and changes continue.
 func TestTheDirectoryOutlivesAStalledDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		disks, change := stalling(newFolders(t))

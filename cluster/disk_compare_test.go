@@ -11,7 +11,7 @@ import (
 	"cloakroom/internal/test/simnet"
 )
 
-// backUp copies the disks of running nodes, once they have counted all that happened before.
+// backUp copies the disks of running nodes, once their counters reflect everything that happened before.
 func (w *recoveryCluster) backUp(names ...string) map[string]*diskCopy {
 	advance(4 * time.Second)
 	copies := map[string]*diskCopy{}
@@ -57,7 +57,7 @@ func (w *recoveryCluster) wantsStopped(old []string, nodes ...string) {
 	}
 }
 
-// recoverAtWitness takes the way out, and wants everybody as n1 knew them.
+// recoverAtWitness recovers the cluster from n1 alone, and checks that all subjects are as n1 knew them.
 func (w *recoveryCluster) recoverAtWitness(up <-chan error) {
 	w.t.Helper()
 	w.kill("n2")
@@ -72,7 +72,7 @@ func (w *recoveryCluster) recoverAtWitness(up <-chan error) {
 	}
 }
 
-// countPast has the running nodes decide until their numbers, terms and logs are beyond n1's.
+// countPast commits changes on the running nodes until their counters, terms and logs are ahead of n1's.
 func (w *recoveryCluster) countPast(at string) {
 	for i := range 12 {
 		w.node(at).addDomain(w.t, fmt.Sprintf("domain-%d", i))
@@ -181,7 +181,7 @@ func TestOldFoldersStayStoppedWithoutTheWitness(t *testing.T) {
 		w.startAlone("n3")
 		w.wantsStopped(twoOld, "n2", "n3")
 
-		// Custodians may still choose the old data. The newer node then gives way.
+		// Custodians may still choose the old data. The node with the newer data is then superseded.
 		w.kill("n3")
 		plan := w.recover("n2", without("n1", "n3"))
 		if !slices.ContainsFunc(plan.Warnings, func(s string) bool { return strings.Contains(s, "n1 has newer data") }) {
@@ -245,7 +245,7 @@ func TestOneOldFolderIsReplacedAfterAStopOfAllNodes(t *testing.T) {
 	})
 }
 
-// n3 has an honest folder, but was off. With an old copy of n2 it is a majority that lacks writes.
+// n3's folder is genuine, but n3 was down. Together with an old copy of n2 it forms a majority that lacks writes.
 func TestANodeThatFollowsAnOldFolderStops(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, directory.Continuous)
@@ -302,7 +302,7 @@ func TestOldLogsOfTheDirectoryAloneElectNobody(t *testing.T) {
 	})
 }
 
-// The directory has forgotten the numbers of a removed node. A node that was off still has them.
+// The directory has forgotten a removed node's counters, but a node that was down still remembers them.
 func TestANodeThatJoinedAnewIsNotTakenForAnOldCopy(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, directory.Continuous)

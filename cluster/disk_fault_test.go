@@ -15,8 +15,7 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// diskFault is an error that a disk answers from one operation on, once or for three
-// seconds.
+// diskFault is an error that a disk returns from a given operation on, either once or for three seconds.
 type diskFault struct {
 	at    int64
 	err   error
@@ -30,7 +29,7 @@ func (f diskFault) String() string {
 	return fmt.Sprintf("%v at operation %d", f.err, f.at)
 }
 
-// strike has the disk of a node meet the fault. met tells whether it has.
+// strike injects the fault into a node's disk. met reports whether the fault has occurred.
 func (f diskFault) strike(fsys *disktest.FS) (met func() bool) {
 	var seen, begun atomic.Int64
 	fsys.Before(func(op disktest.Op) error {
@@ -60,9 +59,8 @@ func (n *testNode) identities() (ids [2]string) {
 	return ids
 }
 
-// A disk fails or has no room at any one of its operations, while people are deposited,
-// logs are cut and snapshots taken. The node goes on by itself with the same replicas, and
-// after a power cut everybody acknowledged is there. FAULTS=all tries every operation.
+// A disk fails or is full at one of its operations, during deposits, log compactions and snapshots. The node recovers by itself with
+// the same replicas, and every acknowledged deposit survives a power cut. FAULTS=all tries every operation.
 func TestEveryFaultOfADiskPasses(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)

@@ -31,9 +31,8 @@ func (j *journal) String() string {
 	return j.text.String()
 }
 
-// A byte of a shard's log or snapshot is flipped while its node, the only one, is down. It
-// is found, and the log says in which file; or it makes no difference. Nobody is told
-// anything else than what was deposited. FLIPS=all tries every byte that says something.
+// A byte of a shard's log or snapshot is flipped while the only node is down. Either the node detects it and logs the file's name, or
+// the byte makes no difference. No read returns a wrong value. FLIPS=all tries every byte that holds data.
 func TestNothingIsServedFromAFlippedByte(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -73,7 +72,7 @@ func TestNothingIsServedFromAFlippedByte(t *testing.T) {
 	})
 }
 
-// somewhere returns a few places where a file says something, or with FLIPS=all every one.
+// somewhere returns a few offsets at which a file holds data, or all of them with FLIPS=all.
 func somewhere(rng *rand.Rand, data []byte, few int) (places []int) {
 	for at, b := range data {
 		if b != 0 {
@@ -87,8 +86,7 @@ func somewhere(rng *rand.Rand, data []byte, few int) (places []int) {
 	return places[:min(few, len(places))]
 }
 
-// flipped starts the node and reads everybody. It returns whether the flipped byte was
-// found.
+// flipped starts the node and reads all subjects. It reports whether the node detected the flipped byte.
 func (h *testCluster) flipped(name string, said map[uint64]string) (found bool) {
 	h.t.Helper()
 	j := &journal{}
@@ -113,7 +111,7 @@ func (h *testCluster) flipped(name string, said map[uint64]string) (found bool) 
 	}
 	if file := path.Base(name); found {
 		h.await("the log names "+file, func() (bool, string) {
-			// A boot number that was flipped reads like one of an older copy, and is called so.
+			// A corrupted boot number looks like that of an older copy, and is reported as such.
 			return strings.Contains(j.String(), file) || file == "identity.json" && strings.Contains(j.String(), "old copy"), j.String()
 		})
 	}

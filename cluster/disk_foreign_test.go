@@ -38,10 +38,9 @@ func putFolder(t *testing.T, fsys *disktest.FS, id string, files map[string][]by
 	}
 }
 
-// The folder of another replica lies on a node's disk: another node's, or one that this
-// node had in an incarnation before. Under its own name it is removed; in the place of the node's
-// replica it is found out. The right one goes on from its disk in the first case, and from
-// the other nodes in the second.
+// A node's disk holds the folder of another node's replica, or of one of its own earlier replicas. If the folder has its own name,
+// the node deletes it and its real replica continues from disk. If it replaces the real replica's folder, the node detects that and
+// rebuilds the replica from the other nodes.
 func TestAFolderOfAnotherReplicaIsNotUsed(t *testing.T) {
 	for name, instead := range map[string]bool{"beside the right one": false, "in its place": true} {
 		t.Run(name, func(t *testing.T) {

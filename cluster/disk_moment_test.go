@@ -15,7 +15,7 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// instant is closed when a disk has met so many operations that which accepts.
+// instant returns a channel that is closed at the disk's nth operation that matches which. Reads do not count.
 func instant(fsys *disktest.FS, n int64, which func(disktest.Op) bool) <-chan struct{} {
 	come := make(chan struct{})
 	var seen atomic.Int64
@@ -28,7 +28,7 @@ func instant(fsys *disktest.FS, n int64, which func(disktest.Op) bool) <-chan st
 	return come
 }
 
-// awaitMoment waits for a moment, or for long enough that it has passed.
+// awaitMoment waits for a channel of instant, or gives up after 30 seconds.
 func (h *testCluster) awaitMoment(come <-chan struct{}) {
 	h.t.Helper()
 	select {
@@ -38,7 +38,7 @@ func (h *testCluster) awaitMoment(come <-chan struct{}) {
 	}
 }
 
-// wants reads what must be there.
+// wants checks that the node returns every acknowledged value.
 func (h *testCluster) wants(at string, said map[uint64]string) {
 	h.t.Helper()
 	for serial, value := range said {
@@ -48,7 +48,7 @@ func (h *testCluster) wants(at string, said map[uint64]string) {
 	}
 }
 
-// atMoments runs a test at a moment that a seed draws, or at as many as MOMENTS says.
+// atMoments runs a test at one randomly chosen disk operation, or at as many as MOMENTS says.
 func atMoments(t *testing.T, most int, test func(t *testing.T, at int64, rng *rand.Rand)) {
 	seed, times := rand.Uint64(), 1
 	if n, err := strconv.Atoi(os.Getenv("MOMENTS")); err == nil {
@@ -64,7 +64,7 @@ func atMoments(t *testing.T, most int, test func(t *testing.T, at int64, rng *ra
 	}
 }
 
-// All nodes lose their power while the log is cut for a snapshot, at any operation of it.
+// All nodes lose power at some disk operation while the log is compacted for a snapshot.
 func TestAPowerCutDuringASnapshotLosesNobody(t *testing.T) {
 	atMoments(t, 80, func(t *testing.T, at int64, rng *rand.Rand) {
 		c := newCrashDisks(t)
@@ -100,8 +100,8 @@ func TestAPowerCutDuringASnapshotLosesNobody(t *testing.T) {
 	})
 }
 
-// One of three nodes is killed while the logs come onto the disks, at any operation of its
-// own. The others have everybody, and the change comes to its end.
+// One of three nodes is killed at some disk operation while the logs move from memory to disk. The others keep all subjects, and the
+// move completes.
 func TestANodeIsKilledWhileLogsAreMoved(t *testing.T) {
 	atMoments(t, 40, func(t *testing.T, at int64, _ *rand.Rand) {
 		c, h := inMemoryFirst(t, 3, 1)
@@ -127,8 +127,8 @@ func TestANodeIsKilledWhileLogsAreMoved(t *testing.T) {
 	})
 }
 
-// All nodes lose their power while the level is raised, at any operation of one of them. They
-// come back, at the one level or the other, and it can be raised.
+// All nodes lose power at some disk operation while the level is raised. They restart at the old or the new level, and raising it
+// again works.
 func TestAPowerCutWhileTheLevelIsRaised(t *testing.T) {
 	atMoments(t, 30, func(t *testing.T, at int64, rng *rand.Rand) {
 		c, h := inMemoryFirst(t, 3, 1)

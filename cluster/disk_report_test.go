@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// putPartBack puts back one folder of a disk alone.
+// putPartBack restores a single folder of a disk from a copy.
 func (c *crashDisks) putPartBack(t *testing.T, name, folder string, old *diskCopy) {
 	now := c.disks[name]
 	for _, file := range now.Files() {
@@ -30,11 +30,11 @@ func (c *crashDisks) putPartBack(t *testing.T, name, folder string, old *diskCop
 	}
 }
 
-// witnessTime is a second, and what it takes the directory to hear of it.
+// witnessTime is one second, plus the time for a node's report to reach the directory.
 const witnessTime = 1200 * time.Millisecond
 
-// A disk that was put back has forgotten votes and writes. No log that lacks something is
-// gone on from, whether the node was started in between or not.
+// A disk that was restored from a copy has lost votes and writes. No replica continues from such a log, whether or not the node was
+// restarted between the copy and the restore.
 func TestAnOlderDiskIsNotUsed(t *testing.T) {
 	for name, test := range map[string]struct{ restarted, decided, shardsAlone bool }{
 		"of the start before":              {restarted: true},
@@ -48,7 +48,7 @@ func TestAnOlderDiskIsNotUsed(t *testing.T) {
 				c := newCrashDisks(t)
 				h := newTestCluster(t, 3, 1, c.change)
 				c.settle(h)
-				<-time.After(3 * time.Second) // in the bubble: all have counted what the founding decided
+				<-time.After(3 * time.Second) // fake time: the nodes' counters now cover the founding
 				old := c.copyOf(h.node("n2"))
 				if test.restarted {
 					h.kill("n2")
@@ -57,7 +57,7 @@ func TestAnOlderDiskIsNotUsed(t *testing.T) {
 				}
 				if test.decided {
 					h.node("n1").addDomain(t, "research")
-					old.boot += 100 // it is started again and again where nobody hears it
+					old.boot += 100 // as if it had been restarted many times while cut off
 				}
 				if err := h.node("n1").depositWithRetry(t.Context(), 0, 1, "after the copy"); err != nil {
 					t.Fatal(err)
@@ -86,7 +86,7 @@ func TestAnOlderDiskIsNotUsed(t *testing.T) {
 	}
 }
 
-// Where the logs of all replicas are behind, they are all that is left of the shard.
+// If every replica's log is outdated, the logs are kept, because they are all that is left of the shard.
 func TestLogsThatAreBehindStayWithoutAMajority(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCrashDisks(t)

@@ -19,7 +19,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// failingMachine is a machine whose memory runs out when it is told to.
+// failingMachine is a state machine that runs out of memory on demand.
 type failingMachine struct {
 	Machine
 	broken *atomic.Bool
@@ -34,8 +34,7 @@ func (b failingMachine) Apply(index uint64, batch []byte, results []command.Resu
 
 func (b failingMachine) Close() error { return b.Machine.(stateMachine).Close() }
 
-// newFailingCluster is a cluster where the replicas of shard 0 can be broken, by
-// node. Those made later are whole.
+// newFailingCluster returns a cluster in which each node's replica of shard 0 can be made to fail. Their replacements work.
 func newFailingCluster(t *testing.T, nodes int) (*testCluster, map[string]*atomic.Bool) {
 	var mu sync.Mutex
 	switches := make(map[string]*atomic.Bool)
@@ -55,8 +54,7 @@ func newFailingCluster(t *testing.T, nodes int) (*testCluster, map[string]*atomi
 	return h, switches
 }
 
-// An allocation that fails on one replica stops that one alone. It is rebuilt,
-// and knows everything.
+// A failed allocation stops only that replica. It is rebuilt with the full state.
 func TestAFailedReplicaIsRebuilt(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h, switches := newFailingCluster(t, 3)
@@ -108,8 +106,7 @@ func TestAFailedReplicaIsRebuilt(t *testing.T) {
 	})
 }
 
-// The only replica of a shard can't be rebuilt from anybody: it stays as it is
-// and says so.
+// A shard's only replica has no source to be rebuilt from, so it stays parked and reports that.
 func TestTheLastReplicaStaysParked(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h, switches := newFailingCluster(t, 1)
@@ -130,8 +127,7 @@ func TestTheLastReplicaStaysParked(t *testing.T) {
 	})
 }
 
-// A replica of the directory that fails is rebuilt as well, though its node
-// can't read in the directory how.
+// A failed replica of the directory is rebuilt too, although its node cannot consult the directory meanwhile.
 func TestAFailedDirectoryIsRebuilt(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var broken brokenDirectories
@@ -159,8 +155,7 @@ func TestAFailedDirectoryIsRebuilt(t *testing.T) {
 	})
 }
 
-// A command that can't be read is rejected by all replicas alike, wherever it
-// comes in, and those beside it are carried out.
+// All replicas reject an undecodable command, whichever node receives it, and apply the other commands of its batch.
 func TestPoisonIsRejectedByAll(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
@@ -205,7 +200,7 @@ type skewedClock struct {
 
 func (c skewedClock) Now() time.Time { return c.wallClock.Now().Add(c.by) }
 
-// A clock that is a year ahead moves no shard's time, whoever leads.
+// A clock that is a year ahead does not move any shard's time, whichever node leads.
 func TestAYearAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 2, func(name string, cfg *nodeConfig) {
@@ -256,7 +251,7 @@ func TestAYearAhead(t *testing.T) {
 			})
 		}
 		advance("led by the one ahead")
-		// With one of the others gone no two of three agree: time stands still.
+		// With one correct node down, no two clocks agree, so shard time stops.
 		h.kill("n1")
 		h.await("clocks to be found apart", func() (bool, string) {
 			return h.node("n2").Status().ClockSkew || h.node("n3").Status().ClockSkew, "nobody says so"
@@ -272,8 +267,7 @@ func TestAYearAhead(t *testing.T) {
 	})
 }
 
-// The incarnation that has a name keeps it; whoever starts under the same name is
-// told, and nothing changes.
+// A running node keeps its name. A second node that starts under that name is refused, and nothing changes.
 func TestTwoNodesWithOneName(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
@@ -290,8 +284,7 @@ func TestTwoNodesWithOneName(t *testing.T) {
 	})
 }
 
-// A living node that misses a ping keeps its name: whoever came after it with
-// the same one took it, and all its replicas with it.
+// A live node that misses one ping keeps its name. A second node with that name used to take it over, along with its replicas.
 func TestAMissedPingCostsNoName(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		deaf := &hangingCarrier{}
@@ -370,8 +363,8 @@ func TestARaceForAName(t *testing.T) {
 	})
 }
 
-// All three are restarted in turn, killed or closed, while clients of every
-// node deposit. What was acknowledged is there in the end, on every node.
+// All three nodes are restarted in turn, by a kill or a clean stop, while clients deposit on every node. In the end, every node has
+// all acknowledged deposits.
 func TestRestartOfAllUnderLoad(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: clients write all the time")
@@ -445,8 +438,7 @@ func TestRestartOfAllUnderLoad(t *testing.T) {
 	})
 }
 
-// A deposit is refused while any replica's node has too little memory, wherever
-// it comes in; erasures pass.
+// Every node refuses deposits while any replica's node has too little memory. Erasures still succeed.
 func TestTheFullestReplicaStopsDeposits(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var free atomic.Int64

@@ -24,20 +24,20 @@ type hazards struct {
 	readBeforeOwnTerm bool               // a replica acts as the leader as soon as it is elected
 	beforeStore       func(group string) // called before each write to a log, to simulate a slow disk
 
-	oneMoreWaits bool // a surplus replica gets no vote, so that a scene has a learner
+	oneMoreWaits bool // a surplus replica gets no vote, so that a scenario has a learner
 	membersStay  bool // nobody is removed from a group
 	leadsStay    bool // no lead is moved for balance
 
-	noConfirm bool // a replica that believes that it leads answers without a round
+	noConfirm bool // a replica that believes that it leads answers without confirming that
 
 	leaseUnentered  bool // a lease is granted without an entry in the table
 	leaseIndexFirst bool // the index is taken a round before the entry, not with it
-	leaseNoRound    bool // a lease is granted without a round
-	leaseByAddress  bool // whichever replica lives on a node answers for the holder
-	leaseFullTerm   bool // a holder uses 1.25 of the length
-	leaseFromAnswer bool // a holder counts from the answer, not from the question
+	leaseNoRound    bool // a lease is granted without confirming the leadership
+	leaseByAddress  bool // any replica on the holder's node answers for the holder
+	leaseFullTerm   bool // a holder uses its lease for 1.25 times the length
+	leaseFromAnswer bool // a holder counts from the answer, not from its request
 	leaseUnapplied  bool // a holder does not wait for the index
-	leaseNoRecheck  bool // the clock is read before the copy
+	leaseNoRecheck  bool // the clock is read before the records are copied, not after
 	leaseWallClock  bool // leases are measured by the wall clock
 
 	settleNone        bool // the barrier waits for nobody
@@ -141,8 +141,7 @@ func (m breakableMachine) Apply(index uint64, data []byte) (any, error) {
 	return m.Machine.Apply(index, data)
 }
 
-// slowStores returns a nodeConfig.rewire that calls before ahead of each write to a log.
-// Leads stay where they are.
+// slowStores returns a nodeConfig.rewire that calls the function before ahead of each log write. Leadership is not rebalanced.
 func slowStores(before func(group string)) func(*Cluster) {
 	return hazards{leadsStay: true, beforeStore: before}.rewire
 }
@@ -210,7 +209,7 @@ func (h hazards) rewireLeases(rl *readLeases) {
 	}
 }
 
-// alwaysConfirmed takes every leader at its word, and so never needs a round.
+// alwaysConfirmed confirms every leader without asking the voters.
 type alwaysConfirmed struct{ quorum }
 
 func (alwaysConfirmed) HasMajority(*groups.Member, uint64, network.Vote) bool { return true }

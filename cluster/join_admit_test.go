@@ -11,8 +11,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// Two of three logs that are damaged at the same time are the directory's end, and no
-// reason to wait in silence.
+// If two of the directory's three logs are damaged, it has lost its majority. The nodes must report that instead of just waiting.
 func TestADirectoryThatLostItsMajoritySaysSo(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newCrashDisks(t)

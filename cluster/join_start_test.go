@@ -8,8 +8,7 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// A copy of a folder that runs while the node does is refused, whatever it
-// counts, and does not disturb the node.
+// A node started from a copy of a running node's folder is refused, whatever its boot number, and does not disturb the original.
 func TestARunningCopyIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newCrashDisks(t)
@@ -40,9 +39,8 @@ func TestARunningCopyIsRefused(t *testing.T) {
 	})
 }
 
-// The first leader of a directory that comes back registers itself, and loses its lead
-// over that: its disk stands still. The next leader does not know this incarnation of it, so it
-// has to knock like the others.
+// After a restart, the directory's first leader is deposed while it registers itself, because its disk stalls. The next leader does
+// not know that incarnation, so the node must send a join request like the others.
 func TestALeaderThatIsDeposedWhileItRegistersItselfSendsAJoinRequest(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newFolders(t)
@@ -56,7 +54,7 @@ func TestALeaderThatIsDeposedWhileItRegistersItselfSendsAJoinRequest(t *testing.
 				}
 				mu.Lock()
 				stored[name]++
-				stall := again && stalled == "" && stored[name] == 2 // the first entry of a lead is nobody's
+				stall := again && stalled == "" && stored[name] == 2 // a leader's first entry is raft's own no-op
 				if stall {
 					stalled = name
 				}

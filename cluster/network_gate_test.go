@@ -14,11 +14,11 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// keyless is the Prove of a node without keys.
+// keyless is the Prove function of a node without keys.
 func keyless([]byte) (none [32]byte, ok bool) { return none, false }
 
-// awaitRefusal has a node try to get in, with more patience each time, until it was
-// refused for the right reason: one that is refused tries on.
+// awaitRefusal retries a node's join with a doubling timeout until rightly accepts the error. A refused node keeps trying until its
+// timeout.
 func (h *testCluster) awaitRefusal(name string, rightly func(error) bool) {
 	h.t.Helper()
 	usual := h.patience
@@ -37,8 +37,8 @@ func (h *testCluster) awaitRefusal(name string, rightly func(error) bool) {
 	}
 }
 
-// A node with a certificate and without the keys registers no incarnation: it would be
-// heard then, and could ask for the keys as one that ended a moment ago.
+// A node with a certificate but without the keys cannot register an incarnation. Otherwise it would count as recently heard, and
+// could ask for the keys as a node that has just restarted.
 func TestOnlyANodeWithTheKeysIsRegistered(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 1, 1, func(name string, cfg *nodeConfig) {
@@ -71,9 +71,8 @@ func TestOnlyANodeWithTheKeysIsRegistered(t *testing.T) {
 	})
 }
 
-// The leader of the directory counted each registered incarnation as heard when it started
-// himself: so the copy of a folder from long ago got the keys from him, for as long as
-// that was lately, and no custodian was asked.
+// At its start, the directory's leader used to count every registered incarnation as recently heard. For a while, it would then give
+// the keys to an old copy of a folder without asking any custodian.
 func TestAnIncarnationThatWasNeverHeardDidNotEndRecently(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 1, 1, nil)
@@ -83,7 +82,7 @@ func TestAnIncarnationThatWasNeverHeardDidNotEndRecently(t *testing.T) {
 		if err = errors.Join(err, result.Err()); err != nil {
 			t.Fatal(err)
 		}
-		n1.net.Tracker.Liveness(n1.Directory(), 0, n1.net.DeadAfterTicks) // as it plans
+		n1.net.Tracker.Liveness(n1.Directory(), 0, n1.net.DeadAfterTicks) // as the leader does when it plans placement
 		if silent, heard := n1.SilentFor(gone.Name, gone.Incarnation); heard {
 			t.Errorf("heard, and silent for %v", silent)
 		}
@@ -94,7 +93,7 @@ func TestAnIncarnationThatWasNeverHeardDidNotEndRecently(t *testing.T) {
 	})
 }
 
-// A caller with the keys and no join token does not become a node by asking.
+// A caller with the keys but without a join token cannot become a member.
 func TestANodeThatNobodyRegisteredIsNotLetIn(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 1, 1, func(_ string, cfg *nodeConfig) { cfg.Network.Gate.Unregistered = false })
@@ -107,7 +106,7 @@ func TestANodeThatNobodyRegisteredIsNotLetIn(t *testing.T) {
 	})
 }
 
-// The same name with another TLS key is another node, whatever signed it.
+// A certificate with a node's name but another TLS key is not accepted as that node, whoever signed it.
 func TestANodeIsKnownByItsKey(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 2, 1, func(_ string, cfg *nodeConfig) { cfg.Network.Boot = 1 })
@@ -118,7 +117,7 @@ func TestANodeIsKnownByItsKey(t *testing.T) {
 	})
 }
 
-// What is not answered at the gate is refused, also to members.
+// Without a handler for requests for keys and renewals, a node refuses them, even from members.
 func TestAGateThatIsNotThere(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 2, 1, nil)

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// Nodes hear of each other through the gossip, too, and of one that died that
-// nobody hears it any more.
+// Nodes also learn through gossip which nodes are alive, and that nobody hears a dead node any more.
 func TestGossipReportsLiveNodes(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		t.Cleanup(func() { <-time.After(time.Minute) }) // memberlist does not wait for its last probes

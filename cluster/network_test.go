@@ -8,8 +8,7 @@ import (
 	"cloakroom/cluster/peer"
 )
 
-// An incarnation that is over is not admitted any more, not even by those who learned
-// of it when they joined.
+// An ended incarnation is refused, even by nodes that learned of it when they joined.
 func TestAnEndedIncarnationIsNotAdmitted(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
@@ -28,8 +27,8 @@ func TestAnEndedIncarnationIsNotAdmitted(t *testing.T) {
 	})
 }
 
-// A node of the cluster speaks for a replica that the directory does not list,
-// or that lives elsewhere. It must not be heard: a term from it ends every lead.
+// A node sends raft messages for a replica that the directory does not list on that node. They must be ignored, because a higher term
+// in them would depose any leader.
 func TestAnUnlistedReplicaIsNotHeard(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)

@@ -7,8 +7,7 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// An entry that an answer has no room for is a gap, told immediately: cut off or sent, it
-// would be asked for again for ever.
+// An entry that is too large for an answer is immediately reported as a gap. Otherwise the caller would request it for ever.
 func TestAnEntryTooLargeForAnAnswerIsAGap(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 1, 2, func(_ string, cfg *nodeConfig) {

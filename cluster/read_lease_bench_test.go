@@ -36,9 +36,8 @@ func BenchmarkLeaseRead(b *testing.B) {
 	}
 }
 
-// onOneThread keeps the caller on one thread, and reports what processor time
-// it took once the benchmark is over: on a busy machine the time on the wall
-// says more of the others.
+// onOneThread locks the caller to one thread, and reports that thread's CPU time after the benchmark. On a busy machine, wall time
+// mostly measures other processes.
 func onOneThread(b *testing.B) (over func()) {
 	const ofThread = 1 // RUSAGE_THREAD
 	used := func() time.Duration {

@@ -87,9 +87,8 @@ func TestEveryReplicaAnswersUnderItsLease(t *testing.T) {
 	})
 }
 
-// A lease waits for no time command, which followers hear of late: of three
-// seconds some two are left nearly always, so that reads go on through an
-// election.
+// A lease does not wait for time commands, which followers learn of late. About two of its three seconds therefore nearly always
+// remain, and reads continue through an election.
 func TestLeasesLastThroughTimes(t *testing.T) {
 	memory := simMemory(t)
 	looks, short := 0, 0
@@ -127,7 +126,7 @@ func TestLeasesLastThroughTimes(t *testing.T) {
 	t.Logf("in %d of %d looks there were less than 2 s left", short, looks)
 }
 
-// What is settled is seen by every replica immediately.
+// After the barrier, every replica shows the write immediately.
 func TestSettledIsSeenEverywhere(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
@@ -159,8 +158,7 @@ func TestSettledIsSeenEverywhere(t *testing.T) {
 	})
 }
 
-// aloneWithLease is a node with one shard whose replica has a lease by a clock
-// moved by hand, and what happens during a copy out of it.
+// aloneWithLease returns a node with one shard, whose lease uses a manual clock. A hook runs while a read copies records.
 func aloneWithLease(t *testing.T) (r *rig, now *time.Duration, during *func()) {
 	now, during = new(time.Duration), new(func())
 	r = open(t, func(cfg *Config, _ *rig) {
@@ -174,7 +172,7 @@ func aloneWithLease(t *testing.T) (r *rig, now *time.Duration, during *func()) {
 	return r, now, during
 }
 
-// A lease counts as it was before the copy, and at the time after it.
+// A read takes the lease's end before it copies the records, and checks the clock after the copy.
 func TestALeaseIsTakenBeforeTheCopyAndTheTimeAfter(t *testing.T) {
 	r, now, during := aloneWithLease(t)
 	m := r.groups.Group(1).Member()
@@ -209,8 +207,8 @@ func TestALeaseIsTakenBeforeTheCopyAndTheTimeAfter(t *testing.T) {
 	}
 }
 
-// A read that another node asked for, whose lease ran out during the copy, is
-// read anew from the leader: what the limit of the reply cut off is whole then.
+// If the lease expires while a read for another node copies records, the read is repeated on the leader. The repeat covers the tokens
+// that the reply limit had cut off.
 func TestACutOffPartIsWholeAgain(t *testing.T) {
 	r, now, during := aloneWithLease(t)
 	m := r.groups.Group(1).Member()
@@ -220,7 +218,7 @@ func TestACutOffPartIsWholeAgain(t *testing.T) {
 	parts := []Part{{Tokens: make([]cloakroom.Token, 3), Spans: dst.Extend(3)}}
 	reading := r.reader.reads.get()
 	reading.init(r.reader, r.groups.Ready.Load(), cloakroom.Lease, parts, &dst)
-	parts[0].Spans = parts[0].Spans[:1] // as a limit leaves it
+	parts[0].Spans = parts[0].Spans[:1] // as if the reply limit had cut it off
 	reading.discard(0)
 	if len(parts[0].Spans) != 3 {
 		t.Errorf("%d spans for 3 tokens", len(parts[0].Spans))
@@ -232,7 +230,7 @@ func TestACutOffPartIsWholeAgain(t *testing.T) {
 	r.reader.reads.put(reading)
 }
 
-// A part whose index nobody has does not hold up the others.
+// A part that waits for an index that no replica has does not delay the other parts.
 func TestAPartThatWaitsHoldsUpNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 2, nil)
@@ -266,8 +264,7 @@ func TestAPartThatWaitsHoldsUpNobody(t *testing.T) {
 	})
 }
 
-// A node whose replica of a shard is elsewhere reads from the leader, and when
-// that dies from whoever has a lease.
+// A node without a replica of a shard reads from the leader. If the leader dies, it reads from any replica with a lease.
 func TestANodeWithoutAReplicaReads(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 4, 3, nil)
@@ -341,8 +338,7 @@ func TestReadsGoOnWithoutALeader(t *testing.T) {
 	})
 }
 
-// A replica that takes a snapshot, and is behind by all of it, is granted no
-// lease: no erasure waits for one that could not be used.
+// A replica that is far behind, as while it receives a snapshot, gets no lease. So no erasure waits for a lease that cannot be used.
 func TestALeaseIsRefusedToWhoIsFarBehind(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 2, 1, nil)

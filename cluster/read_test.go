@@ -12,7 +12,7 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// hookedMachine is a machine during whose reads something happens.
+// hookedMachine is a state machine that calls a hook during each read.
 type hookedMachine struct {
 	Machine
 	during *func()
@@ -25,9 +25,8 @@ func (m hookedMachine) Read(tokens []cloakroom.Token, spans []command.Span, dst 
 	}
 }
 
-// Another node answered the first token of a part, the rest is read here, and
-// the lead is lost during the copy: only the rest is asked for again, so only
-// that may be forgotten. ClearedSpans: the answered record turned into none.
+// Another node answered the first token of a part. This node reads the rest, and loses the leadership during the copy. Only the rest
+// is requested again, so only the rest may be discarded. The answered record used to be lost.
 func TestALostLeadKeepsWhatAnotherNodeAnswered(t *testing.T) {
 	var during func()
 	c := open(t, func(cfg *Config, _ *rig) {
@@ -54,8 +53,7 @@ func TestALostLeadKeepsWhatAnotherNodeAnswered(t *testing.T) {
 	}
 }
 
-// A request that names one long record many times costs no more than the reply
-// carries. ReadAmplified: all of it was copied, 782 MiB for 78 KiB.
+// A request that names one long record many times copies no more than the reply carries. A 78 KiB request used to copy 782 MiB.
 func TestARequestCopiesNoMoreThanItsReply(t *testing.T) {
 	r, _ := openReal(t, 64<<20)
 	if _, _, err := r.Propose(t.Context(), 0, []command.Command{subject(1, strings.Repeat("x", 30_000))}); err != nil {
@@ -89,8 +87,7 @@ func TestARequestCopiesNoMoreThanItsReply(t *testing.T) {
 	}
 }
 
-// What is more than one request may name, or one reply may carry, is asked for
-// bit by bit, over several parts.
+// A read of several parts that exceeds the limit of one request or one reply is split into several requests.
 func TestALongRemoteRead(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 2, nil)
@@ -105,7 +102,7 @@ func TestALongRemoteRead(t *testing.T) {
 				tokens[i] = put(1, 0).Fields[0].Token
 			}
 		}
-		for _, name := range h.names() { // somebody is not the leader
+		for _, name := range h.names() { // at least one of them is not the leader
 			var dst command.Records
 			parts := []Part{{Shard: 0, Tokens: tokens, Spans: make([]command.Span, len(tokens))},
 				{Shard: 1, Tokens: tokens, Spans: make([]command.Span, len(tokens))}}

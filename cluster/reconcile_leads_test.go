@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// At level 0 no node says that its disk is nearly full. Where all are, the lead of the
-// directory must stay where it is: a hand-over brings it to no better place.
+// At level 0, nodes do not report nearly full disks. If all disks are nearly full, the directory's leader must keep its leadership,
+// because a transfer would not help.
 func TestFullDisksAtLevelZeroKeepTheLead(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h, fsys := newLimitedCluster(t, 3, 1)

@@ -12,8 +12,8 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// A node that is about to end leads little, so it was given leads while it gave
-// its own away, and whoever wrote there had to wait for an election.
+// A node that is shutting down leads few groups, so the balancer used to give it more while it handed its own over. Writers to those
+// groups then had to wait for an election.
 func TestANodeThatEndsTakesNoLead(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
@@ -46,9 +46,7 @@ func TestANodeThatEndsTakesNoLead(t *testing.T) {
 	})
 }
 
-// A lead that is being handed over refuses entries for a moment, also if the
-// hand-over fails and the replica leads on: whoever is refused must ask again,
-// not give up.
+// A leader briefly refuses entries during a leadership transfer, even if the transfer fails. A refused request must be retried.
 func TestAHandOverThatFailsFailsNoRequest(t *testing.T) {
 	r := open(t, nil)
 	m, _ := r.groups.Dir.Lead()

@@ -7,8 +7,8 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// One of three voters was marked to leave while it was cut off, and is back; another is
-// dead. Its removal would leave two, one of them dead, and could never be committed.
+// One of three voters was marked as leaving while it was cut off, and has returned. Another voter is dead. Removing the first would
+// leave two voters, one of them dead, so the removal could never be committed.
 func TestWhoIsNeededIsNotRemoved(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)

@@ -29,7 +29,7 @@ func (m failingState) Apply(index uint64, batch []byte, results []command.Result
 	return m.SeedableMachine.Apply(index, batch, results)
 }
 
-// Between its failures such a replica looked sound, so its neighbours were safe to stop.
+// Such a replica used to look healthy between its failures, so the group's other nodes were reported as safe to stop.
 func TestNobodyCountsOnAReplicaThatFailsInALoop(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{directory.Continuous, "none"} {
@@ -83,7 +83,7 @@ func failInALoop(t *testing.T, mode string) {
 	}
 }
 
-// follow wants the node to give that advice, and to have no warning a little over a minute after remedy.
+// follow checks that the node gives that advice, and has no warning left a little over a minute after remedy has run.
 func (n *testNode) follow(h *testCluster, advice string, remedy func()) {
 	h.t.Helper()
 	advance((reconcile.MaxBackoffTicks + 10) * local.TickInterval)

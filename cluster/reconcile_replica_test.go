@@ -14,9 +14,8 @@ import (
 	"cloakroom/cluster/peer/peertest"
 )
 
-// A view that is behind may still want a replica that has lived here and is
-// gone. Its log is gone too: under its old name an empty one would grant votes
-// that were given away before.
+// An outdated view may still list a replica that this node has deleted, along with its log. An empty replica under that identity
+// could vote twice in a term, so it must not start.
 func TestNoReplicaStartsTwice(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 2, 1, nil)
@@ -37,7 +36,7 @@ func TestNoReplicaStartsTwice(t *testing.T) {
 	})
 }
 
-// A joiner that is refused, or finds nobody, leaves nothing behind.
+// A joining node that is refused, or reaches no other node, leaves nothing behind.
 func TestJoinersThatDontGetIn(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 1, 1, nil)
@@ -61,13 +60,13 @@ func TestJoinersThatDontGetIn(t *testing.T) {
 		if nodes := h.node("n1").Directory().Nodes; len(nodes) != 1 {
 			t.Errorf("nodes: %v", nodes)
 		}
-		h.patience = 20 * time.Second // it hears a word immediately
+		h.patience = 20 * time.Second // the refusal arrives immediately
 		try("another generation", cloakroom.ErrConflict, func(cfg *Config) { cfg.Generation = 2 })
 	})
 }
 
-// A recovery drops the old replica while its reconciler, a view behind, still tries to start it.
-// It used to start empty and in memory then, and the shard went on from it instead of the backup.
+// A recovery drops the old replica while the reconciler, with an outdated view, still tries to start it. The replica used to start
+// empty and in memory then, and the shard continued from it instead of from the backup.
 func TestADroppedReplicaDoesNotStartEmpty(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newRecoveryCluster(t, directory.Continuous).node("n1").Cluster

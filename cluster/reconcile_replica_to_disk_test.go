@@ -12,8 +12,7 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// inMemoryFirst founds a cluster as the first release did, with disks that it does not
-// use for shards.
+// inMemoryFirst founds a cluster as the first release did: its nodes have disks, but keep their shards in memory.
 func inMemoryFirst(t *testing.T, nodes, shards int) (*crashDisks, *testCluster) {
 	t.Helper()
 	c := newCrashDisks(t)
@@ -25,7 +24,7 @@ func inMemoryFirst(t *testing.T, nodes, shards int) (*crashDisks, *testCluster) 
 	return c, h
 }
 
-// continuous has the cluster keep its logs on the disks from now on.
+// continuous switches the cluster to keeping its logs on disk.
 func (h *testCluster) continuous() {
 	h.t.Helper()
 	n1 := h.node("n1")
@@ -51,8 +50,8 @@ func (h *testCluster) awaitDurable() {
 	})
 }
 
-// The disks take no state for a while. The replica that was stopped for it keeps its
-// memory and tries again; nobody is lost, on one node neither.
+// For a while the disks cannot store a replica's state. The replica that was stopped for the move keeps its state in memory and tries
+// again. No subject is lost, even on a single node.
 func TestNobodyIsLostWhenNoLogCanBeMoved(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
@@ -89,8 +88,7 @@ func TestNobodyIsLostWhenNoLogCanBeMoved(t *testing.T) {
 	}
 }
 
-// The power is cut when the log of one replica is on its disk, and those of the others
-// are not: the shard had not outlived such a thing before, and begins anew.
+// The power fails when only one replica's log has moved to disk. The shard is not durable yet, so it starts over.
 func TestAPowerCutWhileLogsAreMoved(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c, h := inMemoryFirst(t, 3, 1)
@@ -119,9 +117,8 @@ func TestAPowerCutWhileLogsAreMoved(t *testing.T) {
 	})
 }
 
-// A cluster of the first release, whose shards are in memory, gets its logs onto the
-// disks under load, without a new replica and without losing anybody: a power cut
-// afterwards shows it.
+// A cluster of the first release moves its shards' logs from memory to disk under load, without creating a replica. A power cut
+// afterwards shows that no subject was lost.
 func TestAClusterGetsItsLogsOntoTheDisks(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const shards = 2

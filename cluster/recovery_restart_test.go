@@ -9,8 +9,7 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// A node that was removed as dead may live, cut off, and answer for the shards it had
-// until the lease of its view is over.
+// A node that was removed as dead may only be cut off. It can serve its old shards until the lease of its view expires.
 func TestAShardBeginsAnewWhenARemovedNodeCanServeItNoMore(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var ahead atomic.Int64

@@ -19,8 +19,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// recoveryCluster is a cluster with one shard whose nodes lose their machines, and that knows who ought
-// to be there.
+// recoveryCluster is a one-shard cluster whose nodes can lose their disks. It tracks which subjects must exist.
 type recoveryCluster struct {
 	*testCluster
 	cellar *crashDisks
@@ -91,7 +90,7 @@ func (w *recoveryCluster) fill(at string, count int) {
 	}
 }
 
-// propose has the shard decide on a command that may be repeated.
+// propose commits a command that is safe to retry to the shard.
 func (w *recoveryCluster) propose(at string, c command.Command) (result command.Result, index cloakroom.Index) {
 	w.t.Helper()
 	w.await("the shard decides", func() (bool, string) {
@@ -124,7 +123,7 @@ func (w *recoveryCluster) erase(at string, serial uint64) {
 	w.erased[serial] = result
 }
 
-// check wants all the living, none of the erased, and their receipts as they were.
+// check requires that all live subjects exist, that no erased one does, and that the receipts are unchanged.
 func (w *recoveryCluster) check(at string) {
 	w.t.Helper()
 	for serial, first := range w.erased {
@@ -197,7 +196,7 @@ func (w *recoveryCluster) invite(at string, node directory.NodeInfo) {
 	w.order(at, &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: token.Hash, At: now, Node: node}})
 }
 
-// backup is where a node finds one, once bring has put it there.
+// backup names the paths to which bring copies a backup.
 var backup = Recovery{Directory: "/backup/directory", Shards: "/backup/shards"}
 
 func (w *recoveryCluster) copyBackup(from *disktest.FS, to string) {
@@ -217,7 +216,7 @@ func (w *recoveryCluster) copyBackup(from *disktest.FS, to string) {
 
 func (w *recoveryCluster) plan(at string, order Recovery) *Plan {
 	w.t.Helper()
-	advance(3 * time.Second) // nobody types faster
+	advance(3 * time.Second) // an operator would take at least this long
 	plan, err := w.node(at).PlanRecovery(w.t.Context(), order)
 	w.must(err)
 	return plan

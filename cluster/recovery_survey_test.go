@@ -8,8 +8,8 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// The leader begins to remove a living voter just as the third one ends for good. Raft can
-// never commit that, though two of three copies live.
+// The leader begins to remove a live voter just as the third voter dies for good. Raft can never commit that removal, although two of
+// three copies survive.
 func TestAStuckRemovalLosesNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, "none")

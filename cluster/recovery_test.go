@@ -47,7 +47,7 @@ func TestOneSurvivorIsEnough(t *testing.T) {
 	})
 }
 
-// The directory is whole, and the shard has one copy left.
+// The directory is intact, and the shard has only one copy left.
 func TestAShardGoesOnFromItsLastCopy(t *testing.T) {
 	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		w.twoLoseTheShard("n2", "n3")
@@ -90,7 +90,7 @@ func TestOnlyAShardInMemoryBeginsAnewByItself(t *testing.T) {
 	})
 }
 
-// A row of a field acts on a copy from before it, and not on what was written after it.
+// A field's ledger row erases the field from an older copy, but not a value that was written after the erasure.
 func TestAnErasedFieldStaysOutOfABackup(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, directory.Continuous)
@@ -250,7 +250,7 @@ func TestADeadNodeComesBackWithItsOldFolder(t *testing.T) {
 	})
 }
 
-// Whatever a power cut leaves of a recovery, the node goes on or can be recovered again.
+// After a power cut at any point of a recovery, the node either starts or can be recovered again.
 func TestKilledInTheMiddleOfARecovery(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, directory.Continuous)

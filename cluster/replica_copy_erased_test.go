@@ -10,8 +10,8 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// All nodes are gone at the same time, and what was in memory with them. A subject that
-// was erased before does not come back when somebody deposits the old data again.
+// All nodes die together, and lose their in-memory state. A subject that was erased before does not return when its old data is
+// deposited again.
 func TestTheErasedStayErasedWhenAShardBeginsAnew(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const people = 3000 // more than one proposal
@@ -24,7 +24,7 @@ func TestTheErasedStayErasedWhenAShardBeginsAnew(t *testing.T) {
 		var recording sync.WaitGroup // together they take few commits
 		for serial := range uint64(people) {
 			e := directory.Erasure{Subject: subject(serial+1, "").Subject, Generation: 1, Index: 7 + serial}
-			if serial%100 == 0 { // of one field only: the subject lives on
+			if serial%100 == 0 { // erase one field only; the subject remains
 				e.Fields = []cloakroom.FieldNumber{2}
 			}
 			recording.Go(func() {

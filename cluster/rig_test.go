@@ -1,5 +1,5 @@
-// Thousands of handshakes go without their post-quantum half here: it was nearly
-// a tenth of the simulation's work. Those in cluster/peer and node have it.
+// These tests turn off the post-quantum key exchange, which took nearly a tenth of the simulation's time. The tests of cluster/peer
+// and node keep it.
 
 //go:debug tlsmlkem=0
 package cluster
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 // recorder is a machine that remembers what it applied and answers each
 // command with the command's own version.
 type recorder struct {
-	gate  chan struct{} // if set, every entry with a subject takes a token first
+	gate  chan struct{} // if set, each entry with a subject first receives from it
 	fail  atomic.Bool
 	enter chan int // if set, gets the number of items as an entry arrives
 
@@ -127,7 +127,7 @@ type rig struct {
 	free     atomic.Int64
 }
 
-// seal is a stand-in: it marks and masks, and binds group and generation.
+// seal is a stand-in for encryption. It prefixes the group and the generation, and masks the bytes.
 func seal(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
 	dst = binary.BigEndian.AppendUint32(dst, group)
 	dst = binary.BigEndian.AppendUint32(dst, generation)
@@ -202,7 +202,7 @@ func put(serial uint64, n int) command.Command {
 	return c
 }
 
-// gated starts a cluster whose first shard applies one entry per token.
+// gated starts a cluster whose first shard applies one entry for each value sent to the machine's gate.
 func gated(t *testing.T, change func(*Config)) (*rig, *recorder) {
 	r := open(t, func(cfg *Config, r *rig) {
 		inner := cfg.Machine

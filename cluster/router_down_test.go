@@ -81,7 +81,7 @@ func (h fiveHosts) page(node string, consistency cloakroom.Level) (failed []cloa
 	return failed, time.Since(begin)
 }
 
-// wantPages wants a page of each level at each node, without just those shards and without a wait.
+// wantPages checks that each node reads a page at each consistency level without waiting, and that only those shards are missing.
 func (h fiveHosts) wantPages(nodes []string, down []cloakroom.ShardID) {
 	h.t.Helper()
 	for _, node := range nodes {
@@ -112,7 +112,7 @@ func TestAPageDoesNotWaitForAShardOfKilledNodes(t *testing.T) {
 		for _, node := range lost {
 			h.kill(node)
 		}
-		<-time.After((network.DownAfter + 2) * local.TickInterval) // no read has to find it out
+		<-time.After((network.DownAfter + 2) * local.TickInterval) // long enough to notice the outage without a read
 		h.wantPages(h.names(), down)
 	})
 }
@@ -127,7 +127,7 @@ func TestAPageDoesNotWaitForAShardOfSilentNodes(t *testing.T) {
 				for _, node := range lost {
 					h.net.Pause(node)
 				}
-				// The first page meets the outage, and waits no longer once the shard is down.
+				// The first read after the outage waits long enough for an election, and gives up once the shard counts as down.
 				if _, took := h.page(rest[0], cloakroom.Linearizable); took < 3*time.Second {
 					t.Errorf("a page gave up after %v, in which an election can succeed", took)
 				}
@@ -139,7 +139,7 @@ func TestAPageDoesNotWaitForAShardOfSilentNodes(t *testing.T) {
 					h.leaderOf(shard)
 				}
 				for _, node := range rest {
-					if silent == 3 { // it asks no holder before it has heard one
+					if silent == 3 { // it asks no replica's node until it has heard from one
 						<-time.After(local.TickInterval)
 					}
 					if failed, _ := h.page(node, cloakroom.Lease); slices.Contains(failed, 0) {
@@ -151,8 +151,7 @@ func TestAPageDoesNotWaitForAShardOfSilentNodes(t *testing.T) {
 	}
 }
 
-// One node after the other falls silent and returns. No page lacks anybody, and once the
-// elections are over, none calls the silent node.
+// The nodes take turns to fall silent and return. Every page is complete, and after the elections no read calls the silent node.
 func TestPagesStayWholeThroughElections(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newFiveHosts(t)
@@ -176,7 +175,7 @@ func TestPagesStayWholeThroughElections(t *testing.T) {
 	})
 }
 
-// Two of the four other nodes always hold all that a node lacks.
+// Two of the four other nodes always suffice to cover the shards that a node lacks.
 func TestAPageAsksTwoNodesAtMost(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newFiveHosts(t)

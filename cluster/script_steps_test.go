@@ -40,11 +40,11 @@ func (s *script) step(verb string, args []string) error {
 		h.patience = s.duration(args[0])
 	case "pass": // DURATION
 		advance(s.duration(args[0]))
-	case "healed": // waits until all are ready and every group can lose a node
+	case "healed": // waits until all nodes are ready and every group can lose a node
 		h.awaitTolerance(1)
 	case "balanced": // waits until NODES share replicas and leads evenly
 		h.awaitBalance(args...)
-	case "silent": // NODE has been, for more than DURATION
+	case "silent": // NODE has been silent for more than DURATION
 		return expect(h.silence(args[0]) > s.duration(args[1]), h.silence(args[0]))
 	case "load": // clients=N write and read through all nodes
 		s.load = h.load(s.number(args[0]))
@@ -69,7 +69,7 @@ func (s *script) found(nodes, shards int, options []string) {
 				s.cellar.directoryOnly(name, cfg)
 			case "all-on-disk":
 				s.cellar.change(name, cfg)
-			case "lively": // leads move, and a silent node is dead after 3 s
+			case "lively": // leaders are balanced, and a silent node is dead after 3 s
 				cfg.rewire, cfg.Settings.DeadAfterSec = nil, 3
 			case "remove-dead":
 				cfg.Settings.RemoveDead = true
@@ -129,7 +129,7 @@ func (s *script) sees(n *testNode, fact string, args []string) error {
 	case "old-replica-dropped":
 		_, r, there := view.Replica(s.was[n.name].ID)
 		return expect(!there, r)
-	case "registered": // NODE, with its life and the boot number of its folder [boot=N]
+	case "registered": // NODE, with its incarnation and its folder's boot number [boot=N]
 		info, _ := view.Node(args[0])
 		return expect(info.Incarnation == s.h.node(args[0]).Incarnation() && info.Boot == s.cellar.boots[args[0]] &&
 			(len(args) == 1 || int(info.Boot) == s.number(args[1])), info)

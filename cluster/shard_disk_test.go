@@ -18,8 +18,7 @@ import (
 	"cloakroom/cluster/internal/network"
 )
 
-// writers deposit through all nodes until the function that it returns is called,
-// which returns what was acknowledged.
+// writers deposit through all nodes until the returned function is called. That function returns the acknowledged deposits.
 func (h *testCluster) writers(shards int, from uint64) (stop func() map[uint64]string) {
 	ctx, cancel := context.WithCancel(h.t.Context())
 	var writing sync.WaitGroup
@@ -49,8 +48,7 @@ func (h *testCluster) writers(shards int, from uint64) (stop func() map[uint64]s
 	}
 }
 
-// All nodes lose their power at a random moment, with writes under way, and keep
-// what their disks had made of it. Nothing that was acknowledged is lost.
+// All nodes lose power at a random moment during writes, and keep only what reached their disks. No acknowledged write is lost.
 func TestAPowerCutLosesNobody(t *testing.T) {
 	seeds := simNumber(t, "SIM_SEEDS", 4) // three cuts each
 	if testing.Short() {
@@ -101,7 +99,7 @@ func powerCuts(t *testing.T, seed uint64) {
 	}
 }
 
-// One node of three comes back with its own replicas, and is not sent what it has.
+// One node of three restarts with its own replicas, and is not sent the data that it already has.
 func TestANodeGoesOnFromItsDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCrashDisks(t)
@@ -203,7 +201,7 @@ func TestOneDamagedShardDoesNotStopANode(t *testing.T) {
 	})
 }
 
-// What expired while all nodes were down is hidden from the first answer on.
+// Values that expired while all nodes were down are hidden from the very first read.
 func TestTheTimeIsKnownBeforeAnybodyIsAnswered(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCrashDisks(t)
@@ -226,8 +224,7 @@ func TestTheTimeIsKnownBeforeAnybodyIsAnswered(t *testing.T) {
 	})
 }
 
-// The disk of one of three is full: the others answer and write on. None of them may be
-// stopped, though all three are there.
+// When one of three nodes has a full disk, the others keep writing. Lagging reports that node until it has caught up.
 func TestWhoHasNotKeptUpIsTold(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCrashDisks(t)

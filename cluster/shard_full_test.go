@@ -12,8 +12,8 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// With little room left on the disk of the node that leads it, a shard takes in erasures
-// and no deposits: what is left is for the erasures. The log says so.
+// When its leader's disk is nearly full, a shard accepts erasures but no deposits, to keep the space for erasures. The node logs
+// that.
 func TestANearlyFullDiskTakesNoDeposits(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCrashDisks(t)
@@ -38,7 +38,7 @@ func TestANearlyFullDiskTakesNoDeposits(t *testing.T) {
 		}
 		c.disks["n1"].SetFree(1 << 40)
 		h.await("the disk has room", func() (bool, string) {
-			return !n1.groups.Group(1).Member().Replica.Full() && !n1.groups.DiskNearlyFull(), "it is full" // each replica looks by itself
+			return !n1.groups.Group(1).Member().Replica.Full() && !n1.groups.DiskNearlyFull(), "it is full" // each replica checks its disk separately
 		})
 		if err := n1.depositWithRetry(t.Context(), 0, 3, "after"); err != nil {
 			t.Error(err)

@@ -71,8 +71,8 @@ func TestDepositReadEraseThroughTheWholeWay(t *testing.T) {
 	}
 }
 
-// Many times the log's budget goes through; a view of the state survives it,
-// writes the same bytes twice and makes an equal machine.
+// The writes total many times the log's budget. A view of the state survives them, writes the same bytes twice, and restores to an
+// equal machine.
 func TestStateOutlivesItsLog(t *testing.T) {
 	r, machines := openReal(t, 64<<20)
 	serial := uint64(0)
@@ -86,7 +86,7 @@ func TestStateOutlivesItsLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// The last entry that was let in may be more than what was left of the budget.
+	// The last admitted entry may have exceeded the rest of the budget.
 	if err := (*r.groups.Shards.Load())[1].Member().Replica.AwaitSpace(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -12,18 +12,17 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// simClient does one thing after the other at random nodes, and writes down
-// what it was told.
+// simClient performs one operation at a time on random nodes, and records the results.
 type simClient struct {
 	world *simWorld
 	name  string
 	draw  *rand.Rand
 	think time.Duration // between two operations, on average
 	fat   bool          // deposits large records
-	at    *simNode      // reads here and does nothing else; nil: does everything everywhere
+	at    *simNode      // if set, the client only reads, and only at this node
 	known map[int]simState
 
-	patience time.Duration // for the barrier of an erasure; 0: as it comes
+	patience time.Duration // timeout for an erasure's barrier; 0: random
 }
 
 func (w *simWorld) client(i int) *simClient {
@@ -31,22 +30,20 @@ func (w *simWorld) client(i int) *simClient {
 		think: 200 * time.Millisecond, known: make(map[int]simState)}
 }
 
-// reader returns a client that keeps reading at one node: whoever believes that
-// it leads is asked soon.
+// reader returns a client that keeps reading at one node, so that a deposed leader is soon asked.
 func (w *simWorld) reader(n *simNode) *simClient {
 	return &simClient{world: w, name: "r-" + n.name, draw: rand.New(rand.NewPCG(w.seed, hashed(n.name))),
 		think: 30 * time.Millisecond, at: n, known: make(map[int]simState)}
 }
 
-// burst has everybody at work on one subject for a while, in short steps: a
-// client at each node, which reads there if reads says so, and else writes.
-// What goes wrong when a leader changes goes wrong within milliseconds.
+// burst runs a client at each node against one subject for a while, with short pauses. Each client reads if reads says so, and writes
+// otherwise. Bugs in a change of leader show only within milliseconds of it.
 func (w *simWorld) burst(subject int, lasts time.Duration, reads func(n *simNode) bool) {
 	end := time.Now().Add(lasts)
 	for _, n := range w.nodes {
 		c := w.reader(n)
 		c.name = "b-" + n.name
-		w.faulting.Go(func() { // ends with lasts
+		w.faulting.Go(func() { // ends after the duration lasts
 			for time.Now().Before(end) {
 				<-time.After(time.Duration(c.draw.Int64N(int64(16 * time.Millisecond))))
 				if l := n.alive(); l != nil && l.serving.Load() != nil {
@@ -57,7 +54,7 @@ func (w *simWorld) burst(subject int, lasts time.Duration, reads func(n *simNode
 	}
 }
 
-// hurry reads or writes a subject and does not wait long.
+// hurry reads or writes a subject with a short timeout.
 func (c *simClient) hurry(l *simIncarnation, read bool, subject int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 120*time.Millisecond)
 	defer cancel()
@@ -68,7 +65,7 @@ func (c *simClient) hurry(l *simIncarnation, read bool, subject int) {
 	}
 }
 
-// run works until stop is closed.
+// run performs operations until stop is closed.
 func (c *simClient) run(stop <-chan struct{}) {
 	for {
 		timer := time.NewTimer(time.Duration(c.draw.ExpFloat64() * float64(c.think)))
@@ -86,7 +83,7 @@ func (c *simClient) run(stop <-chan struct{}) {
 	}
 }
 
-// look reads what is worked on, and does not wait long.
+// look reads the active subjects with a short timeout.
 func (c *simClient) look() {
 	l := c.at.alive()
 	if l == nil || l.serving.Load() == nil {
@@ -97,7 +94,7 @@ func (c *simClient) look() {
 	c.read(ctx, l, cloakroom.Level(c.draw.IntN(2)), c.newest()...)
 }
 
-// pick returns a subject: one of the newest, now and then a new or an old one.
+// pick returns a subject: usually an active one, sometimes a new or an old one.
 func (c *simClient) pick() int {
 	newest := int(c.world.subjects.Load())
 	if newest == 0 || c.draw.IntN(25) == 0 {
@@ -109,7 +106,7 @@ func (c *simClient) pick() int {
 	return newest - c.draw.IntN(min(newest, c.world.living))
 }
 
-// newest returns all subjects that are worked on.
+// newest returns the active subjects, which the clients currently use.
 func (c *simClient) newest() (subjects []int) {
 	n := int(c.world.subjects.Load())
 	for s := max(1, n-c.world.living+1); s <= n; s++ {
@@ -118,7 +115,7 @@ func (c *simClient) newest() (subjects []int) {
 	return subjects
 }
 
-// step does one thing at a node that serves.
+// step performs one operation at a node that is serving.
 func (c *simClient) step() {
 	var serving []*simIncarnation
 	for _, l := range c.world.incarnations() {
@@ -153,7 +150,7 @@ func (w *simWorld) shardOf(subject int) cloakroom.ShardID {
 	return cloakroom.ShardID(subject % w.shards)
 }
 
-// record makes the bytes of a version. They tell which one it is.
+// record returns the payload of a version, from which the version can be recognised.
 func (c *simClient) record(state simState) []byte {
 	n := 60 + c.draw.IntN(300)
 	if c.fat {
@@ -164,12 +161,12 @@ func (c *simClient) record(state simState) []byte {
 	return append(record, make([]byte, n)...)
 }
 
-// put deposits a new version; if swap, only onto the version it saw last.
+// put deposits a new version. With swap, it is conditional on the version that the client saw last.
 func (c *simClient) put(ctx context.Context, at *simIncarnation, subject int, swap bool) {
 	state := simState(c.world.versions.Add(1))
 	cmd := command.Command{Kind: command.Put, SchemaEpoch: 1, Subject: subjectToken(subject), Version: simVersionOf(state),
 		Fields: []command.Field{{Token: fieldToken(subject), Record: c.record(state)}}}
-	if subject%3 == 0 { // nothing may hide these yet
+	if subject%3 == 0 { // their expiry is in the future, so they must stay visible
 		cmd.Expiry = uint32(time.Now().Add(time.Hour).Unix())
 	}
 	before := c.known[subject]
@@ -188,7 +185,7 @@ func (c *simClient) put(ctx context.Context, at *simIncarnation, subject int, sw
 		return
 	}
 	switch result.Code {
-	case 0: // refused on the way: noted
+	case 0: // refused before it took effect; propose has recorded that
 	case command.Created, command.Replaced:
 		op.state, op.write = state, true
 		c.world.history.add(op, true)
@@ -207,8 +204,8 @@ func (c *simClient) put(ctx context.Context, at *simIncarnation, subject int, sw
 	}
 }
 
-// erase erases a subject, and waits until nobody answers from before. One that
-// was erased before is erased again: the barrier of the first may have failed.
+// erase erases a subject, and waits for the barrier. It erases an already erased subject again, because the first barrier may have
+// failed.
 func (c *simClient) erase(ctx context.Context, at *simIncarnation, subject int) {
 	cmd := command.Command{Kind: command.Erase, SchemaEpoch: 1, Subject: subjectToken(subject),
 		Version: simVersionOf(simState(c.world.versions.Add(1))), Fields: []command.Field{{Token: fieldToken(subject)}}}
@@ -216,7 +213,7 @@ func (c *simClient) erase(ctx context.Context, at *simIncarnation, subject int) 
 	result, index, answered := c.propose(ctx, at, subject, simAbsent, cmd)
 	op := simOp{subject: subject, state: simErased, write: true, call: call, note: fmt.Sprintf("%s at %v: %v", c.name, at, result.Code)}
 	switch {
-	case answered && result.Code == 0: // refused on the way: nothing was done
+	case answered && result.Code == 0: // refused before it took effect
 	case answered && result.Code == command.NotFound:
 		op.state, op.write = simAbsent, false
 		c.world.history.add(op, true)
@@ -237,8 +234,7 @@ func (c *simClient) erase(ctx context.Context, at *simIncarnation, subject int) 
 	}
 }
 
-// settle waits for the barrier of an erasure, one time in two longer than its
-// caller would.
+// settle waits for an erasure's barrier. Half of the time it waits longer than a real caller would.
 func (c *simClient) settle(ctx context.Context, at *simIncarnation, e simErasure) {
 	if c.patience == 0 && c.draw.IntN(2) == 0 {
 		var cancel context.CancelFunc
@@ -258,8 +254,7 @@ func (c *simClient) settle(ctx context.Context, at *simIncarnation, e simErasure
 	}
 }
 
-// propose sends one command and says at which index, and whether its outcome is
-// known. A zero code says that nothing was done.
+// propose sends one command, and returns its result, its index, and whether its outcome is known. Code 0 means that nothing was done.
 func (c *simClient) propose(ctx context.Context, at *simIncarnation, subject int, state simState, cmd command.Command) (command.Result, uint64, bool) {
 	shard := c.world.shardOf(subject)
 	results, index, err := at.serving.Load().Propose(ctx, shard, []command.Command{cmd})
@@ -289,8 +284,8 @@ func (c *simClient) propose(ctx context.Context, at *simIncarnation, subject int
 	return command.Result{}, 0, false
 }
 
-// heard reports whether an answer of an incarnation gets out: not if it has crashed,
-// and only later if it is paused.
+// heard reports whether an incarnation's answer reaches the client: never if it has crashed, and only after the pause if it is
+// paused.
 func (c *simClient) heard(at *simIncarnation) bool {
 	for at.node.paused.Load() && !at.dead.Load() {
 		<-time.After(10 * time.Millisecond)

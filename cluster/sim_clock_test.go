@@ -10,7 +10,7 @@ import (
 // clock, jumps, and stands still while its node is paused.
 type simClock struct {
 	mu     sync.Mutex
-	since  time.Time // of the bubble, when it showed shown
+	since  time.Time // the bubble's time when the clock read shown
 	shown  time.Time
 	rate   float64
 	paused bool
@@ -59,7 +59,7 @@ func (c *simClock) step(d time.Duration) {
 	c.shown = c.shown.Add(d)
 }
 
-// set makes the clock show the bubble's time and d.
+// set sets the clock to the bubble's time plus d.
 func (c *simClock) set(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,8 +67,7 @@ func (c *simClock) set(d time.Duration) {
 	c.shown = c.since.Add(d)
 }
 
-// pause stops the clock or lets it go on. A process that was stopped finds on
-// its wall clock that time went by.
+// pause stops or resumes the clock. On resuming, the clock jumps ahead by the length of the pause, as after SIGSTOP.
 func (c *simClock) pause(paused bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -88,20 +87,18 @@ func (c *simClock) pause(paused bool) {
 	c.held = nil
 }
 
-// simUptime is how long a machine has been up: off by its rate, never set, and
-// going on while its node is paused. A new incarnation of the node finds it as it was,
-// one after a power cut at its beginning.
+// simUptime is a machine's uptime clock. It drifts, is never set, and keeps running while its node is paused. It survives a restart
+// of the node, and restarts after a power cut.
 type simUptime struct {
 	rate float64
 
 	mu    sync.Mutex
-	begin time.Time // of the bubble, when it showed shown
+	begin time.Time // the bubble's time when the clock read shown
 	shown time.Duration
 }
 
-// drawUptimes draws those of n machines. Each goes up to 10 % fast or slow, and
-// any two differ by less than 10 %, which is what leases rest on; one in two is
-// as far off as the others allow.
+// drawUptimes returns random uptime clocks for n machines. Each runs up to 10 % fast or slow, and any two differ by less than 10 %,
+// as leases assume. Half of them drift as far as that allows.
 func drawUptimes(d *rand.Rand, n int) []*simUptime {
 	const apart = 1.0999
 	slowest := 0.9 + (1.1/apart-0.9)*d.Float64()

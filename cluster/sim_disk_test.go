@@ -17,9 +17,8 @@ import (
 
 const simDiskSeeds = 40
 
-// TestSimulationWithDisks is TestSimulation for clusters that keep the logs of shards on
-// disk: any node may die at any moment, all together too, and keeps what its disk had made
-// of the writes under way. Disks are full for a while.
+// TestSimulationWithDisks is TestSimulation with the shards' logs on disk. Any node, or all nodes, may die at any moment, and keep
+// only the writes that reached their disks. Disks are also full at times.
 func TestSimulationWithDisks(t *testing.T) {
 	seeds, from := simNumber(t, "SIM_SEEDS", simDiskSeeds), simNumber(t, "SIM_FROM", 1)
 	if os.Getenv("SIM_SEEDS") == "" && (testing.Short() || raceEnabled) {
@@ -53,8 +52,7 @@ func TestSimulationWithDisks(t *testing.T) {
 	}
 }
 
-// simSegment is short enough for logs to go over several files, and for many disks in
-// memory.
+// simSegment is small enough for logs to span several files, and for many disks to fit into memory.
 const simSegment = 64 << 10
 
 // simDisk is the disk of a machine. The node's lock guards it.
@@ -70,7 +68,7 @@ func newSimDisk(seed uint64, name string) simDisk {
 	return simDisk{fs: disktest.New(), draw: rand.New(rand.NewPCG(seed, hashed(name)))}
 }
 
-// into gives an incarnation the disk.
+// into configures an incarnation to use the disk.
 func (d *simDisk) into(cfg *Config, n *simNode, found bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -101,8 +99,7 @@ func (d *simDisk) into(cfg *Config, n *simNode, found bool) {
 	cfg.Settings.Level, cfg.Settings.RecoveryMode = directory.Level, directory.Continuous
 }
 
-// cut is what becomes of the disk when the process dies, or the machine loses its
-// power. The incarnation that is over goes on writing to what nobody sees any more.
+// cut applies a process crash or a power cut to the disk. Later writes of the dead incarnation are not visible to anybody.
 func (d *simDisk) cut(power bool) {
 	keep := disktest.Everything()
 	if power {
@@ -118,7 +115,7 @@ func simDiskFaultKinds() []simFaultKind {
 	}
 }
 
-// drawBlackout has all nodes lose their power, or their processes, within a moment.
+// drawBlackout cuts the power, or kills the processes, of all nodes at nearly the same time.
 func drawBlackout(d *rand.Rand, nodes int) simFault {
 	end, apart := simnet.End(d.IntN(2)), time.Duration(d.IntN(2))*between(d, time.Millisecond, 300*time.Millisecond)
 	back := make([]time.Duration, nodes)
@@ -142,7 +139,7 @@ func drawBlackout(d *rand.Rand, nodes int) simFault {
 		}}
 }
 
-// drawFullDisk has a disk, or a quota, take nothing for a while.
+// drawFullDisk makes a disk full, or its quota exhausted, for a while.
 func drawFullDisk(d *rand.Rand, nodes int) simFault {
 	a, full := d.IntN(nodes), []error{syscall.ENOSPC, syscall.EDQUOT}[d.IntN(2)]
 	kind := []disktest.Kind{disktest.Write, disktest.Sync, disktest.Create}[d.IntN(3)]

@@ -11,8 +11,7 @@ import (
 	"cloakroom/internal/test/simnet"
 )
 
-// simFault is something that happens to a world at a moment of its run, and
-// what ends it. Faults are drawn before the run begins.
+// simFault is a fault that begins at a given moment of a run, and the action that ends it. Faults are drawn before the run.
 type simFault struct {
 	at, lasts time.Duration
 	what      string
@@ -21,7 +20,7 @@ type simFault struct {
 
 // simFaultKind draws faults of one kind.
 type simFaultKind struct {
-	weight int // how often, beside the others
+	weight int // frequency, relative to the other kinds
 	draw   simFaultDraw
 }
 
@@ -124,8 +123,7 @@ func (w *simWorld) isolate(node int, cut simnet.Cut) {
 	}
 }
 
-// drawHeldReplies holds back what everybody says to one node, again and again for a
-// little: answers come late and all together.
+// drawHeldReplies repeatedly holds all traffic to one node for a short time, so that answers arrive late and in bursts.
 func drawHeldReplies(d *rand.Rand, nodes int) simFault {
 	a, hold := d.IntN(nodes), between(d, 100*time.Millisecond, 1500*time.Millisecond)
 	return simFault{lasts: between(d, time.Second, 5*time.Second), what: fmt.Sprintf("replies to n%d held for %v", a+1, hold),
@@ -153,13 +151,11 @@ func drawHeldReplies(d *rand.Rand, nodes int) simFault {
 		}}
 }
 
-// answered is how long it takes at most until a leader has asked something of
-// its followers: twice the pace of its heartbeats.
+// answered is the longest time until a leader has sent its followers a request: twice the heartbeat interval.
 const answered = 205 * time.Millisecond
 
-// drawLateReplies has a leader believe that it leads for as long as can be: nobody
-// hears it any more, and what they said before reaches it late, one after the
-// other, each word a new lease.
+// drawLateReplies keeps a leader believing that it leads for as long as possible. Its messages no longer arrive, and its followers'
+// earlier replies reach it late, one by one. Each reply renews its raft leader lease.
 func drawLateReplies(d *rand.Rand, nodes int) simFault {
 	shard := d.IntN(1 << 16)
 	outside := between(d, 2*time.Second, 4*time.Second)
@@ -193,8 +189,8 @@ func drawLateReplies(d *rand.Rand, nodes int) simFault {
 		}}
 }
 
-// drawFaultAtAck waits for an acknowledgement and strikes the shard's leader at
-// that very moment: the others may not know yet that the entry is committed.
+// drawFaultAtAck injects a fault at a shard's leader just as it acknowledges a write, when the followers may not know yet that the
+// entry is committed.
 func drawFaultAtAck(d *rand.Rand, nodes int) simFault {
 	kind, end, cut := d.IntN(3), simnet.End(d.IntN(2)), cutOf(d)
 	lasts := between(d, 500*time.Millisecond, 5*time.Second)
@@ -247,7 +243,7 @@ func (w *simWorld) newestOf(shard cloakroom.ShardID) int {
 	return int(w.subjects.Add(1))
 }
 
-// acked springs an ambush: a write of a subject is acknowledged.
+// acked runs the pending ambush function, if any, when a write of a subject is acknowledged.
 func (w *simWorld) acked(subject int) {
 	strike := w.ambush.Load()
 	if strike == nil {
@@ -331,13 +327,13 @@ func drawPause(d *rand.Rand, nodes int) simFault {
 		}}
 }
 
-// drawClock sets the clock of one node far off, and right again.
+// drawClock sets one node's clock to a very wrong time, and later corrects it.
 func drawClock(d *rand.Rand, nodes int) simFault {
 	a := d.IntN(nodes)
 	off := []time.Duration{365 * 24 * time.Hour, -365 * 24 * time.Hour, time.Hour, -time.Minute, 20 * time.Second}[d.IntN(5)]
 	return simFault{lasts: between(d, time.Second, 20*time.Second), what: fmt.Sprintf("clock of n%d off by %v", a+1, off),
 		begin: func(w *simWorld) func() {
-			// One clock at a time: of two that are wrong in the same way nobody could tell.
+			// Only one clock is wrong at a time, because two clocks with the same error could not be detected.
 			if !w.wrongClock.CompareAndSwap(false, true) {
 				return nil
 			}
@@ -349,7 +345,7 @@ func drawClock(d *rand.Rand, nodes int) simFault {
 		}}
 }
 
-// drawFailure lets a machine find no memory: its replica stops and is rebuilt.
+// drawFailure makes a state machine run out of memory, so that its replica stops and is rebuilt.
 func drawFailure(d *rand.Rand, nodes int) simFault {
 	a, shard := d.IntN(nodes), d.IntN(1<<16)
 	return simFault{lasts: time.Second, what: fmt.Sprintf("no memory for shard %d/… on n%d", shard%4, a+1),
@@ -386,9 +382,8 @@ func drawSlowApply(d *rand.Rand, nodes int) simFault {
 		}}
 }
 
-// canLose reports whether what an incarnation holds, of all groups or of one, may be
-// lost by what was promised: in every configuration that a living replica goes
-// by, a majority keeps its memory.
+// canLose reports whether an incarnation may lose its replicas, of all groups or of one, within the cluster's guarantees: a majority
+// of every live replica's configuration must keep its state.
 func (w *simWorld) canLose(lost *simIncarnation, only *directory.GroupID) bool {
 	if w.disks {
 		return true
@@ -443,7 +438,7 @@ func (w *simWorld) canLose(lost *simIncarnation, only *directory.GroupID) bool {
 	return true
 }
 
-// suffer lets the faults happen, and returns when all have ended.
+// suffer injects the faults, and returns when all have ended.
 func (w *simWorld) suffer(faults []simFault) {
 	for _, f := range faults {
 		w.faulting.Go(func() {

@@ -10,12 +10,10 @@ import (
 	"cloakroom/securemem"
 )
 
-// What a remedy is for shows when it is left out: within a bounded number of
-// seeds the histories must betray it. The seeds are those of TestSimulation,
-// which finds nothing with all remedies in; here one kind of fault comes alone,
-// so that few are enough.
+// These tests disable one safeguard each, and require that the history checks fail within a bounded number of seeds. The seeds are
+// those of TestSimulation, which passes with all safeguards. Only one kind of fault is injected, so that few seeds suffice.
 
-// A deposed leader that is told nothing new answers reads from before.
+// Without the confirmation round, a deposed leader that has not noticed serves stale reads.
 func TestSimulationMissesTheConfirmRound(t *testing.T) {
 	if testing.Short() || raceEnabled {
 		t.Skip("long: it tries seeds until one shows the missing rule")
@@ -33,9 +31,8 @@ func TestSimulationMissesTheConfirmRound(t *testing.T) {
 	t.Error("40 seeds found nothing")
 }
 
-// simMissing is a rule of leases or of the erasure's barrier, the scene in
-// which its absence shows, and how many seeds of it must be enough; 0: none
-// are, so it is only looked for when SIM_SEEDS says so.
+// simMissing is a rule of leases or of the erasure barrier, the scene that exposes its absence, and the number of seeds that must
+// suffice. With 0 seeds, the case runs only if SIM_SEEDS is set.
 type simMissing struct {
 	name  string
 	rule  hazards
@@ -64,7 +61,7 @@ func simMissings() []simMissing {
 	}
 }
 
-// Every rule of leases and of the barrier, one at a time.
+// The simulation must detect the absence of each rule of leases and of the barrier.
 func TestSimulationMissesEachRuleOfLeases(t *testing.T) {
 	if testing.Short() || raceEnabled {
 		t.Skip("long: it tries seeds until one shows the missing rule")
@@ -109,7 +106,7 @@ func simPlay(t *testing.T, seed uint64, nodes int, memory *securemem.Memory, sce
 	})
 }
 
-// alone starts all nodes, lets one fault happen, and ends.
+// alone starts all nodes, injects one fault, and shuts down.
 func (w *simWorld) alone(fault simFaultDraw) {
 	d := rand.New(rand.NewPCG(w.seed, 3))
 	defer w.end()
@@ -125,7 +122,7 @@ func (w *simWorld) alone(fault simFaultDraw) {
 		w.truth.violated("not replicated a minute after the start: %s", w.standing())
 		return
 	}
-	<-time.After(between(d, 500*time.Millisecond, time.Second)) // there are leases
+	<-time.After(between(d, 500*time.Millisecond, time.Second)) // until the replicas have leases
 	f := fault(d, len(w.nodes))
 	f.at = 0
 	w.suffer([]simFault{f})

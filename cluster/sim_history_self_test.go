@@ -58,7 +58,7 @@ func possible(ops []simOp, now simState) bool {
 	return false
 }
 
-// The rule of zones agrees with trying all orders.
+// The zone-based check agrees with a search through all orders.
 func TestHistoryCheckerAgreesWithAllOrders(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 6).Draw(t, "operations")

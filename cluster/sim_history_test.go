@@ -13,8 +13,7 @@ import (
 	"cloakroom"
 )
 
-// simState is what a subject was seen to be: absent, erased, or at a version
-// that one write alone can have given it.
+// simState is the observed state of a subject: absent, erased, or a version that identifies exactly one write.
 type simState uint64
 
 const (
@@ -32,9 +31,8 @@ func (s simState) String() string {
 	return fmt.Sprintf("v%d", uint64(s))
 }
 
-// simOp is one thing a client did to a subject: it wrote a state, or saw one.
-// call and ret are moments, in nanoseconds since the run began; no two are the
-// same.
+// simOp is one operation of a client on a subject: a write of a state, or a read. call and ret are unique moments, in nanoseconds
+// since the run began.
 type simOp struct {
 	subject   int
 	state     simState
@@ -43,7 +41,7 @@ type simOp struct {
 	note      string
 }
 
-// never is when an operation ended that got no answer.
+// never is the end time of an operation that got no answer.
 const never = math.MaxInt64
 
 func (o simOp) String() string {
@@ -54,7 +52,7 @@ func (o simOp) String() string {
 	return fmt.Sprintf("[%s,%s] %s %v (%s)", moment(o.call), moment(o.ret), verb, o.state, o.note)
 }
 
-// moment tells a moment in seconds.
+// moment formats a moment in seconds.
 func moment(m int64) string {
 	if m == never {
 		return "…"
@@ -67,7 +65,7 @@ type simHistory struct {
 	begin time.Time
 
 	mu       sync.Mutex
-	last     int64 // moment
+	last     int64 // the latest moment handed out
 	ops      []simOp
 	looks    []simLeaseRead
 	acked    []simAck
@@ -86,8 +84,7 @@ func newSimHistory() *simHistory {
 	return &simHistory{begin: time.Now(), settled: make(map[int]int64), void: make(map[simVersion]string)}
 }
 
-// now returns the next moment. While the bubble's clock stands still it goes on
-// by a nanosecond: the order of what happens counts.
+// now returns the next moment. While the bubble's clock stands still, moments advance by a nanosecond, so that events stay ordered.
 func (h *simHistory) now() int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -95,8 +92,7 @@ func (h *simHistory) now() int64 {
 	return h.last
 }
 
-// add notes an operation that began at call. Without an answer a write may
-// still happen at any time, or never.
+// add records an operation that began at call. An unanswered write may take effect at any later time, or never.
 func (h *simHistory) add(op simOp, answered bool) {
 	op.ret = never
 	if answered {
@@ -107,15 +103,14 @@ func (h *simHistory) add(op simOp, answered bool) {
 	h.ops = append(h.ops, op)
 }
 
-// refused notes that a write was said not to have happened.
+// refused records that a write was reported as having had no effect.
 func (h *simHistory) refused(subject int, state simState, why string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.void[simVersion{subject, state}] = why
 }
 
-// check returns what no order of the operations can explain in which each takes place in
-// an instant, between its call and its return (Herlihy and Wing, "Linearizability", 1990).
+// check returns the violations of linearizability (Herlihy and Wing, "Linearizability", 1990).
 func (h *simHistory) check() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -148,15 +143,13 @@ func tellOps(ops []simOp) string {
 	return text.String()
 }
 
-// zone is the time in which a state must have held: from the first end to the
-// last beginning of the operations that wrote or saw it. If the first end is
-// the later of the two, the state may have held for one moment anywhere in
-// between.
+// zone is the interval in which a state must have held: from the earliest end to the latest start of the operations that wrote or saw
+// it. If the earliest end comes after the latest start, the state need only have held at one moment in between.
 type zone struct {
 	state       simState
 	first, last int64 // first end, last beginning
 	written     int64 // earliest beginning of a write of it; never: not written
-	needed      bool  // somebody saw it, or was told that it was written
+	needed      bool  // the state was read, or its write was acknowledged
 }
 
 // forward reports whether the state held all through the zone.
@@ -188,7 +181,7 @@ func disorder(ops []simOp) string {
 	return ""
 }
 
-// clash reports whether no order has room for both zones.
+// clash reports whether two zones rule out every order.
 func clash(a, b *zone) bool {
 	aFrom, aTo := a.span()
 	bFrom, bTo := b.span()

@@ -13,19 +13,18 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// simInvariants is what must be true of all nodes together, all the time. What is
-// not is noted, with the moment.
+// simInvariants checks the invariants that span all nodes, and records each violation with its time.
 type simInvariants struct {
 	begin time.Time
 
 	mu      sync.Mutex
 	broken  []string
 	hashes  map[simEntry]simHash           // after each entry
-	wrote   map[cloakroom.Version]simEntry // by which entry a version came
+	wrote   map[cloakroom.Version]simEntry // the entry that wrote each version
 	leaders map[simTerm]string             // replica that led
 	cards   map[string]simIdentity         // replicas by identity
 	stays   map[string]simListing
-	holders map[string]*simIncarnation // incarnation that runs a replica
+	holders map[string]*simIncarnation // the incarnation that runs each replica
 	views   map[uint64]simView         // directory by epoch
 }
 
@@ -44,13 +43,13 @@ type simTerm struct {
 	term  uint64
 }
 
-// simIdentity is what belongs to a replica's identity for ever.
+// simIdentity holds the properties of a replica that must never change.
 type simIdentity struct {
 	group                      directory.GroupID
 	address, node, incarnation string
 }
 
-// simListing is when a replica's identity was in the directory, by epoch.
+// simListing is the range of epochs in which the directory listed a replica.
 type simListing struct{ first, last, gone uint64 }
 
 type simView struct {
@@ -58,7 +57,7 @@ type simView struct {
 	incarnation string
 }
 
-// maxBroken bounds what is noted: one fault often shows a hundred times.
+// maxBroken limits the recorded violations, because one fault often causes hundreds.
 const maxBroken = 20
 
 func newSimInvariants() *simInvariants {
@@ -67,7 +66,7 @@ func newSimInvariants() *simInvariants {
 		views: make(map[uint64]simView)}
 }
 
-// violated notes that something is not as it must be.
+// violated records the violation of an invariant.
 func (t *simInvariants) violated(format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -80,7 +79,7 @@ func (t *simInvariants) breach(format string, args ...any) {
 	}
 }
 
-// applied checks that whoever applied the same entries has the same hash.
+// applied checks that replicas which applied the same entries have the same hash.
 func (t *simInvariants) applied(l *simIncarnation, shard cloakroom.ShardID, index uint64, sum [32]byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -92,8 +91,7 @@ func (t *simInvariants) applied(l *simIncarnation, shard cloakroom.ShardID, inde
 	}
 }
 
-// once checks that no version is written by two entries: a command that was
-// not answered must not be proposed again behind its caller's back.
+// once checks that no version is written by two entries: the cluster must not silently retry an unanswered command.
 func (t *simInvariants) once(shard cloakroom.ShardID, index uint64, batch []byte) {
 	frame, err := command.OpenBatch(batch)
 	if err != nil {
@@ -115,7 +113,7 @@ func (t *simInvariants) once(shard cloakroom.ShardID, index uint64, batch []byte
 	}
 }
 
-// entryOf returns by which entry a state came, 0 if it came by none.
+// entryOf returns the index of the entry that wrote a state, or 0.
 func (t *simInvariants) entryOf(state simState) uint64 {
 	if state == simAbsent || state == simErased {
 		return 0
@@ -125,7 +123,7 @@ func (t *simInvariants) entryOf(state simState) uint64 {
 	return t.wrote[simVersionOf(state)].index
 }
 
-// watch looks at all lives every so often, until stop is closed.
+// watch checks all incarnations periodically, until stop is closed.
 func (t *simInvariants) watch(w *simWorld, stop <-chan struct{}) {
 	ticker := time.NewTicker(50 * time.Millisecond)
 	defer ticker.Stop()
@@ -143,7 +141,7 @@ func (t *simInvariants) watch(w *simWorld, stop <-chan struct{}) {
 	}
 }
 
-// look checks what one incarnation shows now.
+// look checks the current state of one incarnation.
 func (t *simInvariants) look(w *simWorld, l *simIncarnation, c *Cluster) {
 	if r := c.local.History().Stopped; r != nil {
 		t.violated("%s has stopped, though no disk was put back: %v", l, r)
@@ -164,7 +162,7 @@ func (t *simInvariants) look(w *simWorld, l *simIncarnation, c *Cluster) {
 		if holder := t.holders[m.Self.ID]; holder == nil {
 			t.holders[m.Self.ID] = l
 		} else if w.disks && holder.node == l.node && holder.dead.Load() {
-			t.holders[m.Self.ID] = l // it goes on from its disk
+			t.holders[m.Self.ID] = l // the replica resumes from its disk
 		} else if holder != l {
 			t.breach("%v: replica %s of %v lives in %v as well", l, m.Self.ID, g, holder)
 		}
@@ -229,18 +227,18 @@ func (t *simInvariants) lookAtView(l *simIncarnation, view *directory.View) {
 	}
 }
 
-// clockSlack is how far shard time may be ahead of the bubble's: what sane
-// clocks are off, and what majorities may disagree by.
+// clockSlack is how far shard time may be ahead of the bubble's. It covers normal clock errors and the disagreement allowed in a
+// majority.
 const clockSlack = 15 * time.Second
 
-// lookAtTime checks that no clock that is off pulled shard time along.
+// lookAtTime checks that no wrong clock has moved shard time.
 func (t *simInvariants) lookAtTime(w *simWorld, l *simIncarnation, m *simMachine) {
 	if at := time.UnixMilli(int64(m.Time())); at.After(time.Now().Add(clockSlack)) {
 		t.violated("%v: the time of shard %d is %v ahead", l, m.shard, time.Until(at))
 	}
 }
 
-// all returns what was noted.
+// all returns the recorded violations.
 func (t *simInvariants) all() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// simLease is how old what a read at level lease answers may be: the lease
-// term of all worlds.
+// simLease is the lease length in all simulations, and so the maximum staleness of a read at level lease.
 const simLease = 3 * time.Second
 
 // simLeaseRead is one subject as a read at level lease saw it.
@@ -16,10 +15,10 @@ type simLeaseRead struct {
 	subject   int
 	state     simState
 	call, ret int64
-	answered  int64  // when the node answered; a pause keeps that from its caller
+	answered  int64  // when the node answered; a pause may delay the delivery
 	after     uint64 // the index of its shard that it waited for; 0: none
-	entry     uint64 // by which the state came, as all replicas saw; 0: by none
-	alone     bool   // no other node can have answered: its age counts to the answer
+	entry     uint64 // index of the entry that wrote the state; 0: none
+	alone     bool   // only this node can have answered, so staleness counts up to answered
 	note      string
 }
 
@@ -34,7 +33,7 @@ type simAck struct {
 	index   uint64
 }
 
-// look notes what a lease read saw. It has just ended.
+// look records the result of a lease read that has just ended.
 func (h *simHistory) look(l simLeaseRead) {
 	l.ret = h.now()
 	h.mu.Lock()
@@ -49,7 +48,7 @@ func (h *simHistory) ack(subject int, state simState, index uint64) {
 	h.acked = append(h.acked, simAck{subject, state, index})
 }
 
-// simErasure is one that was acknowledged after its barrier.
+// simErasure is an erasure that was acknowledged after its barrier.
 type simErasure struct {
 	subject   int
 	call, ret int64
@@ -57,8 +56,7 @@ type simErasure struct {
 	note      string
 }
 
-// settle notes that a subject's erasure is acknowledged: no read that begins
-// from now on may show a value.
+// settle records that a subject's erasure is acknowledged. No read that begins later may show a value.
 func (h *simHistory) settle(e simErasure) {
 	e.ret = h.now()
 	h.mu.Lock()
@@ -69,8 +67,8 @@ func (h *simHistory) settle(e simErasure) {
 	}
 }
 
-// checkLooks returns what the reads at level lease must not have seen, each by
-// itself: two of them may see the past in any order. The caller holds mu.
+// checkLooks returns the violations among the reads at level lease. It checks each read alone, because two of them may see old states
+// in any order. The caller holds mu.
 func (h *simHistory) checkLooks(ops map[int][]simOp) []string {
 	looks := make(map[int][]simLeaseRead)
 	for _, l := range h.looks {
@@ -90,18 +88,16 @@ func (h *simHistory) checkLooks(ops map[int][]simOp) []string {
 			}
 			if fault != "" {
 				faults = append(faults, fmt.Sprintf("subject %d: %v: %s\n%s", subject, l, fault, tellOps(ops[subject])))
-				break // one shows it
+				break // one violation is enough
 			}
 		}
 	}
 	return faults
 }
 
-// misplaced says why no order of a subject's operations has room for l, "" if one has:
-// what it saw must have been written, and have held until a lease before. It may have been
-// seen early: a replica may apply an entry before its leader does, and what nobody was
-// told of yet linearizable reads need not show. After the erasure is acknowledged l must
-// see that immediately.
+// misplaced explains why l fits into no order of a subject's operations, or returns "". The state that l saw must have been written,
+// and must have been current at most a lease earlier. l may see a state early: a replica may apply an entry before its leader does,
+// and linearizable reads need not show an unacknowledged write. Once an erasure is acknowledged, l must see it.
 func (h *simHistory) misplaced(l simLeaseRead, zones []zone, all map[simState]*zone) string {
 	if why, void := h.void[simVersion{l.subject, l.state}]; void {
 		return "it was refused: " + why
@@ -133,7 +129,7 @@ func (h *simHistory) misplaced(l simLeaseRead, zones []zone, all map[simState]*z
 	return ""
 }
 
-// earliest returns the first moment of which l may tell.
+// earliest returns the earliest moment whose state l may return.
 func (l simLeaseRead) earliest() int64 {
 	if l.alone {
 		return l.answered - int64(simLease)
@@ -141,7 +137,7 @@ func (l simLeaseRead) earliest() int64 {
 	return l.call - int64(simLease)
 }
 
-// backwards says which write that l waited for it did not see, "" if none.
+// backwards names a write that l waited for but did not see, or returns "".
 func backwards(l simLeaseRead, acks []simAck) string {
 	if l.after == 0 || l.state == simErased {
 		return ""

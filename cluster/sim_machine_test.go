@@ -13,32 +13,30 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// simCanary stands in every record that clients deposit. It must cross neither
-// the network nor a log in clear.
+// simCanary is part of every deposited record. It must never appear unencrypted on the network or in a log.
 const simCanary = "canary: Wilhelmina Featherstonehaugh"
 
-// simMachine is the state of a shard, with what a simulation needs to see and
-// to break.
+// simMachine is a shard's state machine, with hooks to observe it and to inject faults.
 type simMachine struct {
 	stateMachine
 	incarnation *simIncarnation
 	shard       cloakroom.ShardID
-	fail        atomic.Bool  // the next entry finds no memory
+	fail        atomic.Bool  // the next entry fails for lack of memory
 	slow        atomic.Int64 // how long an entry takes, nanoseconds
 	held        simUntil     // entries wait
-	dazed       simUntil     // reads wait, with what they copied in their hands
+	dazed       simUntil     // reads block after they have copied their records
 }
 
-// simUntil is a moment up to which something stands still.
+// simUntil blocks its callers until a given moment.
 type simUntil struct{ at atomic.Pointer[time.Time] }
 
-// stay has it stand still for d from now on; 0: no longer.
+// stay blocks callers for d from now on; 0 releases them.
 func (u *simUntil) stay(d time.Duration) {
 	end := time.Now().Add(d)
 	u.at.Store(&end)
 }
 
-// wait returns when the moment is over, however often it was put off.
+// wait returns once the moment has passed, even if it is postponed meanwhile.
 func (u *simUntil) wait() {
 	for end := u.at.Load(); end != nil && time.Now().Before(*end); end = u.at.Load() {
 		<-time.After(min(time.Until(*end), 50*time.Millisecond))
@@ -77,14 +75,13 @@ func (m *simMachine) Restore(r io.Reader) error {
 	return err
 }
 
-// note compares what was applied with what others applied.
+// note compares this replica's state hash with those of the other replicas.
 func (m *simMachine) note() {
 	stats := m.Stats()
 	m.incarnation.world.truth.applied(m.incarnation, m.shard, stats.Applied, stats.Hash)
 }
 
-// simSealed masks what is written to it: what a snapshot holds must not be
-// seen where it is kept.
+// simSealed masks what is written to it, as a stand-in for the encryption of snapshots.
 type simSealed struct{ w io.Writer }
 
 func (s simSealed) Write(p []byte) (int, error) {
@@ -97,7 +94,7 @@ func (s simSealed) Write(p []byte) (int, error) {
 
 func (s simSealed) Close() error { return nil }
 
-// simOpened undoes it.
+// simOpened removes the mask of simSealed.
 type simOpened struct{ r io.Reader }
 
 func (s simOpened) Read(p []byte) (int, error) {
@@ -108,7 +105,7 @@ func (s simOpened) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// simLogs hands out log memory and looks through it when it comes back.
+// simLogs allocates log memory, and searches it for simCanary when it is freed.
 type simLogs struct {
 	truth *simInvariants
 	mu    sync.Mutex
@@ -130,7 +127,7 @@ func (l *simLogs) give(mem []byte) {
 	l.look(mem)
 }
 
-// lookAll looks through all that is out.
+// lookAll searches all log memory that is still allocated.
 func (l *simLogs) lookAll() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -156,7 +153,7 @@ const simLogLines = 400
 
 func newSimLog(truth *simInvariants) *simLog { return &simLog{truth: truth} }
 
-// logger returns the one for an incarnation of a node.
+// logger returns the logger of a node's incarnation.
 func (l *simLog) logger(node string) *slog.Logger {
 	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime {

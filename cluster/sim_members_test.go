@@ -17,8 +17,7 @@ import (
 // faults last longer.
 const simDeadAfter = 5
 
-// order has something done by whichever node can, again until it is done or the
-// time is over.
+// order runs an operation on any node that can, and retries until it succeeds or times out.
 func (w *simWorld) order(limit time.Duration, do func(ctx context.Context, c *Cluster) error) error {
 	end := time.Now().Add(limit)
 	for {
@@ -26,7 +25,7 @@ func (w *simWorld) order(limit time.Duration, do func(ctx context.Context, c *Cl
 		for _, l := range w.incarnations() {
 			c := l.serving.Load()
 			if c == nil || l.node.paused.Load() || c.Directory().Epoch < w.epoch() {
-				continue // what it would decide by is old
+				continue // this node's view is outdated
 			}
 			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 			err = do(ctx, c)
@@ -42,7 +41,7 @@ func (w *simWorld) order(limit time.Duration, do func(ctx context.Context, c *Cl
 	}
 }
 
-// epoch is that of the newest view.
+// epoch returns the epoch of the newest view.
 func (w *simWorld) epoch() (newest uint64) {
 	for _, l := range w.incarnations() {
 		if c := l.serving.Load(); c != nil {
@@ -52,7 +51,7 @@ func (w *simWorld) epoch() (newest uint64) {
 	return newest
 }
 
-// drawDrain empties a node for a while, or takes its leads away only.
+// drawDrain drains a node for a while, either fully or only of its leaderships.
 func drawDrain(d *rand.Rand, nodes int) simFault {
 	a, leadersOnly := d.IntN(nodes), d.IntN(3) == 0
 	return simFault{lasts: between(d, 500*time.Millisecond, 8*time.Second), what: fmt.Sprintf("drain of n%d", a+1),
@@ -65,12 +64,11 @@ func drawDrain(d *rand.Rand, nodes int) simFault {
 			if drain(false) != nil {
 				return nil
 			}
-			return func() { drain(true) } // it may well stay so
+			return func() { drain(true) } // if this fails, the node stays drained
 		}}
 }
 
-// drawExpulsion removes a node that crashed, lets it try to come back, and takes
-// it in again by a token.
+// drawExpulsion removes a crashed node, lets it try to return, and then readmits it with a join token.
 func drawExpulsion(d *rand.Rand, nodes int) simFault {
 	a, end := d.IntN(nodes), simnet.End(d.IntN(2))
 	return simFault{lasts: between(d, time.Second, 6*time.Second), what: fmt.Sprintf("expulsion of n%d", a+1),
@@ -87,7 +85,7 @@ func drawExpulsion(d *rand.Rand, nodes int) simFault {
 		}}
 }
 
-// readmit takes a node in again that was removed.
+// readmit lets a removed node join again.
 func (w *simWorld) readmit(n *simNode) {
 	draw := rand.New(rand.NewPCG(w.seed, hashed(n.name)))
 	err := w.order(time.Minute, func(ctx context.Context, c *Cluster) error {
@@ -113,11 +111,9 @@ func (w *simWorld) readmit(n *simNode) {
 	w.tell("%s taken in again: %v", n.name, err)
 }
 
-// TestSimulationOfMembers leads clusters of four through what operators do, with
-// clients at work: a node dies and is replaced, comes back, another is
-// drained, removed, refused and taken in again. No group ever has fewer voters
-// than before for the sake of a drain, nothing that was acknowledged is lost,
-// and in the end everything is in balance.
+// TestSimulationOfMembers runs operator procedures on clusters of four under load: a node dies, is replaced and returns; another is
+// drained, removed, refused and readmitted. A drain never reduces a group's voters, no acknowledged write is lost, and the cluster
+// ends up balanced.
 func TestSimulationOfMembers(t *testing.T) {
 	seeds := simNumber(t, "SIM_SEEDS", 6)
 	if testing.Short() || raceEnabled {
@@ -199,8 +195,7 @@ func simMembers(w *simWorld) {
 	}
 }
 
-// holds counts what a node keeps, as another sees it; a number nobody has if
-// nobody can tell.
+// holds counts a node's replicas in another node's view. If no node can tell, it returns an impossible number.
 func (w *simWorld) holds(of *simNode) int {
 	for _, l := range w.incarnations() {
 		if c := l.serving.Load(); c != nil && l.node != of {
@@ -232,8 +227,7 @@ func (w *simWorld) votes() {
 	}
 }
 
-// balanced reports whether all is replicated and no node holds two replicas, or
-// leads two groups, more than another.
+// balanced reports whether all groups are fully replicated, and no node holds two replicas, or leads two groups, more than another.
 func (w *simWorld) balanced() bool {
 	if !w.replicated() {
 		return false

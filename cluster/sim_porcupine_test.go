@@ -7,8 +7,7 @@ import (
 	"cloakroom/internal/test/history"
 )
 
-// told returns the operations as package history takes them: an erasure counts
-// as acknowledged once it has settled.
+// told converts the operations for package history. An erasure counts as acknowledged once its barrier has ended.
 func (h *simHistory) told() []history.Operation {
 	indexes := make(map[simVersion]uint64)
 	for _, a := range h.acked {
@@ -38,8 +37,8 @@ func (h *simHistory) told() []history.Operation {
 	return ops
 }
 
-// explain asks porcupine for an order that explains the history, by both
-// models. It knows nothing of zones, nor of an age that counts to the answer.
+// explain asks porcupine for an order that explains the history, under both models. It uses no zones, and does not measure staleness
+// up to the answer.
 func (h *simHistory) explain() (faults []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -2,5 +2,5 @@
 
 package cluster
 
-// raceEnabled: everything takes ten times as long.
+// raceEnabled reports that the race detector is on, which makes everything ten times slower.
 const raceEnabled = true

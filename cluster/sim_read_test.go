@@ -16,8 +16,8 @@ type simReading struct {
 	dst   command.Records
 }
 
-// reading lays out a read. One in three waits for a late write of each shard,
-// one in thirty for an index of another generation, which counts for nothing.
+// reading prepares a read. One in three waits for a recent write of each shard. One in thirty names an index of another generation,
+// which must be ignored.
 func (c *simClient) reading(subjects []int) *simReading {
 	r := &simReading{of: make([][]int, c.world.shards)}
 	for _, s := range subjects {
@@ -82,7 +82,7 @@ func (c *simClient) read(ctx context.Context, l *simIncarnation, consistency clo
 	return all
 }
 
-// decodeRecords tells what a subject's two records say, and whether they agree.
+// decodeRecords returns the state that a subject's two records encode, and whether they agree.
 func decodeRecords(dst *command.Records, subject, field command.Span) (simState, string) {
 	bytes := func(s command.Span) []byte { return dst.Buf[s.Off : s.Off+s.Len] }
 	if subject.Len == 0 {

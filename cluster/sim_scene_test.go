@@ -12,9 +12,8 @@ import (
 	"cloakroom/internal/test/simnet"
 )
 
-// simScene is one shard at a moment when it has a leader, and who is who there.
-// What rules of leases and of the erasure's barrier are for happens in a few
-// scenes: each fault here plays one of them.
+// simScene is a shard at a moment when it has a leader, with the role of each node. The rules of leases and of the erasure barrier
+// matter in only a few scenarios, and each fault here plays one of them.
 type simScene struct {
 	w       *simWorld
 	d       *rand.Rand
@@ -22,13 +21,12 @@ type simScene struct {
 	leader  *simNode
 	others  []*simNode // the other voters' nodes
 	away    []*simNode // nodes without a replica
-	subject int        // of this scene alone, at first
+	subject int        // at first used by this scene only
 	c       *simClient
 }
 
-// scene sets one up: a shard with a leader and at least two other voters on
-// nodes that are up, and a subject that has just been deposited and that all
-// know. nil if there is none now.
+// scene picks a shard with a leader and at least two other voters on live nodes, and deposits a subject that all of them apply. It
+// returns nil if there is no such shard now.
 func (w *simWorld) scene(seed uint64) *simScene {
 	d := rand.New(rand.NewPCG(w.seed, seed))
 	shard := cloakroom.ShardID(d.IntN(w.shards))
@@ -60,7 +58,7 @@ func (w *simWorld) scene(seed uint64) *simScene {
 	return s
 }
 
-// serves returns the cluster of a node that serves, nil if it does not.
+// serves returns the node's Cluster if it is serving, or nil.
 func (n *simNode) serves() *Cluster {
 	if l := n.alive(); l != nil {
 		return l.serving.Load()
@@ -68,7 +66,7 @@ func (n *simNode) serves() *Cluster {
 	return nil
 }
 
-// client returns one that works for the scene.
+// client returns a client for the scene.
 func (s *simScene) client(n *simNode) *simClient {
 	c := s.w.reader(n)
 	c.name, c.draw = "s-"+n.name, rand.New(rand.NewPCG(s.d.Uint64(), 1))
@@ -85,15 +83,14 @@ func (s *simScene) third(n *simNode) *simNode {
 	return n
 }
 
-// awaitPhase waits until so much of a second is over since the world began. In
-// a world where nothing else happens nodes tick at its full seconds and ask for
-// leases at its halves.
+// awaitPhase waits until the given offset within a second, counted from the world's start. Without other faults, nodes tick at full
+// seconds and ask for leases at half seconds.
 func (s *simScene) awaitPhase(of time.Duration) {
 	now := time.Since(s.w.truth.begin) % time.Second
 	<-time.After((of - now + time.Second) % time.Second)
 }
 
-// slower returns the one of the other voters' nodes whose time goes slower.
+// slower returns the follower node whose clock runs slower.
 func (s *simScene) slower() *simNode {
 	if a, b := s.others[0], s.others[1]; a.uptime().rate < b.uptime().rate {
 		return a
@@ -101,7 +98,7 @@ func (s *simScene) slower() *simNode {
 	return s.others[1]
 }
 
-// deposit writes a subject of the shard that nobody worked on before.
+// deposit writes a new subject to the shard.
 func (s *simScene) deposit(limit time.Duration) bool {
 	for s.subject == 0 || s.w.shardOf(s.subject) != s.shard {
 		s.subject = int(s.w.subjects.Add(1))
@@ -122,13 +119,12 @@ func (s *simScene) put(limit time.Duration) bool {
 	return s.c.known[s.subject] != before
 }
 
-// erase erases the subject at a node, and waits so long for the barrier. It
-// returns a channel that is closed when that is over.
+// erase erases the subject at a node, with a timeout for the barrier. The returned channel is closed when it has finished.
 func (s *simScene) erase(n *simNode, patience time.Duration) (over chan struct{}) {
 	over = make(chan struct{})
 	c := s.client(n)
 	c.patience = patience
-	s.w.faulting.Go(func() { // ends with its patience
+	s.w.faulting.Go(func() { // ends at its timeout
 		defer close(over)
 		l := n.alive()
 		if l == nil || l.serving.Load() == nil {
@@ -141,15 +137,15 @@ func (s *simScene) erase(n *simNode, patience time.Duration) (over chan struct{}
 	return over
 }
 
-// gaze has somebody read the subject at a node under leases, all the time.
+// gaze keeps reading the subject at a node, at level lease.
 func (s *simScene) gaze(n *simNode, lasts time.Duration) { s.stare(n, []int{s.subject}, lasts) }
 
-// stare is gaze at several subjects.
+// stare is like gaze, for several subjects.
 func (s *simScene) stare(n *simNode, subjects []int, lasts time.Duration) {
 	s.watch(n, n.alive, subjects, lasts)
 }
 
-// haunt is gaze at an incarnation, whether it is over or not.
+// haunt is like gaze, but reads at one incarnation, even after it has been replaced.
 func (s *simScene) haunt(l *simIncarnation, lasts time.Duration) {
 	s.watch(l.node, func() *simIncarnation { return l }, []int{s.subject}, lasts)
 }
@@ -157,7 +153,7 @@ func (s *simScene) haunt(l *simIncarnation, lasts time.Duration) {
 func (s *simScene) watch(n *simNode, incarnation func() *simIncarnation, subjects []int, lasts time.Duration) {
 	end := time.Now().Add(lasts)
 	c := s.client(n)
-	s.w.faulting.Go(func() { // ends with lasts
+	s.w.faulting.Go(func() { // ends after the duration lasts
 		for time.Now().Before(end) {
 			<-time.After(between(c.draw, time.Millisecond, 12*time.Millisecond))
 			if l := incarnation(); l != nil && l.serving.Load() != nil {
@@ -167,7 +163,7 @@ func (s *simScene) watch(n *simNode, incarnation func() *simIncarnation, subject
 	})
 }
 
-// glance reads under a lease that is there: it does not wait long.
+// glance reads at level lease with a short timeout, so it succeeds only under an existing lease.
 func (c *simClient) glance(l *simIncarnation, subjects []int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 40*time.Millisecond)
 	defer cancel()
@@ -187,15 +183,14 @@ func (s *simScene) leave(n *simNode, cut simnet.Cut) {
 // back opens all links of a node.
 func (s *simScene) back(n *simNode) { s.leave(n, simnet.Open) }
 
-// remove takes a node's replica out of the shard by way of the directory, and
-// reports whether its leader has done so.
+// remove asks the directory to remove a node's replica from the shard, and reports whether the shard's leader has done so.
 func (s *simScene) remove(n *simNode, limit time.Duration) bool {
 	c, group := s.leader.serves(), directory.ShardGroup(s.shard)
 	l := n.alive()
 	if c == nil || l == nil || !s.w.canLose(l, &group) {
 		return false
 	}
-	s.w.removing.Add(1) // nothing else may go now
+	s.w.removing.Add(1) // no other replica may be lost meanwhile
 	defer s.w.removing.Add(-1)
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
@@ -220,8 +215,7 @@ func (s *simScene) remove(n *simNode, limit time.Duration) bool {
 	})
 }
 
-// replicaOn returns the identity of a node's replica of the shard that does not
-// leave, "" if there is none.
+// replicaOn returns the identity of the shard's replica on a node, or "" if it has none that is not leaving.
 func (s *simScene) replicaOn(c *Cluster, n *simNode) string {
 	info, _ := c.Directory().Group(directory.ShardGroup(s.shard))
 	for _, r := range info.Replicas {
@@ -232,8 +226,7 @@ func (s *simScene) replicaOn(c *Cluster, n *simNode) string {
 	return ""
 }
 
-// learner gives a node that has none a replica of the shard without a vote, and
-// reports whether it is up to date.
+// learner adds a non-voting replica of the shard to a node that has none, and reports whether it has caught up.
 func (s *simScene) learner(n *simNode, limit time.Duration) bool {
 	c, group := s.leader.serves(), directory.ShardGroup(s.shard)
 	there := n.serves()
@@ -259,7 +252,7 @@ func (s *simScene) learner(n *simNode, limit time.Duration) bool {
 	})
 }
 
-// soon is until in short steps.
+// soon is like until, but polls more often.
 func (w *simWorld) soon(d time.Duration, fine func() bool) bool {
 	end := time.Now().Add(d)
 	for !fine() {
@@ -281,7 +274,7 @@ func (s *simScene) follows(n *simNode) bool {
 	return known
 }
 
-// slows has a node's replica of the shard take so long for each entry.
+// slows makes a node's replica of the shard take that long for each entry.
 func (s *simScene) slows(n *simNode, d time.Duration) {
 	if l := n.alive(); l != nil {
 		if m := l.machineOf(s.shard); m != nil {
@@ -290,7 +283,7 @@ func (s *simScene) slows(n *simNode, d time.Duration) {
 	}
 }
 
-// holds has a node's replica of the shard apply nothing for a while.
+// holds stops a node's replica of the shard from applying entries for a while.
 func (s *simScene) holds(n *simNode, d time.Duration) {
 	if l := n.alive(); l != nil {
 		if m := l.machineOf(s.shard); m != nil {

@@ -29,7 +29,7 @@ const (
 	simSeedsShort = 6
 )
 
-// simBudget returns what skips a seed once the time of SIM_BUDGET is used up.
+// simBudget returns a function that skips a seed once the time of SIM_BUDGET is used up.
 func simBudget(t *testing.T) func(*testing.T) {
 	budget, err := time.ParseDuration(cmp.Or(os.Getenv("SIM_BUDGET"), "0"))
 	if err != nil {
@@ -82,7 +82,7 @@ func simNumber(t *testing.T, name string, otherwise int) int {
 	return n
 }
 
-// simMemory is record memory for many worlds at the same time.
+// simMemory returns record memory that many concurrent worlds share.
 func simMemory(t testing.TB) *securemem.Memory {
 	t.Helper()
 	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 256 << 20})
@@ -131,8 +131,7 @@ func simRun(t *testing.T, seed uint64, memory *securemem.Memory, change func(w *
 	})
 }
 
-// sketch makes a world smaller, so that there can be more of them: one shard,
-// fewer clients, faults closer together, and an end when they are over.
+// sketch shrinks a world so that more seeds can run: one shard, fewer clients, denser faults, and an end right after the faults.
 func (w *simWorld) sketch() {
 	w.sketched, w.shards, w.clients, w.within = true, 1, simClients/3, simFaultTime/2
 }
@@ -151,13 +150,11 @@ func simBubble(t *testing.T, seed uint64, run func(t *testing.T) *simWorld) (w *
 	return w, broken
 }
 
-// simPatience is how long a seed may take by a real clock. Whoever waits for a
-// mutex while another holds it over a wait of its own keeps the bubble's clock
-// from moving, for ever.
+// simPatience is the real time that a seed may take. A goroutine that waits for a mutex whose holder sleeps stops the bubble's clock
+// for ever.
 const simPatience = 4 * time.Minute
 
-// simWatch ends the process when a bubble stands still, with the stacks of
-// whoever keeps its clock.
+// simWatch ends the process when a bubble hangs, and prints the stacks of the goroutines that block its clock.
 func simWatch(seed uint64) (stop func() bool) {
 	return time.AfterFunc(simPatience, func() {
 		stacks := make([]byte, 32<<20)
@@ -179,7 +176,7 @@ func simWatch(seed uint64) (stop func() bool) {
 }
 
 const (
-	simFaultTime = 12 * time.Second // in which faults begin
+	simFaultTime = 12 * time.Second // faults begin within this time
 	simClients   = 12
 	writableTime = 20 * time.Second  // after a majority is healed
 	replicaTime  = 120 * time.Second // after everything is healed
@@ -227,8 +224,7 @@ func simOrdinary(w *simWorld) {
 func (w *simWorld) recover(d *rand.Rand) {
 	w.net.Heal()
 	w.tell("healed")
-	// A node that was silent for long is replaced as dead until it is heard again, and with
-	// one more left out then no majority would be there.
+	// A long-silent node is replaced as dead until it is heard again. Leaving out another node in that time would cost the majority.
 	w.until(10*time.Second, w.heard)
 	left := -1
 	if d.IntN(2) == 0 {
@@ -316,8 +312,8 @@ func (w *simWorld) replicated() bool {
 	return true
 }
 
-// settled reports whether a group has its three voters and nobody comes or
-// goes. A fourth node keeps a replica of the directory without a vote.
+// settled reports whether a group has three voters and no replica is joining or leaving. A fourth node keeps a non-voting replica of
+// the directory.
 func settled(info *directory.GroupInfo) bool {
 	voters := 0
 	for i := range info.Replicas {
@@ -331,7 +327,7 @@ func settled(info *directory.GroupInfo) bool {
 	return voters == 3
 }
 
-// standing tells where the nodes are.
+// standing describes the state of each node.
 func (w *simWorld) standing() string {
 	var text strings.Builder
 	for _, n := range w.nodes {
@@ -359,8 +355,7 @@ func (w *simWorld) standing() string {
 	return text.String()
 }
 
-// writable reports whether every shard takes a write at every node that is up
-// but one, and two are: the majority of a group.
+// writable reports whether every shard accepts a write at all running nodes but one, and at two at least: the majority of a group.
 func (w *simWorld) writable(without int) bool {
 	ok := make(chan bool)
 	asked, up := 0, 0
@@ -382,9 +377,8 @@ func (w *simWorld) writable(without int) bool {
 	return fine
 }
 
-// probe writes a subject that nobody looks at, and settles it as if that were an
-// erasure: whoever does not answer is waited out, and so is a new leader's
-// beginning.
+// probe writes a subject that no client reads, and runs a barrier as for an erasure. That waits for the leases of unresponsive
+// replicas and of earlier leaders to expire.
 func (w *simWorld) probe(c *Cluster, shard cloakroom.ShardID) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()

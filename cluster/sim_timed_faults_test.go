@@ -7,7 +7,7 @@ import (
 	"cloakroom/internal/test/simnet"
 )
 
-// drawScene makes a fault of a scene: play begins it and returns what ends it.
+// drawScene turns a scene into a fault. play begins the fault, and returns the function that ends it.
 func drawScene(d *rand.Rand, what string, lasts time.Duration, play func(s *simScene) (end func())) simFault {
 	seed := d.Uint64()
 	return simFault{lasts: lasts, what: what, begin: func(w *simWorld) func() {
@@ -19,8 +19,8 @@ func drawScene(d *rand.Rand, what string, lasts time.Duration, play func(s *simS
 	}}
 }
 
-// drawCutOffReplica erases while one replica can't be reached: it may answer under its
-// lease, and the erasure waits for the end of that.
+// drawCutOffReplica erases while one replica is unreachable. It may still answer under its lease, so the erasure must wait for the
+// lease to expire.
 func drawCutOffReplica(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "an erasure while a replica is alone", 4200*time.Millisecond, func(s *simScene) func() {
 		lonely := s.others[s.d.IntN(2)]
@@ -28,8 +28,7 @@ func drawCutOffReplica(d *rand.Rand, _ int) simFault {
 	})
 }
 
-// lonely cuts a node off, has the subject erased elsewhere, once or twice, and
-// reads at the node all the while.
+// lonely cuts a node off, erases the subject once or twice at other nodes, and keeps reading at the cut-off node.
 func (s *simScene) lonely(n *simNode) func() {
 	s.leave(n, cutOf(s.d))
 	s.gaze(n, 4*time.Second)
@@ -42,7 +41,7 @@ func (s *simScene) lonely(n *simNode) func() {
 	return func() { s.back(n) }
 }
 
-// drawLateGrant is drawCutOffReplica where what the leader says arrives late before.
+// drawLateGrant is like drawCutOffReplica, but the leader's messages are delayed before the cut.
 func drawLateGrant(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "an erasure after late grants", 4200*time.Millisecond, func(s *simScene) func() {
 		n := s.slower()
@@ -75,8 +74,8 @@ func drawSetBack(d *rand.Rand, _ int) simFault {
 	})
 }
 
-// drawReturn erases while a replica is away for longer than its lease, and has
-// it come back with entries to apply that take their time.
+// drawReturn erases while a replica is unreachable for longer than its lease. The replica then returns, and applies the missed
+// entries late.
 func drawReturn(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "a return to an erasure", 3*time.Second, func(s *simScene) func() {
 		n := s.others[s.d.IntN(2)]
@@ -84,7 +83,7 @@ func drawReturn(d *rand.Rand, _ int) simFault {
 		<-time.After(between(s.d, 3300*time.Millisecond, 3600*time.Millisecond))
 		s.holds(n, 2500*time.Millisecond)
 		over := s.erase(s.leader, time.Second)
-		if s.d.IntN(2) == 0 { // else it comes back in the middle
+		if s.d.IntN(2) == 0 { // otherwise it returns during the erasure
 			<-over
 		}
 		s.gaze(n, 2800*time.Millisecond)
@@ -93,8 +92,7 @@ func drawReturn(d *rand.Rand, _ int) simFault {
 	})
 }
 
-// drawRemoval takes a replica that can't be reached out of its group, and
-// erases before its lease is over.
+// drawRemoval removes an unreachable replica from its group, and erases before that replica's lease has expired.
 func drawRemoval(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "an erasure after a removal", 4*time.Second, func(s *simScene) func() {
 		n := s.others[s.d.IntN(2)]
@@ -157,8 +155,7 @@ func (w *simWorld) between(a, b *simNode, cut simnet.Cut) {
 	w.net.SetCut(b.name, a.name, cut)
 }
 
-// drawLateApply strikes the leader as it acknowledges, while the others know of
-// the entry and apply it late.
+// drawLateApply injects a fault at the leader as it acknowledges an entry, which the followers have but apply late.
 func drawLateApply(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "a leader gone, its last entry applied late", 5*time.Second, func(s *simScene) func() {
 		old := s.leader
@@ -172,8 +169,8 @@ func drawLateApply(d *rand.Rand, _ int) simFault {
 	})
 }
 
-// drawStuck has a leader's main loop wait for its log while another is elected
-// and goes on without it: it does not notice that it leads no more.
+// drawStuck blocks a leader's main loop on its log while another leader is elected, so the old one does not notice that it was
+// deposed.
 func drawStuck(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "a leader stuck in its log", 6*time.Second, func(s *simScene) func() {
 		old, l := s.leader, s.leader.alive()
@@ -181,7 +178,7 @@ func drawStuck(d *rand.Rand, _ int) simFault {
 			return nil
 		}
 		l.stores[s.shard].stay(6 * time.Second)
-		s.w.faulting.Go(func() { s.put(500 * time.Millisecond) }) // ends with its time
+		s.w.faulting.Go(func() { s.put(500 * time.Millisecond) }) // ends at its timeout
 		<-time.After(5 * time.Millisecond)
 		s.leave(old, simnet.Hold)
 		s.gaze(old, 6*time.Second)
@@ -190,13 +187,13 @@ func drawStuck(d *rand.Rand, _ int) simFault {
 			s.erase(next, 5900*time.Millisecond)
 		} else {
 			c := s.client(next)
-			s.w.faulting.Go(func() { c.insist(next, s.subject, 2*time.Second) }) // ends with its time
+			s.w.faulting.Go(func() { c.insist(next, s.subject, 2*time.Second) }) // ends at its timeout
 		}
 		return func() { s.back(old) }
 	})
 }
 
-// insist replaces a subject, whoever leads.
+// insist keeps replacing a subject through node n until limit has passed, ignoring errors.
 func (c *simClient) insist(n *simNode, subject int, limit time.Duration) {
 	end := time.Now().Add(limit)
 	for time.Now().Before(end) {
@@ -207,9 +204,8 @@ func (c *simClient) insist(n *simNode, subject int, limit time.Duration) {
 	}
 }
 
-// drawErasureBurst has a replica come back to many erasures, one after the other, while
-// answers to the leader take their time: it is granted its first lease in their
-// middle, and applies them slowly.
+// drawErasureBurst reconnects a replica during a series of erasures, while answers to the leader are slow. The replica gets its first
+// lease in the middle of the series, and applies the erasures slowly.
 func drawErasureBurst(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "a return to many erasures", 2500*time.Millisecond, func(s *simScene) func() {
 		const crowd = 28
@@ -249,8 +245,7 @@ func drawErasureBurst(d *rand.Rand, _ int) simFault {
 	})
 }
 
-// drawOldIncarnation erases while one incarnation of a node that nobody hears any more goes on
-// answering whoever asks it, and another incarnation has taken its place.
+// drawOldIncarnation erases while a node's old incarnation, cut off and already replaced, still answers its local clients.
 func drawOldIncarnation(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "a life that does not know it is over", 4*time.Second, func(s *simScene) func() {
 		n := s.others[s.d.IntN(2)]
@@ -267,9 +262,8 @@ func drawOldIncarnation(d *rand.Rand, _ int) simFault {
 	})
 }
 
-// drawStalledRead has readers stand still with what they copied in their hands until
-// their lease is over. They keep a lock meanwhile, so this is for worlds where
-// nothing else happens.
+// drawStalledRead blocks readers after they have copied their records, until their lease expires. They hold a lock meanwhile, so use
+// it only in worlds without other faults.
 func drawStalledRead(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "readers that take long", 4500*time.Millisecond, func(s *simScene) func() {
 		n := s.others[s.d.IntN(2)]

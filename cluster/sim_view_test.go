@@ -14,19 +14,17 @@ import (
 	"cloakroom/securemem"
 )
 
-// viewWorld is a world in which rights are taken away and nothing else is
-// asked for: what was settled by SettleView must hold on every node, also on
-// one that is cut off or does not know that its life is over.
+// viewWorld is a world whose only operation is to revoke rights. After SettleView, a change must hold on every node, even on one that
+// is cut off or does not know that its incarnation was replaced.
 type viewWorld struct {
 	*simWorld
 	d       *rand.Rand
-	settled atomic.Uint64 // highest epoch that was
+	settled atomic.Uint64 // highest epoch that was settled
 	barrier atomic.Int64  // barriers that ended
-	behind  atomic.Int64  // looks at a view from before, which was over
+	behind  atomic.Int64  // checks that found an outdated view, which had expired
 }
 
-// gaze looks at the view of an incarnation until stop: one that may be gone by must
-// hold what was settled before the look began.
+// gaze checks an incarnation's view until stop is closed. A valid view must include all that was settled before the check began.
 func (v *viewWorld) gaze(l *simIncarnation, stop <-chan struct{}) {
 	for {
 		if c := l.cluster.Load(); c != nil && !l.dead.Load() {
@@ -68,7 +66,7 @@ func (v *viewWorld) revoke(n *simNode, limit time.Duration) bool {
 	return true
 }
 
-// headed returns who leads the directory, and the others; nil while nobody does.
+// headed returns the directory's leader and the other nodes, or nil while there is no leader.
 func (v *viewWorld) headed() (leader *simNode, others []*simNode) {
 	v.until(10*time.Second, func() bool {
 		leader, others = nil, nil
@@ -88,8 +86,7 @@ func (v *viewWorld) headed() (leader *simNode, others []*simNode) {
 	return leader, others
 }
 
-// viewScene is one way to meet a node that knows of nothing. It is begun, has
-// rights taken away in its middle, and is over when it returns.
+// viewScene is a scenario in which a node misses a change. It sets up the fault, revokes a right, and returns when the fault is over.
 type viewScene func(v *viewWorld, leader *simNode, others []*simNode, stop <-chan struct{})
 
 // cutOffView cuts a node off for longer than its lease.
@@ -108,13 +105,13 @@ func lateView(v *viewWorld, leader *simNode, others []*simNode, _ <-chan struct{
 	at := v.d.IntN(2)
 	v.cut(others[at], simnet.Hold)
 	over := make(chan struct{})
-	v.faulting.Go(func() { v.revoke(leader, 45*time.Second); close(over) }) // ends with its time
+	v.faulting.Go(func() { v.revoke(leader, 45*time.Second); close(over) }) // ends at its timeout
 	<-time.After(between(v.d, time.Second, 40*time.Second))
 	v.net.Heal()
 	<-over
 }
 
-// followedView has a node hold a lease of a leader that is one no more.
+// followedView makes a node hold a lease from a leader that has been replaced.
 func followedView(v *viewWorld, leader *simNode, others []*simNode, _ <-chan struct{}) {
 	v.cut(leader, simnet.Hold)
 	var next, last *simNode
@@ -136,7 +133,7 @@ func followedView(v *viewWorld, leader *simNode, others []*simNode, _ <-chan str
 	v.net.Heal()
 }
 
-// oldIncarnationView has an incarnation go on that another has taken the place of.
+// oldIncarnationView keeps an incarnation running after another has replaced it.
 func oldIncarnationView(v *viewWorld, leader *simNode, others []*simNode, stop <-chan struct{}) {
 	n := others[v.d.IntN(2)]
 	l := n.alive()
@@ -152,8 +149,7 @@ func oldIncarnationView(v *viewWorld, leader *simNode, others []*simNode, stop <
 	n.lay(l)
 }
 
-// stuckView has a leader of the directory that hears nothing grant itself what
-// nobody else gives.
+// stuckView blocks the log of the directory's leader and cuts it off. The deposed leader must not renew its own lease.
 func stuckView(v *viewWorld, leader *simNode, others []*simNode, _ <-chan struct{}) {
 	l := leader.alive()
 	if l == nil {
@@ -161,7 +157,7 @@ func stuckView(v *viewWorld, leader *simNode, others []*simNode, _ <-chan struct
 	}
 	l.desk.stay(45 * time.Second)
 	c := leader.serves()
-	v.faulting.Go(func() { // ends with its time
+	v.faulting.Go(func() { // ends at its timeout
 		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 		defer cancel()
 		c.ProposeDirectory(ctx, &directory.Command{NextSealing: &directory.NextSealing{}}) // it is stuck
@@ -170,7 +166,7 @@ func stuckView(v *viewWorld, leader *simNode, others []*simNode, _ <-chan struct
 	v.cut(leader, simnet.Hold)
 	<-time.After(3 * time.Second)
 	v.revoke(others[v.d.IntN(2)], 60*time.Second)
-	<-time.After(6 * time.Second) // it would have renewed its lease
+	<-time.After(6 * time.Second) // long enough for it to try to renew its lease
 	v.net.Heal()
 }
 
@@ -183,14 +179,14 @@ func (v *viewWorld) cut(n *simNode, cut simnet.Cut) {
 	}
 }
 
-// watch gazes at the incarnation that a node has now.
+// watch runs gaze on a node's current incarnation.
 func (v *viewWorld) watch(n *simNode, stop <-chan struct{}) {
 	if l := n.alive(); l != nil {
 		v.faulting.Go(func() { v.gaze(l, stop) }) // ends with stop
 	}
 }
 
-// play starts a world, plays the scenes, and looks whether all is well again.
+// play starts a world, plays the scenes, and checks that the cluster recovers.
 func (v *viewWorld) play(scenes []viewScene) {
 	defer v.end()
 	stop := make(chan struct{})
@@ -222,7 +218,7 @@ func (v *viewWorld) play(scenes []viewScene) {
 	}
 }
 
-// current reports whether every node may go by its view.
+// current reports whether every node has a valid view.
 func (v *viewWorld) current() bool {
 	for _, n := range v.nodes {
 		if c := n.serves(); c == nil || c.Stale(c.LeasedView(), 0) {
@@ -248,8 +244,7 @@ func playViews(t *testing.T, seed uint64, memory *securemem.Memory, left hazards
 	return v, broken
 }
 
-// Whatever was settled is gone by on every node, whoever is cut off, takes
-// over, or does not know that its life is over.
+// Every node obeys a settled change, even if nodes are cut off, the leader changes, or a replaced incarnation keeps running.
 func TestSettledViewsHoldEverywhere(t *testing.T) {
 	seeds := simNumber(t, "SIM_SEEDS", 24)
 	if testing.Short() || raceEnabled {
@@ -275,7 +270,7 @@ func TestSettledViewsHoldEverywhere(t *testing.T) {
 	}
 }
 
-// Each rule of these leases shows in a scene when it is left out.
+// For each rule of view leases, some scene fails if the rule is disabled.
 func TestSimulationMissesEachRuleOfViews(t *testing.T) {
 	if testing.Short() || raceEnabled {
 		t.Skip("long: it tries seeds until one shows the missing rule")

@@ -21,15 +21,14 @@ import (
 	"cloakroom/securemem"
 )
 
-// simWorld is a cluster in a bubble: its nodes, the network between them, and
-// what is known of all of them together.
+// simWorld is a simulated cluster in a bubble: its nodes, their network, and the checks that span all of them.
 type simWorld struct {
 	t        testing.TB
 	seed     uint64
 	shards   int
-	living   int // subjects that clients work on at a time
+	living   int // number of active subjects
 	clients  int
-	within   time.Duration // faults begin
+	within   time.Duration // faults begin within this time
 	sketched bool          // see sketch
 	net      *simnet.Net
 	roots    *x509.CertPool // the CA and the nodes' own certificates; see newSimWorld
@@ -39,38 +38,38 @@ type simWorld struct {
 	history  *simHistory
 	logs     *simLogs
 	log      *simLog
-	hazards  hazards        // remedies left out in all nodes
+	hazards  hazards        // safeguards that are disabled on all nodes
 	disks    bool           // logs are on disks, which outlive a crash
-	brief    bool           // nothing but the faults
+	brief    bool           // the run has only the scripted faults
 	kinds    []simFaultKind // that may happen
 	took     time.Duration  // in simulated time
 
 	subjects atomic.Int64                       // handed out so far
-	latest   [cloakroom.MaxShards]atomic.Uint64 // index of a late write of each shard
+	latest   [cloakroom.MaxShards]atomic.Uint64 // index of a recent write of each shard
 	versions atomic.Uint64
 	open     chan struct{}  // closed when the world ends
-	ending   sync.WaitGroup // killed lives, and whoever starts new ones
+	ending   sync.WaitGroup // goroutines that kill or start incarnations
 	faulting sync.WaitGroup
 
-	ambush atomic.Pointer[func(leader *simNode, subject int)] // at the next acknowledgement
+	ambush atomic.Pointer[func(leader *simNode, subject int)] // called at the next acknowledged write
 
-	suffered, spared  atomic.Int64 // faults that happened, and that had to wait
+	suffered, spared  atomic.Int64 // faults that were injected, and faults that were skipped
 	settled, settling atomic.Int64 // barriers, and how long they took, nanoseconds
-	wrongClock        atomic.Bool  // one is set wrong on purpose
+	wrongClock        atomic.Bool  // a clock is currently set wrong on purpose
 	removing          atomic.Int32 // replicas that are being taken out of their groups
 }
 
-// simNode is a machine on which one incarnation of a node follows the other.
+// simNode is a machine that runs successive incarnations of a node.
 type simNode struct {
 	world *simWorld
 	name  string
 	clock *simClock
-	cert  tls.Certificate // of all its lives
+	cert  tls.Certificate // shared by all its incarnations
 
 	mu          sync.Mutex
 	up          *simUptime
 	incarnation *simIncarnation // nil while it is down
-	count       int             // lives so far
+	count       int             // incarnations so far
 	disk        simDisk
 	paused      atomic.Bool
 	alone       atomic.Bool // reaches nobody and is reached by nobody
@@ -84,14 +83,14 @@ type simIncarnation struct {
 	host   *simnet.Host
 	cancel context.CancelFunc
 	done   chan struct{} // closed when starting it has ended
-	dead   atomic.Bool   // crashed: nothing it says is heard
+	dead   atomic.Bool   // crashed: its answers are discarded
 
 	cluster atomic.Pointer[Cluster] // once New has returned
 	serving atomic.Pointer[Cluster] // once Start has returned
 	epoch   atomic.Uint64           // of the view looked at last
 
-	stores [cloakroom.MaxShards]simUntil // logs of shards that take their time
-	desk   simUntil                      // that of the directory
+	stores [cloakroom.MaxShards]simUntil // blocks writes to each shard's log
+	desk   simUntil                      // blocks writes to the directory's log
 
 	mu       sync.Mutex
 	machines map[cloakroom.ShardID]*simMachine // the newest of each shard
@@ -124,12 +123,12 @@ func newSimWorld(t testing.TB, seed uint64, n, shards int, memory *securemem.Mem
 	return w
 }
 
-// tell notes in the log what the simulation does.
+// tell logs an action of the simulation.
 func (w *simWorld) tell(format string, args ...any) {
 	w.log.logger("sim").Info(fmt.Sprintf(format, args...))
 }
 
-// lives returns those that are up.
+// incarnations returns the incarnations that are up.
 func (w *simWorld) incarnations() []*simIncarnation {
 	var all []*simIncarnation
 	for _, n := range w.nodes {
@@ -147,8 +146,8 @@ func (n *simNode) alive() *simIncarnation {
 	return n.incarnation
 }
 
-// start begins an incarnation. It goes on in the background: New and Start may take
-// their time. One that fails is followed by another, as a supervisor would.
+// start begins an incarnation in the background, because New and Start may block. If it fails, another is started, as a supervisor
+// would do.
 func (n *simNode) start(found bool) {
 	w := n.world
 	host, err := w.net.Start(n.name)
@@ -182,7 +181,7 @@ func (n *simNode) start(found bool) {
 	})
 }
 
-// run brings an incarnation to where it serves.
+// run starts an incarnation, up to the point where it serves requests.
 func (l *simIncarnation) run(ctx context.Context, found bool) error {
 	c, err := l.config(found).enter(ctx)
 	if err != nil {
@@ -197,7 +196,7 @@ func (l *simIncarnation) run(ctx context.Context, found bool) error {
 	return nil
 }
 
-// config is what an incarnation is made from.
+// config returns the configuration of an incarnation.
 func (l *simIncarnation) config(found bool) nodeConfig {
 	w, n := l.world, l.node
 	left := w.hazards
@@ -228,7 +227,7 @@ func (l *simIncarnation) config(found bool) nodeConfig {
 	return nodeConfig{cfg, left.rewire}
 }
 
-// store comes before entries go into the log of a group.
+// store is called before entries are written to a group's log.
 func (l *simIncarnation) store(group string) {
 	if group == directory.DirectoryGroup.String() {
 		l.desk.wait()
@@ -269,7 +268,7 @@ func (n *simNode) crash(end simnet.End) {
 	n.incarnation = nil
 	if l != nil {
 		l.dead.Store(true)
-		l.host.Crash(end) // first: it must not acknowledge what its disk no longer gets
+		l.host.Crash(end) // first, so that it cannot acknowledge writes that no longer reach its disk
 	}
 	if l != nil && n.world.disks {
 		n.disk.cut(end == simnet.Silent)
@@ -283,7 +282,7 @@ func (n *simNode) crash(end simnet.End) {
 	}
 	n.pause(false)
 	l.cancel()
-	n.world.ending.Go(func() { // what is left of it, which nobody can see
+	n.world.ending.Go(func() { // shuts down the crashed incarnation, which is cut off
 		<-l.done // it may be about to come up
 		if c := l.cluster.Load(); c != nil {
 			c.Kill()
@@ -291,8 +290,8 @@ func (n *simNode) crash(end simnet.End) {
 	})
 }
 
-// vanish cuts the node's incarnation off for good and makes room for another, while it
-// goes on: whoever is beside it still gets answers.
+// vanish cuts the node's incarnation off for good, so that another can start. The old one keeps running, and answers its local
+// clients.
 func (n *simNode) vanish() {
 	n.mu.Lock()
 	l := n.incarnation
@@ -304,14 +303,14 @@ func (n *simNode) vanish() {
 	}
 }
 
-// uptime returns that of the machine the node is on.
+// uptime returns the uptime clock of the node's machine.
 func (n *simNode) uptime() *simUptime {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.up
 }
 
-// lay ends an incarnation that vanished.
+// lay stops an incarnation that vanish left running.
 func (n *simNode) lay(l *simIncarnation) {
 	l.dead.Store(true)
 	l.cancel()
@@ -323,7 +322,7 @@ func (n *simNode) lay(l *simIncarnation) {
 	})
 }
 
-// pause stops what can be stopped of a node, or lets it go on.
+// pause pauses a node as far as that can be simulated, or resumes it.
 func (n *simNode) pause(paused bool) {
 	n.paused.Store(paused)
 	n.clock.pause(paused)
@@ -362,7 +361,7 @@ func (w *simWorld) end() {
 	}
 }
 
-// simRand is where identities come from.
+// simRand is the seeded source of random identities.
 type simRand struct{ *rand.Rand }
 
 func (r *simRand) Read(p []byte) (int, error) {
@@ -372,7 +371,7 @@ func (r *simRand) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// hashed tells lives apart in what they draw.
+// hashed gives each incarnation its own random seed.
 func hashed(s string) uint64 {
 	h := uint64(14695981039346656037)
 	for i := range len(s) {

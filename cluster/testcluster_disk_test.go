@@ -24,17 +24,17 @@ type folders struct {
 	mu      sync.Mutex
 	boots   map[string]uint64
 	seen    map[string]uint64 // the latest boot that opened the log
-	counted map[string]uint64 // the highest that the directory may know
+	counted map[string]uint64 // the highest boot number that the directory may know
 	port    map[string]string
 	certs   map[string]tls.Certificate // the same key in every incarnation
 }
 
-// newFolders returns what gives each node of a cluster its folder.
+// newFolders returns an empty set of node folders.
 func newFolders(t testing.TB) *folders {
 	return &folders{dir: t.TempDir(), boots: map[string]uint64{}, seen: map[string]uint64{}, counted: map[string]uint64{}, port: map[string]string{}, certs: map[string]tls.Certificate{}}
 }
 
-// change gives a node its folder, and one more start.
+// change gives a node its folder, and raises its boot number.
 func (f *folders) change(name string, cfg *nodeConfig) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -72,7 +72,7 @@ func (f *folders) change(name string, cfg *nodeConfig) {
 	cfg.OpenDirectory = unseal
 }
 
-// settle remembers where the nodes are: they come back there.
+// settle records the nodes' addresses, so that they restart on the same ones.
 func (f *folders) settle(h *testCluster) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -81,8 +81,7 @@ func (f *folders) settle(h *testCluster) {
 	}
 }
 
-// crashDisks is where the nodes of a cluster keep their logs, those of shards included:
-// disks that can lose what was not durable.
+// crashDisks holds the disks on which the nodes keep their logs, including those of shards. The disks can lose unsynced writes.
 type crashDisks struct {
 	*folders
 	disks map[string]*disktest.FS
@@ -110,8 +109,7 @@ func (c *crashDisks) change(name string, cfg *nodeConfig) {
 	cfg.SignLog = func(sum [32]byte) [32]byte { return sha256.Sum256(append([]byte("key"), sum[:]...)) }
 }
 
-// cut is a power cut of all nodes: what each disk keeps of the things that were
-// under way is drawn.
+// cut cuts the power of all nodes. A random draw decides which unsynced writes each disk keeps.
 func (c *crashDisks) cut(h *testCluster, draw func(n int) int) {
 	h.t.Helper()
 	ops := map[string]int{}
@@ -126,7 +124,7 @@ func (c *crashDisks) cut(h *testCluster, draw func(n int) int) {
 	}
 }
 
-// diskCopy is what a node had on its disk, and whose logs those were.
+// diskCopy is a copy of a node's disk, with the identities of the replicas on it.
 type diskCopy struct {
 	disk                *disktest.FS
 	boot, seen, counted uint64
@@ -141,7 +139,7 @@ func (c *crashDisks) copyDisk(name string) *diskCopy {
 	return &diskCopy{disk: fsys.Crash(len(fsys.Ops()), disktest.Everything()), boot: c.boots[name], seen: c.seen[name], counted: c.counted[name]}
 }
 
-// replicas.CopyOf copies the disk of a node that runs, as a backup of its machine does.
+// copyOf copies the disk of a running node, as a backup of its machine would.
 func (c *crashDisks) copyOf(n *testNode) *diskCopy {
 	copied := c.copyDisk(n.name)
 	copied.directory, copied.shard = n.groups.Group(0).Member().Self, n.groups.Group(1).Member().Self

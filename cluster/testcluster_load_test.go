@@ -22,7 +22,7 @@ type traffic struct {
 
 	mu    sync.Mutex
 	wrote map[uint64]cloakroom.ShardID
-	gone  map[string]bool // nodes that are not asked any more
+	gone  map[string]bool // nodes that get no more requests
 	under map[string]int  // requests under way, by node
 	fault error
 }
@@ -61,10 +61,10 @@ func (l *traffic) work(ctx context.Context, serial uint64) {
 	}
 }
 
-// pause is between two requests of a client: those of a bubble take it no time.
+// pause separates two requests of a client, because requests in a bubble take no time.
 const pause = 5 * time.Millisecond
 
-// enter counts a request to a node, unless nobody is to ask it.
+// enter counts a request to a node, unless the node was taken out of the traffic.
 func (l *traffic) enter(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -100,8 +100,7 @@ func (l *traffic) one(n *testNode, shard cloakroom.ShardID, serial uint64) error
 	return err
 }
 
-// leave has nobody ask a node any more, as a load balancer does before a stop,
-// and waits for the requests under way.
+// leave stops new requests to a node, as a load balancer does before a stop, and waits for those in flight.
 func (l *traffic) leave(name string) {
 	l.h.t.Helper()
 	l.mu.Lock()
@@ -114,7 +113,7 @@ func (l *traffic) leave(name string) {
 	})
 }
 
-// join has a node asked again.
+// join sends requests to a node again.
 func (l *traffic) join(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -167,8 +166,7 @@ func (h *testCluster) awaitBalance(nodes ...string) {
 	})
 }
 
-// placed reports whether replicas are where they stay: on these nodes alone, on
-// all equally many, and none on its way.
+// placed reports whether the replicas are spread evenly over just these nodes, and none is moving.
 func (h *testCluster) placed(nodes []string) (bool, string) {
 	holds := map[string]int{}
 	for _, name := range nodes {
@@ -201,8 +199,8 @@ func even(counts map[string]int) bool {
 	return most-least <= 1
 }
 
-// silence is for how long a node was not heard, by the node that has missed it longest:
-// on a busy machine that begins before its end.
+// silence returns the longest time for which any node has not heard from the named one. On a busy machine, that time may begin before
+// the node stopped.
 func (h *testCluster) silence(of string) time.Duration {
 	var longest time.Duration
 	for _, name := range h.names() {

@@ -30,7 +30,7 @@ type testCluster struct {
 	change func(name string, cfg *nodeConfig)
 
 	carrier  peer.Carrier
-	patience time.Duration // for New
+	patience time.Duration // timeout for New
 
 	mu    sync.Mutex
 	nodes map[string]*testNode
@@ -43,8 +43,7 @@ type testNode struct {
 	memory *securemem.Memory
 }
 
-// inBubble runs a test with a cluster in a bubble: its waits take no time, and a
-// busy machine costs no leader its office.
+// inBubble runs a cluster test in a synctest bubble, where waits take no real time and a busy machine causes no elections.
 func inBubble(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	t.Parallel()
@@ -97,7 +96,7 @@ func (h *testCluster) config(name string, memory *securemem.Memory) nodeConfig {
 		cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", name)
 	}
 	cfg.Network.Seeds = h.seeds(name)
-	cfg.rewire = hazards{leadsStay: true}.rewire // where tests put them
+	cfg.rewire = hazards{leadsStay: true}.rewire // leaderships stay where the test puts them
 	if h.change != nil {
 		h.change(name, &cfg)
 	}
@@ -212,7 +211,7 @@ func (h *testCluster) awaitTolerance(n int) {
 	})
 }
 
-// describe says where the groups of a node stand.
+// describe returns the state of a node's groups as text.
 func describe(s *Status) string {
 	text := fmt.Sprintf("directory %s led by %q tolerates %d %v", s.Directory.Role, s.Directory.Leader, s.Directory.Tolerates, s.Directory.Members)
 	for i := range s.Shards {
@@ -252,8 +251,7 @@ func (n *testNode) deposit(ctx context.Context, shard cloakroom.ShardID, serial 
 	return err
 }
 
-// depositWithRetry deposits one subject, again if the outcome is unknown: on a busy
-// machine a leader may lose its office at any time.
+// depositWithRetry deposits one subject, and retries if the outcome is unknown: on a busy machine the leader may change at any time.
 func (n *testNode) depositWithRetry(ctx context.Context, shard cloakroom.ShardID, serial uint64, value string) error {
 	for {
 		err := n.deposit(ctx, shard, serial, value)
@@ -283,7 +281,7 @@ func (h *testCluster) startAll(names ...string) {
 	wg.Wait()
 }
 
-// order has the directory carry out a command that may be given twice.
+// order commits a command that is safe to retry to the directory.
 func (h *testCluster) order(by string, cmd *directory.Command) {
 	h.t.Helper()
 	h.await("the directory decides", func() (bool, string) {
@@ -294,14 +292,14 @@ func (h *testCluster) order(by string, cmd *directory.Command) {
 	})
 }
 
-// addDomain adds a domain, to see whether the directory remembers.
+// addDomain adds a domain, so that a test can check later that the directory has kept it.
 func (n *testNode) addDomain(t testing.TB, name string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	for {
 		err := n.Order(ctx, &directory.Command{PutDomain: &directory.PutDomain{Name: name}})
-		if err == nil || n.hasDomain(name) { // it was said twice
+		if err == nil || n.hasDomain(name) { // an earlier attempt may have succeeded
 			return
 		}
 		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) || ctx.Err() != nil {

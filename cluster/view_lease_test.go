@@ -8,8 +8,8 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Without a quorum of the directory every shard goes on, and views are gone by
-// until their leases are over, on every node, and no longer.
+// When the directory loses its quorum, the shards keep working. Every node uses its view until the view's lease expires, and no
+// longer.
 func TestAViewOutlivesItsQuorumByOneLease(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var broken brokenDirectories
@@ -38,7 +38,7 @@ func TestAViewOutlivesItsQuorumByOneLease(t *testing.T) {
 			}
 		}
 		begin := time.Now()
-		h.node("n1").ProposeDirectory(t.Context(), &directory.Command{NextSealing: &directory.NextSealing{}}) // it may be the last, or not
+		h.node("n1").ProposeDirectory(t.Context(), &directory.Command{NextSealing: &directory.NextSealing{}}) // the directory fails at this command, whatever its result
 		write := func(name string, serial uint64) {
 			t.Helper()
 			for shard := range h.node(name).Directory().Shards {
@@ -61,7 +61,7 @@ func TestAViewOutlivesItsQuorumByOneLease(t *testing.T) {
 			return len(over) == 3, fmt.Sprint(over)
 		})
 		for name, after := range over {
-			// A lease is renewed six times in its length, and lasted when it began.
+			// A lease is renewed six times per length, so most of it was left when the directory failed.
 			if after < usable-4*time.Second || after > usable+slack {
 				t.Errorf("%s went by its view for %v", name, after)
 			}
@@ -70,8 +70,7 @@ func TestAViewOutlivesItsQuorumByOneLease(t *testing.T) {
 	})
 }
 
-// A barrier takes a round trip while all are there, and waits for one that is
-// gone until its lease is over.
+// A view barrier takes one round trip while all nodes are up. If one is down, the barrier waits for its lease to expire.
 func TestTheBarrierOfViewsWaitsForWhoIsSilent(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.LeaseMillis = 1000 })

@@ -8,14 +8,14 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// A node whose disk is nearly full costs nobody a deposit: others lead instead. When too
-// many are, room is left for erasures.
+// One node with a nearly full disk blocks no deposits, because other nodes take over its shards. If too many disks are nearly full,
+// the remaining space is kept for erasures.
 func TestDisksThatAreNearlyFull(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCrashDisks(t)
 		h := newTestCluster(t, 3, 2, func(name string, cfg *nodeConfig) {
 			c.change(name, cfg)
-			cfg.rewire = nil // leads move
+			cfg.rewire = nil // enables the balancing of leaders
 		})
 		c.settle(h)
 		full, others := h.leaderOf(0)

@@ -13,8 +13,7 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// A call of several entries is not told "nothing was done" by a Kill while
-// one of them is in flight, nor answered before that one is.
+// If Kill comes while one of a call's entries is in flight, the call waits for that entry, and does not report "nothing was done".
 func TestKillLeavesAnEntryInFlightToTheWriter(t *testing.T) {
 	r, machine := gated(t, nil)
 	many := make([]command.Command, 40)
@@ -53,8 +52,7 @@ func TestKillLeavesAnEntryInFlightToTheWriter(t *testing.T) {
 	}
 }
 
-// A leader that dies while others send it more than fits into one entry ends,
-// and the process goes on.
+// A leader is killed while other nodes send it more than fits into one entry. It shuts down without crashing the process.
 func TestKillOfALeaderUnderImport(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)

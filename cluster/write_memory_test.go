@@ -11,7 +11,7 @@ import (
 	"cloakroom/cluster/internal/network"
 )
 
-// An update was counted as growth of each follower until that follower answered again.
+// Each update used to count as growth of every follower's memory, until that follower answered again.
 func TestUpdatesDoNotFillTheMemoryOfAFollower(t *testing.T) {
 	for name, fault := range map[string]func(w *recoveryCluster, node string){
 		"that answers":    func(*recoveryCluster, string) {},

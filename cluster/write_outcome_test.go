@@ -9,12 +9,11 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// A write that was on its way when its leader lost the lead had an unknown
-// outcome for good, though the next leader had it and carried it out.
+// A write that was in flight during a leader change used to end with an unknown outcome, although the next leader had applied it.
 func TestAWriteOutlivesItsLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var mu sync.Mutex
-		gates := make(map[string]chan struct{}) // :: node → its disk stands still until it is closed
+		gates := make(map[string]chan struct{}) // :: node → its log writes block until this is closed
 		h := newTestCluster(t, 3, 1, func(name string, cfg *nodeConfig) {
 			cfg.rewire = slowStores(func(group string) {
 				mu.Lock()

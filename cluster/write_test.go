@@ -61,8 +61,8 @@ func TestEachCommandGetsItsOwnResult(t *testing.T) {
 	}
 }
 
-// One entry is in flight; what arrives meanwhile forms the next one, up to the
-// limit, and a command above the limit travels alone.
+// Only one entry is in flight. Commands that arrive meanwhile form the next one, up to the size limit. A command above the limit gets
+// an entry of its own.
 func TestWhatArrivesMeanwhileFormsTheNextEntry(t *testing.T) {
 	r, m := gated(t, nil)
 	var done []chan error
@@ -132,7 +132,7 @@ func TestDeadlineTellsProposedFromWaiting(t *testing.T) {
 	}
 }
 
-// A proposal that is in part in an entry can't be taken back: the rest follows.
+// Once a part of a proposal is in an entry, it cannot be withdrawn: the rest is proposed too.
 func TestDeadlineBetweenTwoEntries(t *testing.T) {
 	r, m := gated(t, nil)
 	cmds := make([]command.Command, 6)
@@ -221,8 +221,7 @@ func TestFullMemoryRefusesDepositsNeverErasures(t *testing.T) {
 	}
 }
 
-// What is on its way counts: a full queue must not run into the end of memory,
-// where a shard would have to stop.
+// Deposits in flight count against the free memory. Otherwise a full queue could exhaust the memory and stop a shard.
 func TestDepositsOnTheirWayCount(t *testing.T) {
 	r, m := gated(t, nil)
 	r.free.Store(10<<20 + 100<<10)
@@ -299,8 +298,7 @@ func TestSealingThatFailsDoesNothing(t *testing.T) {
 
 func m0(r *rig) *recorder { return r.machines[0] }
 
-// Part of a proposal applied and part refused is an unknown outcome, never
-// "nothing was done".
+// A proposal that is partly applied and partly refused has an unknown outcome. It is never reported as "nothing was done".
 func TestHalfAppliedIsUnknown(t *testing.T) {
 	r, m := gated(t, nil)
 	cmds := make([]command.Command, 10)
@@ -344,8 +342,7 @@ func TestParkedShardLeavesTheOthersAlone(t *testing.T) {
 	}
 }
 
-// A proposal without commands, as another node may send it, made an entry
-// without an answer and stopped the process.
+// An empty proposal from another node used to create an entry without a result, which crashed the process.
 func TestAnEmptyProposalIsRefused(t *testing.T) {
 	r := open(t, nil)
 	p := r.writer.getProposal()

@@ -8,8 +8,7 @@ import (
 
 const year = 365 * 24 * time.Hour
 
-// setAhead returns t as a wall clock shows it that was set by d, in whole
-// seconds; the monotonic reading stays.
+// setAhead returns t with its wall clock moved by d, in whole seconds, and its monotonic reading unchanged.
 func setAhead(t time.Time, d time.Duration) time.Time {
 	// The wall seconds of a time with a monotonic reading stand from bit 30 on.
 	*(*uint64)(unsafe.Pointer(&t)) += uint64(d/time.Second) << 30
@@ -25,8 +24,7 @@ type monotonicClock struct {
 func (c *monotonicClock) Now() time.Time                       { return c.start }
 func (c *monotonicClock) After(time.Duration) <-chan time.Time { return c.ticks }
 
-// ClockStepAlone: the only clock of a shard was set a year ahead, and a second
-// later shard time was a year on for good.
+// Setting a shard's only clock a year ahead used to advance shard time by a year within a second, for good.
 func TestAStepOfTheOnlyClockMovesNoShardTime(t *testing.T) {
 	clock := &monotonicClock{start: time.Now(), ticks: make(chan time.Time)}
 	r := open(t, func(cfg *Config, _ *rig) { cfg.Clock = clock })
@@ -40,7 +38,7 @@ func TestAStepOfTheOnlyClockMovesNoShardTime(t *testing.T) {
 	tick := func(since, ahead time.Duration) time.Duration {
 		now := setAhead(clock.start.Add(since), ahead)
 		clock.ticks <- now
-		clock.ticks <- now // the tick before is done with
+		clock.ticks <- now // this send returns once the previous tick has been handled
 		if err := <-r.background(t.Context(), put(1, 1)); err != nil {
 			t.Fatal(err)
 		}

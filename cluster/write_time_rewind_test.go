@@ -12,7 +12,7 @@ type setClock struct{ ahead atomic.Int64 }
 func (c *setClock) Now() time.Time                         { return time.Now().Add(time.Duration(c.ahead.Load())) }
 func (c *setClock) After(d time.Duration) <-chan time.Time { return time.After(d) }
 
-// Shard time stayed a year ahead, so nothing expired for a year.
+// After a founding with a clock that was a year ahead, shard time used to stay ahead, so nothing expired for a year.
 func TestShardTimeComesBackFromAFoundingInTheFuture(t *testing.T) {
 	const today = 30 * year // a bubble begins in 2000
 	for name, test := range map[string]struct {

@@ -8,8 +8,8 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// A shard on disk without writes costs no fsync a second, and what expires there
-// is hidden all the same; a write is decided by the time at which it comes.
+// An idle shard on disk does not fsync every second. Its expired values are still hidden, and a write is applied with the current
+// time.
 func TestAnIdleShardIsLeftAlone(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCrashDisks(t)
@@ -42,7 +42,7 @@ func TestAnIdleShardIsLeftAlone(t *testing.T) {
 		if behind := time.Now().UnixMilli() - int64(h.node(leader).ShardTime(0)); behind > 2500 {
 			t.Errorf("a write was decided by a time of %d ms ago", behind)
 		}
-		<-time.After(2*time.Minute + 10*time.Second) // the write, a time right after it, and one a minute
+		<-time.After(2*time.Minute + 10*time.Second) // entries: the write, a time command right after it, and one each minute
 		if now := m.Replica.Progress().Last; now < before+4 {
 			t.Error("time stands still")
 		}

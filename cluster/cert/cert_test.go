@@ -122,7 +122,7 @@ func TestANodeIsVerifiedAndNamed(t *testing.T) {
 	}
 }
 
-// A node that waits can ask, and nobody takes it for a server.
+// The certificate of a node that waits for admission is valid for a TLS client, but not for a server.
 func TestANodeThatWaitsIsNoServer(t *testing.T) {
 	root, signer := testRoot(t)
 	req := testRequest()
@@ -152,7 +152,7 @@ func TestANodeThatWaitsIsNoServer(t *testing.T) {
 	}
 }
 
-// A node's key signs nothing that counts, even if somebody makes it try.
+// A certificate that is signed with a node's key is never accepted.
 func TestANodeIsNoAuthority(t *testing.T) {
 	root, signer := testRoot(t)
 	der, err := Issue(root, signer, testRequest())
@@ -231,7 +231,7 @@ func TestNodeNames(t *testing.T) {
 	}
 }
 
-// NodeOf trusts no part of a certificate that another part does not bear out.
+// NodeOf refuses a certificate whose parts do not agree with each other.
 func TestNodeOfRefuses(t *testing.T) {
 	good := func() *x509.Certificate {
 		return &x509.Certificate{Subject: pkix.Name{CommonName: "n1"}, URIs: []*url.URL{identity(testCluster, "n1")}}

@@ -26,8 +26,7 @@ func token(first byte) (t cloakroom.Token) {
 	return t
 }
 
-// samples are the commands of the golden file: every optional part is there
-// once and absent once.
+// samples are the commands of the golden file. Each optional part is present in one and absent in another.
 func samples() []Command {
 	return []Command{
 		{Kind: Put, SchemaEpoch: 7, Subject: token(1), Version: cloakroom.Version{1, 2, 3, 4, 5, 6, 7, 8},

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// What Decode accepts is exactly what Append writes: one meaning, one form.
+// Decode accepts only the exact bytes that Append writes, so each command has one encoding.
 func FuzzDecode(f *testing.F) {
 	for _, c := range samples() {
 		f.Add(c.Append(nil))

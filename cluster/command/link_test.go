@@ -106,8 +106,7 @@ func TestLargestSubjectRecord(t *testing.T) {
 	}
 }
 
-// However links come together, their record lists them in order, and says what
-// they were.
+// In whatever order and batches links are merged, their record is sorted and decodes to the same links.
 func TestLinksMerge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tokens := rapid.SliceOfNDistinct(rapid.Byte(), 1, MaxLinks, rapid.ID).Draw(t, "tokens")

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// local makes Rounds of a node that leads groups with voters on two others, which answer
-// immediately in this process, or after a while.
+// local returns the Rounds of a node that leads groups with voters on two other nodes. Those run in this process, and answer
+// immediately or after a delay.
 func local(b *testing.B, groups int, delay time.Duration, asks *atomic.Int64) (*Rounds, []Want) {
 	leads := make([]Lead, groups)
 	want := make([]Want, groups)
@@ -75,8 +75,8 @@ func BenchmarkSingleVoter(b *testing.B) {
 	}
 }
 
-// BenchmarkCallers has 64 callers share rounds over 16 groups; the peers take
-// 100 µs. asks/call tells how many asks one call costs.
+// BenchmarkCallers has 64 callers share rounds over 16 groups. The peers take 100 µs. asks/call is the number of peer requests per
+// call.
 func BenchmarkCallers(b *testing.B) {
 	var asks atomic.Int64
 	r, want := local(b, 16, 100*time.Microsecond, &asks)

@@ -37,16 +37,16 @@ func TestClocksComeWithTheAnswers(t *testing.T) {
 	})
 }
 
-// The quickest two of three would leave the third unheard for ever.
+// The two fastest of three voters are a majority. The third must still be contacted now and then.
 func TestWhoIsNeverNeededIsHeardAllTheSame(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		g.lead(2, 5, "a", "c", "d")
-		hold := g.confirm(t.Context(), Want{2, 5}) // keeps the lane to c busy
+		hold := g.confirm(t.Context(), Want{2, 5}) // keeps a request to c outstanding
 		c := g.confirm(t.Context(), one)
 		g.at("b").answer(true)
 		c.saysNow(true)
 		sleep(maxCallAge)
-		// c failed to answer and rests; then its turn comes for a round long over.
+		// c did not answer, so requests to it pause. When they resume, its round has long finished.
 		hold.says(false)
 		c = g.confirm(t.Context(), one)
 		if b := g.at("b"); b != nil {
@@ -69,11 +69,11 @@ func TestWhoIsNeverNeededIsHeardAllTheSame(t *testing.T) {
 	})
 }
 
-// A clock that was set back must not keep a node unheard until it has caught up.
+// Setting the clock back must not stop requests to a node until the clock has caught up.
 func TestTheClockIsSetBack(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		g.confirm(t.Context(), one)
-		g.at("c").fail() // rests
+		g.at("c").fail() // requests to c now pause
 		g.at("b").answer(true)
 		c := g.confirm(t.Context(), one)
 		g.at("b").answer(true)
@@ -92,16 +92,15 @@ func TestTheClockIsSetBack(t *testing.T) {
 	})
 }
 
-// stepped returns t with a wall clock that was set by d seconds; the monotonic
-// reading stays.
+// stepped returns t with its wall clock moved by d seconds and its monotonic reading unchanged.
 func stepped(t time.Time, d uint64) time.Time {
 	// The wall seconds of a time with a monotonic reading stand from bit 30 on.
 	*(*uint64)(unsafe.Pointer(&t)) += d << 30
 	return t
 }
 
-// The leader's wall clock is set a year ahead while another voter is silent.
-// What that one said before must not look like a second clock a year ahead.
+// The leader's wall clock jumps a year ahead while another voter is silent. That voter's earlier reading must not appear to have
+// jumped too.
 func TestAStepOfTheOwnClockMovesNoOther(t *testing.T) {
 	const year = 365 * 24 * 3600
 	got := time.Now()
@@ -152,7 +151,7 @@ func TestMedian(t *testing.T) {
 	}
 }
 
-// Whatever a minority's clocks say, shard time stays within the majority's.
+// No minority of clocks can move shard time outside the range of the majority's clocks.
 func TestNoMinorityMovesTheMedian(t *testing.T) {
 	base := time.UnixMilli(1_800_000_000_000)
 	rapid.Check(t, func(t *rapid.T) {
@@ -175,7 +174,7 @@ func TestNoMinorityMovesTheMedian(t *testing.T) {
 	})
 }
 
-// Without a majority that agrees there is no time.
+// Shard time does not advance unless a majority of the clocks agree.
 func TestNoMajorityNoTime(t *testing.T) {
 	base := time.UnixMilli(1_800_000_000_000)
 	rapid.Check(t, func(t *rapid.T) {
@@ -201,7 +200,7 @@ func TestNoMajorityNoTime(t *testing.T) {
 	})
 }
 
-// The whole delay may have been on the way there, or this node stood still before it sent.
+// A slow round trip must not make a peer's clock look ahead: all of the delay may have passed before the peer read its clock.
 func TestALongRoundTripPutsNoClockAhead(t *testing.T) {
 	got := time.UnixMilli(1_800_000_000_000)
 	r := newReading(got.Add(-time.Minute), got, &Answer{Now: got})

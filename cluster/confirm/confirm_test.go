@@ -43,7 +43,7 @@ func TestAnAnswerToAnEarlierRoundDoesNotCount(t *testing.T) {
 		late := g.at("b")
 		g.at("c").answer(true)
 		first.saysNow(true)
-		// b votes for somebody else now. Its yes from before is still on its way.
+		// b now votes for another candidate, while its earlier yes is still in flight.
 		second := g.confirm(t.Context(), one)
 		late.answer(true)
 		second.pending()
@@ -72,7 +72,7 @@ func TestWhoComesDuringARoundGetsTheNext(t *testing.T) {
 		for _, c := range later {
 			c.pending()
 		}
-		if n := g.asked(); n != 3 { // c still has the first
+		if n := g.asked(); n != 3 { // c has not answered the first request yet
 			t.Errorf("%d asks with the second round, want 3", n)
 		}
 		g.at("b").answer(true)
@@ -172,7 +172,7 @@ func TestALeaderOutsideTheConfigurationHasNoVote(t *testing.T) {
 	})
 }
 
-// The node's last replica may still be a voter beside the one that leads.
+// The node's previous replica may still be a voter, in addition to the replica that leads.
 func TestAnotherReplicaOfThisNodeIsAskedHere(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		g.leads[1].Voters[1].Node = "a"
@@ -297,7 +297,7 @@ func TestAGroupOutOfReachDoesNotHoldUpAnother(t *testing.T) {
 		both := g.confirm(t.Context(), one, Want{2, 5})
 		for range 10 {
 			c := g.confirm(t.Context(), one)
-			g.at("b").answer(true) // of both's round, or c's
+			g.at("b").answer(true) // this request belongs to the round of both, or to that of c
 			if b := g.at("b"); b != nil {
 				b.answer(true)
 			}
@@ -373,7 +373,7 @@ func TestAnsweredInPartWhenTheCallerLeaves(t *testing.T) {
 	})
 }
 
-// Rounds that need no peer don't keep one caller busy for the others.
+// When a round needs no peer, the first caller returns without running the later callers' rounds.
 func TestRoundsOfSingleVotersAreStartedForOthers(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		g.lead(1, 5, "a")

@@ -18,16 +18,15 @@ var (
 	seed  = flag.Uint64("seed", 0, "the one world to make, 0: random ones")
 )
 
-// hazard is a mistake around Confirm that the model makes on purpose: the test
-// must notice each.
+// hazard is a mistake that the model makes on purpose in its use of Confirm. The test must detect each one.
 type hazard int
 
 const (
 	noHazard     hazard = iota
 	sameIdentity        // a replica that lost its memory comes back under its old name
-	oldVoters           // Led tells of the configuration two changes ago
+	oldVoters           // Led returns the configuration from two changes ago
 	ownTerm             // the leader trusts its flag instead of its term
-	remembered          // a voter answers as it did the last time, and looks then
+	remembered          // a voter answers with the state that it had at the previous question
 )
 
 // voter is a replica as far as terms, votes and configurations go.
@@ -35,17 +34,16 @@ type voter struct {
 	node string
 	term uint64
 	log  int  // how many configurations its log holds
-	lost bool // with its memory, for good
+	lost bool // it has lost its memory for good
 }
 
-// world is one group in term 1, led by replica 0, which will not learn of its
-// end. Everything that happens to a voter happens at one moment.
+// world is one group in term 1. Replica 0 leads it, and never learns that it was deposed. Each change to a voter is atomic.
 type world struct {
 	hazard  hazard
 	rng     *rand.Rand
 	voters  []*voter
 	configs [][]int // of the leader's log; the last is the latest
-	elected bool    // a leader of a later term
+	elected bool    // a leader of a later term has been elected
 }
 
 func newWorld(rng *rand.Rand, hazard hazard) *world {
@@ -57,7 +55,7 @@ func newWorld(rng *rand.Rand, hazard hazard) *world {
 	return w
 }
 
-// committed reports whether the latest configuration is.
+// committed reports whether the latest configuration is committed.
 func (w *world) committed() bool {
 	n := 0
 	for _, id := range w.latest() {
@@ -73,8 +71,7 @@ func (w *world) latest() []int { return w.configs[len(w.configs)-1] }
 // leads reports whether replica 0 can still append to its log.
 func (w *world) leads() bool { return w.voters[0].term == 1 }
 
-// change has the leader append another configuration, one voter away, if raft
-// allows it.
+// change makes the leader append a configuration that differs by one voter, if raft allows it.
 func (w *world) change() {
 	if !w.leads() || !w.committed() {
 		return
@@ -99,8 +96,7 @@ func (w *world) replicate() {
 	}
 }
 
-// elect has a random replica stand for election in a new term; each other
-// hears of it or not.
+// elect makes a random replica stand for election in a new term. Each other replica may or may not hear of it.
 func (w *world) elect() {
 	candidate := w.rng.IntN(len(w.voters))
 	c := w.voters[candidate]
@@ -126,7 +122,7 @@ func (w *world) elect() {
 	}
 }
 
-// forget takes a replica's memory.
+// forget wipes a replica's state.
 func (w *world) forget() {
 	v := w.voters[1+w.rng.IntN(len(w.voters)-1)]
 	if w.hazard == sameIdentity {
@@ -157,13 +153,13 @@ func (w *world) lead() Lead {
 
 // model is a node that leads a few groups, and the network around it.
 type model struct {
-	mu     sync.Mutex // everything
+	mu     sync.Mutex // guards all fields
 	hazard hazard
 	rng    *rand.Rand
 	worlds []*world
 	last   map[Question]bool // what was answered the last time
 
-	yes, no, late int    // confirmed; not, without cause; not, and rightly so
+	yes, no, late int    // confirmed; refused needlessly; refused after a new election
 	broken        string // how Confirm said yes to a leader that was deposed
 }
 
@@ -174,7 +170,7 @@ func (m *model) some(d time.Duration) time.Duration {
 	return time.Duration(m.rng.Int64N(int64(d)))
 }
 
-// one in n.
+// one returns true with probability 1/n.
 func (m *model) one(n int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -230,7 +226,7 @@ func (m *model) here(q Question) bool {
 	return m.hazard == ownTerm || m.worlds[q.Group].yes(q)
 }
 
-// call confirms some groups and holds the answer to what was true before.
+// call confirms some groups, and checks the answers against the groups' state before the call.
 func (m *model) call(r *Rounds) {
 	m.mu.Lock()
 	var want []Want
@@ -262,7 +258,7 @@ func (m *model) call(r *Rounds) {
 	}
 }
 
-// play lets callers and the world run beside each other for a while.
+// play runs callers and random events concurrently for a while.
 func (m *model) play(t *testing.T) {
 	r, err := New(Config{Ask: m.ask, Led: m.led, Here: m.here, Now: time.Now})
 	if err != nil {
@@ -314,9 +310,8 @@ func run(t *testing.T, seed uint64, hazard hazard) *model {
 	return m
 }
 
-// Confirm never says yes if, before it was called, a leader of a newer term
-// had been elected: over voters that move terms, vote, lose their memory and
-// change configurations at random moments.
+// Confirm never succeeds if a leader of a newer term was elected before the call. The model's voters change terms, vote, lose their
+// memory and change configurations at random moments.
 func TestConfirmNeverMissesANewerLeader(t *testing.T) {
 	first, n := *seed, 1
 	if first == 0 {
@@ -339,7 +334,7 @@ func TestConfirmNeverMissesANewerLeader(t *testing.T) {
 	}
 }
 
-// A model that finds nothing proves nothing: each mistake must show.
+// The model must detect each deliberate mistake. Otherwise its passing proves nothing.
 func TestTheModelFindsEachMistake(t *testing.T) {
 	first := rand.Uint64()
 	for name, hazard := range map[string]hazard{

@@ -14,7 +14,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// ask is one ask that a test answers by hand.
+// ask is a request to a peer, which a test answers by hand.
 type ask struct {
 	questions []Question
 	reply     chan reply // cap 1
@@ -25,7 +25,7 @@ type reply struct {
 	err    error
 }
 
-// answer says the same to every question.
+// answer gives the same reply to every question of the request.
 func (a *ask) answer(yes bool) {
 	all := make([]bool, len(a.questions))
 	for i := range all {
@@ -36,23 +36,23 @@ func (a *ask) answer(yes bool) {
 
 func (a *ask) fail() { a.reply <- reply{err: errors.New("unreachable")} }
 
-// rig is the world around Rounds in a bubble: what this node, "a", leads, and
-// asks to the others that wait for the test.
+// rig is the environment of Rounds in a bubble: the groups that this node, "a", leads, and its requests to other nodes, which wait
+// for the test to answer them.
 type rig struct {
 	t      *testing.T
 	rounds *Rounds
 
 	mu    sync.Mutex
 	leads map[uint32]Lead
-	lost  bool               // Led says no
-	own   bool               // what Here says
-	led   func(group uint32) // before Led answers
+	lost  bool               // makes Led return false
+	own   bool               // the result of Here
+	led   func(group uint32) // called before Led returns
 	looks int                // calls of Led
 	asks  map[string][]*ask
 	most  map[string]int // asks outstanding at the same time
 	total int
 
-	linger time.Duration // how long an ask takes to end when it is over
+	linger time.Duration // how long a cancelled ask takes to return
 	back   time.Duration // how far the clock was set back
 }
 
@@ -144,8 +144,7 @@ func (g *rig) ask(ctx context.Context, node string, questions []Question) (Answe
 	}
 }
 
-// at returns the ask that a node has before it, nil if none, once nothing in
-// the bubble moves any more.
+// at waits until the bubble is idle, and returns the pending request to a node, or nil.
 func (g *rig) at(node string) *ask {
 	synctest.Wait()
 	g.mu.Lock()
@@ -196,7 +195,7 @@ func (c *call) pending() {
 	}
 }
 
-// says waits for the call and checks its answer.
+// says waits for the call and checks its result.
 func (c *call) says(want ...bool) {
 	c.t.Helper()
 	<-c.done

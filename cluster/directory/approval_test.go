@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// raised is two at level 1.
+// raised returns the directory of two, raised to level 1.
 func raised(t testing.TB) *feeder {
 	l := two(t)
 	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: l.Load().ActiveIncarnations()}})

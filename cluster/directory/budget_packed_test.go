@@ -62,7 +62,7 @@ func peopleFrom(first, count int) (people Persons) {
 	return people
 }
 
-// One directory stays at level 2. The other is raised on the way, and then gets its claims several at a time.
+// One directory stays at level 2. The other is raised midway, and then gets its claims in batches. Both must answer alike.
 func TestPackedAccountsAnswerLikeThoseOfLevel2(t *testing.T) {
 	for seed, size := range []int{5, 5, 40, 1500} {
 		if testing.Short() && size > 40 {

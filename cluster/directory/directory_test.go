@@ -25,7 +25,7 @@ func initCommand(shards int) *Command {
 	return &Command{Init: init}
 }
 
-// founded is a group with a voter on n1 called by number.
+// founded returns a group with one voter on n1, whose identity is derived from number.
 func founded(number string) GroupInfo {
 	return GroupInfo{Generation: 1, Replicas: []ReplicaInfo{
 		{ID: "r" + number, Address: "a" + number, Node: "n1", Incarnation: incarnation("n1", 1), State: Voter}}}
@@ -41,7 +41,7 @@ func node(name string, n int) NodeInfo {
 	return NodeInfo{Name: name, Incarnation: incarnation(name, n), Address: name + ".test:7100"}
 }
 
-// feeder feeds a machine and remembers what it was fed.
+// feeder applies commands to a machine and records them.
 type feeder struct {
 	*Machine
 	t     testing.TB
@@ -128,7 +128,7 @@ func TestSchemaRoundTripRenameAndRetire(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, schema(0, text("name"), text("email")))
 	l.want(Done, schema(1, text("name")))
-	// What was read can be written back, retired fields and all.
+	// The schema that was read can be written back, including its retired fields.
 	l.want(Done, schema(2, l.Load().Schema.Fields...))
 	renamed := slices.Clone(l.Load().Schema.Fields)
 	renamed[0].Name = "display_name"
@@ -184,7 +184,7 @@ func TestSchemaRefuses(t *testing.T) {
 	}
 }
 
-// What would leave stored values behind is refused and says how to get there.
+// A schema change that would strand stored values is refused, with a hint on how to proceed.
 func TestSchemaStrandsNoValues(t *testing.T) {
 	wide := Field{Name: "kept", Type: Text, MaxBytes: 2000, Purposes: []string{"mail", "login"}}
 	change := func(what func(*Field)) Field {
@@ -207,7 +207,7 @@ func TestSchemaStrandsNoValues(t *testing.T) {
 		"more purposes":     {[]Field{change(func(f *Field) { f.Purposes = []string{"mail", "ads"} })}, ""},
 		"other purposes":    {[]Field{change(func(f *Field) { f.Purposes = []string{"ads"} })}, "beside the old ones"},
 		"any purpose":       {[]Field{change(func(f *Field) { f.Purposes = nil })}, ""},
-		"a shorter stay":    {[]Field{change(func(f *Field) { f.MaxRetention = 1 })}, ""}, // holds for what is written from then on
+		"a shorter stay":    {[]Field{change(func(f *Field) { f.MaxRetention = 1 })}, ""}, // applies only to later writes
 		"retired by name":   {nil, ""},
 		"a retired number":  {[]Field{wide, {Number: 3, Name: "anew", Type: Text}}, "without a number"},
 		"a retired name":    {[]Field{wide, {Name: "old", Type: Date}}, ""},
@@ -433,12 +433,12 @@ func TestSettingsAndSlotsChange(t *testing.T) {
 	l.want(Invalid, &Command{SetSlots: &SetSlots{Slots: moved[:9]}})
 }
 
-// preparing is a replica to be made in the nth incarnation of a node.
+// preparing returns a replica in state Preparing on the nth incarnation of a node.
 func preparing(identity, on string, n int) ReplicaInfo {
 	return ReplicaInfo{ID: "r-" + identity, Address: "at-" + identity, Node: on, Incarnation: incarnation(on, n), State: Preparing}
 }
 
-// history is a run of commands, good and bad, that touches all there is.
+// history is a sequence of valid and invalid commands that touches every part of the state.
 func history(l *feeder) {
 	l.do(schema(0, text("name"), Field{Name: "email", Type: Email, Purposes: []string{"mail", "login"}}))
 	l.do(&Command{PutPrincipal: principal("renderer", 1)})
@@ -472,7 +472,7 @@ func history(l *feeder) {
 	l.do(recordErasures(erasureOf(1, 100), erasureOf(2, 101, 2, 3), erasureOf(1, 102)))
 }
 
-// erasureOf is one of a subject called by its number, at an index of shard 1.
+// erasureOf returns the erasure of a numbered subject at an index of shard 1.
 func erasureOf(subject byte, index uint64, fields ...cloakroom.FieldNumber) Erasure {
 	return Erasure{Subject: cloakroom.Token{subject}, Fields: fields, Shard: 1, Generation: 1,
 		Index: index, At: 1_800_000_000_000 + int64(index)}
@@ -547,7 +547,7 @@ func TestRestoreRefusesAndChangesNothing(t *testing.T) {
 	history(a)
 	good := image(t, a.Machine)
 	headless := append([]byte{1, 0, 0, 0, 8}, "nonsense"...)
-	rows := 9 + int(binary.BigEndian.Uint32(good[1:])) // where they start
+	rows := 9 + int(binary.BigEndian.Uint32(good[1:])) // offset of the ledger's rows
 	tests := map[string][]byte{
 		"empty":        nil,
 		"other format": append([]byte{2}, good[1:]...),

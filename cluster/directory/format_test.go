@@ -23,7 +23,7 @@ func samples() map[string]*Command {
 	p := principal("renderer", 7)
 	p.Grant.Issuers = []string{"https://id.example.org/?a&b"}
 	p.Grant.AllDomains, p.Grant.Purposes, p.Grant.Expires = true, []string{"page"}, 1_900_000_000
-	slots := make([]cloakroom.ShardID, 3) // too few: refused, but it has a form
+	slots := make([]cloakroom.ShardID, 3) // too few, so it would be refused, but it can be encoded
 	return map[string]*Command{
 		"init":              initCommand(2),
 		"set-schema":        schema(3, Field{Name: "email", Type: Email, Purposes: []string{"mail"}, MaxBytes: 99, MaxRetention: 5}),
@@ -270,7 +270,7 @@ func FuzzDecodeResult(f *testing.F) {
 	})
 }
 
-// FuzzRestore: no bytes make Restore panic, and what it accepts it writes back.
+// FuzzRestore checks that no input makes Restore panic, and that an accepted snapshot can be written back.
 func FuzzRestore(f *testing.F) {
 	f.Add(image(f, New()))
 	packed, err := os.ReadFile("testdata/snapshot-4.golden")

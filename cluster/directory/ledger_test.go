@@ -17,8 +17,7 @@ import (
 	"cloakroom"
 )
 
-// entered applies a RecordErasures and checks its code, and that it leaves
-// view and epoch alone whatever it comes to.
+// entered applies a RecordErasures, checks its code, and checks that the view and the epoch are unchanged whatever the result.
 func (l *feeder) entered(code Code, entries ...Erasure) Result {
 	l.t.Helper()
 	before := l.Load()
@@ -32,7 +31,7 @@ func (l *feeder) entered(code Code, entries ...Erasure) Result {
 	return got
 }
 
-// stands checks what the ledger says, in order.
+// stands checks the rows of the ledger, in order.
 func (l *feeder) stands(want ...Erasure) {
 	l.t.Helper()
 	got := slices.Collect(l.Erasures())
@@ -65,11 +64,11 @@ func TestErasuresOfFieldsKeepTheLastOfEach(t *testing.T) {
 	l := newRecorder(t)
 	l.entered(Done, erasureOf(1, 10, 2, 3))
 	l.entered(Already, erasureOf(1, 10, 2, 3))
-	l.entered(Already, erasureOf(1, 9, 2)) // late on its way
+	l.entered(Already, erasureOf(1, 9, 2)) // arrives late
 	l.entered(Done, erasureOf(1, 20, 3, 4))
 	l.stands(erasureOf(1, 10, 2), erasureOf(1, 20, 3), erasureOf(1, 20, 4))
 	l.entered(Done, erasureOf(1, 30))
-	l.entered(Already, erasureOf(1, 40, 2)) // nothing is left of the subject
+	l.entered(Already, erasureOf(1, 40, 2)) // the subject is already erased completely
 	l.stands(erasureOf(1, 10, 2), erasureOf(1, 20, 3), erasureOf(1, 20, 4), erasureOf(1, 30))
 }
 
@@ -159,8 +158,7 @@ func fill(l *ledger, rows int) {
 	}
 }
 
-// A full ledger refuses what is new and nothing else, fits a snapshot, and a
-// row costs little more than its bytes.
+// A full ledger refuses only new rows and fits into a snapshot. A row takes little more memory than its encoding.
 func TestTheLedgerIsBoundedAndSmall(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it fills the ledger")
@@ -188,7 +186,7 @@ func TestTheLedgerIsBoundedAndSmall(t *testing.T) {
 	}
 }
 
-// A reader sees the ledger of one moment, whatever comes meanwhile.
+// A reader sees the ledger as it was at one moment, whatever is written meanwhile.
 func TestTheLedgerIsReadAsItWas(t *testing.T) {
 	l := newRecorder(t)
 	for i := range 2 * chunkRows {
@@ -252,7 +250,7 @@ func TestErasuresGoOnAfterARestore(t *testing.T) {
 	a := newRecorder(t)
 	a.entered(Done, erasureOf(1, 10), erasureOf(2, 11, 3))
 	b := newRecorder(t)
-	b.entered(Done, erasureOf(7, 70)) // of a state that goes
+	b.entered(Done, erasureOf(7, 70)) // this state is about to be replaced
 	old := b.Erasures()
 	if err := b.Restore(bytes.NewReader(image(t, a.Machine))); err != nil {
 		t.Fatal(err)

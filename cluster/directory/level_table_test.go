@@ -64,7 +64,7 @@ func TestACommandNeedsTheLevelOfItsNewestMember(t *testing.T) {
 	}
 }
 
-// A replica that skipped a command which the others carry out would differ from them.
+// A replica must stop at an unknown command. If it skipped the command, its state would differ from the others'.
 func TestUnknownCommandsStopAReplicaFromLevel2On(t *testing.T) {
 	for text, unknown := range map[string]bool{
 		"\x01" + `{"rotate_keys":{}}`:                                            true,

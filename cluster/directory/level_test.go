@@ -93,7 +93,7 @@ func TestTheLevelIsRaisedOnce(t *testing.T) {
 	apply(&Command{SetSettings: &settings}, Done)
 	if n.Boot == 0 {
 		apply(keep, Conflict)                                                                                                                                                 // a node without a folder
-		apply(&Command{PutNode: &PutNode{Node: NodeInfo{Name: n.Name, Incarnation: incarnation(n.Name, 9), Address: n.Address, Boot: 1}, Replaces: n.Incarnation}}, Conflict) // asked before the level was raised
+		apply(&Command{PutNode: &PutNode{Node: NodeInfo{Name: n.Name, Incarnation: incarnation(n.Name, 9), Address: n.Address, Boot: 1}, Replaces: n.Incarnation}}, Conflict) // the request dates from before the level was raised
 		apply(&Command{PutNode: &PutNode{Node: NodeInfo{Name: n.Name, Incarnation: incarnation(n.Name, 9), Address: n.Address, Boot: 1}, Replaces: n.Incarnation, Level: 1}}, Done)
 	}
 	settings.RecoveryMode = "none"
@@ -102,7 +102,7 @@ func TestTheLevelIsRaisedOnce(t *testing.T) {
 	apply(&Command{SetSettings: &settings}, Invalid)
 }
 
-// A node counts on while it runs; people are told how often it has started.
+// A node's counter also grows while it runs, so the number of starts that operators see is kept separately.
 func TestANodeCountsOn(t *testing.T) {
 	l := newFeeder(t)
 	n := l.Load().Nodes[0]
@@ -117,7 +117,7 @@ func TestANodeCountsOn(t *testing.T) {
 			Node: NodeInfo{Name: n.Name, Incarnation: incarnation(n.Name, int(serial)), Address: n.Address, Boot: boot}}}
 	}
 	l.want(Done, start(9, 3))
-	l.want(Conflict, count(5)) // its life is over
+	l.want(Conflict, count(5)) // that incarnation has ended
 	n = l.node(n.Name)
 	l.want(Done, count(5))
 	l.want(Already, count(5))
@@ -126,7 +126,7 @@ func TestANodeCountsOn(t *testing.T) {
 	if now := l.node(n.Name); now.Boot != 9 || now.Started() != 3 {
 		t.Errorf("got %+v", now)
 	}
-	l.want(Conflict, start(10, 9)) // from a folder as it was
+	l.want(Conflict, start(10, 9)) // started from an old copy of its folder
 	l.want(Done, start(10, 10))
 	if now := l.node(n.Name); now.Boot != 10 || now.Started() != 4 {
 		t.Errorf("the next start: %+v", now)

@@ -7,7 +7,7 @@ import (
 	"cloakroom"
 )
 
-// A directory that went on alone has all that format 2 adds.
+// The snapshot of a directory that was recovered from a single copy has everything that format 2 adds.
 func TestTheSnapshotOfLevelOne(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: l.Load().ActiveIncarnations()}})

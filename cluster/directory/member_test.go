@@ -148,7 +148,7 @@ func TestAdmissionsAreRefused(t *testing.T) {
 	l.want(Invalid, admit("n2", 0))
 	l.want(Done, admit("n2", 7000))
 	l.want(Done, join("n2", 1))
-	l.want(Done, admit("n2", 8000)) // of the next incarnation, after a long outage
+	l.want(Done, admit("n2", 8000)) // for the next incarnation, after a long outage
 	if n := l.node("n2"); n.State != Member || n.Admitted != 8000 {
 		t.Fatalf("got %+v", n)
 	}
@@ -176,7 +176,7 @@ func TestDrainingIsRememberedAndUndone(t *testing.T) {
 	}
 	l.want(Done, drain(false, false))
 	l.want(Already, drain(false, false))
-	l.want(Done, join("n2", 2)) // a restart is no end of it
+	l.want(Done, join("n2", 2)) // a restart does not end the drain
 	if n := l.node("n2"); !n.Emptying() {
 		t.Fatalf("got %+v, want it draining", n)
 	}
@@ -194,7 +194,7 @@ func TestDrainingIsRememberedAndUndone(t *testing.T) {
 func TestOnlyAnEmptyNodeIsRemovedUnlessItIsDead(t *testing.T) {
 	l := newFeeder(t)
 	l.want(NotFound, removal("n2", true))
-	l.want(Conflict, removal("n1", true)) // the last
+	l.want(Conflict, removal("n1", true)) // the last node
 	l.want(Done, join("n2", 1))
 	l.want(Done, join("n3", 1))
 	l.want(Done, l.add(0, preparing("d", "n2", 1)))
@@ -217,12 +217,11 @@ func TestOnlyAnEmptyNodeIsRemovedUnlessItIsDead(t *testing.T) {
 	l.want(Done, set(2, "r2", Leaving))
 	l.want(Done, removal("n3", true))
 	l.wantStates(1, "r1 voter, r-y leaving")
-	l.wantStates(2, "r2 leaving, r-z voter") // the last voter: the group is lost, and looks it
+	l.wantStates(2, "r2 leaving, r-z voter") // the last voter stays listed, so the group shows as lost
 	l.want(Conflict, removal("n1", true))
 }
 
-// The incarnation that a node had when it was removed must not come back with a
-// command that was long on its way, though the name does.
+// A delayed command must not bring back the incarnation of a removed node. The node's name may return with a new token.
 func TestARemovedNodeComesBackByANewToken(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, token(1))
@@ -258,7 +257,7 @@ func TestKeysAndBootNumbersOfANodeHold(t *testing.T) {
 	next := join("n2", 2)
 	next.PutNode.Node.Boot, next.PutNode.Node.Key = 5, Digest{'x'}
 	l.want(Conflict, next)
-	next.PutNode.Node.Key = Digest{} // not said: the registered one
+	next.PutNode.Node.Key = Digest{} // omitted: the registered key applies
 	l.want(Done, next)
 	l.want(Already, next)
 	if n := l.node("n2"); n.Key != (Digest{'2'}) || n.Boot != 5 {

@@ -80,11 +80,11 @@ func TestTheLastVoterStays(t *testing.T) {
 		}
 	}
 	l.want(Done, l.add(0, preparing("x", "n2", 1)))
-	l.want(Conflict, set(0, "r0", Leaving)) // one that prepares is no voter
+	l.want(Conflict, set(0, "r0", Leaving)) // a preparing replica is not a voter
 }
 
-// A node that lost its memory takes its old replicas with it, but a group whose
-// only voter it was keeps the record of it: the group is lost, not empty.
+// When a node restarts without its memory, its old replicas are marked as leaving. A group whose only voter it was keeps that entry,
+// so the group shows as lost, not as empty.
 func TestNewLifeMakesOldReplicasLeave(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, join("n2", 1))
@@ -103,7 +103,7 @@ func TestNewLifeMakesOldReplicasLeave(t *testing.T) {
 	if _, r, _ := l.Load().Replica("r2"); l.Load().LogSurvives(&r) {
 		t.Error("a replica of a life that is over is said to live")
 	}
-	// The group's leader had promoted one before it died, and says so late.
+	// The group's leader promoted a replica before that replica died, and the report arrives late.
 	l.want(Done, set(2, "r-two2", Voter))
 	l.wantStates(2, "r2 leaving, r-two2 voter, r-three2 preparing")
 	l.want(Done, join("n3", 2))
@@ -117,8 +117,7 @@ func (r ReplicaInfo) as(suffix string) ReplicaInfo {
 	return r
 }
 
-// The command that added a replica may still be on its way when the replica is
-// gone again. Arriving then, it must not give the identity to an empty log.
+// A delayed command that adds a replica may arrive after the replica was removed. It must not give that identity to an empty log.
 func TestAnIdentityThatWentDoesNotComeAgain(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, join("n2", 1))
@@ -131,7 +130,7 @@ func TestAnIdentityThatWentDoesNotComeAgain(t *testing.T) {
 	l.want(Already, drop(1, "r-x"))
 }
 
-// Two processes started under one name: one of them is told.
+// Of two processes that start under one name, one is refused.
 func TestTwoNodesWithOneName(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, join("n2", 1))
@@ -141,7 +140,7 @@ func TestTwoNodesWithOneName(t *testing.T) {
 	l.want(Already, first) // the answer was lost on the way
 	l.want(Conflict, second)
 	late := join("n2", 1)
-	l.want(Conflict, late) // the incarnation before it, long on its way
+	l.want(Conflict, late) // a delayed command of the previous incarnation
 	late.PutNode.Replaces = incarnation("n2", 2)
 	l.want(Done, l.add(1, preparing("x", "n2", 2)))
 	l.want(Done, join("n2", 3))
@@ -245,8 +244,7 @@ func TestReplicasAreRefused(t *testing.T) {
 	l.want(Already, drop(1, "r-gone"))
 }
 
-// A node that dies again and again while a group has no leader leaves its
-// replicas behind; they are bounded, and so are the nodes.
+// A node that keeps dying while a group has no leader leaves replicas behind. Their number is limited, as is the number of nodes.
 func TestPlacesRunOut(t *testing.T) {
 	l := newFeeder(t)
 	for i := 1; i < MaxReplicas; i++ {

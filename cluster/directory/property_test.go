@@ -23,7 +23,7 @@ func walk(t *rapid.T) *directorytest.Walk {
 	return directorytest.New(1+choose(3), 1+2*choose(2), choose)
 }
 
-// written is what v says of nodes and replicas; the slots would cost too much.
+// written returns the nodes and replicas of v as text. It omits the slots, which would take too long.
 func written(t *rapid.T, v *directory.View) string {
 	data, err := json.Marshal([]any{v.Epoch, v.Nodes, v.JoinTokens, v.Directory, v.Shards})
 	if err != nil {
@@ -40,8 +40,7 @@ func image(t *rapid.T, m *directory.Machine) []byte {
 	return b.Bytes()
 }
 
-// residents checks what must hold of nodes and replicas in every view, in
-// words of its own: it shares no code with the machine.
+// residents checks the invariants of nodes and replicas in a view. It shares no code with the machine.
 func residents(t *rapid.T, v *directory.View) {
 	incarnations := map[string]string{} // :: node → incarnation
 	names := []string{}
@@ -125,8 +124,8 @@ func joined(v *directory.View, name string) bool {
 	return n.State == directory.Member || n.State == directory.Draining
 }
 
-// refounded checks that a group which began anew had lost all its voters, and
-// has one that lives; their identities don't come again.
+// refounded checks that a group which started over had lost all its voters and now has a live one, and that no old identity is
+// reused.
 func refounded(t *rapid.T, from, to *directory.View, g directory.GroupID, gone map[string]bool) {
 	group, _ := from.Group(g)
 	next, _ := to.Group(g)
@@ -141,9 +140,8 @@ func refounded(t *rapid.T, from, to *directory.View, g directory.GroupID, gone m
 	}
 }
 
-// onwards checks that replicas only move forward from one view to the next,
-// and that an identity or an incarnation that went doesn't come again. gone collects
-// those.
+// onwards checks that replicas' states only advance from one view to the next, and that no removed identity or incarnation returns.
+// gone collects the removed ones.
 func onwards(t *rapid.T, from, to *directory.View, gone map[string]bool) {
 	rank := map[directory.ReplicaState]int{directory.Preparing: 0, directory.Voter: 1, directory.Leaving: 2}
 	for g := range from.Groups() {
@@ -201,12 +199,11 @@ func onwards(t *rapid.T, from, to *directory.View, gone map[string]bool) {
 	}
 }
 
-// Whatever is sent, by whoever knows whichever view, in time or late, twice or
-// nonsensical: the invariants hold, and refusals change nothing.
+// Commands may be based on old views, delayed, repeated or invalid. The invariants still hold, and a refused command changes nothing.
 func TestRandomHistoriesKeepTheInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)
-		old := w.View() // as somebody else still sees it
+		old := w.View() // an old view that some sender still has
 		gone := map[string]bool{}
 		for range rapid.IntRange(1, 80).Draw(t, "steps") {
 			if w.Choose(3) == 0 {
@@ -237,7 +234,7 @@ func TestRandomHistoriesKeepTheInvariants(t *testing.T) {
 	})
 }
 
-// Every step of a driver may be taken twice: the second time finds it done.
+// Every step may be sent twice. The second time, it is reported as already done.
 func TestRepeatedStepsAreDoneAlready(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)
@@ -263,8 +260,7 @@ func TestRepeatedStepsAreDoneAlready(t *testing.T) {
 	})
 }
 
-// A machine restored anywhere in a history shows the same view and judges the
-// rest of the history as the others do.
+// A machine that is restored at any point of a history has the same view, and gives the same results for the remaining commands.
 func TestRestoredAnywhereItGoesOnAlike(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)
@@ -294,7 +290,7 @@ func TestRestoredAnywhereItGoesOnAlike(t *testing.T) {
 	})
 }
 
-// One command has one spelling, and one result.
+// Each command and each result has exactly one encoding.
 func TestEncodingsOfCommandsAndResultsAreCanonical(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)
@@ -320,7 +316,7 @@ func TestEncodingsOfCommandsAndResultsAreCanonical(t *testing.T) {
 	})
 }
 
-// The random histories must get somewhere, or they show nothing.
+// The random histories must reach all interesting states. Otherwise the tests that use them prove nothing.
 func TestRandomHistoriesReachEveryCorner(t *testing.T) {
 	reached := map[string]int{}
 	choose := rapid.Custom(func(t *rapid.T) []int {
@@ -367,8 +363,7 @@ func TestRandomHistoriesReachEveryCorner(t *testing.T) {
 	}
 }
 
-// told is what the ledger must say of one field of a subject, 0 for all of it,
-// in one incarnation of a shard.
+// told is the key of a ledger row: one field of a subject (0: the whole subject) in one generation of a shard.
 type told struct {
 	subject    cloakroom.Token
 	field      cloakroom.FieldNumber
@@ -376,11 +371,10 @@ type told struct {
 	generation uint32
 }
 
-// book is the ledger once more, as a map from what was erased to the last
-// index at which it was.
+// book is a reference model of the ledger. It maps what was erased to the index of its last erasure.
 type book map[told]uint64
 
-// enter notes one erasure and reports whether it says anything new.
+// add records one erasure and reports whether that changed the book.
 func (b book) add(e *directory.Erasure) bool {
 	whole := told{e.Subject, 0, e.Shard, e.Generation}
 	if _, gone := b[whole]; gone {
@@ -400,8 +394,7 @@ func (b book) add(e *directory.Erasure) bool {
 	return news
 }
 
-// The ledger says the same as a map does, whatever is recorded, restored and
-// read in between.
+// The ledger agrees with a plain map, through any sequence of records, restores and reads.
 func TestTheLedgerSaysWhatAMapSays(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)

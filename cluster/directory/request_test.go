@@ -18,16 +18,16 @@ func accessor(name string, credential byte) *Principal {
 	return &Principal{Name: name, Credential: Digest{credential}, Grant: Grant{Actions: []Action{Access}, Form: FormMasked}}
 }
 
-// request is one for a principal with those actions. Its token goes by its name.
+// request returns a request for a principal with those actions. Its token is derived from its name.
 func request(name, by string, actions ...Action) *Request {
 	return &Request{Name: name, By: by, At: asked, Expires: asked + 3600, Token: sha256.Sum256([]byte(name)), Credential: credentialOf(name),
 		Grant: Grant{Actions: actions, Form: FormMasked, Expires: asked + 7200}}
 }
 
-// credentialOf is the credential of the token that goes by a name.
+// credentialOf returns the credential of the token that is derived from a name.
 func credentialOf(name string) Digest { return sha256.Sum256([]byte("credential of " + name)) }
 
-// approval approves what waits under a name, as it stands now.
+// approval returns a command that approves the current pending request of that name.
 func (l *feeder) approval(name, by string) *Command {
 	cmd := &ApprovePrincipal{Name: name, By: by, At: asked + 10}
 	if r := l.Load().RequestNamed(name); r != nil {
@@ -46,7 +46,7 @@ func revoke(name, by string) *Command {
 	return &Command{RevokePrincipal: &RevokePrincipal{Name: name, By: by}}
 }
 
-// two is a cluster with two access principals, an operator and a custodian.
+// two returns a directory with two access principals, an operator and a custodian.
 func two(t testing.TB) *feeder {
 	l := newFeeder(t)
 	l.want(Done, &Command{PutPrincipal: accessor("access-1", 1)})
@@ -72,7 +72,7 @@ func TestAReaderNeedsASecondOnesApproval(t *testing.T) {
 		t.Errorf("own approval: %v", own.Err())
 	}
 	l.want(Denied, l.approval("renderer", "operate"))
-	l.want(Denied, l.approval("renderer", "custody")) // two are there: nobody stands in
+	l.want(Denied, l.approval("renderer", "custody")) // with two access principals, a custodian cannot approve
 	l.want(Denied, l.approval("renderer", "nobody"))
 	l.want(NotFound, l.approval("other", "access-2"))
 	wrong := l.approval("renderer", "access-2")
@@ -92,8 +92,7 @@ func TestAReaderNeedsASecondOnesApproval(t *testing.T) {
 	l.want(Conflict, ask(request("renderer", "access-1", Resolve)))
 }
 
-// What was seen is what is approved: between look and approval the request is
-// taken back and another put in its place.
+// An approval applies only to the request that the approver saw. Here that request is replaced by another before the approval.
 func TestAnApprovalIsOfTheRequestThatWasSeen(t *testing.T) {
 	l := two(t)
 	l.want(Done, ask(request("renderer", "access-1", Resolve)))
@@ -144,7 +143,7 @@ func TestRequestsEnd(t *testing.T) {
 	late := l.approval("renderer", "access-2")
 	late.ApprovePrincipal.At = asked + 3600
 	l.want(NotFound, late)
-	// One that is over makes room for its name.
+	// An expired request frees its name.
 	again := request("renderer", "access-2", Resolve)
 	again.At, again.Expires, again.Grant.Expires = asked+3600, asked+7200, 0
 	l.want(Done, ask(again))
@@ -221,7 +220,7 @@ func TestSuspendedUntilResumed(t *testing.T) {
 	if l.Load().Principal(&Digest{3}) != nil {
 		t.Error("a suspended principal is found")
 	}
-	l.want(Done, suspend("operate", "", false)) // the cluster itself
+	l.want(Done, suspend("operate", "", false)) // resumed by the cluster itself
 	if l.Load().Principal(&Digest{3}) == nil {
 		t.Error("a resumed principal is not found")
 	}
@@ -233,14 +232,13 @@ func TestSuspendedUntilResumed(t *testing.T) {
 	l.want(Denied, revoke("custody", "operate"))
 }
 
-// Somebody who may hand out rights is always left, and where it is one alone
-// a custodian stands in for the second.
+// The last access principal cannot be removed. If only one is left, a custodian can act as the second approver.
 func TestTheLastAccessPrincipalStays(t *testing.T) {
 	l := two(t)
 	l.want(Done, suspend("access-1", "access-2", true))
 	l.want(Conflict, suspend("access-2", "access-2", true))
 	l.want(Conflict, revoke("access-2", "access-2"))
-	l.want(Done, revoke("access-1", "access-2")) // the thief's
+	l.want(Done, revoke("access-1", "access-2")) // as after a theft of its token
 	l.want(Done, ask(request("access-3", "access-2", Access)))
 	l.want(Denied, l.approval("access-3", "access-2"))
 	l.want(Denied, l.approval("access-3", "operate"))

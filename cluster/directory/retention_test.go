@@ -13,8 +13,8 @@ func withRetention(v *View, hour, keep uint32, from RetentionFrom) *Field {
 	return &v.Schema.Fields[0]
 }
 
-// The rule changes at random. A value may go only when the present rule and one that is a
-// day old both end it. It must go when the present rule is a day old, and never returns.
+// The retention rule changes at random. A value may expire only if both the current rule and a day-old one expire it. It must expire
+// once the current rule is a day old, and it never returns.
 func TestRetentionAfterManyChanges(t *testing.T) {
 	const collected, written, first = 1, 20, 1000
 	for seed := range uint64(500) {

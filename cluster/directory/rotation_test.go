@@ -24,7 +24,7 @@ func TestANewTokenTakesTheApprovalOfExactlyThatToken(t *testing.T) {
 		{Denied, func(r *RotateToken) { r.By = "access-2" }},
 		{NotFound, func(r *RotateToken) { r.Name = "nobody" }},
 		{Invalid, func(r *RotateToken) { r.OverlapSec = MaxOverlapSeconds + 1 }},
-		{Invalid, func(r *RotateToken) { r.WrapSec = 60 }}, // a duty
+		{Invalid, func(r *RotateToken) { r.WrapSec = 60 }}, // the token of a principal with a duty cannot be wrapped in a code
 		{Conflict, func(r *RotateToken) { r.Credential = l.Load().PrincipalNamed("operate").Credential }},
 	} {
 		other := r
@@ -40,7 +40,7 @@ func TestANewTokenTakesTheApprovalOfExactlyThatToken(t *testing.T) {
 
 	l.want(Done, &Command{RevokePrincipal: &RevokePrincipal{Name: r.Name}})
 	l.want(Conflict, &Command{RotateToken: &r})
-	l.want(Conflict, &Command{RotateToken: &RotateToken{Name: "access-1", Credential: Digest{31: 2}, By: "access-1", At: asked}}) // could lock all out
+	l.want(Conflict, &Command{RotateToken: &RotateToken{Name: "access-1", Credential: Digest{31: 2}, By: "access-1", At: asked}}) // could lock everybody out
 }
 
 func TestCodesAndOldTokensAreBoundedAndRestored(t *testing.T) {
@@ -86,7 +86,7 @@ func TestCodesAndOldTokensAreBoundedAndRestored(t *testing.T) {
 	}
 }
 
-// A grant that two people made can do more than the same grant made by one.
+// A grant that two people approved is worth more than one made alone, so one person may not rotate its token.
 func TestOnePersonCannotTakeOverWhatTwoApproved(t *testing.T) {
 	l := raised(t)
 	q := &Request{Name: "sync", Grant: Grant{Actions: []Action{Deposit}, AllFields: true, Form: FormPlain}, Token: Digest{31: 1},
@@ -96,7 +96,7 @@ func TestOnePersonCannotTakeOverWhatTwoApproved(t *testing.T) {
 	l.want(Denied, &Command{RotateToken: &RotateToken{Name: q.Name, Credential: Digest{31: 2}, By: q.By, At: asked}})
 }
 
-// The officer who knows the code could ask for a looser schema with it, and approve that.
+// An officer who knew the principal's code could use it to request a looser schema, and then approve that request.
 func TestASchemaWriterGetsNoCode(t *testing.T) {
 	q := &Request{Name: "deploy", Grant: Grant{Actions: []Action{SchemaWrite}, Form: FormPlain}, Token: Digest{31: 1},
 		Credential: Digest{31: 1}, WrapSec: 60, By: "access-1", At: asked, Expires: asked + 60}

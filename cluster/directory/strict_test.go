@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// strictly is two with access.strict.
+// strictly returns the directory of two, with access.strict turned on.
 func strictly(t testing.TB) *feeder {
 	l := raised(t)
 	l.want(Done, l.strict(true))

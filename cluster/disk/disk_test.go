@@ -11,8 +11,7 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// both runs a test on the machine's file system and on the one of tests: what
-// holds for one must hold for the other.
+// both runs a test on the real file system and on the fake one, which must behave alike.
 func both(t *testing.T, test func(t *testing.T, fsys disk.FS, dir string)) {
 	t.Run("machine", func(t *testing.T) { test(t, disk.OS(), t.TempDir()) })
 	t.Run("memory", func(t *testing.T) { test(t, disktest.New(), "/") })

@@ -45,7 +45,7 @@ func TestSyncReportsTheKernelsError(t *testing.T) {
 	}
 }
 
-// The collector scans the stack of a goroutine that waits in Sync.
+// The garbage collector scans the stack of a goroutine that is blocked in Sync.
 func TestSyncsRunBesideTheCollector(t *testing.T) {
 	f, err := OS().Create(filepath.Join(t.TempDir(), "file"))
 	if err != nil {

@@ -12,8 +12,7 @@ import (
 	"cloakroom/cluster/peer/peertest"
 )
 
-// BenchmarkIdle lets five members gossip of nothing over loopback TLS, one
-// second an operation, and reports the processor time that one of them takes.
+// BenchmarkIdle runs five idle members over loopback TLS, for one second per operation, and reports the CPU time of one member.
 func BenchmarkIdle(b *testing.B) {
 	ca := peertest.NewCA(b, testCluster)
 	addrs := map[string]string{}
@@ -71,7 +70,7 @@ func BenchmarkIdle(b *testing.B) {
 	b.ReportMetric(float64(all[0].Stats().Sent-sent)/float64(b.N), "packets/s")
 }
 
-// processor returns what this process has used of processors.
+// processor returns the CPU time that this process has used.
 func processor(b *testing.B) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

@@ -22,14 +22,14 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var testCluster = [16]byte{0: 0xc1, 15: 0x0a}
 
-// rig is a register of members and a network between them.
+// rig is a registry of members, and a network between them.
 type rig struct {
 	t   *testing.T
 	net peertest.Network
 
 	mu           sync.Mutex
 	members      []Member
-	cut          map[string]bool // "a>b": a reaches b no more
+	cut          map[string]bool // "a>b": a cannot reach b
 	heard        map[string]int  // "a<b": a got an answer of b
 	incarnations int
 }
@@ -73,7 +73,7 @@ func (r *rig) all() []Member {
 	return slices.Clone(r.members)
 }
 
-// sever cuts the way from a to b, or mends it.
+// sever cuts or restores the link from a to b.
 func (r *rig) sever(a, b string, is bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -131,7 +131,7 @@ func (r *rig) start(node string) *member {
 	return m
 }
 
-// severable loses what is written once the way is cut.
+// severable is a connection that drops writes while its link is cut.
 type severable struct {
 	net.Conn
 	r        *rig
@@ -156,7 +156,7 @@ func (l *lockedWriter) Write(b []byte) (int, error) {
 	return l.w.Write(b)
 }
 
-// accept stands for the port: it knows who calls.
+// accept replaces the peer port: it passes on a connection together with the caller's identity.
 func (m *member) accept() {
 	for {
 		conn, err := m.listener.Accept()
@@ -246,8 +246,7 @@ func TestMembersHearOfEachOther(t *testing.T) {
 	})
 }
 
-// A member that a third one reaches is not missed: that is what a rumour is
-// worth beside this node's own calls.
+// A member that this node cannot reach still counts as alive if a third member reaches it. Direct calls cannot tell that.
 func TestAMemberThatOthersReachIsNotMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
@@ -301,7 +300,7 @@ func TestWhoLeavesIsMissedAtOnce(t *testing.T) {
 	})
 }
 
-// A peer that does not read, and one that floods, cost packets and nothing else.
+// A peer that does not read, or one that floods, only causes lost packets.
 func TestNobodyHoldsUpTheGossip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

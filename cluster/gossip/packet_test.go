@@ -13,7 +13,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
 
-// What travels before memberlist's own bytes is format 1.
+// The header that precedes memberlist's own bytes matches format 1.
 func TestGoldenBytes(t *testing.T) {
 	const path = "testdata/packets.golden"
 	incarnation := "0102030405060708090a0b0c0d0e0f10"

@@ -10,7 +10,7 @@ import (
 
 const length = 3 * time.Second
 
-// at is an index that does not change.
+// at returns a function that always returns that index.
 func at(index uint64) func() uint64 { return func() uint64 { return index } }
 
 func TestUsable(t *testing.T) {
@@ -35,7 +35,7 @@ func TestBefore(t *testing.T) {
 		t.Fatalf("granted at index %d, want 10", got)
 	}
 	table.Record(4, "b", "n2", time.Second, length, at(10))
-	table.Record(4, "b", "n2", 2*time.Second, length, at(20)) // does not take back what b had
+	table.Record(4, "b", "n2", 2*time.Second, length, at(20)) // does not shorten b's earlier lease
 	for _, c := range []struct {
 		index uint64
 		now   time.Duration
@@ -81,8 +81,7 @@ func TestYoung(t *testing.T) {
 	}
 }
 
-// A table never forgets a lease that stands, says so for no longer than the
-// last grant from before an index lasts, and stays small.
+// A table never forgets a valid lease, reports it no longer than the last grant before an index lasts, and stays small.
 func TestTableAgainstAList(t *testing.T) {
 	seed := rand.Uint64()
 	rnd := rand.New(rand.NewPCG(seed, 1))
@@ -128,8 +127,7 @@ func TestTableAgainstAList(t *testing.T) {
 	}
 }
 
-// One that asks without end is not waited for without end: what it is granted
-// after an index does not keep an older grant standing.
+// A holder that keeps renewing does not block a barrier for ever: grants after an index do not extend the grants before it.
 func TestAskingWithoutEnd(t *testing.T) {
 	var table Table
 	for i := range 100 {

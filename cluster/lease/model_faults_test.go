@@ -44,7 +44,7 @@ func play(seed uint64, without rule) *world {
 	return w
 }
 
-// faults happen, again and again.
+// faults keeps injecting random faults.
 func (w *world) faults() {
 	w.after(w.some(1200*time.Millisecond), nil, w.faults)
 	n := w.nodes[w.rng.IntN(nodes)]
@@ -69,7 +69,7 @@ func (w *world) faults() {
 	}
 }
 
-// isolate cuts some of the ways of a node, some in one direction only.
+// isolate cuts some of a node's links, some in one direction only.
 func (w *world) isolate(n *node) {
 	until := w.now + 200*time.Millisecond + w.some(8*time.Second)
 	if other := w.rng.IntN(nodes); w.one(3) && other != n.number { // one link
@@ -93,8 +93,7 @@ func (w *world) isolate(n *node) {
 	w.lags(n, until)
 }
 
-// lags has a replica that was away ask for a lease when it is back, and apply
-// slowly for a while.
+// lags makes a replica ask for a lease as soon as it is reachable again, and apply entries slowly for a while.
 func (w *world) lags(n *node, back time.Duration) {
 	r := n.incarnations
 	if r == nil || w.one(2) {
@@ -107,8 +106,7 @@ func (w *world) lags(n *node, back time.Duration) {
 	})
 }
 
-// bereft reports whether some configuration that a replica goes by would lack a
-// majority without one more.
+// bereft reports whether losing this replica would leave any live replica's configuration without a majority.
 func (w *world) bereft(lost *replica) bool {
 	for _, r := range w.made {
 		if r.gone {
@@ -128,8 +126,7 @@ func (w *world) bereft(lost *replica) bool {
 	return false
 }
 
-// crash ends a node's process, unless what was promised would be lost with its
-// memory.
+// crash kills a node's process, unless that would leave the group without a majority.
 func (w *world) crash(n *node) {
 	if r := n.incarnations; r != nil && !w.bereft(r) {
 		r.gone, r.flag, n.incarnations = true, false, nil
@@ -152,8 +149,8 @@ func (w *world) changes() {
 	}
 }
 
-// change is a configuration one replica away: without one that is gone, with a
-// learner promoted, with a new learner, without a member.
+// change proposes a configuration that differs by one replica: it drops a dead one, promotes a learner, adds a learner, or removes a
+// member.
 func (w *world) change(l *replica, c *config) *config {
 	next := &config{slices.Clone(c.voters), slices.Clone(c.learners)}
 	for _, id := range slices.Concat(c.voters, c.learners) {
@@ -180,8 +177,7 @@ func (w *world) change(l *replica, c *config) *config {
 	return next
 }
 
-// remove takes a replica out of a configuration. Its node hears of it and
-// closes it, some time after that is committed.
+// remove takes a replica out of a configuration. Its node closes the replica some time after that is committed.
 func (w *world) remove(next *config, r *replica) *config {
 	same := func(id int) bool { return id == r.number }
 	next.voters, next.learners = slices.DeleteFunc(next.voters, same), slices.DeleteFunc(next.learners, same)

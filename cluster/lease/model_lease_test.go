@@ -11,7 +11,7 @@ import (
 // length of leases.
 const length = 3 * time.Second
 
-// granter returns a replica that takes itself for the leader: mostly the newest.
+// granter returns a replica that believes that it leads, usually the one with the newest term.
 func (w *world) granter() *replica {
 	flags := w.flags()
 	if len(flags) == 0 {
@@ -23,7 +23,7 @@ func (w *world) granter() *replica {
 	return slices.MaxFunc(flags, func(a, b *replica) int { return a.led - b.led })
 }
 
-// flags are those that take themselves for leaders.
+// flags returns the replicas that believe that they lead.
 func (w *world) flags() (flags []*replica) {
 	for _, r := range w.made {
 		if r.flag && !r.gone {
@@ -54,11 +54,11 @@ func (w *world) lookFor(r *replica) {
 	if l == nil || len(r.log) == 0 {
 		return
 	}
-	start := w.clock(r.node) // first: a vote must not be older
+	start := w.clock(r.node) // read first: the vote must not be older than this time
 	w.question(r, l, start, r.term)
 }
 
-// question carries a replica's wish for a lease to a leader, and its vote.
+// question sends a replica's lease request, together with its vote, to a leader.
 func (w *world) question(r, l *replica, start time.Duration, vote int) {
 	carried := w.one(2)
 	w.send(r.node, l.node, l, func() {
@@ -97,8 +97,7 @@ func (w *world) grants(l, r *replica, then func(index int)) {
 	}
 }
 
-// vouched reports whether the leader's own vote and one that came along are a
-// majority.
+// vouched reports whether the leader's own vote and the vote sent with the request form a majority.
 func (w *world) vouched(l, r *replica, term int) bool {
 	config, _ := l.config()
 	votes := 0
@@ -136,8 +135,7 @@ func (w *world) confirm(l *replica, then func()) {
 	}
 }
 
-// ask carries a question to a replica; if replicas are asked for by node, to
-// whichever lives there.
+// ask sends a question to a replica. Without the identity rule, it goes to whichever replica is on that node.
 func (w *world) ask(from, to *replica, do func(*replica)) {
 	w.send(from.node, to.node, nil, func() {
 		at := to
@@ -150,7 +148,7 @@ func (w *world) ask(from, to *replica, do func(*replica)) {
 	})
 }
 
-// answers brings a lease to the replica that asked for it.
+// answers delivers a lease to the replica that asked for it.
 func (w *world) answers(l, r *replica, start time.Duration, index int) {
 	w.count.grants++
 	w.ask(l, r, func(r *replica) {
@@ -174,7 +172,7 @@ func (w *world) reads(r *replica) {
 	w.read(r)
 }
 
-// read answers one read of the state of a replica: its index stands for it.
+// read serves one read from a replica. The applied index represents the state.
 func (w *world) read(r *replica) {
 	called, state, until := w.settled, r.applied, r.holder.Until()
 	early := w.clock(r.node)
@@ -249,8 +247,7 @@ func (w *world) client() {
 	})
 }
 
-// write appends a write at a leader and acknowledges it once it is applied. An
-// erasure then goes on.
+// write appends a write at a leader and acknowledges it once it is applied. An erasure then continues with its barrier.
 func (w *world) write(l *replica, erases bool, then func(index int)) {
 	term, begun := l.led, w.now
 	index := w.append(l, entry{term: term})
@@ -268,7 +265,7 @@ func (w *world) write(l *replica, erases bool, then func(index int)) {
 	})
 }
 
-// erased notes that an erasure is acknowledged, and has everybody read.
+// erased records that an erasure is acknowledged, and makes every replica serve a read.
 func (w *world) erased(index int) {
 	w.count.erasures++
 	w.settled = max(w.settled, index)

@@ -12,21 +12,19 @@ func (w *world) elected(r *replica) {
 	for !r.flag {
 		w.elect(r)
 	}
-	w.events = nil // what else would begin with it
+	w.events = nil // drop the events that the election scheduled
 }
 
-// carried brings somebody the leader's log, and has it committed.
+// carried copies the leader's log to a replica, and commits it.
 func (w *world) carried(l, f *replica) {
 	for len(f.log) < len(l.log) || l.commit < len(l.log) {
 		w.replicate(l, f)
 	}
 }
 
-// A vote that comes along with a question is one of the round that shows that
-// the leader was one when the lease began. Were it older, the leader might have
-// lost the lead in between, and by that very vote. Schedules that are drawn find
-// this too seldom, so here is one: the asker's process looks at its term, waits,
-// looks at its clock and asks, all while its raft goes on.
+// The vote that a replica sends with its lease request helps to prove that the leader still led when the lease began. If the vote
+// were older than the request, the replica might have voted for a new leader in between. Random schedules rarely find this, so the
+// test scripts it: the replica reads its term, pauses, reads its clock and sends the request, while its raft keeps running.
 func TestAVoteIsNoOlderThanItsQuestion(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -50,7 +48,7 @@ func TestAVoteIsNoOlderThanItsQuestion(t *testing.T) {
 		if !old {
 			vote = asker.term
 		}
-		for range 50 { // some are lost
+		for range 50 { // retry, because some messages are lost
 			w.now += 20 * time.Millisecond
 			w.events = nil
 			w.question(asker, leader, w.clock(asker.node), vote)

@@ -7,8 +7,7 @@ import (
 	"cloakroom/cluster/lease"
 )
 
-// settles has an erasure settled: by whoever takes itself for the leader, and by
-// another one if that takes long.
+// settles runs an erasure's barrier on a replica that believes that it leads, and on another one if that takes long.
 func (w *world) settles(index, tries int) {
 	if w.without == barrier {
 		w.erased(index)
@@ -40,9 +39,8 @@ func (w *world) settles(index, tries int) {
 	})
 }
 
-// outlasts has an erasure acknowledged, whatever becomes of its barrier, when a
-// lease's length has passed since it was known to be carried out, by the clock
-// of whoever asked for it.
+// outlasts acknowledges an erasure, whatever happens to its barrier, one lease length after it was known to be applied. The
+// requesting node's clock measures that time.
 func (w *world) outlasts(index int, begun time.Duration) {
 	left := time.Duration(float64(length) / w.nodes[index%nodes].rate)
 	if w.without == sinceDone {
@@ -55,9 +53,8 @@ func (w *world) outlasts(index int, begun time.Duration) {
 	})
 }
 
-// settle is the barrier at a leader which has applied the index: in a term in
-// which it still leads. So newer leaders know of the erasure before they grant
-// anything, and no round is needed.
+// settle runs the barrier on a leader that has applied the index in a term in which it still leads. Newer leaders therefore know of
+// the erasure before they grant a lease, and no confirmation round is needed.
 func (w *world) settle(l *replica, index int, then func()) {
 	if l.term != l.led && w.without != stillLed {
 		return
@@ -74,7 +71,7 @@ func (w *world) settle(l *replica, index int, then func()) {
 			then()
 		}
 	}
-	at := func(over time.Duration) { // by its clock
+	at := func(over time.Duration) { // over is a time on the leader's clock
 		w.after(time.Duration(float64(over-now)/l.node.rate)+time.Microsecond, l, look)
 	}
 	if young > now {
@@ -88,7 +85,7 @@ func (w *world) settle(l *replica, index int, then func()) {
 	look()
 }
 
-// standing returns who may answer from before an index.
+// standing returns the lease holders that may still answer from a state before an index.
 func (w *world) standing(l *replica, index int, now time.Duration) []lease.Grant {
 	all := l.table.Before(uint64(index), now, nil)
 	config, _ := l.config()
@@ -104,7 +101,7 @@ func (w *world) standing(l *replica, index int, now time.Duration) []lease.Grant
 	})
 }
 
-// named returns the replica that stands in a table.
+// named returns the replica that a table entry refers to.
 func (w *world) named(s lease.Grant) *replica {
 	for _, r := range w.made {
 		if r.id() == s.Replica {

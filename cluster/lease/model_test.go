@@ -12,30 +12,29 @@ var (
 	seed  = flag.Uint64("seed", 0, "the one world to make, 0: random ones")
 )
 
-// rule is one of the protocol. The model leaves out one at a time, and must
-// notice each.
+// rule is a rule of the lease protocol. The model omits one rule at a time, and must detect each omission.
 type rule int
 
 const (
 	everyRule    rule = iota
 	ownTerm           // a leader counts as one once an entry of its own term is applied
-	entered           // what is granted stands in the table
-	together          // the index is taken with the entry
-	round             // a round after the question shows that the leader is one
+	entered           // every grant is recorded in the table
+	together          // the index is read together with that record
+	round             // a round after the request confirms the leadership
 	identity          // replicas are asked for by identity, and leases are theirs
 	margin            // a holder uses 0.9 of a lease
-	fromQuestion      // counted from before it asked
-	applied           // once it has applied the index
-	untilFirst        // until when is taken before the copy
-	recheck           // the clock is looked at after the copy
-	uptime            // by a clock that is never set
+	fromQuestion      // a lease counts from before the request was sent
+	applied           // a holder uses it only after applying the index
+	untilFirst        // the lease's end is read before the data is copied
+	recheck           // the clock is read after the data is copied
+	uptime            // leases use a clock that is never set
 	barrier           // an erasure is acknowledged after a barrier
-	onlyMembers       // which waits for replicas that are members no more
-	onlyVoters        // and for learners
-	youngLeader       // and for the leases of earlier leaders
-	stillLed          // at a leader that still leads once it has applied the erasure
-	repeated          // also for an erasure that is repeated
-	sinceDone         // or when a lease's length has passed since it was known to be carried out
+	onlyMembers       // the barrier also waits for former members
+	onlyVoters        // the barrier also waits for learners
+	youngLeader       // the barrier also waits for the leases of earlier leaders
+	stillLed          // the barrier's leader still leads after applying the erasure
+	repeated          // a repeated erasure also runs the barrier
+	sinceDone         // without a barrier, an erasure waits a lease length from when it was applied
 	rules
 )
 
@@ -44,10 +43,9 @@ func (r rule) String() string {
 		"recheck", "uptime", "barrier", "removed replicas", "learners", "young leader", "still led", "repeated", "since done"}[r]
 }
 
-// Over terms, logs, configurations, messages and clocks, with every rule in
-// place: no replica answers from a state before an erasure that was
-// acknowledged before it was asked, nor from one that is older than a lease when
-// it looks at the clock. Tables, holders and their decisions are the real ones.
+// With all rules in place, and random terms, logs, configurations, messages and clocks, no read misses an erasure that was
+// acknowledged before the read began. No read returns a state that is more than a lease old when the replica reads its clock. The
+// test uses the real tables and holders.
 func TestLeasesNeverLie(t *testing.T) {
 	from, n := *seed, 1
 	if from == 0 {
@@ -71,8 +69,8 @@ func TestLeasesNeverLie(t *testing.T) {
 	}
 }
 
-// A model that finds nothing proves nothing: each rule must be missed. A seed
-// says everything that happens in a world, so the same seeds find the same.
+// The model must detect each omitted rule. Otherwise its passing proves nothing. A seed determines the whole run, so the results are
+// repeatable.
 func TestEachRuleIsMissed(t *testing.T) {
 	for without := everyRule + 1; without < rules; without++ {
 		t.Run(without.String(), func(t *testing.T) {

@@ -9,12 +9,11 @@ import (
 	"cloakroom/cluster/lease"
 )
 
-// event is something that happens at a moment, in a process that may be paused
-// then or dead: later, or never.
+// event is scheduled for a moment in a process. It runs later if the process is paused then, and never if it is dead.
 type event struct {
 	at  time.Duration
 	seq int
-	in  *replica // whose process; nil: the world's
+	in  *replica // the process; nil: outside any process
 	do  func()
 }
 
@@ -25,16 +24,16 @@ func (e event) before(f event) bool { return e.at < f.at || e.at == f.at && e.se
 type world struct {
 	rng     *rand.Rand
 	without rule
-	now     time.Duration // true time, which nobody sees
+	now     time.Duration // true time, which no node can read
 	events  []event       // a heap
 	seq     int
 	nodes   []*node
-	cut     [nodes][nodes]time.Duration // until when nothing goes from one to the other
+	cut     [nodes][nodes]time.Duration // until when each link is cut
 	made    []*replica                  // all that ever lived
 	log     []entry                     // what is committed
 
 	acked   []ack // in the order of time and index
-	settled int   // of what is erased and acknowledged, the highest index
+	settled int   // highest index of an acknowledged erasure
 	broken  string
 	count   counts
 }
@@ -45,7 +44,7 @@ type ack struct {
 	index int
 }
 
-// counts tell whether a run was worth anything.
+// counts show whether a run exercised enough.
 type counts struct{ events, reads, refused, grants, elections, erasures, young int }
 
 func (c *counts) add(d counts) {
@@ -53,20 +52,18 @@ func (c *counts) add(d counts) {
 		c.elections + d.elections, c.erasures + d.erasures, c.young + d.young}
 }
 
-// node is a machine. Its clock never stops and is never set; the one on its
-// wall is.
+// node is a machine. Its uptime clock never stops and is never set, but its wall clock may be set.
 type node struct {
 	number       int
 	rate         float64
 	boot         time.Duration
-	wall         time.Duration // how wrong
-	paused       time.Duration // until
+	wall         time.Duration // error of the wall clock
+	paused       time.Duration // when the pause ends
 	incarnations *replica      // nil: none
 	holder       *lease.Holder // used when leases belong to nodes
 }
 
-// entry is one of a log. What a write says does not matter: a state is known by
-// its index.
+// entry is a log entry. It has no payload, because the index identifies a state.
 type entry struct {
 	term   int
 	config *config // nil: not a change
@@ -79,21 +76,21 @@ func (c *config) has(id int) bool {
 	return slices.Contains(c.voters, id) || slices.Contains(c.learners, id)
 }
 
-// replica is one identity: a log and what goes with it.
+// replica is one replica: its identity, its log and its raft state.
 type replica struct {
 	number  int
 	node    *node
 	term    int
 	led     int  // the term it was elected in last
 	own     int  // the index of its entry of that term
-	flag    bool // it takes itself for the leader
+	flag    bool // it believes that it leads
 	log     []entry
 	commit  int
 	applied int
-	slow    time.Duration // until when it takes its time to apply
+	slow    time.Duration // until when it applies slowly
 	heard   time.Duration // when a leader was heard
 	match   map[*replica]int
-	gone    bool // with its memory
+	gone    bool // it has lost its memory
 	waiting []waiting
 	holder  *lease.Holder
 	table   *lease.Table
@@ -110,7 +107,7 @@ func (r *replica) id() string { return fmt.Sprint("r", r.number) }
 // leads reports whether it can append to its log.
 func (r *replica) leads() bool { return r.flag && r.term == r.led }
 
-// config is the latest of its log, committed or not, and its index.
+// config returns the latest configuration in the replica's log, committed or not, and its index.
 func (r *replica) config() (*config, int) {
 	for i := len(r.log) - 1; i >= 0; i-- {
 		if r.log[i].config != nil {
@@ -157,7 +154,7 @@ func (w *world) after(d time.Duration, in *replica, do func()) {
 	w.push(event{w.now + d, w.seq, in, do})
 }
 
-// run lets everything happen until the time is over, or something broke.
+// run processes events until the time is over or a check has failed.
 func (w *world) run(until time.Duration) {
 	for len(w.events) > 0 && w.broken == "" {
 		e := w.pop()
@@ -190,7 +187,7 @@ func (w *world) clock(n *node) time.Duration {
 	return n.boot + time.Duration(n.rate*float64(w.now))
 }
 
-// send carries a message, which takes its time, or gets held, or lost.
+// send carries a message, which may be delayed, held or lost.
 func (w *world) send(from, to *node, in *replica, do func()) {
 	delay := 50*time.Microsecond + w.some(time.Millisecond)
 	if from == to {
@@ -227,7 +224,7 @@ func (w *world) make(n *node) *replica {
 	return r
 }
 
-// watches has a replica that hears no leader stand for election.
+// watches makes a replica stand for election when it hears no leader.
 func (w *world) watches(r *replica) {
 	if w.now-r.heard > 500*time.Millisecond && !r.flag {
 		w.elect(r)
@@ -235,8 +232,7 @@ func (w *world) watches(r *replica) {
 	w.after(500*time.Millisecond+w.some(500*time.Millisecond), r, func() { w.watches(r) })
 }
 
-// elect has a replica stand for election in a new term. Each voter hears of it
-// or not.
+// elect makes a replica stand for election in a new term. Each voter may or may not hear of it.
 func (w *world) elect(c *replica) {
 	config, _ := c.config()
 	if c.gone || c.flag || !slices.Contains(config.voters, c.number) {
@@ -264,7 +260,7 @@ func (w *world) elect(c *replica) {
 	c.own = w.append(c, entry{term: c.term})
 	w.beats(c, c.led)
 	w.burst()
-	for _, n := range w.nodes { // who looks for a leader finds one
+	for _, n := range w.nodes { // replicas find the new leader and ask it for a lease
 		if r := n.incarnations; r != nil && w.one(2) {
 			w.after(w.some(20*time.Millisecond), r, func() { w.lookFor(r) })
 		}
@@ -274,8 +270,7 @@ func (w *world) elect(c *replica) {
 	}
 }
 
-// older reports whether the log of a voter is at most as new as that of who asks
-// for its vote.
+// older reports whether a voter's log is at most as new as the candidate's.
 func older(v, c *replica) bool {
 	last := func(r *replica) int {
 		if len(r.log) == 0 {
@@ -286,8 +281,7 @@ func older(v, c *replica) bool {
 	return last(v) < last(c) || last(v) == last(c) && len(v.log) <= len(c.log)
 }
 
-// moves has a replica hear of a newer term. The flag that says it leads falls
-// a little later.
+// moves tells a replica of a newer term. Its leader flag is cleared a little later.
 func (w *world) moves(r *replica, term int) {
 	if term <= r.term {
 		return
@@ -307,7 +301,7 @@ func (w *world) append(l *replica, e entry) int {
 	return len(l.log)
 }
 
-// beats has a leader bring everybody up to date, again and again.
+// beats makes a leader replicate its log to all members periodically.
 func (w *world) beats(l *replica, term int) {
 	if l.led != term || !l.flag {
 		return
@@ -319,8 +313,7 @@ func (w *world) beats(l *replica, term int) {
 	w.after(5*time.Millisecond+w.some(40*time.Millisecond), l, func() { w.beats(l, term) })
 }
 
-// replicate brings the log of another up to the leader's. It hears of the
-// commits that the leader knew of before.
+// replicate brings a follower's log up to the leader's. The follower learns the commit index that the leader had before.
 func (w *world) replicate(l, f *replica) {
 	if f == l || f.gone || !l.flag || !w.reach(l.node, f.node) || w.one(3) {
 		return
@@ -339,8 +332,7 @@ func (w *world) replicate(l, f *replica) {
 	w.advance(l)
 }
 
-// advance moves a leader's commit index: over entries of its own term that a
-// majority has.
+// advance raises a leader's commit index to its last own-term entry that a majority has.
 func (w *world) advance(l *replica) {
 	config, _ := l.config()
 	for i := len(l.log); i > l.commit && l.log[i-1].term == l.led; i-- {
@@ -360,7 +352,7 @@ func (w *world) advance(l *replica) {
 	}
 }
 
-// commits notes what is committed. It never changes, or the model is wrong.
+// commits records the committed entries. If one ever changes, the model is wrong.
 func (w *world) commits(l *replica, index int) {
 	for i, e := range l.log[:index] {
 		if i == len(w.log) {
@@ -372,7 +364,7 @@ func (w *world) commits(l *replica, index int) {
 	}
 }
 
-// applies has a replica apply what is committed, soon or late.
+// applies makes a replica apply the committed entries, after a random delay.
 func (w *world) applies(r *replica) {
 	delay := w.some(time.Millisecond)
 	if r.slow > w.now {

@@ -30,7 +30,7 @@ func standing(v *directory.View, g directory.GroupID) []string {
 	return on
 }
 
-// lost reports whether no voter of g lives.
+// lost reports whether g has no live voter.
 func lost(v *directory.View, g directory.GroupID) bool {
 	group, _ := v.Group(g)
 	return !slices.ContainsFunc(group.Replicas, func(r directory.ReplicaInfo) bool {
@@ -44,10 +44,10 @@ func full(v *directory.View, g directory.GroupID) bool {
 	return len(group.Replicas) == directory.MaxReplicas
 }
 
-// plenty is a limit of installs that nothing meets.
+// plenty is a limit on concurrent installs that no test reaches.
 const plenty = 1 << 10
 
-// next is what is to be done where everybody is alive.
+// next returns the next step when all nodes are alive.
 func next(v *directory.View) (placement.Step, bool) {
 	return placement.Next(v, placement.Health{}, plenty)
 }
@@ -64,8 +64,7 @@ func take(w *directorytest.Walk, v *directory.View, step placement.Step) directo
 	return w.Apply(cmd)
 }
 
-// obey does what the leaders of the groups do: members that leave are dropped,
-// and whoever is to vote does.
+// obey does what the groups' leaders do: it drops leaving members, and promotes the replicas that should vote.
 func obey(t *rapid.T, w *directorytest.Walk) {
 	for g := range w.View().Groups() {
 		group, _ := w.View().Group(g)
@@ -120,10 +119,8 @@ func open(v *directory.View) (names []string) {
 	return names
 }
 
-// From any view that commands lead to, step after step is accepted, they end,
-// and then every group that can change has what it should have, nothing is left
-// on nodes that are drained and could be, and no node holds two more replicas
-// than another.
+// From any reachable view, every step is accepted and the steps come to an end. Then every group that is not lost has the replicas
+// that it should, drained nodes are empty where possible, and no node holds two more replicas than another.
 func TestStepsLeadFromAnyViewToBalance(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)
@@ -177,7 +174,7 @@ func installing(v *directory.View, node string) (n int) {
 	return n
 }
 
-// balanced checks that nothing is left to wish for.
+// balanced checks that the placement needs no further change.
 func balanced(t *rapid.T, v *directory.View) {
 	load, anyLost := map[string]int{}, false
 	for _, name := range open(v) {
@@ -218,8 +215,7 @@ func balanced(t *rapid.T, v *directory.View) {
 	}
 }
 
-// drive lets somebody who knows the view v do one thing that is to be done in
-// it, as the leaders of the groups and of the directory do.
+// drive applies one step that is due according to the view v, as a leader of a group or of the directory would.
 func drive(w *directorytest.Walk, v *directory.View) {
 	var due []*directory.Command
 	if step, more := next(v); more {
@@ -236,7 +232,7 @@ func drive(w *directorytest.Walk, v *directory.View) {
 		group, _ := v.Group(g)
 		for _, r := range group.Replicas {
 			switch {
-			case lost(v, g): // no leader, nobody does anything
+			case lost(v, g): // no leader, so no step is taken
 			case r.State == directory.Preparing:
 				due = append(due, directorytest.Set(g, r.ID, directory.Voter))
 			case r.State == directory.Leaving:
@@ -249,9 +245,8 @@ func drive(w *directorytest.Walk, v *directory.View) {
 	}
 }
 
-// Several drivers with views of their own, as old as they come, nodes that
-// start anew, commands that arrive late or twice: once that ends, the cluster
-// gets whole, and nothing is left that is leaving.
+// Several leaders act on outdated views, nodes restart, and commands arrive late or twice. Once that stops, every group regains its
+// voters, and no leaving replica remains.
 func TestDriversWithOldViewsGetTheClusterWhole(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)
@@ -301,8 +296,7 @@ func whole(v *directory.View) bool {
 	return true
 }
 
-// ward is a cluster of n1 and nodes named like "a1": zone and number. Zone n is
-// none.
+// ward is a cluster of n1 and nodes named like "a1", for zone a and number 1. The letter n means no zone.
 func ward(t *testing.T, shards int, names ...string) *directorytest.Walk {
 	t.Helper()
 	w := directorytest.New(shards, 3, func(int) int { return 0 })
@@ -319,14 +313,13 @@ func ward(t *testing.T, shards int, names ...string) *directorytest.Walk {
 	return w
 }
 
-// settle takes steps until none is left, promotes what they add and drops what
-// they have leave.
+// settle takes steps until none is left. It promotes the replicas that they add, and drops those that they mark as leaving.
 func settle(t *testing.T, w *directorytest.Walk) (taken []string) {
 	t.Helper()
 	return settleAs(t, w, placement.Health{})
 }
 
-// settleAs is settle as one does who sees s.
+// settleAs is settle with the node health s.
 func settleAs(t *testing.T, w *directorytest.Walk, s placement.Health) (taken []string) {
 	t.Helper()
 	for range 200 {
@@ -353,7 +346,7 @@ func settleAs(t *testing.T, w *directorytest.Walk, s placement.Health) (taken []
 	return nil
 }
 
-// elect gives replicas of the directory the votes that they may have.
+// elect promotes the directory's replicas that are allowed to vote.
 func elect(w *directorytest.Walk, s placement.Health) {
 	limit, fits := placement.Votes(w.View(), s, directory.DirectoryGroup)
 	for _, r := range w.View().Directory.Replicas {
@@ -386,13 +379,13 @@ func TestThreeNodesHoldEveryGroup(t *testing.T) {
 	if got, want := settle(t, w), []string{"shard 0 on n4", "shard 0 off n3"}; !slices.Equal(got, want) {
 		t.Fatalf("four nodes: got %v, want %v", got, want)
 	}
-	w.Apply(w.Join(w.View(), "n2")) // a new incarnation: its old replicas are leaving, but for the directory's, which is in its folder
+	w.Apply(w.Join(w.View(), "n2")) // a new incarnation: its old replicas are leaving, except the directory's, which is on disk
 	if got, want := settle(t, w), []string{"shard 0 on n2", "shard 1 on n2"}; !slices.Equal(got, want) {
 		t.Fatalf("after a restart: got %v, want %v", got, want)
 	}
 }
 
-// n4 has the fewest replicas, but the one that is missing would be its second.
+// n4 has the fewest replicas, but it already holds one of the group that lacks a replica.
 func TestTheLeastLoadedNodeIsPassedOverIfItHoldsOne(t *testing.T) {
 	w := ward(t, 3, "n2", "n3")
 	settle(t, w)
@@ -407,7 +400,7 @@ func TestTheLeastLoadedNodeIsPassedOverIfItHoldsOne(t *testing.T) {
 	}
 }
 
-// A group without a leader can't remove what a restless node leaves behind.
+// A group without a leader cannot remove the replicas that a repeatedly restarting node leaves behind.
 func TestAFullGroupIsLeftAlone(t *testing.T) {
 	w := ward(t, 1, "n3")
 	for range directory.MaxReplicas - 1 {
@@ -434,7 +427,7 @@ func TestOneReplicaIsEnoughIfTheSettingsSaySo(t *testing.T) {
 func TestZonesCountWhenThereAreThree(t *testing.T) {
 	for name, tt := range map[string]struct {
 		nodes []string
-		want  []string // what the directory stands on after n1
+		want  []string // nodes besides n1 that hold the directory
 	}{
 		"two zones":          {[]string{"a1", "a2", "b1"}, []string{"a1", "a2"}},
 		"three zones":        {[]string{"a1", "a2", "b1", "c1"}, []string{"a1", "b1"}},

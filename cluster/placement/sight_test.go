@@ -13,8 +13,7 @@ import (
 	"cloakroom/cluster/placement"
 )
 
-// seen is what somebody sees who hears all nodes of v but the silent ones, and
-// takes the dead ones for dead.
+// seen returns a Health in which all nodes of v are heard, except the silent and the dead ones.
 func seen(v *directory.View, silent, dead []string) placement.Health {
 	s := placement.Health{Alive: map[string]bool{}, Dead: map[string]bool{}}
 	for _, n := range v.Nodes {
@@ -58,8 +57,7 @@ func TestOnlyTheDeadAreReplaced(t *testing.T) {
 	}
 }
 
-// A voter that was silent for long may come back, and its group may need it: it is to
-// leave only when another votes in its place.
+// A long-silent voter may return, and its group may need it. It is marked as leaving only once its replacement votes.
 func TestTheDeadVoteUntilAnotherDoes(t *testing.T) {
 	w := fourth(t)
 	dead := seen(w.View(), nil, []string{"n2"})
@@ -95,8 +93,8 @@ func TestTheDeadVoteUntilAnotherDoes(t *testing.T) {
 	}
 }
 
-// A move leaves four voters behind for a moment. If one of them dies then, it
-// must not count for ever: three of four tolerate no further loss.
+// A move briefly leaves a group with four voters. If one of them dies then, it must be removed: three live voters of four tolerate no
+// further loss.
 func TestADeadFourthVoterLeaves(t *testing.T) {
 	w := fourth(t)
 	for g := range w.View().Groups() {
@@ -141,7 +139,7 @@ func TestADrainedNodeIsEmptied(t *testing.T) {
 	w := fourth(t)
 	w.Apply(&directory.Command{DrainNode: &directory.DrainNode{Name: "n1"}})
 	v := w.View()
-	// The directory's replica on n4 gets a vote first, then n1's leaves.
+	// The directory's replica on n4 is promoted first. Then n1's replica leaves.
 	limit, fits := placement.Votes(v, placement.Health{}, directory.DirectoryGroup)
 	at := slices.IndexFunc(v.Directory.Replicas, func(r directory.ReplicaInfo) bool { return r.Node == "n4" })
 	if rank, ok := fits(&v.Directory.Replicas[at]); limit != 4 || !ok || rank != 0 {
@@ -208,9 +206,8 @@ func TestGroupsSpreadOverZonesThatComeLater(t *testing.T) {
 	}
 }
 
-// Whatever the nodes lead: transfers end, nobody who drains leads what another
-// could, and nobody leads two groups more than another who could lead one of
-// them.
+// From any distribution of leaders, the transfers come to an end. Then no draining node leads a group that another could lead, and no
+// node leads two groups more than a node that could take one over.
 func TestLeadsComeIntoBalance(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)
@@ -333,8 +330,7 @@ func TestLeadsMoveAlongAPath(t *testing.T) {
 	}
 }
 
-// A node without room on its disk gives away what it leads, once, and is given nothing;
-// where nobody has room nothing moves.
+// A node with a full disk hands over its leaderships once, and receives none. If all disks are full, nothing moves.
 func TestLeadsLeaveANodeWithoutRoom(t *testing.T) {
 	w := ward(t, 4, "n2", "n3")
 	settle(t, w)

@@ -23,7 +23,7 @@ func raise(t *testing.T, w *directorytest.Walk) {
 	mustApply(t, w, &directory.Command{RaiseLevel: &directory.RaiseLevel{Level: 2, Incarnations: w.View().ActiveIncarnations()}})
 }
 
-// join adds a node whose zone is the first letter of its name. Zone n is none.
+// join adds a node whose zone is the first letter of its name. The letter n means no zone.
 func join(t *testing.T, w *directorytest.Walk, name string) {
 	t.Helper()
 	cmd := w.Join(w.View(), name)

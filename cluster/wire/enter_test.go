@@ -51,7 +51,7 @@ func TestVerdictsHaveNumbersAndNames(t *testing.T) {
 	}
 }
 
-// The ticket of a join token is in no text that a request can become.
+// No way of printing a request shows the ticket of its join token.
 func TestASecretIsNotPrinted(t *testing.T) {
 	m := EnterRequest{Node: "n2"}
 	copy(m.Ticket[:], strings.Repeat("S", TicketBytes))

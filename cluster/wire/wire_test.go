@@ -24,7 +24,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden file anew")
 
-// message is what every type of this room can do.
+// message is the interface of all message types of this package.
 type message interface {
 	Append(dst []byte) []byte
 	Decode(b []byte) error
@@ -133,8 +133,7 @@ func items(n int) []byte {
 	return b
 }
 
-// samples holds every message, with every optional part there once and absent
-// once.
+// samples holds every message, with each optional part present in one sample and absent in another.
 func samples() []message {
 	var questions confirmRequest
 	for i := range 3 {
@@ -302,7 +301,7 @@ func TestMessagesSurviveEncoding(t *testing.T) {
 	}
 }
 
-// A message that was used for something larger shows nothing of it.
+// Decoding into a message that held something larger leaves none of the old content.
 func TestDecodingIntoAUsedMessage(t *testing.T) {
 	used := map[reflect.Type]message{}
 	for i, m := range append(append(samples(), samples()...), reversed()...) {
@@ -407,7 +406,7 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 }
 
-// The largest of everything is still taken.
+// Messages at every size limit are still accepted.
 func TestLimitsAreTaken(t *testing.T) {
 	for _, m := range []message{
 		&ReadRequest{Parts: []ReadPart{{Tokens: make([]cloakroom.Token, MaxReadTokens)}}},
@@ -428,7 +427,7 @@ func TestLimitsAreTaken(t *testing.T) {
 	}
 }
 
-// A count costs its sender as many bytes as room is made for.
+// A forged count must not make the decoder allocate more than the message's length justifies.
 func TestHostileCountsAreChecked(t *testing.T) {
 	var before, after runtime.MemStats
 	counts := []uint32{MaxItems, MaxReadTokens, 1<<32 - 1}
@@ -440,7 +439,7 @@ func TestHostileCountsAreChecked(t *testing.T) {
 			for _, count := range counts {
 				copy(hostile, b)
 				binary.BigEndian.PutUint32(hostile[at:], count)
-				_ = into.Decode(hostile) // only what it costs
+				_ = into.Decode(hostile) // only the allocations matter
 			}
 		}
 		runtime.ReadMemStats(&after)
@@ -629,7 +628,7 @@ func TestReadsSurviveEncoding(t *testing.T) {
 	})
 }
 
-// What a decoder accepts is exactly what Append writes: one meaning, one form.
+// A decoder accepts only the exact bytes that Append writes, so each message has one encoding.
 func FuzzDecode(f *testing.F) {
 	for _, m := range samples() {
 		for kind := range kinds {

@@ -94,8 +94,7 @@ func TestASyncThatFailedNeverMakesDurable(t *testing.T) {
 	}
 }
 
-// What is written again and made durable is not undone by the write before it, whose
-// Sync failed.
+// After a crash, an earlier write whose Sync failed does not overwrite a later write that was synced.
 func TestWhatFailedDoesNotComeOverWhatFollowed(t *testing.T) {
 	f := New()
 	file := put(t, f, "/a", "one")

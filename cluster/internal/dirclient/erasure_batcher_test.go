@@ -8,7 +8,7 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// What gathers while a page is on its way is the next page.
+// Erasures that queue up while one batch is in flight form the next batch.
 func TestABatchTakesTheQueuedErasures(t *testing.T) {
 	s := newErasureBatcher()
 	notes := func(count int) {
@@ -37,7 +37,7 @@ func TestABatchTakesTheQueuedErasures(t *testing.T) {
 	}
 }
 
-// A page goes on for as long as one of its callers waits.
+// A batch is not cancelled while any of its callers still waits.
 func TestABatchEndsWithItsLastCaller(t *testing.T) {
 	s := newErasureBatcher()
 	notes := []*pendingErasure{{erasure: directory.Erasure{Index: 1}, done: make(chan struct{})}, {erasure: directory.Erasure{Index: 2}, done: make(chan struct{})},

@@ -46,8 +46,7 @@ func TestMovesOneByOne(t *testing.T) {
 	}
 }
 
-// A leader whose change of members was never committed must not have the
-// directory forget who may still vote.
+// A leader must not report an uncommitted membership change, or the directory would drop a replica that may still vote.
 func TestNothingIsToldOfMembersNotCommitted(t *testing.T) {
 	known := []directory.ReplicaInfo{{ID: "a", State: directory.Voter}, {ID: "b", State: directory.Preparing},
 		{ID: "c", State: directory.Leaving}, {ID: "d", State: directory.Preparing}}
@@ -63,8 +62,7 @@ func TestNothingIsToldOfMembersNotCommitted(t *testing.T) {
 	}
 }
 
-// Whatever happens to nodes, the moves lead to three votes on three living
-// nodes, and on the way no group ever has more votes than three.
+// Whatever happens to nodes, the moves end with three voters on three live nodes, and no group ever has more than three voters.
 func TestMovesConverge(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -75,7 +73,7 @@ func TestMovesConverge(t *testing.T) {
 		next := 1
 		for step := 0; ; step++ {
 			if step < 60 && rnd.IntN(3) == 0 {
-				// A node comes back as a new incarnation, or a replica is parked.
+				// A node returns as a new incarnation, or a replica is parked.
 				if i := rnd.IntN(len(known)); voting(known) > 1 || known[i].State != directory.Voter {
 					known[i].State = directory.Leaving
 				}
@@ -122,7 +120,7 @@ func voting(known []directory.ReplicaInfo) (n int) {
 	return n
 }
 
-// carriedOut does what a leader does, and checks what must hold.
+// carriedOut executes a move as a leader would, and checks the invariants.
 func carriedOut(t *testing.T, next Move, known []directory.ReplicaInfo, members []replica.Member) ([]directory.ReplicaInfo, []replica.Member) {
 	t.Helper()
 	var nowKnown []directory.ReplicaInfo

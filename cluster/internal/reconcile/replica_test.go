@@ -37,9 +37,8 @@ func TestFailuresInARowWait(t *testing.T) {
 	}
 }
 
-// A voter that is to leave votes until its group has let it go, also when its
-// node is to have another: a shard of which a second voter was away was without
-// a majority for good.
+// A leaving voter keeps running until its group has removed it, even if a successor is listed for its node. Stopping it earlier left
+// a shard without a majority for good when a second voter was down.
 func TestALeavingVoterStaysUntilItIsRemoved(t *testing.T) {
 	mine, other := &directory.ReplicaInfo{ID: "mine"}, &directory.ReplicaInfo{ID: "other"}
 	for _, c := range []struct {

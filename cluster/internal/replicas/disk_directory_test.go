@@ -12,8 +12,8 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// The log may begin before the snapshot ends. What the snapshot holds is not
-// carried out again, or the recalled view would be newer than any there is.
+// The log may overlap the snapshot. Entries that the snapshot covers are not applied again, or the restored view would be newer than
+// any real one.
 func TestAReplayAppliesNothingTwice(t *testing.T) {
 	w := directorytest.New(2, 1, rand.New(rand.NewPCG(1, 1)).IntN)
 	next, err := (&directory.Command{NextSealing: &directory.NextSealing{}}).Append(nil)

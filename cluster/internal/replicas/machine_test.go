@@ -11,8 +11,8 @@ import (
 	"cloakroom/cluster/internal/local"
 )
 
-// A lease names the last entry that somebody was told of: a time only when the
-// next one has come, and all there is after a snapshot.
+// A lease's index is that of the last entry that a client may know of. An entry with only a time command counts once the next entry
+// is applied. After a snapshot, all applied entries count.
 func TestGrantsLeaveTheLastTimeOut(t *testing.T) {
 	var m groups.Member
 	machine := &decryptingMachine{Machine: keepsNothing{}, written: &m.Written, wrote: new(atomic.Bool),
@@ -35,7 +35,7 @@ func TestGrantsLeaveTheLastTimeOut(t *testing.T) {
 	}
 }
 
-// keepsNothing is the state of a shard that is told and forgets.
+// keepsNothing is a shard's state machine that discards all commands.
 type keepsNothing struct{ local.Machine }
 
 func (keepsNothing) Apply(_ uint64, _ []byte, r []command.Result) ([]command.Result, error) {
