@@ -111,10 +111,10 @@ func TestEachActorHasABudgetOverAllNodes(t *testing.T) {
 			}
 		}
 		nodes[1].resolvePartial(1, ids[1:3], asActor("anna")...)
-		nodes[1].resolvePartial(2, ids[2:4], asActor("bert")...)                                                                             // her refusals have cost the service nothing
+		nodes[1].resolvePartial(2, ids[2:4], asActor("bert")...)                                                                             // anna's refused calls have cost the service nothing
 		nodes[1].callWithRetry("POST", "/v1/resolve", resolveBody(`"display_name"`, ids[4:6]...), asActor("cleo")...).want(t, 429, "budget") // the service has room for one
 		nodes[1].callWithRetry("POST", "/v1/resolve", resolveBody(`"display_name"`, ids[6:8]...), asActor("dora")...).want(t, 429, "budget")
-		nodes[1].resolvePartial(2, ids[:2], asActor("dora")...) // she has not paid for that refusal
+		nodes[1].resolvePartial(2, ids[:2], asActor("dora")...) // dora was not charged for that refusal
 		nodes[1].resolvePartial(0, ids[6:7], asActor("bert")...)
 		nodes[1].resolvePartial(1, ids[7:8], asActor("emil")...) // bert's refusal has left the last place free
 		await(t, "the auditor learns who was refused", func() bool {

@@ -56,7 +56,7 @@ func TestJoinNeedsAdmission(t *testing.T) {
 		if err := leaf(t, c.node).VerifyHostname("n2.example.org"); err != nil || cert.Waits(leaf(t, c.node)) {
 			t.Error("an admitted one:", err)
 		}
-		if err := admit("n2", c.node.Fingerprint()); err != nil { // a second custodian says it too
+		if err := admit("n2", c.node.Fingerprint()); err != nil { // a second custodian admits it too
 			t.Error("admitted again:", err)
 		}
 		audit := e.node.AuditLines()
@@ -157,7 +157,7 @@ func TestRestartAfterLongDowntimeNeedsAdmission(t *testing.T) {
 			t.Error("a copied folder:", err)
 		}
 		old.close()
-		c = e.restart(c) // no harm was done to the right one
+		c = e.restart(c) // the genuine folder still works
 		e.admit(c)
 	})
 }

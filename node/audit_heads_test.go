@@ -14,7 +14,7 @@ import (
 // was down is detected.
 func TestTheDirectoryKnowsWhereAnAuditLogEnded(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		s := newCluster(t, options{disk: "none", shards: 2}) // each start leaves entries: its shards begin anew
+		s := newCluster(t, options{disk: "none", shards: 2}) // each start adds audit entries, because the shards start over
 		const name = "n1"
 		s.kill(name)
 		s.reconfigure(name, withAuditFile(t))

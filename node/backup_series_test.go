@@ -68,7 +68,7 @@ func TestTheReceiptAboutFilesCoversReportedBackups(t *testing.T) {
 		keys, err := client.ParseReceiptKeys([]byte(l.call("GET", "/v1/keys", "").body))
 		l.must(err)
 		await(t, "the files are replaced", func() bool {
-			l.deposit(withName("Grace")) // an idle shard takes a minute
+			l.deposit(withName("Grace")) // without writes, the shard would take a minute
 			<-time.After(time.Second)
 			return l.callSubject("GET", ada, "/receipt", "").status == 200
 		})

@@ -172,7 +172,7 @@ func TestARestoreBringsBackEverythingButTheErased(t *testing.T) {
 			r.callByID("PATCH", login, `{"fields":{"display_name":null}}`).want(t, 200, "")
 			r.powerCut(r.first)
 			r.callByID("GET", kept, "").want(t, 503, "unavailable")
-			if mode == "none" { // the restart has lost the people, as always
+			if mode == "none" { // in this mode a restart loses all people
 				r = l.restore(people, newer)
 				r.callByID("DELETE", erasedByHand, "").want(t, 200, "")
 			}
@@ -202,7 +202,7 @@ func TestARestoreBringsBackEverythingButTheErased(t *testing.T) {
 			events = subscribe(t, r.clientWith(allToken, nil), events.cursor)
 			events.readUntil("the old cursor gets a reset", func() bool { return events.resets > 0 })
 			events.stop()
-			l.wantServed(true, late, "") // the original goes on
+			l.wantServed(true, late, "") // the original cluster keeps running
 		})
 	}
 }
@@ -382,11 +382,11 @@ func TestABackupOfThreeNodesWithOneDown(t *testing.T) {
 		if p := l.restore(b).accept().resolve(ids, `["email"]`); len(p.Subjects) != 50 {
 			t.Errorf("got %d people, want 50", len(p.Subjects))
 		}
-		l.deposit(ada) // the original goes on
+		l.deposit(ada) // the original cluster keeps running
 	})
 }
 
-// The power is cut at moments all over a restore. Each start afterwards must end with everybody.
+// The power is cut at many moments of a restore. Each start afterwards must end up with all people.
 func TestARestoreSurvivesPowerCuts(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})

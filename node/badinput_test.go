@@ -139,7 +139,7 @@ func TestArenaFullStillErases(t *testing.T) {
 		if !full {
 			t.Fatal("16 MiB of arena never got full")
 		}
-		for range 1000 { // what is left of the last tenth is too small for a batch
+		for range 1000 { // fill the rest, which is too small for a batch
 			if h.call("POST", "/v1/subjects", `{"fields":{"display_name":"`+value+`"}}`).problem() == "/problems/memory-full" {
 				full = false
 				break

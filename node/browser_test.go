@@ -277,7 +277,7 @@ func TestSlowBrowsersDoNotExhaustAPIMemory(t *testing.T) {
 		t.Fatal("no browser was refused with 503")
 	}
 	h.callWithRetry("POST", "/v1/resolve", resolveBody(`"display_name"`, id)).want(t, 200, "")
-	page.browserResolve(h.mint(toRead(id)), id).want(t, 200, "") // and so does an ordinary page
+	page.browserResolve(h.mint(toRead(id)), id).want(t, 200, "") // an ordinary page is served too
 }
 
 func TestPreflightsAreExactAndCached(t *testing.T) {

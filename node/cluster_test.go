@@ -59,7 +59,7 @@ func TestASchemaIsInForceEverywhere(t *testing.T) {
 			}
 			body := fmt.Sprintf(`{"epoch":%d,"fields":[{"name":"display_name","type":"text","purposes":["display"],"max_retention":"%dh"}]}`, epoch, 8760+epoch)
 			nodes[0].call("PUT", "/v1/schema", body).want(t, 200, "")
-			for range 8 { // every shard hears of it
+			for range 8 { // so that every shard learns of the schema
 				nodes[0].deposit(`{"fields":{"display_name":"Grace Hopper"}}`)
 			}
 			for i := range 8 {
@@ -175,7 +175,7 @@ func TestWithoutAMajority(t *testing.T) {
 		var write response
 		await(t, "the last node has noticed", func() bool {
 			write = last.call("POST", "/v1/subjects", ada)
-			return write.problem() != "/problems/outcome-unknown" // what was on its way to the dead
+			return write.problem() != "/problems/outcome-unknown" // calls that were already sent to the dead nodes
 		})
 		write.want(t, 503, "unavailable")
 		for _, g := range last.node.Health().Groups {
@@ -245,7 +245,7 @@ func loseSomeShards(t *testing.T, readLimit time.Duration) (*testNode, []string)
 	change := func(cfg *node.Config) {
 		cfg.Shards, cfg.Limits.Read, cfg.Limits.Request = 8, readLimit, max(readLimit, time.Minute)
 		withSearch(cfg)
-		cfg.AuditFile = filepath.Join(t.TempDir(), "audit.log") // its entry is written when that time is over
+		cfg.AuditFile = filepath.Join(t.TempDir(), "audit.log") // a read's audit entry is written after its time limit has passed
 	}
 	nodes := mustStartCluster(t, 5, change)
 	var ids []string

@@ -122,7 +122,7 @@ func TestAScheduledErasureFreesTheAddressAndTheLogin(t *testing.T) {
 			h.wantValues(oldShop, "Ada")
 			h.wantFound(hasEmail(email), only(second))
 
-			// The manual's way to give both back.
+			// As the manual says, scheduling the second person's erasure frees both the source and the address.
 			h.tie(old, sourceMember(issuer, who)).want(t, 409, "conflict")
 			h.scheduleErasure(second)
 			h.tie(old, sourceMember(issuer, who)).want(t, 200, "")

@@ -239,7 +239,7 @@ func TestCursorsAreRefusedOrReset(t *testing.T) {
 		if n := resets("token-shop", first.cursor); n != 1 {
 			t.Errorf("the cursor of another principal: %d resets, want 1", n)
 		}
-		// A subscriber under the new rules may still cache what the old rules allowed.
+		// A change of the rules resets the stream, because a subscriber may have cached what only the old rules allowed.
 		running := subscribe(t, h.clientWith(allToken, nil), first.cursor)
 		running.waitCaughtUp()
 		body := `{"epoch":1,"fields":[{"name":"display_name","type":"text","purposes":["display"],"max_retention":"87600h"}]}`

@@ -150,7 +150,7 @@ func TestExpiredFieldsAreWiped(t *testing.T) {
 		}
 		body := `{"fields":{"display_name":"Ada Lovelace","email":"ada@example.org"},"ttl":{"email":"1h"}}`
 		var ids []string
-		for i := range 300 { // more than one look takes
+		for i := range 300 { // more than the sweep handles in one pass
 			ids = append(ids, nodes[i%3].deposit(body).ID)
 		}
 		kept := nodes[0].deposit(body, "Idempotency-Key", "k1")
@@ -174,7 +174,7 @@ func TestExpiredFieldsAreWiped(t *testing.T) {
 		if got := nodes[0].node.Records(); got != before {
 			t.Fatalf("%d records as soon as clocks jumped ahead, want %d", got, before)
 		}
-		nodes[2].call("PATCH", "/v1/subjects/"+ids[0], `{"fields":{"email":"king@example.org"}}`).want(t, 200, "") // brought anew
+		nodes[2].call("PATCH", "/v1/subjects/"+ids[0], `{"fields":{"email":"king@example.org"}}`).want(t, 200, "") // written again, without a ttl
 		slept(time.Hour)
 		for range 3 {
 			all()

@@ -123,7 +123,7 @@ func TestTheGateChargesWhatAHandlerLeavesOut(t *testing.T) {
 		begin := func(action actions.Action) *gate.Entry {
 			requests++
 			e := &gate.Entry{Entry: audit.Entry{RequestID: [16]byte{0xff, requests}, Principal: "reception", Action: string(action)}}
-			_, _ = e.Authorize(&grant, budgets, &policy.Request{Action: action, Fields: policy.AllFields()}, 0) // a careless handler
+			_, _ = e.Authorize(&grant, budgets, &policy.Request{Action: action, Fields: policy.AllFields()}, 0) // like a handler that ignores the error
 			return e
 		}
 		want := func(what string, err, want error) {

@@ -114,7 +114,7 @@ func TestAnApprovalDoesNotCoverALaterGrantOrToken(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.approveNewest()
-		if err := h.updateGrant("sign-up", sysapi.GrantChange{AllFields: true})(); err != nil { // one person could create that
+		if err := h.updateGrant("sign-up", sysapi.GrantChange{AllFields: true})(); err != nil { // one person alone could create that grant
 			t.Fatal(err)
 		}
 		for _, action := range []func() error{confirm, widen} {

@@ -166,7 +166,7 @@ func (b requestBuilder) read() {
 	}
 }
 
-// conditions adds a key, so that both clusters draw the same ids. Some requests repeat one.
+// conditions adds an idempotency key, so that both clusters draw the same ids. Some requests repeat a key.
 func (b requestBuilder) conditions(more ...[]string) {
 	key := fmt.Sprint("key-", b.random.Int())
 	if b.oneIn(5) {

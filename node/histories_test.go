@@ -28,7 +28,7 @@ type faultCluster struct {
 	rates  []float64 // of the nodes' clocks
 	rng    *rand.Rand
 
-	dead    int    // which is, if there is an address
+	dead    int    // index of the dead node, if address is set
 	address string // of its cluster port
 	kills   int
 	keys    sync.RWMutex // held while a client needs the keys of a live node

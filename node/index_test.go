@@ -108,7 +108,7 @@ func TestAForgedIndexIsRefused(t *testing.T) {
 			"x", "AAAA", strings.Repeat("A", 40), strings.Repeat("A", api.MaxIndexBytes), good + "A", good + "=", good[:len(good)-1], good[1:], good + good,
 			stranger.call("POST", "/v1/subjects", ada).want(t, 201, "").header.Get(indexHeader),
 		}
-		for i := range good { // every character stands for something
+		for i := range good { // every character is significant
 			b := []byte(good)
 			if b[i] = 'A'; good[i] == 'A' {
 				b[i] = 'B'
@@ -147,7 +147,7 @@ func TestAnIndexOfAnotherGenerationIsIgnored(t *testing.T) {
 		nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.Limits.Read = time.Second })
 		d := nodes[0].deposit(ada)
 		path := "/v1/subjects/" + d.ID
-		for _, h := range nodes { // without an index of its own generation a read may come too early
+		for _, h := range nodes { // without an index of the current generation, a read may miss the write
 			await(t, "every replica has the deposit", func() bool { return h.call("GET", path, "").status == 200 })
 		}
 		all := func(generation uint32) string {

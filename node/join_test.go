@@ -203,7 +203,7 @@ func (c *testNode) forgetPeers() {
 func TestQuickRestartNeedsNoCustodian(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		e := newCluster(t, options{nodes: 1})
-		e.join("n3").waitReady() // of two, none may be missing
+		e.join("n3").waitReady() // a third node, because a cluster of two cannot lose one
 		token := e.token()
 		c := e.run(e.joinerConfig("n2", token))
 		c.waitReady()

@@ -25,8 +25,8 @@ type reader struct {
 
 	pages         atomic.Int64 // answered so far
 	calls, failed int
-	longest       time.Duration // of those that count
-	before        time.Duration // of the others
+	longest       time.Duration // longest latency of the requests that count
+	before        time.Duration // longest latency of the earlier ones
 }
 
 func (r *reader) run(ctx context.Context) {
@@ -100,14 +100,14 @@ func TestReadsGoOnWhileALeaderDies(t *testing.T) {
 			readers = append(readers, r)
 			running.Go(func() { r.run(ctx) }) // ends with ctx
 		}
-		more := func(n int64) { // pages for each
+		more := func(n int64) { // waits for n more pages from each reader
 			t.Helper()
 			for _, r := range readers {
 				want := r.pages.Load() + n
 				await(t, "more pages are answered", func() bool { return r.pages.Load() >= want })
 			}
 		}
-		more(200) // a good lease, and what is usual
+		more(200) // until the leases are fresh and the usual latency is known
 		killed := time.Now()
 		for _, r := range readers {
 			r.from.Store(int64(killed.Sub(r.begin)))
@@ -127,7 +127,7 @@ func TestReadsGoOnWhileALeaderDies(t *testing.T) {
 		running.Wait()
 		for i, r := range readers {
 			t.Logf("reader %d: %d pages, the longest took %v, before %v; the leads were taken over in %v", i+1, r.calls, r.longest, r.before, elected)
-			if r.calls == 0 || r.failed > 1 { // the last was cut off
+			if r.calls == 0 || r.failed > 1 { // only the last call may fail, because it was cancelled
 				t.Errorf("reader %d: %d of %d pages failed", i+1, r.failed, r.calls)
 			}
 			limit := 500*time.Millisecond + r.before

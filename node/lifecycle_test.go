@@ -142,7 +142,7 @@ func TestRetiredFieldsAreErasedToo(t *testing.T) {
 			t.Fatalf("records before the erasure: got %d, want 4", records)
 		}
 		h.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 200, "")
-		if records := h.node.Records(); records != 1 { // the mark
+		if records := h.node.Records(); records != 1 { // the tombstone
 			t.Errorf("records after the erasure: got %d, want 1", records)
 		}
 	})

@@ -84,7 +84,7 @@ func TestAnErasureFreesTheLinksOfFlags(t *testing.T) {
 		h.setFlags(shop, `{"objections":{"display":true}}`)
 		h.callSubject("DELETE", shop, "", "").want(t, 200, "")
 		await(t, "no flag is left", func() bool {
-			h.callSubject("DELETE", shop, "", "").want(t, 200, "") // freeing them gives up after a second
+			h.callSubject("DELETE", shop, "", "").want(t, 200, "") // repeated, because freeing the flags times out after a second
 			return h.node.DirectoryView().Flags.Len() == 0
 		})
 		h.wantReaders(shop.ID, "")

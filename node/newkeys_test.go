@@ -134,7 +134,7 @@ func TestNewKeysKeepTheDataAndEndAllOldRights(t *testing.T) {
 			t.Errorf("the old keys open %v", found)
 		}
 
-		// No old token, grant, certificate or proof of the keys counts.
+		// No old token, grant, certificate or proof of the keys is accepted.
 		l.callByID("GET", held, "").want(t, 401, "unauthenticated")
 		for _, token := range l.made.Tokens {
 			if _, err := l.node.Operators().Authenticate([]byte(secretText(token.Token))); !errors.Is(err, cloakroom.ErrUnauthenticated) {

@@ -124,7 +124,7 @@ func TestOperatorPortIsAsDescribed(t *testing.T) {
 	}
 }
 
-// operatorAnswers are calls whose answer must hold a text. Most do not fit the description.
+// operatorAnswers are calls whose answer must contain a text. Most of these requests violate the description.
 var operatorAnswers = []struct {
 	who, method, path, body string
 	status                  int

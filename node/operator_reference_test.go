@@ -23,7 +23,7 @@ const referenceHead = "# The operator API\n\n" +
 	"`go test ./node -run TestOperatorReference -update` generates this page from the endpoints in `internal/sysapi`.\n\n" +
 	"| call | needs | what it does |\n|---|---|---|\n"
 
-// Every call that a node registers stands once in the reference and in operator.yaml.
+// Every call that a node registers appears exactly once in the reference and in operator.yaml.
 func TestOperatorReference(t *testing.T) {
 	t.Parallel()
 	mux := (&Node{gate: admin.NewGate(admin.Config{})}).operatorCalls()

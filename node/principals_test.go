@@ -61,7 +61,7 @@ func TestNeitherRequesterNorApproverGetsTheToken(t *testing.T) {
 		if _, err := rights.Ask(t.Context(), "access-1", third); !errors.Is(err, cloakroom.ErrConflict) {
 			t.Errorf("one token for two principals: %v", err)
 		}
-		h.call("GET", "/v1/schema", "", "Authorization", "Bearer drawn-for-access").want(t, 403, "denied") // it is known, by its own token
+		h.call("GET", "/v1/schema", "", "Authorization", "Bearer drawn-for-access").want(t, 403, "denied") // 403, not 401: the principal's own token is known
 	})
 }
 
@@ -113,7 +113,7 @@ func TestPrincipalIsRequestedAndApproved(t *testing.T) {
 		h.call("POST", "/v1/resolve", page, as...).want(t, 401, "unauthenticated")
 		h.withApproval(func() error { return rights.Suspend(t.Context(), "access-1", "renderer", true) })
 		h.call("POST", "/v1/resolve", page, as...).want(t, 200, "")
-		for range 2 { // asking again is always right
+		for range 2 { // repeating the request is always safe
 			if err := rights.Revoke(t.Context(), "access-2", "renderer"); err != nil {
 				t.Fatal(err)
 			}

@@ -79,7 +79,7 @@ func TestANewAttemptTakesOverOnlyTheUniqueValue(t *testing.T) {
 		h := mustStart(t, withUniqueEmail, withTwoShops, func(cfg *node.Config) { cfg.Schema[2].Unique = true })
 		first := h.deposit(signUp("a@example.org"), "Idempotency-Key", "first")
 		second := h.deposit(signUp("A@example.org"))
-		h.deposit(signUp("a@example.org"), "Idempotency-Key", "first") // a repeated write takes nothing back
+		h.deposit(signUp("a@example.org"), "Idempotency-Key", "first") // a retry does not take the address back
 		h.wantFound(hasEmail("a@example.org"), only(second))
 		h.wantValues(first, "Ada")
 		for range 2 {
@@ -221,8 +221,8 @@ func claimSome(t *testing.T, h *testNode, ids []string) {
 	})
 }
 
-// Visitors with few addresses sign up at the same time, and some are rolled back. Each committed person has their address
-// in the end, or the claim has said that they have not. Nobody else is left.
+// Visitors who share a few addresses sign up concurrently, and some are rolled back. Each committed person ends up with their
+// address, unless the claim reported its loss. No other person remains.
 func TestNoCommittedPersonLosesAValueInSilence(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var c clock

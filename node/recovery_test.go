@@ -157,7 +157,7 @@ func TestTheReceiptAboutFiles(t *testing.T) {
 		}
 		l.must(l.node.SetForgetSeconds(t.Context(), 2))
 		await(t, "the files are renewed", func() bool {
-			l.deposit(ada) // an idle shard takes a minute
+			l.deposit(ada) // without writes, the shard would take a minute
 			return l.call("GET", path, "").status == 200
 		})
 		var receipt struct{ Signed, Signature []byte }

@@ -40,7 +40,7 @@ func TestASecondRestoreKeepsTheFirstDate(t *testing.T) {
 			}
 		}
 
-		// Only the directories tell that one does not descend from the other.
+		// Only the backups' directories show that neither descends from the other.
 		other := takeBackup(t, l.restore(takeBackup(t, l.restore(first).node, full)).node, full)
 		_, err := verifyAll([]saved{accepted, other}, l.share(0), l.share(1))
 		wantError(t, err, "different recoveries or restores")

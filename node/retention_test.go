@@ -216,7 +216,7 @@ func TestRetentionThatIsShortenedReachesStoredValues(t *testing.T) {
 		const email, both = `{"fields":{"email":"ada@example.org"}}`, `{"fields":{"email":"ada@example.org","phone":"+4930123456"}}`
 		keep("1000h")
 		only, old := a.deposit(email), a.deposit(both)
-		keep("5s") // a mistake, and a sync before it is taken back
+		keep("5s") // a mistaken setting, and a write before it is corrected
 		a.call("PUT", "/v1/subjects/"+old.ID, both).want(t, 200, "")
 		keep("1000h")
 		a.advance(200)
@@ -252,7 +252,7 @@ func TestRetentionOnEveryNode(t *testing.T) {
 		nodes := mustStartCluster(t, 3, allowEvents, withOperators)
 		s := subscribe(t, nodes[2].clientWith(allToken, nil), "")
 		var d deposited
-		await(t, "an expiry is told", func() bool { // a reset rightly takes the place of an event
+		await(t, "an expiry is told", func() bool { // a reset may replace the event, so try again
 			s.waitCaughtUp()
 			resets := s.resets
 			d = nodes[0].deposit(`{` + nameAndEmail + `,"ttl":{"display_name":"1s"}}`)

@@ -268,7 +268,7 @@ func TestRotationSurvivesKeyringFilesThatAreBehindOrAhead(t *testing.T) {
 			})
 		}
 		staged(2)
-		s.powerCut("n3") // nobody has the staged version now
+		s.powerCut("n3") // custodians unseal n3, the only node that lacks the staged version
 		s.awaitEpoch(2)
 
 		retryCommand(t, func() error { return s.nodes["n1"].node.NoteBackup(t.Context()) })

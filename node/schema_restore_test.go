@@ -61,7 +61,7 @@ func TestARestoreEndsAfterSevenDays(t *testing.T) {
 		a := startRetentionNode(t)
 		epoch := a.mustPutSchema(1, keptField)
 		a.advance(7*24 - 1)
-		epoch = a.mustPutSchema(epoch, keptField) // another change does not prolong it
+		epoch = a.mustPutSchema(epoch, keptField) // another schema change does not extend the time for restoring the field
 		a.advance(2)
 		answer, _ := a.putSchema(epoch, keptField+","+restoredEmail)
 		if !strings.Contains(answer.want(t, 422, "schema").body, "seven days") {

@@ -296,10 +296,10 @@ func TestNoNodeServesByAnOldSchema(t *testing.T) {
 type schemaModel struct {
 	mu              sync.Mutex
 	live            string                 // declared, and acknowledged
-	retiring        map[string]bool        // somebody began to retire it
-	retired         map[string]bool        // acknowledged
+	retiring        map[string]bool        // its retirement has begun
+	retired         map[string]bool        // its retirement was acknowledged
 	subjects        map[string]wantSubject // what was acknowledged
-	unknownDeposits int                    // deposits that may have been done, and could not be asked for again
+	unknownDeposits int                    // deposits with an unknown outcome that could not be retried
 }
 
 // wantSubject holds the values that a subject must have.
@@ -391,7 +391,7 @@ func (c *schemaModel) read(t *testing.T, h *testNode, done <-chan struct{}) {
 			break
 		}
 		c.mu.Unlock()
-		if id == "" { // nobody is there yet
+		if id == "" { // no subject exists yet
 			<-time.After(5 * time.Millisecond)
 			continue
 		}
@@ -446,7 +446,7 @@ func TestSchemaChangesUnderLoad(t *testing.T) {
 		for i, h := range nodes {
 			await(t, fmt.Sprintf("node %d holds marks only", i+1), func() bool {
 				left := h.node.Subjects()
-				return left <= c.unknownDeposits && h.node.Records() == len(c.subjects)+3*left // each stray: its own record and two fields
+				return left <= c.unknownDeposits && h.node.Records() == len(c.subjects)+3*left // each unacknowledged deposit has a subject record and two fields
 			})
 		}
 	})

@@ -112,7 +112,7 @@ func TestASealHoldsUntilCustodiansUnseal(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		// n3 has missed the order and unseals itself. It gives nobody the keys, and is sealed in turn.
+		// n3 has missed the order and unseals itself. It gives the keys to no other node, and is then sealed too.
 		s.kill("n1", "n2")
 		s.start("n3").waitStage(node.Starting)
 		s.start("n1")

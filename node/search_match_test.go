@@ -127,7 +127,7 @@ func TestPhoneNumbersInNationalForm(t *testing.T) {
 	})
 }
 
-// 0.3.0 took every query literally. Where that answer was right, it stays.
+// Release 0.3.0 took every query literally. Queries that it answered correctly still get that answer.
 func TestUnclearQueriesAreRefusedOnlyIfTheyFindNobody(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withNamesAndPhones, func(cfg *node.Config) { cfg.Schema[2].Region = "" })
@@ -196,7 +196,7 @@ func TestCanonicalComparisonReportsItsDuplicates(t *testing.T) {
 	})
 }
 
-// Writers offer each address twice. In both forms the second is taken, whatever the index is doing.
+// Writers offer each address twice. Under either comparison the second is refused as taken, whatever state the index is in.
 func TestTheComparisonChangesWhileWritersRun(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withUniqueEmail)

@@ -166,7 +166,7 @@ func TestAnExpiredValueCountsAsNone(t *testing.T) {
 	})
 }
 
-// A cursor holds a name, perhaps of somebody who was erased since. After a rotation no key may open that.
+// A cursor holds a name, perhaps of a person who was erased since. After a rotation, no key may decrypt the cursor.
 func TestARotationEndsTheCursorsOfLists(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withSearch, withShards(1))

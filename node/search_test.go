@@ -277,7 +277,7 @@ func TestHitsAndMissesCountAgainstABudget(t *testing.T) {
 		for _, query := range []string{contains("grace"), contains("no one"), contains("nobody"), contains("ada"), hasEmail("grace@example.org"), hasEmail("x@example.org")} {
 			h.call("POST", "/v1/search", "{"+query+"}", asReception...).want(t, 429, "budget")
 		}
-		h.wantFound(hasEmail("ada@example.org"), two[:1], asReception...) // a login of somebody who counts
+		h.wantFound(hasEmail("ada@example.org"), two[:1], asReception...) // an exact search, as for a login, of a person who is counted already
 	})
 }
 
@@ -291,7 +291,7 @@ func withSearchingReception(people int) func(*node.Config) {
 	}
 }
 
-// A refusal would tell, for free, that more people match than the budget has room for.
+// A refusal would reveal, at no cost to the budget, that more people match than the budget allows.
 func TestASearchShowsAndRecordsTheHitsThatFitTheBudget(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		for _, people := range []int{5, 6, 40} {

@@ -76,7 +76,7 @@ func TestNodesWithShareFilesComeBackWithoutPeople(t *testing.T) {
 		})
 		s.waitSettled()
 		s.kill("n1", "n2")
-		removed := s.start("n3") // first, so that nobody can tell it
+		removed := s.start("n3") // first, so that no node can tell it of its removal
 		await(t, "n3 has its keys", func() bool { return removed.node.Stage() == node.Starting })
 		s.start("n1")
 		s.start("n2").waitReady()
@@ -100,7 +100,7 @@ func TestNodesWithShareFilesComeBackWithoutPeople(t *testing.T) {
 		s.giveJoinToken("n3")
 		s.start("n3").waitReady()
 		s.kill(all...)
-		s.start("n3").waitStage(node.Starting) // a member again
+		s.start("n3").waitStage(node.Starting) // it is a member again
 	})
 }
 

@@ -16,8 +16,8 @@ import (
 	"cloakroom/node/record"
 )
 
-// thief has a copy of a node's folder, the shares and the source code. He starts a node of his own on the copy,
-// takes its keys and records, and decrypts them with no grant, budget or queue in his way.
+// thief has a copy of a node's folder, the shares and the source code. It starts its own node on the copy, takes the keys and
+// records, and decrypts them without any grant, budget or queue.
 type thief struct {
 	node    *node.Node
 	field   cloakroom.FieldNumber
@@ -37,7 +37,7 @@ func newThief(t testing.TB, n *node.Node, field string) *thief {
 	return &thief{n, number, n.Codec().Opener(number), tokens, records, make([]byte, 0, 1024)}
 }
 
-// ordinary returns what the keys of the cluster make of record i.
+// ordinary decrypts record i with the cluster's keys alone.
 func (th *thief) ordinary(i int) ([]byte, error) {
 	return th.opener.Value(th.scratch, &th.tokens[i], th.records[i])
 }

@@ -27,7 +27,7 @@ func TestANewLoginGetsTheOldPseudonyms(t *testing.T) {
 			}
 			return ids
 		}
-		for i := range 4 { // the replaced source has made the person or was tied, and the new one is unused or used
+		for i := range 4 { // the replaced source created the person or was tied later, and the new one is unused or used
 			old, fresh, issuers := fmt.Sprint("old", i), fmt.Sprint("new", i), []string{issuer, "second"}
 			person := logIn(201, issuers[i%2], old)
 			h.tie(person[0], sourceMember(issuers[1-i%2], old)).want(t, 200, "")

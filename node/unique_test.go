@@ -139,7 +139,7 @@ func testBatchOfTakenValues(t *testing.T, ofActor bool) {
 		}
 		ids, as := h.depositAll(people), append([]string{"Cloakroom-Actor", "staff-7"}, asReception...)
 		h.callWithRetry("POST", "/v1/subjects", people[29], as...).want(t, 409, "value-taken")
-		// A repeated value counts once, and the last one counts already.
+		// A repeated value is charged once, and the last value was charged before.
 		items := strings.Join(append([]string{people[0], people[0]}, people...), ",")
 		want := strings.Repeat("/problems/value-taken", 2+9) + strings.Repeat("/problems/budget", 20) + "/problems/value-taken"
 		for range 2 {

@@ -8,7 +8,7 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// What is nearly full is called so before anything is refused.
+// The condition warns of low space before anything is refused.
 func TestConditionSaysWhatIsLow(t *testing.T) {
 	for _, test := range []struct {
 		state        cluster.State
@@ -17,7 +17,7 @@ func TestConditionSaysWhatIsLow(t *testing.T) {
 		{cluster.State{FreeDisk: 1 << 40, Memory: 500 << 20, Limit: 1 << 30}, false, false},
 		{cluster.State{FreeDisk: 2*wal.DefaultFloor - 1, Memory: 500 << 20, Limit: 1 << 30}, true, false},
 		{cluster.State{Memory: 10 << 20, Limit: 1 << 30}, true, true},
-		{cluster.State{FreeDisk: math.MaxUint64}, false, false}, // an earlier release does not say
+		{cluster.State{FreeDisk: math.MaxUint64}, false, false}, // an earlier release does not report it
 	} {
 		if c := conditionOf(&test.state); c.DiskLow != test.disk || c.MemoryLow != test.memory {
 			t.Errorf("%+v: %+v", test.state, c)

@@ -8,7 +8,7 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// A disk that is nearly full is told of once, not for each replica on it.
+// A nearly full disk is logged once, not once for each replica on it.
 func TestANearlyFullDiskIsToldOnce(t *testing.T) {
 	var text strings.Builder
 	log, low := slog.New(slog.NewTextHandler(&text, nil)), false

@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-// A node that restarts is not missed, one that stays away is, once.
+// A node that restarts quickly is not reported as absent. One that stays down is reported once.
 func TestAbsentNodesAreMissedOnce(t *testing.T) {
 	a := unheard{}
 	for second := range 3 * missedAfter {
 		away := []string{"n3"}
 		if second < missedAfter-1 {
-			away = append(away, "n2") // a restart
+			away = append(away, "n2") // n2 restarts
 		}
 		missed, back := a.update(away)
 		if want := second == missedAfter-1; slices.Contains(missed, "n3") != want || len(missed) > 1 || len(back) > 0 {

@@ -133,7 +133,7 @@ func TestFloodIsShed(t *testing.T) {
 	if now := f.server.pool.Stats().InUse; now != used {
 		t.Errorf("shedding took guarded memory: %d bytes, before %d", now, used)
 	}
-	waitFor(t, "the last of them to end", func() bool { return f.server.Stats().InFlight == 2 }) // it is answered before
+	waitFor(t, "the last of them to end", func() bool { return f.server.Stats().InFlight == 2 }) // a request is answered before it ends
 	if stats := f.server.Stats(); stats.Shed != 10 {
 		t.Errorf("stats %+v", stats)
 	}
@@ -216,7 +216,7 @@ func TestExpectContinue(t *testing.T) {
 	if a := readTestResponse(t, r, "POST"); a.status != 200 {
 		t.Errorf("status %d", a.status)
 	}
-	// Refused before the body was asked for: the connection ends.
+	// A request that is refused before its body was asked for ends the connection.
 	a := f.raw(strings.TrimSuffix(request("POST", "/v1/resolve", okIDs, "Expect: 100-continue", "Authorization:"), okIDs))
 	if checkProblem(t, a, 401, "unauthenticated"); !a.close {
 		t.Error("the connection stays open with the body on its way or not")

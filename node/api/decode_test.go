@@ -239,7 +239,7 @@ func FuzzSyntax(f *testing.F) {
 		err := testDecoder().checkObject(body)
 		reader := jsontext.NewDecoder(bytes.NewReader(body))
 		value, readErr := reader.ReadValue()
-		isObject := readErr == nil && value.Kind() == '{' // value dies with the next read
+		isObject := readErr == nil && value.Kind() == '{' // the next read invalidates value
 		_, endErr := reader.ReadToken()
 		valid := isObject && endErr == io.EOF
 		if err == nil && !valid {

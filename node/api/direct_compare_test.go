@@ -130,8 +130,8 @@ func TestBothPathsAnswerAlike(t *testing.T) {
 	}
 }
 
-// The text of a read inside a body or a header is no request, even where a packet starts
-// with it and net/http's buffer is empty.
+// A request's text inside a body or a header is not taken for a request, even if a packet starts with it and net/http's buffer is
+// empty.
 func TestBothPathsAnswerAlikeAtAnySplit(t *testing.T) {
 	both, get := startServerPair(t), request("GET", sub, "")
 	text := request("POST", "/v1/resolve", okIDs) + "\r\n" + request("POST", "/v1/subjects", get) + "GET /livez HTTP/1.1\r\n" + get
@@ -142,8 +142,8 @@ func TestBothPathsAnswerAlikeAtAnySplit(t *testing.T) {
 	both.compare(t, request("GET", "/livez", "")+"X", get)
 }
 
-// The end of the second header counted as that of the first, and the second request was
-// wiped with the first body.
+// After a header with bare line feeds, the server used to take the second header's end for the first's. It then wiped the second
+// request along with the first body.
 func TestARequestBehindBareLineFeedsIsNotWiped(t *testing.T) {
 	read := request("POST", "/v1/resolve", okIDs)
 	if got := strings.Count(startServerPair(t)[0].exchange(strings.ReplaceAll(read, "\r\n", "\n")+read), "200 OK"); got != 2 {
@@ -162,7 +162,7 @@ func FuzzBothPaths(f *testing.F) {
 		if len(text) > 8<<10 || emptyLines.MatchString(strings.ReplaceAll(text, "|", "")) {
 			return
 		}
-		// net/http answers a rest of under four bytes only if it has seen no request before.
+		// net/http answers a trailing fragment of under four bytes only if it has seen no request before.
 		both.compare(t, strings.Split(request("GET", "/livez", "")+"|"+text+"....", "|")...)
 	})
 }

@@ -255,8 +255,8 @@ func TestASubscriberThatDoesNotReadIsDropped(t *testing.T) {
 	service.name = "another"
 	_, quick, _ := f.openStream()
 	readEventBlock(t, quick)
-	beside, slow := false, 0  // the other was served while the first stood still
-	for !beside && slow < 5 { // the whole test may stand still just then
+	beside, slow := false, 0  // beside: the other subscriber was served while the first was blocked
+	for !beside && slow < 5 { // retry, because the test machine may stall just then
 		slow++
 		service.name = ""
 		_, stream, c := f.openStream()

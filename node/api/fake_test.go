@@ -50,19 +50,19 @@ type fakeService struct {
 	receipt  []byte
 	values   map[string]string // field → value, of every subject
 	missing  bool
-	lost     bool // unavailable
+	lost     bool // reports subjects as unavailable
 	entered  chan struct{}
 	blocked  chan struct{}
 	quoted   []byte
-	left     time.Duration // that the last call had
-	fast     bool          // remember nothing
+	left     time.Duration // time that the last call had left
+	fast     bool          // do not record calls
 	panicNow bool
 	created  bool
 
 	name   string                                        // of the caller
 	cursor string                                        // of the last stream
-	says   chan func(context.Context, *EventReply) error // what streams say
-	others chan func(context.Context, *EventReply) error // and those of the caller "another"
+	says   chan func(context.Context, *EventReply) error // the events that streams send
+	others chan func(context.Context, *EventReply) error // the same for the caller "another"
 	closed atomic.Int64                                  // streams
 }
 

@@ -81,7 +81,7 @@ func TestNoReplyIsLeftBehindByOldClients(t *testing.T) {
 			t.Fatalf("an answer of %d bytes was left behind in clear", n+10)
 		}
 	}
-	// The server closes with these buffers. A request orders that after the last look.
+	// The server uses these buffers when it closes. Another request orders that use after the test's last inspection.
 	get(old, fromOld, 1)
 	get(now, fromNow, 1)
 }

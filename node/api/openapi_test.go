@@ -12,8 +12,7 @@ import (
 
 func loadAPI(t *testing.T) *described.Document { return described.Load(t, "../../docs/openapi.yaml") }
 
-// conform checks an exchange against the description: the answer always, the
-// request only as far as fits is concerned.
+// conform checks an exchange against the description. The answer must match, and the request must match if and only if fits is true.
 func conform(t *testing.T, doc *described.Document, method, path, body string, headers []string, a testResponse, fits bool) {
 	t.Helper()
 	doc.Check(t, exchangeOf(method, path, body, headers, a), fits)

@@ -320,8 +320,7 @@ func TestServiceErrors(t *testing.T) {
 	}
 }
 
-// An error can say that the outcome is unknown and why. 503 would promise that
-// nothing was done.
+// An error may carry both an unknown outcome and its cause. It must not become a 503, which promises that nothing was done.
 func TestAnUnknownOutcomeIsNeverNothingDone(t *testing.T) {
 	for _, why := range problem.Data.Kinds() {
 		if p := problem.Data.Of(fmt.Errorf("propose: %w: %w", cloakroom.ErrOutcomeUnknown, why.Err)); p.Status != 504 {

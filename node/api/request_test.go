@@ -46,8 +46,8 @@ func TestRequestReachesService(t *testing.T) {
 	}
 }
 
-// TestRequestKeepsNothingOfThePreviousOne sends a rich request and a plain one on the
-// same server: nothing of the first may show in the second.
+// TestRequestKeepsNothingOfThePreviousOne sends a request with many options and then a plain one. Nothing of the first may show in
+// the second.
 func TestRequestKeepsNothingOfThePreviousOne(t *testing.T) {
 	service := new(fakeService)
 	f := startServer(t, service)
@@ -135,7 +135,7 @@ func TestReplyGrows(t *testing.T) {
 	}
 }
 
-// TestReplyTooLarge runs into the largest buffer, and the error sticks.
+// TestReplyTooLarge exceeds the largest buffer, and checks that the error persists.
 func TestReplyTooLarge(t *testing.T) {
 	pool := testPool(t)
 	r, err := NewSubjectReply(context.Background(), pool)
@@ -190,7 +190,7 @@ func TestDeadline(t *testing.T) {
 	past.end()
 	ended := &deadline{parent: parent, at: time.Now().Add(time.Hour)}
 	ended.end()
-	<-ended.Done() // the parent has ended: a waiter after the request is let go
+	<-ended.Done() // after the request has ended, Done must not block
 }
 
 // A read times out sooner than a write, because nobody waits long for a page.
@@ -227,7 +227,7 @@ func TestNoMemoryIsOverloaded(t *testing.T) {
 		buf.Release()
 	}
 	checkProblem(t, a, 503, "overloaded")
-	// On a busy machine 20 ms are short.
+	// On a busy machine, 20 ms may not be enough, so retry.
 	waitFor(t, "an answer with memory again", func() bool { return f.do("POST", "/v1/resolve", okIDs).status == 200 })
 }
 

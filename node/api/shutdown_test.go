@@ -23,7 +23,7 @@ func TestStopAnswersAcceptedConnections(t *testing.T) {
 		t.Skip("connections that were not accepted are reset on this system")
 	}
 	listener := new(slowListener)
-	patient := withLimits(func(l *Limits) { l.First, l.Header = time.Minute, time.Minute }) // this machine may stand still
+	patient := withLimits(func(l *Limits) { l.First, l.Header = time.Minute, time.Minute }) // the test machine may stall
 	for _, way := range []struct {
 		name  string
 		start func(testing.TB, *fakeService, ...func(*Config)) *testServer

@@ -109,7 +109,7 @@ var deposits = map[string]func(f *testServer, c net.Conn){
 		c.Close()
 		waitFor(f.t, "the connection to be served and closed", func() bool {
 			now := f.server.Stats()
-			return now.Requests > 0 && now.Connections == 0 // before it is accepted there is none either
+			return now.Requests > 0 && now.Connections == 0 // the count is also 0 before the connection is accepted
 		})
 	},
 	"behind a direct read": func(f *testServer, c net.Conn) {

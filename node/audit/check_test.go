@@ -164,7 +164,7 @@ func TestADiskThatIsFullByOneByteLeavesTheLogWhole(t *testing.T) {
 		f := &faultyFile{free: -1}
 		log := open(t, f, audit.Config{})
 		write(t, log, nil)
-		f.set(func(f *faultyFile) { f.free = len(f.bytes) - 1 }) // of the second line, which is as long
+		f.set(func(f *faultyFile) { f.free = len(f.bytes) - 1 }) // room for all but the last byte of a second line of the same length
 		write(t, log, cloakroom.ErrAuditUnavailable)
 		f.set(func(f *faultyFile) { f.free = -1 })
 		write(t, log, nil)

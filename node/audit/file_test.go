@@ -67,7 +67,7 @@ func TestFileThatEndsInHalfALineStartsANewOne(t *testing.T) {
 	}
 }
 
-// Lines went to the moved file until the next fsync, when logrotate had compressed it.
+// Lines used to go to the moved file until the next fsync, by which time logrotate had compressed it.
 func TestNoLineGoesToAFileThatWasMovedAMomentAgo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "audit.log")

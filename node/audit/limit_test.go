@@ -9,8 +9,7 @@ import (
 	"cloakroom/node/audit"
 )
 
-// A caller that is refused a thousand times leaves eleven lines, and no refusal
-// is forgotten.
+// A thousand refusals of one caller produce eleven lines, which account for all of them.
 func TestRefusalsDoNotFillTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := &faultyFile{free: -1}

@@ -256,7 +256,7 @@ func TestFullDiskCountsLostEntriesIfConfigured(t *testing.T) {
 			t.Errorf("stats %+v", s)
 		}
 		closeLog(t, log)
-		write(t, log, cloakroom.ErrAuditUnavailable) // closed is not failed
+		write(t, log, cloakroom.ErrAuditUnavailable) // a closed log denies requests, even with OnFailure: Count
 	})
 }
 
@@ -317,7 +317,7 @@ func TestCanceledRequestStopsWaiting(t *testing.T) {
 		}
 		f.set(func(f *faultyFile) { f.hang = nil })
 		close(release)
-		write(t, log, nil) // one who gave up early does not stop the others
+		write(t, log, nil) // a caller that gave up early does not block later ones
 		closeLog(t, log)
 	})
 }

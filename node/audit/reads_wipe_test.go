@@ -9,7 +9,7 @@ import (
 	"cloakroom"
 )
 
-// Only the last array of the list is encrypted. The arrays that it outgrew kept their pseudonyms.
+// Only the list's final array is encrypted. The smaller arrays that it outgrew used to keep their pseudonyms.
 func TestALargerReadLeavesNoPseudonymInTheOldList(t *testing.T) {
 	id := cloakroom.Pseudonym([]byte("0123456789abcdef"))
 	old := make([]byte, 2*len(id))

@@ -125,7 +125,7 @@ func TestAnExportFollowsARotationAndStaysInTheLog(t *testing.T) {
 	}
 }
 
-// The search stopped at the file from the future, and called its answer complete.
+// The search used to stop at a file that began with a future date, and report its answer as complete.
 func TestAFileThatBeginsUnderAWrongClockIsSearched(t *testing.T) {
 	var now time.Time
 	reads, log := newReads(t, audit.Config{Now: func() time.Time { return now }})

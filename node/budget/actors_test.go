@@ -83,7 +83,7 @@ func TestNoPeriodShowsAnActorMorePeopleThanTheirBudget(t *testing.T) {
 									updatePeak(most, w.budgets, shown, 1)
 								})
 							}
-							w.advance(time.Until(time.Now().Truncate(2 * time.Second).Add(2 * time.Second))) // so that claims meet
+							w.advance(time.Until(time.Now().Truncate(2 * time.Second).Add(2 * time.Second))) // align the callers, so that their claims overlap
 						}
 					})
 				}

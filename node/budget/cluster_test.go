@@ -27,7 +27,7 @@ type testCluster struct {
 	leader   *incarnation
 	random   *rand.Rand
 	lossy    bool              // claims and answers are delayed, lost and repeated
-	strays   []directory.Claim // may still arrive
+	strays   []directory.Claim // delayed claims that may still arrive
 	noQuorum bool
 	delay    time.Duration // of each claim and each answer
 }

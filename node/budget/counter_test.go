@@ -82,7 +82,7 @@ func TestFewPeopleFitALargeBudgetAtAllNodes(t *testing.T) {
 		w.advance(70 * time.Second)
 		w.readAll(0, people, people)
 		over := w.want(cloakroom.ErrBudgetExceeded, 0, 2*people, 5000)
-		w.want(nil, 0, 0, 5000) // people who count can still be read
+		w.want(nil, 0, 0, 5000) // people who were counted already can still be read
 		if over.Wait < 55*time.Minute || over.Wait > 63*time.Minute {
 			t.Errorf("got a wait of %v, want the rest of the window", over.Wait)
 		}
@@ -150,7 +150,7 @@ func TestChangesOfALargeBudgetKeepWhatWasUsed(t *testing.T) {
 		w.want(nil, 0, 0, 90)
 		w.grant("100/1h")
 		w.want(cloakroom.ErrBudgetExceeded, 0, 90, 11)
-		w.want(nil, 0, 90, 10) // the node's own lease is not in the way
+		w.want(nil, 0, 90, 10) // the node's own lease does not block it
 	})
 }
 

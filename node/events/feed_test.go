@@ -70,7 +70,7 @@ func TestConfigReportsAllFaults(t *testing.T) {
 	}
 }
 
-// The memory bound counts on it.
+// The memory bound relies on the size of a Change.
 func TestAChangeTakesWhatIsSaid(t *testing.T) {
 	if got := unsafe.Sizeof(Change{}); got != changeBytes {
 		t.Errorf("a change takes %d bytes, want %d", got, changeBytes)
@@ -121,8 +121,7 @@ func TestOnlyWantedDomainsAreTold(t *testing.T) {
 	}
 }
 
-// A cursor between the changes of one entry has them told again: an entry is
-// told whole or it is not told.
+// Resuming from a cursor in the middle of an entry delivers the whole entry again, so that no part of it is skipped.
 func TestAMarkNeverSkipsPartOfAnEntry(t *testing.T) {
 	f := newFeed(t, minRing)
 	s, _ := f.Subscribe(shards, nil)
@@ -187,8 +186,7 @@ func TestAnEntryLargerThanTheRingIsAGap(t *testing.T) {
 	}
 }
 
-// A node that lags behind another goes on from its cursor, and tells nothing
-// twice.
+// A lagging node accepts a cursor from a node that is ahead, and delivers nothing twice.
 func TestACursorOfANodeThatIsAhead(t *testing.T) {
 	f := newFeed(t, minRing)
 	f.Applied(0, 1, entry(1, 1))
@@ -208,8 +206,7 @@ func TestACursorOfANodeThatIsAhead(t *testing.T) {
 	}
 }
 
-// A replica that starts anew applies its log once more, or takes a snapshot:
-// what the ring holds stays good as long as there is no hole.
+// A restarted replica replays its log or installs a snapshot. The ring's content stays valid as long as that leaves no gap.
 func TestAReplicaThatStartsAnew(t *testing.T) {
 	f := newFeed(t, minRing)
 	s, _ := f.Subscribe(shards, nil)
@@ -237,7 +234,7 @@ func TestAReplicaThatStartsAnew(t *testing.T) {
 	}
 }
 
-// A shard without a replica here is told of by another node.
+// The changes of a shard without a local replica come from another node.
 func TestAShardThatIsElsewhere(t *testing.T) {
 	there, here := newFeed(t, minRing), newFeed(t, minRing)
 	for i := uint64(1); i <= 20; i++ {
@@ -286,9 +283,9 @@ func TestSinceKeepsEntriesWhole(t *testing.T) {
 		{after: 0, limit: 100, n: 12, reach: 4},
 		{after: 0, limit: 7, n: 6, reach: 2},
 		{after: 0, limit: 6, n: 6, reach: 2},
-		{after: 1, limit: 2, n: 3, reach: 2}, // one entry at least
+		{after: 1, limit: 2, n: 3, reach: 2}, // always at least one entry
 		{after: 4, limit: 2, n: 0, reach: 4},
-		{after: 9, limit: 2, n: 0, reach: 9}, // known elsewhere
+		{after: 9, limit: 2, n: 0, reach: 9}, // an index that only another node has reached
 	} {
 		list, reach, ok := f.Since(0, c.after, c.limit, nil)
 		if len(list) != c.n || reach != c.reach || !ok {
@@ -316,7 +313,7 @@ func TestCompleteIsAsOldAsTheOldestShard(t *testing.T) {
 	check(6*time.Second, 0, false)
 	f.Mirror(1, Mirror{Asked: 5 * time.Second})
 	check(6*time.Second, 5*time.Second, true)
-	f.Mirror(1, Mirror{Asked: 4 * time.Second}) // an answer that came late
+	f.Mirror(1, Mirror{Asked: 4 * time.Second}) // a delayed answer
 	check(6*time.Second, 5*time.Second, true)
 	fresh[1] = true
 	check(7*time.Second, 7*time.Second, true)

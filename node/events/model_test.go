@@ -9,7 +9,7 @@ import (
 	"cloakroom"
 )
 
-// world is a few nodes that apply the same log, each as far as it has come.
+// world is a few nodes that apply the same log, each at its own pace.
 type world struct {
 	t     *testing.T
 	rng   *rand.Rand
@@ -18,8 +18,7 @@ type world struct {
 	at    [][shards]uint64 // by node: applied
 }
 
-// reader is a subscriber with what it was told since it last had to drop
-// everything.
+// reader is a subscriber, with the changes that it has received since its last reset.
 type reader struct {
 	node  int
 	sub   *Subscription
@@ -27,9 +26,8 @@ type reader struct {
 	told  map[cloakroom.Token]bool
 }
 
-// Over random schedules of writes, lag, snapshots, mirrors, small rings,
-// reconnections to other nodes and gaps: whoever was told everything since a
-// moment was told every change since that moment.
+// The schedules mix writes, lag, snapshots, mirrors, small rings, reconnections to other nodes and gaps at random. A subscriber must
+// receive every change since its last reset.
 func TestNobodyMissesAChangeUnawares(t *testing.T) {
 	seed := rand.Uint64()
 	if testing.Verbose() {
@@ -74,7 +72,7 @@ func (w *world) subscribe(r *reader, marks []uint64) (resumed bool) {
 	return resumed
 }
 
-// drop forgets what r was told: it counts anew from where it stands.
+// drop resets r: it forgets the received changes, and starts again from its current position.
 func (w *world) drop(r *reader) {
 	r.told = map[cloakroom.Token]bool{}
 	copy(r.since[:], r.sub.Marks(nil))
@@ -87,7 +85,7 @@ func (w *world) step(r *reader) (gaps, resumed int) {
 		for range w.rng.IntN(20) {
 			w.log[shard] = append(w.log[shard], w.rng.IntN(4)*w.rng.IntN(4))
 		}
-	case 2, 3, 4: // a node applies some; with node 2 only shards 0 and 1 are
+	case 2, 3, 4: // a node applies some entries; node 2 has only shards 0 and 1
 		if node == 2 && shard == 2 {
 			w.mirror()
 			break
@@ -95,7 +93,7 @@ func (w *world) step(r *reader) (gaps, resumed int) {
 		for range w.rng.IntN(60) {
 			w.apply(node, shard)
 		}
-	case 5: // rarely, a node's replica is begun anew
+	case 5: // rarely, a node's replica restarts
 		switch w.rng.IntN(10) {
 		case 0:
 			w.at[node][shard] = 0
@@ -143,7 +141,7 @@ func (w *world) mirror() {
 	to.Mirror(2, Mirror{Changes: list, Reach: reach, Gap: !ok})
 }
 
-// check holds what r was told against the log, up to where it says it stands.
+// check verifies that r has received every change in the log up to its marks.
 func (w *world) check(r *reader) {
 	marks := r.sub.Marks(nil)
 	for shard, upto := range marks {
@@ -158,7 +156,7 @@ func (w *world) check(r *reader) {
 	}
 }
 
-// One applies without a pause while many read, and one never reads.
+// One goroutine applies without a pause, while many subscribers read and one never does.
 func TestApplyingWaitsForNobody(t *testing.T) {
 	f := newFeed(t, 4096)
 	idle, _ := f.Subscribe(shards, nil)
@@ -202,8 +200,8 @@ func TestApplyingWaitsForNobody(t *testing.T) {
 	}
 }
 
-// BenchmarkApplied is what a change costs whoever applies the log: alone, and
-// with 100 subscribers that read twice a second at most.
+// BenchmarkApplied measures what a change costs the goroutine that applies the log: without subscribers, and with 100 that read at
+// most twice a second.
 func BenchmarkApplied(b *testing.B) {
 	for name, subscribers := range map[string]int{"alone": 0, "100 subscribers": 100} {
 		b.Run(name, func(b *testing.B) {

@@ -9,8 +9,7 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// A start that failed after it had noted itself in a log must not leave a folder whose
-// logs refuse the next one.
+// A start may fail after it wrote its boot number to a log. That log must not refuse the next start.
 func TestAStartIsNotBelowTheLogs(t *testing.T) {
 	f, err := Create(disk.OS(), t.TempDir(), Node{Name: "n1", Boot: 9, DirectoryBoot: 4})
 	if err != nil {

@@ -141,7 +141,7 @@ func TestCreateRefusesASecondNode(t *testing.T) {
 	}
 }
 
-// Two processes on one folder would be one node twice.
+// Two processes on one folder would both act as the same node.
 func TestSecondIsTurnedAway(t *testing.T) {
 	dir := t.TempDir()
 	f := create(t, dir, testNode())

@@ -7,7 +7,7 @@ import (
 	"cloakroom/node/operator"
 )
 
-// Held connections keep no operator out, wherever they come from.
+// Connections that others hold open never lock an operator out, wherever they come from.
 func TestHeldConnectionsBlockNoOperator(t *testing.T) {
 	for name, origin := range map[string]func(net.Addr) string{
 		"one host":   nil,

@@ -29,9 +29,9 @@ type fakeNode struct {
 	record []string // "caller call target outcome"
 	did    []string
 	fail   error // of every call
-	closed error // of the record
+	closed error // error of the audit record
 	sealed bool
-	buffer []byte // lent last
+	buffer []byte // the buffer that was lent last
 }
 
 func (f *fakeNode) Authenticate(token []byte) (string, error) {
@@ -313,8 +313,7 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// An error can say that the outcome is unknown and why. 503 would promise that
-// nothing was done.
+// An error may carry both an unknown outcome and its cause. It must not become a 503, which promises that nothing was done.
 func TestAnUnknownOutcomeIsNeverNothingDone(t *testing.T) {
 	f := &fakeNode{}
 	call := startServer(t, f, nil)

@@ -12,7 +12,7 @@ import (
 	"cloakroom/node/policy"
 )
 
-// The model says the rules once more, over maps and without any bit.
+// model restates the rules with maps instead of bit sets.
 type model struct {
 	actions  map[policy.Action]bool
 	fields   map[cloakroom.FieldNumber]bool
@@ -201,7 +201,7 @@ func TestNarrowingAGrantOnlyTakesAway(t *testing.T) {
 	})
 }
 
-// FuzzDecide feeds every bit pattern: no panic, and nothing beyond grant and request.
+// FuzzDecide tries arbitrary bit patterns. Decide must not panic, or allow more than the grant and the request name.
 func FuzzDecide(f *testing.F) {
 	f.Add(uint16(0xffff), uint64(4), uint64(4), uint8(3), uint64(0), int64(0), uint8(3), uint8(0), int16(0), int64(1))
 	f.Fuzz(func(t *testing.T, set uint16, granted, asked uint64, grantForm uint8, purposes uint64, expires int64,

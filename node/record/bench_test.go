@@ -136,7 +136,7 @@ func mixedRecords(t testing.TB, n, keys int) (*Codec, [][]byte) {
 	for i := range recs {
 		var err error
 		if i%(n/keys) == 0 {
-			if _, _, _, err = ring.Sealing(1<<31 - n/keys); err != nil { // too many for the key in use
+			if _, _, _, err = ring.Sealing(1<<31 - n/keys); err != nil { // more than the current key has left, which forces a new key
 				t.Fatal(err)
 			}
 		}

@@ -17,8 +17,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Nothing makes Open panic, and what opens was sealed: its value, sealed anew,
-// has the same header and length.
+// No input makes Open panic. If a record opens, encrypting its value again gives the same header and length.
 func FuzzOpen(f *testing.F) {
 	text, err := os.ReadFile(goldenRecords)
 	if err != nil {
@@ -67,8 +66,8 @@ func FuzzParseHeader(f *testing.F) {
 			return
 		}
 		if rec[0]>>4 != format1 {
-			// Dates can be longer than need be: a clock before 2000 writes day 0, which is
-			// read as unknown. Known dates must keep their meaning.
+			// Dates may be encoded longer than necessary: a clock before 2000 writes day 0, which is read as unknown. Known dates
+			// must survive a round trip.
 			again, err := ParseHeader(append(h.append(nil), rec[n:]...))
 			if err != nil || h.Written != 0 && (again.Written != h.Written || again.Collected != h.Collected) {
 				t.Errorf("%+v comes back as %+v, %v", h, again, err)
@@ -187,7 +186,7 @@ func FuzzCheckDate(f *testing.F) {
 	})
 }
 
-// Two readers of JSON must agree, the strict one on everything but our limits.
+// CheckJSON must agree with the reference parsers, and with the strict one on everything except our limits.
 func FuzzCheckJSON(f *testing.F) {
 	for _, s := range []string{`{"a":1,"b":[true,null]}`, `{"a":1,"\u0061":2}`, `"\ud83d\ude00"`, `"\ud83d"`, "[1,]", " null", "-0.5e-3"} {
 		f.Add([]byte(s))
@@ -207,8 +206,7 @@ func FuzzCheckJSON(f *testing.F) {
 	})
 }
 
-// A mask keeps the JSON type, stays within its bound, shows no more than it
-// says, and takes anything without a panic.
+// A mask keeps the JSON type, stays within its length bound, reveals no more than documented, and never panics.
 func FuzzMask(f *testing.F) {
 	for typ, value := range checked {
 		f.Add(byte(typ), value)

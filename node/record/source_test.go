@@ -37,8 +37,7 @@ func TestDrawFallsIntoTheSlot(t *testing.T) {
 	}
 }
 
-// Drawing backwards from the slot must be the same as drawing ids until one
-// falls into it: every bit of the id that is free is as often 0 as 1.
+// Deriving an id from its slot must be equivalent to drawing random ids until one fits: each free bit is 0 as often as 1.
 func TestDrawnPseudonymsAreUniform(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
 	const n = 20_000

@@ -15,7 +15,7 @@ func sampleParties() Parties {
 	return Parties{Cluster: [16]byte{1}, Giver: "n1", Taker: "n2", Life: "00112233", Bound: [32]byte{9}}
 }
 
-// sealed makes a request and what answers it.
+// sealed returns a request for keys and its encrypted answer.
 func sealed(t *testing.T, mem *securemem.Memory, content string) (mine *Request, encapsulated, encrypted []byte) {
 	t.Helper()
 	mine, err := NewRequest()
@@ -62,8 +62,8 @@ func TestKeysArrive(t *testing.T) {
 	}
 }
 
-// Nothing opens between other ends than it was sealed for: another cluster,
-// giver, taker, life, connection, or key.
+// The keys open only for the parties that they were encrypted for. Another cluster, giver, taker, incarnation, connection or key
+// fails.
 func TestKeysOpenForNobodyElse(t *testing.T) {
 	mem := securememtest.Open(t)
 	mine, encapsulated, box := sealed(t, mem, "keyring")

@@ -75,7 +75,7 @@ func TestTokensComeBack(t *testing.T) {
 	}
 }
 
-// Whatever goes wrong with a copy is noticed here, not by a cluster.
+// A damaged copy of a token is detected locally, before it is sent to a cluster.
 func TestDamagedTokensAreRefused(t *testing.T) {
 	text := encoded(t, sampleToken())
 	for n := range text {
@@ -120,7 +120,7 @@ func TestDigestsKeepSecretsApart(t *testing.T) {
 	}
 }
 
-// A proof is good for one request on one connection, and with the secret alone.
+// A signature is valid for one request on one connection, and only under the token's secret.
 func TestASignedRequestIsGoodForOneConnection(t *testing.T) {
 	token, here := sampleToken(), [32]byte{1}
 	request := append([]byte("request"), make([]byte, JoinSecretBytes)...)

@@ -8,7 +8,7 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Nodes of two versions rotate the data key together.
+// Nodes of different versions must be able to rotate the data key together, so the report's format is fixed.
 func TestTheGoldenReport(t *testing.T) {
 	golden, err := os.ReadFile("testdata/report-1.json")
 	if err != nil {

@@ -16,7 +16,7 @@ func TestTheOrderDoesNotDependOnTheGoVersion(t *testing.T) {
 	var keys []string
 	for r := range rune(0x34000) { // the end of the ideographs
 		keys = append(keys, fmt.Sprintf("%s\x00\x00%06x", c.key([]byte(string(r))), r))
-		if r < 0x16000 { // only a combining mark lets the two others make й
+		if r < 0x16000 { // и and the breve make й only if r is a combining mark
 			fmt.Fprint(digest, c.Compare([]byte("и"+string(r)+"\u0306"), []byte("й"), 1))
 		}
 	}

@@ -50,7 +50,7 @@ func (w *world) read(shard int, token cloakroom.Token) []byte {
 
 func (w *world) valueOf(person int) []byte { return w.read(person%shards, w.token('f', person)) }
 
-// apply applies a command, and checks the promise.
+// apply applies a command, and checks that no two people share a value.
 func (w *world) apply(shard int, c command.Command) command.Code {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -80,7 +80,7 @@ type writer struct {
 
 var errFault = errors.New("no answer")
 
-// delay is mostly short, and sometimes longer than a rival waits.
+// delay is usually short, and sometimes longer than a competing writer waits.
 func (w *writer) delay() time.Duration {
 	if w.random.IntN(12) == 0 {
 		return time.Duration(w.random.Int64N(int64(2 * time.Second)))
@@ -172,7 +172,7 @@ func (w *writer) attempt() error {
 	return err
 }
 
-// work makes some writes. One in four removes a value, and now and then a sweeper removes a reservation.
+// work makes some writes. One in four removes a value, and sometimes a sweeper removes a reservation.
 func (w *writer) work() {
 	for range 4 {
 		if w.person, w.value = w.random.IntN(people), []byte{byte(w.random.IntN(values))}; w.random.IntN(4) == 0 {

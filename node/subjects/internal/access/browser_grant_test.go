@@ -27,7 +27,7 @@ func isSample(g *BrowserGrant) bool {
 	return g != nil && g.GrantHeader == sampleGrant.GrantHeader && reflect.DeepEqual([][]byte{g.Purpose, g.Actor}, [][]byte{sampleGrant.Purpose, sampleGrant.Actor})
 }
 
-// Nodes of two versions open each other's grants.
+// Nodes of different versions must be able to open each other's grants.
 const goldenGrant = "ckg1_IXUL4na2ZOPjlpYNchw4le4R7xkhhA66eE9NuRJm2CKbe6-UiuvYJSSqZKOZPkBKOlVaHVLn9Vif5l6k_L_zua_JmTKXVP6LSa--dZYtSdVrqGE8zQAkcFdLijAokocXHNxpotf5zDTc_xRPUWA3irLMQ8u5II57YTHogCs"
 
 func TestTheFormatOfAGrantStays(t *testing.T) {

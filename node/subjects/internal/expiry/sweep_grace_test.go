@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// What a shard's clock says is believed when it has said so for an hour of a
-// clock that nobody sets.
+// The sweep trusts a shard time only after an hour of uptime has passed since it saw that time.
 func TestGrace(t *testing.T) {
 	const hour = 3600
 	var g grace
@@ -33,7 +32,7 @@ func TestGrace(t *testing.T) {
 	if got := step(time.Minute, 36*hour); got != 35*hour {
 		t.Errorf("an hour after the jump: up to %d, want %d", got, 35*hour)
 	}
-	// A shard whose clock stands still lets nothing more go.
+	// While a shard's clock stands still, nothing more is wiped.
 	for range 120 {
 		if got := step(time.Minute, 36*hour); got != 35*hour {
 			t.Fatalf("while it stands: up to %d, want %d", got, 35*hour)
@@ -45,7 +44,7 @@ func TestGrace(t *testing.T) {
 	if got := g.before(4, at, 36*hour); got != 0 {
 		t.Errorf("of a shard never seen: up to %d", got)
 	}
-	// Sightings seconds apart are one.
+	// Observations that are seconds apart are merged.
 	for range 600 {
 		step(time.Second, 37*hour)
 	}

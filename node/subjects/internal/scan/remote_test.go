@@ -11,7 +11,7 @@ import (
 	"cloakroom/node/subjects/internal/access"
 )
 
-// Nodes of two versions search together. A reply is the request's parts.
+// Nodes of different versions must be able to search together. A reply consists of the request's parts.
 func TestTheGoldenRequest(t *testing.T) {
 	for _, name := range []string{"search-1.json", "search-1-sorted.json"} {
 		golden, err := os.ReadFile("testdata/" + name)

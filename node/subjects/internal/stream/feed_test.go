@@ -22,8 +22,7 @@ func testFeed(t testing.TB) *events.Feed {
 	return f
 }
 
-// What a state tells comes out of the ring as what it was; what is new stays
-// out, and kinds that a later version may know as well.
+// The watcher passes changes, erasures and expiries to the ring. It drops creations, and kinds that only a later version knows.
 func TestTheWatcherTellsKindsApart(t *testing.T) {
 	feed := testFeed(t)
 	w := &watcher{schedule: new(expiry.Schedule), queue: new(search.Queue), feed: feed, shard: 3}
@@ -47,7 +46,7 @@ func TestTheWatcherTellsKindsApart(t *testing.T) {
 	}
 }
 
-// An answer of another node is taken in whole or not at all.
+// Another node's answer is accepted completely or not at all.
 func TestAnswersAboutChangesAreChecked(t *testing.T) {
 	part := cluster.ChangesPart{Reach: 9, Complete: true, Changes: []cluster.LoggedChange{{Index: 9, Kind: uint8(events.Erased)}}}
 	if m, ok := mirrorOf(&part, 5*time.Second); !ok || m.Asked != 5*time.Second || len(m.Changes) != 1 || m.Changes[0].Kind != events.Erased {
@@ -69,8 +68,7 @@ func TestAnswersAboutChangesAreChecked(t *testing.T) {
 	}
 }
 
-// BenchmarkWatcher is what a change costs the state machine beside its own
-// work, for an import of new subjects and for changes.
+// BenchmarkWatcher measures the overhead that the watcher adds to the state machine, for an import of new subjects and for changes.
 func BenchmarkWatcher(b *testing.B) {
 	for name, kind := range map[string]state.ChangeKind{"new": state.Created, "changed": state.Changed} {
 		b.Run(name, func(b *testing.B) {

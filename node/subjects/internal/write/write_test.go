@@ -55,7 +55,7 @@ func TestPendingByShardIsAStableSort(t *testing.T) {
 	}
 }
 
-// A shard that gave no answer says nothing of where the others stand.
+// If one shard fails, the write still returns the indexes of the other shards.
 func TestAFailedShardLeavesTheOthersIndexes(t *testing.T) {
 	var w write
 	first := cloakroom.Index{Shard: 0, Generation: 1, Index: 7}
