@@ -9,8 +9,7 @@ import (
 	"weak"
 )
 
-// What is unreachable when Run is called is gone when it returns, also for those
-// who share their rounds with others.
+// Objects that are unreachable when Run is called are collected when it returns, also if concurrent callers share a collection.
 func TestNothingUnreachableIsLeft(t *testing.T) {
 	const callers, times = 8, 20
 	var all sync.WaitGroup
@@ -28,7 +27,7 @@ func TestNothingUnreachableIsLeft(t *testing.T) {
 	all.Wait()
 }
 
-// Soon's rounds begin after the last call that they are for.
+// Objects that were dropped before a call of Soon are collected, because its collections begin after the last call.
 func TestWhatIsDroppedGoesSoon(t *testing.T) {
 	for range 5 {
 		gone := make(chan struct{})

@@ -20,8 +20,8 @@ func (m *Map) bytes() (n int) {
 }
 
 func TestAMapAgreesWithGosMap(t *testing.T) {
-	first := func(n uint64) uint64 { return n % 300 * 2 }         // one bucket, and zero
-	last := func(n uint64) uint64 { return ^uint64(0) - n%300*2 } // overflows into the first
+	first := func(n uint64) uint64 { return n % 300 * 2 }         // all keys in one bucket, including hash 0
+	last := func(n uint64) uint64 { return ^uint64(0) - n%300*2 } // keys in the last bucket, which overflows into the first
 	for _, hash := range []func(uint64) uint64{hash, first, last} {
 		m, want, random := new(Map), map[uint64]byte{}, rand.New(rand.NewPCG(1, 2))
 		for round := range 50_000 {

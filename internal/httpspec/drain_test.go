@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// sender has perStep bytes for each deadline that it is given.
+// sender is a connection that delivers perStep more bytes each time its deadline is set.
 type sender struct {
 	net.Conn
 	perStep, left int

@@ -29,8 +29,7 @@ func crowd(t testing.TB, cfg Config) *People {
 	return p
 }
 
-// TestGolden keeps the crowd of a seed what it was: figures of two versions
-// can be compared only if both stored the same people.
+// TestGolden pins the people that a seed generates. Benchmarks of two versions are comparable only if both stored the same people.
 func TestGolden(t *testing.T) {
 	p := crowd(t, Config{Seed: 1})
 	var got bytes.Buffer
@@ -144,7 +143,7 @@ func TestMarkedValuesHoldTheInfix(t *testing.T) {
 	}
 }
 
-// TestLengths holds the crowd to what the benchmark says about it.
+// TestLengths checks the generated people against the benchmark's description of them.
 func TestLengths(t *testing.T) {
 	const n = 200_000
 	p := crowd(t, Config{Seed: 1})

@@ -48,7 +48,7 @@ func TestWholeNumbers(t *testing.T) {
 	}
 }
 
-// Each region reads its usual numbers as the library writes them, and no changed number differently from the library.
+// Each region parses its usual numbers as the library formats them, and parses no altered number differently from the library.
 func TestEveryRegionAgreesWithTheLibrary(t *testing.T) {
 	changes := 10
 	if testing.Short() {

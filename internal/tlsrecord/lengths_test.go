@@ -16,8 +16,7 @@ import (
 	"time"
 )
 
-// TestMore holds every length to the answer: enough, and no more than a header
-// has room for.
+// TestMore checks for every length that More adds enough padding to make it safe, and no more than a header can hold.
 func TestMore(t *testing.T) {
 	const least = 11
 	longer := 0
@@ -41,7 +40,7 @@ func TestMore(t *testing.T) {
 // buffers are those that crypto/tls has written from.
 type buffers map[*byte][]byte
 
-// hold says whether plaintext of a write with values stands in one of them.
+// hold reports whether one of the buffers contains value.
 func (b buffers) hold(value []byte) bool {
 	for _, buffer := range b {
 		if bytes.Contains(buffer, value) {
@@ -51,7 +50,7 @@ func (b buffers) hold(value []byte) bool {
 	return false
 }
 
-// spy stands below a TLS connection and remembers its buffers.
+// spy is the connection underneath TLS. It records the buffers that TLS writes from.
 type spy struct {
 	net.Conn
 	seen *buffers
@@ -111,7 +110,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 		runtime.GC()
 		runtime.GC() // then the pool is empty
 		*seen = buffers{}
-		// Buffers only grow, so what is written does, too: from a class on.
+		// Buffers only grow, so the lengths grow too, from just below a random size class.
 		class := classes[len(classes)-1-random.IntN(36)]
 		for n := class - 60; n < class+90; n += 1 + random.IntN(16) {
 			var err error

@@ -166,7 +166,7 @@ func TestDumpFindsWhatAProcessHolds(t *testing.T) {
 	}
 	copied := p.Class("copied names", Window)
 	for i := range uint64(copiedPeople) {
-		p.Add(copied, crowd.Infix(heldPeople + 1 + i)[8:]) // the rest is everybody's
+		p.Add(copied, crowd.Infix(heldPeople + 1 + i)[8:]) // the first 8 bytes are the same for everybody
 	}
 	AddForms(&p, "names", crowd.Marker())
 	AddKeys(&p, []Key{{"held key", key}})
@@ -185,12 +185,12 @@ func TestDumpFindsWhatAProcessHolds(t *testing.T) {
 			t.Errorf("%s: %d left behind, want %d", c, left, heldPeople)
 		}
 	}
-	// One more than on the heap: the region that asked to be left out.
+	// Expect the names on the heap, and one more in the MADV_DONTDUMP region.
 	if got, want := runs["names"], heldPeople+1; got < want {
 		t.Errorf("got %d names, want at least %d", got, want)
 	}
 	for _, class := range []string{"names, UTF-16", "raw key", "key in hex", "AES round key", "GHASH key"} {
-		if runs[class] == 0 && class != "GHASH key" { // kept doubled and in tables
+		if runs[class] == 0 && class != "GHASH key" { // the library stores that key only in derived forms
 			t.Errorf("found no %s", class)
 		}
 	}

@@ -70,7 +70,7 @@ func buildNode(t *testing.T) string {
 type devNode struct {
 	*server.Server
 	program string
-	socket  string   // for orders; of several nodes only
+	socket  string   // control socket; only with several nodes
 	urls    []string // of its nodes
 	turn    atomic.Uint64
 	client  *http.Client
@@ -82,15 +82,14 @@ type devNode struct {
 // url returns the URL of each node in turn.
 func (n *devNode) url() string { return n.urls[n.turn.Add(1)%uint64(len(n.urls))] }
 
-// devToken is on the command line of the node, so the measurement counts strangeToken,
-// which the load sends too.
+// devToken is on the node's command line, and so always in a dump. The measurement counts strangeToken, which the load sends too.
 const devToken, strangeToken = "dump-test-token", "Vq7xKd2mZp9RwLc4HtB8nYs3JfG6uEa5"
 
 // nodeMode says how the process runs.
 type nodeMode struct {
 	tls   bool
 	nodes int  // 0: one
-	leak  bool // it takes no care of names and keys
+	leak  bool // it leaks names and keys on purpose
 }
 
 func startNode(t *testing.T, program string, mode nodeMode) *devNode {
@@ -250,7 +249,7 @@ func searched(crowd *people.People, keys []Key) *Patterns {
 
 // dumpResult is what the dumps of one node held.
 type dumpResult struct {
-	memory  []string // findings that break the promise
+	memory  []string // findings that fail the test
 	flight  []string // names while requests were under way
 	bodies  int      // how many names those are
 	strange [][]byte // AES keys that are neither ours nor of TLS
@@ -312,7 +311,7 @@ func dumpUnderLoad(t *testing.T, program string, mode nodeMode) (v dumpResult) {
 		node.command(t, "restart", "1")
 	}
 	skipWithoutSecretPages(t, node.Log())
-	var dumps []dump // searched in the end, or the load takes the time
+	var dumps []dump // searched only at the end, when the load no longer takes the CPU
 	for _, phase := range []struct {
 		when  string
 		kinds []kind
@@ -373,7 +372,7 @@ func (v *dumpResult) judgeSchedules(t *testing.T, node *devNode, core, when stri
 	if err != nil {
 		t.Fatal(err)
 	}
-	overTLS := node.socket != "" || strings.HasPrefix(node.urls[0], "https") // nodes speak it among themselves
+	overTLS := node.socket != "" || strings.HasPrefix(node.urls[0], "https") // nodes use TLS among themselves
 	// aeskeyfind is a second opinion. It is slow when TLS has left a thousand keys, and then finds the
 	// same as our own search.
 	if _, err := exec.LookPath("aeskeyfind"); err == nil && when == afterLoad && !overTLS {

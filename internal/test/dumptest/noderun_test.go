@@ -169,9 +169,8 @@ func (c *testCluster) opened(t *testing.T, mem *securemem.Memory) (blob, seed *s
 	return blob, seed, header.Recovery.Recipient
 }
 
-// mustNotBeFound makes the patterns: shares, their values, the recovery seed,
-// tokens, and all keys. The class "control" is public and must be found, or the
-// search looks at the wrong place.
+// mustNotBeFound returns the patterns: shares, their values, the recovery seed, tokens, and all keys. The class "control" is public
+// and must be found, or the search looks at the wrong place.
 func (c *testCluster) mustNotBeFound(t *testing.T) *Patterns {
 	t.Helper()
 	mem, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 1 << 20})
@@ -242,9 +241,8 @@ func (c *testCluster) search(t *testing.T, node *exec.Cmd, when string, patterns
 	return left
 }
 
-// TestNodeRunLeaksNoSharesOrKeys: after the first start, while custodians unseal,
-// and after they have, no dump of the node holds a share, the recovery secret,
-// a token that init made, or a key.
+// TestNodeRunLeaksNoSharesOrKeys dumps a node after its first start, during an unseal, and afterwards. No dump may hold a share, the
+// recovery secret, a token from init, or a key.
 func TestNodeRunLeaksNoSharesOrKeys(t *testing.T) {
 	requireNodeDump(t)
 	c := initCluster(t, buildNode(t))

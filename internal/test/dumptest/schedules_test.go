@@ -31,7 +31,7 @@ func TestFindSchedules(t *testing.T) {
 	copy(memory[chunkBytes-100:], littleEndian(enc256)) // across two chunks
 	clean := noise(t, chunkBytes)
 	copy(clean[64:], bigEndian(dec256))
-	copy(clean[4096:], key256) // a key without its schedule is the other scan's
+	copy(clean[4096:], key256) // a key without its schedule is for the pattern scan to find
 	copy(clean[8192:], bigEndian(enc256)[:236])
 
 	for _, tc := range []struct {

@@ -16,8 +16,7 @@ func status(syscall int64, stack, register uint64) note {
 	return note{"CORE", ntPrstatus, desc}
 }
 
-// TestLeftBehind: a name is excused while a thread works on the record that
-// holds it, and only then.
+// TestLeftBehind checks that a name is excused only while a thread works on the record that holds it.
 func TestLeftBehind(t *testing.T) {
 	const heap, stack, secret = 0x500000, 0x900000, "kV93hTzQpL07xWbA"
 	var p Patterns

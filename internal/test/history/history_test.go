@@ -165,8 +165,7 @@ func TestNoTwoMomentsAreEqual(t *testing.T) {
 	}
 }
 
-// generator generates short random histories of a register. The register is either correct or, if it lies,
-// returns states from any time.
+// generator generates short random histories of a register. If lies is set, reads may return states from any time.
 func generator(rng *rand.Rand, lies bool) (ops []Operation) {
 	var states []State // by index
 	var since []time.Duration
@@ -195,7 +194,7 @@ func generator(rng *rand.Rand, lies bool) (ops []Operation) {
 		op := read(call, ret, last)
 		if rng.IntN(2) == 0 {
 			op = lease(call, ret, last, uint64(rng.IntN(len(states))))
-			k := len(states) - 1 // what held within the lease, and has the index
+			k := len(states) - 1 // pick a state that held within the lease, and is not older than the index
 			for k > int(op.Index) && since[k] > at-length && states[k] != Erased && rng.IntN(2) == 0 {
 				k--
 			}
@@ -283,8 +282,7 @@ func TestLongHistoriesTakeNoTime(t *testing.T) {
 	t.Logf("%d operations, twice: %v", len(ops), time.Since(begin))
 }
 
-// Hundreds of answers that do not tell absent from erased must not make the
-// search try every order of them.
+// Hundreds of reads that cannot tell absent from erased must not make the search try all their orders.
 func TestManyReadsOfGone(t *testing.T) {
 	var ops []Operation
 	for i := range time.Duration(300) {

@@ -78,7 +78,7 @@ func TestAdviceForADrainWithoutAFolder(t *testing.T) {
 	n1.awaitHealthy()
 }
 
-// followObstacle waits until `nodes safe-to-stop` gives advice that leaves nothing to do.
+// followObstacle waits until `nodes safe-to-stop` gives that advice, which asks for no action.
 func (n *Node) followObstacle(name, advice string) {
 	n.fleet.t.Helper()
 	n.awaitOutput(advice, "nodes", "safe-to-stop", name)

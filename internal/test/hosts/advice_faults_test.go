@@ -41,7 +41,7 @@ func TestAdviceAfterARecoveryOfFiveNodes(t *testing.T) {
 		served(n1)
 	})
 
-	// The node used to spend its token, end, and stay listed as a member.
+	// The node used to spend its token, exit, and stay listed as a member.
 	n2, token := f.Node("n2"), f.JoinToken(n1, "n2")
 	n2.Start(token)
 	n2.followExit("Move its folder away, and keep it until", func() {
@@ -158,7 +158,7 @@ func TestAdviceForDisks(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
 	f.Shards = 1
-	f.ExtraConfig = "audit: { file: audit-%s.log }" // on another disk: what can't be recorded is denied
+	f.ExtraConfig = "audit: { file: audit-%s.log }" // on another disk, because a request that cannot be audited is denied
 	disk := f.Node("n3").NewDisk()
 	n1 := f.startCluster(1, "n1", "n2", "n3")
 	token := f.Principal(n1, "worker", workerGrant...)

@@ -38,7 +38,7 @@ func TestAdviceForNodesThatAreDown(t *testing.T) {
 	n1.Do("operator", "settings", "set", "cluster.handover_window", "1s")
 	n3.Process().Kill()
 	n1.followStanding("start it; if it is gone for good", func(string) {
-		n1.awaitOutput("n3 (not heard of)", "shards", "list") // by now it has missed the window
+		n1.awaitOutput("n3 (not heard of)", "shards", "list") // by now the handover window has passed
 		n3.Start("")
 	})
 	n1.follow(" FINGERPRINT` at another node, with the fingerprint from the log of ", func(string) {
@@ -148,7 +148,7 @@ func TestAdviceForABatchThatDoesNotFit(t *testing.T) {
 	n1.follow("send smaller batches", func(string) { n1.awaitBatch(token, 10, 200) })
 }
 
-// Between the failures of its replica, a node with too little memory used to look well.
+// Between the failures of its replica, a node with too little memory used to look healthy.
 func TestAdviceForANodeWithTooLittleMemory(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)

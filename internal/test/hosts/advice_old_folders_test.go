@@ -69,7 +69,7 @@ func TestAdviceAboutTwoOldFolders(t *testing.T) {
 		n.Process().AwaitLine(t, "stage=sealed", defaultTimeout)
 	}
 	n2.unseal()
-	n2.awaitStatus(token, "GET", erasedPath, 200) // nobody can know better yet
+	n2.awaitStatus(token, "GET", erasedPath, 200) // no running node knows of the erasure yet
 	n3.awaitStatus(token, "GET", erasedPath, 200)
 
 	n1.Start("")

@@ -94,7 +94,7 @@ func TestAdviceForOneNode(t *testing.T) {
 	n1.follow("running nodes give it the keys; if most nodes have stopped", func(string) { n1.unseal() })
 	served(n1)
 
-	n1.Process().Terminate() // it lingers for the connection that served has left open
+	n1.Process().Terminate() // it keeps running for the connection that served left open
 	n1.follow("start it again when it has ended", func(string) {
 		f.operators.CloseIdleConnections()
 		n1.Process().AwaitEnd(t, defaultTimeout)
@@ -205,7 +205,7 @@ func (n *Node) corruptLog(part string) {
 	must(t, os.WriteFile(name, longest, 0o600))
 }
 
-// The node used to say that it was safe to start it again, and `recover` ended it as well.
+// The node used to say that a restart was safe, and `recover` made it exit too.
 func TestAdviceForTheOnlyNodeWithADamagedDirectory(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, nil)

@@ -32,7 +32,7 @@ func faults() []fault {
 	}
 	return []fault{
 		{"kill", func(_ *Network, n *Node, _ []string) { n.Process().Kill() }, func(_ *Network, n *Node, _ []string) { n.Run("") }},
-		{"stop", func(_ *Network, n *Node, _ []string) { n.Process().Stop(time.Minute) }, func(_ *Network, n *Node, _ []string) { n.Run("") }}, // it is run again anyway
+		{"stop", func(_ *Network, n *Node, _ []string) { n.Process().Stop(time.Minute) }, func(_ *Network, n *Node, _ []string) { n.Run("") }}, // ignore the error: it is restarted anyway
 		{"pause", func(_ *Network, n *Node, _ []string) { n.Process().Pause() }, func(_ *Network, n *Node, _ []string) { n.Process().Resume() }},
 		{"cut", every((*Network).Cut), every((*Network).Heal)},
 		{"cut out", every((*Network).CutOneWay), every((*Network).HealOneWay)},
@@ -102,7 +102,7 @@ func TestChaos(t *testing.T) {
 	begun := time.Now()
 	for time.Since(begun) < limit {
 		c.injectFault()
-		if limit > time.Minute { // somebody watches
+		if limit > time.Minute { // report progress in a long run
 			fmt.Printf("%v: %v, %d histories\n", time.Since(begun).Round(time.Second), c.counts, c.histories)
 		}
 	}

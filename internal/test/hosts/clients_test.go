@@ -66,7 +66,7 @@ func TestClients(t *testing.T) {
 			const dies, down = "A node that dies", "Nothing reachable"
 			for heading, code := range examples {
 				if heading != dies && heading != down {
-					app.example(language, heading, code+language.read) // a reader goes on to the next example
+					app.example(language, heading, code+language.read) // the client must stay open for the page's next example
 				}
 			}
 			out, err := app.command(language.tests).CombinedOutput()

@@ -36,7 +36,7 @@ func Container(t testing.TB, bytes int64) (procs string) {
 	if err := os.Mkdir(group, 0o755); err != nil {
 		t.Skipf("no control group can be made here: %v", err)
 	}
-	t.Cleanup(func() { os.Remove(group) }) // a later test says so
+	t.Cleanup(func() { os.Remove(group) })
 	if err := os.WriteFile(filepath.Join(group, limit), fmt.Append(nil, bytes), 0o600); err != nil {
 		t.Skipf("memory is not bounded by control groups here: %v", err)
 	}

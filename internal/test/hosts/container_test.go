@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// In a container with little memory a node finds out how much it may use. It refuses
-// deposits before the kernel ends it, goes on answering, and starts again with what
-// it has.
+// In a container with little memory, a node detects its limit. It refuses deposits before the kernel kills it, keeps answering, and
+// restarts with all its data.
 func TestASmallContainer(t *testing.T) {
 	t.Parallel()
 	procs := Container(t, 160<<20)

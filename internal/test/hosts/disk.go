@@ -69,7 +69,7 @@ func (d *Disk) Freeze() {
 }
 
 // Thaw undoes Freeze.
-func (d *Disk) Thaw() { exec.Command("fsfreeze", "-u", d.folder).Run() } // it may go already
+func (d *Disk) Thaw() { exec.Command("fsfreeze", "-u", d.folder).Run() } // it may not be frozen
 
 // Fill uses up all free space on the disk.
 func (d *Disk) Fill() {

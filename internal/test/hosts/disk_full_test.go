@@ -25,7 +25,7 @@ type diskCluster struct {
 
 func newDiskCluster(t *testing.T) *diskCluster {
 	v := &diskCluster{Fleet: newFleet(t, nil), t: t, disks: map[string]*fsDisk{}, replicas: map[string][]string{}}
-	v.ExtraConfig = "audit: { file: audit-%s.log }" // on another disk: what can't be recorded is denied
+	v.ExtraConfig = "audit: { file: audit-%s.log }" // on another disk, because a request that cannot be audited is denied
 	for name, kind := range map[string]string{"n1": "ext4", "n2": "xfs", "n3": "btrfs"} {
 		v.disks[name] = v.Node(name).newFSDisk(t, kind)
 	}
@@ -67,7 +67,7 @@ func (v *diskCluster) awaitHealthy(after string) {
 			v.t.Errorf("%s: %s has the replicas %q, and had %q", after, name, now, before)
 		}
 	}
-	v.stats = v.load.Stats() // what it cost is not counted
+	v.stats = v.load.Stats() // failures during the fault are not counted
 }
 
 // verify checks all responses that the clients got.
@@ -170,7 +170,7 @@ func (v *diskCluster) fillAllDisks() {
 	defer client.CloseIdleConnections()
 	person := `{"fields":{"display_name":"` + strings.Repeat("x", 200) + `"}}`
 	batch := `{"subjects":[` + strings.Repeat(person+",", 499) + person + `]}`
-	const most = 500 // what was set aside for logs before is less
+	const most = 500 // the space that logs have preallocated holds fewer batches
 	for taken := 0; ; taken++ {
 		a := v.Node("n1").send(client, v.token, "POST", "/v1/subjects/batch", batch)
 		if !strings.Contains(string(a.body), `"version"`) {
@@ -192,6 +192,6 @@ func (v *diskCluster) fillAllDisks() {
 		}
 		return nil
 	})
-	v.load.awaitRequests(v.t, v.load.Stats().Requests+200) // a node that leads nothing must hear it too
+	v.load.awaitRequests(v.t, v.load.Stats().Requests+200) // a node that leads nothing must also learn of the free space
 	v.awaitHealthy("all disks have room again")
 }

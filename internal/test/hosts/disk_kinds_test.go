@@ -148,7 +148,7 @@ func (m *fsDisk) freeSpace() {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	m.must("sync", "-f", m.folder) // else they are back after an error
+	m.must("sync", "-f", m.folder) // or the deleted files would return after an error
 }
 
 // setQuota sets a btrfs quota that leaves little space. The reported free space does not show the

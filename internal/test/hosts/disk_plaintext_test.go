@@ -99,7 +99,7 @@ func TestNoPlaintextOnDisk(t *testing.T) {
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	f := newFleet(t, nil)
-	f.Mode = "none" // what is there is written down as a snapshot when that changes
+	f.Mode = "none" // a later change of the mode writes the state out as a snapshot
 	n1 := f.Bootstrap("n1")
 	f.Join(n1, "n2", "n3")
 	f.AwaitSettled(3, time.Minute)

@@ -14,7 +14,7 @@ import (
 func TestFrozenAndFullDisk(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	f := fleetAsRoot(t, nil)
-	f.ExtraConfig = "audit: { file: audit-%s.log }" // on another disk: what can't be recorded is denied
+	f.ExtraConfig = "audit: { file: audit-%s.log }" // on another disk, because a request that cannot be audited is denied
 	disks := map[string]*Disk{}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		disks[name] = f.Node(name).NewDisk()

@@ -173,7 +173,7 @@ func TestNodesFollowTheirNames(t *testing.T) {
 	load.awaitRequests(t, 50)
 	tally := load.Stop()
 
-	move("n2", "10.78.0.12") // first, so that no connection is closed
+	move("n2", "10.78.0.12") // before the kill, so that peers see no connection close
 	n2.Process().Kill()
 	n2.Start("")
 	z.awaitLookups(t, "n2")

@@ -19,11 +19,11 @@ func TestSingleNodeRestartsAndUnseals(t *testing.T) {
 	}
 	client := f.Client()
 	defer client.CloseIdleConnections()
-	n.send(client, "", "GET", "/livez", "") // as long as somebody is connected it lingers
+	n.send(client, "", "GET", "/livez", "") // an open connection delays the node's exit
 	p := n.Process()
 	p.Terminate()
 	p.AwaitLine(t, "node stopping", defaultTimeout)
-	p.Hangup() // who reloads its configuration now must not cut that short
+	p.Hangup() // a reload must not cut the shutdown short
 	if code := p.AwaitEnd(t, defaultTimeout); code != 0 || !strings.Contains(p.Log(), "node stopped") {
 		t.Fatalf("stopped with %d\n%s", code, p.Log())
 	}

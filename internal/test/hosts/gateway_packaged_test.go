@@ -18,8 +18,8 @@ var (
 
 const sampleIssuer = `"issuer":"https://id.example.org"`
 
-// repeatGatewayInit runs `gateway init` until it succeeds, and lets the others do what it prints.
-// It repeats a run that fails, because a node may not have heard of the latest change.
+// repeatGatewayInit runs `gateway init` until it succeeds, and passes the commands that it prints to approve and addFields. It
+// repeats a run that fails, because a node may not have heard of the latest change.
 func repeatGatewayInit(t *testing.T, run func() (out string, code int), approve func(command string), addFields func(echo string) (out string)) {
 	approvals, schemas, done := 0, 0, map[string]bool{}
 	Await(t, 2*defaultTimeout, func() error {

@@ -91,7 +91,7 @@ func TestTheGuideToThreeMachines(t *testing.T) {
 	network.Heal("n3", "n1")
 	network.Heal("n3", "n2")
 	t.Logf("cut off and back: settled after %v", f.AwaitSettled(3, time.Minute))
-	at := load.Stats() // what the kill and the cut cost is not counted
+	at := load.Stats() // failures during the kill and the cut are not counted
 
 	f.Join(n1, "n4")
 	n4 := f.Node("n4")

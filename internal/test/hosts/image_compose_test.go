@@ -124,6 +124,6 @@ func TestPackagedComposeFollowsItsPage(t *testing.T) {
 	r.follow("containers", "Replace a volume")
 	r.follow("containers", "Join a node again")
 	r.resolveEverywhere("cloakroom")
-	r.followed["containers#One container"] = true // by a test of its own
+	r.followed["containers#One container"] = true // a separate test covers it
 	r.finish("containers")
 }

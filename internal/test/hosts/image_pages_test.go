@@ -211,7 +211,7 @@ func (r *pageReader) finish(page string) {
 	for _, c := range r.started {
 		for what, secret := range secrets {
 			if c.printed(secret) {
-				r.started = nil // or the failure would print it
+				r.started = nil // or the failure report would print the secret
 				r.t.Fatalf("%s has logged %s", c.host.name, what)
 			}
 		}

@@ -48,7 +48,7 @@ func TestIntegrationKillsDuringBackupsAndKeyChanges(t *testing.T) {
 type task struct {
 	name  string
 	run   func(context.Context) error
-	takes time.Duration // an estimate
+	takes time.Duration // estimated duration
 }
 
 type killer struct {
@@ -80,7 +80,7 @@ func (k *killer) round(task *task) (killed bool) {
 	err := task.run(ctx)
 	if killed = ctx.Err() != nil; killed {
 		k.t.Logf("%s: killed after %v", task.name, moment)
-		task.takes += task.takes / 4 // so that late moments come too
+		task.takes += task.takes / 4 // so that later moments are drawn too
 		names := k.Names()
 		for _, name := range names {
 			k.Node(name).Process().Kill()
@@ -237,7 +237,7 @@ func (k *killer) growAgain() {
 	must(k.t, os.RemoveAll(filepath.Join(k.Dir, "backups")))
 }
 
-// crowd is the number of people who never change. With them, a backup and a rewrap take long enough to be hit.
+// crowd is the number of people who never change. They make a backup and a rewrap last long enough for a kill to interrupt them.
 const crowd, crowdBatch = 10_000, 1000
 
 func crowdIDs(from int) (ids []string) {

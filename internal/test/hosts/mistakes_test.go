@@ -106,8 +106,7 @@ func TestADirectoryWithoutAMajority(t *testing.T) {
 	})
 }
 
-// writeAndReadBack writes many new subjects at one node, and returns those that it took and
-// read back immediately.
+// writeAndReadBack writes many new subjects at one node, and returns those that it accepted and could read back immediately.
 func (f *Fleet) writeAndReadBack(at *Node, token string) (ids []string) {
 	client := f.Client()
 	defer client.CloseIdleConnections()

@@ -48,7 +48,7 @@ func TestIntegrationNewKeys(t *testing.T) {
 	people.token = f.Principal(n1, "worker-2", workerGrant...)
 	people.awaitStatus("GET", 1, "200")
 
-	// An old node, even with the old keys, and an old join token stay outside. A new node gets in.
+	// An old node is refused, even with the old keys, and so is an old join token. A new node can join.
 	old, late := f.Node("n2"), f.Node("n4")
 	old.Start("").AwaitLine(t, "stage=sealed", defaultTimeout)
 	f.Do("unseal", "--share-file", "share.token", "--addr", old.Place.Address(Operator))

@@ -85,7 +85,7 @@ func (p *Process) signal(s syscall.Signal) {
 	select {
 	case <-p.done: // its pid may have been reused
 	default:
-		p.cmd.Process.Signal(s) // it has ended meanwhile
+		p.cmd.Process.Signal(s) // fails only if it has exited meanwhile
 	}
 }
 

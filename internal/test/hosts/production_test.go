@@ -126,7 +126,7 @@ func (s *site) restartWithoutWarnings() {
 
 // sealAndUnseal checks that a node restarts itself under systemd's restrictions, and ignores its shares then.
 func (s *site) sealAndUnseal() {
-	s.try("operator", "cloakroom seal") // a slow node is sealed a moment later
+	s.try("operator", "cloakroom seal") // ignore errors: a slow node is sealed a moment later
 	for _, name := range siteNodes {
 		s.await(name, "systemctl show -P StatusText cloakroom | grep -i sealed")
 		s.find(s.do(name, "systemctl show -P NRestarts cloakroom"), `(?m)^0$`)
@@ -175,7 +175,7 @@ func (s *site) firstStart() {
 	for _, role := range siteRoles {
 		s.send("n1", "init/"+role+".*", role)
 	}
-	s.await("n1", "cloakroom health --node") // people are slower than this
+	s.await("n1", "cloakroom health --node") // a person would not type the next command this fast
 	s.follow("Sign in", 1)
 	s.noteFingerprints(s.follow("Join the other nodes", 1), "n2", "n3")
 	s.follow("Join the other nodes", 2)

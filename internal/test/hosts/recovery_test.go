@@ -132,7 +132,7 @@ func TestThePageOnRecovery(t *testing.T) {
 	f.AwaitSettled(3, time.Minute)
 	p.lose("", "n3")
 	says(p.follow("One machine is gone"), "wipe it")
-	p.awaitStatus("DELETE", erased, "200") // of two nodes both have what is acknowledged
+	p.awaitStatus("DELETE", erased, "200") // with two nodes, both have every acknowledged write
 	p.awaitStatus("PUT", late, "200 201")
 	f.Join(n1, "n3")
 	f.AwaitSettled(3, time.Minute)

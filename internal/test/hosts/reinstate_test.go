@@ -13,7 +13,7 @@ func TestSharesReplaceALostAccessToken(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, nil)
 	n := f.Bootstrap("n1", "--shares", "3", "--threshold", "2")
-	n.Do("operator", "status") // the custodians have met the cluster
+	n.Do("operator", "status") // stores the cluster's fingerprint for the custodians' commands
 	hash := strings.TrimSpace(f.Do("principals", "token", f.token("successor")))
 	for i, want := range []string{"Share 1 of 2 taken", "successor is reinstated. Revoked: access."} {
 		path := filepath.Join(f.Dir, "share")

@@ -78,8 +78,8 @@ func rollingScript(t *testing.T) string {
 	return ""
 }
 
-// rollingRestart runs that loop against one node, calls done after each restart, and returns the old
-// and the new processes. Its ssh asks the test, which does not wait until a node is ready.
+// rollingRestart runs that loop against one node, calls done after each restart, and returns the old and the new processes. A fake
+// ssh lets the test restart each node, without waiting until it is ready.
 func (f *Fleet) rollingRestart(t *testing.T, at *Node, done func(name string)) (processes []*Process) {
 	t.Helper()
 	cmd := prepare(at.shell("exec 2>&1; ssh() { echo \"restart ${1%%.*}\"; read -r _; }\n"+rollingScript(t)), f.Dir)
@@ -132,7 +132,7 @@ func newWarnings(processes []*Process, read map[*Process]int) (lines []string) {
 	return lines
 }
 
-// watchStalls notes if processor or disk keep the test waiting for half an election timeout.
+// watchStalls records whether the CPU or the disk stalls the test for half an election timeout.
 func watchStalls(t *testing.T) *atomic.Bool {
 	t.Helper()
 	file, err := os.OpenFile(filepath.Join(t.TempDir(), "pulse"), os.O_CREATE|os.O_WRONLY|os.O_SYNC, 0o600)

@@ -75,7 +75,7 @@ func TestAFourthNodeJoinsUnderLoad(t *testing.T) {
 // descriptors, locked memory and goroutines must not grow. JOINS sets the number of rounds.
 func joinsAndLeaves(t *testing.T, f *Fleet, n1 *Node) {
 	f.deposit(t, f.Principal(n1, "worker", workerGrant...), 1000)
-	const warm = 1 // one died before: by then what is made once is made
+	const warm = 1 // warm-up rounds, after which all one-time allocations have happened
 	var before Resources
 	begun, joins := time.Now(), rounds("JOINS", 2)
 	for i := range warm + joins {

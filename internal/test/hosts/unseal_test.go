@@ -38,7 +38,7 @@ func TestUnsealAfterAllNodesAreKilled(t *testing.T) {
 		}
 		return f.Try(append([]string{"unseal", "--share-file", path}, at.At("operator")[:2]...)...)
 	}
-	// The custodian has met the cluster through n1 before; n2 shows its authority.
+	// The custodian knows the cluster from n1, and n2 presents the same CA.
 	if out, complaint, code := give(2); code != 0 || !strings.Contains(out, "Share 1 of 2 taken") {
 		t.Errorf("first share: %d %s%s", code, out, complaint)
 	}

@@ -77,8 +77,8 @@ func TestUpGrowsAndRestoresInEightCommands(t *testing.T) {
 	resolveEverywhere()
 }
 
-// The only member that the token lists is unreachable. Before a sound node, the name has dead addresses, a frozen node,
-// a sealed node and the joining node itself.
+// The only member that the token lists is unreachable. The cluster's name resolves to dead addresses, a frozen node, a sealed node
+// and the joining node itself, and only then to a healthy node.
 func TestANodeJoinsByTheNameOfTheCluster(t *testing.T) {
 	t.Parallel()
 	network := NewNetwork(t)

@@ -86,7 +86,7 @@ func upgrade(t *testing.T, old string, from int) {
 		if err := n.Process().Stop(30 * time.Second); err != nil {
 			t.Fatalf("stop %s: %v\n%s", name, err, n.Process().Log())
 		}
-		f.Program = today // it asks old nodes and new ones
+		f.Program = today // the current command line queries both old and new nodes
 		n1.wantProblem(t, map[bool]string{true: "unreachable", false: "node-down"}[n == n1])
 		f.Program = by
 		n.Run("")
@@ -110,7 +110,7 @@ func upgrade(t *testing.T, old string, from int) {
 		auditWithOlderNodes(t, f, worker)
 	}
 	check()
-	replace("n2", old) // the way back
+	replace("n2", old) // roll back
 	for _, name := range []string{"n1", "n2", "n3"} {
 		replace(name, today)
 	}
@@ -135,8 +135,7 @@ func upgrade(t *testing.T, old string, from int) {
 	restore()
 }
 
-// reportsOfOlderNodes checks that an upgraded node puts the report of an older node
-// together from the calls that the older node has.
+// reportsOfOlderNodes checks that an upgraded node builds an older node's report from the calls that the older node supports.
 func reportsOfOlderNodes(t *testing.T, upgraded *Node, from int) {
 	var status struct{ Nodes []sysapi.NodeStatus }
 	if err := json.Unmarshal([]byte(upgraded.Do("operator", "status", "--json")), &status); err != nil || len(status.Nodes) != 3 {
@@ -221,8 +220,8 @@ func storeAtLevel2(t *testing.T, f *Fleet, token string, browsers []string) (che
 	}
 }
 
-// storeAtLevel3 stores a provisional person, and begins a sorted list. The function that it returns calls also, and
-// then continues that list and claims the person at every node.
+// storeAtLevel3 stores a provisional person, and begins a sorted list. The returned function calls the argument also, and then
+// continues that list and claims the person at every node.
 func storeAtLevel3(t *testing.T, f *Fleet, token string, also func()) func() {
 	const list = `{"field":"handle","order":"ascending","locale":"sv","limit":1,"fields":["handle"]`
 	n1 := f.Node("n1")
@@ -243,7 +242,7 @@ func storeAtLevel3(t *testing.T, f *Fleet, token string, also func()) func() {
 	}
 	call(n1, officer, "PUT", "/v1/schema", strings.Replace(string(call(n1, officer, "GET", "/v1/schema", "", "fields")), `"fields":[`,
 		`"fields":[{"name":"handle","type":"text","unique":true,"compare":"canonical","search":"partial","purposes":["display"],"max_retention":"1y"},`, 1), "canonical")
-	for _, handle := range []string{"Zoe", "Åsa\ua7cb"} { // only Unicode 16 gave that letter a lower case
+	for _, handle := range []string{"Zoe", "Åsa\ua7cb"} { // that letter has a lower case only since Unicode 16
 		call(n1, token, "POST", "/v1/subjects", `{"fields":{"handle":"`+handle+`"}}`, "version")
 	}
 	must(t, json.Unmarshal(call(n1, token, "POST", "/v1/subjects", `{"provisional":true,"fields":{"display_name":"Bo"}}`, "version"), &got))
@@ -311,7 +310,7 @@ func consoleWithOlderNodes(t *testing.T, f *Fleet) {
 // the first release dies of SIGBUS if other tests hold them.
 func withoutSecretPages(t *testing.T) {
 	t.Helper()
-	runtime.LockOSThread() // for good: the filter belongs to the thread, which ends with the test
+	runtime.LockOSThread() // never unlocked: the filter belongs to this thread, which ends with the test
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the call
 		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_MEMFD_SECRET, Jf: 1},

@@ -203,15 +203,15 @@ func TestOneWayCutHoldsAndReleases(t *testing.T) {
 func TestSwallowedBytesEndAConnection(t *testing.T) {
 	withPair(t, Config{Window: 8}, func(t *testing.T, p *pair) {
 		p.SetCut("a", "b", Swallow)
-		p.Heal() // nothing was lost meanwhile
+		p.Heal() // no bytes were lost meanwhile
 		give(t, p.ca, "one")
 		wantRead(t, p.cb, "one")
-		give(t, p.ca, "two") // on its way
+		give(t, p.ca, "two") // in flight
 		p.SetCut("a", "b", Swallow)
 		p.Heal()
 		give(t, p.ca, "three")
 		wantNoData(t, p.cb, time.Hour)
-		give(t, p.cb, "back") // the other direction lives
+		give(t, p.cb, "back") // the other direction still works
 		wantRead(t, p.ca, "back")
 		p.ca.SetWriteDeadline(time.Now().Add(time.Second))
 		if _, err := p.ca.Write([]byte("more")); !errors.Is(err, os.ErrDeadlineExceeded) {

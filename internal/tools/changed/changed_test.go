@@ -10,8 +10,7 @@ import (
 	"testing"
 )
 
-// house is a small module: above imports below, its tests import aside, and
-// outside runs above as a program.
+// house is a small module: package above imports below, the tests of above import aside, and outside runs above as a program.
 var house = []goPackage{
 	{ImportPath: "m", Dir: ".", Names: []string{"../README.md"}},
 	{ImportPath: "m/below", Dir: "below"},

@@ -51,7 +51,7 @@ func TestEveryRuleFires(t *testing.T) {
 	}
 }
 
-// checkMade checks what would break a rule if it stood in a file of this tree.
+// checkMade tests violations that are built at run time, because the linter would report them in a file of this tree.
 func checkMade(t *testing.T, fired map[string]bool) {
 	files := fstest.MapFS{
 		"client/open.go":   {Data: []byte("package client\n\n// to" + "do: all\n")},

@@ -15,7 +15,7 @@ import (
 	"cloakroom/internal/tools/surface"
 )
 
-// A break of each kind takes a line away, and what is merely new takes none.
+// Each kind of breaking change removes a line from the list. A pure addition removes none.
 func TestBreaks(t *testing.T) {
 	for _, c := range [...]struct {
 		what        string
@@ -87,7 +87,7 @@ func TestBreaks(t *testing.T) {
 	}
 }
 
-// What moves and leaves an alias behind is still there.
+// A type that moves and leaves an alias behind stays in the list.
 func TestAnAliasKeepsATypeThere(t *testing.T) {
 	moved := strings.NewReplacer(
 		"type Config struct { Addr string; Audit audit.Options }", "type Config = audit.Moved",
@@ -176,7 +176,7 @@ func commands(t *testing.T, text string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, line := range lines { // one command is every command
+	for i, line := range lines { // the test's only command is listed as "every command"
 		lines[i] = strings.Replace(line, "every command", "cloakroom", 1)
 	}
 	slices.Sort(lines)

@@ -19,13 +19,12 @@ import (
 
 	"cloakroom/internal/tools/surface"
 
-	// Most of what the program is built from. Imported here it is compiled once,
-	// before the test, and not again by the test while others still wait for it.
+	// These are most of the program's packages. Importing them here compiles them once, before the test, instead of again during it.
 	_ "cloakroom/client"
 	_ "cloakroom/node"
 )
 
-// TestProgram asks the program itself, as whoever uses it would.
+// TestProgram lists the program's surface by running it, as a user would.
 func TestProgram(t *testing.T) {
 	t.Parallel()
 	code := source(t)
@@ -63,8 +62,7 @@ type program struct{ folder string }
 
 func (p program) path(name string) string { return filepath.Join(p.folder, name) }
 
-// command runs in an environment without settings of the machine: they would
-// show as defaults.
+// command runs without this machine's settings in its environment, because they would show up as defaults.
 func (p program) command(ctx context.Context, args ...string) *exec.Cmd {
 	c := exec.CommandContext(ctx, p.path("cloakroom"), args...)
 	c.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CLOAKROOM_") }),
@@ -73,9 +71,8 @@ func (p program) command(ctx context.Context, args ...string) *exec.Cmd {
 	return c
 }
 
-// metrics returns the metrics of a node that is not alone, once all of names
-// are there: some begin with the first call from another node, or the first
-// stranger who is refused.
+// metrics returns the metrics of a node in a cluster, once all of names are present. Some appear only after the first call from
+// another node, or the first refused connection.
 func (p program) metrics(t *testing.T, names []string) string {
 	const token = "for-this-test-only"
 	if err := os.WriteFile(p.path("token"), []byte(token), 0o600); err != nil {
@@ -127,7 +124,7 @@ func needsLock(t *testing.T, lacking bool) {
 	}
 }
 
-// stranger says something at the port where nodes meet.
+// stranger sends junk to the cluster port.
 func (p program) stranger(t *testing.T, control string) io.Closer {
 	text, err := p.command(t.Context(), "dev", "list", "--json", control).Output()
 	var list struct{ Nodes []struct{ Cluster string } }

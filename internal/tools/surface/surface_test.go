@@ -49,7 +49,7 @@ func TestSettings(t *testing.T) {
 	hold(t, "settings.txt", surface.Settings(string(nodefile.Reference())))
 }
 
-// The descriptions are held to the servers where those are.
+// The servers' own packages check that they match these descriptions.
 func TestHTTP(t *testing.T) {
 	t.Parallel()
 	var lines []string
@@ -96,7 +96,7 @@ func readList(t *testing.T, name string) string {
 	return string(text)
 }
 
-// hold compares what there is with a file in api/.
+// hold compares the current names with a file in api/.
 func hold(t *testing.T, name string, present []string) {
 	t.Helper()
 	text := readList(t, name)
@@ -121,7 +121,7 @@ Once released they have to stay, so look at each. Then add them: go test ./inter
 	}
 }
 
-// list shows the first of many lines: one change can touch them all.
+// list shows only the first lines, because one change can affect them all.
 func list(lines []string) string {
 	const most = 40
 	more := ""
