@@ -61,7 +61,7 @@ func (v visitor) signUp(fields map[string]string) string {
 	return id
 }
 
-// customers returns the pseudonyms of the database's side, from top to bottom.
+// customers returns the pseudonyms that the page lists for the shop's database, from top to bottom.
 func customers(html string) (ids []string) {
 	for _, m := range regexp.MustCompile(`class="pseudonym">([^<]+)`).FindAllStringSubmatch(html, -1) {
 		ids = append(ids, m[1])

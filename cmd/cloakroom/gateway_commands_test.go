@@ -117,7 +117,7 @@ func TestGatewayInitAsksForApprovals(t *testing.T) {
 	g.shell("cloakroom node init --config n1.yaml --print-secrets --out 'my shop'")
 	g.await(g.background("cloakroom", "node", "run", "--config", "n1.yaml"), "ready ")
 	g.exports = fmt.Sprintf("export CLOAKROOM_ADDR=%s CLOAKROOM_OPERATOR_ADDR=%s\n", g.addrs[0], g.addrs[1])
-	// asks runs init, and has somebody paste its commands into a shell.
+	// asks runs init, and runs the commands that it prints in a shell, as the principal other.
 	asks := func(other string) {
 		t.Helper()
 		g.equal("the exit code", g.shell("cloakroom gateway init --config gateway.yaml --token-file 'my shop/access-1.token' > out || echo $?"), cli.ExitNotNow)

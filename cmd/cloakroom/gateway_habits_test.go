@@ -23,12 +23,12 @@ func (g *gatewayRig) useProvider(settings string) {
 	g.Cleanup(listener.Close)
 }
 
-// providerHabit is one sign-in. An address that a case stores must be its own, because the field is unique.
+// providerHabit is one sign-in with a provider's quirk. Each case must store a different address, because the field is unique.
 type providerHabit struct {
 	name, settings, request string
 	token, userinfo         object
 	userinfoStatus          int
-	refusesGroups           bool   // the scope, although discovery lists it
+	refusesGroups           bool   // it refuses the scope groups, although discovery lists it
 	want                    string // the stored values and the application's groups, or its error
 	logs                    string
 }

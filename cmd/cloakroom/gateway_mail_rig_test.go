@@ -87,7 +87,7 @@ func (m *mailRig) run(name string, test func(m *mailRig)) {
 	})
 }
 
-// person deposits somebody whose name and address have the word that no log may have.
+// person deposits somebody whose name and address contain the word that must not appear in any log.
 func (m *mailRig) person(name, flags string) cloakroom.Pseudonym {
 	return m.personWith(object{"display_name": name + " Quillfeather", "email": strings.ToLower(name) + "@quillfeather.example"}, flags)
 }

@@ -68,7 +68,7 @@ func signJWT(algorithm jose.SignatureAlgorithm, key any, claims object) string {
 	return token
 }
 
-// answer signs a visitor in who was sent to that address, and returns where the provider sends them next.
+// answer signs in a visitor who was redirected to that address, and returns the provider's next redirect.
 func (p *testProvider) answer(request *url.URL, l login) string {
 	q, code := request.Query(), "provider-code-"+rand.Text()
 	claims := object{"iss": p.URL, "aud": "shop", "nonce": q.Get("nonce"), "exp": p.now().Add(time.Hour).Unix()}

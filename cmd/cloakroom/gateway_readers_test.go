@@ -127,7 +127,7 @@ func (g *gatewayRig) depositReaders(n int) []cloakroom.Pseudonym {
 	return people
 }
 
-// sessionsOf makes the cookies that sign-ins would set, because 200,000 of those take most of an hour.
+// sessionsOf creates the cookies that sign-ins would set, because 200,000 real sign-ins take most of an hour.
 func (g *gatewayRig) sessionsOf(people []cloakroom.Pseudonym) (cookies []string) {
 	var file struct {
 		Keys []struct {

@@ -127,7 +127,7 @@ type browserUser struct {
 	tokens object
 }
 
-// visitor returns somebody whose name and address have the word that no log may have.
+// visitor returns somebody whose name and address contain the word that must not appear in any log.
 func (g *gatewayRig) visitor(name string, groups ...string) *browserUser {
 	jar, _ := cookiejar.New(nil)
 	unique := strings.ToLower(rand.Text())
@@ -144,7 +144,7 @@ func (v *browserUser) copy() *browserUser {
 	return &other
 }
 
-// RoundTrip is a proxy that ends TLS.
+// RoundTrip acts as the proxy that terminates TLS.
 func (v *browserUser) RoundTrip(r *http.Request) (*http.Response, error) {
 	inner := r.Clone(r.Context())
 	inner.URL.Scheme, inner.URL.Host = "http", v.proxyTo[v.at]
@@ -239,7 +239,7 @@ func (v *browserUser) resolve(fields string, ids ...cloakroom.Pseudonym) reply {
 	return v.call("/v1/resolve", string(body), "Origin", shopOrigin)
 }
 
-// sees returns the values that v gets of a person, or else the status or the list that has the person.
+// sees returns the values that v gets for a person. Otherwise it returns the status, or the answer's list that names the person.
 func (v *browserUser) sees(id cloakroom.Pseudonym, fields string) string {
 	v.Helper()
 	got := v.resolve(fields, id)

@@ -53,7 +53,7 @@ func TestAMissingRouteNamesAnOlderNode(t *testing.T) {
 			clienttest.Problem(w, 404, "no-route")
 			return true
 		}
-		_ = json.NewEncoder(w).Encode(map[string]string{"stage": stage, "version": "v0.1"}) // the command tells
+		_ = json.NewEncoder(w).Encode(map[string]string{"stage": stage, "version": "v0.1"}) // a failed write makes the command fail
 		return true
 	})
 	code, _, stderr := runInProcess("", "settings", "show", "--addr", server.URL)

@@ -74,7 +74,7 @@ func TestStrayFilesNeitherStopANodeNorVanish(t *testing.T) {
 	for _, name := range strays {
 		must(t, os.WriteFile(name, nil, 0o600))
 	}
-	wantParts(t, run().log.String(), fmt.Sprint("count=", len(strays)-3), "directory/notes") // not those at the top
+	wantParts(t, run().log.String(), fmt.Sprint("count=", len(strays)-3), "directory/notes") // files at the folder's top level do not count
 	for _, name := range strays {
 		if _, err := os.Stat(name); err != nil {
 			t.Error(err)

@@ -57,8 +57,7 @@ func testCertificate(t *testing.T) tls.Certificate {
 	return cert
 }
 
-// fakeNode plays a cluster of three nodes: n2 can be drained, n3 has nowhere
-// to go, n4 waits to be admitted.
+// fakeNode simulates a cluster of three nodes. n2 can be drained, n3's replicas have nowhere to go, and n4 waits for admission.
 type fakeNode struct {
 	fingerprint string
 

@@ -30,7 +30,7 @@ type service struct {
 	out, log lockedBuffer
 }
 
-// service prepares one, without a home.
+// service prepares a service without a home folder.
 func (f *testNode) service(t *testing.T, args ...string) *service {
 	t.Helper()
 	name := "@cloakroom-test-" + rand.Text()
@@ -108,7 +108,7 @@ func TestASealedNodeCountsAsStarted(t *testing.T) {
 	f.write(t, "log: { format: json }\n")
 	s := f.service(t, "--join-token-file", f.file(t, "join.token", "used"), "--quiet").start()
 	s.await("STATUS=Serving at https://")
-	t.Setenv("HOME", "") // the commands know the node by its notice alone
+	t.Setenv("HOME", "") // the commands can only identify the node by the file in RUNTIME_DIRECTORY
 	t.Setenv("XDG_CONFIG_HOME", "")
 	t.Setenv("RUNTIME_DIRECTORY", f.folder)
 	succeeds(t, "schema", "show", "--addr", f.api, "--token-file", f.tokens["auditor"])

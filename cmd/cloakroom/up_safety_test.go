@@ -64,7 +64,7 @@ func TestASafeNodeSavesAndIsRestoredFromBeforeAMistake(t *testing.T) {
 	p = u.up("--safe", "--backup-to", "backups", "--backup-every", "1s")
 	u.awaitBackup("backups", 2)
 	u.shell("if cloakroom erase " + ada + "; then false; fi; grep keep 'my shop/node.yaml'")
-	u.shell("cloakroom principals update app --change-budget 777/1h --token-file 'my shop/access.token' --timeout 2s || true") // it would wait for a lease
+	u.shell("cloakroom principals update app --change-budget 777/1h --token-file 'my shop/access.token' --timeout 2s || true") // the command would wait for an old lease to expire
 	must(t, syscall.Kill(u.saver(p), syscall.SIGKILL))
 	u.await(p, "starts again")
 	child := u.saver(p)

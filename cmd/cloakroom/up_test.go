@@ -224,7 +224,7 @@ func TestUpKeepsItsDataAndSyncsTheSchema(t *testing.T) {
 	p = u.up("--schema", "schema.yaml", "--listen", freePort(t))
 	u.await(p, "schema: add phone")
 	u.resolves(id, "")
-	u.shell(`echo '{"phone":"+442079460000"}' | cloakroom deposit`) // the token has later fields too
+	u.shell(`echo '{"phone":"+442079460000"}' | cloakroom deposit`) // the token also covers fields that were added later
 }
 
 func TestUpRunsWithItsShareElsewhere(t *testing.T) {

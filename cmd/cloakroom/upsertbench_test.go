@@ -72,7 +72,7 @@ func benchUpsert(b *testing.B, nodes int) {
 			from := time.Now()
 			_, err := kind.write(i)
 			if errors.Is(err, cloakroom.ErrOutcomeUnknown) || errors.Is(err, cloakroom.ErrUnavailable) {
-				continue // a busy machine lost a leader; medians stand it
+				continue // a busy machine lost a leader; that hardly affects the medians
 			}
 			if err != nil {
 				b.Fatal(err)

@@ -1,4 +1,4 @@
-// These tests hold the alert rules and the Grafana dashboard to the metrics of a node.
+// These tests check the alert rules and the Grafana dashboard against the metrics of a node.
 package prometheus_test
 
 import (
@@ -96,7 +96,7 @@ var (
 	targetLabels = []string{"job", "cluster", "instance"}
 )
 
-// offer is what Prometheus knows about a node.
+// offer holds the metrics and labels that a node exposes to Prometheus.
 type offer struct {
 	labels map[string][]string // by metric
 	page   string              // of a node to which nothing has happened

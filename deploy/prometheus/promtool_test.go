@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// needsPrograms leaves a test to make packages, where a missing program is a failure.
+// needsPrograms skips a test unless `make packages` runs it. There, a missing program is a failure.
 func needsPrograms(t *testing.T) {
 	if os.Getenv("DIST") == "" {
 		t.Skip("needs Prometheus: run make packages")

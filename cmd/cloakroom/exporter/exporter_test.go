@@ -39,7 +39,7 @@ func TestPagesKeepTheirOrderAndNoneIsLeftOut(t *testing.T) {
 	}
 }
 
-// whole makes a ResolveFunc of a function that resolves all its ids.
+// whole turns a function that resolves all its ids into a ResolveFunc.
 func whole(resolve func(context.Context, []cloakroom.Pseudonym, client.Query) (*client.Resolved, error)) ResolveFunc {
 	return func(ctx context.Context, ids []cloakroom.Pseudonym, q client.Query) (*client.Resolved, int, error) {
 		got, err := resolve(ctx, ids, q)

@@ -52,7 +52,7 @@ func FuzzCell(f *testing.F) {
 	})
 }
 
-// sink takes every batch immediately.
+// sink accepts every batch immediately.
 type sink struct{ Server }
 
 func (sink) DepositBatchJSON(_ context.Context, _ string, _ []byte, n int, each func(int, client.Deposited)) error {

@@ -224,8 +224,8 @@ func TestResume(t *testing.T) {
 	}
 }
 
-// A crash between the server's write and ours to the map: the rows are sent
-// again under the same pseudonyms. A torn row of the map is dropped.
+// After a crash between the server's write and the map's, the rows are sent again under the same pseudonyms. A torn row of the map is
+// dropped.
 func TestResumeWithTornMap(t *testing.T) {
 	b := newFixture(t)
 	b.change = func(cfg *importer.Config) { cfg.Parallel = 1 }
@@ -500,7 +500,7 @@ func TestConfigFaults(t *testing.T) {
 	}
 }
 
-// A refusal that names no row of the batch is no reason to send it for ever.
+// A refusal that names no row must not make the importer resend the batch for ever.
 func TestFaultsWithoutARow(t *testing.T) {
 	b := newFixture(t)
 	b.server.Hook(func(w http.ResponseWriter, _ *http.Request) bool {

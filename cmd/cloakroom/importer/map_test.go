@@ -93,7 +93,7 @@ func TestRefusedRunLeavesNothing(t *testing.T) {
 	}
 }
 
-// afterLoss calls unknown people unavailable, and the person on a shard that is down.
+// afterLoss is a server that reports unknown people as unavailable, as well as the person whose shard is down.
 type afterLoss struct {
 	importer.Server
 	down cloakroom.Pseudonym
@@ -110,7 +110,7 @@ func (s afterLoss) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q cli
 	return got, err
 }
 
-// Check calls everybody absent, as if they had been stored only after the check.
+// Check reports everybody as absent, as if they had been stored only after the check.
 func (s afterLoss) Check(_ context.Context, _ string, candidates []client.Candidate) ([]cloakroom.State, error) {
 	if slices.Contains(candidates, client.Candidate{ID: s.down}) {
 		return nil, cloakroom.ErrUnavailable

@@ -27,7 +27,7 @@ type state struct {
 	overwrites    uint64
 	lineage       byte
 	bare, audit   bool
-	loss          bool // nobody has accepted it
+	loss          bool // a data loss that nobody has accepted
 	old           bool // 0.3.0 wrote it
 	cut, unusable bool
 }

@@ -148,7 +148,7 @@ func TestS3IsAskedAgainAfterSlowDown(t *testing.T) {
 	})
 }
 
-// breaking sends some bytes of an answer, and then calls fail.
+// breaking is a writer that sends some bytes of an answer, and then calls fail.
 type breaking struct {
 	http.ResponseWriter
 	left int

@@ -33,7 +33,7 @@ func TestThinningKeepsWhatAMistakeNeeds(t *testing.T) {
 		left      []int
 		spared    string
 		unbounded bool
-		byHand    int // the number of a backup after which nothing thins the folder, if not 0
+		byHand    int // if not 0, the number of a backup that is taken by hand, and so starts no pruning
 	}{
 		"by age":                    {saved: at(m, d+m, d+2*h, 3*d+h, 3*d+h+m, 3*d+2*h, 3*d+5*h, 3*d+5*h+m), left: []int{2, 4, 5, 6, 7}},
 		"overwrites":                {saved: from(3, overwrite, at(m, 2*m, 3*m, 4*m, 5*m, 2*d)), left: []int{1, 2, 4, 5}, spared: "until 1970-01-04T00:03"},

@@ -51,7 +51,7 @@ func TestTrustedRuntimeFolders(t *testing.T) {
 	}
 }
 
-// `health --wait` may begin before the node runs, or while an empty node shows a temporary key.
+// `health --wait` may start before the node runs, or while an empty node presents a temporary key.
 func TestAWaitingCommandRereadsTheFingerprintFile(t *testing.T) {
 	folder := t.TempDir()
 	t.Setenv("RUNTIME_DIRECTORY", folder)
@@ -89,14 +89,14 @@ func TestKnownServers(t *testing.T) {
 		{at, "", "n1", "c", true},     // and known from then on
 		{at, "", "n1", "", true},      // also while its certificate is expired
 		{at, "n1", "n1", "", true},    // or given once more
-		{at, "", "n2", "c", false},    // another node of the cluster
+		{at, "", "n2", "c", false},    // another node of the cluster at the pinned address
 		{at, "c", "n2", "", false},    // one that is not certified for this address
-		{other, "", "n2", "", false},  // the same, where nobody was met before
+		{other, "", "n2", "", false},  // likewise at an address that is not known yet
 		{other, "", "n2", "d", false}, // of another cluster
 		{other, "", "n2", "c", true},  // certified for it
-		{other, "", "n1", "c", false}, // and held to its key from then on
-		{at, "n1b", "n1b", "c", true}, // made anew, and told
-		{at, "", "n1", "c", false},    // the former one
+		{other, "", "n1", "c", false}, // the address is now pinned to n2's key
+		{at, "n1b", "n1b", "c", true}, // a rebuilt node whose fingerprint is given
+		{at, "", "n1", "c", false},    // the replaced node
 	} {
 		servers.lookUp = func(string) []string { return nil }
 		if err := servers.Peer(step.addr, step.given)(step.node, step.cluster); (err == nil) != step.good {

@@ -8,7 +8,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// A drain that reached an older node left the audit log behind.
+// A drain that was sent to an older node used to leave the audit log behind.
 func TestANewerNodeIsAskedBeforeAnOlderOne(t *testing.T) {
 	rank := func(level string, status int) int {
 		server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

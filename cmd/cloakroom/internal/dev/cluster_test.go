@@ -13,7 +13,7 @@ import (
 // Nodes notice a crash seconds late, so their view must not decide which node may be killed.
 func TestQuorumCountsOnlyRunningIncarnations(t *testing.T) {
 	n1, n2, n3 := node.Voter{Node: "n1", Life: "a"}, node.Voter{Node: "n2", Life: "b"}, node.Voter{Node: "n3", Life: "c"}
-	again := node.Voter{Node: "n2", Life: "d"} // n2 came back with nothing
+	again := node.Voter{Node: "n2", Life: "d"} // n2 restarted without its state
 	groups := []node.GroupHealth{
 		{Name: "directory", Quorum: 2, Voters: []node.Voter{n1, n2, n3}},
 		{Name: "shard 0", Quorum: 1, Voters: []node.Voter{n1}},
