@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// slowParse says the same as ParsePseudonym, one obvious step at a time.
+// slowParse is a simple reference implementation of ParsePseudonym.
 func slowParse(text string) (id Pseudonym, err error) {
 	groups := strings.Split(text, "-")
 	if len(text) != PseudonymTextLen || len(groups) != 5 {
@@ -94,7 +94,7 @@ func BenchmarkPseudonymText(b *testing.B) {
 	}
 }
 
-// Who keeps pseudonyms in records of their own writes and reads them as JSON.
+// Applications that store pseudonyms in their own records can encode and decode them as JSON.
 func TestPseudonymInJSON(t *testing.T) {
 	const text = "0b5c1f3e-8a4d-4e6f-9b2a-7c8d9e0f1a2b"
 	id, err := ParsePseudonym([]byte(text))

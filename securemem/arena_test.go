@@ -43,8 +43,7 @@ func TestArenaLimit(t *testing.T) {
 	}
 }
 
-// TestRegionsComeAndGo maps more than one region and gives them back, for
-// each kind of page.
+// TestRegionsComeAndGo maps several regions and releases them, for each kind of page.
 func TestRegionsComeAndGo(t *testing.T) {
 	for _, prot := range []protection{plainPages, hugePages, lockedPages, secretPages} {
 		m := openTest(t, Config{Lock: LockOff, Limit: chunkBytes})
@@ -85,7 +84,7 @@ func TestRegionsComeAndGo(t *testing.T) {
 	}
 }
 
-// TestEmptyGroupsGoBackToTheKernel: an erased store must not keep its RAM.
+// TestEmptyGroupsGoBackToTheKernel checks that a store releases its RAM after everything is erased.
 func TestEmptyGroupsGoBackToTheKernel(t *testing.T) {
 	s, arena := testSlab(t, regionBytes)
 	var all [][]byte
@@ -110,7 +109,7 @@ func TestEmptyGroupsGoBackToTheKernel(t *testing.T) {
 	}
 }
 
-// TestChunksComeFromPartlyUsedGroups keeps large pages few.
+// TestChunksComeFromPartlyUsedGroups checks a rule that keeps the number of huge pages low.
 func TestChunksComeFromPartlyUsedGroups(t *testing.T) {
 	s, arena := testSlab(t, regionBytes)
 	for range 20 {
@@ -149,7 +148,7 @@ func TestChurnKeepsFragmentationBounded(t *testing.T) {
 		t.Errorf("fragmentation is %.3f after churn", got)
 	}
 	rand.Shuffle(len(refs), func(i, j int) { refs[i], refs[j] = refs[j], refs[i] })
-	for len(refs) > 20_000 { // four of five go; writing goes on
+	for len(refs) > 20_000 { // free four in five, while writes continue
 		for range 3 {
 			s.Free(refs[len(refs)-1])
 			refs = refs[:len(refs)-1]

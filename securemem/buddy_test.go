@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// TestBuddyAgainstModel takes and gives blocks at random and checks that none
-// overlap, that they are aligned, and that all join up again in the end.
+// TestBuddyAgainstModel allocates and frees blocks at random. They must not overlap, must be aligned, and must all merge in the end.
 func TestBuddyAgainstModel(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)

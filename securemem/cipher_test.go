@@ -13,8 +13,8 @@ import (
 	"cloakroom"
 )
 
-// TestCiphersMatchTheLibrary compares moved states with ordinary ones, on
-// every backend and from several goroutines.
+// TestCiphersMatchTheLibrary compares ciphers whose state was moved to guarded memory with ordinary ones, on every backend and from
+// several goroutines.
 func TestCiphersMatchTheLibrary(t *testing.T) {
 	backends(t, func(t *testing.T, m *Memory) {
 		var wait sync.WaitGroup
@@ -128,8 +128,7 @@ func TestKeyLengths(t *testing.T) {
 	}
 }
 
-// TestDestroyedCipherIsUseless: a wiped state that still worked would seal
-// under a key of zeros.
+// TestDestroyedCipherIsUseless matters because a wiped state that still worked would encrypt under a key of zeros.
 func TestDestroyedCipherIsUseless(t *testing.T) {
 	m := openTest(t, Config{Lock: LockOff, Limit: 1 << 20})
 	a, err := m.NewAEAD(random(KeyBytes))
@@ -191,7 +190,7 @@ func TestCiphersDoNotAllocate(t *testing.T) {
 	}
 }
 
-// TestRelocate moves a state of our own making.
+// TestRelocate moves a struct that the test defines, instead of a real cipher state.
 func TestRelocate(t *testing.T) {
 	type state struct {
 		rounds int

@@ -12,7 +12,7 @@ import (
 
 const marker = "Ada Lovelace, do not print"
 
-// hidden holds secrets where fmt may not call their methods.
+// hidden holds secrets in unexported fields, whose methods fmt cannot call.
 type hidden struct {
 	s  *Secret
 	b  Buffer

@@ -20,7 +20,7 @@ func TestHarden(t *testing.T) {
 	t.Run("memguard", func(t *testing.T) { runChild(t, "harden, memguard", false) })
 }
 
-// hardened opens, hardens and returns the checks by name.
+// hardened opens a Memory, hardens the process, and returns the checks by name.
 func hardened(cfg Config) (*Memory, map[string]Check, error) {
 	m, err := Open(cfg)
 	if err != nil {
@@ -127,7 +127,7 @@ func TestMissingFlagIsFound(t *testing.T) {
 	}
 }
 
-// TestGuardPages runs over both ends of regions.
+// TestGuardPages writes just beyond both ends of each kind of region, which must fault.
 func TestGuardPages(t *testing.T) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	for _, prot := range []protection{plainPages, hugePages, lockedPages, secretPages, memguardPages} {

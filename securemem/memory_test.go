@@ -121,7 +121,7 @@ func TestCloseTwiceAndAfter(t *testing.T) {
 	})
 }
 
-// TestDoPassesPanicsOn: erasing must not swallow a failure.
+// TestDoPassesPanicsOn checks that the wiping in Do does not swallow a panic.
 func TestDoPassesPanicsOn(t *testing.T) {
 	ran := false
 	Do(func() { ran = true })

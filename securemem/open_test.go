@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// skipIfTaken skips a test that was refused secret pages which other processes of its user
-// hold, such as the tests of other packages. make test runs this package alone.
+// skipIfTaken skips a test that was refused secret pages because other processes of its user, such as other packages' tests, hold
+// them. `make test` runs this package alone.
 func skipIfTaken(t testing.TB, failure string) {
 	t.Helper()
 	if strings.Contains(failure, errSecretTaken.Error()) {

@@ -85,7 +85,7 @@ func TestGrowMovesAndWipes(t *testing.T) {
 	}
 }
 
-// TestDeadlineIsOverloaded: a request waits for its share up to its deadline.
+// TestDeadlineIsOverloaded checks that a request waits for a buffer until its deadline.
 func TestDeadlineIsOverloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testPool()
@@ -111,8 +111,8 @@ func TestDeadlineIsOverloaded(t *testing.T) {
 	})
 }
 
-// TestFirstComeFirstServed: a large request in line is not overtaken, and one
-// that gives up lets the next pass immediately.
+// TestFirstComeFirstServed checks that a waiting large request is not overtaken, and that the next one proceeds as soon as it gives
+// up.
 func TestFirstComeFirstServed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testPool()
@@ -200,8 +200,7 @@ func TestCloseFailsWaiters(t *testing.T) {
 	})
 }
 
-// TestPoolUnderLoad lets more requests than fit fill their buffers and look
-// for traces of each other.
+// TestPoolUnderLoad runs more requests than fit into the pool. Each fills its buffers, and checks them for traces of other requests.
 func TestPoolUnderLoad(t *testing.T) {
 	p := testPool()
 	var wait sync.WaitGroup

@@ -30,7 +30,7 @@ func childAllSecretPages() error {
 	for range 4 { // three fit
 		m, err := Open(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		if err != nil {
-			return fmt.Errorf("memory.lock auto does not make do: %.60s", err) // not in words that skip the test
+			return fmt.Errorf("memory.lock auto does not make do: %.60s", err) // truncated, so that skipIfTaken does not match it
 		}
 		for reg := range m.regions {
 			if reg.purpose != purposeArena {

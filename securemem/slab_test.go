@@ -186,7 +186,7 @@ func TestAllocPages(t *testing.T) {
 	}
 }
 
-// TestBytesIsInlined asks the compiler: the call costs more than what it does.
+// TestBytesIsInlined asks the compiler whether Bytes is inlined, because a call would cost more than its body.
 func TestBytesIsInlined(t *testing.T) {
 	goTool, err := exec.LookPath("go")
 	if err != nil {

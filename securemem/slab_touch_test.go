@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A hidden load would make a look-up wait before it can prefetch. Here it would fault.
-// A build for the race detector keeps that load.
+// Computing a slot's address must not read its chunk, or a look-up would stall before it can prefetch. Here a read would fault. A
+// build for the race detector keeps that read.
 func TestBytesDoesNotTouchTheChunk(t *testing.T) {
 	mem, err := unix.Mmap(-1, 0, chunkBytes, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {

@@ -26,7 +26,7 @@ func TestUnmapTouchesNoMemory(t *testing.T) {
 		s.Free(ref)
 	}
 	grown := peak(t, func() {
-		s.Free(refs[1]) // at the latest now there is a region too many
+		s.Free(refs[1]) // by now at the latest, a spare region is released
 		if err := m.Close(); err != nil {
 			t.Fatal(err)
 		}

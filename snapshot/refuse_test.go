@@ -102,8 +102,7 @@ func TestAnotherOriginIsRefused(t *testing.T) {
 	}
 }
 
-// The cases are one snapshot's header on another's state, and a state sealed by an attacker who knows
-// the recipient, which is public.
+// The cases are one snapshot's header on another's state, and a state that an attacker encrypted to the public recipient.
 func TestOnlyTheClusterCanSealASnapshot(t *testing.T) {
 	state := noise(t, 50)
 	file := written(t, headerFor(state), state)

@@ -64,7 +64,7 @@ func TestBothDirectionsStream(t *testing.T) {
 	}
 }
 
-// However the bytes come in pieces, the state is the same.
+// The state is the same, however the input is split into reads.
 func TestPiecesDoNotMatter(t *testing.T) {
 	state := noise(t, chunkBytes+100)
 	file := written(t, headerFor(state), state)

@@ -469,9 +469,9 @@ func TestDecodeRefuses(t *testing.T) {
 	if err := k.Rotate(); err != nil {
 		t.Fatal(err)
 	}
-	uneven := slices.Delete(encoded(t, k), entry(7), entry(8)) // a CA key before it has the same number
+	uneven := slices.Delete(encoded(t, k), entry(7), entry(8)) // an earlier CA key has the same number
 	uneven[62]--
-	cfg := testConfig(t) // one: each takes of what may be locked
+	cfg := testConfig(t) // shared by all cases, because each config uses up lockable memory
 	for name, b := range map[string][]byte{
 		"nothing":                      nil,
 		"a short header":               blob[:blobHeaderBytes-1],
