@@ -26,7 +26,7 @@ var (
 	ErrNoNode      = errors.New("no such node")
 	ErrNoPrincipal = errors.New("no such principal or request")
 	ErrState       = errors.New("not possible in this state")
-	// Nothing was done, and a request waits for a second person (409).
+	// Nothing was done: the action waits for a second person's approval (409).
 	ErrApproval = errors.New("a second person must approve this")
 	// A fingerprint, a share or a join token is not the right one (422).
 	ErrFingerprint = errors.New("the fingerprint is another one")

@@ -72,7 +72,7 @@ func (c *Cluster) Erasure(shard cloakroom.ShardID, subject cloakroom.Token) (dir
 
 // Erasures yields the rows of the ledger, with every erasure that was confirmed before the call.
 func (c *Cluster) Erasures(ctx context.Context) (iter.Seq[directory.Erasure], error) {
-	// Rows do not raise the epoch. Taking a subkey number does, so this waits until the local replica has caught up.
+	// Ledger rows do not raise the epoch. Taking a subkey number does, so Order waits until the local replica has caught up.
 	if err := c.Order(ctx, &directory.Command{NextSealing: &directory.NextSealing{}}); err != nil {
 		return nil, err
 	}

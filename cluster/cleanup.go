@@ -22,8 +22,7 @@ func (c *Cluster) cleanupPending(node string) bool {
 	return false
 }
 
-// Keepers returns how many nodes have yet to report that none of their files holds an
-// erased subject.
+// Keepers returns how many nodes have not yet confirmed that their files no longer hold this erased subject.
 func (c *Cluster) Keepers(shard cloakroom.ShardID, subject cloakroom.Token) (int, error) {
 	m := c.groups.Dir.Member()
 	if m == nil {
@@ -36,8 +35,8 @@ func (c *Cluster) Keepers(shard cloakroom.ShardID, subject cloakroom.Token) (int
 	return len(m.DirState.Keepers(&e)), nil
 }
 
-// ErasedWithLinks reports whether the ledger has a subject's erasure from cluster level 1 or later,
-// whose marks name all pseudonyms of the person.
+// ErasedWithLinks reports whether the ledger has a subject's erasure from cluster level 1 or later. The
+// tombstones of such an erasure link all pseudonyms of the person.
 func (c *Cluster) ErasedWithLinks(shard cloakroom.ShardID, subject cloakroom.Token) bool {
 	m := c.groups.Dir.Member()
 	if m == nil {

@@ -76,8 +76,8 @@ func (c *Cluster) Refounded() uint64 { return c.bootstrap.Recoverer.Refounded() 
 // OldFolders returns the old copies that keep this node from serving, or nil.
 func (c *Cluster) OldFolders() *OldFolders { return c.bootstrap.Comparer.OldFolders() }
 
-// NoteOldFolder notes that a sealed node was refused the keys for its boot number. It cannot
-// compare, and only [Cluster.OldFolders] reports it.
+// NoteOldFolder records that a sealed node was refused the keys because its boot number shows an old copy of
+// its folder. A sealed node cannot compare folders itself. Only [Cluster.OldFolders] reports the record.
 func (c *Cluster) NoteOldFolder(who Peer) { c.bootstrap.Comparer.NoteOldFolder(who) }
 
 // LacksDirectory reports whether this node has started without a log of the directory, and has

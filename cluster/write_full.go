@@ -7,14 +7,14 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// When memory or disk is nearly full, a write that adds data is refused. Two kinds still
-// pass. One that stores no value, such as the erasure of a field, always does. One that
-// replaces values by others of their size, such as a login, can use half of the reserve.
+// When memory or disk is nearly full, a write that adds data is refused. Two kinds of write are still
+// accepted. One that stores no value, such as the erasure of a field, always is. One that replaces values by
+// others of their size, such as a login, can use half of the reserve.
 
 // headerGrowth is how much a record's dates can add when the same value is written again.
 const headerGrowth = 8
 
-// claimWhenFull makes those exceptions for a proposal that [writer.claim] has refused with refusal.
+// claimWhenFull applies the two exceptions above to a proposal that [writer.claim] has refused with the error refusal.
 func (w *writer) claimWhenFull(s *groups.Shard, p *proposal, refusal error) (*claim, error) {
 	stores, grows := w.effect(s, p)
 	switch {

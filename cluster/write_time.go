@@ -89,7 +89,7 @@ func (w *writer) awaitTime(ctx context.Context, shards []*groups.Shard) {
 	const pause = 50 * time.Millisecond
 	for range int(network.MaxClockAge / pause) {
 		now, clocks := w.local.Config.Clock.Now(), w.monitor.Clocks()
-		for _, s := range shards { // the next tick may be a second away
+		for _, s := range shards { // the next tick may be up to a second later
 			if m := s.Member(); m != nil && m.Store != nil {
 				if at, voters, _, agreed := w.shardTime(m, now, clocks); agreed && voters > 1 {
 					w.storeAgreedTime(at)

@@ -49,10 +49,10 @@ type Restore struct {
 	At int64 `json:"at_ms"`
 	// Known is the time of the newest backup. Later erasures, revocations and flags are unknown.
 	Known    int64 `json:"known_ms"`
-	Accepted bool  `json:"accepted,omitempty"` // custodians have accepted that
+	Accepted bool  `json:"accepted,omitempty"` // custodians have accepted that these are unknown
 }
 
-// Restarts sums the shards' generations after the first. It grows with each loss, recovery and restore.
+// Restarts counts how often any shard has begun a new generation. It grows with each loss, recovery and restore.
 func (v *View) Restarts() (n uint64) {
 	for i := range v.Shards {
 		n += uint64(v.Shards[i].Generation) - 1
@@ -90,9 +90,9 @@ func (m *Machine) RestoreAlone(s *Survivor, known int64) error {
 		known = min(known, next.Restore.Known)
 	}
 	next.Lineage.Left, next.Restore = nil, &Restore{At: s.At, Known: known}
-	next.Keys.restart(next.Epoch) // the shards may be from before a rewrap that this directory takes as finished
+	next.Keys.restart(next.Epoch) // the restored shards may predate a rewrap that this directory records as finished
 	next.BackupStores = slices.Clone(next.BackupStores)
-	for i := range next.BackupStores { // nothing deletes the backups from before a restore
+	for i := range next.BackupStores { // the maximum age will never delete the backups from before a restore
 		next.BackupStores[i].Unbounded, next.BackupStores[i].EverySec = true, 0
 	}
 	m.publish(next)

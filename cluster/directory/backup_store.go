@@ -41,7 +41,7 @@ func putBackupStore(next *View, s *BackupStore) Result {
 	return Result{}
 }
 
-// InBackups reports whether a store has a backup from before an erasure. until is the time by which the
+// InBackups reports whether a [BackupStore] has a backup from before an erasure. until is the time by which the
 // maximum age should have deleted those backups. It is zero if there is no such time.
 func (v *View) InBackups(e *Erasure) (held bool, until time.Time) {
 	var longest uint32
@@ -57,6 +57,6 @@ func (v *View) InBackups(e *Erasure) (held bool, until time.Time) {
 	if longest == 0 {
 		return false, time.Time{}
 	}
-	// Only a new backup deletes older ones, and the next may be a day away.
+	// Old backups are deleted only when a new one is taken, which may be up to a day later.
 	return true, time.UnixMilli(e.At).Add(time.Duration(longest)*time.Second + 24*time.Hour)
 }

@@ -93,7 +93,7 @@ func (s *Spending) chargeActor(v *View, p *Principal, c ActorWant, term int64) A
 	s.storedHashes -= a.expire(now)
 	answer, capacity := a.decide(budgets, c.Want, 0, now), maxHashes-use.hashes
 	answer.Slice = 0
-	if packed != nil { // actors who read very many people take nothing from the others
+	if packed != nil { // a few actors who read very many people must not use up the hashes of the others
 		capacity = min(max(capacity, maxPackedHashes), maxPackedWords-packed.words)
 	}
 	if answer.Wait == 0 {

@@ -200,8 +200,8 @@ func (s *Spending) accountOf(v *View, name string, budgets []Budget) *account {
 const lostClaims = "recovery"
 
 // exhaust marks every explicitly set read budget as fully spent for one window. A default budget keeps the
-// count of the surviving copy: a limit that nobody chose must not prolong an outage. So do the
-// budgets of writes, because lost changes and erasures must be repeated.
+// count of the surviving copy: a limit that nobody chose must not extend an outage. The budgets of writes
+// keep their counts too, because lost changes and erasures must be repeated.
 func (s *Spending) exhaust(v *View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

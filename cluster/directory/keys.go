@@ -177,7 +177,7 @@ func confirmShare(next *View, cmd *ConfirmShare) Result {
 	next.Recovery = rekey.Recovery.withOther(rekey.Replaces)
 	next.Keys.Rekey, next.Keys.Rekeyed, next.Keys.Due = nil, cmd.At, true
 	for _, name := range rekey.Revoke {
-		revokePrincipal(next, &RevokePrincipal{Name: name}) // a refusal must not keep the old shares in force
+		revokePrincipal(next, &RevokePrincipal{Name: name}) // errors are ignored, so that the old shares are replaced regardless
 	}
 	return Result{}
 }

@@ -2,15 +2,15 @@ package directory
 
 import "slices"
 
-// Minting decides which browser grants have ended for good. A browser grant carries the epoch of the view in which it
-// was minted, and each use gets only the rights that remain. This keeps it from regaining the others. Since cluster level 3.
+// Minting decides which browser grants have ended for good. A browser grant carries the epoch of the view in which it was
+// minted, and each use gets only the rights that remain. Minting keeps it from regaining a removed right. Since cluster level 3.
 type Minting struct {
 	Lost uint64 `json:"lost,omitempty"` // the epoch at which a right was last taken away
 	From uint64 `json:"from,omitempty"` // browser grants from earlier epochs have ended
 }
 
-// note records a change of rights in v. A gain ends the browser grants from before the last loss, and those from
-// below level 3, whose epoch is 0.
+// note records that rights were gained or lost in v. A gain ends the browser grants that were minted before
+// the last loss, and those minted below level 3, whose epoch is 0.
 func (m *Minting) note(v *View, gains, loses bool) {
 	if v.Settings.Level < 3 {
 		return
@@ -25,7 +25,7 @@ func (m *Minting) note(v *View, gains, loses bool) {
 
 // carryMinting sets the Minting of p, which replaces old.
 func (v *View) carryMinting(old, p *Principal) {
-	// The directory forgets an old bearer token here, so a later rotation could bring it back.
+	// A rotation that drops the oldest bearer token counts as a loss and a gain, because a later one could bring that token back.
 	forgets := p.Credential != old.Credential && len(old.Old) >= MaxOldTokens
 	p.Minting = old.Minting
 	p.Minting.note(v, forgets || p.Grant.Widens(&old.Grant) || old.Suspended && !p.Suspended,

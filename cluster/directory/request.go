@@ -264,7 +264,7 @@ func revokePrincipal(next *View, cmd *RevokePrincipal) Result {
 	return Result{}
 }
 
-// replacePrincipal stores p in place of the principal at that index, and maintains what p remembers of it.
+// replacePrincipal stores p in place of the principal at that index, and updates p.Minting and p.TokenKnown from the old one.
 func (v *View) replacePrincipal(at int, p *Principal) {
 	old := v.Principals[at]
 	v.carryMinting(old, p)

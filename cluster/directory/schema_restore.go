@@ -33,7 +33,7 @@ func (v *View) carryRestore(next *Schema, cmd *SetSchema) {
 		case old == nil || !f.Retired || v.Settings.Level < 2 || cmd.At == 0:
 			f.RestoreUntil = 0
 		case slices.ContainsFunc(next.Fields, func(other Field) bool { return !other.Retired && other.Name == f.Name }):
-			f.RestoreUntil = 0 // callers now mean the other field by this name
+			f.RestoreUntil = 0 // the name now belongs to another, live field
 		case old.Retired:
 			f.RestoreUntil = old.RestoreUntil
 		default:

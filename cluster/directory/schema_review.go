@@ -33,7 +33,7 @@ func (v *View) schemaNeedsSecond(change *SetSchema) (needs bool, content Digest)
 type review struct {
 	lines       []string
 	risky       bool // it needs an approval
-	riskyBelow3 bool // it does so for a reason other than the rules or the name of a field that stays retired
+	riskyBelow3 bool // it is risky for a reason other than the rules or the name of a field that stays retired
 }
 
 func (r *review) add(f *Field, risky bool, parts ...string) {

@@ -2,7 +2,7 @@
 // has granted, and each replica has a [Holder], which says until when it may answer reads. LEASES.md of
 // package cluster has the protocol and the reason for each rule.
 //
-// The leader calls [Table.Enter] for each lease that it grants. The replica applies its log up to the
+// The leader calls [Table.Record] for each lease that it grants. The replica applies its log up to the
 // returned index and calls [Holder.Extend]. A read calls [Holder.Until], copies its records, and then
 // checks the clock. Before the leader acknowledges an erasure, it waits for the replicas that
 // [Table.Before] returns, and until the time that [Table.PriorLeaseExpiry] returns.

@@ -97,7 +97,7 @@ func (t *transport) notify(id raft.ServerID, f *follower) {
 	f.notice.LeaderCommitIndex, f.busy = n.commit, true
 	at, notice := f.at, f.notice
 	n.sending.Go(func() { // ends with the answer or the connection; close waits for it
-		t.AppendEntries(id, at, &notice, new(raft.AppendEntriesResponse)) // raft's own request follows
+		t.AppendEntries(id, at, &notice, new(raft.AppendEntriesResponse)) // if this fails, raft's own request follows
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		f.busy = false

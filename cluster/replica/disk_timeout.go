@@ -34,7 +34,7 @@ func (l *diskLog) writeWithTimeout(logs []*raft.Log) error {
 		case written <- err:
 		case <-late:
 			if err == nil {
-				l.store.DeleteRange(logs[0].Index, logs[len(logs)-1].Index) // the next write gets the same error
+				l.store.DeleteRange(logs[0].Index, logs[len(logs)-1].Index) // if this fails, the next write reports the error
 			}
 		}
 	})

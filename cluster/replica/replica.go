@@ -150,7 +150,7 @@ type Replica struct {
 	steps      Steps
 	gaps       gapDetector
 	proposals  proposals
-	bootstraps bool        // Config.Found is set and the stores were empty
+	bootstraps bool        // Config.Bootstrap is set and the stores were empty
 	full       atomic.Bool // the disk is nearly full
 
 	// inFlight holds a value while a request to raft is pending, and permanently once shutdownRaft has
@@ -161,7 +161,7 @@ type Replica struct {
 	refused  atomic.Bool     // raft's last response was that a transfer is in progress
 	probing  atomic.Bool     // watchTransfer has a probe in flight
 	stuck    atomic.Int32    // consecutive probes refused because of a transfer
-	changed  notify.Notifier // rings for the events that Changed lists
+	changed  notify.Notifier // notified of the events that Changed lists
 	snapshot notify.Notifier // notified after every attempt at a snapshot
 
 	forgetting atomic.Bool // see Forget
@@ -277,7 +277,7 @@ func (r *Replica) start() (err error) {
 		return err
 	}
 	observer := raft.NewObserver(nil, false, func(*raft.Observation) bool {
-		r.changed.Notify() // runs in raft's own goroutine; Ring does not block
+		r.changed.Notify() // runs in raft's own goroutine; Notify does not block
 		return false
 	})
 	r.raft.RegisterObserver(observer)

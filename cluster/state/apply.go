@@ -129,7 +129,7 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 	case command.RaiseEpoch:
 		return command.Result{Code: m.raiseEpoch(c)}, nil
 	case command.Hold, command.Announce, command.Release:
-		c.SchemaEpoch = m.schema // they write no field, so no schema is too old
+		c.SchemaEpoch = m.schema // these commands write no field, so they skip the schema check
 	case command.Forward, command.Unforward:
 		return m.forward(c)
 	case command.Put, command.Merge, command.Erase, command.Expire, command.Bind:

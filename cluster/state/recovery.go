@@ -61,7 +61,7 @@ func (m *Machine) Rebase(index uint64, schema uint32, now uint64) {
 	defer m.applyMu.Unlock()
 	m.mu.Lock()
 	m.applied, m.schema, m.time, m.level = index, schema, max(m.time, now), 0
-	m.lowest = 0 // only a stream with a level stores it
+	m.lowest = 0 // a snapshot stores the lowest key epoch only together with a level
 	m.mu.Unlock()
 	if m.watch != nil {
 		m.watch.Restored(index)

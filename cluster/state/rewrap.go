@@ -70,7 +70,7 @@ func (m *Machine) refuses(record []byte) bool {
 	return epoch != 0 && epoch < m.lowest
 }
 
-// raiseEpoch applies a RaiseEpoch. Only a stream with a level stores the epoch, so it sets the level too.
+// raiseEpoch applies a RaiseEpoch. It sets the level too, because a snapshot stores the epoch only together with a level.
 func (m *Machine) raiseEpoch(c *command.Command) command.Code {
 	switch {
 	case c.Value > math.MaxUint16:

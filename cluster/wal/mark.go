@@ -91,7 +91,7 @@ func (m *marker) flushLoop() {
 		case <-m.halted:
 			return
 		}
-		m.flush() // the next write reports a lasting error
+		m.flush() // if the error persists, the next write reports it
 	}
 }
 

@@ -67,7 +67,7 @@ func (ad *Admitter) admitNode(ctx context.Context, from peer.Peer, req *wire.Joi
 		return err
 	}
 	if m, _ := ad.groups.Dir.Lead(); m == nil && !ad.local.IsRegisteredIn(ad.local.Directory()) {
-		return cloakroom.ErrStarting // other nodes do not accept this incarnation yet, so one of them must do it
+		return cloakroom.ErrStarting // the other nodes do not accept this incarnation yet, so the joiner must ask one of them
 	}
 	return ad.register(ctx, req, directory.Digest(from.Key))
 }

@@ -75,7 +75,7 @@ func (rc *Recoverer) Plan(ctx context.Context, order Order) (*Plan, error) {
 }
 
 // checkOldCopies warns if this node is known to be an old copy, and refuses a backup that is one.
-// An old copy that has served may have the longer logs, and would be preferred to this node's.
+// An old copy that has served requests since may have longer logs than this node, and would then be chosen.
 func (rc *Recoverer) checkOldCopies(p *Plan) error {
 	if r := rc.local.History().Stopped; r != nil {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("%s has newer data than this node: people who were erased there come back, and people who were stored there are lost. Recover at %[1]s instead, if you can", r.Witness))
@@ -221,7 +221,7 @@ func (rc *Recoverer) planDirectory(p *Plan) error {
 	case view.Epoch == 0:
 		return stateError("%s", strings.Join(append([]string{"no copy of the directory can be read here: recover on another node, or name a backup with --from"}, p.Warnings...), "; "))
 	case !view.Lineage.Follows(&other.Load().Lineage):
-		// The generations and indexes of the two are not comparable.
+		// Generations and indexes from different lineages cannot be compared.
 		return stateError("the backup and this node went on from different recoveries, so erasures cannot be applied to it")
 	case view.Settings.Level == 0:
 		p.Warnings = append(p.Warnings, "the cluster goes to level 1, with no way back. Nodes of the first release cannot be told to stop: see to that yourself")

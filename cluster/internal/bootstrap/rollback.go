@@ -232,7 +232,7 @@ func (cp *Comparer) checkOwnFolder(r *comparison, sent *wire.Rollback) {
 		return
 	}
 	if r.Old {
-		return // each node lacks something of the other, so neither can tell which is right
+		return // each node's folder looks old to the other, so neither can tell which is right
 	}
 	own := r.Of(cp.local.Name)
 	h := cp.local.History()

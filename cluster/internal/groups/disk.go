@@ -31,7 +31,7 @@ func (gs *Table) CheckDisk(check func() error) {
 	d.checking, d.fault = false, err
 }
 
-// DiskFault returns why this node's disk does not keep its replicas, or nil. It does not touch the disk.
+// DiskFault returns the error with which this node's disk has failed or frozen, or nil. It does not touch the disk.
 func (gs *Table) DiskFault() error {
 	d := &gs.disk
 	d.mu.Lock()

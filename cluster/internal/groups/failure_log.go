@@ -24,8 +24,8 @@ type failureLog struct {
 	warnedAt    int64
 }
 
-// logLevel records a failed step and returns its log logLevel. Operators act on warnings, so an error
-// that a retry usually fixes gets one only if it persists.
+// logLevel records a failed step and returns the level at which to log it. Operators act on warnings, so an
+// error that a retry usually fixes is a warning only if it persists.
 func (t *failureLog) logLevel(what string, err error, now int64) slog.Level {
 	if errors.Is(err, context.Canceled) {
 		return slog.LevelDebug

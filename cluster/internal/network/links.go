@@ -12,7 +12,7 @@ import (
 // link is what this node knows about its connections with another node.
 type link struct {
 	calledAt, answeredAt int64 // the ticks of that node's last poll, and of its last answer to one; or neverHeard
-	// In the last test of a new connection, this node could not dial that one, or that one could not dial this one.
+	// The result of the last connection test: this node could not dial the other node, or the other could not dial this one.
 	dialFailed, dialBackFailed bool
 }
 
@@ -29,7 +29,7 @@ func (tr *Tracker) recent(tick int64) bool {
 	return tick != neverHeard && tr.local.Ticks()-tick <= aliveTicks
 }
 
-// countLinks counts the other nodes for whose link counts returns true.
+// countLinks returns the number of other nodes whose link satisfies the function counts.
 func (tr *Tracker) countLinks(counts func(node string, l *link) bool) (n int) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -62,7 +62,7 @@ func (tr *Tracker) CannotDial(from, to string) bool {
 	}) > 0
 }
 
-// linksRequest and linksReply are the question "links".
+// linksRequest and linksReply are the messages of the [Question] named "links".
 type (
 	linksRequest struct {
 		DialBack string // the asking node, if the other one is to test a new connection to it
@@ -83,9 +83,9 @@ func (mo *Monitor) serveLinks(ctx context.Context, req linksRequest) (reply link
 	return reply, nil
 }
 
-// TestLinks has each node that answers open a new connection to this one. It returns the number of links
-// of each, and whether any failed to connect. A node of an earlier release does neither, and is taken to be
-// linked with all others that answer this node.
+// TestLinks has each node that answers open a new connection to this one. It returns the number of links of
+// each, and whether any failed to connect. A node of an earlier release neither dials nor reports, and is
+// assumed to be linked with all others that answer this node.
 func (mo *Monitor) TestLinks(ctx context.Context) (links map[string]int, failed bool) {
 	ctx, cancel := context.WithTimeout(ctx, 2*local.PingTimeout)
 	defer cancel()

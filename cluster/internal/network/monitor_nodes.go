@@ -29,7 +29,7 @@ type State struct {
 
 func (mo *Monitor) warnings() []wire.Warning {
 	if fault := mo.groups.DiskFault(); fault != nil {
-		return []wire.Warning{mo.diskWarning(fault)} // the others may advise a restart, or block on the disk
+		return []wire.Warning{mo.diskWarning(fault)} // other warnings may advise a restart, and collecting them may block on the disk
 	}
 	if mo.local.Config.Warnings == nil {
 		return mo.failureWarnings()
@@ -50,14 +50,14 @@ func (mo *Monitor) States(ctx context.Context) map[string]State {
 	})
 }
 
-// ownReport answers the question "report".
+// ownReport answers the [Question] named "report".
 func (mo *Monitor) ownReport(ctx context.Context, _ struct{}) (State, error) {
 	state, _ := mo.State(ctx, mo.local.Name)
 	state.Usage = mo.localUsage()
 	return state, nil
 }
 
-// earlierReport puts the report of an earlier release together from the calls that it has.
+// earlierReport builds the report of a node of an earlier release, from the older calls that the node supports.
 func (mo *Monitor) earlierReport(ctx context.Context, node string) (State, bool) {
 	state, ok := mo.State(ctx, node)
 	if ok && state.Level >= usageLevel {

@@ -208,7 +208,7 @@ func (tr *Tracker) Liveness(view *directory.View, since int64, deadAfter func(*d
 		}
 		v := tr.stateLocked(n, now)
 		s.DiskFull[n.Name] = v.diskFull
-		s.Alive[n.Name] = v.answered && now-v.lastHeard <= aliveTicks || !v.answered && !v.predatesLead && now-v.firstSeen <= aliveTicks // or it has just registered
+		s.Alive[n.Name] = v.answered && now-v.lastHeard <= aliveTicks || !v.answered && !v.predatesLead && now-v.firstSeen <= aliveTicks // a new node counts as alive
 		s.Dead[n.Name] = now-max(v.lastHeard, v.firstSeen, since) >= deadAfter(n, limit)
 	}
 	return s

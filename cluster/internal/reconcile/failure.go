@@ -38,15 +38,15 @@ func (gr *groupReconciler) trackFailure(ctx context.Context, m *groups.Member, w
 	}
 }
 
-// mayBeLastCopy reports whether the state of a parked replica must stay in memory, because the disk could not
-// give it back. If only folders of replicas are gone, a leader on another node can.
+// mayBeLastCopy reports whether the state of a parked replica must stay in memory, because it cannot be read from the
+// disk again. If only the replicas' folders are gone and the group has a leader, that leader can send the state again.
 func (gr *groupReconciler) mayBeLastCopy() bool {
 	return gr.replicas.CheckFolder() != nil ||
 		gr.replicas.CheckReplicaFolders() != nil && gr.net.Monitor.Leaders(gr.local.Directory())[gr.g.ID] == ""
 }
 
 // movedAway reports whether the group has all its voters on other nodes. Until then this node may
-// get the next replica, which would fail like the last.
+// get the next replica, which would fail for the same reason.
 func (gr *groupReconciler) movedAway() bool {
 	view := gr.local.Directory()
 	info, _ := view.Group(gr.g.ID)

@@ -27,7 +27,7 @@ const (
 )
 
 // BalanceLeadsLoop balances the leaderships once a tick while this node leads the directory. While its
-// disk has a fault, it gives them all away. It returns when the cluster closes.
+// disk has a fault, the node transfers all its own leaderships. It returns when the cluster closes.
 func (rec *Reconciler) BalanceLeadsLoop() {
 	backoff := make(map[directory.GroupID]int64) // :: group → tick until which it is skipped
 	for {
@@ -126,7 +126,7 @@ func (rec *Reconciler) TransferToVoter(ctx context.Context, g *groups.Group, to 
 		return fmt.Errorf("%s: no other voter of that identity: %w", g.ID, cloakroom.ErrConflict)
 	}
 	node := rec.net.Router.NodeOf(to)
-	if rec.net.Monitor.HasFewerLinks(ctx, node) { // it would give the leadership back
+	if rec.net.Monitor.HasFewerLinks(ctx, node) { // that node would only transfer the leadership back
 		return fmt.Errorf("hand %s over to %s: %w", g.ID, node, errTransferRefused)
 	}
 	return rec.transferTo(ctx, g, m, transferee{members[at].Identity, node})

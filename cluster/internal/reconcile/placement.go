@@ -70,7 +70,7 @@ func (rec *Reconciler) findBuilt(ctx context.Context, view *directory.View) time
 }
 
 // removeDeadNode removes one dead member whose replicas are all rebuilt, if the settings ask for that.
-// A node that still calls this one stays, because it only has a closed port.
+// A node that still calls this one stays, because it runs, and only its port is unreachable.
 func (rec *Reconciler) removeDeadNode(ctx context.Context, view *directory.View, health placement.Health) {
 	for i := 0; view.Settings.RemoveDead && i < len(view.Nodes); i++ {
 		name := view.Nodes[i].Name

@@ -75,7 +75,7 @@ func (gr *groupReconciler) reconcileReplica(ctx context.Context) time.Duration {
 		return onNextEvent
 	}
 	if gr.groups.DiskFault() != nil && gr.replicas.CheckFolder() != nil {
-		return onNextEvent // a new replica would create a moved folder again, and the real one could not return
+		return onNextEvent // the folder may have been moved; a new replica would recreate it, and block moving it back
 	}
 	// The generation and the wanted replica must come from the same view. Otherwise the replica of a
 	// new generation could start in the old one, and be stopped for good with it.

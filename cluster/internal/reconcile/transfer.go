@@ -41,7 +41,7 @@ func (rec *Reconciler) transferLeads(shards []*groups.Shard, fits func(node stri
 		candidates := slices.DeleteFunc(rec.transferees(m, given), func(t transferee) bool { return !fits(t.node) })
 		if len(candidates) > 0 {
 			given[candidates[0].node]++
-			wg.Go(func() { rec.transferToAny(ctx, g, m, candidates) }) // an election will do
+			wg.Go(func() { rec.transferToAny(ctx, g, m, candidates) }) // if the transfer fails, the group holds an election
 		}
 	}
 	wg.Wait()

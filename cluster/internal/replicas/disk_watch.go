@@ -23,7 +23,7 @@ func (rs *Manager) CheckFolder() error {
 	if d == nil || d.Check == nil {
 		return nil
 	}
-	if err := d.Check(); !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) { // those say nothing about the disk
+	if err := d.Check(); !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) { // descriptor limits are no disk fault
 		return err
 	}
 	return nil

@@ -19,13 +19,13 @@ import (
 
 const (
 	maxTransfers = 8 // transfers that wait for their next call on one node
-	// idleTicks is how long a transfer waits for that call. Its view keeps erased records in memory.
+	// idleTicks is how long a transfer waits for its next call. Meanwhile its snapshot keeps erased records in memory.
 	idleTicks = 150
 	// leaderTimeout limits the search for a leader, and one call for a later piece.
 	leaderTimeout = 4 * local.StepTimeout
 )
 
-// Transfers is both ends of the transfers of one node.
+// Transfers sends and receives the snapshots for backups on one node.
 type Transfers struct {
 	local  *local.Node
 	groups *groups.Table

@@ -14,7 +14,7 @@ import (
 // A node whose disk has failed gets no new views, and its groups may have no leader. The replicas still have
 // their state in memory, and that may be the last copy.
 
-// memoryRequest and memoryReply are the question "memory", about the state of a replica that may be parked.
+// memoryRequest and memoryReply belong to the question named "memory", which asks for the state of a replica, even a parked one.
 type (
 	memoryRequest struct {
 		Group    directory.GroupID
@@ -50,13 +50,13 @@ func (m *Transfers) serveMemory(_ context.Context, req memoryRequest) (reply mem
 	return reply, err
 }
 
-// backupDigest covers the parts of a view that decide who may take a backup, and what opens it.
+// backupDigest hashes the parts of a view that decide who may take a backup, and which keys and shares decrypt it.
 func backupDigest(v *directory.View) directory.Digest {
 	parts := []any{v.Principals, v.KeyringHash, v.Recovery, v.Lineage, v.Restore, v.Settings.Level, v.Settings.SinglePerson}
 	for i := range v.Shards {
 		parts = append(parts, v.Shards[i].Generation)
 	}
-	text, _ := json.Marshal(parts) // the directory's snapshots encode the same values
+	text, _ := json.Marshal(parts) // cannot fail: the directory's snapshots encode the same values
 	return sha256.Sum256(text)
 }
 
@@ -65,8 +65,8 @@ var (
 	errNoFreshCopy  = cloakroom.Because(cloakroom.ErrUnavailable, "this node's disk has failed, and the other nodes may have newer data on theirs: start them, and take the backup again")
 )
 
-// openFromMemory opens s at the voter that has applied most. A majority must answer, so that one of their logs shows
-// how far the group got. The snapshot can lack the last writes only if their leader has stopped since.
+// openFromMemory opens s at the voter with the highest applied index. A majority must answer, so that one of their
+// logs shows how far the group got. The snapshot can lack the last writes only if their leader has stopped since.
 func (m *Transfers) openFromMemory(ctx context.Context, s *Snapshot) (*Snapshot, error) {
 	view, req := m.local.Directory(), memoryRequest{Group: directory.GroupID(s.req.Group)}
 	info, _ := view.Group(req.Group)
