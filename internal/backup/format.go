@@ -76,7 +76,7 @@ type Header struct {
 	Audit        bool         `json:"audit"`
 	SinglePerson bool         `json:"single_person"`
 
-	// 0.3.0 neither writes nor reads the members below.
+	// Release 0.3.0 neither writes nor reads the members below.
 
 	Restarts     uint64 `json:"restarts,omitempty"`   // [directory.View.Restarts]
 	Loss         bool   `json:"loss,omitempty"`       // a shard has a loss that nobody has accepted

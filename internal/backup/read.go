@@ -96,7 +96,7 @@ func ReadShards(r io.Reader, visit func(g directory.GroupID, part io.Reader)) (*
 	return (&Archive{visit: visit}).read(r, nil)
 }
 
-// Lacks reports whether a backup with people is older than an erasure.
+// Lacks reports whether a backup with shards was taken before the erasure e, and so does not include it.
 func (a *Archive) Lacks(e *directory.Erasure) bool {
 	s := &a.shards[e.Shard]
 	return e.Generation > s.Generation || e.Generation == s.Generation && e.Index > s.Index
@@ -164,7 +164,7 @@ func (a *Archive) readParts(t *tar.Reader, progress func(done, of int)) (Header,
 		}
 		g := directory.GroupID((done + 1) % (h.Shards + 1)) // the shards, and then the directory
 		switch _, _, _, audit := ParseAuditName(file.Name); {
-		case file.Typeflag != tar.TypeReg || len(file.PAXRecords) > 1: // only the size of a huge part needs a record
+		case file.Typeflag != tar.TypeReg || len(file.PAXRecords) > 1: // the only valid PAX record is the size of a very large part
 			err = ErrDamaged
 		case done <= h.Shards && file.Name == PartName(g):
 			err = a.readSnapshot(t, g)

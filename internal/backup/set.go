@@ -22,7 +22,7 @@ func (a *Archive) Completed() time.Time {
 	return time.UnixMilli(last).UTC()
 }
 
-// restarts is [Header.Restarts], which the files of 0.3.0 have only in their shards.
+// restarts returns [Header.Restarts]. Release 0.3.0 does not write it, so it is computed from the shards' generations.
 func (a *Archive) restarts() (n uint64) {
 	for _, s := range a.shards {
 		n += uint64(s.Generation) - 1
@@ -40,8 +40,8 @@ func (a *Archive) SameHistory(b *Archive) bool {
 	return a.SameLineage(b) && a.restarts() == b.restarts()
 }
 
-// lacksPeopleOf reports whether a shard has restarted since the older backup, and now knows fewer people. Erased
-// people count, because a shard keeps their marks.
+// lacksPeopleOf reports whether a shard has restarted since the older backup, and now has fewer people.
+// Erased people count, because a shard keeps their tombstones.
 func (a *Archive) lacksPeopleOf(older *Archive) bool {
 	for i, s := range a.shards[:min(len(a.shards), len(older.shards))] {
 		if was := older.shards[i]; s.Generation != was.Generation && s.Living+s.Erased < was.Living+was.Erased {
@@ -59,7 +59,7 @@ func (a *Archive) Positions() (list [][2]uint64) {
 	return list
 }
 
-// ErasedSince counts the pseudonyms that were erased between an older backup with people and a.
+// ErasedSince counts the pseudonyms that were erased between an older backup with shards and a.
 func (a *Archive) ErasedSince(older *Archive) (n uint64) {
 	for i, s := range a.shards[:min(len(a.shards), len(older.shards))] {
 		n += s.Erased - min(s.Erased, older.shards[i].Erased)
@@ -79,8 +79,8 @@ func (a *Archive) ChangesSince(older *Archive) uint64 {
 // Set is the backups of one restore. Both a restore and a check use it, so they agree.
 type Set struct {
 	Files  []*Archive // the newest directory first
-	People *Archive   // gives the shards
-	// Newest is the newest backup with shards. It differs from People if it has lost people, or is too late.
+	People *Archive   // the backup from which the shards are restored
+	// Newest is the newest backup with shards. People is older if Newest has lost people, or is after the time of [NewSetBefore].
 	Newest   *Archive
 	Warnings []string
 }
@@ -88,7 +88,7 @@ type Set struct {
 // ErrNoPeople says that all backups are of the directory alone.
 var ErrNoPeople = errors.New("no backup has shards: add one that was taken without --directory-only")
 
-// Choose orders backups, and chooses the one that gives the people. It leaves People nil if there is none.
+// Choose sorts backups, and sets People to the one from which the shards are restored. People is nil if no backup has shards.
 func Choose(files []*Archive) *Set {
 	s := &Set{Files: slices.SortedFunc(slices.Values(files), func(a, b *Archive) int { return b.Compare(a) })}
 	full := slices.DeleteFunc(slices.Clone(files), func(a *Archive) bool { return a.Shards == 0 })
@@ -123,8 +123,8 @@ func (s *Set) warn(format string, args ...any) {
 // NewSet is [Choose] for backups that must fit together. It returns the set also with [ErrNoPeople].
 func NewSet(files []*Archive) (*Set, error) { return NewSetBefore(files, time.Time{}) }
 
-// NewSetBefore is [NewSet] with the people of a backup that was complete before t, unless t is zero. The later
-// backups still give the directory, so their erasures hold.
+// NewSetBefore is like [NewSet], but takes the shards from a backup that was complete before t, unless t is
+// zero. The directory still comes from the later backups, so their erasures apply.
 func NewSetBefore(files []*Archive, t time.Time) (*Set, error) {
 	s := Choose(files)
 	if !t.IsZero() {
@@ -155,7 +155,7 @@ func NewSetBefore(files []*Archive, t time.Time) (*Set, error) {
 	if s.People.Loss {
 		s.warn("%s was taken while a loss was not accepted, so it may lack people", s.People.Name)
 	}
-	if newest.Recoveries > 0 && newest.Restarts == 0 { // 0.3.0 wrote it, without UnknownSince
+	if newest.Recoveries > 0 && newest.Restarts == 0 { // release 0.3.0 wrote this backup, so it lacks UnknownSince
 		s.warn("if %s was taken before a restore was accepted, erasures are unknown from an earlier time on: 'cloakroom health' names it after the unseal", newest.Name)
 	} else if newest.Recoveries > 0 && newest.Loss && newest.UnknownSince == 0 {
 		s.warn("%s was taken soon after a recovery or a restore: if you had not yet repeated the erasures since the time in its plan, repeat those too", newest.Name)
@@ -184,14 +184,14 @@ func (s *Set) OlderKeyrings() (files [][]byte) {
 	return files
 }
 
-// olderKeys returns the backups that a restore reads, and that need an epoch which the newest lacks.
+// olderKeys returns those backups of a restore that need a key epoch which the newest backup's keyring lacks.
 func (s *Set) olderKeys() []*Archive {
 	return slices.DeleteFunc(append(s.Directories(), s.People, s.Audit()), func(f *Archive) bool {
 		return f == nil || f == s.Files[0] || f.Lowest >= s.Files[0].Oldest && f.Highest <= s.Files[0].Highest
 	})
 }
 
-// Known returns the time from which on erasures are unknown, in Unix milliseconds.
+// Known returns the time up to which the backups know all erasures, in Unix milliseconds.
 func (s *Set) Known() int64 { return cmp.Or(s.Files[0].UnknownSince, s.Files[0].Created) }
 
 // CheckCluster returns an error unless the cluster with that fingerprint has signed a. "" accepts any.

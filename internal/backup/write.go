@@ -113,7 +113,7 @@ func certifySigner(ring *keyring.Keyring) (ca, signer []byte, err error) {
 		return nil, nil, err
 	}
 	keys := ring.PublicKeys()
-	// The dates have passed, so the certificate is useless for TLS.
+	// The certificate expired in 1970, so it cannot be used for TLS.
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: signerName}, NotBefore: time.Unix(0, 0), NotAfter: time.Unix(0, 0)}
 	signer, err = x509.CreateCertificate(nil, template, &x509.Certificate{}, ed25519.PublicKey(keys[len(keys)-1].Key), ring.CA())
 	return ca, signer, err

@@ -29,7 +29,7 @@ const (
 // KnownRegion reports whether region is a country code such as DE.
 func KnownRegion(region string) bool { return phonenumbers.GetSupportedRegions()[region] }
 
-// plan says how a region dials. The plan of an unknown region has only exit.
+// plan holds the dialling rules of a region. For an unknown region, only exit is set.
 type plan struct {
 	code, trunk   string         // such as 49 and 0
 	exit          *regexp.Regexp // what people dial instead of the plus sign; 00 counts everywhere
@@ -75,7 +75,7 @@ func newPlan(m *phonenumbers.PhoneMetadata, all []*phonenumbers.PhoneMetadata) *
 	p.valid = compile(strings.Join(valid, "|"), "$")
 	p.noZero = p.valid
 	if usual := phonenumbers.Format(phonenumbers.GetExampleNumber(m.GetId()), phonenumbers.NATIONAL); p.trunk != "" && strings.TrimPrefix(usual, "(")[0] == '0' {
-		p.noZero = compile(m.GetMobile().GetNationalNumberPattern(), "$") // other digits may lack their area code or their +
+		p.noZero = compile(m.GetMobile().GetNationalNumberPattern(), "$") // without the 0, others may lack their area code or +
 	}
 	return p
 }
@@ -179,8 +179,8 @@ func Parse(space, text []byte, region string) []byte {
 // International.
 type Part struct {
 	Groups        []byte // the groups of digits as typed, with spaces between them; nil if the text is no number
-	International []byte // how a stored number has the digits if they begin with a prefix, or nil
-	Words         []byte // groups of digits that occur under both readings
+	International []byte // the digits as a stored number has them, if the text begins with a dialling prefix; or nil
+	Words         []byte // the groups of digits that occur both in Groups and in International
 	Unclear       bool   // the text has a number that may be stored in another form
 }
 
@@ -189,7 +189,7 @@ var someNumber = regexp.MustCompile(`(^|[ (:.])[+0]\d|(^|[ (])\d[\d ()./-]{6}`)
 
 // ParsePart reads a number or a piece of one.
 func ParsePart(space, text []byte, region string) (p Part) {
-	const lastDigits = 4 // people name so many to tell numbers apart
+	const lastDigits = 4 // people often identify a number by its last four digits
 	p.Groups = appendGroups(space[:0], text)
 	if p.Groups == nil {
 		return Part{Unclear: someNumber.Match(text)}
@@ -199,13 +199,13 @@ func ParsePart(space, text []byte, region string) (p Part) {
 		return Part{Groups: p.Groups, Words: p.Groups}
 	}
 	rest, trunk := bytes.CutPrefix(d.digits, []byte(d.trunk))
-	if d.abroad && d.trunk != "0" { // only the form +49 (0)30 is usual
+	if d.abroad && d.trunk != "0" { // after a country code, people write a trunk prefix only if it is 0: +49 (0)30
 		rest = d.digits
 	}
 	p.International, p.Unclear = d.appendWhole(space[2*piece:][:0]), d.code == "" && !d.abroad && d.digits[0] == '0'
 	if p.International == nil && (d.abroad || trunk && d.trunk != "" && len(rest) > 0) {
 		p.International = append(append(append(space[2*piece:][:0], '+'), d.code...), rest...)
-	} else if p.Unclear && len(p.Groups) > lastDigits+2 { // or chance hits would stand in for the person
+	} else if p.Unclear && len(p.Groups) > lastDigits+2 { // also search without the leading 0, or only unrelated numbers would match
 		p.International = d.digits[1:]
 	}
 	p.Words = space[3*piece:][:0]

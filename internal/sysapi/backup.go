@@ -64,7 +64,7 @@ type LastBackup struct {
 // Restore describes the restore of a cluster from backups.
 type Restore struct {
 	Time time.Time `json:"time"`
-	// UnknownSince is the time from which on erasures, revocations, restrictions, holds and blocks are unknown.
+	// UnknownSince is the time after which the backups lack all erasures, revocations, restrictions, holds and blocks.
 	UnknownSince time.Time `json:"unknown_since"`
-	Accepted     bool      `json:"accepted"` // until custodians accept that, no value is shown or stored
+	Accepted     bool      `json:"accepted"` // until custodians accept that gap, no value is shown or stored
 }

@@ -19,7 +19,7 @@ type NodeCheckup struct {
 	Unheard []string `json:"unheard,omitempty"` // nodes that it has not heard from
 	Behind  int      `json:"behind,omitempty"`  // number of the node's voters that are out of service or have not caught up
 	Stopped bool     `json:"stopped,omitempty"` // the node shut down cleanly a short while ago
-	Missed  bool     `json:"missed,omitempty"`  // the node has been away for longer than a restart takes
+	Missed  bool     `json:"missed,omitempty"`  // the node has been unreachable for longer than a restart takes
 
 	Unresolved bool `json:"unresolved,omitempty"` // the host name in its address does not resolve
 	// ClosedTo lists nodes that cannot connect to its cluster port, although it runs.

@@ -51,7 +51,7 @@ type ShareSet struct {
 	Threshold   int       `json:"threshold"`
 	Count       int       `json:"count"`
 	Since       time.Time `json:"since,omitzero"`        // when it replaced another set
-	Unconfirmed []int     `json:"unconfirmed,omitempty"` // numbers of the shares that keep it from being in force
+	Unconfirmed []int     `json:"unconfirmed,omitempty"` // numbers of the shares that still need their custodian's confirmation
 }
 
 // RekeyOrder asks for new shares.

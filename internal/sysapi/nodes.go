@@ -25,7 +25,7 @@ var (
 	JoinTokensList = Endpoint[None, UnusedJoinTokens]{Method: "GET", Path: "/v1/sys/join-tokens", Name: "list-join-tokens",
 		Needs: needs(actions.Operate), Doc: "lists the hashes of the join tokens that can still be used"}
 	JoinTokensCreate = Endpoint[CreateJoinTokens, JoinTokenList]{Method: "POST", Path: "/v1/sys/join-tokens", Name: "create-join-tokens",
-		Needs: needs(actions.Operate), Audited: true, Repeat: true, Doc: "makes join tokens"} // nobody has the tokens of a lost answer
+		Needs: needs(actions.Operate), Audited: true, Repeat: true, Doc: "makes join tokens"} // tokens in a lost answer reach nobody
 )
 
 // Public is the status that a node gives without a bearer token. It holds nothing about
@@ -58,10 +58,10 @@ type Public struct {
 	SinglePerson bool `json:"single_person,omitempty"`
 }
 
-// LevelHeader, in the answer to /readyz, is the newest cluster level that the node's program knows, from 4 on.
+// LevelHeader, in the answer to /readyz, is the newest cluster level that the node's program knows. Programs below level 4 omit it.
 const LevelHeader = "Cloakroom-Level"
 
-// NoDirectory is the [Public.Reason] of a node that only a backup can help.
+// NoDirectory is the [Public.Reason] of a node that has no usable directory, and must be recovered from a backup.
 const NoDirectory = "its log of the directory is damaged or lost, and no other node has one"
 
 // UnsealStatus is the progress of an unseal.

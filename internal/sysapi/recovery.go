@@ -41,7 +41,7 @@ type RecoveryShares struct {
 	LapsesSec int    `json:"lapses_s"`
 	Anew      bool   `json:"anew,omitempty"`   // shares for another order were dropped
 	Ticket    string `json:"ticket,omitempty"` // identifies the recovery; set in the answer to the last share
-	// UnknownSince is what the shares accept, for an order with AcceptUnknownErasures. A sealed node may not know it.
+	// UnknownSince is the [Restore.UnknownSince] that an order with AcceptUnknownErasures accepts. A sealed node may not know it.
 	UnknownSince time.Time `json:"unknown_since,omitzero"`
 	// Accepted says that the restore was accepted before, so that the share was not needed.
 	Accepted bool `json:"accepted,omitempty"`

@@ -18,7 +18,7 @@ const MaxReverted = 20_000
 // RevertOrder says whose changes to undo.
 type RevertOrder struct {
 	People []Damage `json:"people"`
-	// Parts has the [DamageHash] of each part of a list that takes several calls, so that one approval covers them all.
+	// Parts has the [DamageHash] of each part of a list that is split over several calls, so that one approval covers them all.
 	Parts []string `json:"parts,omitempty"`
 
 	DryRun     bool `json:"dry_run,omitempty"`
@@ -29,7 +29,7 @@ type RevertOrder struct {
 // Damage describes the changes of one person that a revert undoes: those that Principal began from First to Last.
 type Damage struct {
 	ID        string    `json:"id"`
-	Actions   []string  `json:"actions,omitempty"` // without Actions and Fields, all of both
+	Actions   []string  `json:"actions,omitempty"` // if Actions and Fields are both empty, every change is undone
 	Fields    []string  `json:"fields,omitempty"`
 	Principal string    `json:"principal,omitempty"` // empty: any
 	First     time.Time `json:"first"`

@@ -6,7 +6,7 @@ import (
 	"cloakroom/internal/actions"
 )
 
-// The calls that take the keys away and give them back.
+// The calls that seal and unseal the cluster.
 var (
 	// The handler writes its own audit entry, because a full disk must not refuse a seal.
 	ClusterSeal = Endpoint[OrderSeal, Seal]{Method: "POST", Path: "/v1/sys/seal", Name: "seal",

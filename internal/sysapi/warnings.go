@@ -23,13 +23,13 @@ const (
 	WarnRotation = "rotation-stuck"
 	// WarnMemoryFull says that the node has just refused a write. `health` counts it as a problem.
 	WarnMemoryFull = "memory-full"
-	// WarnReplicaStopped says that a replica has failed and not caught up since. That is a problem too.
+	// WarnReplicaStopped says that a replica has failed and not caught up since. `health` counts it as a problem.
 	WarnReplicaStopped = "replica-stopped"
-	// WarnDiskFailed says that the node's folder was deleted, or that its disk has failed or is frozen. That is a problem.
+	// WarnDiskFailed says that the node's folder was deleted, or its disk has failed or is frozen. `health` counts it as a problem.
 	WarnDiskFailed = "disk-failed"
 )
 
-// Warning is something on one node that a person should put right.
+// Warning is something on one node that a person should fix.
 type Warning struct {
 	Kind   string `json:"kind"`
 	Text   string `json:"text"` // names the node and the fault
