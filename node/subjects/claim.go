@@ -16,7 +16,7 @@ func (s *Service) Claim(ctx context.Context, req *api.Request, ids []cloakroom.P
 	request := policy.Request{Action: policy.Deposit, NoFields: true}
 	request.Purpose, entry.Purpose = c.Rules.Purpose(req.Purpose)
 	for int(request.Domain)+1 < len(c.Rules.View.Domains) && !c.Grant.Domains.Has(request.Domain) {
-		request.Domain++ // any of the caller's will do: each person's is checked later
+		request.Domain++ // any domain of the grant works here: each person's domain is checked later
 	}
 	entry.Asked, entry.Subjects = len(ids), slices.Clone(ids)
 	defer clear(entry.Subjects)

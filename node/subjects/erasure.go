@@ -83,7 +83,7 @@ func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *acce
 		done, err = s.proposeErase(ctx, e)
 	}
 	if len(e.blocks) > 0 && (errors.Is(err, cloakroom.ErrHeld) || errors.Is(err, cloakroom.ErrVersion)) {
-		_ = s.flags.Commit(ctx, directory.SetFlags{Lift: e.blocks}) // a leftover block is idle while the person exists
+		_ = s.flags.Commit(ctx, directory.SetFlags{Lift: e.blocks}) // a leftover block has no effect while the person exists
 	}
 	if err != nil {
 		return done.Result, err
@@ -149,7 +149,7 @@ func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) 
 	if e.person, err = s.flags.Locate(base); err != nil {
 		return erased{}, err
 	}
-	if !base.Record.Erased && s.flags.Held(&e.person) { // a shard that lost the person cannot refuse
+	if !base.Record.Erased && s.flags.Held(&e.person) { // check the directory: a shard that lost the person has lost the hold too
 		return erased{}, cloakroom.ErrHeld
 	}
 	if err := s.writer.ChargeErasure(ctx, c, e.id, &base); err != nil {

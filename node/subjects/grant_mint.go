@@ -61,7 +61,7 @@ func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Re
 		Fresh:   req.Level == cloakroom.Linearizable || len(req.Index) > 0,
 	}}
 	if end := c.Grant.Expires; end != 0 && end < g.Expires() {
-		g.Seconds = uint16(end - now) // or a later expiry of the minter would bring the grant back
+		g.Seconds = uint16(end - now) // otherwise extending the minter's grant would revive the browser grant
 	}
 	g.Provisional = uint32(want.Provisional / time.Second)
 	if g.Provisional != 0 && c.Rules.View.Settings.Level < 3 {
@@ -116,7 +116,7 @@ func (s *Service) bindGrant(ctx context.Context, g *access.BrowserGrant, entry *
 		if !want.PartialBudget {
 			return s.gate.Charge(ctx, entry, want.IDs...)
 		}
-		fit, _, err := s.gate.ChargeSome(ctx, entry, want.IDs) // each use charges again, and leaves out the others
+		fit, _, err := s.gate.ChargeSome(ctx, entry, want.IDs) // each use charges again, and omits the ids that do not fit
 		entry.Withheld = len(want.IDs) - fit
 		return err
 	case access.Create:

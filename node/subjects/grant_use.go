@@ -43,7 +43,7 @@ func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) 
 	r, now := s.access.Rules(), s.now().Unix()
 	minter, known := r.Minters[[8]byte(g.Minter[:])]
 	if !known && s.access.CheckView(r, 0) != nil {
-		return holder, cloakroom.ErrDirectoryStale // it may be a new one
+		return holder, cloakroom.ErrDirectoryStale // the minter may be newer than this node's view
 	}
 	if !known || minter.HasEnded(g) || now >= g.Expires() || g.Expires() > now+maxGrantLife || minter.Grant.Expires != 0 && now >= minter.Grant.Expires {
 		return holder, errGrantExpired
@@ -53,7 +53,7 @@ func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) 
 	}
 	holder.Caller, holder.MaxBody = minter.Narrow(g), maxFormBody
 	if g.Kind == access.Read {
-		holder.MaxBody = 8<<10 + 48*int(g.Number) // for the fields, and indented ids
+		holder.MaxBody = 8<<10 + 48*int(g.Number) // room for the field names, and for the ids with indentation
 	}
 	if !holder.ForOrigin {
 		return holder, notGranted("a page of another origin")

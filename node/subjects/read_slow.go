@@ -51,7 +51,7 @@ func (s *Service) deriveKeys(ctx context.Context, r *read, req *api.Request, ref
 			return errSlowChanges
 		}
 		err = s.slow.Run(ctx, req, len(keys), func(i int) { s.records.DeriveSlow(&keys[i]) })
-		r.slowKeys = append(slices.Grow(r.slowKeys, maxDerivations*cloakroom.MaxSlowValues-len(r.slowKeys)), keys...) // never moves a key
+		r.slowKeys = append(slices.Grow(r.slowKeys, maxDerivations*cloakroom.MaxSlowValues-len(r.slowKeys)), keys...) // append must not copy keys
 		clear(keys)
 		if err != nil {
 			return err

@@ -35,7 +35,7 @@ type fieldReport struct {
 	Purposes []string  `json:"purposes"`
 	Since    time.Time `json:"since,omitzero"`
 	Expires  time.Time `json:"expires,omitzero"`
-	Expired  bool      `json:"expired,omitempty"` // only a hold keeps it
+	Expired  bool      `json:"expired,omitempty"` // the value has expired, and is kept only because of a hold
 	Retired  bool      `json:"retired,omitempty"`
 }
 

@@ -40,7 +40,7 @@ func newOrder(r *read, req *api.Request, q *api.Search) (*scan.Order, error) {
 // hold the values of somebody whom the caller has not seen.
 func (x *pageSearch) fillInOrder(ctx context.Context, order *scan.Order, limit int) error {
 	x.rows = map[store.Position]*scan.Row{}
-	// The scan knows no canaries, and somebody may be erased after it. Spare rows save a second scan.
+	// The scan also returns canaries, and people may be erased after it. Extra rows avoid a second scan.
 	// Later rounds ask for more, because other nodes may return many phone numbers that this one rejects.
 	want := limit + len(x.s.cluster.Directory().Canaries) + 8
 	for more := true; more && len(x.ids) < limit; want *= 4 {

@@ -61,7 +61,7 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 			return nil, nil, fieldFault(f, "is slow or sealed, so it cannot have search")
 		case f.Search == "":
 			return nil, nil, fieldFault(f, reasonNoSearch)
-		case q.Text == nil && f.Search != directory.Partial: // or a grant for a login could list everybody
+		case q.Text == nil && f.Search != directory.Partial: // otherwise a grant meant for exact look-ups could list everybody
 			return nil, nil, fieldFault(f, reasonNoList)
 		case q.Contains && f.Search != directory.Partial:
 			return nil, nil, fieldFault(f, reasonNoPartial)
@@ -101,7 +101,7 @@ func joinsWords(rules *access.Rules) bool { return rules.View.Settings.Level >= 
 // setValue makes query find a whole value, and returns that in its stored form. It runs inside securemem.Do.
 func setValue(query *search.Query, f *access.Field, text []byte) ([]byte, error) {
 	err := record.Check(f.RecordType, text, 0)
-	switch { // another spelling would silently find nobody
+	switch { // a date or phone number in another spelling would silently match nobody
 	case err != nil && f.Type == directory.Date:
 		return nil, fieldFault(f, err.Error())
 	case err != nil && f.Type == directory.Phone:

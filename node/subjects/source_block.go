@@ -69,7 +69,7 @@ func sourcesBlocked(mark cloakroom.Version) *int {
 }
 
 // checkStillBlocked returns an error unless an earlier erasure has blocked the person's sources, and they still are.
-// rows are its rows in the ledger. A block from below cluster level 3 names no person, so only its time tells.
+// rows are its rows in the ledger. A block from below cluster level 3 names no person, so it is matched by its time.
 func (s *Service) checkStillBlocked(done *erased, rows []directory.Erasure) error {
 	const sameErasure = 600 // seconds
 	blocked := sourcesBlocked(done.Version)

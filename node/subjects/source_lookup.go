@@ -14,7 +14,7 @@ import (
 // LookUp returns the pseudonym that the person of a source has in a domain. It changes nothing.
 func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Source, domain []byte) (api.Deposited, error) {
 	c := req.Caller.(*access.Caller)
-	action := policy.Deposit // a depositor learns the same from an upsert
+	action := policy.Deposit // an upsert would reveal the same pseudonym to a depositor
 	if !c.Grant.Actions.Has(action) {
 		action = policy.Read
 	}

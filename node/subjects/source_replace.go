@@ -24,8 +24,8 @@ var (
 	errUnclaimed     = cloakroom.Because(cloakroom.ErrConflict, "the person is provisional")
 )
 
-// clearForTie removes what would make a tie conflict: the person's old source of the issuer, and the new source from
-// a person whom a login has made for it. It checks both people and the approval before it changes either.
+// clearForTie removes what would make a tie conflict. It takes the old source of the issuer from the person, and the new source
+// from any other person whom a login has created for it. It checks both people and the approval before it changes either.
 func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 	person, err := s.store.FindLiving(ctx, t.req.Caller.(*access.Caller), nil, t.id)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 	if !hasOld {
 		return nil
 	}
-	// All handles go, because those of further domains may be derived from the old source's.
+	// Release all handles, because the handles of further domains may be derived from that of the old source.
 	if err := s.store.ReleaseNow(ctx, person.ID, person.Record.Version, nil); err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (s *Service) otherSources(ctx context.Context, t *tie, person *store.Subjec
 	for _, ref := range refs {
 		tag := ref.Issuer
 		if at := slices.IndexFunc(refs, func(other store.SourceReference) bool { return other.From == ref.Handle }); at >= 0 {
-			tag = refs[at].Issuer // a tie has named the issuer of a source from before level 1
+			tag = refs[at].Issuer // a source from before level 1 has no issuer tag, but a later tie has recorded it
 		}
 		if tag == (record.IssuerTag{}) {
 			return nil, false, errOldSource

@@ -36,7 +36,7 @@ type tie struct {
 	version cloakroom.Version // the person's version, as the domain of id sees it
 	bound   bool              // this call has changed the person
 	at      []cloakroom.Index
-	kept    []store.SourceReference // of other issuers, which a replacement has released and must bind again
+	kept    []store.SourceReference // sources of other issuers, which a replacement has released and must bind again
 }
 
 // Tie makes a source lead to an existing person. It writes to two shards: first a
@@ -98,7 +98,7 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 		return nil
 	}
 	second, err := s.secondHandle(ctx, t, &person, &now)
-	if err != nil || now.Known { // a known source lacked only its issuer tag
+	if err != nil || now.Known { // if the source is known, only its issuer tag was missing
 		return err
 	}
 	if now.AwaitsErasure {
@@ -116,7 +116,7 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 	case result.Code == command.Bound:
 		return store.ErrChanged
 	}
-	t.at = []cloakroom.Index{at} // a reader that sees the forward finds the rest
+	t.at = []cloakroom.Index{at} // one index is enough: a reader that sees the forward finds the second handle too
 	return result.Err(command.Forward)
 }
 

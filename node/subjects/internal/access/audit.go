@@ -60,7 +60,7 @@ func (a *Control) Permit(ctx context.Context, req *api.Request, action policy.Ac
 func AuditRefusal(ctx context.Context, log *audit.Log, req *api.Request, call string, why error) error {
 	entry := NewEntry(req, call)
 	entry.ActorText = nil                                            // the node may have no keys
-	if c, known := req.Caller.(*Caller); known && c.Browser != nil { // anybody can get a grant from a public page
+	if c, known := req.Caller.(*Caller); known && c.Browser != nil { // bounded, because anybody can get a browser grant from a public page
 		entry.Outcome = problem.Outcome(why)
 		_, err := log.WriteBounded(ctx, c.Principal, &entry.Entry)
 		return err

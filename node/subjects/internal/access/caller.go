@@ -152,15 +152,15 @@ func (c *Caller) Authorize(entry *gate.Entry, r *policy.Request, now int64) (pol
 var errRestored = cloakroom.Because(cloakroom.ErrUnavailable,
 	"the cluster was restored from a backup, and shows or stores no value until custodians accept that later erasures are unknown")
 
-// withholdValues takes away the actions that show or store values. A person whose erasure the backup
-// lacks must not be read, and a blocked source must not make a new one.
+// withholdValues removes the actions that show or store values, until a restore is accepted. The backup may
+// lack erasures and blocks, and an erased person must not be read, nor a blocked source create a person.
 func (c *Caller) withholdValues() {
 	c.withheld = c.Grant.Actions & actions.NewSet(append(actions.With(actions.ReadsValues|actions.WritesValues), policy.Delegate)...)
 	c.Grant.Actions &^= c.withheld
 }
 
-// ForRemoval returns the caller for an update that only removes values. A restore does not withhold that, because
-// it repeats the erasure of a field.
+// ForRemoval returns the caller for an update that only removes values. That is allowed before a restore is
+// accepted, so that erasures of fields can be repeated.
 func (c *Caller) ForRemoval() *Caller {
 	if !c.withheld.Has(policy.Update) {
 		return c

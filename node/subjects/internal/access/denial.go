@@ -12,7 +12,7 @@ import (
 	"cloakroom/node/policy"
 )
 
-// ErrNoDomain is the same for a domain that does not exist, so that nobody can list them.
+// ErrNoDomain refuses a domain that the grant lacks or that does not exist, so that callers cannot probe for domains.
 var ErrNoDomain = cloakroom.Because(cloakroom.ErrDenied, "the grant lacks this domain")
 
 // explain adds to a denial what the grant lacks. It repeats nothing that the caller sent.

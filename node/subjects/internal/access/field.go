@@ -27,7 +27,7 @@ func (f *Field) ExpiryOf(h *record.Header) uint32 {
 	return f.End(h.Expiry, h.Collected, h.Written)
 }
 
-// ExpiryOfNew is like end for a header that is not encrypted yet. Encryption rounds a coarse expiry down to days.
+// ExpiryOfNew is like ExpiryOf for a header that is not encrypted yet. Encryption rounds a coarse expiry down to days.
 func (f *Field) ExpiryOfNew(h record.Header) uint32 {
 	if !h.Fine {
 		h.Expiry -= h.Expiry % uint32(dates.Day/time.Second)

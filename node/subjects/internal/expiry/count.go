@@ -55,7 +55,7 @@ func (c *Counter) Run(ctx context.Context) {
 		case <-time.After(countEvery):
 		}
 		began, pause := c.Uptime(), time.Minute
-		if result, err := c.count(ctx); err == nil { // else a shard does not answer, which the status shows
+		if result, err := c.count(ctx); err == nil { // an error means that a shard does not answer, which the status shows
 			c.last.Store(result)
 			pause = min(countPause*(c.Uptime()-began), time.Hour)
 		}

@@ -137,7 +137,7 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 			return after, err
 		}
 		if s.Store.AwaitsErasure(id) {
-			continue // the receipt needs the subject, and the scrub wipes its values
+			continue // keep the subject record for the erasure's receipt; the scrub wipes the values
 		}
 		c, err := s.Store.RemoveAll(k.Rules, id, command.Expire)
 		if err != nil {

@@ -59,8 +59,8 @@ func (g *grace) before(shard cloakroom.ShardID, now time.Duration, time uint32) 
 	return min(seen, time-min(time, hour))
 }
 
-// due returns a function that reports whether an erasure that was scheduled for the time at may be carried out now. It
-// waits like an expiry, unless its whole delay is shorter than that wait.
+// due returns a function that reports whether an erasure that was scheduled for the time at may be carried
+// out now. An erasure gets the same grace period as an expiry, unless its delay is shorter than that period.
 func (g *grace) due(shard cloakroom.ShardID, now time.Duration, shardTime uint32) func(at uint32, delay time.Duration) bool {
 	before := g.before(shard, now, shardTime)
 	return func(at uint32, delay time.Duration) bool {

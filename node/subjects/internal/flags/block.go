@@ -40,7 +40,7 @@ func (m *Manager) BlocksOf(ctx context.Context, person *store.Subject) ([]direct
 				return nil, err
 			}
 			if (t.Known || t.AwaitsErasure) && (t.ID != person.ID || t.Forward == nil) {
-				continue // another person won the source, or it has a reference of its own
+				continue // the source now leads to another person, or is listed under its own reference
 			}
 			handle = ref.From
 		}

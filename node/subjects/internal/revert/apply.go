@@ -18,7 +18,7 @@ import (
 	"cloakroom/node/subjects/internal/expiry"
 )
 
-// releaseValues takes the values in r.release from their holders. If a holder keeps one, writing it fails later.
+// releaseValues removes the unique values in r.release from their holders. If that fails for a value, writing it fails later.
 func (r *run) releaseValues(ctx context.Context) error {
 	for _, h := range r.release {
 		id, err := r.Records.IDOf(cloakroom.SubjectField, h.Subject)
@@ -91,7 +91,7 @@ func (r *run) command(p *person, kind command.Kind) command.Command {
 	return c
 }
 
-// prepare lets expired people live long enough for a conditional write, and clears the unique fields that are in the way.
+// prepare extends the expiry of expired people by an hour, for the conditional write. It also clears the unique fields in vacate.
 func (r *run) prepare(ctx context.Context, people []*person) error {
 	var commands []command.Command
 	for _, p := range people {
@@ -140,7 +140,7 @@ func (r *run) draft(p *person, rewrapper *record.Rewrapper) (err error) {
 		c.Fields = append(c.Fields, field)
 		delete(p.expiries, v.Token)
 	}
-	for _, end := range p.expiries { // the person lives as long as the values that stay
+	for _, end := range p.expiries { // the subject must not expire before the values that it keeps
 		if dates.Outlasts(end, c.Expiry) {
 			c.Expiry = end
 		}

@@ -63,7 +63,7 @@ func (r *run) compare(ctx context.Context) error {
 	return nil
 }
 
-// comparePerson decides what p, who is subject i of the batch, would need if nobody else had written anything.
+// comparePerson works out what a revert of p, subject i of the batch, would change. It ignores other principals' writes.
 func (r *run) comparePerson(p *person, k *store.Batch, i int, scratch []byte) error {
 	p.head, _ = k.Subject(i)
 	p.head.Links, p.expired = slices.Clone(p.head.Links), dates.Passed(p.head.Expiry, k.Records.Time)

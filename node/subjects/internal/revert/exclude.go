@@ -52,7 +52,7 @@ func (r *run) excludeChanged(ctx context.Context) error {
 	for id, other := range others {
 		p := owners[id]
 		actions[p] = append(actions[p], other.Actions...)
-		if !r.order.Overwrite || slices.Contains(other.Actions, "update?") { // it may be an erasure whose receipt is still to come
+		if !r.order.Overwrite || slices.Contains(other.Actions, "update?") { // an unfinished update may be an erasure with a receipt
 			p.skip(sysapi.SkipChangedSince, func(v store.Value) bool { return hasName(other.Later, v.Field.Name) })
 		}
 	}
@@ -67,7 +67,7 @@ func (r *run) excludeChanged(ctx context.Context) error {
 	return nil
 }
 
-// planCancel leaves an erasure that somebody else has asked for too, and repeats a cancellation that was interrupted.
+// planCancel sets p.cancel. It keeps an erasure that somebody else has requested too, and repeats an interrupted cancellation.
 func (r *run) planCancel(p *person, others []string) {
 	flag, wanted := r.Store.ScheduledErasure(r.rules.View, p.id), hasName(others, scheduleErase)
 	if flag != nil && (wanted || int64(flag.Since) < r.backup.Created/1000) {
@@ -100,8 +100,8 @@ func (r *run) excludeErased(ctx context.Context) error {
 	return nil
 }
 
-// excludeTaken drops the unique values and the links that others have now. A listed person who is about to lose such
-// a value gives it up first, and so does somebody else who awaits erasure.
+// excludeTaken drops the unique values and the links that other people have now. The value is released
+// instead if its holder is a listed person who is about to lose it, or awaits erasure.
 func (r *run) excludeTaken(ctx context.Context) error {
 	listed, replaced := r.byToken(), map[cloakroom.Token]bool{}
 	for _, p := range r.people {

@@ -84,7 +84,7 @@ func (rv Reverter) Revert(ctx context.Context, entry audit.Entry, body io.Reader
 	read := func(context.Context) error { return r.read(io.MultiReader(lines, body)) }
 	steps := []func(context.Context) error{r.find, read, r.compare, r.excludeErased, r.excludeChanged, r.excludeTaken}
 	if !r.order.DryRun {
-		// An erasure reaches the ledger after its shard, so one that was under way may have its row only now.
+		// Check the ledger again: an erasure reaches it after its shard, so one that was under way may have its row only now.
 		steps = append(steps, r.requireApproval, r.excludeErased, r.releaseValues, r.writeValues, r.cancelErasures)
 	}
 	for _, step := range steps {
@@ -174,7 +174,7 @@ func (r *run) requireApproval(ctx context.Context) error {
 		approval.Action{Kind: "revert", By: r.entry.Principal, Content: sha256.Sum256([]byte(what)), Description: what})
 }
 
-// lists reports whether a row of p matches, or is a plain pseudonym.
+// lists reports whether one of p's rows in the order satisfies match, or names neither actions nor fields.
 func (r *run) lists(p *person, match func(*sysapi.Damage) bool) bool {
 	return slices.ContainsFunc(p.rows, func(row int) bool {
 		d := &r.order.People[row]

@@ -28,7 +28,7 @@ type Order struct {
 	After     *Row                    `json:"after,omitzero"`
 	Everybody bool                    `json:"everybody,omitzero"` // there is no query: whoever has a value matches
 
-	// People who are hidden for these are left out at once. Otherwise they could fill one round after the other.
+	// People who are hidden in this domain or for this purpose are left out at once. Otherwise they could fill every round.
 	Domain  cloakroom.Domain `json:"domain,omitzero"`
 	Purpose []byte           `json:"purpose,omitempty"`
 }
@@ -69,7 +69,7 @@ func (s *Searcher) sortLocal(ctx context.Context, request *searchRequest, query 
 	select {
 	case s.sorting <- struct{}{}:
 		defer func() { <-s.sorting }()
-	case <-time.After(sortTimeout / 2): // a request that began later would run out of time, and so would the next
+	case <-time.After(sortTimeout / 2): // after a longer wait this request would time out, and delay the next
 		return errSortTime
 	case <-ctx.Done():
 		return errSortTime

@@ -148,7 +148,7 @@ func (r *ranking) compare(a, b *plainRow) int {
 	return r.order.Direction * bytes.Compare(a.token[:], b.token[:])
 }
 
-// early reports whether r.a can be among the first.
+// early reports whether r.a sorts after r.after and before r.last, and so may belong on the page.
 func (r *ranking) early() bool {
 	return (!r.last.set || r.compare(&r.a, &r.last) < 0) && (!r.after.set || r.compare(&r.a, &r.after) > 0)
 }
@@ -221,7 +221,7 @@ func (r *ranking) live(k, at int) []byte {
 	return encrypted
 }
 
-// load decrypts the values of subject i of the batch into r.a, but does not fill its cells up.
+// load decrypts the values of subject i of the batch into r.a, but does not pad them with zeros.
 func (r *ranking) load(subjects []cloakroom.Token, i int) (err error) {
 	r.a.token = subjects[i]
 	for k, opener := range r.openers {

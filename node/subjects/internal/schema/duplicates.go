@@ -139,7 +139,7 @@ func (d *DuplicateCounter) count(ctx context.Context, rules *access.Rules) {
 			result.fields = append(result.fields, sysapi.Duplicates{Field: f.Name, Counted: true, Values: len(sharers), People: countPeople(sharers)})
 		}
 	}
-	// The console asks every second, so a slow count gets a tenth of the time.
+	// The console asks every second, so pause after a slow count: counting takes at most a tenth of the time.
 	now := d.manager.Uptime()
 	if took := now - began; took > countWait/2 {
 		result.ends = now + 9*took

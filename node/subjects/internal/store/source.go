@@ -112,7 +112,7 @@ func (s *Store) StateOf(ctx context.Context, how Consistency, t *SourcePath, fie
 	}
 	now.Lives, now.Version, now.Expiry = true, subject.Version, subject.Expiry
 	if subject.Held {
-		now.Has = policy.AllFields() // so a login adds nothing, and is not refused
+		now.Has = policy.AllFields() // a login then adds no value, so the hold does not refuse it
 	}
 	now.Records = records
 	for i, number := range fields {

@@ -12,7 +12,7 @@ import (
 func (w *write) ledgerEntries(ctx context.Context, e directory.Erasure) []directory.Erasure {
 	switch {
 	case w.Receipt: // a field with a receipt gets its own row, which has the exact index of the erasure
-	case w.base.IsProvisional(): // in every older copy the person is provisional too, and expires with the value
+	case w.base.IsProvisional(): // no row needed: in every older copy the person is provisional too, and expires
 		return nil
 	case w.rules.View.Settings.Level >= 4:
 		e.Empty = directory.FieldSetOf(e.Fields...) | w.emptyFields(ctx)

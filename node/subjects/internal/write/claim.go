@@ -52,7 +52,7 @@ func (wr *Writer) Claim(ctx context.Context, c *access.Caller, ids []cloakroom.P
 					pending[i].list = &done.Unavailable
 				}
 			})
-		pending = slices.DeleteFunc(pending, func(p *claimant) bool { return p.list != &done.Unavailable }) // the next round reads why
+		pending = slices.DeleteFunc(pending, func(p *claimant) bool { return p.list != &done.Unavailable }) // the next round finds the cause
 	}
 	for _, p := range people {
 		*p.list = append(*p.list, p.id)
@@ -136,7 +136,7 @@ func (wr *Writer) claimCommand(batch *store.Batch, i int, head *command.SubjectR
 	}
 	for v := range batch.Values(i) {
 		h, start := v.Header, v.Header.Written
-		if !h.Fine || v.EndedBy(batch.Now()) { // an expiry in days is that of the schema
+		if !h.Fine || v.EndedBy(batch.Now()) { // an expiry in whole days already comes from the schema
 			continue
 		}
 		if v.Field.RetentionFrom == directory.Collection {
@@ -150,7 +150,7 @@ func (wr *Writer) claimCommand(batch *store.Batch, i int, head *command.SubjectR
 		c.Fields = append(c.Fields, command.Field{Token: v.Token, Record: encrypted})
 	}
 	for _, f := range batch.Rules.Unique {
-		if head.SignUp&command.ValueTaken != 0 { // the person may have no value left, and must still be there for a new one
+		if head.SignUp&command.ValueTaken != 0 { // keep a person who may have no value left, so that they can get a new one
 			keepFrom(batch.Now(), f)
 		}
 	}

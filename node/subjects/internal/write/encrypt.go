@@ -49,7 +49,7 @@ func (w *write) draftItems() (memory []byte) {
 			d.command.Flags |= command.LaterExpiry
 		}
 		if d.replacesAll && w.caller.OnlySchedules() {
-			d.command.Flags |= command.LaterExpiry // a short ttl must not end the person
+			d.command.Flags |= command.LaterExpiry // a short ttl must not make the person expire early
 		}
 		sealed, listed = sealed+d.bytes, listed+d.lists(granted)
 	}
@@ -89,7 +89,7 @@ func (w *write) draft(i int, now time.Time) {
 	c := &d.command
 	c.SchemaEpoch = w.rules.View.Schema.Epoch
 	c.Kind, c.Flags, c.Value, c.Provisional = command.Put, 0, 0, item.Provisional != 0
-	var end uint32 // of a provisional subject, or the subject of a patch
+	var end uint32 // the subject's expiry; set only for a provisional subject or a patch
 	if c.Provisional {
 		end = dates.UnixAfter(now, item.Provisional)
 	}
@@ -118,7 +118,7 @@ func (w *write) draft(i int, now time.Time) {
 		}
 		kept := &d.values[j]
 		if w.person != nil && w.person.now.Has.Has(kept.field.Number) {
-			kept.header.Expiry = w.person.now.Expiry // a value that is not stored must not prolong the person
+			kept.header.Expiry = w.person.now.Expiry // a value that is not stored must not extend the subject's expiry
 			continue
 		}
 		kept.header = w.headerOf(item, kept, now)
@@ -139,9 +139,9 @@ func (w *write) draft(i int, now time.Time) {
 	}
 }
 
-// draftPatch sets the kind of a patch's command, and returns the subject's expiry after it. The subject lives as long
-// as the patch's values. Only a correction does not prolong it, because that would undo the ttl of the deposit.
-// Only the application's call of Claim prolongs a provisional subject.
+// draftPatch sets the kind of a patch's command, and returns the subject's expiry after it. A patch extends the expiry to
+// cover the values that it writes. A correction of a value whose retention counts from collection does not, because that
+// would undo the ttl of the deposit. Only the application's call of Claim extends the expiry of a provisional subject.
 func (w *write) draftPatch(item *api.Deposit, d *draft, now time.Time) (end uint32) {
 	c, end := &d.command, w.base.Expiry
 	c.Provisional = w.base.IsProvisional()

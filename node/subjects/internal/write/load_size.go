@@ -85,7 +85,7 @@ func (w *write) growsTooLarge(ctx context.Context, i int, kept policy.Fields, ad
 	_, alias := w.targets[i]
 	before, after, checked := 0, added, alias || w.person != nil
 	for k, number := range live {
-		// The size of a person whom the shard will not let this write change must not show.
+		// Skip values that the shard will not let this write change, or the refusal would reveal their size.
 		if h, lives := w.rules.ByNumber[number].LiveHeader(records.At(k), records.Time); !lives || !checked && h.Domain != w.drafts[i].domain {
 			continue
 		}

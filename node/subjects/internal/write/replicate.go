@@ -169,7 +169,7 @@ func (w *write) setResult(pos int, c *command.Command, result command.Result) {
 // outOfBounds returns an error if a put met a subject that its caller must not replace. Outside the grant's
 // domains, an erased person, an alias and a living person all give the same error.
 func (w *write) outOfBounds(pos int, result command.Result) error {
-	_, followed := w.targets[pos] // the caller came by an alias of its own domain
+	_, followed := w.targets[pos] // the caller named an alias in its own domain
 	met := result.Code == command.Erased || result.Code == command.Aliased || result.Code == command.Exists
 	if !met || followed || w.person != nil || !w.items[pos].HasID || w.Action == policy.Update {
 		return nil

@@ -103,7 +103,7 @@ func (wr *Writer) withUniqueValues(ctx context.Context, rules *access.Rules, peo
 	x, size := &reserver{w: &write{Writer: wr, rules: rules, items: make([]api.Deposit, len(people)), results: make([]api.Deposited, len(people))}}, 1
 	for i, p := range people {
 		x.w.drafts = append(x.w.drafts, draft{shard: p.Shard, command: p.Command})
-		x.w.drafts[i].command.Fields = slices.Clone(p.Command.Fields) // a refusal clears them
+		x.w.drafts[i].command.Fields = slices.Clone(p.Command.Fields) // a copy, because a refusal clears the fields
 		for _, v := range p.Values {
 			if v.Encrypted != nil && slices.Contains(rules.Unique, v.Field) {
 				x.values, size = append(x.values, uniqueValue{item: i, field: v.Field, value: v.Encrypted, stored: v.Token}), size+len(v.Encrypted)

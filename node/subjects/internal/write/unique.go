@@ -131,7 +131,7 @@ func (x *reserver) eachField(ctx context.Context, visit func(f *access.Field, qu
 // write then expects the version that was read, and needs no other shard.
 func (x *reserver) dropUnchanged(ctx context.Context) (err error) {
 	w := x.w
-	var asked []int // values, by shard
+	var asked []int // indexes into x.values, sorted by shard
 	for k := range x.values {
 		v := &x.values[k]
 		if v.stored, err = w.space.token(x.w.Records, v.field.Number, v.item); err != nil {

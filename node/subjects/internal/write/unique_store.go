@@ -190,7 +190,7 @@ func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapse
 			Value:       command.NewVersion,
 			Subject:     hits[lapsed[k]].Token,
 			SchemaEpoch: x.w.rules.View.Schema.Epoch,
-			Provisional: subject.IsProvisional(), // a claim keeps the version
+			Provisional: subject.IsProvisional(), // needed because a claim does not change the version
 		}
 		_, _ = rand.Read(c.Version[:]) // never fails
 		return hits[lapsed[k]].Shard, c
@@ -213,7 +213,7 @@ func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapse
 func (x *reserver) taken(v *uniqueValue) bool {
 	own := x.w.drafts[v.item].command.Subject
 	return slices.ContainsFunc(x.holders[v.token], func(h holder) bool {
-		for i := 0; i < h.record.Links.Len() && !h.awaitsErasure; i++ { // such a holder can lose the source at any time
+		for i := 0; i < h.record.Links.Len() && !h.awaitsErasure; i++ { // a holder who awaits erasure can lose the source at any time
 			if _, link := h.record.Links.At(i); link == own || x.w.person != nil && !x.w.person.Known && link == x.w.person.Handle {
 				return false
 			}

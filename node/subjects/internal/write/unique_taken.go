@@ -11,8 +11,8 @@ import (
 	"cloakroom/node/policy"
 )
 
-// reportTaken charges and audits the items that were refused only because another person has their value. Such a
-// refusal says that somebody has the value, and that the item's person has not.
+// reportTaken charges and audits the items that were refused only because another person has their value.
+// Such a refusal reveals that somebody other than the item's person has the value.
 func (x *reserver) reportTaken(ctx context.Context) {
 	w, entry := x.w, x.w.entry
 	var items []int

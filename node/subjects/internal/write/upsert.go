@@ -116,7 +116,7 @@ func (p *person) draft(c *command.Command) {
 	default:
 		c.Kind, c.Flags = command.Bind, command.ReplaceOnly
 	}
-	if p.now.Lives { // it adds only what the person lacked at that version
+	if p.now.Lives { // the bind adds only the fields that the person lacked at that version
 		c.Flags, c.Expected = c.Flags|command.HasExpected|command.LaterExpiry, p.now.Version
 	}
 }
