@@ -46,8 +46,8 @@ func (n *Node) Health() Health {
 	return h
 }
 
-// directoryVoters returns how many voters the directory should have now. A directory of five voters
-// does without those that have died.
+// directoryVoters returns how many voters the directory should have now. In a directory of five voters, dead
+// nodes that have lost their vote do not count.
 func directoryVoters(view *directory.View, s *cluster.GroupStatus) int {
 	candidates := 0
 	for _, m := range s.Members {

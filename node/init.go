@@ -168,6 +168,6 @@ func (p *initPlan) write(key, founding []byte) error {
 			_ = p.cfg.FS.Remove(filepath.Join(p.cfg.Folder, name))
 		}
 	}
-	_ = owner.Restore(p.cfg.Folder, "") // without CAP_CHOWN, the owner's first start names the remedy
+	_ = owner.Restore(p.cfg.Folder, "") // if this fails for lack of CAP_CHOWN, the node's first start says how to fix it
 	return errors.Join(err, f.Close())
 }

@@ -55,7 +55,7 @@ func (n *Node) stageNewKeys(ctx context.Context, from cluster.Recovery, to *sysa
 	if err != nil {
 		return nil, nil, err
 	}
-	private, tlsKey, err := membership.NewTLSKey(n.cfg.Random) // the thief may have this folder's
+	private, tlsKey, err := membership.NewTLSKey(n.cfg.Random) // whoever stole the keys may have the old TLS key too
 	if err != nil {
 		return nil, nil, err
 	}
@@ -150,7 +150,7 @@ func newKeysOf(ring *keyring.Keyring, spec *foundingSpec, view *directory.View, 
 	return k
 }
 
-// newKeysAnswerTimeout is how long the answer to the confirmation of new keys may take to leave the node.
+// newKeysAnswerTimeout is how long the node waits, before it restarts, to send its answer to the confirmation of new keys.
 const newKeysAnswerTimeout = 2 * time.Second
 
 // restartForNewKeys stops the node, whose next start adopts the new keys.

@@ -67,12 +67,12 @@ type PreparedRestore struct {
 	Cluster      string    `json:"cluster"`                // the cluster's fingerprint
 	Fingerprint  string    `json:"fingerprint"`            // of the new node's TLS key
 	Subjects     uint64    `json:"subjects"`               // before later erasures are applied
-	ErasedLater  uint64    `json:"erased_later,omitempty"` // pseudonyms erased up to the newest backup with people, even of later sign-ups
+	ErasedLater  uint64    `json:"erased_later,omitempty"` // pseudonyms erased from ShardsTime to the newest shards, even of later sign-ups
 	ShardsTime   time.Time `json:"shards_time"`            // later writes are lost
 	UnknownSince time.Time `json:"unknown_since"`          // later erasures, revocations and flags are unknown
 	AuditTime    time.Time `json:"audit_time,omitzero"`
 	Threshold    int       `json:"threshold"`
-	Shares       string    `json:"shares"` // the fingerprint of those that open it
+	Shares       string    `json:"shares"` // the fingerprint of the shares that unseal the restored node
 	Files        []string  `json:"files"`  // the newest first
 	Warnings     []string  `json:"warnings,omitempty"`
 }
@@ -88,7 +88,7 @@ func PrepareRestore(cfg RestoreConfig) (*PreparedRestore, error) {
 		return nil, err
 	}
 	owner := folder.ForeignOwner(cfg.Folder)
-	defer owner.Restore(cfg.Folder, "") // without CAP_CHOWN, the owner's first start names the remedy
+	defer owner.Restore(cfg.Folder, "") // if this fails for lack of CAP_CHOWN, the node's first start says how to fix it
 	f, set, err := backups.Prepare(backups.Order{FS: disk.OS(), Folder: cfg.Folder, Name: cfg.Name, Sources: cfg.Backups, Before: cfg.Before,
 		Fingerprint: cfg.Cluster, TokenHashes: tokens, Progress: cfg.Progress})
 	if err != nil {
@@ -194,7 +194,7 @@ func (n *Node) olderKeyrings() [][]byte {
 // restoreCommands returns the commands that complete a restored directory.
 func (n *Node) restoreCommands(view *directory.View) (list []directory.Command) {
 	ring := n.keys.Keyring()
-	for version := view.KeyringVersion + 1; version <= ring.Version(); version++ { // it was staged or merged
+	for version := view.KeyringVersion + 1; version <= ring.Version(); version++ { // a rotation or an older backup has added versions
 		list = append(list, directory.Command{SetKeyring: &directory.SetKeyring{Version: version, Hash: ring.Hash()}})
 	}
 	for _, r := range standaloneRoles() {
@@ -205,7 +205,7 @@ func (n *Node) restoreCommands(view *directory.View) (list []directory.Command) 
 		if former := view.PrincipalNamed(r.name); r.name == "app" && former != nil {
 			r.grant = former.Grant
 		} else if r.name == "app" {
-			continue // nobody has decided what an application may do
+			continue // the backup has no principal "app" whose grant could be reused
 		}
 		list = append(list, directory.Command{PutPrincipal: &directory.Principal{Name: fmt.Sprintf("%s-restored-%d", r.name, view.Lineage.Serial),
 			Credential: n.unsealed.Load().subjects.CredentialOf(hash), Grant: r.grant}})
@@ -242,8 +242,8 @@ func (n *Node) finishRestore(ctx context.Context) error {
 	return n.folder.EndRestore()
 }
 
-// UnacceptedRestore returns the time from which on a restored cluster does not know erasures, until custodians
-// have accepted that. Otherwise it returns the zero time.
+// UnacceptedRestore returns the time after which a restored cluster may lack erasures. It returns the zero
+// time if the cluster was not restored, or once custodians have accepted the restore.
 func (n *Node) UnacceptedRestore() time.Time {
 	if n.restoring != nil && n.folder.Node().Restoring {
 		return time.UnixMilli(n.restoring.Known()).UTC()
@@ -256,7 +256,7 @@ func (n *Node) UnacceptedRestore() time.Time {
 	return time.Time{}
 }
 
-// AcceptRestore accepts all that a restore has lost: the later erasures, and the later people. The node must
+// AcceptRestore accepts that a restore lacks the erasures and the people that came after its backups. The node must
 // be ready, and its share files or commands must be enough to unseal it, since they stand for the custodians.
 func (n *Node) AcceptRestore(ctx context.Context) error {
 	if n.UnacceptedRestore().IsZero() {
@@ -265,7 +265,7 @@ func (n *Node) AcceptRestore(ctx context.Context) error {
 	if have, needed := n.unsealer.OwnShares(); have == 0 || have < needed {
 		return errors.New("accepting a restore takes the share: name it with --share-file or --share-command")
 	}
-	if !n.unsealer.UsedOwnShares() { // the commands have not shown their shares yet
+	if !n.unsealer.UsedOwnShares() { // the share commands have not run yet, so their shares are unchecked
 		file, err := n.folder.Keyring()
 		if err := errors.Join(append(seal.CheckCommands(ctx, n.memory, file, n.cfg.ShareCommands), err)...); err != nil {
 			return fmt.Errorf("accepting a restore takes the share: %w", err)

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// answerTimeout is how long the answer to an operator's seal may take to leave the node.
+	// answerTimeout is how long a node that an operator has sealed waits for its answer to be sent.
 	answerTimeout = 200 * time.Millisecond
 	// wipeTimeout is how long after an order to seal Config.Restart is called at the latest.
 	wipeTimeout = 3 * time.Second
@@ -38,8 +38,8 @@ func (n *Node) stopForSeal(answered context.Context) {
 	n.restart(answered, answerTimeout, n.sealer.Encode)
 }
 
-// restart ends the node's service now. Once answered has ended, it gives operator calls linger to finish, wipes the
-// keys and calls Config.Restart.
+// restart stops serving immediately. Once the context answered has ended, it waits up to linger for operator
+// calls, wipes the keys and calls Config.Restart.
 func (n *Node) restart(answered context.Context, linger time.Duration, order func() []byte) {
 	restart := sync.OnceFunc(func() { n.cfg.Restart(order()) })
 	late := time.AfterFunc(wipeTimeout, restart)

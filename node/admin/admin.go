@@ -58,7 +58,7 @@ type Config struct {
 	Service func() *Service
 	// Ready returns nil if the node can answer requests about subjects, and otherwise the reason.
 	Ready func() error
-	// Unaccepted returns the time from which on a restore does not know erasures, until that is accepted.
+	// Unaccepted returns the time after which a restored cluster may lack erasures, or zero once the restore is accepted.
 	Unaccepted func() time.Time
 	// StageNewKeys prepares a recovery with new keys in the node's folder, and closes old.
 	StageNewKeys func(ctx context.Context, from cluster.Recovery, to *sysapi.Recipients, old *keyring.Keyring) (*cluster.Plan, *sysapi.NewKeys, error)

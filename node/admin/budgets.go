@@ -93,7 +93,7 @@ func budgetUse(spending *directory.Spending, p *directory.Principal) (list []sys
 	return list
 }
 
-// overdrawn warns of each budget that was tightened below the people who count against it.
+// overdrawn warns of each budget that was lowered below the number of people who already count against it.
 func overdrawn(p *directory.Principal, used []sysapi.BudgetUse) (warnings []string) {
 	for i, b := range p.Grant.Budgets {
 		if used[i].People > b.People {

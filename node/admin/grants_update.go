@@ -68,7 +68,7 @@ func (s *Service) changedGrant(view *directory.View, p *directory.Principal, c *
 	unchanged := want
 	unchanged.Expires = ""
 	_, oldFaults := s.grantFrom(view, &unchanged)
-	addsAction := slices.ContainsFunc(c.Actions, func(a string) bool { // that concerns people
+	addsAction := slices.ContainsFunc(c.Actions, func(a string) bool { // only actions that concern people count
 		return !slices.Contains(want.Actions, a) && !slices.Contains([]string{"schema-read", "schema-write", "status", "metrics", "backup"}, a)
 	})
 	apply := nameSet.replace
@@ -96,7 +96,7 @@ func (s *Service) changedGrant(view *directory.View, p *directory.Principal, c *
 	want.EraseDelay = cmp.Or(c.EraseDelay, want.EraseDelay)
 	g, err := s.grantFrom(view, &want)
 	if err != nil && oldFaults != nil && err.Error() == oldFaults.Error() && !addsAction {
-		err = nil // the schema has changed under the grant, which must not keep anybody from narrowing it
+		err = nil // a schema change caused these faults, and they must not block narrowing the grant
 	}
 	if err == nil && c.RequireActor != nil && g.RequireActor != *c.RequireActor {
 		err = cloakroom.Because(cloakroom.ErrSchema, "a budget for each actor requires the actor: set that budget to none too")

@@ -44,7 +44,7 @@ func (r *Recoverer) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder,
 	if err != nil {
 		return sysapi.RecoveryShares{}, err
 	}
-	if order.AcceptUnknownErasures && r.cfg.Stage.Get() == stage.Ready { // before that, the node does not know
+	if order.AcceptUnknownErasures && r.cfg.Stage.Get() == stage.Ready { // only a ready node knows whether the cluster awaits acceptance
 		if view := r.cfg.Cluster.Directory(); !view.AwaitsAcceptance() {
 			return r.nothingToAccept(view, share)
 		}
@@ -128,7 +128,7 @@ func (r *Recoverer) FollowRecovery(ticket string, confirm bool) (sysapi.Recovery
 		r.job.confirm()
 	}
 	if r.job.restarts && r.job.progress().State == sysapi.Recovering {
-		r.job.running.Wait() // the caller cannot ask again
+		r.job.running.Wait() // the node restarts afterwards, so the caller cannot poll for the result
 	}
 	return r.job.progress(), nil
 }

@@ -22,7 +22,7 @@ var errRestoring = cloakroom.Because(cloakroom.ErrState, "this node restores a b
 
 var errNotRestored = cloakroom.Because(cloakroom.ErrState, "this cluster was not restored from a backup, so there is nothing to accept")
 
-// nothingToAccept answers a share for an acceptance that the cluster does not wait for. A repetition succeeds.
+// nothingToAccept answers a share if no restore awaits acceptance. If a restore was accepted already, a valid share succeeds.
 func (r *Recoverer) nothingToAccept(view *directory.View, share []byte) (sysapi.RecoveryShares, error) {
 	if view.Restore == nil {
 		return sysapi.RecoveryShares{}, errNotRestored
@@ -31,9 +31,9 @@ func (r *Recoverer) nothingToAccept(view *directory.View, share []byte) (sysapi.
 	return sysapi.RecoveryShares{Accepted: err == nil}, err
 }
 
-// runAcceptance is the job for a recovery order that accepts a restore. It waits until the node has restored the cluster.
-// shown is the time that the custodians saw. A sealed node has it from the backup's header, where 0.3.0 leaves out an
-// earlier restore.
+// runAcceptance is the job for a recovery order that accepts a restore. It waits until the node has restored
+// the cluster. shown is the time that the custodians saw. A sealed node has it from the backup's header, in
+// which release 0.3.0 does not record an earlier restore.
 func (r *Recoverer) runAcceptance(ctx context.Context, j *recoveryJob, shown time.Time) error {
 	if !wait.Until(ctx, seedTimeout, func() bool { return r.cfg.Stage.Get() == stage.Ready }) {
 		return errors.New("this node does not get ready: its log says why")

@@ -10,7 +10,7 @@ import (
 	"cloakroom/node/stage"
 )
 
-// Seals is the Gate of a seal, which needs no majority. It judges callers by the newest directory that this node has, however old.
+// Seals is the Gate for orders to seal, which need no majority. It authorizes callers by this node's newest view, however old.
 type Seals struct{ *Gate }
 
 // Authenticate returns the name of the principal that owns the bearer token.

@@ -278,8 +278,8 @@ func (s *Service) ChangeSetting(ctx context.Context, caller, name, value string)
 	return malformedf("there is no setting called %s; 'cloakroom settings show' lists them", name)
 }
 
-// endSinglePerson commits settings that end single-person mode. It waits until no node takes the operator for a
-// custodian any more.
+// endSinglePerson commits settings that end single-person mode. It waits until no node gives the operator a
+// custodian's rights any more.
 func (s *Service) endSinglePerson(ctx context.Context, caller string, next *directory.Settings) error {
 	if err := s.cfg.RecordOwn("end-single-person", "by "+caller, "intent"); err != nil {
 		return errors.Join(cloakroom.ErrAuditUnavailable, err)
@@ -288,6 +288,6 @@ func (s *Service) endSinglePerson(ctx context.Context, caller string, next *dire
 		return err
 	}
 	s.cfg.Logger.Warn("dual control is on, and single-person mode has ended for good", "by", caller)
-	_ = s.cfg.RecordOwn("end-single-person", "by "+caller, "ok") // the audit log reports its own trouble
+	_ = s.cfg.RecordOwn("end-single-person", "by "+caller, "ok") // the audit log reports its own failures
 	return s.waitForViews(ctx)
 }

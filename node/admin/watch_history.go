@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// backupGrace is how long a change may wait for a backup that is due, if no loop has reported its interval.
+	// backupGrace is how long a change may stay without a backup once one is due, if no backup schedule is reported.
 	backupGrace = 15 * time.Minute
-	// nightlyBackup is the age of the last backup at which the next is due, if no loop has reported its interval.
+	// nightlyBackup is the age of the last backup at which the next is due, if no backup schedule is reported.
 	nightlyBackup = 26 * time.Hour
 )
 
@@ -26,7 +26,7 @@ type history struct {
 
 	// Only checkHistory uses these.
 	last    directory.Digest // of the last backup
-	savedAt time.Duration    // the uptime at which that backup was last seen to be new, or to lack nothing
+	savedAt time.Duration    // the last uptime at which that backup was new, or had every change
 }
 
 func (m *Monitor) historyWarnings() (list []cluster.Warning) {
@@ -39,7 +39,7 @@ func (m *Monitor) historyWarnings() (list []cluster.Warning) {
 	return list
 }
 
-// checkHistory updates the warnings. free is the room on the node's disk.
+// checkHistory updates the warnings. free is the free space on the node's disk.
 func (m *Monitor) checkHistory(free uint64) {
 	if m.cfg.Stage.Get() != stage.Ready {
 		return
@@ -61,7 +61,7 @@ func (m *Monitor) checkHistory(free uint64) {
 	m.history.audit.Store(w)
 }
 
-// overdueBackup warns if a change has waited too long. every is the interval of the fastest loop, or 0.
+// overdueBackup warns if a change has stayed without a backup for too long. every is the shortest reported backup interval, or 0.
 func (m *Monitor) overdueBackup(view *directory.View, every time.Duration) *cluster.Warning {
 	h, c, last := &m.history, m.cfg.Cluster, cmp.Or(view.Backup, &directory.Backup{})
 	empty := view.Backup == nil && !slices.ContainsFunc(c.Status().Shards, func(s cluster.ShardStatus) bool { return s.Subjects > 0 })

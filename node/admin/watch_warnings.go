@@ -27,7 +27,7 @@ func (m *Monitor) OwnWarnings() (list []cluster.Warning) {
 	return slices.Concat(list, m.fileWarnings(), m.historyWarnings(), m.manyFlags(), m.refusedWrites(), m.writeWarnings(), m.budgetWarnings(), m.stuckRotation())
 }
 
-// stuckRotation reports a rotation that has been in one phase for too long. Only the node that drives it does.
+// stuckRotation reports a rotation that has been in one phase for too long. Only the directory's leader reports it.
 func (m *Monitor) stuckRotation() []cluster.Warning {
 	if m.cfg.Stage.Get() != stage.Ready || !m.cfg.Cluster.Budgets().Leads() || m.cfg.Cluster.Directory().Keys.Phase == directory.Idle {
 		return nil
@@ -40,7 +40,7 @@ func (m *Monitor) stuckRotation() []cluster.Warning {
 		Action: "`cloakroom keys show` says what it waits for"}}
 }
 
-// manyFlags reports a kind of flag that has used 80% of its room. Only the leader of the directory does.
+// manyFlags warns of a kind of flag that has reached 80% of its limit. Only the directory's leader reports it.
 func (m *Monitor) manyFlags() []cluster.Warning {
 	if m.cfg.Stage.Get() != stage.Ready || !m.cfg.Cluster.Budgets().Leads() {
 		return nil

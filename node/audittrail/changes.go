@@ -135,7 +135,7 @@ func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
 	if !f.found.q.Query.Overlaps(began, l.Time) {
 		return
 	}
-	if l.Effect == audit.EffectNone || l.Effect == audit.EffectCreated && len(f.damage) == 0 { // a sign-up is no damage
+	if l.Effect == audit.EffectNone || l.Effect == audit.EffectCreated && len(f.damage) == 0 { // a creation is no change
 		return
 	}
 	at, fields, actions := began.UnixMicro(), union(union([]string{}, l.Fields), l.Cleared), []string{action}
@@ -150,7 +150,7 @@ func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
 			continue
 		case !slices.ContainsFunc(damage, func(d Damage) bool { return d.First <= at }):
 			s.Earlier, s.Fields = fields, nil
-		case l.Action == "unique-takeover": // the damage has allowed it
+		case l.Action == "unique-takeover": // this write was possible only because of the damage
 			continue
 		case l.Action == ActionRevert: // an interrupted revert must not keep the next one from finishing
 			continue

@@ -18,14 +18,14 @@ import (
 	"cloakroom/node/audit"
 )
 
-// HandOver has a node that stays copy the audit log of one that leaves, together with the logs of removed
-// nodes that it keeps. It copies for about the given time, and the next call continues.
+// HandOver makes a remaining node copy the audit log of a leaving node, and the logs of removed nodes that
+// the leaving node keeps. It copies for about the given time, and the next call continues.
 func (t *Trail) HandOver(ctx context.Context, leaving string, within time.Duration) sysapi.AuditHandOver {
 	if !t.cluster.Alive(leaving) {
 		return sysapi.AuditHandOver{State: sysapi.HandOverSkipped, Reason: leaving + " does not answer"}
 	}
 	result := sysapi.AuditHandOver{State: sysapi.HandOverSkipped, Reason: "no other node has both an audit file and a program that can take it"}
-	// The order is fixed, so that all calls continue one copy. The last name is most often the newest machine.
+	// The order is fixed, so that all calls continue one copy. It is reversed because the last name is usually the newest machine.
 	for _, n := range slices.Backward(t.cluster.Directory().Nodes) {
 		if n.Name == leaving || n.Emptying() || !t.cluster.Alive(n.Name) {
 			continue
@@ -34,7 +34,7 @@ func (t *Trail) HandOver(ctx context.Context, leaving string, within time.Durati
 		a, err := t.ask(soon, n.Name, &request{Collect: leaving, Within: within})
 		cancel()
 		switch {
-		case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied), err == nil && a.Refusal != "": // it cannot take a log
+		case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied), err == nil && a.Refusal != "": // it cannot store a copy
 		case err != nil:
 			result = sysapi.AuditHandOver{State: sysapi.HandOverCopying, To: n.Name}
 		case a.HandOver.State == sysapi.HandOverFailed:
@@ -97,7 +97,7 @@ type logCopy struct {
 func (c logCopy) export(ctx context.Context, want sysapi.AuditExport) (*response, error) {
 	a, err := c.ask(ctx, c.from, &request{Export: &want, Removed: c.removed, Within: searchTimeout})
 	switch {
-	case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied): // the first release
+	case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied): // the other node runs the first release
 		return nil, errNoFiles
 	case err != nil:
 		return nil, errInterrupted
@@ -124,7 +124,7 @@ func (c logCopy) run(ctx context.Context) (kept []string, err error) {
 	}
 	path := func(i int) string { return filepath.Join(dir, audit.CopyName(files[i])) }
 	for i := 0; err == nil && i < len(files); i++ {
-		if i+1 == len(files) || !exists(path(i)) || !exists(path(i+1)) { // otherwise it was whole before the next began
+		if i+1 == len(files) || !exists(path(i)) || !exists(path(i+1)) { // a file is complete once the copy of the next one exists
 			err = c.copyFile(ctx, files[i], path(i))
 		}
 	}

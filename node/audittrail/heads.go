@@ -30,7 +30,7 @@ func (t *Trail) ReportHeads(ctx context.Context) {
 	failed := 0
 	wait.Every(ctx, headInterval, func() {
 		if t.finished.Load() {
-			return // a later head would be in no copy of the log
+			return // the log was handed over, so no copy has a later head
 		}
 		var err error
 		kept, err = t.reportHead(ctx, kept)

@@ -23,11 +23,11 @@ func (f *Folder) Check() error {
 		return err
 	}
 	defer lock.Close()
-	// SameFile is never true for the files of a simulated disk.
+	// SameFile(now, now) is false on a simulated disk, where this check cannot work.
 	if now, err := lock.Stat(); err == nil && os.SameFile(now, now) && !os.SameFile(now, f.locked) {
 		return &fs.PathError{Op: "another folder has replaced", Path: f.dir, Err: fs.ErrNotExist}
 	}
-	if err = lock.Truncate(0); err == nil { // the file is empty, so this writes only its time
+	if err = lock.Truncate(0); err == nil { // the file is empty, so this only updates its modification time
 		err = lock.Sync()
 	}
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {

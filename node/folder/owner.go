@@ -80,7 +80,7 @@ func ForeignOwner(dir string) *Owner {
 		return nil
 	}
 	if key, err := os.Stat(filepath.Join(dir, keyFile)); err == nil && ownerOf(key).uid == 0 {
-		return nil // the node has always been root's, as in a container with a folder of the host
+		return nil // root owns the node's key, as in a container that mounts a folder of the host
 	}
 	return new(ownerOf(info))
 }

@@ -270,6 +270,6 @@ func (x *exchange) sendHeader(status int, kind string, length int) {
 func (x *exchange) send(status int, kind string, body []byte) {
 	x.sendHeader(status, kind, len(body)+len("\n"))
 	if x.r.Method != http.MethodHead {
-		x.w.Write(append(body, '\n')) // the caller went away
+		x.w.Write(append(body, '\n')) // an error means that the caller has hung up
 	}
 }

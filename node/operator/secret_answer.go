@@ -29,6 +29,6 @@ func (x *exchange) sendToken(asked sysapi.Asked) error {
 	x.sendHeader(http.StatusOK, "application/json", len(body))
 	x.w.(http.Flusher).Flush()
 	x.conn.secret = body
-	x.w.(io.ReaderFrom).ReadFrom(http.NoBody) // the caller went away
+	x.w.(io.ReaderFrom).ReadFrom(http.NoBody) // an error means that the caller has hung up
 	return nil
 }

@@ -63,7 +63,7 @@ func (s *Server) Close(ctx context.Context) (err error) {
 	s.closing.Do(func() {
 		err = s.http.Shutdown(ctx)
 		if err != nil {
-			s.http.Close() // connections are on their own
+			s.http.Close() // close the connections that are still open
 		}
 		s.cancel()
 		s.running.Wait()

@@ -88,7 +88,7 @@ const (
 	Allowed Reason = iota
 	Expired
 	NoAction
-	NoActor // the request lacks it
+	NoActor // the grant requires an actor, and the request has none
 	NoPurpose
 	NoForm
 	NoDomain

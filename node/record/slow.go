@@ -96,7 +96,7 @@ func parseEnvelope(envelope []byte) (SlowHeader, error) {
 }
 
 // DeriveSlow runs the slow function for key.Header, which must come from this package. It uses a worker process if it
-// can. Otherwise the working memory, which would give the result away, is wiped by the next collection.
+// can. Otherwise the working memory, which would reveal the result, is wiped by the next collection.
 func (r *Codec) DeriveSlow(key *SlowKey) {
 	cost, salt := key.Header.Cost(), key.Header[saltOffset:]
 	var x [32]byte

@@ -54,7 +54,7 @@ func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.Bac
 		h.Shards = 0
 	}
 	m := backup.Manifest{KeyringVersion: view.KeyringVersion, Incarnation: c.Incarnation()}
-	for _, a := range c.Activity() { // before the snapshots, so that they have at least that much
+	for _, a := range c.Activity() { // read before the snapshots, so that the snapshots reach these indexes
 		m.Indexes, m.Overwrites = append(m.Indexes, a.Applied), m.Overwrites+a.Overwrites
 	}
 	w, err := backup.NewWriter(dst, h, ring)
@@ -95,7 +95,7 @@ func (s *Saver) addGroup(ctx context.Context, w *backup.Writer, g directory.Grou
 	return nil
 }
 
-// changed reports whether the parts that were taken between two views may not fit together.
+// changed reports whether the cluster has changed between two views so that the snapshots taken in between may not fit together.
 func changed(before, after *directory.View) bool {
 	return before.KeyringHash != after.KeyringHash || before.Recovery.Recipient != after.Recovery.Recipient || before.Lineage.ID != after.Lineage.ID ||
 		!slices.EqualFunc(before.Shards, after.Shards, func(a, b directory.ShardInfo) bool { return a.Generation == b.Generation })

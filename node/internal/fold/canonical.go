@@ -25,7 +25,7 @@ func Canonical(dst, text []byte) []byte {
 }
 
 func appendCanonical(form []byte, r rune) []byte {
-	switch space := unicode.IsSpace(r) || r == '\u2800'; { // the blank of Braille
+	switch space := unicode.IsSpace(r) || r == '\u2800'; { // U+2800 is the blank Braille pattern
 	case isInvisible(r), space && (len(form) == 0 || form[len(form)-1] == ' '):
 		return form
 	case space:
@@ -75,7 +75,7 @@ func appendLabel(form, label []byte) []byte {
 	if len(label) > 4 && len(label) <= maxLabel && bytes.EqualFold(label[:4], []byte("xn--")) {
 		var runes [maxLabel]rune
 		from, decoded := len(form), decodePunycode(runes[:0], label[4:])
-		// Each character is encoded at the end of the label's space, and must not overtake that.
+		// Each character is first encoded at the end of the label's space, so form must not grow into that part.
 		const longest = Growth * utf8.UTFMax
 		space := form[from : from+Growth*len(label)]
 		for ; len(decoded) > 0 && len(form)-from+longest+utf8.UTFMax <= len(space); decoded = decoded[1:] {

@@ -97,8 +97,8 @@ func hasWord(text, word []byte) bool {
 	}
 }
 
-// startsWith reports whether text, which is the end of fields, begins with word. Where the word has a joint or a
-// syllable, it can go on once at the start of another field.
+// startsWith reports whether text, which is a suffix of fields, begins with word. At a joint or a syllable of
+// word, the match may continue once at the start of another field.
 func startsWith(text, word []byte, overJoints bool, fields []byte) bool {
 	at := 0
 	for i, c := range word {
@@ -124,7 +124,7 @@ func startsWith(text, word []byte, overJoints bool, fields []byte) bool {
 	return true
 }
 
-// startsAnother reports whether word begins one of the fields, other than that before the gap.
+// startsAnother reports whether word begins one of the fields, except the field that ends at the offset gap.
 func startsAnother(fields []byte, gap int, word []byte) bool {
 	for field := range bytes.SplitSeq(fields, []byte{Gap}) {
 		if len(field) != gap && startsWith(bytes.TrimPrefix(field, []byte{Joint}), word, true, nil) {

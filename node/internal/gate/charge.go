@@ -103,7 +103,7 @@ func (g *Gate) spend(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, p
 	return len(people), over, nil
 }
 
-// fitting adds the first new people that fit a budget to the marks of those who count against it.
+// fitting marks, in addition to the people who already count against a budget, the first new people that fit it.
 func fitting(counted []bool, refusal *budget.Exceeded) []bool {
 	uncounted := len(slices.DeleteFunc(slices.Clone(counted), func(counts bool) bool { return counts }))
 	room := min(refusal.Room, refusal.Budget.People-len(counted)+uncounted)

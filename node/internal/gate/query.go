@@ -9,8 +9,8 @@ import (
 	"cloakroom/node/budget"
 )
 
-// A query finds people by a value or a source. If only its hits counted, a caller could tell from a refusal, and for
-// free, that somebody matches. So every query needs room for one new person, whatever it finds.
+// A query finds people by a value or a source. If only its hits were charged, a refusal would tell the caller
+// at no cost that somebody matches. So every query needs budget for one new person, whatever it finds.
 
 // ChargeMatch charges a query that at most one person can match. query is a keyed hash that names it.
 func (g *Gate) ChargeMatch(ctx context.Context, e *Entry, query cloakroom.Pseudonym, match ...cloakroom.Pseudonym) error {
@@ -48,7 +48,7 @@ func (g *Gate) ChargeHits(ctx context.Context, e *Entry, query cloakroom.Pseudon
 	if err != nil || !slices.Contains(fresh[:n], true) || g.hasRoom(e) {
 		return n, n < len(hits), err
 	}
-	// The budget is spent. What follows the last new hit would tell whether another new one matches.
+	// The budget is spent. End at the last new hit, because the hits after it would reveal whether another new person matches.
 	for !fresh[n-1] {
 		n--
 	}

@@ -208,7 +208,7 @@ func (g *Giver) dialBack(ctx context.Context, from cluster.Peer, info *directory
 // CannotDial reports whether a node has just asked for the keys, and this one could not connect to its address.
 func (g *Giver) CannotDial(node string) bool {
 	at, failed := g.undialed.Load(node)
-	return failed && g.node.Uptime()-at.(time.Duration) < 2*giveTimeout // the node asks the others in between
+	return failed && g.node.Uptime()-at.(time.Duration) < 2*giveTimeout // the node asks the other nodes before it asks this one again
 }
 
 const nothingAnswers = "nothing answers there"

@@ -38,7 +38,7 @@ func (t *refusalLog) record(node, incarnation string, verdict wire.Verdict, at t
 // waitingTTL is how long a refused node counts as waiting. Such a node asks again every second.
 const waitingTTL = 10 * askInterval
 
-// waits reports whether a node was recently logged that a custodian must admit it, in an incarnation other
+// waits reports whether a node was recently told that a custodian must admit it, in an incarnation other
 // than the registered one.
 func (t *refusalLog) waits(node, registered string, now time.Duration) bool {
 	t.mu.Lock()

@@ -103,8 +103,8 @@ func (t *Taker) mayUnsealItself() bool {
 	if t.rejoined || t.certs.Unadmitted() {
 		return false // it has rejoined, and its keyring file is from before its removal
 	}
-	// After a final refusal, or at another address, this may be a clone of the machine, so people decide.
-	// The address 127.0.0.1 exposes no clone, because every machine has it.
+	// After a final refusal, or at another address, this may be a clone of the machine, so custodians must
+	// unseal it. A move from 127.0.0.1 is no sign of a clone, because every machine has that address.
 	r, left := t.refusal.Load(), t.book.LeftAddress()
 	leavesLoopback := t.mayLeaveLoopback && strings.HasPrefix(left, "127.0.0.1:") && t.book.OnlyMember()
 	return (r == nil || !r.Verdict.Final()) && (left == "" || leavesLoopback)
@@ -168,7 +168,7 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 	others := t.book.Others()
 	for _, addr := range t.book.Givers(others) {
 		if len(t.unsealer.Unsealed()) > 0 {
-			return nil, nil // custodians must not wait for dead addresses
+			return nil, nil // custodians have unsealed the node, so do not wait for dead addresses
 		}
 		ring, err := t.askKeysAt(ctx, addr)
 		if err == nil {
@@ -181,7 +181,7 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 		case refusal.Verdict == wire.Unadmitted:
 			pending = refusal
 		case refusal.Verdict.Final() && refusal.Verdict != wire.Differs && slices.Contains(others, addr):
-			final = refusal // Differs can be resolved by people, and a claimed address is not trusted
+			final = refusal // not for Differs, which people can fix, nor from an untrusted, claimed address
 		case refusal.Text == membership.SealedText:
 			other = refusal
 		default:

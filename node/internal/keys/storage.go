@@ -59,8 +59,8 @@ func (c *StorageCipher) DecryptDirectory(dst []byte, group, generation uint32, e
 	return opened, err
 }
 
-// caughtUp tries to get a newer keyring if err is about an unknown epoch, and reports whether it tried. Only
-// the directory can meet one: shards start after the keys were compared with it.
+// caughtUp tries to get a newer keyring if err is about an unknown epoch, and reports whether it tried. Only the
+// directory's log can have an unknown epoch: shards start after the keys were checked against the directory.
 func (c *StorageCipher) caughtUp(err error) bool {
 	if c.catchUp == nil || !errors.Is(err, keyring.ErrUnknownKey) {
 		return false

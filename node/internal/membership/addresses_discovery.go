@@ -66,7 +66,7 @@ func (b *AddressBook) searchAddresses() []string {
 	for _, info := range b.members.Known() {
 		switch {
 		case info.Name == b.node.Name:
-			addrs = append(addrs, info.Address) // another node may have it now
+			addrs = append(addrs, info.Address) // another node may listen at this node's registered address now
 		case b.node.Cluster.Alive(info.Name):
 			taken = append(taken, info.Address)
 		case info.Joined():

@@ -18,7 +18,7 @@ func EnsureKey(f *folder.Folder, random io.Reader) (fingerprint string, err erro
 	return FingerprintOf(&key.PublicKey), nil
 }
 
-// provisional returns a chain under a CA key that is thrown away. A node that restores a backup opens its
+// provisional returns a chain under a CA key that is then discarded. A node that restores a backup opens its
 // cluster port with it, because nobody can sign its certificate before it has the keys. No other node
 // accepts the chain, and it is neither stored nor shown at another port.
 func (m *Certificates) provisional() (*chain, error) {

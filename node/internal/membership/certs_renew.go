@@ -113,7 +113,7 @@ func (m *Certificates) Run(ctx context.Context) {
 func (m *Certificates) misdated(now time.Time) bool {
 	own := m.own.Load()
 	signed := own.leaf.NotAfter.Add(-m.cfg.Lifetime)
-	backdated := !own.leaf.NotBefore.After(dates.Earliest()) // it has begun by any plausible clock
+	backdated := !own.leaf.NotBefore.After(dates.Earliest()) // it is already valid by any plausible clock
 	return own.invalid(now) || m.api.Load().invalid(now) || signed.After(now.Add(backdate)) || !backdated && len(m.book.Others()) > 0
 }
 

@@ -31,7 +31,7 @@ func (s *JoinServer) mayReplace(ctx context.Context, holder, newcomer *directory
 	case !safe || s.node.Cluster.Stale(s.node.Cluster.LeasedView(), 0):
 		return wire.NotNow, taken + mount + "The cluster cannot do without it now: start the other nodes, or see 'cloakroom recover'"
 	case !s.node.Cluster.Directory().Settings.SinglePerson || holder.Address != newcomer.Address:
-		// With custodians, a join token alone must not remove a member.
+		// In a cluster with custodians, a join token alone must not remove a member.
 		return wire.NotNow, taken + mount + "If that folder is lost, run this at another node, and the join goes on by itself: cloakroom nodes remove " + name + " --dead"
 	case s.node.Cluster.AliveToAny(name):
 		return wire.NotNow, taken + "This node takes its place as soon as no node hears it any more"

@@ -122,7 +122,7 @@ func (s *JoinServer) register(ctx context.Context, hash directory.Digest, req *w
 	info := directory.NodeInfo{Name: req.Node, Address: req.Address, Zone: req.Zone, API: req.API, Key: directory.Digest(cert.KeyDigest(csr))}
 	view := s.node.Cluster.Directory()
 	if was, known := view.NodeWithKey(info.Key); known && was.State == directory.Removed && LeftOut(view, &was) {
-		return wire.Taken, LeftOutText, none // an earlier release would spend the token, and then end
+		return wire.Taken, LeftOutText, none // an earlier release would use up the join token, and then exit
 	}
 	holder, taken := s.holderOf(hash, &info)
 	if taken {
@@ -132,7 +132,7 @@ func (s *JoinServer) register(ctx context.Context, hash directory.Digest, req *w
 	}
 	use := &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: hash, At: s.node.Cluster.Now().UnixMilli(), Node: info}}
 	result, err := s.node.Cluster.ProposeDirectory(ctx, use)
-	if err == nil && taken && result.Code == directory.Conflict { // the leader confirms that the token is good
+	if err == nil && taken && result.Code == directory.Conflict { // the conflict shows that the leader has accepted the join token
 		if err = s.replace(ctx, &holder, &info); err == nil {
 			result, err = s.node.Cluster.ProposeDirectory(ctx, use)
 		}
@@ -146,7 +146,7 @@ func (s *JoinServer) register(ctx context.Context, hash directory.Digest, req *w
 		if registered, there := view.Node(req.Node); there && registered.Key == info.Key && registered.State != directory.Removed {
 			return wire.Granted, "", registered
 		}
-		if !view.Settings.SinglePerson { // this node's view is behind
+		if !view.Settings.SinglePerson { // this node's view does not have the new node yet
 			info.State = directory.Pending
 		}
 		return wire.Granted, "", info

@@ -115,7 +115,7 @@ func (r *Rotator) drive(ctx context.Context, view *directory.View) error {
 	var err error
 	switch {
 	case view.Keys.Phase == directory.Stage && (view.Keys.Staged == directory.Digest{} || !p.staged):
-		step = directory.StepRotation{To: directory.Stage} // no node has switched, so a lost version has encrypted nothing
+		step = directory.StepRotation{To: directory.Stage} // stage again: no node has switched, so a lost version has encrypted nothing
 		step.Hash, err = r.nextVersion(view, step.To)
 	case len(p.waits) > 0:
 		return nil
@@ -130,7 +130,7 @@ func (r *Rotator) drive(ctx context.Context, view *directory.View) error {
 }
 
 // nextVersion returns the hash of the version that follows the committed one, for Stage or Retire. If this
-// node has that version already, it may have encrypted records before a recovery, and must be kept.
+// node has that version already, nextVersion keeps it, because it may have encrypted records before a recovery.
 func (r *Rotator) nextVersion(view *directory.View, phase directory.Phase) (directory.Digest, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -50,7 +50,7 @@ func (r *Rotator) rewrapShard(ctx context.Context, shard cloakroom.ShardID, epoc
 		switch lowest, left := epochs.Count(shard, epoch); {
 		case lowest >= epoch:
 			return nil
-		case left == 0: // if a late write has come since, the shard refuses, and the next round goes on
+		case left == 0: // if an old-epoch write has arrived since, the shard refuses, and the next round rewraps it
 			return r.propose(ctx, shard, []command.Command{{Kind: command.RaiseEpoch, Value: uint64(epoch)}})
 		}
 		old := epochs.Below(shard, epoch, from, batchBytes)

@@ -85,7 +85,7 @@ func (r *Rotator) follow(ctx context.Context) error {
 				return err
 			}
 		} else if r.fetch(ctx, view.KeyringHash) != nil {
-			_ = r.fetch(ctx, directory.Digest{}) // the others may have staged the next one; Check decides
+			_ = r.fetch(ctx, directory.Digest{}) // the others may already have staged the next version; Check validates it
 		}
 		if err := r.keys.Check(view); err != nil {
 			return err

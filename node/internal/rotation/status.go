@@ -65,7 +65,7 @@ func (r *Rotator) status(view *directory.View) sysapi.KeysStatus {
 		s.Since = time.Unix(view.Keys.Since, 0).UTC()
 		s.Stuck = r.node.Cluster.Now().Sub(s.Since) > limit
 	} else if view.Keys.Due || int(lowest) < s.Epoch {
-		s.Phase = phaseName(directory.Stage) // it begins within a moment, and nobody may take the keys for final
+		s.Phase = phaseName(directory.Stage) // a rotation is about to begin, so the keys must not appear final
 	}
 	return s
 }

@@ -101,7 +101,7 @@ const maxEpochLead = 100 * 365 * 24 * 3600 * 1000
 // ends, so the caller can still answer.
 func (s *Sealer) Seal(ctx context.Context, principal string) (*sysapi.Seal, error) {
 	above, _ := s.Epoch()
-	for range 2 { // a node may have been unsealed by a clock that is ahead of this one
+	for range 2 { // a second try outbids the epoch of an unseal at a node whose clock is ahead
 		now := s.node.Now().UnixMilli()
 		next := state{Epoch: max(above+1, uint64(max(now, 0))), Order: &order{At: now, By: principal, Node: s.node.Name}}
 		if err := s.cfg.Keys.Use(func(ring *keyring.Keyring) error { return next.sign(s.node.ClusterID, ring) }); err != nil {
@@ -204,7 +204,7 @@ func (s *Sealer) save() {
 	s.state.Stored = s.state == now
 }
 
-// ErrOrdered refuses keys that were opened before the order that is in force.
+// ErrOrdered refuses keys that were decrypted before the current order to seal.
 var ErrOrdered = errors.New("the cluster was sealed by order: custodians unseal one of its nodes with shares")
 
 // Lift decides whether the node may use the keys that it has just got, and ends the order if so. epoch is that of

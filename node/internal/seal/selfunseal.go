@@ -181,7 +181,7 @@ func (u *Unsealer) UnsealWithOwnShares(ctx context.Context) bool {
 	} else {
 		err = u.openWith(ctx, seed, u.ownSource())
 	}
-	// The audit log reports its own trouble, and may recover. The next round tries again.
+	// The audit log reports its own failures, and may recover. The next round tries again.
 	u.own.failed = err != nil && !errors.Is(err, cloakroom.ErrAuditUnavailable)
 	if u.own.failed {
 		u.node.Logger.Error("this node cannot unseal itself, and waits for the keys from another", "error", err)

@@ -25,7 +25,7 @@ const (
 )
 
 // StartCommands runs the share commands in the background, until the node has enough shares or its keys. A second
-// call does nothing. It is for a node that no other has given the keys.
+// call does nothing. Call it only if no other node has given the keys.
 func (u *Unsealer) StartCommands() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -91,7 +91,7 @@ func (u *Unsealer) takeResult(ctx context.Context, i int, own ownShare, err erro
 	u.faults[i], u.own.list = "", append(u.own.list, own)
 	if u.collector != nil && u.collector.Progress().Have > 0 { // a custodian was faster than the command
 		if _, seed, _ := u.own.addTo(u.collector); seed != nil {
-			_ = u.openWith(ctx, seed, "custodians") // its causes are logged
+			_ = u.openWith(ctx, seed, "custodians") // openWith logs its errors
 		}
 	}
 	return true

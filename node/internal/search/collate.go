@@ -80,8 +80,8 @@ type Collator struct {
 	keys     collate.Buffer
 	prepared [2][]byte // guarded
 
-	// The library allocates for each letter that may begin a contraction, such as L and most of Cyrillic. That takes
-	// 0.5 µs inside Do, so the first weights of the latest pairs of letters are kept.
+	// The library allocates for each letter that may begin a contraction, such as L and most of Cyrillic.
+	// That takes 0.5 µs inside Do, so this caches the first weight of each recent pair of letters.
 	pairs       [1024]struct{ first, second, weight uint16 }
 	longLetters bool // a letter may have three characters, as the Hungarian dzs has
 }
@@ -116,7 +116,7 @@ func (c *Collator) Compare(a, b []byte, direction int) int {
 	return direction * c.library.Compare(prepare(c.prepared[0], a), prepare(c.prepared[1], b))
 }
 
-// firstWeight returns the first primary weight of a Latin or Cyrillic value, or 0 if two letters do not tell it.
+// firstWeight returns the first primary weight of a Latin or Cyrillic value, or 0 if its first two letters do not determine it.
 func (c *Collator) firstWeight(value []byte) uint16 {
 	plain := func(r rune) bool { return r < 0x300 || 0x400 <= r && r < 0x480 } // no combining marks
 	first, n := utf8.DecodeRune(value)

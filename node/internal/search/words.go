@@ -26,7 +26,7 @@ type wordQuery struct {
 	Number phone.Part
 	// NumberSpace is where the caller reads a phone number.
 	NumberSpace []byte
-	// Unclear refuses a query that was taken literally, if it finds nobody.
+	// Unclear, if set, is returned if the query finds nobody: its text was searched literally, but may have meant something else.
 	Unclear error
 }
 
@@ -47,7 +47,7 @@ func (q *Query) SetWords(text []byte, joined bool) {
 			q.terms[q.termCount], q.termCount = columns, q.termCount+1
 		}
 	}
-	if !joined { // the same columns serve, because the joined rule finds more
+	if !joined { // the same columns work, because the joined rule matches more values
 		q.words = fold.Loose(space, text)
 	}
 }
